@@ -1,6 +1,6 @@
 package exchange
 
-// A Request is one HTTP request to an MCP endpoint, without its body. The
+// A Request is what comes with a message to an MCP endpoint: who sent it, and the head of its HTTP request. The
 // header fields hold values as they came, trimmed of surrounding blanks and not
 // decoded; Has… tells an empty header from an absent one. A header that came
 // more than once holds all values joined by ", " and so equals none of them.
@@ -13,6 +13,13 @@ type Request struct {
 	Caller Caller
 	Remote string // address of the client, also behind proxies that are trusted
 	Agent  string // what the client calls its program; short and printable
+
+	// Transport is what lists of sessions call the way by which the client came. Nothing is decided by it.
+	Transport string
+
+	// Connection is nil for Streamable HTTP. A message that came over one has no headers, so nothing is
+	// compared with them, and its client cannot take a stream up again. Session is that of the connection.
+	Connection Connection
 
 	Session     string // Mcp-Session-Id
 	HasSession  bool
