@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -11,6 +12,10 @@ import (
 
 // buildAudit makes what notes who did what.
 func (s *Server) buildAudit(self record.Principal) (err error) {
+	var awaited func(*fsm.View) (bool, error)
+	if s.c.Seed != nil {
+		awaited = seeded
+	}
 	s.audit, err = audit.New(audit.Config{
 		Node:       s.node,
 		Self:       s.c.Node.Node,
@@ -19,6 +24,7 @@ func (s *Server) buildAudit(self record.Principal) (err error) {
 		Session:    sessionHash,
 		Hash:       func(value []byte) []byte { return s.auth.Keys().MAC("audit argument", value) },
 		Kept:       func(chain string) uint64 { return s.sinks.Has(chain) },
+		Seeded:     awaited,
 		Registerer: s.registry,
 		Logger:     s.log,
 	})

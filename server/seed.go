@@ -63,10 +63,22 @@ func (s *Seed) seeds() []seed {
 			}
 			return &fsm.ChangeAccess{IfRevision: all.Revision, Settings: &s.Access}, nil
 		}},
-		{"seed/settings", func(*fsm.View) (fsm.Command, error) {
+		{lastMark, func(*fsm.View) (fsm.Command, error) {
 			return &fsm.PutSessionSettings{Settings: s.Sessions}, nil
 		}},
 	}...)
+}
+
+// lastMark is that of the last seed, which every release has sown.
+const lastMark = "seed/settings"
+
+// seeded reports whether a cluster has all the seeds that it is to get.
+func seeded(now *fsm.View) (bool, error) {
+	_, err := now.Claim(lastMark)
+	if fault.Of(err) == fault.NotFound {
+		return false, nil
+	}
+	return err == nil, err
 }
 
 type seed struct {

@@ -14,6 +14,8 @@
 //     before it is sent.
 //   - Rows reach the system within 10 ms, and survive the process from then on; the disk within a
 //     second; another node within two.
+//   - What happens before the settings are known, at a node's start and while a new cluster is
+//     seeded, waits for them and has the rows that they ask for.
 //   - What could not be noted is counted, and the next row says how much it was. Nothing is left out
 //     in silence.
 //

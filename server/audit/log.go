@@ -47,6 +47,10 @@ type Config struct {
 
 	Kept func(chain string) uint64 // up to which row sinks have a chain that must have it; nil: none must
 
+	// Seeded reports whether the cluster has got the settings that it begins with. Until then a
+	// state without settings does not mean that requests have no rows. Nil: it gets none.
+	Seeded func(*fsm.View) (bool, error)
+
 	Registerer prometheus.Registerer // nil means nobody
 	Logger     *slog.Logger          // nil means discard
 }
@@ -57,9 +61,10 @@ type Log struct {
 	log *slog.Logger
 	dir string
 
-	rules  atomic.Pointer[rules] // nil: not read yet
-	reread chan struct{}         // capacity 1
-	loaded chan struct{}         // closed when they were read once
+	rules   atomic.Pointer[rules] // nil: not known yet; notes wait for them
+	reread  chan struct{}         // capacity 1
+	loaded  chan struct{}         // closed when the state was read once
+	settled chan struct{}         // closed when there are rules
 
 	queue     queue
 	running   calls
@@ -101,7 +106,8 @@ func New(c Config) (*Log, error) {
 	}
 	l := &Log{
 		c: c, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)), dir: filepath.Join(c.Dir, "audit"),
-		reread: make(chan struct{}, 1), loaded: make(chan struct{}), queue: queue{wake: make(chan struct{}, 1)}, syncs: syncs{wake: make(chan struct{}, 1)},
+		reread: make(chan struct{}, 1), loaded: make(chan struct{}), settled: make(chan struct{}),
+		queue: queue{wake: make(chan struct{}, 1)}, syncs: syncs{wake: make(chan struct{}, 1)},
 		flushes: make(chan chan error), sealed: make(chan struct{}, 1), changes: make(chan struct{}, 1),
 		erasures: erasures{wake: make(chan struct{}, 1)},
 	}
@@ -120,7 +126,7 @@ func (l *Log) Changed(f func()) {
 	l.watchers = append(l.watchers, f)
 }
 
-// Ready waits until the settings were read once, or ctx ends. Before, messages have no rows.
+// Ready waits until the state was read once, or ctx ends. Before, no call waits for its row.
 func (l *Log) Ready(ctx context.Context) error {
 	select {
 	case <-l.loaded:
@@ -164,7 +170,9 @@ const (
 
 // write takes what waits to the files.
 func (l *Log) write(ctx context.Context) {
-	if l.Ready(ctx) != nil {
+	select {
+	case <-l.settled:
+	case <-ctx.Done():
 		return
 	}
 	if n, err := l.newest(); err != nil || n > 0 {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,6 +31,8 @@ type world struct {
 	t     *testing.T
 	nodes map[string]*node
 	sent  int
+
+	seeded atomic.Bool
 }
 
 type node struct {
@@ -49,7 +52,9 @@ type node struct {
 func newWorld(t *testing.T, settings *record.AuditSettings, names ...string) *world {
 	w := &world{Replica: solo.New(t), t: t, nodes: make(map[string]*node)}
 	w.Must(t, record.Principal{Issuer: "mcpraft", Subject: "root"}, &fsm.SetClusterVersion{Version: fsm.AuditSince})
-	w.Must(t, record.Principal{Issuer: "mcpraft", Subject: "root"}, &fsm.PutAuditSettings{Settings: *settings})
+	if settings != nil {
+		w.Must(t, record.Principal{Issuer: "mcpraft", Subject: "root"}, &fsm.PutAuditSettings{Settings: *settings})
+	}
 	for _, name := range names {
 		w.nodes[name] = &node{world: w, name: name, dir: t.TempDir(), alarms: make(map[string]string)}
 	}
@@ -67,6 +72,7 @@ func (n *node) start() {
 		Node: n, Self: n.name, Actor: record.Principal{Issuer: record.NodeIssuer, Subject: n.name}, Dir: n.dir,
 		Session: func(id string) string { return "hash of " + id },
 		Hash:    func(value []byte) []byte { return []byte{byte(len(value))} },
+		Seeded:  func(*fsm.View) (bool, error) { return n.seeded.Load(), nil },
 		Logger:  slog.New(slog.NewTextHandler(n.t.Output(), nil)),
 	})
 	if err != nil {

@@ -24,7 +24,7 @@ const Began = "began"
 
 // rowOf is the row of n; nil: the settings want none.
 func (l *Log) rowOf(n *note, r *rules) *trail.Row {
-	if n.early && !r.calls {
+	if n.wanted != nil && !n.wanted(r) {
 		return nil
 	}
 	if n.row != nil {

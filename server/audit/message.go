@@ -83,19 +83,21 @@ const maxKept = 64 << 10
 // from, by its method of HTTP. Endpoint is the path that it came to.
 func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 	r := l.rules.Load()
-	if r == nil || !r.calls {
+	if r != nil && !r.calls {
 		return
 	}
 	if running, ok := m.Noted.(*running); ok {
 		l.running.remove(running)
 	}
 	act := actionOf(method, m.Message)
-	if !act.noted && !r.everything && m.Outcome.Result != exchange.Refused {
+	if r != nil && !act.noted && !r.everything && m.Outcome.Result != exchange.Refused {
 		return
 	}
 	n := noteOf(m, act)
 	n.endpoint, n.outcome, n.took = endpoint, m.Outcome, m.Took
-	if n.bytes > maxKept {
+	if r == nil {
+		n.wanted = func(r *rules) bool { return r.calls }
+	} else if n.bytes > maxKept {
 		n.shrink(l, r)
 	}
 	n.ended = m.Began.Add(m.Took)

@@ -33,19 +33,21 @@ func (l *Log) Operation(o *Operation) {
 	if kind := fault.Of(o.Err); outcome.Result == exchange.Refused && kind != fault.Forbidden && kind != fault.Unauthenticated {
 		outcome.Result = exchange.Failed // it was allowed
 	}
-	if r != nil && outcome.Result != exchange.Refused {
-		if rule := r.of(o.Caller, o.On); rule.Level == record.AuditNone || polled[o.Name] && rule.Level != record.AuditEverything {
-			return
-		}
+	if r != nil && !r.wants(o, outcome) {
+		return
 	}
 	now := time.Now()
-	n := note{ended: now, early: r == nil, row: &trail.Row{
+	n := note{ended: now, row: &trail.Row{
 		Time: now.UnixMicro(), User: UserOf(o.Caller.Principal), Action: o.Name, Address: cut(o.Address, record.MaxAddress), Agent: cut(o.Agent, record.MaxAgent),
 		Details: trail.Details{
 			Outcome: outcome.Result.String(), Error: outcome.Error, Role: o.Role, Endpoint: "/v1", RequestID: cut(o.RequestID, maxWord),
 			Client: cut(o.Caller.ClientID, maxWord), Took: uint64(now.Sub(o.Began).Microseconds()),
 		},
 	}}
+	if r == nil {
+		kept := Operation{Caller: new(*o.Caller), Name: o.Name, On: o.On}
+		n.wanted = func(r *rules) bool { return r.calls && r.wants(&kept, outcome) }
+	}
 	n.row.Type, n.row.Resource = resourceOf(o.On.String())
 	n.row.Resource = cut(n.row.Resource, maxResource)
 	if n.row.User == "" {
@@ -55,6 +57,15 @@ func (l *Log) Operation(o *Operation) {
 		}
 	}
 	l.queue.put(&n)
+}
+
+// wants reports whether an operation has a row where requests have.
+func (r *rules) wants(o *Operation, outcome exchange.Outcome) bool {
+	if outcome.Result == exchange.Refused {
+		return true
+	}
+	level := r.of(o.Caller, o.On).Level
+	return level == record.AuditEverything || level != record.AuditNone && !polled[o.Name]
 }
 
 // polled are operations that programs and open pages of the console ask all the time, and that tell nothing of anybody: they have

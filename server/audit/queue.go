@@ -35,8 +35,10 @@ type note struct {
 	began    bool // it has not ended yet
 	times    uint64
 
+	// wanted is set if the settings were not known yet, and decides when they are.
+	wanted func(*rules) bool
+
 	row   *trail.Row // of something else: it is complete
-	early bool       // nobody knew yet whether the settings want the row
 	saved chan error // hears when the row is on the disk; nil: nobody waits
 	again bool       // if it cannot be written nothing has happened: it counts for none that is missing
 }

@@ -87,7 +87,7 @@ func isOf(c *exchange.Caller, s record.Subject) bool {
 	}
 }
 
-const rereadAfter = time.Second // settings that could not be read
+const rereadAfter = time.Second // settings that could not be read, or are not there yet
 
 // hear takes the changes of this replica (raftnode.Node.Watch). It does not block.
 func (l *Log) hear(changes []fsm.Change) {
@@ -112,6 +112,8 @@ func (l *Log) follow(ctx context.Context) {
 		if err := l.readRules(ctx); err != nil && ctx.Err() == nil {
 			l.log.Warn("the settings of the audit log cannot be read; those that are known stand", "err", err)
 			retry = time.After(rereadAfter)
+		} else if l.rules.Load() == nil {
+			retry = time.After(rereadAfter) // a cluster may be seeded without settings for the audit log
 		}
 		select {
 		case <-l.reread:
@@ -132,7 +134,18 @@ func (l *Log) readRules(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if l.rules.Swap(newRules(&s)) == nil {
+	known := s.Revision != 0 || l.c.Seeded == nil
+	if !known {
+		if known, err = l.c.Seeded(view); err != nil {
+			return err
+		}
+	}
+	if known && l.rules.Swap(newRules(&s)) == nil {
+		close(l.settled)
+	}
+	select {
+	case <-l.loaded:
+	default:
 		close(l.loaded)
 	}
 	return nil
