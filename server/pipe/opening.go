@@ -1,0 +1,56 @@
+package pipe
+
+import "github.com/mcpraft/mcpraft/server/mcp"
+
+// The first line of a connection to a node's TCP port (docs/format/tcp.md).
+const (
+	MethodOpen = "io.github.mcpraft/open"
+	MaxOpening = 32 << 10 // bytes
+
+	defaultEndpoint = "/mcp"
+	openingExample  = `{"jsonrpc":"2.0","id":0,"method":"` + MethodOpen + `","params":{"token":"TOKEN","endpoint":"/mcp"}}`
+)
+
+// An Opening is what the first line says: all that the head of a request would over HTTP.
+type Opening struct {
+	ID       mcp.ID
+	Token    string
+	Endpoint string // a path of the MCP port
+}
+
+// ParseOpening reads a first line. The error is an *mcp.Error, with the id of the request if it has one.
+func ParseOpening(line []byte) (Opening, error) {
+	m, err := mcp.Parse(line, mcp.Limits{Bytes: MaxOpening, Depth: mcp.Inbound.Depth})
+	if err != nil {
+		return Opening{}, notOpening("", "the first line is not a JSON-RPC request (is this a client of HTTP, or of TLS?)")
+	}
+	if m.Kind() != mcp.KindRequest || m.Method() != MethodOpen {
+		return Opening{}, notOpening(m.ID(), "the first line does not say who calls")
+	}
+	o := Opening{ID: m.ID(), Endpoint: defaultEndpoint}
+	var ok bool
+	if o.Token, ok = mcp.Text(mcp.Field(m.Params(), "token")); !ok {
+		return Opening{}, notOpening(o.ID, "params.token of the first line is missing or not a string")
+	}
+	if raw := mcp.Field(m.Params(), "endpoint"); raw != nil {
+		if o.Endpoint, ok = mcp.Text(raw); !ok {
+			return Opening{}, notOpening(o.ID, "params.endpoint of the first line is not a string")
+		}
+	}
+	return o, nil
+}
+
+func notOpening(id mcp.ID, why string) *mcp.Error {
+	e := mcp.InvalidRequest("%s; begin with %s", why, openingExample)
+	e.ID = id
+	return e
+}
+
+// Message is the first line that says o.
+func (o Opening) Message() *mcp.Message {
+	params := mcp.WithField(nil, mcp.Quote(o.Token), "token")
+	if o.Endpoint != "" {
+		params = mcp.WithField(params, mcp.Quote(o.Endpoint), "endpoint")
+	}
+	return mcp.Request(o.ID, MethodOpen, params)
+}

@@ -1,0 +1,123 @@
+package pipe
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// linger is how long a connection that this end closes is still read: to close it with bytes unread would reset
+// it, and the other end could lose the last line, which says why.
+const linger = 500 * time.Millisecond
+
+// TCP is the transport of tcp:// and tls://: a line is a message. If there is a bearer token, or the URL has a
+// path, they are sent first, in an Opening.
+type TCP struct{}
+
+// Open connects. A server that refuses the Opening gives a *Refusal.
+func (TCP) Open(ctx context.Context, o Options) (*Pipe, error) {
+	u, err := o.url("tcp", "tls")
+	if err != nil {
+		return nil, err
+	}
+	nc, err := o.dial(ctx, u.Host, u.Scheme == "tls")
+	if err != nil {
+		return nil, err
+	}
+	c := newConn(nc, o.Limits)
+	token, _ := strings.CutPrefix(o.Header.Get("Authorization"), "Bearer ")
+	if path := strings.TrimSuffix(u.Path, "/"); token != "" || path != "" {
+		stop := context.AfterFunc(ctx, func() { sever(nc) })
+		err = c.open(Opening{ID: mcp.TextID("open"), Token: token, Endpoint: path})
+		if !stop() {
+			err = context.Cause(ctx)
+		}
+	}
+	if err != nil {
+		sever(nc)
+		return nil, err
+	}
+	return Start(c, o), nil
+}
+
+// A Conn is the Wire of a TCP connection.
+type Conn struct {
+	*lineReader
+	nc      net.Conn
+	lingers bool
+}
+
+// Accept makes the Wire of a connection that a listener has accepted.
+func Accept(nc net.Conn, l Limits) *Conn {
+	c := newConn(nc, l)
+	c.lingers = true
+	return c
+}
+
+func newConn(nc net.Conn, l Limits) *Conn {
+	c := &Conn{lineReader: newLineReader(nc, l), nc: nc}
+	c.deadline = nc.SetReadDeadline
+	return c
+}
+
+// First reads the first line, which is no message for the Pipe. The caller bounds the wait by a deadline of the
+// connection, and may keep the line.
+func (c *Conn) First() ([]byte, error) {
+	defer func(d time.Duration) { c.limits.ReadTimeout = d }(c.limits.ReadTimeout)
+	c.limits.ReadTimeout = 0
+	block, err := c.next(1, MaxOpening)
+	if err != nil {
+		return nil, err
+	}
+	return bytes.Clone(block[0]), nil
+}
+
+// open sends the first line and waits for its answer.
+func (c *Conn) open(o Opening) error {
+	if err := c.Write(append(bytes.Clone(o.Message().Bytes()), '\n')); err != nil {
+		return err
+	}
+	line, err := c.First()
+	if errors.Is(err, io.EOF) {
+		return errors.New("the server closed the connection without an answer; if it expects TLS, write tls://")
+	}
+	if err != nil {
+		return err
+	}
+	m, err := mcp.Parse(line, mcp.FromUpstream)
+	switch {
+	case err == nil && m.Err() != nil:
+		return &Refusal{Answer: m.Err()}
+	case err != nil || m.Kind() != mcp.KindResult || m.ID() != o.ID:
+		return fmt.Errorf("the server does not answer %s, which carries the token; is this its port for MCP over TCP?", MethodOpen)
+	}
+	return nil
+}
+
+// Write is that of Wire.
+func (c *Conn) Write(lines []byte) error {
+	_, err := c.nc.Write(lines)
+	return err
+}
+
+// Close is that of Wire. TCP has no room for a cause.
+func (c *Conn) Close(ctx context.Context, _ error) {
+	defer sever(c.nc)
+	half, ok := c.nc.(interface{ CloseWrite() error })
+	if !ok || ctx.Err() != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, linger)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { sever(c.nc) })()
+	if half.CloseWrite() == nil && c.lingers {
+		_, _ = io.Copy(io.Discard, c.nc)
+	}
+}

@@ -1,0 +1,244 @@
+package pipe
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/coder/websocket"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// Subprotocol is that of MCP over WebSocket.
+const Subprotocol = "mcp"
+
+const maxReason = 123 // bytes in a close frame
+
+// WebSocket is the transport of ws:// and wss://: a text frame is a message. Frames are not compressed: that costs
+// memory for each connection, and reveals secrets by their size.
+type WebSocket struct{}
+
+// Open connects. A server that refuses the upgrade gives a *Refusal.
+func (WebSocket) Open(ctx context.Context, o Options) (*Pipe, error) {
+	if _, err := o.url("ws", "wss"); err != nil {
+		return nil, err
+	}
+	var under atomic.Pointer[corked]
+	client := o.httpClient(func(nc net.Conn) net.Conn {
+		under.Store(&corked{Conn: nc})
+		return under.Load()
+	})
+	defer client.CloseIdleConnections()
+	ws, res, err := websocket.Dial(ctx, o.Endpoint, &websocket.DialOptions{HTTPClient: client, HTTPHeader: o.Header, Subprotocols: []string{Subprotocol}})
+	if err != nil && res != nil && res.StatusCode != http.StatusSwitchingProtocols {
+		return nil, refusalOf(res)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return Start(newSocket(ws, under.Load(), o.Limits), o), nil
+}
+
+// Upgrade makes the Wire of a request that asks for WebSocket, and of which the caller knows that it may have it,
+// whatever its origin. After an error the request has been answered.
+func Upgrade(w http.ResponseWriter, r *http.Request, l Limits) (Wire, error) {
+	h := &hijacker{ResponseWriter: w}
+	ws, err := websocket.Accept(h, r, &websocket.AcceptOptions{Subprotocols: []string{Subprotocol}, InsecureSkipVerify: true})
+	if err != nil {
+		return nil, err
+	}
+	return newSocket(ws, h.under, l), nil
+}
+
+// A hijacker puts a cork into the connection that the library takes over.
+type hijacker struct {
+	http.ResponseWriter
+	under *corked
+}
+
+func (h *hijacker) Hijack() (net.Conn, *bufio.ReadWriter, error) {
+	nc, rw, err := http.NewResponseController(h.ResponseWriter).Hijack()
+	if err != nil {
+		return nil, nil, err
+	}
+	h.under = &corked{Conn: nc}
+	rw.Writer.Reset(h.under)
+	return h.under, rw, nil
+}
+
+// A corked connection gathers the frames of one Write of the Wire: the library would write each by itself.
+type corked struct {
+	net.Conn
+	mu       sync.Mutex
+	gathered *[]byte // nil: writes pass
+}
+
+func (c *corked) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.gathered == nil {
+		return c.Conn.Write(b)
+	}
+	*c.gathered = append(*c.gathered, b...)
+	return len(b), nil
+}
+
+// gather writes at once all that f writes.
+func (c *corked) gather(f func() error) error {
+	b := buffers.Get().(*[]byte)
+	defer recycle(b)
+	c.mu.Lock()
+	c.gathered = b
+	c.mu.Unlock()
+	err := f()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gathered = nil
+	if err == nil {
+		_, err = c.Conn.Write(*b)
+	}
+	return err
+}
+
+// A socket is the Wire of a WebSocket.
+type socket struct {
+	ws     *websocket.Conn
+	under  *corked
+	limits Limits
+
+	quiet []byte // for messages of usual size
+	held  int    // bytes of the last one, if it was longer than a block
+	block [1][]byte
+}
+
+func newSocket(ws *websocket.Conn, under *corked, l Limits) *socket {
+	ws.SetReadLimit(-1) // it would close the connection before the other end is told why
+	return &socket{ws: ws, under: under, limits: l, quiet: make([]byte, 0, quietBytes/4)}
+}
+
+func (s *socket) Read() ([][]byte, error) {
+	for {
+		s.release()
+		message, err := s.message()
+		if err != nil {
+			s.release()
+			return nil, closure(err)
+		}
+		if s.block[0] = bytes.TrimSpace(message); len(s.block[0]) > 0 {
+			return s.block[:], nil
+		}
+	}
+}
+
+func (s *socket) release() {
+	_ = s.limits.hold(-s.held)
+	s.held, s.block[0] = 0, nil
+}
+
+// message reads the frames of one message.
+func (s *socket) message() (b []byte, err error) {
+	kind, r, err := s.ws.Reader(context.Background())
+	if err != nil {
+		return nil, err
+	}
+	if kind != websocket.MessageText {
+		return nil, ErrBinary
+	}
+	if s.limits.ReadTimeout > 0 {
+		_ = s.under.SetReadDeadline(time.Now().Add(s.limits.ReadTimeout))
+		defer func() { _ = s.under.SetReadDeadline(time.Time{}) }()
+	}
+	for b = s.quiet; err == nil; {
+		if len(b) == cap(b) {
+			if b, err = s.grow(b); err != nil {
+				return nil, err
+			}
+		}
+		var n int
+		n, err = r.Read(b[len(b):cap(b)])
+		if b = b[:len(b)+n]; len(b) > s.limits.maxMessage() {
+			return nil, ErrTooLarge
+		}
+	}
+	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
+		return nil, ErrStalled
+	}
+	if err != io.EOF {
+		return nil, err
+	}
+	return b, nil
+}
+
+func (s *socket) grow(b []byte) ([]byte, error) {
+	size := min(4*cap(b), s.limits.maxMessage()+1)
+	if size > blockBytes {
+		if err := s.limits.hold(size - s.held); err != nil {
+			return nil, err
+		}
+		s.held = size
+	}
+	return slices.Grow(b, size-len(b)), nil
+}
+
+// closure is err in the words of a Wire.
+func closure(err error) error {
+	closed, ok := errors.AsType[websocket.CloseError](err)
+	switch {
+	case !ok:
+		return err
+	case closed.Code == websocket.StatusNormalClosure || closed.Code == websocket.StatusGoingAway || closed.Code == websocket.StatusNoStatusRcvd:
+		return io.EOF
+	default:
+		return fmt.Errorf("the other end closed the connection with code %d: %q", closed.Code, closed.Reason)
+	}
+}
+
+func (s *socket) Write(lines []byte) error {
+	return s.under.gather(func() error {
+		return EachLine(lines, func(line []byte) error { return s.ws.Write(context.Background(), websocket.MessageText, line) })
+	})
+}
+
+func (s *socket) ping() {
+	ctx, cancel := context.WithTimeout(context.Background(), keepAlive)
+	defer cancel()
+	_ = s.ws.Ping(ctx) // whether the other end is gone, reads and writes find out
+}
+
+func (s *socket) Close(ctx context.Context, cause error) {
+	defer context.AfterFunc(ctx, func() { sever(s.under.Conn) })()
+	reason := ""
+	if cause != nil {
+		reason = strings.ToValidUTF8(cause.Error()[:min(len(cause.Error()), maxReason)], "")
+	}
+	_ = s.ws.Close(closeCode(cause), reason)
+	sever(s.under.Conn)
+}
+
+func closeCode(cause error) websocket.StatusCode {
+	switch {
+	case cause == nil:
+		return websocket.StatusNormalClosure
+	case errors.Is(cause, ErrTooLarge):
+		return websocket.StatusMessageTooBig
+	case errors.Is(cause, ErrBinary):
+		return websocket.StatusUnsupportedData
+	case fault.Of(cause) == fault.Unavailable:
+		return websocket.StatusServiceRestart
+	case fault.Of(cause).Retryable():
+		return websocket.StatusTryAgainLater
+	default:
+		return websocket.StatusPolicyViolation
+	}
+}
