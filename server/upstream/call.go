@@ -41,14 +41,14 @@ type call struct {
 	sink    Sink
 	timeout time.Duration
 
-	at     *site
-	to     *url.URL
-	header http.Header
-	get    http.Header // to resume with
-	body   []byte
-	on     *wireConn // on which it was sent already; nil: it is to be sent
-	begun  time.Time // that was
-	span   trace.Span
+	at      *site
+	to      *url.URL
+	header  http.Header
+	get     http.Header  // to resume with
+	message *mcp.Message // as it is sent
+	on      *wireConn    // on which it was sent already; nil: it is to be sent
+	begun   time.Time    // that was
+	span    trace.Span
 
 	clock  *clock
 	asks   *asks
@@ -84,15 +84,13 @@ func (p *path) newCall(ctx context.Context, c *Caller, m *mcp.Message) (*call, e
 	}
 	if p.state == nil {
 		out.header = p.modernHeader(headers.post, m.Method(), params)
-	} else if p.state.channel != nil {
-		out.to = p.state.channel.endpoint
 	}
 	params = out.trace(ctx, params)
 	m = m.WithID(out.id)
 	if !sameBytes(params, m.Params()) {
 		m = m.WithParams(params)
 	}
-	out.body = m.Bytes()
+	out.message = m
 	return out, nil
 }
 
@@ -170,8 +168,8 @@ func (p *path) modernHeader(base http.Header, method string, params []byte) http
 func (c *call) do(ctx context.Context) (answer *mcp.Message, err error) {
 	defer func() { c.traced(answer, err) }()
 	return c.timed(ctx, func(ctx context.Context) (*mcp.Message, error) {
-		if c.path.state != nil && c.path.state.channel != nil {
-			return c.path.state.channel.call(ctx, c)
+		if ch := c.path.channel(); ch != nil {
+			return ch.call(ctx, c)
 		}
 		return c.exchange(ctx)
 	})
@@ -184,9 +182,7 @@ func (c *call) timed(ctx context.Context, get func(context.Context) (*mcp.Messag
 	c.clock = clock
 	c.asks = newAsks(c.up, c.ask(), c.postBack, clock)
 	c.asks.closed = c.report
-	if c.path.state != nil {
-		c.asks.on = c.path.state.channel
-	}
+	c.asks.on = c.path.channel()
 	answer, err := get(running)
 	c.asks.end()
 	if err == nil {
@@ -245,7 +241,7 @@ func (c *call) abandon(ctx context.Context, err error) {
 	params = mcp.WithField(params, mcp.Quote(reason), "reason")
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelWait)
 	defer cancel()
-	if err := c.up.post(ctx, c.at, c.to, c.header, mcp.Notification(mcp.Cancelled, params).Bytes()); err != nil {
+	if err := c.postBack(ctx, mcp.Notification(mcp.Cancelled, params)); err != nil {
 		c.up.log.DebugContext(ctx, "upstream not told of a cancellation", "error", err)
 	}
 }
@@ -260,13 +256,16 @@ func handedOver(ctx context.Context) bool {
 	return ok && cause.HandedOver()
 }
 
-// postBack sends what answers a request of the upstream.
+// postBack sends what has no answer: a cancellation, or what answers a request of the upstream.
 func (c *call) postBack(ctx context.Context, m *mcp.Message) error {
+	if ch := c.path.channel(); ch != nil {
+		return ch.post(ctx, m, c.header)
+	}
 	return c.up.post(ctx, c.at, c.to, c.header, m.Bytes())
 }
 
 func (c *call) request() *request {
-	return &request{at: c.at, method: http.MethodPost, url: c.to, header: c.header, body: c.body, again: c.method != mcp.ToolsCall, on: c.on}
+	return &request{at: c.at, method: http.MethodPost, url: c.to, header: c.header, body: c.message.Bytes(), again: c.method != mcp.ToolsCall, on: c.on}
 }
 
 // exchange sends the request by POST and reads the answer in whatever form it

@@ -4,136 +4,55 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"net/url"
+	"slices"
 	"sync"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/process"
-	"github.com/mcpraft/mcpraft/internal/sse"
-	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-const maxEndpoint = 4 << 10 // bytes of the URI in an endpoint event
-
-// errChannelBroken says that the stream of an HTTP+SSE session has ended, and the
-// session with it.
+// errChannelBroken says that the link of a channel has ended, and the session with it.
 var errChannelBroken = errors.New("the stream of the session has ended")
 
-// A channel is the one stream that everything from an upstream comes on: that of a
-// session of HTTP+SSE (2024-11-05), where requests are posted to an endpoint that
-// the stream named, or the output of a child process. One goroutine reads it and
-// hands on what it reads; nobody who is slow stops it.
+// A link carries messages to an upstream that is a connection: a process, or a server that
+// was dialled. Who has made it hands its channel what comes back, and ends the channel.
+type link interface {
+	// send sends one message; a link that is made of HTTP requests sends header with it. The
+	// error is a *notSentError if the upstream has seen nothing of it.
+	send(ctx context.Context, m *mcp.Message, header http.Header) error
+}
+
+// A channel is one session over a link: everything from the upstream comes on one stream, and is
+// matched with calls by its id. One goroutine reads it and hands on what it reads; nobody who is
+// slow stops it.
 type channel struct {
 	up       *upstream
 	at       *site
-	endpoint *url.URL      // of requests; of a child process a name for its carrier
+	link     link
 	shared   bool          // by callers who must not hear each other: a request that belongs to no call is nobody's
+	patience time.Duration // how long its greeting may take; 0: as long as any
 	asks     *asks         // of strays
 	done     chan struct{} // closed when the stream has ended
 	stop     context.CancelFunc
 
-	proc     *process.Process // nil: it is no child process
-	patience time.Duration    // how long its greeting may take
-
 	mu        sync.Mutex // nothing blocks under it
 	calls     map[mcp.ID]*inbox
-	order     []*inbox // of calls, the oldest first
+	order     inboxes  // of calls
 	owed      int      // answers that may still come to calls that were given up
 	listeners []*inbox // the newest last
 }
 
-// openChannel opens the stream for a session of c, or one that it shares, and waits for
-// its endpoint.
-func (up *upstream) openChannel(ctx context.Context, c *Caller, at *site) (*channel, error) {
-	headers, err := up.headers(ctx, nil)
-	if err != nil {
-		return nil, err
-	}
-	// The stream outlives the call that opens it; until it stands it does not.
-	living, stop := context.WithCancel(context.WithoutCancel(ctx))
-	unhook := context.AfterFunc(ctx, stop)
-	ch, b, events, err := up.connectChannel(living, at, headers.get)
-	if !unhook() && err == nil {
-		b.close()
-		err = context.Cause(ctx)
-	}
-	if err != nil {
-		stop()
-		return nil, err
-	}
-	ch.stop, ch.shared = stop, up.sharedWith(c)
-	if !up.ups.own(func() { ch.run(b, events) }) {
-		stop()
-		b.close()
-		return nil, fault.New(fault.Unavailable, "this node is stopping")
-	}
-	return ch, nil
-}
-
-// own runs a reader that Run waits for; false if nothing may be begun any more.
-func (u *Upstreams) own(reader func()) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.closed {
-		return false
-	}
-	u.readers.Go(func() { u.contained(reader) })
-	return true
-}
-
-// contained runs f: what an upstream sends may bring f down, and nothing else.
-func (u *Upstreams) contained(f func()) {
-	if err := supervise.Contain(func() error { f(); return nil }); err != nil {
-		u.panicked(err)
-	}
-}
-
-func (u *Upstreams) panicked(err error) {
-	u.o.Metrics.panics.Inc()
-	u.o.Logger.Error("serving an upstream panicked", "error", err)
-}
-
-func (up *upstream) connectChannel(ctx context.Context, at *site, header http.Header) (*channel, *body, *channelEvents, error) {
-	waiting, cancel := context.WithTimeoutCause(ctx, handshakeLimit, errTimeout)
-	defer cancel()
-	opened, stop := context.WithCancelCause(ctx)
-	unhook := context.AfterFunc(waiting, func() { stop(context.Cause(waiting)) })
-	defer unhook()
-	res, err := up.send(opened, &request{at: at, method: http.MethodGet, url: at.url, header: header})
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	b, err := openStream(opened, up.ups.o.Budget, res)
-	if err != nil {
-		return nil, nil, nil, err
-	}
-	events, metered := b.events(ctx)
-	metered.lasting = true
-	for {
-		e, err := events.Next()
-		if err != nil {
-			b.close()
-			return nil, nil, nil, err
-		}
-		if e.Name != "endpoint" {
-			metered.settle()
-			continue
-		}
-		endpoint, err := at.endpoint(string(e.Data))
-		if err != nil {
-			b.close()
-			return nil, nil, nil, err
-		}
-		return newChannel(at, endpoint), b, &channelEvents{events, metered}, nil
-	}
-}
-
-func newChannel(at *site, endpoint *url.URL) *channel {
-	ch := &channel{up: at.up, at: at, endpoint: endpoint, done: make(chan struct{}), calls: make(map[mcp.ID]*inbox)}
+func newChannel(at *site, l link, shared bool) *channel {
+	ch := &channel{up: at.up, at: at, link: l, shared: shared, done: make(chan struct{}), calls: make(map[mcp.ID]*inbox)}
 	ch.asks = newAsks(at.up, ch.askStray, ch.reply, nil)
 	return ch
+}
+
+// post sends a message that has no answer.
+func (ch *channel) post(ctx context.Context, m *mcp.Message, header http.Header) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, min(ch.up.timeout, oursTimeout), errTimeout)
+	defer cancel()
+	return ch.link.send(ctx, m, header)
 }
 
 // reply posts the answer to a stray.
@@ -142,30 +61,7 @@ func (ch *channel) reply(ctx context.Context, m *mcp.Message) error {
 	if err != nil {
 		return err
 	}
-	return ch.up.post(ctx, ch.at, ch.endpoint, headers.post, m.Bytes())
-}
-
-type channelEvents struct {
-	*sse.Reader
-	metered *meteredReader
-}
-
-// endpoint is where the messages of a session are to be posted. It must be of the
-// same origin as the stream: whoever can write into a stream must not direct our
-// credentials elsewhere.
-func (s *site) endpoint(uri string) (*url.URL, error) {
-	if len(uri) > maxEndpoint {
-		return nil, fault.New(fault.Unreachable, "upstream %q names an endpoint of more than %d bytes", s.up.rec.Alias, maxEndpoint)
-	}
-	to, err := s.url.Parse(uri)
-	if err != nil || to.User != nil || to.Host == "" {
-		return nil, fault.New(fault.Unreachable, "upstream %q names an endpoint that is not a URL", s.up.rec.Alias)
-	}
-	if !sameOrigin(s.url, to) {
-		return nil, fault.New(fault.Unreachable, "upstream %q names an endpoint on another server", s.up.rec.Alias).
-			WithHint("the endpoint must have the scheme, host and port of the registered URL")
-	}
-	return to, nil
+	return ch.post(ctx, m, headers.post)
 }
 
 func (ch *channel) broken() bool {
@@ -180,25 +76,10 @@ func (ch *channel) broken() bool {
 // close ends the stream; its reader ends soon after.
 func (ch *channel) close() { ch.stop() }
 
-// run reads the stream to its end.
-func (ch *channel) run(b *body, events *channelEvents) {
-	defer ch.asks.end() // after done: a client that is told takes its time
-	defer close(ch.done)
-	defer ch.stop()
-	defer b.close()
-	for {
-		e, err := events.Next()
-		if err != nil {
-			ch.up.log.Debug("stream of an HTTP+SSE session ended", "error", err)
-			return
-		}
-		if len(e.Data) > 0 && (e.Name == "" || e.Name == "message") {
-			if err := ch.take(e.Data); err != nil {
-				ch.up.complain("upstream sent something that is not a message", "error", clean(err.Error()), "cut", events.metered.cut)
-			}
-		}
-		events.metered.settle()
-	}
+// end is called once, by who has read the stream, when nothing more can come.
+func (ch *channel) end() {
+	close(ch.done)
+	ch.asks.end() // after done: a client that is told takes its time
 }
 
 // errUnasked is an answer that nobody waits for, nor has waited for.
@@ -208,18 +89,24 @@ var errUnasked = errors.New("an answer to what was not asked")
 func (ch *channel) take(data []byte) error {
 	list, err := parse(data)
 	for _, m := range list {
-		if m.Method() == mcp.Cancelled {
-			ch.asks.withdrawn(m)
-		}
-		switch taken := ch.dispatch(m); {
-		case taken:
-		case m.Kind() == mcp.KindRequest:
-			ch.asks.take(context.Background(), m)
-		default:
+		if !ch.accept(m) {
 			err = errUnasked
 		}
 	}
 	return err
+}
+
+// accept hands on one message. It reports false for an answer to nothing.
+func (ch *channel) accept(m *mcp.Message) bool {
+	if m.Method() == mcp.Cancelled {
+		ch.asks.withdrawn(m)
+	}
+	taken := ch.dispatch(m)
+	if !taken && m.Kind() == mcp.KindRequest {
+		ch.asks.take(context.Background(), m)
+		return true
+	}
+	return taken
 }
 
 // dispatch hands one message to whom it concerns. The stream does not say which
@@ -250,7 +137,7 @@ func (ch *channel) dispatch(m *mcp.Message) (taken bool) {
 		}
 	case ch.shared && m.Method() == mcp.LogMessage:
 		level, _ := mcp.Text(mcp.Field(m.Params(), "level"))
-		for _, in := range ch.order {
+		for in := ch.order.oldest; in != nil; in = in.newer {
 			if in.level > 0 && mcp.Severity(level) >= in.level {
 				ch.put(in, m)
 			}
@@ -259,8 +146,8 @@ func (ch *channel) dispatch(m *mcp.Message) (taken bool) {
 		return m.Kind() != mcp.KindRequest
 	case listensTo(m) && len(ch.listeners) > 0:
 		ch.put(ch.listeners[len(ch.listeners)-1], m)
-	case len(ch.order) > 0:
-		ch.put(ch.order[0], m)
+	case ch.order.oldest != nil:
+		ch.put(ch.order.oldest, m)
 	case m.Kind() == mcp.KindRequest:
 		return false
 	case len(ch.listeners) > 0:
@@ -301,8 +188,8 @@ func progressOf(m *mcp.Message) mcp.ID {
 // none was given up that it could be for. It is called with ch.mu held.
 func (ch *channel) answered(m *mcp.Message) bool {
 	in := ch.calls[m.ID().Number()]
-	if in == nil && m.ID() == "" && len(ch.order) == 1 {
-		in = ch.order[0]
+	if in == nil && m.ID() == "" && ch.order.oldest == ch.order.newest {
+		in = ch.order.oldest
 	}
 	if in != nil {
 		in.answered = true
@@ -322,20 +209,38 @@ func (ch *channel) put(in *inbox, m *mcp.Message) {
 	}
 }
 
-// call posts the request of c and waits for its answer on the stream.
+// call sends the request of c and waits for its answer on the stream.
 func (ch *channel) call(ctx context.Context, c *call) (*mcp.Message, error) {
 	in := newInbox()
 	in.level = c.level
-	ch.mu.Lock()
-	ch.calls[c.id] = in
-	ch.order = append(ch.order, in)
-	ch.mu.Unlock()
+	return ch.exchange(ctx, c, in, func(m *mcp.Message) { c.take(ctx, m) })
+}
+
+// subscribe sends the subscriptions/listen that c is, and hands take what comes for it
+// until the upstream ends it, by an answer or a cancellation, which it gives.
+func (ch *channel) subscribe(ctx context.Context, c *call, take func(*mcp.Message)) (*mcp.Message, error) {
+	in := newInbox()
+	in.listens = true
+	return ch.exchange(ctx, c, in, take)
+}
+
+func (ch *channel) exchange(ctx context.Context, c *call, in *inbox, take func(*mcp.Message)) (*mcp.Message, error) {
+	ch.expect(c.id, in)
 	defer ch.forget(c.id, in)
-	answer, err := ch.submit(ctx, c)
-	if answer != nil || err != nil {
-		return answer, err
+	if err := ch.link.send(ctx, c.message, c.header); err != nil {
+		return nil, err
 	}
-	return ch.await(ctx, in, func(m *mcp.Message) { c.take(ctx, m) })
+	return ch.await(ctx, in, take)
+}
+
+// expect has what comes for the request of that id put into in, until forget.
+func (ch *channel) expect(id mcp.ID, in *inbox) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.calls[id] = in
+	if !in.listens {
+		ch.order.add(in)
+	}
 }
 
 func (ch *channel) forget(id mcp.ID, in *inbox) {
@@ -345,52 +250,9 @@ func (ch *channel) forget(id mcp.ID, in *inbox) {
 	if !in.answered {
 		ch.owed++
 	}
-	for i, other := range ch.order {
-		if other == in {
-			ch.order = append(ch.order[:i], ch.order[i+1:]...)
-			return
-		}
+	if !in.listens {
+		ch.order.remove(in)
 	}
-}
-
-// submit posts the request. Some servers of HTTP+SSE answer there and then.
-func (ch *channel) submit(ctx context.Context, c *call) (*mcp.Message, error) {
-	res, err := ch.up.send(ctx, &request{at: ch.at, method: http.MethodPost, url: ch.endpoint, header: c.header, body: c.body})
-	if err != nil {
-		return nil, err
-	}
-	if res.status < 300 && res.length <= 0 && !isMedia(res.header.Get("Content-Type"), "application/json") {
-		res.body.Close() // nothing to read that is worth waiting for
-		return nil, nil
-	}
-	b, err := openBody(ctx, ch.up.ups.o.Budget, res)
-	if err != nil {
-		return nil, err
-	}
-	defer b.close()
-	if res.status >= 300 {
-		return nil, readRefusal(ctx, b)
-	}
-	if b.form != formJSON {
-		_, err := b.all(ctx, maxRefusal)
-		return nil, err
-	}
-	return c.whole(ctx, b)
-}
-
-// subscribe sends the subscriptions/listen that c is, and hands take what comes for it
-// until the upstream ends it, by an answer or a cancellation, which it gives.
-func (ch *channel) subscribe(ctx context.Context, c *call, take func(*mcp.Message)) (*mcp.Message, error) {
-	in := newInbox()
-	in.listens = true
-	ch.mu.Lock()
-	ch.calls[c.id] = in
-	ch.mu.Unlock()
-	defer ch.forget(c.id, in)
-	if answer, err := ch.submit(ctx, c); answer != nil || err != nil {
-		return answer, err
-	}
-	return ch.await(ctx, in, take)
 }
 
 // listen hands the listener what comes outside calls, until ctx or the stream
@@ -404,12 +266,7 @@ func (ch *channel) listen(ctx context.Context, ask askFunc, take func(*mcp.Messa
 	defer func() {
 		ch.mu.Lock()
 		defer ch.mu.Unlock()
-		for i, other := range ch.listeners {
-			if other == in {
-				ch.listeners = append(ch.listeners[:i], ch.listeners[i+1:]...)
-				return
-			}
-		}
+		ch.listeners = slices.DeleteFunc(ch.listeners, func(other *inbox) bool { return other == in })
 	}()
 	_, err := ch.await(ctx, in, take)
 	return err

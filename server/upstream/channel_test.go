@@ -37,7 +37,7 @@ func TestStrayLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	if err := ch.readChild(process.NewLines(lines, MaxMessage), lines, &child{slot: sl}); err != io.EOF {
 		t.Errorf("reading ended with %v", err)
 	}
-	if len(in.answer) != 1 {
+	if in.answer == nil {
 		t.Error("the answer behind them was not read")
 	}
 	if kept, _ := sl.log.Lines(10000); len(kept) == 0 || len(kept) > 4*strayLines {
@@ -52,7 +52,7 @@ func TestAnUpstreamCannotFillTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	ch, in := &channel{up: up}, newInbox()
-	for range 1000 {
+	for range inboxSize + 1000 {
 		ch.put(in, mcp.Notification(mcp.LogMessage, nil))
 	}
 	if n := strings.Count(log.String(), "reader is slow"); n == 0 || n > 20 {
@@ -68,10 +68,12 @@ func TestWhatWaitsForASlowReaderIsNoMoreThanOneLargestMessage(t *testing.T) {
 			t.Errorf("message %d was taken: %v, want %v", i+1, !want, want)
 		}
 	}
-	in.hand(<-in.messages, func(m *mcp.Message) {
-		if in.put(m) {
+	first := true
+	in.hand(func(m *mcp.Message) {
+		if first && in.put(m) {
 			t.Error("a message that is being handed on counts no more")
 		}
+		first = false
 	})
 	if !in.put(m) {
 		t.Error("there is no room for a message after another was handed on")
@@ -108,5 +110,25 @@ func TestAFullProcessIsNoReasonToRaiseItsPool(t *testing.T) {
 		if f := fault.As(up.gate.full("up", 0)); strings.Contains(f.Hint, "--pool-size") != want {
 			t.Errorf("%s: %s", transport, f.Hint)
 		}
+	}
+}
+
+func TestWhatBelongsToNoCallGoesToTheOldestThatIsLeft(t *testing.T) {
+	ch := &channel{calls: make(map[mcp.ID]*inbox)}
+	all := map[mcp.ID]*inbox{"1": newInbox(), "2": newInbox(), "3": newInbox(), "4": newInbox()}
+	for _, id := range []mcp.ID{"1", "2", "3", "4"} {
+		ch.expect(id, all[id])
+	}
+	for _, step := range []struct{ ends, hears mcp.ID }{{"2", "1"}, {"1", "3"}, {"4", "3"}} {
+		ch.forget(step.ends, all[step.ends])
+		ch.accept(mcp.Notification(mcp.LogMessage, nil))
+		heard := 0
+		all[step.hears].hand(func(*mcp.Message) { heard++ })
+		if heard != 1 {
+			t.Errorf("after call %s has ended, call %s heard %d messages", step.ends, step.hears, heard)
+		}
+	}
+	if ch.accept(mcp.Failed("", &mcp.Error{Code: mcp.CodeInternal})); all["3"].answer == nil {
+		t.Error("an error without an id did not go to the only call")
 	}
 }

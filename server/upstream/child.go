@@ -9,7 +9,6 @@ import (
 	"hash/fnv"
 	"io"
 	"net/http"
-	"net/url"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -20,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 // Defaults of stdio upstreams.
@@ -137,8 +137,9 @@ func errNotHeld(name string) *fault.Error {
 // detailClaim marks an errNotHeld, also on its way between nodes.
 const detailClaim = "claim"
 
-// A child is one process.
+// A child is one process, and the link to it.
 type child struct {
+	of     *children
 	slot   *slot
 	hold   atomic.Pointer[hold]
 	proc   *process.Process
@@ -176,18 +177,17 @@ type slot struct {
 	health health // of whatever runs
 }
 
-// children are the processes of this node and the carrier that leads to them.
+// children are the processes of this node.
 type children struct {
 	ups  *Upstreams
 	kick chan struct{} // holds one: look at the claims
 
 	leaving atomic.Bool // nothing is started any more
 
-	mu     sync.Mutex
-	slots  map[string]*slot // by claim
-	byID   map[string]*child
-	kept   map[string]bool // claims that have a keeper
-	lastID uint64
+	mu    sync.Mutex
+	slots map[string]*slot // by claim
+	alive map[*child]bool
+	kept  map[string]bool // claims that have a keeper
 
 	programs map[string]*program // by the name of their command
 }
@@ -195,7 +195,7 @@ type children struct {
 func newChildren(u *Upstreams) *children {
 	return &children{
 		ups: u, kick: make(chan struct{}, 1),
-		slots: make(map[string]*slot), byID: make(map[string]*child), kept: make(map[string]bool), programs: make(map[string]*program),
+		slots: make(map[string]*slot), alive: make(map[*child]bool), kept: make(map[string]bool), programs: make(map[string]*program),
 	}
 }
 
@@ -210,26 +210,17 @@ func (cs *children) slot(name string) *slot {
 	return sl
 }
 
-// send writes one message to a process: it is the carrier of stdio upstreams,
-// whose URLs name processes. Nothing is written without the claim.
-func (cs *children) send(ctx context.Context, r *request) (*response, error) {
-	cs.mu.Lock()
-	c := cs.byID[r.url.Opaque]
-	cs.mu.Unlock()
-	if c == nil {
-		return nil, &notSentError{process.ErrEnded}
-	}
-	if !cs.holds(c) {
+// send writes one message to the process. Nothing is written without the claim.
+func (c *child) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
+	if !c.of.holds(c) {
 		c.proc.Kill("this node has lost its claim")
-		return nil, &notSentError{errNotHeld(c.slot.name)}
+		return &notSentError{errNotHeld(c.slot.name)}
 	}
-	if err := c.proc.Send(ctx, r.body); err != nil {
-		if process.NotSent(err) {
-			return nil, &notSentError{err}
-		}
-		return nil, err
+	err := c.proc.Send(ctx, m.Bytes())
+	if process.NotSent(err) {
+		return &notSentError{err}
 	}
-	return &response{status: http.StatusAccepted, body: http.NoBody}, nil
+	return err
 }
 
 // holds reports whether this node holds at this moment what a process runs under.
@@ -290,7 +281,7 @@ func (up *upstream) greetChild(ctx context.Context, k key, claim string, c *Call
 		return nil, nil, err
 	}
 	ch.patience = up.patience(ran)
-	st, err := up.greet(ctx, c, ch)
+	st, err := up.greet(ctx, c, ch, started)
 	if err != nil {
 		return nil, nil, up.notGreeted(ctx, ch, started, claim, err)
 	}
@@ -358,16 +349,15 @@ func (up *upstream) startChild(k key, name string, sl *slot, command process.Com
 	if err != nil {
 		return nil, nil, up.notStarted(sl, err)
 	}
-	c := &child{slot: sl, proc: proc}
+	c := &child{of: up.ups.children, slot: sl, proc: proc}
 	c.hold.Store(&hold{name, token})
-	ch := up.ups.children.adopt(up, c, first)
-	if ch == nil { // the claim is being given away: this process has seen nothing
+	if !up.ups.children.adopt(up, c, first) { // the claim is being given away: this process has seen nothing
 		proc.Kill("its claim is given away")
 		<-proc.Done()
 		proc.Close()
 		return nil, nil, errNotHeld(name)
 	}
-	ch.proc, ch.shared = proc, k.mode == modeShared
+	ch := newChannel(up.sites.all[0], c, k.mode == modeShared)
 	living, stop := context.WithCancel(context.Background())
 	ch.stop = func() { c.ending.Store(true); stop() }
 	context.AfterFunc(living, proc.Stop)
@@ -381,14 +371,14 @@ func (up *upstream) startChild(k key, name string, sl *slot, command process.Com
 	return ch, c, nil
 }
 
-// adopt makes a process that was just started the one of its slot and gives it a
-// name for its carrier. It is nil if the slot was barred meanwhile.
-func (cs *children) adopt(up *upstream, c *child, first bool) *channel {
+// adopt makes a process that was just started the one of its slot. It reports false if the
+// slot was barred meanwhile.
+func (cs *children) adopt(up *upstream, c *child, first bool) bool {
 	sl := c.slot
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.barred {
-		return nil
+		return false
 	}
 	sl.child, sl.begun, sl.warm = c, time.Now(), nil
 	if sl.start != nil {
@@ -399,11 +389,9 @@ func (cs *children) adopt(up *upstream, c *child, first bool) *channel {
 		up.metrics.restarted()
 	}
 	cs.mu.Lock()
-	cs.lastID++
-	id := strconv.FormatUint(cs.lastID, 10)
-	cs.byID[id] = c
-	cs.mu.Unlock()
-	return newChannel(up.sites.all[0], &url.URL{Scheme: record.TransportStdio, Opaque: id})
+	defer cs.mu.Unlock()
+	cs.alive[c] = true
+	return true
 }
 
 // bar has nothing started in the slot, or allows it again. It gives the process
@@ -526,8 +514,7 @@ func (sl *slot) lastEnd() string {
 
 // runChild reads what the process writes until it ends.
 func (ch *channel) runChild(ctx context.Context, c *child) {
-	defer ch.asks.end() // after done: a client that is told takes its time
-	defer close(ch.done)
+	defer ch.end()
 	m := &meter{budget: ch.up.ups.o.Budget}
 	defer m.giveBack()
 	metered := &meteredReader{ctx: ctx, from: c.proc, meter: m, lasting: true}
@@ -601,7 +588,7 @@ func (s *strays) skip(line []byte) {
 func (cs *children) ended(ch *channel, c *child) {
 	c.slot.gone(c)
 	cs.mu.Lock()
-	delete(cs.byID, ch.endpoint.Opaque)
+	delete(cs.alive, c)
 	cs.mu.Unlock()
 	log := ch.up.log.Info
 	if !c.ending.Load() {
@@ -616,7 +603,7 @@ func (cs *children) ended(ch *channel, c *child) {
 func (cs *children) killFenced() {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
-	for _, c := range cs.byID {
+	for c := range cs.alive {
 		if !cs.holds(c) {
 			c.ending.Store(true)
 			c.proc.Kill("this node has lost its claim")

@@ -95,7 +95,7 @@ func FuzzAnswer(f *testing.F) {
 
 // onlyOnce is exchange without resuming: the same answer would come again.
 func onlyOnce(ctx context.Context, c *call) (*mcp.Message, error) {
-	res, err := c.up.send(ctx, &request{at: c.at, method: http.MethodPost, url: c.to, header: c.header, body: c.body})
+	res, err := c.up.send(ctx, &request{at: c.at, method: http.MethodPost, url: c.to, header: c.header, body: c.message.Bytes()})
 	if err != nil {
 		return nil, err
 	}

@@ -18,13 +18,13 @@ import (
 // A process that refuses the one is asked for the other, and so is one that has read it and
 // stays silent. After one that ended, the next is greeted the other way, unless the one before
 // had taken initialize.
-func (up *upstream) greet(ctx context.Context, c *Caller, ch *channel) (*state, error) {
+func (up *upstream) greet(ctx context.Context, c *Caller, ch *channel, started *child) (*state, error) {
 	known := up.era.Load()
 	modern := up.discovers.Load()
 	if known != nil {
 		modern = known.modern
 	}
-	st, err := up.greetEither(ctx, c, ch, modern, known == nil)
+	st, err := up.greetEither(ctx, c, ch, started, modern, known == nil)
 	if err != nil && ctx.Err() == nil && (known == nil || known.modern) {
 		up.era.Store(nil)
 		up.discovers.Store(!modern)
@@ -35,7 +35,7 @@ func (up *upstream) greet(ctx context.Context, c *Caller, ch *channel) (*state, 
 // greetEither greets a process in one way, and in the other, too, if it refuses that, or if
 // it is doubted and says nothing for handshakeLimit. One that has not read the first greeting
 // is still being installed, and might end at a second one.
-func (up *upstream) greetEither(ctx context.Context, c *Caller, ch *channel, modern, doubted bool) (*state, error) {
+func (up *upstream) greetEither(ctx context.Context, c *Caller, ch *channel, started *child, modern, doubted bool) (*state, error) {
 	type greeting struct {
 		modern bool
 		state  *state
@@ -70,7 +70,7 @@ func (up *upstream) greetEither(ctx context.Context, c *Caller, ch *channel, mod
 				ask(!modern)
 			}
 		case <-silence.C:
-			if doubted && !both && ch.proc.HasRead() {
+			if doubted && !both && started.proc.HasRead() {
 				both = true
 				ask(!modern)
 			}

@@ -37,7 +37,7 @@ func (up *upstream) handshake(ctx context.Context, c *Caller, at *site) (*state,
 
 // handshakeOver opens a session that is a connection of its own.
 func (up *upstream) handshakeOver(ctx context.Context, c *Caller, at *site) (*state, error) {
-	ch, err := up.openChannel(ctx, c, at)
+	ch, err := at.openSSE(ctx, up.sharedWith(c))
 	if err != nil {
 		return nil, err
 	}

@@ -2,82 +2,126 @@ package upstream
 
 import (
 	"context"
-	"sync/atomic"
+	"sync"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 const (
-	inboxSize  = 64         // messages that wait for one call or listener
+	inboxSize  = 4096       // messages that wait for one call or listener: more than one read brings
 	inboxBytes = MaxMessage // of them together, and of the one that is being handed on
 )
 
 // An inbox is what waits for one call or listener: others than the answer, of which
 // what does not fit is dropped, and the answer. The channel puts, one goroutine takes.
 type inbox struct {
-	messages chan *mcp.Message
-	held     atomic.Int64      // bytes
-	answer   chan *mcp.Message // holds one
-	level    int               // severity of the log messages that are wanted; 0: none
-	listens  bool              // to a subscription
-	ask      askFunc           // the client of a listener; nil: it answers nothing
-	answered bool              // guarded by the channel's mu
+	level   int           // severity of the log messages that are wanted; 0: none
+	listens bool          // to a subscription
+	ask     askFunc       // the client of a listener; nil: it answers nothing
+	filled  chan struct{} // holds one: something was put
+
+	// The channel's mu guards these.
+	answered     bool
+	older, newer *inbox
+
+	mu       sync.Mutex
+	messages []*mcp.Message
+	held     int // bytes
+	answer   *mcp.Message
 }
 
-func newInbox() *inbox {
-	return &inbox{messages: make(chan *mcp.Message, inboxSize), answer: make(chan *mcp.Message, 1)}
-}
+func newInbox() *inbox { return &inbox{filled: make(chan struct{}, 1)} }
 
 // put reports whether there was room for m. For one message there always is.
 func (in *inbox) put(m *mcp.Message) bool {
-	size := int64(len(m.Bytes()))
-	if held := in.held.Load(); held > 0 && held+size > inboxBytes {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	size := len(m.Bytes())
+	if len(in.messages) >= inboxSize || in.held > 0 && in.held+size > inboxBytes {
 		return false
 	}
-	in.held.Add(size)
-	select {
-	case in.messages <- m:
-		return true
-	default:
-		in.held.Add(-size)
-		return false
-	}
+	in.messages, in.held = append(in.messages, m), in.held+size
+	in.wake()
+	return true
 }
 
-// end gives the last message that an inbox waits for.
+// end gives the last message that an inbox waits for. A second one is dropped.
 func (in *inbox) end(m *mcp.Message) {
-	select {
-	case in.answer <- m:
-	default: // a second answer
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.answer == nil {
+		in.answer = m
+		in.wake()
 	}
 }
 
-// hand gives take one of the messages.
-func (in *inbox) hand(m *mcp.Message, take func(*mcp.Message)) {
-	take(m)
-	in.held.Add(-int64(len(m.Bytes())))
+func (in *inbox) wake() {
+	select {
+	case in.filled <- struct{}{}:
+	default:
+	}
+}
+
+// hand gives take the messages that wait, and returns the answer if it is behind them.
+func (in *inbox) hand(take func(*mcp.Message)) *mcp.Message {
+	in.mu.Lock()
+	messages, answer := in.messages, in.answer
+	in.messages = nil
+	in.mu.Unlock()
+	for i, m := range messages {
+		take(m)
+		messages[i] = nil
+		in.mu.Lock()
+		in.held -= len(m.Bytes())
+		in.mu.Unlock()
+	}
+	return answer
 }
 
 // await hands on what comes into in until the answer, which it gives: also if the
 // stream has ended behind it.
 func (ch *channel) await(ctx context.Context, in *inbox, take func(*mcp.Message)) (*mcp.Message, error) {
-	done := ch.done
 	for {
+		var err error
 		select {
-		case m := <-in.messages:
-			in.hand(m, take)
-		case m := <-in.answer:
-			for len(in.messages) > 0 { // they came before it
-				in.hand(<-in.messages, take)
-			}
-			return m, nil
-		case <-done:
-			if len(in.answer) == 0 {
-				return nil, errChannelBroken
-			}
-			done = nil
+		case <-in.filled:
+		case <-ch.done:
+			err = errChannelBroken
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
+		if answer := in.hand(take); answer != nil {
+			return answer, nil
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
+}
+
+// inboxes are those of the calls of a channel, in the order in which they began. Adding and
+// removing one costs the same however many there are.
+type inboxes struct{ oldest, newest *inbox }
+
+func (l *inboxes) add(in *inbox) {
+	if in.older = l.newest; in.older == nil {
+		l.oldest = in
+	} else {
+		in.older.newer = in
+	}
+	l.newest = in
+}
+
+func (l *inboxes) remove(in *inbox) {
+	if in.older == nil {
+		l.oldest = in.newer
+	} else {
+		in.older.newer = in.newer
+	}
+	if in.newer == nil {
+		l.newest = in.older
+	} else {
+		in.newer.older = in.older
+	}
+	in.older, in.newer = nil, nil
 }

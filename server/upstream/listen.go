@@ -315,7 +315,7 @@ func (l *listener) modern(ctx context.Context, p *path) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	res, err := p.up.send(ctx, &request{at: c.at, method: http.MethodPost, url: c.to, header: c.header, body: c.body, again: true})
+	res, err := p.up.send(ctx, &request{at: c.at, method: http.MethodPost, url: c.to, header: c.header, body: c.message.Bytes(), again: true})
 	if err != nil {
 		return err
 	}

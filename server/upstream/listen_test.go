@@ -741,3 +741,16 @@ func TestListenerHearsAnOldSession(t *testing.T) {
 		stop()
 	})
 }
+
+func TestAnOldServerMayAnswerInThePost(t *testing.T) {
+	overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+		s.script("tools/call", func(h *hit) {
+			post := h.ResponseWriter.(*onStream).ResponseWriter
+			fmt.Fprintf(post, `[{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"info"}},%s]`, mcp.Answer(h.m.ID(), nil).Bytes())
+		})
+		got := new(sink)
+		if answer, err := b.request(user("a"), "tools/call", `{"name":"t"}`, got); err != nil || answer.Kind() != mcp.KindResult || len(got.messages) != 1 {
+			b.Errorf("%v, %v after %d notifications", answer, err, len(got.messages))
+		}
+	})
+}

@@ -100,6 +100,14 @@ func (p *path) site() *site {
 	return p.at
 }
 
+// channel is what the requests of the path go over; nil: each is an exchange of HTTP.
+func (p *path) channel() *channel {
+	if p.state == nil {
+		return nil
+	}
+	return p.state.channel
+}
+
 // modern reports whether requests are those of the modern era. A process that speaks
 // it has a session here all the same: the process itself.
 func (p *path) modern() bool { return p.state == nil || p.state.version.Modern() }
@@ -347,11 +355,10 @@ func (up *upstream) notifyIn(ctx context.Context, st *state, m *mcp.Message) err
 	if err != nil {
 		return err
 	}
-	to := st.at.url
 	if st.channel != nil {
-		to = st.channel.endpoint
+		return st.channel.post(ctx, m, headers.post)
 	}
-	return up.post(ctx, st.at, to, headers.post, m.Bytes())
+	return up.post(ctx, st.at, st.at.url, headers.post, m.Bytes())
 }
 
 // openFor is Open behind the gate.

@@ -38,7 +38,7 @@ type state struct {
 	version mcp.Version
 	id      string   // Mcp-Session-Id; "" if the upstream gave none
 	result  []byte   // raw result of initialize, or what stands for it; nil if the session was begun elsewhere
-	channel *channel // HTTP+SSE and child processes only
+	channel *channel // nil: the session is no connection
 
 	cached atomic.Pointer[headerSet]
 }

@@ -21,12 +21,12 @@ import (
 const ReturnAfter = 30 * time.Second
 
 // A site is one URL of an upstream, as this node sees it. Processes of a stdio
-// upstream have a site together, which stands for nothing but their carrier.
+// upstream have a site together, which stands for nothing.
 type site struct {
 	up      *upstream
 	number  uint8    // in the order of the record
 	url     *url.URL // nil: stdio
-	carrier carrier
+	carrier carrier  // nil: it is not reached over HTTP
 	health  health
 
 	own *state // the session that probes go over; of the goroutine that probes
@@ -121,7 +121,6 @@ func (s *site) name() string {
 // that are not clear before they are read: see refused.
 func (s *site) judge(ctx context.Context, res *response, err error) {
 	switch {
-	case s.url == nil:
 	case err == nil && absent(res.status):
 		s.failed(fmt.Sprintf("it answers HTTP %d", res.status))
 	case err == nil && !unclear(res.status):
@@ -152,7 +151,7 @@ func unclear(status int) bool {
 // proves nothing: it may be for what one caller has sent, for a session that has ended, or
 // for something that the server does not offer. Only a probe that gets it tells; see probed.
 func (s *site) refused(r *refusal) {
-	if s != nil && s.url != nil && unclear(r.status) && r.failure != nil {
+	if s != nil && unclear(r.status) && r.failure != nil {
 		s.lives()
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
+const maxAside = 64 // updates that wait for one subscriber
+
 // A subscriber has a legacy upstream session tell of the resources that one listener
 // wants to hear of.
 //
@@ -34,7 +36,7 @@ type subscriber struct {
 
 // subscribe makes a legacy upstream send updates of what l wants until undo is called.
 func (l *listener) subscribe(ctx context.Context, p *path) (undo func()) {
-	s := &subscriber{l: l, caller: l.caller, p: p, held: make(map[string]bool), aside: make(chan *mcp.Message, inboxSize)}
+	s := &subscriber{l: l, caller: l.caller, p: p, held: make(map[string]bool), aside: make(chan *mcp.Message, maxAside)}
 	s.want(ctx, l.watch.URIs)
 	l.silent = p.session.silent(l.watch.URIs, p.state)
 	following, stop := context.WithCancel(ctx)

@@ -86,7 +86,7 @@ func newUpstream(u *Upstreams, rec record.Upstream) (*upstream, error) {
 		// The size of its pool is how many processes it has; calls share them.
 		up.gate = newGate(record.Pool{KeepAlive: rec.Pool.KeepAlive, Timeout: rec.Pool.Timeout})
 		up.gate.hint = "try again: the processes of the upstream are slow, or hang"
-		up.sites = &sites{all: []*site{{up: up, carrier: u.children}}}
+		up.sites = &sites{all: []*site{{up: up}}}
 		return up, nil
 	}
 	var err error

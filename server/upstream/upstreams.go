@@ -191,6 +191,29 @@ func (u *Upstreams) Run(ctx context.Context) error {
 	}
 }
 
+// own runs a reader that Run waits for; false if nothing may be begun any more.
+func (u *Upstreams) own(reader func()) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.closed {
+		return false
+	}
+	u.readers.Go(func() { u.contained(reader) })
+	return true
+}
+
+// contained runs f: what an upstream sends may bring f down, and nothing else.
+func (u *Upstreams) contained(f func()) {
+	if err := supervise.Contain(func() error { f(); return nil }); err != nil {
+		u.panicked(err)
+	}
+}
+
+func (u *Upstreams) panicked(err error) {
+	u.o.Metrics.panics.Inc()
+	u.o.Logger.Error("serving an upstream panicked", "error", err)
+}
+
 // marked is the params of a first request to an upstream, with the mark of this cluster.
 func (u *Upstreams) marked(params []byte) []byte {
 	if u.o.Mark == nil {
@@ -232,6 +255,8 @@ func (u *Upstreams) close() {
 	}
 	u.readers.Wait()
 }
+
+var errStopping = fault.New(fault.Unavailable, "this node is stopping")
 
 // stopped reports whether nothing may be begun any more.
 func (u *Upstreams) stopped() bool {
@@ -279,7 +304,7 @@ func (u *Upstreams) find(alias string) (*upstream, error) {
 	up, closed := u.byAlias[alias], u.closed
 	u.mu.Unlock()
 	if closed {
-		return nil, fault.New(fault.Unavailable, "this node is stopping")
+		return nil, errStopping
 	}
 	if up != nil && up.rec.Revision == rec.Revision && up.rec.URL == rec.URL {
 		return up, nil

@@ -1,0 +1,173 @@
+package upstream
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+const maxEndpoint = 4 << 10 // bytes of the URI in an endpoint event
+
+// An sseLink is a session of HTTP+SSE (2024-11-05): messages are posted to an endpoint that
+// its stream has named.
+type sseLink struct {
+	ch       *channel
+	endpoint *url.URL
+	body     *body
+	events   *sse.Reader
+	metered  *meteredReader
+}
+
+// openSSE opens the stream of a session, and waits for its endpoint.
+func (s *site) openSSE(ctx context.Context, shared bool) (*channel, error) {
+	headers, err := s.up.headers(ctx, nil)
+	if err != nil {
+		return nil, err
+	}
+	// The stream outlives the call that opens it; until it stands it does not.
+	living, stop := context.WithCancel(context.WithoutCancel(ctx))
+	unhook := context.AfterFunc(ctx, stop)
+	l, err := s.connectSSE(living, headers.get)
+	if !unhook() && err == nil {
+		l.body.close()
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		stop()
+		return nil, err
+	}
+	l.ch = newChannel(s, l, shared)
+	l.ch.stop = stop
+	if !s.up.ups.own(l.run) {
+		stop()
+		l.body.close()
+		return nil, errStopping
+	}
+	return l.ch, nil
+}
+
+func (s *site) connectSSE(ctx context.Context, header http.Header) (*sseLink, error) {
+	waiting, cancel := context.WithTimeoutCause(ctx, handshakeLimit, errTimeout)
+	defer cancel()
+	opened, stop := context.WithCancelCause(ctx)
+	unhook := context.AfterFunc(waiting, func() { stop(context.Cause(waiting)) })
+	defer unhook()
+	res, err := s.up.send(opened, &request{at: s, method: http.MethodGet, url: s.url, header: header})
+	if err != nil {
+		return nil, err
+	}
+	l := new(sseLink)
+	if l.body, err = openStream(opened, s.up.ups.o.Budget, res); err != nil {
+		return nil, err
+	}
+	l.events, l.metered = l.body.events(ctx)
+	l.metered.lasting = true
+	for err == nil && l.endpoint == nil {
+		var e sse.Event
+		if e, err = l.events.Next(); err == nil && e.Name == "endpoint" {
+			l.endpoint, err = s.endpoint(string(e.Data))
+		}
+		l.metered.settle()
+	}
+	if err != nil {
+		l.body.close()
+		return nil, err
+	}
+	return l, nil
+}
+
+// endpoint is where the messages of a session are to be posted. It must be of the
+// same origin as the stream: whoever can write into a stream must not direct our
+// credentials elsewhere.
+func (s *site) endpoint(uri string) (*url.URL, error) {
+	if len(uri) > maxEndpoint {
+		return nil, fault.New(fault.Unreachable, "upstream %q names an endpoint of more than %d bytes", s.up.rec.Alias, maxEndpoint)
+	}
+	to, err := s.url.Parse(uri)
+	if err != nil || to.User != nil || to.Host == "" {
+		return nil, fault.New(fault.Unreachable, "upstream %q names an endpoint that is not a URL", s.up.rec.Alias)
+	}
+	if !sameOrigin(s.url, to) {
+		return nil, fault.New(fault.Unreachable, "upstream %q names an endpoint on another server", s.up.rec.Alias).
+			WithHint("the endpoint must have the scheme, host and port of the registered URL")
+	}
+	return to, nil
+}
+
+// run reads the stream to its end.
+func (l *sseLink) run() {
+	ch := l.ch
+	defer ch.end()
+	defer ch.stop()
+	defer l.body.close()
+	for {
+		e, err := l.events.Next()
+		if err != nil {
+			ch.up.log.Debug("stream of an HTTP+SSE session ended", "error", err)
+			return
+		}
+		if len(e.Data) > 0 && (e.Name == "" || e.Name == "message") {
+			if err := ch.take(e.Data); err != nil {
+				ch.up.complain("upstream sent something that is not a message", "error", clean(err.Error()), "cut", l.metered.cut)
+			}
+		}
+		l.metered.settle()
+	}
+}
+
+// send posts m. Some servers answer a request there and then: that goes to the channel as if it
+// had come on the stream.
+func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header) error {
+	up := l.ch.up
+	if m.Kind() != mcp.KindRequest {
+		return up.post(ctx, l.ch.at, l.endpoint, header, m.Bytes())
+	}
+	res, err := up.send(ctx, &request{at: l.ch.at, method: http.MethodPost, url: l.endpoint, header: header, body: m.Bytes()})
+	if err != nil {
+		return err
+	}
+	if res.status < 300 && res.length <= 0 && !isMedia(res.header.Get("Content-Type"), "application/json") {
+		res.body.Close() // nothing to read that is worth waiting for
+		return nil
+	}
+	b, err := openBody(ctx, up.ups.o.Budget, res)
+	if err != nil {
+		return err
+	}
+	defer b.close()
+	switch {
+	case res.status >= 300:
+		return readRefusal(ctx, b)
+	case b.form == formJSON:
+		return l.answered(ctx, m.ID(), b)
+	default:
+		_, err := b.all(ctx, maxRefusal)
+		return err
+	}
+}
+
+// answered hands the channel what the POST of a request has brought, the answer last.
+func (l *sseLink) answered(ctx context.Context, id mcp.ID, b *body) error {
+	data, err := b.all(ctx, MaxMessage)
+	if err != nil {
+		return err
+	}
+	list, err := parse(data)
+	if err != nil {
+		return err
+	}
+	for _, m := range list {
+		if m.Kind() == mcp.KindRequest || m.Kind() == mcp.KindNotification {
+			l.ch.accept(m)
+		}
+	}
+	answer, err := pick(list, id)
+	if err == nil {
+		l.ch.accept(answer.WithID(id))
+	}
+	return err
+}
