@@ -180,6 +180,11 @@ bench-front: build ## the MCP front against nginx and ToolHive vMCP, one JSON li
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench front
 
+.PHONY: bench-pipes
+bench-pipes: build ## messages a second over TCP, TLS and WebSocket, and a change to 100,000 subscriptions, one JSON line each
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench pipes -duration 10s
+
 .PHONY: bench-durability
 bench-durability: build ## archive, snapshots and recovery, side by side with etcd's, one JSON line each; SESSIONS=1000000
 	cd test/bench && $(GO) build -o ../../bin/bench .

@@ -29,6 +29,8 @@ type Config struct {
 	AdminTLS *tls.Config  // nil: plain text, for loopback or behind a proxy
 	MCP      net.Listener // of the MCP front
 	MCPTLS   *tls.Config  // nil: plain text, for loopback or behind a proxy
+	TCP      net.Listener // of MCP over TCP; nil: there is none
+	TCPTLS   *tls.Config  // as MCPTLS
 
 	Auth        auth.Options    // who may call, and the root keys of the cluster
 	Gateway     Gateway         // the message plane

@@ -27,11 +27,19 @@ const unknownDescriptors = 10_240
 // tellPause is between two warnings that a port is full.
 const tellPause = time.Minute
 
+// A share is how many connections some ports may have together.
+type share struct {
+	limit int64
+	open  atomic.Int64
+}
+
+// newShare is so many percent of the descriptors.
+func newShare(percent int64) *share { return &share{limit: descriptors(os.ReadFile) * percent / 100} }
+
 // A boundedListener closes at once what it accepts beyond its limit, and whom the firewall keeps out.
 type boundedListener struct {
 	net.Listener
-	limit  int64
-	open   atomic.Int64
+	*share
 	admits func(net.Conn) bool // of the firewall; nil: everybody
 	log    *slog.Logger
 	told   time.Time // of the goroutine that accepts
@@ -40,9 +48,9 @@ type boundedListener struct {
 	conns map[*countedConn]struct{} // that are open
 }
 
-// bounded is l with a limit of share percent of the descriptors, behind the firewall.
-func (s *Server) bounded(l net.Listener, share int64) net.Listener {
-	b := &boundedListener{Listener: l, limit: descriptors(os.ReadFile) * share / 100, admits: s.firewall.Admits, log: s.log}
+// bounded is l within a share of the descriptors, behind the firewall.
+func (s *Server) bounded(l net.Listener, of *share) net.Listener {
+	b := &boundedListener{Listener: l, share: of, admits: s.firewall.Admits, log: s.log}
 	s.firewall.Watch(b.recheck)
 	return b
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
-	l := &boundedListener{Listener: listen(t), limit: 1, log: slog.New(slog.DiscardHandler)}
+	l := &boundedListener{Listener: listen(t), share: &share{limit: 1}, log: slog.New(slog.DiscardHandler)}
 	defer l.Close()
 	accepted := make(chan net.Conn)
 	go func() {
@@ -48,7 +48,7 @@ func TestAFullPortRefusesConnectionsUntilOneEnds(t *testing.T) {
 
 func TestAChangeOfTheFirewallClosesOpenConnections(t *testing.T) {
 	var closed atomic.Bool
-	l := &boundedListener{Listener: listen(t), limit: 10, admits: func(net.Conn) bool { return !closed.Load() }, log: slog.New(slog.DiscardHandler)}
+	l := &boundedListener{Listener: listen(t), share: &share{limit: 10}, admits: func(net.Conn) bool { return !closed.Load() }, log: slog.New(slog.DiscardHandler)}
 	defer l.Close()
 	accepted := make(chan net.Conn, 1)
 	go func() { // ends with l

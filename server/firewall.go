@@ -13,7 +13,7 @@ func (s *Server) buildFirewall(ctx context.Context) {
 		Node:       s.c.Node.Node,
 		Replica:    s.node,
 		Peers:      s.node,
-		Ports:      firewall.Ports{MCP: portOf(s.c.MCP), Admin: portOf(s.c.Admin), Peer: portOf(s.c.Node.Listener)},
+		Ports:      firewall.Ports{MCP: portOf(s.c.MCP), TCP: portOf(s.c.TCP), Admin: portOf(s.c.Admin), Peer: portOf(s.c.Node.Listener)},
 		File:       s.c.NftFile,
 		Raise:      s.node.Raise,
 		Clear:      s.node.Clear,
@@ -26,8 +26,11 @@ func (s *Server) buildFirewall(ctx context.Context) {
 	}
 }
 
-// portOf is the number of the port that l listens at; 0 if it is in memory.
+// portOf is the number of the port that l listens at; 0 if it is in memory, or nil.
 func portOf(l net.Listener) uint16 {
+	if l == nil {
+		return 0
+	}
 	tcp, ok := l.Addr().(*net.TCPAddr)
 	if !ok {
 		return 0

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/front"
@@ -25,6 +26,7 @@ type Gateway struct {
 	Proxies             auth.Proxies // in front of the ports for clients and administration
 	Requests            int          // of clients at once; 0: front.DefaultRequests
 	StreamsPerPrincipal int          // of one caller at once; 0: front.DefaultStreamsPerPrincipal
+	SSE                 bool         // clients may use HTTP+SSE
 
 	RequestTimeout time.Duration              // of a request to an upstream; 0: upstream.DefaultTimeout
 	AllowPrivate   bool                       // upstreams may be at private and loopback addresses
@@ -137,7 +139,10 @@ func (s *Server) buildGateway(self record.Principal) error {
 	})
 	s.node.Duty("session expiry", expiry.Run)
 	s.front, err = front.New(front.Config{
+		Node:                s.c.Node.Node,
 		Handler:             s.router,
+		SSE:                 g.SSE,
+		Forward:             s.forwardPosted,
 		Authenticator:       s.auth,
 		Again:               s.auth.Again,
 		Budget:              budget,
@@ -151,6 +156,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		StreamsPerPrincipal: g.StreamsPerPrincipal,
 		Refuses:             s.audit.Refuses,
 		Ended:               s.audit.Message,
+		Notes:               s.audit.NotesEach,
 		Lists:               s.lists,
 		Tracer:              s.tracer,
 		Registerer:          s.registry,
@@ -159,6 +165,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 	if err != nil {
 		return err
 	}
+	s.node.Handle(opPosted, peer.HandlerOf(s.takePosted))
 	s.auth.Watch(s.front.Recheck)
 	s.firewall.Watch(s.front.Recheck)
 	return nil
@@ -183,14 +190,19 @@ func (s *Server) drainGateway(calls context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(calls), s.c.Drain+handOver)
 	defer cancel()
 	defer context.AfterFunc(calls, s.front.GiveUp)()
-	s.mcp.refuse()
+	for _, p := range s.clients {
+		p.refuse()
+	}
 	s.front.LetGo()
 	s.router.Drain()
 	s.placement.Leave()
 	s.sessions.Drain(calls)
+	s.front.AwaitConnections(ctx)
 	s.upstreams.Leave(ctx)
 	s.front.EndStreams()
-	s.mcp.drain(ctx)
+	for _, p := range s.clients {
+		p.drain(ctx)
+	}
 }
 
 func isLoopback(addr net.Addr) bool {

@@ -56,6 +56,20 @@ func newPort(name string, l net.Listener, t *tls.Config, protocols []string, new
 	return &port{name: name, listener: l, newServer: newServer, log: log, conns: make(chan net.Conn)}
 }
 
+// buildPorts makes the ports for administration and for clients. Those of clients have one share of the descriptors.
+func (s *Server) buildPorts() {
+	s.admin = newPort("admin", s.bounded(s.c.Admin, newShare(adminShare)), s.c.AdminTLS, http1, s.newAdminServer, s.log)
+	clients := newShare(mcpShare)
+	s.clients = []*port{newPort("mcp", s.bounded(s.c.MCP, clients), s.c.MCPTLS, http2, func() httpServer { return s.front.Server() }, s.log)}
+	if s.c.TCP != nil {
+		strangers := int(min(clients.limit/10, maxStrangers))
+		s.clients = append(s.clients, newPort("tcp", s.bounded(s.c.TCP, clients), s.c.TCPTLS, nil, func() httpServer { return s.front.TCPServer(strangers) }, s.log))
+	}
+}
+
+// maxStrangers is how many connections over TCP may be without a first line.
+const maxStrangers = 4096
+
 // What ports speak. The admin API's streams are an upgrade, which HTTP/2 has not.
 var (
 	http1 = []string{"http/1.1"}

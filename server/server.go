@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -83,7 +84,8 @@ type Server struct {
 	api            *admin.API
 	tree           *supervise.Supervisor
 	admin          *port
-	mcp            *port
+	clients        []*port      // of MCP: over HTTP, and over TCP if that is on
+	posted         atomic.Int32 // see takePosted
 
 	draining atomic.Bool
 	wasReady atomic.Bool // at any time: start-up is over
@@ -136,11 +138,10 @@ func New(ctx context.Context, c Config) (*Server, error) {
 // close frees the listeners of a server that is never run.
 func (c *Config) close() error {
 	var errs []error
-	if c.Admin != nil {
-		errs = append(errs, c.Admin.Close())
-	}
-	if c.MCP != nil {
-		errs = append(errs, c.MCP.Close())
+	for _, l := range []net.Listener{c.Admin, c.MCP, c.TCP} {
+		if l != nil {
+			errs = append(errs, l.Close())
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -221,8 +222,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		return err
 	}
 	s.node.Handle(opOperation, peer.HandlerOf(s.carryOut))
-	s.admin = newPort("admin", s.bounded(s.c.Admin, adminShare), s.c.AdminTLS, http1, s.newAdminServer, s.log)
-	s.mcp = newPort("mcp", s.bounded(s.c.MCP, mcpShare), s.c.MCPTLS, http2, func() httpServer { return s.front.Server() }, s.log)
+	s.buildPorts()
 	s.tree = s.supervision()
 	return nil
 }
@@ -257,7 +257,9 @@ func (s *Server) Run(ctx context.Context) error {
 	defer stop()
 	var ports sync.WaitGroup
 	ports.Go(func() { s.admin.accept(base) })
-	ports.Go(func() { s.mcp.accept(base) })
+	for _, p := range s.clients {
+		ports.Go(func() { p.accept(base) })
+	}
 	// Beside the tree: what they end, a restart could not begin again.
 	ports.Go(func() { _ = s.upstreams.Run(base) })
 	ports.Go(func() { _ = s.processes.Run(base) })
@@ -275,6 +277,7 @@ func (s *Server) Run(ctx context.Context) error {
 	case <-tree:
 	}
 	stop()
+	s.front.CutConnections()
 	<-tree
 	ports.Wait()
 	return errors.Join(s.fatalError(), treeErr, s.closeNode())

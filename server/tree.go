@@ -58,7 +58,9 @@ func (s *Server) supervision() *supervise.Supervisor {
 	transport := one("transport")
 	transport.AddSupervisor(children)
 	transport.Add("admin", s.admin.serve, supervise.Permanent)
-	transport.Add("mcp", s.serveMCP, supervise.Permanent)
+	for _, p := range s.clients {
+		transport.Add(p.name, func(ctx context.Context) error { return s.serveMCP(ctx, p) }, supervise.Permanent)
+	}
 	transport.Add("revocations", s.front.Run, supervise.Permanent)
 
 	root := one("mcpraft")
@@ -69,14 +71,14 @@ func (s *Server) supervision() *supervise.Supervisor {
 	return root
 }
 
-// serveMCP is one life of the MCP port. Who comes before there is a catalogue waits: a
+// serveMCP is one life of a port for clients. Who comes before there is a catalogue waits: a
 // client that was shown no tools would have none until the next change. So do all until the
 // rules are known that say who may use them, and how much, and what is noted of that.
-func (s *Server) serveMCP(ctx context.Context) error {
+func (s *Server) serveMCP(ctx context.Context, p *port) error {
 	if s.access.Ready(ctx) != nil || s.limits.Ready(ctx) != nil || s.catalog.Ready(ctx) != nil || s.audit.Ready(ctx) != nil {
 		return nil //nolint:nilerr // the node stops
 	}
-	return s.mcp.serve(ctx)
+	return p.serve(ctx)
 }
 
 // readinessInterval is how often a change of readiness is looked for.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
 // banner is the result of dev: what runs where, and what to do next. For
@@ -32,12 +33,18 @@ func (r *devRun) banner(status adminapi.Status) error {
 			p.line("  %s", line)
 		}
 		p.line("")
+		p.line("Over TCP, with nothing but bash:")
+		for _, line := range overTCP(r.home.plan.Nodes[0].TCP, r.command("token show")) {
+			p.line("  %s", line)
+		}
+		p.line("")
 	})
 }
 
 func (r *devRun) bannerFields(status adminapi.Status, ready devReady, secret string, took time.Duration) [][2]string {
-	var admin, metrics, nodes []string
+	var tcp, admin, metrics, nodes []string
 	for _, n := range ready.Nodes {
+		tcp = append(tcp, n.TCP)
 		admin = append(admin, n.Admin)
 		metrics = append(metrics, n.Admin+"/metrics")
 		nodes = append(nodes, fmt.Sprintf("%s pid %d", n.ID, n.PID))
@@ -52,6 +59,7 @@ func (r *devRun) bannerFields(status adminapi.Status, ready devReady, secret str
 	}
 	return [][2]string{
 		{"mcp", ready.Front + "/mcp (all servers as one; each alone at /servers/NAME/mcp)"},
+		{"tcp", strings.Join(tcp, "  ") + " (a line is a message; WebSocket is at the address of mcp)"},
 		{"admin", strings.Join(admin, "  ")},
 		{"metrics", strings.Join(metrics, "  ")},
 		{"console", ready.Nodes[0].Admin + "/console/ (" + r.command("console") + " opens it signed in)"},
@@ -79,6 +87,17 @@ func (r *devRun) next(status adminapi.Status) []string {
 		lines = append(lines, invocation()+" dev --nodes 3 --ephemeral   # a cluster that survives kill -9")
 	}
 	return append(lines, r.command("connect claude-code --print")+"   # without --print it is written; also for cursor, vscode, codex")
+}
+
+// overTCP are lines for bash that call a tool over TCP; token is the command that prints one.
+func overTCP(port int, token string) []string {
+	return []string{
+		fmt.Sprintf("exec 3<>/dev/tcp/127.0.0.1/%d", port),
+		`echo '{"jsonrpc":"2.0","id":0,"method":"` + pipe.MethodOpen + `","params":{"token":"'"$(` + token + `)"'"}}' >&3`,
+		`echo '{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25"}}' >&3`,
+		`echo '{"jsonrpc":"2.0","id":2,"method":"tools/call","params":{"name":"demo__add","arguments":{"a":2,"b":3}}}' >&3`,
+		`head -n 3 <&3; exec 3>&-`,
+	}
 }
 
 func (r *devRun) pidOf(id string) int {

@@ -44,21 +44,22 @@ type devNodePlan struct {
 	MCP   int    `yaml:"mcp"`
 	Admin int    `yaml:"admin"`
 	Peer  int    `yaml:"peer"`
+	TCP   int    `yaml:"tcp"`
 }
 
 // demoPort is where the demo upstream is, unless the port is taken.
 const demoPort = 7449
 
-// newDevPlan is a cluster of n nodes on the ports that people expect: 7440, 7441
-// and 7442 for one node; else 7440 in front and 7450, 7460, … for the nodes.
+// newDevPlan is a cluster of n nodes on the ports that people expect: 7440 to
+// 7443 for one node; else 7440 in front and 7450, 7460, … for the nodes.
 func newDevPlan(n int) devPlan {
 	if n == 1 {
-		return devPlan{Demo: demoPort, Nodes: []devNodePlan{{ID: "dev-1", MCP: 7440, Admin: 7441, Peer: 7442}}}
+		return devPlan{Demo: demoPort, Nodes: []devNodePlan{{ID: "dev-1", MCP: 7440, Admin: 7441, Peer: 7442, TCP: 7443}}}
 	}
 	p := devPlan{Front: 7440, Demo: demoPort}
 	for i := range n {
 		first := 7450 + 10*i
-		p.Nodes = append(p.Nodes, devNodePlan{ID: "dev-" + strconv.Itoa(i+1), MCP: first, Admin: first + 1, Peer: first + 2})
+		p.Nodes = append(p.Nodes, devNodePlan{ID: "dev-" + strconv.Itoa(i+1), MCP: first, Admin: first + 1, Peer: first + 2, TCP: first + 3})
 	}
 	return p
 }
@@ -71,7 +72,7 @@ func (p *devPlan) ports() []*int {
 	}
 	for i := range p.Nodes {
 		n := &p.Nodes[i]
-		list = append(list, &n.MCP, &n.Admin, &n.Peer)
+		list = append(list, &n.MCP, &n.Admin, &n.Peer, &n.TCP)
 	}
 	return list
 }
@@ -204,6 +205,9 @@ func (h *devHome) loadPlan(n int) error {
 	if h.plan.Demo == 0 { // made by a version without one
 		h.plan.Demo = demoPort
 	}
+	for i, usual := range newDevPlan(len(h.plan.Nodes)).Nodes { // likewise
+		h.plan.Nodes[i].TCP = cmp.Or(h.plan.Nodes[i].TCP, usual.TCP)
+	}
 	h.reopened = true
 	return nil
 }
@@ -321,6 +325,7 @@ node:
   data_dir: {{quote (.Home.Path .Node.ID "data")}}
 listen:
   mcp: {addr: "{{addr .Node.MCP}}"}
+  tcp: {addr: "{{addr .Node.TCP}}"}
   admin: {addr: "{{addr .Node.Admin}}"}
   peer: {addr: "{{addr .Node.Peer}}", tls: peer}
 tls:

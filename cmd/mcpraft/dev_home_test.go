@@ -17,11 +17,11 @@ import (
 
 func TestDevUsesThePortsThatPeopleExpect(t *testing.T) {
 	one := newDevPlan(1)
-	if one.Front != 0 || one.Nodes[0] != (devNodePlan{"dev-1", 7440, 7441, 7442}) {
+	if one.Front != 0 || one.Nodes[0] != (devNodePlan{"dev-1", 7440, 7441, 7442, 7443}) {
 		t.Errorf("one node: %+v", one)
 	}
 	three := newDevPlan(3)
-	if three.Front != 7440 || three.Nodes[0] != (devNodePlan{"dev-1", 7450, 7451, 7452}) || three.Nodes[2] != (devNodePlan{"dev-3", 7470, 7471, 7472}) {
+	if three.Front != 7440 || three.Nodes[0] != (devNodePlan{"dev-1", 7450, 7451, 7452, 7453}) || three.Nodes[2] != (devNodePlan{"dev-3", 7470, 7471, 7472, 7473}) {
 		t.Errorf("three nodes: %+v", three)
 	}
 }

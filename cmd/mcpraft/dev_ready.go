@@ -16,6 +16,7 @@ type devReadyNode struct {
 	MCP   string `json:"mcp"`   // base URL
 	Admin string `json:"admin"` // base URL
 	Peer  string `json:"peer"`  // host:port
+	TCP   string `json:"tcp"`   // host:port of MCP over TCP
 }
 
 // admins are the addresses of the admin API, and mcps those for MCP clients, of all
@@ -42,7 +43,7 @@ func (r *devRun) readyNow() devReady {
 	for i, n := range plan.Nodes {
 		doc.Nodes = append(doc.Nodes, devReadyNode{
 			ID: n.ID, PID: r.nodes[i].PID(),
-			MCP: "http://" + loopback(n.MCP), Admin: "http://" + loopback(n.Admin), Peer: loopback(n.Peer),
+			MCP: "http://" + loopback(n.MCP), Admin: "http://" + loopback(n.Admin), Peer: loopback(n.Peer), TCP: loopback(n.TCP),
 		})
 	}
 	return doc

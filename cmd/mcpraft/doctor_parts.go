@@ -136,8 +136,11 @@ func examineCertificates(loaded *config.Loaded) *examination {
 func examinePorts(c *config.Config) *examination {
 	e := &examination{Name: "ports"}
 	for _, l := range []struct{ key, addr string }{
-		{"listen.mcp", c.Listen.MCP.Addr}, {"listen.admin", c.Listen.Admin.Addr}, {"listen.peer", c.Listen.Peer.Addr},
+		{"listen.mcp", c.Listen.MCP.Addr}, {"listen.admin", c.Listen.Admin.Addr}, {"listen.peer", c.Listen.Peer.Addr}, {"listen.tcp", c.Listen.TCP.Addr},
 	} {
+		if l.addr == "" {
+			continue
+		}
 		listener, err := net.Listen("tcp", l.addr)
 		if err != nil {
 			e.fail("stop what uses it, or correct "+l.key+".addr", "%s: %s", l.key, err)

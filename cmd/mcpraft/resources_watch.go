@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/bridge"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
 // watchEvents are the changes of a resource that can be watched for.
@@ -105,15 +106,13 @@ func (w *resourceWatch) run(ctx context.Context) error {
 	if w.joined() {
 		at = endpoint{}
 	}
-	b := bridge.New(bridge.Config{
+	cluster := bridge.HTTP{
 		Find:   func(ctx context.Context) ([]string, error) { return w.app.endpoints(ctx, t, at) },
-		Token:  t.Token,
-		TLS:    roots,
 		Logger: slog.New(slog.NewTextHandler(w.app.stderr, nil)),
-	})
+	}
 	ended := make(chan error, 1)
 	go func() { // waited for below
-		err := b.Run(ctx, in, out)
+		err := bridge.Run(ctx, in, out, cluster, pipe.Options{Header: pipe.Bearer(t.Token), TLS: roots})
 		in.Close() // whoever writes is told
 		out.Close()
 		ended <- err

@@ -128,6 +128,10 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 	if err != nil {
 		return server.Config{}, err
 	}
+	tcpTLS, err := serverTLS(c, c.Listen.TCP.Listener(), log)
+	if err != nil {
+		return server.Config{}, err
+	}
 	backup, err := backupOptions(&c.Backup)
 	if err != nil {
 		return server.Config{}, err
@@ -150,6 +154,7 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 		Node:     nodeConfig(c, credentials),
 		AdminTLS: adminTLS,
 		MCPTLS:   mcpTLS,
+		TCPTLS:   tcpTLS,
 		Auth:     options,
 		Gateway:  gatewayConfig(c, log),
 		Backup:   backup,
@@ -162,6 +167,9 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 	result.Node.Listener = ports.open("listen.peer", c.Listen.Peer.Addr)
 	result.Admin = ports.open("listen.admin", c.Listen.Admin.Addr)
 	result.MCP = ports.open("listen.mcp", c.Listen.MCP.Addr)
+	if c.Listen.TCP.Addr != "" {
+		result.TCP = ports.open("listen.tcp", c.Listen.TCP.Addr)
+	}
 	return result, ports.err
 }
 
@@ -200,6 +208,7 @@ func gatewayConfig(c *config.Config, log *slog.Logger) server.Gateway {
 		Proxies:             c.MCP.Proxies(),
 		Requests:            c.MCP.MaxRequests,
 		StreamsPerPrincipal: c.MCP.StreamsPerPrincipal,
+		SSE:                 c.MCP.SSE,
 		RequestTimeout:      c.MCP.RequestTimeout.Std(),
 		AllowPrivate:        c.Upstreams.AllowPrivate,
 		Secrets:             c.UpstreamSecrets(),

@@ -65,9 +65,9 @@ is kept for a while, so that it can be told why.`,
 				return a.showPage(list.Next, list, func(p *page) {
 					var rows [][]string
 					for _, s := range list.Items {
-						rows = append(rows, []string{shownID(s), s.State, s.User.String(), sessionClient(s), s.Endpoint, s.Protocol, ago(s.LastActive), ago(s.Created)})
+						rows = append(rows, []string{shownID(s), s.State, s.User.String(), sessionClient(s), s.Endpoint, s.Protocol, ago(s.LastActive), ago(s.Created), first(s.Transport, "-")})
 					}
-					p.table([]string{"ID", "STATE", "USER", "CLIENT", "UPSTREAM", "PROTOCOL", "ACTIVE", "AGE"}, rows)
+					p.table([]string{"ID", "STATE", "USER", "CLIENT", "UPSTREAM", "PROTOCOL", "ACTIVE", "AGE", "TRANSPORT"}, rows)
 				})
 			})
 		},

@@ -2,17 +2,27 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
+	"net/url"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/bridge"
+	"github.com/mcpraft/mcpraft/server/pipe"
 )
+
+// viaTimeout is how long the node of --via has to take the connection.
+const viaTimeout = 10 * time.Second
 
 func newStdioCommand(a *app) *cobra.Command {
 	var at endpointFlags
+	var node string
 	cmd := &cobra.Command{
 		Use:     "stdio",
 		GroupID: groupUse,
@@ -26,9 +36,13 @@ It goes from node to node as they die: streams are taken up where they were cut,
 session that is gone is opened again, subscriptions with it. A call that may have
 been carried out is never sent again; the client gets an error that says so.
 
+With --via it keeps one connection to one node instead, over TCP or WebSocket. That
+is faster, and ends with the node.
+
 What happens is logged to standard error.`,
 		Example: `  mcpraft stdio
-  mcpraft stdio --context prod --server search`,
+  mcpraft stdio --context prod --server search
+  mcpraft stdio --via tcp://127.0.0.1:7443`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := at.check(cmd); err != nil {
 				return err
@@ -42,25 +56,67 @@ What happens is logged to standard error.`,
 			if err != nil {
 				return err
 			}
-			log := slog.New(slog.NewTextHandler(a.stderr, nil))
-			var silent sync.Once // clients show this log; what follows repeats it
-			b := bridge.New(bridge.Config{
-				Find: func(ctx context.Context) ([]string, error) {
-					urls, err := a.endpoints(ctx, t, endpoint{at.server, at.tools == toolsFind})
-					if err != nil {
-						silent.Do(func() { log.Warn("no node answers yet", "error", fault.As(err).Message, "hint", fault.As(err).Hint) })
-					}
-					return urls, err
-				},
-				Token:  t.Token,
-				TLS:    config,
-				Logger: log,
-			})
-			return b.Run(cmd.Context(), a.stdin, a.stdout)
+			e, o := endpoint{at.server, at.tools == toolsFind}, pipe.Options{Header: pipe.Bearer(t.Token), TLS: config}
+			if node == "" {
+				return bridge.Run(cmd.Context(), a.stdin, a.stdout, a.anyNode(t, e), o)
+			}
+			transport, err := transportTo(node)
+			if err != nil {
+				return usageError(cmd, err)
+			}
+			o.Endpoint = strings.TrimSuffix(node, "/") + e.path()
+			return bridge.Run(cmd.Context(), a.stdin, a.stdout, transport, o)
 		},
 	}
 	at.add(a, cmd, toolsAll)
+	cmd.Flags().StringVar(&node, "via", "", "keep one connection to the node at this `URL`: tcp://, tls://, ws:// or wss://, with host and port (default: HTTP, to any node)")
 	return cmd
+}
+
+// anyNode is the transport to an endpoint at whichever node answers.
+func (a *app) anyNode(t target, at endpoint) pipe.Transport {
+	log := slog.New(slog.NewTextHandler(a.stderr, nil))
+	var silent sync.Once // clients show this log; what follows repeats it
+	return bridge.HTTP{Logger: log, Find: func(ctx context.Context) ([]string, error) {
+		urls, err := a.endpoints(ctx, t, at)
+		if err != nil {
+			silent.Do(func() { log.Warn("no node answers yet", "error", fault.As(err).Message, "hint", fault.As(err).Hint) })
+		}
+		return urls, err
+	}}
+}
+
+// transportTo is the transport that --via names.
+func transportTo(node string) (pipe.Transport, error) {
+	u, err := url.Parse(node)
+	if err != nil || u.Host == "" || u.User != nil || u.RawQuery != "" || strings.Trim(u.Path, "/") != "" {
+		return nil, errors.New("--via takes a scheme, a host and a port, such as tcp://127.0.0.1:7443; choose the endpoint with --server and --tools")
+	}
+	switch u.Scheme {
+	case "tcp", "tls":
+		return oneNode{pipe.TCP{}}, nil
+	case "ws", "wss":
+		return oneNode{pipe.WebSocket{}}, nil
+	default:
+		return nil, fmt.Errorf("--via begins with %s://: use tcp://, tls://, ws:// or wss://, or leave it out for HTTP", u.Scheme)
+	}
+}
+
+// oneNode is a transport whose failure to connect is told to a person.
+type oneNode struct{ pipe.Transport }
+
+func (n oneNode) Open(ctx context.Context, o pipe.Options) (*pipe.Pipe, error) {
+	ctx, cancel := context.WithTimeout(ctx, viaTimeout)
+	defer cancel()
+	p, err := n.Transport.Open(ctx, o)
+	if refusal, ok := errors.AsType[*pipe.Refusal](err); ok {
+		return nil, fault.New(fault.Forbidden, "%s refuses the connection: %v", o.Endpoint, refusal)
+	}
+	if err != nil {
+		return nil, fault.New(fault.Unreachable, "%s cannot be reached: %v", o.Endpoint, err).
+			WithHint("a node takes TCP at listen.tcp.addr, if that is set, and WebSocket at its MCP port")
+	}
+	return p, nil
 }
 
 // endpoints are the URLs of one endpoint at all MCP ports that are known now.

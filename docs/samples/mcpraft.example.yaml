@@ -21,7 +21,7 @@ node:
 
 # Addresses of this node, as host:port. Anything but loopback needs a TLS profile.
 listen:
-  # MCP clients.
+  # MCP clients: Streamable HTTP, WebSocket, and HTTP+SSE if mcp.sse is on.
   mcp:
     # host:port. An empty host, 0.0.0.0 or [::] listens on every interface.
     addr: 127.0.0.1:7440
@@ -31,6 +31,13 @@ listen:
     # host:port under which others reach it. Empty: addr, or the host of
     # listen.peer.advertise when addr listens on every interface.
     advertise: ""
+  # MCP clients over TCP, one message per line. Off until addr is set.
+  tcp:
+    # host:port, such as 127.0.0.1:7443. Empty: off.
+    addr: ""
+    # Name of a TLS profile. Empty: plain text, on loopback only. off: plain text
+    # anywhere, for a proxy or sidecar that ends TLS in front of it.
+    tls: ""
   # Admin API, metrics and health.
   admin:
     addr: 127.0.0.1:7441
@@ -115,20 +122,24 @@ mcp:
   # 10.1.0.0/16. The address of a client behind them is the last one in X-Forwarded-For
   # that is not a proxy's.
   trusted_proxies: []
+  # Serve old clients over HTTP+SSE (revision 2024-11-05) at /sse and /servers/NAME/sse.
+  # Set it on every node: their messages may arrive at any.
+  sse: false
   # How long a request to an upstream without a limit of its own may stay silent.
   # Progress extends it. From 100ms to 1h.
   request_timeout: 10m
   # Requests that this node handles at once; one caller can have half of them. More are
   # refused. From 1 to 1000000.
   max_requests: 8192
-  # Streams that one caller may hold open on this node. From 1 to 1000000.
+  # Streams, subscriptions and connections of TCP or WebSocket that one caller may hold
+  # open on this node. From 1 to 1000000.
   streams_per_principal: 1024
 
 # From where clients may connect. default and rules are a seed: taken when the cluster
 # is formed, changed by mcpraft firewall put afterwards.
 firewall:
-  # What becomes of connections to the ports of listen.mcp and listen.admin that no rule
-  # is about. One of allow, deny.
+  # What becomes of connections to the ports of listen.mcp, listen.tcp and listen.admin
+  # that no rule is about. One of allow, deny.
   default: allow
   # In this order; the first that matches decides. Each as in: allow tcp from
   # 10.1.0.0/16 port mcp. from, to and port may be left out.

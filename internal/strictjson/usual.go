@@ -14,17 +14,21 @@ const maxUsualNames = 32
 // brackets within each other up to depth. It is several times as quick as the careful reader, which alone decides
 // what is wrong: what has escapes in names, \u in strings, very many names, or a mistake is only not usual.
 func isUsual(data []byte, depth int) bool {
-	if len(data) > math.MaxUint32 {
-		return false
-	}
 	u := usual{data: data, depth: depth}
-	return u.value(u.skip(0)) && u.skip(u.at) == len(data)
+	return u.whole()
+}
+
+func (u *usual) whole() bool {
+	return len(u.data) <= math.MaxUint32 && u.value(u.skip(0)) && u.skip(u.at) == len(u.data)
 }
 
 type usual struct {
 	data  []byte
 	at    int // behind what was read
 	depth int // that is left
+
+	outline *Outline // nil: none is made
+	level   uint32   // of the members that are open; at least OutlineDepth within an array
 
 	known int // names of the objects that are open
 	names [maxUsualNames]nameSeen
@@ -47,7 +51,10 @@ func (u *usual) value(i int) bool {
 	case '{':
 		return u.object(i + 1)
 	case '[':
-		return u.array(i + 1)
+		u.level += OutlineDepth
+		ok := u.array(i + 1)
+		u.level -= OutlineDepth
+		return ok
 	case 't':
 		return u.literal(i, "true")
 	case 'f':
@@ -75,7 +82,8 @@ func (u *usual) object(i int) bool {
 		if i >= len(u.data) || u.data[i] != '"' || !u.text(i+1, false) || !u.isNew(first, i+1, u.at-1) {
 			return false
 		}
-		if i = u.skip(u.at); i >= len(u.data) || u.data[i] != ':' || !u.value(u.skip(i+1)) {
+		name, named := i, u.at
+		if i = u.skip(u.at); i >= len(u.data) || u.data[i] != ':' || !u.member(name, named, u.skip(i+1)) {
 			return false
 		}
 		if i = u.skip(u.at); i >= len(u.data) {
@@ -90,6 +98,24 @@ func (u *usual) object(i int) bool {
 			return false
 		}
 	}
+}
+
+// member reads the value at i, and marks it with its name if it belongs into the outline.
+func (u *usual) member(nameFrom, nameTo, i int) bool {
+	o := u.outline
+	if o == nil || u.level >= OutlineDepth {
+		return u.value(i)
+	}
+	if o.n == len(o.marks) {
+		return false
+	}
+	m := &o.marks[o.n]
+	o.n++
+	u.level++
+	ok := u.value(i)
+	*m = Mark{Depth: u.level, nameFrom: uint32(nameFrom), nameTo: uint32(nameTo), from: uint32(i), to: uint32(u.at)}
+	u.level--
+	return ok
 }
 
 func (u *usual) array(i int) bool {

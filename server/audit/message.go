@@ -112,6 +112,12 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 	l.queue.put(&n)
 }
 
+// NotesEach reports whether a message of that method has a row although it has ended well.
+func (l *Log) NotesEach(method string) bool {
+	r := l.rules.Load()
+	return r == nil || r.calls && (r.everything || actions[method].noted)
+}
+
 // noteOf is what can be said of m before it has ended.
 func noteOf(m *exchange.Message, act action) note {
 	n := note{request: m.Request, message: m.Message, action: act, server: m.Server, item: m.Item, role: m.Role}

@@ -19,7 +19,7 @@ var errCut = errors.New("the connection ended before the answer came")
 // A reading is the answer to one request as it comes: JSON, or a stream of
 // messages that ends with it, over as many connections as it takes.
 type reading struct {
-	bridge *Bridge
+	wire   *wire
 	id     mcp.ID             // of the request; "" for a stream that belongs to none
 	each   func(*mcp.Message) // what is given of the messages before the answer
 	event  string             // id of the last event; "" if the stream has none
@@ -77,7 +77,7 @@ func (r *reading) stream(ctx context.Context, body io.ReadCloser) (*mcp.Message,
 		}
 		m, err := mcp.Parse(e.Data, mcp.FromUpstream)
 		if err != nil {
-			r.bridge.log.Warn("an event that is not a message was skipped", "err", err)
+			r.wire.log.Warn("an event that is not a message was skipped", "err", err)
 			continue
 		}
 		if m.Method() == "" && r.id != "" && m.ID() == r.id {

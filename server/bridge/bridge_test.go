@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
 // A node is a server that a test gives its answers, and what it was asked.
@@ -106,10 +107,10 @@ func start(t *testing.T, nodes ...*node) *client {
 	}
 	inR, inW := io.Pipe()
 	outR, outW := io.Pipe()
-	b := New(Config{Find: func(context.Context) ([]string, error) { return urls, nil }, Token: "t"})
+	cluster := HTTP{Find: func(context.Context) ([]string, error) { return urls, nil }}
 	c := &client{t: t, in: inW, out: bufio.NewReader(outR), end: make(chan error, 1)}
 	ctx, cancel := context.WithCancel(context.Background())
-	go func() { c.end <- b.Run(ctx, inR, outW); outW.Close() }()
+	go func() { c.end <- Run(ctx, inR, outW, cluster, pipe.Options{Header: pipe.Bearer("t")}); outW.Close() }()
 	t.Cleanup(func() { cancel(); go func() { _, _ = io.Copy(io.Discard, outR) }(); inW.Close() })
 	return c
 }
@@ -242,20 +243,18 @@ func TestACallThatMayHaveBeenCarriedOutIsAnsweredAndNotRepeated(t *testing.T) {
 }
 
 func TestWhatTheClientCancelledIsNotAskedAgain(t *testing.T) {
-	var b *Bridge
+	var b *wire
 	n := newNode(t, "s", func(w http.ResponseWriter, _ *http.Request, m *mcp.Message) bool {
 		b.cancel(mcp.Notification(mcp.Cancelled, []byte(`{"requestId":2}`)))
 		w.WriteHeader(http.StatusAccepted)
 		return true
 	})
-	b = New(Config{Find: func(context.Context) ([]string, error) { return []string{n.URL}, nil }, Token: "t"})
-	m, err := mcp.Parse([]byte(list), mcp.Inbound)
-	if err != nil {
+	b = HTTP{}.newWire(t.Context(), pipe.Options{Endpoint: n.URL})
+	if err := b.Write([]byte(list + "\n")); err != nil {
 		t.Fatal(err)
 	}
-	b.begin(t.Context(), m)
 	b.group.Wait()
-	b.places.close()
+	b.Close(t.Context(), nil)
 	if n.asked() != "POST tools/list" {
 		t.Errorf("asked\n%s", n.asked())
 	}

@@ -29,8 +29,8 @@ type era interface {
 
 // carry gives the answer to a request of the client. Other messages that come
 // before it are given to each.
-func (b *Bridge) carry(ctx context.Context, m *mcp.Message, e era, each func(*mcp.Message)) (*mcp.Message, error) {
-	s := b.places.sending()
+func (w *wire) carry(ctx context.Context, m *mcp.Message, e era, each func(*mcp.Message)) (*mcp.Message, error) {
+	s := w.places.sending()
 	for mends := 0; ; {
 		header, state := e.header(m)
 		resp, err := s.send(ctx, http.MethodPost, header, m.Bytes())
@@ -47,10 +47,10 @@ func (b *Bridge) carry(ctx context.Context, m *mcp.Message, e era, each func(*mc
 		}
 		var answer *mcp.Message
 		if err == nil {
-			answer, err = b.follow(ctx, e, m, resp, each)
+			answer, err = w.follow(ctx, e, m, resp, each)
 		}
 		switch {
-		case !lost(err), b.unwanted(m.ID()): // nothing answers a cancelled request
+		case !lost(err), w.unwanted(m.ID()): // nothing answers a cancelled request
 			return answer, err
 		case !onlyReads(m.Method()):
 			return nil, unknown(m.Method())
@@ -67,8 +67,8 @@ func lost(err error) bool {
 }
 
 // follow reads the answer to m, and takes its stream up where it can be.
-func (b *Bridge) follow(ctx context.Context, e era, m *mcp.Message, resp *http.Response, each func(*mcp.Message)) (*mcp.Message, error) {
-	r := &reading{bridge: b, id: m.ID(), each: each}
+func (w *wire) follow(ctx context.Context, e era, m *mcp.Message, resp *http.Response, each func(*mcp.Message)) (*mcp.Message, error) {
+	r := &reading{wire: w, id: m.ID(), each: each}
 	for empty := 0; ; empty++ {
 		answer, err := r.read(ctx, resp)
 		if !errors.Is(err, errCut) || r.event == "" || !e.resumes() || empty == maxResumes {
@@ -80,16 +80,16 @@ func (b *Bridge) follow(ctx context.Context, e era, m *mcp.Message, resp *http.R
 		if !sleep(ctx, max(r.retry, firstWait)) {
 			return nil, context.Cause(ctx)
 		}
-		if resp, err = b.takeUp(ctx, e, m, r.event); err != nil {
-			b.log.Warn("a stream that was cut could not be resumed", "method", m.Method(), "err", err)
+		if resp, err = w.takeUp(ctx, e, m, r.event); err != nil {
+			w.log.Warn("a stream that was cut could not be resumed", "method", m.Method(), "err", err)
 			return nil, orEnded(ctx, errCut)
 		}
 	}
 }
 
 // takeUp asks any node for what a stream said behind an event.
-func (b *Bridge) takeUp(ctx context.Context, e era, m *mcp.Message, event string) (*http.Response, error) {
+func (w *wire) takeUp(ctx context.Context, e era, m *mcp.Message, event string) (*http.Response, error) {
 	header, _ := e.header(m)
 	header.Set(mcp.HeaderLastEventID, event)
-	return b.places.sending().send(ctx, http.MethodGet, header, nil)
+	return w.places.sending().send(ctx, http.MethodGet, header, nil)
 }

@@ -3,7 +3,7 @@
 // endpoint of the gateway, at whichever node answers.
 //
 // Most clients never open a session a second time and keep the address that they
-// were given. For them a bridge is the part that stays when nodes die:
+// were given. For them a bridge over [HTTP] is the part that stays when nodes die:
 //
 //   - A request goes to the next node when it did not reach the one before, or
 //     when that one refused it for want of room or because it stops.
@@ -16,6 +16,8 @@
 //   - A request that may have been carried out is sent again only if its method only
 //     reads. Of any other the client gets an error that says that the outcome is
 //     unknown. Nothing is ever left without an answer.
+//
+// Over any other transport of server/pipe it has one connection to one node, and ends with it.
 //
 // Messages pass as they are; era and session are the gateway's business wherever
 // they can be. A bridge lasts as long as its input.

@@ -17,9 +17,9 @@ const maxSubscriptions = 1024
 
 // legacy is the session of the client, and what it takes to open it again.
 type legacy struct {
-	bridge *Bridge
-	once   sync.Once  // begins to listen
-	opens  sync.Mutex // held while a session is opened
+	wire  *wire
+	once  sync.Once  // begins to listen
+	opens sync.Mutex // held while a session is opened
 
 	mu         sync.Mutex
 	hello      []byte // params of initialize; nil: the client has not said it
@@ -69,7 +69,7 @@ func (l *legacy) carry(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 		l.end(ctx) // a client that begins anew
 		return l.open(ctx, m)
 	}
-	answer, err := l.bridge.carry(ctx, m, l, l.bridge.out.send)
+	answer, err := l.wire.carry(ctx, m, l, l.wire.give)
 	if err == nil && answer.Err() == nil {
 		l.remember(m)
 	}
@@ -97,14 +97,14 @@ func (l *legacy) remember(m *mcp.Message) {
 
 // open begins a session. It is called with opens held.
 func (l *legacy) open(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	s := l.bridge.places.sending()
+	s := l.wire.places.sending()
 	for {
 		header, _ := l.header(m)
 		resp, err := s.send(ctx, http.MethodPost, header, m.Bytes())
 		var answer *mcp.Message
 		if err == nil {
 			session := resp.Header.Get(mcp.HeaderSession)
-			if answer, err = l.bridge.follow(ctx, l, m, resp, l.bridge.out.send); err == nil {
+			if answer, err = l.wire.follow(ctx, l, m, resp, l.wire.give); err == nil {
 				l.adopt(m, answer, session)
 				return answer, nil
 			}
@@ -146,7 +146,7 @@ func (l *legacy) renew(ctx context.Context, state int) error {
 	if done {
 		return nil
 	}
-	l.bridge.log.Info("the session is gone and is opened again")
+	l.wire.log.Info("the session is gone and is opened again")
 	answer, err := l.open(ctx, mcp.Request(mcp.TextID("mcpraft-initialize"), mcp.Initialize, hello))
 	if err != nil {
 		return err
@@ -176,11 +176,11 @@ func (l *legacy) restore(ctx context.Context) {
 		l.tell(ctx, mcp.ResourcesSub, params)
 	}
 	for _, method := range changes {
-		l.bridge.out.send(mcp.Notification(method, nil))
+		l.wire.give(mcp.Notification(method, nil))
 	}
 	for uri := range subscribed {
 		params := mcp.WithField([]byte("{}"), mcp.Quote(uri), "uri")
-		l.bridge.out.send(mcp.Notification(mcp.ResourceUpdated, params))
+		l.wire.give(mcp.Notification(mcp.ResourceUpdated, params))
 	}
 }
 
@@ -188,15 +188,15 @@ func (l *legacy) restore(ctx context.Context) {
 func (l *legacy) tell(ctx context.Context, method string, params []byte) {
 	m := mcp.Request(mcp.TextID("mcpraft-restore"), method, params)
 	header, _ := l.header(m)
-	resp, err := l.bridge.places.sending().send(ctx, http.MethodPost, header, m.Bytes())
+	resp, err := l.wire.places.sending().send(ctx, http.MethodPost, header, m.Bytes())
 	if err == nil {
 		var answer *mcp.Message
-		if answer, err = l.bridge.follow(ctx, l, m, resp, l.bridge.out.send); err == nil && answer.Err() != nil {
+		if answer, err = l.wire.follow(ctx, l, m, resp, l.wire.give); err == nil && answer.Err() != nil {
 			err = answer.Err()
 		}
 	}
 	if err != nil {
-		l.bridge.log.Warn("the new session lacks what the one before had", "method", method, "err", err)
+		l.wire.log.Warn("the new session lacks what the one before had", "method", method, "err", err)
 	}
 }
 
@@ -215,7 +215,7 @@ func (l *legacy) post(ctx context.Context, m *mcp.Message) {
 		}
 	}
 	if m.Method() == mcp.Initialized {
-		l.once.Do(func() { l.bridge.group.Go(func() { l.listen(ctx) }) })
+		l.once.Do(func() { l.wire.group.Go(func() { l.listen(ctx) }) })
 	}
 }
 
@@ -223,12 +223,12 @@ func (l *legacy) post(ctx context.Context, m *mcp.Message) {
 // the refusal of a node is given.
 func (l *legacy) send(ctx context.Context, m *mcp.Message) *mcpclient.Refusal {
 	header, _ := l.header(m)
-	resp, err := l.bridge.places.sending().send(ctx, http.MethodPost, header, m.Bytes())
+	resp, err := l.wire.places.sending().send(ctx, http.MethodPost, header, m.Bytes())
 	if err == nil {
 		resp.Body.Close()
 		return nil
 	}
-	l.bridge.log.Warn("a message of the client was not accepted", "kind", m.Kind(), "method", m.Method(), "err", err)
+	l.wire.log.Warn("a message of the client was not accepted", "kind", m.Kind(), "method", m.Method(), "err", err)
 	return refusalOf(err)
 }
 
@@ -236,7 +236,7 @@ func (l *legacy) send(ctx context.Context, m *mcp.Message) *mcpclient.Refusal {
 // the gateway says that there is no such thing. That there is none for now, because
 // the session is suspended, has the same status and another kind.
 func (l *legacy) listen(ctx context.Context) {
-	r := &reading{bridge: l.bridge, each: l.bridge.out.send}
+	r := &reading{wire: l.wire, each: l.wire.give}
 	of, wait := 0, firstWait
 	for {
 		header, state := l.header(nil)
@@ -246,7 +246,7 @@ func (l *legacy) listen(ctx context.Context) {
 		if r.event != "" {
 			header.Set(mcp.HeaderLastEventID, r.event)
 		}
-		resp, err := l.bridge.places.sending().send(ctx, http.MethodGet, header, nil)
+		resp, err := l.wire.places.sending().send(ctx, http.MethodGet, header, nil)
 		if err == nil {
 			wait = firstWait
 			_, _ = r.read(ctx, resp)
@@ -256,7 +256,7 @@ func (l *legacy) listen(ctx context.Context) {
 			}
 			r.event, wait = "", min(2*wait, longestWait)
 			if _, err := l.mend(ctx, nil, refusal, state); err != nil {
-				l.bridge.log.Warn("the session could not be opened again", "err", err)
+				l.wire.log.Warn("the session could not be opened again", "err", err)
 			}
 		}
 		if !sleep(ctx, max(r.retry, wait)) {
@@ -274,7 +274,7 @@ func (l *legacy) end(ctx context.Context) {
 	if session == "" {
 		return
 	}
-	endpoint, err := l.bridge.places.at(ctx)
+	endpoint, err := l.wire.places.at(ctx)
 	if err != nil {
 		return
 	}

@@ -18,7 +18,7 @@ const (
 // modern carries requests of the era without sessions. Headers repeat what the
 // message says; those of arguments follow the tool's schema, as it was last listed.
 type modern struct {
-	bridge *Bridge
+	wire *wire
 
 	mu    sync.Mutex
 	tools map[string][]mcp.HeaderParam // that have any, by name
@@ -62,7 +62,7 @@ func (d *modern) mend(ctx context.Context, m *mcp.Message, refusal *mcpclient.Re
 	params = mcp.WithoutField(params, "_meta", mcp.MetaProgressToken)
 	for range maxPages {
 		list := mcp.Request(mcp.TextID("mcpraft-tools"), mcp.ToolsList, params)
-		answer, err := d.bridge.carry(ctx, list, d, func(*mcp.Message) {})
+		answer, err := d.wire.carry(ctx, list, d, func(*mcp.Message) {})
 		if err != nil || answer.Err() != nil {
 			return false, nil //nolint:nilerr // the refusal stands
 		}
@@ -101,7 +101,7 @@ func (d *modern) carry(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 	if m.Method() == mcp.SubscriptionsListen {
 		return d.listen(ctx, m)
 	}
-	answer, err := d.bridge.carry(ctx, m, d, d.bridge.out.send)
+	answer, err := d.wire.carry(ctx, m, d, d.wire.give)
 	if err == nil && m.Method() == mcp.ToolsList && answer.Err() == nil {
 		d.learn(answer.Result())
 	}
@@ -116,14 +116,14 @@ func (d *modern) listen(ctx context.Context, m *mcp.Message) (*mcp.Message, erro
 	stands, wait := false, firstWait
 	each := func(n *mcp.Message) {
 		if n.Method() != mcp.Acknowledged || !stands {
-			d.bridge.out.send(n)
+			d.wire.give(n)
 		} else {
 			d.mayHaveChanged(n.Params())
 		}
 		stands, wait = true, firstWait
 	}
 	for {
-		answer, err := d.bridge.carry(ctx, m, d, each)
+		answer, err := d.wire.carry(ctx, m, d, each)
 		switch {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
@@ -148,12 +148,12 @@ func (d *modern) mayHaveChanged(acknowledged []byte) {
 		{"toolsListChanged", mcp.ToolsListChanged}, {"resourcesListChanged", mcp.ResourcesListChanged}, {"promptsListChanged", mcp.PromptsListChanged},
 	} {
 		if string(mcp.Field(about, c.flag)) == "true" {
-			d.bridge.out.send(mcp.Notification(c.method, params))
+			d.wire.give(mcp.Notification(c.method, params))
 		}
 	}
 	if uris := mcp.Field(about, "resourceSubscriptions"); len(uris) > 0 && uris[0] == '[' {
 		for uri := range strictjson.Elements(uris) {
-			d.bridge.out.send(mcp.Notification(mcp.ResourceUpdated, mcp.WithField(params, uri, "uri")))
+			d.wire.give(mcp.Notification(mcp.ResourceUpdated, mcp.WithField(params, uri, "uri")))
 		}
 	}
 }

@@ -5,14 +5,31 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// Ports are those that a node listens at.
-type Ports struct{ MCP, Admin, Peer uint16 }
+// Ports are those that a node listens at. TCP, which is 0 while MCP over TCP is off, is part of what rules call mcp.
+type Ports struct{ MCP, TCP, Admin, Peer uint16 }
+
+// clients are those that rules call mcp.
+func (p Ports) clients() []uint16 {
+	if p.TCP == 0 {
+		return []uint16{p.MCP}
+	}
+	return []uint16{p.MCP, p.TCP}
+}
+
+// guarded are those that this program guards.
+func (p Ports) guarded() []uint16 { return append(p.clients(), p.Admin) }
+
+// portSet is a set of ports in words of nftables.
+func portSet(ports []uint16) string {
+	return "{ " + strings.ReplaceAll(strings.Trim(fmt.Sprint(ports), "[]"), " ", ", ") + " }"
+}
 
 // A Packet is the first one of a connection, or stands alone.
 type Packet struct {
@@ -41,7 +58,7 @@ type rule struct {
 	protocol    string
 	from, to    netip.Prefix // the zero Prefix: any address
 	first, last uint16       // 0 and 0 with ICMP
-	first2      uint16       // another port; 0: none
+	others      []uint16     // more ports
 	deny        bool
 	comment     string
 }
@@ -67,11 +84,11 @@ func ruleOf(f *record.FirewallRule, ports Ports) rule {
 	r.first, r.last, _ = record.ParsePorts(f.Port)
 	switch {
 	case f.Port == record.PortMCP:
-		r.first, r.last = ports.MCP, ports.MCP
+		r.first, r.last, r.others = ports.MCP, ports.MCP, ports.clients()[1:]
 	case f.Port == record.PortAdmin:
 		r.first, r.last = ports.Admin, ports.Admin
 	case f.Port == "" && f.Protocol == record.ProtocolTCP:
-		r.first, r.last, r.first2 = ports.MCP, ports.MCP, ports.Admin
+		r.first, r.last, r.others = ports.MCP, ports.MCP, ports.guarded()[1:]
 	case f.Port == "" && f.Protocol == record.ProtocolUDP:
 		r.first, r.last = 1, 65535
 	}
@@ -105,13 +122,13 @@ func (r *Rules) exempt(p *Packet) string {
 
 // own reports whether p is for a port that this program guards.
 func (r *Rules) own(p *Packet) bool {
-	return p.Protocol == record.ProtocolTCP && (p.Port == r.ports.MCP || p.Port == r.ports.Admin)
+	return p.Protocol == record.ProtocolTCP && (p.Port == r.ports.MCP || p.Port == r.ports.Admin || p.Port == r.ports.TCP && p.Port != 0)
 }
 
 // fits reports whether r is about p, whose source it holds.
 func (r *rule) fits(p *Packet) bool {
 	return r.protocol == p.Protocol &&
-		(p.Port >= r.first && p.Port <= r.last || p.Port == r.first2 && p.Port != 0) &&
+		(p.Port >= r.first && p.Port <= r.last || p.Port != 0 && slices.Contains(r.others, p.Port)) &&
 		(!r.to.IsValid() || r.to.Contains(p.To))
 }
 
@@ -226,7 +243,7 @@ table inet mcpraft {
 		fmt.Fprintf(&b, "\t\t%s%s comment \"%s\"\n", rule.match(), action(rule.deny), comment)
 	}
 	if r.deny {
-		fmt.Fprintf(&b, "\t\ttcp dport { %d, %d } drop comment \"default\"\n", r.ports.MCP, r.ports.Admin)
+		fmt.Fprintf(&b, "\t\ttcp dport %s drop comment \"default\"\n", portSet(r.ports.guarded()))
 	}
 	b.WriteString("\t}\n}\n")
 	return []byte(b.String())
@@ -268,8 +285,8 @@ func (r *rule) match() string {
 		b.WriteString("meta l4proto ipv6-icmp ")
 	case r.protocol == record.ProtocolICMP:
 		b.WriteString("meta l4proto { icmp, ipv6-icmp } ")
-	case r.first2 != 0:
-		fmt.Fprintf(&b, "%s dport { %d, %d } ", r.protocol, r.first, r.first2)
+	case len(r.others) > 0:
+		fmt.Fprintf(&b, "%s dport %s ", r.protocol, portSet(append([]uint16{r.first}, r.others...)))
 	case r.first == r.last:
 		fmt.Fprintf(&b, "%s dport %d ", r.protocol, r.first)
 	default:

@@ -54,16 +54,21 @@ func (v *visit) answerBatch(list []*mcp.Message) error {
 		v.bare(http.StatusAccepted)
 		return nil
 	}
-	text := []byte{'['}
-	for i, m := range list {
-		if i > 0 {
-			text = append(text, ',')
-		}
-		text = append(text, m.Bytes()...)
-	}
 	v.tellLimit()
-	v.json(http.StatusOK, append(text, ']'))
+	v.json(http.StatusOK, batchOf(list))
 	return nil
+}
+
+// batchOf is the array of these messages; nil if there are none.
+func batchOf(list []*mcp.Message) []byte {
+	if len(list) == 0 {
+		return nil
+	}
+	texts := make([][]byte, len(list))
+	for i, m := range list {
+		texts[i] = m.Bytes()
+	}
+	return mcp.Array(texts)
 }
 
 // json is the whole answer, in one write; a client that reads nothing but event streams
@@ -81,6 +86,7 @@ func (v *visit) json(status int, text []byte) {
 	v.w.WriteHeader(status)
 	n, _ := v.w.Write(text) // an error here means that nobody listens
 	v.sent += n
+	v.answers++
 }
 
 // bare is an answer without a body.
@@ -126,7 +132,7 @@ func (v *visit) refuse(err error) {
 		v.bare(status)
 		return
 	}
-	if v.place == endpoint {
+	if v.place == endpoint || v.f.c.SSE && (v.place == events || v.place == messages) {
 		v.json(status, mcp.Failed(v.rpc, mcp.FromFault(err, v.request.ID)).Bytes())
 		return
 	}

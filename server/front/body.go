@@ -115,7 +115,17 @@ func (b *body) next(declared int64) int {
 
 // grow makes room for size bytes once the budget has them.
 func (b *body) grow(ctx context.Context, size int) error {
-	more := int64(size - cap(b.data))
+	if err := b.reserve(ctx, int64(size-cap(b.data))); err != nil {
+		return err
+	}
+	data := make([]byte, len(b.data), size)
+	copy(data, b.data)
+	b.data = data
+	return nil
+}
+
+// reserve takes more bytes from the budget and from what the principal may hold.
+func (b *body) reserve(ctx context.Context, more int64) error {
 	if err := b.owner.take(more); err != nil {
 		return err
 	}
@@ -129,9 +139,6 @@ func (b *body) grow(ctx context.Context, size int) error {
 		}
 	}
 	b.held += more
-	data := make([]byte, len(b.data), size)
-	copy(data, b.data)
-	b.data = data
 	return nil
 }
 

@@ -58,6 +58,7 @@ type Budget interface {
 
 // Config is what a Front is made of.
 type Config struct {
+	Node          string           // the name of this one
 	Handler       exchange.Handler // of both kinds of endpoint
 	Authenticator Authenticator
 	Again         func(*exchange.Caller) bool // is asked in the place of Authenticator for a caller whom that let in before; false: ask it; nil: true
@@ -83,6 +84,10 @@ type Config struct {
 	// Metadata answers /.well-known/* (RFC 9728); nil: there is none.
 	Metadata http.Handler
 
+	// SSE switches HTTP+SSE on. Forward brings a message of it to the Deliver of another node; nil: there is none.
+	SSE     bool
+	Forward func(ctx context.Context, node string, p Posted) error
+
 	Requests            int // POST and DELETE at once; 0 means DefaultRequests
 	Streams             int // GET streams and subscriptions at once; 0 means DefaultStreams
 	StreamsPerPrincipal int // of those, by one principal; 0 means DefaultStreamsPerPrincipal
@@ -91,6 +96,9 @@ type Config struct {
 	// ended, with the method of HTTP and the path that it came by. Nil: nobody is asked, or told.
 	Refuses func() error
 	Ended   func(m *exchange.Message, method, endpoint string)
+
+	// Notes reports whether Ended must hear of messages of a method that end well. Nil: it must.
+	Notes func(method string) bool
 
 	// Lists reports whether a server has a tool: only then it has numbers of its own. Nil: it has.
 	Lists func(server, tool string) bool
@@ -142,6 +150,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Ended == nil {
 		c.Ended = func(*exchange.Message, string, string) {}
+	}
+	if c.Notes == nil {
+		c.Notes = func(string) bool { return true }
 	}
 	if c.Lists == nil {
 		c.Lists = func(string, string) bool { return true }

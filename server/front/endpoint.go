@@ -14,6 +14,8 @@ const (
 	nowhere   place = iota
 	endpoint        // of MCP
 	discovery       // where OAuth clients look
+	events          // the stream of HTTP+SSE
+	messages        // where its messages are posted
 )
 
 // oauthPaths are what OAuth clients of the earlier revisions try without having
@@ -28,17 +30,34 @@ func placeOf(path string) (p place, alias string, find bool) {
 		return discovery, "", false
 	}
 	path, find = strings.CutSuffix(path, "/find")
-	if path == "/mcp" {
-		return endpoint, "", find
+	if rest, ok := strings.CutPrefix(path, "/servers/"); ok {
+		slash := strings.IndexByte(rest, '/')
+		if slash <= 0 {
+			return nowhere, "", false
+		}
+		alias, path = rest[:slash], rest[slash:]
 	}
-	alias, ok := strings.CutPrefix(path, "/servers/")
-	if ok {
-		alias, ok = strings.CutSuffix(alias, "/mcp")
+	for p, name := range placeNames {
+		if name != "" && path == name {
+			return place(p), alias, find
+		}
 	}
-	if !ok || alias == "" || strings.Contains(alias, "/") {
-		return nowhere, "", false
+	return nowhere, "", false
+}
+
+// placeNames are what the path of an endpoint has behind its server.
+var placeNames = [...]string{endpoint: "/mcp", events: "/sse", messages: "/messages"}
+
+// pathOf is the inverse of placeOf.
+func pathOf(p place, alias string, find bool) string {
+	path := placeNames[p]
+	if alias != "" {
+		path = "/servers/" + alias + path
 	}
-	return endpoint, alias, find
+	if find {
+		path += "/find"
+	}
+	return path
 }
 
 // noSuchPlace is the error of a path where nothing is.

@@ -19,16 +19,19 @@ import (
 // A Front is the http.Handler of the MCP port. A server of one's own must have no
 // WriteTimeout and no ReadTimeout: the Front sets deadlines of its own.
 type Front struct {
-	c          Config
-	log        *slog.Logger
-	origins    *origins
-	ids        *requestid.Source
-	running    *requests
-	streams    *streams
-	metrics    *metrics
-	operations *operations
-	epoch      atomic.Uint64 // counts changes of what credentials are good
-	recheck    chan struct{} // capacity 1: there was one
+	c           Config
+	log         *slog.Logger
+	origins     *origins
+	ids         *requestid.Source
+	running     *requests
+	streams     *streams
+	connections *connections
+	events      eventStreams
+	quick       exchange.Quick // the handler, if it is one
+	metrics     *metrics
+	operations  *operations
+	epoch       atomic.Uint64 // counts changes of what credentials are good
+	recheck     chan struct{} // capacity 1: there was one
 
 	strangers *strangers
 	lettingGo atomic.Bool
@@ -49,8 +52,10 @@ func New(c Config) (*Front, error) {
 		streams: newStreams(c.Streams, c.StreamsPerPrincipal),
 		recheck: make(chan struct{}, 1),
 
-		strangers: newStrangers(),
+		strangers:   newStrangers(),
+		connections: newConnections(),
 	}
+	f.quick, _ = c.Handler.(exchange.Quick)
 	f.metrics = newMetrics(c.Registerer, f)
 	f.operations = newOperations(c.Registerer, c.Lists)
 	return f, nil
@@ -64,11 +69,22 @@ func (f *Front) EndStreams() { f.streams.end(errStopping()) }
 // GiveUp ends the context of every request that runs, and refuses those that come
 // later: the node stops, and has no more time for them. Their clients are told that the
 // outcome is unknown.
-func (f *Front) GiveUp() { f.running.giveUp() }
+func (f *Front) GiveUp() {
+	for _, c := range f.connections.close() {
+		c.end(errStopping())
+	}
+	f.running.giveUp()
+}
 
 // LetGo makes every answer from now on the last one of its connection: the node
-// stops, and what its clients ask next is for another one.
-func (f *Front) LetGo() { f.lettingGo.Store(true) }
+// stops, and what its clients ask next is for another one. Connections of the other transports
+// finish what runs, say goodbye and end.
+func (f *Front) LetGo() {
+	f.lettingGo.Store(true)
+	for _, c := range f.connections.close() {
+		c.leave(errStopping())
+	}
+}
 
 // RecentMessages is how many messages of clients were done with in the last ten
 // whole seconds; a batch is one.
@@ -86,7 +102,10 @@ func (f *Front) serve(w http.ResponseWriter, r *http.Request, seen bool) {
 	limitBody(r, v.rc)
 	if !v.admittedBefore() {
 		place, alias, find := placeOf(r.URL.Path)
-		v.place, v.request = place, f.requestOf(r, alias, find)
+		v.place, v.path, v.request = place, r.URL.Path, f.requestOf(r, alias, find)
+		if place == events || place == messages {
+			v.path = pathOf(endpoint, alias, find)
+		}
 	}
 	v.request.ID = f.ids.Of(r.Header.Get(HeaderRequestID))
 	h := w.Header()
@@ -99,7 +118,7 @@ func (f *Front) serve(w http.ResponseWriter, r *http.Request, seen bool) {
 	defer func() {
 		p := recover()
 		if p != nil && p != http.ErrAbortHandler {
-			f.panicked(v, p)
+			v.refuse(f.broke(v.spanned(), &v.request, v.label, supervise.Caught(p)))
 		}
 		v.end()
 		f.note(v)
@@ -137,6 +156,8 @@ func (v *visit) serve() error {
 	case v.place == discovery && v.f.c.Metadata != nil:
 		v.discover()
 		return nil
+	case (v.place == events || v.place == messages) && !v.seen:
+		return v.serveEvents()
 	case v.place != endpoint:
 		return noSuchPlace(v.r.URL.EscapedPath())
 	}
@@ -146,10 +167,12 @@ func (v *visit) serve() error {
 	if err := v.authenticate(); err != nil {
 		return v.orComeBack(err)
 	}
-	switch v.r.Method {
-	case http.MethodGet:
+	switch {
+	case wantsWebSocket(v.r) && !v.seen:
+		return v.upgrade()
+	case v.r.Method == http.MethodGet:
 		return v.listen()
-	case http.MethodDelete:
+	case v.r.Method == http.MethodDelete:
 		return v.endSession()
 	}
 	if err := checkType(v.r.Header); err != nil {
@@ -183,12 +206,11 @@ func (v *visit) checkSource() error {
 
 // authenticate finds out who sent the request. A caller who is known keeps the connection.
 func (v *visit) authenticate() error {
-	token, err := auth.Bearer(v.r.Header)
+	token, err := tokenOf(v.r)
 	if err != nil {
 		return err
 	}
-	v.token = token
-	v.request.Caller, err = v.f.c.Authenticator.Authenticate(v.r.Context(), "", token, v.r.URL.Path)
+	err = v.f.identify(v.r.Context(), &v.admission, token)
 	if err != nil && v.request.Caller.Method != "" && v.r.Method == http.MethodPost {
 		v.barred = err
 		return nil
@@ -196,12 +218,18 @@ func (v *visit) authenticate() error {
 	if err != nil {
 		return err
 	}
-	v.known = true
 	v.f.strangers.know(v.r)
 	if !v.f.lettingGo.Load() {
 		delete(v.w.Header(), "Connection")
 	}
 	return nil
+}
+
+func tokenOf(r *http.Request) (string, error) {
+	if wantsWebSocket(r) {
+		return socketToken(r)
+	}
+	return auth.Bearer(r.Header)
 }
 
 // discover lets the metadata's own handler answer.
@@ -228,19 +256,12 @@ func (v *visit) orComeBack(err error) error {
 
 // post carries one message, or a batch, to the handler.
 func (v *visit) post() error {
-	if err := v.f.c.Refuses(); err != nil {
-		return err
-	}
 	ctx, cancel := v.context()
 	defer cancel(nil)
-	if err := v.f.running.enter(v); err != nil {
-		return err
-	}
-	defer v.f.running.leave(v)
-	v.expectContinue()
-	b := body{budget: v.f.c.Budget, owner: v.held}
+	b, err := v.readBody()
+	defer v.f.running.leave(&v.ticket)
 	defer b.release()
-	if err := b.read(v.r, v.rc); err != nil {
+	if err != nil {
 		return err
 	}
 	v.received = len(b.data)
@@ -253,7 +274,7 @@ func (v *visit) post() error {
 	for i, m := range list {
 		v.messages[i] = &exchange.Message{Message: m, Request: &v.request, Began: v.began}
 	}
-	ctx = v.traced(ctx)
+	ctx = v.f.traced(ctx, v.r.Header, v.messages)
 	if batch {
 		v.label = labelBatch
 		if v.barred != nil {
@@ -268,6 +289,20 @@ func (v *visit) post() error {
 	return v.message(ctx, v.messages[0], &b)
 }
 
+// readBody takes a place among the requests, and reads. Both are to be given back, also after an error.
+func (v *visit) readBody() (b body, err error) {
+	if err := v.f.c.Refuses(); err != nil {
+		return b, err
+	}
+	if err := v.f.running.enter(&v.ticket); err != nil {
+		return b, err
+	}
+	v.expectContinue()
+	b = body{budget: v.f.c.Budget, owner: v.held}
+	err = b.read(v.r, v.rc)
+	return b, err
+}
+
 // message carries m, which came in b, to the handler and its answer back.
 func (v *visit) message(ctx context.Context, m *exchange.Message, b *body) error {
 	v.label = labelOf("", m.Message)
@@ -278,17 +313,12 @@ func (v *visit) message(ctx context.Context, m *exchange.Message, b *body) error
 		return v.barred
 	}
 	if v.label == mcp.SubscriptionsListen {
-		if v.received > maxSubscription {
-			return fault.New(fault.TooLarge, "a %s has at most %d bytes", v.label, maxSubscription).
-				WithHint("subscribe to the rest in another one")
-		}
-		leave, err := v.f.streams.enter(v)
-		if err != nil {
+		if err := v.f.enterSubscription(&v.ticket, v.received); err != nil {
 			return err
 		}
-		defer leave()
+		defer v.f.streams.leave(&v.ticket)
 		b.release()
-		v.f.running.leave(v) // it may last for hours: its place among the streams is what bounds it
+		v.f.running.leave(&v.ticket)
 	}
 	answer, err := v.f.c.Handler.Post(ctx, &v.request, m, v)
 	if err != nil {
@@ -303,13 +333,12 @@ func (v *visit) listen() error {
 	if !v.request.HasSession && v.request.LastEventID == "" {
 		return noMethod(http.MethodGet, "only a session has a stream to GET: send its Mcp-Session-Id, or POST a message; an HTTP+SSE client can connect through mcpraft stdio")
 	}
-	leave, err := v.f.streams.enter(v)
-	if err != nil {
-		return err
-	}
-	defer leave()
 	ctx, cancel := v.context()
 	defer cancel(nil)
+	if err := v.f.streams.enter(&v.ticket); err != nil {
+		return err
+	}
+	defer v.f.streams.leave(&v.ticket)
 	if err := v.f.c.Handler.Listen(ctx, &v.request, v); err != nil {
 		return err
 	}
@@ -325,10 +354,10 @@ func (v *visit) endSession() error {
 	}
 	ctx, cancel := v.context()
 	defer cancel(nil)
-	if err := v.f.running.enter(v); err != nil {
+	if err := v.f.running.enter(&v.ticket); err != nil {
 		return err
 	}
-	defer v.f.running.leave(v)
+	defer v.f.running.leave(&v.ticket)
 	if err := v.f.c.Handler.End(ctx, &v.request); err != nil {
 		return err
 	}
@@ -336,20 +365,10 @@ func (v *visit) endSession() error {
 	return nil
 }
 
-// panicked answers for a handler that broke. Whoever asked learns that, and
-// nothing more; the stack is in the log.
-func (f *Front) panicked(v *visit, p any) {
-	f.log.ErrorContext(v.spanned(), "panic", "request_id", v.request.ID, "method", v.label, "error", supervise.Caught(p))
-	v.refuse(fault.New(fault.Internal, "internal error").WithHint("the node's log has the details under this request id"))
-}
-
 // note counts v, which is over, and reports each of its messages; in the place of
 // those that were not read, the request itself.
 func (f *Front) note(v *visit) {
 	f.metrics.count(v)
-	if _, told := errors.AsType[*mcp.Error](v.err); v.err != nil && !told && fault.Of(v.err) == fault.Internal {
-		f.log.ErrorContext(v.spanned(), "mcp request failed", "request_id", v.request.ID, "method", v.label, "upstream", v.request.Alias, "err", v.err)
-	}
 	if v.messages == nil {
 		v.messages = []*exchange.Message{{Request: &v.request, Began: v.began, Server: v.request.Alias}}
 	}
@@ -357,22 +376,11 @@ func (f *Front) note(v *visit) {
 		if v.err != nil || m.Message == nil {
 			m.Ended(nil, v.err)
 		}
-		f.report(v, m)
-	}
-}
-
-// report tells what became of m, once, to everybody who wants to know: each has a line here.
-func (f *Front) report(v *visit, m *exchange.Message) {
-	method := labelOf(v.r.Method, m.Message)
-	f.metrics.messages[method][m.Outcome.Result].Inc()
-	f.c.Ended(m, v.r.Method, v.r.URL.Path)
-	f.operations.note(method, m)
-	v.traceEnded(m)
-	if f.log.Enabled(v.r.Context(), slog.LevelDebug) {
-		f.log.DebugContext(m.Span.In(v.r.Context()), "mcp message",
-			"request_id", v.request.ID, "method", method, "upstream", m.Server, "item", m.Item,
-			"result", m.Outcome.Result.String(), "error", m.Outcome.Error, "took", m.Took,
-			"remote", v.request.Remote, "agent", v.request.Agent, "status", v.status, "stream", v.streamed, "err", v.err)
+		if f.log.Enabled(v.r.Context(), slog.LevelDebug) {
+			f.report(v.r.Context(), m, v.r.Method, v.r.URL.Path, v.err, "status", v.status, "stream", v.streamed)
+		} else {
+			f.report(v.r.Context(), m, v.r.Method, v.r.URL.Path, v.err)
+		}
 	}
 }
 

@@ -66,6 +66,7 @@ type metrics struct {
 	received, sent prometheus.Counter
 	mended         prometheus.Counter
 	messages       map[string]*[exchange.Lost + 1]prometheus.Counter // by method, then by result
+	traffic        map[string]*traffic                               // by transport
 	recent         rate                                              // bodies that were read
 }
 
@@ -91,6 +92,7 @@ func newMetrics(r prometheus.Registerer, f *Front) *metrics {
 		received: bytes.WithLabelValues("in"),
 		sent:     bytes.WithLabelValues("out"),
 		mended:   mended,
+		traffic:  newTraffic(r),
 		messages: make(map[string]*[exchange.Lost + 1]prometheus.Counter, len(labels)),
 	}
 	for _, label := range labels {
@@ -134,7 +136,12 @@ func (m *metrics) count(v *visit) {
 	}
 	m.requests[v.label][class].Inc()
 	if v.received > 0 {
-		m.recent.mark(time.Now())
+		m.recent.mark(time.Now(), 1)
+	}
+	if v.place == endpoint {
+		t := m.traffic[transportHTTP]
+		t.count(inward, min(v.received, 1), v.received)
+		t.count(outward, v.answers, v.sent)
 	}
 	m.received.Add(float64(v.received))
 	m.sent.Add(float64(v.sent))

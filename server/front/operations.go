@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -88,11 +89,7 @@ func (o *operations) note(method string, m *exchange.Message) {
 	if method == mcp.ToolsCall && m.Server != "" {
 		key.tool = m.Item
 	}
-	found, ok := o.series.Load(key)
-	if !ok {
-		found = o.measure(key)
-	}
-	s := found.(*measured)
+	s := o.seriesOf(key)
 	if m.Span.Records() {
 		s.seconds.(prometheus.ExemplarObserver).ObserveWithExemplar(m.Took.Seconds(), prometheus.Labels{"trace_id": m.Span.TraceID()})
 	} else {
@@ -105,6 +102,26 @@ func (o *operations) note(method string, m *exchange.Message) {
 			u.errors.Add(1)
 		}
 	}
+}
+
+// noteMany counts n messages that the node has dealt with by itself, and well; requests took so long.
+func (o *operations) noteMany(method string, n int, requests bool, took time.Duration) {
+	o.messages.Add(uint64(n))
+	if !requests {
+		return
+	}
+	o.all.ObserveMany(took, n)
+	seconds := o.seriesOf(operation{method: method}).seconds
+	for range n {
+		seconds.Observe(took.Seconds())
+	}
+}
+
+func (o *operations) seriesOf(key operation) *measured {
+	if found, ok := o.series.Load(key); ok {
+		return found.(*measured)
+	}
+	return o.measure(key)
 }
 
 // measure finds the series of an operation, and remembers it unless strangers choose its name.

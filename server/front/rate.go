@@ -14,15 +14,15 @@ type rate struct {
 	seconds [2 * rateWindow]atomic.Uint64 // the second in the upper half, what it counted in the lower
 }
 
-// mark counts one at now.
-func (r *rate) mark(now time.Time) {
+// mark counts n at now.
+func (r *rate) mark(now time.Time, n int) {
 	second := uint64(uint32(now.Unix()))
 	slot := &r.seconds[second%uint64(len(r.seconds))]
 	for {
 		have := slot.Load()
-		want := second<<32 | 1
+		want := second<<32 | uint64(n)
 		if have>>32 == second {
-			want = have + 1
+			want = have + uint64(n)
 		}
 		if slot.CompareAndSwap(have, want) {
 			return

@@ -10,7 +10,7 @@ func TestARateIsThatOfTheLastTenWholeSeconds(t *testing.T) {
 	begun := time.Unix(1_800_000_000, 0)
 	for second := range 40 {
 		for range second {
-			r.mark(begun.Add(time.Duration(second) * time.Second))
+			r.mark(begun.Add(time.Duration(second)*time.Second), 1)
 		}
 	}
 	// 29 to 38; the second that has just begun does not count.

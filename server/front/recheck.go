@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -18,7 +19,7 @@ const recheckPause = 250 * time.Millisecond
 var errRevoked = errors.New("the credentials were revoked")
 
 // Recheck says that credentials which were good may be so no more, or the firewall keeps others out:
-// Run looks again at every open stream. It does not block, and any goroutine may call it.
+// Run looks again at every open stream and connection. It does not block, and any goroutine may call it.
 //
 // A request in flight is not cut; should it become a stream, its credentials are
 // looked at then.
@@ -34,7 +35,7 @@ func (f *Front) wake() {
 	}
 }
 
-// Run ends the streams whose credentials were revoked, or that the firewall admits no more, until ctx
+// Run ends the streams and connections whose credentials were revoked, or that the firewall admits no more, until ctx
 // ends.
 func (f *Front) Run(ctx context.Context) error {
 	for {
@@ -52,32 +53,37 @@ func (f *Front) Run(ctx context.Context) error {
 	}
 }
 
-// cutRevoked looks at each token once, however many streams it opened.
+// cutRevoked looks at each token once for each endpoint and address, however much it has opened.
 func (f *Front) cutRevoked(ctx context.Context) {
-	found := make(map[string]error)
+	found := make(map[[3]string]error)
+	refused := func(a *admission, source *http.Request) error {
+		key := [3]string{a.token, a.path, a.request.Remote}
+		err, looked := found[key]
+		if !looked && ctx.Err() == nil {
+			_, err = f.standing(ctx, a, source)
+			found[key] = err
+		}
+		if a.expired(time.Now()) && fault.Of(err) == fault.Unauthenticated {
+			return nil // what was admitted in time is finished: nobody can tell any more whether it was revoked
+		}
+		return err
+	}
 	for _, v := range f.streams.list() {
-		if ctx.Err() != nil {
-			return
-		}
-		if err := f.c.Firewall(v.r, v.request.Remote); err != nil {
-			v.cut(err)
-			continue
-		}
-		if !v.lasting && v.expired(time.Now()) {
-			continue // it was admitted in time, and nobody can tell any more whether it was revoked
-		}
-		err, looked := found[v.token]
-		if !looked {
-			err = f.again(ctx, v)
-			found[v.token] = err
-		}
-		switch fault.Of(err) {
+		switch err := refused(&v.admission, v.r); fault.Of(err) {
 		case fault.Unauthenticated, fault.Forbidden:
 			v.cut(err)
 		case fault.Stale: // a call that was admitted in time is finished; who only listens can do so at another node
 			if v.lasting {
 				v.cancel(err)
 			}
+		}
+	}
+	for _, c := range f.connections.list() {
+		switch err := refused(c.now.Load(), c.source); fault.Of(err) {
+		case fault.Unauthenticated, fault.Forbidden:
+			c.end(err)
+		case fault.Stale:
+			c.leave(err)
 		}
 	}
 }
@@ -126,16 +132,7 @@ func (v *visit) hangUp() {
 		_ = v.rc.SetWriteDeadline(time.Now().Add(-time.Second))
 		return
 	}
-	if nc, ok := v.r.Context().Value(connection{}).(net.Conn); ok {
+	if nc, ok := v.r.Context().Value(connectionKey{}).(net.Conn); ok {
 		nc.Close()
 	}
-}
-
-// again is why v's token is no more that of its caller, if that can be told at the moment.
-func (f *Front) again(ctx context.Context, v *visit) error {
-	caller, err := f.c.Authenticator.Authenticate(ctx, "", v.token, v.r.URL.Path)
-	if err == nil && caller.Principal != v.request.Caller.Principal {
-		return fault.New(fault.Unauthenticated, "the token is somebody else's by now")
-	}
-	return err
 }

@@ -10,34 +10,33 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// requests are the POSTs and DELETEs that run, subscriptions apart. One principal gets
+// requests are those that run, on every transport, subscriptions apart. One principal gets
 // half of the places, so that it cannot keep all others out.
 type requests struct {
 	limit int
 
 	mu      sync.Mutex
-	running map[*visit]struct{}
+	running map[*ticket]struct{}
 	by      map[record.Principal]*holding
 	over    bool // the node takes none any more
 }
 
 // A holding is what one principal has of the node.
 type holding struct {
-	requests int          // guarded by those of the front
-	bytes    atomic.Int64 // of their bodies
+	requests, connections int          // guarded by the requests of the front
+	bytes                 atomic.Int64 // of their messages
 }
 
 func newRequests(limit int) *requests {
-	return &requests{limit: limit, running: make(map[*visit]struct{}), by: make(map[record.Principal]*holding)}
+	return &requests{limit: limit, running: make(map[*ticket]struct{}), by: make(map[record.Principal]*holding)}
 }
 
-// enter takes a place for v, or refuses: a queue in front of a full node would only
+// enter takes a place for t, or refuses: a queue in front of a full node would only
 // make its answers late.
-func (r *requests) enter(v *visit) error {
+func (r *requests) enter(t *ticket) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := v.request.Caller.Principal
-	h := r.by[p]
+	h := r.by[t.principal]
 	if h == nil {
 		h = new(holding)
 	}
@@ -53,20 +52,44 @@ func (r *requests) enter(v *visit) error {
 			WithHint("wait for answers before you send more, or try another node").After(time.Second)
 	}
 	h.requests++
-	r.by[p], r.running[v], v.held = h, struct{}{}, h
+	r.by[t.principal], r.running[t], t.held = h, struct{}{}, h
 	return nil
 }
 
-// leave gives the place of v back, if it has one.
-func (r *requests) leave(v *visit) {
+// leave gives the place of t back, if it has one.
+func (r *requests) leave(t *ticket) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if _, ok := r.running[v]; !ok {
+	if _, ok := r.running[t]; !ok {
 		return
 	}
-	delete(r.running, v)
-	if v.held.requests--; v.held.requests == 0 {
-		delete(r.by, v.request.Caller.Principal)
+	delete(r.running, t)
+	t.held.requests--
+	r.forget(t.principal)
+}
+
+// hold is what a principal has, for a connection that takes bytes of it until letGo.
+func (r *requests) hold(p record.Principal) *holding {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.by[p] == nil {
+		r.by[p] = new(holding)
+	}
+	r.by[p].connections++
+	return r.by[p]
+}
+
+func (r *requests) letGo(p record.Principal) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.by[p].connections--
+	r.forget(p)
+}
+
+// forget drops a principal that has nothing.
+func (r *requests) forget(p record.Principal) {
+	if h := r.by[p]; h.requests == 0 && h.connections == 0 {
+		delete(r.by, p)
 	}
 }
 
@@ -85,8 +108,8 @@ func (r *requests) giveUp() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.over = true
-	for v := range r.running {
-		v.cancel(errGivenUp())
+	for t := range r.running {
+		t.cancel(errGivenUp())
 	}
 }
 

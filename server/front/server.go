@@ -37,9 +37,9 @@ func (f *Front) netServer() *http.Server {
 	}
 }
 
-// connection is the key of a request's connection in its context.
-type connection struct{}
+// connectionKey is the key of a request's connection in its context.
+type connectionKey struct{}
 
 func withConnection(ctx context.Context, nc net.Conn) context.Context {
-	return context.WithValue(ctx, connection{}, nc)
+	return context.WithValue(ctx, connectionKey{}, nc)
 }

@@ -47,7 +47,7 @@ func (s *strangers) know(r *http.Request) {
 	if r.ProtoMajor < 2 {
 		return
 	}
-	nc, _ := r.Context().Value(connection{}).(net.Conn)
+	nc, _ := r.Context().Value(connectionKey{}).(net.Conn)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.conns[nc] {

@@ -26,31 +26,36 @@ func newStreams(limit, each int) *streams {
 	return &streams{limit: limit, each: each, by: make(map[record.Principal]int), open: make(map[*visit]struct{})}
 }
 
-// enter takes the place of a stream that lasts; leave gives it back.
-func (s *streams) enter(v *visit) (leave func(), err error) {
-	p := v.request.Caller.Principal
+// enter takes the place of what lasts: a GET stream, a subscription or a connection.
+func (s *streams) enter(t *ticket) error {
+	p := t.principal
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.by[p] >= s.each:
-		return nil, fault.New(fault.Quota, "you have %d streams open on this node, the maximum", s.each).
+		return fault.New(fault.Quota, "you have %d streams open on this node, the maximum", s.each).
 			WithHint("close those that you no longer read").After(5 * time.Second)
 	case s.total >= s.limit:
-		return nil, fault.New(fault.Quota, "this node has %d streams open, its maximum", s.limit).
+		return fault.New(fault.Quota, "this node has %d streams open, its maximum", s.limit).
 			WithHint("try another node").After(5 * time.Second)
 	}
 	s.total++
 	s.by[p]++
-	v.lasting = true
-	return func() { s.leave(p) }, nil
+	t.lasting, t.streaming = true, true
+	return nil
 }
 
-func (s *streams) leave(p record.Principal) {
+// leave gives the place of t back, if it has one.
+func (s *streams) leave(t *ticket) {
+	if !t.streaming {
+		return
+	}
+	t.streaming = false
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.total--
-	if s.by[p]--; s.by[p] == 0 {
-		delete(s.by, p)
+	if s.by[t.principal]--; s.by[t.principal] == 0 {
+		delete(s.by, t.principal)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"net/http"
 	"strconv"
 	"strings"
 
@@ -14,19 +15,19 @@ import (
 
 // traced begins the span of each message that is recorded, and gives the context of a single one. A
 // subscription has none: it lasts as long as its client likes.
-func (v *visit) traced(ctx context.Context) context.Context {
-	t := v.f.c.Tracer
+func (f *Front) traced(ctx context.Context, h http.Header, messages []*exchange.Message) context.Context {
+	t := f.c.Tracer
 	if t == nil {
 		return ctx
 	}
-	header := trace.In(v.r.Header)
-	for _, m := range v.messages {
+	header := trace.In(h)
+	for _, m := range messages {
 		if m.Method() == mcp.SubscriptionsListen {
 			continue
 		}
 		inner, span := t.Begin(ctx, trace.Server, cmp.Or(m.Method(), "response"), m.Began, remoteOf(m.Message), header)
 		m.Span = span
-		if len(v.messages) == 1 {
+		if len(messages) == 1 {
 			ctx = inner
 		}
 	}
@@ -53,7 +54,7 @@ func remoteOf(m *mcp.Message) trace.Remote {
 
 // traceEnded ends the span of a message, if it has one. Arguments and results are never in it, nor are
 // sessions by an id that anybody could use.
-func (v *visit) traceEnded(m *exchange.Message) {
+func traceEnded(m *exchange.Message) {
 	if !m.Span.Records() {
 		return
 	}
@@ -83,8 +84,8 @@ func (v *visit) traceEnded(m *exchange.Message) {
 		m.Span.Set(trace.StatusCode, m.Outcome.Error)
 	}
 	m.Span.Set(
-		trace.Method, method, trace.Upstream, m.Server, trace.RequestID, v.request.ID, trace.Transport, "tcp",
-		trace.Protocol, v.request.Version, trace.Session, trace.Hashed(v.request.Session),
+		trace.Method, method, trace.Upstream, m.Server, trace.RequestID, m.Request.ID, trace.Transport, "tcp",
+		trace.Protocol, m.Request.Version, trace.Session, trace.Hashed(m.Request.Session),
 	)
 	m.Span.End(m.Outcome.Error)
 }

@@ -33,9 +33,8 @@ type visit struct {
 	rpc      mcp.ID              // of the message that waits for an answer; "" if none does
 	label    string              // what the request is counted as: the method of its message, else that of HTTP
 
-	held    *holding                    // of its principal; nil until the request has a place
+	ticket
 	revoked atomic.Pointer[fault.Error] // why its stream is cut: its credentials are no longer good
-	lasting bool                        // v is a GET stream or a subscription: it lasts until somebody ends it
 
 	// What became of it.
 	status   int
@@ -47,10 +46,10 @@ type visit struct {
 	ended    bool       // nothing may be written any more
 	failed   error      // why nothing more can be written
 	sent     int        // bytes
+	answers  int        // messages
 	last     time.Time  // of the newest event
 	keep     *time.Timer
 	expiry   *time.Timer
-	cancel   context.CancelCauseFunc // of the handler's context
 }
 
 var (
@@ -65,7 +64,7 @@ var (
 // is cut.
 func (v *visit) context() (context.Context, context.CancelCauseFunc) {
 	ctx, cancel := context.WithCancelCause(v.r.Context())
-	v.cancel = cancel
+	v.principal, v.cancel = v.request.Caller.Principal, cancel
 	return ctx, cancel
 }
 
@@ -133,6 +132,9 @@ func (v *visit) write(e sse.Event) error {
 	_ = v.rc.SetWriteDeadline(time.Time{}) // over HTTP/2 one that passes ends even a silent stream
 	recycle(b)
 	v.sent += n
+	if len(e.Data) > 0 {
+		v.answers++
+	}
 	v.last = time.Now()
 	if err != nil {
 		v.failed = fmt.Errorf("the client does not read the stream: %w", err)
@@ -192,7 +194,7 @@ func (v *visit) expectContinue() {
 // buffers are for events on their way out.
 var buffers = sync.Pool{New: func() any { return new([]byte) }}
 
-const maxRecycled = 64 << 10 // bytes of a buffer that is kept
+const maxRecycled = 128 << 10 // bytes of a buffer that is kept
 
 func recycle(b *[]byte) {
 	if cap(*b) <= maxRecycled {

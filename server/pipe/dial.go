@@ -96,8 +96,8 @@ func (o *Options) httpClient(wrap func(net.Conn) net.Conn) *http.Client {
 	}
 }
 
-// sever closes a connection at once. TLS would wait for room to say goodbye.
-func sever(nc net.Conn) {
+// Sever closes a connection at once. TLS would wait for room to say goodbye.
+func Sever(nc net.Conn) {
 	if tc, ok := nc.(*tls.Conn); ok {
 		nc = tc.NetConn()
 	}

@@ -8,7 +8,9 @@ const (
 	MaxOpening = 32 << 10 // bytes
 
 	defaultEndpoint = "/mcp"
-	openingExample  = `{"jsonrpc":"2.0","id":0,"method":"` + MethodOpen + `","params":{"token":"TOKEN","endpoint":"/mcp"}}`
+
+	// OpeningExample is for who has got it wrong.
+	OpeningExample = `{"jsonrpc":"2.0","id":0,"method":"` + MethodOpen + `","params":{"token":"TOKEN","endpoint":"/mcp"}}`
 )
 
 // An Opening is what the first line says: all that the head of a request would over HTTP.
@@ -41,7 +43,7 @@ func ParseOpening(line []byte) (Opening, error) {
 }
 
 func notOpening(id mcp.ID, why string) *mcp.Error {
-	e := mcp.InvalidRequest("%s; begin with %s", why, openingExample)
+	e := mcp.InvalidRequest("%s; begin with %s", why, OpeningExample)
 	e.ID = id
 	return e
 }

@@ -50,6 +50,9 @@ type Options struct {
 	Deliver func(block [][]byte)
 }
 
+// Bearer is the header that shows a token.
+func Bearer(token string) http.Header { return http.Header{"Authorization": {"Bearer " + token}} }
+
 // A DialFunc makes a connection, as net.Dialer.DialContext does.
 type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
@@ -59,7 +62,7 @@ type Limits struct {
 	ReadTimeout  time.Duration // from the first byte of a message to its last; 0: none
 	WriteTimeout time.Duration // for the other end to take a write, and a second more for each 256 KiB; 0: none
 
-	// Hold is asked for the bytes that a message needs beyond a block, and gets them back as a negative
+	// Hold is asked for the bytes that a message needs beyond a block, and gets all of them back as one negative
 	// number. An error ends the reading. Nil: they are there.
 	Hold func(bytes int) error
 }

@@ -34,14 +34,14 @@ func (TCP) Open(ctx context.Context, o Options) (*Pipe, error) {
 	c := newConn(nc, o.Limits)
 	token, _ := strings.CutPrefix(o.Header.Get("Authorization"), "Bearer ")
 	if path := strings.TrimSuffix(u.Path, "/"); token != "" || path != "" {
-		stop := context.AfterFunc(ctx, func() { sever(nc) })
+		stop := context.AfterFunc(ctx, func() { Sever(nc) })
 		err = c.open(Opening{ID: mcp.TextID("open"), Token: token, Endpoint: path})
 		if !stop() {
 			err = context.Cause(ctx)
 		}
 	}
 	if err != nil {
-		sever(nc)
+		Sever(nc)
 		return nil, err
 	}
 	return Start(c, o), nil
@@ -54,12 +54,15 @@ type Conn struct {
 	lingers bool
 }
 
-// Accept makes the Wire of a connection that a listener has accepted.
-func Accept(nc net.Conn, l Limits) *Conn {
-	c := newConn(nc, l)
+// Accept makes the Wire of a connection that a listener has accepted. Its limits are set after its first line.
+func Accept(nc net.Conn) *Conn {
+	c := newConn(nc, Limits{})
 	c.lingers = true
 	return c
 }
+
+// SetLimits is called before the first Read.
+func (c *Conn) SetLimits(l Limits) { c.limits = l }
 
 func newConn(nc net.Conn, l Limits) *Conn {
 	c := &Conn{lineReader: newLineReader(nc, l), nc: nc}
@@ -109,14 +112,14 @@ func (c *Conn) Write(lines []byte) error {
 
 // Close is that of Wire. TCP has no room for a cause.
 func (c *Conn) Close(ctx context.Context, _ error) {
-	defer sever(c.nc)
+	defer Sever(c.nc)
 	half, ok := c.nc.(interface{ CloseWrite() error })
 	if !ok || ctx.Err() != nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, linger)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { sever(c.nc) })()
+	defer context.AfterFunc(ctx, func() { Sever(c.nc) })()
 	if half.CloseWrite() == nil && c.lingers {
 		_, _ = io.Copy(io.Discard, c.nc)
 	}

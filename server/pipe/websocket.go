@@ -198,7 +198,7 @@ func closure(err error) error {
 	case !ok:
 		return err
 	case closed.Code == websocket.StatusNormalClosure || closed.Code == websocket.StatusGoingAway || closed.Code == websocket.StatusNoStatusRcvd:
-		return io.EOF
+		return ErrClosed
 	default:
 		return fmt.Errorf("the other end closed the connection with code %d: %q", closed.Code, closed.Reason)
 	}
@@ -217,13 +217,13 @@ func (s *socket) ping() {
 }
 
 func (s *socket) Close(ctx context.Context, cause error) {
-	defer context.AfterFunc(ctx, func() { sever(s.under.Conn) })()
+	defer context.AfterFunc(ctx, func() { Sever(s.under.Conn) })()
 	reason := ""
 	if cause != nil {
 		reason = strings.ToValidUTF8(cause.Error()[:min(len(cause.Error()), maxReason)], "")
 	}
 	_ = s.ws.Close(closeCode(cause), reason)
-	sever(s.under.Conn)
+	Sever(s.under.Conn)
 }
 
 func closeCode(cause error) websocket.StatusCode {

@@ -19,6 +19,9 @@ type Latency struct{ counts [buckets]atomic.Uint64 }
 // Observe counts a request.
 func (l *Latency) Observe(took time.Duration) { l.counts[bucketOf(took)].Add(1) }
 
+// ObserveMany is Observe for n requests that took equally long.
+func (l *Latency) ObserveMany(took time.Duration, n int) { l.counts[bucketOf(took)].Add(uint64(n)) }
+
 // bucketOf is the place of a duration: the position of its highest bit, then the three behind it.
 func bucketOf(took time.Duration) int {
 	us := uint64(max(took.Microseconds(), 0))

@@ -75,7 +75,7 @@ func (e *notOpenedError) Unwrap() error { return e.error }
 func (w *sessionCall) await() (context.Context, upstream.Sink, error) {
 	if w.call == nil {
 		_, batched := w.stream.(shared)
-		call, err := w.r.sessions.OpenCall(w.ctx, w.live, w.to.Request().ID(), w.stream, session.CallOptions{JSONOnly: w.q.JSONOnly, Shared: batched, Progress: w.progress})
+		call, err := w.r.sessions.OpenCall(w.ctx, w.live, w.to.Request().ID(), w.stream, session.CallOptions{JSONOnly: w.q.JSONOnly, Shared: batched || w.q.Connection != nil, Progress: w.progress})
 		if err != nil {
 			return nil, nil, &notOpenedError{err}
 		}

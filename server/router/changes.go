@@ -49,6 +49,7 @@ func (r *Router) announce(was, is moment) {
 		if before.catalogue != now.catalogue {
 			r.views.forget()
 			r.lists.forget()
+			r.searches.forget()
 		}
 	})
 }

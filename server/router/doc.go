@@ -13,6 +13,7 @@
 //	legacy.go        a message in a session            initialize.go   its first
 //	call.go          a request in a session, at work   subscribe.go    its subscriptions
 //	modern.go        a stateless request               headers.go      the headers that mirror it
+//	quick.go         what needs nobody else, by the block
 //	discover.go      server/discover                   batch.go        several messages at once
 //
 // What a client hears outside its calls a feed sends it (feed.go, outbox.go), on the GET stream

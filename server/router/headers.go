@@ -22,9 +22,9 @@ func checkVersion(q *exchange.Request, c *claim) *mcp.Error {
 	switch {
 	case !ok:
 		return mcp.InvalidParams("%s in params._meta is not a string", mcp.MetaProtocolVersion)
-	case !q.HasVersion:
+	case !q.HasVersion && q.Connection == nil:
 		return mismatch("the header %s is missing, params._meta says %q", mcp.HeaderVersion, version)
-	case q.Version != version:
+	case q.HasVersion && q.Version != version:
 		return mismatch("the header %s is %q, params._meta says %q", mcp.HeaderVersion, q.Version, version)
 	case !mcp.Version(version).Known() || !mcp.Version(version).Modern():
 		return mcp.UnsupportedVersion(version)
@@ -33,9 +33,10 @@ func checkVersion(q *exchange.Request, c *claim) *mcp.Error {
 }
 
 // checkNames holds the headers that mirror the method and its object against the
-// body.
+// body. A connection has none.
 func checkNames(q *exchange.Request, m *mcp.Message, c *claim) *mcp.Error {
 	switch {
+	case q.Connection != nil:
 	case !q.HasMethod:
 		return mismatch("the header %s is missing, the body's method is %q", mcp.HeaderMethod, m.Method())
 	case q.Method != m.Method():
@@ -48,6 +49,9 @@ func checkNames(q *exchange.Request, m *mcp.Message, c *claim) *mcp.Error {
 	name, ok := mcp.Text(mcp.Field(c.params, field))
 	if !ok {
 		return mcp.InvalidParams("params.%s of %s is missing or not a string", field, m.Method())
+	}
+	if q.Connection != nil {
+		return nil
 	}
 	if !q.HasName {
 		return mismatch("the header %s is missing, params.%s is %q", mcp.HeaderName, field, name)

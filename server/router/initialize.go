@@ -10,9 +10,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/session"
 )
 
-// transport is how clients of these sessions reach us.
-const transport = "streamable-http"
-
 // initialize opens a session: first at the upstream of an endpoint that has one, with what
 // the client can be asked there, then in the cluster, and only then is the client told.
 func (r *Router) initialize(ctx context.Context, q *exchange.Request, e endpoint, m *exchange.Message, c *claim) (exchange.Answer, error) {
@@ -62,7 +59,7 @@ func draftOf(q *exchange.Request, c *claim) (*session.Draft, *mcp.Error) {
 		Capabilities: capabilities,
 		ClientInfo:   info,
 		Endpoint:     q.Alias,
-		Transport:    transport,
+		Transport:    q.Transport,
 		RequestID:    q.ID,
 	}, nil
 }

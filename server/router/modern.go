@@ -105,7 +105,7 @@ func (r *Router) relay(ctx context.Context, q *exchange.Request, e endpoint, m *
 	}
 	capabilities := mcp.ParseClientCapabilities(caller.Capabilities)
 	caller.Capabilities = declared(caller.Capabilities, eras{client: mcp.V20260728, upstream: p.version})
-	if m.Method() == mcp.ToolsCall && !m.Found { // who has found a tool knows nothing of its headers
+	if m.Method() == mcp.ToolsCall && !m.Found && q.Connection == nil { // who has found a tool knows nothing of its headers
 		if bad := r.checkMirrored(ctx, q, to, caller); bad != nil {
 			return refuse(q, m, bad), nil
 		}
@@ -170,13 +170,13 @@ type modernCall struct {
 	bookmark func() string // id of the first event, "" for none; see session.Sessions.Bookmark
 	marked   atomic.Bool
 
-	patient *time.Timer   // nil: the client takes no stream
+	patient *time.Timer   // nil: no stream has to be opened
 	opened  chan struct{} // closed when patient has fired and is done
 }
 
 // openLater opens the stream by a comment when patience is over.
 func (c *modernCall) openLater(q *exchange.Request) {
-	if q.JSONOnly {
+	if q.JSONOnly || q.Connection != nil {
 		return
 	}
 	c.opened = make(chan struct{})

@@ -49,6 +49,7 @@ type Router struct {
 	serverInfo []byte // of the aggregate
 	lists      lists
 	views      views
+	searches   store[searchKey, *searches]
 	changes    changes
 	idle       idleness
 	watching   shares
@@ -69,6 +70,7 @@ func New(c Config) *Router {
 		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
 		profiles: newProfiles(), declarations: newDeclarations(),
 		serverInfo: serverInfoOf(c.Version), lists: lists{most: maxPages}, views: views{most: maxViews},
+		searches: store[searchKey, *searches]{most: allSearchBytes},
 	}
 	r.catalog.Watch(func(before, now *catalog.Edition) { r.announce(moment{catalogue: before}, moment{catalogue: now}) })
 	r.access.Watch(func() { r.announce(moment{}, moment{rules: r.access.Now()}) })
@@ -105,6 +107,9 @@ func (r *Router) Post(ctx context.Context, q *exchange.Request, m *exchange.Mess
 func outsideSession(q *exchange.Request, m *exchange.Message) exchange.Answer {
 	if m.Kind() == mcp.KindRequest && m.Method() == mcp.Ping {
 		return exchange.Answer{Message: mcp.Answer(m.ID(), nil)}
+	}
+	if q.Connection != nil {
+		return refuse(q, m, mcp.InvalidRequest("this connection has no session: send initialize first, or the metadata of %s with each request", mcp.V20260728))
 	}
 	return refuse(q, m, mcp.InvalidRequest("the header %s is missing: open a session with initialize, or send the metadata of %s with each request", mcp.HeaderSession, mcp.V20260728))
 }

@@ -41,6 +41,7 @@ func (r *Router) Listen(ctx context.Context, q *exchange.Request, s exchange.Str
 	o := session.ListenOptions{
 		RequestID:   q.ID,
 		LastEventID: q.LastEventID,
+		Shared:      q.Connection != nil,
 		Source:      func(ctx context.Context, to *session.Listener, gap bool) error { return r.source(ctx, e, l, to, gap) },
 		Resume:      func(c *session.Call, u session.ResumePoint) (*mcp.Message, error) { return r.resume(q, e, l, c, u) },
 	}

@@ -47,6 +47,24 @@ func (s *Sessions) Deliver(ctx context.Context, l *Live, m *mcp.Message) (handle
 	}
 }
 
+// Asked reports whether this node waits for the client of a session to answer something. If not, nobody here
+// takes the client's progress.
+func (s *Sessions) Asked(l *Live) bool {
+	sh := s.shard(l.Record.ID)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	h := sh.hubs[l.Record.ID]
+	if h == nil {
+		return false
+	}
+	for _, c := range h.calls {
+		if c.asks.count() > 0 {
+			return true
+		}
+	}
+	return h.questions.count() > 0
+}
+
 // said brings what a client said to a request, named by a token, to the node that
 // asked.
 func (s *Sessions) said(ctx context.Context, l *Live, text string, m *mcp.Message) error {

@@ -29,6 +29,7 @@ type Source func(ctx context.Context, l *Listener, gap bool) error
 type ListenOptions struct {
 	RequestID   string // of the GET, for errors
 	LastEventID string
+	Shared      bool   // as in CallOptions
 	Source      Source // nil: nothing
 
 	// Resume takes a call over whose node is gone: it fetches the answer from the
@@ -175,7 +176,7 @@ func (s *Sessions) listen(ctx context.Context, live *Live, carrier exchange.Stre
 func (l *Listener) open() error {
 	var first []byte
 	switch v := l.live.Version(); {
-	case !v.AtLeast(mcp.V20250326):
+	case !v.AtLeast(mcp.V20250326) || l.options.Shared:
 		return l.send(sse.Event{Comment: "open"})
 	case !v.AtLeast(mcp.V20251125):
 		t := token{kind: tokenAsk, node: l.s.c.Self, stream: l.id, sequence: nobodyWaits}

@@ -28,6 +28,8 @@ type options struct {
 	sessions int    // sessions
 	vmcp     string // path of ToolHive's vmcp
 	before   string // numbers, traces: another binary
+	pipes    int    // connections of the benchmarks of pipes
+	setting  string // of those, the only one; "": all
 }
 
 // A benchmark is one thing that `bench NAME` measures.
@@ -63,7 +65,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say what to measure: core, front or durability (all of it), or one of them: see docs/benchmarks.md")
+		return errors.New("say what to measure: core, front, pipes or durability (all of it), or one of them: see docs/benchmarks.md")
 	}
 	name, args := args[0], args[1:]
 	switch name { // the processes of a benchmark are this binary again
@@ -80,6 +82,8 @@ func run(ctx context.Context, args []string) error {
 		return runNative(ctx, args)
 	case "frontload":
 		return runFrontLoad(ctx, args)
+	case "pipeload":
+		return runPipeLoad(ctx, args)
 	}
 	var o options
 	flags := flag.NewFlagSet("bench "+name, flag.ContinueOnError)
@@ -88,6 +92,8 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.callers, "callers", 256, "callers, each with one operation outstanding")
 	flags.IntVar(&o.conns, "conns", 12, "connections of the load, spread over the nodes")
 	flags.StringVar(&o.binary, "mcpraft", "bin/mcpraft", "the binary to measure")
+	flags.IntVar(&o.pipes, "pipes", 8, "pipe-…: connections")
+	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed")
 	flags.IntVar(&o.kills, "kills", 30, "failover: how often the leader is killed")
 	flags.StringVar(&o.before, "before", "", "numbers, traces: a binary without them, to compare with; traces: left out if it is empty")
 	flags.StringVar(&o.vmcp, "vmcp", "", "tools-call: the vmcp of ToolHive; empty: found in PATH, or left out")
@@ -95,9 +101,9 @@ func run(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	groups := map[string][]benchmark{"core": core, "front": front, "durability": durability}
+	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability}
 	found := false
-	for _, b := range slices.Concat(core, front, durability, alone) {
+	for _, b := range slices.Concat(core, front, pipes, durability, alone) {
 		if name == b.name || slices.ContainsFunc(groups[name], b.is) {
 			found = true
 			if err := b.run(ctx, o); err != nil {

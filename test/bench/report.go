@@ -13,6 +13,8 @@ import (
 type line struct {
 	Bench      string  `json:"bench"`
 	Ours       float64 `json:"ours"`
+	Least      float64 `json:"least,omitempty"` // of ours, in any round
+	Most       float64 `json:"most,omitempty"`
 	Theirs     float64 `json:"theirs,omitempty"`
 	Unit       string  `json:"unit"`
 	Ratio      float64 `json:"ratio,omitempty"`
@@ -32,7 +34,7 @@ func (l line) print() {
 	if l.Theirs > 0 {
 		l.Ratio = round(l.Ours / l.Theirs)
 	}
-	l.Ours, l.Theirs = round(l.Ours), round(l.Theirs)
+	l.Ours, l.Least, l.Most, l.Theirs = round(l.Ours), round(l.Least), round(l.Most), round(l.Theirs)
 	l.P50, l.P99, l.TheirsP50, l.TheirsP99 = round(l.P50), round(l.P99), round(l.TheirsP50), round(l.TheirsP99)
 	l.CPU, l.TheirsCPU, l.LoadCPU = round(l.CPU), round(l.TheirsCPU), round(l.LoadCPU)
 	out, err := json.Marshal(l)

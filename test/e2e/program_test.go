@@ -17,6 +17,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/bridge"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
 // programVariable makes this binary an MCP server on its standard input: it carries
@@ -31,11 +32,8 @@ func runProgram(url string) {
 	if os.Getenv(modernVariable) != "" {
 		in = onlyModern(in, os.Stdout)
 	}
-	b := bridge.New(bridge.Config{
-		Find:   func(context.Context) ([]string, error) { return []string{url}, nil },
-		Logger: slog.New(slog.NewTextHandler(os.Stderr, nil)),
-	})
-	if err := b.Run(context.Background(), in, os.Stdout); err != nil {
+	server := bridge.HTTP{Logger: slog.New(slog.NewTextHandler(os.Stderr, nil))}
+	if err := bridge.Run(context.Background(), in, os.Stdout, server, pipe.Options{Endpoint: url}); err != nil {
 		os.Exit(1)
 	}
 }

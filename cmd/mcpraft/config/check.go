@@ -89,19 +89,19 @@ func (l *loader) checkPath(path, value string) {
 	}
 }
 
-// listeners are the addresses of a node by path.
-func (c *Config) listeners() []struct {
+// A namedListener is an address of a node with its path.
+type namedListener struct {
 	path string
 	*Listener
-} {
-	return []struct {
-		path string
-		*Listener
-	}{
-		{"listen.mcp", &c.Listen.MCP},
-		{"listen.admin", &c.Listen.Admin},
-		{"listen.peer", &c.Listen.Peer},
+}
+
+// listeners are those that are on.
+func (c *Config) listeners() []namedListener {
+	all := []namedListener{{"listen.mcp", &c.Listen.MCP}, {"listen.admin", &c.Listen.Admin}, {"listen.peer", &c.Listen.Peer}}
+	if c.Listen.TCP.Addr != "" {
+		all = append(all, namedListener{"listen.tcp", new(c.Listen.TCP.Listener())})
 	}
+	return all
 }
 
 func (l *loader) checkListen() {

@@ -46,9 +46,10 @@ type Node struct {
 
 // Listen holds the addresses of a node.
 type Listen struct {
-	MCP   Listener `yaml:"mcp" help:"MCP clients."`
-	Admin Listener `yaml:"admin" help:"Admin API, metrics and health."`
-	Peer  Listener `yaml:"peer" help:"The other nodes, over mutual TLS. A node alone on loopback makes a certificate of its own."`
+	MCP   Listener    `yaml:"mcp" help:"MCP clients: Streamable HTTP, WebSocket, and HTTP+SSE if mcp.sse is on."`
+	TCP   TCPListener `yaml:"tcp" help:"MCP clients over TCP, one message per line. Off until addr is set."`
+	Admin Listener    `yaml:"admin" help:"Admin API, metrics and health."`
+	Peer  Listener    `yaml:"peer" help:"The other nodes, over mutual TLS. A node alone on loopback makes a certificate of its own."`
 }
 
 // A Listener is one address that a node listens at.
@@ -57,6 +58,15 @@ type Listener struct {
 	TLS       string `yaml:"tls" help:"Name of a TLS profile. Empty: plain text, on loopback only. off: plain text anywhere, for a proxy or sidecar that ends TLS in front of it; never for peers."`
 	Advertise string `yaml:"advertise" help:"host:port under which others reach it. Empty: addr, or the host of listen.peer.advertise when addr listens on every interface."`
 }
+
+// A TCPListener is an address that a node may listen at, and tells nobody of.
+type TCPListener struct {
+	Addr string `yaml:"addr" help:"host:port, such as 127.0.0.1:7443. Empty: off."`
+	TLS  string `yaml:"tls" help:"Name of a TLS profile. Empty: plain text, on loopback only. off: plain text anywhere, for a proxy or sidecar that ends TLS in front of it."`
+}
+
+// Listener is l as the others are.
+func (l TCPListener) Listener() Listener { return Listener{Addr: l.Addr, TLS: l.TLS} }
 
 // PlainText is the value of Listener.TLS that allows plain text beyond loopback:
 // whoever can see the traffic can take its tokens.

@@ -9,7 +9,7 @@ import (
 
 // Firewall are the first rules of who may connect, and where this node writes them.
 type Firewall struct {
-	Default string   `yaml:"default" enum:"allow,deny" help:"What becomes of connections to the ports of listen.mcp and listen.admin that no rule is about."`
+	Default string   `yaml:"default" enum:"allow,deny" help:"What becomes of connections to the ports of listen.mcp, listen.tcp and listen.admin that no rule is about."`
 	Rules   []string `yaml:"rules" help:"In this order; the first that matches decides. Each as in: allow tcp from 10.1.0.0/16 port mcp. from, to and port may be left out."`
 	NftFile string   `yaml:"nft_file" help:"File that this node writes all rules to for nftables, for the system to load. Rules for udp and icmp need it on every node."`
 }

@@ -16,9 +16,10 @@ import (
 type MCP struct {
 	AllowedOrigins      []string `yaml:"allowed_origins" help:"Origins of web pages that may call, as scheme://host[:port]. Programs send no origin and are not affected; with a listener on loopback, pages of this machine may always call."`
 	TrustedProxies      []string `yaml:"trusted_proxies" help:"Proxies in front of this port and that of listen.admin, as addresses or ranges like 10.1.0.0/16. The address of a client behind them is the last one in X-Forwarded-For that is not a proxy's."`
+	SSE                 bool     `yaml:"sse" help:"Serve old clients over HTTP+SSE (revision 2024-11-05) at /sse and /servers/NAME/sse. Set it on every node: their messages may arrive at any."`
 	RequestTimeout      Duration `yaml:"request_timeout" min:"100ms" max:"1h" help:"How long a request to an upstream without a limit of its own may stay silent. Progress extends it."`
 	MaxRequests         int      `yaml:"max_requests" min:"1" max:"1000000" help:"Requests that this node handles at once; one caller can have half of them. More are refused."`
-	StreamsPerPrincipal int      `yaml:"streams_per_principal" min:"1" max:"1000000" help:"Streams that one caller may hold open on this node."`
+	StreamsPerPrincipal int      `yaml:"streams_per_principal" min:"1" max:"1000000" help:"Streams, subscriptions and connections of TCP or WebSocket that one caller may hold open on this node."`
 }
 
 // Upstreams is how this node reaches the MCP servers behind the gateway. Which

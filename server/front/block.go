@@ -1,0 +1,196 @@
+package front
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"net/http"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+const (
+	maxUnreadable = 1000     // messages in a row that are none; then the connection ends
+	maxGathered   = 64 << 10 // bytes of quick answers that wait for the end of their block
+)
+
+// A reader is what belongs to the goroutine that reads a connection.
+type reader struct {
+	glance     mcp.Glance
+	unreadable int // messages in a row
+}
+
+// A block is the messages that one read has brought. Who sends them, and whether any are taken, is decided once for
+// all; those that need no waiting are answered in one write, and counted together.
+type block struct {
+	c     *connection
+	began time.Time
+	*admission
+	refused error              // why nothing new is begun; nil: it is
+	quick   exchange.Responder // nil: everything is a call
+
+	answers *[]byte // lines
+	tally   tally
+}
+
+// A tally is a run of messages of one kind that ended well, and that nobody wants to know one by one.
+type tally struct {
+	method  string
+	request bool
+	single  bool // somebody does want to
+	n       int
+}
+
+// take deals with a block; see pipe.Options.Deliver.
+func (c *connection) take(lines [][]byte) {
+	b := block{c: c, began: time.Now(), answers: buffers.Get().(*[]byte)}
+	*b.answers = (*b.answers)[:0]
+	defer recycle(b.answers)
+	if !b.admit() {
+		return
+	}
+	size := 0
+	for _, line := range lines {
+		size += len(line) + 1
+	}
+	c.traffic.count(inward, len(lines), size)
+	c.f.metrics.recent.mark(b.began, len(lines))
+	for _, line := range lines {
+		if !c.glance.Read(line) {
+			if b.parse(line); c.ctx.Err() != nil {
+				break
+			}
+			continue
+		}
+		if c.unreadable = 0; !b.respond(&c.glance) {
+			b.carry(c.glance.Message())
+		}
+	}
+	c.glance = mcp.Glance{} // it would keep the block
+	b.flush()
+}
+
+// admit looks whether the credentials of the connection are still good, and what they are good for by now.
+func (b *block) admit() bool {
+	c, f := b.c, b.c.f
+	if b.admission = c.now.Load(); b.expired(b.began) {
+		c.leave(errTokenEnded())
+	} else if epoch := f.epoch.Load(); b.epoch != epoch || !f.c.Again(&b.request.Caller) {
+		again := *b.admission
+		caller, err := f.standing(c.ctx, &again, c.source)
+		if err != nil {
+			c.end(err)
+			return false
+		}
+		again.epoch, again.request.Caller = epoch, caller
+		b.admission = &again
+		c.now.Store(&again)
+	}
+	if b.refused = c.refuses(); b.refused == nil && f.quick != nil {
+		b.quick = f.quick.Block(c.ctx, &b.request)
+	}
+	return c.ctx.Err() == nil
+}
+
+// respond deals with a message that the handler needs no time for.
+func (b *block) respond(g *mcp.Glance) bool {
+	if b.quick == nil {
+		return false
+	}
+	result, done := b.quick.Respond(g)
+	if !done || g.ID != nil && b.c.inFlight(g.ID) {
+		return false
+	}
+	if b.tally.method != g.Method || b.tally.request != (g.ID != nil) {
+		b.count()
+		f := b.c.f
+		b.tally = tally{method: g.Method, request: g.ID != nil}
+		b.tally.single = f.c.Notes(g.Method) || f.c.Tracer != nil || f.log.Enabled(b.c.ctx, slog.LevelDebug)
+	}
+	if b.tally.single {
+		b.report(g.Message(), nil)
+	} else {
+		b.tally.n++
+	}
+	if g.ID != nil {
+		if *b.answers = append(g.AppendAnswer(*b.answers, result), '\n'); len(*b.answers) >= maxGathered {
+			b.flush()
+		}
+	}
+	return true
+}
+
+// parse deals with what is not plain.
+func (b *block) parse(line []byte) {
+	list, batch, err := mcp.ParseAny(bytes.Clone(line), mcp.Inbound)
+	if e, ok := errors.AsType[*mcp.Error](err); ok {
+		id := b.report(nil, e)
+		*b.answers = append(append(*b.answers, mcp.Failed(e.ID, e.Traced(id)).Bytes()...), '\n')
+		if b.c.unreadable++; b.c.unreadable == maxUnreadable {
+			b.flush()
+			b.c.end(fault.New(fault.Invalid, "%d messages in a row could not be read", maxUnreadable).WithHint("send JSON-RPC, one message at a time; over TCP each is one line"))
+		}
+		return
+	}
+	b.c.unreadable = 0
+	b.c.f.metrics.read(list)
+	if batch {
+		b.c.newCall(b.admission, b.began, list...).beginBatch(b.refused)
+		return
+	}
+	b.carry(list[0])
+}
+
+// carry has the handler deal with a message. Requests run beside each other, but for initialize, on which all depends
+// that follows. What is not answered is dealt with in its turn, so that it never overtakes what it is about.
+func (b *block) carry(m *mcp.Message) {
+	call := b.c.newCall(b.admission, b.began, m)
+	switch {
+	case m.Kind() != mcp.KindRequest:
+		call.deliver()
+	case m.Method() == mcp.Initialize:
+		b.flush()
+		call.initialize(b.refused)
+		b.admit()
+	default:
+		call.begin(b.refused)
+	}
+}
+
+// report tells of one message that the reader has dealt with; nil: it could not be read. It gives its request id.
+func (b *block) report(m *mcp.Message, err error) string {
+	call := b.c.newCall(b.admission, b.began, m)
+	if m != nil {
+		b.c.f.traced(b.c.ctx, nil, call.messages)
+	}
+	call.messages[0].Ended(nil, err)
+	b.c.f.report(b.c.ctx, call.messages[0], http.MethodPost, b.path, err)
+	return call.request.ID
+}
+
+// count tells of the messages of the tally.
+func (b *block) count() {
+	t := &b.tally
+	if t.n == 0 {
+		return
+	}
+	label := labelNotification
+	if t.request {
+		label = labelOf(t.method, nil)
+	}
+	b.c.f.metrics.messages[label][exchange.OK].Add(float64(t.n))
+	b.c.f.operations.noteMany(label, t.n, t.request, time.Since(b.began))
+	t.n = 0
+}
+
+// flush sends the answers that were gathered. While the client does not read, it waits: then nothing is read either.
+func (b *block) flush() {
+	b.count()
+	if len(*b.answers) > 0 {
+		_ = b.c.Write(*b.answers) // the connection ends
+		*b.answers = (*b.answers)[:0]
+	}
+}

@@ -1,0 +1,298 @@
+package front
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// A call is a message of a connection, or a batch, on its way through the handler, and the exchange.Stream of its
+// answer: what a visit is to HTTP.
+type call struct {
+	c        *connection
+	path     string
+	request  exchange.Request
+	messages []*exchange.Message
+
+	ticket
+	id   mcp.ID // under which the connection knows it; "": it does not
+	body body
+
+	ctx        context.Context
+	modern     bool // it ends with its context
+	registered bool // the connection counts it
+	detached   bool // the handler ends it later
+	cancelled  bool // the client wants no answer; guarded by connection.mu
+}
+
+var errCancelled = errors.New("the client cancelled the request")
+
+func (c *connection) newCall(a *admission, began time.Time, list ...*mcp.Message) *call {
+	k := &call{c: c, path: a.path, request: a.request, messages: make([]*exchange.Message, len(list))}
+	k.request.ID, k.principal = c.f.ids.Next(), c.place.principal
+	for i, m := range list {
+		k.messages[i] = &exchange.Message{Message: m, Request: &k.request, Began: began}
+	}
+	return k
+}
+
+// refuses is why the connection begins nothing new; nil: it does.
+func (c *connection) refuses() error {
+	if err := context.Cause(c.lasting); err != nil {
+		return err
+	}
+	return c.f.c.Refuses()
+}
+
+// inFlight reports whether a request with that id has no answer yet.
+func (c *connection) inFlight(id []byte) bool {
+	if c.open.Load() == 0 {
+		return false
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.calls[mcp.ID(id)] != nil
+}
+
+// begin has a request answered on a goroutine of its own.
+func (k *call) begin(refused error) {
+	m := k.messages[0]
+	k.modern = !k.request.HasSession || bytes.Contains(m.Params(), []byte("_meta")) && mcp.Meta(m.Params(), mcp.MetaProtocolVersion) != nil
+	if k.enter(m.ID(), m.Method() == mcp.SubscriptionsListen, refused) {
+		k.c.work.Go(k.post)
+	}
+}
+
+// initialize has the request answered that opens the session of the connection, and waits for that.
+func (k *call) initialize(refused error) {
+	if k.request.HasSession {
+		refused = mcp.InvalidRequest("this connection has a session already; open another connection for a second one")
+	}
+	if k.enter(k.messages[0].ID(), false, refused) {
+		k.post()
+	}
+}
+
+// beginBatch has the messages of an array answered by one.
+func (k *call) beginBatch(refused error) {
+	if !k.enter("", false, refused) {
+		return
+	}
+	k.c.work.Go(func() {
+		var answers []*mcp.Message
+		err := k.contain(func() (err error) {
+			answers, err = k.c.f.c.Handler.Batch(k.ctx, &k.request, k.messages, k)
+			return err
+		})
+		if err != nil {
+			k.end(exchange.Answer{}, err)
+			return
+		}
+		k.finish(batchOf(answers), nil)
+	})
+}
+
+// enter takes the places that a request needs, or answers it.
+func (k *call) enter(id mcp.ID, lasting bool, refused error) bool {
+	parent := k.c.ctx
+	if lasting {
+		parent = k.c.lasting
+	}
+	k.ctx, k.cancel = context.WithCancelCause(parent)
+	k.ctx = k.c.f.traced(k.ctx, nil, k.messages)
+	err := refused
+	if err == nil {
+		err = k.takePlace(lasting)
+	}
+	if err == nil {
+		err = k.register(id)
+	}
+	if err != nil {
+		k.end(exchange.Answer{}, err)
+	}
+	return err == nil
+}
+
+// takePlace takes the place on the node that the same request would over HTTP.
+func (k *call) takePlace(lasting bool) error {
+	f, size := k.c.f, 0
+	for _, m := range k.messages {
+		size += len(m.Bytes())
+	}
+	if lasting {
+		return f.enterSubscription(&k.ticket, size)
+	}
+	if err := f.running.enter(&k.ticket); err != nil {
+		return err
+	}
+	k.body = body{budget: f.c.Budget, owner: k.held}
+	return k.body.reserve(k.ctx, int64(size))
+}
+
+// register makes k one of the calls of its connection.
+func (k *call) register(id mcp.ID) error {
+	c := k.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.calls[id] != nil:
+		return mcp.InvalidRequest("a request with the id %s is in flight already; give each request an id of its own", id)
+	case !k.lasting && c.running == MaxInFlight:
+		return fault.New(fault.Quota, "this connection has %d requests running, the maximum", MaxInFlight).
+			WithHint("wait for answers before you send more, or open another connection").After(time.Second)
+	}
+	if k.id, k.registered = id, true; id != "" {
+		c.calls[id] = k
+		c.open.Add(1)
+	}
+	if !k.lasting {
+		c.running++
+	}
+	return nil
+}
+
+func (k *call) post() {
+	var answer exchange.Answer
+	err := k.contain(func() (err error) {
+		answer, err = k.c.f.c.Handler.Post(k.ctx, &k.request, k.messages[0], k)
+		return err
+	})
+	if k.detached {
+		return
+	}
+	if answer.Session != "" {
+		a := *k.c.now.Load()
+		a.request.Session, a.request.HasSession = answer.Session, true
+		k.c.now.Store(&a)
+		defer k.c.Go(k.c.listen)
+	}
+	k.end(answer, err)
+}
+
+// contain calls the handler: what brings it down ends this call alone.
+func (k *call) contain(f func() error) (err error) {
+	if broken := supervise.Contain(func() error { err = f(); return nil }); broken != nil {
+		return k.c.f.broke(k.ctx, &k.request, labelOf("", k.messages[0].Message), broken)
+	}
+	return err
+}
+
+// Send is that of exchange.Stream.
+func (k *call) Send(e sse.Event) error { return k.c.Send(e) }
+
+// Detach is that of exchange.Detachable.
+func (k *call) Detach() func(exchange.Answer, error) {
+	k.detached = true
+	k.c.work.Add(1)
+	return func(a exchange.Answer, err error) {
+		defer k.c.work.Done()
+		k.end(a, err)
+	}
+}
+
+// end ends a request with what the handler said, or a batch that was refused as a whole.
+func (k *call) end(a exchange.Answer, err error) {
+	for _, m := range k.messages {
+		m.Ended(a.Message, err)
+	}
+	var id mcp.ID
+	if len(k.messages) == 1 {
+		id = k.messages[0].ID()
+	}
+	switch {
+	case err != nil:
+		k.finish(mcp.Failed(id, mcp.FromFault(err, k.request.ID).Traced(k.request.ID)).Bytes(), err)
+	case a.Message != nil:
+		k.finish(a.Message.Bytes(), nil)
+	default: // it was cancelled
+		k.finish(nil, nil)
+	}
+}
+
+// finish sends the answer, if there is one and the client wants it, and gives the places back.
+func (k *call) finish(answer []byte, err error) {
+	c, f := k.c, k.c.f
+	if k.settle() && answer != nil {
+		_ = c.Send(sse.Event{Data: answer}) // the connection ends
+	}
+	k.cancel(nil)
+	k.body.release()
+	f.running.leave(&k.ticket)
+	f.streams.leave(&k.ticket)
+	for _, m := range k.messages {
+		f.report(k.ctx, m, http.MethodPost, k.path, err)
+	}
+	if !k.registered || k.lasting {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.running--; c.running == 0 {
+		select {
+		case c.idle <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// settle frees the id of k, before the client can know that it is free, and reports whether an answer is expected.
+// When the connection has ended it is left to connection.finish, which gives the answer then.
+func (k *call) settle() bool {
+	c := k.c
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if k.id != "" && c.ctx.Err() == nil {
+		delete(c.calls, k.id)
+		c.open.Add(-1)
+	}
+	return !k.cancelled
+}
+
+// deliver hands in what is not answered: a notification, or the client's answer to a question.
+func (k *call) deliver() {
+	k.ctx = k.c.f.traced(k.c.ctx, nil, k.messages)
+	m := k.messages[0]
+	post := func() {
+		err := k.contain(func() error {
+			a, err := k.c.f.c.Handler.Post(k.ctx, &k.request, m, k)
+			m.Ended(a.Message, err)
+			return err
+		})
+		k.c.f.report(k.ctx, m, http.MethodPost, k.path, err)
+	}
+	switch {
+	case m.Method() != mcp.Cancelled:
+		post()
+	case k.c.cancelCall(m.Message):
+		k.c.work.Go(post) // it may wait for other nodes; there is one for each call at most
+	default:
+		m.Ended(nil, nil)
+		k.c.f.report(k.ctx, m, http.MethodPost, k.path, nil)
+	}
+}
+
+// cancelCall notes that the client wants no answer to a request. A modern one ends with its context; of one in a
+// session the handler must be told, which is what it reports.
+func (c *connection) cancelCall(m *mcp.Message) (tell bool) {
+	id, _ := mcp.ParseID(mcp.Field(m.Params(), "requestId"))
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	k := c.calls[id]
+	if k == nil || k.cancelled {
+		return false
+	}
+	k.cancelled = true
+	if !k.modern {
+		return true
+	}
+	k.cancel(errCancelled)
+	return false
+}

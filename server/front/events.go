@@ -1,0 +1,129 @@
+package front
+
+import (
+	"context"
+	"crypto/rand"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/pipe"
+)
+
+// postWait is how long a message of HTTP+SSE waits for those before it.
+const postWait = 10 * time.Second
+
+// A Posted is a message that a client of HTTP+SSE has posted, to any node. Its numbers are for ever
+// (docs/format/peer.md).
+type Posted struct {
+	Stream  string             `cbor:"1,keyasint"` // as its first event has named it
+	Caller  exchange.CallerKey `cbor:"2,keyasint"`
+	Path    string             `cbor:"3,keyasint"` // of the endpoint
+	Message []byte             `cbor:"4,keyasint"`
+}
+
+// eventStreams are the connections of HTTP+SSE that this node holds, by their names.
+type eventStreams struct{ sync.Map }
+
+type eventStream struct {
+	c    *connection
+	wire *pipe.Events
+}
+
+// serveEvents is the order of admission at the two paths of HTTP+SSE, from step 5 on.
+func (v *visit) serveEvents() error {
+	switch {
+	case !v.f.c.SSE:
+		return fault.New(fault.NotFound, "HTTP+SSE (revision 2024-11-05) is switched off on this node").
+			WithHint("connect to %s with Streamable HTTP, or through mcpraft stdio; an administrator switches it on with mcp.sse: true", v.path)
+	case v.place == events && v.r.Method != http.MethodGet:
+		return noMethod(v.r.Method, "this path takes GET, which opens the stream of HTTP+SSE; Streamable HTTP is at "+v.path)
+	case v.place == messages && v.r.Method != http.MethodPost:
+		return noMethod(v.r.Method, "this path takes POST, with a message of HTTP+SSE")
+	}
+	if err := v.authenticate(); err != nil {
+		return err
+	}
+	if v.barred != nil {
+		return v.barred
+	}
+	if v.place == events {
+		return v.openEvents()
+	}
+	return v.postEvent()
+}
+
+// openEvents makes a connection of a GET, and serves it.
+func (v *visit) openEvents() error {
+	c, err := v.f.connect(v.admission, v.r, transportSSE)
+	if err != nil {
+		return err
+	}
+	defer c.release()
+	name, wire := v.f.c.Node+"."+rand.Text(), pipe.NewEvents(v.w, v.r)
+	v.f.events.Store(name, eventStream{c, wire})
+	defer v.f.events.Delete(name)
+	v.status = http.StatusOK
+	if wire.Begin((&url.URL{Path: pathOf(messages, v.request.Alias, v.request.Find), RawQuery: "sessionId=" + name}).String()) == nil {
+		c.serve(wire)
+	}
+	return nil
+}
+
+// postEvent brings a message to the node that has the stream of its client. That is where it is reported.
+func (v *visit) postEvent() error {
+	ctx, cancel := v.context()
+	defer cancel(nil)
+	b, err := v.readBody()
+	defer v.f.running.leave(&v.ticket)
+	defer b.release()
+	if err != nil {
+		return err
+	}
+	ctx, stop := context.WithTimeout(ctx, postWait)
+	defer stop()
+	p := Posted{Stream: v.r.URL.Query().Get("sessionId"), Caller: v.request.Caller.Key(), Path: v.path, Message: b.data}
+	if node, _, ok := strings.Cut(p.Stream, "."); ok && node != v.f.c.Node && v.f.c.Forward != nil {
+		err = v.f.c.Forward(ctx, node, p)
+	} else {
+		err = v.f.Deliver(ctx, p)
+	}
+	if err != nil {
+		return err
+	}
+	v.messages = []*exchange.Message{}
+	v.bare(http.StatusAccepted)
+	return nil
+}
+
+// Deliver hands a message to a connection of HTTP+SSE that this node holds. Its sender must have the very rights
+// with which that was opened, for it is carried out with those.
+func (f *Front) Deliver(ctx context.Context, p Posted) error {
+	found, ok := f.events.Load(p.Stream)
+	if !ok {
+		return ErrNoStream()
+	}
+	s := found.(eventStream)
+	if a := s.c.now.Load(); a.request.Caller.Key() != p.Caller || a.path != p.Path {
+		return ErrNoStream()
+	}
+	switch err := s.wire.Post(ctx, p.Message); {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return fault.New(fault.Overloaded, "the message was not taken: those before it still wait").
+			WithHint("read the event stream, and send the message again").After(time.Second)
+	default:
+		return ErrNoStream()
+	}
+}
+
+// ErrNoStream refuses a message of HTTP+SSE whose stream is gone.
+func ErrNoStream() error {
+	return fault.New(fault.NotFound, "no event stream of this caller has that sessionId, or it has ended").
+		WithHint("open a new stream, and post to the address in its first event, with the same token")
+}

@@ -1,0 +1,210 @@
+package front
+
+import (
+	"container/list"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/pipe"
+)
+
+// A TCPServer serves MCP over TCP, for plain connections and for *tls.Conn (docs/format/tcp.md). It behaves like an
+// http.Server.
+type TCPServer struct {
+	f    *Front
+	most int // strangers
+	work sync.WaitGroup
+
+	mu        sync.Mutex
+	listener  net.Listener
+	strangers list.List // of net.Conn that have not said who calls, the oldest first
+	open      map[*connection]struct{}
+	closed    bool
+}
+
+// TCPServer is a new server with f behind it. Of connections that have not said who calls it keeps so many: one more
+// takes the place of the oldest, so that they cannot keep out who says it at once.
+func (f *Front) TCPServer(strangers int) *TCPServer {
+	return &TCPServer{f: f, most: max(strangers, 1), open: make(map[*connection]struct{})}
+}
+
+// Serve accepts connections until Shutdown or Close, which give http.ErrServerClosed.
+func (s *TCPServer) Serve(l net.Listener) error {
+	s.mu.Lock()
+	if s.listener = l; s.closed {
+		_ = l.Close()
+	}
+	s.mu.Unlock()
+	for {
+		nc, err := l.Accept()
+		if !s.take(nc) {
+			return http.ErrServerClosed
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// take begins to serve nc, which may be nil, unless s is closed.
+func (s *TCPServer) take(nc net.Conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if nc == nil {
+		return !s.closed
+	}
+	if s.closed {
+		pipe.Sever(nc)
+		return false
+	}
+	if s.strangers.Len() == s.most {
+		pipe.Sever(s.strangers.Remove(s.strangers.Front()).(net.Conn))
+	}
+	stranger := s.strangers.PushBack(nc)
+	s.work.Go(func() {
+		defer pipe.Sever(nc)
+		if err := supervise.Contain(func() error { s.serve(nc, stranger); return nil }); err != nil {
+			s.f.log.Error("panic", "remote", nc.RemoteAddr().String(), "error", err)
+		}
+	})
+	return true
+}
+
+// serve admits one client and carries its messages.
+func (s *TCPServer) serve(nc net.Conn, stranger *list.Element) {
+	f, began := s.f, time.Now()
+	_ = nc.SetDeadline(began.Add(headerTimeout))
+	wire := pipe.Accept(nc)
+	a := admission{epoch: f.epoch.Load(), request: exchange.Request{ID: f.ids.Next(), Remote: hostname(nc.RemoteAddr().String())}}
+	id, err := f.admitTCP(wire, &a)
+	var c *connection
+	if err == nil {
+		c, err = f.connect(a, nil, transportTCP)
+	}
+	if err != nil {
+		defer s.turn(stranger, nil)
+		f.refuseTCP(wire, nc, id, &exchange.Message{Request: &a.request, Began: began, Server: a.request.Alias}, a.path, err)
+		return
+	}
+	defer c.release()
+	defer s.turn(stranger, c)()
+	if wire.Write(append(mcp.Answer(id, f.opened()).Bytes(), '\n')) != nil {
+		return
+	}
+	_ = nc.SetDeadline(time.Time{})
+	wire.SetLimits(c.limits())
+	c.serve(wire)
+}
+
+// turn makes a stranger the connection c, or nothing, until forget is called.
+func (s *TCPServer) turn(stranger *list.Element, c *connection) (forget func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.strangers.Remove(stranger)
+	if c != nil {
+		s.open[c] = struct{}{}
+	}
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.open, c)
+	}
+}
+
+// admitTCP reads the first line, and finds out who calls what. It gives the id to answer.
+func (f *Front) admitTCP(wire *pipe.Conn, a *admission) (mcp.ID, error) {
+	line, err := wire.First()
+	switch {
+	case errors.Is(err, pipe.ErrTooLarge):
+		return "", fault.New(fault.TooLarge, "the first line has more than %d bytes", pipe.MaxOpening).WithHint("begin with %s", pipe.OpeningExample)
+	case errors.Is(err, os.ErrDeadlineExceeded):
+		return "", fault.New(fault.Invalid, "no complete first line came within %v", headerTimeout).WithHint("begin with %s and a line feed", pipe.OpeningExample)
+	case err != nil:
+		return "", err
+	}
+	o, err := pipe.ParseOpening(line)
+	if e, ok := errors.AsType[*mcp.Error](err); ok {
+		return e.ID, e
+	}
+	a.path = o.Endpoint
+	if a.place, a.request.Alias, a.request.Find = placeOf(a.path); a.place != endpoint {
+		return o.ID, noSuchPlace(a.path[:min(len(a.path), maxShownPath)])
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), headerTimeout)
+	defer cancel()
+	return o.ID, f.identify(ctx, a, o.Token)
+}
+
+const maxShownPath = 256 // bytes
+
+// refuseTCP tells a client why it is not admitted, unless it has left.
+func (f *Front) refuseTCP(wire *pipe.Conn, nc net.Conn, id mcp.ID, m *exchange.Message, path string, err error) {
+	_, ours := errors.AsType[*fault.Error](err)
+	if _, wrong := errors.AsType[*mcp.Error](err); !ours && !wrong {
+		return
+	}
+	m.Ended(nil, err)
+	f.report(context.Background(), m, http.MethodPost, path, err)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = nc.SetDeadline(time.Now().Add(time.Second))
+	_ = wire.Write(append(mcp.Failed(id, mcp.FromFault(err, m.Request.ID)).Bytes(), '\n'))
+	wire.Close(ctx, err)
+}
+
+// opened is the result of a first line.
+func (f *Front) opened() []byte {
+	type limits struct {
+		MessageBytes int `json:"messageBytes"`
+		Requests     int `json:"requests"`
+	}
+	result, _ := mcp.Marshal(struct { // texts and numbers always encode
+		Node   string `json:"node"`
+		Limits limits `json:"limits"`
+	}{f.c.Node, limits{MaxBody, MaxInFlight}})
+	return result
+}
+
+// Shutdown takes no more connections, and waits for those that are open, which LetGo ends, until ctx does.
+func (s *TCPServer) Shutdown(ctx context.Context) error {
+	s.shut()
+	defer context.AfterFunc(ctx, s.cut)()
+	s.work.Wait()
+	return ctx.Err()
+}
+
+// Close ends all connections at once, and waits for what they have begun.
+func (s *TCPServer) Close() error {
+	s.shut()
+	s.cut()
+	s.work.Wait()
+	return nil
+}
+
+func (s *TCPServer) shut() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed = true; s.listener != nil {
+		_ = s.listener.Close()
+	}
+	for s.strangers.Len() > 0 {
+		pipe.Sever(s.strangers.Remove(s.strangers.Front()).(net.Conn))
+	}
+}
+
+func (s *TCPServer) cut() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.open {
+		c.end(errShutDown)
+	}
+}

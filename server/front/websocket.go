@@ -1,0 +1,72 @@
+package front
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/pipe"
+)
+
+// tokenProtocol begins the subprotocol that carries the token of a page, which cannot set headers.
+const tokenProtocol = pipe.Subprotocol + ".auth."
+
+// tokenParameters are the names under which people put tokens into URLs.
+var tokenParameters = []string{"token", "access_token", "authorization", "auth", "bearer", "api_key", "apikey", "key"}
+
+// wantsWebSocket reports whether r asks for an upgrade to it.
+func wantsWebSocket(r *http.Request) bool {
+	return r.Method == http.MethodGet && strings.EqualFold(r.Header.Get("Upgrade"), "websocket")
+}
+
+// socketToken is the token of a request for an upgrade.
+func socketToken(r *http.Request) (string, error) {
+	for name := range r.URL.Query() {
+		if slices.Contains(tokenParameters, strings.ToLower(name)) {
+			return "", fault.New(fault.Invalid, "the URL has the parameter %s, and a token is never taken from a URL: proxies and browsers write URLs down", name).
+				WithHint("revoke it; send another as Authorization: Bearer TOKEN, or from a page as the subprotocol %sTOKEN beside %s", tokenProtocol, pipe.Subprotocol)
+		}
+	}
+	var offered, tokens []string
+	for _, line := range r.Header["Sec-Websocket-Protocol"] {
+		for name := range strings.SplitSeq(line, ",") {
+			name = strings.TrimSpace(name)
+			if token, ok := strings.CutPrefix(name, tokenProtocol); ok {
+				tokens = append(tokens, token)
+			}
+			offered = append(offered, name)
+		}
+	}
+	switch {
+	case len(offered) > 0 && !slices.Contains(offered, pipe.Subprotocol):
+		return "", fault.New(fault.Invalid, "the subprotocols of the request do not include %s", pipe.Subprotocol).
+			WithHint(`offer it, as in new WebSocket(url, ["%s", "%s" + token])`, pipe.Subprotocol, tokenProtocol)
+	case len(tokens)+len(r.Header["Authorization"]) == 0:
+		return "", fault.New(fault.Unauthenticated, "the request has no token").
+			WithHint("send Authorization: Bearer TOKEN, or from a page the subprotocol %sTOKEN beside %s", tokenProtocol, pipe.Subprotocol)
+	case len(tokens) == 0:
+		return auth.Bearer(r.Header)
+	case len(tokens) > 1 || r.Header["Authorization"] != nil:
+		return "", fault.New(fault.Unauthenticated, "the request has more than one token").WithHint("send either the Authorization header or one subprotocol %sTOKEN", tokenProtocol)
+	}
+	return tokens[0], nil
+}
+
+// upgrade makes a connection of the request, and serves it.
+func (v *visit) upgrade() error {
+	c, err := v.f.connect(v.admission, v.r, transportWebSocket)
+	if err != nil {
+		return err
+	}
+	defer c.release()
+	wire, err := pipe.Upgrade(v.w, v.r, c.limits())
+	if err != nil {
+		v.status, v.err = http.StatusBadRequest, fault.New(fault.Invalid, "%w", err)
+		return nil
+	}
+	v.status = http.StatusOK
+	c.serve(wire)
+	return nil
+}

@@ -1,0 +1,124 @@
+package mcp
+
+import (
+	"bytes"
+
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+)
+
+// A Glance is a request or notification of a client, read in one strict pass that copies and allocates nothing. Its
+// slices are parts of the text that was read, nil for what is absent.
+//
+// It takes only what is plain, and never decides that something is wrong: all else is for [Parse]. What it takes,
+// Parse takes with the limits of [Inbound], and finds the same in it.
+type Glance struct {
+	Method string // one that the protocol has
+	ID     []byte // nil: it is a notification
+
+	Params, Name, Arguments, Meta   []byte // the last three of Params
+	Version, Capabilities, LogLevel []byte // of Meta, by the keys of the protocol
+
+	text    []byte
+	parts   [partCount]span
+	outline strictjson.Outline
+}
+
+// Read reports whether text is plain, and then fills g.
+func (g *Glance) Read(text []byte) bool {
+	if len(text) < 2 || len(text) > Inbound.Bytes || text[0] != '{' || text[len(text)-1] != '}' ||
+		!g.outline.Read(text, Inbound.Depth) || bytes.IndexByte(text, '\n') >= 0 || bytes.IndexByte(text, '\r') >= 0 {
+		return false
+	}
+	g.text, g.parts, g.Method, g.ID = text, [partCount]span{}, "", nil
+	g.Params, g.Name, g.Arguments, g.Meta, g.Version, g.Capabilities, g.LogLevel = nil, nil, nil, nil, nil, nil, nil
+	inMeta, marks := false, g.outline.Marks()
+	for i := range marks {
+		name := marks[i].Name(text)
+		value, at := marks[i].Value(text)
+		switch depth := marks[i].Depth; {
+		case depth == 1 && !g.member(name, value, at), depth == 2 && !g.param(name, value):
+			return false
+		case depth == 2:
+			inMeta = string(name) == `"_meta"`
+		case depth == 3 && inMeta:
+			g.meta(name, value)
+		}
+	}
+	return g.Method != "" && !g.parts[partVersion].none()
+}
+
+// member takes one of the envelope. Only params can be an object, so that all below is of params.
+func (g *Glance) member(name, value []byte, at int) (plain bool) {
+	var p part
+	switch string(name) {
+	case `"jsonrpc"`:
+		p, plain = partVersion, string(value) == `"2.0"`
+	case `"id"`:
+		p, plain, g.ID = partID, isPlainID(value), value
+	case `"method"`:
+		if p = partMethod; value[0] == '"' {
+			g.Method, plain = methods[string(value[1:len(value)-1])]
+		}
+	case `"params"`:
+		p, plain, g.Params = partParams, value[0] == '{', value
+	}
+	g.parts[p] = span{at, at + len(value)}
+	return plain
+}
+
+// isPlainID reports that raw is an id in the form that an ID has.
+func isPlainID(raw []byte) bool {
+	if len(raw) > MaxID {
+		return false
+	}
+	if raw[0] == '"' {
+		return bytes.IndexByte(raw, '\\') < 0
+	}
+	for _, c := range raw {
+		if c-'0' > 9 {
+			return false
+		}
+	}
+	return true
+}
+
+func (g *Glance) param(name, value []byte) (plain bool) {
+	switch string(name) {
+	case `"name"`:
+		g.Name = value
+	case `"arguments"`:
+		g.Arguments = value
+	case `"_meta"`:
+		g.Meta = value
+	case `"progressToken"`, `"progress"`, `"total"`, `"message"`:
+	default:
+		return lookalike(name, decisive) == nil
+	}
+	return true
+}
+
+func (g *Glance) meta(name, value []byte) {
+	switch string(name[1 : len(name)-1]) {
+	case MetaProtocolVersion:
+		g.Version = value
+	case MetaClientCapabilities:
+		g.Capabilities = value
+	case MetaLogLevel:
+		g.LogLevel = value
+	}
+}
+
+// Message is a copy of what g has read, which outlives the text.
+func (g *Glance) Message() *Message {
+	m := &Message{kind: KindRequest, id: ID(g.ID), method: g.Method, wire: bytes.Clone(g.text), parts: g.parts}
+	if g.ID == nil {
+		m.kind = KindNotification
+	}
+	return m
+}
+
+// AppendAnswer appends the answer to the request that g has read: the bytes of [Answer].
+func (g *Glance) AppendAnswer(to, result []byte) []byte {
+	to = append(append(to, opening+`,"id":`...), g.ID...)
+	return append(append(append(to, `,"result":`...), result...), '}')
+}

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/front"
+)
+
+// opPosted brings a message of HTTP+SSE to the node that has the stream of its client (docs/format/peer.md).
+// Numbers are for ever.
+const opPosted = raftnode.FirstOp + 100
+
+const (
+	maxPosted     = 4<<20 - 4<<10 // bytes of such a message: a frame has room for them
+	postedAtOnce  = 64            // that wait for their streams on a node
+	postedTimeout = 5 * time.Second
+)
+
+func (s *Server) forwardPosted(ctx context.Context, node string, p front.Posted) error {
+	if status := s.node.Status(); !slices.Contains(status.Voters, node) && !slices.Contains(status.Replicas, node) {
+		return front.ErrNoStream()
+	}
+	if len(p.Message) > maxPosted {
+		return fault.New(fault.TooLarge, "the message has %d bytes, and at most %d are passed on to the node that has its stream", len(p.Message), maxPosted).
+			WithHint("send a smaller message; put large content into a resource")
+	}
+	_, err := peer.Ask[struct{}](ctx, s.node.Call, node, opPosted, p)
+	switch fault.Of(err) {
+	case 0, fault.NotFound, fault.Overloaded:
+		return err
+	case fault.Unsupported: // a node of a release without HTTP+SSE
+		return front.ErrNoStream()
+	default:
+		return fault.New(fault.OutcomeUnknown, "node %s, which has the stream of this session, does not answer: %v", node, err).
+			WithHint("if the stream has ended, open a new one; the message may have been carried out")
+	}
+}
+
+func (s *Server) takePosted(ctx context.Context, _ peer.From, p front.Posted) (struct{}, error) {
+	defer s.posted.Add(-1)
+	if s.posted.Add(1) > postedAtOnce {
+		return struct{}{}, fault.New(fault.Overloaded, "%d messages of HTTP+SSE wait on the node that has the stream", postedAtOnce).
+			WithHint("send the message again in a moment").After(time.Second)
+	}
+	ctx, cancel := context.WithTimeout(ctx, postedTimeout)
+	defer cancel()
+	return struct{}{}, s.front.Deliver(ctx, p)
+}
