@@ -39,7 +39,7 @@ func (v *visit) serveEvents() error {
 	switch {
 	case !v.f.c.SSE:
 		return fault.New(fault.NotFound, "HTTP+SSE (revision 2024-11-05) is switched off on this node").
-			WithHint("connect to %s with Streamable HTTP, or through mcpraft stdio; an administrator switches it on with mcp.sse: true", v.path)
+			WithHint("Streamable HTTP is at /mcp and /servers/{name}/mcp, and mcpraft stdio serves clients without it; an administrator switches HTTP+SSE on with mcp.sse: true")
 	case v.place == events && v.r.Method != http.MethodGet:
 		return noMethod(v.r.Method, "this path takes GET, which opens the stream of HTTP+SSE; Streamable HTTP is at "+v.path)
 	case v.place == messages && v.r.Method != http.MethodPost:

@@ -110,7 +110,7 @@ func (n *pipeNode) prepare(ctx context.Context, governed bool) error {
 		return err
 	}
 	change := adminapi.AccessChange{
-		Settings: &adminapi.AccessSettings{Mode: "enforce"},
+		Settings: &adminapi.AccessSettingsChange{Mode: "enforce"},
 		Roles:    []adminapi.RoleSpec{{Name: "caller", Permissions: []string{"tools.call"}, Resources: []string{"tool/*/*", "!tool/native/secret"}}},
 	}
 	for i := range principals {
