@@ -19,6 +19,7 @@ type Upstreams interface {
 	Notify(ctx context.Context, alias string, c upstream.Caller, m *mcp.Message) error
 	Resume(ctx context.Context, alias string, c upstream.Caller, lastEventID string, request, id mcp.ID, s upstream.Sink) (*mcp.Message, error)
 	Listen(ctx context.Context, alias string, c upstream.Caller, w upstream.Watch, deliver func(*mcp.Message)) error
+	Audience(alias string, c upstream.Caller) (upstream.Audience, upstream.Caller, error)
 	Close(ctx context.Context, alias string, c upstream.Caller)
 }
 
@@ -164,14 +165,23 @@ func (d *Door) Notify(ctx context.Context, by upstream.Caller, t *Target) error 
 	return err
 }
 
-// Listen gives deliver what the upstream says outside calls, until ctx ends. The resources
-// of w are in the upstream's own names.
+// Audience is for whom else an upstream can be listened to together with by, and as whom.
+func (d *Door) Audience(server string, by upstream.Caller) (upstream.Audience, upstream.Caller, error) {
+	return d.upstreams.Audience(server, by)
+}
+
+// Joined is a notification of an upstream in the catalogue's names.
+func Joined(server string, m *mcp.Message) *mcp.Message { return names{server, true}.notification(m) }
+
+// Listen gives deliver what the upstream says outside calls, until ctx ends. That and the resources
+// of w are in the upstream's own names, since one listener may hear for clients of many endpoints.
+// Questions are in the names of t.
 func (d *Door) Listen(ctx context.Context, by upstream.Caller, t *Target, w upstream.Watch, deliver func(*mcp.Message)) error {
 	if ask := w.Ask; ask != nil {
 		w.Ask = func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) { return t.ask(ctx, m, ask) }
 	}
 	_, err := d.pass(ctx, &by, t, func() (*mcp.Message, error) {
-		return nil, d.upstreams.Listen(ctx, t.server, by, w, func(m *mcp.Message) { deliver(t.notification(m)) })
+		return nil, d.upstreams.Listen(ctx, t.server, by, w, deliver)
 	})
 	return err
 }

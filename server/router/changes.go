@@ -2,8 +2,6 @@ package router
 
 import (
 	"cmp"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -16,7 +14,6 @@ import (
 // changes: who opens a stream is told that it may have missed something.
 type changes struct {
 	mu     sync.Mutex
-	boxes  map[*outbox]struct{}
 	next   chan struct{} // closed by the next change of the catalogue; nil: nobody waits for it
 	newest moment        // that was announced; what has not changed yet is nil
 }
@@ -45,7 +42,7 @@ func (r *Router) announce(was, is moment) {
 	now = moment{cmp.Or(is.catalogue, before.catalogue), cmp.Or(is.rules, before.rules)}
 	c.newest = now
 	time.AfterFunc(spread, func() {
-		c.tell(before, now)
+		r.tell(before, now)
 		if before.catalogue != now.catalogue {
 			r.views.forget()
 			r.lists.forget()
@@ -56,29 +53,23 @@ func (r *Router) announce(was, is moment) {
 
 // tell compares what clients see once for each endpoint that somebody listens to, and each
 // sight that they have there.
-func (c *changes) tell(before, now moment) {
-	c.mu.Lock()
-	boxes := slices.Collect(maps.Keys(c.boxes))
-	c.mu.Unlock()
+func (r *Router) tell(before, now moment) {
 	type view struct {
 		endpoint string
 		was, is  door.Sight
 	}
-	told := make(map[view][]string)
-	for _, b := range boxes {
-		v := view{b.of.name(), b.of.sight(before), b.of.sight(now)}
+	told := make(map[view][]*notice)
+	for _, s := range r.table.all() {
+		v := view{s.e.name(), s.e.sight(before), s.e.sight(now)}
 		if before.catalogue == now.catalogue && v.was == v.is {
 			continue
 		}
 		lists, known := told[v]
 		if !known {
-			b.of.differs(before, now, func(method string) { lists = append(lists, method) })
+			s.e.differs(before, now, func(method string) { lists = append(lists, listNotice(method)) })
 			told[v] = lists
 		}
-		for _, method := range lists {
-			b.list(method)
-		}
-		signal(b.turned)
+		s.tell(lists, true)
 	}
 }
 
@@ -158,19 +149,4 @@ func (i *idleness) note(alias string) {
 		i.since = make(map[string]time.Time)
 	}
 	i.since[alias] = time.Now()
-}
-
-// join adds an outbox until leave is called.
-func (c *changes) join(b *outbox) (leave func()) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.boxes == nil {
-		c.boxes = make(map[*outbox]struct{})
-	}
-	c.boxes[b] = struct{}{}
-	return func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		delete(c.boxes, b)
-	}
 }

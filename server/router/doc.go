@@ -16,8 +16,13 @@
 //	quick.go         what needs nobody else, by the block
 //	discover.go      server/discover                   batch.go        several messages at once
 //
-// What a client hears outside its calls a feed sends it (feed.go, outbox.go), on the GET stream
-// of a session (stream.go) or on that of subscriptions/listen (listen.go).
+// What clients hear outside their calls, on the GET stream of a session (stream.go) or by
+// subscriptions/listen (listen.go), goes through one table (table.go):
+//
+//	subscription.go  what one client wants             place.go        where that is entered
+//	source.go        who wants what of an upstream     notice.go       a change, encoded once
+//	lanes.go         what the upstream is asked for    listener.go     one stream from it
+//	outbox.go        what waits for a subscription     feed.go         the goroutine that sends it
 //
 // Between the eras:
 //

@@ -87,20 +87,20 @@ func interestsOf(l *session.Live, joined bool) []interest {
 }
 
 // happened finds what was created and deleted between two catalogues of what i is
-// about, and tells it by the client's name of the resource.
-func (i *interest) happened(before, now *catalog.View, tell func(public string, e record.Events)) {
+// about, and tells it by the server's own name of the resource.
+func (i *interest) happened(before, now *catalog.View, tell func(uri string, e record.Events)) {
 	if i.events&(record.EventCreate|record.EventDelete) == 0 || before == now {
 		return
 	}
 	then, there := i.listed(before), i.listed(now)
-	for public := range there {
-		if !then[public] && i.events&record.EventCreate != 0 {
-			tell(public, record.EventCreate)
+	for uri := range there {
+		if !then[uri] && i.events&record.EventCreate != 0 {
+			tell(uri, record.EventCreate)
 		}
 	}
-	for public := range then {
-		if !there[public] && i.events&record.EventDelete != 0 {
-			tell(public, record.EventDelete)
+	for uri := range then {
+		if !there[uri] && i.events&record.EventDelete != 0 {
+			tell(uri, record.EventDelete)
 		}
 	}
 }
@@ -119,7 +119,7 @@ func (i *interest) mayHave(now *catalog.View) record.Events {
 	}
 }
 
-// listed are the resources of a catalogue that i is about, by the client's names.
+// listed are the resources of a catalogue that i is about, by the server's own names.
 func (i *interest) listed(v *catalog.View) map[string]bool {
 	found := make(map[string]bool)
 	items := v.Items(catalog.Resource)
@@ -129,7 +129,7 @@ func (i *interest) listed(v *catalog.View) map[string]bool {
 			break
 		}
 		if item.Alias == i.server && isBelow(i.uri, item.Name) {
-			found[item.Public] = true
+			found[item.Name] = true
 		}
 	}
 	return found

@@ -7,7 +7,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/catalog"
-	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )
 
@@ -29,30 +28,6 @@ func TestAPrincipalIsSubscribedToSoMuchOnANode(t *testing.T) {
 	s.give(alice, maxWatched-1)
 	if _, held := s.held[alice]; held {
 		t.Error("who has nothing is remembered")
-	}
-}
-
-func TestUpdatesComeTogether(t *testing.T) {
-	b := newOutbox(aggregate{}, filter{Tools: true})
-	for i := range maxWaiting + 10 {
-		for range 3 {
-			b.put(fmt.Sprintf("note://%04d", i), "note://", record.EventUpdate, nil)
-			b.list(mcp.ToolsListChanged)
-			b.list(mcp.PromptsListChanged) // which nobody wants
-		}
-	}
-	told := b.take()
-	// Each once; what there is no room for as the one that was subscribed to.
-	if len(told) != 1+maxWaiting+1 || told[0].Method() != mcp.ToolsListChanged || !strings.Contains(string(told[1].Params()), `"note://"`) {
-		t.Errorf("told %d times, first %s, %s", len(told), told[0].Bytes(), told[1].Bytes())
-	}
-	if len(b.take()) != 0 {
-		t.Error("it is told again")
-	}
-	b.put("note://a", "note://a", record.EventDelete, nil)
-	b.put("note://a", "note://a", record.EventUpdate, nil)
-	if told := b.take(); len(told) != 1 || !strings.Contains(string(told[0].Params()), `"delete"`) {
-		t.Errorf("told %s: an update hides that it was deleted", told[0].Bytes())
 	}
 }
 

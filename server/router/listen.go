@@ -75,12 +75,10 @@ func (f filter) takes(method string) bool {
 	}
 }
 
-// errDraining is why a subscription ends that the node has no time for any more.
-var errDraining = errors.New("the node is about to stop")
-
 // subscriptionsListen serves subscriptions/listen: it acknowledges what will be told, as
 // soon as the upstreams tell it to us or readyWait has passed, tells it until the client is
-// gone, and ends with a result when the node is about to stop.
+// gone, and ends with a result when the node is about to stop. On a connection it returns after
+// the acknowledgement, and the feed of the connection does the rest.
 func (r *Router) subscriptionsListen(ctx context.Context, q *exchange.Request, e endpoint, m *exchange.Message, c *claim, caller upstream.Caller, s exchange.Stream) (exchange.Answer, error) {
 	if q.JSONOnly {
 		return refuse(q, m, mcp.InvalidRequest("%s is answered by an event stream: Accept must list text/event-stream", m.Method())), nil
@@ -107,97 +105,150 @@ func (r *Router) subscriptionsListen(ctx context.Context, q *exchange.Request, e
 	if !r.watching.take(q.Caller.Principal, len(wanted)) {
 		return refuse(q, m, tooMany(q)), nil
 	}
-	defer r.watching.give(q.Caller.Principal, len(wanted))
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer context.AfterFunc(r.draining, func() { cancel(errDraining) })()
-
-	sub := &listenClient{r: r, e: e, id: []byte(m.ID()), by: caller, granted: granted, wanted: wanted, at: r.targetsOf(e, granted, wanted), stream: s}
-	err = r.newFeed(e, sub, granted).run(ctx, nil, sub.acknowledge)
-	if ctx.Err() == nil {
-		return r.notCalled(q, e, m, err)
+	l := &listenClient{r: r, q: q, m: m, e: e, by: caller, granted: granted, wanted: wanted}
+	l.subscription = r.table.newSubscription(e, granted, l)
+	l.subscription.id = m.ID()
+	if d, ok := s.(exchange.Detachable); ok && q.Connection != nil {
+		return l.onConnection(ctx, d)
 	}
-	result := mcp.WithField([]byte(`{"resultType":"complete"}`), sub.id, "_meta", mcp.MetaSubscriptionID)
-	return exchange.Answer{Message: mcp.Answer(m.ID(), result)}, nil
+	return l.onStream(ctx, s)
 }
 
 // A listenClient is the client of one subscriptions/listen.
 type listenClient struct {
-	r       *Router
-	e       endpoint
-	id      []byte // JSON-RPC id of the request, which every message names
-	by      upstream.Caller
-	granted filter
-	wanted  []interest
-	at      map[string]listenTarget
-	stream  exchange.Stream
+	r            *Router
+	q            *exchange.Request
+	m            *exchange.Message
+	e            endpoint
+	by           upstream.Caller
+	granted      filter
+	wanted       []interest
+	subscription *subscription
 
-	mu      sync.Mutex
-	refused []string // by the client's names: the resources that nobody will tell of
+	end func(exchange.Answer, error) // ends the request
+}
+
+// onStream serves l on the goroutine of its request.
+func (l *listenClient) onStream(ctx context.Context, s exchange.Stream) (answer exchange.Answer, err error) {
+	f := l.r.table.enter(l.subscription, nil, func(batch []delivery) {
+		var data []byte
+		for _, d := range batch {
+			data = d.appendFor(data[:0], d.to.id)
+			_ = s.Send(sse.Event{Data: data})
+		}
+	})
+	l.end = func(a exchange.Answer, e error) { answer, err = a, e }
+	if l.acknowledge(ctx, s) {
+		l.subscription.start()
+	}
+	f.run(ctx, nil)
+	return answer, err
+}
+
+// onConnection leaves l to the feed of its connection.
+func (l *listenClient) onConnection(ctx context.Context, s exchange.Detachable) (answer exchange.Answer, err error) {
+	c, sub := l.q.Connection, l.subscription
+	if f := l.r.table.enter(sub, c, func(batch []delivery) { writeAll(c, batch) }); f != nil {
+		c.Go(func(ctx context.Context) { f.run(ctx, nil) })
+	}
+	l.end = func(a exchange.Answer, e error) { answer, err = a, e }
+	if !l.acknowledge(ctx, s) {
+		return answer, err
+	}
+	end := s.Detach()
+	unwatch := context.AfterFunc(ctx, sub.cancel)
+	l.end = func(a exchange.Answer, err error) {
+		unwatch()
+		end(a, err)
+	}
+	sub.start()
+	return exchange.Answer{}, nil
+}
+
+// maxWrite is how much of what waits for a connection goes into one write, and one message more.
+const maxWrite = 1 << 20
+
+var writeBuffers = sync.Pool{New: func() any { return new([]byte) }}
+
+// writeAll sends a batch to a connection.
+func writeAll(c exchange.Connection, batch []delivery) {
+	buffer := writeBuffers.Get().(*[]byte)
+	lines := (*buffer)[:0]
+	for i, d := range batch {
+		lines = append(d.appendFor(lines, d.to.id), '\n')
+		if len(lines) >= maxWrite || i == len(batch)-1 {
+			if c.Write(lines) != nil {
+				break
+			}
+			lines = lines[:0]
+		}
+	}
+	if cap(lines) <= 2*maxWrite {
+		*buffer = lines
+		writeBuffers.Put(buffer)
+	}
+}
+
+// acknowledge enters what l wants into the table, and sends the first that the client hears: what it
+// will be told of. False: the request has ended instead.
+func (l *listenClient) acknowledge(ctx context.Context, s exchange.Stream) (ok bool) {
+	sub := l.subscription
+	var err error = errBroken // unless it returns
+	defer func() {
+		if !ok {
+			sub.leave()
+			l.ended(err)
+		}
+	}()
+	sub.settle()
+	if failure := sub.await(ctx); failure != nil {
+		err = failure
+		return false
+	}
+	granted, refused := l.granted, sub.promise()
+	granted.URIs = slices.DeleteFunc(slices.Clone(granted.URIs), func(uri string) bool { return slices.Contains(refused, uri) })
+	said := mcp.Notification(mcp.Acknowledged, mcp.WithField(nil, marshal(granted), "notifications"))
+	_ = s.Send(sse.Event{Data: labelled(said, sub.id).Bytes()}) // the client is gone: so will ctx be
+	return true
+}
+
+func (l *listenClient) ended(err error) {
+	l.r.watching.give(l.q.Caller.Principal, len(l.wanted))
+	if err != nil {
+		l.end(l.r.notCalled(l.q, l.e, l.m, err))
+		return
+	}
+	result := mcp.WithField([]byte(`{"resultType":"complete"}`), []byte(l.m.ID()), "_meta", mcp.MetaSubscriptionID)
+	l.end(exchange.Answer{Message: mcp.Answer(l.m.ID(), result)}, nil)
 }
 
 func (*listenClient) refresh(context.Context) {}
 
-func (s *listenClient) interests() []interest { return s.wanted }
+func (l *listenClient) interests() []interest { return l.wanted }
 
-func (s *listenClient) targets() map[string]listenTarget { return s.at }
-
-// targetsOf are the upstreams of which updates are wanted; the endpoint of one tells of
+// targets are the upstreams of which updates are wanted; the endpoint of one tells of
 // its lists, too.
-func (r *Router) targetsOf(e endpoint, granted filter, interests []interest) map[string]listenTarget {
-	targets := make(map[string]listenTarget)
-	for _, i := range interests {
-		if i.events&record.EventUpdate != 0 {
-			targets[i.server] = listenTarget{r.listedVersion(i.server).Modern(), append(targets[i.server].uris, i.uri)}
+func (l *listenClient) targets() []target {
+	var aliases []string
+	if !l.e.joined() {
+		aliases = l.e.sources(nil)
+	}
+	for _, i := range l.wanted {
+		if !slices.Contains(aliases, i.server) {
+			aliases = append(aliases, i.server)
 		}
 	}
-	if !e.joined() && len(targets) == 0 && (granted.Tools || granted.Prompts || granted.Resources) {
-		targets[e.sources(nil)[0]] = listenTarget{}
+	var targets []target
+	for _, alias := range aliases {
+		if wishes := wishesAt(l.e, alias, l.granted, l.wanted, func(interest) bool { return false }); len(wishes) > 0 {
+			targets = append(targets, target{alias, l.r.listedVersion(alias).Modern(), wishes})
+		}
 	}
 	return targets
 }
 
-func (s *listenClient) caller(alias string) (upstream.Caller, eras, error) {
-	path := eras{client: mcp.V20260728, upstream: s.r.listedVersion(alias)}
-	caller := s.by
-	caller.Capabilities = declared(caller.Capabilities, path)
-	return caller, path, nil
+func (l *listenClient) caller(alias string) (upstream.Caller, error) {
+	caller := l.by
+	caller.Capabilities = l.r.declarations.of(caller.Capabilities, eras{client: mcp.V20260728, upstream: l.r.listedVersion(alias)})
+	return caller, nil
 }
-
-func (s *listenClient) watch(alias string) upstream.Watch {
-	w := upstream.Watch{Begun: func(refused []string) { s.refuse(alias, refused) }}
-	if !s.e.joined() {
-		w.Tools, w.Prompts, w.Resources = s.granted.Tools, s.granted.Prompts, s.granted.Resources
-	}
-	return w
-}
-
-// refuse notes of which resources an upstream does not tell. Where the catalogue tells
-// of something as well, the subscription stands.
-func (s *listenClient) refuse(alias string, uris []string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, i := range s.wanted {
-		if i.server == alias && i.events == record.EventUpdate && slices.Contains(uris, i.uri) {
-			s.refused = append(s.refused, i.public)
-		}
-	}
-}
-
-// acknowledge is the first that the client hears: what it will be told of.
-func (s *listenClient) acknowledge() {
-	s.mu.Lock()
-	granted := s.granted
-	granted.URIs = slices.DeleteFunc(slices.Clone(granted.URIs), func(uri string) bool { return slices.Contains(s.refused, uri) })
-	s.mu.Unlock()
-	s.send(mcp.Notification(mcp.Acknowledged, mcp.WithField(nil, marshal(granted), "notifications")))
-}
-
-// send sends a notification with the id of the subscription.
-func (s *listenClient) send(m *mcp.Message) {
-	m = m.WithParams(mcp.WithField(m.Params(), s.id, "_meta", mcp.MetaSubscriptionID))
-	_ = s.stream.Send(sse.Event{Data: m.Bytes()}) // the client is gone: so will the context of the feed be
-}
-
-// other drops what was not asked for.
-func (*listenClient) other(eras, *mcp.Message) {}

@@ -39,9 +39,6 @@ type Router struct {
 	mark     func() []byte
 	log      *slog.Logger
 
-	draining context.Context // ends by drain
-	drain    context.CancelFunc
-
 	profiles     *profiles
 	relisting    singleflight.Group // of tools of upstreams; see checkMirrored
 	declarations *declarations
@@ -50,6 +47,7 @@ type Router struct {
 	lists      lists
 	views      views
 	searches   store[searchKey, *searches]
+	table      *table
 	changes    changes
 	idle       idleness
 	watching   shares
@@ -72,16 +70,16 @@ func New(c Config) *Router {
 		serverInfo: serverInfoOf(c.Version), lists: lists{most: maxPages}, views: views{most: maxViews},
 		searches: store[searchKey, *searches]{most: allSearchBytes},
 	}
+	r.table = newTable(r.door, r.now, r.log)
 	r.catalog.Watch(func(before, now *catalog.Edition) { r.announce(moment{catalogue: before}, moment{catalogue: now}) })
 	r.access.Watch(func() { r.announce(moment{}, moment{rules: r.access.Now()}) })
-	r.draining, r.drain = context.WithCancel(context.Background())
 	return r
 }
 
 // Drain ends the subscriptions of modern clients in order, because the node is
 // about to stop: they come back to another one. Sessions are drained by
 // session.Sessions.
-func (r *Router) Drain() { r.drain() }
+func (r *Router) Drain() { r.table.drain() }
 
 // Post answers one message.
 func (r *Router) Post(ctx context.Context, q *exchange.Request, m *exchange.Message, s exchange.Stream) (exchange.Answer, error) {

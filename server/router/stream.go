@@ -1,7 +1,9 @@
 package router
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -73,21 +75,29 @@ func (r *Router) awaitLive(ctx context.Context, q *exchange.Request) (*session.L
 // woken when the session changes, because subscriptions are made on any node. After a gap
 // the client is told of each subscription.
 func (r *Router) source(ctx context.Context, e endpoint, l *session.Live, to *session.Listener, gap bool) error {
-	s := &sessionClient{r: r, e: e, to: to}
-	s.see(l)
-	f := r.newFeed(e, s, filter{Tools: true, Prompts: true, Resources: true})
+	c := &sessionClient{r: r, e: e, to: to}
+	c.see(l)
 	changed, stop := r.sessions.Follow(l.Record.ID)
 	defer stop()
-	s.refresh(ctx) // what changed before somebody would have told
+	c.refresh(ctx) // what changed before somebody would have told
+	s := r.table.newSubscription(e, allLists, c)
+	s.relied = true
+	f := r.table.enter(s, nil, c.send)
 	if gap {
-		for _, i := range s.interests() {
-			if happened := i.mayHave(e.sees(r.now())); happened != 0 && f.reads(&i, i.public) {
-				f.outbox.put(i.public, i.public, happened, nil)
+		var notices []*notice
+		for _, i := range c.interests() {
+			if happened := i.mayHave(e.sees(r.now())); happened != 0 {
+				notices = append(notices, (&change{server: i.server, subject: resource(i.uri), event: happened}).notice(e.joined()))
 			}
 		}
+		s.tell(notices, false)
 	}
-	return f.run(ctx, changed, nil)
+	s.start()
+	f.run(ctx, changed) // which has something at once: the first look finds the places of s
+	return cmp.Or(c.err, context.Cause(ctx))
 }
+
+var allLists = filter{Tools: true, Prompts: true, Resources: true}
 
 // A sessionClient is the client of a session behind its GET stream.
 type sessionClient struct {
@@ -96,6 +106,7 @@ type sessionClient struct {
 	to *session.Listener
 
 	seen atomic.Pointer[seen] // the session as it was last read
+	err  error                // why its subscription has ended
 }
 
 type seen struct {
@@ -116,46 +127,50 @@ func (s *sessionClient) refresh(ctx context.Context) {
 func (s *sessionClient) interests() []interest { return s.seen.Load().wanted }
 
 // targets are upstreams that may say something: a modern one says nothing but what it
-// was asked for, and one that was not opened for the session says nothing to it. A legacy one
-// is asked only for the resources that no request has told it of.
-func (s *sessionClient) targets() map[string]listenTarget {
+// was asked for, and one that was not opened for the session says nothing to it.
+func (s *sessionClient) targets() []target {
 	now := s.seen.Load()
-	wanted := make(map[string]listenTarget)
+	var targets []target
 	for _, alias := range s.e.sources(now.live) {
-		a := listenTarget{modern: s.r.isModern(alias, now.live)}
-		for _, i := range now.wanted {
-			if i.server == alias && i.events&record.EventUpdate != 0 && (a.modern || i.events&record.EventCreate != 0) {
-				a.uris = append(a.uris, i.uri)
-			}
-		}
-		if !s.e.joined() || len(a.uris) > 0 || !a.modern && now.live.Protocol(alias) != "" {
-			wanted[alias] = a
+		modern := s.r.isModern(alias, now.live)
+		wishes := wishesAt(s.e, alias, allLists, now.wanted, func(i interest) bool { return !modern && i.events&record.EventCreate == 0 })
+		if !s.e.joined() || slices.ContainsFunc(wishes, func(w wish) bool { return !w.requested }) || !modern && now.live.Protocol(alias) != "" {
+			targets = append(targets, target{alias, modern, append(wishes, wish{})})
 		}
 	}
-	return wanted
+	return targets
 }
 
-func (s *sessionClient) caller(alias string) (upstream.Caller, eras, error) {
-	return s.r.sessionCaller(alias, s.seen.Load().live)
+func (s *sessionClient) caller(alias string) (upstream.Caller, error) {
+	caller, _, err := s.r.sessionCaller(alias, s.seen.Load().live)
+	return caller, err
 }
 
-func (s *sessionClient) watch(string) upstream.Watch {
-	l, lists := s.seen.Load().live, !s.e.joined()
-	return upstream.Watch{
-		Tools: lists, Prompts: lists, Resources: lists,
-		Ask: func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-			return askLegacy(m, l, func(m *mcp.Message) (*mcp.Message, error) { return s.to.Ask(ctx, m) })
-		},
-	}
+func (s *sessionClient) ended(err error) { s.err = err }
+
+// ask has the client answer a request of an upstream.
+func (s *sessionClient) ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	return askLegacy(m, s.seen.Load().live, func(m *mcp.Message) (*mcp.Message, error) { return s.to.Ask(ctx, m) })
 }
 
 // send drops errors: the client is gone, or has a newer stream, and so will the context of the
 // feed be.
-func (s *sessionClient) send(m *mcp.Message) { _ = s.to.Notify(m) }
+func (s *sessionClient) send(batch []delivery) {
+	for _, d := range batch {
+		if d.method == "" {
+			s.other(d.server, d.message)
+		} else {
+			_ = s.to.Notify(d.message)
+		}
+	}
+}
 
-func (s *sessionClient) other(path eras, m *mcp.Message) {
-	if m = carried(path, m); m != nil && loud(s.seen.Load().live, m) {
-		s.send(m)
+// other sends what an upstream says beside changes.
+func (s *sessionClient) other(alias string, m *mcp.Message) {
+	l := s.seen.Load().live
+	path := eras{client: l.Version(), upstream: cmp.Or(l.Protocol(alias), s.r.listedVersion(alias))}
+	if m = carried(path, m); m != nil && loud(l, m) {
+		_ = s.to.Notify(m)
 	}
 }
 

@@ -99,4 +99,7 @@ type Watch struct {
 	// stands, or the upstream has said that it offers none. Refused are those of URIs
 	// whose updates the upstream has not agreed to send.
 	Begun func(refused []string)
+
+	// Hold is set by who listens for an Audience.
+	Hold *Hold
 }

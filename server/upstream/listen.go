@@ -57,13 +57,19 @@ func (l *listener) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if l.misplaced(up) {
+			return ErrOtherAudience
+		}
 		attending, leave := context.WithCancel(ctx)
 		if err := up.admit(l, leave); err != nil {
 			leave()
 			return err
 		}
 		begun := time.Now()
+		l.note(false, false)
+		l.watch.URIs = l.wanted()
 		err = l.listen(attending, up)
+		l.note(false, errors.Is(err, errNoStream))
 		if errors.Is(err, errNoStream) {
 			l.silent = l.watch.URIs
 			l.begin()
@@ -74,7 +80,7 @@ func (l *listener) run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		if retired {
+		if retired || errors.Is(err, ErrOtherAudience) {
 			continue // at what the record says now
 		}
 		if time.Since(begun) > settled {
@@ -140,6 +146,9 @@ func (l *listener) here(ctx context.Context, up *upstream) error {
 		return err
 	}
 	defer p.leave(ctx)
+	if l.misplaced(up) { // its era may be known only now
+		return ErrOtherAudience
+	}
 	if p.session == nil {
 		return l.modern(ctx, p)
 	}
@@ -176,6 +185,7 @@ func (l *listener) asks(p *path) *asks {
 
 // standing is called when a stream stands that may have missed something.
 func (l *listener) standing(gap bool) {
+	l.note(true, false)
 	if l.stood && gap && l.watch.Missed != nil {
 		l.watch.Missed()
 	}

@@ -29,17 +29,23 @@ type subscriber struct {
 	caller *Caller // as the listener came in this session
 	p      *path
 
-	wanted []string          // as last told
-	held   map[string]bool   // wanted, each counted in the session
-	aside  chan *mcp.Message // updates that came in calls of others; what does not fit is dropped
+	aside chan *mcp.Message // updates that came in calls of others; what does not fit is dropped
+	ctx   context.Context   // ends before the subscriptions are taken back
+
+	turn   chan struct{}   // capacity 1: who has filled it may use what follows, and ask the upstream
+	wanted []string        // as last told
+	held   map[string]bool // wanted, each counted in the session
 }
 
 // subscribe makes a legacy upstream send updates of what l wants until undo is called.
 func (l *listener) subscribe(ctx context.Context, p *path) (undo func()) {
-	s := &subscriber{l: l, caller: l.caller, p: p, held: make(map[string]bool), aside: make(chan *mcp.Message, maxAside)}
+	following, stop := context.WithCancel(ctx)
+	s := &subscriber{
+		l: l, caller: l.caller, p: p, aside: make(chan *mcp.Message, maxAside), ctx: following,
+		turn: make(chan struct{}, 1), held: make(map[string]bool),
+	}
 	s.want(ctx, l.watch.URIs)
 	l.silent = p.session.silent(l.watch.URIs, p.state)
-	following, stop := context.WithCancel(ctx)
 	var follower supervise.Crew
 	if !p.session.key.of(l.caller) {
 		p.up.subscribers.Store(s, nil)
@@ -54,14 +60,47 @@ func (l *listener) subscribe(ctx context.Context, p *path) (undo func()) {
 			s.run(following, changed)
 		})
 	}
+	if h := l.watch.Hold; h != nil {
+		h.subscriber.Store(s)
+	}
 	return func() {
+		if h := l.watch.Hold; h != nil {
+			h.subscriber.Store(nil)
+		}
 		p.up.subscribers.Delete(s)
 		stop()
 		follower.Wait()
+		defer s.take()()
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), byeTimeout)
 		defer cancel()
 		s.want(ctx, nil)
 	}
+}
+
+// take waits for the turn, and returns what gives it back.
+func (s *subscriber) take() (give func()) {
+	s.turn <- struct{}{}
+	return func() { <-s.turn }
+}
+
+// amend is Hold.Amend.
+func (s *subscriber) amend() (refused []string, ok bool) {
+	defer s.take()()
+	if s.ctx.Err() != nil {
+		return nil, false
+	}
+	uris, more := s.l.wanted(), []string(nil)
+	if s.caller.Session != "" && !s.p.session.key.of(s.caller) {
+		more, _ = s.p.up.ups.o.Sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias)
+	}
+	s.want(s.ctx, slices.Concat(uris, more))
+	return s.p.session.silent(uris, s.p.state), s.ctx.Err() == nil
+}
+
+// holds reports whether the listener wants to hear of a resource.
+func (s *subscriber) holds(uri string) bool {
+	defer s.take()()
+	return s.held[uri]
 }
 
 // run follows the client, and hands on what is told aside, until ctx ends.
@@ -71,7 +110,7 @@ func (s *subscriber) run(ctx context.Context, changed <-chan struct{}) {
 		case <-changed:
 			s.follow(ctx)
 		case m := <-s.aside:
-			if uri, _ := mcp.Text(mcp.Field(m.Params(), "uri")); s.held[uri] {
+			if uri, _ := mcp.Text(mcp.Field(m.Params(), "uri")); s.holds(uri) {
 				s.l.deliver(m)
 			}
 		case <-ctx.Done():
@@ -98,8 +137,9 @@ func (c *call) tellOthers(m *mcp.Message) {
 
 // follow wants what the client has subscribed to by now, through any node.
 func (s *subscriber) follow(ctx context.Context) {
+	defer s.take()()
 	if uris, ok := s.p.up.ups.o.Sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias); ok {
-		s.want(ctx, slices.Concat(s.l.watch.URIs, uris))
+		s.want(ctx, slices.Concat(s.l.wanted(), uris))
 	}
 }
 

@@ -423,7 +423,7 @@ func (u *Upstreams) Resume(ctx context.Context, alias string, c Caller, lastEven
 
 // Listen gives deliver what the upstream sends outside calls, one message at a
 // time, until ctx ends; it reconnects by itself. It gives up, with an error, only
-// when the upstream is no longer there to be listened to.
+// when the upstream is no longer there to be listened to, and with ErrOtherAudience.
 func (u *Upstreams) Listen(ctx context.Context, alias string, c Caller, w Watch, deliver func(*mcp.Message)) error {
 	var one sync.Mutex
 	l := &listener{ups: u, alias: alias, caller: &c, watch: w, deliver: func(m *mcp.Message) {
