@@ -14,6 +14,9 @@ type Newer struct {
 	In    func(*Proposal) bool
 }
 
+// ConnectionsSince is the cluster version from which one node holds the connections to an upstream for all nodes.
+const ConnectionsSince = 2
+
 // Newers are the newer parts of commands that are older themselves; a new command has its
 // version in kinds. Nothing changes them but a test that plays a newer release.
 var Newers = []Newer{
@@ -25,6 +28,14 @@ var Newers = []Newer{
 	{2, "an upstream whose definitions are pinned", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.Pin != record.PinReport
+	}},
+	{ConnectionsSince, "an upstream over TCP or WebSocket", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && (record.Piped(c.Upstream.Transport) || c.Upstream.Plain)
+	}},
+	{ConnectionsSince, "a failover timeout for an upstream of HTTP+SSE with one URL", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && c.Upstream.Transport == record.TransportSSE && c.Upstream.FailoverTimeout != 0 && len(c.Upstream.FallbackURLs) == 0
 	}},
 }
 

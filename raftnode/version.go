@@ -9,6 +9,9 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
+// ClusterVersion is what all members support, as far as this replica knows.
+func (n *Node) ClusterVersion() uint32 { return n.fsm.Meta().ClusterVersion }
+
 // allSupport refuses what a member could not read or apply: it would have to stop.
 // The cluster version says what all of them can, and is raised by the leader's
 // cluster duty when the last one has a binary that supports more. That moment is waited

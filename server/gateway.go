@@ -7,6 +7,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -96,6 +97,8 @@ func (s *Server) buildGateway(self record.Principal) error {
 			Peers:   s.node,
 			Runner:  s.processes,
 			Command: s.commands.get,
+
+			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.ConnectionsSince },
 		},
 		Lookup:       recipes.get,
 		Sessions:     s.sessions,

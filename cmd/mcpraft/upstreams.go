@@ -160,6 +160,12 @@ func upstreamFields(u adminapi.Upstream) [][2]string {
 	if len(u.FallbackURLs) > 0 {
 		fields = append(fields, [2]string{"fallback", strings.Join(u.FallbackURLs, ", ")})
 	}
+	if u.Plain {
+		fields = append(fields, [2]string{"plain", "tcp:// may lead beyond loopback, unencrypted"})
+	}
+	if u.Holder != "" {
+		fields = append(fields, [2]string{"held by", u.Holder})
+	}
 	fields = append(fields, [2]string{"health check", healthCheck(u)})
 	failover := "the node's default"
 	if u.Failover != 0 {
@@ -167,7 +173,7 @@ func upstreamFields(u adminapi.Upstream) [][2]string {
 	}
 	if u.Transport == record.TransportStdio {
 		fields = append(fields, [2]string{"recovery", first(u.Recovery, record.RecoverRestart)})
-	} else if len(u.FallbackURLs) == 0 {
+	} else if len(u.FallbackURLs) == 0 && u.Transport == record.TransportHTTP {
 		return fields
 	}
 	return append(fields, [2]string{"failover timeout", failover})

@@ -26,6 +26,10 @@ func newUpstreamsAddCommand(a *app) *cobra.Command {
 taken is a conflict, unless --if-revision names its current revision: then it is
 replaced as a whole. To change single fields, use set.
 
+The URL says how the server is reached: https:// and http:// by streamable HTTP, wss://
+and ws:// by WebSocket, tls:// and tcp:// with one message on a line. tcp:// beyond
+loopback needs --plain.
+
 What --header gives is sealed in the cluster, as by credentials add, and goes with the
 server.
 
@@ -48,6 +52,7 @@ error. A server that does not answer stays, and is asked again.`,
   mcpraft upstreams add github --env GITHUB_TOKEN --env LOG_LEVEL=debug -- docker run -i --rm -e GITHUB_TOKEN -e LOG_LEVEL ghcr.io/github/github-mcp-server
   mcpraft upstreams add crm https://a.example/mcp https://b.example/mcp --health-interval 5s
   mcpraft upstreams add old https://old.example/sse --transport sse
+  mcpraft upstreams add ticker tls://ticker.example:7443
   mcpraft upstreams add files --command mcp_files --isolation per_session
   mcpraft upstreams add notes --command mcp_notes --recovery takeover --health-threshold 3`,
 		Args: cobra.MinimumNArgs(1),
@@ -79,6 +84,7 @@ error. A server that does not answer stays, and is asked again.`,
 			if spec.URL, spec.FallbackURLs, err = upstreamURLs(cmd, spec, args[1:]); err != nil {
 				return err
 			}
+			followURL(cmd, &spec)
 			if spec.Metadata, err = pairs(cmd, "meta", more.metadata); err != nil {
 				return err
 			}
@@ -155,7 +161,7 @@ func (u *upstreamFlags) add(a *app, cmd *cobra.Command) {
 	}
 	durationVar(f, &u.wait, "wait", wait, "how long to wait for its first answer, to report it; 0 does not wait")
 	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(
-		[]string{record.TransportHTTP, record.TransportSSE, record.TransportStdio}, cobra.ShellCompDirectiveNoFileComp))
+		[]string{record.TransportHTTP, record.TransportSSE, record.TransportTCP, record.TransportWebSocket, record.TransportStdio}, cobra.ShellCompDirectiveNoFileComp))
 }
 
 // specFlags adds a flag for each field of spec that is one value, which is the default.
@@ -164,7 +170,8 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 		f.Var((*specDuration)(to), name, usage)
 		f.Lookup(name).DefValue = ""
 	}
-	f.StringVar(&spec.Transport, "transport", spec.Transport, "http (streamable HTTP), sse (HTTP+SSE of 2024-11-05: each node has a session of its own there) or stdio")
+	f.StringVar(&spec.Transport, "transport", spec.Transport, "http (streamable HTTP), sse (HTTP+SSE of 2024-11-05), tcp, websocket or stdio; all but sse follow from the URL or the program")
+	f.BoolVar(&spec.Plain, "plain", spec.Plain, "allow tcp:// beyond loopback, where calls and credentials travel unencrypted")
 	f.StringVar(&spec.Command, "command", spec.Command, "stdio: `NAME` of a command in the nodes' configuration")
 	f.StringVar(&spec.SessionMode, "session-mode", spec.SessionMode, "who shares a session of it: shared, per_principal, per_session or per_call")
 	f.StringVar(&spec.SessionMode, "isolation", spec.SessionMode, "stdio: who shares a process of it: shared (the default), per_principal or per_session")
@@ -172,11 +179,11 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.StringVar(&spec.Credential, "credential", spec.Credential, "`NAME` of a credential of the cluster (mcpraft credentials) to send to it")
 	f.StringVar(&spec.SecretRef, "secret", spec.SecretRef, "`NAME` of a credential in the nodes' configuration to send to it")
 	f.StringVar(&spec.Recovery, "recovery", spec.Recovery, "stdio: after a failure a process is started where it was (restart, the default) or on another node (relocate), or another node goes on with one that it keeps ready (takeover)")
-	duration(&spec.Failover, "failover-timeout", "how long a call waits for a process that is lost or being moved, or tries one URL after the other (default 15s)")
+	duration(&spec.Failover, "failover-timeout", "how long a call waits for a process or a connection that is lost or being moved, or tries one URL after the other (default 15s)")
 	duration(&spec.HealthCheck.Interval, "health-interval", "probe it when nothing has come from it for this long (default 10s, if another --health flag or several URLs are given; else it is not probed)")
 	duration(&spec.HealthCheck.Timeout, "health-timeout", "limit of one probe (default 5s)")
 	f.Uint32Var(&spec.HealthCheck.Threshold, "health-threshold", spec.HealthCheck.Threshold, "it is failing after this many probes or calls in a row without a sign of life (default 3)")
-	f.Uint32Var(&spec.Pool.Size, "pool-size", spec.Pool.Size, "connections that are kept, or processes of a stdio server in the cluster (default: the node's)")
+	f.Uint32Var(&spec.Pool.Size, "pool-size", spec.Pool.Size, "connections that are kept, calls at once over TCP and WebSocket, or processes of a stdio server in the cluster (default: the node's)")
 	f.Uint32Var(&spec.Pool.MaxOverflow, "pool-overflow", spec.Pool.MaxOverflow, "connections beyond, closed after use")
 	duration(&spec.Pool.Timeout, "pool-timeout", "how long a call waits for a place in the pool (default: the node's)")
 	duration(&spec.Pool.KeepAlive, "pool-keep-alive", "how long an unused connection, or process, is kept (default: the node's)")
@@ -211,6 +218,14 @@ func programFlagError(cmd *cobra.Command, err error) error {
 	return e
 }
 
+// followURL gives spec the transport that its URL stands for, unless --transport is given.
+func followURL(cmd *cobra.Command, spec *adminapi.UpstreamSpec) {
+	wanted := record.TransportOf(spec.URL)
+	if !cmd.Flags().Changed("transport") && spec.Transport != record.TransportStdio && (record.Piped(wanted) || record.Piped(spec.Transport)) {
+		spec.Transport = wanted
+	}
+}
+
 // upstreamURLs are the URL arguments, which go with every transport but stdio: the
 // first, and those to fall back on.
 func upstreamURLs(cmd *cobra.Command, spec adminapi.UpstreamSpec, args []string) (string, []string, error) {
@@ -233,7 +248,7 @@ func upstreamURLs(cmd *cobra.Command, spec adminapi.UpstreamSpec, args []string)
 	}
 	for _, arg := range args {
 		if !strings.Contains(arg, "://") {
-			return refuse("%q is not a URL: one begins with https:// or http://; a program belongs after --", arg)
+			return refuse("%q is not a URL: one begins with https://, http://, wss://, ws://, tls:// or tcp://; a program belongs after --", arg)
 		}
 	}
 	return args[0], args[1:], nil

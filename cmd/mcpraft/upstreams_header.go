@@ -35,6 +35,11 @@ func headersOf(cmd *cobra.Command, given []string) (headers []header, err error)
 	return headers, nil
 }
 
+// isBearer reports whether headers are a bearer token and nothing else.
+func isBearer(headers []header) bool {
+	return len(headers) == 1 && strings.EqualFold(headers[0].name, "Authorization") && strings.HasPrefix(headers[0].value, "Bearer ")
+}
+
 // ownCredentials are the names of the credentials that hold the headers which add and set
 // seal for an upstream. There are two, so that headers and record change at once: who
 // replaces headers puts them under the other name.

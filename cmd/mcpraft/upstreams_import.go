@@ -306,7 +306,7 @@ func unsetHint(s clientfile.Named, unset string) string {
 // carried reports whether mcpraft speaks what the file says that the server speaks.
 func carried(s clientfile.Named) bool {
 	switch strings.ToLower(s.Transport) {
-	case "ws", "websocket", "sdk", "builtin", "platform", "frontend":
+	case "sdk", "builtin", "platform", "frontend":
 		return false
 	}
 	return true
@@ -430,7 +430,7 @@ func (r *importRun) maySeal(s clientfile.Named) bool {
 
 // add adds a server with what it needs before.
 func (r *importRun) add(ctx context.Context, from workspace, s clientfile.Named, i *imported) error {
-	spec := adminapi.UpstreamSpec{Transport: record.TransportHTTP, URL: s.URL}
+	spec := adminapi.UpstreamSpec{Transport: record.TransportOf(s.URL), URL: s.URL}
 	switch {
 	case s.URL == "":
 		spec = adminapi.UpstreamSpec{Transport: record.TransportStdio, Command: i.Alias}
@@ -441,7 +441,7 @@ func (r *importRun) add(ctx context.Context, from workspace, s clientfile.Named,
 		if _, err := config.AddCommand(r.file, i.Alias, command, writePrivate); err != nil {
 			return refusedImport(i, err)
 		}
-	case strings.EqualFold(s.Transport, record.TransportSSE):
+	case spec.Transport == record.TransportHTTP && strings.EqualFold(s.Transport, record.TransportSSE):
 		spec.Transport = record.TransportSSE
 	}
 	if len(s.Headers) > 0 {

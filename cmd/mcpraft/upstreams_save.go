@@ -57,6 +57,8 @@ func (s *upstreamSave) check(cmd *cobra.Command, spec *adminapi.UpstreamSpec) er
 		return nil
 	case spec.Transport == record.TransportStdio:
 		return usageError(cmd, fmt.Errorf("--header is for servers with a URL; a program gets variables: --env"))
+	case spec.Transport == record.TransportTCP && !isBearer(s.headers):
+		return usageError(cmd, fmt.Errorf("TCP has no headers: only --header 'Authorization: Bearer TOKEN' can be sent, in its first line"))
 	case cmd.Flags().Changed("credential") || cmd.Flags().Changed("secret"):
 		return usageError(cmd, fmt.Errorf("--header cannot be used with --credential or --secret: one of them is sent to the server"))
 	}

@@ -62,6 +62,7 @@ of a stdio server, and --env sets single variables of it.`,
 				if cmd.Flags().Changed("url") {
 					u.URL = url
 				}
+				followURL(cmd, u)
 				if cmd.Flags().Changed("fallback-url") {
 					u.FallbackURLs = fallbacks
 				}

@@ -127,7 +127,7 @@ func whatNext(u adminapi.Upstream) string {
 	if u.Transport == record.TransportStdio {
 		return fmt.Sprintf("it is started again; mcpraft upstreams logs %s has what it wrote, mcpraft upstreams set %s corrects its --env, or the program after --", u.Alias, u.Alias)
 	}
-	if at, err := url.Parse(u.URL); err == nil && strings.Trim(at.Path, "/") == "" {
+	if at, err := url.Parse(u.URL); err == nil && u.Transport != record.TransportTCP && strings.Trim(at.Path, "/") == "" {
 		return fmt.Sprintf("most servers answer at /mcp: mcpraft upstreams set %s --url %s", u.Alias, shellQuote(at.JoinPath("mcp").String()))
 	}
 	return fmt.Sprintf("the cluster keeps asking, so there is nothing left to do once it runs; mcpraft upstreams set %s corrects --url, or the --header that it needs", u.Alias)

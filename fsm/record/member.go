@@ -29,10 +29,10 @@ type Member struct {
 // MaxCommands is how many commands a node may offer.
 const MaxCommands = 256
 
-// Offers reports whether the node can run the command of that name.
+// Offers reports whether the node can run the command of that name. What needs none, "", every node can.
 func (m *Member) Offers(command string) bool {
 	_, ok := slices.BinarySearch(m.Commands, command)
-	return ok
+	return ok || command == ""
 }
 
 // Validate reports every mistake of m.
@@ -92,6 +92,10 @@ const ChildPrefix = "stdio/"
 // children that all callers share are numbers, others begin with a letter and end
 // with "-" and a hash of the principal whose child it is.
 func ChildClaim(alias, slot string) string { return ChildPrefix + alias + "/" + slot }
+
+// ConnectionsSlot is the one slot of an upstream whose sessions are connections that are dialled: the node that
+// has its claim holds all of them.
+const ConnectionsSlot = "connections"
 
 // ParseChildClaim is the reverse of ChildClaim.
 func ParseChildClaim(name string) (alias, slot string, ok bool) { return parseSlot(name, ChildPrefix) }

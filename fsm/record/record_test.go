@@ -72,6 +72,7 @@ func samples() map[string]any {
 			Alias: "files", Transport: TransportStdio, Command: "mcp-files", SessionMode: ModePerSession,
 			Recovery: RecoverRelocate, FailoverTimeout: 20_000, Created: 1 << 40, Updated: 2 << 40, Revision: 6,
 		},
+		"upstream-plain":  &Upstream{Alias: "lab", Transport: TransportTCP, URL: "tcp://lab.example:7443", Created: 1 << 40, Updated: 2 << 40, Revision: 7, Plain: true},
 		"upstream-pinned": &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, Pin: PinChanges},
 		"review": &Review{
 			Alias: "files", Seen: &Seen{Key: SeenKey, Generation: 4, Pages: 2}, Approved: [][]byte{bytes.Repeat([]byte{0xab}, SliceDigestBytes)},
@@ -187,6 +188,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			skip := name == "upstream" && onlyStdio[field.Name] || name == "upstream-stdio" && (!onlyStdio[field.Name] || field.Name == "Credential")
 			if strings.HasPrefix(name, "upstream") && (name == "upstream-pinned" || field.Name == "Pin") { // likewise
 				skip = (name == "upstream-pinned") != (field.Name == "Pin")
+			}
+			if strings.HasPrefix(name, "upstream") && (name == "upstream-plain" || field.Name == "Plain") {
+				skip = (name == "upstream-plain") != (field.Name == "Plain")
 			}
 			if name == "token" || name == "token-roles" { // as it was released, and with what it has got since
 				skip = (name == "token") == (field.Name == "Roles")
@@ -348,6 +352,13 @@ func TestValidateNamesEveryMistake(t *testing.T) {
 		{upstream(func(u *Upstream) { u.URL = "http://%zz" }), "url: does not parse as a URL"},
 		{upstream(func(u *Upstream) { u.URL = "http://a:b@x" }), "url: carries credentials; use secret_ref"},
 		{upstream(func(u *Upstream) { u.URL = "http://x#y" }), "url: carries a fragment"},
+		{upstream(func(u *Upstream) { u.Transport = TransportWebSocket }), `url: scheme "https" is not ws or wss`},
+		{upstream(func(u *Upstream) { u.Transport, u.URL = TransportTCP, "tls://x" }), "url: needs a host and a port"},
+		{upstream(func(u *Upstream) { u.Transport, u.URL = TransportTCP, "tls://x:1?a=b" }), "url: carries a query"},
+		{upstream(func(u *Upstream) { u.Transport, u.URL = TransportTCP, "tcp://localhost.example:1" }), "url: tcp:// beyond loopback"},
+		{upstream(func(u *Upstream) {
+			u.Transport, u.URL, u.FallbackURLs = TransportTCP, "tcp://[::1]:1", []string{"tcp://192.0.2.1:1"}
+		}), "fallback_urls[0]: tcp:// beyond loopback"},
 		{upstream(func(u *Upstream) { u.Command = "x" }), "command: is for transport stdio"},
 		{upstream(func(u *Upstream) { u.Transport = TransportStdio }), "command: is missing"},
 		{upstream(func(u *Upstream) { u.SessionMode = "x" }), `session_mode: "x" is not one of`},
@@ -356,13 +367,13 @@ func TestValidateNamesEveryMistake(t *testing.T) {
 		{upstream(func(u *Upstream) { u.Pool.KeepAlive = 3_600_001 }), "pool: keep_alive"},
 		{upstream(func(u *Upstream) { u.SecretRef = "A" }), "secret_ref:"},
 		{upstream(func(u *Upstream) { u.Recovery = RecoverRestart }), "recovery: is for transport stdio"},
-		{upstream(func(u *Upstream) { u.FailoverTimeout = 1 }), "failover_timeout: is for transport stdio and for upstreams with fallback_urls"},
+		{upstream(func(u *Upstream) { u.FailoverTimeout = 1 }), "failover_timeout: needs fallback_urls with transport http"},
 		{upstream(func(u *Upstream) { u.FallbackURLs = []string{"https://y.example", "https://x.example"} }), "fallback_urls[1]: repeats another URL of this upstream"},
 		{upstream(func(u *Upstream) { u.FallbackURLs = []string{"ftp://x"} }), `fallback_urls[0]: scheme "ftp"`},
 		{upstream(func(u *Upstream) { u.FallbackURLs = make([]string, 8) }), "fallback_urls: 8 exceed the limit of 7"},
 		{upstream(func(u *Upstream) { u.HealthCheck.Interval = 99 }), "health_check: interval and timeout must be from 100 ms"},
 		{upstream(func(u *Upstream) { u.HealthCheck.Threshold = 101 }), "health_check: interval"},
-		{stdio(func(u *Upstream) { u.FallbackURLs = []string{"https://x.example"} }), "url: is for transports http and sse"},
+		{stdio(func(u *Upstream) { u.FallbackURLs = []string{"https://x.example"} }), "url: is for servers with a URL"},
 		{stdio(func(u *Upstream) { u.Recovery = "x" }), `recovery: "x" is not one of restart, relocate, takeover`},
 		{stdio(func(u *Upstream) { u.Recovery, u.SessionMode = RecoverTakeover, ModePerSession }), "recovery: takeover is for processes that callers share"},
 		{stdio(func(u *Upstream) { u.FailoverTimeout = 3_600_001 }), "failover_timeout: 3600001 ms is above one hour"},

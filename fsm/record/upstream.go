@@ -2,8 +2,11 @@ package record
 
 import (
 	"fmt"
+	"net/netip"
 	"net/url"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -12,7 +15,34 @@ const (
 	TransportHTTP  = "http"  // streamable HTTP
 	TransportSSE   = "sse"   // HTTP+SSE of 2024-11-05
 	TransportStdio = "stdio" // a child process, by the name of a command in the node's configuration
+
+	TransportTCP       = "tcp"       // a line is a message, at tcp:// or tls://
+	TransportWebSocket = "websocket" // a text frame is a message, at ws:// or wss://
 )
+
+// schemes are those of the URLs of each transport that has any.
+var schemes = map[string][2]string{
+	TransportHTTP:      {"http", "https"},
+	TransportSSE:       {"http", "https"},
+	TransportTCP:       {"tcp", "tls"},
+	TransportWebSocket: {"ws", "wss"},
+}
+
+// TransportOf is the transport that the scheme of a URL stands for; http if it stands for no other.
+func TransportOf(address string) string {
+	scheme, _, _ := strings.Cut(strings.ToLower(address), "://")
+	for _, transport := range []string{TransportTCP, TransportWebSocket} {
+		if of := schemes[transport]; scheme == of[0] || scheme == of[1] {
+			return transport
+		}
+	}
+	return TransportHTTP
+}
+
+// Piped reports whether a transport is one connection on which messages go both ways.
+func Piped(transport string) bool {
+	return transport == TransportTCP || transport == TransportWebSocket
+}
 
 // Session modes of an upstream: who shares an upstream session and, for stdio, the
 // child process that it is.
@@ -63,7 +93,7 @@ type Pool struct {
 type Upstream struct {
 	Alias          string            `cbor:"1,keyasint"` // [a-z0-9][a-z0-9-]{0,15}
 	Transport      string            `cbor:"2,keyasint"`
-	URL            string            `cbor:"3,keyasint,omitempty"` // http and sse
+	URL            string            `cbor:"3,keyasint,omitempty"` // all but stdio
 	Command        string            `cbor:"4,keyasint,omitempty"` // stdio: a name, never an argv
 	SessionMode    string            `cbor:"5,keyasint,omitempty"` // "", shared, per_principal, per_session, per_call
 	RequestTimeout uint64            `cbor:"6,keyasint,omitempty"` // ms; 0 means the node's default
@@ -78,9 +108,10 @@ type Upstream struct {
 	HealthCheck     HealthCheck `cbor:"14,keyasint,omitzero"`
 	Recovery        string      `cbor:"15,keyasint,omitempty"` // stdio: "", restart, relocate, takeover; "" means restart
 	FailoverTimeout uint64      `cbor:"16,keyasint,omitempty"` // ms that a call waits for a lost process, or another URL, to take it; 0 means the default of server/upstream
-	FallbackURLs    []string    `cbor:"17,keyasint,omitempty"` // http and sse: of the same server, tried in this order while URL is failing
+	FallbackURLs    []string    `cbor:"17,keyasint,omitempty"` // of the same server, tried in this order while URL is failing
 	Credential      string      `cbor:"30,keyasint,omitempty"` // name of a Credential of the cluster
 	Pin             string      `cbor:"31,keyasint,omitempty"` // "" (report), off, changes, everything
+	Plain           bool        `cbor:"32,keyasint,omitempty"` // tcp:// may lead beyond loopback
 }
 
 // Validate reports every mistake of u.
@@ -88,8 +119,8 @@ func (u *Upstream) Validate() error {
 	p := problems{noun: "upstream"}
 	p.name("alias", u.Alias, MaxAlias)
 	switch u.Transport {
-	case TransportHTTP, TransportSSE:
-		p.httpURL("url", u.URL)
+	case TransportHTTP, TransportSSE, TransportTCP, TransportWebSocket:
+		u.validateURL(&p, "url", u.URL)
 		if u.Command != "" {
 			p.add("command", "is for transport stdio, this one is %s", u.Transport)
 		}
@@ -101,7 +132,7 @@ func (u *Upstream) Validate() error {
 		p.reference("command", u.Command)
 		u.validateStdio(&p)
 	default:
-		p.add("transport", "%q is not one of http, sse, stdio", u.Transport)
+		p.add("transport", "%q is not one of http, sse, tcp, websocket, stdio", u.Transport)
 	}
 	if !slices.Contains(sessionModes, u.SessionMode) {
 		p.add("session_mode", "%q is not one of shared, per_principal, per_session, per_call", u.SessionMode)
@@ -137,7 +168,7 @@ func (u *Upstream) Validate() error {
 		case u.SecretRef != "":
 			p.add("credential", "cannot be used with secret_ref: the upstream is shown one of them")
 		case u.Transport == TransportStdio:
-			p.add("credential", "is for transports http and sse, this one is stdio")
+			p.add("credential", "is for servers with a URL, this one has transport stdio")
 		}
 	}
 	p.metadata("metadata", u.Metadata)
@@ -152,19 +183,19 @@ func (u *Upstream) validateURLs(p *problems) {
 	}
 	for i, fallback := range u.FallbackURLs {
 		field := fmt.Sprintf("fallback_urls[%d]", i)
-		p.httpURL(field, fallback)
+		u.validateURL(p, field, fallback)
 		if fallback == u.URL || slices.Contains(u.FallbackURLs[:i], fallback) {
 			p.add(field, "repeats another URL of this upstream")
 		}
 	}
-	if u.FailoverTimeout != 0 && len(u.FallbackURLs) == 0 {
-		p.add("failover_timeout", "is for transport stdio and for upstreams with fallback_urls")
+	if u.FailoverTimeout != 0 && len(u.FallbackURLs) == 0 && u.Transport == TransportHTTP {
+		p.add("failover_timeout", "needs fallback_urls with transport http")
 	}
 }
 
 func (u *Upstream) validateStdio(p *problems) {
 	if u.URL != "" || len(u.FallbackURLs) > 0 {
-		p.add("url", "is for transports http and sse, this one is stdio")
+		p.add("url", "is for servers with a URL, this one has transport stdio")
 	}
 	if u.Recovery == RecoverTakeover && u.SessionMode != "" && u.SessionMode != ModeShared {
 		p.add("recovery", "takeover is for processes that callers share; what one caller has in its process is lost with it")
@@ -173,26 +204,54 @@ func (u *Upstream) validateStdio(p *problems) {
 		p.add("session_mode", "a process for each call is not supported; use shared, per_principal or per_session")
 	}
 	if u.SecretRef != "" {
-		p.add("secret_ref", "is for transports http and sse; a process gets its secrets from its command in the nodes' configuration")
+		p.add("secret_ref", "is for servers with a URL; a process gets its secrets from its command in the nodes' configuration")
 	}
 }
 
-func (p *problems) httpURL(field, s string) {
+// validateURL looks at one of the URLs of an upstream that has any.
+func (u *Upstream) validateURL(p *problems, field, s string) {
+	to := p.url(field, s, schemes[u.Transport])
+	if to == nil || u.Transport != TransportTCP {
+		return
+	}
+	port, _ := strconv.ParseUint(to.Port(), 10, 32)
+	switch {
+	case to.Hostname() == "" || port == 0 || port > 65535:
+		p.add(field, "needs a host and a port, as in %s://mcp.example:7443", to.Scheme)
+	case to.RawQuery != "":
+		p.add(field, "carries a query, which cannot be sent over TCP")
+	case to.Scheme == "tcp" && !u.Plain && !loopback(to.Hostname()):
+		p.add(field, "tcp:// beyond loopback sends calls and credentials unencrypted; use tls://, or agree to that with --plain (in the API: plain)")
+	}
+}
+
+func loopback(host string) bool {
+	addr, err := netip.ParseAddr(host)
+	return err == nil && addr.IsLoopback() || strings.EqualFold(host, "localhost")
+}
+
+func (p *problems) httpURL(field, s string) { p.url(field, s, schemes[TransportHTTP]) }
+
+// url is s if that is a URL of one of two schemes; else nil.
+func (p *problems) url(field, s string, of [2]string) *url.URL {
 	p.text(field, s, MaxURL, true)
 	if s == "" {
-		return
+		return nil
 	}
 	u, err := url.Parse(s)
 	switch {
 	case err != nil:
 		p.add(field, "does not parse as a URL")
-	case u.Scheme != "http" && u.Scheme != "https":
-		p.add(field, "scheme %q is not http or https", u.Scheme)
+	case u.Scheme != of[0] && u.Scheme != of[1]:
+		p.add(field, "scheme %q is not %s or %s", u.Scheme, of[0], of[1])
 	case u.Host == "":
 		p.add(field, "has no host")
 	case u.User != nil:
 		p.add(field, "carries credentials; use secret_ref")
 	case u.Fragment != "":
 		p.add(field, "carries a fragment")
+	default:
+		return u
 	}
+	return nil
 }

@@ -51,6 +51,9 @@ func owners(view *fsm.View, alias string) (nodes []string, slots map[string][]ow
 				return nil, nil, err
 			}
 			_, slot, _ := parse(claim.Name)
+			if slot == record.ConnectionsSlot {
+				continue
+			}
 			if slots[claim.Node] == nil {
 				nodes = append(nodes, claim.Node)
 			}

@@ -51,6 +51,7 @@ func (a *API) putUpstream(ctx context.Context, c *call, r *adminapi.PutUpstreamR
 			Disabled: r.Disabled,
 			Metadata: r.Metadata,
 			Pin:      pin,
+			Plain:    r.Plain,
 		},
 		IfRevision: r.IfMatch,
 	})
@@ -91,7 +92,7 @@ func (a *API) mayLead(ctx context.Context, c *call, r *adminapi.PutUpstreamReque
 // where only one has it. Nodes may lose a command later: then it is started again where
 // it was. An upstream that is disabled may come before its command.
 func (a *API) runnable(ctx context.Context, r *adminapi.PutUpstreamRequest) error {
-	if r.Transport != record.TransportStdio || r.Disabled {
+	if r.Transport != record.TransportStdio || r.Command == "" || r.Disabled {
 		return nil
 	}
 	moves := r.Recovery == record.RecoverRelocate || r.Recovery == record.RecoverTakeover
@@ -158,6 +159,9 @@ func (a *API) upstream(ctx context.Context, _ *call, r *adminapi.UpstreamRequest
 	}
 	if shown.Processes, err = a.processes(ctx, view, u.Alias); err != nil {
 		return adminapi.Upstream{}, info, err
+	}
+	if claim, err := view.Claim(record.ChildClaim(u.Alias, record.ConnectionsSlot)); err == nil {
+		shown.Holder = claim.Node
 	}
 	shown.Health, err = a.health(ctx, view, u.Alias)
 	shown.State, _ = shown.StateOf()

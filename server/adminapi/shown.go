@@ -38,6 +38,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			Disabled: u.Disabled,
 			Metadata: u.Metadata,
 			Pin:      u.Pin,
+			Plain:    u.Plain,
 		},
 		Created:  TimeOf(u.Created.Time()),
 		Updated:  TimeOf(u.Updated.Time()),

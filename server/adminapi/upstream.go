@@ -26,8 +26,8 @@ type HealthCheck struct {
 
 // An UpstreamSpec is what a caller says of an upstream.
 type UpstreamSpec struct {
-	Transport      string            `cbor:"11,keyasint" json:"transport"`                           // http, sse, stdio
-	URL            string            `cbor:"12,keyasint,omitempty" json:"url,omitempty"`             // http and sse
+	Transport      string            `cbor:"11,keyasint" json:"transport"`                           // http, sse, tcp, websocket, stdio
+	URL            string            `cbor:"12,keyasint,omitempty" json:"url,omitempty"`             // all but stdio
 	Command        string            `cbor:"13,keyasint,omitempty" json:"command,omitempty"`         // stdio: a name from the nodes' configuration
 	SessionMode    string            `cbor:"14,keyasint,omitempty" json:"session_mode,omitempty"`    // shared, per_principal, per_session, per_call
 	RequestTimeout Duration          `cbor:"15,keyasint,omitempty" json:"request_timeout,omitzero"`  // at most 1h; 0 means the node's default
@@ -35,12 +35,13 @@ type UpstreamSpec struct {
 	Credential     string            `cbor:"40,keyasint,omitempty" json:"credential,omitempty"`      // name of a credential of the cluster
 	Recovery       string            `cbor:"42,keyasint,omitempty" json:"recovery,omitempty"`        // stdio: restart, relocate, takeover; "" means restart
 	Failover       Duration          `cbor:"43,keyasint,omitempty" json:"failover_timeout,omitzero"` // how long a call waits for a lost process to be back, or tries one URL after the other; at most 1h; 0 means 15 s
-	FallbackURLs   []string          `cbor:"45,keyasint,omitempty" json:"fallback_urls,omitempty"`   // http and sse: of the same server, in the order in which they are tried while URL is failing; at most 7
+	FallbackURLs   []string          `cbor:"45,keyasint,omitempty" json:"fallback_urls,omitempty"`   // of the same server, in the order in which they are tried while URL is failing; at most 7
 	HealthCheck    HealthCheck       `cbor:"46,keyasint,omitzero" json:"health_check,omitzero"`
 	Pool           Pool              `cbor:"17,keyasint" json:"pool,omitzero"`
 	Disabled       bool              `cbor:"18,keyasint,omitempty" json:"disabled,omitempty"`
 	Metadata       map[string]string `cbor:"19,keyasint,omitempty" json:"metadata,omitempty"`
-	Pin            string            `cbor:"48,keyasint,omitempty" json:"pin,omitempty"` // what becomes of definitions that are new or have changed: report, changes, everything or off; "": as it was, and report for a new one. Not in a list of upstreams
+	Pin            string            `cbor:"48,keyasint,omitempty" json:"pin,omitempty"`   // what becomes of definitions that are new or have changed: report, changes, everything or off; "": as it was, and report for a new one. Not in a list of upstreams
+	Plain          bool              `cbor:"50,keyasint,omitempty" json:"plain,omitempty"` // tcp:// may lead beyond loopback
 }
 
 // An Upstream is an MCP server registered with the cluster.
@@ -57,6 +58,10 @@ type Upstream struct {
 	// Processes are those of a stdio upstream in the cluster. A list of upstreams is
 	// without them.
 	Processes []Process `cbor:"44,keyasint,omitempty" json:"processes,omitempty"`
+
+	// Holder is the node that holds the connections to it for all nodes, if its sessions are
+	// connections. A list of upstreams is without it.
+	Holder string `cbor:"51,keyasint,omitempty" json:"holder,omitempty"`
 
 	// Health is how its URLs, or its processes, stand, as the nodes see them that have
 	// used it. A list of upstreams has what the node sees that answers.

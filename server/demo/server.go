@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/url"
@@ -124,6 +125,11 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r, leave := s.sessions.enter(r)
 	defer leave()
 	s.stateful.ServeHTTP(out, r)
+}
+
+// ServeLines serves one client, a message on each line, until it ends the connection or the server is closed.
+func (s *Server) ServeLines(in io.ReadCloser, out io.WriteCloser) error {
+	return s.mcp.Run(s.life, &mcp.IOTransport{Reader: in, Writer: out})
 }
 
 // endWithSession ends a call when its session ends, or the server: nothing else does

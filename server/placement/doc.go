@@ -1,5 +1,6 @@
 // Package placement decides which node runs what only one node may run: the child
-// processes of stdio upstreams.
+// processes of stdio upstreams, and the connections to an upstream whose sessions are
+// connections. Those are one child that needs no command.
 //
 //	p := placement.New(placement.Config{Node: node, …})   // before the node serves
 //	go p.Run(ctx)                                         // its owner waits for it

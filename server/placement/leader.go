@@ -186,6 +186,9 @@ func (t *term) heir(view *fsm.View, name, command, avoid string) (record.Member,
 }
 
 func nobody(command string, offered int) *fault.Error {
+	if command == "" {
+		return fault.New(fault.Unavailable, "no node that could hold the connections is known to be alive").After(time.Second)
+	}
 	if offered == 0 {
 		return fault.New(fault.Unsupported, "no node has the command %q", command).
 			WithHint("name it under upstreams.commands in the configuration of the nodes that are to run it")

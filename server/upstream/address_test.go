@@ -23,11 +23,11 @@ func TestPrivateAddressIsNotDialledUnlessAllowed(t *testing.T) {
 		w.WriteHeader(http.StatusNotFound)
 	}))
 	defer own.Close()
-	for _, target := range []string{own.URL, strings.Replace(own.URL, "127.0.0.1", "localhost", 1)} {
+	for _, target := range []string{own.URL, strings.Replace(own.URL, "127.0.0.1", "localhost", 1), strings.Replace(own.URL, "http", "ws", 1)} {
 		for _, allowed := range []bool{false, true} {
 			reached.Store(0)
 			ups := upstream.New(upstream.Config{AllowPrivate: allowed, Lookup: func(string) (record.Upstream, error) {
-				return record.Upstream{Alias: "up", Transport: "http", URL: target, Revision: 1}, nil
+				return record.Upstream{Alias: "up", Transport: record.TransportOf(target), URL: target, Revision: 1}, nil
 			}})
 			_, err := ups.Call(t.Context(), "up", user("a"), mcp.Request("1", "tools/list", nil), nil)
 			_, refused := errors.AsType[*outbound.RefusedAddressError](err)

@@ -47,6 +47,7 @@ type call struct {
 	get     http.Header  // to resume with
 	message *mcp.Message // as it is sent
 	on      *wireConn    // on which it was sent already; nil: it is to be sent
+	in      *inbox       // the same of a channel
 	begun   time.Time    // that was
 	span    trace.Span
 

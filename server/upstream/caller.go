@@ -27,8 +27,7 @@ type Opened struct {
 	// Initialize is the raw result of initialize. For a modern upstream it is an
 	// equivalent made from server/discover.
 	Initialize []byte
-	// Discover is the raw result of server/discover; nil for a legacy upstream, and for
-	// a process.
+	// Discover is the raw result of server/discover; nil for a legacy upstream.
 	Discover []byte
 	Modern   bool
 	Version  mcp.Version

@@ -33,6 +33,7 @@ type channel struct {
 	patience time.Duration // how long its greeting may take; 0: as long as any
 	asks     *asks         // of strays
 	done     chan struct{} // closed when the stream has ended
+	cause    error         // why, after done; nil: there is nothing to say
 	stop     context.CancelFunc
 
 	mu        sync.Mutex // nothing blocks under it
@@ -76,8 +77,9 @@ func (ch *channel) broken() bool {
 // close ends the stream; its reader ends soon after.
 func (ch *channel) close() { ch.stop() }
 
-// end is called once, by who has read the stream, when nothing more can come.
-func (ch *channel) end() {
+// end is called once, by who has read the stream, when nothing more can come; cause may be nil.
+func (ch *channel) end(cause error) {
+	ch.cause = cause
 	close(ch.done)
 	ch.asks.end() // after done: a client that is told takes its time
 }
@@ -111,7 +113,8 @@ func (ch *channel) accept(m *mcp.Message) bool {
 
 // dispatch hands one message to whom it concerns. The stream does not say which
 // call a request or a log message belongs to: the oldest one gets it. Without a call the
-// newest listener gets what is no request. If callers share the session, every call whose
+// newest listener gets what is no request, and all listeners what is about the upstream: they
+// may be of several nodes. If callers share the session, every call whose
 // caller asked for log messages gets them. It reports false for a request that belongs to
 // no call, and for an answer to nothing.
 func (ch *channel) dispatch(m *mcp.Message) (taken bool) {
@@ -131,7 +134,7 @@ func (ch *channel) dispatch(m *mcp.Message) (taken bool) {
 		} else {
 			ch.put(in, m)
 		}
-	case ch.shared && listensTo(m):
+	case listensTo(m) && (ch.shared || len(ch.listeners) > 0):
 		for _, in := range ch.listeners {
 			ch.put(in, m)
 		}
@@ -144,8 +147,6 @@ func (ch *channel) dispatch(m *mcp.Message) (taken bool) {
 		}
 	case ch.shared:
 		return m.Kind() != mcp.KindRequest
-	case listensTo(m) && len(ch.listeners) > 0:
-		ch.put(ch.listeners[len(ch.listeners)-1], m)
 	case ch.order.oldest != nil:
 		ch.put(ch.order.oldest, m)
 	case m.Kind() == mcp.KindRequest:
@@ -209,28 +210,38 @@ func (ch *channel) put(in *inbox, m *mcp.Message) {
 	}
 }
 
-// call sends the request of c and waits for its answer on the stream.
+// call sends the request of c, unless that was done, and waits for its answer on the stream.
 func (ch *channel) call(ctx context.Context, c *call) (*mcp.Message, error) {
-	in := newInbox()
-	in.level = c.level
-	return ch.exchange(ctx, c, in, func(m *mcp.Message) { c.take(ctx, m) })
+	if c.in == nil {
+		if err := ch.begin(ctx, c); err != nil {
+			return nil, err
+		}
+	}
+	defer ch.forget(c.id, c.in)
+	return ch.await(ctx, c.in, func(m *mcp.Message) { c.take(ctx, m) })
 }
 
 // subscribe sends the subscriptions/listen that c is, and hands take what comes for it
 // until the upstream ends it, by an answer or a cancellation, which it gives.
 func (ch *channel) subscribe(ctx context.Context, c *call, take func(*mcp.Message)) (*mcp.Message, error) {
-	in := newInbox()
-	in.listens = true
-	return ch.exchange(ctx, c, in, take)
-}
-
-func (ch *channel) exchange(ctx context.Context, c *call, in *inbox, take func(*mcp.Message)) (*mcp.Message, error) {
-	ch.expect(c.id, in)
-	defer ch.forget(c.id, in)
-	if err := ch.link.send(ctx, c.message, c.header); err != nil {
+	if err := ch.begin(ctx, c); err != nil {
 		return nil, err
 	}
-	return ch.await(ctx, in, take)
+	defer ch.forget(c.id, c.in)
+	return ch.await(ctx, c.in, take)
+}
+
+// begin sends the request of c. After nil, c has an inbox, which must be forgotten.
+func (ch *channel) begin(ctx context.Context, c *call) error {
+	in := newInbox()
+	in.level, in.listens = c.level, c.method == mcp.SubscriptionsListen
+	ch.expect(c.id, in)
+	if err := ch.link.send(ctx, c.message, c.header); err != nil {
+		ch.forget(c.id, in)
+		return err
+	}
+	c.in = in
+	return nil
 }
 
 // expect has what comes for the request of that id put into in, until forget.

@@ -56,7 +56,8 @@ type Claims interface {
 	Move(ctx context.Context, name string, token uint64, command string) error
 }
 
-// Children are what the stdio upstreams of a node run on.
+// Children are what upstreams run on that one node holds for all: programs, and servers whose
+// sessions are connections.
 type Children struct {
 	Self    string // name of this node
 	Claims  Claims
@@ -64,6 +65,10 @@ type Children struct {
 	Peers   Peers
 	Runner  *process.Runner
 	Command func(name string) (process.Command, bool) // from the node's configuration
+
+	// HoldConnections reports whether all nodes know that one of them holds the connections to an
+	// upstream. Until then, and if it is nil, each node has its own.
+	HoldConnections func() bool
 }
 
 func (up *upstream) stdio() bool { return up.rec.Transport == record.TransportStdio }
@@ -105,8 +110,13 @@ func (up *upstream) childPool() (size, overflow int) {
 	return cmp.Or(size, DefaultIsolatedChildren), int(up.rec.Pool.MaxOverflow)
 }
 
-// claim is the name of the claim on the process of k.
-func (up *upstream) claim(k key) string { return record.ChildClaim(up.rec.Alias, k.childSlot()) }
+// claim is the name of the claim on the process of k, or on the connections.
+func (up *upstream) claim(k key) string {
+	if !up.stdio() {
+		return up.connections
+	}
+	return record.ChildClaim(up.rec.Alias, k.childSlot())
+}
 
 // childSlot ends with whose the process is, for the leader to count.
 func (k key) childSlot() string {
@@ -514,7 +524,7 @@ func (sl *slot) lastEnd() string {
 
 // runChild reads what the process writes until it ends.
 func (ch *channel) runChild(ctx context.Context, c *child) {
-	defer ch.end()
+	defer ch.end(nil)
 	m := &meter{budget: ch.up.ups.o.Budget}
 	defer m.giveBack()
 	metered := &meteredReader{ctx: ctx, from: c.proc, meter: m, lasting: true}

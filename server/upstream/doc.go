@@ -6,11 +6,15 @@
 //	opened, err := ups.Open(ctx, "files", caller)    // initialize, or discover
 //	answer, err := ups.Call(ctx, "files", caller, request, upstream.Awaiting(ctx, sink))
 //
-// It speaks Streamable HTTP of both eras and the HTTP+SSE of 2024-11-05. Which
+// It speaks Streamable HTTP, TCP and WebSocket of both eras, and the HTTP+SSE of 2024-11-05. Which
 // era an upstream is of is probed by server/discover and remembered on this node
 // for as long as nothing contradicts it; a probe that proves nothing (no
 // connection, 5xx, 401) is not remembered. Child processes are greeted by initialize,
 // and by server/discover if they refuse that.
+//
+// Over Streamable HTTP each request is an exchange of its own, from any node. Every other
+// upstream is a connection: a channel over a link (child.go, sse.go, piped.go), which one
+// node holds under a claim and the others reach over one hop (route.go).
 //
 // All calls of clients come here through server/door. Their answers to questions of an
 // upstream and their cancellations do not, nor does what this node says for itself to open,
@@ -35,7 +39,8 @@
 //   - No connection is made to a link-local or metadata address, nor, unless the
 //     node's configuration allows it, to a private one. The address that is
 //     checked is the one that is dialled. What goes through a proxy that the
-//     environment names is resolved there; see internal/outbound.
+//     environment names is resolved there; see internal/outbound. TCP and WebSocket
+//     take no proxy.
 //   - Memory is bounded: messages of at most [MaxMessage] bytes, drawn from the
 //     node's budget while they are read; calls by the pool of their upstream;
 //     requests of an upstream by [MaxAsks] on each stream. Those of more than 64 KiB

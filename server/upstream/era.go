@@ -26,12 +26,15 @@ const (
 // upstream has its own (see greet); that of the upstream is then the newest one's.
 type era struct {
 	modern    bool
-	connected bool        // a session is a connection: HTTP+SSE, a child process
+	connected bool        // a session is a connection: HTTP+SSE, TCP, WebSocket, a child process
 	version   mcp.Version // of a modern upstream, or a process
 	discover  []byte      // raw result of server/discover; nil if legacy, or if it could not be had
 	legacy    *era        // modern only: how the same upstream is spoken to in the legacy era, too; nil if it is not
 	found     time.Time
 }
+
+// sessionless reports whether each request to an upstream of era e stands alone.
+func (e *era) sessionless() bool { return e != nil && e.modern && !e.connected }
 
 // spokenBy is e as c speaks it: an upstream of both eras is spoken to in that of
 // the caller, so that nothing has to be translated and nothing is lost.
@@ -122,9 +125,13 @@ func (up *upstream) probeOnce(ctx context.Context) (*era, error) {
 	if up.rec.Transport == transportSSE {
 		return &era{connected: true, found: time.Now()}, nil
 	}
-	return up.negotiate(func(version mcp.Version) ([]byte, error) {
+	e, err := up.negotiate(func(version mcp.Version) ([]byte, error) {
 		return up.discoverAt(ctx, up.sites.active(), version)
 	})
+	for each := e; each != nil; each = each.legacy {
+		each.connected = up.piped()
+	}
+	return e, err
 }
 
 // negotiate reads the era off what discover gives in one revision or another.
@@ -202,8 +209,12 @@ func newestModern(list []mcp.Version) mcp.Version {
 
 // discoverAt asks one of the sites for server/discover in one revision.
 func (up *upstream) discoverAt(ctx context.Context, at *site, version mcp.Version) ([]byte, error) {
+	limit := min(up.timeout, probeTimeout)
+	if up.piped() {
+		return at.discoverOverPipe(ctx, version, limit)
+	}
 	p := &path{up: up, era: &era{modern: true, version: version}, at: at}
-	return p.discover(ctx, min(up.timeout, probeTimeout))
+	return p.discover(ctx, limit)
 }
 
 // discover asks for server/discover, which may take limit. A JSON-RPC error is a

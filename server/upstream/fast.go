@@ -24,7 +24,7 @@ var ended = func() context.Context {
 	return ctx
 }()
 
-// tryFast sends m on an idle connection and returns the result if it arrives within fastWait.
+// tryFast sends m on a connection that stands and returns the result if it arrives within fastWait.
 // Without a result callGated goes on with sent; nil: nothing was sent.
 func (up *upstream) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (result *mcp.Message, sent *call) {
 	if ctx.Err() != nil {
@@ -38,7 +38,7 @@ func (up *upstream) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (res
 		p.leave(ctx)
 		return nil, nil
 	}
-	if result = sent.fastResult(); result == nil {
+	if result = sent.fastResult(ctx); result == nil {
 		return nil, sent
 	}
 	sent.traced(result, nil)
@@ -51,6 +51,9 @@ func (up *upstream) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (res
 
 // openPath is the path that reach would give without waiting for anything; nil if there is none.
 func (up *upstream) openPath(c *Caller) *path {
+	if up.piped() {
+		return up.openPipePath(c)
+	}
 	if up.stdio() {
 		return nil
 	}
@@ -68,20 +71,36 @@ func (up *upstream) openPath(c *Caller) *path {
 	return &path{up: up, era: e, session: s, state: st, by: c}
 }
 
-// sendFast sends m if there is a place and an idle connection for it; nil: it was not sent. Nothing is waited
-// for: ctx has ended.
-func (p *path) sendFast(ctx context.Context, c *Caller, m *mcp.Message) *call {
-	wires, ok := p.site().carrier.(*httpCarrier)
-	if !ok || !p.up.gate.tryEnter() {
+// openPipePath is openPath for an upstream over TCP or WebSocket.
+func (up *upstream) openPipePath(c *Caller) *path {
+	k, ok := up.keyFor(c)
+	if !ok || up.heldElsewhere() {
 		return nil
 	}
-	out, err := p.newCall(ctx, c, m)
-	if err == nil {
-		if r := out.request(); wires.wired(r) {
-			out.begun = time.Now()
+	s := up.session(k)
+	st := s.live(nil)
+	if st == nil || c.LogLevel != "" && !st.version.Modern() && !s.logs(c.LogLevel) {
+		s.leave()
+		return nil
+	}
+	return &path{up: up, era: up.era.Load().spokenBy(c), session: s, state: st, by: c}
+}
+
+// sendFast sends m if there is a place for it, and an idle connection or room in the one that calls share; nil: it
+// was not sent. Nothing is waited for: ctx has ended.
+func (p *path) sendFast(ctx context.Context, c *Caller, m *mcp.Message) *call {
+	wires, _ := p.site().carrier.(*httpCarrier)
+	if wires == nil && p.channel() == nil || p.kept(c, m) != nil || !p.up.gate.tryEnter() {
+		return nil
+	}
+	if out, err := p.newCall(ctx, c, m); err == nil {
+		out.begun = time.Now()
+		if ch := p.channel(); ch != nil {
+			_ = ch.begin(ctx, out) // it is tried again by who can wait
+		} else if r := out.request(); wires.wired(r) {
 			out.on = wires.wire.sendFast(r, out.begun.Add(fastWait))
 		}
-		if out.on != nil {
+		if out.on != nil || out.in != nil {
 			return out
 		}
 	}
@@ -106,7 +125,10 @@ func (w *wire) sendFast(r *request, until time.Time) *wireConn {
 }
 
 // fastResult is a result that arrives in time, alone and whole. Anything else stays where it is.
-func (c *call) fastResult() *mcp.Message {
+func (c *call) fastResult(ctx context.Context) *mcp.Message {
+	if ch := c.path.channel(); ch != nil {
+		return ch.fastResult(ctx, c)
+	}
 	r := c.on.r
 	begin, _ := r.Peek(r.Buffered())
 	head, ok := readPlainHead(begin)
@@ -127,13 +149,32 @@ func (c *call) fastResult() *mcp.Message {
 	return result
 }
 
+func (ch *channel) fastResult(ctx context.Context, c *call) *mcp.Message {
+	patience := time.NewTimer(fastWait)
+	defer patience.Stop()
+	select {
+	case <-c.in.filled:
+	case <-patience.C:
+	case <-ctx.Done():
+	}
+	result := c.in.result()
+	if result != nil {
+		ch.forget(c.id, c.in)
+	}
+	return result
+}
+
 // giveUp ends a call that was sent, but that nobody can wait for because of err.
 func (c *call) giveUp(err error) error {
 	if c == nil {
 		return err
 	}
 	c.traced(nil, err)
-	c.on.nc.Close()
+	if ch := c.path.channel(); ch != nil {
+		ch.forget(c.id, c.in)
+	} else {
+		c.on.nc.Close()
+	}
 	c.abandon(context.Background(), err)
 	c.path.leave(context.Background())
 	c.up.gate.leave()

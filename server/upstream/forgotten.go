@@ -112,7 +112,7 @@ func (p *path) forgotten(ctx context.Context, method string, r *refusal) (renewe
 	sure := r.uninitialized() || refused && r.saysUnknown() && r.code() != mcp.CodeInvalidParams
 	d := &p.up.doubts
 	switch {
-	case p.state == nil || p.session == nil || p.alone || p.up.stdio() || p.state.id == "" && p.state.channel == nil:
+	case p.state == nil || p.session == nil || p.alone || !p.up.overHTTP() || p.state.id == "" && p.state.channel == nil:
 		return false, false // there is nothing to forget
 	case !r.aboutSession() || lately(&d.vain) || !sure && lately(&d.alive):
 		return false, false

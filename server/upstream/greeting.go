@@ -100,8 +100,8 @@ func (up *upstream) greetAs(ctx context.Context, c *Caller, ch *channel, modern 
 	return st, err
 }
 
-// discover opens a session with a process of the modern era, which knows of none: the
-// process stands for it.
+// discover opens a session with a server of the modern era, which knows of none: the
+// channel stands for it.
 func (up *upstream) discover(ctx context.Context, _ *Caller, at *site, ch *channel) (*state, error) {
 	e, err := up.negotiate(func(version mcp.Version) ([]byte, error) {
 		p := &path{up: up, state: &state{at: at, version: version, channel: ch}}
@@ -111,7 +111,7 @@ func (up *upstream) discover(ctx context.Context, _ *Caller, at *site, ch *chann
 	case err != nil:
 		return nil, err
 	case e == nil || !e.modern:
-		return nil, fault.New(fault.Unsupported, "the process of upstream %q does not speak %s", up.rec.Alias, mcp.ModernVersions()[0])
+		return nil, fault.New(fault.Unsupported, "upstream %q does not speak %s", up.rec.Alias, mcp.ModernVersions()[0])
 	}
-	return &state{at: at, version: e.version, result: e.initialize(up.rec.Alias), channel: ch}, nil
+	return &state{at: at, version: e.version, result: e.initialize(up.rec.Alias), discover: e.discover, channel: ch}, nil
 }

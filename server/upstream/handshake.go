@@ -17,26 +17,33 @@ const handshakeLimit = 30 * time.Second
 // handshake opens a legacy session: initialize, then the notification that ends
 // it. What answers initialize by "no such thing" may be a server of HTTP+SSE.
 func (up *upstream) handshake(ctx context.Context, c *Caller, at *site) (*state, error) {
-	if e := up.era.Load(); e != nil && e.connected {
-		return up.handshakeOver(ctx, c, at)
+	if up.piped() {
+		return up.handshakePipe(ctx, c, at)
+	}
+	if up.dialled() {
+		return up.handshakeSSE(ctx, c, at)
 	}
 	st, err := up.initialize(ctx, c, at, nil)
 	r, ok := errors.AsType[*refusal](err)
 	if !ok || !r.mayBeSSE() {
 		return st, err
 	}
-	st, sseErr := up.handshakeOver(ctx, c, at)
+	st, sseErr := up.handshakeSSE(ctx, c, at)
 	if sseErr != nil {
 		return nil, err // what the upstream said to the more likely guess
 	}
 	if up.learn(&era{connected: true, found: time.Now()}) {
-		up.log.Warn("upstream speaks only HTTP+SSE: each node has a session of its own there, and what the server keeps per session is split between them")
+		up.log.Warn("upstream speaks only HTTP+SSE: its sessions are connections, which one node holds and which end with it")
+	}
+	if up.heldElsewhere() {
+		st.channel.close()
+		return nil, errNotHeld(up.connections)
 	}
 	return st, nil
 }
 
-// handshakeOver opens a session that is a connection of its own.
-func (up *upstream) handshakeOver(ctx context.Context, c *Caller, at *site) (*state, error) {
+// handshakeSSE opens a session of HTTP+SSE.
+func (up *upstream) handshakeSSE(ctx context.Context, c *Caller, at *site) (*state, error) {
 	ch, err := at.openSSE(ctx, up.sharedWith(c))
 	if err != nil {
 		return nil, err

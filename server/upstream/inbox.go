@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -78,6 +79,17 @@ func (in *inbox) hand(take func(*mcp.Message)) *mcp.Message {
 	return answer
 }
 
+// result is the answer if that is a result, and nothing has come before it. Anything else stays for await.
+func (in *inbox) result() *mcp.Message {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.answer == nil || in.answer.Kind() != mcp.KindResult || len(in.messages) > 0 {
+		in.wake()
+		return nil
+	}
+	return in.answer
+}
+
 // await hands on what comes into in until the answer, which it gives: also if the
 // stream has ended behind it.
 func (ch *channel) await(ctx context.Context, in *inbox, take func(*mcp.Message)) (*mcp.Message, error) {
@@ -86,7 +98,7 @@ func (ch *channel) await(ctx context.Context, in *inbox, take func(*mcp.Message)
 		select {
 		case <-in.filled:
 		case <-ch.done:
-			err = errChannelBroken
+			err = errors.Join(errChannelBroken, ch.cause)
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}

@@ -58,6 +58,7 @@ func (cs *children) tend(ctx context.Context) {
 			continue
 		}
 		cs.forgetLost()
+		cs.disconnectLost()
 		for _, claim := range own {
 			cs.see(ctx, claim)
 		}
@@ -86,6 +87,10 @@ func (cs *children) see(ctx context.Context, claim record.Claim) {
 	}
 	alias, slot, ok := record.ParseChildClaim(claim.Name)
 	if !ok {
+		return
+	}
+	if slot == record.ConnectionsSlot {
+		cs.seeConnections(ctx, alias, claim)
 		return
 	}
 	up, err := cs.ups.find(alias)
@@ -313,7 +318,7 @@ const leaveTime = 2 * time.Second
 // claims to others: those that callers share at once, the rest when they are asked
 // for. Each is left the time to answer the calls that are inside, from whichever
 // node; new ones wait for it elsewhere. What cannot be given away until ctx ends is
-// taken when the lease has ended.
+// taken when the lease has ended. Connections go to another node at once.
 func (u *Upstreams) Leave(ctx context.Context) {
 	claims := u.o.Children.Claims
 	if claims == nil {
@@ -343,8 +348,12 @@ func (cs *children) leave(ctx, calls context.Context, claim record.Claim) {
 		cs.dismiss(ctx, alias, slot, claim)
 		return
 	}
-	cs.slot(claim.Name).empty(calls)
 	alias, slot, _ := record.ParseChildClaim(claim.Name)
+	if slot == record.ConnectionsSlot {
+		cs.leaveConnections(ctx, calls, alias, claim)
+		return
+	}
+	cs.slot(claim.Name).empty(calls)
 	up, err := cs.ups.find(alias)
 	if err == nil && record.SharedSlot(slot) && up.wants(slot) {
 		if err := cs.move(ctx, up, claim); err == nil {

@@ -129,11 +129,11 @@ func (up *upstream) dismiss(l *listener) {
 
 // listen holds one stream until it ends.
 func (l *listener) listen(ctx context.Context, up *upstream) error {
-	if up.stdio() {
-		return l.toChild(ctx, up)
+	if up.held() {
+		return l.toHolder(ctx, up)
 	}
 	err := l.here(ctx, up)
-	if e := up.era.Load(); l.watch.AnyEra && errors.Is(err, errNoStream) && e != nil && e.modern && e.legacy != nil {
+	if e := up.era.Load(); l.watch.AnyEra && errors.Is(err, errNoStream) && e.sessionless() && e.legacy != nil {
 		return l.modern(ctx, &path{up: up, era: e, at: up.sites.active()})
 	}
 	return err
@@ -156,7 +156,7 @@ func (l *listener) here(ctx context.Context, up *upstream) error {
 		return errNoStream // there is nothing between calls to hear of
 	}
 	if p.modern() {
-		return l.overProcess(ctx, p)
+		return l.modernOverChannel(ctx, p)
 	}
 	undo := l.subscribe(ctx, p)
 	defer undo()
@@ -311,7 +311,7 @@ func (l *listener) take(p *path, m *mcp.Message) {
 	l.deliver(m)
 }
 
-// overChannel hears what comes on the stream of an HTTP+SSE session.
+// overChannel hears what comes on the stream of a legacy session that is a connection.
 func (l *listener) overChannel(ctx context.Context, p *path) error {
 	l.standing(true)
 	return p.state.channel.listen(ctx, l.ask(p.up), func(m *mcp.Message) { l.take(p, m) })
@@ -423,8 +423,8 @@ func (l *listener) leftOut(acknowledged *mcp.Message) []string {
 	return slices.DeleteFunc(slices.Clone(l.watch.URIs), func(uri string) bool { return granted[uri] })
 }
 
-// overProcess holds a subscriptions/listen of a process.
-func (l *listener) overProcess(ctx context.Context, p *path) error {
+// modernOverChannel holds a subscriptions/listen of an upstream that is a connection.
+func (l *listener) modernOverChannel(ctx context.Context, p *path) error {
 	c, err := p.newCall(ctx, l.caller, mcp.Request(mcp.NumberID(0), mcp.SubscriptionsListen, l.filter()))
 	if err != nil {
 		return err

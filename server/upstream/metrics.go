@@ -46,7 +46,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		refused:  counter("requests_refused_total", "Requests of an upstream that were refused here: nobody to ask, or too many at once."),
 		dropped:  counter("tools_dropped_total", "Tools left out of a list because their x-mcp-header breaks the rules."),
 		children: counter("process_events_total", "What happened to child processes of stdio upstreams on this node: restarted, crashed, took over.", "event"),
-		garbaged: counter("process_garbage_total", "Lines on the standard output of child processes that are no messages of MCP."),
+		garbaged: counter("process_garbage_total", "Lines on the standard output of child processes, and lines and frames of servers over TCP or WebSocket, that are no messages of MCP."),
 		failover: counter("failovers_total", "Changes of the URL that new sessions and calls of an upstream go to."),
 		troubles: counter("process_troubles_total", "Troubles of child processes on this node, by reason: stderr_flood, memory_limit, process_limit, sigterm_ignored, input_unread.", "reason"),
 		panics:   prometheus.NewCounter(prometheus.CounterOpts(opts("panics_total", "Panics of what reads from upstreams and looks after them; it was given up or begun again."))),

@@ -28,6 +28,7 @@ type key struct {
 	principal    record.Principal // per_principal; of a process also per_session
 	session      string           // per_session: the gateway's
 	capabilities [32]byte         // but for per_session, which has one client
+	modern       bool             // over TCP and WebSocket, where each era has connections of its own
 	slot         uint32           // shared, stdio: which of the children; else Caller.apart
 }
 
@@ -55,9 +56,9 @@ func (up *upstream) keyFor(c *Caller) (k key, ok bool) {
 	case modePerSession:
 		return key{mode: mode, session: c.Session}, true
 	case modePerPrincipal:
-		return key{mode: mode, principal: c.Principal, capabilities: profile(forSeveral(c.Capabilities)), slot: c.apart}, true
+		return key{mode: mode, principal: c.Principal, capabilities: profile(forSeveral(c.Capabilities)), slot: c.apart, modern: c.Modern && up.piped()}, true
 	default:
-		return key{mode: modeShared, capabilities: profile(forSeveral(c.Capabilities)), slot: c.apart}, true
+		return key{mode: modeShared, capabilities: profile(forSeveral(c.Capabilities)), slot: c.apart, modern: c.Modern && up.piped()}, true
 	}
 }
 
@@ -77,12 +78,11 @@ const unsharedFor = 10 * time.Second
 // upstream gives no ids, or a session is a connection, no other node could go on with
 // it. An error is the caller's own, and costs nobody else the common session.
 func (up *upstream) common(ctx context.Context, c *Caller, k key) (*Caller, key, error) {
-	e := up.era.Load()
 	nobodys := c.Session == "" && !c.Modern // the gateway's own look at the upstream
 	switch {
 	case up.stdio(), k.own(), k.slot != 0, nobodys:
 		return c, k, nil
-	case up.noSessions.Load(), e != nil && e.connected, time.Now().Unix() < up.unshared.Load():
+	case up.noSessions.Load(), up.dialled(), time.Now().Unix() < up.unshared.Load():
 		return c, k, nil
 	}
 	declared := forSeveral(c.Capabilities)

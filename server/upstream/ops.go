@@ -58,6 +58,8 @@ type (
 	openedAnswer struct {
 		Initialize []byte `cbor:"1,keyasint,omitempty"`
 		Version    string `cbor:"2,keyasint,omitempty"`
+		Discover   []byte `cbor:"3,keyasint,omitempty"`
+		Dual       bool   `cbor:"4,keyasint,omitempty"`
 	}
 
 	// news is what comes for an operation before it ends.
@@ -119,7 +121,7 @@ func handle[Q, A any](r *remote, op uint16, h func(context.Context, peer.From, *
 		answer, err := r.pack(ctx, from.Node, a)
 		if err != nil { // of whatever kind: the operation was carried out
 			self := r.ups.o.Children.Self
-			return nil, fault.New(fault.OutcomeUnknown, "the answer of node %s, which runs the process, did not arrive: %w", self, err).
+			return nil, fault.New(fault.OutcomeUnknown, "the answer of node %s, which holds the upstream, did not arrive: %w", self, err).
 				WithHint("whether the call was carried out is not known").WithDetail(detailHop, self)
 		}
 		return answer, nil

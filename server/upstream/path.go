@@ -41,7 +41,7 @@ func (up *upstream) reach(ctx context.Context, c *Caller, announce bool) (*path,
 		if err != nil {
 			return nil, err
 		}
-		if e != nil && e.modern {
+		if e.sessionless() {
 			return &path{up: up, era: e, at: up.sites.active()}, nil
 		}
 		p, err := up.reachSession(ctx, c, e, announce)
@@ -61,7 +61,7 @@ func (up *upstream) eraFor(ctx context.Context, c *Caller) (*era, error) {
 	if e := up.era.Load(); e != nil {
 		return e.spokenBy(c), nil
 	}
-	if b := c.Attachment; b != nil && len(b.Session) > 0 && mcp.Version(b.Protocol).Known() && up.rec.Transport != transportSSE {
+	if b := c.Attachment; b != nil && len(b.Session) > 0 && mcp.Version(b.Protocol).Known() && !up.dialled() {
 		return nil, nil
 	}
 	e, err := up.currentEra(ctx)
@@ -139,7 +139,7 @@ func (p *path) leave(ctx context.Context) {
 // another era would make it fail.
 func handshakeDoubts(err error) bool {
 	r, ok := errors.AsType[*refusal](err)
-	return ok && !r.inconclusive()
+	return ok && !r.inconclusive() || fault.Of(err) == fault.Unsupported || errors.Is(err, errMute)
 }
 
 // call sends m, if sent is nil, and gives its answer under its own id.
@@ -212,8 +212,8 @@ func (p *path) try(ctx context.Context, c *Caller, m *mcp.Message, sink Sink, ou
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return nil, p.recover(ctx, c, m, r), err
 	}
-	if _, unsent := errors.AsType[*notSentError](err); unsent && p.up.stdio() && ctx.Err() == nil {
-		p.session.forget(p.state) // its process ended just now: another will have it
+	if _, unsent := errors.AsType[*notSentError](err); unsent && !p.up.overHTTP() && ctx.Err() == nil {
+		p.session.forget(p.state) // its process or connection ended just now: another will have it
 		return nil, true, err
 	}
 	return nil, false, err
@@ -230,7 +230,7 @@ func (p *path) recover(ctx context.Context, c *Caller, m *mcp.Message, r *refusa
 		}
 		return true
 	}
-	if r.status == http.StatusUnauthorized && !r.saysUnknown() && p.refusedCredential() {
+	if r.status == http.StatusUnauthorized && !r.saysUnknown() && p.up.refusedCredential(p.shown) {
 		return true
 	}
 	if renewed, unseen := p.forgotten(ctx, m.Method(), r); renewed {
@@ -239,7 +239,7 @@ func (p *path) recover(ctx context.Context, c *Caller, m *mcp.Message, r *refusa
 	}
 	switch {
 	case r.status == http.StatusUnauthorized:
-		return r.saysUnknown() && p.refusedCredential()
+		return r.saysUnknown() && p.up.refusedCredential(p.shown)
 	case p.era != nil && p.era.modern && r.code() == mcp.CodeHeaderMismatch && m.Method() == mcp.ToolsCall:
 		return p.up.tools.refresh(ctx, p, c) == nil
 	case p.doubts(r):
@@ -313,7 +313,7 @@ func (p *path) greet(ctx context.Context, c *Caller, m *mcp.Message, timeout tim
 		}
 		out.timeout = timeout
 		answer, err := out.do(ctx)
-		if r, ok := errors.AsType[*refusal](err); ok && r.status == http.StatusUnauthorized && p.refusedCredential() && try < maxTries {
+		if r, ok := errors.AsType[*refusal](err); ok && r.status == http.StatusUnauthorized && p.up.refusedCredential(p.shown) && try < maxTries {
 			continue
 		}
 		return out, answer, err
@@ -385,7 +385,7 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 			return Opened{}, err
 		}
 	}
-	opened := Opened{Initialize: st.result, Version: st.version, Modern: st.version.Modern()}
+	opened := Opened{Initialize: st.result, Discover: st.discover, Version: st.version, Modern: st.version.Modern()}
 	e := up.era.Load()
 	opened.Dual = !opened.Modern && !up.stdio() && e != nil && e.modern
 	if p.session.key.of(c) {
@@ -437,11 +437,16 @@ var (
 	jsonType   = []string{"application/json"}
 	bothTypes  = []string{"application/json, text/event-stream"}
 	streamType = []string{"text/event-stream"}
+
+	noHeaders = &headerSet{post: http.Header{}}
 )
 
 // headers are those of a session's requests. Before there is one (st is nil) they
 // name no version.
 func (up *upstream) headers(ctx context.Context, st *state) (*headerSet, error) {
+	if !up.overHTTP() {
+		return noHeaders, nil
+	}
 	cred, err := up.credential(ctx)
 	if err != nil {
 		return nil, err
@@ -457,26 +462,29 @@ func (up *upstream) headers(ctx context.Context, st *state) (*headerSet, error) 
 	return h, nil
 }
 
-func (up *upstream) newHeaders(cred *credential, version mcp.Version, session string) *headerSet {
-	post := http.Header{
-		"User-Agent":      {up.ups.o.Name + "/" + up.ups.o.Version},
-		"Content-Type":    jsonType,
-		"Accept":          bothTypes,
-		"Accept-Encoding": plainly,
+// introduction are the headers that say who calls.
+func (up *upstream) introduction(cred *credential) http.Header {
+	h := http.Header{"User-Agent": {up.ups.o.Name + "/" + up.ups.o.Version}}
+	if cred == nil {
+		return h
 	}
+	values := strings.Split(cred.value, "\n")
+	for i, name := range record.HeaderNames(cred.header) {
+		if i < len(values) {
+			h[http.CanonicalHeaderKey(name)] = []string{values[i]}
+		}
+	}
+	return h
+}
+
+func (up *upstream) newHeaders(cred *credential, version mcp.Version, session string) *headerSet {
+	post := http.Header{"Content-Type": jsonType, "Accept": bothTypes, "Accept-Encoding": plainly}
+	maps.Copy(post, up.introduction(cred))
 	if version.AtLeast(mcp.V20250618) {
 		post[mcp.HeaderVersion] = []string{string(version)}
 	}
 	if session != "" {
 		post[mcp.HeaderSession] = []string{session}
-	}
-	if cred != nil {
-		values := strings.Split(cred.value, "\n")
-		for i, name := range record.HeaderNames(cred.header) {
-			if i < len(values) {
-				post[http.CanonicalHeaderKey(name)] = []string{values[i]}
-			}
-		}
 	}
 	get := maps.Clone(post)
 	delete(get, "Content-Type")

@@ -38,7 +38,7 @@ const (
 // detailHop marks a fault that ended the hop to another node, with its name.
 const detailHop = "node"
 
-// A remote carries operations to the processes of other nodes, and those of other
+// A remote carries operations to the processes and connections of other nodes, and those of other
 // nodes to ours. The operation goes as a whole; what comes before its answer is
 // told, or asked, in calls the other way, in order.
 type remote struct {
@@ -95,11 +95,11 @@ func hopFault(node string, err error) error {
 	}
 	switch fault.Of(err) {
 	case fault.Unreachable:
-		f := fault.New(fault.Unreachable, "node %s, which runs the process, cannot be reached", node).WithDetail(detailHop, node).After(time.Second)
+		f := fault.New(fault.Unreachable, "node %s, which holds the upstream, cannot be reached", node).WithDetail(detailHop, node).After(time.Second)
 		f.Cause = err
 		return f
 	case fault.OutcomeUnknown:
-		f := fault.New(fault.OutcomeUnknown, "node %s, which ran the process, was lost during the call", node).
+		f := fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, was lost during the call", node).
 			WithHint("whether the call was carried out is not known").WithDetail(detailHop, node)
 		f.Cause = err
 		return f
@@ -107,11 +107,15 @@ func hopFault(node string, err error) error {
 	return err
 }
 
-// begin enters a hop, if room has a place for it; the other node knows it by the number.
-// end must be called.
-func (r *remote) begin(h *hop, room *semaphore.Weighted) (number uint64, end func(), err error) {
+// begin enters a hop, if room has a place for it within patience; the other node knows it by the
+// number. end must be called.
+func (r *remote) begin(h *hop, room *semaphore.Weighted, patience time.Duration) (number uint64, end func(), err error) {
 	if !room.TryAcquire(1) {
-		return 0, nil, fault.New(fault.Overloaded, "too many operations of this node are at processes of other nodes").After(time.Second)
+		waiting, cancel := context.WithTimeout(h.ctx, patience)
+		defer cancel()
+		if room.Acquire(waiting, 1) != nil {
+			return 0, nil, fault.New(fault.Overloaded, "too many operations of this node are at upstreams that other nodes hold").After(time.Second)
+		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -127,7 +131,7 @@ func (r *remote) begin(h *hop, room *semaphore.Weighted) (number uint64, end fun
 }
 
 func (r *remote) open(ctx context.Context, up *upstream, claim record.Claim, c *Caller) (Opened, error) {
-	_, end, err := r.begin(new(hop), r.hops) // a process may take long to start
+	_, end, err := r.begin(&hop{ctx: ctx}, r.hops, 0) // a process may take long to start
 	if err != nil {
 		return Opened{}, err
 	}
@@ -137,7 +141,7 @@ func (r *remote) open(ctx context.Context, up *upstream, claim record.Claim, c *
 		return Opened{}, err
 	}
 	version := mcp.Version(a.Version)
-	return Opened{Initialize: a.Initialize, Version: version, Modern: version.Modern()}, nil
+	return Opened{Initialize: a.Initialize, Discover: a.Discover, Dual: a.Dual, Version: version, Modern: version.Modern()}, nil
 }
 
 func (r *remote) call(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
@@ -145,7 +149,7 @@ func (r *remote) call(ctx context.Context, up *upstream, claim record.Claim, c *
 	if sink != nil {
 		h.hear, h.ask = sink.Notification, sink.Ask
 	}
-	number, end, err := r.begin(h, r.hops)
+	number, end, err := r.begin(h, r.hops, DefaultPoolWait)
 	if err != nil {
 		return nil, err
 	}
@@ -161,7 +165,7 @@ func (r *remote) call(ctx context.Context, up *upstream, claim record.Claim, c *
 }
 
 func (r *remote) notify(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message) error {
-	_, end, err := r.begin(new(hop), r.hops) // a process may be slow to read it
+	_, end, err := r.begin(&hop{ctx: ctx}, r.hops, 0) // a process may be slow to read it
 	if err != nil {
 		return err
 	}
@@ -170,9 +174,9 @@ func (r *remote) notify(ctx context.Context, up *upstream, claim record.Claim, c
 	return err
 }
 
-// end has the node that runs the process of c end it, if there is one.
-func (r *remote) end(ctx context.Context, up *upstream, c *Caller) error {
-	claim, err := up.ups.o.Children.Claims.Known(up.claim(up.childKey(c)))
+// end has the node that has the process or the connection of k end it, if there is one.
+func (r *remote) end(ctx context.Context, up *upstream, k key, c *Caller) error {
+	claim, err := up.ups.o.Children.Claims.Known(up.claim(k))
 	if fault.Of(err) == fault.NotFound {
 		return nil
 	}
@@ -189,7 +193,7 @@ func (r *remote) listen(ctx context.Context, up *upstream, claim record.Claim, l
 		l.silent = refused
 		l.standing(true)
 	}}
-	number, end, err := r.begin(h, r.listens)
+	number, end, err := r.begin(h, r.listens, 0)
 	if err != nil {
 		return err
 	}

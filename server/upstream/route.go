@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -23,14 +24,14 @@ func (up *upstream) failover() time.Duration {
 	return DefaultFailover
 }
 
-// route has an operation carried out where the process of its caller is: by here, or over
+// route has an operation carried out where the process or the connection of its caller is: by here, or over
 // one hop by there. It is tried again, within the upstream's failover timeout, only where it
 // is certain that nothing was done.
 func route[T any](ctx context.Context, up *upstream, c *Caller, here func(up *upstream, k key) (T, error), there func(up *upstream, claim record.Claim) (T, error)) (T, error) {
 	var none T
 	var last error
 	for until := time.Now().Add(up.failover()); ; {
-		k := up.childKey(c)
+		k, _ := up.keyFor(c)
 		waiting, cancel := context.WithDeadline(ctx, until)
 		claim, err := up.ups.o.Children.Claims.Find(waiting, up.claim(k), up.rec.Command, up.mostChildren())
 		cancel()
@@ -45,10 +46,10 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, here func(up *up
 		if claim.Node == up.ups.o.Children.Self {
 			done, err = here(up, k)
 		} else {
-			trace.Of(ctx).Event("goes to the node that runs the program", trace.Node, claim.Node)
+			trace.Of(ctx).Event(up.hopEvent(), trace.Node, claim.Node)
 			done, err = there(up, claim)
 		}
-		if err != nil && ctx.Err() != nil {
+		if err != nil && ctx.Err() != nil && up.stdio() {
 			err = cmp.Or(up.overdue(ctx, claim), err)
 		}
 		if !notDone(err) {
@@ -67,13 +68,20 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, here func(up *up
 	}
 }
 
+func (up *upstream) hopEvent() string {
+	if up.stdio() {
+		return "goes to the node that runs the program"
+	}
+	return "goes to the node that holds the connection"
+}
+
 // current is the upstream as its record now is.
 func (up *upstream) current() (*upstream, error) {
 	if up.living.Err() == nil {
 		return up, nil
 	}
 	now, err := up.ups.find(up.rec.Alias)
-	if err == nil && !now.stdio() {
+	if err == nil && !now.held() {
 		return nil, errRetired
 	}
 	return now, err
@@ -100,6 +108,10 @@ func (up *upstream) notRouted(ctx context.Context, err, last error) error {
 	if notDone(err) || fault.Of(err) == fault.Timeout {
 		f := fault.New(fault.Unavailable, "the process of upstream %q was not up again, here or elsewhere, within %v", up.rec.Alias, up.failover()).
 			WithHint("mcpraft upstreams logs %s has what it said last", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
+		if !up.stdio() {
+			f.Message = fmt.Sprintf("no node that holds the connections to upstream %q could be reached within %v", up.rec.Alias, up.failover())
+			f.Hint = "mcpraft status tells which nodes are missing"
+		}
 		f.Cause = err
 		err = f
 	}
@@ -108,14 +120,19 @@ func (up *upstream) notRouted(ctx context.Context, err, last error) error {
 
 // holds reports why this node must not work for k, or nil.
 func (up *upstream) holds(k key) error {
-	name := up.claim(k)
-	if _, ok := up.ups.o.Children.Claims.Held(name); !ok {
+	name, ok := up.claim(k), false
+	if up.stdio() {
+		_, ok = up.ups.o.Children.Claims.Held(name)
+	} else {
+		ok = up.holdsConnections()
+	}
+	if !ok {
 		return errNotHeld(name)
 	}
 	return nil
 }
 
-func (up *upstream) openChild(ctx context.Context, c *Caller) (Opened, error) {
+func (up *upstream) openRouted(ctx context.Context, c *Caller) (Opened, error) {
 	return route(ctx, up, c, func(up *upstream, k key) (Opened, error) { return up.openHeld(ctx, k, c) },
 		func(up *upstream, claim record.Claim) (Opened, error) { return up.ups.remote.open(ctx, up, claim, c) })
 }
@@ -124,13 +141,15 @@ func (up *upstream) openHeld(ctx context.Context, k key, c *Caller) (Opened, err
 	if err := up.holds(k); err != nil {
 		return Opened{}, err
 	}
-	if err := up.await(ctx, k, c, mcp.Request("", mcp.Initialize, nil), nil); err != nil {
-		return Opened{}, up.count(err)
+	if up.stdio() {
+		if err := up.await(ctx, k, c, mcp.Request("", mcp.Initialize, nil), nil); err != nil {
+			return Opened{}, up.count(err)
+		}
 	}
 	return up.openGated(ctx, c)
 }
 
-func (up *upstream) callChild(ctx context.Context, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
+func (up *upstream) callRouted(ctx context.Context, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
 	return route(ctx, up, c, func(up *upstream, k key) (*mcp.Message, error) { return up.callHeld(ctx, k, c, m, sink) },
 		func(up *upstream, claim record.Claim) (*mcp.Message, error) {
 			return up.ups.remote.call(ctx, up, claim, c, m, sink)
@@ -141,6 +160,14 @@ func (up *upstream) callHeld(ctx context.Context, k key, c *Caller, m *mcp.Messa
 	if err := up.holds(k); err != nil {
 		return nil, err
 	}
+	if up.stdio() {
+		return up.callChild(ctx, k, c, m, sink)
+	}
+	return up.callGated(ctx, c, m, sink, nil)
+}
+
+// callChild calls the process of k, once that has started.
+func (up *upstream) callChild(ctx context.Context, k key, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
 	if err := up.await(ctx, k, c, m, sink); err != nil {
 		answer, err := answered(err, m.ID())
 		return answer, up.count(err)
@@ -164,8 +191,8 @@ func (deafSink) Ask(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
 	return mcp.Failed(m.ID(), noClient(m)), nil
 }
 
-func (up *upstream) notifyChild(ctx context.Context, c *Caller, m *mcp.Message) error {
-	if up.childKey(c).mode == modeShared {
+func (up *upstream) notifyRouted(ctx context.Context, c *Caller, m *mcp.Message) error {
+	if up.stdio() && up.childKey(c).mode == modeShared {
 		return nil // it would change what others have there
 	}
 	_, err := route(ctx, up, c, func(up *upstream, k key) (struct{}, error) { return struct{}{}, up.notifyHeld(ctx, k, c, m) },
@@ -182,25 +209,28 @@ func (up *upstream) notifyHeld(ctx context.Context, k key, c *Caller, m *mcp.Mes
 	return up.count(up.notify(ctx, c, m))
 }
 
-// endChild ends the process that a session has to itself, wherever it runs. If
-// nobody can be reached, the node that runs it finds out by itself.
-func (up *upstream) endChild(ctx context.Context, c *Caller) {
-	k := up.childKey(c)
+// endRouted ends the process or the connection that a session has to itself, wherever it
+// is. If nobody can be reached, the node that has it finds out by itself.
+func (up *upstream) endRouted(ctx context.Context, c *Caller) {
+	k, _ := up.keyFor(c)
 	if !k.own() {
 		return
 	}
-	claims := up.ups.o.Children.Claims
-	if _, held := claims.Held(up.claim(k)); held {
-		up.endHeld(ctx, k)
+	if up.holds(k) == nil {
+		up.endHeld(ctx, k, c)
 		return
 	}
-	if err := up.ups.remote.end(ctx, up, c); err != nil {
-		up.log.Debug("the process of an ended session goes on until it is found idle", "error", err)
+	if err := up.ups.remote.end(ctx, up, k, c); err != nil {
+		up.log.Debug("what an ended session had at the upstream goes on until it is found idle", "error", err)
 	}
 }
 
-// endHeld ends the process of k and gives its claim up.
-func (up *upstream) endHeld(ctx context.Context, k key) {
+// endHeld ends the connection of k, or its process and the claim on that.
+func (up *upstream) endHeld(ctx context.Context, k key, c *Caller) {
+	if !up.stdio() {
+		up.endSession(ctx, c)
+		return
+	}
 	up.mu.Lock()
 	s := up.sessions[k]
 	delete(up.sessions, k)
@@ -214,9 +244,9 @@ func (up *upstream) endHeld(ctx context.Context, k key) {
 	up.ups.children.giveUp(ctx, up.claim(k))
 }
 
-// toChild listens to the process of the caller, here or elsewhere, until its
+// toHolder listens to the process or the connection of the caller, here or elsewhere, until its
 // stream ends.
-func (l *listener) toChild(ctx context.Context, up *upstream) error {
+func (l *listener) toHolder(ctx context.Context, up *upstream) error {
 	_, err := route(ctx, up, l.caller, func(up *upstream, k key) (struct{}, error) { return struct{}{}, l.held(ctx, up, k) },
 		func(up *upstream, claim record.Claim) (struct{}, error) {
 			return struct{}{}, up.ups.remote.listen(ctx, up, claim, l)

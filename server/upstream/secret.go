@@ -144,10 +144,18 @@ func (s *site) unsaid(ctx context.Context, text []byte) []byte {
 		return text
 	}
 	shown, err := s.up.credential(ctx)
-	if err != nil || shown == nil {
+	if err != nil {
 		return text
 	}
-	for word := range strings.FieldsSeq(shown.value) {
+	return shown.hiddenIn(text)
+}
+
+// hiddenIn is text without the words of c, which may be nil.
+func (c *credential) hiddenIn(text []byte) []byte {
+	if c == nil {
+		return text
+	}
+	for word := range strings.FieldsSeq(c.value) {
 		if len(word) >= minSecret {
 			text = bytes.ReplaceAll(text, []byte(word), []byte(outbound.Hidden))
 		}
@@ -155,17 +163,17 @@ func (s *site) unsaid(ctx context.Context, text []byte) []byte {
 	return text
 }
 
-// refusedCredential gives up what a request in this session carried, and reports
-// whether it is worth sending again with another.
-func (p *path) refusedCredential() bool {
-	if p.up.rec.Credential == "" {
-		p.up.ups.o.Secrets.forget(p.up.rec.SecretRef)
+// refusedCredential gives up what the upstream was shown, and reports whether it is worth
+// asking again with another.
+func (up *upstream) refusedCredential(shown *credential) bool {
+	if up.rec.Credential == "" {
+		up.ups.o.Secrets.forget(up.rec.SecretRef)
 		return false
 	}
-	if p.shown == nil || p.up.ups.o.Credentials == nil {
+	if shown == nil || up.ups.o.Credentials == nil {
 		return false
 	}
-	return p.up.ups.o.Credentials.Refused(p.up.rec.Credential, p.shown.header, p.shown.value)
+	return up.ups.o.Credentials.Refused(up.rec.Credential, shown.header, shown.value)
 }
 
 // get is the credential of that name; nil for the name "".

@@ -10,8 +10,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// ours is the upstream, caller and process that an operation of another node is
-// for: a process of this node, or the operation has come to the wrong one.
+// ours is the upstream, caller and session that an operation of another node is
+// for: one that this node holds, or the operation has come to the wrong one.
 func (r *remote) ours(q *operation) (*upstream, *Caller, key, error) {
 	up, err := r.ups.find(q.Alias)
 	if err != nil && r.ups.stopped() { // its processes are, or will be, another node's
@@ -20,11 +20,8 @@ func (r *remote) ours(q *operation) (*upstream, *Caller, key, error) {
 	if err != nil {
 		return nil, nil, key{}, err
 	}
-	if !up.stdio() {
-		return nil, nil, key{}, fault.New(fault.Invalid, "upstream %q is no process", q.Alias)
-	}
 	c := q.Caller.caller()
-	k := up.childKey(c)
+	k, _ := up.keyFor(c)
 	return up, c, k, up.holds(k)
 }
 
@@ -36,7 +33,7 @@ func (r *remote) serveOpen(ctx context.Context, _ peer.From, q *operation) (_ op
 		return openedAnswer{}, err
 	}
 	opened, err := up.openHeld(ctx, k, c)
-	return openedAnswer{Initialize: opened.Initialize, Version: string(opened.Version)}, err
+	return openedAnswer{Initialize: opened.Initialize, Version: string(opened.Version), Discover: opened.Discover, Dual: opened.Dual}, err
 }
 
 func (r *remote) serveCall(ctx context.Context, from peer.From, q *operation) (_ []byte, err error) {
@@ -74,14 +71,14 @@ func (r *remote) serveNotify(ctx context.Context, from peer.From, q *operation) 
 }
 
 func (r *remote) serveEnd(ctx context.Context, _ peer.From, q *operation) (empty, error) {
-	up, _, k, err := r.ours(q)
+	up, c, k, err := r.ours(q)
 	if err != nil {
 		return empty{}, err
 	}
 	if !k.own() {
 		return empty{}, fault.New(fault.Invalid, "that process of upstream %q belongs to more than one session", q.Alias)
 	}
-	up.endHeld(ctx, k)
+	up.endHeld(ctx, k, c)
 	return empty{}, nil
 }
 

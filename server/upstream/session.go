@@ -34,11 +34,12 @@ const (
 
 // A state is what a handshake gave. Immutable, but for the cache of headers.
 type state struct {
-	at      *site
-	version mcp.Version
-	id      string   // Mcp-Session-Id; "" if the upstream gave none
-	result  []byte   // raw result of initialize, or what stands for it; nil if the session was begun elsewhere
-	channel *channel // nil: the session is no connection
+	at       *site
+	version  mcp.Version
+	id       string   // Mcp-Session-Id; "" if the upstream gave none
+	result   []byte   // raw result of initialize, or what stands for it; nil if the session was begun elsewhere
+	discover []byte   // raw result of server/discover, if that has opened it
+	channel  *channel // nil: the session is no connection
 
 	cached atomic.Pointer[headerSet]
 }
@@ -198,6 +199,9 @@ func (s *session) live(b *record.Attachment) *state {
 		s.state = nil
 	}
 	if s.state != nil && !s.state.stays() {
+		if s.state.channel != nil {
+			s.state.channel.close()
+		}
 		s.loseLocked()
 	}
 	return s.state
@@ -466,7 +470,7 @@ func (up *upstream) endSession(ctx context.Context, c *Caller) {
 	if c.Attachment != nil && len(c.Attachment.Session) > 0 {
 		k, ok = key{mode: modePerSession, session: c.Session}, true // also if it stood for others
 	}
-	if e := up.era.Load().spokenBy(c); !ok || !k.own() || e != nil && e.modern {
+	if e := up.era.Load().spokenBy(c); !ok || !k.own() || e.sessionless() {
 		return
 	}
 	s := up.session(k)

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -28,6 +29,7 @@ type site struct {
 	url     *url.URL // nil: stdio
 	carrier carrier  // nil: it is not reached over HTTP
 	health  health
+	pipes   atomic.Int64 // connections over TCP or WebSocket that are open
 
 	own *state // the session that probes go over; of the goroutine that probes
 }
@@ -48,15 +50,14 @@ func newSites(up *upstream) (*sites, error) {
 		if err != nil {
 			return nil, fault.New(fault.Invalid, "upstream %q: URL %d does not parse: %w", up.rec.Alias, i+1, err)
 		}
-		carrier, err := newHTTPCarrier(target, &up.ups.o, up.gate)
-		if err != nil {
-			return nil, fault.New(fault.Invalid, "upstream %q cannot be reached: the environment names a proxy that is not a URL: %w", up.rec.Alias, err).
-				WithHint("correct HTTPS_PROXY and HTTP_PROXY in the environment of the node")
+		at := &site{up: up, number: uint8(i), url: target, health: health{threshold: up.checks.threshold}}
+		if up.overHTTP() {
+			if at.carrier, err = newHTTPCarrier(target, &up.ups.o, up.gate); err != nil {
+				return nil, fault.New(fault.Invalid, "upstream %q cannot be reached: the environment names a proxy that is not a URL: %w", up.rec.Alias, err).
+					WithHint("correct HTTPS_PROXY and HTTP_PROXY in the environment of the node")
+			}
 		}
-		s.all = append(s.all, &site{
-			up: up, number: uint8(i), url: target, carrier: carrier,
-			health: health{threshold: up.checks.threshold},
-		})
+		s.all = append(s.all, at)
 	}
 	return s, nil
 }
@@ -159,7 +160,12 @@ func (s *site) refused(r *refusal) {
 // probed learns from how a probe ended: what it is refused with everybody is.
 func (s *site) probed(err error) {
 	r, ok := errors.AsType[*refusal](err)
-	if ok && r.failure == nil && unclear(r.status) {
+	switch {
+	case s.up.piped(): // a connection that could not be opened was judged then
+		if errors.Is(err, errTimeout) || fault.Of(err) == fault.Timeout || errors.Is(err, errNoAnswer) || errors.Is(err, errChannelBroken) {
+			s.failed("it does not answer a probe")
+		}
+	case ok && r.failure == nil && unclear(r.status):
 		s.failed(fmt.Sprintf("it answers HTTP %d to whatever it is asked", r.status))
 	}
 }
@@ -245,7 +251,9 @@ func (s *site) watch() {
 	pause := rand.N(s.up.checks.interval) // nodes do not probe in step
 	for sleep(s.up.living, pause) == nil {
 		begun := time.Now()
-		if !s.health.proven(s.up.checks.interval) {
+		if s.up.heldElsewhere() {
+			s.leave()
+		} else if !s.health.proven(s.up.checks.interval) {
 			s.probe(s.up.living)
 		}
 		pause = max(0, s.up.checks.interval-time.Since(begun))
@@ -260,7 +268,8 @@ func (s *site) probe(ctx context.Context) {
 	e := s.up.era.Load()
 	if e == nil || e.modern {
 		_, err := s.up.discoverAt(ctx, s, mcp.ModernVersions()[0])
-		if r, ok := errors.AsType[*refusal](err); e != nil || !ok || r.failure != nil {
+		r, ok := errors.AsType[*refusal](err)
+		if refused := ok && r.failure == nil || s.up.piped() && errors.Is(err, errNoAnswer); e != nil || !refused {
 			s.probed(err)
 			return
 		}
@@ -287,7 +296,6 @@ func (s *site) ping(ctx context.Context) error {
 			return err
 		}
 		s.leave() // it may have been started again: greet it
-		s.own = nil
 	}
 	return err
 }
@@ -301,6 +309,7 @@ func (s *site) leave() {
 		s.own.channel.close()
 	}
 	s.up.bye(context.Background(), s.own)
+	s.own = nil
 }
 
 // Health is how the URLs of an upstream stand, or its processes here, as a node has
@@ -324,6 +333,9 @@ func (up *upstream) health() []Health {
 		return up.ups.children.health(up.rec.Alias)
 	}
 	list := make([]Health, 0, len(up.sites.all))
+	if up.heldElsewhere() {
+		return list
+	}
 	active := up.sites.active()
 	for _, s := range up.sites.all {
 		h := s.health.shown(s.name())

@@ -101,7 +101,7 @@ func (s *site) endpoint(uri string) (*url.URL, error) {
 // run reads the stream to its end.
 func (l *sseLink) run() {
 	ch := l.ch
-	defer ch.end()
+	defer ch.end(nil)
 	defer ch.stop()
 	defer l.body.close()
 	for {

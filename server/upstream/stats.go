@@ -101,14 +101,13 @@ func (up *upstream) stats() Stats {
 	case e == nil:
 	case e.modern:
 		s.Era = "modern"
-	case up.stdio():
-		s.Era = "legacy"
-	case e.connected:
+	case e.connected && up.overHTTP():
 		s.Era = "legacy sse"
 	default:
 		s.Era = "legacy"
 	}
 	for _, at := range up.sites.all {
+		s.Connections += int(at.pipes.Load())
 		if c, ok := at.carrier.(*httpCarrier); ok {
 			s.Connections += int(c.open.Load())
 		}
@@ -144,6 +143,8 @@ func dialReason(err error) string {
 		return "it does not speak TLS"
 	}
 	switch {
+	case errors.Is(err, errMute):
+		return errMute.Error()
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):

@@ -38,6 +38,8 @@ type upstream struct {
 	log     *slog.Logger
 	noise   rate.Sometimes // see complain
 
+	connections string // the name of the claim on them, if it is dialled
+
 	era     atomic.Pointer[era] // nil: not known
 	probing flight[*era]
 
@@ -88,6 +90,11 @@ func newUpstream(u *Upstreams, rec record.Upstream) (*upstream, error) {
 		up.gate.hint = "try again: the processes of the upstream are slow, or hang"
 		up.sites = &sites{all: []*site{{up: up}}}
 		return up, nil
+	}
+	up.connections = record.ChildClaim(rec.Alias, record.ConnectionsSlot)
+	if up.piped() && rec.Pool.Size == 0 {
+		up.gate = newGate(record.Pool{Size: DefaultPipedCalls, Timeout: rec.Pool.Timeout})
+		up.gate.hint = "try again: the server is slow, or hangs"
 	}
 	var err error
 	up.sites, err = newSites(up)
@@ -250,6 +257,9 @@ func (up *upstream) fault(err error) error {
 	case errors.Is(err, errChannelBroken) && up.stdio():
 		return f(fault.OutcomeUnknown, "the process of upstream %q ended before it answered", alias).
 			WithHint("whether the call was carried out is not known; mcpraft upstreams logs %s", alias)
+	case misdeed(err) != nil:
+		return f(fault.OutcomeUnknown, "the connection to upstream %q was closed before it answered: %v", alias, misdeed(err)).
+			WithHint("whether the call was carried out is not known; the next call connects again")
 	case errors.Is(err, errNoAnswer):
 		return f(fault.OutcomeUnknown, "upstream %q ended its answer without a message", alias)
 	case errors.Is(err, errGarbage):
@@ -329,6 +339,9 @@ func reason(err error) string {
 	if proxy, ok := errors.AsType[*proxyError](err); ok {
 		return proxy.Error()
 	}
+	if door, ok := errors.AsType[*closedDoor](err); ok {
+		return door.reason
+	}
 	return dialReason(err)
 }
 
@@ -347,7 +360,13 @@ func remedy(err error, alias string) string {
 		return "have the node's machine trust who signed the certificate: SSL_CERT_FILE in the environment of the node names a file of authorities"
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return fmt.Sprintf("it may be meant to be called by http: mcpraft upstreams set %s --url URL", alias)
+		return fmt.Sprintf("it may be meant to be called without TLS, by http://, ws:// or tcp://: mcpraft upstreams set %s --url URL", alias)
+	}
+	if door, ok := errors.AsType[*closedDoor](err); ok {
+		return door.remedy
+	}
+	if errors.Is(err, errMute) {
+		return fmt.Sprintf("check its port, and whether it expects TLS (tls://, wss://) or a token: mcpraft upstreams set %s --url URL", alias)
 	}
 	return fmt.Sprintf("start the server; if it is running, mcpraft upstreams show %s tells where this gateway looks for it", alias)
 }

@@ -53,7 +53,7 @@ type Config struct {
 	Secrets      *Secrets    // credentials of this node for upstreams; nil: none
 	Credentials  Credentials // those of the cluster; nil: none
 	AllowPrivate bool        // private and loopback addresses may be dialled
-	TLS          *tls.Config // for https upstreams; nil: the system's roots, TLS 1.2 or newer
+	TLS          *tls.Config // for https, tls and wss upstreams; nil: the system's roots, TLS 1.2 or newer
 
 	// Dial replaces the dialler, for networks in memory. It must not lead to
 	// addresses that an outbound.Guard would refuse. Nil means TCP behind one.
@@ -76,7 +76,7 @@ type Config struct {
 	Name    string // of the gateway, in User-Agent and clientInfo; "" means DefaultName
 	Version string // of the gateway, likewise; "" means "0"
 
-	Children Children // what stdio upstreams run on; the zero value: they are refused
+	Children Children // the zero value: programs are refused, and this node has its own connections
 
 	Tracer  *trace.Tracer // of what other nodes have done here; nil: off
 	Metrics *Metrics      // nil: counted nowhere
@@ -358,10 +358,12 @@ func (u *Upstreams) Open(ctx context.Context, alias string, c Caller) (Opened, e
 	if err != nil {
 		return Opened{}, err
 	}
-	if up.stdio() {
-		return up.openChild(ctx, &c)
+	if !up.held() {
+		if opened, err := up.openGated(ctx, &c); !notDone(err) { // else it has just turned out to be held
+			return opened, err
+		}
 	}
-	return up.openGated(ctx, &c)
+	return up.openRouted(ctx, &c)
 }
 
 // Call sends a request for the caller and gives the upstream's answer under the
@@ -385,10 +387,12 @@ func (u *Upstreams) Call(ctx context.Context, alias string, c Caller, m *mcp.Mes
 			return nil, sent.giveUp(err)
 		}
 	}
-	if up.stdio() {
-		return up.callChild(ctx, &c, m, sink)
+	if sent != nil || !up.held() {
+		if answer, err := up.callGated(ctx, &c, m, sink, sent); !notDone(err) { // as in Open
+			return answer, err
+		}
 	}
-	return up.callGated(ctx, &c, m, sink, sent)
+	return up.callRouted(ctx, &c, m, sink)
 }
 
 // Notify sends a notification in the caller's upstream session. If there is no
@@ -399,8 +403,8 @@ func (u *Upstreams) Notify(ctx context.Context, alias string, c Caller, m *mcp.M
 	if err != nil {
 		return err
 	}
-	if up.stdio() {
-		return up.notifyChild(ctx, &c, m)
+	if up.held() {
+		return up.notifyRouted(ctx, &c, m)
 	}
 	return up.count(up.notify(ctx, &c, m))
 }
@@ -441,8 +445,8 @@ func (u *Upstreams) Close(ctx context.Context, alias string, c Caller) {
 	if err != nil {
 		return
 	}
-	if up.stdio() {
-		up.endChild(ctx, &c)
+	if up.held() {
+		up.endRouted(ctx, &c)
 		return
 	}
 	up.endSession(ctx, &c)

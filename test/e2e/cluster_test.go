@@ -32,6 +32,7 @@ type Cluster struct {
 	nodes []*Node
 
 	settings []string // KEY=VALUE, over the configuration of every node
+	env      []string // NAME=VALUE, beside the environment of every node
 
 	network *network.Proxies // between the nodes; nil: they reach each other directly
 }
@@ -203,7 +204,11 @@ func (c *Cluster) launch(n *Node) {
 	for _, setting := range c.settings {
 		args = append(args, "--set", setting)
 	}
-	n.Process = startProgram(c.t, n.id, c.dir, cmp.Or(n.program, binary), args...)
+	program := cmp.Or(n.program, binary)
+	if len(c.env) > 0 {
+		program, args = "/usr/bin/env", slices.Concat(c.env, []string{program}, args)
+	}
+	n.Process = startProgram(c.t, n.id, c.dir, program, args...)
 	if c.network != nil {
 		c.network.Started(n.id, n.pid)
 	}

@@ -12,6 +12,9 @@ import (
 // binary is the path of the mcpraft under test.
 var binary string
 
+// scratch is a folder for what all tests share.
+var scratch string
+
 // parallel is how many tests run at once: most of them wait for time to pass, for
 // the 10 s that a node must be stable before it votes or that dev waits before it
 // starts one again.
@@ -29,23 +32,23 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	if binary = os.Getenv("MCPRAFT_BINARY"); binary != "" {
-		os.Exit(m.Run())
-	}
-	dir, err := os.MkdirTemp("", "mcpraft-e2e-")
-	if err != nil {
+	var err error
+	if scratch, err = os.MkdirTemp("", "mcpraft-e2e-"); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	binary = filepath.Join(dir, "mcpraft")
-	build := exec.Command("go", "build", "-o", binary, "../../cmd/mcpraft")
-	build.Stdout, build.Stderr = os.Stderr, os.Stderr
+	if binary = os.Getenv("MCPRAFT_BINARY"); binary == "" {
+		binary = filepath.Join(scratch, "mcpraft")
+		build := exec.Command("go", "build", "-o", binary, "../../cmd/mcpraft")
+		build.Stdout, build.Stderr = os.Stderr, os.Stderr
+		err = build.Run()
+	}
 	code := 1
-	if err := build.Run(); err != nil {
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "building mcpraft:", err)
 	} else {
 		code = m.Run()
 	}
-	_ = os.RemoveAll(dir)
+	_ = os.RemoveAll(scratch)
 	os.Exit(code)
 }

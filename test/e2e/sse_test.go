@@ -11,8 +11,8 @@ import (
 )
 
 // TestAServerOverHTTPAndSSEIsReachedThroughAnyNode: a session at a server of that
-// transport is a connection, and each node has its own. The client's session goes on
-// through all of them, questions of the server too, and after one was killed.
+// transport is a connection, which one node holds. The client's session goes on
+// through all of them, questions of the server too, and after the holder was killed.
 func TestAServerOverHTTPAndSSEIsReachedThroughAnyNode(t *testing.T) {
 	t.Parallel()
 	server := mcp.NewServer(&mcp.Implementation{Name: "old", Version: "1"}, nil)
@@ -47,7 +47,7 @@ func TestAServerOverHTTPAndSSEIsReachedThroughAnyNode(t *testing.T) {
 		}
 	}
 	ask()
-	c.nodes[0].Kill()
+	c.nodes[c.holder("old")].Kill()
 	ask()
 	if now := g.ID(); now != session {
 		t.Errorf("the session was %s, and is %s", session, now)

@@ -30,14 +30,22 @@ func buildReleased(t *testing.T) string {
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", released+"^{commit}").Run() != nil {
 		t.Skipf("the release to upgrade from, commit %s, is not in this clone: git fetch --unshallow", released)
 	}
-	dir := t.TempDir()
-	sh := exec.CommandContext(t.Context(), "sh", "-ec", `git -C ../.. archive "$0" | tar -x -C "$1"; cd "$1"; go build -o mcpraft ./cmd/mcpraft`, released, dir)
-	sh.Stdout, sh.Stderr = t.Output(), t.Output()
-	if err := sh.Run(); err != nil {
+	program, err := releasedProgram()
+	if err != nil {
 		t.Fatalf("building commit %s: %v", released, err)
 	}
-	return filepath.Join(dir, "mcpraft")
+	return program
 }
+
+// releasedProgram is built once for all tests.
+var releasedProgram = sync.OnceValues(func() (string, error) {
+	dir := filepath.Join(scratch, released)
+	said, err := exec.Command("sh", "-ec", `mkdir "$1"; git -C ../.. archive "$0" | tar -x -C "$1"; cd "$1"; go build -o mcpraft ./cmd/mcpraft`, released, dir).CombinedOutput()
+	if err != nil {
+		return "", fmt.Errorf("%w\n%s", err, said)
+	}
+	return filepath.Join(dir, "mcpraft"), nil
+})
 
 // TestUpgradeOfARunningClusterLosesNoCall replaces the nodes of the newest release by
 // those of this binary, one after the other, and takes one back before the last has gone,

@@ -51,6 +51,10 @@ func readEntry(value any) (Entry, error) {
 		if e.Command != "" {
 			e.URL = ""
 		}
+	case "ws", "websocket":
+		if strings.HasPrefix(e.URL, "http://") || strings.HasPrefix(e.URL, "https://") { // browsers take these for WebSocket, too
+			e.URL = "ws" + strings.TrimPrefix(e.URL, "http")
+		}
 	case "":
 		if path, _, _ := strings.Cut(e.URL, "?"); strings.HasSuffix(strings.TrimSuffix(path, "/"), "/sse") {
 			e.Transport = "sse" // clients find out by trying

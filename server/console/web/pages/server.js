@@ -37,6 +37,7 @@ function About({ of: u }) {
 	const c = u.catalogue;
 	const facts = [
 		[u.transport === 'stdio' ? 'Program' : 'URL', plain(where(u))],
+		...(u.holder ? [['Connections held by', plain(u.holder)]] : []),
 		['Revision of MCP', plain(c?.protocol ?? '–')],
 		['Is sent', u.credential ? `credential ${u.credential}` : u.secret_ref ? `secret ${u.secret_ref} of the nodes` : 'no credential'],
 		['Sessions', { per_principal: 'one for each user', per_session: 'one for each session', per_call: 'one for each call' }[u.session_mode] ?? 'shared by all clients'],

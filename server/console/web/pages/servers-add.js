@@ -6,7 +6,7 @@ import { useData } from '../lib/data.js';
 import { useStore } from '../lib/store.js';
 import { Command, Dialog, Problem, State } from '../lib/ui.js';
 import { command, plain, plural } from '../lib/words.js';
-import { put } from './servers-parts.js';
+import { Plain, put, transportOf, unencrypted } from './servers-parts.js';
 
 const patience = 10 * 60_000; // for the first answer: a program may install itself first
 
@@ -19,7 +19,7 @@ export function Add({ added }) {
 		${open && html`<${Dialog} title="Add a server" close=${() => set(false)}><${Form} added=${added} close=${() => set(false)} /><//>`}`;
 }
 
-const empty = { name: '', kind: 'url', url: '', transport: 'http', program: '', send: 'nothing', credential: '', header: 'Authorization', secret: '' };
+const empty = { name: '', kind: 'url', url: '', transport: 'http', agreed: false, program: '', send: 'nothing', credential: '', header: 'Authorization', secret: '' };
 
 function Form({ added, close }) {
 	const [asked, set] = useState(empty);
@@ -51,8 +51,10 @@ function Form({ added, close }) {
 		<fieldset><legend>Where it is</legend>
 			<label class="choice"><input type="radio" name="kind" checked=${url} onChange=${() => set({ ...asked, kind: 'url' })} /> At a URL</label>
 			<label class="choice"><input type="radio" name="kind" checked=${!url} onChange=${() => set({ ...asked, kind: 'program' })} /> A program that the nodes run</label>
-			${url ? html`<label>URL <input ...${field('url')} type="url" required placeholder="https://search.example/mcp" autocomplete="off" /></label>
-				<label>It speaks <select ...${field('transport')}><option value="http">streamable HTTP</option><option value="sse">HTTP+SSE, of 2024</option></select></label>`
+			${url ? html`<label>URL <input ...${field('url')} type="url" required placeholder="https://search.example/mcp" autocomplete="off" />
+					<span class="aside">https:// or http://; wss:// or ws:// for WebSocket; tls:// or tcp:// with a port for TCP.</span></label>
+				${transportOf(asked.url) === 'http' && html`<label>It speaks <select ...${field('transport')}><option value="http">streamable HTTP</option><option value="sse">HTTP+SSE, of 2024</option></select></label>`}
+				${unencrypted(asked.url) && html`<${Plain} checked=${asked.agreed} set=${(agreed) => set({ ...asked, agreed })} />`}`
 				: html`<${Program} commands=${commands} field=${field('program')} name=${asked.name} />`}
 		</fieldset>
 		${url && may('credentials.list') && html`<fieldset><legend>What it is sent with each request</legend>
@@ -80,22 +82,23 @@ function Program({ commands, field, name }) {
 }
 
 /** line is the command that does the same. Secrets are left for the terminal. */
-function line({ name, kind, url, transport, program, send, credential, header }) {
+function line({ name, kind, url, transport, agreed, program, send, credential, header }) {
 	const add = ['mcpraft', 'upstreams', 'add', name || 'NAME'];
 	if (kind === 'program') return command(...add, '--command', program || 'PROGRAM');
-	return command(...add, url || 'URL', ...(transport === 'sse' ? ['--transport', 'sse'] : []),
+	return command(...add, url || 'URL', ...(transportOf(url, transport) === 'sse' ? ['--transport', 'sse'] : []), ...(agreed && unencrypted(url) ? ['--plain'] : []),
 		...(send === 'credential' ? ['--credential', credential || 'CREDENTIAL'] : []), ...(send === 'header' ? ['--header', `${header}: VALUE`] : []));
 }
 
 /** save adds the server, with the header that it needs, which is kept under the name that the command line gives it, too. */
-async function save({ name, kind, url, transport, program, send, credential, header, secret }) {
+async function save({ name, kind, url, transport, agreed, program, send, credential, header, secret }) {
 	if (kind === 'program') return put(name, { transport: 'stdio', command: program });
-	if (send === 'nothing') return put(name, { transport, url });
-	if (send === 'credential') return put(name, { transport, url, credential });
+	const at = { transport: transportOf(url, transport), url, ...(agreed && unencrypted(url) && { plain: true }) };
+	if (send === 'nothing') return put(name, at);
+	if (send === 'credential') return put(name, { ...at, credential });
 	const own = `header-${name}`;
 	await call('PUT', `/v1/credentials/${own}`, { body: { kind: 'header', header, secret } });
 	try {
-		return await put(name, { transport, url, credential: own });
+		return await put(name, { ...at, credential: own });
 	} catch (error) {
 		await call('DELETE', `/v1/credentials/${own}`).catch(() => {}); // nobody needs it now
 		throw error;
@@ -146,6 +149,6 @@ function firstAnswer(u, revision) {
 
 function whatNext(u) {
 	if (u.transport === 'stdio') return 'It is started again. What it wrote is on its page.';
-	if (URL.canParse(u.url) && new URL(u.url).pathname === '/') return 'Most servers answer at /mcp: its page can change the URL.';
+	if (u.transport !== 'tcp' && URL.canParse(u.url) && new URL(u.url).pathname === '/') return 'Most servers answer at /mcp: its page can change the URL.';
 	return 'The cluster keeps asking, so there is nothing left to do once it runs.';
 }

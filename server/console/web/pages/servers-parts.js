@@ -38,11 +38,20 @@ export function Standing({ of }) {
 	return html`<div><${State} is=${is}>${word}<//>${since && html` <span class="aside">since ${ago(since).replace(' ago', '')}</span>`}${why && html`<div class="aside">${plain(why)}</div>`}</div>`;
 }
 
+/** transportOf is the transport that a URL stands for; of the two over HTTP the one that is chosen. */
+export const transportOf = (url, chosen) => (/^(tcp|tls):/i.test(url) ? 'tcp' : /^wss?:/i.test(url) ? 'websocket' : chosen === 'sse' ? 'sse' : 'http');
+
+/** unencrypted reports whether a URL may need the agreement that --plain gives. */
+export const unencrypted = (url) => /^tcp:/i.test(url);
+
+/** Plain asks for that agreement. */
+export const Plain = ({ checked, set }) => html`<label class="choice"><input type="checkbox" name="plain" checked=${checked} onChange=${(e) => set(e.target.checked)} /> Allow it beyond loopback, where calls and credentials travel unencrypted</label>`;
+
 /** put saves a server as `spec`, in the place of the one that has the revision. */
 export const put = (alias, spec, revision) =>
 	call('PUT', `/v1/upstreams/${alias}`, { body: spec, headers: revision && { 'If-Match': `"${revision}"` } });
 
-const known = ['alias', 'created', 'updated', 'revision', 'catalogue', 'processes', 'health', 'state']; // beside what one can say of it
+const known = ['alias', 'created', 'updated', 'revision', 'catalogue', 'processes', 'holder', 'health', 'state']; // beside what one can say of it
 
 /** change saves a server with some other fields. What else it has stays, also what is not in lists. */
 export async function change(alias, fields) {
@@ -62,10 +71,13 @@ export function Switch({ of, done }) {
 /** Move gives a server another URL, for who has mistyped it, or when it has moved. */
 export function Move({ of, done }) {
 	const [url, set] = useState(of.url);
+	const [agreed, agree] = useState(!!of.plain);
+	const allowed = agreed && unencrypted(url);
 	if (!may('upstreams.put') || of.transport === 'stdio') return null;
-	return html`<${Do} label="Change URL…" about=${of.alias} done="${of.alias} is asked at its new URL." command=${command('mcpraft', 'upstreams', 'set', of.alias, '--url', url)}
-		ask=${html`<label>URL <input type="url" required value=${url} onInput=${(e) => set(e.target.value)} autocomplete="off" /></label>`}
-		run=${async () => (await change(of.alias, { url }), done())} />`;
+	return html`<${Do} label="Change URL…" about=${of.alias} done="${of.alias} is asked at its new URL." command=${command('mcpraft', 'upstreams', 'set', of.alias, '--url', url, ...(allowed ? ['--plain'] : []))}
+		ask=${html`<label>URL <input type="url" required value=${url} onInput=${(e) => set(e.target.value)} autocomplete="off" /></label>
+			${unencrypted(url) && html`<${Plain} checked=${agreed} set=${agree} />`}`}
+		run=${async () => (await change(of.alias, { url, transport: transportOf(url, of.transport), ...(allowed && { plain: true }) }), done())} />`;
 }
 
 export function Remove({ of, done }) {

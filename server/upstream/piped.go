@@ -1,0 +1,269 @@
+package upstream
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/pipe"
+)
+
+const (
+	// DefaultPipedCalls is how many calls may be at an upstream over TCP or WebSocket at once: they share connections.
+	DefaultPipedCalls = 16384
+
+	// stallLimit is how long a server may leave unread what it was sent, or a message of its own unfinished.
+	stallLimit = 30 * time.Second
+
+	// maxGarbage is how many lines or frames in a row may be no messages, or answer nothing, before the connection ends.
+	maxGarbage = 1000
+)
+
+var (
+	// errMute says that a server takes a connection, and does not answer what opens a session.
+	errMute = errors.New("it takes the connection, but does not answer as an MCP server does")
+
+	errBabble = fmt.Errorf("%d lines or frames in a row were not messages of MCP", maxGarbage)
+)
+
+// A pipeLink is a connection over TCP or WebSocket.
+type pipeLink struct {
+	ch   *channel
+	pipe *pipe.Pipe
+
+	opened  chan struct{} // closed when pipe is set
+	living  context.Context
+	stop    context.CancelCauseFunc
+	meter   meter // of the pipe's reader, as is garbage
+	garbage int   // in a row
+}
+
+// openPipe connects to the site, once more if there is another credential than the one that was refused.
+func (s *site) openPipe(ctx context.Context, shared bool) (*channel, error) {
+	l := &pipeLink{opened: make(chan struct{}), meter: meter{budget: s.up.ups.o.Budget}}
+	l.living, l.stop = context.WithCancelCause(context.Background())
+	l.ch = newChannel(s, l, shared)
+	l.ch.stop, l.ch.patience = func() { l.stop(nil) }, min(s.up.timeout, handshakeLimit)
+	for try := 1; l.pipe == nil; try++ {
+		shown, err := s.up.pipeCredential(ctx)
+		if err != nil {
+			return nil, err
+		}
+		l.pipe, err = l.dial(ctx, shown)
+		if err != nil && (try == maxTries || !unauthorized(err) || !s.up.refusedCredential(shown)) {
+			return nil, s.notOpened(ctx, shown, err)
+		}
+	}
+	close(l.opened)
+	s.pipes.Add(1)
+	if !s.up.ups.own(l.run) {
+		l.stop(nil)
+		l.run()
+		return nil, errStopping
+	}
+	return l.ch, nil
+}
+
+// pipeCredential is what the upstream is shown, if its transport has room for that.
+func (up *upstream) pipeCredential(ctx context.Context) (*credential, error) {
+	shown, err := up.credential(ctx)
+	if err != nil || shown == nil || up.rec.Transport != record.TransportTCP {
+		return shown, err
+	}
+	if !strings.EqualFold(shown.header, "Authorization") || !strings.HasPrefix(shown.value, "Bearer ") {
+		return nil, fault.New(fault.Unreachable, "the credential of upstream %q is not a bearer token, and nothing else can be sent over TCP", up.rec.Alias).
+			WithHint("an operator replaces it: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", up.rec.Alias).WithDetail("upstream", up.rec.Alias)
+	}
+	return shown, nil
+}
+
+func (l *pipeLink) dial(ctx context.Context, shown *credential) (*pipe.Pipe, error) {
+	up := l.ch.up
+	var transport pipe.Transport = pipe.TCP{}
+	if up.rec.Transport == record.TransportWebSocket {
+		transport = pipe.WebSocket{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout+handshakeTimeout)
+	defer cancel()
+	var connected atomic.Bool
+	p, err := transport.Open(ctx, pipe.Options{
+		Endpoint: l.ch.at.url.String(), TLS: up.ups.o.TLS, Header: up.introduction(shown), Deliver: l.deliver,
+		Limits: pipe.Limits{MaxMessage: MaxMessage, ReadTimeout: stallLimit, WriteTimeout: stallLimit, Hold: l.hold},
+		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			nc, err := up.ups.o.Dial(ctx, network, addr)
+			connected.Store(err == nil)
+			return nc, err
+		},
+	})
+	if err != nil && connected.Load() {
+		err = fmt.Errorf("%w: %w", errMute, err)
+	}
+	return p, err
+}
+
+// unauthorized reports whether a connection may have been refused for its credential. TCP has no status to tell.
+func unauthorized(err error) bool {
+	r, ok := errors.AsType[*pipe.Refusal](err)
+	return ok && (r.Status == 0 || r.Status == http.StatusUnauthorized)
+}
+
+// A closedDoor is the refusal of a connection, in words that a stranger may read.
+type closedDoor struct{ reason, remedy string }
+
+func (e *closedDoor) Error() string { return e.reason }
+
+// notOpened is why there is no connection. The site learns from it.
+func (s *site) notOpened(ctx context.Context, shown *credential, err error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	alias := s.up.rec.Alias
+	switch r, refused := errors.AsType[*pipe.Refusal](err); {
+	case !refused:
+	case r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden:
+		s.failed(fmt.Sprintf("it answers HTTP %d to a new connection", r.Status))
+		return &refusal{status: r.Status}
+	case r.Status != 0:
+		err = &closedDoor{
+			fmt.Sprintf("it answers HTTP %d instead of opening a WebSocket", r.Status),
+			fmt.Sprintf("check the path, or use https:// if it speaks streamable HTTP: mcpraft upstreams set %s --url URL", alias),
+		}
+	case r.Answer.Code == mcp.CodeMethodNotFound:
+		err = &closedDoor{
+			"it does not know the first line that carries a token and a path over TCP",
+			fmt.Sprintf("give it a URL without a path, and no credential: mcpraft upstreams set %s --url URL --unset header,secret", alias),
+		}
+	default:
+		err = &closedDoor{
+			"it refuses the connection: " + clean(string(shown.hiddenIn([]byte(r.Answer.Message)))),
+			fmt.Sprintf("check its token and its path: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN' --url URL", alias),
+		}
+	}
+	s.failed(reason(err))
+	return &notSentError{err}
+}
+
+// send puts m into the outbox: what many calls send at the same time leaves in one write.
+func (l *pipeLink) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
+	if err := l.pipe.Send(ctx, m); err != nil {
+		return &notSentError{err}
+	}
+	return nil
+}
+
+// hold draws what a long message takes from the budget, and gives it back.
+func (l *pipeLink) hold(n int) error {
+	if n < 0 {
+		l.meter.giveBack()
+		return nil
+	}
+	return l.meter.draw(l.living, int64(n))
+}
+
+// deliver hands the channel what one read has brought.
+func (l *pipeLink) deliver(block [][]byte) {
+	<-l.opened // a request of the server may be answered at once
+	up, heard := l.ch.up, false
+	for _, data := range block {
+		err := l.ch.take(bytes.Clone(data))
+		if err == nil {
+			l.garbage, heard = 0, true
+			continue
+		}
+		up.metrics.garbage()
+		up.complain("upstream sent something that is not a message", "error", clean(err.Error()))
+		if l.garbage++; l.garbage >= maxGarbage {
+			l.stop(errBabble)
+			return
+		}
+	}
+	if heard {
+		l.ch.at.lives()
+	}
+}
+
+// run waits for the end of the connection, or for somebody to want it.
+func (l *pipeLink) run() {
+	var cause error
+	select {
+	case <-l.pipe.Done():
+		cause = l.pipe.Err()
+		l.ch.up.log.Debug("connection ended", "error", cause)
+	case <-l.living.Done():
+		if context.Cause(l.living) == errBabble {
+			cause = errBabble
+		}
+		_ = l.pipe.Close(cause) // first: nothing is delivered to a channel that has ended
+	}
+	l.ch.at.pipes.Add(-1)
+	l.ch.end(cause)
+	l.stop(nil)
+	_ = l.pipe.Close(misdeed(cause))
+	l.meter.giveBack()
+}
+
+// misdeed is what the server did that made this end close the connection; nil if err says no such thing.
+func misdeed(err error) error {
+	for _, known := range []error{pipe.ErrTooLarge, pipe.ErrBinary, pipe.ErrStalled, pipe.ErrNotReading, errBabble} {
+		if errors.Is(err, known) {
+			return known
+		}
+	}
+	return nil
+}
+
+// discoverOverPipe asks for server/discover on a connection of its own: there are servers that close one whose first
+// message is not initialize, or leave that message unanswered. The error is errNoAnswer then.
+func (s *site) discoverOverPipe(ctx context.Context, version mcp.Version, limit time.Duration) ([]byte, error) {
+	ch, err := s.openPipe(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	defer ch.close()
+	p := &path{up: s.up, state: &state{at: s, version: version, channel: ch}}
+	result, err := p.discover(ctx, limit)
+	if unanswered(err) && ctx.Err() == nil {
+		return nil, errNoAnswer
+	}
+	return result, err
+}
+
+// unanswered reports whether a greeting over a pipe has met the end of its connection, or of its time.
+func unanswered(err error) bool {
+	_, unsent := errors.AsType[*notSentError](err)
+	return unsent || errors.Is(err, errChannelBroken) || fault.Of(err) == fault.Timeout
+}
+
+// handshakePipe opens a connection, and greets the server in the caller's era if it speaks that.
+func (up *upstream) handshakePipe(ctx context.Context, c *Caller, at *site) (*state, error) {
+	ch, err := at.openPipe(ctx, up.sharedWith(c))
+	if err != nil {
+		return nil, err
+	}
+	e, greet := up.era.Load().spokenBy(c), up.initialize
+	if e != nil && e.modern {
+		greet = up.discover
+	}
+	st, err := greet(ctx, c, at, ch)
+	if err == nil {
+		if e == nil {
+			up.learn(&era{connected: true, found: time.Now()})
+		}
+		return st, nil
+	}
+	ch.close()
+	if unanswered(err) && ctx.Err() == nil {
+		at.failed(errMute.Error())
+		return nil, &notSentError{errMute} // of what the caller wants
+	}
+	return nil, err
+}
