@@ -39,11 +39,16 @@ func runNative(ctx context.Context, args []string) error {
 	flags := flag.NewFlagSet("bench native", flag.ContinueOnError)
 	var n native
 	flags.BoolVar(&n.sse, "sse", false, "answer calls by an event stream")
+	lines := flags.Bool("lines", false, "speak TCP, a message on each line, instead of HTTP")
 	tools := flags.Int("tools", 1, "how many there are")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	n.list = listResult(*tools)
+	serve := n.serve
+	if *lines {
+		serve = n.serveLines
+	}
 	l, err := net.Listen("tcp", flags.Arg(0))
 	if err != nil {
 		return err
@@ -62,7 +67,7 @@ func runNative(ctx context.Context, args []string) error {
 			defer nc.Close()
 			stop := context.AfterFunc(ctx, func() { nc.Close() })
 			defer stop()
-			_ = n.serve(nc) // a connection that ends is no news
+			_ = serve(nc) // a connection that ends is no news
 		})
 	}
 	conns.Wait()

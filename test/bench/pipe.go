@@ -21,6 +21,7 @@ var pipes = []benchmark{
 	{"pipe-notify", func(ctx context.Context, o options) error { return benchPipes(ctx, o, "notify") }},
 	{"pipe-ping", func(ctx context.Context, o options) error { return benchPipes(ctx, o, "ping") }},
 	{"pipe-call", func(ctx context.Context, o options) error { return benchPipes(ctx, o, "call", "call-modern") }},
+	{"pipe-upstream", benchPipeUpstream},
 }
 
 // A pipeSetting is how the node of a run is set up, and reached.
