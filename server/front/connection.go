@@ -177,11 +177,11 @@ func (c *connection) unanswered(why *fault.Error) (list []*mcp.Message) {
 func unreadable(err error) error {
 	switch {
 	case errors.Is(err, pipe.ErrTooLarge):
-		return fault.New(fault.TooLarge, "%w of %d bytes", err, MaxBody).WithHint("send a smaller message; put large content into a resource")
+		return fault.New(fault.TooLarge, "a message is larger than the limit of %d bytes: %w", MaxBody, err).WithHint("send a smaller message; put large content into a resource")
 	case errors.Is(err, pipe.ErrStalled):
-		return fault.New(fault.Invalid, "%w", err).WithHint("a message must be complete within %v; over TCP it ends with a line feed", bodyTimeout)
+		return fault.New(fault.Invalid, "%v", err).WithHint("a message must be complete within %v; over TCP it ends with a line feed", bodyTimeout)
 	case errors.Is(err, pipe.ErrBinary):
-		return fault.New(fault.UnsupportedFormat, "%w", err).WithHint("send each message as one text frame")
+		return fault.New(fault.UnsupportedFormat, "a binary frame arrived: %w", err).WithHint("send each message as one text frame")
 	}
 	return err
 }

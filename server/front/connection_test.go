@@ -105,10 +105,10 @@ func (c *terminal) ends(parts ...string) {
 
 func TestAFirstLineThatAdmitsNobodyIsToldWhy(t *testing.T) {
 	for first, want := range map[string]string{
-		"GET /mcp HTTP/1.1\r":                 "is this a client of HTTP",
-		asking(4, mcp.Initialize):             `"id":4,"error":{"code":-32600,"message":"the first line does not say who calls; begin with`,
-		firstLine("wrong", ""):                "the token is not known; get another",
-		firstLine(goodToken, "/sse"):          "there is nothing at /sse",
+		"GET /mcp HTTP/1.1\r":                  "is this a client of HTTP",
+		asking(4, mcp.Initialize):              `"id":4,"error":{"code":-32600,"message":"the first line does not say who calls; begin with`,
+		firstLine("wrong", ""):                 "the token is not known; get another",
+		firstLine(goodToken, "/sse"):           "there is nothing at /sse",
 		strings.Repeat("x", 2*pipe.MaxOpening): "the first line has more than 32768 bytes",
 	} {
 		atDesk(t, func(t *testing.T, d *desk) {

@@ -259,8 +259,8 @@ func many() int {
 	return 100_000
 }
 
-// contract is what holds for every transport.
-var contract = map[string]func(*testing.T, *script, *station, func() *remote){
+// promises are what holds for every transport.
+var promises = map[string]func(*testing.T, *script, *station, func() *remote){
 	"order": func(t *testing.T, s *script, _ *station, open func() *remote) {
 		r, n := open(), many()
 		for i := range n {
@@ -326,7 +326,7 @@ func TestEveryTransportKeepsTheContract(t *testing.T) {
 	before := runtime.NumGoroutine()
 	t.Run("by", func(t *testing.T) {
 		for _, transport := range []string{"tcp", "tls", "websocket", "sse", "http", "stdio"} {
-			for name, test := range contract {
+			for name, test := range promises {
 				t.Run(transport+"/"+name, func(t *testing.T) {
 					t.Parallel()
 					s := newScript(t)

@@ -63,7 +63,7 @@ func (v *visit) upgrade() error {
 	defer c.release()
 	wire, err := pipe.Upgrade(v.w, v.r, c.limits())
 	if err != nil {
-		v.status, v.err = http.StatusBadRequest, fault.New(fault.Invalid, "%w", err)
+		v.status, v.err = http.StatusBadRequest, fault.New(fault.Invalid, "%v", err)
 		return nil
 	}
 	v.status = http.StatusOK

@@ -1,0 +1,284 @@
+package e2e
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/pipe"
+)
+
+const legacyEra, modernEra = "2025-11-25", "2026-07-28"
+
+// startWithTransports starts n nodes that take every transport, and gives their TCP addresses.
+func startWithTransports(t *testing.T, n int) (*Cluster, []string) {
+	t.Helper()
+	c, addrs := NewCluster(t, "e2e", n), freePorts(t, n)
+	for i, addr := range addrs {
+		c.settings = []string{"mcp.sse=true", "listen.tcp.addr=" + addr}
+		c.Start(i)
+	}
+	for i := range addrs {
+		c.Ready(i)
+	}
+	return c, addrs
+}
+
+// must runs a command of the cluster that has to succeed.
+func (c *Cluster) must(args ...string) string {
+	c.t.Helper()
+	out, talk, code := c.Run(args...)
+	if code != 0 {
+		c.t.Fatalf("mcpraft %s: %d\n%s%s", strings.Join(args, " "), code, out, talk)
+	}
+	return strings.TrimSpace(out)
+}
+
+// stdio is mcpraft stdio for a server of the cluster.
+func (c *Cluster) stdio(server string, more ...string) []string {
+	return append([]string{"stdio", "--addr", c.nodes[0].admin, "--token", c.token, "--server", server}, more...)
+}
+
+// transportTo is how the official Go client reaches a server: by itself where it has the transport, with its own
+// framing of stdio over TCP, and through mcpraft stdio over WebSocket.
+func (c *Cluster) transportTo(t *testing.T, by, tcp, anyNode, server string) mcp.Transport {
+	t.Helper()
+	command := func(more ...string) mcp.Transport {
+		cmd := exec.Command(binary, c.stdio(server, more...)...)
+		cmd.Env = environment(c.dir)
+		return &mcp.CommandTransport{Command: cmd}
+	}
+	switch by {
+	case "streamable-http":
+		return &mcp.StreamableClientTransport{Endpoint: anyNode + "/servers/" + server + "/mcp", HTTPClient: bearerClient(c.token)}
+	case "sse":
+		return &mcp.SSEClientTransport{Endpoint: anyNode + "/servers/" + server + "/sse", HTTPClient: bearerClient(c.token)}
+	case "stdio":
+		return command()
+	case "websocket":
+		return command("--via", "ws://"+c.nodes[1].mcp)
+	}
+	nc, err := net.Dial("tcp", tcp)
+	if err != nil {
+		t.Fatal(err)
+	}
+	fmt.Fprintf(nc, "%s\n", pipe.Opening{ID: "0", Token: c.token, Endpoint: "/servers/" + server + "/mcp"}.Message().Bytes())
+	for b := []byte{0}; b[0] != '\n'; { // nothing behind the answer may be read
+		if _, err := io.ReadFull(nc, b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return &mcp.IOTransport{Reader: nc, Writer: nc}
+}
+
+// A showcase is an official server of one era that does each thing which a transport has to carry.
+type showcase struct {
+	url     string
+	waiting sync.Map // keys of calls that have not been cancelled
+}
+
+func startShowcase(t *testing.T, era string) *showcase {
+	s, server := new(showcase), mcp.NewServer(&mcp.Implementation{Name: era, Version: "1"}, nil)
+	said := func(text string) (*mcp.CallToolResult, error) {
+		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: text}}}, nil
+	}
+	add := func(name string, h mcp.ToolHandler) {
+		server.AddTool(&mcp.Tool{Name: name, InputSchema: json.RawMessage(`{"type":"object"}`)}, h)
+	}
+	echo := func(_ context.Context, r *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+		return said(string(r.Params.Arguments))
+	}
+	add("echo", echo)
+	add("progress", func(ctx context.Context, r *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+		_ = r.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ProgressToken: r.Params.GetProgressToken(), Progress: 1})
+		return said("done")
+	})
+	add("ask", func(_ context.Context, r *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+		if answer, ok := r.Params.InputResponses["sure"].(*mcp.ElicitResult); ok {
+			return said(answer.Action)
+		}
+		if declared := r.ClientCapabilities(); declared == nil || declared.Elicitation == nil {
+			return said("nobody can be asked")
+		}
+		return &mcp.CallToolResult{InputRequests: mcp.InputRequestMap{"sure": &mcp.ElicitParams{
+			Mode: "form", Message: "Sure?", RequestedSchema: json.RawMessage(`{"type":"object","properties":{"ok":{"type":"boolean"}}}`),
+		}}}, nil
+	})
+	add("wait", func(ctx context.Context, r *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+		s.waiting.Store(string(r.Params.Arguments), true)
+		defer s.waiting.Delete(string(r.Params.Arguments))
+		select {
+		case <-ctx.Done():
+		case <-t.Context().Done():
+		}
+		return said("late")
+	})
+	var grown atomic.Int64
+	add("grow", func(context.Context, *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
+		add(fmt.Sprint("new-", grown.Add(1)), echo)
+		return said("grown")
+	})
+	options := &mcp.StreamableHTTPOptions{Stateless: era == modernEra, PropagateRequestCancellation: true}
+	handler := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, options)
+	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if era == modernEra && r.Header.Get("Mcp-Protocol-Version") != modernEra { // the SDK would serve both
+			w.Header().Set("Content-Type", "application/json")
+			w.WriteHeader(http.StatusBadRequest)
+			fmt.Fprint(w, `{"jsonrpc":"2.0","error":{"code":-32022,"message":"unsupported protocol version","data":{"supported":["2026-07-28"]}}}`)
+			return
+		}
+		handler.ServeHTTP(w, r)
+	}))
+	t.Cleanup(func() {
+		web.CloseClientConnections()
+		web.Close()
+	})
+	s.url = web.URL
+	return s
+}
+
+// TestEveryTransportCarriesEverything is the table: each transport, each era of client and of server, each kind of
+// message. Over HTTP and HTTP+SSE each request goes to the next node.
+func TestEveryTransportCarriesEverything(t *testing.T) {
+	t.Parallel()
+	servers := map[string]*showcase{"old": startShowcase(t, legacyEra), "new": startShowcase(t, modernEra)}
+	c, tcp := startWithTransports(t, 3)
+	for alias, s := range servers {
+		c.must("upstreams", "add", alias, s.url)
+	}
+	c.Listed(2)
+	anyNode := startBalancer(t, "", c.mcp()...).URL
+	for _, by := range []string{"streamable-http", "stdio", "tcp", "websocket", "sse"} {
+		for _, era := range []string{legacyEra, modernEra} {
+			for alias, s := range servers {
+				t.Run(by+"/"+era+"/"+alias, func(t *testing.T) {
+					carriesEverything(t, c.transportTo(t, by, tcp[2], anyNode, alias), era, s, alias == "new")
+				})
+			}
+		}
+	}
+	for _, by := range []string{"streamable-http", "tcp", "websocket", "sse"} {
+		if listed := c.must("sessions", "ls", "--all"); !strings.Contains(listed+"\n", " "+by+"\n") {
+			t.Errorf("no session came by %s:\n%s", by, listed)
+		}
+	}
+	eventually(t, "sessions end with their connections", func() bool {
+		var live adminapi.Page[adminapi.Session]
+		c.RunJSON(&live, "sessions", "ls")
+		return !slices.ContainsFunc(live.Items, func(s adminapi.Session) bool { return s.Transport != "shared" })
+	})
+}
+
+func carriesEverything(t *testing.T, transport mcp.Transport, era string, s *showcase, modernServer bool) {
+	var progress, changes atomic.Int64
+	client := mcp.NewClient(&mcp.Implementation{Name: "table", Version: "1"}, &mcp.ClientOptions{
+		ElicitationHandler: func(context.Context, *mcp.ElicitRequest) (*mcp.ElicitResult, error) {
+			return &mcp.ElicitResult{Action: "accept", Content: map[string]any{"ok": true}}, nil
+		},
+		ProgressNotificationHandler: func(context.Context, *mcp.ProgressNotificationClientRequest) { progress.Add(1) },
+		ToolListChangedHandler:      func(context.Context, *mcp.ToolListChangedRequest) { changes.Add(1) },
+	})
+	session, err := client.Connect(t.Context(), transport, &mcp.ClientSessionOptions{ProtocolVersion: era})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer session.Close()
+	g := &goClient{ClientSession: session}
+	key := fmt.Sprintf(`{"key":%q}`, t.Name())
+	call := func(ctx context.Context, tool string) (string, error) {
+		return g.tool(ctx, tool, map[string]any{"key": t.Name()})
+	}
+	wants := func(tool, want string) {
+		t.Helper()
+		if said, err := call(t.Context(), tool); said != want || err != nil {
+			t.Errorf("%s: %q, %v; want %q", tool, said, err, want)
+		}
+	}
+	wants("echo", key)
+	wants("progress", "done")
+	eventually(t, "progress is heard", func() bool { return progress.Load() == 1 })
+
+	// A modern client opens a session at a legacy server. The other way round questions do not cross the eras.
+	if modern := session.InitializeResult().ProtocolVersion == modernEra; modern != (era == modernEra && modernServer) {
+		t.Errorf("the revision is %s", session.InitializeResult().ProtocolVersion)
+	} else if modern == modernServer {
+		wants("ask", "accept")
+	} else {
+		wants("ask", "nobody can be asked")
+	}
+
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error)
+	go func() {
+		_, err := call(ctx, "wait")
+		ended <- err
+	}()
+	runs := func() bool { _, ok := s.waiting.Load(key); return ok }
+	eventually(t, "the call runs", runs)
+	if cancel(); !errors.Is(<-ended, context.Canceled) {
+		t.Error("the call was not cancelled")
+	}
+	eventually(t, "the server hears of the cancellation", func() bool { return !runs() })
+
+	changes.Store(0)
+	eventually(t, "a changed list is heard of", func() bool {
+		wants("grow", "grown")
+		return changes.Load() > 0
+	})
+}
+
+// TestTheOfficialTypeScriptClientSpeaksWebSocketAndSSE has the only client in the field that knows both.
+func TestTheOfficialTypeScriptClientSpeaksWebSocketAndSSE(t *testing.T) {
+	t.Parallel()
+	c, _ := startWithTransports(t, 3)
+	c.must("upstreams", "add", "demo", startCounted(t).URL+"/mcp")
+	c.Listed(1)
+	for _, url := range []string{"ws://" + c.nodes[1].mcp + "/mcp", startBalancer(t, "", c.mcp()...).URL + "/sse"} {
+		output, code := node(t, t.TempDir(), nil, peerFile(t, "transports.mjs"), url, c.token)
+		if want := "call 5\nprogress 2\nquestion the user said yes\ncancelled\nlist changed\n"; code != 0 || output != want {
+			t.Errorf("%s: exit %d\n%s", url, code, output)
+		}
+	}
+}
+
+// TestConformanceThroughTheBridge runs the cells of the legacy era through mcpraft stdio, over HTTP and over TCP.
+// The suite speaks HTTP only: a node of another cluster starts a bridge for each of its sessions.
+func TestConformanceThroughTheBridge(t *testing.T) {
+	t.Parallel()
+	c, tcp := startWithTransports(t, 1)
+	c.must("upstreams", "add", "everything", startEverything(t, false))
+	c.Listed(1)
+	outer, ways := NewCluster(t, "outer", 1), map[string][]string{"http": nil, "tcp": {"--via", "tcp://" + tcp[0]}}
+	var commands strings.Builder
+	for way, flags := range ways {
+		args, _ := json.Marshal(c.stdio("everything", flags...))
+		fmt.Fprintf(&commands, "%s: {command: %s, args: %s}\n", way, binary, args)
+	}
+	outer.commands(commands.String())
+	outer.StartAll()
+	front := startBalancer(t, outer.token, outer.mcp()...)
+	for way := range ways {
+		outer.addCommand(way, "--isolation", "per_session", "--pool-size", "128")
+		for _, cell := range stdioCells {
+			cell.upstream = way
+			if output, code := cell.run(t, front.URL); code != 0 {
+				t.Errorf("%s over %s: the suite ends with %d\n%s", cell.name, way, code, summary(output))
+			}
+		}
+		outer.must("upstreams", "disable", way) // the suite leaves its sessions open
+	}
+}
