@@ -1,7 +1,7 @@
-// Package front is the MCP port over net/http: streamable HTTP of every
-// revision, over HTTP/1.1, HTTP/2 and TLS, in front of an exchange.Handler. It is
-// a carrier: it knows HTTP and the shape of an envelope, and nothing of what a
-// message means.
+// Package front is where MCP clients come in, in front of an exchange.Handler:
+// Streamable HTTP of every revision, over HTTP/1.1, HTTP/2 and TLS, and connections
+// of TCP, WebSocket and HTTP+SSE. It is a carrier: it knows transports and the shape
+// of an envelope, and nothing of what a message means.
 //
 // # Endpoints
 //
@@ -36,6 +36,13 @@
 //
 // An error of an MCP endpoint is a JSON-RPC error, with the id of the message if
 // there is one; elsewhere it has the shape of the admin API's.
+//
+// # Connections
+//
+// WebSocket (websocket.go) and HTTP+SSE (events.go) begin as requests, and pass steps 1 to 6;
+// over TCP (tcp.go) the first line takes their place. From there on all three are a
+// connection (connection.go), whose messages are read by the block (block.go). Those that
+// have to wait are calls (call.go), with the places and limits of step 7.
 //
 // # What became of it
 //

@@ -22,6 +22,7 @@ var pipes = []benchmark{
 	{"pipe-ping", func(ctx context.Context, o options) error { return benchPipes(ctx, o, "ping") }},
 	{"pipe-call", func(ctx context.Context, o options) error { return benchPipes(ctx, o, "call", "call-modern") }},
 	{"pipe-upstream", benchPipeUpstream},
+	{"pipe-nuisance", benchNuisance},
 }
 
 // A pipeSetting is how the node of a run is set up, and reached.

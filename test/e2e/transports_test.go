@@ -92,7 +92,7 @@ type showcase struct {
 }
 
 func startShowcase(t *testing.T, era string) *showcase {
-	s, server := new(showcase), mcp.NewServer(&mcp.Implementation{Name: era, Version: "1"}, nil)
+	s, server := new(showcase), mcp.NewServer(&mcp.Implementation{Name: era, Version: "1"}, &mcp.ServerOptions{SupportedProtocolVersions: []string{era}})
 	said := func(text string) (*mcp.CallToolResult, error) {
 		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: text}}}, nil
 	}
@@ -133,16 +133,7 @@ func startShowcase(t *testing.T, era string) *showcase {
 		return said("grown")
 	})
 	options := &mcp.StreamableHTTPOptions{Stateless: era == modernEra, PropagateRequestCancellation: true}
-	handler := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, options)
-	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if era == modernEra && r.Header.Get("Mcp-Protocol-Version") != modernEra { // the SDK would serve both
-			w.Header().Set("Content-Type", "application/json")
-			w.WriteHeader(http.StatusBadRequest)
-			fmt.Fprint(w, `{"jsonrpc":"2.0","error":{"code":-32022,"message":"unsupported protocol version","data":{"supported":["2026-07-28"]}}}`)
-			return
-		}
-		handler.ServeHTTP(w, r)
-	}))
+	web := httptest.NewServer(mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, options))
 	t.Cleanup(func() {
 		web.CloseClientConnections()
 		web.Close()
@@ -179,7 +170,7 @@ func TestEveryTransportCarriesEverything(t *testing.T) {
 	eventually(t, "sessions end with their connections", func() bool {
 		var live adminapi.Page[adminapi.Session]
 		c.RunJSON(&live, "sessions", "ls")
-		return !slices.ContainsFunc(live.Items, func(s adminapi.Session) bool { return s.Transport != "shared" })
+		return !slices.ContainsFunc(live.Items, func(s adminapi.Session) bool { return s.Endpoint != "" && s.Transport != "shared" })
 	})
 }
 
@@ -280,5 +271,23 @@ func TestConformanceThroughTheBridge(t *testing.T) {
 			}
 		}
 		outer.must("upstreams", "disable", way) // the suite leaves its sessions open
+	}
+}
+
+// TestDevSaysHowToCallOverTCP runs the lines of its banner, and a WebSocket through the port that stays when nodes die.
+func TestDevSaysHowToCallOverTCP(t *testing.T) {
+	t.Parallel()
+	home := t.TempDir()
+	dev := start(t, "dev", home, "dev", "--nodes", "3", "--ephemeral")
+	dev.Says("Over TCP", "exec 3>&-")
+	_, lines, _ := strings.Cut(dev.output.String(), "with nothing but bash:\n")
+	lines, _, _ = strings.Cut(lines, "\n\n")
+	via := "ws" + strings.TrimPrefix(front.FindStringSubmatch(dev.output.String())[1], "http")
+	for _, script := range []string{lines, fmt.Sprintf("echo '%s' | %s stdio --via %s", `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"demo__add","arguments":{"a":2,"b":3},`+modernParams+`}}`, binary, via)} {
+		cmd := exec.CommandContext(t.Context(), "bash", "-c", script)
+		cmd.Dir, cmd.Env = home, environment(home)
+		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), `"structuredContent":{"sum":5}`) {
+			t.Errorf("%s\n%s(%v)", script, out, err)
+		}
 	}
 }

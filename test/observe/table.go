@@ -35,6 +35,7 @@ var Questions = []Question{
 	{"Who calls?", []Panel{
 		{"Messages, by method", "mps", `sum by (method) (rate(mcpraft_mcp_messages_total{}[$__rate_interval])) > 0`, 0},
 		{"What became of them", "mps", `sum by (result) (rate(mcpraft_mcp_messages_total{}[$__rate_interval]))`, 0},
+		{"Messages in and out, by transport", "mps", `sum by (transport, direction) (rate(mcpraft_transport_messages_total{}[$__rate_interval])) > 0`, 0},
 		{"Live sessions", "short", `max by (cluster) (mcpraft_sessions{})`, 0},
 		{"Credentials", "reqps", `sum by (method, result) (rate(mcpraft_auth_total{}[$__rate_interval]))`, 0},
 		{"Refused: no role allows it", "reqps", `sum by (permission) (rate(mcpraft_access_not_allowed_total{result="refused"}[$__rate_interval]))`, 0},
