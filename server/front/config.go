@@ -23,7 +23,7 @@ const (
 	maxSubscription = 64 << 10 // bytes of a subscriptions/listen, which stays in memory as long as it lasts
 
 	DefaultRequests            = 8192    // POST and DELETE at once
-	DefaultStreams             = 100_000 // GET streams and subscriptions at once
+	DefaultStreams             = 120_000 // GET streams, subscriptions and connections at once
 	DefaultStreamsPerPrincipal = 1024    // of those, by one principal
 
 	bytesPerPrincipal = 256 << 20 // of the bodies of one principal's requests; half of what a node has for messages

@@ -93,7 +93,7 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.conns, "conns", 12, "connections of the load, spread over the nodes")
 	flags.StringVar(&o.binary, "mcpraft", "bin/mcpraft", "the binary to measure")
 	flags.IntVar(&o.pipes, "pipes", 8, "pipe-…: connections")
-	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed")
+	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams")
 	flags.IntVar(&o.kills, "kills", 30, "failover: how often the leader is killed")
 	flags.StringVar(&o.before, "before", "", "numbers, traces: a binary without them, to compare with; traces: left out if it is empty")
 	flags.StringVar(&o.vmcp, "vmcp", "", "tools-call: the vmcp of ToolHive; empty: found in PATH, or left out")

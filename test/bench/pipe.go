@@ -23,6 +23,7 @@ var pipes = []benchmark{
 	{"pipe-call", func(ctx context.Context, o options) error { return benchPipes(ctx, o, "call", "call-modern") }},
 	{"pipe-upstream", benchPipeUpstream},
 	{"pipe-nuisance", benchNuisance},
+	{"fan-out", benchFanOut},
 }
 
 // A pipeSetting is how the node of a run is set up, and reached.
