@@ -2,6 +2,7 @@ package router
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/supervise"
@@ -109,22 +110,27 @@ func (f *feed) takes(n *notice) bool {
 	return true
 }
 
+var batches = sync.Pool{New: func() any { return new([]delivery) }}
+
 // flush sends the changes that wait.
 func (f *feed) flush() {
-	if batch := f.collect(); len(batch) > 0 {
-		f.send(batch)
+	batch := batches.Get().(*[]delivery)
+	if *batch = f.collect((*batch)[:0]); len(*batch) > 0 {
+		f.send(*batch)
 	}
+	clear(*batch)
+	batches.Put(batch)
 }
 
-func (f *feed) collect() []delivery {
+func (f *feed) collect(batch []delivery) []delivery {
 	j := f.t.judge()
 	f.t.mu.Lock()
 	defer f.t.mu.Unlock()
-	batch := make([]delivery, 0, len(f.filled))
 	for _, s := range f.filled {
 		batch = s.changes(batch, &j)
 	}
-	f.filled, f.bytes, f.counted = nil, 0, nil
+	clear(f.filled)
+	f.filled, f.bytes, f.counted = f.filled[:0], 0, nil
 	return batch
 }
 
@@ -154,7 +160,10 @@ func (f *feed) sort() (batch []delivery, turned, ended []*subscription) {
 		if s.stopped && s.err != nil { // its client is there, and hears what came before the end
 			batch = s.changes(batch, &j)
 		}
-		drain(&s.outbox.others, func(n *notice) { batch = append(batch, delivery{s, n}) })
+		for _, n := range s.outbox.others {
+			batch = append(batch, delivery{s, n})
+		}
+		s.outbox.others = nil
 		switch {
 		case s.stopped:
 			s.started, s.outbox = false, outbox{}

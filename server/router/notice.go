@@ -1,6 +1,7 @@
 package router
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -110,6 +111,7 @@ func (n *notice) appendFor(out []byte, id mcp.ID) []byte {
 		}
 		n.head, n.tail = one[:at], one[at+1:]
 	})
+	out = slices.Grow(out, len(n.head)+len(id)+len(n.tail)+1)
 	return append(append(append(out, n.head...), id...), n.tail...)
 }
 

@@ -15,8 +15,9 @@ const maxWaiting = 1024
 // An outbox holds what a subscription has yet to tell its client: each change once, however often
 // it happened. Its size depends on what was subscribed to and on nothing that an upstream does.
 type outbox struct {
-	changes []*notice // lists first, each sort by name
-	others  []*notice // as they came
+	changes []*notice  // lists first, each sort by name
+	one     [1]*notice // their memory while there is one at most: the usual case costs no second miss of the cache
+	others  []*notice  // as they came
 }
 
 // find is where a change of the same thing as n is, or belongs.
@@ -39,20 +40,11 @@ func (o *outbox) fits(n *notice) bool { return len(o.changes) < maxWaiting || o.
 // deleted outlasts that it was updated.
 func (o *outbox) put(n *notice) {
 	switch at, there := o.find(n); {
+	case len(o.changes) == 0:
+		o.changes = append(o.one[:0], n)
 	case !there:
 		o.changes = slices.Insert(o.changes, at, n)
 	case o.changes[at].event == record.EventUpdate || n.event != record.EventUpdate:
 		o.changes[at] = n
-	}
-}
-
-// drain calls f with each notice of a list, which is then empty. A short one keeps its memory.
-func drain(list *[]*notice, f func(*notice)) {
-	for _, n := range *list {
-		f(n)
-	}
-	clear(*list)
-	if *list = (*list)[:0]; cap(*list) > 4 {
-		*list = nil
 	}
 }

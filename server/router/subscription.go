@@ -26,27 +26,29 @@ var errBroken = fault.New(fault.Internal, "this node can no longer serve the sub
 type subscription struct {
 	t      *table
 	e      endpoint
-	joined bool   // as e is
 	lists  filter // those whose changes are told
-	id     mcp.ID // of the subscriptions/listen, which every message names; "" in a session
 	client client
 
 	// Of who looks after it.
 	view   *catalog.View // what its client saw at the last look, if it is joined
 	places []*place
 
+	// What follows lies together, because each change needs it of each subscription.
+	id     mcp.ID // of the subscriptions/listen, which every message names; "" in a session
+	joined bool   // as e is
+
 	// The table's lock guards these.
+	relied  bool // its client takes it that it hears of everything from now on
+	started bool // its feed looks after it
+	turned  bool // it is to be looked at again
+	stopped bool // it is to end
+	filled  bool // it is in that list of its feed
+	stirred bool // likewise
 	feed    *feed
-	outbox  outbox
-	relied  bool  // its client takes it that it hears of everything from now on
-	started bool  // its feed looks after it
-	turned  bool  // it is to be looked at again
-	stopped bool  // it is to end
-	err     error // why; nil: in order, or nobody is there to be told
-	filled  bool  // it is in that list of its feed
-	stirred bool  // likewise
 	rules   *access.Policy
 	sight   door.Sight // by those
+	outbox  outbox
+	err     error // why it is to end; nil: in order, or nobody is there to be told
 }
 
 // A client is that of a subscription. Only who looks after that calls refresh and ended.
@@ -247,11 +249,12 @@ func (s *subscription) stir() {
 // changes moves those that wait to a batch, if the client may still hear of them.
 func (s *subscription) changes(batch []delivery, j *judge) []delivery {
 	s.filled = false
-	drain(&s.outbox.changes, func(n *notice) {
+	for _, n := range s.outbox.changes {
 		if j.allows(s, n) {
 			batch = append(batch, delivery{s, n})
 		}
-	})
+	}
+	s.outbox.changes, s.outbox.one[0] = nil, nil
 	return batch
 }
 
