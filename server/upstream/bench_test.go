@@ -1,10 +1,13 @@
 package upstream_test
 
 import (
+	"bufio"
 	"bytes"
 	"io"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"sync"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -86,4 +89,58 @@ func BenchmarkPlain(b *testing.B) {
 			res.Body.Close()
 		}
 	})
+}
+
+// BenchmarkCallOverTCP is a tools/call among many at once on one connection, server included.
+func BenchmarkCallOverTCP(b *testing.B) {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		b.Fatal(err)
+	}
+	var running sync.WaitGroup
+	b.Cleanup(func() { ln.Close(); running.Wait() })
+	running.Go(func() {
+		for nc, err := ln.Accept(); err == nil; nc, err = ln.Accept() {
+			running.Go(func() { answerLines(nc) })
+		}
+	})
+	rec := record.Upstream{Alias: "up", Transport: record.TransportTCP, URL: "tcp://" + ln.Addr().String(), Revision: 1}
+	ups := upstream.New(upstream.Config{AllowPrivate: true, Lookup: func(string) (record.Upstream, error) { return rec, nil }})
+	running.Go(func() { _ = ups.Run(b.Context()) })
+	m, err := mcp.Parse(benchCall, mcp.Inbound)
+	if err != nil {
+		b.Fatal(err)
+	}
+	asked := modernUser("alice")
+	asked.Capabilities = []byte(`{"roots":{},"elicitation":{"form":{}}}`)
+	for name, c := range map[string]upstream.Caller{"legacy": user("a"), "modern": asked} {
+		b.Run(name, func(b *testing.B) {
+			b.ReportAllocs()
+			b.SetParallelism(128)
+			b.RunParallel(func(pb *testing.PB) {
+				for pb.Next() {
+					if _, err := ups.Call(b.Context(), "up", c, m, nil); err != nil {
+						b.Error(err)
+					}
+				}
+			})
+		})
+	}
+}
+
+func answerLines(nc net.Conn) {
+	defer nc.Close()
+	r, w := bufio.NewReader(nc), bufio.NewWriter(nc)
+	for line, err := r.ReadBytes('\n'); err == nil; line, err = r.ReadBytes('\n') {
+		if m, err := mcp.Parse(line, mcp.Inbound); err == nil && m.Kind() == mcp.KindRequest {
+			result := benchResult
+			if m.Method() == mcp.Initialize {
+				result = []byte(`{"protocolVersion":"2025-11-25"}`)
+			}
+			w.Write(append(mcp.Answer(m.ID(), result).Bytes(), '\n'))
+		}
+		if r.Buffered() == 0 {
+			w.Flush()
+		}
+	}
 }

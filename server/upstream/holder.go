@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -69,11 +70,12 @@ func (cs *children) disconnectLost() {
 	}
 }
 
-// seeConnections gives up a claim on the connections to an upstream that has none any more. One of transport http
-// keeps it: another node may have found that it speaks HTTP+SSE.
+// seeConnections gives up a claim on the connections to an upstream that has none any more. A new one is kept for a
+// while: another node may have found out before this one that the upstream speaks HTTP+SSE.
 func (cs *children) seeConnections(ctx context.Context, alias string, claim record.Claim) {
 	up, err := cs.ups.find(alias)
-	if err == nil && up.stdio() || fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Unavailable {
+	gone := fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Unavailable
+	if gone || err == nil && !up.dialled() && (up.stdio() || time.Since(claim.Acquired.Time()) > unusedAfter) {
 		cs.release(ctx, claim)
 	}
 }

@@ -179,7 +179,7 @@ func (v *visitor) doAll(t *testing.T) {
 	}
 	eventually(t, "three steps of progress", func() bool { return v.steps.Load() == steps+3 })
 
-	if v.server.only == "" || v.server.only == v.InitializeResult().ProtocolVersion { // questions do not cross the eras
+	if v.server.only == "" || v.server.only == v.InitializeResult().ProtocolVersion { // questions do not cross the eras; a legacy server makes this client a legacy one
 		if text, err := v.tool(t.Context(), "confirm", map[string]any{"question": "Sure?"}); err != nil || text != "the user said yes" {
 			t.Errorf("a call that asks: %q, %v", text, err)
 		}
@@ -256,6 +256,35 @@ func TestServersOverTCPAndWebSocketServeClientsOfBothEras(t *testing.T) {
 	}
 	if c.holder(servers[0].alias) == victim {
 		t.Errorf("%s is still held by the node that was killed", servers[0].alias)
+	}
+}
+
+// TestAHolderThatIsStoppedAnswersItsCallsAndHandsOver has a call of another node run while the holder is stopped in
+// order.
+func TestAHolderThatIsStoppedAnswersItsCallsAndHandsOver(t *testing.T) {
+	t.Parallel()
+	c := NewCluster(t, "e2e", 3)
+	c.settings = []string{"shutdown.drain=30s"}
+	s := c.startConnected("tcp", "")
+	c.StartAll()
+	if out, talk, code := c.Run("upstreams", "add", s.alias, s.url, "--wait", "1m"); code != 0 {
+		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
+	}
+	holder := c.holder(s.alias)
+	v := c.visit(s, (holder+1)%len(c.nodes), legacyRevision)
+	answered := make(chan error, 1)
+	go func() {
+		_, err := v.tool(t.Context(), "slow", map[string]any{"steps": 20, "delay_ms": 100})
+		answered <- err
+	}()
+	eventually(t, "the slow call runs", func() bool { return v.steps.Load() > 0 })
+	c.nodes[holder].Stop()
+	if err := <-answered; err != nil {
+		t.Errorf("the call that ran: %v", err)
+	}
+	v.doAll(t)
+	if c.holder(s.alias) == holder {
+		t.Error("the node that was stopped is still the holder")
 	}
 }
 
