@@ -110,7 +110,11 @@ func (n oneNode) Open(ctx context.Context, o pipe.Options) (*pipe.Pipe, error) {
 	defer cancel()
 	p, err := n.Transport.Open(ctx, o)
 	if refusal, ok := errors.AsType[*pipe.Refusal](err); ok {
-		return nil, fault.New(fault.Forbidden, "%s refuses the connection: %v", o.Endpoint, refusal)
+		refused := fault.New(fault.Forbidden, "%s refuses the connection: %v", o.Endpoint, refusal)
+		if refusal.Answer == nil { // a node would have given a reason
+			refused = refused.WithHint("name the MCP port of a node, with wss:// if it has TLS")
+		}
+		return nil, refused
 	}
 	if err != nil {
 		return nil, fault.New(fault.Unreachable, "%s cannot be reached: %v", o.Endpoint, err).
