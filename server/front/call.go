@@ -66,9 +66,18 @@ func (c *connection) inFlight(id []byte) bool {
 func (k *call) begin(refused error) {
 	m := k.messages[0]
 	k.modern = !k.request.HasSession || bytes.Contains(m.Params(), []byte("_meta")) && mcp.Meta(m.Params(), mcp.MetaProtocolVersion) != nil
-	if k.enter(m.ID(), m.Method() == mcp.SubscriptionsListen, refused) {
-		k.c.work.Go(k.post)
+	if !k.enter(m.ID(), m.Method() == mcp.SubscriptionsListen, refused) {
+		return
 	}
+	if !k.lasting {
+		k.c.work.Go(k.post)
+		return
+	}
+	k.c.subscribing <- struct{}{} // the handler detaches each within seconds, or ends it
+	k.c.work.Go(func() {
+		defer func() { <-k.c.subscribing }()
+		k.post()
+	})
 }
 
 // initialize has the request answered that opens the session of the connection, and waits for that.

@@ -22,6 +22,8 @@ const (
 	// MaxInFlight is how many requests of one connection are worked on at once, subscriptions apart.
 	MaxInFlight = 1024
 
+	maxSubscribing = 128 // subscriptions of a connection that are being set up; the reader waits with the next
+
 	lastAnswers = 30 * time.Second // for requests that run when their client has stopped sending
 )
 
@@ -44,7 +46,8 @@ type connection struct {
 	lasting context.Context // of what lasts as long as the client likes; ends as soon as the connection is to
 	leave   context.CancelCauseFunc
 
-	work sync.WaitGroup // calls, and what Go has begun
+	work        sync.WaitGroup // calls, and what Go has begun
+	subscribing chan struct{}  // a place for each of maxSubscribing
 	reader
 
 	open    atomic.Int32 // how many calls there are
@@ -57,6 +60,7 @@ type connection struct {
 // connect gives a client that was admitted its places. Unless that fails, release must be called.
 func (f *Front) connect(a admission, source *http.Request, transport string) (*connection, error) {
 	c := &connection{f: f, traffic: f.metrics.traffic[transport], source: source, calls: make(map[mcp.ID]*call), idle: make(chan struct{}, 1)}
+	c.subscribing = make(chan struct{}, maxSubscribing)
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	c.lasting, c.leave = context.WithCancelCause(c.ctx)
 	q := &a.request

@@ -222,6 +222,22 @@ func TestRequestsOfAConnectionAreBounded(t *testing.T) {
 	})
 }
 
+func TestABurstOfSubscriptionsIsSetUpAFewAtATime(t *testing.T) {
+	atDesk(t, func(t *testing.T, d *desk) {
+		c := d.connect()
+		for id := range 3 * maxSubscribing {
+			c.say(asking(id, mcp.SubscriptionsListen))
+		}
+		if synctest.Wait(); d.waiting.Load() != maxSubscribing {
+			t.Errorf("%d are set up at once", d.waiting.Load())
+		}
+		close(d.release)
+		for range 3 * maxSubscribing {
+			c.hears(`"result"`)
+		}
+	})
+}
+
 // pings is a handler that answers them quickly.
 type pings struct {
 	*fakeHandler
