@@ -98,6 +98,26 @@ func (f *Front) ServeHTTP(w http.ResponseWriter, r *http.Request) { f.serve(w, r
 func (f *Front) ServeKnown(w http.ResponseWriter, r *http.Request) { f.serve(w, r, true) }
 
 func (f *Front) serve(w http.ResponseWriter, r *http.Request, seen bool) {
+	v := f.newVisit(w, r, seen)
+	defer func() {
+		p := recover()
+		if p != nil && p != http.ErrAbortHandler {
+			v.refuse(f.broke(v.spanned(), &v.request, v.label, supervise.Caught(p)))
+		}
+		v.end()
+		f.note(v)
+		if p == http.ErrAbortHandler {
+			panic(p)
+		}
+	}()
+	if err := v.serve(); err != nil {
+		v.refuse(err)
+	}
+}
+
+// newVisit reads the head of a request, and sets the headers that every answer has. What it needs for that is off
+// the stack by the time that a stream waits.
+func (f *Front) newVisit(w http.ResponseWriter, r *http.Request, seen bool) *visit {
 	v := &visit{f: f, w: w, r: r, seen: seen, rc: http.NewResponseController(w), began: time.Now(), label: labelOf(r.Method, nil)}
 	limitBody(r, v.rc)
 	if !v.admittedBefore() {
@@ -115,20 +135,7 @@ func (f *Front) serve(w http.ResponseWriter, r *http.Request, seen bool) {
 	if r.ProtoMajor == 1 && !v.known || f.lettingGo.Load() {
 		h["Connection"] = lastAnswer // until the caller is known: others would fill the port with idle ones
 	}
-	defer func() {
-		p := recover()
-		if p != nil && p != http.ErrAbortHandler {
-			v.refuse(f.broke(v.spanned(), &v.request, v.label, supervise.Caught(p)))
-		}
-		v.end()
-		f.note(v)
-		if p == http.ErrAbortHandler {
-			panic(p)
-		}
-	}()
-	if err := v.serve(); err != nil {
-		v.refuse(err)
-	}
+	return v
 }
 
 var (
@@ -265,14 +272,9 @@ func (v *visit) post() error {
 		return err
 	}
 	v.received = len(b.data)
-	list, batch, err := mcp.ParseAny(b.data, mcp.Inbound)
+	batch, err := v.parse(b.data)
 	if err != nil {
 		return v.malformed(err)
-	}
-	v.f.metrics.read(list)
-	v.messages = make([]*exchange.Message, len(list))
-	for i, m := range list {
-		v.messages[i] = &exchange.Message{Message: m, Request: &v.request, Began: v.began}
 	}
 	ctx = v.f.traced(ctx, v.r.Header, v.messages)
 	if batch {
@@ -287,6 +289,20 @@ func (v *visit) post() error {
 		return v.answerBatch(answers)
 	}
 	return v.message(ctx, v.messages[0], &b)
+}
+
+// parse makes the messages of a body those of v.
+func (v *visit) parse(body []byte) (batch bool, err error) {
+	list, batch, err := mcp.ParseAny(body, mcp.Inbound)
+	if err != nil {
+		return false, err
+	}
+	v.f.metrics.read(list)
+	v.messages = make([]*exchange.Message, len(list))
+	for i, m := range list {
+		v.messages[i] = &exchange.Message{Message: m, Request: &v.request, Began: v.began}
+	}
+	return batch, nil
 }
 
 // readBody takes a place among the requests, and reads. Both are to be given back, also after an error.
