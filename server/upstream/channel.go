@@ -40,6 +40,7 @@ type channel struct {
 	calls     map[mcp.ID]*inbox
 	order     inboxes  // of calls
 	owed      int      // answers that may still come to calls that were given up
+	ticking   bool     // see hurry
 	listeners []*inbox // the newest last
 }
 

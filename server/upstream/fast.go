@@ -38,7 +38,7 @@ func (up *upstream) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (res
 		p.leave(ctx)
 		return nil, nil
 	}
-	if result = sent.fastResult(ctx); result == nil {
+	if result = sent.fastResult(); result == nil {
 		return nil, sent
 	}
 	sent.traced(result, nil)
@@ -125,9 +125,9 @@ func (w *wire) sendFast(r *request, until time.Time) *wireConn {
 }
 
 // fastResult is a result that arrives in time, alone and whole. Anything else stays where it is.
-func (c *call) fastResult(ctx context.Context) *mcp.Message {
+func (c *call) fastResult() *mcp.Message {
 	if ch := c.path.channel(); ch != nil {
-		return ch.fastResult(ctx, c)
+		return ch.fastResult(c)
 	}
 	r := c.on.r
 	begin, _ := r.Peek(r.Buffered())
@@ -149,19 +149,41 @@ func (c *call) fastResult(ctx context.Context) *mcp.Message {
 	return result
 }
 
-func (ch *channel) fastResult(ctx context.Context, c *call) *mcp.Message {
-	patience := time.NewTimer(fastWait)
-	defer patience.Stop()
-	select {
-	case <-c.in.filled:
-	case <-patience.C:
-	case <-ctx.Done():
-	}
+func (ch *channel) fastResult(c *call) *mcp.Message {
+	ch.hurry(c.in)
+	<-c.in.filled
 	result := c.in.result()
 	if result != nil {
 		ch.forget(c.id, c.in)
 	}
 	return result
+}
+
+// hurry has in woken within fastWait. All calls of the channel share one timer, which runs only while one is waited for.
+func (ch *channel) hurry(in *inbox) {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	if in.ticks = 2; !ch.ticking {
+		ch.ticking = true
+		time.AfterFunc(fastWait/2, ch.tick)
+	}
+}
+
+func (ch *channel) tick() {
+	ch.mu.Lock()
+	defer ch.mu.Unlock()
+	ch.ticking = false
+	for _, in := range ch.calls {
+		switch in.ticks = max(in.ticks-1, -1); in.ticks {
+		case 0:
+			in.wake()
+		case 1:
+			ch.ticking = true
+		}
+	}
+	if ch.ticking {
+		time.AfterFunc(fastWait/2, ch.tick)
+	}
 }
 
 // giveUp ends a call that was sent, but that nobody can wait for because of err.

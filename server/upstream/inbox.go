@@ -23,6 +23,7 @@ type inbox struct {
 
 	// The channel's mu guards these.
 	answered     bool
+	ticks        int // until it is woken; see hurry
 	older, newer *inbox
 
 	mu       sync.Mutex

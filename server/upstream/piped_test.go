@@ -325,6 +325,27 @@ func TestACallOverAPipeHearsProgressIsAskedAndIsCancelled(t *testing.T) {
 	})
 }
 
+func TestACallThatIsNotAnsweredAtOnceGetsWhatWaitingNeeds(t *testing.T) {
+	overPipe(t, "tcp", func(b *bed, s *lineServer) {
+		b.ok(user("a"), nil)
+		s.script(mcp.ToolsCall, func(*line, *mcp.Message) {})
+		var calls sync.WaitGroup
+		for range 5 {
+			calls.Go(func() {
+				begun := time.Now()
+				_, _ = b.ups.Call(b.Context(), "up", user("a"), mcp.Request("1", mcp.ToolsCall, nil), func() (context.Context, upstream.Sink, error) {
+					if waited := time.Since(begun); waited < 50*time.Millisecond || waited > 100*time.Millisecond {
+						b.Errorf("after %v of simulated time", waited)
+					}
+					return nil, nil, errors.New("enough")
+				})
+			})
+			time.Sleep(35 * time.Millisecond)
+		}
+		calls.Wait()
+	})
+}
+
 // A wallet has one credential, and another after each refusal.
 type wallet struct {
 	header, prefix string
