@@ -141,11 +141,18 @@ func (l *listener) listen(ctx context.Context, up *upstream) error {
 
 // here holds one stream of an upstream that this node reaches itself.
 func (l *listener) here(ctx context.Context, up *upstream) error {
-	p, err := up.reach(ctx, l.caller, true)
+	c, err := l.callerAt(ctx, up)
+	if err != nil {
+		return err
+	}
+	p, err := up.reach(ctx, c, true)
 	if err != nil {
 		return err
 	}
 	defer p.leave(ctx)
+	if c != l.caller {
+		defer p.session.discard(p.state)
+	}
 	if l.misplaced(up) { // its era may be known only now
 		return ErrOtherAudience
 	}
@@ -164,6 +171,20 @@ func (l *listener) here(ctx context.Context, up *upstream) error {
 		return l.overChannel(ctx, p)
 	}
 	return l.legacy(ctx, p)
+}
+
+// callerAt is in whose session l listens. A subscriptions/listen over TCP or WebSocket gets a connection of its
+// own: servers of the official Go SDK keep one for each connection, and a second would silence the first.
+func (l *listener) callerAt(ctx context.Context, up *upstream) (*Caller, error) {
+	if !up.piped() {
+		return l.caller, nil
+	}
+	if e, err := up.eraFor(ctx, l.caller); e == nil || !e.modern {
+		return l.caller, err
+	}
+	apart := *l.caller
+	apart.Session, apart.apart = "", up.ups.lastID.Add(2)|1
+	return &apart, nil
 }
 
 // ask is who answers the upstream's requests; nil refuses them, also where others share

@@ -204,6 +204,28 @@ func TestAPipeIsSpokenToInTheCallersEra(t *testing.T) {
 	}
 }
 
+func TestEachSubscriptionOverAPipeHasAConnectionOfItsOwn(t *testing.T) {
+	overPipe(t, "tcp", func(b *bed, s *lineServer) {
+		s.script(mcp.Discover, func(l *line, m *mcp.Message) { l.answer(m, `{"supportedVersions":["2026-07-28"]}`) })
+		s.script(mcp.SubscriptionsListen, func(*line, *mcp.Message) {})
+		b.ok(modernUser("alice"), nil)
+		var stops []func() error
+		for range 2 {
+			_, stop := b.hearing(modernUser("alice"), upstream.Watch{Tools: true})
+			stops = append(stops, stop)
+		}
+		if open := len(s.standing()); open != 3 || s.count(mcp.SubscriptionsListen) != 2 {
+			b.Errorf("%d connections for calls and two subscriptions", open)
+		}
+		for _, stop := range stops {
+			stop()
+		}
+		if open := len(s.standing()); open != 1 || b.ups.Stats()[0].Sessions != 1 {
+			b.Errorf("%d connections are left, and the node says %+v", open, b.ups.Stats())
+		}
+	})
+}
+
 func TestAServerThatEndsOrIgnoresDiscoverIsGreetedByInitialize(t *testing.T) {
 	for _, react := range []func(*line, *mcp.Message){
 		func(l *line, _ *mcp.Message) { l.conn.Close() },

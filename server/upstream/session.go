@@ -361,6 +361,16 @@ func (s *session) forget(st *state) {
 	}
 }
 
+// discard ends a session that is the connection st, and that nobody comes back to.
+func (s *session) discard(st *state) {
+	s.up.mu.Lock()
+	defer s.up.mu.Unlock()
+	if s.up.sessions[s.key] == s {
+		delete(s.up.sessions, s.key)
+	}
+	st.channel.close()
+}
+
 // restore sets again in a fresh upstream session what the old one had been told:
 // the log level and the subscriptions. What the upstream refuses is logged; it
 // is no reason to fail the caller's own request. Others use the session already, so

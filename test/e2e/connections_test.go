@@ -195,6 +195,10 @@ func (v *visitor) doAll(t *testing.T) {
 	cancel()
 	eventually(t, "the server hears of the cancellation", func() bool { return v.server.cancelled.Load() > cancelled })
 
+	v.hears(t)
+}
+
+func (v *visitor) hears(t *testing.T) {
 	changes := v.changes.Load()
 	eventually(t, "word of a new resource", func() bool { // its stream may not stand yet
 		if _, err := v.tool(t.Context(), "write_note", map[string]any{"name": strings.ToLower(rand.Text()), "text": "new"}); err != nil {
@@ -233,15 +237,20 @@ func TestServersOverTCPAndWebSocketServeClientsOfBothEras(t *testing.T) {
 	victim := c.holder(servers[0].alias)
 	var staying []*visitor
 	for _, s := range servers {
+		var all []*visitor
 		for i := range 2 {
 			node := (c.holder(s.alias) + i) % len(c.nodes)
 			for _, revision := range []string{legacyRevision, modernRevision} {
 				v := c.visit(s, node, revision)
 				t.Run(fmt.Sprintf("%s/%s/%d hops", s.alias, revision, i), v.doAll)
+				all = append(all, v)
 				if node != victim && c.holder(s.alias) == victim {
 					staying = append(staying, v)
 				}
 			}
+		}
+		for _, v := range all { // those who came later have silenced nobody
+			t.Run(fmt.Sprintf("%s/%s/among others", s.alias, v.revision), v.hears)
 		}
 	}
 	c.nodes[victim].Kill()
