@@ -70,7 +70,7 @@ func (k *call) begin(refused error) {
 		return
 	}
 	if !k.lasting {
-		k.c.work.Go(k.post)
+		k.c.dispatch(k)
 		return
 	}
 	k.c.subscribing <- struct{}{} // the handler detaches each within seconds, or ends it

@@ -47,6 +47,7 @@ type connection struct {
 	leave   context.CancelCauseFunc
 
 	work        sync.WaitGroup // calls, and what Go has begun
+	resting     chan *call     // is read by the workers that have nothing to do
 	subscribing chan struct{}  // a place for each of maxSubscribing
 	reader
 
@@ -60,7 +61,7 @@ type connection struct {
 // connect gives a client that was admitted its places. Unless that fails, release must be called.
 func (f *Front) connect(a admission, source *http.Request, transport string) (*connection, error) {
 	c := &connection{f: f, traffic: f.metrics.traffic[transport], source: source, calls: make(map[mcp.ID]*call), idle: make(chan struct{}, 1)}
-	c.subscribing = make(chan struct{}, maxSubscribing)
+	c.resting, c.subscribing = make(chan *call), make(chan struct{}, maxSubscribing)
 	c.ctx, c.end = context.WithCancelCause(context.Background())
 	c.lasting, c.leave = context.WithCancelCause(c.ctx)
 	q := &a.request
