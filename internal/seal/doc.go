@@ -11,6 +11,10 @@
 // data; what is read may be for any key of the ring. A Key never encrypts data: it
 // derives a key for one purpose and one salt, which does.
 //
+// A Ring may also have a [Root], a key in a token or a KMS that is only ever asked to
+// wrap and unwrap 32 bytes, and the public half of a recovery [Kit]. No request to a
+// Root lasts longer than [RootTimeout].
+//
 // # Objects
 //
 // A [Writer] compresses, cuts into chunks and seals each; a [Reader] undoes it.
@@ -23,6 +27,11 @@
 // bytes that follow are errors; memory is constant. Bytes that were read before an
 // error verify as a prefix of the object, no more: who needs all of it waits for
 // io.EOF.
+//
+// # Pieces
+//
+// A [PieceCipher] seals pages and log entries, which are read in any order; who uses it
+// binds their places by additional data.
 //
 // # Without a cipher
 //

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"io"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -18,27 +19,28 @@ import (
 //	for each: key id [8], n u8, the object's key sealed by that key [n],
 //	authenticator [32]
 //
+// Format 2 is written when a recipient is no key of a key file. There each is
+//
+//	kind u8, key id [8], n u16, what opens the object for it [n]
+//
 // All integers are big-endian. The authenticator is an HMAC-SHA-256, under a key
 // that is derived from the object's, of everything before it and the context.
 const (
 	magic       = "mcpraftE"
 	format      = 1
+	formatKinds = 2
 	fixedBytes  = len(magic) + 2 + 1 + 1 + saltBytes + 1
 	authBytes   = sha256.Size
 	maxWrapped  = 64
-	maxHeadSize = fixedBytes + MaxRecipients*(len(KeyID{})+1+maxWrapped) + authBytes
+	maxEnvelope = 2 + MaxEnvelope + maxWrapped
 )
 
 // HeadBytes is enough of the beginning of any sealed object for Inspect.
-const HeadBytes = maxHeadSize
-
-type recipient struct {
-	id      KeyID
-	wrapped []byte
-}
+const HeadBytes = fixedBytes + MaxRecipients*(1+len(KeyID{})+2+maxEnvelope) + authBytes
 
 // A header is what stands before the chunks.
 type header struct {
+	format      uint16
 	cipher      Cipher
 	compression Compression
 	salt        [saltBytes]byte
@@ -48,17 +50,16 @@ type header struct {
 
 // newHeader makes a key for a new object and the header that holds it.
 func newHeader(p Policy, context string) (h header, key []byte, err error) {
-	h = header{cipher: p.Cipher, compression: p.Compression}
+	h = header{format: format, cipher: p.Cipher, compression: p.Compression}
 	rand.Read(h.salt[:])
 	key = make([]byte, keyBytes) // zero, and no secret, without a cipher
 	if p.Cipher != None {
 		rand.Read(key)
-		for _, k := range p.Ring.Recipients() {
-			wrapped, err := k.wrap(key, h.salt[:])
-			if err != nil {
-				return h, nil, err
-			}
-			h.recipients = append(h.recipients, recipient{k.id, wrapped})
+		if h.recipients, err = p.Ring.recipients(key, h.salt[:]); err != nil {
+			return h, nil, err
+		}
+		if slices.ContainsFunc(h.recipients, func(r recipient) bool { return r.kind != kindFile }) {
+			h.format = formatKinds
 		}
 	}
 	h.auth, err = h.authenticator(key, context)
@@ -96,15 +97,17 @@ func (k Key) unwrap(wrapped, salt []byte) ([]byte, error) {
 
 // encode is the header without its authenticator.
 func (h *header) encode() []byte {
-	b := make([]byte, 0, maxHeadSize)
-	b = append(b, magic...)
-	b = binary.BigEndian.AppendUint16(b, format)
+	b := binary.BigEndian.AppendUint16([]byte(magic), h.format)
 	b = append(b, byte(h.cipher), byte(h.compression))
 	b = append(b, h.salt[:]...)
 	b = append(b, byte(len(h.recipients)))
 	for _, r := range h.recipients {
-		b = append(b, r.id[:]...)
-		b = append(b, byte(len(r.wrapped)))
+		if h.format == format {
+			b = append(append(b, r.id[:]...), byte(len(r.wrapped)))
+		} else {
+			b = append(append(b, byte(r.kind)), r.id[:]...)
+			b = binary.BigEndian.AppendUint16(b, uint16(len(r.wrapped)))
+		}
 		b = append(b, r.wrapped...)
 	}
 	return b
@@ -124,9 +127,12 @@ func (h *header) authenticator(key []byte, context string) (sum [authBytes]byte,
 
 // open finds the object's key in h and verifies that h is of context.
 func (h *header) open(ring Ring, context string) (key []byte, err error) {
+	if key = ring.granted(h, context); key != nil {
+		return key, nil
+	}
 	key = make([]byte, keyBytes)
 	if h.cipher != None {
-		if key, err = h.unwrap(ring); err != nil {
+		if key, err = ring.unwrap(h); err != nil {
 			return nil, err
 		}
 	}
@@ -138,15 +144,6 @@ func (h *header) open(ring Ring, context string) (key []byte, err error) {
 		return nil, damaged("its header does not verify: it was changed, or this is not the object %q", context)
 	}
 	return key, nil
-}
-
-func (h *header) unwrap(ring Ring) ([]byte, error) {
-	for _, r := range h.recipients {
-		if k, ok := ring.Find(r.id); ok {
-			return k.unwrap(r.wrapped, h.salt[:])
-		}
-	}
-	return nil, ring.noKey(h.ids()...)
 }
 
 func (h *header) ids() []KeyID {
@@ -167,8 +164,8 @@ func readHeader(r io.Reader) (h header, err error) {
 	if !ok {
 		return h, damaged("it begins with %x, so it is not a sealed object", b[:len(magic)])
 	}
-	if f := binary.BigEndian.Uint16(rest); f != format {
-		return h, fault.New(fault.Unsupported, "sealed object has format %d, this binary reads %d", f, format)
+	if h.format = binary.BigEndian.Uint16(rest); h.format != format && h.format != formatKinds {
+		return h, fault.New(fault.Unsupported, "sealed object has format %d, this binary reads up to %d", h.format, formatKinds)
 	}
 	h.cipher, h.compression = Cipher(rest[2]), Compression(rest[3])
 	copy(h.salt[:], rest[4:])
@@ -179,9 +176,13 @@ func readHeader(r io.Reader) (h header, err error) {
 	if count > MaxRecipients || (count == 0) != (h.cipher == None) {
 		return h, damaged("its cipher is %v and it is for %d keys", h.cipher, count)
 	}
+	read := readRecipient
+	if h.format == formatKinds {
+		read = readRecipientOfKind
+	}
 	for range count {
 		var rec recipient
-		if rec, err = readRecipient(r); err != nil {
+		if rec, err = read(r); err != nil {
 			return h, err
 		}
 		h.recipients = append(h.recipients, rec)
@@ -194,9 +195,25 @@ func readRecipient(r io.Reader) (rec recipient, err error) {
 	if err := readAll(r, b[:]); err != nil {
 		return rec, err
 	}
-	rec.id = KeyID(b[:])
+	rec.kind, rec.id = kindFile, KeyID(b[:])
 	n := int(b[len(rec.id)])
 	if n > maxWrapped {
+		return rec, damaged("the key in its header has %d bytes", n)
+	}
+	rec.wrapped = make([]byte, n)
+	return rec, readAll(r, rec.wrapped)
+}
+
+// readRecipientOfKind reads one of format 2. A kind of a later release is kept and never tried:
+// another recipient may open the object.
+func readRecipientOfKind(r io.Reader) (rec recipient, err error) {
+	var b [1 + len(KeyID{}) + 2]byte
+	if err := readAll(r, b[:]); err != nil {
+		return rec, err
+	}
+	rec.kind, rec.id = kind(b[0]), KeyID(b[1:])
+	n := int(binary.BigEndian.Uint16(b[1+len(rec.id):]))
+	if n > maxEnvelope {
 		return rec, damaged("the key in its header has %d bytes", n)
 	}
 	rec.wrapped = make([]byte, n)
@@ -217,6 +234,26 @@ func Inspect(r io.Reader) (Info, error) {
 		return Info{}, err
 	}
 	return Info{h.cipher, h.compression, h.ids()}, nil
+}
+
+// ReadHead is the header of a sealed object and none of its content: enough for Inspect, and for
+// Ring.OpensHead.
+func ReadHead(r io.Reader) ([]byte, error) {
+	h, err := readHeader(r)
+	if err != nil {
+		return nil, err
+	}
+	return append(h.encode(), h.auth[:]...), nil
+}
+
+// OpensHead gets the key of an object out of its head, and reports why it cannot.
+func (r Ring) OpensHead(head []byte) error {
+	h, err := readHeader(bytes.NewReader(head))
+	if err != nil || h.cipher == None {
+		return err
+	}
+	_, err = r.unwrap(&h)
+	return err
 }
 
 // damaged is the error of an object that does not verify.

@@ -10,15 +10,108 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// MaxRecipients is how many keys an object can be for, and so how many key files
-// a ring can have.
+// MaxRecipients is how many keys an object can be for, and so how many key files,
+// roots and kits a ring can have.
 const MaxRecipients = 16
 
-// A Ring is the keys of one or several key files. It writes for the newest key of
-// each file and reads for any. The zero Ring has no keys. A Ring does not change
+// A Ring is who can open what is sealed: the keys of key files, root keys in tokens
+// and KMSs, recovery kits. It writes for the newest key of each file, for each root
+// and each kit, and reads with any. The zero Ring has no keys. A Ring does not change
 // and may be used from many goroutines.
 type Ring struct {
 	files [][]Key // each not empty, the newest key first
+	roots []*Root
+	kits  []PublicKit
+
+	// These only open.
+	secret *Kit
+	spare  *Ring
+	grants []byte // keys of single values, one after the other
+}
+
+// WithFile is r with the keys of one more key file.
+func (r Ring) WithFile(keys ...Key) Ring { return r.with(keys) }
+
+// WithRoot is r with a key in a token or a KMS.
+func (r Ring) WithRoot(root *Root) Ring {
+	r.roots = append(slices.Clip(r.roots), root)
+	return r
+}
+
+// WithKit is r that seals for a recovery kit, too.
+func (r Ring) WithKit(kit PublicKit) Ring {
+	r.kits = append(slices.Clip(r.kits), kit)
+	return r
+}
+
+// OpeningKit is r that also opens what was sealed for a kit; nil adds nothing.
+func (r Ring) OpeningKit(kit *Kit) Ring {
+	r.secret = cmp.Or(kit, r.secret)
+	return r
+}
+
+// Opening is r that also opens what the keys of other open, and seals for none of them.
+func (r Ring) Opening(other Ring) Ring {
+	if r.spare != nil {
+		other = r.spare.Opening(other)
+	}
+	r.spare = &other
+	return r
+}
+
+// Kits are the recovery kits that r seals for.
+func (r Ring) Kits() []PublicKit { return slices.Clone(r.kits) }
+
+// Has reports whether r can be asked to open what was sealed for id.
+func (r Ring) Has(id KeyID) bool {
+	_, found := r.Find(id)
+	return found || r.opener(id) != nil
+}
+
+// Wanted are the ids that r is to seal for. It asks nobody.
+func (r Ring) Wanted() []KeyID { return r.ids(func(*Root) bool { return true }) }
+
+// Answering are the ids that r seals for now: Wanted without the roots that have never answered.
+func (r Ring) Answering() []KeyID {
+	return r.ids(func(root *Root) bool { _, err := root.envelope(); return err == nil })
+}
+
+func (r Ring) ids(counts func(*Root) bool) (ids []KeyID) {
+	for _, k := range r.Recipients() {
+		ids = append(ids, k.id)
+	}
+	for _, root := range r.roots {
+		if counts(root) {
+			ids = append(ids, root.id)
+		}
+	}
+	for _, kit := range r.kits {
+		ids = append(ids, kit.id)
+	}
+	return ids
+}
+
+// Openers are the ids of all that r opens with.
+func (r Ring) Openers() []KeyID {
+	ids := []KeyID{}
+	for _, k := range r.Keys() {
+		ids = append(ids, k.id)
+	}
+	for _, root := range r.roots {
+		ids = append(ids, root.id)
+	}
+	if r.secret != nil {
+		ids = append(ids, r.secret.public.id)
+	}
+	if r.spare != nil {
+		ids = append(ids, slices.DeleteFunc(r.spare.Openers(), func(id KeyID) bool { return slices.Contains(ids, id) })...)
+	}
+	return ids
+}
+
+// SameKeys reports whether two lists have the same ids, in any order.
+func SameKeys(a, b []KeyID) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(id KeyID) bool { return !slices.Contains(b, id) })
 }
 
 // NewRing is the ring of one file with these keys.
@@ -31,7 +124,8 @@ func (r Ring) with(keys []Key) Ring {
 	keys = slices.SortedFunc(slices.Values(keys), func(a, b Key) int {
 		return cmp.Or(b.created.Compare(a.created), bytes.Compare(a.id[:], b.id[:]))
 	})
-	return Ring{append(slices.Clip(r.files), keys)}
+	r.files = append(slices.Clip(r.files), keys)
+	return r
 }
 
 // LoadRing reads key files, in the order of their importance: the first is the
@@ -53,12 +147,12 @@ func LoadRing(paths ...string) (Ring, error) {
 	return r, errors.Join(errs...)
 }
 
-// Empty reports whether r has no keys.
-func (r Ring) Empty() bool { return len(r.files) == 0 }
+// Empty reports whether r has no keys to seal for; a kit alone is none.
+func (r Ring) Empty() bool { return len(r.files) == 0 && len(r.roots) == 0 }
 
 // Newest is the key that small values are sealed by: the newest of the first file.
 func (r Ring) Newest() (Key, error) {
-	if r.Empty() {
+	if len(r.files) == 0 {
 		return Key{}, fault.New(fault.Invalid, "there is no key to encrypt with").WithHint("name a key file in the configuration")
 	}
 	return r.files[0][0], nil
@@ -85,6 +179,9 @@ func (r Ring) Find(id KeyID) (Key, bool) {
 			}
 		}
 	}
+	if r.spare != nil {
+		return r.spare.Find(id)
+	}
 	return Key{}, false
 }
 
@@ -93,11 +190,7 @@ func (r Ring) Keys() []Key { return slices.Concat(r.files...) }
 
 // noKey says that none of ids is in r.
 func (r Ring) noKey(ids ...KeyID) error {
-	have := make([]KeyID, 0, len(r.files))
-	for _, k := range r.Keys() {
-		have = append(have, k.id)
-	}
-	return fault.New(fault.Forbidden, "none of the given keys %v opens this; it was sealed for %v", have, ids).
+	return fault.New(fault.Forbidden, "none of the given keys %v opens this; it was sealed for %v", r.Openers(), ids).
 		WithHint("give the key file that holds one of these ids").WithDetail("keys", joinIDs(ids))
 }
 

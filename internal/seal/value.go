@@ -1,9 +1,13 @@
 package seal
 
 import (
+	"bytes"
 	"crypto/cipher"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -14,8 +18,11 @@ const MaxValueBytes = 1 << 20
 // A sealed value (docs/format/seal.md):
 //
 //	version u8, key id [8], salt [16], ciphertext
+//
+// One of version 2 is that byte and a sealed object.
 const (
 	valueVersion = 1
+	valueForAll  = 2
 	saltBytes    = 16
 	valueHead    = 1 + len(KeyID{}) + saltBytes
 )
@@ -43,10 +50,90 @@ func (r Ring) Seal(purpose string, aad, plaintext []byte) ([]byte, error) {
 	return a.Seal(head, nonce(a, 0), plaintext, valueAAD(head, purpose, aad)), nil
 }
 
-// Open is the plaintext of what Seal made, if purpose and aad are the same and r
+// SealForAll is Seal for every recipient of r, of whom each opens it alone. Release ae578aa
+// cannot open it.
+func (r Ring) SealForAll(purpose string, aad, plaintext []byte) ([]byte, error) {
+	if len(plaintext) > MaxValueBytes {
+		return nil, fault.New(fault.TooLarge, "a secret of %d bytes cannot be sealed, the limit is %d", len(plaintext), MaxValueBytes)
+	}
+	sealed, err := r.SealObject(valueContext(purpose, aad), plaintext)
+	return append([]byte{valueForAll}, sealed...), err
+}
+
+func valueContext(purpose string, aad []byte) string { return fmt.Sprintf("%s %x", purpose, aad) }
+
+// SealObject is a small object as a whole.
+func (r Ring) SealObject(context string, plaintext []byte) ([]byte, error) {
+	var sealed bytes.Buffer
+	w, err := Policy{Cipher: AESGCM, Ring: r}.NewWriter(&sealed, context)
+	if err != nil {
+		return nil, err
+	}
+	_, err = w.Write(plaintext)
+	err = errors.Join(err, w.Close())
+	return sealed.Bytes(), err
+}
+
+// OpenObject is the plaintext of what SealObject made. An object without a cipher, which anybody
+// can make, is refused.
+func (r Ring) OpenObject(context string, sealed []byte) ([]byte, error) {
+	plain, err := r.NewReader(bytes.NewReader(sealed), context)
+	if err != nil {
+		return nil, err
+	}
+	if info := plain.Info(); info.Cipher == None || info.Compression != Uncompressed {
+		return nil, damaged("its cipher is %v and its compression %v", info.Cipher, info.Compression)
+	}
+	return io.ReadAll(plain) // no longer than sealed
+}
+
+// Grant is what opens one value of SealForAll and nothing else. It is as secret as the value.
+func (r Ring) Grant(sealed []byte) ([]byte, error) {
+	if !IsForAll(sealed) {
+		return nil, fault.New(fault.Forbidden, "it was sealed for one key of a key file only")
+	}
+	h, err := readHeader(bytes.NewReader(sealed[1:]))
+	if err != nil {
+		return nil, err
+	}
+	return r.unwrap(&h)
+}
+
+// Granted is r that also opens the values of these grants, which stand one after the other.
+func (r Ring) Granted(grants []byte) Ring {
+	r.grants = grants
+	return r
+}
+
+// IsForAll reports whether a value was made by SealForAll.
+func IsForAll(sealed []byte) bool { return len(sealed) > 0 && sealed[0] == valueForAll }
+
+// SealedFor are the keys of which any one opens a sealed value. Nothing is verified.
+func SealedFor(sealed []byte) ([]KeyID, error) {
+	if IsForAll(sealed) {
+		info, err := Inspect(bytes.NewReader(sealed[1:]))
+		return info.Keys, err
+	}
+	id, err := SealedBy(sealed)
+	return []KeyID{id}, err
+}
+
+// ValueHead is ReadHead of a value of SealForAll; nil for any other.
+func ValueHead(sealed []byte) []byte {
+	if !IsForAll(sealed) {
+		return nil
+	}
+	head, _ := ReadHead(bytes.NewReader(sealed[1:])) // nil if it has none
+	return head
+}
+
+// Open is the plaintext of what Seal or SealForAll made, if purpose and aad are the same and r
 // has its key. The error is Forbidden when the key is missing and Integrity when
 // the value does not verify.
 func (r Ring) Open(purpose string, aad, sealed []byte) ([]byte, error) {
+	if IsForAll(sealed) {
+		return r.OpenObject(valueContext(purpose, aad), sealed[1:])
+	}
 	id, err := SealedBy(sealed)
 	if err != nil {
 		return nil, err
@@ -67,7 +154,7 @@ func (r Ring) Open(purpose string, aad, sealed []byte) ([]byte, error) {
 	return plaintext, nil
 }
 
-// SealedBy is the key that opens a sealed value. Nothing is verified.
+// SealedBy is the key that opens a value of Seal. Nothing is verified.
 func SealedBy(sealed []byte) (KeyID, error) {
 	if len(sealed) < valueHead {
 		return KeyID{}, fault.New(fault.Integrity, "a sealed value has at least %d bytes, this one has %d", valueHead, len(sealed))

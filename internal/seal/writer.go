@@ -27,6 +27,9 @@ func (p Policy) Validate() error {
 	if p.Cipher != None && p.Ring.Empty() {
 		return fault.New(fault.Invalid, "encryption by %v needs a key", p.Cipher).WithHint("name at least one key file, better two in different hands")
 	}
+	if n := len(p.Ring.Wanted()); n > MaxRecipients {
+		return fault.New(fault.Invalid, "%d keys, with the recovery kit, are more than the %d that anything can be sealed for", n, MaxRecipients).WithHint("name fewer key files")
+	}
 	return nil
 }
 

@@ -1,0 +1,146 @@
+package seal
+
+import (
+	"crypto/hmac"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// A kind says what a recipient is. Numbers are for ever: they are stored.
+type kind uint8
+
+const (
+	kindFile kind = 1 // a key of a key file
+	kindRoot kind = 2 // a token or a KMS
+	kindKit  kind = 3 // a recovery kit
+)
+
+// A recipient is an object's key, sealed for one who may open it. For a token, a KMS and a kit
+// wrapped is {n u16, an envelope's bytes [n], the object's key sealed by the envelope's key}.
+type recipient struct {
+	kind    kind
+	id      KeyID
+	wrapped []byte
+}
+
+// recipients seals key for everybody in r. A Root that has never answered is left out, as long as
+// more than kits remain: a backup that another key opens is better than none.
+func (r Ring) recipients(key, salt []byte) ([]recipient, error) {
+	var list []recipient
+	for _, k := range r.Recipients() {
+		wrapped, err := k.wrap(key, salt)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, recipient{kindFile, k.id, wrapped})
+	}
+	var silent []error
+	for _, root := range r.roots {
+		e, err := root.envelope()
+		if err != nil {
+			silent = append(silent, err)
+			continue
+		}
+		if list, err = e.appendRecipient(list, kindRoot, root.id, key, salt); err != nil {
+			return nil, err
+		}
+	}
+	if len(list) == 0 {
+		return nil, errors.Join(silent...)
+	}
+	for _, kit := range r.kits {
+		e, err := kit.envelope()
+		if err != nil {
+			return nil, err
+		}
+		if list, err = e.appendRecipient(list, kindKit, kit.id, key, salt); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+func (e envelope) appendRecipient(list []recipient, k kind, id KeyID, key, salt []byte) ([]recipient, error) {
+	sealed, err := e.key.wrap(key, salt)
+	length := binary.BigEndian.AppendUint16(nil, uint16(len(e.wrapped)))
+	return append(list, recipient{k, id, slices.Concat(length, e.wrapped, sealed)}), err
+}
+
+// unwrap finds the key of h. What needs no request is tried first; a key that fails does not keep
+// the next one from being tried.
+func (r Ring) unwrap(h *header) ([]byte, error) {
+	var failures []error
+	for _, k := range []kind{kindFile, kindKit, kindRoot} {
+		for _, rec := range h.recipients {
+			if rec.kind != k || !r.Has(rec.id) {
+				continue
+			}
+			key, err := r.unwrapFor(rec, h.salt[:])
+			if err == nil {
+				return key, nil
+			}
+			failures = append(failures, err)
+		}
+	}
+	if len(failures) == 0 {
+		return nil, r.noKey(h.ids()...)
+	}
+	// One that is silent comes first: it is a reason to try again.
+	if i := slices.IndexFunc(failures, func(err error) bool { return fault.Of(err) == fault.Unavailable }); i > 0 {
+		failures[0], failures[i] = failures[i], failures[0]
+	}
+	if len(failures) == 1 {
+		return nil, failures[0]
+	}
+	first := fault.As(failures[0])
+	return nil, fault.New(first.Kind, "%v", errors.Join(failures...)).WithHint("%s", first.Hint)
+}
+
+func (r Ring) unwrapFor(rec recipient, salt []byte) ([]byte, error) {
+	if k, ok := r.Find(rec.id); ok && rec.kind == kindFile {
+		return k.unwrap(rec.wrapped, salt)
+	}
+	open := r.opener(rec.id)
+	if open == nil || len(rec.wrapped) < 2 || int(binary.BigEndian.Uint16(rec.wrapped)) > len(rec.wrapped)-2 {
+		return nil, damaged("what its header holds for key %v is malformed", rec.id)
+	}
+	end := 2 + int(binary.BigEndian.Uint16(rec.wrapped))
+	k, err := open(rec.wrapped[2:end])
+	if err != nil {
+		return nil, err
+	}
+	key, err := k.unwrap(rec.wrapped[end:], salt)
+	if err != nil {
+		return nil, damaged("the key in its header does not open with key %v", rec.id)
+	}
+	return key, nil
+}
+
+// opener opens the envelopes of the root key or kit of that id; nil if r has none.
+func (r Ring) opener(id KeyID) func(wrapped []byte) (Key, error) {
+	for _, root := range r.roots {
+		if root.id == id {
+			return root.open
+		}
+	}
+	if r.secret != nil && r.secret.public.id == id {
+		return r.secret.open
+	}
+	if r.spare != nil {
+		return r.spare.opener(id)
+	}
+	return nil
+}
+
+// granted is the key of h if r was granted it, else nil.
+func (r Ring) granted(h *header, context string) []byte {
+	for key := range slices.Chunk(r.grants, keyBytes) {
+		if want, err := h.authenticator(key, context); err == nil && hmac.Equal(want[:], h.auth[:]) {
+			return key
+		}
+	}
+	return nil
+}
