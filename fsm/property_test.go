@@ -158,12 +158,17 @@ func TestSnapshotAndRestoreKeepEverything(t *testing.T) {
 // was not synced. What reopens is the state after some entry, not before the
 // durable index, and the log leads it to the same end.
 func TestCrashLeavesAPrefix(t *testing.T) {
+	crashLeavesAPrefix(t, func(disk vfs.FS) vfs.FS { return disk })
+}
+
+// crashLeavesAPrefix does so with the file system that around makes of a disk.
+func crashLeavesAPrefix(t *testing.T, around func(vfs.FS) vfs.FS) {
 	rapid.Check(t, func(rt *rapid.T) {
 		log := drawLog(rt, t, rapid.IntRange(2, 25).Draw(rt, "entries"))
 		states, stream, at := referenceRun(rt, t, log)
-		crashed := drawCrash(rt, t, log, stream, at)
+		crashed := drawCrash(rt, t, around, log, stream, at)
 
-		m := openTest(t, crashed.disk)
+		m := openTest(t, around(crashed.disk))
 		defer closeTest(t, m)
 		index := m.Meta().Index
 		if index < crashed.durable {
@@ -203,7 +208,7 @@ type crash struct {
 
 // drawCrash runs a machine over the log, with syncs, flushes and a restore in
 // between, and returns its disk as a crash before a drawn operation leaves it.
-func drawCrash(rt *rapid.T, t testing.TB, log []Entry, stream []byte, at int) crash {
+func drawCrash(rt *rapid.T, t testing.TB, around func(vfs.FS) vfs.FS, log []Entry, stream []byte, at int) crash {
 	disk := vfs.NewCrashableMem()
 	cfg := vfs.CrashCloneCfg{
 		UnsyncedDataPercent: rapid.SampledFrom([]int{0, 20, 50, 90, 100}).Draw(rt, "unsynced"),
@@ -228,7 +233,7 @@ func drawCrash(rt *rapid.T, t testing.TB, log []Entry, stream []byte, at int) cr
 		}
 		return nil
 	}))
-	m := openTest(t, fs)
+	m := openTest(t, around(fs))
 	running.Store(m)
 	restoreAt := rapid.IntRange(0, len(log)).Draw(rt, "restore at")
 	for i, e := range log {

@@ -46,6 +46,8 @@ var floors = map[string]int{
 	"server/mcp":         1,
 
 	"fsm":               2,
+	"internal/atrest":   2,
+	"internal/rootkey":  2,
 	"raftnode/logstore": 2,
 	"raftnode/peer":     2,
 	"server/adminapi":   2,
@@ -76,6 +78,7 @@ var floors = map[string]int{
 	"server/sink":       4,
 	"server/upstream":   4,
 
+	"server/custody":  5,
 	"server/door":     5,
 	"server/front/h1": 5,
 
@@ -88,7 +91,8 @@ var floors = map[string]int{
 	"cmd/mcpraft/trial":      7,
 	"server":                 7,
 
-	"cmd/mcpraft": 8,
+	"cmd/mcpraft":        8,
+	"cmd/mcpraft-pkcs11": 8,
 }
 
 // homes names the packages that may import a large dependency, by prefix of the
@@ -110,6 +114,8 @@ var homes = []struct {
 	{"cel.dev/cel-go", nil, []string{"server/access"}},
 	{"crypto/cipher", nil, []string{"internal/seal"}},
 	{"golang.org/x/crypto/chacha20poly1305", nil, []string{"internal/seal"}},
+	{"crypto/hpke", nil, []string{"internal/seal"}},
+	{"github.com/ebitengine/purego", nil, []string{"cmd/mcpraft-pkcs11"}},
 	{"github.com/shirou/gopsutil", nil, []string{"internal/machine"}},
 	{"go.opentelemetry.io", nil, []string{"internal/trace", "server/sink"}}, // the messages of traces and of logs
 	{"github.com/minio/minio-go", nil, []string{"internal/blob"}},

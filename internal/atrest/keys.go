@@ -1,0 +1,204 @@
+package atrest
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mcpraft/mcpraft/internal/failpoint"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+)
+
+// KeysFile is the file of a data directory that holds its data keys.
+const KeysFile = "storage.keys"
+
+const (
+	keysFormat   = 1
+	maxKeys      = 32
+	maxKeysBytes = 256 << 10
+)
+
+// A keySet is the content of KeysFile. It does not change once it is in use.
+type keySet struct {
+	keys       []seal.Key // the last is the current one
+	generation uint32     // see Store.Follow; 0: not known yet
+	plain      bool       // files and pieces that are not sealed may exist
+	plainLog   bool       // the file of the log may hold plain entries, if only in its free pages
+
+	head      []byte       // of the file as it was read or written
+	sealedFor []seal.KeyID // by that head
+}
+
+func (k *keySet) current() seal.Key { return k.keys[len(k.keys)-1] }
+
+// with is k with a new current key.
+func (k keySet) with(c seal.Cipher) (keySet, error) {
+	if len(k.keys) == maxKeys {
+		return k, fault.New(fault.Quota, "%s has %d data keys, the limit: files are still sealed by the oldest", KeysFile, maxKeys).
+			WithHint("mcpraft keys show says why they are not sealed anew")
+	}
+	key, err := c.NewKey()
+	k.keys = append(slices.Clip(k.keys), key)
+	return k, err
+}
+
+// keysText is the plaintext of KeysFile.
+type keysText struct {
+	Format     int    `json:"format"`
+	Generation uint32 `json:"generation"`
+	Plain      bool   `json:"plain"`
+	PlainLog   bool   `json:"plain_log"`
+	Keys       string `json:"keys"` // the text of a key file
+}
+
+func (k *keySet) encode() ([]byte, error) {
+	return json.Marshal(keysText{keysFormat, k.generation, k.plain, k.plainLog, string(seal.FormatKeys(k.keys...))})
+}
+
+// decodeKeys reads what encode writes. Its errors never quote it.
+func decodeKeys(data []byte) (keySet, error) {
+	var t keysText
+	if json.Unmarshal(data, &t) == nil && t.Format > keysFormat {
+		return keySet{}, fault.New(fault.Unsupported, "it has format %d, this binary reads %d", t.Format, keysFormat)
+	}
+	if err := strictjson.DecodeBytes(data, &t); err != nil || t.Format != keysFormat {
+		return keySet{}, fault.New(fault.Integrity, "it opens and holds no list of data keys")
+	}
+	keys, err := seal.ParseKeys([]byte(t.Keys))
+	if err != nil || len(keys) > maxKeys {
+		return keySet{}, fault.New(fault.Integrity, "it opens and does not hold 1 to %d valid data keys", maxKeys)
+	}
+	return keySet{keys: keys, generation: t.Generation, plain: t.Plain, plainLog: t.PlainLog}, nil
+}
+
+// A Place is a data directory.
+type Place struct {
+	FS   vfs.FS
+	Dir  string
+	Disk string // its id: the keys of another directory do not open here
+}
+
+func (p Place) path() string { return p.FS.PathJoin(p.Dir, KeysFile) }
+
+func (p Place) context() string { return "storage keys " + p.Disk }
+
+// SealedFor are the root keys that open the data keys of p; fs.ErrNotExist if it has none.
+func (p Place) SealedFor() ([]seal.KeyID, error) {
+	sealed, err := p.readSealed()
+	if err != nil {
+		return nil, err
+	}
+	info, err := seal.Inspect(bytes.NewReader(sealed))
+	return info.Keys, p.explain(err)
+}
+
+func (p Place) readSealed() ([]byte, error) {
+	f, err := p.FS.Open(p.path())
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(f, maxKeysBytes))
+}
+
+func (p Place) read(roots seal.Ring) (keySet, error) {
+	sealed, err := p.readSealed()
+	if err != nil {
+		return keySet{}, err
+	}
+	plain, err := roots.OpenObject(p.context(), sealed)
+	if err != nil {
+		return keySet{}, p.explain(err)
+	}
+	set, err := decodeKeys(plain)
+	if err != nil {
+		return keySet{}, p.explain(err)
+	}
+	return set, set.noteHead(sealed)
+}
+
+func (k *keySet) noteHead(sealed []byte) (err error) {
+	if k.head, err = seal.ReadHead(bytes.NewReader(sealed)); err != nil {
+		return err
+	}
+	info, err := seal.Inspect(bytes.NewReader(k.head))
+	k.sealedFor = info.Keys
+	return err
+}
+
+// hintOnlyThisDisk says what a directory that does not open costs.
+const hintOnlyThisDisk = "only this node's disk depends on it: while other nodes run, move the data directory away and start the node, and it joins again with nothing lost"
+
+// explain says what it means that the keys of p cannot be read.
+func (p Place) explain(err error) error {
+	if err == nil {
+		return nil
+	}
+	e := fault.As(err)
+	switch e.Kind {
+	case fault.Forbidden:
+		first := "put one of these keys into keys.root"
+		if e.Details["keys"] == "" && e.Hint != "" { // the key is configured, and refuses
+			first = e.Hint
+		}
+		return fault.New(e.Kind, "%s does not open: %v", p.path(), err).
+			WithHint("%s; if it is lost, %s; if no node opens, run `mcpraft keys recover --kit FILE` on each, or restore a backup that `mcpraft backup ls --config FILE` lists", first, hintOnlyThisDisk)
+	case fault.Integrity:
+		return fault.New(e.Kind, "%s is damaged, or belongs to another data directory: %v", p.path(), err).
+			WithHint("put back this directory's own file; otherwise, %s", hintOnlyThisDisk)
+	case fault.Unsupported:
+		return fault.New(e.Kind, "%s was written by a newer release: %v", p.path(), err).WithHint("start the node with that release")
+	}
+	return fmt.Errorf("%s does not open: %w", p.path(), err)
+}
+
+// write replaces the file so that a crash leaves the old or the new one, and notes its head in set.
+func (p Place) write(roots seal.Ring, set *keySet) error {
+	plain, err := set.encode()
+	if err != nil {
+		return err
+	}
+	sealed, err := roots.SealObject(p.context(), plain)
+	if err != nil {
+		return err
+	}
+	if err := ReplaceFile(p.FS, p.path(), sealed); err != nil {
+		return fmt.Errorf("writing %s: %w", p.path(), err)
+	}
+	return errors.Join(set.noteHead(sealed), failpoint.Eval("atrest/saved"))
+}
+
+// ReplaceFile makes data the content of a small file; a crash leaves the old or the new one.
+func ReplaceFile(fs vfs.FS, path string, data []byte) error {
+	temporary := path + ".tmp"
+	f, err := fs.Create(temporary, vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(bytes.Clone(data)) // a vfs.File may change what it is given
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+		err = failpoint.Eval("atrest/saving")
+	}
+	if err == nil {
+		err = fs.Rename(temporary, path)
+	}
+	if err != nil {
+		return errors.Join(err, fs.Remove(temporary))
+	}
+	return syncDir(fs, fs.PathDir(path))
+}
+
+func syncDir(fs vfs.FS, dir string) error {
+	d, err := fs.OpenDir(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}

@@ -1,0 +1,116 @@
+package atrest
+
+import (
+	"bytes"
+	"crypto/rand"
+	"encoding/binary"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+)
+
+// A sealed file (docs/format/page-file.md) is a head and pages, each of pageBytes:
+//
+//	head: magic [8], format u8, cipher u8, id of the data key [8], salt [16], nonce [12], tag [16], zeros
+//	page: n u16, synced u32, offset u64, nonce [12], ciphertext [n], tag [16], zeros
+const (
+	pageBytes    = 4096
+	fileMagic    = "mcpraftF"
+	fileFormat   = 1
+	headBytes    = len(fileMagic) + 2 + idBytes + 16
+	labelBytes   = 2 + 4 + 8
+	payloadBytes = pageBytes - labelBytes - seal.Overhead
+	filePurpose  = "file"
+	maxPages     = 1 << 31 // 8 TiB: half of what random nonces allow one key
+)
+
+var zeros [pageBytes]byte
+
+func isZero(b []byte) bool { return bytes.Equal(b, zeros[:len(b)]) }
+
+// A fileKey seals the pages of one file.
+type fileKey struct {
+	head   [headBytes]byte
+	cipher *seal.PieceCipher
+}
+
+func newFileKey(key seal.Key) (*fileKey, error) {
+	id := key.ID()
+	var head [headBytes]byte
+	named := append(append(append(head[:0], fileMagic...), fileFormat, byte(key.Cipher())), id[:]...)
+	rand.Read(head[len(named):])
+	return fileKeyOf(key, head)
+}
+
+func fileKeyOf(key seal.Key, head [headBytes]byte) (*fileKey, error) {
+	c, err := key.PieceCipher(filePurpose, head[headBytes-16:])
+	return &fileKey{head, c}, err
+}
+
+func (k *fileKey) id() seal.KeyID { return seal.KeyID(k.head[len(fileMagic)+2:]) }
+
+// headPage has a tag of its own: with a changed salt no page would open, and the file would look empty.
+func (k *fileKey) headPage() []byte {
+	page := k.cipher.Seal(append(make([]byte, 0, pageBytes), k.head[:]...), nil, k.head[:])
+	return append(page, zeros[len(page):]...)
+}
+
+// parseHead reads the first page of a file that begins with the magic.
+func (s *Store) parseHead(page []byte) (*fileKey, error) {
+	if f := page[len(fileMagic)]; f != fileFormat {
+		return nil, fault.New(fault.Unsupported, "it is a sealed file of format %d, this binary reads %d", f, fileFormat).
+			WithHint("start the node with the release that wrote it")
+	}
+	k := fileKey{head: [headBytes]byte(page)}
+	key, ok := s.find(k.id())
+	if !ok {
+		return nil, damaged("it is sealed by data key %v, which %s does not have: it is of another node, or damaged", k.id(), KeysFile)
+	}
+	opened, err := fileKeyOf(key, k.head)
+	if err != nil {
+		return nil, err
+	}
+	end := headBytes + seal.Overhead
+	if _, err := opened.cipher.Open(nil, page[headBytes:end], page[:headBytes]); err != nil || !isZero(page[end:]) {
+		return nil, damaged("its head does not verify")
+	}
+	return opened, nil
+}
+
+// A label is what a page says of itself.
+type label struct {
+	n      int   // bytes of plaintext
+	synced int64 // pages that were known to be on the disk when it was made
+	offset int64 // of its first byte in the plaintext of the file
+}
+
+func (l label) end() int64 { return l.offset + int64(l.n) }
+
+// aadBytes is the length of a page's additional data.
+const aadBytes = headBytes + 8 + labelBytes
+
+// aad binds a page to its file, its place and its label.
+func (k *fileKey) aad(into *[aadBytes]byte, number int64, label []byte) []byte {
+	return append(binary.BigEndian.AppendUint64(append(into[:0], k.head[:]...), uint64(number)), label...)
+}
+
+// appendPage appends the page of that number, from 0, to dst.
+func (k *fileKey) appendPage(dst []byte, aad *[aadBytes]byte, number int64, l label, plain []byte) []byte {
+	start := len(dst)
+	dst = binary.BigEndian.AppendUint16(dst, uint16(l.n))
+	dst = binary.BigEndian.AppendUint32(dst, uint32(l.synced))
+	dst = binary.BigEndian.AppendUint64(dst, uint64(l.offset))
+	dst = k.cipher.Seal(dst, plain, k.aad(aad, number, dst[start:]))
+	return append(dst, zeros[:payloadBytes-l.n]...)
+}
+
+// openPage verifies the page of that number, and puts its plaintext into b.plain.
+func (k *fileKey) openPage(b *buffers, number int64, page []byte) (l label, ok bool) {
+	l = label{int(binary.BigEndian.Uint16(page)), int64(binary.BigEndian.Uint32(page[2:])), int64(binary.BigEndian.Uint64(page[6:]))}
+	end := labelBytes + l.n + seal.Overhead
+	if l.n > payloadBytes || !isZero(page[end:]) {
+		return l, false
+	}
+	_, err := k.cipher.Open(b.plain[:0], page[labelBytes:end], k.aad(&b.aad, number, page[:labelBytes]))
+	return l, err == nil
+}

@@ -1,0 +1,97 @@
+package atrest
+
+import (
+	"crypto/rand"
+	"sync"
+
+	"github.com/mcpraft/mcpraft/internal/seal"
+)
+
+// A sealed piece (docs/format/page-file.md):
+//
+//	id of the data key [8], salt [8], nonce [12], ciphertext, tag [16]
+const (
+	idBytes   = len(seal.KeyID{})
+	pieceHead = idBytes + 8
+
+	// PieceOverhead is what Seal adds to a plaintext.
+	PieceOverhead = pieceHead + seal.Overhead
+
+	piecePurpose = "entry"
+	piecesOfSalt = 1 << 24 // far below the 2³² that random nonces allow
+	maxSalts     = 256     // ciphers that are kept for reading
+)
+
+// pieces are the ciphers of pieces, each named by the head that it writes.
+type pieces struct {
+	mu      sync.Mutex
+	head    [pieceHead]byte // that new pieces get
+	left    int             // how many more may get it
+	ciphers map[[pieceHead]byte]*seal.PieceCipher
+}
+
+// Seal appends plaintext to dst, sealed by the current data key. Open needs the same aad, which says
+// what the piece is and where it belongs.
+func (s *Store) Seal(dst, plaintext, aad []byte) ([]byte, error) {
+	head := s.pieces.next(s.set.Load().current().ID())
+	c, err := s.pieceCipher(head)
+	if err != nil {
+		return nil, err
+	}
+	return c.Seal(append(dst, head[:]...), plaintext, aad), nil
+}
+
+func (p *pieces) next(key seal.KeyID) [pieceHead]byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.left == 0 || seal.KeyID(p.head[:]) != key {
+		copy(p.head[:], key[:])
+		rand.Read(p.head[idBytes:])
+		p.left = piecesOfSalt
+	}
+	p.left--
+	return p.head
+}
+
+// Open is the plaintext of what Seal made; the error is of kind Integrity.
+func (s *Store) Open(sealed, aad []byte) ([]byte, error) {
+	if len(sealed) < PieceOverhead {
+		return nil, damaged("it has %d bytes, a sealed piece has at least %d", len(sealed), PieceOverhead)
+	}
+	c, err := s.pieceCipher([pieceHead]byte(sealed))
+	if err != nil {
+		return nil, err
+	}
+	plaintext, err := c.Open(nil, sealed[pieceHead:], aad)
+	if err != nil {
+		return nil, damaged("it does not verify: it was changed or moved")
+	}
+	return plaintext, nil
+}
+
+// Current reports whether a piece is sealed as Seal would seal it now.
+func (s *Store) Current(sealed []byte) bool {
+	return s.Sealing() && len(sealed) >= PieceOverhead && seal.KeyID(sealed) == s.target()
+}
+
+func (s *Store) pieceCipher(head [pieceHead]byte) (*seal.PieceCipher, error) {
+	p := &s.pieces
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if c, ok := p.ciphers[head]; ok {
+		return c, nil
+	}
+	key, ok := s.find(seal.KeyID(head[:]))
+	if !ok {
+		return nil, damaged("it is sealed by data key %v, which %s does not have", seal.KeyID(head[:]), KeysFile)
+	}
+	c, err := key.PieceCipher(piecePurpose, head[idBytes:])
+	if err != nil {
+		return nil, err
+	}
+	if p.ciphers == nil || len(p.ciphers) == maxSalts {
+		p.ciphers = make(map[[pieceHead]byte]*seal.PieceCipher)
+	}
+	p.ciphers[head] = c
+	return c, nil
+}

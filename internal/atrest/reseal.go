@@ -1,0 +1,300 @@
+package atrest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	iofs "io/fs"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mcpraft/mcpraft/internal/failpoint"
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+const (
+	copyFile  = "sealing.tmp" // in the data directory: the file that is being written anew
+	copyChunk = 64 * payloadBytes
+	syncEvery = 16 * copyChunk // so that write-back never piles up in front of the log's syncs
+	maxRounds = 8              // through all files, while others keep moving them
+	maxDepth  = 8              // of directories
+)
+
+// Files is the Part of the files in these directories, which are written through FS.
+func (s *Store) Files(dirs ...string) Part {
+	size := func() (total int64) {
+		_ = s.fs.walk(dirs, maxDepth, func(_ string, info vfs.FileInfo) error { // Reseal meets the error
+			total += info.Size()
+			return nil
+		})
+		return total
+	}
+	return Part{Bytes: size, Reseal: func(did Did) error { return s.fs.resealAll(dirs, did) }}
+}
+
+// walk visits paths and all below them, a directory after what is in it; what vanishes meanwhile is passed over.
+func (fs *sealingFS) walk(paths []string, depth int, visit func(string, vfs.FileInfo) error) error {
+	if depth == 0 && len(paths) > 0 {
+		return fmt.Errorf("%s lies more than %d directories deep", paths[0], maxDepth)
+	}
+	for _, path := range paths {
+		info, err := fs.FS.Stat(path)
+		if err == nil && info.IsDir() {
+			var names []string
+			names, err = fs.FS.List(path)
+			for i := range names {
+				names[i] = fs.PathJoin(path, names[i])
+			}
+			err = cmp.Or(err, fs.walk(names, depth-1, visit))
+		}
+		if err == nil {
+			err = visit(filepath.Clean(path), info)
+		}
+		if err != nil && !errors.Is(err, iofs.ErrNotExist) {
+			return err
+		}
+	}
+	return nil
+}
+
+// resealAll goes through the files until a round has met no move: a file that is moved may be missed.
+func (fs *sealingFS) resealAll(dirs []string, did Did) error {
+	visit := func(name string, info vfs.FileInfo) error {
+		switch {
+		case info.IsDir(): // a file that was removed must not come back, after a crash, without its key
+			return syncDir(fs.FS, name)
+		case info.Size() == 0: // to open and close a lock file would give up the lock
+			return nil
+		}
+		return fs.reseal(name, info.Size(), did)
+	}
+	for range maxRounds {
+		before := fs.moved() // also waits for a file that is just being made with the former key
+		if err := fs.walk(dirs, maxDepth, visit); err != nil {
+			return err
+		}
+		if fs.moved() == before {
+			return nil
+		}
+	}
+	return fault.New(fault.Unavailable, "files were renamed during each of %d rounds through them", maxRounds)
+}
+
+func (fs *sealingFS) moved() uint64 {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	return fs.moves
+}
+
+// reseal puts a copy in the place of a file that is not as a new one would be.
+func (fs *sealingFS) reseal(name string, size int64, did Did) (err error) {
+	writer := fs.begin(name)
+	src, err := fs.source(name)
+	if err != nil {
+		return err
+	}
+	defer src.file.Close()
+	if src.keyID() == fs.store.target() {
+		return did(size, 0)
+	}
+	c, err := fs.newCopy(name)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, c.end()) }()
+	if err := c.take(src, did); err != nil {
+		return err
+	}
+	if err := c.sync(); err != nil {
+		return err
+	}
+	if err := failpoint.Eval("atrest/copied"); err != nil {
+		return err
+	}
+	if writer != nil {
+		return c.succeed(writer)
+	}
+	return c.replace()
+}
+
+// begin notes that name is being copied, and returns who writes to it; nil if nobody does.
+func (fs *sealingFS) begin(name string) (writer *file) {
+	fs.removing.Lock()
+	defer fs.removing.Unlock()
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	fs.copying = name
+	for f, writes := range fs.open {
+		if writes && f.name == name {
+			return f
+		}
+	}
+	return nil
+}
+
+// A fileCopy is a file that is being written anew.
+type fileCopy struct {
+	fs       *sealingFS
+	name     string // of the original
+	path     string // until it has that name
+	file     vfs.File
+	sink     *sink // nil: it is plain
+	size     int64 // of the plaintext so far
+	replaced bool  // it has the name
+	handed   bool  // the writer of the original goes on with it
+}
+
+func (fs *sealingFS) newCopy(name string) (c *fileCopy, err error) {
+	c = &fileCopy{fs: fs, name: name, path: fs.PathJoin(fs.store.place.Dir, copyFile)}
+	if c.file, err = fs.FS.Create(c.path, vfs.WriteCategoryUnspecified); err != nil || !fs.store.Sealing() {
+		return c, err
+	}
+	if c.sink, err = fs.store.newSink(c.file); err != nil {
+		return nil, errors.Join(err, fs.FS.Remove(c.path))
+	}
+	return c, nil
+}
+
+func (c *fileCopy) writer() io.WriteCloser {
+	if c.sink == nil {
+		return c.file
+	}
+	return c.sink
+}
+
+func (c *fileCopy) sync() error {
+	if c.sink == nil {
+		return c.file.Sync()
+	}
+	return c.sink.sync(vfs.File.Sync)
+}
+
+// take copies what src has beyond what was copied.
+func (c *fileCopy) take(src *source, did Did) error {
+	chunk := make([]byte, min(copyChunk, max(1, src.size-c.size)))
+	for {
+		n, failure := src.next(chunk, c.size)
+		if failure != nil && failure != io.EOF {
+			return failure
+		}
+		if _, err := c.writer().Write(chunk[:n]); err != nil {
+			return err
+		}
+		if c.size += int64(n); n > 0 && c.size%syncEvery == 0 {
+			if err := c.sync(); err != nil {
+				return err
+			}
+		}
+		if err := did(int64(n), int64(n)); err != nil || failure == io.EOF {
+			return err
+		}
+	}
+}
+
+// succeed replaces a file that is being written. Its writer waits for the bytes that came meanwhile to be
+// copied, and goes on with the copy.
+func (c *fileCopy) succeed(w *file) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.sink.err != nil {
+		return w.sink.err
+	}
+	src, err := c.fs.source(c.name)
+	if err != nil {
+		return err
+	}
+	defer src.file.Close()
+	if err := c.take(src, func(int64, int64) error { return nil }); err != nil {
+		return err
+	}
+	if c.size != w.sink.offset {
+		if !c.wanted() {
+			return nil
+		}
+		return damaged("%s: %d bytes can be read of the %d that were written", c.name, c.size, w.sink.offset)
+	}
+	if err := c.sync(); err != nil {
+		return err
+	}
+	err = c.replace()
+	if !c.replaced || w.closed {
+		return err
+	}
+	former := w.sink
+	c.sink.pending, c.sink.err = former.pending, err // a name that may not be durable must fail the writer's next sync
+	w.sink, c.handed = c.sink, true
+	_ = former.file.Close() // it has no name, and nothing that the copy lacks
+	return err
+}
+
+func (c *fileCopy) wanted() bool {
+	c.fs.mu.Lock()
+	defer c.fs.mu.Unlock()
+	return c.fs.copying == c.name
+}
+
+// replace gives the copy the name of the original, unless that has gone, and moves its readers over: the
+// space of the original is free at once.
+func (c *fileCopy) replace() error {
+	readers, err := c.rename()
+	if !c.replaced {
+		return err
+	}
+	if err := failpoint.Eval("atrest/renamed"); err != nil {
+		return err
+	}
+	if err := syncDir(c.fs.FS, c.fs.PathDir(c.name)); err != nil {
+		return err
+	}
+	for _, f := range readers {
+		c.moveOver(f)
+	}
+	return nil
+}
+
+func (c *fileCopy) rename() (readers []*file, err error) {
+	fs := c.fs
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.copying != c.name {
+		return nil, nil
+	}
+	if err := fs.FS.Rename(c.path, c.name); err != nil {
+		return nil, err
+	}
+	c.replaced = true
+	for f, writes := range fs.open {
+		if !writes && f.name == c.name {
+			readers = append(readers, f)
+		}
+	}
+	return readers, nil
+}
+
+// moveOver lets f read the copy. If that fails, it reads on in the original.
+func (c *fileCopy) moveOver(f *file) {
+	src, err := c.fs.source(c.name)
+	if err != nil {
+		return
+	}
+	f.mu.Lock()
+	if !f.closed && c.wanted() { // else the name may be another file's by now
+		f.source, src = src, f.source
+	}
+	f.mu.Unlock()
+	_ = src.file.Close() // was only read
+}
+
+// end closes the copy, and removes it if it did not get its name.
+func (c *fileCopy) end() error {
+	if c.handed {
+		return nil
+	}
+	err := c.writer().Close()
+	if c.replaced {
+		return err
+	}
+	return c.fs.FS.Remove(c.path)
+}
