@@ -28,6 +28,9 @@ const (
 	AlarmFirewall = "firewall"   // this node does not enforce all rules of the firewall
 	AlarmGap      = "gap"        // entries were lost before they were archived, and no backup has closed the gap yet
 	AlarmSink     = "audit_sink" // a sink of the audit log takes no rows
+	AlarmRootKey  = "root_key"   // a root key does not answer, or cannot be put to use
+	AlarmKit      = "kit"        // the recovery kit was not tried for a year
+	AlarmSealing  = "sealing"    // files cannot be encrypted, decrypted or given a new key
 )
 
 // An Alarm is something that an operator must look at.

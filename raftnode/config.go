@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -57,6 +58,8 @@ type Config struct {
 	FS      vfs.FS                                  // where Dir lies, but for the log; nil means the disk
 	OpenLog func(dir string) (logstore.Base, error) // opens the log under dir; nil means bbolt on the disk
 
+	Encryption atrest.Settings // of what lies in Dir; zero: none
+
 	Listener    net.Listener                                             // of the peer port; closed by Close
 	Dial        func(ctx context.Context, addr string) (net.Conn, error) // to a peer; nil means TCP
 	Credentials *peer.Credentials                                        // certificate and CA of the peer port
@@ -83,7 +86,7 @@ type Config struct {
 	MemTableBytes       int64         // write buffer of the state machine; 0 means its default
 	BallastBytes        int64         // size of the file that is given up when the disk is full; 0 means none
 	ScrubInterval       time.Duration // between two scrubs of the whole state; 0 means 24 h
-	ScrubBytesPerSecond int64         // pace of a scrub; 0 means 16 MiB
+	ScrubBytesPerSecond int64         // pace of a scrub, and of Reseal; 0 means 16 MiB
 	DigestInterval      time.Duration // between logged checks of the digest; 0 means 60s
 
 	ArchiveFloor func() uint64                          // highest index that the archive holds; the log is not cut past it. nil: no archive
@@ -111,6 +114,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Dir == "" {
 		add("dir", "is missing")
+	}
+	if c.Encryption.Mode == atrest.Encrypt && c.Encryption.Roots.Empty() {
+		add("encryption", "there is no root key to seal the data keys for")
 	}
 	if c.Listener == nil {
 		add("listener", "is missing")

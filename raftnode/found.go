@@ -5,15 +5,17 @@ import (
 	"os"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // Founding says what Found shall make of a restored state.
 type Founding struct {
-	State string    // directory of the state, complete; it is moved away
-	Node  string    // name of the node that begins the cluster
-	Disk  record.ID // of its data directory; the state's membership must be SoleVoter(Node, Disk)
+	State string        // directory of the state, complete; it is moved away
+	Node  string        // name of the node that begins the cluster
+	Disk  record.ID     // of its data directory; the state's membership must be SoleVoter(Node, Disk)
+	Keys  *atrest.Store // that the state was sealed by; nil: it is plain
 }
 
 // Found makes a restored state the data directory of a node that has none: an
@@ -27,7 +29,7 @@ func Found(c OfflineConfig, f Founding) (Adopted, error) {
 	if err := CanFound(c); err != nil {
 		return Adopted{}, err
 	}
-	meta, err := recoveredMeta(c.FS, f.State)
+	meta, err := recoveredMeta(dataFS(c.FS, f.Keys), f.State)
 	if err != nil {
 		return Adopted{}, err
 	}
@@ -38,7 +40,7 @@ func Found(c OfflineConfig, f Founding) (Adopted, error) {
 		Format: identityMajor, Node: f.Node, Disk: f.Disk, Cluster: meta.ClusterName,
 		ClusterID: meta.ClusterID, Timeline: meta.Timeline, Created: c.Now().UTC(),
 	}
-	o := &Offline{c: c}
+	o := &Offline{c: c, keys: f.Keys}
 	if err := o.build(c.Dir+adoptingSuffix, f.State, rec, meta, meta.Term); err != nil {
 		return Adopted{}, err
 	}
@@ -79,14 +81,22 @@ func CanFound(c OfflineConfig) error {
 // unusedNode reports whether the directory is that of a node that never belonged to a cluster:
 // one that was started before its restore. While it runs, that is an error.
 func unusedNode(c OfflineConfig) (bool, error) {
-	o, err := OpenOffline(c)
+	o, err := lockOffline(c)
 	if fault.Of(err) == fault.NotFound {
 		return false, nil
 	}
 	if err != nil {
 		return false, err
 	}
-	defer o.Close()
-	tail, err := o.Tail()
-	return o.Identity().ClusterID.IsZero() && tail.LastIndex == 0, err
+	defer o.ident.close()
+	if !o.Identity().ClusterID.IsZero() {
+		return false, nil
+	}
+	log, err := c.ReadLog(c.FS.PathJoin(c.Dir, logDir), nil) // an empty one needs no keys
+	if err != nil {
+		return false, err
+	}
+	defer log.Close()
+	tail, err := log.Tail()
+	return tail.LastIndex == 0, err
 }

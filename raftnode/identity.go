@@ -22,18 +22,23 @@ import (
 
 // Files of a data directory (docs/format/data-directory.md).
 const (
-	identityFile  = "node.json"
-	lockFile      = "LOCK"
-	markerFile    = "installed.json"
-	divergedFile  = "diverged.json"
-	scrubbedFile  = "scrubbed.json"
-	ballastFile   = "ballast"
-	logDir        = "log"
-	logFile       = "raft.db"
-	stateDir      = "fsm"
-	spoolDir      = "spool"
-	maxIdentity   = 64 << 10 // bytes of any of the JSON files
-	identityMajor = 1
+	identityFile = "node.json"
+	lockFile     = "LOCK"
+	markerFile   = "installed.json"
+	divergedFile = "diverged.json"
+	scrubbedFile = "scrubbed.json"
+	ballastFile  = "ballast"
+	logDir       = "log"
+	logFile      = "raft.db"
+	stateDir     = "fsm"
+	spoolDir     = "spool"
+	maxIdentity  = 64 << 10 // bytes of any of the JSON files
+)
+
+// Formats of node.json. They have the same fields.
+const (
+	identityMajor  = 1
+	identitySealed = 2 // anything in the directory may be sealed; release ae578aa refuses it
 )
 
 // identityRecord is node.json: whose data the directory holds. The disk id is
@@ -134,8 +139,9 @@ func (id *identity) load(node, cluster string, now time.Time) error {
 		return err
 	}
 	switch {
-	case id.rec.Format != identityMajor:
-		return fault.New(fault.Unsupported, "%s has format %d, this binary reads %d", identityFile, id.rec.Format, identityMajor)
+	case id.rec.Format != identityMajor && id.rec.Format != identitySealed:
+		return fault.New(fault.Unsupported, "%s has format %d, this binary reads up to %d", identityFile, id.rec.Format, identitySealed).
+			WithHint("start the node with the release that wrote it")
 	case id.rec.Checksum != "" && id.rec.Checksum != id.rec.checked().Checksum:
 		return fault.New(fault.Integrity, "%s is damaged: its checksum does not match its contents", identityFile).
 			WithHint("restore it, or move the data directory away and let the node join again")
@@ -198,6 +204,21 @@ func (id *identity) setReplica(on bool) error {
 	}
 	id.rec.Replica = on
 	return id.save()
+}
+
+func (id *identity) setFormat(format int) error {
+	id.mu.Lock()
+	defer id.mu.Unlock()
+	if id.rec.Format == format {
+		return nil
+	}
+	rec := id.rec
+	rec.Format = format
+	if err := writeJSON(id.fs, id.dir, identityFile, rec.checked()); err != nil {
+		return err
+	}
+	id.rec = rec
+	return nil
 }
 
 func (id *identity) close() error { return id.lock.Close() }

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -32,11 +33,15 @@ type Node struct {
 
 	// What lies on the disk, in the order of opening.
 	ident   *identity
+	keys    *atrest.Store // nil: nothing is sealed
 	fsm     *fsm.Machine
 	store   *logstore.Store
 	snaps   *snapshots
 	machine *machine
 	disk    *disk
+
+	sealedLog *logstore.Sealed // below store; nil without keys
+	plainLog  error            // why the log could not be written anew at the start
 
 	// Links to other nodes, and raft on them.
 	port      *peer.Port
@@ -111,7 +116,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 		n.log.Warn("duty failed and will be tried again", "duty", name, "term", uint64(term), "error", err)
 	}
 	n.confirm = newConfirmer(func(ctx context.Context) (uint64, error) { return n.readIndex(ctx, false) })
-	if err := n.open(); err != nil {
+	if err := n.open(ctx); err != nil {
 		return nil, errors.Join(n.disk.explain(err), n.closeStores())
 	}
 	if err := ctx.Err(); err != nil {
@@ -125,7 +130,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 }
 
 // open opens what lies on the disk and compares its parts.
-func (n *Node) open() (err error) {
+func (n *Node) open(ctx context.Context) (err error) {
 	c := &n.cfg
 	if n.ident, err = openIdentity(c.FS, c.Dir, c.Node, c.Cluster, c.WallClock()); err != nil {
 		return err
@@ -133,15 +138,19 @@ func (n *Node) open() (err error) {
 	if err := n.disk.makeRoom(); err != nil {
 		return err
 	}
+	if err := n.openKeys(ctx); err != nil {
+		return err
+	}
+	data := dataFS(c.FS, n.keys)
 	if n.fsm, err = fsm.Open(c.FS.PathJoin(c.Dir, stateDir), fsm.Options{
-		FS: c.FS, CacheBytes: c.CacheBytes, MemTableBytes: c.MemTableBytes,
+		FS: data, CacheBytes: c.CacheBytes, MemTableBytes: c.MemTableBytes,
 		Fatal:   n.fatal,
 		Notice:  func(text string) { n.log.Warn("state machine", "notice", text) },
 		Changed: n.watchers.tell,
 	}); err != nil {
 		return err
 	}
-	base, err := c.OpenLog(c.FS.PathJoin(c.Dir, logDir))
+	base, err := n.openLog()
 	if err != nil {
 		return err
 	}
@@ -157,7 +166,7 @@ func (n *Node) open() (err error) {
 	if err := n.readDivergence(); err != nil {
 		return err
 	}
-	if n.snaps, err = newSnapshots(c.FS, c.Dir, n.fsm, n.store, n.damaged, n.health.diverged); err != nil {
+	if n.snaps, err = newSnapshots(c.FS, data, c.Dir, n.fsm, n.store, n.damaged, n.health.diverged); err != nil {
 		return err
 	}
 	n.machine = &machine{

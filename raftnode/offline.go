@@ -13,8 +13,10 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/wal"
 )
@@ -25,10 +27,11 @@ const adoptingSuffix = ".new"
 // OfflineConfig says where the data of a stopped node is.
 type OfflineConfig struct {
 	Dir     string
-	FS      vfs.FS                                  // nil means the disk
-	ReadLog func(dir string) (LogReader, error)     // opens the log under dir for reading; nil means bbolt
-	OpenLog func(dir string) (logstore.Base, error) // makes a new log under dir; nil means bbolt
-	Now     func() time.Time                        // names the directory that is put aside; nil means time.Now
+	FS      vfs.FS                                                    // nil means the disk
+	Roots   seal.Ring                                                 // open the directory if it is sealed
+	ReadLog func(dir string, keys logstore.Sealer) (LogReader, error) // opens the log under dir for reading; keys may be nil; nil means bbolt
+	OpenLog func(dir string) (logstore.Base, error)                   // makes a new log under dir; nil means bbolt
+	Now     func() time.Time                                          // names the directory that is put aside; nil means time.Now
 }
 
 // A LogReader reads the log of a node that does not run.
@@ -43,7 +46,9 @@ func (c OfflineConfig) withDefaults() OfflineConfig {
 		c.FS = vfs.Default
 	}
 	if c.ReadLog == nil {
-		c.ReadLog = func(dir string) (LogReader, error) { return logstore.OpenReadOnly(filepath.Join(dir, logFile)) }
+		c.ReadLog = func(dir string, keys logstore.Sealer) (LogReader, error) {
+			return logstore.OpenReadOnly(filepath.Join(dir, logFile), keys)
+		}
 	}
 	if c.OpenLog == nil {
 		c.OpenLog = openBolt
@@ -59,29 +64,84 @@ func (c OfflineConfig) withDefaults() OfflineConfig {
 type Offline struct {
 	c     OfflineConfig
 	ident *identity
+	keys  *atrest.Store // nil: nothing is sealed
 	log   LogReader
 }
 
 // OpenOffline opens the data directory of a node that does not run. It is a
-// Conflict when the node runs, and NotFound when there is no node's data.
+// Conflict when the node runs, and NotFound when there is no node's data. A
+// sealed directory stays sealed, and a plain one plain.
 func OpenOffline(c OfflineConfig) (*Offline, error) {
-	c = c.withDefaults()
-	var rec identityRecord
-	if err := readJSON(c.FS, c.FS.PathJoin(c.Dir, identityFile), &rec); errors.Is(err, os.ErrNotExist) {
-		return nil, fault.New(fault.NotFound, "%s is not the data directory of a node: it has no %s", c.Dir, identityFile)
-	} else if err != nil {
+	o, err := lockOffline(c.withDefaults())
+	if err != nil {
+		return nil, err
+	}
+	if err := o.open(); err != nil {
+		return nil, errors.Join(err, o.ident.close())
+	}
+	return o, nil
+}
+
+func lockOffline(c OfflineConfig) (*Offline, error) {
+	rec, err := readIdentity(c.FS, c.Dir)
+	if err != nil {
 		return nil, err
 	}
 	ident, err := openIdentity(c.FS, c.Dir, rec.Node, rec.Cluster, c.Now())
+	return &Offline{c: c, ident: ident}, err
+}
+
+func readIdentity(fs vfs.FS, dir string) (rec identityRecord, err error) {
+	if err = readJSON(fs, fs.PathJoin(dir, identityFile), &rec); errors.Is(err, os.ErrNotExist) {
+		err = fault.New(fault.NotFound, "%s is not the data directory of a node: it has no %s", dir, identityFile)
+	}
+	return rec, err
+}
+
+// open reads the data keys, if there are any, and opens the log.
+func (o *Offline) open() error {
+	sealedFor, err := o.ident.sealedFor()
+	if err != nil {
+		return err
+	}
+	var sealer logstore.Sealer
+	if sealedFor != nil {
+		if o.keys, err = openDataKeys(o.ident.place(), sealedFor, o.c.Roots); err != nil {
+			return err
+		}
+		sealer = o.keys
+	}
+	o.log, err = o.c.ReadLog(o.c.FS.PathJoin(o.c.Dir, logDir), sealer)
+	return err
+}
+
+func openDataKeys(p atrest.Place, sealedFor []seal.KeyID, roots seal.Ring) (*atrest.Store, error) {
+	if len(roots.Openers()) == 0 {
+		return nil, fault.New(fault.Forbidden, "data directory %s is encrypted, for the root keys %v, and none was given", p.Dir, sealedFor).
+			WithHint("name the configuration of the node with --config")
+	}
+	return atrest.Open(p, atrest.Settings{Roots: roots})
+}
+
+// ReadDataKeys are the data keys of dir, for reading what they seal; nil if it is not sealed. The node may run.
+func ReadDataKeys(dir string, roots seal.Ring) (*atrest.Store, error) {
+	rec, err := readIdentity(vfs.Default, dir)
 	if err != nil {
 		return nil, err
 	}
-	log, err := c.ReadLog(c.FS.PathJoin(c.Dir, logDir))
-	if err != nil {
-		return nil, errors.Join(err, ident.close())
+	id := &identity{fs: vfs.Default, dir: dir, rec: rec}
+	sealedFor, err := id.sealedFor()
+	if sealedFor == nil || err != nil {
+		return nil, err
 	}
-	return &Offline{c: c, ident: ident, log: log}, nil
+	return openDataKeys(id.place(), sealedFor, roots)
 }
+
+// FS is what the state is read through, and what one for Adopt must be written through.
+func (o *Offline) FS() vfs.FS { return dataFS(o.c.FS, o.keys) }
+
+// DataKeys are those of the directory; nil if it is not sealed.
+func (o *Offline) DataKeys() *atrest.Store { return o.keys }
 
 // Close lets the node start again.
 func (o *Offline) Close() error { return errors.Join(o.log.Close(), o.ident.close()) }
@@ -160,7 +220,7 @@ type Adopted struct {
 // to do. o is closed.
 func (o *Offline) Adopt(a Adoption) (Adopted, error) {
 	fs, dir := o.c.FS, o.c.Dir
-	meta, err := recoveredMeta(fs, a.State)
+	meta, err := recoveredMeta(o.FS(), a.State)
 	if err != nil {
 		return Adopted{}, err
 	}
@@ -209,6 +269,12 @@ func (o *Offline) build(dir, state string, rec identityRecord, meta fsm.Meta, te
 	// The marker explains why the log does not hold the state's entry.
 	if err := writeJSON(fs, dir, markerFile, marker{Index: meta.Index, Term: meta.Term}); err != nil {
 		return err
+	}
+	if o.keys != nil {
+		rec.Format = identitySealed
+		if err := o.keys.SaveTo(atrest.Place{FS: fs, Dir: dir, Disk: rec.Disk.String()}); err != nil {
+			return err
+		}
 	}
 	if err := writeJSON(fs, dir, identityFile, rec.checked()); err != nil {
 		return err

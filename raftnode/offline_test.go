@@ -20,10 +20,13 @@ func (h *host) offlineConfig() OfflineConfig {
 	return OfflineConfig{
 		Dir: "data", FS: fs,
 		OpenLog: func(dir string) (logstore.Base, error) { return simstore.Open(fs, dir) },
-		ReadLog: func(dir string) (LogReader, error) {
+		ReadLog: func(dir string, keys logstore.Sealer) (LogReader, error) {
 			base, err := simstore.Open(fs, dir)
 			if err != nil {
 				return nil, err
+			}
+			if keys != nil {
+				return logstore.Chain(logstore.Seal(base, keys, dir), logstore.Options{}), nil
 			}
 			return logstore.Chain(base, logstore.Options{}), nil
 		},

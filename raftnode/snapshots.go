@@ -27,6 +27,7 @@ const liveSnapshot = "state"
 // before it stops applying, and is then restored by machine.Restore.
 type snapshots struct {
 	fs     vfs.FS
+	data   vfs.FS // of the spool; it may seal
 	dir    string
 	fsm    *fsm.Machine
 	log    raft.LogStore
@@ -67,8 +68,8 @@ func (k *marker) explains(m fsm.Meta) bool {
 	return k != nil && (k.Index == m.Index && k.Term == m.Term || k.Before.explains(m))
 }
 
-func newSnapshots(fs vfs.FS, dir string, m *fsm.Machine, log raft.LogStore, damaged func(error), wrong func() error) (*snapshots, error) {
-	s := &snapshots{fs: fs, dir: dir, fsm: m, log: log, damaged: damaged, wrong: wrong, spools: make(map[string]*spool)}
+func newSnapshots(fs, data vfs.FS, dir string, m *fsm.Machine, log raft.LogStore, damaged func(error), wrong func() error) (*snapshots, error) {
+	s := &snapshots{fs: fs, data: data, dir: dir, fsm: m, log: log, damaged: damaged, wrong: wrong, spools: make(map[string]*spool)}
 	path := fs.PathJoin(dir, spoolDir)
 	if err := fs.RemoveAll(path); err != nil {
 		return nil, fmt.Errorf("spool of snapshots: %w", err)
@@ -155,7 +156,7 @@ func (s *snapshots) openSpool(id string) (*raft.SnapshotMeta, io.ReadCloser, err
 	if sp == nil {
 		return nil, nil, fault.New(fault.NotFound, "snapshot %q is not here", id)
 	}
-	f, err := s.fs.Open(sp.path)
+	f, err := s.data.Open(sp.path)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -224,7 +225,7 @@ func (k *sink) ID() string {
 
 func (k *sink) Write(p []byte) (int, error) {
 	if k.file == nil {
-		f, err := k.store.fs.Create(k.spool.path, vfs.WriteCategoryUnspecified)
+		f, err := k.store.data.Create(k.spool.path, vfs.WriteCategoryUnspecified)
 		if err != nil {
 			return 0, err
 		}

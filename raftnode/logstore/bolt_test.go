@@ -49,7 +49,7 @@ func TestSecondProcessIsToldWhoHoldsTheFile(t *testing.T) {
 	s := chain(t, path)
 	for name, open := range map[string]func() error{
 		"server": func() error { _, err := logstore.OpenBolt(path); return err },
-		"reader": func() error { _, err := logstore.OpenReadOnly(path); return err },
+		"reader": func() error { _, err := logstore.OpenReadOnly(path, nil); return err },
 	} {
 		err := open()
 		if fault.Of(err) != fault.Conflict || !strings.Contains(err.Error(), path) || fault.As(err).Hint == "" {
@@ -84,11 +84,11 @@ func TestReaderTellsWhatTheNodeHad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := logstore.OpenReadOnly(path)
+	r, err := logstore.OpenReadOnly(path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := logstore.OpenReadOnly(path)
+	second, err := logstore.OpenReadOnly(path, nil)
 	if err != nil {
 		t.Fatalf("a second reader: %v", err)
 	}
@@ -120,7 +120,7 @@ func TestReaderTellsWhatTheNodeHad(t *testing.T) {
 
 func TestReaderOfNothingSaysSo(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "absent", "log")
-	if _, err := logstore.OpenReadOnly(path); fault.Of(err) != fault.NotFound {
+	if _, err := logstore.OpenReadOnly(path, nil); fault.Of(err) != fault.NotFound {
 		t.Errorf("read an absent file: %v, want not found", err)
 	}
 	if _, err := logstore.OpenBolt(path); fault.Of(err) != fault.NotFound || fault.As(err).Hint == "" {
@@ -158,7 +158,7 @@ func TestFlippedBitInTheFileIsFound(t *testing.T) {
 		}
 		b[at+17] ^= 0x04
 	})
-	r, err := logstore.OpenReadOnly(path)
+	r, err := logstore.OpenReadOnly(path, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -241,7 +241,7 @@ func TestDamagedPagesAreErrors(t *testing.T) {
 
 // readAll reads the log at path and reports an error unless it begins with want.
 func readAll(path string, want []*raft.Log) error {
-	r, err := logstore.OpenReadOnly(path)
+	r, err := logstore.OpenReadOnly(path, nil)
 	if err != nil {
 		return err
 	}

@@ -28,17 +28,19 @@ func (t Tail) String() string {
 type Reader struct {
 	base *bolt
 	path string
+	keys Sealer // nil: entries are plain
 }
 
 // OpenReadOnly opens the log at path without changing it. Several readers may
 // be open at once. It fails with NotFound when there is no file, with Conflict
-// when a server runs on it and with Integrity when it is damaged.
-func OpenReadOnly(path string) (*Reader, error) {
+// when a server runs on it and with Integrity when it is damaged. keys
+// open sealed entries; nil if there are none.
+func OpenReadOnly(path string, keys Sealer) (*Reader, error) {
 	base, err := openBolt(path, true)
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{base, path}, nil
+	return &Reader{base, path, keys}, nil
 }
 
 // Tail reads where the log begins and ends.
@@ -58,6 +60,9 @@ func (r *Reader) LastIndex() (uint64, error) { return r.base.LastIndex() }
 // GetLog reads and verifies one entry; raft.ErrLogNotFound when it is not there.
 func (r *Reader) GetLog(index uint64, log *raft.Log) error {
 	if err := r.base.GetLog(index, log); err != nil {
+		return err
+	}
+	if err := openEntry(r.keys, r.path, log); err != nil {
 		return err
 	}
 	return verifyRead(r.path, index, log)

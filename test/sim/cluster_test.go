@@ -133,6 +133,7 @@ type host struct {
 	write       time.Duration // that a write to the log takes
 	ahead       time.Duration // of its wall clock
 	life        atomic.Pointer[life]
+	starts      int
 }
 
 // A life is one process of a host.
@@ -165,7 +166,8 @@ func (h *host) tryStart() error {
 			l.disk = &slowDisk{Base: base, write: h.write}
 			return l.disk, err
 		},
-		Listener: ln, Credentials: h.credentials, PeerAddr: address(h.name),
+		Encryption: h.encryption(),
+		Listener:   ln, Credentials: h.credentials, PeerAddr: address(h.name),
 		Dial: func(ctx context.Context, to string) (net.Conn, error) { return h.dial(ctx, l, to) },
 
 		BootstrapExpect: c.plan.nodes,
@@ -187,13 +189,13 @@ func (h *host) tryStart() error {
 		_ = ln.Close() // it may have been closed already
 		return err
 	}
-	l.run(h.name)
+	l.run(h.name, c.failf)
 	h.life.Store(l)
 	return nil
 }
 
 // run starts what a server runs beside its node for sessions.
-func (l *life) run(name string) {
+func (l *life) run(name string, failf func(string, ...any)) {
 	actor := record.Principal{Issuer: record.NodeIssuer, Subject: name}
 	// The model knows of no suspension that no client asked for: server/session has
 	// the stories of those.
@@ -203,6 +205,7 @@ func (l *life) run(name string) {
 	ctx, stop := context.WithCancel(context.Background())
 	l.stop = stop
 	l.tasks.Go(func() { _ = l.activity.Run(ctx) }) // always nil
+	l.tasks.Go(func() { l.reseal(ctx, failf) })
 }
 
 func (l *life) close() error {

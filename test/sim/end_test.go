@@ -131,7 +131,7 @@ func (c *cluster) equalIndexes() bool {
 // inspect takes the power from a host whose node has closed, opens the state on
 // its disk again and reads all of it.
 func (h *host) inspect(want fsm.Meta, r *seeded) {
-	disk := r.crashClone(h.disk, 0)
+	disk := h.unsealed(r.crashClone(h.disk, 0))
 	m, err := fsm.Open(stateDir, fsm.Options{FS: disk, CacheBytes: 1 << 20, MemTableBytes: 1 << 20, Fatal: func(err error) { h.cluster.failf("state of %s: %v", h.name, err) }})
 	if err != nil {
 		h.cluster.failf("the state of %s does not open: %v", h.name, err)

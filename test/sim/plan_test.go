@@ -25,6 +25,7 @@ type plan struct {
 	write    time.Duration // longest that a disk takes to write to the log; each has its own
 	skew     time.Duration // wall clocks are up to this far ahead of true time
 	threads  int           // that run goroutines: one interleaves them unlike two
+	sealed   bool          // disks are encrypted, given new keys and decrypted meanwhile
 
 	clients  int
 	entries  int // keys that clients share
@@ -39,7 +40,7 @@ type plan struct {
 func makePlan(seed uint64) plan {
 	r := generator(seed, "plan")
 	p := plan{
-		seed: seed, nodes: 3, timing: raftnode.Fast,
+		seed: seed, sealed: seed%3 == 0, nodes: 3, timing: raftnode.Fast,
 		snapshot: pick[uint64](r, 20, 50, 200, 100_000), trailing: pick[uint64](r, 1, 2, 10, 50),
 		threads: 1 + r.IntN(2), latency: pick(r, 0, 200*time.Microsecond, 2*time.Millisecond),
 		clients: 4 + r.IntN(4), entries: 2 + r.IntN(5), sessions: 2 + r.IntN(4),

@@ -72,6 +72,10 @@ func (s *state) store(r *reader) {
 	if r.err != nil {
 		return
 	}
+	if len(s.logs) > 0 && l.Index >= s.first() && l.Index <= s.last() && s.logs[l.Index-s.first()].Term == l.Term {
+		s.logs[l.Index-s.first()] = l // the same entry, sealed by another key
+		return
+	}
 	if len(s.logs) > 0 && l.Index != s.last()+1 {
 		r.err = fmt.Errorf("entry %d follows entry %d: the log has a hole", l.Index, s.last())
 		return

@@ -1,0 +1,197 @@
+package raftnode
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/failpoint"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/raftnode/logstore"
+)
+
+// How long a start waits for root keys that do not answer.
+const (
+	rootPatience = 10 * time.Minute
+	maxRootRetry = 15 * time.Second
+)
+
+// rewrittenLogDir is where the log is written anew when encryption is switched on.
+const rewrittenLogDir = logDir + ".new"
+
+// place is the directory as atrest knows it.
+func (id *identity) place() atrest.Place {
+	return atrest.Place{FS: id.fs, Dir: id.dir, Disk: id.get().Disk.String()}
+}
+
+// sealedFor are the root keys that open the directory; none if it is not sealed.
+func (id *identity) sealedFor() ([]seal.KeyID, error) {
+	keys, err := id.place().SealedFor()
+	if !errors.Is(err, os.ErrNotExist) {
+		return keys, err
+	}
+	if id.get().Format != identitySealed {
+		return nil, nil
+	}
+	return nil, fault.New(fault.Integrity, "data directory %s is encrypted, and its %s is gone", id.dir, atrest.KeysFile).
+		WithHint("put the file back; without it nobody can read this disk: move the directory away, and the node joins again from its peers")
+}
+
+// openKeys reads or makes the data keys, if the directory is sealed or is to be. node.json says so
+// before anything is sealed, and an older binary refuses it by its format.
+func (n *Node) openKeys(ctx context.Context) error {
+	c := &n.cfg
+	sealedFor, err := n.ident.sealedFor()
+	switch {
+	case err != nil || sealedFor == nil && c.Encryption.Mode != atrest.Encrypt:
+		return err
+	case c.Encryption.Mode == "":
+		return fault.New(fault.Conflict, "data directory %s is encrypted, for the root keys %v, and encryption.mode is not set", c.Dir, sealedFor).
+			WithHint("set encryption.mode: encrypt to go on as before; only encryption.mode: decrypt switches encryption off")
+	}
+	err = n.awaitRoots(ctx, func() (err error) {
+		if sealedFor != nil {
+			n.keys, err = atrest.Open(n.ident.place(), c.Encryption)
+			return err
+		}
+		_, absent := c.FS.Stat(c.FS.PathJoin(c.Dir, stateDir))
+		n.keys, err = atrest.Create(n.ident.place(), c.Encryption, !errors.Is(absent, os.ErrNotExist))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return n.ident.setFormat(identitySealed)
+}
+
+// awaitRoots tries again while root keys are silent. One that refuses is not asked again.
+func (n *Node) awaitRoots(ctx context.Context, try func() error) error {
+	deadline := time.Now().Add(rootPatience)
+	for pause := time.Second; ; pause = min(2*pause, maxRootRetry) {
+		err := try()
+		if fault.Of(err) != fault.Unavailable || time.Now().After(deadline) {
+			return err
+		}
+		n.log.Warn("waiting for a root key", "error", err, "retry_in", pause.String(), "giving_up_in", time.Until(deadline).Round(time.Second).String())
+		if sleep(ctx, pause) != nil {
+			return err
+		}
+	}
+}
+
+// dataFS is where the state and snapshots on their way in are written.
+func dataFS(disk vfs.FS, keys *atrest.Store) vfs.FS {
+	if keys == nil {
+		return disk
+	}
+	return keys.FS()
+}
+
+// openLog opens what keeps the log on the disk.
+func (n *Node) openLog() (logstore.Base, error) {
+	c := &n.cfg
+	dir := c.FS.PathJoin(c.Dir, logDir)
+	if n.keys == nil {
+		return c.OpenLog(dir)
+	}
+	if err := c.FS.RemoveAll(c.FS.PathJoin(c.Dir, rewrittenLogDir)); err != nil {
+		return nil, err
+	}
+	if n.keys.Sealing() && n.keys.PlainLog() {
+		if n.plainLog = n.rewriteLog(dir); fault.Of(n.plainLog) == fault.Integrity {
+			return nil, n.plainLog
+		}
+	}
+	base, err := c.OpenLog(dir)
+	if err != nil {
+		return nil, err
+	}
+	n.sealedLog = logstore.Seal(base, n.keys, dir)
+	return n.sealedLog, nil
+}
+
+// rewriteLog puts a file that never held a plain entry in the place of the log's: bbolt keeps what
+// entries were in its free pages. After an error the log is as it was.
+func (n *Node) rewriteLog(dir string) (err error) {
+	fs, began := n.cfg.FS, time.Now()
+	beside := fs.PathJoin(n.cfg.Dir, rewrittenLogDir)
+	defer func() { err = errors.Join(err, fs.RemoveAll(beside)) }()
+	if err := n.copyLog(beside, dir); err != nil {
+		return err
+	}
+	if err := failpoint.Eval("raftnode/rewritten"); err != nil {
+		return err
+	}
+	names, err := fs.List(beside)
+	if err != nil {
+		return err
+	}
+	if len(names) != 1 {
+		return fmt.Errorf("the new log is %d files, want one", len(names))
+	}
+	if err := fs.Rename(fs.PathJoin(beside, names[0]), fs.PathJoin(dir, names[0])); err != nil {
+		return err
+	}
+	if err := syncDir(fs, dir); err != nil { // entries must not go into a file whose name may be lost
+		return fault.New(fault.Integrity, "the new file of the log cannot be made durable: %w", err).WithHint("check the disk, then start the node again")
+	}
+	if err := failpoint.Eval("raftnode/replaced"); err != nil {
+		return err
+	}
+	n.log.Info("the log was encrypted into a new file", "took", time.Since(began).Round(time.Millisecond).String())
+	return n.keys.LogSealed()
+}
+
+func (n *Node) copyLog(to, from string) (err error) {
+	old, err := n.cfg.OpenLog(from)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, old.Close()) }()
+	fresh, err := n.cfg.OpenLog(to)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, fresh.Close()) }()
+	return logstore.Copy(logstore.Seal(fresh, n.keys, to), logstore.Seal(old, n.keys, from))
+}
+
+// DataKeys seal what this node writes; nil if its directory was plain at the start and stays so.
+func (n *Node) DataKeys() *atrest.Store { return n.keys }
+
+// Reseal brings state, log and the other parts of the data directory to the mode and the current data key,
+// at the pace of a scrub. When all is plain it removes the keys. It returns at once if nothing is to be
+// done. One goroutine calls it, and not after Close.
+func (n *Node) Reseal(ctx context.Context, others ...atrest.Part) error {
+	if n.keys == nil || n.keys.Report().Settled {
+		return nil
+	}
+	c := &n.cfg
+	parts := append([]atrest.Part{
+		n.keys.Files(c.FS.PathJoin(c.Dir, stateDir)),
+		{Bytes: n.sealedLog.Bytes, Reseal: n.sealedLog.Reseal},
+	}, others...)
+	if err := n.keys.Settle(ctx, c.ScrubBytesPerSecond, parts...); err != nil {
+		return err
+	}
+	if n.plainLog != nil {
+		return fault.New(fault.Unavailable, "the file of the log may still hold plain entries: it could not be written anew at the start: %v", n.plainLog).
+			WithHint("make room for a second copy of %s, then restart the node", c.FS.PathJoin(c.Dir, logDir))
+	}
+	if n.keys.Sealing() {
+		return nil
+	}
+	if err := n.ident.setFormat(identityMajor); err != nil {
+		return err
+	}
+	if err := failpoint.Eval("raftnode/decrypted"); err != nil {
+		return err
+	}
+	return n.keys.Remove()
+}
