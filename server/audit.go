@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/trail"
 )
 
 // buildAudit makes what notes who did what.
@@ -21,6 +22,7 @@ func (s *Server) buildAudit(self record.Principal) (err error) {
 		Self:       s.c.Node.Node,
 		Actor:      self,
 		Dir:        s.c.Node.Dir,
+		Disk:       s.auditDisk(),
 		Session:    sessionHash,
 		Hash:       func(value []byte) []byte { return s.auth.Keys().MAC("audit argument", value) },
 		Kept:       func(chain string) uint64 { return s.sinks.Has(chain) },
@@ -29,6 +31,14 @@ func (s *Server) buildAudit(self record.Principal) (err error) {
 		Logger:     s.log,
 	})
 	return err
+}
+
+// auditDisk seals rows as the node does its state.
+func (s *Server) auditDisk() trail.Disk {
+	if keys := s.node.DataKeys(); keys != nil {
+		return trail.Disk{Keys: keys}
+	}
+	return trail.Plain
 }
 
 // sessionHash stands for a session as lists of the admin API show it.

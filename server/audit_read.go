@@ -9,6 +9,6 @@ import (
 // newReader makes what answers questions about the audit log.
 func (s *Server) newReader() *audit.Reader {
 	return audit.NewReader(audit.ReaderConfig{
-		Node: s.node, Self: s.c.Node.Node, Dir: filepath.Join(s.c.Node.Dir, "audit"), Flush: s.audit.Flush, Hash: s.audit.Hash,
+		Node: s.node, Self: s.c.Node.Node, Dir: filepath.Join(s.c.Node.Dir, "audit"), Disk: s.auditDisk(), Flush: s.audit.Flush, Hash: s.audit.Hash,
 	})
 }

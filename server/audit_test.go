@@ -16,7 +16,7 @@ import (
 // rowsOf are the rows of a chain, as texts: who did what to what, and how it ended.
 func rowsOf(t *testing.T, dir, chain string) (list []string, rows []trail.Row) {
 	t.Helper()
-	for b, err := range trail.Blocks(filepath.Join(dir, "audit", chain), nil) {
+	for b, err := range trail.Plain.Blocks(filepath.Join(dir, "audit", chain), nil) {
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -17,6 +17,7 @@ func (s *Server) buildSinks(self record.Principal) {
 	s.sinks = sink.New(sink.Config{
 		Sinks:      s.c.Sinks,
 		Dir:        filepath.Join(s.c.Node.Dir, auditFolder),
+		Disk:       s.auditDisk(),
 		Node:       s.c.Node.Node,
 		Replica:    s.node,
 		Actor:      self,

@@ -72,7 +72,7 @@ func BenchmarkVerify(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		if r, err := Verify(dir, testChain, nil); err != nil || len(r.Findings) > 0 || r.Rows != uint64(rows) {
+		if r, err := Plain.Verify(dir, testChain, nil); err != nil || len(r.Findings) > 0 || r.Rows != uint64(rows) {
 			b.Fatalf("%+v, %v", r, err)
 		}
 	}
@@ -94,7 +94,7 @@ func BenchmarkSearch(b *testing.B) {
 				found := 0
 				for b.Loop() {
 					found = 0
-					for block, err := range Blocks(dir, want) {
+					for block, err := range Plain.Blocks(dir, want) {
 						if err != nil {
 							b.Fatal(err)
 						}

@@ -130,8 +130,12 @@ func newBlock(former Head, rows [][]byte) *Block {
 // pack makes the encoding of b from its head and its rows.
 func (b *Block) pack(rows []byte) {
 	start := fixedHead + len(b.users) + 4
-	raw := packer.EncodeAll(rows, make([]byte, start, start+len(rows)/4))
-	b.raw, b.packed = raw, raw[start:]
+	b.frame(packer.EncodeAll(rows, make([]byte, start, start+len(rows)/4)))
+}
+
+// frame makes raw, which is room for the head and then the packed rows, the encoding of b.
+func (b *Block) frame(raw []byte) {
+	b.raw, b.packed = raw, raw[fixedHead+len(b.users)+4:]
 
 	h := append(raw[:0], blockMagic...)
 	h = binary.BigEndian.AppendUint32(h, uint32(len(b.users)))
@@ -179,7 +183,7 @@ func parseHead(data []byte) (h Head, packed int64, sum uint32, ok bool) {
 	copy(h.Hash[:], b[40+hashBytes:])
 	sum = u.Uint32(b[40+2*hashBytes:])
 	h.users = userFilter(data[fixedHead:end])
-	return h, packed, sum, h.Number > 0 && h.First > 0 && h.Rows > 0 && h.Rows <= MaxBlockRows && packed <= maxPlain
+	return h, packed, sum, h.Number > 0 && h.First > 0 && h.Rows > 0 && h.Rows <= MaxBlockRows && packed <= int64(maxPacked)
 }
 
 // ParseBlock reads the encoding of one block. It does not look at the rows: Check does.

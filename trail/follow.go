@@ -12,6 +12,7 @@ import (
 // A Follower goes through the blocks of a chain, each once, while a Writer makes it longer. It
 // remembers where it is, so that a look for new ones reads nothing else. One goroutine uses it.
 type Follower struct {
+	disk   Disk
 	dir    string
 	row    uint64      // blocks that end with it, or before, are passed over
 	path   string      // of the segment that was read last; "": none
@@ -20,7 +21,7 @@ type Follower struct {
 }
 
 // Follow begins behind a row of the chain in dir.
-func Follow(dir string, row uint64) *Follower { return &Follower{dir: dir, row: row} }
+func (d Disk) Follow(dir string, row uint64) *Follower { return &Follower{disk: d, dir: dir, row: row} }
 
 // Blocks lists the blocks that have rows behind those that were listed before. What is damaged comes
 // as an error, once, and what follows it after that.
@@ -84,7 +85,7 @@ func (f *Follower) segment(path string, yield func(*Block, error) bool) bool {
 		return false
 	}
 	for {
-		b, err := s.next(func(h *Head) bool { return h.Last() > f.row })
+		b, err := s.nextOpened(f.disk, func(h *Head) bool { return h.Last() > f.row })
 		if errors.Is(err, io.EOF) { // perhaps in the midst of a block that is being written
 			return true
 		}

@@ -38,7 +38,7 @@ func TestFollowerSeesEachBlockOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	f := Follow(dir, 0)
+	f := Plain.Follow(dir, 0)
 	expect := func(f *Follower, want ...uint64) {
 		t.Helper()
 		if got := f.take(t); !slices.Equal(got, want) {
@@ -59,7 +59,7 @@ func TestFollowerSeesEachBlockOnce(t *testing.T) {
 	expect(f)
 	write(day + 2)
 	expect(f, 7)
-	expect(Follow(dir, 1), 1, 2, 3, 4, 6, 7)
-	expect(Follow(dir, 4), 6, 7)
-	expect(Follow(dir, 7))
+	expect(Plain.Follow(dir, 1), 1, 2, 3, 4, 6, 7)
+	expect(Plain.Follow(dir, 4), 6, 7)
+	expect(Plain.Follow(dir, 7))
 }

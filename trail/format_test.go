@@ -64,7 +64,7 @@ func golden(t testing.TB, name string, made []byte) []byte {
 // journal with the third.
 func writeGolden(t testing.TB, dir string) {
 	t.Helper()
-	w, err := Open(dir, testChain)
+	w, err := Plain.Open(dir, testChain)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -111,11 +111,11 @@ func TestOldFilesAreRead(t *testing.T) {
 			t.Errorf("%s begins with %x, it was %x", name, made, data[:n])
 		}
 	}
-	want, err := Verify(now, testChain, nil)
+	want, err := Plain.Verify(now, testChain, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := Verify(old, testChain, nil); err != nil || len(got.Findings) > 0 || !reflect.DeepEqual(got, want) {
+	if got, err := Plain.Verify(old, testChain, nil); err != nil || len(got.Findings) > 0 || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v; written now it is %+v", got, err, want)
 	}
 	w := openWriter(t, old)

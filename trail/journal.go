@@ -19,6 +19,7 @@ import (
 // A journal has rows that are in no block yet, each behind its length and its CRC-32C. Its name is
 // the number of the first.
 type journal struct {
+	path string
 	file *os.File
 	size int64
 	last uint64 // number of its last row
@@ -45,13 +46,15 @@ func (w *Writer) Append(rows ...*Row) error {
 		return err
 	}
 	w.buf = w.buf[:0]
-	encoded := make([][]byte, len(rows))
+	encoded, size := make([][]byte, len(rows)), 0
 	for i, row := range rows {
 		row.Number = w.next + uint64(i)
 		encoded[i] = row.encode()
-		w.buf = binary.BigEndian.AppendUint32(w.buf, uint32(len(encoded[i])))
-		w.buf = binary.BigEndian.AppendUint32(w.buf, crc32.Checksum(encoded[i], castagnoli))
-		w.buf = append(w.buf, encoded[i]...)
+		size += journalFrame + len(encoded[i])
+		var err error
+		if w.buf, err = w.disk.appendFramed(w.buf, encoded[i]); err != nil {
+			return err
+		}
 	}
 	j := w.journals[len(w.journals)-1]
 	if _, err := j.file.WriteAt(w.buf, j.size); err != nil {
@@ -60,7 +63,7 @@ func (w *Writer) Append(rows ...*Row) error {
 	j.size += int64(len(w.buf))
 	w.pending = append(w.pending, encoded...)
 	w.next += uint64(len(rows))
-	w.bytes += len(w.buf)
+	w.bytes += size
 	j.last = w.next - 1
 	return nil
 }
@@ -97,7 +100,7 @@ func (w *Writer) openJournal() error {
 	if err != nil {
 		return err
 	}
-	w.journals, w.writing = append(w.journals, &journal{file: f, last: w.next - 1}), true
+	w.journals, w.writing = append(w.journals, &journal{path: f.Name(), file: f, last: w.next - 1}), true
 	return nil
 }
 
@@ -123,7 +126,7 @@ func (w *Writer) sealed(rows [][]byte) error {
 	first := w.next - uint64(len(w.pending))
 	var errs []error
 	for len(w.journals) > 0 && w.journals[0].last < first {
-		errs = append(errs, os.Remove(w.journals[0].file.Name()), w.journals[0].file.Close())
+		errs = append(errs, os.Remove(w.journals[0].path), w.journals[0].file.Close())
 		w.journals = w.journals[1:]
 		w.writing = w.writing && len(w.journals) > 0
 	}
@@ -172,10 +175,16 @@ func (w *Writer) readJournal(path string, first uint64) error {
 		w.bytes -= journalFrame + len(w.pending[last])
 		w.pending, w.next = w.pending[:last], w.next-1
 	}
-	j := &journal{file: f}
+	j := &journal{path: path, file: f}
 	buf := bufio.NewReader(f)
 	for {
 		row, err := readFramed(buf)
+		if err == nil {
+			row, err = w.disk.openRow(row)
+		}
+		if fault.Of(err) == fault.Forbidden {
+			return errors.Join(err, f.Close())
+		}
 		if err != nil {
 			break // its end, or where a write was cut off
 		}
@@ -196,6 +205,14 @@ func (w *Writer) readJournal(path string, first uint64) error {
 	return nil
 }
 
+// appendFramed adds an encoded row to what is written to a journal.
+func (d Disk) appendFramed(frames, row []byte) ([]byte, error) {
+	stored, err := d.storeRow(row)
+	frames = binary.BigEndian.AppendUint32(frames, uint32(len(stored)))
+	frames = binary.BigEndian.AppendUint32(frames, crc32.Checksum(stored, castagnoli))
+	return append(frames, stored...), err
+}
+
 // readFramed is the next row of a journal.
 func readFramed(r io.Reader) ([]byte, error) {
 	var frame [journalFrame]byte
@@ -203,7 +220,7 @@ func readFramed(r io.Reader) ([]byte, error) {
 		return nil, err
 	}
 	size := binary.BigEndian.Uint32(frame[:])
-	if size == 0 || size > MaxRow {
+	if size == 0 || size > MaxRow+maxSealing {
 		return nil, errRow
 	}
 	row := make([]byte, size)

@@ -71,7 +71,7 @@ func (w *Writer) Trim(may func(next Head, total int64) bool) (removed int, err e
 // firstBlock is the head of the first block in segments; what is damaged is passed over.
 func firstBlock(paths []string) (h Head, found bool, err error) {
 	for _, path := range paths {
-		readSegment(path, nil, func(b *Block, e error) bool {
+		readSegment(path, func(s *segmentReader) (*Block, error) { return s.next(nil) }, func(b *Block, e error) bool {
 			if e == nil {
 				h, found = b.Head, true
 			} else if fault.Of(e) != fault.Integrity {
@@ -96,7 +96,7 @@ func (w *Writer) Erase(match func(*Row) bool, users ...record.Hash) (erased uint
 	if err != nil {
 		return 0, err
 	}
-	e := eraser{match: match, users: users}
+	e := eraser{disk: w.disk, match: match, users: users}
 	for _, path := range paths[:max(0, len(paths)-1)] {
 		if err := e.segment(path); err != nil {
 			return e.erased, err
@@ -123,6 +123,7 @@ func (w *Writer) Erase(match func(*Row) bool, users ...record.Hash) (erased uint
 }
 
 type eraser struct {
+	disk   Disk
 	match  func(*Row) bool
 	users  []record.Hash
 	erased uint64
@@ -151,7 +152,7 @@ func (e *eraser) segment(path string) (err error) {
 	var changes []change
 	var erased uint64
 	for {
-		b, err := s.next(e.wants)
+		b, err := s.nextOpened(e.disk, e.wants)
 		if errors.Is(err, io.EOF) {
 			break
 		}
@@ -164,10 +165,14 @@ func (e *eraser) segment(path string) (err error) {
 			e.damaged(err)
 			continue
 		}
-		if n > 0 {
-			changes = append(changes, change{s.begin, s.offset, b})
-			erased += n
+		if n == 0 {
+			continue
 		}
+		if b, err = e.disk.store(b); err != nil {
+			return err
+		}
+		changes = append(changes, change{s.begin, s.offset, b})
+		erased += n
 	}
 	if len(changes) == 0 {
 		return nil

@@ -33,17 +33,17 @@ func TestMain(m *testing.M) {
 // writeUntilKilled writes rows, makes blocks of them, copies those and erases a user, and says after
 // each row which one is written.
 func writeUntilKilled(dir string) error {
-	own, err := Open(filepath.Join(dir, "own"), testChain)
+	own, err := Plain.Open(filepath.Join(dir, "own"), testChain)
 	if err != nil {
 		return err
 	}
-	copied, err := Open(filepath.Join(dir, "copy"), testChain)
+	copied, err := Plain.Open(filepath.Join(dir, "copy"), testChain)
 	if err != nil {
 		return err
 	}
 	r := rand.New(rand.NewPCG(uint64(os.Getpid()), 0))
 	head := copied.Head()
-	for b, err := range Blocks(own.dir, func(h *Head) bool { return h.Number > head.Number }) { // killed before they were copied
+	for b, err := range Plain.Blocks(own.dir, func(h *Head) bool { return h.Number > head.Number }) { // killed before they were copied
 		if err := errors.Join(err, copied.Put(b)); err != nil {
 			return err
 		}

@@ -32,7 +32,7 @@ func Spans(dir string) ([]Span, error) {
 // Last is the newest block of spans.
 func Last(spans []Span) (last Head, err error) {
 	for _, span := range slices.Backward(spans) {
-		s, err := OpenSegment(span.Path, func(h *Head) bool { last = *h; return false })
+		s, err := Plain.OpenSegment(span.Path, func(h *Head) bool { last = *h; return false }) // heads are never sealed
 		if err != nil {
 			return last, err
 		}
@@ -52,18 +52,19 @@ type Spot struct {
 // A Segment is one file of a chain whose blocks are read in any order, also by several at once. What
 // is removed or written anew meanwhile stays readable until Close.
 type Segment struct {
+	disk   Disk
 	reader *segmentReader
 	Spots  []Spot // of the blocks that are wanted, oldest first
 	Err    error  // what is damaged
 }
 
 // OpenSegment reads the heads of all blocks of a segment.
-func OpenSegment(path string, want func(*Head) bool) (*Segment, error) {
+func (d Disk) OpenSegment(path string, want func(*Head) bool) (*Segment, error) {
 	r, err := openSegment(path)
 	if r == nil {
 		return nil, err
 	}
-	s := &Segment{reader: r, Err: err}
+	s := &Segment{disk: d, reader: r, Err: err}
 	note := func(h *Head) bool {
 		if want(h) {
 			s.Spots = append(s.Spots, Spot{h.From, h.To, r.offset})
@@ -95,6 +96,9 @@ func (s *Segment) Read(p Spot) (*Block, error) {
 		return nil, err
 	}
 	b, err := ParseBlock(raw)
+	if err == nil {
+		b, err = s.disk.open(b)
+	}
 	if fault.Of(err) == fault.Integrity {
 		return nil, at(s.reader.path, p.offset, err)
 	}

@@ -138,6 +138,8 @@ type segmentReader struct {
 	offset int64 // where the next one begins
 	size   int64 // when it was opened
 	cut    bool  // it ended in the middle of its header or of a block
+
+	failure error // of the disk; nothing was read behind it
 }
 
 // openSegment reads the header. If that is damaged there is a reader beside the error: it finds the
@@ -210,6 +212,18 @@ func (s *segmentReader) next(want func(*Head) bool) (*Block, error) {
 	return nil, io.EOF
 }
 
+// nextOpened is next for who reads the rows.
+func (s *segmentReader) nextOpened(d Disk, want func(*Head) bool) (*Block, error) {
+	b, err := s.next(want)
+	if err != nil {
+		return nil, err
+	}
+	if b, err = d.open(b); err != nil {
+		return nil, at(s.path, s.begin, err)
+	}
+	return b, nil
+}
+
 func (s *segmentReader) cutOff() error {
 	s.cut, s.offset = true, s.size
 	return io.EOF
@@ -278,7 +292,7 @@ func (s *segmentReader) skip(n int64) error {
 
 // unreadable is the error for what the disk does not give; nothing can follow it.
 func (s *segmentReader) unreadable(err error) error {
-	s.offset = s.size
+	s.offset, s.failure = s.size, err
 	return at(s.path, s.begin, damaged("it cannot be read from there on: %v", err))
 }
 
@@ -291,7 +305,7 @@ func at(path string, offset int64, err error) error {
 // Blocks lists the blocks of the chain in dir, oldest first; want says by its head which are
 // needed, nil: all. What is damaged comes as an error, and what follows it after that. It reads what was
 // there when it got to a segment, also while a Writer goes on.
-func Blocks(dir string, want func(*Head) bool) iter.Seq2[*Block, error] {
+func (d Disk) Blocks(dir string, want func(*Head) bool) iter.Seq2[*Block, error] {
 	return func(yield func(*Block, error) bool) {
 		paths, err := segmentsOf(dir)
 		if err != nil {
@@ -299,7 +313,8 @@ func Blocks(dir string, want func(*Head) bool) iter.Seq2[*Block, error] {
 			return
 		}
 		for _, path := range paths {
-			if !readSegment(path, want, yield) {
+			next := func(s *segmentReader) (*Block, error) { return s.nextOpened(d, want) }
+			if !readSegment(path, next, yield) {
 				return
 			}
 		}
@@ -307,7 +322,7 @@ func Blocks(dir string, want func(*Head) bool) iter.Seq2[*Block, error] {
 }
 
 // readSegment is Blocks for one segment; false: that was enough.
-func readSegment(path string, want func(*Head) bool, yield func(*Block, error) bool) bool {
+func readSegment(path string, next func(*segmentReader) (*Block, error), yield func(*Block, error) bool) bool {
 	s, err := openSegment(path)
 	if errors.Is(err, fs.ErrNotExist) { // old rows have just been removed
 		return true
@@ -319,7 +334,7 @@ func readSegment(path string, want func(*Head) bool, yield func(*Block, error) b
 		return false
 	}
 	for s != nil {
-		b, err := s.next(want)
+		b, err := next(s)
 		if errors.Is(err, io.EOF) {
 			break
 		}

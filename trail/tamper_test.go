@@ -51,11 +51,11 @@ func newWitness(t *testing.T, cluster record.ID, seed uint64) *witness {
 	w := &witness{dir: t.TempDir(), chains: [2]Chain{{cluster, "n1"}, {cluster, "n2"}}, files: make(map[string][]byte)}
 	r := rand.New(rand.NewPCG(seed, 0))
 	for i, chain := range w.chains {
-		own, err := Open(w.place(i, 0).Dir, chain)
+		own, err := Plain.Open(w.place(i, 0).Dir, chain)
 		if err != nil {
 			t.Fatal(err)
 		}
-		copied, err := Open(w.place(i, 1).Dir, chain)
+		copied, err := Plain.Open(w.place(i, 1).Dir, chain)
 		if err != nil {
 			t.Fatal(err)
 		}

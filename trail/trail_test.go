@@ -22,7 +22,7 @@ func testRow(n int) *Row {
 
 func openWriter(t *testing.T, dir string) *Writer {
 	t.Helper()
-	w, err := Open(dir, testChain)
+	w, err := Plain.Open(dir, testChain)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +32,7 @@ func openWriter(t *testing.T, dir string) *Writer {
 func rowsIn(t *testing.T, dir string) []Row {
 	t.Helper()
 	var rows []Row
-	for b, err := range Blocks(dir, nil) {
+	for b, err := range Plain.Blocks(dir, nil) {
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -76,7 +76,7 @@ func TestRowsSurviveTheProcess(t *testing.T) {
 	if journals, _ := filepath.Glob(filepath.Join(dir, journalPrefix+"*")); len(journals) != 0 {
 		t.Errorf("%v are left, and blocks have their rows", journals)
 	}
-	if r, err := Verify(dir, testChain, nil); err != nil || len(r.Findings) > 0 || r.Rows != uint64(len(want)) {
+	if r, err := Plain.Verify(dir, testChain, nil); err != nil || len(r.Findings) > 0 || r.Rows != uint64(len(want)) {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -134,7 +134,7 @@ func TestErasedRowsLeaveTheChainWhole(t *testing.T) {
 		t.Fatal(err)
 	}
 	anchor := record.AuditHead{Chain: "n1", Block: before.Number, Hash: before.Hash}
-	if r, err := Verify(dir, testChain, []record.AuditHead{anchor}); err != nil || len(r.Findings) > 0 || r.Erased != 4 || r.Rows != 13 {
+	if r, err := Plain.Verify(dir, testChain, []record.AuditHead{anchor}); err != nil || len(r.Findings) > 0 || r.Erased != 4 || r.Rows != 13 {
 		t.Errorf("%+v, %v", r, err)
 	}
 	if got := len(rowsIn(t, dir)); got != 9 {
@@ -170,7 +170,7 @@ func TestEveryChangedByteIsFound(t *testing.T) {
 		if err := os.WriteFile(paths[0], changed, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r, err := Verify(dir, testChain, anchors)
+		r, err := Plain.Verify(dir, testChain, anchors)
 		if err == nil && len(r.Findings) == 0 {
 			t.Errorf("byte %d of %d was changed, and nobody noticed", i, len(data))
 		}

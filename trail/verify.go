@@ -38,14 +38,15 @@ type Finding struct {
 
 // A Place is a folder with the segments of a chain.
 type Place struct {
+	Disk Disk
 	Dir  string
 	Copy bool // of a chain that another node writes: it may begin later, and end earlier
 }
 
 // Verify reads the whole chain in dir and compares it with anchors: heads that it had. The error is
 // about reading; what is wrong is in the Report.
-func Verify(dir string, chain Chain, anchors []record.AuditHead) (*Report, error) {
-	reports, _, err := Compare(chain, anchors, Place{Dir: dir})
+func (d Disk) Verify(dir string, chain Chain, anchors []record.AuditHead) (*Report, error) {
+	reports, _, err := Compare(chain, anchors, Place{Disk: d, Dir: dir})
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +67,7 @@ func Compare(chain Chain, anchors []record.AuditHead, places ...Place) (reports 
 	only := true
 	for _, p := range places {
 		s := &side{Place: p, comparison: &c}
-		next, stop := iter.Pull(steps(p.Dir, chain))
+		next, stop := iter.Pull(p.Disk.steps(p.Dir, chain))
 		defer stop()
 		s.steps = next
 		c.sides, reports = append(c.sides, s), append(reports, &s.report)
@@ -336,7 +337,7 @@ func firstDifference(a, b *Block) uint64 {
 func (s *side) holds() uint64 {
 	former := Head{Number: s.block.Number - 1, Hash: s.block.Former}
 	broken := uint64(math.MaxUint64)
-	for range Blocks(s.Dir, func(h *Head) bool {
+	for range s.Disk.Blocks(s.Dir, func(h *Head) bool {
 		if broken == math.MaxUint64 && h.Number == former.Number+1 {
 			if hash, ok := s.known[h.Number]; h.Former != former.Hash || ok && hash != h.Hash {
 				broken = h.Number
@@ -378,7 +379,7 @@ func (s *side) ends() {
 
 // newestNow is the number of the newest block, which may have come since the place was read.
 func (s *side) newestNow() (number uint64) {
-	for range Blocks(s.Dir, func(h *Head) bool {
+	for range s.Disk.Blocks(s.Dir, func(h *Head) bool {
 		number = max(number, h.Number)
 		return false
 	}) { // damage is found elsewhere
@@ -395,7 +396,7 @@ type step struct {
 }
 
 // steps are what there is in dir.
-func steps(dir string, chain Chain) iter.Seq[step] {
+func (d Disk) steps(dir string, chain Chain) iter.Seq[step] {
 	return func(yield func(step) bool) {
 		paths, err := segmentsOf(dir)
 		if err != nil {
@@ -403,7 +404,7 @@ func steps(dir string, chain Chain) iter.Seq[step] {
 			return
 		}
 		for i, path := range paths {
-			if !stepsIn(path, chain, i == len(paths)-1, yield) {
+			if !d.stepsIn(path, chain, i == len(paths)-1, yield) {
 				return
 			}
 		}
@@ -417,7 +418,7 @@ func steps(dir string, chain Chain) iter.Seq[step] {
 }
 
 // stepsIn are the steps of one segment; false: that was enough.
-func stepsIn(path string, chain Chain, newest bool, yield func(step) bool) bool {
+func (d Disk) stepsIn(path string, chain Chain, newest bool, yield func(step) bool) bool {
 	file := filepath.Base(path)
 	s, err := openSegment(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -440,7 +441,7 @@ func stepsIn(path string, chain Chain, newest bool, yield func(step) bool) bool 
 		return false
 	}
 	for {
-		b, err := s.next(nil)
+		b, err := s.nextOpened(d, nil)
 		if errors.Is(err, io.EOF) {
 			break
 		}

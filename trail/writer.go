@@ -17,6 +17,7 @@ import (
 // A Writer makes a chain longer: that of this node by rows, or the copy of another one by blocks.
 // Append may run beside the other methods, of which one runs at a time.
 type Writer struct {
+	disk  Disk
 	dir   string
 	chain Chain
 
@@ -39,14 +40,14 @@ type Writer struct {
 
 // Open goes on with the chain in dir, or begins it. Rows that were appended and not sealed are
 // part of the next block.
-func Open(dir string, chain Chain) (*Writer, error) {
+func (d Disk) Open(dir string, chain Chain) (*Writer, error) {
 	if err := record.ValidChain(chain.Name); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	w := &Writer{dir: dir, chain: chain, head: Head{First: 1, Hash: chain.hash()}}
+	w := &Writer{disk: d, dir: dir, chain: chain, head: Head{First: 1, Hash: chain.hash()}}
 	if err := w.removeUnfinished(); err != nil {
 		return nil, err
 	}
@@ -57,7 +58,7 @@ func Open(dir string, chain Chain) (*Writer, error) {
 	return w, w.readJournals()
 }
 
-// removeUnfinished removes what an interrupted Erase has left.
+// removeUnfinished removes what an interrupted Erase or Reseal has left.
 func (w *Writer) removeUnfinished() error {
 	entries, err := os.ReadDir(w.dir)
 	for _, e := range entries {
@@ -192,14 +193,17 @@ func (w *Writer) write(b *Block) error {
 			return err
 		}
 	}
-	_, err := w.segment.WriteAt(b.raw, w.size)
-	if err == nil {
+	stored, err := w.disk.store(b)
+	if err != nil {
+		return err
+	}
+	if _, err = w.segment.WriteAt(stored.raw, w.size); err == nil {
 		err = w.segment.Sync()
 	}
 	if err != nil {
 		return errors.Join(err, w.segment.Truncate(w.size))
 	}
-	w.size += int64(len(b.raw))
+	w.size += int64(len(stored.raw))
 	w.head = b.Head
 	return nil
 }

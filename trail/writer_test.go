@@ -56,7 +56,7 @@ func TestWriterGoesOnBehindATornWrite(t *testing.T) {
 		if err := os.WriteFile(path, data[:size], 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if r, err := Verify(dir, testChain, nil); err != nil || len(r.Findings) > 0 {
+		if r, err := Plain.Verify(dir, testChain, nil); err != nil || len(r.Findings) > 0 {
 			t.Fatalf("cut off at %d of %d: %+v, %v", size, len(data), r, err)
 		}
 		w := openWriter(t, dir)
@@ -69,7 +69,7 @@ func TestWriterGoesOnBehindATornWrite(t *testing.T) {
 		if got, want := rowsIn(t, dir), append(written[:left:left], more...); !reflect.DeepEqual(got, want) {
 			t.Fatalf("cut off at %d of %d: %d rows, want %d", size, len(data), len(got), len(want))
 		}
-		if r, err := Verify(dir, testChain, nil); err != nil || len(r.Findings) > 0 {
+		if r, err := Plain.Verify(dir, testChain, nil); err != nil || len(r.Findings) > 0 {
 			t.Fatalf("cut off at %d of %d, gone on: %+v, %v", size, len(data), r, err)
 		}
 	}
@@ -95,7 +95,7 @@ func TestDamageCostsOneBlock(t *testing.T) {
 			t.Fatalf("byte %d: the chain ends with row %d, want 10", i, head.Last())
 		}
 		read, errs := 0, 0
-		for b, err := range Blocks(dir, nil) {
+		for b, err := range Plain.Blocks(dir, nil) {
 			if err != nil {
 				errs++
 				continue
@@ -216,7 +216,7 @@ func TestRowsBehindLostBlocksAreKeptAside(t *testing.T) {
 	if rows, _ := openWriter(t, dir).Waiting(); rows != 0 {
 		t.Errorf("%d rows wait", rows)
 	}
-	if r, err := Verify(dir, testChain, nil); err != nil || len(r.Findings) != 1 || !strings.HasSuffix(r.Findings[0].File, lostSuffix) {
+	if r, err := Plain.Verify(dir, testChain, nil); err != nil || len(r.Findings) != 1 || !strings.HasSuffix(r.Findings[0].File, lostSuffix) {
 		t.Errorf("%+v, %v", r, err)
 	}
 }
@@ -307,7 +307,7 @@ func TestEraseGoesOnBehindDamage(t *testing.T) {
 	if n != 3 || fault.Of(err) != fault.Integrity {
 		t.Errorf("%d rows were erased, want 3; %v", n, err)
 	}
-	if r, err := Verify(dir, testChain, nil); err != nil || len(r.Findings) != 1 || r.Findings[0].Block != 1 || r.Erased != 3 {
+	if r, err := Plain.Verify(dir, testChain, nil); err != nil || len(r.Findings) != 1 || r.Findings[0].Block != 1 || r.Erased != 3 {
 		t.Errorf("%+v, %v", r, err)
 	}
 }

@@ -17,11 +17,11 @@ import (
 func auditOf(t *testing.T, dir string) record.AuditHead {
 	t.Helper()
 	chain := trail.Chain{Cluster: record.ID{0xcc}, Name: "n1"}
-	own, err := trail.Open(filepath.Join(dir, "n1", "audit", "n1"), chain)
+	own, err := trail.Plain.Open(filepath.Join(dir, "n1", "audit", "n1"), chain)
 	if err != nil {
 		t.Fatal(err)
 	}
-	copied, err := trail.Open(filepath.Join(dir, "n2", "audit", "n1"), chain)
+	copied, err := trail.Plain.Open(filepath.Join(dir, "n2", "audit", "n1"), chain)
 	if err != nil {
 		t.Fatal(err)
 	}

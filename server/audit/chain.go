@@ -104,7 +104,7 @@ func (l *Log) openChain(cluster record.ID, number int) (*chain, error) {
 	c := &chain{name: chainOf(l.c.Self, number), number: number}
 	c.dir = filepath.Join(l.dir, c.name)
 	var err error
-	c.Writer, err = trail.Open(c.dir, trail.Chain{Cluster: cluster, Name: c.name})
+	c.Writer, err = l.c.Disk.Open(c.dir, trail.Chain{Cluster: cluster, Name: c.name})
 	return c, err
 }
 

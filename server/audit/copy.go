@@ -71,17 +71,29 @@ func (c *copies) close() (err error) {
 }
 
 // with has f use a copy. Who finds somebody else at it, who may wait for the disk, is sent away.
-func (l *Log) with(name string, f func(*trail.Writer) error) (err error) {
+func (l *Log) with(name string, f func(*trail.Writer) error) error {
 	k := l.copies.of(name)
 	if !k.mu.TryLock() {
 		return fault.New(fault.Overloaded, "the copy of %s is in use", name).After(time.Second)
 	}
 	defer k.mu.Unlock()
+	return l.use(k, name, f)
+}
+
+// withWaiting is with for who can wait.
+func (l *Log) withWaiting(name string, f func(*trail.Writer) error) error {
+	k := l.copies.of(name)
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return l.use(k, name, f)
+}
+
+func (l *Log) use(k *kept, name string, f func(*trail.Writer) error) (err error) {
 	if l.copies.closed.Load() {
 		return fault.New(fault.Unavailable, "this node is stopping")
 	}
 	if k.w == nil {
-		if k.w, err = trail.Open(filepath.Join(l.dir, name), trail.Chain{Cluster: l.c.Node.Status().ClusterID, Name: name}); err != nil {
+		if k.w, err = l.c.Disk.Open(filepath.Join(l.dir, name), trail.Chain{Cluster: l.c.Node.Status().ClusterID, Name: name}); err != nil {
 			k.w = nil
 			return err
 		}
@@ -185,7 +197,7 @@ func (l *Log) sendTo(ctx context.Context, node string) error {
 				return err
 			}
 		}
-		*s = sender{chain: s.chain, to: node, from: trail.Follow(s.chain.dir, has.Row), row: has.Row}
+		*s = sender{chain: s.chain, to: node, from: l.c.Disk.Follow(s.chain.dir, has.Row), row: has.Row}
 	}
 	for b, err := range s.from.Blocks() {
 		if err != nil {

@@ -40,7 +40,8 @@ type Config struct {
 	Node  Node
 	Self  string // name of this node
 	Actor record.Principal
-	Dir   string // of the data directory; chains are below it
+	Dir   string     // of the data directory; chains are below it
+	Disk  trail.Disk // how rows rest there
 
 	Session func(id string) string    // what stands for a session by its id, and cannot be used as that
 	Hash    func(value []byte) []byte // with a key of the cluster
@@ -60,6 +61,8 @@ type Log struct {
 	c   Config
 	log *slog.Logger
 	dir string
+
+	formers sync.Mutex // chains of this node that are written no more have one user at a time
 
 	rules   atomic.Pointer[rules] // nil: not known yet; notes wait for them
 	reread  chan struct{}         // capacity 1

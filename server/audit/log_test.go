@@ -178,7 +178,7 @@ func (n *node) calls(times int) {
 
 // rows are the actions of the rows that a node has of a chain.
 func (n *node) rows(chain string) (rows []trail.Row) {
-	for b, err := range trail.Blocks(filepath.Join(n.dir, "audit", chain), nil) {
+	for b, err := range trail.Plain.Blocks(filepath.Join(n.dir, "audit", chain), nil) {
 		if err != nil {
 			n.t.Fatal(err)
 		}
@@ -235,7 +235,7 @@ func TestEachBlockHasACopyAndIsNoted(t *testing.T) {
 		w.has("n1", "n1", 20)
 		n1.stop()
 		h := w.heads()["n1"]
-		report, err := trail.Verify(filepath.Join(n1.dir, "audit", "n1"), trail.Chain{Cluster: record.ID{2}, Name: "n1"}, []record.AuditHead{h})
+		report, err := trail.Plain.Verify(filepath.Join(n1.dir, "audit", "n1"), trail.Chain{Cluster: record.ID{2}, Name: "n1"}, []record.AuditHead{h})
 		if err != nil || len(report.Findings) > 0 || h.Row != 20 {
 			t.Errorf("verify finds %+v, %v; noted are %d rows", report, err, h.Row)
 		}
@@ -456,7 +456,7 @@ func BenchmarkRow(b *testing.B) {
 	l := &Log{queue: queue{wake: make(chan struct{}, 1)}, sealed: make(chan struct{}, 1), metrics: newMetrics(nil), log: slog.New(slog.DiscardHandler)}
 	l.c.Session = func(id string) string { return id }
 	l.rules.Store(newRules(&record.AuditSettings{Calls: true}))
-	w, err := trail.Open(b.TempDir(), trail.Chain{Cluster: record.ID{1}, Name: "n1"})
+	w, err := trail.Plain.Open(b.TempDir(), trail.Chain{Cluster: record.ID{1}, Name: "n1"})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -494,7 +494,7 @@ func TestOldRowsGoEverywhere(t *testing.T) {
 		w.has("n1", "n1", 2)
 		w.has("n2", "n1", 2)
 		h := w.heads()["n1"]
-		report, err := trail.Verify(filepath.Join(n1.dir, "audit", "n1"), trail.Chain{Cluster: record.ID{2}, Name: "n1"}, []record.AuditHead{h})
+		report, err := trail.Plain.Verify(filepath.Join(n1.dir, "audit", "n1"), trail.Chain{Cluster: record.ID{2}, Name: "n1"}, []record.AuditHead{h})
 		if err != nil || len(report.Findings) > 0 || h.Floor != 2 {
 			t.Errorf("verify finds %+v, %v; noted is %+v", report, err, h)
 		}

@@ -72,6 +72,7 @@ type ReaderConfig struct {
 	Node  Asked
 	Self  string                    // name of this node
 	Dir   string                    // chains are in folders below it
+	Disk  trail.Disk                // how rows rest there
 	Flush func() error              // has the rows written that wait; nil: none do
 	Hash  func(value []byte) string // what stands for a value in rows whose arguments are hashed
 }
@@ -87,6 +88,7 @@ type Reader struct {
 	node     Asked
 	self     string
 	dir      string
+	disk     trail.Disk
 	flush    func() error
 	checking chan struct{} // one verification at a time
 
@@ -95,7 +97,7 @@ type Reader struct {
 
 // NewReader makes a Reader, which also answers other nodes.
 func NewReader(c ReaderConfig) *Reader {
-	r := &Reader{node: c.Node, self: c.Self, dir: c.Dir, flush: c.Flush, Hash: c.Hash, checking: make(chan struct{}, 1)}
+	r := &Reader{node: c.Node, self: c.Self, dir: c.Dir, disk: c.Disk, flush: c.Flush, Hash: c.Hash, checking: make(chan struct{}, 1)}
 	if r.flush == nil {
 		r.flush = func() error { return nil }
 	}
@@ -123,7 +125,7 @@ func (r *Reader) search(q *Query) (*search, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &search{order: order{q.Oldest}, matcher: m, after: q.After, limit: min(max(q.Limit, 1), MaxFound), dir: r.dir, opened: make(map[*trail.Segment]int)}
+	s := &search{order: order{q.Oldest}, matcher: m, after: q.After, limit: min(max(q.Limit, 1), MaxFound), dir: r.dir, disk: r.disk, opened: make(map[*trail.Segment]int)}
 	s.within()
 	return s, nil
 }

@@ -70,6 +70,7 @@ type search struct {
 	after *Position // nil: from the start
 	limit int
 	dir   string // of the chains
+	disk  trail.Disk
 
 	from, to int64                  // the time that is searched, both included
 	parts    []part                 // a heap
@@ -236,7 +237,7 @@ func (s *search) addChain(name string) (Kept, error) {
 
 // segment are the blocks of a segment.
 func (s *search) segment(chain, path string) ([]part, error) {
-	segment, err := trail.OpenSegment(path, func(h *trail.Head) bool {
+	segment, err := s.disk.OpenSegment(path, func(h *trail.Head) bool {
 		return s.wanted(h.From, h.To) && s.likeBlock(h)
 	})
 	if err != nil {

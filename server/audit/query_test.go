@@ -98,7 +98,7 @@ func (b *bench) writer(t *testing.T, node, chain string) *trail.Writer {
 	t.Helper()
 	key := node + "/" + chain
 	if b.chains[key] == nil {
-		w, err := trail.Open(filepath.Join(b.dirs[node], chain), trail.Chain{Cluster: cluster, Name: chain})
+		w, err := trail.Plain.Open(filepath.Join(b.dirs[node], chain), trail.Chain{Cluster: cluster, Name: chain})
 		if err != nil {
 			t.Fatal(err)
 		}

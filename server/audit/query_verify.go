@@ -81,7 +81,7 @@ func (r *Reader) check(ctx context.Context, q check) (c checked, err error) {
 			}
 		}
 		isCopy := nodeOf(name) != r.self
-		reports, _, err := trail.Compare(trail.Chain{Cluster: q.Cluster, Name: name}, heads, trail.Place{Dir: filepath.Join(r.dir, name), Copy: isCopy})
+		reports, _, err := trail.Compare(trail.Chain{Cluster: q.Cluster, Name: name}, heads, trail.Place{Disk: r.disk, Dir: filepath.Join(r.dir, name), Copy: isCopy})
 		if err != nil {
 			return c, fault.New(fault.Unavailable, "the chain %s cannot be read: %v", name, err)
 		}

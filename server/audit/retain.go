@@ -117,7 +117,9 @@ func (l *Log) withOwn(name string, f func(*trail.Writer) error) error {
 	if c.name == name {
 		return f(c.Writer)
 	}
-	w, err := trail.Open(filepath.Join(l.dir, name), trail.Chain{Cluster: l.c.Node.Status().ClusterID, Name: name})
+	l.formers.Lock()
+	defer l.formers.Unlock()
+	w, err := l.c.Disk.Open(filepath.Join(l.dir, name), trail.Chain{Cluster: l.c.Node.Status().ClusterID, Name: name})
 	if fault.Of(err) == fault.Conflict {
 		return nil // it is of another cluster, which may want it back
 	}

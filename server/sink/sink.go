@@ -40,7 +40,8 @@ type Alarms interface {
 // Config is what Sinks are made of.
 type Config struct {
 	Sinks   []Options
-	Dir     string // has a folder for each chain
+	Dir     string     // has a folder for each chain
+	Disk    trail.Disk // how rows rest there
 	Node    string
 	Replica raftnode.Replica
 	Actor   record.Principal

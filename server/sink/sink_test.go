@@ -160,7 +160,7 @@ func (w *world) write(chain string, n int) {
 	c := w.chains[chain]
 	if c == nil {
 		var err error
-		if c, err = trail.Open(filepath.Join(w.dir, chain), trail.Chain{Cluster: record.ID{1}, Name: chain}); err != nil {
+		if c, err = trail.Plain.Open(filepath.Join(w.dir, chain), trail.Chain{Cluster: record.ID{1}, Name: chain}); err != nil {
 			w.t.Fatal(err)
 		}
 		w.chains[chain] = c
@@ -594,11 +594,11 @@ func TestCopyWithAGapWaitsForItsNode(t *testing.T) {
 	w.write("n2", 7)
 	whole := filepath.Join(w.dir, "n2")
 	w.dir = t.TempDir()
-	c, err := trail.Open(filepath.Join(w.dir, "n2"), trail.Chain{Cluster: record.ID{1}, Name: "n2"})
+	c, err := trail.Plain.Open(filepath.Join(w.dir, "n2"), trail.Chain{Cluster: record.ID{1}, Name: "n2"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for b, err := range trail.Blocks(whole, func(h *trail.Head) bool { return h.First > 7 }) {
+	for b, err := range trail.Plain.Blocks(whole, func(h *trail.Head) bool { return h.First > 7 }) {
 		if err == nil {
 			err = c.Put(b)
 		}

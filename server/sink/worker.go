@@ -256,7 +256,7 @@ func (w *worker) mine() (list []*chain, err error) {
 			if noted.Row >= from.row {
 				from = position{noted.Row, noted.Time.Time()}
 			}
-			c = &chain{w: w, name: name, whole: whole, row: from.row, follower: trail.Follow(w.s.dir(name), from.row)}
+			c = &chain{w: w, name: name, whole: whole, row: from.row, follower: w.s.c.Disk.Follow(w.s.dir(name), from.row)}
 			w.chains[name] = c
 			w.reach(name, from)
 		}
@@ -387,7 +387,7 @@ func (c *chain) read() (more bool) {
 		}
 		if b.First > c.row+1 {
 			if !c.whole { // its node has them, when it is back
-				c.follower = trail.Follow(c.w.s.dir(c.name), c.row)
+				c.follower = c.w.s.c.Disk.Follow(c.w.s.dir(c.name), c.row)
 				return false
 			}
 			c.w.s.c.Logger.Error("rows of the audit log were removed before a sink had them", "sink", c.w.Name, "chain", c.name, "first", c.row+1, "last", b.First-1)

@@ -61,7 +61,7 @@ func (c *Cluster) rowsOfCalls() map[string]bool {
 			c.t.Fatal(err)
 		}
 		for _, chain := range chains {
-			for b, err := range trail.Blocks(filepath.Join(dir, chain), nil) {
+			for b, err := range trail.Plain.Blocks(filepath.Join(dir, chain), nil) {
 				if err != nil {
 					c.t.Fatal(err)
 				}

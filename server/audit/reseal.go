@@ -1,0 +1,50 @@
+package audit
+
+import (
+	"path/filepath"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/trail"
+)
+
+// Bytes is how many the chains and copies on this node have.
+func (l *Log) Bytes() (total int64) {
+	names, _ := trail.Chains(l.dir) // Reseal meets the error
+	for _, name := range names {
+		size, _ := trail.Size(filepath.Join(l.dir, name))
+		total += size
+	}
+	return total
+}
+
+// Reseal writes anew what is not stored as new rows would be, in all chains and copies. did is told of the
+// bytes that were read and written after each segment, while nothing is held up, and may end it.
+func (l *Log) Reseal(did func(examined, written int64) error) error {
+	names, err := trail.Chains(l.dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if err := l.resealChain(name, did); err != nil && fault.Of(err) != fault.Conflict { // one of another cluster is left alone
+			return err
+		}
+	}
+	return nil
+}
+
+func (l *Log) resealChain(name string, did func(examined, written int64) error) error {
+	use := l.withWaiting
+	if node, _ := ParseChain(name); node == l.c.Self {
+		use = l.withOwn
+	}
+	for after := ""; ; {
+		var step trail.Resealed
+		if err := use(name, func(w *trail.Writer) (err error) { step, err = w.Reseal(after); return err }); err != nil {
+			return err
+		}
+		if err := did(step.Examined, step.Written); err != nil || step.Segment == "" {
+			return err
+		}
+		after = step.Segment
+	}
+}
