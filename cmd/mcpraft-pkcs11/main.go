@@ -1,0 +1,109 @@
+// Command mcpraft-pkcs11 lets mcpraft use an AES key in a PKCS#11 token as a root key. A node starts it
+// for each request (docs/format/root-program.md); people start it once, to make the key.
+//
+// It is a program of its own because it loads the vendor's library: mcpraft stays static, and does not
+// end when that library does. It is built without cgo.
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/mcpraft/mcpraft/internal/rootkey"
+	"github.com/mcpraft/mcpraft/internal/savedfile"
+)
+
+const usage = `mcpraft-pkcs11 lets mcpraft use an AES key in a PKCS#11 token as a root key.
+
+Make a key that cannot leave the token:
+
+  mcpraft-pkcs11 --module /usr/lib/softhsm/libsofthsm2.so --token mcpraft --pin-file /etc/mcpraft/pin --generate root
+
+Without --generate it answers one request of a node, which starts it as keys.root says.
+
+`
+
+const maxPINBytes = 1024
+
+// options say which token.
+type options struct {
+	module, token, pinFile string
+	unextractable          bool
+}
+
+func main() {
+	var o options
+	flag.StringVar(&o.module, "module", "", "`FILE` of the vendor's library")
+	flag.StringVar(&o.token, "token", "", "`LABEL` of the token")
+	flag.StringVar(&o.pinFile, "pin-file", "", "`FILE` with the user's PIN")
+	flag.BoolVar(&o.unextractable, "unextractable", false, "refuse a key that can be copied out of the token")
+	label := flag.String("generate", "", "make an AES-256 key with this `LABEL`")
+	flag.Usage = func() { fmt.Fprint(os.Stderr, usage); flag.PrintDefaults() }
+	flag.Parse()
+	if o.module == "" || o.token == "" || o.pinFile == "" || flag.NArg() > 0 {
+		flag.Usage()
+		os.Exit(2)
+	}
+	if *label == "" {
+		os.Exit(o.serve(os.Stdin, os.Stdout))
+	}
+	if err := o.with(func(s *session) error { return s.generate(*label) }); err != nil {
+		a := answerOf(err)
+		fmt.Fprintf(os.Stderr, "error: %s\n  hint: %s\n", a.Error, a.Hint)
+		os.Exit(1)
+	}
+	fmt.Printf("made key %s in token %s; it cannot be extracted\n", *label, o.token)
+}
+
+// serve answers one request, and returns the exit code.
+func (o options) serve(in io.Reader, out io.Writer) int {
+	var q rootkey.Request
+	answer, err := rootkey.Answer{}, json.NewDecoder(io.LimitReader(in, rootkey.MaxAnswer)).Decode(&q)
+	if err != nil || q.Version != 1 || q.Op != rootkey.OpWrap && q.Op != rootkey.OpUnwrap {
+		err = refusal{"the request is not one of version 1 to wrap or unwrap", "install mcpraft and mcpraft-pkcs11 of the same release", rootkey.RetryNo}
+	} else {
+		err = o.with(func(s *session) (err error) { answer.Data, err = s.carryOut(q, o.unextractable); return err })
+	}
+	if err != nil {
+		answer = answerOf(err)
+	}
+	answer.Key = q.Key
+	if json.NewEncoder(out).Encode(answer) != nil || err != nil {
+		return 1
+	}
+	return 0
+}
+
+// with runs use in a session in which the user is logged in.
+func (o options) with(use func(*session) error) error {
+	pin, err := savedfile.Value(o.pinFile, maxPINBytes)
+	if err != nil || pin == "" { // an empty one would use up a try
+		return refusal{fmt.Sprintf("%s holds no PIN that can be read", o.pinFile), "write the user's PIN into it, readable by the user of the node", rootkey.RetryNo}
+	}
+	m, err := load(o.module)
+	if err != nil {
+		return err
+	}
+	defer m.close()
+	s, err := m.login(o.token, pin)
+	if err != nil {
+		return err
+	}
+	return use(s)
+}
+
+// A refusal is an error as a node is told of it.
+type refusal struct{ message, hint, retry string }
+
+func (r refusal) Error() string { return r.message }
+
+func answerOf(err error) rootkey.Answer {
+	if r, ok := errors.AsType[refusal](err); ok {
+		return rootkey.Answer{Error: r.message, Hint: r.hint, Retry: r.retry}
+	}
+	return rootkey.Answer{Error: err.Error(), Hint: "the vendor's manual explains the code; check that the token is connected"}
+}

@@ -1,0 +1,9 @@
+//go:build !((linux || darwin) && (amd64 || arm64))
+
+package main
+
+import "github.com/mcpraft/mcpraft/internal/rootkey"
+
+func load(string) (*module, error) {
+	return nil, refusal{"mcpraft-pkcs11 works on Linux and macOS, on amd64 and arm64", "use the token through a program of your own: keys.root.NAME.program", rootkey.RetryNo}
+}

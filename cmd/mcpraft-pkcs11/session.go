@@ -1,0 +1,159 @@
+package main
+
+import (
+	"crypto/rand"
+	"fmt"
+	"runtime"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/rootkey"
+)
+
+// What is wrapped is {IV, ciphertext, tag} of AES-GCM.
+const (
+	ivBytes  = 12
+	tagBytes = 16
+	maxSlots = 1024
+)
+
+// A session is one with a token, in which the user is logged in.
+type session struct {
+	*module
+	handle uint64
+	token  string
+}
+
+// find is the slot of the token with that label.
+func (m *module) find(label string) (slot uint64, info tokenInfo, err error) {
+	slots, count := make([]uint64, maxSlots), uint64(maxSlots)
+	if err := m.getSlotList(true, &slots[0], &count).of("C_GetSlotList"); err != nil {
+		return 0, info, err
+	}
+	var others []string
+	for _, slot := range slots[:min(count, maxSlots)] {
+		if m.getTokenInfo(slot, &info) != ok {
+			continue
+		}
+		name := strings.TrimRight(string(info.label[:]), " \x00")
+		if name == label {
+			return slot, info, nil
+		}
+		if name != "" {
+			others = append(others, name)
+		}
+	}
+	return 0, info, refusal{fmt.Sprintf("token %q is not present; the module has %q", label, others), "connect the token, or correct its label", ""}
+}
+
+func (m *module) login(label, pin string) (*session, error) {
+	slot, info, err := m.find(label)
+	if err != nil {
+		return nil, err
+	}
+	if info.flags&pinFinalTry != 0 {
+		return nil, refusal{fmt.Sprintf("token %q locks after one more wrong PIN, so none was tried", label), "log in once with the vendor's tool, check pin_file, then restart the node", rootkey.RetryNever}
+	}
+	s := &session{module: m, token: label}
+	if err := m.openSession(slot, sessionSerial|sessionWrites, nil, nil, &s.handle).of("C_OpenSession"); err != nil {
+		return nil, err
+	}
+	switch c := m.logIn(s.handle, normalUser, &[]byte(pin)[0], uint64(len(pin))); {
+	case c == ok || c == alreadyLoggedIn:
+		return s, nil
+	case c >= pinIncorrect && c < pinLocked:
+		return nil, refusal{fmt.Sprintf("token %q refuses the PIN (%v)", label, c), "correct pin_file and restart the node; until then the PIN is not tried again, because tokens lock", rootkey.RetryNever}
+	case c == pinLocked:
+		return nil, refusal{fmt.Sprintf("the PIN of token %q is locked", label), "have its security officer unlock it, then restart the node", rootkey.RetryNever}
+	default:
+		return nil, c.of("C_Login")
+	}
+}
+
+func keyTemplate(label string) []attribute {
+	return []attribute{attributeOf(attributeClass, new(uint64(classSecretKey))), attributeOf(attributeKeyType, new(uint64(keyTypeAES))), labelAttribute(label)}
+}
+
+// keys are the AES keys with that label, two at most.
+func (s *session) keys(label string) ([]uint64, error) {
+	template := keyTemplate(label)
+	if err := s.findObjectsInit(s.handle, &template[0], uint64(len(template))).of("C_FindObjectsInit"); err != nil {
+		return nil, err
+	}
+	defer s.findObjectsFinal(s.handle)
+	found, count := make([]uint64, 2), uint64(0)
+	err := s.findObjects(s.handle, &found[0], 2, &count).of("C_FindObjects")
+	return found[:min(count, 2)], err
+}
+
+// key is the one AES key with that label.
+func (s *session) key(label string, unextractable bool) (uint64, error) {
+	found, err := s.keys(label)
+	switch {
+	case err != nil:
+		return 0, err
+	case len(found) == 0:
+		return 0, refusal{fmt.Sprintf("token %q has no AES key %q", s.token, label), "correct the label, or make the key with mcpraft-pkcs11 --generate", rootkey.RetryNo}
+	case len(found) > 1:
+		return 0, refusal{fmt.Sprintf("token %q has several AES keys %q", s.token, label), "give each another label with the vendor's tool", rootkey.RetryNo}
+	case !unextractable:
+		return found[0], nil
+	}
+	extractable := true
+	if a := attributeOf(attributeExtractable, &extractable); s.getAttribute(s.handle, found[0], &a, 1) != ok || extractable {
+		return 0, refusal{fmt.Sprintf("key %q can be copied out of token %q, and keys.hsm is true", label, s.token), "make one that cannot with mcpraft-pkcs11 --generate", rootkey.RetryNo}
+	}
+	return found[0], nil
+}
+
+func (s *session) generate(label string) error {
+	found, err := s.keys(label)
+	if err != nil {
+		return err
+	}
+	if len(found) > 0 {
+		return refusal{fmt.Sprintf("token %q already has an AES key %q", s.token, label), "use it, or choose another label", rootkey.RetryNo}
+	}
+	yes, no := true, false
+	template := append(keyTemplate(label), attributeOf(attributeValueLength, new(uint64(32))), attributeOf(attributeExtractable, &no))
+	for _, kind := range []uint64{attributeToken, attributePrivate, attributeSensitive, attributeEncrypt, attributeDecrypt} {
+		template = append(template, attributeOf(kind, &yes))
+	}
+	return s.generateKey(s.handle, &mechanism{kind: mechanismAESKeyGen}, &template[0], uint64(len(template)), new(uint64)).of("C_GenerateKey")
+}
+
+func (s *session) carryOut(q rootkey.Request, unextractable bool) ([]byte, error) {
+	key, err := s.key(q.Key, unextractable)
+	if err != nil {
+		return nil, err
+	}
+	if q.Op == rootkey.OpWrap && len(q.Data) > 0 {
+		iv := make([]byte, ivBytes)
+		rand.Read(iv)
+		sealed, c := s.run(s.encryptInit, s.encrypt, key, iv, q.Data)
+		return append(iv, sealed...), c.of("encrypting by AES-GCM") // iv as it is now: some tokens put their own there
+	}
+	if len(q.Data) <= ivBytes+tagBytes {
+		return nil, refusal{fmt.Sprintf("%d bytes are too few to %s", len(q.Data), q.Op), "what was sealed is damaged", rootkey.RetryNo}
+	}
+	plain, c := s.run(s.decryptInit, s.decrypt, key, q.Data[:ivBytes], q.Data[ivBytes:])
+	if c != ok && !c.away() {
+		return nil, refusal{fmt.Sprintf("key %q of token %q does not open this (%v)", q.Key, s.token, c), "it was sealed by another key with the same labels: connect the token that has it", rootkey.RetryNo}
+	}
+	return plain, c.of("decrypting by AES-GCM")
+}
+
+// run encrypts or decrypts. The library may keep the address of iv from the first call to the second.
+func (s *session) run(begin beginFunc, finish cipherFunc, key uint64, iv, in []byte) ([]byte, code) {
+	m := gcm(iv)
+	var pins runtime.Pinner
+	defer pins.Unpin()
+	pins.Pin(m.parameter)
+	pins.Pin(&iv[0])
+	if c := begin(s.handle, m, key); c != ok {
+		return nil, c
+	}
+	out := make([]byte, len(in)+ivBytes+tagBytes)
+	length := uint64(len(out))
+	c := finish(s.handle, &in[0], uint64(len(in)), &out[0], &length)
+	return out[:min(length, uint64(len(out)))], c
+}

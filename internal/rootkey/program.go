@@ -1,0 +1,180 @@
+package rootkey
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"os/exec"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"time"
+	"unicode"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// MaxAnswer bounds what a program or a server may answer.
+const MaxAnswer = 64 << 10
+
+const (
+	maxWords    = 300 // bytes of what a program or a server says that get into an error
+	outputDelay = time.Second
+)
+
+// The operations of a Request.
+const (
+	OpWrap   = "wrap"
+	OpUnwrap = "unwrap"
+)
+
+// A Request is what a program reads from its standard input.
+type Request struct {
+	Version int    `json:"version"` // 1
+	Op      string `json:"op"`
+	Key     string `json:"key"`
+	Data    []byte `json:"data"`
+}
+
+// An Answer is what a program writes to its standard output: Data, or Error.
+type Answer struct {
+	Key   string `json:"key,omitempty"` // as in the request, if the program says it
+	Data  []byte `json:"data,omitempty"`
+	Error string `json:"error,omitempty"`
+	Hint  string `json:"hint,omitempty"`
+	Retry string `json:"retry,omitempty"` // with Error; absent: it may help to ask again soon
+}
+
+// What an Answer says about asking again.
+const (
+	RetryNo    = "no"    // this request is refused; others may not be
+	RetryNever = "never" // the credentials are wrong, and trying them does harm
+)
+
+// A Program is started for each request. It has the environment of this process.
+type Program struct {
+	Command []string
+	Key     string // which of its keys
+
+	locked atomic.Pointer[fault.Error] // it has answered RetryNever
+}
+
+// Wrap implements seal.Wrapper.
+func (p *Program) Wrap(ctx context.Context, secret []byte) ([]byte, error) {
+	return p.ask(ctx, OpWrap, secret)
+}
+
+// Unwrap implements seal.Wrapper.
+func (p *Program) Unwrap(ctx context.Context, wrapped []byte) ([]byte, error) {
+	return p.ask(ctx, OpUnwrap, wrapped)
+}
+
+func (p *Program) ask(ctx context.Context, op string, data []byte) ([]byte, error) {
+	if err := p.locked.Load(); err != nil {
+		return nil, err
+	}
+	request, err := json.Marshal(Request{Version: 1, Op: op, Key: p.Key, Data: data})
+	if err != nil {
+		return nil, err
+	}
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	stdout, stderr := &capped{overflow: stop}, &capped{overflow: stop}
+	cmd := exec.CommandContext(running, p.Command[0], p.Command[1:]...)
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = bytes.NewReader(append(request, '\n')), stdout, stderr, outputDelay
+	endWithChildren(cmd)
+	err = cmd.Run()
+
+	name, said := p.Command[0], lastLine(stderr.data, data)
+	answer, malformed := parseAnswer(stdout.data)
+	switch {
+	case errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission):
+		return nil, fault.New(fault.Forbidden, "%s cannot be started: %v", name, err).WithHint("install it, and let the user of the node run it")
+	case stdout.full || stderr.full:
+		return nil, fault.New(fault.Forbidden, "%s wrote more than %d bytes and was stopped", name, MaxAnswer).WithHint(hintProtocol)
+	case ctx.Err() != nil:
+		return nil, fault.New(fault.Unavailable, "%s did not %s in time and was stopped%s", name, op, said).WithHint("check that it reaches its token or server")
+	case malformed == nil && answer.Error != "":
+		return nil, p.refusal(answer, data)
+	case err != nil:
+		return nil, fault.New(fault.Unavailable, "%s failed to %s: %v%s", name, op, err, said).WithHint("run it by hand as the user of the node: %s", hintProtocol)
+	case malformed != nil:
+		return nil, fault.New(fault.Forbidden, "%s was asked to %s, and %v%s", name, op, malformed, said).WithHint(hintProtocol)
+	case answer.Key != "" && answer.Key != p.Key:
+		return nil, fault.New(fault.Forbidden, "%s was asked for key %q and answered for another", name, p.Key).WithHint(hintProtocol)
+	}
+	return answer.Data, nil
+}
+
+const hintProtocol = "docs/format/root-program.md says what it reads and must write"
+
+// parseAnswer never quotes text: it may hold a secret.
+func parseAnswer(text []byte) (a Answer, err error) {
+	if json.Unmarshal(text, &a) != nil {
+		return Answer{}, errors.New("its answer is not one JSON object with data in base64")
+	}
+	if len(a.Data) == 0 && a.Error == "" {
+		return Answer{}, errors.New("its answer has neither data nor error")
+	}
+	return a, nil
+}
+
+func (p *Program) refusal(a Answer, sent []byte) error {
+	kind := fault.Forbidden
+	if a.Retry == "" {
+		kind = fault.Unavailable
+	}
+	err := fault.New(kind, "%s", harmless(a.Error, sent)).WithHint("%s", harmless(a.Hint, sent))
+	if a.Retry == RetryNever {
+		p.locked.Store(err)
+	}
+	return err
+}
+
+// lastLine is the end of a message that quotes stderr.
+func lastLine(stderr, sent []byte) string {
+	text := strings.TrimSpace(string(stderr))
+	if text == "" {
+		return ""
+	}
+	return "; it said: " + harmless(text[strings.LastIndexByte(text, '\n')+1:], sent)
+}
+
+// secretLike finds what may be 32 bytes in base64 or in hexadecimal.
+var secretLike = regexp.MustCompile(`[A-Za-z0-9+/_-]{43}=|[0-9A-Fa-f]{64}`)
+
+// harmless is what others say, fit for a log: short, printable, without what was sent to them and
+// without what looks like a secret that they have unwrapped.
+func harmless(words string, sent []byte) string {
+	if len(sent) > 0 {
+		words = strings.NewReplacer(base64.StdEncoding.EncodeToString(sent), "[data]", hex.EncodeToString(sent), "[data]", string(sent), "[data]").Replace(words)
+	}
+	words = secretLike.ReplaceAllString(words, "[data]")
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsPrint(r) {
+			return ' '
+		}
+		return r
+	}, words[:min(len(words), maxWords)])
+}
+
+// capped keeps the first MaxAnswer bytes, and calls overflow if there are more.
+type capped struct {
+	data     []byte
+	full     bool
+	overflow func()
+}
+
+func (c *capped) Write(p []byte) (int, error) {
+	if len(c.data)+len(p) > MaxAnswer {
+		c.full = true
+		c.overflow()
+		return 0, errors.New("too much output")
+	}
+	c.data = append(c.data, p...)
+	return len(p), nil
+}

@@ -1,0 +1,109 @@
+package rootkey
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// Vault is a key of the Transit engine of HashiCorp Vault, or of what has its API.
+type Vault struct {
+	Address   string // scheme://host[:port]
+	Namespace string // "": none
+	Mount     string
+	Key       string
+	Token     func() (string, error) // asked for each request: an agent may have renewed it
+	CAs       *x509.CertPool         // nil: those of the system
+}
+
+// transit is what requests and answers of Transit have.
+type transit struct {
+	Plaintext  []byte `json:"plaintext,omitempty"`
+	Ciphertext string `json:"ciphertext,omitempty"`
+}
+
+// Wrap implements seal.Wrapper.
+func (v *Vault) Wrap(ctx context.Context, secret []byte) ([]byte, error) {
+	answer, err := v.post(ctx, "encrypt", transit{Plaintext: secret})
+	return []byte(answer.Ciphertext), err
+}
+
+// Unwrap implements seal.Wrapper.
+func (v *Vault) Unwrap(ctx context.Context, wrapped []byte) ([]byte, error) {
+	answer, err := v.post(ctx, "decrypt", transit{Ciphertext: string(wrapped)})
+	return answer.Plaintext, err
+}
+
+func (v *Vault) post(ctx context.Context, op string, q transit) (transit, error) {
+	path := v.Mount + "/" + op + "/" + v.Key
+	status, body, err := v.exchange(ctx, path, q)
+	if err != nil {
+		return transit{}, err
+	}
+	var answer struct {
+		Data   transit  `json:"data"`
+		Errors []string `json:"errors"`
+	}
+	malformed := json.Unmarshal(body, &answer)
+	if status == http.StatusOK && malformed == nil && len(answer.Data.Plaintext)+len(answer.Data.Ciphertext) > 0 {
+		return answer.Data, nil
+	}
+	said := strings.TrimSuffix(http.StatusText(status)+": "+harmless(strings.Join(strings.Fields(strings.Join(answer.Errors, "; ")), " "), q.Plaintext), ": ")
+	refused := func(kind fault.Kind) *fault.Error {
+		return fault.New(kind, "%s answers %s with %d %s", v.Address, path, status, said)
+	}
+	switch {
+	case status == http.StatusOK:
+		return transit{}, fault.New(fault.Unavailable, "%s answers %s with something that is not from a Transit engine", v.Address, path).
+			WithHint("check address and mount, and any proxy in between")
+	case status == http.StatusForbidden || status == http.StatusUnauthorized:
+		return transit{}, refused(fault.Forbidden).WithHint("put a valid token into token_file; its policy needs update on %s/encrypt/%s and %s/decrypt/%s", v.Mount, v.Key, v.Mount, v.Key)
+	case status >= http.StatusInternalServerError || status == http.StatusTooManyRequests || status == http.StatusPreconditionFailed:
+		return transit{}, refused(fault.Unavailable).WithHint("`vault status` shows whether it is sealed or has no leader")
+	case status < http.StatusBadRequest:
+		return transit{}, refused(fault.Forbidden).WithHint("the token is sent to no other address: name the active server, or its load balancer")
+	}
+	return transit{}, refused(fault.Forbidden).WithHint("`vault read %s/keys/%s` shows whether the key exists, and which versions still decrypt", v.Mount, v.Key)
+}
+
+func (v *Vault) exchange(ctx context.Context, path string, q transit) (status int, body []byte, err error) {
+	token, err := v.Token()
+	if err != nil {
+		return 0, nil, err
+	}
+	if body, err = json.Marshal(q); err != nil {
+		return 0, nil, err
+	}
+	target, err := url.JoinPath(v.Address, "v1", path)
+	if err != nil {
+		return 0, nil, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, target, bytes.NewReader(body))
+	if err != nil {
+		return 0, nil, err
+	}
+	request.Header.Set("Content-Type", "application/json")
+	request.Header.Set("X-Vault-Token", token)
+	if v.Namespace != "" {
+		request.Header.Set("X-Vault-Namespace", v.Namespace)
+	}
+	// A few requests a day need no connection kept, and a transport follows no redirect.
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: v.CAs, MinVersion: tls.VersionTLS12}}
+	response, err := transport.RoundTrip(request)
+	if err == nil {
+		defer response.Body.Close()
+		body, err = io.ReadAll(io.LimitReader(response.Body, MaxAnswer))
+	}
+	if err != nil {
+		return 0, nil, fault.New(fault.Unavailable, "%s does not answer: %v", v.Address, err).WithHint("check that it runs, and its address and ca_file")
+	}
+	return response.StatusCode, body, nil
+}
