@@ -1,14 +1,17 @@
 package server
 
 import (
+	"context"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
 // buildAuth makes what knows callers, and what they may do, and keeps it current: it follows the
-// changes of this replica, and the leader keeps the key ring.
+// changes of this replica.
 func (s *Server) buildAuth(self record.Principal) (err error) {
 	s.access = access.New(access.Config{Replica: s.node, Staleness: s.node.Staleness, Logger: s.log, Registerer: s.registry})
 	s.auth, err = auth.New(auth.Config{
@@ -20,6 +23,7 @@ func (s *Server) buildAuth(self record.Principal) (err error) {
 		Blocked:    func(c *exchange.Caller) bool { return s.access.Now().Blocked(c) != nil },
 		Fresh:      s.access.Fresh,
 		Scopes:     func() []string { return s.access.Now().Scopes() },
+		Openers:    func(ctx context.Context) (map[string][]seal.KeyID, error) { return s.custody.Openers(ctx) },
 		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
 	})
 	if err != nil {
@@ -29,7 +33,6 @@ func (s *Server) buildAuth(self record.Principal) (err error) {
 	s.node.Watch(s.auth.Changed)
 	s.node.Watch(s.access.Changed)
 	s.access.Watch(s.lookAgain(s.access.Now()))
-	s.node.Duty("key ring", s.auth.Rotation().Run)
 	return nil
 }
 

@@ -26,6 +26,7 @@ func (s *Server) Status() adminapi.Status {
 		Disk:        node.Disk.String(),
 		Process:     node.Process.String(),
 		Alarms:      alarmTexts(node.Alarms),
+		Protection:  s.custody.Protection(),
 		Messages:    s.front.RecentMessages(),
 	}
 	if !node.ClusterID.IsZero() {

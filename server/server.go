@@ -30,6 +30,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/credential"
+	"github.com/mcpraft/mcpraft/server/custody"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/firewall"
 	"github.com/mcpraft/mcpraft/server/front"
@@ -77,6 +78,7 @@ type Server struct {
 	hearsay        *hearsay
 	router         *router.Router
 	front          *front.Front
+	custody        *custody.Custody // of keys
 	archiver       *archive.Archiver
 	sinks          *sink.Sinks // of the audit log
 	pulse          *pulse.Pulse
@@ -172,6 +174,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		return err
 	}
 	s.buildArchive(self)
+	s.buildCustody()
 	s.buildSinks(self)
 	s.node.Watch(s.forgetTools)
 	issuers := make(map[string]string)
@@ -190,6 +193,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Workers:       s.workers,
 		Authenticator: s.auth,
 		Credentials:   s.auth,
+		Custody:       s.custody,
 		Sealer:        s.credentials,
 		Backups:       s.archiver.Backups,
 		Archive:       s.archiver,

@@ -54,6 +54,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 	s.superviseTracing(observability)
 	validation := one("validation")
 	validation.Add("scrub", s.node.Scrub, supervise.Permanent)
+	validation.Add("custody of keys", s.custody.Run, supervise.Permanent)
 
 	transport := one("transport")
 	transport.AddSupervisor(children)

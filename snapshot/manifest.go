@@ -52,6 +52,11 @@ type Part struct {
 // Object is the name of the object that holds m.
 func (m Manifest) Object() string { return folder(m.State.Cluster, manifests) + m.ID + jsonSuffix }
 
+// FileObject is the name of the object that holds file i of m.
+func (m Manifest) FileObject(i int) string {
+	return Backups{Cluster: m.State.Cluster}.file(m.ID, m.Files[i].Name)
+}
+
 // StoredBytes is what the files take in the destination.
 func (m Manifest) StoredBytes() (n int64) {
 	for _, f := range m.Files {

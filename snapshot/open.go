@@ -10,7 +10,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
 )
 
 // Open reads the state of a backup as the stream that was saved. io.EOF means that
@@ -28,11 +27,11 @@ func (b Backups) Open(ctx context.Context, m Manifest) (io.ReadCloser, error) {
 
 // hasKey says early that no key opens a backup.
 func (b Backups) hasKey(m Manifest) error {
-	if len(m.Keys) == 0 || slices.ContainsFunc(m.Keys, func(id seal.KeyID) bool { _, ok := b.Policy.Ring.Find(id); return ok }) {
+	if len(m.Keys) == 0 || slices.ContainsFunc(m.Keys, b.Policy.Ring.Has) {
 		return nil
 	}
 	return fault.New(fault.Forbidden, "none of the given keys opens backup %s; it was sealed for %v", m.ID, m.Keys).
-		WithHint("give the key file that holds one of these ids")
+		WithHint("give the key file that holds one of these ids, or to a restore the recovery kit with --kit")
 }
 
 // A stateReader reads the files of a backup one after the other.

@@ -53,9 +53,7 @@ func (b Backups) Save(ctx context.Context, s State, stream io.WriterTo, o Origin
 		Cipher: b.Policy.Cipher.String(), Compression: b.Policy.Compression.String(),
 	}
 	if b.Policy.Cipher != seal.None {
-		for _, k := range b.Policy.Ring.Recipients() {
-			m.Keys = append(m.Keys, k.ID())
-		}
+		m.Keys = b.Policy.Ring.Answering()
 	}
 	if err := b.entrust(&m, o.RootKeys); err != nil {
 		return Manifest{}, err

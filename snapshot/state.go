@@ -27,6 +27,18 @@ type State struct {
 	// sealed by: without it, who restores the state loses what those keys protect. Zero:
 	// it has none yet, or an older version wrote this.
 	RootKey seal.KeyID `json:"root_key,omitzero"`
+
+	// RingKeys stand in its place when they are sealed for several root keys, a token, a KMS or a kit. Such a
+	// state is of a cluster version that release ae578aa, which refuses this field, cannot use anyway.
+	RingKeys []seal.KeyID `json:"ring_keys,omitempty"`
+}
+
+// RootKeys are the keys of which any one opens the cluster's own; none if that is not known.
+func (s State) RootKeys() []seal.KeyID {
+	if s.RootKey != (seal.KeyID{}) {
+		return []seal.KeyID{s.RootKey}
+	}
+	return s.RingKeys
 }
 
 // maxCounts bounds Counts.

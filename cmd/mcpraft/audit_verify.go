@@ -17,7 +17,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rootkey"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/trail"
 )
@@ -27,6 +30,7 @@ const exitAltered exitCode = 1
 
 func newAuditVerifyCommand(a *app) *cobra.Command {
 	var anchors string
+	var from configFlags
 	cmd := &cobra.Command{
 		Use:   "verify [DIR...]",
 		Short: "Find out whether the audit log was altered",
@@ -38,7 +42,8 @@ and compares them with what the cluster has noted once a second.
 
 With DIR only files are read, no node is asked, and nothing is written. DIR is the data directory
 of a node, or any folder above or below: give those of all nodes, and the copies are compared with
-each other. They tell which row was altered, and which blocks are missing at the end.
+each other. They tell which row was altered, and which blocks are missing at the end. Encrypted
+rows need the whole data directory, and --config for the root keys.
 
 Somebody who controls all nodes could rewrite the whole log. To reveal that, each sink gets a
 line every hour that says how far the log was. Keep these lines where nobody can change them,
@@ -52,7 +57,7 @@ and give the file of the sink to --anchors. The newest ones also say which old r
 			var err error
 			switch {
 			case len(dirs) > 0:
-				v, err = a.verifyFiles(dirs, anchors)
+				v, err = a.verifyFiles(dirs, anchors, &from)
 			case anchors != "":
 				return usageError(cmd, errors.New("--anchors is for files: say in which DIR they are"))
 			default:
@@ -73,6 +78,7 @@ and give the file of the sink to --anchors. The newest ones also say which old r
 			return nil
 		},
 	}
+	from.add(cmd)
 	cmd.Flags().StringVar(&anchors, "anchors", "", "`FILE` of a sink, or - for standard input: its lines with heads say what there must be")
 	return cmd
 }
@@ -109,7 +115,7 @@ func drawAuditVerification(p *page, v *adminapi.AuditVerification) {
 }
 
 // verifyFiles compares all chains and copies in dirs with each other, and with the heads in a file.
-func (a *app) verifyFiles(dirs []string, anchors string) (v adminapi.AuditVerification, err error) {
+func (a *app) verifyFiles(dirs []string, anchors string, from *configFlags) (v adminapi.AuditVerification, err error) {
 	found, err := trail.Find(dirs...)
 	if err != nil {
 		return v, fault.New(fault.NotFound, "the audit log cannot be read: %v", err)
@@ -122,9 +128,23 @@ func (a *app) verifyFiles(dirs []string, anchors string) (v adminapi.AuditVerifi
 	if err != nil {
 		return v, err
 	}
+	var roots rootkey.Set
+	if from.given() {
+		loaded, err := from.load(a)
+		if err == nil {
+			roots, err = loaded.Config.RootKeys()
+		}
+		if err != nil {
+			return v, err
+		}
+	}
 	places := make(map[trail.Chain][]trail.Place)
 	for _, f := range found {
-		places[f.Chain] = append(places[f.Chain], trail.Place{Dir: f.Dir, Copy: !isOwn(f)})
+		disk, err := auditDisk(f.Dir, roots)
+		if err != nil {
+			return v, err
+		}
+		places[f.Chain] = append(places[f.Chain], trail.Place{Disk: disk, Dir: f.Dir, Copy: !isOwn(f)})
 	}
 	for name := range heads {
 		if chain := (trail.Chain{Cluster: found[0].Chain.Cluster, Name: name}); places[chain] == nil {
@@ -142,6 +162,19 @@ func (a *app) verifyFiles(dirs []string, anchors string) (v adminapi.AuditVerifi
 		v.Missing = append(v.Missing, missing...)
 	}
 	return v, nil
+}
+
+// auditDisk has the data keys of the data directory that the folder of a chain lies in, if it has any.
+func auditDisk(folder string, roots rootkey.Set) (trail.Disk, error) {
+	dir := filepath.Join(folder, "..", "..")
+	if _, err := os.Stat(filepath.Join(dir, atrest.KeysFile)); err != nil {
+		return trail.Plain, nil //nolint:nilerr // a sealed block says what it lacks
+	}
+	keys, err := raftnode.ReadDataKeys(dir, roots.Ring())
+	if keys == nil || err != nil {
+		return trail.Plain, err
+	}
+	return trail.Disk{Keys: keys}, nil
 }
 
 // chainOf is a report as the cluster would give it.

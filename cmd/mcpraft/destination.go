@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -9,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/snapshot"
@@ -19,7 +21,8 @@ import (
 // for commands that need no node.
 type destinationFlags struct {
 	configFlags
-	cluster string // id
+	cluster string    // id
+	kit     *seal.Kit // opens backups, too; may be nil
 
 	pitr config.PITR // of the configuration, once history has read it
 }
@@ -38,15 +41,17 @@ func (f *destinationFlags) history(ctx context.Context, a *app, looks bool) (*re
 	}
 	c := loaded.Config
 	f.pitr = c.PITR
-	options, err := backupOptions(&c.Backup)
-	if err != nil {
-		return nil, err
-	}
-	if options.Store == nil {
+	if c.Backup.Destination.Type == "none" {
 		return nil, fault.New(fault.Invalid, "the configuration names no destination of backups").
 			WithHint("give the configuration of a node with --config, or set backup.destination with --set")
 	}
-	b := snapshot.Backups{Store: options.Store, Policy: options.Policy}
+	var b snapshot.Backups
+	if b.Policy.Ring, err = f.keys(&c, looks); err != nil {
+		return nil, fmt.Errorf("backup.encryption: %w", err)
+	}
+	if b.Store, err = openDestination(&c.Backup.Destination); err != nil {
+		return nil, fmt.Errorf("backup.destination: %w", err)
+	}
 	if f.cluster != "" {
 		if b.Cluster, err = record.ParseID(f.cluster); err != nil {
 			return nil, fault.New(fault.Invalid, "--cluster-id: %v", err)
@@ -57,6 +62,20 @@ func (f *destinationFlags) history(ctx context.Context, a *app, looks bool) (*re
 		return findHistory(ctx, b, c.Cluster.Name, a.note)
 	}
 	return findHistory(ctx, b, c.Cluster.Name, nil)
+}
+
+// keys are all that may open backups. One that cannot be read is missed only if it is what they are sealed
+// for, and not by who has a kit, or only looks at which keys they need.
+func (f *destinationFlags) keys(c *config.Config, looks bool) (seal.Ring, error) {
+	ring, err := seal.LoadRing(c.Backup.Encryption.KeyFiles...)
+	roots, unread := c.RootKeys()
+	if len(c.Backup.Encryption.KeyFiles) == 0 && c.Backup.Encryption.Cipher != seal.None.String() {
+		err = unread
+	}
+	if f.kit != nil || looks {
+		err = nil
+	}
+	return ring.Opening(roots.Ring()).OpeningKit(f.kit), err
 }
 
 // lookHelp ends the help of commands that use look.

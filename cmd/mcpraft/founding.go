@@ -5,9 +5,12 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
@@ -18,6 +21,8 @@ type foundingPlace struct {
 	into string
 	node string
 	keys restoredKeys
+
+	encryption config.AtRest // of the configuration, if one was read
 }
 
 func (p *foundingPlace) add(cmd *cobra.Command) {
@@ -35,7 +40,7 @@ func (p *foundingPlace) complete(a *app, from *configFlags) error {
 		if err != nil {
 			return err
 		}
-		p.keys.configured, p.keys.file, p.keys.dataDir = true, loaded.Config.Auth.KeyFile, loaded.Config.Node.DataDir
+		p.keys.config, p.encryption = &loaded.Config, loaded.Config.Encryption
 		if p.into == "" {
 			p.into = loaded.Config.Node.DataDir
 		}
@@ -44,6 +49,9 @@ func (p *foundingPlace) complete(a *app, from *configFlags) error {
 		}
 	}
 	var err error
+	if p.keys.kit, err = p.keys.kitFlags.open(a); err != nil {
+		return err
+	}
 	if p.into, err = filepath.Abs(p.into); err != nil {
 		return err
 	}
@@ -55,9 +63,10 @@ func (p *foundingPlace) config() raftnode.OfflineConfig { return raftnode.Offlin
 // check is a Conflict when the directory holds anything.
 func (p *foundingPlace) check() error { return raftnode.CanFound(p.config()) }
 
-// found makes the data directory around the state that recover makes. What an
+// found makes the data directory around the state that recover makes, on the file
+// system that it is given: that seals if the node will. What an
 // attempt that was cut short has left beside it is no use to anybody.
-func (p *foundingPlace) found(recover func(recovery.Target) (recovery.Restored, error)) (recovery.Restored, error) {
+func (p *foundingPlace) found(recover func(recovery.Target, vfs.FS) (recovery.Restored, error)) (recovery.Restored, error) {
 	if err := os.MkdirAll(filepath.Dir(p.into), 0o750); err != nil {
 		return recovery.Restored{}, err
 	}
@@ -65,14 +74,23 @@ func (p *foundingPlace) found(recover func(recovery.Target) (recovery.Restored, 
 	if err := os.RemoveAll(state); err != nil {
 		return recovery.Restored{}, err
 	}
-	done, err := recover(recovery.Target{Dir: state, Configuration: raftnode.SoleVoter(p.node, disk)})
+	fs, founding := vfs.Default, raftnode.Founding{Node: p.node, Disk: disk}
+	if settings := p.encryption.Settings(p.keys.ring); settings.Mode == atrest.Encrypt {
+		keys, err := atrest.New(fs, settings)
+		if err != nil {
+			return recovery.Restored{}, err
+		}
+		fs, founding.Keys = keys.FS(), keys
+	}
+	done, err := recover(recovery.Target{Dir: state, Configuration: raftnode.SoleVoter(p.node, disk)}, fs)
 	if err != nil {
 		return recovery.Restored{}, err
 	}
-	if err := p.keys.settle(done.Dir); err != nil {
+	if err := p.keys.settle(fs, done.Dir); err != nil {
 		return done, errors.Join(err, os.RemoveAll(done.Dir))
 	}
-	if _, err = raftnode.Found(p.config(), raftnode.Founding{State: done.Dir, Node: p.node, Disk: disk}); err != nil {
+	founding.State = done.Dir
+	if _, err = raftnode.Found(p.config(), founding); err != nil {
 		return done, err
 	}
 	return done, p.keys.write(p.into)

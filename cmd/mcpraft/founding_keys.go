@@ -1,15 +1,19 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -19,19 +23,19 @@ import (
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
 
-// restoredKeys are the key file that the node of a restored cluster will have. The
-// cluster's own keys lie in its state, sealed by one of that file: with another file the
-// node would never be ready.
+// restoredKeys are the root keys that the node of a restored cluster will have. The
+// cluster's own keys lie in its state, sealed for one of them: with others the node
+// would never be ready.
 type restoredKeys struct {
-	former string // --former-keys
-	fresh  bool   // --new-keys
+	former   string // --former-keys
+	fresh    bool   // --new-keys
+	kitFlags kitFlags
 
-	configured bool   // a configuration was read: what the node will have is known
-	file       string // its auth.key_file; "": the node makes one in its data directory
-	dataDir    string // its node.data_dir, which has that one if a copy is restored beside it
+	config *config.Config // nil: none was read, and what the node will have is not known
+	kit    *seal.Kit      // nil: none was given
 
 	ring seal.Ring
-	text []byte // of the file that the data directory needs; nil: none
+	text []byte // of the key file that the data directory needs; nil: none
 	lost lostKeys
 }
 
@@ -46,41 +50,59 @@ func (k *restoredKeys) add(cmd *cobra.Command) {
 	f.StringVar(&k.former, "former-keys", "", "key `FILE` that the node had made itself (auth.keys of its former data directory); it is copied")
 	f.BoolVar(&k.fresh, "new-keys", false, "if the cluster's key file is lost, start with new keys: API tokens and credentials of upstreams are lost")
 	_ = cmd.MarkFlagFilename("former-keys")
+	k.kitFlags.add(cmd, "`FILE` with the secret half of a recovery kit, which opens what lost keys did")
 }
 
-// find looks for the key file, and makes sure that it opens the keys of the cluster:
+// find looks for the root keys, and makes sure that they open the keys of the cluster:
 // now, not when the node does not become ready. A key file that the node had made for
-// itself may be in the backup, which entrusted returns; nil: there is none.
-func (k *restoredKeys) find(a *app, s snapshot.State, entrusted func() ([]byte, error)) error {
-	if !k.configured && k.former == "" && !k.fresh {
-		if s.RootKey != (seal.KeyID{}) {
-			a.note("the cluster's own keys open with key %v: the node needs the key file that has it (auth.key_file)", s.RootKey)
+// itself may be in the backup, which entrusted returns; nil: there is none. With
+// replayed, s is only where the restore begins.
+func (k *restoredKeys) find(a *app, s snapshot.State, replayed bool, entrusted func() ([]byte, error)) error {
+	needed := s.RootKeys()
+	if k.config == nil && k.former == "" && !k.fresh && k.kit == nil {
+		if len(needed) > 0 {
+			a.note("the cluster's own keys open with %s: the node needs the key file that has it (auth.key_file)", anyOf(needed))
 		}
 		return nil
 	}
 	if err := k.read(s.RootKey, entrusted); err != nil {
 		return err
 	}
-	if _, found := k.ring.Find(s.RootKey); found || k.fresh || s.RootKey == (seal.KeyID{}) {
+	if len(needed) == 0 || k.fresh || slices.ContainsFunc(needed, k.ring.OpeningKit(k.kit).Has) {
 		return nil
 	}
-	return k.missing(s.RootKey)
+	if replayed && (k.kit != nil || k.config != nil && len(k.config.Keys.Root) > 0) {
+		return nil // the log may seal them for other root keys; settle finds out
+	}
+	return k.missing(needed)
 }
 
-// read fills the ring from the first place that has a key file. That of the data directory does not
+func anyOf(ids []seal.KeyID) string {
+	return "key " + strings.Join(each(ids, seal.KeyID.String), " or ")
+}
+
+// named reports whether the configuration names root keys; if not, the node has a key file in its data directory.
+func (k *restoredKeys) named() bool { return k.config != nil && k.config.NamesRootKeys() }
+
+// read fills the ring from the first place that has root keys. The key file of the data directory does not
 // count if it lacks the key that is needed and the backup has a file: a node that was started
 // without its data has made another.
 func (k *restoredKeys) read(needed seal.KeyID, entrusted func() ([]byte, error)) (err error) {
-	if k.file != "" {
+	if k.named() {
 		if k.former != "" {
-			return fault.New(fault.Invalid, "--former-keys is for a node without auth.key_file; this one has %s", k.file)
+			return fault.New(fault.Invalid, "--former-keys is for a node without auth.key_file; this one has %s", cmp.Or(k.config.Auth.KeyFile, "keys.root"))
 		}
-		k.ring, err = seal.LoadRing(k.file)
+		roots, err := k.config.RootKeys()
+		k.ring = roots.Ring()
 		return err
+	}
+	dataDir := ""
+	if k.config != nil {
+		dataDir = k.config.Node.DataDir // it has that file if a copy is restored beside it
 	}
 	if k.former != "" {
 		k.text, err = os.ReadFile(k.former)
-	} else if k.text, err = os.ReadFile(filepath.Join(k.dataDir, ownKeyFile)); errors.Is(err, fs.ErrNotExist) || err == nil && !hasKey(k.text, needed) {
+	} else if k.text, err = os.ReadFile(filepath.Join(dataDir, ownKeyFile)); errors.Is(err, fs.ErrNotExist) || err == nil && !hasKey(k.text, needed) {
 		err = nil
 		if entrusted != nil {
 			var text []byte
@@ -92,7 +114,7 @@ func (k *restoredKeys) read(needed seal.KeyID, entrusted func() ([]byte, error))
 	if err != nil {
 		return err
 	}
-	if k.text == nil && k.fresh {
+	if k.text == nil && (k.fresh || k.kit != nil) {
 		key, err := seal.NewKey()
 		if err != nil {
 			return err
@@ -114,24 +136,30 @@ func hasKey(text []byte, id seal.KeyID) bool {
 	return id == (seal.KeyID{}) || err != nil || found
 }
 
-func (k *restoredKeys) missing(id seal.KeyID) error {
-	const without = "; if it is lost for good, --new-keys goes on without it, and without API tokens and credentials of upstreams"
-	if k.file != "" {
-		return fault.New(fault.Precondition, "%s does not have key %v, which opens the cluster's own keys", k.file, id).
-			WithHint("put a copy of the cluster's key file there" + without)
+func (k *restoredKeys) missing(ids []seal.KeyID) error {
+	without := "; if it is lost for good, --new-keys goes on without it, and without API tokens and credentials of upstreams"
+	if len(ids) > 1 && k.kit == nil {
+		without = ", or give the recovery kit with --kit" + without
 	}
-	return fault.New(fault.Precondition, "the key file that the node had made itself is missing: key %v opens the cluster's own keys", id).
-		WithHint("name it with --former-keys: it is " + ownKeyFile + " in the former data directory" + without)
+	switch {
+	case !k.named():
+		return fault.New(fault.Precondition, "the key file that the node had made itself is missing: %s opens the cluster's own keys", anyOf(ids)).
+			WithHint("name it with --former-keys: it is "+ownKeyFile+" in the former data directory%s", without)
+	case k.config.Auth.KeyFile != "":
+		return fault.New(fault.Precondition, "%s does not have %s, which opens the cluster's own keys", k.config.Auth.KeyFile, anyOf(ids)).
+			WithHint("put a copy of the cluster's key file there%s", without)
+	}
+	return fault.New(fault.Precondition, "keys.root does not have %s, which opens the cluster's own keys", anyOf(ids)).WithHint("add it there%s", without)
 }
 
-// settle makes sure that the ring opens the keys in the restored state, or begins new
-// ones if that was asked for.
-func (k *restoredKeys) settle(dir string) error {
-	if k.ring.Empty() && !k.configured {
+// settle makes sure that the ring opens the keys in the restored state: as they are, sealed
+// anew with the kit, or new ones if that was asked for.
+func (k *restoredKeys) settle(disk vfs.FS, dir string) error {
+	if k.ring.Empty() && k.config == nil {
 		return nil // nothing is known of the node's keys; its operator was told
 	}
 	actor := record.Principal{Issuer: "mcpraft", Subject: "restore"}
-	return recovery.Amend(dir, actor, func(v *fsm.View) ([]fsm.Command, error) {
+	return recovery.Amend(disk, dir, actor, func(v *fsm.View) ([]fsm.Command, error) {
 		stored, err := v.KeyRing()
 		if fault.Of(err) == fault.NotFound {
 			return nil, nil // the leader makes the first
@@ -139,12 +167,16 @@ func (k *restoredKeys) settle(dir string) error {
 		if err != nil {
 			return nil, err
 		}
-		id, err := seal.SealedBy(stored.Sealed)
+		ids, err := seal.SealedFor(stored.Sealed)
 		if err != nil {
 			return nil, err
 		}
-		if _, found := k.ring.Find(id); !found && !k.fresh {
-			return nil, k.missing(id) // find has not seen it: the backup is older than these keys
+		if k.kit != nil && slices.Contains(ids, k.kit.Public().ID()) {
+			ring, err := auth.Reseal(k.ring.OpeningKit(k.kit), stored)
+			return []fsm.Command{&fsm.PutKeyRing{Ring: ring, IfRevision: stored.Revision}}, err
+		}
+		if !slices.ContainsFunc(ids, k.ring.Has) && !k.fresh {
+			return nil, k.missing(ids) // find has not seen it: the backup is older than these keys
 		}
 		err = auth.Opens(k.ring, stored)
 		if err == nil || !k.fresh || fault.Of(err) != fault.Forbidden {

@@ -18,16 +18,19 @@ func newKeysCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "keys",
 		GroupID: groupRepair,
-		Short:   "Key files, and the keys that the cluster makes with them",
-		Long: `Key files, and the keys that the cluster makes with them.
+		Short:   "The keys that protect what the cluster stores",
+		Long: `The keys that protect what the cluster stores.
 
-A key file (auth.key_file) is made once and given to every node. It protects the
-cluster's own keys, which are part of its state: those sign session ids and seal
-secrets. The leader makes and replaces them; nobody ever sees them.`,
+Root keys are yours: a key file (auth.key_file), or files, tokens and KMSs (keys.root).
+They seal the cluster's key ring, which signs session ids and seals secrets, and the data
+keys, which encrypt the disk of each node (encryption.mode). The cluster makes and replaces
+those itself; nobody ever sees them. A recovery kit opens all when the root keys are lost.`,
 		Example: `  mcpraft keys generate /etc/mcpraft/keys
+  mcpraft keys show
   mcpraft keys rotate`,
 	}
-	cmd.AddCommand(newKeysGenerateCommand(a), newKeysRotateCommand(a))
+	cmd.AddCommand(newKeysGenerateCommand(a), newKeysShowCommand(a), newKeysRotateCommand(a), newKeysTestCommand(a), newKeysUsesCommand(a),
+		newKeysKitCommand(a), newKeysRecoverCommand(a))
 	return cmd
 }
 
@@ -92,9 +95,12 @@ func newKeysRotateCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "rotate",
 		Short: "Replace the cluster's own keys now",
-		Long: `Replace the cluster's own keys without waiting for their time, 90 days. Every node
+		Long: `Replace the cluster's own keys without waiting for their time (keys.rotation). Every node
 knows the new one before it is used, a minute later; the old one verifies and opens
-for a week more. API tokens stay valid.`,
+for a week more. API tokens stay valid.
+
+Each node that encrypts its disk makes a new data key at once, and encrypts its files anew
+in the background; mcpraft status shows how far it is. Root keys stay.`,
 		Example: `  mcpraft keys rotate`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.ask(cmd, func(ctx context.Context, c *adminapi.Client) error {

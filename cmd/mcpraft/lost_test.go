@@ -6,6 +6,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -71,7 +74,7 @@ func TestWithoutTheKeyFileAClusterGoesOnUnderNewKeysIfAsked(t *testing.T) {
 	}
 	// A backup may be older than the cluster's keys: then only the restored state has them.
 	state := filepath.Join(filepath.Dir(n.file), "data", "fsm")
-	if err := (&restoredKeys{configured: true}).settle(state); fault.Of(err) != fault.Precondition {
+	if err := (&restoredKeys{config: new(config.Config)}).settle(vfs.Default, state); fault.Of(err) != fault.Precondition {
 		t.Errorf("keys that nobody can open: %v", err)
 	}
 	defer startServer(t, n.file, n.settings...)()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,10 +10,12 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
@@ -31,16 +34,21 @@ func (f *offlineFlags) add(cmd *cobra.Command) {
 
 // open locks the data directory against a start of the node.
 func (f *offlineFlags) open(a *app) (*raftnode.Offline, string, error) {
-	dir := f.dataDir
-	if dir == "" {
+	c := raftnode.OfflineConfig{Dir: f.dataDir}
+	var unread error // of root keys, which a plain directory does not need
+	if c.Dir == "" || f.given() {
 		loaded, err := f.load(a)
 		if err != nil {
 			return nil, "", err
 		}
-		dir = loaded.Config.Node.DataDir
+		roots, err := loaded.Config.RootKeys()
+		c.Dir, c.Roots, unread = cmp.Or(c.Dir, loaded.Config.Node.DataDir), roots.Ring(), err
 	}
-	o, err := raftnode.OpenOffline(raftnode.OfflineConfig{Dir: dir})
-	return o, dir, err
+	o, err := raftnode.OpenOffline(c)
+	if fault.Of(err) == fault.Forbidden && unread != nil {
+		err = unread
+	}
+	return o, c.Dir, err
 }
 
 func newOfflineCommand(a *app) *cobra.Command {
@@ -117,7 +125,7 @@ func statusOf(o *raftnode.Offline) (offlineStatus, error) {
 	if err != nil {
 		return offlineStatus{}, err
 	}
-	state, err := statePosition(o.StateDir())
+	state, err := statePosition(o.FS(), o.StateDir())
 	if err != nil {
 		return offlineStatus{}, err
 	}
@@ -136,11 +144,11 @@ func statusOf(o *raftnode.Offline) (offlineStatus, error) {
 }
 
 // statePosition is how far the state machine in dir is; zero when there is none.
-func statePosition(dir string) (recovery.Position, error) {
+func statePosition(disk vfs.FS, dir string) (recovery.Position, error) {
 	if _, err := os.Stat(dir); errors.Is(err, fs.ErrNotExist) {
 		return recovery.Position{}, nil
 	}
-	m, err := fsm.Open(dir, fsm.Options{})
+	m, err := fsm.Open(dir, fsm.Options{FS: disk})
 	if err != nil {
 		return recovery.Position{}, err
 	}
@@ -289,6 +297,7 @@ func planNewCluster(ctx context.Context, o *raftnode.Offline, skip uint64) (*rec
 	}
 	return recovery.NewPlan(ctx, recovery.Survivor{
 		State:   o.StateDir(),
+		FS:      o.FS(),
 		Log:     recovery.Position{Term: tail.LastTerm, Index: tail.LastIndex},
 		Entries: o.Entries,
 		Skip:    skip,

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -128,7 +129,9 @@ func (r *pointRestore) complete(a *app) error {
 	if err := r.until.Validate(); err != nil {
 		return err
 	}
-	return r.place.complete(a, &r.destination.configFlags)
+	err = r.place.complete(a, &r.destination.configFlags)
+	r.destination.kit = r.place.keys.kit
+	return err
 }
 
 // restorePoint plans, asks and restores.
@@ -145,7 +148,7 @@ func (a *app) restorePoint(ctx context.Context, r *pointRestore) (restoredPoint,
 		return restoredPoint{}, err
 	}
 	base := plan.Bases[0]
-	if err := r.place.keys.find(a, base.State, func() ([]byte, error) { return h.RootKeys(base.Manifest) }); err != nil {
+	if err := r.place.keys.find(a, base.State, len(plan.Segments) > 0, func() ([]byte, error) { return h.RootKeys(base.Manifest) }); err != nil {
 		return restoredPoint{}, err
 	}
 	result := pointOf(h, plan, r)
@@ -158,11 +161,11 @@ func (a *app) restorePoint(ctx context.Context, r *pointRestore) (restoredPoint,
 	}
 	began := time.Now()
 	var reached recovery.Reached
-	if _, err = r.place.found(func(target recovery.Target) (recovery.Restored, error) {
+	if _, err = r.place.found(func(target recovery.Target, fs vfs.FS) (recovery.Restored, error) {
 		p := a.progress(string(recovery.StageBase), 0)
 		defer p.end()
 		reached, err = plan.Run(ctx, target, record.LogTimeAt(time.Now()), recovery.ReplayOptions{
-			StopBeforeDamage: r.stop, Told: func(s recovery.Stage, done, total int64) { p.at(string(s), done, total) }, Note: func(text string) { a.note("%s", text) },
+			FS: fs, StopBeforeDamage: r.stop, Told: func(s recovery.Stage, done, total int64) { p.at(string(s), done, total) }, Note: func(text string) { a.note("%s", text) },
 		})
 		return reached.Restored, err
 	}); err != nil {

@@ -40,6 +40,9 @@ within shutdown.drain, hands over leadership. A second one ends it at once.`,
 			if err != nil {
 				return err
 			}
+			if err := loaded.CheckFIPSMode(); err != nil {
+				return err
+			}
 			if err := loaded.CheckFiles(); err != nil {
 				return err
 			}
@@ -57,6 +60,11 @@ within shutdown.drain, hands over leadership. A second one ends it at once.`,
 func (a *app) serve(ctx context.Context, loaded *config.Loaded, anew bool) error {
 	lines := recent.New(adminapi.MaxNodeLogLines, maxLogBytes)
 	log := a.logger(&loaded.Config, lines)
+	if loaded.Config.Encryption.Mode != "" {
+		if err := forbidCoreDumps(); err != nil {
+			log.Warn("core dumps cannot be switched off; one would hold the data keys", "err", err)
+		}
+	}
 	c, err := serverConfig(loaded, log)
 	if err != nil {
 		return err
@@ -116,7 +124,11 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 	if err != nil {
 		return server.Config{}, err
 	}
-	options, err := authOptions(c, log)
+	roots, err := rootKeys(c, log)
+	if err != nil {
+		return server.Config{}, err
+	}
+	options, err := authOptions(c, roots, log)
 	if err != nil {
 		return server.Config{}, err
 	}
@@ -132,7 +144,7 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 	if err != nil {
 		return server.Config{}, err
 	}
-	backup, err := backupOptions(&c.Backup)
+	backup, err := backupOptions(&c.Backup, roots)
 	if err != nil {
 		return server.Config{}, err
 	}
@@ -156,6 +168,7 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 		MCPTLS:   mcpTLS,
 		TCPTLS:   tcpTLS,
 		Auth:     options,
+		Keys:     custodyOptions(c, roots, log),
 		Gateway:  gatewayConfig(c, log),
 		Backup:   backup,
 		Seed:     &server.Seed{Sessions: c.Sessions.Settings(), Access: c.Access.Settings(), Audit: c.AuditSettings(), Limits: c.SeededLimits(), Firewall: c.FirewallRules()},
@@ -163,6 +176,7 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 		Drain:    c.Shutdown.Drain.Std(),
 		Logger:   log,
 	}
+	result.Node.Encryption = c.Encryption.Settings(roots.Ring())
 	result.Node.MayFound = mayFound(loaded, backup)
 	result.Node.Listener = ports.open("listen.peer", c.Listen.Peer.Addr)
 	result.Admin = ports.open("listen.admin", c.Listen.Admin.Addr)

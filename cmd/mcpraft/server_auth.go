@@ -7,9 +7,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rootkey"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/auth"
@@ -23,7 +25,7 @@ const devTokenPrefix = "mcpraft_dev_"
 const ownKeyFile = "auth.keys"
 
 // authOptions are who may call, with the secrets that c names.
-func authOptions(c *config.Config, log *slog.Logger) (auth.Options, error) {
+func authOptions(c *config.Config, roots rootkey.Set, log *slog.Logger) (auth.Options, error) {
 	static, err := bootstrapToken(c, log)
 	if err != nil {
 		return auth.Options{}, err
@@ -32,9 +34,9 @@ func authOptions(c *config.Config, log *slog.Logger) (auth.Options, error) {
 	if err != nil {
 		return auth.Options{}, err
 	}
-	read := func() (seal.Ring, error) { return rootKeys(c, log) }
-	root, err := read()
-	return auth.Options{Static: static, Issuers: issuers, PublicURL: c.PublicURL(), Root: root, Reread: read}, err
+	root, reread, err := ringKeys(c, roots)
+	rotation := time.Duration(c.Keys.Rotation) * 24 * time.Hour
+	return auth.Options{Static: static, Issuers: issuers, PublicURL: c.PublicURL(), Root: root, Reread: reread, Rotation: rotation}, err
 }
 
 // bootstrapToken is the administrator's token of the configuration, if it names
@@ -55,39 +57,35 @@ func bootstrapToken(c *config.Config, log *slog.Logger) ([]auth.Static, error) {
 	return []auth.Static{token}, nil
 }
 
-// rootKeys are those of auth.key_file. Without one the node is alone on loopback,
-// as the configuration made sure of, and has a file of its own.
-func rootKeys(c *config.Config, log *slog.Logger) (seal.Ring, error) {
-	if c.Auth.KeyFile != "" {
-		return seal.LoadRing(c.Auth.KeyFile)
-	}
+// makeOwnKeys is the key file of a node that is alone, which is made at its first start.
+func makeOwnKeys(c *config.Config, log *slog.Logger) (string, error) {
 	file := filepath.Join(c.Node.DataDir, ownKeyFile)
 	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
-		return seal.LoadRing(file)
+		return file, nil
 	}
 	if _, err := os.Stat(filepath.Join(c.Node.DataDir, "node.json")); err == nil {
-		return seal.Ring{}, fault.New(fault.NotFound, "the key file of this node, %s, is gone", file).
+		return "", fault.New(fault.NotFound, "the key file of this node, %s, is gone", file).
 			WithHint("put it back from a copy of the data directory, or name the key file of the cluster as auth.key_file")
 	}
 	if err := os.MkdirAll(c.Node.DataDir, 0o700); err != nil {
-		return seal.Ring{}, fault.New(fault.Invalid, "the data directory cannot be made: %w", err).
+		return "", fault.New(fault.Invalid, "the data directory cannot be made: %w", err).
 			WithHint("make it for the user who runs the node, or name another as node.data_dir")
 	}
-	key, err := newKey(file, seal.AESGCM.String(), false)
+	_, err := newKey(file, seal.AESGCM.String(), false)
 	if errors.Is(err, fs.ErrPermission) {
-		return seal.Ring{}, raftnode.ForeignDirectory(c.Node.DataDir, err)
+		return "", raftnode.ForeignDirectory(c.Node.DataDir, err)
 	}
 	if err != nil {
-		return seal.Ring{}, err
+		return "", err
 	}
 	log.Info("key file made: without it the secrets in this node's state cannot be read; a second node needs it as auth.key_file", "file", file)
-	return seal.NewRing(key), nil
+	return file, nil
 }
 
 // ownKeys is the text of the key file that the node made for itself; nil if the
 // configuration names another.
 func ownKeys(c *config.Config) ([]byte, error) {
-	if c.Auth.KeyFile != "" {
+	if c.NamesRootKeys() {
 		return nil, nil
 	}
 	return os.ReadFile(filepath.Join(c.Node.DataDir, ownKeyFile))

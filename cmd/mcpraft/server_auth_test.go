@@ -19,8 +19,8 @@ func TestNodeAloneMakesItsKeyFileOnceAndMissesItWhenItIsGone(t *testing.T) {
 		t.Fatal(err)
 	}
 	again, err := rootKeys(&c, log)
-	if err != nil || len(again.Keys()) != 1 || again.Keys()[0].ID() != first.Keys()[0].ID() {
-		t.Errorf("the second start has the keys %v, want %v (%v)", again.Keys(), first.Keys(), err)
+	if err != nil || len(again.Ring().Keys()) != 1 || again.Ring().Keys()[0].ID() != first.Ring().Keys()[0].ID() {
+		t.Errorf("the second start has the keys %v, want %v (%v)", again.Ring().Keys(), first.Ring().Keys(), err)
 	}
 	file := filepath.Join(c.Node.DataDir, ownKeyFile)
 	if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {
@@ -36,7 +36,7 @@ func TestNodeAloneMakesItsKeyFileOnceAndMissesItWhenItIsGone(t *testing.T) {
 		t.Errorf("error = %v, want that the file is gone: a new one would open nothing", err)
 	}
 	c.Auth.KeyFile = file + ".away"
-	if named, err := rootKeys(&c, log); err != nil || named.Keys()[0].ID() != first.Keys()[0].ID() {
+	if named, err := rootKeys(&c, log); err != nil || named.Ring().Keys()[0].ID() != first.Ring().Keys()[0].ID() {
 		t.Errorf("named as auth.key_file: %v", err)
 	}
 }

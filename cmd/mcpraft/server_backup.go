@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rootkey"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/snapshot"
@@ -16,7 +17,7 @@ import (
 
 // backupOptions opens the destination of backups, which sends nothing yet, and
 // reads the keys.
-func backupOptions(c *config.Backup) (o archive.Options, err error) {
+func backupOptions(c *config.Backup, roots rootkey.Set) (o archive.Options, err error) {
 	r := c.Retention
 	o.Retention = snapshot.Retention{
 		Days: r.Days, Last: r.Last, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, MinKeep: r.MinKeep,
@@ -25,7 +26,7 @@ func backupOptions(c *config.Backup) (o archive.Options, err error) {
 	if o.Schedule, err = c.Times(); err != nil || c.Destination.Type == "none" {
 		return o, err
 	}
-	if o.Policy, err = backupPolicy(c); err != nil {
+	if o.Policy, err = backupPolicy(c, roots); err != nil {
 		return o, fmt.Errorf("backup.encryption: %w", err)
 	}
 	if o.Store, err = openDestination(&c.Destination); err != nil {
@@ -51,15 +52,24 @@ func mayFound(loaded *config.Loaded, o archive.Options) func(context.Context) er
 	}
 }
 
-func backupPolicy(c *config.Backup) (p seal.Policy, err error) {
+// backupPolicy seals for the key files of backups and the recovery kit; without such files, for the root keys.
+// It opens with all of them.
+func backupPolicy(c *config.Backup, roots rootkey.Set) (p seal.Policy, err error) {
 	if p.Compression, err = seal.ParseCompression(c.Compression); err != nil {
 		return p, err
 	}
 	if p.Cipher, err = seal.ParseCipher(c.Encryption.Cipher); err != nil {
 		return p, err
 	}
+	if len(c.Encryption.KeyFiles) == 0 {
+		p.Ring = roots.Ring()
+		return p, p.Validate()
+	}
 	if p.Ring, err = seal.LoadRing(c.Encryption.KeyFiles...); err != nil {
 		return p, err
+	}
+	if p.Ring = p.Ring.Opening(roots.Ring()); roots.Kit != nil {
+		p.Ring = p.Ring.WithKit(*roots.Kit)
 	}
 	return p, p.Validate()
 }

@@ -10,9 +10,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/snapshot"
@@ -82,6 +84,7 @@ the name of the cluster; elsewhere --yes is needed.`,
 			if err := r.place.complete(a, &r.destination.configFlags); err != nil {
 				return err
 			}
+			r.destination.kit = r.place.keys.kit
 			done, err := a.restore(cmd.Context(), path, &r)
 			if err != nil {
 				return err
@@ -130,7 +133,7 @@ func (a *app) restore(ctx context.Context, path string, r *restoring) (restoredC
 		return restoredCluster{}, err
 	}
 	state := source.state
-	if err := r.place.keys.find(a, state, source.rootKeys); err != nil {
+	if err := r.place.keys.find(a, state, false, source.rootKeys); err != nil {
 		return restoredCluster{}, err
 	}
 	result := restoredCluster{
@@ -145,8 +148,9 @@ func (a *app) restore(ctx context.Context, path string, r *restoring) (restoredC
 	if err := a.confirm(what, result.Cluster, r.yes); err != nil {
 		return restoredCluster{}, err
 	}
-	done, err := r.place.found(func(target recovery.Target) (done recovery.Restored, err error) {
+	done, err := r.place.found(func(target recovery.Target, fs vfs.FS) (done recovery.Restored, err error) {
 		err = source.open(func(c recovery.Copy) error {
+			c.FS = fs
 			done, err = recovery.Restore(ctx, c, target, record.LogTimeAt(time.Now()))
 			return err
 		})
@@ -250,12 +254,17 @@ func (a *app) drillFile(ctx context.Context, path, parent string, ring seal.Ring
 	if index, _, err = a.verifyFile(path, snapshot.LevelFiles, ring); err != nil {
 		return 0, 0, err
 	}
+	keys, err := atrest.New(vfs.Default, atrest.Settings{}) // sealed by a key that is never stored
+	if err != nil {
+		return 0, 0, err
+	}
 	scratch, err := os.MkdirTemp(parent, "mcpraft-drill-")
 	if err != nil {
 		return 0, 0, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
 	read, err = a.copyOf(path, ring, "restored", func(c recovery.Copy) error {
+		c.FS = keys.FS()
 		return recovery.Drill(ctx, c, filepath.Join(scratch, "state"))
 	})
 	return index, read, err

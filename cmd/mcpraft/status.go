@@ -92,15 +92,18 @@ func (view clusterView) draw(p *page) {
 	if view.Leader != "" {
 		leader = fmt.Sprintf("%s, term %d", view.Leader, view.Term)
 	}
-	p.fields(
-		[2]string{"cluster", fmt.Sprintf("%s, id %s, timeline %s, version %d", first(view.Cluster, "not initialised"), first(view.ClusterID, "-"), first(view.Timeline, "-"), view.Version)},
-		[2]string{"leader", leader},
-		[2]string{"sessions", fmt.Sprintf("%d live", view.Sessions)},
-		[2]string{"messages", fmt.Sprintf("%s a second over the last 10 s", perSecond(view.Messages))},
-		[2]string{"upstreams", view.upstreams()},
-		[2]string{"access", view.access()},
-		[2]string{"answered by", view.Answered},
-	)
+	fields := [][2]string{
+		{"cluster", fmt.Sprintf("%s, id %s, timeline %s, version %d", first(view.Cluster, "not initialised"), first(view.ClusterID, "-"), first(view.Timeline, "-"), view.Version)},
+		{"leader", leader},
+		{"sessions", fmt.Sprintf("%d live", view.Sessions)},
+		{"messages", fmt.Sprintf("%s a second over the last 10 s", perSecond(view.Messages))},
+		{"upstreams", view.upstreams()},
+		{"access", view.access()},
+	}
+	if view.Protected != "" {
+		fields = append(fields, [2]string{"protected", view.Protected})
+	}
+	p.fields(append(fields, [2]string{"answered by", view.Answered})...)
 	p.line("")
 	var rows [][]string
 	for _, m := range view.Members {

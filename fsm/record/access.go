@@ -53,7 +53,7 @@ func BuiltInRoles() []Role {
 	}
 	return []Role{
 		{Name: RoleAdmin, Permissions: []string{"*"}, Resources: everything, Description: "may do everything"},
-		{Name: RoleAuditor, Permissions: slices.Concat(looks, []string{"access.explain", "access.who", "access.review", "pitr.timeline", "metrics", "audit.read", "audit.row", "audit.verify", "audit.hash", "audit.settings", "audit.sinks", "logs.show"}), Resources: everything, Description: "sees everything, and who may do what, and changes nothing"},
+		{Name: RoleAuditor, Permissions: slices.Concat(looks, []string{"access.explain", "access.who", "access.review", "pitr.timeline", "metrics", "audit.read", "audit.row", "audit.verify", "audit.hash", "audit.settings", "audit.sinks", "logs.show", "keys.show"}), Resources: everything, Description: "sees everything, and who may do what, and changes nothing"},
 		{Name: RoleViewer, Permissions: slices.Concat(looks, []string{"metrics"}), Resources: everything, Description: "sees how the cluster stands, and changes nothing"},
 		{Name: RoleMetrics, Permissions: []string{"metrics", "status"}, Resources: everything, Description: "reads metrics, as Prometheus does"},
 		{Name: RoleUser, Permissions: []string{MayCallTools, MayGetPrompts, MayReadResources}, Resources: everything, Description: "uses tools, prompts and resources"},

@@ -120,6 +120,7 @@ type Config struct {
 	Logins        Logins
 	MCP           http.Handler                                        // what the console calls tools by: MCP as at its own port, without a look at where the request comes from
 	Ended         func(*audit.Operation)                              // hears of each operation but those whose change has a row in the audit log; nil: nobody
+	Custody       Custody                                             // of keys; nil: nobody can be asked
 	Sinks         func(context.Context) ([]adminapi.AuditSink, error) // of the audit log; nil: there are none
 	Audit         *audit.Reader                                       // the audit log
 	Issuers       map[string]string                                   // URLs of the issuers that this node trusts, by their names in its configuration
@@ -160,6 +161,9 @@ func New(c Config) (*API, error) {
 	}
 	if c.Ended == nil {
 		c.Ended = func(*audit.Operation) {}
+	}
+	if c.Custody == nil {
+		c.Custody = noCustody{}
 	}
 	if c.Sinks == nil {
 		c.Sinks = func(context.Context) ([]adminapi.AuditSink, error) { return []adminapi.AuditSink{}, nil }

@@ -29,7 +29,7 @@ var allowed = map[string]string{
 	"digest":        "rva",
 	"workers":       "rva",
 	"tokens.create": "a", "tokens.list": "rva", "tokens.show": "rva", "tokens.revoke": "a",
-	"keys.rotate":      "a",
+	"keys.rotate": "a", "keys.show": "ra", "keys.test": "a", "keys.sealed": "a", "keys.note_kit": "a",
 	"tokens.put_roles": "a",
 	"credentials.put":  "a", "credentials.list": "rva", "credentials.show": "rva", "credentials.remove": "a",
 	"upstreams.logs": "rva",

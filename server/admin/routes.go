@@ -390,6 +390,13 @@ func routes() []*route {
 		brief(work(on(adminapi.OpHashAudit, func(a *args, r *adminapi.HashAuditSpec) {
 			a.json(r)
 		}, (*API).hashAudit))),
+
+		work(on(adminapi.OpKeys, noArguments, (*API).keys)),
+		work(on(adminapi.OpTestKeys, noArguments, (*API).testKeys)),
+		work(on(adminapi.OpSealedHeads, noArguments, (*API).sealedHeads)),
+		work(on(adminapi.OpNoteKit, func(a *args, r *adminapi.KitSpec) {
+			a.json(r)
+		}, (*API).noteKit)),
 	}
 }
 

@@ -25,6 +25,7 @@ type ClusterStatus struct {
 	Starting  []string       `cbor:"24,keyasint,omitempty" json:"upstreams_starting,omitempty"` // of those in use, with how far they are
 	Problems  []string       `cbor:"25,keyasint" json:"problems"`                               // what needs attention; empty: nothing
 	Degraded  bool           `cbor:"26,keyasint,omitempty" json:"degraded"`
+	Protected string         `cbor:"27,keyasint,omitempty" json:"protected,omitempty"` // for people; absent: no member has a protection
 }
 
 // A MemberStatus is one member, as it answers for itself, or as the node that was asked hears of it.
@@ -41,6 +42,8 @@ type MemberStatus struct {
 	Detail    string   `cbor:"19,keyasint,omitempty" json:"detail,omitempty"`
 	Committed uint64   `cbor:"20,keyasint,omitempty" json:"committed_index,omitempty"` // absent: it did not answer for itself
 	Alarms    []string `cbor:"21,keyasint,omitempty" json:"alarms,omitempty"`
+
+	Protection *Protection `cbor:"22,keyasint,omitempty" json:"protection,omitempty"`
 }
 
 // States of a MemberStatus.
@@ -96,7 +99,7 @@ func ClusterStatusOf(s Status, timeline string, own []*Status, committed uint64)
 		}
 		view.Members = append(view.Members, m)
 	}
-	view.Degraded = len(view.Problems) > 0
+	view.Degraded, view.Protected = len(view.Problems) > 0, protectionOf(view.Members)
 	return view
 }
 
@@ -111,7 +114,7 @@ func memberStatus(m *Member, own *Status, committed uint64) MemberStatus {
 	case own != nil:
 		v.Role, v.Applied, v.Version = own.Role, own.Applied, cmp.Or(own.Version, v.Version)
 		v.Committed, v.Alarms = max(own.Committed, own.Applied), own.Alarms
-		v.Rate = float64(own.Messages) / 10
+		v.Rate, v.Protection = float64(own.Messages)/10, own.Protection
 		if v.State = MemberReady; !own.Ready {
 			v.State, v.Detail = MemberNotReady, failedCheck(own)
 		}

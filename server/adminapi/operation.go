@@ -132,6 +132,11 @@ const (
 	OpHashAudit
 
 	OpDebug
+
+	OpKeys
+	OpTestKeys
+	OpSealedHeads
+	OpNoteKit
 )
 
 // An Operation is one thing that the API can do. Every route but the health probes has one.
@@ -258,6 +263,11 @@ var operations = []Operation{
 	{OpHashAudit, "audit.hash", http.MethodPost, "/v1/audit/hash", false},
 
 	{OpDebug, "debug.show", http.MethodGet, "/v1/debug/{part}", false},
+
+	{OpKeys, "keys.show", http.MethodGet, "/v1/keys", false},
+	{OpTestKeys, "keys.test", http.MethodPost, "/v1/keys/test", false},
+	{OpSealedHeads, "keys.sealed", http.MethodGet, "/v1/keys/sealed", false},
+	{OpNoteKit, "keys.note_kit", http.MethodPost, "/v1/keys/kit", true},
 }
 
 // at is the path of o for what it is about, in the order of the path. It may name less.

@@ -35,6 +35,8 @@ type Status struct {
 	Members        []Member `cbor:"25,keyasint,omitempty" json:"members"`
 	FirstLog       uint64   `cbor:"26,keyasint,omitempty" json:"first_log_index"` // what lies before it has been cut off the log
 	Messages       uint64   `cbor:"27,keyasint,omitempty" json:"messages_10s"`    // of MCP clients, in the last 10 s
+
+	Protection *Protection `cbor:"28,keyasint,omitempty" json:"protection,omitempty"` // absent: one key file, and nothing else is set
 }
 
 // A Check is one part of being ready.

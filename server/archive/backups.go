@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/blob"
@@ -194,7 +196,10 @@ func (b *Backups) verify(ctx context.Context, backups snapshot.Backups, m snapsh
 }
 
 func (b *Backups) drill(ctx context.Context, c recovery.Copy) error {
-	return b.inScratch(func(dir string) error { return recovery.Drill(ctx, c, dir) })
+	return b.inScratch(func(fs vfs.FS, dir string) error {
+		c.FS = fs
+		return recovery.Drill(ctx, c, dir)
+	})
 }
 
 // Hold keeps a backup until Release.

@@ -8,6 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/snapshot"
@@ -35,8 +38,8 @@ func (b *Backups) rehearse(ctx context.Context, backups snapshot.Backups, m snap
 		err = plan.Damage
 	}
 	if err == nil {
-		err = b.inScratch(func(dir string) error {
-			_, err := plan.Drill(ctx, dir, m.State, recovery.ReplayOptions{})
+		err = b.inScratch(func(fs vfs.FS, dir string) error {
+			_, err := plan.Drill(ctx, dir, m.State, recovery.ReplayOptions{FS: fs})
 			return err
 		})
 	}
@@ -48,14 +51,18 @@ func (b *Backups) rehearse(ctx context.Context, backups snapshot.Backups, m snap
 }
 
 // inScratch runs work with a directory that does not exist yet, on the disk for drills,
-// and removes what it leaves there.
-func (b *Backups) inScratch(work func(dir string) error) (err error) {
+// and removes what it leaves there. What is written through fs is sealed by a key that is never stored.
+func (b *Backups) inScratch(work func(fs vfs.FS, dir string) error) (err error) {
+	keys, err := atrest.New(vfs.Default, atrest.Settings{})
+	if err != nil {
+		return err
+	}
 	scratch, err := os.MkdirTemp(b.c.Scratch, "drill-")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(scratch)) }()
-	return work(filepath.Join(scratch, "state"))
+	return work(keys.FS(), filepath.Join(scratch, "state"))
 }
 
 // audit reads the whole archive of the log. What is damaged or missing is an alarm

@@ -62,7 +62,7 @@ type Options struct {
 	Static    []Static
 	Issuers   []Issuer      // at most 16, each with another Issuer
 	PublicURL string        // scheme://host[:port] under which clients reach MCP
-	Root      seal.Ring     // of the key files; the same on every node
+	Root      seal.Ring     // root keys; each node has one that the others seal for
 	Rotation  time.Duration // that a key of the ring is used; 0 means DefaultRotation
 	HTTP      *http.Client  // fetches what issuers publish; nil means one that follows no redirects
 
@@ -119,6 +119,8 @@ type Config struct {
 	Challenged func(Challenged)
 	// Scopes are those for which tokens get more rights, sorted; nil: there are none.
 	Scopes func() []string
+	// Openers is asked before the key ring leaves a root key behind; nil: there are no other nodes.
+	Openers Openers
 }
 
 // An Auth authenticates callers. Its methods may be called from any goroutine.
@@ -176,7 +178,7 @@ func New(c Config) (*Auth, error) {
 	}
 	a.keys.reread = c.Reread
 	a.rotation = NewRotation(RotationConfig{
-		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Logger: c.Logger,
+		Replica: c.Replica, Keys: a.keys, Actor: c.Actor, Period: c.Rotation, Openers: c.Openers, Logger: c.Logger,
 	})
 	for _, s := range c.Static {
 		a.static = append(a.static, staticSum{sha256.Sum256([]byte(s.Secret)), exchange.Caller{

@@ -59,6 +59,8 @@ type keys struct {
 	current  *ringKey
 	sealing  seal.Ring // the current key alone: an upcoming one may be unknown elsewhere
 	opening  seal.Ring // every key
+	report   Report
+	replaced chan struct{} // closed when newer ones are in use
 }
 
 // NewKeyRing makes a KeyRing of a node with these root keys. It is empty until
@@ -128,7 +130,11 @@ func (k *KeyRing) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	k.keys.Store(loaded)
+	loaded.replaced = make(chan struct{})
+	loaded.report = reportOf(r, stored.Sealed, loaded.replaced)
+	if old := k.keys.Swap(loaded); old != nil {
+		close(old.replaced)
+	}
 	k.problem.Store(nil)
 	k.once.Do(func() { close(k.loaded) })
 	k.loads()

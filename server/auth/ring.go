@@ -29,6 +29,11 @@ const (
 // (docs/format/key-ring.md) are a version byte and CBOR.
 type ring struct {
 	Keys []ringKey `cbor:"1,keyasint"` // in the order of their ids
+
+	// The recovery kit that was verified last, and when. Only a ring that is sealed for a kit has them,
+	// which no node of release ae578aa can meet.
+	Kit      []byte         `cbor:"2,keyasint,omitempty"`
+	Verified record.LogTime `cbor:"3,keyasint,omitempty"`
 }
 
 // A ringKey is one generation of keys. It is first upcoming (Used 0), then the
@@ -190,7 +195,10 @@ func (p policy) step(r *ring, now record.LogTime, hashed func(id uint32) bool) (
 // openRing opens and decodes the replicated record.
 func openRing(root seal.Ring, stored record.KeyRing) (ring, error) {
 	plain, err := root.Open(ringPurpose, nil, stored.Sealed)
-	if fault.Of(err) == fault.Forbidden {
+	if fault.Of(err) == fault.Forbidden && (seal.IsForAll(stored.Sealed) || !oneFile(root)) {
+		err = fault.New(fault.Forbidden, "the root keys of this node do not open the key ring of the cluster: %w", err).
+			WithHint("add one that does to keys.root, as on a node that is ready; if all are lost, stop the node and run `mcpraft keys recover --kit FILE`")
+	} else if fault.Of(err) == fault.Forbidden {
 		err = fault.New(fault.Forbidden, "auth.key_file of this node does not open the key ring of the cluster: %w", err).
 			WithHint("every node needs the same key file: copy it from a node that is ready")
 	}
@@ -206,21 +214,25 @@ func sealRing(root seal.Ring, r ring) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	sealed, err := root.Seal(ringPurpose, nil, plain)
+	by := root.SealForAll
+	if oneFile(root) {
+		by = root.Seal
+	}
+	sealed, err := by(ringPurpose, nil, plain)
 	if err != nil {
 		return nil, fmt.Errorf("sealing the key ring: %w", err)
 	}
 	return sealed, nil
 }
 
-// Opens reports whether the keys of a key file open the key ring of a cluster: nil, or
+// Opens reports whether root keys open the key ring of a cluster: nil, or
 // what is missing.
 func Opens(root seal.Ring, stored record.KeyRing) error {
 	_, err := openRing(root, stored)
 	return err
 }
 
-// NewRing is a key ring with new keys, sealed by a key file, for a cluster whose former
+// NewRing is a key ring with new keys, sealed for root keys, for a cluster whose former
 // one nobody can open any more. What that one had signed, hashed or sealed is worthless.
 func NewRing(root seal.Ring, now record.LogTime) (record.KeyRing, error) {
 	first, err := firstRing(now)

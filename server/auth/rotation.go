@@ -1,8 +1,10 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -13,7 +15,9 @@ import (
 )
 
 const (
-	rotationLook    = time.Hour // between two looks, if nothing is due before
+	rotationLook    = time.Hour              // between two looks, if nothing is due before
+	rootsLook       = 2 * time.Second        // while the ring is not sealed for the root keys of this node
+	firstLook       = 100 * time.Millisecond // while a new cluster has no version
 	proposalTimeout = 10 * time.Second
 )
 
@@ -23,6 +27,7 @@ type RotationConfig struct {
 	Keys    *KeyRing         // of this node, for its root keys
 	Actor   record.Principal // this node
 	Period  time.Duration    // that a key is used; 0 means DefaultRotation
+	Openers Openers          // nil: nobody is asked
 	Logger  *slog.Logger     // nil means discard
 }
 
@@ -31,6 +36,8 @@ type Rotation struct {
 	c      RotationConfig
 	policy policy
 	wake   chan struct{}
+
+	waiting atomic.Pointer[error]
 }
 
 // NewRotation makes a Rotation.
@@ -56,6 +63,7 @@ func (r *Rotation) changed() {
 // ring, and does what falls due until ctx ends. What it proposes takes effect in
 // that term only.
 func (r *Rotation) Run(ctx context.Context, term raftnode.Term) error {
+	defer r.waiting.Store(nil)
 	clock, err := r.startClock(ctx)
 	if err != nil {
 		return err
@@ -99,40 +107,70 @@ func (r *Rotation) look(ctx context.Context, term raftnode.Term, c clock) (wait 
 		return 0, err
 	}
 	defer view.Close()
-	now := c.now()
 	stored, err := view.KeyRing()
-	if fault.Of(err) == fault.NotFound {
-		first, err := firstRing(now)
-		if err != nil {
-			return 0, err
+	if err != nil && fault.Of(err) != fault.NotFound {
+		return 0, err
+	}
+	content, what, wait, err := r.due(view, stored, c.now())
+	if err != nil {
+		return 0, err
+	}
+	wanted := r.c.Keys.root.Load().Wanted()
+	if what == "" && sealedAsWanted(stored, wanted) {
+		r.waiting.Store(nil)
+		return wait, nil
+	}
+	root, err := r.rootsFor(ctx, view.Meta().ClusterVersion, stored.Sealed)
+	if err == nil && what == "" && sealedAsWanted(stored, root.Answering()) { // it would come out the same
+		if err = errVersion(); view.Meta().ClusterVersion >= forAllSince {
+			err = fault.New(fault.Unavailable, "not all of the leader's root keys %v answer", wanted).WithHint("mcpraft keys test says why")
 		}
-		_, err = r.put(ctx, uint64(term), r.c.Actor, first, 0, "made")
-		return r.policy.rotation, err
+	}
+	if err != nil && stored.Sealed == nil {
+		r.waiting.Store(&err)
+		return firstLook, nil
 	}
 	if err != nil {
-		return 0, err
+		if r.waiting.Swap(&err) == nil {
+			r.c.Logger.Warn("the key ring stays as it is for now", "reason", err)
+		}
+		return rootsLook, nil
 	}
-	opened, err := r.c.Keys.open(stored)
-	if err != nil {
-		return 0, err
+	_, err = r.put(ctx, uint64(term), r.c.Actor, root, content, stored.Revision, cmp.Or(what, "sealed anew"))
+	if !seal.SameKeys(root.Answering(), wanted) {
+		wait = min(wait, rootsLook)
+	}
+	r.waiting.Store(nil)
+	return wait, err
+}
+
+// due is the content that the ring is to have at now, what has changed in it, if anything, and when the next
+// change is.
+func (r *Rotation) due(view *fsm.View, stored record.KeyRing, now record.LogTime) (content ring, what string, wait time.Duration, err error) {
+	if stored.Sealed == nil {
+		content, err = firstRing(now)
+		return content, "made", r.policy.rotation, err
+	}
+	if content, err = r.c.Keys.open(stored); err != nil {
+		return content, "", 0, err
 	}
 	hashed, err := hashKeys(view)
 	if err != nil {
-		return 0, err
+		return content, "", 0, err
 	}
-	changed, wait, err := r.policy.step(&opened, now, func(id uint32) bool { return hashed[id] })
-	if err != nil {
-		return 0, err
+	changed, wait, err := r.policy.step(&content, now, func(id uint32) bool { return hashed[id] })
+	if changed {
+		what = "rotated"
 	}
-	what := "rotated"
-	if !changed && r.underOldRoot(stored) {
-		changed, what = true, "sealed anew"
+	return content, what, wait, err
+}
+
+// Waiting is why this node, as the leader, leaves the ring as it is although it should not; else nil.
+func (r *Rotation) Waiting() error {
+	if err := r.waiting.Load(); err != nil {
+		return *err
 	}
-	if !changed {
-		return wait, nil
-	}
-	_, err = r.put(ctx, uint64(term), r.c.Actor, opened, stored.Revision, what)
-	return wait, err
+	return nil
 }
 
 // hashKeys are the ids of the keys that API tokens were hashed with. There are at
@@ -148,19 +186,8 @@ func hashKeys(view *fsm.View) (map[uint32]bool, error) {
 	return used, nil
 }
 
-// underOldRoot reports whether the key files have a newer key than the one that
-// stored is sealed by.
-func (r *Rotation) underOldRoot(stored record.KeyRing) bool {
-	newest, err := r.c.Keys.root.Load().Newest()
-	if err != nil {
-		return false
-	}
-	by, err := seal.SealedBy(stored.Sealed)
-	return err == nil && by != newest.ID()
-}
-
-func (r *Rotation) put(ctx context.Context, term uint64, actor record.Principal, content ring, revision uint64, what string) (raftnode.Receipt, error) {
-	sealed, err := sealRing(*r.c.Keys.root.Load(), content)
+func (r *Rotation) put(ctx context.Context, term uint64, actor record.Principal, root seal.Ring, content ring, revision uint64, what string) (raftnode.Receipt, error) {
+	sealed, err := sealRing(root, content)
 	if err != nil {
 		return raftnode.Receipt{}, err
 	}
@@ -180,6 +207,16 @@ func (r *Rotation) put(ctx context.Context, term uint64, actor record.Principal,
 // one is used after Settle. It works on every node, for actor. Conflict: one is
 // going on.
 func (r *Rotation) Now(ctx context.Context, actor record.Principal) (raftnode.Receipt, error) {
+	return r.change(ctx, actor, "rotated", func(opened *ring, _ record.KeyRing, now record.LogTime) error {
+		if next := opened.upcoming(); next != nil {
+			return fault.New(fault.Conflict, "a rotation to key %d is in progress", next.ID).WithHint("it ends within %v of its start", Settle)
+		}
+		return opened.add(now)
+	})
+}
+
+// change puts the newest ring back as edit leaves it.
+func (r *Rotation) change(ctx context.Context, actor record.Principal, what string, edit func(*ring, record.KeyRing, record.LogTime) error) (raftnode.Receipt, error) {
 	none := raftnode.Receipt{}
 	view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
@@ -194,11 +231,12 @@ func (r *Rotation) Now(ctx context.Context, actor record.Principal) (raftnode.Re
 	if err != nil {
 		return none, err
 	}
-	if next := opened.upcoming(); next != nil {
-		return none, fault.New(fault.Conflict, "a rotation to key %d is in progress", next.ID).WithHint("it ends within %v of its start", Settle)
-	}
-	if err := opened.add(view.Meta().LogTime); err != nil {
+	if err := edit(&opened, stored, view.Meta().LogTime); err != nil {
 		return none, err
 	}
-	return r.put(ctx, 0, actor, opened, stored.Revision, "rotated")
+	root, err := r.rootsFor(ctx, view.Meta().ClusterVersion, stored.Sealed)
+	if err != nil {
+		return none, fault.New(fault.Precondition, "the key ring cannot be changed now: %v", err).WithHint("%s", fault.As(err).Hint)
+	}
+	return r.put(ctx, 0, actor, root, opened, stored.Revision, what)
 }

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"iter"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -31,7 +33,7 @@ func StateOf(v *fsm.View) (snapshot.State, error) {
 		Index: meta.Index, Term: meta.Term, LogTime: meta.LogTime, Digest: snapshot.Digest(meta.Digest),
 		Counts: map[string]uint64{"sessions": sessions, "upstreams": upstreams, "tokens": tokens},
 	}
-	if s.RootKey, err = rootKey(v); err != nil {
+	if err := noteRootKeys(v, &s); err != nil {
 		return snapshot.State{}, err
 	}
 	s.At = s.LogTime.Time()
@@ -48,24 +50,28 @@ func count[T any](records iter.Seq2[T, error]) (n uint64, err error) {
 	return n, nil
 }
 
-// rootKey is the key that the cluster's own keys are sealed by; zero if there are none.
-func rootKey(v *fsm.View) (seal.KeyID, error) {
+// noteRootKeys notes in s what the cluster's own keys are sealed for, if it has any.
+func noteRootKeys(v *fsm.View, s *snapshot.State) error {
 	ring, err := v.KeyRing()
-	if fault.Of(err) == fault.NotFound {
-		return seal.KeyID{}, nil
+	switch {
+	case fault.Of(err) == fault.NotFound:
+		return nil
+	case err != nil:
+		return err
+	case seal.IsForAll(ring.Sealed):
+		s.RingKeys, err = seal.SealedFor(ring.Sealed)
+	default:
+		s.RootKey, err = seal.SealedBy(ring.Sealed)
 	}
-	if err != nil {
-		return seal.KeyID{}, err
-	}
-	return seal.SealedBy(ring.Sealed)
+	return err
 }
 
 // Amend lets a restored state in dir have further commands behind everything that it
 // holds, as entries of the log would. decide sees the state and says which; none is
 // well. One that the state machine rejects is an error, and leaves the state half
 // amended: whoever called throws it away.
-func Amend(dir string, actor record.Principal, decide func(*fsm.View) ([]fsm.Command, error)) (err error) {
-	m, err := fsm.Open(dir, fsm.Options{})
+func Amend(fs vfs.FS, dir string, actor record.Principal, decide func(*fsm.View) ([]fsm.Command, error)) (err error) {
+	m, err := fsm.Open(dir, fsm.Options{FS: fs})
 	if err != nil {
 		return err
 	}

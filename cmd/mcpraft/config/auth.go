@@ -50,6 +50,9 @@ func (l *loader) checkKeyFile(name string) {
 		l.checkPath("auth.key_file", name)
 		return
 	}
+	if len(l.config.Keys.Root) > 0 {
+		return
+	}
 	reason := ""
 	host, _, ok := splitAddress(l.config.Listen.Peer.Addr)
 	switch {

@@ -57,7 +57,7 @@ type S3 struct {
 // Encryption says how backups are sealed.
 type Encryption struct {
 	Cipher     string   `yaml:"cipher" enum:"none,aes_gcm,chacha20_poly1305" help:"Cipher; anything but none needs a key."`
-	KeyFiles   []string `yaml:"key_files" help:"Key files (mcpraft keys generate FILE). New backups are for the newest key of each, and any one of them opens them: keep one in another place. Read at the start."`
+	KeyFiles   []string `yaml:"key_files" help:"Key files (mcpraft keys generate FILE). New backups are for the newest key of each, and any one of them opens them: keep one in another place. Read at the start. Empty: the root keys of the node."`
 	RotateDays int      `yaml:"rotate_days" min:"0" max:"36500" help:"A key in use for this many days raises an alarm, which says how to make the next one. 0: never."`
 }
 
@@ -94,7 +94,7 @@ func (l *loader) checkBackup() {
 	case "s3":
 		l.checkBucket("backup.destination.s3", b.Destination.S3)
 	}
-	if b.Encryption.Cipher != "none" && len(b.Encryption.KeyFiles) == 0 {
+	if b.Encryption.Cipher != "none" && len(b.Encryption.KeyFiles) == 0 && !l.config.NamesRootKeys() {
 		l.missing("backup.encryption.key_files", "backup.encryption.cipher", "name at least one key file, better two in different hands",
 			"backup.encryption.cipher is %s", b.Encryption.Cipher)
 	}

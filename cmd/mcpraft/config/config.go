@@ -17,25 +17,28 @@ import (
 // max the bounds in the notation of the field's type. A field whose name ends in
 // File is the path of a file.
 type Config struct {
-	Version   int              `yaml:"version" min:"1" max:"1" help:"Format of this file."`
-	Node      Node             `yaml:"node" help:"Who this node is and where it keeps its data."`
-	Listen    Listen           `yaml:"listen" help:"Addresses of this node, as host:port. Anything but loopback needs a TLS profile."`
-	TLS       TLS              `yaml:"tls" help:"Certificates, by the name that listen refers to. Files are read again when they change."`
-	Cluster   Cluster          `yaml:"cluster" help:"How this node finds the others. A node forms a cluster only when it is told to."`
-	Auth      Auth             `yaml:"auth" help:"Who may call."`
-	Access    Access           `yaml:"access" help:"Who may use what. A seed: taken when the cluster is formed, changed by mcpraft auth mode afterwards."`
-	MCP       MCP              `yaml:"mcp" help:"The port that MCP clients call."`
-	Firewall  Firewall         `yaml:"firewall" help:"From where clients may connect. default and rules are a seed: taken when the cluster is formed, changed by mcpraft firewall put afterwards."`
-	Upstreams Upstreams        `yaml:"upstreams" help:"How this node reaches the MCP servers behind the gateway."`
-	Sessions  Sessions         `yaml:"sessions" help:"Rules for MCP sessions. A seed: taken when the cluster is formed, changed by mcpraft sessions settings set afterwards."`
-	Storage   Storage          `yaml:"storage" help:"Memory and disk of the state machine and its log."`
-	Backup    Backup           `yaml:"backup" help:"When backups are taken, where they go, and which are kept."`
-	PITR      PITR             `yaml:"pitr" help:"Point-in-time recovery: the archive of the log, beside the backups."`
-	Audit     Audit            `yaml:"audit" help:"The audit log: who did what."`
-	Limits    map[string]Limit `yaml:"limits" help:"How many calls get through: one entry per limit, at most 16; crm_user makes the limit crm-user. A seed: taken when the cluster is formed, changed by mcpraft limits put afterwards."`
-	Telemetry Telemetry        `yaml:"telemetry" help:"Traces of requests, for a collector. Metrics are at /metrics of listen.admin, whatever stands here."`
-	Log       Log              `yaml:"log" help:"The log of this process, on standard error."`
-	Shutdown  Shutdown         `yaml:"shutdown" help:"What happens on SIGTERM or Ctrl-C; a second one ends the process at once."`
+	Version    int              `yaml:"version" min:"1" max:"1" help:"Format of this file."`
+	Node       Node             `yaml:"node" help:"Who this node is and where it keeps its data."`
+	Listen     Listen           `yaml:"listen" help:"Addresses of this node, as host:port. Anything but loopback needs a TLS profile."`
+	TLS        TLS              `yaml:"tls" help:"Certificates, by the name that listen refers to. Files are read again when they change."`
+	Cluster    Cluster          `yaml:"cluster" help:"How this node finds the others. A node forms a cluster only when it is told to."`
+	Auth       Auth             `yaml:"auth" help:"Who may call."`
+	Access     Access           `yaml:"access" help:"Who may use what. A seed: taken when the cluster is formed, changed by mcpraft auth mode afterwards."`
+	MCP        MCP              `yaml:"mcp" help:"The port that MCP clients call."`
+	Firewall   Firewall         `yaml:"firewall" help:"From where clients may connect. default and rules are a seed: taken when the cluster is formed, changed by mcpraft firewall put afterwards."`
+	Upstreams  Upstreams        `yaml:"upstreams" help:"How this node reaches the MCP servers behind the gateway."`
+	Sessions   Sessions         `yaml:"sessions" help:"Rules for MCP sessions. A seed: taken when the cluster is formed, changed by mcpraft sessions settings set afterwards."`
+	Storage    Storage          `yaml:"storage" help:"Memory and disk of the state machine and its log."`
+	Encryption AtRest           `yaml:"encryption" help:"Encryption of the data directory. mcpraft status shows how far each node is."`
+	Keys       Keys             `yaml:"keys" help:"The keys that all others are sealed by, and their replacement."`
+	FIPS       bool             `yaml:"fips" help:"Refuse to start outside FIPS 140 mode, or with anything that is not approved."`
+	Backup     Backup           `yaml:"backup" help:"When backups are taken, where they go, and which are kept."`
+	PITR       PITR             `yaml:"pitr" help:"Point-in-time recovery: the archive of the log, beside the backups."`
+	Audit      Audit            `yaml:"audit" help:"The audit log: who did what."`
+	Limits     map[string]Limit `yaml:"limits" help:"How many calls get through: one entry per limit, at most 16; crm_user makes the limit crm-user. A seed: taken when the cluster is formed, changed by mcpraft limits put afterwards."`
+	Telemetry  Telemetry        `yaml:"telemetry" help:"Traces of requests, for a collector. Metrics are at /metrics of listen.admin, whatever stands here."`
+	Log        Log              `yaml:"log" help:"The log of this process, on standard error."`
+	Shutdown   Shutdown         `yaml:"shutdown" help:"What happens on SIGTERM or Ctrl-C; a second one ends the process at once."`
 }
 
 // Node is the identity of a node.
@@ -96,7 +99,7 @@ type Cluster struct {
 // Auth is who may call.
 type Auth struct {
 	BootstrapTokenFile string            `yaml:"bootstrap_token_file" help:"File with the administrator's token, at least 32 characters, the same on every node. Without it only API tokens that were made before may use the admin API."`
-	KeyFile            string            `yaml:"key_file" help:"Key file of the cluster, the same on every node: mcpraft keys generate FILE makes one. It opens the keys that session ids are signed and secrets are sealed with. Empty: a node alone on loopback makes one in its data directory."`
+	KeyFile            string            `yaml:"key_file" help:"Key file of the cluster, the same on every node: mcpraft keys generate FILE makes one. It opens the keys that session ids are signed and secrets are sealed with; keys.root takes its place for several keys, tokens and KMSs. Empty: a node alone on loopback makes one in its data directory."`
 	PublicURL          string            `yaml:"public_url" help:"scheme://host[:port] under which clients reach the MCP port, for the metadata that sends them to an issuer. Empty: made from what listen.mcp advertises, with https unless that is plain text on loopback."`
 	Issuers            map[string]Issuer `yaml:"issuers" help:"Who else may vouch for MCP clients, by signing JWTs: one entry per issuer, at most 16."`
 }
@@ -222,11 +225,13 @@ func Default() Config {
 			Cache: 256 << 20, MemTable: 64 << 20, Ballast: 64 << 20, Scrub: 16 << 20,
 			SnapshotEntries: raftnode.DefaultSnapshotEntries, TrailingLogs: raftnode.DefaultTrailingLogs,
 		},
-		Backup:    defaultBackup(),
-		PITR:      defaultPITR(),
-		Telemetry: defaultTelemetry(),
-		Log:       Log{Level: "info", Format: "auto"},
-		Shutdown:  Shutdown{Drain: Duration(20 * time.Second)},
+		Encryption: defaultAtRest(),
+		Keys:       defaultKeys(),
+		Backup:     defaultBackup(),
+		PITR:       defaultPITR(),
+		Telemetry:  defaultTelemetry(),
+		Log:        Log{Level: "info", Format: "auto"},
+		Shutdown:   Shutdown{Drain: Duration(20 * time.Second)},
 	}
 }
 

@@ -29,6 +29,11 @@ func discreet(v reflect.Value) reflect.Value {
 		if command, ok := c.Addr().Interface().(*Command); ok {
 			command.hide()
 		}
+		if program, ok := c.Addr().Interface().(*RootProgram); ok {
+			for i := 1; i < len(program.Command); i++ {
+				program.Command[i] = outbound.Hidden
+			}
+		}
 	case reflect.Slice:
 		if !v.IsNil() {
 			c.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))

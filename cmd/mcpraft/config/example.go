@@ -45,6 +45,17 @@ const commandSample = `    # files:
     #   memory_limit: 512MiB
 `
 
+// rootKeySample stands under the empty keys.root of the example.
+const rootKeySample = `    # token:
+    #   pkcs11: {module: /usr/lib/softhsm/libsofthsm2.so, token: mcpraft, key: root, pin_file: /etc/mcpraft/pin}
+    # kms:
+    #   vault: {address: "https://vault.example.org:8200", key: mcpraft, token_file: /etc/mcpraft/vault.token}
+    # cloud:
+    #   program: {command: [/usr/local/bin/wrap-key], key: alias/mcpraft}
+    # spare:
+    #   file: /etc/mcpraft/keys
+`
+
 // nameSamples stand under the mappings of names, which are empty by default.
 var nameSamples = map[reflect.Type]string{
 	reflect.TypeFor[Profile]():        profileSample,
@@ -52,6 +63,7 @@ var nameSamples = map[reflect.Type]string{
 	reflect.TypeFor[UpstreamSecret](): secretSample,
 	reflect.TypeFor[Command]():        commandSample,
 	reflect.TypeFor[AuditSink]():      auditSample,
+	reflect.TypeFor[RootKey]():        rootKeySample,
 }
 
 // exampleWidth is where comments of the example are broken.
@@ -98,7 +110,7 @@ func describe(f field) string {
 	switch {
 	case len(f.enum) > 0 && !strings.Contains(f.help, f.enum[0]+":"):
 		return f.help + " One of " + strings.Join(f.enum, ", ") + "."
-	case f.key != "version" && f.min != "" && f.key != "bootstrap_expect":
+	case f.key != "version" && f.min != f.max && f.key != "bootstrap_expect":
 		return f.help + " From " + f.min + " to " + f.max + "."
 	default:
 		return f.help

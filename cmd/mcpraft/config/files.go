@@ -34,6 +34,8 @@ func (l *Loaded) CheckFiles() error {
 		}
 	}
 	c.auth()
+	c.keys()
+	c.fips()
 	c.gateway()
 	c.backup()
 	c.audit()
@@ -73,6 +75,7 @@ func (c *fileChecker) profile(name string, p Profile) {
 		c.wrong(at+".cert_file", fileFault(err))
 		return
 	}
+	c.fipsCertificate(at+".cert_file", p.CertFile, pair.Leaf)
 	if now := time.Now(); now.After(pair.Leaf.NotAfter) || now.Before(pair.Leaf.NotBefore) {
 		c.wrong(at+".cert_file", fault.New(fault.Invalid, "%s is valid from %s to %s, and today is %s", p.CertFile,
 			pair.Leaf.NotBefore.Format(time.DateOnly), pair.Leaf.NotAfter.Format(time.DateOnly), now.Format(time.DateOnly)).

@@ -1,0 +1,66 @@
+package config
+
+import (
+	"crypto/fips140"
+	"crypto/rsa"
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+)
+
+// What fips: true refuses here is what Go's own mode lets through, or fails on only when it is used. Short
+// secrets of HS256 and short RSA keys of issuers are refused in any mode.
+
+const minFIPSRSABits = 2048
+
+func (l *loader) checkFIPS() {
+	if !l.config.FIPS {
+		return
+	}
+	for _, s := range [][2]string{{"encryption.algorithm", l.config.Encryption.Algorithm}, {"backup.encryption.cipher", l.config.Backup.Encryption.Cipher}} {
+		if s[1] == seal.ChaCha20Poly1305.String() {
+			l.wrong(s[0], "use aes_gcm", "%s is not approved by FIPS 140, and fips is true", s[1])
+		}
+	}
+}
+
+// fips looks into the key files.
+func (c *fileChecker) fips() {
+	if !c.Config.FIPS {
+		return
+	}
+	files := c.Config.keyFiles()
+	for i, file := range c.Config.Backup.Encryption.KeyFiles {
+		files[fmt.Sprintf("backup.encryption.key_files[%d]", i)] = file
+	}
+	for _, at := range slices.Sorted(maps.Keys(files)) {
+		keys, _ := seal.ReadKeyFile(files[at]) // what is wrong with it has been reported
+		for _, k := range keys {
+			if k.Cipher() != seal.AESGCM {
+				c.wrong(at, fault.New(fault.Invalid, "%v in %s is for %v, which is not approved by FIPS 140, and fips is true", k, files[at], k.Cipher()).
+					WithHint("before you set fips, add a key with mcpraft keys generate %s --add, restart the nodes, and remove the line of the old one once mcpraft keys uses %v lists nothing", files[at], k.ID()))
+			}
+		}
+	}
+}
+
+// fipsCertificate looks at the key of a TLS profile.
+func (c *fileChecker) fipsCertificate(at, file string, leaf *x509.Certificate) {
+	if k, ok := leaf.PublicKey.(*rsa.PublicKey); ok && c.Config.FIPS && k.N.BitLen() < minFIPSRSABits {
+		c.wrong(at, fault.New(fault.Invalid, "%s has an RSA key of %d bits, which is not approved by FIPS 140, and fips is true", file, k.N.BitLen()).
+			WithHint("get a certificate with at least %d bits, or with ECDSA", minFIPSRSABits))
+	}
+}
+
+// CheckFIPSMode reports that this process is not in the mode that the configuration asks for.
+func (l *Loaded) CheckFIPSMode() error {
+	if !l.Config.FIPS || fips140.Enabled() {
+		return nil
+	}
+	return fault.New(fault.Invalid, "fips is true (from %s), and this process is not in FIPS 140 mode", l.Origin("fips")).
+		WithHint("use the binary of make build-fips, or start this one with GODEBUG=fips140=only")
+}

@@ -1,0 +1,348 @@
+package config
+
+import (
+	"cmp"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rootkey"
+	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/server/auth"
+)
+
+// AtRest says whether, and how, the data directory is encrypted.
+type AtRest struct {
+	Mode      string `yaml:"mode" help:"encrypt: all that the node stores is encrypted, what it has already in the background. decrypt: it becomes plain again. Empty: it is plain, and an encrypted directory is refused."`
+	Algorithm string `yaml:"algorithm" enum:"aes_gcm,chacha20_poly1305" help:"Cipher; the second is for processors without instructions for AES."`
+	KeyLength int    `yaml:"key_length" min:"256" max:"256" help:"Bits of a key."`
+	IVLength  int    `yaml:"iv_length" min:"96" max:"96" help:"Bits of an initialisation vector."`
+}
+
+// Keys are the root keys of a node, and the rules for those below them.
+type Keys struct {
+	Root         map[string]RootKey `yaml:"root" help:"Keys that seal the node's data keys and the cluster's key ring: one entry per key, at most 8, each with one of file, pkcs11, vault and program. Any one of them opens all. Empty: auth.key_file is the only one."`
+	Rotation     int                `yaml:"rotation" min:"1" max:"3650" help:"Days after which the key ring and the data keys are replaced."`
+	Backup       bool               `yaml:"backup" help:"Require a recovery kit, and raise an alarm when it has not been verified for a year."`
+	RecoveryFile string             `yaml:"recovery_file" help:"Public half of a recovery kit (mcpraft keys kit create FILE). All keys, and encrypted backups, are sealed for it as well."`
+	HSM          bool               `yaml:"hsm" help:"Refuse root keys that can be copied: key files, and keys that their token lets out."`
+}
+
+// A RootKey has exactly one of its parts.
+type RootKey struct {
+	File    string      `yaml:"file" help:"Key file (mcpraft keys generate FILE)."`
+	PKCS11  RootToken   `yaml:"pkcs11" help:"AES key in a PKCS#11 token, used through mcpraft-pkcs11."`
+	Vault   RootVault   `yaml:"vault" help:"Key of the Transit engine of Vault."`
+	Program RootProgram `yaml:"program" help:"Any other KMS, used through a program."`
+}
+
+// A RootToken is a key in a PKCS#11 token.
+type RootToken struct {
+	Module  string `yaml:"module" help:"Absolute path of the vendor's library."`
+	Token   string `yaml:"token" help:"Label of the token."`
+	Key     string `yaml:"key" help:"Label of the key."`
+	PINFile string `yaml:"pin_file" help:"File with the user's PIN. Not readable by other users."`
+}
+
+// A RootVault is a key of Vault's Transit engine.
+type RootVault struct {
+	Address   string `yaml:"address" help:"URL without a path; https, or http on loopback."`
+	Namespace string `yaml:"namespace" help:"Namespace. Empty: none."`
+	Mount     string `yaml:"mount" help:"Path of the engine. Empty: transit."`
+	Key       string `yaml:"key" help:"Name of the key."`
+	TokenFile string `yaml:"token_file" help:"File with the token; it is read for each request. Not readable by other users."`
+	CAFile    string `yaml:"ca_file" help:"Certificates to trust instead of the system's, PEM."`
+}
+
+// A RootProgram is a key that a program uses for the node.
+type RootProgram struct {
+	Command []string `yaml:"command" help:"Absolute path of the program, and its arguments."`
+	Key     string   `yaml:"key" help:"Name of the key, which the program is told; the same on every node."`
+}
+
+const (
+	maxRootKeys = 8
+
+	// tokenProgram speaks to PKCS#11 tokens.
+	tokenProgram = "mcpraft-pkcs11"
+)
+
+func defaultAtRest() AtRest {
+	return AtRest{Algorithm: seal.AESGCM.String(), KeyLength: 256, IVLength: 96}
+}
+
+func defaultKeys() Keys { return Keys{Rotation: int(auth.DefaultRotation.Hours()) / 24} }
+
+// kinds are the parts of r that are given.
+func (r RootKey) kinds() (given []string) {
+	if r.File != "" {
+		given = append(given, "file")
+	}
+	if r.PKCS11 != (RootToken{}) {
+		given = append(given, "pkcs11")
+	}
+	if r.Vault != (RootVault{}) {
+		given = append(given, "vault")
+	}
+	if len(r.Program.Command) > 0 || r.Program.Key != "" {
+		given = append(given, "program")
+	}
+	return given
+}
+
+// which says what key r is, alike on every node however it reaches it. It is part of the key's id, for ever.
+func (r RootKey) which() string {
+	switch r.kinds()[0] {
+	case "pkcs11":
+		return r.PKCS11.Token + "/" + r.PKCS11.Key
+	case "vault":
+		return strings.TrimPrefix(strings.Trim(r.Vault.Namespace, "/")+"/"+r.Vault.mount()+"/"+r.Vault.Key, "/")
+	case "program":
+		return r.Program.Key
+	}
+	return r.File
+}
+
+func (v RootVault) mount() string { return cmp.Or(strings.Trim(v.Mount, "/"), "transit") }
+
+// NamesRootKeys reports whether c names any; if not, the node makes a key file in its data directory.
+func (c *Config) NamesRootKeys() bool { return c.Auth.KeyFile != "" || len(c.Keys.Root) > 0 }
+
+// keyFiles are the root keys that are files, by the setting that names each.
+func (c *Config) keyFiles() map[string]string {
+	files := make(map[string]string)
+	if c.Auth.KeyFile != "" {
+		files["auth.key_file"] = c.Auth.KeyFile
+	}
+	for name, r := range c.Keys.Root {
+		if r.File != "" {
+			files["keys.root."+name+".file"] = r.File
+		}
+	}
+	return files
+}
+
+func (l *loader) checkEncryption() {
+	c := &l.config
+	switch mode := atrest.Mode(c.Encryption.Mode); {
+	case mode != "" && mode != atrest.Encrypt && mode != atrest.Decrypt:
+		l.wrong("encryption.mode", "decrypt switches encryption off", "%q is not one of encrypt, decrypt", mode)
+	case mode == atrest.Encrypt && !c.NamesRootKeys():
+		l.missing("keys.root", "encryption.mode", "name a key file outside the data directory, as in keys: {root: {main: {file: /etc/mcpraft/keys}}}; if the node has run before, move auth.keys there from its data directory",
+			"encryption needs a key that is not on the disk that it protects")
+	}
+	files := c.keyFiles()
+	for _, at := range slices.Sorted(maps.Keys(files)) {
+		if rel, err := filepath.Rel(c.Node.DataDir, files[at]); err == nil && filepath.IsLocal(rel) && c.Encryption.Mode == string(atrest.Encrypt) {
+			l.wrong(at, "move it to another disk or a mounted secret", "%s lies in node.data_dir: whoever takes the data would have its key", files[at])
+		}
+		if c.Keys.HSM {
+			l.wrong(at, "use pkcs11, vault or program, and a recovery kit for emergencies", "a key file cannot be used with keys.hsm: true, because it can be copied")
+		}
+	}
+}
+
+func (l *loader) checkKeys() {
+	k := l.config.Keys
+	if len(k.Root) > 0 && l.config.Auth.KeyFile != "" {
+		l.wrong("auth.key_file", "move it into keys.root, as in main: {file: "+l.config.Auth.KeyFile+"}", "it cannot be used with keys.root")
+	}
+	if len(k.Root) > maxRootKeys {
+		l.wrong("keys.root", "", "%d root keys, the limit is %d", len(k.Root), maxRootKeys)
+	}
+	if k.HSM && !l.config.NamesRootKeys() {
+		l.missing("keys.root", "keys.hsm", "name a key with pkcs11, vault or program", "keys.hsm is true")
+	}
+	if k.RecoveryFile != "" {
+		l.checkPath("keys.recovery_file", k.RecoveryFile)
+	} else if k.Backup {
+		l.missing("keys.recovery_file", "keys.backup", "mcpraft keys kit create FILE makes a kit; name its FILE.pub", "keys.backup is true")
+	}
+	seen := make(map[string]string)
+	for _, name := range slices.Sorted(maps.Keys(k.Root)) {
+		at, r := "keys.root."+name, k.Root[name]
+		switch kinds := r.kinds(); len(kinds) {
+		case 0:
+			l.missing(at+".file", at, "or give pkcs11, vault or program", "the entry names no key")
+		case 1:
+			if first, twice := seen[kinds[0]+r.which()]; twice {
+				l.wrong(at+"."+kinds[0], "remove one, or give the second key another name where it is kept", "%s is also root key %s", r.which(), first)
+			}
+			seen[kinds[0]+r.which()] = name
+			l.checkRootKey(at+"."+kinds[0], r)
+		default:
+			l.wrong(at+"."+kinds[1], "give each key an entry of its own", "it cannot be used with %s in one entry", kinds[0])
+		}
+	}
+}
+
+func (l *loader) checkRootKey(at string, r RootKey) {
+	need := func(key, value string) {
+		if value == "" {
+			l.missing(at+"."+key, at, "", "the key cannot be found without it")
+		}
+	}
+	switch r.kinds()[0] {
+	case "file":
+		l.checkPath(at, r.File)
+	case "pkcs11":
+		l.checkPath(at+".module", r.PKCS11.Module)
+		need("token", r.PKCS11.Token)
+		need("key", r.PKCS11.Key)
+		l.checkPath(at+".pin_file", r.PKCS11.PINFile)
+	case "vault":
+		need("address", r.Vault.Address)
+		if err := auth.CheckURL(r.Vault.Address); err != nil && r.Vault.Address != "" {
+			l.wrong(at+".address", "keys and the token travel there: write it as https://vault.example.org:8200", "%v", err)
+		}
+		need("key", r.Vault.Key)
+		l.checkPath(at+".token_file", r.Vault.TokenFile)
+		if r.Vault.CAFile != "" {
+			l.checkPath(at+".ca_file", r.Vault.CAFile)
+		}
+	case "program":
+		l.checkPath(at+".command", cmp.Or(r.Program.Command[:min(1, len(r.Program.Command))]...))
+		need("key", r.Program.Key)
+	}
+}
+
+// keys reads the files that the section keys names. It asks no token and no server.
+func (c *fileChecker) keys() {
+	for _, name := range slices.Sorted(maps.Keys(c.Config.Keys.Root)) {
+		r := c.Config.Keys.Root[name]
+		if _, err := c.Config.rootKey(name, r); err != nil {
+			c.wrong("keys.root."+name+"."+r.kinds()[0], err)
+		}
+	}
+	if _, err := c.Config.RecoveryKit(); err != nil {
+		c.wrong("keys.recovery_file", err)
+	}
+	if c.Config.Encryption.Mode != string(atrest.Encrypt) {
+		return
+	}
+	dir, err := filepath.EvalSymlinks(c.Config.Node.DataDir)
+	files := c.Config.keyFiles()
+	for _, at := range slices.Sorted(maps.Keys(files)) {
+		if file, _ := filepath.EvalSymlinks(files[at]); err == nil && strings.HasPrefix(file, dir+string(filepath.Separator)) {
+			c.wrong(at, fault.New(fault.Invalid, "%s leads into node.data_dir: whoever takes the data would have its key", files[at]).WithHint("move it to another disk or a mounted secret"))
+		}
+	}
+}
+
+// RootKeys are those that c names, and its recovery kit. Files are read; nobody is asked yet.
+func (c *Config) RootKeys() (s rootkey.Set, err error) {
+	roots := c.Keys.Root
+	if c.Auth.KeyFile != "" {
+		roots = map[string]RootKey{"key_file": {File: c.Auth.KeyFile}}
+	}
+	for _, name := range slices.Sorted(maps.Keys(roots)) {
+		e, err := c.rootKey(name, roots[name])
+		if err != nil {
+			return rootkey.Set{}, err
+		}
+		s.Entries = append(s.Entries, e)
+	}
+	s.Kit, err = c.RecoveryKit()
+	return s, err
+}
+
+func (c *Config) rootKey(name string, r RootKey) (_ rootkey.Entry, err error) {
+	var w seal.Wrapper
+	switch r.kinds()[0] {
+	case "file":
+		return rootkey.File(name, r.File)
+	case "pkcs11":
+		w, err = r.PKCS11.wrapper(c.Keys.HSM)
+	case "vault":
+		w, err = r.Vault.wrapper()
+	case "program":
+		if w = (&rootkey.Program{Command: r.Program.Command, Key: r.Program.Key}); !runnable(r.Program.Command[0]) {
+			err = fault.New(fault.Invalid, "%s is no program that this user can run", r.Program.Command[0]).WithHint("install it there, and chmod +x it")
+		}
+	}
+	return rootkey.Outside(name, r.kinds()[0], r.which(), w), err
+}
+
+func runnable(path string) bool {
+	_, err := exec.LookPath(path)
+	return err == nil
+}
+
+func (t RootToken) wrapper(unextractable bool) (seal.Wrapper, error) {
+	if err := keptFromOthers(t.PINFile); err != nil {
+		return nil, err
+	}
+	self, _ := os.Executable() // without it only PATH is searched
+	program, err := exec.LookPath(filepath.Join(filepath.Dir(self), tokenProgram))
+	if err != nil {
+		program, err = exec.LookPath(tokenProgram)
+	}
+	if err != nil {
+		return nil, fault.New(fault.NotFound, "%s is neither beside mcpraft nor in PATH", tokenProgram).WithHint("make build makes it: install it beside mcpraft")
+	}
+	command := []string{program, "--module", t.Module, "--token", t.Token, "--pin-file", t.PINFile, fmt.Sprint("--unextractable=", unextractable)}
+	return &rootkey.Program{Command: command, Key: t.Key}, nil
+}
+
+func (v RootVault) wrapper() (seal.Wrapper, error) {
+	w := &rootkey.Vault{
+		Address: v.Address, Namespace: v.Namespace, Mount: v.mount(), Key: v.Key,
+		Token: func() (string, error) { return readWord(v.TokenFile) },
+	}
+	if _, err := w.Token(); err != nil || v.CAFile == "" {
+		return w, err
+	}
+	text, err := savedfile.PEM(v.CAFile, savedfile.MaxPEMBytes)
+	if err != nil {
+		return nil, fileFault(err)
+	}
+	if w.CAs = x509.NewCertPool(); !w.CAs.AppendCertsFromPEM(text) {
+		return nil, fault.New(fault.Invalid, "%s holds no certificate in PEM", v.CAFile)
+	}
+	return w, nil
+}
+
+// RecoveryKit is the public half that c names; nil if it names none.
+func (c *Config) RecoveryKit() (*seal.PublicKit, error) {
+	if c.Keys.RecoveryFile == "" {
+		return nil, nil
+	}
+	text, err := ReadKit(c.Keys.RecoveryFile)
+	if err != nil {
+		return nil, err
+	}
+	kit, err := seal.ParsePublicKit(text)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.Keys.RecoveryFile, err)
+	}
+	return &kit, nil
+}
+
+// ReadKit is the text of either half of a recovery kit, or enough of a file to tell that it is none.
+func ReadKit(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, fileFault(err)
+	}
+	text, err := io.ReadAll(io.LimitReader(f, seal.MaxKitBytes+1))
+	if err = errors.Join(err, f.Close()); err != nil {
+		return nil, fileFault(err)
+	}
+	return text, nil
+}
+
+// Settings are e, which was checked, with the root keys of the node.
+func (e AtRest) Settings(roots seal.Ring) atrest.Settings {
+	cipher, _ := seal.ParseCipher(e.Algorithm) // the configuration knows the words
+	return atrest.Settings{Mode: atrest.Mode(e.Mode), Cipher: cipher, Roots: roots}
+}

@@ -1,0 +1,146 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/spf13/cobra"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/snapshot/recovery"
+)
+
+// The key ring is replicated, so a stopped node cannot seal it anew. keys recover leaves in this file of the
+// data directory what opens the rings that the node has, sealed for its new root keys, until the leader has.
+const (
+	recoveredFile    = "recovered.keys"
+	recoveredContext = "recovered key rings"
+)
+
+// A recoveredNode is what keys recover did.
+type recoveredNode struct {
+	DataDir   string       `json:"data_dir"`
+	Node      string       `json:"node"`
+	Kit       seal.KeyID   `json:"kit"`
+	Encrypted bool         `json:"encrypted"` // its disk
+	SealedFor []seal.KeyID `json:"sealed_for"`
+}
+
+func newKeysRecoverCommand(a *app) *cobra.Command {
+	var from configFlags
+	var kit kitFlags
+	cmd := &cobra.Command{
+		Use:   "recover",
+		Short: "Give a stopped node new root keys, with the recovery kit",
+		Long: `Give a stopped node new root keys when all former ones are lost. The recovery kit opens its
+data keys and its copy of the key ring; they are sealed for the root keys that the
+configuration names now. Nothing is lost, and the data itself is not written anew.
+
+ 1. Make a new root key, and name it in keys.root of every node in place of the lost ones.
+ 2. Run this command on each node, as the user who runs the node.
+ 3. Start the nodes. Take a backup: older ones open with the kit only.`,
+		Example: `  mcpraft keys recover --kit recovery.kit --config /etc/mcpraft/mcpraft.yaml`,
+		RunE: func(*cobra.Command, []string) error {
+			loaded, err := from.load(a)
+			if err != nil {
+				return err
+			}
+			secret, err := kit.open(a)
+			if err != nil {
+				return err
+			}
+			done, err := recoverKeys(&loaded.Config, secret)
+			if err != nil {
+				return err
+			}
+			defer a.note("do the same on the other nodes, start all, and take the kit off this machine")
+			return a.show(done, func(p *page) {
+				p.fields([2]string{"node", done.Node}, [2]string{"data", done.DataDir}, [2]string{"opened by", secret.String()}, [2]string{"sealed for", fmt.Sprint(done.SealedFor)})
+			})
+		},
+	}
+	from.add(cmd)
+	kit.add(cmd, "`FILE` with the secret half of the recovery kit")
+	_ = cmd.MarkFlagRequired("kit")
+	return cmd
+}
+
+func recoverKeys(c *config.Config, kit *seal.Kit) (done recoveredNode, err error) {
+	set, err := c.RootKeys()
+	if err != nil {
+		return done, err
+	}
+	roots := set.Ring()
+	if roots.Empty() {
+		return done, fault.New(fault.Invalid, "the configuration names no root key to take the place of the lost ones").
+			WithHint("make one with mcpraft keys generate FILE, name it in keys.root, and give the configuration with --config")
+	}
+	o, err := raftnode.OpenOffline(raftnode.OfflineConfig{Dir: c.Node.DataDir, Roots: roots.OpeningKit(kit)})
+	if fault.Of(err) == fault.Forbidden && strings.Contains(err.Error(), atrest.KeysFile) {
+		return done, fault.New(fault.Forbidden, "%v", err).WithHint("%v is not one of those: give the kit that is, or restore a backup", kit)
+	}
+	if err != nil {
+		return done, err
+	}
+	defer func() { err = errors.Join(err, o.Close()) }()
+	grants, err := ringGrants(o, roots.OpeningKit(kit))
+	if err != nil {
+		return done, err
+	}
+	sealed, err := roots.SealObject(recoveredContext, grants)
+	if err != nil {
+		return done, err
+	}
+	if err := atrest.ReplaceFile(vfs.Default, filepath.Join(c.Node.DataDir, recoveredFile), sealed); err != nil {
+		return done, err
+	}
+	done = recoveredNode{DataDir: c.Node.DataDir, Node: o.Identity().Node, Kit: kit.Public().ID(), Encrypted: o.DataKeys() != nil, SealedFor: roots.Answering()}
+	if done.Encrypted {
+		err = o.DataKeys().Refresh()
+	}
+	return done, err
+}
+
+// ringGrants open the key rings that a stopped node may come to have: that of its state, and those that its log
+// holds beyond it.
+func ringGrants(o *raftnode.Offline, with seal.Ring) (grants []byte, err error) {
+	rings, err := recovery.KeyRings(recovery.Survivor{State: o.StateDir(), FS: o.FS(), Entries: o.Entries})
+	if err != nil {
+		return nil, err
+	}
+	for _, ring := range rings { // only the newest must open: it replaces the others
+		var grant []byte
+		grant, err = with.Grant(ring.Sealed)
+		grants = append(grants, grant...)
+	}
+	if err != nil {
+		return nil, fault.New(fault.Forbidden, "the key ring of this node does not open: %v", err).
+			WithHint("give the kit that keys.recovery_file named; without it, restore a backup with --new-keys, which loses API tokens and credentials of upstreams")
+	}
+	return grants, nil
+}
+
+// recoveredGrants is what keys recover has left in a data directory; nil if nothing.
+func recoveredGrants(dir string, roots seal.Ring) ([]byte, error) {
+	file := filepath.Join(dir, recoveredFile)
+	sealed, err := os.ReadFile(file)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err == nil {
+		sealed, err = roots.OpenObject(recoveredContext, sealed)
+	}
+	if err != nil {
+		return nil, fault.New(fault.Of(err), "%s does not open: %v", file, err).WithHint("run mcpraft keys recover again with this configuration; if other nodes are ready, remove the file")
+	}
+	return sealed, nil
+}

@@ -1,0 +1,147 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// keyUses is what depends on one key.
+type keyUses struct {
+	Key     string   `json:"key"`
+	Only    []keyUse `json:"only"`    // no other key opens it
+	Shared  []keyUse `json:"shared"`  // other keys do
+	Unknown []keyUse `json:"unknown"` // could not be asked
+}
+
+// A keyUse is one thing that a key opens.
+type keyUse struct {
+	What   string   `json:"what"`
+	Others []string `json:"other_keys,omitempty"`
+	Loss   string   `json:"loss,omitempty"` // what it costs when no key opens it; of an unknown one, why
+}
+
+func newKeysUsesCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "uses ID",
+		Short: "Show what a key opens, and what would be lost with it",
+		Long: `Show what a root key, a recovery kit or a key of backups opens, and what no other key does:
+that would be lost with it. Ask before you destroy a key, and after you have lost one.
+
+ID is the id of the key, or its name in keys.root. All backups are looked at, and samples
+of the archived log.`,
+		Example: `  mcpraft keys uses 7c1e0a52d94b36f8
+  mcpraft keys uses spare -o json | jq .only`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return a.ask(cmd, func(ctx context.Context, c *adminapi.Client) error {
+				id, err := keyNamed(ctx, c, args[0])
+				if err != nil {
+					return err
+				}
+				sealed, err := c.SealedHeads(ctx)
+				if err != nil {
+					return err
+				}
+				uses := usesOf(id, sealed)
+				return a.show(uses, uses.draw)
+			})
+		},
+	}
+}
+
+// keyNamed is the id of a key that is given by its id or its name. A data key is refused with what is known of it.
+func keyNamed(ctx context.Context, c *adminapi.Client, given string) (string, error) {
+	keys, err := c.Keys(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, n := range keys.Nodes {
+		if i := slices.IndexFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Name == given }); i >= 0 {
+			return n.Roots[i].ID, nil
+		}
+		if slices.ContainsFunc(n.DataKeys, func(k adminapi.Key) bool { return k.ID == given }) {
+			return "", fault.New(fault.Invalid, "%s is a data key: it opens the disk of %s and nothing else, and lies on that disk", given, n.Node).
+				WithHint("ask for one of the root keys that open it: %s", strings.Join(n.SealedFor, ", "))
+		}
+	}
+	id, err := seal.ParseKeyID(given)
+	if err != nil {
+		return "", fault.New(fault.NotFound, "%q is neither the name of a root key nor an id of 16 hexadecimal digits", given).WithHint("mcpraft keys show lists them")
+	}
+	return id.String(), nil
+}
+
+func usesOf(id string, sealed []adminapi.Sealed) keyUses {
+	u := keyUses{Key: id, Only: []keyUse{}, Shared: []keyUse{}, Unknown: []keyUse{}}
+	note := func(what string, keys []string, loss string) {
+		switch others := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return k == id }); {
+		case len(others) == len(keys):
+		case len(others) == 0:
+			u.Only = append(u.Only, keyUse{What: what, Loss: loss})
+		default:
+			u.Shared = append(u.Shared, keyUse{What: what, Others: others})
+		}
+	}
+	const ringLoss = "API tokens and credentials of upstreams; all else is restored with --new-keys"
+	for i := 0; i < len(sealed); i++ {
+		switch s := sealed[i]; {
+		case s.Problem != "":
+			u.Unknown = append(u.Unknown, keyUse{What: sealedName(s), Loss: s.Problem})
+		case s.Kind == adminapi.SealedRing:
+			note(sealedName(s), s.Keys, ringLoss)
+		case s.Kind == adminapi.SealedNode:
+			note(sealedName(s), s.Keys, "nothing while a majority opens: the node joins again with an empty directory")
+		case s.Kind == adminapi.SealedBackup:
+			note(sealedName(s), s.Keys, "this backup")
+			note("key ring in "+sealedName(s), s.RingKeys, ringLoss)
+		default: // samples with the same keys are one stretch
+			for i+1 < len(sealed) && slices.Equal(sealed[i+1].Keys, s.Keys) {
+				i++
+			}
+			note(fmt.Sprintf("archived log from about %s to %s", toSecond(s.At), toSecond(sealed[i].At)), s.Keys, "recovery to points of that time")
+		}
+	}
+	return u
+}
+
+func toSecond(t adminapi.Time) string { return t.Time().UTC().Format(time.RFC3339) }
+
+func sealedName(s adminapi.Sealed) string {
+	switch s.Kind {
+	case adminapi.SealedRing:
+		return "key ring"
+	case adminapi.SealedNode:
+		return "disk of " + s.Name
+	}
+	return s.Kind + " " + s.Name
+}
+
+func (u keyUses) draw(p *page) {
+	switch {
+	case len(u.Only) > 0:
+		p.line("only key %s opens:", u.Key)
+		p.table([]string{"WHAT", "LOST WITH THE KEY"}, each(u.Only, func(k keyUse) []string { return []string{k.What, k.Loss} }))
+	case len(u.Unknown) > 0:
+		p.line("nothing that could be asked depends on key %s alone", u.Key)
+	case len(u.Shared) > 0:
+		p.line("nothing depends on key %s alone", u.Key)
+	default:
+		p.line("key %s opens nothing that this cluster holds; snapshot files are not looked at", u.Key)
+	}
+	if len(u.Shared) > 0 {
+		p.line("")
+		p.table([]string{"IT ALSO OPENS", "AS DO"}, each(u.Shared, func(k keyUse) []string { return []string{k.What, strings.Join(k.Others, ", ")} }))
+	}
+	for _, k := range u.Unknown {
+		p.line("not known for the %s: %s", k.What, k.Loss)
+	}
+}

@@ -1,0 +1,54 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// Custody knows the keys of all nodes. It gives away no secret.
+type Custody interface {
+	// Keys asks every node; with test each tries its root keys first.
+	Keys(ctx context.Context, test bool) (adminapi.Keys, error)
+	Sealed(ctx context.Context) ([]adminapi.Sealed, error)
+	NoteKit(ctx context.Context, actor record.Principal, kit seal.KeyID) error
+}
+
+// noCustody stands for a Config without one.
+type noCustody struct{}
+
+var errNoCustody = fault.New(fault.Unsupported, "this node keeps no keys")
+
+func (noCustody) Keys(context.Context, bool) (adminapi.Keys, error) {
+	return adminapi.Keys{}, errNoCustody
+}
+
+func (noCustody) Sealed(context.Context) ([]adminapi.Sealed, error) { return nil, errNoCustody }
+
+func (noCustody) NoteKit(context.Context, record.Principal, seal.KeyID) error { return errNoCustody }
+
+func (a *API) keys(ctx context.Context, _ *call, _ *nothing) (adminapi.Keys, adminapi.Info, error) {
+	keys, err := a.c.Custody.Keys(ctx, false)
+	return keys, adminapi.Info{}, err
+}
+
+func (a *API) testKeys(ctx context.Context, _ *call, _ *nothing) (adminapi.Keys, adminapi.Info, error) {
+	keys, err := a.c.Custody.Keys(ctx, true)
+	return keys, adminapi.Info{}, err
+}
+
+func (a *API) sealedHeads(ctx context.Context, _ *call, _ *nothing) ([]adminapi.Sealed, adminapi.Info, error) {
+	list, err := a.c.Custody.Sealed(ctx)
+	return list, adminapi.Info{}, err
+}
+
+func (a *API) noteKit(ctx context.Context, c *call, r *adminapi.KitSpec) (adminapi.KitSpec, adminapi.Info, error) {
+	kit, err := seal.ParseKeyID(r.ID)
+	if err != nil {
+		return *r, adminapi.Info{}, fault.New(fault.Invalid, "id: %v", err).WithHint("mcpraft keys kit verify FILE tries the kit, and sends this")
+	}
+	return *r, adminapi.Info{}, a.c.Custody.NoteKit(ctx, c.caller.Principal, kit)
+}

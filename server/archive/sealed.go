@@ -1,0 +1,84 @@
+package archive
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/blob"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/wal"
+)
+
+// maxSamples is how many backups, and how many segments, have their heads read for one question.
+const maxSamples = 32
+
+// A Sealed is a backup or a segment, and the keys that open it.
+type Sealed struct {
+	Segment  bool
+	Name     string
+	At       time.Time
+	Keys     []seal.KeyID // none: it is not encrypted
+	RingKeys []seal.KeyID // of a backup: they open the key ring in it
+	Head     []byte       // for seal.Ring.OpensHead; nil if it was not among the samples
+	Err      error        // why nothing is known of it
+}
+
+// Sealed lists all backups, then samples of the archived log, the oldest first. The oldest and the newest
+// of either are always sampled.
+func (b *Backups) Sealed(ctx context.Context) (list []Sealed, err error) {
+	survey, err := b.Survey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for i, backup := range survey.Backups {
+		if backup.Damage != nil {
+			continue // no key would help, and backup ls shows it
+		}
+		s := Sealed{Name: backup.ID, At: backup.Created, Keys: backup.Keys, RingKeys: backup.State.RootKeys()}
+		if len(s.Keys) > 0 && len(backup.Files) > 0 && sampled(i, len(survey.Backups)) {
+			s.Head, s.Err = b.head(ctx, backup.FileObject(0), func(io.Reader) error { return nil })
+		}
+		list = append(list, s)
+	}
+	var refs []wal.Ref
+	for _, chain := range survey.Chains {
+		refs = append(refs, slices.Concat(chain.Runs...)...)
+	}
+	for i, ref := range refs {
+		if sampled(i, len(refs)) {
+			list = append(list, b.sealedSegment(ctx, ref))
+		}
+	}
+	return slices.DeleteFunc(list, func(s Sealed) bool { return fault.Of(s.Err) == fault.NotFound }), ctx.Err() // pruned meanwhile
+}
+
+// sampled picks at most maxSamples + 1 of n, evenly, with the first and the last.
+func sampled(i, n int) bool { return i == n-1 || i%((n+maxSamples-1)/maxSamples) == 0 }
+
+func (b *Backups) sealedSegment(ctx context.Context, ref wal.Ref) Sealed {
+	s := Sealed{Segment: true, Name: fmt.Sprintf("%d of timeline %s", ref.Sequence, ref.Timeline), At: ref.FirstTime.Time()}
+	s.Head, s.Err = b.head(ctx, ref.Name(), func(r io.Reader) error { _, err := wal.ReadHeader(r); return err })
+	if s.Err == nil {
+		info, err := seal.Inspect(bytes.NewReader(s.Head))
+		s.Keys, s.Err = info.Keys, err
+	}
+	return s
+}
+
+// head is that of the sealed object which follows what skip reads of an object in the destination.
+func (b *Backups) head(ctx context.Context, name string, skip func(io.Reader) error) ([]byte, error) {
+	body, err := b.c.Store.Get(ctx, name, blob.Range{})
+	if err != nil {
+		return nil, err
+	}
+	defer body.Close()
+	if err := skip(body); err != nil {
+		return nil, err
+	}
+	return seal.ReadHead(body)
+}

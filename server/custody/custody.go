@@ -1,0 +1,246 @@
+package custody
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rootkey"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/archive"
+	"github.com/mcpraft/mcpraft/server/auth"
+)
+
+// How often things are done.
+const (
+	probeEvery   = time.Hour
+	probeFailing = time.Minute // while a root key does not answer
+	firstRetry   = time.Second // of sealing anew; it doubles
+	alarmRetry   = 8 * time.Second
+	lastRetry    = 5 * time.Minute
+	kitLife      = 365 * 24 * time.Hour // between two verifications
+)
+
+// Options are what the node's configuration says.
+type Options struct {
+	Roots        rootkey.Set
+	KitRequired  bool
+	PlainBackups bool   // backups are taken, and not encrypted
+	Recovered    string // file that keys recover leaves; it is removed when the ring opens without it
+}
+
+// Config is what a Custody is made of.
+type Config struct {
+	Options
+	Self     string
+	Mode     atrest.Mode
+	Node     *raftnode.Node
+	Ring     *auth.KeyRing
+	Rotation *auth.Rotation
+	Audit    atrest.Part
+	Backups  *archive.Backups // nil: there is no destination
+	Logger   *slog.Logger
+}
+
+// A Custody is that of one node. Its methods may be called from any goroutine.
+type Custody struct {
+	c       Config
+	answers chan struct{} // capacity 1: all root keys have answered
+
+	probing chan struct{} // one token: one probe at a time
+	mu      sync.Mutex
+	probed  time.Time
+	found   []error // by the last probe, for each root key
+}
+
+// New makes a Custody, which answers other nodes from now on.
+func New(c Config) *Custody {
+	k := &Custody{c: c, answers: make(chan struct{}, 1), probing: make(chan struct{}, 1), found: make([]error, len(c.Roots.Entries))}
+	c.Node.Handle(opKeys, peer.HandlerOf(k.serve))
+	return k
+}
+
+// Run works until ctx ends.
+func (k *Custody) Run(ctx context.Context) error {
+	crew, ctx := supervise.NewCrew(ctx)
+	crew.Go(func() { k.watchRoots(ctx) })
+	crew.Go(func() { k.watchRing(ctx) })
+	if k.c.Node.DataKeys() != nil {
+		crew.Go(func() { k.keepSealed(ctx) })
+	}
+	crew.Wait()
+	return nil
+}
+
+// wait waits for d, for one of two events, which may be nil, or for the end of ctx: then it is false.
+func wait(ctx context.Context, d time.Duration, one, other <-chan struct{}) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+	case <-one:
+	case <-other:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
+
+// keepSealed has the data directory follow the mode and the key ring.
+func (k *Custody) keepSealed(ctx context.Context) {
+	for retry := firstRetry; ; {
+		ring, pause := k.c.Ring.Report(), probeEvery
+		switch err := k.reseal(ctx, ring); {
+		case ctx.Err() != nil:
+		case err == nil:
+			retry = firstRetry
+			k.c.Node.Clear(raftnode.AlarmSealing)
+		default:
+			if retry >= alarmRetry { // a node that has just started meets some that pass
+				k.c.Node.Raise(raftnode.AlarmSealing, "files cannot be written anew, and stay as they are: "+sentence(err, "if the disk is full, make room; it is tried again"))
+			}
+			pause, retry = retry, min(2*retry, lastRetry)
+		}
+		if !wait(ctx, pause, ring.Replaced, k.answers) {
+			return
+		}
+	}
+}
+
+func (k *Custody) reseal(ctx context.Context, ring auth.Report) error {
+	if len(ring.Keys) == 0 {
+		return nil // the node has not come to know its cluster
+	}
+	keys, began := k.c.Node.DataKeys(), time.Now()
+	refreshed := keys.Refresh()
+	if fault.Of(refreshed) == fault.Unavailable {
+		refreshed = nil // the silent key has an alarm of its own
+	}
+	followed := keys.Follow(ring.Keys[len(ring.Keys)-1].ID)
+	settled := keys.Report().Settled
+	if err := errors.Join(refreshed, followed, k.c.Node.Reseal(ctx, k.c.Audit)); err != nil || settled {
+		return err
+	}
+	done := "all that this node stores is encrypted by its newest data key"
+	if !keys.Sealing() {
+		done = "all that this node stores is plain again; encryption.mode can be removed"
+	}
+	k.c.Logger.Info(done, "took", time.Since(began).Round(time.Millisecond).String())
+	return nil
+}
+
+// watchRoots probes the root keys: otherwise it would be the next start that finds one gone.
+func (k *Custody) watchRoots(ctx context.Context) {
+	for {
+		pause := probeEvery
+		if !k.probe(ctx) {
+			pause = probeFailing
+		}
+		if !wait(ctx, pause, nil, nil) {
+			return
+		}
+	}
+}
+
+// probe tries all root keys at once, and reports whether each works.
+func (k *Custody) probe(ctx context.Context) bool {
+	select {
+	case k.probing <- struct{}{}:
+		defer func() { <-k.probing }()
+	case <-ctx.Done():
+		return false
+	}
+	found := make([]error, len(k.c.Roots.Entries))
+	var crew supervise.Crew
+	for i, e := range k.c.Roots.Entries {
+		crew.Go(func() { found[i] = e.Probe(ctx) })
+	}
+	if crew.Wait(); ctx.Err() != nil {
+		return false
+	}
+	k.mu.Lock()
+	k.probed, k.found = time.Now(), found
+	k.mu.Unlock()
+	var failing []string
+	for i, err := range found {
+		if err != nil {
+			failing = append(failing, k.c.Roots.Entries[i].Name+" is not usable: "+sentence(err, "mcpraft keys test tries it again"))
+		}
+	}
+	if len(failing) == len(found) && len(found) > 0 {
+		failing = append(failing, "the node runs on, and would not start again")
+	}
+	if len(failing) > 0 {
+		k.c.Node.Raise(raftnode.AlarmRootKey, strings.Join(failing, "; "))
+		return false
+	}
+	k.c.Node.Clear(raftnode.AlarmRootKey)
+	select {
+	case k.answers <- struct{}{}:
+	default:
+	}
+	return true
+}
+
+// watchRing does what follows from the content of the key ring, and from whom it is sealed for.
+func (k *Custody) watchRing(ctx context.Context) {
+	for {
+		ring := k.c.Ring.Report()
+		if len(ring.Keys) > 0 {
+			k.checkKit(ring)
+			k.dropRecovered(ring)
+		}
+		if !wait(ctx, probeEvery, ring.Replaced, nil) {
+			return
+		}
+	}
+}
+
+func (k *Custody) checkKit(ring auth.Report) {
+	if problem := kitProblem(k.c.Options, ring, time.Now()); problem != "" {
+		k.c.Node.Raise(raftnode.AlarmKit, problem+": fetch it, and run `mcpraft keys kit verify FILE`")
+		return
+	}
+	k.c.Node.Clear(raftnode.AlarmKit)
+}
+
+func kitProblem(o Options, ring auth.Report, now time.Time) string {
+	switch kit := o.Roots.Kit; {
+	case !o.KitRequired || kit == nil:
+		return ""
+	case ring.Kit != kit.ID():
+		return fmt.Sprintf("recovery kit %v has never been verified", kit.ID())
+	case now.Sub(ring.Verified.Time()) > kitLife:
+		return fmt.Sprintf("recovery kit %v was last verified on %s, more than a year ago", kit.ID(), ring.Verified.Time().Format(time.DateOnly))
+	}
+	return ""
+}
+
+func (k *Custody) dropRecovered(ring auth.Report) {
+	own := k.c.Ring.Openers()
+	if k.c.Recovered == "" || !slices.ContainsFunc(ring.SealedFor, func(id seal.KeyID) bool { return slices.Contains(own, id) }) {
+		return
+	}
+	if err := os.Remove(k.c.Recovered); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		k.c.Logger.Warn("what keys recover has left is no longer needed, and cannot be removed", "err", err)
+	}
+}
+
+// sentence is err with what to do about it: its own hint, or else otherwise.
+func sentence(err error, otherwise string) string {
+	if e, ok := errors.AsType[*fault.Error](err); ok && e.Hint != "" {
+		otherwise = e.Hint
+	}
+	return strings.ReplaceAll(err.Error(), "\n", "; ") + " (" + otherwise + ")"
+}

@@ -1,0 +1,229 @@
+package custody
+
+import (
+	"context"
+	"crypto/fips140"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// opKeys asks a node for its keys (docs/format/peer.md). Numbers are for ever.
+const opKeys = raftnode.FirstOp + 120
+
+// How long another node has to answer.
+const (
+	askWithin  = 3 * time.Second
+	testWithin = askWithin + 2*seal.RootTimeout // to wrap and to unwrap
+)
+
+// Bits of every key and nonce.
+const keyLength, ivLength = 256, 96
+
+type keysRequest struct {
+	Test bool `cbor:"1,keyasint,omitempty"` // probe the root keys first
+}
+
+func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (adminapi.NodeKeys, error) {
+	if q.Test {
+		k.probe(ctx)
+	}
+	return k.here(), ctx.Err()
+}
+
+// Protection is for the status of this node; nil if it has one key file and nothing else is set.
+func (k *Custody) Protection() *adminapi.Protection {
+	p, roots := k.protection(), k.c.Roots.Entries
+	if p.Mode == "" && p.Kit == "" && p.FIPS == "" && (len(roots) == 0 || len(roots) == 1 && len(roots[0].Keys()) > 0) {
+		return nil
+	}
+	return &p
+}
+
+func (k *Custody) protection() adminapi.Protection {
+	p := adminapi.Protection{Mode: string(k.c.Mode), Percent: 100, FIPS: fipsMode(), PlainBackups: k.c.PlainBackups}
+	if keys := k.c.Node.DataKeys(); keys != nil {
+		r := keys.Report()
+		p.Encrypted, p.Percent = !r.Plain, uint32(r.Percent)
+		if keys.Sealing() {
+			p.Algorithm = r.Keys[len(r.Keys)-1].Cipher().String()
+		}
+	}
+	for _, e := range k.c.Roots.Entries {
+		p.Roots = append(p.Roots, e.Name+" ("+e.Kind+")")
+	}
+	if kit := k.c.Roots.Kit; kit != nil {
+		p.Kit = kit.ID().String()
+		if ring := k.c.Ring.Report(); ring.Kit == kit.ID() {
+			p.KitVerified = adminapi.TimeOf(ring.Verified.Time())
+		}
+	}
+	return p
+}
+
+// fipsMode names the Go Cryptographic Module of this process and its mode; "" if that is off.
+func fipsMode() string {
+	switch {
+	case fips140.Enforced():
+		return "module " + fips140.Version() + " enforced"
+	case fips140.Enabled():
+		return "module " + fips140.Version() + " on"
+	}
+	return ""
+}
+
+func (k *Custody) here() adminapi.NodeKeys {
+	n := adminapi.NodeKeys{Node: k.c.Self, Protection: k.protection(), Opens: texts(k.c.Ring.Openers())}
+	if err := k.c.Rotation.Waiting(); err != nil {
+		n.Waiting = sentence(err, "it is tried again")
+	}
+	k.mu.Lock()
+	for i, e := range k.c.Roots.Entries {
+		root := adminapi.RootKey{ID: e.ID().String(), Name: e.Name, Kind: e.Kind, Where: e.Where, Probed: adminapi.TimeOf(k.probed)}
+		if k.found[i] != nil {
+			root.Problem = sentence(k.found[i], "mcpraft keys test tries it again")
+		}
+		n.Roots = append(n.Roots, root)
+	}
+	k.mu.Unlock()
+	keys := k.c.Node.DataKeys()
+	if keys == nil {
+		return n
+	}
+	r := keys.Report()
+	n.SealedFor, n.Head = texts(r.SealedFor), r.Head
+	for i, key := range r.Keys {
+		mode := "decrypt"
+		if i == len(r.Keys)-1 && keys.Sealing() {
+			mode = "encrypt"
+		}
+		n.DataKeys = append(n.DataKeys, keyOf(key.ID().String(), key.Cipher(), mode, key.Created()))
+	}
+	return n
+}
+
+func keyOf(id string, c seal.Cipher, mode string, created time.Time) adminapi.Key {
+	return adminapi.Key{ID: id, Algorithm: c.String(), KeyLength: keyLength, IVLength: ivLength, Mode: mode, Created: adminapi.TimeOf(created)}
+}
+
+func texts(ids []seal.KeyID) (list []string) {
+	for _, id := range ids {
+		list = append(list, id.String())
+	}
+	return list
+}
+
+// nodes asks all members at once, and lists them by name.
+func (k *Custody) nodes(ctx context.Context, q keysRequest) []adminapi.NodeKeys {
+	limit := askWithin
+	if q.Test {
+		limit = testWithin
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	status := k.c.Node.Status()
+	names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(status.Voters, status.Replicas, []string{k.c.Self}))))
+	list := make([]adminapi.NodeKeys, len(names))
+	var crew supervise.Crew
+	for i, name := range names {
+		crew.Go(func() {
+			var err error
+			if name == k.c.Self {
+				list[i], err = k.serve(ctx, peer.From{}, q)
+			} else {
+				list[i], err = peer.Ask[adminapi.NodeKeys](ctx, k.c.Node.Call, name, opKeys, q)
+			}
+			if fault.Of(err) == fault.Unsupported {
+				err = fmt.Errorf("node %s is of a release that encrypts nothing and has one key file", name)
+			}
+			if err != nil {
+				list[i] = adminapi.NodeKeys{Node: name, Problem: err.Error()}
+			}
+		})
+	}
+	crew.Wait()
+	return list
+}
+
+// Keys are those of the ring and of every node; with test each node tries its root keys first.
+func (k *Custody) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
+	keys := adminapi.Keys{Ring: []adminapi.Key{}, Nodes: k.nodes(ctx, keysRequest{test})}
+	ring := k.c.Ring.Report()
+	keys.SealedFor = texts(ring.SealedFor)
+	for _, key := range ring.Keys {
+		mode := "encrypt"
+		if key.Used == 0 {
+			mode = "upcoming"
+		} else if key.Retired != 0 {
+			mode = "decrypt"
+		}
+		keys.Ring = append(keys.Ring, keyOf(strconv.FormatUint(uint64(key.ID), 10), seal.AESGCM, mode, key.Created.Time()))
+	}
+	return keys, ctx.Err()
+}
+
+// Openers implements auth.Openers.
+func (k *Custody) Openers(ctx context.Context) (map[string][]seal.KeyID, error) {
+	members := make(map[string][]seal.KeyID)
+	for _, n := range k.nodes(ctx, keysRequest{}) {
+		if n.Problem != "" {
+			return nil, fault.New(fault.Unavailable, "%s has not answered: %s", n.Node, n.Problem)
+		}
+		members[n.Node] = usable(n)
+	}
+	return members, nil
+}
+
+// usable are the root keys that a node has, without those that failed its last probe.
+func usable(n adminapi.NodeKeys) (ids []seal.KeyID) {
+	for _, text := range n.Opens {
+		failed := slices.ContainsFunc(n.Roots, func(r adminapi.RootKey) bool { return r.ID == text && (r.Problem != "" || r.Probed == 0) })
+		if id, err := seal.ParseKeyID(text); err == nil && !failed {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// Sealed lists what root keys and the keys of backups open: the ring, the data keys of each node, then
+// backups and samples of the archived log, the oldest first.
+func (k *Custody) Sealed(ctx context.Context) ([]adminapi.Sealed, error) {
+	if err := k.c.Ring.Err(); err != nil {
+		return nil, err
+	}
+	ring := k.c.Ring.Report()
+	list := []adminapi.Sealed{{Kind: adminapi.SealedRing, Keys: texts(ring.SealedFor), Head: ring.Head}}
+	for _, n := range k.nodes(ctx, keysRequest{}) {
+		list = append(list, adminapi.Sealed{Kind: adminapi.SealedNode, Name: n.Node, Keys: n.SealedFor, Head: n.Head, Problem: n.Problem})
+	}
+	if k.c.Backups == nil {
+		return list, nil
+	}
+	archived, err := k.c.Backups.Sealed(ctx)
+	for _, a := range archived {
+		s := adminapi.Sealed{Kind: adminapi.SealedBackup, Name: a.Name, At: adminapi.TimeOf(a.At), Keys: texts(a.Keys), RingKeys: texts(a.RingKeys), Head: a.Head}
+		if a.Segment {
+			s.Kind = adminapi.SealedSegment
+		}
+		if a.Err != nil {
+			s.Problem = a.Err.Error()
+		}
+		list = append(list, s)
+	}
+	return list, err
+}
+
+// NoteKit notes in the key ring that actor has verified a recovery kit.
+func (k *Custody) NoteKit(ctx context.Context, actor record.Principal, kit seal.KeyID) error {
+	_, err := k.c.Rotation.NoteKit(ctx, actor, kit)
+	return err
+}
