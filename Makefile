@@ -21,8 +21,13 @@ help: ## print this list
 	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: build
-build: ## build the one binary into bin/
+build: ## build the one binary into bin/, and beside it the program for PKCS#11 tokens
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/mcpraft
+	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)-pkcs11 ./cmd/mcpraft-pkcs11
+
+.PHONY: build-fips
+build-fips: ## build bin/mcpraft-fips with the Go Cryptographic Module v1.0.0, in FIPS 140 mode from its start
+	GOFIPS140=v1.0.0 CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)-fips ./cmd/mcpraft
 
 .PHONY: run
 run: build ## build, start a three-node cluster on loopback and say what to do next
@@ -83,8 +88,21 @@ power-loss: ## every node of a simulated cluster loses its power and its unsynce
 WITH_PEERS := Conformance|Clients|SDKClient|Official|Readme
 
 .PHONY: e2e
-e2e: ## real processes on loopback, killed for real
+e2e: softhsm2 ## real processes on loopback, killed for real
 	$(GO) test -count=1 -timeout 15m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser' ./test/e2e
+
+.PHONY: keys
+keys: softhsm2 bin/vault/bin/vault ## encryption with what others wrote: SoftHSM2, Vault, and as root words searched in raw disk images; needs micromamba
+	VAULT_PROGRAM=$(abspath bin/vault/bin/vault) DISK_IMAGES=$(if $(filter 0,$(shell id -u)),1) $(GO) test -count=1 -timeout 15m -run 'Encrypt|Kit|RootKey|FIPS' ./test/e2e
+
+bin/vault/bin/vault:
+	@command -v micromamba >/dev/null || { echo "make keys needs micromamba, to install Vault"; exit 1; }
+	micromamba create -y -q -p $(abspath bin/vault) -c conda-forge vault
+
+.PHONY: fips
+fips: softhsm2 ## the unit tests and those of e2e with GODEBUG=fips140=only
+	$(GO) test -exec 'env GODEBUG=fips140=only' $(UNIT)
+	$(GO) test -exec 'env GODEBUG=fips140=only' -count=1 -timeout 20m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser' ./test/e2e
 
 .PHONY: observe
 observe: prometheus ## the dashboard and the alerts: a real Prometheus reads three nodes, one of which is killed
@@ -190,18 +208,23 @@ bench-durability: build ## archive, snapshots and recovery, side by side with et
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench durability -sessions $(or $(SESSIONS),1000000)
 
+.PHONY: bench-atrest
+bench-atrest: build ## what encryption costs, on against off, one JSON line each; SESSIONS=1000000
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench atrest -sessions $(or $(SESSIONS),1000000)
+
 .PHONY: golden
 golden: ## rewrite golden files; read the diff before you commit it
 	$(GO) test ./fsm ./cmd/mcpraft/config ./raftnode/logstore ./internal/seal ./wal ./snapshot ./test/observe ./test/transcripts -rewrite
 	$(GO) test ./fsm/record -rewrite
 
 .PHONY: tools
-tools: strace prometheus chromium ## install what Go and npm do not bring: strace for the disk faults of jepsen, Prometheus for observe, Chromium for console; needs apt and root
+tools: strace prometheus chromium softhsm2 ## install what Go and npm do not bring: strace for the disk faults of jepsen, Prometheus for observe, Chromium for console, SoftHSM2 for e2e; needs apt and root
 
 # Debian starts Prometheus as a service, which nobody asked for.
-.PHONY: strace prometheus chromium
-strace prometheus chromium:
-	@command -v $@ >/dev/null && exit 0; test "$$(id -u)" = 0 && command -v apt-get >/dev/null || { echo "install $@; as root, where there is apt, make tools does it"; exit 1; }; \
+.PHONY: strace prometheus chromium softhsm2
+strace prometheus chromium softhsm2:
+	@command -v $(@:softhsm2=softhsm2-util) >/dev/null && exit 0; test "$$(id -u)" = 0 && command -v apt-get >/dev/null || { echo "install $@; as root, where there is apt, make tools does it"; exit 1; }; \
 	  apt-get install -y --no-install-recommends $@ || { apt-get update && apt-get install -y --no-install-recommends $@; } || exit 1; \
 	  test $@ != prometheus || systemctl disable --now prometheus 2>/dev/null || true
 

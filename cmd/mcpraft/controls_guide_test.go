@@ -29,7 +29,11 @@ func TestEveryEvidenceOfTheControlsCanBePrinted(t *testing.T) {
 	if err := os.Mkdir(backups, 0o700); err != nil {
 		t.Fatal(err)
 	}
+	kit, keys := filepath.Join(dir, "recovery.kit"), filepath.Join(dir, "root.keys")
+	runJSON(t, new(any), "keys", "generate", keys)
+	runJSON(t, new(any), "keys", "kit", "create", kit, "--no-passphrase")
 	configured = fmt.Appendf(configured, "backup: {destination: {type: local, path: %q}}\n", backups)
+	configured = fmt.Appendf(configured, "encryption: {mode: encrypt}\nkeys: {root: {key_file: {file: %q}}, recovery_file: %q}\n", keys, kit+".pub")
 	if err := os.WriteFile(file, configured, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -40,7 +44,7 @@ func TestEveryEvidenceOfTheControlsCanBePrinted(t *testing.T) {
 		a.getenv = func(name string) string {
 			return map[string]string{"MCPRAFT_ADDR": addr, "MCPRAFT_TOKEN": testToken, "XDG_CONFIG_HOME": dir}[name]
 		}
-		code := a.run(t.Context(), splitWords(strings.ReplaceAll(c[1], "/etc/mcpraft/mcpraft.yaml", file))[1:])
+		code := a.run(t.Context(), splitWords(strings.NewReplacer("/etc/mcpraft/mcpraft.yaml", file, "recovery.kit", kit).Replace(c[1]))[1:])
 		if code != 0 && code != int(exitDegraded) || stdout.Len()+stderr.Len() == 0 { // doctor finds a node without TLS worth a word
 			t.Errorf("%s: exit %d\n%s%s", c[1], code, stdout, stderr)
 		}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -124,7 +125,7 @@ func (m *madeKit) draw(p *page) {
 const (
 	kitOpens   = "opens"
 	kitFails   = "does not open"
-	kitOlder   = "older than the kit's use"
+	kitOlder   = "older, not sealed for it"
 	kitPlain   = "not encrypted"
 	kitUnknown = "not known"
 )
@@ -152,7 +153,7 @@ func newKitVerifyCommand(a *app) *cobra.Command {
 backups and its archived log. The cluster sends their sealed keys and this process opens them:
 the kit goes nowhere. If all open, the cluster notes the day; if not, the exit code is 7.
 
-Backups and log from before the kit was in use are counted, and are no failure.`,
+What came before the newest backup and is not sealed for the kit is counted, and is no failure.`,
 		Example: `  mcpraft keys kit verify recovery.kit`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -182,21 +183,24 @@ Backups and log from before the kit was in use are counted, and are no failure.`
 	return cmd
 }
 
-// tryKit wants the kit to open the ring, every disk, the newest backup and segment, and all that came after
-// the first of its kind that it opens.
+// tryKit wants the kit to open the ring, every disk, the newest backup and the log from there on. What is older
+// may be from before all nodes had the kit; it fails only if it is sealed for it and does not open.
 func tryKit(kit *seal.Kit, sealed []adminapi.Sealed) kitTrial {
 	trial := kitTrial{Kit: kit.Public().ID().String(), Good: true}
-	begun := make(map[string]bool) // by kind
-	for i, s := range sealed {
+	var newest adminapi.Sealed
+	for _, s := range sealed {
+		if s.Kind == adminapi.SealedBackup {
+			newest = s
+		}
+	}
+	for _, s := range sealed {
 		r := kitResult{Kind: s.Kind, What: sealedName(s)}
 		r.Result, r.Detail = openWith(kit, s)
-		archived := s.Kind == adminapi.SealedBackup || s.Kind == adminapi.SealedSegment
-		newest := i+1 == len(sealed) || sealed[i+1].Kind != s.Kind
+		older := s.Kind == adminapi.SealedBackup && s.Name != newest.Name || s.Kind == adminapi.SealedSegment && s.At.Time().Before(newest.At.Time().Add(time.Second)) // the backup's is cut to the second
 		damaged := slices.Contains(s.Keys, trial.Kit) && r.Detail != ringIsNotFor
-		if r.Result == kitFails && archived && !newest && !begun[s.Kind] && !damaged {
+		if r.Result == kitFails && older && !damaged {
 			r.Result, r.Detail = kitOlder, ""
 		}
-		begun[s.Kind] = begun[s.Kind] || r.Result == kitOpens
 		trial.Good = trial.Good && r.Result != kitFails && r.Result != kitUnknown
 		trial.Tried = append(trial.Tried, r)
 	}
@@ -229,10 +233,8 @@ func (t kitTrial) hint() string {
 	switch r := t.Tried[slices.IndexFunc(t.Tried, func(r kitResult) bool { return r.Result == kitFails || r.Result == kitUnknown })]; {
 	case r.Result == kitUnknown:
 		return "verify again when the " + r.What + " can be asked"
-	case r.Kind == adminapi.SealedBackup:
+	case r.Kind == adminapi.SealedBackup || r.Kind == adminapi.SealedSegment:
 		return "if every node names its public half as keys.recovery_file, take a backup with mcpraft backup run; then verify again"
-	case r.Kind == adminapi.SealedSegment:
-		return "if every node names its public half as keys.recovery_file, run mcpraft pitr flush; then verify again"
 	}
 	return "name its public half as keys.recovery_file on every node, and restart them one by one; mcpraft keys show lists the kit of each"
 }

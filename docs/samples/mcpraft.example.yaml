@@ -83,8 +83,9 @@ auth:
   # Without it only API tokens that were made before may use the admin API.
   bootstrap_token_file: ""
   # Key file of the cluster, the same on every node: mcpraft keys generate FILE makes
-  # one. It opens the keys that session ids are signed and secrets are sealed with.
-  # Empty: a node alone on loopback makes one in its data directory.
+  # one. It opens the keys that session ids are signed and secrets are sealed with;
+  # keys.root takes its place for several keys, tokens and KMSs. Empty: a node alone on
+  # loopback makes one in its data directory.
   key_file: ""
   # scheme://host[:port] under which clients reach the MCP port, for the metadata that
   # sends them to an issuer. Empty: made from what listen.mcp advertises, with https
@@ -201,6 +202,47 @@ storage:
   # lacks more is sent the whole state. From 64 to 10000000.
   trailing_logs: 20480
 
+# Encryption of the data directory. mcpraft status shows how far each node is.
+encryption:
+  # encrypt: all that the node stores is encrypted, what it has already in the
+  # background. decrypt: it becomes plain again. Empty: it is plain, and an encrypted
+  # directory is refused.
+  mode: ""
+  # Cipher; the second is for processors without instructions for AES. One of aes_gcm,
+  # chacha20_poly1305.
+  algorithm: aes_gcm
+  # Bits of a key.
+  key_length: 256
+  # Bits of an initialisation vector.
+  iv_length: 96
+
+# The keys that all others are sealed by, and their replacement.
+keys:
+  # Keys that seal the node's data keys and the cluster's key ring: one entry per key,
+  # at most 8, each with one of file, pkcs11, vault and program. Any one of them opens
+  # all. Empty: auth.key_file is the only one.
+  root: {}
+    # token:
+    #   pkcs11: {module: /usr/lib/softhsm/libsofthsm2.so, token: mcpraft, key: root, pin_file: /etc/mcpraft/pin}
+    # kms:
+    #   vault: {address: "https://vault.example.org:8200", key: mcpraft, token_file: /etc/mcpraft/vault.token}
+    # cloud:
+    #   program: {command: [/usr/local/bin/wrap-key], key: alias/mcpraft}
+    # spare:
+    #   file: /etc/mcpraft/keys
+  # Days after which the key ring and the data keys are replaced. From 1 to 3650.
+  rotation: 90
+  # Require a recovery kit, and raise an alarm when it has not been verified for a year.
+  backup: false
+  # Public half of a recovery kit (mcpraft keys kit create FILE). All keys, and
+  # encrypted backups, are sealed for it as well.
+  recovery_file: ""
+  # Refuse root keys that can be copied: key files, and keys that their token lets out.
+  hsm: false
+
+# Refuse to start outside FIPS 140 mode, or with anything that is not approved.
+fips: false
+
 # When backups are taken, where they go, and which are kept.
 backup:
   # Where backups and the archived log go; the same on every node. Naming one turns on
@@ -247,7 +289,7 @@ backup:
     cipher: none
     # Key files (mcpraft keys generate FILE). New backups are for the newest key of
     # each, and any one of them opens them: keep one in another place. Read at the
-    # start.
+    # start. Empty: the root keys of the node.
     key_files: []
     # A key in use for this many days raises an alarm, which says how to make the next
     # one. 0: never. From 0 to 36500.

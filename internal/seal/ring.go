@@ -191,7 +191,7 @@ func (r Ring) Keys() []Key { return slices.Concat(r.files...) }
 // noKey says that none of ids is in r.
 func (r Ring) noKey(ids ...KeyID) error {
 	return fault.New(fault.Forbidden, "none of the given keys %v opens this; it was sealed for %v", r.Openers(), ids).
-		WithHint("give the key file that holds one of these ids").WithDetail("keys", joinIDs(ids))
+		WithHint("give the key file that holds one of these ids; a restore also takes the recovery kit, by --kit").WithDetail("keys", joinIDs(ids))
 }
 
 func joinIDs(ids []KeyID) string {

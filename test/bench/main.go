@@ -65,7 +65,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say what to measure: core, front, pipes or durability (all of it), or one of them: see docs/benchmarks.md")
+		return errors.New("say what to measure: core, front, pipes, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
 	}
 	name, args := args[0], args[1:]
 	switch name { // the processes of a benchmark are this binary again
@@ -101,9 +101,9 @@ func run(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability}
+	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability, "atrest": atrest}
 	found := false
-	for _, b := range slices.Concat(core, front, pipes, durability, alone) {
+	for _, b := range slices.Concat(core, front, pipes, durability, atrest, alone) {
 		if name == b.name || slices.ContainsFunc(groups[name], b.is) {
 			found = true
 			if err := b.run(ctx, o); err != nil {

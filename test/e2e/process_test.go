@@ -85,7 +85,7 @@ func startProgram(t *testing.T, name, home, path string, args ...string) *Proces
 }
 
 func environment(home string) []string {
-	return []string{"HOME=" + home, "XDG_CONFIG_HOME=" + home, "XDG_STATE_HOME=" + home, "TMPDIR=" + home, "PATH=" + os.Getenv("PATH")}
+	return []string{"HOME=" + home, "XDG_CONFIG_HOME=" + home, "XDG_STATE_HOME=" + home, "TMPDIR=" + home, "PATH=" + os.Getenv("PATH"), "GODEBUG=" + os.Getenv("GODEBUG")}
 }
 
 func lastLines(text string, n int) string {
