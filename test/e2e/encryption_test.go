@@ -100,10 +100,10 @@ func (c *Cluster) plant(upstream string, n int) {
 	if err := os.WriteFile(secret, []byte(plantedWord()), 0o600); err != nil {
 		c.t.Fatal(err)
 	}
-	c.write("rules.yaml", "calls: true\nrules: [{arguments: plain}]\n")
+	c.write("rules.yaml", "- arguments: plain\n")
 	alias := plantedWord()
 	for _, command := range []string{
-		"audit settings -f rules.yaml",
+		"audit settings --calls --rules rules.yaml",
 		"token create " + plantedWord(),
 		"credentials add " + plantedWord() + " --header X-Key --value-file " + secret,
 		"upstreams add " + alias + " " + upstream + "/" + plantedWord(),
