@@ -45,7 +45,7 @@ func newKeysRecoverCommand(a *app) *cobra.Command {
 data keys and its copy of the key ring; they are sealed for the root keys that the
 configuration names now. Nothing is lost, and the data itself is not written anew.
 
- 1. Make a new root key, and name it in keys.root of every node in place of the lost ones.
+ 1. Put a new root key into keys.root of every node, in place of the lost ones.
  2. Run this command on each node, as the user who runs the node.
  3. Start the nodes. Take a backup: older ones open with the kit only.`,
 		Example: `  mcpraft keys recover --kit recovery.kit --config /etc/mcpraft/mcpraft.yaml`,

@@ -143,7 +143,7 @@ var records = map[string]any{
 	"review": Review{}, "reviewed": Reviewed{}, "reason": Reason{}, "refusal": Refusal{},
 	"limit": Limit{}, "limit use": LimitUse{},
 	"firewall": Firewall{}, "firewall rule": FirewallRule{},
-	"node log": NodeLog{}, "node log line": NodeLogLine{}, "member": Member{}, "check": Check{}, "digest check": DigestCheck{}, "status": Status{}, "worker": Worker{},
+	"node log": NodeLog{}, "node log line": NodeLogLine{}, "member": Member{}, "check": Check{}, "digest check": DigestCheck{}, "status": Status{}, "protection": Protection{}, "worker": Worker{},
 }
 
 func TestEveryFieldOfARecordIsDescribed(t *testing.T) {

@@ -255,7 +255,7 @@ func TestNoPlantedWordIsOnAnEncryptedDisk(t *testing.T) {
 	c := NewCluster(t, "e2e", 3)
 	disks, backups := c.onImages(), t.TempDir()
 	c.settings = append(folderVault{path: backups}.settings(), encrypt, "backup.encryption.cipher=aes_gcm", "backup.compression=none",
-		"storage.snapshot_entries=64", "storage.trailing_logs=64", "storage.ballast=0B")
+		"storage.snapshot_entries=64", "storage.trailing_logs=64", "storage.ballast=0B", "sessions.max_per_principal=1000")
 	c.StartAll()
 	_, url := demoAt(t)
 	c.plant(url, 1000)
@@ -271,7 +271,7 @@ func TestNoPlantedWordIsOnAnEncryptedDisk(t *testing.T) {
 		}
 	}
 	eventually(t, "the audit log has the words of a call", func() bool {
-		out, _, _ := c.Run("audit", "ls", "--action", "tools/call", "-o", "json")
+		out, _, _ := c.Run("audit", "ls", "--text", plantedMark, "--limit", "1000", "-o", "json")
 		return regexp.MustCompile(`"text": ?"` + plantedMark).MatchString(out)
 	})
 	search("while the nodes run")
