@@ -5,12 +5,14 @@ package raftnode
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
+	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // The disk is taken away each time that a step of switching on, of a new key or of switching off is
@@ -71,6 +73,38 @@ func TestACrashAtEveryStepOfSealingLosesNothing(t *testing.T) {
 				}
 				h.close()
 			}
+		}
+	})
+}
+
+func TestANodeServesWhenItsLogCannotBeRewrittenAtAFailpoint(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, settings := sealedCluster(t)
+		defer c.closeAll()
+		h := c.host("n1")
+		restart := func() {
+			h.close()
+			h.start(1)
+			c.ready("n1")
+		}
+		restart()
+		h.put("planted")
+		settings.Mode = atrest.Encrypt
+		if err := failpoint.Set("raftnode/rewritten", "error(no space left on device)"); err != nil {
+			t.Fatal(err)
+		}
+		restart()
+		failpoint.Clear("raftnode/rewritten")
+		h.put("planted-more")
+		err := h.node.Reseal(t.Context())
+		if _, left := h.fs.Stat("data/" + rewrittenLogDir); err == nil || !strings.Contains(fault.As(err).Hint, "make room") || left == nil || !h.node.DataKeys().Report().Plain {
+			t.Errorf("Reseal = %v; want to be told to make room, no copy left, and the node not to count as encrypted", err)
+		}
+		restart()
+		h.reseal()
+		h.mustHave("planted", ReadOptions{Mode: Linearizable})
+		if found := filesWith(t, h.fs, "data", "planted"); len(found) > 0 {
+			t.Errorf("with room again the word is in %v", found)
 		}
 	})
 }

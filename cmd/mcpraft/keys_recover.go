@@ -49,7 +49,10 @@ configuration names now. Nothing is lost, and the data itself is not written ane
  2. Run this command on each node, as the user who runs the node.
  3. Start the nodes. Take a backup: older ones open with the kit only.`,
 		Example: `  mcpraft keys recover --kit recovery.kit --config /etc/mcpraft/mcpraft.yaml`,
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if kit.file == "" {
+				return usageError(cmd, errors.New("--kit is missing: name the secret half of the recovery kit"))
+			}
 			loaded, err := from.load(a)
 			if err != nil {
 				return err
@@ -70,7 +73,6 @@ configuration names now. Nothing is lost, and the data itself is not written ane
 	}
 	from.add(cmd)
 	kit.add(cmd, "`FILE` with the secret half of the recovery kit")
-	_ = cmd.MarkFlagRequired("kit")
 	return cmd
 }
 

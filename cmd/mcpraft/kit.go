@@ -42,7 +42,7 @@ func (k *kitFlags) open(a *app) (*seal.Kit, error) {
 		return k.passphrase(a, "Passphrase of the kit: ", "give it with --passphrase-file")
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", k.file, err)
+		return nil, fault.New(fault.Of(err), "%s: %v", k.file, err).WithHint("%s", fault.As(err).Hint)
 	}
 	return kit, nil
 }
