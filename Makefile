@@ -1,7 +1,7 @@
 # mcpraft: `make help` lists every target. `make check` is exactly what CI runs.
 #
 # Only Go is needed for everything but the targets that say otherwise; check needs
-# npm, too, for the official clients and the conformance suite, and Prometheus and Chromium, which it
+# npm, too, for the official clients and the conformance suite, and Prometheus, Redis and Chromium, which it
 # installs by apt. Tools are built from tools.mod (and lint.mod), pinned there.
 
 GO      ?= go
@@ -47,7 +47,7 @@ crash: ## a crash at every step of save, archive, prune, restore and install, by
 	$(GO) test -tags failpoint ./internal/failpoint
 
 .PHONY: check
-check: format vet staticcheck test crash race sim-short e2e observe console s3 conformance jepsen-smoke ## everything CI runs
+check: format vet staticcheck test crash race sim-short e2e redis observe console s3 conformance jepsen-smoke ## everything CI runs
 
 .PHONY: format
 format: ## gofumpt and go fix are clean
@@ -89,7 +89,15 @@ WITH_PEERS := Conformance|Clients|SDKClient|Official|Readme
 
 .PHONY: e2e
 e2e: softhsm2 ## real processes on loopback, killed for real
-	$(GO) test -count=1 -timeout 15m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser' ./test/e2e
+	$(GO) test -count=1 -timeout 15m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser|Redis' ./test/e2e
+
+.PHONY: redis
+redis: redis-server ## the cache with a real Redis that is killed, stopped, full, read-only, emptied and tampered with
+	$(GO) test -count=1 -timeout 10m -run Redis ./test/e2e
+
+.PHONY: cache-proof
+cache-proof: ## random rules, calls and changes on three nodes against a model of who may get what: STEPS=1000000
+	CACHE_STEPS=$(or $(STEPS),1000000) $(GO) test -count=1 -timeout 1h -run TestNobodyGets ./server/cache
 
 .PHONY: keys
 keys: softhsm2 bin/vault/bin/vault ## encryption with what others wrote: SoftHSM2, Vault, and as root words searched in raw disk images; needs micromamba
@@ -203,6 +211,11 @@ bench-pipes: build ## messages a second over TCP, TLS and WebSocket, and a chang
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench pipes -duration 10s
 
+.PHONY: bench-cache
+bench-cache: build redis-server ## hits, misses, Redis that dies, and memory, one JSON line each; BEFORE=a binary without a cache
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench cache -before '$(BEFORE)'
+
 .PHONY: bench-durability
 bench-durability: build ## archive, snapshots and recovery, side by side with etcd's, one JSON line each; SESSIONS=1000000
 	cd test/bench && $(GO) build -o ../../bin/bench .
@@ -215,18 +228,18 @@ bench-atrest: build ## what encryption costs, on against off, one JSON line each
 
 .PHONY: golden
 golden: ## rewrite golden files; read the diff before you commit it
-	$(GO) test ./fsm ./cmd/mcpraft/config ./raftnode/logstore ./internal/seal ./wal ./snapshot ./test/observe ./test/transcripts -rewrite
+	$(GO) test ./fsm ./cmd/mcpraft/config ./raftnode/logstore ./internal/seal ./wal ./snapshot ./server/cache ./test/observe ./test/transcripts -rewrite
 	$(GO) test ./fsm/record -rewrite
 
 .PHONY: tools
-tools: strace prometheus chromium softhsm2 ## install what Go and npm do not bring: strace for the disk faults of jepsen, Prometheus for observe, Chromium for console, SoftHSM2 for e2e; needs apt and root
+tools: strace prometheus redis-server chromium softhsm2 ## install what Go and npm do not bring: strace for the disk faults of jepsen, Prometheus for observe, Redis for redis, Chromium for console, SoftHSM2 for e2e; needs apt and root
 
-# Debian starts Prometheus as a service, which nobody asked for.
-.PHONY: strace prometheus chromium softhsm2
-strace prometheus chromium softhsm2:
+# Debian starts Prometheus and Redis as services, which nobody asked for.
+.PHONY: strace prometheus redis-server chromium softhsm2
+strace prometheus redis-server chromium softhsm2:
 	@command -v $(@:softhsm2=softhsm2-util) >/dev/null && exit 0; test "$$(id -u)" = 0 && command -v apt-get >/dev/null || { echo "install $@; as root, where there is apt, make tools does it"; exit 1; }; \
 	  apt-get install -y --no-install-recommends $@ || { apt-get update && apt-get install -y --no-install-recommends $@; } || exit 1; \
-	  test $@ != prometheus || systemctl disable --now prometheus 2>/dev/null || true
+	  case $@ in prometheus|redis-server) systemctl disable --now $@ 2>/dev/null || true;; esac
 
 .PHONY: clean
 clean: ## remove what was built

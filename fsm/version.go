@@ -17,6 +17,9 @@ type Newer struct {
 // ConnectionsSince is the cluster version from which one node holds the connections to an upstream for all nodes.
 const ConnectionsSince = 2
 
+// CacheSince is the cluster version from which results are cached: every node tells the others what has changed.
+const CacheSince = 2
+
 // Newers are the newer parts of commands that are older themselves; a new command has its
 // version in kinds. Nothing changes them but a test that plays a newer release.
 var Newers = []Newer{
@@ -28,6 +31,10 @@ var Newers = []Newer{
 	{2, "an upstream whose definitions are pinned", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.Pin != record.PinReport
+	}},
+	{CacheSince, "a rule for the cache", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && len(c.Upstream.Cache) > 0
 	}},
 	{ConnectionsSince, "an upstream over TCP or WebSocket", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)

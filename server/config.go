@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/cache"
 	"github.com/mcpraft/mcpraft/server/custody"
 	"github.com/mcpraft/mcpraft/server/sink"
 )
@@ -36,6 +37,7 @@ type Config struct {
 	Auth        auth.Options    // who may call, and the root keys of the cluster
 	Keys        custody.Options // what is watched and shown of them
 	Gateway     Gateway         // the message plane
+	Cache       cache.Options   // where results are kept; zero: nowhere
 	Sinks       []sink.Options  // where rows of the audit log go beside this node
 	NftFile     string          // that the firewall is written to for nftables; "": none
 	Backup      archive.Options // where backups and the archived log go; zero: nowhere

@@ -116,6 +116,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 	})
 	recipes.follow(s.node.Watch, s.upstreams.Changed)
 	s.registry.MustRegister(s.upstreams.Collector())
+	s.buildCache(recipes.get)
 	s.door = door.New(door.Config{
 		Upstreams: s.upstreams,
 		Lookup:    recipes.get,
@@ -125,6 +126,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Access: s.access,
 		StepUp: s.auth.StepUp,
 		Limits: s.limits,
+		Cache:  s.cache,
 		Before: s.audit.Before,
 	})
 	s.buildCatalog(self)

@@ -27,6 +27,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/cache"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/credential"
@@ -74,6 +75,7 @@ type Server struct {
 	processes      *process.Runner
 	upstreams      *upstream.Upstreams
 	door           *door.Door // to them
+	cache          *cache.Cache
 	catalog        *catalog.Catalog
 	hearsay        *hearsay
 	router         *router.Router
@@ -208,6 +210,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Sinks:         s.sinks.List,
 		Audit:         s.newReader(),
 		Numbers:       newNumbers(s.node, s.pulse),
+		Cache:         s.cache,
 		Nodes:         nodes{s.node},
 		Streams:       s.sessions.Streams,
 		Log:           s.c.Log,
@@ -284,6 +287,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.front.CutConnections()
 	<-tree
 	ports.Wait()
+	s.cache.Close()
 	return errors.Join(s.fatalError(), treeErr, s.closeNode())
 }
 

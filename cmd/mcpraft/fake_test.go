@@ -189,6 +189,7 @@ func (f *fakeCluster) handler(node string) http.Handler {
 	f.fakeTokens(handle)
 	f.fakeVirtuals(handle)
 	f.fakeLimits(handle)
+	f.fakeCache(handle)
 	f.fakeFirewall(handle)
 	f.fakeAccess(handle)
 	f.fakeReviews(handle)

@@ -96,7 +96,7 @@ standard error. Exit codes: 0 ok, 1 failure, 2 usage or configuration,
 	for _, constructor := range []func(*app) *cobra.Command{
 		newServerCommand, newConfigCommand, newDoctorCommand, newDebugCommand, newOfflineCommand, newKeysCommand,
 		newDevCommand, newDemoCommand, newReapCommand, newExecCommand,
-		newStatusCommand, newClusterCommand, newRegistryCommand, newSessionsCommand, newUpstreamsCommand, newPoolCommand, newTopCommand, newConsoleCommand, newLogsCommand, newCredentialsCommand,
+		newStatusCommand, newClusterCommand, newRegistryCommand, newSessionsCommand, newUpstreamsCommand, newPoolCommand, newCacheCommand, newTopCommand, newConsoleCommand, newLogsCommand, newCredentialsCommand,
 		newToolsCommand, newVirtualCommand, newResourcesCommand, newPromptsCommand, newConnectCommand, newStdioCommand,
 		newSnapshotCommand, newBackupCommand, newPITRCommand,
 		newWorkersCommand, newContextCommand, newTokenCommand, newAuthCommand, newFirewallCommand, newLimitsCommand, newAuditCommand,

@@ -160,6 +160,10 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 	if err != nil {
 		return server.Config{}, err
 	}
+	levels, err := c.CacheOptions()
+	if err != nil {
+		return server.Config{}, err
+	}
 	result := server.Config{
 		Traces:   traces,
 		Sinks:    sinks,
@@ -170,6 +174,7 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 		Auth:     options,
 		Keys:     custodyOptions(c, roots, log),
 		Gateway:  gatewayConfig(c, log),
+		Cache:    levels,
 		Backup:   backup,
 		Seed:     &server.Seed{Sessions: c.Sessions.Settings(), Access: c.Access.Settings(), Audit: c.AuditSettings(), Limits: c.SeededLimits(), Firewall: c.FirewallRules()},
 		NftFile:  c.Firewall.NftFile,

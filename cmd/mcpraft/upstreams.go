@@ -23,7 +23,7 @@ func newUpstreamsCommand(a *app) *cobra.Command {
 		Example: `  mcpraft upstreams add search https://search.example/mcp
   mcpraft upstreams ls`,
 	}
-	cmd.AddCommand(newUpstreamsAddCommand(a), newUpstreamsSetCommand(a), newUpstreamsListCommand(a), newUpstreamsShowCommand(a), newUpstreamsLogsCommand(a), newUpstreamsTestCommand(a),
+	cmd.AddCommand(newUpstreamsAddCommand(a), newUpstreamsSetCommand(a), newUpstreamsListCommand(a), newUpstreamsShowCommand(a), newUpstreamsLogsCommand(a), newUpstreamsTestCommand(a), newUpstreamsCacheCommand(a),
 		newUpstreamsSwitchCommand(a, true), newUpstreamsSwitchCommand(a, false), newUpstreamsRemoveCommand(a), newUpstreamsImportCommand(a))
 	return cmd
 }
@@ -162,6 +162,9 @@ func upstreamFields(u adminapi.Upstream) [][2]string {
 	}
 	if u.Plain {
 		fields = append(fields, [2]string{"plain", "tcp:// may lead beyond loopback, unencrypted"})
+	}
+	if len(u.Cache) > 0 {
+		fields = append(fields, [2]string{"cache rules", fmt.Sprintf("%d; mcpraft upstreams cache %s shows them", len(u.Cache), u.Alias)})
 	}
 	if u.Holder != "" {
 		fields = append(fields, [2]string{"held by", u.Holder})

@@ -171,6 +171,35 @@ upstreams:
   # it changes and may be missing. Not writable by other users.
   command_file: ""
 
+# Where this node keeps results that may be given again. Which those are, servers
+# declare, and mcpraft upstreams cache.
+cache:
+  # Room in the memory of this process. 0B: none. From 0B to 1TiB.
+  memory: 64MiB
+  # Results in memory at most. From 1 to 100000000.
+  max_size: 100000
+  # Room in the folder cache of the data directory, for what memory has no room for. It
+  # is emptied at each start. 0B: none. From 0B to 1TiB.
+  disk: 0B
+  # A Redis through which nodes share results. They are sealed; calls go on without it
+  # when it fails.
+  redis:
+    # host:port. Empty: none.
+    addr: ""
+    # Connect by TLS.
+    tls: false
+    # Certificates to trust instead of the system's, PEM.
+    ca_file: ""
+    # Empty: the default user.
+    user: ""
+    # File with the password. It is read again for each connection. Not readable by
+    # other users.
+    password_file: ""
+    # What the names of all values begin with, before a colon; the same on all nodes.
+    prefix: mcpraft
+    # How long a call waits for Redis before it goes on without. From 1ms to 10s.
+    timeout: 20ms
+
 # Rules for MCP sessions. A seed: taken when the cluster is formed, changed by mcpraft
 # sessions settings set afterwards.
 sessions:

@@ -72,7 +72,11 @@ func samples() map[string]any {
 			Alias: "files", Transport: TransportStdio, Command: "mcp-files", SessionMode: ModePerSession,
 			Recovery: RecoverRelocate, FailoverTimeout: 20_000, Created: 1 << 40, Updated: 2 << 40, Revision: 6,
 		},
-		"upstream-plain":  &Upstream{Alias: "lab", Transport: TransportTCP, URL: "tcp://lab.example:7443", Created: 1 << 40, Updated: 2 << 40, Revision: 7, Plain: true},
+		"upstream-plain": &Upstream{Alias: "lab", Transport: TransportTCP, URL: "tcp://lab.example:7443", Created: 1 << 40, Updated: 2 << 40, Revision: 7, Plain: true},
+		"upstream-cached": &Upstream{Alias: "crm", Transport: TransportHTTP, URL: "https://crm.example/mcp", Created: 1 << 40, Updated: 2 << 40, Revision: 8, Cache: []CacheRule{
+			{What: CacheTool, Name: "search_*", TTL: 300_000, MaxSize: 1000, Public: true, IgnoreEvents: true, IgnoreWrites: true, WriteThrough: true, EvenIfItWrites: true},
+			{What: CacheLists, TTL: 1000},
+		}},
 		"upstream-pinned": &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, Pin: PinChanges},
 		"review": &Review{
 			Alias: "files", Seen: &Seen{Key: SeenKey, Generation: 4, Pages: 2}, Approved: [][]byte{bytes.Repeat([]byte{0xab}, SliceDigestBytes)},
@@ -191,6 +195,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if strings.HasPrefix(name, "upstream") && (name == "upstream-plain" || field.Name == "Plain") {
 				skip = (name == "upstream-plain") != (field.Name == "Plain")
+			}
+			if strings.HasPrefix(name, "upstream") && (name == "upstream-cached" || field.Name == "Cache") {
+				skip = (name == "upstream-cached") != (field.Name == "Cache")
 			}
 			if name == "token" || name == "token-roles" { // as it was released, and with what it has got since
 				skip = (name == "token") == (field.Name == "Roles")

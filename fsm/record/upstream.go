@@ -112,6 +112,7 @@ type Upstream struct {
 	Credential      string      `cbor:"30,keyasint,omitempty"` // name of a Credential of the cluster
 	Pin             string      `cbor:"31,keyasint,omitempty"` // "" (report), off, changes, everything
 	Plain           bool        `cbor:"32,keyasint,omitempty"` // tcp:// may lead beyond loopback
+	Cache           []CacheRule `cbor:"33,keyasint,omitempty"`
 }
 
 // Validate reports every mistake of u.
@@ -171,6 +172,7 @@ func (u *Upstream) Validate() error {
 			p.add("credential", "is for servers with a URL, this one has transport stdio")
 		}
 	}
+	u.validateCache(&p)
 	p.metadata("metadata", u.Metadata)
 	return p.err()
 }

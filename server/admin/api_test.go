@@ -231,7 +231,7 @@ func newFixture(t testing.TB, replica raftnode.Replica) *fixture {
 	var err error
 	f.api, err = New(Config{
 		Node: solo.Node, Replica: replica, Membership: f.membership, Observer: f.observer, Workers: workers,
-		Authenticator: f.tokens, Credentials: credentials{}, Sealer: credentials{}, Backups: archiver.Backups, Archive: archiver, Upstreams: upstreams{}, Catalogue: lists, Access: rules, Firewall: firewall.New(firewall.Config{Node: solo.Node, Replica: replica, Ports: firewall.Ports{MCP: 7440, Admin: 7441, Peer: 7442}}), Refusals: f, Numbers: f, Nodes: f, Log: keptLog(), Settings: "log.level  info", Console: console.New(f, func(*http.Request) bool { return false }), Logins: new(auth.Auth), MCP: http.NotFoundHandler(), Limits: f, Audit: f.audit, Standing: []record.Principal{{Issuer: auth.TokenIssuer, Subject: "test"}}, Issuers: map[string]string{"corp": "https://id.example.com"}, Registerer: registry, Gatherer: registry,
+		Authenticator: f.tokens, Credentials: credentials{}, Sealer: credentials{}, Backups: archiver.Backups, Archive: archiver, Upstreams: upstreams{}, Catalogue: lists, Access: rules, Firewall: firewall.New(firewall.Config{Node: solo.Node, Replica: replica, Ports: firewall.Ports{MCP: 7440, Admin: 7441, Peer: 7442}}), Refusals: f, Numbers: f, Cache: caches{}, Nodes: f, Log: keptLog(), Settings: "log.level  info", Console: console.New(f, func(*http.Request) bool { return false }), Logins: new(auth.Auth), MCP: http.NotFoundHandler(), Limits: f, Audit: f.audit, Standing: []record.Principal{{Issuer: auth.TokenIssuer, Subject: "test"}}, Issuers: map[string]string{"corp": "https://id.example.com"}, Registerer: registry, Gatherer: registry,
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -85,6 +85,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"RoleSpec": adminapi.RoleSpec{}, "Role": adminapi.Role{}, "HeldRole": adminapi.HeldRole{}, "TokenRoles": adminapi.TokenRoles{}, "GrantSpec": adminapi.GrantSpec{}, "Grant": adminapi.Grant{}, "BlockSpec": adminapi.BlockSpec{}, "Block": adminapi.Block{},
 		"ChangedAccess": adminapi.ChangedAccess{}, "ChangedRule": adminapi.ChangedRule{}, "ExplainSpec": adminapi.ExplainSpec{}, "Somebody": adminapi.Somebody{}, "Explanation": adminapi.Explanation{}, "Holder": adminapi.Holder{}, "Identity": adminapi.Identity{},
 		"Review": adminapi.Review{}, "Reviewed": adminapi.Reviewed{}, "Reason": adminapi.Reason{}, "Refusal": adminapi.Refusal{},
+		"CacheRule": adminapi.CacheRule{}, "CacheStatus": adminapi.CacheStatus{}, "NodeCache": adminapi.NodeCache{}, "CacheLevel": adminapi.CacheLevel{}, "CacheUse": adminapi.CacheUse{}, "CacheCleared": adminapi.CacheCleared{},
 		"Limit": adminapi.Limit{}, "LimitSpec": adminapi.LimitSpec{}, "LimitUse": adminapi.LimitUse{},
 		"WorkLine": adminapi.WorkLine{}, "Backup": adminapi.Backup{}, "BackupHold": adminapi.BackupHold{}, "BackupCheck": adminapi.BackupCheck{},
 		"BackupStatus": adminapi.BackupStatus{}, "BackupVerified": adminapi.BackupVerified{}, "BackupPruning": adminapi.BackupPruning{}, "BackupVerdict": adminapi.BackupVerdict{}, "BackupProbe": adminapi.BackupProbe{}, "BackupStep": adminapi.BackupStep{},

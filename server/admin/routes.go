@@ -213,6 +213,13 @@ func routes() []*route {
 			r.ReadOptions = a.read()
 		}, (*API).pools),
 
+		on(adminapi.OpCacheStatus, func(a *args, r *adminapi.CacheStatusRequest) {
+			r.ReadOptions = a.read()
+		}, (*API).cacheStatus),
+		on(adminapi.OpClearCache, func(a *args, r *adminapi.ClearCacheRequest) {
+			r.WriteOptions, r.Upstream = a.write(), a.text("upstream")
+		}, (*API).clearCache),
+
 		on(adminapi.OpPutVirtual, func(a *args, r *adminapi.PutVirtualRequest) {
 			r.Name, r.WriteOptions = a.path("name"), a.write()
 			a.json(&r.VirtualSpec)

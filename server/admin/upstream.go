@@ -24,6 +24,10 @@ func (a *API) putUpstream(ctx context.Context, c *call, r *adminapi.PutUpstreamR
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
+	rules, err := a.cacheRulesOf(ctx, r)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
 	return a.write(ctx, c, r.WriteOptions, r, &fsm.PutUpstream{
 		Upstream: record.Upstream{
 			Alias:           r.Alias,
@@ -52,6 +56,7 @@ func (a *API) putUpstream(ctx context.Context, c *call, r *adminapi.PutUpstreamR
 			Metadata: r.Metadata,
 			Pin:      pin,
 			Plain:    r.Plain,
+			Cache:    rules,
 		},
 		IfRevision: r.IfMatch,
 	})
@@ -227,7 +232,7 @@ func (a *API) upstreams(ctx context.Context, c *call, r *adminapi.UpstreamsReque
 		kind: record.PatternUpstream, size: upstreamSize, show: adminapi.UpstreamOf, key: func(u *record.Upstream) string { return u.Alias },
 	})
 	for i := range page.Items {
-		page.Items[i].Pin = "" // likewise
+		page.Items[i].Pin, page.Items[i].Cache = "", nil // likewise
 		c, err := catalogueOf(view, edition, page.Items[i].Alias)
 		if err != nil {
 			return none, info, err

@@ -92,10 +92,13 @@ const (
 	OpClusterStatus Op = 161
 	OpLogs          Op = 162
 	OpMe            Op = 163
+
+	OpCacheStatus Op = 180
+	OpClearCache  Op = 181
 )
 
 // MaxOp is the highest number in use on a stream.
-const MaxOp = OpMe
+const MaxOp = OpClearCache
 
 // Operations that only plain HTTP carries, because their answers take their time or are
 // no records. They have no number on a stream: these tell them apart within a process,
@@ -231,6 +234,9 @@ var operations = []Operation{
 	{OpClusterStatus, "cluster.status", http.MethodGet, "/v1/cluster/status", false},
 	{OpLogs, "logs.show", http.MethodGet, "/v1/logs", false},
 	{OpMe, "me.show", http.MethodGet, "/v1/me", false},
+
+	{OpCacheStatus, "cache.status", http.MethodGet, "/v1/cache", false},
+	{OpClearCache, "cache.clear", http.MethodPost, "/v1/cache/clear", true},
 
 	{OpBackups, "backups.list", http.MethodGet, "/v1/backups", false},
 	{OpBackup, "backups.show", http.MethodGet, "/v1/backups/{id}", false},

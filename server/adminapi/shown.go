@@ -39,6 +39,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			Metadata: u.Metadata,
 			Pin:      u.Pin,
 			Plain:    u.Plain,
+			Cache:    cacheRulesOf(u.Cache),
 		},
 		Created:  TimeOf(u.Created.Time()),
 		Updated:  TimeOf(u.Updated.Time()),

@@ -42,6 +42,7 @@ type UpstreamSpec struct {
 	Metadata       map[string]string `cbor:"19,keyasint,omitempty" json:"metadata,omitempty"`
 	Pin            string            `cbor:"48,keyasint,omitempty" json:"pin,omitempty"`   // what becomes of definitions that are new or have changed: report, changes, everything or off; "": as it was, and report for a new one. Not in a list of upstreams
 	Plain          bool              `cbor:"50,keyasint,omitempty" json:"plain,omitempty"` // tcp:// may lead beyond loopback
+	Cache          []CacheRule       `cbor:"52,keyasint,omitzero" json:"cache,omitzero"`   // at most 32; nil: as they were. Not in a list of upstreams
 }
 
 // An Upstream is an MCP server registered with the cluster.

@@ -142,6 +142,7 @@ var records = map[string]any{
 	"changed access": ChangedAccess{}, "changed rule": ChangedRule{}, "somebody": Somebody{}, "explanation": Explanation{}, "holder": Holder{}, "identity": Identity{},
 	"review": Review{}, "reviewed": Reviewed{}, "reason": Reason{}, "refusal": Refusal{},
 	"limit": Limit{}, "limit use": LimitUse{},
+	"cache rule": CacheRule{}, "node cache": NodeCache{}, "cache level": CacheLevel{}, "cache use": CacheUse{},
 	"firewall": Firewall{}, "firewall rule": FirewallRule{},
 	"node log": NodeLog{}, "node log line": NodeLogLine{}, "member": Member{}, "check": Check{}, "digest check": DigestCheck{}, "status": Status{}, "protection": Protection{}, "worker": Worker{},
 }
@@ -215,6 +216,7 @@ func requests() []request {
 		new(PutLimitRequest), new(LimitsRequest), new(LimitRequest), new(RemoveLimitRequest), new(LimitUsageRequest),
 		new(AuditSettingsRequest), new(PutAuditSettingsRequest),
 		new(FirewallRequest), new(PutFirewallRequest), new(TestFirewallRequest), new(NumbersRequest), new(ClusterStatusRequest), new(LogsRequest), new(MeRequest),
+		new(CacheStatusRequest), new(ClearCacheRequest),
 	}
 }
 

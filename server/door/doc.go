@@ -16,6 +16,9 @@
 // gets. What a client may see of lists is its [Sight]. What it may not know of looks as if it were
 // not there.
 //
+// What a client may have can come from the cache (server/cache), which hears here of every tool that writes
+// and of every change that an upstream tells of.
+//
 // It is also where names change. Clients of the aggregate know tools, prompts and resources
 // by the catalogue's names, an upstream knows its own: beyond the door everything bears the
 // upstream's names, on this side the client's.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/cache"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/limit"
@@ -41,6 +42,7 @@ type Config struct {
 	StepUp func(c *exchange.Caller, lacking []string) error
 
 	Limits *limit.Limits // of how much clients may use; nil: there are none
+	Cache  *cache.Cache  // of results that may be given again; nil: there is none
 
 	// Before hears of each message of a client that is about to go to an upstream, and refuses it if it must be noted
 	// first and cannot be. Nil: nobody does.
@@ -56,6 +58,7 @@ type Door struct {
 	access    *access.Access
 	stepUp    func(c *exchange.Caller, lacking []string) error
 	limits    *limit.Limits
+	cache     *cache.Cache
 	before    func(context.Context, *exchange.Message) error
 }
 
@@ -80,7 +83,7 @@ func New(c Config) *Door {
 	}
 	return &Door{
 		upstreams: c.Upstreams, lookup: c.Lookup, hides: c.Hides,
-		access: c.Access, stepUp: c.StepUp, limits: c.Limits, before: c.Before,
+		access: c.Access, stepUp: c.StepUp, limits: c.Limits, cache: c.Cache, before: c.Before,
 	}
 }
 
@@ -117,7 +120,7 @@ func (d *Door) Call(ctx context.Context, by upstream.Caller, t *Target, await up
 		if err != nil {
 			return nil, err
 		}
-		answer, err := d.upstreams.Call(ctx, t.server, by, t.request, t.awaiting(await))
+		answer, err := d.fetch(ctx, by, t, t.awaiting(await))
 		if taken != nil && upstream.NeverHad(err) {
 			taken.GiveBack()
 		}
@@ -149,7 +152,8 @@ func (d *Door) shown(t *Target, answer *mcp.Message) *mcp.Message {
 // Resume gives the answer to a call that another node has begun.
 func (d *Door) Resume(ctx context.Context, by upstream.Caller, t *Target, lastEventID string, request, id mcp.ID, s upstream.Sink) (*mcp.Message, error) {
 	answer, err := d.pass(ctx, &by, t, func() (*mcp.Message, error) {
-		return d.upstreams.Resume(ctx, t.server, by, lastEventID, request, id, t.sink(s))
+		defer d.resumed(ctx, t.server)
+		return d.upstreams.Resume(ctx, t.server, by, lastEventID, request, id, d.overheard(t.server, nil, t.sink(s)))
 	})
 	if err != nil {
 		return nil, err
@@ -180,6 +184,7 @@ func (d *Door) Listen(ctx context.Context, by upstream.Caller, t *Target, w upst
 	if ask := w.Ask; ask != nil {
 		w.Ask = func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) { return t.ask(ctx, m, ask) }
 	}
+	w, deliver = d.listening(t.server, w, deliver)
 	_, err := d.pass(ctx, &by, t, func() (*mcp.Message, error) {
 		return nil, d.upstreams.Listen(ctx, t.server, by, w, deliver)
 	})

@@ -13,6 +13,7 @@ import (
 // that of one upstream. Absent says that nothing of that name is there: what the client may not
 // know of looks the same.
 func (d *Door) admit(t *Target, v *catalog.View, hints catalog.Hints, absent func() error) (*Target, error) {
+	t.readOnly = hints.ReadOnly
 	if isFree(t.request.Method()) {
 		return t, nil
 	}

@@ -19,6 +19,8 @@ type Target struct {
 	of      *exchange.Message  // of the client, where the outcome is noted; nil: no client waits for it
 	via     string             // the virtual server that the client speaks to; "": none
 	counted bool               // limits know of it: sending it once more is the same call
+
+	readOnly bool // item is a tool that its upstream marks as reading only
 }
 
 func newTarget(n names, request *mcp.Message, what record.PatternKind, item string, of *exchange.Message) *Target {

@@ -24,7 +24,7 @@ import (
 // A frontLoad is one run against an MCP endpoint; it travels to the process of
 // the load as flags.
 type frontLoad struct {
-	op       string // call, call-found, list, initialize
+	op       string // call, call-other, call-found, list, initialize
 	addrs    string // host:port of the listeners, separated by commas
 	path     string
 	tool     string
@@ -171,6 +171,9 @@ func (c *frontCaller) step(op string) error {
 	if op == "list" {
 		c.want = fmt.Sprintf("tool-%d", listed-1)
 		return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/list"}`, c.n), true)
+	}
+	if op == "call-other" {
+		return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":%q,"arguments":{"text":"hello %[1]d"}}}`, c.n, c.tool), true)
 	}
 	if op == "call-found" {
 		return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":"call_tool","arguments":{"tool_name":%q,"tool_arguments":{"text":"hello"}}}}`, c.n, c.tool), true)

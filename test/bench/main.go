@@ -65,7 +65,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say what to measure: core, front, pipes, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
+		return errors.New("say what to measure: core, front, pipes, cache, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
 	}
 	name, args := args[0], args[1:]
 	switch name { // the processes of a benchmark are this binary again
@@ -95,15 +95,15 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.pipes, "pipes", 8, "pipe-…: connections")
 	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams")
 	flags.IntVar(&o.kills, "kills", 30, "failover: how often the leader is killed")
-	flags.StringVar(&o.before, "before", "", "numbers, traces: a binary without them, to compare with; traces: left out if it is empty")
+	flags.StringVar(&o.before, "before", "", "numbers, traces, cache: a binary without them, to compare with; traces: left out if it is empty")
 	flags.StringVar(&o.vmcp, "vmcp", "", "tools-call: the vmcp of ToolHive; empty: found in PATH, or left out")
 	flags.IntVar(&o.sessions, "sessions", 1_000_000, "sessions, snapshot: how many")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability, "atrest": atrest}
+	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability, "atrest": atrest, "cache": caches}
 	found := false
-	for _, b := range slices.Concat(core, front, pipes, durability, atrest, alone) {
+	for _, b := range slices.Concat(core, front, pipes, durability, atrest, caches, alone) {
 		if name == b.name || slices.ContainsFunc(groups[name], b.is) {
 			found = true
 			if err := b.run(ctx, o); err != nil {

@@ -41,10 +41,12 @@ func runNative(ctx context.Context, args []string) error {
 	flags.BoolVar(&n.sse, "sse", false, "answer calls by an event stream")
 	lines := flags.Bool("lines", false, "speak TCP, a message on each line, instead of HTTP")
 	tools := flags.Int("tools", 1, "how many there are")
+	size := flags.Int("bytes", len(callResult), "of the result of a call over HTTP")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
 	n.list = listResult(*tools)
+	n.call = strings.Replace(callResult, "0", strings.Repeat("0", 1+max(0, *size-len(callResult))), 1)
 	serve := n.serve
 	if *lines {
 		serve = n.serveLines
@@ -78,6 +80,7 @@ func runNative(ctx context.Context, args []string) error {
 type native struct {
 	sse  bool   // calls are answered by an event stream
 	list string // result of tools/list
+	call string // result of tools/call
 }
 
 func (n *native) serve(nc net.Conn) error {
@@ -133,7 +136,7 @@ func (n *native) answer(out []byte, method string, body []byte) []byte {
 	if id == nil {
 		return append(out, "HTTP/1.1 202 Accepted\r\nContent-Length: 0\r\n\r\n"...)
 	}
-	session, result, sse := "", callResult, n.sse
+	session, result, sse := "", n.call, n.sse
 	switch {
 	case bytes.Contains(body, []byte(`"initialize"`)):
 		session, result, sse = "Mcp-Session-Id: native\r\n", initializeResult, false

@@ -58,6 +58,7 @@ func TestPrometheusAnswersEveryQuestion(t *testing.T) {
 	run("upstreams add demo " + startCounted(t).URL + "/mcp")
 	run("upstreams add broken " + broken.URL + "/mcp")
 	run("limits put few --limit 1 --window 1m --on demo__echo")
+	run("upstreams cache demo --lists --ttl 1s")
 	succeeds("backup verify --level drill")
 	c.callInAllWays(metrics)
 	var led struct{ Node string }

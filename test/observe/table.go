@@ -55,6 +55,7 @@ var Questions = []Question{
 		{"Calls that fail", "reqps", `sum by (upstream, code) (rate(mcpraft_upstream_calls_total{upstream=~"$server",code!="ok"}[$__rate_interval]))`, 0},
 		{"Places in use", "percentunit", `max by (upstream) (mcpraft_upstream_pool_in_use{upstream=~"$server"} / mcpraft_upstream_pool_size{})`, 0},
 		{"Calls that wait for a place", "short", `sum by (upstream) (mcpraft_upstream_pool_waiting{upstream=~"$server"})`, 0},
+		{"Answers from the cache, by level", "reqps", `sum by (upstream, level) (rate(mcpraft_cache_hits_total{upstream=~"$server"}[$__rate_interval]))`, 0},
 		{"Tools, prompts and resources to review", "short", `max by (server) (mcpraft_tools_unapproved{server=~"$server"})`, 0},
 	}},
 	{"Does the cluster keep up?", []Panel{

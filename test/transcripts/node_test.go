@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/cache"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/front"
@@ -50,6 +51,7 @@ func (s *stage) start(name string) *node {
 	actor := record.Principal{Issuer: "node", Subject: name}
 	var activity *session.Activity
 	var challenger *auth.Auth
+	var results *cache.Cache
 	n.Node = s.cluster.Start(name, func(replica *cluster.Node) {
 		activity = session.NewActivity(session.ActivityConfig{Replica: replica, Actor: actor})
 		n.sessions = session.New(session.Config{
@@ -74,12 +76,13 @@ func (s *stage) start(name string) *node {
 		n.access = access.New(access.Config{Replica: replica})
 		replica.Watch(n.access.Changed)
 		n.limits = limit.New(limit.Config{Node: counting{replica, n}, Self: name, Actor: actor})
+		results = n.newCache(replica)
 		n.door = door.New(door.Config{
 			Upstreams: n.upstreams, Lookup: n.lookup,
 			Hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
 				return n.catalog.Now().Hides(what, alias, name, raw)
 			},
-			Access: n.access, StepUp: challenger.StepUp, Limits: n.limits,
+			Access: n.access, StepUp: challenger.StepUp, Limits: n.limits, Cache: results,
 		})
 		n.catalog = catalog.New(replica, nil)
 		replica.Watch(n.catalog.Changed)
@@ -112,7 +115,7 @@ func (s *stage) start(name string) *node {
 		s.t.Fatal(err)
 	}
 	s.running.Go(func() { _ = n.port.Serve(listener) })
-	for _, run := range []func(context.Context) error{activity.Run, n.sessions.Run, n.upstreams.Run, n.access.Run, n.limits.Run, n.catalog.Run, n.front.Run} {
+	for _, run := range []func(context.Context) error{activity.Run, n.sessions.Run, n.upstreams.Run, n.access.Run, n.limits.Run, results.Run, n.catalog.Run, n.front.Run} {
 		s.running.Go(func() { _ = run(n.Context()) })
 	}
 	s.nodes[name] = n

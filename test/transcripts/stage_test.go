@@ -293,7 +293,7 @@ func (s *stage) act(text string) (err error) {
 		return err
 	}
 	defer func() { time.Sleep(s.pace) }()
-	for _, can := range slices.Concat(aboutLimits, aboutAccess, aboutReviews, sentences) {
+	for _, can := range slices.Concat(aboutLimits, aboutCaches, aboutAccess, aboutReviews, sentences) {
 		if part := can.form.FindStringSubmatch(text); part != nil {
 			return can.does(s, part)
 		}

@@ -32,6 +32,7 @@ func (l *loader) check() {
 	l.checkLimits()
 	l.checkGateway()
 	l.checkFirewall()
+	l.checkCache()
 	l.checkSessions()
 	l.checkBackup()
 	l.checkPITR()

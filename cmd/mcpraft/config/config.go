@@ -27,6 +27,7 @@ type Config struct {
 	MCP        MCP              `yaml:"mcp" help:"The port that MCP clients call."`
 	Firewall   Firewall         `yaml:"firewall" help:"From where clients may connect. default and rules are a seed: taken when the cluster is formed, changed by mcpraft firewall put afterwards."`
 	Upstreams  Upstreams        `yaml:"upstreams" help:"How this node reaches the MCP servers behind the gateway."`
+	Cache      Cache            `yaml:"cache" help:"Where this node keeps results that may be given again. Which those are, servers declare, and mcpraft upstreams cache."`
 	Sessions   Sessions         `yaml:"sessions" help:"Rules for MCP sessions. A seed: taken when the cluster is formed, changed by mcpraft sessions settings set afterwards."`
 	Storage    Storage          `yaml:"storage" help:"Memory and disk of the state machine and its log."`
 	Encryption AtRest           `yaml:"encryption" help:"Encryption of the data directory. mcpraft status shows how far each node is."`
@@ -214,6 +215,7 @@ func Default() Config {
 		Access:   Access{Mode: record.AccessOpen.String()},
 		Audit:    defaultAudit(),
 		MCP:      defaultMCP(),
+		Cache:    defaultCache(),
 		Firewall: Firewall{Default: "allow"},
 		Sessions: Sessions{
 			TTL:             Duration(sessions.TTL) * Duration(time.Millisecond),

@@ -40,6 +40,7 @@ func (l *Loaded) CheckFiles() error {
 	c.backup()
 	c.audit()
 	c.telemetry()
+	c.cache()
 	for _, name := range slices.Sorted(maps.Keys(l.Config.TLS.Profiles)) {
 		c.profile(name, l.Config.TLS.Profiles[name])
 	}

@@ -1,0 +1,96 @@
+package config
+
+import (
+	"fmt"
+	"net"
+	"strconv"
+
+	"github.com/mcpraft/mcpraft/internal/savedfile"
+	"github.com/mcpraft/mcpraft/server/cache"
+)
+
+// Cache is where this node keeps results of MCP servers.
+type Cache struct {
+	Memory  Size  `yaml:"memory" min:"0B" max:"1TiB" help:"Room in the memory of this process. 0B: none."`
+	MaxSize int   `yaml:"max_size" min:"1" max:"100000000" help:"Results in memory at most."`
+	Disk    Size  `yaml:"disk" min:"0B" max:"1TiB" help:"Room in the folder cache of the data directory, for what memory has no room for. It is emptied at each start. 0B: none."`
+	Redis   Redis `yaml:"redis" help:"A Redis through which nodes share results. They are sealed; calls go on without it when it fails."`
+}
+
+// Redis is where that is.
+type Redis struct {
+	Addr         string   `yaml:"addr" help:"host:port. Empty: none."`
+	TLS          bool     `yaml:"tls" help:"Connect by TLS."`
+	CAFile       string   `yaml:"ca_file" help:"Certificates to trust instead of the system's, PEM."`
+	User         string   `yaml:"user" help:"Empty: the default user."`
+	PasswordFile string   `yaml:"password_file" help:"File with the password. It is read again for each connection. Not readable by other users."`
+	Prefix       string   `yaml:"prefix" help:"What the names of all values begin with, before a colon; the same on all nodes."`
+	Timeout      Duration `yaml:"timeout" min:"1ms" max:"10s" help:"How long a call waits for Redis before it goes on without."`
+}
+
+func defaultCache() Cache {
+	return Cache{
+		Memory: cache.DefaultMemory, MaxSize: cache.DefaultMaxSize,
+		Redis: Redis{Prefix: cache.DefaultRedisPrefix, Timeout: Duration(cache.DefaultRedisTimeout)},
+	}
+}
+
+func (l *loader) checkCache() {
+	r := &l.config.Cache.Redis
+	if host, port, err := net.SplitHostPort(r.Addr); r.Addr != "" && (err != nil || host == "" || !isPort(port)) {
+		l.wrong("cache.redis.addr", "write it as redis.example:6379; TLS, user and password have keys of their own", "is not host:port") // a URL may have a password in it
+	}
+	if r.CAFile != "" {
+		l.checkPath("cache.redis.ca_file", r.CAFile)
+		if !r.TLS {
+			l.wrong("cache.redis.ca_file", "set cache.redis.tls to true", "cannot be used without TLS")
+		}
+	}
+	if r.PasswordFile != "" {
+		l.checkPath("cache.redis.password_file", r.PasswordFile)
+	} else if r.User != "" {
+		l.wrong("cache.redis.user", "name the file with its password in cache.redis.password_file", "%q has no password", r.User)
+	}
+}
+
+func isPort(text string) bool {
+	port, err := strconv.ParseUint(text, 10, 16)
+	return err == nil && port > 0
+}
+
+// cache looks at the files that Redis needs.
+func (c *fileChecker) cache() {
+	r := &c.Config.Cache.Redis
+	if r.PasswordFile != "" {
+		if err := keptFromOthers(r.PasswordFile); err != nil {
+			c.wrong("cache.redis.password_file", err)
+		} else if _, err := r.password(); err != nil {
+			c.wrong("cache.redis.password_file", fileFault(err))
+		}
+	}
+	if _, err := clientTLS("", r.CAFile, "", ""); err != nil {
+		c.wrong("cache.redis.ca_file", err)
+	}
+}
+
+func (r *Redis) password() (string, error) { return savedfile.Value(r.PasswordFile, maxSecretBytes) }
+
+// CacheOptions say which levels the cache of this node has.
+func (c *Config) CacheOptions() (cache.Options, error) {
+	r := c.Cache.Redis
+	o := cache.Options{
+		Memory: c.Cache.Memory.Bytes(), MaxSize: c.Cache.MaxSize, Disk: c.Cache.Disk.Bytes(),
+		Redis: cache.RedisOptions{Addr: r.Addr, User: r.User, Prefix: r.Prefix, Timeout: r.Timeout.Std()},
+	}
+	if r.PasswordFile != "" {
+		o.Redis.Password = r.password
+	}
+	if r.TLS {
+		host, _, _ := net.SplitHostPort(r.Addr) // what is wrong was reported by Load
+		var err error
+		if o.Redis.TLS, err = clientTLS(host, r.CAFile, "", ""); err != nil {
+			return o, fmt.Errorf("cache.redis.ca_file: %w", err)
+		}
+	}
+	return o, nil
+}

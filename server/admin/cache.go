@@ -1,0 +1,132 @@
+package admin
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/catalog"
+)
+
+// Cache is that of the nodes; *cache.Cache is one.
+type Cache interface {
+	Status(ctx context.Context, node string) (adminapi.NodeCache, error)
+	Clear(ctx context.Context, alias string) (unconfirmed []string)
+}
+
+// cacheStatus needs no leader, and no node that does not answer.
+func (a *API) cacheStatus(ctx context.Context, c *call, r *adminapi.CacheStatusRequest) (adminapi.CacheStatus, adminapi.Info, error) {
+	view, info, err := a.view(ctx, r.ReadOptions, adminapi.Any)
+	if err != nil {
+		return adminapi.CacheStatus{}, info, err
+	}
+	nodes, err := nodeNames(view)
+	view.Close()
+	if err != nil {
+		return adminapi.CacheStatus{}, info, err
+	}
+	if !slices.Contains(nodes, a.c.Node) {
+		nodes = append(nodes, a.c.Node)
+	}
+	all := adminapi.CacheStatus{Uses: []adminapi.CacheUse{}}
+	for _, told := range askAll(ctx, nodes, a.c.Cache.Status) {
+		n := told.answer
+		n.Node = told.node
+		if told.err != nil {
+			n.Problem = fault.As(told.err).Message
+		}
+		n.Uses = only(c, record.PatternUpstream, n.Uses, func(u *adminapi.CacheUse) string { return u.Upstream })
+		for _, u := range n.Uses {
+			all.Uses = withUse(all.Uses, u)
+		}
+		all.Nodes = append(all.Nodes, n)
+	}
+	slices.SortStableFunc(all.Uses, func(x, y adminapi.CacheUse) int { return strings.Compare(x.Upstream, y.Upstream) })
+	return all, info, nil
+}
+
+// withUse adds u to the sum for its upstream and level.
+func withUse(sums []adminapi.CacheUse, u adminapi.CacheUse) []adminapi.CacheUse {
+	i := slices.IndexFunc(sums, func(s adminapi.CacheUse) bool { return s.Upstream == u.Upstream && s.Level == u.Level })
+	if i < 0 {
+		return append(sums, u)
+	}
+	s := &sums[i]
+	s.Hits += u.Hits
+	s.Misses += u.Misses
+	s.Served += u.Served
+	s.Saved += u.Saved
+	s.Entries += u.Entries
+	s.Bytes += u.Bytes
+	s.Voided += u.Voided
+	s.Dropped += u.Dropped
+	return sums
+}
+
+func (a *API) clearCache(ctx context.Context, _ *call, r *adminapi.ClearCacheRequest) (adminapi.CacheCleared, adminapi.Info, error) {
+	if err := without(r.WriteOptions, true, true, idempotent); err != nil {
+		return adminapi.CacheCleared{}, adminapi.Info{}, err
+	}
+	view, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Any)
+	if err != nil {
+		return adminapi.CacheCleared{}, info, err
+	}
+	if r.Upstream != "" {
+		_, err = view.Upstream(0, r.Upstream)
+	}
+	view.Close()
+	if err != nil {
+		return adminapi.CacheCleared{}, info, err
+	}
+	return adminapi.CacheCleared{Unconfirmed: a.c.Cache.Clear(ctx, r.Upstream)}, info, nil
+}
+
+// cacheRulesOf are the rules that an upstream is to have: those that it has if the request says nothing.
+func (a *API) cacheRulesOf(ctx context.Context, r *adminapi.PutUpstreamRequest) ([]record.CacheRule, error) {
+	var old record.Upstream
+	if r.IfMatch != 0 {
+		view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+		if err != nil {
+			return nil, err
+		}
+		defer view.Close()
+		if old, err = view.Upstream(0, r.Alias); err != nil && fault.Of(err) != fault.NotFound { // then the change itself is refused
+			return nil, err
+		}
+	}
+	if r.Cache == nil {
+		return old.Cache, nil
+	}
+	edition, _ := a.c.Catalogue.Current(ctx) // each call is judged by the newest anyway
+	listed, _ := edition.All.Slice(r.Alias)
+	var rules []record.CacheRule
+	for _, given := range r.Cache[:min(len(r.Cache), record.MaxCacheRules+1)] {
+		rule := given.Record()
+		if writer := onlyWriters(listed, &rule); writer != "" && !slices.Contains(old.Cache, rule) {
+			return nil, fault.New(fault.Invalid, "results of %s cannot be cached: %s does not mark the tool %s as reading only, and a call that is answered from the cache is not carried out", rule.Name, r.Alias, writer).
+				WithHint("if you know that it changes nothing, add --even-if-it-writes (in the API: even_if_it_writes)")
+		}
+		rules = append(rules, rule)
+	}
+	return rules, nil
+}
+
+// onlyWriters names a tool if a rule is about tools, and all of them may write.
+func onlyWriters(listed *catalog.Slice, rule *record.CacheRule) (writer string) {
+	if listed == nil || rule.EvenIfItWrites {
+		return ""
+	}
+	for _, tool := range listed.Items(catalog.Tool) {
+		switch {
+		case rule.Fit(record.CacheTool, tool.Name) == 0:
+		case tool.ReadOnly:
+			return ""
+		case writer == "":
+			writer = tool.Name
+		}
+	}
+	return writer
+}

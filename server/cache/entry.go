@@ -1,0 +1,114 @@
+package cache
+
+import (
+	"bytes"
+	"strconv"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// maxSkew is how far ahead the clock of the node that made a result may be.
+const maxSkew = time.Second
+
+// A head says how long a result may be given.
+type head struct {
+	made  time.Time // when it arrived
+	ttl   time.Duration
+	stamp stamp
+
+	// These follow from the request, and are not stored.
+	tags []tag
+	plan *plan
+}
+
+// age goes by both clocks: the monotonic one stands still while a machine sleeps, and the other can be set back.
+func (h *head) age(now time.Time) time.Duration {
+	return max(now.Sub(h.made), now.Round(0).Sub(h.made.Round(0)))
+}
+
+func (h *head) lives(now time.Time) bool {
+	age := h.age(now)
+	return age >= -maxSkew && age < h.ttl
+}
+
+// An entry is a result that is kept. It never changes.
+type entry struct {
+	head
+	took   time.Duration // the upstream for it
+	result []byte
+}
+
+// stored is an entry as it is sealed (docs/format/cache.md).
+type stored struct {
+	Made   int64  `cbor:"1,keyasint"` // ms since 1970
+	TTL    uint32 `cbor:"2,keyasint"` // ms
+	Took   uint32 `cbor:"3,keyasint"` // µs
+	Stamp  stamp  `cbor:"4,keyasint"`
+	Result []byte `cbor:"5,keyasint"`
+}
+
+func (e *entry) encode() ([]byte, error) {
+	return record.Marshal(&stored{
+		Made: e.made.UnixMilli(), TTL: uint32(e.ttl.Milliseconds()), Took: uint32(min(e.took, time.Hour).Microseconds()),
+		Stamp: e.stamp, Result: e.result,
+	})
+}
+
+func decodeEntry(data []byte) (*entry, error) {
+	var s stored
+	if err := record.Unmarshal(data, &s); err != nil {
+		return nil, err
+	}
+	e := &entry{
+		head: head{made: time.UnixMilli(s.Made), ttl: time.Duration(s.TTL) * time.Millisecond, stamp: s.Stamp},
+		took: time.Duration(s.Took) * time.Microsecond,
+	}
+	if e.ttl > record.MaxCacheTTL || e.took > time.Hour || len(s.Stamp) > maxOrigins || len(s.Result) > MaxResult {
+		return nil, fault.New(fault.Integrity, "a result in the cache exceeds a limit")
+	}
+	if _, err := mcp.ParseObject(s.Result); err != nil {
+		return nil, fault.New(fault.Integrity, "a result in the cache is not a JSON object: %w", err)
+	}
+	e.result = bytes.TrimSpace(s.Result)
+	return e, nil
+}
+
+// shown is the result with its age, which a client's own cache has to count, too.
+func (e *entry) shown(method string, from levelID, now time.Time) []byte {
+	age := max(0, e.age(now))
+	result := e.result
+	if mcp.CacheHints(method) {
+		if ttl := declaredTTL(result); ttl > 0 {
+			result = mcp.WithField(result, strconv.AppendInt(nil, max(0, ttl-age).Milliseconds(), 10), "ttlMs")
+		}
+	}
+	about := append(make([]byte, 0, 64), `{"age_ms":`...)
+	about = strconv.AppendInt(about, age.Milliseconds(), 10)
+	about = append(append(append(about, `,"level":"`...), from.String()...), `","saved_ms":`...)
+	about = append(strconv.AppendInt(about, e.took.Milliseconds(), 10), '}')
+	return mcp.WithField(result, about, "_meta", MetaCache)
+}
+
+// declaredTTL is how long a server says that a result may be kept, at most record.MaxCacheTTL; 0 if
+// it does not say so by a number of at least 1.
+func declaredTTL(result []byte) time.Duration {
+	if !bytes.Contains(result, []byte(`"ttlMs"`)) {
+		return 0
+	}
+	ms, _ := strconv.ParseFloat(string(mcp.Field(result, "ttlMs")), 64) // 0 for what is no number, infinite for what is too large
+	return time.Duration(max(0, min(ms, float64(record.MaxCacheTTL.Milliseconds())))) * time.Millisecond
+}
+
+// final reports whether an answer is all that its request gets, and good.
+func final(answer *mcp.Message) bool {
+	if answer == nil || answer.Kind() != mcp.KindResult || len(answer.Result()) > MaxResult {
+		return false
+	}
+	result := answer.Result()
+	failed := mcp.Field(result, "isError")
+	return (failed == nil || string(failed) == "false" || string(failed) == "null") &&
+		mcp.ResultType(result) == mcp.ResultComplete && mcp.Field(result, "task") == nil
+}

@@ -1,0 +1,80 @@
+package cache
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+)
+
+// maxParams bounds the parameters of a request whose result is kept.
+const maxParams = 64 << 10
+
+// A key stands for everything that a result depends on (docs/format/cache.md).
+type key [sha256.Size]byte
+
+const keyVersion = 1
+
+// publicKey is the key of a result that is the same for all principals.
+func publicKey(r *Request, revision, generation uint64) key {
+	b := append(make([]byte, 0, 512), keyVersion)
+	b = binary.BigEndian.AppendUint64(b, revision)
+	b = binary.BigEndian.AppendUint64(b, generation)
+	era := "legacy"
+	if r.Modern {
+		era = "modern"
+	}
+	b = appendTexts(b, r.Server, era, r.Version, r.Message.Method())
+	b = appendObject(b, r.Capabilities, false)
+	b = appendObject(b, r.Message.Params(), true)
+	return sha256.Sum256(b)
+}
+
+// of is the key of the same request for one principal alone, or for one session of it.
+func (k key) of(who record.Principal, session string) key {
+	b := append(append(make([]byte, 0, 256), 0), k[:]...)
+	return sha256.Sum256(appendTexts(b, who.Issuer, who.Subject, session))
+}
+
+func appendTexts(b []byte, texts ...string) []byte {
+	for _, text := range texts {
+		b = append(binary.BigEndian.AppendUint32(b, uint32(len(text))), text...)
+	}
+	return b
+}
+
+// appendValue appends valid JSON without blanks and with members in order. Texts and numbers stay as
+// they are written: to some server 1.0 is not 1.
+func appendValue(b, value []byte) []byte {
+	switch value[0] {
+	case '{':
+		return appendObject(b, value, false)
+	case '[':
+		b = append(b, '[')
+		for element := range strictjson.Elements(value) {
+			b = append(appendValue(b, element), ',')
+		}
+		return append(b, ']')
+	default:
+		return append(b, value...)
+	}
+}
+
+// appendObject takes nil for an empty object.
+func appendObject(b, object []byte, withoutMeta bool) []byte {
+	members := make([]strictjson.Member, 0, 8)
+	for m := range strictjson.Members(object) {
+		if !withoutMeta || string(m.Name) != `"_meta"` {
+			members = append(members, m)
+		}
+	}
+	slices.SortStableFunc(members, func(x, y strictjson.Member) int { return bytes.Compare(x.Name, y.Name) })
+	b = append(b, '{')
+	for _, m := range members {
+		b = append(appendValue(append(append(b, m.Name...), ':'), m.Value), ',')
+	}
+	return append(b, '}')
+}

@@ -1,0 +1,57 @@
+package cache
+
+import (
+	"cmp"
+
+	"github.com/maypok86/otter/v2"
+)
+
+// entryOverhead is about what an entry takes in memory beside its result.
+const entryOverhead = 320
+
+// atOnce has otter do its upkeep in the goroutine that causes it, so that it starts none.
+func atOnce(f func()) { f() }
+
+// memory is the level in this process. A nil one holds nothing.
+type memory struct{ entries *otter.Cache[key, *entry] }
+
+func newMemory(bytes int64, maxSize int) *memory {
+	// No entry weighs less than its share of the room: so one bound is both.
+	share := max(1, bytes/int64(cmp.Or(maxSize, DefaultMaxSize)))
+	unit := share/(1<<30) + 1 // weights have 32 bits
+	return &memory{otter.Must(&otter.Options[key, *entry]{
+		MaximumWeight: uint64(min(bytes/unit, share/unit*int64(cmp.Or(maxSize, DefaultMaxSize)))), Executor: atOnce,
+		Weigher: func(_ key, e *entry) uint32 { return uint32(max(share, int64(cap(e.result)+entryOverhead)) / unit) },
+	})}
+}
+
+func (m *memory) get(k key) *entry {
+	if m == nil {
+		return nil
+	}
+	e, _ := m.entries.GetIfPresent(k)
+	return e
+}
+
+func (m *memory) put(k key, e *entry) {
+	if m != nil {
+		m.entries.Set(k, e)
+	}
+}
+
+func (m *memory) remove(k key) {
+	if m != nil {
+		m.entries.Invalidate(k)
+	}
+}
+
+func (m *memory) sweep(stays func(h *head, size int) bool) {
+	if m == nil {
+		return
+	}
+	for k, e := range m.entries.All() {
+		if !stays(&e.head, len(e.result)) {
+			m.entries.Invalidate(k)
+		}
+	}
+}

@@ -1,0 +1,259 @@
+package cache
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// Operations between nodes (docs/format/peer.md). Numbers are for ever.
+const (
+	opNews   = raftnode.FirstOp + 122
+	opStatus = raftnode.FirstOp + 123
+)
+
+const (
+	tellLimit  = time.Second           // for one message
+	firstRetry = 25 * time.Millisecond // doubles up to tick
+)
+
+// Peers are the other nodes. A *raftnode.Node has them.
+type Peers interface {
+	Handle(op uint16, h peer.Handler)
+	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
+}
+
+// News are what a node has not confirmed yet. They are read from the tables when they are
+// sent, so that nothing waits in a queue and nothing can be lost.
+type news struct {
+	Count  count             `cbor:"1,keyasint"`
+	Events []event           `cbor:"2,keyasint,omitempty"`
+	Holds  map[string]uint64 `cbor:"3,keyasint,omitempty"` // upstreams of which the sender keeps results, with the revision of the record
+}
+
+type confirmation struct {
+	Process uint64 `cbor:"1,keyasint"`
+}
+
+// A link brings news to one node, one message at a time.
+type link struct {
+	node string
+	wake chan struct{}
+	stop context.CancelFunc
+
+	// The lock of peers guards these.
+	confirmed uint64 // the newest event that the node has
+	failing   bool   // the newest message has not arrived
+}
+
+type peers struct {
+	c       *Cache
+	members chan struct{} // they may have changed
+
+	mu       sync.Mutex
+	links    map[string]*link
+	holds    uint64        // counts changes of what this node holds
+	progress chan struct{} // closed when a link has tried; nil: nobody waits
+}
+
+func newPeers(c *Cache) *peers {
+	p := &peers{c: c, members: make(chan struct{}, 1), links: make(map[string]*link)}
+	if c.c.Peers != nil {
+		c.c.Peers.Handle(opNews, peer.HandlerOf(p.hear))
+		c.c.Peers.Handle(opStatus, peer.HandlerOf(func(context.Context, peer.From, struct{}) (adminapi.NodeCache, error) {
+			return c.status(), nil
+		}))
+	}
+	return p
+}
+
+func (p *peers) hear(_ context.Context, from peer.From, n news) (confirmation, error) {
+	if p.c.voids.hear(from.Node, n.Count, n.Events) {
+		p.meet()
+	}
+	for alias, revision := range n.Holds {
+		if record.ValidAlias(alias) == nil {
+			p.c.want(p.c.server(alias), revision)
+		}
+	}
+	return confirmation{p.c.voids.stamp()[0].Process}, nil
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// meet is tell, also for nodes that have only just become members.
+func (p *peers) meet() {
+	signal(p.members)
+	p.tell()
+}
+
+// tell has the news sent. It does not block.
+func (p *peers) tell() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, l := range p.links {
+		signal(l.wake)
+	}
+}
+
+// tellHolds is tell after this node has begun to keep results of another upstream.
+func (p *peers) tellHolds() {
+	p.mu.Lock()
+	p.holds++
+	p.mu.Unlock()
+	p.tell()
+}
+
+// await waits until all nodes have an event, and names those that have not. It does not wait for
+// nodes that are known to be away, nor longer than limit.
+func (p *peers) await(ctx context.Context, number uint64, limit time.Duration) (lacking []string) {
+	late := time.NewTimer(limit)
+	defer late.Stop()
+	for {
+		lacking, progress := p.lacking(number)
+		if progress == nil {
+			return lacking
+		}
+		select {
+		case <-progress:
+		case <-late.C:
+			return lacking
+		case <-ctx.Done():
+			return lacking
+		}
+	}
+}
+
+// lacking are the nodes without an event. Progress is nil if none of them is worth waiting for.
+func (p *peers) lacking(number uint64) (nodes []string, progress <-chan struct{}) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, l := range p.links {
+		if l.confirmed >= number {
+			continue
+		}
+		nodes = append(nodes, l.node)
+		if !l.failing {
+			if p.progress == nil {
+				p.progress = make(chan struct{})
+			}
+			progress = p.progress
+		}
+	}
+	slices.Sort(nodes)
+	return nodes, progress
+}
+
+// run keeps a link for each other member until ctx ends.
+func (p *peers) run(ctx context.Context) {
+	crew, ctx := supervise.NewCrew(ctx)
+	defer crew.Stop()
+	defer p.follow(ctx, crew, nil)
+	t := time.NewTicker(tick)
+	defer t.Stop()
+	for {
+		p.follow(ctx, crew, p.c.c.Members())
+		select {
+		case <-p.members:
+		case <-t.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (p *peers) follow(ctx context.Context, crew *supervise.Crew, members []string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	maps.DeleteFunc(p.links, func(node string, l *link) bool {
+		gone := !slices.Contains(members, node)
+		if gone {
+			l.stop()
+		}
+		return gone
+	})
+	for _, node := range members {
+		if node == p.c.c.Self || p.links[node] != nil {
+			continue
+		}
+		ctx, stop := context.WithCancel(ctx)
+		l := &link{node: node, wake: make(chan struct{}, 1), stop: stop}
+		p.links[node] = l
+		crew.Go(func() { p.serve(ctx, l) })
+	}
+}
+
+// serve sends news to one node until ctx ends.
+func (p *peers) serve(ctx context.Context, l *link) {
+	var has knowledge
+	pause := firstRetry
+	for {
+		var retry <-chan time.Time
+		err := p.send(ctx, l, &has)
+		if err != nil {
+			p.c.c.Logger.Debug("a node was not told what is void in the cache", "node", l.node, "err", err)
+			retry, pause = time.After(pause), min(2*pause, tick)
+		} else {
+			pause = firstRetry
+		}
+		p.tried(l, has.events, err != nil)
+		select {
+		case <-l.wake:
+		case <-retry:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Knowledge is what a process has confirmed.
+type knowledge struct{ process, events, holds uint64 }
+
+func (p *peers) send(ctx context.Context, l *link, has *knowledge) error {
+	p.mu.Lock()
+	holds := p.holds
+	p.mu.Unlock()
+	if holds == has.holds && p.c.voids.stamp()[0].Events == has.events {
+		return nil
+	}
+	var n news
+	n.Events, n.Count = p.c.voids.since(has.events)
+	if holds != has.holds {
+		n.Holds = p.c.holdings()
+	}
+	ctx, cancel := context.WithTimeout(ctx, tellLimit)
+	defer cancel()
+	said, err := peer.Ask[confirmation](ctx, p.c.c.Peers.Call, l.node, opNews, n)
+	if err != nil {
+		return err
+	}
+	if said.Process != has.process && n.Holds == nil { // the process before it knew them
+		holds = 0
+		signal(l.wake)
+	}
+	*has = knowledge{said.Process, n.Count.Events, holds}
+	return nil
+}
+
+func (p *peers) tried(l *link, confirmed uint64, failing bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	l.confirmed, l.failing = confirmed, failing
+	if p.progress != nil {
+		close(p.progress)
+		p.progress = nil
+	}
+}

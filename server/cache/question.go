@@ -1,0 +1,293 @@
+package cache
+
+import (
+	"bytes"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// Keys of _meta.
+const (
+	MetaCache = "io.github.mcpraft/cache" // of a result that was kept: its age, its level, the time saved
+	MetaFresh = "io.github.mcpraft/fresh" // true in a request: the upstream is asked, and its result is kept
+)
+
+// patience is how long a request waits for another's call before it gets what waiting needs.
+const patience = 100 * time.Millisecond
+
+// A Request is what a client asks of an upstream, in the upstream's own names.
+type Request struct {
+	Server   string
+	Message  *mcp.Message
+	Item     string // the tool or resource that it names
+	ReadOnly bool   // the server marks the tool so
+
+	Principal record.Principal
+	Session   string // "": it has none
+
+	// What a server may word its answers for.
+	Modern       bool
+	Version      string
+	Capabilities []byte // a JSON object; nil: an empty one
+}
+
+// A Use is what a request is to the cache.
+type Use struct {
+	Question *Question // nil: its result is never kept
+	Writes   bool      // Wrote must be told when it has ended
+	Watched  bool      // see Watches
+}
+
+// Consider looks at a request before it is sent.
+func (c *Cache) Consider(r Request) Use {
+	method := r.Message.Method()
+	p := c.planOf(r.Server)
+	if p == nil || p.disabled {
+		return Use{}
+	}
+	use := Use{Watched: p.watched()}
+	if method != mcp.ToolsCall && (!mcp.CacheHints(method) || method == mcp.Discover) {
+		return use
+	}
+	under := p.ruleFor(&r)
+	if under == nil && method == mcp.ToolsCall {
+		use.Writes = !r.ReadOnly
+		return use
+	}
+	if c.memory == nil && len(c.outer) == 0 || !standsAlone(r.Message.Params()) || !c.here() {
+		return use
+	}
+	if under != nil {
+		c.hold(p)
+	}
+	use.Question = &Question{c: c, r: r, plan: p, rule: under, stamp: c.voids.stamp()}
+	if under == nil || !under.IgnoreEvents {
+		use.Question.generation = c.c.Generation(r.Server)
+	}
+	return use
+}
+
+// standsAlone reports whether parameters are a whole request: neither the next round of one, nor one for a task.
+func standsAlone(params []byte) bool {
+	if len(params) > maxParams {
+		return false
+	}
+	for m := range strictjson.Members(params) {
+		switch name, _ := mcp.Text(m.Name); name {
+		case "requestState", "inputResponses", "task":
+			return false
+		}
+	}
+	return true
+}
+
+// A Question is a request whose result may be kept. Its caller tries Find, asks the upstream if that
+// gives nothing, and calls Done in any case.
+type Question struct {
+	c          *Cache
+	r          Request
+	plan       *plan
+	rule       *rule // nil: the server's result decides
+	stamp      stamp
+	generation uint64
+
+	public, private key
+	tags            []tag // nil: the keys are not worked out either
+	flight          *flight
+	sent            time.Time // zero: the upstream was not asked
+	asked           atomic.Bool
+}
+
+// prepare works out keys and tags. Most servers declare nothing, so it is put off until it is needed.
+func (q *Question) prepare() {
+	if q.tags != nil {
+		return
+	}
+	session := ""
+	if q.plan.mode == record.ModePerSession {
+		session = q.r.Session
+	}
+	q.public = publicKey(&q.r, q.plan.revision, q.generation)
+	q.private = q.public.of(q.r.Principal, session)
+
+	s := q.plan.server
+	q.tags = append(make([]tag, 0, 5), everything, s.whole)
+	if q.rule == nil || !q.rule.IgnoreWrites {
+		q.tags = append(q.tags, s.written)
+	}
+	switch method := q.r.Message.Method(); {
+	case q.rule != nil && q.rule.IgnoreEvents:
+	case method == mcp.ToolsCall, method == mcp.ToolsList:
+		q.tags = append(q.tags, s.tools)
+	case method == mcp.PromptsList:
+		q.tags = append(q.tags, s.prompts)
+	case method == mcp.ResourcesRead:
+		q.tags = append(q.tags, s.resources, s.resource(q.r.Item))
+	default:
+		q.tags = append(q.tags, s.resources)
+	}
+}
+
+// keys are those under which the result may be, the likelier first.
+func (q *Question) keys() []key {
+	switch {
+	case record.KeepsApart(q.plan.mode), q.rule != nil && !q.rule.Public:
+		return []key{q.private}
+	case q.rule != nil:
+		return []key{q.public}
+	case q.plan.public.Load():
+		return []key{q.public, q.private}
+	default:
+		return []key{q.private, q.public}
+	}
+}
+
+// Find is the answer if a level has it, or if the same is being fetched and turns out to be for this caller,
+// too; else nil. If that takes its time, wait is called, once, and its context bounds the rest.
+func (q *Question) Find(ctx context.Context, wait func() (context.Context, error)) (*mcp.Message, error) {
+	if q.plan.watched() && string(mcp.Meta(q.r.Message.Params(), MetaFresh)) != "true" {
+		e, from, err := q.find(ctx, wait)
+		if err != nil {
+			return nil, err
+		}
+		if e != nil {
+			q.plan.server.counts[from].hit(e)
+			return mcp.Answer(q.r.Message.ID(), e.shown(q.r.Message.Method(), from, time.Now())), nil
+		}
+	}
+	q.sent = time.Now()
+	return nil, nil //nolint:nilnil // a miss
+}
+
+func (q *Question) find(ctx context.Context, wait func() (context.Context, error)) (*entry, levelID, error) {
+	q.c.hold(q.plan)
+	q.prepare()
+	keys := q.keys()
+	if e, _ := q.inMemory(keys); e != nil {
+		return e, inMemory, nil
+	}
+	f, first := q.c.flights.join(keys[0], q.stamp, func(s stamp) bool { return q.c.voids.stands(s, q.tags) })
+	if !first {
+		if err := f.wait(ctx, wait); err != nil {
+			return nil, 0, err
+		}
+		if f.entry != nil && (f.under == q.public || f.under == q.private) {
+			return f.entry, inMemory, nil
+		}
+		q.plan.server.counts[inMemory].misses.Add(1)
+		return nil, 0, nil
+	}
+	q.flight = f
+	if e, k := q.inMemory(keys); e != nil { // a flight has ended meanwhile
+		q.land(k, e)
+		return e, inMemory, nil
+	}
+	q.plan.server.counts[inMemory].misses.Add(1)
+	for _, l := range q.c.outer {
+		for _, k := range keys {
+			e := l.get(ctx, k)
+			if e == nil {
+				continue
+			}
+			e.tags, e.plan = q.tags, q.plan
+			if q.c.usable(&e.head, l.id, time.Now()) {
+				q.keep(k, e)
+				q.land(k, e)
+				return e, l.id, nil
+			}
+		}
+		q.plan.server.counts[l.id].misses.Add(1)
+	}
+	return nil, 0, nil
+}
+
+func (q *Question) inMemory(keys []key) (*entry, key) {
+	for _, k := range keys {
+		e := q.c.memory.get(k)
+		if e == nil {
+			continue
+		}
+		if !q.c.usable(&e.head, inMemory, time.Now()) {
+			q.c.memory.remove(k)
+			continue
+		}
+		if q.rule != nil && q.rule.room != nil {
+			q.rule.room.GetIfPresent(k) // it is used
+		}
+		return e, k
+	}
+	return nil, key{}
+}
+
+// Asked says that the upstream has put a question to the client: the result depends on more than the
+// request, and may take as long as a person does. Any goroutine may call it before Done.
+func (q *Question) Asked() {
+	q.asked.Store(true)
+	q.land(key{}, nil)
+}
+
+// Done takes the upstream's answer; nil: there is none.
+func (q *Question) Done(ctx context.Context, answer *mcp.Message) {
+	defer q.land(key{}, nil)
+	if q.sent.IsZero() || answer == nil || q.asked.Load() {
+		return
+	}
+	ttl, public := q.terms(answer.Result())
+	if ttl == 0 || !final(answer) {
+		return
+	}
+	q.c.hold(q.plan)
+	q.prepare()
+	k := q.private
+	if public {
+		k = q.public
+	}
+	now := time.Now()
+	e := &entry{
+		head: head{made: now, ttl: ttl, stamp: q.stamp, tags: q.tags, plan: q.plan},
+		took: now.Sub(q.sent), result: bytes.Clone(answer.Result()), // the answer may be a part of something larger
+	}
+	if !q.c.voids.stands(e.stamp, e.tags) {
+		q.land(k, e) // who waits for it has asked before the event, too
+		return
+	}
+	q.keep(k, e)
+	q.land(k, e)
+	for _, l := range q.c.outer {
+		if q.rule != nil && q.rule.WriteThrough {
+			l.put(ctx, k, e)
+		} else {
+			l.enqueue(k, e)
+		}
+	}
+}
+
+// terms are how long a result may be kept, and whether for all principals. A rule overrides the server.
+func (q *Question) terms(result []byte) (ttl time.Duration, public bool) {
+	if q.rule != nil {
+		ttl, public = time.Duration(q.rule.TTL)*time.Millisecond, q.rule.Public
+	} else if ttl = declaredTTL(result); ttl > 0 {
+		public = string(mcp.Field(result, "cacheScope")) == `"public"`
+		q.plan.public.Store(public)
+	}
+	return ttl, public && !record.KeepsApart(q.plan.mode)
+}
+
+func (q *Question) keep(k key, e *entry) {
+	q.c.memory.put(k, e)
+	if q.rule != nil && q.rule.room != nil {
+		q.rule.room.Set(k, struct{}{})
+	}
+}
+
+// land lets those go who wait for this call. Only the first time counts.
+func (q *Question) land(under key, e *entry) {
+	if q.flight != nil {
+		q.c.flights.land(q.flight, under, e)
+	}
+}

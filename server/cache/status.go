@@ -1,0 +1,80 @@
+package cache
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// counts are those of one upstream in one level, since this process began.
+type counts struct {
+	hits, misses, served, voided, dropped atomic.Uint64
+	saved                                 atomic.Int64 // ns
+	entries, bytes                        atomic.Int64 // at the newest sweep
+}
+
+func (n *counts) hit(e *entry) {
+	n.hits.Add(1)
+	n.served.Add(uint64(len(e.result)))
+	n.saved.Add(int64(e.took))
+}
+
+// Status is how the cache of a node is.
+func (c *Cache) Status(ctx context.Context, node string) (adminapi.NodeCache, error) {
+	if node == c.c.Self || c.c.Peers == nil {
+		return c.status(), nil
+	}
+	told, err := peer.Ask[adminapi.NodeCache](ctx, c.c.Peers.Call, node, opStatus, struct{}{})
+	if fault.Of(err) == fault.Unsupported {
+		err = fault.New(fault.Unsupported, "%s is of a release that has no cache", node)
+	}
+	return told, err
+}
+
+func (c *Cache) status() adminapi.NodeCache {
+	c.sweep()
+	n := adminapi.NodeCache{Node: c.c.Self, Uses: c.uses()}
+	if !c.here() {
+		n.Problem = "it gives nothing from its cache until it hears of a leader, and all nodes are upgraded"
+	}
+	if c.memory != nil {
+		n.Levels = append(n.Levels, adminapi.CacheLevel{Level: inMemory.String(), Room: c.c.Memory})
+	}
+	for _, l := range c.outer {
+		shown := adminapi.CacheLevel{Level: l.id.String(), Errors: l.errors.Load(), Damaged: l.damaged.Load(), Problem: l.problem()}
+		if l.id == onDisk {
+			shown.Room = c.c.Disk
+		}
+		n.Levels = append(n.Levels, shown)
+	}
+	return n
+}
+
+// uses are the counts of each upstream that this node keeps results of, in each of its levels.
+func (c *Cache) uses() (list []adminapi.CacheUse) {
+	for s := range c.all {
+		if s.held.Load() == 0 {
+			continue
+		}
+		for at := range levels {
+			n := &s.counts[at]
+			on := at == inMemory && c.memory != nil || slices.ContainsFunc(c.outer, func(l *level) bool { return l.id == at })
+			if !on && n.hits.Load() == 0 { // those who waited for one call count as memory
+				continue
+			}
+			list = append(list, adminapi.CacheUse{
+				Upstream: s.alias, Level: at.String(), Hits: n.hits.Load(), Misses: n.misses.Load(), Served: n.served.Load(),
+				Saved: adminapi.DurationOf(time.Duration(n.saved.Load())), Entries: n.entries.Load(), Bytes: n.bytes.Load(),
+				Voided: n.voided.Load(), Dropped: n.dropped.Load(),
+			})
+		}
+	}
+	slices.SortStableFunc(list, func(x, y adminapi.CacheUse) int { return strings.Compare(x.Upstream, y.Upstream) })
+	return list
+}
