@@ -112,6 +112,10 @@ fips: softhsm2 ## the unit tests and those of e2e with GODEBUG=fips140=only
 	$(GO) test -exec 'env GODEBUG=fips140=only' $(UNIT)
 	$(GO) test -exec 'env GODEBUG=fips140=only' -count=1 -timeout 20m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser' ./test/e2e
 
+.PHONY: backends
+backends: ## 256 official clients of each session backend while every node in turn is killed and started again
+	BACKEND_CLIENTS=256 $(GO) test -v -count=1 -timeout 15m -run BackendsKeepTheirPromises ./test/e2e
+
 .PHONY: observe
 observe: prometheus ## the dashboard and the alerts: a real Prometheus reads three nodes, one of which is killed
 	promtool test rules docs/samples/alerts_test.yaml docs/samples/alerts_days_test.yaml

@@ -20,6 +20,9 @@ const ConnectionsSince = 2
 // CacheSince is the cluster version from which results are cached: every node tells the others what has changed.
 const CacheSince = 2
 
+// BackendsSince is the cluster version from which a session may be kept by one node alone.
+const BackendsSince = 2
+
 // Newers are the newer parts of commands that are older themselves; a new command has its
 // version in kinds. Nothing changes them but a test that plays a newer release.
 var Newers = []Newer{
@@ -27,6 +30,14 @@ var Newers = []Newer{
 	{2, "an API token with roles", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutToken)
 		return ok && len(c.Token.Roles) > 0
+	}},
+	{BackendsSince, "an API token with a session backend", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutToken)
+		return ok && c.Token.Sessions != 0
+	}},
+	{BackendsSince, "a session backend other than replicated", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutSessionSettings)
+		return ok && c.Settings.Backend != 0
 	}},
 	{2, "an upstream whose definitions are pinned", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)

@@ -26,6 +26,7 @@ const (
 	AlarmFormer   = "former"     // this node holds nothing, and there are backups of its cluster
 	AlarmAudit    = "audit"      // rows of the audit log cannot be written
 	AlarmFirewall = "firewall"   // this node does not enforce all rules of the firewall
+	AlarmSessions = "sessions"   // the folder of this node's own sessions was damaged, or does not open
 	AlarmGap      = "gap"        // entries were lost before they were archived, and no backup has closed the gap yet
 	AlarmSink     = "audit_sink" // a sink of the audit log takes no rows
 	AlarmRootKey  = "root_key"   // a root key does not answer, or cannot be put to use

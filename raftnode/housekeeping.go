@@ -109,13 +109,17 @@ func (n *Node) sweepOnce(ctx context.Context, term Term) error {
 	return nil
 }
 
-// expired finds at most one command's worth of each thing whose time has passed.
 func (n *Node) expired(now record.LogTime) ([]fsm.Command, error) {
 	view, err := n.fsm.View()
 	if err != nil {
 		return nil, err
 	}
 	defer view.Close()
+	return Expired(view, now)
+}
+
+// Expired finds at most one command's worth of each thing whose time has passed, but for sessions.
+func Expired(view *fsm.View, now record.LogTime) ([]fsm.Command, error) {
 	producers, err := collect(view.Producers(), maxClosed, func(p record.Producer) (record.ID, bool) {
 		return p.ID, fsm.Closable(&p, now)
 	})

@@ -424,6 +424,9 @@ func (n *Node) Call(ctx context.Context, node string, op uint16, body []byte) ([
 	return n.port.Call(ctx, node, op, body)
 }
 
+// Vacant reports whether no process of a node runs; see peer.Port.Vacant.
+func (n *Node) Vacant(ctx context.Context, node string) bool { return n.port.Vacant(ctx, node) }
+
 // Close stops the node: it gives leadership away, within three seconds, lets the
 // calls of other nodes end, and closes what is on the disk. It may be called
 // again and returns the same.

@@ -77,11 +77,19 @@ func (n *Node) admit(ctx context.Context, p *fsm.Proposal) error {
 	if err := n.allSupport(ctx, p); err != nil {
 		return err
 	}
-	if n.disk.level() != diskOK && fsm.Grows(p.Command) {
-		return fault.New(fault.Overloaded, "the disk of node %s is almost full: only deletes and administration are taken", n.cfg.Node).
-			WithHint("make room there").After(10 * time.Second)
+	if err := n.Room(); err != nil && fsm.Grows(p.Command) {
+		return err
 	}
 	return behind(n.committed(n.raft()), n.fsm.Meta().Index, n.stalled.Load())
+}
+
+// Room reports why nothing may be added to what this node has on its disk; nil if there is room.
+func (n *Node) Room() error {
+	if n.disk.level() == diskOK {
+		return nil
+	}
+	return fault.New(fault.Overloaded, "the disk of node %s is almost full: only deletes and administration are taken", n.cfg.Node).
+		WithHint("make room there").After(10 * time.Second)
 }
 
 // maxApplyLag is how many committed entries may wait for the state machine. Raft

@@ -165,6 +165,9 @@ func (n *Node) copyLog(to, from string) (err error) {
 // DataKeys seal what this node writes; nil if its directory was plain at the start and stays so.
 func (n *Node) DataKeys() *atrest.Store { return n.keys }
 
+// Files is the file system for what lies in the data directory and is to be sealed with it; see Reseal.
+func (n *Node) Files() vfs.FS { return dataFS(n.cfg.FS, n.keys) }
+
 // Reseal brings state, log and the other parts of the data directory to the mode and the current data key,
 // at the pace of a scrub. When all is plain it removes the keys. It returns at once if nothing is to be
 // done. One goroutine calls it, and not after Close.

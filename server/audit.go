@@ -1,9 +1,6 @@
 package server
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/audit"
@@ -46,6 +43,5 @@ func sessionHash(id string) string {
 	if own, ok := session.RecordID(id); ok {
 		id = own
 	}
-	sum := sha256.Sum256([]byte(id))
-	return hex.EncodeToString(sum[:16])
+	return session.Hash(id)
 }

@@ -16,6 +16,7 @@ func (s *Server) buildCustody() {
 		Ring:     s.auth.Keys(),
 		Rotation: s.auth.Rotation(),
 		Audit:    atrest.Part{Bytes: s.audit.Bytes, Reseal: s.audit.Reseal},
+		Sessions: s.sealedSessions(),
 		Logger:   s.log,
 	}
 	if s.c.Backup.Store != nil {

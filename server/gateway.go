@@ -78,6 +78,9 @@ func (s *Server) buildGateway(self record.Principal) error {
 			s.router.Release(r.ID)
 		},
 		Activity: s.activity,
+		Dir:      s.sessionsDir(),
+		Store:    fsm.Options{FS: s.node.Files(), Fatal: s.fatal, Notice: func(text string) { s.log.Warn(text, "of", "sessions") }},
+		LetGo:    s.letGo,
 		Metrics:  s.sessionMetrics,
 		Logger:   s.log,
 	})
@@ -177,7 +180,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 }
 
 // letGo ends what a session that has ended held at upstreams; the leader does that
-// for all nodes.
+// for all nodes, and each for the sessions that it alone has.
 func (s *Server) letGo(ctx context.Context, l *session.Live) {
 	if err := s.router.LetGo(ctx, l); err != nil {
 		s.log.Warn("what an ended session held at upstreams is not known, and is left to them", "err", err)

@@ -70,6 +70,7 @@ func (s *Server) app() pulse.App {
 		a.Sessions, _ = view.SessionCount(0) // 0 where it cannot be read: the node is about to stop
 		view.Close()
 	}
+	a.OwnSessions = s.sessions.Own()
 	return a
 }
 

@@ -27,6 +27,7 @@ func (s *Server) Status() adminapi.Status {
 		Process:     node.Process.String(),
 		Alarms:      alarmTexts(node.Alarms),
 		Protection:  s.custody.Protection(),
+		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),
 	}
 	if !node.ClusterID.IsZero() {

@@ -212,6 +212,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Numbers:       newNumbers(s.node, s.pulse),
 		Cache:         s.cache,
 		Nodes:         nodes{s.node},
+		Sessions:      s.sessions,
 		Streams:       s.sessions.Streams,
 		Log:           s.c.Log,
 		Settings:      s.c.Settings,
@@ -325,7 +326,7 @@ func (s *Server) fatalError() error {
 // left behind then: the process ends.
 func (s *Server) closeNode() error {
 	closed := make(chan error, 1)
-	go func() { closed <- s.node.Close() }()
+	go func() { closed <- errors.Join(s.sessions.Close(), s.node.Close()) }()
 	if s.fatalError() == nil {
 		return <-closed
 	}

@@ -43,7 +43,8 @@ func newSessionsListCommand(a *app) *cobra.Command {
 		Use:   "ls",
 		Short: "List live sessions",
 		Long: `List sessions, the live ones unless --all or --state asks for others: what has ended
-is kept for a while, so that it can be told why.`,
+is kept for a while, so that it can be told why. Sessions of the backends memory and node
+are asked of the nodes that have them; those that do not answer are named.`,
 		Example: `  mcpraft sessions ls
   mcpraft sessions ls --all
   mcpraft sessions ls --user https://idp.example#alice --state active -o json`,
@@ -62,12 +63,15 @@ is kept for a while, so that it can be told why.`,
 				if err != nil {
 					return err
 				}
+				if len(list.Silent) > 0 {
+					a.note("no answer from %s: sessions of the backends memory and node that are there are missing", strings.Join(list.Silent, ", "))
+				}
 				return a.showPage(list.Next, list, func(p *page) {
 					var rows [][]string
 					for _, s := range list.Items {
-						rows = append(rows, []string{shownID(s), s.State, s.User.String(), sessionClient(s), s.Endpoint, s.Protocol, ago(s.LastActive), ago(s.Created), first(s.Transport, "-")})
+						rows = append(rows, []string{shownID(s), s.State, s.User.String(), sessionClient(s), s.Endpoint, s.Protocol, ago(s.LastActive), ago(s.Created), first(s.Transport, "-"), sessionBackend(s)})
 					}
-					p.table([]string{"ID", "STATE", "USER", "CLIENT", "UPSTREAM", "PROTOCOL", "ACTIVE", "AGE", "TRANSPORT"}, rows)
+					p.table([]string{"ID", "STATE", "USER", "CLIENT", "UPSTREAM", "PROTOCOL", "ACTIVE", "AGE", "TRANSPORT", "BACKEND"}, rows)
 				})
 			})
 		},
@@ -91,7 +95,7 @@ is kept for a while, so that it can be told why.`,
 
 // listSessions is a page of sessions, of the live ones unless all are wanted: then
 // of as many as were asked for, over the dead ones between them.
-func listSessions(ctx context.Context, c *adminapi.Client, r adminapi.SessionsRequest, all bool) (adminapi.Page[adminapi.Session], error) {
+func listSessions(ctx context.Context, c *adminapi.Client, r adminapi.SessionsRequest, all bool) (adminapi.SessionPage, error) {
 	if all {
 		page, _, err := c.Sessions(ctx, &r)
 		return page, err
@@ -100,7 +104,7 @@ func listSessions(ctx context.Context, c *adminapi.Client, r adminapi.SessionsRe
 	if want == 0 {
 		want = adminapi.DefaultListLimit
 	}
-	live := adminapi.Page[adminapi.Session]{Items: []adminapi.Session{}}
+	live := adminapi.SessionPage{Page: adminapi.Page[adminapi.Session]{Items: []adminapi.Session{}}}
 	for {
 		r.Limit = uint64(want - len(live.Items))
 		page, _, err := c.Sessions(ctx, &r)
@@ -113,11 +117,23 @@ func listSessions(ctx context.Context, c *adminapi.Client, r adminapi.SessionsRe
 			}
 		}
 		live.Next, r.After = page.Next, page.Next
+		live.Silent = slices.Compact(slices.Sorted(slices.Values(append(live.Silent, page.Silent...))))
 		if page.Next == "" || len(live.Items) >= want {
 			return live, nil
 		}
 	}
 }
+
+// sessionBackend is the backend of a session, with the node if one alone has it. Older releases know only one.
+func sessionBackend(s adminapi.Session) string {
+	if replicated := record.BackendReplicated.String(); s.Backend == "" || s.Backend == replicated {
+		return replicated
+	}
+	return s.Backend + "@" + s.OwnerNode
+}
+
+// completeBackends offers the names of the backends to the shell.
+var completeBackends = cobra.FixedCompletions(each(record.Backends(), record.Backend.String), cobra.ShellCompDirectiveNoFileComp)
 
 // shownID is as much of the id of a session as lists show.
 func shownID(s adminapi.Session) string { return s.ID[:min(8, len(s.ID))] }
@@ -188,6 +204,7 @@ func sessionFields(s adminapi.Session) [][2]string {
 		{"client", first(sessionClient(s), "-")},
 		{"upstream", first(s.Endpoint, "-")},
 		{"node", first(s.OwnerNode, "-")},
+		{"backend", sessionBackend(s)},
 		{"protocol", first(s.Protocol, "-")},
 		{"transport", first(s.Transport, "-")},
 		{"authenticated by", first(s.AuthMethod, "-")},
@@ -298,6 +315,10 @@ func newSessionChangeCommand(a *app, what sessionChange) *cobra.Command {
 				for _, s := range list {
 					if dryRun {
 						p.line("would %s session %s  revision %d", what.verb, s.ID, s.Revision)
+						continue
+					}
+					if s.Index == 0 { // one node alone has the session, in no log
+						p.line("%s session %s", what.done, s.ID)
 						continue
 					}
 					p.line("%s session %s  index %d", what.done, s.ID, s.Index)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -56,6 +57,7 @@ func settingFields(s adminapi.SessionSettings) [][2]string {
 		{"max per principal", strconv.FormatUint(s.MaxPerPrincipal, 10)},
 		{"cleanup interval", s.CleanupInterval.String()},
 		{"tombstone ttl", s.TombstoneTTL.String()},
+		{"backend", first(s.Backend, record.BackendReplicated.String())},
 	}
 }
 
@@ -66,14 +68,24 @@ func newSessionSettingsSetCommand(a *app) *cobra.Command {
 		Use:   "set",
 		Short: "Change some of the rules, on all nodes at once",
 		Long: `Change the rules that are named; the others stay as they are. Sessions that exist
-keep the time to live that they began with.`,
+keep the time to live and the backend that they began with.
+
+The backend is where a session is kept. Every node serves every session, whichever it is:
+  replicated  on the disks of a majority: it goes on when nodes are lost (like Erlang's mnesia)
+  node        on the disk of the node that opened it: it waits while that node is away (dets)
+  memory      in that node's process: it ends with it, and the client opens a new one (ets)
+The limits count the replicated sessions, and those of memory and of node on each node, separately.`,
 		Example: `  mcpraft sessions settings set --ttl 2h
-  mcpraft sessions settings set --max-total 200000 --max-per-principal 50`,
+  mcpraft sessions settings set --max-total 200000 --max-per-principal 50
+  mcpraft sessions settings set --backend memory`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			given.TTL, given.CleanupInterval, given.TombstoneTTL = adminapi.DurationOf(ttl), adminapi.DurationOf(cleanup), adminapi.DurationOf(tombstone)
 			changed := cmd.Flags().Changed
-			if !changed("ttl") && !changed("max-total") && !changed("max-per-principal") && !changed("cleanup-interval") && !changed("tombstone-ttl") {
+			if !changed("ttl") && !changed("max-total") && !changed("max-per-principal") && !changed("cleanup-interval") && !changed("tombstone-ttl") && given.Backend == "" {
 				return usageError(cmd, errors.New("nothing to change"))
+			}
+			if _, err := record.ParseBackend(given.Backend); err != nil {
+				return err
 			}
 			return a.ask(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				now, _, err := c.SessionSettings(ctx, &adminapi.SessionSettingsRequest{})
@@ -85,9 +97,12 @@ keep the time to live that they began with.`,
 				setIf(&now.MaxPerPrincipal, given.MaxPerPrincipal, changed("max-per-principal"))
 				setIf(&now.CleanupInterval, given.CleanupInterval, changed("cleanup-interval"))
 				setIf(&now.TombstoneTTL, given.TombstoneTTL, changed("tombstone-ttl"))
-				if _, _, err := c.PutSessionSettings(ctx, &adminapi.PutSessionSettingsRequest{WriteOptions: onceKey(), SessionSettings: now}); err != nil {
+				r := &adminapi.PutSessionSettingsRequest{WriteOptions: onceKey(), SessionSettings: now}
+				r.Backend = given.Backend // nodes of older releases know no such field
+				if _, _, err := c.PutSessionSettings(ctx, r); err != nil {
 					return err
 				}
+				now.Backend = first(given.Backend, now.Backend)
 				return a.show(now, func(p *page) { p.fields(settingFields(now)...) })
 			})
 		},
@@ -98,6 +113,8 @@ keep the time to live that they began with.`,
 	f.Uint64Var(&given.MaxPerPrincipal, "max-per-principal", 0, "live sessions of one caller; at the limit the longest idle one is ended")
 	durationVar(f, &cleanup, "cleanup-interval", 0, "time between two rounds of expiry, 100ms to 1h")
 	durationVar(f, &tombstone, "tombstone-ttl", 0, "how long it is remembered why a session ended, 1s to 24h")
+	f.StringVar(&given.Backend, "backend", "", "`BACKEND` of new sessions: memory, node or replicated")
+	_ = cmd.RegisterFlagCompletionFunc("backend", completeBackends)
 	return cmd
 }
 

@@ -36,6 +36,7 @@ then the token gets a new secret and the old one stops working.`,
   mcpraft token create alice-laptop --for alice --expires 30d
   mcpraft token create prometheus --role metrics --expires 366d
   mcpraft token create agent --role user@server/crm
+  mcpraft token create batch --sessions memory
   mcpraft token create deploy --admin -o json`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,6 +69,8 @@ then the token gets a new secret and the old one stops working.`,
 	f.TextVar(&expires, "expires", expires, "how long it is valid, 1s to 366d")
 	f.StringVar(&spec.ClientID, "client", "", "`ID` of the client that uses it")
 	f.StringArrayVar(&spec.Scopes, "scope", nil, "`SCOPE` that it has; may be given again")
+	f.StringVar(&spec.Sessions, "sessions", "", "`BACKEND` of the sessions that it opens: memory, node or replicated (default: that of mcpraft sessions settings)")
+	_ = cmd.RegisterFlagCompletionFunc("sessions", completeBackends)
 	f.Uint64Var(&ifRevision, "if-revision", 0, "give the token of that name a new secret, if it has this `REVISION`")
 	return cmd
 }
@@ -108,10 +111,10 @@ func newTokenListCommand(a *app) *cobra.Command {
 					for _, t := range list.Items {
 						rows = append(rows, []string{
 							t.Name, t.User.String(), tokenMay(t), strings.Join(t.Scopes, " "), t.ClientID,
-							ago(t.Created), expiry(t.Expires), strconv.FormatUint(t.Revision, 10),
+							ago(t.Created), expiry(t.Expires), strconv.FormatUint(t.Revision, 10), t.Sessions,
 						})
 					}
-					p.table([]string{"NAME", "FOR", "MAY", "SCOPES", "CLIENT", "AGE", "EXPIRES", "REVISION"}, rows)
+					p.table([]string{"NAME", "FOR", "MAY", "SCOPES", "CLIENT", "AGE", "EXPIRES", "REVISION", "SESSIONS"}, rows)
 				})
 			})
 		},

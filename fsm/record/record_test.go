@@ -49,6 +49,7 @@ func samples() map[string]any {
 			Name: "ci", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), KeyID: 3, Principal: alice, Created: 1 << 40, Revision: 5,
 			Roles: []HeldRole{{Role: "viewer"}, {Role: "user", On: []string{"server/crm"}}},
 		},
+		"token-sessions": &Token{Name: "ci", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), Principal: alice, Sessions: BackendNode},
 		"role": &Role{
 			Name: "crm-user", Permissions: []string{MayCallTools}, Resources: []string{"tool/crm/*", "!tool/crm/delete_*"},
 			When: "args.amount <= 500", Description: "Works with customers", Created: 1 << 40, Updated: 2 << 40, Revision: 5,
@@ -57,10 +58,11 @@ func samples() map[string]any {
 			Subject: "group:https://id.example#sales", Role: "crm-user", On: []string{"server/crm"}, Scopes: []string{"crm"},
 			Expires: 3 << 40, By: alice, At: 1 << 40, Revision: 5,
 		},
-		"block":    &Block{Subject: "user:https://id.example#bob", Reason: "lost laptop", Until: 3 << 40, By: alice, At: 1 << 40, Revision: 5},
-		"access":   &Access{Settings: AccessSettings{Mode: AccessEnforce, Disclose: true, MaxStaleness: 30_000}, Roles: 1, Grants: 2, Blocks: 3, Revision: 5},
-		"keyring":  &KeyRing{Sealed: []byte("sealed keys"), Updated: 2 << 40, Revision: 5},
-		"settings": new(DefaultSessionSettings()),
+		"block":            &Block{Subject: "user:https://id.example#bob", Reason: "lost laptop", Until: 3 << 40, By: alice, At: 1 << 40, Revision: 5},
+		"access":           &Access{Settings: AccessSettings{Mode: AccessEnforce, Disclose: true, MaxStaleness: 30_000}, Roles: 1, Grants: 2, Blocks: 3, Revision: 5},
+		"keyring":          &KeyRing{Sealed: []byte("sealed keys"), Updated: 2 << 40, Revision: 5},
+		"settings":         new(DefaultSessionSettings()),
+		"settings-backend": &SessionSettings{TTL: 60_000, MaxTotal: 100, MaxPerPrincipal: 10, CleanupInterval: 1000, TombstoneTTL: 1000, Backend: BackendMemory},
 		"upstream": &Upstream{
 			Alias: "github", Transport: TransportHTTP, URL: "https://mcp.example/github", SessionMode: "shared",
 			RequestTimeout: 30_000, SecretRef: "github", Pool: Pool{Size: 4, MaxOverflow: 2, KeepAlive: 60_000, Timeout: 1000},
@@ -202,6 +204,10 @@ func TestSamplesSetEveryField(t *testing.T) {
 			if name == "token" || name == "token-roles" { // as it was released, and with what it has got since
 				skip = (name == "token") == (field.Name == "Roles")
 			}
+			if strings.HasPrefix(name, "token") && (name == "token-sessions" || field.Name == "Sessions") {
+				skip = (name == "token-sessions") != (field.Name == "Sessions")
+			}
+			skip = skip || name == "settings" && field.Name == "Backend"
 			if value.Field(i).IsZero() && !skip {
 				t.Errorf("golden %s has no %s", name, field.Name)
 			}

@@ -165,6 +165,8 @@ type SessionSettings struct {
 	MaxPerPrincipal uint64 `cbor:"3,keyasint"` // live sessions of one principal
 	CleanupInterval uint64 `cbor:"4,keyasint"` // ms between expiry rounds of the leader
 	TombstoneTTL    uint64 `cbor:"5,keyasint"` // ms that a dead session is remembered
+
+	Backend Backend `cbor:"6,keyasint,omitempty"` // of new sessions; zero: replicated
 }
 
 // DefaultSessionSettings hold until a command changes them.
@@ -189,6 +191,7 @@ func (s *SessionSettings) Validate() error {
 	ms("ttl", s.TTL, MinSessionTTL, MaxSessionTTL)
 	ms("cleanup_interval", s.CleanupInterval, 100*time.Millisecond, time.Hour)
 	ms("tombstone_ttl", s.TombstoneTTL, time.Second, 24*time.Hour)
+	p.backend("backend", s.Backend)
 	if s.MaxTotal == 0 || s.MaxTotal > 100_000_000 {
 		p.add("max_total", "%d is outside 1 to 100000000", s.MaxTotal)
 	}

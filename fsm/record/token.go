@@ -25,6 +25,8 @@ type Token struct {
 
 	// Roles are all that its holder may do. Without any it is admin with Admin, else user.
 	Roles []HeldRole `cbor:"11,keyasint,omitempty"`
+
+	Sessions Backend `cbor:"12,keyasint,omitempty"` // of the sessions that it opens; zero: that of the settings
 }
 
 // Validate reports every mistake of t.
@@ -42,6 +44,7 @@ func (t *Token) Validate() error {
 	for _, scope := range t.Scopes {
 		p.text("scopes", scope, MaxName, true)
 	}
+	p.backend("sessions", t.Sessions)
 	if len(t.Roles) > MaxTokenRoles {
 		p.add("roles", "has %d, the limit is %d", len(t.Roles), MaxTokenRoles)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -98,6 +99,20 @@ func (p *Port) CallAddr(ctx context.Context, addr string, op uint16, body []byte
 	wg.Go(func() { _ = c.frames.Run(c.ctx) }) // its error is that of the call
 	answer, err := c.call(ctx, op, body)
 	return answer, p.called(err)
+}
+
+// Vacant reports whether the machine of a node says, now, that nobody listens at its address: then the process that
+// was there has ended. It dials afresh, for what a link knows may be older than the next process.
+func (p *Port) Vacant(ctx context.Context, node string) bool {
+	g, err := p.resolve(node)
+	if err != nil {
+		return false
+	}
+	s, err := p.dial(ctx, g)
+	if err == nil {
+		_ = s.Close() // nothing was said on it
+	}
+	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
 // bind is ctx that also ends when the Port does.

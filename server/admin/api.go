@@ -114,6 +114,7 @@ type Config struct {
 	Numbers       Numbers
 	Cache         Cache
 	Nodes         Nodes
+	Sessions      Sessions
 	Streams       func(ctx context.Context, sessions []string) map[string]uint64 // how many GET streams sessions have open on all nodes; nil: they are not counted
 	Settings      string                                                         // the configuration of this node with its origins, without secrets
 	Log           *recent.Lines                                                  // of this node; nil: it keeps none
@@ -157,7 +158,7 @@ type API struct {
 
 // New makes an API. Close ends its streams.
 func New(c Config) (*API, error) {
-	if c.Node == "" || c.Replica == nil || c.Membership == nil || c.Observer == nil || c.Workers == nil || c.Authenticator == nil || c.Credentials == nil || c.Sealer == nil || c.Backups == nil || c.Archive == nil || c.Upstreams == nil || c.Catalogue == nil || c.Access == nil || c.Firewall == nil || c.Refusals == nil || c.Numbers == nil || c.Cache == nil || c.Nodes == nil || c.Console == nil || c.Logins == nil || c.MCP == nil || c.Limits == nil || c.Audit == nil || c.Registerer == nil || c.Gatherer == nil {
+	if c.Node == "" || c.Replica == nil || c.Membership == nil || c.Observer == nil || c.Workers == nil || c.Authenticator == nil || c.Credentials == nil || c.Sealer == nil || c.Backups == nil || c.Archive == nil || c.Upstreams == nil || c.Catalogue == nil || c.Access == nil || c.Firewall == nil || c.Refusals == nil || c.Numbers == nil || c.Cache == nil || c.Nodes == nil || c.Sessions == nil || c.Console == nil || c.Logins == nil || c.MCP == nil || c.Limits == nil || c.Audit == nil || c.Registerer == nil || c.Gatherer == nil {
 		return nil, errors.New("admin: a part of Config is missing")
 	}
 	if c.Ended == nil {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -34,6 +35,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/firewall"
+	"github.com/mcpraft/mcpraft/server/session"
 	"github.com/mcpraft/mcpraft/server/upstream"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
@@ -231,13 +233,28 @@ func newFixture(t testing.TB, replica raftnode.Replica) *fixture {
 	var err error
 	f.api, err = New(Config{
 		Node: solo.Node, Replica: replica, Membership: f.membership, Observer: f.observer, Workers: workers,
-		Authenticator: f.tokens, Credentials: credentials{}, Sealer: credentials{}, Backups: archiver.Backups, Archive: archiver, Upstreams: upstreams{}, Catalogue: lists, Access: rules, Firewall: firewall.New(firewall.Config{Node: solo.Node, Replica: replica, Ports: firewall.Ports{MCP: 7440, Admin: 7441, Peer: 7442}}), Refusals: f, Numbers: f, Cache: caches{}, Nodes: f, Log: keptLog(), Settings: "log.level  info", Console: console.New(f, func(*http.Request) bool { return false }), Logins: new(auth.Auth), MCP: http.NotFoundHandler(), Limits: f, Audit: f.audit, Standing: []record.Principal{{Issuer: auth.TokenIssuer, Subject: "test"}}, Issuers: map[string]string{"corp": "https://id.example.com"}, Registerer: registry, Gatherer: registry,
+		Authenticator: f.tokens, Credentials: credentials{}, Sealer: credentials{}, Backups: archiver.Backups, Archive: archiver, Upstreams: upstreams{}, Catalogue: lists, Access: rules, Firewall: firewall.New(firewall.Config{Node: solo.Node, Replica: replica, Ports: firewall.Ports{MCP: 7440, Admin: 7441, Peer: 7442}}), Refusals: f, Numbers: f, Cache: caches{}, Nodes: f, Sessions: replicatedSessions{replica}, Log: keptLog(), Settings: "log.level  info", Console: console.New(f, func(*http.Request) bool { return false }), Logins: new(auth.Auth), MCP: http.NotFoundHandler(), Limits: f, Audit: f.audit, Standing: []record.Principal{{Issuer: auth.TokenIssuer, Subject: "test"}}, Issuers: map[string]string{"corp": "https://id.example.com"}, Registerer: registry, Gatherer: registry,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { f.api.Shutdown(context.Background()) })
 	return f
+}
+
+// replicatedSessions are those of a cluster whose nodes have none of their own.
+type replicatedSessions struct{ raftnode.Replica }
+
+func (replicatedSessions) List(_ context.Context, view *fsm.View, q session.Query) (iter.Seq2[record.Session, error], func() []string) {
+	return q.In(view), func() []string { return nil }
+}
+
+func (replicatedSessions) Record(context.Context, string) (record.Session, error) {
+	return record.Session{}, fault.New(fault.NotFound, "no node has that session")
+}
+
+func (s replicatedSessions) Change(ctx context.Context, _ string, r raftnode.Request) (raftnode.Receipt, error) {
+	return s.Propose(ctx, r)
 }
 
 // Seal and Open protect nothing: what the console makes of them has tests of its own.

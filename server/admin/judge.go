@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/session"
 )
 
 var whoAmI, _ = adminapi.OpWhoAmI.Operation()
@@ -39,7 +40,7 @@ func (a *API) judge(c *call, about adminapi.Resource) error {
 	}
 	act := c.act(c.route.op.Name, about.Pattern())
 	if act.On.What == record.PatternSession && !about.Some && !isHash(act.On.Name) {
-		act.On.Name = hashOf(ownID(act.On.Name)) // as lists show it
+		act.On.Name = session.Hash(ownID(act.On.Name)) // as lists show it
 	}
 	if about.Some {
 		c.role = c.rights.MaySome(act)

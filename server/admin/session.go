@@ -3,8 +3,6 @@ package admin
 import (
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"iter"
 	"strings"
@@ -15,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/session"
 )
@@ -25,6 +24,15 @@ const (
 	maxCursors    = 4096 // ids of sessions shown of late that a node remembers
 	scanStep      = 1024 // records between two looks at the context
 )
+
+// Sessions are those of all backends, wherever their records are; *session.Sessions is one.
+type Sessions interface {
+	List(ctx context.Context, view *fsm.View, q session.Query) (all iter.Seq2[record.Session, error], silent func() []string)
+	Record(ctx context.Context, recordID string) (record.Session, error)
+	Change(ctx context.Context, recordID string, r raftnode.Request) (raftnode.Receipt, error)
+}
+
+func replicated(recordID string) bool { return session.BackendOf(recordID) == record.BackendReplicated }
 
 func (a *API) createSession(ctx context.Context, c *call, r *adminapi.CreateSessionRequest) (adminapi.CreatedSession, adminapi.Info, error) {
 	var none adminapi.CreatedSession
@@ -50,6 +58,10 @@ func (a *API) createSession(ctx context.Context, c *call, r *adminapi.CreateSess
 	}
 	if r.TTL < 0 {
 		return none, adminapi.Info{}, fault.New(fault.Invalid, "ttl %v is negative", r.TTL)
+	}
+	if !replicated(r.ID) {
+		return none, adminapi.Info{}, fault.New(fault.Invalid, "the id has the form of those that nodes make for sessions of their own").
+			WithHint("choose one of another length than %d characters", len(r.ID))
 	}
 	if session.ID == "" {
 		if r.IdempotencyKey != "" {
@@ -88,18 +100,23 @@ func (a *API) session(ctx context.Context, _ *call, r *adminapi.SessionRequest) 
 	if err != nil {
 		return adminapi.Session{}, info, err
 	}
-	session, err := view.Session(0, id)
+	var found record.Session
+	if replicated(id) {
+		found, err = view.Session(0, id)
+	} else {
+		found, err = a.c.Sessions.Record(ctx, id)
+	}
 	if err != nil {
 		return adminapi.Session{}, info, hideID(err, id)
 	}
-	info.Revision = session.Revision
-	shown := []adminapi.Session{a.sessionOf(&session)}
+	info.Revision = found.Revision
+	shown := []adminapi.Session{a.sessionOf(&found)}
 	a.countStreams(ctx, shown, []string{id})
 	return shown[0], info, nil
 }
 
-func (a *API) sessions(ctx context.Context, c *call, r *adminapi.SessionsRequest) (adminapi.Page[adminapi.Session], adminapi.Info, error) {
-	var none adminapi.Page[adminapi.Session]
+func (a *API) sessions(ctx context.Context, c *call, r *adminapi.SessionsRequest) (adminapi.SessionPage, adminapi.Info, error) {
+	var none adminapi.SessionPage
 	filter, limit, err := parseFilter(r)
 	if err != nil {
 		return none, adminapi.Info{}, err
@@ -117,7 +134,10 @@ func (a *API) sessions(ctx context.Context, c *call, r *adminapi.SessionsRequest
 		return none, info, fault.New(fault.NotFound, "after %q no longer names a session", r.After).
 			WithHint("list again from the start")
 	}
-	page, ids, err := a.sessionPage(ctx, c, filter.choose(view, after), filter, limit)
+	filter.After = after
+	all, silent := a.c.Sessions.List(ctx, view, filter)
+	page, ids, err := a.sessionPage(ctx, c, all, filter, limit)
+	page.Silent = silent()
 	if r.Streams {
 		a.countStreams(ctx, page.Items, ids)
 	}
@@ -135,14 +155,7 @@ func (a *API) countStreams(ctx context.Context, sessions []adminapi.Session, ids
 	}
 }
 
-// A sessionFilter keeps the sessions that a list asks for.
-type sessionFilter struct {
-	user   *record.Principal
-	client string
-	state  record.SessionState // 0: any
-}
-
-func parseFilter(r *adminapi.SessionsRequest) (f sessionFilter, limit int, err error) {
+func parseFilter(r *adminapi.SessionsRequest) (f session.Query, limit int, err error) {
 	if limit, err = pageLimit(r.Limit); err != nil {
 		return f, 0, err
 	}
@@ -152,48 +165,30 @@ func parseFilter(r *adminapi.SessionsRequest) (f sessionFilter, limit int, err e
 			return f, 0, fault.New(fault.Invalid, "user %q is not of the form issuer#subject", r.User).
 				WithHint("the user of the API token ci is mcpraft#ci; a list without this filter shows those of others")
 		}
-		f.user = &record.Principal{Issuer: issuer, Subject: subject}
+		f.User = &record.Principal{Issuer: issuer, Subject: subject}
 	}
 	if r.State != "" {
-		if f.state, err = record.ParseSessionState(r.State); err != nil {
+		if f.State, err = record.ParseSessionState(r.State); err != nil {
 			return f, 0, err
 		}
 	}
-	f.client = r.Client
+	f.Client = r.Client
 	return f, limit, nil
-}
-
-// choose reads by the index that promises the fewest records.
-func (f *sessionFilter) choose(view *fsm.View, after string) iter.Seq2[record.Session, error] {
-	switch {
-	case f.user != nil:
-		return view.SessionsByUser(0, *f.user, after)
-	case f.client != "":
-		return view.SessionsByClient(0, f.client, after)
-	case f.state != 0:
-		return view.SessionsByState(0, f.state, after)
-	default:
-		return view.Sessions(0, after)
-	}
-}
-
-func (f *sessionFilter) keeps(s *record.Session) bool {
-	return (f.client == "" || s.ClientID == f.client) && (f.state == 0 || s.State == f.state)
 }
 
 // sessionPage looks at no more than maxPageScan records; what it finds less than
 // asked for is on the next page. ids are the sessions' own.
-func (a *API) sessionPage(ctx context.Context, c *call, sessions iter.Seq2[record.Session, error], f sessionFilter, limit int) (page adminapi.Page[adminapi.Session], ids []string, err error) {
-	page = adminapi.Page[adminapi.Session]{Items: []adminapi.Session{}}
+func (a *API) sessionPage(ctx context.Context, c *call, sessions iter.Seq2[record.Session, error], f session.Query, limit int) (page adminapi.SessionPage, ids []string, err error) {
+	page = adminapi.SessionPage{Page: adminapi.Page[adminapi.Session]{Items: []adminapi.Session{}}}
 	bytes, seen, last := 0, 0, ""
 	for s, err := range sessions {
 		if err == nil && seen%scanStep == 0 {
 			err = ctx.Err()
 		}
 		if err != nil {
-			return adminapi.Page[adminapi.Session]{}, nil, err
+			return adminapi.SessionPage{}, nil, err
 		}
-		keep := f.keeps(&s) && (c.all || c.sees(record.Pattern{What: record.PatternSession, Name: hashOf(s.ID)}))
+		keep := f.Keeps(&s) && (c.all || c.sees(record.Pattern{What: record.PatternSession, Name: session.Hash(s.ID)}))
 		if keep {
 			bytes += sessionSize(&s)
 		}
@@ -228,8 +223,17 @@ func (a *API) moveSession(ctx context.Context, c *call, o adminapi.WriteOptions,
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
-	receipt, info, err := a.write(ctx, c, o, r, &fsm.MoveSession{ID: id, To: to, ByAdmin: true, Reason: reason, IfRevision: o.IfMatch})
-	return receipt, info, hideID(err, id)
+	atHome := func(ctx context.Context, q raftnode.Request) (raftnode.Receipt, error) {
+		return a.c.Sessions.Change(ctx, id, q)
+	}
+	outcome, info, err := a.proposeBy(ctx, atHome, c, o, r, &fsm.MoveSession{ID: id, To: to, ByAdmin: true, Reason: reason, IfRevision: o.IfMatch})
+	if !replicated(id) {
+		info.Timeline = "" // the change is in no log
+	}
+	if err != nil {
+		return adminapi.Receipt{}, info, hideID(err, id)
+	}
+	return receiptOf(outcome), info, nil
 }
 
 // resolve is sessionID on a view of its own, opened only if ref may be a hash.
@@ -268,7 +272,7 @@ func (a *API) sessionID(ctx context.Context, view *fsm.View, ref string) (string
 	if id, ok := a.cursors.id(ref); ok {
 		return id, nil
 	}
-	found, err := findHash(ctx, view, ref)
+	found, err := a.findHash(ctx, view, ref)
 	switch {
 	case err != nil:
 		return "", err
@@ -282,11 +286,12 @@ func (a *API) sessionID(ctx context.Context, view *fsm.View, ref string) (string
 	return found[0], nil
 }
 
-// findHash walks over the sessions until two are found.
-func findHash(ctx context.Context, view *fsm.View, prefix string) ([]string, error) {
+// findHash walks over the sessions until two are found. That there is none is known only if all nodes have answered.
+func (a *API) findHash(ctx context.Context, view *fsm.View, prefix string) ([]string, error) {
 	var found []string
-	seen := 0
-	for s, err := range view.Sessions(0, "") {
+	seen, q := 0, session.Query{Hash: prefix}
+	all, silent := a.c.Sessions.List(ctx, view, q)
+	for s, err := range all {
 		if err == nil && seen%scanStep == 0 {
 			err = ctx.Err()
 		}
@@ -294,12 +299,16 @@ func findHash(ctx context.Context, view *fsm.View, prefix string) ([]string, err
 			return nil, err
 		}
 		seen++
-		if !strings.HasPrefix(hashOf(s.ID), prefix) {
+		if !q.Keeps(&s) {
 			continue
 		}
 		if found = append(found, s.ID); len(found) == 2 {
 			break
 		}
+	}
+	if nodes := strings.Join(silent(), ", "); len(found) == 0 && nodes != "" {
+		return nil, fault.New(fault.Unavailable, "no session that can be seen has a hash that begins with %s; it may be one that is kept only by a node that did not answer: %s", prefix, nodes).
+			WithHint("try again when that node is back; mcpraft status shows how the nodes are").After(time.Second)
 	}
 	return found, nil
 }
@@ -312,7 +321,7 @@ func (a *API) sessionAfter(ctx context.Context, view *fsm.View, cursor string) (
 	if id, ok := a.cursors.id(cursor); ok {
 		return id, true, nil
 	}
-	found, err := findHash(ctx, view, cursor)
+	found, err := a.findHash(ctx, view, cursor)
 	if err != nil || len(found) == 0 {
 		return "", false, err
 	}
@@ -331,11 +340,6 @@ func isHash(s string) bool {
 	return true
 }
 
-func hashOf(id string) string {
-	sum := sha256.Sum256([]byte(id))
-	return hex.EncodeToString(sum[:hashDigits/2])
-}
-
 // hideID keeps a session's id out of what is said of it: the state machine puts
 // the id, and nothing else, in double quotes.
 func hideID(err error, id string) error {
@@ -348,7 +352,7 @@ func hideID(err error, id string) error {
 		return err
 	}
 	hidden := *e
-	hidden.Message = e.Message[:from] + hashOf(id) + e.Message[to+1:]
+	hidden.Message = e.Message[:from] + session.Hash(id) + e.Message[to+1:]
 	return &hidden
 }
 
@@ -363,7 +367,7 @@ type cursors struct {
 
 // hash is the hash of id, remembered.
 func (c *cursors) hash(id string) string {
-	hash := hashOf(id)
+	hash := session.Hash(id)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if _, ok := c.ids[hash]; ok {
@@ -408,13 +412,37 @@ func (a *API) putSessionSettings(ctx context.Context, c *call, r *adminapi.PutSe
 	if r.TTL < 0 || r.CleanupInterval < 0 || r.TombstoneTTL < 0 {
 		return adminapi.Receipt{}, adminapi.Info{}, fault.New(fault.Invalid, "session settings are not valid: a duration is negative")
 	}
+	backend, err := a.backendOf(ctx, r.Backend)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
 	return a.writeUnversioned(ctx, c, r.WriteOptions, r, &fsm.PutSessionSettings{Settings: record.SessionSettings{
+		Backend:         backend,
 		TTL:             uint64(r.TTL),
 		MaxTotal:        r.MaxTotal,
 		MaxPerPrincipal: r.MaxPerPrincipal,
 		CleanupInterval: uint64(r.CleanupInterval),
 		TombstoneTTL:    uint64(r.TombstoneTTL),
 	}})
+}
+
+// backendOf is what settings keep for the name of a backend. Who names none, as clients of older releases do, changes
+// nothing. The default is kept as zero, which members of every release can read.
+func (a *API) backendOf(ctx context.Context, name string) (record.Backend, error) {
+	backend, err := record.ParseBackend(name)
+	if err != nil || backend == record.BackendReplicated {
+		return 0, err
+	}
+	if backend != 0 {
+		return backend, nil
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return 0, err
+	}
+	defer view.Close()
+	now, err := view.SessionSettings(0)
+	return now.Backend, err
 }
 
 func sessionSize(s *record.Session) int {
@@ -445,6 +473,7 @@ func (a *API) sessionOf(s *record.Session) adminapi.Session {
 		ClientInfo:   s.ClientInfo,
 		LogLevel:     s.LogLevel,
 		Bindings:     bindingsOf(s),
+		Backend:      session.BackendOf(s.ID).String(),
 	}
 }
 

@@ -25,6 +25,10 @@ func (a *API) createToken(ctx context.Context, c *call, r *adminapi.CreateTokenR
 	if ttl < adminapi.DurationOf(time.Second) || ttl > adminapi.MaxTokenTTL {
 		return none, adminapi.Info{}, fault.New(fault.Invalid, "ttl %v is outside 1s to %v: an API token always expires", ttl, adminapi.MaxTokenTTL)
 	}
+	backend, err := record.ParseBackend(r.Sessions)
+	if err != nil {
+		return none, adminapi.Info{}, err
+	}
 	secret, err := a.c.Credentials.NewToken(r.Name)
 	if err != nil {
 		return none, adminapi.Info{}, err
@@ -37,6 +41,7 @@ func (a *API) createToken(ctx context.Context, c *call, r *adminapi.CreateTokenR
 		ClientID:  r.ClientID,
 		Admin:     r.Admin,
 		Scopes:    r.Scopes,
+		Sessions:  backend,
 		Expires:   record.LogTimeAt(time.Now()).Add(ttl.Duration()),
 	}
 	if r.Admin && len(r.Roles) > 0 {

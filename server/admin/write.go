@@ -16,6 +16,11 @@ import (
 // propose carries out command for the request r with options o, which is part of
 // r. A rejection is the error; Info then still says at which index.
 func (a *API) propose(ctx context.Context, c *call, o adminapi.WriteOptions, r any, command fsm.Command) (fsm.Outcome, adminapi.Info, error) {
+	return a.proposeBy(ctx, a.c.Replica.Propose, c, o, r, command)
+}
+
+// proposeBy is propose for a command that may go elsewhere than into the log.
+func (a *API) proposeBy(ctx context.Context, propose func(context.Context, raftnode.Request) (raftnode.Receipt, error), c *call, o adminapi.WriteOptions, r any, command fsm.Command) (fsm.Outcome, adminapi.Info, error) {
 	request := raftnode.Request{
 		Actor: c.caller.Principal, RequestID: c.requestID, Command: command,
 		Origin: record.Origin{Address: c.remote, Agent: c.agent, Action: c.route.op.Name},
@@ -27,7 +32,7 @@ func (a *API) propose(ctx context.Context, c *call, o adminapi.WriteOptions, r a
 		}
 		request.Idempotency = idempotency
 	}
-	receipt, err := a.c.Replica.Propose(ctx, request)
+	receipt, err := propose(ctx, request)
 	if err != nil && receipt.Outcome.Kind == 0 { // not a rejection
 		return fsm.Outcome{}, adminapi.Info{}, err
 	}

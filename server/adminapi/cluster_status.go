@@ -88,6 +88,9 @@ func ClusterStatusOf(s Status, timeline string, own []*Status, committed uint64)
 			m.Lag = new(committed - min(committed, m.Applied))
 		}
 		view.Messages += m.Rate
+		if own[i] != nil {
+			view.Sessions += own[i].OwnSessions
+		}
 		switch m.State {
 		case MemberReplaced:
 			view.Problems = append(view.Problems, m.Detail)

@@ -60,7 +60,7 @@ type Network struct {
 // An AppSample is what this program does.
 type AppSample struct {
 	Timestamp  Time         `cbor:"10,keyasint" json:"timestamp"`
-	Sessions   uint64       `cbor:"11,keyasint,omitempty" json:"sessions"` // live ones of the cluster
+	Sessions   uint64       `cbor:"11,keyasint,omitempty" json:"sessions"` // live ones: the replicated ones of the cluster, and OwnSessions
 	Messages   MessageCount `cbor:"12,keyasint" json:"messages"`
 	Resources  uint64       `cbor:"13,keyasint,omitempty" json:"resources"`            // that the upstreams list
 	Errors     uint64       `cbor:"14,keyasint,omitempty" json:"errors"`               // messages that were refused, failed or lost since the node has started
@@ -69,6 +69,8 @@ type AppSample struct {
 	P50        *float64     `cbor:"17,keyasint,omitempty" json:"p50_ms,omitempty"`     // half of the requests took at most this long
 	P99        *float64     `cbor:"18,keyasint,omitempty" json:"p99_ms,omitempty"`     // 99 of 100 did
 	Streams    uint64       `cbor:"19,keyasint,omitempty" json:"streams"`              // that clients hold open
+
+	OwnSessions uint64 `cbor:"20,keyasint,omitempty" json:"own_sessions,omitempty"` // that one node alone has
 }
 
 // A MessageCount is how many messages clients have sent.

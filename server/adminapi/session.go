@@ -35,6 +35,7 @@ type Session struct {
 	LogLevel     string            `cbor:"21,keyasint,omitempty" json:"log_level,omitempty"`   // that the client asked for
 	Bindings     []Binding         `cbor:"22,keyasint,omitempty" json:"bindings,omitempty"`
 	Streams      *uint64           `cbor:"23,keyasint,omitempty" json:"streams,omitempty"` // GET streams that the client holds open; nil: they were not counted
+	Backend      string            `cbor:"24,keyasint,omitempty" json:"backend,omitempty"` // replicated; memory or node: OwnerNode alone has its record
 }
 
 // A Binding is what a session holds at an upstream.
@@ -87,6 +88,12 @@ type SessionsRequest struct {
 	Streams bool `cbor:"15,keyasint,omitempty"`
 }
 
+// A SessionPage is a page of sessions.
+type SessionPage struct {
+	Page[Session]
+	Silent []string `cbor:"3,keyasint,omitempty" json:"silent,omitempty"` // nodes that did not answer: the sessions that they alone have are missing
+}
+
 // SessionRequest reads one session. ID is the session's own id, or at least the
 // first 8 digits of the one that lists show, if only one session has them.
 type SessionRequest struct {
@@ -123,6 +130,7 @@ type SessionSettings struct {
 	MaxPerPrincipal uint64   `cbor:"12,keyasint,omitempty" json:"max_per_principal"` // live sessions of one user
 	CleanupInterval Duration `cbor:"13,keyasint,omitempty" json:"cleanup_interval"`  // between expiry rounds; 100ms to 1h
 	TombstoneTTL    Duration `cbor:"14,keyasint,omitempty" json:"tombstone_ttl"`     // how long a dead session is remembered; 1s to 24h
+	Backend         string   `cbor:"15,keyasint,omitempty" json:"backend,omitempty"` // of new sessions: memory, node, replicated; empty in a request: as it is
 }
 
 // SessionSettingsRequest reads the settings.
@@ -177,8 +185,8 @@ func (c *Client) CreateSession(ctx context.Context, r *CreateSessionRequest) (Cr
 }
 
 // Sessions lists sessions.
-func (c *Client) Sessions(ctx context.Context, r *SessionsRequest) (Page[Session], Info, error) {
-	return call[Page[Session]](ctx, c, r)
+func (c *Client) Sessions(ctx context.Context, r *SessionsRequest) (SessionPage, Info, error) {
+	return call[SessionPage](ctx, c, r)
 }
 
 // Session reads one session.

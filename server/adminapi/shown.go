@@ -78,6 +78,7 @@ func TokenOf(t *record.Token) Token {
 		Expires:  TimeAt(t.Expires),
 		Revision: t.Revision,
 		Roles:    heldOf(t.Roles),
+		Sessions: t.Sessions.String(),
 	}
 }
 
@@ -127,6 +128,7 @@ func SessionSettingsOf(s *record.SessionSettings) SessionSettings {
 		MaxPerPrincipal: s.MaxPerPrincipal,
 		CleanupInterval: Duration(s.CleanupInterval),
 		TombstoneTTL:    Duration(s.TombstoneTTL),
+		Backend:         cmp.Or(s.Backend, record.BackendReplicated).String(),
 	}
 }
 

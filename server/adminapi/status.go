@@ -25,7 +25,7 @@ type Status struct {
 	Staleness      Duration `cbor:"15,keyasint,omitempty" json:"staleness"` // upper bound, as this node measures it; -1ms: unknown
 	Ready          bool     `cbor:"16,keyasint,omitempty" json:"ready"`
 	Checks         []Check  `cbor:"17,keyasint,omitempty" json:"checks"`
-	Sessions       uint64   `cbor:"18,keyasint,omitempty" json:"sessions"`   // live ones
+	Sessions       uint64   `cbor:"18,keyasint,omitempty" json:"sessions"`   // live ones that are replicated
 	DiskBytes      uint64   `cbor:"19,keyasint,omitempty" json:"disk_bytes"` // of the state machine
 	Version        string   `cbor:"20,keyasint,omitempty" json:"version"`    // of the binary
 	Started        Time     `cbor:"21,keyasint,omitempty" json:"started,omitzero"`
@@ -37,6 +37,8 @@ type Status struct {
 	Messages       uint64   `cbor:"27,keyasint,omitempty" json:"messages_10s"`    // of MCP clients, in the last 10 s
 
 	Protection *Protection `cbor:"28,keyasint,omitempty" json:"protection,omitempty"` // absent: one key file, and nothing else is set
+
+	OwnSessions uint64 `cbor:"29,keyasint,omitempty" json:"own_sessions,omitempty"` // live ones that this node alone has
 }
 
 // A Check is one part of being ready.

@@ -22,6 +22,7 @@ type TokenSpec struct {
 	Scopes   []string   `cbor:"14,keyasint,omitempty" json:"scopes,omitempty"`    // at most 32
 	TTL      Duration   `cbor:"15,keyasint,omitempty" json:"ttl,omitzero"`        // 1s to 366 days; 0 means 90 days
 	Roles    []HeldRole `cbor:"16,keyasint,omitempty" json:"roles,omitempty"`     // all that it may do, in place of admin; at most 16
+	Sessions string     `cbor:"17,keyasint,omitempty" json:"sessions,omitempty"`  // backend of its sessions; empty: that of the settings
 }
 
 // A Token is an API token without its secret, which nobody can read again.
@@ -36,6 +37,8 @@ type Token struct {
 	Revision uint64    `cbor:"8,keyasint,omitempty" json:"revision"`
 
 	Roles []HeldRole `cbor:"9,keyasint,omitempty" json:"roles,omitempty"` // all that it may do; without any: everything with Admin, else MCP
+
+	Sessions string `cbor:"10,keyasint,omitempty" json:"sessions,omitempty"` // backend of its sessions; empty: that of the settings
 }
 
 // A CreatedToken answers CreateTokenRequest: the one time that the token is told.

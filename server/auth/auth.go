@@ -435,6 +435,7 @@ func (a *Auth) lookup(ctx context.Context, name, secret string, mode raftnode.Re
 	}
 	caller := exchange.Caller{
 		Principal: t.Principal, ClientID: t.ClientID, Method: MethodToken, Scopes: t.Scopes, Admin: t.Admin, Roles: t.Roles,
+		Sessions: t.Sessions,
 	}.Identified()
 	if t.Expires != 0 {
 		caller.Expires = t.Expires.Time()

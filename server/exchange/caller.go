@@ -25,6 +25,8 @@ type Caller struct {
 	// by grants.
 	Roles []record.HeldRole
 
+	Sessions record.Backend // that an API token has for its sessions; zero: that of the cluster
+
 	key CallerKey
 }
 

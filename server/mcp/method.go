@@ -127,6 +127,10 @@ const (
 	// MetaCluster is ours: the cluster that asks, in the first request to an upstream, or that
 	// answers. By it an upstream is known that leads back to its own cluster.
 	MetaCluster = "io.github.mcpraft/cluster"
+
+	// MetaSessions is in an initialize whose client needs no more than that backend, and in the result, with the one
+	// that the session has.
+	MetaSessions = "io.github.mcpraft/sessions"
 )
 
 // Meta is a member of the _meta object of params or of a result; nil if there is

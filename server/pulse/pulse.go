@@ -23,16 +23,17 @@ const (
 
 // App is what the program has done and has, at one moment.
 type App struct {
-	Messages   uint64 // of clients, since the node has started, and so are the next two
-	Errors     uint64
-	ToolErrors uint64
-	Took       *Tally
-	Sessions   uint64
-	Resources  uint64
-	Streams    uint64
-	Raft       adminapi.RaftSample
-	Tools      []Used
-	Servers    []Used
+	Messages    uint64 // of clients, since the node has started, and so are the next two
+	Errors      uint64
+	ToolErrors  uint64
+	Took        *Tally
+	Sessions    uint64 // replicated ones
+	OwnSessions uint64
+	Resources   uint64
+	Streams     uint64
+	Raft        adminapi.RaftSample
+	Tools       []Used
+	Servers     []Used
 }
 
 // A Pulse has the numbers of one node. Any goroutine may use it.
@@ -138,7 +139,7 @@ func (r *reading) since(former *reading) adminapi.Sample {
 	s := adminapi.Sample{
 		System: adminapi.SystemSample{Timestamp: at, Memory: m.MemoryUsed, MemoryTotal: m.MemoryTotal, DiskTotal: m.DiskTotal},
 		App: adminapi.AppSample{
-			Timestamp: at, Sessions: a.Sessions, Messages: adminapi.MessageCount{Total: a.Messages},
+			Timestamp: at, Sessions: a.Sessions + a.OwnSessions, OwnSessions: a.OwnSessions, Messages: adminapi.MessageCount{Total: a.Messages},
 			Resources: a.Resources, Errors: a.Errors, ToolErrors: a.ToolErrors, Streams: a.Streams,
 		},
 		Raft: a.Raft,
@@ -211,7 +212,7 @@ func worst(a, b *float64) *float64 {
 }
 
 // Cluster is what all nodes do together in each step: sums, and the worst latency. What each node has of
-// the cluster, such as its sessions, is counted once.
+// the cluster, such as its replicated sessions, is counted once.
 func Cluster(nodes []adminapi.NodeNumbers, step time.Duration) []adminapi.AppSample {
 	steps, told := make(map[int64]*adminapi.AppSample), make(map[int64]int)
 	for _, n := range nodes {
@@ -236,7 +237,9 @@ func Cluster(nodes []adminapi.NodeNumbers, step time.Duration) []adminapi.AppSam
 }
 
 func add(all, s *adminapi.AppSample) {
-	all.Sessions, all.Resources = max(all.Sessions, s.Sessions), max(all.Resources, s.Resources)
+	replicated := max(all.Sessions-all.OwnSessions, s.Sessions-s.OwnSessions)
+	all.OwnSessions += s.OwnSessions
+	all.Sessions, all.Resources = replicated+all.OwnSessions, max(all.Resources, s.Resources)
 	all.Messages.Total += s.Messages.Total
 	all.Messages.Rate = sum(all.Messages.Rate, s.Messages.Rate)
 	all.Errors += s.Errors

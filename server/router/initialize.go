@@ -17,18 +17,26 @@ func (r *Router) initialize(ctx context.Context, q *exchange.Request, e endpoint
 	if bad != nil {
 		return refuse(q, m, bad), nil
 	}
-	if err := r.sessions.Admit(q.Caller.Principal); err != nil {
+	wish, bad := wishOf(c)
+	if bad != nil {
+		return refuse(q, m, bad), nil
+	}
+	err := r.sessions.Admit(q.Caller.Principal)
+	if err == nil {
+		draft.ID, err = r.sessions.NewID(ctx, session.Choice{Token: q.Caller.Sessions, Wish: wish, Connected: q.Connection != nil})
+	}
+	if err != nil {
 		return exchange.Answer{}, err
 	}
 	var result []byte
 	if catalog.IsMarked(c.params, r.mark()) { // an upstream of ours that leads back here: it is only told so
 		draft.ClientInfo = mcp.WithField(nil, r.mark(), mcp.MetaCluster)
 		result = initialized(nil, draft.Protocol)
-	} else {
-		var err error
-		if result, err = e.open(ctx, m, draft); err != nil {
-			return r.notCalled(q, e, m, err)
-		}
+	} else if result, err = e.open(ctx, m, draft); err != nil {
+		return r.notCalled(q, e, m, err)
+	}
+	if wish != 0 {
+		result = mcp.WithField(result, mcp.Quote(session.BackendOf(draft.ID).String()), "_meta", mcp.MetaSessions)
 	}
 	id, err := r.sessions.Create(ctx, draft)
 	if err != nil {
@@ -53,7 +61,6 @@ func draftOf(q *exchange.Request, c *claim) (*session.Draft, *mcp.Error) {
 	capabilities, _ = mcp.Smaller(capabilities, record.MaxCapabilities, "experimental", "extensions")
 	info, _ := mcp.Smaller(object(mcp.Field(c.params, "clientInfo")), record.MaxClientInfo, "icons", "description", "websiteUrl")
 	return &session.Draft{
-		ID:           session.NewID(),
 		Caller:       q.Caller,
 		Protocol:     mcp.NegotiateLegacy(requested),
 		Capabilities: capabilities,
@@ -62,6 +69,20 @@ func draftOf(q *exchange.Request, c *claim) (*session.Draft, *mcp.Error) {
 		Transport:    q.Transport,
 		RequestID:    q.ID,
 	}, nil
+}
+
+// wishOf is the backend that a client asks for; zero if it names none.
+func wishOf(c *claim) (record.Backend, *mcp.Error) {
+	if c.meta == nil {
+		return 0, nil
+	}
+	value := mcp.Field(c.meta, mcp.MetaSessions)
+	name, _ := mcp.Text(value)
+	wish, _ := record.ParseBackend(name)
+	if value != nil && wish == 0 {
+		return 0, mcp.InvalidParams("params._meta[%q] of initialize is %.40s, want \"memory\", \"node\" or \"replicated\"; leave it out for what the gateway chooses", mcp.MetaSessions, value)
+	}
+	return wish, nil
 }
 
 // object is value if it is an object, otherwise nil.

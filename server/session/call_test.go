@@ -646,7 +646,7 @@ func ringsExpire(t *testing.T, w *world) {
 	}
 	time.Sleep(hubRest + 2*sweepInterval)
 	synctest.Wait()
-	if n := len(a.shard(id[:recordIDLen]).hubs); n != 0 {
+	if n := len(a.shard(recordOf(id)).hubs); n != 0 {
 		t.Errorf("%d hubs are left", n)
 	}
 }

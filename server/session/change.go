@@ -21,7 +21,7 @@ const (
 
 // propose appends command for the session's principal and returns where it is.
 func (s *Sessions) propose(ctx context.Context, l *Live, command fsm.Command) (raftnode.Receipt, error) {
-	return s.node.Propose(ctx, raftnode.Request{Actor: l.Record.Principal, Command: command})
+	return s.Change(ctx, l.Record.ID, raftnode.Request{Actor: l.Record.Principal, Command: command})
 }
 
 // activate makes l active, in the background: a request does not wait for the
@@ -31,7 +31,7 @@ func (s *Sessions) activate(l *Live) {
 		return
 	}
 	select {
-	case s.moves <- l:
+	case l.ledger.moves <- l:
 	default:
 		l.moving.Store(false)
 	}
@@ -40,15 +40,15 @@ func (s *Sessions) activate(l *Live) {
 // move makes sessions active until ctx ends. Nobody waits for it, and a command
 // that comes alone costs every node an entry of the log: so there is a pause behind
 // each, and the sessions that come meanwhile share the next one.
-func (s *Sessions) move(ctx context.Context) {
+func (s *Sessions) move(ctx context.Context, g *ledger) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case first := <-s.moves:
-			s.moveToActive(ctx, s.waiting(first))
+		case first := <-g.moves:
+			s.moveToActive(ctx, g, g.waiting(first))
 		}
-		if len(s.moves) >= movesAtOnce {
+		if len(g.moves) >= movesAtOnce {
 			continue
 		}
 		select {
@@ -60,11 +60,11 @@ func (s *Sessions) move(ctx context.Context) {
 }
 
 // waiting is first and those behind it, at most movesAtOnce.
-func (s *Sessions) waiting(first *Live) []*Live {
+func (g *ledger) waiting(first *Live) []*Live {
 	list := []*Live{first}
 	for len(list) < movesAtOnce {
 		select {
-		case l := <-s.moves:
+		case l := <-g.moves:
 			list = append(list, l)
 		default:
 			return list
@@ -73,7 +73,7 @@ func (s *Sessions) waiting(first *Live) []*Live {
 	return list
 }
 
-func (s *Sessions) moveToActive(ctx context.Context, list []*Live) {
+func (s *Sessions) moveToActive(ctx context.Context, g *ledger, list []*Live) {
 	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
 	defer cancel()
 	ids := make([]string, len(list))
@@ -81,7 +81,7 @@ func (s *Sessions) moveToActive(ctx context.Context, list []*Live) {
 		defer l.moving.Store(false)
 		ids[i] = l.Record.ID
 	}
-	_, err := s.node.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.ActivateSessions{IDs: ids}})
+	_, err := g.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.ActivateSessions{IDs: ids}})
 	if err != nil {
 		s.log.Debug("sessions that are used could not be made active yet", "sessions", len(list), "error", err)
 	}
@@ -135,7 +135,7 @@ func (s *Sessions) SetLogLevel(ctx context.Context, l *Live, level string) error
 // changedAt waits until this node's replica has the change, so that the client's
 // next request here finds it; err is that of the change.
 func (s *Sessions) changedAt(ctx context.Context, receipt raftnode.Receipt, err error) error {
-	if err != nil {
+	if err != nil || receipt.Index == 0 { // what is not in the log is applied before it is answered
 		return gone(err)
 	}
 	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any, MinIndex: receipt.Index})

@@ -8,9 +8,13 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/test/model/cluster"
@@ -22,6 +26,10 @@ type world struct {
 	t     *testing.T
 	ctx   context.Context
 	nodes map[string]*testNode
+
+	backend record.Backend    // of the sessions that begin in it
+	home    string            // the node that opens them, if they are to be guests on all others
+	disks   map[string]vfs.FS // of the nodes, by name
 }
 
 // A testNode is one of its nodes.
@@ -37,10 +45,13 @@ type testKeys = cluster.Keys
 
 var timeline = cluster.Timeline
 
-func newWorld(t *testing.T, ctx context.Context, nodes ...string) *world {
-	w := &world{Cluster: cluster.New(t, ctx), t: t, ctx: ctx, nodes: make(map[string]*testNode)}
+func newWorld(t *testing.T, ctx context.Context, backend record.Backend, nodes ...string) *world {
+	w := &world{Cluster: cluster.New(t, ctx), t: t, ctx: ctx, nodes: make(map[string]*testNode), backend: backend, disks: make(map[string]vfs.FS)}
 	for _, name := range nodes {
 		w.start(name)
+	}
+	if backend != record.BackendReplicated { // those are as they were at the first cluster version
+		w.Upgrade()
 	}
 	synctest.Wait()
 	return w
@@ -49,12 +60,19 @@ func newWorld(t *testing.T, ctx context.Context, nodes ...string) *world {
 // start starts a node, or a new process of one that was killed.
 func (w *world) start(name string, options ...func(*Config)) *testNode {
 	n := &testNode{w: w, ended: make(chan struct{})}
+	if old := w.nodes[name]; old != nil {
+		w.die(old)
+	}
 	w.nodes[name] = n
+	if w.disks[name] == nil {
+		w.disks[name] = vfs.NewCrashableMem()
+	}
 	n.Node = w.Start(name, func(node *cluster.Node) {
 		actor := record.Principal{Issuer: "node", Subject: name}
 		c := Config{
 			Node: node, Self: name, Actor: actor, Keys: testKeys{}, Sealer: testKeys{},
 			Activity: NewActivity(ActivityConfig{Replica: node, Actor: actor}),
+			Dir:      "sessions", Store: fsm.Options{FS: w.disks[name], Timeless: true, Fatal: func(err error) { w.t.Error(err) }},
 		}
 		for _, o := range options {
 			o(&c)
@@ -64,7 +82,7 @@ func (w *world) start(name string, options ...func(*Config)) *testNode {
 	n.ctx = n.Context()
 	go func() {
 		defer close(n.ended)
-		if err := n.Run(n.ctx); err != nil {
+		if err := errors.Join(n.Run(n.ctx), n.Close()); err != nil {
 			w.t.Error(err)
 		}
 	}()
@@ -80,7 +98,11 @@ func (w *world) node(name string) *testNode {
 }
 
 // die kills a node as kill -9 does: whatever it was doing ends without a word.
+// Its disk keeps what was synced.
 func (w *world) die(n *testNode) {
+	if disk, ok := w.disks[n.Name].(*vfs.MemFS); ok && n.ctx.Err() == nil {
+		w.disks[n.Name] = disk.CrashClone(vfs.CrashCloneCfg{})
+	}
 	n.Kill()
 	<-n.ended
 }
@@ -175,11 +197,45 @@ func draft(p record.Principal, v mcp.Version) *Draft {
 // begin opens a session at n.
 func (n *testNode) begin(p record.Principal, v mcp.Version) string {
 	n.w.t.Helper()
-	id, err := n.Create(n.ctx, draft(p, v))
+	id, err := n.open(n.ctx, draft(p, v))
 	if err != nil {
 		n.w.t.Fatal(err)
 	}
 	return id
+}
+
+// open is Create for a session of the world's backend.
+func (n *testNode) open(ctx context.Context, d *Draft) (id string, err error) {
+	if n.w.home != "" {
+		n = n.w.node(n.w.home)
+	}
+	if d.ID, err = n.NewID(ctx, Choice{Token: n.w.backend}); err != nil {
+		return "", err
+	}
+	if got := BackendOf(d.ID); got != n.w.backend {
+		n.w.t.Errorf("the session's backend is %v, want %v", got, n.w.backend)
+	}
+	return n.Create(ctx, d)
+}
+
+// append has a command about a session carried out wherever its record is.
+func (w *world) append(recordID string, command fsm.Command) {
+	w.t.Helper()
+	if homeOf(recordID) == everywhere {
+		w.Append(alice, command)
+	} else if _, err := w.node("c").Change(w.ctx, recordID, raftnode.Request{Actor: alice, Command: command}); err != nil {
+		w.t.Error(err)
+	}
+}
+
+// settle gives the cluster these rules for sessions.
+func (w *world) settle(change func(*record.SessionSettings)) {
+	w.t.Helper()
+	settings := record.DefaultSessionSettings()
+	change(&settings)
+	if o, _ := w.Append(alice, &fsm.PutSessionSettings{Settings: settings}); o.Err() != nil {
+		w.t.Fatal(o.Err())
+	}
 }
 
 func (n *testNode) get(id string, p record.Principal) *Live {
@@ -233,3 +289,9 @@ func wantKind(t *testing.T, err error, kind fault.Kind, what string) {
 }
 
 func answerTo(id mcp.ID) *mcp.Message { return mcp.Answer(id, []byte(`{"ok":true}`)) }
+
+// recordOf is the id of the record of a session.
+func recordOf(id string) string {
+	own, _ := RecordID(id)
+	return own
+}

@@ -23,7 +23,7 @@ const (
 
 // A Draft is a session to begin.
 type Draft struct {
-	ID           string // of its record, from NewID; "" for one that nobody knew before
+	ID           string // of its record, from NewID; "" for a replicated one that nobody knew before
 	Caller       exchange.Caller
 	Protocol     mcp.Version         // negotiated
 	Capabilities []byte              // of the client, JSON as it came
@@ -61,14 +61,22 @@ func (s *Sessions) Create(ctx context.Context, d *Draft) (id string, err error) 
 	if err != nil {
 		return "", err
 	}
+	h := homeOf(command.Session.ID)
+	g, err := s.ledgerOf(h)
+	if err == nil && h.backend() == record.BackendNode {
+		err = s.node.Room()
+	}
+	if err != nil {
+		return "", err
+	}
 	if !d.KeepOthers {
-		command.Evict = s.noted(ctx, principal, 1)
+		command.Evict = s.noted(ctx, g, principal, 1)
 	}
 	for attempt := 1; ; attempt++ {
 		asked := time.Now()
-		receipt, err := s.node.Propose(ctx, raftnode.Request{Actor: principal, RequestID: d.RequestID, Command: command})
+		receipt, err := g.Propose(ctx, raftnode.Request{Actor: principal, RequestID: d.RequestID, Command: command})
 		if err == nil {
-			s.c.Activity.Begin(command.Session.ID, receipt.Outcome.Time, asked)
+			g.activity.Begin(command.Session.ID, receipt.Outcome.Time, asked)
 			return formatSessionID(s.keys, command.Session.ID, receipt.Timeline, receipt.Index), nil
 		}
 		switch {
@@ -83,7 +91,7 @@ func (s *Sessions) Create(ctx context.Context, d *Draft) (id string, err error) 
 		if command, err = s.creation(d); err != nil { // the former belongs to who applied it
 			return "", err
 		}
-		if command.Evict, err = s.lookForVictim(ctx, principal, attempt); err != nil {
+		if command.Evict, err = s.lookForVictim(ctx, g, principal, attempt); err != nil {
 			return "", notCreated(err)
 		}
 	}

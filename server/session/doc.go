@@ -1,6 +1,6 @@
 // Package session holds the sessions of MCP clients of the legacy era: their
-// records are in the replicated state, and what is open of them is on the node
-// that took it. Any node answers any request of a session.
+// records are in the replicated state, or with one node (see Backends), and what is
+// open of them is on the node that took it. Any node answers any request of a session.
 //
 // Sessions is the node half. It finds sessions by ids that prove where to look
 // (docs/format/ids.md), begins and ends them, and carries what passes between a
@@ -30,6 +30,16 @@
 // activity for half its TTL, and with no stream open, it is suspended; any request
 // lifts that. What an administrator suspended only an administrator lifts. End
 // makes it terminating, which closes its streams on all nodes, and then dead.
+//
+// # Backends
+//
+// The id of a record says who keeps it (keeper.go). What is said here of the log and
+// the leader is about replicated sessions. Those of the backends memory and node are
+// in a store of the node that opened them, their home: the same state machine without
+// a log (store.go), for which that node is also the leader half (own.go). Other nodes
+// ask the home for the record with each request (remote.go, host.go), and keep in
+// touch with it while something is open (visit.go). docs/sessions.md has what each
+// backend survives, and when its 404 is proven.
 //
 // # Not found
 //

@@ -70,6 +70,7 @@ func (s *Sessions) Drain(ctx context.Context) {
 	s.giveUpCalls(ending)
 	s.awaitCalls(ending, 0)
 	s.handOver(rest)
+	s.letGoMemory(rest)
 }
 
 func (s *Sessions) eachHub(do func(*hub)) {
@@ -194,6 +195,8 @@ func (s *Sessions) serveAdopt(ctx context.Context, from peer.From, q adoptReques
 		return empty{}, errDraining()
 	default:
 	}
+	ctx, cancel := context.WithTimeout(ctx, attachWait)
+	defer cancel()
 	r, _ := s.read(ctx, q.Session, raftnode.ReadOptions{Mode: raftnode.Any}) // one that is not here yet counts as nobody's
 	st := &stream{
 		id: q.Stream, session: q.Session, owner: q.Owner, keys: s.keys, ids: true,

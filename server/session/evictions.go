@@ -120,14 +120,14 @@ func (i *idleSession) opened(working, listening bool) {
 }
 
 // noted is a noted victim that nobody has begun to use since, "" if there is none.
-func (s *Sessions) noted(ctx context.Context, p record.Principal, among int) string {
+func (s *Sessions) noted(ctx context.Context, g *ledger, p record.Principal, among int) string {
 	for {
-		victim, ok := s.victims.next(s.c.Activity, p, among)
+		victim, ok := g.victims.next(g.activity, p, among)
 		if !ok {
 			return ""
 		}
 		one := []idleSession{victim}
-		s.askSeen(ctx, one, askAgain)
+		s.askSeen(ctx, g, one, askAgain)
 		if !one[0].inUse {
 			return victim.id
 		}
@@ -137,25 +137,25 @@ func (s *Sessions) noted(ctx context.Context, p record.Principal, among int) str
 // lookForVictim is the session of p that was idle longest on all nodes. Who needs one at
 // the same time takes part in one look, and each gets another. Other nodes go by the same
 // order: who has lost one to them takes any of a few, of more with each attempt.
-func (s *Sessions) lookForVictim(ctx context.Context, p record.Principal, attempt int) (string, error) {
-	oldest, err, _ := s.victims.looking.Do(p.Issuer+"\x00"+p.Subject, func() (any, error) {
+func (s *Sessions) lookForVictim(ctx context.Context, g *ledger, p record.Principal, attempt int) (string, error) {
+	oldest, err, _ := g.victims.looking.Do(p.Issuer+"\x00"+p.Subject, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createWait)
 		defer cancel()
-		return s.noteVictims(ctx, p)
+		return s.noteVictims(ctx, g, p)
 	})
 	if err != nil {
 		return "", err
 	}
 	id, _ := oldest.(string)
-	return cmp.Or(s.noted(ctx, p, 1+4*(attempt-1)), id), nil
+	return cmp.Or(s.noted(ctx, g, p, 1+4*(attempt-1)), id), nil
 }
 
 // noteVictims notes the sessions of p that were idle longest and that nobody uses, and
 // returns the first. A node that does not answer counts as one that has not seen them. The
 // error is of kind Quota when all are in use.
-func (s *Sessions) noteVictims(ctx context.Context, p record.Principal) (oldest string, err error) {
+func (s *Sessions) noteVictims(ctx context.Context, g *ledger, p record.Principal) (oldest string, err error) {
 	began := time.Now()
-	all, err := s.idleSessions(ctx, p)
+	all, err := g.idleSessions(ctx, p)
 	if len(all) == 0 || err != nil {
 		return "", err
 	}
@@ -165,7 +165,7 @@ func (s *Sessions) noteVictims(ctx context.Context, p record.Principal) (oldest 
 	}
 	longestFirst(all)
 	idle := all[:min(len(all), seenBatch)]
-	s.askSeen(ctx, idle, seenWait)
+	s.askSeen(ctx, g, idle, seenWait)
 	idle = slices.DeleteFunc(idle, func(i idleSession) bool { return i.inUse || i.shared && time.Since(i.since) < sharedCall })
 	if len(idle) == 0 {
 		return "", errAllInUse(len(live))
@@ -173,7 +173,7 @@ func (s *Sessions) noteVictims(ctx context.Context, p record.Principal) (oldest 
 	longestFirst(idle)
 	// Half of them at most: the other half may be in use by now.
 	oldest = idle[0].id
-	s.victims.put(p, began, idle[:max(1, min(victimsAtOnce, len(idle)/2))], live)
+	g.victims.put(p, began, idle[:max(1, min(victimsAtOnce, len(idle)/2))], live)
 	return oldest, nil
 }
 
@@ -189,17 +189,17 @@ func longestFirst(all []idleSession) {
 
 // idleSessions are all live sessions of p, as idle as this node knows. There are at most as
 // many as the limit allows.
-func (s *Sessions) idleSessions(ctx context.Context, p record.Principal) (all []idleSession, err error) {
+func (g *ledger) idleSessions(ctx context.Context, p record.Principal) (all []idleSession, err error) {
 	// What was refused is decided by the newest state, and so is this.
-	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	view, _, err := g.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
 		return nil, err
 	}
 	defer view.Close()
-	live, err := s.liveSessions(view, p)
+	live, err := g.liveSessions(view, p)
 	for _, r := range live {
 		since := r.LastActive.Time()
-		if seen, ok := s.c.Activity.Seen(r.ID); ok && seen.After(since) {
+		if seen, ok := g.activity.Seen(r.ID); ok && seen.After(since) {
 			since = seen
 		}
 		if r.State == record.Terminating {
@@ -214,12 +214,12 @@ func (s *Sessions) idleSessions(ctx context.Context, p record.Principal) (all []
 // liveSessions are the live sessions of p. Those that ended are remembered for a while,
 // and may be thousands: after a first look at all of them, the next reads only those that
 // lived then and those that are new. Their number tells whether that was all.
-func (s *Sessions) liveSessions(view *fsm.View, p record.Principal) ([]record.Session, error) {
+func (g *ledger) liveSessions(view *fsm.View, p record.Principal) ([]record.Session, error) {
 	count, err := view.SessionCountOf(0, p)
 	if err != nil {
 		return nil, err
 	}
-	if known, at := s.victims.last(p); len(known) > 0 {
+	if known, at := g.victims.last(p); len(known) > 0 {
 		live, err := liveSince(view, p, known, recordIDsFrom(at.Add(-beginsWithin)))
 		if err != nil || uint64(len(live)) == count {
 			return live, err
@@ -256,12 +256,17 @@ func liveSince(view *fsm.View, p record.Principal, known []string, from string) 
 // askSeen corrects list by what the other nodes have seen, for which it waits at most so
 // long, and by what is open there and here: the log has the activity of a session only once
 // in a third of its TTL.
-func (s *Sessions) askSeen(ctx context.Context, list []idleSession, limit time.Duration) {
-	q := seenRequest{Sessions: make([]string, len(list))}
+func (s *Sessions) askSeen(ctx context.Context, g *ledger, list []idleSession, limit time.Duration) {
+	var q seenRequest
 	for i := range list {
-		q.Sessions[i] = list[i].id
+		if g == s.cluster || s.isLent(list[i].id) {
+			q.Sessions = append(q.Sessions, list[i].id)
+		}
 	}
-	answers, _ := askOthers[seenAnswer](ctx, s, limit, opSeen, &q)
+	var answers map[string]seenAnswer
+	if len(q.Sessions) > 0 {
+		answers, _ = askOthers[seenAnswer](ctx, s, limit, opSeen, &q)
+	}
 	for i := range list {
 		list[i].opened(s.openOf(list[i].id))
 	}

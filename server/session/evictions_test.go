@@ -22,7 +22,6 @@ var evictionStories = []clusterStory{
 	{"a session that is called after the look at it stays", calledAfterTheLookStays},
 	{"callers who need room at once get it while a node is silent", roomForManyAtOnce},
 	{"no session ends for one that callers share", sharedTakesNoRoom},
-	{"a second look finds all live sessions among the known and the new", secondLookIsWhole},
 }
 
 // limitTo lets a caller have so many sessions.
@@ -51,7 +50,7 @@ func inUseStays(t *testing.T, w *world) {
 		a.call(last, call1, new(wire))
 		mine = append(mine, last)
 	}
-	_, err := a.Create(a.ctx, draft(alice, mcp.V20250618))
+	_, err := a.open(a.ctx, draft(alice, mcp.V20250618))
 	wantKind(t, err, fault.Quota, "a session while all are in use")
 	if fault.As(err).RetryAfter == 0 || fault.As(err).Hint == "" {
 		t.Errorf("%v says neither when to come back nor what to do", err)
@@ -77,7 +76,7 @@ func calledAfterTheLookStays(t *testing.T, w *world) {
 		time.Sleep(time.Second)
 	}
 	a.begin(alice, mcp.V20250618) // notes the second, too
-	if n := a.victims.notes[alice]; n == nil || len(n.idle) == 0 {
+	if n := a.get(ids[3], alice).ledger.victims.notes[alice]; n == nil || len(n.idle) == 0 {
 		t.Fatal("no victim is noted")
 	}
 	b.call(ids[1], call1, new(wire))
@@ -96,7 +95,7 @@ func roomForManyAtOnce(t *testing.T, w *world) {
 	for i := range 16 {
 		all.Go(func() {
 			n := []*testNode{a, b}[i%2]
-			if _, err := n.Create(n.ctx, &Draft{Caller: exchange.Caller{Principal: alice}, Protocol: mcp.V20251125}); err != nil {
+			if _, err := n.open(n.ctx, &Draft{Caller: exchange.Caller{Principal: alice}, Protocol: mcp.V20251125}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -139,7 +138,7 @@ func usedElsewhereStays(t *testing.T, w *world) {
 
 func secondLookIsWhole(t *testing.T, w *world) {
 	n := w.node("a")
-	late := NewID()
+	late := newRecordID()
 	time.Sleep(time.Minute)
 	limit := int(record.DefaultSessionSettings().MaxPerPrincipal)
 	for range limit + 1 {
@@ -151,7 +150,7 @@ func secondLookIsWhole(t *testing.T, w *world) {
 		t.Fatal(err)
 	}
 	defer view.Close()
-	known, at := n.victims.last(alice)
+	known, at := n.cluster.victims.last(alice)
 	if live, err := liveSince(view, alice, known, recordIDsFrom(at)); err != nil || len(known) != limit || len(live) != limit {
 		t.Errorf("%d were known, %d found, %v; want %d", len(known), len(live), err, limit)
 	}
@@ -160,7 +159,7 @@ func secondLookIsWhole(t *testing.T, w *world) {
 	if _, err := n.Create(n.ctx, &Draft{ID: late, Caller: exchange.Caller{Principal: alice}, Protocol: mcp.V20251125}); err != nil {
 		t.Fatal(err)
 	}
-	all, err := n.idleSessions(n.ctx, alice)
+	all, err := n.cluster.idleSessions(n.ctx, alice)
 	if err != nil || len(all) != limit || !slices.ContainsFunc(all, func(s idleSession) bool { return s.id == late }) {
 		t.Errorf("%d found, %v; want %d, and %s among them", len(all), err, limit, late)
 	}

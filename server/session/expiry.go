@@ -42,6 +42,8 @@ type ExpiryConfig struct {
 	// suspended; 0 means half its TTL. Activity is reported once in a third of the
 	// TTL, so less than that, or Grace, makes no sense.
 	IdleAfter time.Duration
+
+	own bool // Replica is a store of this node: no log has to be spared, and sessions may end as fast as they begin
 }
 
 // Expiry is the leader half: it suspends idle sessions, ends those whose time has
@@ -128,7 +130,9 @@ func (e *Expiry) round(ctx context.Context, term raftnode.Term, c *clock, left *
 	began := time.Now()
 	found, err := e.walk(ctx, c, left)
 	took := time.Since(began)
-	e.c.Metrics.walk.Set(took.Seconds())
+	if !e.c.own {
+		e.c.Metrics.walk.Set(took.Seconds())
+	}
 	if err != nil {
 		return 0, err
 	}
@@ -223,12 +227,15 @@ func (e *Expiry) suspend(ctx context.Context, term raftnode.Term, batch []*fsm.M
 		})
 	}
 	err := moves.Wait()
-	rest(ctx)
+	e.rest(ctx)
 	return err
 }
 
 // rest is the pause between two batches.
-func rest(ctx context.Context) {
+func (e *Expiry) rest(ctx context.Context) {
+	if e.c.own {
+		return
+	}
 	select {
 	case <-time.After(expiryPause):
 	case <-ctx.Done():
@@ -276,6 +283,6 @@ func (e *Expiry) send(ctx context.Context, term raftnode.Term, batch fsm.Command
 	if err != nil {
 		return 0, fault.New(fault.Internal, "the outcome of a session batch does not decode: %w", err)
 	}
-	rest(ctx)
+	e.rest(ctx)
 	return counts.Changed, nil
 }

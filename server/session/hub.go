@@ -19,6 +19,7 @@ type hub struct {
 	session   string // id of the record
 	client    string // the id that the client knows
 	ttl       time.Duration
+	revision  uint64                  // of a guest, as its home has told last
 	calls     map[record.ID]*Call     // in flight
 	kept      map[record.ID]*stream   // of answered calls, for resumption
 	ringBytes atomic.Int64            // of the streams of calls and kept, together

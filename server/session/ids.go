@@ -5,6 +5,7 @@ import (
 	"encoding/base32"
 	"encoding/base64"
 	"encoding/binary"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -32,10 +33,12 @@ const (
 	purposeToken      = "stream id"
 	purposeAttachment = "upstream session"
 	idVersion         = 1
+	homeIDVersion     = 2 // of the id of a session that one node alone has
 )
 
 const (
 	recordIDLen  = 26 // base32 characters of 16 bytes
+	homeLen      = 14 // characters that follow them in the id of a record that one node alone has
 	sessionHead  = 1 + 4 + 4 + 8
 	maxMAC       = 32  // bytes
 	maxSessionID = 128 // characters; ours have 70
@@ -67,6 +70,66 @@ func recordIDsFrom(then time.Time) string {
 	return sorted32.EncodeToString(binary.BigEndian.AppendUint64(nil, uint64(then.UnixMilli())<<16)[:6])
 }
 
+// A home is where the record of a session is, as the end of its id says: a letter for the backend, and the name of
+// the node's disk.
+type home string
+
+// everywhere is the home of replicated sessions.
+const everywhere home = ""
+
+// A diskName is the first eight bytes of the id of a node's disk, in base32.
+type diskName string
+
+func nameOfDisk(id record.ID) diskName { return diskName(ids32.EncodeToString(id[:8])) }
+
+func homeAt(b record.Backend, disk diskName) home {
+	if b == record.BackendMemory {
+		return "M" + home(disk)
+	}
+	return "N" + home(disk)
+}
+
+// homeOf reads the id of a record. Those that administrators choose may be any text; they are replicated.
+func homeOf(recordID string) home {
+	if len(recordID) != recordIDLen+homeLen || !home(recordID[recordIDLen:]).valid() || !isRecordID(recordID[:recordIDLen]) {
+		return everywhere
+	}
+	return home(recordID[recordIDLen:])
+}
+
+// valid reports whether h is that of one node.
+func (h home) valid() bool {
+	return len(h) == homeLen && (h[0] == 'M' || h[0] == 'N') && isBase32(string(h))
+}
+
+func (h home) disk() diskName { return diskName(h[1:]) }
+
+func (h home) backend() record.Backend {
+	switch {
+	case h == everywhere:
+		return record.BackendReplicated
+	case h[0] == 'M':
+		return record.BackendMemory
+	default:
+		return record.BackendNode
+	}
+}
+
+// BackendOf is that of the session with that record id.
+func BackendOf(recordID string) record.Backend { return homeOf(recordID).backend() }
+
+// recordPart is the beginning of a session's id that is the id of its record, if it is a session's id at all.
+func recordPart(id string) (recordID string, ok bool) {
+	n := recordIDLen
+	if len(id) > n && id[n] != 'A' { // with which the base64 of version 1 begins
+		n += homeLen
+	}
+	if len(id) <= n || len(id) > maxSessionID {
+		return "", false
+	}
+	return id[:n], true
+}
+
 // A sessionRef is what a session id says: the record, and an entry of the log
 // that every node which knows the session has applied.
 type sessionRef struct {
@@ -78,13 +141,17 @@ type sessionRef struct {
 }
 
 // formatSessionID is the id that a client gets for the session record id, which
-// the entry at index of timeline began.
+// the entry at index of timeline began. Those count for a replicated session only.
 func formatSessionID(k Keys, id string, timeline record.Timeline, index uint64) string {
 	b := make([]byte, 0, sessionHead+maxMAC)
-	b = append(b, idVersion)
-	b = binary.BigEndian.AppendUint32(b, timeline.Number)
-	b = binary.BigEndian.AppendUint32(b, timeline.Salt)
-	b = binary.BigEndian.AppendUint64(b, index)
+	if homeOf(id) == everywhere {
+		b = append(b, idVersion)
+		b = binary.BigEndian.AppendUint32(b, timeline.Number)
+		b = binary.BigEndian.AppendUint32(b, timeline.Salt)
+		b = binary.BigEndian.AppendUint64(b, index)
+	} else {
+		b = append(b, homeIDVersion)
+	}
 	b = append(b, k.MAC(purposeSession, []byte(id), b)...)
 	return id + ids64.EncodeToString(b)
 }
@@ -92,17 +159,24 @@ func formatSessionID(k Keys, id string, timeline record.Timeline, index uint64) 
 // parseSessionID reads a session id and reports whether it has the form of one.
 // What it says is worth nothing until verified.
 func parseSessionID(text string) (r sessionRef, ok bool) {
-	if len(text) <= recordIDLen || len(text) > maxSessionID || !isRecordID(text[:recordIDLen]) {
+	id, ok := recordPart(text)
+	if !ok || !isRecordID(id[:recordIDLen]) || len(id) > recordIDLen && homeOf(id) == everywhere {
 		return r, false
 	}
-	b, err := ids64.DecodeString(text[recordIDLen:])
-	if err != nil || len(b) <= sessionHead || len(b) > sessionHead+maxMAC || b[0] != idVersion {
-		return r, false
+	version, head := byte(idVersion), sessionHead
+	if len(id) > recordIDLen {
+		version, head = homeIDVersion, 1
 	}
-	r.record = text[:recordIDLen]
-	r.timeline = record.Timeline{Number: binary.BigEndian.Uint32(b[1:]), Salt: binary.BigEndian.Uint32(b[5:])}
-	r.index = binary.BigEndian.Uint64(b[9:])
-	r.head, r.mac = b[:sessionHead], b[sessionHead:]
+	rest := text[len(id):]
+	b, err := ids64.DecodeString(rest)
+	if err != nil || len(b) <= head || len(b) > head+maxMAC || b[0] != version || len(rest) != ids64.EncodedLen(len(b)) {
+		return r, false // the decoder passes over line breaks
+	}
+	r.record, r.head, r.mac = id, b[:head], b[head:]
+	if version == idVersion {
+		r.timeline = record.Timeline{Number: binary.BigEndian.Uint32(b[1:]), Salt: binary.BigEndian.Uint32(b[5:])}
+		r.index = binary.BigEndian.Uint64(b[9:])
+	}
 	return r, true
 }
 
@@ -113,14 +187,15 @@ func (r *sessionRef) verified(k Keys) bool {
 
 // isRecordID reports whether s is the only spelling of 16 bytes: the last
 // character holds three bits.
-func isRecordID(s string) bool {
+func isRecordID(s string) bool { return isBase32(s) && strings.IndexByte("AEIMQUY4", s[len(s)-1]) >= 0 }
+
+func isBase32(s string) bool {
 	for i := range len(s) {
 		if c := s[i]; (c < 'A' || c > 'Z') && (c < '2' || c > '7') {
 			return false
 		}
 	}
-	last := s[len(s)-1]
-	return last == 'A' || last == 'E' || last == 'I' || last == 'M' || last == 'Q' || last == 'U' || last == 'Y' || last == '4'
+	return true
 }
 
 // A tokenKind says what a token names. Numbers are for ever.
@@ -217,12 +292,6 @@ func cutUvarint(b []byte) (v uint64, rest []byte, ok bool) {
 // RecordID is the id of the record that a session's id, as its client sends it,
 // is that of; false if it has not the form of one. It proves nothing.
 func RecordID(id string) (string, bool) {
-	if _, ok := parseSessionID(id); !ok {
-		return "", false
-	}
-	return id[:recordIDLen], true
+	r, ok := parseSessionID(id)
+	return r.record, ok
 }
-
-// NewID makes the id of a record for a Draft, so that what is opened for a session
-// before it is committed already bears its name.
-func NewID() string { return newRecordID() }

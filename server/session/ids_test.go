@@ -28,7 +28,9 @@ const goldenRecord = "MFRGGZDFMZTWQ2LKNNWG23TPOA"
 func goldenIDs() map[string]string {
 	stream := record.ID{0xb0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 0, 0, 0, 0, 9}
 	ids := map[string]string{
-		"session": formatSessionID(plainKeys{}, goldenRecord, record.Timeline{Number: 1, Salt: 0x5f3a90c1}, 4711),
+		"session":        formatSessionID(plainKeys{}, goldenRecord, record.Timeline{Number: 1, Salt: 0x5f3a90c1}, 4711),
+		"session-memory": formatSessionID(plainKeys{}, goldenRecord+string(homeAt(record.BackendMemory, nameOfDisk(stream))), record.Timeline{}, 0),
+		"session-node":   formatSessionID(plainKeys{}, goldenRecord+string(homeAt(record.BackendNode, nameOfDisk(stream))), record.Timeline{}, 0),
 	}
 	for name, t := range map[string]token{
 		"event":  {kind: tokenEvent, node: "node-1", stream: stream, sequence: 300, request: `"call-7"`},
@@ -142,6 +144,9 @@ func FuzzSessionID(f *testing.F) {
 		}
 		if r.verified(plainKeys{}) && formatSessionID(plainKeys{}, r.record, r.timeline, r.index) != text {
 			t.Errorf("%q has another spelling", text)
+		}
+		if part, _ := recordPart(text); part != r.record || (BackendOf(part) == record.BackendReplicated) != (r.head[0] == idVersion) {
+			t.Errorf("%q is of record %q and version %d, and is looked for as %q", text, r.record, r.head[0], part)
 		}
 		r.verified(testKeys{})
 	})

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -8,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -20,7 +22,6 @@ var listenStories = []clusterStory{
 	{"a fifth GET stream closes the oldest", fifthClosesOldest},
 	{"the GET streams of all nodes are counted", streamsOfAllNodesAreCounted},
 	{"the loss of the node of the newest is noticed", lostNewestIsNoticed},
-	{"nodes that were apart agree again", partedNodesAgree},
 	{"a client that comes back looks again", comingBackLooksAgain},
 	{"a client without event ids looks again after the loss of its node", lostListenerLooksAgain},
 	{"a client without event ids looks again when every node has forgotten it", forgottenListenerLooksAgain},
@@ -264,7 +265,7 @@ func forgottenListenerLooksAgain(t *testing.T, w *world) {
 	id := w.node("a").begin(alice, mcp.V20250618)
 	_ = w.node("a").listen(id, new(wire), ListenOptions{})()
 	time.Sleep(time.Minute)
-	w.node("b").begin(bob, mcp.V20250618) // any entry of the log
+	w.Append(bob, &fsm.PutLabel{Name: "any-entry-of-the-log"})
 	back := new(wire)
 	end := w.node("c").listen(id, back, ListenOptions{})
 	if n := len(back.messages()); n != 3 {
@@ -318,15 +319,23 @@ func openStreamIsUse(t *testing.T, w *world) {
 	id := a.begin(alice, mcp.V20250618)
 	l := a.get(id, alice)
 	end := a.listen(id, new(wire), ListenOptions{})
+	activity := w.node(cmp.Or(w.home, "a")).activityOf(l.Record.ID)
+	seen := func() time.Duration { // ago; what is written down already counts too
+		if at, ok := activity.Seen(l.Record.ID); ok {
+			return time.Since(at)
+		}
+		r, _ := a.Record(w.ctx, l.Record.ID)
+		return time.Since(r.LastActive.Time())
+	}
 	for range 10 {
 		time.Sleep(time.Minute)
-		if seen, ok := a.c.Activity.Seen(l.Record.ID); !ok || time.Since(seen) > 2*openTouch {
-			t.Fatalf("seen %v ago, %v", time.Since(seen), ok)
+		if ago := seen(); ago > 2*openTouch {
+			t.Fatalf("seen %v ago", ago)
 		}
 	}
 	_ = end()
 	time.Sleep(time.Minute)
-	if seen, _ := a.c.Activity.Seen(l.Record.ID); time.Since(seen) < 50*time.Second {
+	if seen() < 50*time.Second {
 		t.Error("a session without a stream counts as used")
 	}
 }
@@ -338,7 +347,7 @@ func suspensionClosesStreams(t *testing.T, w *world) {
 	synctest.Wait()
 	end := a.listen(id, new(wire), ListenOptions{})
 	call := a.call(id, call1, new(wire))
-	w.Append(alice, suspendByAdmin(l))
+	w.append(l.Record.ID, suspendByAdmin(l))
 	synctest.Wait()
 	wantKind(t, end(), fault.Forbidden, "the GET stream")
 	if call.Context().Err() != nil {

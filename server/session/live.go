@@ -21,6 +21,7 @@ type Live struct {
 	Record record.Session // not to be changed
 
 	moving  atomic.Bool // it is on its way to being active
+	ledger  *ledger     // that has its record; nil if another node has
 	sealer  Sealer
 	opening sync.Once
 	opened  []record.Attachment
@@ -44,13 +45,13 @@ const (
 //
 // Errors are of kind NotFound when it is proven that there is no such session, it
 // has ended, or belongs to somebody else; Unavailable when that could not be found
-// out within 3 s; Forbidden while an administrator has suspended it.
+// out within 3 s, or the one node that has it is away; Forbidden while an administrator has suspended it.
 func (s *Sessions) Get(ctx context.Context, id string, principal record.Principal) (*Live, error) {
 	l := s.known(id)
 	if l == nil {
 		var err error
-		if l, err = s.find(ctx, id); err != nil {
-			return nil, err
+		if l, err = s.find(ctx, id, principal); err != nil || l.ledger == nil { // its home has done the rest
+			return l, err
 		}
 	}
 	if l.Record.Principal != principal || !open(&l.Record) {
@@ -60,7 +61,7 @@ func (s *Sessions) Get(ctx context.Context, id string, principal record.Principa
 		return nil, fault.New(fault.Forbidden, "the session is suspended by an administrator").
 			WithHint("an administrator can resume it; a new session can be opened with initialize")
 	}
-	s.c.Activity.Touch(l.Record.ID, l.TTL())
+	l.ledger.activity.Touch(l.Record.ID, l.TTL())
 	if l.Record.State != record.Active {
 		s.activate(l)
 	}
@@ -79,12 +80,13 @@ func errNoSession() error {
 // known is the session from memory; nil if it must be looked for. Only ids that
 // were verified are in memory.
 func (s *Sessions) known(id string) *Live {
-	if len(id) <= recordIDLen || len(id) > maxSessionID {
+	recordID, ok := recordPart(id)
+	if !ok {
 		return nil
 	}
-	sh := s.shard(id[:recordIDLen])
+	sh := s.shard(recordID)
 	sh.mu.Lock()
-	l := sh.live[id[:recordIDLen]]
+	l := sh.live[recordID]
 	sh.mu.Unlock()
 	if l == nil || subtle.ConstantTimeCompare([]byte(l.ID), []byte(id)) != 1 {
 		return nil
@@ -94,8 +96,9 @@ func (s *Sessions) known(id string) *Live {
 
 // find looks for the session in the replica. That it is not there proves nothing
 // before the replica has applied the entry that the id names, on the timeline
-// that it names; for any other id only a linearizable read does.
-func (s *Sessions) find(ctx context.Context, id string) (*Live, error) {
+// that it names; for any other id only a linearizable read does. A session that one
+// node alone has is looked for there.
+func (s *Sessions) find(ctx context.Context, id string, principal record.Principal) (*Live, error) {
 	ref, ok := parseSessionID(id)
 	if !ok {
 		return nil, errNoSession()
@@ -111,8 +114,12 @@ func (s *Sessions) find(ctx context.Context, id string) (*Live, error) {
 			return nil, errNoSession()
 		}
 	}
+	h := homeOf(ref.record)
+	if s.elsewhere(h) {
+		return (&remote{s: s, home: h, about: ref.record}).get(ctx, id, principal)
+	}
 	o := raftnode.ReadOptions{Mode: raftnode.Any}
-	provable := ref.timeline == s.node.Timeline()
+	provable := ref.timeline == s.node.Timeline() || h != everywhere
 	if provable {
 		o.MinIndex = ref.index
 	}
@@ -161,23 +168,28 @@ func unproven(err error) error {
 const loadAttempts = 3
 
 // load reads the session's record and keeps it, unless a change came in while it
-// was read, or it is dead. It gives nil when a view as fresh as o asks has no such
+// was read, it is dead, or another node has it. It gives nil when a view as fresh as o asks has no such
 // session. id was verified, or is empty: then nothing is kept.
 func (s *Sessions) load(ctx context.Context, recordID, id string, o raftnode.ReadOptions) (*Live, error) {
+	k, err := s.keeperOf(recordID)
+	if err != nil {
+		return nil, err
+	}
+	here, _ := k.(*ledger)
 	sh := s.shard(recordID)
 	for attempt := 1; ; attempt++ {
 		sh.mu.Lock()
 		generation := sh.generation
 		sh.mu.Unlock()
-		r, err := s.read(ctx, recordID, o)
+		r, err := k.session(ctx, recordID, o)
 		if fault.Of(err) == fault.NotFound {
 			return nil, nil
 		}
 		if err != nil {
 			return nil, err
 		}
-		l := &Live{ID: id, Record: r, sealer: s.c.Sealer}
-		if id == "" || r.State == record.Dead || sh.keep(l, generation) || attempt == loadAttempts {
+		l := &Live{ID: id, Record: r, ledger: here, sealer: s.c.Sealer}
+		if id == "" || here == nil || r.State == record.Dead || sh.keep(l, generation) || attempt == loadAttempts {
 			return l, nil
 		}
 	}
@@ -198,15 +210,6 @@ func (sh *sessionShard) keep(l *Live, generation uint64) bool {
 	}
 	sh.live[l.Record.ID] = l
 	return true
-}
-
-func (s *Sessions) read(ctx context.Context, recordID string, o raftnode.ReadOptions) (record.Session, error) {
-	view, _, err := s.node.Read(ctx, o)
-	if err != nil {
-		return record.Session{}, err
-	}
-	defer view.Close()
-	return view.Session(0, recordID)
 }
 
 // watch is told of changes, on the goroutine that applies them.
@@ -310,6 +313,9 @@ func (s *Sessions) takeChanges(ctx context.Context) {
 		case <-s.changed.ready:
 		}
 		for id, client := range s.changed.take() {
+			if s.elsewhere(homeOf(id)) { // its home tells
+				continue
+			}
 			l, err := s.load(ctx, id, client, raftnode.ReadOptions{Mode: raftnode.Any})
 			if err != nil {
 				s.log.Debug("a session that changed could not be read", "error", err)
@@ -331,7 +337,9 @@ func (s *Sessions) take(l *Live) {
 		if l.Record.State != record.Dead {
 			return
 		}
-		s.c.Activity.Forget(l.Record.ID)
+		if a := s.activityOf(l.Record.ID); a != nil {
+			a.Forget(l.Record.ID)
+		}
 		if s.c.Ended != nil {
 			s.c.Ended(&l.Record)
 		}

@@ -9,6 +9,7 @@ type Metrics struct {
 	suspended prometheus.Counter
 	walk      prometheus.Gauge
 
+	own       *prometheus.GaugeVec // by backend
 	known     prometheus.Gauge
 	calls     prometheus.Gauge       // in flight
 	listens   prometheus.Gauge       // GET streams
@@ -30,11 +31,14 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		Name: "mcpraft_session_streams", Help: "What clients have open on this node, by kind: call, listen, resume.",
 	}, []string{"kind"})
 	m := &Metrics{
-		expired:   counter("sessions_expired_total", "Sessions that this node expired as the leader."),
-		purged:    counter("sessions_purged_total", "Tombstones of sessions that this node removed as the leader."),
-		suspended: counter("sessions_suspended_total", "Idle sessions that this node suspended as the leader."),
+		expired:   counter("sessions_expired_total", "Sessions that this node expired: as the leader, or its own."),
+		purged:    counter("sessions_purged_total", "Tombstones of sessions that this node removed: as the leader, or its own."),
+		suspended: counter("sessions_suspended_total", "Idle sessions that this node suspended: as the leader, or its own."),
 		walk:      gauge("sessions_walk_seconds", "Duration of the last walk over all sessions in search of expired ones."),
 		known:     gauge("sessions_known", "Sessions that this node holds in memory; others it reads from its replica."),
+		own: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+			Name: "mcpraft_sessions_own", Help: "Live sessions that this node alone has, by backend: memory, node.",
+		}, []string{"backend"}),
 		calls:     streams.WithLabelValues("call"),
 		listens:   streams.WithLabelValues("listen"),
 		resuming:  streams.WithLabelValues("resume"),
@@ -46,7 +50,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		nodeLost: counter("session_node_lost_total", "Calls whose clients were told that nobody knows the outcome."),
 	}
 	if r != nil {
-		r.MustRegister(m.expired, m.purged, m.suspended, m.walk, m.known, streams, m.ringBytes, m.resumes, m.nodeLost)
+		r.MustRegister(m.expired, m.purged, m.suspended, m.walk, m.own, m.known, streams, m.ringBytes, m.resumes, m.nodeLost)
 	}
 	return m
 }

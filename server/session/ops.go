@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -22,6 +23,13 @@ const (
 	opAdopt  = raftnode.FirstOp + 5 // keep these streams of mine: I am stopping
 	opSeen   = raftnode.FirstOp + 6 // when were these sessions last used at yours?
 	opAsk    = raftnode.FirstOp + 7 // ask this on a GET stream of yours
+
+	// Of sessions that one node alone has.
+	opRecord  = raftnode.FirstOp + 110 // give me the record of this session of yours, or of a call of it
+	opPropose = raftnode.FirstOp + 111 // change a session of yours
+	opVisit   = raftnode.FirstOp + 112 // these sessions of yours are open here; how do they stand?
+	opChanged = raftnode.FirstOp + 113 // these sessions of mine have changed
+	opList    = raftnode.FirstOp + 114 // which sessions do you have?
 )
 
 type (
@@ -130,6 +138,57 @@ type (
 		Event uint64 `cbor:"1,keyasint,omitempty"` // its number on the stream; 0: the client had it already
 	}
 
+	recordRequest struct {
+		Session string           `cbor:"1,keyasint"`
+		ID      string           `cbor:"2,keyasint,omitempty"` // as the client sent it: this is a request of the session
+		User    record.Principal `cbor:"3,keyasint,omitzero"`  // with ID: who sent it
+		Call    record.ID        `cbor:"4,keyasint,omitzero"`  // whose record is wanted, not the session's
+	}
+
+	recordAnswer struct {
+		Session record.Session `cbor:"1,keyasint,omitzero"`
+		Call    record.Call    `cbor:"2,keyasint,omitzero"`
+	}
+
+	proposeRequest struct {
+		Home     home   `cbor:"1,keyasint"`
+		Proposal []byte `cbor:"2,keyasint"` // as in an envelope
+	}
+
+	proposeAnswer struct {
+		Outcome  fsm.Outcome `cbor:"1,keyasint"`
+		Replayed bool        `cbor:"2,keyasint,omitempty"`
+	}
+
+	visitRequest struct {
+		Home    home     `cbor:"1,keyasint"`
+		Open    []string `cbor:"2,keyasint,omitempty"` // at most visitBatch
+		GivenUp []string `cbor:"3,keyasint,omitempty"` // likewise; they are to be ended
+	}
+
+	conditions struct {
+		Sessions []condition `cbor:"1,keyasint,omitempty"` // at most visitBatch
+	}
+
+	// A condition is how a session stands at its home. One that is not there is dead.
+	condition struct {
+		Session  string              `cbor:"1,keyasint"`
+		State    record.SessionState `cbor:"2,keyasint"`
+		ByAdmin  bool                `cbor:"3,keyasint,omitempty"`
+		Revision uint64              `cbor:"4,keyasint,omitempty"`
+	}
+
+	listRequest struct {
+		Backend record.Backend `cbor:"1,keyasint"`
+		Query   Query          `cbor:"2,keyasint"`
+	}
+
+	listAnswer struct {
+		Sessions []record.Session `cbor:"1,keyasint,omitempty"`
+		More     bool             `cbor:"2,keyasint,omitempty"` // there may be, behind Last
+		Last     string           `cbor:"3,keyasint,omitempty"` // id of the last record that was looked at
+	}
+
 	empty struct{}
 )
 
@@ -143,6 +202,11 @@ func (s *Sessions) serve() {
 	s.node.Handle(opAdopt, peer.HandlerOf(s.serveAdopt))
 	s.node.Handle(opSeen, peer.HandlerOf(s.serveSeen))
 	s.node.Handle(opAsk, peer.HandlerOf(s.serveAsk))
+	s.node.Handle(opRecord, peer.HandlerOf(s.serveRecord))
+	s.node.Handle(opPropose, peer.HandlerOf(s.servePropose))
+	s.node.Handle(opVisit, peer.HandlerOf(s.serveVisit))
+	s.node.Handle(opChanged, peer.HandlerOf(s.serveChanged))
+	s.node.Handle(opList, peer.HandlerOf(s.serveList))
 }
 
 // nodesFor is how long the list of other nodes is used before it is read again.

@@ -2,12 +2,14 @@ package session
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -54,7 +56,7 @@ type callWrites struct {
 type callRecords struct {
 	mu      sync.Mutex
 	calls   map[record.ID]*Call
-	dropped []record.ID // records of calls that were answered
+	dropped []record.Call // records of calls that were answered: their ids and sessions
 }
 
 func newCallRecords() callRecords { return callRecords{calls: make(map[record.ID]*Call)} }
@@ -82,7 +84,7 @@ func (r *callRecords) drop(c *Call) {
 	}
 	delete(r.calls, c.id)
 	if !c.writes.written.IsZero() && len(r.dropped) < maxDropped {
-		r.dropped = append(r.dropped, c.id)
+		r.dropped = append(r.dropped, record.Call{ID: c.id, Session: c.session})
 	}
 }
 
@@ -115,7 +117,7 @@ func (r *callRecords) failed(list []record.Call) {
 	}
 }
 
-func (r *callRecords) takeDropped() []record.ID {
+func (r *callRecords) takeDropped() []record.Call {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	list := r.dropped
@@ -161,17 +163,31 @@ func (s *Sessions) writeCalls(ctx context.Context) {
 }
 
 func (s *Sessions) putCalls(ctx context.Context, all bool) {
-	list := s.records.due(time.Now(), all, s.recordOf)
-	for len(list) > 0 {
-		batch := callBatch(list)
-		list = list[len(batch):]
-		if err := s.housekeep(ctx, &fsm.PutCalls{Calls: batch}); err != nil {
-			s.log.Debug("call records were not written", "calls", len(batch), "error", err)
-			s.records.failed(batch)
-			s.records.failed(list)
-			return
+	byHome(s.records.due(time.Now(), all, s.recordOf), func(list []record.Call) {
+		for len(list) > 0 {
+			batch := callBatch(list)
+			if err := s.housekeep(ctx, batch[0].Session, &fsm.PutCalls{Calls: batch}); err != nil {
+				s.log.Debug("call records were not written", "calls", len(list), "error", err)
+				s.records.failed(list)
+				return
+			}
+			list = list[len(batch):]
 		}
+	})
+}
+
+// byHome calls do with the calls of each home, where their records belong, all at once, and waits for it.
+func byHome(calls []record.Call, do func([]record.Call)) {
+	homes := make(map[home][]record.Call)
+	for _, c := range calls {
+		h := homeOf(c.Session)
+		homes[h] = append(homes[h], c)
 	}
+	var crew supervise.Crew
+	for _, list := range homes {
+		crew.Go(func() { do(list) })
+	}
+	crew.Wait()
 }
 
 // callBatch is the beginning of list that fits one command: a call has at most
@@ -179,41 +195,43 @@ func (s *Sessions) putCalls(ctx context.Context, all bool) {
 func callBatch(list []record.Call) []record.Call { return list[:min(len(list), fsm.MaxCallsAtOnce)] }
 
 func (s *Sessions) dropCalls(ctx context.Context) {
-	list := s.records.takeDropped()
-	for len(list) > 0 {
-		n := min(len(list), fsm.MaxBatchItems)
-		if err := s.housekeep(ctx, &fsm.DropCalls{IDs: list[:n]}); err != nil {
-			s.log.Debug("call records were not dropped; they expire", "calls", len(list), "error", err)
-			return
+	byHome(s.records.takeDropped(), func(list []record.Call) {
+		for batch := range slices.Chunk(list, fsm.MaxBatchItems) {
+			drop := new(fsm.DropCalls)
+			for i := range batch {
+				drop.IDs = append(drop.IDs, batch[i].ID)
+			}
+			if err := s.housekeep(ctx, batch[0].Session, drop); err != nil {
+				s.log.Debug("call records were not dropped; they expire", "calls", len(list), "error", err)
+				return
+			}
 		}
-		list = list[n:]
-	}
+	})
 }
 
-// housekeep proposes a command of the node's own.
-func (s *Sessions) housekeep(ctx context.Context, command fsm.Command) error {
+// housekeep proposes a command of the node's own at the home of a session.
+func (s *Sessions) housekeep(ctx context.Context, session string, command fsm.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	_, err := s.node.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: command})
+	_, err := s.Change(ctx, session, raftnode.Request{Actor: s.c.Actor, Command: command})
 	return err
 }
 
 // takeRecord takes the record of a call whose node is gone: it is nobody else's
 // after it returned with ok. An error says that it is not known whether it is ours.
 func (s *Sessions) takeRecord(ctx context.Context, session string, id record.ID) (rec record.Call, ok bool, err error) {
-	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	k, err := s.keeperOf(session)
 	if err != nil {
 		return rec, false, err
 	}
-	defer view.Close()
-	rec, err = view.Call(0, id)
+	rec, err = k.call(ctx, id)
 	if fault.Of(err) == fault.NotFound || err == nil && rec.Session != session {
 		return rec, false, nil
 	}
 	if err != nil {
 		return rec, false, err
 	}
-	receipt, err := s.node.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.DropCalls{IDs: []record.ID{id}}})
+	receipt, err := k.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.DropCalls{IDs: []record.ID{id}}})
 	if err != nil {
 		return rec, false, err
 	}

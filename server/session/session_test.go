@@ -57,14 +57,13 @@ func TestLife(t *testing.T) {
 				t.Fatalf("failed: %s", s.name)
 			}
 		}
-		tellStories(t, getStories)
-		tellStories(t, streamStories)
-		tellStories(t, listenStories)
-		tellStories(t, questionStories)
-		tellStories(t, lossStories)
-		tellStories(t, replayStories)
-		tellStories(t, evictionStories)
-		tellStories(t, commonStories)
+		for _, backend := range record.Backends() {
+			tellStories(t, backend, "", getStories, evictionStories, backendStories)
+			// In these a, b and c come and go. What follows from the loss of a session's home, keepsPromises tells.
+			tellStories(t, backend, "home", streamStories, listenStories, questionStories, lossStories, replayStories)
+		}
+		tellStories(t, record.BackendReplicated, "", logStories, commonStories)
+		tellStories(t, record.BackendNode, "", homeStories)
 	})
 }
 
@@ -74,17 +73,29 @@ type clusterStory struct {
 	tell func(*testing.T, *world)
 }
 
-func tellStories(t *testing.T, stories []clusterStory) {
-	for _, s := range stories {
-		t.Log(s.name)
+// tellStories tells them of sessions of a backend. With a home, that is a fourth node, which opens all that are not
+// replicated.
+func tellStories(t *testing.T, backend record.Backend, home string, stories ...[]clusterStory) {
+	nodes := []string{"a", "b", "c"}
+	if backend == record.BackendReplicated {
+		home = ""
+	} else if home != "" {
+		nodes = append(nodes, home)
+	}
+	for _, s := range slices.Concat(stories...) {
+		t.Logf("%v: %s", backend, s.name)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour) // a story that hangs ends
-		w := newWorld(t, ctx, "a", "b", "c")
+		w := newWorld(t, ctx, backend, nodes...)
+		w.home = home
 		s.tell(t, w)
 		cancel()
 		w.Change(func() {})
+		for _, n := range w.nodes {
+			<-n.ended
+		}
 		synctest.Wait()
 		if t.Failed() {
-			t.Fatalf("failed: %s", s.name)
+			t.Fatalf("failed: %v: %s", backend, s.name)
 		}
 	}
 }

@@ -4,12 +4,14 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"hash/maphash"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -31,6 +33,7 @@ type Peers interface {
 	Handle(op uint16, h peer.Handler)
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
 	Status() raftnode.Status
+	Vacant(ctx context.Context, node string) bool
 }
 
 // A Node is what Sessions stands on; *raftnode.Node is one.
@@ -38,6 +41,10 @@ type Node interface {
 	raftnode.Replica
 	Place
 	Peers
+
+	Room() error
+	Raise(alarm, message string)
+	Clear(alarm string)
 }
 
 // Defaults of Config.
@@ -54,7 +61,15 @@ type Config struct {
 	Actor    record.Principal // this node
 	Keys     Keys
 	Sealer   Sealer
-	Activity *Activity
+	Activity *Activity // of the replicated sessions
+
+	// Dir is the folder of the sessions of the backend node, and Store how it is opened: its FS, Fatal and Notice
+	// count, and Timeless. Without an FS the folder is in memory, which is for tests.
+	Dir   string
+	Store fsm.Options
+
+	// LetGo is that of ExpiryConfig, for the sessions that this node alone has.
+	LetGo func(ctx context.Context, l *Live)
 
 	// Ended is told, on the goroutine of Run, of a session that this node has
 	// served and that has ended, wherever and for whatever reason, with its last
@@ -80,10 +95,16 @@ type Sessions struct {
 	log     *slog.Logger
 	metrics *Metrics
 
+	cluster          *ledger // of the replicated sessions
+	inMemory, onDisk ownBackend
+	disk             diskName // of this node
+	disks            atomic.Pointer[diskList]
+	absent           absences
+	toTell           changedSet // lent sessions that have changed
+
 	shards  [shardCount]sessionShard
 	fates   fates
 	starts  limiter
-	victims evictions
 	commons commons
 	events  budget
 	records callRecords
@@ -94,7 +115,6 @@ type Sessions struct {
 	process [8]byte // first half of every stream id of this process
 	streams atomic.Uint64
 
-	moves    chan *Live    // to be made active
 	changed  changedSet    // ids whose records changed
 	draining chan struct{} // closed by Drain when it begins
 	shut     chan struct{} // closed by Drain when no more calls are taken
@@ -109,6 +129,7 @@ type sessionShard struct {
 	live       map[string]*Live // at most maxKnown/shardCount
 	hubs       map[string]*hub  // sessions with something open on this node
 	followers  map[string]map[chan struct{}]struct{}
+	lent       map[string]struct{} // live sessions of this node's own that others have asked for
 }
 
 // maxKnown is how many sessions a node keeps in memory; the rest is read from the
@@ -124,33 +145,44 @@ func New(c Config) *Sessions {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	if c.Store.FS == nil {
+		c.Store.FS, c.Dir = vfs.NewMem(), "sessions"
+	}
 	c.CreateRate = orDefault(c.CreateRate, DefaultCreateRate)
 	c.CreateBurst = orDefault(c.CreateBurst, DefaultCreateBurst)
 	c.RingBytes = orDefault(c.RingBytes, DefaultRingBytes)
 	s := &Sessions{
 		c: c, node: c.Node, keys: c.Keys, log: c.Logger, metrics: c.Metrics,
 		starts:   newLimiter(c.CreateRate, c.CreateBurst),
-		victims:  newEvictions(),
+		cluster:  newLedger(c.Node, c.Activity),
+		disk:     nameOfDisk(c.Node.Status().Disk),
+		absent:   absences{homes: make(map[home]*absence)},
+		toTell:   newChangedSet(),
 		commons:  commons{ids: make(map[string]string), full: make(map[string]time.Time)},
 		events:   newBudget(c.RingBytes, c.Metrics.ringBytes),
 		records:  newCallRecords(),
 		farReads: semaphore.NewWeighted(maxFarReads),
-		moves:    make(chan *Live, maxMoves),
 		changed:  newChangedSet(),
 		draining: make(chan struct{}),
 		shut:     make(chan struct{}),
 	}
 	s.fates.start = time.Now()
+	s.inMemory = ownBackend{s: s, backend: record.BackendMemory, ready: make(chan struct{})}
+	s.onDisk = ownBackend{s: s, backend: record.BackendNode, ready: make(chan struct{})}
 	for i := range s.shards {
 		s.shards[i].live = make(map[string]*Live)
 		s.shards[i].hubs = make(map[string]*hub)
 		s.shards[i].followers = make(map[string]map[chan struct{}]struct{})
+		s.shards[i].lent = make(map[string]struct{})
 	}
 	_, _ = rand.Read(s.process[:]) // never fails
 	s.serve()
 	s.node.Watch(s.watch)
 	return s
 }
+
+// Close closes what this node alone has of sessions, after Run has returned. Those in memory are gone with it.
+func (s *Sessions) Close() error { return errors.Join(s.inMemory.close(), s.onDisk.close()) }
 
 func orDefault[T comparable](v, d T) T {
 	var zero T
@@ -191,9 +223,15 @@ func (s *Sessions) Run(ctx context.Context) error {
 	crew, ctx := supervise.NewCrew(ctx)
 	defer crew.Stop()
 	crew.Go(func() { s.takeChanges(ctx) })
-	crew.Go(func() { s.move(ctx) })
+	crew.Go(func() { s.move(ctx, s.cluster) })
 	crew.Go(func() { s.writeCalls(ctx) })
 	crew.Go(func() { s.settleListeners(ctx) })
+	crew.Go(func() { s.keepInTouch(ctx) })
+	crew.Go(func() { s.tellOthers(ctx) })
+	crew.Go(func() { s.tendOwn(ctx) })
+	for _, o := range s.owns() {
+		crew.Go(func() { o.run(ctx) })
+	}
 	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
 	touched := time.Now()
@@ -222,7 +260,9 @@ func (s *Sessions) sweep(touch bool) {
 		known += len(sh.live)
 		for id, h := range sh.hubs {
 			if touch && h.inUse() {
-				s.c.Activity.Touch(id, h.ttl)
+				if a := s.activityOf(id); a != nil {
+					a.Touch(id, h.ttl)
+				}
 			}
 			if h.sweep(now) {
 				delete(sh.hubs, id)
@@ -232,5 +272,10 @@ func (s *Sessions) sweep(touch bool) {
 	}
 	s.metrics.known.Set(float64(known))
 	s.starts.sweep(now)
-	s.victims.sweep(now)
+	s.cluster.victims.sweep(now)
+	for _, o := range s.owns() {
+		if g := o.ledger.Load(); g != nil {
+			g.victims.sweep(now)
+		}
+	}
 }

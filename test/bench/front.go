@@ -215,7 +215,7 @@ func (w *way) load(o options, op string, conns int) frontLoad {
 
 // benchInitialize: sessions opened on three nodes by 256 principals, at one
 // upstream, which is greeted for each of them, and at the aggregate, which greets
-// an upstream when it is first called.
+// an upstream when it is first called; with each backend in turn.
 func benchInitialize(ctx context.Context, o options) error {
 	upstream, stop, err := startNative(ctx)
 	if err != nil {
@@ -232,23 +232,45 @@ func benchInitialize(ctx context.Context, o options) error {
 	return nil
 }
 
+// measureInitialize prints a line for each backend. That of replicated has no suffix: it is the oldest.
 func measureInitialize(ctx context.Context, o options, p path, upstream string, conns int) error {
-	var samples []sample
+	paths := []path{p, withBackend(p, "node"), withBackend(p, "memory")}
+	all := make([][]sample, len(paths))
 	for round := range o.rounds {
-		s, err := measureFront(ctx, o, p, upstream, "initialize", conns)
-		if err != nil {
-			return err
+		for i, p := range paths {
+			s, err := measureFront(ctx, o, p, upstream, "initialize", conns)
+			if err != nil {
+				return err
+			}
+			progress("initialize/%d %s round %d %8.0f/s p50 %v p99 %v failed %d cpu %.0f+%.0f µs %s", conns, p.name, round+1, s.rate(), s.P50, s.P99, s.Failed, nodesCPU(s), loadCPU(s), s.Note)
+			all[i] = append(all[i], s)
 		}
-		progress("initialize/%d %s round %d %8.0f/s p50 %v p99 %v failed %d cpu %.0f+%.0f µs %s", conns, p.name, round+1, s.rate(), s.P50, s.P99, s.Failed, nodesCPU(s), loadCPU(s), s.Note)
-		samples = append(samples, s)
 	}
-	line{
-		Bench: fmt.Sprintf("initialize/%s/%d", p.name, conns), Ours: median(samples, rates), Unit: "sessions/s",
-		P50: median(samples, p50s), P99: median(samples, p99s), CPU: median(samples, nodesCPU), LoadCPU: median(samples, loadCPU),
-		Conns: conns, Nodes: nodes,
-		Conditions: fmt.Sprintf("initialize and notifications/initialized as one operation, JWTs of 256 principals; native upstream; medians of %d rounds of %v; %s", o.rounds, o.duration, machine()),
-	}.print()
+	for i, samples := range all {
+		line{
+			Bench: fmt.Sprintf("initialize/%s/%d", paths[i].name, conns), Ours: median(samples, rates), Unit: "sessions/s",
+			P50: median(samples, p50s), P99: median(samples, p99s), CPU: median(samples, nodesCPU), LoadCPU: median(samples, loadCPU),
+			Conns: conns, Nodes: nodes,
+			Conditions: fmt.Sprintf("initialize and notifications/initialized as one operation, JWTs of 256 principals; native upstream; interleaved medians of %d rounds of %v; %s", o.rounds, o.duration, machine()),
+		}.print()
+	}
 	return nil
+}
+
+// withBackend is p in a cluster whose sessions have that backend.
+func withBackend(p path, backend string) path {
+	return path{p.name + "-" + backend, p.nodes, func(ctx context.Context, o options, up string) (*way, error) {
+		w, err := p.start(ctx, o, up)
+		if err != nil {
+			return nil, err
+		}
+		set := exec.CommandContext(ctx, o.binary, "sessions", "settings", "set", "--backend", backend, "--addr", strings.Join(w.admins, ","), "--token", benchAdmin)
+		if out, err := set.CombinedOutput(); err != nil {
+			w.close()
+			return nil, fmt.Errorf("choosing the backend %s: %w\n%s", backend, err, out)
+		}
+		return w, nil
+	}}
 }
 
 // joined is p at the aggregate.

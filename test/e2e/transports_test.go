@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -160,11 +161,10 @@ func TestEveryTransportCarriesEverything(t *testing.T) {
 					carriesEverything(t, c.transportTo(t, by, tcp[2], anyNode, alias), era, s, alias == "new")
 				})
 			}
-		}
-	}
-	for _, by := range []string{"streamable-http", "tcp", "websocket", "sse"} {
-		if listed := c.must("sessions", "ls", "--all"); !strings.Contains(listed+"\n", " "+by+"\n") {
-			t.Errorf("no session came by %s:\n%s", by, listed)
+			want, ok := map[string]string{"streamable-http": "replicated", "tcp": "memory@n3", "websocket": "memory@n2", "sse": "memory"}[by]
+			if listed := c.must("sessions", "ls", "--all"); ok && era == legacyEra && !regexp.MustCompile(" "+by+" +"+want).MatchString(listed) {
+				t.Errorf("no session of %s came by %s:\n%s", want, by, listed)
+			}
 		}
 	}
 	eventually(t, "sessions end with their connections", func() bool {

@@ -152,6 +152,20 @@ func TestWhatTheReleaseCannotReadWaitsForItsNodes(t *testing.T) {
 		c.Ready(i)
 	}
 	c.tellsOfTheRelease()
+	c.must("upstreams", "add", "demo", startCounted(t).URL+"/mcp")
+	c.Listed(1)
+	early, backend := wishing(t, c, 2, c.token, `"memory"`)
+	if backend != "replicated" {
+		t.Errorf("a session that older nodes must serve: %s", backend)
+	}
+	early.wants(0, "ok")
+	for _, args := range [][]string{{"sessions", "settings", "set", "--backend", "memory"}, {"token", "create", "brief", "--sessions", "node"}} {
+		_, talk, code := mcpraft(t, c.dir, append(args, "--addr", c.nodes[2].admin, "--token", c.token, "--timeout", "2s")...)
+		if code == 0 || !strings.Contains(talk, "needs cluster version 2") || !strings.Contains(talk, "upgrade n1, n2") {
+			t.Errorf("%v beside older nodes: %d\n%s", args, code, talk)
+		}
+	}
+	c.must("sessions", "settings", "set", "--ttl", "1h")
 	for i, names := range []string{"n1, n2", "n2"} {
 		err := hide(2)
 		if f := fault.As(err); fault.Of(err) != fault.Unavailable || !strings.Contains(f.Message, "HideTools needs cluster version 2") || !strings.Contains(f.Hint, "upgrade "+names+";") {
@@ -166,6 +180,10 @@ func TestWhatTheReleaseCannotReadWaitsForItsNodes(t *testing.T) {
 	}
 	eventually(t, "hiding a tool", func() bool { return hide(0) == nil })
 	c.SameDigest(0, 1, 2)
+	early.wants(1, "ok")
+	if _, backend := wishing(t, c, 0, c.token, `"memory"`); backend != "memory" {
+		t.Errorf("a session after the upgrade: %s", backend)
+	}
 	c.nodes[1].Stop() // there is no way back
 	c.nodes[1].program = old
 	c.Start(1)

@@ -7,7 +7,9 @@ package cluster
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"testing"
@@ -37,7 +39,8 @@ type Cluster struct {
 	log   []fsm.Entry
 	truth *fsm.Machine // applies everything at once, for the outcomes
 	nodes []*Node
-	moved chan struct{} // closed when anything above has changed
+	lost  map[string]int // how often a node of that name was removed
+	moved chan struct{}  // closed when anything above has changed
 
 	Leaderless bool // proposals and linearizable reads wait; only Change changes it
 }
@@ -45,6 +48,7 @@ type Cluster struct {
 // A Node is one of its nodes.
 type Node struct {
 	Name string
+	Disk record.ID // the same for each process of that name, until it is removed
 
 	c        *Cluster
 	machine  *fsm.Machine
@@ -56,15 +60,17 @@ type Node struct {
 	// Only Change changes these.
 	Held     bool   // it applies nothing
 	Isolated bool   // from all others
+	Full     bool   // its disk
 	OnRead   func() // is called between a view and its use, once
 
-	applied int // entries; mu of the Cluster guards it
-	calling int // its calls that others have not answered, likewise
+	alarms  map[string]string // mu of the Cluster guards them
+	applied int               // entries; mu of the Cluster guards it
+	calling int               // its calls that others have not answered, likewise
 }
 
 // New founds a cluster without nodes, whose life ends with ctx.
 func New(t testing.TB, ctx context.Context) *Cluster {
-	c := &Cluster{t: t, ctx: ctx, moved: make(chan struct{})}
+	c := &Cluster{t: t, ctx: ctx, lost: make(map[string]int), moved: make(chan struct{})}
 	c.truth = c.open("truth", nil)
 	actor := record.Principal{Issuer: "node", Subject: "truth"}
 	c.Append(actor, &fsm.EpochStart{Node: "truth", Process: record.ID{1}, Supports: fsm.MaxVersion})
@@ -88,7 +94,7 @@ func (c *Cluster) open(dir string, changed func([]fsm.Change)) *fsm.Machine {
 // Start starts a node, or a new process of one that was killed, with an empty disk.
 // Build registers what watches and handles, before the node applies anything.
 func (c *Cluster) Start(name string, build func(*Node)) *Node {
-	n := &Node{Name: name, c: c, handlers: make(map[uint16]peer.Handler)}
+	n := &Node{Name: name, Disk: c.diskOf(name), c: c, handlers: make(map[uint16]peer.Handler), alarms: make(map[string]string)}
 	n.machine = c.open(name, func(changes []fsm.Change) {
 		for _, watch := range n.watchers {
 			watch(changes)
@@ -102,6 +108,31 @@ func (c *Cluster) Start(name string, build func(*Node)) *Node {
 	c.nodes = append(c.nodes, n)
 	c.catchUp(n)
 	return n
+}
+
+func (c *Cluster) diskOf(name string) record.ID {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d", name, c.lost[name]))
+	return record.ID(sum[:16])
+}
+
+// Upgrade gives the cluster the newest version, and each node its record as a member.
+func (c *Cluster) Upgrade() {
+	actor := record.Principal{Issuer: "node", Subject: "truth"}
+	c.Append(actor, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
+	c.mu.Lock()
+	nodes := slices.Clone(c.nodes)
+	c.mu.Unlock()
+	for _, n := range nodes {
+		c.Append(actor, &fsm.PutMember{Member: record.Member{Node: n.Name, Disk: n.Disk, Process: record.ID{1}, PeerAddr: n.Name + ":1", Supports: fsm.MaxVersion}})
+	}
+}
+
+// Remove forgets the record of a member. The next node of its name has another disk.
+func (c *Cluster) Remove(name string) {
+	c.Append(record.Principal{Issuer: "node", Subject: "truth"}, &fsm.RemoveMember{Node: name, Disk: c.diskOf(name)})
+	c.Change(func() { c.lost[name]++ })
 }
 
 // Node is the one of that name.
@@ -255,11 +286,46 @@ func (n *Node) Handle(op uint16, h peer.Handler) { n.handlers[op] = h }
 func (n *Node) Status() raftnode.Status {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	var s raftnode.Status
+	s := raftnode.Status{Disk: n.Disk}
+	for name, message := range n.alarms {
+		s.Alarms = append(s.Alarms, raftnode.Alarm{Name: name, Message: message})
+	}
 	for _, other := range n.c.nodes {
 		s.Voters = append(s.Voters, other.Name)
 	}
 	return s
+}
+
+// Raise is that of a raftnode.Node.
+func (n *Node) Raise(alarm, message string) {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	n.alarms[alarm] = message
+}
+
+// Clear is that of a raftnode.Node.
+func (n *Node) Clear(alarm string) {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	delete(n.alarms, alarm)
+}
+
+// Room is that of a raftnode.Node.
+func (n *Node) Room() error {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	if n.Full {
+		return fault.New(fault.Overloaded, "the disk is almost full")
+	}
+	return nil
+}
+
+// Vacant is that of a raftnode.Node: the machine of a node that was killed says so, unless it is cut off.
+func (n *Node) Vacant(_ context.Context, node string) bool {
+	other := n.c.Node(node)
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return other.ctx.Err() != nil && !n.Isolated && !other.Isolated
 }
 
 func (n *Node) count(more int) {

@@ -22,6 +22,7 @@ function All({ filters }) {
 			{ name: 'state', label: 'State', choices: [['', 'not ended'], ['active', 'active'], ['suspended', 'suspended'], ['initializing', 'initializing'], ['dead', 'ended']] },
 		]} />
 		<${Loaded} of=${list}>${(page) => html`<${Rows} items=${page.items} filters=${filters} more=${!!page.next} reload=${list.reload} />`}<//>
+		${list.data?.silent && html`<p class="aside">No answer from ${plain(list.data.silent.join(', '))}: sessions of the backends memory and node that are there are missing.</p>`}
 		<${Turn} of=${list} />
 		<${Command} line=${command('mcpraft', 'sessions', 'ls', ...Object.entries(filters).flatMap(([name, value]) => [`--${name}`, value]), filters.state === 'dead' ? '--all' : '')} />
 	<//>`;
@@ -93,6 +94,7 @@ function One({ id }) {
 				['Opened at', s.owner_node],
 				['Streams that it listens on', s.streams],
 				['Transport', plain(s.transport)],
+				['Backend', plain(s.backend)],
 				['Signed in by', plain(s.auth_method)],
 				['Opened', `${clock(s.created)} (${ago(s.created)})`],
 				['Last active', `${clock(s.last_active)} (${ago(s.last_active)})`],

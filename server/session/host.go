@@ -1,0 +1,184 @@
+package session
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+)
+
+// This file is the home's side of remote.go and visit.go. A session that another node has asked for is lent: only of
+// those are the others told, or asked, anything.
+
+const (
+	tellWait = time.Second // for the other nodes to hear of changes
+
+	// givenUpReason is that of a session whose client another node has sent away.
+	givenUpReason = "given up while its node was out of reach"
+)
+
+// hosted has the records of h. A home that is not this one was on a disk that this node no longer has.
+func (s *Sessions) hosted(h home) (*ledger, error) {
+	if !h.valid() || s.elsewhere(h) {
+		return nil, errNoSession()
+	}
+	return s.ledgerOf(h)
+}
+
+// lend gives what read finds, and has other nodes told of each change from before that on.
+func (s *Sessions) lend(recordID string, read func() (record.Session, error)) (record.Session, error) {
+	sh := s.shard(recordID)
+	sh.mu.Lock()
+	_, was := sh.lent[recordID]
+	sh.lent[recordID] = struct{}{}
+	sh.mu.Unlock()
+	r, err := read()
+	if !was && (err != nil || r.State == record.Dead) {
+		s.toTell.add(recordID, "") // which finds whether it has ended; another request may have it by now
+	}
+	return r, err
+}
+
+func (s *Sessions) isLent(recordID string) bool {
+	sh := s.shard(recordID)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	_, is := sh.lent[recordID]
+	return is
+}
+
+func (s *Sessions) serveRecord(ctx context.Context, _ peer.From, q recordRequest) (a recordAnswer, err error) {
+	g, err := s.hosted(homeOf(q.Session))
+	if err != nil {
+		return a, err
+	}
+	if !q.Call.IsZero() {
+		a.Call, err = g.call(ctx, q.Call)
+		return a, err
+	}
+	a.Session, err = s.lend(q.Session, func() (record.Session, error) {
+		if q.ID == "" {
+			return g.session(ctx, q.Session, raftnode.ReadOptions{Mode: raftnode.Any})
+		}
+		if named, _ := RecordID(q.ID); named != q.Session {
+			return record.Session{}, errNoSession()
+		}
+		l, err := s.Get(ctx, q.ID, q.User)
+		if err != nil {
+			return record.Session{}, err
+		}
+		return l.Record, nil
+	})
+	return a, err
+}
+
+func (s *Sessions) servePropose(ctx context.Context, from peer.From, q proposeRequest) (proposeAnswer, error) {
+	g, err := s.hosted(q.Home)
+	if err != nil {
+		return proposeAnswer{}, err
+	}
+	p, err := fsm.DecodeProposal(q.Proposal)
+	if err != nil {
+		return proposeAnswer{}, err
+	}
+	switch p.Command.(type) {
+	case *fsm.MoveSession, *fsm.UpdateSession, *fsm.BindSession, *fsm.PutCalls, *fsm.DropCalls:
+	default:
+		return proposeAnswer{}, fault.New(fault.Invalid, "node %s proposes %s, which is not a change of a session that exists", from.Node, fsm.CommandName(p.Command))
+	}
+	receipt, err := g.Propose(ctx, raftnode.Request{Actor: p.Actor, RequestID: p.RequestID, Idempotency: p.Idempotency, Command: p.Command})
+	if err != nil && receipt.Outcome.Kind == 0 { // not a rejection
+		return proposeAnswer{}, err
+	}
+	return proposeAnswer{Outcome: receipt.Outcome, Replayed: receipt.Outcome.Replayed}, nil
+}
+
+func (s *Sessions) serveVisit(ctx context.Context, from peer.From, q visitRequest) (a conditions, err error) {
+	if len(q.Open) > visitBatch || len(q.GivenUp) > visitBatch {
+		return a, fault.New(fault.Invalid, "node %s tells of %d and %d sessions, want at most %d of each", from.Node, len(q.Open), len(q.GivenUp), visitBatch)
+	}
+	g, err := s.hosted(q.Home)
+	if err != nil {
+		return a, err
+	}
+	for _, id := range q.GivenUp {
+		receipt, err := g.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.MoveSession{ID: id, To: record.Dead, Reason: givenUpReason}})
+		if err != nil && receipt.Outcome.Kind == 0 { // a rejection says that it has ended already
+			return a, err
+		}
+	}
+	for _, id := range q.Open {
+		r, err := s.lend(id, func() (record.Session, error) { return standingOf(ctx, g, id) })
+		if err != nil {
+			return a, err
+		}
+		if r.State.Live() {
+			g.activity.Touch(id, time.Duration(r.TTL)*time.Millisecond)
+		}
+		a.Sessions = append(a.Sessions, conditionOf(&r))
+	}
+	return a, nil
+}
+
+// standingOf is the record of a session, or a tombstone in the place of none.
+func standingOf(ctx context.Context, k keeper, id string) (record.Session, error) {
+	r, err := k.session(ctx, id, raftnode.ReadOptions{Mode: raftnode.Any})
+	if fault.Of(err) == fault.NotFound {
+		return record.Session{ID: id, State: record.Dead}, nil
+	}
+	return r, err
+}
+
+func conditionOf(r *record.Session) condition {
+	return condition{Session: r.ID, State: r.State, ByAdmin: r.ByAdmin, Revision: r.Revision}
+}
+
+// watchOwn is watch for the stores of this node.
+func (s *Sessions) watchOwn(changes []fsm.Change) {
+	s.watch(changes)
+	for _, c := range changes {
+		if c.Noun == fsm.ChangedSession && s.isLent(c.Key) {
+			s.toTell.add(c.Key, "")
+		}
+	}
+}
+
+// tellOthers tells the other nodes of the changes of lent sessions, until ctx ends.
+func (s *Sessions) tellOthers(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.toTell.ready:
+		}
+		for batch := range slices.Chunk(slices.Collect(maps.Keys(s.toTell.take())), visitBatch) {
+			askOthers[empty](ctx, s, tellWait, opChanged, &conditions{Sessions: s.conditionsOf(ctx, batch)})
+		}
+	}
+}
+
+// conditionsOf says how lent sessions stand. Those that have ended are lent no more.
+func (s *Sessions) conditionsOf(ctx context.Context, ids []string) (list []condition) {
+	for _, id := range ids {
+		r := record.Session{ID: id, State: record.Dead}
+		if g, err := s.hosted(homeOf(id)); err == nil {
+			if r, err = standingOf(ctx, g, id); err != nil {
+				continue // the next visit finds it
+			}
+		}
+		list = append(list, conditionOf(&r))
+		if r.State == record.Dead {
+			sh := s.shard(id)
+			sh.mu.Lock()
+			delete(sh.lent, id)
+			sh.mu.Unlock()
+		}
+	}
+	return list
+}

@@ -1,0 +1,193 @@
+package session
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+)
+
+// Bounds of one part of a list that a node gives.
+const (
+	listWait    = time.Second // for it
+	listRecords = 256
+	listBytes   = 1 << 20 // of its records, roughly; one more may follow
+	listScan    = 20_000  // records that are looked at for it
+)
+
+// Hash stands for the session of that record id where people see it: 32 hexadecimal digits.
+func Hash(recordID string) string {
+	sum := sha256.Sum256([]byte(recordID))
+	return hex.EncodeToString(sum[:16])
+}
+
+// A Query says which sessions are wanted. Its parts combine; a zero one allows all.
+type Query struct {
+	After  string              `cbor:"1,keyasint,omitempty"` // id of a record
+	User   *record.Principal   `cbor:"2,keyasint,omitempty"`
+	Client string              `cbor:"3,keyasint,omitempty"`
+	State  record.SessionState `cbor:"4,keyasint,omitempty"`
+	Hash   string              `cbor:"5,keyasint,omitempty"` // that the session's begins with
+}
+
+// Keeps reports whether r, which List gave, is wanted.
+func (q *Query) Keeps(r *record.Session) bool {
+	return (q.Client == "" || r.ClientID == q.Client) && (q.State == 0 || r.State == q.State) &&
+		(q.Hash == "" || strings.HasPrefix(Hash(r.ID), q.Hash))
+}
+
+// In are the sessions of a view that q may keep, by the index that promises the fewest.
+func (q *Query) In(view *fsm.View) iter.Seq2[record.Session, error] {
+	switch {
+	case q.User != nil:
+		return view.SessionsByUser(0, *q.User, q.After)
+	case q.Client != "":
+		return view.SessionsByClient(0, q.Client, q.After)
+	case q.State != 0:
+		return view.SessionsByState(0, q.State, q.After)
+	default:
+		return view.Sessions(0, q.After)
+	}
+}
+
+// A source is one backend of one node, read a part at a time.
+type source struct {
+	node    string
+	backend record.Backend
+	part    listAnswer
+	silent  bool
+}
+
+// List are the sessions of all backends that q may keep, in the order of their ids: the replicated ones of view, and
+// those that the nodes have. When the loop over them has ended, silent gives the nodes whose sessions are missing,
+// all or some, because they did not answer.
+func (s *Sessions) List(ctx context.Context, view *fsm.View, q Query) (all iter.Seq2[record.Session, error], silent func() []string) {
+	var sources []*source
+	if s.hasBackends() {
+		for _, node := range append([]string{s.c.Self}, s.others()...) {
+			for _, o := range s.owns() {
+				sources = append(sources, &source{node: node, backend: o.backend, part: listAnswer{More: true, Last: q.After}})
+			}
+		}
+	}
+	all = func(yield func(record.Session, error) bool) {
+		for r, err := range q.In(view) {
+			if err != nil {
+				yield(r, err)
+				return
+			}
+			if !s.yieldBefore(ctx, sources, q, r.ID, yield) || !yield(r, nil) {
+				return
+			}
+		}
+		s.yieldBefore(ctx, sources, q, "", yield)
+	}
+	return all, func() (nodes []string) {
+		for _, from := range sources {
+			if from.silent {
+				nodes = append(nodes, from.node)
+			}
+		}
+		slices.Sort(nodes)
+		return slices.Compact(nodes)
+	}
+}
+
+// yieldBefore yields what the sources have before an id, all if that is empty, and reports whether more is wanted.
+func (s *Sessions) yieldBefore(ctx context.Context, sources []*source, q Query, id string, yield func(record.Session, error) bool) bool {
+	for {
+		s.refill(ctx, sources, q)
+		var first *listAnswer
+		for _, from := range sources {
+			if p := &from.part; len(p.Sessions) > 0 && (first == nil || p.Sessions[0].ID < first.Sessions[0].ID) {
+				first = p
+			}
+		}
+		if first == nil || id != "" && first.Sessions[0].ID >= id {
+			return true
+		}
+		r := first.Sessions[0]
+		if first.Sessions = first.Sessions[1:]; !yield(r, nil) {
+			return false
+		}
+	}
+}
+
+// refill has each source that may have more give at least one session, all at once.
+func (s *Sessions) refill(ctx context.Context, sources []*source, q Query) {
+	var crew supervise.Crew
+	defer crew.Wait()
+	for _, from := range sources {
+		if !from.drained() {
+			continue
+		}
+		crew.Go(func() {
+			for from.drained() {
+				from.part, from.silent = s.nextPart(ctx, from, q)
+			}
+		})
+	}
+}
+
+func (from *source) drained() bool { return len(from.part.Sessions) == 0 && from.part.More }
+
+func (s *Sessions) nextPart(ctx context.Context, from *source, q Query) (part listAnswer, silent bool) {
+	ctx, cancel := context.WithTimeout(ctx, listWait)
+	defer cancel()
+	q.After = from.part.Last
+	request := listRequest{Backend: from.backend, Query: q}
+	var err error
+	if from.node == s.c.Self {
+		part, err = s.serveList(ctx, peer.From{}, request)
+	} else {
+		part, err = peer.Ask[listAnswer](ctx, s.node.Call, from.node, opList, &request)
+	}
+	if err != nil || part.More && part.Last <= q.After {
+		s.log.Debug("a node did not list its sessions", "node", from.node, "error", err)
+		return listAnswer{}, true
+	}
+	return part, false
+}
+
+func (s *Sessions) serveList(ctx context.Context, _ peer.From, q listRequest) (a listAnswer, err error) {
+	if q.Backend != record.BackendMemory && q.Backend != record.BackendNode {
+		return a, fault.New(fault.Invalid, "a node has no sessions of its own of %v", q.Backend)
+	}
+	g, err := s.own(q.Backend).used()
+	if g == nil {
+		return a, err
+	}
+	view, _, err := g.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return a, err
+	}
+	defer view.Close()
+	seen, bytes := 0, 0
+	for r, err := range q.Query.In(view) {
+		if err != nil {
+			return listAnswer{}, err
+		}
+		if a.More = seen == listScan || len(a.Sessions) == listRecords || bytes >= listBytes; a.More {
+			break
+		}
+		seen, a.Last = seen+1, r.ID
+		if q.Query.Keeps(&r) {
+			encoded, err := record.Encode(&r)
+			if err != nil {
+				return listAnswer{}, err
+			}
+			a.Sessions, bytes = append(a.Sessions, r), bytes+len(encoded)
+		}
+	}
+	return a, ctx.Err()
+}

@@ -1,0 +1,282 @@
+package session
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/raftnode"
+)
+
+const (
+	// memoryTombstones is how long a session in memory is remembered at most after its end: thousands may end in a
+	// second.
+	memoryTombstones = time.Minute
+
+	reopenAfter  = 10 * time.Second // a folder did not open
+	tendInterval = 5 * time.Second  // between two looks at settings, leftovers and alarms
+)
+
+// An ownBackend is the sessions of one backend that this node alone has, and does for them what the leader does for
+// the replicated ones. Its store is opened when it is first needed: a node that has no such sessions pays nothing.
+type ownBackend struct {
+	s       *Sessions
+	backend record.Backend
+	ledger  atomic.Pointer[ledger] // nil until the store is open
+	ready   chan struct{}          // closed then
+
+	mu       sync.Mutex
+	store    *store
+	settings record.SessionSettings // that the store has
+	failure  error                  // why it is not open
+	failed   time.Time
+	damage   error // of the folder that this process has put aside
+	closed   bool
+}
+
+func (s *Sessions) own(b record.Backend) *ownBackend {
+	if b == record.BackendMemory {
+		return &s.inMemory
+	}
+	return &s.onDisk
+}
+
+func (s *Sessions) owns() []*ownBackend { return []*ownBackend{&s.inMemory, &s.onDisk} }
+
+func (s *Sessions) hasBackends() bool { return s.node.Meta().ClusterVersion >= fsm.BackendsSince }
+
+// open gives the ledger. The error is of kind Unavailable.
+func (o *ownBackend) open() (*ledger, error) {
+	if g := o.ledger.Load(); g != nil {
+		return g, nil
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.store == nil && !o.closed && (o.failure == nil || time.Since(o.failed) >= reopenAfter) {
+		o.failure, o.failed = o.openStore(), time.Now()
+	}
+	switch {
+	case o.store != nil:
+		return o.ledger.Load(), nil
+	case o.closed:
+		return nil, errDraining()
+	default:
+		return nil, fault.New(fault.Unavailable, "node %s cannot open its folder of sessions: %w", o.s.c.Self, o.failure).
+			WithHint("send the request again later; mcpraft status tells an administrator why").After(reopenAfter)
+	}
+}
+
+// used gives the ledger if there may be sessions in it, else nil.
+func (o *ownBackend) used() (*ledger, error) {
+	c := &o.s.c
+	if o.ledger.Load() == nil && (o.backend == record.BackendMemory || !exists(c.Store.FS, c.Dir)) {
+		return nil, nil
+	}
+	return o.open()
+}
+
+// openStore is called with mu held.
+func (o *ownBackend) openStore() (err error) {
+	c := &o.s.c
+	options := c.Store
+	options.Changed = o.s.watchOwn
+	if o.backend == record.BackendMemory {
+		options.FS = vfs.NewMem()
+		o.store, err = openStore("memory", options, false)
+	} else {
+		o.store, o.damage, err = openFolder(c.Dir, options)
+	}
+	if err != nil {
+		return err
+	}
+	o.ledger.Store(newLedger(o.store, NewActivity(ActivityConfig{Replica: o.store, Actor: c.Actor, Logger: o.s.log})))
+	close(o.ready)
+	return nil
+}
+
+// follow gives the store the rules of the cluster, unless it has them.
+func (o *ownBackend) follow(ctx context.Context, settings record.SessionSettings) error {
+	g, err := o.open()
+	if err != nil {
+		return err
+	}
+	if o.backend == record.BackendMemory {
+		settings.TombstoneTTL = min(settings.TombstoneTTL, uint64(memoryTombstones.Milliseconds()))
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.settings == settings {
+		return nil
+	}
+	if _, err := g.Propose(ctx, raftnode.Request{Actor: o.s.c.Actor, Command: &fsm.PutSessionSettings{Settings: settings}}); err != nil {
+		return err
+	}
+	o.settings = settings
+	return nil
+}
+
+// run waits until the store is open, and then notes activity and ends what has expired, until ctx ends.
+func (o *ownBackend) run(ctx context.Context) {
+	select {
+	case <-o.ready:
+	case <-ctx.Done():
+		return
+	}
+	g := o.ledger.Load()
+	crew, ctx := supervise.NewCrew(ctx)
+	defer crew.Stop()
+	crew.Go(func() { o.s.move(ctx, g) })
+	crew.Go(func() { _ = g.activity.Run(ctx) }) // it has no error
+	for {
+		err := o.tend(ctx) // whose first entry brings the log time of the store up to now
+		if err == nil {
+			err = o.expiry(g).Run(ctx, 0)
+		}
+		if ctx.Err() != nil {
+			return
+		}
+		o.s.log.Warn("sessions of this node were not expired; it is tried again", "backend", o.backend.String(), "error", err)
+		select {
+		case <-time.After(tendInterval):
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (o *ownBackend) expiry(g *ledger) *Expiry {
+	c := &o.s.c
+	return NewExpiry(ExpiryConfig{Replica: g, Actor: c.Actor, Metrics: c.Metrics, Sealer: c.Sealer, LetGo: c.LetGo, own: true})
+}
+
+// tend takes up the cluster's settings, removes what has served its time beside sessions, and counts.
+func (o *ownBackend) tend(ctx context.Context) error {
+	g, err := o.used()
+	if g == nil {
+		return err
+	}
+	settings, err := o.s.cluster.settings(ctx)
+	if err == nil {
+		err = o.follow(ctx, settings)
+	}
+	if err != nil {
+		return err
+	}
+	view, _, err := g.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	o.s.metrics.own.WithLabelValues(o.backend.String()).Set(float64(o.count()))
+	leftovers, err := raftnode.Expired(view, o.store.now())
+	for _, c := range leftovers {
+		if err == nil {
+			_, err = g.Propose(ctx, raftnode.Request{Actor: o.s.c.Actor, Command: c})
+		}
+	}
+	return err
+}
+
+// count is how many sessions live in it; 0 where that cannot be read, for then the node is about to stop.
+func (o *ownBackend) count() uint64 {
+	g := o.ledger.Load()
+	if g == nil {
+		return 0
+	}
+	view, _, err := g.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return 0
+	}
+	defer view.Close()
+	n, _ := view.SessionCount(0)
+	return n
+}
+
+// Own is how many live sessions this node alone has.
+func (s *Sessions) Own() uint64 { return s.inMemory.count() + s.onDisk.count() }
+
+// tendOwn looks after both backends, at once and then every tendInterval, until ctx ends.
+func (s *Sessions) tendOwn(ctx context.Context) {
+	tick := time.NewTicker(tendInterval)
+	defer tick.Stop()
+	for {
+		for _, o := range s.owns() {
+			if err := o.tend(ctx); err != nil {
+				s.log.Debug("the sessions of this node were not looked after", "backend", o.backend.String(), "error", err)
+			}
+		}
+		if trouble := s.onDisk.trouble(); trouble != "" {
+			s.node.Raise(raftnode.AlarmSessions, trouble)
+		} else {
+			s.node.Clear(raftnode.AlarmSessions)
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// trouble is what an operator must know of the folder, "" if nothing. What was put aside is told until it is removed.
+func (o *ownBackend) trouble() string {
+	c := &o.s.c
+	aside := exists(c.Store.FS, c.Dir+DamagedSuffix)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	switch {
+	case o.failure != nil:
+		return fmt.Sprintf("the folder %s does not open, so sessions of the backend node are refused here: %v; check the disk and the folder's owner", c.Dir, o.failure)
+	case !aside:
+		return ""
+	}
+	why := ""
+	if o.damage != nil {
+		why = fmt.Sprintf(" (%v)", o.damage)
+	}
+	return fmt.Sprintf("the folder of sessions was damaged%s: its sessions of the backend node are gone, and their clients open new ones; check the disk, then remove %s",
+		why, c.Dir+DamagedSuffix)
+}
+
+// letGoMemory ends what the sessions in memory hold at upstreams, as far as there is time: they end with this process,
+// and no leader knows of them.
+func (s *Sessions) letGoMemory(ctx context.Context) {
+	g := s.inMemory.ledger.Load()
+	if g == nil {
+		return
+	}
+	view, _, err := g.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return
+	}
+	defer view.Close()
+	var left endings
+	for r, err := range view.Sessions(0, "") {
+		if err != nil || ctx.Err() != nil || len(left.list) == maxEndings {
+			break
+		}
+		if r.State.Live() && len(r.Attachments) > 0 {
+			left.list = append(left.list, r)
+		}
+	}
+	s.inMemory.expiry(g).letGo(ctx, &left)
+}
+
+func (o *ownBackend) close() error {
+	o.mu.Lock()
+	o.closed = true
+	st := o.store
+	o.mu.Unlock()
+	if st == nil {
+		return nil
+	}
+	return st.machine.Close() // which waits for views, whose readers may wait for mu
+}
