@@ -69,6 +69,7 @@
 //	limit files-user is 3 in 1m per user on server/files for alice, group sales
 //	limit files-user is 3 in 1s with a burst of 5, is removed
 //	tool search of crm is cached for 1m       so can a resource, or lists: for everybody
+//	new sessions are node                     or memory; a node that starts has an empty disk
 //	self leads to n2/mcp                      a server that is the cluster
 //	n1 dies, stops, starts, is cut off, is back, falls behind, catches up
 //	10s pass

@@ -56,6 +56,7 @@ func (s *stage) start(name string) *node {
 		activity = session.NewActivity(session.ActivityConfig{Replica: replica, Actor: actor})
 		n.sessions = session.New(session.Config{
 			Node: replica, Self: name, Actor: actor, Keys: cluster.Keys{}, Sealer: cluster.Keys{}, Activity: activity,
+			Store: fsm.Options{Timeless: true},
 			Ended: func(r *record.Session) {
 				n.upstreams.Release(r.ID)
 				n.router.Release(r.ID)
@@ -119,6 +120,7 @@ func (s *stage) start(name string) *node {
 		s.running.Go(func() { _ = run(n.Context()) })
 	}
 	s.nodes[name] = n
+	s.all = append(s.all, n)
 	return n
 }
 

@@ -30,6 +30,7 @@ type stage struct {
 	net     *memnet.Network
 	cluster *cluster.Cluster
 	nodes   map[string]*node
+	all     []*node // that were ever started
 	leader  *node
 	term    raftnode.Term
 	servers map[string]*server
@@ -99,6 +100,11 @@ func perform(t *testing.T, script string) string {
 			v.fall()
 		}
 		s.running.Wait()
+		for _, n := range s.all {
+			if err := n.sessions.Close(); err != nil {
+				t.Error(err)
+			}
+		}
 		time.Sleep(longest) // handlers that nobody waits for
 	}()
 	var out strings.Builder
@@ -247,6 +253,14 @@ var sentences = []sentence{
 	form(`(\S+) is upgraded to (\S+)`, func(s *stage, part []string) error {
 		s.server(part[1]).upgrade(mcp.Version(part[2]))
 		return nil
+	}),
+	form(`new sessions are (\S+)`, func(s *stage, part []string) (err error) {
+		settings := record.DefaultSessionSettings()
+		if settings.Backend, err = record.ParseBackend(part[1]); err != nil {
+			return err
+		}
+		s.cluster.Upgrade()
+		return s.order(&fsm.PutSessionSettings{Settings: settings})
 	}),
 	form(`(\S+) leads to (\S+)`, func(s *stage, part []string) error {
 		return s.register(record.Upstream{Alias: part[1], URL: "http://" + part[2], Credential: part[1]})
