@@ -108,8 +108,8 @@ bin/vault/bin/vault:
 	micromamba create -y -q -p $(abspath bin/vault) -c conda-forge vault
 
 .PHONY: fips
-fips: softhsm2 ## the unit tests and those of e2e with GODEBUG=fips140=only
-	$(GO) test -exec 'env GODEBUG=fips140=only' $(UNIT)
+fips: softhsm2 ## the unit tests and those of e2e with GODEBUG=fips140=only; internal/seal, whose tests try every cipher, has one of its own for that
+	$(GO) test -exec 'env GODEBUG=fips140=only' $$(echo "$(UNIT)" | grep -v /internal/seal)
 	$(GO) test -exec 'env GODEBUG=fips140=only' -count=1 -timeout 20m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser' ./test/e2e
 
 .PHONY: backends

@@ -2,6 +2,7 @@ package blob
 
 import (
 	"bytes"
+	"crypto/fips140"
 	"crypto/md5"
 	"encoding/base64"
 	"encoding/json"
@@ -40,7 +41,8 @@ func (b *strictBucket) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(status)
 		fmt.Fprintf(w, "<Error><Code>%s</Code><Message>%s</Message></Error>", code, code)
 	}
-	sum := md5.Sum(body)
+	var sum [md5.Size]byte
+	fips140.WithoutEnforcement(func() { sum = md5.Sum(body) })
 	query, condition := r.URL.Query(), r.Header.Get("If-None-Match") != ""
 	switch {
 	case r.Method == http.MethodPost && query.Has("uploads") && condition:

@@ -3,6 +3,7 @@ package blob
 import (
 	"bytes"
 	"context"
+	"crypto/fips140"
 	"crypto/md5"
 	"crypto/sha256"
 	"encoding/base64"
@@ -49,7 +50,8 @@ func sha256Hex(b []byte) string {
 // md5Base64 is sent beside it: buckets with Object Lock take no object without a
 // checksum, and this is the one that every server knows.
 func md5Base64(b []byte) string {
-	sum := md5.Sum(b)
+	var sum [md5.Size]byte
+	fips140.WithoutEnforcement(func() { sum = md5.Sum(b) }) // a checksum that protects nothing; the signature covers the SHA-256
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/ecdsa"
 	"crypto/ed25519"
 	"crypto/elliptic"
+	"crypto/fips140"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/x509"
@@ -142,7 +143,9 @@ func (f *forgery) sign(t testing.TB) string {
 	if f.method == nil {
 		return text + "."
 	}
-	signature, err := f.method.Sign(text, f.key)
+	var signature []byte
+	var err error
+	fips140.WithoutEnforcement(func() { signature, err = f.method.Sign(text, f.key) }) // forgers keep to no standard
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -220,7 +220,11 @@ func (l *loader) checkRootKey(at string, r RootKey) {
 func (c *fileChecker) keys() {
 	for _, name := range slices.Sorted(maps.Keys(c.Config.Keys.Root)) {
 		r := c.Config.Keys.Root[name]
-		if _, err := c.Config.rootKey(name, r); err != nil {
+		_, err := c.Config.rootKey(name, r)
+		if r.File != "" && fault.Of(err) == fault.NotFound {
+			err = fault.New(fault.NotFound, "%v", err).WithHint("restore your copy of it. If it is lost, take this entry out: any other root key opens alone, and `mcpraft keys recover` needs only the kit. For a new cluster, `mcpraft keys generate %s` makes it", r.File)
+		}
+		if err != nil {
 			c.wrong("keys.root."+name+"."+r.kinds()[0], err)
 		}
 	}
