@@ -107,9 +107,10 @@ bin/vault/bin/vault:
 	@command -v micromamba >/dev/null || { echo "make keys needs micromamba, to install Vault"; exit 1; }
 	micromamba create -y -q -p $(abspath bin/vault) -c conda-forge vault
 
+# The module gathers entropy from the clock, and finds none in virtual time: packages with such tests are left out.
 .PHONY: fips
-fips: softhsm2 ## the unit tests and those of e2e with GODEBUG=fips140=only; internal/seal, whose tests try every cipher, has one of its own for that
-	$(GO) test -exec 'env GODEBUG=fips140=only' $$(echo "$(UNIT)" | grep -v /internal/seal)
+fips: softhsm2 ## unit tests and those of e2e with GODEBUG=fips140=only
+	$(GO) test -exec 'env GODEBUG=fips140=only' $$($(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(UNIT) | grep -Ev 'synctest|/bubble' | cut -d' ' -f1)
 	$(GO) test -exec 'env GODEBUG=fips140=only' -count=1 -timeout 20m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser' ./test/e2e
 
 .PHONY: backends
