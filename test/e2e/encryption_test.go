@@ -166,7 +166,7 @@ func TestEncryptionGoesOnGetsNewKeysAndGoesOffUnderLoad(t *testing.T) {
 	c.says(0, "upstreams add trial "+url)
 	c.Listed(1)
 	c.plant(url, 200)
-	if out := c.says(0, "status"); len(planted(t, c.dataDirs()...)) < 3 || strings.Contains(out, "protected") {
+	if out := c.says(0, "status"); len(planted(t, c.dataDirs()...)) < 3 || strings.Contains(out, "protected") != fips140.Enabled() {
 		t.Fatal("the words are not found on plain disks, or status speaks of protection")
 	}
 	var urls []string

@@ -181,9 +181,9 @@ func TestRootKeyInVault(t *testing.T) {
 	}
 	c := NewCluster(t, "e2e", 1)
 	addr := freePorts(t, 2)[0] // it takes the port after its own, too
-	startProgram(t, "vault", c.dir, vault, "server", "-dev", "-dev-no-store-token", "-dev-listen-address", addr, "-dev-root-token-id", c.token).Says("Root Token")
+	startProgram(t, "vault", c.dir, "env", "GODEBUG=", vault, "server", "-dev", "-dev-no-store-token", "-dev-listen-address", addr, "-dev-root-token-id", c.token).Says("Root Token")
 	run := func(args ...string) string {
-		return c.program([]string{"VAULT_ADDR=http://" + addr, "VAULT_TOKEN=" + c.token}, vault, args...)
+		return c.program([]string{"GODEBUG=", "VAULT_ADDR=http://" + addr, "VAULT_TOKEN=" + c.token}, vault, args...)
 	}
 	run("secrets", "enable", "transit")
 	run("write", "-f", "transit/keys/mcpraft")
