@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -29,7 +30,9 @@ func TestOddLifetimes(t *testing.T) {
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.rules()
-			n := w.start("n1", inMemoryOnly)
+			n := w.make("n1", inMemoryOnly)
+			n.look()
+			n.hereUntil.Store(math.MaxInt64) // a day of ticks would take its time
 			result := `{"ttlMs":` + ttl + `,"contents":[]}`
 			n.wants("", read("alice", "doc://a"), result)
 			if want > 0 {
@@ -300,7 +303,9 @@ func TestClocksThatDiffer(t *testing.T) {
 }
 
 func TestRoomIsBounded(t *testing.T) {
-	limited := searches
+	brief := searches
+	brief.TTL = 5000
+	limited := brief
 	limited.MaxSize = 10
 	result := `{"text":"` + strings.Repeat("x", 1000) + `"}`
 	for name, c := range map[string]struct {
@@ -308,9 +313,9 @@ func TestRoomIsBounded(t *testing.T) {
 		rule record.CacheRule
 		most int64
 	}{
-		"bytes":         {Options{Memory: 100 << 10}, searches, 100},
-		"max_size":      {Options{Memory: DefaultMemory, MaxSize: 50}, searches, 50},
-		"disk":          {Options{Disk: 20 * diskBlock}, searches, 20},
+		"bytes":         {Options{Memory: 100 << 10}, brief, 100},
+		"max_size":      {Options{Memory: DefaultMemory, MaxSize: 50}, brief, 50},
+		"disk":          {Options{Disk: 20 * diskBlock}, brief, 20},
 		"of a rule":     {inMemoryOnly, limited, 10},
 		"rule and disk": {Options{Disk: 1 << 30}, limited, 10},
 	} {
@@ -323,7 +328,7 @@ func TestRoomIsBounded(t *testing.T) {
 			if u := n.status().Uses[0]; u.Entries > c.most || u.Entries < c.most/2 || c.Disk > 0 && int64(len(n.files())) != u.Entries {
 				t.Errorf("%s: %d results and %d files, want about %d", name, u.Entries, len(n.files()), c.most)
 			}
-			time.Sleep(time.Hour + sweepEvery)
+			time.Sleep(2 * sweepEvery)
 			synctest.Wait()
 			if u := n.uses()[0]; u.Entries != 0 || len(n.files()) != 0 {
 				t.Errorf("%s: %d results and %d files outlive their time", name, u.Entries, len(n.files()))
