@@ -75,8 +75,7 @@ type gcmParameters struct {
 	iv       *byte
 	ivLength uint64
 	ivBits   uint64
-	aad      *byte
-	aadBytes uint64
+	_        [2]uint64 // no additional data: its address and length
 	tagBits  uint64
 }
 

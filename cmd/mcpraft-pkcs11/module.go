@@ -13,7 +13,7 @@ import (
 
 // functionList is CK_FUNCTION_LIST: a version, then the functions in the order of the standard.
 type functionList struct {
-	version   [2]byte
+	_         [2]byte
 	functions [68]uintptr
 }
 
