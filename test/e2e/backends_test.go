@@ -168,32 +168,37 @@ func TestBackendsAreChosenAndAdministeredThroughAnyNode(t *testing.T) {
 // 404, or when the SDK has given its own up.
 type stayer struct {
 	answered, sessions, waited atomic.Int64
-	longest                    atomic.Int64 // between two answers, in ms
+	longest                    atomic.Int64 // from a call that failed to the next answer, in ms
 }
 
 func (s *stayer) run(ctx context.Context, name, url, token string, pause time.Duration) {
 	client := mcp.NewClient(&mcp.Implementation{Name: name, Version: "1"}, nil)
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
-	var last time.Time
-	for n := 0; ctx.Err() == nil; <-tick.C {
+	var failing time.Time // since; zero: the last call was answered
+	for n := 0; ctx.Err() == nil; {
 		transport := &mcp.StreamableClientTransport{Endpoint: url, MaxRetries: 10, HTTPClient: bearerClient(token)}
 		open, err := client.Connect(ctx, transport, &mcp.ClientSessionOptions{ProtocolVersion: legacyEra})
 		if err != nil {
+			<-tick.C
 			continue
 		}
 		s.sessions.Add(1)
 		for ; ctx.Err() == nil; <-tick.C {
 			n++
+			began := time.Now()
 			limited, cancel := context.WithTimeout(ctx, stepLimit)
 			result, err := open.CallTool(limited, &mcp.CallToolParams{Name: "count", Arguments: map[string]any{"key": fmt.Sprint(name, "-", n)}})
 			cancel()
 			if err == nil && !result.IsError {
-				if s.answered.Add(1) > 1 {
-					s.longest.Store(max(s.longest.Load(), time.Since(last).Milliseconds()))
+				if s.answered.Add(1); !failing.IsZero() {
+					s.longest.Store(max(s.longest.Load(), time.Since(failing).Milliseconds()))
 				}
-				last = time.Now()
-			} else if text := fmt.Sprint(err); strings.Contains(strings.ToLower(text), "not found") || strings.Contains(text, "connection closed") {
+				failing = time.Time{}
+				continue
+			}
+			failing = cmp.Or(failing, began)
+			if text := fmt.Sprint(err); strings.Contains(strings.ToLower(text), "not found") || strings.Contains(text, "connection closed") {
 				break
 			} else if strings.Contains(text, "Service Unavailable") || strings.Contains(text, "alone has this session") {
 				s.waited.Add(1)
@@ -214,17 +219,19 @@ func TestBackendsKeepTheirPromisesUnderKills(t *testing.T) {
 	var running sync.WaitGroup
 	defer func() { stop(); running.Wait() }()
 	clients := make(map[string][]*stayer)
+	const perToken = 32 // below a principal's limit of sessions
+	tokens := make(map[string][]string)
 	for _, backend := range backends {
-		var token string
+		for i := 0; i < each; i += perToken {
+			tokens[backend] = append(tokens[backend], c.must("token", "create", fmt.Sprint(backend, "-", i), "--sessions", backend))
+		}
+	}
+	for _, backend := range backends {
 		for i := range each {
-			name, s := fmt.Sprint(backend, "-", i), new(stayer)
-			if i%16 == 0 {
-				token = c.must("token", "create", name, "--sessions", backend)
-			}
+			name, token, s := fmt.Sprint(backend, "-", i), tokens[backend][i/perToken], new(stayer)
 			clients[backend] = append(clients[backend], s)
-			token := token
 			running.Go(func() {
-				s.run(ctx, name, url, token, max(100*time.Millisecond, time.Duration(each)*2*time.Millisecond))
+				s.run(ctx, name, url, token, max(100*time.Millisecond, time.Duration(each)*8*time.Millisecond))
 			})
 		}
 	}
@@ -243,6 +250,7 @@ func TestBackendsKeepTheirPromisesUnderKills(t *testing.T) {
 				before[s] = s.answered.Load()
 			}
 		}
+		t.Log("waiting until all work", when)
 		for _, backend := range of {
 			eventually(t, "all clients of "+backend+" work "+when, func() bool {
 				return !slices.ContainsFunc(clients[backend], func(s *stayer) bool { return s.answered.Load() < before[s]+2 })
@@ -270,7 +278,7 @@ func TestBackendsKeepTheirPromisesUnderKills(t *testing.T) {
 	for _, backend := range backends {
 		longest := slices.MaxFunc(clients[backend], func(a, b *stayer) int { return cmp.Compare(a.longest.Load(), b.longest.Load()) }).longest.Load()
 		opened := sum(backend, sessions)
-		t.Logf("%s: %d clients, %d sessions, told to wait %d times, at most %d ms between two answers", backend, each, opened, sum(backend, waited), longest)
+		t.Logf("%s: %d clients, %d sessions, told to wait %d times, at most %d ms from a failure to an answer", backend, each, opened, sum(backend, waited), longest)
 		if kept := opened == int64(each); kept == (backend == "memory") {
 			t.Errorf("%d clients of %s have opened %d sessions", each, backend, opened)
 		}
