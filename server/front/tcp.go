@@ -91,12 +91,13 @@ func (s *TCPServer) serve(nc net.Conn, stranger *list.Element) {
 		c, err = f.connect(a, nil, transportTCP)
 	}
 	if err != nil {
-		defer s.turn(stranger, nil)
+		defer s.forget(stranger, nil)
 		f.refuseTCP(wire, nc, id, &exchange.Message{Request: &a.request, Began: began, Server: a.request.Alias}, a.path, err)
 		return
 	}
 	defer c.release()
-	defer s.turn(stranger, c)()
+	s.know(stranger, c)
+	defer s.forget(stranger, c)
 	if wire.Write(append(mcp.Answer(id, f.opened()).Bytes(), '\n')) != nil {
 		return
 	}
@@ -105,19 +106,20 @@ func (s *TCPServer) serve(nc net.Conn, stranger *list.Element) {
 	c.serve(wire)
 }
 
-// turn makes a stranger the connection c, or nothing, until forget is called.
-func (s *TCPServer) turn(stranger *list.Element, c *connection) (forget func()) {
+// know makes a stranger the connection c.
+func (s *TCPServer) know(stranger *list.Element, c *connection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.strangers.Remove(stranger)
-	if c != nil {
-		s.open[c] = struct{}{}
-	}
-	return func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		delete(s.open, c)
-	}
+	s.open[c] = struct{}{}
+}
+
+// forget drops a client, whichever of the two it is.
+func (s *TCPServer) forget(stranger *list.Element, c *connection) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.strangers.Remove(stranger)
+	delete(s.open, c)
 }
 
 // admitTCP reads the first line, and finds out who calls what. It gives the id to answer.

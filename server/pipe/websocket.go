@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"io"
@@ -40,7 +41,11 @@ func (WebSocket) Open(ctx context.Context, o Options) (*Pipe, error) {
 		return under.Load()
 	})
 	defer client.CloseIdleConnections()
-	ws, res, err := websocket.Dial(ctx, o.Endpoint, &websocket.DialOptions{HTTPClient: client, HTTPHeader: o.Header, Subprotocols: []string{Subprotocol}})
+	var res *http.Response
+	ws, err := handshake(func() (ws *websocket.Conn, err error) {
+		ws, res, err = websocket.Dial(ctx, o.Endpoint, &websocket.DialOptions{HTTPClient: client, HTTPHeader: o.Header, Subprotocols: []string{Subprotocol}})
+		return ws, err
+	})
 	if err != nil && res != nil && res.StatusCode != http.StatusSwitchingProtocols {
 		return nil, refusalOf(res)
 	}
@@ -54,11 +59,20 @@ func (WebSocket) Open(ctx context.Context, o Options) (*Pipe, error) {
 // whatever its origin. After an error the request has been answered.
 func Upgrade(w http.ResponseWriter, r *http.Request, l Limits) (Wire, error) {
 	h := &hijacker{ResponseWriter: w}
-	ws, err := websocket.Accept(h, r, &websocket.AcceptOptions{Subprotocols: []string{Subprotocol}, InsecureSkipVerify: true})
+	ws, err := handshake(func() (*websocket.Conn, error) {
+		return websocket.Accept(h, r, &websocket.AcceptOptions{Subprotocols: []string{Subprotocol}, InsecureSkipVerify: true})
+	})
 	if err != nil {
 		return nil, err
 	}
 	return newSocket(ws, h.under, l), nil
+}
+
+// handshake runs that of WebSocket, whose SHA-1 protects nothing: it only shows that the server has understood the
+// request. FIPS mode would refuse it.
+func handshake(f func() (*websocket.Conn, error)) (ws *websocket.Conn, err error) {
+	fips140.WithoutEnforcement(func() { ws, err = f() })
+	return ws, err
 }
 
 // A hijacker puts a cork into the connection that the library takes over.
