@@ -34,6 +34,15 @@ type Sessions interface {
 
 func replicated(recordID string) bool { return session.BackendOf(recordID) == record.BackendReplicated }
 
+// ownBackend is the backend of a session that one node alone has. A replicated one is shown as the first release
+// showed it, without.
+func ownBackend(recordID string) string {
+	if replicated(recordID) {
+		return ""
+	}
+	return session.BackendOf(recordID).String()
+}
+
 func (a *API) createSession(ctx context.Context, c *call, r *adminapi.CreateSessionRequest) (adminapi.CreatedSession, adminapi.Info, error) {
 	var none adminapi.CreatedSession
 	if err := without(r.WriteOptions, true, false, "a new session has no revision"); err != nil {
@@ -473,7 +482,7 @@ func (a *API) sessionOf(s *record.Session) adminapi.Session {
 		ClientInfo:   s.ClientInfo,
 		LogLevel:     s.LogLevel,
 		Bindings:     bindingsOf(s),
-		Backend:      session.BackendOf(s.ID).String(),
+		Backend:      ownBackend(s.ID),
 	}
 }
 

@@ -35,7 +35,7 @@ type Session struct {
 	LogLevel     string            `cbor:"21,keyasint,omitempty" json:"log_level,omitempty"`   // that the client asked for
 	Bindings     []Binding         `cbor:"22,keyasint,omitempty" json:"bindings,omitempty"`
 	Streams      *uint64           `cbor:"23,keyasint,omitempty" json:"streams,omitempty"` // GET streams that the client holds open; nil: they were not counted
-	Backend      string            `cbor:"24,keyasint,omitempty" json:"backend,omitempty"` // replicated; memory or node: OwnerNode alone has its record
+	Backend      string            `cbor:"24,keyasint,omitempty" json:"backend,omitempty"` // empty: replicated; memory or node: OwnerNode alone has its record
 }
 
 // A Binding is what a session holds at an upstream.
@@ -130,7 +130,7 @@ type SessionSettings struct {
 	MaxPerPrincipal uint64   `cbor:"12,keyasint,omitempty" json:"max_per_principal"` // live sessions of one user
 	CleanupInterval Duration `cbor:"13,keyasint,omitempty" json:"cleanup_interval"`  // between expiry rounds; 100ms to 1h
 	TombstoneTTL    Duration `cbor:"14,keyasint,omitempty" json:"tombstone_ttl"`     // how long a dead session is remembered; 1s to 24h
-	Backend         string   `cbor:"15,keyasint,omitempty" json:"backend,omitempty"` // of new sessions: memory, node, replicated; empty in a request: as it is
+	Backend         string   `cbor:"15,keyasint,omitempty" json:"backend,omitempty"` // of new sessions: memory, node, replicated; empty in an answer: replicated, in a request: as it is
 }
 
 // SessionSettingsRequest reads the settings.

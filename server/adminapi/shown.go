@@ -128,7 +128,7 @@ func SessionSettingsOf(s *record.SessionSettings) SessionSettings {
 		MaxPerPrincipal: s.MaxPerPrincipal,
 		CleanupInterval: Duration(s.CleanupInterval),
 		TombstoneTTL:    Duration(s.TombstoneTTL),
-		Backend:         cmp.Or(s.Backend, record.BackendReplicated).String(),
+		Backend:         s.Backend.String(),
 	}
 }
 

@@ -94,7 +94,7 @@ function One({ id }) {
 				['Opened at', s.owner_node],
 				['Streams that it listens on', s.streams],
 				['Transport', plain(s.transport)],
-				['Backend', plain(s.backend)],
+				['Backend', plain(s.backend ?? 'replicated')],
 				['Signed in by', plain(s.auth_method)],
 				['Opened', `${clock(s.created)} (${ago(s.created)})`],
 				['Last active', `${clock(s.last_active)} (${ago(s.last_active)})`],
