@@ -32,7 +32,7 @@ func ownerOf(port int, pids map[string]int) string {
 	return ""
 }
 
-// socketOf is the inode of the socket with that local port.
+// socketOf is the inode of the socket with that local port. Closed connections that linger on the same port have none.
 func socketOf(port int) string {
 	f, err := os.Open("/proc/net/tcp")
 	if err != nil {
@@ -41,7 +41,7 @@ func socketOf(port int) string {
 	defer f.Close()
 	local := fmt.Sprintf("0100007F:%04X", port)
 	for lines := bufio.NewScanner(f); lines.Scan(); {
-		if fields := strings.Fields(lines.Text()); len(fields) > 9 && fields[1] == local {
+		if fields := strings.Fields(lines.Text()); len(fields) > 9 && fields[1] == local && fields[9] != "0" {
 			return fields[9]
 		}
 	}
