@@ -93,6 +93,7 @@ type Config struct {
 	FreeDisk     func() (free, total uint64, err error) // space of the file system of Dir; nil means statfs
 	WallClock    func() time.Time                       // nil means time.Now; log time begins with it in each term, and follows when it is behind
 	Fatal        func(error)                            // called once when this process must not go on; exits in production
+	Waiting      func(why error)                        // is told, within Start, each time that it must wait, and nil when that is over; may be nil
 	Logger       *slog.Logger                           // nil means discard
 	Metrics      *Metrics                               // nil means unregistered
 

@@ -73,15 +73,23 @@ func (n *Node) openKeys(ctx context.Context) error {
 // awaitRoots tries again while root keys are silent. One that refuses is not asked again.
 func (n *Node) awaitRoots(ctx context.Context, try func() error) error {
 	deadline := time.Now().Add(rootPatience)
+	defer n.waiting(nil)
 	for pause := time.Second; ; pause = min(2*pause, maxRootRetry) {
 		err := try()
 		if fault.Of(err) != fault.Unavailable || time.Now().After(deadline) {
 			return err
 		}
 		n.log.Warn("waiting for a root key", "error", err, "retry_in", pause.String(), "giving_up_in", time.Until(deadline).Round(time.Second).String())
+		n.waiting(fault.New(fault.Unavailable, "node %s waits for a root key: %v", n.cfg.Node, err).WithHint("%s", fault.As(err).Hint))
 		if sleep(ctx, pause) != nil {
-			return err
+			return ctx.Err()
 		}
+	}
+}
+
+func (n *Node) waiting(why error) {
+	if n.cfg.Waiting != nil {
+		n.cfg.Waiting(why)
 	}
 }
 

@@ -24,7 +24,7 @@ const DefaultDrain = 20 * time.Second
 // Config is what a process is made of. Listeners are handed in open and are
 // closed by Run.
 type Config struct {
-	// Node is the node of the cluster. Fatal, Metrics and Logger are filled in.
+	// Node is the node of the cluster. Fatal, Waiting, Metrics and Logger are filled in.
 	Node raftnode.Config
 
 	Admin    net.Listener // of the admin API, metrics and health
@@ -48,6 +48,7 @@ type Config struct {
 	Logger      *slog.Logger    // nil means discard
 	Settings    string          // all this as people may see it who look for a fault: with origins, without secrets
 	Log         *recent.Lines   // what Logger has written last; nil: nobody can ask for it
+	Waiting     func(why error) // is told, within New, what the start waits for, and nil when that is over; may be nil
 }
 
 // Validate reports every mistake in c beside those of c.Node.

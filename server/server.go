@@ -118,6 +118,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	s.commands = newCommands(c.Gateway.Commands)
 	c.Node.Commands = s.commands.names
 	c.Node.Fatal = s.fatal
+	c.Node.Waiting = (&waitingStart{c: &s.c}).tell
 	c.Node.Metrics = raftnode.NewMetrics(s.registry)
 	c.Node.Logger = c.Logger
 	var floor *archive.Floor

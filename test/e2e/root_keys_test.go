@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -150,6 +151,9 @@ func TestRootKeysInSoftHSM(t *testing.T) {
 	n.Stop()
 	c.Start(0)
 	n.Says("waiting for a root key", "is not present")
+	if h, err := c.Client(0).Health(t.Context(), adminapi.Startupz); err != nil || !strings.Contains(fmt.Sprint(h), `pkcs11:first/root: token "first" is not present`) {
+		t.Errorf("startupz = %+v, %v; want the key and the error", h, err)
+	}
 	move(t, away, folder)
 	c.Ready(0)
 
@@ -177,7 +181,7 @@ func TestRootKeyInVault(t *testing.T) {
 	t.Parallel()
 	vault := os.Getenv("VAULT_PROGRAM")
 	if vault == "" {
-		t.Skip("VAULT_PROGRAM names no server: make kms")
+		t.Skip("VAULT_PROGRAM names no server: make keys")
 	}
 	c := NewCluster(t, "e2e", 1)
 	addr := freePorts(t, 2)[0] // it takes the port after its own, too

@@ -1,0 +1,26 @@
+package admin
+
+import (
+	"net/http"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// Waiting answers in place of the API while a start waits: the process lives, and all else fails with the
+// reason. Tokens cannot be checked yet, so everybody is told.
+func Waiting(why func() error) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		x, reason := &visit{ResponseWriter: w}, fault.As(why())
+		x.Header()["Cache-Control"] = noStore
+		switch r.URL.Path { // strings always encode
+		case adminapi.Livez:
+			_ = x.json(http.StatusOK, adminapi.Health{Status: "ok"})
+		case adminapi.Startupz, adminapi.Readyz:
+			_ = x.json(http.StatusServiceUnavailable, adminapi.Health{Status: "failing", Checks: []adminapi.Check{{Name: "started", Detail: reason.Message}}})
+		default:
+			x.Header().Set("Retry-After", "1")
+			_ = x.json(reason.Kind.Status(), adminapi.ErrorBody{Error: adminapi.ErrorOf(reason, "")})
+		}
+	})
+}

@@ -1,0 +1,74 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/server/admin"
+)
+
+// lastAnswers is how long a start that may go on waits for those who have just asked why it does not.
+const lastAnswers = time.Second
+
+// A waitingStart holds what the start of the node waits for, and says so on the admin port meanwhile.
+type waitingStart struct {
+	c    *Config
+	why  atomic.Pointer[error]
+	stop func() // gives the admin port back; nil: it is not taken
+}
+
+// tell is raftnode.Config.Waiting.
+func (w *waitingStart) tell(why error) {
+	if w.c.Waiting != nil {
+		w.c.Waiting(why)
+	}
+	if why == nil {
+		if w.stop != nil {
+			w.stop()
+			w.stop = nil
+		}
+		return
+	}
+	w.why.Store(&why)
+	if port, ok := w.c.Admin.(*net.TCPListener); ok && w.stop == nil {
+		w.stop = w.serve(port)
+	}
+}
+
+// serve answers on port until stop is called, and leaves it open. The firewall's rules lie in the state,
+// which is not open yet.
+func (w *waitingStart) serve(port *net.TCPListener) (stop func()) {
+	var l net.Listener = &boundedListener{Listener: borrowed{port}, share: newShare(adminShare), log: w.c.Logger}
+	if w.c.AdminTLS != nil {
+		l = tls.NewListener(l, w.c.AdminTLS)
+	}
+	server := &http.Server{
+		Handler:      admin.Waiting(func() error { return *w.why.Load() }),
+		ReadTimeout:  headerTimeout,
+		WriteTimeout: writeTimeout,
+		ErrorLog:     slog.NewLogLogger(w.c.Logger.Handler(), slog.LevelDebug),
+	}
+	server.SetKeepAlivesEnabled(false)
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(l) }) // a port that fails does so again when the node serves on it
+	return func() {
+		ctx, cancel := context.WithTimeout(context.Background(), lastAnswers)
+		defer cancel()
+		if server.Shutdown(ctx) != nil {
+			_ = server.Close()
+		}
+		serving.Wait()
+		_ = port.SetDeadline(time.Time{})
+	}
+}
+
+// A borrowed listener stays open: Close only ends Accept.
+type borrowed struct{ *net.TCPListener }
+
+func (b borrowed) Close() error { return b.SetDeadline(time.Unix(1, 0)) }
