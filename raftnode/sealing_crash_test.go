@@ -19,16 +19,9 @@ import (
 // reached; each such disk must start in either mode, and have everything.
 func TestACrashAtEveryStepOfSealingLosesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, settings := sealedCluster(t)
-		defer c.closeAll()
-		h := c.host("n1")
-		restart := func(mode atrest.Mode) {
-			h.close()
-			settings.Mode = mode
-			h.start(1)
-			c.ready("n1")
-		}
-		restart("")
+		h := newSealedHost(t)
+		defer h.cluster.closeAll()
+		h.restartIn("")
 		h.put("planted")
 		steps := []string{"atrest/saving", "atrest/saved", "atrest/copied", "atrest/renamed", "atrest/settled", "raftnode/rewritten", "raftnode/replaced", "raftnode/decrypted"}
 		disks, random := make(map[string]*vfs.MemFS), rand.New(rand.NewPCG(1, 2))
@@ -41,7 +34,7 @@ func TestACrashAtEveryStepOfSealingLosesNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		restart(atrest.Encrypt)
+		h.restartIn(atrest.Encrypt)
 		h.reseal()
 		for generation := range uint32(2) {
 			if err := h.node.DataKeys().Follow(generation + 1); err != nil {
@@ -49,7 +42,7 @@ func TestACrashAtEveryStepOfSealingLosesNothing(t *testing.T) {
 			}
 		}
 		h.reseal()
-		restart(atrest.Decrypt)
+		h.restartIn(atrest.Decrypt)
 		h.reseal()
 		h.close()
 		for _, step := range steps {
@@ -62,11 +55,11 @@ func TestACrashAtEveryStepOfSealingLosesNothing(t *testing.T) {
 			for _, mode := range []atrest.Mode{atrest.Encrypt, atrest.Decrypt} {
 				t.Log(name, mode)
 				h.fs = disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: random})
-				restart(mode)
+				h.restartIn(mode)
 				if h.node.DataKeys() != nil {
 					h.reseal()
 				}
-				restart(mode)
+				h.restartIn(mode)
 				h.mustHave("planted", ReadOptions{Mode: Linearizable})
 				if found := filesWith(t, h.fs, "data", "planted"); mode == atrest.Encrypt && len(found) > 0 {
 					t.Errorf("%s: the word is in %v", name, found)
@@ -79,28 +72,21 @@ func TestACrashAtEveryStepOfSealingLosesNothing(t *testing.T) {
 
 func TestANodeServesWhenItsLogCannotBeRewrittenAtAFailpoint(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, settings := sealedCluster(t)
-		defer c.closeAll()
-		h := c.host("n1")
-		restart := func() {
-			h.close()
-			h.start(1)
-			c.ready("n1")
-		}
-		restart()
+		h := newSealedHost(t)
+		defer h.cluster.closeAll()
+		h.restartIn("")
 		h.put("planted")
-		settings.Mode = atrest.Encrypt
 		if err := failpoint.Set("raftnode/rewritten", "error(no space left on device)"); err != nil {
 			t.Fatal(err)
 		}
-		restart()
+		h.restartIn(atrest.Encrypt)
 		failpoint.Clear("raftnode/rewritten")
 		h.put("planted-more")
 		err := h.node.Reseal(t.Context())
 		if _, left := h.fs.Stat("data/" + rewrittenLogDir); err == nil || !strings.Contains(fault.As(err).Hint, "make room") || left == nil || !h.node.DataKeys().Report().Plain {
 			t.Errorf("Reseal = %v; want to be told to make room, no copy left, and the node not to count as encrypted", err)
 		}
-		restart()
+		h.restartIn(atrest.Encrypt)
 		h.reseal()
 		h.mustHave("planted", ReadOptions{Mode: Linearizable})
 		if found := filesWith(t, h.fs, "data", "planted"); len(found) > 0 {

@@ -13,14 +13,28 @@ import (
 	"github.com/mcpraft/mcpraft/internal/seal"
 )
 
-// sealedCluster is one whose nodes start in the mode that the test has set last.
-func sealedCluster(t *testing.T) (*cluster, *atrest.Settings) {
+// A sealedHost is a cluster of one with a root key.
+type sealedHost struct {
+	*host
+	mode atrest.Mode // of its next start
+}
+
+func newSealedHost(t *testing.T) *sealedHost {
 	key, err := seal.NewKey()
 	if err != nil {
 		t.Fatal(err)
 	}
-	settings := &atrest.Settings{Roots: seal.NewRing(key)}
-	return newCluster(t, func(c *Config) { c.Encryption = *settings }), settings
+	h := new(sealedHost)
+	h.host = newCluster(t, func(c *Config) { c.Encryption = atrest.Settings{Mode: h.mode, Roots: seal.NewRing(key)} }).host("n1")
+	return h
+}
+
+func (h *sealedHost) restartIn(mode atrest.Mode) {
+	h.cluster.t.Helper()
+	h.close()
+	h.mode = mode
+	h.start(1)
+	h.cluster.ready("n1")
 }
 
 // filesWith are the files below path that hold word.
@@ -52,22 +66,15 @@ func (h *host) reseal() {
 
 func TestADirectoryIsEncryptedAndDecryptedOnlyWhenTold(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, settings := sealedCluster(t)
-		defer c.closeAll()
-		h := c.host("n1")
-		restart := func(mode atrest.Mode) {
-			h.close()
-			settings.Mode = mode
-			h.start(1)
-			c.ready("n1")
-		}
-		restart("")
+		h := newSealedHost(t)
+		defer h.cluster.closeAll()
+		h.restartIn("")
 		h.put("planted-1")
 		if len(filesWith(t, h.fs, "data", "planted")) == 0 || h.node.DataKeys() != nil {
 			t.Fatal("a node that was told nothing seals")
 		}
 
-		restart(atrest.Encrypt)
+		h.restartIn(atrest.Encrypt)
 		h.put("planted-2")
 		h.reseal()
 		if found := filesWith(t, h.fs, "data", "planted"); len(found) > 0 || h.node.ident.get().Format != identitySealed {
@@ -75,16 +82,16 @@ func TestADirectoryIsEncryptedAndDecryptedOnlyWhenTold(t *testing.T) {
 		}
 
 		h.close()
-		settings.Mode = ""
+		h.mode = ""
 		config := h.config(1)
 		if _, err := Start(t.Context(), config); fault.Of(err) != fault.Conflict || !strings.Contains(err.Error(), "encryption.mode is not set") {
 			t.Errorf("a lost line gives %v", err)
 		}
 		config.Listener.Close()
 
-		restart(atrest.Decrypt)
+		h.restartIn(atrest.Decrypt)
 		h.reseal()
-		restart("")
+		h.restartIn("")
 		h.mustHave("planted-1", ReadOptions{Mode: Linearizable})
 		h.mustHave("planted-2", ReadOptions{Mode: Linearizable})
 		if found := filesWith(t, h.fs, "data", "mcpraftF"); len(found) > 0 || h.node.ident.get().Format != identityMajor {
@@ -95,12 +102,9 @@ func TestADirectoryIsEncryptedAndDecryptedOnlyWhenTold(t *testing.T) {
 
 func TestLostDataKeysAreNeverReplacedByNewOnes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, settings := sealedCluster(t)
-		defer c.closeAll()
-		settings.Mode = atrest.Encrypt
-		h := c.host("n1")
-		h.start(1)
-		c.ready("n1")
+		h := newSealedHost(t)
+		defer h.cluster.closeAll()
+		h.restartIn(atrest.Encrypt)
 		h.close()
 		if err := h.fs.Remove("data/" + atrest.KeysFile); err != nil {
 			t.Fatal(err)
