@@ -38,8 +38,12 @@ func (r Ring) recipients(key, salt []byte) ([]recipient, error) {
 		list = append(list, recipient{kindFile, k.id, wrapped})
 	}
 	var silent []error
+	pause := rootPause
+	if len(list) == 0 && !slices.ContainsFunc(r.roots, (*Root).answered) {
+		pause = 0 // nobody else would open it
+	}
 	for _, root := range r.roots {
-		e, err := root.envelope()
+		e, err := root.envelope(pause)
 		if err != nil {
 			silent = append(silent, err)
 			continue

@@ -73,7 +73,7 @@ func (r Ring) Wanted() []KeyID { return r.ids(func(*Root) bool { return true }) 
 
 // Answering are the ids that r seals for now: Wanted without the roots that have never answered.
 func (r Ring) Answering() []KeyID {
-	return r.ids(func(root *Root) bool { _, err := root.envelope(); return err == nil })
+	return r.ids(func(root *Root) bool { _, err := root.envelope(rootPause); return err == nil })
 }
 
 func (r Ring) ids(counts func(*Root) bool) (ids []KeyID) {

@@ -75,18 +75,26 @@ func (r *Root) Probe(ctx context.Context) error {
 	return r.confirm(ctx, r.current)
 }
 
-// envelope is the one for new objects. While the Wrapper is silent, that of the day before serves.
-func (r *Root) envelope() (envelope, error) {
+// envelope is the one for new objects. While the Wrapper is silent, that of the day before serves; it is
+// not asked within pause of a failure.
+func (r *Root) envelope(pause time.Duration) (envelope, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	due := r.current.wrapped == nil || time.Since(r.made) > secretLife
-	if due && (r.failure == nil || time.Since(r.failedAt) > rootPause) {
+	if due && (r.failure == nil || time.Since(r.failedAt) >= pause) {
 		_ = r.renew(context.Background()) // kept in r.failure
 	}
 	if r.current.wrapped == nil {
 		return envelope{}, r.failure
 	}
 	return r.current, nil
+}
+
+// answered reports whether r has an envelope.
+func (r *Root) answered() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.current.wrapped != nil
 }
 
 func (r *Root) renew(ctx context.Context) (err error) {

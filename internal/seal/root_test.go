@@ -94,6 +94,21 @@ func TestARootIsAskedOnceADayAndMissedByNoObject(t *testing.T) {
 	})
 }
 
+func TestASilentRootIsAskedAgainAtOnceOnlyIfThereIsNoOther(t *testing.T) {
+	w := &inverter{err: fault.New(fault.Unavailable, "down")}
+	alone := Ring{}.WithRoot(NewRoot("kms", w))
+	for range 3 {
+		sure(alone.WithFile(sure(NewKey())).SealObject("c", nil))
+	}
+	if w.asked != 1 {
+		t.Errorf("beside a key file it was asked %d times", w.asked)
+	}
+	w.err = nil
+	if _, err := alone.SealObject("c", nil); err != nil {
+		t.Errorf("it is back, and alone: %v", err)
+	}
+}
+
 func TestNothingIsSealedForARootThatCannotOpenIt(t *testing.T) {
 	for name, w := range map[string]*inverter{
 		"lies":    {twist: func(b []byte) []byte { b[0]++; return b }},
