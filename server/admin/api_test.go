@@ -91,10 +91,13 @@ func (m *membership) InitCluster(context.Context) error {
 	return fault.New(fault.Conflict, "node %s already belongs to cluster test (02000000)", solo.Node)
 }
 
-// observer tells of a healthy node, unless sick.
-type observer struct{ sick bool }
+// observer tells of a healthy node, unless sick, that leads, unless it is a replica.
+type observer struct{ sick, replica bool }
 
 func (o *observer) Status() adminapi.Status {
+	if o.replica {
+		return adminapi.Status{Node: solo.Node, Role: "replica", Term: 1}
+	}
 	return adminapi.Status{Node: solo.Node, Role: "leader", Leader: solo.Node, Term: 1}
 }
 
@@ -326,7 +329,7 @@ func TestHTTP(t *testing.T) {
 				f.replica.(*solo.Replica).Must(t, record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}, &fsm.SetClusterVersion{Version: fsm.AuditSince})
 				return "ok"
 			case "state":
-				f.observer.sick = d.HasArg("sick")
+				f.observer.sick, f.observer.replica = d.HasArg("sick"), d.HasArg("replica")
 				return "ok"
 			case "asked":
 				return strings.Join(f.membership.asked, "\n")

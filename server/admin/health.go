@@ -9,15 +9,20 @@ import (
 )
 
 // probe answers a health probe: 200 when every check passes, else 503. With
-// ?verbose it lists the checks; ?exclude=name leaves one out.
+// ?verbose it lists the checks; ?exclude=name leaves one out; ?voter=true adds
+// one to /readyz.
 func (a *API) probe(x *visit, r *http.Request) error {
 	args := newArgs(x, r)
 	verbose := args.flag("verbose")
 	exclude := args.text("exclude")
+	voter := r.URL.Path == adminapi.Readyz && args.flag("voter")
 	if err := args.done(); err != nil {
 		return err
 	}
 	checks := a.c.Observer.Checks(r.URL.Path)
+	if voter {
+		checks = append(checks, a.vote())
+	}
 	if exclude != "" {
 		kept, err := leaveOut(checks, strings.Split(exclude, ","))
 		if err != nil {
@@ -34,6 +39,15 @@ func (a *API) probe(x *visit, r *http.Request) error {
 		health.Checks = checks
 	}
 	return x.json(status, health)
+}
+
+// vote is the check for whoever restarts nodes in turn. A node on a new disk serves before
+// it votes, and until it does the cluster cannot spare another.
+func (a *API) vote() adminapi.Check {
+	if a.c.Observer.Status().Role == "replica" {
+		return adminapi.Check{Name: "vote", Detail: "this node has no vote; a new one gets it when it has kept up for ten seconds, a demoted one by mcpraft cluster promote"}
+	}
+	return adminapi.Check{Name: "vote", OK: true}
 }
 
 func leaveOut(checks []adminapi.Check, names []string) ([]adminapi.Check, error) {
