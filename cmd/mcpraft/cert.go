@@ -36,15 +36,16 @@ commands work on files: no node is needed.
 
 "cert init" makes an authority for a cluster, once. Its ca.crt goes to every
 node; its ca.key goes to no node, keep it safe and offline. "cert issue" makes
-the certificate and key of one node with it.`,
+the certificate and key of one node with it. "cert secret" does both for
+Kubernetes.`,
 		Example: `  mcpraft cluster cert init --cluster prod --dir ./pki
   mcpraft cluster cert issue node-1 --dir ./pki --host node-1.example.org`,
 	}
-	cmd.AddCommand(newCertInitCommand(a), newCertIssueCommand(a))
+	cmd.AddCommand(newCertInitCommand(a), newCertIssueCommand(a), newCertSecretCommand(a))
 	return cmd
 }
 
-// A certificate is what the two commands answer.
+// A certificate is what "cert init" and "cert issue" answer.
 type certificate struct {
 	Cluster  string   `json:"cluster"`
 	Node     string   `json:"node,omitempty"`
@@ -78,17 +79,10 @@ func newCertInitCommand(a *app) *cobra.Command {
 		Example: `  mcpraft cluster cert init --cluster prod
   mcpraft cluster cert init --cluster prod --dir ./pki`,
 		RunE: func(*cobra.Command, []string) error {
-			ca, err := peer.MakeCA(cluster)
-			if err != nil {
-				return err
-			}
-			if err := os.MkdirAll(dir, 0o700); err != nil {
+			if _, err := makeAuthority(cluster, dir); err != nil {
 				return err
 			}
 			c := certificate{Cluster: cluster, CertFile: filepath.Join(dir, caCertFile), KeyFile: filepath.Join(dir, caKeyFile)}
-			if err := ca.Pair().Write(c.CertFile, c.KeyFile, false); err != nil {
-				return err
-			}
 			a.note("copy %s to every node; keep %s away from them", c.CertFile, c.KeyFile)
 			return a.showCertificate(c, time.Now().Add(peer.CAValidity))
 		},
@@ -97,6 +91,18 @@ func newCertInitCommand(a *app) *cobra.Command {
 	cmd.Flags().StringVar(&dir, "dir", ".", "`DIRECTORY` to write ca.crt and ca.key to")
 	_ = cmd.MarkFlagDirname("dir")
 	return cmd
+}
+
+// makeAuthority writes a new certificate authority into dir, which must have none.
+func makeAuthority(cluster, dir string) (*peer.CA, error) {
+	ca, err := peer.MakeCA(cluster)
+	if err != nil {
+		return nil, err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	return ca, ca.Pair().Write(filepath.Join(dir, caCertFile), filepath.Join(dir, caKeyFile), false)
 }
 
 func newCertIssueCommand(a *app) *cobra.Command {

@@ -17,6 +17,7 @@ import (
 //	file NAME [open|fixed]   writes a file; what scripts cannot say is replaced in it
 //	ls                 lists the directory with modes
 //	cat NAME           shows a file
+//	rm NAME            removes one
 func TestFileScripts(t *testing.T) {
 	root, err := filepath.Abs(filepath.Join("testdata", "files"))
 	if err != nil {
@@ -32,6 +33,8 @@ func TestFileScripts(t *testing.T) {
 				return s.file(t, d)
 			case "ls":
 				return s.ls(t)
+			case "rm":
+				return s.rm(t, d)
 			case "cat":
 				return s.cat(t, d)
 			default:
@@ -49,12 +52,19 @@ func (s *script) cat(t *testing.T, d *datadriven.TestData) string {
 	return steady(s.normal(string(text)))
 }
 
+func (s *script) rm(t *testing.T, d *datadriven.TestData) string {
+	if err := os.Remove(d.CmdArgs[0].Key); err != nil {
+		t.Fatal(err)
+	}
+	return ""
+}
+
 // steady is text without what differs from run to run.
 func steady(text string) string {
 	for _, r := range []struct {
 		what *regexp.Regexp
 		by   string
-	}{{date, "DATE"}, {keyID, "KEY"}, {backup, "TIME.bak"}, {tokenID, "${1}ID"}} {
+	}{{base64Value, ": BASE64\n"}, {date, "DATE"}, {keyID, "KEY"}, {backup, "TIME.bak"}, {tokenID, "${1}ID"}} {
 		text = r.what.ReplaceAllString(text, r.by)
 	}
 	return text
@@ -65,6 +75,8 @@ var (
 	tokenID = regexp.MustCompile(`\b((?:mcpraft_)?(?:cursor|codex|claude-code|vscode)-)(?:[a-z2-7]{6}-)?[a-z2-7]{6}`)
 	date    = regexp.MustCompile(`\b20\d\d-\d\d-\d\d\b`)
 	keyID   = regexp.MustCompile(`\b[0-9a-f]{16}\b`)
+
+	base64Value = regexp.MustCompile(`: "?[A-Za-z0-9+/]{70,}=*"?\n`)
 )
 
 func (s *script) file(t *testing.T, d *datadriven.TestData) string {
