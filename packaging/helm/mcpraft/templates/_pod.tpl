@@ -1,0 +1,86 @@
+{{/* What the pods of the nodes and that of a repair have in common. */}}
+
+{{- define "mcpraft.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false # a service called mcpraft-a--b would set a variable that a node reads
+securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
+{{- range $key := list "serviceAccountName" "imagePullSecrets" "priorityClassName" "nodeSelector" "tolerations" "affinity" }}
+{{- with get $.Values $key }}
+{{ dict $key . | toYaml }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "mcpraft.container" -}}
+{{- $image := .Values.image -}}
+name: mcpraft
+{{- if $image.digest }}
+image: {{ $image.repository }}@{{ $image.digest }}
+{{- else }}
+image: {{ $image.repository }}:{{ $image.tag | default .Chart.AppVersion }}
+{{- end }}
+imagePullPolicy: {{ $image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+resources: {{- toYaml .Values.resources | nindent 2 }}
+volumeMounts:
+  - {name: data, mountPath: /var/lib/mcpraft}
+  - {name: etc, mountPath: /etc/mcpraft, readOnly: true}
+  - {name: home, mountPath: /var/cache/mcpraft}
+  - {name: tmp, mountPath: /tmp}
+  {{- with .Values.extraVolumeMounts }}
+  {{- toYaml . | nindent 2 }}
+  {{- end }}
+{{- end }}
+
+{{/* After the variable POD. Not flags, so that a command of "kubectl exec" sees the same configuration. */}}
+{{- define "mcpraft.env" -}}
+{{- $name := include "mcpraft.name" . -}}
+- {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+- {name: MCPRAFT_NODE__NAME, value: $(POD)}
+- {name: MCPRAFT_LISTEN__PEER__ADVERTISE, value: "$(POD).{{ $name }}-peers:7442"}
+- {name: MCPRAFT_LISTEN__ADMIN__ADVERTISE, value: "$(POD).{{ $name }}-peers.$(NAMESPACE).svc:7441"}
+- {name: MCPRAFT_LISTEN__MCP__ADVERTISE, value: "{{ $name }}.$(NAMESPACE).svc:7440"}
+- {name: MCPRAFT_TLS__PROFILES__NODE__CERT_FILE, value: /etc/mcpraft/$(POD).crt}
+- {name: MCPRAFT_TLS__PROFILES__NODE__KEY_FILE, value: /etc/mcpraft/$(POD).key}
+- {name: MCPRAFT_TLS__PROFILES__NODE__CA_FILE, value: /etc/mcpraft/ca.crt}
+{{- with .Values.extraEnv }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* All but the data. */}}
+{{- define "mcpraft.volumes" -}}
+{{- $name := include "mcpraft.name" . -}}
+- name: etc
+  projected:
+    defaultMode: 288 # 0440: the group is fsGroup, and a node refuses keys that every user can read
+    sources:
+      - configMap: {name: {{ $name | quote }}}
+      {{- if not .Values.certManager.enabled }}
+      - secret: {name: {{ $name | quote }}}
+      {{- else }}
+      - secret: {name: {{ $name | quote }}, items: [{key: keys, path: keys}, {key: token, path: token}]}
+      {{- range until (int .Values.replicas) }}
+      - secret:
+          name: {{ $name }}-{{ . }}-tls
+          items:
+            - {key: tls.crt, path: {{ $name }}-{{ . }}.crt}
+            - {key: tls.key, path: {{ $name }}-{{ . }}.key}
+            {{- if eq . 0 }}
+            - {key: ca.crt, path: ca.crt}
+            {{- end }}
+      {{- end }}
+      {{- end }}
+- {name: home, emptyDir: {}}
+- {name: tmp, emptyDir: {}}
+{{- range deepCopy (.Values.extraVolumes | default list) }}
+{{- with .secret | default .projected }}
+{{- $_ := set . "defaultMode" (.defaultMode | default 288) }}
+{{- end }}
+{{ list . | toYaml }}
+{{- end }}
+{{- end }}

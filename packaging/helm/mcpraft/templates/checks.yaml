@@ -1,0 +1,83 @@
+{{- /* Makes nothing: it refuses what cannot work. Keys and types are checked by values.schema.json. */}}
+{{- $name := include "mcpraft.name" . }}
+{{- $replicas := int .Values.replicas }}
+{{- $kubectl := print "kubectl -n " .Release.Namespace }}
+
+{{- if not (has $replicas (list 1 3 5)) }}
+  {{- fail (printf "replicas is %d: set it to 1, 3 or 5. More than half of the nodes must run, so an even number bears no more losses than one node fewer." $replicas) }}
+{{- end }}
+
+{{- if not (regexMatch "^[a-z]([a-z0-9-]{0,48}[a-z0-9])?$" $name) }}
+  {{- fail (printf "%q cannot name a cluster and its service: set fullnameOverride to at most 50 of a-z, 0-9 and -, with a letter first and no - last." $name) }}
+{{- end }}
+
+{{- $size := .Values.storage.size | default "" | toString }}
+{{- if not (regexMatch "^[1-9][0-9]*(\\.[0-9]+)?[GT]i?$" $size) }}
+  {{- fail (printf "storage.size is %q: set it to 1Gi or more, in Gi or Ti, as in 10Gi. A node keeps its log and its vote on a volume, and cannot do without." $size) }}
+{{- end }}
+
+{{- if not (regexMatch "^([A-Za-z0-9.-]+(:[0-9]+)?/)?[a-z0-9][a-z0-9._/-]*$" .Values.image.repository) }}
+  {{- fail (printf "image.repository is %q: write it in small letters and without a tag, as in registry.example.org/mcpraft. The tag goes into image.tag." .Values.image.repository) }}
+{{- end }}
+
+{{- $ports := "clients reach the ports through the service; auth.public_url names another address for them" }}
+{{- range $path, $instead := dict
+  "node" "a node has the name of its pod, and its data on the volume"
+  "cluster.name" "set fullnameOverride"
+  "cluster.bootstrap_expect" "set replicas"
+  "cluster.join" "set replicas"
+  "cluster.non_voter" "every pod votes"
+  "listen.peer" "nodes meet by the names of their pods"
+  "listen.mcp.addr" $ports "listen.mcp.advertise" $ports "listen.admin.addr" $ports "listen.admin.advertise" $ports
+  "tls.profiles.node" "give your own profile another name"
+  "shutdown.drain" "set drainSeconds" }}
+  {{- $value := $.Values.config }}
+  {{- range splitList "." $path }}
+    {{- $value = get ($value | default dict) . }}
+  {{- end }}
+  {{- if $value }}
+    {{- fail (printf "config.%s is set by the chart. Leave it out: %s." $path $instead) }}
+  {{- end }}
+{{- end }}
+
+{{- $config := include "mcpraft.config" . | fromYaml }}
+{{- $profiles := dig "tls" "profiles" dict $config | default dict | keys | concat (list "node" "off") }}
+{{- range $port, $listener := omit $config.listen "peer" }}
+  {{- if and $listener $listener.addr (not (has $listener.tls $profiles)) }}
+    {{- fail (printf "config.listen.%s.tls is %q: set it to node (the pod's certificate), \"off\" (plain text) or a profile of config.tls.profiles." $port ($listener.tls | default "")) }}
+  {{- end }}
+{{- end }}
+
+{{- with .Values.monitoring }}
+  {{- if and .serviceMonitor (not .tokenSecret) }}
+    {{- fail (printf "monitoring.serviceMonitor needs a token. Once the cluster runs: mcpraft token create prometheus --role metrics --expires 366d | tr -d '\\n' | %s create secret generic %s-metrics --from-file token=/dev/stdin; then set monitoring.tokenSecret to %s-metrics." $kubectl $name $name) }}
+  {{- end }}
+  {{- if and .serviceMonitor (not (has $config.listen.admin.tls (list "node" "off"))) }}
+    {{- fail (printf "monitoring.serviceMonitor trusts only the certificates of the pods, and config.listen.admin.tls is %q: leave that out, or write a ServiceMonitor of your own." $config.listen.admin.tls) }}
+  {{- end }}
+{{- end }}
+
+{{- if and .Values.repair.args (not .Values.repair.stop) }}
+  {{- fail "repair.args needs stopped nodes. Upgrade with repair.stop=true, wait until the pods are gone, and then set both." }}
+{{- end }}
+{{- if and .Values.repair.args (ge (int .Values.repair.pod) $replicas) }}
+  {{- fail (printf "repair.pod is %d: set it to the number of a pod, from 0 to %d." (int .Values.repair.pod) (sub $replicas 1)) }}
+{{- end }}
+
+{{- /* The rest asks Kubernetes, which "helm template" and "helm rollback" do not. */}}
+
+{{- /* A node that was removed from the cluster is not ready, so one that is ready still has its vote. */}}
+{{- range $i := untilStep $replicas 5 1 }}
+  {{- $pod := printf "%s-%d" $name $i }}
+  {{- range dig "status" "conditions" list (lookup "v1" "Pod" $.Release.Namespace $pod) }}
+    {{- if and (eq .type "Ready") (eq .status "True") }}
+      {{- fail (printf "replicas is %d, but %s still votes, and the others would go on counting it. Run \"mcpraft cluster remove %s\", wait until its pod is not ready, and upgrade again. Afterwards: %s delete pvc data-%s" $replicas $pod $pod $kubectl $pod) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{- $secret := lookup "v1" "Secret" .Release.Namespace $name }}
+{{- $last := printf "%s-%d" $name (sub $replicas 1) }}
+{{- if and $secret (not .Values.certManager.enabled) (not (dig "data" (print $last ".crt") "" $secret)) }}
+  {{- fail (printf "replicas is %d, but the Secret %s has no certificate for %s. Where you made it, run: %s" $replicas $name $last (include "mcpraft.secretCommand" .)) }}
+{{- end }}

@@ -1,0 +1,26 @@
+{{- with .Values.repair.args }}
+{{- $name := include "mcpraft.name" $ }}
+{{- $pod := printf "%s-%d" $name (int $.Values.repair.pod) -}}
+apiVersion: v1
+kind: Pod
+metadata:
+  name: {{ $name }}-repair
+  labels: # not those of the nodes: no service may choose it
+    app.kubernetes.io/name: mcpraft-repair
+    app.kubernetes.io/instance: {{ $name | quote }}
+    {{- with $.Values.podLabels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  {{- include "mcpraft.pod" $ | nindent 2 }}
+  restartPolicy: Never
+  containers:
+    - {{ include "mcpraft.container" $ | indent 6 | trim }}
+      args: {{ concat . (list "--config" "/etc/mcpraft/mcpraft.yaml") | toJson }}
+      env:
+        - {name: POD, value: {{ $pod }}}
+        {{- include "mcpraft.env" $ | nindent 8 }}
+  volumes:
+    - {name: data, persistentVolumeClaim: {claimName: data-{{ $pod }}}}
+    {{- include "mcpraft.volumes" $ | nindent 4 }}
+{{- end }}

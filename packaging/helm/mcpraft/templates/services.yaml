@@ -1,0 +1,37 @@
+{{- $name := include "mcpraft.name" . -}}
+# For clients: the pods that are ready. Any of them serves any session.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name | quote }}
+  labels: {{- include "mcpraft.labels" . | nindent 4 }}
+  {{- with .Values.service.annotations }}
+  annotations: {{- toYaml . | nindent 4 }}
+  {{- end }}
+spec:
+  type: {{ .Values.service.type }}
+  selector: {{- include "mcpraft.labels" . | nindent 4 }}
+  ports:
+    - {name: mcp, port: 7440, targetPort: mcp}
+    {{- if .Values.service.admin }}
+    - {name: admin, port: 7441, targetPort: admin}
+    {{- end }}
+    {{- with include "mcpraft.tcpPort" . }}
+    - {name: tcp, port: {{ . }}, targetPort: tcp}
+    {{- end }}
+---
+# A name for each pod, ready or not: nodes meet by it, and Prometheus asks also those that are unwell.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-peers
+  labels:
+    {{- include "mcpraft.labels" . | nindent 4 }}
+    app.kubernetes.io/component: peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{- include "mcpraft.labels" . | nindent 4 }}
+  ports:
+    - {name: peer, port: 7442, targetPort: peer}
+    - {name: admin, port: 7441, targetPort: admin}

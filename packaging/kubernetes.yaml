@@ -1,0 +1,220 @@
+# The chart with its default values.
+---
+# Source: mcpraft/templates/disruptionbudget.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: "mcpraft"
+  labels:
+    app.kubernetes.io/name: mcpraft
+    app.kubernetes.io/instance: "mcpraft"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: mcpraft
+      app.kubernetes.io/instance: "mcpraft"
+
+---
+# Source: mcpraft/templates/configmap.yaml
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: "mcpraft"
+  labels:
+    app.kubernetes.io/name: mcpraft
+    app.kubernetes.io/instance: "mcpraft"
+data:
+  mcpraft.yaml: |
+    access:
+      mode: enforce
+    audit:
+      keep_bytes: 2GiB
+    auth:
+      bootstrap_token_file: /etc/mcpraft/token
+      key_file: /etc/mcpraft/keys
+    cluster:
+      bootstrap_expect: 3
+      join:
+      - mcpraft-0.mcpraft-peers:7442
+      - mcpraft-1.mcpraft-peers:7442
+      - mcpraft-2.mcpraft-peers:7442
+      name: mcpraft
+    listen:
+      admin:
+        addr: :7441
+        tls: node
+      mcp:
+        addr: :7440
+        tls: node
+      peer:
+        addr: :7442
+        tls: node
+    node:
+      data_dir: /var/lib/mcpraft/data
+    shutdown:
+      drain: 20s
+    upstreams:
+      allow_private: true
+
+---
+# Source: mcpraft/templates/services.yaml
+# For clients: the pods that are ready. Any of them serves any session.
+apiVersion: v1
+kind: Service
+metadata:
+  name: "mcpraft"
+  labels:
+    app.kubernetes.io/name: mcpraft
+    app.kubernetes.io/instance: "mcpraft"
+spec:
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: mcpraft
+    app.kubernetes.io/instance: "mcpraft"
+  ports:
+    - {name: mcp, port: 7440, targetPort: mcp}
+    - {name: admin, port: 7441, targetPort: admin}
+---
+# Source: mcpraft/templates/services.yaml
+# A name for each pod, ready or not: nodes meet by it, and Prometheus asks also those that are unwell.
+apiVersion: v1
+kind: Service
+metadata:
+  name: mcpraft-peers
+  labels:
+    app.kubernetes.io/name: mcpraft
+    app.kubernetes.io/instance: "mcpraft"
+    app.kubernetes.io/component: peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: mcpraft
+    app.kubernetes.io/instance: "mcpraft"
+  ports:
+    - {name: peer, port: 7442, targetPort: peer}
+    - {name: admin, port: 7441, targetPort: admin}
+
+---
+# Source: mcpraft/templates/statefulset.yaml
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: "mcpraft"
+  labels:
+    app.kubernetes.io/name: mcpraft
+    app.kubernetes.io/instance: "mcpraft"
+spec:
+  replicas: 3
+  serviceName: mcpraft-peers
+  podManagementPolicy: Parallel # no node is ready before it has met the others
+  minReadySeconds: 30
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: mcpraft
+      app.kubernetes.io/instance: "mcpraft"
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: mcpraft
+        app.kubernetes.io/instance: "mcpraft"
+      annotations:
+        checksum/config: "865b8af6fdd2e59fb7b3dac893e812aaf0a5251411dccce804fbd454ca7e97e7" # a change restarts the pods
+    spec:
+      automountServiceAccountToken: false
+      enableServiceLinks: false # a service called mcpraft-a--b would set a variable that a node reads
+      securityContext:
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 35 # preStop, the drain, and the handing over
+      topologySpreadConstraints:
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: DoNotSchedule
+          nodeTaintsPolicy: Honor
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: mcpraft
+              app.kubernetes.io/instance: "mcpraft"
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: mcpraft
+              app.kubernetes.io/instance: "mcpraft"
+      containers:
+        - name: mcpraft
+          image: ghcr.io/mcpraft/mcpraft:devel
+          imagePullPolicy: IfNotPresent
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          resources:
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 250m
+              memory: 512Mi
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/mcpraft}
+            - {name: etc, mountPath: /etc/mcpraft, readOnly: true}
+            - {name: home, mountPath: /var/cache/mcpraft}
+            - {name: tmp, mountPath: /tmp}
+          args: [server, --config, /etc/mcpraft/mcpraft.yaml]
+          env:
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: MCPRAFT_NODE__NAME, value: $(POD)}
+            - {name: MCPRAFT_LISTEN__PEER__ADVERTISE, value: "$(POD).mcpraft-peers:7442"}
+            - {name: MCPRAFT_LISTEN__ADMIN__ADVERTISE, value: "$(POD).mcpraft-peers.$(NAMESPACE).svc:7441"}
+            - {name: MCPRAFT_LISTEN__MCP__ADVERTISE, value: "mcpraft.$(NAMESPACE).svc:7440"}
+            - {name: MCPRAFT_TLS__PROFILES__NODE__CERT_FILE, value: /etc/mcpraft/$(POD).crt}
+            - {name: MCPRAFT_TLS__PROFILES__NODE__KEY_FILE, value: /etc/mcpraft/$(POD).key}
+            - {name: MCPRAFT_TLS__PROFILES__NODE__CA_FILE, value: /etc/mcpraft/ca.crt}
+          ports:
+            - {name: mcp, containerPort: 7440}
+            - {name: admin, containerPort: 7441}
+            - {name: peer, containerPort: 7442}
+          startupProbe: # an hour to meet the others and to catch up: a restart would only begin that again
+            httpGet: {path: /startupz, port: admin, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 1800
+          readinessProbe: # caught up and with a vote: only then can the next pod be spared
+            httpGet: {path: "/readyz?voter=true", port: admin, scheme: HTTPS}
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
+          livenessProbe: # never depends on a leader
+            httpGet: {path: /livez, port: admin, scheme: HTTPS}
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          lifecycle:
+            preStop: # new connections arrive until every machine has heard that the pod is leaving
+              sleep: {seconds: 5}
+      volumes:
+        - name: etc
+          projected:
+            defaultMode: 288 # 0440: the group is fsGroup, and a node refuses keys that every user can read
+            sources:
+              - configMap: {name: "mcpraft"}
+              - secret: {name: "mcpraft"}
+        - {name: home, emptyDir: {}}
+        - {name: tmp, emptyDir: {}}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 10Gi}
