@@ -26,12 +26,17 @@ const testToken = "0123456789abcdef0123456789abcdef"
 // all its ports have certificates.
 func writeNode(t *testing.T, tls bool) (file, adminAddr string) {
 	t.Helper()
+	return writeNodeAt(t, tls, freeAddrs(t, 3))
+}
+
+// writeNodeAt is writeNode with these addresses for MCP, administration and peers.
+func writeNodeAt(t *testing.T, tls bool, addrs []string) (file, adminAddr string) {
+	t.Helper()
 	dir := t.TempDir()
 	path := func(name string) string { return filepath.Join(dir, name) }
 	if err := os.WriteFile(path("token"), []byte(testToken+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	addrs := freeAddrs(t, 3)
 	profile := `""`
 	if tls {
 		profile = "p"
