@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -61,7 +62,7 @@ configuration names now. Nothing is lost, and the data itself is not written ane
 			if err != nil {
 				return err
 			}
-			done, err := recoverKeys(&loaded.Config, secret)
+			done, err := recoverKeys(cmd.Context(), &loaded.Config, secret)
 			if err != nil {
 				return err
 			}
@@ -76,7 +77,7 @@ configuration names now. Nothing is lost, and the data itself is not written ane
 	return cmd
 }
 
-func recoverKeys(c *config.Config, kit *seal.Kit) (done recoveredNode, err error) {
+func recoverKeys(ctx context.Context, c *config.Config, kit *seal.Kit) (done recoveredNode, err error) {
 	set, err := c.RootKeys()
 	if err != nil {
 		return done, err
@@ -107,7 +108,7 @@ func recoverKeys(c *config.Config, kit *seal.Kit) (done recoveredNode, err error
 	}
 	done = recoveredNode{DataDir: c.Node.DataDir, Node: o.Identity().Node, Kit: kit.Public().ID(), Encrypted: o.DataKeys() != nil, SealedFor: roots.Answering()}
 	if done.Encrypted {
-		err = o.DataKeys().Refresh()
+		err = o.DataKeys().Refresh(ctx)
 	}
 	return done, err
 }

@@ -287,7 +287,7 @@ func (a *app) forceNewCluster(ctx context.Context, o *raftnode.Offline, dir stri
 	}
 	adopted = true
 	result.Digest, result.PutAside = done.Digest.String(), adoption.PutAside
-	return result, carryOwnKeys(adoption.PutAside, dir)
+	return result, errors.Join(carryKeys(ownKeyFile, adoption.PutAside, dir), carryKeys(recoveredFile, adoption.PutAside, dir))
 }
 
 func planNewCluster(ctx context.Context, o *raftnode.Offline, skip uint64) (*recovery.Plan, error) {

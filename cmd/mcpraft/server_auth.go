@@ -91,15 +91,15 @@ func ownKeys(c *config.Config) ([]byte, error) {
 	return os.ReadFile(filepath.Join(c.Node.DataDir, ownKeyFile))
 }
 
-// carryOwnKeys copies the key file that a node made for itself from its former
+// carryKeys copies a file that opens the key ring, if the node has it, from its former
 // data directory to the new one; without it the keys in its state are lost.
-func carryOwnKeys(former, dir string) error {
-	text, err := os.ReadFile(filepath.Join(former, ownKeyFile))
+func carryKeys(name, former, dir string) error {
+	text, err := os.ReadFile(filepath.Join(former, name))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil // it uses auth.key_file
+		return nil
 	}
 	if err != nil {
 		return err
 	}
-	return writePrivate(filepath.Join(dir, ownKeyFile), text)
+	return writePrivate(filepath.Join(dir, name), text)
 }

@@ -2,6 +2,7 @@ package atrest
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"io/fs"
 	"slices"
@@ -144,13 +145,13 @@ func (s *Store) SaveTo(p Place) error {
 	return p.write(s.settings.Roots, &set)
 }
 
-// Refresh seals the data keys for the root keys of the settings, once in the life of a process: a key
-// that was replaced behind its name opens them again, and one that was taken out no longer does.
-func (s *Store) Refresh() error {
+// Refresh seals the data keys for the root keys of the settings, so that one that was taken out no longer opens
+// them: once in the life of a process, and again when a key was replaced behind its name.
+func (s *Store) Refresh(ctx context.Context) error {
 	s.saving.Lock()
 	refreshed := s.refreshed
 	s.saving.Unlock()
-	if refreshed || s.removed.Load() {
+	if s.removed.Load() || refreshed && len(s.settings.Roots.Outdated(ctx, s.set.Load().head)) == 0 {
 		return nil
 	}
 	return s.saveLater(*s.set.Load())

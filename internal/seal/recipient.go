@@ -1,6 +1,8 @@
 package seal
 
 import (
+	"bytes"
+	"context"
 	"crypto/hmac"
 	"encoding/binary"
 	"errors"
@@ -107,7 +109,11 @@ func (r Ring) unwrapFor(rec recipient, salt []byte) ([]byte, error) {
 	if k, ok := r.Find(rec.id); ok && rec.kind == kindFile {
 		return k.unwrap(rec.wrapped, salt)
 	}
-	open := r.opener(rec.id)
+	return rec.unwrapBy(r.opener(rec.id), salt)
+}
+
+// unwrapBy is the key that a token, a KMS or a kit has in rec; open opens its envelopes.
+func (rec recipient) unwrapBy(open func(wrapped []byte) (Key, error), salt []byte) ([]byte, error) {
 	if open == nil || len(rec.wrapped) < 2 || int(binary.BigEndian.Uint16(rec.wrapped)) > len(rec.wrapped)-2 {
 		return nil, damaged("what its header holds for key %v is malformed", rec.id)
 	}
@@ -121,6 +127,26 @@ func (r Ring) unwrapFor(rec recipient, salt []byte) ([]byte, error) {
 		return nil, damaged("the key in its header does not open with key %v", rec.id)
 	}
 	return key, nil
+}
+
+// Outdated are the roots of r that can be sealed for, and do not open an object that is sealed for them: the key
+// was made again under its name, or has dropped former versions. head is what ReadHead gives. Each is asked now.
+func (r Ring) Outdated(ctx context.Context, head []byte) (ids []KeyID) {
+	h, err := readHeader(bytes.NewReader(head))
+	if err != nil {
+		return nil
+	}
+	for _, root := range r.roots {
+		i := slices.IndexFunc(h.recipients, func(rec recipient) bool { return rec.id == root.id })
+		if _, err := root.envelope(rootPause); err != nil || i < 0 {
+			continue
+		}
+		again := func(wrapped []byte) (Key, error) { return root.openAgain(ctx, wrapped) }
+		if _, err := h.recipients[i].unwrapBy(again, h.salt[:]); err != nil && ctx.Err() == nil {
+			ids = append(ids, root.id)
+		}
+	}
+	return ids
 }
 
 // opener opens the envelopes of the root key or kit of that id; nil if r has none.

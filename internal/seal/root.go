@@ -65,14 +65,18 @@ func (r *Root) ID() KeyID { return r.id }
 // String is the name of r.
 func (r *Root) String() string { return r.name }
 
-// Probe asks the Wrapper now, whatever is remembered: nil means that it opens what is sealed for it.
+// Probe asks the Wrapper now, whatever is remembered: nil means that it opens what is sealed for it from
+// now on. For what was before, see Ring.Outdated.
 func (r *Root) Probe(ctx context.Context) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.current.wrapped == nil {
 		return r.renew(ctx)
 	}
-	return r.confirm(ctx, r.current)
+	if err := r.confirm(ctx, r.current); err != nil && r.renew(ctx) != nil {
+		return err
+	}
+	return nil
 }
 
 // envelope is the one for new objects. While the Wrapper is silent, that of the day before serves; it is
@@ -137,18 +141,32 @@ func (r *Root) open(wrapped []byte) (Key, error) {
 	if k, ok := r.opened[sha256.Sum256(wrapped)]; ok {
 		return k, nil
 	}
-	secret, err := r.ask(context.Background(), r.wrapper.Unwrap, wrapped)
+	k, err := r.unwrap(context.Background(), wrapped)
+	if err == nil {
+		r.remember(envelope{k, wrapped})
+	}
+	return k, err
+}
+
+// openAgain is open by the Wrapper, whatever is remembered. Only the envelope in use is left to Probe.
+func (r *Root) openAgain(ctx context.Context, wrapped []byte) (Key, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if bytes.Equal(wrapped, r.current.wrapped) {
+		return r.current.key, nil
+	}
+	return r.unwrap(ctx, wrapped)
+}
+
+func (r *Root) unwrap(ctx context.Context, wrapped []byte) (Key, error) {
+	secret, err := r.ask(ctx, r.wrapper.Unwrap, wrapped)
 	if err != nil {
 		return Key{}, err
 	}
 	if len(secret) != keyBytes {
 		return Key{}, r.misbehaves("it unwrapped %d bytes, want %d", len(secret), keyBytes)
 	}
-	k, err := newKey(AESGCM, time.Time{}, [keyBytes]byte(secret))
-	if err == nil {
-		r.remember(envelope{k, wrapped})
-	}
-	return k, err
+	return newKey(AESGCM, time.Time{}, [keyBytes]byte(secret))
 }
 
 func (r *Root) remember(e envelope) {

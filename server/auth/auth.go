@@ -243,7 +243,7 @@ func (a *Auth) Changed(changes []fsm.Change) {
 		case fsm.ChangedKeyRing, fsm.ChangedAll:
 			a.forget()
 			a.keys.changed()
-			a.rotation.changed()
+			a.rotation.Wake()
 		}
 	}
 }

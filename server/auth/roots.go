@@ -87,6 +87,19 @@ func (r *Rotation) allOpen(ctx context.Context, next, leaves []seal.KeyID) error
 		WithHint("add one of them to keys.root there, and restart")
 }
 
+// outdated reports whether a root key of this node no longer opens a ring that is sealed for it. While the ring
+// must stay as it is the looks are many, and nobody is asked.
+func (r *Rotation) outdated(ctx context.Context, stored record.KeyRing) bool {
+	if r.waiting.Load() != nil {
+		return false
+	}
+	ids := r.c.Keys.root.Load().Outdated(ctx, seal.ValueHead(stored.Sealed))
+	if len(ids) > 0 {
+		r.c.Logger.Warn("a root key does not open the key ring, which is sealed for it anew; if the key was made again, it opens no older backup: take one", "keys", ids)
+	}
+	return len(ids) > 0
+}
+
 // sealedAsWanted reports whether a ring is sealed for exactly these keys.
 func sealedAsWanted(stored record.KeyRing, ids []seal.KeyID) bool {
 	has, err := seal.SealedFor(stored.Sealed)

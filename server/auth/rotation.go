@@ -51,8 +51,8 @@ func NewRotation(c RotationConfig) *Rotation {
 	return &Rotation{c: c, policy: policy{c.Period, Grace, Settle}, wake: make(chan struct{}, 1)}
 }
 
-// changed makes Run look again. It does not block.
-func (r *Rotation) changed() {
+// Wake makes Run look again. It does not block.
+func (r *Rotation) Wake() {
 	select {
 	case r.wake <- struct{}{}:
 	default:
@@ -116,6 +116,9 @@ func (r *Rotation) look(ctx context.Context, term raftnode.Term, c clock) (wait 
 		return 0, err
 	}
 	wanted := r.c.Keys.root.Load().Wanted()
+	if what == "" && r.outdated(ctx, stored) {
+		what = "sealed anew"
+	}
 	if what == "" && sealedAsWanted(stored, wanted) {
 		r.waiting.Store(nil)
 		return wait, nil

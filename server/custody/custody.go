@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -15,7 +14,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/rootkey"
-	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -124,7 +122,7 @@ func (k *Custody) reseal(ctx context.Context, ring auth.Report) error {
 		return nil // the node has not come to know its cluster
 	}
 	keys, began := k.c.Node.DataKeys(), time.Now()
-	refreshed := keys.Refresh()
+	refreshed := keys.Refresh(ctx)
 	if fault.Of(refreshed) == fault.Unavailable {
 		refreshed = nil // the silent key has an alarm of its own
 	}
@@ -187,6 +185,7 @@ func (k *Custody) probe(ctx context.Context) bool {
 		return false
 	}
 	k.c.Node.Clear(raftnode.AlarmRootKey)
+	k.c.Rotation.Wake()
 	select {
 	case k.answers <- struct{}{}:
 	default:
@@ -228,9 +227,13 @@ func kitProblem(o Options, ring auth.Report, now time.Time) string {
 	return ""
 }
 
+// dropRecovered removes what keys recover has left, once the ring opens without it. An id proves nothing: the new
+// root key may have the name of the lost one.
 func (k *Custody) dropRecovered(ring auth.Report) {
-	own := k.c.Ring.Openers()
-	if k.c.Recovered == "" || !slices.ContainsFunc(ring.SealedFor, func(id seal.KeyID) bool { return slices.Contains(own, id) }) {
+	if _, err := os.Stat(k.c.Recovered); err != nil {
+		return
+	}
+	if ring.Head != nil && k.c.Roots.Ring().OpensHead(ring.Head) != nil { // without a head it is sealed for one key file, which has opened it
 		return
 	}
 	if err := os.Remove(k.c.Recovered); err != nil && !errors.Is(err, fs.ErrNotExist) {
