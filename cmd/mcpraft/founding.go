@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 
@@ -76,6 +77,9 @@ func (p *foundingPlace) found(recover func(recovery.Target, vfs.FS) (recovery.Re
 	}
 	fs, founding := vfs.Default, raftnode.Founding{Node: p.node, Disk: disk}
 	if settings := p.encryption.Settings(p.keys.ring); settings.Mode == atrest.Encrypt {
+		if _, err := settings.Roots.SealObject("trial", nil); err != nil { // now, not when all is restored
+			return recovery.Restored{}, fmt.Errorf("the new directory cannot be encrypted: %w", err)
+		}
 		keys, err := atrest.New(fs, settings)
 		if err != nil {
 			return recovery.Restored{}, err

@@ -116,4 +116,3 @@ func (n *keyedNode) until(what string, done func() bool) {
 		}
 	}
 }
-

@@ -24,7 +24,9 @@ type keysOfBackups struct {
 
 func TestBackupsAreRestoredWithEveryCombinationOfKeys(t *testing.T) {
 	encrypted := sets("backup.encryption.cipher=aes_gcm")
-	same := func(settings ...[]string) (_, _ []string) { return slices.Concat(settings...), slices.Concat(settings...) }
+	same := func(settings ...[]string) (_, _ []string) {
+		return slices.Concat(settings...), slices.Concat(settings...)
+	}
 	ways := []keysOfBackups{
 		{name: "none", plain: true, make: func(n *keyedNode) (_, _ []string) { return same(n.rootFile("root")) }},
 		{name: "key files", make: func(n *keyedNode) (_, _ []string) {
@@ -124,5 +126,17 @@ func (n *keyedNode) serves(flags []string, entries int) {
 	var list struct{ Items []any }
 	if n.ask(&list, "registry", "ls", "tool"); len(list.Items) != entries {
 		n.t.Errorf("with %v the node has %v, want %d entries", flags, list, entries)
+	}
+}
+
+func TestARestoreThatCannotSealLeavesNothing(t *testing.T) {
+	n := newKeyedNode(t, freeAddrs(t, 3))
+	flags := slices.Concat(n.rootProgram("first"), sets("backup.destination.type=local", "backup.destination.path="+n.path("backups")))
+	n.backUp(flags)
+	n.remove("data")
+	n.write("kms", strings.Replace(kmsScript, `'"op":"wrap"'*)`, `'"op":"wrap"'*) exit 1;`, 1))
+	fails(t, 6, "failed to wrap", slices.Concat([]string{"pitr", "restore", "--latest", "--yes", "--config", n.file}, flags, sets("encryption.mode=encrypt"))...)
+	if left, _ := filepath.Glob(n.path("data*")); len(left) > 0 {
+		t.Errorf("it has left %v", left)
 	}
 }

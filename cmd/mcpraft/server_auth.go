@@ -22,7 +22,7 @@ const devTokenPrefix = "mcpraft_dev_"
 
 // ownKeyFile is the key file that a node alone on loopback makes in its data
 // directory.
-const ownKeyFile = "auth.keys"
+const ownKeyFile = config.OwnKeyFile
 
 // authOptions are who may call, with the secrets that c names.
 func authOptions(c *config.Config, roots rootkey.Set, log *slog.Logger) (auth.Options, error) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"maps"
 	"os"
 	"os/exec"
@@ -75,6 +76,11 @@ const (
 
 	// tokenProgram speaks to PKCS#11 tokens.
 	tokenProgram = "mcpraft-pkcs11"
+
+	// OwnKeyFile is the key file that a node alone on loopback makes in its data directory.
+	OwnKeyFile = "auth.keys"
+
+	hintMoveKey = "move it to another disk or a mounted secret"
 )
 
 func defaultAtRest() AtRest {
@@ -132,6 +138,26 @@ func (c *Config) keyFiles() map[string]string {
 	return files
 }
 
+// rootSecrets are the files that give the use of a root key, after the setting that names each.
+func (c *Config) rootSecrets() iter.Seq2[string, string] {
+	files := c.keyFiles()
+	for name, r := range c.Keys.Root {
+		files["keys.root."+name+".pkcs11.pin_file"], files["keys.root."+name+".vault.token_file"] = r.PKCS11.PINFile, r.Vault.TokenFile
+	}
+	return func(yield func(at, file string) bool) {
+		for _, at := range slices.Sorted(maps.Keys(files)) {
+			if files[at] != "" && !yield(at, files[at]) {
+				return
+			}
+		}
+	}
+}
+
+func within(file, dir string) bool {
+	rel, err := filepath.Rel(dir, file)
+	return err == nil && filepath.IsLocal(rel)
+}
+
 func (l *loader) checkEncryption() {
 	c := &l.config
 	switch mode := atrest.Mode(c.Encryption.Mode); {
@@ -141,11 +167,15 @@ func (l *loader) checkEncryption() {
 		l.missing("keys.root", "encryption.mode", "name a key file outside the data directory, as in keys: {root: {main: {file: /etc/mcpraft/keys}}}; if the node has run before, move auth.keys there from its data directory",
 			"encryption needs a key that is not on the disk that it protects")
 	}
-	files := c.keyFiles()
-	for _, at := range slices.Sorted(maps.Keys(files)) {
-		if rel, err := filepath.Rel(c.Node.DataDir, files[at]); err == nil && filepath.IsLocal(rel) && c.Encryption.Mode == string(atrest.Encrypt) {
-			l.wrong(at, "move it to another disk or a mounted secret", "%s lies in node.data_dir: whoever takes the data would have its key", files[at])
+	for at, file := range c.rootSecrets() {
+		if within(file, c.Node.DataDir) && c.Encryption.Mode == string(atrest.Encrypt) {
+			l.wrong(at, hintMoveKey, "%s lies in node.data_dir: whoever takes the data would have its key", file)
 		}
+		if b := c.Backup; b.Destination.Type == "local" && within(file, b.Destination.Path) && b.Encryption.Cipher != seal.None.String() && len(b.Encryption.KeyFiles) == 0 {
+			l.wrong(at, hintMoveKey, "%s lies in backup.destination.path: whoever takes the backups would have their key", file)
+		}
+	}
+	for _, at := range slices.Sorted(maps.Keys(c.keyFiles())) {
 		if c.Keys.HSM {
 			l.wrong(at, "use pkcs11, vault or program, and a recovery kit for emergencies", "a key file cannot be used with keys.hsm: true, because it can be copied")
 		}
@@ -231,14 +261,28 @@ func (c *fileChecker) keys() {
 	if _, err := c.Config.RecoveryKit(); err != nil {
 		c.wrong("keys.recovery_file", err)
 	}
-	if c.Config.Encryption.Mode != string(atrest.Encrypt) {
-		return
+	if c.Config.Encryption.Mode == string(atrest.Encrypt) {
+		c.keysBesideData()
 	}
+}
+
+// keysBesideData finds what paths alone do not show: links into the data directory, and the key file that the node
+// had made there, if it was copied out and not moved.
+func (c *fileChecker) keysBesideData() {
 	dir, err := filepath.EvalSymlinks(c.Config.Node.DataDir)
-	files := c.Config.keyFiles()
-	for _, at := range slices.Sorted(maps.Keys(files)) {
-		if file, _ := filepath.EvalSymlinks(files[at]); err == nil && strings.HasPrefix(file, dir+string(filepath.Separator)) {
-			c.wrong(at, fault.New(fault.Invalid, "%s leads into node.data_dir: whoever takes the data would have its key", files[at]).WithHint("move it to another disk or a mounted secret"))
+	if err != nil {
+		return // it is not there yet
+	}
+	own := filepath.Join(c.Config.Node.DataDir, OwnKeyFile)
+	left, _ := seal.LoadRing(own) // none, as a rule
+	for at, file := range c.Config.rootSecrets() {
+		target, _ := filepath.EvalSymlinks(file)
+		keys, _ := seal.ReadKeyFile(file) // none of a PIN or a token
+		switch {
+		case within(target, dir):
+			c.wrong(at, fault.New(fault.Invalid, "%s leads into node.data_dir: whoever takes the data would have its key", file).WithHint(hintMoveKey))
+		case slices.ContainsFunc(keys, func(k seal.Key) bool { return left.Has(k.ID()) }):
+			c.wrong(at, fault.New(fault.Invalid, "%s still holds this key: whoever takes the data would have it", own).WithHint("delete that file; the node reads %s", file))
 		}
 	}
 }

@@ -1,0 +1,31 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"testing"
+)
+
+func TestNoKeyLiesBesideWhatItProtects(t *testing.T) {
+	n := newKeyedNode(t, freeAddrs(t, 3))
+	if err := os.Mkdir(n.path("data"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	own, err := os.ReadFile(n.keyFile("data/" + ownKeyFile))
+	if err != nil {
+		t.Fatal(err)
+	}
+	n.write("copy", string(own))
+	n.write("data/token", testToken)
+	validate := slices.Concat([]string{"config", "validate", n.file}, sets("encryption.mode=encrypt"))
+	for says, settings := range map[string][]string{
+		"auth.keys lies in node.data_dir": sets("auth.key_file=" + n.path("data/"+ownKeyFile)),
+		"auth.keys still holds this key":  sets("auth.key_file=" + n.path("copy")),
+		"token lies in node.data_dir": sets("keys.root.v.vault.address=https://vault.example.org", "keys.root.v.vault.key=k",
+			"keys.root.v.vault.token_file="+n.path("data/token")),
+		"other lies in backup.destination.path": slices.Concat(n.rootFile("other"),
+			sets("backup.encryption.cipher=aes_gcm", "backup.destination.type=local", "backup.destination.path="+n.path(""))),
+	} {
+		fails(t, 2, says, slices.Concat(validate, settings)...)
+	}
+}
