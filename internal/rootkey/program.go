@@ -2,6 +2,7 @@ package rootkey
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -128,7 +129,7 @@ func (p *Program) refusal(a Answer, sent []byte) error {
 	if a.Retry == "" {
 		kind = fault.Unavailable
 	}
-	err := fault.New(kind, "%s", harmless(a.Error, sent)).WithHint("%s", harmless(a.Hint, sent))
+	err := fault.New(kind, "%s", harmless(a.Error, sent)).WithHint("%s", cmp.Or(harmless(a.Hint, sent), "run "+p.Command[0]+" by hand as the user of the node: "+hintProtocol))
 	if a.Retry == RetryNever {
 		p.locked.Store(err)
 	}

@@ -53,6 +53,7 @@ func TestProgramsThatMisbehaveAreNamedAndStopped(t *testing.T) {
 		`echo '{}'`:                          {fault.Forbidden, "neither data nor error"},
 		`echo '{"key":"x","data":"YQ=="}'`:   {fault.Forbidden, "answered for another"},
 		`echo '{"error":"away","hint":"h"}'`: {fault.Unavailable, "away"},
+		`echo '{"error":"no","retry":"no"}'`: {fault.Forbidden, "no"},
 	} {
 		_, err := script(text).Wrap(t.Context(), secret)
 		wantError(t, text, err, want.kind, want.says)
