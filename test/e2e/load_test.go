@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/model"
 )
 
 const (
@@ -36,6 +37,9 @@ type load struct {
 	acknowledged atomic.Int64 // of both kinds
 	increments   atomic.Int64
 
+	clock   atomic.Int64       // of the history
+	history model.EntryHistory // of the counter
+
 	mu    sync.Mutex
 	names []string // registered, acknowledged
 }
@@ -48,6 +52,7 @@ func startLoadFor(c *Cluster, long time.Duration) *load {
 	c.t.Helper()
 	l := &load{c: c, every: max(loadEvery, long/(fsm.MaxIdempotencyPerPrincipal/2))}
 	c.Register(counterKey, "0")
+	l.note(l.clock.Add(1), model.EntryIn{Op: model.Register, Value: "0"}, model.EntryOut{Revision: c.entries(0, counterKey)[0].Revision})
 	ctx, cancel := context.WithCancel(c.t.Context())
 	l.cancel = cancel
 	for w := range loadWorkers {
@@ -98,21 +103,21 @@ func (l *load) work(ctx context.Context, w int, client *adminapi.Client) {
 }
 
 // settle sends a change until its outcome is known.
-func (l *load) settle(client *adminapi.Client, r adminapi.RegisterRequest) error {
+func (l *load) settle(client *adminapi.Client, r adminapi.RegisterRequest) (revision uint64, err error) {
 	r.Type, r.IdempotencyKey = "tool", rand.Text()
 	for begun := time.Now(); ; {
-		_, _, err := client.Register(context.Background(), &r)
+		receipt, _, err := client.Register(context.Background(), &r)
 		if err == nil || !unsettled(err) {
-			return err
+			return receipt.Revision, err
 		}
 		if time.Since(begun) > patience {
-			return fmt.Errorf("no outcome within %v: %w", patience, err)
+			return 0, fmt.Errorf("no outcome within %v: %w", patience, err)
 		}
 	}
 }
 
 func (l *load) create(client *adminapi.Client, name string) {
-	err := l.settle(client, adminapi.RegisterRequest{Key: name, EntrySpec: adminapi.EntrySpec{Location: name}})
+	_, err := l.settle(client, adminapi.RegisterRequest{Key: name, EntrySpec: adminapi.EntrySpec{Location: name}})
 	if err != nil {
 		l.c.t.Errorf("registering %s, which nobody else does: %v", name, err)
 		return
@@ -125,6 +130,7 @@ func (l *load) create(client *adminapi.Client, name string) {
 
 // increment adds one to the counter, unless another worker was faster.
 func (l *load) increment(client *adminapi.Client) {
+	call := l.clock.Add(1)
 	e, _, err := client.WhereIs(context.Background(), &adminapi.WhereIsRequest{Type: "tool", Key: counterKey})
 	if err != nil {
 		if !unsettled(err) {
@@ -132,6 +138,7 @@ func (l *load) increment(client *adminapi.Client) {
 		}
 		return
 	}
+	l.note(call, model.EntryIn{Op: model.Find}, model.EntryOut{Value: e.Location, Revision: e.Revision})
 	n, err := strconv.Atoi(e.Location)
 	if err != nil {
 		l.c.t.Errorf("the counter is %q", e.Location)
@@ -139,13 +146,31 @@ func (l *load) increment(client *adminapi.Client) {
 	}
 	r := adminapi.RegisterRequest{Key: counterKey, EntrySpec: adminapi.EntrySpec{Location: strconv.Itoa(n + 1)}}
 	r.IfMatch = e.Revision
-	switch err := l.settle(client, r); {
+	call = l.clock.Add(1)
+	revision, err := l.settle(client, r)
+	l.note(call, model.EntryIn{Op: model.Register, Value: r.Location, IfRevision: r.IfMatch}, model.EntryOut{Kind: fault.Of(err), Revision: revision})
+	switch {
 	case err == nil:
 		l.increments.Add(1)
 		l.acknowledged.Add(1)
 	case fault.Of(err) != fault.Precondition:
 		l.c.t.Errorf("adding one to the counter: %v", err)
 	}
+}
+
+// note adds what has just been answered to the history.
+func (l *load) note(call int64, in model.EntryIn, out model.EntryOut) {
+	l.history.Add(model.EntryOperation{Key: counterKey, In: in, Out: out, Call: call, Return: l.clock.Add(1)})
+}
+
+// Linearizable checks, after Stop, what no final state shows: that no read was stale, and no change refused without cause.
+func (l *load) Linearizable() {
+	l.c.t.Helper()
+	all := l.history.All()
+	for _, v := range model.CheckEntries(all, patience) {
+		l.c.t.Error(v.String())
+	}
+	l.c.t.Logf("%d operations on the counter were checked", len(all))
 }
 
 // Progress waits until n more changes were acknowledged.
