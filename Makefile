@@ -86,10 +86,11 @@ power-loss: ## every node of a simulated cluster loses its power and its unsynce
 
 # Tests of test/e2e that need what `make peers` installs.
 WITH_PEERS := Conformance|Clients|SDKClient|Official|Readme
+E2E        := -count=1 -timeout 15m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser|Redis' ./test/e2e
 
 .PHONY: e2e
 e2e: softhsm2 ## real processes on loopback, killed for real
-	$(GO) test -count=1 -timeout 15m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser|Redis' ./test/e2e
+	$(GO) test $(E2E)
 
 .PHONY: redis
 redis: redis-server ## the cache with a real Redis that is killed, stopped, full, read-only, emptied and tampered with
@@ -107,11 +108,13 @@ bin/vault/bin/vault:
 	@command -v micromamba >/dev/null || { echo "make keys needs micromamba, to install Vault"; exit 1; }
 	micromamba create -y -q -p $(abspath bin/vault) -c conda-forge vault
 
-# The module gathers entropy from the clock, and finds none in virtual time: packages with such tests are left out.
+# It is the module of build-fips. Newer ones gather entropy from the clock, and find none in the virtual time of tests.
+FIPS_TEST := GOFIPS140=v1.0.0 $(GO) test -exec 'env GODEBUG=fips140=only'
+
 .PHONY: fips
-fips: softhsm2 ## unit tests and those of e2e with GODEBUG=fips140=only
-	$(GO) test -exec 'env GODEBUG=fips140=only' $$($(GO) list -f '{{.ImportPath}} {{.TestImports}} {{.XTestImports}}' $(UNIT) | grep -Ev 'synctest|/bubble' | cut -d' ' -f1)
-	$(GO) test -exec 'env GODEBUG=fips140=only' -count=1 -timeout 20m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser' ./test/e2e
+fips: softhsm2 ## the tests of make test and make e2e with the module of build-fips and GODEBUG=fips140=only
+	$(FIPS_TEST) $(UNIT)
+	$(FIPS_TEST) $(E2E)
 
 .PHONY: backends
 backends: ## 256 official clients of each session backend while every node in turn is killed and started again

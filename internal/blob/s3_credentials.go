@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"crypto/fips140"
 	"net/http"
 	"net/url"
 	"os"
@@ -66,7 +67,14 @@ func (k *foundKeys) RetrieveWithCredContext(cc *credentials.CredContext) (creden
 // session token, and takes only with it.
 const temporary = "ASIA"
 
+// minFIPSSecret makes, behind the four bytes that a signature puts before it, the 112 bits of a key of HMAC.
+const minFIPSSecret = 10
+
 func complete(v credentials.Value) error {
+	if n := len(v.SecretAccessKey); n < minFIPSSecret && fips140.Enforced() { // the module would panic
+		return fault.New(fault.Invalid, "the secret key of the bucket has %d characters, and FIPS 140 mode approves none below %d", n, minFIPSSecret).
+			WithHint("have the storage server issue a longer one")
+	}
 	if v.SessionToken != "" || !strings.HasPrefix(v.AccessKeyID, temporary) {
 		return nil
 	}

@@ -70,7 +70,7 @@ func strict(t *testing.T) (*strictBucket, S3Options) {
 	b := &strictBucket{objects: make(map[string]bool)}
 	server := httptest.NewServer(b)
 	t.Cleanup(server.Close)
-	return b, S3Options{Endpoint: server.URL, Bucket: "bucket", AccessKeyFile: saved(t, "key"), SecretKeyFile: saved(t, "secret")}
+	return b, S3Options{Endpoint: server.URL, Bucket: "bucket", AccessKeyFile: saved(t, "key"), SecretKeyFile: saved(t, "a-long-secret")}
 }
 
 func saved(t *testing.T, text string) string {
@@ -147,10 +147,10 @@ func keyService(t *testing.T) string {
 		case role:
 			fmt.Fprint(w, "backups")
 		case role + "backups", "/task":
-			_ = json.NewEncoder(w).Encode(map[string]any{"Code": "Success", "AccessKeyId": "ASIAROLE", "SecretAccessKey": "s", "Token": r.URL.Path, "Expiration": expires})
+			_ = json.NewEncoder(w).Encode(map[string]any{"Code": "Success", "AccessKeyId": "ASIAROLE", "SecretAccessKey": "a-long-secret", "Token": r.URL.Path, "Expiration": expires})
 		default:
 			fmt.Fprintf(w, "<AssumeRoleWithWebIdentityResponse xmlns=\"https://sts.amazonaws.com/doc/2011-06-15/\"><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>ASIAPOD</AccessKeyId>"+
-				"<SecretAccessKey>s</SecretAccessKey><SessionToken>%s</SessionToken><Expiration>%s</Expiration></Credentials>"+
+				"<SecretAccessKey>a-long-secret</SecretAccessKey><SessionToken>%s</SessionToken><Expiration>%s</Expiration></Credentials>"+
 				"</AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>", r.FormValue("WebIdentityToken"), expires.Format(time.RFC3339))
 		}
 	}))
@@ -165,11 +165,11 @@ func TestKeysComeFromWhereTheProcessHasThem(t *testing.T) {
 	}{
 		"environment": {func(t *testing.T, _ *S3Options, _ string) {
 			t.Setenv("AWS_ACCESS_KEY_ID", "ASIAENV")
-			t.Setenv("AWS_SECRET_ACCESS_KEY", "s")
+			t.Setenv("AWS_SECRET_ACCESS_KEY", "a-long-secret")
 			t.Setenv("AWS_SESSION_TOKEN", "of the environment")
 		}, "of the environment"},
 		"shared file": {func(t *testing.T, _ *S3Options, _ string) {
-			t.Setenv("AWS_SHARED_CREDENTIALS_FILE", saved(t, "[default]\naws_access_key_id=ASIAFILE\naws_secret_access_key=s\naws_session_token=shared\n"))
+			t.Setenv("AWS_SHARED_CREDENTIALS_FILE", saved(t, "[default]\naws_access_key_id=ASIAFILE\naws_secret_access_key=a-long-secret\naws_session_token=shared\n"))
 		}, "shared"},
 		"pod": {func(t *testing.T, _ *S3Options, service string) {
 			t.Setenv("AWS_WEB_IDENTITY_TOKEN_FILE", saved(t, "pod"))
@@ -243,5 +243,13 @@ func TestOldNamesOfBucketsAreReachedBehindTheHost(t *testing.T) {
 		if want := o.Bucket == "My_Backups" && o.PathStyle != nil; o.validBucket() != want {
 			t.Errorf("%q, path style %v: valid is %v", o.Bucket, o.PathStyle != nil, !want)
 		}
+	}
+}
+
+func TestAShortSecretIsRefusedByNameInFIPSMode(t *testing.T) {
+	_, o := strict(t)
+	o.SecretKeyFile = saved(t, "123456789")
+	if _, err := OpenS3(o); (err != nil && strings.Contains(err.Error(), "FIPS 140")) != fips140.Enforced() {
+		t.Errorf("OpenS3 = %v", err)
 	}
 }

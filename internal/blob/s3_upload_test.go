@@ -29,7 +29,7 @@ func (deadBucket) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestWhoGivesUpAnUploadDoesNotWaitForADeadBucket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, err := minio.New("bucket.test", &minio.Options{Creds: credentials.NewStaticV4("key", "secret", ""), Region: defaultRegion, Transport: deadBucket{}})
+		client, err := minio.New("bucket.test", &minio.Options{Creds: credentials.NewStaticV4("key", "a-long-secret", ""), Region: defaultRegion, Transport: deadBucket{}})
 		if err != nil {
 			t.Fatal(err)
 		}

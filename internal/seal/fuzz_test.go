@@ -64,7 +64,7 @@ func FuzzReaderWithoutCipher(f *testing.F) {
 }
 
 func FuzzOpen(f *testing.F) {
-	ring := NewRing(testKey(f, 1, AESGCM), testKey(f, 2, ChaCha20Poly1305))
+	ring := NewRing(testKey(f, 1, AESGCM), testKey(f, 2, lastCipher()))
 	value, err := ring.Seal("test", nil, []byte("secret"))
 	if err != nil {
 		f.Fatal(err)

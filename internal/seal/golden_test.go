@@ -50,7 +50,7 @@ func TestOldObjectsOpen(t *testing.T) {
 }
 
 func TestOldValuesOpen(t *testing.T) {
-	for _, c := range []Cipher{AESGCM, ChaCha20Poly1305} {
+	for _, c := range ciphers() {
 		ring := NewRing(testKey(t, 1, c))
 		value := golden(t, "value-"+c.String()+".hex", func() []byte {
 			b, err := ring.Seal("golden", []byte("aad"), []byte(goldenPlain))

@@ -2,6 +2,7 @@ package seal
 
 import (
 	"bytes"
+	"crypto/fips140"
 	"errors"
 	"flag"
 	"fmt"
@@ -75,11 +76,21 @@ func open(ring Ring, context string, object []byte) ([]byte, error) {
 }
 
 // policies is every combination that can be configured.
+// ciphers are those that this process may use.
+func ciphers() []Cipher {
+	if fips140.Enforced() {
+		return []Cipher{AESGCM}
+	}
+	return []Cipher{AESGCM, ChaCha20Poly1305}
+}
+
+func lastCipher() Cipher { return ciphers()[len(ciphers())-1] }
+
 func policies(t testing.TB) map[string]Policy {
 	all := map[string]Policy{}
-	for c := range cipherNames {
+	for _, c := range append(ciphers(), None) {
 		for z := range compressionNames {
-			p := testPolicy(t, Cipher(c), Compression(z))
+			p := testPolicy(t, c, Compression(z))
 			all[p.Cipher.String()+"/"+p.Compression.String()] = p
 		}
 	}
@@ -165,8 +176,8 @@ func parts(t *testing.T, object []byte, c Cipher) [][]byte {
 }
 
 func TestChunksCannotMove(t *testing.T) {
-	for c := range cipherNames {
-		p := testPolicy(t, Cipher(c), Uncompressed)
+	for _, c := range append(ciphers(), None) {
+		p := testPolicy(t, c, Uncompressed)
 		plain := noise(4 * chunkBytes)
 		a := parts(t, sealed(t, p, "test", plain), p.Cipher)
 		b := parts(t, sealed(t, p, "test", plain), p.Cipher)
@@ -231,7 +242,7 @@ func TestObjectIsBoundToItsContext(t *testing.T) {
 }
 
 func TestAnyRecipientOpens(t *testing.T) {
-	daily, escrow, other := testKey(t, 1, AESGCM), testKey(t, 2, ChaCha20Poly1305), testKey(t, 3, AESGCM)
+	daily, escrow, other := testKey(t, 1, AESGCM), testKey(t, 2, lastCipher()), testKey(t, 3, AESGCM)
 	p := Policy{Cipher: AESGCM, Ring: NewRing(daily).with([]Key{escrow})}
 	object := sealed(t, p, "test", []byte("secret"))
 	for _, k := range []Key{daily, escrow} {

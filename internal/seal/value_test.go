@@ -9,7 +9,7 @@ import (
 )
 
 func TestValueRoundTrips(t *testing.T) {
-	for _, c := range []Cipher{AESGCM, ChaCha20Poly1305} {
+	for _, c := range ciphers() {
 		old := NewRing(testKey(t, 1, c))
 		value, err := old.Seal("credential", []byte("github"), []byte("hunter2"))
 		if err != nil {
@@ -49,7 +49,7 @@ func TestValueIsBoundToItsPlace(t *testing.T) {
 }
 
 func TestDamagedValueDoesNotOpen(t *testing.T) {
-	for _, c := range []Cipher{AESGCM, ChaCha20Poly1305} {
+	for _, c := range ciphers() {
 		ring := NewRing(testKey(t, 1, c))
 		value, err := ring.Seal("credential", nil, []byte("hunter2"))
 		if err != nil {

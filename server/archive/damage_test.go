@@ -2,6 +2,7 @@ package archive
 
 import (
 	"bytes"
+	"crypto/fips140"
 	"fmt"
 	"slices"
 	"strings"
@@ -304,11 +305,14 @@ func policies(t *testing.T) map[string]seal.Policy {
 		}
 		return seal.NewRing(keys...)
 	}
-	return map[string]seal.Policy{
+	all := map[string]seal.Policy{
 		"plain":   {},
 		"aes_gcm": {Compression: seal.Zstd, Cipher: seal.AESGCM, Ring: ring(seal.AESGCM)},
-		"chacha":  {Cipher: seal.ChaCha20Poly1305, Ring: ring(seal.ChaCha20Poly1305)},
 	}
+	if !fips140.Enforced() {
+		all["chacha"] = seal.Policy{Cipher: seal.ChaCha20Poly1305, Ring: ring(seal.ChaCha20Poly1305)}
+	}
+	return all
 }
 
 // Whatever happens to one object of the destination is found, the object is named, and

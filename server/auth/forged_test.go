@@ -510,7 +510,9 @@ func TestAGoodTokenWithoutTheScopeIsForbiddenAndNamesIt(t *testing.T) {
 
 func TestKeysThatAreNoPublicKeysAreRefused(t *testing.T) {
 	k := testKeys()
-	weak, err := rsa.GenerateKey(rand.Reader, 1024)
+	var weak *rsa.PrivateKey
+	var err error
+	fips140.WithoutEnforcement(func() { weak, err = rsa.GenerateKey(rand.Reader, 1024) })
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ type Keys struct{}
 
 // MAC and Verify are those of an auth.Keys.
 func (Keys) MAC(purpose string, parts ...[]byte) []byte {
-	h := hmac.New(sha256.New, []byte(purpose))
+	h := hmac.New(sha256.New, append([]byte(purpose), make([]byte, 16)...)) // FIPS mode takes no short key
 	for _, p := range parts {
 		h.Write([]byte{byte(len(p) >> 8), byte(len(p))})
 		h.Write(p)
