@@ -176,6 +176,14 @@ func (n *Node) DataKeys() *atrest.Store { return n.keys }
 // Files is the file system for what lies in the data directory and is to be sealed with it; see Reseal.
 func (n *Node) Files() vfs.FS { return dataFS(n.cfg.FS, n.keys) }
 
+// SealedParts are the state and the log of a node that has DataKeys.
+func (n *Node) SealedParts() []atrest.Part {
+	return []atrest.Part{
+		n.keys.Files(n.cfg.FS.PathJoin(n.cfg.Dir, stateDir)),
+		{Measure: n.sealedLog.Measure, Reseal: n.sealedLog.Reseal},
+	}
+}
+
 // Reseal brings state, log and the other parts of the data directory to the mode and the current data key,
 // at the pace of a scrub. When all is plain it removes the keys. It returns at once if nothing is to be
 // done. One goroutine calls it, and not after Close.
@@ -184,11 +192,7 @@ func (n *Node) Reseal(ctx context.Context, others ...atrest.Part) error {
 		return nil
 	}
 	c := &n.cfg
-	parts := append([]atrest.Part{
-		n.keys.Files(c.FS.PathJoin(c.Dir, stateDir)),
-		{Bytes: n.sealedLog.Bytes, Reseal: n.sealedLog.Reseal},
-	}, others...)
-	if err := n.keys.Settle(ctx, c.ScrubBytesPerSecond, parts...); err != nil {
+	if err := n.keys.Settle(ctx, c.ScrubBytesPerSecond, append(n.SealedParts(), others...)...); err != nil {
 		return err
 	}
 	if n.plainLog != nil {

@@ -15,8 +15,7 @@ func (s *Server) buildCustody() {
 		Node:     s.node,
 		Ring:     s.auth.Keys(),
 		Rotation: s.auth.Rotation(),
-		Audit:    atrest.Part{Bytes: s.audit.Bytes, Reseal: s.audit.Reseal},
-		Sessions: s.sealedSessions(),
+		Parts:    append(s.sealedSessions(), atrest.Part{Measure: s.audit.Measure, Reseal: s.audit.Reseal}),
 		Logger:   s.log,
 	}
 	if s.c.Backup.Store != nil {

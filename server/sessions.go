@@ -29,5 +29,5 @@ func (s *Server) sealedSessions() []atrest.Part {
 		}
 		return err
 	}
-	return []atrest.Part{keys.Files(s.sessionsDir()), {Bytes: func() int64 { return 0 }, Reseal: empty}}
+	return []atrest.Part{keys.Files(s.sessionsDir()), {Measure: func(atrest.Tally) {}, Reseal: empty}}
 }

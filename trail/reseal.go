@@ -13,6 +13,24 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
+// Measure tells the size of each segment of the chain in dir, and what the data keys made of its first block; nil if
+// that is plain. What cannot be read is passed over.
+func Measure(dir string, tally func(sealed []byte, bytes int64)) {
+	paths, _ := segmentsOf(dir)
+	for _, path := range paths {
+		s, _ := openSegment(path)
+		if s == nil {
+			continue
+		}
+		if b, err := s.next(nil); err == nil && isSealed(b.packed) {
+			tally(b.packed[1:], s.size)
+		} else if err == nil {
+			tally(nil, s.size)
+		}
+		_ = s.close() // was only read
+	}
+}
+
 // Resealed is what one call of Reseal did.
 type Resealed struct {
 	Segment           string // that it looked at; "": none is left

@@ -35,6 +35,14 @@ func TestRowsAreSealedGivenANewKeyAndPlainAgain(t *testing.T) {
 			t.Fatal(err)
 		}
 		rows += 2
+		var want seal.KeyID
+		if d.sealing() {
+			want = keys.Report().Keys[len(keys.Report().Keys)-1].ID()
+		}
+		under := atrest.Measure(atrest.Part{Measure: func(tally atrest.Tally) { Measure(dir, tally) }})
+		if under[want] != must(Size(dir)) {
+			t.Errorf("the bytes are under %v, want all under %v", under, want)
+		}
 		if report := must(d.Verify(dir, chain, nil)); len(report.Findings) > 0 || report.Rows != rows-1 {
 			t.Fatalf("%+v, want %d rows and no finding", report, rows-1)
 		}

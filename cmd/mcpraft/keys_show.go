@@ -17,7 +17,7 @@ func newKeysShowCommand(a *app) *cobra.Command {
 		Short: "Show every key: what it is for, its age, and who has it",
 		Long: `Show every key without its secret: the root keys of each node, the cluster's key ring, and
 each node's data keys. A key in mode encrypt seals what is new; one in mode decrypt only
-opens, and goes when nothing needs it.`,
+opens, and goes when nothing needs it. The size of what a data key seals is an estimate.`,
 		Example: `  mcpraft keys show
   mcpraft keys show -o json | jq '.nodes[].data_keys'`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -36,20 +36,20 @@ func drawKeys(p *page, keys *adminapi.Keys) {
 	p.table([]string{"ROOT KEY", "ID", "KIND", "WHERE", "ON", "OPENS"}, rootRows(keys))
 	p.line("")
 	var rows [][]string
-	row := func(purpose string, k adminapi.Key, state string) {
-		rows = append(rows, []string{purpose, k.ID, k.Algorithm, fmt.Sprint(k.KeyLength), fmt.Sprint(k.IVLength), k.Mode, ago(k.Created), state})
+	row := func(purpose string, k adminapi.Key, size, state string) {
+		rows = append(rows, []string{purpose, k.ID, k.Algorithm, fmt.Sprint(k.KeyLength), fmt.Sprint(k.IVLength), k.Mode, ago(k.Created), size, state})
 	}
 	for _, k := range keys.Ring {
-		row("key ring", k, "")
+		row("key ring", k, "", "")
 	}
 	var notes []string
 	for _, n := range keys.Nodes {
 		for _, k := range n.DataKeys {
-			row("disk of "+n.Node, k, first(n.Protection.Doing(), "all encrypted"))
+			row("disk of "+n.Node, k, sizeOf(k.Bytes), first(n.Protection.Doing(), "all encrypted"))
 		}
 		notes = append(notes, keyNotes(&n)...)
 	}
-	p.table([]string{"FOR", "ID", "ALGORITHM", "KEY BITS", "IV BITS", "MODE", "AGE", "STATE"}, rows)
+	p.table([]string{"FOR", "ID", "ALGORITHM", "KEY BITS", "IV BITS", "MODE", "AGE", "SEALS", "STATE"}, rows)
 	if len(notes) > 0 {
 		p.line("")
 	}
@@ -96,6 +96,9 @@ func keyNotes(n *adminapi.NodeKeys) (notes []string) {
 	}
 	if len(n.DataKeys) == 0 {
 		notes = append(notes, "the disk of "+n.Node+" is not encrypted")
+	}
+	if n.PlainBytes > 0 {
+		notes = append(notes, sizeOf(n.PlainBytes)+" on the disk of "+n.Node+" are plain")
 	}
 	for _, r := range n.Roots {
 		if r.Problem != "" {

@@ -24,14 +24,25 @@ const (
 
 // Files is the Part of the files in these directories, which are written through FS.
 func (s *Store) Files(dirs ...string) Part {
-	size := func() (total int64) {
-		_ = s.fs.walk(dirs, maxDepth, func(_ string, info vfs.FileInfo) error { // Reseal meets the error
-			total += info.Size()
-			return nil
-		})
-		return total
+	return Part{
+		Measure: func(tally Tally) { s.fs.measure(dirs, tally) },
+		Reseal:  func(did Did) error { return s.fs.resealAll(dirs, did) },
 	}
-	return Part{Bytes: size, Reseal: func(did Did) error { return s.fs.resealAll(dirs, did) }}
+}
+
+// measure passes over what cannot be read: Reseal meets the error.
+func (fs *sealingFS) measure(dirs []string, tally Tally) {
+	_ = fs.walk(dirs, maxDepth, func(name string, info vfs.FileInfo) error {
+		if info.IsDir() || info.Size() == 0 { // to open and close a lock file would give up the lock
+			return nil
+		}
+		if src, err := fs.source(name); err == nil {
+			id := src.keyID()
+			tally(id[:], info.Size())
+			_ = src.file.Close() // was only read
+		}
+		return nil
+	})
 }
 
 // walk visits paths and all below them, a directory after what is in it; what vanishes meanwhile is passed over.

@@ -6,16 +6,33 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/failpoint"
+	"github.com/mcpraft/mcpraft/internal/seal"
 )
 
 // Did is told how many more bytes were looked at, and how many of them were written anew. It keeps the
 // pace, so no lock may be held; an error ends the work.
 type Did = func(examined, written int64) error
 
+// A Tally is told of bytes that are sealed by the key of piece, of which the beginning will do; nil: they are plain.
+type Tally = func(piece []byte, bytes int64)
+
+// Measure is about how many bytes the parts have under each data key; the zero id has the plain ones.
+func Measure(parts ...Part) map[seal.KeyID]int64 {
+	under := make(map[seal.KeyID]int64)
+	for _, p := range parts {
+		p.Measure(func(piece []byte, bytes int64) {
+			var id seal.KeyID
+			copy(id[:], piece)
+			under[id] += bytes
+		})
+	}
+	return under
+}
+
 // A Part is something in the data directory that is sealed by the data keys.
 type Part struct {
-	// Bytes is about how many there are.
-	Bytes func() int64
+	// Measure tells about how many bytes there are, and under which keys. It reads little.
+	Measure func(Tally)
 	// Reseal writes anew what is not as the Store would write it now. After nil, no such thing is left.
 	Reseal func(Did) error
 }
@@ -28,8 +45,8 @@ func (s *Store) Settle(ctx context.Context, bytesPerSecond int64, parts ...Part)
 		return nil
 	}
 	var total int64
-	for _, p := range parts {
-		total += p.Bytes()
+	for _, bytes := range Measure(parts...) {
+		total += bytes
 	}
 	s.done.Store(0)
 	s.total.Store(total)

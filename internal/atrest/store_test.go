@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -396,4 +397,23 @@ func FuzzStorageKeys(f *testing.F) {
 			t.Error("what was read is not written alike")
 		}
 	})
+}
+
+func TestBytesAreCountedUnderTheKeyThatSealsThem(t *testing.T) {
+	disk := vfs.NewMem()
+	placeOn(disk)
+	put(disk, "data/state/plain", text(100))
+	s := created(disk, true)
+	put(s.FS(), "data/state/former", text(payloadBytes))
+	check(t, errors.Join(s.Follow(1), s.Follow(2)))
+	put(s.FS(), "data/state/current", text(2*payloadBytes))
+	keys := s.Report().Keys
+	want := map[seal.KeyID]int64{{}: 100, keys[0].ID(): 3 * pageBytes, keys[1].ID(): 4 * pageBytes} // with a head and a last page each
+	if got := Measure(s.Files("data/state")); !maps.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+	check(t, settle(s))
+	if got := Measure(s.Files("data/state")); !maps.Equal(got, map[seal.KeyID]int64{keys[1].ID(): 10 * pageBytes}) {
+		t.Errorf("after Settle: %v", got)
+	}
 }

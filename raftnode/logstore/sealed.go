@@ -138,6 +138,32 @@ func (s *Sealed) Bytes() int64 {
 	return 0
 }
 
+// measuredEntries is how many entries Measure reads at most.
+const measuredEntries = 512
+
+// Measure tells about how many bytes the entries have: each that it reads stands for those up to the next.
+// sealed is nil for a plain one. What cannot be read is passed over.
+func (s *Sealed) Measure(tally func(sealed []byte, bytes int64)) {
+	first, errFirst := s.Base.FirstIndex()
+	last, errLast := s.Base.LastIndex()
+	if errFirst != nil || errLast != nil || last < first {
+		return
+	}
+	step := (last-first)/measuredEntries + 1
+	for index := first; index <= last; index += step {
+		var l raft.Log
+		if s.Base.GetLog(index, &l) != nil {
+			continue
+		}
+		bytes := int64(len(l.Data)) * int64(min(step, last-index+1))
+		if isSealed(&l) {
+			tally(l.Data, bytes)
+		} else {
+			tally(nil, bytes)
+		}
+	}
+}
+
 // Reseal stores anew, at its index, each entry that is not as a new one would be, while the log is in
 // use. did is told of the bytes that were read and written between two steps, and may end it. What
 // entries were before stays in free pages of the file: Copy is for plain ones.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 )
 
@@ -54,5 +55,29 @@ func TestSealedEntriesOpenOnlyAsAndWhereTheyWereStored(t *testing.T) {
 		if err := log.GetLog(changed.Index, &read); fault.Of(err) != fault.Integrity || !strings.Contains(err.Error(), "damaged on disk") {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestALongLogIsMeasuredBySamples(t *testing.T) {
+	base, err := logstore.OpenBolt(filepath.Join(t.TempDir(), "raft.db"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer base.Close()
+	keys, err := atrest.New(vfs.NewMem(), atrest.Settings{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var entries []*raft.Log
+	for i := range uint64(3001) {
+		entries = append(entries, &raft.Log{Index: i + 1, Data: make([]byte, 1000)})
+	}
+	log := logstore.Seal(base, keys, "")
+	if err := errors.Join(base.StoreLogs(entries[:1000]), log.StoreLogs(entries[1000:])); err != nil {
+		t.Fatal(err)
+	}
+	under := atrest.Measure(atrest.Part{Measure: log.Measure})
+	if plain, sealed := under[seal.KeyID{}], under[keys.Report().Keys[0].ID()]; plain/100_000 != 10 || sealed/100_000 != 20 {
+		t.Errorf("%d bytes are plain and %d sealed, want about one and two million", plain, sealed)
 	}
 }

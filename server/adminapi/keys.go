@@ -100,6 +100,7 @@ type Key struct {
 	IVLength  uint32 `cbor:"4,keyasint" json:"iv_length"`  // bits
 	Mode      string `cbor:"5,keyasint" json:"mode"`       // encrypt: new things are sealed by it; decrypt: it only opens; upcoming
 	Created   Time   `cbor:"6,keyasint" json:"created"`
+	Bytes     int64  `cbor:"7,keyasint,omitempty" json:"bytes,omitempty"` // of a data key: about how many it seals
 }
 
 // NodeKeys are the keys of one node.
@@ -109,10 +110,11 @@ type NodeKeys struct {
 	Protection Protection `cbor:"3,keyasint" json:"protection,omitzero"`
 	Roots      []RootKey  `cbor:"4,keyasint,omitempty" json:"roots,omitempty"`
 	DataKeys   []Key      `cbor:"5,keyasint,omitempty" json:"data_keys,omitempty"`
-	SealedFor  []string   `cbor:"6,keyasint,omitempty" json:"sealed_for,omitempty"` // root keys that open its data keys
-	Opens      []string   `cbor:"7,keyasint,omitempty" json:"opens,omitempty"`      // root keys that it has, former ones of files too
-	Waiting    string     `cbor:"8,keyasint,omitempty" json:"waiting,omitempty"`    // of the leader: why the ring is not sealed for its root keys
-	Head       []byte     `cbor:"9,keyasint,omitempty" json:"-"`                    // of its data keys
+	SealedFor  []string   `cbor:"6,keyasint,omitempty" json:"sealed_for,omitempty"`   // root keys that open its data keys
+	Opens      []string   `cbor:"7,keyasint,omitempty" json:"opens,omitempty"`        // root keys that it has, former ones of files too
+	Waiting    string     `cbor:"8,keyasint,omitempty" json:"waiting,omitempty"`      // of the leader: why the ring is not sealed for its root keys
+	Head       []byte     `cbor:"9,keyasint,omitempty" json:"-"`                      // of its data keys
+	PlainBytes int64      `cbor:"10,keyasint,omitempty" json:"plain_bytes,omitempty"` // about how many no data key seals, while it has any
 }
 
 // A RootKey is one of a node's configuration.

@@ -7,14 +7,12 @@ import (
 	"github.com/mcpraft/mcpraft/trail"
 )
 
-// Bytes is how many the chains and copies on this node have.
-func (l *Log) Bytes() (total int64) {
+// Measure is trail.Measure of the chains and copies on this node.
+func (l *Log) Measure(tally func(sealed []byte, bytes int64)) {
 	names, _ := trail.Chains(l.dir) // Reseal meets the error
 	for _, name := range names {
-		size, _ := trail.Size(filepath.Join(l.dir, name))
-		total += size
+		trail.Measure(filepath.Join(l.dir, name), tally)
 	}
-	return total
 }
 
 // Reseal writes anew what is not stored as new rows would be, in all chains and copies. did is told of the

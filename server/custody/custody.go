@@ -47,8 +47,7 @@ type Config struct {
 	Node     *raftnode.Node
 	Ring     *auth.KeyRing
 	Rotation *auth.Rotation
-	Audit    atrest.Part
-	Sessions []atrest.Part    // that the node alone has
+	Parts    []atrest.Part    // of the data directory, beside those of Node
 	Backups  *archive.Backups // nil: there is no destination
 	Logger   *slog.Logger
 }
@@ -128,7 +127,7 @@ func (k *Custody) reseal(ctx context.Context, ring auth.Report) error {
 	}
 	followed := keys.Follow(ring.Keys[len(ring.Keys)-1].ID)
 	settled := keys.Report().Settled
-	if err := errors.Join(refreshed, followed, k.c.Node.Reseal(ctx, append([]atrest.Part{k.c.Audit}, k.c.Sessions...)...)); err != nil || settled {
+	if err := errors.Join(refreshed, followed, k.c.Node.Reseal(ctx, k.c.Parts...)); err != nil || settled {
 		return err
 	}
 	done := "all that this node stores is encrypted by its newest data key"

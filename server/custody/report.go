@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
@@ -30,14 +31,15 @@ const (
 const keyLength, ivLength = 256, 96
 
 type keysRequest struct {
-	Test bool `cbor:"1,keyasint,omitempty"` // probe the root keys first
+	Test    bool `cbor:"1,keyasint,omitempty"` // probe the root keys first
+	Measure bool `cbor:"2,keyasint,omitempty"` // the bytes under each data key
 }
 
 func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (adminapi.NodeKeys, error) {
 	if q.Test {
 		k.probe(ctx)
 	}
-	return k.here(), ctx.Err()
+	return k.here(q.Measure), ctx.Err()
 }
 
 // Protection is for the status of this node; nil if it has one key file and nothing else is set.
@@ -81,7 +83,7 @@ func fipsMode() string {
 	return ""
 }
 
-func (k *Custody) here() adminapi.NodeKeys {
+func (k *Custody) here(measure bool) adminapi.NodeKeys {
 	n := adminapi.NodeKeys{Node: k.c.Self, Protection: k.protection(), Opens: texts(k.c.Ring.Openers())}
 	if err := k.c.Rotation.Waiting(); err != nil {
 		n.Waiting = sentence(err, "it is tried again")
@@ -100,13 +102,18 @@ func (k *Custody) here() adminapi.NodeKeys {
 		return n
 	}
 	r := keys.Report()
-	n.SealedFor, n.Head = texts(r.SealedFor), r.Head
+	var under map[seal.KeyID]int64
+	if measure {
+		under = atrest.Measure(append(k.c.Node.SealedParts(), k.c.Parts...)...)
+	}
+	n.SealedFor, n.Head, n.PlainBytes = texts(r.SealedFor), r.Head, under[seal.KeyID{}]
 	for i, key := range r.Keys {
 		mode := "decrypt"
 		if i == len(r.Keys)-1 && keys.Sealing() {
 			mode = "encrypt"
 		}
 		n.DataKeys = append(n.DataKeys, keyOf(key.ID().String(), key.Cipher(), mode, key.Created()))
+		n.DataKeys[i].Bytes = under[key.ID()]
 	}
 	return n
 }
@@ -156,7 +163,7 @@ func (k *Custody) nodes(ctx context.Context, q keysRequest) []adminapi.NodeKeys 
 
 // Keys are those of the ring and of every node; with test each node tries its root keys first.
 func (k *Custody) Keys(ctx context.Context, test bool) (adminapi.Keys, error) {
-	keys := adminapi.Keys{Ring: []adminapi.Key{}, Nodes: k.nodes(ctx, keysRequest{test})}
+	keys := adminapi.Keys{Ring: []adminapi.Key{}, Nodes: k.nodes(ctx, keysRequest{Test: test, Measure: !test})}
 	ring := k.c.Ring.Report()
 	keys.SealedFor = texts(ring.SealedFor)
 	for _, key := range ring.Keys {

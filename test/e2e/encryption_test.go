@@ -198,7 +198,7 @@ func TestEncryptionGoesOnGetsNewKeysAndGoesOffUnderLoad(t *testing.T) {
 
 	c.says(0, "keys rotate")
 	c.keysAre("each node has one data key, a new one", func(_ adminapi.Keys, k adminapi.NodeKeys) bool {
-		return len(k.DataKeys) == 1 && k.DataKeys[0].ID != before.Nodes[c.index(k.Node)].DataKeys[0].ID
+		return len(k.DataKeys) == 1 && k.DataKeys[0].Bytes > 0 && k.PlainBytes == 0 && k.DataKeys[0].ID != before.Nodes[c.index(k.Node)].DataKeys[0].ID
 	})
 	c.says(0, "keys uses key_file", "only key", "key ring", "disk of n3")
 
@@ -222,11 +222,11 @@ func TestEncryptionGoesOnGetsNewKeysAndGoesOffUnderLoad(t *testing.T) {
 	stop()
 	over.Wait()
 	writes.Stop()
-	writes.Check(0)
+	writes.Linearizable()
 	c.SameDigest(0, 1, 2)
 	c.says(0, "audit verify")
 	report := calls.Report()
-	if sum := report.Sum(); !report.Clean() || sum.Failed > 0 || report.Sessions > 4 {
+	if sum := report.Sum(); !report.Clean() || sum.Failed > 0 || report.Sessions != 4 {
 		t.Errorf("of %d calls %d were lost, %d done twice, %d failed (%v); %d sessions for 4 clients", sum.Calls, sum.Lost, sum.Twice, sum.Failed, report.Reasons, report.Sessions)
 	}
 }
