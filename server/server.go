@@ -128,6 +128,9 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	}
 	node, err := raftnode.Start(ctx, c.Node)
 	if err != nil {
+		if c.Node.Listener != nil {
+			_ = c.Node.Listener.Close() // a start that came far enough has closed it
+		}
 		return nil, errors.Join(err, c.close())
 	}
 	s.node = node

@@ -19,14 +19,14 @@ func (b Backups) Open(ctx context.Context, m Manifest) (io.ReadCloser, error) {
 	if err := m.Validate(); err != nil {
 		return nil, err
 	}
-	if err := b.hasKey(m); err != nil {
+	if err := b.HasKey(m); err != nil {
 		return nil, err
 	}
 	return &stateReader{ctx: ctx, backups: b, manifest: m, whole: sha256.New()}, nil
 }
 
-// hasKey says early that no key opens a backup.
-func (b Backups) hasKey(m Manifest) error {
+// HasKey says early that no key opens a backup.
+func (b Backups) HasKey(m Manifest) error {
 	if len(m.Keys) == 0 || slices.ContainsFunc(m.Keys, b.Policy.Ring.Has) {
 		return nil
 	}

@@ -208,6 +208,8 @@ func (r *Reader) explain(err error) error {
 	}
 	if TagOf(r.Hash()) != r.want.Tag {
 		err = fault.New(fault.Integrity, "its SHA-256 is not the one in its name: bytes were changed")
+	} else if e := fault.As(err); e.Details["keys"] != "" {
+		err = fault.New(k, "segment %d of timeline %s: %v", r.want.Sequence, r.want.Timeline, err).WithHint("%s", e.Hint).WithDetail("keys", e.Details["keys"])
 	}
 	return r.damage(err)
 }

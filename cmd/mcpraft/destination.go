@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -76,6 +77,17 @@ func (f *destinationFlags) keys(c *config.Config, looks bool) (seal.Ring, error)
 		err = nil
 	}
 	return ring.Opening(roots.Ring()).OpeningKit(f.kit), err
+}
+
+// whatOpens adds to the refusal of something in h that no key at hand opens what can be restored in its place.
+func whatOpens(h *recovery.History, refusal error) error {
+	e := fault.As(refusal)
+	for _, b := range slices.Backward(h.List) {
+		if b.Good() && h.HasKey(b.Manifest) == nil {
+			return fault.New(e.Kind, "%v", refusal).WithHint("%s; without either, the newest backup that opens is of %s: mcpraft snapshot restore --backup %s", e.Hint, logTime(b.State.LogTime), b.ID)
+		}
+	}
+	return fault.New(e.Kind, "%v", refusal).WithHint("%s; without either, no backup there opens", e.Hint)
 }
 
 // lookHelp ends the help of commands that use look.

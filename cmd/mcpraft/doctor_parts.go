@@ -129,7 +129,24 @@ func examineCertificates(loaded *config.Loaded) *examination {
 	if len(profiles) == 0 {
 		e.ok("no certificates are configured: the node runs alone on loopback")
 	}
+	if loaded.Config.Encryption.Mode != "" {
+		examineDataKeys(e, &loaded.Config)
+	}
 	return e
+}
+
+// examineDataKeys opens the keys of an encrypted directory, as a start would.
+func examineDataKeys(e *examination, c *config.Config) {
+	roots, err := c.RootKeys()
+	if err != nil || !raftnode.InCluster(c.Node.DataDir) {
+		return // a key that cannot be read has been reported
+	}
+	switch keys, err := raftnode.ReadDataKeys(c.Node.DataDir, roots.Ring()); {
+	case err != nil:
+		e.fail(fault.As(err).Hint, "%v", err)
+	case keys != nil:
+		e.ok("the root keys open the encrypted data directory")
+	}
 }
 
 // examinePorts tries to listen where the node would.

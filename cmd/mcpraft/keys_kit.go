@@ -117,8 +117,9 @@ func (m *madeKit) draw(p *page) {
 	p.fields([2]string{"kit", m.Kit}, [2]string{"secret half", m.File}, [2]string{"public half", m.Public})
 	p.line("")
 	p.line("1. Copy %s to every node, name it as keys.recovery_file, and restart them one by one.", m.Public)
-	p.line("2. Run: mcpraft keys kit verify %s", m.File)
-	p.line("3. Print %s, put the sheet into a safe, and delete the file.", m.File)
+	p.line("2. If the cluster takes backups, take one for the kit: mcpraft backup run")
+	p.line("3. Run: mcpraft keys kit verify %s", m.File)
+	p.line("4. Print %s, put the sheet into a safe, and delete the file.", m.File)
 }
 
 // What a kit does with something.

@@ -58,7 +58,7 @@ func drawKeys(p *page, keys *adminapi.Keys) {
 	}
 }
 
-// rootRows has one for each root key and kit that any node names.
+// rootRows has one for each root key, kit and key of backups that any node names.
 func rootRows(keys *adminapi.Keys) (rows [][]string) {
 	var roots []adminapi.RootKey
 	on := make(map[string][]string)
@@ -67,11 +67,14 @@ func rootRows(keys *adminapi.Keys) (rows [][]string) {
 		if n.Protection.Kit != "" {
 			named = append(named, adminapi.RootKey{ID: n.Protection.Kit, Name: "recovery", Kind: "kit", Where: "off the nodes"})
 		}
+		for _, id := range n.BackupKeys {
+			named = append(named, adminapi.RootKey{ID: id, Name: "backups", Kind: "file", Where: "backup.encryption.key_files"})
+		}
 		for _, r := range named {
 			if on[r.ID] == nil {
 				roots = append(roots, r)
 			}
-			on[r.ID] = append(on[r.ID], n.Node)
+			on[r.ID] = slices.Compact(append(on[r.ID], n.Node))
 		}
 	}
 	for _, r := range roots {
@@ -83,6 +86,9 @@ func rootRows(keys *adminapi.Keys) (rows [][]string) {
 			if slices.Contains(n.SealedFor, r.ID) {
 				opens = append(opens, n.Node)
 			}
+		}
+		if slices.ContainsFunc(keys.Nodes, func(n adminapi.NodeKeys) bool { return slices.Contains(n.BackupKeys, r.ID) }) {
+			opens = append(opens, "backups")
 		}
 		rows = append(rows, []string{r.Name, r.ID, r.Kind, r.Where, strings.Join(on[r.ID], ", "), first(strings.Join(opens, ", "), "nothing yet")})
 	}

@@ -26,7 +26,8 @@ type keyUses struct {
 type keyUse struct {
 	What   string   `json:"what"`
 	Others []string `json:"other_keys,omitempty"`
-	Loss   string   `json:"loss,omitempty"` // what it costs when no key opens it; of an unknown one, why
+	Absent []string `json:"on_no_node,omitempty"` // those of Others that no node names: they may be lost
+	Loss   string   `json:"loss,omitempty"`       // what it costs when no key opens it; of an unknown one, why
 }
 
 func newKeysUsesCommand(a *app) *cobra.Command {
@@ -43,7 +44,11 @@ of the archived log.`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.ask(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				id, err := keyNamed(ctx, c, args[0])
+				keys, err := c.Keys(ctx)
+				if err != nil {
+					return err
+				}
+				id, err := keyNamed(&keys, args[0])
 				if err != nil {
 					return err
 				}
@@ -51,7 +56,7 @@ of the archived log.`,
 				if err != nil {
 					return err
 				}
-				uses := usesOf(id, sealed)
+				uses := usesOf(id, sealed, namedKeys(&keys))
 				return a.show(uses, uses.draw)
 			})
 		},
@@ -59,11 +64,7 @@ of the archived log.`,
 }
 
 // keyNamed is the id of a key that is given by its id or its name. A data key is refused with what is known of it.
-func keyNamed(ctx context.Context, c *adminapi.Client, given string) (string, error) {
-	keys, err := c.Keys(ctx)
-	if err != nil {
-		return "", err
-	}
+func keyNamed(keys *adminapi.Keys, given string) (string, error) {
 	for _, n := range keys.Nodes {
 		if i := slices.IndexFunc(n.Roots, func(r adminapi.RootKey) bool { return r.Name == given }); i >= 0 {
 			return n.Roots[i].ID, nil
@@ -80,7 +81,35 @@ func keyNamed(ctx context.Context, c *adminapi.Client, given string) (string, er
 	return id.String(), nil
 }
 
-func usesOf(id string, sealed []adminapi.Sealed) keyUses {
+// namedKeys are the ids of the root keys, kits and keys of backups that any node has.
+func namedKeys(keys *adminapi.Keys) (ids []string) {
+	for _, n := range keys.Nodes {
+		ids = slices.Concat(ids, n.Opens, n.BackupKeys, []string{n.Protection.Kit})
+	}
+	return ids
+}
+
+// diskLoss is what it costs to lose the disks that only id opens.
+func diskLoss(id string, sealed []adminapi.Sealed) string {
+	var disks, lost int
+	for _, s := range sealed {
+		if s.Kind != adminapi.SealedNode {
+			continue
+		}
+		if disks++; slices.Equal(s.Keys, []string{id}) {
+			lost++
+		}
+	}
+	switch {
+	case lost == disks:
+		return "all that the cluster holds, unless a backup opens without the key"
+	case 2*lost >= disks:
+		return "the quorum: a node that opens goes on by offline force-new-cluster"
+	}
+	return "nothing: the node joins again with an empty directory"
+}
+
+func usesOf(id string, sealed []adminapi.Sealed, named []string) keyUses {
 	u := keyUses{Key: id, Only: []keyUse{}, Shared: []keyUse{}, Unknown: []keyUse{}}
 	note := func(what string, keys []string, loss string) {
 		switch others := slices.DeleteFunc(slices.Clone(keys), func(k string) bool { return k == id }); {
@@ -88,7 +117,8 @@ func usesOf(id string, sealed []adminapi.Sealed) keyUses {
 		case len(others) == 0:
 			u.Only = append(u.Only, keyUse{What: what, Loss: loss})
 		default:
-			u.Shared = append(u.Shared, keyUse{What: what, Others: others})
+			absent := slices.DeleteFunc(slices.Clone(others), func(k string) bool { return slices.Contains(named, k) })
+			u.Shared = append(u.Shared, keyUse{What: what, Others: others, Absent: absent})
 		}
 	}
 	const ringLoss = "API tokens and credentials of upstreams; all else is restored with --new-keys"
@@ -99,7 +129,7 @@ func usesOf(id string, sealed []adminapi.Sealed) keyUses {
 		case s.Kind == adminapi.SealedRing:
 			note(sealedName(s), s.Keys, ringLoss)
 		case s.Kind == adminapi.SealedNode:
-			note(sealedName(s), s.Keys, "nothing while a majority opens: the node joins again with an empty directory")
+			note(sealedName(s), s.Keys, diskLoss(id, sealed))
 		case s.Kind == adminapi.SealedBackup:
 			note(sealedName(s), s.Keys, "this backup")
 			note("key ring in "+sealedName(s), s.RingKeys, ringLoss)
@@ -125,11 +155,22 @@ func sealedName(s adminapi.Sealed) string {
 	return s.Kind + " " + s.Name
 }
 
+func (k keyUse) others() string {
+	return strings.Join(each(k.Others, func(id string) string {
+		if slices.Contains(k.Absent, id) {
+			return id + " (on no node)"
+		}
+		return id
+	}), ", ")
+}
+
 func (u keyUses) draw(p *page) {
 	switch {
 	case len(u.Only) > 0:
 		p.line("only key %s opens:", u.Key)
 		p.table([]string{"WHAT", "LOST WITH THE KEY"}, each(u.Only, func(k keyUse) []string { return []string{k.What, k.Loss} }))
+	case slices.ContainsFunc(u.Shared, func(k keyUse) bool { return len(k.Absent) == len(k.Others) }):
+		p.line("beside key %s, some of this opens only with keys that no node has: make sure that you have them", u.Key)
 	case len(u.Unknown) > 0:
 		p.line("nothing that could be asked depends on key %s alone", u.Key)
 	case len(u.Shared) > 0:
@@ -139,7 +180,7 @@ func (u keyUses) draw(p *page) {
 	}
 	if len(u.Shared) > 0 {
 		p.line("")
-		p.table([]string{"IT ALSO OPENS", "AS DO"}, each(u.Shared, func(k keyUse) []string { return []string{k.What, strings.Join(k.Others, ", ")} }))
+		p.table([]string{"IT ALSO OPENS", "AS DO"}, each(u.Shared, func(k keyUse) []string { return []string{k.What, k.others()} }))
 	}
 	for _, k := range u.Unknown {
 		p.line("not known for the %s: %s", k.What, k.Loss)

@@ -144,6 +144,9 @@ func (a *app) restorePoint(ctx context.Context, r *pointRestore) (restoredPoint,
 		return restoredPoint{}, err
 	}
 	plan, err := h.Plan(ctx, r.until)
+	if err != nil && fault.As(err).Details["keys"] != "" {
+		err = whatOpens(h, err)
+	}
 	if err != nil {
 		return restoredPoint{}, err
 	}

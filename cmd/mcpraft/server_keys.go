@@ -41,6 +41,9 @@ func custodyOptions(c *config.Config, roots rootkey.Set, log *slog.Logger) custo
 		Roots: roots, KitRequired: c.Keys.Backup, Recovered: filepath.Join(c.Node.DataDir, recoveredFile),
 		PlainBackups: c.Backup.Destination.Type != "none" && c.Backup.Encryption.Cipher == seal.None.String(),
 	}
+	if ring, err := seal.LoadRing(c.Backup.Encryption.KeyFiles...); err == nil { // else there is no destination, or no start
+		o.BackupKeys = ring.Openers()
+	}
 	if o.PlainBackups && c.Encryption.Mode == string(atrest.Encrypt) {
 		log.Warn("the disk is encrypted and its backups are not: set backup.encryption.cipher to aes_gcm")
 	}

@@ -201,6 +201,9 @@ func (a *app) backupSource(ctx context.Context, r *restoring) (restoreSource, er
 	if err != nil {
 		return restoreSource{}, err
 	}
+	if err := h.HasKey(b.Manifest); err != nil {
+		return restoreSource{}, whatOpens(h, err)
+	}
 	rootKeys := func() ([]byte, error) { return h.RootKeys(b.Manifest) }
 	return restoreSource{state: b.State, backup: b.ID, rootKeys: rootKeys, open: func(use func(recovery.Copy) error) (err error) {
 		stream, err := h.Open(ctx, b.Manifest)

@@ -115,6 +115,7 @@ type NodeKeys struct {
 	Waiting    string     `cbor:"8,keyasint,omitempty" json:"waiting,omitempty"`      // of the leader: why the ring is not sealed for its root keys
 	Head       []byte     `cbor:"9,keyasint,omitempty" json:"-"`                      // of its data keys
 	PlainBytes int64      `cbor:"10,keyasint,omitempty" json:"plain_bytes,omitempty"` // about how many no data key seals, while it has any
+	BackupKeys []string   `cbor:"11,keyasint,omitempty" json:"backup_keys,omitempty"` // ids of those in backup.encryption.key_files
 }
 
 // A RootKey is one of a node's configuration.

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/atrest"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/rootkey"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -34,6 +35,7 @@ const (
 // Options are what the node's configuration says.
 type Options struct {
 	Roots        rootkey.Set
+	BackupKeys   []seal.KeyID // in the key files of backups
 	KitRequired  bool
 	PlainBackups bool   // backups are taken, and not encrypted
 	Recovered    string // file that keys recover leaves; it is removed when the ring opens without it

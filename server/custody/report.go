@@ -84,7 +84,7 @@ func fipsMode() string {
 }
 
 func (k *Custody) here(measure bool) adminapi.NodeKeys {
-	n := adminapi.NodeKeys{Node: k.c.Self, Protection: k.protection(), Opens: texts(k.c.Ring.Openers())}
+	n := adminapi.NodeKeys{Node: k.c.Self, Protection: k.protection(), Opens: texts(k.c.Ring.Openers()), BackupKeys: texts(k.c.BackupKeys)}
 	if err := k.c.Rotation.Waiting(); err != nil {
 		n.Waiting = sentence(err, "it is tried again")
 	}

@@ -174,7 +174,11 @@ func (l *loader) checkSource(at string, i Issuer) {
 // auth reads the files that the section auth names.
 func (c *fileChecker) auth() {
 	if name := c.Config.Auth.KeyFile; name != "" {
-		if _, err := seal.LoadRing(name); err != nil {
+		_, err := seal.LoadRing(name)
+		if fault.Of(err) == fault.NotFound && (c.Config.Encryption.Mode != "" || c.Config.Keys.RecoveryFile != "") {
+			err = lostKeyFile(err, name)
+		}
+		if err != nil {
 			c.wrong("auth.key_file", err)
 		}
 	}

@@ -252,7 +252,7 @@ func (c *fileChecker) keys() {
 		r := c.Config.Keys.Root[name]
 		_, err := c.Config.rootKey(name, r)
 		if r.File != "" && fault.Of(err) == fault.NotFound {
-			err = fault.New(fault.NotFound, "%v", err).WithHint("restore your copy of it. If it is lost, take this entry out: any other root key opens alone, and `mcpraft keys recover` needs only the kit. For a new cluster, `mcpraft keys generate %s` makes it", r.File)
+			err = lostKeyFile(err, r.File)
 		}
 		if err != nil {
 			c.wrong("keys.root."+name+"."+r.kinds()[0], err)
@@ -264,6 +264,12 @@ func (c *fileChecker) keys() {
 	if c.Config.Encryption.Mode == string(atrest.Encrypt) {
 		c.keysBesideData()
 	}
+}
+
+// lostKeyFile says what can be done about a root key whose file does not exist.
+func lostKeyFile(err error, file string) error {
+	return fault.New(fault.NotFound, "%v", err).WithHint("restore your copy of it. If it is lost, any other root key opens alone; if none is left, "+
+		"make a new one with `mcpraft keys generate %s`, as for a new cluster: then `mcpraft keys recover` needs only the kit", file)
 }
 
 // keysBesideData finds what paths alone do not show: links into the data directory, and the key file that the node
