@@ -56,7 +56,7 @@ func (c Cipher) aead(key []byte) (cipher.AEAD, error) {
 	case ChaCha20Poly1305:
 		a, err := chacha20poly1305.New(key)
 		if err != nil {
-			return nil, fault.New(fault.Unsupported, "chacha20_poly1305 cannot be used here: %v", err).WithHint("use aes_gcm")
+			return nil, fault.New(fault.Unsupported, "chacha20_poly1305 cannot be used here: %v", err).WithHint("use aes_gcm; to open what it has sealed, run the command without GODEBUG=fips140=only")
 		}
 		return a, nil
 	}

@@ -381,6 +381,7 @@ func TestADirectoryOfTheReleaseIsEncryptedAndGivenBack(t *testing.T) {
 }
 
 func TestWhatAReleaseLeftIsRestoredIntoAnEncryptedDirectory(t *testing.T) {
+	needsChaCha(t)
 	c := leftNode(t)
 	answerForOthers(t)
 	c.settings = append(c.settings, encrypt)

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"crypto/fips140"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -49,6 +50,13 @@ func leftNode(t *testing.T) *Cluster {
 		}
 	}
 	return c
+}
+
+// needsChaCha is for tests that read the archive which was left to its end.
+func needsChaCha(t *testing.T) {
+	if fips140.Enforced() {
+		t.Skip("it is sealed by chacha20_poly1305, which FIPS mode refuses")
+	}
 }
 
 // remains is the text of a file that was left.
@@ -195,6 +203,7 @@ func TestWhatAReleaseLeftIsOpened(t *testing.T) {
 	})
 	t.Run("backups", func(t *testing.T) {
 		t.Parallel()
+		needsChaCha(t)
 		c := leftNode(t)
 		config := []string{"--config", c.nodes[0].config()}
 		c.offline(append(config, "pitr", "verify")...)
@@ -208,8 +217,9 @@ func TestWhatAReleaseLeftIsOpened(t *testing.T) {
 		c := leftNode(t)
 		sealed := c.dir + "/snapshots/sealed.snapshot"
 		c.offline("snapshot", "verify", c.dir+"/snapshots/plain.snapshot", "--level", "drill")
-		for _, keys := range []string{"backup.keys", "backup-chacha.keys"} {
-			c.offline("snapshot", "verify", sealed, "--key-file", c.dir+"/keys/"+keys, "--level", "drill")
+		c.offline("snapshot", "verify", sealed, "--key-file", c.dir+"/keys/backup.keys", "--level", "drill")
+		if !fips140.Enforced() {
+			c.offline("snapshot", "verify", sealed, "--key-file", c.dir+"/keys/backup-chacha.keys", "--level", "drill")
 		}
 		c.offline("snapshot", "restore", sealed, "--key-file", c.dir+"/keys/backup.keys", "--config", c.nodes[0].config(), "--into", c.dir+"/restored", "--yes")
 		c.settings = append(c.settings, "node.data_dir="+c.dir+"/restored")
