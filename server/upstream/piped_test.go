@@ -3,6 +3,7 @@ package upstream_test
 import (
 	"bufio"
 	"context"
+	"crypto/fips140"
 	"errors"
 	"fmt"
 	"net"
@@ -118,7 +119,9 @@ func (s *lineServer) take(l *line, m *mcp.Message) {
 
 // ServeHTTP takes a WebSocket.
 func (s *lineServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}})
+	var ws *websocket.Conn
+	var err error
+	fips140.WithoutEnforcement(func() { ws, err = websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}}) }) // the handshake has SHA-1
 	if err != nil {
 		return
 	}
