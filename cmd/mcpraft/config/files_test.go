@@ -28,7 +28,7 @@ func TestFilesOfBackupsAreRead(t *testing.T) {
 		}
 		return path
 	}
-	keys, access, secret := write("keys", string(seal.FormatKeys(key)), 0o600), write("access", "a", 0o644), write("secret", "s", 0o600)
+	keys, access, secret := write("keys", string(seal.FormatKeys(key)), 0o600), write("access", "a", 0o644), write("secret", "a-long-secret", 0o600)
 	good := []string{
 		"node.name=node-1", "backup.destination.type=s3", "backup.destination.s3.endpoint=https://s3.test", "backup.destination.s3.bucket=backups",
 		"backup.destination.s3.access_key_file=" + access, "backup.destination.s3.secret_key_file=" + secret, "backup.encryption.key_files=" + keys,
