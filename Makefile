@@ -6,8 +6,7 @@
 
 GO      ?= go
 BIN     := bin/mcpraft
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
-LDFLAGS := -s -w -X main.version=$(VERSION)
+LDFLAGS := -s -w
 
 # Packages whose tests start processes or measure have targets of their own.
 SLOW    := /test/e2e|/test/s3$$|/test/sim$$

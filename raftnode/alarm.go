@@ -32,6 +32,7 @@ const (
 	AlarmRootKey  = "root_key"   // a root key does not answer, or cannot be put to use
 	AlarmKit      = "kit"        // the recovery kit was not tried for a year
 	AlarmSealing  = "sealing"    // files cannot be encrypted, decrypted or given a new key
+	AlarmTurn     = "turn"       // a node is not back from its turn to restart, or gave up waiting for it
 
 	AlarmCacheRedis = "cache_redis" // the Redis of the cache fails, or has values that were tampered with
 	AlarmCacheDisk  = "cache_disk"  // the same of its folder

@@ -47,6 +47,7 @@ type Config struct {
 	MemoryLimit int64           // bytes that the Go runtime aims to stay below; 0: GOMEMLIMIT, else a share of the machine; below 0: leave it alone
 	Logger      *slog.Logger    // nil means discard
 	Settings    string          // all this as people may see it who look for a fault: with origins, without secrets
+	Condition   func(string)    // is told in one line how the node is, whenever that changes; may be nil
 	Log         *recent.Lines   // what Logger has written last; nil: nobody can ask for it
 	Waiting     func(why error) // is told, within New, what the start waits for, and nil when that is over; may be nil
 }

@@ -41,6 +41,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/router"
 	"github.com/mcpraft/mcpraft/server/session"
 	"github.com/mcpraft/mcpraft/server/sink"
+	"github.com/mcpraft/mcpraft/server/turn"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
@@ -83,6 +84,7 @@ type Server struct {
 	custody        *custody.Custody // of keys
 	archiver       *archive.Archiver
 	sinks          *sink.Sinks // of the audit log
+	turns          *turn.Watcher
 	pulse          *pulse.Pulse
 	tracer         *trace.Tracer // nil: off
 	api            *admin.API
@@ -182,6 +184,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.buildArchive(self)
 	s.buildCustody()
 	s.buildSinks(self)
+	s.turns = &turn.Watcher{Node: s.node, Self: self, Members: membership{s.node}.Members}
 	s.node.Watch(s.forgetTools)
 	issuers := make(map[string]string)
 	for _, i := range s.c.Auth.Issuers {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -52,6 +53,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 	observability.Add("audit", s.audit.Run, supervise.Permanent)
 	observability.Add("readiness", s.watchReadiness, supervise.Permanent)
 	observability.Add("audit sinks", s.sinks.Run, supervise.Permanent)
+	observability.Add("turns", s.turns.Run, supervise.Permanent)
 	s.superviseTracing(observability)
 	validation := one("validation")
 	validation.Add("scrub", s.node.Scrub, supervise.Permanent)
@@ -91,7 +93,7 @@ const readinessInterval = time.Second
 func (s *Server) watchReadiness(ctx context.Context) error {
 	tick := time.NewTicker(readinessInterval)
 	defer tick.Stop()
-	ready := false
+	ready, told := false, ""
 	for {
 		select {
 		case <-tick.C:
@@ -100,6 +102,12 @@ func (s *Server) watchReadiness(ctx context.Context) error {
 		}
 		s.pulse.Take(time.Now()) // at a tick that is there: idle nodes wake as seldom as they can
 		err := s.ready()
+		if s.c.Condition != nil && !s.draining.Load() {
+			if now := s.condition(err); now != told {
+				told = now
+				s.c.Condition(now)
+			}
+		}
 		if now := err == nil; now != ready {
 			ready = now
 			if ready {
@@ -110,6 +118,19 @@ func (s *Server) watchReadiness(ctx context.Context) error {
 			}
 		}
 	}
+}
+
+// condition is one line on how this node is, given why it is not ready.
+func (s *Server) condition(unready error) string {
+	node := s.node.Status()
+	line := fmt.Sprintf("ready: %s is %s of cluster %s", node.Node, node.Role, node.Cluster)
+	if unready != nil {
+		line = "not ready: " + unready.Error()
+	}
+	for _, alarm := range node.Alarms {
+		line += "; alarm " + alarm.Name
+	}
+	return line
 }
 
 func (s *Server) workers() adminapi.Worker { return workerOf(s.tree.Tree()) }

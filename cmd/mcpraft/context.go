@@ -32,7 +32,11 @@ type target struct {
 // given beside --context: a token that followed any --addr would be handed to
 // whoever listens there.
 func (a *app) target() (target, error) {
-	addr, token := first(a.flags.addr, a.getenv("MCPRAFT_ADDR")), savedfile.Trim(first(a.flags.token, a.getenv("MCPRAFT_TOKEN")))
+	token, from, err := a.givenToken()
+	if err != nil {
+		return target{}, err
+	}
+	addr := first(a.flags.addr, a.getenv("MCPRAFT_ADDR"))
 	named := first(a.flags.context, a.getenv("MCPRAFT_CONTEXT"))
 	saved, err := a.loadContexts()
 	if err != nil && addr != "" && token != "" && named == "" {
@@ -63,11 +67,7 @@ func (a *app) target() (target, error) {
 		t.Addresses = given
 	}
 	if token != "" {
-		t.Token = token
-		t.TokenFrom = "MCPRAFT_TOKEN"
-		if a.flags.token != "" {
-			t.TokenFrom = "--token"
-		}
+		t.Token, t.TokenFrom = token, from
 	}
 	if given := a.getenv("MCPRAFT_MCP_ADDR"); given != "" {
 		t.MCP = strings.Split(given, ",")
@@ -76,6 +76,21 @@ func (a *app) target() (target, error) {
 		t.Addresses = []string{defaultAddr}
 	}
 	return t, nil
+}
+
+// givenToken is the token of the command line or the environment, and which of them has it; "" if neither has.
+func (a *app) givenToken() (token, from string, err error) {
+	switch file := a.getenv("MCPRAFT_TOKEN_FILE"); {
+	case a.flags.token != "":
+		return savedfile.Trim(a.flags.token), "--token", nil
+	case a.getenv("MCPRAFT_TOKEN") != "" || file == "":
+		return savedfile.Trim(a.getenv("MCPRAFT_TOKEN")), "MCPRAFT_TOKEN", nil
+	default:
+		if token, err = a.readToken(file); err != nil {
+			err = fault.As(err).WithHint("MCPRAFT_TOKEN_FILE names it; correct that, or set MCPRAFT_TOKEN")
+		}
+		return token, file, err
+	}
 }
 
 // first is the first of values that is not empty, or "".
@@ -102,8 +117,8 @@ func newContextCommand(a *app) *cobra.Command {
 		Short:   "Choose the cluster that commands talk to",
 		Long: `A context is how to reach one cluster: the addresses of its admin APIs and a
 token. A command takes each of them from its flags, else from MCPRAFT_ADDR and
-MCPRAFT_TOKEN, else from the context (--context, MCPRAFT_CONTEXT, or the one in
-use), else from the default, ` + defaultAddr + ` without a token.
+MCPRAFT_TOKEN or MCPRAFT_TOKEN_FILE, else from the context (--context, MCPRAFT_CONTEXT,
+or the one in use), else from the default, ` + defaultAddr + ` without a token.
 
 mcpraft dev saves the context "dev" by itself.`,
 		Example: `  mcpraft context ls

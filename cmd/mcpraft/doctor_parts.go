@@ -121,7 +121,9 @@ func examineCertificates(loaded *config.Loaded) *examination {
 		}
 		e.ok("profile %s: valid until %s", name, pair.Leaf.NotAfter.UTC().Format(time.DateOnly))
 	}
-	if file := loaded.Config.Auth.BootstrapTokenFile; file != "" {
+	if file := loaded.Config.Auth.BootstrapTokenFile; loaded.Config.TokenIsToBeMade() {
+		e.ok("bootstrap token: the node makes %s when it starts", file)
+	} else if file != "" {
 		e.ok("bootstrap token: %s", config.Fingerprint(file))
 	} else {
 		e.warn("name a file in auth.bootstrap_token_file", "there is no token, so nobody can use the admin API")

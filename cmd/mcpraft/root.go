@@ -100,7 +100,7 @@ standard error. Exit codes: 0 ok, 1 failure, 2 usage or configuration,
 		newToolsCommand, newVirtualCommand, newResourcesCommand, newPromptsCommand, newConnectCommand, newStdioCommand,
 		newSnapshotCommand, newBackupCommand, newPITRCommand,
 		newWorkersCommand, newContextCommand, newTokenCommand, newAuthCommand, newFirewallCommand, newLimitsCommand, newAuditCommand,
-		newCompletionCommand, newVersionCommand,
+		newCompletionCommand, newManCommand, newVersionCommand,
 	} {
 		root.AddCommand(constructor(a))
 	}

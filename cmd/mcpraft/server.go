@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/recent"
+	"github.com/mcpraft/mcpraft/internal/systemd"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -36,17 +37,12 @@ within shutdown.drain, hands over leadership. A second one ends it at once.`,
   mcpraft server -c mcpraft.yaml --set log.level=debug
   MCPRAFT_LISTEN__PEER__ADVERTISE=node-2:7442 mcpraft server -c mcpraft.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			loaded, err := flags.load(a)
+			manager := systemd.Socket(a.getenv("NOTIFY_SOCKET"))
+			err := a.serve(cmd.Context(), &flags, anew, manager)
 			if err != nil {
-				return err
+				manager.Status("failed: " + err.Error())
 			}
-			if err := loaded.CheckFIPSMode(); err != nil {
-				return err
-			}
-			if err := loaded.CheckFiles(); err != nil {
-				return err
-			}
-			return a.serve(cmd.Context(), loaded, anew)
+			return err
 		},
 	}
 	flags.add(cmd)
@@ -55,9 +51,22 @@ within shutdown.drain, hands over leadership. A second one ends it at once.`,
 	return cmd
 }
 
-// serve runs the node that loaded describes until ctx ends. If it is to begin anew, it does not
+// serve runs the node that flags describe until ctx ends. If it is to begin anew, it does not
 // look for backups of a former cluster.
-func (a *app) serve(ctx context.Context, loaded *config.Loaded, anew bool) error {
+//
+// For systemd it has started when its ports answer, not when there is a cluster: else the start of
+// the first of three nodes would wait for the second.
+func (a *app) serve(ctx context.Context, flags *configFlags, anew bool, manager systemd.Socket) error {
+	loaded, err := flags.load(a)
+	if err != nil {
+		return err
+	}
+	if err := loaded.CheckFIPSMode(); err != nil {
+		return err
+	}
+	if err := loaded.CheckFiles(); err != nil {
+		return err
+	}
 	lines := recent.New(adminapi.MaxNodeLogLines, maxLogBytes)
 	log := a.logger(&loaded.Config, lines)
 	if loaded.Config.Encryption.Mode != "" {
@@ -73,15 +82,21 @@ func (a *app) serve(ctx context.Context, loaded *config.Loaded, anew bool) error
 	if anew {
 		c.Node.MayFound = nil
 	}
+	c.Condition = manager.Status
+	manager.Status("starting: opening " + loaded.Config.Node.DataDir)
 	s, err := server.New(ctx, c)
 	if err != nil {
 		return err
 	}
+	manager.Ready("not ready: the ports are open")
 	waiting, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		if s.Ready(waiting) == nil {
 			log.Info("serving", "mcp", loaded.Config.MCPAddr(), "admin", loaded.Config.AdminAddr(), "peer", loaded.Config.PeerAddr())
+		}
+		if <-waiting.Done(); ctx.Err() != nil {
+			manager.Stopping("stopping: finishing the calls that were begun")
 		}
 	})
 	err = s.Run(ctx)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/rand"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -45,6 +46,13 @@ func bootstrapToken(c *config.Config, log *slog.Logger) ([]auth.Static, error) {
 	if c.Auth.BootstrapTokenFile == "" {
 		log.Warn("auth.bootstrap_token_file is not set: the admin API takes only API tokens that were made before; a new cluster has none, and mcpraft cluster init needs one")
 		return nil, nil
+	}
+	if c.TokenIsToBeMade() {
+		if err := writePrivate(c.Auth.BootstrapTokenFile, []byte(rand.Text()+rand.Text()+"\n")); err != nil {
+			return nil, fault.New(fault.Invalid, "the bootstrap token cannot be made: %w", err).
+				WithHint("give the data directory to the user who runs the node")
+		}
+		log.Info("bootstrap token made", "file", c.Auth.BootstrapTokenFile)
 	}
 	secret, err := config.ReadSecret(c.Auth.BootstrapTokenFile)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/turn"
 )
 
 func newStatusCommand(a *app) *cobra.Command {
@@ -79,6 +80,9 @@ func olderStatus(ctx context.Context, c *adminapi.Client) (adminapi.ClusterStatu
 		}
 	}
 	view := adminapi.ClusterStatusOf(status, info.Timeline, own, status.Committed)
+	if trouble := turn.Trouble(ctx, c, status.Members); len(trouble) > 0 {
+		view.Problems, view.Degraded = append(view.Problems, trouble...), true
+	}
 	r := &adminapi.UpstreamsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: adminapi.MaxListLimit}
 	if list, _, err := c.Upstreams(ctx, r); err == nil { // else the status of a sick cluster is still worth showing
 		view.AddUpstreams(list.Items)

@@ -5,29 +5,28 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
-)
 
-// version is the version of a release, set by the linker (-X main.version=…).
-// Empty: what the Go toolchain knows, as for a binary from go install.
-var version string
+	"github.com/mcpraft/mcpraft/fsm"
+)
 
 // A buildInfo is what this binary knows about itself.
 type buildInfo struct {
-	Version  string `json:"version"` // of the module; "devel" when built from a working tree
+	Version  string `json:"version"` // of the module: its tag, or time and commit; "devel" when Go was told of neither
 	Revision string `json:"revision,omitempty"`
 	Modified bool   `json:"modified,omitempty"` // built from a tree with changes that were not committed
 	Go       string `json:"go"`
 	Platform string `json:"platform"`
+	Supports uint32 `json:"supports"` // the highest cluster version that it can live with
 }
 
-// thisBuild reads what the linker and the Go toolchain wrote into the binary.
+// thisBuild reads what the Go toolchain wrote into the binary: there is no other version, however it was built.
 func thisBuild() buildInfo {
-	b := buildInfo{Version: first(version, "devel"), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	b := buildInfo{Version: "devel", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH, Supports: fsm.MaxVersion}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return b
 	}
-	if v := info.Main.Version; version == "" && v != "" && v != "(devel)" {
+	if v := info.Main.Version; v != "" && v != "(devel)" {
 		b.Version = v
 	}
 	for _, setting := range info.Settings {

@@ -35,6 +35,7 @@ var floors = map[string]int{
 	"internal/savedfile":  0,
 	"internal/sse":        0,
 	"internal/strictjson": 0,
+	"internal/systemd":    0,
 	"internal/trace":      0,
 	"internal/wordsearch": 0,
 
@@ -77,6 +78,7 @@ var floors = map[string]int{
 	"server/pulse":      4,
 	"server/session":    4,
 	"server/sink":       4,
+	"server/turn":       4,
 	"server/upstream":   4,
 
 	"server/custody":  5,

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -28,7 +29,7 @@ const (
 // another cluster or node. The error is an *Error.
 func (l *Loaded) CheckFiles() error {
 	c := fileChecker{Loaded: l}
-	if name := l.Config.Auth.BootstrapTokenFile; name != "" {
+	if name := l.Config.Auth.BootstrapTokenFile; name != "" && !l.Config.TokenIsToBeMade() {
 		if _, err := ReadSecret(name); err != nil {
 			c.wrong("auth.bootstrap_token_file", err)
 		}
@@ -48,6 +49,13 @@ func (l *Loaded) CheckFiles() error {
 		return nil
 	}
 	return newError(c.problems, l.lines)
+}
+
+// TokenIsToBeMade reports whether the node is to make its bootstrap token: it is alone, as it must be to
+// make its key file, and the file of the token would lie in its data directory.
+func (c *Config) TokenIsToBeMade() bool {
+	_, err := os.Stat(c.Auth.BootstrapTokenFile)
+	return errors.Is(err, fs.ErrNotExist) && !c.NamesRootKeys() && filepath.Dir(c.Auth.BootstrapTokenFile) == filepath.Clean(c.Node.DataDir)
 }
 
 type fileChecker struct {

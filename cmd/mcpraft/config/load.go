@@ -205,7 +205,12 @@ func (l *loader) nameNode(hostname func() (string, error)) {
 		l.add(Origin{Layer: FromHost}, "set node.name", "node.name is empty and the host has no name: %v", err)
 		return
 	}
-	host, _, _ = strings.Cut(host, ".")
-	l.config.Node.Name = strings.ToLower(host)
+	l.config.Node.Name = NodeName(host)
 	l.origins["node.name"] = Origin{Layer: FromHost}
+}
+
+// NodeName is what the node on a host is called unless its configuration says it.
+func NodeName(host string) string {
+	host, _, _ = strings.Cut(host, ".")
+	return strings.ToLower(host)
 }

@@ -1,0 +1,218 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/turn"
+)
+
+// installedConfig is where packages and the image have the configuration.
+const installedConfig = "/etc/mcpraft/mcpraft.yaml"
+
+// turnFlags are the flags of cluster in-turn.
+type turnFlags struct {
+	config      configFlags
+	node        string
+	wait, grace time.Duration
+	dryRun      bool
+}
+
+// A turnResult is the answer of cluster in-turn.
+type turnResult struct {
+	Node           string `json:"node"`
+	ClusterVersion uint32 `json:"cluster_version,omitempty"` // before the command; absent: no node answered
+	Restarted      bool   `json:"restarted"`
+	DryRun         bool   `json:"dry_run,omitempty"`
+	WaitsFor       string `json:"waits_for,omitempty"` // in a dry run
+}
+
+func newInTurnCommand(a *app) *cobra.Command {
+	var f turnFlags
+	cmd := &cobra.Command{
+		Use:   "in-turn -- COMMAND [ARG...]",
+		Short: "Run a command that takes a node away, when no other node is away",
+		Long: `Wait until all members are ready and no other node has the turn, run the command, and
+wait until this node is back and has caught up. Started on all nodes at the same moment,
+it restarts them one after the other. A node that does not come back keeps the turn: the
+others stay as they are, and an alarm says why.
+
+On a node, its configuration says which one it is, how to reach it and the token: that of
+--config, or ` + installedConfig + `. It is checked first, so that a node is not stopped
+that could not start again. Elsewhere, use a context and --node.
+
+The exit code is that of the command; 9 if the turn or the node does not come in time.`,
+		Example: `  mcpraft cluster in-turn -- systemctl restart mcpraft
+  mcpraft cluster in-turn -- reboot
+  mcpraft cluster in-turn --node node-2 -- ssh node-2 sudo systemctl restart mcpraft
+  mcpraft cluster in-turn --dry-run`,
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case len(args) == 0 && !f.dryRun:
+				return usageError(cmd, errors.New("there is no command; write it after --, as in -- systemctl restart mcpraft"))
+			case f.wait <= 0 || f.grace < 0:
+				return usageError(cmd, fmt.Errorf("--wait %v must be above 0, and --grace %v not below", f.wait, f.grace))
+			}
+			return a.inTurn(cmd.Context(), &f, args)
+		},
+	}
+	f.config.add(cmd)
+	cmd.Flags().SetInterspersed(false) // the flags behind the command are its own
+	cmd.Flags().StringVar(&f.node, "node", "", "the `NODE` that goes away (default: that of the configuration, or the one on this machine)")
+	durationVar(cmd.Flags(), &f.wait, "wait", 15*time.Minute, "how long to wait for the turn, and then for the node")
+	durationVar(cmd.Flags(), &f.grace, "grace", 10*time.Second, "how long after the command has ended the node may still go away, as it does after reboot")
+	addDryRun(cmd, &f.dryRun)
+	_ = cmd.RegisterFlagCompletionFunc("node", forFlag(a.completeMembers))
+	return cmd
+}
+
+func (a *app) inTurn(ctx context.Context, f *turnFlags, args []string) error {
+	if len(args) > 0 {
+		if _, err := exec.LookPath(args[0]); err != nil {
+			return fault.New(fault.Invalid, "the command cannot be run: %w", err).WithHint("name a program; for a line of the shell write -- sh -c '…'")
+		}
+	}
+	t, node, err := a.turnTarget(f)
+	if err != nil {
+		return err
+	}
+	own, err := t.client(a.flags.timeout, t.Addresses...)
+	if err != nil {
+		return err
+	}
+	defer own.Close()
+	status, _, err := own.Status(ctx, &adminapi.StatusRequest{})
+	if err != nil && (node == "" || !fault.Of(err).Retryable()) { // else it may be starting, and is waited for
+		return t.explain(err)
+	}
+	o := turn.Options{Node: first(f.node, node, localNode(t, status)), Wait: f.wait, Grace: f.grace, Say: func(what string) { a.note("%s", what) }}
+	if f.config.given() {
+		o.Own = own
+		if status.ClusterVersion > fsm.MaxVersion {
+			return fault.New(fault.Conflict, "the cluster is at version %d, and mcpraft %s supports up to %d: %s would not start with it", status.ClusterVersion, thisBuild().Version, fsm.MaxVersion, o.Node).
+				WithHint("install %s again, which the node runs now, or a later release", status.Version)
+		}
+	}
+	all, err := t.client(a.flags.timeout, t.withMembers(status.Members)...)
+	if err != nil {
+		return err
+	}
+	defer all.Close()
+	o.Cluster = all
+	result := turnResult{Node: o.Node, ClusterVersion: status.ClusterVersion, DryRun: f.dryRun}
+	if f.dryRun {
+		result.WaitsFor, err = turn.Obstacle(ctx, o)
+	} else {
+		result.Restarted, err = turn.Take(ctx, o, func(ctx context.Context) error { return a.runInTurn(ctx, args) })
+	}
+	if err != nil {
+		return t.explain(err)
+	}
+	return a.show(result, result.draw)
+}
+
+func (r turnResult) draw(p *page) {
+	switch {
+	case r.WaitsFor != "":
+		p.line("%s would wait: %s", r.Node, r.WaitsFor)
+	case r.DryRun:
+		p.line("%s would get the turn now", r.Node)
+	case r.Restarted:
+		p.line("%s is back", r.Node)
+	default:
+		p.line("%s was not restarted", r.Node)
+	}
+}
+
+// turnTarget is how to reach the cluster, and the name of the node if its configuration is at hand.
+func (a *app) turnTarget(f *turnFlags) (target, string, error) {
+	addressed := first(a.flags.addr, a.flags.context, a.getenv("MCPRAFT_ADDR"), a.getenv("MCPRAFT_CONTEXT")) != ""
+	if _, err := os.Stat(installedConfig); err == nil && len(f.config.files) == 0 && f.node == "" && !addressed {
+		f.config.files = []string{installedConfig}
+	}
+	if !f.config.given() {
+		t, err := a.target()
+		return t, f.node, err
+	}
+	loaded, err := f.config.load(a)
+	if err != nil {
+		return target{}, "", err
+	}
+	c := &loaded.Config
+	if f.node != "" && f.node != c.Node.Name {
+		return target{}, "", fault.New(fault.Invalid, "--node says %s, and the configuration is that of %s", f.node, c.Node.Name).WithHint("leave out one of the two")
+	}
+	if err := loaded.CheckFiles(); err != nil {
+		return target{}, "", err
+	}
+	if addressed {
+		t, err := a.target()
+		return t, c.Node.Name, err
+	}
+	t, err := a.nodeTarget(c)
+	return t, c.Node.Name, err
+}
+
+// nodeTarget is the node that c describes, as it is reached from its own machine.
+func (a *app) nodeTarget(c *config.Config) (t target, err error) {
+	t.Addresses = []string{c.AdminAddr()}
+	if profile, ok := c.TLS.Profiles[c.Listen.Admin.TLS]; ok {
+		t.Addresses[0], t.CAFile = "https://"+c.AdminAddr(), first(profile.CAFile, profile.CertFile)
+	}
+	if t.Token, t.TokenFrom, err = a.givenToken(); t.Token != "" || err != nil {
+		return t, err
+	}
+	if c.Auth.BootstrapTokenFile == "" {
+		return t, fault.New(fault.Invalid, "there is no token to ask %s with: its configuration has no auth.bootstrap_token_file", c.Node.Name).
+			WithHint("set MCPRAFT_TOKEN_FILE to a file with a token of the role admin (packages: in /etc/default/mcpraft)")
+	}
+	t.TokenFrom = c.Auth.BootstrapTokenFile
+	t.Token, err = config.ReadSecret(c.Auth.BootstrapTokenFile)
+	return t, err
+}
+
+// localNode is the node on this machine: the only one that t names, on loopback, or the one that is
+// called as the machine is.
+func localNode(t target, answered adminapi.Status) string {
+	if len(t.Addresses) == 1 && isLoopback(t.Addresses[0]) {
+		return answered.Node
+	}
+	host, _ := os.Hostname()
+	return config.NodeName(host)
+}
+
+// withMembers are the addresses of t, and then those of the members that can be reached from here.
+func (t target) withMembers(members []adminapi.Member) []string {
+	addrs := slices.Clone(t.Addresses)
+	for _, m := range members {
+		if m.AdminAddr != "" && t.reaches(m.AdminAddr) && !t.has([]string{m.AdminAddr}) {
+			addrs = append(addrs, m.AdminAddr)
+		}
+	}
+	return addrs
+}
+
+// runInTurn runs the command. A result that a program is to read has standard output to itself.
+func (a *app) runInTurn(ctx context.Context, args []string) error {
+	at := *a
+	if a.flags.output != formatTable {
+		at.stdout = a.stderr
+	}
+	if err := at.runCommand(ctx, args); err != nil {
+		return fmt.Errorf("%s ended with %w", filepath.Base(args[0]), err)
+	}
+	return nil
+}

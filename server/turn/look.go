@@ -1,0 +1,97 @@
+package turn
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// A Cluster is the part of an [adminapi.Client] that turns need. Release ae578aa has all but ClusterStatus.
+type Cluster interface {
+	Status(context.Context, *adminapi.StatusRequest) (adminapi.Status, adminapi.Info, error)
+	ClusterStatus(context.Context, *adminapi.ClusterStatusRequest) (adminapi.ClusterStatus, adminapi.Info, error)
+	Entries(context.Context, *adminapi.EntriesRequest) (adminapi.Page[adminapi.Entry], adminapi.Info, error)
+	Register(context.Context, *adminapi.RegisterRequest) (adminapi.Receipt, adminapi.Info, error)
+	Unregister(context.Context, *adminapi.UnregisterRequest) (adminapi.Receipt, adminapi.Info, error)
+}
+
+// A picture is the cluster at one look.
+type picture struct {
+	turns   map[string]turn   // by key
+	index   uint64            // of the log: all that was committed before the look
+	members []adminapi.Member // Serving only if they are ready, too
+}
+
+// look reads the turns before it asks for the members: whoever gave back a turn that is not in the
+// picture was back by then. Without a leader it fails.
+func look(ctx context.Context, c Cluster) (picture, error) {
+	turns, index, err := readTurns(ctx, c, adminapi.Linearizable)
+	if err != nil {
+		return picture{}, err
+	}
+	status, _, err := c.Status(ctx, &adminapi.StatusRequest{})
+	if err != nil {
+		return picture{}, err
+	}
+	all, _, err := c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
+	if fault.Of(err) == fault.NotFound { // a node of ae578aa knows that of itself alone
+		own := make([]*adminapi.Status, len(status.Members))
+		if i := slices.IndexFunc(status.Members, func(m adminapi.Member) bool { return m.Node == status.Node && !m.Former }); i >= 0 {
+			own[i] = &status
+		}
+		all, err = adminapi.ClusterStatusOf(status, "", own, 0), nil
+	}
+	for _, told := range all.Members {
+		for i := range status.Members {
+			if m := &status.Members[i]; m.Node == told.Node && m.Reachable && (told.State == adminapi.MemberNotReady || told.State == adminapi.MemberUnreachable) {
+				m.Serving, m.Problem = false, told.Detail
+			}
+		}
+	}
+	return picture{turns, index, status.Members}, err
+}
+
+func readTurns(ctx context.Context, c Cluster, consistency adminapi.Consistency) (map[string]turn, uint64, error) {
+	page, info, err := c.Entries(ctx, &adminapi.EntriesRequest{
+		ReadOptions: adminapi.ReadOptions{Consistency: consistency}, Type: entryType.String(), Prefix: key, Limit: maxEntries,
+	})
+	turns := make(map[string]turn)
+	for _, e := range page.Items {
+		if isTurn(e.Key) {
+			turns[e.Key] = turnOf(e)
+		}
+	}
+	return turns, info.Index, err
+}
+
+func isTurn(k string) bool { return k == key || strings.HasPrefix(k, missed) }
+
+// lacks says why m cannot be counted on, or is "". It must have applied the log up to index.
+func lacks(m adminapi.Member, index uint64) string {
+	if why := away(m); why != "" || m.Applied >= index {
+		return why
+	}
+	return m.Node + " has not caught up"
+}
+
+// Trouble is what the alarm would say, for a cluster whose nodes are too old to raise it. It is
+// empty if that cannot be read.
+func Trouble(ctx context.Context, c Cluster, members []adminapi.Member) []string {
+	turns, _, _ := readTurns(ctx, c, adminapi.Any)
+	return troubles(turns, members, time.Now())
+}
+
+// troubles are those of all turns, in the order of the alphabet.
+func troubles(turns map[string]turn, members []adminapi.Member, now time.Time) (all []string) {
+	for _, t := range turns {
+		if trouble := t.trouble(members, now); trouble != "" {
+			all = append(all, trouble)
+		}
+	}
+	slices.Sort(all)
+	return all
+}

@@ -1,0 +1,314 @@
+package turn
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+const (
+	pause = 500 * time.Millisecond // between two looks
+
+	// lastWord bounds the attempts to leave word in the cluster, or to give the turn back.
+	lastWord = 15 * time.Second
+
+	maxProblem = 1024 // bytes
+)
+
+// Options are what Take needs.
+type Options struct {
+	Cluster Cluster // must reach other nodes than Node, too, for a failure to be told at once
+	Node    string  // that goes away
+	Own     Cluster // Node alone, if it can be asked: a node of ae578aa does not know whether another is ready
+
+	Wait  time.Duration // for the turn, anew whenever another node has had it; and then for the node
+	Grace time.Duration // how long after the command the node may still go away, as it does after reboot
+
+	Say func(what string) // what is waited for, when that changes
+}
+
+// A taker is one run of Take.
+type taker struct {
+	Options
+	mine  turn
+	index uint64 // of the look before: who has applied that has caught up, however busy the cluster is
+	still stillness
+	said  string
+}
+
+// Take waits for the turn, runs command, waits until the node is back and gives the turn back. It
+// reports whether the node has been restarted. Where the node may be away, or about to go, when
+// Take ends, it keeps the turn.
+func Take(ctx context.Context, o Options, command func(context.Context) error) (restarted bool, err error) {
+	t := &taker{Options: o, mine: turn{key: key, node: o.Node, taker: rand.Text()}}
+	if err := t.acquire(ctx); err != nil {
+		return false, err
+	}
+	t.say(t.Node + " has the turn")
+	failure := t.run(ctx, command)
+	if ctx.Err() == nil {
+		restarted, err = t.awaitReturn(ctx, failure)
+	}
+	if ctx.Err() != nil {
+		t.Say(fmt.Sprintf("%s keeps the turn until it has restarted; if it will not: %s", t.Node, giveBackCommand))
+		return false, ctx.Err()
+	}
+	if err != nil {
+		return false, err
+	}
+	err = t.giveBack(ctx, restarted)
+	return restarted, cmp.Or(failure, err)
+}
+
+// Obstacle is what Take would wait for now, or "".
+func Obstacle(ctx context.Context, o Options) (string, error) {
+	t := &taker{Options: o}
+	if _, _, err := t.obstacle(ctx); err != nil { // one look tells nothing of who has caught up
+		return t.passing(err)
+	}
+	_, why, err := t.obstacle(ctx)
+	if err != nil {
+		return t.passing(err)
+	}
+	return why, nil
+}
+
+func (t *taker) acquire(ctx context.Context) error {
+	deadline := time.Now().Add(t.Wait)
+	holders := make(map[string]bool) // each member puts the deadline off once
+	for {
+		p, why, err := t.obstacle(ctx)
+		if m, ok := member(p.members, t.Node); ok {
+			t.mine.process = m.Process
+		}
+		if err == nil && why == "" {
+			if err = t.put(ctx, t.mine, p.turns[key].revision); err == nil {
+				if old, ok := p.turns[missed+t.Node]; ok {
+					_ = t.remove(ctx, old) // else the restart ends it
+				}
+				return nil
+			}
+		}
+		if err != nil {
+			if why, err = t.passing(err); err != nil {
+				return err
+			}
+		}
+		if holder, ok := p.turns[key]; ok && !holders[holder.node] {
+			holders[holder.node], deadline = true, time.Now().Add(t.Wait)
+		}
+		if time.Now().After(deadline) {
+			return t.giveUp(ctx, why)
+		}
+		t.say("waiting: " + why)
+		if err := sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+}
+
+// obstacle looks at the cluster, and says why the turn cannot be taken.
+func (t *taker) obstacle(ctx context.Context) (picture, string, error) {
+	p, index, err := t.look(ctx)
+	if err != nil {
+		return p, "", err
+	}
+	if _, ok := member(p.members, t.Node); !ok {
+		var names []string
+		for _, m := range p.members {
+			names = append(names, m.Node)
+		}
+		return p, "", fault.New(fault.Invalid, "%s is not a member of the cluster, which has %s", t.Node, strings.Join(names, ", ")).
+			WithHint("name the node that goes away with --node, or its configuration with --config")
+	}
+	var reasons []string
+	for _, m := range p.members {
+		if why := lacks(m, index); why != "" {
+			reasons = append(reasons, why)
+		}
+	}
+	// A turn of this very node whose taker has died may be taken over: the same node goes away.
+	holder, held := p.turns[key]
+	if held && !t.still.abandoned(holder, len(reasons) == 0 && (holder.node == t.Node || holder.settled(p.members))) {
+		if holder.problem != "" && len(reasons) > 0 {
+			return p, holder.node + " has the turn and is not back: " + holder.problem, nil
+		}
+		return p, holder.node + " has the turn", nil
+	}
+	return p, strings.Join(reasons, "; "), nil
+}
+
+// look gives the index that members must have applied, too.
+func (t *taker) look(ctx context.Context) (picture, uint64, error) {
+	p, err := look(ctx, t.Cluster)
+	if err != nil {
+		t.still = stillness{}
+		return picture{}, 0, err
+	}
+	index := cmp.Or(t.index, p.index)
+	t.index = p.index
+	return p, index, nil
+}
+
+// passing is err as something to wait for, if waiting can help.
+func (t *taker) passing(err error) (string, error) {
+	switch kind := fault.Of(err); {
+	case kind == fault.Conflict, kind == fault.Precondition, kind == fault.NotFound:
+		return "another node has just taken the turn", nil
+	case kind == fault.NoLeader, kind == fault.Stale:
+		return "the cluster has no leader: more than half of its voters must run and reach each other", nil
+	case kind.Retryable(), kind == fault.OutcomeUnknown, kind == fault.Timeout:
+		return err.Error(), nil
+	}
+	return "", err
+}
+
+// giveUp leaves word, where a cluster can take it: the node would run its old release unnoticed.
+func (t *taker) giveUp(ctx context.Context, why string) error {
+	ctx, cancel := context.WithTimeout(ctx, lastWord)
+	defer cancel()
+	if turns, _, err := readTurns(ctx, t.Cluster, adminapi.Linearizable); err == nil && t.mine.process != "" {
+		word := t.mine
+		word.key, word.problem = missed+t.Node, why
+		_ = t.put(ctx, word, turns[word.key].revision)
+	}
+	return fault.New(fault.Timeout, "%s did not get its turn within %v, and the command was not run: %s", t.Node, t.Wait, why).
+		WithHint("mcpraft status shows what needs attention; run this again when all members are ready")
+}
+
+// run renews the turn while command runs: one that restarts the node twice must not lose it in between.
+func (t *taker) run(ctx context.Context, command func(context.Context) error) error {
+	renewing, stop := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer stop()
+	wg.Go(func() {
+		for sleep(renewing, renewal) == nil {
+			try, cancel := context.WithTimeout(renewing, renewal)
+			_ = t.change(try, func(revision uint64) error { return t.put(try, t.mine, revision) })
+			cancel()
+		}
+	})
+	return command(ctx)
+}
+
+// awaitReturn waits until the node is ready and has caught up: as another process, or as the same one if
+// that has stayed so for the time of grace. A command that has failed is given none, and no time to mend.
+func (t *taker) awaitReturn(ctx context.Context, failure error) (restarted bool, err error) {
+	ended := time.Now()
+	grace, wait := t.Grace, t.Wait
+	if failure != nil {
+		grace, wait = 0, min(wait, abandoned)
+	}
+	for {
+		p, index, err := t.look(ctx)
+		m, ok := member(p.members, t.Node)
+		why := lacks(m, index)
+		if why == "" && t.Own != nil {
+			if own, _, err := t.Own.Status(ctx, &adminapi.StatusRequest{}); err == nil && !own.Ready {
+				why = t.Node + " is not ready"
+			}
+		}
+		switch {
+		case err != nil:
+			if why, err = t.passing(err); err != nil {
+				return false, err
+			}
+		case !ok: // the command has removed it
+			return false, nil
+		case why == "" && m.Process != t.mine.process:
+			return true, nil
+		case why == "" && time.Since(ended) >= grace:
+			return false, nil
+		}
+		if why != "" && time.Since(ended) >= wait {
+			return false, t.notBack(ctx, failure, why)
+		}
+		t.say("waiting: " + cmp.Or(why, t.Node+" has not gone away yet"))
+		if err := sleep(ctx, pause); err != nil {
+			return false, err
+		}
+	}
+}
+
+// notBack keeps the turn, and tells the cluster why.
+func (t *taker) notBack(ctx context.Context, failure error, why string) error {
+	kind, problem := fault.Timeout, fmt.Sprintf("after %v, %s", t.Wait, why)
+	if failure != nil {
+		kind, problem = fault.Of(failure), fmt.Sprintf("%v, and %s", failure, why)
+	}
+	t.mine.problem = problem
+	ctx, cancel := context.WithTimeout(ctx, lastWord)
+	defer cancel()
+	_ = t.change(ctx, func(revision uint64) error { return t.put(ctx, t.mine, revision) }) // else the alarm comes when it is overdue
+	return fault.New(kind, "%s is not back: %s", t.Node, problem).
+		WithHint("its log says why (journalctl -u mcpraft). It keeps the turn, and the other nodes stay as they are, until it is ready again")
+}
+
+func (t *taker) giveBack(ctx context.Context, restarted bool) error {
+	ctx, cancel := context.WithTimeout(ctx, lastWord)
+	defer cancel()
+	for {
+		err := t.change(ctx, func(revision uint64) error { return t.remove(ctx, turn{key: key, revision: revision}) })
+		if err == nil {
+			return nil
+		}
+		if sleep(ctx, pause) == nil {
+			continue
+		}
+		if restarted { // it is over by itself
+			return nil
+		}
+		return fault.New(fault.Of(err), "the command was run, and the turn cannot be given back: %w", err).WithHint("%s", giveBackCommand)
+	}
+}
+
+// change calls f with the revision of the turn, unless that is not ours any more.
+func (t *taker) change(ctx context.Context, f func(revision uint64) error) error {
+	turns, _, err := readTurns(ctx, t.Cluster, adminapi.Linearizable)
+	if err != nil || turns[key].taker != t.mine.taker {
+		return err
+	}
+	return f(turns[key].revision)
+}
+
+// put writes an entry that has this revision now; 0: that does not exist.
+func (t *taker) put(ctx context.Context, entry turn, revision uint64) error {
+	entry.problem = strings.ToValidUTF8(entry.problem[:min(len(entry.problem), maxProblem)], "")
+	entry.problem = strings.Join(strings.Fields(entry.problem), " ")
+	_, _, err := t.Cluster.Register(ctx, &adminapi.RegisterRequest{WriteOptions: once(revision), Type: entryType.String(), Key: entry.key, EntrySpec: entry.spec()})
+	return err
+}
+
+func (t *taker) remove(ctx context.Context, entry turn) error {
+	_, _, err := t.Cluster.Unregister(ctx, &adminapi.UnregisterRequest{WriteOptions: once(entry.revision), Type: entryType.String(), Key: entry.key})
+	return err
+}
+
+// once lets the client send a change to another node, when the first goes away.
+func once(revision uint64) adminapi.WriteOptions {
+	return adminapi.WriteOptions{IfMatch: revision, IdempotencyKey: rand.Text(), Expendable: true}
+}
+
+func (t *taker) say(what string) {
+	if what != t.said {
+		t.said = what
+		t.Say(what)
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

@@ -1,0 +1,216 @@
+package e2e
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// inTurn starts cluster in-turn for node i. Its command makes a file, and ends with the exit code that is
+// put there: the test is the service manager.
+func (c *Cluster) inTurn(i int, flags ...string) *Process {
+	n := c.nodes[i]
+	_ = os.Remove(filepath.Join(n.dir, "turn"))
+	return start(c.t, "in-turn on "+n.id, n.dir, slices.Concat([]string{"cluster", "in-turn", "--config", n.config()}, flags,
+		[]string{"--", "sh", "-c", `: >turn; until [ -s turn ]; do sleep 0.05; done; exit $(cat turn)`})...)
+}
+
+// nextInTurn waits until the command of one of these nodes runs, and fails if that of a second one does.
+func (c *Cluster) nextInTurn(among []int) (next int) {
+	c.t.Helper()
+	eventually(c.t, "a node has the turn", func() bool {
+		running := slices.DeleteFunc(slices.Clone(among), func(i int) bool {
+			_, err := os.Stat(filepath.Join(c.nodes[i].dir, "turn"))
+			return err != nil
+		})
+		if len(running) > 1 {
+			c.t.Fatalf("the commands of nodes %v run at once", running)
+		}
+		if len(running) == 1 {
+			next = running[0]
+		}
+		return len(running) == 1
+	})
+	return next
+}
+
+func (c *Cluster) endCommand(i, code int) {
+	c.write(filepath.Join(c.nodes[i].id, "turn"), fmt.Sprint(code))
+}
+
+func (c *Cluster) statusSays(i int, words ...string) func() bool {
+	return func() bool {
+		out, _, _ := mcpraft(c.t, c.dir, "status", "--addr", c.nodes[i].admin, "--token", c.token)
+		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(out, word) })
+	}
+}
+
+// All nodes of the newest release ask for the turn at once. The first does not come back for a while.
+func TestNodesOfTheReleaseAreUpgradedInTurn(t *testing.T) {
+	t.Parallel()
+	old := buildReleased(t)
+	c := NewCluster(t, "e2e", 3)
+	for _, n := range c.nodes {
+		n.program = old
+	}
+	c.StartAll()
+	waiting := []int{0, 1, 2}
+	turns := []*Process{c.inTurn(0), c.inTurn(1), c.inTurn(2)}
+	for len(waiting) > 0 {
+		i := c.nextInTurn(waiting)
+		waiting = slices.DeleteFunc(waiting, func(other int) bool { return other == i })
+		for other, n := range c.nodes {
+			if !c.Status(other).Ready {
+				t.Errorf("%s has the turn, and %s is not ready", c.nodes[i].id, n.id)
+			}
+		}
+		n := c.nodes[i]
+		n.Stop()
+		n.program = ""
+		if len(waiting) < 2 {
+			c.Start(i)
+			c.endCommand(i, 0)
+			if turns[i].Says(n.id + " is back"); turns[i].Wait() != 0 {
+				t.Errorf("in-turn on %s has failed", n.id)
+			}
+			continue
+		}
+		c.endCommand(i, 7)
+		if turns[i].Says(n.id+" is not back", "sh ended with exit code 7"); turns[i].Wait() == 0 {
+			t.Error("in-turn ends as if the node were back")
+		}
+		turns[waiting[0]].Says(n.id + " has the turn and is not back")
+		eventually(t, "status tells why", c.statusSays(waiting[0], n.id+" took its turn and is not back", "exit code 7"))
+		c.Start(i)
+	}
+	eventually(t, "all is well", c.statusSays(0, "healthy"))
+}
+
+func TestAnAlarmSaysWhyANodeIsNotBackAndWhoGaveUp(t *testing.T) {
+	t.Parallel()
+	c := StartCluster(t, 3)
+	if out := c.must("cluster", "in-turn", "--node", "n1", "--dry-run"); !strings.Contains(out, "n1 would get the turn now") {
+		t.Errorf("dry run: %s", out)
+	}
+	if out, talk, code := mcpraft(t, c.dir, "cluster", "in-turn", "-c", c.nodes[0].config(), "sh", "-c", "echo said; exit 3"); code != 3 || out != "said\n" {
+		t.Errorf("a command that fails and leaves the node alone: %d\n%s%s", code, out, talk)
+	}
+	first := c.inTurn(0, "--wait", "2s")
+	c.nextInTurn([]int{0})
+	c.nodes[0].Stop()
+	c.endCommand(0, 0)
+	if first.Says("n1 is not back: after 2s, n1 is unreachable"); first.Wait() != 9 {
+		t.Error("the exit code is not that of a timeout")
+	}
+	second := c.inTurn(1, "--wait", "1s")
+	if second.Says("the command was not run"); second.Wait() != 9 {
+		t.Error("the exit code is not that of a timeout")
+	}
+	eventually(t, "the alarm", c.statusSays(2, "turn: n1 took its turn and is not back", "n2 gave up waiting for its turn"))
+	c.Start(0)
+	c.Restart(1)
+	eventually(t, "the alarm is over, and the entries are gone", func() bool {
+		page, _, err := c.Client().Entries(t.Context(), &adminapi.EntriesRequest{Type: "resource", Prefix: "mcpraft://turn"})
+		return err == nil && len(page.Items) == 0 && c.statusSays(2, "healthy")()
+	})
+}
+
+func TestNoNodeIsStoppedThatCouldNotStartAgain(t *testing.T) {
+	t.Parallel()
+	c := StartCluster(t, 1)
+	for want, args := range map[string][]string{
+		"log.levl":                  {"--set", "log.levl=debug", "--", "touch", "ran"},
+		"/no/keys does not exist":   {"--set", "auth.key_file=/no/keys", "--", "touch", "ran"},
+		"is that of n1":             {"--node", "n2", "--", "touch", "ran"},
+		"the command cannot be run": {"--", "no-such-program"},
+		"there is no command":       {},
+	} {
+		_, talk, code := mcpraft(t, c.dir, append([]string{"cluster", "in-turn", "-c", c.nodes[0].config()}, args...)...)
+		if _, err := os.Stat(filepath.Join(c.dir, "ran")); code != 2 || !strings.Contains(talk, want) || err == nil {
+			t.Errorf("%v: exit code %d, want 2 and %q\n%s", args, code, want, talk)
+		}
+	}
+}
+
+func TestSystemdIsToldOfOpenPortsAndWhatIsWaitedFor(t *testing.T) {
+	t.Parallel()
+	c := NewCluster(t, "e2e", 3)
+	socket := filepath.Join(scratch, "notify")
+	manager, err := net.ListenPacket("unixgram", socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer manager.Close()
+	told := func(beginning string) {
+		t.Helper()
+		_ = manager.SetDeadline(time.Now().Add(patience))
+		for message := make([]byte, 4096); ; {
+			n, _, err := manager.ReadFrom(message)
+			if err != nil {
+				t.Fatalf("waiting for %q: %v", beginning, err)
+			}
+			if strings.HasPrefix(string(message[:n]), beginning) {
+				t.Logf("%q", message[:n])
+				return
+			}
+		}
+	}
+	c.env = []string{"NOTIFY_SOCKET=" + socket}
+	c.Start(0)
+	told("READY=1\n")
+	if c.Status(0).Ready {
+		t.Error("one of three is ready")
+	}
+	told("STATUS=not ready: this node belongs to no cluster")
+	c.env = nil
+	c.Start(1)
+	c.Start(2)
+	told("STATUS=ready: n1 is ")
+	c.nodes[0].Stop()
+	told("STOPPING=1\n")
+	c.env, c.settings = []string{"NOTIFY_SOCKET=" + socket}, []string{"log.levl=debug"}
+	c.Start(0)
+	told("STATUS=failed: ")
+}
+
+func TestANodeAloneMakesTheTokenInItsDataDirectory(t *testing.T) {
+	t.Parallel()
+	dir, ports := t.TempDir(), freePorts(t, 3)
+	token := filepath.Join(dir, "data", "token")
+	serve := []string{
+		"server", "--config", absolute(t, "../../packaging/image/mcpraft.yaml"), "--set", "node.data_dir=" + filepath.Dir(token), "--set", "auth.bootstrap_token_file=" + token,
+		"--set", "listen.mcp.addr=" + ports[0], "--set", "listen.admin.addr=" + ports[1], "--set", "listen.peer.addr=" + ports[2],
+	}
+	var made []string
+	for range 2 {
+		node := start(t, "alone", dir, serve...)
+		node.Says("serving")
+		status := startProgram(t, "status", dir, "/usr/bin/env", "MCPRAFT_TOKEN_FILE="+token, binary, "status", "--addr", ports[1])
+		status.Says("node-1")
+		text, _ := os.ReadFile(token)
+		made = append(made, string(text))
+		node.Stop()
+	}
+	if made[0] != made[1] || len(made[0]) < 32 {
+		t.Errorf("the tokens of two starts: %q", made)
+	}
+	if _, talk, code := mcpraft(t, dir, append(serve, "--set", "auth.bootstrap_token_file="+filepath.Join(dir, "token"))...); code != 2 || !strings.Contains(talk, "no such file") {
+		t.Errorf("a token that is missing elsewhere: %d\n%s", code, talk)
+	}
+}
+
+func absolute(t *testing.T, path string) string {
+	t.Helper()
+	path, err := filepath.Abs(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
