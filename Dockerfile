@@ -1,0 +1,34 @@
+# For who builds an image of their own; that of a release is made by `make dist`, without Docker.
+#
+#   docker build -t mcpraft .                        the binary alone, as in a release
+#   docker build -t mcpraft --target runtimes .      with Node.js and uv, for servers that are programs
+
+FROM --platform=$BUILDPLATFORM golang:1.26 AS build
+ARG TARGETOS TARGETARCH
+WORKDIR /src
+COPY . .
+RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -ldflags='-s -w' -o /out/usr/bin/mcpraft ./cmd/mcpraft \
+ && install -D -m 0644 packaging/image/mcpraft.yaml /out/etc/mcpraft/mcpraft.yaml \
+ && install -d -m 1777 /out/tmp \
+ && install -d -o 65532 -g 65532 -m 0770 /out/var/lib/mcpraft /out/var/cache/mcpraft
+
+FROM node:22-slim AS runtimes
+COPY --from=ghcr.io/astral-sh/uv:0.9 /uv /uvx /usr/bin/
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /out/ /
+USER 65532:65532
+ENV HOME=/var/cache/mcpraft MCPRAFT_TOKEN_FILE=/var/lib/mcpraft/token
+VOLUME /var/lib/mcpraft
+EXPOSE 7440 7441 7442
+ENTRYPOINT ["/usr/bin/mcpraft"]
+CMD ["server", "--config", "/etc/mcpraft/mcpraft.yaml"]
+
+FROM scratch
+COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=build /out/ /
+USER 65532:65532
+ENV HOME=/var/cache/mcpraft MCPRAFT_TOKEN_FILE=/var/lib/mcpraft/token
+VOLUME /var/lib/mcpraft
+EXPOSE 7440 7441 7442
+ENTRYPOINT ["/usr/bin/mcpraft"]
+CMD ["server", "--config", "/etc/mcpraft/mcpraft.yaml"]

@@ -1,0 +1,63 @@
+# deb, rpm and apk. packaging/release runs nfpm in a folder that it has filled, and sets the variables.
+name: mcpraft
+arch: ${ARCH}
+version: ${VERSION}
+prerelease: ${PRERELEASE}
+release: "1"
+section: net
+priority: optional
+maintainer: ${MAINTAINER}
+homepage: https://github.com/mcpraft/mcpraft
+license: Apache-2.0
+description: |-
+  Highly available gateway and registry for MCP servers
+  Servers of the Model Context Protocol are registered once, and every client
+  reaches all of them at one address. Three or five nodes form a cluster that
+  needs no other service: kill any node, and sessions go on at another.
+changelog: changelog.yaml
+
+contents:
+  - {src: mcpraft, dst: /usr/bin/mcpraft, file_info: {mode: 0755}}
+  - {src: mcpraft-pkcs11, dst: /usr/bin/mcpraft-pkcs11, file_info: {mode: 0755}, packager: deb} # needs glibc
+  - {src: mcpraft-pkcs11, dst: /usr/bin/mcpraft-pkcs11, file_info: {mode: 0755}, packager: rpm}
+  - {src: linux/default, dst: /etc/default/mcpraft, type: config|noreplace}
+  - {src: linux/mcpraft.yaml, dst: /usr/share/mcpraft/mcpraft.yaml}
+  - {dst: /usr/share/mcpraft, type: dir}
+  - {src: samples, dst: /usr/share/mcpraft/samples, type: tree}
+  - {src: man/*.gz, dst: /usr/share/man/man1/}
+  - {src: completions/mcpraft.bash, dst: /usr/share/bash-completion/completions/mcpraft}
+  - {src: completions/mcpraft.fish, dst: /usr/share/fish/vendor_completions.d/mcpraft.fish}
+  - {dst: /usr/share/doc/mcpraft, type: dir}
+  - {src: NOTICES, dst: /usr/share/doc/mcpraft/NOTICES}
+
+  - {src: linux/*.service, dst: /lib/systemd/system/, packager: deb}
+  - {src: linux/needrestart.conf, dst: /etc/needrestart/conf.d/mcpraft.conf, type: config|noreplace, packager: deb}
+  - {src: completions/mcpraft.zsh, dst: /usr/share/zsh/vendor-completions/_mcpraft, packager: deb}
+  - {src: linux/copyright, dst: /usr/share/doc/mcpraft/copyright, packager: deb}
+  - {src: linux/lintian-overrides, dst: /usr/share/lintian/overrides/mcpraft, packager: deb}
+
+  - {src: linux/*.service, dst: /usr/lib/systemd/system/, packager: rpm}
+  - {src: completions/mcpraft.zsh, dst: /usr/share/zsh/site-functions/_mcpraft, packager: rpm}
+  - {src: LICENSE, dst: /usr/share/licenses/mcpraft/LICENSE, type: license, packager: rpm}
+
+  - {src: linux/openrc, dst: /etc/init.d/mcpraft, file_info: {mode: 0755}, packager: apk}
+  - {src: completions/mcpraft.zsh, dst: /usr/share/zsh/site-functions/_mcpraft, packager: apk}
+  - {src: LICENSE, dst: /usr/share/licenses/mcpraft/LICENSE, packager: apk}
+
+overrides:
+  deb:
+    depends: [libc6, passwd]
+    recommends: [ca-certificates]
+    scripts: {preinstall: hooks/deb_preinstall, postinstall: hooks/deb_postinstall, preremove: hooks/deb_preremove, postremove: hooks/deb_postremove}
+  rpm:
+    depends: [/usr/sbin/useradd]
+    recommends: [ca-certificates]
+    scripts: {preinstall: hooks/rpm_preinstall, postinstall: hooks/rpm_postinstall, preremove: hooks/rpm_preremove, postremove: hooks/rpm_postremove}
+  apk:
+    scripts: {postinstall: hooks/apk_postinstall, preremove: hooks/apk_preremove}
+
+rpm:
+  buildhost: reproducible
+  group: System Environment/Daemons
+apk:
+  scripts: {preupgrade: hooks/apk_preupgrade, postupgrade: hooks/apk_postupgrade}

@@ -1,0 +1,140 @@
+package main
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"golang.org/x/crypto/x509roots/fallback/bundle"
+)
+
+const (
+	imageName = "ghcr.io/mcpraft/mcpraft"
+	imageUser = 65532 // the number that images without a shell commonly have
+	mediaType = "application/vnd.oci.image."
+)
+
+type object = map[string]any
+
+// image writes one archive for all architectures of Linux: an OCI layout, with the manifest.json
+// beside it that older versions of docker load look for.
+func (r *release) image() error {
+	layout := files{"oci-layout": {content: []byte(`{"imageLayoutVersion":"1.0.0"}`)}}
+	var manifests, forDocker []object
+	reference := imageName + ":" + r.version
+	for _, p := range r.platforms {
+		if p.os != "linux" {
+			continue
+		}
+		root, err := r.imageRoot(p)
+		if err != nil {
+			return err
+		}
+		plain, err := root.withFolders().tar(r.time)
+		if err != nil {
+			return err
+		}
+		layer := layout.blob("layer.v1.tar+gzip", gzipped(plain))
+		config := layout.blob("config.v1+json", encode(r.imageConfig(p, digest(plain))))
+		manifest := layout.blob("manifest.v1+json", encode(object{"schemaVersion": 2, "mediaType": mediaType + "manifest.v1+json", "config": config, "layers": []object{layer}}))
+		manifest["platform"] = object{"os": p.os, "architecture": p.arch}
+		tags := []string{reference + "-" + p.arch}
+		if len(manifests) == 0 {
+			tags = append(tags, reference)
+		}
+		manifests = append(manifests, manifest)
+		forDocker = append(forDocker, object{"Config": blobName(config), "Layers": []string{blobName(layer)}, "RepoTags": tags})
+	}
+	if len(manifests) == 0 {
+		return nil
+	}
+	all := layout.blob("index.v1+json", index(manifests...))
+	all["annotations"] = object{"org.opencontainers.image.ref.name": reference, "io.containerd.image.name": reference}
+	layout["index.json"], layout["manifest.json"] = file{content: index(all)}, file{content: encode(forDocker)}
+	archive, err := layout.withFolders().tar(r.time)
+	if err != nil {
+		return err
+	}
+	return r.write(r.name("image.tar"), archive)
+}
+
+func (r *release) imageRoot(p platform) (files, error) {
+	notices, err := r.notices(p)
+	root := files{
+		"etc/passwd":                        {content: fmt.Appendf(nil, "mcpraft:x:%d:%[1]d::/var/cache/mcpraft:/sbin/nologin\n", imageUser)},
+		"etc/group":                         {content: fmt.Appendf(nil, "mcpraft:x:%d:\n", imageUser)},
+		"etc/ssl/certs/ca-certificates.crt": {content: authorities()},
+		"tmp/":                              {mode: 0o1777},
+		"usr/share/doc/mcpraft/NOTICES":     {content: notices},
+		"var/cache/mcpraft/":                {mode: 0o770, owner: imageUser},
+		"var/lib/mcpraft/":                  {mode: 0o770, owner: imageUser},
+	}
+	return root, errors.Join(err,
+		root.add("usr/bin/mcpraft", r.program(p, "mcpraft"), 0o755),
+		root.add("usr/share/doc/mcpraft/LICENSE", filepath.Join(r.source, "LICENSE"), 0),
+		root.add("etc/mcpraft/mcpraft.yaml", filepath.Join(r.source, "packaging", "image", "mcpraft.yaml"), 0))
+}
+
+// authorities are Mozilla's, at the version that go.mod names, without those that it trusts only in part: a
+// file of certificates cannot say that.
+func authorities() (text []byte) {
+	for root := range bundle.Roots() {
+		if root.Constraint == nil {
+			text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: root.Certificate})...)
+		}
+	}
+	return text
+}
+
+// imageConfig says what the Dockerfile says; a test holds the two to each other.
+func (r *release) imageConfig(p platform, layer string) object {
+	return object{
+		"created": r.time, "os": p.os, "architecture": p.arch,
+		"rootfs":  object{"type": "layers", "diff_ids": []string{layer}},
+		"history": []object{{"created": r.time, "created_by": "make dist"}},
+		"config": object{
+			"User":         fmt.Sprintf("%d:%[1]d", imageUser),
+			"Env":          []string{"PATH=/usr/local/bin:/usr/bin", "HOME=/var/cache/mcpraft", "MCPRAFT_TOKEN_FILE=/var/lib/mcpraft/token"},
+			"Volumes":      object{"/var/lib/mcpraft": object{}},
+			"ExposedPorts": object{"7440/tcp": object{}, "7441/tcp": object{}, "7442/tcp": object{}},
+			"Entrypoint":   []string{"/usr/bin/mcpraft"},
+			"Cmd":          []string{"server", "--config", "/etc/mcpraft/mcpraft.yaml"},
+			"Labels": object{
+				"org.opencontainers.image.source":   "https://" + module,
+				"org.opencontainers.image.version":  r.version,
+				"org.opencontainers.image.revision": r.commit,
+				"org.opencontainers.image.licenses": "Apache-2.0",
+			},
+		},
+	}
+}
+
+// blob adds content to a layout, and is its descriptor.
+func (f files) blob(kind string, content []byte) object {
+	descriptor := object{"mediaType": mediaType + kind, "digest": digest(content), "size": len(content)}
+	f[blobName(descriptor)] = file{content: content}
+	return descriptor
+}
+
+func blobName(descriptor object) string {
+	return "blobs/" + strings.Replace(descriptor["digest"].(string), ":", "/", 1)
+}
+
+func digest(content []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(content)) }
+
+func index(manifests ...object) []byte {
+	return encode(object{"schemaVersion": 2, "mediaType": mediaType + "index.v1+json", "manifests": manifests})
+}
+
+// encode writes the keys of objects in the order of the alphabet.
+func encode(value any) []byte {
+	text, err := json.Marshal(value)
+	if err != nil {
+		panic(err) // all values are ours
+	}
+	return text
+}

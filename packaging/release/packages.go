@@ -1,0 +1,89 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"time"
+)
+
+// packages makes deb, rpm and apk for each architecture of Linux.
+func (r *release) packages() error {
+	nfpm, err := tool("nfpm")
+	if err != nil {
+		return err
+	}
+	version, prerelease := packageVersion(r.number())
+	for _, p := range r.platforms {
+		if p.os != "linux" {
+			continue
+		}
+		f, err := r.packageContents(p)
+		if err != nil {
+			return err
+		}
+		dir := filepath.Join(r.work, p.String())
+		if err := f.unpack(dir, r.time); err != nil {
+			return err
+		}
+		env := []string{"ARCH=" + p.arch, "VERSION=" + version, "PRERELEASE=" + prerelease, "MAINTAINER=" + r.maintainer, fmt.Sprint("SOURCE_DATE_EPOCH=", r.time.Unix()), "TZ=UTC"}
+		for _, format := range []string{"deb", "rpm", "apk"} {
+			if _, err := output(dir, env, nfpm, "package", "--config", "linux/nfpm.yaml", "--packager", format, "--target", r.out); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+var (
+	pseudoVersion = regexp.MustCompile(`(\d{14})-[0-9a-f]{12}$`)
+	hook          = regexp.MustCompile(`(?m)^((?:deb|rpm|apk)_\w+)\(\)`)
+)
+
+// packageVersion spells a version so that all three formats take it, and put a prerelease before its release.
+func packageVersion(number string) (version, prerelease string) {
+	version, prerelease, _ = strings.Cut(number, "-")
+	if commit := pseudoVersion.FindStringSubmatch(prerelease); commit != nil {
+		return version, "pre" + commit[1]
+	}
+	return version, strings.ReplaceAll(prerelease, ".", "")
+}
+
+func (r *release) packageContents(p platform) (files, error) {
+	f, err := r.contents(p)
+	if err != nil {
+		return nil, err
+	}
+	about, err := r.mcpraft("version", "-o", "json")
+	if err != nil {
+		return nil, err
+	}
+	var binary struct {
+		Supports int `json:"supports"`
+	}
+	f["linux/mcpraft.service"] = f["samples/mcpraft.service"]
+	delete(f, "samples/mcpraft.service")
+	err = errors.Join(
+		json.Unmarshal([]byte(about), &binary),
+		f.add("linux", filepath.Join(r.source, "packaging", "linux"), 0),
+		f.replace("linux/mcpraft.service", "/usr/local/bin/", "/usr/bin/"),
+		f.replace("linux/hooks.sh", "@SUPPORTS@", fmt.Sprint(binary.Supports)))
+	hooks := f["linux/hooks.sh"].content
+	for _, name := range hook.FindAllSubmatch(hooks, -1) {
+		f["hooks/"+string(name[1])] = file{content: fmt.Appendf(nil, "%s\n%s \"$@\"\n", hooks, name[1])}
+	}
+	version, prerelease := packageVersion(r.number())
+	f["changelog.yaml"] = file{content: fmt.Appendf(nil, changelog, strings.TrimSuffix(version+"~"+prerelease, "~"), r.time.Format(time.RFC3339), r.maintainer, r.version)}
+	return f, err
+}
+
+const changelog = `- semver: %s-1
+  date: %s
+  packager: %q
+  deb: {urgency: medium, distributions: [stable]}
+  changes: [{note: "Release %s; CHANGELOG.md says what is new."}]
+`
