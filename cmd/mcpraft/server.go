@@ -83,6 +83,11 @@ func (a *app) serve(ctx context.Context, flags *configFlags, anew bool, manager 
 		c.Node.MayFound = nil
 	}
 	c.Condition = manager.Status
+	c.Waiting = func(why error) {
+		if why != nil { // the admin port answers meanwhile
+			manager.Ready("not ready: " + why.Error())
+		}
+	}
 	manager.Status("starting: opening " + loaded.Config.Node.DataDir)
 	s, err := server.New(ctx, c)
 	if err != nil {
