@@ -2,14 +2,14 @@
 #
 # Only Go is needed for everything but the targets that say otherwise; check needs
 # npm, too, for the official clients and the conformance suite, and Prometheus, Redis and Chromium, which it
-# installs by apt. Tools are built from tools.mod (and lint.mod), pinned there.
+# installs by apt. Tools are built from tools.mod (and lint.mod, packages.mod), pinned there.
 
 GO      ?= go
 BIN     := bin/mcpraft
 LDFLAGS := -s -w
 
 # Packages whose tests start processes or measure have targets of their own.
-SLOW    := /test/e2e|/test/s3$$|/test/sim$$
+SLOW    := /test/dist|/test/e2e|/test/s3$$|/test/sim$$
 UNIT    := $$($(GO) list ./... | grep -Ev '$(SLOW)')
 # Packages with goroutines of their own.
 RACE    := ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/model/... ./test/transcripts
@@ -27,6 +27,21 @@ build: ## build the one binary into bin/, and beside it the program for PKCS#11 
 .PHONY: build-fips
 build-fips: ## build bin/mcpraft-fips with the Go Cryptographic Module v1.0.0, in FIPS 140 mode from its start
 	GOFIPS140=v1.0.0 CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)-fips ./cmd/mcpraft
+
+.PHONY: dist
+dist: ## a release of TAG=HEAD in dist/: archives, deb, rpm, apk, image, chart, bills of materials, checksums; PLATFORMS='linux/amd64 …'
+	$(GO) run ./packaging/release -ref $(or $(TAG),HEAD) $(if $(PLATFORMS),-platforms '$(PLATFORMS)')
+
+.PHONY: dist-check
+dist-check: dist-tools peers ## what is committed, as people get it: go install, packages on machines that run systemd, upgrades under load, image, chart; needs root and apt
+	DIST_CHECK=1 $(GO) test -count=1 -timeout 1h ./test/dist
+	cd test/chart && $(GO) vet ./... && $(GO) test -count=1 -timeout 20m ./...
+
+.PHONY: dist-tools
+dist-tools: DIST_TOOLS := curl iproute2 lintian mmdebstrap procps rpm rpmlint shellcheck skopeo systemd-container umoci
+dist-tools:
+	@test "$$(id -u)" = 0 && command -v apt-get >/dev/null || { echo "make dist-check needs root and apt: it boots Debian in containers"; exit 1; }
+	@dpkg -s $(DIST_TOOLS) >/dev/null 2>&1 || { apt-get update && apt-get install -y --no-install-recommends $(DIST_TOOLS); }
 
 .PHONY: run
 run: build ## build, start a three-node cluster on loopback and say what to do next

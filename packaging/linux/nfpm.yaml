@@ -24,40 +24,43 @@ contents:
   - {src: linux/mcpraft.yaml, dst: /usr/share/mcpraft/mcpraft.yaml}
   - {dst: /usr/share/mcpraft, type: dir}
   - {src: samples, dst: /usr/share/mcpraft/samples, type: tree}
-  - {src: man/*.gz, dst: /usr/share/man/man1/}
   - {src: completions/mcpraft.bash, dst: /usr/share/bash-completion/completions/mcpraft}
   - {src: completions/mcpraft.fish, dst: /usr/share/fish/vendor_completions.d/mcpraft.fish}
   - {dst: /usr/share/doc/mcpraft, type: dir}
-  - {src: NOTICES, dst: /usr/share/doc/mcpraft/NOTICES}
 
   - {src: linux/*.service, dst: /lib/systemd/system/, packager: deb}
   - {src: linux/needrestart.conf, dst: /etc/needrestart/conf.d/mcpraft.conf, type: config|noreplace, packager: deb}
   - {src: completions/mcpraft.zsh, dst: /usr/share/zsh/vendor-completions/_mcpraft, packager: deb}
+  - {src: man/*.gz, dst: /usr/share/man/man1/, packager: deb}
+  - {src: NOTICES, dst: /usr/share/doc/mcpraft/NOTICES, packager: deb}
   - {src: linux/copyright, dst: /usr/share/doc/mcpraft/copyright, packager: deb}
   - {src: linux/lintian-overrides, dst: /usr/share/lintian/overrides/mcpraft, packager: deb}
 
   - {src: linux/*.service, dst: /usr/lib/systemd/system/, packager: rpm}
   - {src: completions/mcpraft.zsh, dst: /usr/share/zsh/site-functions/_mcpraft, packager: rpm}
   - {src: LICENSE, dst: /usr/share/licenses/mcpraft/LICENSE, type: license, packager: rpm}
+  - {src: NOTICES, dst: /usr/share/doc/mcpraft/NOTICES, type: doc, packager: rpm}
+  # @MANUAL@: a line for each page, since documentation of an rpm takes no patterns
 
   - {src: linux/openrc, dst: /etc/init.d/mcpraft, file_info: {mode: 0755}, packager: apk}
   - {src: completions/mcpraft.zsh, dst: /usr/share/zsh/site-functions/_mcpraft, packager: apk}
   - {src: LICENSE, dst: /usr/share/licenses/mcpraft/LICENSE, packager: apk}
+  - {src: NOTICES, dst: /usr/share/doc/mcpraft/NOTICES, packager: apk}
+  - {src: man/*.gz, dst: /usr/share/man/man1/, packager: apk}
 
+scripts: {postinstall: linux/postinstall.sh, preremove: linux/preremove.sh}
 overrides:
   deb:
     depends: [libc6, passwd]
     recommends: [ca-certificates]
-    scripts: {preinstall: hooks/deb_preinstall, postinstall: hooks/deb_postinstall, preremove: hooks/deb_preremove, postremove: hooks/deb_postremove}
+    scripts: {preinstall: linux/preinstall.sh, postremove: linux/postremove.sh}
   rpm:
     depends: [/usr/sbin/useradd]
     recommends: [ca-certificates]
-    scripts: {preinstall: hooks/rpm_preinstall, postinstall: hooks/rpm_postinstall, preremove: hooks/rpm_preremove, postremove: hooks/rpm_postremove}
-  apk:
-    scripts: {postinstall: hooks/apk_postinstall, preremove: hooks/apk_preremove}
+    scripts: {preinstall: linux/preinstall.sh, postremove: linux/postremove.sh}
 
 rpm:
   buildhost: reproducible
   group: System Environment/Daemons
 apk:
-  scripts: {preupgrade: hooks/apk_preupgrade, postupgrade: hooks/apk_postupgrade}
+  scripts: {preupgrade: linux/preinstall.sh, postupgrade: linux/postinstall.sh}

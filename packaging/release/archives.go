@@ -1,6 +1,7 @@
 package main
 
 import (
+	"compress/gzip"
 	"errors"
 	"fmt"
 	"os"
@@ -46,9 +47,9 @@ func (r *release) addManual(f files) error {
 		return err
 	}
 	pages := make(files)
-	err := pages.add("man", dir, 0)
+	err := errors.Join(pages.add("man", dir, 0), pages.add("man/mcpraft-pkcs11.1", filepath.Join(r.source, "packaging", "mcpraft-pkcs11.1"), 0))
 	for name, page := range pages {
-		f[name+".gz"] = file{content: gzipped(page.content)}
+		f[name+".gz"] = file{content: gzipped(page.content, gzip.BestCompression)} // as Debian's policy wants it
 	}
 	return err
 }

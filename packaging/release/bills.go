@@ -13,6 +13,9 @@ import (
 
 var programs = []string{"mcpraft", "mcpraft-pkcs11"}
 
+// toolHashes are those of the program that writes a bill, which is another file on each machine.
+var toolHashes = regexp.MustCompile(`("tools": \[[^\[]*?)"hashes": \[[^\]]*\],\s*`)
+
 // bills writes a CycloneDX bill of materials for each binary.
 func (r *release) bills() error {
 	cyclonedx, err := tool("cyclonedx-gomod")
@@ -25,8 +28,12 @@ func (r *release) bills() error {
 			return err
 		}
 		for _, name := range programs {
-			to := filepath.Join(r.out, fmt.Sprintf("%s_%s_%s.cdx.json", name, r.number(), p))
-			if _, err := output(r.work, env, cyclonedx, "bin", "-json", "-std", "-noserial", "-notimestamp", "-output", to, r.program(p, name)); err != nil {
+			bill, err := output(r.work, env, cyclonedx, "bin", "-json", "-std", "-noserial", "-notimestamp", r.program(p, name))
+			if err != nil {
+				return err
+			}
+			bill = toolHashes.ReplaceAllString(bill, "$1")
+			if err := r.write(fmt.Sprintf("%s_%s_%s.cdx.json", name, r.number(), p), []byte(bill+"\n")); err != nil {
 				return err
 			}
 		}

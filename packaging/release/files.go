@@ -103,9 +103,9 @@ func (f files) unpack(dir string, modified time.Time) error {
 	return err
 }
 
-func gzipped(content []byte) []byte {
+func gzipped(content []byte, level int) []byte {
 	var b bytes.Buffer
-	w, _ := gzip.NewWriterLevel(&b, gzip.BestCompression) // neither the level nor a buffer can fail
+	w, _ := gzip.NewWriterLevel(&b, level) // neither our levels nor a buffer can fail
 	_, _ = w.Write(content)
 	_ = w.Close()
 	return b.Bytes()
@@ -117,5 +117,5 @@ func (r *release) writeArchive(name string, f files) error {
 	if err != nil {
 		return err
 	}
-	return r.write(name, gzipped(archive))
+	return r.write(name, gzipped(archive, gzip.DefaultCompression))
 }

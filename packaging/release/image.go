@@ -1,6 +1,7 @@
 package main
 
 import (
+	"compress/gzip"
 	"crypto/sha256"
 	"encoding/json"
 	"encoding/pem"
@@ -38,7 +39,7 @@ func (r *release) image() error {
 		if err != nil {
 			return err
 		}
-		layer := layout.blob("layer.v1.tar+gzip", gzipped(plain))
+		layer := layout.blob("layer.v1.tar+gzip", gzipped(plain, gzip.DefaultCompression))
 		config := layout.blob("config.v1+json", encode(r.imageConfig(p, digest(plain))))
 		manifest := layout.blob("manifest.v1+json", encode(object{"schemaVersion": 2, "mediaType": mediaType + "manifest.v1+json", "config": config, "layers": []object{layer}}))
 		manifest["platform"] = object{"os": p.os, "architecture": p.arch}

@@ -4,8 +4,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -39,10 +41,7 @@ func (r *release) packages() error {
 	return nil
 }
 
-var (
-	pseudoVersion = regexp.MustCompile(`(\d{14})-[0-9a-f]{12}$`)
-	hook          = regexp.MustCompile(`(?m)^((?:deb|rpm|apk)_\w+)\(\)`)
-)
+var pseudoVersion = regexp.MustCompile(`(\d{14})-[0-9a-f]{12}$`)
 
 // packageVersion spells a version so that all three formats take it, and put a prerelease before its release.
 func packageVersion(number string) (version, prerelease string) {
@@ -65,17 +64,20 @@ func (r *release) packageContents(p platform) (files, error) {
 	var binary struct {
 		Supports int `json:"supports"`
 	}
+	var manual string
+	for _, name := range slices.Sorted(maps.Keys(f)) {
+		if page, ok := strings.CutPrefix(name, "man/"); ok {
+			manual += fmt.Sprintf("- {src: %s, dst: /usr/share/man/man1/%s, type: doc, packager: rpm}\n  ", name, page)
+		}
+	}
 	f["linux/mcpraft.service"] = f["samples/mcpraft.service"]
 	delete(f, "samples/mcpraft.service")
 	err = errors.Join(
 		json.Unmarshal([]byte(about), &binary),
 		f.add("linux", filepath.Join(r.source, "packaging", "linux"), 0),
+		f.replace("linux/nfpm.yaml", "# @MANUAL@", manual+"#"),
 		f.replace("linux/mcpraft.service", "/usr/local/bin/", "/usr/bin/"),
-		f.replace("linux/hooks.sh", "@SUPPORTS@", fmt.Sprint(binary.Supports)))
-	hooks := f["linux/hooks.sh"].content
-	for _, name := range hook.FindAllSubmatch(hooks, -1) {
-		f["hooks/"+string(name[1])] = file{content: fmt.Appendf(nil, "%s\n%s \"$@\"\n", hooks, name[1])}
-	}
+		f.replace("linux/preinstall.sh", "@SUPPORTS@", fmt.Sprint(binary.Supports)))
 	version, prerelease := packageVersion(r.number())
 	f["changelog.yaml"] = file{content: fmt.Appendf(nil, changelog, strings.TrimSuffix(version+"~"+prerelease, "~"), r.time.Format(time.RFC3339), r.maintainer, r.version)}
 	return f, err

@@ -1,0 +1,18 @@
+#!/bin/sh
+# Refuses a release that the cluster is past: a node with it would not start again, and would find that out
+# at its next crash. Where the node cannot be asked, the package is installed.
+set -e
+
+supports=@SUPPORTS@ # the highest cluster version of this package's binary
+
+[ "$1" != abort-upgrade ] || exit 0
+[ -f /etc/mcpraft/mcpraft.yaml ] || exit 0
+
+at=$(grep '^MCPRAFT_' /etc/default/mcpraft 2>/dev/null |
+	xargs sh -c 'exec env "$@" mcpraft cluster in-turn --dry-run --timeout 2s -o json' - 2>/dev/null |
+	sed -n 's/.*"cluster_version": *\([0-9]*\).*/\1/p')
+if [ "${at:-0}" -gt $supports ]; then
+	echo "mcpraft: the cluster is at version $at, and this package supports up to $supports: the node would not start with it." >&2
+	echo "mcpraft: nothing is changed. Install a later release, or restore a backup from before the upgrade into a new cluster." >&2
+	exit 1
+fi

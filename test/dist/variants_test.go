@@ -1,0 +1,47 @@
+package dist
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// firstRelease is the commit that every later release can be upgraded from. It had no packages.
+const firstRelease = "ae578aa"
+
+// made is a file of scratch that script makes as $1, the first time that it is asked for.
+func made(t *testing.T, name, script string, args ...string) string {
+	t.Helper()
+	path := filepath.Join(scratch, name)
+	if _, err := os.Stat(path); err != nil {
+		must(t, t.TempDir(), script, append([]string{path}, args...)...)
+	}
+	return path
+}
+
+// firstTree is the source of the first release, with its binary at the top.
+func firstTree(t *testing.T) string {
+	return made(t, firstRelease, `git -C "$2" archive $3 | tar x; CGO_ENABLED=0 go build -ldflags=-X=main.version=$3 ./cmd/mcpraft; chmod 755 .; cp -a . "$1"`, clone, firstRelease)
+}
+
+// repack is the end of a script that has changed the package in the folder deb: $3 is its version.
+const repack = `; sed -i "s/^Version: .*/Version: $3/" deb/DEBIAN/control; rm deb/DEBIAN/md5sums; dpkg-deb -Znone --build deb "$1"`
+
+// firstPackage is what a package of the first release would have been: its binary and its unit.
+func firstPackage(t *testing.T) string {
+	return made(t, "first.deb", `dpkg-deb -R "$2" deb; cp "$4/mcpraft" deb/usr/bin; sed -i s/^supports=.*/supports=1/ deb/DEBIAN/preinst
+		sed s,/usr/local/bin,/usr/bin, "$4/docs/samples/mcpraft.service" >deb/lib/systemd/system/mcpraft.service`+repack, released(t, "*.deb"), "0.1.0-1", firstTree(t))
+}
+
+// brokenPackage is a later release whose commands all work, but for the server.
+func brokenPackage(t *testing.T) string {
+	return made(t, "broken.deb", `dpkg-deb -R "$2" deb
+		echo 'package main; import "os"; func init() { if len(os.Args) > 1 && os.Args[1] == "server" { panic("this release does not start") } }' >broken.go
+		echo "{\"Replace\": {\"$4/cmd/mcpraft/broken.go\": \"$PWD/broken.go\"}}" >overlay.json
+		CGO_ENABLED=0 go build -C "$4" -trimpath -overlay "$PWD/overlay.json" -o "$PWD/deb/usr/bin/mcpraft" ./cmd/mcpraft`+repack, released(t, "*.deb"), "0.9.1-1", clone)
+}
+
+// nextRPM is the same commit as a later release.
+func nextRPM(t *testing.T) string {
+	return made(t, "next.rpm", `git clone -q "$2" .; git tag v0.9.1; make dist TAG=v0.9.1 PLATFORMS=linux/$3; cp dist/*.rpm "$1"`, clone, arch)
+}
