@@ -20,8 +20,7 @@ var (
 	front    = regexp.MustCompile(`mcp: +(http://\S+)/mcp `)
 )
 
-// TestReadmeCommandsWork does what the README's section "Use it" says, in its order
-// and as written, but for `make run`, which would build the binary that is there already.
+// TestReadmeCommandsWork does what the README's section "Use it" says, in its order and as written.
 // The npx that it finds runs what `make peers` has installed and fetches nothing.
 func TestReadmeCommandsWork(t *testing.T) {
 	text, err := os.ReadFile("../../README.md")

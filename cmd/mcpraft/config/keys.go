@@ -342,7 +342,7 @@ func (t RootToken) wrapper(unextractable bool) (seal.Wrapper, error) {
 		program, err = exec.LookPath(tokenProgram)
 	}
 	if err != nil {
-		return nil, fault.New(fault.NotFound, "%s is neither beside mcpraft nor in PATH", tokenProgram).WithHint("make build makes it: install it beside mcpraft")
+		return nil, fault.New(fault.NotFound, "%s is neither beside mcpraft nor in PATH", tokenProgram).WithHint("packages and archives have it, and make build makes it: install it beside mcpraft")
 	}
 	command := []string{program, "--module", t.Module, "--token", t.Token, "--pin-file", t.PINFile, fmt.Sprint("--unextractable=", unextractable)}
 	return &rootkey.Program{Command: command, Key: t.Key}, nil
