@@ -15,6 +15,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 )
@@ -23,6 +24,8 @@ const (
 	module  = "github.com/mcpraft/mcpraft"
 	sumFile = "SHA256SUMS"
 )
+
+var releaseFile = regexp.MustCompile(`^(mcpraft(-pkcs11)?[-_]\d.*|mcpraft\.rb|` + sumFile + `)$`)
 
 // A release is one run.
 type release struct {
@@ -89,7 +92,7 @@ func (r *release) clear() error {
 		return os.MkdirAll(r.out, 0o755)
 	}
 	for _, e := range entries {
-		if name := e.Name(); e.IsDir() || name != sumFile && !strings.HasPrefix(name, "mcpraft") {
+		if name := e.Name(); e.IsDir() || !releaseFile.MatchString(name) {
 			return fmt.Errorf("%s holds %s, which is of no release: name another folder", r.out, name)
 		}
 	}

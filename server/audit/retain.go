@@ -30,7 +30,7 @@ func (l *Log) retain(ctx context.Context) {
 			}
 		}
 	}
-	if err != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() == nil && !errors.Is(err, errNotOpen) { // as at each start; if it stays so, there is an alarm
 		l.log.Warn("old rows of the audit log stay for now", "err", err)
 	}
 }

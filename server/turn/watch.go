@@ -45,6 +45,7 @@ func (w *Watcher) Run(ctx context.Context) error {
 		switch {
 		case err != nil: // a node that cannot read says so itself
 		case len(turns) == 0:
+			w.still = stillness{}
 			w.Node.Clear(raftnode.AlarmTurn)
 		default:
 			w.tend(ctx, turns)

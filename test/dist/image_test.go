@@ -69,7 +69,7 @@ func TestTheImageIsANodeThatDoesItsJob(t *testing.T) {
 		}
 		host.says(fmt.Sprintf(`curl -sS http://%s:7440/mcp -H "Authorization: Bearer %s" -H "Content-Type: application/json" -H "Accept: application/json, text/event-stream" \
 			-H "Mcp-Protocol-Version: 2026-07-28" -H "Mcp-Method: tools/call" -H "Mcp-Name: demo__add" -d '{"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "demo__add",
-			"arguments": {"a": 20, "b": 22}, "_meta": {"io.modelcontextprotocol/protocolVersion": "2026-07-28", "io.modelcontextprotocol/clientCapabilities": {}}}}'`, host.addr, token), `"42"`)
+			"arguments": {"a": 20, "b": 22}, "_meta": {"io.modelcontextprotocol/protocolVersion": "2026-07-28", "io.modelcontextprotocol/clientCapabilities": {}}}}'`, host.addr, token), `"sum":42`)
 		if said, err := inside("tools", "call", "demo__add", "a=20", "b=22"); err != nil || !strings.Contains(said, "42") {
 			t.Errorf("a call from inside: %v\n%s", err, said)
 		}

@@ -81,7 +81,8 @@ func (m *machine) start(root, hosts string) {
 		ip netns del $4 2>/dev/null || true; ip netns add $4; ip link add $4 type veth peer name eth0 netns $4; ip link set $4 master $5 up
 		ip -n $4 addr add $6/24 dev eth0; ip -n $4 link set eth0 up; ip -n $4 link set lo up`, root, m.name, hosts, id, bridge, m.addr)
 	cmd := exec.Command("sh", "-ec", nspawn, "sh", id, scratch, repository)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, t.Output(), t.Output()
+	var console strings.Builder
+	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &console, &console
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
@@ -91,7 +92,9 @@ func (m *machine) start(root, hosts string) {
 			t.Logf("the journal of %s:\n%s", m.name, journal)
 		}
 		_ = cmd.Process.Signal(syscall.SIGTERM)
-		_ = cmd.Wait()
+		if _ = cmd.Wait(); m.init == "" {
+			t.Logf("%s has not booted:\n%s", m.name, &console)
+		}
 	})
 	eventually(t, func() (err error) {
 		m.init, err = shell(dir, `pgrep -x -P $1 systemd`, fmt.Sprint(cmd.Process.Pid))

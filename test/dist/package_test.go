@@ -17,7 +17,11 @@ func serveDemo(t *testing.T) (*demo.Server, string) {
 		t.Fatal(err)
 	}
 	upstream := demo.New()
-	server, over := &http.Server{Handler: upstream}, make(chan error)
+	server, over := new(http.Server), make(chan error)
+	server.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.Host = "localhost" // it is made for loopback, and answers to no other name
+		upstream.ServeHTTP(w, r)
+	})
 	go func() { over <- server.Serve(l) }()
 	t.Cleanup(func() {
 		upstream.Close()
@@ -64,7 +68,7 @@ func (m *machine) upgrade(script string, args ...string) {
 func TestTheDebFromInstallToPurge(t *testing.T) {
 	m, deb := boot(t, "alone")[0], released(t, "*.deb")
 	m.beginAlone(m.must(aptInstall, deb))
-	wantWords(t, m.must(`stat -c '%a %U:%G %n' /etc/mcpraft /etc/mcpraft/* /var/lib/mcpraft; ps -o user= -p $1`, m.process()),
+	wantWords(t, m.must(`stat -c '%a %U:%G %n' /etc/mcpraft /etc/mcpraft/* /var/lib/mcpraft; stat -c %U /proc/$1`, m.process()),
 		"750 root:mcpraft /etc/mcpraft\n", "640 root:mcpraft /etc/mcpraft/token", "750 mcpraft:mcpraft /var/lib/mcpraft\nmcpraft")
 	wantWords(t, m.must(`man mcpraft-cluster; bash -c '. /usr/share/bash-completion/bash_completion; _completion_loader mcpraft; complete -p mcpraft'`),
 		"mcpraft cluster in-turn", "__start_mcpraft")
