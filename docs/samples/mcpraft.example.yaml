@@ -80,7 +80,8 @@ cluster:
 # Who may call.
 auth:
   # File with the administrator's token, at least 32 characters, the same on every node.
-  # Without it only API tokens that were made before may use the admin API.
+  # A node alone makes one that is to lie in its data directory. Without it only API
+  # tokens that were made before may use the admin API.
   bootstrap_token_file: ""
   # Key file of the cluster, the same on every node: mcpraft keys generate FILE makes
   # one. It opens the keys that session ids are signed and secrets are sealed with;

@@ -96,6 +96,8 @@ var floors = map[string]int{
 
 	"cmd/mcpraft":        8,
 	"cmd/mcpraft-pkcs11": 8,
+
+	"packaging/release": 0, // makes a release of any commit, so it knows nothing of this one
 }
 
 // homes names the packages that may import a large dependency, by prefix of the
