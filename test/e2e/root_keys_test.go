@@ -200,7 +200,18 @@ func TestRootKeyInVault(t *testing.T) {
 		at+"address=http://"+addr, at+"key=mcpraft", at+"token_file="+filepath.Join(c.dir, "vault.token"))
 	c.StartAll()
 	c.Register("kept", plantedMark)
+	c.says(0, "keys test")
+	before, err := c.Client().SealedHeads(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
 	run("write", "-f", "transit/keys/mcpraft/rotate")
+	run("write", "transit/keys/mcpraft/config", "min_decryption_version=2")
+	c.says(0, "keys test")
+	eventually(t, "ring and data keys are sealed for the version that is left", func() bool {
+		now, err := c.Client().SealedHeads(t.Context())
+		return err == nil && !slices.Equal(now[0].Head, before[0].Head) && !slices.Equal(now[1].Head, before[1].Head)
+	})
 	c.again(0)
 	c.says(0, "backup run")
 
