@@ -1,22 +1,10 @@
-# The chart with its default values.
+# Three nodes of mcpraft, for who has no Helm: the chart with its default values. See docs/kubernetes.md.
+#
+#   mcpraft cluster cert secret --namespace NAMESPACE | kubectl apply -f -
+#   kubectl apply --namespace NAMESPACE -f kubernetes.yaml
+#
+# After a change of the ConfigMap: kubectl --namespace NAMESPACE rollout restart statefulset/mcpraft
 ---
-# Source: mcpraft/templates/disruptionbudget.yaml
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: "mcpraft"
-  labels:
-    app.kubernetes.io/name: mcpraft
-    app.kubernetes.io/instance: "mcpraft"
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels:
-      app.kubernetes.io/name: mcpraft
-      app.kubernetes.io/instance: "mcpraft"
-
----
-# Source: mcpraft/templates/configmap.yaml
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -56,9 +44,21 @@ data:
       drain: 20s
     upstreams:
       allow_private: true
-
 ---
-# Source: mcpraft/templates/services.yaml
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: "mcpraft"
+  labels:
+    app.kubernetes.io/name: mcpraft
+    app.kubernetes.io/instance: "mcpraft"
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: mcpraft
+      app.kubernetes.io/instance: "mcpraft"
+---
 # For clients: the pods that are ready. Any of them serves any session.
 apiVersion: v1
 kind: Service
@@ -76,7 +76,6 @@ spec:
     - {name: mcp, port: 7440, targetPort: mcp}
     - {name: admin, port: 7441, targetPort: admin}
 ---
-# Source: mcpraft/templates/services.yaml
 # A name for each pod, ready or not: nodes meet by it, and Prometheus asks also those that are unwell.
 apiVersion: v1
 kind: Service
@@ -95,9 +94,7 @@ spec:
   ports:
     - {name: peer, port: 7442, targetPort: peer}
     - {name: admin, port: 7441, targetPort: admin}
-
 ---
-# Source: mcpraft/templates/statefulset.yaml
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -136,8 +133,7 @@ spec:
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
-          whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor
+          whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: mcpraft

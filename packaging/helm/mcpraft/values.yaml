@@ -46,7 +46,7 @@ drainSeconds: 20
 # Time between a pod that is ready and the restart of the next. The DNS of a cluster may tell a pod's former address for this long.
 minReadySeconds: 30
 
-# Pods are spread over the machines that there are. true: a pod rather waits than shares a machine with another.
+# Pods are spread over machines and zones where that is possible. true, for production: a pod waits rather than share a machine with another.
 oneNodePerMachine: false
 nodeSelector: {}
 tolerations: []

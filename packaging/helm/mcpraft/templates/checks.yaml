@@ -48,6 +48,23 @@
   {{- end }}
 {{- end }}
 
+{{- $firewall := $config.firewall | default dict }}
+{{- if and (eq (toString $firewall.default) "deny") (not $firewall.rules) }}
+  {{- fail "config.firewall.default is deny and no rule allows anything, so the probes would fail. Add to config.firewall.rules the addresses of your machines, as in: allow tcp from 10.0.0.0/8 port admin" }}
+{{- end }}
+
+{{- range $label, $_ := include "mcpraft.labels" . | fromYaml }}
+  {{- if hasKey ($.Values.podLabels | default dict) $label }}
+    {{- fail (printf "podLabels has %s, by which the chart finds its pods: leave it out." $label) }}
+  {{- end }}
+{{- end }}
+
+{{- range .Values.extraVolumeMounts }}
+  {{- if hasPrefix "/etc/mcpraft/" (print .mountPath "/") }}
+    {{- fail (printf "extraVolumeMounts has %s, within the read-only volume of the chart's own files: choose a place outside /etc/mcpraft, such as /etc/%s." .mountPath .name) }}
+  {{- end }}
+{{- end }}
+
 {{- with .Values.monitoring }}
   {{- if and .serviceMonitor (not .tokenSecret) }}
     {{- fail (printf "monitoring.serviceMonitor needs a token. Once the cluster runs: mcpraft token create prometheus --role metrics --expires 366d | tr -d '\\n' | %s create secret generic %s-metrics --from-file token=/dev/stdin; then set monitoring.tokenSecret to %s-metrics." $kubectl $name $name) }}

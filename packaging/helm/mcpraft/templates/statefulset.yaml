@@ -30,10 +30,11 @@ spec:
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
-          whenUnsatisfiable: DoNotSchedule
-          nodeTaintsPolicy: Honor
           {{- if .Values.oneNodePerMachine }}
+          whenUnsatisfiable: DoNotSchedule
           minDomains: {{ .Values.replicas }}
+          {{- else }}
+          whenUnsatisfiable: ScheduleAnyway
           {{- end }}
           labelSelector:
             matchLabels: {{- include "mcpraft.labels" . | nindent 14 }}
