@@ -1,0 +1,73 @@
+package chart
+
+import (
+	"encoding/json"
+	"flag"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var rewrite = flag.Bool("rewrite", false, "write packaging/kubernetes.yaml and the chart's copies of samples")
+
+func hold(t *testing.T, file, want string) {
+	t.Helper()
+	if *rewrite {
+		check(t, os.WriteFile(file, []byte(want), 0o644))
+	}
+	if read(t, file) != want {
+		t.Errorf("%s is not what it is made from; in test/chart: go test -run Copies -rewrite", strings.TrimPrefix(file, root+"/"))
+	}
+}
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	check(t, err)
+	return string(text)
+}
+
+// A packed chart has nothing but its own files.
+func TestCopiesOfSamplesAreTheSamples(t *testing.T) {
+	for _, name := range []string{"alerts.yaml", "grafana.json"} {
+		hold(t, chartDir+"/files/"+name, read(t, root+"/docs/samples/"+name))
+	}
+
+	var config map[string]any
+	check(t, json.Unmarshal([]byte(read(t, root+"/docs/samples/mcpraft.schema.json")), &config))
+	dropProse(config)
+	line := `  "$defs": {"config": ` + string(must(json.Marshal(config))) + "}"
+	file := chartDir + "/values.schema.json"
+	hold(t, file, regexp.MustCompile(`(?m)^  "\$defs": .*$`).ReplaceAllLiteralString(read(t, file), line))
+}
+
+// dropProse leaves of a schema what checks something.
+func dropProse(schema map[string]any) {
+	for key, value := range schema {
+		switch value := value.(type) {
+		case map[string]any:
+			dropProse(value)
+		case string:
+			if key == "description" || key == "title" || key == "$schema" {
+				delete(schema, key)
+			}
+		}
+	}
+}
+
+const plainHead = `# Three nodes of mcpraft, for who has no Helm: the chart with its default values. See docs/kubernetes.md.
+#
+#   mcpraft cluster cert secret --namespace NAMESPACE | kubectl apply -f -
+#   kubectl apply --namespace NAMESPACE -f kubernetes.yaml
+#
+# After a change of the ConfigMap: kubectl --namespace NAMESPACE rollout restart statefulset/mcpraft
+`
+
+func TestCopiesOfTheChartAreItsRendering(t *testing.T) {
+	manifest := render(t, "").manifest()
+	if regexp.MustCompile(`\.` + namespace + `\b|namespace: `).MatchString(manifest) {
+		t.Error("the rendering names a namespace, and would work in no other")
+	}
+	hold(t, root+"/packaging/kubernetes.yaml", plainHead+manifest)
+}

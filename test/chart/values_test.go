@@ -1,0 +1,156 @@
+package chart
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	certmanager "github.com/cert-manager/cert-manager/pkg/apis/certmanager/v1"
+	monitoring "github.com/prometheus-operator/prometheus-operator/pkg/apis/monitoring/v1"
+	apps "k8s.io/api/apps/v1"
+	core "k8s.io/api/core/v1"
+	policy "k8s.io/api/policy/v1"
+	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/runtime"
+)
+
+func objectsOf(t *testing.T, set string) []runtime.Object {
+	t.Helper()
+	return decode(t, render(t, read(t, "testdata/values/"+set+".yaml")).manifest())
+}
+
+func TestEveryObjectIsOneThatKubernetesKnows(t *testing.T) {
+	for _, c := range []struct{ set, name, more string }{
+		{"default", "mcpraft", ""},
+		{"one", "no", "ServiceMonitor"},
+		{"five", "prod", ""},
+		{"operators", "mcpraft", "Certificate Certificate Certificate Certificate ConfigMap Issuer Issuer PrometheusRule ServiceMonitor"},
+		{"repair", "mcpraft", "Certificate Certificate Certificate Pod"},
+	} {
+		t.Run(c.set, func(t *testing.T) {
+			objects := objectsOf(t, c.set)
+			var kinds []string
+			for _, object := range objects {
+				kinds = append(kinds, object.GetObjectKind().GroupVersionKind().Kind)
+			}
+			want := strings.Fields("ConfigMap PodDisruptionBudget Service Service StatefulSet " + c.more)
+			equal(t, "kinds", slices.Sorted(slices.Values(kinds)), slices.Sorted(slices.Values(want)))
+
+			set := find[*apps.StatefulSet](t, objects, c.name)
+			for _, selector := range []map[string]string{
+				set.Spec.Selector.MatchLabels,
+				find[*core.Service](t, objects, c.name).Spec.Selector,
+				find[*core.Service](t, objects, set.Spec.ServiceName).Spec.Selector,
+				find[*policy.PodDisruptionBudget](t, objects, c.name).Spec.Selector.MatchLabels,
+			} {
+				if len(selector) == 0 || !labels.SelectorFromSet(selector).Matches(labels.Set(set.Spec.Template.Labels)) {
+					t.Errorf("%v does not select the pods", selector)
+				}
+			}
+		})
+	}
+}
+
+func TestValuesReachThePod(t *testing.T) {
+	objects := objectsOf(t, "five")
+	pod := find[*apps.StatefulSet](t, objects, "prod").Spec.Template.Spec
+	equal(t, "image", pod.Containers[0].Image, "registry.example.org:5000/tools/mcpraft:v0.9.0")
+	equal(t, "time to stop", *pod.TerminationGracePeriodSeconds, 135)
+	equal(t, "machines", *pod.TopologySpreadConstraints[0].MinDomains, 5)
+	equal(t, "mode of an extra Secret", *pod.Volumes[len(pod.Volumes)-1].Secret.DefaultMode, 0o440)
+
+	var ports []int32
+	for _, port := range find[*core.Service](t, objects, "prod").Spec.Ports {
+		ports = append(ports, port.Port)
+	}
+	equal(t, "ports of the service", ports, []int32{7440, 7443})
+
+	config := find[*core.ConfigMap](t, objects, "prod").Data["mcpraft.yaml"]
+	for _, line := range []string{"profile: relaxed", "bootstrap_expect: 5", "max_total: 20000000", "allow_private: false", "drain: 120s"} {
+		if !strings.Contains(config, line+"\n") {
+			t.Errorf("%q is not in:\n%s", line, config)
+		}
+	}
+}
+
+func TestProbesAndPrometheusFollowTheAdminPortIntoPlainText(t *testing.T) {
+	objects := objectsOf(t, "one")
+	c := find[*apps.StatefulSet](t, objects, "no").Spec.Template.Spec.Containers[0]
+	for _, probe := range []*core.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
+		equal(t, probe.HTTPGet.Path, probe.HTTPGet.Scheme, core.URISchemeHTTP)
+	}
+	equal(t, "scheme of Prometheus", *find[*monitoring.ServiceMonitor](t, objects, "no").Spec.Endpoints[0].Scheme, "http")
+}
+
+func TestOnlyAChangeOfTheConfigurationRestartsThePods(t *testing.T) {
+	template := func(values string) core.PodTemplateSpec {
+		return find[*apps.StatefulSet](t, decode(t, render(t, values).manifest()), "mcpraft").Spec.Template
+	}
+	equal(t, "same pods with another log level", reflect.DeepEqual(template(""), template("config: {log: {level: debug}}")), false)
+	equal(t, "same pods with a dashboard", reflect.DeepEqual(template(""), template("monitoring: {dashboard: true}")), true)
+}
+
+func TestAnIssuerOfOnesOwnSignsEveryCertificate(t *testing.T) {
+	issuer := find[*certmanager.Certificate](t, objectsOf(t, "repair"), "mcpraft-2").Spec.IssuerRef
+	equal(t, "issuer", issuer.Kind+" "+issuer.Name, "ClusterIssuer corp")
+}
+
+func podThatIs(name string, ready core.ConditionStatus) *core.Pod {
+	return &core.Pod{
+		ObjectMeta: meta.ObjectMeta{Name: name, Namespace: namespace},
+		Status:     core.PodStatus{Conditions: []core.PodCondition{{Type: core.PodReady, Status: ready}}},
+	}
+}
+
+func TestWhatCannotWorkGetsASentence(t *testing.T) {
+	forThree := &core.Secret{ObjectMeta: meta.ObjectMeta{Name: "mcpraft", Namespace: namespace}, Data: map[string][]byte{"mcpraft-2.crt": {1}}}
+	for _, c := range []struct {
+		values, want string
+		there        present
+	}{
+		{values: "replicas: 2", want: "replicas is 2: set it to 1, 3 or 5"},
+		{values: "replicas: 0", want: "replicas is 0"},
+		{values: "replicas: three", want: "'/replicas': got string, want integer"},
+		{values: "replicaCount: 3", want: "'replicaCount' not allowed"},
+		{values: "fullnameOverride: Prod", want: `"Prod" cannot name a cluster`},
+		{values: "fullnameOverride: a.b", want: `"a.b" cannot name a cluster`},
+		{values: "fullnameOverride: " + strings.Repeat("a", 51), want: "at most 50"},
+		{values: "storage: {size: null}", want: `storage.size is ""`},
+		{values: "storage: {size: 0Gi}", want: `storage.size is "0Gi"`},
+		{values: "storage: {size: 10}", want: `storage.size is "10"`},
+		{values: "storage: {size: 10GB}", want: `storage.size is "10GB"`},
+		{values: "storage: {enabled: false}", want: "'enabled' not allowed"},
+		{values: "image: {repository: 'example.org/mcpraft:v1'}", want: "The tag goes into image.tag"},
+		{values: "image: {tag: 1.10}", want: "'/image/tag': got number, want string"},
+		{values: "config: {log: {levle: debug}}", want: "'levle' not allowed"},
+		{values: "config: {log: {level: loud}}", want: "must be one of 'debug'"},
+		{values: "config: {cluster: {name: prod}}", want: "config.cluster.name is set by the chart. Leave it out: set fullnameOverride"},
+		{values: "config: {node: {data_dir: /data}}", want: "config.node is set by the chart"},
+		{values: "config: {shutdown: {drain: 1m}}", want: "set drainSeconds"},
+		{values: "config: {listen: {mcp: {addr: ':80'}}}", want: "config.listen.mcp.addr is set by the chart"},
+		{values: "config: {listen: {mcp: {tls: public}}}", want: `config.listen.mcp.tls is "public"`},
+		{values: "config: {listen: {tcp: {addr: ':7443'}}}", want: `config.listen.tcp.tls is ""`},
+		{values: "config: {firewall: {default: deny}}", want: "probes"},
+		{values: "podLabels: {app.kubernetes.io/name: gateway}", want: "podLabels has app.kubernetes.io/name"},
+		{values: "extraVolumeMounts: [{name: key, mountPath: /etc/mcpraft/key}]", want: "choose a place outside /etc/mcpraft"},
+		{values: "monitoring: {serviceMonitor: true}", want: "needs a token"},
+		{values: "repair: {args: [offline, status]}", want: "repair.args needs stopped nodes"},
+		{values: "repair: {stop: true, args: [offline, status], pod: 3}", want: "from 0 to 2"},
+		{values: "replicas: 5", there: present{forThree}, want: "no certificate for mcpraft-4"},
+		{values: "replicas: 3", there: present{podThatIs("mcpraft-4", core.ConditionTrue)}, want: "mcpraft cluster remove mcpraft-4"},
+	} {
+		if _, err := tryRender(c.values, c.there...); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: got %v, want %q", c.values, err, c.want)
+		}
+	}
+	render(t, "replicas: 3", forThree, podThatIs("mcpraft-2", core.ConditionTrue), podThatIs("mcpraft-3", core.ConditionFalse))
+}
+
+func equal[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s: got %v, want %v", what, got, want)
+	}
+}
