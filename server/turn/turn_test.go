@@ -132,6 +132,12 @@ func (c *cluster) start(node string) {
 	time.AfterFunc(2*time.Second, func() { c.edit(node, func(*adminapi.Member) { c.behind[node] = false }) })
 }
 
+func (c *cluster) started() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.starts
+}
+
 func (c *cluster) restart(node string) func(context.Context) error {
 	return func(context.Context) error {
 		c.stop(node)
@@ -175,7 +181,10 @@ func TestNeverTwoAreAway(t *testing.T) {
 					restart,
 					func(ctx context.Context) error { // the node is back for a long time in between
 						_ = restart(ctx)
-						time.Sleep(time.Minute)
+						before := c.started()
+						if time.Sleep(time.Minute); c.started() != before {
+							t.Errorf("seed %d: another node has had the turn while the command of %s ran", seed, m.Node)
+						}
 						return restart(ctx)
 					},
 					func(context.Context) error { // reboot: ends at once, and its caller is ended before the node
