@@ -46,7 +46,7 @@ func (m *machine) beginAlone(advice string) {
 	m.follow(advice)
 	m.says(status, `Status: "ready: `+m.name+` is leader of cluster mcpraft"`)
 	m.must(`sed -i '/^#upstreams:/,/commands:/s/^#//' /etc/mcpraft/mcpraft.yaml
-		echo '    everything: {command: npx, args: [-y, --offline, /srv/node_modules/@modelcontextprotocol/server-everything]}' >>/etc/mcpraft/mcpraft.yaml
+		echo '    everything: {command: npx, args: [-y, --offline, --install-links=false, /srv/node_modules/@modelcontextprotocol/server-everything]}' >>/etc/mcpraft/mcpraft.yaml
 		systemctl start mcpraft-restart`)
 	_, url := serveDemo(m.t)
 	m.must(`mcpraft upstreams add demo $1`, url)
