@@ -72,10 +72,15 @@ func isTurn(k string) bool { return k == key || strings.HasPrefix(k, missed) }
 
 // lacks says why m cannot be counted on, or is "". It must have applied the log up to index.
 func lacks(m adminapi.Member, index uint64) string {
-	if why := away(m); why != "" || m.Applied >= index {
-		return why
+	switch {
+	case away(m) != "":
+		return away(m)
+	case m.Applied < index:
+		return m.Node + " has not caught up"
+	case !m.Voter && !m.Replica:
+		return m.Node + " has no vote yet"
 	}
-	return m.Node + " has not caught up"
+	return ""
 }
 
 // Trouble is what the alarm would say, for a cluster whose nodes are too old to raise it. It is

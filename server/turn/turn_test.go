@@ -273,6 +273,7 @@ func TestWhatIsWaitedForIsNamed(t *testing.T) {
 		"":                                      func(*cluster) {},
 		"n3 is unreachable: connection refused": func(c *cluster) { c.stop("n3") },
 		"n2 has not caught up":                  func(c *cluster) { c.behind["n2"] = true },
+		"n2 has no vote yet":                    func(c *cluster) { c.members[1].Voter, c.members[2].Voter, c.members[2].Replica = false, false, true },
 		"n2 has a new disk, which has not taken over yet": func(c *cluster) {
 			c.members = append(c.members, adminapi.Member{Node: "n2", Former: true})
 		},

@@ -47,6 +47,7 @@ volumeMounts:
 - {name: MCPRAFT_TLS__PROFILES__NODE__CERT_FILE, value: /etc/mcpraft/$(POD).crt}
 - {name: MCPRAFT_TLS__PROFILES__NODE__KEY_FILE, value: /etc/mcpraft/$(POD).key}
 - {name: MCPRAFT_TLS__PROFILES__NODE__CA_FILE, value: /etc/mcpraft/ca.crt}
+- {name: MCPRAFT_TOKEN_FILE, value: /etc/mcpraft/token}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}
