@@ -23,7 +23,8 @@ contents:
   - {src: linux/default, dst: /etc/default/mcpraft, type: config|noreplace}
   - {src: linux/mcpraft.yaml, dst: /usr/share/mcpraft/mcpraft.yaml}
   - {dst: /usr/share/mcpraft, type: dir}
-  - {src: samples, dst: /usr/share/mcpraft/samples, type: tree}
+  - {dst: /usr/share/mcpraft/samples, type: dir}
+  - {src: samples/*, dst: /usr/share/mcpraft/samples/} # as a tree it would get a mode that apk refuses
   - {src: completions/mcpraft.bash, dst: /usr/share/bash-completion/completions/mcpraft}
   - {src: completions/mcpraft.fish, dst: /usr/share/fish/vendor_completions.d/mcpraft.fish}
   - {dst: /usr/share/doc/mcpraft, type: dir}

@@ -1,7 +1,10 @@
 package dist
 
 import (
+	"archive/tar"
 	"encoding/json"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -80,6 +83,26 @@ func TestTheBillsOfMaterialsSayWhatTheBinariesSay(t *testing.T) {
 		slices.Sort(got)
 		if slices.Sort(want); !slices.Equal(got, want) || !slices.Contains(got, module+" "+version) {
 			t.Errorf("the bill of %s has\n%q, the binary\n%q", program, got, want)
+		}
+	}
+}
+
+// Debian has no apk. It refuses the whole package for one header that is not of ustar or pax, where tar says nothing.
+func TestTheAPKHasOnlyHeadersThatAPKReads(t *testing.T) {
+	dir := t.TempDir()
+	must(t, dir, `gzip -d <"$1" >all.tar`, released(t, "*.apk"))
+	all, err := os.Open(filepath.Join(dir, "all.tar"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer all.Close()
+	for r := tar.NewReader(all); ; {
+		h, err := r.Next()
+		if errors.Is(err, io.EOF) {
+			return
+		}
+		if err != nil || h.Format == tar.FormatGNU {
+			t.Fatalf("%+v, %v", h, err)
 		}
 	}
 }
