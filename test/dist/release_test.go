@@ -39,7 +39,7 @@ func TestWhatGoInstallGivesDoesItsJob(t *testing.T) {
 	dir := t.TempDir()
 	must(t, dir, goInstall+`go install $2/cmd/mcpraft@$3`, clone, module, version)
 	wantWords(t, must(t, dir, `export HOME="$PWD" PATH="$PWD/go/bin:$PATH"; mcpraft version
-		mcpraft exec --nodes 1 -- sh -ec 'mcpraft tools call demo__add a=20 b=22; curl -fsS "$MCPRAFT_ADDR/console/vendor/preact.js" >/dev/null'`),
+		mcpraft exec --nodes 1 -- sh -ec 'mcpraft tools call demo__add a=20 b=22; curl -fsS "$MCPRAFT_ADDR/console/any/vendor/preact.js" >/dev/null'`),
 		"mcpraft "+version+" (", "42")
 }
 

@@ -41,7 +41,7 @@ func TestTwoNodesOfOneNameAreToldApart(t *testing.T) {
 	twin.dir = filepath.Join(c.dir, "twin")
 	c.configure(twin, 3, 0)
 	c.launch(twin)
-	twin.Says("node n2 is already running")
+	twin.Says("node n2 is already ") // connected, or running: the port refuses it, or else the leader
 	c.Register("search", "x")
 	c.SameDigest(0, 1, 2)
 	list, _, err := c.Client().Members(t.Context(), &adminapi.MembersRequest{})
