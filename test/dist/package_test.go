@@ -101,7 +101,7 @@ func TestTheDebFromInstallToPurge(t *testing.T) {
 func TestTheRPMFromInstallToErase(t *testing.T) {
 	m := boot(t, "alone")[0]
 	m.beginAlone(m.must(`rpm --install --nodeps --force-debian "$1"`, released(t, "*.rpm")))
-	m.must("rpm --verify --nodeps mcpraft")
+	m.must("rpm --verify --nodeps mcpraft; man mcpraft mcpraft-pkcs11")
 	m.upgrade(`rpm --upgrade --nodeps --force-debian "$1"`, nextRPM(t))
 	m.says("mcpraft status", "v0.9.1")
 	m.must(`rpm --erase --force-debian mcpraft; test ! -d /proc/$1; test ! -e /usr/bin/mcpraft; test -f /etc/mcpraft/token; test -f /var/lib/mcpraft/node.json`, m.process())
