@@ -48,7 +48,7 @@ groups:
         for: 1h
         annotations:
           summary: The certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}. Without a valid one it is cut off from the others.
-          action: Issue a new one with `mcpraft cluster cert issue NODE --replace`, and copy it to the node.
+          action: Issue a new one with `mcpraft cluster cert issue NODE --replace`, and copy it to the node; in Kubernetes, apply `mcpraft cluster cert secret` again.
       - alert: McpraftDiskFills
         expr: predict_linear(mcpraft_system_disk_used_bytes[1h], 4 * 3600) > mcpraft_system_disk_total_bytes
         for: 15m

@@ -46,7 +46,7 @@ func (m *machine) beginAlone(advice string) {
 	m.follow(advice)
 	m.says(status, `Status: "ready: `+m.name+` is leader of cluster mcpraft"`)
 	m.must(`sed -i '/^#upstreams:/,/commands:/s/^#//' /etc/mcpraft/mcpraft.yaml
-		echo '    everything: {command: npx, args: [-y, --offline, --install-links=false, /srv/node_modules/@modelcontextprotocol/server-everything]}' >>/etc/mcpraft/mcpraft.yaml
+		echo '    everything: {command: npx, args: [-y, --offline, --package, /srv/everything.tgz, everything]}' >>/etc/mcpraft/mcpraft.yaml
 		systemctl start mcpraft-restart`)
 	_, url := serveDemo(m.t)
 	m.must(`mcpraft upstreams add demo $1`, url)
@@ -77,7 +77,9 @@ func TestTheDebFromInstallToPurge(t *testing.T) {
 		t.Errorf("systemd-analyze verify: %s", said)
 	}
 	t.Log(m.must("systemd-analyze security --threshold=20 mcpraft.service >/tmp/said; tail -n 1 /tmp/said"))
-	m.must("mcpraft upstreams add everything --command everything")
+	m.must(`mkdir /tmp/package; cd /tmp/package; echo '{"name": "everything", "version": "1.0.0", "bin": "run.mjs"}' >package.json
+		printf '#!/usr/bin/env node\nimport "/srv/node_modules/@modelcontextprotocol/server-everything/dist/index.js"\n' >run.mjs
+		tar czf /srv/everything.tgz -C /tmp package; mcpraft upstreams add everything --command everything`) // the official server, without a registry
 	m.says("mcpraft tools call everything__get-sum a=2 b=3", "is 5")
 	m.must("test -d /var/cache/mcpraft/.npm/_npx")
 
