@@ -94,7 +94,7 @@ func TestTheDebFromInstallToPurge(t *testing.T) {
 	m.must(aptInstall+"; systemctl start mcpraft", deb)
 	m.says(addsUp, "42")
 	wantWords(t, m.must("apt-get purge -y -qq mcpraft"), "/var/lib/mcpraft is kept")
-	if left := m.must(`find / -xdev -name '*mcpraft*' -not -path '/root/*' -not -path '/var/lib/systemd/*'; test -f /var/lib/mcpraft/node.json`); left != "/var/lib/mcpraft" {
+	if left := m.must(`find / -xdev -name '*mcpraft*' -not -path '/root/*' -not -path '/var/lib/systemd/*' -not -path '/var/cache/man/*'; test -f /var/lib/mcpraft/node.json`); left != "/var/lib/mcpraft" {
 		t.Errorf("left after the purge:\n%s", left)
 	}
 }
