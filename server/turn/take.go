@@ -73,6 +73,9 @@ func Obstacle(ctx context.Context, o Options) (string, error) {
 	if _, _, err := t.obstacle(ctx); err != nil { // one look tells nothing of who has caught up
 		return t.passing(err)
 	}
+	if err := sleep(ctx, pause); err != nil { // followers hear of a commit a moment after the leader
+		return "", err
+	}
 	_, why, err := t.obstacle(ctx)
 	if err != nil {
 		return t.passing(err)

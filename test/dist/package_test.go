@@ -86,7 +86,7 @@ func TestTheDebFromInstallToPurge(t *testing.T) {
 	m.upgrade(aptInstall, deb)
 	before := m.process()
 	wantWords(t, m.must(`sed -i s/^#RESTART/RESTART/ /etc/default/mcpraft; `+aptInstall, deb), "RESTART=no")
-	if m.must(restartState+"; systemctl list-jobs"); m.process() != before {
+	if m.must(restartState + "; systemctl list-jobs"); m.process() != before {
 		t.Error("the node was restarted against the word of its operator")
 	}
 
