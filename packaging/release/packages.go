@@ -64,10 +64,10 @@ func (r *release) packageContents(p platform) (files, error) {
 	var binary struct {
 		Supports int `json:"supports"`
 	}
-	var manual string
+	var manual strings.Builder
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		if page, ok := strings.CutPrefix(name, "man/"); ok {
-			manual += fmt.Sprintf("- {src: %s, dst: /usr/share/man/man1/%s, type: doc, packager: rpm}\n  ", name, page)
+			manual.WriteString(fmt.Sprintf("- {src: %s, dst: /usr/share/man/man1/%s, type: doc, packager: rpm}\n  ", name, page))
 		}
 	}
 	f["linux/mcpraft.service"] = f["samples/mcpraft.service"]
@@ -75,7 +75,7 @@ func (r *release) packageContents(p platform) (files, error) {
 	err = errors.Join(
 		json.Unmarshal([]byte(about), &binary),
 		f.add("linux", filepath.Join(r.source, "packaging", "linux"), 0),
-		f.replace("linux/nfpm.yaml", "# @MANUAL@", manual+"#"),
+		f.replace("linux/nfpm.yaml", "# @MANUAL@", manual.String()+"#"),
 		f.replace("linux/mcpraft.service", "/usr/local/bin/", "/usr/bin/"),
 		f.replace("linux/preinstall.sh", "@SUPPORTS@", fmt.Sprint(binary.Supports)))
 	version, prerelease := packageVersion(r.number())
