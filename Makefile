@@ -146,6 +146,10 @@ console: test/console/node_modules/.package-lock.json chromium ## the console: i
 	node --test test/console/lib.test.mjs
 	$(GO) test -count=1 -timeout 10m -run Browser ./test/e2e
 
+.PHONY: console-states
+console-states: test/console/node_modules/.package-lock.json chromium ## each page of the console in each of its states, judged and as pictures in bin/pictures; needs npm
+	CONSOLE_STATES=1 CONSOLE_PICTURES=$(abspath bin/pictures) $(GO) test -count=1 -timeout 20m -run EachState ./test/e2e
+
 test/console/node_modules/.package-lock.json: test/console/package-lock.json
 	@command -v npm >/dev/null || { echo "make console needs npm: install Node.js 20 or newer"; exit 1; }
 	npm --prefix test/console ci --no-audit --no-fund --loglevel=error

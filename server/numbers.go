@@ -37,11 +37,7 @@ func newNumbers(node *raftnode.Node, p *pulse.Pulse) *numbers {
 }
 
 func (n *numbers) here(q numbersRequest) adminapi.NodeNumbers {
-	tools, servers := n.pulse.Busy()
-	return adminapi.NodeNumbers{
-		Samples: n.pulse.Since(time.Duration(q.Since)*time.Millisecond, time.Duration(q.Step)*time.Millisecond),
-		Tools:   tools, Servers: servers,
-	}
+	return adminapi.NodeNumbers{Samples: n.pulse.Since(time.Duration(q.Since)*time.Millisecond, time.Duration(q.Step)*time.Millisecond), Busy: n.pulse.Busy()}
 }
 
 // Numbers asks a node.
@@ -60,9 +56,9 @@ func (n *numbers) Numbers(ctx context.Context, node string, since adminapi.Time,
 	return told, err
 }
 
-// app is what this node does, at this moment.
+// app is what this node does, for a sample.
 func (s *Server) app() pulse.App {
-	a := s.front.Numbers()
+	a := s.front.Sample()
 	status := s.node.Status()
 	a.Raft = adminapi.RaftSample{Role: status.Role, Term: status.Term, Leader: status.Leader, Applied: status.AppliedIndex, Committed: status.CommitIndex}
 	a.Resources = uint64(len(s.catalog.Now().Shown.Items(catalog.Resource)))

@@ -111,15 +111,11 @@ func (view clusterView) draw(p *page) {
 	p.line("")
 	var rows [][]string
 	for _, m := range view.Members {
-		lag := "?"
-		if m.Lag != nil {
-			lag = strconv.FormatUint(*m.Lag, 10)
-		}
 		rate := "?"
 		if m.Committed > 0 {
 			rate = perSecond(m.Rate)
 		}
-		rows = append(rows, []string{m.Node, m.Role, yesNo(m.Voter), m.State, numberIf(m.Applied), lag, rate, m.Admin, m.Version})
+		rows = append(rows, []string{m.Node, m.Role, yesNo(m.Voter), m.State, numberIf(m.Applied), lagText(m.Lag), rate, m.Admin, m.Version})
 	}
 	p.table([]string{"NODE", "ROLE", "VOTER", "STATE", "APPLIED", "LAG", "MSG/S", "ADMIN", "VERSION"}, rows)
 	p.line("")

@@ -2,13 +2,10 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"os"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -27,11 +24,11 @@ func newTopCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "top",
 		GroupID: groupUse,
-		Short:   "Watch the cluster at work: nodes, servers and the busiest tools",
-		Long: `Watch the cluster at work, on one screen that is redrawn every 2 seconds: all nodes together, each
-node, and the servers and tools that are called most. Any node answers for all, also without a leader.
+		Short:   "Watch the cluster at work: nodes, servers, the busiest tools and users",
+		Long: `Watch the cluster at work, on one screen that is redrawn every 2 seconds: all nodes together, what
+needs attention, each node, and the servers, tools and users of the last minute. Any node answers for all, also without a leader.
 
-Keys: n, u and t choose nodes, servers and tools, s changes the order, q ends it.`,
+Keys: n, u, t and w give the room to nodes, servers, tools and users; s orders by calls, errors or p99; q ends it.`,
 		Example: `  mcpraft top
   mcpraft top --once
   mcpraft top -o json | jq .cluster      # an object a line`,
@@ -51,9 +48,9 @@ Keys: n, u and t choose nodes, servers and tools, s changes the order, q ends it
 
 // top shows one picture, or one after the other until ctx ends or somebody presses q.
 func (a *app) top(ctx context.Context, c *adminapi.Client, once bool) error {
-	s := screen{app: a, table: 'n'}
+	s := screen{app: a, framing: framing{table: 'n'}}
 	if once {
-		return s.draw(ctx, c)
+		return s.refresh(ctx, c)
 	}
 	if a.flags.output == formatTable {
 		restore, err := s.take()
@@ -64,30 +61,33 @@ func (a *app) top(ctx context.Context, c *adminapi.Client, once bool) error {
 	}
 	tick := time.NewTicker(topInterval)
 	defer tick.Stop()
-	for {
-		if err := s.draw(ctx, c); err != nil && ctx.Err() == nil {
-			return err
-		}
+	err := s.refresh(ctx, c)
+	for err == nil && ctx.Err() == nil {
 		select {
 		case key := <-s.keys:
 			if !s.press(key) {
 				return nil
 			}
+			err = s.draw()
 		case <-tick.C:
+			err = s.refresh(ctx, c)
 		case <-ctx.Done():
-			return nil
 		}
 	}
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
 }
 
-// A screen is what top shows of the cluster.
+// A screen is where top shows its pictures.
 type screen struct {
 	*app
-	table byte // n, u or t: the one that has most of the room
-	worst bool // ordered by errors, not by calls
-	keys  chan byte
+	framing
+	keys chan byte // nil: it is no terminal
 
-	newest adminapi.Numbers // what was shown last, and still is when nobody answers
+	newest *topView
+	stale  error // why there is no newer one
 }
 
 const (
@@ -127,165 +127,78 @@ func (s *screen) take() (restore func(), err error) {
 // press does what a key says; false: that was enough.
 func (s *screen) press(key byte) bool {
 	switch key {
-	case 'n', 'u', 't':
+	case 'n', 'u', 't', 'w':
 		s.table = key
 	case 's':
-		s.worst = !s.worst
+		s.order = (s.order + 1) % len(orders)
 	case 'q', 3, 4: // and ^C, ^D, which a raw terminal does not act on
 		return false
 	}
 	return true
 }
 
-// draw shows the cluster as it is now.
-func (s *screen) draw(ctx context.Context, c *adminapi.Client) error {
-	all, _, err := c.Numbers(ctx, &adminapi.NumbersRequest{Last: adminapi.DurationOf(20 * time.Second)})
-	if err != nil && (s.keys == nil || s.newest.Nodes == nil) {
+// askForTop gets the cluster as it is now.
+func askForTop(ctx context.Context, c *adminapi.Client) (*topView, error) {
+	numbers, _, err := c.Numbers(ctx, &adminapi.NumbersRequest{Last: adminapi.DurationOf(20 * time.Second)})
+	if fault.Of(err) == fault.NotFound {
+		err = fault.New(fault.Unsupported, "the node that was asked is of a release that has no numbers").
+			WithHint("upgrade it, or ask another one with --addr; mcpraft status shows the version of each")
+	}
+	if err != nil {
+		return nil, err
+	}
+	status, _, err := c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
+	if fault.Of(err) == fault.Forbidden {
+		return &topView{Numbers: numbers}, nil
+	}
+	return &topView{numbers, &status}, err
+}
+
+// refresh looks again. A screen that has shown something outlasts the node that it asks.
+func (s *screen) refresh(ctx context.Context, c *adminapi.Client) error {
+	now, err := askForTop(ctx, c)
+	if s.stale = err; err == nil {
+		s.newest = now
+	} else if s.keys == nil || s.newest == nil {
 		return err
 	}
-	if err == nil {
-		s.newest = all
-	}
+	return s.draw()
+}
+
+func (s *screen) draw() error {
 	if s.flags.output == formatJSON {
-		return json.NewEncoder(s.stdout).Encode(all)
+		text, err := json.Marshal(s.newest)
+		if err != nil {
+			return err
+		}
+		_, err = s.stdout.Write(append(escapeJSON(text), '\n'))
+		return err
 	}
 	var b bytes.Buffer
-	p := &page{w: &b, colour: s.colour(s.stdout), width: widthOf(s.stdout)}
-	if err != nil {
-		p.line("%s", p.paint(yellow, "these numbers are no longer current:"))
-		p.line("%s", p.paint(yellow, fault.As(err).Message))
-	}
-	s.picture(p, &s.newest)
+	p := &page{w: &b, colour: s.colour(s.stdout)}
 	if s.keys == nil {
-		_, err = s.stdout.Write(b.Bytes())
+		s.newest.draw(p, s.framing)
+		_, err := s.stdout.Write(b.Bytes())
 		return err
 	}
-	keys := fmt.Sprintf("n nodes   u servers   t tools   s %s   q quit", map[bool]string{true: "by calls", false: "by errors"}[s.worst])
-	lines := append(s.fitting(strings.Split(strings.TrimSpace(b.String()), "\n")), "", keys)
-	_, err = fmt.Fprint(s.stdout, fromTheTop, strings.Join(lines, endOfLine), endOfScreen)
+	room := max(heightOf(s.stdout)-2, 1) // beside the keys
+	if s.lines = room; s.stale != nil {
+		p.line("%s", p.paint(yellow, "no longer current: "+fault.As(s.stale).Message))
+		s.lines = max(room-1, 1)
+	}
+	s.newest.draw(p, s.framing)
+	lines := strings.Split(strings.TrimSpace(b.String()), "\n")
+	keys := fmt.Sprintf("more of: n nodes, u servers, t tools, w users   s order: %s   q quit", orders[s.order].name)
+	_, err := fmt.Fprint(s.stdout, fromTheTop, strings.Join(append(lines[:min(len(lines), room)], "", keys), endOfLine), endOfScreen)
 	return err
 }
 
-// fitting are as many lines of a picture as the terminal has beside those of the keys.
-func (s *screen) fitting(lines []string) []string {
-	if f, ok := s.stdout.(*os.File); ok {
-		if _, height, err := term.GetSize(int(f.Fd())); err == nil {
-			return lines[:min(len(lines), max(height-2, 0))]
+// heightOf is how many lines a terminal has.
+func heightOf(stream any) int {
+	if f, ok := stream.(*os.File); ok {
+		if _, height, err := term.GetSize(int(f.Fd())); err == nil && height > 0 {
+			return height
 		}
 	}
-	return lines
-}
-
-func (s *screen) picture(p *page, all *adminapi.Numbers) {
-	now := adminapi.AppSample{}
-	if n := len(all.Cluster); n > 0 {
-		now = all.Cluster[n-1]
-	}
-	leader := "no leader"
-	for _, n := range all.Nodes {
-		if len(n.Samples) > 0 && n.Samples[len(n.Samples)-1].Raft.Role == "leader" {
-			leader = n.Node + " leads"
-		}
-	}
-	p.line("%s   sessions %d   streams %d", p.paint(bold, leader), now.Sessions, now.Streams)
-	p.line("%s messages/s   %s errors/s   p50 %s   p99 %s", rateText(now.Messages.Rate), rateText(now.ErrorRate), msText(now.P50), msText(now.P99))
-	p.line("")
-	tables := []struct {
-		key  byte
-		draw func()
-	}{
-		{'n', func() { s.nodes(p, all.Nodes) }},
-		{'u', func() { s.uses(p, "SERVER", all.Servers) }},
-		{'t', func() { s.uses(p, "TOOL", all.Tools) }},
-	}
-	for _, first := range []bool{true, false} { // the chosen one on top
-		for _, t := range tables {
-			if (t.key == s.table) == first {
-				t.draw()
-				p.line("")
-			}
-		}
-	}
-}
-
-func (s *screen) nodes(p *page, nodes []adminapi.NodeNumbers) {
-	var rows [][]string
-	var silent []string
-	for _, n := range nodes {
-		if len(n.Samples) == 0 {
-			rows = append(rows, []string{n.Node, "?", "?", "?", "?", "?", "?", "?", "?"})
-			silent = append(silent, first(n.Problem, n.Node+" has not measured anything yet"))
-			continue
-		}
-		v := n.Samples[len(n.Samples)-1]
-		memory := "?"
-		if v.System.Memory != nil && v.System.MemoryTotal != nil {
-			memory = percentText(new(float64(*v.System.Memory) / float64(*v.System.MemoryTotal) * 100))
-		}
-		behind := v.Raft.Committed - min(v.Raft.Applied, v.Raft.Committed)
-		rows = append(rows, []string{
-			n.Node, v.Raft.Role, rateText(v.App.Messages.Rate), rateText(v.App.ErrorRate), msText(v.App.P99),
-			percentText(v.System.CPU), memory, percentText(v.System.Disk), strconv.FormatUint(behind, 10),
-		})
-	}
-	p.table([]string{"NODE", "ROLE", "MSG/S", "ERR/S", "P99", "CPU", "MEMORY", "DISK", "LAG"}, rows)
-	for _, why := range silent {
-		p.line("%s", p.paint(yellow, why))
-	}
-}
-
-// maxUses is how many servers, and tools, are shown.
-const maxUses = 10
-
-func (s *screen) uses(p *page, what string, list []adminapi.UseNumbers) {
-	if len(list) == 0 {
-		p.line("%s: none was called in the last 5 s", strings.ToLower(what)+"s")
-		return
-	}
-	if s.worst {
-		list = byErrors(list)
-	}
-	var rows [][]string
-	for _, u := range list[:min(len(list), maxUses)] {
-		name := u.Name
-		if name == "_other" {
-			name = "(others)"
-		}
-		rows = append(rows, []string{name, rateText(&u.Rate), rateText(&u.ErrorRate), msText(u.P50), msText(u.P99)})
-	}
-	p.table([]string{what, "CALLS/S", "ERR/S", "P50", "P99"}, rows)
-}
-
-func byErrors(list []adminapi.UseNumbers) []adminapi.UseNumbers {
-	list = slices.Clone(list)
-	slices.SortStableFunc(list, func(a, b adminapi.UseNumbers) int { return cmp.Compare(b.ErrorRate, a.ErrorRate) })
-	return list
-}
-
-// rateText, msText and percentText write a number that may not be known.
-func rateText(n *float64) string {
-	if n == nil {
-		return "?"
-	}
-	return perSecond(*n)
-}
-
-func msText(ms *float64) string {
-	switch {
-	case ms == nil:
-		return "-"
-	case *ms < 10:
-		return strconv.FormatFloat(*ms, 'f', 1, 64) + " ms"
-	case *ms < 10_000:
-		return strconv.FormatFloat(*ms, 'f', 0, 64) + " ms"
-	default:
-		return strconv.FormatFloat(*ms/1000, 'f', 0, 64) + " s"
-	}
-}
-
-func percentText(n *float64) string {
-	if n == nil {
-		return "?"
-	}
-	return strconv.FormatFloat(*n, 'f', 0, 64) + " %"
+	return 24
 }

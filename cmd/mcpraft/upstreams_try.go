@@ -110,10 +110,13 @@ func firstAnswer(u adminapi.Upstream, revision uint64) (said string, found bool)
 	for _, of := range []struct {
 		n    uint32
 		what string
-	}{{c.Tools, "tools"}, {c.HiddenTools, "hidden tools"}, {c.Resources, "resources"}, {c.Templates, "templates"}, {c.Prompts, "prompts"}, {c.Held, "held: see mcpraft tools review"}} {
+	}{{c.Tools, "tool"}, {c.HiddenTools, "hidden tool"}, {c.Resources, "resource"}, {c.Templates, "template"}, {c.Prompts, "prompt"}} {
 		if of.n > 0 {
-			has = append(has, fmt.Sprintf("%d %s", of.n, of.what))
+			has = append(has, count(int(of.n), of.what))
 		}
+	}
+	if c.Held > 0 {
+		has = append(has, fmt.Sprintf("%d held: see mcpraft tools review", c.Held))
 	}
 	said = fmt.Sprintf("%s answers: %s", u.Alias, first(strings.Join(has, ", "), "it lists nothing"))
 	if c.Error != "" {

@@ -277,7 +277,9 @@ func (f *fixture) Numbers(_ context.Context, node string, _ adminapi.Time, _ tim
 	}
 	rate := 2.0
 	app := adminapi.AppSample{Timestamp: 1_700_000_000_000, Sessions: 3, Messages: adminapi.MessageCount{Total: 10, Rate: &rate}}
-	return adminapi.NodeNumbers{Samples: []adminapi.Sample{{App: app}}, Tools: []adminapi.UseNumbers{{Name: "files__read", Rate: 2}}}, nil
+	return adminapi.NodeNumbers{Samples: []adminapi.Sample{{App: app}}, Busy: adminapi.Busy{
+		Tools: []adminapi.UseNumbers{{Name: "files__read", Calls: 10, Rate: 2}}, Users: []adminapi.UseNumbers{{Name: "corp#alice", Calls: 10, Rate: 2}},
+	}}, nil
 }
 
 // Refusals are those of one other node.

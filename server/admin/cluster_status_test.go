@@ -64,3 +64,14 @@ func TestNumbersOfTheFutureAreRefused(t *testing.T) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
+
+// TestNumbersNamePeopleOnlyToWhoMayListTheirSessions: who may see how busy the cluster is need not know with whom.
+func TestNumbersNamePeopleOnlyToWhoMayListTheirSessions(t *testing.T) {
+	f := newFixture(t, solo.New(t))
+	for who, want := range map[string]bool{"all viewer": true, "some viewer@cluster": false} {
+		w := f.do(t, http.MethodGet, "/v1/metrics", "", "Authorization", "Bearer "+f.as(who))
+		if text := w.Body.String(); !strings.Contains(text, "files__read") || strings.Contains(text, "alice") != want {
+			t.Errorf("%s: %d %s", who, w.Code, text)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/pulse"
@@ -20,7 +21,7 @@ type Numbers interface {
 const maxAhead = time.Minute
 
 // numbers are those of all nodes. It needs no leader, and no node that does not answer.
-func (a *API) numbers(ctx context.Context, _ *call, r *adminapi.NumbersRequest) (adminapi.Numbers, adminapi.Info, error) {
+func (a *API) numbers(ctx context.Context, c *call, r *adminapi.NumbersRequest) (adminapi.Numbers, adminapi.Info, error) {
 	now := time.Now()
 	if r.Last > 0 {
 		r.Since = adminapi.TimeOf(now.Add(-r.Last.Duration()))
@@ -49,7 +50,7 @@ func (a *API) numbers(ctx context.Context, _ *call, r *adminapi.NumbersRequest) 
 	}
 	step := max(r.Step.Duration(), pulse.Interval)
 	all := adminapi.Numbers{Step: adminapi.DurationOf(step)}
-	var tools, servers []adminapi.UseNumbers
+	var tools, servers, users []adminapi.UseNumbers
 	ctx, cancel := context.WithTimeout(ctx, askForPicture)
 	defer cancel()
 	for _, told := range askAll(ctx, nodes, func(ctx context.Context, node string) (adminapi.NodeNumbers, error) {
@@ -63,9 +64,13 @@ func (a *API) numbers(ctx context.Context, _ *call, r *adminapi.NumbersRequest) 
 		if told.err != nil {
 			n.Problem = fault.As(told.err).Message
 		}
-		tools, servers = append(tools, n.Tools...), append(servers, n.Servers...)
+		tools, servers, users = append(tools, n.Tools...), append(servers, n.Servers...), append(users, n.Users...)
+		n.Busy = adminapi.Busy{}
 		all.Nodes = append(all.Nodes, n)
 	}
 	all.Cluster, all.Tools, all.Servers = pulse.Cluster(all.Nodes, step), pulse.Busiest(tools), pulse.Busiest(servers)
+	if c.may(adminapi.OpSessions.String(), record.Pattern{What: record.PatternSession, Prefix: true}) == nil { // names of people are not for whoever collects metrics
+		all.Users = pulse.Busiest(users)
+	}
 	return all, info, nil
 }

@@ -12,11 +12,12 @@ type Me struct {
 	Name    string   `cbor:"11,keyasint" json:"name"`    // of the token or the user, for people
 	Expires Time     `cbor:"12,keyasint,omitempty" json:"expires,omitzero"`
 	Roles   []string `cbor:"13,keyasint,omitempty" json:"roles"`
-	Mode    string   `cbor:"14,keyasint" json:"mode"`          // of the cluster: open, observe or enforce
-	Node    string   `cbor:"15,keyasint" json:"node"`          // that answers
-	Cluster string   `cbor:"16,keyasint" json:"cluster"`       // its name
-	Version string   `cbor:"17,keyasint" json:"version"`       // of that node's binary
-	May     []string `cbor:"18,keyasint,omitempty" json:"may"` // operations that the caller may use on something
+	Mode    string   `cbor:"14,keyasint" json:"mode"`                       // of the cluster: open, observe or enforce
+	Node    string   `cbor:"15,keyasint" json:"node"`                       // that answers
+	Cluster string   `cbor:"16,keyasint" json:"cluster"`                    // its name
+	Version string   `cbor:"17,keyasint" json:"version"`                    // of that node's binary
+	May     []string `cbor:"18,keyasint,omitempty" json:"may"`              // operations that the caller may use on something
+	Traces  bool     `cbor:"19,keyasint,omitempty" json:"traces,omitempty"` // that node sends some to a collector
 }
 
 // MeRequest asks a node who the caller is. It needs no leader.

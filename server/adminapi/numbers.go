@@ -9,28 +9,33 @@ import (
 type Numbers struct {
 	Step    Duration      `cbor:"10,keyasint" json:"step"`              // between two samples
 	Nodes   []NodeNumbers `cbor:"11,keyasint,omitempty" json:"nodes"`   // in the order of their names
-	Tools   []UseNumbers  `cbor:"13,keyasint,omitempty" json:"tools"`   // the busiest of all nodes, now
-	Servers []UseNumbers  `cbor:"14,keyasint,omitempty" json:"servers"` // likewise
 	Cluster []AppSample   `cbor:"12,keyasint,omitempty" json:"cluster"` // of all nodes that answered together: sums, and the worst latency
+	Busy                  // likewise
 }
 
 // NodeNumbers are those of one node, oldest first.
 type NodeNumbers struct {
-	Node    string   `cbor:"10,keyasint" json:"node"`
-	Problem string   `cbor:"11,keyasint,omitempty" json:"problem,omitempty"` // why it has given none
-	Samples []Sample `cbor:"12,keyasint,omitempty" json:"samples"`
-
-	Tools   []UseNumbers `cbor:"13,keyasint,omitempty" json:"tools,omitempty"`   // the busiest at the newest sample, at most 50
-	Servers []UseNumbers `cbor:"14,keyasint,omitempty" json:"servers,omitempty"` // likewise
+	Node    string     `cbor:"10,keyasint" json:"node"`
+	Problem string     `cbor:"11,keyasint,omitempty" json:"problem,omitempty"` // why it has given none
+	Samples []Sample   `cbor:"12,keyasint,omitempty" json:"samples"`
+	Busy    `json:"-"` // what it tells the node that asks for all
 }
 
-// UseNumbers say how much a tool or a server is used, over some seconds.
+// Busy is what was used in the last minute, the busiest first.
+type Busy struct {
+	Tools   []UseNumbers `cbor:"13,keyasint,omitempty" json:"tools"`
+	Servers []UseNumbers `cbor:"14,keyasint,omitempty" json:"servers"`
+	Users   []UseNumbers `cbor:"15,keyasint,omitempty" json:"users,omitzero"` // absent: the caller may not list everybody's sessions
+}
+
+// UseNumbers say how much a tool or a server was used in the last minute, or how much a user has sent.
 type UseNumbers struct {
-	Name      string   `cbor:"10,keyasint" json:"name"`           // of a tool SERVER__TOOL; _other: all that have no numbers of their own
-	Rate      float64  `cbor:"11,keyasint,omitempty" json:"rate"` // calls a second
-	ErrorRate float64  `cbor:"12,keyasint,omitempty" json:"error_rate"`
-	P50       *float64 `cbor:"13,keyasint,omitempty" json:"p50_ms,omitempty"`
-	P99       *float64 `cbor:"14,keyasint,omitempty" json:"p99_ms,omitempty"`
+	Name   string   `cbor:"10,keyasint" json:"name"` // of a tool SERVER__TOOL, of a user ISSUER#NAME; _other: all that have no numbers of their own
+	Calls  uint64   `cbor:"15,keyasint,omitempty" json:"calls"`
+	Errors uint64   `cbor:"16,keyasint,omitempty" json:"errors"` // those of tools included
+	Rate   float64  `cbor:"11,keyasint,omitempty" json:"rate"`   // calls a second at the newest sample
+	P50    *float64 `cbor:"13,keyasint,omitempty" json:"p50_ms,omitempty"`
+	P99    *float64 `cbor:"14,keyasint,omitempty" json:"p99_ms,omitempty"`
 }
 
 // A Sample is what a node has measured at one moment. What is absent was not known.

@@ -182,7 +182,7 @@ func (b *block) count() {
 		label = labelOf(t.method, nil)
 	}
 	b.c.f.metrics.messages[label][exchange.OK].Add(float64(t.n))
-	b.c.f.operations.noteMany(label, t.n, t.request, time.Since(b.began))
+	b.c.f.operations.noteMany(b.request.Caller.Principal, label, t.n, t.request, time.Since(b.began))
 	t.n = 0
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pulse"
@@ -37,8 +38,9 @@ type operations struct {
 
 	series  sync.Map // operation to *measured
 	mu      sync.Mutex
-	tools   map[string]*use
-	servers map[string]*use
+	tools   map[string]*pulse.Use
+	servers map[string]*pulse.Use
+	users   users
 }
 
 // An operation is what has a series of its own.
@@ -46,13 +48,7 @@ type operation struct{ method, server, tool, err string }
 
 type measured struct {
 	seconds prometheus.Observer
-	of      []*use // the tool and the server that it went to
-}
-
-// A use is what is counted of a tool or a server, or of all that have no numbers of their own.
-type use struct {
-	calls, errors atomic.Uint64
-	took          pulse.Latency
+	of      []*pulse.Use // the tool and the server that it went to
 }
 
 func newOperations(r prometheus.Registerer, lists func(server, tool string) bool) *operations {
@@ -62,7 +58,7 @@ func newOperations(r prometheus.Registerer, lists func(server, tool string) bool
 			Name: "mcp_server_operation_duration_seconds",
 			Help: "How long requests of clients took, by method, tool (as SERVER__TOOL; the 100 that are used first) and kind of error.", Buckets: took,
 		}, []string{"mcp_method_name", "gen_ai_tool_name", "error_type"}),
-		tools: make(map[string]*use), servers: make(map[string]*use),
+		tools: make(map[string]*pulse.Use), servers: make(map[string]*pulse.Use),
 	}
 	if r != nil {
 		r.MustRegister(o.seconds)
@@ -95,22 +91,23 @@ func (o *operations) note(method string, m *exchange.Message) {
 	} else {
 		s.seconds.Observe(m.Took.Seconds())
 	}
+	failed := m.Outcome.Result != exchange.OK
 	for _, u := range s.of {
-		u.calls.Add(1)
-		u.took.Observe(m.Took)
-		if m.Outcome.Result != exchange.OK {
-			u.errors.Add(1)
-		}
+		u.Note(m.Took, failed)
+	}
+	if who := m.Request.Caller.Principal; who.Subject != "" { // else it was not let in
+		o.users.of(who).Note(m.Took, failed)
 	}
 }
 
 // noteMany counts n messages that the node has dealt with by itself, and well; requests took so long.
-func (o *operations) noteMany(method string, n int, requests bool, took time.Duration) {
+func (o *operations) noteMany(who record.Principal, method string, n int, requests bool, took time.Duration) {
 	o.messages.Add(uint64(n))
 	if !requests {
 		return
 	}
 	o.all.ObserveMany(took, n)
+	o.users.of(who).NoteMany(n)
 	seconds := o.seriesOf(operation{method: method}).seconds
 	for range n {
 		seconds.Observe(took.Seconds())
@@ -134,7 +131,7 @@ func (o *operations) measure(key operation) *measured {
 		s.of = append(s.of, u)
 	}
 	if key.tool != "" {
-		var u *use
+		var u *pulse.Use
 		name = key.server + "__" + key.tool
 		if u, known = of(o.tools, name, o.lists(key.server, key.tool)); !known {
 			name = otherName
@@ -153,7 +150,7 @@ func (o *operations) measure(key operation) *measured {
 
 // of is what is counted under a name; false: it is one of the others, because there are too many or a
 // client has made it up.
-func of(all map[string]*use, name string, exists bool) (u *use, named bool) {
+func of(all map[string]*pulse.Use, name string, exists bool) (u *pulse.Use, named bool) {
 	if all[name] == nil {
 		named := len(all)
 		if all[otherName] != nil {
@@ -164,7 +161,7 @@ func of(all map[string]*use, name string, exists bool) (u *use, named bool) {
 		}
 	}
 	if all[name] == nil {
-		all[name] = new(use)
+		all[name] = &pulse.Use{Took: new(pulse.Latency)}
 	}
 	return all[name], name != otherName
 }
@@ -196,12 +193,12 @@ func (o *operations) forget(server string) {
 // Forget drops the numbers of the tools of an upstream that is gone.
 func (f *Front) Forget(server string) { f.operations.forget(server) }
 
-// Numbers are what was asked of this port since the node has started.
-func (f *Front) Numbers() pulse.App {
+// Sample is what was asked of this port. What [pulse.App] has of the time since the sample before is told once.
+func (f *Front) Sample() pulse.App {
 	o := f.operations
 	a := pulse.App{
 		Messages: o.messages.Load(), Errors: o.errors.Load(), ToolErrors: o.toolErrors.Load(),
-		Took: o.all.Tally(), Streams: uint64(f.streams.count()),
+		Took: o.all.Take(), Users: o.users.take(), Streams: uint64(f.streams.count()),
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -209,10 +206,11 @@ func (f *Front) Numbers() pulse.App {
 	return a
 }
 
-func used(all map[string]*use) []pulse.Used {
-	list := make([]pulse.Used, 0, len(all))
+func used(all map[string]*pulse.Use) (list []pulse.Used) {
 	for name, u := range all {
-		list = append(list, pulse.Used{Name: name, Calls: u.calls.Load(), Errors: u.errors.Load(), Took: &u.took})
+		if used, some := u.Take(name); some {
+			list = append(list, used)
+		}
 	}
 	return list
 }

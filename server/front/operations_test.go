@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/internal/trace/tracetest"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -24,11 +25,11 @@ func TestTheHistogramLeadsToTraces(t *testing.T) {
 	}
 	registry := prometheus.NewRegistry()
 	o := newOperations(registry, func(string, string) bool { return true })
-	o.note(mcp.Ping, &exchange.Message{Message: list[0], Took: time.Second})
+	o.note(mcp.Ping, &exchange.Message{Message: list[0], Request: new(exchange.Request), Took: time.Second})
 	var span trace.Span
 	new(tracetest.Collector).Record(t, func(tracer *trace.Tracer) {
 		_, span = tracer.Begin(t.Context(), trace.Server, "ping", time.Now())
-		o.note(mcp.Ping, &exchange.Message{Message: list[0], Took: time.Millisecond, Span: span})
+		o.note(mcp.Ping, &exchange.Message{Message: list[0], Request: new(exchange.Request), Took: time.Millisecond, Span: span})
 	})
 	families, err := registry.Gather()
 	if err != nil {
@@ -54,7 +55,7 @@ func TestOperationsAreCountedUnderBoundedNames(t *testing.T) {
 	}
 	o := newOperations(prometheus.NewRegistry(), func(_, tool string) bool { return tool != "made-up" })
 	call := func(server, tool string, outcome exchange.Outcome) {
-		o.note(mcp.ToolsCall, &exchange.Message{Message: list[0], Server: server, Item: tool, Outcome: outcome, Took: 3 * time.Millisecond})
+		o.note(mcp.ToolsCall, &exchange.Message{Message: list[0], Request: new(exchange.Request), Server: server, Item: tool, Outcome: outcome, Took: 3 * time.Millisecond})
 	}
 	call("crm", "made-up", exchange.Outcome{Result: exchange.Failed, Error: "-32602"}) // takes nobody's place
 	for i := range MaxNamed + 50 {
@@ -63,7 +64,7 @@ func TestOperationsAreCountedUnderBoundedNames(t *testing.T) {
 	}
 	call("files", "read", exchange.Outcome{Result: exchange.ToolError, Error: "tool_error"})
 	f := &Front{operations: o, streams: newStreams(1, 1)}
-	a := f.Numbers()
+	a := f.Sample()
 	if n := uint64(2*(MaxNamed+50) + 2); a.Messages != n || a.Errors != MaxNamed+50+1 || a.ToolErrors != 1 {
 		t.Errorf("%d messages, %d errors, %d of tools", a.Messages, a.Errors, a.ToolErrors)
 	}
@@ -78,10 +79,34 @@ func TestOperationsAreCountedUnderBoundedNames(t *testing.T) {
 		t.Errorf("the histogram has %d series", n)
 	}
 	f.Forget("crm")
-	if a := f.Numbers(); len(a.Tools) != 1 || len(a.Servers) != 1 {
-		t.Errorf("crm is gone, and there are %d tools and %d servers", len(a.Tools), len(a.Servers))
+	call("files", "read", exchange.Outcome{Result: exchange.ToolError, Error: "tool_error"})
+	if a := f.Sample(); len(a.Tools) != 1 || a.Tools[0].Name != "files__read" || a.Tools[0].Calls != 1 || len(a.Servers) != 1 {
+		t.Errorf("crm is gone and has left its places, and there are %+v and %+v", a.Tools, a.Servers)
 	}
-	if n := testutil.CollectAndCount(o.seconds); n > 4 {
+	if n := testutil.CollectAndCount(o.seconds); n > 5 {
 		t.Errorf("crm is gone, and the histogram has %d series", n)
+	}
+}
+
+// Users are counted whether they have a session or not; very many do not take more and more room.
+func TestUsersAreCountedWhileTheySend(t *testing.T) {
+	var u users
+	send := func(n int) {
+		u.of(record.Principal{Issuer: "corp", Subject: fmt.Sprint(n)}).Note(time.Second, n == 0)
+	}
+	for n := range maxUsers + 5 {
+		send(n)
+	}
+	if list := u.take(); len(list) != maxUsers+1 || list[maxUsers] != (pulse.Used{Name: otherName, Calls: 5}) {
+		t.Errorf("%d users, the last is %+v", len(list), list[len(list)-1])
+	}
+	send(0)
+	send(0)
+	if list := u.take(); !slices.Equal(list, []pulse.Used{{Name: "corp#0", Calls: 2, Errors: 2}}) {
+		t.Errorf("one has gone on: %+v", list)
+	}
+	send(maxUsers + 1)
+	if list := u.take(); len(list) != 1 || list[0].Name == otherName {
+		t.Errorf("the others have left their places: %+v", list)
 	}
 }

@@ -41,28 +41,29 @@ func lowest(bucket int) float64 {
 	return float64(uint64(fine+bucket%fine) << shift)
 }
 
-// A Tally is what a Latency had counted at one moment.
+// A Tally is what a Latency has counted for some time.
 type Tally [buckets]uint64
 
-// Tally is what was counted until now.
-func (l *Latency) Tally() *Tally {
+// Take gives what was counted since it was last called.
+func (l *Latency) Take() *Tally {
 	t := new(Tally)
 	for i := range l.counts {
-		t[i] = l.counts[i].Load()
+		if l.counts[i].Load() > 0 { // most are empty, and to look costs less than to write
+			t[i] = l.counts[i].Swap(0)
+		}
 	}
 	return t
 }
 
-// Since is what was counted after before; nil stands for the beginning.
-func (t *Tally) Since(before *Tally) *Tally {
-	if before == nil {
-		return t
+// add counts more in t, or in a new Tally if t is nil.
+func (t *Tally) add(more *Tally) *Tally {
+	if t == nil {
+		t = new(Tally)
 	}
-	d := new(Tally)
-	for i := range t {
-		d[i] = t[i] - min(before[i], t[i])
+	for i, n := range more {
+		t[i] += n
 	}
-	return d
+	return t
 }
 
 // Quantile is how many ms that share of the requests took at most; nil: there were none.

@@ -26,7 +26,7 @@ type App struct {
 	Messages    uint64 // of clients, since the node has started, and so are the next two
 	Errors      uint64
 	ToolErrors  uint64
-	Took        *Tally
+	Took        *Tally // since the sample before, and so are Tools, Servers and Users
 	Sessions    uint64 // replicated ones
 	OwnSessions uint64
 	Resources   uint64
@@ -34,6 +34,7 @@ type App struct {
 	Raft        adminapi.RaftSample
 	Tools       []Used
 	Servers     []Used
+	Users       []Used
 }
 
 // A Pulse has the numbers of one node. Any goroutine may use it.
@@ -44,8 +45,9 @@ type Pulse struct {
 	mu      sync.Mutex
 	samples []adminapi.Sample // oldest first, at most kept
 	former  *reading
-	tools   ranking
-	servers ranking
+
+	tools, servers, users window
+	busy                  *adminapi.Busy // of the windows; nil: nobody has asked since the newest sample
 }
 
 // A reading is what a sample is made of.
@@ -79,14 +81,18 @@ func (p *Pulse) Take(now time.Time) {
 	}
 	p.tools.take(r.app.Tools, passed)
 	p.servers.take(r.app.Servers, passed)
-	p.former = r
+	p.users.take(r.app.Users, passed)
+	p.former, p.busy = r, nil
 }
 
-// Busy are the tools and servers that were called most in the newest Interval.
-func (p *Pulse) Busy() (tools, servers []adminapi.UseNumbers) {
+// Busy is what was used most in the newest Window. Nobody may change its lists.
+func (p *Pulse) Busy() adminapi.Busy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.Clone(p.tools.busy), slices.Clone(p.servers.busy)
+	if p.busy == nil {
+		p.busy = &adminapi.Busy{Tools: p.tools.busy(), Servers: p.servers.busy(), Users: p.users.busy()}
+	}
+	return *p.busy
 }
 
 // Machine is what the newest sample was made of; false: there is none yet.
@@ -167,8 +173,7 @@ func (r *reading) since(former *reading) adminapi.Sample {
 	s.App.Messages.Rate = rate(&a.Messages, &former.app.Messages)
 	s.App.ErrorRate = rate(&a.Errors, &former.app.Errors)
 	if a.Took != nil {
-		took := a.Took.Since(former.app.Took)
-		s.App.P50, s.App.P99 = took.Quantile(0.5), took.Quantile(0.99)
+		s.App.P50, s.App.P99 = a.Took.Quantile(0.5), a.Took.Quantile(0.99)
 	}
 	return s
 }

@@ -1,6 +1,7 @@
 package pulse
 
 import (
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -23,14 +24,15 @@ func TestQuantilesAreNearTheTruth(t *testing.T) {
 			l.Observe(time.Duration(took[i]) * time.Microsecond)
 		}
 		slices.Sort(took)
+		tally := l.Take()
 		for _, share := range []float64{0.01, 0.5, 0.99} {
 			want := took[int(share*float64(len(took)-1))] / 1000
-			if got := l.Tally().Quantile(share); got == nil || math.Abs(*got-want) > want/16+0.001 {
+			if got := tally.Quantile(share); got == nil || math.Abs(*got-want) > want/16+0.001 {
 				t.Errorf("quantile %v is %v, want %v", share, *got, want)
 			}
 		}
 	}
-	if got := new(Latency).Tally().Quantile(0.5); got != nil {
+	if got := new(Latency).Take().Quantile(0.5); got != nil {
 		t.Errorf("nothing was counted, and half took at most %v", *got)
 	}
 }
@@ -42,7 +44,7 @@ func TestSamplesHaveRatesOfTheirTime(t *testing.T) {
 	var a App
 	received := uint64(1000)
 	var took Latency
-	p := New(func() machine.Sample { return machine.Sample{Received: new(received)} }, func() App { a.Took = took.Tally(); return a })
+	p := New(func() machine.Sample { return machine.Sample{Received: new(received)} }, func() App { a.Took = took.Take(); return a })
 	p.Take(now)
 	a.Messages, a.Errors, received = 500, 5, 6000
 	took.Observe(10 * time.Millisecond)
@@ -84,5 +86,41 @@ func TestClusterCountsSessionsOnce(t *testing.T) {
 	}, Interval)
 	if len(got) != 2 || got[0].Sessions != 7 || *got[0].Messages.Rate != 4 || got[0].Messages.Total != 20 || *got[0].P99 != 3 || *got[1].Messages.Rate != 2 {
 		t.Errorf("%+v", got)
+	}
+}
+
+// A slow tool that is seldom called stays in sight for a minute, beside one that is called all the time.
+func TestWhatWasUsedIsOfTheLastMinute(t *testing.T) {
+	uses := map[string]*Use{"quick": {Took: new(Latency)}, "slow": {Took: new(Latency)}}
+	p := New(func() machine.Sample { return machine.Sample{} }, func() (a App) {
+		for name, u := range uses {
+			if used, some := u.Take(name); some {
+				a.Tools = append(a.Tools, used)
+			}
+		}
+		return a
+	})
+	now := time.UnixMilli(1_700_000_000_000)
+	p.Take(now)
+	uses["slow"].Note(3*time.Second, true)
+	for n := 1; n <= 13; n++ {
+		for range 10 {
+			uses["quick"].Note(time.Millisecond, false)
+		}
+		p.Take(now.Add(time.Duration(n) * Interval))
+		got := ""
+		for _, u := range p.Busy().Tools {
+			got += fmt.Sprintf("%s: %d calls, %d errors, %v/s, %.0f s; ", u.Name, u.Calls, u.Errors, u.Rate, *u.P99/1000)
+		}
+		want := fmt.Sprintf("quick: %d calls, 0 errors, 2/s, 0 s; ", 10*min(n, 12))
+		switch {
+		case n == 1:
+			want += "slow: 1 calls, 1 errors, 0.2/s, 3 s; "
+		case n <= 12:
+			want += "slow: 1 calls, 1 errors, 0/s, 3 s; "
+		}
+		if got != want {
+			t.Errorf("sample %d: %s\nwant %s", n, got, want)
+		}
 	}
 }

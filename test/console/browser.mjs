@@ -1,82 +1,13 @@
 // The console as a person uses it, in a real browser, while nodes of its cluster die. It is given the ready file of
-// `mcpraft dev --nodes 3`, and says what it does. Pictures of all pages go to the folder CONSOLE_PICTURES.
+// `mcpraft dev --nodes 3` and the program, and says what it does.
 import assert from 'node:assert/strict';
-import { createRequire } from 'node:module';
-import fs from 'node:fs';
-import path from 'node:path';
-import { chromium } from 'playwright-core';
+import { ask, finish, go, judge, mcpraft, open, ready, roles, settled, signIn, step } from './person.mjs';
 import { hostile } from './hostile.mjs';
-
-const axe = fs.readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
-const pictures = process.env.CONSOLE_PICTURES;
-const ready = () => JSON.parse(fs.readFileSync(process.argv[2], 'utf8'));
-const step = (text) => console.log(text);
-
-const browser = await chromium.launch({
-	executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium',
-	args: ['--disable-background-networking', '--disable-quic', '--no-first-run', '--disable-component-update', '--disable-sync'],
-});
-const wrong = []; // what no page may do: break its policy, or throw
-
-/** open shows the console of a node in a browser of its own. */
-async function open(node, options = {}) {
-	const context = await browser.newContext({ viewport: { width: 1280, height: 900 }, bypassCSP: false, ...options });
-	const page = await context.newPage();
-	page.setDefaultTimeout(30_000);
-	page.on('pageerror', (e) => wrong.push(`${page.url()}: ${e.stack}`));
-	page.on('console', (m) => /Content Security Policy|TrustedHTML|TrustedScript/.test(m.text()) && wrong.push(`${page.url()}: ${m.text()}`));
-	await page.goto(`${node.admin}/`); // whoever types the address of the port gets there
-	return page;
-}
-
-async function signIn(page, token) {
-	await page.getByLabel('API token').fill(token);
-	await page.getByRole('button', { name: 'Sign in', exact: true }).click();
-	await page.getByRole('navigation', { name: 'Pages' }).waitFor();
-}
-
-const go = async (page, hash) => {
-	await page.evaluate((to) => (location.hash = to), hash);
-	await page.locator('main h1').waitFor();
-	await page.waitForLoadState('networkidle', { timeout: 2000 }).catch(() => {}); // pages that ask again and again are never idle for long
-};
-
-/** judge finds what people who see little, use a keyboard or hold a telephone would stumble over. */
-async function judge(page, name) {
-	for (const colorScheme of ['light', 'dark']) {
-		await page.emulateMedia({ colorScheme });
-		const found = await page.evaluate(async (source) => {
-			if (!globalThis.axe) return source;
-			const { violations } = await globalThis.axe.run(document, { resultTypes: ['violations'] });
-			return violations.map((v) => `${v.id}: ${v.help}: ${v.nodes.slice(0, 3).map((n) => n.html.slice(0, 200)).join(' | ')}`);
-		}, null);
-		assert.deepEqual(found, [], `${name}, ${colorScheme}`);
-		if (pictures) await page.screenshot({ path: path.join(pictures, `${name}-${colorScheme}.png`), fullPage: true });
-	}
-	await page.emulateMedia({ colorScheme: 'light' });
-	const size = page.viewportSize();
-	await page.setViewportSize({ width: 320, height: 700 });
-	const over = await page.evaluate(() => document.documentElement.scrollWidth - innerWidth);
-	if (pictures) await page.screenshot({ path: path.join(pictures, `${name}-320.png`), fullPage: true });
-	assert.ok(over <= 0, `${name} is ${over} px wider than a narrow screen`);
-	await page.setViewportSize(size);
-}
-
-/** leader is the node that leads, and the others. */
-async function roles(page) {
-	const status = await page.evaluate(async () => {
-		const answer = await fetch('/v1/cluster/status', { headers: { 'Mcpraft-Console': localStorage.getItem('mcpraft-console-key') } });
-		return answer.json();
-	});
-	return { leader: ready().nodes.find((n) => n.id === status.leader), others: ready().nodes.filter((n) => n.id !== status.leader) };
-}
 
 const { token, nodes } = ready();
 
 step('sign in');
 let page = await open(nodes[0]);
-await page.context().addInitScript({ content: axe }); // as an extension would: the policy of the page stays as it is
-await page.reload();
 await judge(page, 'sign-in');
 await page.getByLabel('API token').fill('mcpraft_nobody_AAAAAAAAAAAAAAAAAAAAAAAAAA');
 await page.getByRole('button', { name: 'Sign in', exact: true }).click();
@@ -87,7 +18,7 @@ await page.reload();
 await page.getByText('All is well.').waitFor(); // it is still signed in
 
 step('add a server');
-const { others } = await roles(page);
+const { others } = await roles();
 await go(page, '#/servers');
 const demo = await page.getByRole('row', { name: /^demo/ }).innerText();
 await page.getByRole('button', { name: 'Add a server…' }).click();
@@ -117,24 +48,34 @@ for (const box of await page.getByRole('region', { name: 'again asks' }).getByRo
 await page.getByRole('button', { name: 'Answer', exact: true }).click();
 await page.getByRole('region', { name: 'Result' }).waitFor();
 
+step('find the same numbers on the page, in top and on /metrics');
+await go(page, '#/servers/again/add');
+for (const field of await page.locator('form.schema input').all()) await field.fill('2');
+for (let i = 0; i < 7; i++) await Promise.all([page.waitForResponse((r) => r.request().headers()['mcp-method'] === 'tools/call'), page.getByRole('button', { name: 'Run', exact: true }).click()]);
+await go(page, '#/now');
+await page.getByRole('table', { name: 'Tools' }).getByRole('row', { name: /^again__add 7 0 / }).waitFor();
+await page.getByText(/The slowest tool is again__slow, with up to 1\.\d s\./).waitFor();
+await page.getByRole('table', { name: 'Users' }).getByRole('row', { name: /^dev / }).waitFor();
+assert.equal(JSON.parse(mcpraft('top', '--once', '-o', 'json')).tools.find((t) => t.name === 'again__add').calls, 7);
+assert.match(await ask('GET', '/metrics'), /^mcp_server_operation_duration_seconds_count\{error_type="",gen_ai_tool_name="again__add",mcp_method_name="tools\/call"\} 7$/m);
+
 step('look at every page');
 const names = await page.getByRole('navigation', { name: 'Pages' }).getByRole('link').all();
 for (const link of names) {
 	const hash = await link.getAttribute('href');
 	await go(page, hash);
+	await settled(page);
 	await judge(page, hash.slice(2));
 }
 await go(page, '#/servers/again');
+await settled(page);
 await judge(page, 'server');
 await go(page, `#/cluster/${others[0].id}`);
+await settled(page);
 await judge(page, 'node');
 
 step('look at a server that is no friend');
-const put = await page.evaluate(async (url) => {
-	const headers = { 'Mcpraft-Console': localStorage.getItem('mcpraft-console-key'), 'Content-Type': 'application/json' };
-	return (await fetch('/v1/upstreams/hostile', { method: 'PUT', headers, body: JSON.stringify({ transport: 'http', url }) })).status;
-}, await hostile());
-assert.equal(put, 200);
+await ask('PUT', '/v1/upstreams/hostile', { transport: 'http', url: await hostile() });
 await go(page, '#/servers/hostile');
 await page.getByRole('link', { name: 'markup' }).waitFor();
 await judge(page, 'hostile');
@@ -146,23 +87,32 @@ for (const tool of ['markup', 'loop', 'many']) {
 }
 assert.equal(await page.evaluate(() => globalThis.broken), undefined, 'a text of the server was obeyed');
 
-step('go on by keyboard alone');
+step('call a tool by keyboard alone');
 await page.keyboard.press('g');
 await page.keyboard.press('s');
 await page.getByRole('heading', { name: 'Servers', level: 1 }).waitFor();
 await page.keyboard.press('/');
-await page.keyboard.type('demo');
-await page.getByText('demo').first().waitFor();
-await page.keyboard.press('Escape');
+await page.keyboard.type('demo__echo');
+await page.getByRole('option', { name: /demo__echo/ }).waitFor();
+await page.keyboard.press('Enter');
+await page.getByRole('button', { name: 'Run' }).waitFor();
+for (let tabs = 0; !(await page.evaluate(() => document.activeElement.matches('form.schema :is(input, textarea)'))); tabs++) {
+	assert.ok(tabs < 5, 'the form is far from where the focus was');
+	await page.keyboard.press('Tab');
+}
+await page.keyboard.type('without a mouse');
+await page.keyboard.press('Control+Enter');
+await page.getByRole('region', { name: 'Result' }).getByText('without a mouse').first().waitFor();
 
 step('kill the leader, and see it');
 page = await open(others[0]);
 await signIn(page, token);
 await page.getByText('All is well.').waitFor();
-const { leader } = await roles(page);
+const { leader } = await roles();
 process.kill(leader.pid, 'SIGKILL');
 await page.getByText(new RegExp(`${leader.id} is unreachable`)).first().waitFor();
 await page.getByText(new RegExp(`led by (?!${leader.id})`)).waitFor();
+await page.getByRole('img', { name: /^Messages a second.* leads since/ }).waitFor(); // the line in the plots
 await page.getByText('All is well.').waitFor(); // it is started again
 
 step('no leader: reading goes on');
@@ -171,7 +121,6 @@ await page.getByText(/No leader for/).waitFor();
 await go(page, '#/servers');
 assert.ok(await page.getByRole('button', { name: 'Add a server…' }).isDisabled(), 'what changes something is not disabled without a leader');
 await page.getByRole('row', { name: /^demo/ }).waitFor(); // what the node has is shown
-if (pictures) await page.screenshot({ path: path.join(pictures, 'no-leader.png') });
 await page.getByText(/No leader for/).waitFor({ state: 'detached' });
 
 step('go on at another node');
@@ -179,22 +128,15 @@ await go(page, '#/sessions');
 process.kill(ready().nodes.find((n) => n.id === others[0].id).pid, 'SIGKILL');
 const band = page.getByRole('alert').filter({ hasText: 'has not answered for' });
 await band.waitFor();
-if (pictures) await page.screenshot({ path: path.join(pictures, 'gone.png') });
 await band.getByRole('link').first().click();
 await signIn(page, token);
 await page.getByRole('heading', { name: 'Sessions', level: 1 }).waitFor(); // where one was
 
 step('be signed out when the token is revoked');
-const made = await page.evaluate(async () => {
-	const headers = { 'Mcpraft-Console': localStorage.getItem('mcpraft-console-key'), 'Content-Type': 'application/json' };
-	const answer = await fetch('/v1/tokens', { method: 'POST', headers, body: JSON.stringify({ name: 'guest', admin: true }) });
-	return answer.json();
-});
-const guest = await open(new URL(page.url()).origin === '' ? nodes[0] : { admin: new URL(page.url()).origin });
-await signIn(guest, made.token ?? made.secret);
-await page.evaluate(() => fetch('/v1/tokens/guest', { method: 'DELETE', headers: { 'Mcpraft-Console': localStorage.getItem('mcpraft-console-key') } }));
-await guest.getByLabel('API token').waitFor();
+const made = await ask('POST', '/v1/tokens', { name: 'guest', admin: true });
+const guest = await open({ admin: new URL(page.url()).origin });
+await signIn(guest, made.token);
+await ask('DELETE', '/v1/tokens/guest');
+await guest.getByText('You were signed out.').waitFor();
 
-assert.deepEqual(wrong, []);
-await browser.close();
-step('done');
+await finish();

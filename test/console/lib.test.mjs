@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { lineOf, read } from '../../server/console/web/lib/json.js';
 import { mistakes, Schema, Unfinished } from '../../server/console/web/lib/schema.js';
-import { plain } from '../../server/console/web/lib/words.js';
+import { merged, overTime, terms } from '../../server/console/web/lib/samples.js';
+import { plain, sentence } from '../../server/console/web/lib/words.js';
 import { lanes } from '../../server/console/web/pages/backups-band.js';
 
 const told = (value, schema) => mistakes(value, schema).map((m) => `${m.place} ${m.text}`);
@@ -83,4 +84,29 @@ test('between what can be restored is a gap only if the cluster knows of one', (
 	};
 	const told = lanes(pitr, Date.parse(at(40))).map((lane) => `${lane.timeline}: ${lane.pieces.map((p) => `${p.kind} ${new Date(p.from).getUTCMinutes()}-${new Date(p.to).getUTCMinutes()}`).join(', ')}`);
 	assert.deepEqual(told, ['a: whole 0-5', 'b: whole 10-15, gap 15-20, whole 20-25, waits 25-30, whole 30-39, waits 39-40']);
+});
+
+const at = (second) => new Date(second * 1000).toISOString();
+
+test('a step that is told again takes the place of what was known of it, and old ones go', () => {
+	const sample = (second, n) => ({ timestamp: at(second), n });
+	const known = [sample(0, 1), sample(30, 2), sample(60, 3)];
+	assert.deepEqual(merged(known, [sample(60, 4), sample(90, 5)], 60).map((s) => s.n), [2, 4, 5]);
+	assert.deepEqual(merged(known, [], 60), known);
+});
+
+test('no line is drawn across the time in which nobody measured', () => {
+	const { times, of } = overTime([0, 5, 10, 40].map((second) => ({ at: at(second), n: second || undefined })), (s) => s.at, 5);
+	assert.deepEqual([times, of((s) => s.n)], [[0, 5, 10, 35, 40], [null, 5, 10, null, 40]]);
+});
+
+test('a change of leader is marked once, however many nodes tell of it', () => {
+	const seen = (second, term, leader) => ({ app: { timestamp: at(second) }, raft: { term, leader } });
+	const nodes = [{ samples: [seen(0, 2, 'a'), seen(5, 3, ''), seen(10, 3, 'b')] }, { samples: [seen(1, 2, 'a'), seen(6, 3, 'b')] }];
+	assert.deepEqual(terms(terms([], nodes), nodes).map((t) => [t.at, t.label, t.changed]), [[0, 'a', false], [6, 'b', true]]);
+});
+
+test('what a node says begins with a capital, unless it begins with a name or a command', () => {
+	assert.deepEqual(['upstream a is failing', 'dev-1 is unreachable', 'mcpraft status shows it', 'as.user: none'].map(sentence),
+		['Upstream a is failing', 'dev-1 is unreachable', 'mcpraft status shows it', 'as.user: none']);
 });

@@ -8,6 +8,9 @@ const keyName = 'mcpraft-console-key';
 /** Who is signed in (GET /v1/me); null: nobody. @type {import('./store.js').Store<API.Me | null>} */
 export const me = store(null);
 
+/** Why the node has ended the session of this page; null: it has not. @type {import('./store.js').Store<Failure | null>} */
+export const ended = store(null);
+
 /** Since when the node has not answered; 0: it does. */
 export const silentSince = store(0);
 
@@ -15,6 +18,8 @@ export const silentSince = store(0);
 export const shownFrom = store(0);
 
 const oldAfter = 10_000; // ms without word from the leader
+const readWithin = 3; // seconds that the node may wait, for a leader that is not there, say: what it has is shown then
+const silentAfter = 2 * readWithin * 1000; // a node that hangs, or is behind a network that is gone, refuses nothing
 
 /** Failure is why something could not be done, in the words of the node. */
 export class Failure extends Error {
@@ -49,30 +54,56 @@ export async function call(method, path, options = {}) {
 		if (value !== undefined && value !== '') address.searchParams.set(name, String(value));
 	}
 	const send = { ...headers(), ...options.headers };
-	if (method === 'GET') send['Mcpraft-Timeout'] ??= '3s'; // for a leader that is not there, say: what the node has is shown then
+	const reads = method === 'GET';
+	if (reads) send['Mcpraft-Timeout'] = `${readWithin}s`;
 	if (options.body !== undefined) send['Content-Type'] = 'application/json';
-	let answer;
+	const signal = AbortSignal.any([options.signal, reads && AbortSignal.timeout(silentAfter)].filter(Boolean));
+	const asked = Date.now();
+	let answer, text;
 	try {
-		answer = await fetch(address, { method, headers: send, body: options.body === undefined ? undefined : JSON.stringify(options.body), signal: options.signal });
+		answer = await fetch(address, { method, headers: send, body: options.body === undefined ? undefined : JSON.stringify(options.body), signal });
+		text = await answer.text();
 	} catch (error) {
-		if (options.signal?.aborted) throw error;
-		if (!silentSince.get()) silentSince.set(Date.now());
-		throw new Failure('This node does not answer.', { hint: 'It may have stopped, or your network is gone.' });
+		throw options.signal?.aborted ? error : silence(asked, reads);
 	}
+	if (answer.status >= 502 && !answer.headers.get('Content-Type')?.startsWith('application/json')) throw silence(asked, reads); // a proxy in front of it says so
+	heard = Date.now();
 	silentSince.set(0);
 	const age = Number(answer.headers.get('Mcpraft-Staleness') ?? 0);
 	if (answer.headers.has('Mcpraft-Staleness')) shownFrom.set(age > oldAfter ? Math.round((Date.now() - age) / 1000) * 1000 : 0);
-	const text = await answer.text();
-	if (answer.ok && method !== 'GET') await caughtUp(answer.headers);
-	if (answer.ok) return answer.headers.get('Content-Type') === 'application/x-ndjson' ? lastLine(text) : text && JSON.parse(text);
+	if (!answer.ok) throw failureOf(answer, text, path);
+	if (!reads) await caughtUp(answer.headers);
+	return answer.headers.get('Content-Type') === 'application/x-ndjson' ? lastLine(text) : text && JSON.parse(text);
+}
+
+let heard = 0; // when the node has last answered
+
+/** silence notes that what was asked at that time has no answer. The node is gone unless it has answered something else since. */
+function silence(/** @type {number} */ asked, /** @type {boolean} */ reads) {
+	if (heard > asked) return new Failure('The node has not answered this request.', { hint: reads ? 'It answers others: try again.' : 'Look whether it was done before you repeat it.' });
+	if (!silentSince.get()) silentSince.set(asked);
+	return new Failure('This node does not answer.', { code: 'silent', hint: `It may have stopped, or your network is gone.${reads ? '' : ' Look whether it was done before you repeat it.'}` });
+}
+
+/** failureOf is the error in an answer. Some say that the user's rights are no longer what the page thinks. */
+function failureOf(/** @type {Response} */ answer, /** @type {string} */ text, /** @type {string} */ path) {
 	let error;
 	try {
 		error = JSON.parse(text).error;
 	} catch {
-		error = { message: `The node answered ${answer.status} ${answer.statusText}.` };
+		// it is not of the node
 	}
-	if (answer.status === 401 && me.get()) me.set(null);
-	throw new Failure(error.message, error);
+	const failure = new Failure(error?.message ?? `The node answered ${answer.status} ${answer.statusText}.`, error);
+	if (answer.status === 401) end(failure);
+	if (answer.status === 403 && me.get() && path !== '/v1/me') whoAmI().catch(() => {}); // the failure says enough
+	return failure;
+}
+
+/** end forgets a session that the node no longer takes. @param {Failure} why */
+export function end(why) {
+	if (!me.get()) return;
+	ended.set(why);
+	me.set(null);
 }
 
 // caughtUp waits until this node, which may not be the leader, has applied a change: what is read next shows it.
@@ -106,6 +137,7 @@ export async function get(path, query, signal) {
 export async function signIn(by) {
 	const { key } = await call('POST', '/console/signin', { body: by });
 	localStorage.setItem(keyName, key);
+	ended.set(null);
 	await whoAmI();
 }
 
@@ -115,7 +147,9 @@ export async function signOut() {
 	me.set(null);
 }
 
-/** whoAmI finds out whether the session of this browser is still good. */
+/** whoAmI finds out whether the session of this browser is still good, and for what. */
 export async function whoAmI() {
-	if (localStorage.getItem(keyName)) me.set(await get('/v1/me'));
+	const key = localStorage.getItem(keyName);
+	const now = key && (await get('/v1/me'));
+	if (now && key === localStorage.getItem(keyName) && JSON.stringify(now) !== JSON.stringify(me.get())) me.set(now);
 }

@@ -1,7 +1,8 @@
 // What pages show is asked of the node, kept while it is asked again, and asked again only while
 // somebody looks.
 import { useEffect, useRef, useState } from './html.js';
-import { get } from './api.js';
+import { get, silentSince } from './api.js';
+import { useStore } from './store.js';
 
 /**
  * every calls f now and then, not while the tab is hidden, and at once when it is shown again.
@@ -11,22 +12,21 @@ import { get } from './api.js';
  */
 export function every(ms, f) {
 	let timer = 0;
+	let ended = false;
 	const next = () => {
 		clearTimeout(timer);
-		if (!document.hidden) timer = setTimeout(run, typeof ms === 'number' ? ms : ms());
+		if (!ended && !document.hidden) timer = setTimeout(run, typeof ms === 'number' ? ms : ms());
 	};
 	const run = async () => {
 		await f();
-		if (timer) next();
+		next();
 	};
-	const shown = () => {
-		if (!document.hidden) run();
-	};
+	const shown = () => (document.hidden ? next() : run());
 	document.addEventListener('visibilitychange', shown);
 	next();
 	return () => {
+		ended = true;
 		clearTimeout(timer);
-		timer = 0;
 		document.removeEventListener('visibilitychange', shown);
 	};
 }
@@ -38,7 +38,8 @@ export function every(ms, f) {
 
 /**
  * useData reads a path of the API, again every `ms` if that is given. What was read before stays until
- * there is something newer, also after an error; `at` says when it was read.
+ * there is something newer, also after an error; `at` says when it was read. What was missed while the node was
+ * gone is asked for when it is back.
  * @param {string} path '' reads nothing
  * @param {Record<string, unknown>} [query]
  * @param {number} [ms]
@@ -62,5 +63,7 @@ export function useData(path, query, ms) {
 		reload();
 		return ms ? every(ms, reload) : undefined;
 	}, [of, ms]);
+	const silent = useStore(silentSince);
+	useEffect(() => void (!silent && state.error?.code === 'silent' && reload()), [silent]);
 	return { data: state.of === of ? state.data : undefined, error: state.of === of ? state.error : null, at: state.at, reload };
 }

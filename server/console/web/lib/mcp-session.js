@@ -9,10 +9,10 @@ const revision = '2025-11-25';
  * @param {string} server
  * @param {any} tool
  * @param {any} args
- * @param {{signal: AbortSignal, notified: (method: string, params: any) => void, ask: (method: string, params: any) => Promise<any>}} options
+ * @param {{signal: AbortSignal, notified: (method: string, params: any) => void, ask: (method: string, params: any) => Promise<any>, traced?: Record<string, string>}} options traced: headers of the call alone
  * @returns {Promise<import('./mcp.js').Answer & {took: number}>}
  */
-export async function callInSession(server, tool, args, { signal, notified, ask }) {
+export async function callInSession(server, tool, args, { signal, notified, ask, traced }) {
 	const opened = await post(server, { jsonrpc: '2.0', id: 1, method: 'initialize', params: {
 		protocolVersion: revision, capabilities, clientInfo: { name: 'mcpraft console', version: '1' },
 	} }, { signal });
@@ -34,7 +34,7 @@ export async function callInSession(server, tool, args, { signal, notified, ask 
 	try {
 		await tell({ method: 'notifications/initialized' });
 		const begun = performance.now();
-		const answer = await post(server, { jsonrpc: '2.0', id: 2, method: 'tools/call', params: { name: tool.name, arguments: args, _meta: { progressToken: 'console' } } }, { headers: session, signal });
+		const answer = await post(server, { jsonrpc: '2.0', id: 2, method: 'tools/call', params: { name: tool.name, arguments: args, _meta: { progressToken: 'console' } } }, { headers: { ...session, ...traced }, signal });
 		const { result, requestID } = await answerOf(answer, { signal, notified, asked: (message) => void asked(message).catch(() => {}) }); // the call says what came of it
 		return { result, requestID, took: performance.now() - begun - waited };
 	} finally {

@@ -1,6 +1,6 @@
 // MCP of revision 2026-07-28, spoken to the node's own front: roles, limits and audit hold here as for
 // every client.
-import { at, Failure, headers, me } from './api.js';
+import { at, end, Failure, headers } from './api.js';
 import { callInSession } from './mcp-session.js';
 
 const revision = '2026-07-28';
@@ -55,12 +55,13 @@ export async function post(server, message, options) {
 
 /** answerOf is the result in what came, after all that came before it was passed on; an error is thrown. @param {Response} answer @param {Options} options @returns {Promise<Answer>} */
 export async function answerOf(answer, options) {
-	const requestID = answer.headers.get('Mcpraft-Request-Id') ?? answer.headers.get('X-Request-Id') ?? '';
+	const requestID = answer.headers.get('X-Request-Id') ?? '';
 	const message = await last(answer, options);
-	if (answer.status === 401) me.set(null);
 	if (message?.result) return { result: message.result, requestID };
 	const error = message?.error ?? { message: `The node answered ${answer.status} ${answer.statusText}.` };
-	throw new Failure(error.message, { code: String(error.code ?? ''), hint: error.data?.hint ?? error.hint, request_id: error.data?.request_id ?? error.request_id ?? requestID });
+	const failure = new Failure(error.message, { code: String(error.code ?? ''), hint: error.data?.hint ?? error.hint, request_id: error.data?.request_id ?? error.request_id ?? requestID });
+	if (answer.status === 401) end(failure);
+	throw failure;
 }
 
 /** last is the response in an answer. @param {Response} answer @param {Options} options */
@@ -147,13 +148,14 @@ export async function list(server, member, { signal, until } = {}) {
  * @param {string} server
  * @param {any} tool as the server lists it
  * @param {any} args
- * @param {{signal: AbortSignal, notified: (method: string, params: any) => void, ask: (method: string, params: any) => Promise<any>}} options
+ * @param {{signal: AbortSignal, notified: (method: string, params: any) => void, ask: (method: string, params: any) => Promise<any>, trace?: string}} options trace: the id of one that the call is to be recorded in
  * @returns {Promise<Answer & {took: number}>} took: ms, without the time that people took to answer
  */
-export async function callTool(server, tool, args, { signal, notified, ask }) {
+export async function callTool(server, tool, args, { signal, notified, ask, trace }) {
+	const traced = trace && { Traceparent: `00-${trace}-${randomHex(8)}-01` };
 	const { result: says } = await request(server, 'server/discover', {}, { signal });
-	if (!says.supportedVersions?.includes(revision)) return callInSession(server, tool, args, { signal, notified, ask });
-	const more = { signal, notified, headers: argumentsIn(tool.inputSchema, args), token: 'console' };
+	if (!says.supportedVersions?.includes(revision)) return callInSession(server, tool, args, { signal, notified, ask, traced });
+	const more = { signal, notified, headers: { ...argumentsIn(tool.inputSchema, args), ...traced }, token: 'console' };
 	let params = { name: tool.name, arguments: args };
 	let took = 0;
 	for (let round = 0; round < maxRounds; round++) {
@@ -167,6 +169,9 @@ export async function callTool(server, tool, args, { signal, notified, ask }) {
 	}
 	throw new Failure(`The server has asked ${maxRounds} times, and still does not answer.`, { hint: 'It may ask for ever: its log may say why.' });
 }
+
+/** randomHex is so many random bytes, as ids of traces and spans are written. @param {number} n */
+export const randomHex = (n) => Array.from(crypto.getRandomValues(new Uint8Array(n)), (b) => b.toString(16).padStart(2, '0')).join('');
 
 /**
  * argumentsIn are the headers of arguments that a tool wants repeated there (x-mcp-header).

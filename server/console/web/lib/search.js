@@ -101,7 +101,7 @@ function useAll(pages) {
 	/** @type {Found[]} */
 	const all = [
 		...pages.map((p) => ({ kind: 'page', name: p.title, to: link(p.name) })),
-		...(cluster.get()?.members ?? []).map((m) => ({ kind: 'node', name: m.node, to: link('cluster', m.node) })),
+		...(cluster.get().data?.members ?? []).map((m) => ({ kind: 'node', name: m.node, to: link('cluster', m.node) })),
 		...lists.servers.map((u) => ({ kind: 'server', name: u.alias, to: link('servers', u.alias) })),
 		...lists.tools.map((t) => ({ kind: 'tool', name: t.name, aside: t.title, to: t.hidden || t.held ? link('servers', t.server) : link('servers', t.server, t.own) })),
 		...lists.sessions.map((s) => ({ kind: 'session', name: s.id.slice(0, 8), aside: [s.user.subject, s.client_info?.name ?? s.client_id].filter(Boolean).join(', '), to: link('sessions', s.id) })),

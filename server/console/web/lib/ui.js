@@ -1,9 +1,9 @@
 // The parts that pages are made of.
 import { Component, html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
-import { cannotChange, cluster, leaderlessSince, refresh } from './cluster.js';
-import { shownFrom, silentSince } from './api.js';
+import { cannotChange, leaderlessSince, refresh } from './cluster.js';
+import { silentSince } from './api.js';
 import { store, useStore } from './store.js';
-import { clock, plain, span } from './words.js';
+import { clock, plain, sentence } from './words.js';
 
 let anyPage = false; // was shown before
 
@@ -29,28 +29,27 @@ export function Page({ title, actions, children }) {
  * @param {{of: import('./data.js').Data<any>, children: (data: any) => any}} props
  */
 export function Loaded({ of, children }) {
-	const waits = useLate(!of.data && !of.error);
-	return html`${of.error && html`<${Problem} error=${of.error} retry=${of.reload} />`}
-		${of.error && of.data && html`<p class="aside">What is below is as of ${clock(of.at)}.</p>`}
-		${of.data ? children(of.data) : waits && html`<p class="loading" role="status">Loading…</p>`}`;
+	const told = of.error?.code === 'silent' && of.data; // by the band on top
+	return html`${of.error && !told && html`<${Problem} error=${of.error} retry=${of.reload} />
+		${of.data && html`<p class="aside">What is below is as of ${clock(of.at)}.</p>`}`}
+		${of.data ? children(of.data) : !of.error && html`<${Loading} />`}`;
 }
 
-/** useLate is true when something has been true for 300 ms: pages do not flicker for less. @param {boolean} now */
-function useLate(now) {
+/** Loading shows after 300 ms that something is on its way: pages do not flicker for less. */
+export function Loading() {
 	const [late, set] = useState(false);
 	useEffect(() => {
-		if (!now) return set(false);
 		const timer = setTimeout(() => set(true), 300);
 		return () => clearTimeout(timer);
-	}, [now]);
-	return now && late;
+	}, []);
+	return late && html`<p class="loading" role="status">Loading…</p>`;
 }
 
 /** Problem is an error in the words of the node, with what to do. @param {{error: import('./api.js').Failure, retry?: () => unknown}} props */
 export function Problem({ error, retry }) {
 	return html`<div class="problem" role="alert">
-		<p><strong>${plain(error.message)}</strong></p>
-		${error.hint && html`<p>${plain(error.hint)}</p>`}
+		<p><strong>${sentence(error.message)}</strong></p>
+		${error.hint && html`<p>${sentence(error.hint)}</p>`}
 		<p class="aside">
 			${retry && html`<button type="button" onClick=${retry}>Try again</button> `}
 			${error.requestID && html`Request <code>${error.requestID}</code>`}
@@ -129,10 +128,10 @@ export function Said() {
 }
 
 /**
- * Do is a button that changes something. While nothing can be changed it is disabled and says why. With `ask`,
- * it first asks, and shows the command that does the same; with `type`, what must be typed to confirm. Where
+ * Do is a button that changes something. While nothing can be changed it is disabled and says why. It first
+ * asks, and shows the command that does the same; with `type`, what must be typed to confirm. Where
  * several buttons have the same label, `about` tells them apart for those who do not see where they are.
- * @param {{label: string, about?: string, run: () => Promise<unknown>, done?: string, command?: string, ask?: any, type?: string, danger?: boolean}} props
+ * @param {{label: string, about?: string, run: () => Promise<unknown>, done: string, command: string, ask: any, type?: string, danger?: boolean}} props
  */
 export function Do({ label, about, run, done, command, ask, type, danger }) {
 	useStore(silentSince), useStore(leaderlessSince);
@@ -147,11 +146,10 @@ export function Do({ label, about, run, done, command, ask, type, danger }) {
 		try {
 			await run();
 			setOpen(false);
-			if (done) say(done);
+			say(done);
 			refresh();
 		} catch (e) {
 			setError(e);
-			setOpen(true);
 		}
 		setBusy(false);
 	};
@@ -160,11 +158,11 @@ export function Do({ label, about, run, done, command, ask, type, danger }) {
 		e.stopPropagation(); // the button may be in another form
 		go();
 	};
-	return html`<button type="button" class=${danger ? 'danger' : ''} disabled=${busy || !!why} title=${why} aria-label=${about && `${label} ${about}`} onClick=${ask ? () => (setError(null), setTyped(''), setOpen(true)) : go}>${label}</button>
+	return html`<button type="button" class=${danger ? 'danger' : ''} disabled=${busy || !!why} title=${why} aria-label=${about && `${label} ${about}`} onClick=${() => (setError(null), setTyped(''), setOpen(true))}>${label}</button>
 		${open && html`<${Dialog} title=${label.replace(/…$/, '')} close=${() => setOpen(false)}><form onSubmit=${submit}>
-			${ask && html`<p>${ask}</p>`}
+			<p>${ask}</p>
 			${type && html`<label>Type <code>${type}</code> to go on <input value=${typed} onInput=${(e) => setTyped(e.target.value)} autocomplete="off" /></label>`}
-			${command && html`<p class="aside">The same on a command line:</p><${Command} line=${command} />`}
+			<p class="aside">The same on a command line:</p><${Command} line=${command} />
 			${error && html`<${Problem} error=${error} />`}
 			<div class="actions">
 				<button class=${danger ? 'danger' : 'first'} disabled=${busy || !!why || (type && typed !== type)}>${busy ? 'Working…' : label.replace(/…$/, '')}</button>
@@ -185,33 +183,4 @@ export function Dialog({ title, close, children }) {
 		});
 	}, []);
 	return html`<dialog ref=${ref} aria-label=${title} onClose=${close}><h2>${title}</h2>${children}</dialog>`;
-}
-
-/** Bands say on every page what concerns all of it. */
-export function Bands() {
-	const silent = useStore(silentSince);
-	const leaderless = useStore(leaderlessSince);
-	const from = useStore(shownFrom);
-	const now = useStore(cluster);
-	useTick(silent || leaderless ? 1000 : 0);
-	if (silent) {
-		const others = (now?.members ?? []).filter((m) => m.admin_addr && m.node !== now.answered_by);
-		return html`<div class="band bad" role="alert">
-			<strong>${now?.answered_by ?? 'This node'} has not answered for ${span(Date.now() - silent)}.</strong> What is shown is from before.
-			${others.length > 0 && html` Go on at ${others.map((m, i) => html`${i > 0 && ', '}<a href=${`${location.protocol}//${m.admin_addr}/console/${location.hash}`}>${m.node}</a>`)}.`}
-		</div>`;
-	}
-	if (leaderless) return html`<div class="band wait" role="alert"><strong>No leader for ${span(Date.now() - leaderless)}.</strong> Reading goes on, changes must wait until a majority of the voters is back.${from > 0 && ` What is shown is as of ${clock(from)}.`}</div>`;
-	if (from) return html`<div class="band wait" role="alert"><strong>What ${now?.answered_by ?? 'this node'} shows may be as old as ${clock(from)}.</strong> It has not heard from the leader since.</div>`;
-	return null;
-}
-
-/** useTick draws anew every ms; 0: never. @param {number} ms */
-function useTick(ms) {
-	const [, again] = useState({});
-	useEffect(() => {
-		if (!ms) return;
-		const timer = setInterval(() => again({}), ms);
-		return () => clearInterval(timer);
-	}, [ms]);
 }

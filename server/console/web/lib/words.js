@@ -19,6 +19,9 @@ export function bytes(n) {
 	return `${n >= 10 || i === 0 ? Math.round(n) : n.toFixed(1)} ${units[i]}`;
 }
 
+/** took is how long a request took. @param {number | undefined | null} ms */
+export const took = (ms) => (ms >= 1000 ? number(ms / 1000, ' s') : number(ms, ' ms'));
+
 /** span is a length of time in its largest unit. @param {number} ms */
 export function span(ms) {
 	const s = Math.max(0, Math.round(ms / 1000));
@@ -43,6 +46,9 @@ export function clock(time) {
 export const plain = (text) =>
 	(text && typeof text === 'object' ? JSON.stringify(text) : String(text ?? '')).replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, (c) =>
 		`\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
+/** sentence is what a node says in the style of a terminal, as a page writes it. Names and commands at its start stay as they are. @param {string} text */
+export const sentence = (text) => plain(text).replace(/^(?!mcpraft )[a-z](?=[a-z]*[ ,])/, (c) => c.toUpperCase());
 
 /** command is a line for a shell: each word quoted if it needs to be; what is undefined or '' is left out. @param {...(string | undefined)} words */
 export const command = (...words) =>

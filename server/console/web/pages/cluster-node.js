@@ -3,6 +3,7 @@ import { html, useState } from '../lib/html.js';
 import { may } from '../lib/api.js';
 import { useData } from '../lib/data.js';
 import { Plot } from '../lib/plot.js';
+import { overTime } from '../lib/samples.js';
 import { Command, Empty, Facts, Loaded, Page, State, Table } from '../lib/ui.js';
 import { ago, bytes, clock, command, number, plain, plural } from '../lib/words.js';
 
@@ -58,16 +59,20 @@ function About({ of: s, member }) {
 function Numbers({ node }) {
 	const numbers = useData('/v1/metrics', { node, since: '1h', step: '30s' }, 30_000);
 	return html`<h2>The last hour</h2><${Loaded} of=${numbers}>${(all) => {
+		/** @type {API.Sample[]} */
 		const samples = all.nodes[0]?.samples ?? [];
 		if (!samples.length) return html`<${Empty}>${plain(all.nodes[0]?.problem ?? 'It has measured nothing yet.')}<//>`;
-		const times = samples.map((s) => Date.parse(s.system.timestamp) / 1000);
-		const of = (f) => samples.map((s) => f(s) ?? null);
-		const gib = (n) => (n === undefined ? null : n / 2 ** 30);
+		const { times, of } = overTime(samples, (s) => s.system.timestamp, 30);
+		const hour = { times, back: 3600 };
+		const percent = (n) => number(n, ' %');
+		const flow = (n) => (n === undefined || n === null ? '–' : `${bytes(n)}/s`);
 		return html`<div class="plots">
-			<${Plot} times=${times} title="Changes that wait to be applied" series=${[{ label: 'changes', values: of((s) => s.raft.committed_index - s.raft.applied_index) }]} />
-			<${Plot} times=${times} title="Processor" unit=" %" series=${[{ label: 'in use', values: of((s) => s.system.cpu) }]} />
-			<${Plot} times=${times} title="Memory" unit=" GiB" series=${[{ label: 'in use', values: of((s) => gib(s.system.memory)) }, { label: 'there is', values: of((s) => gib(s.system.memory_total)) }]} />
-			<${Plot} times=${times} title="Disk" unit=" %" series=${[{ label: 'in use', values: of((s) => s.system.disk) }]} />
+			<${Plot} ...${hour} title="Messages a second" series=${[{ label: 'messages', values: of((s) => s.app.messages.rate) }]} />
+			<${Plot} ...${hour} title="Changes that wait to be applied" series=${[{ label: 'changes', values: of((s) => Math.max(s.raft.committed_index - s.raft.applied_index, 0)) }]} />
+			<${Plot} ...${hour} title="Processor" show=${percent} series=${[{ label: 'in use', values: of((s) => s.system.cpu) }]} />
+			<${Plot} ...${hour} title="Memory, of ${bytes(samples.at(-1).system.memory_total)}" show=${percent} series=${[{ label: 'in use', values: of(({ system: s }) => (s.memory_total && s.memory ? (100 * s.memory) / s.memory_total : undefined)) }]} />
+			<${Plot} ...${hour} title="Disk, of ${bytes(samples.at(-1).system.disk_total)}" show=${percent} series=${[{ label: 'in use', values: of((s) => s.system.disk) }]} />
+			<${Plot} ...${hour} title="Network" show=${flow} series=${[{ label: 'in', values: of((s) => s.system.network?.in) }, { label: 'out', values: of((s) => s.system.network?.out) }]} />
 		</div>`;
 	}}<//>`;
 }

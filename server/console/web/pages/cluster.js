@@ -3,20 +3,23 @@ import { html } from '../lib/html.js';
 import { call, may } from '../lib/api.js';
 import { cluster } from '../lib/cluster.js';
 import { useStore } from '../lib/store.js';
-import { Command, Do, Facts, Page, Table } from '../lib/ui.js';
+import { Command, Do, Facts, Loaded, Page, Table } from '../lib/ui.js';
 import { number, plain, plural } from '../lib/words.js';
 import { Node, Standing } from './cluster-node.js';
 
 export default function Cluster({ path }) {
-	const now = useStore(cluster);
-	if (!now) return html`<${Page} title="Cluster" />`;
+	const status = useStore(cluster);
+	const now = status.data;
+	if (!now) return html`<${Page} title=${path[0] ?? 'Cluster'}><${Loaded} of=${status} /><//>`;
 	if (path[0]) return html`<${Node} key=${path[0]} name=${path[0]} cluster=${now} actions=${(m) => html`<${Change} of=${m} cluster=${now} />`} />`;
 	const voters = now.members.filter((m) => m.voter).length;
-	const spare = Math.floor((voters - 1) / 2);
+	const away = now.members.filter((m) => m.voter && m.state === 'unreachable').length;
+	const spare = Math.floor((voters - 1) / 2) - away;
 	return html`<${Page} title="Cluster" actions=${may('leader.transfer') && now.leader && voters > 1 && html`<${Do} label="Hand over leadership…"
 			ask=${`The voter that is most up to date takes over from ${now.leader}. Changes wait for that moment, well below a second.`}
 			command="mcpraft cluster leader transfer" run=${() => call('POST', '/v1/cluster/leader', { body: {} })} done="Another node leads." />`}>
-		<p>${plural(voters, 'node')} can vote. ${spare > 0 ? `${spare === 1 ? 'One of them' : `${spare} of them`} can be lost, and the cluster goes on.` : 'If one of them is lost, changes must wait until it is back: three voters are better.'}</p>
+		<${Loaded} of=${status}>${() => null}<//>
+		<p>${plural(voters, 'node')} can vote${away > 0 && `, and ${away} of them ${away === 1 ? 'is' : 'are'} away`}. ${spare < 0 ? `Changes must wait until ${plural(-spare, 'more node is', 'more nodes are')} back.` : spare > 0 ? `${spare === 1 ? 'One' : spare}${away ? ' more' : ' of them'} can be lost, and the cluster goes on.` : away ? 'If another one is lost, changes must wait.' : 'If one of them is lost, changes must wait until it is back: three voters are better.'}</p>
 		<${Table} label="Nodes" items=${now.members} id=${(m) => m.node + m.state} columns=${[
 			{ title: 'Node', cell: (m) => html`<a href="#/cluster/${encodeURIComponent(m.node)}">${m.node}</a>` },
 			{ title: 'State', cell: (m) => html`<${Standing} of=${m} />` },

@@ -1,40 +1,52 @@
 // Now: is the cluster well, who uses it, which tool is slow, what to do next.
 import { html, useEffect, useState } from '../lib/html.js';
-import { get, may } from '../lib/api.js';
+import { get, may, silentSince } from '../lib/api.js';
 import { cluster } from '../lib/cluster.js';
-import { every, useData } from '../lib/data.js';
+import { every } from '../lib/data.js';
+import { addressOf } from '../lib/list.js';
 import { Plot } from '../lib/plot.js';
+import { merged, overTime, terms } from '../lib/samples.js';
 import { useStore } from '../lib/store.js';
-import { Empty, Page, Problem, State, Table } from '../lib/ui.js';
-import { bytes, number, plain, plural } from '../lib/words.js';
+import { Command, Empty, Loaded, Page, State, Table } from '../lib/ui.js';
+import { columnsOfUse } from '../lib/use.js';
+import { bytes, clock, number, plain, plural, sentence, took } from '../lib/words.js';
 
 const ranges = [{ minutes: 5, step: 5 }, { minutes: 15, step: 5 }, { minutes: 60, step: 30 }];
 
 export default function Now() {
-	const now = useStore(cluster);
+	const status = useStore(cluster);
 	const [range, setRange] = useState(ranges[0]);
 	const numbers = useNumbers(range);
+	const alike = status.error && status.error.code === numbers.error?.code; // one of the two says it
 	return html`<${Page} title="Now" actions=${html`<label>Last <select value=${range.minutes} onChange=${(e) => setRange(ranges.find((r) => r.minutes === Number(e.target.value)))}>
 		${ranges.map((r) => html`<option value=${r.minutes}>${r.minutes} minutes</option>`)}</select></label>`}>
-		${now && html`<${Health} of=${now} />`}
-		${numbers.error && html`<${Problem} error=${numbers.error} />`}
-		<${Plots} samples=${numbers.samples} marks=${numbers.marks} />
-		${now && html`<h2>Nodes</h2><${Nodes} of=${now} newest=${numbers.newest} />`}
-		<div class="columns">
-			<section><h2>Busiest tools</h2><${Busiest} of=${numbers.tools} what="tool" /></section>
-			${may('sessions.list') && html`<section><h2>Who is connected</h2><${Users} /></section>`}
-		</div>
+		<${Loaded} of=${status}>${(now) => html`<${Health} of=${now} at=${status.at} use=${numbers.data} />`}<//>
+		${may('metrics.show') && (numbers.data || (status.data && !alike)) && html`<${Loaded} of=${alike ? { ...numbers, error: null } : numbers}>${(all) => html`
+			<${Plots} of=${all} range=${range} />
+			<div class="columns">
+				<section><${Tools} of=${all.tools} /></section>
+				${all.users && html`<section><h2>Users of the last minute</h2><${Users} of=${all.users} /></section>`}
+			</div>`}<//>`}
+		${status.data && html`<h2>Nodes</h2><${Nodes} of=${status.data} numbers=${numbers.data?.nodes ?? []} /><${Command} line="mcpraft top" />`}
 	<//>`;
 }
 
-/** Health is one sentence, or what is wrong, each with the way to it. */
-function Health({ of }) {
-	if (!of.problems.length) {
-		const waits = of.upstreams_starting ?? [];
-		return html`<p class="health good">All is well.${waits.map((w) => html` ${plain(w)}.`)}</p>`;
-	}
+/** Health says whether all is well, or what is wrong, each with the way to it; and how the cluster is used. */
+function Health({ of, at, use }) {
+	if (useStore(silentSince)) return html`<p class="health">How the cluster stands now is not known. At ${clock(at)} ${of.problems.length ? `${plural(of.problems.length, 'thing')} needed attention` : 'all was well'}.</p>`;
+	const starting = (of.upstreams_starting ?? []).map((w) => ` ${sentence(w)}.`);
+	if (!of.problems.length) return html`<p class="health good"><strong>All is well.</strong> ${use && inUse(use)}${starting}</p>`;
 	return html`<section class="health bad"><h2>${plural(of.problems.length, 'thing')} need${of.problems.length === 1 ? 's' : ''} attention</h2>
-		<ul>${of.problems.map((p) => html`<li>${plain(p)} ${wayTo(p, of)}</li>`)}</ul></section>`;
+		<ul>${of.problems.map((p) => html`<li>${sentence(p)}. ${wayTo(p, of)}</li>`)}</ul>${use && html`<p>${inUse(use)}${starting}</p>`}</section>`;
+}
+
+/** inUse is the last minute in words. @param {API.Numbers} use */
+function inUse({ tools, users }) {
+	const sum = (/** @type {'calls' | 'errors'} */ what) => tools.reduce((n, t) => n + t[what], 0);
+	if (!tools.length) return 'No tool was called in the last minute.';
+	const [slowest] = tools.filter((t) => t.name !== '_other').sort(orders[0].by);
+	return `In the last minute${users?.length ? ` ${plural(users.length, 'user')} made` : ' there were'} ${plural(sum('calls'), 'tool call')}, of which ${sum('errors') ? number(sum('errors')) : 'none'} failed.${
+		tools.length > 1 ? ` The slowest tool is ${plain(slowest.name)}, with up to ${took(slowest.p99_ms)}.` : ''}`;
 }
 
 function wayTo(problem, of) {
@@ -47,51 +59,36 @@ function wayTo(problem, of) {
 /**
  * useNumbers keeps the newest numbers of all nodes: the whole range once, then only what is new.
  * @param {{minutes: number, step: number}} range
+ * @returns {import('../lib/data.js').Data<API.Numbers & {terms: import('../lib/samples.js').Term[]}>}
  */
 function useNumbers(range) {
-	const [state, set] = useState({ samples: [], marks: [], newest: {}, tools: undefined, error: null });
+	const [state, set] = useState({ data: undefined, error: null, at: 0, reload: null });
 	useEffect(() => {
-		let all = [];
-		let leaders = [];
-		const ask = async () => {
-			const from = Date.now() - range.minutes * 60_000;
-			const since = all.length ? all.at(-1).timestamp : new Date(from).toISOString();
+		if (!may('metrics.show')) return;
+		let known = { cluster: [], terms: [] };
+		let left = false;
+		const reload = async () => {
 			try {
-				const told = await get('/v1/metrics', { since, step: `${range.step}s` });
-				all = [...all, ...(told.cluster ?? [])].filter((s) => Date.parse(s.timestamp) > from);
-				leaders = [...leaders, ...changes(told.nodes, leaders.at(-1))].filter((m) => m.at * 1000 > from);
-				const newest = Object.fromEntries(told.nodes.filter((n) => n.samples.length).map((n) => [n.node, n.samples.at(-1)]));
-				set((old) => ({ samples: all, marks: leaders.filter((m) => m.changed), newest: { ...old.newest, ...newest }, tools: told.tools ?? [], error: null }));
+				const told = await get('/v1/metrics', { since: known.cluster.at(-1)?.timestamp ?? `${range.minutes}m`, step: `${range.step}s` });
+				known = { ...told, cluster: merged(known.cluster, told.cluster, range.minutes * 60), terms: terms(known.terms, told.nodes) };
+				if (!left) set({ data: known, error: null, at: Date.now(), reload });
 			} catch (error) {
-				set((old) => ({ ...old, error }));
+				if (!left) set((old) => ({ ...old, error, reload }));
 			}
 		};
-		ask();
-		return every(range.step * 1000, ask); // there is nothing new before
+		reload();
+		const end = every(10_000, reload); // two samples at a time: each request costs the node
+		return () => ((left = true), end());
 	}, [range]);
 	return state;
 }
 
-/** changes are the moments at which nodes knew another leader than before. */
-function changes(nodes, last) {
-	const seen = nodes.flatMap((n) => n.samples.map((s) => ({ at: Date.parse(s.app.timestamp) / 1000, leader: s.raft.leader ?? '', term: s.raft.term })))
-		.filter((s) => s.leader).sort((a, b) => a.at - b.at);
-	const found = [];
-	for (const s of seen) {
-		if (last && s.term <= last.term) continue;
-		last = { at: s.at, term: s.term, label: s.leader, changed: !!last };
-		found.push(last);
-	}
-	return found;
-}
-
-function Plots({ samples, marks }) {
-	const times = samples.map((s) => Date.parse(s.timestamp) / 1000);
-	const of = (f) => samples.map((s) => f(s) ?? null);
-	const all = { times, marks };
+function Plots({ of: numbers, range }) {
+	const { times, of } = overTime(/** @type {API.AppSample[]} */ (numbers.cluster), (s) => s.timestamp, range.step);
+	const all = { times, back: range.minutes * 60, marks: numbers.terms.filter((t) => t.changed && t.at >= times[0]) };
 	return html`<div class="plots">
 		<${Plot} ...${all} title="Messages a second" series=${[{ label: 'messages', values: of((s) => s.messages.rate) }]} />
-		<${Plot} ...${all} title="Latency" unit=" ms" series=${[{ label: 'p50', values: of((s) => s.p50_ms) }, { label: 'p99', values: of((s) => s.p99_ms) }]} />
+		<${Plot} ...${all} title="Latency" show=${took} series=${[{ label: 'p50', values: of((s) => s.p50_ms) }, { label: 'p99', values: of((s) => s.p99_ms) }]} />
 		<${Plot} ...${all} title="Errors a second" series=${[{ label: 'errors', values: of((s) => s.error_rate) }]} />
 		<${Plot} ...${all} title="Sessions" series=${[{ label: 'sessions', values: of((s) => s.sessions) }]} />
 	</div>`;
@@ -99,47 +96,51 @@ function Plots({ samples, marks }) {
 
 const standing = { ready: 'good', 'not ready': 'wait', unreachable: 'bad', replaced: 'off' };
 
-function Nodes({ of, newest }) {
-	const percent = (n) => (n === undefined ? '–' : number(n, ' %'));
+/** @param {{of: API.ClusterStatus, numbers: API.NodeNumbers[]}} props */
+function Nodes({ of, numbers }) {
+	const newest = (/** @type {API.MemberStatus} */ m) => numbers.find((n) => n.node === m.node)?.samples.at(-1);
+	const silent = numbers.filter((n) => n.problem && of.members.some((m) => m.node === n.node && m.state !== 'unreachable'));
 	return html`<${Table} label="Nodes" items=${of.members} id=${(m) => m.node + m.state} columns=${[
 		{ title: 'Node', cell: (m) => html`<a href="#/cluster/${encodeURIComponent(m.node)}">${m.node}</a>` },
 		{ title: 'State', cell: (m) => html`<${State} is=${standing[m.state]}>${m.state}<//>` },
 		{ title: 'Role', cell: (m) => `${m.role}${m.voter ? '' : ', no vote'}` },
-		{ title: 'Behind by', number: true, cell: (m) => number(m.lag) },
-		{ title: 'Messages/s', number: true, cell: (m) => (m.committed_index ? number(m.messages_per_second) : '–') },
-		{ title: 'Processor', number: true, cell: (m) => percent(newest[m.node]?.system.cpu) },
-		{ title: 'Memory', number: true, cell: (m) => bytes(newest[m.node]?.system.memory) },
-		{ title: 'Disk', number: true, cell: (m) => percent(newest[m.node]?.system.disk) },
 		{ title: 'Version', cell: (m) => m.version ?? '–' },
-	]} />`;
+		{ title: 'Behind by', number: true, cell: (m) => number(m.lag) },
+		{ title: 'Messages/s', number: true, cell: (m) => number(newest(m)?.app.messages.rate) },
+		{ title: 'Processor', number: true, cell: (m) => number(newest(m)?.system.cpu, ' %') },
+		{ title: 'Memory', number: true, cell: (m) => bytes(newest(m)?.system.memory) },
+		{ title: 'Disk', number: true, cell: (m) => number(newest(m)?.system.disk, ' %') },
+	]} />${silent.map((n) => html`<p class="aside">${sentence(n.problem)}: what it does is missing from the numbers above.</p>`)}`;
 }
 
-/** Busiest are the tools, or servers, that are called most. */
-export function Busiest({ of, what }) {
-	if (!of) return null;
-	if (!of.length) return html`<${Empty}>No ${what} was called in the last seconds.<//>`;
-	return html`<${Table} label="Busiest ${what}s" items=${of.slice(0, 8)} id=${(t) => t.name} columns=${[
-		{ title: what === 'tool' ? 'Tool' : 'Server', cell: (t) => plain(t.name) },
-		{ title: 'Calls/s', number: true, cell: (t) => number(t.rate) },
-		{ title: 'Half within', number: true, cell: (t) => number(t.p50_ms, ' ms') },
-		{ title: '99 % within', number: true, cell: (t) => number(t.p99_ms, ' ms') },
-		{ title: 'Errors/s', number: true, cell: (t) => number(t.error_rate) },
-	]} />`;
+const most = 8; // tools and users that are shown
+
+/** @type {{name: string, by: (a: API.UseNumbers, b: API.UseNumbers) => number}[]} */
+const orders = [
+	{ name: 'the slowest', by: (a, b) => (b.p99_ms ?? 0) - (a.p99_ms ?? 0) },
+	{ name: 'the busiest', by: (a, b) => b.calls - a.calls },
+	{ name: 'those that fail', by: (a, b) => b.errors - a.errors },
+];
+
+/** @param {{of: API.UseNumbers[]}} props */
+function Tools({ of }) {
+	const [order, set] = useState(0);
+	const named = (/** @type {API.UseNumbers} */ { name }) => (name === '_other' ? 'all others'
+		: may('upstreams.show') ? html`<a href="#/servers/${encodeURIComponent(name.split('__')[0])}">${plain(name)}</a>` : plain(name));
+	return html`<div class="heading"><h2>Tools of the last minute</h2>
+			${of.length > 1 && html`<label>First <select value=${order} onChange=${(e) => set(Number(e.target.value))}>${orders.map((o, i) => html`<option value=${i}>${o.name}</option>`)}</select></label>`}</div>
+		${of.length ? html`<${Table} label="Tools" items=${of.toSorted(orders[order].by).slice(0, most)} id=${(t) => t.name} columns=${[{ title: 'Tool', cell: named }, ...columnsOfUse((t) => t)]} />`
+			: html`<${Empty}>None was called.${may('upstreams.list') && html` You can try one on the page of its <a href="#/servers">server</a>.`}<//>`}`;
 }
 
-function Users() {
-	const { data, error, reload } = useData('/v1/sessions', { limit: 1000, state: 'active' });
-	if (error) return html`<${Problem} error=${error} retry=${reload} />`;
-	if (!data) return null;
-	const counts = new Map();
-	for (const { user } of data.items) {
-		const name = `${user.issuer}#${user.subject}`; // two issuers may have an alice each
-		counts.set(name, (counts.get(name) ?? 0) + 1);
-	}
-	const users = [...counts].sort((a, b) => b[1] - a[1]);
-	if (!users.length) return html`<${Empty}>Nobody has a session. Clients of the newest revision have none.<//>`;
-	return html`<${Table} label="Who is connected" items=${users.slice(0, 8)} id=${(u) => u[0]} columns=${[
-		{ title: 'User', cell: (u) => html`<a href="#/sessions/user/${encodeURIComponent(u[0])}">${plain(u[0].slice(u[0].indexOf('#') + 1))}</a>` },
-		{ title: data.next ? 'Sessions, of the first 1,000' : 'Sessions', number: true, cell: (u) => number(u[1]) },
+/** @param {{of: API.UseNumbers[]}} props */
+function Users({ of }) {
+	if (!of.length) return html`<${Empty} command="mcpraft connect claude-code">Nobody has sent a request. This connects a client of yours:<//>`;
+	const named = (/** @type {API.UseNumbers} */ { name }) => (name === '_other' ? 'all others'
+		: html`<a href=${addressOf(may('audit.read') ? 'audit' : 'sessions', { user: name })} title=${plain(name)}>${plain(name.slice(name.indexOf('#') + 1))}</a>`);
+	return html`<${Table} label="Users" items=${of.slice(0, most)} id=${(u) => u.name} columns=${[
+		{ title: 'User', cell: named },
+		{ title: 'Requests/min', number: true, cell: (u) => number(u.calls) },
+		{ title: 'Errors/min', number: true, cell: (u) => number(u.errors) },
 	]} />`;
 }

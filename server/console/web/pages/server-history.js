@@ -69,7 +69,7 @@ async function* told(alias, signal) {
 		const rows = await get('/v1/audit', { resource: `server/${alias}`, action, limit: 50 }, signal).catch(() => null);
 		yield (rows?.items ?? []).map((r) => ({ at: r.timestamp, is: r.details.outcome === 'ok' ? 'off' : 'bad', text: `${said[action]}${r.details.outcome === 'ok' ? '' : `: ${r.details.outcome}`}`, more: `by ${r.user}` }));
 	}
-	for (const { node } of (may('logs.show') && cluster.get()?.members) || []) {
+	for (const { node } of (may('logs.show') && cluster.get().data?.members) || []) {
 		const log = await get('/v1/logs', { node, limit: 2000, level: 'info' }, signal).catch(() => null);
 		yield (log?.lines ?? []).map((l) => l.line).filter((l) => l.upstream === alias).map((l) => ofLog(node, l));
 	}

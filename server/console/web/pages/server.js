@@ -5,6 +5,7 @@ import { useData } from '../lib/data.js';
 import { Turn, usePages } from '../lib/list.js';
 import { list } from '../lib/mcp.js';
 import { Empty, Facts, Loaded, Page, Problem, State, Table } from '../lib/ui.js';
+import { columnsOfUse } from '../lib/use.js';
 import { ago, bytes, clock, number, plain, plural } from '../lib/words.js';
 import { History } from './server-history.js';
 import { Review } from './server-review.js';
@@ -49,12 +50,15 @@ function About({ of: u }) {
 
 function Tools({ of: u }) {
 	const tools = usePages(may('tools.list') ? '/v1/tools' : '', { server: u.alias }, { ms: 15_000 });
+	const { data: numbers } = useData(may('metrics.show') ? '/v1/metrics' : '', { since: '1s' }, 10_000);
+	const use = numbers && new Map(numbers.tools.map((t) => [t.name, t]));
 	if (!may('tools.list')) return null;
 	return html`<h2>Tools</h2><${Loaded} of=${tools}>${({ items }) => (items.length
 		? html`<${Table} label="Tools" items=${items} id=${(t) => t.name} columns=${[
 			{ title: 'Tool', cell: (t) => (t.hidden || t.held ? plain(t.own) : html`<a href="#/servers/${u.alias}/${encodeURIComponent(t.own)}">${plain(t.own)}</a>`) },
 			{ title: 'What it does', cell: (t) => plain((t.description || t.title || '').split('\n')[0]).slice(0, 300) },
 			{ title: 'Clients', cell: (t) => html`<${State} is=${t.hidden || t.held ? 'off' : 'good'}>${t.hidden ? `do not see it: ${plain(t.hidden.by?.subject ?? 'somebody')} has hidden it ${ago(t.hidden.at)}` : t.held ? 'see it when it is approved' : 'see it'}<//>` },
+			...(use ? columnsOfUse((t) => use.get(`${u.alias}__${t.own}`)) : []),
 			{ title: 'Tokens', number: true, cell: (t) => number(t.tokens) },
 		]} /><${Turn} of=${tools} />`
 		: html`<${Empty}>${u.disabled ? 'It is switched off: nobody sees what it has.' : 'It lists no tools that anybody may see.'}<//>`)}

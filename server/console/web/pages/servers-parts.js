@@ -2,7 +2,7 @@
 import { html, useState } from '../lib/html.js';
 import { call, get, may } from '../lib/api.js';
 import { Do, State } from '../lib/ui.js';
-import { ago, command, plain } from '../lib/words.js';
+import { command, plain, span } from '../lib/words.js';
 
 /** where is the address or the program of a server. */
 export const where = (u) => (u.transport === 'stdio' ? `program ${u.command}` : [u.url, ...(u.fallback_urls ?? [])].join(', '));
@@ -35,7 +35,7 @@ export function stands(u) {
 
 export function Standing({ of }) {
 	const { is, word, since, why } = stands(of);
-	return html`<div><${State} is=${is}>${word}<//>${since && html` <span class="aside">since ${ago(since).replace(' ago', '')}</span>`}${why && html`<div class="aside">${plain(why)}</div>`}</div>`;
+	return html`<div><${State} is=${is}>${word}<//>${since && html` <span class="aside">for ${span(Date.now() - Date.parse(since))}</span>`}${why && html`<div class="aside">${plain(why)}</div>`}</div>`;
 }
 
 /** transportOf is the transport that a URL stands for; of the two over HTTP the one that is chosen. */

@@ -4,6 +4,7 @@ import { may } from '../lib/api.js';
 import { useData } from '../lib/data.js';
 import { Turn, usePages } from '../lib/list.js';
 import { Empty, Loaded, Page, Table } from '../lib/ui.js';
+import { columnsOfUse } from '../lib/use.js';
 import { number, plain } from '../lib/words.js';
 import { Add } from './servers-add.js';
 import { Remove, Standing, Switch, where } from './servers-parts.js';
@@ -18,8 +19,8 @@ export default function Servers({ path: [server, tool] }) {
 
 function All() {
 	const servers = usePages('/v1/upstreams', { states: true }, { ms: 5000 });
-	const { data: numbers } = useData(may('metrics.show') ? '/v1/metrics' : '', { since: '10s' }, 5000);
-	const use = new Map((numbers?.servers ?? []).map((s) => [s.name, s]));
+	const { data: numbers } = useData(may('metrics.show') ? '/v1/metrics' : '', { since: '1s' }, 10_000);
+	const use = numbers && new Map(numbers.servers.map((s) => [s.name, s]));
 	return html`<${Page} title="Servers" actions=${may('upstreams.put') && html`<${Add} added=${servers.reload} />`}>
 		<${Loaded} of=${servers}>${({ items }) => (items.length || servers.back
 			? html`<${List} items=${items} use=${use} reload=${servers.reload} /><${Turn} of=${servers} />`
@@ -32,9 +33,7 @@ const List = ({ items, use, reload }) => html`<${Table} label="Servers" items=${
 	{ title: 'Server', cell: (u) => html`<a href="#/servers/${u.alias}">${u.alias}</a>` },
 	{ title: 'Where', cell: (u) => html`<span class="where">${plain(where(u))}</span>` },
 	{ title: 'State', cell: (u) => html`<${Standing} of=${u} />` },
-	{ title: 'Calls/s', number: true, cell: (u) => number(use.get(u.alias)?.rate ?? (u.disabled ? undefined : 0)) },
-	{ title: '99 % within', number: true, cell: (u) => number(use.get(u.alias)?.p99_ms, ' ms') },
-	{ title: 'Errors/s', number: true, cell: (u) => number(use.get(u.alias)?.error_rate) },
+	...(use ? columnsOfUse((u) => use.get(u.alias)) : []),
 	{ title: 'Tools', number: true, cell: (u) => number(u.catalogue?.tools) },
 	...(may('upstreams.put') || may('upstreams.remove') ? [{ title: 'Change', cell: (u) => html`<span class="actions"><${Switch} of=${u} done=${reload} /><${Remove} of=${u} done=${reload} /></span>` }] : []),
 ]} />`;

@@ -71,7 +71,8 @@ function Actions({ of, done }) {
 	};
 	const whose = html`Session <code>${id}</code> is that of ${plain(of.user.subject)} with ${clientOf(of)}.`;
 	return html`<div class="actions">
-		${of.state === 'suspended' && may('sessions.resume') && html`<${Do} label="Resume" about="session ${id}" run=${act('POST', '/resume')} done="Session ${id} is active again." command=${`mcpraft sessions resume ${id}`} />`}
+		${of.state === 'suspended' && may('sessions.resume') && html`<${Do} label="Resume…" about="session ${id}" run=${act('POST', '/resume')} done="Session ${id} is active again."
+			ask=${html`${whose} Its requests are answered again.`} command=${`mcpraft sessions resume ${id}`} />`}
 		${of.state === 'active' && may('sessions.suspend') && html`<${Do} label="Suspend…" about="session ${id}" run=${act('POST', '/suspend')} done="Session ${id} is suspended."
 			ask=${html`${whose} Its requests are refused until somebody resumes it.`} command=${`mcpraft sessions suspend ${id}`} />`}
 		${may('sessions.kill') && html`<${Do} danger label="End…" about="session ${id}" run=${act('DELETE', '')} done="Session ${id} has ended."

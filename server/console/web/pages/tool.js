@@ -1,14 +1,14 @@
 // Trying a tool: a form from its schema, its progress, what it asks, and what it answers. It is called over MCP, as
 // any client calls it.
 import { html, useEffect, useMemo, useRef, useState } from '../lib/html.js';
-import { may } from '../lib/api.js';
+import { may, me } from '../lib/api.js';
 import { useData } from '../lib/data.js';
 import { Editor, marksOf } from '../lib/editor.js';
 import { Mistakes, SchemaForm, text } from '../lib/form.js';
 import { read } from '../lib/json.js';
-import { callTool, headersOf, list } from '../lib/mcp.js';
+import { callTool, headersOf, list, randomHex } from '../lib/mcp.js';
 import { mistakes, Schema } from '../lib/schema.js';
-import { Command, Page, Problem } from '../lib/ui.js';
+import { Command, Loading, Page, Problem } from '../lib/ui.js';
 import { command, plain } from '../lib/words.js';
 import { Question } from './tool-question.js';
 import { Result } from './tool-result.js';
@@ -29,6 +29,7 @@ export function TryTool({ server, name }) {
 	const back = html`<a href="#/servers/${encodeURIComponent(server)}">All of ${server}</a>`;
 	return html`<${Page} title=${text(tool?.title) || name} actions=${back}>
 		${error && html`<${Problem} error=${error} retry=${load} />`}
+		${tool === undefined && !error && html`<${Loading} />`}
 		${tool === null && html`<${Problem} error=${{ message: `${server} lists no tool ${name}, or you may not use it.`, hint: 'It may be hidden or held: the page of the server says so.' }} />`}
 		${tool && html`<${Trial} server=${server} tool=${tool} />`}
 	<//>`;
@@ -69,6 +70,7 @@ function Trial({ server, tool }) {
 		<${Progress} of=${call} />
 		${call.question && html`<${Question} key=${call.question.number} of=${call.question} server=${server} />`}
 		<div aria-live="polite" tabindex="-1" ref=${end} class="end">${call.error && html`<${Problem} error=${call.error} />`}${call.cancelled && html`<p class="aside">Cancelled. What the tool had done by then stays done.</p>`}${answer}</div>
+		${call.trace && !call.running && html`<p class="aside">Your collector has this call as the trace <code>${call.trace}</code>.</p>`}
 		${now !== undefined && html`<${Same} server=${server} tool=${tool} args=${now} />`}`;
 }
 
@@ -91,7 +93,7 @@ function Hints({ of }) {
 	return said.length > 0 && html`<p class="aside">As the server says, it ${new Intl.ListFormat('en').format(said)}.</p>`;
 }
 
-const idle = { running: false, notes: [], progress: null, question: null, answer: null, error: null, cancelled: false };
+const idle = { running: false, notes: [], progress: null, question: null, answer: null, error: null, cancelled: false, trace: '' };
 
 /** useCall calls the tool, one call at a time, and has what is known of it. Who leaves the page cancels. */
 function useCall(server, tool) {
@@ -101,14 +103,15 @@ function useCall(server, tool) {
 	const run = async (args) => {
 		const { signal } = (abort.current = new AbortController());
 		const update = (more) => !signal.aborted && set((old) => ({ ...old, ...more }));
-		set({ ...idle, running: true });
+		const trace = me.get()?.traces ? randomHex(16) : '';
+		set({ ...idle, running: true, trace });
 		let questions = 0;
 		const ask = (method, params) => new Promise((answer, fail) => {
 			signal.addEventListener('abort', () => fail(signal.reason), { once: true });
 			update({ question: { method, params, number: ++questions, answer: (given) => (update({ question: null }), answer(given)) } });
 		});
 		try {
-			update({ running: false, answer: await callTool(server, tool, args, { signal, ask, notified: seldom(update) }) });
+			update({ running: false, answer: await callTool(server, tool, args, { signal, ask, trace, notified: seldom(update) }) });
 		} catch (error) {
 			update({ running: false, question: null, error });
 		}

@@ -1,0 +1,261 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// A topView is the cluster at one moment, as top shows it.
+type topView struct {
+	adminapi.Numbers
+	Status *adminapi.ClusterStatus `json:"status,omitempty"` // nil: the caller may see numbers only
+}
+
+// A framing is how somebody wants to see pictures.
+type framing struct {
+	table byte // the key of the one that gets most of the room
+	order int  // of orders
+	lines int  // that there is room for; 0: as many as it takes
+}
+
+// orders are those in which servers, tools and users can be shown.
+var orders = []struct {
+	name string
+	of   func(*adminapi.UseNumbers) float64
+}{
+	{"calls", func(u *adminapi.UseNumbers) float64 { return float64(u.Calls) }},
+	{"errors", func(u *adminapi.UseNumbers) float64 { return float64(u.Errors) }},
+	{"p99", func(u *adminapi.UseNumbers) float64 { return *cmp.Or(u.P99, new(float64)) }},
+}
+
+const (
+	maxRemarks = 3  // lines about what needs attention
+	usualRows  = 10 // of a table where there is no screen to fill
+	fewRows    = 3  // that each table gets before the chosen one gets more
+)
+
+// A topTable is one part of a picture.
+type topTable struct {
+	key    byte
+	header []string
+	rows   [][]string
+	empty  string // said in its place if it has no rows
+}
+
+func (c *topView) draw(p *page, f framing) {
+	remarks := c.remarks()
+	tables := []topTable{c.nodes(), c.servers(f), c.tools(f)}
+	if c.Users != nil {
+		tables = append(tables, c.users(f))
+	}
+	c.summary(p)
+	for _, remark := range remarks {
+		p.line("%s", p.paint(yellow, remark))
+	}
+	shares := share(tables, f.table, f.lines-2-len(remarks)-2*len(tables))
+	for i, t := range tables {
+		if f.lines == 0 {
+			shares[i] = min(len(t.rows), usualRows)
+		}
+		p.line("")
+		if len(t.rows) == 0 {
+			p.line("%s", t.empty)
+			continue
+		}
+		header := slices.Clone(t.header)
+		if shares[i] < len(t.rows) {
+			header[0] += fmt.Sprintf(" (%d of %d)", shares[i], len(t.rows))
+		}
+		p.table(header, t.rows[:shares[i]])
+	}
+}
+
+// share deals out rows: a few to each table, then what the chosen one needs, then what the others do.
+func share(tables []topTable, chosen byte, room int) []int {
+	shares := make([]int, len(tables))
+	give := func(i, most int) {
+		more := max(min(min(len(tables[i].rows), most)-shares[i], room), 0)
+		shares[i], room = shares[i]+more, room-more
+	}
+	for most := 1; most <= fewRows; most++ {
+		for i := range tables {
+			give(i, most)
+		}
+	}
+	if i := slices.IndexFunc(tables, func(t topTable) bool { return t.key == chosen }); i >= 0 {
+		give(i, len(tables[i].rows))
+	}
+	for i := range tables {
+		give(i, len(tables[i].rows))
+	}
+	return shares
+}
+
+// summary is two lines about all nodes together.
+func (c *topView) summary(p *page) {
+	var now adminapi.AppSample
+	if n := len(c.Cluster); n > 0 {
+		now = c.Cluster[n-1]
+	}
+	who := "the cluster"
+	if s := c.Status; s != nil {
+		ready := 0
+		for _, m := range s.Members {
+			if m.State == adminapi.MemberReady {
+				ready++
+			}
+		}
+		if who = s.Leader + " leads"; s.Leader == "" {
+			who = "no leader"
+		}
+		who += fmt.Sprintf(", %d of %s ready", ready, count(len(s.Members), "node"))
+	}
+	p.line("%s   sessions %d   streams %d", p.paint(bold, who), now.Sessions, now.Streams)
+	p.line("%s messages/s   %s errors/s   p50 %s   p99 %s", rateText(now.Messages.Rate), rateText(now.ErrorRate), msText(now.P50), msText(now.P99))
+}
+
+// remarks are what needs attention, and why numbers are missing where that does not say it.
+func (c *topView) remarks() (list []string) {
+	if c.Status != nil {
+		list = slices.Clone(c.Status.Problems)
+	}
+	for _, n := range c.Nodes {
+		if m := c.member(n.Node); len(n.Samples) == 0 && m.State != adminapi.MemberUnreachable {
+			list = append(list, first(n.Problem, n.Node+" has not measured anything yet"))
+		}
+	}
+	if len(list) > maxRemarks {
+		list = append(list[:maxRemarks-1], fmt.Sprintf("and %d more: mcpraft status shows all", len(list)-maxRemarks+1))
+	}
+	return list
+}
+
+// member is a node as status shows it; the zero value if that is not known.
+func (c *topView) member(node string) adminapi.MemberStatus {
+	if c.Status != nil {
+		for _, m := range c.Status.Members {
+			if m.Node == node && m.State != adminapi.MemberReplaced {
+				return m
+			}
+		}
+	}
+	return adminapi.MemberStatus{}
+}
+
+func (c *topView) nodes() topTable {
+	t := topTable{key: 'n', header: []string{"NODE", "ROLE", "STATE", "MSG/S", "ERR/S", "P99", "CPU", "MEMORY", "DISK", "LAG"}}
+	for _, n := range c.Nodes {
+		var v adminapi.Sample
+		p99 := "?"
+		if len(n.Samples) > 0 {
+			v = n.Samples[len(n.Samples)-1]
+			p99 = msText(v.App.P99)
+		}
+		var memory *float64
+		if v.System.Memory != nil && v.System.MemoryTotal != nil {
+			memory = new(float64(*v.System.Memory) / float64(*v.System.MemoryTotal) * 100)
+		}
+		m := c.member(n.Node)
+		t.rows = append(t.rows, []string{
+			n.Node, first(m.Role, v.Raft.Role, "?"), first(m.State, "?"), rateText(v.App.Messages.Rate), rateText(v.App.ErrorRate), p99,
+			percentText(v.System.CPU), percentText(memory), percentText(v.System.Disk), lagText(m.Lag),
+		})
+	}
+	return t
+}
+
+var useColumns = []string{"CALLS/S", "CALLS/MIN", "ERRORS/MIN", "P50", "P99"}
+
+// servers are those that fail, those that are called, and then the others.
+func (c *topView) servers(f framing) topTable {
+	s := cmp.Or(c.Status, new(adminapi.ClusterStatus))
+	list := f.sorted(c.Servers)
+	for _, name := range s.Upstreams {
+		if !slices.ContainsFunc(c.Servers, func(u adminapi.UseNumbers) bool { return u.Name == name }) {
+			list = append(list, adminapi.UseNumbers{Name: name})
+		}
+	}
+	var failing, others [][]string
+	for _, u := range list {
+		switch row := useRow(&u); {
+		case slices.Contains(s.Failing, u.Name):
+			failing = append(failing, append(row, "failing"))
+		case slices.Contains(s.Disabled, u.Name):
+			others = append(others, append(row, "disabled"))
+		default:
+			others = append(others, append(row, ""))
+		}
+	}
+	return topTable{'u', slices.Concat([]string{"SERVER"}, useColumns, []string{"NOTE"}), append(failing, others...), "no server was called in the last minute"}
+}
+
+func (c *topView) tools(f framing) topTable {
+	t := topTable{key: 't', header: append([]string{"TOOL"}, useColumns...), empty: "no tool was called in the last minute"}
+	for _, u := range f.sorted(c.Tools) {
+		t.rows = append(t.rows, useRow(&u))
+	}
+	return t
+}
+
+func (c *topView) users(f framing) topTable {
+	t := topTable{key: 'w', header: []string{"USER", "REQUESTS/S", "REQUESTS/MIN", "ERRORS/MIN"}, empty: "nobody has sent a request in the last minute"}
+	for _, u := range f.sorted(c.Users) {
+		u.Name = strings.TrimPrefix(u.Name, record.TokenIssuer+"#")
+		t.rows = append(t.rows, useRow(&u)[:len(t.header)])
+	}
+	return t
+}
+
+func (f framing) sorted(list []adminapi.UseNumbers) []adminapi.UseNumbers {
+	of := orders[f.order].of
+	return slices.SortedStableFunc(slices.Values(list), func(a, b adminapi.UseNumbers) int { return cmp.Compare(of(&b), of(&a)) })
+}
+
+func useRow(u *adminapi.UseNumbers) []string {
+	name := u.Name
+	if name == "_other" {
+		name = "(others)"
+	}
+	return []string{name, perSecond(u.Rate), strconv.FormatUint(u.Calls, 10), strconv.FormatUint(u.Errors, 10), msText(u.P50), msText(u.P99)}
+}
+
+// rateText, msText and percentText write a number that may not be known.
+func rateText(n *float64) string {
+	if n == nil {
+		return "?"
+	}
+	return perSecond(*n)
+}
+
+func msText(ms *float64) string {
+	switch {
+	case ms == nil:
+		return "-"
+	case *ms < 10:
+		return strconv.FormatFloat(*ms, 'f', 1, 64) + " ms"
+	case *ms < 10_000:
+		return strconv.FormatFloat(*ms, 'f', 0, 64) + " ms"
+	default:
+		return strconv.FormatFloat(*ms/1000, 'f', 0, 64) + " s"
+	}
+}
+
+func percentText(n *float64) string {
+	if n == nil {
+		return "?"
+	}
+	return strconv.FormatFloat(*n, 'f', 0, 64) + " %"
+}
+
+func lagText(n *uint64) string {
+	if n == nil {
+		return "?"
+	}
+	return strconv.FormatUint(*n, 10)
+}

@@ -1,0 +1,50 @@
+package front
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/pulse"
+)
+
+// maxUsers is how many users are counted each for themselves between two samples. The others are counted together.
+const maxUsers = 1000
+
+// users counts the requests of whoever sends some. Unlike lists of sessions it knows clients of the modern era, too.
+type users struct {
+	named  sync.Map // record.Principal to *pulse.Use
+	count  atomic.Int64
+	others pulse.Use
+}
+
+func (u *users) of(who record.Principal) *pulse.Use {
+	if found, ok := u.named.Load(who); ok {
+		return found.(*pulse.Use)
+	}
+	if u.count.Load() >= maxUsers {
+		return &u.others
+	}
+	found, known := u.named.LoadOrStore(who, new(pulse.Use))
+	if !known {
+		u.count.Add(1)
+	}
+	return found.(*pulse.Use)
+}
+
+// take gives who has sent requests since it was last called, and forgets who has not.
+func (u *users) take() (list []pulse.Used) {
+	for key, use := range u.named.Range {
+		who := key.(record.Principal)
+		if used, some := use.(*pulse.Use).Take(who.Issuer + "#" + who.Subject); some {
+			list = append(list, used)
+		} else {
+			u.named.Delete(key)
+			u.count.Add(-1)
+		}
+	}
+	if used, some := u.others.Take(otherName); some {
+		list = append(list, used)
+	}
+	return list
+}
