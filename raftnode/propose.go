@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/trace"
 )
 
 const (
@@ -50,7 +51,9 @@ func (n *Node) Propose(ctx context.Context, r Request) (Receipt, error) {
 	if err != nil {
 		return Receipt{}, err
 	}
+	waiting := trace.Wait(ctx, "a majority to have its write")
 	a := n.submit(ctx, r.Actor, encoded)
+	waiting.End()
 	if a.err != nil {
 		n.metrics.refused(a.err)
 		return Receipt{}, a.err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -30,7 +31,9 @@ func (n *Node) Read(ctx context.Context, o ReadOptions) (*fsm.View, ReadInfo, er
 	}
 	index := o.MinIndex
 	if o.Mode == Linearizable {
+		waiting := trace.Wait(ctx, "the leader to confirm its read")
 		p, err := n.confirmed(ctx)
+		waiting.End()
 		if err != nil {
 			return nil, ReadInfo{}, noConfirmation(ctx, err)
 		}

@@ -4,6 +4,8 @@ import (
 	"container/heap"
 	"context"
 	"sync"
+
+	"github.com/mcpraft/mcpraft/internal/trace"
 )
 
 // waits lets readers wait for the state machine to have applied an index. It
@@ -39,6 +41,7 @@ func (w *waits) wait(ctx context.Context, index uint64) error {
 	heap.Push(&w.queue, self)
 	w.mu.Unlock()
 
+	defer trace.Wait(ctx, "this node to catch up").End()
 	select {
 	case err := <-self.done:
 		return err

@@ -12,8 +12,9 @@ const (
 	GenAI      = "gen_ai.operation.name"
 	ErrorType  = "error.type"
 	StatusCode = "rpc.response.status_code"
-	Transport  = "network.transport" // tcp or pipe
-	Session    = "mcp.session.id"    // see [Hashed]
+	Transport  = "network.transport"     // tcp or pipe
+	Network    = "network.protocol.name" // http or websocket; absent for bare TCP
+	Session    = "mcp.session.id"        // see [Hashed]
 
 	ExecuteTool = "execute_tool" // GenAI of a call of a tool
 )
@@ -23,4 +24,6 @@ const (
 	Upstream  = "mcpraft.upstream"
 	Node      = "mcpraft.node"
 	RequestID = "mcpraft.request_id" // as in logs and errors
+	Waited    = "mcpraft.waited"     // how long, see [Wait]
+	Cache     = "mcpraft.cache"      // the level that had the result
 )

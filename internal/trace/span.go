@@ -145,16 +145,44 @@ func (s Span) Set(pairs ...string) {
 
 // Event notes that something happened now, with pairs like those of Set.
 func (s Span) Event(name string, pairs ...string) {
+	if s.Records() {
+		s.event(time.Now(), name, pairs)
+	}
+}
+
+func (s Span) event(at time.Time, name string, pairs []string) {
 	s.with(func(r *recording) {
 		if r.events++; r.events > maxEvents {
 			return
 		}
 		var e message
-		e.time(eventTime, time.Now())
+		e.time(eventTime, at)
 		e.text(eventName, name)
 		e.pairs(eventAttributes, pairs)
 		r.data.bytes(spanEvents, e)
 	})
+}
+
+// A Waiting is the time in which a request waits for something.
+type Waiting struct {
+	span  Span
+	what  string
+	began time.Time
+}
+
+// Wait begins one for the work of ctx. What completes the words "waits for".
+func Wait(ctx context.Context, what string) Waiting {
+	if s := Of(ctx); s.Records() {
+		return Waiting{s, what, time.Now()}
+	}
+	return Waiting{}
+}
+
+// End notes it as an event at its beginning that says how long it took, with pairs like those of Set.
+func (w Waiting) End(pairs ...string) {
+	if w.span.Records() {
+		w.span.event(w.began, "waits for "+w.what, append([]string{Waited, time.Since(w.began).Round(time.Microsecond).String()}, pairs...))
+	}
 }
 
 // link notes that other has to do with s.

@@ -191,7 +191,8 @@ func TestNothingIsRecordedWithoutATracer(t *testing.T) {
 	if n := testing.AllocsPerRun(100, func() {
 		inner, s := off.Begin(ctx, Server, "ping", time.Time{}, Remote{})
 		child := Start(inner, Client, "ping")
-		child.Event("waited")
+		child.Event("went on", Node, "n2")
+		Wait(inner, "a place").End(Upstream, "crm")
 		child.End("")
 		s.End("")
 		if inner != ctx || s.Records() || child.Records() {

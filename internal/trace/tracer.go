@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"log/slog"
@@ -79,32 +80,38 @@ func New(o Options) *Tracer {
 	return t
 }
 
-// Begin begins the span of a request that came from outside, at that time, and gives the context of what is
-// done for it. It is below the first of parents, if there is one, and linked to the others.
+// Begin begins the span of a request that came from outside, at that time, if it is to be recorded, and gives the
+// context of what is done for it. It is below the first of parents, if there is one, and linked to the others.
 func (t *Tracer) Begin(ctx context.Context, kind Kind, name string, began time.Time, parents ...Remote) (context.Context, Span) {
-	if t == nil {
+	if !t.Samples(cmp.Or(parents...)) {
 		return ctx, Span{}
 	}
-	var parent Remote
-	for _, p := range parents {
-		if parent.IsZero() {
-			parent = p
-		}
+	s := t.Record(kind, name, began, parents...)
+	return s.In(ctx), s
+}
+
+// Samples decides whether a request is recorded. Who is told yes calls Record.
+func (t *Tracer) Samples(parent Remote) bool {
+	if t == nil {
+		return false
 	}
 	wanted := parent.flags&sampled != 0
 	if parent.IsZero() {
 		wanted = rand.Float64() < t.o.Sample
 	}
-	if !wanted || !t.limit.Allow() {
-		return ctx, Span{}
-	}
+	return wanted && t.limit.Allow()
+}
+
+// Record is Begin for a request that Samples has chosen.
+func (t *Tracer) Record(kind Kind, name string, began time.Time, parents ...Remote) Span {
+	parent := cmp.Or(parents...)
 	s := t.newSpan(kind, name, began, parent, !parent.IsZero())
 	for _, p := range parents {
 		if !p.IsZero() && p != parent {
 			s.link(p)
 		}
 	}
-	return s.In(ctx), s
+	return s
 }
 
 // Join begins a span below one of another node, which has decided that it is recorded.

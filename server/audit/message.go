@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -165,6 +166,7 @@ func (l *Log) Before(ctx context.Context, m *exchange.Message) error {
 	if !l.queue.put(&n) {
 		return notNoted("%d rows wait for the disk", maxWaiting)
 	}
+	defer trace.Wait(ctx, "its row in the audit log").End()
 	timer := time.NewTimer(saveLimit)
 	defer timer.Stop()
 	select {

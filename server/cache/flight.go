@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/trace"
 )
 
 // A flight is one request that looks beyond memory for all who want the same meanwhile.
@@ -55,6 +57,7 @@ func (fs *flights) land(f *flight, under key, e *entry) {
 
 // wait waits until f has landed, which the time limit of its call bounds.
 func (f *flight) wait(ctx context.Context, longer func() (context.Context, error)) (err error) {
+	defer trace.Wait(ctx, "the same request of another client").End()
 	patient := time.NewTimer(patience)
 	defer patient.Stop()
 	for {

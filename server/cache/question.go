@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -157,6 +158,7 @@ func (q *Question) Find(ctx context.Context, wait func() (context.Context, error
 		}
 		if e != nil {
 			q.plan.server.counts[from].hit(e)
+			trace.Of(ctx).Event("is answered from the cache", trace.Cache, from.String())
 			return mcp.Answer(q.r.Message.ID(), e.shown(q.r.Message.Method(), from, time.Now())), nil
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -140,6 +141,7 @@ func (c *Credentials) Get(ctx context.Context, name string) (Header, error) {
 	if ok {
 		return k.header, nil
 	}
+	defer trace.Wait(ctx, "the credential of the server").End()
 	done := c.renewal.DoChan(name, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), renewLimit)
 		defer cancel()

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -108,10 +109,10 @@ func (b *block) respond(g *mcp.Glance) bool {
 		b.count()
 		f := b.c.f
 		b.tally = tally{method: g.Method, request: g.ID != nil}
-		b.tally.single = f.c.Notes(g.Method) || f.c.Tracer != nil || f.log.Enabled(b.c.ctx, slog.LevelDebug)
+		b.tally.single = f.c.Notes(g.Method) || f.log.Enabled(b.c.ctx, slog.LevelDebug)
 	}
-	if b.tally.single {
-		b.report(g.Message(), nil)
+	if span := b.c.f.tracedAtAGlance(g, b.began); b.tally.single || span.Records() {
+		b.report(g.Message(), span, nil)
 	} else {
 		b.tally.n++
 	}
@@ -127,7 +128,7 @@ func (b *block) respond(g *mcp.Glance) bool {
 func (b *block) parse(line []byte) {
 	list, batch, err := mcp.ParseAny(bytes.Clone(line), mcp.Inbound)
 	if e, ok := errors.AsType[*mcp.Error](err); ok {
-		id := b.report(nil, e)
+		id := b.report(nil, trace.Span{}, e)
 		*b.answers = append(append(*b.answers, mcp.Failed(e.ID, e.Traced(id)).Bytes()...), '\n')
 		if b.c.unreadable++; b.c.unreadable == maxUnreadable {
 			b.flush()
@@ -161,11 +162,9 @@ func (b *block) carry(m *mcp.Message) {
 }
 
 // report tells of one message that the reader has dealt with; nil: it could not be read. It gives its request id.
-func (b *block) report(m *mcp.Message, err error) string {
+func (b *block) report(m *mcp.Message, span trace.Span, err error) string {
 	call := b.c.newCall(b.admission, b.began, m)
-	if m != nil {
-		b.c.f.traced(b.c.ctx, nil, call.messages)
-	}
+	call.messages[0].Span = span
 	call.messages[0].Ended(nil, err)
 	b.c.f.report(b.c.ctx, call.messages[0], http.MethodPost, b.path, err)
 	return call.request.ID

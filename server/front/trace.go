@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -25,7 +26,7 @@ func (f *Front) traced(ctx context.Context, h http.Header, messages []*exchange.
 		if m.Method() == mcp.SubscriptionsListen {
 			continue
 		}
-		inner, span := t.Begin(ctx, trace.Server, cmp.Or(m.Method(), "response"), m.Began, remoteOf(m.Message), header)
+		inner, span := t.Begin(ctx, trace.Server, cmp.Or(m.Method(), "response"), m.Began, remoteOf(m.Params()), header)
 		m.Span = span
 		if len(messages) == 1 {
 			ctx = inner
@@ -42,15 +43,30 @@ func (v *visit) spanned() context.Context {
 	return v.messages[0].Span.In(v.r.Context())
 }
 
-// remoteOf is the span that a message names.
-func remoteOf(m *mcp.Message) trace.Remote {
-	if !bytes.Contains(m.Params(), []byte(trace.MetaParent)) {
+// tracedAtAGlance is traced for a message that needs no more than a glance, of which there can be a million a second.
+func (f *Front) tracedAtAGlance(g *mcp.Glance, began time.Time) trace.Span {
+	t := f.c.Tracer
+	if t == nil {
+		return trace.Span{}
+	}
+	if parent := remoteOf(g.Params); t.Samples(parent) {
+		return t.Record(trace.Server, g.Method, began, parent)
+	}
+	return trace.Span{}
+}
+
+// remoteOf is the span that the params of a message name.
+func remoteOf(params []byte) trace.Remote {
+	if !bytes.Contains(params, []byte(trace.MetaParent)) {
 		return trace.Remote{}
 	}
-	parent, _ := mcp.Text(mcp.Meta(m.Params(), trace.MetaParent))
-	state, _ := mcp.Text(mcp.Meta(m.Params(), trace.MetaState))
+	parent, _ := mcp.Text(mcp.Meta(params, trace.MetaParent))
+	state, _ := mcp.Text(mcp.Meta(params, trace.MetaState))
 	return trace.Read(parent, state)
 }
+
+// networks are the protocols above TCP that transports stand on.
+var networks = map[string]string{transportHTTP: "http", transportSSE: "http", transportWebSocket: "websocket"}
 
 // traceEnded ends the span of a message, if it has one. Arguments and results are never in it, nor are
 // sessions by an id that anybody could use.
@@ -58,24 +74,21 @@ func traceEnded(m *exchange.Message) {
 	if !m.Span.Records() {
 		return
 	}
-	method, about, item := m.Method(), "", m.Item
+	method := m.Method()
+	named := func(attribute string) {
+		if m.Server != "" && m.Item != "" {
+			m.Span.Name(method + " " + m.Server + "__" + m.Item)
+			m.Span.Set(attribute, m.Server+"__"+m.Item)
+		}
+	}
 	switch method {
 	case mcp.ToolsCall:
-		about = trace.Tool
 		m.Span.Set(trace.GenAI, trace.ExecuteTool)
+		named(trace.Tool)
 	case mcp.PromptsGet:
-		about = trace.Prompt
+		named(trace.Prompt)
 	case mcp.ResourcesRead:
-		about = trace.Resource
-		item, _, _ = strings.Cut(item, "?") // which may have a key
-	}
-	if m.Server != "" && item != "" && about != "" {
-		name := m.Server + "__" + item
-		if about == trace.Resource {
-			name = item
-		}
-		m.Span.Name(method + " " + name)
-		m.Span.Set(about, name)
+		m.Span.Set(trace.Resource, bareURI(m.Item)) // not in the name: collectors group by that, and URIs have no end
 	}
 	if m.Kind() == mcp.KindRequest {
 		m.Span.Set(trace.RPCID, strings.Trim(string(m.ID()), `"`))
@@ -84,8 +97,21 @@ func traceEnded(m *exchange.Message) {
 		m.Span.Set(trace.StatusCode, m.Outcome.Error)
 	}
 	m.Span.Set(
-		trace.Method, method, trace.Upstream, m.Server, trace.RequestID, m.Request.ID, trace.Transport, "tcp",
+		trace.Method, method, trace.Upstream, m.Server, trace.RequestID, m.Request.ID, trace.Transport, "tcp", trace.Network, networks[m.Request.Transport],
 		trace.Protocol, m.Request.Version, trace.Session, trace.Hashed(m.Request.Session),
 	)
 	m.Span.End(m.Outcome.Error)
+}
+
+// bareURI is that of a resource without the parts in which people put keys.
+func bareURI(uri string) string {
+	if end := strings.IndexAny(uri, "?#"); end >= 0 {
+		uri = uri[:end]
+	}
+	scheme, rest, _ := strings.Cut(uri, "://")
+	authority, _, _ := strings.Cut(rest, "/")
+	if at := strings.LastIndexByte(authority, '@'); at >= 0 {
+		return scheme + "://" + rest[at+1:]
+	}
+	return uri
 }

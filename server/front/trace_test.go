@@ -6,9 +6,11 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/internal/trace/tracetest"
+	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
 const (
@@ -90,7 +92,7 @@ func TestSpansSayWhatBecameOfAMessage(t *testing.T) {
 	})
 	const want = `node SERVER: tools/call time__now (tool_error)
 node SERVER: prompts/get time__now (-32602)
-node SERVER: resources/read now (quota)
+node SERVER: resources/read (quota)
 node SERVER: tools/list (internal)
 node SERVER: ping
 node SERVER: notifications/initialized
@@ -110,5 +112,43 @@ node SERVER: notifications/initialized
 		if got := call.Attribute(key); got != want {
 			t.Errorf("%s is %q, want %q", key, got, want)
 		}
+	}
+}
+
+func TestURIsAreRecordedWithoutKeys(t *testing.T) {
+	for uri, want := range map[string]string{
+		"file:///notes/a@b.txt":                    "file:///notes/a@b.txt",
+		"https://wiki.example/page?key=hunter2":    "https://wiki.example/page",
+		"https://wiki.example/page#token=hunter2":  "https://wiki.example/page",
+		"postgres://app:hun@ter2@db.example/users": "postgres://db.example/users",
+		"mailto:alice@example.org":                 "mailto:alice@example.org",
+	} {
+		if got := bareURI(uri); got != want {
+			t.Errorf("%s is recorded as %s, want %s", uri, got, want)
+		}
+	}
+}
+
+// TestQuickAnswersAreLookedAtOneByOneOnlyIfTheyAreRecorded: a tracer must not cost the others their speed.
+func TestQuickAnswersAreLookedAtOneByOneOnlyIfTheyAreRecorded(t *testing.T) {
+	var all tracetest.Collector
+	singles := 0
+	all.Record(t, func(tracer *trace.Tracer) {
+		atDesk(t, func(t *testing.T, d *desk) {
+			c := d.connect()
+			for id, parent := range []string{unsampled, ofMeta, unsampled} {
+				c.say(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"ping","params":{"_meta":{"traceparent":%q}}}`, id, parent))
+				c.hears(fmt.Sprintf(`"id":%d,"result"`, id))
+			}
+			synctest.Wait()
+			if n := d.Sample().Messages; n != 3 {
+				t.Errorf("%d messages are counted", n)
+			}
+		}, quickly, func(c *Config) {
+			c.Tracer, c.Notes, c.Ended = tracer, func(string) bool { return false }, func(*exchange.Message, string, string) { singles++ }
+		})
+	})
+	if got := all.Tree("00f067aa0ba902b7", nil); got != "node SERVER: ping\n" || len(all.Spans()) != 1 || singles != 1 {
+		t.Errorf("%d were looked at, and the spans are\n%s", singles, got)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -246,10 +247,12 @@ func (l *Limits) Take(ctx context.Context, c *Call) (*Taken, error) {
 		ended := make(chan struct{})
 		t.t.wake = func() { close(ended) }
 		l.mu.Unlock()
+		waiting := trace.Wait(ctx, "the leader's count of a limit")
 		select {
 		case <-ended:
 		case <-ctx.Done():
 		}
+		waiting.End()
 		l.mu.Lock()
 		l.settime()
 		if !t.t.ended {

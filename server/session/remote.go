@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -75,7 +76,9 @@ func askHome[A any](ctx context.Context, r *remote, op uint16, q any) (a A, err 
 	}
 	limited, cancel := context.WithTimeout(ctx, homeWait)
 	defer cancel()
+	waiting := trace.Wait(ctx, "the node that has the session")
 	a, err = peer.Ask[A](limited, s.node.Call, node, op, q)
+	waiting.End(trace.Node, node)
 	kind := fault.Of(err)
 	if kind == 0 || kind == fault.NotFound || kind == fault.Forbidden {
 		return a, err

@@ -164,9 +164,9 @@ func (a *asks) put(ctx context.Context, answer askFunc, m *mcp.Message) *mcp.Mes
 		a.clock.pause()
 		defer a.clock.resume()
 	}
-	trace.Of(ctx).Event("asks the client", trace.Method, m.Method())
+	waiting := trace.Wait(ctx, "the client's answer to a question")
 	reply, err := answer(ctx, m)
-	trace.Of(ctx).Event("the client has answered", trace.Method, m.Method())
+	waiting.End(trace.Method, m.Method())
 	if err == nil && reply == nil {
 		err = fault.New(fault.Internal, "no answer")
 	}

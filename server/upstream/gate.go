@@ -96,7 +96,7 @@ func (g *gate) queue(ctx context.Context, alias string) error {
 	defer g.waiting.Add(-1)
 	wait, cancel := context.WithTimeoutCause(ctx, g.wait, errFull)
 	defer cancel()
-	trace.Of(ctx).Event("waits for a place in the pool", trace.Upstream, alias)
+	defer trace.Wait(ctx, "a place in the pool").End(trace.Upstream, alias)
 	err := g.slots.Acquire(wait, 1)
 	if err != nil && context.Cause(wait) == errFull {
 		return g.full(alias, g.wait)

@@ -30,6 +30,7 @@ func (up *upstream) failover() time.Duration {
 func route[T any](ctx context.Context, up *upstream, c *Caller, here func(up *upstream, k key) (T, error), there func(up *upstream, claim record.Claim) (T, error)) (T, error) {
 	var none T
 	var last error
+	var went string
 	for until := time.Now().Add(up.failover()); ; {
 		k, _ := up.keyFor(c)
 		waiting, cancel := context.WithDeadline(ctx, until)
@@ -46,7 +47,10 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, here func(up *up
 		if claim.Node == up.ups.o.Children.Self {
 			done, err = here(up, k)
 		} else {
-			trace.Of(ctx).Event(up.hopEvent(), trace.Node, claim.Node)
+			if claim.Node != went { // a span has room for few events
+				trace.Of(ctx).Event(up.hopEvent(), trace.Node, claim.Node)
+			}
+			went = claim.Node
 			done, err = there(up, claim)
 		}
 		if err != nil && ctx.Err() != nil && up.stdio() {
@@ -54,6 +58,9 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, here func(up *up
 		}
 		if !notDone(err) {
 			return done, err
+		}
+		if last == nil {
+			trace.Of(ctx).Event("did not get to the server, and is tried again", trace.ErrorType, fault.Of(err).String())
 		}
 		last = err
 		if fault.Of(err) == fault.Fenced && time.Since(tried) > routeRetry {

@@ -135,7 +135,7 @@ func (up *upstream) await(ctx context.Context, k key, c *Caller, m *mcp.Message,
 	if s.live(c.Attachment) != nil {
 		return nil
 	}
-	trace.Of(ctx).Event("waits for the program to start", trace.Upstream, up.rec.Alias)
+	defer trace.Wait(ctx, "the program to start").End(trace.Upstream, up.rec.Alias)
 	for begun := time.Now(); s.live(c.Attachment) == nil; {
 		waiting, cancel := context.WithTimeoutCause(ctx, startTold, errStillStarting)
 		_, err := s.current(waiting, c, true)

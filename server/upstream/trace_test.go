@@ -156,8 +156,7 @@ func TestSpansSayWhatACallWaitedFor(t *testing.T) {
 				b.traced(tracer, user("a"), s)
 			})
 		}, `node SERVER: call
-  - asks the client
-  - the client has answered
+  - waits for the client's answer to a question
   node CLIENT: tools/call t
 `},
 	} {

@@ -60,12 +60,17 @@ func onlyModern(from io.Reader, to io.Writer) io.Reader {
 // startWithProgram is startWithCommand for this binary.
 func (c *Cluster) startWithProgram(url string, env ...string) (owner int) {
 	c.t.Helper()
+	return c.startWithCommand(programFor(c.t, url, env...))
+}
+
+// programFor is the command, as a configuration has it, of a stdio server that passes all on to url.
+func programFor(t *testing.T, url string, env ...string) string {
+	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
-		c.t.Fatal(err)
+		t.Fatal(err)
 	}
-	env = append(env, programVariable+"="+url)
-	return c.startWithCommand(fmt.Sprintf("{command: %s, env: ['%s']}", self, strings.Join(env, "', '")))
+	return fmt.Sprintf("{command: %s, env: ['%s']}", self, strings.Join(append(env, programVariable+"="+url), "', '"))
 }
 
 // startWithCommand starts the cluster with the stdio upstream "kid", and gives the

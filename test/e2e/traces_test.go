@@ -4,14 +4,18 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/coder/websocket"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/internal/trace/tracetest"
 )
 
@@ -64,8 +68,8 @@ func (g *goClient) traced(t *testing.T, n int, tool string) error {
 func traceID(n int) string { return fmt.Sprintf("%032x", 0xabc000+n) }
 func spanID(n int) string  { return fmt.Sprintf("%016x", 0xdef000+n) }
 
-// shows waits until the trace of that number is as wanted, with other names for some nodes.
-func (s *spanCollector) shows(t *testing.T, n int, want string, names ...string) {
+// shows waits until the trace of that number is as wanted.
+func (s *spanCollector) shows(t *testing.T, n int, want string) {
 	t.Helper()
 	got := ""
 	defer func() {
@@ -74,21 +78,27 @@ func (s *spanCollector) shows(t *testing.T, n int, want string, names ...string)
 		}
 	}()
 	eventually(t, "a trace of\n"+want, func() bool {
-		got = strings.NewReplacer(names...).Replace(s.Tree(spanID(n), func(id string) string {
+		got = s.Tree(spanID(n), func(id string) string {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return s.told[id]
-		}))
+		})
 		return got == want
 	})
 }
 
-// TestACallIsFollowedThroughAllNodesIntoTheServer has official clients of both eras call servers of each transport
-// through a node, and one that does not run the program; then the one that does is killed in the middle of a call.
-func TestACallIsFollowedThroughAllNodesIntoTheServer(t *testing.T) {
-	t.Parallel()
-	s := &spanCollector{told: make(map[string]string)}
-	server := s.server(t)
+// A tracedCluster is three nodes that record what clients have sampled, with the program "kid" and a server of
+// every other transport. All of them are the server of its collector.
+type tracedCluster struct {
+	*Cluster
+	*spanCollector
+	tcp   []string // addresses for clients
+	calls int      // that were traced
+}
+
+func startTraced(t *testing.T) *tracedCluster {
+	c := &tracedCluster{spanCollector: &spanCollector{told: make(map[string]string)}, tcp: freePorts(t, 3)}
+	server := c.server(t)
 	serve := func(h http.Handler) string {
 		web := httptest.NewServer(h)
 		t.Cleanup(func() {
@@ -99,67 +109,174 @@ func TestACallIsFollowedThroughAllNodesIntoTheServer(t *testing.T) {
 	}
 	get := func(*http.Request) *mcp.Server { return server }
 	streamable := serve(mcp.NewStreamableHTTPHandler(get, nil))
-	c := NewCluster(t, "e2e", 3)
-	c.settings = []string{"telemetry.otlp.endpoint=" + serve(s), "telemetry.traces.sample=0%", "log.level=debug"}
-	owner := c.startWithProgram(streamable)
-	for _, add := range [][]string{{"web", streamable}, {"modern", serve(mcp.NewStreamableHTTPHandler(get, &mcp.StreamableHTTPOptions{Stateless: true}))}, {"sse", serve(mcp.NewSSEHandler(get, nil)), "--transport", "sse"}} {
-		if out, talk, code := c.Run(append([]string{"upstreams", "add"}, add...)...); code != 0 {
-			t.Fatalf("adding %s: %d\n%s%s", add[0], code, out, talk)
+	servers := [][]string{
+		{"web", streamable},
+		{"modern", serve(mcp.NewStreamableHTTPHandler(get, &mcp.StreamableHTTPOptions{Stateless: true}))},
+		{"sse", serve(mcp.NewSSEHandler(get, nil)), "--transport", "sse"},
+		{"tcp", "tcp://" + serveLines(t, server)},
+		{"ws", "ws" + strings.TrimPrefix(serve(webSocketsOf(server)), "http")},
+	}
+	collector := serve(c.spanCollector)
+	c.Cluster = NewCluster(t, "e2e", 3)
+	c.settings = []string{"telemetry.otlp.endpoint=" + collector, "telemetry.traces.sample=0%", "log.level=debug", "mcp.sse=true"}
+	c.commands("kid: " + programFor(t, streamable) + "\n")
+	common := c.settings
+	for i, addr := range c.tcp {
+		c.settings = append(slices.Clip(common), "listen.tcp.addr="+addr)
+		c.Start(i)
+	}
+	for i := range c.nodes {
+		c.Ready(i)
+	}
+	c.addCommand("kid")
+	for _, add := range servers {
+		c.must(append([]string{"upstreams", "add"}, add...)...)
+	}
+	c.Listed(1 + len(servers))
+	return c
+}
+
+// serveLines has a server answer over TCP, and gives its address.
+func serveLines(t *testing.T, server *mcp.Server) string {
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var serving sync.WaitGroup
+	t.Cleanup(func() { ln.Close(); serving.Wait() })
+	serving.Go(func() {
+		for nc, err := ln.Accept(); err == nil; nc, err = ln.Accept() {
+			serving.Go(func() { _ = server.Run(t.Context(), &mcp.IOTransport{Reader: nc, Writer: nc}) })
+		}
+	})
+	return ln.Addr().String()
+}
+
+// webSocketsOf has a server answer over WebSocket. The SDK reads one JSON value after the other, with or without lines.
+func webSocketsOf(server *mcp.Server) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		if ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}}); err == nil {
+			nc := websocket.NetConn(r.Context(), ws, websocket.MessageText)
+			_ = server.Run(r.Context(), &mcp.IOTransport{Reader: nc, Writer: nc})
 		}
 	}
-	c.Listed(4)
+}
+
+// call calls a tool once so that sessions are open, then in a trace of its own, and gives the number of that.
+func (c *tracedCluster) call(t *testing.T, g *goClient, tool string) int {
+	t.Helper()
+	if _, err := g.tool(t.Context(), tool, nil); err != nil {
+		t.Fatal(err)
+	}
+	c.calls++
+	if err := g.traced(t, c.calls, tool); err != nil {
+		t.Fatal(err)
+	}
+	return c.calls
+}
+
+// hopTree is the trace of a call that enters at one node, whose server another has.
+func hopTree(entry, owner, server, has string) string {
+	return fmt.Sprintf("%[1]s SERVER: tools/call %[3]s__hello\n  - goes to the node that %[4]s %[2]s\n"+
+		"  %[2]s INTERNAL: hop\n    %[2]s CLIENT: tools/call hello\n      the server, by _meta\n", entry, owner, server, has)
+}
+
+// directTree is the trace of a call that one node deals with.
+func directTree(node, server, by string) string {
+	return fmt.Sprintf("%[1]s SERVER: tools/call %[2]s__hello\n  %[1]s CLIENT: tools/call hello\n    the server, by %[3]s\n", node, server, by)
+}
+
+// TestACallIsFollowedThroughAllNodesIntoTheServer has official clients of both eras and every transport call servers
+// of every transport, through a node that does not have them; then the one that runs the program is killed in the
+// middle of a call.
+func TestACallIsFollowedThroughAllNodesIntoTheServer(t *testing.T) {
+	t.Parallel()
+	c := startTraced(t)
+	id := func(n int) string { return c.nodes[n].id }
+	at := func(n int, era string) *goClient {
+		return startGoClient(t, "client", "http://"+c.mcp()[n]+"/mcp", c.token, era)
+	}
+	const runs, holds = "runs the program", "holds the connection"
+	owner := c.index(c.Process("kid").Node)
+	want := make(map[int]string) // all at the end: nodes gather spans for a second
+	for _, era := range []string{legacyEra, modernEra} {
+		g := at(0, era)
+		want[c.call(t, g, "web__hello")] = directTree(id(0), "web", "_meta and a header")
+		want[c.call(t, g, "modern__hello")] = directTree(id(0), "modern", "_meta and a header")
+		want[c.call(t, g, "sse__hello")] = directTree(id(0), "sse", "_meta")
+		for server, has := range map[string]int{"kid": owner, "tcp": c.holder("tcp"), "ws": c.holder("ws")} {
+			entry := (has + 1) % 3
+			want[c.call(t, at(entry, era), server+"__hello")] = hopTree(id(entry), id(has), server, map[bool]string{true: runs, false: holds}[server == "kid"])
+		}
+		for by, entry := range map[string]int{"sse": 0, "websocket": 1, "tcp": 2} {
+			client := mcp.NewClient(&mcp.Implementation{Name: by, Version: "1"}, nil)
+			session, err := client.Connect(t.Context(), c.transportTo(t, by, c.tcp[2], "http://"+c.mcp()[0], "web"), &mcp.ClientSessionOptions{ProtocolVersion: era})
+			if err != nil {
+				t.Fatal(by, err)
+			}
+			want[c.call(t, &goClient{ClientSession: session}, "hello")] = directTree(id(entry), "web", "_meta and a header")
+			_ = session.Close()
+		}
+	}
+	for n, tree := range want {
+		c.shows(t, n, tree)
+	}
+	c.nodes[0].Says("trace_id=" + traceID(1)) // a line of the log leads to its trace
+	for _, span := range c.Spans() {
+		if text := span.String(); strings.Contains(text, "hunter2") || strings.Contains(text, c.token) {
+			t.Errorf("a span has a secret: %s", text)
+		}
+	}
+
 	entry := (owner + 1) % 3
-	names := []string{c.nodes[entry].id + " ", "entry ", c.nodes[owner].id, "owner"}
-
-	const throughOwner = "entry SERVER: tools/call kid__hello\n  - goes to the node that runs the program owner\n" +
-		"  owner INTERNAL: hop\n    owner CLIENT: tools/call hello\n      the server, by _meta\n"
-	n := 0
-	for _, revision := range []string{"2025-11-25", "2026-07-28"} {
-		g := startGoClient(t, "client", "http://"+c.mcp()[entry]+"/mcp", c.token, revision)
-		for _, transport := range []struct{ name, tree string }{
-			{"web", "entry SERVER: tools/call web__hello\n  entry CLIENT: tools/call hello\n    the server, by _meta and a header\n"},
-			{"modern", "entry SERVER: tools/call modern__hello\n  entry CLIENT: tools/call hello\n    the server, by _meta and a header\n"},
-			{"sse", "entry SERVER: tools/call sse__hello\n  entry CLIENT: tools/call hello\n    the server, by _meta\n"},
-			{"kid", throughOwner},
-		} {
-			tool := transport.name + "__hello"
-			if _, err := g.tool(t.Context(), tool, nil); err != nil { // so that sessions are open
-				t.Fatal(err)
-			}
-			n++
-			if err := g.traced(t, n, tool); err != nil {
-				t.Fatal(err)
-			}
-			s.shows(t, n, transport.tree, names...)
-		}
+	g := at(entry, legacyEra)
+	if _, err := g.tool(t.Context(), "kid__hello", nil); err != nil {
+		t.Fatal(err)
 	}
-	c.nodes[entry].Says("trace_id=" + traceID(n)) // a line of the log leads to its trace
-
-	g := startGoClient(t, "client", "http://"+c.mcp()[entry]+"/mcp", c.token, "2025-11-25")
 	held := make(chan error, 1)
 	go func() { held <- g.traced(t, 100, "kid__hold") }()
 	eventually(t, "a call is inside the program", func() bool {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.told["hold"] != ""
+		c.spanCollector.mu.Lock()
+		defer c.spanCollector.mu.Unlock()
+		return c.told["hold"] != ""
 	})
 	c.nodes[owner].Kill()
 	if err := <-held; err == nil {
 		t.Error("the call whose program was killed has an answer")
 	}
-	s.shows(t, 100, "entry SERVER: tools/call kid__hold (outcome_unknown)\n  - goes to the node that runs the program owner\n", names...)
+	c.shows(t, 100, id(entry)+" SERVER: tools/call kid__hold (outcome_unknown)\n  - goes to the node that runs the program "+id(owner)+"\n")
 	c.missed(owner)
 	if _, err := g.tool(t.Context(), "kid__hello", nil); err != nil {
 		t.Fatal(err)
 	}
 	next := c.index(c.Process("kid").Node)
 	entry = 3 - owner - next
-	g = startGoClient(t, "client", "http://"+c.mcp()[entry]+"/mcp", c.token, "2025-11-25")
-	if _, err := g.tool(t.Context(), "kid__hello", nil); err != nil {
-		t.Fatal(err)
+	c.shows(t, c.call(t, at(entry, legacyEra), "kid__hello"), hopTree(id(entry), id(next), "kid", runs))
+}
+
+// TestEventsSayWhatACallWaitedFor, and for how long; or that it needed no server.
+func TestEventsSayWhatACallWaitedFor(t *testing.T) {
+	t.Parallel()
+	c := startTraced(t)
+	c.must("upstreams", "cache", "web", "--tool", "hello", "--ttl", "1h", "--even-if-it-writes")
+	c.must("limits", "put", "few", "--limit", "5", "--window", "1h", "--on", "server/modern")
+	follower := (c.Leader() + 1) % 3
+	g := startGoClient(t, "client", "http://"+c.mcp()[follower]+"/mcp", c.token, modernEra)
+	has := func(tool, event, attribute string) {
+		t.Helper()
+		eventually(t, fmt.Sprintf("a call of %s with the event %q", tool, event), func() bool {
+			c.calls++
+			_ = g.traced(t, c.calls, tool) // some are more than the limit
+			for _, span := range c.Spans() {
+				for _, e := range span.GetEvents() {
+					if span.GetName() == "tools/call "+tool && e.GetName() == event && tracetest.Attribute(e.GetAttributes(), attribute) != "" {
+						return true
+					}
+				}
+			}
+			return false
+		})
 	}
-	if err := g.traced(t, 101, "kid__hello"); err != nil {
-		t.Fatal(err)
-	}
-	s.shows(t, 101, throughOwner, c.nodes[entry].id+" ", "entry ", c.nodes[next].id, "owner")
+	has("web__hello", "is answered from the cache", trace.Cache)
+	has("modern__hello", "waits for the leader's count of a limit", trace.Waited)
 }
