@@ -128,6 +128,8 @@ backup:
 telemetry:
   otlp: {endpoint: %q, headers_file: %q}
   traces: {sample: 100%%}
+cache:
+  redis: {addr: %q, password_file: %q}
 `,
 		holds("filed", secret("file of upstreams.secrets")),
 		secret("argument of a command"), "--token="+secret("flag of a command"), "API_KEY="+secret("variable of a command"),
@@ -135,7 +137,8 @@ telemetry:
 		broken.URL+"/v1/logs?key="+inURL("URL of a sink"), holds("siem", "Authorization: Bearer "+secret("header of a sink")),
 		broken.URL, holds("ak1", secret("access key of a sink")), holds("sk1", secret("secret key of a sink")), holds("st1", secret("session token of a sink")),
 		broken.URL, holds("ak2", secret("access key of backups")), holds("sk2", secret("secret key of backups")),
-		broken.URL+"/otel/"+inURL("path of a collector"), holds("otel", "X-Api-Key: "+secret("header of a collector")))
+		broken.URL+"/otel/"+inURL("path of a collector"), holds("otel", "X-Api-Key: "+secret("header of a collector")),
+		broken.Listener.Addr().String(), holds("redis", secret("password of Redis")))
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

@@ -140,10 +140,6 @@ func (s *screen) press(key byte) bool {
 // askForTop gets the cluster as it is now.
 func askForTop(ctx context.Context, c *adminapi.Client) (*topView, error) {
 	numbers, _, err := c.Numbers(ctx, &adminapi.NumbersRequest{Last: adminapi.DurationOf(20 * time.Second)})
-	if fault.Of(err) == fault.NotFound {
-		err = fault.New(fault.Unsupported, "the node that was asked is of a release that has no numbers").
-			WithHint("upgrade it, or ask another one with --addr; mcpraft status shows the version of each")
-	}
 	if err != nil {
 		return nil, err
 	}

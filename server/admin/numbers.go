@@ -64,7 +64,7 @@ func (a *API) numbers(ctx context.Context, c *call, r *adminapi.NumbersRequest) 
 		if told.err != nil {
 			n.Problem = fault.As(told.err).Message
 		}
-		tools, servers, users = append(tools, n.Tools...), append(servers, n.Servers...), append(users, n.Users...)
+		tools, servers, users = append(tools, n.Busy.Tools...), append(servers, n.Busy.Servers...), append(users, n.Busy.Users...)
 		n.Busy = adminapi.Busy{}
 		all.Nodes = append(all.Nodes, n)
 	}

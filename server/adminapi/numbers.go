@@ -15,10 +15,10 @@ type Numbers struct {
 
 // NodeNumbers are those of one node, oldest first.
 type NodeNumbers struct {
-	Node    string     `cbor:"10,keyasint" json:"node"`
-	Problem string     `cbor:"11,keyasint,omitempty" json:"problem,omitempty"` // why it has given none
-	Samples []Sample   `cbor:"12,keyasint,omitempty" json:"samples"`
-	Busy    `json:"-"` // what it tells the node that asks for all
+	Node    string   `cbor:"10,keyasint" json:"node"`
+	Problem string   `cbor:"11,keyasint,omitempty" json:"problem,omitempty"` // why it has given none
+	Samples []Sample `cbor:"12,keyasint,omitempty" json:"samples"`
+	Busy    Busy     `cbor:"15,keyasint,omitzero" json:"-"` // what it tells the node that asks for all
 }
 
 // Busy is what was used in the last minute, the busiest first.

@@ -128,6 +128,9 @@ func (s *ClusterStatus) AddUpstreams(list []Upstream) {
 		}
 		if reason, down := u.Down(); down {
 			s.Failing = append(s.Failing, u.Alias)
+			if rest, named := strings.CutPrefix(reason, fmt.Sprintf("upstream %q cannot ", u.Alias)); named {
+				reason = "it cannot " + rest
+			}
 			s.Problems = append(s.Problems, fmt.Sprintf("upstream %s is failing: %s", u.Alias, cmp.Or(reason, "no reason is given")))
 		}
 	}

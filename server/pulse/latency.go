@@ -1,6 +1,7 @@
 package pulse
 
 import (
+	"math"
 	"math/bits"
 	"sync/atomic"
 	"time"
@@ -75,9 +76,9 @@ func (t *Tally) Quantile(share float64) *float64 {
 	if total == 0 {
 		return nil
 	}
-	rank, seen := uint64(share*float64(total-1)), uint64(0)
+	rank, seen := uint64(math.Ceil(share*float64(total))), uint64(0) // upwards: of a few requests the slowest counts
 	for i, n := range t {
-		if seen += n; seen > rank {
+		if seen += n; seen >= rank {
 			return new((lowest(i) + lowest(i+1)) / 2 / 1000)
 		}
 	}

@@ -26,11 +26,17 @@ func TestQuantilesAreNearTheTruth(t *testing.T) {
 		slices.Sort(took)
 		tally := l.Take()
 		for _, share := range []float64{0.01, 0.5, 0.99} {
-			want := took[int(share*float64(len(took)-1))] / 1000
+			want := took[int(share*1000)-1] / 1000
 			if got := tally.Quantile(share); got == nil || math.Abs(*got-want) > want/16+0.001 {
 				t.Errorf("quantile %v is %v, want %v", share, *got, want)
 			}
 		}
+	}
+	var two Latency
+	two.Observe(time.Millisecond)
+	two.Observe(time.Second)
+	if got := two.Take().Quantile(0.99); *got < 900 {
+		t.Errorf("one of two took a second, and 99 %% took at most %v ms", *got)
 	}
 	if got := new(Latency).Take().Quantile(0.5); got != nil {
 		t.Errorf("nothing was counted, and half took at most %v", *got)

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -81,7 +80,6 @@ func benchFirewall(ctx context.Context, o options) error {
 			rates[with] = append(rates[with], rate)
 		}
 	}
-	middle := func(rates []float64) float64 { return slices.Sorted(slices.Values(rates))[len(rates)/2] }
 	line{
 		Bench: "connections-firewall", Ours: middle(rates[true]), Theirs: middle(rates[false]), Unit: "connections/s", Conns: 8, Nodes: 1,
 		Conditions: fmt.Sprintf("%d rules against none at the same node; medians of %d rounds of %v; %s", firewallRules, o.rounds, o.duration, machine()),

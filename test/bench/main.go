@@ -50,8 +50,8 @@ var core = []benchmark{
 	{"sessions", benchSessions},
 }
 
-// alone are those of no group: `make outage`, `make bench-search`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`.
-var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"firewall", benchFirewall}, {"numbers", benchNumbers}}
+// alone are those of no group: `make outage`, `make bench-search`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
+var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)

@@ -14,8 +14,12 @@ await page.getByRole('button', { name: 'Sign in', exact: true }).click();
 await page.getByRole('alert').waitFor();
 await signIn(page, token);
 await page.getByText('All is well.').waitFor();
+await (await page.context().newCDPSession(page)).send('Network.clearBrowserCache');
 await page.reload();
-await page.getByText('All is well.').waitFor(); // it is still signed in
+await page.locator('.plot canvas').first().waitFor(); // it is still signed in
+const first = await page.evaluate(() => ({ ms: performance.now(), bytes: performance.getEntries().reduce((sum, e) => sum + (e.transferSize ?? 0), 0) }));
+step(`the first page has ${Math.round(first.bytes / 1000)} KB, and a plot after ${Math.round(first.ms)} ms`);
+assert.ok(first.bytes > 30_000 && first.bytes <= 120_000);
 
 step('add a server');
 const { others } = await roles();
@@ -36,6 +40,7 @@ await page.getByRole('button', { name: 'Run' }).click();
 await page.getByRole('progressbar', { name: 'Progress' }).waitFor();
 await page.getByText(/[123] of 4|step [123]/).first().waitFor();
 await page.getByRole('region', { name: 'Result' }).waitFor();
+step(`trace ${await page.getByText('as the trace').locator('code').innerText()}`);
 await judge(page, 'tool');
 
 step('answer a tool that asks back');
@@ -54,10 +59,34 @@ for (const field of await page.locator('form.schema input').all()) await field.f
 for (let i = 0; i < 7; i++) await Promise.all([page.waitForResponse((r) => r.request().headers()['mcp-method'] === 'tools/call'), page.getByRole('button', { name: 'Run', exact: true }).click()]);
 await go(page, '#/now');
 await page.getByRole('table', { name: 'Tools' }).getByRole('row', { name: /^again__add 7 0 / }).waitFor();
-await page.getByText(/The slowest tool is again__slow, with up to 1\.\d s\./).waitFor();
-await page.getByRole('table', { name: 'Users' }).getByRole('row', { name: /^dev / }).waitFor();
+await page.getByText(/The slowest tool is again__slow, with up to \d(\.\d)? s\./).waitFor();
+await page.getByRole('table', { name: 'Users' }).getByRole('link', { name: 'dev' }).click();
+await page.getByRole('table', { name: 'Audit log' }).getByRole('row', { name: /tools\.call.*again.add/ }).first().waitFor(); // what that user did
 assert.equal(JSON.parse(mcpraft('top', '--once', '-o', 'json')).tools.find((t) => t.name === 'again__add').calls, 7);
 assert.match(await ask('GET', '/metrics'), /^mcp_server_operation_duration_seconds_count\{error_type="",gen_ai_tool_name="again__add",mcp_method_name="tools\/call"\} 7$/m);
+
+step('pick a moment to go back to');
+await go(page, '#/backups');
+await page.getByRole('button', { name: 'Label this moment…' }).click();
+await page.getByLabel('Name to go back to').fill('before-noon');
+await page.getByRole('dialog').getByText('mcpraft pitr label before-noon').waitFor();
+await page.keyboard.press('Enter');
+await page.getByRole('row', { name: /^before-noon/ }).waitFor();
+await page.getByRole('combobox', { name: 'Label' }).selectOption('before-noon');
+await page.getByText(/mcpraft pitr restore --to-label before-noon .* --dry-run/).waitFor();
+await page.getByRole('table', { name: 'Changes' }).getByRole('row', { name: /put upstream.* dev / }).getByRole('button').last().click();
+await page.getByText(/mcpraft pitr restore --to-index \d+ .* --dry-run/).waitFor();
+await judge(page, 'moment');
+
+step('sign in at an identity provider');
+const ann = await open(others[1]);
+await ann.getByRole('link', { name: 'Sign in with corp' }).click();
+await ann.getByText('None of your roles').waitFor();
+mcpraft(...(await ann.locator('.command code').innerText()).replaceAll("'", '').split(' ').slice(1)); // as it is advised
+await ann.reload();
+await ann.getByText('All is well.').waitFor();
+assert.equal(await ann.getByRole('link', { name: 'Audit' }).count(), 0);
+await ann.close();
 
 step('look at every page');
 const names = await page.getByRole('navigation', { name: 'Pages' }).getByRole('link').all();

@@ -68,7 +68,10 @@ export async function go(page, hash) {
 }
 
 /** settled waits until the page has all that it has asked for. */
-export const settled = (page) => page.waitForFunction(() => new Promise((told) => setTimeout(() => told(!document.querySelector('.loading')), 350))); // it says so after 300 ms
+export async function settled(page) {
+	await page.waitForTimeout(350); // it says after 300 ms that it has not
+	await page.waitForFunction(() => !document.querySelector('.loading'));
+}
 
 /** judge finds what people who see little, use a keyboard or hold a telephone would stumble over. */
 export async function judge(page, name) {

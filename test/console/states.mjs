@@ -97,6 +97,7 @@ const gone = page.getByRole('alert').filter({ hasText: /has not answered for.*Go
 process.kill(here.pid, 'SIGSTOP');
 await gone.waitFor().finally(() => process.kill(here.pid, 'SIGCONT'));
 await gone.waitFor({ state: 'detached' });
+await page.getByText('All is well.').waitFor();
 
 await ask('DELETE', '/v1/upstreams/demo');
 const { cluster, ...empty } = lists; // it has a node at least

@@ -1,17 +1,38 @@
 package e2e
 
 import (
+	"fmt"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/trace/tracetest"
 )
 
 // TestTheConsoleInABrowser: a person signs in, adds a server, tries tools, sees the leader die and goes on at
 // another node; nothing on any page keeps anybody out, or breaks the policy (test/console/browser.mjs).
 func TestTheConsoleInABrowser(t *testing.T) {
-	inBrowser(t, "browser.mjs", "12s")
+	idp, traces := startIDP(t, ""), new(tracetest.Collector)
+	collector := httptest.NewServer(traces)
+	t.Cleanup(collector.Close)
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	text := fmt.Sprintf(`backup: {destination: {type: local, path: %q}}
+telemetry: {otlp: {endpoint: %q}, traces: {sample: 0%%}}
+auth: {issuers: {corp: {issuer: %[3]q, jwks_url: "%[3]s/jwks", audience: [mcp], console: {client_id: mcpraft-console}}}}
+`, t.TempDir(), collector.URL, idp.URL)
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	said := inBrowser(t, "browser.mjs", "--restart-after", "12s", "--config", config)
+	if !slices.ContainsFunc(traces.Spans(), func(s tracetest.Span) bool {
+		return s.GetName() == "tools/call again__slow" && strings.Contains(said, fmt.Sprintf("trace %x\n", s.GetTraceId()))
+	}) {
+		t.Errorf("the trace that the page names is not among\n%v", traces.Spans())
+	}
 }
 
 // TestEachPageInEachStateInABrowser: empty, loading, failing, without a leader, behind, gone, signed out and not
@@ -20,11 +41,11 @@ func TestEachPageInEachStateInABrowser(t *testing.T) {
 	if os.Getenv("CONSOLE_STATES") == "" {
 		t.Skip("it takes minutes: run `make console-states`")
 	}
-	inBrowser(t, "states.mjs", "1h")
+	inBrowser(t, "states.mjs", "--restart-after", "1h")
 }
 
-// inBrowser runs a script of test/console against three nodes, of which one that is killed stays dead for so long.
-func inBrowser(t *testing.T, script, dead string) {
+// inBrowser runs a script of test/console against three nodes of mcpraft dev with these flags, and gives what it says.
+func inBrowser(t *testing.T, script string, flags ...string) string {
 	t.Helper()
 	const folder = "../console"
 	if _, err := os.Stat(filepath.Join(folder, "node_modules")); err != nil {
@@ -32,7 +53,7 @@ func inBrowser(t *testing.T, script, dead string) {
 	}
 	home := t.TempDir()
 	path := filepath.Join(home, "ready.json")
-	dev := start(t, "dev", home, "dev", "--nodes", "3", "--ephemeral", "--restart-after", dead, "--ready-file", path)
+	dev := start(t, "dev", home, append([]string{"dev", "--nodes", "3", "--ephemeral", "--ready-file", path}, flags...)...)
 	eventually(t, "the ready file", func() bool {
 		_, ok := readReady(t, path)
 		return ok
@@ -42,4 +63,5 @@ func inBrowser(t *testing.T, script, dead string) {
 		t.Fatalf("%v\n%s\nthe cluster said:\n%s", err, said, dev.output.String())
 	}
 	t.Logf("\n%s", said)
+	return string(said)
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -118,6 +119,7 @@ func TestEveryMessageIsCountedOnce(t *testing.T) {
 	c.Listed(1)
 	legacy := c.openSession()
 	messages, errors, toolErrors, seconds := c.messages(), uint64(0), uint64(0), c.operations() // what it took until here
+	began := time.Now()
 	var all sync.WaitGroup
 	work := make(chan func())
 	for range 8 {
@@ -149,6 +151,13 @@ func TestEveryMessageIsCountedOnce(t *testing.T) {
 	all.Wait()
 	want := adminapi.AppSample{Messages: adminapi.MessageCount{Total: messages}, Errors: errors, ToolErrors: toolErrors}
 	c.agrees(want, seconds)
+	var top adminapi.Numbers
+	c.RunJSON(&top, "top", "--once")
+	if took := time.Since(began); took > 50*time.Second {
+		t.Logf("after %v the first calls are no longer of the last minute", took)
+	} else if got, want := fmt.Sprint(top.Tools[0].Name, " ", top.Tools[0].Calls, ", ", len(top.Users), " user"), fmt.Sprint("web__good ", seconds["tools/call web__good "], ", 1 user"); got != want {
+		t.Errorf("the busiest of all nodes are %s, want %s", got, want)
+	}
 	for _, n := range c.nodes {
 		if strings.Contains(n.output.String(), "level=ERROR") {
 			t.Errorf("%s takes mistakes of clients for its own", n.id)

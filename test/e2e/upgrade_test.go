@@ -215,6 +215,15 @@ func (c *Cluster) tellsOfTheRelease() {
 	if _, talk, code := c.Run("top", "--once"); code == 0 || !strings.Contains(talk, "older release") {
 		c.t.Errorf("top at a node of the release: %d\n%s", code, talk)
 	}
+	if top := c.must("top", "--once", "--addr", c.nodes[2].admin); !strings.Contains(top, "n1 is of a release that has no numbers") {
+		c.t.Errorf("top at the newer node:\n%s", top)
+	}
+	if _, talk, code := c.Run("logs", "n1", "--addr", c.nodes[2].admin); code == 0 || !strings.Contains(talk, "release") {
+		c.t.Errorf("the log of a node of the release: %d\n%s", code, talk)
+	}
+	if nodes, missing := c.debug(); len(nodes) != 3 || strings.Contains(missing, "nodes/n3") {
+		c.t.Errorf("the bundle has %v; missing:\n%s", nodes, missing)
+	}
 	eventually(c.t, "the status has all members as ready", func() bool {
 		status, _, err := c.Client(2).ClusterStatus(c.t.Context(), &adminapi.ClusterStatusRequest{})
 		return err == nil && !slices.ContainsFunc(status.Members, func(m adminapi.MemberStatus) bool { return m.State != adminapi.MemberReady || m.Lag == nil })

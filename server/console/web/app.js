@@ -50,7 +50,7 @@ function App() {
 	const [first, set] = useState({ asked: false, error: null });
 	useEffect(() => {
 		const code = /^#code=(.+)/.exec(location.hash)?.[1];
-		if (code) history.replaceState(null, '', '#/now');
+		if (code) history.replaceState(null, '', '#/');
 		(code ? signIn({ code }) : whoAmI()).then(() => null, (e) => (e.code === 'unauthenticated' && !code ? null : e)).then((error) => set({ asked: true, error }));
 	}, []);
 	useEffect(() => void (user && set({ asked: true, error: null })), [user]);

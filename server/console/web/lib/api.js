@@ -14,6 +14,9 @@ export const ended = store(null);
 /** Since when the node has not answered; 0: it does. */
 export const silentSince = store(0);
 
+/** Since when no leader is known; 0: there is one. */
+export const leaderlessSince = store(0);
+
 /** From when that is what the node shows, if it may be old; 0: it is current. */
 export const shownFrom = store(0);
 
@@ -125,11 +128,14 @@ function lastLine(text) {
  * @param {string} path @param {Record<string, unknown>} [query] @param {AbortSignal} [signal]
  */
 export async function get(path, query, signal) {
+	const lax = () => call('GET', path, { query: { ...query, consistency: 'any' }, signal });
+	if (path.startsWith('/v1/backup') || !path.startsWith('/v1/')) return call('GET', path, { query, signal }); // not read from the replica
+	if (leaderlessSince.get() || shownFrom.get()) return lax(); // without waiting to hear that again
 	try {
 		return await call('GET', path, { query, signal });
 	} catch (error) {
-		if (!['stale', 'no_leader', 'timeout'].includes(error.code) || query?.consistency) throw error;
-		return call('GET', path, { query: { ...query, consistency: 'any' }, signal });
+		if (!['stale', 'no_leader', 'timeout'].includes(error.code)) throw error;
+		return lax();
 	}
 }
 

@@ -1,7 +1,7 @@
 // What concerns all that a page shows, said above it: the node is gone, there is no leader, or the node is behind.
 import { html, useEffect, useState } from './html.js';
-import { me, shownFrom, silentSince } from './api.js';
-import { cluster, leaderlessSince } from './cluster.js';
+import { leaderlessSince, me, shownFrom, silentSince } from './api.js';
+import { cluster, unready } from './cluster.js';
 import { useStore } from './store.js';
 import { clock, plain, span } from './words.js';
 
@@ -12,7 +12,7 @@ export function Bands() {
 	const members = useStore(cluster).data?.members ?? [];
 	const here = me.get()?.node;
 	const elsewhere = html`<${Elsewhere} members=${members.filter((m) => m.node !== here)} />`;
-	const own = members.find((m) => m.node === here && m.state === 'not ready');
+	const own = unready();
 	if (silent) return html`<${Band} is="bad" since=${silent} says="${here} has not answered">What is shown is as of ${clock(silent)}; this page keeps asking. ${elsewhere}<//>`;
 	if (leaderless) {
 		return html`<${Band} is="wait" since=${leaderless} says="No leader">You can read${from > 0 && `, as of ${clock(from)}`}; changes must wait until a majority of the voters is back.

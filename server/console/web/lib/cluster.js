@@ -1,13 +1,10 @@
 // The picture of the cluster that all pages share, asked for once.
-import { get, may, silentSince, whoAmI } from './api.js';
+import { get, leaderlessSince, may, me, shownFrom, silentSince, whoAmI } from './api.js';
 import { every } from './data.js';
-import { store } from './store.js';
+import { store, useStore } from './store.js';
 
 /** @type {import('./store.js').Store<import('./data.js').Data<API.ClusterStatus>>} */
 export const cluster = store({ data: undefined, error: null, at: 0, reload: refresh });
-
-/** Since when no leader is known; 0: there is one. */
-export const leaderlessSince = store(0);
 
 /** refresh asks now: after a change, its effect should be seen at once. */
 export async function refresh() {
@@ -24,7 +21,8 @@ export async function refresh() {
 /** follow keeps the picture current until the function that it returns is called. */
 export function follow() {
 	refresh();
-	const end = every(() => (cannotChange() ? 2000 : 10_000), refresh); // each request costs the node, and most say what the last one did
+	const troubled = () => cannotChange() || shownFrom.get() || unready();
+	const end = every(() => (troubled() ? 2000 : 10_000), refresh); // each request costs the node, and most say what the last one did
 	return () => {
 		end();
 		cluster.set({ data: undefined, error: null, at: 0, reload: refresh }); // who signs in next may not see it
@@ -32,8 +30,14 @@ export function follow() {
 	};
 }
 
+/** unready is the node that answers, if it is not ready. */
+export const unready = () => cluster.get().data?.members.find((m) => m.node === me.get()?.node && m.state === 'not ready');
+
+/** useWhyNot is cannotChange for what is drawn. */
+export const useWhyNot = () => (useStore(silentSince), useStore(leaderlessSince), cannotChange());
+
 /** cannotChange says why nothing can be changed now; '' if it can. */
-export function cannotChange() {
+function cannotChange() {
 	if (silentSince.get()) return 'This node does not answer.';
 	if (leaderlessSince.get()) return 'The cluster has no leader: changes must wait.';
 	return '';

@@ -49,7 +49,7 @@ export async function post(server, message, options) {
 		return await fetch(at(`/console/servers/${encodeURIComponent(server)}/mcp`), { method: 'POST', headers: send, signal: options.signal, body: JSON.stringify(message) });
 	} catch (error) {
 		if (options.signal?.aborted) throw error;
-		throw new Failure('This node does not answer.', { hint: 'It may have stopped, or your network is gone. What was asked may have been done.' });
+		throw new Failure('This node does not answer.', { hint: `It may have stopped, or your network is gone.${message.method === 'tools/call' ? ' The tool may have run.' : ''}` });
 	}
 }
 

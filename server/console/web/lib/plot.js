@@ -59,7 +59,7 @@ function make(box, latest) {
 		...sizeOf(box),
 		legend: { show: false },
 		cursor: { y: false, points: { size: 5 }, drag: { x: false } },
-		scales: { x: { range: () => [newest() - latest.current.back, newest()] }, y: { range: (_, low, high) => [0, Math.max(high ?? 0, 1) * 1.1] } },
+		scales: { x: { range: () => [newest() - latest.current.back, newest()] }, y: { range: (_, low, high) => [0, Math.max(high ?? 0, 1) * 1.2] } },
 		axes: [{ ...axis, size: 24, incrs: [60, 120, 300, 600, 900, 1800], values: (_, ticks) => ticks.map(minute) },
 			{ ...axis, size: 60, values: (_, ticks) => ticks.map((v) => latest.current.show(v)) }],
 		series: [{}, ...latest.current.data.slice(1).map((_, i) => ({ stroke: colour(colours[i]), width: 1.5, spanGaps: false, points: { show: false, size: 4, fill: colour(colours[i]), filter: alone } }))],

@@ -26,6 +26,10 @@ export function overTime(samples, timeOf, step) {
 	return { times: points.map((p) => p.at), of: (/** @type {(sample: T) => number | undefined} */ f) => points.map((p) => (p.sample && f(p.sample)) ?? null) };
 }
 
+/** late are the nodes whose samples begin after those of others: they were started since. @param {API.Numbers} told @param {number} step */
+export const late = (told, step) => told.nodes.filter((n) => n.samples.length && told.cluster.length && seconds(n.samples[0].app.timestamp) > seconds(told.cluster[0].timestamp) + 3 * step)
+	.map((n) => ({ node: n.node, from: n.samples[0].app.timestamp }));
+
 /** @typedef {{at: number, term: number, label: string, changed: boolean}} Term */
 
 /** terms adds those to the known ones in which nodes have seen a leader since. @param {Term[]} known @param {API.NodeNumbers[]} nodes */

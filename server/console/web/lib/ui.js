@@ -1,7 +1,6 @@
 // The parts that pages are made of.
 import { Component, html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
-import { cannotChange, leaderlessSince, refresh } from './cluster.js';
-import { silentSince } from './api.js';
+import { refresh, useWhyNot } from './cluster.js';
 import { store, useStore } from './store.js';
 import { clock, plain, sentence } from './words.js';
 
@@ -29,7 +28,8 @@ export function Page({ title, actions, children }) {
  * @param {{of: import('./data.js').Data<any>, children: (data: any) => any}} props
  */
 export function Loaded({ of, children }) {
-	const told = of.error?.code === 'silent' && of.data; // by the band on top
+	const told = of.error?.code === 'silent'; // by the band on top
+	if (told && !of.data) return html`<p class="aside">This is shown when the node answers again.</p>`;
 	return html`${of.error && !told && html`<${Problem} error=${of.error} retry=${of.reload} />
 		${of.data && html`<p class="aside">What is below is as of ${clock(of.at)}.</p>`}`}
 		${of.data ? children(of.data) : !of.error && html`<${Loading} />`}`;
@@ -100,6 +100,11 @@ export const Facts = ({ of }) => html`<dl class="facts">${of.filter(([, value]) 
 /** State is a word for how something stands, with a sign that does not need colour. @param {{is: 'good' | 'wait' | 'bad' | 'off', children: any}} props */
 export const State = ({ is, children }) => html`<span class="state ${is}"><span aria-hidden="true">${{ good: '●', wait: '◐', bad: '▲', off: '○' }[is]}</span> ${children}</span>`;
 
+const standing = { ready: 'good', 'not ready': 'wait', unreachable: 'bad', replaced: 'off' };
+
+/** NodeState is how a node stands, in the picture that the cluster has of it. @param {{of: API.MemberStatus, why?: boolean}} props */
+export const NodeState = ({ of, why }) => html`<${State} is=${standing[of.state] ?? 'wait'}>${of.state}${why && of.detail && `: ${plain(of.detail)}`}<//>`;
+
 /** Command is the line of a shell that does the same, to be copied. @param {{line: string}} props */
 export function Command({ line }) {
 	const [copied, set] = useState(false);
@@ -134,12 +139,11 @@ export function Said() {
  * @param {{label: string, about?: string, run: () => Promise<unknown>, done: string, command: string, ask: any, type?: string, danger?: boolean}} props
  */
 export function Do({ label, about, run, done, command, ask, type, danger }) {
-	useStore(silentSince), useStore(leaderlessSince);
 	const [open, setOpen] = useState(false);
 	const [busy, setBusy] = useState(false);
 	const [error, setError] = useState(null);
 	const [typed, setTyped] = useState('');
-	const why = cannotChange();
+	const why = useWhyNot();
 	const go = async () => {
 		setBusy(true);
 		setError(null);

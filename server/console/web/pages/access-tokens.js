@@ -1,10 +1,9 @@
 // API tokens: for whom they are, until when they are good, and what they may do.
 import { html, useEffect, useRef, useState } from '../lib/html.js';
 import { call, may } from '../lib/api.js';
-import { cannotChange, leaderlessSince } from '../lib/cluster.js';
+import { useWhyNot } from '../lib/cluster.js';
 import { useData } from '../lib/data.js';
 import { Turn, usePages } from '../lib/list.js';
-import { useStore } from '../lib/store.js';
 import { Command, Dialog, Do, Empty, Loaded, Problem, State, Table } from '../lib/ui.js';
 import { clock, command, plain } from '../lib/words.js';
 
@@ -39,9 +38,9 @@ const lasting = [['24h', 'a day', '1d'], ['720h', '30 days', '30d'], ['2160h', '
 
 /** NewToken makes a token and shows its secret, which nobody can see again. */
 function NewToken({ done }) {
-	useStore(leaderlessSince);
+	const why = useWhyNot();
 	const [open, setOpen] = useState(false);
-	return html`<button type="button" class="first" disabled=${!!cannotChange()} title=${cannotChange()} onClick=${() => setOpen(true)}>New token…</button>
+	return html`<button type="button" class="first" disabled=${!!why} title=${why} onClick=${() => setOpen(true)}>New token…</button>
 		${open && html`<${Dialog} title="New token" close=${() => setOpen(false)}><${Make} done=${done} close=${() => setOpen(false)} /><//>`}`;
 }
 

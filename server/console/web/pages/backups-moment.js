@@ -1,6 +1,7 @@
 // One moment to go back to: what was changed around it and by whom, and the commands that go back.
 import { html, useEffect, useState } from '../lib/html.js';
 import { call, may } from '../lib/api.js';
+import { every } from '../lib/data.js';
 import { addressOf, Long } from '../lib/list.js';
 import { Command, Empty, Problem, Table } from '../lib/ui.js';
 import { clock, command, plain } from '../lib/words.js';
@@ -12,18 +13,19 @@ import { lanes } from './backups-band.js';
  * @typedef {{at: number, index?: number, label?: string, timeline?: string, around?: number, before?: string}} Point
  */
 
-/** Moment @param {{of: Point, pitr: API.PITR, pick: (p: Point) => void}} props */
-export function Moment({ of, pitr, pick }) {
+/** Moment @param {{of: Point, pitr: API.PITR, pick: (p: Point) => void, reload: () => unknown}} props */
+export function Moment({ of, pitr, pick, reload }) {
 	return html`<section class="columns">
-		<div><h2>Changes around ${clock(of.around ?? of.at)}</h2>${may('pitr.timeline') && html`<${Changes} around=${of.around ?? of.at} pick=${pick} />`}</div>
-		<div><h2>Go back to it</h2><${Way} of=${of} pitr=${pitr} pick=${pick} /></div>
+		<div><h2>Changes around ${clock(of.around ?? of.at)}</h2>${may('pitr.timeline') && html`<${Changes} around=${of.around ?? of.at} archived=${of.around !== undefined || restorableOn(of, pitr).length > 0} pick=${pick} />`}</div>
+		<div><h2>Go back to it</h2><${Way} of=${of} pitr=${pitr} pick=${pick} reload=${reload} /></div>
 	</section>`;
 }
 
 /** seconds is a time as commands take it. @param {number} at */
 const seconds = (at) => new Date(at).toISOString().replace(/\.\d+/, '');
 
-function Changes({ around, pick }) {
+/** Changes are read from the archive: again when that has come to have the moment. */
+function Changes({ around, archived, pick }) {
 	const [window, setWindow] = useState('1m');
 	const [state, set] = useState({ items: null, error: null });
 	const ask = async (/** @type {AbortSignal} */ signal) => {
@@ -39,7 +41,7 @@ function Changes({ around, pick }) {
 		const asking = new AbortController();
 		ask(asking.signal);
 		return () => asking.abort();
-	}, [around, window]);
+	}, [around, window, archived]);
 	const { items, error } = state;
 	return html`<label>Up to <select value=${window} onChange=${(e) => setWindow(e.target.value)}>
 			${[['1m', 'a minute'], ['10m', '10 minutes'], ['1h', 'an hour'], ['12h', '12 hours']].map(([value, text]) => html`<option value=${value}>${text}</option>`)}
@@ -66,9 +68,9 @@ function restorableOn(of, pitr) {
 }
 
 /** Way is how to go back: what the console cannot do, since the nodes are stopped for it. */
-function Way({ of, pitr, pick }) {
+function Way({ of, pitr, pick, reload }) {
 	const on = restorableOn(of, pitr);
-	if (!on.length) return html`<${Nearest} of=${of} pitr=${pitr} pick=${pick} />`;
+	if (!on.length) return html`<${Nearest} of=${of} pitr=${pitr} pick=${pick} reload=${reload} />`;
 	const timelines = new Set(pitr.restorable.map((s) => s.timeline));
 	const to = of.label ? ['--to-label', of.label] : of.index ? ['--to-index', String(of.index)] : ['--to-time', seconds(of.at)];
 	if (timelines.size > 1 && !of.label) to.push('--timeline', of.timeline ?? on.at(-1));
@@ -86,10 +88,12 @@ function Way({ of, pitr, pick }) {
 }
 
 /** Nearest says why a moment cannot be restored and which ones beside it can. */
-function Nearest({ of, pitr, pick }) {
+function Nearest({ of, pitr, pick, reload }) {
 	const ends = (pitr.restorable ?? []).flatMap((s) => [{ at: Date.parse(s.from), index: s.first, timeline: s.timeline }, { at: Date.parse(s.until), index: s.last, timeline: s.timeline }]);
 	const before = ends.filter((e) => e.at <= of.at).sort((a, b) => b.at - a.at)[0];
 	const after = ends.filter((e) => e.at > of.at).sort((a, b) => a.at - b.at)[0];
-	return html`<p><strong>This moment cannot be restored${of.at > Date.now() - pitr.lag_seconds * 1000 - 1000 ? ' yet: it is archived within seconds' : ''}.</strong></p>
+	const soon = !after && !pitr.problem && of.at <= Date.now();
+	useEffect(() => (soon ? every(3000, reload) : undefined), [soon]);
+	return html`<p><strong>This moment cannot be restored${soon ? ' yet: it is archived within seconds' : ''}.</strong></p>
 		${(before || after) && html`<p>The nearest that can: ${[before, after].filter(Boolean).map((e) => html`<button type="button" onClick=${() => pick(e)}>${clock(e.at)}</button> `)}</p>`}`;
 }

@@ -17,7 +17,7 @@ export default function Backups() {
 	return html`<${Page} title="Backups" actions=${status.data && html`<${Actions} done=${reload} />`}>
 		<${Loaded} of=${status}>${(s) => html`
 			<${Health} of=${s} />
-			<${Time} pitr=${s.pitr} now=${status.at} backups=${backups.data?.items ?? []} labels=${labels.data?.items ?? []} />
+			<${Time} pitr=${s.pitr} now=${status.at} backups=${backups.data?.items ?? []} labels=${labels.data?.items ?? []} reload=${reload} />
 			<h2>Labels</h2>
 			<${Labels} of=${labels} done=${reload} />
 			<h2>Backups</h2>
@@ -44,7 +44,7 @@ function Health({ of: s }) {
 	const drill = s.drilled;
 	return html`<p class="health ${s.pitr.problem || !s.pitr.enabled || gaps.length ? 'bad' : 'good'}">
 			${lag > 0 ? `If every node were lost now, the changes of the last ${span(Math.max(1000, lag * 1000))} would be lost.` : 'If every node were lost now, no change would be lost.'}
-			${drill ? ` A recovery takes about ${(drill.took_ms / 1000).toFixed(1)} s, besides copying: it was rehearsed ${ago(drill.at)}.` : ' No recovery was rehearsed yet.'}</p>
+			${drill ? ` A recovery takes ${drill.took_ms < 1000 ? 'less than a second' : `about ${span(drill.took_ms)}`}, besides copying: it was rehearsed ${ago(drill.at)}.` : ' No recovery was rehearsed yet.'}</p>
 		${s.pitr.problem && html`<p class="problem">${plain(s.pitr.problem)}</p>`}
 		${gaps.length > 0 && html`<ul>${gaps.map((g) => html`<li><${State} is="bad">Gap:<//> ${plain(g.text)}</li>`)}</ul>`}
 		<${Facts} of=${[
@@ -57,7 +57,7 @@ function Health({ of: s }) {
 }
 
 /** Time is the band with what can be restored, and the moment that was picked on it. */
-function Time({ pitr, now, backups, labels }) {
+function Time({ pitr, now, backups, labels, reload }) {
 	const [point, pick] = useState(null);
 	const all = lanes(pitr, now);
 	const oldest = Math.min(...all.flatMap((l) => l.pieces.map((p) => p.from)));
@@ -77,7 +77,7 @@ function Time({ pitr, now, backups, labels }) {
 				<option value="">–</option>${labels.map((l) => html`<option value=${l.name}>${plain(l.name)}</option>`)}</select></label>`}
 		</div>
 		<${Band} lanes=${all} from=${from} to=${now} marks=${marks} value=${point?.at ?? now} pick=${(at) => pick({ at })} />
-		${point && html`<${Moment} of=${point} pitr=${pitr} pick=${pick} />`}`;
+		${point && html`<${Moment} of=${point} pitr=${pitr} pick=${pick} reload=${reload} />`}`;
 }
 
 const atLabel = (l) => l && { at: Date.parse(l.at), index: l.index, timeline: l.timeline, label: l.name };

@@ -4,13 +4,8 @@ import { may } from '../lib/api.js';
 import { useData } from '../lib/data.js';
 import { Plot } from '../lib/plot.js';
 import { overTime } from '../lib/samples.js';
-import { Command, Empty, Facts, Loaded, Page, State, Table } from '../lib/ui.js';
+import { Command, Empty, Facts, Loaded, NodeState, Page, State, Table } from '../lib/ui.js';
 import { ago, bytes, clock, command, number, plain, plural } from '../lib/words.js';
-
-const standing = { ready: 'good', 'not ready': 'wait', unreachable: 'bad', replaced: 'off' };
-
-/** Standing is how a node stands, in the picture that the cluster has of it. @param {{of: API.MemberStatus}} props */
-export const Standing = ({ of }) => html`<${State} is=${standing[of.state] ?? 'wait'}>${of.state}${of.detail && `: ${plain(of.detail)}`}<//>`;
 
 /** @param {{name: string, cluster: API.ClusterStatus, actions: (member: API.MemberStatus) => any}} props */
 export function Node({ name, cluster, actions }) {
@@ -23,14 +18,14 @@ export function Node({ name, cluster, actions }) {
 	if (member.state === 'unreachable') {
 		return html`<${Page} title=${name} actions=${actions(member)}>
 			<p><a href="#/cluster">All nodes</a></p>
-			<p><${Standing} of=${member} /></p>
+			<p><${NodeState} of=${member} why /></p>
 			<p>What it measures and logs is told by the node itself. See on its machine whether it runs, and why not:</p>
 			<${Command} line="systemctl status mcpraft; journalctl -u mcpraft -n 50" />
 		<//>`;
 	}
 	return html`<${Page} title=${name} actions=${actions(member)}>
 		<p><a href="#/cluster">All nodes</a></p>
-		<p><${Standing} of=${member} />, ${member.role}${member.voter ? '' : ', no vote'}</p>
+		<p><${NodeState} of=${member} why /></p>
 		${member.alarms?.length > 0 && html`<ul class="problem">${member.alarms.map((a) => html`<li>${plain(a)}</li>`)}</ul>`}
 		${may('status') && html`<${Loaded} of=${status}>${(s) => html`<${About} of=${s} member=${member} />`}<//>`}
 		${may('metrics.show') && html`<${Numbers} node=${name} />`}
@@ -41,8 +36,9 @@ export function Node({ name, cluster, actions }) {
 
 function About({ of: s, member }) {
 	const failing = (s.checks ?? []).filter((c) => !c.ok);
-	return html`${failing.length > 0 && html`<ul>${failing.map((c) => html`<li><${State} is="bad">${c.name}<//> ${plain(c.detail)}</li>`)}</ul>`}
+	return html`${failing.length > 0 && html`<ul>${failing.map((c) => html`<li><${State} is="bad">${c.name}:<//> ${plain(c.detail)}</li>`)}</ul>`}
 		<${Facts} of=${[
+			['Role', `${member.role}${member.voter ? '' : ', no vote'}`],
 			['Version', s.version],
 			['Started', `${clock(s.started)} (${ago(s.started)})`],
 			['Behind by', member.lag === null ? '–' : plural(member.lag, 'change')],

@@ -3,9 +3,9 @@ import { html } from '../lib/html.js';
 import { call, may } from '../lib/api.js';
 import { cluster } from '../lib/cluster.js';
 import { useStore } from '../lib/store.js';
-import { Command, Do, Facts, Loaded, Page, Table } from '../lib/ui.js';
+import { Command, Do, Facts, Loaded, NodeState, Page, Table } from '../lib/ui.js';
 import { number, plain, plural } from '../lib/words.js';
-import { Node, Standing } from './cluster-node.js';
+import { Node } from './cluster-node.js';
 
 export default function Cluster({ path }) {
 	const status = useStore(cluster);
@@ -22,7 +22,7 @@ export default function Cluster({ path }) {
 		<p>${plural(voters, 'node')} can vote${away > 0 && `, and ${away} of them ${away === 1 ? 'is' : 'are'} away`}. ${spare < 0 ? `Changes must wait until ${plural(-spare, 'more node is', 'more nodes are')} back.` : spare > 0 ? `${spare === 1 ? 'One' : spare}${away ? ' more' : ' of them'} can be lost, and the cluster goes on.` : away ? 'If another one is lost, changes must wait.' : 'If one of them is lost, changes must wait until it is back: three voters are better.'}</p>
 		<${Table} label="Nodes" items=${now.members} id=${(m) => m.node + m.state} columns=${[
 			{ title: 'Node', cell: (m) => html`<a href="#/cluster/${encodeURIComponent(m.node)}">${m.node}</a>` },
-			{ title: 'State', cell: (m) => html`<${Standing} of=${m} />` },
+			{ title: 'State', cell: (m) => html`<${NodeState} of=${m} why />` },
 			{ title: 'Role', cell: (m) => m.role },
 			{ title: 'Votes', cell: (m) => (m.voter ? 'yes' : 'no') },
 			{ title: 'Behind by', number: true, cell: (m) => number(m.lag) },

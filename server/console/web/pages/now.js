@@ -5,9 +5,9 @@ import { cluster } from '../lib/cluster.js';
 import { every } from '../lib/data.js';
 import { addressOf } from '../lib/list.js';
 import { Plot } from '../lib/plot.js';
-import { merged, overTime, terms } from '../lib/samples.js';
+import { late, merged, overTime, terms } from '../lib/samples.js';
 import { useStore } from '../lib/store.js';
-import { Command, Empty, Loaded, Page, State, Table } from '../lib/ui.js';
+import { Command, Empty, Loaded, NodeState, Page, Table } from '../lib/ui.js';
 import { columnsOfUse } from '../lib/use.js';
 import { bytes, clock, number, plain, plural, sentence, took } from '../lib/words.js';
 
@@ -27,13 +27,14 @@ export default function Now() {
 				<section><${Tools} of=${all.tools} /></section>
 				${all.users && html`<section><h2>Users of the last minute</h2><${Users} of=${all.users} /></section>`}
 			</div>`}<//>`}
-		${status.data && html`<h2>Nodes</h2><${Nodes} of=${status.data} numbers=${numbers.data?.nodes ?? []} /><${Command} line="mcpraft top" />`}
+		${status.data && html`<h2>Nodes</h2><${Nodes} of=${status.data} numbers=${numbers.data?.nodes ?? []} />
+			<p class="aside">The same on a terminal:</p><${Command} line="mcpraft top" />`}
 	<//>`;
 }
 
 /** Health says whether all is well, or what is wrong, each with the way to it; and how the cluster is used. */
 function Health({ of, at, use }) {
-	if (useStore(silentSince)) return html`<p class="health">How the cluster stands now is not known. At ${clock(at)} ${of.problems.length ? `${plural(of.problems.length, 'thing')} needed attention` : 'all was well'}.</p>`;
+	if (useStore(silentSince)) return html`<p class="health">How the cluster stands now is not known. At ${clock(at)}, ${of.problems.length ? `${plural(of.problems.length, 'thing')} needed attention` : 'all was well'}.</p>`;
 	const starting = (of.upstreams_starting ?? []).map((w) => ` ${sentence(w)}.`);
 	if (!of.problems.length) return html`<p class="health good"><strong>All is well.</strong> ${use && inUse(use)}${starting}</p>`;
 	return html`<section class="health bad"><h2>${plural(of.problems.length, 'thing')} need${of.problems.length === 1 ? 's' : ''} attention</h2>
@@ -42,10 +43,11 @@ function Health({ of, at, use }) {
 
 /** inUse is the last minute in words. @param {API.Numbers} use */
 function inUse({ tools, users }) {
-	const sum = (/** @type {'calls' | 'errors'} */ what) => tools.reduce((n, t) => n + t[what], 0);
-	if (!tools.length) return 'No tool was called in the last minute.';
+	const sum = (/** @type {'calls' | 'errors'} */ what) => (users ?? tools).reduce((n, u) => n + u[what], 0);
+	if (!sum('calls')) return 'No tool was called in the last minute.';
+	const sent = users ? `${plural(users.length, 'user')} sent ${plural(sum('calls'), 'request')}` : `there ${sum('calls') === 1 ? 'was' : 'were'} ${plural(sum('calls'), 'tool call')}`;
 	const [slowest] = tools.filter((t) => t.name !== '_other').sort(orders[0].by);
-	return `In the last minute${users?.length ? ` ${plural(users.length, 'user')} made` : ' there were'} ${plural(sum('calls'), 'tool call')}, of which ${sum('errors') ? number(sum('errors')) : 'none'} failed.${
+	return `In the last minute ${sent}, of which ${sum('errors') ? number(sum('errors')) : 'none'} failed.${
 		tools.length > 1 ? ` The slowest tool is ${plain(slowest.name)}, with up to ${took(slowest.p99_ms)}.` : ''}`;
 }
 
@@ -59,18 +61,18 @@ function wayTo(problem, of) {
 /**
  * useNumbers keeps the newest numbers of all nodes: the whole range once, then only what is new.
  * @param {{minutes: number, step: number}} range
- * @returns {import('../lib/data.js').Data<API.Numbers & {terms: import('../lib/samples.js').Term[]}>}
+ * @returns {import('../lib/data.js').Data<API.Numbers & {terms: import('../lib/samples.js').Term[], late: {node: string, from: string}[]}>}
  */
 function useNumbers(range) {
 	const [state, set] = useState({ data: undefined, error: null, at: 0, reload: null });
 	useEffect(() => {
 		if (!may('metrics.show')) return;
-		let known = { cluster: [], terms: [] };
+		let known = { cluster: [], terms: [], late: null };
 		let left = false;
 		const reload = async () => {
 			try {
 				const told = await get('/v1/metrics', { since: known.cluster.at(-1)?.timestamp ?? `${range.minutes}m`, step: `${range.step}s` });
-				known = { ...told, cluster: merged(known.cluster, told.cluster, range.minutes * 60), terms: terms(known.terms, told.nodes) };
+				known = { ...told, cluster: merged(known.cluster, told.cluster, range.minutes * 60), terms: terms(known.terms, told.nodes), late: known.late ?? late(told, range.step) };
 				if (!left) set({ data: known, error: null, at: Date.now(), reload });
 			} catch (error) {
 				if (!left) set((old) => ({ ...old, error, reload }));
@@ -91,18 +93,17 @@ function Plots({ of: numbers, range }) {
 		<${Plot} ...${all} title="Latency" show=${took} series=${[{ label: 'p50', values: of((s) => s.p50_ms) }, { label: 'p99', values: of((s) => s.p99_ms) }]} />
 		<${Plot} ...${all} title="Errors a second" series=${[{ label: 'errors', values: of((s) => s.error_rate) }]} />
 		<${Plot} ...${all} title="Sessions" series=${[{ label: 'sessions', values: of((s) => s.sessions) }]} />
-	</div>`;
+	</div>
+	${numbers.nodes.filter((n) => n.problem).map((n) => html`<p class="aside">What ${n.node} does is missing here: ${plain(n.problem)}.</p>`)}
+	${numbers.late.filter((n) => Date.parse(n.from) / 1000 > times[0]).map((n) => html`<p class="aside">What ${n.node} did before it was started, at ${clock(n.from)}, is missing here.</p>`)}`;
 }
-
-const standing = { ready: 'good', 'not ready': 'wait', unreachable: 'bad', replaced: 'off' };
 
 /** @param {{of: API.ClusterStatus, numbers: API.NodeNumbers[]}} props */
 function Nodes({ of, numbers }) {
 	const newest = (/** @type {API.MemberStatus} */ m) => numbers.find((n) => n.node === m.node)?.samples.at(-1);
-	const silent = numbers.filter((n) => n.problem && of.members.some((m) => m.node === n.node && m.state !== 'unreachable'));
 	return html`<${Table} label="Nodes" items=${of.members} id=${(m) => m.node + m.state} columns=${[
 		{ title: 'Node', cell: (m) => html`<a href="#/cluster/${encodeURIComponent(m.node)}">${m.node}</a>` },
-		{ title: 'State', cell: (m) => html`<${State} is=${standing[m.state]}>${m.state}<//>` },
+		{ title: 'State', cell: (m) => html`<${NodeState} of=${m} />` },
 		{ title: 'Role', cell: (m) => `${m.role}${m.voter ? '' : ', no vote'}` },
 		{ title: 'Version', cell: (m) => m.version ?? '–' },
 		{ title: 'Behind by', number: true, cell: (m) => number(m.lag) },
@@ -110,7 +111,7 @@ function Nodes({ of, numbers }) {
 		{ title: 'Processor', number: true, cell: (m) => number(newest(m)?.system.cpu, ' %') },
 		{ title: 'Memory', number: true, cell: (m) => bytes(newest(m)?.system.memory) },
 		{ title: 'Disk', number: true, cell: (m) => number(newest(m)?.system.disk, ' %') },
-	]} />${silent.map((n) => html`<p class="aside">${sentence(n.problem)}: what it does is missing from the numbers above.</p>`)}`;
+	]} />`;
 }
 
 const most = 8; // tools and users that are shown
@@ -137,7 +138,7 @@ function Tools({ of }) {
 function Users({ of }) {
 	if (!of.length) return html`<${Empty} command="mcpraft connect claude-code">Nobody has sent a request. This connects a client of yours:<//>`;
 	const named = (/** @type {API.UseNumbers} */ { name }) => (name === '_other' ? 'all others'
-		: html`<a href=${addressOf(may('audit.read') ? 'audit' : 'sessions', { user: name })} title=${plain(name)}>${plain(name.slice(name.indexOf('#') + 1))}</a>`);
+		: html`<a href=${may('audit.read') ? addressOf('audit', { user: `user:${name}` }) : addressOf('sessions', { user: name })} title=${plain(name)}>${plain(name.slice(name.indexOf('#') + 1))}</a>`);
 	return html`<${Table} label="Users" items=${of.slice(0, most)} id=${(u) => u.name} columns=${[
 		{ title: 'User', cell: named },
 		{ title: 'Requests/min', number: true, cell: (u) => number(u.calls) },

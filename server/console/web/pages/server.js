@@ -9,16 +9,17 @@ import { columnsOfUse } from '../lib/use.js';
 import { ago, bytes, clock, number, plain, plural } from '../lib/words.js';
 import { History } from './server-history.js';
 import { Review } from './server-review.js';
-import { Move, Remove, Standing, Switch, where } from './servers-parts.js';
+import { Move, Remove, Standing, stands, Switch, whatNext, where } from './servers-parts.js';
 
 /** @param {{name: string}} props */
 export function Server({ name }) {
-	const server = useData(`/v1/upstreams/${encodeURIComponent(name)}`, { consistency: 'any' }, 5000); // as this node knows it: without a leader, too
+	const server = useData(`/v1/upstreams/${encodeURIComponent(name)}`, undefined, 5000);
 	const u = server.data;
 	const gone = async () => void (location.hash = '#/servers');
 	return html`<${Page} title=${name} actions=${u && html`<${Move} key=${u.url} of=${u} done=${server.reload} /><${Switch} of=${u} done=${server.reload} /><${Remove} of=${u} done=${gone} />`}>
 		<${Loaded} of=${server}>${(u) => html`
 			<${Standing} of=${u} />
+			${stands(u).is === 'bad' && html`<p>${whatNext(u)}</p>`}
 			<${About} of=${u} />
 			<${Review} of=${u} />
 			<${Tools} key=${[u.catalogue?.listed, u.catalogue?.tools, u.catalogue?.held].join()} of=${u} />
@@ -37,7 +38,7 @@ export function Server({ name }) {
 function About({ of: u }) {
 	const c = u.catalogue;
 	const facts = [
-		[u.transport === 'stdio' ? 'Program' : 'URL', plain(where(u))],
+		u.transport === 'stdio' ? ['Program', plain(u.command)] : ['URL', plain(where(u))],
 		...(u.holder ? [['Connections held by', plain(u.holder)]] : []),
 		['Revision of MCP', plain(c?.protocol ?? '–')],
 		['Is sent', u.credential ? `credential ${u.credential}` : u.secret_ref ? `secret ${u.secret_ref} of the nodes` : 'no credential'],
@@ -48,6 +49,8 @@ function About({ of: u }) {
 	return html`<${Facts} of=${facts} />`;
 }
 
+const unseen = (t) => (t.hidden ? `Clients do not see it: ${plain(t.hidden.by?.subject ?? 'somebody')} hid it ${ago(t.hidden.at)}.` : 'Clients see it when it is approved.');
+
 function Tools({ of: u }) {
 	const tools = usePages(may('tools.list') ? '/v1/tools' : '', { server: u.alias }, { ms: 15_000 });
 	const { data: numbers } = useData(may('metrics.show') ? '/v1/metrics' : '', { since: '1s' }, 10_000);
@@ -55,13 +58,12 @@ function Tools({ of: u }) {
 	if (!may('tools.list')) return null;
 	return html`<h2>Tools</h2><${Loaded} of=${tools}>${({ items }) => (items.length
 		? html`<${Table} label="Tools" items=${items} id=${(t) => t.name} columns=${[
-			{ title: 'Tool', cell: (t) => (t.hidden || t.held ? plain(t.own) : html`<a href="#/servers/${u.alias}/${encodeURIComponent(t.own)}">${plain(t.own)}</a>`) },
-			{ title: 'What it does', cell: (t) => plain((t.description || t.title || '').split('\n')[0]).slice(0, 300) },
-			{ title: 'Clients', cell: (t) => html`<${State} is=${t.hidden || t.held ? 'off' : 'good'}>${t.hidden ? `do not see it: ${plain(t.hidden.by?.subject ?? 'somebody')} has hidden it ${ago(t.hidden.at)}` : t.held ? 'see it when it is approved' : 'see it'}<//>` },
+			{ title: 'Tool', cell: (t) => html`<span class="name">${t.hidden || t.held ? plain(t.own) : html`<a href="#/servers/${u.alias}/${encodeURIComponent(t.own)}">${plain(t.own)}</a>`}</span>` },
+			{ title: 'What it does', cell: (t) => html`<div>${plain((t.description || t.title || '').split('\n')[0]).slice(0, 300)}${(t.hidden || t.held) && html`<div><${State} is="off">${unseen(t)}<//></div>`}</div>` },
 			...(use ? columnsOfUse((t) => use.get(`${u.alias}__${t.own}`)) : []),
 			{ title: 'Tokens', number: true, cell: (t) => number(t.tokens) },
 		]} /><${Turn} of=${tools} />`
-		: html`<${Empty}>${u.disabled ? 'It is switched off: nobody sees what it has.' : 'It lists no tools that anybody may see.'}<//>`)}
+		: html`<${Empty}>${u.disabled ? 'It is switched off: nobody sees what it has.' : u.catalogue?.listed ? 'It lists no tools that anybody may see.' : 'They are shown when it has answered.'}<//>`)}
 	<//>`;
 }
 

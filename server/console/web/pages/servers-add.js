@@ -1,20 +1,18 @@
 // Adding a server, and seeing at once whether it answers.
 import { html, useEffect, useRef, useState } from '../lib/html.js';
-import { call, get, may, silentSince } from '../lib/api.js';
-import { cannotChange, leaderlessSince, refresh } from '../lib/cluster.js';
+import { call, get, may } from '../lib/api.js';
+import { refresh, useWhyNot } from '../lib/cluster.js';
 import { useData } from '../lib/data.js';
-import { useStore } from '../lib/store.js';
 import { Command, Dialog, Problem, State } from '../lib/ui.js';
 import { command, plain, plural } from '../lib/words.js';
-import { Plain, put, transportOf, unencrypted } from './servers-parts.js';
+import { Plain, put, transportOf, unencrypted, whatNext } from './servers-parts.js';
 
 const patience = 10 * 60_000; // for the first answer: a program may install itself first
 
 /** @param {{added: () => void}} props */
 export function Add({ added }) {
 	const [open, set] = useState(false);
-	useStore(silentSince), useStore(leaderlessSince);
-	const why = cannotChange();
+	const why = useWhyNot();
 	return html`<button type="button" class="first" disabled=${!!why} title=${why} onClick=${() => set(true)}>Add a server…</button>
 		${open && html`<${Dialog} title="Add a server" close=${() => set(false)}><${Form} added=${added} close=${() => set(false)} /><//>`}`;
 }
@@ -145,10 +143,4 @@ function firstAnswer(u, revision) {
 	if (c.hidden > 0) has.push(`${c.hidden} that nobody is shown: its page says why`);
 	if (c.held > 0) has.push(`${c.held} held for somebody to approve`);
 	return { found: true, text: `${u.alias} answers: ${has.join(', ') || 'it lists nothing'}${c.error ? `; but ${c.error}` : ''}` };
-}
-
-function whatNext(u) {
-	if (u.transport === 'stdio') return 'It is started again. What it wrote is on its page.';
-	if (u.transport !== 'tcp' && URL.canParse(u.url) && new URL(u.url).pathname === '/') return 'Most servers answer at /mcp: its page can change the URL.';
-	return 'The cluster keeps asking, so there is nothing left to do once it runs.';
 }

@@ -2,7 +2,7 @@
 import { html, useState } from '../lib/html.js';
 import { call, get, may } from '../lib/api.js';
 import { Do, State } from '../lib/ui.js';
-import { command, plain, span } from '../lib/words.js';
+import { clock, command, plain } from '../lib/words.js';
 
 /** where is the address or the program of a server. */
 export const where = (u) => (u.transport === 'stdio' ? `program ${u.command}` : [u.url, ...(u.fallback_urls ?? [])].join(', '));
@@ -35,7 +35,14 @@ export function stands(u) {
 
 export function Standing({ of }) {
 	const { is, word, since, why } = stands(of);
-	return html`<div><${State} is=${is}>${word}<//>${since && html` <span class="aside">for ${span(Date.now() - Date.parse(since))}</span>`}${why && html`<div class="aside">${plain(why)}</div>`}</div>`;
+	return html`<div><${State} is=${is}>${word}<//>${since && html` <span class="aside">since ${clock(since)}</span>`}${why && html`<div class="aside">${plain(why)}</div>`}</div>`;
+}
+
+/** whatNext is what to do about a server that does not answer. @param {API.Upstream} u */
+export function whatNext(u) {
+	if (u.transport === 'stdio') return 'It is started again. What it wrote is on its page, under Processes.';
+	if (u.transport !== 'tcp' && URL.canParse(u.url) && new URL(u.url).pathname === '/') return 'Most servers answer at /mcp: try that, by Change URL on its page.';
+	return 'See whether it runs, and whether the nodes can reach its URL. The cluster keeps asking, so there is nothing left to do once it answers.';
 }
 
 /** transportOf is the transport that a URL stands for; of the two over HTTP the one that is chosen. */

@@ -47,7 +47,7 @@ function Rows({ items, filters, more, reload }) {
 		{ title: 'Servers', cell: (s) => (s.bindings ?? []).map((b) => plain(b.upstream)).join(', ') || '–' },
 		{ title: 'Streams', number: true, cell: (s) => number(s.streams) },
 		{ title: 'Age', number: true, cell: (s) => span(Date.now() - Date.parse(s.created)) },
-		{ title: 'Idle', number: true, cell: (s) => span(Date.now() - Date.parse(s.last_active)) },
+		{ title: 'Idle, at most', number: true, cell: (s) => span(Date.now() - Date.parse(s.last_active)) },
 		...(may('sessions.kill') || may('sessions.suspend') ? [{ title: 'Change', cell: (s) => html`<${Actions} of=${s} done=${reload} />` }] : []),
 	]} />${aside}`;
 }
