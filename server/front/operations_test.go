@@ -110,3 +110,20 @@ func TestUsersAreCountedWhileTheySend(t *testing.T) {
 		t.Errorf("the others have left their places: %+v", list)
 	}
 }
+
+// BenchmarkNote is all that a call pays for being counted: too little to be seen beside the noise of whole calls.
+func BenchmarkNote(b *testing.B) {
+	list, _, err := mcp.ParseAny([]byte(`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"x"}}`), mcp.Inbound)
+	if err != nil {
+		b.Fatal(err)
+	}
+	o := newOperations(prometheus.NewRegistry(), func(string, string) bool { return true })
+	caller := exchange.Caller{Principal: record.Principal{Issuer: "https://id.example.org/realms/corp", Subject: "alice"}}
+	b.ReportAllocs()
+	b.RunParallel(func(pb *testing.PB) {
+		m := &exchange.Message{Message: list[0], Request: &exchange.Request{Caller: caller}, Server: "crm", Item: "search", Took: time.Millisecond}
+		for pb.Next() {
+			o.note(mcp.ToolsCall, m)
+		}
+	})
+}

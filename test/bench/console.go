@@ -28,7 +28,7 @@ func benchConsole(ctx context.Context, o options) error {
 		return err
 	}
 	defer w.close()
-	ask, err := signedIn(ctx, "http://"+w.admins[0], w.token)
+	ask, err := signedIn(ctx, "http://"+w.admins[0], benchAdmin)
 	if err != nil {
 		return err
 	}
