@@ -76,10 +76,13 @@ func traceEnded(m *exchange.Message) {
 	}
 	method := m.Method()
 	named := func(attribute string) {
-		if m.Server != "" && m.Item != "" {
-			m.Span.Name(method + " " + m.Server + "__" + m.Item)
-			m.Span.Set(attribute, m.Server+"__"+m.Item)
+		if m.Server == "" || m.Item == "" { // it was refused, and the client may have made the name up
+			asked, _ := mcp.Text(mcp.Field(m.Params(), "name"))
+			m.Span.Set(attribute, asked)
+			return
 		}
+		m.Span.Name(method + " " + m.Server + "__" + m.Item)
+		m.Span.Set(attribute, m.Server+"__"+m.Item)
 	}
 	switch method {
 	case mcp.ToolsCall:

@@ -91,7 +91,7 @@ func (s *Sessions) said(ctx context.Context, l *Live, text string, m *mcp.Messag
 		select {
 		case <-time.After(saidRetry):
 		case <-ctx.Done():
-			s.log.Info("a client's answer did not reach the node that asked, which is gone or cut off", "node", t.node, "error", err)
+			s.log.InfoContext(ctx, "a client's answer did not reach the node that asked, which is gone or cut off", "node", t.node, "error", err)
 			return nil
 		}
 	}

@@ -33,7 +33,7 @@ func (up *upstream) handshake(ctx context.Context, c *Caller, at *site) (*state,
 		return nil, err // what the upstream said to the more likely guess
 	}
 	if up.learn(&era{connected: true, found: time.Now()}) {
-		up.log.Warn("upstream speaks only HTTP+SSE: its sessions are connections, which one node holds and which end with it")
+		up.log.WarnContext(ctx, "upstream speaks only HTTP+SSE: its sessions are connections, which one node holds and which end with it")
 	}
 	if up.heldElsewhere() {
 		st.channel.close()
@@ -157,7 +157,7 @@ func (up *upstream) initialized(ctx context.Context, st *state) error {
 	err := up.notifyIn(ctx, st, mcp.Notification(mcp.Initialized, nil))
 	r, ok := errors.AsType[*refusal](err)
 	if ok && !r.lostSession(st.id != "") && !r.inconclusive() {
-		up.log.Warn("upstream refuses notifications/initialized", "status", r.status)
+		up.log.WarnContext(ctx, "upstream refuses notifications/initialized", "status", r.status)
 		return nil
 	}
 	return err

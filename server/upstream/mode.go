@@ -98,7 +98,7 @@ func (up *upstream) common(ctx context.Context, c *Caller, k key) (*Caller, key,
 	case fault.Of(err) == fault.Overloaded: // for what this caller declares; others have theirs
 		return c, k, nil
 	default:
-		up.log.Warn("an upstream session is not shared with other nodes", "error", err)
+		up.log.WarnContext(ctx, "an upstream session is not shared with other nodes", "error", err)
 		up.unshared.Store(time.Now().Add(unsharedFor).Unix())
 		return c, k, nil
 	}

@@ -427,7 +427,7 @@ func (s *session) tellAgain(ctx context.Context, c *Caller, st *state, level str
 			patience.Reset(handshakeLimit)
 		}
 		if ctx.Err() != nil {
-			s.up.log.Warn("upstream session not restored in time", "subscriptions", len(uris), "missing", len(uris)-i)
+			s.up.log.WarnContext(ctx, "upstream session not restored in time", "subscriptions", len(uris), "missing", len(uris)-i)
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -68,6 +69,9 @@ func (g *goClient) traced(t *testing.T, n int, tool string) error {
 func traceID(n int) string { return fmt.Sprintf("%032x", 0xabc000+n) }
 func spanID(n int) string  { return fmt.Sprintf("%016x", 0xdef000+n) }
 
+// waits are events that depend on how busy the machine is.
+var waits = regexp.MustCompile(`(?m)^ *- waits for .*\n`)
+
 // shows waits until the trace of that number is as wanted.
 func (s *spanCollector) shows(t *testing.T, n int, want string) {
 	t.Helper()
@@ -78,11 +82,11 @@ func (s *spanCollector) shows(t *testing.T, n int, want string) {
 		}
 	}()
 	eventually(t, "a trace of\n"+want, func() bool {
-		got = s.Tree(spanID(n), func(id string) string {
+		got = waits.ReplaceAllString(s.Tree(spanID(n), func(id string) string {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			return s.told[id]
-		})
+		}), "")
 		return got == want
 	})
 }
@@ -182,8 +186,8 @@ func hopTree(entry, owner, server, has string) string {
 }
 
 // directTree is the trace of a call that one node deals with.
-func directTree(node, server, by string) string {
-	return fmt.Sprintf("%[1]s SERVER: tools/call %[2]s__hello\n  %[1]s CLIENT: tools/call hello\n    the server, by %[3]s\n", node, server, by)
+func directTree(node, server string) string {
+	return fmt.Sprintf("%[1]s SERVER: tools/call %[2]s__hello\n  %[1]s CLIENT: tools/call hello\n    the server, by _meta and a header\n", node, server)
 }
 
 // TestACallIsFollowedThroughAllNodesIntoTheServer has official clients of both eras and every transport call servers
@@ -201,10 +205,9 @@ func TestACallIsFollowedThroughAllNodesIntoTheServer(t *testing.T) {
 	want := make(map[int]string) // all at the end: nodes gather spans for a second
 	for _, era := range []string{legacyEra, modernEra} {
 		g := at(0, era)
-		want[c.call(t, g, "web__hello")] = directTree(id(0), "web", "_meta and a header")
-		want[c.call(t, g, "modern__hello")] = directTree(id(0), "modern", "_meta and a header")
-		want[c.call(t, g, "sse__hello")] = directTree(id(0), "sse", "_meta")
-		for server, has := range map[string]int{"kid": owner, "tcp": c.holder("tcp"), "ws": c.holder("ws")} {
+		want[c.call(t, g, "web__hello")] = directTree(id(0), "web")
+		want[c.call(t, g, "modern__hello")] = directTree(id(0), "modern")
+		for server, has := range map[string]int{"kid": owner, "sse": c.holder("sse"), "tcp": c.holder("tcp"), "ws": c.holder("ws")} {
 			entry := (has + 1) % 3
 			want[c.call(t, at(entry, era), server+"__hello")] = hopTree(id(entry), id(has), server, map[bool]string{true: runs, false: holds}[server == "kid"])
 		}
@@ -214,7 +217,7 @@ func TestACallIsFollowedThroughAllNodesIntoTheServer(t *testing.T) {
 			if err != nil {
 				t.Fatal(by, err)
 			}
-			want[c.call(t, &goClient{ClientSession: session}, "hello")] = directTree(id(entry), "web", "_meta and a header")
+			want[c.call(t, &goClient{ClientSession: session}, "hello")] = directTree(id(entry), "web")
 			_ = session.Close()
 		}
 	}
@@ -279,4 +282,11 @@ func TestEventsSayWhatACallWaitedFor(t *testing.T) {
 	}
 	has("web__hello", "is answered from the cache", trace.Cache)
 	has("modern__hello", "waits for the leader's count of a limit", trace.Waited)
+
+	_ = g.traced(t, 0, "web__none")
+	eventually(t, "the span of a call that was refused says what was asked for", func() bool {
+		return slices.ContainsFunc(c.Spans(), func(s tracetest.Span) bool {
+			return s.GetName() == "tools/call" && s.Attribute(trace.Tool) == "web__none"
+		})
+	})
 }
