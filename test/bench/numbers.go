@@ -9,7 +9,7 @@ import (
 // binary and at one of a binary that does neither, which -before names.
 func benchNumbers(ctx context.Context, o options) error {
 	if o.before == "" {
-		return errors.New("name a binary from before the numbers with -before: build commit ee227af")
+		return errors.New("name a binary without the numbers with -before: one in which operations.note of server/front returns at once")
 	}
 	return compareFront(ctx, o, "tools-call-numbers", 32, false, path{"with numbers", 1, startOne}, before)
 }

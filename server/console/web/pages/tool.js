@@ -26,7 +26,7 @@ export function TryTool({ server, name }) {
 		}
 	};
 	useEffect(() => void load(), [server, name]);
-	const back = html`<a href="#/servers/${encodeURIComponent(server)}">All of ${server}</a>`;
+	const back = html`<a href="#/servers/${encodeURIComponent(server)}">Back to ${server}</a>`;
 	return html`<${Page} title=${text(tool?.title) || name} actions=${back}>
 		${error && html`<${Problem} error=${error} retry=${load} />`}
 		${tool === undefined && !error && html`<${Loading} />`}
@@ -70,7 +70,7 @@ function Trial({ server, tool }) {
 		<${Progress} of=${call} />
 		${call.question && html`<${Question} key=${call.question.number} of=${call.question} server=${server} />`}
 		<div aria-live="polite" tabindex="-1" ref=${end} class="end">${call.error && html`<${Problem} error=${call.error} />`}${call.cancelled && html`<p class="aside">Cancelled. What the tool had done by then stays done.</p>`}${answer}</div>
-		${call.trace && !call.running && html`<p class="aside">Your collector has this call as the trace <code>${call.trace}</code>.</p>`}
+		${call.trace && !call.running && html`<p class="aside">Look for this call in your collector as the trace <code>${call.trace}</code>.</p>`}
 		${now !== undefined && html`<${Same} server=${server} tool=${tool} args=${now} />`}`;
 }
 
