@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -114,9 +115,9 @@ func TestWhatWasUsedIsOfTheLastMinute(t *testing.T) {
 			uses["quick"].Note(time.Millisecond, false)
 		}
 		p.Take(now.Add(time.Duration(n) * Interval))
-		got := ""
+		var got strings.Builder
 		for _, u := range p.Busy().Tools {
-			got += fmt.Sprintf("%s: %d calls, %d errors, %v/s, %.0f s; ", u.Name, u.Calls, u.Errors, u.Rate, *u.P99/1000)
+			fmt.Fprintf(&got, "%s: %d calls, %d errors, %v/s, %.0f s; ", u.Name, u.Calls, u.Errors, u.Rate, *u.P99/1000)
 		}
 		want := fmt.Sprintf("quick: %d calls, 0 errors, 2/s, 0 s; ", 10*min(n, 12))
 		switch {
@@ -125,8 +126,8 @@ func TestWhatWasUsedIsOfTheLastMinute(t *testing.T) {
 		case n <= 12:
 			want += "slow: 1 calls, 1 errors, 0/s, 3 s; "
 		}
-		if got != want {
-			t.Errorf("sample %d: %s\nwant %s", n, got, want)
+		if got.String() != want {
+			t.Errorf("sample %d: %s\nwant %s", n, got.String(), want)
 		}
 	}
 }
