@@ -107,6 +107,25 @@ test('a change of leader is marked once, however many nodes tell of it', () => {
 });
 
 test('what a node says begins with a capital, unless it begins with a name or a command', () => {
-	assert.deepEqual(['upstream a is failing', 'dev-1 is unreachable', 'mcpraft status shows it', 'as.user: none'].map(sentence),
-		['Upstream a is failing', 'dev-1 is unreachable', 'mcpraft status shows it', 'as.user: none']);
+	assert.deepEqual(['upstream a is failing', 'dev-1 is unreachable', 'mcpraft status shows it', 'as.user: none', 'alpha is away'].map((text) => sentence(text, ['alpha'])),
+		['Upstream a is failing', 'dev-1 is unreachable', 'mcpraft status shows it', 'as.user: none', 'alpha is away']);
+});
+
+test('a tab asks while it is seen, also one that was opened in the background', async (t) => {
+	const tab = (globalThis.document = Object.assign(new EventTarget(), { baseURI: 'http://node.test/console/', hidden: true }));
+	const { every } = await import('../../server/console/web/lib/data.js');
+	t.mock.timers.enable({ apis: ['setTimeout'] });
+	let asked = 0;
+	const after = async (seconds, change) => {
+		if (change) Object.assign(tab, change).dispatchEvent(new Event('visibilitychange'));
+		for (let i = 0; i < seconds; i++) {
+			await null; // what was asked has its answer
+			t.mock.timers.tick(1000);
+		}
+		return asked;
+	};
+	const end = every(1000, () => asked++);
+	assert.deepEqual([await after(3), await after(3, { hidden: false }), await after(3, { hidden: true })], [0, 4, 4]);
+	end();
+	assert.equal(await after(3, { hidden: false }), 4);
 });

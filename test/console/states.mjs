@@ -101,11 +101,17 @@ await page.getByText('All is well.').waitFor();
 
 await ask('DELETE', '/v1/upstreams/demo');
 const { cluster, ...empty } = lists; // it has a node at least
-await everywhere(page, 'empty', () => page.locator('.empty'), { ...empty, audit: '#/audit/user/nobody-at-all', tokens: '#/access/limits' });
+await everywhere(page, 'empty', () => page.locator('.empty'), { ...empty, audit: '#/audit/user/nobody-at-all' });
 
 await go(page, '#/now');
 await page.getByRole('table', { name: 'Nodes' }).waitFor();
+const fresh = await open(here); // has seen no other page
+await signIn(fresh, token);
+await fresh.getByText('All is well.').waitFor();
 process.kill(here.pid, 'SIGKILL');
 await everywhere(page, 'gone', () => gone);
+await go(fresh, '#/sessions');
+await fresh.getByText('It comes from the node, too.').waitFor();
+await judge(fresh, 'gone-unseen');
 
 await finish();

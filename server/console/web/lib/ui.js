@@ -1,8 +1,8 @@
 // The parts that pages are made of.
 import { Component, html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
-import { refresh, useWhyNot } from './cluster.js';
+import { refresh, useWhyNot, worded } from './cluster.js';
 import { store, useStore } from './store.js';
-import { clock, plain, sentence } from './words.js';
+import { clock, plain } from './words.js';
 
 let anyPage = false; // was shown before
 
@@ -48,8 +48,8 @@ export function Loading() {
 /** Problem is an error in the words of the node, with what to do. @param {{error: import('./api.js').Failure, retry?: () => unknown}} props */
 export function Problem({ error, retry }) {
 	return html`<div class="problem" role="alert">
-		<p><strong>${sentence(error.message)}</strong></p>
-		${error.hint && html`<p>${sentence(error.hint)}</p>`}
+		<p><strong>${worded(error.message)}</strong></p>
+		${error.hint && html`<p>${worded(error.hint)}</p>`}
 		<p class="aside">
 			${retry && html`<button type="button" onClick=${retry}>Try again</button> `}
 			${error.requestID && html`Request <code>${error.requestID}</code>`}

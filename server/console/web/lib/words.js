@@ -47,8 +47,8 @@ export const plain = (text) =>
 	(text && typeof text === 'object' ? JSON.stringify(text) : String(text ?? '')).replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, (c) =>
 		`\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
-/** sentence is what a node says in the style of a terminal, as a page writes it. Names and commands at its start stay as they are. @param {string} text */
-export const sentence = (text) => plain(text).replace(/^(?!mcpraft )[a-z](?=[a-z]*[ ,])/, (c) => c.toUpperCase());
+/** sentence is what a node says in the style of a terminal, as a page writes it. Names and commands at its start stay as they are. @param {string} text @param {string[]} [names] */
+export const sentence = (text, names = []) => plain(text).replace(/^[a-z]+(?=[ ,])/, (word) => (word === 'mcpraft' || names.includes(word) ? word : word[0].toUpperCase() + word.slice(1)));
 
 /** command is a line for a shell: each word quoted if it needs to be; what is undefined or '' is left out. @param {...(string | undefined)} words */
 export const command = (...words) =>

@@ -1,7 +1,7 @@
 // Now: is the cluster well, who uses it, which tool is slow, what to do next.
 import { html, useEffect, useState } from '../lib/html.js';
 import { get, may, silentSince } from '../lib/api.js';
-import { cluster } from '../lib/cluster.js';
+import { cluster, worded } from '../lib/cluster.js';
 import { every } from '../lib/data.js';
 import { addressOf } from '../lib/list.js';
 import { Plot } from '../lib/plot.js';
@@ -9,7 +9,7 @@ import { late, merged, overTime, terms } from '../lib/samples.js';
 import { useStore } from '../lib/store.js';
 import { Command, Empty, Loaded, NodeState, Page, Table } from '../lib/ui.js';
 import { columnsOfUse } from '../lib/use.js';
-import { bytes, clock, number, plain, plural, sentence, took } from '../lib/words.js';
+import { bytes, clock, number, plain, plural, took } from '../lib/words.js';
 
 const ranges = [{ minutes: 5, step: 5 }, { minutes: 15, step: 5 }, { minutes: 60, step: 30 }];
 
@@ -35,10 +35,10 @@ export default function Now() {
 /** Health says whether all is well, or what is wrong, each with the way to it; and how the cluster is used. */
 function Health({ of, at, use }) {
 	if (useStore(silentSince)) return html`<p class="health">How the cluster stands now is not known. At ${clock(at)}, ${of.problems.length ? `${plural(of.problems.length, 'thing')} needed attention` : 'all was well'}.</p>`;
-	const starting = (of.upstreams_starting ?? []).map((w) => ` ${sentence(w)}.`);
+	const starting = (of.upstreams_starting ?? []).map((w) => ` ${worded(w)}.`);
 	if (!of.problems.length) return html`<p class="health good"><strong>All is well.</strong> ${use && inUse(use)}${starting}</p>`;
 	return html`<section class="health bad"><h2>${plural(of.problems.length, 'thing')} need${of.problems.length === 1 ? 's' : ''} attention</h2>
-		<ul>${of.problems.map((p) => html`<li>${sentence(p)}. ${wayTo(p, of)}</li>`)}</ul>${use && html`<p>${inUse(use)}${starting}</p>`}</section>`;
+		<ul>${of.problems.map((p) => html`<li>${worded(p)}. ${wayTo(p, of)}</li>`)}</ul>${use && html`<p>${inUse(use)}${starting}</p>`}</section>`;
 }
 
 /** inUse is the last minute in words. @param {API.Numbers} use */

@@ -30,7 +30,7 @@ export function TryTool({ server, name }) {
 	return html`<${Page} title=${text(tool?.title) || name} actions=${back}>
 		${error && html`<${Problem} error=${error} retry=${load} />`}
 		${tool === undefined && !error && html`<${Loading} />`}
-		${tool === null && html`<${Problem} error=${{ message: `${server} lists no tool ${name}, or you may not use it.`, hint: 'It may be hidden or held: the page of the server says so.' }} />`}
+		${tool === null && html`<${Problem} error=${{ message: `The server ${server} lists no tool ${name}, or you may not use it.`, hint: 'It may be hidden or held: the page of the server says so.' }} />`}
 		${tool && html`<${Trial} server=${server} tool=${tool} />`}
 	<//>`;
 }
