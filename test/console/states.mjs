@@ -61,7 +61,7 @@ await page.getByText('None of your roles').waitFor();
 await judge(page, 'not-allowed-any');
 mcpraft(...(await page.locator('.command code').innerText()).split(' ').slice(1)); // as it is advised
 await page.getByRole('navigation', { name: 'Pages' }).waitFor();
-await everywhere(page, 'viewer', (name) => (name === 'audit' ? page.getByText('You may not see this page') : page.locator('main h1')));
+await everywhere(page, 'viewer', (name) => (['audit', 'tool'].includes(name) ? page.getByText('You may not') : page.locator('main h1')));
 await go(page, '#/servers');
 await page.getByRole('row', { name: /^demo/ }).waitFor();
 assert.equal(await page.locator('main').getByRole('button', { name: /…/ }).count(), 0, 'a viewer is offered changes');

@@ -63,7 +63,7 @@ function Signed({ user }) {
 	const silent = useStore(silentSince);
 	const shown = pages.filter((p) => p.needs.some(may));
 	const [name = shown[0]?.name, ...rest] = usePlace();
-	useEffect(follow, []);
+	useEffect(follow, [may('cluster.status')]);
 	if (!shown.length) return html`<${NoRole} user=${user} />`;
 	const page = pages.find((p) => p.name === name);
 	const ready = now?.members.filter((m) => m.state === 'ready').length;

@@ -59,7 +59,7 @@ export async function answerOf(answer, options) {
 	const message = await last(answer, options);
 	if (message?.result) return { result: message.result, requestID };
 	const error = message?.error ?? { message: `The node answered ${answer.status} ${answer.statusText}.` };
-	const failure = new Failure(error.message, { code: String(error.code ?? ''), hint: error.data?.hint ?? error.hint, request_id: error.data?.request_id ?? error.request_id ?? requestID });
+	const failure = new Failure(error.message, { code: answer.status === 404 ? 'not_found' : String(error.code ?? ''), hint: error.data?.hint ?? error.hint, request_id: error.data?.request_id ?? error.request_id ?? requestID });
 	if (answer.status === 401) end(failure);
 	throw failure;
 }

@@ -22,7 +22,8 @@ export function TryTool({ server, name }) {
 		try {
 			setTool((await list(server, 'tools', { until: (t) => t.name === name })).find((t) => t.name === name) ?? null);
 		} catch (e) {
-			setError(e);
+			if (e.code === 'not_found') setTool(null); // as a server is to who may use nothing of it
+			else setError(e);
 		}
 	};
 	useEffect(() => void load(), [server, name]);
@@ -30,7 +31,8 @@ export function TryTool({ server, name }) {
 	return html`<${Page} title=${text(tool?.title) || name} actions=${back}>
 		${error && html`<${Problem} error=${error} retry=${load} />`}
 		${tool === undefined && !error && html`<${Loading} />`}
-		${tool === null && html`<${Problem} error=${{ message: `The server ${server} lists no tool ${name}, or you may not use it.`, hint: 'It may be hidden or held: the page of the server says so.' }} />`}
+		${tool === null && html`<${Problem} error=${{ message: `You may not use the tool ${name} of ${server}, or there is none.`, hint: 'The page of the server says whether it is hidden or held. This tells which roles would do:' }} />
+			<${Command} line=${command('mcpraft', 'auth', 'can-i', `${server}__${name}`, '--as', me.get()?.subject)} />`}
 		${tool && html`<${Trial} server=${server} tool=${tool} />`}
 	<//>`;
 }
