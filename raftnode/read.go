@@ -31,9 +31,7 @@ func (n *Node) Read(ctx context.Context, o ReadOptions) (*fsm.View, ReadInfo, er
 	}
 	index := o.MinIndex
 	if o.Mode == Linearizable {
-		waiting := trace.Wait(ctx, "the leader to confirm its read")
 		p, err := n.confirmed(ctx)
-		waiting.End()
 		if err != nil {
 			return nil, ReadInfo{}, noConfirmation(ctx, err)
 		}
@@ -77,6 +75,7 @@ func (n *Node) measured(ctx context.Context, o ReadOptions) (time.Duration, erro
 // leader, which takes it confirmTimeout, is followed by another while the caller
 // has time.
 func (n *Node) confirmed(ctx context.Context) (point, error) {
+	defer trace.Wait(ctx, "the leader to confirm its read").End()
 	for {
 		p, err := n.confirm.point(ctx)
 		outOfTime := isContext(err) // the round, if ctx has not ended

@@ -22,7 +22,7 @@ func TestTheFirstAnswerOfAnUpstreamIsOfWhatWasSaved(t *testing.T) {
 	}{
 		"nobody has asked it":                {nil, nil, ""},
 		"it was listed before":               {&adminapi.Catalogue{Tools: 3, Upstream: 6}, nil, ""},
-		"it was listed":                      {&adminapi.Catalogue{Tools: 3, Prompts: 1, Upstream: 7}, nil, "x answers: 3 tools, 1 prompts"},
+		"it was listed":                      {&adminapi.Catalogue{Tools: 3, Prompts: 1, Upstream: 7}, nil, "x answers: 3 tools, 1 prompt"},
 		"somebody has hidden some of it":     {&adminapi.Catalogue{Tools: 3, HiddenTools: 2, Upstream: 7}, nil, "x answers: 3 tools, 2 hidden tools"},
 		"another process of it is started":   {&adminapi.Catalogue{Tools: 3, Upstream: 7}, []adminapi.UpstreamHealth{starting}, "x answers: 3 tools"},
 		"a node of an older release tells":   {&adminapi.Catalogue{Tools: 3}, nil, "x answers: 3 tools"},
