@@ -100,6 +100,10 @@ func noConfirmation(ctx context.Context, err error) error {
 	if ctx.Err() == nil || !isContext(err) {
 		return err
 	}
+	return errNotConfirmed()
+}
+
+func errNotConfirmed() error {
 	return fault.New(fault.NoLeader, "no leader confirmed the read in time").After(retryNoLeader)
 }
 

@@ -5,8 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -14,17 +12,13 @@ import (
 	"github.com/mcpraft/mcpraft/server/door"
 )
 
-const (
-	maxRecipes    = 4096            // upstreams kept in memory
-	recipeLookups = 10              // unknown aliases a second that the leader is asked about
-	recipeLimit   = 3 * time.Second // for such a question
-)
+const maxRecipes = 4096 // upstreams kept in memory
 
 // recipes are the records of upstreams for the message plane: in memory, and
 // forgotten when a change of them is applied. A call costs a map.
 type recipes struct {
-	node    raftnode.Replica
-	unknown *rate.Limiter
+	node   raftnode.Replica
+	newest *raftnode.PacedReader // for aliases that this replica does not know
 
 	mu         sync.Mutex
 	renewed    func(alias string)
@@ -33,7 +27,7 @@ type recipes struct {
 }
 
 func newRecipes(node raftnode.Replica) *recipes {
-	return &recipes{node: node, unknown: rate.NewLimiter(recipeLookups, recipeLookups), known: make(map[string]record.Upstream)}
+	return &recipes{node: node, newest: raftnode.NewPacedReader(node), known: make(map[string]record.Upstream)}
 }
 
 // follow tells renewed of each upstream that changes from now on; it must not block. The
@@ -63,35 +57,32 @@ func (r *recipes) changed(list []fsm.Change) {
 	}
 }
 
-// get is the upstream of that alias. One that this replica does not know may be
-// newer than it, so the leader is asked before it is denied, within limits.
+// get is the upstream of that alias. One that this replica does not know may be newer than it,
+// and a client takes "not found" for the end of its session: only a linearizable read says that.
 func (r *recipes) get(alias string) (record.Upstream, error) {
 	r.mu.Lock()
 	u, ok := r.known[alias]
+	generation := r.generation
 	r.mu.Unlock()
 	if ok {
 		return u, nil
 	}
-	u, err := r.read(alias, raftnode.Any)
-	if fault.Of(err) != fault.NotFound || record.ValidAlias(alias) != nil || !r.unknown.Allow() {
+	view, _, err := r.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
 		return u, err
 	}
-	if fresh, err := r.read(alias, raftnode.Linearizable); err == nil {
-		return fresh, nil
+	if u, err = r.read(view, alias, generation); fault.Of(err) != fault.NotFound || record.ValidAlias(alias) != nil {
+		return u, err
 	}
-	return u, err
+	if view, err = r.newest.Read(context.Background()); err != nil {
+		return u, fault.New(fault.Unavailable, "this node cannot tell at the moment whether there is a server %q: %w", alias, err).
+			WithHint("use another node, or try again").After(time.Second)
+	}
+	return r.read(view, alias, generation)
 }
 
-func (r *recipes) read(alias string, mode raftnode.ReadMode) (record.Upstream, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), recipeLimit)
-	defer cancel()
-	r.mu.Lock()
-	generation := r.generation
-	r.mu.Unlock()
-	view, _, err := r.node.Read(ctx, raftnode.ReadOptions{Mode: mode})
-	if err != nil {
-		return record.Upstream{}, err
-	}
+// read finds an upstream in view, which it closes, and keeps it if nothing has changed since generation.
+func (r *recipes) read(view *fsm.View, alias string, generation uint64) (record.Upstream, error) {
 	defer view.Close()
 	u, err := view.Upstream(0, alias)
 	if fault.Of(err) == fault.NotFound {

@@ -103,8 +103,8 @@ func All() []Mutant {
 		{
 			Name: "token-not-known", About: "a node that is not fresh says that a token is unknown (found by this harness)",
 			file:      "server/auth/auth.go",
-			old:       "\tif err != nil && !errors.Is(err, errUnknownToken) {\n\t\treturn exchange.Caller{}, fault.New(fault.Unavailable,",
-			new:       "\tif err != nil && !errors.Is(err, errUnknownToken) {\n\t\treturn exchange.Caller{}, fault.New(fault.Unauthenticated,",
+			old:       "fault.New(fault.Unavailable, \"this node cannot check the API token",
+			new:       "fault.New(fault.Unauthenticated, \"this node cannot check the API token",
 			Workloads: []string{"registry", "sessions"}, Faults: []string{"wipe"}, Claim: "errors",
 		},
 		{

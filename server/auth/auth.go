@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"golang.org/x/time/rate"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -43,11 +42,7 @@ func Reserved(issuer string) bool { return issuer == TokenIssuer || issuer == re
 // MaxCredentials bounds what Authenticate looks at, in bytes.
 const MaxCredentials = 16 << 10
 
-const (
-	maxIssuers    = 16
-	newTokens     = 10              // unknown API tokens a second that the leader is asked about
-	newTokenLimit = 3 * time.Second // for such a question
-)
+const maxIssuers = 16
 
 // A Static is a token of the node's configuration. Who has it administers the
 // cluster.
@@ -133,10 +128,10 @@ type Auth struct {
 	keys      *KeyRing
 	rotation  *Rotation
 	cache     cache
+	newest    *raftnode.PacedReader // for API tokens that this replica does not know
 
 	mu       sync.Mutex // nothing blocks under it
 	watchers []func()
-	unknown  *rate.Limiter
 	metrics  *metrics
 	servers  *servers
 	stepUps  stepUps
@@ -173,7 +168,7 @@ func New(c Config) (*Auth, error) {
 		c:       c,
 		log:     c.Logger,
 		keys:    NewKeyRing(c.Root, c.Replica, c.Logger),
-		unknown: rate.NewLimiter(newTokens, newTokens),
+		newest:  raftnode.NewPacedReader(c.Replica),
 		metrics: newMetrics(c.Registerer),
 	}
 	a.keys.reread = c.Reread
@@ -391,33 +386,24 @@ func (a *Auth) checkToken(ctx context.Context, text string) (exchange.Caller, er
 	if !ok {
 		return exchange.Caller{}, fault.New(fault.Unauthenticated, "the API token is incomplete: it has the form mcpraft_NAME_SECRET with a secret of %d characters", secretBytes)
 	}
-	caller, err := a.lookup(ctx, name, secret, raftnode.Any)
-	if !errors.Is(err, errUnknownToken) {
-		return caller, err
-	}
-	// It may be newer than this replica, or the replica may not have caught up since
-	// it began: only one that is fresh can say that there is no such token.
-	limited, cancel := context.WithTimeout(ctx, newTokenLimit)
-	defer cancel()
-	if a.unknown.Allow() {
-		if caller, err := a.lookup(limited, name, secret, raftnode.Linearizable); err == nil || errors.Is(err, errUnknownToken) {
-			return caller, err
-		}
-	}
-	caller, err = a.lookup(limited, name, secret, raftnode.Bounded)
-	if err != nil && !errors.Is(err, errUnknownToken) {
-		return exchange.Caller{}, fault.New(fault.Unavailable, "this node cannot check the API token at the moment: %w", err).
-			WithHint("use another node, or try again").After(time.Second)
-	}
-	return caller, err
-}
-
-// lookup finds the holder of an API token in a state that is as fresh as mode says.
-func (a *Auth) lookup(ctx context.Context, name, secret string, mode raftnode.ReadMode) (exchange.Caller, error) {
-	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: mode})
+	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return exchange.Caller{}, err
 	}
+	if caller, err := a.holder(view, name, secret); !errors.Is(err, errUnknownToken) {
+		return caller, err
+	}
+	// The token may be newer than this replica, however fresh that is. A client throws away
+	// what is called unknown, so only a linearizable read may say that.
+	if view, err = a.newest.Read(ctx); err != nil {
+		return exchange.Caller{}, fault.New(fault.Unavailable, "this node cannot check the API token at the moment: %w", err).
+			WithHint("use another node, or try again").After(time.Second)
+	}
+	return a.holder(view, name, secret)
+}
+
+// holder finds the holder of an API token in view, and closes that.
+func (a *Auth) holder(view *fsm.View, name, secret string) (exchange.Caller, error) {
 	defer view.Close()
 	t, err := view.Token(0, name)
 	if fault.Of(err) == fault.NotFound {

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/test/model/solo"
 )
@@ -198,41 +199,77 @@ func TestExpiredAPITokenIsRefusedAndSaysSo(t *testing.T) {
 	}
 }
 
+// on makes an Auth with the cluster's keys that reads tokens from replica.
+func (f *fixture) on(t *testing.T, replica raftnode.Replica) *Auth {
+	t.Helper()
+	c := f.c
+	c.Replica, c.Registerer = replica, nil
+	a, err := New(c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.keys = f.keys
+	return a
+}
+
 func TestAPITokenThatIsNewerThanThisReplicaIsLookedForAtTheLeader(t *testing.T) {
 	f := newFixture(t)
-	text := f.token(t, record.Token{Name: "new"})
-	behind := &lagging{Replica: f.replica}
-	f.c.Replica = behind
-	if _, err := f.Authenticate(t.Context(), "", text, "/mcp"); err != nil || behind.linearizable == 0 {
-		t.Errorf("error = %v after %d reads at the leader", err, behind.linearizable)
-	}
-	// Strangers cannot make it ask for every guess.
-	for range 10 * newTokens {
-		_, err := f.Authenticate(t.Context(), "", "mcpraft_nobody_"+strings.Repeat("A", 26), "/mcp")
-		wantKind(t, err, fault.Unauthenticated)
-	}
-	if behind.linearizable > 2*newTokens {
-		t.Errorf("%d guesses made %d reads at the leader", 10*newTokens, behind.linearizable)
+	a := f.on(t, f.replica.Follower(t))
+	if _, err := a.Authenticate(t.Context(), "", f.token(t, record.Token{Name: "new"}), "/mcp"); err != nil {
+		t.Error(err)
 	}
 }
 
-// A node that has just begun, or is cut off, does not know its tokens: 401 would
-// have clients throw good ones away.
-func TestAReplicaThatIsNotFreshDoesNotSayThatATokenIsUnknown(t *testing.T) {
+func TestStrangersWhoGuessDoNotKeepANewTokenOut(t *testing.T) {
 	f := newFixture(t)
-	text := f.token(t, record.Token{Name: "good"})
-	f.c.Replica = &cutOff{Replica: f.replica}
-	for range 3 * newTokens {
-		_, err := f.Authenticate(t.Context(), "", text, "/mcp")
+	changing := &struct{ raftnode.Replica }{f.replica}
+	a, behind := f.on(t, changing), f.replica.Follower(t)
+	text := f.token(t, record.Token{Name: "new"})
+	for range 30 {
+		_, err := a.Authenticate(t.Context(), "", "mcpraft_nobody_"+strings.Repeat("A", 26), "/mcp")
+		wantKind(t, err, fault.Unauthenticated)
+	}
+	changing.Replica = behind
+	if _, err := a.Authenticate(t.Context(), "", text, "/mcp"); err != nil {
+		t.Error(err)
+	}
+}
+
+// A node that was cut off a moment ago may lack the newest tokens: 401 would have
+// clients throw good ones away.
+func TestANodeThatIsCutOffDoesNotSayThatATokenIsUnknown(t *testing.T) {
+	f := newFixture(t)
+	behind := f.replica.Follower(t)
+	behind.CutOff = true
+	a, text := f.on(t, behind), f.token(t, record.Token{Name: "good"})
+	for range 30 {
+		_, err := a.Authenticate(t.Context(), "", text, "/mcp")
 		wantKind(t, err, fault.Unavailable)
 	}
+}
+
+func TestANodeWithoutKeysSignsNobodyOut(t *testing.T) {
+	f := newFixture(t)
+	login, err := f.loginOf(&exchange.Caller{Principal: admin})
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = f.open(t).AuthenticateAdmin(t.Context(), login)
+	wantKind(t, err, fault.Unavailable)
+	f.root = rootRing(t) // that does not open the cluster's keys
+	lockedOut := f.open(t)
+	lockedOut.keys.problem.Store(new(lockedOut.keys.load(t.Context())))
+	_, err = lockedOut.AuthenticateAdmin(t.Context(), login)
+	wantKind(t, err, fault.Unavailable)
+	_, err = f.AuthenticateAdmin(t.Context(), loginPrefix+strings.Repeat("x", 200)) // of no version of a seal
+	wantKind(t, err, fault.Unauthenticated)
 }
 
 func TestAnswersFromBeforeAChangeAreNotRemembered(t *testing.T) {
 	f := newFixture(t)
 	text := f.token(t, record.Token{Name: "ci"})
 	// The token is revoked while it is looked up: the view is from before.
-	f.c.Replica = &lagging{Replica: f.replica, onView: func() {
+	f.c.Replica = &overtaken{Replica: f.replica, onView: func() {
 		f.replica.Must(t, admin, &fsm.RevokeToken{Name: "ci"})
 		f.Changed([]fsm.Change{{Noun: fsm.ChangedToken, Key: "ci"}})
 	}}

@@ -219,6 +219,12 @@ func (k *KeyRing) Err() error {
 	return nil
 }
 
+// errNoKeys is Err for whoever has shown credentials: whatever keeps this node from its keys, it is not their fault.
+func (k *KeyRing) errNoKeys() error {
+	return fault.New(fault.Unavailable, "this node cannot use the keys of the cluster: %w", k.Err()).
+		WithHint("use another node, or try again").After(time.Second)
+}
+
 // MAC authenticates parts, in this order and with these boundaries, for one
 // purpose: a constant text that no other use has. It has MACBytes bytes, and is
 // nil before Ready.
@@ -256,12 +262,12 @@ func (k *KeyRing) Seal(purpose string, aad, plaintext []byte) ([]byte, error) {
 }
 
 // Open is the plaintext of what Seal made, by a key that is current or was within
-// Grace. The error is Forbidden when the key is gone and Integrity when the bytes
-// do not verify.
+// Grace. The error is Forbidden when the key is gone, Integrity when the bytes
+// do not verify, and Unavailable when this node has no keys, which says nothing of them.
 func (k *KeyRing) Open(purpose string, aad, sealed []byte) ([]byte, error) {
 	known := k.keys.Load()
 	if known == nil {
-		return nil, k.Err()
+		return nil, k.errNoKeys()
 	}
 	return known.opening.Open(purpose, aad, sealed)
 }

@@ -160,6 +160,9 @@ func (a *Auth) checkLogin(credentials string) (exchange.Caller, error) {
 		return exchange.Caller{}, bad
 	}
 	packed, err := a.keys.Open(loginPurpose, nil, sealed)
+	if fault.Of(err) == fault.Unavailable {
+		return exchange.Caller{}, err // this node has no keys yet
+	}
 	if err != nil {
 		return exchange.Caller{}, bad
 	}

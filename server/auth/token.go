@@ -71,7 +71,7 @@ func base32Text(s string) bool {
 func (k *KeyRing) verifyToken(t *record.Token, secret string) (bool, error) {
 	known := k.keys.Load()
 	if known == nil {
-		return false, k.Err()
+		return false, k.errNoKeys()
 	}
 	key := known.byID[t.KeyID]
 	if key == nil {

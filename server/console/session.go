@@ -180,7 +180,7 @@ func (c *Console) open(purpose, key, text string) (string, error) {
 		return "", errSignedOut
 	}
 	plain, err := c.keys.Open(purpose, []byte(key), sealed[1:])
-	if kind := fault.Of(err); err != nil && kind != fault.Forbidden && kind != fault.Integrity {
+	if fault.Of(err) == fault.Unavailable {
 		return "", err // this node has no keys yet
 	}
 	if err != nil || len(plain) < 8 || time.Now().UnixMilli() >= int64(binary.BigEndian.Uint64(plain)) {

@@ -56,6 +56,9 @@ func TestOnlyCookieAndKeyTogetherAreASession(t *testing.T) {
 		"with a key that is none":     func(r *http.Request) { r.Header.Set(HeaderKey, "x") },
 		"with the cookie of another":  func(r *http.Request) { r.Header.Set("Cookie", cookiePrefix+key[:cookieDigits]+"="+valueOf(other)) },
 		"with a cookie that was bent": func(r *http.Request) { r.Header.Set("Cookie", r.Header.Get("Cookie")+"A") },
+		"with a seal of no version": func(r *http.Request) {
+			r.Header.Set("Cookie", cookiePrefix+key[:cookieDigits]+"=Af"+strings.Repeat("x", 198))
+		},
 	} {
 		bent := r.Clone(t.Context())
 		change(bent)

@@ -83,7 +83,11 @@ func (d *Door) Enter(q *exchange.Request, v *catalog.View) error {
 		return nil
 	}
 	if v == nil {
-		if _, err := d.lookup(q.Alias); err != nil {
+		_, err := d.lookup(q.Alias)
+		if fault.Of(err) == fault.Unavailable && !sight.Reaches(server) {
+			return NoServer(q.Alias) // as if it were there: else the answer would tell which ones are
+		}
+		if err != nil {
 			return err
 		}
 	}

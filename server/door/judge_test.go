@@ -8,6 +8,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/catalog"
@@ -136,6 +137,27 @@ func TestEveryMethodIsForTheRolesThatTheTableSays(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s is for %q, the table says %q", method, got, want)
+		}
+	}
+}
+
+func TestANodeWithoutALeaderDoesNotGiveAwayWhichServersExist(t *testing.T) {
+	rules, change := rulesOf(t)
+	change(&fsm.ChangeAccess{
+		Settings:  &record.AccessSettings{Mode: record.AccessEnforce},
+		PutRoles:  []record.Role{{Name: "role", Permissions: []string{"*"}, Resources: []string{"server/new"}}},
+		PutGrants: []record.Grant{{Subject: "anyone", Role: "role"}},
+	})
+	d := New(Config{Access: rules, Lookup: func(alias string) (record.Upstream, error) {
+		if alias == "secret" {
+			return record.Upstream{Alias: alias}, nil
+		}
+		return record.Upstream{}, fault.New(fault.Unavailable, "no leader")
+	}})
+	for alias, want := range map[string]fault.Kind{"secret": fault.NotFound, "nothing": fault.NotFound, "new": fault.Unavailable} {
+		q := &exchange.Request{Alias: alias, Caller: exchange.Caller{Principal: record.Principal{Issuer: "i", Subject: "alice"}, Method: "jwt"}}
+		if err := d.Enter(q, nil); fault.Of(err) != want {
+			t.Errorf("%s: %v, want %v", alias, err, want)
 		}
 	}
 }
