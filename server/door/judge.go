@@ -72,6 +72,16 @@ func disclosed(rules *access.Policy, c *exchange.Caller, act *access.Act) error 
 	return refused.WithHint("the role %s would allow it; ask an administrator of this gateway for it", role)
 }
 
+// Exists is nil if there is an upstream at the endpoint of a request. The replica catches up with
+// the leader before it says that there is none; fault.Unavailable means that it could not.
+func (d *Door) Exists(q *exchange.Request) error {
+	_, err := d.lookup(q.Alias)
+	if fault.Of(err) == fault.Unavailable && !SightOf(d.access.Now(), &q.Caller, "").Reaches(q.Alias) {
+		return NoServer(q.Alias) // as if it were there: else the answer would tell which ones are
+	}
+	return err
+}
+
 // Enter refuses a client an endpoint where it may use nothing, as if there were none: that of an
 // upstream, or of a virtual server that shows v.
 func (d *Door) Enter(q *exchange.Request, v *catalog.View) error {
@@ -83,11 +93,7 @@ func (d *Door) Enter(q *exchange.Request, v *catalog.View) error {
 		return nil
 	}
 	if v == nil {
-		_, err := d.lookup(q.Alias)
-		if fault.Of(err) == fault.Unavailable && !sight.Reaches(server) {
-			return NoServer(q.Alias) // as if it were there: else the answer would tell which ones are
-		}
-		if err != nil {
+		if err := d.Exists(q); err != nil {
 			return err
 		}
 	}

@@ -30,7 +30,7 @@ func (r *Router) Batch(ctx context.Context, q *exchange.Request, batch []*exchan
 			return nil, err
 		}
 	}
-	e, err := r.endpoint(q)
+	e, err := r.endpoint(ctx, q)
 	if err != nil {
 		return nil, err
 	}

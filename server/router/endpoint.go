@@ -70,11 +70,13 @@ type endpoint interface {
 }
 
 // endpoint is that of a request. Where its caller may use nothing, there is none.
-func (r *Router) endpoint(q *exchange.Request) (endpoint, error) {
-	now := r.now()
+func (r *Router) endpoint(ctx context.Context, q *exchange.Request) (endpoint, error) {
+	now, err := r.momentFor(ctx, q)
+	if err != nil {
+		return nil, err
+	}
 	whole, joined := now.shown(q.Alias)
 	e := aggregate{r, q.Alias, q, whole, door.SightOf(now.rules, &q.Caller, q.Alias)}
-	var err error
 	switch {
 	case q.Alias == "":
 	case joined:

@@ -1,12 +1,15 @@
 package router
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
 // A moment is all that decides what clients see.
@@ -16,6 +19,23 @@ type moment struct {
 }
 
 func (r *Router) now() moment { return moment{r.catalog.Now(), r.access.Now()} }
+
+// momentFor is now, or later if the request names a server that the catalogue does not know: that
+// may be a virtual server which another node has just made.
+func (r *Router) momentFor(ctx context.Context, q *exchange.Request) (moment, error) {
+	now := r.now()
+	if _, joined := now.shown(q.Alias); joined {
+		return now, nil
+	}
+	if _, listed := now.catalogue.All.Slice(q.Alias); listed {
+		return now, nil
+	}
+	if err := r.door.Exists(q); fault.Of(err) != fault.NotFound {
+		return now, err
+	}
+	_, err := r.catalog.Current(ctx)
+	return r.now(), err
+}
 
 // shown is what an endpoint that joins upstreams shows of them: that of a virtual server, or ""
 // for all; false if there is none.

@@ -72,7 +72,7 @@ func (b *block) speaks(g *mcp.Glance) mcp.Version {
 
 func (b *block) look() {
 	b.looked = true
-	b.e, _ = b.r.endpoint(b.q)
+	b.e, _ = b.r.endpoint(b.ctx, b.q)
 	if b.q.HasSession {
 		b.live, _ = b.r.live(b.ctx, b.q)
 	}

@@ -83,7 +83,7 @@ func (r *Router) Drain() { r.table.drain() }
 
 // Post answers one message.
 func (r *Router) Post(ctx context.Context, q *exchange.Request, m *exchange.Message, s exchange.Stream) (exchange.Answer, error) {
-	e, err := r.endpoint(q)
+	e, err := r.endpoint(ctx, q)
 	if err != nil {
 		return exchange.Answer{}, err
 	}

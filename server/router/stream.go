@@ -35,7 +35,7 @@ func (r *Router) Listen(ctx context.Context, q *exchange.Request, s exchange.Str
 	if mark := r.mark(); mark != nil && string(mcp.Field(l.Record.ClientInfo, mcp.MetaCluster)) == string(mark) {
 		return errNoSuchStream() // it would listen to itself, again and again
 	}
-	e, err := r.endpoint(q)
+	e, err := r.endpoint(ctx, q)
 	if err != nil {
 		return err
 	}

@@ -9,8 +9,6 @@ import (
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
-
-	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
 
 // The addresses at which clients reach what all upstreams have.
@@ -37,14 +35,6 @@ items:
 `, "FIRST", first))
 	if out, talk, code := c.Run("virtual", "put", "all.yaml"); code != 0 {
 		c.t.Fatalf("making a virtual server: %d\n%s%s", code, out, talk)
-	}
-	for _, addr := range c.mcp() { // followers have it a moment later
-		eventually(c.t, addr+" has the virtual server", func() bool {
-			client := mcpclient.New(mcpclient.Config{URLs: []string{"http://" + addr + "/servers/all/mcp"}, Token: c.token, Name: "lister"})
-			defer client.Close(c.t.Context())
-			_, err := client.Open(c.t.Context())
-			return err == nil
-		})
 	}
 }
 
