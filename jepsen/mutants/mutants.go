@@ -108,6 +108,11 @@ func All() []Mutant {
 			Workloads: []string{"registry", "sessions"}, Faults: []string{"wipe"}, Claim: "errors",
 		},
 		{
+			Name: "absence-not-proven", About: "a replica that is only a moment behind says that a new token is unknown (found by this harness)",
+			file: "raftnode/paced.go", old: "ReadOptions{Mode: Linearizable}", new: "ReadOptions{Mode: Bounded}",
+			Workloads: []string{"tokens"}, Faults: []string{"split"}, Claim: "token-kept",
+		},
+		{
 			Name: "acknowledged-before-fsync", About: "the log acknowledges a write that it has not synced",
 			file: "raftnode/logstore/bolt.go", old: "			Path: path,\n", new: "			Path:   path,\n			NoSync: true,\n",
 			Workloads: []string{"registry", "once"}, Faults: []string{"power-loss-all"}, Claim: "alive",
