@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -50,7 +51,7 @@ Keys: n, u, t and w give the room to nodes, servers, tools and users; s orders b
 func (a *app) top(ctx context.Context, c *adminapi.Client, once bool) error {
 	s := screen{app: a, framing: framing{table: 'n'}}
 	if once {
-		return s.refresh(ctx, c)
+		return s.show(askForTop(ctx, c))
 	}
 	if a.flags.output == formatTable {
 		restore, err := s.take()
@@ -59,9 +60,16 @@ func (a *app) top(ctx context.Context, c *adminapi.Client, once bool) error {
 		}
 		defer restore()
 	}
-	tick := time.NewTicker(topInterval)
-	defer tick.Stop()
-	err := s.refresh(ctx, c)
+	return s.follow(ctx, c)
+}
+
+// follow shows one picture after the other.
+func (s *screen) follow(ctx context.Context, c *adminapi.Client) error {
+	crew, asking := supervise.NewCrew(ctx)
+	defer crew.Stop()
+	answers := make(chan topAnswer)
+	crew.Go(func() { keepAskingForTop(asking, c, answers) }) // beside the keys, which count while a node hangs
+	var err error
 	for err == nil && ctx.Err() == nil {
 		select {
 		case key := <-s.keys:
@@ -69,8 +77,8 @@ func (a *app) top(ctx context.Context, c *adminapi.Client, once bool) error {
 				return nil
 			}
 			err = s.draw()
-		case <-tick.C:
-			err = s.refresh(ctx, c)
+		case a := <-answers:
+			err = s.show(a)
 		case <-ctx.Done():
 		}
 	}
@@ -78,6 +86,28 @@ func (a *app) top(ctx context.Context, c *adminapi.Client, once bool) error {
 		return nil
 	}
 	return err
+}
+
+// A topAnswer is the cluster at one moment, or why it could not be seen.
+type topAnswer struct {
+	view *topView
+	err  error
+}
+
+// keepAskingForTop sends one answer after the other until ctx ends.
+func keepAskingForTop(ctx context.Context, c *adminapi.Client, answers chan<- topAnswer) {
+	tick := time.NewTicker(topInterval)
+	defer tick.Stop()
+	for ctx.Err() == nil {
+		select {
+		case answers <- askForTop(ctx, c):
+		case <-ctx.Done():
+		}
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+		}
+	}
 }
 
 // A screen is where top shows its pictures.
@@ -138,30 +168,32 @@ func (s *screen) press(key byte) bool {
 }
 
 // askForTop gets the cluster as it is now.
-func askForTop(ctx context.Context, c *adminapi.Client) (*topView, error) {
+func askForTop(ctx context.Context, c *adminapi.Client) topAnswer {
 	numbers, _, err := c.Numbers(ctx, &adminapi.NumbersRequest{Last: adminapi.DurationOf(20 * time.Second)})
 	if err != nil {
-		return nil, err
+		return topAnswer{err: err}
 	}
 	status, _, err := c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
 	if fault.Of(err) == fault.Forbidden {
-		return &topView{Numbers: numbers}, nil
+		return topAnswer{view: &topView{Numbers: numbers}}
 	}
-	return &topView{numbers, &status}, err
+	return topAnswer{&topView{numbers, &status}, err}
 }
 
-// refresh looks again. A screen that has shown something outlasts the node that it asks.
-func (s *screen) refresh(ctx context.Context, c *adminapi.Client) error {
-	now, err := askForTop(ctx, c)
-	if s.stale = err; err == nil {
-		s.newest = now
+// show draws an answer. A screen that has shown something outlasts the node that it asks.
+func (s *screen) show(a topAnswer) error {
+	if s.stale = a.err; a.err == nil {
+		s.newest = a.view
 	} else if s.keys == nil || s.newest == nil {
-		return err
+		return a.err
 	}
 	return s.draw()
 }
 
 func (s *screen) draw() error {
+	if s.newest == nil {
+		return nil // a key came before the first answer
+	}
 	if s.flags.output == formatJSON {
 		text, err := json.Marshal(s.newest)
 		if err != nil {

@@ -1,10 +1,14 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -31,6 +35,28 @@ func TestTopShowsTheNodeAtWork(t *testing.T) {
 	var all topView
 	if err := json.Unmarshal([]byte(top("-o", "json")), &all); err != nil || len(all.Nodes) != 1 || all.Status.Leader != "n1" || all.Nodes[0].Samples[0].System.MemoryTotal == nil {
 		t.Errorf("%+v, %v", all, err)
+	}
+}
+
+func TestTopTakesKeysWhileItsNodeHangs(t *testing.T) {
+	keys := make(chan byte, 2)
+	node := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		keys <- 't'
+		keys <- 'q'
+		<-r.Context().Done()
+	}))
+	defer node.Close()
+	c, err := adminapi.New(adminapi.Config{Addrs: []string{node.URL}, Token: testToken, Timeout: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	a, _, _ := testApp()
+	s := screen{app: a, keys: keys}
+	if err := s.follow(ctx, c); err != nil || ctx.Err() != nil || s.table != 't' {
+		t.Errorf("it ended with %v and the table %q; its minute: %v", err, s.table, ctx.Err())
 	}
 }
 
