@@ -197,7 +197,7 @@ func (c *Credentials) renew(ctx context.Context, name string) (Header, error) {
 		return Header{}, err
 	}
 	k, err = c.fetch(ctx, name)
-	c.fetched(name, k, err)
+	c.fetched(ctx, name, k, err)
 	if err != nil {
 		return Header{}, unusable(name, err)
 	}
@@ -273,7 +273,7 @@ func (c *Credentials) resting(name string) error {
 }
 
 // fetched notes what became of a fetch.
-func (c *Credentials) fetched(name string, k known, err error) {
+func (c *Credentials) fetched(ctx context.Context, name string, k known, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if err == nil {
@@ -285,7 +285,7 @@ func (c *Credentials) fetched(name string, k known, err error) {
 	}
 	pause := min(max(2*c.failed[name].pause, minFetchPause), maxFetchPause)
 	c.failed[name] = failure{err: err, pause: pause, until: time.Now().Add(pause)}
-	c.c.Logger.Warn("no access token for a credential", "credential", name, "err", err, "again_in", pause)
+	c.c.Logger.WarnContext(ctx, "no access token for a credential", "credential", name, "err", err, "again_in", pause)
 }
 
 func unusable(name string, err error) error {

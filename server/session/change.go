@@ -103,7 +103,7 @@ func (s *Sessions) End(ctx context.Context, l *Live, letGo func(context.Context)
 	}
 	if letGo != nil {
 		if err := letGo(ctx); err != nil {
-			s.log.Warn("upstream sessions of a session that ended", "error", err)
+			s.log.WarnContext(ctx, "upstream sessions of a session that ended", "error", err)
 		}
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), changeWait) // letGo may have used ctx up

@@ -173,7 +173,7 @@ func (s *session) renew(ctx context.Context, c *Caller, st *state) error {
 		if err != nil {
 			return nil, err
 		}
-		s.lose(st)
+		s.lose(ctx, st)
 		fresh = s.begin(ctx, c, fresh, true)
 		s.up.ups.own(func() { s.up.discard(st) })
 		return fresh, nil

@@ -269,7 +269,7 @@ func (l *listener) refused(ctx context.Context, p *path, err error) error {
 		l.last = "" // perhaps it is only the event that is not known any more
 		return err
 	case r.lostSession(p.state.id != ""):
-		p.session.lose(p.state)
+		p.session.lose(ctx, p.state)
 		return err
 	case r.status == http.StatusConflict && !p.session.key.of(l.caller) && l.caller.apart == 0:
 		// Somebody else listens in this session, and the upstream has one stream for each.

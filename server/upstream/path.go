@@ -224,7 +224,7 @@ func (p *path) try(ctx context.Context, c *Caller, m *mcp.Message, sink Sink, ou
 func (p *path) recover(ctx context.Context, c *Caller, m *mcp.Message, r *refusal) bool {
 	if p.state != nil && r.lostSession(p.state.id != "") {
 		p.up.metrics.lost()
-		p.session.lose(p.state)
+		p.session.lose(ctx, p.state)
 		if p.state.channel != nil {
 			p.state.channel.close()
 		}
@@ -344,7 +344,7 @@ func (up *upstream) notify(ctx context.Context, c *Caller, m *mcp.Message) error
 	}
 	err := up.notifyIn(ctx, st, m)
 	if r, ok := errors.AsType[*refusal](err); ok && r.lostSession(st.id != "") {
-		s.lose(st) // a new session has not been told anything that this could change
+		s.lose(ctx, st) // a new session has not been told anything that this could change
 		return nil
 	}
 	return err
@@ -380,7 +380,7 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 	if st.result == nil {
 		// A session that another node has begun: what the upstream says of itself
 		// is not in it, so that Open begins another.
-		p.session.lose(st)
+		p.session.lose(ctx, st)
 		if st, err = p.session.current(ctx, &Caller{Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo, Version: c.Version}, false); err != nil {
 			return Opened{}, err
 		}

@@ -202,7 +202,7 @@ func (s *session) live(b *record.Attachment) *state {
 		if s.state.channel != nil {
 			s.state.channel.close()
 		}
-		s.loseLocked()
+		s.loseLocked(context.Background()) // no request is the cause
 	}
 	return s.state
 }
@@ -329,18 +329,18 @@ func (s *session) install(st *state) (again bool) {
 
 // lose notes that the upstream does not know st any more. Callers that come late,
 // with a state that was replaced already, change nothing.
-func (s *session) lose(st *state) {
+func (s *session) lose(ctx context.Context, st *state) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.state != st {
 		return
 	}
-	s.loseLocked()
+	s.loseLocked(ctx)
 }
 
 // loseLocked is called with s.mu held, while there is a state. Who asked something in it
 // does not wait for the answer any more.
-func (s *session) loseLocked() {
+func (s *session) loseLocked(ctx context.Context) {
 	for a := range s.asking {
 		a.cancel(errWithdrawn)
 	}
@@ -349,7 +349,7 @@ func (s *session) loseLocked() {
 	if len(s.lost) > rememberedLosses {
 		s.lost = slices.Delete(s.lost, 0, 1)
 	}
-	s.up.log.Info("upstream session lost")
+	s.up.log.InfoContext(ctx, "upstream session lost")
 }
 
 // forget drops st, of which nothing is left, if it is still the state.

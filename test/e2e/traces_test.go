@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/coder/websocket"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -58,11 +59,25 @@ func (s *spanCollector) server(t *testing.T) *mcp.Server {
 	return server
 }
 
+// held waits until a call is inside the tool "hold".
+func (s *spanCollector) held(t *testing.T) {
+	t.Helper()
+	eventually(t, "a call is inside the server", func() bool {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.told["hold"] != ""
+	})
+}
+
 // traced calls a tool in a trace of its own. Its number makes the ids.
 func (g *goClient) traced(t *testing.T, n int, tool string) error {
+	return g.tracedIn(t.Context(), n, tool)
+}
+
+func (g *goClient) tracedIn(ctx context.Context, n int, tool string) error {
 	params := &mcp.CallToolParams{Name: tool, Arguments: map[string]any{"secret": "hunter2"}}
 	params.Meta = mcp.Meta{"traceparent": "00-" + traceID(n) + "-" + spanID(n) + "-01"}
-	_, err := g.CallTool(t.Context(), params)
+	_, err := g.CallTool(ctx, params)
 	return err
 }
 
@@ -238,11 +253,7 @@ func TestACallIsFollowedThroughAllNodesIntoTheServer(t *testing.T) {
 	}
 	held := make(chan error, 1)
 	go func() { held <- g.traced(t, 100, "kid__hold") }()
-	eventually(t, "a call is inside the program", func() bool {
-		c.spanCollector.mu.Lock()
-		defer c.spanCollector.mu.Unlock()
-		return c.told["hold"] != ""
-	})
+	c.held(t)
 	c.nodes[owner].Kill()
 	if err := <-held; err == nil {
 		t.Error("the call whose program was killed has an answer")
@@ -263,13 +274,17 @@ func TestEventsSayWhatACallWaitedFor(t *testing.T) {
 	c := startTraced(t)
 	c.must("upstreams", "cache", "web", "--tool", "hello", "--ttl", "1h", "--even-if-it-writes")
 	c.must("limits", "put", "few", "--limit", "5", "--window", "1h", "--on", "server/modern")
+	c.must("upstreams", "cache", "web", "--tool", "hold", "--ttl", "1h", "--even-if-it-writes")
 	follower := (c.Leader() + 1) % 3
 	g := startGoClient(t, "client", "http://"+c.mcp()[follower]+"/mcp", c.token, modernEra)
+	patience := time.Minute
 	has := func(tool, event, attribute string) {
 		t.Helper()
 		eventually(t, fmt.Sprintf("a call of %s with the event %q", tool, event), func() bool {
 			c.calls++
-			_ = g.traced(t, c.calls, tool) // some are more than the limit
+			ctx, cancel := context.WithTimeout(t.Context(), patience)
+			defer cancel()
+			_ = g.tracedIn(ctx, c.calls, tool) // some are more than the limit
 			for _, span := range c.Spans() {
 				for _, e := range span.GetEvents() {
 					if span.GetName() == "tools/call "+tool && e.GetName() == event && tracetest.Attribute(e.GetAttributes(), attribute) != "" {
@@ -283,10 +298,38 @@ func TestEventsSayWhatACallWaitedFor(t *testing.T) {
 	has("web__hello", "is answered from the cache", trace.Cache)
 	has("modern__hello", "waits for the leader's count of a limit", trace.Waited)
 
+	c.write("rules.yaml", "- {on: [tool/tcp/*], before: true}\n")
+	c.must("audit", "settings", "--calls", "--rules", "rules.yaml")
+	has("tcp__hello", "waits for its row in the audit log", trace.Waited)
+
+	c.write("key.txt", "Bearer hunter3\n")
+	c.must("credentials", "add", "key", "--value-file", "key.txt")
+	c.must("upstreams", "set", "sse", "--credential", "key")
+	has("sse__hello", "waits for the credential of the server", trace.Waited)
+
+	var first sync.WaitGroup
+	holding, letGo := context.WithCancel(t.Context())
+	first.Go(func() { _, _ = g.tool(holding, "web__hold", map[string]any{"secret": "hunter2"}) })
+	c.held(t)
+	patience = 200 * time.Millisecond // who waits with it gives up
+	has("web__hold", "waits for the same request of another client", trace.Waited)
+	patience = time.Minute
+	letGo()
+	first.Wait()
+
 	_ = g.traced(t, 0, "web__none")
 	eventually(t, "the span of a call that was refused says what was asked for", func() bool {
 		return slices.ContainsFunc(c.Spans(), func(s tracetest.Span) bool {
 			return s.GetName() == "tools/call" && s.Attribute(trace.Tool) == "web__none"
 		})
 	})
+
+	token := c.must("token", "create", "wanderer", "--sessions", "memory")
+	g = startGoClient(t, "wanderer", startBalancer(t, "", c.mcp()...).URL+"/mcp", token, legacyEra)
+	has("web__hello", "waits for the node that has the session", trace.Node)
+
+	owner := c.index(c.Process("kid").Node)
+	g = startGoClient(t, "client", "http://"+c.mcp()[(owner+1)%3]+"/mcp", c.token, modernEra)
+	c.nodes[owner].Kill()
+	has("kid__hello", "did not get to the server, and is tried again", trace.ErrorType)
 }
