@@ -1,7 +1,7 @@
 // The console as a person uses it, in a real browser, while nodes of its cluster die. It is given the ready file of
 // `mcpraft dev --nodes 3` and the program, and says what it does.
 import assert from 'node:assert/strict';
-import { ask, finish, go, judge, mcpraft, open, ready, roles, settled, signIn, step } from './person.mjs';
+import { ask, finish, go, judge, mcpraft, open, ready, roles, settled, shell, signIn, step } from './person.mjs';
 import { hostile } from './hostile.mjs';
 
 const { token, nodes } = ready();
@@ -82,7 +82,7 @@ step('sign in at an identity provider');
 const ann = await open(others[1]);
 await ann.getByRole('link', { name: 'Sign in with corp' }).click();
 await ann.getByText('None of your roles').waitFor();
-mcpraft(...(await ann.locator('.command code').innerText()).replaceAll("'", '').split(' ').slice(1)); // as it is advised
+shell(await ann.locator('.command code').innerText()); // as it is advised
 await ann.reload();
 await ann.getByText('All is well.').waitFor();
 assert.equal(await ann.getByRole('link', { name: 'Audit' }).count(), 0);

@@ -14,14 +14,19 @@ if (pictures) fs.mkdirSync(pictures, { recursive: true });
 export const ready = () => JSON.parse(fs.readFileSync(process.argv[2], 'utf8'));
 export const step = (text) => console.log(`${process.uptime().toFixed().padStart(4)} s  ${text}`);
 
-/** mcpraft runs a command against the cluster, and gives what it prints. */
-export const mcpraft = (...words) => execFileSync(process.argv[3], words, {
+const run = (program, words) => execFileSync(program, words, {
 	encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'], env: { ...process.env, MCPRAFT_ADDR: ready().nodes.map((n) => n.admin).join(), MCPRAFT_TOKEN: ready().token },
 });
 
-/** ask is a request of the administrator, beside the browser, to the first node that runs. */
-export async function ask(method, route, body) {
-	const { token, nodes } = ready();
+/** mcpraft runs a command against the cluster, and gives what it prints. */
+export const mcpraft = (...words) => run(process.argv[3], words);
+
+/** shell runs a line as somebody who has pasted it. */
+export const shell = (line) => run('sh', ['-c', `program=$0; mcpraft() { "$program" "$@"; }; ${line}`, process.argv[3]]);
+
+/** ask is a request of the administrator, beside the browser, to the first of the nodes that runs. */
+export async function ask(method, route, body, nodes = ready().nodes) {
+	const { token } = ready();
 	for (const node of nodes) {
 		const answer = await fetch(node.admin + route, { method, headers: { Authorization: `Bearer ${token}`, ...(body && { 'Content-Type': 'application/json' }) }, body: body && JSON.stringify(body) }).catch(() => null);
 		if (!answer) continue;

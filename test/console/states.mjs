@@ -1,7 +1,7 @@
 // Every page of the console in every state that it can be in: each must say which one that is, and what to do.
 // Nodes are stopped for real; what a healthy node does not do on demand is done to its answers.
 import assert from 'node:assert/strict';
-import { ask, finish, go, judge, mcpraft, open, ready, roles, settled, signIn, step } from './person.mjs';
+import { ask, finish, go, judge, mcpraft, open, ready, roles, settled, shell, signIn, step } from './person.mjs';
 
 const { token } = ready();
 const { others: [here] } = await roles();
@@ -59,7 +59,7 @@ page = await open(here);
 await signIn(page, mcpraft('token', 'create', 'guest', '--role', 'metrics').trim());
 await page.getByText('None of your roles').waitFor();
 await judge(page, 'not-allowed-any');
-mcpraft(...(await page.locator('.command code').innerText()).split(' ').slice(1)); // as it is advised
+shell(await page.locator('.command code').innerText()); // as it is advised
 await page.getByRole('navigation', { name: 'Pages' }).waitFor();
 await everywhere(page, 'viewer', (name) => (['audit', 'tool'].includes(name) ? page.getByText('You may not') : page.locator('main h1')));
 await go(page, '#/servers');

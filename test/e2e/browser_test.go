@@ -35,6 +35,15 @@ auth: {issuers: {corp: {issuer: %[3]q, jwks_url: "%[3]s/jwks", audience: [mcp], 
 	}
 }
 
+// TestEachChangeInABrowser: each button does what it says, and so does the command beside it (test/console/changes.mjs).
+func TestEachChangeInABrowser(t *testing.T) {
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	if err := os.WriteFile(config, fmt.Appendf(nil, "backup: {destination: {type: local, path: %q}}\n", t.TempDir()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	inBrowser(t, "changes.mjs", "--restart-after", "1h", "--config", config)
+}
+
 // TestEachPageInEachStateInABrowser: empty, loading, failing, without a leader, behind, gone, signed out and not
 // allowed, in both colours and on a narrow screen (test/console/states.mjs).
 func TestEachPageInEachStateInABrowser(t *testing.T) {

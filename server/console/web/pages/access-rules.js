@@ -37,7 +37,7 @@ function Grants({ items, change }) {
 	if (!items.length) return html`<${Empty}>Nobody has a role by a grant. Tokens can have roles of their own.<//>`;
 	return html`<${Long} items=${items}>${(some) => html`<${Table} label="Grants" items=${some} id=${(g) => g.subject + g.role + (g.scopes ?? [])} columns=${[
 		{ title: 'Who', cell: (g) => plain(g.subject) },
-		{ title: 'Role', cell: (g) => g.role },
+		{ title: 'Role', cell: (g) => (g.scopes?.length ? plain(`${g.role}, only with tokens for ${g.scopes.join(' and ')}`) : g.role) },
 		{ title: 'On', cell: (g) => plain(g.on?.join(', ') || 'all that the role is about') },
 		{ title: 'Until', cell: (g) => (g.expires ? html`<time>${clock(g.expires)}</time>` : 'it is taken back') },
 		{ title: 'By', cell: (g) => plain(g.by.subject) },
