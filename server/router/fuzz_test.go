@@ -45,7 +45,8 @@ func (o *oracle) ask(t testing.TB) *Router {
 		})
 		lists = catalog.New(n, nil)
 	})
-	return New(Config{Sessions: sessions, Door: door.New(door.Config{Upstreams: o}), Catalog: lists, Mark: func() []byte { return nil }})
+	way := door.New(door.Config{Upstreams: o, Lookup: func(alias string) (record.Upstream, error) { return record.Upstream{Alias: alias}, nil }})
+	return New(Config{Sessions: sessions, Door: way, Catalog: lists, Mark: func() []byte { return nil }})
 }
 
 func from(version, method, name, session string) *exchange.Request {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/access"
@@ -20,6 +21,9 @@ type moment struct {
 
 func (r *Router) now() moment { return moment{r.catalog.Now(), r.access.Now()} }
 
+// catalogueWait is how long a request waits for the catalogue to be as new as the replica.
+const catalogueWait = 3 * time.Second
+
 // momentFor is now, or later if the request names a server that the catalogue does not know: that
 // may be a virtual server which another node has just made.
 func (r *Router) momentFor(ctx context.Context, q *exchange.Request) (moment, error) {
@@ -33,6 +37,8 @@ func (r *Router) momentFor(ctx context.Context, q *exchange.Request) (moment, er
 	if err := r.door.Exists(q); fault.Of(err) != fault.NotFound {
 		return now, err
 	}
+	ctx, cancel := context.WithTimeout(ctx, catalogueWait)
+	defer cancel()
 	_, err := r.catalog.Current(ctx)
 	return r.now(), err
 }
