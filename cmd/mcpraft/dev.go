@@ -324,7 +324,7 @@ func (r *devRun) targets() []devTarget {
 	return list
 }
 
-// announce waits for the first write that succeeds, and tells everyone: the
+// announce waits for the first write that succeeds and for every node, and tells everyone: the
 // context, the ready file, and the person in front of it.
 func (r *devRun) announce(ctx context.Context) error {
 	t := target{Token: r.home.token, Context: devContext}
@@ -349,7 +349,8 @@ func (r *devRun) announce(ctx context.Context) error {
 	if err := r.registerDemo(ctx, client); err != nil {
 		return err
 	}
-	if demoListed(ctx, client); ctx.Err() != nil {
+	demoListed(ctx, client)
+	if allReady(ctx, client); ctx.Err() != nil {
 		return nil
 	}
 	close(r.up)
@@ -391,6 +392,27 @@ func (r *devRun) firstWrite(ctx context.Context, client *adminapi.Client) error 
 			return fault.New(fault.Timeout, "the cluster accepted no write within %v: %w", devStartLimit, err).
 				WithHint("%s", r.whereLogsAre(r.home.path("dev-1", "node.log")+" and those of the others"))
 		case <-time.After(50 * time.Millisecond):
+		}
+	}
+}
+
+// devReadyPatience is how long the other nodes are waited for once the cluster takes writes.
+const devReadyPatience = 10 * time.Second
+
+// allReady waits until every node is ready, so that what runs next finds a cluster that is well. A node
+// that takes longer is no reason to give up: the cluster works, and status says what is wrong.
+func allReady(ctx context.Context, client *adminapi.Client) {
+	ctx, cancel := context.WithTimeout(ctx, devReadyPatience)
+	defer cancel()
+	behind := func(m adminapi.MemberStatus) bool { return m.State != adminapi.MemberReady }
+	for ctx.Err() == nil {
+		status, _, err := client.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
+		if err == nil && !slices.ContainsFunc(status.Members, behind) {
+			return
+		}
+		select {
+		case <-time.After(20 * time.Millisecond):
+		case <-ctx.Done():
 		}
 	}
 }

@@ -13,7 +13,7 @@ func TestExecRunsACommandBesideItsOwnCluster(t *testing.T) {
 	dir := t.TempDir()
 	script := `test -n "$MCPRAFT_URL" || exit 90
 "` + binary + `" tools call demo__add a=2 b=3 || exit 91
-"` + binary + `" status --exit-code > status.txt || exit 92
+"` + binary + `" status --exit-code || exit 92
 exit 7`
 	cmd := exec.CommandContext(t.Context(), binary, "exec", "--nodes", "3", "--", "sh", "-c", script)
 	cmd.Dir, cmd.Env = dir, environment(dir)
