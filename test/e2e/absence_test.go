@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -20,7 +21,11 @@ func TestWhatOneNodeHasMadeNoOtherDenies(t *testing.T) {
 	c.StartAll()
 	server, leader := startCounted(t).URL+"/mcp", c.Leader()
 	follower := (leader + 1) % len(c.nodes)
-	admin := c.Client(leader, (leader+2)%len(c.nodes))
+	admin, err := adminapi.New(adminapi.Config{Addrs: []string{c.nodes[leader].admin}, Token: c.token, Timeout: time.Minute})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
 
 	// Each makes something, and gives the path and the token of a request that needs it.
 	makers := map[string]func(name string) (path, token string, err error){
