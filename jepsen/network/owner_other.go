@@ -2,6 +2,8 @@
 
 package network
 
+import "net"
+
 // ownerOf needs /proc: elsewhere nobody knows who dials, and only links to a node
 // can be cut, not those from it.
-func ownerOf(int, map[string]int) string { return "" }
+func ownerOf(net.Conn, map[string]int) string { return "" }

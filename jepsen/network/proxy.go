@@ -122,7 +122,7 @@ func (p *Proxies) accept(l net.Listener, node, to string) {
 // serve carries one connection until either end closes it.
 func (p *Proxies) serve(near net.Conn, node, to string) {
 	defer near.Close()
-	c := &pair{from: p.dialler(near.RemoteAddr()), to: node, near: near}
+	c := &pair{from: p.dialler(near), to: node, near: near}
 	if p.weather.decide(Link{c.from, c.to}).reset {
 		hardClose(near)
 		return
@@ -160,18 +160,14 @@ func (p *Proxies) leave(c *pair) {
 	delete(p.open, c)
 }
 
-// dialler is the node whose process has the other end of a connection from addr;
-// "" if it cannot be told.
-func (p *Proxies) dialler(addr net.Addr) string {
-	tcp, ok := addr.(*net.TCPAddr)
-	if !ok {
-		return ""
-	}
+// dialler is the node whose process has the other end of a connection; "" if it
+// cannot be told.
+func (p *Proxies) dialler(near net.Conn) string {
 	p.mu.Lock()
 	pids := make(map[string]int, len(p.pids))
 	maps.Copy(pids, p.pids)
 	p.mu.Unlock()
-	return ownerOf(tcp.Port, pids)
+	return ownerOf(near, pids)
 }
 
 // A chunk waits in a proxy until it is due.
