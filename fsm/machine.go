@@ -255,8 +255,8 @@ func (m *Machine) commit(t *tx) error {
 	}
 	t.storeChecks()
 	t.write()
-	if t.err != nil {
-		return t.err
+	if err := cmp.Or(t.err, m.state.store.failure()); err != nil { // Pebble panics in a commit after a failure
+		return err
 	}
 	if err := t.batch.Commit(pebble.NoSync); err != nil {
 		return fault.New(fault.Integrity, "the state cannot be written: %w", err).

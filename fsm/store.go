@@ -72,6 +72,7 @@ func newStore(dir string, number uint64, o *Options, cache *pebble.Cache, mayBeN
 	path := o.FS.PathJoin(dir, dbName(number))
 	s := &store{o: o, dir: path, number: number, drained: make(chan struct{})}
 	po := pebbleOptions(o, cache)
+	po.FS = walFS{po.FS, s.fail}
 	po.Logger, po.EventListener = databaseLogger{s}, s.events()
 	po.ErrorIfNotExists = !mayBeNew
 	var err error
@@ -135,10 +136,15 @@ func (l databaseLogger) Errorf(format string, args ...any) {
 // Fatalf is called when Pebble cannot go on: a WAL, manifest or commit failed.
 // Pebble expects it not to return, and reports success if it does.
 func (l databaseLogger) Fatalf(format string, args ...any) {
-	err := fault.New(fault.Integrity, "the state cannot be written: %w", fmt.Errorf(format, args...)).
+	l.s.fail(fmt.Errorf(format, args...))
+}
+
+// fail ends the use of a database that cannot be written.
+func (s *store) fail(cause error) {
+	err := fault.New(fault.Integrity, "the state cannot be written: %w", cause).
 		WithHint("check the disk, then start the node again; it re-reads its log")
-	l.s.failed.CompareAndSwap(nil, err)
-	l.s.o.Fatal(err)
+	s.failed.CompareAndSwap(nil, err)
+	s.o.Fatal(err)
 }
 
 // failure is what Pebble could not go on from, or nil.

@@ -1,0 +1,45 @@
+package fsm
+
+import (
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// TestADiskThatWasFullForAMomentEndsTheNodeInWords, not in a panic of some later commit.
+func TestADiskThatWasFullForAMomentEndsTheNodeInWords(t *testing.T) {
+	var full atomic.Bool
+	o := testOptions(t, errorfs.Wrap(vfs.NewMem(), errorfs.InjectorFunc(func(op errorfs.Op) error {
+		if op.Kind == errorfs.OpFileWrite && strings.HasSuffix(op.Path, ".log") && full.CompareAndSwap(true, false) {
+			return syscall.ENOSPC
+		}
+		return nil
+	})))
+	told := make(chan error, 10)
+	o.Fatal = func(err error) { told <- err }
+	m, err := Open("state", o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	full.Store(true)
+	for index := uint64(1); err == nil && index < 100_000; index++ {
+		p := propose(&RegisterEntry{Entry: record.Entry{Type: record.TypeTool, Key: fmt.Sprint("k", index)}})
+		_, err = m.Apply([]Entry{envelopeEntry(t, index, 0, p)})
+	}
+	if err == nil {
+		t.Fatal("entries are applied as if nothing had happened")
+	}
+	for _, err := range []error{err, <-told} {
+		if !strings.Contains(err.Error(), "the state cannot be written: no space left on device") {
+			t.Error(err)
+		}
+	}
+}
