@@ -72,7 +72,7 @@ func newStore(dir string, number uint64, o *Options, cache *pebble.Cache, mayBeN
 	path := o.FS.PathJoin(dir, dbName(number))
 	s := &store{o: o, dir: path, number: number, drained: make(chan struct{})}
 	po := pebbleOptions(o, cache)
-	po.FS = walFS{po.FS, s.fail}
+	po.FS = walFS{po.FS, s}
 	po.Logger, po.EventListener = databaseLogger{s}, s.events()
 	po.ErrorIfNotExists = !mayBeNew
 	var err error

@@ -11,7 +11,7 @@ import (
 // disk may have had room again for a long time.
 type walFS struct {
 	vfs.FS
-	failed func(error)
+	store *store // not a func: Pebble compares file systems
 }
 
 func (fs walFS) Create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
@@ -28,18 +28,18 @@ func (fs walFS) watch(name string, f vfs.File) vfs.File {
 	if f == nil || !strings.HasSuffix(name, ".log") {
 		return f
 	}
-	return walFile{f, fs.failed}
+	return walFile{f, fs.store}
 }
 
 type walFile struct {
 	vfs.File
-	failed func(error)
+	store *store
 }
 
 func (f walFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
 	if err != nil {
-		f.failed(err)
+		f.store.fail(err)
 	}
 	return n, err
 }
