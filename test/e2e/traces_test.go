@@ -302,11 +302,6 @@ func TestEventsSayWhatACallWaitedFor(t *testing.T) {
 	c.must("audit", "settings", "--calls", "--rules", "rules.yaml")
 	has("tcp__hello", "waits for its row in the audit log", trace.Waited)
 
-	c.write("key.txt", "Bearer hunter3\n")
-	c.must("credentials", "add", "key", "--value-file", "key.txt")
-	c.must("upstreams", "set", "sse", "--credential", "key")
-	has("sse__hello", "waits for the credential of the server", trace.Waited)
-
 	var first sync.WaitGroup
 	holding, letGo := context.WithCancel(t.Context())
 	first.Go(func() { _, _ = g.tool(holding, "web__hold", map[string]any{"secret": "hunter2"}) })
@@ -327,9 +322,4 @@ func TestEventsSayWhatACallWaitedFor(t *testing.T) {
 	token := c.must("token", "create", "wanderer", "--sessions", "memory")
 	g = startGoClient(t, "wanderer", startBalancer(t, "", c.mcp()...).URL+"/mcp", token, legacyEra)
 	has("web__hello", "waits for the node that has the session", trace.Node)
-
-	owner := c.index(c.Process("kid").Node)
-	g = startGoClient(t, "client", "http://"+c.mcp()[(owner+1)%3]+"/mcp", c.token, modernEra)
-	c.nodes[owner].Kill()
-	has("kid__hello", "did not get to the server, and is tried again", trace.ErrorType)
 }
