@@ -54,7 +54,7 @@
 // # Invalid items
 //
 // A single invalid item can make clients reject a whole list. Null members are therefore removed.
-// So are optional parts that clients would reject (form.go, schema.go, validator.go), and those
+// So are optional parts that clients would reject (shape.go, schema.go, validator.go), and those
 // parts are reported as quarantined. An item is hidden from all clients if it cannot be repaired,
 // contains invisible text, or would fail on every call. All other items are preserved byte for
 // byte.

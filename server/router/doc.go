@@ -35,8 +35,8 @@
 //
 //	response.go      responses
 //	payload.go       content for older clients
-//	ask.go           server-to-client requests for older clients
-//	absent.go        removal of null members
+//	downgrade.go     server-to-client requests for older clients
+//	nulls.go         removal of null members
 //	bridge.go        server-to-client requests across eras
 //	capabilities.go  capability filtering
 //
