@@ -65,8 +65,8 @@ var followed = [256]Noun{
 	tableErasure:       ChangedErasure,
 }
 
-// note queues a Change for key if its table is watched.
-func (t *tx) note(key []byte) {
+// recordChange queues a Change for key if its table is watched.
+func (t *tx) recordChange(key []byte) {
 	noun := followed[key[0]]
 	if noun == 0 {
 		return

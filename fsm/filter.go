@@ -25,10 +25,10 @@ func newKeyFilter() *keyFilter {
 	return &keyFilter{blocks: make([]filterBlock, 1<<filterBlockBits)}
 }
 
-// unread reports whether commands never read a table's keys, which is true of indexes and producer
+// isWriteOnly reports whether commands never read a table's keys, which is true of indexes and producer
 // windows. All other tables, including new ones, are loaded into the filter. If a key were missing
 // from the filter, this node alone would fail to find it.
-func unread(id tableID) bool {
+func isWriteOnly(id tableID) bool {
 	switch id {
 	case tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner,
 		tableIdempotencyByExpiry, tableWindow:
@@ -41,7 +41,7 @@ func unread(id tableID) bool {
 func loadFilter(r pebble.Reader) (*keyFilter, error) {
 	f := newKeyFilter()
 	for id := tableMeta + 1; id < tableLocal; id++ {
-		if unread(id) {
+		if isWriteOnly(id) {
 			continue
 		}
 		for kv, err := range scan(r, []byte{byte(id)}) {
@@ -63,8 +63,8 @@ func (f *keyFilter) add(h uint64) {
 	}
 }
 
-// mayHold reports whether the key with hash h may have been added. There are no false negatives.
-func (f *keyFilter) mayHold(h uint64) bool {
+// mayContain reports whether the key with hash h may have been added. There are no false negatives.
+func (f *keyFilter) mayContain(h uint64) bool {
 	block := &f.blocks[h>>(64-filterBlockBits)]
 	for range filterProbes {
 		if block[h&7]&(1<<(h>>3&63)) == 0 {

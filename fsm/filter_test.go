@@ -16,12 +16,12 @@ func TestFilterHoldsEveryKeyThatCommandsRead(t *testing.T) {
 	}
 	read := 0
 	for _, p := range dump(t, m) {
-		if unread(tableID(p.key[0])) {
+		if isWriteOnly(tableID(p.key[0])) {
 			continue
 		}
 		read++
-		if !m.state.keys.mayHold(xxh3.Hash(p.key)) || !again.mayHold(xxh3.Hash(p.key)) {
-			t.Errorf("key %x is not in the filter (as kept: %v, as loaded: %v)", p.key, m.state.keys.mayHold(xxh3.Hash(p.key)), again.mayHold(xxh3.Hash(p.key)))
+		if !m.state.keys.mayContain(xxh3.Hash(p.key)) || !again.mayContain(xxh3.Hash(p.key)) {
+			t.Errorf("key %x is not in the filter (as kept: %v, as loaded: %v)", p.key, m.state.keys.mayContain(xxh3.Hash(p.key)), again.mayContain(xxh3.Hash(p.key)))
 		}
 	}
 	if read < 10 {
@@ -36,7 +36,7 @@ func TestFilterRulesOutMostOtherKeys(t *testing.T) {
 	}
 	wrong := 0
 	for i := range 100_000 {
-		if f.mayHold(xxh3.HashString(fmt.Sprintf("other-%d", i))) {
+		if f.mayContain(xxh3.HashString(fmt.Sprintf("other-%d", i))) {
 			wrong++
 		}
 	}

@@ -55,7 +55,7 @@ func Seed(dir string, options Options, from Origin) (Seeded, error) {
 			return meta, err
 		}
 		if meta.Digest = stream.Digest; sessions != nil {
-			meta = sessions.settle(meta)
+			meta = sessions.finish(meta)
 			seeded.Revived = sessions.count
 		}
 		seeded.Meta = meta
@@ -122,8 +122,8 @@ func (r *activityReset) pair(p pair) (pair, error) {
 	return pair{p.key, value}, nil
 }
 
-// settle returns m updated to reflect the reset.
-func (r *activityReset) settle(m Meta) Meta {
+// finish returns m updated to reflect the reset.
+func (r *activityReset) finish(m Meta) Meta {
 	digest := sumOf(m.Digest)
 	digest.add(r.delta)
 	m.Index, m.Revision, m.LogTime, m.Digest = m.Index+1, m.Revision+1, r.now, digest.digest()

@@ -129,7 +129,7 @@ func (c *CreateSession) apply(t *tx) Outcome {
 		return rejectAt(revision, fault.Conflict, "the session id is the key of a registry entry")
 	}
 	settings := t.sessionSettings()
-	victim, o, ok := t.room(settings, s.Principal, c.Evict)
+	victim, o, ok := t.checkSessionLimit(settings, s.Principal, c.Evict)
 	if !ok {
 		return o
 	}
@@ -145,8 +145,8 @@ func (c *CreateSession) apply(t *tx) Outcome {
 	return accept()
 }
 
-// room reports whether p can add a session, and returns the session to evict first, if any.
-func (t *tx) room(settings record.SessionSettings, p record.Principal, evict string) (victim *record.Session, o Outcome, ok bool) {
+// checkSessionLimit reports whether p can add a session, and returns the session to evict first, if any.
+func (t *tx) checkSessionLimit(settings record.SessionSettings, p record.Principal, evict string) (victim *record.Session, o Outcome, ok bool) {
 	if t.count(sessionCountOfKey(t.scope, p)) < settings.MaxPerPrincipal {
 		if t.count(sessionCountKey(t.scope)) >= settings.MaxTotal {
 			return nil, reject(fault.Overloaded, "the cluster has reached its limit of %d sessions; try again later", settings.MaxTotal), false

@@ -9,18 +9,18 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// maxFoundBytes is the approximate memory limit for the registry entries that a sharedSnapshot
+// maxCachedEntryBytes is the approximate memory limit for the registry entries that a sharedSnapshot
 // caches.
-const maxFoundBytes = 8 << 20
+const maxCachedEntryBytes = 8 << 20
 
 // A sharedSnapshot is a Pebble snapshot shared by all Views of the same state. It is shared because
 // taking a snapshot costs as much as reading several records.
 type sharedSnapshot struct {
-	store *store
-	snap  *pebble.Snapshot
-	meta  Meta
-	uses  atomic.Int64 // references from Views and snapshotCache; the last release closes snap
-	found entryCache
+	store   *store
+	snap    *pebble.Snapshot
+	meta    Meta
+	uses    atomic.Int64 // references from Views and snapshotCache; the last release closes snap
+	entries entryCache
 }
 
 // snapshotCache caches the sharedSnapshot for the next View. Each Apply drops it, because Pebble
@@ -30,8 +30,8 @@ type snapshotCache struct {
 	snapshot *sharedSnapshot
 }
 
-// now returns a sharedSnapshot for the latest applied state. The caller must release it.
-func (m *Machine) now() (*sharedSnapshot, error) {
+// currentSnapshot returns a sharedSnapshot for the latest applied state. The caller must release it.
+func (m *Machine) currentSnapshot() (*sharedSnapshot, error) {
 	m.newest.mu.Lock()
 	defer m.newest.mu.Unlock()
 	if at := m.newest.snapshot; at != nil && at.meta.Index == m.meta.Load().Index {
@@ -114,7 +114,7 @@ func (f *entryCache) put(name entryCacheKey, e record.Entry) {
 	size := entrySize(&e)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if _, ok := f.entries[name]; ok || f.bytes+size > maxFoundBytes {
+	if _, ok := f.entries[name]; ok || f.bytes+size > maxCachedEntryBytes {
 		return
 	}
 	if f.entries == nil {

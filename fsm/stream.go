@@ -225,7 +225,7 @@ func (s *streamReader) header() (m Meta, err error) {
 	if err := record.Unmarshal(b[:n], &m); err != nil {
 		return m, err
 	}
-	return m, m.known()
+	return m, m.checkVersion()
 }
 
 // next returns the next pair, which is valid until the following call, or io.EOF after verifying

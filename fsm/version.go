@@ -128,10 +128,10 @@ func Needs(p *Proposal) (version uint32, what string) {
 	return version, what
 }
 
-// known returns an error if the state's cluster version is newer than this binary supports. The
+// checkVersion returns an error if the state's cluster version is newer than this binary supports. The
 // binary must not continue from such a state, because it would decode and apply entries differently
 // from other members.
-func (m *Meta) known() error {
+func (m *Meta) checkVersion() error {
 	if m.ClusterVersion <= MaxVersion {
 		return nil
 	}

@@ -131,7 +131,7 @@ func TestViewsOfOneStateShareWhatTheyFind(t *testing.T) {
 	if _, err := second.WhereIs(1, record.TypeTool, "k"); fault.Of(err) != fault.NotFound {
 		t.Errorf("the entry of another scope: %v", err)
 	}
-	if n := len(first.found.entries); first.sharedSnapshot != second.sharedSnapshot || n != 1 {
+	if n := len(first.entries.entries); first.sharedSnapshot != second.sharedSnapshot || n != 1 {
 		t.Errorf("two views of one state hold %d found entries, same moment %v", n, first.sharedSnapshot == second.sharedSnapshot)
 	}
 	accepted(t, m, &RegisterEntry{Entry: record.Entry{Type: record.TypeTool, Key: "k", Location: "there"}, IfRevision: revision})
@@ -142,12 +142,12 @@ func TestViewsOfOneStateShareWhatTheyFind(t *testing.T) {
 
 func TestFoundEntriesAreBounded(t *testing.T) {
 	var f entryCache
-	big := record.Entry{Location: string(make([]byte, maxFoundBytes/4))}
+	big := record.Entry{Location: string(make([]byte, maxCachedEntryBytes/4))}
 	for i := range 8 {
 		f.put(entryCacheKey{key: fmt.Sprint(i)}, big)
 		f.put(entryCacheKey{key: "0"}, big) // again: costs nothing
 	}
-	if len(f.entries) != 3 || f.bytes > maxFoundBytes {
-		t.Errorf("%d entries of %d bytes are kept, the limit is %d bytes", len(f.entries), f.bytes, maxFoundBytes)
+	if len(f.entries) != 3 || f.bytes > maxCachedEntryBytes {
+		t.Errorf("%d entries of %d bytes are kept, the limit is %d bytes", len(f.entries), f.bytes, maxCachedEntryBytes)
 	}
 }

@@ -51,7 +51,7 @@ func (n *Node) announceOnce(ctx context.Context) error {
 	if open {
 		return nil
 	}
-	if err := n.proposeOwn(ctx, 0, &fsm.OpenProducer{ID: id, Node: n.cfg.Node}); err != nil {
+	if err := n.proposeInternal(ctx, 0, &fsm.OpenProducer{ID: id, Node: n.cfg.Node}); err != nil {
 		return err
 	}
 	n.producer.opened(id)
@@ -67,16 +67,16 @@ func (n *Node) putMember(ctx context.Context) error {
 	}
 	if ok && rec.Disk != own.Disk {
 		// This disk is in the Raft configuration, so the recorded disk is obsolete.
-		if err := n.forget(ctx, rec.Node, rec.Disk); err != nil {
+		if err := n.removeMemberRecord(ctx, rec.Node, rec.Disk); err != nil {
 			return err
 		}
 	}
-	return n.proposeOwn(ctx, 0, &fsm.PutMember{Member: own})
+	return n.proposeInternal(ctx, 0, &fsm.PutMember{Member: own})
 }
 
-// forget removes the node's member record if the record belongs to the given disk.
-func (n *Node) forget(ctx context.Context, node string, disk record.ID) error {
-	err := n.proposeOwn(ctx, 0, &fsm.RemoveMember{Node: node, Disk: disk})
+// removeMemberRecord removes the node's member record if the record belongs to the given disk.
+func (n *Node) removeMemberRecord(ctx context.Context, node string, disk record.ID) error {
+	err := n.proposeInternal(ctx, 0, &fsm.RemoveMember{Node: node, Disk: disk})
 	if k := fault.Of(err); k == fault.NotFound || k == fault.Conflict {
 		return nil // there is no record, or it belongs to another disk
 	}

@@ -83,7 +83,7 @@ func (b *batcher) append(r *raft.Raft, stamp record.LogTime, batch []*pending, d
 		default:
 			for i, p := range batch {
 				o := a.result[i]
-				p.answer <- commandResult{outcome: o, index: cmp.Or(o.Index, a.index)}
+				p.result <- commandResult{outcome: o, index: cmp.Or(o.Index, a.index)}
 			}
 		}
 	})
@@ -107,7 +107,7 @@ func (b *batcher) wait() {
 
 func completeAll(batch []*pending, a commandResult) {
 	for _, p := range batch {
-		p.answer <- a
+		p.result <- a
 	}
 }
 
@@ -143,7 +143,7 @@ func (n *Node) drain(ctx context.Context) {
 		if err != nil {
 			return
 		}
-		if !n.queue.has(route.flights.least()) {
+		if !n.queue.has(route.flights.minBatchSize()) {
 			return
 		}
 		batch := n.queue.take(route.maxCommands, route.maxBytes)
@@ -167,7 +167,7 @@ type route struct {
 func (n *Node) route(ctx context.Context) (*route, error) {
 	for {
 		moved := n.moved.wait()
-		if e := n.leads(); e != nil {
+		if e := n.leaderEpoch(); e != nil {
 			return n.intoLog(e), nil
 		}
 		if leader, ok := n.remoteLeader(); ok {

@@ -19,43 +19,43 @@ import (
 )
 
 const (
-	formInterval  = 500 * time.Millisecond // between hello rounds while the node has no cluster
-	meetInterval  = 2 * time.Second        // between searches for unreachable members
-	helloTimeout  = 2 * time.Second
-	waitingNotice = 10 * time.Second // between log messages about what the node is waiting for
-	joinTimeout   = 15 * time.Second
+	formInterval         = 500 * time.Millisecond // between hello rounds while the node has no cluster
+	memberSearchInterval = 2 * time.Second        // between searches for unreachable members
+	helloTimeout         = 2 * time.Second
+	waitingLogInterval   = 10 * time.Second // between log messages about what the node is waiting for
+	joinTimeout          = 15 * time.Second
 )
 
 // discovery holds the state of a node that is looking for its cluster.
 type discovery struct {
-	turn chan struct{} // capacity 1; held by formOnce or InitCluster
+	lock chan struct{} // capacity 1; held by formClusterOnce or InitCluster
 
 	mu         sync.Mutex
 	join       []string             // addresses to contact: Config.Join plus inviting nodes
-	sees       map[string]hello     // empty nodes in the last round, including this one, by server ID
+	emptyNodes map[string]hello     // empty nodes in the last round, including this one, by server ID
 	lastWarned map[string]time.Time // when shouldWarn last returned true, by address
 
-	waiting string // human-readable reason for waiting; empty if not waiting
-	refused string // why a reachable node was rejected or rejected this one; empty if none
+	waiting   string // human-readable reason for waiting; empty if not waiting
+	rejection string // why a reachable node was rejected or rejected this one; empty if none
 
 	invitees map[string]error // join errors by server ID; nil if the node joined or has not tried
 }
 
-func newForming(join []string) *discovery {
-	return &discovery{turn: make(chan struct{}, 1), join: join, lastWarned: make(map[string]time.Time), invitees: make(map[string]error)}
+func newDiscovery(join []string) *discovery {
+	return &discovery{lock: make(chan struct{}, 1), join: join, lastWarned: make(map[string]time.Time), invitees: make(map[string]error)}
 }
 
-// begin acquires the bootstrap lock, which end releases.
-func (f *discovery) begin(ctx context.Context) error {
+// acquire acquires the bootstrap lock, which release releases.
+func (f *discovery) acquire(ctx context.Context) error {
 	select {
-	case f.turn <- struct{}{}:
+	case f.lock <- struct{}{}:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func (f *discovery) end() { <-f.turn }
+func (f *discovery) release() { <-f.lock }
 
 func (f *discovery) waits(reason string) {
 	f.mu.Lock()
@@ -66,26 +66,26 @@ func (f *discovery) waits(reason string) {
 func (f *discovery) recordRejection(e *fault.Error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.refused = e.Message; e.Hint != "" {
-		f.refused += "; " + e.Hint
+	if f.rejection = e.Message; e.Hint != "" {
+		f.rejection += "; " + e.Hint
 	}
 }
 
-// welcome clears the error recorded by recordRejection.
-func (f *discovery) welcome() {
+// clearRejection clears the error recorded by recordRejection.
+func (f *discovery) clearRejection() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.refused = ""
+	f.rejection = ""
 }
 
 // noLeader returns a NoLeader error that includes the recorded peer rejection, if any.
 func (f *discovery) noLeader() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.refused == "" {
+	if f.rejection == "" {
 		return fault.New(fault.NoLeader, "no leader is known").After(retryNoLeader)
 	}
-	return fault.New(fault.NoLeader, "no leader is known: %s", f.refused).After(retryNoLeader)
+	return fault.New(fault.NoLeader, "no leader is known: %s", f.rejection).After(retryNoLeader)
 }
 
 // noCluster returns the error for a node that has no cluster, including what it is waiting for.
@@ -118,7 +118,7 @@ func (f *discovery) shouldWarn(addr string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	now := time.Now()
-	if last, told := f.lastWarned[addr]; told && now.Sub(last) < waitingNotice {
+	if last, told := f.lastWarned[addr]; told && now.Sub(last) < waitingLogInterval {
 		return false
 	}
 	f.lastWarned[addr] = now
@@ -128,8 +128,8 @@ func (f *discovery) shouldWarn(addr string) bool {
 func (f *discovery) ids() []string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	ids := make([]string, 0, len(f.sees))
-	for id := range f.sees {
+	ids := make([]string, 0, len(f.emptyNodes))
+	for id := range f.emptyNodes {
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)
@@ -149,23 +149,23 @@ func (f *discovery) ids() []string {
 // in the cluster that this node belonged to before it lost its disk. If backups of the cluster
 // exist, only an operator can bootstrap it again.
 func (n *Node) findCluster(ctx context.Context) {
-	n.form(ctx)
-	for sleep(ctx, meetInterval) == nil {
-		n.meetMembers(ctx)
+	n.formCluster(ctx)
+	for sleep(ctx, memberSearchInterval) == nil {
+		n.locateMembers(ctx)
 		n.checkLag(ctx)
 	}
 }
 
-// form blocks until the node belongs to a cluster or ctx is done.
-func (n *Node) form(ctx context.Context) {
-	noticed := time.Now().Add(-waitingNotice)
+// formCluster blocks until the node belongs to a cluster or ctx is done.
+func (n *Node) formCluster(ctx context.Context) {
+	noticed := time.Now().Add(-waitingLogInterval)
 	for n.ident.get().ClusterID.IsZero() && ctx.Err() == nil {
-		waiting := n.formOnce(ctx)
-		if waiting != "" && n.lookForFormer(ctx) {
+		waiting := n.formClusterOnce(ctx)
+		if waiting != "" && n.checkFormerCluster(ctx) {
 			continue
 		}
-		n.forming.waits(waiting)
-		if waiting != "" && time.Since(noticed) >= waitingNotice {
+		n.discovery.waits(waiting)
+		if waiting != "" && time.Since(noticed) >= waitingLogInterval {
 			noticed = time.Now()
 			n.log.Info("waiting for a cluster", "reason", waiting)
 		}
@@ -176,17 +176,17 @@ func (n *Node) form(ctx context.Context) {
 	n.alarms.clear(AlarmFormer)
 }
 
-// formOnce makes one attempt to join or bootstrap a cluster. It returns the reason to keep waiting,
+// formClusterOnce makes one attempt to join or bootstrap a cluster. It returns the reason to keep waiting,
 // or "" on success.
-func (n *Node) formOnce(ctx context.Context) (waiting string) {
-	if n.forming.begin(ctx) != nil {
+func (n *Node) formClusterOnce(ctx context.Context) (waiting string) {
+	if n.discovery.acquire(ctx) != nil {
 		return "this node is stopping"
 	}
-	defer n.forming.end()
+	defer n.discovery.release()
 	if !n.ident.get().ClusterID.IsZero() {
 		return "" // InitCluster got the lock first
 	}
-	heard, silent := n.hellos(ctx, n.forming.addresses())
+	heard, silent := n.hellos(ctx, n.discovery.addresses())
 	var refusals []string
 	for _, h := range heard { // a removed node cannot admit this one, so try them all
 		if h.ClusterID.IsZero() {
@@ -229,10 +229,10 @@ func (n *Node) bootstrapOnce(ctx context.Context, heard []hello, silent []string
 			sees[serverID(h.Node, h.Disk)] = h
 		}
 	}
-	n.forming.mu.Lock()
-	n.forming.sees = sees
-	n.forming.mu.Unlock()
-	ids := n.forming.ids()
+	n.discovery.mu.Lock()
+	n.discovery.emptyNodes = sees
+	n.discovery.mu.Unlock()
+	ids := n.discovery.ids()
 	if len(ids) < self.Expect {
 		return fmt.Sprintf("found %d of %d empty nodes: %s", len(ids), self.Expect, nodeNames(ids))
 	}
@@ -280,11 +280,11 @@ func (n *Node) bootstrap(ctx context.Context, ids []string) error {
 	if err := n.nameCluster(); err != nil {
 		return err
 	}
-	if err := settle(n.raft(), n.cfg.Timing); err != nil { // there is no leader to disrupt yet
+	if err := applyTiming(n.raft(), n.cfg.Timing); err != nil { // there is no leader to disrupt yet
 		return err
 	}
 	n.log.Info("formed a new cluster", "cluster_id", n.ident.get().ClusterID, "nodes", nodeNames(ids))
-	n.meetMembers(ctx)
+	n.locateMembers(ctx)
 	return nil
 }
 
@@ -325,14 +325,14 @@ func (n *Node) join(ctx context.Context, h hello) error {
 }
 
 func (n *Node) serveJoin(ctx context.Context, from peer.From, q joinRequest) (joinResponse, error) {
-	a, err := n.answerJoin(ctx, from, q)
-	n.forming.answered(serverID(q.Member.Node, q.Member.Disk), err)
+	a, err := n.handleJoin(ctx, from, q)
+	n.discovery.recordJoinResult(serverID(q.Member.Node, q.Member.Disk), err)
 	return a, err
 }
 
-// answerJoin adds a node as a non-voter, to be promoted later. A follower forwards the request to
+// handleJoin adds a node as a non-voter, to be promoted later. A follower forwards the request to
 // the leader, at most one hop.
-func (n *Node) answerJoin(ctx context.Context, from peer.From, q joinRequest) (joinResponse, error) {
+func (n *Node) handleJoin(ctx context.Context, from peer.From, q joinRequest) (joinResponse, error) {
 	id := n.ident.get()
 	switch {
 	case id.ClusterID.IsZero():
@@ -350,7 +350,7 @@ func (n *Node) answerJoin(ctx context.Context, from peer.From, q joinRequest) (j
 	if err := q.Member.Validate(); err != nil {
 		return joinResponse{}, err
 	}
-	if n.leads() != nil {
+	if n.leaderEpoch() != nil {
 		return n.admitMember(ctx, q.Member)
 	}
 	leader, ok := n.remoteLeader()
@@ -402,12 +402,12 @@ func (n *Node) addMember(ctx context.Context, servers []raft.Server, id raft.Ser
 		}
 	}
 	if old, ok := n.member(m.Node); ok && old.Disk != m.Disk {
-		if err := n.forget(ctx, old.Node, old.Disk); err != nil {
+		if err := n.removeMemberRecord(ctx, old.Node, old.Disk); err != nil {
 			return err
 		}
 	}
 	n.directory.learn(knownNode{Node: m.Node, Disk: m.Disk, Addr: m.PeerAddr})
-	if err := n.proposeOwn(ctx, 0, &fsm.PutMember{Member: m}); err != nil {
+	if err := n.proposeInternal(ctx, 0, &fsm.PutMember{Member: m}); err != nil {
 		return err
 	}
 	if err := n.configure(ctx, func(r *raft.Raft, prev uint64) raft.IndexFuture {

@@ -70,7 +70,7 @@ func TestNodeThatIsRefusedByAnotherClusterWarns(t *testing.T) {
 		c.host("n2").start(0, "n1")
 		time.Sleep(25 * time.Second)
 		if n := log.count("level=WARN", addr("n1"), "hint="); n != 3 {
-			t.Errorf("%d warnings in 25s, want one every %v\n%s", n, waitingNotice, log.text.String())
+			t.Errorf("%d warnings in 25s, want one every %v\n%s", n, waitingLogInterval, log.text.String())
 		}
 	})
 }
@@ -137,7 +137,7 @@ func TestNodeThatIsConnectedIsNotLookedForElsewhere(t *testing.T) {
 		})
 		before := way()
 		gone.crash()
-		time.Sleep(10 * meetInterval)
+		time.Sleep(10 * memberSearchInterval)
 		if now := way(); !now.Connected || now.Since != before.Since {
 			t.Errorf("the connection was %+v and is %+v after another node died", before, now)
 		}

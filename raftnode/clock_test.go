@@ -61,12 +61,12 @@ func TestLogTimeIgnoresAJumpOfTheClockThatIsCorrected(t *testing.T) {
 		c.ready("n1")
 		before := h.put("a").Outcome.Time
 		h.setAhead(24 * time.Hour)
-		time.Sleep(clockLooks * clockInterval / 2)
+		time.Sleep(clockChecks * clockInterval / 2)
 		h.setAhead(0)
 		time.Sleep(time.Minute)
 		h.setAhead(-24 * time.Hour)
 		time.Sleep(2 * time.Minute)
-		after, want := h.put("b").Outcome.Time, 3*time.Minute+clockLooks*clockInterval/2
+		after, want := h.put("b").Outcome.Time, 3*time.Minute+clockChecks*clockInterval/2
 		if passed := after.Sub(before); passed < want-time.Second || passed > want+time.Second {
 			t.Errorf("log time moved by %v in %v", passed, want)
 		}
@@ -83,7 +83,7 @@ func TestLogTimeCatchesUpWhenTheMachinesHaveSlept(t *testing.T) {
 		for _, name := range three {
 			c.host(name).setAhead(8 * time.Hour)
 		}
-		time.Sleep(2 * clockLooks * clockInterval)
+		time.Sleep(2 * clockChecks * clockInterval)
 		stamp := leader.put("a").Outcome.Time.Time()
 		if off := time.Now().Add(8 * time.Hour).Sub(stamp); off < -time.Second || off > time.Second {
 			t.Errorf("log time is %v behind the clocks", off)
@@ -100,7 +100,7 @@ func TestLogTimeDoesNotFollowAClockThatTheOthersContradict(t *testing.T) {
 		defer c.closeAll()
 		leader := c.leader()
 		leader.setAhead(8 * time.Hour)
-		time.Sleep(2 * clockLooks * clockInterval)
+		time.Sleep(2 * clockChecks * clockInterval)
 		if ahead := time.Until(leader.put("a").Outcome.Time.Time()); ahead > time.Minute {
 			t.Errorf("log time is %v ahead", ahead)
 		}
@@ -130,7 +130,7 @@ func TestNodeAloneTellsThatItsClockIsBehindTheLog(t *testing.T) {
 		c.eventually("the alarm", func() bool { return raised(h.node.Status().Alarms, AlarmClock) })
 		h.setAhead(0)
 		c.eventually("no alarm", func() bool { return !raised(h.node.Status().Alarms, AlarmClock) })
-		time.Sleep(2 * clockLooks * clockInterval)
+		time.Sleep(2 * clockChecks * clockInterval)
 		if late := time.Since(h.put("c").Outcome.Time.Time()); late > time.Second {
 			t.Errorf("log time is %v behind the clock", late)
 		}

@@ -255,7 +255,7 @@ func (c *cluster) leader(not ...string) *host {
 	var found *host
 	c.eventually("a leader", func() bool {
 		for name, h := range c.hosts {
-			if h.up && !slices.Contains(not, name) && h.node.leads() != nil {
+			if h.up && !slices.Contains(not, name) && h.node.leaderEpoch() != nil {
 				found = h
 				return true
 			}

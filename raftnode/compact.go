@@ -16,7 +16,7 @@ const compactInterval = time.Second // between checks of the snapshot thresholds
 // one. A snapshot makes the state durable and lets Raft truncate the log, except for the last
 // TrailingLogs entries. The log store's guard never deletes entries that are not archived yet.
 func (n *Node) compact(ctx context.Context) {
-	old := n.uncut()
+	old := n.uncompacted()
 	for sleep(ctx, compactInterval) == nil {
 		entries := n.machine.entries.Load()
 		if entries == 0 || entries+old < n.cfg.SnapshotEntries && n.machine.bytes.Load() < n.cfg.SnapshotBytes {
@@ -32,9 +32,9 @@ func (n *Node) compact(ctx context.Context) {
 	}
 }
 
-// uncut returns the number of entries beyond TrailingLogs that earlier processes left in the log.
+// uncompacted returns the number of entries beyond TrailingLogs that earlier processes left in the log.
 // Without counting them, a node that restarts often would never reach the snapshot threshold.
-func (n *Node) uncut() uint64 {
+func (n *Node) uncompacted() uint64 {
 	first, last, err := logRange(n.store)
 	if err != nil || last < first+n.cfg.TrailingLogs {
 		return 0 // a store error stops the node anyway
@@ -56,9 +56,9 @@ func (n *Node) snapshot(ctx context.Context) error {
 	return err
 }
 
-// cutFloor returns the highest index that compaction may delete. The entry at the durable state's
+// compactionLimit returns the highest index that compaction may delete. The entry at the durable state's
 // index is retained so that the next start can check the state against the log.
-func (n *Node) cutFloor() uint64 {
+func (n *Node) compactionLimit() uint64 {
 	floor := n.fsm.DurableIndex()
 	if floor > 0 {
 		floor--

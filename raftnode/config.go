@@ -99,8 +99,8 @@ type Config struct {
 	Logger       *slog.Logger                           // nil means discard
 	Metrics      *Metrics                               // nil means unregistered
 
-	hung     time.Duration // log write time after which the disk counts as hung; 0 means the logstore default
-	supports uint32        // highest cluster version; 0 means fsm.MaxVersion; tests lower it to mimic an old binary
+	diskHangTimeout time.Duration // log write time after which the disk counts as hung; 0 means the logstore default
+	supports        uint32        // highest cluster version; 0 means fsm.MaxVersion; tests lower it to mimic an old binary
 }
 
 // Validate checks c and returns all the errors it finds, joined.

@@ -26,12 +26,12 @@ const (
 // health holds the conditions that stop a running node from serving.
 type health struct {
 	failed   atomic.Pointer[error] // fatal error; the process must exit
-	wrong    atomic.Pointer[error] // the local state is damaged or has diverged
+	stateErr atomic.Pointer[error] // the local state is damaged or has diverged
 	readOnly atomic.Bool           // digests differ and no majority agrees
 	changed  signal                // fires when failed is set
 }
 
-func (h *health) diverged() error { return load(&h.wrong) }
+func (h *health) diverged() error { return load(&h.stateErr) }
 
 func load(p *atomic.Pointer[error]) error {
 	if err := p.Load(); err != nil {
@@ -52,7 +52,7 @@ type divergence struct {
 // transfers leadership.
 func (n *Node) diverge(index uint64, reason string) {
 	d := divergence{Index: index, Reason: reason, Found: time.Now().UTC()}
-	if !n.health.wrong.CompareAndSwap(nil, new(d.err(n.cfg.Node))) {
+	if !n.health.stateErr.CompareAndSwap(nil, new(d.err(n.cfg.Node))) {
 		return
 	}
 	if err := writeJSON(n.cfg.FS, n.cfg.Dir, divergedFile, d); err != nil {
@@ -75,7 +75,7 @@ func (n *Node) readDivergence() error {
 	if err != nil {
 		return err
 	}
-	n.health.wrong.Store(new(d.err(n.cfg.Node)))
+	n.health.stateErr.Store(new(d.err(n.cfg.Node)))
 	n.alarms.raise(AlarmDiverged, "%s; %s", d.Reason, hintReseed)
 	return nil
 }
@@ -90,7 +90,7 @@ func (n *Node) digestTask(ctx context.Context, term Term) error {
 				last := own[len(own)-1]
 				c.At, c.Digest = last.Index, last.Digest
 			}
-			if err := n.proposeOwn(ctx, term, c); err != nil {
+			if err := n.proposeInternal(ctx, term, c); err != nil {
 				return err
 			}
 		}
@@ -203,9 +203,9 @@ func majority(votes map[record.Digest]int, voters int) (record.Digest, bool) {
 
 // checksOf returns the server's digests by index, or nil if the server does not respond.
 func (n *Node) checksOf(ctx context.Context, id raft.ServerID) map[uint64]record.Digest {
-	list := n.ownChecks()
+	list := n.localChecks()
 	if string(id) != n.ident.serverID() {
-		a, err := askVoter[checksResponse](ctx, n, id, opChecks, empty{})
+		a, err := callVoter[checksResponse](ctx, n, id, opChecks, empty{})
 		if err != nil {
 			return nil
 		}
@@ -218,7 +218,7 @@ func (n *Node) checksOf(ctx context.Context, id raft.ServerID) map[uint64]record
 	return m
 }
 
-func (n *Node) ownChecks() []checkAt {
+func (n *Node) localChecks() []checkAt {
 	var list []checkAt
 	for _, c := range n.fsm.Checks() {
 		list = append(list, checkAt{Index: c.Index, Digest: c.Digest})
@@ -227,7 +227,7 @@ func (n *Node) ownChecks() []checkAt {
 }
 
 func (n *Node) serveChecks(context.Context, peer.From, empty) (checksResponse, error) {
-	return checksResponse{Checks: n.ownChecks()}, nil
+	return checksResponse{Checks: n.localChecks()}, nil
 }
 
 func (n *Node) sendVerdict(ctx context.Context, id raft.ServerID, v verdict) {

@@ -18,11 +18,11 @@ import (
 // Free space thresholds for the data directory's file system, in percent. The percentage is taken
 // of at most largeDisk bytes, because a node does not need more free space on a larger disk.
 const (
-	lowPercent      = 5         // at or below this, only deletes and admin commands are accepted
-	criticalPercent = 2         // at or below this, the ballast file is deleted
-	morePercent     = 1         // hysteresis: margin above a threshold needed to leave its level
-	ballastPercent  = 10        // at or above this, the ballast file is recreated
-	largeDisk       = 100 << 30 // bytes
+	lowPercent        = 5         // at or below this, only deletes and admin commands are accepted
+	criticalPercent   = 2         // at or below this, the ballast file is deleted
+	hysteresisPercent = 1         // hysteresis: margin above a threshold needed to leave its level
+	ballastPercent    = 10        // at or above this, the ballast file is recreated
+	largeDisk         = 100 << 30 // bytes
 
 	diskInterval = time.Second // between checks
 )
@@ -62,16 +62,16 @@ type disk struct {
 
 func (d *disk) level() diskLevel { return diskLevel(d.now.Load()) }
 
-// look measures free space, updates the level, and returns the old and new levels. An unknown size
+// updateLevel measures free space, updates the level, and returns the old and new levels. An unknown size
 // never causes commands to be rejected. The level has hysteresis, because leadership depends on it
 // and would otherwise flap between nodes.
-func (d *disk) look() (before, after diskLevel, percent float64, err error) {
+func (d *disk) updateLevel() (before, after diskLevel, percent float64, err error) {
 	before = d.level()
 	after, percent, err = d.measure()
 	if err != nil {
 		return before, before, percent, err
 	}
-	after = max(after, min(before, levelAt(percent-morePercent)))
+	after = max(after, min(before, levelAt(percent-hysteresisPercent)))
 	d.now.Store(int32(after))
 	return before, after, percent, nil
 }
@@ -97,9 +97,9 @@ func levelAt(percent float64) diskLevel {
 	}
 }
 
-// makeRoom deletes the ballast file if the disk is full. It runs before the stores are opened, so
+// releaseBallastIfFull deletes the ballast file if the disk is full. It runs before the stores are opened, so
 // that a process that exited on a full disk can start again.
-func (d *disk) makeRoom() error {
+func (d *disk) releaseBallastIfFull() error {
 	if level, _, err := d.measure(); err != nil || level != diskCritical {
 		return nil //nolint:nilerr // watchDisk tells
 	}
@@ -123,7 +123,7 @@ func (d *disk) explain(err error) error {
 // time.
 func (n *Node) watchDisk(ctx context.Context) {
 	for {
-		before, after, percent, err := n.disk.look()
+		before, after, percent, err := n.disk.updateLevel()
 		if err != nil {
 			n.log.Warn("cannot determine free disk space", "error", err)
 		}
@@ -131,8 +131,8 @@ func (n *Node) watchDisk(ctx context.Context) {
 		if before != after {
 			n.diskChanged(after, percent)
 		}
-		if n.leads() != nil && n.otherVoters() > 0 && (n.health.diverged() != nil || n.roomElsewhere(ctx, min(before, after))) {
-			if err := n.giveLeadership(ctx, ""); err != nil && ctx.Err() == nil {
+		if n.leaderEpoch() != nil && n.otherVoters() > 0 && (n.health.diverged() != nil || n.voterHasMoreSpace(ctx, min(before, after))) {
+			if err := n.transferLeadership(ctx, ""); err != nil && ctx.Err() == nil {
 				n.log.Warn("cannot transfer leadership", "error", err)
 			}
 		}

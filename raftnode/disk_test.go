@@ -129,7 +129,7 @@ func TestDiskThatWasLowHasRoomAgainOnlyWellAboveTheLimit(t *testing.T) {
 		{500, diskOK},
 	} {
 		free = k.free
-		if _, got, percent, _ := d.look(); got != k.want {
+		if _, got, percent, _ := d.updateLevel(); got != k.want {
 			t.Errorf("at %.1f %%: level %d, want %d", percent, got, k.want)
 		}
 	}
@@ -179,7 +179,7 @@ func TestClusterWhoseDisksAreAllFullHasALeader(t *testing.T) {
 		for _, name := range three {
 			h := c.host(name)
 			h.setFree(50)
-			c.eventually(name+" leads", func() bool { return h.node.leads() != nil && h.node.disk.level() == diskOK })
+			c.eventually(name+" leads", func() bool { return h.node.leaderEpoch() != nil && h.node.disk.level() == diskOK })
 			h.put("on " + name)
 			h.setFree(1)
 		}
@@ -206,7 +206,7 @@ func TestLeaderWithAFullDiskStaysWhenTheOnlyOtherRoomHasAWrongClock(t *testing.T
 			t.Errorf("a minute took the cluster from term %d to %d", term, now)
 		}
 		fast.setAhead(0)
-		c.eventually("who has room leads", func() bool { return fast.node.leads() != nil })
+		c.eventually("who has room leads", func() bool { return fast.node.leaderEpoch() != nil })
 		if list := fast.node.Status().Alarms; len(list) != 0 {
 			t.Errorf("alarms of a node whose clock is right again: %+v", list)
 		}
@@ -300,7 +300,7 @@ func TestMinorityOfTheDigestStopsServing(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		_, err = wrong.has("a", ReadOptions{Mode: Any})
 		wantKind(t, err, fault.Integrity)
-		if wrong.node.leads() != nil {
+		if wrong.node.leaderEpoch() != nil {
 			t.Error("the node whose state is wrong leads")
 		}
 		// With an empty directory it is right again.

@@ -62,14 +62,14 @@ func (n *Node) leadership(ctx context.Context) {
 			now.stop()
 			n.moved.fire()
 			if up {
-				now = n.begin(ctx, now, &running)
+				now = n.beginLeadership(ctx, now, &running)
 			}
 		}
 	}
 }
 
-// begin starts a leadership period that runs once before has ended.
-func (n *Node) begin(ctx context.Context, before *leadershipPeriod, running *sync.WaitGroup) *leadershipPeriod {
+// beginLeadership starts a leadership period that runs once before has ended.
+func (n *Node) beginLeadership(ctx context.Context, before *leadershipPeriod, running *sync.WaitGroup) *leadershipPeriod {
 	ctx, stop := context.WithCancel(ctx)
 	t := &leadershipPeriod{stop: stop, ended: make(chan struct{})}
 	running.Go(func() {
@@ -103,9 +103,9 @@ func (n *Node) lead(ctx context.Context) {
 // lead tries to transfer leadership instead. Retries stop when the node loses leadership.
 func (n *Node) startEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoch, error) {
 	for ctx.Err() == nil {
-		if err := n.mayLead(ctx); err != nil {
+		if err := n.checkCanLead(ctx); err != nil {
 			n.log.Warn("this node is not eligible to be the leader", "term", term, "reason", err)
-			if err := n.giveLeadership(ctx, ""); err != nil {
+			if err := n.transferLeadership(ctx, ""); err != nil {
 				n.log.Warn("cannot transfer leadership", "term", term, "error", err)
 			}
 		} else if e, err := n.logEpoch(ctx, r, term); err == nil {
@@ -120,12 +120,12 @@ func (n *Node) startEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoc
 	return nil, ctx.Err()
 }
 
-// mayLead returns an error if this node must give up leadership.
-func (n *Node) mayLead(ctx context.Context) error {
+// checkCanLead returns an error if this node must give up leadership.
+func (n *Node) checkCanLead(ctx context.Context) error {
 	if err := n.health.diverged(); err != nil {
 		return err
 	}
-	if n.roomElsewhere(ctx, n.disk.level()) {
+	if n.voterHasMoreSpace(ctx, n.disk.level()) {
 		return fault.New(fault.Unavailable, "the disk is almost full")
 	}
 	return n.checkClock(ctx)
@@ -135,7 +135,7 @@ func (n *Node) mayLead(ctx context.Context) error {
 func (n *Node) logEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoch, error) {
 	stamp := max(record.LogTimeAt(n.cfg.WallClock()), n.fsm.Meta().LogTime)
 	since := time.Now()
-	a := n.logDirect(ctx, r, stamp, n.ownProposal(term, &fsm.EpochStart{
+	a := n.logDirect(ctx, r, stamp, n.internalProposal(term, &fsm.EpochStart{
 		Node: n.cfg.Node, Process: n.ident.process, Binary: n.cfg.Binary, Supports: fsm.MaxVersion,
 	}))
 	if a.err != nil {
@@ -152,9 +152,9 @@ func (n *Node) logEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoch,
 	return e, nil
 }
 
-// ownProposal wraps a command that the node issues on its own behalf. The proposal has no producer,
+// internalProposal wraps a command that the node issues on its own behalf. The proposal has no producer,
 // because these commands are harmless if applied twice.
-func (n *Node) ownProposal(term uint64, c fsm.Command) *fsm.Proposal {
+func (n *Node) internalProposal(term uint64, c fsm.Command) *fsm.Proposal {
 	return &fsm.Proposal{Actor: n.actor(), Term: term, Command: c}
 }
 
@@ -173,16 +173,16 @@ func (n *Node) logDirect(ctx context.Context, r *raft.Raft, stamp record.LogTime
 	one := newPending(ctx, p.Actor, encoded)
 	n.batcher.append(r, stamp, []*pending{one}, nil)
 	select {
-	case a := <-one.answer:
+	case a := <-one.result:
 		return a
 	case <-ctx.Done():
 		return commandResult{err: ctx.Err(), unknown: true}
 	}
 }
 
-// leads returns the current epoch, or nil if this node is not the leader or its epoch has not
+// leaderEpoch returns the current epoch, or nil if this node is not the leader or its epoch has not
 // started.
-func (n *Node) leads() *epoch {
+func (n *Node) leaderEpoch() *epoch {
 	e := n.epoch.Load()
 	if e == nil {
 		return nil

@@ -20,12 +20,12 @@ const (
 // formerCluster tracks whether this cluster existed before. Nodes that all lost their disks at the
 // same time look like a new cluster, and only the backups reveal the difference.
 type formerCluster struct {
-	mu     sync.Mutex
-	wanted bool      // all other conditions for a bootstrap are met
-	free   bool      // the check allows a bootstrap
-	held   string    // why the bootstrap is blocked; empty until the first result
-	first  time.Time // times of the first and the most recent check
-	last   time.Time
+	mu          sync.Mutex
+	wanted      bool      // all other conditions for a bootstrap are met
+	free        bool      // the check allows a bootstrap
+	blockReason string    // why the bootstrap is blocked; empty until the first result
+	first       time.Time // times of the first and the most recent check
+	last        time.Time
 }
 
 // reason records that the node is ready to bootstrap. It returns why the node must still wait, or
@@ -37,17 +37,17 @@ func (f *formerCluster) reason() string {
 	switch {
 	case f.free:
 		return ""
-	case f.held == "":
+	case f.blockReason == "":
 		return "this node is checking whether its cluster existed before"
 	}
-	return f.held
+	return f.blockReason
 }
 
-// holds reports whether the check is blocking a bootstrap, which an operator can override.
-func (f *formerCluster) holds() bool {
+// blocking reports whether the check is blocking a bootstrap, which an operator can override.
+func (f *formerCluster) blocking() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.wanted && !f.free && f.held != ""
+	return f.wanted && !f.free && f.blockReason != ""
 }
 
 func (f *formerCluster) due(now time.Time) bool {
@@ -66,13 +66,13 @@ func (f *formerCluster) due(now time.Time) bool {
 func (f *formerCluster) decide(free bool, held string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.free, f.held = free, held
+	f.free, f.blockReason = free, held
 }
 
-// lookForFormer calls Config.MayFound, if a check is due, to find out whether a bootstrap would
+// checkFormerCluster calls Config.MayFound, if a check is due, to find out whether a bootstrap would
 // recreate a cluster that merely lost its data. It reports whether this call unblocked the
 // bootstrap.
-func (n *Node) lookForFormer(ctx context.Context) (allowed bool) {
+func (n *Node) checkFormerCluster(ctx context.Context) (allowed bool) {
 	if !n.former.due(time.Now()) {
 		return false
 	}

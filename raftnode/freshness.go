@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	freshInterval = 250 * time.Millisecond // between staleness checks
-	freshEnough   = 750 * time.Millisecond // staleness at which a check requests a new point
-	maxPoints     = 64                     // limit on points whose index is not applied yet
+	freshInterval    = 250 * time.Millisecond // between staleness checks
+	refreshStaleness = 750 * time.Millisecond // staleness at which a check requests a new point
+	maxPoints        = 64                     // limit on points whose index is not applied yet
 )
 
 // freshness tracks an upper bound on the replica's staleness.
@@ -61,12 +61,12 @@ func (f *freshness) staleness(applied uint64) time.Duration {
 	return time.Since(f.newest.at)
 }
 
-// keepFresh keeps the staleness bound under about one second while there is a leader. It also
+// maintainFreshness keeps the staleness bound under about one second while there is a leader. It also
 // samples whether the state machine is stalled on its disk. It never appends to the log.
-func (n *Node) keepFresh(ctx context.Context) {
+func (n *Node) maintainFreshness(ctx context.Context) {
 	for sleep(ctx, freshInterval) == nil {
 		n.stalled.Store(n.fsm.Stalled())
-		if n.Staleness() >= freshEnough {
+		if n.Staleness() >= refreshStaleness {
 			n.refresh(ctx)
 		}
 	}

@@ -183,7 +183,7 @@ func TestDivergentTailIsHealedAtInstall(t *testing.T) {
 		// its batcher would, so that there is room for a snapshot among them.
 		common := old.node.raft().LastIndex()
 		for i := range 30 {
-			data, err := fsm.AppendEnvelope(old.node.leads().stamp(), [][]byte{proposal(t, fmt.Sprint("lost", i))})
+			data, err := fsm.AppendEnvelope(old.node.leaderEpoch().stamp(), [][]byte{proposal(t, fmt.Sprint("lost", i))})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -220,7 +220,7 @@ func TestDivergentTailIsHealedAtInstall(t *testing.T) {
 		}
 		old.put("after")
 		c.sameState(three...)
-		if got := testutil.ToFloat64(old.node.metrics.heals); got != 1 {
+		if got := testutil.ToFloat64(old.node.metrics.restarts); got != 1 {
 			t.Errorf("raft was restarted %v times, want once", got)
 		}
 		if ok, err := old.has("lost29", ReadOptions{Mode: Linearizable}); ok || err != nil {

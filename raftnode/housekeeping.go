@@ -42,14 +42,14 @@ func (n *Node) clusterOnce(ctx context.Context, term Term) error {
 		if id.ClusterID.IsZero() {
 			return nil // transient: the bootstrap has not assigned a cluster ID yet
 		}
-		return n.proposeOwn(ctx, term, &fsm.InitCluster{ID: id.ClusterID, Name: id.Cluster, Timeline: id.Timeline})
+		return n.proposeInternal(ctx, term, &fsm.InitCluster{ID: id.ClusterID, Name: id.Cluster, Timeline: id.Timeline})
 	}
 	version, err := n.supportedVersion()
 	if err != nil || version <= meta.ClusterVersion {
 		return err
 	}
 	n.log.Info("raising the cluster version", "from", meta.ClusterVersion, "to", version)
-	return n.proposeOwn(ctx, term, &fsm.SetClusterVersion{Version: version})
+	return n.proposeInternal(ctx, term, &fsm.SetClusterVersion{Version: version})
 }
 
 // supportedVersion returns the highest cluster version that every server in the configuration
@@ -92,7 +92,7 @@ func (n *Node) sweepTask(ctx context.Context, term Term) error {
 }
 
 func (n *Node) sweepOnce(ctx context.Context, term Term) error {
-	e := n.leads()
+	e := n.leaderEpoch()
 	if e == nil {
 		return nil
 	}
@@ -101,7 +101,7 @@ func (n *Node) sweepOnce(ctx context.Context, term Term) error {
 		return err
 	}
 	for _, c := range found {
-		if err := n.proposeOwn(ctx, term, c); err != nil {
+		if err := n.proposeInternal(ctx, term, c); err != nil {
 			return err
 		}
 	}

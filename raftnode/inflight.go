@@ -23,8 +23,8 @@ func newFlights(limit int, ended func()) *inFlightBatches {
 	return &inFlightBatches{max: limit, ended: ended}
 }
 
-// least returns the number of commands that must be queued before another batch is sent.
-func (f *inFlightBatches) least() int {
+// minBatchSize returns the number of commands that must be queued before another batch is sent.
+func (f *inFlightBatches) minBatchSize() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.batches == f.max {

@@ -10,7 +10,7 @@ func TestABatchLeavesWhenItIsNotSmallerThanWhatIsUnderWay(t *testing.T) {
 	f := newFlights(2, func() { rung++ })
 	want := func(least int) {
 		t.Helper()
-		if got := f.least(); got != least {
+		if got := f.minBatchSize(); got != least {
 			t.Errorf("%d commands let a batch leave, want %d", got, least)
 		}
 	}

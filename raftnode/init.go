@@ -13,7 +13,7 @@ import (
 // If the node belongs to a cluster or finds one at its join addresses, InitCluster returns a
 // Conflict error that names that cluster. Two clusters never merge.
 func (n *Node) InitCluster(ctx context.Context) error {
-	if err := n.beginAlone(ctx); err != nil {
+	if err := n.bootstrapSingleNode(ctx); err != nil {
 		return err
 	}
 	if err := n.Ready(ctx); err != nil {
@@ -23,24 +23,24 @@ func (n *Node) InitCluster(ctx context.Context) error {
 	return nil
 }
 
-// beginAlone bootstraps a cluster with this node as its only member.
-func (n *Node) beginAlone(ctx context.Context) error {
+// bootstrapSingleNode bootstraps a cluster with this node as its only member.
+func (n *Node) bootstrapSingleNode(ctx context.Context) error {
 	switch {
 	case n.cfg.Replica:
 		return fault.New(fault.Conflict, "node %s is a non-voter and cannot bootstrap a cluster", n.cfg.Node).
 			WithHint("remove cluster.non_voter from its configuration, or bootstrap on another node")
-	case n.cfg.BootstrapExpect > 1 && !n.former.holds():
+	case n.cfg.BootstrapExpect > 1 && !n.former.blocking():
 		return fault.New(fault.Conflict, "node %s is configured to bootstrap a cluster of %d nodes automatically when the other nodes are reachable", n.cfg.Node, n.cfg.BootstrapExpect).
 			WithHint("start the other nodes; or remove bootstrap_expect from every node's configuration, then bootstrap one node and let the others join")
 	}
-	if err := n.forming.begin(ctx); err != nil {
+	if err := n.discovery.acquire(ctx); err != nil {
 		return err
 	}
-	defer n.forming.end()
+	defer n.discovery.release()
 	if id := n.ident.get(); !id.ClusterID.IsZero() {
 		return fault.New(fault.Conflict, "node %s already belongs to cluster %s (%s)", id.Node, id.Cluster, id.ClusterID.Short())
 	}
-	heard, _ := n.hellos(ctx, n.forming.addresses())
+	heard, _ := n.hellos(ctx, n.discovery.addresses())
 	for _, h := range heard {
 		if !h.ClusterID.IsZero() {
 			return fault.New(fault.Conflict, "node %s at %s belongs to cluster %s (%s), which node %s will join automatically", h.Node, h.PeerAddr, h.Cluster, h.ClusterID.Short(), n.cfg.Node).

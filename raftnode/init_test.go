@@ -29,7 +29,7 @@ func TestInitClusterBeginsAloneAndOthersJoin(t *testing.T) {
 		if err := first.tryInit(); err != nil {
 			t.Fatal(err)
 		}
-		if first.node.leads() == nil || first.node.Status().ClusterID.IsZero() {
+		if first.node.leaderEpoch() == nil || first.node.Status().ClusterID.IsZero() {
 			t.Errorf("after InitCluster: %+v", first.node.Status())
 		}
 		first.put("a")

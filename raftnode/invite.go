@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	inviteTimeout = 8 * time.Second        // for an invited node to join; admin API clients wait 10s
-	inviteLook    = 100 * time.Millisecond // between checks whether it has joined
+	inviteTimeout      = 8 * time.Second        // for an invited node to join; admin API clients wait 10s
+	invitePollInterval = 100 * time.Millisecond // between checks whether it has joined
 )
 
 // Invite requests that node, which listens at addr and must not belong to a cluster, join this
@@ -25,13 +25,13 @@ func (n *Node) Invite(ctx context.Context, node, addr string) error {
 		return err
 	}
 	id := serverID(h.Node, h.Disk)
-	n.forming.invite(id)
-	defer n.forming.uninvite(id)
+	n.discovery.invite(id)
+	defer n.discovery.uninvite(id)
 	if _, err := peer.Ask[hello](ctx, n.port.CallAddr, addr, opInvite, inviteRequest{Addr: n.cfg.PeerAddr}); err != nil {
 		return err
 	}
 	for !n.hasServer(id) {
-		if sleep(ctx, inviteLook) != nil {
+		if sleep(ctx, invitePollInterval) != nil {
 			return n.notJoined(h)
 		}
 	}
@@ -57,7 +57,7 @@ func (n *Node) notJoined(h hello) error {
 			WithHint("move its data directory aside and restart it")
 	}
 	const hint = "check the node's log to see what it is waiting for; it keeps trying to join until it is stopped"
-	if why := n.forming.rejectionError(serverID(h.Node, h.Disk)); why != nil {
+	if why := n.discovery.rejectionError(serverID(h.Node, h.Disk)); why != nil {
 		return fault.New(fault.Conflict, "node %s was invited but not admitted: %s", h.Node, fault.As(why).Message).WithHint(hint)
 	}
 	return fault.New(fault.OutcomeUnknown, "node %s was invited but has not joined yet: it may be unable to reach %s", h.Node, n.cfg.PeerAddr).WithHint(hint)
@@ -73,7 +73,7 @@ func (n *Node) serveInvite(_ context.Context, from peer.From, q inviteRequest) (
 	case !n.empty():
 		return hello{}, foreignCluster(own, from.ClusterID, record.Timeline{})
 	}
-	n.forming.invited(q.Addr)
+	n.discovery.invited(q.Addr)
 	return n.hello(), nil
 }
 
@@ -90,8 +90,8 @@ func (f *discovery) uninvite(id string) {
 	delete(f.invitees, id)
 }
 
-// answered records the result of a join request if the server was invited.
-func (f *discovery) answered(id string, err error) {
+// recordJoinResult records the result of a join request if the server was invited.
+func (f *discovery) recordJoinResult(id string, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if _, invited := f.invitees[id]; invited {

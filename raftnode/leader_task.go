@@ -69,10 +69,10 @@ func (d *leaderTasks) run(ctx context.Context, term Term) {
 	d.mu.Unlock()
 }
 
-// proposeOwn proposes a command on the node's own behalf and waits until it is applied. A term of 0
+// proposeInternal proposes a command on the node's own behalf and waits until it is applied. A term of 0
 // means any term.
-func (n *Node) proposeOwn(ctx context.Context, term Term, c fsm.Command) error {
-	p := n.ownProposal(uint64(term), c)
+func (n *Node) proposeInternal(ctx context.Context, term Term, c fsm.Command) error {
+	p := n.internalProposal(uint64(term), c)
 	if err := n.allSupport(ctx, p); err != nil {
 		return err
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
-// meetMembers searches for members that are unreachable at their known addresses, sends the cluster
+// locateMembers searches for members that are unreachable at their known addresses, sends the cluster
 // ID to members that lack it, and detects whether this node has been removed.
-func (n *Node) meetMembers(ctx context.Context) {
-	heard, _ := n.hellos(ctx, n.unmet())
+func (n *Node) locateMembers(ctx context.Context) {
+	heard, _ := n.hellos(ctx, n.unconnectedAddresses())
 	for _, h := range heard {
 		if h.ClusterID.IsZero() && n.hasServer(serverID(h.Node, h.Disk)) {
 			n.sendClusterID(ctx, h)
@@ -28,24 +28,24 @@ func (n *Node) meetMembers(ctx context.Context) {
 	}
 	_, led := n.leaderName()
 	switch {
-	case len(n.servers()) > 0 && !n.isMember(), !led && n.leftOut(ctx):
+	case len(n.servers()) > 0 && !n.isMember(), !led && n.wasRemoved(ctx):
 		n.alarms.raise(AlarmRemoved, "this node was removed from the cluster; to rejoin, move its data directory aside and restart it")
 	case led:
 		n.alarms.clear(AlarmRemoved)
-		n.forming.welcome()
+		n.discovery.clearRejection()
 	}
 }
 
-// leftOut reports whether a majority of the other voters have a configuration without this node. In
+// wasRemoved reports whether a majority of the other voters have a configuration without this node. In
 // that case the node was removed while it was unavailable, and its log does not show the removal. A
 // minority is not enough, because those voters may not have learned of a newly added node yet. The
 // request also gives the voters this node's current address.
-func (n *Node) leftOut(ctx context.Context) bool {
+func (n *Node) wasRemoved(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	self := n.ident.serverID()
 	without, members := 0, 0
-	for _, h := range askVoters[hello](ctx, n, opHello, helloRequest{Addr: n.cfg.PeerAddr}) {
+	for _, h := range callVoters[hello](ctx, n, opHello, helloRequest{Addr: n.cfg.PeerAddr}) {
 		if len(h.Servers) > 0 && !slices.Contains(h.Servers, self) {
 			without, members = without+1, max(members, len(h.Servers))
 		}
@@ -53,10 +53,10 @@ func (n *Node) leftOut(ctx context.Context) bool {
 	return without > min(members, n.otherVoters())/2 // the cluster may have shrunk or grown since
 }
 
-// unmet returns the addresses to try for members that this node needs but is not connected to. The
+// unconnectedAddresses returns the addresses to try for members that this node needs but is not connected to. The
 // leader needs every member, and a follower needs the leader. The members' known addresses come
 // before the join addresses.
-func (n *Node) unmet() []string {
+func (n *Node) unconnectedAddresses() []string {
 	up := make(map[string]string) // addresses of connected nodes
 	for _, s := range n.port.Peers() {
 		if s.Connected {
@@ -79,7 +79,7 @@ func (n *Node) unmet() []string {
 	if !missing && n.isMember() {
 		return nil
 	}
-	for _, addr := range n.forming.addresses() {
+	for _, addr := range n.discovery.addresses() {
 		if !slices.Contains(addrs, addr) && !slices.Contains(slices.Collect(maps.Values(up)), addr) {
 			addrs = append(addrs, addr)
 		}
@@ -93,7 +93,7 @@ func (n *Node) hello() hello {
 	h := hello{
 		Node: id.Node, Disk: id.Disk, Cluster: id.Cluster, ClusterID: id.ClusterID, Timeline: id.Timeline,
 		PeerAddr: n.cfg.PeerAddr, Expect: n.cfg.BootstrapExpect,
-		Empty: n.empty(), Sees: n.forming.ids(),
+		Empty: n.empty(), Sees: n.discovery.ids(),
 	}
 	for _, s := range n.servers() {
 		node, _, _ := splitServerID(string(s.ID))
@@ -169,8 +169,8 @@ func (n *Node) noHello(addr string, err error) {
 		return
 	}
 	e := fault.As(err)
-	n.forming.recordRejection(e)
-	if n.forming.shouldWarn(addr) {
+	n.discovery.recordRejection(e)
+	if n.discovery.shouldWarn(addr) {
 		n.log.Warn("rejected the connection to a node", "addr", addr, "reason", e.Message, "hint", e.Hint)
 	}
 }

@@ -55,7 +55,7 @@ func (n *Node) Members(ctx context.Context) ([]MemberStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	for i := range list {
-		wg.Go(func() { list[i].ask(ctx, n) })
+		wg.Go(func() { list[i].fetch(ctx, n) })
 	}
 	wg.Wait()
 	return list, nil
@@ -86,8 +86,8 @@ func (n *Node) Membership() ([]MemberStatus, error) {
 	return list, nil
 }
 
-// ask fills in m from the member's current report.
-func (m *MemberStatus) ask(ctx context.Context, n *Node) {
+// fetch fills in m from the member's current report.
+func (m *MemberStatus) fetch(ctx context.Context, n *Node) {
 	r, err := n.reportOf(ctx, serverID(m.Node, m.Disk))
 	if err != nil {
 		m.Err = fault.As(err).Message
@@ -104,7 +104,7 @@ func (n *Node) reportOf(ctx context.Context, id string) (report, error) {
 	if id == n.ident.serverID() {
 		return n.report(), nil
 	}
-	r, err := askVoter[report](ctx, n, raft.ServerID(id), opReport, empty{})
+	r, err := callVoter[report](ctx, n, raft.ServerID(id), opReport, empty{})
 	if err != nil {
 		return report{}, err
 	}
@@ -139,9 +139,9 @@ func (n *Node) otherVoters() int {
 	return count
 }
 
-// askVoters calls the other voters concurrently and returns the responses that arrive before ctx is
+// callVoters calls the other voters concurrently and returns the responses that arrive before ctx is
 // done.
-func askVoters[A any](ctx context.Context, n *Node, op uint16, q any) []A {
+func callVoters[A any](ctx context.Context, n *Node, op uint16, q any) []A {
 	self := raft.ServerID(n.ident.serverID())
 	var mu sync.Mutex
 	var answers []A
@@ -151,7 +151,7 @@ func askVoters[A any](ctx context.Context, n *Node, op uint16, q any) []A {
 			continue
 		}
 		wg.Go(func() {
-			if a, err := askVoter[A](ctx, n, id, op, q); err == nil {
+			if a, err := callVoter[A](ctx, n, id, op, q); err == nil {
 				mu.Lock()
 				defer mu.Unlock()
 				answers = append(answers, a)
@@ -213,7 +213,7 @@ func (n *Node) change(ctx context.Context, kind changeKind, node string) error {
 }
 
 func (n *Node) tryChange(ctx context.Context, q changeRequest) error {
-	if n.leads() != nil {
+	if n.leaderEpoch() != nil {
 		return n.applyChange(ctx, q)
 	}
 	leader, ok := n.remoteLeader()
@@ -225,7 +225,7 @@ func (n *Node) tryChange(ctx context.Context, q changeRequest) error {
 }
 
 func (n *Node) serveChange(ctx context.Context, _ peer.From, q changeRequest) (empty, error) {
-	if n.leads() == nil {
+	if n.leaderEpoch() == nil {
 		return empty{}, n.notLeading()
 	}
 	return empty{}, n.applyChange(ctx, q)
@@ -240,7 +240,7 @@ func (n *Node) applyChange(ctx context.Context, q changeRequest) error {
 		return ctx.Err()
 	}
 	if q.Kind == changeTransfer {
-		return n.giveLeadership(ctx, q.Node)
+		return n.transferLeadership(ctx, q.Node)
 	}
 	s, err := n.server(q.Node)
 	if err != nil {
@@ -346,7 +346,7 @@ func (n *Node) demote(ctx context.Context, s raft.Server) error {
 	case voter.ID != s.ID:
 		return n.removeServer(ctx, voter)
 	}
-	if err := n.leaveFirst(ctx, s.ID); err != nil {
+	if err := n.stepDownIfSelf(ctx, s.ID); err != nil {
 		return err
 	}
 	if err := n.configure(ctx, func(r *raft.Raft, prev uint64) raft.IndexFuture {
@@ -362,14 +362,14 @@ func (n *Node) demote(ctx context.Context, s raft.Server) error {
 // member record. It starts with the voter, whose removal can be rejected.
 func (n *Node) removeMember(ctx context.Context, name string) error {
 	for _, s := range n.serversOf(name) {
-		if err := n.leaveFirst(ctx, s.ID); err != nil {
+		if err := n.stepDownIfSelf(ctx, s.ID); err != nil {
 			return err
 		}
 		if err := n.removeServer(ctx, s); err != nil {
 			return err
 		}
 		node, disk, _ := splitServerID(string(s.ID))
-		if err := n.forget(ctx, node, disk); err != nil {
+		if err := n.removeMemberRecord(ctx, node, disk); err != nil {
 			return err
 		}
 	}
@@ -391,13 +391,13 @@ func (n *Node) removeServer(ctx context.Context, s raft.Server) error {
 	return nil
 }
 
-// leaveFirst transfers leadership if id is this node. It then returns NoLeader, so that the caller
+// stepDownIfSelf transfers leadership if id is this node. It then returns NoLeader, so that the caller
 // retries the change on the new leader.
-func (n *Node) leaveFirst(ctx context.Context, id raft.ServerID) error {
+func (n *Node) stepDownIfSelf(ctx context.Context, id raft.ServerID) error {
 	if string(id) != n.ident.serverID() || n.otherVoters() == 0 {
 		return nil
 	}
-	if err := n.giveLeadership(ctx, ""); err != nil {
+	if err := n.transferLeadership(ctx, ""); err != nil {
 		return err
 	}
 	return fault.New(fault.NoLeader, "leadership was transferred before the change").After(retryNoLeader)

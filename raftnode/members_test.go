@@ -116,7 +116,7 @@ func TestNodeThatWasRemovedWhileItWasAwaySaysSo(t *testing.T) {
 		f.start(3, three...)
 		removed := func() bool { return raised(f.node.Status().Alarms, AlarmRemoved) }
 		c.eventually("it says so", removed)
-		time.Sleep(10 * meetInterval)
+		time.Sleep(10 * memberSearchInterval)
 		if !removed() {
 			t.Error("it says so no more")
 		}
@@ -137,7 +137,7 @@ func TestNodeIsNotRemovedBecauseOneMemberDoesNotKnowIt(t *testing.T) {
 			c.host(name).close()
 		}
 		away.start(3, three...)
-		time.Sleep(10 * meetInterval)
+		time.Sleep(10 * memberSearchInterval)
 		if list := added.node.Status().Alarms; len(list) != 0 {
 			t.Errorf("alarms of a member: %+v", list)
 		}

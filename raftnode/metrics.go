@@ -19,7 +19,7 @@ type Metrics struct {
 	commit      prometheus.Histogram        // seconds
 	elections   prometheus.Counter          // terms led
 	installs    prometheus.Counter          // snapshots received
-	heals       prometheus.Counter          // Raft restarts
+	restarts    prometheus.Counter          // Raft restarts
 	snapshots   prometheus.Counter          // local snapshots
 	reads       [Any + 1]prometheus.Counter // by ReadMode
 	loggedReads prometheus.Counter
@@ -56,7 +56,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		}),
 		elections:   counter("terms_led_total", "Terms in which this node became the leader and was ready to serve."),
 		installs:    counter("snapshots_installed_total", "Snapshots from the leader that were installed on this node."),
-		heals:       counter("restarts_total", "In-process Raft restarts to discard a log that a snapshot replaced."),
+		restarts:    counter("restarts_total", "In-process Raft restarts to discard a log that a snapshot replaced."),
 		snapshots:   counter("snapshots_total", "Times that the state was persisted and the Raft log was truncated."),
 		loggedReads: counter("logged_reads_total", "Linearizable reads that had to be confirmed through the log."),
 		rejections:  prometheus.NewCounterVec(prometheus.CounterOpts(opts("refused_total", "Commands that were rejected or whose outcome is unknown, by error kind.")), []string{"kind"}),
@@ -71,7 +71,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		m.reads[mode] = reads.WithLabelValues(mode.String())
 	}
 	if r != nil {
-		r.MustRegister(m.applied, m.envelope, m.commit, m.elections, m.installs, m.heals, m.snapshots, reads, m.loggedReads,
+		r.MustRegister(m.applied, m.envelope, m.commit, m.elections, m.installs, m.restarts, m.snapshots, reads, m.loggedReads,
 			m.rejections, m.diskFree, m.alarms, m.scrubs, m.taskFailures)
 	}
 	return m

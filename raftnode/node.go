@@ -44,17 +44,17 @@ type Node struct {
 	plainLog  error            // why the plaintext log could not be rewritten at startup
 
 	// Peer connections and Raft.
-	port      *peer.Port
-	directory *directory
-	forming   *discovery
-	former    formerCluster
-	instance  atomic.Pointer[instance]
-	notify    chan bool             // Raft's leadership notifications; Raft blocks on it
-	observed  chan raft.Observation // leader changes observed by Raft
-	moved     signal                // fires on notify and observed
-	heal      chan struct{}         // capacity 1; requests a Raft restart
-	health    health
-	standing  servingState
+	port         *peer.Port
+	directory    *directory
+	discovery    *discovery
+	former       formerCluster
+	instance     atomic.Pointer[instance]
+	notify       chan bool             // Raft's leadership notifications; Raft blocks on it
+	observed     chan raft.Observation // leader changes observed by Raft
+	moved        signal                // fires on notify and observed
+	heal         chan struct{}         // capacity 1; requests a Raft restart
+	health       health
+	servingState servingState
 
 	// Commands and reads.
 	epoch        atomic.Pointer[epoch] // nil unless this node is the leader and ready
@@ -103,7 +103,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 	c = c.withDefaults()
 	n := &Node{
 		cfg: c, log: c.Logger, metrics: c.Metrics,
-		alarms: newAlarms(c.Logger, c.Metrics), forming: newForming(c.Join),
+		alarms: newAlarms(c.Logger, c.Metrics), discovery: newDiscovery(c.Join),
 		notify: make(chan bool, 16), observed: make(chan raft.Observation, 16), heal: make(chan struct{}, 1),
 		producer: newProducer(), queue: newQueue(MaxQueued, MaxQueuedBytes),
 		changing: make(chan struct{}, 1),
@@ -135,7 +135,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 	if n.ident, err = openIdentity(c.FS, c.Dir, c.Node, c.Cluster, c.WallClock()); err != nil {
 		return err
 	}
-	if err := n.disk.makeRoom(); err != nil {
+	if err := n.disk.releaseBallastIfFull(); err != nil {
 		return err
 	}
 	if err := n.openKeys(ctx); err != nil {
@@ -155,7 +155,7 @@ func (n *Node) open(ctx context.Context) (err error) {
 		return err
 	}
 	n.store = logstore.Chain(base, logstore.Options{
-		Path: c.FS.PathJoin(c.Dir, logDir), Fatal: n.fatal, Floor: n.cutFloor, Metrics: n.metrics.log, Deadline: c.hung, Ahead: true,
+		Path: c.FS.PathJoin(c.Dir, logDir), Fatal: n.fatal, Floor: n.compactionLimit, Metrics: n.metrics.log, Deadline: c.diskHangTimeout, Ahead: true,
 	})
 	if err := checkStart(c.FS, c.Dir, n.store, n.fsm.Meta()); err != nil {
 		return err
@@ -251,7 +251,7 @@ func (n *Node) startRaft() (err error) {
 // log to new entries, and the next failed append ends Raft's leadership. Raft then completes every
 // future that it had accepted.
 func (n *Node) stopRaft(in *instance) {
-	in.logger.quiet()
+	in.logger.silence()
 	in.log.sealed.Store(true)
 	if in.raft.State() == raft.Leader {
 		_ = in.raft.Apply(nil, time.Second).Error() // expected to fail because the log is closed
@@ -316,7 +316,7 @@ func (n *Node) startLoops() {
 		}
 	}()
 	for _, loop := range []func(context.Context){
-		n.leadership, n.observe, n.guardian, n.settle, n.dispatch, n.confirm.run, n.keepFresh,
+		n.leadership, n.observe, n.superviseRaft, n.endStartupTiming, n.dispatch, n.confirm.run, n.maintainFreshness,
 		n.announce, n.findCluster, n.watchDisk, n.watchClock, n.compact,
 	} {
 		n.tasks.Go(func() { loop(n.closing) })
@@ -335,9 +335,9 @@ func (n *Node) observe(ctx context.Context) {
 	}
 }
 
-// settle switches Raft from the longer startup timeouts to the configured ones, once the node has
+// endStartupTiming switches Raft from the longer startup timeouts to the configured ones, once the node has
 // caught up or has waited long enough for a leader.
-func (n *Node) settle(ctx context.Context) {
+func (n *Node) endStartupTiming(ctx context.Context) {
 	deadline := time.Now().Add(10 * bootTimeoutFactor * n.cfg.Timing.Election)
 	if n.isMember() && n.otherVoters() == 0 {
 		deadline = time.Now() // a sole voter cannot disrupt another leader
@@ -347,7 +347,7 @@ func (n *Node) settle(ctx context.Context) {
 			return
 		}
 	}
-	if err := settle(n.raft(), n.cfg.Timing); err != nil {
+	if err := applyTiming(n.raft(), n.cfg.Timing); err != nil {
 		n.log.Error("raft's timing", "error", err)
 	}
 }
@@ -364,9 +364,9 @@ func (n *Node) installed(divergent bool) {
 	}
 }
 
-// guardian restarts Raft when its in-memory log state has been superseded by a snapshot, and stops
+// superviseRaft restarts Raft when its in-memory log state has been superseded by a snapshot, and stops
 // Raft after a fatal error.
-func (n *Node) guardian(ctx context.Context) {
+func (n *Node) superviseRaft(ctx context.Context) {
 	for {
 		failed := n.health.changed.wait()
 		if load(&n.health.failed) != nil {
@@ -382,7 +382,7 @@ func (n *Node) guardian(ctx context.Context) {
 				n.fatal(err)
 				continue
 			}
-			n.tasks.Go(func() { n.settle(ctx) })
+			n.tasks.Go(func() { n.endStartupTiming(ctx) })
 		}
 	}
 }
@@ -394,7 +394,7 @@ func (n *Node) restartRaft() error {
 	if err := wipeLog(n.store); err != nil {
 		return err
 	}
-	n.metrics.heals.Inc()
+	n.metrics.restarts.Inc()
 	return n.startRaft()
 }
 
@@ -455,7 +455,7 @@ func (n *Node) retire() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
 	defer cancel()
-	if err := n.giveLeadership(ctx, ""); err != nil {
+	if err := n.transferLeadership(ctx, ""); err != nil {
 		n.log.Info("stopping without transferring leadership", "reason", fault.As(err).Message)
 	}
 }

@@ -24,14 +24,14 @@ type PacedReader struct {
 	replica Replica
 	pace    *rate.Limiter
 
-	turn    chan struct{} // capacity 1; a lock whose wait can be canceled
+	lock    chan struct{} // capacity 1; a lock whose wait can be canceled
 	tickets atomic.Uint64 // issued to readers in arrival order
-	covered uint64        // guarded by turn; the replica is current for tickets up to this one
+	covered uint64        // guarded by lock; the replica is current for tickets up to this one
 }
 
 // NewPacedReader returns a PacedReader that reads from replica.
 func NewPacedReader(replica Replica) *PacedReader {
-	return &PacedReader{replica: replica, pace: rate.NewLimiter(pacedRate, pacedBurst), turn: make(chan struct{}, 1)}
+	return &PacedReader{replica: replica, pace: rate.NewLimiter(pacedRate, pacedBurst), lock: make(chan struct{}, 1)}
 }
 
 // Read returns a view that reflects every write acknowledged before the call. The caller must close
@@ -50,8 +50,8 @@ func (p *PacedReader) Read(ctx context.Context) (*fsm.View, error) {
 // catchUp blocks until a linearizable read that began after ticket was issued has succeeded.
 func (p *PacedReader) catchUp(ctx context.Context, ticket uint64) error {
 	select {
-	case p.turn <- struct{}{}:
-		defer func() { <-p.turn }()
+	case p.lock <- struct{}{}:
+		defer func() { <-p.lock }()
 	case <-ctx.Done():
 		return errNotConfirmed()
 	}

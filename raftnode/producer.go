@@ -58,7 +58,7 @@ func (p *producer) begin(ctx context.Context, actor record.Principal) (ticket, e
 			}
 			continue
 		}
-		if p.room() > 0 {
+		if p.available() > 0 {
 			t := p.next()
 			p.mu.Unlock()
 			return t, nil
@@ -67,7 +67,7 @@ func (p *producer) begin(ctx context.Context, actor record.Principal) (ticket, e
 		err := p.waiting.push(w)
 		p.mu.Unlock()
 		if err == nil {
-			err = p.turn(ctx, w)
+			err = p.awaitTicket(ctx, w)
 		}
 		if err != nil || w.ticket != (ticket{}) {
 			return w.ticket, err
@@ -75,21 +75,21 @@ func (p *producer) begin(ctx context.Context, actor record.Principal) (ticket, e
 	}
 }
 
-// turn blocks until w has a ticket, or until the producer is replaced and w must start over.
-func (p *producer) turn(ctx context.Context, w *pending) error {
+// awaitTicket blocks until w has a ticket, or until the producer is replaced and w must start over.
+func (p *producer) awaitTicket(ctx context.Context, w *pending) error {
 	select {
-	case <-w.answer:
+	case <-w.result:
 	case <-ctx.Done():
 		if p.waiting.remove(w) {
 			return ctx.Err()
 		}
-		<-w.answer // w was dequeued just before the cancellation
+		<-w.result // w was dequeued just before the cancellation
 	}
 	return nil
 }
 
-// room returns the number of sequence numbers available in the window.
-func (p *producer) room() int { return fsm.MaxUnacknowledged - int(p.last-p.floor) }
+// available returns the number of sequence numbers available in the window.
+func (p *producer) available() int { return fsm.MaxUnacknowledged - int(p.last-p.floor) }
 
 func (p *producer) next() ticket {
 	p.last++
@@ -104,7 +104,7 @@ func (p *producer) end(t ticket) {
 		return // t belongs to a producer that has since been closed
 	}
 	p.done[t.sequence%fsm.MaxUnacknowledged] = true
-	full := p.room() == 0
+	full := p.available() == 0
 	for p.floor < p.last {
 		next := &p.done[(p.floor+1)%fsm.MaxUnacknowledged]
 		if !*next {
@@ -116,9 +116,9 @@ func (p *producer) end(t ticket) {
 	if !full {
 		return
 	}
-	for _, w := range p.waiting.take(p.room(), MaxQueuedBytes) {
+	for _, w := range p.waiting.take(p.available(), MaxQueuedBytes) {
 		w.ticket = p.next()
-		w.answer <- commandResult{}
+		w.result <- commandResult{}
 	}
 }
 
@@ -153,7 +153,7 @@ func (p *producer) replace(id record.ID) bool {
 	clear(p.done[:])
 	p.ready = make(chan struct{})
 	for _, w := range p.waiting.take(MaxQueued, MaxQueuedBytes) {
-		w.answer <- commandResult{} // no ticket, so the waiter starts over
+		w.result <- commandResult{} // no ticket, so the waiter starts over
 	}
 	return true
 }

@@ -83,7 +83,7 @@ func (n *Node) admit(ctx context.Context, p *fsm.Proposal) error {
 	if err := n.Room(); err != nil && fsm.Grows(p.Command) {
 		return err
 	}
-	return behind(n.committed(n.raft()), n.fsm.Meta().Index, n.stalled.Load())
+	return errApplyBehind(n.committed(n.raft()), n.fsm.Meta().Index, n.stalled.Load())
 }
 
 // Room returns an Overloaded error if the disk is too full to accept new data, and nil otherwise.
@@ -99,8 +99,8 @@ func (n *Node) Room() error {
 // elections, once 128 batches of 64 entries are waiting.
 const maxApplyLag = 512
 
-// behind returns an Overloaded error while the state machine cannot keep up with the log.
-func behind(commit, applied uint64, stalled bool) error {
+// errApplyBehind returns an Overloaded error while the state machine cannot keep up with the log.
+func errApplyBehind(commit, applied uint64, stalled bool) error {
 	if commit > applied+maxApplyLag {
 		return fault.New(fault.Overloaded, "%d committed entries are waiting to be applied, the limit is %d", commit-applied, maxApplyLag).After(retryOverloaded)
 	}
@@ -144,7 +144,7 @@ func (n *Node) attempt(ctx context.Context, actor record.Principal, encoded []by
 // p had already left the queue.
 func (n *Node) await(p *pending, gone func() error) commandResult {
 	select {
-	case a := <-p.answer:
+	case a := <-p.result:
 		return a
 	case <-p.ctx.Done():
 	case <-n.closing.Done():
@@ -153,7 +153,7 @@ func (n *Node) await(p *pending, gone func() error) commandResult {
 		return commandResult{err: gone()}
 	}
 	select {
-	case a := <-p.answer: // the result arrived just in time
+	case a := <-p.result: // the result arrived just in time
 		return a
 	default:
 		return commandResult{err: gone(), unknown: true}

@@ -304,7 +304,7 @@ func TestCommandsAreRefusedWhileTheStateDoesNotFollowTheLog(t *testing.T) {
 		{"above the limit", 1001 + maxApplyLag, 1000, false, true},
 		{"a stall", 1000, 1000, true, true},
 	} {
-		err := behind(k.commit, k.applied, k.stalled)
+		err := errApplyBehind(k.commit, k.applied, k.stalled)
 		if refused := fault.Of(err) == fault.Overloaded; refused != k.refused || refused && fault.As(err).RetryAfter == 0 {
 			t.Errorf("%s: %v", k.what, err)
 		}

@@ -15,7 +15,7 @@ type pending struct {
 	actor   record.Principal
 	encoded []byte
 	foreign bool               // forwarded by another node; must not be forwarded again
-	answer  chan commandResult // capacity 1
+	result  chan commandResult // capacity 1
 	ticket  ticket             // result of waiting for a sequence number; see producer
 
 	next, prev *pending        // links within queuedIn
@@ -23,7 +23,7 @@ type pending struct {
 }
 
 func newPending(ctx context.Context, actor record.Principal, encoded []byte) *pending {
-	return &pending{ctx: ctx, actor: actor, encoded: encoded, answer: make(chan commandResult, 1)}
+	return &pending{ctx: ctx, actor: actor, encoded: encoded, result: make(chan commandResult, 1)}
 }
 
 // commandResult is the result of a pending command.
@@ -43,11 +43,11 @@ type queue struct {
 
 	mu          sync.Mutex
 	byPrincipal map[record.Principal]*principalQueue
-	turn        *principalQueue // next principal to serve in the ring; nil if the queue is empty
+	next        *principalQueue // next principal to serve in the ring; nil if the queue is empty
 	commands    int
 	bytes       int
-	least       int           // number of commands that the consumer is waiting for
-	filled      chan struct{} // capacity 1; signaled when least commands are queued
+	minBatch    int           // number of commands that the consumer is waiting for
+	filled      chan struct{} // capacity 1; signaled when minBatch commands are queued
 }
 
 // principalQueue holds one principal's commands, oldest first.
@@ -88,7 +88,7 @@ func (q *queue) push(p *pending) error {
 	l.tail = p
 	q.commands++
 	q.bytes += len(p.encoded)
-	if q.commands >= q.least {
+	if q.commands >= q.minBatch {
 		q.ring()
 	}
 	return nil
@@ -107,7 +107,7 @@ func (q *queue) ring() {
 func (q *queue) has(least int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.least = least
+	q.minBatch = least
 	return q.commands >= least
 }
 
@@ -121,17 +121,17 @@ func (q *queue) take(maxCommands, maxBytes int) []*pending {
 	}
 	batch := make([]*pending, 0, min(maxCommands, q.commands))
 	size := 0
-	for q.turn != nil && len(batch) < maxCommands {
-		p := q.turn.head
+	for q.next != nil && len(batch) < maxCommands {
+		p := q.next.head
 		if len(batch) > 0 && size+len(p.encoded) > maxBytes {
 			break
 		}
 		size += len(p.encoded)
 		batch = append(batch, p)
-		next := q.turn.next
+		next := q.next.next
 		q.unlink(p)
-		if q.turn != nil {
-			q.turn = next
+		if q.next != nil {
+			q.next = next
 		}
 	}
 	return batch
@@ -171,29 +171,29 @@ func (q *queue) unlink(p *pending) {
 	q.commands--
 	q.bytes -= len(p.encoded)
 	if l.head == nil {
-		q.leave(l)
+		q.removeFromRing(l)
 	}
 }
 
 // join inserts l at the end of the ring, just before the next principal to be served.
 func (q *queue) join(l *principalQueue) {
-	if q.turn == nil {
+	if q.next == nil {
 		l.next, l.prev = l, l
-		q.turn = l
+		q.next = l
 		return
 	}
-	l.next, l.prev = q.turn, q.turn.prev
+	l.next, l.prev = q.next, q.next.prev
 	l.prev.next, l.next.prev = l, l
 }
 
-func (q *queue) leave(l *principalQueue) {
+func (q *queue) removeFromRing(l *principalQueue) {
 	delete(q.byPrincipal, l.actor)
 	if l.next == l {
-		q.turn = nil
+		q.next = nil
 		return
 	}
 	l.prev.next, l.next.prev = l.next, l.prev
-	if q.turn == l {
-		q.turn = l.next
+	if q.next == l {
+		q.next = l.next
 	}
 }

@@ -29,20 +29,20 @@ type raftLogger struct {
 }
 
 type repeatedMessage struct {
-	mu    sync.Mutex
-	when  map[string]time.Time
-	quiet bool
+	mu       sync.Mutex
+	loggedAt map[string]time.Time
+	quiet    bool
 }
 
-// quiet suppresses further warnings, because Raft logs many harmless errors during shutdown.
-func (l *raftLogger) quiet() {
+// silence suppresses further warnings, because Raft logs many harmless errors during shutdown.
+func (l *raftLogger) silence() {
 	l.seen.mu.Lock()
 	defer l.seen.mu.Unlock()
 	l.seen.quiet = true
 }
 
 func newRaftLogger(l *slog.Logger) *raftLogger {
-	return &raftLogger{slog: l, seen: &repeatedMessage{when: make(map[string]time.Time)}}
+	return &raftLogger{slog: l, seen: &repeatedMessage{loggedAt: make(map[string]time.Time)}}
 }
 
 var _ hclog.Logger = (*raftLogger)(nil)
@@ -86,10 +86,10 @@ func (s *repeatedMessage) due(msg string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	if t, ok := s.when[msg]; s.quiet || ok && now.Sub(t) < repeatEvery {
+	if t, ok := s.loggedAt[msg]; s.quiet || ok && now.Sub(t) < repeatEvery {
 		return false
 	}
-	s.when[msg] = now
+	s.loggedAt[msg] = now
 	return true
 }
 

@@ -197,7 +197,7 @@ func (n *Node) readIndex(ctx context.Context, quiet bool) (uint64, error) {
 }
 
 func (n *Node) tryReadIndex(ctx context.Context, quiet bool) (uint64, error) {
-	if n.leads() != nil {
+	if n.leaderEpoch() != nil {
 		return n.leaderIndex(ctx, peerTerm{}, quiet)
 	}
 	leader, ok := n.remoteLeader()
@@ -220,7 +220,7 @@ type peerTerm struct {
 }
 
 func (n *Node) serveReadIndex(ctx context.Context, from peer.From, q readIndexRequest) (readIndexResponse, error) {
-	e := n.leads()
+	e := n.leaderEpoch()
 	if e == nil {
 		return readIndexResponse{}, n.notLeading()
 	}
@@ -238,7 +238,7 @@ func (n *Node) serveReadIndex(ctx context.Context, from peer.From, q readIndexRe
 // asker is the requesting node and its term. With three voters, asker and the leader already form a
 // majority.
 func (n *Node) leaderIndex(ctx context.Context, asker peerTerm, quiet bool) (uint64, error) {
-	e := n.leads()
+	e := n.leaderEpoch()
 	if e == nil || n.transferring.Load() {
 		return 0, n.notLeading()
 	}
@@ -253,7 +253,7 @@ func (n *Node) leaderIndex(ctx context.Context, asker peerTerm, quiet bool) (uin
 			return 0, err
 		}
 	}
-	if now := n.leads(); now != e || n.transferring.Load() {
+	if now := n.leaderEpoch(); now != e || n.transferring.Load() {
 		return 0, n.notLeading()
 	}
 	return index, nil
@@ -289,7 +289,7 @@ func (n *Node) quorumOfTerm(ctx context.Context, r *raft.Raft, term uint64, aske
 	for _, id := range ask {
 		calls.Go(func() {
 			_, disk, _ := splitServerID(string(id))
-			a, err := askVoter[termResponse](ctx, n, id, opTerm, empty{})
+			a, err := callVoter[termResponse](ctx, n, id, opTerm, empty{})
 			answers <- err == nil && a.Term == term && a.Disk == disk
 		})
 	}
@@ -308,7 +308,7 @@ func (n *Node) quorumOfTerm(ctx context.Context, r *raft.Raft, term uint64, aske
 // term. It is the fallback when the voters do not respond to peer RPCs.
 func (n *Node) loggedIndex(ctx context.Context, r *raft.Raft, e *epoch) (uint64, error) {
 	n.metrics.loggedReads.Inc()
-	a := n.logDirect(ctx, r, e.stamp(), n.ownProposal(e.term, &fsm.EpochStart{
+	a := n.logDirect(ctx, r, e.stamp(), n.internalProposal(e.term, &fsm.EpochStart{
 		Node: n.cfg.Node, Process: n.ident.process, Binary: n.cfg.Binary, Supports: fsm.MaxVersion,
 	}))
 	if a.err != nil {
@@ -331,9 +331,9 @@ func votersOf(r *raft.Raft) []raft.ServerID {
 	return ids
 }
 
-// askVoter calls the node named in id. That node may have a different disk by now, so responses
+// callVoter calls the node named in id. That node may have a different disk by now, so responses
 // include the disk ID where it matters.
-func askVoter[A any](ctx context.Context, n *Node, id raft.ServerID, op uint16, q any) (A, error) {
+func callVoter[A any](ctx context.Context, n *Node, id raft.ServerID, op uint16, q any) (A, error) {
 	node, _, ok := splitServerID(string(id))
 	if !ok {
 		var a A

@@ -35,7 +35,7 @@ func TestLeaderWithinItsLeaseStillConfirms(t *testing.T) {
 		defer c.closeAll()
 		old := c.leader()
 		old.cut()
-		if old.node.leads() == nil {
+		if old.node.leaderEpoch() == nil {
 			t.Fatal("the leader stepped down before its lease ended")
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -157,7 +157,7 @@ func TestReadFallsBackToTheLog(t *testing.T) {
 		h := c.host("n1")
 		h.start(1)
 		c.ready("n1")
-		e := h.node.leads()
+		e := h.node.leaderEpoch()
 		before := h.node.raft().LastIndex()
 		index, err := h.node.loggedIndex(t.Context(), h.node.raft(), e)
 		if err != nil || index <= before {
@@ -175,7 +175,7 @@ func TestLoggedReadOfAnEarlierTermIsTriedAgain(t *testing.T) {
 		h := c.host("n1")
 		h.start(1)
 		c.ready("n1")
-		earlier := *h.node.leads()
+		earlier := *h.node.leaderEpoch()
 		earlier.term--
 		_, err := h.node.loggedIndex(t.Context(), h.node.raft(), &earlier)
 		if !retryable(err) {

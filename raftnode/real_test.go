@@ -29,7 +29,7 @@ func realConfig(t *testing.T, ca *peer.CA, dir string) Config {
 	return Config{
 		Node: "n1", Cluster: "test", Dir: dir, Listener: ln, PeerAddr: ln.Addr().String(),
 		Credentials: credentials, BootstrapExpect: 1, CacheBytes: 1 << 20, MemTableBytes: 1 << 20,
-		Fatal: func(err error) { t.Error(err) }, hung: time.Minute,
+		Fatal: func(err error) { t.Error(err) }, diskHangTimeout: time.Minute,
 	}
 }
 

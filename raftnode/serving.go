@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// maxLagRounds is the number of consecutive rounds of meetMembers in which a node can lag behind a
+// maxLagRounds is the number of consecutive rounds of locateMembers in which a node can lag behind a
 // leader before it stops serving. Every node lags briefly after an election, so one is too few.
 const maxLagRounds = 2
 
@@ -31,15 +31,15 @@ func (n *Node) CanServe() bool {
 	if kind := fault.Of(err); kind != fault.NoLeader && kind != fault.Stale {
 		return false
 	}
-	return n.standing.wasReady.Load() && n.standing.lagRounds.Load() < maxLagRounds && !raised(n.alarms.list(), AlarmRemoved)
+	return n.servingState.wasReady.Load() && n.servingState.lagRounds.Load() < maxLagRounds && !raised(n.alarms.list(), AlarmRemoved)
 }
 
 // checkLag updates lagRounds. It contacts other nodes only while this node is not ready.
 func (n *Node) checkLag(ctx context.Context) {
 	if n.ready() == nil || !n.leaderExists(ctx) {
-		n.standing.lagRounds.Store(0)
-	} else if n.standing.lagRounds.Load() < maxLagRounds {
-		n.standing.lagRounds.Add(1)
+		n.servingState.lagRounds.Store(0)
+	} else if n.servingState.lagRounds.Load() < maxLagRounds {
+		n.servingState.lagRounds.Add(1)
 	}
 }
 
@@ -59,7 +59,7 @@ func (n *Node) leaderExists(ctx context.Context) bool {
 			continue
 		}
 		wg.Go(func() {
-			_, err := askVoter[readIndexResponse](ctx, n, id, opReadIndex, readIndexRequest{Quiet: true})
+			_, err := callVoter[readIndexResponse](ctx, n, id, opReadIndex, readIndexRequest{Quiet: true})
 			if err == nil || fault.As(err).Details["leader"] != "" {
 				exists.Store(true)
 			}

@@ -35,8 +35,8 @@ type snapshots struct {
 
 	installed atomic.Pointer[marker] // last snapshot installed by this process
 
-	damaged func(error)  // called when the local state is found to be corrupt
-	wrong   func() error // returns an error if the state must not be sent to other nodes
+	damaged    func(error)  // called when the local state is found to be corrupt
+	checkState func() error // returns an error if the state must not be sent to other nodes
 
 	mu     sync.Mutex // guards spools and last
 	spools map[string]*spool
@@ -69,7 +69,7 @@ func (k *marker) explains(m fsm.Meta) bool {
 }
 
 func newSnapshots(fs, data vfs.FS, dir string, m *fsm.Machine, log raft.LogStore, damaged func(error), wrong func() error) (*snapshots, error) {
-	s := &snapshots{fs: fs, data: data, dir: dir, fsm: m, log: log, damaged: damaged, wrong: wrong, spools: make(map[string]*spool)}
+	s := &snapshots{fs: fs, data: data, dir: dir, fsm: m, log: log, damaged: damaged, checkState: wrong, spools: make(map[string]*spool)}
 	path := fs.PathJoin(dir, spoolDir)
 	if err := fs.RemoveAll(path); err != nil {
 		return nil, fmt.Errorf("cannot clear the snapshot spool: %w", err)
@@ -126,7 +126,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 // openState opens the durable state for streaming. It rejects a state that is known to be wrong,
 // because copies of it could outvote the correct state.
 func (s *snapshots) openState() (*raft.SnapshotMeta, *stream, error) {
-	if err := s.wrong(); err != nil {
+	if err := s.checkState(); err != nil {
 		return nil, nil, err
 	}
 	if err := s.fsm.Sync(); err != nil {

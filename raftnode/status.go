@@ -145,12 +145,12 @@ func (n *Node) ready() error {
 	node, known := n.leaderName()
 	switch {
 	case n.ident.get().ClusterID.IsZero():
-		return n.forming.noCluster()
+		return n.discovery.noCluster()
 	case !n.isMember():
 		return fault.New(fault.Unavailable, "this node is not a member of the cluster")
 	case !known:
-		return n.forming.noLeader()
-	case node == n.cfg.Node && n.leads() == nil:
+		return n.discovery.noLeader()
+	case node == n.cfg.Node && n.leaderEpoch() == nil:
 		return fault.New(fault.NoLeader, "this node has just become leader and is not ready").After(retryNoLeader)
 	case n.fsm.Meta().ClusterID.IsZero():
 		return fault.New(fault.Unavailable, "the state has no cluster ID yet")
@@ -161,7 +161,7 @@ func (n *Node) ready() error {
 	if s := n.Staleness(); s > DefaultMaxStaleness {
 		return fault.New(fault.Stale, "this replica has not caught up")
 	}
-	n.standing.wasReady.Store(true)
+	n.servingState.wasReady.Store(true)
 	return nil
 }
 

@@ -13,9 +13,9 @@ import (
 // transferTimeout bounds a leadership transfer. Raft itself gives up after an election timeout.
 const transferTimeout = 3 * time.Second
 
-// giveLeadership transfers leadership to the named voter, or to the best candidate if to is empty.
+// transferLeadership transfers leadership to the named voter, or to the best candidate if to is empty.
 // It returns once this node is no longer the leader.
-func (n *Node) giveLeadership(ctx context.Context, to string) error {
+func (n *Node) transferLeadership(ctx context.Context, to string) error {
 	r := n.raft()
 	if r.State() != raft.Leader {
 		return n.notLeading()
@@ -40,7 +40,7 @@ func (n *Node) giveLeadership(ctx context.Context, to string) error {
 // successor returns the voter named by to, or the best candidate if to is empty.
 func (n *Node) successor(ctx context.Context, to string) (raft.ServerID, error) {
 	if to != "" {
-		return n.named(ctx, to)
+		return n.transferTarget(ctx, to)
 	}
 	best, _ := n.bestVoter(ctx)
 	if best == "" {
@@ -55,33 +55,33 @@ func (n *Node) bestVoter(ctx context.Context) (best raft.ServerID, its report) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	last := n.raft().LastIndex()
-	answers := askVoters[report](ctx, n, opReport, empty{})
+	answers := callVoters[report](ctx, n, opReport, empty{})
 	for _, id := range votersOf(n.raft()) {
 		_, disk, _ := splitServerID(string(id))
 		i := slices.IndexFunc(answers, func(r report) bool { return r.Disk == disk })
 		if i < 0 || !answers[i].Serving || answers[i].lag(last) > 0 || raised(answers[i].Alarms, AlarmClock) {
 			continue // a node with a wrong clock would give leadership back
 		}
-		if r := answers[i]; best == "" || r.room() < its.room() || r.room() == its.room() && r.LastIndex > its.LastIndex {
+		if r := answers[i]; best == "" || r.diskLevel() < its.diskLevel() || r.diskLevel() == its.diskLevel() && r.LastIndex > its.LastIndex {
 			best, its = id, r
 		}
 	}
 	return best, its
 }
 
-// roomElsewhere reports whether an eligible voter has a better disk level than own, this node's
+// voterHasMoreSpace reports whether an eligible voter has a better disk level than own, this node's
 // level. If none does, a leader with a full disk is better than no leader, because it still accepts
 // deletes.
-func (n *Node) roomElsewhere(ctx context.Context, own diskLevel) bool {
+func (n *Node) voterHasMoreSpace(ctx context.Context, own diskLevel) bool {
 	if own == diskOK {
 		return false
 	}
 	best, its := n.bestVoter(ctx)
-	return best != "" && its.room() < own
+	return best != "" && its.diskLevel() < own
 }
 
-// room returns the reporting node's disk level.
-func (r *report) room() diskLevel {
+// diskLevel returns the reporting node's disk level.
+func (r *report) diskLevel() diskLevel {
 	switch {
 	case r.Full:
 		return diskCritical
@@ -100,10 +100,10 @@ func (r *report) lag(last uint64) uint64 {
 	return last - r.LastIndex
 }
 
-// named returns the server ID of the voter to, or an error if it cannot lead now. A transfer to an
+// transferTarget returns the server ID of the voter to, or an error if it cannot lead now. A transfer to an
 // unreachable or lagging node must not start, because Raft rejects commands while it waits for that
 // node.
-func (n *Node) named(ctx context.Context, to string) (raft.ServerID, error) {
+func (n *Node) transferTarget(ctx context.Context, to string) (raft.ServerID, error) {
 	s, err := n.server(to)
 	if err != nil {
 		return "", err
@@ -122,7 +122,7 @@ func (n *Node) named(ctx context.Context, to string) (raft.ServerID, error) {
 		return "", fault.New(fault.Conflict, "cannot transfer leadership to node %s: it is not serving yet", to).WithHint("wait until it is ready, or choose another node")
 	case r.lag(last) > 0:
 		return "", fault.New(fault.Conflict, "cannot transfer leadership to node %s: it is %d entries behind", to, r.lag(last)).WithHint("wait until it has caught up, or choose another node")
-	case r.room() > n.disk.level():
+	case r.diskLevel() > n.disk.level():
 		return "", fault.New(fault.Conflict, "cannot transfer leadership to node %s: its disk is almost full, so it would step down again", to).WithHint("free up disk space on that node, or choose another node")
 	}
 	return s.ID, nil

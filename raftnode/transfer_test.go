@@ -76,7 +76,7 @@ func TestLeadershipIsNotGivenToANodeWhoseDiskIsAlmostFull(t *testing.T) {
 		c.eventually("the alarm", func() bool { return raised(f.node.Status().Alarms, AlarmDisk) })
 		err := leader.node.TransferLeadership(t.Context(), f.name)
 		wantKind(t, err, fault.Conflict)
-		if !strings.Contains(err.Error(), "disk") || leader.node.leads() == nil {
+		if !strings.Contains(err.Error(), "disk") || leader.node.leaderEpoch() == nil {
 			t.Errorf("refused with %v", err)
 		}
 	})

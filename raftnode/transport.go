@@ -59,7 +59,7 @@ type replica interface {
 // An emptyAppend is the last AppendEntries call without entries that a follower accepted.
 type emptyAppend struct {
 	term, last, commit uint64
-	answer             raft.AppendEntriesResponse
+	response           raft.AppendEntriesResponse
 	at                 time.Time
 }
 
@@ -101,28 +101,28 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q
 		return t.reach(id, q.Term, send)
 	case q.LeaderCommitIndex == 0:
 		return send()
-	case t.knows(id, q, a):
+	case t.cachedResponse(id, q, a):
 		return nil
 	}
 	err := t.reach(id, q.Term, send)
 	if err == nil && a.Success {
 		t.mu.Lock()
-		t.lastEmpty[id] = emptyAppend{term: q.Term, last: q.PrevLogEntry, commit: q.LeaderCommitIndex, answer: *a, at: time.Now()}
+		t.lastEmpty[id] = emptyAppend{term: q.Term, last: q.PrevLogEntry, commit: q.LeaderCommitIndex, response: *a, at: time.Now()}
 		t.mu.Unlock()
 	}
 	return err
 }
 
-// knows reports whether the follower recently accepted an identical request. If so, it copies the
+// cachedResponse reports whether the follower recently accepted an identical request. If so, it copies the
 // cached response to a.
-func (t *transport) knows(id raft.ServerID, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) bool {
+func (t *transport) cachedResponse(id raft.ServerID, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	last := t.lastEmpty[id]
 	if last.term != q.Term || last.last != q.PrevLogEntry || last.commit != q.LeaderCommitIndex || time.Since(last.at) >= t.quiet {
 		return false
 	}
-	*a = last.answer
+	*a = last.response
 	return true
 }
 

@@ -94,7 +94,7 @@ func TestWhatIsNewWaitsForTheLastNodeToBeUpgraded(t *testing.T) {
 		late := c.host("n4")
 		late.start(0, three...)
 		c.eventually("n4 is told why it cannot join", func() bool {
-			return strings.Contains(late.node.forming.noCluster().Error(), "node n4 supports cluster version 1, but cluster")
+			return strings.Contains(late.node.discovery.noCluster().Error(), "node n4 supports cluster version 1, but cluster")
 		})
 	})
 }

@@ -32,14 +32,14 @@ func (s *Server) buildAuth(self record.Principal) (err error) {
 	s.challenges = newChallenges(s.node, s.auth.NoteChallenge, s.log)
 	s.node.Watch(s.auth.Changed)
 	s.node.Watch(s.access.Changed)
-	s.access.Watch(s.lookAgain(s.access.Now()))
+	s.access.Watch(s.revalidateCallback(s.access.Now()))
 	return nil
 }
 
-// lookAgain returns a callback that revalidates admitted callers when the set of blocked callers
+// revalidateCallback returns a callback that revalidates admitted callers when the set of blocked callers
 // changes or the node's rules become stale. Changes to grants and roles do not trigger it, because
 // revalidation has a cost for every connection.
-func (s *Server) lookAgain(known *access.Policy) func() {
+func (s *Server) revalidateCallback(known *access.Policy) func() {
 	return func() {
 		now := s.access.Now()
 		if !now.BlocksAs(known) || s.access.Fresh() != nil {

@@ -15,12 +15,12 @@ const messageBytes = 512 << 20
 
 // A messageBudget enforces messageBytes. It implements front.Budget and upstream.Budget.
 type messageBudget struct {
-	room *semaphore.Weighted
+	sem  *semaphore.Weighted
 	used atomic.Int64
 }
 
 func newMessageBudget(r prometheus.Registerer) *messageBudget {
-	b := &messageBudget{room: semaphore.NewWeighted(messageBytes)}
+	b := &messageBudget{sem: semaphore.NewWeighted(messageBytes)}
 	r.MustRegister(
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "mcpraft_message_bytes",
@@ -35,7 +35,7 @@ func newMessageBudget(r prometheus.Registerer) *messageBudget {
 
 // TryAcquire reserves n bytes without blocking and reports whether it succeeded.
 func (b *messageBudget) TryAcquire(n int64) bool {
-	ok := b.room.TryAcquire(n)
+	ok := b.sem.TryAcquire(n)
 	if ok {
 		b.used.Add(n)
 	}
@@ -44,7 +44,7 @@ func (b *messageBudget) TryAcquire(n int64) bool {
 
 // Acquire reserves n bytes, blocking until they are available or ctx is done.
 func (b *messageBudget) Acquire(ctx context.Context, n int64) error {
-	err := b.room.Acquire(ctx, n)
+	err := b.sem.Acquire(ctx, n)
 	if err == nil {
 		b.used.Add(n)
 	}
@@ -54,5 +54,5 @@ func (b *messageBudget) Acquire(ctx context.Context, n int64) error {
 // Release returns n bytes to the budget.
 func (b *messageBudget) Release(n int64) {
 	b.used.Add(-n)
-	b.room.Release(n)
+	b.sem.Release(n)
 }

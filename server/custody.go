@@ -5,9 +5,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/custody"
 )
 
-// buildCustody creates this node's key manager. It then registers the leader task that maintains
+// buildKeyManager creates this node's key manager. It then registers the leader task that maintains
 // the key ring, which queries the key manager for the other nodes' root keys.
-func (s *Server) buildCustody() {
+func (s *Server) buildKeyManager() {
 	c := custody.Config{
 		Options:  s.c.Keys,
 		Self:     s.c.Node.Node,

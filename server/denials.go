@@ -30,13 +30,13 @@ type denialLog struct {
 func newDenialLog(node *raftnode.Node, rules *access.Access) *denialLog {
 	r := &denialLog{node, rules}
 	node.Handle(opDenials, peer.HandlerOf(func(context.Context, peer.From, struct{}) ([]admin.Refusal, error) {
-		return r.here(), nil
+		return r.local(), nil
 	}))
 	return r
 }
 
-// here returns this node's records, limited to the most frequent actions of each caller.
-func (r *denialLog) here() []admin.Refusal {
+// local returns this node's records, limited to the most frequent actions of each caller.
+func (r *denialLog) local() []admin.Refusal {
 	list := []admin.Refusal{}
 	of, n, bytes := record.Principal{}, 0, 0
 	for _, noted := range r.rules.Noted() {
@@ -63,7 +63,7 @@ func (r *denialLog) here() []admin.Refusal {
 // Refusals returns the records of the given node.
 func (r *denialLog) Refusals(ctx context.Context, node string) ([]admin.Refusal, error) {
 	if node == r.node.Status().Node {
-		return r.here(), nil
+		return r.local(), nil
 	}
 	return peer.Ask[[]admin.Refusal](ctx, r.node.Call, node, opDenials, struct{}{})
 }

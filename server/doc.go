@@ -16,7 +16,7 @@
 //  1. /readyz fails, so that load balancers route elsewhere.
 //  2. The ports reject new work. Requests in flight, over plain HTTP and on streams, have
 //     Config.Drain to finish. Remaining calls are abandoned and their clients are notified within
-//     a further handOver. Then the connections are closed.
+//     a further handoverTimeout. Then the connections are closed.
 //  3. The tree stops in reverse order. Session activity that is not yet in the log is reported,
 //     which still requires the node.
 //  4. The node transfers leadership and closes its storage.

@@ -209,15 +209,15 @@ func (s *Server) releaseSession(ctx context.Context, l *session.Live) {
 	}
 }
 
-// handOver is the time that shutdown can take beyond the drain, to hand over session state that
+// handoverTimeout is the time that shutdown can take beyond the drain, to hand over session state that
 // clients may still request and to notify clients of abandoned calls.
-const handOver = 4 * time.Second
+const handoverTimeout = 4 * time.Second
 
 // drainGateway shuts down the data plane. It rejects new connections, moves streams to other nodes,
 // and closes each client's connection after its next response. Calls can run until the calls
 // context is done, and are then abandoned.
 func (s *Server) drainGateway(calls context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(calls), s.c.Drain+handOver)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(calls), s.c.Drain+handoverTimeout)
 	defer cancel()
 	defer context.AfterFunc(calls, s.front.GiveUp)()
 	for _, p := range s.clients {

@@ -13,12 +13,12 @@ import (
 	"github.com/mcpraft/mcpraft/server/pulse"
 )
 
-// opNumbers requests a node's recent metrics (docs/format/peer.md). Operation numbers are
+// opMetrics requests a node's recent metrics (docs/format/peer.md). Operation numbers are
 // permanent.
-const opNumbers = raftnode.FirstOp + 84
+const opMetrics = raftnode.FirstOp + 84
 
-// A numbersRequest selects the samples after Since, aggregated by Step. Both are in milliseconds.
-type numbersRequest struct {
+// A metricsRequest selects the samples after Since, aggregated by Step. Both are in milliseconds.
+type metricsRequest struct {
 	Since int64 `cbor:"1,keyasint,omitempty"`
 	Step  int64 `cbor:"2,keyasint,omitempty"`
 }
@@ -29,25 +29,25 @@ type nodeMetrics struct {
 	pulse *pulse.Pulse
 }
 
-func newNumbers(node *raftnode.Node, p *pulse.Pulse) *nodeMetrics {
+func newNodeMetrics(node *raftnode.Node, p *pulse.Pulse) *nodeMetrics {
 	n := &nodeMetrics{node, p}
-	node.Handle(opNumbers, peer.HandlerOf(func(_ context.Context, _ peer.From, q numbersRequest) (adminapi.NodeNumbers, error) {
-		return n.here(q), nil
+	node.Handle(opMetrics, peer.HandlerOf(func(_ context.Context, _ peer.From, q metricsRequest) (adminapi.NodeNumbers, error) {
+		return n.local(q), nil
 	}))
 	return n
 }
 
-func (n *nodeMetrics) here(q numbersRequest) adminapi.NodeNumbers {
+func (n *nodeMetrics) local(q metricsRequest) adminapi.NodeNumbers {
 	return adminapi.NodeNumbers{Samples: n.pulse.Since(time.Duration(q.Since)*time.Millisecond, time.Duration(q.Step)*time.Millisecond), Busy: n.pulse.Busy()}
 }
 
 // Numbers returns the recent metrics of the given node.
 func (n *nodeMetrics) Numbers(ctx context.Context, node string, since adminapi.Time, step time.Duration) (adminapi.NodeNumbers, error) {
-	q := numbersRequest{int64(since), step.Milliseconds()}
+	q := metricsRequest{int64(since), step.Milliseconds()}
 	if node == n.node.Status().Node {
-		return n.here(q), nil
+		return n.local(q), nil
 	}
-	told, err := peer.Ask[adminapi.NodeNumbers](ctx, n.node.Call, node, opNumbers, q)
+	told, err := peer.Ask[adminapi.NodeNumbers](ctx, n.node.Call, node, opMetrics, q)
 	switch fault.Of(err) {
 	case fault.Unsupported:
 		err = fault.New(fault.Unsupported, "%s runs an older release that does not report statistics", node)
@@ -77,8 +77,8 @@ func (s *Server) lists(upstream, tool string) bool {
 	return ok && slice.Tool(tool) != nil
 }
 
-// forgetTools deletes the tool metrics of removed upstreams.
-func (s *Server) forgetTools(changes []fsm.Change) {
+// deleteToolMetrics deletes the tool metrics of removed upstreams.
+func (s *Server) deleteToolMetrics(changes []fsm.Change) {
 	for _, c := range changes {
 		if c.Noun != fsm.ChangedUpstream {
 			continue

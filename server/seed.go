@@ -99,7 +99,7 @@ type seeder struct {
 }
 
 func (s *seeder) run(ctx context.Context, term raftnode.Term) error {
-	left, err := s.left(ctx)
+	left, err := s.pending(ctx)
 	if err != nil {
 		return err
 	}
@@ -111,8 +111,8 @@ func (s *seeder) run(ctx context.Context, term raftnode.Term) error {
 	return nil
 }
 
-// left returns the seeds that the cluster has not received yet.
-func (s *seeder) left(ctx context.Context) ([]seed, error) {
+// pending returns the seeds that the cluster has not received yet.
+func (s *seeder) pending(ctx context.Context) ([]seed, error) {
 	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err

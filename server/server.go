@@ -83,7 +83,7 @@ type Server struct {
 	custody         *custody.Custody // key manager
 	archiver        *archive.Archiver
 	sinks           *sink.Sinks // audit log sinks
-	turns           *turn.Watcher
+	restartLocks    *turn.Watcher
 	pulse           *pulse.Pulse
 	tracer          *trace.Tracer // nil if tracing is off
 	api             *admin.API
@@ -189,10 +189,10 @@ func (s *Server) build(ctx context.Context) (err error) {
 		return err
 	}
 	s.buildArchive(self)
-	s.buildCustody()
+	s.buildKeyManager()
 	s.buildSinks(self)
-	s.turns = &turn.Watcher{Node: s.node, Self: self, Members: membership{s.node}.Members}
-	s.node.Watch(s.forgetTools)
+	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: membership{s.node}.Members}
+	s.node.Watch(s.deleteToolMetrics)
 	issuers := make(map[string]string)
 	for _, i := range s.c.Auth.Issuers {
 		issuers[i.Name] = i.Issuer
@@ -223,7 +223,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Ended:         s.audit.Operation,
 		Sinks:         s.sinks.List,
 		Audit:         s.newReader(),
-		Numbers:       newNumbers(s.node, s.pulse),
+		Numbers:       newNodeMetrics(s.node, s.pulse),
 		Cache:         s.cache,
 		Nodes:         nodes{s.node},
 		Sessions:      s.sessions,

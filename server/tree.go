@@ -53,7 +53,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 	observability.Add("audit", s.audit.Run, supervise.Permanent)
 	observability.Add("readiness", s.watchReadiness, supervise.Permanent)
 	observability.Add("audit sinks", s.sinks.Run, supervise.Permanent)
-	observability.Add("turns", s.turns.Run, supervise.Permanent)
+	observability.Add("turns", s.restartLocks.Run, supervise.Permanent)
 	s.superviseTracing(observability)
 	validation := one("validation")
 	validation.Add("scrub", s.node.Scrub, supervise.Permanent)
@@ -102,7 +102,7 @@ func (s *Server) watchReadiness(ctx context.Context) error {
 		s.pulse.Take(time.Now()) // reuse this tick, so that idle nodes wake as rarely as possible
 		err := s.ready()
 		if s.c.Condition != nil && !s.draining.Load() {
-			if now := s.condition(err); now != told {
+			if now := s.statusLine(err); now != told {
 				told = now
 				s.c.Condition(now)
 			}
@@ -119,9 +119,9 @@ func (s *Server) watchReadiness(ctx context.Context) error {
 	}
 }
 
-// condition returns a one-line node status. unready is the reason why the node is not ready, or
+// statusLine returns a one-line node status. unready is the reason why the node is not ready, or
 // nil.
-func (s *Server) condition(unready error) string {
+func (s *Server) statusLine(unready error) string {
 	node := s.node.Status()
 	line := fmt.Sprintf("ready: %s is %s of cluster %s", node.Node, node.Role, node.Cluster)
 	if unready != nil {

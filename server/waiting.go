@@ -13,14 +13,14 @@ import (
 	"github.com/mcpraft/mcpraft/server/admin"
 )
 
-// lastAnswers is how long startup waits for pending status requests once it can continue.
-const lastAnswers = time.Second
+// statusDrainTimeout is how long startup waits for pending status requests once it can continue.
+const statusDrainTimeout = time.Second
 
 // A waitingStart reports on the admin port why the node's startup is delayed.
 type waitingStart struct {
-	c    *Config
-	why  atomic.Pointer[error]
-	stop func() // releases the admin port; nil if the port is not in use
+	c      *Config
+	reason atomic.Pointer[error]
+	stop   func() // releases the admin port; nil if the port is not in use
 }
 
 // setReason implements raftnode.Config.Waiting.
@@ -35,7 +35,7 @@ func (w *waitingStart) setReason(why error) {
 		}
 		return
 	}
-	w.why.Store(&why)
+	w.reason.Store(&why)
 	if port, ok := w.c.Admin.(*net.TCPListener); ok && w.stop == nil {
 		w.stop = w.serve(port)
 	}
@@ -49,7 +49,7 @@ func (w *waitingStart) serve(port *net.TCPListener) (stop func()) {
 		l = tls.NewListener(l, w.c.AdminTLS)
 	}
 	server := &http.Server{
-		Handler:      admin.Waiting(func() error { return *w.why.Load() }),
+		Handler:      admin.Waiting(func() error { return *w.reason.Load() }),
 		ReadTimeout:  headerTimeout,
 		WriteTimeout: writeTimeout,
 		ErrorLog:     slog.NewLogLogger(w.c.Logger.Handler(), slog.LevelDebug),
@@ -58,7 +58,7 @@ func (w *waitingStart) serve(port *net.TCPListener) (stop func()) {
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = server.Serve(l) }) // a listener error recurs when the node serves on the port
 	return func() {
-		ctx, cancel := context.WithTimeout(context.Background(), lastAnswers)
+		ctx, cancel := context.WithTimeout(context.Background(), statusDrainTimeout)
 		defer cancel()
 		if server.Shutdown(ctx) != nil {
 			_ = server.Close()

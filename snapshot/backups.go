@@ -84,7 +84,7 @@ func (b Backups) get(ctx context.Context, name string, v any) error {
 		err = decode(data, v)
 	}
 	if k := fault.Of(err); k == fault.Integrity || k == fault.Unsupported {
-		return fault.New(k, "%s in %s is damaged: %v", name, b.Store, err).WithHint(useAnother)
+		return fault.New(k, "%s in %s is damaged: %v", name, b.Store, err).WithHint(hintUseAnother)
 	}
 	return err
 }
@@ -113,10 +113,10 @@ func (b Backups) manifest(ctx context.Context, id string) (m Manifest, err error
 		return m, err
 	}
 	if err := m.Validate(); err != nil {
-		return m, fault.New(fault.Integrity, "%s in %s is damaged: %v", name, b.Store, err).WithHint(useAnother)
+		return m, fault.New(fault.Integrity, "%s in %s is damaged: %v", name, b.Store, err).WithHint(hintUseAnother)
 	}
 	if m.ID != id || m.State.Cluster != b.Cluster {
-		return m, fault.New(fault.Integrity, "%s in %s is damaged: it describes backup %s of cluster %s", name, b.Store, m.ID, m.State.Cluster).WithHint(useAnother)
+		return m, fault.New(fault.Integrity, "%s in %s is damaged: it describes backup %s of cluster %s", name, b.Store, m.ID, m.State.Cluster).WithHint(hintUseAnother)
 	}
 	return m, nil
 }

@@ -23,7 +23,7 @@ func (b Backups) Open(ctx context.Context, m Manifest) (io.ReadCloser, error) {
 	if err := b.HasKey(m); err != nil {
 		return nil, err
 	}
-	return &stateReader{ctx: ctx, backups: b, manifest: m, whole: sha256.New()}, nil
+	return &stateReader{ctx: ctx, backups: b, manifest: m, totalHash: sha256.New()}, nil
 }
 
 // HasKey returns an error if no available key can open the backup, so that callers can fail early.
@@ -37,13 +37,13 @@ func (b Backups) HasKey(m Manifest) error {
 
 // A stateReader reads the files of a backup in sequence.
 type stateReader struct {
-	ctx      context.Context
-	backups  Backups
-	manifest Manifest
-	next     int // index of the next file
-	open     *fileReader
-	whole    hash.Hash
-	err      error
+	ctx       context.Context
+	backups   Backups
+	manifest  Manifest
+	next      int // index of the next file
+	open      *fileReader
+	totalHash hash.Hash
+	err       error
 }
 
 // A fileReader reads one file.
@@ -59,7 +59,7 @@ func (r *stateReader) Read(p []byte) (n int, err error) {
 	for n == 0 && r.err == nil && len(p) > 0 {
 		n, r.err = r.read(p)
 	}
-	r.whole.Write(p[:n])
+	r.totalHash.Write(p[:n])
 	if n > 0 {
 		return n, nil
 	}
@@ -129,7 +129,7 @@ func (r *stateReader) finish() error {
 
 // end checks the hash of the whole state against the manifest.
 func (r *stateReader) end() error {
-	if sum := Hash(r.whole.Sum(nil)); sum != r.manifest.SHA256 {
+	if sum := Hash(r.totalHash.Sum(nil)); sum != r.manifest.SHA256 {
 		return fault.New(fault.Integrity, "backup %s is damaged: its state has SHA-256 %v, but the manifest lists %v", r.manifest.ID, sum, r.manifest.SHA256)
 	}
 	return io.EOF
@@ -158,12 +158,12 @@ func (r *stateReader) Close() error {
 
 var errClosed = errors.New("snapshot: the reader is closed")
 
-const useAnother = "this backup cannot be restored; use another backup (`mcpraft backup ls`), and take a new backup now"
+const hintUseAnother = "this backup cannot be restored; use another backup (`mcpraft backup ls`), and take a new backup now"
 
 func (b Backups) missing(id string, f Part) error {
-	return fault.New(fault.Integrity, "backup %s is damaged: %s is missing from %s", id, b.file(id, f.Name), b.Store).WithHint(useAnother)
+	return fault.New(fault.Integrity, "backup %s is damaged: %s is missing from %s", id, b.file(id, f.Name), b.Store).WithHint(hintUseAnother)
 }
 
 func (b Backups) damaged(id string, f Part, err error) error {
-	return fault.New(fault.Integrity, "backup %s is damaged: %s in %s: %v", id, b.file(id, f.Name), b.Store, err).WithHint(useAnother)
+	return fault.New(fault.Integrity, "backup %s is damaged: %s in %s: %v", id, b.file(id, f.Name), b.Store, err).WithHint(hintUseAnother)
 }

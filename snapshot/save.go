@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	defaultPartBytes = 256 << 20
-	cleanUpTimeout   = 30 * time.Second
-	hurriedCleanUp   = time.Second // used if the context is done, so that Save returns promptly
+	defaultPartBytes       = 256 << 20
+	cleanUpTimeout         = 30 * time.Second
+	canceledCleanupTimeout = time.Second // used if the context is done, so that Save returns promptly
 )
 
 // An Origin records who took a snapshot and why. Creator and Reason are informational.
@@ -65,13 +65,13 @@ func (b Backups) Save(ctx context.Context, s State, stream io.WriterTo, o Origin
 }
 
 func (b Backups) save(ctx context.Context, m *Manifest, stream io.WriterTo) error {
-	w := &fileWriter{ctx: ctx, backups: b, id: m.ID, whole: sha256.New()}
+	w := &fileWriter{ctx: ctx, backups: b, id: m.ID, totalHash: sha256.New()}
 	_, err := stream.WriteTo(w)
 	if err = w.close(err); err != nil {
 		return err
 	}
 	m.Files, m.Size = w.files, w.size
-	w.whole.Sum(m.SHA256[:0])
+	w.totalHash.Sum(m.SHA256[:0])
 	if err := b.verifyFiles(ctx, *m); err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (b Backups) save(ctx context.Context, m *Manifest, stream io.WriterTo) erro
 func (b Backups) cleanUp(ctx context.Context, m Manifest) {
 	timeout := cleanUpTimeout
 	if ctx.Err() != nil {
-		timeout = hurriedCleanUp
+		timeout = canceledCleanupTimeout
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
@@ -109,14 +109,14 @@ func (b Backups) context(id, name string) string {
 
 // A fileWriter splits a stream into sealed files and uploads each file as it is written.
 type fileWriter struct {
-	ctx     context.Context
-	backups Backups
-	id      string
-	open    *fileUpload // nil if no file is open
-	files   []Part
-	whole   hash.Hash
-	size    int64
-	err     error // first error; sticky, in case the source ignores it
+	ctx       context.Context
+	backups   Backups
+	id        string
+	open      *fileUpload // nil if no file is open
+	files     []Part
+	totalHash hash.Hash
+	size      int64
+	err       error // first error; sticky, in case the source ignores it
 }
 
 // A fileUpload is an upload in progress. A goroutine, which the fileWriter waits for, copies the
@@ -179,7 +179,7 @@ func (w *fileWriter) write(p []byte) (n int, err error) {
 		if _, err := w.open.sealed.Write(part); err != nil {
 			return n, err
 		}
-		w.whole.Write(part)
+		w.totalHash.Write(part)
 		w.open.Plain += int64(len(part))
 		w.size += int64(len(part))
 		p, n = p[len(part):], n+len(part)

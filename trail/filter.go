@@ -17,8 +17,8 @@ const (
 	maxFilter = MaxBlockRows
 )
 
-// places returns the three bit positions for user in a filter of size bytes.
-func places(user record.Hash, size int) [3]uint32 {
+// bitPositions returns the three bit positions for user in a filter of size bytes.
+func bitPositions(user record.Hash, size int) [3]uint32 {
 	mask := uint32(8*size - 1)
 	u := binary.BigEndian
 	return [...]uint32{u.Uint32(user[0:]) & mask, u.Uint32(user[4:]) & mask, u.Uint32(user[8:]) & mask}
@@ -28,7 +28,7 @@ func (f userFilter) has(user record.Hash) bool {
 	if f == "" {
 		return true // a synthetic Head has no filter
 	}
-	for _, i := range places(user, len(f)) {
+	for _, i := range bitPositions(user, len(f)) {
 		if f[i/8]&(1<<(i%8)) == 0 {
 			return false
 		}
@@ -39,9 +39,9 @@ func (f userFilter) has(user record.Hash) bool {
 // A userSet collects the users of one block at a time. It caches their hashes across blocks,
 // because most users recur.
 type userSet struct {
-	known map[string]*knownUser
-	round uint64       // identifies the current block
-	here  []*knownUser // users in the current block
+	known   map[string]*knownUser
+	round   uint64       // identifies the current block
+	inBlock []*knownUser // users in the current block
 }
 
 type knownUser struct {
@@ -60,7 +60,7 @@ func newUserSet() *userSet {
 	if s.known == nil || len(s.known) > maxKnownUsers {
 		s.known = make(map[string]*knownUser)
 	}
-	s.round, s.here = s.round+1, s.here[:0]
+	s.round, s.inBlock = s.round+1, s.inBlock[:0]
 	return s
 }
 
@@ -74,18 +74,18 @@ func (s *userSet) add(user []byte) {
 	}
 	if u.round != s.round {
 		u.round = s.round
-		s.here = append(s.here, u)
+		s.inBlock = append(s.inBlock, u)
 	}
 }
 
 func (s *userSet) filter() userFilter {
 	size := minFilter
-	for size < len(s.here) {
+	for size < len(s.inBlock) {
 		size *= 2
 	}
 	f := make([]byte, size)
-	for _, user := range s.here {
-		for _, i := range places(user.hash, size) {
+	for _, user := range s.inBlock {
+		for _, i := range bitPositions(user.hash, size) {
 			f[i/8] |= 1 << (i % 8)
 		}
 	}

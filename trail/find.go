@@ -36,7 +36,7 @@ func Find(dirs ...string) ([]Found, error) {
 				return err
 			}
 			below := strings.TrimPrefix(path, root)
-			if err := f.look(path, filepath.Join(dir, below)); err != nil {
+			if err := f.scanDir(path, filepath.Join(dir, below)); err != nil {
 				return err
 			}
 			if strings.Count(below, string(os.PathSeparator)) == maxDepth {
@@ -49,7 +49,7 @@ func Find(dirs ...string) ([]Found, error) {
 	}
 	for i := range f.found {
 		found := &f.found[i]
-		found.Chain.Cluster = most(f.clusters)
+		found.Chain.Cluster = mostFrequent(f.clusters)
 		if name := filepath.Base(found.Dir); f.names[name] > 0 || found.Chain.Name == "" {
 			found.Chain.Name = name
 		}
@@ -64,8 +64,8 @@ type finder struct {
 	names    map[string]int
 }
 
-// look records the segments in the directory path, which is reported as dir.
-func (f *finder) look(path, dir string) error {
+// scanDir records the segments in the directory path, which is reported as dir.
+func (f *finder) scanDir(path, dir string) error {
 	segments, err := segmentsOf(path)
 	if err != nil || len(segments) == 0 {
 		return err
@@ -76,19 +76,19 @@ func (f *finder) look(path, dir string) error {
 		if s == nil {
 			continue // reading the chain reports the error
 		}
-		if err == nil && !s.cut {
+		if err == nil && !s.truncated {
 			f.clusters[s.chain.Cluster]++
 			f.names[s.chain.Name]++
 			here[s.chain.Name]++
 		}
 		_ = s.close() // read-only
 	}
-	f.found = append(f.found, Found{Dir: dir, Chain: Chain{Name: most(here)}})
+	f.found = append(f.found, Found{Dir: dir, Chain: Chain{Name: mostFrequent(here)}})
 	return nil
 }
 
-// most returns the key with the highest count, or the zero value if counts is empty.
-func most[K comparable](counts map[K]int) (which K) {
+// mostFrequent returns the key with the highest count, or the zero value if counts is empty.
+func mostFrequent[K comparable](counts map[K]int) (which K) {
 	for k, n := range counts {
 		if d := cmp.Or(n-counts[which], strings.Compare(fmt.Sprint(which), fmt.Sprint(k))); d > 0 {
 			which = k

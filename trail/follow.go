@@ -68,7 +68,7 @@ func (f *Follower) segment(path string, yield func(*Block, error) bool) bool {
 		return yield(nil, err)
 	}
 	defer func() { _ = s.close() }() // read-only
-	if s.cut {                       // the segment is still being created
+	if s.truncated {                 // the segment is still being created
 		return true
 	}
 	info, e := s.file.Stat()

@@ -72,7 +72,7 @@ func (w *Writer) Append(rows ...*Row) error {
 func (w *Writer) Sync() error {
 	w.rows.Lock()
 	journals, next := slices.Clone(w.journals), w.next
-	distrusted := w.distrusted > w.next-uint64(len(w.pending))
+	distrusted := w.unsyncedBefore > w.next-uint64(len(w.pending))
 	w.rows.Unlock()
 	if distrusted {
 		return fault.New(fault.Unavailable, "cannot sync audit events to disk; they will be written with the next block")
@@ -80,7 +80,7 @@ func (w *Writer) Sync() error {
 	for _, j := range journals {
 		if err := j.file.Sync(); err != nil && !errors.Is(err, os.ErrClosed) { // if closed, its events are already in a block
 			w.rows.Lock()
-			w.distrusted = max(w.distrusted, next) // the kernel reports a write-back error only once
+			w.unsyncedBefore = max(w.unsyncedBefore, next) // the kernel reports a write-back error only once
 			w.rows.Unlock()
 			return err
 		}
@@ -104,10 +104,10 @@ func (w *Writer) openJournal() error {
 	return nil
 }
 
-// cut returns the pending events. Later events go to a new journal so that the current journal can
-// be deleted. If an older journal remains because a block could not be written, cut does not start
+// takePending returns the pending events. Later events go to a new journal so that the current journal can
+// be deleted. If an older journal remains because a block could not be written, takePending does not start
 // a new one, so that journals do not accumulate.
-func (w *Writer) cut() [][]byte {
+func (w *Writer) takePending() [][]byte {
 	w.rows.Lock()
 	defer w.rows.Unlock()
 	if len(w.journals) == 1 && len(w.pending) > 0 {

@@ -58,8 +58,8 @@ func (w *Writer) Reseal(after string) (r Resealed, err error) {
 }
 
 func (w *Writer) resealSegment(path string, newest bool) (examined, written int64, err error) {
-	w.keeping.Lock()
-	defer w.keeping.Unlock()
+	w.retentionMu.Lock()
+	defer w.retentionMu.Unlock()
 	if newest { // it may be open for writing
 		w.files.Lock()
 		defer w.files.Unlock()
@@ -103,7 +103,7 @@ func (d Disk) staleBlocks(s *segmentReader) (changes []change, err error) {
 		if err != nil {
 			return nil, err
 		}
-		changes = append(changes, change{s.begin, s.offset, b})
+		changes = append(changes, change{s.blockOffset, s.offset, b})
 	}
 }
 

@@ -21,7 +21,7 @@ func Floor(dir string) (number uint64, former Head, err error) {
 	if s == nil {
 		return 0, Head{}, err
 	}
-	if s.cut {
+	if s.truncated {
 		return 0, Head{}, s.close()
 	}
 	return s.former.Number + 1, s.former, errors.Join(err, s.close())
@@ -42,8 +42,8 @@ func Size(dir string) (total int64, err error) {
 // of the first block after the segment and the current total size. The last segment that contains a
 // block is never removed.
 func (w *Writer) Trim(may func(next Head, total int64) bool) (removed int, err error) {
-	w.keeping.Lock()
-	defer w.keeping.Unlock()
+	w.retentionMu.Lock()
+	defer w.retentionMu.Unlock()
 	paths, err := segmentsOf(w.dir)
 	if err != nil {
 		return 0, err
@@ -93,8 +93,8 @@ func firstBlock(paths []string) (h Head, found bool, err error) {
 // record.ErasureOf hashes, Erase examines only the blocks that may contain their events. It leaves
 // corrupt data unchanged and reports it after processing everything else.
 func (w *Writer) Erase(match func(*Row) bool, users ...record.Hash) (erased uint64, err error) {
-	w.keeping.Lock()
-	defer w.keeping.Unlock()
+	w.retentionMu.Lock()
+	defer w.retentionMu.Unlock()
 	paths, err := segmentsOf(w.dir)
 	if err != nil {
 		return 0, err
@@ -174,7 +174,7 @@ func (e *eraser) segment(path string) (err error) {
 		if b, err = e.disk.store(b); err != nil {
 			return err
 		}
-		changes = append(changes, change{s.begin, s.offset, b})
+		changes = append(changes, change{s.blockOffset, s.offset, b})
 		erased += n
 	}
 	if len(changes) == 0 {

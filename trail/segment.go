@@ -135,13 +135,13 @@ func numberOf(file string) uint64 {
 // A segmentReader reads the blocks of one segment sequentially.
 type segmentReader struct {
 	header
-	path   string
-	file   *os.File
-	buf    *bufio.Reader
-	begin  int64 // offset of the block last read
-	offset int64 // offset of the next block
-	size   int64 // file size when it was opened
-	cut    bool  // the file ends in the middle of its header or of a block
+	path        string
+	file        *os.File
+	buf         *bufio.Reader
+	blockOffset int64 // offset of the block last read
+	offset      int64 // offset of the next block
+	size        int64 // file size when it was opened
+	truncated   bool  // the file ends in the middle of its header or of a block
 
 	failure error // I/O error that stopped the reading
 }
@@ -184,7 +184,7 @@ func (s *segmentReader) close() error { return s.file.Close() }
 // fault.Integrity, the next call continues at the next intact block.
 func (s *segmentReader) next(want func(*Head) bool) (*Block, error) {
 	for s.offset < s.size {
-		s.begin = s.offset
+		s.blockOffset = s.offset
 		left := s.size - s.offset
 		h, head, packed := s.head()
 		if head == 0 || int64(head) > left {
@@ -210,7 +210,7 @@ func (s *segmentReader) next(want func(*Head) bool) (*Block, error) {
 		s.offset += int64(len(raw))
 		b, err := ParseBlock(raw)
 		if err != nil {
-			return nil, at(s.path, s.begin, err)
+			return nil, at(s.path, s.blockOffset, err)
 		}
 		return b, nil
 	}
@@ -224,13 +224,13 @@ func (s *segmentReader) nextOpened(d Disk, want func(*Head) bool) (*Block, error
 		return nil, err
 	}
 	if b, err = d.open(b); err != nil {
-		return nil, at(s.path, s.begin, err)
+		return nil, at(s.path, s.blockOffset, err)
 	}
 	return b, nil
 }
 
 func (s *segmentReader) cutOff() error {
-	s.cut, s.offset = true, s.size
+	s.truncated, s.offset = true, s.size
 	return io.EOF
 }
 
@@ -278,7 +278,7 @@ func (s *segmentReader) resume() error {
 			continue
 		}
 		if _, length, packed := s.head(); s.offset == s.size || length > 0 && int64(length)+packed <= s.size-s.offset {
-			return at(s.path, s.begin, damaged("the next %d bytes are not a valid block", s.offset-s.begin))
+			return at(s.path, s.blockOffset, damaged("the next %d bytes are not a valid block", s.offset-s.blockOffset))
 		}
 		if err := s.skip(1); err != nil {
 			return err
@@ -300,7 +300,7 @@ func (s *segmentReader) skip(n int64) error {
 // unreadable records an I/O error, which ends the reading, and returns it as corruption.
 func (s *segmentReader) unreadable(err error) error {
 	s.offset, s.failure = s.size, err
-	return at(s.path, s.begin, damaged("cannot read the rest of the file: %v", err))
+	return at(s.path, s.blockOffset, damaged("cannot read the rest of the file: %v", err))
 }
 
 // at adds the file name and offset to err.

@@ -178,21 +178,21 @@ func compare(here []*side) {
 	var best *side
 	for _, s := range here {
 		s.check(here[0])
-		if s.wrong == nil && (best == nil || s.block.Hash != best.block.Hash && s.holds() > best.holds()) {
+		if s.blockErr == nil && (best == nil || s.block.Hash != best.block.Hash && s.firstInvalidBlock() > best.firstInvalidBlock()) {
 			best = s
 		}
 	}
 	for _, s := range here {
-		s.noted()
+		s.checkAnchor()
 		switch {
 		case best == nil:
-			s.find(s.block.Number, 0, "%v", s.wrong)
-		case s.wrong != nil:
+			s.find(s.block.Number, 0, "%v", s.blockErr)
+		case s.blockErr != nil:
 			s.altered(best)
 		case s.block.Hash == best.block.Hash:
-			s.apart = false
-		case !s.apart: // report a divergence once, not for every later block
-			s.apart = true
+			s.diverged = false
+		case !s.diverged: // report a divergence once, not for every later block
+			s.diverged = true
 			s.altered(best)
 		}
 	}
@@ -206,14 +206,14 @@ type side struct {
 	steps  func() (step, bool)
 	err    error // error that stopped the reading
 
-	file    string
-	block   *Block // current block; nil at the end
-	erased  uint64 // number of erased events in block
-	wrong   error  // result of checking block in isolation
-	former  *Head  // header of the previous block; nil if unknown
-	damaged bool   // corruption was found since the previous block
-	apart   bool   // the history has diverged from a more trustworthy place
-	strange bool   // the history has diverged from the anchors
+	file           string
+	block          *Block // current block; nil at the end
+	erased         uint64 // number of erased events in block
+	blockErr       error  // result of checking block in isolation
+	former         *Head  // header of the previous block; nil if unknown
+	damaged        bool   // corruption was found since the previous block
+	diverged       bool   // the history has diverged from a more trustworthy place
+	anchorMismatch bool   // the history has diverged from the anchors
 }
 
 func (s *side) find(block, row uint64, format string, args ...any) {
@@ -224,8 +224,8 @@ func (s *side) find(block, row uint64, format string, args ...any) {
 	s.report.Findings = append(s.report.Findings, Finding{s.file, block, row, fmt.Sprintf(format, args...)})
 }
 
-// absent reports the blocks of g as missing, except those that are known to be lost.
-func (s *side) absent(g gap, detail string) {
+// reportMissing reports the blocks of g as missing, except those that are known to be lost.
+func (s *side) reportMissing(g gap, detail string) {
 	for _, r := range (record.Range{First: g.from, Last: g.to}).Without(s.lost...) {
 		if len(s.report.Findings) < MaxFindings {
 			s.report.Absent = append(s.report.Absent, r)
@@ -246,7 +246,7 @@ func (s *side) advance() {
 		}
 		s.file = next.file
 		switch {
-		case next.gone:
+		case next.removed:
 			s.former = nil
 		case next.err == nil:
 			s.take(next.block)
@@ -281,7 +281,7 @@ func (s *side) take(b *Block) {
 		return
 	case b.Number > s.former.Number+1:
 		if !s.damaged {
-			s.absent(gap{s.former.Number + 1, b.Number - 1}, "")
+			s.reportMissing(gap{s.former.Number + 1, b.Number - 1}, "")
 		}
 	default:
 		if err := b.follows(s.former); err != nil {
@@ -299,34 +299,34 @@ func (s *side) take(b *Block) {
 // identical.
 func (s *side) check(other *side) {
 	if s != other && string(s.block.raw) == string(other.block.raw) {
-		s.erased, s.wrong = other.erased, other.wrong
+		s.erased, s.blockErr = other.erased, other.blockErr
 	} else {
-		s.erased, s.wrong = s.block.Check()
+		s.erased, s.blockErr = s.block.Check()
 	}
 	s.report.Erased += s.erased
 }
 
-// noted compares the current block with its anchor, if any.
-func (s *side) noted() {
+// checkAnchor compares the current block with its anchor, if any.
+func (s *side) checkAnchor() {
 	hash, ok := s.known[s.block.Number]
 	if !ok {
 		return
 	}
-	if hash != s.block.Hash && !s.strange {
+	if hash != s.block.Hash && !s.anchorMismatch {
 		s.find(s.block.Number, 0, "%v does not match the recorded hash: this block or an earlier block was rewritten", s.block)
 	}
-	s.strange = hash != s.block.Hash
+	s.anchorMismatch = hash != s.block.Hash
 }
 
 // altered reports how the current block differs from the correct version in right.
 func (s *side) altered(right *side) {
 	row := firstDifference(s.block, right.block)
 	switch {
-	case s.wrong != nil && row == 0:
-		s.find(s.block.Number, 0, "%v", s.wrong)
-	case s.wrong != nil:
+	case s.blockErr != nil && row == 0:
+		s.find(s.block.Number, 0, "%v", s.blockErr)
+	case s.blockErr != nil:
 		s.find(s.block.Number, row, "event %d was altered: %s has the original", row, right.Dir)
-	case s.holds() == right.holds():
+	case s.firstInvalidBlock() == right.firstInvalidBlock():
 		s.find(s.block.Number, row, "starting at %v, the chain differs from the copy in %s; a recorded chain head is needed to determine which is correct", s.block, right.Dir)
 	default:
 		s.find(s.block.Number, row, "%v was rewritten: %s has the original", s.block, right.Dir)
@@ -356,9 +356,9 @@ func firstDifference(a, b *Block) uint64 {
 	return 0
 }
 
-// holds returns the number of the first block, starting at the current block, at which this place's
+// firstInvalidBlock returns the number of the first block, starting at the current block, at which this place's
 // chain is broken or contradicts an anchor. It returns math.MaxUint64 if there is no such block.
-func (s *side) holds() uint64 {
+func (s *side) firstInvalidBlock() uint64 {
 	former := Head{Number: s.block.Number - 1, Hash: s.block.Former}
 	broken := uint64(math.MaxUint64)
 	for range s.Disk.Blocks(s.Dir, func(h *Head) bool {
@@ -389,15 +389,15 @@ func (s *side) ends() {
 	r := &s.report
 	if r.Blocks == 0 {
 		if from > 0 && from <= to {
-			s.absent(gap{from, to}, ": "+whose)
+			s.reportMissing(gap{from, to}, ": "+whose)
 		}
 		return
 	}
 	if s.floor > 0 && r.First.Number > s.floor {
-		s.absent(gap{s.floor, r.First.Number - 1}, ": they were recorded, and retention had not removed them")
+		s.reportMissing(gap{s.floor, r.First.Number - 1}, ": they were recorded, and retention had not removed them")
 	}
 	if r.Last.Number < to {
-		s.absent(gap{r.Last.Number + 1, to}, " at the end: "+whose)
+		s.reportMissing(gap{r.Last.Number + 1, to}, " at the end: "+whose)
 	}
 }
 
@@ -414,10 +414,10 @@ func (s *side) newestNow() (number uint64) {
 
 // A step is the next item read from a directory: a block or an error.
 type step struct {
-	file  string
-	block *Block
-	err   error
-	gone  bool // retention just removed the segment
+	file    string
+	block   *Block
+	err     error
+	removed bool // retention just removed the segment
 }
 
 // steps yields the blocks and errors in dir.
@@ -447,12 +447,12 @@ func (d Disk) stepsIn(path string, chain Chain, newest bool, yield func(step) bo
 	file := filepath.Base(path)
 	s, err := openSegment(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return yield(step{file: file, gone: true})
+		return yield(step{file: file, removed: true})
 	}
 	if s != nil {
 		defer func() { _ = s.close() }() // read-only
 	}
-	if err == nil && s.cut {
+	if err == nil && s.truncated {
 		return newest || yield(step{file: file, err: damaged("it is truncated in its header")})
 	}
 	first := err == nil
@@ -478,5 +478,5 @@ func (d Disk) stepsIn(path string, chain Chain, newest bool, yield func(step) bo
 			return false
 		}
 	}
-	return !s.cut || newest || yield(step{file: file, err: damaged("it is truncated in the middle of a block")})
+	return !s.truncated || newest || yield(step{file: file, err: damaged("it is truncated in the middle of a block")})
 }

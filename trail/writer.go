@@ -30,16 +30,16 @@ type Writer struct {
 	segment *os.File   // nil if no segment is open
 	size    int64
 
-	keeping sync.Mutex // serializes changes to old segments by Trim, Erase and Reseal
+	retentionMu sync.Mutex // serializes changes to old segments by Trim, Erase and Reseal
 
-	rows       sync.Mutex // guards the pending events
-	pending    [][]byte
-	bytes      int
-	next       uint64     // number of the next event
-	distrusted uint64     // events before this number may not be durable, even if a later sync succeeds
-	journals   []*journal // journals that hold pending events, oldest first
-	writing    bool       // the last journal is open for appending
-	buf        []byte
+	rows           sync.Mutex // guards the pending events
+	pending        [][]byte
+	bytes          int
+	next           uint64     // number of the next event
+	unsyncedBefore uint64     // events before this number may not be durable, even if a later sync succeeds
+	journals       []*journal // journals that hold pending events, oldest first
+	writing        bool       // the last journal is open for appending
+	buf            []byte
 }
 
 // Open opens the chain in dir, creating it if necessary. Events that were appended but not sealed
@@ -98,7 +98,7 @@ func (w *Writer) findHeadIn(path string) (found bool, err error) {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
-	if err == nil && !s.cut && s.chain != w.chain {
+	if err == nil && !s.truncated && s.chain != w.chain {
 		return false, fault.New(fault.Conflict, "%s belongs to chain %s of cluster %v, not chain %s of cluster %v", path, s.chain.Name, s.chain.Cluster, w.chain.Name, w.chain.Cluster).
 			WithHint("move the directory aside; the node then starts a new chain")
 	}
@@ -143,8 +143,8 @@ func (w *Writer) Waiting() (rows, bytes int) {
 func (w *Writer) Seal() (blocks []*Block, err error) {
 	w.files.Lock()
 	defer w.files.Unlock()
-	for rows := w.cut(); len(rows) > 0; {
-		n := fitting(rows)
+	for rows := w.takePending(); len(rows) > 0; {
+		n := rowsPerBlock(rows)
 		b := newBlock(w.head, rows[:n])
 		if err := w.write(b); err != nil {
 			return blocks, err
@@ -158,8 +158,8 @@ func (w *Writer) Seal() (blocks []*Block, err error) {
 	return blocks, nil
 }
 
-// fitting returns how many of rows fit in one block.
-func fitting(rows [][]byte) int {
+// rowsPerBlock returns how many of rows fit in one block.
+func rowsPerBlock(rows [][]byte) int {
 	size := 0
 	for i, row := range rows {
 		if size += len(row); i == MaxBlockRows || size > MaxBlockBytes {

@@ -251,7 +251,7 @@ func TestFullestBlockIsReadAgain(t *testing.T) {
 		rows[i] = row.append(nil)
 		rows[i] = append(rows[i], make([]byte, MaxBlockBytes/MaxBlockRows-len(rows[i]))...)
 	}
-	if n := fitting(rows); n != len(rows) {
+	if n := rowsPerBlock(rows); n != len(rows) {
 		t.Fatalf("%d rows fit, want %d", n, len(rows))
 	}
 	b := newBlock(Head{First: 1}, rows)
@@ -319,7 +319,7 @@ func TestSyncIsNotDoneBeforeAllRowsAre(t *testing.T) {
 	if err := w.Append(testRow(1)); err != nil {
 		t.Fatal(err)
 	}
-	w.cut()
+	w.takePending()
 	j := w.journals[0]
 	disk := j.file
 	j.file = full(t) // cannot be synced

@@ -107,9 +107,9 @@ type node struct {
 	length int   // length of that path, including this node
 }
 
-// better orders competing nodes, best first: by longer path, then by higher last index, then by tag
+// compareNodes orders competing nodes, best first: by longer path, then by higher last index, then by tag
 // to make the order deterministic.
-func better(a, b *node) int {
+func compareNodes(a, b *node) int {
 	return cmp.Or(cmp.Compare(b.length, a.length), cmp.Compare(b.Last, a.Last), bytes.Compare(a.Tag[:], b.Tag[:]))
 }
 
@@ -121,7 +121,7 @@ func link(refs []Ref) Chain {
 			paths = append(paths, n)
 		}
 	}
-	slices.SortStableFunc(paths, better)
+	slices.SortStableFunc(paths, compareNodes)
 	var c Chain
 	var taken [][]Ref
 	used := map[Ref]bool{}
@@ -164,7 +164,7 @@ func grow(refs []Ref) []*node {
 			continue
 		}
 		n.parent = parent
-		if parent.next == nil || better(n, parent.next) < 0 {
+		if parent.next == nil || compareNodes(n, parent.next) < 0 {
 			parent.next, parent.length = n, n.length+1
 		}
 	}

@@ -32,8 +32,8 @@ type (
 	cipherFunc func(session uint64, in *byte, inLength uint64, out *byte, outLength *uint64) code
 )
 
-// places returns pointers to the functions of m, keyed by index in CK_FUNCTION_LIST.
-func (m *module) places() map[int]any {
+// functionSlots returns pointers to the functions of m, keyed by index in CK_FUNCTION_LIST.
+func (m *module) functionSlots() map[int]any {
 	return map[int]any{
 		0: &m.initialize, 1: &m.finalize, 4: &m.getSlotList, 6: &m.getTokenInfo, 12: &m.openSession, 18: &m.logIn,
 		24: &m.getAttribute, 26: &m.findObjectsInit, 27: &m.findObjects, 28: &m.findObjectsFinal,
@@ -121,9 +121,9 @@ const (
 	alreadyLoggedIn code = 0x100
 )
 
-// away reports whether c means that the token is absent or busy, as opposed to rejecting the
+// unavailable reports whether c means that the token is absent or busy, as opposed to rejecting the
 // request.
-func (c code) away() bool {
+func (c code) unavailable() bool {
 	switch c {
 	case 0x30, 0x31, 0x32, 0xb0, 0xb1, 0xb3, 0xe0: // device errors, session errors, token not present
 		return true

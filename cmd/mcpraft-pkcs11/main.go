@@ -52,7 +52,7 @@ func main() {
 		os.Exit(o.serve(os.Stdin, os.Stdout))
 	}
 	if err := o.with(func(s *session) error { return s.generate(*label) }); err != nil {
-		a := answerOf(err)
+		a := errorResponse(err)
 		fmt.Fprintf(os.Stderr, "error: %s\n  hint: %s\n", a.Error, a.Hint)
 		os.Exit(1)
 	}
@@ -64,12 +64,12 @@ func (o options) serve(in io.Reader, out io.Writer) int {
 	var q rootkey.Request
 	answer, err := rootkey.Answer{}, json.NewDecoder(io.LimitReader(in, rootkey.MaxAnswer)).Decode(&q)
 	if err != nil || q.Version != 1 || q.Op != rootkey.OpWrap && q.Op != rootkey.OpUnwrap {
-		err = refusal{"invalid request: must be a version 1 wrap or unwrap request", "install mcpraft and mcpraft-pkcs11 from the same release", rootkey.RetryNo}
+		err = hintedError{"invalid request: must be a version 1 wrap or unwrap request", "install mcpraft and mcpraft-pkcs11 from the same release", rootkey.RetryNo}
 	} else {
-		err = o.with(func(s *session) (err error) { answer.Data, err = s.carryOut(q, o.unextractable); return err })
+		err = o.with(func(s *session) (err error) { answer.Data, err = s.execute(q, o.unextractable); return err })
 	}
 	if err != nil {
-		answer = answerOf(err)
+		answer = errorResponse(err)
 	}
 	answer.Key = q.Key
 	if json.NewEncoder(out).Encode(answer) != nil || err != nil {
@@ -82,7 +82,7 @@ func (o options) serve(in io.Reader, out io.Writer) int {
 func (o options) with(use func(*session) error) error {
 	pin, err := savedfile.Value(o.pinFile, maxPINBytes)
 	if err != nil || pin == "" { // an empty PIN would waste a login attempt
-		return refusal{fmt.Sprintf("cannot read a PIN from %s", o.pinFile), "write the user PIN to the file, and make it readable by the user that runs the node", rootkey.RetryNo}
+		return hintedError{fmt.Sprintf("cannot read a PIN from %s", o.pinFile), "write the user PIN to the file, and make it readable by the user that runs the node", rootkey.RetryNo}
 	}
 	defer lockModule(o.module)()
 	m, err := load(o.module)
@@ -97,13 +97,13 @@ func (o options) with(use func(*session) error) error {
 	return use(s)
 }
 
-// A refusal is an error with the hint and retry advice to send to the node.
-type refusal struct{ message, hint, retry string }
+// A hintedError is an error with the hint and retry advice to send to the node.
+type hintedError struct{ message, hint, retry string }
 
-func (r refusal) Error() string { return r.message }
+func (r hintedError) Error() string { return r.message }
 
-func answerOf(err error) rootkey.Answer {
-	if r, ok := errors.AsType[refusal](err); ok {
+func errorResponse(err error) rootkey.Answer {
+	if r, ok := errors.AsType[hintedError](err); ok {
 		return rootkey.Answer{Error: r.message, Hint: r.hint, Retry: r.retry}
 	}
 	return rootkey.Answer{Error: err.Error(), Hint: "look up the error code in the vendor's manual, and check that the token is connected"}

@@ -47,7 +47,7 @@ func lockModule(path string) (unlock func()) {
 func load(path string) (*module, error) {
 	runtime.LockOSThread()
 	wrong := func(err any) error {
-		return refusal{fmt.Sprintf("cannot load %s as a PKCS#11 module: %v", path, err), "specify the vendor's library, such as /usr/lib/softhsm/libsofthsm2.so", rootkey.RetryNo}
+		return hintedError{fmt.Sprintf("cannot load %s as a PKCS#11 module: %v", path, err), "specify the vendor's library, such as /usr/lib/softhsm/libsofthsm2.so", rootkey.RetryNo}
 	}
 	library, err := purego.Dlopen(path, purego.RTLD_NOW|purego.RTLD_LOCAL)
 	if err != nil {
@@ -64,7 +64,7 @@ func load(path string) (*module, error) {
 		return nil, wrong(c)
 	}
 	m := new(module)
-	for place, function := range m.places() {
+	for place, function := range m.functionSlots() {
 		purego.RegisterFunc(function, list.functions[place])
 	}
 	return m, m.initialize(nil).of("C_Initialize")

@@ -7,5 +7,5 @@ import "github.com/mcpraft/mcpraft/internal/rootkey"
 func lockModule(string) (unlock func()) { return func() {} }
 
 func load(string) (*module, error) {
-	return nil, refusal{"mcpraft-pkcs11 supports only Linux and macOS on amd64 and arm64", "access the token through an external program with keys.root.NAME.program", rootkey.RetryNo}
+	return nil, hintedError{"mcpraft-pkcs11 supports only Linux and macOS on amd64 and arm64", "access the token through an external program with keys.root.NAME.program", rootkey.RetryNo}
 }

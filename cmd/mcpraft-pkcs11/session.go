@@ -42,7 +42,7 @@ func (m *module) find(label string) (slot uint64, info tokenInfo, err error) {
 			others = append(others, name)
 		}
 	}
-	return 0, info, refusal{fmt.Sprintf("token %q not found; available tokens: %q", label, others), "connect the token, or correct its label", ""}
+	return 0, info, hintedError{fmt.Sprintf("token %q not found; available tokens: %q", label, others), "connect the token, or correct its label", ""}
 }
 
 func (m *module) login(label, pin string) (*session, error) {
@@ -51,7 +51,7 @@ func (m *module) login(label, pin string) (*session, error) {
 		return nil, err
 	}
 	if info.flags&pinFinalTry != 0 {
-		return nil, refusal{fmt.Sprintf("login was not attempted: token %q locks after one more incorrect PIN", label), "log in once with the vendor's tool, check pin_file, then restart the node", rootkey.RetryNever}
+		return nil, hintedError{fmt.Sprintf("login was not attempted: token %q locks after one more incorrect PIN", label), "log in once with the vendor's tool, check pin_file, then restart the node", rootkey.RetryNever}
 	}
 	s := &session{module: m, token: label}
 	if err := m.openSession(slot, sessionSerial|sessionWrites, nil, nil, &s.handle).of("C_OpenSession"); err != nil {
@@ -61,9 +61,9 @@ func (m *module) login(label, pin string) (*session, error) {
 	case c == ok || c == alreadyLoggedIn:
 		return s, nil
 	case c >= pinIncorrect && c < pinLocked:
-		return nil, refusal{fmt.Sprintf("token %q rejected the PIN (%v)", label, c), "correct pin_file and restart the node; until then, the PIN is not retried, to avoid locking the token", rootkey.RetryNever}
+		return nil, hintedError{fmt.Sprintf("token %q rejected the PIN (%v)", label, c), "correct pin_file and restart the node; until then, the PIN is not retried, to avoid locking the token", rootkey.RetryNever}
 	case c == pinLocked:
-		return nil, refusal{fmt.Sprintf("the PIN of token %q is locked", label), "ask the token's security officer to unlock it, then restart the node", rootkey.RetryNever}
+		return nil, hintedError{fmt.Sprintf("the PIN of token %q is locked", label), "ask the token's security officer to unlock it, then restart the node", rootkey.RetryNever}
 	default:
 		return nil, c.of("C_Login")
 	}
@@ -92,15 +92,15 @@ func (s *session) key(label string, unextractable bool) (uint64, error) {
 	case err != nil:
 		return 0, err
 	case len(found) == 0:
-		return 0, refusal{fmt.Sprintf("token %q has no AES key %q", s.token, label), "correct the label, or create the key with mcpraft-pkcs11 --generate", rootkey.RetryNo}
+		return 0, hintedError{fmt.Sprintf("token %q has no AES key %q", s.token, label), "correct the label, or create the key with mcpraft-pkcs11 --generate", rootkey.RetryNo}
 	case len(found) > 1:
-		return 0, refusal{fmt.Sprintf("token %q has more than one AES key labeled %q", s.token, label), "give each key a unique label with the vendor's tool", rootkey.RetryNo}
+		return 0, hintedError{fmt.Sprintf("token %q has more than one AES key labeled %q", s.token, label), "give each key a unique label with the vendor's tool", rootkey.RetryNo}
 	case !unextractable:
 		return found[0], nil
 	}
 	extractable := true
 	if a := attributeOf(attributeExtractable, &extractable); s.getAttribute(s.handle, found[0], &a, 1) != ok || extractable {
-		return 0, refusal{fmt.Sprintf("key %q is extractable from token %q, but keys.hsm is true", label, s.token), "create a non-extractable key with mcpraft-pkcs11 --generate", rootkey.RetryNo}
+		return 0, hintedError{fmt.Sprintf("key %q is extractable from token %q, but keys.hsm is true", label, s.token), "create a non-extractable key with mcpraft-pkcs11 --generate", rootkey.RetryNo}
 	}
 	return found[0], nil
 }
@@ -111,7 +111,7 @@ func (s *session) generate(label string) error {
 		return err
 	}
 	if len(found) > 0 {
-		return refusal{fmt.Sprintf("token %q already has an AES key %q", s.token, label), "use the existing key, or choose another label", rootkey.RetryNo}
+		return hintedError{fmt.Sprintf("token %q already has an AES key %q", s.token, label), "use the existing key, or choose another label", rootkey.RetryNo}
 	}
 	yes, no := true, false
 	template := append(keyTemplate(label), attributeOf(attributeValueLength, new(uint64(32))), attributeOf(attributeExtractable, &no))
@@ -121,7 +121,7 @@ func (s *session) generate(label string) error {
 	return s.generateKey(s.handle, &mechanism{kind: mechanismAESKeyGen}, &template[0], uint64(len(template)), new(uint64)).of("C_GenerateKey")
 }
 
-func (s *session) carryOut(q rootkey.Request, unextractable bool) ([]byte, error) {
+func (s *session) execute(q rootkey.Request, unextractable bool) ([]byte, error) {
 	key, err := s.key(q.Key, unextractable)
 	if err != nil {
 		return nil, err
@@ -130,11 +130,11 @@ func (s *session) carryOut(q rootkey.Request, unextractable bool) ([]byte, error
 		return s.wrap(key, q.Data)
 	}
 	if len(q.Data) <= ivBytes+tagBytes {
-		return nil, refusal{fmt.Sprintf("cannot %[2]s: the data is too short (%[1]d bytes)", len(q.Data), q.Op), "the sealed data is damaged", rootkey.RetryNo}
+		return nil, hintedError{fmt.Sprintf("cannot %[2]s: the data is too short (%[1]d bytes)", len(q.Data), q.Op), "the sealed data is damaged", rootkey.RetryNo}
 	}
 	plain, c := s.run(s.decryptInit, s.decrypt, key, q.Data[:ivBytes], q.Data[ivBytes:])
-	if c != ok && !c.away() {
-		return nil, refusal{fmt.Sprintf("cannot decrypt the data with key %q of token %q (%v)", q.Key, s.token, c), "connect the token with the original key: the data was sealed by a different key with the same labels", rootkey.RetryNo}
+	if c != ok && !c.unavailable() {
+		return nil, hintedError{fmt.Sprintf("cannot decrypt the data with key %q of token %q (%v)", q.Key, s.token, c), "connect the token with the original key: the data was sealed by a different key with the same labels", rootkey.RetryNo}
 	}
 	return plain, c.of("AES-GCM decryption")
 }
@@ -154,7 +154,7 @@ func (s *session) wrap(key uint64, secret []byte) ([]byte, error) {
 	}
 	// Two ciphertexts with the same nonce break GCM, so this ciphertext must not leave the process.
 	if [ivBytes]byte(iv) == [ivBytes]byte{} {
-		return nil, refusal{
+		return nil, hintedError{
 			fmt.Sprintf("cannot wrap with token %q: it neither accepts a random AES-GCM IV nor returns its own", s.token),
 			"use the vendor's tool through keys.root.NAME.program", rootkey.RetryNo,
 		}

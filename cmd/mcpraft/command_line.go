@@ -35,9 +35,9 @@ var (
 	// verbatimCommands take arguments that may be empty.
 	verbatimCommands = []string{"mcpraft audit hash", "mcpraft tools find", "mcpraft exec", "mcpraft cluster in-turn"}
 
-	// joinedNames matches a URI or a subject that is followed by a comma and another name. Both can
+	// commaJoinedNames matches a URI or a subject that is followed by a comma and another name. Both can
 	// contain commas, so commands do not split them, and the whole would match nothing.
-	joinedNames = regexp.MustCompile(`(resource/|://|#|token/).*, *!?((resource|tool|prompt|server|upstream|token)/|(user|group|client|issuer):|[\w*-]+(#|__|/\w+://))`)
+	commaJoinedNames = regexp.MustCompile(`(resource/|://|#|token/).*, *!?((resource|tool|prompt|server|upstream|token)/|(user|group|client|issuer):|[\w*-]+(#|__|/\w+://))`)
 )
 
 // checkCommandLine rejects flags and arguments that a command would misread. It runs before the
@@ -157,7 +157,7 @@ func checkName(cmd *cobra.Command, field, name string) error {
 	var e *fault.Error
 	if err := notation.CheckName(name); err != nil {
 		e = fault.New(fault.Invalid, "invalid %s: %v", field, err).WithHint("%s", cli.RetypeHint)
-	} else if joinedNames.MatchString(name) {
+	} else if commaJoinedNames.MatchString(name) {
 		e = fault.New(fault.Invalid, "invalid %s: %.80q would be one name, because a URI or a subject can contain commas", field, name).
 			WithHint("use a separate %s for each name", field)
 	} else {

@@ -33,8 +33,8 @@ func fitHelp(a *cli.App, root *cobra.Command) {
 // excludes examples with a trailing comment, because a wrapped comment would look like a command.
 var described = regexp.MustCompile(`^ +\S+(?: \S+)* {2,}[^ #]`)
 
-// leastExplained is the minimum width of a wrapped description.
-const leastExplained = 20
+// minDescriptionWidth is the minimum width of a wrapped description.
+const minDescriptionWidth = 20
 
 // flow wraps lines longer than width. Overflow joins the next line of a paragraph, or is indented
 // under a description. Examples are not wrapped, so that they can be copied.
@@ -51,7 +51,7 @@ func flow(page string, width int) string {
 		}
 		rest = ""
 		indent := max(utf8.RuneCountInString(described.FindString(line))-1, 0)
-		if !prose && (indent == 0 || width-indent < leastExplained) {
+		if !prose && (indent == 0 || width-indent < minDescriptionWidth) {
 			b.WriteString(line + "\n")
 			continue
 		}

@@ -142,8 +142,8 @@ type HeldRole struct {
 	On   []string `cbor:"2,keyasint,omitempty"` // see ParseResource; empty means all of the role's resources
 }
 
-// held validates h, using field as the prefix of its field names.
-func (p *problems) held(field string, h *HeldRole) {
+// checkHeldRole validates h, using field as the prefix of its field names.
+func (p *problems) checkHeldRole(field string, h *HeldRole) {
 	p.name(field+"role", h.Role, MaxName)
 	if len(h.On) > MaxHeldOn {
 		p.add(field+"on", "%d entries exceed the limit of %d: create a separate role to cover more resources", len(h.On), MaxHeldOn)
@@ -190,7 +190,7 @@ func (g *Grant) Validate() error {
 		p.add("subject", "%.80q is an API token, whose roles are set when it is created: mcpraft token create NAME --role ROLE", g.Subject)
 	}
 	held := g.Held()
-	p.held("", &held)
+	p.checkHeldRole("", &held)
 	if len(g.Scopes) > MaxGrantScopes {
 		p.add("scopes", "%d entries exceed the limit of %d", len(g.Scopes), MaxGrantScopes)
 	}

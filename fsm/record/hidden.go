@@ -98,23 +98,23 @@ func (h *HiddenTools) add(rules []HidingRule, meet func(p, q Pattern) bool) erro
 // Hiding is HiddenTools compiled for lookups. For a tool that is listed unchanged, only the number
 // of extended patterns affects the cost of a lookup. It is safe for concurrent use.
 type Hiding struct {
-	rules    []HidingRule
-	of       []Pattern       // parallel to rules
-	places   map[Pattern]int // index of the latest rule for each non-extended pattern
-	longest  int             // length of the longest prefix pattern name
-	extended []int           // indexes of the rules with extended patterns
+	rules     []HidingRule
+	of        []Pattern       // parallel to rules
+	ruleIndex map[Pattern]int // index of the latest rule for each non-extended pattern
+	longest   int             // length of the longest prefix pattern name
+	extended  []int           // indexes of the rules with extended patterns
 }
 
 // Compile prepares h for lookups. The caller must not modify h afterward.
 func (h *HiddenTools) Compile() *Hiding {
-	c := &Hiding{rules: h.Rules, of: make([]Pattern, len(h.Rules)), places: make(map[Pattern]int, len(h.Rules))}
+	c := &Hiding{rules: h.Rules, of: make([]Pattern, len(h.Rules)), ruleIndex: make(map[Pattern]int, len(h.Rules))}
 	for i := range h.Rules {
 		of, _ := ParsePattern(h.Rules[i].Of) // Add accepts only valid patterns
 		if c.of[i] = of; of.Extended() {
 			c.extended = append(c.extended, i)
 			continue
 		}
-		c.places[of] = i
+		c.ruleIndex[of] = i
 		if of.Prefix {
 			c.longest = max(c.longest, len(of.Name))
 		}
@@ -140,7 +140,7 @@ func (c *Hiding) RuleFor(t ToolName) *HidingRule {
 			try(i)
 		}
 	} else {
-		place = c.newest(Pattern{What: PatternTool, Server: t.server, Name: t.own})
+		place = c.newest(Pattern{What: PatternTool, Server: t.server, Name: t.upstreamName})
 		for _, i := range c.extended {
 			try(i)
 		}
@@ -170,14 +170,14 @@ func (c *Hiding) replaced(i int) bool {
 	return false
 }
 
-// newest returns the index of the latest rule in places that matches everything p selects, or -1.
+// newest returns the index of the latest rule in ruleIndex that matches everything p selects, or -1.
 func (c *Hiding) newest(p Pattern) int {
 	place := -1
 	if len(c.rules) == 0 {
 		return place
 	}
 	look := func(p Pattern) {
-		if i, ok := c.places[p]; ok {
+		if i, ok := c.ruleIndex[p]; ok {
 			place = max(place, i)
 		}
 	}

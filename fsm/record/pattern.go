@@ -264,7 +264,7 @@ func (p Pattern) Meets(other Pattern) bool {
 		return ok && also && (of.namedBy(by) || by.namedBy(of) || (of.Glob || by.Glob) && wildcardsOverlap(of.nameText(), by.nameText()))
 	}
 	if p.What == PatternTool && other.What == PatternTool {
-		return wildcardsOverlap(p.Server, other.Server) && p.toolsMeet(other)
+		return wildcardsOverlap(p.Server, other.Server) && p.toolsOverlap(other)
 	}
 	if p.Server == AnyServer || other.Server == AnyServer {
 		p.Server, other.Server = AnyServer, AnyServer

@@ -56,7 +56,7 @@ func (t *Token) Validate() error {
 		p.add("roles", "%d scopes exceed the limit of %d", len(t.Roles), MaxTokenRoles)
 	}
 	for i := range t.Roles {
-		p.held(fmt.Sprintf("roles[%d].", i), &t.Roles[i])
+		p.checkHeldRole(fmt.Sprintf("roles[%d].", i), &t.Roles[i])
 	}
 	if len(t.Creators) > MaxTokenCreators {
 		p.add("creators", "%d scopes exceed the limit of %d", len(t.Creators), MaxTokenCreators)

@@ -27,17 +27,19 @@ func SanitizeName(name string) string {
 
 // A ToolName holds the names by which a Pattern can match one tool.
 type ToolName struct {
-	server    string
-	own       string // the upstream's name, such as admin.delete
-	sanitized string // admin_delete
-	listed    string // without the server; same as sanitized unless too long or a collision
+	server       string
+	upstreamName string // the upstream's name, such as admin.delete
+	sanitized    string // admin_delete
+	listed       string // without the server; same as sanitized unless too long or a collision
 }
 
 // Listed returns the name that the tool is listed under, without its server.
 func (t ToolName) Listed() string { return t.listed }
 
 // Rewritten reports whether the tool has any name other than the upstream's.
-func (t ToolName) Rewritten() bool { return t.own != t.sanitized || t.own != t.listed }
+func (t ToolName) Rewritten() bool {
+	return t.upstreamName != t.sanitized || t.upstreamName != t.listed
+}
 
 // A NameLookup returns the name that a tool is listed under, such as crm__admin_delete, or "" if
 // its upstream does not list it. A nil NameLookup assumes that no name is truncated or collides.
@@ -46,7 +48,7 @@ type NameLookup func(server, own string) string
 // Tool returns the names of a tool. It neither calls f nor allocates for a name that is listed
 // unchanged.
 func (f NameLookup) Tool(server, own string) ToolName {
-	t := ToolName{server: server, own: own, sanitized: SanitizeName(own)}
+	t := ToolName{server: server, upstreamName: own, sanitized: SanitizeName(own)}
 	t.listed = t.sanitized
 	if f == nil || t.sanitized == own && len(server)+len(NameSeparator)+len(own) <= MaxPublicName {
 		return t
@@ -62,7 +64,7 @@ func (f NameLookup) Tool(server, own string) ToolName {
 // visibility, caching or an audit level. It always checks the upstream's name, and also checks the
 // listed name if p.Listed is set.
 func (p Pattern) MatchTool(t ToolName) bool {
-	return p.What == PatternTool && p.MatchServer(t.server) && (p.matchName(t.own) || p.Listed && p.matchName(t.listed))
+	return p.What == PatternTool && p.MatchServer(t.server) && (p.matchName(t.upstreamName) || p.Listed && p.matchName(t.listed))
 }
 
 // CoversTool is like MatchTool but for rules that restrict: exceptions, limits and hidden tools. It
@@ -70,7 +72,7 @@ func (p Pattern) MatchTool(t ToolName) bool {
 // its name.
 func (p Pattern) CoversTool(t ToolName) bool {
 	return p.What == PatternTool && p.MatchServer(t.server) &&
-		(p.matchName(t.own) || p.matchName(t.listed) || p.matchName(t.sanitized))
+		(p.matchName(t.upstreamName) || p.matchName(t.listed) || p.matchName(t.sanitized))
 }
 
 // Restricting returns the pattern to store in a rule that is evaluated with CoversTool. It covers
@@ -126,14 +128,14 @@ func (p Pattern) toolsWithin(other Pattern) bool {
 	}
 }
 
-// toolsMeet implements Meets for the names in two tool patterns.
-func (p Pattern) toolsMeet(other Pattern) bool {
+// toolsOverlap implements Meets for the names in two tool patterns.
+func (p Pattern) toolsOverlap(other Pattern) bool {
 	return wildcardsOverlap(p.sanitized(), other.sanitized()) || p.mayMatchHashed(other) || other.mayMatchHashed(p)
 }
 
 // mayMatchHashed reports whether p could match the hashed name of a tool that other covers.
 func (p Pattern) mayMatchHashed(other Pattern) bool {
-	if !other.Prefix && !other.Glob && !strings.Contains(other.sanitized(), "_") && len(other.Name) <= other.nameRoom() {
+	if !other.Prefix && !other.Glob && !strings.Contains(other.sanitized(), "_") && len(other.Name) <= other.maxToolNameLen() {
 		return false // only one tool can have that name, and it needs no hash
 	}
 	end := tail(p.sanitized())
@@ -159,11 +161,11 @@ func (p Pattern) sanitized() string {
 // even if that name is truncated to make room for a hash.
 func (p Pattern) listedPrefix() string {
 	prefix := head(p.sanitized())
-	return prefix[:min(len(prefix), p.nameRoom()-len("_")-NameHashDigits)]
+	return prefix[:min(len(prefix), p.maxToolNameLen()-len("_")-NameHashDigits)]
 }
 
-// nameRoom returns how many bytes a listed name has left for the tool at any server that p matches.
-func (p Pattern) nameRoom() int {
+// maxToolNameLen returns how many bytes a listed name has left for the tool at any server that p matches.
+func (p Pattern) maxToolNameLen() int {
 	server := min(len(p.Server), MaxAlias)
 	if !p.OneServer() {
 		server = MaxAlias

@@ -98,7 +98,7 @@ func TestWithinAndMeetsAgreeWithBruteForce(t *testing.T) {
 		s, atServer, byName := sample{Pattern: p}, expression(server), expression(name)
 		for _, tool := range tools {
 			here := atServer.MatchString(tool.server)
-			own, listed := here && byName.MatchString(tool.own), here && byName.MatchString(tool.listed)
+			own, listed := here && byName.MatchString(tool.upstreamName), here && byName.MatchString(tool.listed)
 			match, cover := p.MatchTool(tool), p.CoversTool(tool)
 			if match != (own || p.Listed && listed) || !cover && (own || listed) || !p.NeedsListedNames() && listed && !own {
 				t.Fatalf("%s, %+v: matches %t, covers %t", p, tool, match, cover)

@@ -137,7 +137,7 @@ func (f *file) Close() error {
 		return fs.ErrClosed
 	}
 	f.closed = true
-	defer f.fs.forget(f) // must run last, after all bytes are written to the file
+	defer f.fs.untrack(f) // must run last, after all bytes are written to the file
 	if f.sink != nil {
 		return f.sink.Close()
 	}

@@ -44,7 +44,7 @@ func (fs *sealingFS) Create(name string, category vfs.DiskWriteCategory) (vfs.Fi
 func (fs *sealingFS) create(name string, category vfs.DiskWriteCategory) (vfs.File, error) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	fs.gone(name)
+	fs.markRemoved(name)
 	inner, err := fs.FS.Create(name, category)
 	if err != nil || !fs.store.Sealing() {
 		return inner, err
@@ -82,7 +82,7 @@ func (fs *sealingFS) Open(name string, options ...vfs.OpenOption) (vfs.File, err
 	var err error
 	if f.source, err = fs.source(name, options...); err != nil {
 		f.closed = true
-		fs.forget(f)
+		fs.untrack(f)
 		return nil, err
 	}
 	return f, nil
@@ -96,7 +96,7 @@ func (fs *sealingFS) source(name string, options ...vfs.OpenOption) (*source, er
 	return fs.store.openSource(name, inner)
 }
 
-func (fs *sealingFS) forget(f *file) {
+func (fs *sealingFS) untrack(f *file) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	delete(fs.open, f)
@@ -125,7 +125,7 @@ func (fs *sealingFS) remove(name string, by func(string) error) error {
 	fs.removing.RLock()
 	defer fs.removing.RUnlock()
 	fs.mu.Lock()
-	fs.gone(name)
+	fs.markRemoved(name)
 	fs.mu.Unlock()
 	return by(name)
 }
@@ -136,14 +136,14 @@ func (fs *sealingFS) Rename(oldname, newname string) error {
 	if err := fs.FS.Rename(oldname, newname); err != nil {
 		return err
 	}
-	fs.gone(newname)
+	fs.markRemoved(newname)
 	oldname, newname = filepath.Clean(oldname), filepath.Clean(newname)
 	for f := range fs.open {
 		if within(f.name, oldname) {
 			f.name = newname + f.name[len(oldname):]
 		}
 	}
-	fs.gone(oldname)
+	fs.markRemoved(oldname)
 	fs.moves++
 	return nil
 }
@@ -155,9 +155,9 @@ func (fs *sealingFS) Link(oldname, newname string) error {
 	return fs.FS.Link(oldname, newname)
 }
 
-// gone records that path, and everything below it, was removed, renamed or replaced. The caller
+// markRemoved records that path, and everything below it, was removed, renamed or replaced. The caller
 // must hold fs.mu.
-func (fs *sealingFS) gone(path string) {
+func (fs *sealingFS) markRemoved(path string) {
 	path = filepath.Clean(path)
 	if within(fs.copying, path) {
 		fs.copying = ""

@@ -122,10 +122,10 @@ func (p Place) read(roots seal.Ring) (keySet, error) {
 	if err != nil {
 		return keySet{}, p.explain(err)
 	}
-	return set, set.noteHead(sealed)
+	return set, set.recordHead(sealed)
 }
 
-func (k *keySet) noteHead(sealed []byte) (err error) {
+func (k *keySet) recordHead(sealed []byte) (err error) {
 	if k.head, err = seal.ReadHead(bytes.NewReader(sealed)); err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (p Place) write(roots seal.Ring, set *keySet) error {
 	if err := ReplaceFile(p.FS, p.path(), sealed); err != nil {
 		return fmt.Errorf("cannot write %s: %w", p.path(), err)
 	}
-	return errors.Join(set.noteHead(sealed), failpoint.Eval("atrest/saved"))
+	return errors.Join(set.recordHead(sealed), failpoint.Eval("atrest/saved"))
 }
 
 // ReplaceFile atomically replaces the content of a small file with data. A crash leaves either the

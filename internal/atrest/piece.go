@@ -24,10 +24,10 @@ const (
 
 // pieces caches the ciphers for pieces by piece header (key ID and salt).
 type pieces struct {
-	mu      sync.Mutex
-	head    [pieceHead]byte // header for new pieces
-	left    int             // number of pieces that may still use head
-	ciphers map[[pieceHead]byte]*seal.PieceCipher
+	mu        sync.Mutex
+	head      [pieceHead]byte // header for new pieces
+	remaining int             // number of pieces that may still use head
+	ciphers   map[[pieceHead]byte]*seal.PieceCipher
 }
 
 // Seal encrypts plaintext with the current data key and appends the result to dst. Open requires
@@ -44,12 +44,12 @@ func (s *Store) Seal(dst, plaintext, aad []byte) ([]byte, error) {
 func (p *pieces) next(key seal.KeyID) [pieceHead]byte {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.left == 0 || seal.KeyID(p.head[:]) != key {
+	if p.remaining == 0 || seal.KeyID(p.head[:]) != key {
 		copy(p.head[:], key[:])
 		rand.Read(p.head[idBytes:])
-		p.left = piecesOfSalt
+		p.remaining = piecesOfSalt
 	}
-	p.left--
+	p.remaining--
 	return p.head
 }
 

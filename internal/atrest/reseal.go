@@ -105,7 +105,7 @@ func (fs *sealingFS) moved() uint64 {
 // reseal replaces a file with a rewritten copy, unless the file already matches the current mode
 // and key.
 func (fs *sealingFS) reseal(name string, size int64, did Did) (err error) {
-	writer := fs.begin(name)
+	writer := fs.beginCopy(name)
 	src, err := fs.source(name)
 	if err != nil {
 		return err
@@ -134,8 +134,8 @@ func (fs *sealingFS) reseal(name string, size int64, did Did) (err error) {
 	return c.replace()
 }
 
-// begin records that name is being copied. It returns the file's open writer, or nil.
-func (fs *sealingFS) begin(name string) (writer *file) {
+// beginCopy records that name is being copied. It returns the file's open writer, or nil.
+func (fs *sealingFS) beginCopy(name string) (writer *file) {
 	fs.removing.Lock()
 	defer fs.removing.Unlock()
 	fs.mu.Lock()
@@ -153,14 +153,14 @@ func (fs *sealingFS) begin(name string) (writer *file) {
 // temporary path, synced, and renamed over the original. Open readers and any writer then switch to
 // the copy.
 type fileCopy struct {
-	fs       *sealingFS
-	name     string // path of the original
-	path     string // temporary path, until the rename
-	file     vfs.File
-	sink     *sink // nil if the copy is plaintext
-	size     int64 // plaintext bytes copied so far
-	replaced bool  // the copy has been renamed over the original
-	handed   bool  // the original's writer now owns the copy
+	fs        *sealingFS
+	name      string // path of the original
+	path      string // temporary path, until the rename
+	file      vfs.File
+	sink      *sink // nil if the copy is plaintext
+	size      int64 // plaintext bytes copied so far
+	replaced  bool  // the copy has been renamed over the original
+	handedOff bool  // the original's writer now owns the copy
 }
 
 func (fs *sealingFS) newCopy(name string) (c *fileCopy, err error) {
@@ -241,7 +241,7 @@ func (c *fileCopy) succeed(w *file) error {
 	}
 	former := w.sink
 	c.sink.pending, c.sink.err = former.pending, err // if the rename may not be durable, the writer's next sync must fail
-	w.sink, c.handed = c.sink, true
+	w.sink, c.handedOff = c.sink, true
 	_ = former.file.Close() // already unlinked, and the copy has all its data
 	return err
 }
@@ -306,7 +306,7 @@ func (c *fileCopy) moveOver(f *file) {
 
 // end closes the copy, and removes it if it did not replace the original.
 func (c *fileCopy) end() error {
-	if c.handed {
+	if c.handedOff {
 		return nil
 	}
 	err := c.writer().Close()

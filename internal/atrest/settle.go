@@ -72,7 +72,7 @@ func (s *Store) Settle(ctx context.Context, bytesPerSecond int64, parts ...Part)
 	retired := slices.Concat(*s.retired.Load(), set.keys[:last])
 	s.retired.Store(new(retired[max(0, len(retired)-maxKeys):]))
 	set.keys, set.plain = set.keys[last:], false
-	return s.saveLater(set)
+	return s.saveDeferrable(set)
 }
 
 func pause(ctx context.Context, d time.Duration) error {

@@ -75,7 +75,7 @@ func (src *source) measure(s *Store) error {
 		return err
 	}
 	src.pages = info.Size()/pageBytes - 1
-	last, err := src.lastGood(b, 0)
+	last, err := src.lastValidLabel(b, 0)
 	src.size = last.end()
 	return err
 }
@@ -91,8 +91,8 @@ func readFull(f vfs.File, p []byte, offset int64) error {
 	return err
 }
 
-// lastGood returns the label of the last valid page at or after page first, or the zero label.
-func (src *source) lastGood(b *buffers, first int64) (label, error) {
+// lastValidLabel returns the label of the last valid page at or after page first, or the zero label.
+func (src *source) lastValidLabel(b *buffers, first int64) (label, error) {
 	page := b.pages[:pageBytes]
 	for number := src.pages - 1; number >= first; number-- {
 		if err := readFull(src.file, page, (number+1)*pageBytes); err != nil {
@@ -181,7 +181,7 @@ func (src *source) next(p []byte, offset int64) (n int, err error) {
 	}
 	b := spareBuffers.Get().(*buffers)
 	defer spareBuffers.Put(b)
-	last, err := src.lastGood(b, src.hint+1)
+	last, err := src.lastValidLabel(b, src.hint+1)
 	switch {
 	case err != nil:
 		return n, err

@@ -136,10 +136,10 @@ func (s *Store) save(set keySet) error {
 	return nil
 }
 
-// saveLater is like save, for changes that can be postponed. It returns an error without saving if
+// saveDeferrable is like save, for changes that can be postponed. It returns an error without saving if
 // a root key that opens the current file is unresponsive, because that key could not open the new
 // file.
-func (s *Store) saveLater(set keySet) error {
+func (s *Store) saveDeferrable(set keySet) error {
 	answering := s.settings.Roots.Answering()
 	for _, id := range s.settings.Roots.Wanted() {
 		if slices.Contains(set.sealedFor, id) && !slices.Contains(answering, id) {
@@ -166,7 +166,7 @@ func (s *Store) Refresh(ctx context.Context) error {
 	if s.removed.Load() || refreshed && len(s.settings.Roots.Outdated(ctx, s.set.Load().head)) == 0 {
 		return nil
 	}
-	return s.saveLater(*s.set.Load())
+	return s.saveDeferrable(*s.set.Load())
 }
 
 // Follow creates a new data key if generation differs from the generation of the current key. The
@@ -182,7 +182,7 @@ func (s *Store) Follow(generation uint32) (err error) {
 		}
 	}
 	set.generation = generation
-	return s.saveLater(set)
+	return s.saveDeferrable(set)
 }
 
 // PlainLog reports whether the Raft log file may hold plaintext entries.

@@ -32,9 +32,9 @@ const (
 	// abandonedAfter is the age at which files that a crash left in incoming are removed.
 	abandonedAfter = 24 * time.Hour
 	directoryMode  = 0o700
-	// lingering is how long an operation may take to finish after its context is done. After that
+	// cancelGracePeriod is how long an operation may take to finish after its context is done. After that
 	// it is considered hung.
-	lingering = time.Second
+	cancelGracePeriod = time.Second
 )
 
 // A Folder is a Store in a directory, usually on a mounted file server. Each object is a file of
@@ -45,7 +45,7 @@ type Folder struct {
 	fs      vfs.FS
 	used    atomic.Bool  // objects were stored before, so missing directories mean it is not mounted
 	swept   atomic.Bool  // the sweep for abandoned files has run
-	hanging atomic.Int32 // number of hung operations abandoned by call
+	hungOps atomic.Int32 // number of hung operations abandoned by call
 }
 
 // OpenFolder returns the store in dir. A nil fsys means the local disk. OpenFolder performs no I/O,
@@ -65,8 +65,8 @@ func call[T any](ctx context.Context, f *Folder, work func() (T, error)) (result
 	if err := ctx.Err(); err != nil {
 		return result, err
 	}
-	if f.hanging.Load() > 0 {
-		return result, f.silent(nil)
+	if f.hungOps.Load() > 0 {
+		return result, f.unresponsiveError(nil)
 	}
 	type answer struct {
 		result T
@@ -85,11 +85,11 @@ func call[T any](ctx context.Context, f *Folder, work func() (T, error)) (result
 	select {
 	case a := <-done:
 		return a.result, a.err
-	case <-time.After(lingering):
+	case <-time.After(cancelGracePeriod):
 	}
-	f.hanging.Add(1)
-	go func() { <-done; f.hanging.Add(-1) }()
-	return result, f.silent(ctx.Err())
+	f.hungOps.Add(1)
+	go func() { <-done; f.hungOps.Add(-1) }()
+	return result, f.unresponsiveError(ctx.Err())
 }
 
 // do is like call, for work that returns only an error.
@@ -98,7 +98,7 @@ func (f *Folder) do(ctx context.Context, work func() error) error {
 	return err
 }
 
-func (f *Folder) silent(cause error) error {
+func (f *Folder) unresponsiveError(cause error) error {
 	e := fault.New(fault.Unreachable, "%s is not responding", f).WithHint("check the file server and its mount on this machine")
 	e.Cause = cause
 	return e
@@ -139,7 +139,7 @@ func (f *Folder) mounted() error {
 		return nil
 	}
 	_, err := f.fs.Stat(f.path(incoming))
-	if !notThere(err) {
+	if !isNotExist(err) {
 		return nil // the caller's operation will report any other error
 	}
 	names, _ := f.fs.List(f.dir)
@@ -370,7 +370,7 @@ func (f *Folder) stat(name string) (Info, error) {
 		return Info{}, err
 	}
 	info, err := f.fs.Stat(f.path(name))
-	if notThere(err) || err == nil && info.IsDir() {
+	if isNotExist(err) || err == nil && info.IsDir() {
 		return Info{}, cmp.Or(f.mounted(), notFound(f, name))
 	}
 	if err != nil {
@@ -444,7 +444,7 @@ func (f *Folder) entries(ctx context.Context, dir, prefix, after string) ([]Info
 		}
 	}
 	names, err := f.fs.List(f.path(dir))
-	if err != nil && !notThere(err) {
+	if err != nil && !isNotExist(err) {
 		return nil, f.fault("list", dir, err)
 	}
 	var entries []Info
@@ -456,7 +456,7 @@ func (f *Folder) entries(ctx context.Context, dir, prefix, after string) ([]Info
 			return nil, err
 		}
 		info, err := f.fs.Stat(f.path(name))
-		if notThere(err) {
+		if isNotExist(err) {
 			continue // deleted concurrently
 		}
 		if err != nil {
@@ -464,7 +464,7 @@ func (f *Folder) entries(ctx context.Context, dir, prefix, after string) ([]Info
 		}
 		if info.IsDir() {
 			name += "/"
-			if mayHold(name, prefix, after) {
+			if mayContain(name, prefix, after) {
 				entries = append(entries, Info{Name: name})
 			}
 		} else if strings.HasPrefix(name, prefix) && name > after {
@@ -475,13 +475,13 @@ func (f *Folder) entries(ctx context.Context, dir, prefix, after string) ([]Info
 	return entries, nil
 }
 
-// mayHold reports whether dir can contain a name that starts with prefix and is greater than after.
-func mayHold(dir, prefix, after string) bool {
+// mayContain reports whether dir can contain a name that starts with prefix and is greater than after.
+func mayContain(dir, prefix, after string) bool {
 	return (strings.HasPrefix(dir, prefix) || strings.HasPrefix(prefix, dir)) && (dir > after || strings.HasPrefix(after, dir))
 }
 
-// notThere reports whether err means that a file or one of its parent directories does not exist.
-func notThere(err error) bool {
+// isNotExist reports whether err means that a file or one of its parent directories does not exist.
+func isNotExist(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR)
 }
 

@@ -111,10 +111,10 @@ func (o S3Options) validBucket() bool {
 
 // An S3 is a Store backed by an S3 bucket.
 type S3 struct {
-	core   minio.Core
-	bucket string
-	prefix string // empty or ends with "/"
-	where  string
+	core     minio.Core
+	bucket   string
+	prefix   string // empty or ends with "/"
+	location string
 }
 
 // OpenS3 returns the store that o describes. It sends no requests; use Probe to test the store.
@@ -149,10 +149,10 @@ func OpenS3(o S3Options) (*S3, error) {
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "S3 destination: %v", err)
 	}
-	s := &S3{core: minio.Core{Client: client}, bucket: o.Bucket, where: "bucket " + o.Bucket + " at " + endpoint.Host}
+	s := &S3{core: minio.Core{Client: client}, bucket: o.Bucket, location: "bucket " + o.Bucket + " at " + endpoint.Host}
 	if o.Prefix != "" {
 		s.prefix = o.Prefix + "/"
-		s.where += ", " + s.prefix
+		s.location += ", " + s.prefix
 	}
 	return s, nil
 }
@@ -212,7 +212,7 @@ func (c *stallConn) Write(p []byte) (int, error) {
 }
 
 // String returns the bucket, endpoint and prefix.
-func (s *S3) String() string { return s.where }
+func (s *S3) String() string { return s.location }
 
 // Get implements Store.
 func (s *S3) Get(ctx context.Context, name string, r Range) (io.ReadCloser, error) {

@@ -27,7 +27,7 @@ func (o S3Options) bucketKeys() (credentials.Provider, error) {
 		_, err := keys.Retrieve()
 		return keys, err
 	}
-	keys := &foundKeys{}
+	keys := &namedProvider{}
 	switch {
 	case os.Getenv("AWS_ACCESS_KEY_ID") != "" && os.Getenv("AWS_SECRET_ACCESS_KEY") != "":
 		keys.from, keys.Provider = "AWS_ACCESS_KEY_ID", &credentials.EnvAWS{}
@@ -46,14 +46,14 @@ func (o S3Options) bucketKeys() (credentials.Provider, error) {
 	return keys, nil
 }
 
-// foundKeys wraps a provider other than keyFiles and names the source in its errors.
-type foundKeys struct {
+// namedProvider wraps a provider other than keyFiles and names the source in its errors.
+type namedProvider struct {
 	credentials.Provider
 	from string
 }
 
 // RetrieveWithCredContext implements credentials.Provider.
-func (k *foundKeys) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
+func (k *namedProvider) RetrieveWithCredContext(cc *credentials.CredContext) (credentials.Value, error) {
 	value, err := k.Provider.RetrieveWithCredContext(cc)
 	if err != nil {
 		return value, fault.New(fault.Unavailable, "cannot get bucket credentials from %s: %v", k.from, err).

@@ -18,11 +18,11 @@ const (
 	operationAborted           = "OperationAborted"
 )
 
-func isContested(code string) bool {
+func isConflict(code string) bool {
 	return code == conditionalRequestConflict || code == operationAborted
 }
 
-const wrongKeys = "check access_key_file and secret_key_file, or the other credential source in use"
+const hintCheckCredentials = "check access_key_file and secret_key_file, or the other credential source in use"
 
 // fault converts an S3 error to a fault.Error. The message includes the server's text so that an
 // operator can search for it.
@@ -61,7 +61,7 @@ func s3Kind(r minio.ErrorResponse) (k fault.Kind, hint string) {
 	case minio.NoSuchKey:
 		return fault.NotFound, ""
 	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidAccessKeyID":
-		return fault.Unauthenticated, wrongKeys
+		return fault.Unauthenticated, hintCheckCredentials
 	case "ExpiredToken", "InvalidToken":
 		return fault.Unauthenticated, "update all three credential files: the temporary keys have expired, or session_token_file does not match them"
 	case "RequestTimeTooSkewed":
@@ -79,7 +79,7 @@ func s3Kind(r minio.ErrorResponse) (k fault.Kind, hint string) {
 	case http.StatusNotFound:
 		return fault.NotFound, ""
 	case http.StatusUnauthorized:
-		return fault.Unauthenticated, wrongKeys
+		return fault.Unauthenticated, hintCheckCredentials
 	case http.StatusForbidden:
 		return fault.Forbidden, "grant the permission to this access key; run `mcpraft backup test-destination` to see which permissions are missing"
 	case http.StatusPreconditionFailed, http.StatusConflict:

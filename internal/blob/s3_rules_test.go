@@ -208,7 +208,7 @@ func TestAMetadataServiceIsAskedOnlyWhenSomebodyChoseIt(t *testing.T) {
 	}
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", saved(t, ""))
 	keys, err := (S3Options{Bucket: "bucket"}).bucketKeys()
-	if found, ok := keys.(*foundKeys); err != nil || !ok {
+	if found, ok := keys.(*namedProvider); err != nil || !ok {
 		t.Errorf("keys are %+v, %v", keys, err)
 	} else if _, asks := found.Provider.(*credentials.IAM); asks {
 		t.Error("a metadata service would be asked")

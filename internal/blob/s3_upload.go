@@ -21,11 +21,11 @@ const (
 	partBytes = 8 << 20
 	maxParts  = 10_000 // the S3 limit; caps an object at about 78 GiB
 
-	abortTimeout = time.Minute
-	hurried      = time.Second // replaces abortTimeout after cancellation, so that Put returns promptly
+	abortTimeout         = time.Minute
+	canceledAbortTimeout = time.Second // replaces abortTimeout after cancellation, so that Put returns promptly
 
-	contested      = 5 // attempts for a small object while another request for its name is in progress
-	contestedPause = 200 * time.Millisecond
+	conflictAttempts   = 5 // attempts for a small object while another request for its name is in progress
+	conflictRetryDelay = 200 * time.Millisecond
 )
 
 // An upload is a sequential multipart upload. The library's implementation is not used because it
@@ -80,11 +80,11 @@ func (s *S3) Put(ctx context.Context, name string, body io.Reader, when Conditio
 func (s *S3) putSmall(ctx context.Context, name string, data []byte, o minio.PutObjectOptions) error {
 	for attempt := 1; ; attempt++ {
 		_, err := s.core.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), md5Base64(data), sha256Hex(data), o)
-		if err == nil || attempt == contested || !isContested(minio.ToErrorResponse(err).Code) {
+		if err == nil || attempt == conflictAttempts || !isConflict(minio.ToErrorResponse(err).Code) {
 			return s.fault(ctx, name, err)
 		}
 		select {
-		case <-time.After(time.Duration(attempt) * contestedPause):
+		case <-time.After(time.Duration(attempt) * conflictRetryDelay):
 		case <-ctx.Done():
 			return ctx.Err()
 		}
@@ -138,7 +138,7 @@ func (u *upload) send(ctx context.Context, buffer []byte, source io.Reader) erro
 func (u *upload) abort(ctx context.Context) error {
 	timeout := abortTimeout
 	if ctx.Err() != nil {
-		timeout = hurried
+		timeout = canceledAbortTimeout
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()

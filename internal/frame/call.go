@@ -25,7 +25,7 @@ type call struct {
 	done      chan struct{} // capacity 1
 	abandoned bool          // guarded by calls.mu
 	status    uint8
-	answer    []byte
+	response  []byte
 	err       error
 }
 
@@ -65,7 +65,7 @@ func (c *Conn) Call(ctx context.Context, op uint16, body []byte) (status uint8, 
 		<-w.done // the response won the race
 	}
 	defer c.calls.release(w)
-	return w.status, w.answer, w.err
+	return w.status, w.response, w.err
 }
 
 // acquire waits for one of the MaxInFlight slots.
@@ -158,7 +158,7 @@ func (s *calls) finish(h header, answer []byte) bool {
 	case h.flags&flagReason != 0:
 		w.err = reason(h.status).err()
 	default:
-		w.status, w.answer = h.status, answer
+		w.status, w.response = h.status, answer
 	}
 	w.done <- struct{}{}
 	return true

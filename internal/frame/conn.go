@@ -93,9 +93,9 @@ type Conn struct {
 	err   error          // reason the connection ended
 	ended chan struct{}
 
-	runs    atomic.Bool
-	leaving atomic.Bool   // the peer was asked to disconnect
-	stopped chan struct{} // closed when Run returns
+	runs     atomic.Bool
+	draining atomic.Bool   // the peer was asked to disconnect
+	stopped  chan struct{} // closed when Run returns
 }
 
 // NewConn returns a Conn that takes ownership of nc. Nothing is sent or received until Run is
@@ -127,7 +127,7 @@ func (c *Conn) Run(ctx context.Context) error {
 	c.wg.Go(c.write)
 	c.wg.Go(c.watch)
 	err := c.read(ctx)
-	if c.leaving.Load() && errors.Is(err, ErrPeerGone) {
+	if c.draining.Load() && errors.Is(err, ErrPeerGone) {
 		err = ErrClosed
 	}
 	c.end(err)
@@ -166,7 +166,7 @@ func (c *Conn) Shutdown(ctx context.Context) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	c.leaving.Store(true)
+	c.draining.Store(true)
 	c.out.putControl(header{flags: flagLeave})
 	if err := c.out.flush(ctx); err != nil && ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -210,7 +210,7 @@ func (c *Conn) read(ctx context.Context) error {
 	for {
 		head, err := r.Peek(headerSize)
 		if err != nil {
-			return gone(err, len(head))
+			return peerGoneError(err, len(head))
 		}
 		h, err := parseHeader(head, c.o.MaxBody)
 		if err != nil {
@@ -240,25 +240,25 @@ func (c *Conn) receive(ctx context.Context, h header, r *bufio.Reader) error {
 		c.cancelRequest(h.id)
 		return nil
 	case h.flags == flagPing:
-		return c.out.put(ctx, h.answer(), nil)
-	case h.flags == flagPing|flagAnswer:
+		return c.out.put(ctx, h.response(), nil)
+	case h.flags == flagPing|flagResponse:
 		return nil // reader has already recorded the activity
 	case h.flags == flagLeave:
 		c.calls.fail(ErrDraining)
 		return fmt.Errorf("%w: it is shutting down", ErrPeerGone)
-	case h.flags&flagAnswer != 0:
-		return c.receiveAnswer(h, r)
+	case h.flags&flagResponse != 0:
+		return c.receiveResponse(h, r)
 	default:
 		return c.receiveCall(ctx, h, r)
 	}
 }
 
-func (c *Conn) receiveAnswer(h header, r *bufio.Reader) error {
+func (c *Conn) receiveResponse(h header, r *bufio.Reader) error {
 	var body []byte
 	if h.size > 0 {
 		body = make([]byte, h.size)
 		if n, err := io.ReadFull(r, body); err != nil {
-			return gone(err, headerSize+n)
+			return peerGoneError(err, headerSize+n)
 		}
 	}
 	if !c.calls.finish(h, body) {
@@ -272,22 +272,22 @@ func (c *Conn) receiveAnswer(h header, r *bufio.Reader) error {
 func (c *Conn) receiveCall(ctx context.Context, h header, r *bufio.Reader) error {
 	if why := c.admit(h.size); why != 0 {
 		if n, err := r.Discard(h.size); err != nil {
-			return gone(err, headerSize+n)
+			return peerGoneError(err, headerSize+n)
 		}
-		return c.out.put(ctx, h.answer().because(why), nil)
+		return c.out.put(ctx, h.response().withReason(why), nil)
 	}
 	q := newRequest(h)
 	if n, err := io.ReadFull(r, q.body); err != nil {
-		return gone(err, headerSize+n)
+		return peerGoneError(err, headerSize+n)
 	}
-	if !c.begin(ctx, q) {
+	if !c.dispatch(ctx, q) {
 		return fmt.Errorf("%w: two concurrent calls with ID %d", ErrProtocol, h.id)
 	}
 	return nil
 }
 
-// gone wraps a read error that occurred n bytes into a frame in ErrPeerGone.
-func gone(err error, n int) error {
+// peerGoneError wraps a read error that occurred n bytes into a frame in ErrPeerGone.
+func peerGoneError(err error, n int) error {
 	if n > 0 && (errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)) {
 		err = fmt.Errorf("%d bytes into a frame: %w", n, io.ErrUnexpectedEOF)
 	}

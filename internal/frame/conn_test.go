@@ -209,7 +209,7 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 		_, nc, _ := serveRaw(t, Options{Handler: g})
 		send(t, nc, header{id: 1}, "cancelled")
 		send(t, nc, header{id: 1, flags: flagCancel}, "")
-		if h, body := receive(t, nc); h.id != 1 || h.flags != flagAnswer|flagReason || reason(h.status) != reasonCancelled || body != "" {
+		if h, body := receive(t, nc); h.id != 1 || h.flags != flagResponse|flagReason || reason(h.status) != reasonCancelled || body != "" {
 			t.Errorf("answer to a cancelled call: %+v %q", h, body)
 		}
 		send(t, nc, header{id: 1, flags: flagCancel}, "") // too late, ignored
@@ -244,7 +244,7 @@ func TestAbandonedCallKeepsItsSlot(t *testing.T) {
 func TestUnaskedAnswerEndsTheStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nc, ended := serveRaw(t, Options{})
-		send(t, nc, header{id: 1, flags: flagAnswer}, "")
+		send(t, nc, header{id: 1, flags: flagResponse}, "")
 		if err := <-ended; !errors.Is(err, ErrProtocol) {
 			t.Errorf("Run = %v", err)
 		}
@@ -363,7 +363,7 @@ func TestProtocolBreachEndsTheStream(t *testing.T) {
 	for name, frames := range map[string][]byte{
 		"length below the header": append(short, make([]byte, restSize)...),
 		"unknown flags":           header{flags: 1 << 7}.append(nil, nil),
-		"cancel and answer":       header{flags: flagCancel | flagAnswer}.append(nil, nil),
+		"cancel and answer":       header{flags: flagCancel | flagResponse}.append(nil, nil),
 		"cancel with a body":      header{flags: flagCancel, size: 1}.append(nil, []byte("x")),
 		"id used twice":           header{id: 5}.append(header{id: 5}.append(nil, nil), nil),
 	} {
@@ -495,8 +495,8 @@ func TestIdleWorkersGoHome(t *testing.T) {
 		s := &l.far.requests
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if s.workers > idleWorkers || s.busy != 0 || s.held != 0 || len(s.running) != 0 {
-			t.Errorf("%d workers, %d busy, %d bytes held, %d running after the burst", s.workers, s.busy, s.held, len(s.running))
+		if s.workers > idleWorkers || s.busy != 0 || s.bodyBytes != 0 || len(s.running) != 0 {
+			t.Errorf("%d workers, %d busy, %d bytes held, %d running after the burst", s.workers, s.busy, s.bodyBytes, len(s.running))
 		}
 	})
 }
@@ -524,7 +524,7 @@ func TestSlowReaderCannotGrowMemory(t *testing.T) {
 		buffered := len(c.out.buf)
 		c.out.mu.Unlock()
 		c.requests.mu.Lock()
-		held, workers := c.requests.held, c.requests.workers
+		held, workers := c.requests.bodyBytes, c.requests.workers
 		c.requests.mu.Unlock()
 		if buffered > o.MaxBuffered || held > o.MaxBuffered || workers > concurrent {
 			t.Errorf("%d bytes of answers and %d of calls are held by %d workers", buffered, held, workers)
@@ -590,7 +590,7 @@ func TestUnsentCallFreesItsSlot(t *testing.T) {
 		}
 		for range 2 {
 			h, _ := receive(t, nc)
-			send(t, nc, h.answer(), "")
+			send(t, nc, h.response(), "")
 		}
 		wantAll(t, first, 1, nil)
 		wantAll(t, second, 1, nil)
@@ -684,7 +684,7 @@ func TestCallsThatCrossAShutdownWereNotRun(t *testing.T) {
 		for range 2 {
 			receive(t, nc)
 		}
-		send(t, nc, header{id: 1, flags: flagAnswer}, "")
+		send(t, nc, header{id: 1, flags: flagResponse}, "")
 		send(t, nc, header{flags: flagLeave}, "")
 		got := []error{<-errs, <-errs}
 		if !slices.Contains(got, nil) || !errors.Is(errors.Join(got...), ErrDraining) {

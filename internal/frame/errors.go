@@ -25,11 +25,11 @@ var (
 type reason uint8
 
 const (
-	reasonBusy     reason = 1 // not run: too many calls in flight
-	reasonDraining reason = 2 // not run: the peer is shutting down this connection
-	reasonAnswer   reason = 3 // run: the response exceeds MaxBody
-	reasonPanic    reason = 4 // run: the handler panicked
-	reasonNone     reason = 5 // not run: the peer has no handler
+	reasonBusy             reason = 1 // not run: too many calls in flight
+	reasonDraining         reason = 2 // not run: the peer is shutting down this connection
+	reasonResponseTooLarge reason = 3 // run: the response exceeds MaxBody
+	reasonPanic            reason = 4 // run: the handler panicked
+	reasonNone             reason = 5 // not run: the peer has no handler
 
 	// The caller canceled the call and will discard this response.
 	reasonCancelled reason = 6
@@ -51,7 +51,7 @@ func (r reason) err() error {
 		return ErrBusy
 	case reasonDraining:
 		return ErrDraining
-	case reasonAnswer:
+	case reasonResponseTooLarge:
 		return ErrAnswerTooLarge
 	case reasonPanic:
 		return ErrHandler

@@ -35,7 +35,7 @@ func FuzzReader(f *testing.F) {
 	f.Add(header{id: 1, flags: flagCancel}.append(call.append(nil, nil), nil))
 	f.Add(header{flags: flagPing}.append(nil, nil))
 	f.Add(header{flags: flagLeave}.append(nil, nil))
-	f.Add(call.answer().append(nil, nil))
+	f.Add(call.response().append(nil, nil))
 	f.Add(call.append(nil, make([]byte, maxBody+1)))
 	f.Add(binary.BigEndian.AppendUint32(nil, 1<<32-1))
 	f.Add(call.append(nil, []byte("torn"))[:18])
@@ -65,7 +65,7 @@ func FuzzReader(f *testing.F) {
 // FuzzHeader checks that a header that is accepted is written back as it was.
 func FuzzHeader(f *testing.F) {
 	f.Add(header{id: 1, op: 7}.append(nil, nil))
-	f.Add(header{id: 1, flags: flagPing | flagAnswer}.append(nil, nil))
+	f.Add(header{id: 1, flags: flagPing | flagResponse}.append(nil, nil))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if len(data) < headerSize {
 			return

@@ -15,8 +15,8 @@ func TestFramesAreThoseOfTheDocument(t *testing.T) {
 		t.Fatal(err)
 	}
 	call := header{id: 1, op: 7}
-	refused := call.answer().because(reasonBusy)
-	answer, failed := call.answer(), call.answer()
+	refused := call.response().withReason(reasonBusy)
+	answer, failed := call.response(), call.response()
 	failed.status = 5
 	ping := header{flags: flagPing}
 	for _, frame := range []struct {
@@ -29,7 +29,7 @@ func TestFramesAreThoseOfTheDocument(t *testing.T) {
 		{header{id: 1, flags: flagCancel}, "", `cancel of call 1`},
 		{refused, "", `call 1 refused: too much in flight`},
 		{ping, "", `ping`},
-		{ping.answer(), "", `answer to it`},
+		{ping.response(), "", `answer to it`},
 		{header{flags: flagLeave}, "", `leaving`},
 	} {
 		line := hex.EncodeToString(frame.h.append(nil, []byte(frame.body)))
@@ -62,7 +62,7 @@ func TestReasonsKeepTheirNumbers(t *testing.T) {
 			t.Errorf("reason %d says that the call may have been run", r)
 		}
 	}
-	for _, r := range []reason{reasonAnswer, reasonPanic, reasonCancelled} {
+	for _, r := range []reason{reasonResponseTooLarge, reasonPanic, reasonCancelled} {
 		if errors.Is(r.err(), ErrNotRun) {
 			t.Errorf("reason %d says that the call was not run", r)
 		}

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// keepBuffer is the size in bytes of the largest write buffer that is retained for reuse.
-const keepBuffer = 256 << 10
+// maxReusedBuffer is the size in bytes of the largest write buffer that is retained for reuse.
+const maxReusedBuffer = 256 << 10
 
 // An outbox is the queue between many senders and the single writer. Senders append frames to a
 // buffer, and the writer takes the whole buffer.
@@ -87,7 +87,7 @@ func (o *outbox) take() []byte {
 func (o *outbox) done(buf []byte) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if cap(buf) <= keepBuffer {
+	if cap(buf) <= maxReusedBuffer {
 		o.spare = buf[:0]
 	}
 	o.writing = false

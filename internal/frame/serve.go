@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	keepBody    = 64 << 10 // largest body buffer retained for reuse, in bytes
-	idleWorkers = 64       // maximum idle workers per connection
+	maxReusedBody = 64 << 10 // largest body buffer retained for reuse, in bytes
+	idleWorkers   = 64       // maximum idle workers per connection
 )
 
 // A Handler serves the peer's calls.
@@ -56,7 +56,7 @@ func (r *request) free() {
 		r.cancel()
 	}
 	body := r.body[:0]
-	if cap(body) > keepBody {
+	if cap(body) > maxReusedBody {
 		body = nil
 	}
 	*r = request{body: body}
@@ -71,12 +71,12 @@ func (r *request) free() {
 type requests struct {
 	queue chan *request // never full: its capacity is MaxInFlight
 
-	mu       sync.Mutex
-	running  map[uint64]*request
-	held     int           // total body size of running, in bytes
-	busy     int           // admitted requests whose response is not yet queued or dropped
-	workers  int           // worker goroutines; at least busy, unless at MaxConcurrent
-	draining chan struct{} // if not nil, new calls are rejected; closed when busy reaches 0
+	mu        sync.Mutex
+	running   map[uint64]*request
+	bodyBytes int           // total body size of running, in bytes
+	busy      int           // admitted requests whose response is not yet queued or dropped
+	workers   int           // worker goroutines; at least busy, unless at MaxConcurrent
+	draining  chan struct{} // if not nil, new calls are rejected; closed when busy reaches 0
 }
 
 func newRequests(maxInFlight int) requests {
@@ -96,18 +96,18 @@ func (c *Conn) admit(size int) reason {
 	switch {
 	case s.draining != nil:
 		return reasonDraining
-	case len(s.running) >= c.o.MaxInFlight, s.held > 0 && s.held+size > c.o.MaxBuffered:
+	case len(s.running) >= c.o.MaxInFlight, s.bodyBytes > 0 && s.bodyBytes+size > c.o.MaxBuffered:
 		return reasonBusy
 	default:
 		s.busy++
-		s.held += size
+		s.bodyBytes += size
 		return 0
 	}
 }
 
-// begin hands an admitted call to a worker. It returns false if a call with the same ID is already
+// dispatch hands an admitted call to a worker. It returns false if a call with the same ID is already
 // running.
-func (c *Conn) begin(ctx context.Context, r *request) bool {
+func (c *Conn) dispatch(ctx context.Context, r *request) bool {
 	if c.o.CallTimeout > 0 {
 		r.ctx, r.cancel = context.WithTimeout(ctx, c.o.CallTimeout)
 	} else {
@@ -170,7 +170,7 @@ func (c *Conn) retire() bool {
 }
 
 func (c *Conn) serve(r *request) {
-	answer := header{id: r.id, op: r.op, flags: flagAnswer}
+	answer := header{id: r.id, op: r.op, flags: flagResponse}
 	var body []byte
 	if r.ctx.Err() != context.Canceled { // after a timeout, the handler still runs and reports it
 		answer, body = c.handle(r, answer)
@@ -178,9 +178,9 @@ func (c *Conn) serve(r *request) {
 	s := &c.requests
 	s.mu.Lock()
 	delete(s.running, r.id)
-	s.held -= len(r.body)
+	s.bodyBytes -= len(r.body)
 	if r.cancelled {
-		answer, body = answer.because(reasonCancelled), nil
+		answer, body = answer.withReason(reasonCancelled), nil
 	}
 	s.mu.Unlock()
 	// An error here means that the connection ended, which Run reports.
@@ -194,13 +194,13 @@ func (c *Conn) handle(r *request, h header) (answer header, body []byte) {
 		defer func() {
 			if v := recover(); v != nil {
 				c.o.Panicked(r.op, v, debug.Stack())
-				answer, body = h.because(reasonPanic), nil
+				answer, body = h.withReason(reasonPanic), nil
 			}
 		}()
 	}
 	h.status, body = c.o.Handler.ServeFrame(r.ctx, r.op, r.body)
 	if len(body) > c.o.MaxBody {
-		return h.because(reasonAnswer), nil
+		return h.withReason(reasonResponseTooLarge), nil
 	}
 	return h, body
 }

@@ -40,7 +40,7 @@ func TestASignalDoesNotMakeAConnectionLookUsed(t *testing.T) {
 		}
 	})
 	for i := range 100_000 {
-		if !silent(file.Fd()) {
+		if !isIdle(file.Fd()) {
 			t.Errorf("look %d: the connection is not as it was left", i+1)
 			break
 		}

@@ -4,8 +4,8 @@ package kept
 
 import "golang.org/x/sys/unix"
 
-// silent reports whether a connection is open and has no unread data, as an idle connection should.
-func silent(fd uintptr) bool {
+// isIdle reports whether a connection is open and has no unread data, as an idle connection should.
+func isIdle(fd uintptr) bool {
 	events, ok := poll(fd, unix.POLLIN)
 	return ok && events == 0
 }

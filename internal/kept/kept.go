@@ -35,18 +35,18 @@ type Transport struct{ *http.Transport }
 
 // RoundTrip sends r. It is safe for concurrent use.
 func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	trace := httptrace.ClientTrace{GotConn: look} // new for each request, because it absorbs the context's existing hooks
+	trace := httptrace.ClientTrace{GotConn: checkOnReuse} // new for each request, because it absorbs the context's existing hooks
 	return t.Transport.RoundTrip(r.WithContext(httptrace.WithClientTrace(r.Context(), &trace)))
 }
 
-// look arranges for a reused connection to be checked before its next write.
-func look(got httptrace.GotConnInfo) {
+// checkOnReuse arranges for a reused connection to be checked before its next write.
+func checkOnReuse(got httptrace.GotConnInfo) {
 	nc := got.Conn
 	if secure, ok := nc.(*tls.Conn); ok {
 		nc = secure.NetConn()
 	}
 	if c, ok := nc.(*conn); ok && got.Reused {
-		c.look.Store(true)
+		c.needsCheck.Store(true)
 	}
 }
 
@@ -80,12 +80,12 @@ func rawOf(nc net.Conn) syscall.RawConn {
 
 type conn struct {
 	net.Conn
-	raw  syscall.RawConn
-	look atomic.Bool // check before the next write
+	raw        syscall.RawConn
+	needsCheck atomic.Bool // check before the next write
 }
 
 func (c *conn) Write(p []byte) (int, error) {
-	if c.look.Swap(false) && left(c.raw) {
+	if c.needsCheck.Swap(false) && peerClosed(c.raw) {
 		return 0, ErrLeft
 	}
 	return c.Conn.Write(p)

@@ -6,8 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// left reports whether the peer has closed the connection, even if unread data remains.
-func left(raw syscall.RawConn) (closed bool) {
+// peerClosed reports whether the peer has closed the connection, even if unread data remains.
+func peerClosed(raw syscall.RawConn) (closed bool) {
 	err := raw.Control(func(fd uintptr) {
 		events, ok := poll(fd, unix.POLLRDHUP)
 		closed = ok && events != 0

@@ -4,5 +4,5 @@ package kept
 
 import "syscall"
 
-// left always returns false on this platform, where only a write detects a close.
-func left(syscall.RawConn) bool { return false }
+// peerClosed always returns false on this platform, where only a write detects a close.
+func peerClosed(syscall.RawConn) bool { return false }

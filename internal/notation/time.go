@@ -17,8 +17,8 @@ var layouts = []string{
 	"2006-01-02T15:04Z07",
 }
 
-// sentences are the formats printed by date, date -R, git log and web server logs.
-var sentences = []string{
+// textLayouts are the formats printed by date, date -R, git log and web server logs.
+var textLayouts = []string{
 	time.RFC1123Z, "Mon, _2 Jan 2006 15:04:05 -0700", "Mon Jan _2 15:04:05 2006 -0700",
 	"_2/Jan/2006:15:04:05 -0700",
 	"Mon Jan _2 15:04:05 UTC 2006", "Mon _2 Jan 15:04:05 UTC 2006", "Mon Jan _2 03:04:05 PM UTC 2006", "Mon _2 Jan 2006 03:04:05 PM UTC",
@@ -55,7 +55,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	for _, layout := range sentences {
+	for _, layout := range textLayouts {
 		if t, err := time.Parse(layout, in); err == nil {
 			return t, nil
 		}

@@ -18,9 +18,9 @@ type Guard struct {
 	AllowPrivate bool
 }
 
-// never lists the ranges that are always denied: addresses of the machine or its cloud provider's
+// alwaysDenied lists the ranges that are always denied: addresses of the machine or its cloud provider's
 // services, and addresses that no host has.
-var never = prefixes(
+var alwaysDenied = prefixes(
 	"0.0.0.0/8",          // "this host", which connects to loopback
 	"169.254.0.0/16",     // link-local, including most cloud metadata services
 	"192.0.0.0/24",       // protocol assignments, including some cloud metadata services
@@ -91,7 +91,7 @@ func (e *RefusedAddressError) Reason() string {
 // Permit returns nil if addr may be dialed, and a *RefusedAddressError otherwise.
 func (g Guard) Permit(addr netip.Addr) error {
 	plain := effective(addr)
-	for _, p := range never {
+	for _, p := range alwaysDenied {
 		if p.Contains(plain) {
 			return &RefusedAddressError{Addr: addr}
 		}

@@ -32,11 +32,11 @@ type Line struct {
 type Lines struct {
 	maxLines, maxBytes int
 
-	mu    sync.Mutex
-	kept  []Line // oldest first
-	bytes int    // total size of the texts in kept
-	last  uint64 // Number of the most recent line
-	gone  uint64 // Number of the most recently evicted line
+	mu          sync.Mutex
+	lines       []Line // oldest first
+	bytes       int    // total size of the texts in buffered
+	last        uint64 // Number of the most recent line
+	lastEvicted uint64 // Number of the most recently evicted line
 }
 
 // New returns a buffer that retains at most maxLines lines and maxBytes bytes.
@@ -47,7 +47,7 @@ func (l *Lines) Handler(next slog.Handler) slog.Handler {
 	return handler{next, slog.NewJSONHandler(l, &slog.HandlerOptions{Level: slog.Level(-1 << 20)})}
 }
 
-type handler struct{ next, kept slog.Handler }
+type handler struct{ next, buffered slog.Handler }
 
 func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
 	return h.next.Enabled(ctx, level)
@@ -55,22 +55,22 @@ func (h handler) Enabled(ctx context.Context, level slog.Level) bool {
 
 // Handle stores the record first, so that it is available even if next blocks.
 func (h handler) Handle(ctx context.Context, r slog.Record) error {
-	return errors.Join(h.kept.Handle(ctx, r), h.next.Handle(ctx, r))
+	return errors.Join(h.buffered.Handle(ctx, r), h.next.Handle(ctx, r))
 }
 
 func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return handler{h.next.WithAttrs(attrs), h.kept.WithAttrs(attrs)}
+	return handler{h.next.WithAttrs(attrs), h.buffered.WithAttrs(attrs)}
 }
 
 func (h handler) WithGroup(name string) slog.Handler {
-	return handler{h.next.WithGroup(name), h.kept.WithGroup(name)}
+	return handler{h.next.WithGroup(name), h.buffered.WithGroup(name)}
 }
 
 // Write stores one line. The JSON handler calls it once per record.
 func (l *Lines) Write(p []byte) (int, error) {
 	line := Line{Level: levelOf(p), Text: bytes.TrimSuffix(p, []byte("\n"))}
 	if len(line.Text) > maxLine {
-		line.Text = beginning(line)
+		line.Text = truncatedLine(line)
 	} else {
 		line.Text = bytes.Clone(line.Text)
 	}
@@ -78,16 +78,16 @@ func (l *Lines) Write(p []byte) (int, error) {
 	defer l.mu.Unlock()
 	l.last = max(l.last+1, uint64(time.Now().UnixMicro()))
 	line.Number = l.last
-	l.kept = append(l.kept, line)
+	l.lines = append(l.lines, line)
 	l.bytes += len(line.Text)
 	drop := 0
-	for len(l.kept)-drop > l.maxLines || l.bytes > l.maxBytes {
-		l.bytes -= len(l.kept[drop].Text)
-		l.gone = l.kept[drop].Number
-		l.kept[drop] = Line{} // release the text; the backing array lives longer
+	for len(l.lines)-drop > l.maxLines || l.bytes > l.maxBytes {
+		l.bytes -= len(l.lines[drop].Text)
+		l.lastEvicted = l.lines[drop].Number
+		l.lines[drop] = Line{} // release the text; the backing array lives longer
 		drop++
 	}
-	l.kept = l.kept[drop:]
+	l.lines = l.lines[drop:]
 	return len(p), nil
 }
 
@@ -99,8 +99,8 @@ func levelOf(p []byte) (level slog.Level) {
 	return level
 }
 
-// beginning returns a truncated replacement for a line that is too long.
-func beginning(l Line) []byte {
+// truncatedLine returns a truncated replacement for a line that is too long.
+func truncatedLine(l Line) []byte {
 	text, _ := json.Marshal(struct { // strings always encode
 		Time  time.Time `json:"time"`
 		Level string    `json:"level"`
@@ -124,7 +124,7 @@ type Query struct {
 func (l *Lines) Read(q Query) (lines []Line, next uint64, missed bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	kept := l.kept
+	kept := l.lines
 	if q.After > l.last {
 		q.After = 0 // the cursor is from a process whose clock was ahead
 	}
@@ -154,5 +154,5 @@ func (l *Lines) Read(q Query) (lines []Line, next uint64, missed bool) {
 		slices.Reverse(lines)
 		return lines, l.last, false
 	}
-	return lines, next, q.After < l.gone
+	return lines, next, q.After < l.lastEvicted
 }

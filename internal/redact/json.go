@@ -70,7 +70,7 @@ func (w *walker) list(name string, list []any) {
 			if user, _, ok := strings.Cut(text, ":"); ok {
 				list[i], w.changed = user+":"+Mask, true
 			}
-		case named && (previous[0] == '-' && !strings.HasPrefix(text, "-") || len(list) == 2) && secrecyOf(previous) != public:
+		case named && (previous[0] == '-' && !strings.HasPrefix(text, "-") || len(list) == 2) && sensitivityOf(previous) != public:
 			list[i] = w.value(previous, item) // ["--token", "…"], ["Cookie", "…"]
 		default:
 			list[i] = w.value(name, item)
@@ -82,7 +82,7 @@ func (w *walker) list(name string, list []any) {
 func (w *walker) object(object map[string]any) {
 	pairName := ""
 	for member, v := range object {
-		if text, ok := v.(string); ok && nameMembers[strings.ToLower(member)] && !strings.Contains(text, "/") && secrecyOf(text) > secrecyOf(pairName) {
+		if text, ok := v.(string); ok && nameMembers[strings.ToLower(member)] && !strings.Contains(text, "/") && sensitivityOf(text) > sensitivityOf(pairName) {
 			pairName = text
 		}
 	}

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// A secrecy classifies a name by how likely its value is to be a secret.
-type secrecy int
+// A sensitivity classifies a name by how likely its value is to be a secret.
+type sensitivity int
 
 const (
-	public    secrecy = iota
-	ambiguous         // such as key or code: secret in a query string, or if the value looks random
+	public    sensitivity = iota
+	ambiguous             // such as key or code: secret in a query string, or if the value looks random
 	secret
 )
 
@@ -30,8 +30,8 @@ var (
 	qualifiers = set(`access account admin api app application auth client consumer encryption functions license
 		master private refresh secret service session shared signing ssh subscription`)
 
-	// harmless words mark a following "key", "token" or "tokens" as an identifier or a count.
-	harmless = set(`cache continuation foreign idempotency issue max min next num page pagination partition primary
+	// nonSecretWords words mark a following "key", "token" or "tokens" as an identifier or a count.
+	nonSecretWords = set(`cache continuation foreign idempotency issue max min next num page pagination partition primary
 		project public sort`)
 
 	// descriptions are final words that name metadata about a secret: token_count, password_file.
@@ -51,11 +51,11 @@ func set(words string) map[string]bool {
 // flag. It matches whole words: api_key and dbPassword are secrets, but max_tokens and footprint
 // are not.
 func IsSecret(name, value string) bool {
-	s := secrecyOf(name)
+	s := sensitivityOf(name)
 	return s == secret || s == ambiguous && LooksRandom(value)
 }
 
-func secrecyOf(name string) secrecy {
+func sensitivityOf(name string) sensitivity {
 	name = name[max(len(name)-maxName, 0):]
 	words := wordsOf(name)
 	if len(words) == 0 || descriptions[words[len(words)-1]] {
@@ -65,7 +65,7 @@ func secrecyOf(name string) secrecy {
 	for i, word := range words {
 		last := i == len(words)-1
 		switch {
-		case harmless[previous] && (word == "key" || word == "token" || word == "tokens"):
+		case nonSecretWords[previous] && (word == "key" || word == "token" || word == "tokens"):
 		case slices.ContainsFunc(secretSuffixes, func(s string) bool { return strings.HasSuffix(word, s) }),
 			qualifiers[previous] && (word == "key" || word == "keys" || word == "tokens"),
 			last && secretWords[word],

@@ -109,7 +109,7 @@ func assignedTo(text string, start, end int) span {
 	if next == "" || !flag && !strings.ContainsRune(`=:"'\]%>`, rune(next[0])) {
 		return span{}
 	}
-	secrecy := secrecyOf(name)
+	secrecy := sensitivityOf(name)
 	if secrecy == public || prose.MatchString(text[start:]) {
 		return span{}
 	}

@@ -17,8 +17,8 @@ var (
 	shortSegment = regexp.MustCompile(`^([\w.~@-]{0,10}|\$?\{[\w:]+\})$`) // or a placeholder
 	readableWord = regexp.MustCompile(`^([a-z]{1,24}\d{0,2}|([A-Z]?[a-z]{2,12}){1,4}|[A-Z]{1,10}|\d{1,4}|[a-z]\d[a-z]?|v\d(alpha|beta)\d?)$`)
 
-	// harmlessValue matches query values that are too short to be keys, and numbers.
-	harmlessValue = regexp.MustCompile(`^(.{0,5}|\d{1,12})$`)
+	// nonSecretValue matches query values that are too short to be keys, and numbers.
+	nonSecretValue = regexp.MustCompile(`^(.{0,5}|\d{1,12})$`)
 )
 
 // isOpaque reports whether a path segment is neither short nor made of readable words.
@@ -69,7 +69,7 @@ func URLSecrets(address string) (secrets []string) {
 	for _, s := range urlSpans(address, true) {
 		part := address[s.start:s.end]
 		before, isValue := strings.CutSuffix(address[:s.start], "=")
-		if isValue && secrecyOf(before[strings.LastIndexAny(before, "?&#")+1:]) == public && !isOpaque(part) {
+		if isValue && sensitivityOf(before[strings.LastIndexAny(before, "?&#")+1:]) == public && !isOpaque(part) {
 			continue
 		}
 		if _, password, ok := strings.Cut(part, ":"); ok && strings.HasPrefix(address[s.end:], "@") {
@@ -97,7 +97,7 @@ func urlSpans(address string, strict bool) []span {
 	for i := indexAny(address, host, "/") + 1; i < query; {
 		end := indexAny(address[:query], i, "/")
 		segment := address[i:end]
-		named := secrecyOf(previous) != public && (LooksRandom(segment) || strict && len(segment) > 5 && strings.ContainsAny(segment, "0123456789") && segment != "oauth2")
+		named := sensitivityOf(previous) != public && (LooksRandom(segment) || strict && len(segment) > 5 && strings.ContainsAny(segment, "0123456789") && segment != "oauth2")
 		if named || strict && isOpaque(segment) {
 			spans = append(spans, span{start: i, end: end})
 		}
@@ -109,7 +109,7 @@ func urlSpans(address string, strict bool) []span {
 		if !ok || isOpaque(name) && strings.Trim(value, "=") == "" { // a key without a name
 			name, value = "", address[i:end]
 		}
-		if strict || secrecyOf(name) != public || !harmlessValue.MatchString(value) {
+		if strict || sensitivityOf(name) != public || !nonSecretValue.MatchString(value) {
 			spans = append(spans, span{start: end - len(value), end: end})
 		}
 		i = end + 1

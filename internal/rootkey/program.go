@@ -23,9 +23,9 @@ import (
 const MaxAnswer = 64 << 10
 
 const (
-	maxWords    = 300 // maximum bytes of a program's or server's message to include in an error
-	outputDelay = time.Second
-	cancelGrace = time.Second // time for a running program to finish after its request is canceled
+	maxMessageBytes = 300 // maximum bytes of a program's or server's message to include in an error
+	outputDelay     = time.Second
+	cancelGrace     = time.Second // time for a running program to finish after its request is canceled
 )
 
 // Values of Request.Op.
@@ -69,15 +69,15 @@ type Program struct {
 
 // Wrap implements seal.Wrapper.
 func (p *Program) Wrap(ctx context.Context, secret []byte) ([]byte, error) {
-	return p.ask(ctx, OpWrap, secret)
+	return p.call(ctx, OpWrap, secret)
 }
 
 // Unwrap implements seal.Wrapper.
 func (p *Program) Unwrap(ctx context.Context, wrapped []byte) ([]byte, error) {
-	return p.ask(ctx, OpUnwrap, wrapped)
+	return p.call(ctx, OpUnwrap, wrapped)
 }
 
-func (p *Program) ask(ctx context.Context, op string, data []byte) ([]byte, error) {
+func (p *Program) call(ctx context.Context, op string, data []byte) ([]byte, error) {
 	if err := p.locked.Load(); err != nil {
 		return nil, err
 	}
@@ -94,7 +94,7 @@ func (p *Program) ask(ctx context.Context, op string, data []byte) ([]byte, erro
 	err = cmd.Run()
 
 	name, said := p.Command[0], lastLine(stderr.data, data)
-	answer, malformed := parseAnswer(stdout.data)
+	answer, malformed := parseResponse(stdout.data)
 	switch {
 	case errors.Is(err, exec.ErrNotFound) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission):
 		return nil, fault.New(fault.Forbidden, "cannot start %s: %v", name, err).WithHint("install it, and make it executable by the user that runs the node")
@@ -134,8 +134,8 @@ func withCancelGrace(ctx context.Context) (context.Context, context.CancelFunc) 
 
 const hintProtocol = "see docs/format/root-program.md for the required input and output"
 
-// parseAnswer parses a program's output. Its errors never quote text, which may contain a secret.
-func parseAnswer(text []byte) (a Answer, err error) {
+// parseResponse parses a program's output. Its errors never quote text, which may contain a secret.
+func parseResponse(text []byte) (a Answer, err error) {
 	if json.Unmarshal(text, &a) != nil {
 		return Answer{}, errors.New("the response is not a single JSON object with base64 data")
 	}
@@ -150,7 +150,7 @@ func (p *Program) rejectionError(a Answer, sent []byte) error {
 	if a.Retry == "" {
 		kind = fault.Unavailable
 	}
-	err := fault.New(kind, "%s", harmless(a.Error, sent)).WithHint("%s", cmp.Or(harmless(a.Hint, sent), "run "+p.Command[0]+" manually as the node's user; "+hintProtocol))
+	err := fault.New(kind, "%s", sanitizeMessage(a.Error, sent)).WithHint("%s", cmp.Or(sanitizeMessage(a.Hint, sent), "run "+p.Command[0]+" manually as the node's user; "+hintProtocol))
 	if a.Retry == RetryNever {
 		p.locked.Store(err)
 	}
@@ -163,16 +163,16 @@ func lastLine(stderr, sent []byte) string {
 	if text == "" {
 		return ""
 	}
-	return "; it said: " + harmless(text[strings.LastIndexByte(text, '\n')+1:], sent)
+	return "; it said: " + sanitizeMessage(text[strings.LastIndexByte(text, '\n')+1:], sent)
 }
 
 // secretLike matches text that may be 32 bytes in base64 or hexadecimal.
 var secretLike = regexp.MustCompile(`[A-Za-z0-9+/_-]{43}=|[0-9A-Fa-f]{64}`)
 
-// harmless sanitizes a program's or server's message for logging. It removes the data that was sent
+// sanitizeMessage sanitizes a program's or server's message for logging. It removes the data that was sent
 // and anything that looks like an unwrapped secret, replaces unprintable characters, and truncates
 // the result.
-func harmless(words string, sent []byte) string {
+func sanitizeMessage(words string, sent []byte) string {
 	if len(sent) > 0 {
 		words = strings.NewReplacer(base64.StdEncoding.EncodeToString(sent), "[data]", hex.EncodeToString(sent), "[data]", string(sent), "[data]").Replace(words)
 	}
@@ -182,7 +182,7 @@ func harmless(words string, sent []byte) string {
 			return ' '
 		}
 		return r
-	}, words[:min(len(words), maxWords)])
+	}, words[:min(len(words), maxMessageBytes)])
 }
 
 // limitedBuffer buffers up to MaxAnswer bytes and calls overflow if more are written.

@@ -151,15 +151,15 @@ func FuzzAnswer(f *testing.F) {
 	f.Add([]byte(`{"key":"k","data":"YQ=="}`))
 	f.Add([]byte(`{"error":"no\u001b","retry":"never"}`))
 	f.Fuzz(func(t *testing.T, text []byte) {
-		a, err := parseAnswer(text)
+		a, err := parseResponse(text)
 		if err != nil {
 			return
 		}
 		again, _ := json.Marshal(a)
-		if b, err := parseAnswer(again); err != nil || !bytes.Equal(a.Data, b.Data) {
+		if b, err := parseResponse(again); err != nil || !bytes.Equal(a.Data, b.Data) {
 			t.Errorf("%s is read otherwise: %v", again, err)
 		}
-		if said := harmless(a.Error, secret); strings.ContainsAny(said, "\x1b\n") || strings.Contains(said, string(secret)) {
+		if said := sanitizeMessage(a.Error, secret); strings.ContainsAny(said, "\x1b\n") || strings.Contains(said, string(secret)) {
 			t.Errorf("%q would get into a log", said)
 		}
 	})

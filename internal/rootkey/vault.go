@@ -58,7 +58,7 @@ func (v *Vault) post(ctx context.Context, op string, q transit) (transit, error)
 	if status == http.StatusOK && malformed == nil && len(answer.Data.Plaintext)+len(answer.Data.Ciphertext) > 0 {
 		return answer.Data, nil
 	}
-	said := strings.TrimSuffix(http.StatusText(status)+": "+harmless(strings.Join(strings.Fields(strings.Join(answer.Errors, "; ")), " "), q.Plaintext), ": ")
+	said := strings.TrimSuffix(http.StatusText(status)+": "+sanitizeMessage(strings.Join(strings.Fields(strings.Join(answer.Errors, "; ")), " "), q.Plaintext), ": ")
 	refused := func(kind fault.Kind) *fault.Error {
 		return fault.New(kind, "%s responded to %s with %d %s", v.Address, path, status, said)
 	}

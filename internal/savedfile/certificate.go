@@ -24,7 +24,7 @@ func PairText(certFile, keyFile string) (cert, key []byte, err error) {
 	if key, err = PEM(keyFile, MaxPEMBytes); err != nil {
 		return nil, nil, err
 	}
-	if err := holdsKey(key); err != nil {
+	if err := checkHasKey(key); err != nil {
 		return nil, nil, fmt.Errorf("%s %w", keyFile, err)
 	}
 	return cert, key, nil
@@ -83,12 +83,12 @@ func certificates(text []byte) (list []*x509.Certificate, err error) {
 		return list, nil
 	}
 	if err == nil {
-		err = fmt.Errorf("contains no PEM certificate%s", found(text))
+		err = fmt.Errorf("contains no PEM certificate%s", describeContents(text))
 	}
 	return nil, err
 }
 
-func holdsKey(text []byte) error {
+func checkHasKey(text []byte) error {
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		switch {
 		case !strings.HasSuffix(block.Type, "PRIVATE KEY"):
@@ -98,12 +98,12 @@ func holdsKey(text []byte) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("contains no PEM private key%s", found(text))
+	return fmt.Errorf("contains no PEM private key%s", describeContents(text))
 }
 
-// found returns an error message suffix that describes what the file contains instead, if that is
+// describeContents returns an error message suffix that describes what the file contains instead, if that is
 // recognizable.
-func found(text []byte) string {
+func describeContents(text []byte) string {
 	block, _ := pem.Decode(text)
 	switch {
 	case len(text) == 0:

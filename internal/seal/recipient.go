@@ -42,7 +42,7 @@ func (r Ring) recipients(key, salt []byte) ([]recipient, error) {
 	}
 	var silent []error
 	pause := rootPause
-	if len(list) == 0 && !slices.ContainsFunc(r.roots, (*Root).answered) {
+	if len(list) == 0 && !slices.ContainsFunc(r.roots, (*Root).hasEnvelope) {
 		pause = 0 // no other key is available, so retry immediately
 	}
 	for _, root := range r.roots {
@@ -148,7 +148,7 @@ func (r Ring) Outdated(ctx context.Context, head []byte) (ids []KeyID) {
 		if _, err := root.envelope(rootPause); err != nil || i < 0 {
 			continue
 		}
-		again := func(wrapped []byte) (Key, error) { return root.openAgain(ctx, wrapped) }
+		again := func(wrapped []byte) (Key, error) { return root.openUncached(ctx, wrapped) }
 		fails := func() bool {
 			_, err := h.recipients[i].unwrapBy(again, h.salt[:])
 			return err != nil && ctx.Err() == nil

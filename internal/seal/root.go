@@ -26,9 +26,9 @@ const (
 	RootTimeout = 10 * time.Second // per request
 	MaxEnvelope = 4000             // maximum size of a wrapped secret, in bytes
 
-	secretLife = 24 * time.Hour // how long one wrapped secret is used for new objects
-	rootPause  = time.Minute    // delay after a failure before sealing tries again
-	maxOpened  = 1024           // maximum number of cached unwrapped secrets
+	secretLifetime = 24 * time.Hour // how long one wrapped secret is used for new objects
+	rootPause      = time.Minute    // delay after a failure before sealing tries again
+	maxOpened      = 1024           // maximum number of cached unwrapped secrets
 )
 
 // A Root is a root key accessed through a Wrapper. It wraps one new secret per day and seals object
@@ -39,12 +39,12 @@ type Root struct {
 	name    string
 	wrapper Wrapper
 
-	mu       sync.Mutex // held during requests, so that concurrent callers share one request
-	current  envelope
-	made     time.Time
-	failure  error // error from the last attempt to wrap
-	failedAt time.Time
-	opened   map[[sha256.Size]byte]Key
+	mu        sync.Mutex // held during requests, so that concurrent callers share one request
+	current   envelope
+	createdAt time.Time
+	failure   error // error from the last attempt to wrap
+	failedAt  time.Time
+	opened    map[[sha256.Size]byte]Key
 }
 
 // An envelope pairs a secret, as a Key, with the wrapped bytes from which the recipient can recover
@@ -87,7 +87,7 @@ func (r *Root) Probe(ctx context.Context) error {
 func (r *Root) envelope(pause time.Duration) (envelope, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	due := r.current.wrapped == nil || time.Since(r.made) > secretLife
+	due := r.current.wrapped == nil || time.Since(r.createdAt) > secretLifetime
 	if due && (r.failure == nil || time.Since(r.failedAt) >= pause) {
 		_ = r.renew(context.Background()) // the error is stored in r.failure
 	}
@@ -97,8 +97,8 @@ func (r *Root) envelope(pause time.Duration) (envelope, error) {
 	return r.current, nil
 }
 
-// answered reports whether the Wrapper has ever produced an envelope for r.
-func (r *Root) answered() bool {
+// hasEnvelope reports whether the Wrapper has ever produced an envelope for r.
+func (r *Root) hasEnvelope() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.current.wrapped != nil
@@ -119,27 +119,27 @@ func (r *Root) renew(ctx context.Context) (err error) {
 	if e.key, err = newKey(AESGCM, time.Time{}, secret); err != nil {
 		return err
 	}
-	if e.wrapped, err = r.ask(ctx, r.wrapper.Wrap, secret[:]); err != nil {
+	if e.wrapped, err = r.call(ctx, r.wrapper.Wrap, secret[:]); err != nil {
 		return err
 	}
 	if len(e.wrapped) == 0 || len(e.wrapped) > MaxEnvelope {
-		return r.misbehaves("it wrapped %d bytes into %d, expected 1 to %d", keyBytes, len(e.wrapped), MaxEnvelope)
+		return r.protocolError("it wrapped %d bytes into %d, expected 1 to %d", keyBytes, len(e.wrapped), MaxEnvelope)
 	}
 	if bytes.Contains(e.wrapped, secret[:]) {
-		return r.misbehaves("the wrapped data contains the unencrypted secret")
+		return r.protocolError("the wrapped data contains the unencrypted secret")
 	}
 	if err := r.confirm(ctx, e); err != nil { // never seal for a key that cannot unwrap
 		return err
 	}
-	r.current, r.made = e, time.Now()
+	r.current, r.createdAt = e, time.Now()
 	r.remember(e)
 	return nil
 }
 
 func (r *Root) confirm(ctx context.Context, e envelope) error {
-	secret, err := r.ask(ctx, r.wrapper.Unwrap, e.wrapped)
+	secret, err := r.call(ctx, r.wrapper.Unwrap, e.wrapped)
 	if err == nil && subtle.ConstantTimeCompare(secret, e.key.secret()) != 1 {
-		return r.misbehaves("the unwrapped data differs from the original")
+		return r.protocolError("the unwrapped data differs from the original")
 	}
 	return err
 }
@@ -158,9 +158,9 @@ func (r *Root) open(wrapped []byte) (Key, error) {
 	return k, err
 }
 
-// openAgain is like open but bypasses the cache, except for the current envelope, which Probe
+// openUncached is like open but bypasses the cache, except for the current envelope, which Probe
 // checks.
-func (r *Root) openAgain(ctx context.Context, wrapped []byte) (Key, error) {
+func (r *Root) openUncached(ctx context.Context, wrapped []byte) (Key, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if bytes.Equal(wrapped, r.current.wrapped) {
@@ -170,12 +170,12 @@ func (r *Root) openAgain(ctx context.Context, wrapped []byte) (Key, error) {
 }
 
 func (r *Root) unwrap(ctx context.Context, wrapped []byte) (Key, error) {
-	secret, err := r.ask(ctx, r.wrapper.Unwrap, wrapped)
+	secret, err := r.call(ctx, r.wrapper.Unwrap, wrapped)
 	if err != nil {
 		return Key{}, err
 	}
 	if len(secret) != keyBytes {
-		return Key{}, r.misbehaves("it unwrapped %d bytes, expected %d", len(secret), keyBytes)
+		return Key{}, r.protocolError("it unwrapped %d bytes, expected %d", len(secret), keyBytes)
 	}
 	return newKey(AESGCM, time.Time{}, [keyBytes]byte(secret))
 }
@@ -187,8 +187,8 @@ func (r *Root) remember(e envelope) {
 	r.opened[sha256.Sum256(e.wrapped)] = e.key
 }
 
-// ask sends one request to the Wrapper. Its errors name r and have kind Unavailable or Forbidden.
-func (r *Root) ask(ctx context.Context, request func(context.Context, []byte) ([]byte, error), data []byte) ([]byte, error) {
+// call sends one request to the Wrapper. Its errors name r and have kind Unavailable or Forbidden.
+func (r *Root) call(ctx context.Context, request func(context.Context, []byte) ([]byte, error), data []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, RootTimeout)
 	defer cancel()
 	answer, err := request(ctx, data)
@@ -205,7 +205,7 @@ func (r *Root) ask(ctx context.Context, request func(context.Context, []byte) ([
 	return nil, fault.New(kind, "root key %s: %v", r.name, err).WithHint("%s", hint)
 }
 
-func (r *Root) misbehaves(format string, args ...any) error {
+func (r *Root) protocolError(format string, args ...any) error {
 	return fault.New(fault.Forbidden, "cannot use root key %s: "+format, append([]any{r.name}, args...)...).
 		WithHint("fix the program or its server; see docs/operations/encryption.md for the required responses")
 }

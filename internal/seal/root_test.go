@@ -83,7 +83,7 @@ func TestARootIsAskedOnceADayAndMissedByNoObject(t *testing.T) {
 		if w.asked != 2 {
 			t.Errorf("100 objects took %d requests, want one wrap and its check", w.asked)
 		}
-		time.Sleep(secretLife + time.Second)
+		time.Sleep(secretLifetime + time.Second)
 		w.err = fault.New(fault.Unavailable, "down")
 		sealed := sure(r.SealObject("c", nil))
 		if err := root.Probe(t.Context()); fault.Of(err) != fault.Unavailable || !strings.Contains(err.Error(), "root key kms") {

@@ -17,15 +17,15 @@ const emptyReads = 100
 
 // A Reader reads events from a stream. It is not safe for concurrent use.
 type Reader struct {
-	src    io.Reader
-	max    int
-	err    error  // sticky; see Next
-	buf    []byte // buf[from:to] has been read and not yet consumed
-	from   int
-	to     int
-	size   int  // bytes of the event so far
-	begun  bool // the first line, which can have a byte order mark, has been read
-	skipLF bool // the last line ended in CR, so a following LF is skipped
+	src     io.Reader
+	max     int
+	err     error  // sticky; see Next
+	buf     []byte // buf[from:to] has been read and not yet consumed
+	from    int
+	to      int
+	size    int  // bytes of the event so far
+	started bool // the first line, which can have a byte order mark, has been read
+	skipLF  bool // the last line ended in CR, so a following LF is skipped
 
 	// The buffer is either pooled or idle. A stream that waits for an event uses idle.
 	pooled *[]byte
@@ -54,7 +54,7 @@ func (r *Reader) Next() (Event, error) {
 	for inside := false; ; {
 		line, err := r.line()
 		if err != nil {
-			return Event{}, r.cut(err, inside)
+			return Event{}, r.unexpectedEOF(err, inside)
 		}
 		switch {
 		case len(line) == 0:
@@ -73,8 +73,8 @@ func (r *Reader) Next() (Event, error) {
 	}
 }
 
-// cut converts io.EOF inside an event to io.ErrUnexpectedEOF.
-func (r *Reader) cut(err error, inside bool) error {
+// unexpectedEOF converts io.EOF inside an event to io.ErrUnexpectedEOF.
+func (r *Reader) unexpectedEOF(err error, inside bool) error {
 	if err == io.EOF && inside {
 		r.err = io.ErrUnexpectedEOF
 		return r.err
@@ -147,8 +147,8 @@ func (r *Reader) take(window []byte, end, next int) ([]byte, error) {
 	r.from += next
 	r.skipLF = window[next-1] == '\r'
 	line := window[:end]
-	if !r.begun {
-		r.begun = true
+	if !r.started {
+		r.started = true
 		line = bytes.TrimPrefix(line, byteOrderMark)
 	}
 	return line, nil

@@ -69,7 +69,7 @@ func at(data []byte, offset int64, path jsontext.Pointer, kind error, problem st
 		Offset:  offset,
 		Line:    1 + bytes.Count(before, []byte{'\n'}),
 		Column:  1 + utf8.RuneCount(before[lineStart:]),
-		Path:    cut(string(path), maxPath),
+		Path:    truncate(string(path), maxPath),
 		Problem: problem,
 		kind:    kind,
 	}
@@ -107,7 +107,7 @@ func explainValue(data []byte, e *json.SemanticError) error {
 	want := wanted(e.GoType)
 	switch {
 	case e.Err == nil && want != "":
-		out.Problem = fmt.Sprintf("expected %[2]s, got %[1]s", found(e.JSONKind), want)
+		out.Problem = fmt.Sprintf("expected %[2]s, got %[1]s", describeKind(e.JSONKind), want)
 	case errors.Is(e.Err, strconv.ErrRange) && want != "":
 		out.Problem = fmt.Sprintf("%s is out of range for %s", quote(string(e.JSONValue)), want)
 	case want != "":
@@ -115,13 +115,13 @@ func explainValue(data []byte, e *json.SemanticError) error {
 	case e.Err != nil:
 		out.Problem, out.cause = e.Err.Error(), e.Err
 	default:
-		out.Problem = found(e.JSONKind) + " is not allowed here"
+		out.Problem = describeKind(e.JSONKind) + " is not allowed here"
 	}
 	return out
 }
 
-// found describes the kind of value in the input.
-func found(k jsontext.Kind) string {
+// describeKind describes the kind of value in the input.
+func describeKind(k jsontext.Kind) string {
 	switch k {
 	case jsontext.KindNull:
 		return "null"
@@ -148,7 +148,7 @@ func wanted(t reflect.Type) string {
 	if t == reflect.TypeFor[time.Time]() {
 		return `a time like "2006-01-02T15:04:05Z" (RFC 3339)`
 	}
-	if decodesItself(t) {
+	if hasUnmarshaler(t) {
 		return ""
 	}
 	switch t.Kind() {
@@ -178,7 +178,7 @@ func wanted(t reflect.Type) string {
 	}
 }
 
-func decodesItself(t reflect.Type) bool {
+func hasUnmarshaler(t reflect.Type) bool {
 	for _, method := range []string{"UnmarshalJSONFrom", "UnmarshalJSON", "UnmarshalText"} {
 		if _, ok := reflect.PointerTo(t).MethodByName(method); ok {
 			return true
@@ -188,10 +188,10 @@ func decodesItself(t reflect.Type) bool {
 }
 
 // quote returns a short excerpt of s with unprintable characters escaped.
-func quote(s string) string { return strconv.QuoteToGraphic(cut(s, maxQuote)) }
+func quote(s string) string { return strconv.QuoteToGraphic(truncate(s, maxQuote)) }
 
-// cut truncates s to at most n bytes and makes it valid UTF-8.
-func cut(s string, n int) string {
+// truncate truncates s to at most n bytes and makes it valid UTF-8.
+func truncate(s string, n int) string {
 	if len(s) <= n {
 		return strings.ToValidUTF8(s, "\uFFFD")
 	}

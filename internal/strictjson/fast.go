@@ -6,13 +6,13 @@ import (
 	"math"
 )
 
-// maxUsualNames limits the total number of names in all open objects on the fast path.
-const maxUsualNames = 128
+// maxFastNames limits the total number of names in all open objects on the fast path.
+const maxFastNames = 128
 
-// isUsual reports whether data is a single valid JSON value without duplicate names, nested at most
+// validFast reports whether data is a single valid JSON value without duplicate names, nested at most
 // depth levels. It is the fast path, and false does not mean that data is invalid: the full parser
 // handles escapes in names, very many names and all errors.
-func isUsual(data []byte, depth int) bool {
+func validFast(data []byte, depth int) bool {
 	u := fastValidator{data: data, depth: depth}
 	return u.whole()
 }
@@ -30,7 +30,7 @@ type fastValidator struct {
 	level   uint32   // number of open members; at least OutlineDepth inside an array
 
 	known int // number of names in the open objects
-	names [maxUsualNames]nameSeen
+	names [maxFastNames]nameSeen
 }
 
 // A nameSeen is the name of a member: its hash, and the index of its opening quote.
@@ -164,7 +164,7 @@ func (u *fastValidator) leave(i, known int) bool {
 // isNew records the quoted name at data[from:to] for the object whose first name is number first.
 // It reports false if the object already has that name, or if there is no room.
 func (u *fastValidator) isNew(first, from, to int) bool {
-	if u.known == maxUsualNames {
+	if u.known == maxFastNames {
 		return false
 	}
 	name := u.data[from:to]

@@ -20,7 +20,7 @@ func TestUsualValuesAreReadQuickly(t *testing.T) {
 		`{}`, `[]`, ` {"a" : [1, -2.5e+10, 0, true, false, null] } `, `"\"\\\/\b\f\n\r\t \u00e9 \ud83d\uDE00 ü 漢 😀"`, `{"a":{"a":{"a":1}},"b":{"a":1}}`,
 		`{"jsonrpc":"2.0","id":17,"method":"tools/call","params":{"name":"search_issues","arguments":{"query":"is:open","limit":20},"_meta":{"progressToken":17}}}`,
 	} {
-		if !isUsual([]byte(text), 8) {
+		if !validFast([]byte(text), 8) {
 			t.Errorf("%s goes to the careful reader", text)
 		}
 	}
@@ -32,7 +32,7 @@ func TestWhatIsNotUsualGoesToTheCarefulReader(t *testing.T) {
 		`01`, `-`, `1.`, `.5`, `1e`, `1e+`, `+1`, `tru`, `nulll`, `NaN`, `{"a":1,"a":2}`, `{"a":1,"\u0061":2}`, `{"longer-than-eight":1,"b":2,"longer-than-eight":3}`,
 		`[[[[[[[[[]]]]]]]]]`, `{"":1,"":2}`,
 	} {
-		if isUsual([]byte(text), 8) {
+		if validFast([]byte(text), 8) {
 			t.Errorf("%s is taken for usual", text)
 		}
 	}
@@ -40,10 +40,10 @@ func TestWhatIsNotUsualGoesToTheCarefulReader(t *testing.T) {
 
 func TestDuplicateNamesAreRejectedInObjectsOfAnySize(t *testing.T) {
 	members := `"näme-0":0`
-	for n := 1; n <= maxUsualNames+2; n++ {
+	for n := 1; n <= maxFastNames+2; n++ {
 		unique := []byte("{" + members + "}")
-		if err := (Rules{}).Valid(unique); err != nil || isUsual(unique, 8) != (n <= maxUsualNames) {
-			t.Errorf("%d names: error %v, fast path %t", n, err, isUsual(unique, 8))
+		if err := (Rules{}).Valid(unique); err != nil || validFast(unique, 8) != (n <= maxFastNames) {
+			t.Errorf("%d names: error %v, fast path %t", n, err, validFast(unique, 8))
 		}
 		if (Rules{}).Valid(fmt.Appendf(nil, `{%s,"näme-%d":0}`, members, n/2)) == nil {
 			t.Errorf("%d names: a duplicate is accepted", n)
@@ -65,7 +65,7 @@ func FuzzUsual(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if isUsual([]byte(text), 8) && !careful([]byte(text), 8) {
+		if validFast([]byte(text), 8) && !careful([]byte(text), 8) {
 			t.Errorf("%q is taken for usual, and is not valid", text)
 		}
 	})
@@ -75,7 +75,7 @@ func BenchmarkValid(b *testing.B) {
 	call := []byte(`{"jsonrpc":"2.0","id":17,"method":"tools/call","params":{"name":"search_issues","arguments":{"query":"is:open label:bug","repository":"example/example","limit":20,"fields":["title","author","labels"]},"_meta":{"progressToken":17}}}`)
 	b.Run("usual", func(b *testing.B) {
 		for b.Loop() {
-			if !isUsual(call, 64) {
+			if !validFast(call, 64) {
 				b.Fatal("it is not")
 			}
 		}

@@ -204,7 +204,7 @@ func (m *sanitizer) object(depth int) error {
 	}
 	m.path = m.path[:here]
 	if replaced {
-		m.keep(members)
+		m.dropReplaced(members)
 	}
 	m.out = append(m.out, '}')
 	_, err := m.dec.ReadToken()
@@ -253,8 +253,8 @@ func (m *sanitizer) step(name string) {
 	}
 }
 
-// keep removes the replaced members from the output.
-func (m *sanitizer) keep(members []member) {
+// dropReplaced removes the replaced members from the output.
+func (m *sanitizer) dropReplaced(members []member) {
 	start := members[0].from
 	to := start
 	for _, member := range members {
@@ -275,6 +275,6 @@ func (m *sanitizer) repaired(reason error) error {
 	if len(m.repairs) == MaxRepairs {
 		return at(m.text, m.dec.InputOffset(), jsontext.Pointer(m.path), reason, fmt.Sprintf("%v, after %d earlier repairs", reason, MaxRepairs))
 	}
-	m.repairs = append(m.repairs, Repair{Path: cut(string(m.path), maxPath), Reason: reason})
+	m.repairs = append(m.repairs, Repair{Path: truncate(string(m.path), maxPath), Reason: reason})
 	return nil
 }

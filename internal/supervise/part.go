@@ -49,8 +49,8 @@ func (p *part) set(state State, err error) {
 	}
 }
 
-// begin marks the part as running and returns a function that runs it until it fails or is stopped.
-func (p *part) begin(ctx context.Context) func() error {
+// start marks the part as running and returns a function that runs it until it fails or is stopped.
+func (p *part) start(ctx context.Context) func() error {
 	ctx, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	p.mu.Lock()

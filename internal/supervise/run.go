@@ -32,7 +32,7 @@ func (s *Supervisor) run(ctx context.Context) error {
 	served := tree.ServeBackground(base)
 	select {
 	case <-ctx.Done():
-	case <-s.over:
+	case <-s.aborted:
 	}
 	err := s.end()
 	cancel()
@@ -47,7 +47,7 @@ func (s *Supervisor) begin() {
 		panic("supervise: " + s.name + " runs already")
 	}
 	s.running, s.since, s.stopping = true, time.Now(), false
-	s.gaveUp, s.over, s.restarts = nil, make(chan struct{}), nil
+	s.abortErr, s.aborted, s.restarts = nil, make(chan struct{}), nil
 	for _, p := range s.parts {
 		p.set(Waiting, nil)
 	}
@@ -62,22 +62,22 @@ func (s *Supervisor) end() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running, s.since = false, time.Now()
-	if stuck != nil && !errors.Is(s.gaveUp, ErrStuck) {
-		s.gaveUp = errors.Join(s.gaveUp, stuck)
+	if stuck != nil && !errors.Is(s.abortErr, ErrStuck) {
+		s.abortErr = errors.Join(s.abortErr, stuck)
 	}
-	if s.gaveUp != nil {
-		return fmt.Errorf("supervisor %s gave up: %w", s.name, s.gaveUp)
+	if s.abortErr != nil {
+		return fmt.Errorf("supervisor %s gave up: %w", s.name, s.abortErr)
 	}
 	return nil
 }
 
-// giveUp ends the current run with err, unless it is already ending.
-func (s *Supervisor) giveUp(err error) {
+// abort ends the current run with err, unless it is already ending.
+func (s *Supervisor) abort(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gaveUp == nil && !s.stopping {
-		s.gaveUp = err
-		close(s.over)
+	if s.abortErr == nil && !s.stopping {
+		s.abortErr = err
+		close(s.aborted)
 	}
 }
 
@@ -85,17 +85,17 @@ func (s *Supervisor) giveUp(err error) {
 func (s *Supervisor) start(ctx context.Context, p *part) func() error {
 	s.mu.Lock() // ensures that end sees every part that was started
 	defer s.mu.Unlock()
-	if s.stopping || s.gaveUp != nil || p.finished() {
+	if s.stopping || s.abortErr != nil || p.finished() {
 		return nil
 	}
-	return p.begin(ctx)
+	return p.start(ctx)
 }
 
-// mayRestart reports whether another restart is within the restart limit, and counts it if so.
-func (s *Supervisor) mayRestart() bool {
+// allowRestart reports whether another restart is within the restart limit, and counts it if so.
+func (s *Supervisor) allowRestart() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopping || s.gaveUp != nil {
+	if s.stopping || s.abortErr != nil {
 		return false
 	}
 	now := time.Now()
@@ -131,12 +131,12 @@ func (u *unit) String() string { return u.s.name }
 // Serve runs the unit once. suture calls it again if it returns an error other than
 // ErrDoNotRestart.
 func (u *unit) Serve(ctx context.Context) error {
-	failed, err := u.live(ctx)
+	failed, err := u.runParts(ctx)
 	if failed == nil {
 		return suture.ErrDoNotRestart
 	}
 	stuck := stop(u.parts)
-	restart := stuck == nil && !errors.Is(err, ErrStuck) && u.s.mayRestart()
+	restart := stuck == nil && !errors.Is(err, ErrStuck) && u.s.allowRestart()
 	u.s.report(failed.name, err, restart)
 	switch {
 	case restart:
@@ -145,18 +145,18 @@ func (u *unit) Serve(ctx context.Context) error {
 		}
 		return err
 	case stuck != nil:
-		u.s.giveUp(stuck)
+		u.s.abort(stuck)
 	case errors.Is(err, ErrStuck):
-		u.s.giveUp(err)
+		u.s.abort(err)
 	default:
-		u.s.giveUp(fmt.Errorf("more than %d restarts in %v, most recently of %s: %w", maxRestarts, restartSpan, failed.name, err))
+		u.s.abort(fmt.Errorf("more than %d restarts in %v, most recently of %s: %w", maxRestarts, restartSpan, failed.name, err))
 	}
 	return suture.ErrDoNotRestart
 }
 
-// live starts the parts and returns the first permanent part that fails. It returns nil if all
+// runParts starts the parts and returns the first permanent part that fails. It returns nil if all
 // parts end without such a failure, or if ctx is done, which happens only after they were stopped.
-func (u *unit) live(ctx context.Context) (*part, error) {
+func (u *unit) runParts(ctx context.Context) (*part, error) {
 	type end struct {
 		p   *part
 		err error

@@ -98,8 +98,8 @@ type Supervisor struct {
 	running  bool
 	since    time.Time     // time when running last changed
 	stopping bool          // no more parts may be started
-	gaveUp   error         // reason for giving up the current run; nil until then
-	over     chan struct{} // closed when gaveUp is set
+	abortErr error         // reason for giving up the current run; nil until then
+	aborted  chan struct{} // closed when abortErr is set
 	restarts []time.Time   // times of recent restarts, at most maxRestarts
 }
 

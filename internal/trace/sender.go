@@ -105,7 +105,7 @@ func (t *Tracer) export(ctx context.Context, batch []message) (unsent []message,
 			splits++
 			continue
 		}
-		t.refused.Add(float64(refused))
+		t.rejected.Add(float64(refused))
 		t.sent.Add(float64(n - refused))
 		accepted, err = accepted || refused < n, cmp.Or(failure, err)
 		batch, sizes = batch[n:], sizes[1:]
@@ -171,11 +171,11 @@ func origin(text string) string {
 
 // A retryableError reports an export failure that may be temporary.
 type retryableError struct {
-	why  error
+	err  error
 	wait time.Duration // delay requested by the collector; 0 if unspecified
 }
 
-func (e *retryableError) Error() string { return e.why.Error() }
+func (e *retryableError) Error() string { return e.err.Error() }
 
 // A badDataError reports that the collector rejected a whole request, possibly because of a single
 // span.
@@ -212,11 +212,11 @@ func (s *sender) request(spans []message) message {
 	var scope message
 	scoped, resource, request := make(message, 0, size), make(message, 0, size), make(message, 0, size)
 	scope.text(scopeName, "mcpraft")
-	scoped.bytes(scopeItself, scope)
+	scoped.bytes(scopeField, scope)
 	for _, span := range spans {
 		scoped.bytes(scopeSpans, span)
 	}
-	resource.bytes(resourceItself, s.resource)
+	resource.bytes(resourceField, s.resource)
 	resource.bytes(resourceScopes, scoped)
 	request.bytes(requestResources, resource)
 	return request
@@ -237,7 +237,7 @@ func (s *sender) send(ctx context.Context, spans []message) (refused int, err er
 	}
 	if s.o.Headers != nil {
 		if q.Header, err = s.o.Headers(); err != nil {
-			return 0, &retryableError{why: err}
+			return 0, &retryableError{err: err}
 		}
 	}
 	secrets := redact.Sent(s.o.URL, slices.Concat(slices.Collect(maps.Values(q.Header))...)...)
@@ -247,7 +247,7 @@ func (s *sender) send(ctx context.Context, spans []message) (refused int, err er
 	}
 	r, err := s.client.Do(q)
 	if err != nil {
-		return 0, &retryableError{why: outbound.Cause(err)}
+		return 0, &retryableError{err: outbound.Cause(err)}
 	}
 	defer r.Body.Close()
 	res := otlp.Read(r, len(spans), func(message string) string { return safetext.Escape(secrets.Replace(message)) })

@@ -108,7 +108,7 @@ func TestBatchSettingsApply(t *testing.T) {
 				return 0, nil
 			}
 			<-ctx.Done()
-			return 0, &retryableError{why: ctx.Err()}
+			return 0, &retryableError{err: ctx.Err()}
 		})
 		d.record(6)
 		defer d.run(t.Context())()

@@ -26,7 +26,7 @@ const (
 const (
 	maxText = 256 // maximum characters in a name
 
-	usualBytes = 768 // initial buffer size for a span
+	initialSpanBytes = 768 // initial buffer size for a span
 )
 
 // A Span is a timed operation. It is safe for concurrent use, and ignores changes after End. The
@@ -49,7 +49,7 @@ type recording struct {
 
 // newSpan starts a child of parent, or a new trace if parent is zero.
 func (t *Tracer) newSpan(kind Kind, name string, began time.Time, parent Remote, remote bool) Span {
-	r := &recording{tracer: t, id: parent, name: name, data: make(message, 0, usualBytes)}
+	r := &recording{tracer: t, id: parent, name: name, data: make(message, 0, initialSpanBytes)}
 	if parent.IsZero() {
 		binary.NativeEndian.PutUint64(r.id.trace[:8], rand.Uint64())
 		binary.NativeEndian.PutUint64(r.id.trace[8:], rand.Uint64()|1) // never zero
@@ -68,7 +68,7 @@ func (t *Tracer) newSpan(kind Kind, name string, began time.Time, parent Remote,
 	r.data.text(spanState, r.id.state)
 	r.data.flags(spanFlags, flags)
 	r.data.number(spanKind, uint64(kind))
-	r.data.time(spanBegan, began)
+	r.data.time(spanStartTime, began)
 	return Span{r}
 }
 
@@ -176,9 +176,9 @@ func (s Span) event(at time.Time, name string, pairs []string) {
 
 // A Waiting measures how long a request waits for something.
 type Waiting struct {
-	span  Span
-	what  string
-	began time.Time
+	span      Span
+	name      string
+	startedAt time.Time
 }
 
 // Wait starts measuring a wait in the span in ctx. The event is named "waits for " followed by
@@ -194,7 +194,7 @@ func Wait(ctx context.Context, what string) Waiting {
 // same form as for Set.
 func (w Waiting) End(pairs ...string) {
 	if w.span.Records() {
-		w.span.event(w.began, "waits for "+w.what, append([]string{Waited, time.Since(w.began).Round(time.Microsecond).String()}, pairs...))
+		w.span.event(w.startedAt, "waits for "+w.name, append([]string{Waited, time.Since(w.startedAt).Round(time.Microsecond).String()}, pairs...))
 	}
 }
 

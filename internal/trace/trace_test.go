@@ -100,7 +100,7 @@ func (d *desk) record(n int) {
 
 func (d *desk) counts(t *testing.T, sent, refused, dropped float64) {
 	t.Helper()
-	if s, r, l := testutil.ToFloat64(d.sent), testutil.ToFloat64(d.refused), testutil.ToFloat64(d.dropped); s != sent || r != refused || l != dropped {
+	if s, r, l := testutil.ToFloat64(d.sent), testutil.ToFloat64(d.rejected), testutil.ToFloat64(d.dropped); s != sent || r != refused || l != dropped {
 		t.Errorf("%v sent, %v refused, %v dropped; want %v, %v, %v", s, r, l, sent, refused, dropped)
 	}
 }
@@ -114,7 +114,7 @@ func TestCollectorThatHangsKeepsNobodyWaiting(t *testing.T) {
 				return 0, nil
 			}
 			<-ctx.Done()
-			return 0, &retryableError{why: ctx.Err()}
+			return 0, &retryableError{err: ctx.Err()}
 		})
 		defer d.run(t.Context())()
 		d.record(maxBatch)
@@ -148,7 +148,7 @@ func TestWhatIsLeftIsSentAtTheEnd(t *testing.T) {
 		d.counts(t, 600, 0, 0)
 		d = newDesk(Options{}, func(ctx context.Context, _ []message) (int, error) {
 			<-ctx.Done()
-			return 0, &retryableError{why: ctx.Err()}
+			return 0, &retryableError{err: ctx.Err()}
 		})
 		stop = d.run(t.Context())
 		d.record(600)

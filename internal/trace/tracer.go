@@ -62,7 +62,7 @@ type Tracer struct {
 	waiting []message
 	wake    chan struct{} // capacity 1; signaled by the first span and by a full batch
 
-	sent, dropped, refused prometheus.Counter
+	sent, dropped, rejected prometheus.Counter
 
 	lost      atomic.Uint64  // spans dropped since the last warning
 	warning   rate.Sometimes // used only by Run
@@ -86,7 +86,7 @@ func New(o Options) *Tracer {
 	}
 	t := &Tracer{
 		o: o, limit: rate.NewLimiter(rate.Limit(o.PerSecond), o.PerSecond), wake: make(chan struct{}, 1),
-		sent: spans.WithLabelValues("sent"), dropped: spans.WithLabelValues("dropped"), refused: spans.WithLabelValues("refused"),
+		sent: spans.WithLabelValues("sent"), dropped: spans.WithLabelValues("dropped"), rejected: spans.WithLabelValues("refused"),
 		warning: rate.Sometimes{Interval: time.Minute},
 	}
 	if t.tuning = DefaultTuning(); o.Tuning != nil {

@@ -20,7 +20,7 @@ const (
 	spanParent     = 4
 	spanName       = 5
 	spanKind       = 6
-	spanBegan      = 7
+	spanStartTime  = 7
 	spanEnded      = 8
 	spanAttributes = 9
 	spanEvents     = 11
@@ -36,14 +36,14 @@ const (
 
 	statusCode, statusError = 3, 2
 
-	requestResources               = 1
-	resourceItself, resourceScopes = 1, 2
-	resourceAttributes             = 1
-	scopeItself, scopeSpans        = 1, 2
-	scopeName                      = 1
-	attributeKey, attributeValue   = 1, 2
-	valueText                      = 1
-	flagHasRemote, flagRemote      = 1 << 8, 1 << 9
+	requestResources              = 1
+	resourceField, resourceScopes = 1, 2
+	resourceAttributes            = 1
+	scopeField, scopeSpans        = 1, 2
+	scopeName                     = 1
+	attributeKey, attributeValue  = 1, 2
+	valueText                     = 1
+	flagHasRemote, flagRemote     = 1 << 8, 1 << 9
 )
 
 func (m *message) text(field protowire.Number, s string) {

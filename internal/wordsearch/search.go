@@ -15,8 +15,8 @@ type List struct {
 
 // A part holds the documents that a list takes from one index.
 type part struct {
-	index  *Index
-	places []int32 // 1-based list position by document number; 0 or missing if not in the list
+	index     *Index
+	positions []int32 // 1-based list position by document number; 0 or missing if not in the list
 }
 
 // Add appends a document from an index to the list. The first document has position 0.
@@ -28,14 +28,14 @@ func (l *List) Add(x *Index, document int) {
 	if !known {
 		n = len(l.parts)
 		l.of[x] = n
-		l.parts = append(l.parts, part{index: x, places: make([]int32, x.size)})
+		l.parts = append(l.parts, part{index: x, positions: make([]int32, x.size)})
 	}
 	p := &l.parts[n]
-	if missing := document + 1 - len(p.places); missing > 0 {
-		p.places = append(p.places, make([]int32, missing)...)
+	if missing := document + 1 - len(p.positions); missing > 0 {
+		p.positions = append(p.positions, make([]int32, missing)...)
 	}
 	l.size++
-	p.places[document] = int32(l.size)
+	p.positions[document] = int32(l.size)
 }
 
 // lookUp appends the postings for word to found, with document numbers replaced by list positions.
@@ -43,8 +43,8 @@ func (l *List) lookUp(word string, found []posting) []posting {
 	for i := range l.parts {
 		p := &l.parts[i]
 		for _, has := range p.index.words[word] {
-			if int(has.document) < len(p.places) && p.places[has.document] > 0 {
-				found = append(found, posting{p.places[has.document] - 1, has.impact})
+			if int(has.document) < len(p.positions) && p.positions[has.document] > 0 {
+				found = append(found, posting{p.positions[has.document] - 1, has.impact})
 			}
 		}
 	}
@@ -64,7 +64,7 @@ func (l *List) Search(query string, n int) Found {
 	have := make([]posting, 0, l.size)
 	for _, t := range termsOf(query) {
 		have = l.lookUp(t.word, have[:0])
-		rarity := rarityOf(len(have), l.size)
+		rarity := inverseDocFrequency(len(have), l.size)
 		if t.weight == 1 {
 			possible += rarity * (saturation + 1)
 		}
@@ -79,9 +79,9 @@ func (l *List) Search(query string, n int) Found {
 	return found
 }
 
-// rarityOf returns the inverse document frequency of a word that occurs in have out of all
+// inverseDocFrequency returns the inverse document frequency of a word that occurs in have out of all
 // documents.
-func rarityOf(have, all int) float32 {
+func inverseDocFrequency(have, all int) float32 {
 	return float32(math.Log(1 + (float64(all-have)+0.5)/(float64(have)+0.5)))
 }
 

@@ -83,7 +83,7 @@ func All() []Mutant {
 		},
 		{
 			Name: "send-it-again", About: "a call that a stopping node gives up is told to be sent again (found by this harness)",
-			file: "server/session/drain.go", old: "\t\t\tc.cancel(errGivenUp())\n", new: "\t\t\tc.cancel(errDraining())\n",
+			file: "server/session/drain.go", old: "\t\t\tc.cancel(errAbandoned())\n", new: "\t\t\tc.cancel(errDraining())\n",
 			Workloads: []string{"tools"}, Faults: []string{"rolling-restart"}, Claim: "call-once",
 		},
 		{

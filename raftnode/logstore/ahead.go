@@ -32,7 +32,7 @@ type asyncAppender struct {
 	tasks   sync.WaitGroup
 }
 
-func newAhead(next layer, s stable, on bool) *asyncAppender {
+func newAsyncAppender(next layer, s stable, on bool) *asyncAppender {
 	a := &asyncAppender{layer: next, stable: s, on: on}
 	a.written = sync.NewCond(&a.mu)
 	return a

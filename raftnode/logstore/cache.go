@@ -82,11 +82,11 @@ func (c *cache) StoreLogs(logs []*raft.Log) error {
 // DeleteRange evicts the range and then deletes it. Any entries that the guard retains are read
 // from disk afterward.
 func (c *cache) DeleteRange(first, last uint64) error {
-	c.forget(first, last)
+	c.evict(first, last)
 	return c.layer.DeleteRange(first, last)
 }
 
-func (c *cache) forget(first, last uint64) {
+func (c *cache) evict(first, last uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.logs) == 0 || last < c.logs[0].Index || first > c.logs[len(c.logs)-1].Index {

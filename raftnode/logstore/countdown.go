@@ -25,8 +25,8 @@ func newCountdown(limit time.Duration) *countdown {
 	return &countdown{timer: time.NewTimer(part), part: part, parts: countdownParts}
 }
 
-// over must be called each time the timer fires. It reports whether the countdown has expired.
-func (c *countdown) over() bool {
+// expired must be called each time the timer fires. It reports whether the countdown has expired.
+func (c *countdown) expired() bool {
 	if c.parts--; c.parts > 0 {
 		runtime.Gosched()
 		c.timer.Reset(c.part)

@@ -14,7 +14,7 @@ func TestTimeInWhichTheProcessIsFrozenIsNotTheDisks(t *testing.T) {
 		left := newCountdown(limit)
 		time.Sleep(time.Minute) // nobody looks at the timer
 		woken := time.Now()
-		for <-left.timer.C; !left.over(); <-left.timer.C {
+		for <-left.timer.C; !left.expired(); <-left.timer.C {
 		}
 		if waited := time.Since(woken); waited < limit*4/5 {
 			t.Errorf("after a minute in which it was frozen it waits %v for its disk, want nearly %v", waited, limit)

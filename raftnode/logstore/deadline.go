@@ -106,7 +106,7 @@ func (d *deadline) write(act string, do func() error) error {
 		case err := <-w.done:
 			return err
 		case <-left.timer.C:
-			if left.over() {
+			if left.expired() {
 				return d.missed(act)
 			}
 		}
@@ -141,7 +141,7 @@ func read[T any](d *deadline, act string, do func() (T, error)) (T, error) {
 			}
 			return a.value, a.err
 		case <-left.timer.C:
-			if left.over() {
+			if left.expired() {
 				return none, d.missed(act)
 			}
 		}

@@ -77,20 +77,20 @@ type Sealed struct {
 	sealer Sealer
 	path   string
 
-	turn  chan struct{} // capacity 1; serializes entry changes, from sealing through the disk write
+	sem   chan struct{} // capacity 1; serializes entry changes, from sealing through the disk write
 	plain []byte        // reused plaintext buffer
 }
 
 // Seal wraps base with encryption. path identifies it in error messages.
 func Seal(base Base, s Sealer, path string) *Sealed {
-	return &Sealed{Base: base, sealer: s, path: path, turn: make(chan struct{}, 1)}
+	return &Sealed{Base: base, sealer: s, path: path, sem: make(chan struct{}, 1)}
 }
 
-// take acquires the write lock. The lock is a channel, not a mutex, so that virtual time advances
+// acquire acquires the write lock. The lock is a channel, not a mutex, so that virtual time advances
 // in tests that simulate a slow disk.
-func (s *Sealed) take() { s.turn <- struct{}{} }
+func (s *Sealed) acquire() { s.sem <- struct{}{} }
 
-func (s *Sealed) give() { <-s.turn }
+func (s *Sealed) release() { <-s.sem }
 
 func (s *Sealed) GetLog(index uint64, l *raft.Log) error {
 	if err := s.Base.GetLog(index, l); err != nil {
@@ -103,8 +103,8 @@ func (s *Sealed) StoreLog(l *raft.Log) error { return s.StoreLogs([]*raft.Log{l}
 
 // StoreLogs stores the entries without modifying logs.
 func (s *Sealed) StoreLogs(logs []*raft.Log) error {
-	s.take()
-	defer s.give()
+	s.acquire()
+	defer s.release()
 	return s.store(logs)
 }
 
@@ -128,8 +128,8 @@ func (s *Sealed) store(logs []*raft.Log) (err error) {
 }
 
 func (s *Sealed) DeleteRange(first, last uint64) error {
-	s.take()
-	defer s.give()
+	s.acquire()
+	defer s.release()
 	return s.Base.DeleteRange(first, last)
 }
 
@@ -174,22 +174,22 @@ func (s *Sealed) Measure(tally func(sealed []byte, bytes int64)) {
 //
 // The old contents remain in the file's free pages. Use Copy to get rid of plaintext entries.
 func (s *Sealed) Reseal(did func(examined, written int64) error) error {
-	s.take() // waits for writes sealed with the previous key
+	s.acquire() // waits for writes sealed with the previous key
 	last, err := s.Base.LastIndex()
-	s.give()
+	s.release()
 	for next := uint64(1); err == nil && next <= last; {
 		var examined, written int64
-		if next, examined, written, err = s.resealSome(next, last); err == nil {
+		if next, examined, written, err = s.resealBatch(next, last); err == nil {
 			err = did(examined, written)
 		}
 	}
 	return err
 }
 
-// resealSome processes one Reseal batch and returns the index at which the next batch starts.
-func (s *Sealed) resealSome(from, last uint64) (next uint64, examined, written int64, err error) {
-	s.take()
-	defer s.give()
+// resealBatch processes one Reseal batch and returns the index at which the next batch starts.
+func (s *Sealed) resealBatch(from, last uint64) (next uint64, examined, written int64, err error) {
+	s.acquire()
+	defer s.release()
 	first, err := s.Base.FirstIndex()
 	if err != nil {
 		return 0, 0, 0, err

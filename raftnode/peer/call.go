@@ -29,8 +29,8 @@ const (
 type Handler func(ctx context.Context, from From, body []byte) ([]byte, error)
 
 type handler struct {
-	serve  Handler
-	before bool // allowed before membership
+	serve          Handler
+	allowNonMember bool // allowed before membership
 }
 
 // A HandleOption configures an operation.
@@ -39,7 +39,7 @@ type HandleOption func(*handler)
 // BeforeMembership allows an operation while the caller or this node has no cluster yet, as hello,
 // join and adopt require. The handler must use From.ClusterID to decide what the caller is allowed
 // to do.
-func BeforeMembership() HandleOption { return func(h *handler) { h.before = true } }
+func BeforeMembership() HandleOption { return func(h *handler) { h.allowNonMember = true } }
 
 // Handle registers the handler for an operation. Operation numbers must never change, and 0 is
 // reserved. Handle panics if op is already registered.
@@ -130,8 +130,8 @@ func (p *Port) called(err error) error {
 
 // A connection carries outgoing calls to one node.
 type connection struct {
-	goal   dialTarget
-	own    Identity // identity sent in the handshake
+	target dialTarget
+	local  Identity // identity sent in the handshake
 	other  Identity // the peer's identity
 	frames *frame.Conn
 
@@ -159,7 +159,7 @@ func (p *Port) dialCalls(ctx context.Context, g dialTarget) (*connection, error)
 	if err != nil {
 		return nil, err
 	}
-	c := &connection{goal: g, own: own, other: s.other, frames: frame.NewConn(s, p.frameOptions(nil)), gone: make(chan struct{})}
+	c := &connection{target: g, local: own, other: s.other, frames: frame.NewConn(s, p.frameOptions(nil)), gone: make(chan struct{})}
 	c.ctx, c.end = context.WithCancelCause(p.ctx)
 	return c, nil
 }
@@ -174,7 +174,7 @@ func (c *connection) call(ctx context.Context, op uint16, body []byte) ([]byte, 
 	case status == statusFault:
 		return nil, decodeFault(answer)
 	default:
-		return nil, fault.New(fault.Internal, "%s responded to operation %d with unknown status %d", c.goal, op, status)
+		return nil, fault.New(fault.Internal, "%s responded to operation %d with unknown status %d", c.target, op, status)
 	}
 }
 
@@ -184,31 +184,31 @@ func (c *connection) describe(ctx context.Context, op uint16, err error) error {
 	case errors.Is(err, frame.ErrTooLarge) && errors.Is(err, frame.ErrNotRun):
 		return fault.New(fault.TooLarge, "cannot call operation %d: %w", op, err)
 	case ctx.Err() != nil:
-		return fault.New(fault.Timeout, "%s did not respond in time: %w", c.goal, fmt.Errorf("operation %d: %w", op, context.Cause(ctx)))
+		return fault.New(fault.Timeout, "%s did not respond in time: %w", c.target, fmt.Errorf("operation %d: %w", op, context.Cause(ctx)))
 	case errors.Is(err, frame.ErrBusy):
-		return fault.New(fault.Overloaded, "%s has too many calls in flight", c.goal).After(100 * time.Millisecond)
+		return fault.New(fault.Overloaded, "%s has too many calls in flight", c.target).After(100 * time.Millisecond)
 	case errors.Is(err, frame.ErrNotRun):
-		return unreachable(c.goal, err)
+		return unreachable(c.target, err)
 	case errors.Is(err, frame.ErrHandler), errors.Is(err, frame.ErrAnswerTooLarge):
-		return fault.New(fault.Internal, "operation %d on %s: %w", op, c.goal, err)
+		return fault.New(fault.Internal, "operation %d on %s: %w", op, c.target, err)
 	default:
-		return fault.New(fault.OutcomeUnknown, "the connection to %s closed before the response to operation %d arrived: %w", c.goal, op, err)
+		return fault.New(fault.OutcomeUnknown, "the connection to %s closed before the response to operation %d arrived: %w", c.target, op, err)
 	}
 }
 
 // A session serves incoming calls on one connection.
 type session struct {
-	port     *Port
-	from     From
-	other    Identity
-	frames   *frame.Conn
-	standing atomic.Pointer[cachedAuthorization]
+	port       *Port
+	from       From
+	other      Identity
+	frames     *frame.Conn
+	cachedAuth atomic.Pointer[cachedAuthorization]
 }
 
 // cachedAuthorization caches a session's authorization. It is valid while the local identity equals
 // own.
 type cachedAuthorization struct {
-	own    Identity
+	local  Identity
 	member bool
 	err    error
 }
@@ -236,7 +236,7 @@ func (p *Port) serve(s *stream) {
 
 // ServeFrame serves one call.
 func (e *session) ServeFrame(ctx context.Context, op uint16, body []byte) (uint8, []byte) {
-	answer, err := e.answer(ctx, op, body)
+	answer, err := e.handle(ctx, op, body)
 	e.port.o.Metrics.call("in", err)
 	if err == nil {
 		return statusOK, answer
@@ -247,34 +247,34 @@ func (e *session) ServeFrame(ctx context.Context, op uint16, body []byte) (uint8
 	return statusFault, encodeFault(err)
 }
 
-func (e *session) answer(ctx context.Context, op uint16, body []byte) ([]byte, error) {
+func (e *session) handle(ctx context.Context, op uint16, body []byte) ([]byte, error) {
 	starting := e.port.o.Starting != nil && e.port.o.Starting() // before the lookup, so that no handler is missed
 	e.port.mu.Lock()
 	h, ok := e.port.handlers[op]
 	e.port.mu.Unlock()
-	st := e.stands()
+	st := e.authorization()
 	switch {
 	case st.err != nil:
 		return nil, st.err
 	case !ok && starting:
-		return nil, fault.New(fault.Unreachable, "node %s is still starting", st.own.Node).After(e.port.o.Limits.RedialMin)
+		return nil, fault.New(fault.Unreachable, "node %s is still starting", st.local.Node).After(e.port.o.Limits.RedialMin)
 	case !ok:
-		return nil, fault.New(fault.Unsupported, "node %s does not support operation %d", st.own.Node, op).WithHint("upgrade the older of the two nodes")
-	case !st.member && !h.before:
+		return nil, fault.New(fault.Unsupported, "node %s does not support operation %d", st.local.Node, op).WithHint("upgrade the older of the two nodes")
+	case !st.member && !h.allowNonMember:
 		return nil, reject(ReasonNoClusterID, fault.Unavailable, "operation %d requires both nodes to be cluster members; node %s has not joined yet",
-			op, outsider(st.own, e.other)).After(e.port.o.Limits.RedialMin)
+			op, unjoinedNode(st.local, e.other)).After(e.port.o.Limits.RedialMin)
 	}
 	return h.serve(ctx, e.from, body)
 }
 
-// stands returns the session's authorization, recomputing it if the local identity has changed.
-func (e *session) stands() *cachedAuthorization {
+// authorization returns the session's authorization, recomputing it if the local identity has changed.
+func (e *session) authorization() *cachedAuthorization {
 	own := e.port.o.Identity()
-	if st := e.standing.Load(); st != nil && st.own == own {
+	if st := e.cachedAuth.Load(); st != nil && st.local == own {
 		return st
 	}
-	st := &cachedAuthorization{own: own}
-	st.member, st.err = meet(own, e.other)
-	e.standing.Store(st)
+	st := &cachedAuthorization{local: own}
+	st.member, st.err = checkSameCluster(own, e.other)
+	e.cachedAuth.Store(st)
 	return st
 }

@@ -294,9 +294,9 @@ func matchName(got, want Name) error {
 	return nil
 }
 
-// ownExpiry returns an error if the local certificate is outside its validity period. In that case
+// checkLocalValidity returns an error if the local certificate is outside its validity period. In that case
 // the peer only aborts the handshake, without a useful reason.
-func (c *Credentials) ownExpiry() error {
+func (c *Credentials) checkLocalValidity() error {
 	_, err := nameWhenValid(c.current().cert.Leaf, time.Now())
 	return err
 }
@@ -306,7 +306,7 @@ func (c *Credentials) describeTLS(err error) *fault.Error {
 	if e, ok := errors.AsType[*fault.Error](err); ok {
 		return e
 	}
-	if own := c.ownExpiry(); own != nil {
+	if own := c.checkLocalValidity(); own != nil {
 		return fault.As(own)
 	}
 	return reject(ReasonTLS, fault.Unauthenticated, "TLS handshake: %w", err).

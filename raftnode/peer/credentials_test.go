@@ -185,7 +185,7 @@ func TestExpiredCertificateLoadsAndSaysSo(t *testing.T) {
 		if creds.Expiry().After(time.Now()) {
 			t.Errorf("expires %v", creds.Expiry())
 		}
-		if err := creds.ownExpiry(); ReasonOf(err) != ReasonCertExpired {
+		if err := creds.checkLocalValidity(); ReasonOf(err) != ReasonCertExpired {
 			t.Errorf("own certificate: %v", err)
 		}
 	})

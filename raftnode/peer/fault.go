@@ -32,8 +32,8 @@ func toWire(err error) *wireFault {
 	e := fault.As(err)
 	w := &wireFault{
 		Kind:         e.Kind,
-		Message:      cut(e.Message, maxFaultText),
-		Hint:         cut(e.Hint, maxFaultText),
+		Message:      truncate(e.Message, maxFaultText),
+		Hint:         truncate(e.Hint, maxFaultText),
 		RetryAfterMS: uint32(min(max(e.RetryAfter, 0), time.Hour).Milliseconds()),
 	}
 	for _, key := range slices.Sorted(maps.Keys(e.Details)) {
@@ -43,13 +43,13 @@ func toWire(err error) *wireFault {
 		if w.Details == nil {
 			w.Details = make(map[string]string)
 		}
-		w.Details[cut(key, maxDetailText)] = cut(e.Details[key], maxDetailText)
+		w.Details[truncate(key, maxDetailText)] = truncate(e.Details[key], maxDetailText)
 	}
 	return w
 }
 
-// cut truncates s to at most limit bytes of valid UTF-8.
-func cut(s string, limit int) string {
+// truncate truncates s to at most limit bytes of valid UTF-8.
+func truncate(s string, limit int) string {
 	s = strings.ToValidUTF8(s, "\uFFFD")
 	if len(s) <= limit {
 		return s

@@ -18,19 +18,19 @@ import (
 // closes the oldest. A real node finishes in milliseconds, and idle unauthenticated clients must
 // not lock nodes out.
 func (p *Port) admit(nc net.Conn) {
-	if oldest := p.begin(nc); oldest != nil {
+	if oldest := p.addHalfOpen(nc); oldest != nil {
 		p.recordRejection(oldest, "", reject(ReasonLimit, fault.Overloaded, "the limit of %d concurrent handshakes is reached, and this connection is the oldest", p.o.Limits.HalfOpen))
 		_ = oldest.Close()
 	}
-	if !p.spawn(func() { p.take(nc) }) {
+	if !p.spawn(func() { p.serveAccepted(nc) }) {
 		p.end(nc)
 		_ = nc.Close()
 	}
 }
 
-// begin adds nc to the half-open connections. If the limit is reached, it evicts and returns the
+// addHalfOpen adds nc to the half-open connections. If the limit is reached, it evicts and returns the
 // oldest.
-func (p *Port) begin(nc net.Conn) (oldest net.Conn) {
+func (p *Port) addHalfOpen(nc net.Conn) (oldest net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.halfOpen) >= p.o.Limits.HalfOpen {
@@ -48,8 +48,8 @@ func (p *Port) end(nc net.Conn) {
 	p.halfOpen = slices.DeleteFunc(p.halfOpen, func(c net.Conn) bool { return c == nc })
 }
 
-// take performs the handshake on an accepted connection and then serves it.
-func (p *Port) take(nc net.Conn) {
+// serveAccepted performs the handshake on an accepted connection and then serves it.
+func (p *Port) serveAccepted(nc net.Conn) {
 	s, err := p.handshake(nc)
 	p.end(nc)
 	if err != nil {
@@ -115,21 +115,21 @@ func (p *Port) readHello(tc *tls.Conn, name Name) (*stream, error) {
 		return nil, reject(ReasonCertName, fault.Unauthenticated, "certificate is for node %s, but the hello message is from %s", name.Node, h.From.Node).
 			WithHint("issue a certificate with `mcpraft cluster cert issue %s`", h.From.Node)
 	}
-	s := &stream{Conn: tc, port: p, protocol: protocol, other: Identity(h.From), taken: true}
+	s := &stream{Conn: tc, port: p, protocol: protocol, other: Identity(h.From), accepted: true}
 	if protocol == protocolRaft {
 		s.layer = p.raftLayer()
 	}
 	if err := p.decide(own, h.Target, s); err != nil {
 		return nil, err
 	}
-	return s, p.keep(s)
+	return s, p.register(s)
 }
 
 // decide returns an error if the peer on s is not allowed to connect to own with the negotiated
 // protocol.
 func (p *Port) decide(own Identity, target record.ID, s *stream) error {
 	other := s.other
-	member, err := meet(own, other)
+	member, err := checkSameCluster(own, other)
 	switch {
 	case err != nil:
 		return err
@@ -144,7 +144,7 @@ func (p *Port) decide(own Identity, target record.ID, s *stream) error {
 	case target.IsZero():
 		return reject(ReasonHello, fault.Invalid, "hello: a Raft stream must specify its target disk")
 	case !member:
-		return reject(ReasonNoClusterID, fault.Unavailable, "cannot start Raft replication until both nodes are cluster members; node %s has not joined yet", outsider(own, other)).
+		return reject(ReasonNoClusterID, fault.Unavailable, "cannot start Raft replication until both nodes are cluster members; node %s has not joined yet", unjoinedNode(own, other)).
 			After(p.o.Limits.RedialMin)
 	case s.layer == nil:
 		return reject(ReasonNoRaft, fault.Unavailable, "Raft is not running on node %s", own.Node).After(p.o.Limits.RedialMin)
@@ -152,9 +152,9 @@ func (p *Port) decide(own Identity, target record.ID, s *stream) error {
 	return nil
 }
 
-// meet checks that two identities name the same cluster and timeline. member is true if both nodes
+// checkSameCluster checks that two identities name the same cluster and timeline. member is true if both nodes
 // have joined the cluster. If member is false and err is nil, at least one node has not joined yet.
-func meet(own, other Identity) (member bool, err error) {
+func checkSameCluster(own, other Identity) (member bool, err error) {
 	switch {
 	case own.Cluster != other.Cluster:
 		return false, reject(ReasonCluster, fault.Conflict, "cluster name mismatch: this is cluster %s, but the other node has %s", own.Cluster, other.Cluster).
@@ -172,8 +172,8 @@ func meet(own, other Identity) (member bool, err error) {
 	return true, nil
 }
 
-// outsider returns the name of whichever node has no cluster yet.
-func outsider(own, other Identity) string {
+// unjoinedNode returns the name of whichever node has no cluster yet.
+func unjoinedNode(own, other Identity) string {
 	if own.ClusterID.IsZero() {
 		return own.Node
 	}
@@ -199,13 +199,13 @@ func (p *Port) sendRejection(tc *tls.Conn, node string, err error) {
 // identifies the peer.
 func (p *Port) recordRejection(nc net.Conn, node string, err *fault.Error) {
 	reason := ReasonOf(err)
-	p.o.Metrics.refused.WithLabelValues(string(reason)).Inc()
+	p.o.Metrics.rejected.WithLabelValues(string(reason)).Inc()
 	from := nc.RemoteAddr().String()
 	who := node
 	if who == "" {
 		who, _, _ = net.SplitHostPort(from)
 	}
-	if p.rare.allow(who + " " + string(reason)) {
+	if p.logLimiter.allow(who + " " + string(reason)) {
 		p.log.Log(context.Background(), reason.Level(), "rejected a peer connection", "node", node, "from", from, "reason", string(reason), "error", err)
 	}
 }
@@ -290,7 +290,7 @@ func (p *Port) connect(ctx context.Context, g dialTarget) (*stream, error) {
 	}
 	defer context.AfterFunc(ctx, func() { _ = nc.Close() })()
 	tc := tls.Client(nc, p.o.Credentials.clientTLS(g.protocol, Name{own.Cluster, g.node}))
-	s, err := p.introduce(ctx, tc, own, g)
+	s, err := p.clientHandshake(ctx, tc, own, g)
 	if err != nil {
 		_ = nc.Close()
 		return nil, err
@@ -298,8 +298,8 @@ func (p *Port) connect(ctx context.Context, g dialTarget) (*stream, error) {
 	return s, nil
 }
 
-// introduce performs the client side of the handshake.
-func (p *Port) introduce(ctx context.Context, tc *tls.Conn, own Identity, g dialTarget) (*stream, error) {
+// clientHandshake performs the client side of the handshake.
+func (p *Port) clientHandshake(ctx context.Context, tc *tls.Conn, own Identity, g dialTarget) (*stream, error) {
 	if err := tc.HandshakeContext(ctx); err != nil {
 		if ctx.Err() != nil {
 			return nil, err
@@ -327,5 +327,5 @@ func (p *Port) introduce(ctx context.Context, tc *tls.Conn, own Identity, g dial
 		return nil, reject(ReasonDisk, fault.Conflict, "it has disk %s, expected %s", other.Disk.Short(), g.disk.Short())
 	}
 	s := &stream{Conn: tc, port: p, protocol: g.protocol, other: other, layer: g.layer}
-	return s, p.keep(s)
+	return s, p.register(s)
 }

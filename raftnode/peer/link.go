@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// steady is the minimum lifetime of a successful connection. A shorter one counts as a failed
+	// minConnectionLifetime is the minimum lifetime of a successful connection. A shorter one counts as a failed
 	// dial, so that a node that closes immediately is not redialed in a tight loop.
-	steady = time.Second
+	minConnectionLifetime = time.Second
 
-	// wanted is how long a link keeps redialing after the last call.
-	wanted = time.Minute
+	// redialPeriod is how long a link keeps redialing after the last call.
+	redialPeriod = time.Minute
 )
 
 // A link manages the outgoing RPC connection to one node. The connection is dialed on demand, and
@@ -121,7 +121,7 @@ func (l *link) state() (*connection, <-chan struct{}, error) {
 	defer l.mu.Unlock()
 	l.called = time.Now()
 	if c := l.up; c != nil {
-		if c.own != own {
+		if c.local != own {
 			c.end(errAdopted)
 		} else if c.frames.Err() == nil {
 			return c, nil, nil
@@ -152,9 +152,9 @@ func (l *link) run() {
 		c, err := l.dial()
 		pause := l.dialled(c, err)
 		if err == nil {
-			pause = l.keep(c)
+			pause = l.serve(c)
 		}
-		if !l.rest(pause) {
+		if !l.waitToRedial(pause) {
 			return
 		}
 	}
@@ -187,9 +187,9 @@ func (l *link) dialled(c *connection, err error) (pause time.Duration) {
 	return pause
 }
 
-// keep runs c until it closes. It returns a backoff delay if the connection was short-lived.
-func (l *link) keep(c *connection) (pause time.Duration) {
-	log := l.port.log.With("node", l.node, "addr", c.goal.addr)
+// serve runs c until it closes. It returns a backoff delay if the connection was short-lived.
+func (l *link) serve(c *connection) (pause time.Duration) {
+	log := l.port.log.With("node", l.node, "addr", c.target.addr)
 	log.Info("connected to a peer")
 	defer c.end(nil)
 	var wg sync.WaitGroup
@@ -202,17 +202,17 @@ func (l *link) keep(c *connection) (pause time.Duration) {
 	defer l.mu.Unlock()
 	defer close(c.gone)
 	lived := time.Since(l.since)
-	l.up, l.since, l.last = nil, time.Now(), unreachable(c.goal, err)
-	if lived < steady && !errors.Is(err, errAdopted) {
+	l.up, l.since, l.last = nil, time.Now(), unreachable(c.target, err)
+	if lived < minConnectionLifetime && !errors.Is(err, errAdopted) {
 		return l.failedLocked(l.last)
 	}
 	l.failures, l.dialling = 0, make(chan struct{})
 	return 0
 }
 
-// rest waits between dials. It returns false if dialing should stop, because the link is idle or
+// waitToRedial waits between dials. It returns false if dialing should stop, because the link is idle or
 // the Port is stopping.
-func (l *link) rest(pause time.Duration) bool {
+func (l *link) waitToRedial(pause time.Duration) bool {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()
 	select {
@@ -222,7 +222,7 @@ func (l *link) rest(pause time.Duration) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.port.ctx.Err() == nil && time.Since(l.called) < wanted {
+	if l.port.ctx.Err() == nil && time.Since(l.called) < redialPeriod {
 		return true
 	}
 	l.running, l.failures = false, 0
@@ -242,7 +242,7 @@ func (l *link) failedLocked(err error) time.Duration {
 		l.since = time.Now()
 	}
 	l.last = err
-	if reason := ReasonOf(err); l.port.rare.allow("dial " + l.node + string(reason)) {
+	if reason := ReasonOf(err); l.port.logLimiter.allow("dial " + l.node + string(reason)) {
 		l.port.log.Log(context.Background(), reason.Level(), "cannot connect to a peer", "node", l.node, "addr", l.addr, "error", err)
 	}
 	return pause/2 + rand.N(pause/2+1) // jitter, to spread out nodes that lost the same peer

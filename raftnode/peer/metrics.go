@@ -11,7 +11,7 @@ type Metrics struct {
 	connections *prometheus.GaugeVec   // by protocol and dial direction
 	bytes       *prometheus.CounterVec // by protocol and data direction
 	dials       *prometheus.CounterVec // by protocol and result
-	refused     *prometheus.CounterVec // by reason
+	rejected    *prometheus.CounterVec // by reason
 	calls       *prometheus.CounterVec // by direction and code
 	rtt         *prometheus.GaugeVec   // by node
 	certExpiry  prometheus.Gauge
@@ -34,7 +34,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		connections: gauge("connections", "Open connections between nodes, by protocol and direction.", "protocol", "direction"),
 		bytes:       counter("bytes_total", "Bytes transferred between nodes, before encryption.", "protocol", "direction"),
 		dials:       counter("dials_total", "Attempts to connect to other nodes, by result: ok or the reason for the failure.", "protocol", "result"),
-		refused:     counter("refused_total", "Connections from other nodes that were rejected, by reason.", "reason"),
+		rejected:    counter("refused_total", "Connections from other nodes that were rejected, by reason.", "reason"),
 		calls:       counter("calls_total", "Completed calls between nodes, by code: ok or an error kind.", "direction", "code"),
 		rtt:         gauge("rtt_seconds", "Round-trip time of the latest ping to a node.", "node"),
 		certExpiry:  prometheus.NewGauge(prometheus.GaugeOpts(opts("certificate_expiry_timestamp_seconds", "When this node's certificate expires."))),
@@ -44,7 +44,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		"out": m.calls.WithLabelValues("out", "ok"),
 	}
 	if r != nil {
-		r.MustRegister(m.connections, m.bytes, m.dials, m.refused, m.calls, m.rtt, m.certExpiry)
+		r.MustRegister(m.connections, m.bytes, m.dials, m.rejected, m.calls, m.rtt, m.certExpiry)
 	}
 	return m
 }

@@ -76,9 +76,9 @@ func or[T int | time.Duration](v, fallback T) T {
 
 // A Port is a node's endpoint for all connections to and from other nodes.
 type Port struct {
-	o    Config
-	log  *slog.Logger
-	rare logLimiter // rate-limits log messages that unauthenticated clients can trigger
+	o          Config
+	log        *slog.Logger
+	logLimiter logLimiter // rate-limits log messages that unauthenticated clients can trigger
 
 	// ctx is canceled when the Port stops. It is stored here because Raft dials without a context.
 	ctx  context.Context
@@ -139,16 +139,16 @@ func New(c Config) (*Port, error) {
 		serving:  make(map[*session]struct{}),
 	}
 	p.Handle(opPing, func(context.Context, From, []byte) ([]byte, error) { return nil, nil }, BeforeMembership())
-	p.noteExpiry()
+	p.updateExpiryMetric()
 	return p, nil
 }
 
 // CertExpiry returns when this node's certificate expires.
 func (p *Port) CertExpiry() time.Time { return p.o.Credentials.Expiry() }
 
-// noteExpiry updates the certificate expiry metric. It runs for every connection, because the
+// updateExpiryMetric updates the certificate expiry metric. It runs for every connection, because the
 // certificate may have been reloaded.
-func (p *Port) noteExpiry() {
+func (p *Port) updateExpiryMetric() {
 	p.o.Metrics.certExpiry.Set(float64(p.o.Credentials.Expiry().Unix()))
 }
 
@@ -185,7 +185,7 @@ func (p *Port) acceptAll(ctx context.Context) error {
 		if ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 			return fmt.Errorf("peer port %s: %w", p.o.Listener.Addr(), err)
 		}
-		if p.rare.allow("accept") {
+		if p.logLimiter.allow("accept") {
 			p.log.Warn("cannot accept peer connections", "error", err)
 		}
 		select {

@@ -235,7 +235,7 @@ func wantKind(t testing.TB, err error, kind fault.Kind, words string) {
 
 func wantRefused(t testing.TB, n *testNode, reason Reason) {
 	t.Helper()
-	if got := testutil.ToFloat64(n.o.Metrics.refused.WithLabelValues(string(reason))); got == 0 {
+	if got := testutil.ToFloat64(n.o.Metrics.rejected.WithLabelValues(string(reason))); got == 0 {
 		t.Errorf("%s did not count a refusal for reason %q", n.host, reason)
 	}
 }

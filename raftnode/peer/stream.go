@@ -17,14 +17,14 @@ import (
 type stream struct {
 	*tls.Conn
 
-	port     *Port
-	protocol string
-	other    Identity   // the peer's identity
-	taken    bool       // accepted, not dialed
-	layer    *RaftLayer // owner of a Raft stream; nil for RPC connections
-	heard    atomic.Int64
-	midway   bool // a Raft request has begun to arrive and has no response yet; Raft alternates reads and writes
-	once     sync.Once
+	port      *Port
+	protocol  string
+	other     Identity   // the peer's identity
+	accepted  bool       // accepted, not dialed
+	layer     *RaftLayer // owner of a Raft stream; nil for RPC connections
+	lastRead  atomic.Int64
+	inRequest bool // a Raft request has begun to arrive and has no response yet; Raft alternates reads and writes
+	once      sync.Once
 
 	in, out prometheus.Counter
 	open    prometheus.Gauge
@@ -34,26 +34,26 @@ type stream struct {
 // snapshots on the goroutine that handles votes, so a peer that silently disappeared would
 // otherwise stop this node from voting.
 func (s *stream) Read(b []byte) (int, error) {
-	if s.midway {
+	if s.inRequest {
 		_ = s.SetReadDeadline(time.Now().Add(s.port.o.Limits.SilentAfter)) // the read reports any error
 	}
 	n, err := s.Conn.Read(b)
 	if n > 0 {
 		s.in.Add(float64(n))
-		s.heard.Store(time.Now().UnixNano())
+		s.lastRead.Store(time.Now().UnixNano())
 	}
-	if err != nil && s.midway {
-		s.cut() // otherwise Raft keeps reading to skip the rest of the request
+	if err != nil && s.inRequest {
+		s.abort() // otherwise Raft keeps reading to skip the rest of the request
 	}
-	if s.taken && s.layer != nil {
-		s.midway = true
+	if s.accepted && s.layer != nil {
+		s.inRequest = true
 	}
 	return n, err
 }
 
 func (s *stream) Write(b []byte) (int, error) {
-	if s.midway {
-		s.midway = false
+	if s.inRequest {
+		s.inRequest = false
 		_ = s.SetReadDeadline(time.Time{}) // as in Read
 	}
 	n, err := s.Conn.Write(b)
@@ -64,7 +64,7 @@ func (s *stream) Write(b []byte) (int, error) {
 // Close closes the stream. It is idempotent and safe for concurrent use.
 func (s *stream) Close() (err error) {
 	s.once.Do(func() {
-		s.port.forget(s)
+		s.port.unregister(s)
 		err = s.Conn.Close()
 	})
 	return err
@@ -80,8 +80,8 @@ func closeAll(streams []*stream) {
 	wg.Wait()
 }
 
-// cut closes the stream without a TLS close alert. It is for unresponsive peers.
-func (s *stream) cut() {
+// abort closes the stream without a TLS close alert. It is for unresponsive peers.
+func (s *stream) abort() {
 	_ = s.NetConn().Close()
 	_ = s.Close()
 }
@@ -96,24 +96,24 @@ type inboundConns struct {
 func (e *inboundConns) lastReceived() time.Time {
 	var last int64
 	for s := range e.streams {
-		last = max(last, s.heard.Load())
+		last = max(last, s.lastRead.Load())
 	}
 	return time.Unix(0, last)
 }
 
-// keep registers s with the Port. It rejects an accepted stream if another process of the same node
+// register registers s with the Port. It rejects an accepted stream if another process of the same node
 // is connected and responsive. If that process has gone silent, its streams are closed instead.
-func (p *Port) keep(s *stream) error {
-	s.heard.Store(time.Now().UnixNano())
-	dead, err := p.keepLocked(s)
+func (p *Port) register(s *stream) error {
+	s.lastRead.Store(time.Now().UnixNano())
+	dead, err := p.registerLocked(s)
 	for _, old := range dead {
-		old.cut()
+		old.abort()
 	}
-	p.noteExpiry()
+	p.updateExpiryMetric()
 	return err
 }
 
-func (p *Port) keepLocked(s *stream) (dead []*stream, err error) {
+func (p *Port) registerLocked(s *stream) (dead []*stream, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.stopped {
@@ -122,14 +122,14 @@ func (p *Port) keepLocked(s *stream) (dead []*stream, err error) {
 	if s.layer != p.layer && s.layer != nil {
 		return nil, reject(ReasonNoRaft, fault.Unavailable, "Raft has just stopped on this node")
 	}
-	if s.taken {
+	if s.accepted {
 		if dead, err = p.enterLocked(s); err != nil {
 			return nil, err
 		}
 	}
 	p.streams[s] = struct{}{}
 	direction := "out"
-	if s.taken {
+	if s.accepted {
 		direction = "in"
 	}
 	s.in, s.out, s.open = p.o.Metrics.stream(s.protocol, direction)
@@ -162,8 +162,8 @@ func (p *Port) enterLocked(s *stream) (dead []*stream, err error) {
 	return dead, nil
 }
 
-// forget unregisters s, undoing keep.
-func (p *Port) forget(s *stream) {
+// unregister unregisters s, undoing register.
+func (p *Port) unregister(s *stream) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, ok := p.streams[s]; !ok {

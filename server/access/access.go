@@ -33,7 +33,7 @@ type Access struct {
 	now atomic.Pointer[Policy]
 
 	metrics *metrics
-	noted   denialLog
+	denials denialLog
 
 	mu            sync.Mutex
 	watchers      []func()
@@ -50,13 +50,13 @@ type Access struct {
 // to load the rules.
 func New(c Config) *Access {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	a := &Access{c: c, metrics: newMetrics(c.Registerer), attempt: make(chan struct{}), wake: make(chan struct{}, 1), loaded: make(chan struct{}), notifications: 1, changed: everything()}
+	a := &Access{c: c, metrics: newMetrics(c.Registerer), attempt: make(chan struct{}), wake: make(chan struct{}, 1), loaded: make(chan struct{}), notifications: 1, changed: fullReload()}
 	a.now.Store(new(Policy))
 	return a
 }
 
-// everything returns a change set that forces a full reload.
-func everything() map[fsm.Change]struct{} {
+// fullReload returns a change set that forces a full reload.
+func fullReload() map[fsm.Change]struct{} {
 	return map[fsm.Change]struct{}{{Noun: fsm.ChangedAll}: {}}
 }
 
@@ -94,7 +94,7 @@ func (a *Access) Changed(changes []fsm.Change) {
 		case fsm.ChangedAccess, fsm.ChangedRole, fsm.ChangedGrant, fsm.ChangedBlock, fsm.ChangedAll:
 			ours = true
 			if a.changed[c] = struct{}{}; len(a.changed) > maxChanged {
-				a.changed = everything()
+				a.changed = fullReload()
 			}
 		}
 	}
@@ -109,9 +109,9 @@ func (a *Access) Changed(changes []fsm.Change) {
 }
 
 const (
-	rereadAfter = time.Second // delay after a failed load
-	lookEvery   = time.Minute // between expiry checks, in case the clock was adjusted
-	ageEvery    = time.Second // between staleness checks
+	rereadAfter         = time.Second // delay after a failed load
+	expiryCheckInterval = time.Minute // between expiry checks, in case the clock was adjusted
+	ageEvery            = time.Second // between staleness checks
 )
 
 // Run loads the rules and then applies each change, until ctx is done. Rules expire according to
@@ -136,7 +136,7 @@ func (a *Access) Run(ctx context.Context) error {
 			old = tooOld
 			a.notifyWatchers()
 		}
-		wait := lookEvery
+		wait := expiryCheckInterval
 		if rules.ends != 0 {
 			wait = min(wait, max(time.Until(rules.ends.Time()), time.Millisecond))
 		}
@@ -175,7 +175,7 @@ func (a *Access) reread(ctx context.Context) error {
 	}
 	a.mu.Lock()
 	if a.failure = err; err != nil {
-		a.changed = everything()
+		a.changed = fullReload()
 	} else {
 		if a.read == 0 {
 			close(a.loaded)

@@ -50,15 +50,15 @@ func (p *program) read(args []byte) (map[string]any, error) {
 		}
 		seen[name] = v
 	}
-	if why := unclear(seen); why != "" {
+	if why := ambiguity(seen); why != "" {
 		return nil, fault.New(fault.Forbidden, "the arguments are ambiguous: %s", why)
 	}
 	return seen, nil
 }
 
-// unclear returns the reason why two parsers could interpret v differently, or "" if v is
+// ambiguity returns the reason why two parsers could interpret v differently, or "" if v is
 // unambiguous.
-func unclear(v any) string {
+func ambiguity(v any) string {
 	switch v := v.(type) {
 	case float64:
 		if v <= -maxExact || v >= maxExact {
@@ -66,14 +66,14 @@ func unclear(v any) string {
 		}
 	case []any:
 		for _, v := range v {
-			if why := unclear(v); why != "" {
+			if why := ambiguity(v); why != "" {
 				return why
 			}
 		}
 	case map[string]any:
 		names := make(map[string]struct{}, len(v))
 		for name, v := range v {
-			if why := unclear(v); why != "" {
+			if why := ambiguity(v); why != "" {
 				return why
 			}
 			names[strings.ToLower(name)] = struct{}{}

@@ -25,16 +25,16 @@ func (a *Access) Judge(c *exchange.Caller, act *Act) *Verdict {
 	}
 	v := r.May(act)
 	if !v.OK {
-		return a.lacks(c, act, v, mode == record.AccessEnforce)
+		return a.recordDenial(c, act, v, mode == record.AccessEnforce)
 	}
 	act.Role = v.Role
 	return nil
 }
 
-// lacks records that no role allows act. It returns v if the request is denied, or nil otherwise.
-func (a *Access) lacks(c *exchange.Caller, act *Act, v Verdict, refused bool) *Verdict {
+// recordDenial records that no role allows act. It returns v if the request is denied, or nil otherwise.
+func (a *Access) recordDenial(c *exchange.Caller, act *Act, v Verdict, refused bool) *Verdict {
 	a.metrics.count(act, refused)
-	a.noted.add(Noted{Who: c.Principal, Permission: act.permission(), On: act.On, Via: act.Via, Refused: refused}, time.Now())
+	a.denials.add(Noted{Who: c.Principal, Permission: act.permission(), On: act.On, Via: act.Via, Refused: refused}, time.Now())
 	if !refused {
 		return nil
 	}
@@ -57,15 +57,15 @@ type Noted struct {
 // Limits on recorded attempts. A client that tries random names must not evict the records of other
 // principals.
 const (
-	maxNotedPeople = 2048 // beyond this, the least recently active are evicted
-	maxNotedEach   = 16
-	maxNotedName   = 256 // in bytes; a longer name or URI is truncated
+	maxDenialPrincipals    = 2048 // beyond this, the least recently active are evicted
+	maxDenialsPerPrincipal = 16
+	maxDenialNameBytes     = 256 // in bytes; a longer name or URI is truncated
 )
 
 // denialLog holds a node's Noted records.
 type denialLog struct {
-	mu     sync.Mutex
-	people map[record.Principal]*attempts
+	mu          sync.Mutex
+	byPrincipal map[record.Principal]*attempts
 }
 
 // attempts holds the Noted records of one principal. Times and Last are zero in the map keys.
@@ -75,18 +75,18 @@ type attempts struct {
 }
 
 func (n *denialLog) add(what Noted, now time.Time) {
-	if name := what.On.Name; len(name) > maxNotedName {
-		what.On.Name, what.On.Prefix = strings.ToValidUTF8(strings.Clone(name[:maxNotedName]), ""), true
+	if name := what.On.Name; len(name) > maxDenialNameBytes {
+		what.On.Name, what.On.Prefix = strings.ToValidUTF8(strings.Clone(name[:maxDenialNameBytes]), ""), true
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	p := n.people[what.Who]
+	p := n.byPrincipal[what.Who]
 	if p == nil {
-		n.makeRoom()
+		n.evictIfFull()
 		p = &attempts{tried: make(map[Noted]*Noted)}
-		n.people[what.Who] = p
+		n.byPrincipal[what.Who] = p
 	}
-	if len(p.tried) >= maxNotedEach && p.tried[what] == nil {
+	if len(p.tried) >= maxDenialsPerPrincipal && p.tried[what] == nil {
 		what.On, what.Via = record.Pattern{What: record.PatternAll}, ""
 	}
 	seen := p.tried[what]
@@ -98,23 +98,23 @@ func (n *denialLog) add(what Noted, now time.Time) {
 	seen.Last, p.last = now, now
 }
 
-// makeRoom evicts the least recently active quarter of the principals if the map is full.
-func (n *denialLog) makeRoom() {
-	if n.people == nil {
-		n.people = make(map[record.Principal]*attempts)
+// evictIfFull evicts the least recently active quarter of the principals if the map is full.
+func (n *denialLog) evictIfFull() {
+	if n.byPrincipal == nil {
+		n.byPrincipal = make(map[record.Principal]*attempts)
 	}
-	if len(n.people) < maxNotedPeople {
+	if len(n.byPrincipal) < maxDenialPrincipals {
 		return
 	}
 	var last []time.Time
-	for _, p := range n.people {
+	for _, p := range n.byPrincipal {
 		last = append(last, p.last)
 	}
 	slices.SortFunc(last, time.Time.Compare)
 	until := last[len(last)/4]
-	for who, p := range n.people {
+	for who, p := range n.byPrincipal {
 		if !p.last.After(until) {
-			delete(n.people, who)
+			delete(n.byPrincipal, who)
 		}
 	}
 }
@@ -122,10 +122,10 @@ func (n *denialLog) makeRoom() {
 // Noted returns the attempts that no role allowed, sorted by principal and then by descending
 // count.
 func (a *Access) Noted() []Noted {
-	a.noted.mu.Lock()
-	defer a.noted.mu.Unlock()
+	a.denials.mu.Lock()
+	defer a.denials.mu.Unlock()
 	var list []Noted
-	for _, p := range a.noted.people {
+	for _, p := range a.denials.byPrincipal {
 		for _, t := range p.tried {
 			list = append(list, *t)
 		}

@@ -2,28 +2,28 @@ package access
 
 import "sync"
 
-// maxPlaceBytes limits the total size of the places cached by all Rights on a node. A list request
+// maxItemSetBytes limits the total size of the places cached by all Rights on a node. A list request
 // checks every upstream, so without a shared limit the cache grows with callers times upstreams.
-const maxPlaceBytes = 8 << 20
+const maxItemSetBytes = 8 << 20
 
 // Approximate sizes in bytes, including the overhead of maps.
 const (
-	placeBytes   = 160
+	itemSetBytes = 160
 	partBytes    = 320
 	patternBytes = 64
 	heldBytes    = 256
 )
 
-// A placeBudget counts the bytes of cached places. When they exceed maxPlaceBytes it evicts all of
+// An itemSetBudget counts the bytes of cached places. When they exceed maxItemSetBytes it evicts all of
 // them; each is computed again when a caller needs it.
-type placeBudget struct {
+type itemSetBudget struct {
 	mu     sync.Mutex
 	bytes  int
 	owners map[*Rights]struct{}
 }
 
 // charge records that r has cached a place. The caller must not hold r.mu.
-func (b *placeBudget) charge(r *Rights, parts []part) {
+func (b *itemSetBudget) charge(r *Rights, parts []part) {
 	if b == nil {
 		return
 	}
@@ -34,15 +34,15 @@ func (b *placeBudget) charge(r *Rights, parts []part) {
 			b.owners = make(map[*Rights]struct{})
 		}
 		b.owners[r] = struct{}{}
-		b.bytes += heldBytes * len(r.held) // owners retains r after its rules have changed
+		b.bytes += heldBytes * len(r.roles) // owners retains r after its rules have changed
 	}
-	b.bytes += placeBytes + partBytes*cap(parts)
+	b.bytes += itemSetBytes + partBytes*cap(parts)
 	for i := range parts {
 		b.bytes += parts[i].allow.bytes() + parts[i].on.bytes() + parts[i].deny.bytes()
 	}
-	if b.bytes > maxPlaceBytes {
+	if b.bytes > maxItemSetBytes {
 		for owner := range b.owners {
-			owner.evictPlaces()
+			owner.evictItemSets()
 		}
 		b.bytes, b.owners = 0, nil
 	}

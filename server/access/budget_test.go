@@ -9,7 +9,7 @@ import (
 
 func TestCachedPlacesDoNotGrowWithUsersTimesUpstreams(t *testing.T) {
 	const users, upstreams = 200, 500
-	for everywhere, most := range map[string]int{"cluster": users, "tool/*/search": maxPlaceBytes / partBytes} {
+	for everywhere, most := range map[string]int{"cluster": users, "tool/*/search": maxItemSetBytes / partBytes} {
 		var grants []record.Grant
 		for i := range users {
 			grants = append(grants, record.Grant{Subject: user(fmt.Sprint(i)), Role: "user", On: []string{fmt.Sprint("server/s", i), everywhere}})
@@ -25,8 +25,8 @@ func TestCachedPlacesDoNotGrowWithUsersTimesUpstreams(t *testing.T) {
 		}
 		cached := 0
 		for _, r := range p.shared.rights {
-			cached += len(r.newPlaces)
-			if places := r.places.Load(); places != nil {
+			cached += len(r.newItemSets)
+			if places := r.itemSets.Load(); places != nil {
 				cached += len(*places)
 			}
 		}

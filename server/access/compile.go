@@ -91,8 +91,8 @@ func compile(text string) (*program, error) {
 		return nil, fault.New(fault.Invalid, "invalid condition: too expensive (%d steps for lists of %d items, the limit is %d); use fewer nested loops over lists", estimate.Max, assumedSize, maxCost)
 	}
 	p := new(program)
-	p.lookFor(ast.NavigateAST(a))
-	err := p.takeOut(a, ast.NavigateAST(a))
+	p.recordArguments(ast.NavigateAST(a))
+	err := p.extractCallerExprs(a, ast.NavigateAST(a))
 	if err == nil {
 		p.Program, err = plan(a)
 	}
@@ -151,8 +151,8 @@ func variablesOf(e ast.NavigableExpr, given []string, f func(name string, at ast
 	}
 }
 
-// lookFor records which arguments e uses.
-func (p *program) lookFor(e ast.NavigableExpr) {
+// recordArguments records which arguments e uses.
+func (p *program) recordArguments(e ast.NavigableExpr) {
 	variablesOf(e, nil, func(name string, at ast.NavigableExpr) {
 		if name != "args" {
 			return
@@ -172,8 +172,8 @@ func (p *program) lookFor(e ast.NavigableExpr) {
 	})
 }
 
-// takeOut replaces each maximal subexpression of e that depends only on the caller with a variable.
-func (p *program) takeOut(a *ast.AST, e ast.NavigableExpr) error {
+// extractCallerExprs replaces each maximal subexpression of e that depends only on the caller with a variable.
+func (p *program) extractCallerExprs(a *ast.AST, e ast.NavigableExpr) error {
 	ofCaller, ofOthers := false, false
 	variablesOf(e, nil, func(name string, _ ast.NavigableExpr) {
 		if strings.HasPrefix(name, "caller.") {
@@ -185,9 +185,9 @@ func (p *program) takeOut(a *ast.AST, e ast.NavigableExpr) error {
 	if !ofCaller {
 		return nil
 	}
-	if ofOthers || !canBeKept(a.GetType(e.ID())) {
+	if ofOthers || !isComparable(a.GetType(e.ID())) {
 		for _, child := range e.Children() {
-			if err := p.takeOut(a, child); err != nil {
+			if err := p.extractCallerExprs(a, child); err != nil {
 				return err
 			}
 		}
@@ -206,8 +206,8 @@ func (p *program) takeOut(a *ast.AST, e ast.NavigableExpr) error {
 	return nil
 }
 
-// canBeKept reports whether textOf can compare values of type t.
-func canBeKept(t *types.Type) bool {
+// isComparable reports whether textOf can compare values of type t.
+func isComparable(t *types.Type) bool {
 	switch t.Kind() {
 	case types.BoolKind, types.IntKind, types.UintKind, types.DoubleKind, types.StringKind:
 		return true

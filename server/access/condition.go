@@ -47,21 +47,21 @@ func textOf(v ref.Val) string {
 	return fmt.Sprintf("%q", parts)
 }
 
-// A heldCondition is a condition whose caller-dependent subexpressions have been evaluated for one
+// A callerCondition is a condition whose caller-dependent subexpressions have been evaluated for one
 // caller.
-type heldCondition struct {
+type callerCondition struct {
 	*condition
-	ofCaller []ref.Val
-	never    bool // false for every request of this caller
+	ofCaller    []ref.Val
+	alwaysFalse bool // false for every request of this caller
 }
 
-// heldBy partially evaluates c for caller. It returns nil if c is true for every request of that
+// forCaller partially evaluates c for caller. It returns nil if c is true for every request of that
 // caller.
-func (c *condition) heldBy(caller *exchange.Caller) *heldCondition {
+func (c *condition) forCaller(caller *exchange.Caller) *callerCondition {
 	if c == nil {
 		return nil
 	}
-	h := &heldCondition{condition: c}
+	h := &callerCondition{condition: c}
 	p, err := c.program()
 	if err != nil {
 		return h // every evaluation will return the compile error
@@ -78,16 +78,16 @@ func (c *condition) heldBy(caller *exchange.Caller) *heldCondition {
 	case types.True:
 		return nil
 	case types.False:
-		h.never = true
+		h.alwaysFalse = true
 	}
 	return h
 }
 
-func (h *heldCondition) isNever() bool { return h != nil && h.never }
+func (h *callerCondition) isAlwaysFalse() bool { return h != nil && h.alwaysFalse }
 
 // key returns a string that is equal only for conditions that evaluate identically for every
 // request.
-func (h *heldCondition) key() string {
+func (h *callerCondition) key() string {
 	parts := []string{h.text}
 	for _, v := range h.ofCaller {
 		parts = append(parts, textOf(v))
@@ -95,9 +95,9 @@ func (h *heldCondition) key() string {
 	return fmt.Sprintf("%q", parts)
 }
 
-// holds reports whether the condition is true for a.
-func (h *heldCondition) holds(a *Act) (bool, error) {
-	if h == nil || h.never {
+// eval reports whether the condition is true for a.
+func (h *callerCondition) eval(a *Act) (bool, error) {
+	if h == nil || h.alwaysFalse {
 		return h == nil, nil
 	}
 	p, err := h.program()
@@ -121,10 +121,10 @@ func (h *heldCondition) holds(a *Act) (bool, error) {
 	return bool(yes), nil
 }
 
-// mayHold reports whether the condition could be true for a with some arguments, client address and
+// mayBeTrue reports whether the condition could be true for a with some arguments, client address and
 // time.
-func (h *heldCondition) mayHold(a *Act) bool {
-	if h == nil || h.never {
+func (h *callerCondition) mayBeTrue(a *Act) bool {
+	if h == nil || h.alwaysFalse {
 		return h == nil
 	}
 	p, err := h.program()
@@ -160,7 +160,7 @@ func (c callerVariables) ResolveName(name string) (any, bool) {
 // A conditionInput supplies the variables for one evaluation of a condition. Unavailable variables
 // resolve to a CEL unknown, so an expression that does not depend on them still has a value.
 type conditionInput struct {
-	of     *heldCondition
+	of     *callerCondition
 	act    *Act // nil if the request is unknown
 	args   map[string]any
 	listed bool // args, ip and now are unknown

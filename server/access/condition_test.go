@@ -104,10 +104,10 @@ func TestAConditionIsAskedForEachCall(t *testing.T) {
 }
 
 func BenchmarkCostliestCondition(b *testing.B) {
-	h := newCondition("args.rows.all(x, args.rows.all(y, x == y))").heldBy(person("alice"))
+	h := newCondition("args.rows.all(x, args.rows.all(y, x == y))").forCaller(person("alice"))
 	act := &Act{Facts: Facts{Args: []byte(`{"rows":[` + strings.Repeat("0,", 5000) + `0]}`)}}
 	for b.Loop() {
-		if _, err := h.holds(act); err == nil {
+		if _, err := h.eval(act); err == nil {
 			b.Fatal("there is no limit")
 		}
 	}
@@ -183,9 +183,9 @@ func FuzzCondition(f *testing.F) {
 			return
 		}
 		act := &Act{On: record.Pattern{What: record.PatternTool, Server: "crm", Name: "pay"}, Facts: Facts{Args: []byte(args), Remote: "10.0.0.1"}}
-		h := c.heldBy(caller)
-		got, failed := h.holds(act)
-		if got && !h.mayHold(act) {
+		h := c.forCaller(caller)
+		got, failed := h.eval(act)
+		if got && !h.mayBeTrue(act) {
 			t.Errorf("%q can be called with %q and is not shown", text, args)
 		}
 		read, err := p.read(act.Args)

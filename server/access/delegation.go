@@ -6,15 +6,15 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// lasts reports whether a role is held without an expiry, a scope or a condition.
-func (h *heldRole) lasts() bool { return !h.bound && h.When == "" }
+// unconditional reports whether a role is held without an expiry, a scope or a condition.
+func (h *heldRole) unconditional() bool { return !h.bound && h.When == "" }
 
 // only returns the permissions of the roles that keep selects. They apply in every access mode.
 func (r *Rights) only(keep func(*heldRole) bool) *Rights {
 	part := &Rights{Mode: record.AccessEnforce, listed: r.listed}
-	for i := range r.held {
-		if keep(&r.held[i]) {
-			part.held = append(part.held, r.held[i])
+	for i := range r.roles {
+		if keep(&r.roles[i]) {
+			part.roles = append(part.roles, r.roles[i])
 		}
 	}
 	return part
@@ -22,7 +22,7 @@ func (r *Rights) only(keep func(*heldRole) bool) *Rights {
 
 // Lasting returns the permissions that do not expire and do not depend on a scope, a condition or
 // the access mode.
-func (r *Rights) Lasting() *Rights { return r.only((*heldRole).lasts) }
+func (r *Rights) Lasting() *Rights { return r.only((*heldRole).unconditional) }
 
 // Backing returns the permissions that last at least as long as the permission for an operation
 // of the admin API. If a lasting role allows the operation, these are the lasting permissions.
@@ -31,7 +31,7 @@ func (r *Rights) Backing(operation *Act) *Rights {
 	if lasting := r.Lasting(); lasting.May(operation).OK {
 		return lasting
 	}
-	return r.only(func(h *heldRole) bool { return h.lasts() || h.explain(operation).OK })
+	return r.only(func(h *heldRole) bool { return h.unconditional() || h.explain(operation).OK })
 }
 
 // Unrestricted reports whether one role allows every operation on everything.
@@ -42,14 +42,14 @@ func (r *Rights) Unrestricted() bool {
 // MayAll reports whether one role allows a permission on everything that a.On names. Unlike May,
 // it also applies the exceptions of the role to other spellings of a resource URI.
 func (r *Rights) MayAll(a *Act) bool {
-	return slices.ContainsFunc(r.held, func(h heldRole) bool {
+	return slices.ContainsFunc(r.roles, func(h heldRole) bool {
 		return h.explain(a).OK && (a.On.What != record.PatternResource || h.allowsSpelling(a.On))
 	})
 }
 
 func (r *role) allowsSpelling(uri record.Pattern) bool {
 	if uri.One() {
-		_, ok := r.about(&Act{On: uri})
+		_, ok := r.match(&Act{On: uri})
 		return ok
 	}
 	uri.Name = record.Plain(uri.Name)
@@ -64,7 +64,7 @@ func (r *role) allowsSpelling(uri record.Pattern) bool {
 // Might reports whether a role could allow a permission on any part of what a.On names, possibly
 // with other scopes, with other arguments or at another time.
 func (r *Rights) Might(a *Act) bool {
-	return slices.ContainsFunc(r.held, func(h heldRole) bool {
+	return slices.ContainsFunc(r.roles, func(h heldRole) bool {
 		return h.permits(a.Operation) && slices.ContainsFunc(h.allow, a.On.Meets) &&
 			(h.on == nil || slices.ContainsFunc(h.on, a.On.Meets)) && !slices.ContainsFunc(h.deny, a.On.Within)
 	})
@@ -72,5 +72,5 @@ func (r *Rights) Might(a *Act) bool {
 
 // Holds reports whether the caller has a role of that name.
 func (r *Rights) Holds(role string) bool {
-	return slices.ContainsFunc(r.held, func(h heldRole) bool { return h.Name == role })
+	return slices.ContainsFunc(r.roles, func(h heldRole) bool { return h.Name == role })
 }

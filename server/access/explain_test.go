@@ -105,7 +105,7 @@ func TestOnlyWhatTheModeAsksForIsRefused(t *testing.T) {
 		p := policyWith(t, nil, nil)
 		p.Settings.Mode = mode
 		a.now.Store(p)
-		a.noted = denialLog{}
+		a.denials = denialLog{}
 		for range 3 {
 			if v := a.Judge(person("alice"), use(t, "tool/crm/search")); (v != nil) != want.refused {
 				t.Errorf("%s: %+v", mode, v)
@@ -130,7 +130,7 @@ func TestWhoTriesEverythingPushesNobodyOut(t *testing.T) {
 		a.Judge(person("mallory"), act)
 	}
 	n := a.Noted()
-	if len(n) != 1+maxNotedEach+1 || n[0].Who.Subject != "alice" || n[1].On.What != record.PatternAll || n[1].Times != 10_000-maxNotedEach {
+	if len(n) != 1+maxDenialsPerPrincipal+1 || n[0].Who.Subject != "alice" || n[1].On.What != record.PatternAll || n[1].Times != 10_000-maxDenialsPerPrincipal {
 		t.Errorf("%d are noted, first %+v", len(n), n[:2])
 	}
 }
@@ -141,7 +141,7 @@ func TestALongNameIsNotedInPart(t *testing.T) {
 	act := use(t, "resource/files/x:y")
 	act.On.Name = strings.Repeat("é", 1<<20)
 	a.Judge(person("alice"), act)
-	if on := a.Noted()[0].On; len(on.Name) > maxNotedName || !on.Prefix {
+	if on := a.Noted()[0].On; len(on.Name) > maxDenialNameBytes || !on.Prefix {
 		t.Errorf("%d bytes are noted", len(on.Name))
 	}
 }

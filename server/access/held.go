@@ -18,11 +18,11 @@ type Held struct {
 // Held returns the roles that c holds.
 func (p *Policy) Held(c *exchange.Caller) []Held {
 	var list []Held
-	for h, grant := range p.heldBy(c) {
-		if !p.stands(&h, grant) {
+	for h, grant := range p.rolesOf(c) {
+		if !p.inEffect(&h, grant) {
 			continue
 		}
-		one := Held{Role: h.Name, Grant: grant, Lacking: h.lacking}
+		one := Held{Role: h.Name, Grant: grant, Lacking: h.missingScopes}
 		for _, on := range h.on {
 			one.On = append(one.On, on.String())
 		}
@@ -33,7 +33,7 @@ func (p *Policy) Held(c *exchange.Caller) []Held {
 
 // Servers returns the servers that the held roles name exactly or are restricted to.
 func (r *Rights) Servers() (list []string) {
-	for _, h := range r.held {
+	for _, h := range r.roles {
 		for _, p := range slices.Concat(h.allow, h.on) {
 			if p.What == record.PatternServer && !p.Prefix && !slices.Contains(list, p.Name) {
 				list = append(list, p.Name)
@@ -46,8 +46,8 @@ func (r *Rights) Servers() (list []string) {
 // MaySome returns the name of a role that could allow the admin API operation a on at least part of
 // a.On, or "" if there is no such role.
 func (r *Rights) MaySome(a *Act) string {
-	for _, h := range r.held {
-		if h.permits(a.Operation) && len(h.lacking) == 0 && slices.ContainsFunc(h.allow, a.On.Meets) && (h.on == nil || slices.ContainsFunc(h.on, a.On.Meets)) {
+	for _, h := range r.roles {
+		if h.permits(a.Operation) && len(h.missingScopes) == 0 && slices.ContainsFunc(h.allow, a.On.Meets) && (h.on == nil || slices.ContainsFunc(h.on, a.On.Meets)) {
 			return h.Name
 		}
 	}

@@ -72,7 +72,7 @@ func (p *Policy) with(view *fsm.View, changed map[fsm.Change]struct{}, now recor
 		switch c.Noun {
 		case fsm.ChangedRole:
 			r, err := view.Role(0, c.Key)
-			if gone, err = isGone(err); err != nil {
+			if gone, err = isDeleted(err); err != nil {
 				return nil, err
 			}
 			next.roles[c.Key] = newRole(r)
@@ -81,7 +81,7 @@ func (p *Policy) with(view *fsm.View, changed map[fsm.Change]struct{}, now recor
 			}
 		case fsm.ChangedBlock:
 			b, err := view.Block(0, c.Key)
-			if gone, err = isGone(err); err != nil {
+			if gone, err = isDeleted(err); err != nil {
 				return nil, err
 			}
 			next.blocks[c.Key] = &b
@@ -91,7 +91,7 @@ func (p *Policy) with(view *fsm.View, changed map[fsm.Change]struct{}, now recor
 		case fsm.ChangedGrant:
 			subject, role, _ := strings.Cut(c.Key, "\x00")
 			g, err := view.Grant(0, fsm.GrantID{Subject: subject, Role: role})
-			if gone, err = isGone(err); err != nil {
+			if gone, err = isDeleted(err); err != nil {
 				return nil, err
 			}
 			list := slices.DeleteFunc(slices.Clone(next.grants[subject]), func(g *record.Grant) bool { return g.Role == role })
@@ -107,8 +107,8 @@ func (p *Policy) with(view *fsm.View, changed map[fsm.Change]struct{}, now recor
 	return next.from(now), nil
 }
 
-// isGone reports whether err means that a record was deleted. It returns any other error.
-func isGone(err error) (bool, error) {
+// isDeleted reports whether err means that a record was deleted. It returns any other error.
+func isDeleted(err error) (bool, error) {
 	if fault.Of(err) == fault.NotFound {
 		return true, nil
 	}

@@ -2,7 +2,7 @@ package access
 
 import "github.com/prometheus/client_golang/prometheus"
 
-type metrics struct{ lacking *prometheus.CounterVec }
+type metrics struct{ denials *prometheus.CounterVec }
 
 func newMetrics(r prometheus.Registerer) *metrics {
 	m := &metrics{prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -10,7 +10,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		Help: "Requests that no role allows, by missing permission (tools.call, prompts.get, resources.read, admin) and result: refused, or passed in observe mode. Run mcpraft auth review to list them.",
 	}, []string{"permission", "result"})}
 	if r != nil {
-		r.MustRegister(m.lacking)
+		r.MustRegister(m.denials)
 	}
 	return m
 }
@@ -23,5 +23,5 @@ func (m *metrics) count(act *Act, refused bool) {
 	if refused {
 		result = "refused"
 	}
-	m.lacking.WithLabelValues(permission, result).Inc()
+	m.denials.WithLabelValues(permission, result).Inc()
 }

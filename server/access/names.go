@@ -21,9 +21,9 @@ type names struct {
 
 // namesOf returns the items at the given place that patterns match. A pattern that matches a
 // virtual server matches every item reached through that server.
-func namesOf(patterns []record.Pattern, at place) (n names) {
+func namesOf(patterns []record.Pattern, at itemSet) (n names) {
 	for i, p := range patterns {
-		here := p.What == at.what && p.MatchServer(at.server)
+		here := p.What == at.kind && p.MatchServer(at.server)
 		whole := record.Pattern{What: record.PatternServer, Name: at.server}.Within(p) ||
 			at.via != "" && record.Pattern{What: record.PatternServer, Name: at.via}.Within(p)
 		switch {
@@ -40,24 +40,24 @@ func namesOf(patterns []record.Pattern, at place) (n names) {
 			n.tools = append(n.tools, &patterns[i])
 		}
 	}
-	n.settle()
+	n.normalize()
 	return n
 }
 
 // notOf returns the items that "!" patterns exclude. For resources, it adds the normalized form of
 // each URI so that every spelling is excluded.
-func notOf(patterns []record.Pattern, at place) names {
+func notOf(patterns []record.Pattern, at itemSet) names {
 	n := namesOf(patterns, at)
-	if at.what != record.PatternResource {
+	if at.kind != record.PatternResource {
 		return n
 	}
 	for uri := range maps.Clone(n.exact) {
-		n.add(bare(record.Plain(uri)), false)
+		n.add(baseURI(record.Plain(uri)), false)
 	}
 	for _, uri := range slices.Clone(n.prefixes) {
 		n.add(record.Plain(uri), true)
 	}
-	n.settle()
+	n.normalize()
 	return n
 }
 
@@ -72,8 +72,8 @@ func (n *names) add(name string, prefix bool) {
 	n.exact[name] = struct{}{}
 }
 
-// settle sorts the prefixes and removes redundant entries.
-func (n *names) settle() {
+// normalize sorts the prefixes and removes redundant entries.
+func (n *names) normalize() {
 	slices.Sort(n.prefixes)
 	kept := n.prefixes[:0]
 	for _, prefix := range n.prefixes {
@@ -138,18 +138,18 @@ func (n *names) allows(uri string, disguised bool) bool {
 	return ok && !hasPath(prefix) && !record.Climbs(uri)
 }
 
-// takes reports whether n, a result of notOf, excludes any spelling of uri.
-func (n *names) takes(uri string) bool {
+// excludesURI reports whether n, a result of notOf, excludes any spelling of uri.
+func (n *names) excludesURI(uri string) bool {
 	if n.none() {
 		return false
 	}
 	plain := record.Plain(uri)
-	return n.has(uri) || n.has(plain) || n.has(bare(plain)) || record.Climbs(uri) // could refer to anything
+	return n.has(uri) || n.has(plain) || n.has(baseURI(plain)) || record.Climbs(uri) // could refer to anything
 }
 
-// bare strips the parts of a normalized URI that many servers ignore: the query, fragment,
+// baseURI strips the parts of a normalized URI that many servers ignore: the query, fragment,
 // parameters and trailing slashes.
-func bare(uri string) string {
+func baseURI(uri string) string {
 	if i := strings.IndexAny(uri, "?#;"); i >= 0 {
 		uri = uri[:i]
 	}

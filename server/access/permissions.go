@@ -15,24 +15,24 @@ import (
 type Rights struct {
 	Mode record.AccessMode // determines how MCP requests that May denies are handled
 
-	held   []heldRole
+	roles  []heldRole
 	listed record.NameLookup
-	budget *placeBudget // nil means unlimited
+	budget *itemSetBudget // nil means unlimited
 
-	places atomic.Pointer[map[place][]part] // copy-on-write cache
+	itemSets atomic.Pointer[map[itemSet][]part] // copy-on-write cache
 
-	mu        sync.Mutex // guards the fields below and stores to places
-	newPlaces map[place][]part
-	missed    int // lookups that missed places since it was last replaced
+	mu          sync.Mutex // guards the fields below and stores to itemSets
+	newItemSets map[itemSet][]part
+	missed      int // lookups that missed itemSets since it was last replaced
 }
 
 // A heldRole is a role together with the restrictions under which a caller holds it.
 type heldRole struct {
 	*role
-	on      []record.Pattern // resources that the role is restricted to; nil if unrestricted
-	when    *heldCondition   // nil if there is no condition or it is always true for the caller
-	lacking []string         // missing scopes; the role has no effect without them
-	bound   bool             // the grant expires or requires scopes
+	on            []record.Pattern // resources that the role is restricted to; nil if unrestricted
+	condition     *callerCondition // nil if there is no condition or it is always true for the caller
+	missingScopes []string         // missing scopes; the role has no effect without them
+	bound         bool             // the grant expires or requires scopes
 }
 
 // patterns parses the On patterns of a grant or record.HeldRole. It returns nil if on is empty,
@@ -53,10 +53,10 @@ func patterns(on []string) []record.Pattern {
 // rules returns a key that is equal for Rights that allow the same requests through the same roles.
 func (r *Rights) rules() string {
 	var list []string
-	for _, h := range r.held {
-		text := fmt.Sprintf("%s %d %t %q %q", h.Name, h.Revision, h.bound, h.lacking, h.on)
-		if h.when != nil {
-			text += h.when.key()
+	for _, h := range r.roles {
+		text := fmt.Sprintf("%s %d %t %q %q", h.Name, h.Revision, h.bound, h.missingScopes, h.on)
+		if h.condition != nil {
+			text += h.condition.key()
 		}
 		list = append(list, text)
 	}
@@ -88,7 +88,7 @@ func (a *Act) permission() string {
 	return permissionFor(a.On.What)
 }
 
-func (a *Act) place() place { return place{a.On.What, a.On.Server, a.Via} }
+func (a *Act) itemSet() itemSet { return itemSet{a.On.What, a.On.Server, a.Via} }
 
 // Facts are the request attributes that conditions can use in addition to the caller.
 type Facts struct {
@@ -105,10 +105,10 @@ type Verdict struct {
 	Err    error    // error from Role's condition, in which case the role allows nothing
 }
 
-// A place identifies the items of one kind on one server, as reached through an optional virtual
+// An itemSet identifies the items of one kind on one server, as reached through an optional virtual
 // server.
-type place struct {
-	what        record.PatternKind
+type itemSet struct {
+	kind        record.PatternKind
 	server, via string
 }
 
@@ -119,23 +119,23 @@ type part struct {
 }
 
 // at returns the parts that apply to p, computing and caching them if necessary.
-func (r *Rights) at(p place) []part {
-	if known := r.places.Load(); known != nil {
+func (r *Rights) at(p itemSet) []part {
+	if known := r.itemSets.Load(); known != nil {
 		if parts, ok := (*known)[p]; ok {
 			return parts
 		}
 	}
 	r.mu.Lock()
-	parts, ok := r.newPlaces[p]
+	parts, ok := r.newItemSets[p]
 	if !ok {
 		if parts = r.partsOf(p); len(parts) == 0 { // common and cheap to compute, so not cached
 			r.mu.Unlock()
 			return nil
 		}
-		if r.newPlaces == nil {
-			r.newPlaces = make(map[place][]part)
+		if r.newItemSets == nil {
+			r.newItemSets = make(map[itemSet][]part)
 		}
-		r.newPlaces[p] = parts
+		r.newItemSets[p] = parts
 	}
 	r.publish()
 	r.mu.Unlock()
@@ -145,12 +145,12 @@ func (r *Rights) at(p place) []part {
 	return parts
 }
 
-// evictPlaces empties the cache of places.
-func (r *Rights) evictPlaces() {
+// evictItemSets empties the cache of places.
+func (r *Rights) evictItemSets() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.places.Store(nil)
-	r.newPlaces, r.missed = nil, 0
+	r.itemSets.Store(nil)
+	r.newItemSets, r.missed = nil, 0
 }
 
 // lookupsPerCopy is how many locked lookups pay for copying one cached place. A list looks up each
@@ -159,30 +159,30 @@ const lookupsPerCopy = 32
 
 // publish makes new places available without a lock, once enough lookups have needed the lock.
 func (r *Rights) publish() {
-	var known map[place][]part
-	if old := r.places.Load(); old != nil {
+	var known map[itemSet][]part
+	if old := r.itemSets.Load(); old != nil {
 		known = *old
 	}
 	if r.missed++; r.missed <= lookupsPerCopy*len(known) {
 		return
 	}
 	r.missed = 0
-	next := make(map[place][]part, len(known)+len(r.newPlaces))
+	next := make(map[itemSet][]part, len(known)+len(r.newItemSets))
 	maps.Copy(next, known)
-	maps.Copy(next, r.newPlaces)
-	r.newPlaces = nil
-	r.places.Store(&next)
+	maps.Copy(next, r.newItemSets)
+	r.newItemSets = nil
+	r.itemSets.Store(&next)
 }
 
-func (r *Rights) partsOf(at place) []part {
+func (r *Rights) partsOf(at itemSet) []part {
 	var parts []part
-	for i := range r.held {
-		h := &r.held[i]
+	for i := range r.roles {
+		h := &r.roles[i]
 		p := part{heldRole: h, on: names{all: true}}
 		if h.on != nil {
 			p.on = namesOf(h.on, at)
 		}
-		if p.on.none() || !h.permits(permissionFor(at.what)) {
+		if p.on.none() || !h.permits(permissionFor(at.kind)) {
 			continue
 		}
 		if p.allow, p.deny = namesOf(h.allow, at), notOf(h.deny, at); !p.allow.none() && !p.deny.all {
@@ -220,16 +220,16 @@ func (p *part) names(a *Act) bool {
 		return p.allow.has(item.Name) && p.on.has(item.Name) && !p.deny.has(item.Name)
 	}
 	disguised := record.Disguised(item.Name)
-	return p.allow.allows(item.Name, disguised) && p.on.allows(item.Name, disguised) && !p.deny.takes(item.Name)
+	return p.allow.allows(item.Name, disguised) && p.on.allows(item.Name, disguised) && !p.deny.excludesURI(item.Name)
 }
 
 // May returns a Verdict that reports whether a is allowed.
 func (r *Rights) May(a *Act) (v Verdict) {
 	if a.Operation != "" {
-		return r.mayOperate(a)
+		return r.authorizeOperation(a)
 	}
 	a.listed = r.listed
-	parts := r.at(a.place())
+	parts := r.at(a.itemSet())
 	for i := range parts {
 		if p := &parts[i]; p.names(a) && p.counts(a, &v) {
 			return v
@@ -240,26 +240,26 @@ func (r *Rights) May(a *Act) (v Verdict) {
 
 // counts checks h's condition and scopes, updates v, and reports whether h allows a.
 func (h *heldRole) counts(a *Act, v *Verdict) bool {
-	ok, err := h.when.holds(a)
+	ok, err := h.condition.eval(a)
 	switch {
 	case err != nil:
 		if v.Scopes == nil && v.Err == nil {
 			v.Role, v.Err = h.Name, err
 		}
 	case !ok:
-	case len(h.lacking) == 0:
+	case len(h.missingScopes) == 0:
 		*v = Verdict{OK: true, Role: h.Name}
 		return true
 	case v.Scopes == nil:
-		*v = Verdict{Role: h.Name, Scopes: h.lacking}
+		*v = Verdict{Role: h.Name, Scopes: h.missingScopes}
 	}
 	return false
 }
 
-func (r *Rights) mayOperate(a *Act) (v Verdict) {
+func (r *Rights) authorizeOperation(a *Act) (v Verdict) {
 	within := func(p record.Pattern) bool { return a.On.Within(p) }
-	for i := range r.held {
-		h := &r.held[i]
+	for i := range r.roles {
+		h := &r.roles[i]
 		if h.permits(a.Operation) && slices.ContainsFunc(h.allow, within) && (h.on == nil || slices.ContainsFunc(h.on, within)) &&
 			!slices.ContainsFunc(h.deny, a.On.Meets) && h.counts(a, &v) {
 			return v
@@ -272,9 +272,9 @@ func (r *Rights) mayOperate(a *Act) (v Verdict) {
 // with suitable arguments, at some time or with more scopes.
 func (r *Rights) Sees(a *Act) bool {
 	a.listed = r.listed
-	parts := r.at(a.place())
+	parts := r.at(a.itemSet())
 	for i := range parts {
-		if p := &parts[i]; p.names(a) && p.when.mayHold(a) {
+		if p := &parts[i]; p.names(a) && p.condition.mayBeTrue(a) {
 			return true
 		}
 	}
@@ -286,6 +286,6 @@ func (r *Rights) Sees(a *Act) bool {
 // Reaches considers only the patterns that cover everything the virtual server could contain.
 func (r *Rights) Reaches(server, via string) bool {
 	return slices.ContainsFunc([]record.PatternKind{record.PatternTool, record.PatternPrompt, record.PatternResource}, func(what record.PatternKind) bool {
-		return len(r.at(place{what, server, via})) > 0
+		return len(r.at(itemSet{what, server, via})) > 0
 	})
 }

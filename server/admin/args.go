@@ -22,13 +22,13 @@ import (
 // args parses the arguments of an HTTP request. It retains the first error. The done method returns
 // that error, and also rejects arguments that the route did not read.
 type args struct {
-	x     *requestState
-	r     *http.Request
-	query url.Values
-	taken []string // parameters that the route has read
-	err   error
-	body  bool // the body was read
-	match bool // If-Match and Idempotency-Key were read
+	x        *requestState
+	r        *http.Request
+	query    url.Values
+	consumed []string // parameters that the route has read
+	err      error
+	body     bool // the body was read
+	match    bool // If-Match and Idempotency-Key were read
 }
 
 func newArgs(x *requestState, r *http.Request) *args {
@@ -54,7 +54,7 @@ func (a *args) path(name string) string { return a.r.PathValue(name) }
 
 // text returns a query parameter, or "" if it is absent.
 func (a *args) text(name string) string {
-	a.taken = append(a.taken, name)
+	a.consumed = append(a.consumed, name)
 	values := a.query[name]
 	switch {
 	case len(values) == 0:
@@ -82,8 +82,8 @@ func (a *args) flag(name string) bool {
 	return false
 }
 
-// either is like flag, but returns nil if the parameter is absent.
-func (a *args) either(name string) *bool {
+// optionalFlag is like flag, but returns nil if the parameter is absent.
+func (a *args) optionalFlag(name string) *bool {
 	if _, given := a.query[name]; !given {
 		a.text(name)
 		return nil
@@ -245,7 +245,7 @@ func (a *args) done() error {
 		return a.err
 	}
 	for _, name := range slices.Sorted(maps.Keys(a.query)) {
-		if !slices.Contains(a.taken, name) {
+		if !slices.Contains(a.consumed, name) {
 			return a.unknownParameter(name)
 		}
 	}
@@ -271,8 +271,8 @@ func (a *args) unknownHeader(name string) error {
 
 func (a *args) unknownParameter(name string) error {
 	e := fault.New(fault.Invalid, "unknown parameter %q", name)
-	if len(a.taken) == 0 {
+	if len(a.consumed) == 0 {
 		return e.WithHint("this route accepts no parameters")
 	}
-	return e.WithHint("this route accepts %s", strings.Join(a.taken, ", "))
+	return e.WithHint("this route accepts %s", strings.Join(a.consumed, ", "))
 }

@@ -34,7 +34,7 @@ func (a *API) authenticate(ctx context.Context, token string, who bool) (exchang
 
 // authorize checks the caller's permission for a call. A request that covers several resources
 // proceeds if the caller could have the permission on any of them. The handler must then check each
-// resource with call.sees.
+// resource with call.canSee.
 func (a *API) authorize(c *call, about adminapi.Resource) error {
 	c.rights = a.c.Access.Now().Of(&c.caller)
 	if about.Own {
@@ -42,7 +42,7 @@ func (a *API) authorize(c *call, about adminapi.Resource) error {
 	}
 	act := c.act(c.route.op.Name, about.Pattern())
 	if act.On.What == record.PatternSession && !about.Some && !isHash(act.On.Name) {
-		act.On.Name = session.Hash(ownID(act.On.Name)) // the form shown in lists
+		act.On.Name = session.Hash(recordIDOf(act.On.Name)) // the form shown in lists
 	}
 	if about.Some {
 		c.role = c.rights.MaySome(act)
@@ -62,12 +62,14 @@ func (c *call) act(permission string, on record.Pattern) *access.Act {
 	return &access.Act{Operation: permission, On: on, Facts: access.Facts{Remote: c.remote}}
 }
 
-// sees reports whether the caller is allowed the operation on one of the resources that the request
+// canSee reports whether the caller is allowed the operation on one of the resources that the request
 // covers.
-func (c *call) sees(on record.Pattern) bool { return c.all || c.may(c.route.op.Name, on) == nil }
+func (c *call) canSee(on record.Pattern) bool {
+	return c.all || c.checkAllowed(c.route.op.Name, on) == nil
+}
 
-// may returns an error unless the caller has permission on the resource.
-func (c *call) may(permission string, on record.Pattern) error {
+// checkAllowed returns an error unless the caller has permission on the resource.
+func (c *call) checkAllowed(permission string, on record.Pattern) error {
 	act := c.act(permission, on)
 	if v := c.rights.May(act); !v.OK {
 		return denialError(act, &v)

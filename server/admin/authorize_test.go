@@ -126,9 +126,9 @@ func TestListsLeaveOutWhatTheCallerHasNoRightOn(t *testing.T) {
 		if !strings.Contains(all, `"items":[{`) {
 			t.Errorf("%s shows an administrator nothing: %s", rt.op.Name, all)
 		}
-		nothing := string(rt.about.What) + "/nothing"
-		if rt.about.What == record.PatternTool || rt.about.What == record.PatternEntry {
-			nothing = string(rt.about.What) + "/tool/nothing"
+		nothing := string(rt.resources.What) + "/nothing"
+		if rt.resources.What == record.PatternTool || rt.resources.What == record.PatternEntry {
+			nothing = string(rt.resources.What) + "/tool/nothing"
 		}
 		w := f.do(t, http.MethodGet, target, "", "Authorization", "Bearer "+f.as("someone admin@"+nothing))
 		if !strings.Contains(w.Body.String(), `"items":[]`) {

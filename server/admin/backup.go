@@ -61,11 +61,11 @@ func (a *API) runBackup(ctx context.Context, c *call, r *adminapi.BackupRunSpec)
 func (a *API) backups(ctx context.Context, c *call, _ *backupsRequest) (adminapi.Page[adminapi.Backup], adminapi.Info, error) {
 	list, err := a.c.Backups.List(ctx)
 	page := ShowBackups(list)
-	page.Items = only(c, record.PatternBackup, page.Items, func(b *adminapi.Backup) string { return b.ID })
+	page.Items = filterVisible(c, record.PatternBackup, page.Items, func(b *adminapi.Backup) string { return b.ID })
 	return page, adminapi.Info{}, err
 }
 
-func (a *API) backupStatus(ctx context.Context, _ *call, _ *nothing) (adminapi.BackupStatus, adminapi.Info, error) {
+func (a *API) backupStatus(ctx context.Context, _ *call, _ *empty) (adminapi.BackupStatus, adminapi.Info, error) {
 	s, err := a.c.Archive.Status(ctx)
 	if err != nil {
 		return adminapi.BackupStatus{}, adminapi.Info{}, err
@@ -143,7 +143,7 @@ func (a *API) releaseBackup(ctx context.Context, c *call, r *backupRequest) (adm
 
 // testDestination returns the steps even if the test fails, because they show which permission is
 // missing.
-func (a *API) testDestination(ctx context.Context, _ *call, _ *nothing) (adminapi.BackupProbe, adminapi.Info, error) {
+func (a *API) testDestination(ctx context.Context, _ *call, _ *empty) (adminapi.BackupProbe, adminapi.Info, error) {
 	steps, err := a.c.Backups.Probe(ctx)
 	if err != nil && len(steps) == 0 {
 		return adminapi.BackupProbe{}, adminapi.Info{}, err

@@ -117,7 +117,7 @@ func TestWorkIsRefusedWithAReason(t *testing.T) {
 		}
 	}
 	for range maxWork {
-		f.api.works <- struct{}{}
+		f.api.workSlots <- struct{}{}
 	}
 	if w := f.do(t, http.MethodGet, "/v1/backups", ""); w.Code != http.StatusServiceUnavailable {
 		t.Errorf("beyond the limit: %d", w.Code)

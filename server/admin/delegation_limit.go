@@ -11,29 +11,31 @@ import (
 
 // putLimit requires control over the calls that the limit applies to, before and after the change.
 func (d *delegate) putLimit(r *adminapi.PutLimitRequest) error {
-	l, err := d.terms.limit(r.Name, &r.LimitSpec)
+	l, err := d.resolver.limit(r.Name, &r.LimitSpec)
 	if err != nil {
 		return err
 	}
 	if err := l.Validate(); err != nil {
 		return err
 	}
-	if on, found := d.terms.foreign(d.backing, d.route.op.Name, &l); found {
+	if on, found := d.resolver.foreign(d.backing, d.route.op.Name, &l); found {
 		return fault.New(fault.Forbidden, "permission denied: limit %s would apply to %s, which you do not administer", l.Name, on).
 			WithHint("name your own servers with --on (in the API: resources), or ask for %s on %s", d.route.op.Name, on)
 	}
-	return d.mayLift(r.Name)
+	return d.checkRemoveLimit(r.Name)
 }
 
-func (d *delegate) removeLimit(r *adminapi.RemoveLimitRequest) error { return d.mayLift(r.Name) }
+func (d *delegate) removeLimit(r *adminapi.RemoveLimitRequest) error {
+	return d.checkRemoveLimit(r.Name)
+}
 
-// mayLift denies replacing or removing a limit that applies to another team.
-func (d *delegate) mayLift(name string) error {
+// checkRemoveLimit denies replacing or removing a limit that applies to another team.
+func (d *delegate) checkRemoveLimit(name string) error {
 	old, err := optional(d.view.Limit(0, name))
 	if err != nil || old.Name == "" {
 		return err
 	}
-	if _, found := d.terms.foreign(d.backing, d.route.op.Name, &old); found {
+	if _, found := d.resolver.foreign(d.backing, d.route.op.Name, &old); found {
 		return fault.New(fault.Forbidden, "permission denied: limit %s applies to servers that you do not administer", name).
 			WithHint("ask an administrator to change it")
 	}

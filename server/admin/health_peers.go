@@ -71,14 +71,14 @@ func (a *API) unconnectedVoters(ctx context.Context) ([]string, error) {
 	defer cancel()
 	process := a.c.Observer.Status().Process
 	live, done := map[string]bool{}, map[string]bool{}
-	for _, r := range askAll(ctx, voters, a.membersSeenBy) {
+	for _, r := range queryNodes(ctx, voters, a.membersSeenBy) {
 		switch kind := fault.Of(r.err); {
 		case r.err == nil, kind == fault.Timeout, kind == fault.Overloaded, kind == fault.OutcomeUnknown:
 			live[r.node] = true
 		case kind == fault.Unsupported: // release ae578aa cannot report its connections
 			done[r.node] = true
 		}
-		for _, m := range r.answer {
+		for _, m := range r.value {
 			switch {
 			case m.Reachable && m.Node == a.c.Node && m.Process == process:
 				done[r.node] = true

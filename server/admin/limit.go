@@ -95,12 +95,12 @@ func (a *API) limit(ctx context.Context, c *call, r *adminapi.LimitRequest) (adm
 	if err != nil {
 		return adminapi.Limit{}, info, err
 	}
-	shown.Notes = terms.remarks(&l)
+	shown.Notes = terms.limitWarnings(&l)
 	for other, err := range view.Limits(0, "") {
 		if err != nil {
 			return adminapi.Limit{}, info, err
 		}
-		if other.Name != l.Name && stops(&other, &l) && c.sees(record.Pattern{What: record.PatternLimit, Name: other.Name}) {
+		if other.Name != l.Name && stops(&other, &l) && c.canSee(record.Pattern{What: record.PatternLimit, Name: other.Name}) {
 			shown.Notes = append(shown.Notes, fmt.Sprintf("this rate limit is never reached: rate limit %s applies to the same calls and is at least as strict", other.Name))
 			break
 		}
@@ -141,7 +141,7 @@ func (a *API) limitUsage(ctx context.Context, c *call, r *adminapi.LimitUsageReq
 // it returns only the total and the counts of the caller's own servers and users.
 func (a *API) visibleUsage(ctx context.Context, c *call, l *record.Limit, top int) ([]limit.Use, error) {
 	permission := c.route.op.Name
-	if c.may(permission, record.Pattern{What: record.PatternAll}) == nil {
+	if c.checkAllowed(permission, record.Pattern{What: record.PatternAll}) == nil {
 		return a.c.Limits.Usage(ctx, l.Name, top)
 	}
 	terms, err := a.newNameResolver(ctx)
@@ -155,45 +155,45 @@ func (a *API) visibleUsage(ctx context.Context, c *call, l *record.Limit, top in
 		if on, err := record.ParseResource(of); err == nil {
 			return terms.controls(c.rights, permission, on)
 		}
-		return c.may(permission, subjectNamed(of)) == nil
+		return c.checkAllowed(permission, subjectNamed(of)) == nil
 	}
 	list, err := a.c.Limits.Usage(ctx, l.Name, adminapi.MaxListLimit)
 	list = slices.DeleteFunc(list, func(u limit.Use) bool { return len(u.Of) > 0 && !slices.ContainsFunc(u.Of, own) })
 	return list[:min(len(list), top)], err
 }
 
-// remarks returns warnings about possibly unintended effects of l.
-func (n *nameResolver) remarks(l *record.Limit) (notes []string) {
+// limitWarnings returns warnings about possibly unintended effects of l.
+func (n *nameResolver) limitWarnings(l *record.Limit) (notes []string) {
 	if l.Limit == 0 {
 		what, whom := "everything", "all callers"
 		if len(l.Resources) > 0 {
-			what = few(l.Resources)
+			what = abbreviateList(l.Resources)
 		}
 		if len(l.Subjects) > 0 {
-			whom = few(l.Subjects)
+			whom = abbreviateList(l.Subjects)
 		}
 		notes = append(notes, fmt.Sprintf("a rate limit of 0 blocks %s for %s", what, whom))
 	}
 	for _, subject := range l.Subjects {
-		for _, name := range n.unseen(subject) {
+		for _, name := range n.unknownNames(subject) {
 			notes = append(notes, fmt.Sprintf("%s is not known to this node", name))
 		}
 	}
 	for _, resource := range l.Resources {
-		for _, name := range n.unseen("", resource) {
+		for _, name := range n.unknownNames("", resource) {
 			notes = append(notes, fmt.Sprintf("%s not found", name))
 		}
-		if missed := n.missed(resource); missed != "" {
+		if missed := n.noMatchWarning(resource); missed != "" {
 			notes = append(notes, missed)
 		}
 	}
-	return notes[:min(len(notes), maxNotes)]
+	return notes[:min(len(notes), maxWarnings)]
 }
 
 // stops reports whether other rejects every call that l would reject, for any traffic pattern. In
 // that case l is never reached.
 func stops(other, l *record.Limit) bool {
-	return countsAll(other, l) && atMost(other, l)
+	return countsAll(other, l) && atLeastAsStrict(other, l)
 }
 
 // countsAll reports whether all calls that share a counter in l also share a counter in other.
@@ -230,8 +230,8 @@ func covers(others, list []string, all string, within func(text, by string) bool
 	return true
 }
 
-// atMost reports whether other never allows more calls than l.
-func atMost(other, l *record.Limit) bool {
+// atLeastAsStrict reports whether other never allows more calls than l.
+func atLeastAsStrict(other, l *record.Limit) bool {
 	if other.Algorithm == record.FixedWindow && l.Algorithm == record.FixedWindow && (l.Window%other.Window == 0 || other.Window%l.Window == 0) {
 		return max(l.Window/other.Window, 1)*other.Limit <= l.Limit // all windows are aligned to the Unix epoch
 	}

@@ -44,7 +44,7 @@ func (a *API) newNameResolver(ctx context.Context) (*nameResolver, error) {
 			}
 			n.servers[v.Name], n.virtuals = true, append(n.virtuals, v.Name)
 		}
-		maps.DeleteFunc(n.servers, func(name string, _ bool) bool { return !n.call.seesServer(name) })
+		maps.DeleteFunc(n.servers, func(name string, _ bool) bool { return !n.call.canSeeServer(name) })
 		return nil
 	})
 }
@@ -64,7 +64,7 @@ func (n *nameResolver) subject(field, text string) (string, error) {
 	s, err := record.ParseSubject(text)
 	if err != nil {
 		e := fault.New(fault.Invalid, "%s: %v", field, err)
-		if hint := n.meant(text); hint != "" {
+		if hint := n.suggestSubject(text); hint != "" {
 			e.WithHint("%s", hint)
 		}
 		return "", e
@@ -75,8 +75,8 @@ func (n *nameResolver) subject(field, text string) (string, error) {
 	return s.String(), err
 }
 
-// meant returns a hint for an invalid subject, or "" if it has no suggestion.
-func (n *nameResolver) meant(text string) string {
+// suggestSubject returns a hint for an invalid subject, or "" if it has no suggestion.
+func (n *nameResolver) suggestSubject(text string) string {
 	kind, name, named := strings.Cut(text, ":")
 	issuers := slices.Sorted(maps.Keys(n.api.c.Issuers))
 	switch {
@@ -155,7 +155,7 @@ func (n *nameResolver) resource(text string) (record.Pattern, error) {
 		return n.item(text)
 	}
 	p, err := record.ParseResource(text)
-	if err != nil && record.ValidAlias(text) == nil && !n.call.seesServer(text) {
+	if err != nil && record.ValidAlias(text) == nil && !n.call.canSeeServer(text) {
 		return serverNamed(text), nil // whether or not it exists
 	}
 	if near := notation.Nearest(text, slices.Sorted(maps.Keys(n.servers))); err != nil && near != "" {
@@ -170,7 +170,7 @@ func (n *nameResolver) resource(text string) (record.Pattern, error) {
 	return p, err
 }
 
-func (n *nameResolver) held(field string, h adminapi.HeldRole) (held record.HeldRole, err error) {
+func (n *nameResolver) resolveRole(field string, h adminapi.HeldRole) (held record.HeldRole, err error) {
 	held.Role = h.Role
 	for _, text := range h.On {
 		on, err := n.pattern(field, text)
@@ -182,9 +182,9 @@ func (n *nameResolver) held(field string, h adminapi.HeldRole) (held record.Held
 	return held, nil
 }
 
-func (n *nameResolver) allHeld(list []adminapi.HeldRole) (all []record.HeldRole, err error) {
+func (n *nameResolver) resolveRoles(list []adminapi.HeldRole) (all []record.HeldRole, err error) {
 	for i := range list {
-		held, err := n.held(fmt.Sprintf("roles[%d].on", i), list[i])
+		held, err := n.resolveRole(fmt.Sprintf("roles[%d].on", i), list[i])
 		if err != nil {
 			return nil, err
 		}
@@ -193,8 +193,8 @@ func (n *nameResolver) allHeld(list []adminapi.HeldRole) (all []record.HeldRole,
 	return all, nil
 }
 
-// unseen returns the issuers and servers that a rule names but that do not exist yet.
-func (n *nameResolver) unseen(subject string, resources ...string) (list []string) {
+// unknownNames returns the issuers and servers that a rule names but that do not exist yet.
+func (n *nameResolver) unknownNames(subject string, resources ...string) (list []string) {
 	if s, err := record.ParseSubject(subject); err == nil && s.Issuer != "" && s.Issuer != record.TokenIssuer {
 		known := false
 		for _, url := range n.api.c.Issuers {
@@ -210,7 +210,7 @@ func (n *nameResolver) unseen(subject string, resources ...string) (list []strin
 		if p.What == record.PatternServer || p.What == record.PatternUpstream || p.What == record.PatternVirtual {
 			name = p.Name
 		}
-		if err == nil && name != "" && p.OneServer() && (p.Server != "" || !p.Prefix) && !n.servers[name] && n.call.seesServer(name) {
+		if err == nil && name != "" && p.OneServer() && (p.Server != "" || !p.Prefix) && !n.servers[name] && n.call.canSeeServer(name) {
 			list = append(list, "server "+name)
 		}
 	}
@@ -220,9 +220,9 @@ func (n *nameResolver) unseen(subject string, resources ...string) (list []strin
 // itemKinds holds the kinds of items whose names in rules are checked for misspellings.
 var itemKinds = map[record.PatternKind]catalog.Kind{record.PatternTool: catalog.Tool, record.PatternPrompt: catalog.Prompt}
 
-// missed returns a warning if a resource in a rule matches nothing that its server lists, or ""
+// noMatchWarning returns a warning if a resource in a rule matches nothing that its server lists, or ""
 // otherwise. A misspelled name would silently allow or exclude nothing.
-func (n *nameResolver) missed(text string) string {
+func (n *nameResolver) noMatchWarning(text string) string {
 	p, err := record.ParseResource(strings.TrimPrefix(text, "!"))
 	kind, ok := itemKinds[p.What]
 	if err != nil || !ok {
@@ -250,14 +250,14 @@ func (n *nameResolver) role(r *record.Role) adminapi.Role {
 	return adminapi.Role{
 		RoleSpec: adminapi.RoleSpecOf(r), BuiltIn: record.IsBuiltIn(r.Name),
 		Created: adminapi.TimeAt(r.Created), Updated: adminapi.TimeAt(r.Updated), Revision: r.Revision,
-		Unknown: n.unseen("", r.Resources...),
+		Unknown: n.unknownNames("", r.Resources...),
 	}
 }
 
 func (n *nameResolver) grant(g *record.Grant) adminapi.Grant {
 	return adminapi.Grant{
 		GrantSpec: adminapi.GrantSpecOf(g), By: adminapi.Principal(g.By), At: adminapi.TimeAt(g.At), Revision: g.Revision,
-		Unknown: n.unseen(g.Subject, g.On...),
+		Unknown: n.unknownNames(g.Subject, g.On...),
 	}
 }
 
@@ -287,8 +287,8 @@ func tokenNamed(name string) record.Pattern {
 	return record.Pattern{What: record.PatternToken, Name: name}
 }
 
-// heldBy returns the effective roles of an API token.
-func heldBy(t *record.Token) []record.HeldRole { return record.TokenRoles(t.Roles, t.Admin) }
+// tokenRoles returns the effective roles of an API token.
+func tokenRoles(t *record.Token) []record.HeldRole { return record.TokenRoles(t.Roles, t.Admin) }
 
 // permissions lists all permissions.
 var permissions = func() []string {

@@ -20,9 +20,9 @@ type listing[R, T any] struct {
 	on   func(*R) record.Pattern // the resource to authorize; nil means kind with the key as its name
 }
 
-// only removes the items that the caller is not allowed to see from a short list.
-func only[T any](c *call, kind record.PatternKind, list []T, name func(*T) string) []T {
-	return slices.DeleteFunc(list, func(x T) bool { return !c.sees(record.Pattern{What: kind, Name: name(&x)}) })
+// filterVisible removes the items that the caller is not allowed to see from a short list.
+func filterVisible[T any](c *call, kind record.PatternKind, list []T, name func(*T) string) []T {
+	return slices.DeleteFunc(list, func(x T) bool { return !c.canSee(record.Pattern{What: kind, Name: name(&x)}) })
 }
 
 // list returns one page of the records that read yields. limit is the unvalidated value from the
@@ -66,7 +66,7 @@ func collect[R, T any](ctx context.Context, c *call, records iter.Seq2[R, error]
 		if err != nil {
 			return adminapi.Page[T]{}, err
 		}
-		if !c.all && !c.sees(l.on(&r)) {
+		if !c.all && !c.canSee(l.on(&r)) {
 			continue
 		}
 		if skip > 0 {

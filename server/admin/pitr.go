@@ -28,7 +28,7 @@ const (
 	maxFlush        = 2 * time.Minute
 )
 
-func (a *API) pitr(ctx context.Context, _ *call, _ *nothing) (adminapi.PITR, adminapi.Info, error) {
+func (a *API) pitr(ctx context.Context, _ *call, _ *empty) (adminapi.PITR, adminapi.Info, error) {
 	s, err := a.c.Archive.Status(ctx)
 	if err != nil {
 		return adminapi.PITR{}, adminapi.Info{}, err
@@ -73,8 +73,8 @@ func at(t record.LogTime) string {
 	return t.Time().Format(time.RFC3339)
 }
 
-// survey returns the archive status, or an error if the destination could not be read.
-func (a *API) survey(ctx context.Context) (archive.Status, error) {
+// archiveStatus returns the archive status, or an error if the destination could not be read.
+func (a *API) archiveStatus(ctx context.Context) (archive.Status, error) {
 	s, err := a.c.Archive.Status(ctx)
 	if err == nil {
 		err = s.Problem
@@ -91,27 +91,27 @@ func (a *API) pitrTimeline(ctx context.Context, _ *call, r *adminapi.PITRTimelin
 		changes, err := a.c.Archive.Changes(ctx, r.From(), r.To())
 		return ShowChanges(changes), info, err
 	}
-	s, err := a.survey(ctx)
+	s, err := a.archiveStatus(ctx)
 	if err != nil {
 		return page, info, err
 	}
 	return ShowPoints(s.Survey.Points(time.Now().Add(-since), s.PITR.PointInterval)), info, nil
 }
 
-func (a *API) pitrGaps(ctx context.Context, _ *call, _ *nothing) (page adminapi.Page[adminapi.PITRGap], info adminapi.Info, err error) {
-	s, err := a.survey(ctx)
+func (a *API) pitrGaps(ctx context.Context, _ *call, _ *empty) (page adminapi.Page[adminapi.PITRGap], info adminapi.Info, err error) {
+	s, err := a.archiveStatus(ctx)
 	if err != nil {
 		return page, info, err
 	}
 	return ShowGaps(s.Survey.Gaps()), info, nil
 }
 
-func (a *API) verifyPITR(ctx context.Context, c *call, _ *nothing) (adminapi.PITRVerification, adminapi.Info, error) {
+func (a *API) verifyPITR(ctx context.Context, c *call, _ *empty) (adminapi.PITRVerification, adminapi.Info, error) {
 	v, err := a.c.Archive.VerifySegments(ctx, c.onProgress)
 	return ShowVerification(v), adminapi.Info{}, err
 }
 
-func (a *API) flushPITR(ctx context.Context, c *call, r *nothing) (adminapi.PITR, adminapi.Info, error) {
+func (a *API) flushPITR(ctx context.Context, c *call, r *empty) (adminapi.PITR, adminapi.Info, error) {
 	waiting, cancel := context.WithTimeout(ctx, maxFlush)
 	defer cancel()
 	if err := a.c.Archive.Flush(waiting); err != nil {
@@ -161,7 +161,7 @@ func (a *API) removeLabel(ctx context.Context, c *call, r *adminapi.PITRLabelSpe
 	}
 	_, info, err := a.writeUnversioned(ctx, c, adminapi.WriteOptions{}, nil, &fsm.RemoveLabels{Names: []string{r.Name}})
 	if err == nil {
-		a.arrived(ctx, info.Index)
+		a.awaitIndex(ctx, info.Index)
 	}
 	return shown, info, err
 }
@@ -186,7 +186,7 @@ func (a *API) labels(ctx context.Context, c *call, r *labelsRequest) (adminapi.P
 		}
 		page.Items = append(page.Items, labelOf(view, l))
 	}
-	page.Items = only(c, record.PatternLabel, page.Items, func(l *adminapi.PITRLabel) string { return l.Name })
+	page.Items = filterVisible(c, record.PatternLabel, page.Items, func(l *adminapi.PITRLabel) string { return l.Name })
 	return page, info, nil
 }
 

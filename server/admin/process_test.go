@@ -16,9 +16,9 @@ import (
 func TestLogsOfAllNodesAreJoinedByTimeAndCutToTheNewest(t *testing.T) {
 	line := func(at int64, text string) upstream.LogLine { return upstream.LogLine{Slot: "0", At: at, Text: text} }
 	joined := joinLogs([]nodeResponse[upstream.Log]{
-		{node: "n1", answer: upstream.Log{Lines: []upstream.LogLine{line(1, "a"), line(3, "c")}, Earlier: 5}},
+		{node: "n1", value: upstream.Log{Lines: []upstream.LogLine{line(1, "a"), line(3, "c")}, Earlier: 5}},
 		{node: "n2", err: errors.New("away")},
-		{node: "n3", answer: upstream.Log{Lines: []upstream.LogLine{line(2, "b")}}},
+		{node: "n3", value: upstream.Log{Lines: []upstream.LogLine{line(2, "b")}}},
 	}, 2)
 	if len(joined.Lines) != 2 || joined.Lines[0].Node+joined.Lines[0].Text != "n3b" || joined.Lines[1].Text != "c" || joined.Earlier != 6 {
 		t.Errorf("lines %+v, %d earlier", joined.Lines, joined.Earlier)
@@ -46,14 +46,14 @@ func TestAJoinedLogFitsIntoAnAnswer(t *testing.T) {
 	for range upstream.MaxLogLines {
 		log.Lines = append(log.Lines, upstream.LogLine{At: 1, Text: strings.Repeat("x", 4<<10)})
 	}
-	joined := joinLogs([]nodeResponse[upstream.Log]{{node: "n1", answer: log}}, upstream.MaxLogLines)
+	joined := joinLogs([]nodeResponse[upstream.Log]{{node: "n1", value: log}}, upstream.MaxLogLines)
 	if n := len(joined.Lines); n == 0 || n*(4<<10) > maxPageBytes || joined.Earlier != uint64(upstream.MaxLogLines-n) {
 		t.Errorf("%d lines, %d earlier", n, joined.Earlier)
 	}
 }
 
 func TestAnUnreachableOwnerIsAProblemOfItsProcessesAlone(t *testing.T) {
-	told := nodeResponse[[]upstream.Process]{node: "n1", answer: []upstream.Process{{Slot: "0", PID: 7, Since: time.Second.Milliseconds(), LastExit: "killed"}}}
+	told := nodeResponse[[]upstream.Process]{node: "n1", value: []upstream.Process{{Slot: "0", PID: 7, Since: time.Second.Milliseconds(), LastExit: "killed"}}}
 	if p := processOf(told, owned{slot: "0"}); p.Node != "n1" || p.PID != 7 || p.Since != 1000 || p.LastExit != "killed" || p.Problem != "" {
 		t.Errorf("%+v", p)
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-func (a *API) auditSinks(ctx context.Context, _ *call, _ *nothing) ([]adminapi.AuditSink, adminapi.Info, error) {
+func (a *API) auditSinks(ctx context.Context, _ *call, _ *empty) ([]adminapi.AuditSink, adminapi.Info, error) {
 	list, err := a.c.Sinks(ctx)
 	return list, adminapi.Info{}, err
 }

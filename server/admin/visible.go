@@ -14,18 +14,18 @@ import (
 // depend on the caller's permissions and not on what exists, so a response is the same for a name
 // that does not exist and for a name that the caller is not allowed to see.
 
-// mayAny reports whether the caller is allowed at least one of ops on a resource.
-func (c *call) mayAny(on record.Pattern, ops ...adminapi.Op) bool {
+// allowedAny reports whether the caller is allowed at least one of ops on a resource.
+func (c *call) allowedAny(on record.Pattern, ops ...adminapi.Op) bool {
 	return slices.ContainsFunc(ops, func(op adminapi.Op) bool { return c.rights.May(c.act(op.String(), on)).OK })
 }
 
 // onItems lists the permissions that a role can grant on individual items of a server.
 var onItems = slices.Concat(uses, []string{adminapi.OpTools.String(), adminapi.OpHideTools.String(), adminapi.OpPutLimit.String()})
 
-func (c *call) seesServer(name string) bool {
+func (c *call) canSeeServer(name string) bool {
 	return c.rights.Mode != record.AccessEnforce ||
-		c.mayAny(upstreamNamed(name), adminapi.OpUpstreams, adminapi.OpUpstream, adminapi.OpPutUpstream, adminapi.OpDefinitions) ||
-		c.mayAny(virtualNamed(name), adminapi.OpVirtuals, adminapi.OpVirtual, adminapi.OpPutVirtual) ||
+		c.allowedAny(upstreamNamed(name), adminapi.OpUpstreams, adminapi.OpUpstream, adminapi.OpPutUpstream, adminapi.OpDefinitions) ||
+		c.allowedAny(virtualNamed(name), adminapi.OpVirtuals, adminapi.OpVirtual, adminapi.OpPutVirtual) ||
 		slices.ContainsFunc(onItems, func(permission string) bool {
 			return c.rights.Might(c.act(permission, serverNamed(name)))
 		})
@@ -34,8 +34,8 @@ func (c *call) seesServer(name string) bool {
 // inspects reports whether the caller sees items as an administrator does, including the items
 // that are hidden or held.
 func (c *call) inspects(items record.Pattern) bool {
-	return c.mayAny(items, adminapi.OpTools, adminapi.OpHideTools) ||
-		c.mayAny(upstreamsOf(items), adminapi.OpPutUpstream, adminapi.OpDefinitions)
+	return c.allowedAny(items, adminapi.OpTools, adminapi.OpHideTools) ||
+		c.allowedAny(upstreamsOf(items), adminapi.OpPutUpstream, adminapi.OpDefinitions)
 }
 
 // wouldList reports whether the caller's MCP client would list an item with these hints.
@@ -44,23 +44,23 @@ func (c *call) wouldList(item record.Pattern, hints catalog.Hints) bool {
 		c.rights.Sees(&access.Act{On: item, Facts: access.Facts{ReadOnly: hints.ReadOnly, Destructive: hints.Destructive}})
 }
 
-func (c *call) seesRole(name string) bool {
-	return record.IsBuiltIn(name) || c.rights.Holds(name) || c.seesRule(roleNamed(name))
+func (c *call) canSeeRole(name string) bool {
+	return record.IsBuiltIn(name) || c.rights.Holds(name) || c.canSeeRule(roleNamed(name))
 }
 
-// seesRule reports whether the caller sees the grants of a role, or the block of a subject.
-func (c *call) seesRule(on record.Pattern) bool {
-	return c.mayAny(on, adminapi.OpAccess, adminapi.OpChangeAccess)
+// canSeeRule reports whether the caller sees the grants of a role, or the block of a subject.
+func (c *call) canSeeRule(on record.Pattern) bool {
+	return c.allowedAny(on, adminapi.OpAccess, adminapi.OpChangeAccess)
 }
 
-func (c *call) seesToken(name string) bool {
-	return c.mayAny(tokenNamed(name), adminapi.OpTokens, adminapi.OpToken, adminapi.OpCreateToken)
+func (c *call) canSeeToken(name string) bool {
+	return c.allowedAny(tokenNamed(name), adminapi.OpTokens, adminapi.OpToken, adminapi.OpCreateToken)
 }
 
 // upstreamCalled returns the name of an upstream for an error message, or a placeholder if the
 // caller cannot see it.
 func (c *call) upstreamCalled(alias string) string {
-	if c.seesServer(alias) {
+	if c.canSeeServer(alias) {
 		return "upstream " + alias
 	}
 	return "another upstream"
@@ -85,7 +85,7 @@ func (n *nameResolver) visibleItems(p record.Pattern, kind catalog.Kind) (items 
 // item is like parsePattern, but ignores the servers that the caller cannot see.
 func (n *nameResolver) item(text string) (record.Pattern, error) {
 	edition := n.snapshot
-	if server, _, _ := strings.Cut(text, "__"); record.ValidAlias(server) == nil && !n.call.seesServer(server) {
+	if server, _, _ := strings.Cut(text, "__"); record.ValidAlias(server) == nil && !n.call.canSeeServer(server) {
 		edition = catalog.NewEdition(catalog.NewView(), new(record.HiddenTools), nil, nil)
 	}
 	return n.api.parsePattern(n.ctx, edition, text)

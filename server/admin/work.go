@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// beat is the interval between progress lines. It is well below adminapi.StallTimeout.
-	beat = 2 * time.Second
+	// progressInterval is the interval between progress lines. It is well below adminapi.StallTimeout.
+	progressInterval = 2 * time.Second
 	// maxWork limits the concurrent long-running operations on a node.
 	maxWork = 8
 )
@@ -25,10 +25,10 @@ func work(rt *route) *route {
 	do := rt.do
 	rt.do = func(a *API, ctx context.Context, c *call, r request) (result any, info adminapi.Info, err error) {
 		select {
-		case a.works <- struct{}{}:
-			defer func() { <-a.works }()
+		case a.workSlots <- struct{}{}:
+			defer func() { <-a.workSlots }()
 		default:
-			return nil, info, fault.New(fault.Overloaded, "this node is already running the maximum of %d backup and log archive requests", maxWork).After(beat)
+			return nil, info, fault.New(fault.Overloaded, "this node is already running the maximum of %d backup and log archive requests", maxWork).After(progressInterval)
 		}
 		var done atomic.Int64
 		c.onProgress = done.Store
@@ -50,7 +50,7 @@ func work(rt *route) *route {
 func (x *requestState) writeProgress(done *atomic.Int64, ended <-chan struct{}) {
 	x.Header().Set("Content-Type", adminapi.WorkType)
 	x.lines = newSlow(x)
-	tick := time.NewTicker(beat)
+	tick := time.NewTicker(progressInterval)
 	defer tick.Stop()
 	for {
 		select {

@@ -42,7 +42,7 @@ func TestWorkTellsHowFarItIsAndHowItEnded(t *testing.T) {
 			if w.Code != http.StatusOK || len(lines) != 4 || lines[0] != `{"bytes":7}` || lines[1] != lines[0] || !strings.HasPrefix(lines[2], want) {
 				t.Errorf("%q = %d %s", reason, w.Code, w.Body)
 			}
-			if len(f.api.works) != 0 {
+			if len(f.api.workSlots) != 0 {
 				t.Error("it still counts")
 			}
 		})

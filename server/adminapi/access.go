@@ -211,7 +211,7 @@ type Holder struct {
 // WhoAmIRequest reads the caller's identity. It needs no permission and also accepts MCP-only
 // tokens.
 type WhoAmIRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 

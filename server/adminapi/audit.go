@@ -123,14 +123,14 @@ type AuditPage struct {
 
 // AuditRowRequest reads one audit event.
 type AuditRowRequest struct {
-	bare
+	noParams
 	ReadOptions
 	ID string
 }
 
 // AuditSettingsRequest reads the audit settings.
 type AuditSettingsRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 

@@ -83,7 +83,7 @@ type CacheCleared struct {
 
 // CacheStatusRequest reads the cache status of all nodes.
 type CacheStatusRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 

@@ -179,20 +179,20 @@ func call[T any](ctx context.Context, c *Client, r request) (T, Info, error) {
 type retrySafety int
 
 const (
-	harmless retrySafety = iota // a read
-	keyed                       // a change that the cluster applies once, by its Idempotency-Key
-	risky                       // a change that could be applied twice
+	retryRead   retrySafety = iota // a read
+	retryKeyed                     // a change that the cluster applies once, by its Idempotency-Key
+	retryUnsafe                    // a change that could be applied twice
 )
 
 func retrySafetyOf(r request) retrySafety {
 	read, write := r.options()
 	switch {
 	case read != nil:
-		return harmless
+		return retryRead
 	case write.IdempotencyKey != "":
-		return keyed
+		return retryKeyed
 	default:
-		return risky
+		return retryUnsafe
 	}
 }
 
@@ -220,17 +220,17 @@ func (c *Client) eachTarget(ctx context.Context, again retrySafety, try func(con
 		}
 		if answered, ok := errors.AsType[*fault.Error](err); ok {
 			last = explainOlderRelease(answered, t.addr).WithDetail("addr", t.addr)
-			if !elsewhere(answered.Kind) {
+			if !canTryOtherNode(answered.Kind) {
 				c.last.Store(int64(t.index))
 				return last
 			}
 			continue
 		}
-		if _, unsent := errors.AsType[*unsentError](err); !unsent && again != harmless {
+		if _, unsent := errors.AsType[*unsentError](err); !unsent && again != retryRead {
 			lost = unknown(t, err)
 		}
 		switch {
-		case lost != nil && (again == risky || ctx.Err() != nil):
+		case lost != nil && (again == retryUnsafe || ctx.Err() != nil):
 			return lost
 		case ctx.Err() != nil:
 			return timedOut(ctx, c.timeout, t, err)
@@ -247,9 +247,9 @@ func (c *Client) eachTarget(ctx context.Context, again retrySafety, try func(con
 	}
 }
 
-// elsewhere reports whether an error of kind k means that nothing was appended to the log and
+// canTryOtherNode reports whether an error of kind k means that nothing was appended to the log and
 // another node may succeed.
-func elsewhere(k fault.Kind) bool {
+func canTryOtherNode(k fault.Kind) bool {
 	return k == fault.NoLeader || k == fault.Unavailable || k == fault.Unreachable || k == fault.Stale
 }
 

@@ -58,7 +58,7 @@ const (
 
 // ClusterStatusRequest reads the cluster summary from any node. It does not require a leader.
 type ClusterStatusRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 

@@ -95,13 +95,13 @@ func TokenOf(t *record.Token) Token {
 		Created:  TimeOf(t.Created.Time()),
 		Expires:  TimeAt(t.Expires),
 		Revision: t.Revision,
-		Roles:    heldOf(t.Roles),
+		Roles:    heldRolesOf(t.Roles),
 		Sessions: t.Sessions.String(),
 		Creators: creatorsOf(t),
 	}
 }
 
-func heldOf(held []record.HeldRole) (list []HeldRole) {
+func heldRolesOf(held []record.HeldRole) (list []HeldRole) {
 	for _, h := range held {
 		list = append(list, HeldRole(h))
 	}

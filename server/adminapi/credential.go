@@ -54,7 +54,7 @@ type CredentialsRequest struct {
 
 // CredentialRequest reads one credential.
 type CredentialRequest struct {
-	bare
+	noParams
 	ReadOptions
 	Name string `cbor:"10,keyasint"`
 }
@@ -62,7 +62,7 @@ type CredentialRequest struct {
 // RemoveCredentialRequest removes one credential. IfMatch is optional. Removing a credential that
 // an upstream uses is a conflict.
 type RemoveCredentialRequest struct {
-	bare
+	noParams
 	WriteOptions
 	Name string `cbor:"10,keyasint"`
 }

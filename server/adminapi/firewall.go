@@ -42,7 +42,7 @@ type Firewall struct {
 
 // FirewallRequest reads the firewall.
 type FirewallRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 
@@ -138,7 +138,7 @@ func (s *FirewallSpec) Record() (record.Firewall, error) {
 		wrong = append(wrong, fmt.Sprintf("default: must be allow or deny, not %.40q", s.Default))
 	}
 	for i, r := range s.Rules {
-		if r.Action != Allow && r.Action != Deny && len(wrong) < maxWrong {
+		if r.Action != Allow && r.Action != Deny && len(wrong) < maxInvalidActions {
 			wrong = append(wrong, fmt.Sprintf("rule %d action: must be allow or deny, not %.40q", i+1, r.Action))
 		}
 		f.Rules = append(f.Rules, record.FirewallRule{
@@ -156,5 +156,5 @@ func (s *FirewallSpec) Record() (record.Firewall, error) {
 	return f, fault.New(fault.Invalid, "%s%s", invalid, strings.Join(wrong, "; "))
 }
 
-// maxWrong limits how many invalid actions an error lists.
-const maxWrong = 16
+// maxInvalidActions limits how many invalid actions an error lists.
+const maxInvalidActions = 16

@@ -17,9 +17,9 @@ import (
 	"time"
 )
 
-// maxAnswerBytes limits the size of a response that the client reads. The server keeps list pages
+// maxResponseBytes limits the size of a response that the client reads. The server keeps list pages
 // well below this limit.
-const maxAnswerBytes = 16 << 20
+const maxResponseBytes = 16 << 20
 
 // httpTransport sends each request over HTTP/1.1, reusing connections.
 type httpTransport struct {
@@ -141,11 +141,11 @@ func (h *httpTransport) newRequest(ctx context.Context, t target, r request) (*h
 	return req, nil
 }
 
-// program is the User-Agent of this package's clients. It appears in the audit log.
-const program = "mcpraft"
+// userAgent is the User-Agent of this package's clients. It appears in the audit log.
+const userAgent = "mcpraft"
 
 func (h *httpTransport) authorize(header http.Header) {
-	header.Set("User-Agent", program)
+	header.Set("User-Agent", userAgent)
 	if h.token != "" {
 		header.Set("Authorization", "Bearer "+h.token)
 	}
@@ -183,19 +183,19 @@ func (h *httpTransport) exchange(req *http.Request) (*http.Response, []byte, err
 		return nil, nil, err
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes+1))
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes+1))
 	if err != nil {
 		return nil, nil, err
 	}
-	if len(body) > maxAnswerBytes {
-		return nil, nil, fmt.Errorf("the response is larger than %s bytes", strconv.Itoa(maxAnswerBytes))
+	if len(body) > maxResponseBytes {
+		return nil, nil, fmt.Errorf("the response is larger than %s bytes", strconv.Itoa(maxResponseBytes))
 	}
 	return resp, body, nil
 }
 
-// begin sends a request and returns the response if it is successful. The caller must read and
+// sendRequest sends a request and returns the response if it is successful. The caller must read and
 // close the body.
-func (h *httpTransport) begin(ctx context.Context, t target, method, path string, query url.Values, body []byte) (*http.Response, error) {
+func (h *httpTransport) sendRequest(ctx context.Context, t target, method, path string, query url.Values, body []byte) (*http.Response, error) {
 	address := t.base() + path
 	if len(query) > 0 {
 		address += "?" + query.Encode()
@@ -219,7 +219,7 @@ func (h *httpTransport) begin(ctx context.Context, t target, method, path string
 		return resp, nil
 	}
 	defer resp.Body.Close()
-	refusal, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+	refusal, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 	if err != nil {
 		return nil, err
 	}

@@ -49,14 +49,14 @@ type LimitsRequest struct {
 
 // LimitRequest reads one rate limit.
 type LimitRequest struct {
-	bare
+	noParams
 	ReadOptions
 	Name string `cbor:"10,keyasint"`
 }
 
 // RemoveLimitRequest removes one rate limit. IfMatch is optional.
 type RemoveLimitRequest struct {
-	bare
+	noParams
 	WriteOptions
 	Name string `cbor:"10,keyasint"`
 }

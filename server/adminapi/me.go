@@ -22,7 +22,7 @@ type Me struct {
 
 // MeRequest reads the caller's identity and permissions. It does not require a leader.
 type MeRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 
@@ -35,7 +35,7 @@ func (c *Client) Me(ctx context.Context, r *MeRequest) (Me, Info, error) { retur
 // Console returns a URL that opens the web console signed in as the caller. The URL is valid for
 // one minute.
 func (c *Client) Console(ctx context.Context) (address string, err error) {
-	err = c.each(ctx, harmless, func(ctx context.Context, t target) error {
+	err = c.each(ctx, retryRead, func(ctx context.Context, t target) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodPost, t.base()+"/console/code", http.NoBody)
 		if err != nil {
 			return &unsentError{err}

@@ -43,7 +43,7 @@ type Member struct {
 // MembersRequest lists all members on a single page. The responding node queries the status of each
 // member, waiting at most half a second.
 type MembersRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 
@@ -62,14 +62,14 @@ type MemberSpec struct {
 
 // PromoteMemberRequest makes a node a voter immediately.
 type PromoteMemberRequest struct {
-	bare
+	noParams
 	WriteOptions
 	Node string `cbor:"10,keyasint"`
 }
 
 // DemoteMemberRequest makes a node a non-voter. The node retains its data and continues to serve.
 type DemoteMemberRequest struct {
-	bare
+	noParams
 	WriteOptions
 	Node string `cbor:"10,keyasint"`
 }
@@ -77,7 +77,7 @@ type DemoteMemberRequest struct {
 // RemoveMemberRequest removes a node permanently. The node can rejoin only with a new disk ID,
 // which requires an empty data directory.
 type RemoveMemberRequest struct {
-	bare
+	noParams
 	WriteOptions
 	Node string `cbor:"10,keyasint"`
 }
@@ -97,7 +97,7 @@ type Leader struct {
 
 // LeaderRequest reads the current leader.
 type LeaderRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 
@@ -115,7 +115,7 @@ type TransferLeaderRequest struct {
 // InitClusterRequest bootstraps a single-node cluster on the node that receives it. The node must
 // not belong to a cluster or have discovered one. It responds once it is the leader.
 type InitClusterRequest struct {
-	bare
+	noParams
 	WriteOptions
 }
 

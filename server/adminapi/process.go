@@ -77,7 +77,7 @@ type PoolState struct {
 
 // PoolsRequest reads the pools of one node.
 type PoolsRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 

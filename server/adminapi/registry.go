@@ -39,7 +39,7 @@ type RegisterRequest struct {
 
 // UnregisterRequest removes an entry. IfMatch is optional.
 type UnregisterRequest struct {
-	bare
+	noParams
 	WriteOptions
 	Type string `cbor:"10,keyasint"`
 	Key  string `cbor:"11,keyasint"`
@@ -47,7 +47,7 @@ type UnregisterRequest struct {
 
 // WhereIsRequest reads one entry.
 type WhereIsRequest struct {
-	bare
+	noParams
 	ReadOptions
 	Type string `cbor:"10,keyasint"`
 	Key  string `cbor:"11,keyasint"`

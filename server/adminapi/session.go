@@ -95,7 +95,7 @@ type SessionPage = Page[Session]
 // SessionRequest reads one session. ID is either the secret session ID or a unique prefix, at least
 // 8 digits long, of the ID shown in lists.
 type SessionRequest struct {
-	bare
+	noParams
 	ReadOptions
 	ID string `cbor:"10,keyasint"`
 }
@@ -103,21 +103,21 @@ type SessionRequest struct {
 // KillSessionRequest ends a session immediately. A tombstone remains for
 // SessionSettings.TombstoneTTL.
 type KillSessionRequest struct {
-	bare
+	noParams
 	WriteOptions
 	ID string `cbor:"10,keyasint"` // as in SessionRequest
 }
 
 // SuspendSessionRequest suspends a session until a [ResumeSessionRequest] resumes it.
 type SuspendSessionRequest struct {
-	bare
+	noParams
 	WriteOptions
 	ID string `cbor:"10,keyasint"` // as in SessionRequest
 }
 
 // ResumeSessionRequest makes a suspended session active again.
 type ResumeSessionRequest struct {
-	bare
+	noParams
 	WriteOptions
 	ID string `cbor:"10,keyasint"` // as in SessionRequest
 }
@@ -134,7 +134,7 @@ type SessionSettings struct {
 
 // SessionSettingsRequest reads the session settings.
 type SessionSettingsRequest struct {
-	bare
+	noParams
 	ReadOptions
 }
 

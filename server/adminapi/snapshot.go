@@ -37,9 +37,9 @@ func (c *Client) Snapshot(ctx context.Context, r *SnapshotRequest, take func(Inf
 // long sends a long-running request and passes the response body to take.
 func (c *Client) long(ctx context.Context, op Op, name string, query url.Values, body []byte, take func(Info, io.Reader) error) error {
 	row, _ := op.Operation()
-	again := harmless
+	again := retryRead
 	if row.Write {
-		again = risky
+		again = retryUnsafe
 	}
 	var failed error
 	err := c.eachTarget(ctx, again, func(ctx context.Context, t target) error {
@@ -47,7 +47,7 @@ func (c *Client) long(ctx context.Context, op Op, name string, query url.Values,
 		defer cancel(nil)
 		stalled := time.AfterFunc(max(c.timeout, StallTimeout), func() { cancel(errStalled(t)) })
 		defer stalled.Stop()
-		resp, err := c.http.begin(ctx, t, row.Method, row.at(name), query, body)
+		resp, err := c.http.sendRequest(ctx, t, row.Method, row.at(name), query, body)
 		if err != nil {
 			return err
 		}

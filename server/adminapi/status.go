@@ -141,7 +141,7 @@ const (
 // failing probe is reported in the result, not as an error.
 func (c *Client) Health(ctx context.Context, probe string) (Health, error) {
 	var health Health
-	err := c.each(ctx, harmless, func(ctx context.Context, t target) error {
+	err := c.each(ctx, retryRead, func(ctx context.Context, t target) error {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, t.base()+probe+"?verbose", http.NoBody)
 		if err != nil {
 			return &unsentError{err}

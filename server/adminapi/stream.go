@@ -94,14 +94,14 @@ type streamTransport struct {
 
 // A link is the stream to one target. It is opened on first use and reopened after it ends.
 type link struct {
-	turn chan struct{} // semaphore of capacity 1 that guards conn
+	lock chan struct{} // semaphore of capacity 1 that guards conn
 	conn *frame.Conn
 }
 
 func newStreamTransport(targets int, token string, dial func(context.Context, target) (net.Conn, error)) *streamTransport {
 	s := &streamTransport{token: token, dial: dial, links: make([]link, targets)}
 	for i := range s.links {
-		s.links[i].turn = make(chan struct{}, 1)
+		s.links[i].lock = make(chan struct{}, 1)
 	}
 	s.ctx, s.stop = context.WithCancel(context.Background())
 	return s
@@ -155,8 +155,8 @@ func streamError(kind fault.Kind, body []byte, info *Info) error {
 func (s *streamTransport) connect(ctx context.Context, t target) (*frame.Conn, error) {
 	l := &s.links[t.index]
 	select {
-	case l.turn <- struct{}{}:
-		defer func() { <-l.turn }()
+	case l.lock <- struct{}{}:
+		defer func() { <-l.lock }()
 	case <-ctx.Done():
 		return nil, &unsentError{context.Cause(ctx)}
 	}
@@ -203,7 +203,7 @@ func (s *streamTransport) negotiate(nc net.Conn, t target) (net.Conn, error) {
 	}
 	req.Header.Set("Connection", "Upgrade")
 	req.Header.Set("Upgrade", StreamProtocol)
-	req.Header.Set("User-Agent", program)
+	req.Header.Set("User-Agent", userAgent)
 	if s.token != "" {
 		req.Header.Set("Authorization", "Bearer "+s.token)
 	}
@@ -216,7 +216,7 @@ func (s *streamTransport) negotiate(nc net.Conn, t target) (net.Conn, error) {
 		return nil, &unsentError{err}
 	}
 	if resp.StatusCode != http.StatusSwitchingProtocols {
-		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
+		body, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes))
 		resp.Body.Close()
 		return nil, httpError(t.addr, resp, body)
 	}

@@ -79,7 +79,7 @@ type TokensRequest struct {
 
 // TokenRequest reads one API token.
 type TokenRequest struct {
-	bare
+	noParams
 	ReadOptions
 	Name string `cbor:"10,keyasint"`
 }
@@ -87,7 +87,7 @@ type TokenRequest struct {
 // RevokeTokenRequest revokes one API token. IfMatch is optional. Each node rejects the token as
 // soon as it has applied the change.
 type RevokeTokenRequest struct {
-	bare
+	noParams
 	WriteOptions
 	Name string `cbor:"10,keyasint"`
 }
@@ -95,7 +95,7 @@ type RevokeTokenRequest struct {
 // RotateKeysRequest starts a rotation of the cluster's key ring. New IDs and sealed records use the
 // new key after one minute. The old key remains valid for verification for a week.
 type RotateKeysRequest struct {
-	bare
+	noParams
 	WriteOptions
 }
 

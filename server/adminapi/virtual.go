@@ -76,14 +76,14 @@ type VirtualsRequest struct {
 
 // VirtualRequest reads one virtual server.
 type VirtualRequest struct {
-	bare
+	noParams
 	ReadOptions
 	Name string `cbor:"10,keyasint"`
 }
 
 // RemoveVirtualRequest removes one virtual server, but not its upstreams. IfMatch is optional.
 type RemoveVirtualRequest struct {
-	bare
+	noParams
 	WriteOptions
 	Name string `cbor:"10,keyasint"`
 }

@@ -61,11 +61,11 @@ type Backups struct {
 	c       Config
 	working atomic.Bool // this process is running a backup or prune
 
-	// ask queries another node's working flag. NewArchiver sets it. If it is nil, no node is
+	// queryWorking queries another node's working flag. NewArchiver sets it. If it is nil, no node is
 	// queried.
-	ask func(ctx context.Context, node string) (working bool, err error)
-	// agree returns an error if another node has different retention rules. NewArchiver sets it.
-	agree func(ctx context.Context) error
+	queryWorking func(ctx context.Context, node string) (working bool, err error)
+	// checkRules returns an error if another node has different retention rules. NewArchiver sets it.
+	checkRules func(ctx context.Context) error
 }
 
 // New returns a Backups for c.
@@ -76,7 +76,7 @@ type Progress = func(bytes int64)
 
 // Run takes a backup that includes every write acknowledged before the call.
 func (b *Backups) Run(ctx context.Context, reason string, told Progress) (m snapshot.Manifest, err error) {
-	err = b.alone(ctx, func(backups snapshot.Backups) error {
+	err = b.withClaim(ctx, func(backups snapshot.Backups) error {
 		view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 		if err != nil {
 			return err
@@ -90,14 +90,14 @@ func (b *Backups) Run(ctx context.Context, reason string, told Progress) (m snap
 		if m, err = backups.Save(ctx, state, counting{stream, told}, snapshot.Origin{Creator: b.c.Creator, Reason: reason, RootKeys: b.c.RootKeys}); err != nil {
 			return err
 		}
-		return b.note(ctx, m)
+		return b.recordBackup(ctx, m)
 	})
 	return m, err
 }
 
-// note records a backup in the replicated state, so that every node knows the age of the latest
+// recordBackup records a backup in the replicated state, so that every node knows the age of the latest
 // backup.
-func (b *Backups) note(ctx context.Context, m snapshot.Manifest) error {
+func (b *Backups) recordBackup(ctx context.Context, m snapshot.Manifest) error {
 	err := b.propose(ctx, 0, &fsm.NoteBackup{
 		Timeline: m.State.Timeline,
 		Backup:   record.Backup{ID: m.ID, Index: m.State.Index, LogTime: m.State.LogTime},
@@ -185,7 +185,7 @@ func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, t
 	var history error
 	if err == nil && level == snapshot.LevelDrill {
 		var took time.Duration
-		if took, history = b.rehearse(ctx, backups, backup.Manifest); took > 0 && history == nil {
+		if took, history = b.testRecovery(ctx, backups, backup.Manifest); took > 0 && history == nil {
 			check.TookMS = took.Milliseconds() // report the recovery time, not the time to read the backup
 		}
 		if history != nil && !errors.Is(history, errHistory) {
@@ -193,7 +193,7 @@ func (b *Backups) Verify(ctx context.Context, id string, level snapshot.Level, t
 		}
 	}
 	if err = errors.Join(err, backups.Note(ctx, id, *check)); err == nil {
-		err = b.noteVerified(ctx, backup.Manifest, check)
+		err = b.recordVerified(ctx, backup.Manifest, check)
 	}
 	return check, cmp.Or(err, sealed, history, backup.Beside.Err())
 }
@@ -272,6 +272,6 @@ func (b *Backups) backups(ctx context.Context) (snapshot.Backups, error) {
 	if err := b.configured(); err != nil {
 		return snapshot.Backups{}, err
 	}
-	at, err := b.place(ctx)
+	at, err := b.position(ctx)
 	return snapshot.Backups{Store: b.c.Store, Cluster: at.cluster, Policy: b.c.Policy}, err
 }

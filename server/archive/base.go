@@ -30,7 +30,7 @@ func (a *Archiver) Rebase(ctx context.Context, _ raftnode.Term) error {
 	}()
 	var looked time.Time // when the backup was last seen intact
 	for ctx.Err() == nil {
-		reason, err := a.baseless(ctx, &looked)
+		reason, err := a.baseBackupReason(ctx, &looked)
 		if err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func (a *Archiver) Rebase(ctx context.Context, _ raftnode.Term) error {
 	return nil
 }
 
-// gapOf returns the gap alarm message for a reason from baseless, or "" if the reason is not a gap.
+// gapOf returns the gap alarm message for a reason from baseBackupReason, or "" if the reason is not a gap.
 func gapOf(reason string) string {
 	if reason != "gap" {
 		return ""
@@ -54,9 +54,9 @@ func gapOf(reason string) string {
 	return "changes were truncated from every node's log before they could be archived (`mcpraft pitr gaps`); later points in time cannot be restored until a backup succeeds"
 }
 
-// baseless returns why a new base backup is needed, or "" if none is.
-func (a *Archiver) baseless(ctx context.Context, looked *time.Time) (reason string, err error) {
-	at, err := a.place(ctx)
+// baseBackupReason returns why a new base backup is needed, or "" if none is.
+func (a *Archiver) baseBackupReason(ctx context.Context, looked *time.Time) (reason string, err error) {
+	at, err := a.position(ctx)
 	switch {
 	case err != nil || at.Sequence == 0:
 		return "", err

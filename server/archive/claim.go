@@ -18,11 +18,11 @@ const (
 	// Concurrent backups are harmless, because backup names are unique.
 	claimAge       = 6 * time.Hour
 	releaseTimeout = 10 * time.Second
-	askTimeout     = 5 * time.Second
+	queryTimeout   = 5 * time.Second
 )
 
-// alone runs work while holding the cluster-wide backup claim.
-func (b *Backups) alone(ctx context.Context, work func(snapshot.Backups) error) (err error) {
+// withClaim runs work while holding the cluster-wide backup claim.
+func (b *Backups) withClaim(ctx context.Context, work func(snapshot.Backups) error) (err error) {
 	if !b.working.CompareAndSwap(false, true) {
 		return fault.New(fault.Conflict, "node %s is already running a backup operation", b.c.Node).WithHint("try again when it finishes")
 	}
@@ -32,7 +32,7 @@ func (b *Backups) alone(ctx context.Context, work func(snapshot.Backups) error) 
 		return err
 	}
 	claims := raftnode.Claims{Replica: b.c.Replica, Actor: b.c.Actor, Node: b.c.Node, Process: b.c.Process}
-	claim, ok, err := claims.Take(ctx, claimName, func(held record.Claim) bool { return b.lost(ctx, held) })
+	claim, ok, err := claims.Take(ctx, claimName, func(held record.Claim) bool { return b.holderStopped(ctx, held) })
 	if err != nil {
 		return err
 	}
@@ -52,18 +52,18 @@ func (b *Backups) alone(ctx context.Context, work func(snapshot.Backups) error) 
 	return work(backups)
 }
 
-// lost reports whether the claim's holder appears to have stopped working. A node that lost
+// holderStopped reports whether the claim's holder appears to have stopped working. A node that lost
 // leadership partway through may have been unable to release the claim.
-func (b *Backups) lost(ctx context.Context, claim record.Claim) bool {
+func (b *Backups) holderStopped(ctx context.Context, claim record.Claim) bool {
 	if claim.Process == b.c.Process || time.Since(claim.Acquired.Time()) > claimAge {
 		return true // too old, or left over from earlier work by this process
 	}
-	if b.ask == nil {
+	if b.queryWorking == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	working, err := b.ask(ctx, claim.Node)
+	working, err := b.queryWorking(ctx, claim.Node)
 	return err == nil && !working
 }
 

@@ -13,10 +13,10 @@ import (
 // attached to the node afterward. It allows no compaction until then.
 type Floor struct {
 	pitr PITR
-	on   atomic.Pointer[floorOn]
+	on   atomic.Pointer[floorSource]
 }
 
-type floorOn struct {
+type floorSource struct {
 	replica raftnode.Replica
 	log     Log
 }
@@ -25,7 +25,7 @@ type floorOn struct {
 func NewFloor(p PITR) *Floor { return &Floor{pitr: p.withDefaults()} }
 
 // Attach connects f to its node.
-func (f *Floor) Attach(replica raftnode.Replica, log Log) { f.on.Store(&floorOn{replica, log}) }
+func (f *Floor) Attach(replica raftnode.Replica, log Log) { f.on.Store(&floorSource{replica, log}) }
 
 // Index returns the highest index that compaction may delete. The node calls it on every
 // compaction. It is safe for concurrent use.
@@ -38,7 +38,7 @@ func (f *Floor) Index() uint64 {
 		return math.MaxUint64 // the archiver detects and reports the gap
 	}
 	b := Backups{c: Config{Replica: on.replica}}
-	at, err := b.place(context.Background()) // a local read does not block
+	at, err := b.position(context.Background()) // a local read does not block
 	if err != nil {
 		return 0
 	}

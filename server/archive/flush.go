@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	flushPoll  = 50 * time.Millisecond // between checks of the archived index
-	flushAgain = 2 * time.Second       // between requests to the leader, which may have changed
+	flushPoll          = 50 * time.Millisecond // between checks of the archived index
+	flushRetryInterval = 2 * time.Second       // between requests to the leader, which may have changed
 )
 
 // flushTarget holds the highest index that a Flush is waiting for.
@@ -44,15 +44,15 @@ func (a *Archiver) Flush(ctx context.Context) error {
 	view.Close()
 	var asked time.Time
 	for {
-		at, err := a.place(ctx)
+		at, err := a.position(ctx)
 		if err != nil {
 			return err
 		}
 		if at.Last >= info.Index {
 			return nil
 		}
-		if time.Since(asked) > flushAgain {
-			if err := a.askFlush(ctx, info.Index); err != nil {
+		if time.Since(asked) > flushRetryInterval {
+			if err := a.requestFlush(ctx, info.Index); err != nil {
 				return err
 			}
 			asked = time.Now()
@@ -64,7 +64,7 @@ func (a *Archiver) Flush(ctx context.Context) error {
 	}
 }
 
-func (a *Archiver) askFlush(ctx context.Context, index uint64) error {
+func (a *Archiver) requestFlush(ctx context.Context, index uint64) error {
 	leader, _, ok := a.c.Peers.Leader()
 	if !ok {
 		return nil // Flush retries once there is a leader

@@ -32,7 +32,7 @@ func TestDrillFailsOnASealedValueAndTheBackupStaysRestorable(t *testing.T) {
 	if shown, err := b.Show(t.Context(), m.ID); err != nil || !shown.Good() || shown.Checked.Level != snapshot.LevelDecode {
 		t.Errorf("Show = %+v, %v", shown.Checked, err)
 	}
-	if at, err := b.place(t.Context()); err != nil || at.Drilled != nil {
+	if at, err := b.position(t.Context()); err != nil || at.Drilled != nil {
 		t.Errorf("the drill is recorded as passed: %+v, %v", at.Drilled, err)
 	}
 }
@@ -46,7 +46,7 @@ func TestSwitchingEncryptionOnTakesOneBackup(t *testing.T) {
 			w.policy = policy
 			a := w.make(o)
 			depose := w.serve(a.BackUp)
-			sleep(t.Context(), 5*scheduleLook)
+			sleep(t.Context(), 5*schedulePollInterval)
 			depose()
 			if list, err := a.List(t.Context()); err != nil || len(list) != i+1 || len(list[i].Keys) != i {
 				t.Errorf("with cipher %v: backups %+v, %v", policy.Cipher, list, err)

@@ -30,7 +30,7 @@ func (l Lag) Age(now time.Time) time.Duration {
 
 // Lag measures the archive's lag from the local replica and log. It contacts no other node.
 func (a *Archiver) Lag(ctx context.Context) (Lag, error) {
-	at, err := a.place(ctx)
+	at, err := a.position(ctx)
 	if err != nil {
 		return Lag{}, err
 	}
@@ -44,7 +44,7 @@ func (a *Archiver) lag(at archivePosition) (Lag, error) {
 	}
 	from := max(at.Last+1, span.First) // only entries in the local log can be scanned
 	lag := Lag{Bytes: a.c.Log.LogBytes()}
-	behind := a.scan.lateness(at.now, time.Now())
+	behind := a.scan.logTimeLag(at.now, time.Now())
 	if span.Applied <= at.Last {
 		return lag, nil
 	}
@@ -64,25 +64,25 @@ type lagScan struct {
 	next  uint64 // index at which it resumes
 	since record.LogTime
 
-	newest record.LogTime // latest log time at the last measurement
-	looked time.Time      // when the last measurement ran
-	behind time.Duration
+	newest     record.LogTime // latest log time at the last measurement
+	measuredAt time.Time      // when the last measurement ran
+	behind     time.Duration
 }
 
-// lateness estimates how far log time is behind the local clock, as happens after the machine was
+// logTimeLag estimates how far log time is behind the local clock, as happens after the machine was
 // suspended. The only evidence is an entry that arrived after the previous measurement but has an
 // earlier timestamp. The first call therefore assumes no lag, and later calls can be off by the
 // interval between calls.
-func (s *lagScan) lateness(newest record.LogTime, now time.Time) time.Duration {
+func (s *lagScan) logTimeLag(newest record.LogTime, now time.Time) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if newest > s.newest {
 		s.newest, s.behind = newest, 0
-		if newest.Time().Before(s.looked) {
+		if newest.Time().Before(s.measuredAt) {
 			s.behind = now.Sub(newest.Time())
 		}
 	}
-	s.looked = now
+	s.measuredAt = now
 	return s.behind
 }
 
@@ -100,7 +100,7 @@ func (s *lagScan) oldest(log Log, from uint64, span raftnode.LogRange) (record.L
 		if err != nil {
 			return 0, err
 		}
-		if s.next = e.Index + 1; matters(e) {
+		if s.next = e.Index + 1; isSignificant(e) {
 			s.since = e.LogTime
 			return s.since, nil
 		}

@@ -27,11 +27,11 @@ const firstBackup = 10 * time.Minute
 func (a *Archiver) Watch(ctx context.Context, _ raftnode.Term) error {
 	defer a.c.Alarms.Clear(raftnode.AlarmAge)
 	defer a.c.Alarms.Clear(raftnode.AlarmKey)
-	if err := a.founded(ctx); err != nil {
+	if err := a.awaitBootstrap(ctx); err != nil {
 		return err
 	}
-	for began := time.Now(); ctx.Err() == nil; sleep(ctx, scheduleLook) {
-		at, err := a.place(ctx)
+	for began := time.Now(); ctx.Err() == nil; sleep(ctx, schedulePollInterval) {
+		at, err := a.position(ctx)
 		if err != nil {
 			return err
 		}

@@ -98,7 +98,7 @@ func TestARecoveryIsRehearsedAndDamagedHistoryIsAnAlarm(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if took, err := a.rehearse(t.Context(), backups, m.Manifest); err != nil || took < 0 {
+		if took, err := a.testRecovery(t.Context(), backups, m.Manifest); err != nil || took < 0 {
 			t.Errorf("the way to %s: %v, %v", newest, took, err)
 		}
 		depose()
@@ -151,11 +151,11 @@ func TestHistoryThatComesBackIsNoAlarmAnyMore(t *testing.T) {
 		if err := a.audit(t.Context()); err != nil {
 			t.Error(err)
 		}
-		if a.lookAtHistory(t.Context()); w.raised.now(raftnode.AlarmHistory) == "" {
+		if a.updateHistoryAlarm(t.Context()); w.raised.now(raftnode.AlarmHistory) == "" {
 			t.Error("a segment is missing, and there is no alarm")
 		}
 		w.store.Set(name, segment)
-		if a.lookAtHistory(t.Context()); w.raised.now(raftnode.AlarmHistory) != "" {
+		if a.updateHistoryAlarm(t.Context()); w.raised.now(raftnode.AlarmHistory) != "" {
 			t.Errorf("alarm %q", w.raised.now(raftnode.AlarmHistory))
 		}
 	})
@@ -175,7 +175,7 @@ func TestTheAlarmOfAHistoryThatCameBackEndsSoon(t *testing.T) {
 		if err := w.store.Delete(t.Context(), name); err != nil {
 			t.Fatal(err)
 		}
-		if err := a.conclude(t.Context(), errHistory); err != nil { // as a drill did that came that way
+		if err := a.reportVerification(t.Context(), errHistory); err != nil { // as a drill did that came that way
 			t.Fatal(err)
 		}
 		defer w.serve(a.Check)()
@@ -188,7 +188,7 @@ func TestTheAlarmOfAHistoryThatCameBackEndsSoon(t *testing.T) {
 		if found, err := other.VerifySegments(t.Context(), nil); err != nil || found.Err() != nil {
 			t.Fatal(err, found.Err())
 		}
-		time.Sleep(2 * scheduleLook)
+		time.Sleep(2 * schedulePollInterval)
 		if alarm := w.raised.now(raftnode.AlarmHistory); alarm != "" {
 			t.Errorf("alarm %q", alarm)
 		}

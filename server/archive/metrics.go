@@ -16,7 +16,7 @@ type Metrics struct {
 	bytes    prometheus.Counter // as stored in the destination
 	failures *prometheus.CounterVec
 	lost     prometheus.Counter // entries
-	chores   *prometheus.CounterVec
+	jobs     *prometheus.CounterVec
 	pruned   *prometheus.CounterVec
 	damaged  prometheus.Gauge
 }
@@ -34,7 +34,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		failures: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "mcpraft", Subsystem: "wal_archive", Name: "errors_total", Help: "Failed archiving attempts, by error kind.",
 		}, []string{"kind"}),
-		chores: prometheus.NewCounterVec(prometheus.CounterOpts{
+		jobs: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: "mcpraft", Subsystem: "backup", Name: "errors_total", Help: "Scheduled backups, verifications and prunes that failed, by error kind.",
 		}, []string{"work", "kind"}),
 		pruned: prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -45,12 +45,12 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		}),
 	}
 	if r != nil {
-		r.MustRegister(m.segments, m.entries, m.bytes, m.failures, m.lost, m.chores, m.pruned, m.damaged)
+		r.MustRegister(m.segments, m.entries, m.bytes, m.failures, m.lost, m.jobs, m.pruned, m.damaged)
 	}
 	return m
 }
 
-func (m *Metrics) took(s *sealed) {
+func (m *Metrics) observeSegment(s *sealed) {
 	m.segments.Inc()
 	m.entries.Add(float64(s.Footer.Count))
 	m.bytes.Add(float64(s.Size))
@@ -90,7 +90,7 @@ func (a *Archiver) Collect(out chan<- prometheus.Metric) {
 	send := func(d *prometheus.Desc, v float64, labels ...string) {
 		out <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	at, err := a.place(context.Background()) // a local read does not block
+	at, err := a.position(context.Background()) // a local read does not block
 	if err != nil {
 		return
 	}

@@ -17,8 +17,8 @@ const (
 	opRules   = raftnode.FirstOp + 51 // get the receiver's retention rules
 )
 
-// maxAnswerBytes limits the entry data in one response. The last entry may exceed it.
-const maxAnswerBytes = 1 << 20
+// maxResponseBytes limits the entry data in one response. The last entry may exceed it.
+const maxResponseBytes = 1 << 20
 
 type (
 	entriesRequest struct {
@@ -57,7 +57,7 @@ type (
 	empty struct{}
 )
 
-func (a *Archiver) ask(ctx context.Context, node string, q entriesRequest) (entriesResponse, error) {
+func (a *Archiver) fetchEntries(ctx context.Context, node string, q entriesRequest) (entriesResponse, error) {
 	return peer.Ask[entriesResponse](ctx, a.c.Peers.Call, node, opEntries, q)
 }
 
@@ -65,12 +65,12 @@ func (a *Archiver) serveWorking(context.Context, peer.From, empty) (workingRespo
 	return workingResponse{Working: a.working.Load()}, nil
 }
 
-func (a *Archiver) askWorking(ctx context.Context, node string) (bool, error) {
+func (a *Archiver) queryWorking(ctx context.Context, node string) (bool, error) {
 	answer, err := peer.Ask[workingResponse](ctx, a.c.Peers.Call, node, opWorking, empty{})
 	return answer.Working, err
 }
 
-// serveEntries responds with up to about maxAnswerBytes of entries from the local log.
+// serveEntries responds with up to about maxResponseBytes of entries from the local log.
 func (a *Archiver) serveEntries(_ context.Context, _ peer.From, q entriesRequest) (entriesResponse, error) {
 	span, err := a.c.Log.LogRange()
 	if err != nil {
@@ -87,7 +87,7 @@ func (a *Archiver) serveEntries(_ context.Context, _ peer.From, q entriesRequest
 			return entriesResponse{}, err
 		}
 		answer.Entries = append(answer.Entries, wireEntry{Index: e.Index, Term: e.Term, Kind: e.Kind, LogTime: e.LogTime, Data: e.Data})
-		if bytes += len(e.Data) + entryOverhead; bytes >= maxAnswerBytes {
+		if bytes += len(e.Data) + entryOverhead; bytes >= maxResponseBytes {
 			answer.To = e.Index
 			return answer, nil
 		}
@@ -96,8 +96,8 @@ func (a *Archiver) serveEntries(_ context.Context, _ peer.From, q entriesRequest
 	return answer, nil
 }
 
-// others returns the names of the other cluster members.
-func (a *Archiver) others(ctx context.Context) ([]string, error) {
+// peers returns the names of the other cluster members.
+func (a *Archiver) peers(ctx context.Context) ([]string, error) {
 	view, _, err := a.Backups.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err

@@ -27,13 +27,13 @@ type part struct {
 	entries     []wal.Entry
 	bytes       int64
 	due         time.Time // archive deadline of its oldest change; zero if it has only housekeeping
-	now         bool      // nothing more can be added, so archive it now
+	flushNow    bool      // nothing more can be added, so archive it now
 }
 
 // gather collects entries until the part is large enough, its oldest change is old enough, or a
 // Flush is waiting for it. It returns a nil part when ctx is done.
 func (r *run) gather(ctx context.Context) (*part, error) {
-	at, err := r.place(ctx)
+	at, err := r.position(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -80,7 +80,7 @@ func (r *run) isDue(p *part) bool {
 	switch {
 	case p.last < p.first:
 		return false
-	case p.now, p.bytes >= r.pitr.SegmentBytes, r.wanted.index.Load() >= p.first:
+	case p.flushNow, p.bytes >= r.pitr.SegmentBytes, r.wanted.index.Load() >= p.first:
 		return true
 	}
 	return !p.due.IsZero() && !time.Now().Before(p.due)
@@ -112,7 +112,7 @@ func (r *run) add(p *part, e wal.Entry) {
 	p.entries = append(p.entries, e)
 	p.last = e.Index
 	p.bytes += int64(len(e.Data)) + entryOverhead
-	if !p.due.IsZero() || !matters(e) {
+	if !p.due.IsZero() || !isSignificant(e) {
 		return
 	}
 	// Measure the age in log time, which can be hours behind the wall clock. p.at.now is recent,
@@ -122,9 +122,9 @@ func (r *run) add(p *part, e wal.Entry) {
 	p.due = time.Now().Add(r.pitr.Flush - min(max(age, 0), r.pitr.Flush))
 }
 
-// matters reports whether losing the entry would lose a real change. Housekeeping entries,
+// isSignificant reports whether losing the entry would lose a real change. Housekeeping entries,
 // including the archive's own, do not trigger a segment.
-func matters(e wal.Entry) bool { return e.Kind == wal.Commands && !fsm.Housekeeping(e.Data) }
+func isSignificant(e wal.Entry) bool { return e.Kind == wal.Commands && !fsm.Housekeeping(e.Data) }
 
 // voterTimeout is how long the archiver waits for unreachable nodes that may have entries missing
 // from the local log, before it records a gap.
@@ -136,14 +136,14 @@ func (r *run) fetch(ctx context.Context, p *part, span raftnode.LogRange) error 
 	if r.missing.IsZero() {
 		r.missing = time.Now()
 	}
-	others, err := r.others(ctx)
+	others, err := r.peers(ctx)
 	if err != nil {
 		return err
 	}
 	oldest := span.First
 	var silent error
 	for _, node := range others {
-		a, err := r.ask(ctx, node, entriesRequest{From: p.last + 1, To: span.Applied})
+		a, err := r.fetchEntries(ctx, node, entriesRequest{From: p.last + 1, To: span.Applied})
 		if err != nil {
 			silent = fault.New(fault.Unreachable, "entries from index %d may be on node %s, which is not responding: %w", p.last+1, node, err)
 			continue
@@ -156,12 +156,12 @@ func (r *run) fetch(ctx context.Context, p *part, span raftnode.LogRange) error 
 	}
 	switch {
 	case p.last >= p.first:
-		p.now = true // archive the entries before the gap first
+		p.flushNow = true // archive the entries before the gap first
 	case silent != nil && time.Since(r.missing) < voterTimeout:
 		return silent
 	case oldest <= span.Applied:
 		p.skip(oldest)
-		r.lost(p)
+		r.recordGap(p)
 	}
 	return nil
 }
@@ -184,8 +184,8 @@ func (p *part) skip(index uint64) {
 	p.first, p.last = index, index-1
 }
 
-// lost logs and counts a gap. Rebase raises the alarm and takes the backup that covers the gap.
-func (r *run) lost(p *part) {
+// recordGap logs and counts a gap. Rebase raises the alarm and takes the backup that covers the gap.
+func (r *run) recordGap(p *part) {
 	if !p.gap {
 		return
 	}

@@ -129,7 +129,7 @@ func NewArchiver(b *Backups, c ArchiverConfig) *Archiver {
 	c.Peers.Handle(opFlush, peer.HandlerOf(a.serveFlush))
 	c.Peers.Handle(opWorking, peer.HandlerOf(a.serveWorking))
 	c.Peers.Handle(opRules, peer.HandlerOf(a.serveRules))
-	b.ask, b.agree = a.askWorking, a.agreeRules
+	b.queryWorking, b.checkRules = a.queryWorking, a.checkPeerRules
 	return a
 }
 
@@ -149,8 +149,8 @@ func (b *Backups) expect(a record.Archive) {
 	}
 }
 
-// place reads the archive's position from the local replica.
-func (b *Backups) place(ctx context.Context) (archivePosition, error) {
+// position reads the archive's position from the local replica.
+func (b *Backups) position(ctx context.Context) (archivePosition, error) {
 	view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return archivePosition{}, err

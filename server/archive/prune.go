@@ -36,12 +36,12 @@ func (b *Backups) Prune(ctx context.Context, dryRun bool) (p Pruning, err error)
 		}
 		return b.planPrune(ctx, backups)
 	}
-	if b.agree != nil {
-		if err := b.agree(ctx); err != nil {
+	if b.checkRules != nil {
+		if err := b.checkRules(ctx); err != nil {
 			return p, err
 		}
 	}
-	err = b.alone(ctx, func(backups snapshot.Backups) error {
+	err = b.withClaim(ctx, func(backups snapshot.Backups) error {
 		if p, err = b.planPrune(ctx, backups); err != nil {
 			return err
 		}
@@ -88,7 +88,7 @@ func (p PrunedArchive) Bytes() (n int64) {
 func (s *Survey) expired(since record.LogTime) (needed map[baseName]bool, gone PrunedArchive) {
 	needed = map[baseName]bool{}
 	for _, c := range s.Chains {
-		if s.left(c, since) {
+		if s.abandoned(c, since) {
 			for _, run := range c.Runs {
 				gone.Segments = append(gone.Segments, run...)
 			}
@@ -109,10 +109,10 @@ func (s *Survey) expired(since record.LogTime) (needed map[baseName]bool, gone P
 	return needed, gone
 }
 
-// left reports whether the cluster abandoned c's timeline before since. A timeline that is newer
+// abandoned reports whether the cluster abandoned c's timeline before since. A timeline that is newer
 // than the current one, or is still growing, belongs to another site, and this cluster may be the
 // abandoned one.
-func (s *Survey) left(c wal.Chain, since record.LogTime) bool {
+func (s *Survey) abandoned(c wal.Chain, since record.LogTime) bool {
 	current := s.Chain(s.Timeline).Runs
 	if len(current) == 0 || current[0][0].FirstTime >= since || wal.CompareTimelines(c.Timeline, s.Timeline) >= 0 {
 		return false
@@ -149,7 +149,7 @@ func (b *Backups) remove(ctx context.Context, gone PrunedArchive) (segments int,
 	}
 	// Remove labels from the state first. A label in the state without its object would be reported
 	// as missing, whereas a leftover object is deleted by the next prune.
-	if err := b.forget(ctx, gone.Labels); err != nil {
+	if err := b.removeLabels(ctx, gone.Labels); err != nil {
 		return len(gone.Segments), err
 	}
 	for _, l := range gone.Labels {
@@ -171,9 +171,9 @@ func cannotDelete(s blob.Store, what string, err error) error {
 		WithHint("%s", cmp.Or(fault.As(err).Hint, "to find the missing permission, run `mcpraft backup test-destination`"))
 }
 
-// forget removes labels whose points can no longer be restored from the replicated state.
-func (b *Backups) forget(ctx context.Context, gone []wal.Label) error {
-	names, err := b.known(ctx, gone)
+// removeLabels removes labels whose points can no longer be restored from the replicated state.
+func (b *Backups) removeLabels(ctx context.Context, gone []wal.Label) error {
+	names, err := b.labelsInState(ctx, gone)
 	if err != nil {
 		return err
 	}
@@ -185,9 +185,9 @@ func (b *Backups) forget(ctx context.Context, gone []wal.Label) error {
 	return nil
 }
 
-// known returns the names of the labels in gone that the state still has at the same timeline and
+// labelsInState returns the names of the labels in gone that the state still has at the same timeline and
 // index.
-func (b *Backups) known(ctx context.Context, gone []wal.Label) (names []string, err error) {
+func (b *Backups) labelsInState(ctx context.Context, gone []wal.Label) (names []string, err error) {
 	view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, err

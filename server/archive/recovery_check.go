@@ -21,10 +21,10 @@ import (
 // backup.
 var errHistory = errors.New("the archived log is damaged")
 
-// rehearse recovers a backup's point without using that backup. It restores the previous backup,
+// testRecovery recovers a backup's point without using that backup. It restores the previous backup,
 // replays the archived log in between, and compares digests. It returns the time taken, or 0 if no
 // archived log connects an earlier backup to this one.
-func (b *Backups) rehearse(ctx context.Context, backups snapshot.Backups, m snapshot.Manifest) (took time.Duration, err error) {
+func (b *Backups) testRecovery(ctx context.Context, backups snapshot.Backups, m snapshot.Manifest) (took time.Duration, err error) {
 	began := time.Now()
 	history, err := recovery.ReadHistory(ctx, backups)
 	if err != nil {
@@ -78,21 +78,21 @@ func (a *Archiver) audit(ctx context.Context) error {
 	}
 	a.metrics.damaged.Set(float64(uint64(len(found.Damage)) + found.missing()))
 	a.log.Info("scheduled log archive verification finished", "segments", found.Segments, "entries", found.Entries, "damaged", len(found.Damage), "gaps", len(found.Gaps), "unopened", len(found.Unopened))
-	a.alarm(raftnode.AlarmHistory, sentence(found.Err()))
+	a.alarm(raftnode.AlarmHistory, alarmMessage(found.Err()))
 	found.Gaps = slices.DeleteFunc(found.Gaps, Gap.listed) // no need to store these: a listing shows them until they are filled
-	return a.note(ctx, sentence(found.Err()))
+	return a.saveProblem(ctx, alarmMessage(found.Err()))
 }
 
-// conclude raises or clears the alarm for damage to the archived log. It also stores the result in
+// reportVerification raises or clears the alarm for damage to the archived log. It also stores the result in
 // the destination, so that the next leader does not have to read the whole log.
-func (a *Archiver) conclude(ctx context.Context, found error) error {
-	a.alarm(raftnode.AlarmHistory, sentence(found))
-	return a.note(ctx, sentence(found))
+func (a *Archiver) reportVerification(ctx context.Context, found error) error {
+	a.alarm(raftnode.AlarmHistory, alarmMessage(found))
+	return a.saveProblem(ctx, alarmMessage(found))
 }
 
-// note stores the archived log's problem for later leaders. An empty problem means that the log is
+// saveProblem stores the archived log's problem for later leaders. An empty problem means that the log is
 // intact.
-func (a *Archiver) note(ctx context.Context, problem string) error {
+func (a *Archiver) saveProblem(ctx context.Context, problem string) error {
 	backups, err := a.backups(ctx)
 	if err != nil {
 		return err
@@ -100,8 +100,8 @@ func (a *Archiver) note(ctx context.Context, problem string) error {
 	return backups.NoteLog(ctx, snapshot.Check{Level: snapshot.LevelDecode, At: time.Now().UTC().Truncate(time.Second), Problem: problem})
 }
 
-// concluded returns the problem last stored by note, or "" if there is none.
-func (a *Archiver) concluded(ctx context.Context) (problem string, err error) {
+// loadProblem returns the problem last stored by saveProblem, or "" if there is none.
+func (a *Archiver) loadProblem(ctx context.Context) (problem string, err error) {
 	backups, err := a.backups(ctx)
 	if err != nil {
 		return "", err
@@ -109,29 +109,29 @@ func (a *Archiver) concluded(ctx context.Context) (problem string, err error) {
 	check, err := backups.LogCheck(ctx)
 	switch {
 	case fault.Of(err) == fault.Integrity:
-		return sentence(err), nil
+		return alarmMessage(err), nil
 	case err != nil || check == nil:
 		return "", err
 	}
 	return check.Problem, nil
 }
 
-// lookAtHistory updates the history alarm and reports whether it is raised. It raises the alarm if
+// updateHistoryAlarm updates the history alarm and reports whether it is raised. It raises the alarm if
 // a listing of the archive lacks a segment, and otherwise uses the last stored result. This needs
 // little more than a listing, so a new leader does it immediately, then hourly, and every minute
 // while the alarm is active. An unreachable destination is reported by the tasks that write to it.
-func (a *Archiver) lookAtHistory(ctx context.Context) (raised bool) {
+func (a *Archiver) updateHistoryAlarm(ctx context.Context) (raised bool) {
 	s, err := a.Survey(ctx)
 	if err != nil {
 		return true // unknown, so check again soon
 	}
 	for _, g := range s.Gaps() {
 		if g.listed() {
-			a.alarm(raftnode.AlarmHistory, sentence(Verification{Gaps: []Gap{g}}.Err()))
+			a.alarm(raftnode.AlarmHistory, alarmMessage(Verification{Gaps: []Gap{g}}.Err()))
 			return true
 		}
 	}
-	problem, err := a.concluded(ctx)
+	problem, err := a.loadProblem(ctx)
 	if err != nil {
 		return true
 	}
@@ -147,8 +147,8 @@ func (a *Archiver) VerifySegments(ctx context.Context, told Progress) (Verificat
 	if err != nil || found.Err() != nil {
 		return found, err
 	}
-	if problem, err := a.concluded(ctx); err == nil && problem != "" {
-		if err := a.note(ctx, ""); err != nil {
+	if problem, err := a.loadProblem(ctx); err == nil && problem != "" {
+		if err := a.saveProblem(ctx, ""); err != nil {
 			return found, err
 		}
 	}
@@ -156,8 +156,8 @@ func (a *Archiver) VerifySegments(ctx context.Context, told Progress) (Verificat
 	return found, nil
 }
 
-// sentence formats an error and its hint as an alarm message. It returns "" for nil.
-func sentence(err error) string {
+// alarmMessage formats an error and its hint as an alarm message. It returns "" for nil.
+func alarmMessage(err error) string {
 	if err == nil {
 		return ""
 	}

@@ -24,18 +24,18 @@ func (a *Archiver) serveRules(context.Context, peer.From, empty) (rulesResponse,
 	return rulesResponse{Rules: a.rules()}, nil
 }
 
-// agreeRules returns an error if another member has different retention rules. Each node prunes by
+// checkPeerRules returns an error if another member has different retention rules. Each node prunes by
 // its own rules when it leads, so one node could delete what another is configured to retain.
 // Unreachable members are ignored, because otherwise a lost machine would block pruning until the
 // destination filled up.
-func (a *Archiver) agreeRules(ctx context.Context) error {
-	nodes, err := a.others(ctx)
+func (a *Archiver) checkPeerRules(ctx context.Context) error {
+	nodes, err := a.peers(ctx)
 	if err != nil {
 		return err
 	}
 	var others []string
 	for _, node := range nodes {
-		ctx, cancel := context.WithTimeout(ctx, askTimeout)
+		ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 		answer, err := peer.Ask[rulesResponse](ctx, a.c.Peers.Call, node, opRules, empty{})
 		cancel()
 		if err == nil && answer.Rules != "" && answer.Rules != a.rules() {

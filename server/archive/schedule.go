@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	// scheduleLook is the maximum interval between checks for due work. A check reads only the
+	// schedulePollInterval is the maximum interval between checks for due work. A check reads only the
 	// local replica, and picks up clock jumps and manual backups.
-	scheduleLook = time.Minute
+	schedulePollInterval = time.Minute
 
 	// Backoff after a failure. A backup reads the whole state and a drill reads the whole backup,
 	// so the cap determines the load that a broken destination causes.
@@ -57,7 +57,7 @@ func (s Schedule) wants(l snapshot.Level) bool {
 func (a *Archiver) BackUp(ctx context.Context, _ raftnode.Term) error {
 	encrypted := "" // ID of the latest backup known to be encrypted
 	first := true
-	return a.keep(ctx, scheduledJob{name: "backup", alarm: raftnode.AlarmBackup, times: a.Backups.c.Schedule.Backup, do: func(ctx context.Context) error {
+	return a.runScheduled(ctx, scheduledJob{name: "backup", alarm: raftnode.AlarmBackup, times: a.Backups.c.Schedule.Backup, do: func(ctx context.Context) error {
 		if err := a.backUpIfDue(ctx); err != nil || first {
 			first = false
 			return err
@@ -70,7 +70,7 @@ func (a *Archiver) BackUp(ctx context.Context, _ raftnode.Term) error {
 // It does nothing if all automatic backups are turned off.
 func (a *Archiver) backUpIfPlain(ctx context.Context, encrypted *string) error {
 	c := &a.Backups.c
-	at, err := a.place(ctx)
+	at, err := a.position(ctx)
 	if err != nil || c.Policy.Cipher == seal.None || c.Schedule.Backup.None() && !a.pitr.Enabled || at.Backup == nil || at.Backup.ID == *encrypted {
 		return err
 	}
@@ -94,10 +94,10 @@ func (a *Archiver) Check(ctx context.Context, _ raftnode.Term) error {
 	defer a.c.Alarms.Clear(raftnode.AlarmHistory)
 	var listed, verified time.Time // last listing of the archived log, and last scheduled verification
 	damaged := false               // the last listing found damage, so list again on every check
-	return a.keep(ctx, scheduledJob{name: "verify", alarm: raftnode.AlarmVerify, times: a.Backups.c.Schedule.Verify, do: func(ctx context.Context) error {
+	return a.runScheduled(ctx, scheduledJob{name: "verify", alarm: raftnode.AlarmVerify, times: a.Backups.c.Schedule.Verify, do: func(ctx context.Context) error {
 		if a.pitr.Enabled && (damaged || time.Since(listed) >= baseCheck) {
 			listed = time.Now()
-			damaged = a.lookAtHistory(ctx)
+			damaged = a.updateHistoryAlarm(ctx)
 		}
 		return a.verifyIfDue(ctx, &verified)
 	}})
@@ -108,7 +108,7 @@ func (a *Archiver) Check(ctx context.Context, _ raftnode.Term) error {
 // verification.
 func (a *Archiver) Retain(ctx context.Context, _ raftnode.Term) error {
 	pruned := "" // ID of the latest backup at the last prune
-	return a.keep(ctx, scheduledJob{name: "prune", alarm: raftnode.AlarmPrune, do: func(ctx context.Context) error { return a.pruneIfDue(ctx, &pruned) }})
+	return a.runScheduled(ctx, scheduledJob{name: "prune", alarm: raftnode.AlarmPrune, do: func(ctx context.Context) error { return a.pruneIfDue(ctx, &pruned) }})
 }
 
 // A scheduledJob is periodic work of the archiver. Its do function returns nil once no more work is
@@ -120,12 +120,12 @@ type scheduledJob struct {
 	do    func(context.Context) error
 }
 
-// keep runs c whenever it is due, until ctx is done. A failure raises c's alarm until the next
+// runScheduled runs c whenever it is due, until ctx is done. A failure raises c's alarm until the next
 // success, and is retried with backoff. A conflict with other work on the backups is not a failure,
 // since that may be the very work that is due.
-func (a *Archiver) keep(ctx context.Context, c scheduledJob) error {
+func (a *Archiver) runScheduled(ctx context.Context, c scheduledJob) error {
 	defer a.c.Alarms.Clear(c.alarm)
-	if err := a.founded(ctx); err != nil {
+	if err := a.awaitBootstrap(ctx); err != nil {
 		return err
 	}
 	for pause := minSchedulePause; ctx.Err() == nil; {
@@ -135,46 +135,46 @@ func (a *Archiver) keep(ctx context.Context, c scheduledJob) error {
 		case err == nil:
 			pause = minSchedulePause
 			a.c.Alarms.Clear(c.alarm)
-			sleep(ctx, c.times.wait(scheduleLook))
+			sleep(ctx, c.times.wait(schedulePollInterval))
 		case fault.Of(err) == fault.Conflict:
 			a.log.Info("scheduled backup task postponed", "work", c.name, "reason", fault.As(err).Message)
 			sleep(ctx, minSchedulePause)
 		default:
 			a.jobFailed(c, err, pause)
-			a.rest(ctx, pause)
+			a.wait(ctx, pause)
 			pause = min(2*pause, maxSchedulePause)
 		}
 	}
 	return nil
 }
 
-// rest waits for d, or until an unreachable destination responds again.
-func (a *Archiver) rest(ctx context.Context, d time.Duration) {
-	silent := !a.answers(ctx)
+// wait waits for d, or until an unreachable destination responds again.
+func (a *Archiver) wait(ctx context.Context, d time.Duration) {
+	silent := !a.destinationResponds(ctx)
 	for until := time.Now().Add(d); ctx.Err() == nil && time.Now().Before(until); {
 		sleep(ctx, min(minSchedulePause, time.Until(until)))
-		if silent && a.answers(ctx) {
+		if silent && a.destinationResponds(ctx) {
 			return
 		}
 	}
 }
 
-// answers reports whether the destination responds, by looking up an object that does not exist.
-func (a *Archiver) answers(ctx context.Context) bool {
+// destinationResponds reports whether the destination responds, by looking up an object that does not exist.
+func (a *Archiver) destinationResponds(ctx context.Context) bool {
 	if a.Backups.c.Store == nil {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
 	_, err := a.Backups.c.Store.Stat(ctx, "probe/none")
 	return err == nil || fault.Of(err) == fault.NotFound
 }
 
-// founded waits until the cluster is initialized, which its first leader does right after the
+// awaitBootstrap waits until the cluster is initialized, which its first leader does right after the
 // election.
-func (a *Archiver) founded(ctx context.Context) error {
+func (a *Archiver) awaitBootstrap(ctx context.Context) error {
 	for ctx.Err() == nil {
-		at, err := a.place(ctx)
+		at, err := a.position(ctx)
 		if err != nil || !at.Timeline.IsZero() {
 			return err
 		}
@@ -184,13 +184,13 @@ func (a *Archiver) founded(ctx context.Context) error {
 }
 
 func (a *Archiver) jobFailed(c scheduledJob, err error, pause time.Duration) {
-	a.metrics.chores.WithLabelValues(c.name, fault.Of(err).String()).Inc()
+	a.metrics.jobs.WithLabelValues(c.name, fault.Of(err).String()).Inc()
 	a.log.Error("scheduled backup task failed", "work", c.name, "again_in", pause.String(), "error", err)
 	a.c.Alarms.Raise(c.alarm, fmt.Sprintf("scheduled %s failed: %s", c.name, fault.As(err).Message))
 }
 
 func (a *Archiver) backUpIfDue(ctx context.Context) error {
-	at, err := a.place(ctx)
+	at, err := a.position(ctx)
 	if err != nil || !at.backupDue(a.Backups.c.Schedule, time.Now()) {
 		return err
 	}
@@ -242,7 +242,7 @@ func (p archivePosition) passed(l snapshot.Level) bool {
 // verifyIfDue verifies the latest backup if that is due. It stores the wall clock time of a
 // scheduled verification in last, because the log time recorded by the cluster may be behind.
 func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
-	at, err := a.place(ctx)
+	at, err := a.position(ctx)
 	if err != nil {
 		return err
 	}
@@ -263,16 +263,16 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 	case err == nil:
 		a.log.Info("scheduled backup verification passed", "id", at.Backup.ID, "depth", string(level), "took", check.Took().String())
 		if level == snapshot.LevelDrill && a.Backups.c.Schedule.Verify.None() { // no audit is scheduled to clear the alarm
-			if err := a.conclude(ctx, nil); err != nil {
+			if err := a.reportVerification(ctx, nil); err != nil {
 				return err
 			}
-			a.lookAtHistory(ctx)
+			a.updateHistoryAlarm(ctx)
 		}
 	case k == fault.NotFound, k == fault.Integrity && (check == nil || !check.Passed()):
 		return a.replace(ctx, at.Backup.ID, err)
 	case errors.Is(err, errHistory):
 		a.log.Error("scheduled restore drill failed", "error", err)
-		return a.conclude(ctx, err) // the backup passed, and a later backup will bypass the damage
+		return a.reportVerification(ctx, err) // the backup passed, and a later backup will bypass the damage
 	}
 	return err
 }
@@ -306,7 +306,7 @@ func (p archivePosition) verifyDue(s Schedule, last, now time.Time) (level snaps
 }
 
 func (a *Archiver) pruneIfDue(ctx context.Context, pruned *string) error {
-	at, err := a.place(ctx)
+	at, err := a.position(ctx)
 	if err != nil || !at.pruneDue(a.Backups.c.Schedule, *pruned) {
 		return err
 	}
@@ -337,10 +337,10 @@ var depths = map[snapshot.Level]record.Depth{
 	snapshot.LevelDrill:  record.DepthDrill,
 }
 
-// noteVerified records a passed verification in the replicated state, so that every node knows the
+// recordVerified records a passed verification in the replicated state, so that every node knows the
 // age of the latest verification. A backup from an earlier timeline is ignored, because it proves
 // nothing about the current timeline.
-func (b *Backups) noteVerified(ctx context.Context, m snapshot.Manifest, c *snapshot.Check) error {
+func (b *Backups) recordVerified(ctx context.Context, m snapshot.Manifest, c *snapshot.Check) error {
 	err := b.propose(ctx, 0, &fsm.NoteVerification{
 		Timeline:     m.State.Timeline,
 		Verification: record.Verification{Backup: m.ID, Depth: depths[c.Level], TookMS: uint64(c.TookMS)},

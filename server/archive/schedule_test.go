@@ -221,7 +221,7 @@ func deadDestinationIsAnAlarm(w *world) {
 		w.t.Errorf("alarm is %q", alarm)
 	}
 	// 1 min, 2, 4, … of pauses: 7 attempts in two hours.
-	if n := testutil.ToFloat64(a.metrics.chores.WithLabelValues("backup", fault.Of(blobtest.ErrBusy).String())); n < 5 || n > 8 {
+	if n := testutil.ToFloat64(a.metrics.jobs.WithLabelValues("backup", fault.Of(blobtest.ErrBusy).String())); n < 5 || n > 8 {
 		w.t.Errorf("tried %v times in two hours", n)
 	}
 	w.store.Heal()
@@ -268,7 +268,7 @@ func backupsAreVerified(w *world) {
 	s.After, s.Verify = snapshot.LevelDecode, times(w.t, "30 */4 * * *", "")
 	a := w.make(Options{Schedule: s})
 	defer w.serve(a.BackUp, a.Check)()
-	time.Sleep(2 * scheduleLook)
+	time.Sleep(2 * schedulePollInterval)
 	at := w.place()
 	if at.Drilled == nil || at.Drilled.Backup != at.Backup.ID || at.Decoded.At != at.Drilled.At {
 		w.t.Fatalf("the first backup was not drilled: %+v", at)

@@ -155,7 +155,7 @@ func (r *run) advance(ctx context.Context, s *sealed) (done bool, err error) {
 	})
 	switch fault.Of(err) {
 	case 0:
-		r.metrics.took(s)
+		r.metrics.observeSegment(s)
 		r.log.Debug("archived", "segment", s.Ref().String(), "entries", s.Footer.Count, "bytes", s.Size)
 		return true, failpoint.Eval("archive/advanced")
 	case fault.Precondition, fault.Conflict, fault.Fenced:

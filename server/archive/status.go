@@ -40,7 +40,7 @@ func (a *Archiver) Status(ctx context.Context) (Status, error) {
 	if err := a.configured(); err != nil {
 		return Status{}, err
 	}
-	at, err := a.place(ctx)
+	at, err := a.position(ctx)
 	if err != nil {
 		return Status{}, err
 	}

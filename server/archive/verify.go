@@ -79,8 +79,8 @@ func VerifySegments(ctx context.Context, backups snapshot.Backups, look func(con
 	if err != nil {
 		return Verification{}, err
 	}
-	v.found.Gaps = after.Gaps()
-	return v.found, nil
+	v.result.Gaps = after.Gaps()
+	return v.result, nil
 }
 
 type verifier struct {
@@ -88,7 +88,7 @@ type verifier struct {
 	ctx        context.Context
 	onProgress Progress
 	survey     *Survey
-	found      Verification
+	result     Verification
 }
 
 // manifests checks the backups' metadata, and that the latest recorded backup exists.
@@ -134,18 +134,18 @@ func (v *verifier) labels() error {
 	return nil
 }
 
-// named checks that the labels at e's index were created by e.
-func (v *verifier) named(ref wal.Ref, e wal.Entry) {
+// checkLabels checks that the labels at e's index were created by e.
+func (v *verifier) checkLabels(ref wal.Ref, e wal.Entry) {
 	for _, l := range v.survey.Labels {
-		if l.Timeline == ref.Timeline && l.Index == e.Index && !makes(e, l.Name) {
+		if l.Timeline == ref.Timeline && l.Index == e.Index && !createsLabel(e, l.Name) {
 			v.damaged(l.Object(), fault.New(fault.Integrity, "label %s points to index %d, where it was not created: %s has been modified", l.Name, l.Index, l.Object()).
 				WithHint("do not restore to this label; to see its correct position, run `mcpraft pitr labels`"))
 		}
 	}
 }
 
-// makes reports whether e contains the command that creates label.
-func makes(e wal.Entry, label string) bool {
+// createsLabel reports whether e contains the command that creates label.
+func createsLabel(e wal.Entry, label string) bool {
 	envelope, err := fsm.DecodeEnvelope(e.Data)
 	return err == nil && slices.ContainsFunc(envelope.Proposals, func(p fsm.Proposal) bool {
 		c, ok := p.Command.(*fsm.PutLabel)
@@ -165,7 +165,7 @@ func (v *verifier) run(run wal.Run) error {
 			before = nil
 			continue
 		case fault.Of(err) == fault.Integrity:
-			if gone, statErr := v.gone(ref); gone || statErr != nil {
+			if gone, statErr := v.segmentMissing(ref); gone || statErr != nil {
 				before = nil
 				if statErr != nil {
 					return statErr
@@ -181,9 +181,9 @@ func (v *verifier) run(run wal.Run) error {
 			v.damaged(ref.Name(), fault.New(fault.Integrity, "%s does not follow the previous segment: the hashes do not match", ref))
 		}
 		before = &hash
-		v.found.Segments++
-		if v.found.Bytes += ref.Size; v.onProgress != nil {
-			v.onProgress(v.found.Bytes)
+		v.result.Segments++
+		if v.result.Bytes += ref.Size; v.onProgress != nil {
+			v.onProgress(v.result.Bytes)
 		}
 	}
 	return nil
@@ -191,22 +191,22 @@ func (v *verifier) run(run wal.Run) error {
 
 // unopened adds a segment to the last run of unopened segments, or starts a new run.
 func (v *verifier) unopened(ref wal.Ref, keys []string) {
-	if n := len(v.found.Unopened); n > 0 {
-		if last := &v.found.Unopened[n-1]; last.Timeline == ref.Timeline && last.Last+1 == ref.First && slices.Equal(last.Keys, keys) {
+	if n := len(v.result.Unopened); n > 0 {
+		if last := &v.result.Unopened[n-1]; last.Timeline == ref.Timeline && last.Last+1 == ref.First && slices.Equal(last.Keys, keys) {
 			last.Last, last.Segments = ref.Last, last.Segments+1
 			return
 		}
 	}
-	v.found.Unopened = append(v.found.Unopened, Unopened{ref.Timeline, ref.First, ref.Last, 1, keys})
+	v.result.Unopened = append(v.result.Unopened, Unopened{ref.Timeline, ref.First, ref.Last, 1, keys})
 }
 
 func (v *verifier) damaged(object string, err error) {
 	e := fault.As(err)
-	v.found.Damage = append(v.found.Damage, Damage{Object: object, Problem: e.Message, Hint: e.Hint})
+	v.result.Damage = append(v.result.Damage, Damage{Object: object, Problem: e.Message, Hint: e.Hint})
 }
 
-// gone reports whether a segment no longer exists, in which case it is reported as a gap instead.
-func (v *verifier) gone(ref wal.Ref) (bool, error) {
+// segmentMissing reports whether a segment no longer exists, in which case it is reported as a gap instead.
+func (v *verifier) segmentMissing(ref wal.Ref) (bool, error) {
 	_, err := v.Store.Stat(v.ctx, ref.Name())
 	if fault.Of(err) == fault.NotFound {
 		return true, nil
@@ -225,9 +225,9 @@ func (v *verifier) segment(ref wal.Ref) (h wal.Header, hash [32]byte, err error)
 		if err != nil {
 			return h, hash, err
 		}
-		v.named(ref, e)
+		v.checkLabels(ref, e)
 		entries++
 	}
-	v.found.Entries += entries
+	v.result.Entries += entries
 	return o.Header(), o.Hash(), nil
 }

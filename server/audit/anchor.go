@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	anchorEvery = time.Second     // interval between anchors while there are new blocks
-	anchorLimit = 5 * time.Second // timeout for proposing an anchor
-	keepEvery   = time.Minute     // interval between retention runs
-	sendAgain   = 5 * time.Second // retry interval while the copy is behind
+	anchorEvery       = time.Second     // interval between anchors while there are new blocks
+	anchorLimit       = 5 * time.Second // timeout for proposing an anchor
+	retentionInterval = time.Minute     // interval between retention runs
+	copyRetryInterval = 5 * time.Second // retry interval while the copy is behind
 )
 
 // share copies sealed blocks to another node and anchors them in the replicated state, at most
@@ -31,7 +31,7 @@ func (l *Log) share(ctx context.Context) {
 		case <-l.sealed:
 		case <-l.erasures.wake:
 		case <-timer.C:
-			due = time.Now().Add(keepEvery)
+			due = time.Now().Add(retentionInterval)
 			l.retain(ctx)
 		case <-ctx.Done():
 			timer.Stop()
@@ -47,8 +47,8 @@ func (l *Log) share(ctx context.Context) {
 			l.log.Debug("cannot record the audit log position in the cluster", "err", err)
 			due = time.Now().Add(anchorEvery)
 		}
-		if l.lookAtCopy(); l.metrics.behind.Load() != 0 && time.Until(due) > sendAgain {
-			due = time.Now().Add(sendAgain)
+		if l.updateCopyLag(); l.metrics.behind.Load() != 0 && time.Until(due) > copyRetryInterval {
+			due = time.Now().Add(copyRetryInterval)
 		}
 		pause(ctx, anchorEvery*9/10)
 	}
@@ -71,14 +71,14 @@ func (l *Log) anchor(ctx context.Context) error {
 	}
 	sent := head
 	sent.Floor, sent.Former = floor, former.Hash
-	if err := l.note(ctx, &fsm.AnchorAudit{Heads: []record.AuditHead{sent}}); err != nil {
+	if err := l.propose(ctx, &fsm.AnchorAudit{Heads: []record.AuditHead{sent}}); err != nil {
 		return err
 	}
 	l.anchored = head
 	return nil
 }
 
-func (l *Log) note(ctx context.Context, c fsm.Command) error {
+func (l *Log) propose(ctx context.Context, c fsm.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, anchorLimit)
 	defer cancel()
 	_, err := l.c.Node.Propose(ctx, raftnode.Request{Actor: l.c.Actor, Command: c})
@@ -92,7 +92,7 @@ const maxMoved = 1000
 // chain, which can hold more of them.
 func (l *Log) move(ctx context.Context, _ raftnode.Term) error {
 	for {
-		more, err := l.moveSome(ctx)
+		more, err := l.moveBatch(ctx)
 		if err != nil {
 			return err
 		}
@@ -108,19 +108,19 @@ func (l *Log) move(ctx context.Context, _ raftnode.Term) error {
 	}
 }
 
-func (l *Log) moveSome(ctx context.Context) (more bool, err error) {
-	rows, last, err := l.unmoved(ctx)
+func (l *Log) moveBatch(ctx context.Context) (more bool, err error) {
+	rows, last, err := l.pendingChanges(ctx)
 	if err != nil || len(rows) == 0 {
 		return false, err
 	}
 	saved := make(chan error, 1)
 	for i, row := range rows {
-		n := rawEvent{row: row, again: true}
+		n := rawEvent{row: row, required: true}
 		if i == len(rows)-1 {
 			n.saved = saved
 		}
 		if !l.queue.put(&n) {
-			return false, notNoted("%d events are waiting to be written to disk", maxWaiting)
+			return false, notRecordedError("%d events are waiting to be written to disk", maxWaiting)
 		}
 	}
 	select {
@@ -131,12 +131,12 @@ func (l *Log) moveSome(ctx context.Context) (more bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	return len(rows) == maxMoved, l.note(ctx, &fsm.AnchorAudit{Moved: last})
+	return len(rows) == maxMoved, l.propose(ctx, &fsm.AnchorAudit{Moved: last})
 }
 
-// unmoved returns the oldest change events that are not in a chain yet, and the number of the last
+// pendingChanges returns the oldest change events that are not in a chain yet, and the number of the last
 // of them.
-func (l *Log) unmoved(ctx context.Context) (rows []*trail.Row, last uint64, err error) {
+func (l *Log) pendingChanges(ctx context.Context) (rows []*trail.Row, last uint64, err error) {
 	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return nil, 0, err

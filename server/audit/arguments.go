@@ -36,7 +36,7 @@ func (l *Log) arguments(r *record.AuditRule, m *mcp.Message) []byte {
 		list, _ := plainArguments(raw, r.Fields)
 		share := shareOf(list)
 		for _, a := range list {
-			out.add(a.name, cutValue(a.value, share))
+			out.add(a.name, truncateValue(a.value, share))
 		}
 		return out.end()
 	}
@@ -116,7 +116,7 @@ func plainArguments(object []byte, fields []string) (list []argument, changed bo
 		}
 		name = redact.Text(name)
 		value, _ := json.Marshal(values[name]) // cannot fail: it was decoded from JSON
-		list = append(list, argument{mcp.Quote(cut(name, maxWord)), value})
+		list = append(list, argument{mcp.Quote(truncate(name, maxWord)), value})
 	}
 	return list, changed
 }
@@ -139,9 +139,9 @@ func shareOf(list []argument) int {
 	return maxArguments
 }
 
-// cutValue returns a JSON value in at most limit bytes. A longer value becomes a string with its
+// truncateValue returns a JSON value in at most limit bytes. A longer value becomes a string with its
 // beginning and its size.
-func cutValue(value []byte, limit int) []byte {
+func truncateValue(value []byte, limit int) []byte {
 	if len(value) <= limit {
 		return value
 	}
@@ -151,7 +151,7 @@ func cutValue(value []byte, limit int) []byte {
 	}
 	mark := fmt.Sprintf(" (cut from %d bytes)", len(text))
 	for keep := min(limit, len(text)); ; {
-		out := mcp.Quote(cut(text, keep) + mark)
+		out := mcp.Quote(truncate(text, keep) + mark)
 		if len(out) <= limit {
 			return out
 		}

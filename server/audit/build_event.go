@@ -36,23 +36,23 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 	if q == nil {
 		q = new(exchange.Request)
 	}
-	rule := &usual
+	rule := &defaultRule
 	if len(r.list) > 0 {
 		rule = r.of(&q.Caller, n.on())
 	}
 	refused := n.outcome.Result == exchange.Refused
-	if !refused && !n.began && (rule.Level == record.AuditNone || !n.action.noted && rule.Level != record.AuditEverything) {
+	if !refused && !n.running && (rule.Level == record.AuditNone || !n.action.recordedByDefault && rule.Level != record.AuditEverything) {
 		return nil
 	}
-	l.made = append(l.made, trail.Row{
-		Time: n.ended.UnixMicro(), User: UserOf(q.Caller.Principal), Action: n.action.name, Address: cut(q.Remote, record.MaxAddress), Agent: cut(q.Agent, record.MaxAgent),
+	l.rowBuf = append(l.rowBuf, trail.Row{
+		Time: n.ended.UnixMicro(), User: UserOf(q.Caller.Principal), Action: n.action.name, Address: truncate(q.Remote, record.MaxAddress), Agent: truncate(q.Agent, record.MaxAgent),
 		Details: trail.Details{
-			Outcome: n.outcome.Result.String(), Error: n.outcome.Error, Role: n.role, Endpoint: cut(n.endpoint, maxEndpoint),
-			RequestID: cut(q.ID, maxWord), Client: cut(q.Caller.ClientID, maxWord), Took: uint64(max(n.took, 0).Microseconds()), Bytes: uint64(n.bytes), Times: n.times,
+			Outcome: n.outcome.Result.String(), Error: n.outcome.Error, Role: n.role, Endpoint: truncate(n.endpoint, maxEndpoint),
+			RequestID: truncate(q.ID, maxWord), Client: truncate(q.Caller.ClientID, maxWord), Took: uint64(max(n.duration, 0).Microseconds()), Bytes: uint64(n.bytes), Times: n.times,
 		},
 	})
-	row := &l.made[len(l.made)-1] // stable: save reserved enough capacity
-	if n.began {
+	row := &l.rowBuf[len(l.rowBuf)-1] // stable: save reserved enough capacity
+	if n.running {
 		row.Details.Outcome = Began
 	}
 	if q.Session != "" {
@@ -62,8 +62,8 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 		row.Type, row.Resource, row.Details.Arguments = n.large.kind, n.large.name, n.large.arguments
 		return row
 	}
-	row.Type, row.Resource = n.about()
-	if n.message != nil && n.action.what != "" {
+	row.Type, row.Resource = n.targetName()
+	if n.message != nil && n.action.kind != "" {
 		row.Details.Arguments = l.arguments(rule, n.message)
 	}
 	return row
@@ -84,15 +84,15 @@ func (l *Log) sessionOf(id string) string {
 	return hash
 }
 
-// about returns the type and name of the message's target. It uses the name at the upstream if the
+// targetName returns the type and name of the message's target. It uses the name at the upstream if the
 // target was resolved.
-func (n *rawEvent) about() (kind, name string) {
+func (n *rawEvent) targetName() (kind, name string) {
 	switch {
 	case n.item != "":
-		return string(n.action.what), resourceID(string(n.action.what), n.server+"/"+n.item)
+		return string(n.action.kind), resourceID(string(n.action.kind), n.server+"/"+n.item)
 	case n.action.named != "" && n.message != nil:
 		name, _ = mcp.Text(mcp.Field(n.message.Params(), n.action.named))
-		return string(n.action.what), resourceID(string(n.action.what), name)
+		return string(n.action.kind), resourceID(string(n.action.kind), name)
 	case n.server != "":
 		return string(record.PatternServer), n.server
 	default:
@@ -103,12 +103,12 @@ func (n *rawEvent) about() (kind, name string) {
 // resourceID returns the name of a resource as an audit event stores it.
 func resourceID(kind, name string) string {
 	if kind == string(record.PatternResource) {
-		name = redact.URI(cut(name, 4*maxResource))
+		name = redact.URI(truncate(name, 4*maxResource))
 	} else if strings.Contains(name, "mcpraft_") || strings.HasPrefix(name, "eyJ") {
 		// Other names are not scanned, because real tools have names that resemble API keys.
-		name = redact.Text(cut(name, 4*maxResource))
+		name = redact.Text(truncate(name, 4*maxResource))
 	}
-	return cut(name, maxResource)
+	return truncate(name, maxResource)
 }
 
 // on returns the message's target as a pattern, for matching against rules.
@@ -116,12 +116,12 @@ func (n *rawEvent) on() record.Pattern {
 	if n.item == "" {
 		return record.Pattern{What: record.PatternServer, Name: n.server}
 	}
-	return record.Pattern{What: n.action.what, Server: n.server, Name: n.item}
+	return record.Pattern{What: n.action.kind, Server: n.server, Name: n.item}
 }
 
-// cut returns s as valid UTF-8, truncated at a character boundary to at most limit bytes. A
+// truncate returns s as valid UTF-8, truncated at a character boundary to at most limit bytes. A
 // truncated string ends with an ellipsis.
-func cut(s string, limit int) string {
+func truncate(s string, limit int) string {
 	if len(s) <= limit && utf8.ValidString(s) {
 		return s
 	}

@@ -59,16 +59,16 @@ func (l *Log) open() (*chain, error) {
 	if cluster.IsZero() {
 		return nil, errNoCluster
 	}
-	number, err := l.newest()
+	number, err := l.latestChain()
 	if err != nil {
 		return nil, err
 	}
-	known, block, first, err := l.known(number > 0)
+	known, block, first, err := l.anchoredChains(number > 0)
 	if err != nil {
 		return nil, err
 	}
 	why := ""
-	if outdone := int(l.outdone.Load()); max(number, known, outdone) < first {
+	if outdone := int(l.supersededChain.Load()); max(number, known, outdone) < first {
 		known, why = first-1, "restored"
 	} else if outdone >= max(number, known, 1) {
 		known, why = outdone, "files_lost"
@@ -97,7 +97,7 @@ func (l *Log) open() (*chain, error) {
 	}
 	if why != "" {
 		l.log.Warn("starting a new audit log chain on this node", "chain", c.name, "why", why)
-		if err := c.Append(l.own("audit.begin", trail.Details{Outcome: "ok", Error: why})); err != nil {
+		if err := c.Append(l.nodeEvent("audit.begin", trail.Details{Outcome: "ok", Error: why})); err != nil {
 			return nil, errors.Join(err, c.Close())
 		}
 	}
@@ -113,8 +113,8 @@ func (l *Log) openChain(cluster record.ID, number, first int) (*chain, error) {
 	return c, err
 }
 
-// newest returns the highest number of this node's chains on disk, or 0 if there are none.
-func (l *Log) newest() (newest int, err error) {
+// latestChain returns the highest number of this node's chains on disk, or 0 if there are none.
+func (l *Log) latestChain() (newest int, err error) {
 	names, err := trail.Chains(l.dir)
 	for _, name := range names {
 		if node, number := ParseChain(name); node == l.c.Self {
@@ -124,10 +124,10 @@ func (l *Log) newest() (newest int, err error) {
 	return newest, err
 }
 
-// known returns the number and last block of this node's latest anchored chain, and the lowest
+// anchoredChains returns the number and last block of this node's latest anchored chain, and the lowest
 // chain number that can be written. has reports whether this node has a chain on disk. If not, its
-// replica could be stale too, so known uses a linearizable read.
-func (l *Log) known(has bool) (newest int, block uint64, first int, err error) {
+// replica could be stale too, so anchoredChains uses a linearizable read.
+func (l *Log) anchoredChains(has bool) (newest int, block uint64, first int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), openLimit)
 	defer cancel()
 	o := raftnode.ReadOptions{Mode: raftnode.Linearizable}
@@ -161,7 +161,7 @@ func (l *Log) abandonChain(c *chain) {
 		return
 	}
 	rows, _ := c.Waiting()
-	l.queue.lose(uint64(rows))
+	l.queue.countLost(uint64(rows))
 	l.metrics.dropped.Add(float64(rows))
 	_ = c.Close() // nothing is left to lose
 }

@@ -16,16 +16,16 @@ import (
 	"github.com/mcpraft/mcpraft/trail"
 )
 
-// opKeep is the peer operation that stores a block on another node (docs/format/peer.md). The
+// opStore is the peer operation that stores a block on another node (docs/format/peer.md). The
 // number must never change.
-const opKeep = raftnode.FirstOp + 64
+const opStore = raftnode.FirstOp + 64
 
-type keepRequest struct {
+type storeRequest struct {
 	Chain string `cbor:"1,keyasint"`
 	Block []byte `cbor:"2,keyasint,omitempty"` // empty to query the state of the copy
 }
 
-type keepResponse struct {
+type storeResponse struct {
 	Block uint64 `cbor:"1,keyasint,omitempty"` // number of the last stored block; 0 if none
 	Row   uint64 `cbor:"2,keyasint,omitempty"` // number of the last event in that block
 }
@@ -108,13 +108,13 @@ func (l *Log) use(k *chainCopy, name string, f func(*trail.Writer) error) (err e
 	return err
 }
 
-// serveKeep handles opKeep. It stores a block of one of the sender's own chains.
-func (l *Log) serveKeep(_ context.Context, from peer.From, q keepRequest) (a keepResponse, err error) {
+// serveStore handles opStore. It stores a block of one of the sender's own chains.
+func (l *Log) serveStore(_ context.Context, from peer.From, q storeRequest) (a storeResponse, err error) {
 	if node, _ := ParseChain(q.Chain); node != from.Node || record.ValidChain(q.Chain) != nil {
 		return a, fault.New(fault.Forbidden, "node %s has no chain %.80q", from.Node, q.Chain)
 	}
-	if l.crowded.Load() {
-		return a, fault.New(fault.Unavailable, "%v", errCrowded)
+	if l.diskLow.Load() {
+		return a, fault.New(fault.Unavailable, "%v", errDiskLow)
 	}
 	err = l.with(q.Chain, func(w *trail.Writer) error {
 		defer func() { a.Block, a.Row = w.Head().Number, lastRow(w.Head()) }()
@@ -128,7 +128,7 @@ func (l *Log) serveKeep(_ context.Context, from peer.From, q keepRequest) (a kee
 		if head := w.Head().Number; head > 0 && b.Number != head+1 {
 			return nil // the response shows which block is needed next
 		}
-		l.erasures.came(b.From)
+		l.erasures.blockReceived(b.From)
 		return w.Put(b)
 	})
 	return a, err
@@ -152,7 +152,7 @@ type sender struct {
 // copyLimit is the timeout for storing one block on another node.
 const copyLimit = 5 * time.Second
 
-// send replicates new blocks to the first node in others that accepts them.
+// send replicates new blocks to the first node in peers that accepts them.
 func (l *Log) send(ctx context.Context) {
 	c := l.chain.Load()
 	if c == nil {
@@ -161,7 +161,7 @@ func (l *Log) send(ctx context.Context) {
 	if l.sender.chain != c {
 		l.sender = sender{chain: c}
 	}
-	for _, node := range l.others() {
+	for _, node := range l.peers() {
 		err := l.sendTo(ctx, node)
 		if err == nil || fault.Of(err) == fault.Overloaded { // the node is busy; send the rest later
 			return
@@ -174,8 +174,8 @@ func (l *Log) send(ctx context.Context) {
 	}
 }
 
-// others returns the other members in name order, starting after this node and wrapping around.
-func (l *Log) others() []string {
+// peers returns the other members in name order, starting after this node and wrapping around.
+func (l *Log) peers() []string {
 	s := l.c.Node.Status()
 	nodes := append(slices.Clone(s.Voters), s.Replicas...)
 	slices.Sort(nodes)
@@ -187,16 +187,16 @@ func (l *Log) others() []string {
 func (l *Log) sendTo(ctx context.Context, node string) error {
 	s := &l.sender
 	if s.to != node {
-		has, err := l.keep(ctx, node, keepRequest{Chain: s.chain.name})
+		has, err := l.storeOn(ctx, node, storeRequest{Chain: s.chain.name})
 		if err != nil {
 			return err
 		}
 		if has.Block > s.chain.Head().Number {
-			l.outdone.Store(int64(s.chain.number))
+			l.supersededChain.Store(int64(s.chain.number))
 			return fault.New(fault.Conflict, "the copy has block %d of %s, which this node has lost", has.Block, s.chain.name)
 		}
 		if has.Block == 0 { // skip the blocks that another member already has
-			if has.Row, err = l.keptElsewhere(ctx, node, s.chain.name); err != nil {
+			if has.Row, err = l.lastCopiedToOther(ctx, node, s.chain.name); err != nil {
 				return err
 			}
 		}
@@ -206,7 +206,7 @@ func (l *Log) sendTo(ctx context.Context, node string) error {
 		if err != nil {
 			return err
 		}
-		has, err := l.keep(ctx, node, keepRequest{Chain: s.chain.name, Block: b.Bytes()})
+		has, err := l.storeOn(ctx, node, storeRequest{Chain: s.chain.name, Block: b.Bytes()})
 		if err != nil {
 			return err
 		}
@@ -218,16 +218,16 @@ func (l *Log) sendTo(ctx context.Context, node string) error {
 	return nil
 }
 
-func (l *Log) keep(ctx context.Context, node string, q keepRequest) (keepResponse, error) {
+func (l *Log) storeOn(ctx context.Context, node string, q storeRequest) (storeResponse, error) {
 	ctx, cancel := context.WithTimeout(ctx, copyLimit)
 	defer cancel()
-	return peer.Ask[keepResponse](ctx, l.c.Node.Call, node, opKeep, q)
+	return peer.Ask[storeResponse](ctx, l.c.Node.Call, node, opStore, q)
 }
 
-// keptElsewhere returns the last event of chain that was copied to a member other than node, or 0.
+// lastCopiedToOther returns the last event of chain that was copied to a member other than node, or 0.
 // That member is currently unavailable, and the new copy on node continues from there. If the
 // member has left the cluster, the new copy gets the whole chain.
-func (l *Log) keptElsewhere(ctx context.Context, node, chain string) (row uint64, err error) {
+func (l *Log) lastCopiedToOther(ctx context.Context, node, chain string) (row uint64, err error) {
 	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return 0, err
@@ -237,7 +237,7 @@ func (l *Log) keptElsewhere(ctx context.Context, node, chain string) (row uint64
 		if err != nil {
 			return 0, err
 		}
-		if h.Chain == chain && h.Copy != node && slices.Contains(l.others(), h.Copy) {
+		if h.Chain == chain && h.Copy != node && slices.Contains(l.peers(), h.Copy) {
 			return h.Copied, nil
 		}
 	}

@@ -49,19 +49,19 @@ func (s *step) problem(now time.Time) error {
 
 var errStalled = fmt.Errorf("the disk has not responded for more than %v", diskTimeout)
 
-// trouble describes why events cannot be written.
-type trouble struct {
-	err   error
-	shown string // safe to show to clients
+// writeFailure describes why events cannot be written.
+type writeFailure struct {
+	err    error
+	public string // safe to show to clients
 }
 
-func troubleOf(err error) *trouble {
-	t := &trouble{err: err, shown: "the disk reported an error"}
+func writeFailureOf(err error) *writeFailure {
+	t := &writeFailure{err: err, public: "the disk reported an error"}
 	switch {
-	case errors.Is(err, errStalled), errors.Is(err, errCrowded):
-		t.shown = err.Error()
+	case errors.Is(err, errStalled), errors.Is(err, errDiskLow):
+		t.public = err.Error()
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		t.shown = "the disk is full"
+		t.public = "the disk is full"
 	}
 	return t
 }
@@ -73,22 +73,22 @@ func (l *Log) watch(ctx context.Context) {
 	for {
 		select {
 		case now := <-tick.C:
-			for _, r := range l.running.old(now.Add(-lasting)) {
+			for _, r := range l.running.takeOlderThan(now.Add(-longCallThreshold)) {
 				l.queue.put(&r.rawEvent)
 			}
-			for _, n := range l.unauthenticated.over(now) {
+			for _, n := range l.unauthenticated.expiredSummaries(now) {
 				l.queue.put(&n)
 			}
-			l.look(now)
+			l.checkWritable(now)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// look checks whether events can be written, and raises or clears the audit alarm.
-func (l *Log) look(now time.Time) {
-	l.crowded.Store(slices.ContainsFunc(l.c.Node.Status().Alarms, func(a raftnode.Alarm) bool { return a.Name == raftnode.AlarmDisk }))
+// checkWritable checks whether events can be written, and raises or clears the audit alarm.
+func (l *Log) checkWritable(now time.Time) {
+	l.diskLow.Store(slices.ContainsFunc(l.c.Node.Status().Alarms, func(a raftnode.Alarm) bool { return a.Name == raftnode.AlarmDisk }))
 	var err error
 	for _, s := range []*step{&l.writing, &l.sealing, &l.syncing} {
 		if err = s.problem(now); err != nil {
@@ -96,12 +96,12 @@ func (l *Log) look(now time.Time) {
 		}
 	}
 	if err == nil || errors.Is(err, errNoCluster) {
-		if l.trouble.Swap(nil) != nil {
+		if l.failure.Swap(nil) != nil {
 			l.c.Node.Clear(raftnode.AlarmAudit)
 		}
 		return
 	}
-	l.trouble.Store(troubleOf(err))
+	l.failure.Store(writeFailureOf(err))
 	what := "this node rejects requests until writes succeed; other nodes are not affected"
 	if r := l.rules.Load(); r == nil || r.Drop || !r.calls {
 		what = "requests continue, and their audit events are dropped and counted"
@@ -112,14 +112,14 @@ func (l *Log) look(now time.Time) {
 // Refuses returns an error if this node must reject requests because it cannot write their audit
 // events and the settings do not allow dropping them. It is cheap enough to call for every request.
 func (l *Log) Refuses() error {
-	t := l.trouble.Load()
+	t := l.failure.Load()
 	if t == nil {
 		return nil
 	}
 	if r := l.rules.Load(); r == nil || !r.calls || r.Drop {
 		return nil
 	}
-	return fault.New(fault.Unavailable, "node %s is rejecting requests because it cannot write its audit log: %s", l.c.Self, t.shown).
+	return fault.New(fault.Unavailable, "node %s is rejecting requests because it cannot write its audit log: %s", l.c.Self, t.public).
 		WithHint("use another node; see mcpraft status for details; to serve requests without audit events, set when_full: drop in the audit log settings").After(time.Second)
 }
 
@@ -131,9 +131,9 @@ type syncs struct {
 	waiting []chan error
 }
 
-// ask schedules a sync for the waiting callers. If err is not nil, their events were not written,
+// schedule schedules a sync for the waiting callers. If err is not nil, their events were not written,
 // and they receive err immediately.
-func (s *syncs) ask(waiting []chan error, err error) {
+func (s *syncs) schedule(waiting []chan error, err error) {
 	if err != nil {
 		notifyWaiters(waiting, err)
 		return
@@ -170,7 +170,7 @@ func (l *Log) sync(ctx context.Context) {
 		waiting := l.syncs.take()
 		c := l.chain.Load()
 		if c == nil {
-			notifyWaiters(waiting, errCrowded)
+			notifyWaiters(waiting, errDiskLow)
 			continue
 		}
 		notifyWaiters(waiting, l.syncing.do(c.Sync))

@@ -46,7 +46,7 @@ func (l *Log) anchorFormer(ctx context.Context) error {
 	}
 	for _, name := range names {
 		if node, number := ParseChain(name); node == l.c.Self && number < current.first {
-			err = errors.Join(err, l.withOwn(name, func(w *trail.Writer) error { return l.anchorEnd(ctx, name, w, heads[name]) }))
+			err = errors.Join(err, l.withLocalChain(name, func(w *trail.Writer) error { return l.anchorEnd(ctx, name, w, heads[name]) }))
 		}
 	}
 	return err
@@ -73,7 +73,7 @@ func (l *Log) anchorEnd(ctx context.Context, name string, w *trail.Writer, head 
 	}
 	last := w.Head()
 	head.Block, head.Hash, head.Row = last.Number, last.Hash, lastRow(last)
-	return l.note(ctx, &fsm.AnchorAudit{Heads: []record.AuditHead{head}})
+	return l.propose(ctx, &fsm.AnchorAudit{Heads: []record.AuditHead{head}})
 }
 
 // recoveryOf returns the details of the audit event of a recovery.

@@ -66,7 +66,7 @@ type Log struct {
 	log *slog.Logger
 	dir string
 
-	formers sync.Mutex // serializes access to this node's older chains
+	oldChainsMu sync.Mutex // serializes access to this node's older chains
 
 	rules   atomic.Pointer[rules] // nil until the settings are known; notes queue until then
 	reread  chan struct{}         // capacity 1
@@ -80,20 +80,20 @@ type Log struct {
 
 	// Disk health: the steps that can block indefinitely, and the overall state.
 	writing, sealing, syncing step
-	crowded                   atomic.Bool
-	trouble                   atomic.Pointer[trouble] // nil while events can be written
+	diskLow                   atomic.Bool
+	failure                   atomic.Pointer[writeFailure] // nil while events can be written
 
-	chain   atomic.Pointer[chain] // nil until write opens it
-	outdone atomic.Int64          // number of the latest chain whose copy is ahead of this node
-	flushes chan chan error
-	sealed  chan struct{} // capacity 1; signals new blocks
-	changes chan struct{} // capacity 1; signals new change events
+	chain           atomic.Pointer[chain] // nil until write opens it
+	supersededChain atomic.Int64          // number of the latest chain whose copy is ahead of this node
+	flushes         chan chan error
+	sealed          chan struct{} // capacity 1; signals new blocks
+	changes         chan struct{} // capacity 1; signals new change events
 
 	copies   copies
 	erasures erasures
 
 	// Used only by the write goroutine.
-	made     []trail.Row       // reusable buffer; rows are encoded immediately
+	rowBuf   []trail.Row       // reusable buffer; rows are encoded immediately
 	sessions map[string]string // cached pseudonyms of recent sessions
 
 	// Used only by the share goroutine.
@@ -125,7 +125,7 @@ func New(c Config) (*Log, error) {
 	l.erasures.due.Store(true)
 	l.metrics = newMetrics(c.Registerer)
 	c.Node.Watch(l.handleChanges)
-	c.Node.Handle(opKeep, peer.HandlerOf(l.serveKeep))
+	c.Node.Handle(opStore, peer.HandlerOf(l.serveStore))
 	c.Node.Duty("rows of changes", l.move)
 	return l, nil
 }
@@ -187,7 +187,7 @@ func (l *Log) write(ctx context.Context) {
 	case <-ctx.Done():
 		return
 	}
-	if n, err := l.newest(); err != nil || n > 0 {
+	if n, err := l.latestChain(); err != nil || n > 0 {
 		open := func() error { _, err := l.open(); return err }
 		for errors.Is(l.writing.do(open), errNoCluster) && ctx.Err() == nil { // watch reports other errors
 			pause(ctx, watchEvery)
@@ -216,14 +216,14 @@ func (l *Log) save(ctx context.Context, notes []rawEvent, lost uint64) {
 		return // this node never received the cluster's settings
 	}
 	rows := make([]*trail.Row, 0, len(notes)+1)
-	l.made = slices.Grow(l.made[:0], len(notes))
-	defer func() { clear(l.made) }()
+	l.rowBuf = slices.Grow(l.rowBuf[:0], len(notes))
+	defer func() { clear(l.rowBuf) }()
 	var waiting []chan error
 	again := uint64(0)
 	for i := range notes {
 		if row := l.rowOf(&notes[i], r); row != nil {
 			rows = append(rows, row)
-			if notes[i].again {
+			if notes[i].required {
 				again++
 			}
 		}
@@ -241,7 +241,7 @@ func (l *Log) save(ctx context.Context, notes []rawEvent, lost uint64) {
 	err := l.append(rows)
 	for ; err != nil; err = l.append(rows) {
 		if now := l.rules.Load(); ctx.Err() != nil || now != nil && now.Drop {
-			l.queue.lose(count + lost)
+			l.queue.countLost(count + lost)
 			l.metrics.dropped.Add(float64(count))
 			break
 		}
@@ -251,31 +251,31 @@ func (l *Log) save(ctx context.Context, notes []rawEvent, lost uint64) {
 		l.metrics.rows.Add(float64(count))
 	}
 	if len(waiting) > 0 {
-		l.syncs.ask(waiting, err)
+		l.syncs.schedule(waiting, err)
 	}
 }
 
 // missing returns the event that reports n lost events.
 func (l *Log) missing(n uint64) *trail.Row {
-	return l.own("audit.missing", trail.Details{Outcome: exchange.Lost.String(), Times: n, Error: "not_written"})
+	return l.nodeEvent("audit.missing", trail.Details{Outcome: exchange.Lost.String(), Times: n, Error: "not_written"})
 }
 
-// own returns an event for an action of this node itself.
-func (l *Log) own(action string, d trail.Details) *trail.Row {
+// nodeEvent returns an event for an action of this node itself.
+func (l *Log) nodeEvent(action string, d trail.Details) *trail.Row {
 	return &trail.Row{
 		Time: time.Now().UnixMicro(), User: UserOf(l.c.Actor), Action: action,
 		Type: string(record.PatternMember), Resource: l.c.Self, Details: d,
 	}
 }
 
-var errCrowded = errors.New("the disk is almost full, and the remaining space is reserved for the Raft log")
+var errDiskLow = errors.New("the disk is almost full, and the remaining space is reserved for the Raft log")
 
 func (l *Log) append(rows []*trail.Row) error {
 	return l.writing.do(func() error {
-		if l.crowded.Load() {
-			return errCrowded
+		if l.diskLow.Load() {
+			return errDiskLow
 		}
-		if c := l.chain.Load(); c != nil && int64(c.number) <= l.outdone.Load() {
+		if c := l.chain.Load(); c != nil && int64(c.number) <= l.supersededChain.Load() {
 			_, err := c.Seal()
 			if err != nil {
 				return err
@@ -354,11 +354,11 @@ func (l *Log) sealNow() error {
 	return err
 }
 
-const goodbye = 2 * time.Second // timeout for copying the last blocks at shutdown
+const finalCopyTimeout = 2 * time.Second // timeout for copying the last blocks at shutdown
 
 // close writes, seals and copies the remaining events, and closes all chains.
 func (l *Log) close() error {
-	for _, n := range l.unauthenticated.over(time.Now().Add(unauthenticatedWindow)) {
+	for _, n := range l.unauthenticated.expiredSummaries(time.Now().Add(unauthenticatedWindow)) {
 		l.queue.put(&n)
 	}
 	notes, lost := l.queue.take(nil)
@@ -366,7 +366,7 @@ func (l *Log) close() error {
 	end()
 	l.save(ended, notes, lost)
 	err := l.sealNow()
-	ctx, cancel := context.WithTimeout(context.Background(), goodbye)
+	ctx, cancel := context.WithTimeout(context.Background(), finalCopyTimeout)
 	defer cancel()
 	l.send(ctx)
 	if c := l.chain.Swap(nil); c != nil {

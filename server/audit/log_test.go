@@ -490,7 +490,7 @@ func TestOldRowsGoEverywhere(t *testing.T) {
 		n1.calls(3)
 		pause(t.Context(), 25*time.Hour) // each day has a segment
 		n1.calls(2)
-		pause(t.Context(), time.Hour+3*keepEvery) // what follows is old enough, too
+		pause(t.Context(), time.Hour+3*retentionInterval) // what follows is old enough, too
 		w.has("n1", "n1", 2)
 		w.has("n2", "n1", 2)
 		h := w.heads()["n1"]

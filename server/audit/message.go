@@ -16,10 +16,10 @@ import (
 
 // An action describes how one type of client message is audited.
 type action struct {
-	name  string
-	what  record.PatternKind // kind of the target; "" if none
-	named string             // member of params that names the target
-	noted bool               // recorded by default, not only at record.AuditEverything
+	name              string
+	kind              record.PatternKind // kind of the target; "" if none
+	named             string             // member of params that names the target
+	recordedByDefault bool               // recorded by default, not only at record.AuditEverything
 }
 
 var actions = map[string]action{
@@ -42,13 +42,13 @@ var actions = map[string]action{
 
 // Actions for messages and requests that have no entry in actions.
 var (
-	ending       = action{name: "sessions.end", noted: true} // DELETE
-	listening    = action{name: "sessions.listen"}           // GET
-	unread       = action{name: "request"}                   // the body was not read
-	nobody       = action{name: Refused}                     // unread and unauthenticated
-	notification = action{name: "notification"}
-	answering    = action{name: "answer"}
-	other        = action{name: "other", noted: true} // a method that MCP does not define
+	deleteAction    = action{name: "sessions.end", recordedByDefault: true} // DELETE
+	listening       = action{name: "sessions.listen"}                       // GET
+	unreadAction    = action{name: "request"}                               // the body was not read
+	anonymousAction = action{name: Refused}                                 // unread and unauthenticated
+	notification    = action{name: "notification"}
+	responseAction  = action{name: "answer"}
+	other           = action{name: "other", recordedByDefault: true} // a method that MCP does not define
 )
 
 // actionOf returns the action of m. If m is nil, the HTTP method determines the action.
@@ -56,11 +56,11 @@ func actionOf(method string, m *mcp.Message) action {
 	if m == nil {
 		switch method {
 		case "DELETE":
-			return ending
+			return deleteAction
 		case "GET":
 			return listening
 		default:
-			return unread
+			return unreadAction
 		}
 	}
 	// The method decides, not the id: a tools/call without an id is recorded as a tool call.
@@ -68,7 +68,7 @@ func actionOf(method string, m *mcp.Message) action {
 	case ok:
 		return a
 	case m.Method() == "":
-		return answering
+		return responseAction
 	case m.Kind() == mcp.KindNotification && slices.Contains(protocolMethods, m.Method()):
 		return notification
 	default:
@@ -81,9 +81,9 @@ var protocolMethods = mcp.Methods()
 // Refused is the action recorded for a request without valid credentials.
 const Refused = "auth.refused"
 
-// maxKept is the size in bytes of the largest message that is queued with its body. The arguments
+// maxQueuedBody is the size in bytes of the largest message that is queued with its body. The arguments
 // of a larger message are extracted immediately.
-const maxKept = 64 << 10
+const maxQueuedBody = 64 << 10
 
 // Message records a completed client message. If no message was read from the request, the HTTP
 // method identifies the action. endpoint is the request path.
@@ -96,20 +96,20 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 		l.running.remove(running)
 	}
 	act := actionOf(method, m.Message)
-	if r != nil && !act.noted && !r.everything && m.Outcome.Result != exchange.Refused {
+	if r != nil && !act.recordedByDefault && !r.everything && m.Outcome.Result != exchange.Refused {
 		return
 	}
 	n := rawEventOf(m, act)
-	n.endpoint, n.outcome, n.took = endpoint, m.Outcome, m.Took
+	n.endpoint, n.outcome, n.duration = endpoint, m.Outcome, m.Took
 	if r == nil {
 		n.wanted = func(r *rules) bool { return r.calls }
-	} else if n.bytes > maxKept && n.message != nil {
+	} else if n.bytes > maxQueuedBody && n.message != nil {
 		n.shrink(l, r)
 	}
 	n.ended = m.Began.Add(m.Took)
 	if n.request != nil && n.request.Caller.Principal.Subject == "" {
-		if act == unread {
-			n.action = nobody
+		if act == unreadAction {
+			n.action = anonymousAction
 		}
 		if !l.unauthenticated.first(&n) {
 			return
@@ -135,13 +135,13 @@ func (l *Log) Settled(ctx context.Context) error {
 // NotesEach reports whether messages with the given method can be recorded even when they succeed.
 func (l *Log) NotesEach(method string) bool {
 	r := l.rules.Load()
-	return r == nil || r.calls && (r.everything || actions[method].noted)
+	return r == nil || r.calls && (r.everything || actions[method].recordedByDefault)
 }
 
 // rawEventOf returns a rawEvent with the fields of m that are known before it completes.
 func rawEventOf(m *exchange.Message, act action) rawEvent {
 	if m.Item != "" {
-		act.what = cmp.Or(m.What, act.what) // a completion is for a prompt or for a resource
+		act.kind = cmp.Or(m.What, act.kind) // a completion is for a prompt or for a resource
 	}
 	n := rawEvent{request: m.Request, message: m.Message, action: act, server: m.Server, item: m.Item, role: m.Role}
 	if m.Message != nil {
@@ -149,12 +149,12 @@ func rawEventOf(m *exchange.Message, act action) rawEvent {
 	}
 	if act == other { // the action does not name the method, so the arguments do
 		n.large = &largeMessage{arguments: mcp.WithField(nil, mcp.Quote(m.Method()), "method")}
-		n.large.kind, n.large.name = n.about()
+		n.large.kind, n.large.name = n.targetName()
 		n.message = nil
 	}
 	if m.Rejection != nil && n.message == nil {
 		n.large = &largeMessage{arguments: rejectionArguments(m.Rejection)}
-		n.large.kind, n.large.name = n.about()
+		n.large.kind, n.large.name = n.targetName()
 	}
 	return n
 }
@@ -177,7 +177,7 @@ type largeMessage struct {
 
 func (n *rawEvent) shrink(l *Log, r *rules) {
 	n.large = &largeMessage{arguments: l.arguments(r.of(&n.request.Caller, n.on()), n.message)}
-	n.large.kind, n.large.name = n.about()
+	n.large.kind, n.large.name = n.targetName()
 	n.message = nil
 }
 
@@ -193,20 +193,20 @@ func (l *Log) Before(ctx context.Context, m *exchange.Message) error {
 		return nil
 	}
 	act := actionOf("", m.Message)
-	if !act.noted {
+	if !act.recordedByDefault {
 		return nil
 	}
 	running := &runningCall{rawEvent: rawEventOf(m, act)}
-	running.ended, running.began = m.Began, true
+	running.ended, running.running = m.Began, true
 	m.Noted = running
 	if !r.before || !r.of(&m.Request.Caller, running.on()).Before {
 		l.running.add(running)
 		return nil
 	}
 	n := running.rawEvent
-	n.saved, n.again = make(chan error, 1), true
+	n.saved, n.required = make(chan error, 1), true
 	if !l.queue.put(&n) {
-		return notNoted("%d events are waiting to be written to disk", maxWaiting)
+		return notRecordedError("%d events are waiting to be written to disk", maxWaiting)
 	}
 	defer trace.Wait(ctx, "its row in the audit log").End()
 	timer := time.NewTimer(saveLimit)
@@ -214,17 +214,17 @@ func (l *Log) Before(ctx context.Context, m *exchange.Message) error {
 	select {
 	case err := <-n.saved:
 		if err != nil {
-			return notNoted("%v", err)
+			return notRecordedError("%v", err)
 		}
 		return nil
 	case <-timer.C:
-		return notNoted("the disk did not respond within %v", saveLimit)
+		return notRecordedError("the disk did not respond within %v", saveLimit)
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-func notNoted(format string, args ...any) error {
+func notRecordedError(format string, args ...any) error {
 	return fault.New(fault.Unavailable, "the call was not sent because its audit event could not be written first: "+format, args...).
 		WithHint("try another node; to diagnose this node, run: mcpraft status").After(time.Second)
 }

@@ -46,10 +46,10 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	return m
 }
 
-// lookAtCopy updates the copy lag metric.
-func (l *Log) lookAtCopy() {
+// updateCopyLag updates the copy lag metric.
+func (l *Log) updateCopyLag() {
 	c := l.chain.Load()
-	if c == nil || len(l.others()) == 0 || lastRow(c.Head()) == l.sender.row {
+	if c == nil || len(l.peers()) == 0 || lastRow(c.Head()) == l.sender.row {
 		l.metrics.behind.Store(0)
 		return
 	}

@@ -38,10 +38,10 @@ func (l *Log) Operation(o *Operation) {
 	}
 	now := time.Now()
 	n := rawEvent{ended: now, row: &trail.Row{
-		Time: now.UnixMicro(), User: UserOf(o.Caller.Principal), Action: o.Name, Address: cut(o.Address, record.MaxAddress), Agent: cut(o.Agent, record.MaxAgent),
+		Time: now.UnixMicro(), User: UserOf(o.Caller.Principal), Action: o.Name, Address: truncate(o.Address, record.MaxAddress), Agent: truncate(o.Agent, record.MaxAgent),
 		Details: trail.Details{
-			Outcome: outcome.Result.String(), Error: outcome.Error, Role: o.Role, Endpoint: "/v1", RequestID: cut(o.RequestID, maxWord),
-			Client: cut(o.Caller.ClientID, maxWord), Took: uint64(now.Sub(o.Began).Microseconds()),
+			Outcome: outcome.Result.String(), Error: outcome.Error, Role: o.Role, Endpoint: "/v1", RequestID: truncate(o.RequestID, maxWord),
+			Client: truncate(o.Caller.ClientID, maxWord), Took: uint64(now.Sub(o.Began).Microseconds()),
 			Arguments: rejectionArguments(exchange.RejectionOf(o.Err)),
 		},
 	}}

@@ -19,16 +19,16 @@ import (
 // Peer operations for reading the audit log (docs/format/peer.md). The numbers must never change.
 const (
 	opFind   = raftnode.FirstOp + 68 // searches a node's events
-	opRoom   = raftnode.FirstOp + 69 // returns a node's storage usage
+	opUsage  = raftnode.FirstOp + 69 // returns a node's storage usage
 	opVerify = raftnode.FirstOp + 67 // verifies a node's chains and copies
 )
 
 // MaxFound is the maximum number of events in an Answer.
 const MaxFound = 10_000
 
-// answerWithin is the maximum time that a node searches for one page; the caller's deadline can
+// searchTimeout is the maximum time that a node searches for one page; the caller's deadline can
 // shorten it. The next page resumes where the search stopped.
-const answerWithin = 3 * time.Second
+const searchTimeout = 3 * time.Second
 
 // A Query requests one page of audit events.
 type Query struct {
@@ -103,22 +103,22 @@ func NewReader(c ReaderConfig) *Reader {
 		r.flush = func() error { return nil }
 	}
 	r.node.Handle(opFind, peer.HandlerOf(func(ctx context.Context, _ peer.From, q Query) (*Answer, error) {
-		ctx, cancel := context.WithTimeout(ctx, min(time.Duration(q.Within)*time.Millisecond, answerWithin))
+		ctx, cancel := context.WithTimeout(ctx, min(time.Duration(q.Within)*time.Millisecond, searchTimeout))
 		defer cancel()
-		return r.here(ctx, &q)
+		return r.searchLocal(ctx, &q)
 	}))
-	r.node.Handle(opRoom, peer.HandlerOf(func(context.Context, peer.From, struct{}) (adminapi.AuditRoom, error) { return r.room() }))
+	r.node.Handle(opUsage, peer.HandlerOf(func(context.Context, peer.From, struct{}) (adminapi.AuditRoom, error) { return r.usage() }))
 	r.node.Handle(opVerify, peer.HandlerOf(func(ctx context.Context, _ peer.From, q check) (checkResponse, error) { return r.check(ctx, q) }))
 	return r
 }
 
-// here searches the chains on this node.
-func (r *Reader) here(ctx context.Context, q *Query) (*Answer, error) {
+// searchLocal searches the chains on this node.
+func (r *Reader) searchLocal(ctx context.Context, q *Query) (*Answer, error) {
 	s, err := r.search(q)
 	if err != nil {
 		return nil, err
 	}
-	return r.answer(ctx, s, q)
+	return r.runSearch(ctx, s, q)
 }
 
 func (r *Reader) search(q *Query) (*search, error) {
@@ -131,7 +131,7 @@ func (r *Reader) search(q *Query) (*search, error) {
 	return s, nil
 }
 
-func (r *Reader) answer(ctx context.Context, s *search, q *Query) (*Answer, error) {
+func (r *Reader) runSearch(ctx context.Context, s *search, q *Query) (*Answer, error) {
 	names, err := trail.Chains(r.dir)
 	if err != nil {
 		return nil, err
@@ -183,7 +183,7 @@ func (r *Reader) Find(ctx context.Context, view *fsm.View, q *Query) (*Answer, e
 	if err != nil {
 		return nil, err
 	}
-	all := r.askAll(ctx, known.nodes, q, func(ctx context.Context, q *Query) (*Answer, error) { return r.answer(ctx, s, q) })
+	all := r.queryNodes(ctx, known.nodes, q, func(ctx context.Context, q *Query) (*Answer, error) { return r.runSearch(ctx, s, q) })
 	if lost := known.lost(all, q); len(lost) > 0 {
 		copies := *q
 		copies.Chains = lost
@@ -193,12 +193,12 @@ func (r *Reader) Find(ctx context.Context, view *fsm.View, q *Query) (*Answer, e
 				living = append(living, t.node)
 			}
 		}
-		all = append(all, r.askAll(ctx, living, &copies, r.here)...)
+		all = append(all, r.queryNodes(ctx, living, &copies, r.searchLocal)...)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	answer := joined(all, q)
+	answer := mergePages(all, q)
 	answer.Missing = append(answer.Missing, known.missing(all, q)...)
 	return answer, nil
 }
@@ -210,9 +210,9 @@ type nodeResponse struct {
 	err error
 }
 
-// askAll queries nodes concurrently. It calls here for the local node.
-func (r *Reader) askAll(ctx context.Context, nodes []string, q *Query, here func(context.Context, *Query) (*Answer, error)) []nodeResponse {
-	within := answerWithin
+// queryNodes queries nodes concurrently. It calls here for the local node.
+func (r *Reader) queryNodes(ctx context.Context, nodes []string, q *Query, here func(context.Context, *Query) (*Answer, error)) []nodeResponse {
+	within := searchTimeout
 	if until, ok := ctx.Deadline(); ok {
 		within = min(within, time.Until(until)*2/5) // leave time for a second round and the response
 	}
@@ -238,9 +238,9 @@ func (r *Reader) askAll(ctx context.Context, nodes []string, q *Query, here func
 	return answers
 }
 
-// joined merges the responses into one page, which ends at the earliest position where any node
+// mergePages merges the responses into one page, which ends at the earliest position where any node
 // stopped searching.
-func joined(all []nodeResponse, q *Query) *Answer {
+func mergePages(all []nodeResponse, q *Query) *Answer {
 	o, a := order{q.Oldest}, new(Answer)
 	for _, t := range all {
 		if t.err != nil {

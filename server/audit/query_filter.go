@@ -124,17 +124,17 @@ func (m *matcher) needName(p record.Pattern) {
 	}
 }
 
-// likeBlock reports whether a block could contain matching events, ignoring the time range.
-func (m *matcher) likeBlock(h *trail.Head) bool {
+// mayMatchBlock reports whether a block could contain matching events, ignoring the time range.
+func (m *matcher) mayMatchBlock(h *trail.Head) bool {
 	if len(m.users) > 0 && !slices.ContainsFunc(m.users, h.MayHave) {
 		return false
 	}
 	return m.Chain == "" || m.Chain == trail.Changes || m.Number >= h.First && m.Number <= h.Last()
 }
 
-// like reports whether the encoding of one or more events could contain a match. It is much faster
+// mayMatch reports whether the encoding of one or more events could contain a match. It is much faster
 // than decoding.
-func (m *matcher) like(encoded []byte) bool {
+func (m *matcher) mayMatch(encoded []byte) bool {
 	for _, needle := range m.needles {
 		if !bytes.Contains(encoded, needle) {
 			return false
@@ -143,7 +143,7 @@ func (m *matcher) like(encoded []byte) bool {
 	return true
 }
 
-// match reports whether an event that passed like matches the filter.
+// match reports whether an event that passed mayMatch matches the filter.
 func (m *matcher) match(row *adminapi.AuditRow) bool {
 	if m.Chain != "" && row.ID != trail.ID(m.Chain, m.Number) {
 		return false

@@ -48,15 +48,15 @@ func (r *Reader) known(view *fsm.View) (k replicatedState, err error) {
 // searched.
 func (k *replicatedState) lost(all []nodeResponse, q *Query) (chains []string) {
 	for i := range k.heads {
-		if gaps, _ := gapsOf(&k.heads[i], all, nil); len(gaps) > 0 && q.concerns(&k.heads[i], 0) {
+		if gaps, _ := gapsOf(&k.heads[i], all, nil); len(gaps) > 0 && q.mayMatchChain(&k.heads[i], 0) {
 			chains = append(chains, k.heads[i].Chain)
 		}
 	}
 	return chains
 }
 
-// concerns reports whether a chain could have events in q's time range that are later than newest.
-func (q *Query) concerns(h *record.AuditHead, newest int64) bool {
+// mayMatchChain reports whether a chain could have events in q's time range that are later than newest.
+func (q *Query) mayMatchChain(h *record.AuditHead, newest int64) bool {
 	return h.At.Time().Add(clockSlack).UnixMicro() >= q.Filter.Since && (q.Filter.Until == 0 || q.Filter.Until > newest)
 }
 
@@ -99,7 +99,7 @@ func (k *replicatedState) missing(all []nodeResponse, q *Query) (list []string) 
 		node := nodeOf(h.Chain)
 		gaps, newest := gapsOf(h, all, k.losses.Of(h.Chain))
 		gap := rangesText(gaps)
-		if !q.concerns(h, newest) {
+		if !q.mayMatchChain(h, newest) {
 			said[node] = true
 			continue
 		}

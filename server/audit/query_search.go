@@ -23,10 +23,10 @@ import (
 
 // Limits on a search.
 const (
-	maxFoundBytes = 3 << 20   // per Answer, which must fit in one peer frame
-	maxDamage     = 8         // damage reports per Answer
-	clockSlack    = time.Hour // how far a clock can step back before searches miss events
-	changesAtOnce = 256       // change events read per batch
+	maxResultBytes = 3 << 20   // per Answer, which must fit in one peer frame
+	maxDamage      = 8         // damage reports per Answer
+	clockSlack     = time.Hour // how far a clock can step back before searches miss events
+	changesAtOnce  = 256       // change events read per batch
 )
 
 // A Position is a point in the total order of events, which is by time and then by ID. A Position
@@ -105,7 +105,7 @@ func (s *search) run(ctx context.Context) (rows []adminapi.AuditRow, reached *Po
 			s.expand()
 			continue
 		}
-		if bytes += rowSize(next.row); len(rows) == s.limit || bytes > maxFoundBytes && len(rows) > 0 {
+		if bytes += rowSize(next.row); len(rows) == s.limit || bytes > maxResultBytes && len(rows) > 0 {
 			last := positionOf(&rows[len(rows)-1])
 			return rows, &last
 		}
@@ -210,8 +210,8 @@ func (s *search) add(parts []part, row adminapi.AuditRow) []part {
 	return append(parts, part{Position: at, row: &row})
 }
 
-// most truncates parts to one page of events, plus one event to show that there are more.
-func (s *search) most(parts []part) []part {
+// truncateToPage truncates parts to one page of events, plus one event to show that there are more.
+func (s *search) truncateToPage(parts []part) []part {
 	if len(parts) <= s.limit+1 {
 		return parts
 	}
@@ -242,7 +242,7 @@ func (s *search) addChain(name string) (Kept, error) {
 // segment opens a segment and returns a part for each block that could match.
 func (s *search) segment(chain, path string) ([]part, error) {
 	segment, err := s.disk.OpenSegment(path, func(h *trail.Head) bool {
-		return s.wanted(h.From, h.To) && s.likeBlock(h)
+		return s.wanted(h.From, h.To) && s.mayMatchBlock(h)
 	})
 	if err != nil {
 		return nil, err
@@ -265,13 +265,13 @@ func (s *search) block(chain string, segment *trail.Segment, spot trail.Spot) ([
 		return nil, err
 	}
 	var parts []part
-	for row, err := range b.Read(s.like) {
+	for row, err := range b.Read(s.mayMatch) {
 		if err != nil {
-			return s.most(parts), err
+			return s.truncateToPage(parts), err
 		}
 		parts = s.add(parts, RowOf(chain, &row))
 	}
-	return s.most(parts), nil
+	return s.truncateToPage(parts), nil
 }
 
 // addChanges adds the change events in the replicated state. view must stay open until the search
@@ -312,19 +312,19 @@ func (s *search) changes(view *fsm.View, first, last uint64) ([]part, error) {
 		if change.Number > last {
 			break
 		}
-		if change.Erased == nil && s.likeChange(&change) {
+		if change.Erased == nil && s.changeContainsText(&change) {
 			parts = s.add(parts, RowOfChange(&change))
 		}
 	}
 	return parts, nil
 }
 
-// likeChange reports whether change contains the filter text in the encoding that a chain would
+// changeContainsText reports whether change contains the filter text in the encoding that a chain would
 // store.
-func (s *search) likeChange(change *record.ChangeRow) bool {
+func (s *search) changeContainsText(change *record.ChangeRow) bool {
 	if s.Text == "" {
 		return true
 	}
 	data, err := record.Marshal(change)
-	return err == nil && (&matcher{needles: [][]byte{[]byte(s.Text)}}).like(data)
+	return err == nil && (&matcher{needles: [][]byte{[]byte(s.Text)}}).mayMatch(data)
 }

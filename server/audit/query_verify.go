@@ -152,7 +152,7 @@ func (r *Reader) Rooms(ctx context.Context, view *fsm.View) ([]adminapi.AuditRoo
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
 	answers := make([]*adminapi.AuditRoom, len(known.nodes))
 	var crew supervise.Crew
@@ -161,9 +161,9 @@ func (r *Reader) Rooms(ctx context.Context, view *fsm.View) ([]adminapi.AuditRoo
 			var room adminapi.AuditRoom
 			var err error
 			if node == r.self {
-				room, err = r.room()
+				room, err = r.usage()
 			} else {
-				room, err = peer.Ask[adminapi.AuditRoom](ctx, r.node.Call, node, opRoom, struct{}{})
+				room, err = peer.Ask[adminapi.AuditRoom](ctx, r.node.Call, node, opUsage, struct{}{})
 			}
 			if err == nil {
 				answers[i] = &room
@@ -183,7 +183,7 @@ func (r *Reader) Rooms(ctx context.Context, view *fsm.View) ([]adminapi.AuditRoo
 // rateOver is the period over which the event rate is measured, if the log is that old.
 const rateOver = 24 * time.Hour
 
-func (r *Reader) room() (adminapi.AuditRoom, error) {
+func (r *Reader) usage() (adminapi.AuditRoom, error) {
 	room := adminapi.AuditRoom{Node: r.self}
 	names, err := trail.Chains(r.dir)
 	for _, name := range names {

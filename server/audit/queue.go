@@ -19,8 +19,8 @@ const (
 // A rawEvent is the raw data for an event. The writer converts it, which keeps that work off the
 // request's goroutine.
 type rawEvent struct {
-	ended time.Time
-	took  time.Duration
+	ended    time.Time
+	duration time.Duration
 
 	// Fields for a client message. Nil or empty fields are unknown.
 	request  *exchange.Request
@@ -33,16 +33,16 @@ type rawEvent struct {
 	item     string
 	role     string
 	outcome  exchange.Outcome
-	began    bool // the call is still running
+	running  bool // the call is still running
 	times    uint64
 
 	// wanted is set if the rawEvent was created before the settings were known. It reports whether
 	// the settings call for the event.
 	wanted func(*rules) bool
 
-	row   *trail.Row // a complete event, for anything but a client message
-	saved chan error // if not nil, receives the result of syncing the event
-	again bool       // a failed write aborts the action, so the event is not counted as lost
+	row      *trail.Row // a complete event, for anything but a client message
+	saved    chan error // if not nil, receives the result of syncing the event
+	required bool       // a failed write aborts the action, so the event is not counted as lost
 }
 
 // A queue passes notes from many goroutines to the writer.
@@ -90,8 +90,8 @@ func (q *queue) take(into []rawEvent) (list []rawEvent, lost uint64) {
 	return list, lost
 }
 
-// lose counts n events as lost.
-func (q *queue) lose(n uint64) {
+// countLost counts n events as lost.
+func (q *queue) countLost(n uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.lost += n

@@ -34,7 +34,7 @@ func (l *Log) Reseal(did func(examined, written int64) error) error {
 func (l *Log) resealChain(name string, did func(examined, written int64) error) error {
 	use := l.withWaiting
 	if node, _ := ParseChain(name); node == l.c.Self {
-		use = l.withOwn
+		use = l.withLocalChain
 	}
 	for after := ""; ; {
 		var step trail.Resealed

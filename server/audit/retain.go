@@ -54,9 +54,9 @@ func (l *Log) heads(ctx context.Context) (map[string]record.AuditHead, error) {
 
 func (l *Log) retainChain(ctx context.Context, name string, heads map[string]record.AuditHead) error {
 	head, noted := heads[name]
-	use, decides := l.withOwn, noted
+	use, decides := l.withLocalChain, noted
 	if node, _ := ParseChain(name); node != l.c.Self { // a copy follows its chain's floor, and sets it once the owner has left
-		use, decides = l.with, noted && head.Copy == l.c.Self && !slices.Contains(l.others(), node)
+		use, decides = l.with, noted && head.Copy == l.c.Self && !slices.Contains(l.peers(), node)
 	}
 	return use(name, func(w *trail.Writer) error {
 		noted := func(next trail.Head, _ int64) bool { return next.Number <= head.Floor }
@@ -70,7 +70,7 @@ func (l *Log) retainChain(ctx context.Context, name string, heads map[string]rec
 		for {
 			first := true
 			if _, err := w.Trim(func(next trail.Head, total int64) bool {
-				if first && next.Number > floor.Floor && l.tooMuch(name, &next, total) {
+				if first && next.Number > floor.Floor && l.exceedsRetention(name, &next, total) {
 					floor.Floor, floor.Former = next.Number, next.Former
 				}
 				first = false
@@ -78,7 +78,7 @@ func (l *Log) retainChain(ctx context.Context, name string, heads map[string]rec
 			}); err != nil || floor.Floor == head.Floor {
 				return err
 			}
-			if err := l.note(ctx, &fsm.AnchorAudit{Heads: []record.AuditHead{floor}}); err != nil {
+			if err := l.propose(ctx, &fsm.AnchorAudit{Heads: []record.AuditHead{floor}}); err != nil {
 				return err
 			}
 			head = floor
@@ -89,9 +89,9 @@ func (l *Log) retainChain(ctx context.Context, name string, heads map[string]rec
 	})
 }
 
-// tooMuch reports whether the events before next should be removed because they are too old or the
+// exceedsRetention reports whether the events before next should be removed because they are too old or the
 // chain is too large. Events that a sink still needs are removed only if the chain is too large.
-func (l *Log) tooMuch(chain string, next *trail.Head, total int64) bool {
+func (l *Log) exceedsRetention(chain string, next *trail.Head, total int64) bool {
 	r := l.rules.Load()
 	if r == nil {
 		return false
@@ -109,8 +109,8 @@ func (l *Log) tooMuch(chain string, next *trail.Head, total int64) bool {
 
 var errNotOpen = errors.New("this node's audit chain is not open yet")
 
-// withOwn calls f with one of this node's chains, either the current chain or an older chain.
-func (l *Log) withOwn(name string, f func(*trail.Writer) error) error {
+// withLocalChain calls f with one of this node's chains, either the current chain or an older chain.
+func (l *Log) withLocalChain(name string, f func(*trail.Writer) error) error {
 	c := l.chain.Load()
 	if c == nil {
 		return errNotOpen // the named chain could be about to be opened
@@ -118,8 +118,8 @@ func (l *Log) withOwn(name string, f func(*trail.Writer) error) error {
 	if c.name == name {
 		return f(c.Writer)
 	}
-	l.formers.Lock()
-	defer l.formers.Unlock()
+	l.oldChainsMu.Lock()
+	defer l.oldChainsMu.Unlock()
 	w, err := l.c.Disk.Open(filepath.Join(l.dir, name), trail.Chain{Cluster: l.c.Node.Status().ClusterID, Name: name})
 	if fault.Of(err) == fault.Conflict {
 		return nil // belongs to another cluster, which could still need it
@@ -139,9 +139,9 @@ type erasures struct {
 	late atomic.Bool   // a copy received events from before that cutoff
 }
 
-// came is called with the start time of each block received for a copy. It schedules an erasure
+// blockReceived is called with the start time of each block received for a copy. It schedules an erasure
 // pass if the block could contain erased events.
-func (e *erasures) came(from int64) {
+func (e *erasures) blockReceived(from int64) {
 	if from <= e.last.Load() {
 		e.late.Store(true)
 		e.due.Store(true)
@@ -206,7 +206,7 @@ func (l *Log) eraseNew(ctx context.Context) error {
 	for _, name := range names {
 		use := l.with
 		if node, _ := ParseChain(name); node == l.c.Self {
-			use = l.withOwn
+			use = l.withLocalChain
 		}
 		err = errors.Join(err, use(name, func(w *trail.Writer) error {
 			n, err := w.Erase(func(row *trail.Row) bool {

@@ -48,7 +48,7 @@ func newRules(s *record.AuditSettings) *rules {
 	return r
 }
 
-var usual record.AuditRule
+var defaultRule record.AuditRule
 
 // of returns the first rule that matches the caller and target of a request, or the default rule.
 func (r *rules) of(c *exchange.Caller, on record.Pattern) *record.AuditRule {
@@ -62,7 +62,7 @@ func (r *rules) of(c *exchange.Caller, on record.Pattern) *record.AuditRule {
 		}
 		return one.AuditRule
 	}
-	return &usual
+	return &defaultRule
 }
 
 // matches reports whether p selects the target of a request. A pattern for upstream names does not

@@ -27,7 +27,7 @@ func TestRulesAndQueriesMatchListedNames(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := m.like([]byte(row.ResourceID)) && m.match(row); got != want.query {
+		if got := m.mayMatch([]byte(row.ResourceID)) && m.match(row); got != want.query {
 			t.Errorf("a query on %s finds the event: %t", on, got)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// lasting is how long a call can run before a Began event is written for it.
-const lasting = time.Second
+// longCallThreshold is how long a call can run before a Began event is written for it.
+const longCallThreshold = time.Second
 
 // A runningCall is a call that was sent upstream and has no event yet.
 type runningCall struct {
@@ -57,8 +57,8 @@ func (c *calls) unlink(r *runningCall) {
 	r.listed, r.prev, r.next = false, nil, nil
 }
 
-// old removes and returns the calls that began before then.
-func (c *calls) old(then time.Time) []*runningCall {
+// takeOlderThan removes and returns the calls that began before then.
+func (c *calls) takeOlderThan(then time.Time) []*runningCall {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var list []*runningCall

@@ -47,9 +47,9 @@ func (s *unauthenticatedRequests) first(n *rawEvent) bool {
 	return false
 }
 
-// over returns a summary event for each address whose interval has ended and that has unrecorded
+// expiredSummaries returns a summary event for each address whose interval has ended and that has unrecorded
 // requests.
-func (s *unauthenticatedRequests) over(now time.Time) []rawEvent {
+func (s *unauthenticatedRequests) expiredSummaries(now time.Time) []rawEvent {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var list []rawEvent

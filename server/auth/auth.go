@@ -192,12 +192,12 @@ func New(c Config) (*Auth, error) {
 			return nil, fmt.Errorf("issuer %s: %w", i.Name, err)
 		}
 		if v.remote != nil {
-			v.remote.changed, v.remote.seen = a.forget, a.metrics.refreshed(i.Name)
+			v.remote.changed, v.remote.seen = a.invalidateCache, a.metrics.refreshed(i.Name)
 		}
 		a.verifiers = append(a.verifiers, v)
 	}
 	a.servers = newServers(c.Issuers, c.HTTP)
-	a.keys.loads = a.forget
+	a.keys.loads = a.invalidateCache
 	return a, nil
 }
 
@@ -216,9 +216,9 @@ func (a *Auth) Watch(f func()) {
 	a.watchers = append(a.watchers, f)
 }
 
-// forget clears the token cache and notifies the watchers, so that every caller is authenticated
+// invalidateCache clears the token cache and notifies the watchers, so that every caller is authenticated
 // again.
-func (a *Auth) forget() {
+func (a *Auth) invalidateCache() {
 	a.cache.clear()
 	a.Recheck()
 }
@@ -239,9 +239,9 @@ func (a *Auth) Changed(changes []fsm.Change) {
 	for _, c := range changes {
 		switch c.Noun {
 		case fsm.ChangedToken:
-			a.forget()
+			a.invalidateCache()
 		case fsm.ChangedKeyRing, fsm.ChangedAll:
-			a.forget()
+			a.invalidateCache()
 			a.keys.changed()
 			a.rotation.Wake()
 		}
@@ -410,7 +410,7 @@ func (a *Auth) checkToken(ctx context.Context, text string) (exchange.Caller, er
 	if err != nil {
 		return exchange.Caller{}, err
 	}
-	if caller, err := a.holder(view, name, secret); !errors.Is(err, errUnknownToken) {
+	if caller, err := a.verifyAPIToken(view, name, secret); !errors.Is(err, errUnknownToken) {
 		return caller, err
 	}
 	// The token can be newer than this replica's state, however fresh that state is. Clients
@@ -419,11 +419,11 @@ func (a *Auth) checkToken(ctx context.Context, text string) (exchange.Caller, er
 		return exchange.Caller{}, fault.New(fault.Unavailable, "cannot verify the API token on this node right now: %w", err).
 			WithHint("use another node, or try again").After(time.Second)
 	}
-	return a.holder(view, name, secret)
+	return a.verifyAPIToken(view, name, secret)
 }
 
-// holder verifies an API token against view and returns its caller. It closes view.
-func (a *Auth) holder(view *fsm.View, name, secret string) (exchange.Caller, error) {
+// verifyAPIToken verifies an API token against view and returns its caller. It closes view.
+func (a *Auth) verifyAPIToken(view *fsm.View, name, secret string) (exchange.Caller, error) {
 	defer view.Close()
 	t, err := view.Token(0, name)
 	if fault.Of(err) == fault.NotFound {

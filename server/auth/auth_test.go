@@ -45,7 +45,7 @@ func newFixture(t testing.TB, issuers ...Issuer) *fixture {
 	t.Helper()
 	f := &fixture{replica: solo.New(t), root: rootRing(t)}
 	f.Auth = f.open(t, issuers...)
-	if _, err := f.rotation.look(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
+	if _, err := f.rotation.reconcile(t.Context(), 1, clock{record.LogTimeAt(time.Now()), time.Now()}); err != nil {
 		t.Fatal(err)
 	}
 	f.read(t)

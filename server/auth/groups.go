@@ -16,7 +16,7 @@ import (
 func (v *verifier) groups(c claims) (groups, wrong, absent []string) {
 	read := func(name, prefix, separator string) {
 		switch values, problem, found := c.texts(name, separator); {
-		case c.left(name):
+		case c.isDistributed(name):
 			wrong = append(wrong, fmt.Sprintf("the issuer replaced the claim %s with a link, as it does for users in too many groups, "+
 				"and the gateway does not follow the link: configure the issuer to include only the groups that are assigned to this application "+
 				"(Entra ID: Token configuration, groups claim, Groups assigned to the application), or use its roles (claims.groups: roles)", name))
@@ -28,7 +28,7 @@ func (v *verifier) groups(c claims) (groups, wrong, absent []string) {
 				problems = append(problems, problem)
 			}
 			for _, value := range values {
-				if problem := v.unfit(prefix, value); problem != "" {
+				if problem := v.invalidGroupReason(prefix, value); problem != "" {
 					problems = append(problems, problem)
 					continue
 				}
@@ -60,8 +60,8 @@ func andMore(n int) string {
 	return fmt.Sprintf(" (and %d more that are ignored)", n)
 }
 
-// unfit returns the reason why value is not a valid group name, or "" if it is valid.
-func (v *verifier) unfit(prefix, value string) string {
+// invalidGroupReason returns the reason why value is not a valid group name, or "" if it is valid.
+func (v *verifier) invalidGroupReason(prefix, value string) string {
 	if err := record.ValidText("group", prefix+value, record.MaxPrincipal); err != nil || value == "" {
 		return fmt.Sprintf("%.40q is not a valid group name: use 1 to %d bytes without control characters", value, record.MaxPrincipal-len(prefix))
 	}
@@ -71,9 +71,9 @@ func (v *verifier) unfit(prefix, value string) string {
 	return ""
 }
 
-// left reports whether the issuer replaced the named claim with a link: either an OpenID Connect
+// isDistributed reports whether the issuer replaced the named claim with a link: either an OpenID Connect
 // distributed claim, or the marker that Entra ID uses when the token has no room for a link.
-func (c claims) left(name string) bool {
+func (c claims) isDistributed(name string) bool {
 	var links map[string]json.RawMessage
 	_ = json.Unmarshal(c["_claim_names"], &links) // a value that is not an object has no links
 	if _, ok := links[name]; ok {

@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	fetchTimeout  = 5 * time.Second
-	refreshAtMost = time.Minute      // between fetches for unknown key IDs, which anyone can send
-	refreshRetry  = 10 * time.Second // initial delay after a failed fetch
-	maxStaleKeys  = 24 * time.Hour   // how long keys are trusted without a successful refresh
+	fetchTimeout       = 5 * time.Second
+	minRefreshInterval = time.Minute      // between fetches for unknown key IDs, which anyone can send
+	refreshRetry       = 10 * time.Second // initial delay after a failed fetch
+	maxStaleKeys       = 24 * time.Hour   // how long keys are trusted without a successful refresh
 )
 
 // remoteKeys is a key set fetched from a JWKS URL. It replaces the client in keyfunc, which starts
@@ -47,7 +47,7 @@ func newRemoteKeys(i Issuer, client *http.Client, log *slog.Logger) (*remoteKeys
 	return &remoteKeys{
 		keySet: set, issuer: i.Name, url: i.JWKS, client: client, log: log,
 		changed: func() {}, seen: func(time.Time) {},
-		unknown: rate.NewLimiter(rate.Every(refreshAtMost), 1),
+		unknown: rate.NewLimiter(rate.Every(minRefreshInterval), 1),
 	}, err
 }
 
@@ -120,14 +120,14 @@ func (r *remoteKeys) fetch(ctx context.Context) error {
 	now := time.Now()
 	r.fetched.Store(now.UnixNano())
 	r.seen(now)
-	if slices.ContainsFunc(before, func(old jwkset.JWK) bool { return !holds(keys, old) }) {
+	if slices.ContainsFunc(before, func(old jwkset.JWK) bool { return !containsKey(keys, old) }) {
 		r.changed()
 	}
 	return nil
 }
 
-// holds reports whether keys contains k under the same key ID.
-func holds(keys []jwkset.JWK, k jwkset.JWK) bool {
+// containsKey reports whether keys contains k under the same key ID.
+func containsKey(keys []jwkset.JWK, k jwkset.JWK) bool {
 	a := k.Marshal()
 	return slices.ContainsFunc(keys, func(other jwkset.JWK) bool {
 		b := other.Marshal()

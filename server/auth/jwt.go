@@ -101,7 +101,7 @@ func (v *verifier) grant(c claims) (g grant, err error) {
 		g.endpoints, err = v.endpoints(c)
 	}
 	if err != nil {
-		return grant{}, v.wrongAudience(c, err)
+		return grant{}, v.audienceError(c, err)
 	}
 	caller, err := v.caller(c)
 	if err != nil {

@@ -116,7 +116,7 @@ func at(d time.Duration) record.LogTime {
 }
 
 func TestKeysLiveTheirLives(t *testing.T) {
-	p := policy{rotation: 90 * day, grace: 7 * day, settle: time.Minute}
+	p := policy{rotation: 90 * day, grace: 7 * day, activationDelay: time.Minute}
 	r, err := firstRing(at(0))
 	if err != nil {
 		t.Fatal(err)
@@ -199,7 +199,7 @@ func TestRotationOverlaps(t *testing.T) {
 	}
 	look := func(after time.Duration) {
 		t.Helper()
-		if _, err := f.rotation.look(t.Context(), 1, clock{record.LogTimeAt(begin.Add(after)), time.Now()}); err != nil {
+		if _, err := f.rotation.reconcile(t.Context(), 1, clock{record.LogTimeAt(begin.Add(after)), time.Now()}); err != nil {
 			t.Fatal(err)
 		}
 		f.read(t)
@@ -245,7 +245,7 @@ func TestNewRootKeySealsTheRingAnew(t *testing.T) {
 	rotation := NewRotation(RotationConfig{Replica: f.replica, Keys: NewKeyRing(both, f.replica, nil), Actor: self})
 	now := clock{record.LogTimeAt(time.Now()), time.Now()}
 	for range 2 {
-		if _, err := rotation.look(t.Context(), 1, now); err != nil {
+		if _, err := rotation.reconcile(t.Context(), 1, now); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -266,7 +266,7 @@ func TestNodeThatIsNotRestartedYetTakesTheNewKeyFileWhenAnotherUsesIt(t *testing
 	now := clock{record.LogTimeAt(time.Now()), time.Now()}
 	look := func(r *Rotation) (commands int) {
 		t.Helper()
-		if _, err := r.look(t.Context(), 1, now); err != nil {
+		if _, err := r.reconcile(t.Context(), 1, now); err != nil {
 			t.Fatal(err)
 		}
 		return len(f.replica.Log())

@@ -74,7 +74,7 @@ func (a *Auth) FinishLogin(ctx context.Context, b Begun, code string) (credentia
 			WithHint("sign in again; if that fails, check client_id and client_secret_file under auth.issuers.%s.console", v.c.Name)
 	}
 	text, _ := tokens.Extra("id_token").(string)
-	caller, err := v.person(ctx, text, b.Nonce)
+	caller, err := v.verifyIDToken(ctx, text, b.Nonce)
 	if err != nil {
 		return "", err
 	}
@@ -115,9 +115,9 @@ func (a *Auth) loginAt(ctx context.Context, name, redirect string) (*verifier, *
 	}, nil
 }
 
-// person verifies that an ID token was issued for the console and for this login, and returns its
+// verifyIDToken verifies that an ID token was issued for the console and for this login, and returns its
 // user.
-func (v *verifier) person(ctx context.Context, text, nonce string) (exchange.Caller, error) {
+func (v *verifier) verifyIDToken(ctx context.Context, text, nonce string) (exchange.Caller, error) {
 	var c claims
 	if _, err := v.parser.ParseWithClaims(text, &c, v.key(ctx)); err != nil {
 		return exchange.Caller{}, rejectionError(err)

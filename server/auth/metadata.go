@@ -104,14 +104,14 @@ func (a *Auth) Metadata() http.Handler {
 		}
 		document, err := a.document(r)
 		if err != nil {
-			answer(w, fault.Of(err).Status(), errorBody(err))
+			writeResponse(w, fault.Of(err).Status(), errorBody(err))
 			return
 		}
-		answer(w, http.StatusOK, document)
+		writeResponse(w, http.StatusOK, document)
 	})
 }
 
-func answer(w http.ResponseWriter, status int, body []byte) {
+func writeResponse(w http.ResponseWriter, status int, body []byte) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	_, _ = w.Write(body) // fails only if the client is gone

@@ -22,17 +22,17 @@ import (
 
 // Values of exchange.Rejection.Reason. docs/guides/identity-providers.md lists them.
 const (
-	reasonFormat    = "format"
-	reasonIssuer    = "issuer"
-	reasonAlgorithm = "algorithm"
-	reasonKeyID     = "key_id"
-	reasonSignature = "signature"
-	reasonExpired   = "expired"
-	reasonNotYet    = "not_yet_valid"
-	reasonAudience  = "audience"
-	reasonScope     = "scope"
-	reasonClaims    = "claims"
-	reasonAPIToken  = "api_token"
+	reasonFormat      = "format"
+	reasonIssuer      = "issuer"
+	reasonAlgorithm   = "algorithm"
+	reasonKeyID       = "key_id"
+	reasonSignature   = "signature"
+	reasonExpired     = "expired"
+	reasonNotYetValid = "not_yet_valid"
+	reasonAudience    = "audience"
+	reasonScope       = "scope"
+	reasonClaims      = "claims"
+	reasonAPIToken    = "api_token"
 )
 
 // Limits of the log of rejections. The rates apply to each pair of issuer and reason, so a flood
@@ -104,9 +104,9 @@ func (v *verifier) parseFailure(ctx context.Context, t *jwt.Token, c claims, cau
 	case errors.Is(cause, jwt.ErrTokenExpired):
 		return outside(reasonExpired, "exp", "after")
 	case errors.Is(cause, jwt.ErrTokenNotValidYet):
-		return outside(reasonNotYet, "nbf", "before")
+		return outside(reasonNotYetValid, "nbf", "before")
 	case errors.Is(cause, jwt.ErrTokenUsedBeforeIssued):
-		return outside(reasonNotYet, "iat", "before")
+		return outside(reasonNotYetValid, "iat", "before")
 	case errors.Is(cause, jwt.ErrTokenInvalidClaims):
 		return rejected(err, reasonClaims, cause.Error(), "")
 	case !slices.Contains(v.c.Methods, algorithm):
@@ -125,8 +125,8 @@ func (v *verifier) keyIDs(ctx context.Context) (ids []string) {
 	return ids
 }
 
-// wrongAudience explains err, which rejects the audience of a token.
-func (v *verifier) wrongAudience(c claims, err error) error {
+// audienceError explains err, which rejects the audience of a token.
+func (v *verifier) audienceError(c claims, err error) error {
 	audiences, _ := c.list("aud")
 	found, expected := quoted(audiences...), quoted(v.c.Audiences...)
 	if client, _ := c.text("client_id"); len(audiences) == 0 && client != "" {

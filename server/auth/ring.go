@@ -160,7 +160,7 @@ func firstRing(now record.LogTime) (ring, error) {
 
 // A policy defines the key rotation schedule.
 type policy struct {
-	rotation, grace, settle time.Duration
+	rotation, grace, activationDelay time.Duration
 }
 
 // step applies the changes to r that are due at now, and returns the time until the next change.
@@ -180,8 +180,8 @@ func (p policy) step(r *ring, now record.LogTime, hashed func(id uint32) bool, s
 			return false, 0, err
 		}
 		changed = true
-		due(now.Add(p.settle))
-	case upcoming != nil && due(upcoming.Created.Add(p.settle)):
+		due(now.Add(p.activationDelay))
+	case upcoming != nil && due(upcoming.Created.Add(p.activationDelay)):
 		r.current().Retired, upcoming.Used = now, now
 		changed = true
 	}

@@ -16,10 +16,10 @@ import (
 )
 
 const (
-	rotationLook    = time.Hour              // maximum interval between checks
-	rootsLook       = 2 * time.Second        // interval until the ring is sealed for this node's root keys
-	firstLook       = 100 * time.Millisecond // interval until a new cluster has a version
-	proposalTimeout = 10 * time.Second
+	rotationPollInterval = time.Hour              // maximum interval between checks
+	rootsPollInterval    = 2 * time.Second        // interval until the ring is sealed for this node's root keys
+	initialPollInterval  = 100 * time.Millisecond // interval until a new cluster has a version
+	proposalTimeout      = 10 * time.Second
 )
 
 // RotationConfig holds the options and dependencies of a Rotation.
@@ -69,12 +69,12 @@ func (r *Rotation) Run(ctx context.Context, term raftnode.Term) error {
 		return err
 	}
 	for {
-		wait, err := r.look(ctx, term, clock)
+		wait, err := r.reconcile(ctx, term, clock)
 		if err != nil {
 			return err
 		}
 		select {
-		case <-time.After(min(max(wait, time.Millisecond), rotationLook)):
+		case <-time.After(min(max(wait, time.Millisecond), rotationPollInterval)):
 		case <-r.wake:
 		case <-ctx.Done():
 			return nil
@@ -101,8 +101,8 @@ func (r *Rotation) startClock(ctx context.Context) (clock, error) {
 	return clock{logTime: view.Meta().LogTime, at: time.Now()}, nil
 }
 
-// look applies any change that is due and returns the time until the next check.
-func (r *Rotation) look(ctx context.Context, term raftnode.Term, c clock) (wait time.Duration, err error) {
+// reconcile applies any change that is due and returns the time until the next check.
+func (r *Rotation) reconcile(ctx context.Context, term raftnode.Term, c clock) (wait time.Duration, err error) {
 	view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return 0, err
@@ -132,17 +132,17 @@ func (r *Rotation) look(ctx context.Context, term raftnode.Term, c clock) (wait 
 	}
 	if err != nil && stored.Sealed == nil {
 		r.waiting.Store(&err)
-		return firstLook, nil
+		return initialPollInterval, nil
 	}
 	if err != nil {
 		if r.waiting.Swap(&err) == nil {
 			r.c.Logger.Warn("key ring update postponed", "reason", err)
 		}
-		return rootsLook, nil
+		return rootsPollInterval, nil
 	}
 	_, err = r.put(ctx, uint64(term), r.c.Actor, root, content, stored.Revision, cmp.Or(what, "sealed anew"))
 	if !seal.SameKeys(root.Answering(), wanted) {
-		wait = min(wait, rootsLook)
+		wait = min(wait, rootsPollInterval)
 	}
 	r.waiting.Store(nil)
 	return wait, err

@@ -55,7 +55,7 @@ func TestKeyStaysWhileAValueIsSealedUnderIt(t *testing.T) {
 				}
 			}
 			keysAfter := func(d time.Duration) int {
-				if _, err := f.rotation.look(t.Context(), 1, clock{record.LogTimeAt(begin.Add(d)), time.Now()}); err != nil {
+				if _, err := f.rotation.reconcile(t.Context(), 1, clock{record.LogTimeAt(begin.Add(d)), time.Now()}); err != nil {
 					t.Fatal(err)
 				}
 				f.read(t)

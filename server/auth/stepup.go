@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	stepUpAgain  = time.Minute // minimum time between challenges unless the caller gained scopes
-	maxStepUps   = 4096        // maximum number of callers tracked
-	maxChallenge = 4 << 10     // bytes of scopes per challenge; clients limit headers to 8-16 KiB
+	stepUpMinInterval = time.Minute // minimum time between challenges unless the caller gained scopes
+	maxStepUps        = 4096        // maximum number of callers tracked
+	maxChallenge      = 4 << 10     // bytes of scopes per challenge; clients limit headers to 8-16 KiB
 )
 
 // detailScope is the key of the fault.Forbidden detail that lists the scopes the client should
@@ -61,8 +61,8 @@ type stepUps struct {
 
 // A stepUpKey identifies a principal using a particular client.
 type stepUpKey struct {
-	who    record.Principal
-	client string
+	principal record.Principal
+	client    string
 }
 
 type stepUp struct {
@@ -76,8 +76,8 @@ func (s *stepUps) first(c Challenged, now time.Time) bool {
 	defer s.mu.Unlock()
 	key := stepUpKey{c.Who, c.Client}
 	last := s.last[key]
-	if last == nil || now.Sub(last.at) >= stepUpAgain {
-		s.makeRoom(now)
+	if last == nil || now.Sub(last.at) >= stepUpMinInterval {
+		s.evictIfFull(now)
 		s.last[key] = &stepUp{now, c.Scopes}
 		return true
 	}
@@ -91,8 +91,8 @@ func (s *stepUps) first(c Challenged, now time.Time) bool {
 	return true
 }
 
-// makeRoom evicts expired entries if the map is full, or an arbitrary entry if none has expired.
-func (s *stepUps) makeRoom(now time.Time) {
+// evictIfFull evicts expired entries if the map is full, or an arbitrary entry if none has expired.
+func (s *stepUps) evictIfFull(now time.Time) {
 	if s.last == nil {
 		s.last = make(map[stepUpKey]*stepUp)
 	}
@@ -100,7 +100,7 @@ func (s *stepUps) makeRoom(now time.Time) {
 		return
 	}
 	for key, one := range s.last {
-		if now.Sub(one.at) >= stepUpAgain {
+		if now.Sub(one.at) >= stepUpMinInterval {
 			delete(s.last, key)
 		}
 	}

@@ -40,7 +40,7 @@ func TestOnlyWhoComesBackWithMoreScopesIsChallengedAgainWithinAMinute(t *testing
 		challenged(false, "a smaller one")
 		challenged(true, "another scope", "b")
 		challenged(false, "an issuer that gives one and takes the other", "a")
-		time.Sleep(stepUpAgain)
+		time.Sleep(stepUpMinInterval)
 		challenged(true, "a minute later", "a")
 	})
 }
@@ -85,7 +85,7 @@ func TestChallengesRememberedAreBounded(t *testing.T) {
 	if len(s.last) > maxStepUps {
 		t.Errorf("%d are remembered, the limit is %d", len(s.last), maxStepUps)
 	}
-	if s.first(Challenged{}, now.Add(stepUpAgain)); len(s.last) != 1 {
+	if s.first(Challenged{}, now.Add(stepUpMinInterval)); len(s.last) != 1 {
 		t.Errorf("%d are remembered when their time is over", len(s.last))
 	}
 }

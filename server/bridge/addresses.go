@@ -42,8 +42,8 @@ func (p *addressCache) at(ctx context.Context) (*mcpclient.Endpoint, error) {
 	return p.endpoint, nil
 }
 
-// forget makes the next request discover the addresses again.
-func (p *addressCache) forget(old *mcpclient.Endpoint) {
+// invalidate makes the next request discover the addresses again.
+func (p *addressCache) invalidate(old *mcpclient.Endpoint) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.endpoint == old && old != nil {
@@ -62,20 +62,20 @@ func (p *addressCache) close() {
 
 // A retryState tracks the attempts to send one request. Retries stop after retryTimeout.
 type retryState struct {
-	places *addressCache
-	until  time.Time
-	wait   time.Duration
+	addresses *addressCache
+	until     time.Time
+	wait      time.Duration
 }
 
 func (p *addressCache) sending() *retryState {
-	return &retryState{places: p, until: time.Now().Add(retryTimeout), wait: firstWait}
+	return &retryState{addresses: p, until: time.Now().Add(retryTimeout), wait: firstWait}
 }
 
 // send returns the response of the first node that accepts a request. It skips nodes that are
 // unreachable or respond with 503, which means that they did not execute the request.
 func (s *retryState) send(ctx context.Context, method string, header http.Header, body []byte) (*http.Response, error) {
 	for {
-		endpoint, err := s.places.at(ctx)
+		endpoint, err := s.addresses.at(ctx)
 		if err == nil {
 			url := endpoint.URL()
 			var resp *http.Response
@@ -89,12 +89,12 @@ func (s *retryState) send(ctx context.Context, method string, header http.Header
 			case refusal != nil && refusal.Status == http.StatusServiceUnavailable:
 				endpoint.Next(url) // not executed, so another node can take it
 			case refusal == nil && fault.Of(err) == fault.Unreachable:
-				s.places.forget(endpoint)
+				s.addresses.invalidate(endpoint)
 			default:
 				return nil, err
 			}
 		}
-		if !s.again(ctx, err) {
+		if !s.shouldRetry(ctx, err) {
 			return nil, orEnded(ctx, err)
 		}
 	}
@@ -106,8 +106,8 @@ func rejectionOf(err error) *mcpclient.Refusal {
 	return refusal
 }
 
-// again reports whether to retry after err, and waits before returning true.
-func (s *retryState) again(ctx context.Context, err error) bool {
+// shouldRetry reports whether to retry after err, and waits before returning true.
+func (s *retryState) shouldRetry(ctx context.Context, err error) bool {
 	return fault.Of(err).Retryable() && s.pause(ctx)
 }
 

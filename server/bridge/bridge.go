@@ -14,8 +14,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
-// lastAnswers is how long to wait for calls in flight after the input has ended.
-const lastAnswers = 5 * time.Second
+// drainTimeout is how long to wait for calls in flight after the input has ended.
+const drainTimeout = 5 * time.Second
 
 // A bridge connects a client's pipe to the cluster's pipe.
 type bridge struct {
@@ -26,7 +26,7 @@ type bridge struct {
 	mu       sync.Mutex
 	awaited  map[mcp.ID]pendingRequest // bounded by what the cluster and the outbox accept
 	calls    int                       // awaited requests other than subscriptions/listen
-	answered chan struct{}             // capacity 1; signals that a request has finished
+	finished chan struct{}             // capacity 1; signals that a request has finished
 }
 
 // A pendingRequest is a client request that has no response yet.
@@ -43,7 +43,7 @@ type pendingRequest struct {
 func Run(ctx context.Context, in io.Reader, out io.Writer, t pipe.Transport, o pipe.Options) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	b := &bridge{ctx: ctx, joined: make(chan struct{}), awaited: make(map[mcp.ID]pendingRequest), answered: make(chan struct{}, 1)}
+	b := &bridge{ctx: ctx, joined: make(chan struct{}), awaited: make(map[mcp.ID]pendingRequest), finished: make(chan struct{}, 1)}
 	o.Deliver = b.fromCluster
 	var err error
 	if b.cluster, err = t.Open(ctx, o); err != nil {
@@ -83,10 +83,10 @@ func (b *bridge) serve() error {
 			if err := b.client.Err(); err != io.EOF {
 				return err
 			}
-			input, late = nil, time.After(lastAnswers)
+			input, late = nil, time.After(drainTimeout)
 		case <-b.cluster.Done():
-			return b.lost()
-		case <-b.answered:
+			return b.failPending()
+		case <-b.finished:
 		case <-late:
 			return nil
 		case <-b.ctx.Done():
@@ -108,7 +108,7 @@ func (b *bridge) fromClient(block [][]byte) {
 			b.await(m)
 		} else if m.Method() == mcp.Cancelled {
 			id, _ := mcp.ParseID(mcp.Field(m.Params(), "requestId"))
-			b.settle(id)
+			b.finish(id)
 		}
 		_ = b.cluster.Send(b.ctx, m)
 	}
@@ -123,7 +123,7 @@ func (b *bridge) fromCluster(block [][]byte) {
 		}
 		_ = b.client.Send(b.ctx, m)
 		if m.Method() == "" {
-			b.settle(m.ID())
+			b.finish(m.ID())
 		}
 	}
 }
@@ -138,8 +138,8 @@ func (b *bridge) await(m *mcp.Message) {
 	b.awaited[m.ID()] = pendingRequest{cmp.Or(a.method, m.Method()), a.times + 1}
 }
 
-// settle records that a request has a response or was canceled.
-func (b *bridge) settle(id mcp.ID) {
+// finish records that a request has a response or was canceled.
+func (b *bridge) finish(id mcp.ID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch a := b.awaited[id]; {
@@ -152,7 +152,7 @@ func (b *bridge) settle(id mcp.ID) {
 		}
 	}
 	select {
-	case b.answered <- struct{}{}:
+	case b.finished <- struct{}{}:
 	default:
 	}
 }
@@ -164,8 +164,8 @@ func (b *bridge) running() bool {
 	return b.calls > 0
 }
 
-// lost fails all pending requests after the connection to the cluster has closed.
-func (b *bridge) lost() error {
+// failPending fails all pending requests after the connection to the cluster has closed.
+func (b *bridge) failPending() error {
 	b.mu.Lock()
 	var answers []*mcp.Message
 	for id, a := range b.awaited {

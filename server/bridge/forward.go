@@ -29,7 +29,7 @@ type era interface {
 
 // forward sends a client request and returns the response. It passes any earlier messages to each.
 func (w *httpWire) forward(ctx context.Context, m *mcp.Message, e era, each func(*mcp.Message)) (*mcp.Message, error) {
-	s := w.places.sending()
+	s := w.addresses.sending()
 	for mends := 0; ; {
 		header, state := e.header(m)
 		resp, err := s.send(ctx, http.MethodPost, header, m.Bytes())
@@ -49,7 +49,7 @@ func (w *httpWire) forward(ctx context.Context, m *mcp.Message, e era, each func
 			answer, err = w.follow(ctx, e, m, resp, each)
 		}
 		switch {
-		case !lost(err), w.unwanted(m.ID()): // a canceled request gets no response
+		case !isOutcomeUnknown(err), w.isCanceled(m.ID()): // a canceled request gets no response
 			return answer, err
 		case !onlyReads(m.Method()):
 			return nil, unknown(m.Method())
@@ -59,10 +59,10 @@ func (w *httpWire) forward(ctx context.Context, m *mcp.Message, e era, each func
 	}
 }
 
-// lost reports whether err means that a request may have been executed but its response did not
+// isOutcomeUnknown reports whether err means that a request may have been executed but its response did not
 // arrive.
-func lost(err error) bool {
-	return errors.Is(err, errCut) || rejectionOf(err) == nil && fault.Of(err) == fault.OutcomeUnknown
+func isOutcomeUnknown(err error) bool {
+	return errors.Is(err, errConnectionClosed) || rejectionOf(err) == nil && fault.Of(err) == fault.OutcomeUnknown
 }
 
 // follow reads the response to m, resuming the stream if possible.
@@ -70,7 +70,7 @@ func (w *httpWire) follow(ctx context.Context, e era, m *mcp.Message, resp *http
 	r := &responseReader{wire: w, id: m.ID(), each: each}
 	for empty := 0; ; empty++ {
 		answer, err := r.read(ctx, resp)
-		if !errors.Is(err, errCut) || r.event == "" || !e.resumes() || empty == maxResumes {
+		if !errors.Is(err, errConnectionClosed) || r.event == "" || !e.resumes() || empty == maxResumes {
 			return answer, err
 		}
 		if r.events > 0 {
@@ -81,7 +81,7 @@ func (w *httpWire) follow(ctx context.Context, e era, m *mcp.Message, resp *http
 		}
 		if resp, err = w.resume(ctx, e, m, r.event); err != nil {
 			w.log.Warn("cannot resume an interrupted stream", "method", m.Method(), "err", err)
-			return nil, orEnded(ctx, errCut)
+			return nil, orEnded(ctx, errConnectionClosed)
 		}
 	}
 }
@@ -90,5 +90,5 @@ func (w *httpWire) follow(ctx context.Context, e era, m *mcp.Message, resp *http
 func (w *httpWire) resume(ctx context.Context, e era, m *mcp.Message, event string) (*http.Response, error) {
 	header, _ := e.header(m)
 	header.Set(mcp.HeaderLastEventID, event)
-	return w.places.sending().send(ctx, http.MethodGet, header, nil)
+	return w.addresses.sending().send(ctx, http.MethodGet, header, nil)
 }

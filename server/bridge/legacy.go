@@ -68,7 +68,7 @@ func (l *legacy) forward(ctx context.Context, m *mcp.Message) (*mcp.Message, err
 		l.end(ctx) // the client may be initializing again
 		return l.open(ctx, m)
 	}
-	answer, err := l.wire.forward(ctx, m, l, l.wire.give)
+	answer, err := l.wire.forward(ctx, m, l, l.wire.deliver)
 	if err == nil && answer.Err() == nil {
 		l.remember(m)
 	}
@@ -96,19 +96,19 @@ func (l *legacy) remember(m *mcp.Message) {
 
 // open creates a session. l.opens must be held.
 func (l *legacy) open(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	s := l.wire.places.sending()
+	s := l.wire.addresses.sending()
 	for {
 		header, _ := l.header(m)
 		resp, err := s.send(ctx, http.MethodPost, header, m.Bytes())
 		var answer *mcp.Message
 		if err == nil {
 			session := resp.Header.Get(mcp.HeaderSession)
-			if answer, err = l.wire.follow(ctx, l, m, resp, l.wire.give); err == nil {
+			if answer, err = l.wire.follow(ctx, l, m, resp, l.wire.deliver); err == nil {
 				l.adopt(m, answer, session)
 				return answer, nil
 			}
 		}
-		if !lost(err) || !s.pause(ctx) { // safe to retry: an orphaned session expires
+		if !isOutcomeUnknown(err) || !s.pause(ctx) { // safe to retry: an orphaned session expires
 			return nil, orEnded(ctx, err)
 		}
 	}
@@ -169,28 +169,28 @@ func (l *legacy) restore(ctx context.Context) {
 	l.mu.Unlock()
 	_ = l.send(ctx, mcp.Notification(mcp.Initialized, nil)) // a rejection would also hit the requests that follow
 	if level != nil {
-		l.sendOwnRequest(ctx, mcp.SetLevel, level)
+		l.sendInternalRequest(ctx, mcp.SetLevel, level)
 	}
 	for _, params := range subscribed {
-		l.sendOwnRequest(ctx, mcp.ResourcesSub, params)
+		l.sendInternalRequest(ctx, mcp.ResourcesSub, params)
 	}
 	for _, method := range changes {
-		l.wire.give(mcp.Notification(method, nil))
+		l.wire.deliver(mcp.Notification(method, nil))
 	}
 	for uri := range subscribed {
 		params := mcp.WithField([]byte("{}"), mcp.Quote(uri), "uri")
-		l.wire.give(mcp.Notification(mcp.ResourceUpdated, params))
+		l.wire.deliver(mcp.Notification(mcp.ResourceUpdated, params))
 	}
 }
 
-// sendOwnRequest sends a request on the bridge's own behalf and discards the result.
-func (l *legacy) sendOwnRequest(ctx context.Context, method string, params []byte) {
+// sendInternalRequest sends a request on the bridge's own behalf and discards the result.
+func (l *legacy) sendInternalRequest(ctx context.Context, method string, params []byte) {
 	m := mcp.Request(mcp.TextID("mcpraft-restore"), method, params)
 	header, _ := l.header(m)
-	resp, err := l.wire.places.sending().send(ctx, http.MethodPost, header, m.Bytes())
+	resp, err := l.wire.addresses.sending().send(ctx, http.MethodPost, header, m.Bytes())
 	if err == nil {
 		var answer *mcp.Message
-		if answer, err = l.wire.follow(ctx, l, m, resp, l.wire.give); err == nil && answer.Err() != nil {
+		if answer, err = l.wire.follow(ctx, l, m, resp, l.wire.deliver); err == nil && answer.Err() != nil {
 			err = answer.Err()
 		}
 	}
@@ -222,7 +222,7 @@ func (l *legacy) post(ctx context.Context, m *mcp.Message) {
 // a node rejected the message.
 func (l *legacy) send(ctx context.Context, m *mcp.Message) *mcpclient.Refusal {
 	header, _ := l.header(m)
-	resp, err := l.wire.places.sending().send(ctx, http.MethodPost, header, m.Bytes())
+	resp, err := l.wire.addresses.sending().send(ctx, http.MethodPost, header, m.Bytes())
 	if err == nil {
 		resp.Body.Close()
 		return nil
@@ -235,7 +235,7 @@ func (l *legacy) send(ctx context.Context, m *mcp.Message) *mcpclient.Refusal {
 // that it offers no such stream. A suspended session gets the same HTTP status with a different
 // error kind, so listen keeps retrying.
 func (l *legacy) listen(ctx context.Context) {
-	r := &responseReader{wire: l.wire, each: l.wire.give}
+	r := &responseReader{wire: l.wire, each: l.wire.deliver}
 	of, wait := 0, firstWait
 	for {
 		header, state := l.header(nil)
@@ -245,7 +245,7 @@ func (l *legacy) listen(ctx context.Context) {
 		if r.event != "" {
 			header.Set(mcp.HeaderLastEventID, r.event)
 		}
-		resp, err := l.wire.places.sending().send(ctx, http.MethodGet, header, nil)
+		resp, err := l.wire.addresses.sending().send(ctx, http.MethodGet, header, nil)
 		if err == nil {
 			wait = firstWait
 			_, _ = r.read(ctx, resp)
@@ -273,7 +273,7 @@ func (l *legacy) end(ctx context.Context) {
 	if session == "" {
 		return
 	}
-	endpoint, err := l.wire.places.at(ctx)
+	endpoint, err := l.wire.addresses.at(ctx)
 	if err != nil {
 		return
 	}

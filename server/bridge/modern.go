@@ -70,14 +70,14 @@ func (d *modern) repair(ctx context.Context, m *mcp.Message, refusal *mcpclient.
 		if err != nil {
 			return nil, err
 		}
-		d.learn(answer.Result())
+		d.recordHeaderParams(answer.Result())
 		return answer.Result(), nil
 	}, func([]byte, bool) bool { return true })
 	return err == nil || errors.Is(err, mcp.ErrTooManyPages), nil // otherwise the call stays rejected
 }
 
-// learn records which arguments of the listed tools are mirrored in headers.
-func (d *modern) learn(result []byte) {
+// recordHeaderParams records which arguments of the listed tools are mirrored in headers.
+func (d *modern) recordHeaderParams(result []byte) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for tool := range strictjson.Elements(mcp.Field(result, "tools")) {
@@ -101,9 +101,9 @@ func (d *modern) forward(ctx context.Context, m *mcp.Message) (*mcp.Message, err
 	if m.Method() == mcp.SubscriptionsListen {
 		return d.listen(ctx, m)
 	}
-	answer, err := d.wire.forward(ctx, m, d, d.wire.give)
+	answer, err := d.wire.forward(ctx, m, d, d.wire.deliver)
 	if err == nil && m.Method() == mcp.ToolsList && answer.Err() == nil {
-		d.learn(answer.Result())
+		d.recordHeaderParams(answer.Result())
 	}
 	return answer, err
 }
@@ -116,9 +116,9 @@ func (d *modern) listen(ctx context.Context, m *mcp.Message) (*mcp.Message, erro
 	stands, wait := false, firstWait
 	each := func(n *mcp.Message) {
 		if n.Method() != mcp.Acknowledged || !stands {
-			d.wire.give(n)
+			d.wire.deliver(n)
 		} else {
-			d.mayHaveChanged(n.Params())
+			d.notifyAllChanged(n.Params())
 		}
 		stands, wait = true, firstWait
 	}
@@ -139,21 +139,21 @@ func (d *modern) listen(ctx context.Context, m *mcp.Message) (*mcp.Message, erro
 	}
 }
 
-// mayHaveChanged sends the client a change notification for everything listed in a subscription's
+// notifyAllChanged sends the client a change notification for everything listed in a subscription's
 // acknowledgment.
-func (d *modern) mayHaveChanged(acknowledged []byte) {
+func (d *modern) notifyAllChanged(acknowledged []byte) {
 	about := mcp.Field(acknowledged, "notifications")
 	params := mcp.WithField([]byte("{}"), mcp.Field(acknowledged, "_meta"), "_meta")
 	for _, c := range []struct{ flag, method string }{
 		{"toolsListChanged", mcp.ToolsListChanged}, {"resourcesListChanged", mcp.ResourcesListChanged}, {"promptsListChanged", mcp.PromptsListChanged},
 	} {
 		if string(mcp.Field(about, c.flag)) == "true" {
-			d.wire.give(mcp.Notification(c.method, params))
+			d.wire.deliver(mcp.Notification(c.method, params))
 		}
 	}
 	if uris := mcp.Field(about, "resourceSubscriptions"); len(uris) > 0 && uris[0] == '[' {
 		for uri := range strictjson.Elements(uris) {
-			d.wire.give(mcp.Notification(mcp.ResourceUpdated, mcp.WithField(params, uri, "uri")))
+			d.wire.deliver(mcp.Notification(mcp.ResourceUpdated, mcp.WithField(params, uri, "uri")))
 		}
 	}
 }

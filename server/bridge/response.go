@@ -13,8 +13,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// errCut means that the connection closed before the response arrived.
-var errCut = errors.New("the connection closed before the response arrived")
+// errConnectionClosed means that the connection closed before the response arrived.
+var errConnectionClosed = errors.New("the connection closed before the response arrived")
 
 // A responseReader receives one request's response. The response is either JSON or the
 // last message of an event stream, which can span several connections.
@@ -27,18 +27,18 @@ type responseReader struct {
 	retry  time.Duration      // reconnect delay requested by the stream; 0 if none
 }
 
-// read returns the response message in resp, or errCut if the connection closed without it.
+// read returns the response message in resp, or errConnectionClosed if the connection closed without it.
 func (r *responseReader) read(ctx context.Context, resp *http.Response) (*mcp.Message, error) {
 	defer resp.Body.Close()
 	if strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {
 		return r.stream(ctx, resp.Body)
 	}
-	text, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
+	text, err := io.ReadAll(io.LimitReader(resp.Body, maxMessageBytes+1))
 	switch {
 	case ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case err != nil || len(text) == 0: // a canceled request gets no response
-		return nil, errCut
+		return nil, errConnectionClosed
 	}
 	m, err := mcp.Parse(text, mcp.FromUpstream)
 	if err != nil {
@@ -50,9 +50,9 @@ func (r *responseReader) read(ctx context.Context, resp *http.Response) (*mcp.Me
 // stream reads an event stream from one connection. It closes a connection that stays silent for
 // too long, which means that the node has hung or the network is down.
 func (r *responseReader) stream(ctx context.Context, body io.ReadCloser) (*mcp.Message, error) {
-	quiet := time.AfterFunc(silence, func() { body.Close() })
+	quiet := time.AfterFunc(streamIdleTimeout, func() { body.Close() })
 	defer quiet.Stop()
-	events := sse.NewReader(body, maxAnswer)
+	events := sse.NewReader(body, maxMessageBytes)
 	r.events = 0
 	for {
 		e, err := events.Next()
@@ -60,11 +60,11 @@ func (r *responseReader) stream(ctx context.Context, body io.ReadCloser) (*mcp.M
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
 		case errors.Is(err, sse.ErrTooLarge):
-			return nil, fault.New(fault.TooLarge, "a message has more than %d bytes", maxAnswer)
+			return nil, fault.New(fault.TooLarge, "a message has more than %d bytes", maxMessageBytes)
 		case err != nil:
-			return nil, errCut
+			return nil, errConnectionClosed
 		}
-		quiet.Reset(silence)
+		quiet.Reset(streamIdleTimeout)
 		r.events++
 		if e.HasID {
 			r.event = e.ID

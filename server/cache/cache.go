@@ -78,10 +78,10 @@ type Cache struct {
 	servers       sync.Map // *server by alias
 	flights       flights
 
-	began     time.Time
-	hereUntil atomic.Int64 // offset from began until which this node counts as connected
-	looking   sync.Mutex   // guards stores to hereUntil
-	sweeping  sync.Mutex
+	startedAt      time.Time
+	connectedUntil atomic.Int64 // offset from startedAt until which this node counts as connected
+	connectedMu    sync.Mutex   // guards stores to connectedUntil
+	sweeping       sync.Mutex
 }
 
 // New returns a Cache. Until Run is called, it sends no invalidations to other nodes and does no
@@ -102,8 +102,8 @@ func New(c Config) *Cache {
 	if c.Generation == nil {
 		c.Generation = func(string) uint64 { return 0 }
 	}
-	k := &Cache{c: c, invalidations: newInvalidationLog(), began: time.Now()}
-	k.hereUntil.Store(-1)
+	k := &Cache{c: c, invalidations: newInvalidationLog(), startedAt: time.Now()}
+	k.connectedUntil.Store(-1)
 	k.peers = newPeers(k)
 	if c.Memory > 0 {
 		k.memory = newMemory(c.Memory, c.MaxSize)
@@ -123,8 +123,8 @@ func (c *Cache) Run(ctx context.Context) error {
 	crew, running := supervise.NewCrew(ctx)
 	defer crew.Stop()
 	crew.Go(func() { c.peers.run(running) })
-	crew.Go(func() { every(running, tick, func() { c.look() }) })
-	crew.Go(func() { every(running, sweepEvery, c.tidy) })
+	crew.Go(func() { every(running, tick, func() { c.refreshConnected() }) })
+	crew.Go(func() { every(running, sweepEvery, c.prune) })
 	for _, l := range c.outer {
 		crew.Go(func() { l.writeBack(running) })
 		crew.Go(func() { every(running, tick, func() { l.probe(running) }) })
@@ -154,35 +154,35 @@ func every(ctx context.Context, interval time.Duration, f func()) {
 	}
 }
 
-// here reports whether this node is connected to the cluster, so that it can rely on having
+// connected reports whether this node is connected to the cluster, so that it can rely on having
 // received all invalidations.
-func (c *Cache) here() bool {
-	return int64(time.Since(c.began)) <= c.hereUntil.Load() || c.look()
+func (c *Cache) connected() bool {
+	return int64(time.Since(c.startedAt)) <= c.connectedUntil.Load() || c.refreshConnected()
 }
 
-// look extends hereUntil if the node has recent contact with the leader. If hereUntil had already
-// passed, the node was partitioned or paused, so look invalidates everything.
-func (c *Cache) look() (here bool) {
-	c.looking.Lock()
-	defer c.looking.Unlock()
+// refreshConnected extends connectedUntil if the node has recent contact with the leader. If connectedUntil had already
+// passed, the node was partitioned or paused, so refreshConnected invalidates everything.
+func (c *Cache) refreshConnected() (here bool) {
+	c.connectedMu.Lock()
+	defer c.connectedMu.Unlock()
 	stale := c.c.Staleness()
 	if stale >= AwayAfter {
 		return false
 	}
-	now := time.Since(c.began)
-	if int64(now) > c.hereUntil.Load() {
-		c.invalidations.forget()
-		c.peers.meet()
+	now := time.Since(c.startedAt)
+	if int64(now) > c.connectedUntil.Load() {
+		c.invalidations.invalidateAll()
+		c.peers.refreshMembers()
 	}
-	c.hereUntil.Store(int64(now + AwayAfter - stale))
+	c.connectedUntil.Store(int64(now + AwayAfter - stale))
 	return true
 }
 
-// tidy removes unusable entries and the state of deleted upstreams.
-func (c *Cache) tidy() {
+// prune removes unusable entries and the state of deleted upstreams.
+func (c *Cache) prune() {
 	c.sweep()
 	for s := range c.all {
-		if s.plan.Load() == nil && s.wanted.Load() == 0 || !c.here() {
+		if s.plan.Load() == nil && s.wanted.Load() == 0 || !c.connected() {
 			continue
 		}
 		if _, err := c.c.Lookup(s.alias); fault.Of(err) == fault.NotFound {
@@ -228,11 +228,11 @@ func (c *Cache) sweep() {
 
 // usable reports whether an entry has neither expired nor been invalidated.
 func (c *Cache) usable(h *head, at levelID, now time.Time) bool {
-	if !h.lives(now) {
+	if !h.unexpired(now) {
 		return false
 	}
-	if !c.invalidations.stands(h.stamp, h.tags) {
-		h.plan.server.counts[at].voided.Add(1)
+	if !c.invalidations.isValid(h.stamp, h.tags) {
+		h.plan.server.counts[at].invalidated.Add(1)
 		return false
 	}
 	return true

@@ -31,8 +31,8 @@ func TestOddLifetimes(t *testing.T) {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.rules()
 			n := w.make("n1", inMemoryOnly)
-			n.look()
-			n.hereUntil.Store(math.MaxInt64) // a day of ticks would take its time
+			n.refreshConnected()
+			n.connectedUntil.Store(math.MaxInt64) // a day of ticks would take its time
 			result := `{"ttlMs":` + ttl + `,"contents":[]}`
 			n.wants("", read("alice", "doc://a"), result)
 			if want > 0 {
@@ -296,7 +296,7 @@ func TestAProcessThatStoodStillForgetsEverything(t *testing.T) {
 func TestClocksThatDiffer(t *testing.T) {
 	now := time.Now()
 	for made, lives := range map[time.Duration]bool{-time.Hour: false, -time.Second: true, maxSkew / 2: true, time.Hour: false} {
-		if h := (head{made: now.Round(0).Add(made), ttl: time.Minute}); h.lives(now) != lives {
+		if h := (head{receivedAt: now.Round(0).Add(made), ttl: time.Minute}); h.unexpired(now) != lives {
 			t.Errorf("made at %v by another clock: lives is not %t", made, lives)
 		}
 	}
@@ -427,7 +427,7 @@ func TestValuesThatWereTamperedWithAreMisses(t *testing.T) {
 		if alarm := n.alarm(raftnode.AlarmCacheRedis); !strings.HasPrefix(alarm, "ignored 100 values") {
 			t.Errorf("alarm %q", alarm)
 		}
-		time.Sleep(damagedFade + tick)
+		time.Sleep(damageResetAfter + tick)
 		if alarm := n.alarm(raftnode.AlarmCacheRedis); alarm != "" {
 			t.Errorf("the alarm stays: %s", alarm)
 		}

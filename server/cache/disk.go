@@ -21,11 +21,11 @@ const (
 // disk is a store with one file per value, in a directory that is unique to this process. It syncs
 // nothing and does not persist its index, because a restart invalidates every entry anyway.
 type disk struct {
-	fs        vfs.FS
-	dir, own  string
-	index     *otter.Cache[key, *file]
-	last      atomic.Uint64 // number of the latest file
-	leftovers bool          // dir could contain other processes' files; used only by probe
+	fs               vfs.FS
+	dir, instanceDir string
+	index            *otter.Cache[key, *file]
+	last             atomic.Uint64 // number of the latest file
+	leftovers        bool          // dir could contain other processes' files; used only by probe
 }
 
 type file struct {
@@ -38,11 +38,11 @@ func newDisk(on vfs.FS, dir string, bytes int64) *disk {
 	if on == nil {
 		on = vfs.Default
 	}
-	d := &disk{fs: on, dir: dir, own: strconv.FormatUint(rand.Uint64(), 16), leftovers: true}
+	d := &disk{fs: on, dir: dir, instanceDir: strconv.FormatUint(rand.Uint64(), 16), leftovers: true}
 	blocks := max(1, bytes/diskBlock)
 	least := (blocks + maxFiles - 1) / maxFiles
 	d.index = otter.Must(&otter.Options[key, *file]{
-		MaximumWeight: uint64(blocks), Executor: atOnce,
+		MaximumWeight: uint64(blocks), Executor: syncExecutor,
 		Weigher:    func(_ key, f *file) uint32 { return uint32(max(least, int64(f.size+diskBlock-1)/diskBlock)) },
 		OnDeletion: func(e otter.DeletionEvent[key, *file]) { _ = d.fs.Remove(d.path(e.Value.number)) }, // on failure, the next process removes the file
 	})
@@ -50,7 +50,7 @@ func newDisk(on vfs.FS, dir string, bytes int64) *disk {
 }
 
 func (d *disk) path(number uint64) string {
-	return d.fs.PathJoin(d.dir, d.own, strconv.FormatUint(number, 10))
+	return d.fs.PathJoin(d.dir, d.instanceDir, strconv.FormatUint(number, 10))
 }
 
 func (d *disk) get(_ context.Context, k key) ([]byte, error) {
@@ -91,7 +91,7 @@ func (d *disk) write(data []byte) (number uint64, err error) {
 	number = d.last.Add(1)
 	f, err := d.fs.Create(d.path(number), vfs.WriteCategoryUnspecified)
 	if errors.Is(err, fs.ErrNotExist) { // first write, or the directory was deleted
-		if err = d.fs.MkdirAll(d.fs.PathJoin(d.dir, d.own), 0o700); err == nil {
+		if err = d.fs.MkdirAll(d.fs.PathJoin(d.dir, d.instanceDir), 0o700); err == nil {
 			f, err = d.fs.Create(d.path(number), vfs.WriteCategoryUnspecified)
 		}
 	}
@@ -123,7 +123,7 @@ func (d *disk) removeLeftovers() error {
 		return nil
 	}
 	for _, name := range names {
-		if name != d.own {
+		if name != d.instanceDir {
 			err = errors.Join(err, d.fs.RemoveAll(d.fs.PathJoin(d.dir, name)))
 		}
 	}

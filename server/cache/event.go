@@ -64,7 +64,7 @@ func (c *Cache) Missed(alias string) {
 // Clear invalidates all results of an upstream on all nodes, or of all upstreams if alias is "". It
 // returns the nodes that have not confirmed; they receive the invalidation when they reconnect.
 func (c *Cache) Clear(ctx context.Context, alias string) (unconfirmed []string) {
-	about := everything
+	about := tagAll
 	if alias != "" {
 		about = tagOf(alias)
 	}

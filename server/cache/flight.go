@@ -11,10 +11,10 @@ import (
 // A flight coalesces identical concurrent requests that miss in memory. The first request queries
 // the outer levels and the upstream, and the others wait for it.
 type flight struct {
-	key    key
-	stamp  stamp
-	landed bool
-	done   chan struct{}
+	key      key
+	stamp    stamp
+	finished bool
+	done     chan struct{}
 
 	// The result, valid once done is closed.
 	entry *entry // nil if nothing can be shared; each waiter then calls the upstream
@@ -46,10 +46,10 @@ func (fs *flights) join(k key, now stamp, stands func(stamp) bool) (f *flight, f
 func (fs *flights) finish(f *flight, under key, e *entry) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
-	if f.landed {
+	if f.finished {
 		return
 	}
-	f.landed, f.under, f.entry = true, under, e
+	f.finished, f.under, f.entry = true, under, e
 	close(f.done)
 	if fs.all[f.key] == f {
 		delete(fs.all, f.key)

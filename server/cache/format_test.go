@@ -18,8 +18,8 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write the golden file")
 
 var sampleEntry = &entry{
-	head: head{made: time.UnixMilli(1_800_000_000_000), ttl: 5 * time.Minute, stamp: stamp{{Process: 7, Events: 3}, {Process: 1 << 40, Events: 1}}},
-	took: 80 * time.Millisecond, result: []byte(`{"content":[]}`),
+	head:    head{receivedAt: time.UnixMilli(1_800_000_000_000), ttl: 5 * time.Minute, stamp: stamp{{Process: 7, Events: 3}, {Process: 1 << 40, Events: 1}}},
+	latency: 80 * time.Millisecond, result: []byte(`{"content":[]}`),
 }
 
 func TestBytesAreThoseOfTheFormat(t *testing.T) {
@@ -30,11 +30,11 @@ func TestBytesAreThoseOfTheFormat(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	message, err := record.Encode(news{Count: count{Process: 7, Events: 3}, Events: []event{{Tag: tagOf("crm", "written"), Number: 3}}, Holds: map[string]uint64{"crm": 8}})
+	message, err := record.Encode(invalidationBatch{Count: count{Process: 7, Events: 3}, Events: []event{{Tag: tagOf("crm", "written"), Number: 3}}, Holds: map[string]uint64{"crm": 8}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := fmt.Sprintf("public key %x\nprivate key %x\nentry %s\nnews %x\ntags %d %d %d\n", public, private, hex.EncodeToString(encoded), message, everything, tagOf("crm"), tagOf("crm", "resource", "doc://a"))
+	got := fmt.Sprintf("public key %x\nprivate key %x\nentry %s\nnews %x\ntags %d %d %d\n", public, private, hex.EncodeToString(encoded), message, tagAll, tagOf("crm"), tagOf("crm", "resource", "doc://a"))
 	const file = "testdata/format.golden"
 	if *rewrite {
 		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
@@ -143,7 +143,7 @@ func FuzzEntry(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if shown := e.shown(mcp.ResourcesRead, inRedis, time.Now()); !json.Valid(shown) || mcp.Meta(shown, MetaCache) == nil {
+		if shown := e.clientResult(mcp.ResourcesRead, inRedis, time.Now()); !json.Valid(shown) || mcp.Meta(shown, MetaCache) == nil {
 			t.Errorf("it is shown as %s", shown)
 		}
 		encoded, err := e.encode()
@@ -151,7 +151,7 @@ func FuzzEntry(f *testing.F) {
 			t.Fatal(err)
 		}
 		again, err := decodeEntry(encoded)
-		if err != nil || !again.made.Equal(e.made) || again.ttl != e.ttl || again.took != e.took || fmt.Sprint(again.stamp) != fmt.Sprint(e.stamp) || !bytes.Equal(again.result, e.result) {
+		if err != nil || !again.receivedAt.Equal(e.receivedAt) || again.ttl != e.ttl || again.latency != e.latency || fmt.Sprint(again.stamp) != fmt.Sprint(e.stamp) || !bytes.Equal(again.result, e.result) {
 			t.Errorf("%+v became %+v, %v", e, again, err)
 		}
 	})

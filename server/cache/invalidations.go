@@ -29,8 +29,8 @@ func tagOf(parts ...string) tag {
 	return tag((sum ^ sum>>32) % tags)
 }
 
-// everything is the tag that all results have.
-var everything = tagOf()
+// tagAll is the tag that all results have.
+var tagAll = tagOf()
 
 // A count is the number of events that a process has issued.
 type count struct {
@@ -80,7 +80,7 @@ type invalidationLog struct {
 
 func newInvalidationLog() *invalidationLog {
 	v := &invalidationLog{origins: []*origin{{process: rand.Uint64(), newest: new([tags]uint64)}}}
-	v.forget()
+	v.invalidateAll()
 	return v
 }
 
@@ -95,9 +95,9 @@ func (v *invalidationLog) restamp() {
 	v.now.Store(&s)
 }
 
-// stands reports whether a fetch with stamp s began after every event that has one of the given
+// isValid reports whether a fetch with stamp s began after every event that has one of the given
 // tags.
-func (v *invalidationLog) stands(s stamp, about []tag) bool {
+func (v *invalidationLog) isValid(s stamp, about []tag) bool {
 	v.mu.RLock()
 	defer v.mu.RUnlock()
 	for i, o := range v.origins {
@@ -130,9 +130,9 @@ func (v *invalidationLog) invalidate(about ...tag) uint64 {
 	return own.events
 }
 
-// forget invalidates everything fetched so far, for this process only. It counts as an event
+// invalidateAll invalidates everything fetched so far, for this process only. It counts as an event
 // without a tag, so results that other nodes fetch after they learn of it are valid here.
-func (v *invalidationLog) forget() {
+func (v *invalidationLog) invalidateAll() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.raiseFloor()

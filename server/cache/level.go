@@ -32,8 +32,8 @@ const (
 	maxFailures = 10 // consecutive failures that open a breaker
 	probeWeight = 4  // weight of a failed probe, so that an idle node notices within seconds
 
-	maxDamaged  = 100         // damaged values that raise an alarm
-	damagedFade = time.Minute // time without damage after which the count resets
+	maxDamaged       = 100         // damaged values that raise an alarm
+	damageResetAfter = time.Minute // time without damage after which the count resets
 )
 
 // errDamaged means that a store is working but holds a value that the cache did not write.
@@ -79,7 +79,7 @@ type level struct {
 
 	mu            sync.Mutex
 	reads, writes breaker
-	lately        int // number of recently damaged values
+	recentDamage  int // number of recently damaged values
 	lastDamaged   time.Time
 }
 
@@ -99,10 +99,10 @@ func (l *level) get(ctx context.Context, k key) *entry {
 	}
 	sealed, err := l.store.get(context.WithoutCancel(ctx), k) // a canceled request must not count as a store failure
 	if errors.Is(err, errDamaged) {
-		l.noteDamage()
+		l.recordDamage()
 		return nil
 	}
-	if l.note(&l.reads, err, 1); sealed == nil {
+	if l.recordResult(&l.reads, err, 1); sealed == nil {
 		return nil
 	}
 	plain, err := l.c.Keys.Open(purpose, k[:], sealed)
@@ -111,7 +111,7 @@ func (l *level) get(ctx context.Context, k key) *entry {
 		e, err = decodeEntry(plain)
 	}
 	if err != nil {
-		l.noteDamage()
+		l.recordDamage()
 	}
 	return e
 }
@@ -135,7 +135,7 @@ func (l *level) written(ctx context.Context, k key, e *entry) bool {
 		return false
 	}
 	err = l.store.put(context.WithoutCancel(ctx), k, sealed, &e.head)
-	l.note(&l.writes, err, 1)
+	l.recordResult(&l.writes, err, 1)
 	return err == nil
 }
 
@@ -165,8 +165,8 @@ func (l *level) writeBack(ctx context.Context) {
 	}
 }
 
-// note records the result of an operation in b.
-func (l *level) note(b *breaker, err error, weight int64) {
+// recordResult records the result of an operation in b.
+func (l *level) recordResult(b *breaker, err error, weight int64) {
 	if err == nil {
 		if b.failures.Load() != 0 {
 			b.failures.Store(0)
@@ -182,14 +182,14 @@ func (l *level) note(b *breaker, err error, weight int64) {
 	b.err = err
 }
 
-func (l *level) noteDamage() {
+func (l *level) recordDamage() {
 	l.damaged.Add(1)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if time.Since(l.lastDamaged) > damagedFade {
-		l.lately = 0
+	if time.Since(l.lastDamaged) > damageResetAfter {
+		l.recentDamage = 0
 	}
-	l.lately++
+	l.recentDamage++
 	l.lastDamaged = time.Now()
 }
 
@@ -199,8 +199,8 @@ func (l *level) probe(ctx context.Context) {
 	if ctx.Err() != nil {
 		return
 	}
-	l.note(&l.reads, read, probeWeight)
-	l.note(&l.writes, write, probeWeight)
+	l.recordResult(&l.reads, read, probeWeight)
+	l.recordResult(&l.writes, write, probeWeight)
 	if problem := l.problem(); problem != "" {
 		l.c.Raise(l.alarm, problem)
 	} else {
@@ -219,8 +219,8 @@ func (l *level) problem() string {
 		return fmt.Sprintf("%s has been unavailable since %s (%v); calls continue without it: %s", name, since(&l.reads), l.reads.err, advice)
 	case l.writes.open():
 		return fmt.Sprintf("%s has not accepted writes since %s (%v); calls continue without it: %s", name, since(&l.writes), l.writes.err, advice)
-	case l.lately >= maxDamaged && time.Since(l.lastDamaged) <= damagedFade:
-		return fmt.Sprintf("ignored %d values in %s that this cluster did not write: check what else writes to it", l.lately, name)
+	case l.recentDamage >= maxDamaged && time.Since(l.lastDamaged) <= damageResetAfter:
+		return fmt.Sprintf("ignored %d values in %s that this cluster did not write: check what else writes to it", l.recentDamage, name)
 	default:
 		return ""
 	}

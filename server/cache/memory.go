@@ -9,9 +9,9 @@ import (
 // entryOverhead is the approximate memory use of an entry, excluding its result.
 const entryOverhead = 320
 
-// atOnce is an otter executor that runs maintenance synchronously, so that otter starts no
+// syncExecutor is an otter executor that runs maintenance synchronously, so that otter starts no
 // goroutines.
-func atOnce(f func()) { f() }
+func syncExecutor(f func()) { f() }
 
 // memory is the in-process level. A nil *memory caches nothing.
 type memory struct{ entries *otter.Cache[key, *entry] }
@@ -21,7 +21,7 @@ func newMemory(bytes int64, maxSize int) *memory {
 	share := max(1, bytes/int64(cmp.Or(maxSize, DefaultMaxSize)))
 	unit := share/(1<<30) + 1 // weights are 32-bit
 	return &memory{otter.Must(&otter.Options[key, *entry]{
-		MaximumWeight: uint64(min(bytes/unit, share/unit*int64(cmp.Or(maxSize, DefaultMaxSize)))), Executor: atOnce,
+		MaximumWeight: uint64(min(bytes/unit, share/unit*int64(cmp.Or(maxSize, DefaultMaxSize)))), Executor: syncExecutor,
 		Weigher: func(_ key, e *entry) uint32 { return uint32(max(share, int64(cap(e.result)+entryOverhead)) / unit) },
 	})}
 }

@@ -138,7 +138,7 @@ func (m *model) next() {
 	case n < 1940:
 		time.Sleep(time.Duration(m.r.IntN(600)) * time.Millisecond)
 		for _, a := range m.actors {
-			a.look()
+			a.refreshConnected()
 		}
 	case n < 1980:
 		m.happen(a, server)
@@ -161,7 +161,7 @@ func (m *model) away(a *actor) {
 	for range AwayAfter/tick + 1 {
 		time.Sleep(tick)
 		for _, a := range m.actors {
-			a.look()
+			a.refreshConnected()
 		}
 	}
 	a.cut.Store(false)

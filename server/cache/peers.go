@@ -16,8 +16,8 @@ import (
 
 // Peer operations (docs/format/peer.md). The numbers must never change.
 const (
-	opNews   = raftnode.FirstOp + 122
-	opStatus = raftnode.FirstOp + 123
+	opInvalidations = raftnode.FirstOp + 122
+	opStatus        = raftnode.FirstOp + 123
 )
 
 const (
@@ -31,9 +31,9 @@ type Peers interface {
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
 }
 
-// news is the message that carries the invalidations that a node has not confirmed yet. It is built
+// invalidationBatch is the message that carries the invalidations that a node has not confirmed yet. It is built
 // from the tables at send time, so there is no queue and nothing can be lost.
-type news struct {
+type invalidationBatch struct {
 	Count  count             `cbor:"1,keyasint"`
 	Events []event           `cbor:"2,keyasint,omitempty"`
 	Holds  map[string]uint64 `cbor:"3,keyasint,omitempty"` // upstreams that the sender caches, with their record revisions
@@ -58,16 +58,16 @@ type peers struct {
 	c       *Cache
 	members chan struct{} // signals that the membership could have changed
 
-	mu       sync.Mutex
-	links    map[string]*link
-	holds    uint64        // counts changes to the upstreams that this node caches
-	progress chan struct{} // closed after any send attempt; nil if there are no waiters
+	mu            sync.Mutex
+	links         map[string]*link
+	cachedVersion uint64        // counts changes to the upstreams that this node caches
+	progress      chan struct{} // closed after any send attempt; nil if there are no waiters
 }
 
 func newPeers(c *Cache) *peers {
 	p := &peers{c: c, members: make(chan struct{}, 1), links: make(map[string]*link)}
 	if c.c.Peers != nil {
-		c.c.Peers.Handle(opNews, peer.HandlerOf(p.receive))
+		c.c.Peers.Handle(opInvalidations, peer.HandlerOf(p.receive))
 		c.c.Peers.Handle(opStatus, peer.HandlerOf(func(context.Context, peer.From, struct{}) (adminapi.NodeCache, error) {
 			return c.status(), nil
 		}))
@@ -75,9 +75,9 @@ func newPeers(c *Cache) *peers {
 	return p
 }
 
-func (p *peers) receive(_ context.Context, from peer.From, n news) (confirmation, error) {
+func (p *peers) receive(_ context.Context, from peer.From, n invalidationBatch) (confirmation, error) {
 	if p.c.invalidations.receive(from.Node, n.Count, n.Events) {
-		p.meet()
+		p.refreshMembers()
 	}
 	for alias, revision := range n.Holds {
 		if record.ValidAlias(alias) == nil {
@@ -94,8 +94,8 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// meet is like wakeLinks, but also refreshes the membership so that new nodes are included.
-func (p *peers) meet() {
+// refreshMembers is like wakeLinks, but also refreshes the membership so that new nodes are included.
+func (p *peers) refreshMembers() {
 	signal(p.members)
 	p.wakeLinks()
 }
@@ -109,10 +109,10 @@ func (p *peers) wakeLinks() {
 	}
 }
 
-// announceHoldings notifies the other nodes that this node has started caching another upstream.
-func (p *peers) announceHoldings() {
+// announceCached notifies the other nodes that this node has started caching another upstream.
+func (p *peers) announceCached() {
 	p.mu.Lock()
-	p.holds++
+	p.cachedVersion++
 	p.mu.Unlock()
 	p.wakeLinks()
 }
@@ -123,7 +123,7 @@ func (p *peers) await(ctx context.Context, number uint64, limit time.Duration) (
 	late := time.NewTimer(limit)
 	defer late.Stop()
 	for {
-		lacking, progress := p.lacking(number)
+		lacking, progress := p.unconfirmed(number)
 		if progress == nil {
 			return lacking
 		}
@@ -137,9 +137,9 @@ func (p *peers) await(ctx context.Context, number uint64, limit time.Duration) (
 	}
 }
 
-// lacking returns the nodes that have not confirmed the given event. progress is nil if there are
+// unconfirmed returns the nodes that have not confirmed the given event. progress is nil if there are
 // no such nodes or all of them are failing.
-func (p *peers) lacking(number uint64) (nodes []string, progress <-chan struct{}) {
+func (p *peers) unconfirmed(number uint64) (nodes []string, progress <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, l := range p.links {
@@ -221,23 +221,23 @@ func (p *peers) serve(ctx context.Context, l *link) {
 }
 
 // peerState records what a peer process has confirmed.
-type peerState struct{ process, events, holds uint64 }
+type peerState struct{ process, events, cachedVersion uint64 }
 
 func (p *peers) send(ctx context.Context, l *link, has *peerState) error {
 	p.mu.Lock()
-	holds := p.holds
+	holds := p.cachedVersion
 	p.mu.Unlock()
-	if holds == has.holds && p.c.invalidations.stamp()[0].Events == has.events {
+	if holds == has.cachedVersion && p.c.invalidations.stamp()[0].Events == has.events {
 		return nil
 	}
-	var n news
+	var n invalidationBatch
 	n.Events, n.Count = p.c.invalidations.since(has.events)
-	if holds != has.holds {
-		n.Holds = p.c.holdings()
+	if holds != has.cachedVersion {
+		n.Holds = p.c.cachedUpstreams()
 	}
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
-	said, err := peer.Ask[confirmation](ctx, p.c.c.Peers.Call, l.node, opNews, n)
+	said, err := peer.Ask[confirmation](ctx, p.c.c.Peers.Call, l.node, opInvalidations, n)
 	if err != nil {
 		return err
 	}

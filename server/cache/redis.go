@@ -42,8 +42,8 @@ type RedisOptions struct {
 	Timeout  time.Duration          // how long a caller waits for a command; 0 means DefaultRedisTimeout
 }
 
-// quiet stops the library from logging to standard error. The alarm reports problems instead.
-var quiet = sync.OnceFunc(logging.Disable)
+// silenceRedisLog stops the library from logging to standard error. The alarm reports problems instead.
+var silenceRedisLog = sync.OnceFunc(logging.Disable)
 
 // redisStore is the Redis store. It names each value by a MAC of its key, so that someone who can
 // read Redis cannot confirm guesses about requests.
@@ -64,7 +64,7 @@ type redirect struct {
 }
 
 func newRedis(o RedisOptions, keys Keys) *redisStore {
-	quiet()
+	silenceRedisLog()
 	o.Timeout = cmp.Or(o.Timeout, DefaultRedisTimeout)
 	slowest := max(redisCommandTime, o.Timeout)
 	options := &redis.Options{

@@ -17,11 +17,11 @@ type server struct {
 
 	// If no node caches an upstream, its invalidations are not sent, so calls to it have no cache
 	// overhead.
-	held    atomic.Uint64 // latest record revision under which this node caches results
-	wanted  atomic.Uint64 // like held, but for any node
-	skipped atomic.Bool   // an invalidation was skipped
+	cachedRevision atomic.Uint64 // latest record revision under which this node caches results
+	wanted         atomic.Uint64 // like cachedRevision, but for any node
+	skipped        atomic.Bool   // an invalidation was skipped
 
-	whole, written, tools, prompts, resources tag
+	tag, written, tools, prompts, resources tag
 }
 
 // server returns the state for alias, creating it if necessary. There is one entry per upstream.
@@ -29,7 +29,7 @@ func (c *Cache) server(alias string) *server {
 	s, ok := c.servers.Load(alias)
 	if !ok {
 		s, _ = c.servers.LoadOrStore(alias, &server{
-			alias: alias, whole: tagOf(alias), written: tagOf(alias, "written"),
+			alias: alias, tag: tagOf(alias), written: tagOf(alias, "written"),
 			tools: tagOf(alias, "tools"), prompts: tagOf(alias, "prompts"), resources: tagOf(alias, "resources"),
 		})
 	}
@@ -50,11 +50,11 @@ func raise(n *atomic.Uint64, to uint64) bool {
 	return false
 }
 
-// hold subscribes this node to the upstream's invalidations from all nodes.
-func (c *Cache) hold(p *plan) {
-	if raise(&p.server.held, p.revision) {
+// subscribe subscribes this node to the upstream's invalidations from all nodes.
+func (c *Cache) subscribe(p *plan) {
+	if raise(&p.server.cachedRevision, p.revision) {
 		c.want(p.server, p.revision)
-		c.peers.announceHoldings()
+		c.peers.announceCached()
 	}
 }
 
@@ -62,16 +62,16 @@ func (c *Cache) hold(p *plan) {
 // earlier, that node's results could be stale, so want invalidates the whole upstream.
 func (c *Cache) want(s *server, revision uint64) {
 	if raise(&s.wanted, revision) && s.skipped.Swap(false) {
-		c.invalidations.invalidate(s.whole)
+		c.invalidations.invalidate(s.tag)
 		c.peers.wakeLinks()
 	}
 }
 
-// holdings returns the upstreams that this node caches, with their record revisions.
-func (c *Cache) holdings() map[string]uint64 {
+// cachedUpstreams returns the upstreams that this node caches, with their record revisions.
+func (c *Cache) cachedUpstreams() map[string]uint64 {
 	all := make(map[string]uint64)
 	for s := range c.all {
-		if revision := s.held.Load(); revision > 0 {
+		if revision := s.cachedRevision.Load(); revision > 0 {
 			all[s.alias] = revision
 		}
 	}
@@ -91,7 +91,7 @@ type plan struct {
 
 type rule struct {
 	record.CacheRule
-	room *otter.Cache[key, struct{}] // keys cached under this rule, to enforce MaxSize; nil if unlimited
+	keys *otter.Cache[key, struct{}] // keys cached under this rule, to enforce MaxSize; nil if unlimited
 }
 
 // planOf returns the current plan for alias, or nil if there is no such upstream.
@@ -115,8 +115,8 @@ func (c *Cache) newPlan(s *server, revision uint64, mode string, disabled bool, 
 	for _, r := range rules {
 		made := rule{CacheRule: r}
 		if r.MaxSize > 0 {
-			made.room = otter.Must(&otter.Options[key, struct{}]{
-				MaximumSize: int(r.MaxSize), Executor: atOnce,
+			made.keys = otter.Must(&otter.Options[key, struct{}]{
+				MaximumSize: int(r.MaxSize), Executor: syncExecutor,
 				OnDeletion: func(e otter.DeletionEvent[key, struct{}]) {
 					if e.WasEvicted() {
 						c.memory.remove(e.Key)

@@ -14,15 +14,15 @@ import (
 
 // counts holds the statistics of one upstream at one level since the process started.
 type counts struct {
-	hits, misses, served, voided, dropped atomic.Uint64
-	saved                                 atomic.Int64 // ns
-	entries, bytes                        atomic.Int64 // as of the last sweep
+	hits, misses, served, invalidated, dropped atomic.Uint64
+	saved                                      atomic.Int64 // ns
+	entries, bytes                             atomic.Int64 // as of the last sweep
 }
 
 func (n *counts) hit(e *entry) {
 	n.hits.Add(1)
 	n.served.Add(uint64(len(e.result)))
-	n.saved.Add(int64(e.took))
+	n.saved.Add(int64(e.latency))
 }
 
 // Status returns the cache status of the named node.
@@ -40,7 +40,7 @@ func (c *Cache) Status(ctx context.Context, node string) (adminapi.NodeCache, er
 func (c *Cache) status() adminapi.NodeCache {
 	c.sweep()
 	n := adminapi.NodeCache{Node: c.c.Self, Uses: c.uses()}
-	if !c.here() {
+	if !c.connected() {
 		n.Problem = "this node serves no cached results until it has contact with a leader and all nodes are upgraded"
 	}
 	if c.memory != nil {
@@ -59,7 +59,7 @@ func (c *Cache) status() adminapi.NodeCache {
 // uses returns the statistics of each upstream that this node caches, for each level.
 func (c *Cache) uses() (list []adminapi.CacheUse) {
 	for s := range c.all {
-		if s.held.Load() == 0 {
+		if s.cachedRevision.Load() == 0 {
 			continue
 		}
 		for at := range levels {
@@ -71,7 +71,7 @@ func (c *Cache) uses() (list []adminapi.CacheUse) {
 			list = append(list, adminapi.CacheUse{
 				Upstream: s.alias, Level: at.String(), Hits: n.hits.Load(), Misses: n.misses.Load(), Served: n.served.Load(),
 				Saved: adminapi.DurationOf(time.Duration(n.saved.Load())), Entries: n.entries.Load(), Bytes: n.bytes.Load(),
-				Voided: n.voided.Load(), Dropped: n.dropped.Load(),
+				Voided: n.invalidated.Load(), Dropped: n.dropped.Load(),
 			})
 		}
 	}

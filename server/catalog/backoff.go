@@ -25,7 +25,7 @@ func failureText(text string, err error, limit int) string {
 
 // inheritedDelay returns what remains of a delay that an earlier leader recorded.
 func (w *watcher) inheritedDelay(ctx context.Context) time.Duration {
-	old, _, err := w.before(ctx)
+	old, _, err := w.storedListing(ctx)
 	if err != nil || old == nil || old.Upstream != w.record.Revision {
 		return 0
 	}
@@ -37,7 +37,7 @@ func recordedDelay(s *record.Slice) time.Duration {
 	if i < 0 {
 		return 0
 	}
-	next, err := time.Parse(time.RFC3339, strings.TrimSuffix(s.Error[i+len(nextAttempt):], partly))
+	next, err := time.Parse(time.RFC3339, strings.TrimSuffix(s.Error[i+len(nextAttempt):], partialSuffix))
 	if err != nil {
 		return 0
 	}

@@ -38,8 +38,8 @@ func checkName(name string) string {
 	return ""
 }
 
-// unseen describes the invisible character r for an error message.
-func unseen(r rune) string {
+// describeInvisible describes the invisible character r for an error message.
+func describeInvisible(r rune) string {
 	return fmt.Sprintf("the character U+%04X, which people do not see and models do", r)
 }
 

@@ -13,7 +13,7 @@ import (
 func (c *Catalog) Current(ctx context.Context) (*Edition, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for until := c.changeCount; c.shown < until; {
+	for until := c.changeCount; c.published < until; {
 		attempt := c.attempt
 		c.mu.Unlock()
 		select {

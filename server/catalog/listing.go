@@ -66,11 +66,11 @@ type listing struct {
 	differs map[itemName]bool
 	byName  map[itemName][]byte
 
-	failed    []failure // lists that failed or are incomplete
-	rejection error     // the failure, if any, that stopped further requests
-	own       ownItems  // detects items that loop back to this cluster
-	back      int       // number of such items
-	loop      bool      // the upstream is this cluster, so nothing is listed
+	failed    []failure    // lists that failed or are incomplete
+	rejection error        // the failure, if any, that stopped further requests
+	loops     loopDetector // detects items that loop back to this cluster
+	back      int          // number of such items
+	loop      bool         // the upstream is this cluster, so nothing is listed
 }
 
 // A failure is an error for one list while others succeeded.
@@ -103,11 +103,11 @@ func newListing(alias string, o Opened) *listing {
 // contain invisible characters, they are instead reported as a quarantined prompt.
 func (l *listing) instructions(raw []byte) {
 	if r, hidden := hiddenRune(raw, false); hidden {
-		l.quarantine(Prompt, "instructions", "the server's instructions have "+unseen(r))
+		l.quarantine(Prompt, "instructions", "the server's instructions have "+describeInvisible(r))
 		return
 	}
 	text, _ := mcp.Text(raw)
-	l.slice.Instructions = cut(text, record.MaxSliceMeta)
+	l.slice.Instructions = truncate(text, record.MaxSliceMeta)
 }
 
 // bounded returns the named member of an initialize result, or nil if it is not an object. If the
@@ -124,8 +124,8 @@ func (l *listing) bounded(initialize []byte, name string, spared ...string) []by
 	return kept
 }
 
-// cut truncates text to at most limit bytes of valid UTF-8.
-func cut(text string, limit int) string {
+// truncate truncates text to at most limit bytes of valid UTF-8.
+func truncate(text string, limit int) string {
 	text = strings.ToValidUTF8(text, "\ufffd")
 	if len(text) <= limit {
 		return text
@@ -196,22 +196,22 @@ func (l *listing) restore(former []record.ListItem) {
 		item := &former[i]
 		failed := slices.ContainsFunc(l.failed, func(f failure) bool { return f.list.kind == item.Kind })
 		if _, came := l.byName[itemName{item.Kind, item.Name}]; failed && !came && l.hasRoom(item) {
-			l.keep(item)
+			l.appendItem(item)
 		}
 	}
 }
 
-// partly is the suffix of an error that affects only some of an upstream's lists.
-const partly = "; its other lists work"
+// partialSuffix is the suffix of an error that affects only some of an upstream's lists.
+const partialSuffix = "; its other lists work"
 
 // problem returns the error text for a partly successful listing, or "" if it fully succeeded.
 func (l *listing) problem() string {
 	var said []string
 	if l.loop {
-		return leadsBack
+		return loopMessage
 	}
 	if l.back > 0 {
-		said = append(said, leadsBack+fmt.Sprintf(": %d items of this cluster that it lists are left out", l.back))
+		said = append(said, loopMessage+fmt.Sprintf(": %d items of this cluster that it lists are left out", l.back))
 	}
 	for _, f := range l.failed {
 		if !f.silent {
@@ -224,7 +224,7 @@ func (l *listing) problem() string {
 	if len(l.byName) == 0 {
 		return failureText(strings.Join(said, "; "), l.rejection, record.MaxSliceError)
 	}
-	return failureText(strings.Join(said, "; "), l.rejection, record.MaxSliceError-len(partly)) + partly
+	return failureText(strings.Join(said, "; "), l.rejection, record.MaxSliceError-len(partialSuffix)) + partialSuffix
 }
 
 func (l *listing) walkList(ctx context.Context, list list, timeout time.Duration, ask requester) error {
@@ -267,7 +267,7 @@ func (l *listing) add(k Kind, raw []byte) bool {
 		l.slice.Truncated = l.slice.Truncated || l.slice.Hidden == record.MaxSliceItems
 		return !l.slice.Truncated
 	}
-	if l.own.has(k, found.name, found.raw) {
+	if l.loops.has(k, found.name, found.raw) {
 		l.back++
 		return true
 	}
@@ -285,7 +285,7 @@ func (l *listing) add(k Kind, raw []byte) bool {
 	for _, lost := range found.lost {
 		l.quarantine(k, found.name, lost)
 	}
-	l.keep(&item)
+	l.appendItem(&item)
 	return true
 }
 
@@ -293,7 +293,7 @@ func (l *listing) hasRoom(item *record.ListItem) bool {
 	return len(l.byName) < record.MaxSliceItems && l.bytes+item.Size() <= record.MaxSliceBytes
 }
 
-func (l *listing) keep(item *record.ListItem) {
+func (l *listing) appendItem(item *record.ListItem) {
 	l.byName[itemName{item.Kind, item.Name}] = item.Raw
 	l.bytes += item.Size()
 }

@@ -16,7 +16,7 @@ import (
 // preserve. A loop through another gateway is detected by finding this cluster's public names in
 // its lists.
 
-const leadsBack = "it leads back to this cluster"
+const loopMessage = "it leads back to this cluster"
 
 // Mark returns the value that identifies a cluster to its clients, or nil if the cluster has no ID
 // yet.
@@ -43,19 +43,19 @@ func IsMarked(result, mark []byte) bool {
 
 // LeadsBack returns the error for an upstream that is this cluster.
 func LeadsBack(alias string) error {
-	return fault.New(fault.Conflict, "upstream %q is not used: %s", alias, leadsBack).
+	return fault.New(fault.Conflict, "upstream %q is not used: %s", alias, loopMessage).
 		WithHint("mcpraft upstreams rm %s", alias).WithDetail("upstream", alias)
 }
 
-// ownItems detects this cluster's items in an upstream's lists.
-type ownItems struct {
+// loopDetector detects this cluster's items in an upstream's lists.
+type loopDetector struct {
 	view  *View // this cluster's items; nil disables detection
 	peer  bool  // the upstream is another mcpraft cluster, with the same naming scheme
 	ended map[string]bool
 }
 
-func newOwnItems(v *View, peer bool) ownItems {
-	o := ownItems{view: v, peer: peer, ended: make(map[string]bool)}
+func newLoopDetector(v *View, peer bool) loopDetector {
+	o := loopDetector{view: v, peer: peer, ended: make(map[string]bool)}
 	if v != nil {
 		for _, k := range []Kind{Tool, Prompt} {
 			for _, i := range v.Items(k) {
@@ -69,7 +69,7 @@ func newOwnItems(v *View, peer bool) ownItems {
 // has reports whether an item originates from this cluster, that is, whether its name is one of
 // this cluster's public names with a gateway's prefix. A gateway that adds no prefix could have an
 // unrelated item of the same name, so the description must match too.
-func (o *ownItems) has(k Kind, name string, raw []byte) bool {
+func (o *loopDetector) has(k Kind, name string, raw []byte) bool {
 	if o.view == nil {
 		return false
 	}
@@ -85,7 +85,7 @@ func (o *ownItems) has(k Kind, name string, raw []byte) bool {
 		return true
 	}
 	for i := 1; i < len(name); i++ {
-		if !o.divides(name[:i]) {
+		if !o.endsInSeparator(name[:i]) {
 			continue
 		}
 		if item, ok := o.view.Find(k, name[i:]); ok && (o.peer || sameDescription(item.Raw, raw)) {
@@ -95,8 +95,8 @@ func (o *ownItems) has(k Kind, name string, raw []byte) bool {
 	return false
 }
 
-// divides reports whether server ends in a separator, so that an item name can follow it.
-func (o *ownItems) divides(server string) bool {
+// endsInSeparator reports whether server ends in a separator, so that an item name can follow it.
+func (o *loopDetector) endsInSeparator(server string) bool {
 	if o.peer {
 		return strings.HasSuffix(server, separator)
 	}

@@ -5,8 +5,8 @@ import "github.com/prometheus/client_golang/prometheus"
 // Metrics holds the listing metrics of the leader. Label values are fixed strings or upstream
 // aliases, so their number is bounded.
 type Metrics struct {
-	listings *prometheus.CounterVec // by result
-	heard    *prometheus.CounterVec // by upstream
+	listings      *prometheus.CounterVec // by result
+	notifications *prometheus.CounterVec // by upstream
 }
 
 // NewMetrics returns new Metrics and registers them with r, unless r is nil.
@@ -16,19 +16,19 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 			Name: "mcpraft_catalog_listings_total",
 			Help: "Upstream listings by this node as the leader, by result: written, same (unchanged), failed.",
 		}, []string{"result"}),
-		heard: prometheus.NewCounterVec(prometheus.CounterOpts{
+		notifications: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "mcpraft_catalog_changes_heard_total",
 			Help: "List change notifications from an upstream. The upstream is listed at most once per second.",
 		}, []string{"upstream"}),
 	}
 	if r != nil {
-		r.MustRegister(m.listings, m.heard)
+		r.MustRegister(m.listings, m.notifications)
 	}
 	return m
 }
 
-// forget deletes the metrics of a removed upstream.
-func (m *Metrics) forget(alias string) { m.heard.DeleteLabelValues(alias) }
+// deleteUpstream deletes the metrics of a removed upstream.
+func (m *Metrics) deleteUpstream(alias string) { m.notifications.DeleteLabelValues(alias) }
 
 var (
 	descItems = prometheus.NewDesc("mcpraft_catalog_items",

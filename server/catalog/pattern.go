@@ -81,15 +81,15 @@ func (e *Edition) ByOwnNames(p record.Pattern) record.Pattern {
 		return p
 	}
 	if p.Prefix {
-		p.Name = s.ownPrefix(p.Name)
+		p.Name = s.upstreamPrefix(p.Name)
 	} else if i, ok := e.All.Find(Tool, p.Server+separator+p.Name); ok {
 		p.Name = i.Name
 	}
 	return p
 }
 
-// ownPrefix returns the upstream's spelling of a public name prefix, such as "get." for "get_".
-func (s *Slice) ownPrefix(prefix string) string {
+// upstreamPrefix returns the upstream's spelling of a public name prefix, such as "get." for "get_".
+func (s *Slice) upstreamPrefix(prefix string) string {
 	if slices.ContainsFunc(s.items[Tool], func(i *Item) bool { return strings.HasPrefix(i.Name, prefix) }) {
 		return prefix
 	}

@@ -27,7 +27,7 @@ func Mend(k Kind, raw []byte, modern bool) []byte {
 // capabilities and a server name and version.
 func Introduced(result []byte) []byte {
 	m := sanitizer{from: strictjson.NewScanner(result), out: make([]byte, 0, len(result))}
-	if m.value(introduction) == "" && m.modified {
+	if m.value(initializeShape) == "" && m.modified {
 		result = m.out
 	}
 	if mcp.Field(result, "capabilities") == nil {
@@ -72,7 +72,7 @@ func inspect(k Kind, raw []byte, modern bool) inspection {
 		return inspection{name: name, reason: fmt.Sprintf("it has %d bytes, the limit is %d", len(raw), record.MaxItemBytes)}
 	}
 	m := sanitizer{raw: raw, from: strictjson.NewScanner(raw), out: make([]byte, 0, len(raw)+len(emptyInput)), modern: modern}
-	wrong := m.value(forms[k])
+	wrong := m.value(shapes[k])
 	out := inspection{name: name, raw: raw, lost: m.lost}
 	if m.modified {
 		out.raw = m.out
@@ -125,29 +125,29 @@ func onlyAsTask(tool []byte) bool {
 
 // A sanitizer copies one item, omitting or fixing the parts that clients would reject.
 type sanitizer struct {
-	raw      []byte // the item
-	from     *strictjson.Scanner
-	ids      map[string]bool // $id values seen in the outputSchema
-	resolved int             // bytes scanned to resolve references
-	out      []byte
-	modified bool     // out differs from the input
-	output   bool     // currently inside the outputSchema
-	modern   bool     // the upstream is of the modern era
-	path     []string // path to the current value
-	wrong    string   // first error in the current schema
-	reason   string   // why the item must be hidden despite repairs
-	lost     []string // removed parts worth reporting, with reasons
+	raw        []byte // the item
+	from       *strictjson.Scanner
+	ids        map[string]bool // $id values seen in the outputSchema
+	resolved   int             // bytes scanned to resolve references
+	out        []byte
+	modified   bool     // out differs from the input
+	output     bool     // currently inside the outputSchema
+	modern     bool     // the upstream is of the modern era
+	path       []string // path to the current value
+	firstError string   // first error in the current schema
+	reason     string   // why the item must be hidden despite repairs
+	lost       []string // removed parts worth reporting, with reasons
 }
 
 // value copies the next value. It returns why clients would reject the value, or "".
-func (m *sanitizer) value(f *form) (wrong string) {
+func (m *sanitizer) value(f *shape) (wrong string) {
 	switch {
 	case f.schema:
 		return m.rootSchema()
-	case f.takes != nil:
+	case f.accepts != nil:
 		value := m.from.Value()
-		if !f.takes(value) {
-			return "it is not " + f.what
+		if !f.accepts(value) {
+			return "it is not " + f.description
 		}
 		m.copy(value)
 		return ""
@@ -158,9 +158,9 @@ func (m *sanitizer) value(f *form) (wrong string) {
 	}
 }
 
-func (m *sanitizer) list(f *form) (wrong string) {
+func (m *sanitizer) list(f *shape) (wrong string) {
 	if !m.from.Is('[') {
-		return "it is not " + f.what
+		return "it is not " + f.description
 	}
 	at := 0
 	m.elements(func() (keep bool) {
@@ -170,9 +170,9 @@ func (m *sanitizer) list(f *form) (wrong string) {
 	return ""
 }
 
-func (m *sanitizer) object(f *form) (wrong string) {
+func (m *sanitizer) object(f *shape) (wrong string) {
 	if !m.from.Is('{') && !m.isEmptyList() {
-		return "it is not " + f.what
+		return "it is not " + f.description
 	}
 	found := 0 // bit set of the required members seen
 	m.members(func(name string) (keep bool) {
@@ -184,10 +184,10 @@ func (m *sanitizer) object(f *form) (wrong string) {
 		case m.from.Is('n'):
 			return false
 		case !part.required:
-			return m.part(name, part.form) == ""
+			return m.part(name, part.shape) == ""
 		}
 		m.path = append(m.path, name)
-		problem := m.value(part.form)
+		problem := m.value(part.shape)
 		m.path = m.path[:len(m.path)-1]
 		if problem != "" {
 			wrong = cmp.Or(wrong, "its "+name+strings.TrimPrefix(problem, "it"))
@@ -232,19 +232,19 @@ func (m *sanitizer) append(member string) {
 
 // part copies the next value, which is optional. If the value is invalid, part records it as
 // removed and returns the problem.
-func (m *sanitizer) part(name string, f *form) (wrong string) {
+func (m *sanitizer) part(name string, f *shape) (wrong string) {
 	m.path = append(m.path, name)
 	lost := len(m.lost)
 	if wrong = m.value(f); wrong != "" {
 		m.lost = m.lost[:lost]
-		m.lose(wrong)
+		m.dropValue(wrong)
 	}
 	m.path = m.path[:len(m.path)-1]
 	return wrong
 }
 
-// lose records that the current value is removed.
-func (m *sanitizer) lose(wrong string) {
+// dropValue records that the current value is removed.
+func (m *sanitizer) dropValue(wrong string) {
 	where := strings.ReplaceAll(strings.Join(m.path, "."), ".[", "[")
 	if note := fmt.Sprintf("its %s is left out: %s", where, wrong); len(m.lost) < maxLost && !slices.Contains(m.lost, note) {
 		m.lost = append(m.lost, note)
@@ -266,7 +266,7 @@ func (m *sanitizer) write(value string) {
 func (m *sanitizer) copy(value []byte) {
 	m.out = append(m.out, value...)
 	if r, hidden := hiddenRune(value, false); hidden && m.reason == "" {
-		m.reason = "it has " + unseen(r)
+		m.reason = "it has " + describeInvisible(r)
 	}
 }
 
@@ -275,7 +275,7 @@ func (m *sanitizer) copy(value []byte) {
 func (m *sanitizer) copyData(value []byte) {
 	m.out = append(m.out, value...)
 	if r, hidden := hiddenRune(value, true); hidden && m.reason == "" {
-		m.reason = "it has " + unseen(r)
+		m.reason = "it has " + describeInvisible(r)
 	}
 }
 

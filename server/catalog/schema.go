@@ -79,7 +79,7 @@ func (m *sanitizer) objectType() bool {
 
 // problem returns and clears the error for the schema that was just copied.
 func (m *sanitizer) problem() (wrong string) {
-	wrong, m.wrong = m.wrong, ""
+	wrong, m.firstError = m.firstError, ""
 	return wrong
 }
 
@@ -88,7 +88,7 @@ func (m *sanitizer) problem() (wrong string) {
 func (m *sanitizer) schema(depth int) {
 	switch {
 	case depth > maxSchemaDepth:
-		m.wrong = cmp.Or(m.wrong, fmt.Sprintf("it has schemas nested deeper than %d", maxSchemaDepth))
+		m.firstError = cmp.Or(m.firstError, fmt.Sprintf("it has schemas nested deeper than %d", maxSchemaDepth))
 	case m.from.Is('t'), m.from.Is('f'):
 		m.copy(m.from.Value())
 	case m.from.Is('{'), m.isEmptyList():
@@ -102,7 +102,7 @@ func (m *sanitizer) schema(depth int) {
 			m.modified = true
 		}
 	default:
-		m.wrong = cmp.Or(m.wrong, "it has something where a schema belongs")
+		m.firstError = cmp.Or(m.firstError, "it has something where a schema belongs")
 	}
 }
 
@@ -116,24 +116,24 @@ func (m *sanitizer) keyword(keyword string, depth int) (keep bool) {
 	switch {
 	case named:
 		if !m.from.Is('{') && !m.isEmptyList() {
-			m.wrong = cmp.Or(m.wrong, "it has "+keyword+" that are not an object")
+			m.firstError = cmp.Or(m.firstError, "it has "+keyword+" that are not an object")
 			return false
 		}
 		m.members(func(name string) (keep bool) {
 			if m.output && keyword == "patternProperties" && !isPattern(mcp.Quote(name)) {
-				m.loseKeyword(keyword, "it is not by "+forValidators["pattern"].what)
+				m.dropKeyword(keyword, "it is not by "+forValidators["pattern"].description)
 				return false
 			}
 			m.namedSchema(keyword, depth)
 			return true
 		})
-	case plain && m.from.Is('[') && holdsSeveral(keyword):
+	case plain && m.from.Is('[') && allowsSchemaArray(keyword):
 		m.elements(func() (keep bool) {
 			m.schema(depth + 1)
 			return true
 		})
 	case plain && m.output && (keyword == "allOf" || keyword == "anyOf" || keyword == "oneOf"):
-		m.loseKeyword(keyword, "it is not a list of schemas")
+		m.dropKeyword(keyword, "it is not a list of schemas")
 		return false
 	case plain:
 		m.schema(depth + 1)
@@ -143,8 +143,8 @@ func (m *sanitizer) keyword(keyword string, depth int) (keep bool) {
 	return true
 }
 
-// holdsSeveral reports whether a keyword's value can be an array of schemas.
-func holdsSeveral(keyword string) bool {
+// allowsSchemaArray reports whether a keyword's value can be an array of schemas.
+func allowsSchemaArray(keyword string) bool {
 	switch keyword {
 	case "allOf", "anyOf", "oneOf", "items", "prefixItems":
 		return true
@@ -175,18 +175,18 @@ func (m *sanitizer) plainKeyword(keyword string) (keep bool) {
 	value := m.from.Value()
 	if m.output {
 		if wrong := m.rejectionReason(keyword, value); wrong != "" {
-			m.loseKeyword(keyword, wrong)
+			m.dropKeyword(keyword, wrong)
 			return false
 		}
 	}
 	switch keyword {
 	case "$ref", "$dynamicRef", "$recursiveRef":
 		if ref, ok := mcp.Text(value); ok && isRemote(ref) {
-			m.wrong = cmp.Or(m.wrong, fmt.Sprintf("it has a %s that leads to %s, which is never fetched", keyword, printable(ref, 80)))
+			m.firstError = cmp.Or(m.firstError, fmt.Sprintf("it has a %s that leads to %s, which is never fetched", keyword, printable(ref, 80)))
 		}
 	case "required":
 		if !isListOfTexts(value) {
-			m.loseKeyword(keyword, "it is not a list of names")
+			m.dropKeyword(keyword, "it is not a list of names")
 			return false
 		}
 	case "pattern", "enum", "const", "default", "examples":
@@ -197,10 +197,10 @@ func (m *sanitizer) plainKeyword(keyword string) (keep bool) {
 	return true
 }
 
-// loseKeyword records that a keyword is removed from the schema.
-func (m *sanitizer) loseKeyword(keyword, wrong string) {
+// dropKeyword records that a keyword is removed from the schema.
+func (m *sanitizer) dropKeyword(keyword, wrong string) {
 	m.path = append(m.path, keyword)
-	m.lose(wrong)
+	m.dropValue(wrong)
 	m.path = m.path[:len(m.path)-1]
 }
 

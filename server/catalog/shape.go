@@ -8,24 +8,24 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// A form describes the shape that clients accept for a value. A value of the wrong shape, at any
+// A shape describes the shape that clients accept for a value. A value of the wrong shape, at any
 // depth, makes the official SDKs reject the whole list.
-type form struct {
-	what    string                  // description for error messages
-	takes   func(value []byte) bool // validates a leaf value; nil for other forms
-	members []member                // for an object; other members are not checked
-	element *form                   // for an array
-	schema  bool                    // a JSON Schema; see schema.go
+type shape struct {
+	description string                  // description for error messages
+	accepts     func(value []byte) bool // validates a leaf value; nil for other forms
+	members     []member                // for an object; other members are not checked
+	element     *shape                  // for an array
+	schema      bool                    // a JSON Schema; see schema.go
 }
 
 // A member describes one member of an object form.
 type member struct {
 	name     string
-	form     *form
+	shape    *shape
 	required bool
 }
 
-func (f *form) member(name string) *member {
+func (f *shape) member(name string) *member {
 	for i := range f.members {
 		if f.members[i].name == name {
 			return &f.members[i]
@@ -35,21 +35,21 @@ func (f *form) member(name string) *member {
 }
 
 // first returns a form that accepts values starting with one of the given bytes.
-func first(what, bytes string) *form {
-	return &form{what: what, takes: func(value []byte) bool { return slices.Contains([]byte(bytes), value[0]) }}
+func first(what, bytes string) *shape {
+	return &shape{description: what, accepts: func(value []byte) bool { return slices.Contains([]byte(bytes), value[0]) }}
 }
 
 // oneOf returns a form that accepts only the given strings.
-func oneOf(what string, texts ...string) *form {
-	return &form{what: what, takes: func(value []byte) bool {
+func oneOf(what string, texts ...string) *shape {
+	return &shape{description: what, accepts: func(value []byte) bool {
 		text, ok := mcp.Text(value)
 		return ok && slices.Contains(texts, text)
 	}}
 }
 
-func listOf(element *form) *form { return &form{what: "an array", element: element} }
+func listOf(element *shape) *shape { return &shape{description: "an array", element: element} }
 
-func object(members ...member) *form { return &form{what: "an object", members: members} }
+func object(members ...member) *shape { return &shape{description: "an object", members: members} }
 
 // isShare reports whether value is a number from 0 to 1.
 func isShare(value []byte) bool {
@@ -72,7 +72,7 @@ var (
 	text    = first("a string", `"`)
 	boolean = first("true or false", "tf")
 	number  = first("a number", "-0123456789")
-	schema  = &form{what: "a schema", schema: true}
+	schema  = &shape{description: "a schema", schema: true}
 	open    = object() // any members
 
 	icons = listOf(object(
@@ -81,13 +81,13 @@ var (
 	))
 	annotations = object(
 		member{"audience", listOf(oneOf("user or assistant", "user", "assistant")), false},
-		member{"priority", &form{what: "a number from 0 to 1", takes: isShare}, false},
-		member{"lastModified", &form{what: "a time with its offset", takes: isTimestamp}, false},
+		member{"priority", &shape{description: "a number from 0 to 1", accepts: isShare}, false},
+		member{"lastModified", &shape{description: "a time with its offset", accepts: isTimestamp}, false},
 	)
 )
 
-// introduction is the form of an initialize result.
-var introduction = object(
+// initializeShape is the form of an initialize result.
+var initializeShape = object(
 	member{"capabilities", object(
 		member{"experimental", open, false}, member{"logging", open, false}, member{"completions", open, false}, member{"extensions", open, false},
 		member{"prompts", object(member{"listChanged", boolean, false}), false}, member{"tools", object(member{"listChanged", boolean, false}), false},
@@ -100,8 +100,8 @@ var introduction = object(
 	member{"instructions", text, false}, member{"_meta", open, false},
 )
 
-// forms holds the form of each kind of item.
-var forms = [kinds]*form{
+// shapes holds the form of each kind of item.
+var shapes = [kinds]*shape{
 	Tool: object(
 		member{"name", text, true}, member{"title", text, false}, member{"description", text, false},
 		member{"inputSchema", schema, true}, member{"outputSchema", schema, false},

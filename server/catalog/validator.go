@@ -16,14 +16,14 @@ import (
 // weaker checks on the tool's results.
 
 // forValidators maps keywords to the forms that validators require.
-var forValidators = func() map[string]*form {
-	name := &form{what: "a name", takes: func(value []byte) bool { return value[0] == '"' && len(value) > 2 }}
-	known := map[string]*form{
-		"enum":        {what: "a list of values", takes: func(value []byte) bool { return value[0] == '[' && string(value) != "[]" }},
-		"type":        {what: "a type of JSON Schema", takes: isType},
-		"pattern":     {what: "a regular expression of ECMAScript", takes: isPattern},
+var forValidators = func() map[string]*shape {
+	name := &shape{description: "a name", accepts: func(value []byte) bool { return value[0] == '"' && len(value) > 2 }}
+	known := map[string]*shape{
+		"enum":        {description: "a list of values", accepts: func(value []byte) bool { return value[0] == '[' && string(value) != "[]" }},
+		"type":        {description: "a type of JSON Schema", accepts: isType},
+		"pattern":     {description: "a regular expression of ECMAScript", accepts: isPattern},
 		"uniqueItems": boolean, "nullable": boolean, "format": text, "$ref": text, "$id": name, "$anchor": name,
-		"id": {what: "a keyword any more", takes: func([]byte) bool { return false }},
+		"id": {description: "a keyword any more", accepts: func([]byte) bool { return false }},
 	}
 	for _, name := range []string{
 		"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf", "minLength", "maxLength", "minItems", "maxItems",
@@ -41,8 +41,8 @@ func (m *sanitizer) rejectionReason(keyword string, value []byte) string {
 	switch {
 	case f == nil:
 		return ""
-	case !f.takes(value):
-		return "it is not " + f.what
+	case !f.accepts(value):
+		return "it is not " + f.description
 	case keyword == "$id" && m.ids[string(value)]:
 		return "another schema has it"
 	case keyword == "$id":

@@ -45,9 +45,9 @@ func (v *Virtual) Pinned(public string) bool { return v.pinned[public] }
 // A selectedItem is one entry of a virtual server's record.
 type selectedItem struct {
 	*record.VirtualItem
-	of    record.Pattern
-	place int
-	found bool // it matched at least one item
+	of      record.Pattern
+	index   int
+	matched bool // it matched at least one item
 }
 
 // sourcesOf returns the slices that a virtual server draws from.
@@ -88,13 +88,13 @@ func choose(r *record.Virtual, from map[string]*Slice) *View {
 	about := &Virtual{Name: r.Name, Title: r.Title, Instructions: r.Instructions, pinned: make(map[string]bool)}
 	for i := range r.Items {
 		if of, err := record.ParsePattern(r.Items[i].Of); err == nil {
-			about.items = append(about.items, selectedItem{VirtualItem: &r.Items[i], of: of, place: i})
+			about.items = append(about.items, selectedItem{VirtualItem: &r.Items[i], of: of, index: i})
 		}
 	}
 	sources := slices.SortedFunc(maps.Values(from), func(a, b *Slice) int {
 		return cmp.Or(a.Registered.Compare(b.Registered), strings.Compare(a.Alias, b.Alias))
 	})
-	c := selection{about: about, taken: make(map[string]*Item), chosen: make(map[*Item]bool), lists: make(map[string]*[kinds][]*Item)}
+	c := selection{virtual: about, taken: make(map[string]*Item), chosen: make(map[*Item]bool), lists: make(map[string]*[kinds][]*Item)}
 	for _, exact := range []bool{true, false} {
 		for i := range about.items {
 			if item := &about.items[i]; item.of.One() == exact {
@@ -116,10 +116,10 @@ func choose(r *record.Virtual, from map[string]*Slice) *View {
 
 // A selection accumulates the items of a virtual server while they are chosen.
 type selection struct {
-	about  *Virtual
-	taken  map[string]*Item // by kind and public name
-	chosen map[*Item]bool   // keyed by the original item
-	lists  map[string]*[kinds][]*Item
+	virtual *Virtual
+	taken   map[string]*Item // by kind and public name
+	chosen  map[*Item]bool   // keyed by the original item
+	lists   map[string]*[kinds][]*Item
 }
 
 func (c *selection) take(by *selectedItem, sources []*Slice) {
@@ -132,15 +132,15 @@ func (c *selection) take(by *selectedItem, sources []*Slice) {
 				if !i.MatchedBy(by.of) {
 					continue
 				}
-				by.found = true
+				by.matched = true
 				if !c.chosen[i] || by.of.One() {
 					c.add(by, i)
 				}
 			}
 		}
 	}
-	if !by.found {
-		c.about.Left = append(c.about.Left, Left{Item: by.place, Why: c.missing(by, sources)})
+	if !by.matched {
+		c.virtual.Left = append(c.virtual.Left, Left{Item: by.index, Why: c.missing(by, sources)})
 	}
 }
 
@@ -153,18 +153,18 @@ func (c *selection) missing(by *selectedItem, sources []*Slice) string {
 }
 
 func (c *selection) add(by *selectedItem, i *Item) {
-	here := by.shown(i, by.name(i))
+	here := by.publicItem(i, by.name(i))
 	for _, public := range []string{here.Public, i.Public} {
 		key := i.Kind.String() + "/" + public
 		if c.taken[key] != nil {
 			continue
 		}
 		if public != here.Public {
-			here = by.shown(i, public)
+			here = by.publicItem(i, public)
 		}
 		c.taken[key], c.chosen[i] = here, true
 		if by.Pinned {
-			c.about.pinned[public] = true
+			c.virtual.pinned[public] = true
 		}
 		if c.lists[i.Alias] == nil {
 			c.lists[i.Alias] = new([kinds][]*Item)
@@ -173,7 +173,7 @@ func (c *selection) add(by *selectedItem, i *Item) {
 		*list = append(*list, here)
 		return
 	}
-	c.about.Left = append(c.about.Left, Left{Item: by.place, Name: i.Name, Why: "another " + string(record.PatternOf(i.Kind)) + " is already named " + here.Public})
+	c.virtual.Left = append(c.virtual.Left, Left{Item: by.index, Name: i.Name, Why: "another " + string(record.PatternOf(i.Kind)) + " is already named " + here.Public})
 }
 
 // name returns an item's preferred name in the virtual server.
@@ -188,13 +188,13 @@ func (c *selectedItem) name(i *Item) string {
 	}
 }
 
-// shown returns an item as the virtual server's clients see it.
-func (c *selectedItem) shown(i *Item, public string) *Item {
+// publicItem returns an item as the virtual server's clients see it.
+func (c *selectedItem) publicItem(i *Item, public string) *Item {
 	if public == i.Public && c.Title == "" && c.Description == "" {
 		return i
 	}
 	out := *i
-	out.Public, out.wordings = public, new([2]atomic.Pointer[[]byte])
+	out.Public, out.encodedByEra = public, new([2]atomic.Pointer[[]byte])
 	if c.As != "" || c.Title != "" || c.Description != "" {
 		out.words = document{} // needs a new index entry; see searchable
 	}
@@ -216,9 +216,9 @@ func (v *Virtual) names(alias, uri string) bool {
 	return slices.ContainsFunc(v.items, func(c selectedItem) bool { return c.of.Match(record.PatternResource, alias, uri) })
 }
 
-// makes reports whether a resource derives from an item in s: it matches a template or is a tool's
+// producesResource reports whether a resource derives from an item in s: it matches a template or is a tool's
 // UI resource.
-func (s *Slice) makes(uri string) bool {
+func (s *Slice) producesResource(uri string) bool {
 	return !record.Climbs(uri) && slices.ContainsFunc(s.items[Template], func(i *Item) bool {
 		t, err := uritemplate.New(i.Name)
 		return err == nil && t.Match(uri) != nil

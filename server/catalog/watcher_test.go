@@ -236,7 +236,7 @@ func stormIsPaced(t *testing.T, s *story) {
 	if !strings.Contains(s.logged.String(), "upstream=storm") || strings.Count(s.logged.String(), "reports frequent list changes") != 1 {
 		t.Errorf("logged: %s", s.logged.String())
 	}
-	if n := testutil.ToFloat64(s.metrics.heard.WithLabelValues("storm")); n != seconds*1000 {
+	if n := testutil.ToFloat64(s.metrics.notifications.WithLabelValues("storm")); n != seconds*1000 {
 		t.Errorf("%v changes were heard of", n)
 	}
 }

@@ -37,9 +37,9 @@ type Keys interface {
 
 // A Console serves the console on one node.
 type Console struct {
-	keys   Keys
-	wrong  attempts
-	secure func(*http.Request) bool
+	keys           Keys
+	failedAttempts attempts
+	secure         func(*http.Request) bool
 }
 
 // New returns a Console. secure reports whether the client sent a request over TLS, either directly

@@ -129,7 +129,7 @@ func TestACodeIsGoodForAMinuteAndForNothingElse(t *testing.T) {
 func TestTenWrongTokensAMinuteFromOneAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newConsole(t)
-		for i := range maxWrong {
+		for i := range maxFailedAttempts {
 			if err := c.Admit("192.0.2.1"); err != nil {
 				t.Fatalf("after %d wrong tokens: %v", i, err)
 			}

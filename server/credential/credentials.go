@@ -75,7 +75,7 @@ type Credentials struct {
 	mu         sync.Mutex
 	known      map[string]decryptedCredential
 	generation uint64                   // counts changes, so that stale reads are not cached
-	refused    map[string]rejectedToken // last token that an upstream rejected, by credential
+	rejected   map[string]rejectedToken // last token that an upstream rejected, by credential
 	failed     map[string]failure       // last failed fetch; cleared on success
 }
 
@@ -106,7 +106,7 @@ func New(c Config) *Credentials {
 	return &Credentials{
 		c: c, metrics: newMetrics(c.Registerer), styles: newStyles(),
 		claims: raftnode.Claims{Replica: c.Replica, Actor: c.Actor, Node: c.Node, Process: c.Process},
-		known:  make(map[string]decryptedCredential), refused: make(map[string]rejectedToken), failed: make(map[string]failure),
+		known:  make(map[string]decryptedCredential), rejected: make(map[string]rejectedToken), failed: make(map[string]failure),
 	}
 }
 
@@ -166,17 +166,17 @@ func (c *Credentials) Refused(name string, h Header) bool {
 	switch {
 	case ok && k.header != h:
 		return true // the header was already replaced
-	case ok && k.ends.IsZero(), time.Since(c.refused[name].at) < rejectedPause:
+	case ok && k.ends.IsZero(), time.Since(c.rejected[name].at) < rejectedPause:
 		return false
 	}
-	c.refused[name] = rejectedToken{value: h.Value, at: time.Now()}
+	c.rejected[name] = rejectedToken{value: h.Value, at: time.Now()}
 	return true
 }
 
 // usable reports whether k can be sent upstream: it is static, or neither expired nor rejected.
 // c.mu must be held.
 func (c *Credentials) usable(name string, k decryptedCredential, now time.Time) bool {
-	return k.ends.IsZero() || now.Before(k.ends) && c.refused[name].value != k.header.Value
+	return k.ends.IsZero() || now.Before(k.ends) && c.rejected[name].value != k.header.Value
 }
 
 // renew loads the credential from this replica, and fetches an access token if the stored token is
@@ -192,7 +192,7 @@ func (c *Credentials) renew(ctx context.Context, name string) (Header, error) {
 	if ok {
 		return k.header, nil
 	}
-	if err := c.resting(name); err != nil {
+	if err := c.backoffError(name); err != nil {
 		return Header{}, err
 	}
 	k, err = c.fetch(ctx, name)
@@ -221,12 +221,12 @@ func (c *Credentials) load(ctx context.Context, name string, mode raftnode.ReadM
 	if err != nil {
 		return decryptedCredential{}, false, err
 	}
-	return k, c.keep(name, k, generation), nil
+	return k, c.store(name, k, generation), nil
 }
 
-// keep caches k, unless a credential changed while k was being read. It reports whether k is
+// store caches k, unless a credential changed while k was being read. It reports whether k is
 // usable.
-func (c *Credentials) keep(name string, k decryptedCredential, generation uint64) bool {
+func (c *Credentials) store(name string, k decryptedCredential, generation uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.generation == generation && len(c.known) < maxKnown {
@@ -264,8 +264,8 @@ func (c *Credentials) Seal(name string, secret []byte) ([]byte, error) {
 	return c.c.Sealer.Seal(secretPurpose, []byte(name), secret)
 }
 
-// resting returns the error from the last fetch if its backoff has not elapsed.
-func (c *Credentials) resting(name string) error {
+// backoffError returns the error from the last fetch if its backoff has not elapsed.
+func (c *Credentials) backoffError(name string) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if f, ok := c.failed[name]; ok && time.Now().Before(f.until) {
@@ -280,8 +280,8 @@ func (c *Credentials) fetched(ctx context.Context, name string, k decryptedCrede
 	defer c.mu.Unlock()
 	if err == nil {
 		delete(c.failed, name)
-		if r := c.refused[name]; r.value == k.header.Value { // the endpoint reissued the rejected token, so use it
-			c.refused[name] = rejectedToken{at: r.at}
+		if r := c.rejected[name]; r.value == k.header.Value { // the endpoint reissued the rejected token, so use it
+			c.rejected[name] = rejectedToken{at: r.at}
 		}
 		return
 	}

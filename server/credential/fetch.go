@@ -41,7 +41,7 @@ func (c *Credentials) fetch(ctx context.Context, name string) (decryptedCredenti
 			return decryptedCredential{}, err
 		}
 		if ok {
-			return c.fetchAlone(ctx, name, claim.Token)
+			return c.fetchWithLock(ctx, name, claim.Token)
 		}
 		select {
 		case <-time.After(claimPoll):
@@ -51,8 +51,8 @@ func (c *Credentials) fetch(ctx context.Context, name string) (decryptedCredenti
 	}
 }
 
-// fetchAlone fetches and stores a token while this node holds the lock, and then releases the lock.
-func (c *Credentials) fetchAlone(ctx context.Context, name string, fence uint64) (k decryptedCredential, err error) {
+// fetchWithLock fetches and stores a token while this node holds the lock, and then releases the lock.
+func (c *Credentials) fetchWithLock(ctx context.Context, name string, fence uint64) (k decryptedCredential, err error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 		defer cancel()

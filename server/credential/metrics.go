@@ -2,7 +2,7 @@ package credential
 
 import "github.com/prometheus/client_golang/prometheus"
 
-type metrics struct{ good, bad prometheus.Counter }
+type metrics struct{ succeeded, bad prometheus.Counter }
 
 func newMetrics(r prometheus.Registerer) *metrics {
 	fetches := prometheus.NewCounterVec(prometheus.CounterOpts{
@@ -12,7 +12,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	if r != nil {
 		r.MustRegister(fetches)
 	}
-	return &metrics{good: fetches.WithLabelValues("ok"), bad: fetches.WithLabelValues("failed")}
+	return &metrics{succeeded: fetches.WithLabelValues("ok"), bad: fetches.WithLabelValues("failed")}
 }
 
 func (m *metrics) fetched(err error) {
@@ -20,5 +20,5 @@ func (m *metrics) fetched(err error) {
 		m.bad.Inc()
 		return
 	}
-	m.good.Inc()
+	m.succeeded.Inc()
 }

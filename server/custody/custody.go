@@ -24,12 +24,12 @@ import (
 
 // Intervals.
 const (
-	probeEvery   = time.Hour
-	probeFailing = time.Minute // while a root key is failing
-	firstRetry   = time.Second // initial delay before resealing is retried; doubles each time
-	alarmRetry   = 8 * time.Second
-	lastRetry    = 5 * time.Minute
-	kitLife      = 365 * 24 * time.Hour // maximum time between verifications of the recovery kit
+	probeEvery        = time.Hour
+	probeFailing      = time.Minute // while a root key is failing
+	firstRetry        = time.Second // initial delay before resealing is retried; doubles each time
+	alarmRetry        = 8 * time.Second
+	lastRetry         = 5 * time.Minute
+	kitVerifyInterval = 365 * 24 * time.Hour // maximum time between verifications of the recovery kit
 )
 
 // Options holds the settings from the node's configuration.
@@ -56,18 +56,18 @@ type Config struct {
 
 // A Custody is the key manager of one node. It is safe for concurrent use.
 type Custody struct {
-	c       Config
-	answers chan struct{} // capacity 1; signaled when all root keys pass a probe
+	c           Config
+	probePassed chan struct{} // capacity 1; signaled when all root keys pass a probe
 
-	probing chan struct{} // semaphore that allows one probe at a time
-	mu      sync.Mutex
-	probed  time.Time
-	found   []error // result of the last probe for each root key
+	probing   chan struct{} // semaphore that allows one probe at a time
+	mu        sync.Mutex
+	probed    time.Time
+	probeErrs []error // result of the last probe for each root key
 }
 
 // New returns a Custody and registers its handler for requests from other nodes.
 func New(c Config) *Custody {
-	k := &Custody{c: c, answers: make(chan struct{}, 1), probing: make(chan struct{}, 1), found: make([]error, len(c.Roots.Entries))}
+	k := &Custody{c: c, probePassed: make(chan struct{}, 1), probing: make(chan struct{}, 1), probeErrs: make([]error, len(c.Roots.Entries))}
 	c.Node.Handle(opKeys, peer.HandlerOf(k.serve))
 	return k
 }
@@ -78,7 +78,7 @@ func (k *Custody) Run(ctx context.Context) error {
 	crew.Go(func() { k.watchRoots(ctx) })
 	crew.Go(func() { k.watchRing(ctx) })
 	if k.c.Node.DataKeys() != nil {
-		crew.Go(func() { k.keepSealed(ctx) })
+		crew.Go(func() { k.resealLoop(ctx) })
 	}
 	crew.Wait()
 	return nil
@@ -98,9 +98,9 @@ func wait(ctx context.Context, d time.Duration, one, other <-chan struct{}) bool
 	return ctx.Err() == nil
 }
 
-// keepSealed reseals the data directory whenever necessary to match the encryption mode and the key
+// resealLoop reseals the data directory whenever necessary to match the encryption mode and the key
 // ring.
-func (k *Custody) keepSealed(ctx context.Context) {
+func (k *Custody) resealLoop(ctx context.Context) {
 	for retry := firstRetry; ; {
 		ring, pause := k.c.Ring.Report(), probeEvery
 		switch err := k.reseal(ctx, ring); {
@@ -110,11 +110,11 @@ func (k *Custody) keepSealed(ctx context.Context) {
 			k.c.Node.Clear(raftnode.AlarmSealing)
 		default:
 			if retry >= alarmRetry { // no alarm for the transient errors that follow startup
-				k.c.Node.Raise(raftnode.AlarmSealing, "cannot rewrite files, so they remain unchanged: "+sentence(err, "if the disk is full, free some space; the node will retry"))
+				k.c.Node.Raise(raftnode.AlarmSealing, "cannot rewrite files, so they remain unchanged: "+formatError(err, "if the disk is full, free some space; the node will retry"))
 			}
 			pause, retry = retry, min(2*retry, lastRetry)
 		}
-		if !wait(ctx, pause, ring.Replaced, k.answers) {
+		if !wait(ctx, pause, ring.Replaced, k.probePassed) {
 			return
 		}
 	}
@@ -173,12 +173,12 @@ func (k *Custody) probe(ctx context.Context) bool {
 		return false
 	}
 	k.mu.Lock()
-	k.probed, k.found = time.Now(), found
+	k.probed, k.probeErrs = time.Now(), found
 	k.mu.Unlock()
 	var failing []string
 	for i, err := range found {
 		if err != nil {
-			failing = append(failing, k.c.Roots.Entries[i].Name+" is not usable: "+sentence(err, "to retry, run: mcpraft keys test"))
+			failing = append(failing, k.c.Roots.Entries[i].Name+" is not usable: "+formatError(err, "to retry, run: mcpraft keys test"))
 		}
 	}
 	if len(failing) == len(found) && len(found) > 0 {
@@ -191,7 +191,7 @@ func (k *Custody) probe(ctx context.Context) bool {
 	k.c.Node.Clear(raftnode.AlarmRootKey)
 	k.c.Rotation.Wake()
 	select {
-	case k.answers <- struct{}{}:
+	case k.probePassed <- struct{}{}:
 	default:
 	}
 	return true
@@ -226,7 +226,7 @@ func kitProblem(o Options, ring auth.Report, now time.Time) string {
 		return ""
 	case ring.Kit != kit.ID():
 		return fmt.Sprintf("recovery kit %v has never been verified", kit.ID())
-	case now.Sub(ring.Verified.Time()) > kitLife:
+	case now.Sub(ring.Verified.Time()) > kitVerifyInterval:
 		return fmt.Sprintf("recovery kit %v was last verified on %s, more than a year ago", kit.ID(), ring.Verified.Time().Format(time.DateOnly))
 	}
 	return ""
@@ -246,8 +246,8 @@ func (k *Custody) dropRecovered(ring auth.Report) {
 	}
 }
 
-// sentence formats err on one line with its hint, or with otherwise if it has no hint.
-func sentence(err error, otherwise string) string {
+// formatError formats err on one line with its hint, or with otherwise if it has no hint.
+func formatError(err error, otherwise string) string {
 	if e, ok := errors.AsType[*fault.Error](err); ok && e.Hint != "" {
 		otherwise = e.Hint
 	}

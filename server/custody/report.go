@@ -24,8 +24,8 @@ const opKeys = raftnode.FirstOp + 120
 
 // Timeouts for requests to other nodes.
 const (
-	askWithin  = 3 * time.Second
-	testWithin = askWithin + 2*seal.RootTimeout // allows for one wrap and one unwrap
+	peerTimeout = 3 * time.Second
+	testTimeout = peerTimeout + 2*seal.RootTimeout // allows for one wrap and one unwrap
 )
 
 // Key and nonce lengths in bits.
@@ -40,7 +40,7 @@ func (k *Custody) serve(ctx context.Context, _ peer.From, q keysRequest) (admina
 	if q.Test {
 		k.probe(ctx)
 	}
-	return k.here(q.Measure), ctx.Err()
+	return k.localReport(q.Measure), ctx.Err()
 }
 
 // Protection returns the encryption summary for this node's status. It returns nil if the node has
@@ -85,16 +85,16 @@ func fipsMode() string {
 	return ""
 }
 
-func (k *Custody) here(measure bool) adminapi.NodeKeys {
+func (k *Custody) localReport(measure bool) adminapi.NodeKeys {
 	n := adminapi.NodeKeys{Node: k.c.Self, Protection: k.protection(), Opens: texts(k.c.Ring.Openers()), BackupKeys: texts(k.c.BackupKeys)}
 	if err := k.c.Rotation.Waiting(); err != nil {
-		n.Waiting = sentence(err, "the node will retry")
+		n.Waiting = formatError(err, "the node will retry")
 	}
 	k.mu.Lock()
 	for i, e := range k.c.Roots.Entries {
 		root := adminapi.RootKey{ID: e.ID().String(), Name: e.Name, Kind: e.Kind, Where: e.Where, Probed: adminapi.TimeOf(k.probed)}
-		if k.found[i] != nil {
-			root.Problem = sentence(k.found[i], "to retry, run: mcpraft keys test")
+		if k.probeErrs[i] != nil {
+			root.Problem = formatError(k.probeErrs[i], "to retry, run: mcpraft keys test")
 		}
 		n.Roots = append(n.Roots, root)
 	}
@@ -133,9 +133,9 @@ func texts(ids []seal.KeyID) (list []string) {
 
 // nodes queries all members concurrently and returns the results sorted by node name.
 func (k *Custody) nodes(ctx context.Context, q keysRequest) []adminapi.NodeKeys {
-	limit := askWithin
+	limit := peerTimeout
 	if q.Test {
-		limit = testWithin
+		limit = testTimeout
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()

@@ -476,7 +476,7 @@ func TestStoresAreBounded(t *testing.T) {
 	if _, err := texts.put("one-more", "x"); err == nil {
 		t.Error("a note above the limit was taken")
 	}
-	all := sessions{life: t.Context()}
+	all := sessions{ctx: t.Context()}
 	for i := range maxSessions {
 		if err := all.Open(t.Context(), strconv.Itoa(i), ""); err != nil {
 			t.Fatal(err)
@@ -489,7 +489,7 @@ func TestStoresAreBounded(t *testing.T) {
 
 // TestEventsAreKeptForAWhile holds the event store to what the SDK expects of one.
 func TestEventsAreKeptForAWhile(t *testing.T) {
-	all := sessions{life: t.Context()}
+	all := sessions{ctx: t.Context()}
 	after := func(id, name string, number int) string {
 		var events []string
 		for event, err := range all.After(t.Context(), id, name, number) {

@@ -22,7 +22,7 @@ type question struct {
 }
 
 func (s *Server) confirm(_ context.Context, r *mcp.CallToolRequest, in question) (*mcp.CallToolResult, any, error) {
-	answer, asked, err := ask[*mcp.ElicitResult](s, r, &mcp.ElicitParams{
+	answer, asked, err := requestInput[*mcp.ElicitResult](s, r, &mcp.ElicitParams{
 		Mode: "form", Message: in.Question,
 		RequestedSchema: json.RawMessage(`{"type":"object","properties":{"ok":{"type":"boolean","title":"Go on"}},"required":["ok"]}`),
 	})
@@ -39,7 +39,7 @@ func (s *Server) confirm(_ context.Context, r *mcp.CallToolRequest, in question)
 }
 
 func (s *Server) summarize(_ context.Context, r *mcp.CallToolRequest, in words) (*mcp.CallToolResult, any, error) {
-	answer, asked, err := ask[*mcp.CreateMessageWithToolsResult](s, r, &mcp.CreateMessageParams{
+	answer, asked, err := requestInput[*mcp.CreateMessageWithToolsResult](s, r, &mcp.CreateMessageParams{
 		Messages:  []*mcp.SamplingMessage{{Role: "user", Content: &mcp.TextContent{Text: "Summarize in one sentence:\n\n" + in.Text}}},
 		MaxTokens: 200,
 	})
@@ -49,12 +49,12 @@ func (s *Server) summarize(_ context.Context, r *mcp.CallToolRequest, in words) 
 	return &mcp.CallToolResult{Content: answer.Content}, nil, nil
 }
 
-// ask returns the client's response to question. If there is no response yet, it returns an
+// requestInput returns the client's response to question. If there is no response yet, it returns an
 // input_required result in asked. The client then repeats the call with the response and the
 // request state, which authenticates the question. For a legacy-era client, the SDK performs both
 // steps while the call waits.
-func ask[Answer mcp.InputResponse](s *Server, r *mcp.CallToolRequest, question mcp.InputRequest) (answer Answer, asked *mcp.CallToolResult, err error) {
-	if err := canAnswer(r, question); err != nil {
+func requestInput[Answer mcp.InputResponse](s *Server, r *mcp.CallToolRequest, question mcp.InputRequest) (answer Answer, asked *mcp.CallToolResult, err error) {
+	if err := checkCapability(r, question); err != nil {
 		return answer, nil, err
 	}
 	text, err := json.Marshal(question)
@@ -74,10 +74,10 @@ func ask[Answer mcp.InputResponse](s *Server, r *mcp.CallToolRequest, question m
 	return answer, nil, nil
 }
 
-// canAnswer returns an error if the client did not declare the capability that question needs. The
+// checkCapability returns an error if the client did not declare the capability that question needs. The
 // legacy era has no error code for this, so the error becomes a tool result that the model can
 // read.
-func canAnswer(r *mcp.CallToolRequest, question mcp.InputRequest) error {
+func checkCapability(r *mcp.CallToolRequest, question mcp.InputRequest) error {
 	declared := r.ClientCapabilities()
 	if declared == nil {
 		declared = new(mcp.ClientCapabilities)

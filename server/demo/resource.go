@@ -88,7 +88,7 @@ func (s *Server) grant(next mcp.MethodHandler) mcp.MethodHandler {
 
 // updated notifies a resource's subscribers that it has changed.
 func (s *Server) updated(uri string) {
-	_ = s.mcp.ResourceUpdated(s.life, &mcp.ResourceUpdatedNotificationParams{URI: uri}) // always returns nil
+	_ = s.mcp.ResourceUpdated(s.ctx, &mcp.ResourceUpdatedNotificationParams{URI: uri}) // always returns nil
 }
 
 // putNote writes a note. A new note adds a resource, and the SDK notifies clients of the list

@@ -29,10 +29,10 @@ type Server struct {
 	stateful  http.Handler // for the legacy era
 	stateless http.Handler // for the modern era
 
-	life   context.Context // canceled by Close
+	ctx    context.Context // canceled by Close
 	end    context.CancelCauseFunc
 	closed sync.Once
-	places chan struct{} // semaphore with one slot per request; Close takes all slots
+	slots  chan struct{} // semaphore with one slot per request; Close takes all slots
 	clock  sync.WaitGroup
 
 	sessions sessions
@@ -43,9 +43,9 @@ type Server struct {
 
 // New starts a server. Call Close to stop it.
 func New() *Server {
-	s := &Server{secret: []byte(rand.Text()), places: make(chan struct{}, maxRequests)}
-	s.life, s.end = context.WithCancelCause(context.Background())
-	s.sessions.life = s.life
+	s := &Server{secret: []byte(rand.Text()), slots: make(chan struct{}, maxRequests)}
+	s.ctx, s.end = context.WithCancelCause(context.Background())
+	s.sessions.ctx = s.ctx
 	s.mcp = mcp.NewServer(&mcp.Implementation{Name: "mcpraft-demo", Title: "mcpraft demo", Version: "1.0.0"}, &mcp.ServerOptions{
 		Instructions:       "A server to try things with. Start with the tool add.",
 		CompletionHandler:  s.complete,
@@ -71,7 +71,7 @@ func (s *Server) Close() {
 		s.end(errors.New("the server is stopping"))
 		s.clock.Wait()
 		for range maxRequests {
-			s.places <- struct{}{}
+			s.slots <- struct{}{}
 		}
 		for session := range s.mcp.Sessions() {
 			session.Close()
@@ -84,7 +84,7 @@ func (s *Server) tick() {
 	defer ticker.Stop()
 	for {
 		select {
-		case <-s.life.Done():
+		case <-s.ctx.Done():
 			return
 		case now := <-ticker.C:
 			s.step(now)
@@ -109,8 +109,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	select {
-	case s.places <- struct{}{}:
-		defer func() { <-s.places }()
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
 	default:
 		http.Error(w, fmt.Sprintf("the server is stopping, or answers %d requests, its limit", maxRequests), http.StatusServiceUnavailable)
 		return
@@ -129,14 +129,14 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // ServeLines serves one client with newline-delimited messages until the client disconnects or the
 // server is closed.
 func (s *Server) ServeLines(in io.ReadCloser, out io.WriteCloser) error {
-	return s.mcp.Run(s.life, &mcp.IOTransport{Reader: in, Writer: out})
+	return s.mcp.Run(s.ctx, &mcp.IOTransport{Reader: in, Writer: out})
 }
 
 // endWithSession cancels a call when its session or the server ends. Nothing else would cancel it
 // once its connection is gone.
 func (s *Server) endWithSession(next mcp.MethodHandler) mcp.MethodHandler {
 	return func(ctx context.Context, method string, r mcp.Request) (mcp.Result, error) {
-		life := s.sessions.lifeOf(r.GetSession().ID())
+		life := s.sessions.contextOf(r.GetSession().ID())
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		defer context.AfterFunc(life, func() { cancel(context.Cause(life)) })()

@@ -25,14 +25,14 @@ const (
 // and its events for clients that resume a stream. It implements the SDK's event store, through
 // which it learns of every session.
 type sessions struct {
-	life context.Context // the server's lifetime
+	ctx context.Context // the server's lifetime
 
 	mu   sync.Mutex
 	byID map[string]*session
 }
 
 type session struct {
-	life    context.Context // bounds the session's calls and streams
+	ctx     context.Context // bounds the session's calls and streams
 	end     context.CancelCauseFunc
 	open    int       // requests in progress
 	used    time.Time // when a request last started or ended
@@ -61,7 +61,7 @@ func (all *sessions) Open(_ context.Context, id, name string) error {
 			all.byID = make(map[string]*session)
 		}
 		s = &session{used: time.Now()}
-		s.life, s.end = context.WithCancelCause(all.life)
+		s.ctx, s.end = context.WithCancelCause(all.ctx)
 		all.byID[id] = s
 	case len(s.streams) == maxStreams:
 		oldest := slices.IndexFunc(s.streams, func(st *stream) bool { return st.ended })
@@ -141,15 +141,15 @@ func (all *sessions) stream(id, name string) *stream {
 	return nil
 }
 
-// lifeOf returns the context of a session's lifetime, or the server's context if there is no such
+// contextOf returns the context of a session's lifetime, or the server's context if there is no such
 // session.
-func (all *sessions) lifeOf(id string) context.Context {
+func (all *sessions) contextOf(id string) context.Context {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if s := all.byID[id]; s != nil {
-		return s.life
+		return s.ctx
 	}
-	return all.life
+	return all.ctx
 }
 
 var errEnded = errors.New("the session has ended")
@@ -170,20 +170,20 @@ func (all *sessions) enter(r *http.Request) (_ *http.Request, leave func()) {
 		s.end(errEnded)
 	}
 	if r.Method != http.MethodGet {
-		return r, func() { all.left(s, false) }
+		return r, func() { all.requestDone(s, false) }
 	}
 	ctx, cancel := context.WithCancel(r.Context())
-	stop := context.AfterFunc(s.life, cancel)
+	stop := context.AfterFunc(s.ctx, cancel)
 	name, _, _ := strings.Cut(r.Header.Get("Last-Event-Id"), "_") // the SDK's event ID format
 	return r.WithContext(ctx), func() {
 		stop()
 		cancel()
-		all.left(s, name == "")
+		all.requestDone(s, name == "")
 	}
 }
 
-// left records that a request has finished. listened means that it read the standalone stream.
-func (all *sessions) left(s *session, listened bool) {
+// requestDone records that a request has finished. listened means that it read the standalone stream.
+func (all *sessions) requestDone(s *session, listened bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	s.open--

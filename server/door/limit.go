@@ -18,7 +18,7 @@ func (d *Door) take(ctx context.Context, t *Target) (*limit.Taken, error) {
 	if t.of == nil || t.counted || t.shape == shapeControl {
 		return nil, nil //nolint:nilnil // no limit applies
 	}
-	on := record.Pattern{What: t.what, Server: t.server, Name: t.item}
+	on := record.Pattern{What: t.kind, Server: t.server, Name: t.item}
 	if t.shape == shapeExtension {
 		on.What, on.Name = record.PatternServer, t.server
 	}
@@ -28,7 +28,7 @@ func (d *Door) take(ctx context.Context, t *Target) (*limit.Taken, error) {
 		t.of.Limit = refused.Limit
 		t.of.Limit.Refused = true
 		if refused.Why != limit.UsedUp {
-			return nil, fault.New(fault.Quota, "rate limit %s: cannot determine the remaining quota right now, try again in %s: %w", refused.Name, roughly(refused.Reset), mcp.ErrRateLimited).After(refused.Reset)
+			return nil, fault.New(fault.Quota, "rate limit %s: cannot determine the remaining quota right now, try again in %s: %w", refused.Name, formatRoundedUp(refused.Reset), mcp.ErrRateLimited).After(refused.Reset)
 		}
 		return nil, rateLimited(&refused.Limit)
 	}
@@ -46,9 +46,9 @@ func rateLimited(l *exchange.Limit) *fault.Error {
 		return fault.New(fault.Forbidden, "rate limit %s allows no calls: %w", l.Name, mcp.ErrRateLimited).
 			WithHint("do not retry; ask an administrator of this gateway")
 	case 1:
-		return fault.New(fault.Quota, "rate limit %s: reached the limit of 1 call %s, try again in %s: %w", l.Name, each(l.Window), roughly(l.Reset), mcp.ErrRateLimited).After(l.Reset)
+		return fault.New(fault.Quota, "rate limit %s: reached the limit of 1 call %s, try again in %s: %w", l.Name, each(l.Window), formatRoundedUp(l.Reset), mcp.ErrRateLimited).After(l.Reset)
 	default:
-		return fault.New(fault.Quota, "rate limit %s: reached the limit of %d calls %s, try again in %s: %w", l.Name, l.Limit, each(l.Window), roughly(l.Reset), mcp.ErrRateLimited).After(l.Reset)
+		return fault.New(fault.Quota, "rate limit %s: reached the limit of %d calls %s, try again in %s: %w", l.Name, l.Limit, each(l.Window), formatRoundedUp(l.Reset), mcp.ErrRateLimited).After(l.Reset)
 	}
 }
 
@@ -67,11 +67,11 @@ func each(window time.Duration) string {
 	if window%time.Second != 0 {
 		return fmt.Sprintf("per %d ms", window.Milliseconds())
 	}
-	return "per " + roughly(window)
+	return "per " + formatRoundedUp(window)
 }
 
-// roughly formats d in a single unit, rounded up.
-func roughly(d time.Duration) string {
+// formatRoundedUp formats d in a single unit, rounded up.
+func formatRoundedUp(d time.Duration) string {
 	for _, u := range []struct {
 		one  time.Duration
 		name string

@@ -58,7 +58,7 @@ func TestWhatAnUpstreamSaysLeavesUnderPublicURIs(t *testing.T) {
 			t.Errorf("%s:\n%s\nwant\n%s", name, got, c.want)
 		}
 		answer := mcp.Answer(mcp.NumberID(1), []byte(c.result))
-		if got := (names{server: "files"}).answer(c.method, answer); got != answer {
+		if got := (names{server: "files"}).translateResponse(c.method, answer); got != answer {
 			t.Errorf("%s: the endpoint of one upstream changes it", name)
 		}
 	}
@@ -78,12 +78,12 @@ func TestNotificationsAndErrorsBearPublicURIs(t *testing.T) {
 		}
 	}
 	e := &mcp.Error{Code: mcp.CodeResourceNotFound, Message: "gone", Data: []byte(`{"uri":"note://a"}`)}
-	got := of.answer(mcp.ResourcesRead, mcp.Failed(mcp.NumberID(1), e)).Err()
+	got := of.translateResponse(mcp.ResourcesRead, mcp.Failed(mcp.NumberID(1), e)).Err()
 	if string(got.Data) != `{"uri":"gw://files/note://a"}` || got.Code != e.Code || got.Message != e.Message {
 		t.Errorf("error %+v", got)
 	}
 	e = &mcp.Error{Code: mcp.CodeURLElicitation, Message: "open this", Data: []byte(`{"elicitations":[{"mode":"url","url":"https://x.example","message":"Sign in"},7]}`)}
-	got = of.answer(mcp.ToolsCall, mcp.Failed(mcp.NumberID(1), e)).Err()
+	got = of.translateResponse(mcp.ToolsCall, mcp.Failed(mcp.NumberID(1), e)).Err()
 	if string(got.Data) != `{"elicitations":[{"mode":"url","url":"https://x.example","message":"files: Sign in"},7]}` {
 		t.Errorf("who asks to open a URL is not said: %s", got.Data)
 	}
@@ -106,7 +106,7 @@ func TestWhatAClientAnswersArrivesUnderTheUpstreamsURIs(t *testing.T) {
 func TestURIsOfOtherUpstreamsAreNotTranslated(t *testing.T) {
 	of := names{"files", true}
 	for uri, want := range map[string]string{"gw://files/note://a": "note://a", "ui://files/v": "ui://v", "gw://db/note://a": "gw://db/note://a", "note://a": "note://a"} {
-		if got := of.inward(uri); got != want {
+		if got := of.toUpstream(uri); got != want {
 			t.Errorf("%s becomes %s, want %s", uri, got, want)
 		}
 	}

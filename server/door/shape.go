@@ -113,7 +113,7 @@ func UsesItem(method string) bool { return requestShapes[method] == shapeItem }
 
 // A reference is the tool, prompt or resource that a message names.
 type reference struct {
-	what   record.PatternKind // "" if the method names no item
+	kind   record.PatternKind // "" if the method names no item
 	name   string             // as the client wrote it
 	path   []string           // path of the name in params
 	params []byte             // the message's params, without members that could name another item
@@ -132,17 +132,17 @@ func referenceOf(m *mcp.Message) (reference, error) {
 	r := reference{params: m.Params()}
 	switch m.Method() {
 	case mcp.ToolsCall:
-		r.what, r.path = record.PatternTool, namePath
+		r.kind, r.path = record.PatternTool, namePath
 	case mcp.PromptsGet:
-		r.what, r.path = record.PatternPrompt, namePath
+		r.kind, r.path = record.PatternPrompt, namePath
 	case mcp.ResourcesRead, mcp.ResourcesSub, mcp.ResourcesUnsub:
-		r.what, r.path = record.PatternResource, uriPath
+		r.kind, r.path = record.PatternResource, uriPath
 	case mcp.Complete:
 		switch kind, _ := mcp.Text(mcp.Field(r.params, "ref", "type")); kind {
 		case "ref/prompt":
-			r.what, r.path = record.PatternPrompt, refNamePath
+			r.kind, r.path = record.PatternPrompt, refNamePath
 		case "ref/resource":
-			r.what, r.path = record.PatternResource, refURIPath
+			r.kind, r.path = record.PatternResource, refURIPath
 		default:
 			return r, mcp.InvalidParams("params.ref.type of %s must be ref/prompt or ref/resource, not %q", m.Method(), kind)
 		}

@@ -26,7 +26,7 @@ func FuzzSummary(f *testing.F) {
 		}
 		n := names{server: "files", joined: true}
 		for _, method := range []string{mcp.ToolsCall, mcp.PromptsGet, mcp.ResourcesRead, mcp.ToolsList} {
-			if got, want := n.answer(method, parsed).Result(), n.result(method, parsed.Result()); !bytes.Equal(got, want) {
+			if got, want := n.translateResponse(method, parsed).Result(), n.result(method, parsed.Result()); !bytes.Equal(got, want) {
 				t.Errorf("%s: %s became %s, want %s", method, result, got, want)
 			}
 		}

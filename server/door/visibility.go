@@ -32,10 +32,10 @@ func (s Sight) Whole() bool { return s.rights == nil }
 
 // Sees reports whether an item is visible.
 func (s Sight) Sees(i *catalog.Item) bool {
-	return s.sees(record.PatternOf(i.Kind), i.Alias, i.Name, i.Hints)
+	return s.visible(record.PatternOf(i.Kind), i.Alias, i.Name, i.Hints)
 }
 
-func (s Sight) sees(what record.PatternKind, server, name string, hints catalog.Hints) bool {
+func (s Sight) visible(what record.PatternKind, server, name string, hints catalog.Hints) bool {
 	return s.Whole() || s.rights.Sees(&access.Act{
 		On: record.Pattern{What: what, Server: server, Name: name}, Via: s.via,
 		Facts: access.Facts{ReadOnly: hints.ReadOnly, Destructive: hints.Destructive},
@@ -44,7 +44,7 @@ func (s Sight) sees(what record.PatternKind, server, name string, hints catalog.
 
 // Reads reports whether the caller is allowed to read a resource, given by its upstream URI.
 func (s Sight) Reads(server, uri string) bool {
-	return s.sees(record.PatternResource, server, uri, catalog.Hints{})
+	return s.visible(record.PatternResource, server, uri, catalog.Hints{})
 }
 
 // Reaches reports whether the caller is allowed to use any item of an upstream, including unlisted

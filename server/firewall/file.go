@@ -16,7 +16,7 @@ import (
 func (f *Firewall) write(list *record.Firewall, rules *Rules) error {
 	if f.c.File == "" {
 		if foreign := Foreign(list); len(foreign) > 0 {
-			f.c.Raise(raftnode.AlarmFirewall, fmt.Sprintf("this node does not enforce firewall %s, which only the operating system can enforce: set firewall.nft_file, as on the other nodes, and configure the system to load that file", numbers(foreign)))
+			f.c.Raise(raftnode.AlarmFirewall, fmt.Sprintf("this node does not enforce firewall %s, which only the operating system can enforce: set firewall.nft_file, as on the other nodes, and configure the system to load that file", formatRuleNumbers(foreign)))
 		} else {
 			f.c.Clear(raftnode.AlarmFirewall)
 		}
@@ -51,9 +51,9 @@ func replaceFile(name string, text []byte) (err error) {
 	return os.Rename(file.Name(), name)
 }
 
-// numbers formats rule numbers for messages, as in "rule 3" or "rules 3 and 4". It abbreviates a
+// formatRuleNumbers formats rule numbers for messages, as in "rule 3" or "rules 3 and 4". It abbreviates a
 // long list.
-func numbers(rules []int) string {
+func formatRuleNumbers(rules []int) string {
 	const some = 8
 	if len(rules) == 1 {
 		return fmt.Sprintf("rule %d", rules[0])

@@ -39,10 +39,10 @@ type Config struct {
 
 // A Firewall enforces the current rules on one node. It is safe for concurrent use.
 type Firewall struct {
-	c       Config
-	now     atomic.Pointer[Rules] // nil allows all connections
-	wake    chan struct{}         // capacity 1; signals that the rules could have changed
-	refused *prometheus.CounterVec
+	c      Config
+	now    atomic.Pointer[Rules] // nil allows all connections
+	wake   chan struct{}         // capacity 1; signals that the rules could have changed
+	denied *prometheus.CounterVec
 
 	loading sync.Mutex // prevents older rules from replacing newer ones
 
@@ -56,12 +56,12 @@ func New(c Config) *Firewall {
 	if c.Raise == nil {
 		c.Raise, c.Clear = func(string, string) {}, func(string) {}
 	}
-	f := &Firewall{c: c, wake: make(chan struct{}, 1), refused: prometheus.NewCounterVec(prometheus.CounterOpts{
+	f := &Firewall{c: c, wake: make(chan struct{}, 1), denied: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "mcpraft_firewall_refused_total",
 		Help: "Connections, and requests through trusted proxies, that the firewall denied, by port (mcp, admin) and rule number or default. Resets when the rules change.",
 	}, []string{"port", "rule"})}
 	if c.Registerer != nil {
-		c.Registerer.MustRegister(f.refused)
+		c.Registerer.MustRegister(f.denied)
 	}
 	if c.Peers != nil {
 		c.Peers.Handle(opFile, peer.HandlerOf(func(context.Context, peer.From, struct{}) (fileResponse, error) {
@@ -91,8 +91,8 @@ func (f *Firewall) Changed(changes []fsm.Change) {
 	}
 }
 
-// again is the retry delay after the rules could not be read or written.
-const again = time.Second
+// retryDelay is the retry delay after the rules could not be read or written.
+const retryDelay = time.Second
 
 // Run loads the rules and reloads them after each change, until ctx is done.
 func (f *Firewall) Run(ctx context.Context) error {
@@ -100,7 +100,7 @@ func (f *Firewall) Run(ctx context.Context) error {
 		var retry <-chan time.Time
 		if err := f.Load(ctx); err != nil && ctx.Err() == nil {
 			f.c.Logger.Debug("cannot read or write the firewall rules; keeping the current rules", "err", err)
-			retry = time.After(again)
+			retry = time.After(retryDelay)
 		}
 		select {
 		case <-f.wake:
@@ -154,7 +154,7 @@ func (f *Firewall) take(rules *Rules) {
 	if f.now.Swap(rules) == nil && rules == nil {
 		return
 	}
-	f.refused.Reset()
+	f.denied.Reset()
 	f.mu.Lock()
 	watchers := f.watchers
 	f.mu.Unlock()
@@ -188,7 +188,7 @@ func (f *Firewall) count(rules *Rules, port uint16, v Verdict) {
 	if v.Rule > 0 {
 		rule = strconv.Itoa(v.Rule)
 	}
-	f.refused.WithLabelValues(name, rule).Inc()
+	f.denied.WithLabelValues(name, rule).Inc()
 }
 
 // Request returns an error if the rules deny the client of r. client is the address that trusted
@@ -207,7 +207,7 @@ func (f *Firewall) Admit(w Way) error {
 	if rules == nil || w.Client == w.From {
 		return nil
 	}
-	p, v := rules.way(w)
+	p, v := rules.evaluatePath(w)
 	if !v.Deny {
 		return nil
 	}
@@ -243,9 +243,9 @@ func WayOf(r *http.Request, client string) Way {
 	return w
 }
 
-// way evaluates the rules for w. Both the connection's peer and the client must be allowed. p is
+// evaluatePath evaluates the rules for w. Both the connection's peer and the client must be allowed. p is
 // the packet that determined the verdict.
-func (r *Rules) way(w Way) (p Packet, v Verdict) {
+func (r *Rules) evaluatePath(w Way) (p Packet, v Verdict) {
 	p = Packet{Protocol: record.ProtocolTCP, From: w.From, To: w.To.Addr(), Port: w.To.Port()}
 	if v = r.Judge(p); v.Deny || w.Client == w.From {
 		return p, v
@@ -275,7 +275,7 @@ func (f *Firewall) ShutsOut(list *record.Firewall, w Way) error {
 	if err != nil {
 		return err
 	}
-	p, v := rules.way(w)
+	p, v := rules.evaluatePath(w)
 	if !v.Deny {
 		return nil
 	}

@@ -27,8 +27,8 @@ type Peers interface {
 	Members(ctx context.Context) ([]raftnode.MemberStatus, error)
 }
 
-// askFor is the timeout for opFile requests.
-const askFor = 2 * time.Second
+// peerTimeout is the timeout for opFile requests.
+const peerTimeout = 2 * time.Second
 
 // Enforceable returns an error if some node cannot enforce list. Only the operating system can
 // enforce UDP and ICMP rules, so they require firewall.nft_file on every node.
@@ -37,16 +37,16 @@ func (f *Firewall) Enforceable(ctx context.Context, list *record.Firewall) error
 	if len(foreign) == 0 {
 		return nil
 	}
-	lacking, err := f.lacking(ctx)
+	lacking, err := f.nodesWithoutFile(ctx)
 	if err != nil || len(lacking) == 0 {
 		return err
 	}
-	return fault.New(fault.Invalid, "mcpraft listens only on tcp, so the operating system must enforce %s, but these nodes do not report an nftables file: %s", numbers(foreign), strings.Join(lacking, ", ")).
+	return fault.New(fault.Invalid, "mcpraft listens only on tcp, so the operating system must enforce %s, but these nodes do not report an nftables file: %s", formatRuleNumbers(foreign), strings.Join(lacking, ", ")).
 		WithHint("set firewall.nft_file in the configuration of every node, do a rolling restart, and configure each system to load that file; or remove the udp and icmp rules")
 }
 
-// lacking describes the nodes that do not confirm that they write an nftables file.
-func (f *Firewall) lacking(ctx context.Context) ([]string, error) {
+// nodesWithoutFile describes the nodes that do not confirm that they write an nftables file.
+func (f *Firewall) nodesWithoutFile(ctx context.Context) ([]string, error) {
 	if f.c.Peers == nil {
 		if f.c.File == "" {
 			return []string{"this node"}, nil
@@ -57,12 +57,12 @@ func (f *Firewall) lacking(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, askFor)
+	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()
 	why := make([]string, len(members))
 	var wg sync.WaitGroup
 	for i := range members {
-		wg.Go(func() { why[i] = f.lacks(ctx, members[i].Node) })
+		wg.Go(func() { why[i] = f.checkNodeFile(ctx, members[i].Node) })
 	}
 	wg.Wait()
 	var lacking []string
@@ -74,9 +74,9 @@ func (f *Firewall) lacking(ctx context.Context) ([]string, error) {
 	return lacking, nil
 }
 
-// lacks returns "" if node confirms that it writes an nftables file. Otherwise it returns the
+// checkNodeFile returns "" if node confirms that it writes an nftables file. Otherwise it returns the
 // node's name, with the reason if the node could not be queried.
-func (f *Firewall) lacks(ctx context.Context, node string) string {
+func (f *Firewall) checkNodeFile(ctx context.Context, node string) string {
 	if node == f.c.Node {
 		if f.c.File == "" {
 			return node

@@ -60,7 +60,7 @@ type rule struct {
 	protocol    string
 	from, to    netip.Prefix // the zero Prefix matches any address
 	first, last uint16       // port range; both 0 for ICMP
-	others      []uint16     // additional ports
+	extraPorts  []uint16     // additional ports
 	deny        bool
 	comment     string
 }
@@ -86,11 +86,11 @@ func ruleOf(f *record.FirewallRule, ports Ports) rule {
 	r.first, r.last, _ = record.ParsePorts(f.Port)
 	switch {
 	case f.Port == record.PortMCP:
-		r.first, r.last, r.others = ports.MCP, ports.MCP, ports.clients()[1:]
+		r.first, r.last, r.extraPorts = ports.MCP, ports.MCP, ports.clients()[1:]
 	case f.Port == record.PortAdmin:
 		r.first, r.last = ports.Admin, ports.Admin
 	case f.Port == "" && f.Protocol == record.ProtocolTCP:
-		r.first, r.last, r.others = ports.MCP, ports.MCP, ports.guarded()[1:]
+		r.first, r.last, r.extraPorts = ports.MCP, ports.MCP, ports.guarded()[1:]
 	case f.Port == "" && f.Protocol == record.ProtocolUDP:
 		r.first, r.last = 1, 65535
 	}
@@ -104,11 +104,11 @@ func (r *Rules) Judge(p Packet) Verdict {
 	}
 	from := wordsOf(p.From)
 	for i := range r.sources {
-		if r.sources[i].holds(&from) && r.list[i].fits(&p) {
+		if r.sources[i].contains(&from) && r.list[i].fits(&p) {
 			return Verdict{Deny: r.list[i].deny, Rule: i + 1}
 		}
 	}
-	return Verdict{Deny: r.deny && r.own(&p)}
+	return Verdict{Deny: r.deny && r.guards(&p)}
 }
 
 // exempt returns the reason why no rule applies to p, or "" if rules do apply.
@@ -122,15 +122,15 @@ func (r *Rules) exempt(p *Packet) string {
 	return ""
 }
 
-// own reports whether p is for one of the guarded ports.
-func (r *Rules) own(p *Packet) bool {
+// guards reports whether p is for one of the guarded ports.
+func (r *Rules) guards(p *Packet) bool {
 	return p.Protocol == record.ProtocolTCP && (p.Port == r.ports.MCP || p.Port == r.ports.Admin || p.Port == r.ports.TCP && p.Port != 0)
 }
 
 // fits reports whether r matches p, ignoring the source address.
 func (r *rule) fits(p *Packet) bool {
 	return r.protocol == p.Protocol &&
-		(p.Port >= r.first && p.Port <= r.last || p.Port != 0 && slices.Contains(r.others, p.Port)) &&
+		(p.Port >= r.first && p.Port <= r.last || p.Port != 0 && slices.Contains(r.extraPorts, p.Port)) &&
 		(!r.to.IsValid() || r.to.Contains(p.To))
 }
 
@@ -162,7 +162,7 @@ func spanOf(p netip.Prefix) span {
 	return span{wordsOf(p.Addr()), words{math.MaxUint64, ^(math.MaxUint64 >> min(bits, 64)), ^(math.MaxUint64 >> max(bits-64, 0))}}
 }
 
-func (s *span) holds(a *words) bool {
+func (s *span) contains(a *words) bool {
 	return (a[0]^s.is[0])&s.mask[0]|(a[1]^s.is[1])&s.mask[1]|(a[2]^s.is[2])&s.mask[2] == 0
 }
 
@@ -187,7 +187,7 @@ func (r *Rules) Reason(p Packet, v Verdict) string {
 		return reason
 	case v.Rule > 0:
 		reason = r.name(v) + " is the first match"
-	case r.own(&p):
+	case r.guards(&p):
 		reason = "no rule matches, so the default applies"
 	default:
 		reason = "no rule matches, and the default covers only the mcp and admin ports"
@@ -199,13 +199,13 @@ func (r *Rules) Reason(p Packet, v Verdict) string {
 	from := wordsOf(p.From)
 	for i := range r.list {
 		if rule := r.list[i]; rule.to.IsValid() && (v.Rule == 0 || i < v.Rule) {
-			if rule.to = (netip.Prefix{}); r.sources[i].holds(&from) && rule.fits(&p) {
+			if rule.to = (netip.Prefix{}); r.sources[i].contains(&from) && rule.fits(&p) {
 				passed = append(passed, i+1)
 			}
 		}
 	}
 	if len(passed) > 0 {
-		reason += "; for some node addresses, " + numbers(passed) + " would match: specify the destination address"
+		reason += "; for some node addresses, " + formatRuleNumbers(passed) + " would match: specify the destination address"
 	}
 	return reason
 }
@@ -294,8 +294,8 @@ func (r *rule) match() string {
 		b.WriteString("meta l4proto ipv6-icmp ")
 	case r.protocol == record.ProtocolICMP:
 		b.WriteString("meta l4proto { icmp, ipv6-icmp } ")
-	case len(r.others) > 0:
-		fmt.Fprintf(&b, "%s dport %s ", r.protocol, portSet(append([]uint16{r.first}, r.others...)))
+	case len(r.extraPorts) > 0:
+		fmt.Fprintf(&b, "%s dport %s ", r.protocol, portSet(append([]uint16{r.first}, r.extraPorts...)))
 	case r.first == r.last:
 		fmt.Fprintf(&b, "%s dport %d ", r.protocol, r.first)
 	default:

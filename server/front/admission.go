@@ -13,12 +13,12 @@ import (
 
 // An admission holds the endpoint, headers and caller of a request or a new connection.
 type admission struct {
-	place   resourceKind
-	path    string // the endpoint's Streamable HTTP path
-	request exchange.Request
-	known   bool   // request.Caller is authenticated
-	token   string // the caller's token
-	epoch   uint64 // Front.epoch before authentication
+	resource resourceKind
+	path     string // the endpoint's Streamable HTTP path
+	request  exchange.Request
+	known    bool   // request.Caller is authenticated
+	token    string // the caller's token
+	epoch    uint64 // Front.epoch before authentication
 }
 
 // identify authenticates token for any transport. It records the caller even if the caller is
@@ -49,8 +49,8 @@ func (f *Front) recheckCaller(ctx context.Context, a *admission, source *http.Re
 type ticket struct {
 	principal record.Principal
 	cancel    context.CancelCauseFunc // cancels the handler's context
-	held      *principalUsage         // the principal's usage; nil until a request slot is taken
-	lasting   bool                    // has taken a stream slot, and so is long-lived
+	usage     *principalUsage         // the principal's usage; nil until a request slot is taken
+	longLived bool                    // has taken a stream slot, and so is long-lived
 	streaming bool                    // still holds the stream slot
 }
 
@@ -68,15 +68,15 @@ func (f *Front) enterSubscription(t *ticket, bytes int) error {
 // consecutive requests on a connection have identical headers, which is the common case.
 type fastPathWriter interface{ Memo() *any }
 
-// admittedBefore reuses the admission of an earlier request with identical headers, and reports
+// reuseAdmission reuses the admission of an earlier request with identical headers, and reports
 // whether it did. An admission is valid until credentials change or expire.
-func (v *requestState) admittedBefore() bool {
+func (v *requestState) reuseAdmission() bool {
 	lane, ok := v.w.(fastPathWriter)
 	if !ok {
 		return false
 	}
 	before, ok := (*lane.Memo()).(*admission)
-	if !ok || before.epoch != v.f.epoch.Load() || before.expired(v.began) || !v.f.c.Again(&before.request.Caller) {
+	if !ok || before.epoch != v.f.epoch.Load() || before.expired(v.startedAt) || !v.f.c.Again(&before.request.Caller) {
 		return false
 	}
 	v.admission = *before

@@ -19,18 +19,18 @@ const firstRead = 32 << 10
 // A body is a request body and the memory reserved for it from the node's budget and the
 // principal's quota.
 type body struct {
-	data   []byte
-	budget Budget
-	owner  *principalUsage
-	held   int64
+	data     []byte
+	budget   Budget
+	owner    *principalUsage
+	reserved int64
 }
 
 // release returns the reserved memory. The data may remain in use briefly afterward.
 func (b *body) release() {
-	if b.held > 0 {
-		b.budget.Release(b.held)
-		b.owner.bytes.Add(-b.held)
-		b.held = 0
+	if b.reserved > 0 {
+		b.budget.Release(b.reserved)
+		b.owner.bytes.Add(-b.reserved)
+		b.reserved = 0
 	}
 }
 
@@ -140,7 +140,7 @@ func (b *body) reserve(ctx context.Context, more int64) error {
 				WithHint("try again in a moment, or use another node").After(time.Second)
 		}
 	}
-	b.held += more
+	b.reserved += more
 	return nil
 }
 

@@ -29,10 +29,10 @@ const (
 
 	bytesPerPrincipal = 256 << 20 // request bodies per principal; half of the node's message budget
 
-	bodyTimeout   = 30 * time.Second // from the end of the headers to the end of the body
-	eventTimeout  = 10 * time.Second // for a client to read one event; extended by eventPace
-	answerTimeout = 60 * time.Second // for a client to read a JSON body
-	budgetTimeout = 5 * time.Second  // for a body to obtain memory from the budget
+	bodyTimeout     = 30 * time.Second // from the end of the headers to the end of the body
+	eventTimeout    = 10 * time.Second // for a client to read one event; extended by eventPace
+	responseTimeout = 60 * time.Second // for a client to read a JSON body
+	budgetTimeout   = 5 * time.Second  // for a body to obtain memory from the budget
 
 	eventPace = 256 << 10 // minimum bytes per second for an event; 16 MiB get about a minute, as in JSON
 )

@@ -24,7 +24,7 @@ const (
 
 	maxSubscribing = 128 // concurrent subscription setups per connection; the reader blocks at the limit
 
-	lastAnswers = 30 * time.Second // grace period for running requests after the client stops sending
+	drainTimeout = 30 * time.Second // grace period for running requests after the client stops sending
 )
 
 // A connection is a client that sends all its messages over one pipe, on any transport. It is the
@@ -36,19 +36,19 @@ type connection struct {
 	f       *Front
 	traffic *traffic
 	source  *http.Request   // the request that opened the connection; nil for TCP
-	place   ticket          // its stream slot
-	held    *principalUsage // the principal's usage
+	slot    ticket          // its stream slot
+	usage   *principalUsage // the principal's usage
 	pipe    *pipe.Pipe
 
 	now atomic.Pointer[admission] // replaced only by the reader
 
-	ctx     context.Context // canceled, with a cause, when the connection ends
-	end     context.CancelCauseFunc
-	lasting context.Context // for long-lived requests; canceled as soon as the connection starts to close
-	leave   context.CancelCauseFunc
+	ctx           context.Context // canceled, with a cause, when the connection ends
+	end           context.CancelCauseFunc
+	streamCtx     context.Context // for long-lived requests; canceled as soon as the connection starts to close
+	cancelStreams context.CancelCauseFunc
 
 	work        sync.WaitGroup // calls and goroutines started by Go
-	resting     chan *call     // idle workers receive from it
+	idleWorkers chan *call     // idle workers receive from it
 	subscribing chan struct{}  // semaphore of size maxSubscribing
 	reader
 
@@ -63,24 +63,24 @@ type connection struct {
 // must call release.
 func (f *Front) connect(a admission, source *http.Request, transport string) (*connection, error) {
 	c := &connection{f: f, traffic: f.metrics.traffic[transport], source: source, calls: make(map[mcp.ID]*call), idle: make(chan struct{}, 1)}
-	c.resting, c.subscribing = make(chan *call), make(chan struct{}, maxSubscribing)
+	c.idleWorkers, c.subscribing = make(chan *call), make(chan struct{}, maxSubscribing)
 	c.ctx, c.end = context.WithCancelCause(context.Background())
-	c.lasting, c.leave = context.WithCancelCause(c.ctx)
+	c.streamCtx, c.cancelStreams = context.WithCancelCause(c.ctx)
 	q := &a.request
 	a.request = exchange.Request{ID: q.ID, Alias: q.Alias, Find: q.Find, Prefix: q.Prefix, Caller: q.Caller, Remote: q.Remote, Agent: q.Agent, Transport: transport, Connection: c}
 	c.now.Store(&a)
-	c.place.principal = q.Caller.Principal
+	c.slot.principal = q.Caller.Principal
 	if err := f.c.Refuses(); err != nil {
 		return nil, err
 	}
-	if err := f.streams.enter(&c.place); err != nil {
+	if err := f.streams.enter(&c.slot); err != nil {
 		return nil, err
 	}
 	if err := f.connections.add(c); err != nil {
-		f.streams.leave(&c.place)
+		f.streams.releaseSlot(&c.slot)
 		return nil, err
 	}
-	c.held = f.running.hold(c.place.principal)
+	c.usage = f.running.retain(c.slot.principal)
 	c.traffic.open.Inc()
 	if a.epoch != f.epoch.Load() {
 		f.wake()
@@ -92,15 +92,15 @@ func (f *Front) connect(a admission, source *http.Request, transport string) (*c
 func (c *connection) release() {
 	c.end(nil)
 	c.traffic.open.Dec()
-	c.f.running.release(c.place.principal)
-	c.f.streams.leave(&c.place)
+	c.f.running.release(c.slot.principal)
+	c.f.streams.releaseSlot(&c.slot)
 	c.f.connections.remove(c)
 }
 
 // limits returns the limits of the connection's wire. Large messages reserve memory like request
 // bodies.
 func (c *connection) limits() pipe.Limits {
-	long := body{budget: c.f.c.Budget, owner: c.held}
+	long := body{budget: c.f.c.Budget, owner: c.usage}
 	return pipe.Limits{MaxMessage: MaxBody, ReadTimeout: bodyTimeout, WriteTimeout: eventTimeout, Hold: func(bytes int) error {
 		if bytes < 0 {
 			long.release()
@@ -114,17 +114,17 @@ func (c *connection) limits() pipe.Limits {
 func (c *connection) serve(w pipe.Wire) {
 	c.pipe = pipe.New(w, c.limits())
 	if expires := c.now.Load().request.Caller.Expires; !expires.IsZero() {
-		defer time.AfterFunc(time.Until(expires), func() { c.leave(errTokenEnded()) }).Stop()
+		defer time.AfterFunc(time.Until(expires), func() { c.cancelStreams(errTokenEnded()) }).Stop()
 	}
 	closed := make(chan struct{})
-	context.AfterFunc(c.lasting, func() { // serve waits for closed below
+	context.AfterFunc(c.streamCtx, func() { // serve waits for closed below
 		defer close(closed)
 		c.finish()
 	})
-	switch err := c.pipe.Receive(c.take); {
+	switch err := c.pipe.Receive(c.handleBatch); {
 	case err == io.EOF:
-		c.leave(io.EOF)
-		defer time.AfterFunc(lastAnswers, func() { c.end(errNoTimeLeft()) }).Stop()
+		c.cancelStreams(io.EOF)
+		defer time.AfterFunc(drainTimeout, func() { c.end(errNoTimeLeft()) }).Stop()
 	default:
 		c.end(unreadable(err))
 	}
@@ -142,14 +142,14 @@ func (c *connection) finish() {
 		}
 	}
 	_ = c.pipe.Flush(c.ctx) // Close would hit the same error
-	c.end(context.Cause(c.lasting))
+	c.end(context.Cause(c.streamCtx))
 	why, told := errors.AsType[*fault.Error](context.Cause(c.ctx))
 	if !told { // the client has disconnected
 		_ = c.pipe.Close(nil)
 		return
 	}
-	last := append(c.unanswered(why), mcp.Failed("", mcp.FromFault(why, c.now.Load().request.ID)))
-	ctx, cancel := context.WithTimeout(context.Background(), hangUpAfter)
+	last := append(c.abortedResponses(why), mcp.Failed("", mcp.FromFault(why, c.now.Load().request.ID)))
+	ctx, cancel := context.WithTimeout(context.Background(), forceCloseAfter)
 	defer cancel()
 	if c.pipe.Send(ctx, last...) == nil {
 		c.traffic.sent(last...)
@@ -163,9 +163,9 @@ func (c *connection) busy() bool {
 	return c.running > 0
 }
 
-// unanswered returns error responses for the requests that are cut off. Without them, clients would
+// abortedResponses returns error responses for the requests that are cut off. Without them, clients would
 // wait until they time out.
-func (c *connection) unanswered(why *fault.Error) (list []*mcp.Message) {
+func (c *connection) abortedResponses(why *fault.Error) (list []*mcp.Message) {
 	cut := fault.New(fault.OutcomeUnknown, "the connection is closing, and this request may have been executed: %s", why.Message).
 		WithHint("check whether it took effect before you retry")
 	c.mu.Lock()
@@ -173,7 +173,7 @@ func (c *connection) unanswered(why *fault.Error) (list []*mcp.Message) {
 	for id, call := range c.calls {
 		switch {
 		case call.cancelled:
-		case call.lasting:
+		case call.longLived:
 			list = append(list, mcp.Failed(id, mcp.FromFault(why, call.request.ID)))
 		default:
 			list = append(list, mcp.Failed(id, mcp.FromFault(cut, call.request.ID)))
@@ -200,7 +200,7 @@ func errTokenEnded() error {
 }
 
 func errNoTimeLeft() error {
-	return fault.New(fault.Timeout, "the client stopped sending %v ago", lastAnswers).WithHint("keep your side of the connection open until the responses arrive")
+	return fault.New(fault.Timeout, "the client stopped sending %v ago", drainTimeout).WithHint("keep your side of the connection open until the responses arrive")
 }
 
 // Write implements exchange.Connection.
@@ -210,7 +210,7 @@ func (c *connection) Write(lines []byte) error {
 	}
 	err := c.pipe.Write(c.ctx, lines)
 	if err == nil {
-		c.traffic.count(outward, bytes.Count(lines, []byte{'\n'}), len(lines))
+		c.traffic.count(outbound, bytes.Count(lines, []byte{'\n'}), len(lines))
 	}
 	return err
 }
@@ -219,7 +219,7 @@ func (c *connection) Write(lines []byte) error {
 func (c *connection) Go(f func(ctx context.Context)) {
 	c.work.Go(func() {
 		if err := supervise.Contain(func() error { f(c.ctx); return nil }); err != nil {
-			c.end(c.f.broke(c.ctx, &c.now.Load().request, labelOther, err))
+			c.end(c.f.panicError(c.ctx, &c.now.Load().request, labelOther, err))
 		}
 	})
 }
@@ -240,17 +240,17 @@ func (c *connection) Send(e sse.Event) error {
 // ends.
 func (c *connection) listen(context.Context) {
 	for {
-		err := c.f.c.Handler.Listen(c.lasting, &c.now.Load().request, c)
+		err := c.f.c.Handler.Listen(c.streamCtx, &c.now.Load().request, c)
 		switch fault.Of(err) {
 		case fault.NotFound:
-			c.leave(fault.New(fault.NotFound, "the session of this connection has ended").WithHint("reconnect, and send initialize"))
+			c.cancelStreams(fault.New(fault.NotFound, "the session of this connection has ended").WithHint("reconnect, and send initialize"))
 			return
 		case fault.MethodNotAllowed:
 			return
 		}
 		select {
 		case <-time.After(exchange.MinRetry):
-		case <-c.lasting.Done():
+		case <-c.streamCtx.Done():
 			return
 		}
 	}

@@ -292,7 +292,7 @@ func TestQuickAnswersAreCountedAndNotedLikeOthers(t *testing.T) {
 			synctest.Wait()
 			tcp := d.metrics.traffic[transportTCP]
 			got := fmt.Sprint(testutil.ToFloat64(d.metrics.messages[mcp.Ping][exchange.OK]), d.Sample().Messages, d.calls.Load(),
-				testutil.ToFloat64(tcp.messages[inward]), testutil.ToFloat64(tcp.bytes[inward]), testutil.ToFloat64(tcp.messages[outward]), testutil.ToFloat64(tcp.open))
+				testutil.ToFloat64(tcp.messages[inbound]), testutil.ToFloat64(tcp.bytes[inbound]), testutil.ToFloat64(tcp.messages[outbound]), testutil.ToFloat64(tcp.open))
 			if want := "2 3 1 4 164 3 1"; got != want || noted != (rows == 3) {
 				t.Errorf("the numbers are %s, want %s; %d have rows", got, want, rows)
 			}

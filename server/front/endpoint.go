@@ -12,13 +12,13 @@ import (
 type resourceKind uint8
 
 const (
-	nowhere   resourceKind = iota
-	endpoint               // an MCP endpoint
-	discovery              // OAuth discovery
-	events                 // the HTTP+SSE stream
-	messages               // the HTTP+SSE message endpoint
-	readiness              // health check: the node can serve MCP
-	liveness               // health check: the process needs no restart
+	resourceNone resourceKind = iota
+	endpoint                  // an MCP endpoint
+	discovery                 // OAuth discovery
+	events                    // the HTTP+SSE stream
+	messages                  // the HTTP+SSE message endpoint
+	readiness                 // health check: the node can serve MCP
+	liveness                  // health check: the process needs no restart
 )
 
 // oauthPaths are the fallback paths that OAuth clients of earlier protocol versions try if they
@@ -29,7 +29,7 @@ var oauthPaths = map[string]bool{"/register": true, "/authorize": true, "/token"
 func (f *Front) route(path string) string {
 	return weburl.Strip(path, f.prefix, func(path string) bool {
 		p, _, _ := resourceKindOf(path)
-		return p != nowhere
+		return p != resourceNone
 	})
 }
 
@@ -50,7 +50,7 @@ func resourceKindOf(path string) (p resourceKind, alias string, find bool) {
 	if rest, ok := strings.CutPrefix(path, "/servers/"); ok {
 		slash := strings.IndexByte(rest, '/')
 		if slash <= 0 {
-			return nowhere, "", false
+			return resourceNone, "", false
 		}
 		alias, path = rest[:slash], rest[slash:]
 	}
@@ -59,7 +59,7 @@ func resourceKindOf(path string) (p resourceKind, alias string, find bool) {
 			return resourceKind(p), alias, find
 		}
 	}
-	return nowhere, "", false
+	return resourceNone, "", false
 }
 
 // resourceKindNames holds the path segment that follows the server name for each kind.

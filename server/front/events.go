@@ -40,18 +40,18 @@ func (v *requestState) serveEvents() error {
 	case !v.f.c.SSE:
 		return fault.New(fault.NotFound, "HTTP+SSE (protocol version 2024-11-05) is disabled on this node").
 			WithHint("use Streamable HTTP at %[1]s/mcp or %[1]s/servers/{name}/mcp, or mcpraft stdio for clients that do not support it; an administrator can enable HTTP+SSE with mcp.sse: true", v.f.prefix)
-	case v.place == events && v.r.Method != http.MethodGet:
+	case v.resource == events && v.r.Method != http.MethodGet:
 		return noMethod(v.r.Method, "use GET to open the HTTP+SSE stream; Streamable HTTP is at "+v.f.prefix+v.path)
-	case v.place == messages && v.r.Method != http.MethodPost:
+	case v.resource == messages && v.r.Method != http.MethodPost:
 		return noMethod(v.r.Method, "use POST to send an HTTP+SSE message")
 	}
 	if err := v.authenticate(); err != nil {
 		return err
 	}
-	if v.barred != nil {
-		return v.barred
+	if v.blockedErr != nil {
+		return v.blockedErr
 	}
-	if v.place == events {
+	if v.resource == events {
 		return v.openEvents()
 	}
 	return v.postEvent()
@@ -80,7 +80,7 @@ func (v *requestState) postEvent() error {
 	ctx, cancel := v.context()
 	defer cancel(nil)
 	b, err := v.readBody()
-	defer v.f.running.leave(&v.ticket)
+	defer v.f.running.releaseSlot(&v.ticket)
 	defer b.release()
 	if err != nil {
 		return err
@@ -97,7 +97,7 @@ func (v *requestState) postEvent() error {
 		return err
 	}
 	v.messages = []*exchange.Message{}
-	v.bare(http.StatusAccepted)
+	v.respondEmpty(http.StatusAccepted)
 	return nil
 }
 

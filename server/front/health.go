@@ -5,9 +5,9 @@ import "net/http"
 // isProbe reports whether the request is a health check. An MCP client that was given the base URL
 // by mistake is not one: it gets the 404 that names the endpoints.
 func (v *requestState) isProbe() bool {
-	return (v.place == readiness || v.place == liveness) &&
+	return (v.resource == readiness || v.resource == liveness) &&
 		(v.r.Method == http.MethodGet || v.r.Method == http.MethodHead) &&
-		!takesEvents(v.r.Header["Accept"]) && !wantsWebSocket(v.r)
+		!acceptsEvents(v.r.Header["Accept"]) && !wantsWebSocket(v.r)
 }
 
 // probe responds to a health check. The response has no details, so it needs no token and is safe
@@ -19,7 +19,7 @@ func (v *requestState) probe() {
 		return
 	}
 	healthy := v.f.c.Live
-	if v.place == readiness {
+	if v.resource == readiness {
 		healthy = v.f.ready
 	}
 	if healthy() {
@@ -29,4 +29,4 @@ func (v *requestState) probe() {
 	v.json(http.StatusServiceUnavailable, []byte(`{"status":"failing"}`+"\n"))
 }
 
-func (f *Front) ready() bool { return !f.lettingGo.Load() && f.c.Ready() }
+func (f *Front) ready() bool { return !f.draining.Load() && f.c.Ready() }

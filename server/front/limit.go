@@ -18,7 +18,7 @@ const (
 func (v *requestState) setLimitHeaders() {
 	var near *exchange.Limit
 	for _, m := range v.messages {
-		if l := &m.Limit; l.Name != "" && (near == nil || nearer(l, near)) {
+		if l := &m.Limit; l.Name != "" && (near == nil || closerToLimit(l, near)) {
 			near = l
 		}
 	}
@@ -43,8 +43,8 @@ func (v *requestState) setLimitHeaders() {
 	}
 }
 
-// nearer reports whether a is closer to exhaustion than b.
-func nearer(a, b *exchange.Limit) bool {
+// closerToLimit reports whether a is closer to exhaustion than b.
+func closerToLimit(a, b *exchange.Limit) bool {
 	if a.Refused != b.Refused {
 		return a.Refused
 	}

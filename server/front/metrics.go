@@ -16,13 +16,13 @@ import (
 const (
 	labelBatch        = "batch"
 	labelNotification = "notification"
-	labelAnswer       = "answer"
+	labelResponse     = "answer"
 	labelOther        = "other"
 )
 
 var labels = []string{
 	"GET", "POST", "DELETE", "OPTIONS",
-	labelBatch, labelNotification, labelAnswer, labelOther,
+	labelBatch, labelNotification, labelResponse, labelOther,
 	mcp.Initialize, mcp.Ping, mcp.Discover,
 	mcp.ToolsList, mcp.ToolsCall,
 	mcp.ResourcesList, mcp.TemplatesList, mcp.ResourcesRead,
@@ -48,7 +48,7 @@ func labelOf(method string, m *mcp.Message) string {
 		case mcp.KindNotification:
 			return labelNotification
 		default:
-			return labelAnswer
+			return labelResponse
 		}
 	}
 	if !known[method] {
@@ -138,10 +138,10 @@ func (m *metrics) count(v *requestState) {
 	if v.received > 0 {
 		m.recent.mark(time.Now(), 1)
 	}
-	if v.place == endpoint {
+	if v.resource == endpoint {
 		t := m.traffic[transportHTTP]
-		t.count(inward, min(v.received, 1), v.received)
-		t.count(outward, v.answers, v.sent)
+		t.count(inbound, min(v.received, 1), v.received)
+		t.count(outbound, v.messagesSent, v.sent)
 	}
 	m.received.Add(float64(v.received))
 	m.sent.Add(float64(v.sent))

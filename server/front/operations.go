@@ -24,9 +24,9 @@ const (
 	otherError = "_OTHER" // as in the OpenTelemetry conventions
 )
 
-// took holds the histogram buckets from the OpenTelemetry conventions for MCP, plus some smaller
+// latencyBuckets holds the histogram buckets from the OpenTelemetry conventions for MCP, plus some smaller
 // ones.
-var took = []float64{0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 120, 300}
+var latencyBuckets = []float64{0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 120, 300}
 
 // operations tracks the count, outcome and latency of client requests.
 type operations struct {
@@ -57,7 +57,7 @@ func newOperations(r prometheus.Registerer, lists func(server, tool string) bool
 		lists: lists,
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "mcp_server_operation_duration_seconds",
-			Help: "Duration of client requests, by method, tool (as SERVER__TOOL; only the first 100 tools used) and error type.", Buckets: took,
+			Help: "Duration of client requests, by method, tool (as SERVER__TOOL; only the first 100 tools used) and error type.", Buckets: latencyBuckets,
 		}, []string{"mcp_method_name", "gen_ai_tool_name", "error_type"}),
 		tools: make(map[string]*pulse.Use), servers: make(map[string]*pulse.Use),
 	}
@@ -67,9 +67,9 @@ func newOperations(r prometheus.Registerer, lists func(server, tool string) bool
 	return o
 }
 
-// note counts a finished message. It records no latency for subscriptions, whose duration is up to
+// observe counts a finished message. It records no latency for subscriptions, whose duration is up to
 // the client.
-func (o *operations) note(method string, m *exchange.Message) {
+func (o *operations) observe(method string, m *exchange.Message) {
 	o.messages.Add(1)
 	switch m.Outcome.Result {
 	case exchange.OK:
@@ -101,9 +101,9 @@ func (o *operations) note(method string, m *exchange.Message) {
 	}
 }
 
-// noteMany counts n successful fast-path messages. If they are requests, it records took as their
+// observeBatch counts n successful fast-path messages. If they are requests, it records took as their
 // latency.
-func (o *operations) noteMany(who record.Principal, method string, n int, requests bool, took time.Duration) {
+func (o *operations) observeBatch(who record.Principal, method string, n int, requests bool, took time.Duration) {
 	o.messages.Add(uint64(n))
 	if !requests {
 		return
@@ -175,8 +175,8 @@ func knownCode(code int) bool {
 	return code >= -32700 && code <= -32600 || code == -32002 || code == -32000
 }
 
-// forget deletes the metrics of an upstream and its tools.
-func (o *operations) forget(server string) {
+// deleteUpstream deletes the metrics of an upstream and its tools.
+func (o *operations) deleteUpstream(server string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.series.Range(func(key, _ any) bool {
@@ -195,7 +195,7 @@ func (o *operations) forget(server string) {
 }
 
 // Forget deletes the tool metrics of a removed upstream.
-func (f *Front) Forget(server string) { f.operations.forget(server) }
+func (f *Front) Forget(server string) { f.operations.deleteUpstream(server) }
 
 // Sample returns the usage statistics of this port. The fields of [pulse.App] that cover the time
 // since the previous sample are reset.

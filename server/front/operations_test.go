@@ -25,11 +25,11 @@ func TestTheHistogramLeadsToTraces(t *testing.T) {
 	}
 	registry := prometheus.NewRegistry()
 	o := newOperations(registry, func(string, string) bool { return true })
-	o.note(mcp.Ping, &exchange.Message{Message: list[0], Request: new(exchange.Request), Took: time.Second})
+	o.observe(mcp.Ping, &exchange.Message{Message: list[0], Request: new(exchange.Request), Took: time.Second})
 	var span trace.Span
 	new(tracetest.Collector).Record(t, func(tracer *trace.Tracer) {
 		_, span = tracer.Begin(t.Context(), trace.Server, "ping", time.Now())
-		o.note(mcp.Ping, &exchange.Message{Message: list[0], Request: new(exchange.Request), Took: time.Millisecond, Span: span})
+		o.observe(mcp.Ping, &exchange.Message{Message: list[0], Request: new(exchange.Request), Took: time.Millisecond, Span: span})
 	})
 	families, err := registry.Gather()
 	if err != nil {
@@ -55,7 +55,7 @@ func TestOperationsAreCountedUnderBoundedNames(t *testing.T) {
 	}
 	o := newOperations(prometheus.NewRegistry(), func(_, tool string) bool { return tool != "made-up" })
 	call := func(server, tool string, outcome exchange.Outcome) {
-		o.note(mcp.ToolsCall, &exchange.Message{Message: list[0], Request: new(exchange.Request), Server: server, Item: tool, Outcome: outcome, Took: 3 * time.Millisecond})
+		o.observe(mcp.ToolsCall, &exchange.Message{Message: list[0], Request: new(exchange.Request), Server: server, Item: tool, Outcome: outcome, Took: 3 * time.Millisecond})
 	}
 	call("crm", "made-up", exchange.Outcome{Result: exchange.Failed, Error: "-32602"}) // takes nobody's place
 	for i := range MaxNamed + 50 {
@@ -123,7 +123,7 @@ func BenchmarkNote(b *testing.B) {
 	b.RunParallel(func(pb *testing.PB) {
 		m := &exchange.Message{Message: list[0], Request: &exchange.Request{Caller: caller}, Server: "crm", Item: "search", Took: time.Millisecond}
 		for pb.Next() {
-			o.note(mcp.ToolsCall, m)
+			o.observe(mcp.ToolsCall, m)
 		}
 	})
 }

@@ -27,14 +27,14 @@ type reader struct {
 // A readBatch is the batch of messages from one read. Authentication and admission are decided once
 // per batch. Fast-path messages are counted together, and their responses are sent in one write.
 type readBatch struct {
-	c     *connection
-	began time.Time
+	c         *connection
+	startedAt time.Time
 	*admission
-	refused error              // why new requests are rejected, or nil
-	quick   exchange.Responder // nil disables the fast path
+	rejectErr error              // why new requests are rejected, or nil
+	fastPath  exchange.Responder // nil disables the fast path
 
-	answers *[]byte // newline-terminated responses
-	tally   tally
+	responses *[]byte // newline-terminated responses
+	tally     tally
 }
 
 // A tally counts a run of successful messages with the same method that need no individual reports.
@@ -45,11 +45,11 @@ type tally struct {
 	n       int
 }
 
-// take handles a batch of messages; see pipe.Options.Deliver.
-func (c *connection) take(lines [][]byte) {
-	b := readBatch{c: c, began: time.Now(), answers: buffers.Get().(*[]byte)}
-	*b.answers = (*b.answers)[:0]
-	defer recycle(b.answers)
+// handleBatch handles a batch of messages; see pipe.Options.Deliver.
+func (c *connection) handleBatch(lines [][]byte) {
+	b := readBatch{c: c, startedAt: time.Now(), responses: buffers.Get().(*[]byte)}
+	*b.responses = (*b.responses)[:0]
+	defer recycle(b.responses)
 	if !b.admit() {
 		return
 	}
@@ -57,8 +57,8 @@ func (c *connection) take(lines [][]byte) {
 	for _, line := range lines {
 		size += len(line) + 1
 	}
-	c.traffic.count(inward, len(lines), size)
-	c.f.metrics.recent.mark(b.began, len(lines))
+	c.traffic.count(inbound, len(lines), size)
+	c.f.metrics.recent.mark(b.startedAt, len(lines))
 	for _, line := range lines {
 		if !c.glance.Read(line) {
 			if b.parse(line); c.ctx.Err() != nil {
@@ -78,8 +78,8 @@ func (c *connection) take(lines [][]byte) {
 // connection is still open.
 func (b *readBatch) admit() bool {
 	c, f := b.c, b.c.f
-	if b.admission = c.now.Load(); b.expired(b.began) {
-		c.leave(errTokenEnded())
+	if b.admission = c.now.Load(); b.expired(b.startedAt) {
+		c.cancelStreams(errTokenEnded())
 	} else if epoch := f.epoch.Load(); b.epoch != epoch || !f.c.Again(&b.request.Caller) {
 		again := *b.admission
 		caller, err := f.recheckCaller(c.ctx, &again, c.source)
@@ -91,18 +91,18 @@ func (b *readBatch) admit() bool {
 		b.admission = &again
 		c.now.Store(&again)
 	}
-	if b.refused = c.rejection(); b.refused == nil && f.quick != nil {
-		b.quick = f.quick.Block(c.ctx, &b.request)
+	if b.rejectErr = c.rejection(); b.rejectErr == nil && f.fastPath != nil {
+		b.fastPath = f.fastPath.Block(c.ctx, &b.request)
 	}
 	return c.ctx.Err() == nil
 }
 
 // respond handles a message on the fast path and reports whether it could.
 func (b *readBatch) respond(g *mcp.Glance) bool {
-	if b.quick == nil {
+	if b.fastPath == nil {
 		return false
 	}
-	result, done := b.quick.Respond(g)
+	result, done := b.fastPath.Respond(g)
 	if !done || g.ID != nil && b.c.inFlight(g.ID) {
 		return false
 	}
@@ -112,13 +112,13 @@ func (b *readBatch) respond(g *mcp.Glance) bool {
 		b.tally = tally{method: g.Method, request: g.ID != nil}
 		b.tally.single = f.c.Notes(g.Method) || f.log.Enabled(b.c.ctx, slog.LevelDebug)
 	}
-	if span := b.c.f.tracedFast(g, b.began); b.tally.single || span.Records() {
+	if span := b.c.f.tracedFast(g, b.startedAt); b.tally.single || span.Records() {
 		b.report(g.Message(), span, nil)
 	} else {
 		b.tally.n++
 	}
 	if g.ID != nil {
-		if *b.answers = append(g.AppendAnswer(*b.answers, result), '\n'); len(*b.answers) >= maxGathered {
+		if *b.responses = append(g.AppendAnswer(*b.responses, result), '\n'); len(*b.responses) >= maxGathered {
 			b.flush()
 		}
 	}
@@ -130,7 +130,7 @@ func (b *readBatch) parse(line []byte) {
 	list, batch, err := mcp.ParseAny(bytes.Clone(line), mcp.Inbound)
 	if e, ok := errors.AsType[*mcp.Error](err); ok {
 		id := b.report(nil, trace.Span{}, e)
-		*b.answers = append(append(*b.answers, mcp.Failed(e.ID, e.Traced(id)).Bytes()...), '\n')
+		*b.responses = append(append(*b.responses, mcp.Failed(e.ID, e.Traced(id)).Bytes()...), '\n')
 		if b.c.unreadable++; b.c.unreadable == maxUnreadable {
 			b.flush()
 			b.c.end(fault.New(fault.Invalid, "cannot parse %d consecutive messages", maxUnreadable).WithHint("send JSON-RPC, one message at a time; over TCP, send one message per line"))
@@ -140,7 +140,7 @@ func (b *readBatch) parse(line []byte) {
 	b.c.unreadable = 0
 	b.c.f.metrics.read(list)
 	if batch {
-		b.c.newCall(b.admission, b.began, list...).beginBatch(b.refused)
+		b.c.newCall(b.admission, b.startedAt, list...).startBatch(b.rejectErr)
 		return
 	}
 	b.dispatch(list[0])
@@ -150,23 +150,23 @@ func (b *readBatch) parse(line []byte) {
 // which later messages depend. Notifications and responses are handled in order, so that they never
 // overtake the request they refer to.
 func (b *readBatch) dispatch(m *mcp.Message) {
-	call := b.c.newCall(b.admission, b.began, m)
+	call := b.c.newCall(b.admission, b.startedAt, m)
 	switch {
 	case m.Kind() != mcp.KindRequest:
 		call.deliver()
 	case m.Method() == mcp.Initialize:
 		b.flush()
-		call.initialize(b.refused)
+		call.initialize(b.rejectErr)
 		b.admit()
 	default:
-		call.begin(b.refused)
+		call.start(b.rejectErr)
 	}
 }
 
 // report reports one message that the reader handled and returns its request ID. m is nil if the
 // message could not be parsed.
 func (b *readBatch) report(m *mcp.Message, span trace.Span, err error) string {
-	call := b.c.newCall(b.admission, b.began, m)
+	call := b.c.newCall(b.admission, b.startedAt, m)
 	call.messages[0].Span = span
 	call.messages[0].Ended(nil, err)
 	b.c.f.report(b.c.ctx, call.messages[0], http.MethodPost, b.path, err)
@@ -184,7 +184,7 @@ func (b *readBatch) count() {
 		label = labelOf(t.method, nil)
 	}
 	b.c.f.metrics.messages[label][exchange.OK].Add(float64(t.n))
-	b.c.f.operations.noteMany(b.request.Caller.Principal, label, t.n, t.request, time.Since(b.began))
+	b.c.f.operations.observeBatch(b.request.Caller.Principal, label, t.n, t.request, time.Since(b.startedAt))
 	t.n = 0
 }
 
@@ -192,8 +192,8 @@ func (b *readBatch) count() {
 // further input.
 func (b *readBatch) flush() {
 	b.count()
-	if len(*b.answers) > 0 {
-		_ = b.c.Write(*b.answers) // an error ends the connection
-		*b.answers = (*b.answers)[:0]
+	if len(*b.responses) > 0 {
+		_ = b.c.Write(*b.responses) // an error ends the connection
+		*b.responses = (*b.responses)[:0]
 	}
 }

@@ -43,7 +43,7 @@ func (f *Front) Run(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		}
-		f.cutRevoked(ctx)
+		f.closeRevoked(ctx)
 		select {
 		case <-time.After(recheckPause):
 		case <-ctx.Done():
@@ -52,9 +52,9 @@ func (f *Front) Run(ctx context.Context) error {
 	}
 }
 
-// cutRevoked revalidates all streams and connections. It checks each combination of token, endpoint
+// closeRevoked revalidates all streams and connections. It checks each combination of token, endpoint
 // and address once.
-func (f *Front) cutRevoked(ctx context.Context) {
+func (f *Front) closeRevoked(ctx context.Context) {
 	found := make(map[[3]string]error)
 	refused := func(a *admission, source *http.Request) error {
 		key := [3]string{a.token, a.path, a.request.Remote}
@@ -71,9 +71,9 @@ func (f *Front) cutRevoked(ctx context.Context) {
 	for _, v := range f.streams.list() {
 		switch err := refused(&v.admission, v.r); fault.Of(err) {
 		case fault.Unauthenticated, fault.Forbidden:
-			v.cut(err)
+			v.abort(err)
 		case fault.Stale: // let admitted calls finish; listeners can move to another node
-			if v.lasting {
+			if v.longLived {
 				v.cancel(err)
 			}
 		}
@@ -83,27 +83,27 @@ func (f *Front) cutRevoked(ctx context.Context) {
 		case fault.Unauthenticated, fault.Forbidden:
 			c.end(err)
 		case fault.Stale:
-			c.leave(err)
+			c.cancelStreams(err)
 		}
 	}
 }
 
-// hangUpAfter is how long a handler has to end a stream that was cut.
-const hangUpAfter = 250 * time.Millisecond
+// forceCloseAfter is how long a handler has to end a stream that was cut.
+const forceCloseAfter = 250 * time.Millisecond
 
-// cut ends the stream of v. Only the reason is written afterward. A session's call continues after
-// its context is canceled, so the connection is also closed after hangUpAfter.
-func (v *requestState) cut(why error) {
+// abort ends the stream of v. Only the reason is written afterward. A session's call continues after
+// its context is canceled, so the connection is also closed after forceCloseAfter.
+func (v *requestState) abort(why error) {
 	if !v.revoked.CompareAndSwap(nil, fault.As(why)) {
 		return
 	}
 	v.cancel(errRevoked)
-	time.AfterFunc(hangUpAfter, v.hangUp)
+	time.AfterFunc(forceCloseAfter, v.forceClose)
 }
 
-// farewell sends an error response on a stream that was cut. Without it, clients wait until they
+// sendAbortError sends an error response on a stream that was cut. Without it, clients wait until they
 // time out, even after the stream has ended.
-func (v *requestState) farewell() {
+func (v *requestState) sendAbortError() {
 	if v.failed != nil {
 		return
 	}
@@ -113,21 +113,21 @@ func (v *requestState) farewell() {
 	}
 	why := *v.revoked.Load()
 	why.Message += "; this request was interrupted, and may have been executed"
-	v.deadline(hangUpAfter)
+	v.deadline(forceCloseAfter)
 	if _, err := v.w.Write(sse.Append(nil, sse.Event{Data: mcp.Failed(v.rpc, mcp.FromFault(&why, v.request.ID)).Bytes()})); err == nil {
 		_ = v.rc.Flush()
 	}
 }
 
-// hangUp closes the connection of a handler that has not returned. For HTTP/2 it resets only the
+// forceClose closes the connection of a handler that has not returned. For HTTP/2 it resets only the
 // stream, because the connection may be shared.
-func (v *requestState) hangUp() {
+func (v *requestState) forceClose() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.ended { // another request may be using the connection
 		return
 	}
-	v.farewell()
+	v.sendAbortError()
 	if v.r.ProtoMajor > 1 {
 		_ = v.rc.SetWriteDeadline(time.Now().Add(-time.Second))
 		return

@@ -17,7 +17,7 @@ func (f *Front) report(ctx context.Context, m *exchange.Message, verb, path stri
 	method, q := labelOf(verb, m.Message), m.Request
 	f.metrics.messages[method][m.Outcome.Result].Inc()
 	f.c.Ended(m, verb, path)
-	f.operations.note(method, m)
+	f.operations.observe(method, m)
 	traceEnded(m)
 	if _, told := errors.AsType[*mcp.Error](err); !told && fault.Of(err) == fault.Internal {
 		f.log.ErrorContext(m.Span.In(ctx), "mcp request failed", "request_id", q.ID, "method", method, "upstream", q.Alias, "err", err)
@@ -31,8 +31,8 @@ func (f *Front) report(ctx context.Context, m *exchange.Message, verb, path stri
 	}
 }
 
-// broke logs a handler's panic with its stack, and returns an error without details for the client.
-func (f *Front) broke(ctx context.Context, q *exchange.Request, method string, panicked error) error {
+// panicError logs a handler's panic with its stack, and returns an error without details for the client.
+func (f *Front) panicError(ctx context.Context, q *exchange.Request, method string, panicked error) error {
 	f.log.ErrorContext(ctx, "panic", "request_id", q.ID, "method", method, "error", panicked)
 	return fault.New(fault.Internal, "internal error").WithHint("search the node's log for this request ID")
 }

@@ -32,7 +32,7 @@ func (f *Front) requestOf(r *http.Request, alias string, find bool) exchange.Req
 	req.Method, req.HasMethod = word(h, headerMethod)
 	req.Name, req.HasName = field(h, headerName)
 	req.LastEventID, _ = word(h, headerLastEvent)
-	req.JSONOnly = r.Method == http.MethodPost && !takesEvents(h["Accept"])
+	req.JSONOnly = r.Method == http.MethodPost && !acceptsEvents(h["Accept"])
 	for name := range h {
 		if strings.HasPrefix(name, paramPrefix) {
 			req.Param = func(name string) (string, bool) {
@@ -85,17 +85,17 @@ func allEqual(values []string) bool {
 	return true
 }
 
-// takesEvents reports whether Accept lists event streams. A missing header or */* does not count,
+// acceptsEvents reports whether Accept lists event streams. A missing header or */* does not count,
 // because such clients were not written for event streams.
-func takesEvents(accept []string) bool { return takes(accept, "text/event-stream", "text/*") }
+func acceptsEvents(accept []string) bool { return accepts(accept, "text/event-stream", "text/*") }
 
-// takesJSON reports whether Accept allows JSON.
-func takesJSON(accept []string) bool {
-	return len(accept) == 0 || takes(accept, "application/json", "application/*", "*/*")
+// acceptsJSON reports whether Accept allows JSON.
+func acceptsJSON(accept []string) bool {
+	return len(accept) == 0 || accepts(accept, "application/json", "application/*", "*/*")
 }
 
-// takes reports whether Accept lists one of the media ranges.
-func takes(accept []string, ranges ...string) bool {
+// accepts reports whether Accept lists one of the media ranges.
+func accepts(accept []string, ranges ...string) bool {
 	for _, line := range accept {
 		for item := range strings.SplitSeq(line, ",") {
 			media, parameters, _ := strings.Cut(item, ";")

@@ -17,19 +17,19 @@ import (
 
 // A requestState is the state of one HTTP request. It is also the exchange.Stream of the response.
 type requestState struct {
-	f     *Front
-	w     http.ResponseWriter
-	r     *http.Request
-	rc    *http.ResponseController
-	began time.Time
-	seen  bool // origin and address were already checked; see ServeKnown
+	f         *Front
+	w         http.ResponseWriter
+	r         *http.Request
+	rc        *http.ResponseController
+	startedAt time.Time
+	seen      bool // origin and address were already checked; see ServeKnown
 
 	// Results of admission, written by the request's goroutine before the handler is called.
 	admission
-	barred   error               // why an authenticated caller is blocked; sent as the message's response
-	messages []*exchange.Message // nil until the body is parsed
-	rpc      mcp.ID              // ID of the request that awaits a response, or ""
-	label    string              // metric label: the message's method, or else the HTTP method
+	blockedErr error               // why an authenticated caller is blocked; sent as the message's response
+	messages   []*exchange.Message // nil until the body is parsed
+	rpc        mcp.ID              // ID of the request that awaits a response, or ""
+	label      string              // metric label: the message's method, or else the HTTP method
 
 	ticket
 	revoked atomic.Pointer[fault.Error] // set when the stream is cut because its credentials are invalid
@@ -40,15 +40,15 @@ type requestState struct {
 	err      error // the rejection, if any
 	received int   // body size in bytes
 
-	mu       sync.Mutex // guards the fields below, and w once the handler is called
-	streamed bool       // the response is an event stream
-	ended    bool       // no more writes are allowed
-	failed   error      // the error that prevents further writes
-	sent     int        // bytes sent
-	answers  int        // messages sent
-	last     time.Time  // time of the last event
-	keep     *time.Timer
-	expiry   *time.Timer
+	mu             sync.Mutex // guards the fields below, and w once the handler is called
+	streamed       bool       // the response is an event stream
+	ended          bool       // no more writes are allowed
+	failed         error      // the error that prevents further writes
+	sent           int        // bytes sent
+	messagesSent   int        // messages sent
+	last           time.Time  // time of the last event
+	keepAliveTimer *time.Timer
+	expiry         *time.Timer
 }
 
 var (
@@ -107,8 +107,8 @@ func (v *requestState) openLocked() error {
 	}
 	v.w.WriteHeader(http.StatusOK)
 	v.last = time.Now()
-	v.keep = time.AfterFunc(exchange.KeepAlive, v.keepAlive)
-	if expires := v.request.Caller.Expires; v.lasting && !expires.IsZero() {
+	v.keepAliveTimer = time.AfterFunc(exchange.KeepAlive, v.keepAlive)
+	if expires := v.request.Caller.Expires; v.longLived && !expires.IsZero() {
 		v.expiry = time.AfterFunc(time.Until(expires), func() { v.cancel(errExpired) })
 	}
 	v.f.streams.opened(v)
@@ -127,7 +127,7 @@ func (v *requestState) writeLast(e sse.Event) error { return v.writeEvent(e, fal
 
 func (v *requestState) writeEvent(e sse.Event, flush bool) error {
 	if v.revoked.Load() != nil {
-		v.farewell()
+		v.sendAbortError()
 		return v.failed
 	}
 	b := buffers.Get().(*[]byte)
@@ -140,7 +140,7 @@ func (v *requestState) writeEvent(e sse.Event, flush bool) error {
 	recycle(b)
 	v.sent += n
 	if len(e.Data) > 0 {
-		v.answers++
+		v.messagesSent++
 	}
 	v.last = time.Now()
 	if err != nil {
@@ -165,7 +165,7 @@ func (v *requestState) keepAlive() {
 		}
 		wait = exchange.KeepAlive
 	}
-	v.keep.Reset(wait)
+	v.keepAliveTimer.Reset(wait)
 }
 
 // end finishes the response. Every later Send fails.
@@ -176,7 +176,7 @@ func (v *requestState) end() {
 	if !v.streamed {
 		return
 	}
-	v.keep.Stop()
+	v.keepAliveTimer.Stop()
 	if v.expiry != nil {
 		v.expiry.Stop()
 	}

@@ -16,8 +16,8 @@ import (
 
 var contentJSON = []string{"application/json"}
 
-// answer writes the handler's response to a POST.
-func (v *requestState) answer(a exchange.Answer) error {
+// respond writes the handler's response to a POST.
+func (v *requestState) respond(a exchange.Answer) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.streamed {
@@ -30,7 +30,7 @@ func (v *requestState) answer(a exchange.Answer) error {
 		v.w.Header()[headerSession] = []string{a.Session}
 	}
 	if a.Message == nil {
-		v.bare(orElse(a.Status, http.StatusAccepted))
+		v.respondEmpty(orElse(a.Status, http.StatusAccepted))
 		return nil
 	}
 	v.setLimitHeaders()
@@ -38,8 +38,8 @@ func (v *requestState) answer(a exchange.Answer) error {
 	return nil
 }
 
-// answerBatch writes the responses to a batch.
-func (v *requestState) answerBatch(list []*mcp.Message) error {
+// respondBatch writes the responses to a batch.
+func (v *requestState) respondBatch(list []*mcp.Message) error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.streamed {
@@ -51,7 +51,7 @@ func (v *requestState) answerBatch(list []*mcp.Message) error {
 		return nil
 	}
 	if len(list) == 0 {
-		v.bare(http.StatusAccepted)
+		v.respondEmpty(http.StatusAccepted)
 		return nil
 	}
 	v.setLimitHeaders()
@@ -74,7 +74,7 @@ func batchOf(list []*mcp.Message) []byte {
 // json sends the whole response in one write. A client that accepts only event streams receives it
 // as an event.
 func (v *requestState) json(status int, text []byte) {
-	if status == http.StatusOK && !v.request.JSONOnly && !takesJSON(v.r.Header["Accept"]) && v.openLocked() == nil {
+	if status == http.StatusOK && !v.request.JSONOnly && !acceptsJSON(v.r.Header["Accept"]) && v.openLocked() == nil {
 		_ = v.write(sse.Event{Data: text})
 		return
 	}
@@ -82,17 +82,17 @@ func (v *requestState) json(status int, text []byte) {
 	h["Content-Type"] = contentJSON
 	h["Content-Length"] = []string{strconv.Itoa(len(text))}
 	v.status = status
-	v.deadline(answerTimeout)
+	v.deadline(responseTimeout)
 	v.w.WriteHeader(status)
 	n, _ := v.w.Write(text) // an error means that the client has disconnected
 	v.sent += n
-	v.answers++
+	v.messagesSent++
 }
 
-// bare sends a response without a body.
-func (v *requestState) bare(status int) {
+// respondEmpty sends a response without a body.
+func (v *requestState) respondEmpty(status int) {
 	v.status = status
-	v.deadline(answerTimeout)
+	v.deadline(responseTimeout)
 	v.w.WriteHeader(status)
 }
 
@@ -128,10 +128,10 @@ func (v *requestState) reject(err error) {
 	status := v.statusOf(e)
 	v.explain(e, status)
 	if v.r.Method == http.MethodHead {
-		v.bare(status)
+		v.respondEmpty(status)
 		return
 	}
-	if v.place == endpoint || v.f.c.SSE && (v.place == events || v.place == messages) {
+	if v.resource == endpoint || v.f.c.SSE && (v.resource == events || v.resource == messages) {
 		v.json(status, mcp.Failed(v.rpc, mcp.FromFault(err, v.request.ID)).Bytes())
 		return
 	}

@@ -30,7 +30,7 @@ func (f *Front) netServer() *http.Server {
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    MaxHeader,
 		ConnContext:       withConnection,
-		ConnState:         f.unauthenticated.turn,
+		ConnState:         f.unauthenticated.onConnState,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxH2Streams},
 		ErrorLog:          slog.NewLogLogger(f.log.Handler(), slog.LevelDebug),
 	}

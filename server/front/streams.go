@@ -40,12 +40,12 @@ func (s *streams) enter(t *ticket) error {
 	}
 	s.total++
 	s.by[p]++
-	t.lasting, t.streaming = true, true
+	t.longLived, t.streaming = true, true
 	return nil
 }
 
-// leave releases the slot of t, if it has one.
-func (s *streams) leave(t *ticket) {
+// releaseSlot releases the slot of t, if it has one.
+func (s *streams) releaseSlot(t *ticket) {
 	if !t.streaming {
 		return
 	}
@@ -63,7 +63,7 @@ func (s *streams) opened(v *requestState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.open[v] = struct{}{}
-	if s.ending != nil && v.lasting {
+	if s.ending != nil && v.longLived {
 		v.cancel(s.ending)
 	}
 }
@@ -80,7 +80,7 @@ func (s *streams) end(cause error) {
 	defer s.mu.Unlock()
 	s.ending = cause
 	for v := range s.open {
-		if v.lasting {
+		if v.longLived {
 			v.cancel(cause)
 		}
 	}

@@ -20,9 +20,9 @@ import (
 // A TCPServer serves MCP over TCP, for plain connections and for *tls.Conn (docs/format/tcp.md). It behaves like an
 // http.Server.
 type TCPServer struct {
-	f    *Front
-	most int // maximum length of unauthenticated
-	work sync.WaitGroup
+	f                  *Front
+	maxUnauthenticated int // maximum length of unauthenticated
+	work               sync.WaitGroup
 
 	mu              sync.Mutex
 	listener        net.Listener
@@ -35,7 +35,7 @@ type TCPServer struct {
 // connections. At the limit, a new connection evicts the oldest, so that they cannot lock out
 // clients that authenticate promptly.
 func (f *Front) TCPServer(strangers int) *TCPServer {
-	return &TCPServer{f: f, most: max(strangers, 1), open: make(map[*connection]struct{})}
+	return &TCPServer{f: f, maxUnauthenticated: max(strangers, 1), open: make(map[*connection]struct{})}
 }
 
 // Serve accepts connections until Shutdown or Close is called, and then returns
@@ -48,7 +48,7 @@ func (s *TCPServer) Serve(l net.Listener) error {
 	s.mu.Unlock()
 	for {
 		nc, err := l.Accept()
-		if !s.take(nc) {
+		if !s.serveConn(nc) {
 			return http.ErrServerClosed
 		}
 		if err != nil {
@@ -57,8 +57,8 @@ func (s *TCPServer) Serve(l net.Listener) error {
 	}
 }
 
-// take starts serving nc, which may be nil. It returns false if s is closed.
-func (s *TCPServer) take(nc net.Conn) bool {
+// serveConn starts serving nc, which may be nil. It returns false if s is closed.
+func (s *TCPServer) serveConn(nc net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if nc == nil {
@@ -68,7 +68,7 @@ func (s *TCPServer) take(nc net.Conn) bool {
 		pipe.Sever(nc)
 		return false
 	}
-	if s.unauthenticated.Len() == s.most {
+	if s.unauthenticated.Len() == s.maxUnauthenticated {
 		pipe.Sever(s.unauthenticated.Remove(s.unauthenticated.Front()).(net.Conn))
 	}
 	stranger := s.unauthenticated.PushBack(nc)
@@ -93,13 +93,13 @@ func (s *TCPServer) serve(nc net.Conn, stranger *list.Element) {
 		c, err = f.connect(a, nil, transportTCP)
 	}
 	if err != nil {
-		defer s.forget(stranger, nil)
+		defer s.remove(stranger, nil)
 		f.rejectTCP(wire, nc, id, &exchange.Message{Request: &a.request, Began: began, Server: a.request.Alias}, a.path, err)
 		return
 	}
 	defer c.release()
-	s.know(stranger, c)
-	defer s.forget(stranger, c)
+	s.markAuthenticated(stranger, c)
+	defer s.remove(stranger, c)
 	if wire.Write(append(mcp.Answer(id, f.opened()).Bytes(), '\n')) != nil {
 		return
 	}
@@ -108,16 +108,16 @@ func (s *TCPServer) serve(nc net.Conn, stranger *list.Element) {
 	c.serve(wire)
 }
 
-// know replaces an unauthenticated entry with the connection c.
-func (s *TCPServer) know(stranger *list.Element, c *connection) {
+// markAuthenticated replaces an unauthenticated entry with the connection c.
+func (s *TCPServer) markAuthenticated(stranger *list.Element, c *connection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unauthenticated.Remove(stranger)
 	s.open[c] = struct{}{}
 }
 
-// forget removes a client, whether or not it has authenticated.
-func (s *TCPServer) forget(stranger *list.Element, c *connection) {
+// remove removes a client, whether or not it has authenticated.
+func (s *TCPServer) remove(stranger *list.Element, c *connection) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unauthenticated.Remove(stranger)
@@ -141,7 +141,7 @@ func (f *Front) admitTCP(wire *pipe.Conn, a *admission) (mcp.ID, error) {
 		return e.ID, e
 	}
 	a.path, a.request.Prefix = f.route(o.Endpoint), f.prefix
-	if a.place, a.request.Alias, a.request.Find = resourceKindOf(a.path); a.place != endpoint {
+	if a.resource, a.request.Alias, a.request.Find = resourceKindOf(a.path); a.resource != endpoint {
 		return o.ID, f.noSuchResource(o.Endpoint[:min(len(o.Endpoint), maxShownPath)])
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), headerTimeout)
@@ -182,21 +182,21 @@ func (f *Front) opened() []byte {
 // Shutdown stops accepting connections and waits for the open ones, which Front.LetGo ends. It
 // closes them when ctx is done.
 func (s *TCPServer) Shutdown(ctx context.Context) error {
-	s.shut()
-	defer context.AfterFunc(ctx, s.cut)()
+	s.stopAccepting()
+	defer context.AfterFunc(ctx, s.closeAll)()
 	s.work.Wait()
 	return ctx.Err()
 }
 
 // Close immediately ends all connections and waits for their goroutines.
 func (s *TCPServer) Close() error {
-	s.shut()
-	s.cut()
+	s.stopAccepting()
+	s.closeAll()
 	s.work.Wait()
 	return nil
 }
 
-func (s *TCPServer) shut() {
+func (s *TCPServer) stopAccepting() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.closed = true; s.listener != nil {
@@ -207,7 +207,7 @@ func (s *TCPServer) shut() {
 	}
 }
 
-func (s *TCPServer) cut() {
+func (s *TCPServer) closeAll() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.open {

@@ -75,9 +75,9 @@ func (f *Front) withTraceContext(body []byte, h http.Header) []byte {
 	return slices.Concat([]byte("["), bytes.Join(encoded, []byte(",")), []byte("]"))
 }
 
-// spanned returns the context for logging. It includes the message's span if the request has
+// logContext returns the context for logging. It includes the message's span if the request has
 // exactly one message.
-func (v *requestState) spanned() context.Context {
+func (v *requestState) logContext() context.Context {
 	if len(v.messages) != 1 {
 		return v.r.Context()
 	}
@@ -132,7 +132,7 @@ func traceEnded(m *exchange.Message) {
 	case mcp.PromptsGet:
 		named(trace.Prompt)
 	case mcp.ResourcesRead:
-		m.Span.Set(trace.Resource, bareURI(m.Item)) // not in the span name, which collectors group by; URIs are unbounded
+		m.Span.Set(trace.Resource, redactURI(m.Item)) // not in the span name, which collectors group by; URIs are unbounded
 	}
 	if m.Kind() == mcp.KindRequest {
 		m.Span.Set(trace.RPCID, strings.Trim(string(m.ID()), `"`))
@@ -147,8 +147,8 @@ func traceEnded(m *exchange.Message) {
 	m.Span.End(m.Outcome.Error)
 }
 
-// bareURI returns a resource URI without the parts that can contain secrets.
-func bareURI(uri string) string {
+// redactURI returns a resource URI without the parts that can contain secrets.
+func redactURI(uri string) string {
 	uri = redact.URI(uri)
 	if end := strings.IndexAny(uri, "?#"); end >= 0 {
 		uri = uri[:end]

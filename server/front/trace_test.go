@@ -124,7 +124,7 @@ func TestURIsAreRecordedWithoutKeys(t *testing.T) {
 		"postgres://app:hun@ter2@db.example/users": "postgres://db.example/users",
 		"mailto:alice@example.org":                 "mailto:alice@example.org",
 	} {
-		if got := bareURI(uri); got != want {
+		if got := redactURI(uri); got != want {
 			t.Errorf("%s is recorded as %s, want %s", uri, got, want)
 		}
 	}

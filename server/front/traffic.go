@@ -18,13 +18,13 @@ const (
 type direction uint8
 
 const (
-	inward direction = iota
-	outward
+	inbound direction = iota
+	outbound
 )
 
 // traffic holds the metrics of one transport.
 type traffic struct {
-	messages, bytes [outward + 1]prometheus.Counter
+	messages, bytes [outbound + 1]prometheus.Counter
 	open            prometheus.Gauge // nil for Streamable HTTP, which has no per-client connection
 }
 
@@ -47,7 +47,7 @@ func newTraffic(r prometheus.Registerer) map[string]*traffic {
 	all := make(map[string]*traffic)
 	for _, name := range []string{transportHTTP, transportTCP, transportWebSocket, transportSSE} {
 		t := new(traffic)
-		for d, label := range [...]string{inward: "in", outward: "out"} {
+		for d, label := range [...]string{inbound: "in", outbound: "out"} {
 			t.messages[d], t.bytes[d] = messages.WithLabelValues(name, label), bytes.WithLabelValues(name, label)
 		}
 		if name != transportHTTP {
@@ -65,6 +65,6 @@ func (t *traffic) count(d direction, messages, bytes int) {
 
 func (t *traffic) sent(list ...*mcp.Message) {
 	for _, m := range list {
-		t.count(outward, 1, len(m.Bytes())+1)
+		t.count(outbound, 1, len(m.Bytes())+1)
 	}
 }

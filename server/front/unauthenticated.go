@@ -21,8 +21,8 @@ func newUnauthenticatedConns() *unauthenticatedConns {
 	return &unauthenticatedConns{conns: make(map[net.Conn]bool)}
 }
 
-// turn is the http.Server.ConnState hook.
-func (s *unauthenticatedConns) turn(nc net.Conn, state http.ConnState) {
+// onConnState is the http.Server.ConnState hook.
+func (s *unauthenticatedConns) onConnState(nc net.Conn, state http.ConnState) {
 	secure, ok := nc.(*tls.Conn)
 	if !ok || secure.ConnectionState().NegotiatedProtocol != "h2" {
 		return
@@ -44,8 +44,8 @@ func (s *unauthenticatedConns) turn(nc net.Conn, state http.ConnState) {
 	}
 }
 
-// know records that an authenticated client uses the connection of r.
-func (s *unauthenticatedConns) know(r *http.Request) {
+// markAuthenticated records that an authenticated client uses the connection of r.
+func (s *unauthenticatedConns) markAuthenticated(r *http.Request) {
 	if r.ProtoMajor < 2 {
 		return
 	}

@@ -17,16 +17,16 @@ type count struct {
 	term   uint64 // term and number order the copies of a count
 	number uint64
 
-	left   float64       // calls that are neither used nor leased
-	most   float64       // maximum value of left
-	length time.Duration // window length
-	window uint64        // fixed_window: window number since the Unix epoch
-	ends   time.Duration // fixed_window: when the window ends
-	filled time.Duration // token_bucket: when left was last refilled
-	lent   []grantedLease
+	remaining float64       // calls that are neither used nor leased
+	capacity  float64       // maximum value of remaining
+	length    time.Duration // window length
+	window    uint64        // fixed_window: window number since the Unix epoch
+	ends      time.Duration // fixed_window: when the window ends
+	filled    time.Duration // token_bucket: when remaining was last refilled
+	leases    []grantedLease
 
-	noted uint64 // usage last persisted to the Raft log
-	call  *recall
+	persisted uint64 // usage last persisted to the Raft log
+	call      *recall
 }
 
 // A recall is a pending request that other nodes return their unused leases, for the benefit of
@@ -34,19 +34,19 @@ type count struct {
 type recall struct {
 	from  []pendingNode // nodes that have not responded
 	until time.Duration
-	line  []asked
+	line  []leaseRequest
 }
 
 // A pendingNode has not yet responded to a recall.
 type pendingNode struct {
-	node string
-	lent uint64 // calls leased to the node since the recall began
+	node   string
+	leased uint64 // calls leased to the node since the recall began
 }
 
-type asked struct {
-	node string
-	want uint64
-	came time.Duration
+type leaseRequest struct {
+	node       string
+	want       uint64
+	receivedAt time.Duration
 }
 
 // pendingOf returns node's entry in the current recall, or nil if no response from node is pending.
@@ -60,8 +60,8 @@ func (c *count) pendingOf(node string) *pendingNode {
 	return nil
 }
 
-func (c *count) key() string { return c.id }
-func (c *count) place() *int { return &c.at }
+func (c *count) key() string      { return c.id }
+func (c *count) tableIndex() *int { return &c.at }
 
 // nameOf returns the name of the limit in a count ID.
 func nameOf(id string) string {
@@ -69,7 +69,7 @@ func nameOf(id string) string {
 	return name
 }
 
-func (r *rule) most() float64 {
+func (r *rule) capacity() float64 {
 	if r.Burst != 0 {
 		return float64(r.Burst)
 	}
@@ -82,43 +82,43 @@ func (r *rule) fixed() bool           { return r.Algorithm == record.FixedWindow
 // rate returns the refill rate in calls per nanosecond.
 func (r *rule) rate() float64 { return float64(r.Limit.Limit) / float64(r.length()) }
 
-// settle advances c to now. wall is the time since the Unix epoch, which numbers the windows. It is
+// advance advances c to now. wall is the time since the Unix epoch, which numbers the windows. It is
 // read only when a window begins, so a clock adjustment cannot end a window early.
-func (c *count) settle(r *rule, now, wall time.Duration) {
+func (c *count) advance(r *rule, now, wall time.Duration) {
 	if c.rule != r {
 		c.adopt(r)
 	}
-	c.lent = slices.DeleteFunc(c.lent, func(l grantedLease) bool { return !r.fixed() && l.Ends <= now.Microseconds() })
+	c.leases = slices.DeleteFunc(c.leases, func(l grantedLease) bool { return !r.fixed() && l.Ends <= now.Microseconds() })
 	if r.fixed() {
 		if now >= c.ends {
-			c.begin(now, wall)
+			c.startWindow(now, wall)
 		}
 		return
 	}
 	// Leased calls still occupy the bucket, so do not refill their share.
-	room := c.most - float64(c.out())
-	c.left = max(c.left, min(room, c.left+float64(now-c.filled)*r.rate()))
+	room := c.capacity - float64(c.outstanding())
+	c.remaining = max(c.remaining, min(room, c.remaining+float64(now-c.filled)*r.rate()))
 	c.filled = now
 }
 
 // adopt switches c to a changed rule. Usage carries over unless the window length or the algorithm
 // changed.
 func (c *count) adopt(r *rule) {
-	most := r.most()
+	most := r.capacity()
 	switch {
 	case c.length != r.length() || r.fixed() != (c.ends != 0):
-		c.left, c.ends, c.window, c.lent, c.length = most, 0, 0, nil, r.length()
+		c.remaining, c.ends, c.window, c.leases, c.length = most, 0, 0, nil, r.length()
 	case r.fixed():
-		c.left += most - c.most
+		c.remaining += most - c.capacity
 	default:
-		c.left = min(c.left, most)
+		c.remaining = min(c.remaining, most)
 	}
-	c.most, c.rule = most, r
+	c.capacity, c.rule = most, r
 }
 
-// begin starts the next window. Window numbers keep increasing even if a new leader's clock is
+// startWindow starts the next window. Window numbers keep increasing even if a new leader's clock is
 // behind.
-func (c *count) begin(now, wall time.Duration) {
+func (c *count) startWindow(now, wall time.Duration) {
 	k := uint64(wall / c.length)
 	until := c.length - wall%c.length
 	if next := c.window + 1; c.ends != 0 && k < next {
@@ -127,25 +127,25 @@ func (c *count) begin(now, wall time.Duration) {
 			until = c.length
 		}
 	}
-	c.window, c.ends, c.left, c.lent = k, now+until, c.most, nil
+	c.window, c.ends, c.remaining, c.leases = k, now+until, c.capacity, nil
 }
 
-// out returns the number of leased calls that nodes could still hold.
-func (c *count) out() (n uint64) {
-	for i := range c.lent {
-		n += c.lent[i].N
+// outstanding returns the number of leased calls that nodes could still hold.
+func (c *count) outstanding() (n uint64) {
+	for i := range c.leases {
+		n += c.leases[i].N
 	}
 	return n
 }
 
 // of returns node's loan, creating it if necessary.
 func (c *count) of(node string) *grantedLease {
-	i := slices.IndexFunc(c.lent, func(l grantedLease) bool { return l.Node == node })
+	i := slices.IndexFunc(c.leases, func(l grantedLease) bool { return l.Node == node })
 	if i < 0 {
-		i = len(c.lent)
-		c.lent = append(c.lent, grantedLease{Node: node})
+		i = len(c.leases)
+		c.leases = append(c.leases, grantedLease{Node: node})
 	}
-	return &c.lent[i]
+	return &c.leases[i]
 }
 
 // reset returns the time until more calls are available, or until a nonempty token bucket is full.
@@ -155,27 +155,27 @@ func (c *count) reset(now time.Duration) time.Duration {
 		return c.ends - now
 	case rate == 0:
 		return c.length
-	case c.left < 1:
-		return time.Duration((1-c.left)/rate) + 1
+	case c.remaining < 1:
+		return time.Duration((1-c.remaining)/rate) + 1
 	default:
-		return time.Duration((c.most - c.left) / rate)
+		return time.Duration((c.capacity - c.remaining) / rate)
 	}
 }
 
-// isOver reports whether c is equivalent to a new count and can be evicted.
-func (c *count) isOver(now time.Duration) bool {
+// evictable reports whether c is equivalent to a new count and can be evicted.
+func (c *count) evictable(now time.Duration) bool {
 	if c.call != nil {
 		return false
 	}
 	if c.rule.fixed() {
 		return now >= c.ends
 	}
-	return c.left >= c.most && len(c.lent) == 0
+	return c.remaining >= c.capacity && len(c.leases) == 0
 }
 
 // copied converts c to its wire form, with times relative to now.
 func (c *count) copied(now time.Duration) *wireCount {
-	out := &wireCount{Term: c.term, Number: c.number, Left: c.left, Most: c.most, Length: uint64(c.length.Milliseconds()), Window: c.window, Lent: slices.Clone(c.lent)}
+	out := &wireCount{Term: c.term, Number: c.number, Left: c.remaining, Most: c.capacity, Length: uint64(c.length.Milliseconds()), Window: c.window, Lent: slices.Clone(c.leases)}
 	if c.ends != 0 {
 		out.Ends = uint64(max(c.ends-now, 0).Microseconds()) + 1
 	}
@@ -188,14 +188,14 @@ func (c *count) copied(now time.Duration) *wireCount {
 // countOfCopy converts the wire form of a count back to a count.
 func countOfCopy(id string, w *wireCount, now time.Duration) *count {
 	c := &count{
-		id: id, term: w.Term, number: w.Number, left: w.Left, most: w.Most, length: time.Duration(w.Length) * time.Millisecond,
-		window: w.Window, filled: now, lent: slices.Clone(w.Lent),
+		id: id, term: w.Term, number: w.Number, remaining: w.Left, capacity: w.Most, length: time.Duration(w.Length) * time.Millisecond,
+		window: w.Window, filled: now, leases: slices.Clone(w.Lent),
 	}
 	if w.Ends != 0 {
 		c.ends = now + time.Duration(w.Ends)*time.Microsecond
 	}
-	for i := range c.lent {
-		c.lent[i].Ends += now.Microseconds()
+	for i := range c.leases {
+		c.leases[i].Ends += now.Microseconds()
 	}
 	return c
 }

@@ -7,35 +7,35 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
-// minAsked is the minimum number of calls that a node requests in a lease. The leader grants fewer
+// minLeaseRequest is the minimum number of calls that a node requests in a lease. The leader grants fewer
 // if there are not enough for all nodes.
-const minAsked = 4
+const minLeaseRequest = 4
 
 // A lease holds the calls of one count that a node can admit without contacting the
 // leader.
 type lease struct {
-	id    string
-	at    int // index in its table
-	rule  *rule
-	gone  bool // removed from its table
-	asked bool // a request to the leader is in flight
-	had   bool // n was not 0 when that request was sent
-	full  bool // the leader has no capacity for this count
+	id         string
+	at         int // index in its table
+	rule       *rule
+	removed    bool // removed from its table
+	requesting bool // a request to the leader is in flight
+	hadCalls   bool // n was not 0 when that request was sent
+	full       bool // the leader has no capacity for this count
 
-	n       uint64
-	window  uint64
-	began   time.Duration // when this node first saw the window
-	ends    time.Duration // when n expires
-	askedAt time.Duration
-	used    time.Duration  // time of last use
-	size    uint64         // number of calls to request next
-	dry     time.Duration  // do not prefetch before this time
-	no      time.Duration  // reject calls until this time
-	line    []*acquisition // calls waiting for a lease
+	n            uint64
+	window       uint64
+	windowSeenAt time.Duration // when this node first saw the window
+	ends         time.Duration // when n expires
+	requestedAt  time.Duration
+	used         time.Duration  // time of last use
+	size         uint64         // number of calls to request next
+	dry          time.Duration  // do not prefetch before this time
+	rejectUntil  time.Duration  // reject calls until this time
+	line         []*acquisition // calls waiting for a lease
 
-	left  uint64        // remaining calls, as last reported by the leader
-	reset time.Duration // reset time, as last reported by the leader
-	share *share        // fallback without a leader; nil until needed
+	remaining uint64        // remaining calls, as last reported by the leader
+	reset     time.Duration // reset time, as last reported by the leader
+	share     *share        // fallback without a leader; nil until needed
 }
 
 // A share is the fraction of a count that a node admits locally while the leader is unavailable.
@@ -44,35 +44,35 @@ type share struct {
 	spent uint64 // calls admitted in the current window
 }
 
-func (a *lease) key() string { return a.id }
-func (a *lease) place() *int { return &a.at }
+func (a *lease) key() string      { return a.id }
+func (a *lease) tableIndex() *int { return &a.at }
 
 // An acquisition is one call's attempt to take one unit from each of its leases. It takes from all
 // of them or from none.
 type acquisition struct {
-	from  []*lease
-	since time.Duration // start time, or end time once ended
-	wake  func()        // called when a call that had to wait ends
-	ended bool
-	no    *lease // lease that rejected the call; nil if admitted
-	alone bool   // decided without the leader
-	late  bool   // timed out waiting for the leader
+	from       []*lease
+	since      time.Duration // start time, or end time once ended
+	wake       func()        // called when a call that had to wait ends
+	ended      bool
+	rejectedBy *lease // lease that rejected the call; nil if admitted
+	leaderless bool   // decided without the leader
+	timedOut   bool   // timed out waiting for the leader
 }
 
 // leaseFor returns the lease for a count, creating it if necessary. It returns nil if the
 // table is full.
 func (m *machine) leaseFor(r *rule, id string) *lease {
-	a := m.held.byID[id]
+	a := m.leases.byID[id]
 	if a == nil {
-		if m.isFull(len(m.held.list)) {
+		if m.isFull(len(m.leases.list)) {
 			return nil
 		}
-		a = &lease{id: id, size: minAsked, used: m.now}
-		m.held.add(a)
+		a = &lease{id: id, size: minLeaseRequest, used: m.now}
+		m.leases.add(a)
 	}
 	if a.rule != r { // the rule changed: return the old lease
 		m.returnUnused(a)
-		a.rule, a.no, a.dry, a.share = r, 0, 0, nil
+		a.rule, a.rejectUntil, a.dry, a.share = r, 0, 0, nil
 	}
 	return a
 }
@@ -80,14 +80,14 @@ func (m *machine) leaseFor(r *rule, id string) *lease {
 // present returns the table's entry for a's count. If a was evicted and not replaced, present adds
 // it back.
 func (m *machine) present(a *lease) *lease {
-	if !a.gone {
+	if !a.removed {
 		return a
 	}
-	if now := m.held.byID[a.id]; now != nil {
+	if now := m.leases.byID[a.id]; now != nil {
 		return now
 	}
-	a.gone = false
-	m.held.add(a)
+	a.removed = false
+	m.leases.add(a)
 	return a
 }
 
@@ -116,21 +116,21 @@ func (m *machine) decide(w *acquisition) bool {
 		w.from[i] = a
 		switch {
 		case m.has(a):
-		case m.now < a.no:
+		case m.now < a.rejectUntil:
 			return m.end(w, a)
-		case m.alone || a.full || w.late:
+		case m.leaderless || a.full || w.timedOut:
 			if m.now >= a.dry {
-				m.ask(a) // the leader could be reachable again
+				m.requestLease(a) // the leader could be reachable again
 			}
 			if m.has(a) { // this node is the leader and responded synchronously
 				continue
 			}
-			if w.alone = true; !m.hasShare(a) {
+			if w.leaderless = true; !m.hasShare(a) {
 				return m.end(w, a)
 			}
 		default:
 			a.line = append(a.line, w)
-			m.ask(a)
+			m.requestLease(a)
 			return w.ended // true if this node is the leader and responded synchronously
 		}
 	}
@@ -146,7 +146,7 @@ func (m *machine) decide(w *acquisition) bool {
 }
 
 func (m *machine) end(w *acquisition, no *lease) bool {
-	w.ended, w.no, w.since = true, no, m.now
+	w.ended, w.rejectedBy, w.since = true, no, m.now
 	if w.wake != nil {
 		w.wake()
 	}
@@ -156,36 +156,36 @@ func (m *machine) end(w *acquisition, no *lease) bool {
 func (m *machine) spend(a *lease) {
 	a.used = m.now
 	if a.n == 0 {
-		a.share.left--
+		a.share.remaining--
 		a.share.spent++
 		return
 	}
 	a.n--
-	if a.n <= a.size/2 && !a.asked && m.now >= a.dry {
-		m.ask(a)
+	if a.n <= a.size/2 && !a.requesting && m.now >= a.dry {
+		m.requestLease(a)
 	}
 }
 
-// ask requests a lease from the leader, sized for roughly the next second of traffic.
-func (m *machine) ask(a *lease) {
-	if a.asked || m.leader == "" {
+// requestLease requests a lease from the leader, sized for roughly the next second of traffic.
+func (m *machine) requestLease(a *lease) {
+	if a.requesting || m.leader == "" {
 		return
 	}
-	switch since := m.now - a.askedAt; {
+	switch since := m.now - a.requestedAt; {
 	case since < 50*time.Millisecond:
 		a.size = min(8*a.size, 1<<20)
 	case since < 200*time.Millisecond:
 		a.size = min(2*a.size, 1<<20)
 	case since > 2*time.Second:
-		a.size = max(a.size/2, minAsked)
+		a.size = max(a.size/2, minLeaseRequest)
 	}
-	a.asked, a.had, a.askedAt = true, m.has(a), m.now
+	a.requesting, a.hadCalls, a.requestedAt = true, m.has(a), m.now
 	m.sendTo(m.leader, message{Kind: msgRequest, Term: m.term, Round: m.round, ID: a.id, N: a.size + uint64(len(a.line)), Has: a.n})
 }
 
-// answered handles a lease, rejection or recall from the leader.
-func (m *machine) answered(msg *message) {
-	a := m.held.byID[msg.ID]
+// handleLeaderMessage handles a lease, rejection or recall from the leader.
+func (m *machine) handleLeaderMessage(msg *message) {
+	a := m.leases.byID[msg.ID]
 	if msg.Kind == msgRecall {
 		n, window := uint64(0), uint64(0)
 		if a != nil && m.has(a) {
@@ -195,17 +195,17 @@ func (m *machine) answered(msg *message) {
 		m.sendTo(m.leader, message{Kind: msgRecalled, Term: m.term, Round: m.round, ID: msg.ID, N: n, Window: window})
 		return
 	}
-	if a == nil || !a.asked {
+	if a == nil || !a.requesting {
 		return
 	}
-	m.alone, m.heard = false, m.now
+	m.leaderless, m.leaderContact = false, m.now
 	if a.share != nil && !msg.Full { // the leader counts again, including what the share admitted
-		spent := message{Kind: msgAlone, Term: m.term, Round: m.round, ID: a.id, N: a.share.spent, Window: a.share.window}
+		spent := message{Kind: msgLeaderless, Term: m.term, Round: m.round, ID: a.id, N: a.share.spent, Window: a.share.window}
 		if a.share = nil; spent.N > 0 {
 			m.sendTo(m.leader, spent)
 		}
 	}
-	a.asked, a.full, a.left, a.reset = false, msg.Full, msg.Left, m.now+time.Duration(msg.Reset)*time.Microsecond
+	a.requesting, a.full, a.remaining, a.reset = false, msg.Full, msg.Left, m.now+time.Duration(msg.Reset)*time.Microsecond
 	lasts := time.Duration(msg.For) * time.Microsecond
 	switch {
 	case msg.Kind == msgGrant:
@@ -213,14 +213,14 @@ func (m *machine) answered(msg *message) {
 			a.n = 0
 		}
 		if a.window != msg.Window {
-			a.began = m.now
+			a.windowSeenAt = m.now
 		}
-		a.size = max(min(a.size, msg.N), minAsked)                     // leave scarce quota for other nodes
-		a.n, a.window, a.ends = a.n+msg.N, msg.Window, a.askedAt+lasts // conservative: the leader's timer starts later
-	case a.had || a.full: // a prefetch triggers no recall, so other nodes could still hold quota
+		a.size = max(min(a.size, msg.N), minLeaseRequest)                  // leave scarce quota for other nodes
+		a.n, a.window, a.ends = a.n+msg.N, msg.Window, a.requestedAt+lasts // conservative: the leader's timer starts later
+	case a.hadCalls || a.full: // a prefetch triggers no recall, so other nodes could still hold quota
 		a.dry = m.now + lasts
 	default:
-		a.no = m.now + lasts
+		a.rejectUntil = m.now + lasts
 	}
 	m.serve(a)
 }
@@ -230,9 +230,9 @@ func (m *machine) serve(a *lease) {
 	line := a.line
 	a.line = nil
 	for i, w := range line {
-		if !m.has(a) && m.now >= a.no && !m.alone && !a.full {
+		if !m.has(a) && m.now >= a.rejectUntil && !m.leaderless && !a.full {
 			a.line = append(a.line, line[i:]...)
-			m.ask(a)
+			m.requestLease(a)
 			return
 		}
 		if !w.ended {
@@ -241,18 +241,18 @@ func (m *machine) serve(a *lease) {
 	}
 }
 
-// giveBack refunds w, a call that was admitted but never made.
-func (m *machine) giveBack(w *acquisition) {
+// refund refunds w, a call that was admitted but never made.
+func (m *machine) refund(w *acquisition) {
 	for _, a := range w.from {
 		switch {
-		case w.alone, a.began > w.since: // admitted without the leader, or the window has ended
+		case w.leaderless, a.windowSeenAt > w.since: // admitted without the leader, or the window has ended
 		case !a.rule.fixed() && float64(m.now-w.since)*a.rule.rate() >= 1: // the bucket has already refilled
-		case !a.gone && m.now < a.ends:
+		case !a.removed && m.now < a.ends:
 			a.n++
-			a.no = 0
+			a.rejectUntil = 0
 			m.serve(a)
 		case a.rule.fixed() && m.leader != "":
-			a.no = 0
+			a.rejectUntil = 0
 			m.sendTo(m.leader, message{Kind: msgReturn, Term: m.term, Round: m.round, ID: a.id, N: 1, Window: a.window})
 		}
 	}
@@ -270,12 +270,12 @@ func (m *machine) returnUnused(a *lease) {
 // expires.
 func (m *machine) isIdle(a *lease) bool {
 	a.line = slices.DeleteFunc(a.line, func(w *acquisition) bool { return w.ended })
-	if a.asked || len(a.line) > 0 || m.now-a.used < idleFor {
+	if a.requesting || len(a.line) > 0 || m.now-a.used < leaseIdleTimeout {
 		return false
 	}
 	m.returnUnused(a)
-	a.gone = m.now >= a.no && a.share == nil
-	return a.gone
+	a.removed = m.now >= a.rejectUntil && a.share == nil
+	return a.removed
 }
 
 // hasShare reports whether this node can admit a call without the leader. Its share is the last
@@ -287,29 +287,29 @@ func (m *machine) hasShare(a *lease) bool {
 	}
 	if a.share == nil {
 		a.share = &share{count: count{id: a.id, filled: m.now}}
-		a.share.settle(a.rule, m.now, m.wall)
+		a.share.advance(a.rule, m.now, m.wall)
 		if c := m.counts.byID[a.id]; c != nil {
-			c.settle(a.rule, m.now, m.wall)
-			a.share.left, a.share.window, a.share.ends = c.left, c.window, c.ends
+			c.advance(a.rule, m.now, m.wall)
+			a.share.remaining, a.share.window, a.share.ends = c.remaining, c.window, c.ends
 		}
-		a.share.left /= float64(max(len(m.voters), 1))
+		a.share.remaining /= float64(max(len(m.voters), 1))
 	}
 	s := a.share
-	window, left := s.window, s.left
-	s.settle(a.rule, m.now, m.wall)
+	window, left := s.window, s.remaining
+	s.advance(a.rule, m.now, m.wall)
 	if n := float64(max(len(m.voters), 1)); s.window != window {
-		s.left, s.spent = s.most/n, 0
+		s.remaining, s.spent = s.capacity/n, 0
 	} else if !a.rule.fixed() {
-		s.left = min(left+(s.left-left)/n, s.most/n)
+		s.remaining = min(left+(s.remaining-left)/n, s.capacity/n)
 	}
-	return s.left >= 1
+	return s.remaining >= 1
 }
 
 // state returns this node's view of the limit behind a.
 func (m *machine) state(a *lease) exchange.Limit {
-	s := exchange.Limit{Name: a.rule.Name, Limit: a.rule.Limit.Limit, Window: a.rule.length(), Left: a.left + a.n, Reset: a.reset - m.now}
+	s := exchange.Limit{Name: a.rule.Name, Limit: a.rule.Limit.Limit, Window: a.rule.length(), Left: a.remaining + a.n, Reset: a.reset - m.now}
 	if a.share != nil {
-		s.Left, s.Reset = uint64(max(a.share.left, 0)), a.share.reset(m.now)
+		s.Left, s.Reset = uint64(max(a.share.remaining, 0)), a.share.reset(m.now)
 	}
 	s.Reset = max(s.Reset, time.Millisecond)
 	return s
@@ -326,8 +326,8 @@ func (m *machine) nearest(from []*lease) exchange.Limit {
 	return s
 }
 
-// leave removes w from the queues that it is waiting in.
-func (m *machine) leave(w *acquisition) {
+// dequeue removes w from the queues that it is waiting in.
+func (m *machine) dequeue(w *acquisition) {
 	for _, a := range w.from {
 		a.line = slices.DeleteFunc(a.line, func(other *acquisition) bool { return other == w })
 	}

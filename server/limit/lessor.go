@@ -7,17 +7,17 @@ import (
 
 // A lessor is the leader's side of the leasing protocol.
 type lessor struct {
-	m       *machine
-	term    uint64
-	rounds  uint64
-	peers   map[string]*follower // by node name, including this node
-	begun   time.Duration
-	ready   bool      // a majority of voters has reported its state
-	early   []message // messages received before ready, except copies
-	from    []string  // senders of early
-	number  uint64    // sequence number of the latest copy
-	pending []pending // messages held until a majority has stored the copy
-	calls   []*count  // counts with a recall in progress
+	m         *machine
+	term      uint64
+	rounds    uint64
+	peers     map[string]*follower // by node name, including this node
+	startedAt time.Duration
+	ready     bool      // a majority of voters has reported its state
+	early     []message // messages received before ready, except copies
+	from      []string  // senders of early
+	number    uint64    // sequence number of the latest copy
+	pending   []pending // messages held until a majority has stored the copy
+	calls     []*count  // counts with a recall in progress
 }
 
 // A follower is the leader's state for one node.
@@ -35,12 +35,12 @@ type pending struct {
 	msg    message
 }
 
-// begin makes this node the leader for term.
-func (m *machine) begin(term uint64) {
+// becomeLeader makes this node the leader for term.
+func (m *machine) becomeLeader(term uint64) {
 	if term < m.term {
 		return
 	}
-	m.lead = &lessor{m: m, term: term, begun: m.now, peers: make(map[string]*follower)}
+	m.lead = &lessor{m: m, term: term, startedAt: m.now, peers: make(map[string]*follower)}
 	for _, c := range m.counts.list {
 		c.call = nil
 	}
@@ -74,9 +74,9 @@ func (l *lessor) announce() {
 	}
 }
 
-// lost handles a broken stream to or from node. The node's leases count as used until it reports
+// streamBroken handles a broken stream to or from node. The node's leases count as used until it reports
 // them again.
-func (l *lessor) lost(node string) {
+func (l *lessor) streamBroken(node string) {
 	p := l.peers[node]
 	if p == nil {
 		return
@@ -114,7 +114,7 @@ func (l *lessor) handle(from string, msg *message) {
 		l.release()
 		return
 	case msgCopy:
-		l.learn(msg)
+		l.mergeCount(msg)
 		return
 	case msgJoined:
 		l.join(from, p)
@@ -125,7 +125,7 @@ func (l *lessor) handle(from string, msg *message) {
 		return
 	}
 	switch msg.Kind {
-	case msgHolds, msgAlone:
+	case msgHolds, msgLeaderless:
 		l.recordReport(from, msg)
 	case msgReturn, msgRecalled:
 		l.handleReturn(from, msg)
@@ -136,7 +136,7 @@ func (l *lessor) handle(from string, msg *message) {
 			return
 		}
 		c.of(from).N = msg.Has
-		l.grant(c, asked{from, msg.N, l.m.now}, msg.Has > 0)
+		l.grant(c, leaseRequest{from, msg.N, l.m.now}, msg.Has > 0)
 	}
 }
 
@@ -155,12 +155,12 @@ func (l *lessor) count(id string, create bool) *count {
 		c = &count{id: id, filled: l.m.now}
 		l.m.counts.add(c)
 	}
-	c.settle(r, l.m.now, l.m.wall)
+	c.advance(r, l.m.now, l.m.wall)
 	return c
 }
 
-// learn adopts a voter's copy of a count if the copy is newer.
-func (l *lessor) learn(msg *message) {
+// mergeCount adopts a voter's copy of a count if the copy is newer.
+func (l *lessor) mergeCount(msg *message) {
 	c := countOfCopy(msg.ID, msg.Count, l.m.now)
 	old := l.m.counts.byID[c.id]
 	switch {
@@ -168,7 +168,7 @@ func (l *lessor) learn(msg *message) {
 	case old == nil:
 		l.m.counts.add(c)
 	case old.term < c.term || old.term == c.term && old.number < c.number:
-		c.at, c.noted = old.at, old.noted
+		c.at, c.persisted = old.at, old.persisted
 		*old = *c
 	}
 }
@@ -180,8 +180,8 @@ func (l *lessor) recordReport(from string, msg *message) {
 	if c == nil || c.rule.fixed() && c.window != msg.Window {
 		return
 	}
-	if msg.Kind == msgAlone {
-		c.left -= float64(msg.N)
+	if msg.Kind == msgLeaderless {
+		c.remaining -= float64(msg.N)
 		return
 	}
 	loan := c.of(from)
@@ -193,14 +193,14 @@ func (l *lessor) recordReport(from string, msg *message) {
 func (l *lessor) join(node string, p *follower) {
 	p.joined = true
 	if l.ready {
-		l.bring(node)
+		l.syncVoter(node)
 		return
 	}
 	l.open()
 }
 
 // open starts granting leases once a majority of voters has joined, and either all other members
-// have joined or gatherFor has passed.
+// have joined or joinWait has passed.
 func (l *lessor) open() {
 	var known []uint64
 	all := true
@@ -212,12 +212,12 @@ func (l *lessor) open() {
 			known = append(known, 1)
 		}
 	}
-	if majority(len(l.m.voters), known) == 0 || !all && l.m.now-l.begun < gatherFor {
+	if majority(len(l.m.voters), known) == 0 || !all && l.m.now-l.startedAt < joinWait {
 		return
 	}
 	l.ready = true
 	for _, node := range l.m.members {
-		l.bring(node)
+		l.syncVoter(node)
 	}
 	early, from := l.early, l.from
 	l.early, l.from = nil, nil
@@ -226,8 +226,8 @@ func (l *lessor) open() {
 	}
 }
 
-// bring sends copies of all counts to node if it is a voter.
-func (l *lessor) bring(node string) {
+// syncVoter sends copies of all counts to node if it is a voter.
+func (l *lessor) syncVoter(node string) {
 	p := l.peers[node]
 	if node == l.m.self || p == nil || !p.joined || !slices.Contains(l.m.voters, node) {
 		return
@@ -246,24 +246,24 @@ func (l *lessor) bring(node string) {
 
 // grant handles a lease request. It grants part of the remaining calls, recalls unused leases from
 // other nodes, or rejects the request.
-func (l *lessor) grant(c *count, q asked, inAdvance bool) {
-	c.settle(c.rule, l.m.now, l.m.wall)
-	if c.left >= 1 {
-		n := min(q.want, max(1, uint64(c.left)/uint64(len(l.m.members)+1)))
+func (l *lessor) grant(c *count, q leaseRequest, inAdvance bool) {
+	c.advance(c.rule, l.m.now, l.m.wall)
+	if c.remaining >= 1 {
+		n := min(q.want, max(1, uint64(c.remaining)/uint64(len(l.m.members)+1)))
 		lasts := leaseDuration
 		if c.rule.fixed() {
 			lasts = min(lasts, c.ends-l.m.now)
 		}
-		lasts += l.m.now - q.came - lasts/drift // the node measures from when it sent the request
+		lasts += l.m.now - q.receivedAt - lasts/drift // the node measures from when it sent the request
 		loan := c.of(q.node)
 		loan.N, loan.Got, loan.Ends = loan.N+n, loan.Got+n, (l.m.now + leaseDuration + leaseDuration/drift).Microseconds()
-		c.left -= float64(n)
+		c.remaining -= float64(n)
 		if o := c.pendingOf(q.node); o != nil {
-			o.lent += n
+			o.leased += n
 		}
 		l.copy(c)
-		l.later(q.node, message{
-			Kind: msgGrant, ID: c.id, N: n, Window: c.window, For: uint64(lasts.Microseconds()), Left: uint64(c.left), Reset: uint64(c.reset(l.m.now).Microseconds()),
+		l.sendWhenReplicated(q.node, message{
+			Kind: msgGrant, ID: c.id, N: n, Window: c.window, For: uint64(lasts.Microseconds()), Left: uint64(c.remaining), Reset: uint64(c.reset(l.m.now).Microseconds()),
 		})
 		return
 	}
@@ -278,29 +278,29 @@ func (l *lessor) grant(c *count, q asked, inAdvance bool) {
 }
 
 func (l *lessor) reject(node, id string, c *count) {
-	msg := message{Kind: msgReject, ID: id, Full: true, For: uint64(askAgain.Microseconds())}
+	msg := message{Kind: msgReject, ID: id, Full: true, For: uint64(maxRetryDelay.Microseconds())}
 	if c != nil {
 		reset := c.reset(l.m.now)
-		msg.Full, msg.Reset, msg.For = false, uint64(reset.Microseconds()), uint64(min(max(reset, askSoon), askAgain).Microseconds())
+		msg.Full, msg.Reset, msg.For = false, uint64(reset.Microseconds()), uint64(min(max(reset, minRetryDelay), maxRetryDelay).Microseconds())
 	}
-	l.later(node, msg)
+	l.sendWhenReplicated(node, msg)
 }
 
 // recall asks every node that could hold a lease on c, except but, to return the unused part.
 func (l *lessor) recall(c *count, but string) {
 	var from []pendingNode
-	for i := range c.lent {
-		if node := c.lent[i].Node; node != but && c.lent[i].N > 0 && l.peers[node] != nil && l.peers[node].joined {
+	for i := range c.leases {
+		if node := c.leases[i].Node; node != but && c.leases[i].N > 0 && l.peers[node] != nil && l.peers[node].joined {
 			from = append(from, pendingNode{node: node})
 		}
 	}
 	if from == nil {
 		return
 	}
-	c.call = &recall{from: from, until: l.m.now + recallFor}
+	c.call = &recall{from: from, until: l.m.now + recallTimeout}
 	l.calls = append(l.calls, c)
 	for _, o := range slices.Clone(from) {
-		l.later(o.node, message{Kind: msgRecall, ID: c.id})
+		l.sendWhenReplicated(o.node, message{Kind: msgRecall, ID: c.id})
 	}
 }
 
@@ -316,12 +316,12 @@ func (l *lessor) handleReturn(from string, msg *message) {
 	case c.rule.fixed() && msg.N > loan.Got, !c.rule.fixed() && msg.N > loan.N:
 		l.m.log("a node returned more quota than it leased; ignoring the return", "node", from, "limit", nameOf(c.id), "back", msg.N)
 	default:
-		c.left = min(c.left+float64(msg.N), c.most)
+		c.remaining = min(c.remaining+float64(msg.N), c.capacity)
 		loan.Got -= min(loan.Got, msg.N)
 	}
 	loan.N = 0
 	if o := c.pendingOf(from); o != nil && msg.Kind == msgRecalled {
-		loan.N = o.lent // leases that were still in flight
+		loan.N = o.leased // leases that were still in flight
 	}
 	if msg.Kind == msgRecalled {
 		l.recallDone(c, from)
@@ -361,9 +361,9 @@ func (l *lessor) copy(c *count) {
 	}
 }
 
-// later sends msg once a majority of voters has stored the current state of all counts. Messages to
+// sendWhenReplicated sends msg once a majority of voters has stored the current state of all counts. Messages to
 // a node stay in order.
-func (l *lessor) later(to string, msg message) {
+func (l *lessor) sendWhenReplicated(to string, msg message) {
 	p := l.peers[to]
 	msg.Term, msg.Round = l.term, p.round
 	l.pending = append(l.pending, pending{l.number, to, p.round, msg})

@@ -46,29 +46,29 @@ type Config struct {
 
 // Limits enforces the cluster's rate limits and quotas on one node. It is safe for concurrent use.
 type Limits struct {
-	c       Config
-	log     *slog.Logger
-	metrics *metrics
-	listed  record.NameLookup
-	begun   time.Time
-	plans   atomic.Pointer[plans]
-	wake    chan struct{} // capacity 1; signals that the limits changed
-	loaded  chan struct{} // closed after the first successful load
-	loading sync.Mutex    // prevents older limits from replacing newer ones
+	c         Config
+	log       *slog.Logger
+	metrics   *metrics
+	listed    record.NameLookup
+	startedAt time.Time
+	plans     atomic.Pointer[plans]
+	wake      chan struct{} // capacity 1; signals that the limits changed
+	loaded    chan struct{} // closed after the first successful load
+	loading   sync.Mutex    // prevents older limits from replacing newer ones
 
-	mu    sync.Mutex // guards the fields below
-	m     machine
-	links map[string]*link
-	heard map[string]stream // latest incoming stream, by node
-	full  time.Time         // when "too many counts" was last logged
+	mu       sync.Mutex // guards the fields below
+	m        machine
+	links    map[string]*link
+	incoming map[string]stream // latest incoming stream, by node
+	full     time.Time         // when "too many counts" was last logged
 }
 
 // New returns a Limits. It registers the peer operations, the leader task and a state watcher with
 // c.Node.
 func New(c Config) *Limits {
 	l := &Limits{
-		c: c, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)), metrics: newMetrics(c.Registerer), begun: time.Now(),
-		wake: make(chan struct{}, 1), loaded: make(chan struct{}), links: make(map[string]*link), heard: make(map[string]stream),
+		c: c, log: cmp.Or(c.Logger, slog.New(slog.DiscardHandler)), metrics: newMetrics(c.Registerer), startedAt: time.Now(),
+		wake: make(chan struct{}, 1), loaded: make(chan struct{}), links: make(map[string]*link), incoming: make(map[string]stream),
 	}
 	l.m = machine{self: c.Self, send: l.send, log: func(what string, args ...any) { l.log.Warn(what, args...) }}
 	l.plans.Store(new(plans))
@@ -99,9 +99,9 @@ func (l *Limits) changed(changes []fsm.Change) {
 
 // Intervals of periodic work.
 const (
-	rereadAfter = time.Second // after a failed load
-	tickEvery   = 20 * time.Millisecond
-	lookEvery   = time.Second // between membership checks
+	rereadAfter        = time.Second // after a failed load
+	tickEvery          = 20 * time.Millisecond
+	memberPollInterval = time.Second // between membership checks
 )
 
 // Run loads the limits, reloads them after each change, and exchanges messages with the other nodes
@@ -132,19 +132,19 @@ func (l *Limits) Run(ctx context.Context) error {
 				reread = time.Now()
 			}
 		}
-		if time.Since(looked) > lookEvery {
+		if time.Since(looked) > memberPollInterval {
 			looked = time.Now()
-			l.look(ctx, &all)
+			l.maintainLinks(ctx, &all)
 		}
 		now := false
 		l.at(func(m *machine) {
 			m.tick(time.Since(last))
-			now = len(m.rules) == 0 && len(m.counts.list) == 0 && len(m.held.list) == 0
+			now = len(m.rules) == 0 && len(m.counts.list) == 0 && len(m.leases.list) == 0
 		})
 		last = time.Now()
 		if now != idle { // tick slowly while there are no limits
 			idle = now
-			tick.Reset(map[bool]time.Duration{true: lookEvery, false: tickEvery}[idle])
+			tick.Reset(map[bool]time.Duration{true: memberPollInterval, false: tickEvery}[idle])
 		}
 	}
 }
@@ -159,7 +159,7 @@ func (l *Limits) at(do func(m *machine)) {
 
 func (l *Limits) settime() {
 	now := time.Now()
-	l.m.now, l.m.wall = now.Sub(l.begun)+time.Second, time.Duration(now.UnixNano())
+	l.m.now, l.m.wall = now.Sub(l.startedAt)+time.Second, time.Duration(now.UnixNano())
 }
 
 // Load applies the limits of this replica before it returns. Run calls it after each change.
@@ -193,7 +193,7 @@ func (l *Limits) Load(ctx context.Context) error {
 }
 
 func (l *Limits) use(rules map[string]*rule) {
-	l.at(func(m *machine) { m.have(rules, m.voters, m.members) })
+	l.at(func(m *machine) { m.configure(rules, m.voters, m.members) })
 	l.plans.Store(newPlans(rules))
 }
 
@@ -211,7 +211,7 @@ func (l *Limits) Ready(ctx context.Context) error {
 type Taken struct {
 	l       *Limits
 	t       acquisition
-	room    [2]*lease // backing array for t.from, which usually fits
+	backing [2]*lease // backing array for t.from, which usually fits
 	nearest exchange.Limit
 }
 
@@ -220,7 +220,7 @@ func (t *Taken) Nearest() exchange.Limit { return t.nearest }
 
 // GiveBack refunds a call that never reached the upstream.
 func (t *Taken) GiveBack() {
-	t.l.at(func(m *machine) { m.giveBack(&t.t) })
+	t.l.at(func(m *machine) { m.refund(&t.t) })
 }
 
 // Take counts c against every matching limit. If it returns an error, which is a *Refused or the
@@ -236,17 +236,17 @@ func (l *Limits) Take(ctx context.Context, c *Call) (*Taken, error) {
 		return nil, nil //nolint:nilnil // likewise
 	}
 	t := &Taken{l: l}
-	t.t.from = t.room[:0]
+	t.t.from = t.backing[:0]
 	l.mu.Lock()
 	l.settime()
 	for i := range counts {
 		n := &counts[i]
 		a := n.lease
-		if a == nil || a.gone || a.rule != n.rule {
+		if a == nil || a.removed || a.rule != n.rule {
 			if a = l.m.leaseFor(n.rule, n.id); a == nil {
 				if l.tooMany(n.rule) {
 					l.mu.Unlock()
-					return nil, l.reject(exchange.Limit{Name: n.rule.Name, Limit: n.rule.Limit.Limit, Window: n.rule.length(), Reset: askAgain}, tooMany)
+					return nil, l.reject(exchange.Limit{Name: n.rule.Name, Limit: n.rule.Limit.Limit, Window: n.rule.length(), Reset: maxRetryDelay}, tooMany)
 				}
 				continue
 			}
@@ -267,16 +267,16 @@ func (l *Limits) Take(ctx context.Context, c *Call) (*Taken, error) {
 		l.mu.Lock()
 		l.settime()
 		if !t.t.ended {
-			l.m.leave(&t.t)
+			l.m.dequeue(&t.t)
 			t.t.ended = true
 			l.mu.Unlock()
 			return nil, context.Cause(ctx)
 		}
 	}
 	defer l.mu.Unlock()
-	if no := t.t.no; no != nil {
+	if no := t.t.rejectedBy; no != nil {
 		why := UsedUp
-		if t.t.alone {
+		if t.t.leaderless {
 			why = noLeader
 		}
 		return nil, l.reject(l.m.state(no), why)
@@ -313,7 +313,7 @@ type Refused struct {
 }
 
 func (l *Limits) reject(s exchange.Limit, because string) *Refused {
-	l.metrics.refused.WithLabelValues(s.Name).Inc()
+	l.metrics.rejected.WithLabelValues(s.Name).Inc()
 	text := "rate limit %s: reached the limit of %d calls per %v, try again in %v"
 	switch because {
 	case noLeader:

@@ -21,8 +21,8 @@ func limited(list ...record.Limit) *Limits {
 		rules[r.Name] = newRule(r)
 	}
 	l.at(func(m *machine) {
-		m.have(nil, []string{"n1"}, []string{"n1"})
-		m.begin(1)
+		m.configure(nil, []string{"n1"}, []string{"n1"})
+		m.becomeLeader(1)
 	})
 	l.use(rules)
 	return l
@@ -68,7 +68,7 @@ func TestQuotasAreRememberedWhenAllNodesHaveBeenDown(t *testing.T) {
 	quota := newRule(record.Limit{Name: "month", Window: 3_600_000, Limit: 10, Algorithm: record.FixedWindow, Revision: 1})
 	leader := func(wall time.Duration) *machine {
 		m := &machine{self: "n1", now: time.Second, wall: wall, log: func(string, ...any) {}}
-		m.have(map[string]*rule{"month": quota}, []string{"n1"}, []string{"n1"})
+		m.configure(map[string]*rule{"month": quota}, []string{"n1"}, []string{"n1"})
 		return m
 	}
 	use := func(m *machine, want int) {
@@ -76,7 +76,7 @@ func TestQuotasAreRememberedWhenAllNodesHaveBeenDown(t *testing.T) {
 		n := 0
 		for range 20 {
 			w := &acquisition{from: []*lease{m.leaseFor(quota, "month ")}}
-			if m.take(w) && w.no == nil {
+			if m.take(w) && w.rejectedBy == nil {
 				n++
 			}
 		}
@@ -85,31 +85,31 @@ func TestQuotasAreRememberedWhenAllNodesHaveBeenDown(t *testing.T) {
 		}
 	}
 	before := leader(100*time.Hour + time.Minute)
-	before.begin(1)
+	before.becomeLeader(1)
 	for range 3 {
 		before.take(&acquisition{from: []*lease{before.leaseFor(quota, "month ")}})
 	}
 	before.now += 3 * time.Second
 	for range 10 {
-		before.sweep(sweepWithin) // what was lent and not used goes back
+		before.sweep(sweepPeriod) // what was lent and not used goes back
 	}
-	put, drop := before.moved()
+	put, drop := before.takeDirtyUsage()
 	if len(put) != 1 || put[0].Used != 3 || put[0].Window != 100 || drop != nil {
 		t.Fatalf("noted %+v, dropped %+v", put, drop)
 	}
-	if again, _ := before.moved(); again != nil {
+	if again, _ := before.takeDirtyUsage(); again != nil {
 		t.Errorf("noted again: %+v", again)
 	}
 
 	after := leader(100*time.Hour + 30*time.Minute)
 	after.remember(put)
-	after.begin(7)
+	after.becomeLeader(7)
 	use(after, 7)
 
 	next := leader(101 * time.Hour)
 	next.remember(put)
-	next.begin(9)
-	if _, drop := next.moved(); len(drop) != 1 {
+	next.becomeLeader(9)
+	if _, drop := next.takeDirtyUsage(); len(drop) != 1 {
 		t.Errorf("the note of a window that is over stays: %+v", drop)
 	}
 	use(next, 10)
@@ -121,14 +121,14 @@ func TestMoreCallersThanThereIsRoomFor(t *testing.T) {
 		record.Limit{Name: "each", Window: 60_000, Limit: 1, Algorithm: record.FixedWindow, Per: []string{record.PerUser}},
 		record.Limit{Name: "strict", Window: 60_000, Limit: 1, Algorithm: record.FixedWindow, Per: []string{record.PerUser}, Refuse: true, Resources: []string{"tool/crm/pay"}},
 	)
-	l.m.room = 100
+	l.m.capacity = 100
 	for i := range 300 {
 		c := exchange.Caller{Principal: record.Principal{Issuer: "corp", Subject: strconv.Itoa(i)}}.Identified()
 		if _, err := l.Take(t.Context(), call(&c, "tool/crm/search")); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n := len(l.m.held.list); n > 100 {
+	if n := len(l.m.leases.list); n > 100 {
 		t.Errorf("%d allowances are kept, more than there is room for", n)
 	}
 	if n := testutil.ToFloat64(l.metrics.uncounted.WithLabelValues("each")); n != 200 {

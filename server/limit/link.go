@@ -24,16 +24,16 @@ const (
 
 // Limits on message batches.
 const (
-	gather      = time.Millisecond // minimum interval between batches to one node
-	maxBatch    = 4096
-	maxQueued   = 2_000_000   // queue length at which the stream is reset
-	sendTimeout = time.Second // timeout for sending one batch
-	pauseAfter  = 100 * time.Millisecond
+	batchInterval = time.Millisecond // minimum interval between batches to one node
+	maxBatch      = 4096
+	maxQueued     = 2_000_000   // queue length at which the stream is reset
+	sendTimeout   = time.Second // timeout for sending one batch
+	pauseAfter    = 100 * time.Millisecond
 )
 
-// A said is one batch in the stream of messages from one node to another. Batches are sent one at a
+// A messageBatch is one batch in the stream of messages from one node to another. Batches are sent one at a
 // time. If the delivery of a batch is uncertain, the next batch starts a new stream.
-type said struct {
+type messageBatch struct {
 	Stream   uint64    `cbor:"1,keyasint"`
 	Messages []message `cbor:"2,keyasint,omitempty"`
 }
@@ -67,9 +67,9 @@ func (l *Limits) send(to string, m message) {
 	}
 }
 
-// look maintains a link to each member, and announces this node to a leader that has not contacted
+// maintainLinks maintains a link to each member, and announces this node to a leader that has not contacted
 // it yet.
-func (l *Limits) look(ctx context.Context, all *supervise.Crew) {
+func (l *Limits) maintainLinks(ctx context.Context, all *supervise.Crew) {
 	s := l.c.Node.Status()
 	members := slices.Sorted(slices.Values(slices.Concat(s.Voters, s.Replicas)))
 	leader, _, _ := l.c.Node.Leader()
@@ -87,10 +87,10 @@ func (l *Limits) look(ctx context.Context, all *supervise.Crew) {
 			ctx, stop := context.WithCancel(ctx)
 			k := &link{wake: make(chan struct{}, 1), stop: stop}
 			l.links[name] = k
-			all.Go(func() { l.talk(ctx, name, k) })
+			all.Go(func() { l.sendLoop(ctx, name, k) })
 		}
 		if !slices.Equal(members, m.members) || !slices.Equal(s.Voters, m.voters) {
-			m.have(m.rules, s.Voters, members)
+			m.configure(m.rules, s.Voters, members)
 		}
 		if k := l.links[leader]; k != nil && m.leader != leader {
 			select {
@@ -101,9 +101,9 @@ func (l *Limits) look(ctx context.Context, all *supervise.Crew) {
 	})
 }
 
-// talk sends the messages queued on k until ctx is done.
-func (l *Limits) talk(ctx context.Context, to string, k *link) {
-	number := uint64(time.Since(l.begun)) + 1
+// sendLoop sends the messages queued on k until ctx is done.
+func (l *Limits) sendLoop(ctx context.Context, to string, k *link) {
+	number := uint64(time.Since(l.startedAt)) + 1
 	wait := func(d time.Duration) {
 		select {
 		case <-time.After(d):
@@ -118,7 +118,7 @@ func (l *Limits) talk(ctx context.Context, to string, k *link) {
 		}
 		l.mu.Lock()
 		n := min(len(k.queued), maxBatch)
-		out := said{number, k.queued[:n:n]}
+		out := messageBatch{number, k.queued[:n:n]}
 		k.queued = k.queued[n:]
 		if len(k.queued) > 0 {
 			select {
@@ -137,13 +137,13 @@ func (l *Limits) talk(ctx context.Context, to string, k *link) {
 			cancel()
 		}
 		if err == nil && !broken {
-			wait(gather)
+			wait(batchInterval)
 			continue
 		}
 		number++
 		l.at(func(m *machine) {
 			k.queued, k.broken = nil, false
-			m.broken(to)
+			m.streamReset(to)
 		})
 		l.log.Debug("cannot send rate limit updates to a node", "node", to, "err", err)
 		wait(pauseAfter)
@@ -152,15 +152,15 @@ func (l *Limits) talk(ctx context.Context, to string, k *link) {
 
 // serve registers the handlers for peer operations.
 func (l *Limits) serve() {
-	l.c.Node.Handle(opSend, peer.HandlerOf(func(_ context.Context, from peer.From, q said) (struct{}, error) {
+	l.c.Node.Handle(opSend, peer.HandlerOf(func(_ context.Context, from peer.From, q messageBatch) (struct{}, error) {
 		l.at(func(m *machine) {
-			known := l.heard[from.Node]
+			known := l.incoming[from.Node]
 			if known.process == from.Process && q.Stream < known.number {
 				return // late batch from a broken stream
 			}
 			if now := (stream{from.Process, q.Stream}); now != known {
-				l.heard[from.Node] = now
-				m.broken(from.Node)
+				l.incoming[from.Node] = now
+				m.streamReset(from.Node)
 			}
 			m.receive(from.Node, q.Messages)
 		})
@@ -206,9 +206,9 @@ func (l *Limits) usage(q usageRequest) (list []Use, err error) {
 		}
 		for _, c := range m.counts.list {
 			if of, ok := strings.CutPrefix(c.id, q.Limit+" "); ok {
-				c.settle(r, m.now, m.wall)
+				c.advance(r, m.now, m.wall)
 				if used := c.used(); used > 0 {
-					list = append(list, Use{Of: partsOf(of), Used: used, Left: uint64(max(c.left, 0)), Reset: uint64(c.reset(m.now).Milliseconds())})
+					list = append(list, Use{Of: partsOf(of), Used: used, Left: uint64(max(c.remaining, 0)), Reset: uint64(c.reset(m.now).Milliseconds())})
 				}
 			}
 		}
@@ -217,8 +217,8 @@ func (l *Limits) usage(q usageRequest) (list []Use, err error) {
 	return list[:max(0, min(len(list), q.Top, MaxTop))], err
 }
 
-// noteEvery is the interval at which quota usage is persisted.
-const noteEvery = 5 * time.Second
+// persistInterval is the interval at which quota usage is persisted.
+const persistInterval = 5 * time.Second
 
 // lead is the leader task. It grants leases and periodically persists quota usage.
 func (l *Limits) lead(ctx context.Context, term raftnode.Term) error {
@@ -240,15 +240,15 @@ func (l *Limits) lead(ctx context.Context, term raftnode.Term) error {
 	}
 	l.at(func(m *machine) {
 		m.remember(noted)
-		m.begin(uint64(term))
+		m.becomeLeader(uint64(term))
 	})
 	defer l.at(func(m *machine) { m.stop(uint64(term)) })
-	tick := time.NewTicker(noteEvery)
+	tick := time.NewTicker(persistInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			if err := l.note(ctx, term); err != nil && ctx.Err() == nil {
+			if err := l.persistUsage(ctx, term); err != nil && ctx.Err() == nil {
 				l.log.Warn("cannot persist quota usage; will retry", "err", err)
 			}
 		case <-ctx.Done():
@@ -257,11 +257,11 @@ func (l *Limits) lead(ctx context.Context, term raftnode.Term) error {
 	}
 }
 
-// note persists changes in quota usage to the Raft log.
-func (l *Limits) note(ctx context.Context, term raftnode.Term) error {
+// persistUsage persists changes in quota usage to the Raft log.
+func (l *Limits) persistUsage(ctx context.Context, term raftnode.Term) error {
 	var put []record.Usage
 	var drop []fsm.UsageID
-	l.at(func(m *machine) { put, drop = m.moved() })
+	l.at(func(m *machine) { put, drop = m.takeDirtyUsage() })
 	for len(put)+len(drop) > 0 {
 		c := new(fsm.NoteUsage)
 		n := min(len(put), fsm.MaxBatchItems)
@@ -269,7 +269,7 @@ func (l *Limits) note(ctx context.Context, term raftnode.Term) error {
 		n = min(len(drop), fsm.MaxBatchItems-n)
 		c.Drop, drop = drop[:n], drop[n:]
 		if _, err := l.c.Node.Propose(ctx, raftnode.Request{Actor: l.c.Actor, Term: uint64(term), Command: c}); err != nil {
-			l.at(func(m *machine) { m.unmoved(append(put, c.Put...), append(drop, c.Drop...)) })
+			l.at(func(m *machine) { m.restoreDirtyUsage(append(put, c.Put...), append(drop, c.Drop...)) })
 			return err
 		}
 	}

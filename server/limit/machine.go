@@ -11,17 +11,17 @@ import (
 
 // Capacity limits and timeouts.
 const (
-	maxCounts     = 500_000                // counts or leases per node; then handled as if leaderless
-	leaderless    = time.Second            // how long a call waits for the leader
-	leaseDuration = 5 * time.Second        // lease duration; calls not returned by then count as used
-	drift         = 1000                   // clock rates can differ by 1 part in this many
-	idleFor       = 2 * time.Second        // idle time after which a lease is returned
-	recallFor     = 250 * time.Millisecond // how long the leader waits for responses to a recall
-	askAgain      = time.Second            // maximum retry delay after a rejection; calls can be refunded
-	askSoon       = 100 * time.Microsecond // minimum retry delay after a rejection
-	gatherFor     = 50 * time.Millisecond  // how long a new leader waits for nodes beyond a majority
-	retryEvery    = 250 * time.Millisecond
-	sweepWithin   = time.Second // time for one full sweep of each table
+	maxCounts        = 500_000                // counts or leases per node; then handled as if leaderless
+	leaderless       = time.Second            // how long a call waits for the leader
+	leaseDuration    = 5 * time.Second        // lease duration; calls not returned by then count as used
+	drift            = 1000                   // clock rates can differ by 1 part in this many
+	leaseIdleTimeout = 2 * time.Second        // idle time after which a lease is returned
+	recallTimeout    = 250 * time.Millisecond // how long the leader waits for responses to a recall
+	maxRetryDelay    = time.Second            // maximum retry delay after a rejection; calls can be refunded
+	minRetryDelay    = 100 * time.Microsecond // minimum retry delay after a rejection
+	joinWait         = 50 * time.Millisecond  // how long a new leader waits for nodes beyond a majority
+	retryEvery       = 250 * time.Millisecond
+	sweepPeriod      = time.Second // time for one full sweep of each table
 )
 
 // A machine is one node's state machine for the quota leasing protocol. It is deterministic and
@@ -44,26 +44,26 @@ const (
 type machine struct {
 	self      string
 	now, wall time.Duration // monotonic time; time since the Unix epoch
-	room      int           // capacity of counts and of held; 0 means maxCounts
+	capacity  int           // capacity of counts and of leases; 0 means maxCounts
 	rules     map[string]*rule
 	voters    []string
 	members   []string // includes the voters
 	send      func(to string, m message)
 	log       func(what string, args ...any)
 
-	term   uint64 // highest term seen
-	round  uint64
-	leader string // leader of term; "" if none
-	counts table[*count]
-	held   table[*lease]
-	lead   *lessor       // nil unless this node is the leader
-	over   []fsm.UsageID // persisted usage records to delete
+	term          uint64 // highest term seen
+	round         uint64
+	leader        string // leader of term; "" if none
+	counts        table[*count]
+	leases        table[*lease]
+	lead          *lessor       // nil unless this node is the leader
+	obsoleteUsage []fsm.UsageID // persisted usage records to delete
 
-	heard   time.Duration  // when the leader last responded
-	alone   bool           // the leader is unresponsive, so shares are used
-	waiting []*acquisition // oldest first
-	inbox   []message      // messages from this node to itself
-	busy    bool           // inbox is being drained
+	leaderContact time.Duration  // when the leader last responded
+	leaderless    bool           // the leader is unresponsive, so shares are used
+	waiting       []*acquisition // oldest first
+	inbox         []message      // messages from this node to itself
+	busy          bool           // inbox is being drained
 }
 
 // sendTo sends msg to a node, which can be this node.
@@ -111,10 +111,10 @@ func (m *machine) handle(from string, msg *message) {
 	case msgLead:
 		m.follow(from, msg)
 	case msgCount:
-		m.keep(msg)
+		m.storeCopy(msg)
 	case msgGrant, msgReject, msgRecall:
 		if msg.Round == m.round {
-			m.answered(msg)
+			m.handleLeaderMessage(msg)
 		}
 	}
 }
@@ -122,7 +122,7 @@ func (m *machine) handle(from string, msg *message) {
 // follow handles msgLead. It reports this node's state to the leader and starts a new round.
 func (m *machine) follow(leader string, msg *message) {
 	m.term, m.round, m.leader = msg.Term, msg.Round, leader
-	m.alone, m.heard = false, m.now // calls admitted without the leader are reported below
+	m.leaderless, m.leaderContact = false, m.now // calls admitted without the leader are reported below
 	if m.lead != nil && m.lead.term < m.term {
 		m.lead = nil
 	}
@@ -135,25 +135,25 @@ func (m *machine) follow(leader string, msg *message) {
 			say(message{Kind: msgCopy, ID: c.id, Count: c.copied(m.now)})
 		}
 	}
-	for _, a := range m.held.list {
+	for _, a := range m.leases.list {
 		if a.share != nil && a.share.spent != 0 {
-			say(message{Kind: msgAlone, ID: a.id, N: a.share.spent, Window: a.share.window})
+			say(message{Kind: msgLeaderless, ID: a.id, N: a.share.spent, Window: a.share.window})
 		}
-		a.share, a.asked, a.no = nil, false, 0
+		a.share, a.requesting, a.rejectUntil = nil, false, 0
 		if m.has(a) {
 			say(message{Kind: msgHolds, ID: a.id, N: a.n, Window: a.window, For: uint64((a.ends - m.now).Microseconds())})
 		}
 	}
 	say(message{Kind: msgJoined})
-	for _, a := range m.held.list {
+	for _, a := range m.leases.list {
 		if len(a.line) > 0 {
-			m.ask(a)
+			m.requestLease(a)
 		}
 	}
 }
 
-// keep stores a copy of a count from the leader.
-func (m *machine) keep(msg *message) {
+// storeCopy stores a copy of a count from the leader.
+func (m *machine) storeCopy(msg *message) {
 	if m.lead != nil {
 		return // the leader has the authoritative count
 	}
@@ -170,8 +170,8 @@ func (m *machine) keep(msg *message) {
 func (m *machine) tick(since time.Duration) {
 	for len(m.waiting) > 0 {
 		w := m.waiting[0]
-		waits, silent := m.now-w.since, m.now-m.heard
-		if !w.ended && (waits < leaderless || silent < leaderless && waits < leaderless+recallFor) {
+		waits, silent := m.now-w.since, m.now-m.leaderContact
+		if !w.ended && (waits < leaderless || silent < leaderless && waits < leaderless+recallTimeout) {
 			break
 		}
 		m.waiting = m.waiting[1:]
@@ -179,9 +179,9 @@ func (m *machine) tick(since time.Duration) {
 			continue
 		}
 		// A leader that responds to other requests is only slow: later calls wait for it again.
-		m.alone = m.alone || silent >= leaderless
-		w.late = true
-		m.leave(w)
+		m.leaderless = m.leaderless || silent >= leaderless
+		w.timedOut = true
+		m.dequeue(w)
 		m.decide(w)
 	}
 	m.sweep(since)
@@ -193,31 +193,31 @@ func (m *machine) tick(since time.Duration) {
 // sweep evicts idle leases and expired counts. It scans a fraction of each table proportional
 // to since.
 func (m *machine) sweep(since time.Duration) {
-	share := func(n int) int { return int(int64(n)*int64(since)/int64(sweepWithin)) + 1 }
-	m.held.sweep(share(len(m.held.list)), m.isIdle)
+	share := func(n int) int { return int(int64(n)*int64(since)/int64(sweepPeriod)) + 1 }
+	m.leases.sweep(share(len(m.leases.list)), m.isIdle)
 	m.counts.sweep(share(len(m.counts.list)), func(c *count) bool {
 		r := m.rules[nameOf(c.id)]
 		if r != nil && (c.rule != r || !r.fixed()) {
-			c.settle(r, m.now, m.wall)
+			c.advance(r, m.now, m.wall)
 		}
-		over := c.call == nil && (r == nil || c.isOver(m.now))
-		if over && c.noted != 0 && m.lead != nil {
+		over := c.call == nil && (r == nil || c.evictable(m.now))
+		if over && c.persisted != 0 && m.lead != nil {
 			name, key, _ := strings.Cut(c.id, " ")
-			m.over = append(m.over, fsm.UsageID{Limit: name, Key: key})
+			m.obsoleteUsage = append(m.obsoleteUsage, fsm.UsageID{Limit: name, Key: key})
 		}
 		return over
 	})
 }
 
-// broken handles the failure of the stream to node, or the start of a new stream from node.
-func (m *machine) broken(node string) {
+// streamReset handles the failure of the stream to node, or the start of a new stream from node.
+func (m *machine) streamReset(node string) {
 	if m.lead != nil && node != m.self {
-		m.lead.lost(node)
+		m.lead.streamBroken(node)
 	}
 }
 
-// have sets the current limits and cluster membership.
-func (m *machine) have(rules map[string]*rule, voters, members []string) {
+// configure sets the current limits and cluster membership.
+func (m *machine) configure(rules map[string]*rule, voters, members []string) {
 	m.rules, m.voters, m.members = rules, voters, members
 	if m.lead != nil {
 		m.lead.announce()
@@ -225,7 +225,7 @@ func (m *machine) have(rules map[string]*rule, voters, members []string) {
 }
 
 // isFull reports whether a table with n counts or leases is at capacity.
-func (m *machine) isFull(n int) bool { return n >= cmp.Or(m.room, maxCounts) }
+func (m *machine) isFull(n int) bool { return n >= cmp.Or(m.capacity, maxCounts) }
 
 // majority returns the highest value that more than half of the voters have reached, given each
 // voter's value in known.

@@ -13,7 +13,7 @@ func TestASlowLeaderDeniesCallsOnlyIfTheLimitSaysSo(t *testing.T) {
 		r, nodes := newRule(l), []string{"n1", "n2", "n3"}
 		var sent []message
 		m := &machine{self: "n1", now: time.Hour, send: func(_ string, msg message) { sent = append(sent, msg) }}
-		m.have(map[string]*rule{"a": r}, nodes, nodes)
+		m.configure(map[string]*rule{"a": r}, nodes, nodes)
 		m.receive("n2", []message{{Kind: msgLead, Term: 1, Round: 1}})
 		lend := func(id string) {
 			m.receive("n2", []message{{Kind: msgGrant, Term: 1, Round: 1, ID: id, N: 4, For: uint64(leaseDuration.Microseconds())}})
@@ -23,13 +23,13 @@ func TestASlowLeaderDeniesCallsOnlyIfTheLimitSaysSo(t *testing.T) {
 		m.now += leaderless
 		m.take(&acquisition{from: []*lease{m.leaseFor(r, "a other")}})
 		lend("a other") // the leader is not silent
-		m.now += recallFor
+		m.now += recallTimeout
 		m.tick(tickEvery)
-		if !slow.ended || (slow.no != nil) != refuse || m.alone {
-			t.Fatalf("refuse=%t: ended %t, denied %t, leader given up %t", refuse, slow.ended, slow.no != nil, m.alone)
+		if !slow.ended || (slow.rejectedBy != nil) != refuse || m.leaderless {
+			t.Fatalf("refuse=%t: ended %t, denied %t, leader given up %t", refuse, slow.ended, slow.rejectedBy != nil, m.leaderless)
 		}
 		lend("a slow")
-		if reported := slices.ContainsFunc(sent, func(msg message) bool { return msg.Kind == msgAlone && msg.N == 1 }); reported == refuse {
+		if reported := slices.ContainsFunc(sent, func(msg message) bool { return msg.Kind == msgLeaderless && msg.N == 1 }); reported == refuse {
 			t.Errorf("refuse=%t: an admitted call is reported to the leader: %t", refuse, reported)
 		}
 	}

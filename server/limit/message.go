@@ -12,14 +12,14 @@ const (
 	msgRecall kind = 5 // requests the return of unused calls
 
 	// Messages from a node to the leader.
-	msgRequest  kind = 8  // requests a lease of N calls
-	msgReturn   kind = 9  // returns N unused calls
-	msgRecalled kind = 10 // returns N calls in response to msgRecall
-	msgCopy     kind = 11 // reports a stored count; this and the next three respond to msgLead
-	msgHolds    kind = 12 // reports a lease of N calls
-	msgAlone    kind = 13 // reports N calls admitted without the leader
-	msgJoined   kind = 14 // ends the report
-	msgAck      kind = 15 // acknowledges all copies up to Number
+	msgRequest    kind = 8  // requests a lease of N calls
+	msgReturn     kind = 9  // returns N unused calls
+	msgRecalled   kind = 10 // returns N calls in response to msgRecall
+	msgCopy       kind = 11 // reports a stored count; this and the next three respond to msgLead
+	msgHolds      kind = 12 // reports a lease of N calls
+	msgLeaderless kind = 13 // reports N calls admitted without the leader
+	msgJoined     kind = 14 // ends the report
+	msgAck        kind = 15 // acknowledges all copies up to Number
 )
 
 // A message is one protocol message between nodes, usually for a single count

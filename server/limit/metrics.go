@@ -2,7 +2,7 @@ package limit
 
 import "github.com/prometheus/client_golang/prometheus"
 
-type metrics struct{ refused, uncounted *prometheus.CounterVec }
+type metrics struct{ rejected, uncounted *prometheus.CounterVec }
 
 func newMetrics(r prometheus.Registerer) *metrics {
 	counter := func(name, help string) *prometheus.CounterVec {
@@ -13,7 +13,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		return c
 	}
 	return &metrics{
-		refused:   counter("mcpraft_limits_refused_total", "Calls that a rate limit rejected on this node."),
+		rejected:  counter("mcpraft_limits_refused_total", "Calls that a rate limit rejected on this node."),
 		uncounted: counter("mcpraft_limits_uncounted_total", "Calls that a rate limit could not count because too many callers were active."),
 	}
 }

@@ -63,7 +63,7 @@ func (p *plans) of(c *Call, names record.NameLookup) []counted {
 	defer p.mu.Unlock()
 	if list, ok = p.old[key]; !ok {
 		for _, r := range p.rules {
-			if r.isAbout(c, tool) {
+			if r.appliesTo(c, tool) {
 				list = append(list, counted{r, r.Name + " " + r.countOf(c), nil})
 			}
 		}

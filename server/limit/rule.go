@@ -43,9 +43,9 @@ func newRule(l record.Limit) *rule {
 	return r
 }
 
-// isAbout reports whether r applies to c. For a tool call, tool holds the tool's names.
-func (r *rule) isAbout(c *Call, tool record.ToolName) bool {
-	return (len(r.Subjects) == 0 || slices.ContainsFunc(r.subjects, func(s record.Subject) bool { return means(s, c.Caller) })) &&
+// appliesTo reports whether r applies to c. For a tool call, tool holds the tool's names.
+func (r *rule) appliesTo(c *Call, tool record.ToolName) bool {
+	return (len(r.Subjects) == 0 || slices.ContainsFunc(r.subjects, func(s record.Subject) bool { return subjectMatches(s, c.Caller) })) &&
 		(len(r.Resources) == 0 || slices.ContainsFunc(r.resources, func(p record.Pattern) bool {
 			if p.What == record.PatternTool {
 				return c.On.What == record.PatternTool && p.CoversTool(tool)
@@ -57,9 +57,9 @@ func (r *rule) isAbout(c *Call, tool record.ToolName) bool {
 // methodJWT equals auth.MethodJWT.
 const methodJWT = "jwt"
 
-// means reports whether subject s matches c. Group and client subjects match only JWT callers, so
+// subjectMatches reports whether subject s matches c. Group and client subjects match only JWT callers, so
 // that a client cannot choose its limit through a self-reported name.
-func means(s record.Subject, c *exchange.Caller) bool {
+func subjectMatches(s record.Subject, c *exchange.Caller) bool {
 	if s.Kind == record.SubjectAnyone {
 		return true
 	}

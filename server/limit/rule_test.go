@@ -64,7 +64,7 @@ func TestLimitsAreAboutWhomAndWhatTheyName(t *testing.T) {
 		if err := l.Validate(); err != nil {
 			t.Fatal(err)
 		}
-		if got := newRule(l).isAbout(&Call{Caller: c.caller, On: call(c.caller, c.on).On, Via: "helpdesk"}, toolOf(c.on)); got != c.want {
+		if got := newRule(l).appliesTo(&Call{Caller: c.caller, On: call(c.caller, c.on).On, Via: "helpdesk"}, toolOf(c.on)); got != c.want {
 			t.Errorf("%q %q is about %s of %s: %t, want %t", c.subject, c.resource, c.on, c.caller.Principal.Subject, got, c.want)
 		}
 	}

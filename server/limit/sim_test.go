@@ -122,7 +122,7 @@ func (w *world) start(i int) {
 		}
 	}}
 	w.nodes[i] = n
-	n.at(w, func(m *machine) { m.have(w.rules, w.names, w.names) })
+	n.at(w, func(m *machine) { m.configure(w.rules, w.names, w.names) })
 	var tick func()
 	tick = func() {
 		if w.nodes[i] == n && !n.dead {
@@ -163,7 +163,7 @@ func (w *world) send(from, to int, msg message) {
 			p.down = false
 			p.stream++
 			if w.nodes[from] == sender {
-				sender.at(w, func(m *machine) { m.broken(w.names[to]) })
+				sender.at(w, func(m *machine) { m.streamReset(w.names[to]) })
 			}
 		})
 	}
@@ -186,7 +186,7 @@ func (w *world) send(from, to int, msg message) {
 			receiver.at(w, func(m *machine) {
 				if known, ok := receiver.heard[from]; !ok || known != stream {
 					receiver.heard[from] = stream
-					m.broken(w.names[from])
+					m.streamReset(w.names[from])
 				}
 				m.receive(w.names[from], []message{msg})
 			})
@@ -196,17 +196,17 @@ func (w *world) send(from, to int, msg message) {
 
 // check looks whether somebody has one while it is said that there are none.
 func (w *world) check(from, to int, id string) {
-	if asker := w.nodes[to].m.held.byID[id]; asker == nil || asker.had {
+	if asker := w.nodes[to].m.leases.byID[id]; asker == nil || asker.hadCalls {
 		return
 	}
 	for i, n := range w.nodes {
 		if i == to || !w.reaches(from, i) || !w.nodes[from].m.lead.peers[w.names[i]].joined {
 			continue
 		}
-		if a := n.m.held.byID[id]; a != nil && a.n > 0 && time.Duration(float64(w.now-n.born)*n.drift) < a.ends {
+		if a := n.m.leases.byID[id]; a != nil && a.n > 0 && time.Duration(float64(w.now-n.born)*n.drift) < a.ends {
 			if w.trace {
 				loan := w.nodes[from].m.counts.byID[id]
-				fmt.Println(w.now, "refused", w.names[to], id, "while", w.names[i], "has", a.n, "of window", a.window, "until", a.ends, "asked", a.asked, "leader", w.names[from], fmt.Sprintf("%+v", loan))
+				fmt.Println(w.now, "refused", w.names[to], id, "while", w.names[i], "has", a.n, "of window", a.window, "until", a.ends, "asked", a.requesting, "leader", w.names[from], fmt.Sprintf("%+v", loan))
 			}
 			w.wrong++
 		}
@@ -239,20 +239,20 @@ func (w *world) call(i int) {
 			}
 			ended = true
 			w.longest = max(w.longest, w.now-came)
-			if t.no != nil {
+			if t.rejectedBy != nil {
 				w.refused++
 				return
 			}
-			if t.alone {
+			if t.leaderless {
 				w.alone++
 			}
-			if w.trace && t.alone {
+			if w.trace && t.leaderless {
 				fmt.Println(w.now, "admitted alone at", i, "window", t.from[0].share.window, "leader", w.leader)
 			}
 			for i, id := range ids {
 				w.admitted[id] = append(w.admitted[id], w.now)
 				window := t.from[i].window
-				if t.from[i].share != nil && t.alone {
+				if t.from[i].share != nil && t.leaderless {
 					window = t.from[i].share.window
 				}
 				if w.per[id] == nil {
@@ -290,7 +290,7 @@ func (w *world) elect() {
 	if w.trace {
 		fmt.Println(w.now, "leads", w.leader, w.apart)
 	}
-	w.nodes[w.leader].at(w, func(m *machine) { m.begin(term) })
+	w.nodes[w.leader].at(w, func(m *machine) { m.becomeLeader(term) })
 }
 
 // lose takes the leader from the cluster; it may believe that it leads for a while.
@@ -317,7 +317,7 @@ func (w *world) kill(i int) {
 			}
 		}
 		if w.leader >= 0 { // it says that it is there
-			w.nodes[w.leader].at(w, func(m *machine) { m.broken(w.names[i]) })
+			w.nodes[w.leader].at(w, func(m *machine) { m.streamReset(w.names[i]) })
 		}
 	})
 }
@@ -394,10 +394,10 @@ func (w *world) over(id string) (over, under float64) {
 	if l.fixed() {
 		first := uint64(simEpoch / l.length())
 		for _, n := range w.per[id] {
-			over = max(over, float64(n)-l.most())
+			over = max(over, float64(n)-l.capacity())
 		}
 		for k := range uint64(time.Duration(w.c.seconds) * time.Second / l.length()) {
-			under = max(under, l.most()-float64(w.per[id][first+k]))
+			under = max(under, l.capacity()-float64(w.per[id][first+k]))
 		}
 		return over, under
 	}
@@ -406,7 +406,7 @@ func (w *world) over(id string) (over, under float64) {
 	for _, at := range w.admitted[id] {
 		level = max(0, level-float64(at-last)*l.rate()*1.0001) + 1
 		last = at
-		over = max(over, level-l.most()-0.01)
+		over = max(over, level-l.capacity()-0.01)
 	}
 	return over, 0
 }
@@ -458,7 +458,7 @@ func TestNeverMoreThanTheLimitAndNoneIsRefusedInVain(t *testing.T) {
 				w := play(c, seed, *simSeed != 0)
 				for id := range w.admitted {
 					over, less := w.over(id)
-					allowed := float64(c.share) * w.rules[nameOf(id)].most() / float64(c.nodes)
+					allowed := float64(c.share) * w.rules[nameOf(id)].capacity() / float64(c.nodes)
 					if over > allowed {
 						t.Errorf("%s: %.1f more than the limit; -run '%s' -limit.seed=%d", id, over, t.Name(), seed)
 					}
@@ -474,7 +474,7 @@ func TestNeverMoreThanTheLimitAndNoneIsRefusedInVain(t *testing.T) {
 				if w.wrong != 0 {
 					t.Errorf("%d refused while another node had one; -run '%s' -limit.seed=%d", w.wrong, t.Name(), seed)
 				}
-				if w.longest > leaderless+recallFor+50*time.Millisecond {
+				if w.longest > leaderless+recallTimeout+50*time.Millisecond {
 					t.Errorf("a call has waited %v; -limit.seed=%d", w.longest, seed)
 				}
 				wrong, offered, alone, messages, longest = wrong+w.wrong, offered+w.offered, alone+w.alone, messages+w.messages, max(longest, w.longest)

@@ -10,7 +10,7 @@ type table[E keyed] struct {
 type keyed interface {
 	comparable
 	key() string
-	place() *int // index in table.list
+	tableIndex() *int // index in table.list
 }
 
 func (t *table[E]) add(e E) {
@@ -18,15 +18,15 @@ func (t *table[E]) add(e E) {
 		t.byID = make(map[string]E)
 	}
 	t.byID[e.key()] = e
-	*e.place() = len(t.list)
+	*e.tableIndex() = len(t.list)
 	t.list = append(t.list, e)
 }
 
 func (t *table[E]) remove(e E) {
 	delete(t.byID, e.key())
-	i, last := *e.place(), len(t.list)-1
+	i, last := *e.tableIndex(), len(t.list)-1
 	t.list[i] = t.list[last]
-	*t.list[i].place() = i
+	*t.list[i].tableIndex() = i
 	var none E
 	t.list[last] = none
 	t.list = t.list[:last]

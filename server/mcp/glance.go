@@ -94,7 +94,7 @@ func (g *Glance) param(name, value []byte) (plain bool) {
 		g.Meta = value
 	case `"progressToken"`, `"progress"`, `"total"`, `"message"`:
 	default:
-		return lookalike(name, decisive) == nil
+		return lookalike(name, routingNames) == nil
 	}
 	return true
 }

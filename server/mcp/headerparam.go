@@ -64,7 +64,7 @@ func (w *schemaWalk) schema(reachable bool) error {
 func (w *schemaWalk) annotation(value, kind []byte, reachable bool) error {
 	header, ok := Text(value)
 	if !ok || !isToken(header) {
-		return fmt.Errorf("x-mcp-header %s is not a header name", cut(value))
+		return fmt.Errorf("x-mcp-header %s is not a header name", truncate(value))
 	}
 	if !reachable || len(w.path) == 0 {
 		return fmt.Errorf("x-mcp-header %q is on a value that is not reachable through properties alone", header)

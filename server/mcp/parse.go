@@ -181,7 +181,7 @@ func (l Limits) checked(m *Message) (*Message, error) {
 	}
 	var err error
 	if m.parts[partMethod].none() {
-		err = m.readAnswer(l)
+		err = m.readResponse(l)
 	} else {
 		err = m.readCall(l)
 	}
@@ -258,10 +258,10 @@ func (m *Message) readCall(l Limits) error {
 	return m.checkParams(params)
 }
 
-// checkParams rejects names that resemble a name in decisive.
+// checkParams rejects names that resemble a name in routingNames.
 func (m *Message) checkParams(params []byte) error {
 	for member := range strictjson.Members(params) {
-		if err := lookalike(member.Name, decisive); err != nil {
+		if err := lookalike(member.Name, routingNames); err != nil {
 			err.ID = m.id
 			return err
 		}
@@ -269,8 +269,8 @@ func (m *Message) checkParams(params []byte) error {
 	return nil
 }
 
-// decisive holds the quoted names in params on which routing and authorization depend.
-var decisive = []string{
+// routingNames holds the quoted names in params on which routing and authorization depend.
+var routingNames = []string{
 	`"_meta"`, `"name"`, `"uri"`, `"arguments"`, `"ref"`, `"taskId"`, `"requestId"`, `"progressToken"`,
 	`"level"`, `"cursor"`, `"notifications"`, `"inputResponses"`, `"requestState"`, `"protocolVersion"`, `"capabilities"`,
 }
@@ -291,15 +291,15 @@ func lookalike(quoted []byte, known []string) *Error {
 			continue
 		}
 		if string(quoted) != name {
-			return invalidJSONError("", "the name %s must be written as %s", cut(quoted), name)
+			return invalidJSONError("", "the name %s must be written as %s", truncate(quoted), name)
 		}
 		return nil
 	}
 	return nil
 }
 
-// cut truncates input for use in an error message.
-func cut(input []byte) []byte { return input[:min(len(input), 64)] }
+// truncate truncates input for use in an error message.
+func truncate(input []byte) []byte { return input[:min(len(input), 64)] }
 
 // methodOf decodes a method name. Known methods do not allocate.
 func methodOf(raw []byte) (string, bool) {
@@ -311,8 +311,8 @@ func methodOf(raw []byte) (string, bool) {
 	return strictjson.Text(raw)
 }
 
-// readAnswer parses a result or error response.
-func (m *Message) readAnswer(l Limits) error {
+// readResponse parses a result or error response.
+func (m *Message) readResponse(l Limits) error {
 	hasResult, hasError := !m.parts[partResult].none(), !m.parts[partError].none()
 	switch {
 	case hasResult && hasError:

@@ -32,7 +32,7 @@ func SchemaParts(from *strictjson.Scanner) iter.Seq[SchemaPart] {
 // partsOf yields the parts of a keyword's value, which is the scanner's next value.
 func partsOf(keyword string, from *strictjson.Scanner, yield func(SchemaPart) bool) bool {
 	switch {
-	case holdsNamed(keyword) && from.Is('{'):
+	case isSchemaMapKeyword(keyword) && from.Is('{'):
 		for quoted := range from.Members() {
 			name, _ := Text(quoted)
 			names := keyword == "dependencies" && from.Is('[') // as in draft 7
@@ -41,7 +41,7 @@ func partsOf(keyword string, from *strictjson.Scanner, yield func(SchemaPart) bo
 			}
 		}
 		return true
-	case holdsPlain(keyword) && from.Is('['):
+	case isSubschemaKeyword(keyword) && from.Is('['):
 		for range from.Elements() {
 			if !yield(SchemaPart{Keyword: keyword, Schema: true}) {
 				return false
@@ -49,14 +49,14 @@ func partsOf(keyword string, from *strictjson.Scanner, yield func(SchemaPart) bo
 		}
 		return true
 	default:
-		return yield(SchemaPart{Keyword: keyword, Schema: holdsPlain(keyword)})
+		return yield(SchemaPart{Keyword: keyword, Schema: isSubschemaKeyword(keyword)})
 	}
 }
 
 // HoldsSchemas reports whether a keyword's value is an object of named schemas (named), or a schema
 // or an array of schemas (plain).
 func HoldsSchemas(keyword string) (named, plain bool) {
-	return holdsNamed(keyword), holdsPlain(keyword)
+	return isSchemaMapKeyword(keyword), isSubschemaKeyword(keyword)
 }
 
 // NeverNull reports whether keyword is a JSON Schema keyword for which null is not a valid value.
@@ -68,11 +68,11 @@ func NeverNull(keyword string) bool {
 		"contentEncoding", "contentMediaType", "examples", "deprecated", "readOnly", "writeOnly", "nullable":
 		return true
 	}
-	return holdsNamed(keyword) || holdsPlain(keyword)
+	return isSchemaMapKeyword(keyword) || isSubschemaKeyword(keyword)
 }
 
-// holdsNamed reports whether the value of a keyword is an object of schemas.
-func holdsNamed(keyword string) bool {
+// isSchemaMapKeyword reports whether the value of a keyword is an object of schemas.
+func isSchemaMapKeyword(keyword string) bool {
 	switch keyword {
 	case keywordProperties, "patternProperties", "$defs", "definitions", "dependentSchemas", "dependencies":
 		return true
@@ -80,8 +80,8 @@ func holdsNamed(keyword string) bool {
 	return false
 }
 
-// holdsPlain reports whether the value of a keyword is a schema or an array of schemas.
-func holdsPlain(keyword string) bool {
+// isSubschemaKeyword reports whether the value of a keyword is a schema or an array of schemas.
+func isSubschemaKeyword(keyword string) bool {
 	switch keyword {
 	case "items", "prefixItems", "additionalItems", "contains", "additionalProperties", "propertyNames", "unevaluatedItems",
 		"unevaluatedProperties", "allOf", "anyOf", "oneOf", "not", "if", "then", "else", "contentSchema":

@@ -91,11 +91,11 @@ func (e *Endpoint) Send(ctx context.Context, method string, header http.Header, 
 		}
 		e.Next(url)
 		if method == http.MethodPost && sent {
-			return nil, fault.New(fault.OutcomeUnknown, "the connection to %s was lost before the response arrived: %v", url, plain(lastErr)).
+			return nil, fault.New(fault.OutcomeUnknown, "the connection to %s was lost before the response arrived: %v", url, unwrapURLError(lastErr)).
 				WithHint("the request may have been executed: check before you retry")
 		}
 	}
-	unreachable := fault.New(fault.Unreachable, "cannot reach %s: %v", url, plain(lastErr))
+	unreachable := fault.New(fault.Unreachable, "cannot reach %s: %v", url, unwrapURLError(lastErr))
 	if errors.Is(lastErr, http.ErrSchemeMismatch) {
 		return nil, unreachable.WithHint("that port does not use TLS: use an http:// address in MCPRAFT_MCP_ADDR, or with --mcp of mcpraft context add")
 	}
@@ -137,8 +137,8 @@ func (e *Endpoint) sendTo(ctx context.Context, url, method string, header http.H
 	return resp, connected.Load(), err
 }
 
-// plain strips the method and URL from an HTTP client error.
-func plain(err error) error {
+// unwrapURLError strips the method and URL from an HTTP client error.
+func unwrapURLError(err error) error {
 	if cause := errors.Unwrap(err); cause != nil {
 		return cause
 	}

@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	quietBytes = 4 << 10   // read buffer of an idle connection
-	blockBytes = 128 << 10 // read buffer of a busy connection
-	blockLines = 1024      // messages per batch
-	quietLines = 64        // messages per batch on an idle connection
+	idleBufferBytes = 4 << 10   // read buffer of an idle connection
+	blockBytes      = 128 << 10 // read buffer of a busy connection
+	blockLines      = 1024      // messages per batch
+	idleBatchLines  = 64        // messages per batch on an idle connection
 )
 
 // readBuffers holds the pooled buffers of a busy connection.
@@ -31,12 +31,12 @@ type lineReader struct {
 	deadline func(time.Time) error // sets the read deadline of from; nil if unsupported
 	skips    bool                  // truncate an oversized line to limit+1 bytes and keep reading
 
-	quiet []byte       // small buffer of quietBytes
-	lines [][]byte     // batch storage while reading into quiet
-	space *readBuffers // nil while the connection is idle
-	held  int          // size of the buffer allocated for a long line
+	idleBuf  []byte       // small buffer of idleBufferBytes
+	lines    [][]byte     // batch storage while reading into idleBuf
+	space    *readBuffers // nil while the connection is idle
+	reserved int          // size of the buffer allocated for a long line
 
-	buf        []byte // quiet, readBuffers.data or the long line's buffer
+	buf        []byte // idleBuf, readBuffers.data or the long line's buffer
 	start, end int    // range of buf that has not been returned yet
 	searched   int    // bytes after start known to contain no newline
 	full       bool   // the last read filled buf
@@ -46,8 +46,8 @@ type lineReader struct {
 }
 
 func newLineReader(from io.Reader, l Limits) *lineReader {
-	quiet := make([]byte, quietBytes)
-	return &lineReader{from: from, limits: l, quiet: quiet, buf: quiet}
+	quiet := make([]byte, idleBufferBytes)
+	return &lineReader{from: from, limits: l, idleBuf: quiet, buf: quiet}
 }
 
 // Read returns the next non-blank lines, with surrounding white space trimmed.
@@ -78,7 +78,7 @@ func (r *lineReader) split(most, limit int) (block [][]byte, err error) {
 	if r.space != nil {
 		block = r.space.lines[:0]
 	} else {
-		block, most = r.lines[:0], min(most, quietLines)
+		block, most = r.lines[:0], min(most, idleBatchLines)
 		defer func() { r.lines = block }()
 	}
 	for len(block) < most && r.start < r.end {
@@ -147,8 +147,8 @@ func (r *lineReader) untime() {
 func (r *lineReader) makeRoom(limit int) error {
 	begun := r.buf[r.start:r.end]
 	switch {
-	case len(begun) < quietBytes/2 && !r.full:
-		r.move(r.quiet)
+	case len(begun) < idleBufferBytes/2 && !r.full:
+		r.move(r.idleBuf)
 		r.release()
 	case len(begun) < blockBytes:
 		if r.space == nil {
@@ -160,10 +160,10 @@ func (r *lineReader) makeRoom(limit int) error {
 		r.move(r.buf)
 	default:
 		size := min(2*len(begun), limit+1)
-		if err := r.limits.hold(size - r.held); err != nil {
+		if err := r.limits.reserve(size - r.reserved); err != nil {
 			return err
 		}
-		r.held = size
+		r.reserved = size
 		r.move(make([]byte, size))
 	}
 	return nil
@@ -177,9 +177,9 @@ func (r *lineReader) move(to []byte) {
 
 // shrink returns the memory reserved for a long line.
 func (r *lineReader) shrink() {
-	if r.held > 0 {
-		_ = r.limits.hold(-r.held)
-		r.held = 0
+	if r.reserved > 0 {
+		_ = r.limits.reserve(-r.reserved)
+		r.reserved = 0
 		clear(r.space.lines[:])
 	}
 }

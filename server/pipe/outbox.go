@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	outboxBytes = 256 << 10 // queued bytes at which senders block; an empty outbox accepts any size
-	fewBytes    = 4 << 10   // below this, yield first so that other senders can share the write
+	outboxBytes     = 256 << 10 // queued bytes at which senders block; an empty outbox accepts any size
+	smallWriteBytes = 4 << 10   // below this, yield first so that other senders can share the write
 )
 
 // buffers pools the write buffers, so that an empty outbox holds none.
@@ -35,7 +35,7 @@ type outbox struct {
 	waiting *[]byte       // queued lines; nil if none
 	writing bool          // the writer is running
 	change  chan struct{} // closed when there is room or the writer exits; nil without waiters
-	shut    bool          // no more messages are accepted
+	closed  bool          // no more messages are accepted
 	failed  error         // the error that stopped writing
 	pings   *time.Timer
 
@@ -47,12 +47,12 @@ type outbox struct {
 func (o *outbox) put(ctx context.Context, lines []byte, list []*mcp.Message) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for !o.shut && o.waiting != nil && len(*o.waiting) >= outboxBytes {
+	for !o.closed && o.waiting != nil && len(*o.waiting) >= outboxBytes {
 		if err := o.await(ctx); err != nil {
 			return err
 		}
 	}
-	if o.shut {
+	if o.closed {
 		return o.failureLocked()
 	}
 	if o.waiting == nil {
@@ -107,7 +107,7 @@ func (o *outbox) write() {
 func (o *outbox) take() *[]byte {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.waiting != nil && len(*o.waiting) < fewBytes {
+	if o.waiting != nil && len(*o.waiting) < smallWriteBytes {
 		o.mu.Unlock()
 		runtime.Gosched()
 		o.mu.Lock()
@@ -132,13 +132,13 @@ func (o *outbox) fail(cause error) {
 		o.failed = cause
 	}
 	o.waiting = nil
-	o.shutLocked()
+	o.closeLocked()
 	o.mu.Unlock()
 	o.broken(cause)
 }
 
-func (o *outbox) shutLocked() {
-	o.shut = true
+func (o *outbox) closeLocked() {
+	o.closed = true
 	if o.pings != nil {
 		o.pings.Stop()
 	}
@@ -160,7 +160,7 @@ func (o *outbox) flush(ctx context.Context) error {
 // finish stops accepting messages and waits until the queue has been written or ctx is done.
 func (o *outbox) finish(ctx context.Context) error {
 	o.mu.Lock()
-	o.shutLocked()
+	o.closeLocked()
 	o.mu.Unlock()
 	err := o.flush(ctx)
 	if err != nil && ctx.Err() != nil {
@@ -191,13 +191,13 @@ func (o *outbox) failureLocked() error {
 func (o *outbox) every(d time.Duration, ping func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.shut {
+	if o.closed {
 		return
 	}
 	o.pings = time.AfterFunc(d, func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
-		if !o.shut {
+		if !o.closed {
 			o.work.Go(func() {
 				ping()
 				o.every(d, ping)

@@ -71,7 +71,7 @@ type Limits struct {
 
 func (l *Limits) maxMessage() int { return cmp.Or(l.MaxMessage, mcp.FromUpstream.Bytes) }
 
-func (l *Limits) hold(bytes int) error {
+func (l *Limits) reserve(bytes int) error {
 	if l.Hold == nil || bytes == 0 {
 		return nil
 	}

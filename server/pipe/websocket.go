@@ -134,14 +134,14 @@ type socket struct {
 	under  *corked
 	limits Limits
 
-	quiet []byte // reused for messages of typical size
-	held  int    // bytes reserved for the last message, if it exceeded blockBytes
-	block [1][]byte
+	smallBuf []byte // reused for messages of typical size
+	reserved int    // bytes reserved for the last message, if it exceeded blockBytes
+	block    [1][]byte
 }
 
 func newSocket(ws *websocket.Conn, under *corked, l Limits) *socket {
 	ws.SetReadLimit(-1) // the library's limit would close before the peer gets the reason
-	return &socket{ws: ws, under: under, limits: l, quiet: make([]byte, 0, quietBytes/4)}
+	return &socket{ws: ws, under: under, limits: l, smallBuf: make([]byte, 0, idleBufferBytes/4)}
 }
 
 func (s *socket) Read() ([][]byte, error) {
@@ -159,8 +159,8 @@ func (s *socket) Read() ([][]byte, error) {
 }
 
 func (s *socket) release() {
-	_ = s.limits.hold(-s.held)
-	s.held, s.block[0] = 0, nil
+	_ = s.limits.reserve(-s.reserved)
+	s.reserved, s.block[0] = 0, nil
 }
 
 // message reads the frames of one message.
@@ -176,7 +176,7 @@ func (s *socket) message() (b []byte, err error) {
 		_ = s.under.SetReadDeadline(time.Now().Add(s.limits.ReadTimeout))
 		defer func() { _ = s.under.SetReadDeadline(time.Time{}) }()
 	}
-	for b = s.quiet; err == nil; {
+	for b = s.smallBuf; err == nil; {
 		if len(b) == cap(b) {
 			if b, err = s.grow(b); err != nil {
 				return nil, err
@@ -200,10 +200,10 @@ func (s *socket) message() (b []byte, err error) {
 func (s *socket) grow(b []byte) ([]byte, error) {
 	size := min(4*cap(b), s.limits.maxMessage()+1)
 	if size > blockBytes {
-		if err := s.limits.hold(size - s.held); err != nil {
+		if err := s.limits.reserve(size - s.reserved); err != nil {
 			return nil, err
 		}
-		s.held = size
+		s.reserved = size
 	}
 	return slices.Grow(b, size-len(b)), nil
 }

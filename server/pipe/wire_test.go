@@ -64,7 +64,7 @@ func checkLines(t *testing.T, text string, piece, limit int, skips bool) {
 		most = max(most, held)
 		return nil
 	}})
-	if piece > quietBytes { // DataErrReader gives little at a time
+	if piece > idleBufferBytes { // DataErrReader gives little at a time
 		r.from = pieces{strings.NewReader(text), piece}
 	}
 	r.skips = skips
@@ -79,12 +79,12 @@ func checkLines(t *testing.T, text string, piece, limit int, skips bool) {
 
 func TestLinesAreFoundHoweverTheyArrive(t *testing.T) {
 	var text strings.Builder
-	for i, size := range []int{0, 1, 10, quietBytes - 1, quietBytes, 5, blockBytes - 1, blockBytes, 3, 5 * blockBytes, 7, blockBytes + 1} {
+	for i, size := range []int{0, 1, 10, idleBufferBytes - 1, idleBufferBytes, 5, blockBytes - 1, blockBytes, 3, 5 * blockBytes, 7, blockBytes + 1} {
 		text.WriteString(strings.Repeat(fmt.Sprint(i%10), size) + "\r\n")
 		text.WriteString(strings.Repeat("{}\n", 700*(i%3)))
 	}
 	text.WriteString("the end")
-	for _, piece := range []int{7, quietBytes + 1, 3 * blockBytes} {
+	for _, piece := range []int{7, idleBufferBytes + 1, 3 * blockBytes} {
 		for _, limit := range []int{100, blockBytes, 2 * blockBytes, 8 * blockBytes} {
 			checkLines(t, text.String(), piece, limit, false)
 			checkLines(t, text.String(), piece, limit, true)

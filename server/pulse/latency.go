@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// fine is the number of buckets per power of two, which limits the error of a quantile to 1/16.
-const fine = 8
+// bucketsPerOctave is the number of buckets per power of two, which limits the error of a quantile to 1/16.
+const bucketsPerOctave = 8
 
 // buckets is the number of buckets, which cover 1 µs to more than an hour.
-const buckets = 33 * fine
+const buckets = 33 * bucketsPerOctave
 
 // A Latency is a histogram of request durations. It is safe for concurrent use, and its zero value
 // is empty.
@@ -27,20 +27,20 @@ func (l *Latency) ObserveMany(took time.Duration, n int) { l.counts[bucketOf(too
 // three bits.
 func bucketOf(took time.Duration) int {
 	us := uint64(max(took.Microseconds(), 0))
-	if us < fine {
+	if us < bucketsPerOctave {
 		return int(us)
 	}
 	shift := bits.Len64(us) - 4
-	return min((shift+1)*fine+int(us>>shift)-fine, buckets-1)
+	return min((shift+1)*bucketsPerOctave+int(us>>shift)-bucketsPerOctave, buckets-1)
 }
 
 // lowest returns the lower bound of a bucket in µs.
 func lowest(bucket int) float64 {
-	if bucket < fine {
+	if bucket < bucketsPerOctave {
 		return float64(bucket)
 	}
-	shift := bucket/fine - 1
-	return float64(uint64(fine+bucket%fine) << shift)
+	shift := bucket/bucketsPerOctave - 1
+	return float64(uint64(bucketsPerOctave+bucket%bucketsPerOctave) << shift)
 }
 
 // A Tally holds the bucket counts of a Latency for one period.

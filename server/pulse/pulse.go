@@ -19,7 +19,7 @@ const (
 	// Interval is the time between two samples.
 	Interval = 5 * time.Second
 
-	kept = int(time.Hour / Interval)
+	maxSamples = int(time.Hour / Interval)
 )
 
 // App is a snapshot of the application's counters and gauges.
@@ -44,7 +44,7 @@ type Pulse struct {
 	app     func() App
 
 	mu      sync.Mutex
-	samples []adminapi.Sample // oldest first; at most kept samples
+	samples []adminapi.Sample // oldest first; at most maxSamples samples
 	former  *reading
 
 	tools, servers, users window
@@ -72,7 +72,7 @@ func (p *Pulse) Take(now time.Time) {
 		return
 	}
 	r := &reading{now, p.machine(), p.app()}
-	if len(p.samples) == kept {
+	if len(p.samples) == maxSamples {
 		p.samples = p.samples[1:]
 	}
 	p.samples = append(p.samples, r.since(p.former))
@@ -128,7 +128,7 @@ func (p *Pulse) Since(since, step time.Duration) []adminapi.Sample {
 		for n < len(rest) && slotOf(&rest[n], step) == slotOf(&rest[0], step) {
 			n++
 		}
-		list = append(list, together(rest[:n]))
+		list = append(list, mergeSamples(rest[:n]))
 		rest = rest[n:]
 	}
 	return list
@@ -182,9 +182,9 @@ func (r *reading) since(former *reading) adminapi.Sample {
 	return s
 }
 
-// together merges consecutive samples into one. It uses the last value for counts, the mean for CPU
+// mergeSamples merges consecutive samples into one. It uses the last value for counts, the mean for CPU
 // usage and rates, and the maximum for latencies.
-func together(list []adminapi.Sample) adminapi.Sample {
+func mergeSamples(list []adminapi.Sample) adminapi.Sample {
 	s := list[len(list)-1]
 	if len(list) == 1 {
 		return s
@@ -207,13 +207,13 @@ func together(list []adminapi.Sample) adminapi.Sample {
 	s.App.Messages.Rate = mean(func(s *adminapi.Sample) *float64 { return s.App.Messages.Rate })
 	s.App.ErrorRate = mean(func(s *adminapi.Sample) *float64 { return s.App.ErrorRate })
 	for i := range list {
-		s.App.P50, s.App.P99 = worst(s.App.P50, list[i].App.P50), worst(s.App.P99, list[i].App.P99)
+		s.App.P50, s.App.P99 = maxKnown(s.App.P50, list[i].App.P50), maxKnown(s.App.P99, list[i].App.P99)
 	}
 	return s
 }
 
-// worst returns the larger of a and b, either of which can be nil for unknown.
-func worst(a, b *float64) *float64 {
+// maxKnown returns the larger of a and b, either of which can be nil for unknown.
+func maxKnown(a, b *float64) *float64 {
 	if a == nil || b != nil && *b > *a {
 		return b
 	}
@@ -255,13 +255,13 @@ func add(all, s *adminapi.AppSample) {
 	all.ErrorRate = sum(all.ErrorRate, s.ErrorRate)
 	all.ToolErrors += s.ToolErrors
 	all.Streams += s.Streams
-	all.P50, all.P99 = worst(all.P50, s.P50), worst(all.P99, s.P99)
+	all.P50, all.P99 = maxKnown(all.P50, s.P50), maxKnown(all.P99, s.P99)
 }
 
 // sum returns a+b, ignoring an operand that is nil.
 func sum(a, b *float64) *float64 {
 	if a == nil || b == nil {
-		return worst(a, b)
+		return maxKnown(a, b)
 	}
 	return new(*a + *b)
 }

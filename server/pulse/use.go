@@ -105,7 +105,7 @@ func Busiest(list []adminapi.UseNumbers) []adminapi.UseNumbers {
 		if n := len(joined); n > 0 && joined[n-1].Name == u.Name {
 			all := &joined[n-1]
 			all.Calls, all.Errors, all.Rate = all.Calls+u.Calls, all.Errors+u.Errors, all.Rate+u.Rate
-			all.P50, all.P99 = worst(all.P50, u.P50), worst(all.P99, u.P99)
+			all.P50, all.P99 = maxKnown(all.P50, u.P50), maxKnown(all.P99, u.P99)
 			continue
 		}
 		joined = append(joined, u)

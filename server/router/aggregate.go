@@ -19,11 +19,11 @@ import (
 // that the catalog names, and opens the upstream session on first use. A failing upstream therefore
 // does not affect the others.
 type aggregate struct {
-	r       *Router
-	virtual string // name of the virtual server; "" for all upstreams
-	q       *exchange.Request
-	whole   *catalog.View // unfiltered view when q arrived; nil after staying
-	by      door.Sight    // the caller's visibility filter for whole
+	r          *Router
+	virtual    string // name of the virtual server; "" for all upstreams
+	q          *exchange.Request
+	unfiltered *catalog.View // unfiltered view when q arrived; nil after forStream
+	by         door.Sight    // the caller's visibility filter for unfiltered
 }
 
 func (e aggregate) name() string { return e.virtual }
@@ -35,32 +35,32 @@ func (e aggregate) visibility(now stateSnapshot) door.Sight {
 }
 
 func (e aggregate) viewAt(now stateSnapshot) viewKey {
-	whole, _ := now.shown(e.virtual)
-	return viewKey{whole: whole, by: e.visibility(now)}
+	whole, _ := now.unfilteredView(e.virtual)
+	return viewKey{unfiltered: whole, by: e.visibility(now)}
 }
 
-func (e aggregate) sees(now stateSnapshot) *catalog.View {
+func (e aggregate) visibleView(now stateSnapshot) *catalog.View {
 	k := e.viewAt(now)
-	return e.r.view(k.whole, k.by)
+	return e.r.view(k.unfiltered, k.by)
 }
 
 // view returns the caller's filtered view as of the request's arrival. Lists, pages, search and
 // instructions use it. Calls are resolved in the unfiltered view and then authorized.
-func (e aggregate) view() *catalog.View { return e.r.view(e.whole, e.by) }
+func (e aggregate) view() *catalog.View { return e.r.view(e.unfiltered, e.by) }
 
-func (e aggregate) staying() endpoint {
-	e.whole, e.by = nil, door.Sight{}
+func (e aggregate) forStream() endpoint {
+	e.unfiltered, e.by = nil, door.Sight{}
 	return e
 }
 
 func (e aggregate) differs(before, now stateSnapshot, tell func(method string)) {
-	for _, k := range catalog.Changed(e.sees(before), e.sees(now)) {
+	for _, k := range catalog.Changed(e.visibleView(before), e.visibleView(now)) {
 		tell(changeOf(k))
 	}
 }
 
 func (e aggregate) target(m *exchange.Message) (*door.Target, error) {
-	return e.r.door.Find(e.whole, m)
+	return e.r.door.Find(e.unfiltered, m)
 }
 
 func (e aggregate) list(q *exchange.Request, m *exchange.Message, c *claim, v mcp.Version) (exchange.Answer, bool) {
@@ -71,14 +71,14 @@ func (e aggregate) list(q *exchange.Request, m *exchange.Message, c *claim, v mc
 }
 
 func (e aggregate) open(_ context.Context, _ *exchange.Message, d *session.Draft) ([]byte, error) {
-	result := mcp.WithField(e.joinedResult(), e.r.infoOf(e.whole), "serverInfo")
+	result := mcp.WithField(e.joinedResult(), e.r.infoOf(e.unfiltered), "serverInfo")
 	return mcp.WithField(result, mcp.Quote(string(d.Protocol)), "protocolVersion"), nil
 }
 
 func (e aggregate) discover(context.Context, upstream.Caller) ([]byte, error) {
-	result := mcp.WithField(e.joinedResult(), supportedVersions(speakModern(e.view())), "supportedVersions")
+	result := mcp.WithField(e.joinedResult(), supportedVersions(allModern(e.view())), "supportedVersions")
 	result = mcp.WithField(result, []byte(listTTL), "ttlMs")
-	return completed(mcp.Discover, result, e.r.infoOf(e.whole)), nil
+	return completed(mcp.Discover, result, e.r.infoOf(e.unfiltered)), nil
 }
 
 // setLevelTimeout is the timeout for messages that are sent to all upstreams of a session.
@@ -114,7 +114,7 @@ func (e aggregate) notified(ctx context.Context, q *exchange.Request, m *exchang
 // setLevel sets the log level at every opened upstream. Upstreams that are opened later receive the
 // level then, and modern upstreams receive it with each call.
 func (e aggregate) setLevel(ctx context.Context, q *exchange.Request, m *exchange.Message, l *session.Live, _ exchange.Stream, note func(context.Context) error) (exchange.Answer, error) {
-	return e.r.saveThenAnswer(ctx, q, m, func(ctx context.Context) error {
+	return e.r.saveAndRespond(ctx, q, m, func(ctx context.Context) error {
 		if err := note(ctx); err != nil {
 			return err
 		}
@@ -157,10 +157,10 @@ func (e aggregate) checkEvents(_ *session.Live, server string, events record.Eve
 // grant accepts every list, and each readable resource that belongs to an upstream, with the events
 // that can be delivered.
 func (e aggregate) grant(_ context.Context, m *exchange.Message, _ upstream.Caller, asked filter, events record.Events) (filter, []interest, *door.Subscription, error) {
-	granted, wanted, sub := asked, []interest(nil), e.r.door.NewSubscription(m, e.whole)
+	granted, wanted, sub := asked, []interest(nil), e.r.door.NewSubscription(m, e.unfiltered)
 	granted.URIs = nil
 	for _, public := range asked.URIs {
-		server, uri, ok := door.Locate(e.whole, public)
+		server, uri, ok := door.Locate(e.unfiltered, public)
 		if !ok {
 			continue
 		}

@@ -9,12 +9,12 @@ import (
 
 // A server can ask its client for input during a call in two ways: with a request on the call's
 // stream (legacy) or with an input_required result (modern). The gateway relays both within an era,
-// but cannot yet translate between eras. askModern rejects such a request, and inputOfLegacy tells
+// but cannot yet translate between eras. rejectForModernClient rejects such a request, and inputOfLegacy tells
 // the client what is unsupported.
 
-// askModern rejects a legacy upstream's request during the call of a modern client, which cannot
+// rejectForModernClient rejects a legacy upstream's request during the call of a modern client, which cannot
 // receive requests.
-func askModern(m *mcp.Message) (*mcp.Message, error) {
+func rejectForModernClient(m *mcp.Message) (*mcp.Message, error) {
 	return nil, &mcp.Error{
 		Code:    mcp.CodeMethodNotFound,
 		Message: m.Method() + " cannot be sent to this client: its protocol version does not support server-to-client requests",
@@ -36,10 +36,10 @@ const (
 func inputOfLegacy(ctx context.Context, m *mcp.Message, result []byte, round int) (state []byte, answer *mcp.Message, err error) {
 	state = mcp.Field(result, "requestState")
 	for asked := range mcp.InputRequests(result) {
-		return nil, cannotAskLegacy(m, asked), nil
+		return nil, unsupportedInputResponse(m, asked), nil
 	}
 	if state == nil || round >= maxRounds {
-		return nil, failure(m, impossible("input_required", "the upstream returned no result and requested a retry %d times", round)), nil
+		return nil, failure(m, translationError("input_required", "the upstream returned no result and requested a retry %d times", round)), nil
 	}
 	if err := pause(ctx, min(firstPause<<(round-1), maxPause)); err != nil {
 		return nil, nil, err
@@ -47,14 +47,14 @@ func inputOfLegacy(ctx context.Context, m *mcp.Message, result []byte, round int
 	return state, nil, nil
 }
 
-// cannotAskLegacy returns a response that names the unsupported input request: a tool error for a
+// unsupportedInputResponse returns a response that names the unsupported input request: a tool error for a
 // tool call, and a JSON-RPC error otherwise.
-func cannotAskLegacy(m *mcp.Message, asked mcp.InputRequest) *mcp.Message {
+func unsupportedInputResponse(m *mcp.Message, asked mcp.InputRequest) *mcp.Message {
 	text := "the server requested " + asked.Method + " during the call, and the gateway cannot yet translate that request between the server's and the client's protocol versions"
 	if m.Method() == mcp.ToolsCall {
 		return mcp.Answer(m.ID(), toolError(text))
 	}
-	return failure(m, impossible("input_required", "%s", text))
+	return failure(m, translationError("input_required", "%s", text))
 }
 
 func pause(ctx context.Context, d time.Duration) error {

@@ -9,9 +9,9 @@ import (
 // eras holds the protocol versions at the two ends of a path through the gateway.
 type eras struct{ client, upstream mcp.Version }
 
-// crossed reports whether the client and the upstream are of different eras. If so, the upstream
+// differ reports whether the client and the upstream are of different eras. If so, the upstream
 // cannot request input during a call.
-func (e eras) crossed() bool { return e.client.Modern() != e.upstream.Modern() }
+func (e eras) differ() bool { return e.client.Modern() != e.upstream.Modern() }
 
 // declared returns the client capabilities to declare to the upstream: the subset of raw that works
 // through the gateway. It returns nil if raw is nil. It removes:
@@ -24,7 +24,7 @@ func declared(raw []byte, path eras) []byte {
 	}
 	raw = mcp.WithoutField(raw, "tasks")
 	raw = mcp.WithoutField(raw, "extensions", mcp.ExtensionTasks)
-	if path.crossed() {
+	if path.differ() {
 		for _, name := range []string{"sampling", "elicitation", "roots"} {
 			raw = mcp.WithoutField(raw, name)
 		}

@@ -54,7 +54,7 @@ func discovery(p *profile) []byte {
 	if capabilities == nil {
 		capabilities = []byte("{}")
 	}
-	result = mcp.WithField(legible(result), offered(capabilities), "capabilities")
+	result = mcp.WithField(withoutHiddenText(result), offered(capabilities), "capabilities")
 	result = mcp.WithField(result, supportedVersions(p.modern()), "supportedVersions")
 	return completed(mcp.Discover, result, p.serverInfo)
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/session"
 )
 
-// askLegacy forwards a legacy upstream's request to a session's client, converted to the client's
+// forwardToLegacyClient forwards a legacy upstream's request to a session's client, converted to the client's
 // protocol version. It rejects a request that needs an undeclared capability or that the protocol
 // version does not support.
-func askLegacy(m *mcp.Message, l *session.Live, ask func(*mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
+func forwardToLegacyClient(m *mcp.Message, l *session.Live, ask func(*mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
 	if isTask(m.Method()) {
 		return nil, mcp.NoMethod(m.Method())
 	}

@@ -30,16 +30,16 @@ type endpoint interface {
 	// viewAt identifies the view that sees returns, without building it.
 	viewAt(now stateSnapshot) viewKey
 
-	// sees returns the client's view of the catalog in the given snapshot.
-	sees(now stateSnapshot) *catalog.View
+	// visibleView returns the client's view of the catalog in the given snapshot.
+	visibleView(now stateSnapshot) *catalog.View
 
 	// differs calls tell with the notification method of each list that changed for the client. The
 	// result is the same for all clients with the same visibility filter.
 	differs(before, now stateSnapshot, tell func(method string))
 
-	// staying returns the endpoint for a long-lived stream. It does not retain the catalog view
+	// forStream returns the endpoint for a long-lived stream. It does not retain the catalog view
 	// from the request's arrival.
-	staying() endpoint
+	forStream() endpoint
 
 	// target resolves the upstream and item of a request. The error may be an *mcp.Error.
 	target(m *exchange.Message) (*door.Target, error)
@@ -80,7 +80,7 @@ func (r *Router) endpoint(ctx context.Context, q *exchange.Request) (endpoint, e
 	if err != nil {
 		return nil, err
 	}
-	whole, joined := now.shown(q.Alias)
+	whole, joined := now.unfilteredView(q.Alias)
 	e := aggregate{r, q.Alias, q, whole, door.SightOf(now.rules, &q.Caller, q.Alias)}
 	switch {
 	case q.Alias == "":

@@ -14,9 +14,9 @@ func mismatch(format string, args ...any) *mcp.Error {
 	return &mcp.Error{Code: mcp.CodeHeaderMismatch, Message: fmt.Sprintf(format, args...)}
 }
 
-// impossible returns the error for a message that cannot be translated between eras. The reason is
+// translationError returns the error for a message that cannot be translated between eras. The reason is
 // machine-readable.
-func impossible(reason, format string, args ...any) *mcp.Error {
+func translationError(reason, format string, args ...any) *mcp.Error {
 	return &mcp.Error{
 		Code:    mcp.CodeInternal,
 		Message: fmt.Sprintf(format, args...),

@@ -13,9 +13,9 @@ import (
 
 // Keys in _meta with which an aggregate extends resource subscriptions.
 const (
-	metaEvents = "io.github.mcpraft/events" // in a subscription: the requested events
-	metaEvent  = "io.github.mcpraft/event"  // in notifications/resources/updated: the event
-	metaBegun  = "io.github.mcpraft/begun"  // in a synthetic update: the upstream subscription has only now begun
+	metaEvents     = "io.github.mcpraft/events" // in a subscription: the requested events
+	metaEvent      = "io.github.mcpraft/event"  // in notifications/resources/updated: the event
+	metaSubscribed = "io.github.mcpraft/begun"  // in a synthetic update: the upstream subscription has only now begun
 )
 
 // eventNames maps events to their wire names.
@@ -85,9 +85,9 @@ func interestsOf(l *session.Live, joined bool) []interest {
 	return list
 }
 
-// happened calls tell with the upstream URI of each resource matching i that was created or deleted
+// forEachChange calls tell with the upstream URI of each resource matching i that was created or deleted
 // between two views.
-func (i *interest) happened(before, now *catalog.View, tell func(uri string, e record.Events)) {
+func (i *interest) forEachChange(before, now *catalog.View, tell func(uri string, e record.Events)) {
 	if i.events&(record.EventCreate|record.EventDelete) == 0 || before == now {
 		return
 	}
@@ -104,10 +104,10 @@ func (i *interest) happened(before, now *catalog.View, tell func(uri string, e r
 	}
 }
 
-// mayHave returns the event to send for i after a gap in the stream, or 0 for none. It prefers an
+// eventAfterGap returns the event to send for i after a gap in the stream, or 0 for none. It prefers an
 // update, which makes the client read the resource again. If the client did not request updates, it
 // returns create if the catalog lists a matching resource, and delete otherwise.
-func (i *interest) mayHave(now *catalog.View) record.Events {
+func (i *interest) eventAfterGap(now *catalog.View) record.Events {
 	switch {
 	case i.events&record.EventUpdate != 0:
 		return record.EventUpdate

@@ -20,11 +20,11 @@ type fastBatch struct {
 	ctx context.Context
 	q   *exchange.Request
 
-	looked   bool          // e, live and asked are set
-	e        endpoint      // nil if the caller cannot use the endpoint
-	live     *session.Live // nil if there is no active session
-	asked    bool          // a server-to-client request is pending in the session
-	searches [2]*searches  // for legacy and modern clients; set on first use
+	loaded         bool          // e, live and requestPending are set
+	e              endpoint      // nil if the caller cannot use the endpoint
+	live           *session.Live // nil if there is no active session
+	requestPending bool          // a server-to-client request is pending in the session
+	searches       [2]*searches  // for legacy and modern clients; set on first use
 }
 
 // Block implements exchange.Quick.
@@ -37,9 +37,9 @@ var emptyResult = []byte("{}")
 func (b *fastBatch) Respond(g *mcp.Glance) (result []byte, done bool) {
 	switch {
 	case g.ID == nil:
-		return nil, g.Method == mcp.Progress && b.speaks(g) != "" && !b.asked
+		return nil, g.Method == mcp.Progress && b.protocolVersion(g) != "" && !b.requestPending
 	case g.Method == mcp.Ping:
-		return emptyResult, g.Version == nil && b.speaks(g) != ""
+		return emptyResult, g.Version == nil && b.protocolVersion(g) != ""
 	case g.Method == mcp.ToolsCall:
 		if !b.q.Find || string(g.Name) != `"`+findTools+`"` {
 			return nil, false
@@ -49,14 +49,14 @@ func (b *fastBatch) Respond(g *mcp.Glance) (result []byte, done bool) {
 	if _, _, ok := catalog.ListOf(g.Method); !ok {
 		return nil, false
 	}
-	return b.own(g, b.speaks(g))
+	return b.localResult(g, b.protocolVersion(g))
 }
 
-// speaks returns the protocol version of a message whose caller can use the endpoint, or "" if Post
+// protocolVersion returns the protocol version of a message whose caller can use the endpoint, or "" if Post
 // must handle the message.
-func (b *fastBatch) speaks(g *mcp.Glance) mcp.Version {
-	if !b.looked {
-		b.look()
+func (b *fastBatch) protocolVersion(g *mcp.Glance) mcp.Version {
+	if !b.loaded {
+		b.load()
 	}
 	switch {
 	case b.e == nil:
@@ -72,17 +72,17 @@ func (b *fastBatch) speaks(g *mcp.Glance) mcp.Version {
 	}
 }
 
-func (b *fastBatch) look() {
-	b.looked = true
+func (b *fastBatch) load() {
+	b.loaded = true
 	b.e, _ = b.r.endpoint(b.ctx, b.q)
 	if b.q.HasSession {
 		b.live, _ = b.r.live(b.ctx, b.q)
 	}
-	b.asked = b.live != nil && b.r.sessions.Asked(b.live)
+	b.requestPending = b.live != nil && b.r.sessions.Asked(b.live)
 }
 
-// own returns the result of a request that the endpoint can serve successfully without an upstream.
-func (b *fastBatch) own(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
+// localResult returns the result of a request that the endpoint can serve successfully without an upstream.
+func (b *fastBatch) localResult(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
 	if v == "" {
 		return nil, false
 	}
@@ -97,7 +97,7 @@ func (b *fastBatch) own(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
 
 // search handles find_tools. Results are cached for as long as the caller's view is unchanged.
 func (b *fastBatch) search(g *mcp.Glance) ([]byte, bool) {
-	v := b.speaks(g)
+	v := b.protocolVersion(g)
 	if v == "" {
 		return nil, false
 	}
@@ -107,13 +107,13 @@ func (b *fastBatch) search(g *mcp.Glance) ([]byte, bool) {
 	}
 	if b.searches[era] == nil {
 		e := b.e.(find)
-		b.searches[era] = b.r.searches.put(searchKey{viewKey{whole: e.whole, by: e.by}, v.Modern()}, new(searches), searchBytes)
+		b.searches[era] = b.r.searches.put(searchKey{viewKey{unfiltered: e.unfiltered, by: e.by}, v.Modern()}, new(searches), searchBytes)
 	}
 	known := b.searches[era]
 	if result := known.get(g.Arguments); result != nil {
 		return result, true
 	}
-	result, ok := b.own(g, v)
+	result, ok := b.localResult(g, v)
 	if ok {
 		known.put(g.Arguments, result)
 	}

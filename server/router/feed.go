@@ -29,13 +29,13 @@ type feed struct {
 	send       func([]delivery)    // ignores errors; a disconnect cancels the context
 	pace       time.Duration       // minimum interval between batches of changes
 
-	fill, stir chan struct{}  // capacity 1; signal entries in filled and stirred
-	closing    supervise.Crew // waits for unused sources to close
+	fill, wakeup chan struct{}  // capacity 1; signal entries in filled and pending
+	closing      supervise.Crew // waits for unused sources to close
 
 	// Guarded by the table's lock.
 	subscriptions map[*subscription]struct{}
 	filled        []*subscription // subscriptions with changes in their outboxes
-	stirred       []*subscription // subscriptions with other work for run
+	pending       []*subscription // subscriptions with other work for run
 	bytes         int             // size of the messages in the outboxes
 	counted       *notice         // the last notice added to bytes
 }
@@ -47,7 +47,7 @@ type delivery struct {
 }
 
 func (t *table) newFeed(e endpoint, send func([]delivery)) *feed {
-	f := &feed{t: t, send: send, fill: make(chan struct{}, 1), stir: make(chan struct{}, 1), subscriptions: make(map[*subscription]struct{})}
+	f := &feed{t: t, send: send, fill: make(chan struct{}, 1), wakeup: make(chan struct{}, 1), subscriptions: make(map[*subscription]struct{})}
 	if e.joined() {
 		f.pace = joinedPace
 	}
@@ -72,12 +72,12 @@ func (f *feed) run(ctx context.Context, changed <-chan struct{}) {
 			done = nil
 			f.each(func(s *subscription) { s.stop(nil) })
 		case <-changed:
-			f.each((*subscription).turn)
+			f.each((*subscription).markDirty)
 		case <-fill:
 			flush()
 		case <-rested:
 			fill, rested = f.fill, nil
-		case <-f.stir:
+		case <-f.wakeup:
 			select {
 			case <-fill: // send a list change before the events that follow from it
 				flush()
@@ -99,9 +99,9 @@ func (f *feed) each(do func(*subscription)) {
 	}
 }
 
-// takes reports whether the feed has room for an upstream message, and counts its size if so. The
+// reserve reports whether the feed has room for an upstream message, and counts its size if so. The
 // table must be locked.
-func (f *feed) takes(n *notice) bool {
+func (f *feed) reserve(n *notice) bool {
 	if f.counted == n {
 		return true
 	}
@@ -144,23 +144,23 @@ func (f *feed) process(ctx context.Context) bool {
 		f.send(batch)
 	}
 	for _, s := range turned {
-		s.look(ctx)
+		s.reevaluate(ctx)
 	}
 	for _, s := range ended {
-		s.leave()
+		s.remove()
 		s.client.ended(s.err)
 	}
 	return !f.t.retire(f)
 }
 
-// sort drains f.stirred. It returns the messages to send, the subscriptions to reevaluate and those
+// sort drains f.pending. It returns the messages to send, the subscriptions to reevaluate and those
 // that have ended.
 func (f *feed) sort() (batch []delivery, turned, ended []*subscription) {
 	j := f.t.authorizer()
 	f.t.mu.Lock()
 	defer f.t.mu.Unlock()
-	for _, s := range f.stirred {
-		s.stirred = false
+	for _, s := range f.pending {
+		s.pending = false
 		if s.stopped && s.err != nil { // the client is still connected, so send its pending changes first
 			batch = s.changes(batch, &j)
 		}
@@ -172,12 +172,12 @@ func (f *feed) sort() (batch []delivery, turned, ended []*subscription) {
 		case s.stopped:
 			s.started, s.outbox = false, outbox{}
 			ended = append(ended, s)
-		case s.turned:
-			s.turned = false
+		case s.dirty:
+			s.dirty = false
 			turned = append(turned, s)
 		}
 	}
-	if f.stirred = nil; len(f.filled) == 0 {
+	if f.pending = nil; len(f.filled) == 0 {
 		f.bytes, f.counted = 0, nil
 	}
 	return batch, turned, ended
@@ -193,12 +193,12 @@ func (f *feed) abandon() {
 		}
 	})
 	for _, s := range left {
-		s.leave()
+		s.remove()
 		s.client.ended(s.err)
 	}
 	f.t.mu.Lock()
 	defer f.t.mu.Unlock()
-	f.t.forget(f)
+	f.t.removeFeed(f)
 }
 
 func signal(c chan struct{}) {

@@ -15,19 +15,19 @@ import (
 
 // Limits on the arguments and results of find_tools.
 const (
-	maxQuery     = 1 << 10 // in bytes
-	maxNames     = 20
-	maxFound     = 20
-	defaultFound = 5
+	maxQuery       = 1 << 10 // in bytes
+	maxNames       = 20
+	maxResults     = 20
+	defaultResults = 5
 
-	wholeBytes = 8 << 10   // budget for full definitions, after quoting; the rest are shortened
-	namedBytes = 128 << 10 // the same for tools requested by name; fits any single tool
-	cutBytes   = 120       // length of a shortened description
-	cutName    = 60        // length of an unknown name in an error
+	fullDefinitionBytes   = 8 << 10   // budget for full definitions, after quoting; the rest are shortened
+	namedBytes            = 128 << 10 // the same for tools requested by name; fits any single tool
+	shortDescriptionBytes = 120       // length of a shortened description
+	maxErrorNameBytes     = 60        // length of an unknown name in an error
 
-	// poorFit is the score below which the best match is considered irrelevant. With 576 tools from
+	// minRelevantScore is the score below which the best match is considered irrelevant. With 576 tools from
 	// 24 servers, relevant matches rarely scored below 0.29, and irrelevant matches never above.
-	poorFit = 0.2
+	minRelevantScore = 0.2
 )
 
 // search handles find_tools. It returns tools by name or by keywords, or the list of servers if
@@ -46,10 +46,10 @@ func (e find) search(arguments []byte) (string, error) {
 	if len(found.Tools) == 0 {
 		return "No tool has any of these words. Try others, in English. " + e.servers(), nil
 	}
-	if found.Fit < poorFit {
+	if found.Fit < minRelevantScore {
 		return "Nothing fits well. Try other words, or find_tools without a query to see which servers there are. The nearest are:\n" + definitions(found.Tools, 0), nil
 	}
-	return definitions(found.Tools, wholeBytes), nil
+	return definitions(found.Tools, fullDefinitionBytes), nil
 }
 
 // findArguments holds the arguments of find_tools.
@@ -60,7 +60,7 @@ type findArguments struct {
 }
 
 func findArgumentsOf(arguments []byte) (findArguments, error) {
-	a := findArguments{limit: defaultFound}
+	a := findArguments{limit: defaultResults}
 	for member := range strictjson.Members(arguments) {
 		if string(member.Value) == "null" {
 			continue
@@ -85,9 +85,9 @@ func findArgumentsOf(arguments []byte) (findArguments, error) {
 			}
 			n, err := strconv.Atoi(text)
 			if err != nil {
-				return a, fmt.Errorf("limit is not a whole number from 1 to %d", maxFound)
+				return a, fmt.Errorf("limit is not a whole number from 1 to %d", maxResults)
 			}
-			a.limit = min(max(n, 1), maxFound)
+			a.limit = min(max(n, 1), maxResults)
 		}
 	}
 	return a, nil
@@ -133,7 +133,7 @@ func definitions(list []*catalog.Item, room int) string {
 		if size := len(mcp.Quote(line)); size <= room {
 			room -= size
 		} else {
-			line = definition(i, beginning(description, cutBytes), nil)
+			line = definition(i, firstLine(description, shortDescriptionBytes), nil)
 			short = append(short, i.Public)
 		}
 		b.WriteString(line)
@@ -163,8 +163,8 @@ func definition(i *catalog.Item, description string, schema []byte) string {
 	return b.String()
 }
 
-// beginning returns the first line of text, truncated at a word boundary to room bytes.
-func beginning(text string, room int) string {
+// firstLine returns the first line of text, truncated at a word boundary to room bytes.
+func firstLine(text string, room int) string {
 	text, rest, _ := strings.Cut(strings.TrimSpace(text), "\n")
 	if len(text) > room {
 		text, rest = text[:room], text[room:]
@@ -183,5 +183,5 @@ func beginning(text string, room int) string {
 
 // servers lists the searchable servers, for a model whose search found nothing.
 func (e find) servers() string {
-	return "Servers, and how many tools each has: " + serversOf(e.searched(), wholeBytes, func(alias string, tools int) string { return fmt.Sprintf("%s %d", alias, tools) })
+	return "Servers, and how many tools each has: " + serversOf(e.searched(), fullDefinitionBytes, func(alias string, tools int) string { return fmt.Sprintf("%s %d", alias, tools) })
 }

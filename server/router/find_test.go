@@ -22,7 +22,7 @@ func listed(alias string, tools ...string) *catalog.Slice {
 }
 
 func searching(v *catalog.View) find {
-	return find{aggregate{r: &Router{}, q: new(exchange.Request), whole: v}}
+	return find{aggregate{r: &Router{}, q: new(exchange.Request), unfiltered: v}}
 }
 
 // said is the text of a result, and whether it is an error.
@@ -73,7 +73,7 @@ func TestAModelReadsLittleHoweverMuchThereIs(t *testing.T) {
 			}
 			list = append(list, listed(fmt.Sprintf("server-%d", s), names...))
 		}
-		return len(written("tools", false, listedByFind(catalog.NewView(list...)), ""))
+		return len(encodeList("tools", false, listedByFind(catalog.NewView(list...)), ""))
 	}
 	if few, many := size(24, 1), size(24, 50); many != few || many > 4*500 {
 		t.Errorf("24 servers are %d bytes with a tool each, %d with 50", few, many)
@@ -100,7 +100,7 @@ func TestAVirtualServerIsSearched(t *testing.T) {
 	if got := strings.Join(names, " "); got != "find_tools call_tool call_read_only_tool lookup" {
 		t.Errorf("listed are %s", got)
 	}
-	if got, _ := mcp.Text(mcp.Field(e.instructed([]byte("{}")), "instructions")); got != "Be kind.\n\n"+findInstructions {
+	if got, _ := mcp.Text(mcp.Field(e.withShortInstructions([]byte("{}")), "instructions")); got != "Be kind.\n\n"+findInstructions {
 		t.Errorf("the instructions are %q", got)
 	}
 	desk.Items = []record.VirtualItem{{Of: "tool/many/*", Pinned: true}}

@@ -18,7 +18,7 @@ func (r *Router) initialize(ctx context.Context, q *exchange.Request, e endpoint
 	if bad != nil {
 		return reject(q, m, bad), nil
 	}
-	wish, bad := wishOf(c)
+	wish, bad := requestedBackend(c)
 	if bad != nil {
 		return reject(q, m, bad), nil
 	}
@@ -72,8 +72,8 @@ func proposedSession(q *exchange.Request, c *claim) (*session.Draft, *mcp.Error)
 	}, nil
 }
 
-// wishOf returns the session backend that the client requests, or zero if it requests none.
-func wishOf(c *claim) (record.Backend, *mcp.Error) {
+// requestedBackend returns the session backend that the client requests, or zero if it requests none.
+func requestedBackend(c *claim) (record.Backend, *mcp.Error) {
 	if c.meta == nil {
 		return 0, nil
 	}
@@ -100,7 +100,7 @@ func initialized(result []byte, v mcp.Version) []byte {
 	if result == nil {
 		result = []byte("{}")
 	}
-	result = catalog.Introduced(legible(result))
+	result = catalog.Introduced(withoutHiddenText(result))
 	result = mcp.WithField(result, offered(mcp.Field(result, "capabilities")), "capabilities")
 	return mcp.WithField(result, mcp.Quote(string(v)), "protocolVersion")
 }

@@ -18,15 +18,15 @@ func TestAPrincipalIsSubscribedToSoMuchOnANode(t *testing.T) {
 		t.Error("the share is not that of a principal")
 	}
 	l := &session.Live{Record: record.Session{ID: "s", Principal: alice}}
-	if !s.settle(l, 1) || s.settle(l, 2) {
+	if !s.set(l, 1) || s.set(l, 2) {
 		t.Error("the subscriptions of sessions do not count")
 	}
 	s.end("s")
-	if n := s.held[alice]; n != maxWatched-1 {
+	if n := s.counts[alice]; n != maxWatched-1 {
 		t.Errorf("%d are counted after the end of the session", n)
 	}
-	s.give(alice, maxWatched-1)
-	if _, held := s.held[alice]; held {
+	s.release(alice, maxWatched-1)
+	if _, held := s.counts[alice]; held {
 		t.Error("who has nothing is remembered")
 	}
 }

@@ -63,8 +63,8 @@ func (f filter) granted(capabilities []byte) filter {
 	return g
 }
 
-// takes reports whether f includes the list change notification with the given method.
-func (f filter) takes(method string) bool {
+// includes reports whether f includes the list change notification with the given method.
+func (f filter) includes(method string) bool {
 	switch method {
 	case mcp.ToolsListChanged:
 		return f.Tools
@@ -101,12 +101,12 @@ func (r *Router) subscriptionsListen(ctx context.Context, q *exchange.Request, e
 	if err != nil {
 		return r.notCalled(q, e, m, err)
 	}
-	e = e.staying()
+	e = e.forStream()
 	if !r.watching.take(q.Caller.Principal, len(wanted)) {
 		return reject(q, m, tooMany(q)), nil
 	}
 	if err := resources.Start(ctx); err != nil {
-		r.watching.give(q.Caller.Principal, len(wanted))
+		r.watching.release(q.Caller.Principal, len(wanted))
 		return r.notCalled(q, e, m, err)
 	}
 	l := &listenClient{r: r, q: q, m: m, e: e, by: caller, granted: granted, wanted: wanted}
@@ -201,16 +201,16 @@ func (l *listenClient) acknowledge(ctx context.Context, s exchange.Stream) (ok b
 	var err error = errBroken // reported after a panic
 	defer func() {
 		if !ok {
-			sub.leave()
+			sub.remove()
 			l.ended(err)
 		}
 	}()
-	sub.settle()
+	sub.reconcile()
 	if failure := sub.await(ctx); failure != nil {
 		err = failure
 		return false
 	}
-	granted, refused := l.granted, sub.promise()
+	granted, refused := l.granted, sub.markAcknowledged()
 	granted.URIs = slices.DeleteFunc(slices.Clone(granted.URIs), func(uri string) bool { return slices.Contains(refused, uri) })
 	said := mcp.Notification(mcp.Acknowledged, mcp.WithField(nil, marshal(granted), "notifications"))
 	_ = s.Send(sse.Event{Data: labelled(said, sub.id).Bytes()}) // a disconnect cancels ctx
@@ -218,7 +218,7 @@ func (l *listenClient) acknowledge(ctx context.Context, s exchange.Stream) (ok b
 }
 
 func (l *listenClient) ended(err error) {
-	l.r.watching.give(l.q.Caller.Principal, len(l.wanted))
+	l.r.watching.release(l.q.Caller.Principal, len(l.wanted))
 	if err != nil {
 		l.end(l.r.notCalled(l.q, l.e, l.m, err))
 		return

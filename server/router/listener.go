@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// listenAgain is the delay before retrying a failed upstream stream.
-	listenAgain = 5 * time.Second
+	// listenRetryDelay is the delay before retrying a failed upstream stream.
+	listenRetryDelay = 5 * time.Second
 
 	// overlap is how long a replaced listener continues to receive, because notifications may still
 	// be in flight on its stream.
@@ -58,16 +58,16 @@ func (l *listener) close() {
 	}
 }
 
-func (l *listener) stands() bool {
+func (l *listener) established() bool {
 	h := l.hold.Load()
 	return h != nil && h.Stands()
 }
 
-// amend changes l's upstream subscriptions to o. It returns false if that requires a new listener.
-func (l *listener) amend(o *topicSet) (refusals []string, ok bool) {
+// update changes l's upstream subscriptions to o. It returns false if that requires a new listener.
+func (l *listener) update(o *topicSet) (refusals []string, ok bool) {
 	h := l.hold.Load()
-	if len(o.again) > 0 { // Amend requests only new URIs, so remove the retries first
-		if _, ok := h.Amend(slices.DeleteFunc(slices.Clone(o.uris), func(uri string) bool { return o.again[uri] })); !ok {
+	if len(o.retries) > 0 { // Amend requests only new URIs, so remove the retries first
+		if _, ok := h.Amend(slices.DeleteFunc(slices.Clone(o.uris), func(uri string) bool { return o.retries[uri] })); !ok {
 			return nil, false
 		}
 	}
@@ -86,7 +86,7 @@ func (l *listener) run(ctx context.Context) {
 			level = slog.LevelError
 		}
 		l.src.t.log.Log(ctx, level, "cannot listen for upstream notifications", "upstream", l.src.alias, "error", err)
-		if pause(ctx, listenAgain) != nil {
+		if pause(ctx, listenRetryDelay) != nil {
 			return
 		}
 	}
@@ -99,7 +99,7 @@ func (l *listener) attempt(ctx context.Context) (err error) {
 	src.t.mu.Unlock()
 	w := upstream.Watch{
 		Tools: o.lists.Tools, Prompts: o.lists.Prompts, Resources: o.lists.Resources, URIs: o.uris,
-		Begun: l.begin, Missed: l.missed, Hold: &upstream.Hold{Audience: src.audience},
+		Begun: l.activate, Missed: l.notifyGap, Hold: &upstream.Hold{Audience: src.audience},
 	}
 	l.hold.Store(w.Hold)
 	as, joined, hear := src.as, false, l.handleNotification
@@ -109,7 +109,7 @@ func (l *listener) attempt(ctx context.Context) (err error) {
 		if as, err = alone.caller(src.alias); err != nil {
 			return err
 		}
-		joined, w.Ask = alone.e.joined(), alone.ask
+		joined, w.Ask = alone.e.joined(), alone.request
 		hear = func(m *mcp.Message) {
 			switch {
 			case subjectOf(m) != subject{}:
@@ -124,10 +124,10 @@ func (l *listener) attempt(ctx context.Context) (err error) {
 	return src.t.door.Listen(ctx, as, door.ForUpstream(src.alias, joined, nil), w, hear)
 }
 
-// shielded reports whether l is about to replace a working listener of a modern upstream. If so, a
+// hasFallback reports whether l is about to replace a working listener of a modern upstream. If so, a
 // failure of l affects only the new topics; see endRound. The table must be locked.
-func (l *listener) shielded() bool {
-	return l.src.modern && l.group.next == l && l.group.current != nil && l.group.current.stands()
+func (l *listener) hasFallback() bool {
+	return l.src.modern && l.group.next == l && l.group.current != nil && l.group.current.established()
 }
 
 // fail handles the end of an attempt and reports whether to retry.
@@ -138,11 +138,11 @@ func (l *listener) fail(err error) bool {
 	defer signal(l.answered)
 	switch {
 	case errors.Is(err, upstream.ErrOtherAudience):
-		src.outdate()
+		src.markOutdated()
 		return false
 	case l != l.group.current && l != l.group.next:
 		return false
-	case !l.shielded():
+	case !l.hasFallback():
 		l.failed, src.tried = true, true
 		for t := range l.group.topics {
 			src.fail(t, err)
@@ -152,27 +152,27 @@ func (l *listener) fail(err error) bool {
 	return true
 }
 
-// begin makes l the current listener of its group.
-func (l *listener) begin(refusals []string) {
+// activate makes l the current listener of its group.
+func (l *listener) activate(refusals []string) {
 	src, on := l.src, l.group
 	src.t.mu.Lock()
 	defer src.t.mu.Unlock()
 	defer signal(l.answered)
-	if src.members == 0 || l != on.current && l != on.next || l.shielded() && !l.stands() {
+	if src.members == 0 || l != on.current && l != on.next || l.hasFallback() && !l.established() {
 		return
 	}
 	gap := l.failed
 	if before := on.current; l == on.next {
 		on.current, on.next = l, nil
 		if before != nil {
-			gap = gap || !before.stands() && l.stands()
-			before.leave()
+			gap = gap || !before.established() && l.established()
+			before.retire()
 		}
 	}
 	l.rejectedURIs, l.failed, src.tried = refusals, false, true
-	on.stood = on.stood || l.stands()
-	src.settle(l, gap)
-	if !src.keeping || !src.modern { // otherwise endRound wakes the waiters once for all groups
+	on.established = on.established || l.established()
+	src.recordListenResult(l, gap)
+	if !src.reconciling || !src.modern { // otherwise endRound wakes the waiters once for all groups
 		src.progressed()
 	}
 	if on.grown || on.dropped > 0 {
@@ -180,26 +180,26 @@ func (l *listener) begin(refusals []string) {
 	}
 }
 
-// leave stops a replaced listener after the overlap period, and then delivers the changes that only
+// retire stops a replaced listener after the overlap period, and then delivers the changes that only
 // it received. No change is lost, and a change that both listeners receive is delivered once. The
 // table must be locked.
-func (l *listener) leave() {
+func (l *listener) retire() {
 	src, on := l.src, l.group
-	if !l.stands() {
+	if !l.established() {
 		l.close()
 		return
 	}
-	l.late, on.leaving = make(map[subject]*mcp.Message), append(on.leaving, l)
+	l.late, on.retiring = make(map[subject]*mcp.Message), append(on.retiring, l)
 	src.crew.Go(func() {
 		_ = pause(src.ctx, overlap) // if the source ends, no subscribers remain
 		l.close()
 		src.t.mu.Lock()
 		defer src.t.mu.Unlock()
-		on.leaving = slices.DeleteFunc(on.leaving, func(other *listener) bool { return other == l })
+		on.retiring = slices.DeleteFunc(on.retiring, func(other *listener) bool { return other == l })
 		for about, m := range l.late {
 			if m != nil {
 				on.recordChange(about)
-				src.spread(on, about, m)
+				src.fanOut(on, about, m)
 			}
 		}
 		l.late = nil
@@ -209,7 +209,7 @@ func (l *listener) leave() {
 // recordChange records that a change to a subject is being delivered, so that replaced listeners do
 // not deliver it again.
 func (l *topicGroup) recordChange(about subject) {
-	for _, old := range l.leaving {
+	for _, old := range l.retiring {
 		if _, noted := old.late[about]; noted || len(old.late) < maxWaiting {
 			old.late[about] = nil
 		}
@@ -225,18 +225,18 @@ func (l *listener) handleNotification(m *mcp.Message) {
 	switch {
 	case l == l.group.current || l == l.group.next:
 		l.group.recordChange(about)
-		src.spread(l.group, about, m)
+		src.fanOut(l.group, about, m)
 	case l.late == nil, about == subject{}, noted && older == nil:
 	case noted || len(l.late) < maxWaiting:
 		l.late[about] = m
 	default:
-		src.spread(l.group, about, m)
+		src.fanOut(l.group, about, m)
 	}
 }
 
-// missed reports a possible change for every topic of the group, after notifications may have been
+// notifyGap reports a possible change for every topic of the group, after notifications may have been
 // lost.
-func (l *listener) missed() {
+func (l *listener) notifyGap() {
 	src := l.src
 	src.t.mu.Lock()
 	defer src.t.mu.Unlock()
@@ -245,6 +245,6 @@ func (l *listener) missed() {
 	}
 	j := src.t.authorizer()
 	for t := range l.group.topics {
-		src.missed(t, &j)
+		src.notifyGap(t, &j)
 	}
 }

@@ -84,14 +84,14 @@ func render(k pageKey, cursor string) ([]byte, error) {
 	for i, item := range items {
 		list[i] = item.Aggregate
 		if kind == catalog.Tool {
-			list[i] = item.Worded(k.modern, worded)
+			list[i] = item.Worded(k.modern, toolForEra)
 		}
 	}
-	return written(field, k.modern, list, next), nil
+	return encodeList(field, k.modern, list, next), nil
 }
 
-// worded converts a tool to an era. It returns nil if clients of that era must not see the tool.
-func worded(tool []byte, modern bool) []byte {
+// toolForEra converts a tool to an era. It returns nil if clients of that era must not see the tool.
+func toolForEra(tool []byte, modern bool) []byte {
 	tool = withoutTask(tool)
 	switch {
 	case !modern:
@@ -103,8 +103,8 @@ func worded(tool []byte, modern bool) []byte {
 	}
 }
 
-// written encodes a list result, skipping nil items.
-func written(field string, modern bool, list [][]byte, next string) []byte {
+// encodeList encodes a list result, skipping nil items.
+func encodeList(field string, modern bool, list [][]byte, next string) []byte {
 	size := len(`{"":[],"nextCursor":"","ttlMs":}`) + len(field) + len(next) + len(listTTL)
 	for _, item := range list {
 		size += len(item) + 1

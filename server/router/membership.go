@@ -11,7 +11,7 @@ import (
 type target struct {
 	alias  string
 	modern bool // the upstream sends only requested topics, and a stream cannot be extended
-	wishes []wantedSubject
+	wanted []wantedSubject
 }
 
 // A wantedSubject is one subject that a client subscribes to.
@@ -32,7 +32,7 @@ type membership struct {
 func wantedSubjectsAt(e endpoint, alias string, lists filter, interests []interest, requested func(interest) bool) []wantedSubject {
 	var wishes []wantedSubject
 	for _, method := range []string{mcp.ToolsListChanged, mcp.PromptsListChanged, mcp.ResourcesListChanged} {
-		if !e.joined() && lists.takes(method) {
+		if !e.joined() && lists.includes(method) {
 			wishes = append(wishes, wantedSubject{subject: subject{method: method}})
 		}
 	}
@@ -44,37 +44,37 @@ func wantedSubjectsAt(e endpoint, alias string, lists filter, interests []intere
 	return wishes
 }
 
-func (s *subscription) place(alias string) *membership {
-	if at := slices.IndexFunc(s.places, func(p *membership) bool { return p.alias == alias }); at >= 0 {
-		return s.places[at]
+func (s *subscription) membershipAt(alias string) *membership {
+	if at := slices.IndexFunc(s.memberships, func(p *membership) bool { return p.alias == alias }); at >= 0 {
+		return s.memberships[at]
 	}
 	return nil
 }
 
-// settle updates the memberships of s to match the client's current targets, excluding upstreams
+// reconcile updates the memberships of s to match the client's current targets, excluding upstreams
 // that the client is not allowed to use.
-func (s *subscription) settle() {
+func (s *subscription) reconcile() {
 	sight := s.e.visibility(s.t.now())
 	var places []*membership
 	for _, to := range s.client.targets() {
 		if sight.Reaches(to.alias) {
-			places = append(places, s.settleAt(s.place(to.alias), to))
+			places = append(places, s.reconcileAt(s.membershipAt(to.alias), to))
 		}
 	}
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()
-	for _, p := range s.places {
+	for _, p := range s.memberships {
 		if !slices.Contains(places, p) {
 			s.quit(p)
 		}
 	}
-	s.places = places
+	s.memberships = places
 }
 
-// settleAt returns the membership of s at an upstream: p if it is still valid, and a new membership
+// reconcileAt returns the membership of s at an upstream: p if it is still valid, and a new membership
 // otherwise.
-func (s *subscription) settleAt(p *membership, to target) *membership {
-	if p != nil && p.modern == to.modern && s.stay(p, to.wishes) {
+func (s *subscription) reconcileAt(p *membership, to target) *membership {
+	if p != nil && p.modern == to.modern && s.updateWanted(p, to.wanted) {
 		return p
 	}
 	key, as, err := s.t.sourceFor(s, to)
@@ -85,7 +85,7 @@ func (s *subscription) settleAt(p *membership, to target) *membership {
 	}
 	// A session that starts listening has missed nothing, or has already been notified of the gap.
 	// At an aggregate, however, it joins a modern upstream's source only after it has subscribed.
-	owed := catchUpBegun
+	owed := catchUpSubscribed
 	switch {
 	case p != nil && p.source.tried:
 		owed = catchUpChange
@@ -94,24 +94,24 @@ func (s *subscription) settleAt(p *membership, to target) *membership {
 	}
 	src := s.t.source(key, as)
 	src.members++
-	for _, w := range to.wishes {
+	for _, w := range to.wanted {
 		src.add(s, w, owed)
 	}
 	return &membership{to, src}
 }
 
-// stay updates the wanted subjects of s at p. It returns false if the source is outdated.
-func (s *subscription) stay(p *membership, wishes []wantedSubject) bool {
+// updateWanted updates the wanted subjects of s at p. It returns false if the source is outdated.
+func (s *subscription) updateWanted(p *membership, wishes []wantedSubject) bool {
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()
 	if p.source.outdated {
 		return false
 	}
-	if slices.Equal(p.wishes, wishes) {
+	if slices.Equal(p.wanted, wishes) {
 		return true
 	}
-	gone := make(map[wantedSubject]bool, len(p.wishes))
-	for _, w := range p.wishes {
+	gone := make(map[wantedSubject]bool, len(p.wanted))
+	for _, w := range p.wanted {
 		gone[w] = true
 	}
 	fresh := slices.DeleteFunc(slices.Clone(wishes), func(w wantedSubject) bool { return gone[w] })
@@ -122,16 +122,16 @@ func (s *subscription) stay(p *membership, wishes []wantedSubject) bool {
 		p.source.remove(s, w.subject)
 	}
 	for _, w := range fresh {
-		p.source.add(s, w, catchUpBegun)
+		p.source.add(s, w, catchUpSubscribed)
 	}
-	p.wishes = wishes
+	p.wanted = wishes
 	return true
 }
 
 // quit removes s from the source of p, and closes the source if s was its last member. The table
 // must be locked.
 func (s *subscription) quit(p *membership) {
-	for _, w := range p.wishes {
+	for _, w := range p.wanted {
 		p.source.remove(s, w.subject)
 	}
 	if p.source.members--; p.source.members == 0 {

@@ -76,9 +76,9 @@ func (e aggregate) joinedResult() []byte {
 	v := e.view()
 	result := mcp.WithField(nil, mergedCapabilities(v), "capabilities")
 	said := mergedInstructions(v)
-	if places := e.elsewhere(); len(places) > 0 {
+	if places := e.usableVirtuals(); len(places) > 0 {
 		said = fmt.Sprintf(NothingHere+"%s may use. What they may use is at %s.", record.UserOf(e.q.Caller.Principal), strings.Join(places, ", "))
-	} else if e.shut() {
+	} else if e.allHidden() {
 		who := record.UserOf(e.q.Caller.Principal)
 		said = fmt.Sprintf(NothingHere+"%s may use. ", who)
 		if groups := e.q.Caller.Groups; len(groups) > 0 { // shows an administrator which groups a rule must name
@@ -100,34 +100,34 @@ func (e aggregate) joinedResult() []byte {
 	return result
 }
 
-// shut reports whether access rules hide every item of the endpoint from the caller.
-func (e aggregate) shut() bool { return e.view() != e.whole && e.view().Empty() }
+// allHidden reports whether access rules hide every item of the endpoint from the caller.
+func (e aggregate) allHidden() bool { return e.view() != e.unfiltered && e.view().Empty() }
 
 // maxGroups is the maximum number of groups named in the NothingHere instructions.
 const maxGroups = 5
 
-// maxElsewhere is the maximum number of virtual servers named in the NothingHere instructions.
-const maxElsewhere = 5
+// maxSuggestedVirtuals is the maximum number of virtual servers named in the NothingHere instructions.
+const maxSuggestedVirtuals = 5
 
-// elsewhere returns the paths of virtual servers that the caller can use, if it can use nothing at
+// usableVirtuals returns the paths of virtual servers that the caller can use, if it can use nothing at
 // e. A permission on a virtual server applies only at that server's endpoint.
-func (e aggregate) elsewhere() (list []string) {
-	if !e.shut() {
+func (e aggregate) usableVirtuals() (list []string) {
+	if !e.allHidden() {
 		return nil
 	}
 	now := e.r.now()
 	for _, name := range now.rules.Of(&e.q.Caller).Servers() {
 		there := aggregate{r: e.r, virtual: name, q: e.q}
-		if _, ok := now.catalog.Virtual(name); ok && name != e.virtual && len(list) < maxElsewhere && !there.sees(now).Empty() {
+		if _, ok := now.catalog.Virtual(name); ok && name != e.virtual && len(list) < maxSuggestedVirtuals && !there.visibleView(now).Empty() {
 			list = append(list, e.q.Prefix+"/servers/"+name+"/mcp")
 		}
 	}
 	return list
 }
 
-// speakModern reports whether all upstreams in v support the modern era. A legacy upstream cannot
+// allModern reports whether all upstreams in v support the modern era. A legacy upstream cannot
 // send requests to a modern client, whereas modern upstreams are also reachable from a session.
-func speakModern(v *catalog.View) bool {
+func allModern(v *catalog.View) bool {
 	for s := range v.Slices() {
 		if s.Protocol != "" && !s.SpeaksModern() {
 			return false

@@ -18,7 +18,7 @@ type notice struct {
 	event   record.Events
 	message *mcp.Message
 
-	cut        sync.Once
+	once       sync.Once
 	head, tail []byte // the encoded message before and after the subscription ID
 }
 
@@ -52,11 +52,11 @@ func changeOf(k catalog.Kind) string {
 type change struct {
 	server string
 	subject
-	event    record.Events // set for a resource
-	begun    bool          // synthesized because the upstream subscription has only now begun
-	original *mcp.Message  // the upstream's notification; nil if synthesized
+	event     record.Events // set for a resource
+	synthetic bool          // synthesized because the upstream subscription has only now begun
+	original  *mcp.Message  // the upstream's notification; nil if synthesized
 
-	own, joined *notice
+	unprefixed, joined *notice
 }
 
 // changeAt returns a synthesized update of an upstream's subject.
@@ -67,7 +67,7 @@ func changeAt(server string, of subject) *change {
 // notice returns the notice for c, in catalog names if joined is true and in upstream names
 // otherwise.
 func (c *change) notice(joined bool) *notice {
-	kept := &c.own
+	kept := &c.unprefixed
 	if joined {
 		kept = &c.joined
 	}
@@ -95,15 +95,15 @@ func (c *change) message(joined bool) *mcp.Message {
 	if joined && c.method == mcp.ResourceUpdated {
 		m = m.WithParams(mcp.WithField(m.Params(), mcp.Quote(eventName(c.event)), "_meta", metaEvent))
 	}
-	if c.begun {
-		m = m.WithParams(mcp.WithField(m.Params(), []byte("true"), "_meta", metaBegun))
+	if c.synthetic {
+		m = m.WithParams(mcp.WithField(m.Params(), []byte("true"), "_meta", metaSubscribed))
 	}
 	return m
 }
 
 // appendFor appends the message, labeled with the given subscription ID, to out.
 func (n *notice) appendFor(out []byte, id mcp.ID) []byte {
-	n.cut.Do(func() {
+	n.once.Do(func() {
 		// Locate the ID by comparing the encodings of two IDs. This works whatever else the
 		// upstream put in the message.
 		one, other := labelled(n.message, "1").Bytes(), labelled(n.message, "2").Bytes()

@@ -42,7 +42,7 @@ func forLegacy(q *exchange.Request, m *mcp.Message, path eras, answer *mcp.Messa
 	}
 	result := withoutNulls(m.Method(), answer.ResultSummary(), false)
 	result = sanitizedList(m.Method(), result, path.upstream.Modern())
-	if path.crossed() {
+	if path.differ() {
 		result = mcp.WithoutProtocolMeta(mcp.WithoutField(result, "resultType"))
 	}
 	if m.Method() == mcp.ToolsList {
@@ -150,9 +150,9 @@ func errorForLegacy(q *exchange.Request, m *mcp.Message, path eras, answer *mcp.
 		return mcp.Answer(m.ID(), toolError(missingCapability(path, e)))
 	case e.Code == mcp.CodeMissingCapability:
 		return failure(m, withRequestID(q, &mcp.Error{Code: mcp.CodeInternal, Message: e.Message + ": " + requiredBy(e), Data: e.Data}))
-	case path.crossed() && e.Code == mcp.CodeInvalidParams && m.Method() == mcp.ResourcesRead && mcp.Field(e.Data, "uri") != nil:
+	case path.differ() && e.Code == mcp.CodeInvalidParams && m.Method() == mcp.ResourcesRead && mcp.Field(e.Data, "uri") != nil:
 		return failure(m, &mcp.Error{Code: mcp.CodeResourceNotFound, Message: e.Message, Data: e.Data})
-	case e.Code == mcp.CodeURLElicitation && !path.crossed() || !reserved(e.Code):
+	case e.Code == mcp.CodeURLElicitation && !path.differ() || !reserved(e.Code):
 		return answer
 	default:
 		return failure(m, withRequestID(q, foreignCode(e)))
@@ -163,7 +163,7 @@ func failure(m *mcp.Message, e *mcp.Error) *mcp.Message { return mcp.Failed(m.ID
 
 // foreignCode wraps an upstream error whose code has no meaning for the client.
 func foreignCode(e *mcp.Error) *mcp.Error {
-	out := impossible("upstream_error", "the upstream responded with error %d: %s", e.Code, e.Message)
+	out := translationError("upstream_error", "the upstream responded with error %d: %s", e.Code, e.Message)
 	if e.Data != nil {
 		out.Data = mcp.WithField(out.Data, e.Data, "upstream")
 	}
@@ -174,7 +174,7 @@ func foreignCode(e *mcp.Error) *mcp.Error {
 // not declare elicitation, sampling or roots, even if the client did.
 func missingCapability(path eras, e *mcp.Error) string {
 	required := mcp.Field(e.Data, "requiredCapabilities")
-	if path.crossed() && !bytes.Equal(declared(required, path), required) {
+	if path.differ() && !bytes.Equal(declared(required, path), required) {
 		return fmt.Sprintf("this tool needs %s, which the gateway cannot relay between a client of protocol version %s and a server of %s",
 			required, path.client, path.upstream)
 	}

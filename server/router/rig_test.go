@@ -66,7 +66,7 @@ func withRig(t *testing.T, version mcp.Version, mode string, f func(*rig)) {
 		for id := range g.watching.sessions {
 			g.Release(id)
 		}
-		if n := len(g.table.sources) + len(g.table.feeds) + len(g.table.connections) + len(g.watching.held); n > 0 || len(g.files.streams()) > 0 {
+		if n := len(g.table.sources) + len(g.table.feeds) + len(g.table.connections) + len(g.watching.counts); n > 0 || len(g.files.streams()) > 0 {
 			t.Errorf("%d entries of the table and %d streams of the server have outlived their clients", n, len(g.files.streams()))
 		}
 	})

@@ -61,9 +61,9 @@ type Router struct {
 	searches   store[searchKey, *searches]
 	table      *table
 	changes    changes
-	idle       idleness
+	idle       spuriousChanges
 	watching   shares
-	looked     lookups
+	lookups    lookups
 }
 
 var _ exchange.Handler = (*Router)(nil)
@@ -80,8 +80,8 @@ func New(c Config) *Router {
 		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
 		streamAfter: cmp.Or(c.StreamAfter, DefaultStreamAfter),
 		profiles:    newProfiles(), declarations: newDeclarations(),
-		serverInfo: serverInfoOf(c.Version), lists: lists{most: maxPages}, views: views{most: maxViews},
-		searches: store[searchKey, *searches]{most: allSearchBytes},
+		serverInfo: serverInfoOf(c.Version), lists: lists{capacity: maxPages}, views: views{capacity: maxViews},
+		searches: store[searchKey, *searches]{capacity: allSearchBytes},
 	}
 	r.table = newTable(r.door, r.now, r.view, r.log)
 	r.catalog.Watch(func(before, now *catalog.Edition) {

@@ -21,8 +21,8 @@ func tooMany(q *exchange.Request) *mcp.Error {
 // shares counts the resource subscriptions of each principal.
 type shares struct {
 	mu       sync.Mutex
-	held     map[record.Principal]int // has no zero entries
-	sessions map[string]share         // each session's part of held, by record ID
+	counts   map[record.Principal]int // has no zero entries
+	sessions map[string]share         // each session's part of counts, by record ID
 }
 
 type share struct {
@@ -34,15 +34,15 @@ type share struct {
 func (s *shares) take(p record.Principal, n int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.held[p]+n > maxWatched {
+	if s.counts[p]+n > maxWatched {
 		return false
 	}
 	s.add(p, n)
 	return true
 }
 
-// give releases n subscriptions of p.
-func (s *shares) give(p record.Principal, n int) {
+// release releases n subscriptions of p.
+func (s *shares) release(p record.Principal, n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.add(p, -n)
@@ -50,22 +50,22 @@ func (s *shares) give(p record.Principal, n int) {
 
 // add adjusts the count of p. s.mu must be held.
 func (s *shares) add(p record.Principal, n int) {
-	if s.held == nil {
-		s.held = make(map[record.Principal]int)
+	if s.counts == nil {
+		s.counts = make(map[record.Principal]int)
 	}
-	if s.held[p] += n; s.held[p] <= 0 {
-		delete(s.held, p)
+	if s.counts[p] += n; s.counts[p] <= 0 {
+		delete(s.counts, p)
 	}
 }
 
-// settle sets the subscription count of a session to n. It changes nothing and returns false if the
+// set sets the subscription count of a session to n. It changes nothing and returns false if the
 // principal would exceed the limit.
-func (s *shares) settle(l *session.Live, n int) bool {
+func (s *shares) set(l *session.Live, n int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	before := s.sessions[l.Record.ID]
 	more := n - before.n
-	if more > 0 && s.held[l.Record.Principal]+more > maxWatched {
+	if more > 0 && s.counts[l.Record.Principal]+more > maxWatched {
 		return false
 	}
 	if s.sessions == nil {

@@ -29,7 +29,7 @@ const catalogWait = 3 * time.Second
 // catalog to catch up, because another node may have just created that virtual server.
 func (r *Router) snapshotFor(ctx context.Context, q *exchange.Request) (stateSnapshot, error) {
 	now := r.now()
-	if _, joined := now.shown(q.Alias); joined {
+	if _, joined := now.unfilteredView(q.Alias); joined {
 		return now, nil
 	}
 	if _, listed := now.catalog.All.Slice(q.Alias); listed {
@@ -44,9 +44,9 @@ func (r *Router) snapshotFor(ctx context.Context, q *exchange.Request) (stateSna
 	return r.now(), err
 }
 
-// shown returns the unfiltered view of a virtual server, or of all upstreams if virtual is "". It
+// unfilteredView returns the unfiltered view of a virtual server, or of all upstreams if virtual is "". It
 // returns false if the virtual server does not exist.
-func (m stateSnapshot) shown(virtual string) (*catalog.View, bool) {
+func (m stateSnapshot) unfilteredView(virtual string) (*catalog.View, bool) {
 	if virtual == "" {
 		return m.catalog.Shown, true
 	}
@@ -62,9 +62,9 @@ const (
 type views = store[viewKey, *catalog.View]
 
 type viewKey struct {
-	whole    *catalog.View
-	by       door.Sight
-	forModel bool // without app-only tools
+	unfiltered *catalog.View
+	by         door.Sight
+	forModel   bool // without app-only tools
 }
 
 // view returns whole, filtered by a visibility filter.
@@ -72,7 +72,7 @@ func (r *Router) view(whole *catalog.View, by door.Sight) *catalog.View {
 	if by.Whole() {
 		return whole
 	}
-	k := viewKey{whole: whole, by: by}
+	k := viewKey{unfiltered: whole, by: by}
 	if v, ok := r.views.get(k); ok {
 		return v
 	}
@@ -90,28 +90,28 @@ func (r *Router) storeView(k viewKey, from, v *catalog.View) *catalog.View {
 
 // A store is a cache with a size limit in bytes.
 type store[K comparable, V any] struct {
-	most int
+	capacity int
 
-	mu    sync.RWMutex
-	kept  map[K]*stored[V]
-	bytes int
+	mu      sync.RWMutex
+	entries map[K]*stored[V]
+	bytes   int
 }
 
 type stored[V any] struct {
 	value V
 	bytes int
-	asked atomic.Bool // read since the last eviction pass
+	used  atomic.Bool // read since the last eviction pass
 }
 
 func (s *store[K, V]) get(k K) (value V, ok bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	v := s.kept[k]
+	v := s.entries[k]
 	if v == nil {
 		return value, false
 	}
-	if !v.asked.Load() {
-		v.asked.Store(true)
+	if !v.used.Load() {
+		v.used.Store(true)
 	}
 	return v.value, true
 }
@@ -121,34 +121,34 @@ func (s *store[K, V]) get(k K) (value V, ok bool) {
 func (s *store[K, V]) put(k K, v V, bytes int) V {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if old := s.kept[k]; old != nil {
+	if old := s.entries[k]; old != nil {
 		return old.value
 	}
-	if bytes > s.most {
+	if bytes > s.capacity {
 		return v
 	}
-	for s.bytes+bytes > s.most {
-		for other, old := range s.kept { // the second pass can evict any entry
-			if s.bytes+bytes <= s.most {
+	for s.bytes+bytes > s.capacity {
+		for other, old := range s.entries { // the second pass can evict any entry
+			if s.bytes+bytes <= s.capacity {
 				break
 			}
-			if !old.asked.Swap(false) {
-				delete(s.kept, other)
+			if !old.used.Swap(false) {
+				delete(s.entries, other)
 				s.bytes -= old.bytes
 			}
 		}
 	}
-	if s.kept == nil {
-		s.kept = make(map[K]*stored[V])
+	if s.entries == nil {
+		s.entries = make(map[K]*stored[V])
 	}
-	s.kept[k] = &stored[V]{value: v, bytes: bytes}
+	s.entries[k] = &stored[V]{value: v, bytes: bytes}
 	s.bytes += bytes
 	return v
 }
 
-// forget removes all entries.
-func (s *store[K, V]) forget() {
+// clear removes all entries.
+func (s *store[K, V]) clear() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.kept, s.bytes = nil, 0
+	s.entries, s.bytes = nil, 0
 }

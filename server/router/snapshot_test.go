@@ -3,7 +3,7 @@ package router
 import "testing"
 
 func TestAStoreKeepsWhatIsAskedForAndNoMore(t *testing.T) {
-	s := store[int, int]{most: 10}
+	s := store[int, int]{capacity: 10}
 	for i := range 10 {
 		s.put(i, i, 1)
 	}
@@ -11,8 +11,8 @@ func TestAStoreKeepsWhatIsAskedForAndNoMore(t *testing.T) {
 		s.get(3)
 		s.put(100+i, i, 1)
 	}
-	if _, ok := s.get(3); !ok || len(s.kept) != 10 || s.bytes != 10 {
-		t.Errorf("%d are kept, of %d bytes; the one that was asked for: %v", len(s.kept), s.bytes, ok)
+	if _, ok := s.get(3); !ok || len(s.entries) != 10 || s.bytes != 10 {
+		t.Errorf("%d are kept, of %d bytes; the one that was asked for: %v", len(s.entries), s.bytes, ok)
 	}
 	if s.put(7, 70, 11); s.bytes != 10 {
 		t.Errorf("%d bytes are kept after one that is too large", s.bytes)

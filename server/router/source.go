@@ -14,7 +14,7 @@ import (
 //
 // The source indexes its members by topic and puts each change into their outboxes without blocking
 // on clients. Adding or removing a topic only marks the source as due. A background goroutine
-// (keep, in topic_groups.go) then assigns the topics to groups and updates one listener per group.
+// (reconcile, in topic_groups.go) then assigns the topics to groups and updates one listener per group.
 // If notifications may have been lost, the source synthesizes an update so that clients read the
 // resource again.
 //
@@ -26,7 +26,7 @@ type source struct {
 	as upstream.Caller
 
 	ctx   context.Context // canceled when the last member leaves
-	crew  *supervise.Crew // runs the listeners and keep
+	crew  *supervise.Crew // runs the listeners and reconcile
 	after <-chan struct{} // closed when the previous source has unsubscribed; may be nil
 	ended chan struct{}
 
@@ -36,11 +36,11 @@ type source struct {
 	tried    bool        // a listener has started or failed
 	outdated bool        // the audience changed; members are moving to other sources
 
-	groups  []*topicGroup
-	fresh   []*topic      // topics without a group
-	due     bool          // keep has work to do
-	keeping bool          // keep is running
-	round   chan struct{} // closed when topics have been requested; nil if there are no waiters
+	groups      []*topicGroup
+	fresh       []*topic      // topics without a group
+	due         bool          // reconcile has work to do
+	reconciling bool          // reconcile is running
+	round       chan struct{} // closed when topics have been requested; nil if there are no waiters
 }
 
 // A topic is a subject with at least one subscriber.
@@ -49,15 +49,15 @@ type topic struct {
 	requested     bool // subscribed by the sole client's own request, not by a listener
 	subscriptions map[*subscription]catchUp
 	state         topicState
-	again         bool // retry the upstream subscription
+	retry         bool // retry the upstream subscription
 	group         *topicGroup
 }
 
 type topicState uint8
 
 const (
-	unasked topicState = iota // not requested yet, or awaiting a response
-	agreed
+	topicPending topicState = iota // not requested yet, or awaiting a response
+	topicAccepted
 	rejected
 	failed // the upstream stream failed
 )
@@ -67,9 +67,9 @@ const (
 type catchUp uint8
 
 const (
-	catchUpNone   catchUp = iota
-	catchUpBegun          // an update marked with metaBegun, if the client already relies on the subscription
-	catchUpChange         // an ordinary change, because delivery of the topic was interrupted
+	catchUpNone       catchUp = iota
+	catchUpSubscribed         // an update marked with metaSubscribed, if the client already relies on the subscription
+	catchUpChange             // an ordinary change, because delivery of the topic was interrupted
 )
 
 func newSource(t *table, key sourceKey, as upstream.Caller) *source {
@@ -102,12 +102,12 @@ func (src *source) add(s *subscription, w wantedSubject, owed catchUp) {
 		}
 		src.wake()
 	}
-	src.askAgain(w.subject) // a resource that was rejected earlier may exist now
-	if owed == catchUpBegun && (w.requested || w.method != mcp.ResourceUpdated) {
+	src.retryTopic(w.subject) // a resource that was rejected earlier may exist now
+	if owed == catchUpSubscribed && (w.requested || w.method != mcp.ResourceUpdated) {
 		owed = catchUpNone
 	}
 	t.subscriptions[s] = owed
-	if t.state == agreed {
+	if t.state == topicAccepted {
 		j := src.t.authorizer()
 		sendCatchUp(s, t, &catchUpChanges{server: src.alias}, &j)
 	}
@@ -134,40 +134,40 @@ func (src *source) remove(s *subscription, of subject) {
 	}
 }
 
-// askAgain retries a topic that the upstream has not accepted. If the upstream never accepted the
+// retryTopic retries a topic that the upstream has not accepted. If the upstream never accepted the
 // topic's group, another topic may be the cause, so this topic moves to a different group.
-func (src *source) askAgain(of subject) {
+func (src *source) retryTopic(of subject) {
 	switch t := src.topics[of]; {
 	case t == nil || t.group == nil:
-	case src.modern && t.group.asked && !t.group.stood && len(t.group.topics) > 1:
+	case src.modern && t.group.asked && !t.group.established && len(t.group.topics) > 1:
 		t.group.remove(t)
 		src.fresh = append(src.fresh, t)
-		src.unask(t)
+		src.resetTopic(t)
 	case t.state == rejected:
-		t.again, t.group.grown = true, true
-		src.unask(t)
+		t.retry, t.group.grown = true, true
+		src.resetTopic(t)
 	}
 }
 
-func (src *source) unask(t *topic) {
-	if t.state != unasked && t.method == mcp.ResourceUpdated {
+func (src *source) resetTopic(t *topic) {
+	if t.state != topicPending && t.method == mcp.ResourceUpdated {
 		for s, owed := range t.subscriptions {
-			t.subscriptions[s] = max(owed, catchUpBegun)
+			t.subscriptions[s] = max(owed, catchUpSubscribed)
 		}
 	}
-	t.state = unasked
+	t.state = topicPending
 	src.wake()
 }
 
-// answered records the upstream's response for a topic. If gap is true, changes may have been
+// recordResponse records the upstream's response for a topic. If gap is true, changes may have been
 // missed.
-func (src *source) answered(t *topic, state topicState, gap bool, j *noticeAuthorizer) {
+func (src *source) recordResponse(t *topic, state topicState, gap bool, j *noticeAuthorizer) {
 	before := t.state
 	t.state = state
-	if gap && before != unasked {
-		src.missed(t, j)
+	if gap && before != topicPending {
+		src.notifyGap(t, j)
 	}
-	if before == agreed || state != agreed {
+	if before == topicAccepted || state != topicAccepted {
 		return
 	}
 	d := &catchUpChanges{server: src.alias}
@@ -180,7 +180,7 @@ func (src *source) answered(t *topic, state topicState, gap bool, j *noticeAutho
 // use.
 type catchUpChanges struct {
 	server string
-	paidBy [catchUpChange + 1]*change
+	byKind [catchUpChange + 1]*change
 }
 
 // sendCatchUp queues the notification that s must receive for t.
@@ -190,17 +190,17 @@ func sendCatchUp(s *subscription, t *topic, d *catchUpChanges, j *noticeAuthoriz
 	if owed == catchUpNone || t.method == "" || !s.relied {
 		return
 	}
-	if d.paidBy[owed] == nil {
-		d.paidBy[owed] = changeAt(d.server, t.subject)
-		d.paidBy[owed].begun = owed == catchUpBegun
+	if d.byKind[owed] == nil {
+		d.byKind[owed] = changeAt(d.server, t.subject)
+		d.byKind[owed].synthetic = owed == catchUpSubscribed
 	}
-	if n := d.paidBy[owed].notice(s.joined); !s.outbox.has(n) && j.allows(s, n) {
+	if n := d.byKind[owed].notice(s.joined); !s.outbox.has(n) && j.allows(s, n) {
 		s.put(n)
 	}
 }
 
-// missed synthesizes a change for t after notifications may have been lost.
-func (src *source) missed(t *topic, j *noticeAuthorizer) {
+// notifyGap synthesizes a change for t after notifications may have been lost.
+func (src *source) notifyGap(t *topic, j *noticeAuthorizer) {
 	if t.method != "" {
 		src.broadcast(t, changeAt(src.alias, t.subject), j)
 	}
@@ -219,10 +219,10 @@ func subjectOf(m *mcp.Message) subject {
 	}
 }
 
-// spread delivers a notification received on a group to its subscribers. URIs are matched by
+// fanOut delivers a notification received on a group to its subscribers. URIs are matched by
 // prefix, because servers can report subresources. A notification can also match no topic, because
 // upstream sessions can be shared.
-func (src *source) spread(on *topicGroup, about subject, m *mcp.Message) {
+func (src *source) fanOut(on *topicGroup, about subject, m *mcp.Message) {
 	c, j := changeAt(src.alias, about), src.t.authorizer()
 	c.original = m
 	to := func(of subject) {
@@ -253,11 +253,11 @@ func (src *source) broadcast(t *topic, c *change, j *noticeAuthorizer) {
 		switch n := c.notice(s.joined); {
 		case s.stopped || !j.allows(s, n):
 		case t.method == "":
-			if len(s.outbox.others) < maxWaiting && s.feed.takes(n) {
+			if len(s.outbox.others) < maxWaiting && s.feed.reserve(n) {
 				s.outbox.others = append(s.outbox.others, n)
 				s.markPending()
 			}
-		case c.original == nil || s.outbox.fits(n) && s.feed.takes(n):
+		case c.original == nil || s.outbox.fits(n) && s.feed.reserve(n):
 			s.put(n)
 		default:
 			s.put(whole.notice(s.joined))
@@ -276,12 +276,12 @@ func (src *source) fail(t *topic, err error) {
 	}
 }
 
-// outdate marks src as outdated and makes its members look for new sources.
-func (src *source) outdate() {
+// markOutdated marks src as outdated and makes its members look for new sources.
+func (src *source) markOutdated() {
 	src.outdated = true
 	for _, t := range src.topics {
 		for s := range t.subscriptions {
-			s.turn()
+			s.markDirty()
 		}
 	}
 	src.progressed()

@@ -30,7 +30,7 @@ func (r *Router) subscribe(ctx context.Context, q *exchange.Request, e endpoint,
 	case bad != nil:
 	case held >= maxInterests:
 		bad = mcp.FromFault(fault.New(fault.Quota, "the session already has the maximum of %d subscriptions", maxInterests), q.ID)
-	case !r.watching.settle(l, held+1):
+	case !r.watching.set(l, held+1):
 		bad = tooMany(q)
 	}
 	if bad != nil {
@@ -40,7 +40,7 @@ func (r *Router) subscribe(ctx context.Context, q *exchange.Request, e endpoint,
 	if events&(record.EventUpdate|record.EventCreate) == record.EventUpdate && !r.isModern(to.Server(), l) {
 		return r.call(ctx, q, withoutEvents(to), l, s, note)
 	}
-	return r.saveThenAnswer(ctx, q, m, func(ctx context.Context) error { return r.door.Local(ctx, to, note) })
+	return r.saveAndRespond(ctx, q, m, func(ctx context.Context) error { return r.door.Local(ctx, to, note) })
 }
 
 // unsubscribe removes the given events from a subscription, or all events by default. The request
@@ -57,12 +57,12 @@ func (r *Router) unsubscribe(ctx context.Context, q *exchange.Request, m *exchan
 		answer, err := noTarget(q, m, to.Reject(err))
 		return inOK(answer), err
 	}
-	r.watching.settle(l, max(len(l.Subscriptions())-1, 0))
+	r.watching.set(l, max(len(l.Subscriptions())-1, 0))
 	note := func(ctx context.Context) error { return r.sessions.Unsubscribe(ctx, l, to.Server(), to.Item(), events) }
 	if l.Told(to.Server(), to.Item()) && events&record.EventUpdate != 0 && !r.isModern(to.Server(), l) {
 		return r.call(ctx, q, withoutEvents(to), l, s, note)
 	}
-	return r.saveThenAnswer(ctx, q, m, func(ctx context.Context) error { return r.door.Local(ctx, to, note) })
+	return r.saveAndRespond(ctx, q, m, func(ctx context.Context) error { return r.door.Local(ctx, to, note) })
 }
 
 // subscribed reports whether a session is subscribed to the resource of t.

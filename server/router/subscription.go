@@ -30,8 +30,8 @@ type subscription struct {
 	client client
 
 	// Accessed only by the owner.
-	seen   viewKey // the view at the last look, if joined; a key avoids retaining a view per client
-	places []*membership
+	seen        viewKey // the view at the last look, if joined; a key avoids retaining a view per client
+	memberships []*membership
 
 	// The remaining fields are adjacent because delivering a change reads them for every
 	// subscription.
@@ -41,10 +41,10 @@ type subscription struct {
 	// Guarded by the table's lock.
 	relied     bool // the client assumes that it receives all changes from now on
 	started    bool // owned by the feed
-	turned     bool // needs reevaluation
+	dirty      bool // needs reevaluation
 	stopped    bool // must end
 	filled     bool // is in feed.filled
-	stirred    bool // is in feed.stirred
+	pending    bool // is in feed.pending
 	feed       *feed
 	rules      *access.Policy
 	visibility door.Sight // derived from rules
@@ -75,17 +75,17 @@ func (t *table) newSubscription(e endpoint, lists filter, c client) *subscriptio
 	return s
 }
 
-// look updates s to match its client, the catalog and the access rules.
-func (s *subscription) look(ctx context.Context) {
+// reevaluate updates s to match its client, the catalog and the access rules.
+func (s *subscription) reevaluate(ctx context.Context) {
 	s.client.refresh(ctx)
 	if s.joined { // only aggregates derive resource events from the catalog
 		now := s.e.viewAt(s.t.now())
 		if now != s.seen && len(s.client.interests()) > 0 {
-			s.compare(s.t.view(s.seen.whole, s.seen.by), s.t.view(now.whole, now.by))
+			s.compare(s.t.view(s.seen.unfiltered, s.seen.by), s.t.view(now.unfiltered, now.by))
 		}
 		s.seen = now
 	}
-	s.settle()
+	s.reconcile()
 }
 
 // compare queues events for the resources that were created or deleted between two views. It
@@ -93,7 +93,7 @@ func (s *subscription) look(ctx context.Context) {
 // subscriptions to missing resources.
 func (s *subscription) compare(before, now *catalog.View) {
 	for _, i := range s.client.interests() {
-		i.happened(before, now, func(uri string, e record.Events) {
+		i.forEachChange(before, now, func(uri string, e record.Events) {
 			c := changeAt(i.server, resource(uri))
 			c.event = e
 			s.t.mu.Lock()
@@ -103,24 +103,24 @@ func (s *subscription) compare(before, now *catalog.View) {
 			} else {
 				s.put((&change{server: i.server, subject: resource(i.uri), event: e}).notice(true))
 			}
-			if p := s.place(i.server); p != nil && e == record.EventCreate {
-				p.source.askAgain(resource(i.uri))
+			if p := s.membershipAt(i.server); p != nil && e == record.EventCreate {
+				p.source.retryTopic(resource(i.uri))
 			}
 		})
 	}
 }
 
-// leave removes s from the table.
-func (s *subscription) leave() {
+// remove removes s from the table.
+func (s *subscription) remove() {
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()
-	for _, p := range s.places {
+	for _, p := range s.memberships {
 		s.quit(p)
 	}
-	s.places, s.stopped = nil, true
+	s.memberships, s.stopped = nil, true
 	delete(s.feed.subscriptions, s)
 	if len(s.feed.subscriptions) == 0 {
-		signal(s.feed.stir)
+		signal(s.feed.wakeup)
 	}
 }
 
@@ -135,7 +135,7 @@ func (s *subscription) await(ctx context.Context) error {
 		case err != nil:
 			return err
 		case turned:
-			s.look(ctx)
+			s.reevaluate(ctx)
 			continue
 		case progress == nil:
 			return nil
@@ -155,26 +155,26 @@ func (s *subscription) await(ctx context.Context) error {
 func (s *subscription) awaited() (progress <-chan struct{}, turned bool, err error) {
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()
-	if turned, s.turned = s.turned, false; turned || s.stopped {
+	if turned, s.dirty = s.dirty, false; turned || s.stopped {
 		return nil, turned, s.err
 	}
-	for _, p := range s.places {
-		if slices.ContainsFunc(p.wishes, func(w wantedSubject) bool { return p.source.topics[w.subject].state == unasked }) {
+	for _, p := range s.memberships {
+		if slices.ContainsFunc(p.wanted, func(w wantedSubject) bool { return p.source.topics[w.subject].state == topicPending }) {
 			return p.source.progress(), false, nil
 		}
 	}
 	return nil, false, nil
 }
 
-// promise is called just before the acknowledgment. From then on, the client is notified when an
+// markAcknowledged is called just before the acknowledgment. From then on, the client is notified when an
 // upstream subscription begins late. It returns the public URIs that will get no notifications,
 // because the upstream rejected them and no catalog events were requested.
-func (s *subscription) promise() (public []string) {
+func (s *subscription) markAcknowledged() (public []string) {
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()
 	s.relied = true
 	for _, i := range s.client.interests() {
-		if p := s.place(i.server); p != nil && i.events == record.EventUpdate && p.source.topics[resource(i.uri)].state == rejected {
+		if p := s.membershipAt(i.server); p != nil && i.events == record.EventUpdate && p.source.topics[resource(i.uri)].state == rejected {
 			public = append(public, i.public)
 		}
 	}
@@ -189,7 +189,7 @@ func (s *subscription) start() {
 	if len(s.outbox.changes) > 0 {
 		s.fill()
 	}
-	if s.turned || s.stopped || len(s.outbox.others) > 0 {
+	if s.dirty || s.stopped || len(s.outbox.others) > 0 {
 		s.markPending()
 	}
 }
@@ -206,12 +206,12 @@ func (s *subscription) enqueue(notices []*notice, turn bool) {
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()
 	for _, n := range notices {
-		if n.method == mcp.ResourceUpdated || s.lists.takes(n.method) {
+		if n.method == mcp.ResourceUpdated || s.lists.includes(n.method) {
 			s.put(n)
 		}
 	}
 	if turn {
-		s.turn()
+		s.markDirty()
 	}
 }
 
@@ -223,9 +223,9 @@ func (s *subscription) put(n *notice) {
 	s.fill()
 }
 
-// turn schedules a reevaluation of s.
-func (s *subscription) turn() {
-	s.turned = true
+// markDirty schedules a reevaluation of s.
+func (s *subscription) markDirty() {
+	s.dirty = true
 	s.markPending()
 }
 
@@ -246,9 +246,9 @@ func (s *subscription) fill() {
 }
 
 func (s *subscription) markPending() {
-	if f := s.feed; s.started && !s.stirred {
-		s.stirred, f.stirred = true, append(f.stirred, s)
-		signal(f.stir)
+	if f := s.feed; s.started && !s.pending {
+		s.pending, f.pending = true, append(f.pending, s)
+		signal(f.wakeup)
 	}
 }
 

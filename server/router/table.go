@@ -71,12 +71,12 @@ func (t *table) retire(f *feed) bool {
 	if len(f.subscriptions) > 0 {
 		return false
 	}
-	t.forget(f)
+	t.removeFeed(f)
 	return true
 }
 
-// forget removes f from the table. The table must be locked.
-func (t *table) forget(f *feed) {
+// removeFeed removes f from the table. The table must be locked.
+func (t *table) removeFeed(f *feed) {
 	delete(t.feeds, f)
 	if t.connections[f.connection] == f {
 		delete(t.connections, f.connection)

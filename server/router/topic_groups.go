@@ -29,11 +29,11 @@ type topicGroup struct {
 	grown       bool // has topics that no listener has requested
 	dropped     int  // resources removed since the last request
 	asked       bool // a round has waited for the upstream
-	stood       bool // the upstream has opened a stream for this group
+	established bool // the upstream has opened a stream for this group
 
-	current *listener   // the active listener; nil if none has started
-	next    *listener   // replaces current once it has started; may be nil
-	leaving []*listener // replaced listeners that are in their overlap period
+	current  *listener   // the active listener; nil if none has started
+	next     *listener   // replaces current once it has started; may be nil
+	retiring []*listener // replaced listeners that are in their overlap period
 }
 
 func (l *topicGroup) add(t *topic) {
@@ -51,10 +51,10 @@ func (l *topicGroup) remove(t *topic) {
 	}
 }
 
-// takes reports whether a modern upstream's group has room for t. A group that the upstream has not
+// hasRoomFor reports whether a modern upstream's group has room for t. A group that the upstream has not
 // accepted takes no more topics, because one of its topics may be the cause.
-func (l *topicGroup) takes(t *topic) bool {
-	if l.next != nil || l.current != nil && !l.current.stands() {
+func (l *topicGroup) hasRoomFor(t *topic) bool {
+	if l.next != nil || l.current != nil && !l.current.established() {
 		return false
 	}
 	return t.method != mcp.ResourceUpdated || l.uris < maxGroupURIs && l.bytes+len(mcp.Quote(t.uri)) < maxGroupBytes
@@ -62,15 +62,15 @@ func (l *topicGroup) takes(t *topic) bool {
 
 // wake schedules a round that updates the upstream subscriptions. The table must be locked.
 func (src *source) wake() {
-	if src.due = true; !src.keeping && src.members > 0 {
-		src.keeping = true
-		src.crew.Go(src.keep)
+	if src.due = true; !src.reconciling && src.members > 0 {
+		src.reconciling = true
+		src.crew.Go(src.reconcile)
 	}
 }
 
-// keep reconciles the listeners with the topics in rounds, and returns when they match. A burst of
+// reconcile reconciles the listeners with the topics in rounds, and returns when they match. A burst of
 // subscriptions takes few rounds, because all that arrive during one round are handled in the next.
-func (src *source) keep() {
+func (src *source) reconcile() {
 	if src.after != nil {
 		<-src.after // the previous source must not unsubscribe this source's topics
 	}
@@ -99,7 +99,7 @@ func (src *source) plan() (stale []*topicGroup, ok bool) {
 	src.t.mu.Lock()
 	defer src.t.mu.Unlock()
 	if !src.due || src.members == 0 || src.outdated {
-		src.keeping = false
+		src.reconciling = false
 		return nil, false
 	}
 	at := 0
@@ -107,7 +107,7 @@ func (src *source) plan() (stale []*topicGroup, ok bool) {
 		if src.topics[t.subject] != t {
 			continue // the topic has no subscribers left
 		}
-		for src.modern && at < len(src.groups) && !src.groups[at].takes(t) {
+		for src.modern && at < len(src.groups) && !src.groups[at].hasRoomFor(t) {
 			at++
 		}
 		if at == len(src.groups) {
@@ -143,16 +143,16 @@ func (src *source) newTopicGroup() *topicGroup {
 
 // A topicSet is the set of topics that a listener requests from an upstream.
 type topicSet struct {
-	topics []*topic
-	lists  filter   // without URIs
-	uris   []string // sorted
-	again  map[string]bool
+	topics  []*topic
+	lists   filter   // without URIs
+	uris    []string // sorted
+	retries map[string]bool
 }
 
 // topicSet returns the group's current topics and marks the group as up to date. The table must be
 // locked.
 func (l *topicGroup) topicSet() *topicSet {
-	o := &topicSet{topics: slices.Collect(maps.Keys(l.topics)), again: make(map[string]bool)}
+	o := &topicSet{topics: slices.Collect(maps.Keys(l.topics)), retries: make(map[string]bool)}
 	for _, t := range o.topics {
 		switch {
 		case t.method == mcp.ToolsListChanged:
@@ -163,8 +163,8 @@ func (l *topicGroup) topicSet() *topicSet {
 			o.lists.Resources = true
 		case t.method == mcp.ResourceUpdated && !t.requested:
 			o.uris = append(o.uris, t.uri)
-			if t.again {
-				o.again[t.uri], t.again = true, false
+			if t.retry {
+				o.retries[t.uri], t.retry = true, false
 			}
 		}
 	}
@@ -173,10 +173,10 @@ func (l *topicGroup) topicSet() *topicSet {
 	return o
 }
 
-// asks reports whether o requests exactly the same as other, and other has no retries.
-func (o *topicSet) asks(other *topicSet) bool {
+// satisfies reports whether o requests exactly the same as other, and other has no retries.
+func (o *topicSet) satisfies(other *topicSet) bool {
 	return o.lists.Tools == other.lists.Tools && o.lists.Prompts == other.lists.Prompts && o.lists.Resources == other.lists.Resources &&
-		len(other.again) == 0 && slices.Equal(o.uris, other.uris)
+		len(other.retries) == 0 && slices.Equal(o.uris, other.uris)
 }
 
 // renew requests the topics of a group from the upstream. It amends the current listener if
@@ -186,24 +186,24 @@ func (src *source) renew(l *topicGroup) *listener {
 	o, current, pending := l.topicSet(), l.current, l.next
 	l.next = nil
 	pending.close()
-	same := current != nil && pending == nil && current.order.asks(o)
+	same := current != nil && pending == nil && current.order.satisfies(o)
 	src.t.mu.Unlock()
 
 	var refusals []string
-	if current != nil && !same && (!src.modern || current.stands()) { // a session uses a dual-era upstream as a legacy upstream
-		refusals, same = current.amend(o)
+	if current != nil && !same && (!src.modern || current.established()) { // a session uses a dual-era upstream as a legacy upstream
+		refusals, same = current.update(o)
 	}
 	if same {
 		src.t.mu.Lock()
 		defer src.t.mu.Unlock()
-		if current.order.asks(o) {
+		if current.order.satisfies(o) {
 			refusals = current.rejectedURIs
 		}
 		current.order, current.rejectedURIs = o, refusals
-		src.settle(current, false)
+		src.recordListenResult(current, false)
 		return nil
 	}
-	if current != nil && !src.modern && !current.stands() {
+	if current != nil && !src.modern && !current.established() {
 		current.close() // a session has one stream, which the old listener could take first
 		<-current.ended
 	}
@@ -235,14 +235,14 @@ func (src *source) endRound(lanes []*topicGroup) {
 	src.t.mu.Lock()
 	defer src.t.mu.Unlock()
 	for _, l := range lanes {
-		if l.asked = true; !src.modern || l.next == nil || l.current == nil || !l.current.stands() {
+		if l.asked = true; !src.modern || l.next == nil || l.current == nil || !l.current.established() {
 			continue
 		}
 		l.next.close()
 		l.next = nil
 		var apart *topicGroup
 		for t := range l.topics {
-			if t.state == unasked {
+			if t.state == topicPending {
 				if apart == nil {
 					apart = src.newTopicGroup()
 				}
@@ -256,20 +256,20 @@ func (src *source) endRound(lanes []*topicGroup) {
 	src.progressed()
 }
 
-// settle records the upstream's response to a listener's request. If gap is true, notifications may
+// recordListenResult records the upstream's response to a listener's request. If gap is true, notifications may
 // have been missed. The table must be locked.
-func (src *source) settle(l *listener, gap bool) {
+func (src *source) recordListenResult(l *listener, gap bool) {
 	silent, j := make(map[subject]bool, len(l.rejectedURIs)), src.t.authorizer()
 	for _, uri := range l.rejectedURIs {
 		silent[resource(uri)] = true
 	}
 	for _, t := range l.order.topics {
 		switch {
-		case t.group != l.group || t.again:
+		case t.group != l.group || t.retry:
 		case silent[t.subject]:
-			src.answered(t, rejected, gap, &j)
+			src.recordResponse(t, rejected, gap, &j)
 		default:
-			src.answered(t, agreed, gap, &j)
+			src.recordResponse(t, topicAccepted, gap, &j)
 		}
 	}
 }

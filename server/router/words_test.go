@@ -60,7 +60,7 @@ func TestClientIsAskedWhatItDeclaredInItsWords(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := &session.Live{Record: record.Session{Protocol: string(c.v), Capabilities: []byte(c.capabilities)}}
 			asked := ""
-			_, err := askLegacy(mcp.Request(mcp.NumberID(1), c.method, []byte(c.params)), l, func(m *mcp.Message) (*mcp.Message, error) {
+			_, err := forwardToLegacyClient(mcp.Request(mcp.NumberID(1), c.method, []byte(c.params)), l, func(m *mcp.Message) (*mcp.Message, error) {
 				asked = string(m.Params())
 				return mcp.Answer(m.ID(), nil), nil
 			})

@@ -27,9 +27,9 @@ const (
 	unusedFor      = 10 * time.Minute // how long an unused session created here is tracked
 )
 
-// maxLeap is how far log time may run ahead of a node's estimate. A larger difference counts as a
+// maxClockJump is how far log time may run ahead of a node's estimate. A larger difference counts as a
 // jump: log time has caught up after a machine slept or had a wrong clock.
-const maxLeap = ReportInterval
+const maxClockJump = ReportInterval
 
 // ActivityConfig configures an Activity.
 type ActivityConfig struct {
@@ -88,7 +88,7 @@ func NewActivity(c ActivityConfig) *Activity {
 // committed at log time committed. It counts as a report, so the next report is due a third of the
 // TTL later.
 func (a *Activity) Begin(id string, committed record.LogTime, asked time.Time) {
-	a.learn(committed, asked)
+	a.recordSample(committed, asked)
 	now := time.Since(a.start)
 	s := &a.shards[maphash.String(a.seed, id)%shardCount]
 	s.mu.Lock()
@@ -188,7 +188,7 @@ func (a *Activity) follow(ctx context.Context) {
 	}
 	defer view.Close()
 	newest := view.Meta().LogTime
-	if !a.leapt(newest) {
+	if !a.jumped(newest) {
 		return
 	}
 	a.clock.Store(&logTimeSample{newest, time.Now()})
@@ -235,7 +235,7 @@ func (a *Activity) send(ctx context.Context, batch []due) bool {
 		a.log.Warn("cannot report session activity", "sessions", len(batch), "err", err)
 		return false
 	}
-	a.learn(receipt.Outcome.Time, asked)
+	a.recordSample(receipt.Outcome.Time, asked)
 	now := time.Since(a.start)
 	for _, d := range batch {
 		s := &a.shards[maphash.String(a.seed, d.id)%shardCount]
@@ -248,18 +248,18 @@ func (a *Activity) send(ctx context.Context, batch []due) bool {
 	return true
 }
 
-// learn records that log time was t at local time at. It ignores a jump, which follow must handle.
-func (a *Activity) learn(t record.LogTime, at time.Time) {
-	if !a.leapt(t) {
+// recordSample records that log time was t at local time at. It ignores a jump, which follow must handle.
+func (a *Activity) recordSample(t record.LogTime, at time.Time) {
+	if !a.jumped(t) {
 		a.clock.Store(&logTimeSample{t, at})
 	}
 }
 
-// leapt reports whether the current log time t is more than maxLeap ahead of the estimate from the
+// jumped reports whether the current log time t is more than maxClockJump ahead of the estimate from the
 // last sample.
-func (a *Activity) leapt(t record.LogTime) bool {
+func (a *Activity) jumped(t record.LogTime) bool {
 	known := a.clock.Load()
-	return known != nil && t > known.logTime.Add(time.Since(known.at)+maxLeap)
+	return known != nil && t > known.logTime.Add(time.Since(known.at)+maxClockJump)
 }
 
 // inLogTime converts a local time to log time using the last sample. Without a sample it returns

@@ -211,7 +211,7 @@ func (s *Sessions) reattach(ctx context.Context, l *Live, alias string, change f
 		// The conflicting change precedes our rejected entry in the log.
 		current, err = s.read(ctx, l.Record.ID, raftnode.ReadOptions{Mode: raftnode.Any, MinIndex: receipt.Index})
 		if err != nil {
-			return gone(err)
+			return endedIfNotFound(err)
 		}
 	}
 }
@@ -273,19 +273,19 @@ func (s *Sessions) attach(ctx context.Context, recordID string, b record.Attachm
 		if err == nil && len(other) > 0 && !bytes.Equal(other, b.Session) && !slices.Contains(lost, string(other)) {
 			now.Session, now.Cookies = other, openCookies(s.c.Sealer, recordID, now.Cookies)
 			held = &now
-			return now, errHeld
+			return now, errAlreadyAttached
 		}
 		sealed, err := s.sealAttachment(r, b)
 		if err == nil && len(b.Cookies) > 0 && sealed.Cookies == nil && bytes.Equal(other, b.Session) {
-			return now, errHeld // only the cookies have changed, and they cannot be stored
+			return now, errAlreadyAttached // only the cookies have changed, and they cannot be stored
 		}
 		now.Protocol, now.Session, now.Site, now.Cookies = b.Protocol, sealed.Session, b.Site, sealed.Cookies
 		return now, err
 	})
-	if errors.Is(err, errHeld) {
+	if errors.Is(err, errAlreadyAttached) {
 		return held, nil
 	}
 	return nil, err
 }
 
-var errHeld = errors.New("another node stored an upstream session first")
+var errAlreadyAttached = errors.New("another node stored an upstream session first")

@@ -59,12 +59,12 @@ var mishaps = map[string]func(w *world, id string){
 	"has restarted":  func(w *world, _ string) { w.start("a") },
 	"is unreachable": func(w *world, id string) { w.cutOff(id, time.Second) },
 	"reconnects within 30 s": func(w *world, id string) {
-		w.cutOff(id, giveUpAfter-time.Second)
+		w.cutOff(id, abandonAfter-time.Second)
 		w.mend()
 	},
-	"has been unreachable for 30 s": func(w *world, id string) { w.cutOff(id, giveUpAfter) },
+	"has been unreachable for 30 s": func(w *world, id string) { w.cutOff(id, abandonAfter) },
 	"reconnects after 30 s": func(w *world, id string) {
-		w.cutOff(id, giveUpAfter)
+		w.cutOff(id, abandonAfter)
 		_, _ = w.node("b").Get(w.ctx, id, alice) // and c, which has not been asked, agrees
 		w.mend()
 	},
@@ -375,7 +375,7 @@ func damagedFolderIsPutAside(t *testing.T, w *world) {
 		if err := w.disks["a"].RemoveAll("sessions.damaged"); err != nil {
 			t.Fatal(err)
 		}
-		time.Sleep(tendInterval)
+		time.Sleep(maintenanceInterval)
 		if alarm := a.alarm(); alarm != "" {
 			t.Errorf("%s: without the folder: %s", file, alarm)
 		}
@@ -448,8 +448,8 @@ func missedEndIsFound(t *testing.T, w *world) {
 		t.Fatal("b has heard of it")
 	}
 	w.mend()
-	if len(ended) != 1 || a.isLent(recordOf(id)) {
-		t.Errorf("streams that ended: %d; lent: %v", len(ended), a.isLent(recordOf(id)))
+	if len(ended) != 1 || a.isExported(recordOf(id)) {
+		t.Errorf("streams that ended: %d; lent: %v", len(ended), a.isExported(recordOf(id)))
 	}
 }
 

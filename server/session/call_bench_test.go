@@ -27,7 +27,7 @@ func BenchmarkRequest(b *testing.B) {
 		recordID := newRecordID()
 		ids[i] = formatSessionID(testKeys{}, recordID, timeline, 1)
 		l := &Live{ID: ids[i], Record: record.Session{ID: recordID, Principal: alice, State: record.Active, TTL: 1_800_000, Protocol: string(mcp.V20251125)}}
-		s.shard(recordID).keep(l, 0)
+		s.shard(recordID).store(l, 0)
 	}
 	answer := answerTo("1")
 	b.ReportAllocs()

@@ -16,10 +16,10 @@ const cancelMemory = 2 * time.Second
 type callStatus uint64
 
 const (
-	unknown   callStatus = iota // not seen, or tracked in hub.calls
-	begun                       // in flight without OpenCall
-	answered                    // finished
-	cancelled                   // canceled, possibly before it arrived
+	unknown      callStatus = iota // not seen, or tracked in hub.calls
+	callStarted                    // in flight without OpenCall
+	callFinished                   // finished
+	cancelled                      // canceled, possibly before it arrived
 )
 
 // callStatusTable is a lock-free hash table of the status of recent requests to this node, one word
@@ -75,13 +75,15 @@ func (s *Sessions) Begin(l *Live, request mcp.ID) bool {
 		if was == cancelled {
 			return was
 		}
-		return begun
+		return callStarted
 	})
 }
 
 // Answered records that a request finished without OpenCall.
-func (s *Sessions) Answered(l *Live, request mcp.ID) { s.callStatuses.answered(l.Record.ID, request) }
+func (s *Sessions) Answered(l *Live, request mcp.ID) {
+	s.callStatuses.markFinished(l.Record.ID, request)
+}
 
-func (f *callStatusTable) answered(session string, request mcp.ID) {
-	f.update(session, request, func(callStatus) callStatus { return answered })
+func (f *callStatusTable) markFinished(session string, request mcp.ID) {
+	f.update(session, request, func(callStatus) callStatus { return callFinished })
 }

@@ -428,14 +428,14 @@ func asksAreBounded(t *testing.T, w *world) {
 	a := w.node("a")
 	c := a.call(a.begin(alice, mcp.V20250618), call1, new(wire))
 	ctx, stop := context.WithCancel(w.ctx)
-	for range maxAsks {
+	for range maxPendingRequests {
 		asking(ctx, c, mcp.Request("7", mcp.RootsList, nil))
 	}
 	_, err := c.Ask(ctx, mcp.Request("7", mcp.RootsList, nil))
 	wantKind(t, err, fault.Quota, "a question too many")
 	stop()
 	synctest.Wait()
-	if n := len(c.asks.open); n != 0 {
+	if n := len(c.requests.open); n != 0 {
 		t.Errorf("%d questions are open that nobody waits for", n)
 	}
 	c.Finish(answerTo(call1))
@@ -650,7 +650,7 @@ func shortCallsLeaveRoom(t *testing.T, w *world) {
 	if used := held(); used == 0 || used > size/4 {
 		t.Errorf("short calls hold %d bytes, want some and at most %d", used, size/4)
 	}
-	time.Sleep(keepShortFor + 2*sweepInterval)
+	time.Sleep(shortRetentionPeriod + 2*sweepInterval)
 	synctest.Wait()
 	if used := held(); used != 0 {
 		t.Errorf("%d bytes are left", used)
@@ -661,7 +661,7 @@ func ringsExpire(t *testing.T, w *world) {
 	a := w.node("a")
 	id, c, client := left(w, mcp.V20251125)
 	c.Finish(answerTo(call1))
-	time.Sleep(keepFor + 2*sweepInterval)
+	time.Sleep(retentionPeriod + 2*sweepInterval)
 	synctest.Wait()
 	if used := a.events.bytes; used != 0 {
 		t.Errorf("%d bytes are left", used)
@@ -673,7 +673,7 @@ func ringsExpire(t *testing.T, w *world) {
 	if m := got.messages(); len(m) != 1 || m[0].ID() != call1 || m[0].Err() == nil {
 		t.Errorf("a client that comes too late gets %v", m)
 	}
-	time.Sleep(hubRest + 2*sweepInterval)
+	time.Sleep(hubIdleTimeout + 2*sweepInterval)
 	synctest.Wait()
 	if n := len(a.shard(recordOf(id)).hubs); n != 0 {
 		t.Errorf("%d hubs are left", n)

@@ -99,7 +99,7 @@ func (s *Sessions) End(ctx context.Context, l *Live, release func(context.Contex
 	defer cancel()
 	_, err := s.propose(ctx, l, &fsm.MoveSession{ID: l.Record.ID, To: record.Terminating, Reason: byClient})
 	if kind := fault.Of(err); err != nil && kind != fault.Conflict { // Conflict means it is already ending
-		return gone(err)
+		return endedIfNotFound(err)
 	}
 	if release != nil {
 		if err := release(ctx); err != nil {
@@ -115,8 +115,8 @@ func (s *Sessions) End(ctx context.Context, l *Live, release func(context.Contex
 	return s.changedAt(last, receipt, err) // so that this node no longer serves the session
 }
 
-// gone converts a NotFound error to the standard error for an ended session.
-func gone(err error) error {
+// endedIfNotFound converts a NotFound error to the standard error for an ended session.
+func endedIfNotFound(err error) error {
 	if fault.Of(err) == fault.NotFound {
 		return errNoSession()
 	}
@@ -136,7 +136,7 @@ func (s *Sessions) SetLogLevel(ctx context.Context, l *Live, level string) error
 // to this node sees it. receipt and err are the result of proposing the change.
 func (s *Sessions) changedAt(ctx context.Context, receipt raftnode.Receipt, err error) error {
 	if err != nil || receipt.Index == 0 { // a change outside the log is already applied
-		return gone(err)
+		return endedIfNotFound(err)
 	}
 	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any, MinIndex: receipt.Index})
 	if err != nil {

@@ -170,7 +170,7 @@ func (w *wire) messages() []*mcp.Message {
 	return slices.DeleteFunc(w.allMessages(), func(m *mcp.Message) bool {
 		text, _ := m.ID().Text()
 		t, _, _, ok := splitToken(text)
-		return ok && m.Method() == mcp.Ping && t.sequence == nobodyWaits
+		return ok && m.Method() == mcp.Ping && t.sequence == primingRequestNumber
 	})
 }
 
@@ -226,7 +226,7 @@ func (n *testNode) open(ctx context.Context, d *Draft) (id string, err error) {
 // append has a command about a session carried out wherever its record is.
 func (w *world) append(recordID string, command fsm.Command) {
 	w.t.Helper()
-	if homeOf(recordID) == everywhere {
+	if homeOf(recordID) == homeReplicated {
 		w.Append(alice, command)
 	} else if _, err := w.node("c").Change(w.ctx, recordID, raftnode.Request{Actor: alice, Command: command}); err != nil {
 		w.t.Error(err)

@@ -69,7 +69,7 @@ func (s *Sessions) Create(ctx context.Context, d *Draft) (id string, err error) 
 		return "", err
 	}
 	if !d.KeepOthers {
-		command.Evict = s.noted(ctx, g, principal, 1)
+		command.Evict = s.cachedVictim(ctx, g, principal, 1)
 	}
 	for attempt := 1; ; attempt++ {
 		asked := time.Now()
@@ -91,7 +91,7 @@ func (s *Sessions) Create(ctx context.Context, d *Draft) (id string, err error) 
 			return "", err
 		}
 		var waited bool
-		if command.Evict, waited, err = s.awaitRoom(ctx, g, principal, attempt); err != nil {
+		if command.Evict, waited, err = s.awaitVictim(ctx, g, principal, attempt); err != nil {
 			return "", notCreated(err)
 		}
 		if waited { // createWait limits these attempts

@@ -11,10 +11,10 @@ import (
 )
 
 const (
-	deliverWait     = 3 * time.Second // timeout for reaching the node that sent the request
-	deliverRetry    = 100 * time.Millisecond
-	maxDeliverBytes = 4<<20 - 4<<10 // bytes in a forwarded response; fits in one frame
-	askWait         = time.Second   // how long a cancellation waits for other nodes
+	deliverWait       = 3 * time.Second // timeout for reaching the node that sent the request
+	deliverRetry      = 100 * time.Millisecond
+	maxDeliverBytes   = 4<<20 - 4<<10 // bytes in a forwarded response; fits in one frame
+	cancelPeerTimeout = time.Second   // how long a cancellation waits for other nodes
 )
 
 // Deliver handles a client message that is not a request: a response to a server-to-client request,
@@ -57,18 +57,18 @@ func (s *Sessions) Asked(l *Live) bool {
 		return false
 	}
 	for _, c := range h.calls {
-		if c.asks.count() > 0 {
+		if c.requests.count() > 0 {
 			return true
 		}
 	}
-	return h.questions.count() > 0
+	return h.requests.count() > 0
 }
 
 // routeClientMessage routes a client's response or progress notification to the node that sent the
 // request. text is the token that identifies the request.
 func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, text string, m *mcp.Message) error {
 	t, ok := parseToken(s.keys, l.Record.ID, text)
-	if !ok || t.kind != tokenAsk || t.sequence == nobodyWaits {
+	if !ok || t.kind != tokenRequest || t.sequence == primingRequestNumber {
 		return nil
 	}
 	if t.node == s.c.Self {
@@ -78,7 +78,7 @@ func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, text string,
 	if len(m.Bytes()) > maxDeliverBytes {
 		return fault.New(fault.TooLarge, "the response has %d bytes, the limit is %d", len(m.Bytes()), maxDeliverBytes)
 	}
-	q := &saidRequest{Session: l.Record.ID, Stream: t.stream, Number: t.sequence, Message: m.Bytes()}
+	q := &deliverRequest{Session: l.Record.ID, Stream: t.stream, Number: t.sequence, Message: m.Bytes()}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deliverWait)
 	defer cancel()
 	for {
@@ -101,25 +101,25 @@ func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, text string,
 func (s *Sessions) deliverLocal(session string, stream record.ID, number uint64, m *mcp.Message) bool {
 	sh := s.shard(session)
 	sh.mu.Lock()
-	var a *asks
+	var a *pendingRequests
 	if h := sh.hubs[session]; h != nil {
-		a = h.asksOf(stream)
+		a = h.requestsOf(stream)
 	}
 	sh.mu.Unlock()
-	return a != nil && a.take(number, m)
+	return a != nil && a.deliver(number, m)
 }
 
-func (h *hub) asksOf(stream record.ID) *asks {
+func (h *hub) requestsOf(stream record.ID) *pendingRequests {
 	if c := h.calls[stream]; c != nil {
-		return &c.asks
+		return &c.requests
 	}
-	if h.asking == stream {
-		return &h.questions
+	if h.requestStreamID == stream {
+		return &h.requests
 	}
 	return nil
 }
 
-func (s *Sessions) serveDeliver(_ context.Context, _ peer.From, q saidRequest) (deliverResponse, error) {
+func (s *Sessions) serveDeliver(_ context.Context, _ peer.From, q deliverRequest) (deliverResponse, error) {
 	m, err := mcp.Parse(append([]byte(nil), q.Message...), mcp.Inbound)
 	if err != nil {
 		return deliverResponse{}, fault.New(fault.Invalid, "cannot parse a client's response: %w", err)
@@ -132,7 +132,7 @@ func (s *Sessions) serveDeliver(_ context.Context, _ peer.From, q saidRequest) (
 type cancelKind uint8
 
 const (
-	cancelLook     cancelKind = 0 // only report the matching calls
+	cancelDryRun   cancelKind = 0 // only report the matching calls
 	cancelRunning  cancelKind = 1 // cancel the only call with that ID
 	cancelRemember cancelKind = 2 // cancel the call when it arrives
 )
@@ -148,8 +148,8 @@ func (s *Sessions) cancelCall(ctx context.Context, l *Live, m *mcp.Message) {
 	}
 	q := &cancelRequest{Session: l.Record.ID, Request: string(request)}
 	ctx = context.WithoutCancel(ctx) // the client may disconnect immediately
-	own := s.cancelHere(q)
-	answers, _ := askOthers[cancelResponse](ctx, s, askWait, opCancel, q)
+	own := s.cancelLocal(q)
+	answers, _ := callPeers[cancelResponse](ctx, s, cancelPeerTimeout, opCancel, q)
 	running, answered := own.Running, own.Answered
 	for _, a := range answers {
 		running += a.Running
@@ -163,14 +163,14 @@ func (s *Sessions) cancelCall(ctx context.Context, l *Live, m *mcp.Message) {
 	default:
 		return
 	}
-	s.cancelHere(q)
+	s.cancelLocal(q)
 	for node, a := range answers {
 		if q.Act == cancelRunning && a.Running == 0 {
 			delete(answers, node)
 		}
 	}
 	if q.Act == cancelRemember || len(answers) > 0 {
-		askOthers[cancelResponse](ctx, s, askWait, opCancel, q)
+		callPeers[cancelResponse](ctx, s, cancelPeerTimeout, opCancel, q)
 	}
 }
 
@@ -178,11 +178,11 @@ func (s *Sessions) serveCancel(_ context.Context, _ peer.From, q cancelRequest) 
 	if err := record.ValidSessionID(q.Session); err != nil {
 		return cancelResponse{}, err
 	}
-	return s.cancelHere(&q), nil
+	return s.cancelLocal(&q), nil
 }
 
-// cancelHere applies q on this node and reports the matching calls.
-func (s *Sessions) cancelHere(q *cancelRequest) (a cancelResponse) {
+// cancelLocal applies q on this node and reports the matching calls.
+func (s *Sessions) cancelLocal(q *cancelRequest) (a cancelResponse) {
 	sh := s.shard(q.Session)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -195,11 +195,11 @@ func (s *Sessions) cancelHere(q *cancelRequest) (a cancelResponse) {
 		}
 	}
 	s.callStatuses.update(q.Session, mcp.ID(q.Request), func(was callStatus) callStatus {
-		a.Running, a.Answered = len(opened), was == answered
-		if was == begun {
+		a.Running, a.Answered = len(opened), was == callFinished
+		if was == callStarted {
 			a.Running++
 		}
-		if len(opened) == 0 && (q.Act == cancelRunning && was == begun || q.Act == cancelRemember && was != answered) {
+		if len(opened) == 0 && (q.Act == cancelRunning && was == callStarted || q.Act == cancelRemember && was != callFinished) {
 			return cancelled
 		}
 		return was

@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	drainLook  = 50 * time.Millisecond  // poll interval for calls to finish
-	drainCalm  = 500 * time.Millisecond // quiet period after which no more calls are expected
-	handTime   = 3 * time.Second        // timeout for the whole handover
-	maxAdopt   = 3 << 20                // bytes per handed-over stream; fits in one frame
-	maxAdopted = 4096                   // streams handed over
+	drainPollInterval = 50 * time.Millisecond  // poll interval for calls to finish
+	drainQuietPeriod  = 500 * time.Millisecond // quiet period after which no more calls are expected
+	handoverTimeout   = 3 * time.Second        // timeout for the whole handover
+	maxAdopt          = 3 << 20                // bytes per handed-over stream; fits in one frame
+	maxAdopted        = 4096                   // streams handed over
 )
 
 var errDrained = fault.New(fault.Unavailable, "this node is stopping").
@@ -39,9 +39,9 @@ func errDraining() error {
 		WithHint("retry the request on another node").After(exchange.MinRetry)
 }
 
-// errGivenUp returns the error for a started call that no other node can take over. The upstream
+// errAbandoned returns the error for a started call that no other node can take over. The upstream
 // may have executed the call, so the client is not asked to retry it.
-func errGivenUp() error {
+func errAbandoned() error {
 	return fault.New(fault.OutcomeUnknown, "this node is stopping and has not received a response: the call may have been executed: %w", mcp.ErrNodeLost).
 		WithHint("check whether it took effect before you retry")
 }
@@ -64,13 +64,13 @@ func (s *Sessions) Drain(ctx context.Context) {
 			l.close(errDrained)
 		}
 	})
-	s.awaitCalls(ctx, drainCalm)
-	close(s.shut)
-	rest, cancel := context.WithTimeout(context.WithoutCancel(ctx), handTime)
+	s.awaitCalls(ctx, drainQuietPeriod)
+	close(s.stopped)
+	rest, cancel := context.WithTimeout(context.WithoutCancel(ctx), handoverTimeout)
 	defer cancel()
-	ending, cancel := context.WithTimeout(rest, handTime/2) // a stuck call must not block the handover
+	ending, cancel := context.WithTimeout(rest, handoverTimeout/2) // a stuck call must not block the handover
 	defer cancel()
-	s.giveUpCalls(ending)
+	s.abandonCalls(ending)
 	s.awaitCalls(ending, 0)
 	s.handOver(rest)
 	s.releaseMemory(rest)
@@ -90,7 +90,7 @@ func (s *Sessions) eachHub(do func(*hub)) {
 // awaitCalls waits until no call or GET stream has been open for the duration calm, or until ctx is
 // done.
 func (s *Sessions) awaitCalls(ctx context.Context, calm time.Duration) {
-	tick := time.NewTicker(drainLook)
+	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
 	busy, late := time.Now(), s.late.Load()
 	for {
@@ -109,9 +109,9 @@ func (s *Sessions) awaitCalls(ctx context.Context, calm time.Duration) {
 	}
 }
 
-// giveUpCalls ends all calls in flight. A call that has a record and a resumable stream is left for
+// abandonCalls ends all calls in flight. A call that has a record and a resumable stream is left for
 // another node to take over.
-func (s *Sessions) giveUpCalls(ctx context.Context) {
+func (s *Sessions) abandonCalls(ctx context.Context) {
 	s.putCalls(ctx, true)
 	var calls []*Call
 	s.eachHub(func(h *hub) {
@@ -121,10 +121,10 @@ func (s *Sessions) giveUpCalls(ctx context.Context) {
 	})
 	for _, c := range calls {
 		if !s.records.has(c) || !c.resumable() {
-			c.cancel(errGivenUp())
+			c.cancel(errAbandoned())
 			continue
 		}
-		c.hangUp(exchange.MinRetry)
+		c.disconnect(exchange.MinRetry)
 		c.cancel(HandedOver{})
 	}
 }
@@ -133,17 +133,17 @@ func (s *Sessions) giveUpCalls(ctx context.Context) {
 func (r *callRecords) has(c *Call) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return c.writes.noted && !c.writes.dirty && !c.writes.written.IsZero()
+	return c.writes.tracked && !c.writes.dirty && !c.writes.written.IsZero()
 }
 
 // handOver sends the responses that clients may not have received to another node. The first node
 // that accepts a stream is offered the rest.
 func (s *Sessions) handOver(ctx context.Context) {
 	var list, expiring []*stream // short calls must not displace long ones
-	soon := time.Now().Add(keepShortFor)
+	soon := time.Now().Add(shortRetentionPeriod)
 	s.eachHub(func(h *hub) {
-		for _, st := range h.kept {
-			if st.keepUntil.After(soon) {
+		for _, st := range h.retained {
+			if st.retainUntil.After(soon) {
 				list = append(list, st)
 			} else {
 				expiring = append(expiring, st)
@@ -155,7 +155,7 @@ func (s *Sessions) handOver(ctx context.Context) {
 	nodes := s.OtherNodes()
 	handed := 0
 	for _, st := range list {
-		q, ok := st.handed()
+		q, ok := st.handoverRequest()
 		if !ok {
 			continue
 		}
@@ -175,9 +175,9 @@ func (s *Sessions) handOver(ctx context.Context) {
 	}
 }
 
-// handed returns the request that hands st to another node. It returns false if st has no response
+// handoverRequest returns the request that hands st to another node. It returns false if st has no response
 // or is too large.
-func (st *stream) handed() (*adoptRequest, bool) {
+func (st *stream) handoverRequest() (*adoptRequest, bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if len(st.ring) == 0 || !st.ring[len(st.ring)-1].last || st.bytes > maxAdopt {
@@ -217,7 +217,7 @@ func (s *Sessions) serveAdopt(ctx context.Context, from peer.From, q adoptReques
 	h := sh.hubOf(q.Session)
 	st.shared = &h.ringBytes
 	st.fill(q.Events)
-	h.keepStream(st, time.Now().Add(keepFor))
+	h.retainStream(st, time.Now().Add(retentionPeriod))
 	return empty{}, nil
 }
 
@@ -235,7 +235,7 @@ func (st *stream) fill(events []wireEvent) {
 			st.lost = w.Sequence - 1 // the other node no longer had the events before this one
 		}
 		st.sequence = w.Sequence
-		st.keep(event{offset: w.Offset, sequence: w.Sequence, id: w.ID, data: append([]byte(nil), w.Data...), last: w.Last})
+		st.store(event{offset: w.Offset, sequence: w.Sequence, id: w.ID, data: append([]byte(nil), w.Data...), last: w.Last})
 	}
 	st.finished = true
 }

@@ -31,9 +31,9 @@ type endings struct {
 // begin starts a scan of the state at log time now.
 func (e *endings) begin(now record.LogTime) { e.until, e.list = now, nil }
 
-// look adds s to the list if it may have something to release: an upstream session, or a process,
+// visit adds s to the list if it may have something to release: an upstream session, or a process,
 // which has no session ID.
-func (e *endings) look(s *record.Session) {
+func (e *endings) visit(s *record.Session) {
 	if s.State == record.Dead && s.Ended > e.since && s.Reason != byClient && len(s.Attachments) > 0 && len(e.list) < maxEndings {
 		e.list = append(e.list, *s)
 	}

@@ -25,16 +25,16 @@ const (
 	victimsFor    = 5 * time.Second
 	maxEvictors   = 1 << 14 // principals with cached candidates
 
-	// lookFor is how long the result of a scan is retained to speed up the next scan.
-	lookFor = time.Minute
-	// beginsWithin is the expected maximum time between generating a session's ID and creating the
+	// scanCacheTTL is how long the result of a scan is retained to speed up the next scan.
+	scanCacheTTL = time.Minute
+	// maxCreateDelay is the expected maximum time between generating a session's ID and creating the
 	// session, including clock skew. A session that takes longer forces a full scan, including
 	// tombstones.
-	beginsWithin = 10 * time.Second
+	maxCreateDelay = 10 * time.Second
 
-	seenBatch = 1024                   // longest-idle sessions to query other nodes about
-	seenWait  = 500 * time.Millisecond // timeout for that query
-	askAgain  = 100 * time.Millisecond // timeout for the recheck just before an eviction
+	seenBatch      = 1024                   // longest-idle sessions to query other nodes about
+	seenWait       = 500 * time.Millisecond // timeout for that query
+	recheckTimeout = 100 * time.Millisecond // timeout for the recheck just before an eviction
 
 	// sharedCall is how long after its last use a shared session is assumed to have a call in
 	// flight, because no node counts calls on shared sessions.
@@ -44,8 +44,8 @@ const (
 	// for one call send more requests right after it.
 	firstCallWithin = time.Minute
 	betweenRequests = time.Second
-	// roomPoll is how often Create retries while only those rules prevent an eviction.
-	roomPoll = 200 * time.Millisecond
+	// evictionRetryInterval is how often Create retries while only those rules prevent an eviction.
+	evictionRetryInterval = 200 * time.Millisecond
 
 	// busyRetry is the retry delay for a caller whose sessions are all in use.
 	busyRetry = 10 * time.Second
@@ -54,26 +54,28 @@ const (
 // evictions caches the longest-idle sessions of each principal that is at its limit. A client that
 // never ends its sessions causes an eviction with every new session.
 type evictions struct {
-	looking singleflight.Group // keyed by principal
+	scans singleflight.Group // keyed by principal
 
-	mu    sync.Mutex
-	notes map[record.Principal]*victimNotes
+	mu         sync.Mutex
+	candidates map[record.Principal]*victimCandidates
 }
 
-type victimNotes struct {
+type victimCandidates struct {
 	at   time.Time     // when the scan started
 	idle []idleSession // in eviction order
 	live []string      // all of the principal's live sessions; bounded by the session limit
 }
 
-func newEvictions() evictions { return evictions{notes: make(map[record.Principal]*victimNotes)} }
+func newEvictions() evictions {
+	return evictions{candidates: make(map[record.Principal]*victimCandidates)}
+}
 
 // next removes and returns a cached candidate, chosen at random from the first among. ok is false
 // if no valid candidate remains.
 func (e *evictions) next(used *Activity, p record.Principal, among int) (victim idleSession, ok bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	n := e.notes[p]
+	n := e.candidates[p]
 	if n == nil || time.Since(n.at) > victimsFor {
 		return idleSession{}, false
 	}
@@ -92,7 +94,7 @@ func (e *evictions) next(used *Activity, p record.Principal, among int) (victim 
 func (e *evictions) last(p record.Principal) (live []string, at time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if n := e.notes[p]; n != nil {
+	if n := e.candidates[p]; n != nil {
 		return n.live, n.at
 	}
 	return nil, time.Time{}
@@ -101,17 +103,17 @@ func (e *evictions) last(p record.Principal) (live []string, at time.Time) {
 func (e *evictions) put(p record.Principal, at time.Time, idle []idleSession, live []string) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if len(e.notes) < maxEvictors || e.notes[p] != nil {
-		e.notes[p] = &victimNotes{at: at, idle: idle, live: live}
+	if len(e.candidates) < maxEvictors || e.candidates[p] != nil {
+		e.candidates[p] = &victimCandidates{at: at, idle: idle, live: live}
 	}
 }
 
 func (e *evictions) sweep(now time.Time) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	for p, n := range e.notes {
-		if now.Sub(n.at) > lookFor {
-			delete(e.notes, p)
+	for p, n := range e.candidates {
+		if now.Sub(n.at) > scanCacheTTL {
+			delete(e.candidates, p)
 		}
 	}
 }
@@ -153,26 +155,26 @@ func (i *idleSession) opened(working, listening, called bool) {
 	i.inUse = i.inUse || working || listening && i.subscribed
 }
 
-// noted returns a cached candidate that is still unused, or "" if none remains.
-func (s *Sessions) noted(ctx context.Context, g *localStore, p record.Principal, among int) string {
+// cachedVictim returns a cached candidate that is still unused, or "" if none remains.
+func (s *Sessions) cachedVictim(ctx context.Context, g *localStore, p record.Principal, among int) string {
 	for {
 		victim, ok := g.victims.next(g.activity, p, among)
 		if !ok {
 			return ""
 		}
 		one := []idleSession{victim}
-		s.askSeen(ctx, g, one, askAgain)
+		s.fetchActivity(ctx, g, one, recheckTimeout)
 		if !one[0].inUse && !one[0].fresh() {
 			return victim.id
 		}
 	}
 }
 
-// awaitRoom returns the session to evict for a new session of p, or "" if p is below its limit. If
+// awaitVictim returns the session to evict for a new session of p, or "" if p is below its limit. If
 // only fresh sessions could be evicted, it waits until ctx ends for one of them to end or age.
-func (s *Sessions) awaitRoom(ctx context.Context, g *localStore, p record.Principal, attempt int) (victim string, waited bool, err error) {
+func (s *Sessions) awaitVictim(ctx context.Context, g *localStore, p record.Principal, attempt int) (victim string, waited bool, err error) {
 	for {
-		victim, err = s.lookForVictim(ctx, g, p, attempt)
+		victim, err = s.findVictim(ctx, g, p, attempt)
 		fresh, ok := errors.AsType[*allFreshError](err)
 		if !ok {
 			return victim, waited, err
@@ -183,7 +185,7 @@ func (s *Sessions) awaitRoom(ctx context.Context, g *localStore, p record.Princi
 			return "", waited, fresh.error
 		}
 		select {
-		case <-time.After(roomPoll/2 + rand.N(roomPoll)):
+		case <-time.After(evictionRetryInterval/2 + rand.N(evictionRetryInterval)):
 			waited = true
 		case <-ctx.Done():
 			return "", waited, fresh.error
@@ -194,26 +196,26 @@ func (s *Sessions) awaitRoom(ctx context.Context, g *localStore, p record.Princi
 // An allFreshError wraps the error for a principal whose idle sessions are all fresh.
 type allFreshError struct{ error }
 
-// lookForVictim returns the session of p that has been idle longest across all nodes. Concurrent
+// findVictim returns the session of p that has been idle longest across all nodes. Concurrent
 // callers share one scan and each get a different session. Other nodes evict in the same order, so
 // a caller that lost a race picks at random from a range that widens with each attempt.
-func (s *Sessions) lookForVictim(ctx context.Context, g *localStore, p record.Principal, attempt int) (string, error) {
-	oldest, err, _ := g.victims.looking.Do(p.Issuer+"\x00"+p.Subject, func() (any, error) {
+func (s *Sessions) findVictim(ctx context.Context, g *localStore, p record.Principal, attempt int) (string, error) {
+	oldest, err, _ := g.victims.scans.Do(p.Issuer+"\x00"+p.Subject, func() (any, error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createWait)
 		defer cancel()
-		return s.noteVictims(ctx, g, p)
+		return s.cacheVictims(ctx, g, p)
 	})
 	if err != nil {
 		return "", err
 	}
 	id, _ := oldest.(string)
-	return cmp.Or(s.noted(ctx, g, p, 1+4*(attempt-1)), id), nil
+	return cmp.Or(s.cachedVictim(ctx, g, p, 1+4*(attempt-1)), id), nil
 }
 
-// noteVictims caches the longest-idle unused sessions of p and returns the first. A node that does
+// cacheVictims caches the longest-idle unused sessions of p and returns the first. A node that does
 // not respond is assumed not to have seen them. The error is of kind Quota if all sessions are in
 // use.
-func (s *Sessions) noteVictims(ctx context.Context, g *localStore, p record.Principal) (oldest string, err error) {
+func (s *Sessions) cacheVictims(ctx context.Context, g *localStore, p record.Principal) (oldest string, err error) {
 	began := time.Now()
 	all, limit, err := g.idleSessions(ctx, p)
 	if uint64(len(all)) < limit || err != nil {
@@ -225,7 +227,7 @@ func (s *Sessions) noteVictims(ctx context.Context, g *localStore, p record.Prin
 	}
 	longestFirst(all)
 	idle := all[:min(len(all), seenBatch)]
-	s.askSeen(ctx, g, idle, seenWait)
+	s.fetchActivity(ctx, g, idle, seenWait)
 	idle = slices.DeleteFunc(idle, func(i idleSession) bool { return i.inUse || i.shared && time.Since(i.since) < sharedCall })
 	if len(idle) == 0 {
 		return "", errAllInUse(len(live))
@@ -288,7 +290,7 @@ func (g *localStore) liveSessions(view *fsm.View, p record.Principal) ([]record.
 		return nil, err
 	}
 	if known, at := g.victims.last(p); len(known) > 0 {
-		live, err := liveSince(view, p, known, recordIDsFrom(at.Add(-beginsWithin)))
+		live, err := liveSince(view, p, known, recordIDsFrom(at.Add(-maxCreateDelay)))
 		if err != nil || uint64(len(live)) == count {
 			return live, err
 		}
@@ -321,19 +323,19 @@ func liveSince(view *fsm.View, p record.Principal, known []string, from string) 
 	return live, nil
 }
 
-// askSeen updates list with the activity seen by other nodes and with the calls and streams open on
+// fetchActivity updates list with the activity seen by other nodes and with the calls and streams open on
 // any node. It waits at most limit for responses. The log alone is not enough, because activity is
 // written only once per third of the TTL.
-func (s *Sessions) askSeen(ctx context.Context, g *localStore, list []idleSession, limit time.Duration) {
+func (s *Sessions) fetchActivity(ctx context.Context, g *localStore, list []idleSession, limit time.Duration) {
 	var q seenRequest
 	for i := range list {
-		if g == s.cluster || s.isLent(list[i].id) {
+		if g == s.cluster || s.isExported(list[i].id) {
 			q.Sessions = append(q.Sessions, list[i].id)
 		}
 	}
 	var answers map[string]seenResponse
 	if len(q.Sessions) > 0 {
-		answers, _ = askOthers[seenResponse](ctx, s, limit, opSeen, &q)
+		answers, _ = callPeers[seenResponse](ctx, s, limit, opSeen, &q)
 	}
 	for i := range list {
 		list[i].opened(s.openOf(list[i].id))

@@ -76,7 +76,7 @@ func calledAfterTheLookStays(t *testing.T, w *world) {
 		time.Sleep(time.Second)
 	}
 	a.begin(alice, mcp.V20250618) // notes the second, too
-	if n := a.get(ids[3], alice).local.victims.notes[alice]; n == nil || len(n.idle) == 0 {
+	if n := a.get(ids[3], alice).local.victims.candidates[alice]; n == nil || len(n.idle) == 0 {
 		t.Fatal("no victim is noted")
 	}
 	b.call(ids[1], call1, new(wire))
@@ -110,7 +110,7 @@ func sharedTakesNoRoom(t *testing.T, w *world) {
 	for i := range record.DefaultSessionSettings().MaxPerPrincipal - 1 {
 		n.common(everybody, "up", fmt.Sprintf(`{"%d":{}}`, i))
 	}
-	_, err := n.Sessions.common(n.ctx, alice, everybody, "up", []byte(`{"more":{}}`))
+	_, err := n.Sessions.sharedSession(n.ctx, alice, everybody, "up", []byte(`{"more":{}}`))
 	wantKind(t, err, fault.Overloaded, "one session too many")
 	if got := n.common(everybody, "up", "{}").Record.ID; got != first {
 		t.Errorf("the first has been replaced by %s", got)

@@ -41,7 +41,7 @@ type ExpiryConfig struct {
 	// should not be less than Grace or a third of the TTL, which is how often activity is reported.
 	IdleAfter time.Duration
 
-	own bool // Replica is a local store without a log, so batches are not throttled
+	local bool // Replica is a local store without a log, so batches are not throttled
 }
 
 // Expiry runs on the leader. It suspends idle sessions, ends expired sessions, closes the upstream
@@ -81,9 +81,9 @@ func (e *Expiry) Run(ctx context.Context, term raftnode.Term) error {
 // A clock estimates log time between entries from a sample and the local time elapsed since. It may
 // run behind, but it is never ahead by more than the drift of this machine's clock.
 type clock struct {
-	logTime record.LogTime
-	at      time.Time
-	leapt   time.Time // last jump in log time; initially the start of the term
+	logTime  record.LogTime
+	at       time.Time
+	jumpedAt time.Time // last jump in log time; initially the start of the term
 }
 
 func (c *clock) now() record.LogTime { return c.logTime.Add(time.Since(c.at)) }
@@ -95,13 +95,13 @@ func (c *clock) advance(t record.LogTime) {
 		return
 	}
 	c.logTime, c.at = t, time.Now()
-	if ahead > maxLeap {
-		c.leapt = c.at
+	if ahead > maxClockJump {
+		c.jumpedAt = c.at
 	}
 }
 
 // settled reports whether the nodes have had time to report their activity since the last jump.
-func (c *clock) settled() bool { return time.Since(c.leapt) >= Grace }
+func (c *clock) settled() bool { return time.Since(c.jumpedAt) >= Grace }
 
 // startClock returns a clock set to the latest entry, which is no older than the start of the
 // epoch.
@@ -112,7 +112,7 @@ func (e *Expiry) startClock(ctx context.Context) (*clock, error) {
 	}
 	defer view.Close()
 	now := time.Now()
-	return &clock{logTime: view.Meta().LogTime, at: now, leapt: now}, nil
+	return &clock{logTime: view.Meta().LogTime, at: now, jumpedAt: now}, nil
 }
 
 func (e *Expiry) view(ctx context.Context) (*fsm.View, error) {
@@ -126,7 +126,7 @@ func (e *Expiry) round(ctx context.Context, term raftnode.Term, c *clock, left *
 	began := time.Now()
 	found, err := e.walk(ctx, c, left)
 	took := time.Since(began)
-	if !e.c.own {
+	if !e.c.local {
 		e.c.Metrics.walk.Set(took.Seconds())
 	}
 	if err != nil {
@@ -175,7 +175,7 @@ func (e *Expiry) walk(ctx context.Context, c *clock, left *endings) (findings, e
 		if err != nil {
 			return findings{}, err
 		}
-		left.look(&s)
+		left.visit(&s)
 		switch {
 		case fsm.Purgeable(&s, settings, now):
 			found.dead = append(found.dead, s.ID)
@@ -222,13 +222,13 @@ func (e *Expiry) suspend(ctx context.Context, term raftnode.Term, batch []*fsm.M
 		})
 	}
 	err := moves.Wait()
-	e.rest(ctx)
+	e.throttle(ctx)
 	return err
 }
 
-// rest pauses between two batches.
-func (e *Expiry) rest(ctx context.Context) {
-	if e.c.own {
+// throttle pauses between two batches.
+func (e *Expiry) throttle(ctx context.Context) {
+	if e.c.local {
 		return
 	}
 	select {
@@ -278,6 +278,6 @@ func (e *Expiry) send(ctx context.Context, term raftnode.Term, batch fsm.Command
 	if err != nil {
 		return 0, fault.New(fault.Internal, "cannot decode the outcome of a session batch: %w", err)
 	}
-	e.rest(ctx)
+	e.throttle(ctx)
 	return counts.Changed, nil
 }

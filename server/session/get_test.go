@@ -411,10 +411,10 @@ func subscriptionsAreKept(t *testing.T, w *world) {
 func memoryIsBounded(t *testing.T, w *world) {
 	synctest.Wait()
 	sh := &w.node("a").shards[0]
-	for i := range maxKnown/shardCount + 100 {
-		sh.keep(&Live{Record: record.Session{ID: fmt.Sprint(i)}}, sh.generation)
+	for i := range maxCachedSessions/shardCount + 100 {
+		sh.store(&Live{Record: record.Session{ID: fmt.Sprint(i)}}, sh.generation)
 	}
-	if n := len(sh.live); n != maxKnown/shardCount {
+	if n := len(sh.live); n != maxCachedSessions/shardCount {
 		t.Errorf("%d sessions in a shard", n)
 	}
 }

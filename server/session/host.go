@@ -20,40 +20,40 @@ import (
 const (
 	notifyTimeout = time.Second // timeout for notifying other nodes of changes
 
-	// givenUpReason is the reason recorded for a session that another node reported to its client
+	// abandonedReason is the reason recorded for a session that another node reported to its client
 	// as gone.
-	givenUpReason = "given up while its node was out of reach"
+	abandonedReason = "given up while its node was out of reach"
 )
 
 // hosted returns the localStore of h. If h is not local, it refers to a disk that this node no
 // longer has, and the error is of kind NotFound.
 func (s *Sessions) hosted(h home) (*localStore, error) {
-	if !h.valid() || s.elsewhere(h) {
+	if !h.valid() || s.isRemote(h) {
 		return nil, errNoSession()
 	}
 	return s.localStoreOf(h)
 }
 
-// lend marks a session as lent and returns the result of read. It marks first, so that other nodes
+// export marks a session as lent and returns the result of read. It marks first, so that other nodes
 // are notified of every change after the read.
-func (s *Sessions) lend(recordID string, read func() (record.Session, error)) (record.Session, error) {
+func (s *Sessions) export(recordID string, read func() (record.Session, error)) (record.Session, error) {
 	sh := s.shard(recordID)
 	sh.mu.Lock()
-	_, was := sh.lent[recordID]
-	sh.lent[recordID] = struct{}{}
+	_, was := sh.exported[recordID]
+	sh.exported[recordID] = struct{}{}
 	sh.mu.Unlock()
 	r, err := read()
 	if !was && (err != nil || r.State == record.Dead) {
-		s.toNotify.add(recordID, "") // notifyOthers unmarks it if it has ended; another request may hold it by now
+		s.toNotify.add(recordID, "") // notifyPeers unmarks it if it has ended; another request may hold it by now
 	}
 	return r, err
 }
 
-func (s *Sessions) isLent(recordID string) bool {
+func (s *Sessions) isExported(recordID string) bool {
 	sh := s.shard(recordID)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	_, is := sh.lent[recordID]
+	_, is := sh.exported[recordID]
 	return is
 }
 
@@ -66,7 +66,7 @@ func (s *Sessions) serveRecord(ctx context.Context, _ peer.From, q recordRequest
 		a.Call, err = g.call(ctx, q.Call)
 		return a, err
 	}
-	a.Session, err = s.lend(q.Session, func() (record.Session, error) {
+	a.Session, err = s.export(q.Session, func() (record.Session, error) {
 		if q.ID == "" {
 			return g.session(ctx, q.Session, raftnode.ReadOptions{Mode: raftnode.Any})
 		}
@@ -103,7 +103,7 @@ func (s *Sessions) servePropose(ctx context.Context, from peer.From, q proposeRe
 	return proposeResponse{Outcome: receipt.Outcome, Replayed: receipt.Outcome.Replayed}, nil
 }
 
-func (s *Sessions) servePoll(ctx context.Context, from peer.From, q visitRequest) (a conditions, err error) {
+func (s *Sessions) servePoll(ctx context.Context, from peer.From, q pollRequest) (a pollResponse, err error) {
 	if len(q.Open) > pollBatch || len(q.GivenUp) > pollBatch {
 		return a, fault.New(fault.Invalid, "node %s reported %d and %d sessions, the limit is %d of each", from.Node, len(q.Open), len(q.GivenUp), pollBatch)
 	}
@@ -112,13 +112,13 @@ func (s *Sessions) servePoll(ctx context.Context, from peer.From, q visitRequest
 		return a, err
 	}
 	for _, id := range q.GivenUp {
-		receipt, err := g.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.MoveSession{ID: id, To: record.Dead, Reason: givenUpReason}})
+		receipt, err := g.Propose(ctx, raftnode.Request{Actor: s.c.Actor, Command: &fsm.MoveSession{ID: id, To: record.Dead, Reason: abandonedReason}})
 		if err != nil && receipt.Outcome.Kind == 0 { // a rejection means that it has already ended
 			return a, err
 		}
 	}
 	for _, id := range q.Open {
-		r, err := s.lend(id, func() (record.Session, error) { return standingOf(ctx, g, id) })
+		r, err := s.export(id, func() (record.Session, error) { return recordOrTombstone(ctx, g, id) })
 		if err != nil {
 			return a, err
 		}
@@ -130,8 +130,8 @@ func (s *Sessions) servePoll(ctx context.Context, from peer.From, q visitRequest
 	return a, nil
 }
 
-// standingOf returns a session's record, or a tombstone if the record does not exist.
-func standingOf(ctx context.Context, k recordStore, id string) (record.Session, error) {
+// recordOrTombstone returns a session's record, or a tombstone if the record does not exist.
+func recordOrTombstone(ctx context.Context, k recordStore, id string) (record.Session, error) {
 	r, err := k.session(ctx, id, raftnode.ReadOptions{Mode: raftnode.Any})
 	if fault.Of(err) == fault.NotFound {
 		return record.Session{ID: id, State: record.Dead}, nil
@@ -139,22 +139,22 @@ func standingOf(ctx context.Context, k recordStore, id string) (record.Session, 
 	return r, err
 }
 
-func conditionOf(r *record.Session) condition {
-	return condition{Session: r.ID, State: r.State, ByAdmin: r.ByAdmin, Revision: r.Revision}
+func conditionOf(r *record.Session) sessionStatus {
+	return sessionStatus{Session: r.ID, State: r.State, ByAdmin: r.ByAdmin, Revision: r.Revision}
 }
 
-// watchOwn is like watch, but for this node's local stores.
-func (s *Sessions) watchOwn(changes []fsm.Change) {
+// watchLocal is like watch, but for this node's local stores.
+func (s *Sessions) watchLocal(changes []fsm.Change) {
 	s.watch(changes)
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedSession && s.isLent(c.Key) {
+		if c.Noun == fsm.ChangedSession && s.isExported(c.Key) {
 			s.toNotify.add(c.Key, "")
 		}
 	}
 }
 
-// notifyOthers notifies the other nodes of changes to lent sessions until ctx is done.
-func (s *Sessions) notifyOthers(ctx context.Context) {
+// notifyPeers notifies the other nodes of changes to lent sessions until ctx is done.
+func (s *Sessions) notifyPeers(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -162,17 +162,17 @@ func (s *Sessions) notifyOthers(ctx context.Context) {
 		case <-s.toNotify.ready:
 		}
 		for batch := range slices.Chunk(slices.Collect(maps.Keys(s.toNotify.take())), pollBatch) {
-			askOthers[empty](ctx, s, notifyTimeout, opChanged, &conditions{Sessions: s.conditionsOf(ctx, batch)})
+			callPeers[empty](ctx, s, notifyTimeout, opChanged, &pollResponse{Sessions: s.conditionsOf(ctx, batch)})
 		}
 	}
 }
 
 // conditionsOf returns the status of lent sessions and removes the dead ones from the lent set.
-func (s *Sessions) conditionsOf(ctx context.Context, ids []string) (list []condition) {
+func (s *Sessions) conditionsOf(ctx context.Context, ids []string) (list []sessionStatus) {
 	for _, id := range ids {
 		r := record.Session{ID: id, State: record.Dead}
 		if g, err := s.hosted(homeOf(id)); err == nil {
-			if r, err = standingOf(ctx, g, id); err != nil {
+			if r, err = recordOrTombstone(ctx, g, id); err != nil {
 				continue // the next poll picks it up
 			}
 		}
@@ -180,7 +180,7 @@ func (s *Sessions) conditionsOf(ctx context.Context, ids []string) (list []condi
 		if r.State == record.Dead {
 			sh := s.shard(id)
 			sh.mu.Lock()
-			delete(sh.lent, id)
+			delete(sh.exported, id)
 			sh.mu.Unlock()
 		}
 	}

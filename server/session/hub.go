@@ -10,26 +10,26 @@ import (
 
 // Limits on a session's state on one node.
 const (
-	maxCalls = 512 // in flight; counts only calls started with OpenCall
-	hubRest  = 10 * time.Second
+	maxCalls       = 512 // in flight; counts only calls started with OpenCall
+	hubIdleTimeout = 10 * time.Second
 )
 
 // A hub holds a session's open calls and streams on this node. It is guarded by its shard's lock.
 type hub struct {
-	session   string // record ID
-	client    string // client-facing session ID
-	ttl       time.Duration
-	revision  uint64                   // for a remote session, the last revision reported by its home node
-	calls     map[record.ID]*Call      // in flight
-	kept      map[record.ID]*stream    // streams of finished calls, for resumption
-	ringBytes atomic.Int64             // total for the streams in calls and kept
-	takeovers map[record.ID]*takeover  // by the lost node's stream ID; nil until needed
-	listeners []*Listener              // GET streams, oldest first
-	listened  bool                     // a GET stream has been opened before
-	remote    map[string]streamSummary // GET streams on other nodes; nil if none is open here
-	settled   bool                     // GET stream state has been exchanged with all other nodes
-	questions asks                     // requests to the client that belong to no call
-	asking    record.ID                // stream ID in the tokens of questions; zero until needed
+	session         string // record ID
+	client          string // client-facing session ID
+	ttl             time.Duration
+	revision        uint64                   // for a remote session, the last revision reported by its home node
+	calls           map[record.ID]*Call      // in flight
+	retained        map[record.ID]*stream    // streams of finished calls, for resumption
+	ringBytes       atomic.Int64             // total for the streams in calls and retained
+	takeovers       map[record.ID]*takeover  // by the lost node's stream ID; nil until needed
+	listeners       []*Listener              // GET streams, oldest first
+	listened        bool                     // a GET stream has been opened before
+	remote          map[string]streamSummary // GET streams on other nodes; nil if none is open here
+	settled         bool                     // GET stream state has been exchanged with all other nodes
+	requests        pendingRequests          // requests to the client that belong to no call
+	requestStreamID record.ID                // stream ID in the tokens of requests; zero until needed
 
 	used time.Time
 }
@@ -38,7 +38,7 @@ type hub struct {
 func (sh *sessionShard) hubOf(session string) *hub {
 	h := sh.hubs[session]
 	if h == nil {
-		h = &hub{session: session, calls: make(map[record.ID]*Call), kept: make(map[record.ID]*stream)}
+		h = &hub{session: session, calls: make(map[record.ID]*Call), retained: make(map[record.ID]*stream)}
 		sh.hubs[session] = h
 	}
 	h.used = time.Now()
@@ -57,19 +57,19 @@ func (h *hub) inUse() bool { return h.ttl > 0 && (len(h.calls) > 0 || len(h.list
 
 // sweep removes expired streams and takeovers and reports whether the hub can be deleted.
 func (h *hub) sweep(now time.Time) (empty bool) {
-	for id, st := range h.kept {
-		if now.After(st.keepUntil) {
+	for id, st := range h.retained {
+		if now.After(st.retainUntil) {
 			h.drop(id)
 		}
 	}
-	h.forgetTakeovers()
-	return len(h.calls)+len(h.kept)+len(h.takeovers)+len(h.listeners)+h.questions.count() == 0 && now.Sub(h.used) > hubRest
+	h.pruneTakeovers()
+	return len(h.calls)+len(h.retained)+len(h.takeovers)+len(h.listeners)+h.requests.count() == 0 && now.Sub(h.used) > hubIdleTimeout
 }
 
 // drop discards the retained stream of a finished call.
 func (h *hub) drop(id record.ID) {
-	if st := h.kept[id]; st != nil {
-		delete(h.kept, id)
+	if st := h.retained[id]; st != nil {
+		delete(h.retained, id)
 		st.discard()
 	}
 }
@@ -90,11 +90,11 @@ func (s *Sessions) closeHub(session string, cause *fault.Error, calls bool) {
 	if !calls {
 		return
 	}
-	h.questions.close()
+	h.requests.close()
 	for _, c := range h.calls {
 		c.cancel(cause)
 	}
-	for id := range h.kept {
+	for id := range h.retained {
 		h.drop(id)
 	}
 }

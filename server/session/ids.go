@@ -74,8 +74,8 @@ func recordIDsFrom(then time.Time) string {
 // backend, followed by the name of the node's disk.
 type home string
 
-// everywhere is the home of replicated sessions.
-const everywhere home = ""
+// homeReplicated is the home of replicated sessions.
+const homeReplicated home = ""
 
 // A diskName is the first eight bytes of a node's disk ID, in base32.
 type diskName string
@@ -93,7 +93,7 @@ func homeAt(b record.Backend, disk diskName) home {
 // sessions are replicated.
 func homeOf(recordID string) home {
 	if len(recordID) != recordIDLen+homeLen || !home(recordID[recordIDLen:]).valid() || !isRecordID(recordID[:recordIDLen]) {
-		return everywhere
+		return homeReplicated
 	}
 	return home(recordID[recordIDLen:])
 }
@@ -107,7 +107,7 @@ func (h home) disk() diskName { return diskName(h[1:]) }
 
 func (h home) backend() record.Backend {
 	switch {
-	case h == everywhere:
+	case h == homeReplicated:
 		return record.BackendReplicated
 	case h[0] == 'M':
 		return record.BackendMemory
@@ -146,7 +146,7 @@ type sessionRef struct {
 // log entry at timeline and index. Those two are used only for replicated sessions.
 func formatSessionID(k Keys, id string, timeline record.Timeline, index uint64) string {
 	b := make([]byte, 0, sessionHead+maxMAC)
-	if homeOf(id) == everywhere {
+	if homeOf(id) == homeReplicated {
 		b = append(b, idVersion)
 		b = binary.BigEndian.AppendUint32(b, timeline.Number)
 		b = binary.BigEndian.AppendUint32(b, timeline.Salt)
@@ -162,7 +162,7 @@ func formatSessionID(k Keys, id string, timeline record.Timeline, index uint64) 
 // trusted until it is verified.
 func parseSessionID(text string) (r sessionRef, ok bool) {
 	id, ok := recordPart(text)
-	if !ok || !isRecordID(id[:recordIDLen]) || len(id) > recordIDLen && homeOf(id) == everywhere {
+	if !ok || !isRecordID(id[:recordIDLen]) || len(id) > recordIDLen && homeOf(id) == homeReplicated {
 		return r, false
 	}
 	version, head := byte(idVersion), sessionHead
@@ -205,10 +205,10 @@ func isBase32(s string) bool {
 type tokenKind uint8
 
 const (
-	tokenEvent  tokenKind = 1 // a non-final event of a call's stream
-	tokenFinal  tokenKind = 2 // the last event of a call's stream, its response
-	tokenListen tokenKind = 3 // an event of a GET stream
-	tokenAsk    tokenKind = 4 // the JSON-RPC ID or progress token of a server-to-client request
+	tokenEvent   tokenKind = 1 // a non-final event of a call's stream
+	tokenFinal   tokenKind = 2 // the last event of a call's stream, its response
+	tokenListen  tokenKind = 3 // an event of a GET stream
+	tokenRequest tokenKind = 4 // the JSON-RPC ID or progress token of a server-to-client request
 )
 
 // A token identifies an event or request on a stream, and the node that owns the stream. Its MAC
@@ -247,7 +247,7 @@ func splitToken(text string) (t token, signed, mac []byte, ok bool) {
 		return t, nil, nil, false
 	}
 	b, err := ids64.DecodeString(text)
-	if err != nil || len(b) < 3 || b[0] != idVersion || b[1] < byte(tokenEvent) || b[1] > byte(tokenAsk) {
+	if err != nil || len(b) < 3 || b[0] != idVersion || b[1] < byte(tokenEvent) || b[1] > byte(tokenRequest) {
 		return t, nil, nil, false
 	}
 	t.kind = tokenKind(b[1])

@@ -63,10 +63,10 @@ func (q *Query) In(view *fsm.View) iter.Seq2[record.Session, error] {
 
 // A source is one backend of one node, read a page at a time.
 type source struct {
-	node    string
-	backend record.Backend
-	part    listResponse
-	silent  bool
+	node         string
+	backend      record.Backend
+	part         listResponse
+	unresponsive bool
 }
 
 // List yields the sessions of all backends that may match q, in ID order: the replicated sessions
@@ -95,7 +95,7 @@ func (s *Sessions) List(ctx context.Context, view *fsm.View, q Query) (all iter.
 	}
 	return all, func() (nodes []string) {
 		for _, from := range sources {
-			if from.silent {
+			if from.unresponsive {
 				nodes = append(nodes, from.node)
 			}
 		}
@@ -135,7 +135,7 @@ func (s *Sessions) refill(ctx context.Context, sources []*source, q Query) {
 		}
 		crew.Go(func() {
 			for from.drained() {
-				from.part, from.silent = s.nextPart(ctx, from, q)
+				from.part, from.unresponsive = s.nextPart(ctx, from, q)
 			}
 		})
 	}
@@ -165,7 +165,7 @@ func (s *Sessions) serveList(ctx context.Context, _ peer.From, q listRequest) (a
 	if q.Backend != record.BackendMemory && q.Backend != record.BackendNode {
 		return a, fault.New(fault.Invalid, "backend %v has no node-local sessions", q.Backend)
 	}
-	g, err := s.own(q.Backend).used()
+	g, err := s.localBackend(q.Backend).used()
 	if g == nil {
 		return a, err
 	}

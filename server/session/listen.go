@@ -54,19 +54,19 @@ type Listener struct {
 	events    uint64     // count of numbered events sent
 
 	// The following fields are guarded by the session's shard lock.
-	rank  uint64             // higher for newer streams of the session
-	newer bool               // a newer stream exists on some node
-	cause *fault.Error       // if not nil, the stream must close
-	over  bool               // the source has finished
-	yield context.CancelFunc // cancels the source; nil if it is not running
-	wake  chan struct{}      // capacity 1; signals a change to these fields
+	rank     uint64             // higher for newer streams of the session
+	newer    bool               // a newer stream exists on some node
+	cause    *fault.Error       // if not nil, the stream must close
+	finished bool               // the source has finished
+	yield    context.CancelFunc // cancels the source; nil if it is not running
+	wake     chan struct{}      // capacity 1; signals a change to these fields
 }
 
 // Notify sends a message to the client. It returns an error if the client is gone or a newer stream
 // exists.
 func (l *Listener) Notify(m *mcp.Message) error {
 	if !l.newest() {
-		return errOvertaken
+		return errSuperseded
 	}
 	return l.send(sse.Event{Data: m.Bytes()})
 }
@@ -146,7 +146,7 @@ func (s *Sessions) Listen(ctx context.Context, live *Live, carrier exchange.Stre
 	}
 	t, ok := parseToken(s.keys, live.Record.ID, o.LastEventID)
 	switch {
-	case !ok || t.kind == tokenAsk:
+	case !ok || t.kind == tokenRequest:
 		return s.listen(ctx, live, carrier, o, token{})
 	case t.kind == tokenListen:
 		return s.listen(ctx, live, carrier, o, t)
@@ -180,7 +180,7 @@ func (l *Listener) open() error {
 	case !v.AtLeast(mcp.V20250326) || l.options.Shared:
 		return l.send(sse.Event{Comment: "open"})
 	case !v.AtLeast(mcp.V20251125):
-		t := token{kind: tokenAsk, node: l.s.c.Self, stream: l.id, sequence: nobodyWaits}
+		t := token{kind: tokenRequest, node: l.s.c.Self, stream: l.id, sequence: primingRequestNumber}
 		first = mcp.Request(mcp.TextID(t.format(l.s.keys, l.live.Record.ID)), mcp.Ping, nil).Bytes()
 	}
 	_, err := l.sendNumbered(first)
@@ -216,7 +216,7 @@ func (l *Listener) serve(ctx context.Context, gap bool) error {
 		began := time.Now()
 		err = l.options.Source(turn, l, gap)
 		interrupted := turn.Err() != nil
-		l.endTurn(err == nil && !interrupted)
+		l.sourceStopped(err == nil && !interrupted)
 		if err == nil || interrupted {
 			continue
 		}
@@ -239,7 +239,7 @@ func (l *Listener) await(ctx context.Context) (context.Context, error) {
 	sh := l.s.shard(l.live.Record.ID)
 	for {
 		sh.mu.Lock()
-		cause, run := l.cause, !l.newer && !l.over && l.options.Source != nil
+		cause, run := l.cause, !l.newer && !l.finished && l.options.Source != nil
 		if cause == nil && run && ctx.Err() == nil {
 			turn, yield := context.WithCancel(ctx)
 			l.yield = yield
@@ -262,11 +262,11 @@ func (l *Listener) await(ctx context.Context) (context.Context, error) {
 	}
 }
 
-func (l *Listener) endTurn(over bool) {
+func (l *Listener) sourceStopped(over bool) {
 	sh := l.s.shard(l.live.Record.ID)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	l.yield()
 	l.yield = nil
-	l.over = l.over || over
+	l.finished = l.finished || over
 }

@@ -127,7 +127,7 @@ func newestListenerWins(t *testing.T, w *world) {
 			t.Errorf("stream %d got the message %d times", i, got)
 		}
 	}
-	if err := taps[0].l.Load().Notify(notification(1)); !errors.Is(err, errOvertaken) {
+	if err := taps[0].l.Load().Notify(notification(1)); !errors.Is(err, errSuperseded) {
 		t.Errorf("a stream that is not the newest sends: %v", err)
 	}
 	for _, end := range ends {
@@ -198,7 +198,7 @@ func lostNewestIsNoticed(t *testing.T, w *world) {
 	want := wantRunning(t, older, newer)
 	want(0, 1)
 	w.die(w.node("b"))
-	time.Sleep(settleInterval + time.Second)
+	time.Sleep(listenerSyncInterval + time.Second)
 	want(1, 0)
 	_ = end()
 }
@@ -214,7 +214,7 @@ func partedNodesAgree(t *testing.T, w *world) {
 	want := wantRunning(t, one, two)
 	want(1, 1)
 	w.Change(func() { b.Isolated = false })
-	time.Sleep(2*settleInterval + time.Second)
+	time.Sleep(2*listenerSyncInterval + time.Second)
 	want(0, 1) // of equal ranks the higher name
 	_ = endTwo()
 	want(1, 0)

@@ -21,14 +21,14 @@ const (
 	// its sessions may end per second.
 	memoryTombstones = time.Minute
 
-	reopenAfter  = 10 * time.Second // retry delay after the directory fails to open
-	tendInterval = 5 * time.Second  // between checks of settings, expired records and alarms
+	reopenAfter         = 10 * time.Second // retry delay after the directory fails to open
+	maintenanceInterval = 5 * time.Second  // between checks of settings, expired records and alarms
 )
 
-// An ownBackend holds this node's single-node sessions for one backend and does the work that the
+// A localBackend holds this node's single-node sessions for one backend and does the work that the
 // leader does for replicated sessions. Its store is opened on first use, so a node without such
 // sessions pays nothing.
-type ownBackend struct {
+type localBackend struct {
 	s       *Sessions
 	backend record.Backend
 	local   atomic.Pointer[localStore] // nil until the store is open
@@ -43,19 +43,19 @@ type ownBackend struct {
 	closed   bool
 }
 
-func (s *Sessions) own(b record.Backend) *ownBackend {
+func (s *Sessions) localBackend(b record.Backend) *localBackend {
 	if b == record.BackendMemory {
 		return &s.inMemory
 	}
 	return &s.onDisk
 }
 
-func (s *Sessions) owns() []*ownBackend { return []*ownBackend{&s.inMemory, &s.onDisk} }
+func (s *Sessions) owns() []*localBackend { return []*localBackend{&s.inMemory, &s.onDisk} }
 
 func (s *Sessions) hasBackends() bool { return s.node.Meta().ClusterVersion >= fsm.BackendsSince }
 
 // open returns the localStore, opening the store if necessary. The error is of kind Unavailable.
-func (o *ownBackend) open() (*localStore, error) {
+func (o *localBackend) open() (*localStore, error) {
 	if g := o.local.Load(); g != nil {
 		return g, nil
 	}
@@ -76,7 +76,7 @@ func (o *ownBackend) open() (*localStore, error) {
 }
 
 // used returns the localStore if it may contain sessions, and nil otherwise.
-func (o *ownBackend) used() (*localStore, error) {
+func (o *localBackend) used() (*localStore, error) {
 	c := &o.s.c
 	if o.local.Load() == nil && (o.backend == record.BackendMemory || !exists(c.Store.FS, c.Dir)) {
 		return nil, nil
@@ -85,10 +85,10 @@ func (o *ownBackend) used() (*localStore, error) {
 }
 
 // openStore opens the store. o.mu must be held.
-func (o *ownBackend) openStore() (err error) {
+func (o *localBackend) openStore() (err error) {
 	c := &o.s.c
 	options := c.Store
-	options.Changed = o.s.watchOwn
+	options.Changed = o.s.watchLocal
 	if o.backend == record.BackendMemory {
 		options.FS = vfs.NewMem()
 		o.store, err = openStore("memory", options, false)
@@ -98,13 +98,13 @@ func (o *ownBackend) openStore() (err error) {
 	if err != nil {
 		return err
 	}
-	o.local.Store(newLedger(o.store, NewActivity(ActivityConfig{Replica: o.store, Actor: c.Actor, Logger: o.s.log})))
+	o.local.Store(newLocalStore(o.store, NewActivity(ActivityConfig{Replica: o.store, Actor: c.Actor, Logger: o.s.log})))
 	close(o.ready)
 	return nil
 }
 
 // follow copies the cluster's session settings to the store if they have changed.
-func (o *ownBackend) follow(ctx context.Context, settings record.SessionSettings) error {
+func (o *localBackend) follow(ctx context.Context, settings record.SessionSettings) error {
 	g, err := o.open()
 	if err != nil {
 		return err
@@ -125,7 +125,7 @@ func (o *ownBackend) follow(ctx context.Context, settings record.SessionSettings
 }
 
 // run waits for the store to open and then records activity and expires sessions until ctx is done.
-func (o *ownBackend) run(ctx context.Context) {
+func (o *localBackend) run(ctx context.Context) {
 	select {
 	case <-o.ready:
 	case <-ctx.Done():
@@ -137,7 +137,7 @@ func (o *ownBackend) run(ctx context.Context) {
 	crew.Go(func() { o.s.move(ctx, g) })
 	crew.Go(func() { _ = g.activity.Run(ctx) }) // always returns nil
 	for {
-		err := o.tend(ctx) // its first entry advances the store's log time to now
+		err := o.maintain(ctx) // its first entry advances the store's log time to now
 		if err == nil {
 			err = o.expiry(g).Run(ctx, 0)
 		}
@@ -146,21 +146,21 @@ func (o *ownBackend) run(ctx context.Context) {
 		}
 		o.s.log.Warn("cannot expire node-local sessions; will retry", "backend", o.backend.String(), "error", err)
 		select {
-		case <-time.After(tendInterval):
+		case <-time.After(maintenanceInterval):
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-func (o *ownBackend) expiry(g *localStore) *Expiry {
+func (o *localBackend) expiry(g *localStore) *Expiry {
 	c := &o.s.c
-	return NewExpiry(ExpiryConfig{Replica: g, Actor: c.Actor, Metrics: c.Metrics, Sealer: c.Sealer, LetGo: c.LetGo, own: true})
+	return NewExpiry(ExpiryConfig{Replica: g, Actor: c.Actor, Metrics: c.Metrics, Sealer: c.Sealer, LetGo: c.LetGo, local: true})
 }
 
-// tend applies the cluster's settings, removes expired records other than sessions, and updates the
+// maintain applies the cluster's settings, removes expired records other than sessions, and updates the
 // session count metric.
-func (o *ownBackend) tend(ctx context.Context) error {
+func (o *localBackend) maintain(ctx context.Context) error {
 	g, err := o.used()
 	if g == nil {
 		return err
@@ -177,7 +177,7 @@ func (o *ownBackend) tend(ctx context.Context) error {
 		return err
 	}
 	defer view.Close()
-	o.s.metrics.own.WithLabelValues(o.backend.String()).Set(float64(o.count()))
+	o.s.metrics.local.WithLabelValues(o.backend.String()).Set(float64(o.count()))
 	leftovers, err := raftnode.Expired(view, o.store.now())
 	for _, c := range leftovers {
 		if err == nil {
@@ -189,7 +189,7 @@ func (o *ownBackend) tend(ctx context.Context) error {
 
 // count returns the number of live sessions. It returns 0 if the store cannot be read, in which
 // case the node is about to stop.
-func (o *ownBackend) count() uint64 {
+func (o *localBackend) count() uint64 {
 	g := o.local.Load()
 	if g == nil {
 		return 0
@@ -206,17 +206,17 @@ func (o *ownBackend) count() uint64 {
 // Own returns the number of live sessions that are stored only on this node.
 func (s *Sessions) Own() uint64 { return s.inMemory.count() + s.onDisk.count() }
 
-// tendOwn maintains both backends, immediately and then every tendInterval, until ctx is done.
-func (s *Sessions) tendOwn(ctx context.Context) {
-	tick := time.NewTicker(tendInterval)
+// maintainLocal maintains both backends, immediately and then every maintenanceInterval, until ctx is done.
+func (s *Sessions) maintainLocal(ctx context.Context) {
+	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()
 	for {
 		for _, o := range s.owns() {
-			if err := o.tend(ctx); err != nil {
+			if err := o.maintain(ctx); err != nil {
 				s.log.Debug("housekeeping of node-local sessions failed", "backend", o.backend.String(), "error", err)
 			}
 		}
-		if trouble := s.onDisk.trouble(); trouble != "" {
+		if trouble := s.onDisk.alarmMessage(); trouble != "" {
 			s.node.Raise(raftnode.AlarmSessions, trouble)
 		} else {
 			s.node.Clear(raftnode.AlarmSessions)
@@ -229,9 +229,9 @@ func (s *Sessions) tendOwn(ctx context.Context) {
 	}
 }
 
-// trouble returns the alarm message for the session directory, or "" if all is well. A damaged
+// alarmMessage returns the alarm message for the session directory, or "" if all is well. A damaged
 // directory is reported until an operator removes it.
-func (o *ownBackend) trouble() string {
+func (o *localBackend) alarmMessage() string {
 	c := &o.s.c
 	aside := exists(c.Store.FS, c.Dir+DamagedSuffix)
 	o.mu.Lock()
@@ -274,7 +274,7 @@ func (s *Sessions) releaseMemory(ctx context.Context) {
 	s.inMemory.expiry(g).release(ctx, &left)
 }
 
-func (o *ownBackend) close() error {
+func (o *localBackend) close() error {
 	o.mu.Lock()
 	o.closed = true
 	st := o.store

@@ -221,7 +221,7 @@ func callIsLost(t *testing.T, w *world) {
 			t.Fatal(err)
 		}
 		wantNodeLost(t, got, call1)
-		if took := time.Since(began); took > ownerLost+time.Second {
+		if took := time.Since(began); took > ownerTimeout+time.Second {
 			t.Errorf("told after %v", took)
 		}
 		err := n.Listen(w.ctx, n.get(id, alice), new(wire), ListenOptions{LastEventID: got.lastID()})
@@ -274,7 +274,7 @@ func comeBackLater(t *testing.T, w *world) {
 	if err := b.Listen(w.ctx, b.get(id, alice), got, ListenOptions{LastEventID: client.lastID()}); err != nil {
 		t.Fatal(err)
 	}
-	if took := time.Since(began); took > ownerLost+holdFor+time.Second {
+	if took := time.Since(began); took > ownerTimeout+resumeWait+time.Second {
 		t.Errorf("held for %v", took)
 	}
 	events := got.got()
@@ -373,7 +373,7 @@ func ownerComesBack(t *testing.T, w *world) {
 	got := new(wire)
 	ended := make(chan error, 1)
 	go func() { ended <- b.Listen(w.ctx, b.get(id, alice), got, ListenOptions{LastEventID: client.lastID()}) }()
-	time.Sleep(ownerLost / 2)
+	time.Sleep(ownerTimeout / 2)
 	w.Change(func() { a.Isolated = false })
 	time.Sleep(time.Second)
 	c.Finish(answerTo(call1))
@@ -533,7 +533,7 @@ func drainDoesNotWaitForReaders(t *testing.T, w *world) {
 	defer cancel()
 	begun := time.Now()
 	a.Drain(limited)
-	if took := time.Since(begun); took > time.Second+handTime {
+	if took := time.Since(begun); took > time.Second+handoverTimeout {
 		t.Errorf("the drain took %v", took)
 	}
 	w.die(a)

@@ -10,7 +10,7 @@ type Metrics struct {
 	suspended prometheus.Counter
 	walk      prometheus.Gauge
 
-	own       *prometheus.GaugeVec // by backend
+	local     *prometheus.GaugeVec // by backend
 	known     prometheus.Gauge
 	calls     prometheus.Gauge       // in flight
 	listens   prometheus.Gauge       // GET streams
@@ -37,7 +37,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		suspended: counter("sessions_suspended_total", "Idle sessions that this node suspended, either as the leader or because they are node-local."),
 		walk:      gauge("sessions_walk_seconds", "Duration of the last scan for expired sessions."),
 		known:     gauge("sessions_known", "Sessions cached in memory on this node. Other sessions are read from its replica."),
-		own: prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		local: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "mcpraft_sessions_own", Help: "Live sessions stored only on this node, by backend: memory, node.",
 		}, []string{"backend"}),
 		calls:     streams.WithLabelValues("call"),
@@ -51,7 +51,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		nodeLost: counter("session_node_lost_total", "Calls whose clients received an outcome-unknown error."),
 	}
 	if r != nil {
-		r.MustRegister(m.expired, m.purged, m.suspended, m.walk, m.own, m.known, streams, m.ringBytes, m.resumes, m.nodeLost)
+		r.MustRegister(m.expired, m.purged, m.suspended, m.walk, m.local, m.known, streams, m.ringBytes, m.resumes, m.nodeLost)
 	}
 	return m
 }

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	settleInterval = 5 * time.Second // between checks for the newest GET stream
-	settleWait     = time.Second     // timeout for the other nodes
-	listenBatch    = 256             // sessions per message
-	firstWithin    = 3 * time.Second // expected time from creation to the first GET stream
+	listenerSyncInterval = 5 * time.Second // between checks for the newest GET stream
+	listenerSyncTimeout  = time.Second     // timeout for the other nodes
+	listenBatch          = 256             // sessions per message
+	firstStreamDelay     = 3 * time.Second // expected time from creation to the first GET stream
 )
 
 // Nodes agree on a session's newest GET stream without using the log. A new stream gets a rank
 // above every rank its node knows of. Whenever a node's streams change, it sends them to the other
 // nodes, which respond with theirs. The stream with the highest rank is the newest, and ties go to
 // the greater node name, so nodes with the same information agree. Unreachable nodes are retried
-// every settleInterval, which is also how a node failure is detected.
+// every listenerSyncInterval, which is also how a node failure is detected.
 
 // A streamSummary summarizes a session's GET streams on another node.
 type streamSummary struct {
@@ -44,7 +44,7 @@ func (s *Sessions) enter(ctx context.Context, l *Listener) (before bool) {
 	sh := s.shard(l.live.Record.ID)
 	sh.mu.Lock()
 	h := sh.hubFor(l.live)
-	before = h.listened || s.node.Meta().LogTime.Sub(l.live.Record.Created) > firstWithin
+	before = h.listened || s.node.Meta().LogTime.Sub(l.live.Record.Created) > firstStreamDelay
 	h.listened = true
 	h.add(l)
 	s.rank(h)
@@ -124,8 +124,8 @@ func (s *Sessions) rank(h *hub) {
 	}
 }
 
-// openHere returns the session's GET streams on this node. The shard lock must be held.
-func (h *hub) openHere() openStreams {
+// localStreams returns the session's GET streams on this node. The shard lock must be held.
+func (h *hub) localStreams() openStreams {
 	o := openStreams{Session: h.session, Before: h.listened}
 	for _, l := range h.listeners {
 		if l.cause == nil {
@@ -154,8 +154,8 @@ func (s *Sessions) recordStreams(h *hub, node string, o *openStreams) {
 // announce sends the session's local GET streams to the other nodes, records their responses, and
 // returns the responses by node.
 func (s *Sessions) announce(ctx context.Context, session string) map[string]openStreams {
-	q := listenRequest{Sessions: []openStreams{s.openHere(session)}}
-	answers, all := askOthers[listenResponse](ctx, s, settleWait, opListen, &q)
+	q := listenRequest{Sessions: []openStreams{s.localStreams(session)}}
+	answers, all := callPeers[listenResponse](ctx, s, listenerSyncTimeout, opListen, &q)
 	found := make(map[string]openStreams, len(answers))
 	sh := s.shard(session)
 	sh.mu.Lock()
@@ -177,18 +177,18 @@ func (s *Sessions) announce(ctx context.Context, session string) map[string]open
 }
 
 // Streams counts each session's open GET streams across all nodes. A node that does not respond
-// within settleWait contributes none.
+// within listenerSyncTimeout contributes none.
 func (s *Sessions) Streams(ctx context.Context, sessions []string) map[string]uint64 {
-	ctx, cancel := context.WithTimeout(ctx, settleWait)
+	ctx, cancel := context.WithTimeout(ctx, listenerSyncTimeout)
 	defer cancel()
 	open := make(map[string]uint64)
 	for batch := range slices.Chunk(sessions, listenBatch) {
 		q := listenRequest{Sessions: make([]openStreams, len(batch))}
 		for i, session := range batch {
-			q.Sessions[i] = s.openHere(session)
+			q.Sessions[i] = s.localStreams(session)
 			open[session] += uint64(len(q.Sessions[i].Ranks))
 		}
-		answers, _ := askOthers[listenResponse](ctx, s, settleWait, opListen, &q)
+		answers, _ := callPeers[listenResponse](ctx, s, listenerSyncTimeout, opListen, &q)
 		for _, a := range answers {
 			for i := range min(len(batch), len(a.Sessions)) {
 				open[batch[i]] += uint64(len(a.Sessions[i].Ranks))
@@ -198,13 +198,13 @@ func (s *Sessions) Streams(ctx context.Context, sessions []string) map[string]ui
 	return open
 }
 
-// openHere returns a session's GET streams on this node.
-func (s *Sessions) openHere(session string) openStreams {
+// localStreams returns a session's GET streams on this node.
+func (s *Sessions) localStreams(session string) openStreams {
 	sh := s.shard(session)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	if h := sh.hubs[session]; h != nil {
-		return h.openHere()
+		return h.localStreams()
 	}
 	return openStreams{Session: session}
 }
@@ -231,7 +231,7 @@ func (s *Sessions) openStreams(session string, elsewhere map[string]openStreams)
 	for node, o := range elsewhere {
 		add(node, o)
 	}
-	add(s.c.Self, s.openHere(session))
+	add(s.c.Self, s.localStreams(session))
 	slices.SortFunc(all, func(a, b openStream) int { return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.node, b.node)) })
 	return all
 }
@@ -245,7 +245,7 @@ func (s *Sessions) closeOldest(ctx context.Context, session string, elsewhere ma
 			s.closeListener(q)
 			continue
 		}
-		limited, cancel := context.WithTimeout(ctx, settleWait)
+		limited, cancel := context.WithTimeout(ctx, listenerSyncTimeout)
 		if _, err := peer.Ask[empty](limited, s.node.Call, all[0].node, opClose, q); err != nil {
 			s.log.Debug("cannot close an excess GET stream", "node", all[0].node, "error", err)
 		}
@@ -296,13 +296,13 @@ func (s *Sessions) recordRemoteStreams(node string, o *openStreams) openStreams 
 	if len(h.listeners) > 0 {
 		s.recordStreams(h, node, o)
 	}
-	return h.openHere()
+	return h.localStreams()
 }
 
-// settleListeners runs every settleInterval and rechecks the sessions that have, or may have, GET
+// syncListeners runs every listenerSyncInterval and rechecks the sessions that have, or may have, GET
 // streams on other nodes too.
-func (s *Sessions) settleListeners(ctx context.Context) {
-	tick := time.NewTicker(settleInterval)
+func (s *Sessions) syncListeners(ctx context.Context) {
+	tick := time.NewTicker(listenerSyncInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -314,7 +314,7 @@ func (s *Sessions) settleListeners(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
-			s.settle(ctx, batch)
+			s.syncListenerBatch(ctx, batch)
 		}
 	}
 }
@@ -325,7 +325,7 @@ func (s *Sessions) unsettled() (list []openStreams) {
 		sh.mu.Lock()
 		for _, h := range sh.hubs {
 			if len(h.listeners) > 0 && (!h.settled || len(h.remote) > 0) {
-				list = append(list, h.openHere())
+				list = append(list, h.localStreams())
 			}
 		}
 		sh.mu.Unlock()
@@ -333,10 +333,10 @@ func (s *Sessions) unsettled() (list []openStreams) {
 	return list
 }
 
-// settle exchanges the GET streams of a batch of sessions with the other nodes. A node that does
+// syncListenerBatch exchanges the GET streams of a batch of sessions with the other nodes. A node that does
 // not respond is assumed to have none.
-func (s *Sessions) settle(ctx context.Context, batch []openStreams) {
-	answers, all := askOthers[listenResponse](ctx, s, settleWait, opListen, &listenRequest{Sessions: batch})
+func (s *Sessions) syncListenerBatch(ctx context.Context, batch []openStreams) {
+	answers, all := callPeers[listenResponse](ctx, s, listenerSyncTimeout, opListen, &listenRequest{Sessions: batch})
 	nodes := s.OtherNodes()
 	for i := range batch {
 		sh := s.shard(batch[i].Session)

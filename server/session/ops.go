@@ -15,14 +15,14 @@ import (
 
 // Peer operations (docs/format/peer.md). The numbers must not change.
 const (
-	opRead    = raftnode.FirstOp + 0 // read events from a stream
-	opDeliver = raftnode.FirstOp + 1 // deliver a client's response or progress
-	opCancel  = raftnode.FirstOp + 2 // look up or cancel a call
-	opListen  = raftnode.FirstOp + 3 // exchange the lists of open GET streams
-	opClose   = raftnode.FirstOp + 4 // close a GET stream
-	opAdopt   = raftnode.FirstOp + 5 // take a stream from a stopping node
-	opSeen    = raftnode.FirstOp + 6 // report when sessions were last used
-	opAsk     = raftnode.FirstOp + 7 // send a request to the client on a GET stream
+	opRead        = raftnode.FirstOp + 0 // read events from a stream
+	opDeliver     = raftnode.FirstOp + 1 // deliver a client's response or progress
+	opCancel      = raftnode.FirstOp + 2 // look up or cancel a call
+	opListen      = raftnode.FirstOp + 3 // exchange the lists of open GET streams
+	opClose       = raftnode.FirstOp + 4 // close a GET stream
+	opAdopt       = raftnode.FirstOp + 5 // take a stream from a stopping node
+	opSeen        = raftnode.FirstOp + 6 // report when sessions were last used
+	opSendRequest = raftnode.FirstOp + 7 // send a request to the client on a GET stream
 
 	// Operations on single-node sessions.
 	opRecord  = raftnode.FirstOp + 110 // fetch a session or call record from the home node
@@ -62,7 +62,7 @@ type (
 		Last     bool   `cbor:"6,keyasint,omitempty"` // the event is the call's response
 	}
 
-	saidRequest struct {
+	deliverRequest struct {
 		Session string    `cbor:"1,keyasint"`
 		Stream  record.ID `cbor:"2,keyasint"`
 		Number  uint64    `cbor:"3,keyasint"` // number of the request within its stream
@@ -126,8 +126,8 @@ type (
 		Called    []string          `cbor:"4,keyasint,omitempty"` // new sessions that have made a call
 	}
 
-	// askRequest sends a server-to-client request that belongs to no call on a GET stream.
-	askRequest struct {
+	// sendRequestArgs sends a server-to-client request that belongs to no call on a GET stream.
+	sendRequestArgs struct {
 		Session string    `cbor:"1,keyasint"`
 		Stream  record.ID `cbor:"2,keyasint"`
 		Message []byte    `cbor:"3,keyasint"`
@@ -135,7 +135,7 @@ type (
 		Event   uint64    `cbor:"5,keyasint,omitempty"` // its event number on that stream
 	}
 
-	askResponse struct {
+	sendRequestReply struct {
 		Event uint64 `cbor:"1,keyasint,omitempty"` // event number on the stream; 0 if the client already had it
 	}
 
@@ -161,18 +161,18 @@ type (
 		Replayed bool        `cbor:"2,keyasint,omitempty"`
 	}
 
-	visitRequest struct {
+	pollRequest struct {
 		Home    home     `cbor:"1,keyasint"`
 		Open    []string `cbor:"2,keyasint,omitempty"` // at most pollBatch
 		GivenUp []string `cbor:"3,keyasint,omitempty"` // sessions to end; at most pollBatch
 	}
 
-	conditions struct {
-		Sessions []condition `cbor:"1,keyasint,omitempty"` // at most pollBatch
+	pollResponse struct {
+		Sessions []sessionStatus `cbor:"1,keyasint,omitempty"` // at most pollBatch
 	}
 
-	// A condition is a session's status on its home node. A missing session is reported as dead.
-	condition struct {
+	// A sessionStatus is a session's status on its home node. A missing session is reported as dead.
+	sessionStatus struct {
 		Session  string              `cbor:"1,keyasint"`
 		State    record.SessionState `cbor:"2,keyasint"`
 		ByAdmin  bool                `cbor:"3,keyasint,omitempty"`
@@ -202,7 +202,7 @@ func (s *Sessions) serve() {
 	s.node.Handle(opClose, peer.HandlerOf(s.serveClose))
 	s.node.Handle(opAdopt, peer.HandlerOf(s.serveAdopt))
 	s.node.Handle(opSeen, peer.HandlerOf(s.serveSeen))
-	s.node.Handle(opAsk, peer.HandlerOf(s.serveAsk))
+	s.node.Handle(opSendRequest, peer.HandlerOf(s.serveSendRequest))
 	s.node.Handle(opRecord, peer.HandlerOf(s.serveRecord))
 	s.node.Handle(opPropose, peer.HandlerOf(s.servePropose))
 	s.node.Handle(opPoll, peer.HandlerOf(s.servePoll))
@@ -235,9 +235,9 @@ func (s *Sessions) OtherNodes() []string {
 	return n.names
 }
 
-// askOthers calls op on all other nodes concurrently, with the timeout limit. It returns the
+// callPeers calls op on all other nodes concurrently, with the timeout limit. It returns the
 // successful responses by node and reports whether every node responded.
-func askOthers[A any](ctx context.Context, s *Sessions, limit time.Duration, op uint16, q any) (answers map[string]A, all bool) {
+func callPeers[A any](ctx context.Context, s *Sessions, limit time.Duration, op uint16, q any) (answers map[string]A, all bool) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var (

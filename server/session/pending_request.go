@@ -9,73 +9,73 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// maxAsks limits the pending server-to-client requests of one call. The same limit applies to a
+// maxPendingRequests limits the pending server-to-client requests of one call. The same limit applies to a
 // session's requests on one node that belong to no call.
-const maxAsks = 16
+const maxPendingRequests = 16
 
-// nobodyWaits is the request number of pings that are sent only to give the client an event ID.
+// primingRequestNumber is the request number of pings that are sent only to give the client an event ID.
 // Their responses are ignored.
-const nobodyWaits = 0
+const primingRequestNumber = 0
 
-// asks is a set of pending server-to-client requests: either those of one call, or those of a
+// pendingRequests is a set of pending server-to-client requests: either those of one call, or those of a
 // session that belong to no call.
-type asks struct {
+type pendingRequests struct {
 	mu     sync.Mutex
 	last   uint64
-	open   map[uint64]*ask
+	open   map[uint64]*pendingRequest
 	closed bool
 }
 
-type ask struct {
-	answer   chan *mcp.Message  // capacity 1
+type pendingRequest struct {
+	response chan *mcp.Message  // capacity 1
 	token    []byte             // the request's original progress token; nil if none
 	progress func(*mcp.Message) // nil discards progress
 }
 
-func (a *asks) begin(q *ask) (number uint64, err error) {
+func (a *pendingRequests) add(q *pendingRequest) (number uint64, err error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
 		return 0, fault.New(fault.Conflict, "the call has already completed")
 	}
-	if len(a.open) >= maxAsks {
-		return 0, fault.New(fault.Quota, "the stream already has the maximum of %d pending requests to the client", maxAsks)
+	if len(a.open) >= maxPendingRequests {
+		return 0, fault.New(fault.Quota, "the stream already has the maximum of %d pending requests to the client", maxPendingRequests)
 	}
 	if a.open == nil {
-		a.open = make(map[uint64]*ask)
+		a.open = make(map[uint64]*pendingRequest)
 	}
 	a.last++
 	a.open[a.last] = q
 	return a.last, nil
 }
 
-func (a *asks) end(number uint64) {
+func (a *pendingRequests) end(number uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.open, number)
 }
 
-func (a *asks) close() {
+func (a *pendingRequests) close() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.closed = true
 }
 
-func (a *asks) isClosed() bool {
+func (a *pendingRequests) isClosed() bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.closed
 }
 
-func (a *asks) count() int {
+func (a *pendingRequests) count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.open)
 }
 
-// take delivers the client's response or progress notification to a pending request and reports
+// deliver delivers the client's response or progress notification to a pending request and reports
 // whether it was accepted. Only the first response counts.
-func (a *asks) take(number uint64, m *mcp.Message) bool {
+func (a *pendingRequests) deliver(number uint64, m *mcp.Message) bool {
 	a.mu.Lock()
 	q := a.open[number]
 	a.mu.Unlock()
@@ -83,19 +83,19 @@ func (a *asks) take(number uint64, m *mcp.Message) bool {
 		return false
 	}
 	if m.Kind() == mcp.KindNotification {
-		return q.tookProgress(m)
+		return q.forwardProgress(m)
 	}
 	select {
-	case q.answer <- m:
+	case q.response <- m:
 		return true
 	default:
 		return false
 	}
 }
 
-// tookProgress forwards a progress notification with the request's original token and reports
+// forwardProgress forwards a progress notification with the request's original token and reports
 // whether it did.
-func (q *ask) tookProgress(m *mcp.Message) bool {
+func (q *pendingRequest) forwardProgress(m *mcp.Message) bool {
 	if q.token == nil || q.progress == nil {
 		return false
 	}
@@ -112,20 +112,20 @@ func (q *ask) tookProgress(m *mcp.Message) bool {
 // pending. If the wait ends, Ask returns the context's cause.
 func (c *Call) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 	if c.options.JSONOnly {
-		return nil, errCannotAsk()
+		return nil, errCannotSendRequest()
 	}
-	q := &ask{answer: make(chan *mcp.Message, 1), progress: c.options.Progress}
-	number, err := c.asks.begin(q)
+	q := &pendingRequest{response: make(chan *mcp.Message, 1), progress: c.options.Progress}
+	number, err := c.requests.add(q)
 	if err != nil {
 		return nil, err
 	}
-	defer c.asks.end(number)
-	out := q.outgoing(m, c.s.askToken(c.stream, number))
+	defer c.requests.end(number)
+	out := q.outgoing(m, c.s.requestToken(c.stream, number))
 	if !c.writeToClient(out.Bytes(), true) {
-		return nil, errCannotAsk()
+		return nil, errCannotSendRequest()
 	}
 	select {
-	case answer := <-q.answer:
+	case answer := <-q.response:
 		return answer.WithID(m.ID()), nil
 	case <-ctx.Done():
 		if c.ctx.Err() == nil { // otherwise the client knows, or another node takes over
@@ -142,20 +142,20 @@ func withdrawal(id mcp.ID) *mcp.Message {
 	return mcp.Notification(mcp.Cancelled, mcp.WithField(nil, []byte(id), "requestId"))
 }
 
-func errCannotAsk() error {
+func errCannotSendRequest() error {
 	return fault.New(fault.Unsupported, "cannot send a request to the client: it does not accept event streams").
 		WithHint("the client must accept text/event-stream")
 }
 
-// askToken returns the ID under which the given request of a stream is sent to the client.
-func (s *Sessions) askToken(st *stream, number uint64) string {
-	t := token{kind: tokenAsk, node: st.owner, stream: st.id, sequence: number}
+// requestToken returns the ID under which the given request of a stream is sent to the client.
+func (s *Sessions) requestToken(st *stream, number uint64) string {
+	t := token{kind: tokenRequest, node: st.owner, stream: st.id, sequence: number}
 	return t.format(s.keys, st.session)
 }
 
 // outgoing returns m with token as its ID and, if m has a progress token, as that too. It saves the
 // original progress token in q.
-func (q *ask) outgoing(m *mcp.Message, token string) *mcp.Message {
+func (q *pendingRequest) outgoing(m *mcp.Message, token string) *mcp.Message {
 	id := mcp.TextID(token)
 	m = m.WithID(id)
 	old := mcp.Field(m.Params(), "_meta", "progressToken")

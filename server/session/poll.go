@@ -31,7 +31,7 @@ func (s *Sessions) pollHomes(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		guests, absent := s.guests(), s.absent.pending()
+		guests, absent := s.activeRemoteSessions(), s.absent.pending()
 		for h := range absent {
 			if guests[h] == nil {
 				guests[h] = []string{}
@@ -45,11 +45,11 @@ func (s *Sessions) pollHomes(ctx context.Context) {
 	}
 }
 
-// guests returns the record IDs of the guests with an open call or stream, grouped by home.
-func (s *Sessions) guests() map[home][]string {
+// activeRemoteSessions returns the record IDs of the guests with an open call or stream, grouped by home.
+func (s *Sessions) activeRemoteSessions() map[home][]string {
 	all := make(map[home][]string)
 	s.eachHub(func(h *hub) {
-		if at := homeOf(h.session); s.elsewhere(at) && h.inUse() {
+		if at := homeOf(h.session); s.isRemote(at) && h.inUse() {
 			all[at] = append(all[at], h.session)
 		}
 	})
@@ -61,34 +61,34 @@ func (s *Sessions) guests() map[home][]string {
 func (s *Sessions) pollHome(ctx context.Context, h home, open, givenUp []string) {
 	for first := true; first || len(open) > 0; first = false {
 		batch := open[:min(len(open), pollBatch)]
-		a, err := askHome[conditions](ctx, &remote{s: s, home: h}, opPoll, &visitRequest{Home: h, Open: batch, GivenUp: givenUp})
+		a, err := callHome[pollResponse](ctx, &remote{s: s, home: h}, opPoll, &pollRequest{Home: h, Open: batch, GivenUp: givenUp})
 		if err != nil {
-			s.missed(h, open, fault.Of(err) == fault.NotFound)
+			s.pollFailed(h, open, fault.Of(err) == fault.NotFound)
 			return
 		}
 		s.absent.back(h, givenUp)
-		s.learn(a.Sessions)
+		s.applyStatus(a.Sessions)
 		open, givenUp = open[len(batch):], nil
 	}
 }
 
-// missed handles a failed poll of h. It closes the calls and streams of the guests that are gone or
+// pollFailed handles a failed poll of h. It closes the calls and streams of the guests that are gone or
 // abandoned.
-func (s *Sessions) missed(h home, open []string, gone bool) {
+func (s *Sessions) pollFailed(h home, open []string, gone bool) {
 	if gone {
-		s.absent.forget(h)
+		s.absent.remove(h)
 	}
 	for _, id := range open {
-		if gone || h.backend() == record.BackendMemory && s.absent.giveUp(h, id) {
-			s.learn([]condition{{Session: id, State: record.Dead}})
+		if gone || h.backend() == record.BackendMemory && s.absent.recordFailure(h, id) {
+			s.applyStatus([]sessionStatus{{Session: id, State: record.Dead}})
 		}
 	}
 }
 
-// learn applies the session status reported by home nodes to the local state.
-func (s *Sessions) learn(list []condition) {
+// applyStatus applies the session status reported by home nodes to the local state.
+func (s *Sessions) applyStatus(list []sessionStatus) {
 	for _, c := range list {
-		if !s.elsewhere(homeOf(c.Session)) {
+		if !s.isRemote(homeOf(c.Session)) {
 			continue
 		}
 		sh := s.shard(c.Session)
@@ -101,14 +101,14 @@ func (s *Sessions) learn(list []condition) {
 			h.revision = c.Revision
 		}
 		sh.mu.Unlock()
-		s.take(&Live{Record: record.Session{ID: c.Session, State: c.State, ByAdmin: c.ByAdmin}})
+		s.applyChange(&Live{Record: record.Session{ID: c.Session, State: c.State, ByAdmin: c.ByAdmin}})
 	}
 }
 
-func (s *Sessions) serveChanged(_ context.Context, from peer.From, q conditions) (empty, error) {
-	if len(q.Sessions) > pollBatch || slices.ContainsFunc(q.Sessions, func(c condition) bool { return !c.State.Valid() }) {
+func (s *Sessions) serveChanged(_ context.Context, from peer.From, q pollResponse) (empty, error) {
+	if len(q.Sessions) > pollBatch || slices.ContainsFunc(q.Sessions, func(c sessionStatus) bool { return !c.State.Valid() }) {
 		return empty{}, fault.New(fault.Invalid, "node %s reported %d sessions; must be at most %d, each in a known state", from.Node, len(q.Sessions), pollBatch)
 	}
-	s.learn(q.Sessions)
+	s.applyStatus(q.Sessions)
 	return empty{}, nil
 }

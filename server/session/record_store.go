@@ -19,21 +19,21 @@ type recordStore interface {
 // recordStoreOf returns the recordStore of the given record.
 func (s *Sessions) recordStoreOf(recordID string) (recordStore, error) {
 	h := homeOf(recordID)
-	if s.elsewhere(h) {
-		return &remote{s: s, home: h, about: recordID}, nil
+	if s.isRemote(h) {
+		return &remote{s: s, home: h, recordID: recordID}, nil
 	}
 	return s.localStoreOf(h)
 }
 
-// elsewhere reports whether the records of h are stored only on another node.
-func (s *Sessions) elsewhere(h home) bool { return h != everywhere && h.disk() != s.disk }
+// isRemote reports whether the records of h are stored only on another node.
+func (s *Sessions) isRemote(h home) bool { return h != homeReplicated && h.disk() != s.disk }
 
 // localStoreOf returns the localStore of h, which must be local or replicated.
 func (s *Sessions) localStoreOf(h home) (*localStore, error) {
-	if h == everywhere {
+	if h == homeReplicated {
 		return s.cluster, nil
 	}
-	return s.own(h.backend()).open()
+	return s.localBackend(h.backend()).open()
 }
 
 // A localStore is a recordStore on this node: either the replica of the cluster state or a local
@@ -45,7 +45,7 @@ type localStore struct {
 	moves    chan *Live // sessions queued for activation
 }
 
-func newLedger(r raftnode.Replica, a *Activity) *localStore {
+func newLocalStore(r raftnode.Replica, a *Activity) *localStore {
 	return &localStore{Replica: r, activity: a, victims: newEvictions(), moves: make(chan *Live, maxMoves)}
 }
 
@@ -79,10 +79,10 @@ func (g *localStore) settings(ctx context.Context) (record.SessionSettings, erro
 // activityOf returns the Activity that tracks the given record, or nil if another node tracks it.
 func (s *Sessions) activityOf(recordID string) *Activity {
 	h := homeOf(recordID)
-	if h == everywhere {
+	if h == homeReplicated {
 		return s.cluster.activity
 	}
-	if g := s.own(h.backend()).local.Load(); g != nil && !s.elsewhere(h) {
+	if g := s.localBackend(h.backend()).local.Load(); g != nil && !s.isRemote(h) {
 		return g.activity
 	}
 	return nil
@@ -143,5 +143,5 @@ func (s *Sessions) NewID(ctx context.Context, c Choice) (string, error) {
 	if backend == record.BackendReplicated || s.members(ctx)[s.disk] == "" {
 		return id, nil
 	}
-	return id + string(homeAt(backend, s.disk)), s.own(backend).follow(ctx, settings)
+	return id + string(homeAt(backend, s.disk)), s.localBackend(backend).follow(ctx, settings)
 }

@@ -38,17 +38,17 @@ type ResumePoint struct {
 // nothing if u has no LastEventID, because the response could not be fetched.
 func (c *Call) Reached(u ResumePoint) {
 	if u.LastEventID != "" {
-		c.s.records.note(c, u)
+		c.s.records.track(c, u)
 	}
 }
 
 // callWrites tracks the state of a call's record.
 type callWrites struct {
-	began   time.Time
-	at      ResumePoint
-	noted   bool      // present in callRecords
-	dirty   bool      // changed since the last write
-	written time.Time // last write; zero if the call has no record
+	startedAt time.Time
+	at        ResumePoint
+	tracked   bool      // present in callRecords
+	dirty     bool      // changed since the last write
+	written   time.Time // last write; zero if the call has no record
 }
 
 // callRecords tracks this node's calls that have a record in the log or will get a record when they
@@ -61,16 +61,16 @@ type callRecords struct {
 
 func newCallRecords() callRecords { return callRecords{calls: make(map[record.ID]*Call)} }
 
-func (r *callRecords) note(c *Call, u ResumePoint) {
+func (r *callRecords) track(c *Call, u ResumePoint) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	w := &c.writes
-	if !w.noted {
+	if !w.tracked {
 		if len(r.calls) >= maxRecorded {
 			return
 		}
-		r.calls[c.id], w.noted = c, true
-		w.began = time.Now()
+		r.calls[c.id], w.tracked = c, true
+		w.startedAt = time.Now()
 	}
 	w.at, w.dirty = u, true
 }
@@ -79,7 +79,7 @@ func (r *callRecords) note(c *Call, u ResumePoint) {
 func (r *callRecords) drop(c *Call) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if !c.writes.noted {
+	if !c.writes.tracked {
 		return
 	}
 	delete(r.calls, c.id)
@@ -95,7 +95,7 @@ func (r *callRecords) due(now time.Time, all bool, session func(*Call) (record.C
 	defer r.mu.Unlock()
 	for _, c := range r.calls {
 		w := &c.writes
-		if !w.dirty || !all && (now.Sub(w.began) < recordAfter || now.Sub(w.written) < recordEvery) {
+		if !w.dirty || !all && (now.Sub(w.startedAt) < recordAfter || now.Sub(w.written) < recordEvery) {
 			continue
 		}
 		// Mark it as written in advance, so that any record that may exist is deleted later.

@@ -17,23 +17,23 @@ const (
 	homeWait         = 2 * time.Second // timeout for a request to the home node
 	unavailableRetry = 2 * time.Second // retry delay given to the client if that request fails
 
-	// giveUpAfter is how long the home node of a memory session may be unresponsive before the
+	// abandonAfter is how long the home node of a memory session may be unresponsive before the
 	// session is abandoned. Otherwise the client would wait for a machine that may never return.
-	giveUpAfter = 30 * time.Second
-	maxGivenUp  = 1 << 16 // abandoned sessions per home; no more are abandoned
+	abandonAfter = 30 * time.Second
+	maxAbandoned = 1 << 16 // abandoned sessions per home; no more are abandoned
 )
 
 // A remote is the recordStore for a session whose home is another node. It caches nothing, so every
 // operation is a request to the home node.
 type remote struct {
-	s     *Sessions
-	home  home
-	about string // record ID of the session
+	s        *Sessions
+	home     home
+	recordID string // record ID of the session
 }
 
 // get runs Sessions.Get on the home node.
 func (r *remote) get(ctx context.Context, id string, principal record.Principal) (*Live, error) {
-	a, err := askHome[recordResponse](ctx, r, opRecord, &recordRequest{Session: r.about, ID: id, User: principal})
+	a, err := callHome[recordResponse](ctx, r, opRecord, &recordRequest{Session: r.recordID, ID: id, User: principal})
 	if err != nil {
 		return nil, err
 	}
@@ -41,12 +41,12 @@ func (r *remote) get(ctx context.Context, id string, principal record.Principal)
 }
 
 func (r *remote) session(ctx context.Context, id string, _ raftnode.ReadOptions) (record.Session, error) {
-	a, err := askHome[recordResponse](ctx, r, opRecord, &recordRequest{Session: id})
+	a, err := callHome[recordResponse](ctx, r, opRecord, &recordRequest{Session: id})
 	return a.Session, err
 }
 
 func (r *remote) call(ctx context.Context, id record.ID) (record.Call, error) {
-	a, err := askHome[recordResponse](ctx, r, opRecord, &recordRequest{Session: r.about, Call: id})
+	a, err := callHome[recordResponse](ctx, r, opRecord, &recordRequest{Session: r.recordID, Call: id})
 	return a.Call, err
 }
 
@@ -57,7 +57,7 @@ func (r *remote) Propose(ctx context.Context, q raftnode.Request) (raftnode.Rece
 	if err != nil {
 		return raftnode.Receipt{}, err
 	}
-	a, err := askHome[proposeResponse](ctx, r, opPropose, &proposeRequest{Home: r.home, Proposal: encoded})
+	a, err := callHome[proposeResponse](ctx, r, opPropose, &proposeRequest{Home: r.home, Proposal: encoded})
 	if err != nil {
 		return raftnode.Receipt{}, err
 	}
@@ -65,11 +65,11 @@ func (r *remote) Propose(ctx context.Context, q raftnode.Request) (raftnode.Rece
 	return raftnode.Receipt{Outcome: a.Outcome}, a.Outcome.Err()
 }
 
-// askHome calls op on the home node. It passes on NotFound and Forbidden errors and returns
+// callHome calls op on the home node. It passes on NotFound and Forbidden errors and returns
 // NotFound if the session was lost with its home node. All other errors are of kind Unavailable.
-func askHome[A any](ctx context.Context, r *remote, op uint16, q any) (a A, err error) {
+func callHome[A any](ctx context.Context, r *remote, op uint16, q any) (a A, err error) {
 	s := r.s
-	if s.absent.givenUp(r.home, r.about) {
+	if s.absent.isAbandoned(r.home, r.recordID) {
 		return a, errNoSession()
 	}
 	node, err := s.nodeOf(ctx, r.home)
@@ -86,7 +86,7 @@ func askHome[A any](ctx context.Context, r *remote, op uint16, q any) (a A, err 
 		return a, err
 	}
 	if r.home.backend() == record.BackendMemory && (kind == fault.Unreachable || kind == fault.OutcomeUnknown || kind == fault.Timeout) {
-		if s.node.Vacant(limited, node) || s.absent.giveUp(r.home, r.about) {
+		if s.node.Vacant(limited, node) || s.absent.recordFailure(r.home, r.recordID) {
 			return a, errNoSession()
 		}
 	}
@@ -139,7 +139,7 @@ func (s *Sessions) nodeOf(ctx context.Context, h home) (string, error) {
 	if err == nil && nodes[h.disk()] == "" {
 		return "", errNoSession()
 	}
-	return nodes[h.disk()], unproven(err)
+	return nodes[h.disk()], inconclusiveError(err)
 }
 
 // absences tracks the unresponsive home nodes of memory sessions. pollHomes polls each until it
@@ -151,31 +151,31 @@ type absences struct {
 }
 
 type absence struct {
-	since   time.Time
-	givenUp map[string]struct{} // record IDs reported to clients as gone but not yet to the home node
+	since     time.Time
+	abandoned map[string]struct{} // record IDs reported to clients as gone but not yet to the home node
 }
 
-// giveUp records that h did not respond and reports whether the session is abandoned as a result.
-func (a *absences) giveUp(h home, recordID string) bool {
+// recordFailure records that h did not respond and reports whether the session is abandoned as a result.
+func (a *absences) recordFailure(h home, recordID string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	away := a.homes[h]
 	if away == nil {
-		away = &absence{since: time.Now(), givenUp: make(map[string]struct{})}
+		away = &absence{since: time.Now(), abandoned: make(map[string]struct{})}
 		a.homes[h] = away
 	}
-	if recordID == "" || time.Since(away.since) < giveUpAfter || len(away.givenUp) >= maxGivenUp {
+	if recordID == "" || time.Since(away.since) < abandonAfter || len(away.abandoned) >= maxAbandoned {
 		return false
 	}
-	away.givenUp[recordID] = struct{}{}
+	away.abandoned[recordID] = struct{}{}
 	return true
 }
 
-func (a *absences) givenUp(h home, recordID string) (is bool) {
+func (a *absences) isAbandoned(h home, recordID string) (is bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if away := a.homes[h]; away != nil {
-		_, is = away.givenUp[recordID]
+		_, is = away.abandoned[recordID]
 	}
 	return is
 }
@@ -187,7 +187,7 @@ func (a *absences) pending() map[home][]string {
 	all := make(map[home][]string, len(a.homes))
 	for h, away := range a.homes {
 		all[h] = nil
-		for id := range away.givenUp {
+		for id := range away.abandoned {
 			if len(all[h]) == pollBatch {
 				break
 			}
@@ -207,15 +207,15 @@ func (a *absences) back(h home, ended []string) {
 	}
 	away.since = time.Now()
 	for _, id := range ended {
-		delete(away.givenUp, id)
+		delete(away.abandoned, id)
 	}
-	if len(away.givenUp) == 0 {
+	if len(away.abandoned) == 0 {
 		delete(a.homes, h)
 	}
 }
 
-// forget removes a home whose sessions are all proven to be gone.
-func (a *absences) forget(h home) {
+// remove removes a home whose sessions are all proven to be gone.
+func (a *absences) remove(h home) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	delete(a.homes, h)

@@ -16,11 +16,11 @@ const (
 	readSlack = 5 * time.Second  // extra time for the response to arrive
 	maxEvent  = 32 << 20         // size limit for an event from another node, in bytes
 
-	// maxFarReads limits this node's concurrent long polls on other nodes' streams, because the
+	// maxRemoteReads limits this node's concurrent long polls on other nodes' streams, because the
 	// call slots of a peer connection are shared (docs/format/peer.md). Further streams are polled
-	// every lookEvery.
-	maxFarReads = 64
-	lookEvery   = time.Second
+	// every remotePollInterval.
+	maxRemoteReads     = 64
+	remotePollInterval = time.Second
 )
 
 // A replay reads the rest of a call's stream, locally or from the owning node.
@@ -44,9 +44,9 @@ func (l *localReplay) read(ctx context.Context) (list []event, done bool, err er
 	return list, done, err
 }
 
-// readerHere attaches a reader to a stream on this node.
-func (s *Sessions) readerHere(session string, id record.ID, after uint64) (*localReplay, error) {
-	st := s.streamHere(session, id)
+// localReader attaches a reader to a stream on this node.
+func (s *Sessions) localReader(session string, id record.ID, after uint64) (*localReplay, error) {
+	st := s.localStream(session, id)
 	if st == nil {
 		return nil, errUnknownStream
 	}
@@ -60,7 +60,7 @@ func (s *Sessions) readerHere(session string, id record.ID, after uint64) (*loca
 	return &localReplay{st: st, reader: reader, offset: offset}, nil
 }
 
-func (s *Sessions) streamHere(session string, id record.ID) *stream {
+func (s *Sessions) localStream(session string, id record.ID) *stream {
 	sh := s.shard(session)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -68,13 +68,13 @@ func (s *Sessions) streamHere(session string, id record.ID) *stream {
 	if h == nil {
 		return nil
 	}
-	if t := h.takeovers[id]; t != nil && !t.heir.IsZero() {
-		id = t.heir
+	if t := h.takeovers[id]; t != nil && !t.successor.IsZero() {
+		id = t.successor
 	}
 	if c := h.calls[id]; c != nil {
 		return c.stream
 	}
-	return h.kept[id]
+	return h.retained[id]
 }
 
 // A remoteReplay reads from a ring on another node.
@@ -87,8 +87,8 @@ type remoteReplay struct {
 
 func (m *remoteReplay) read(ctx context.Context) (list []event, done bool, err error) {
 	a, err := m.await(ctx)
-	if !spoken(err) {
-		a, err = m.askAgain(ctx, err)
+	if !isDefinite(err) {
+		a, err = m.retryFetch(ctx, err)
 	}
 	if err != nil {
 		return nil, false, err
@@ -105,25 +105,25 @@ func (m *remoteReplay) read(ctx context.Context) (list []event, done bool, err e
 }
 
 // await long-polls the other node if a slot is free. Otherwise it polls once and sleeps for
-// lookEvery if there are no events.
+// remotePollInterval if there are no events.
 func (m *remoteReplay) await(ctx context.Context) (readResponse, error) {
-	if m.s.farReads.TryAcquire(1) {
-		defer m.s.farReads.Release(1)
-		return m.ask(ctx, readWait)
+	if m.s.remoteReads.TryAcquire(1) {
+		defer m.s.remoteReads.Release(1)
+		return m.fetch(ctx, readWait)
 	}
-	a, err := m.ask(ctx, 0)
+	a, err := m.fetch(ctx, 0)
 	if err != nil || len(a.Events) > 0 || a.Done {
 		return a, err
 	}
 	select {
-	case <-time.After(lookEvery):
+	case <-time.After(remotePollInterval):
 	case <-ctx.Done():
 	}
 	return a, nil
 }
 
-// ask reads from the other node, which waits up to wait for events.
-func (m *remoteReplay) ask(ctx context.Context, wait time.Duration) (readResponse, error) {
+// fetch reads from the other node, which waits up to wait for events.
+func (m *remoteReplay) fetch(ctx context.Context, wait time.Duration) (readResponse, error) {
 	m.q.Wait = uint32(wait / time.Millisecond)
 	limited, cancel := context.WithTimeout(ctx, wait+readSlack)
 	defer cancel()
@@ -131,24 +131,24 @@ func (m *remoteReplay) ask(ctx context.Context, wait time.Duration) (readRespons
 	return a, asStreamError(err)
 }
 
-// askAgain retries a read that failed with err, for up to ownerLost. Connections can break, and
+// retryFetch retries a read that failed with err, for up to ownerTimeout. Connections can break, and
 // repeating a read loses nothing.
-func (m *remoteReplay) askAgain(ctx context.Context, err error) (a readResponse, _ error) {
-	for until := time.Now().Add(ownerLost); !spoken(err) && time.Now().Before(until); {
+func (m *remoteReplay) retryFetch(ctx context.Context, err error) (a readResponse, _ error) {
+	for until := time.Now().Add(ownerTimeout); !isDefinite(err) && time.Now().Before(until); {
 		select {
 		case <-time.After(ownerRetry):
 		case <-ctx.Done():
 			return a, ctx.Err()
 		}
-		a, err = m.ask(ctx, 0)
+		a, err = m.fetch(ctx, 0)
 	}
 	return a, err
 }
 
-// spoken reports whether err is nil or a definite result from the other node, as opposed to a
+// isDefinite reports whether err is nil or a definite result from the other node, as opposed to a
 // communication failure.
-func spoken(err error) bool {
-	return settled(err) || errors.Is(err, errOvertaken) || errors.Is(err, errUnknownStream)
+func isDefinite(err error) bool {
+	return settled(err) || errors.Is(err, errSuperseded) || errors.Is(err, errUnknownStream)
 }
 
 // assemble reassembles a fragmented event. whole is true once the event is complete.
@@ -173,15 +173,15 @@ func (m *remoteReplay) assemble(w *wireEvent) (e event, whole bool, err error) {
 func (s *Sessions) serveRead(ctx context.Context, _ peer.From, q readRequest) (readResponse, error) {
 	if q.Reader == 0 {
 		s.awaitTakeover(ctx, q.Session, q.Stream)
-		here, err := s.readerHere(q.Session, q.Stream, q.Sequence)
+		here, err := s.localReader(q.Session, q.Stream, q.Sequence)
 		if err != nil {
 			return readResponse{}, err
 		}
 		return readResponse{Reader: here.reader, Offset: here.offset}, nil
 	}
-	st := s.streamHere(q.Session, q.Stream)
+	st := s.localStream(q.Session, q.Stream)
 	switch {
-	case st == nil && s.ours(q.Stream):
+	case st == nil && s.isLocalStream(q.Stream):
 		return readResponse{}, errTorn
 	case st == nil: // the process that owned it is gone
 		return readResponse{}, errUnknownStream
@@ -229,7 +229,7 @@ func asStreamError(err error) error {
 	case fault.NotFound:
 		return errTorn
 	case fault.Conflict:
-		return errOvertaken
+		return errSuperseded
 	case fault.Precondition, fault.Unsupported:
 		return errUnknownStream
 	}

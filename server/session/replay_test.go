@@ -27,7 +27,7 @@ func brokenConnectionIsWaitedFor(t *testing.T, w *world) {
 	c.Notify(notification(1)) // answers the read that waits; the next finds no connection
 	synctest.Wait()
 	c.Notify(notification(2))
-	time.Sleep(ownerLost / 2)
+	time.Sleep(ownerTimeout / 2)
 	w.Change(func() { a.Isolated = false })
 	time.Sleep(time.Second)
 	c.Finish(answerTo(call1))
@@ -42,7 +42,7 @@ func brokenConnectionIsWaitedFor(t *testing.T, w *world) {
 func readersLeaveRoom(t *testing.T, w *world) {
 	a, b := w.node("a"), w.node("b")
 	id := a.begin(alice, mcp.V20251125)
-	calls, clients := make([]*Call, maxFarReads+10), make([]*wire, maxFarReads+10)
+	calls, clients := make([]*Call, maxRemoteReads+10), make([]*wire, maxRemoteReads+10)
 	var following sync.WaitGroup
 	for i := range calls {
 		client := new(wire)
@@ -55,12 +55,12 @@ func readersLeaveRoom(t *testing.T, w *world) {
 		})
 	}
 	synctest.Wait()
-	if n := b.Calling(); n != maxFarReads {
-		t.Errorf("%d calls wait at the other node, want %d", n, maxFarReads)
+	if n := b.Calling(); n != maxRemoteReads {
+		t.Errorf("%d calls wait at the other node, want %d", n, maxRemoteReads)
 	}
 	for _, c := range calls {
 		c.Finish(answerTo(c.Request()))
-		time.Sleep(lookEvery)
+		time.Sleep(remotePollInterval)
 	}
 	following.Wait()
 	for i, got := range clients {
@@ -85,7 +85,7 @@ func heirIsNamed(t *testing.T, w *world) {
 	}
 	first, second := new(wire), new(wire)
 	endFirst := b.listen(id, first, behind(client, untilStopped))
-	time.Sleep(ownerLost + recordEvery + 2*recordInterval)
+	time.Sleep(ownerTimeout + recordEvery + 2*recordInterval)
 	endSecond := b.listen(id, second, behind(client, nil))
 	limited, cancel := context.WithTimeout(w.ctx, time.Second)
 	defer cancel()

@@ -19,8 +19,8 @@ import (
 // transportShared is the transport of a shared session, which belongs to no single client.
 const transportShared = "shared"
 
-// commonWait is how long callers wait for a leader to create their shared session.
-const commonWait = 2 * time.Second
+// sharedCreateWait is how long callers wait for a leader to create their shared session.
+const sharedCreateWait = 2 * time.Second
 
 // After the creation of a shared session hits a session limit, it is not retried for rejectionTTL.
 // At most maxRejected such failures are cached.
@@ -29,9 +29,9 @@ const (
 	maxRejected  = 1 << 12
 )
 
-// maxCommons limits the shared session IDs that a node caches. Others are looked up in the replica
+// maxSharedSessions limits the shared session IDs that a node caches. Others are looked up in the replica
 // on use.
-const maxCommons = 1 << 16
+const maxSharedSessions = 1 << 16
 
 // sharedSessions caches the shared sessions that this node has used.
 type sharedSessions struct {
@@ -72,7 +72,7 @@ func (c *sharedSessions) recordRejection(key string) {
 func (c *sharedSessions) put(key, id string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.ids) >= maxCommons {
+	if len(c.ids) >= maxSharedSessions {
 		for other := range c.ids { // evict any entry; it is cached again on use
 			delete(c.ids, other)
 			break
@@ -92,7 +92,7 @@ func (c *sharedSessions) put(key, id string) {
 // Common returns the errors of Admit, Create and Get. An Overloaded error applies only to these
 // capabilities.
 func (s *Sessions) Common(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (recordID string, held *record.Attachment, err error) {
-	l, err := s.common(ctx, caller, principal, alias, capabilities)
+	l, err := s.sharedSession(ctx, caller, principal, alias, capabilities)
 	if err != nil {
 		return "", nil, err
 	}
@@ -100,18 +100,18 @@ func (s *Sessions) Common(ctx context.Context, caller, principal record.Principa
 	return l.Record.ID, held, err
 }
 
-func (s *Sessions) common(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (*Live, error) {
+func (s *Sessions) sharedSession(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (*Live, error) {
 	if principal == (record.Principal{}) {
 		principal = record.Principal{Issuer: record.NodeIssuer, Subject: alias}
 	}
 	like := record.Session{Principal: principal, Endpoint: alias, Capabilities: capabilities, Transport: transportShared}
 	key := principal.Issuer + "\x00" + principal.Subject + "\x00" + alias + "\x00" + string(capabilities)
-	if id := s.commons.get(key); id != "" {
+	if id := s.shared.get(key); id != "" {
 		if l, err := s.Get(ctx, id, principal); fault.Of(err) != fault.NotFound {
 			return l, err
 		}
 	}
-	if s.commons.recentlyRejected(key) {
+	if s.shared.recentlyRejected(key) {
 		return nil, fault.New(fault.Overloaded, "no capacity for a shared session with %s", alias).After(rejectionTTL)
 	}
 	var (
@@ -120,29 +120,29 @@ func (s *Sessions) common(ctx context.Context, caller, principal record.Principa
 		asked bool
 	)
 	for !asked { // another caller's rate limit error does not apply to this caller
-		found, err, _ = s.commons.finding.Do(key, func() (any, error) {
+		found, err, _ = s.shared.finding.Do(key, func() (any, error) {
 			asked = true
-			return s.findOrMake(context.WithoutCancel(ctx), caller, &like)
+			return s.findOrCreate(context.WithoutCancel(ctx), caller, &like)
 		})
 		if fault.Of(err) != fault.Quota {
 			break
 		}
 	}
 	if fault.Of(err) == fault.Overloaded {
-		s.commons.recordRejection(key)
+		s.shared.recordRejection(key)
 	}
 	if err != nil {
 		return nil, err
 	}
 	id, _ := found.(string)
-	s.commons.put(key, id)
+	s.shared.put(key, id)
 	return s.Get(ctx, id, principal)
 }
 
-// findOrMake returns the ID of the session that matches like, creating it if necessary. If several
+// findOrCreate returns the ID of the session that matches like, creating it if necessary. If several
 // nodes create one concurrently, all use the oldest and the others expire.
-func (s *Sessions) findOrMake(ctx context.Context, caller record.Principal, like *record.Session) (string, error) {
-	ctx, cancel := context.WithTimeout(ctx, commonWait)
+func (s *Sessions) findOrCreate(ctx context.Context, caller record.Principal, like *record.Session) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, sharedCreateWait)
 	defer cancel()
 	id, err := s.oldest(ctx, like, raftnode.ReadOptions{Mode: raftnode.Any})
 	if id != "" || err != nil {

@@ -12,24 +12,24 @@ import (
 )
 
 // An upstream may cancel its request through another node. Without a timeout, the request would
-// then occupy one of the maxAsks slots for the life of the session.
+// then occupy one of the maxPendingRequests slots for the life of the session.
 const (
-	questionLook = time.Second // between checks that the request's stream is open
-	questionRest = time.Minute // timeout while the session has no stream
-	questionLife = time.Hour   // overall timeout
+	standalonePollInterval    = time.Second // between checks that the request's stream is open
+	standaloneNoStreamTimeout = time.Minute // timeout while the session has no stream
+	standaloneTimeout         = time.Hour   // overall timeout
 )
 
-// A question is a server-to-client request that belongs to no call. Clients often lose their GET
+// A standaloneRequest is a server-to-client request that belongs to no call. Clients often lose their GET
 // streams, so a question belongs to the session rather than to a stream. When its stream closes, it
 // is resent on the newest stream, on any node. Its state lives on the node that sent it and is lost
 // when that node stops.
-type question struct {
-	*ask
-	s     *Sessions
-	asks  *asks
-	out   askRequest // Stream is the target; a client that resumes after Event of Before has it
-	on    record.ID  // current stream: out.Before, or a stream whose client already had it
-	stood time.Time  // when it was last on an open stream
+type standaloneRequest struct {
+	*pendingRequest
+	s            *Sessions
+	requests     *pendingRequests
+	out          sendRequestArgs // Stream is the target; a client that resumes after Event of Before has it
+	on           record.ID       // current stream: out.Before, or a stream whose client already had it
+	lastOnStream time.Time       // when it was last on an open stream
 }
 
 // Ask is like Call.Ask, for a request that belongs to no call. The request outlives l: it is resent
@@ -41,30 +41,30 @@ type question struct {
 // request.
 func (l *Listener) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 	s, session := l.s, l.live.Record.ID
-	ctx, cancel := context.WithTimeoutCause(ctx, questionLife, errUnanswered)
+	ctx, cancel := context.WithTimeoutCause(ctx, standaloneTimeout, errNoResponse)
 	defer cancel()
-	asks, stream := s.questions(l.live)
-	q := &question{ask: &ask{answer: make(chan *mcp.Message, 1), progress: l.options.Progress}, s: s, asks: asks, stood: time.Now()}
-	number, err := asks.begin(q.ask)
+	asks, stream := s.standaloneRequests(l.live)
+	q := &standaloneRequest{pendingRequest: &pendingRequest{response: make(chan *mcp.Message, 1), progress: l.options.Progress}, s: s, requests: asks, lastOnStream: time.Now()}
+	number, err := asks.add(q.pendingRequest)
 	if err != nil {
 		return nil, err
 	}
 	defer asks.end(number)
-	t := token{kind: tokenAsk, node: s.c.Self, stream: stream, sequence: number}
+	t := token{kind: tokenRequest, node: s.c.Self, stream: stream, sequence: number}
 	out := q.outgoing(m, t.format(s.keys, session))
-	q.out = askRequest{Session: session, Message: out.Bytes()}
+	q.out = sendRequestArgs{Session: session, Message: out.Bytes()}
 	if l.newest() {
 		q.out.Stream = l.id
-		_ = q.goOut(ctx, s.c.Self) // on failure, it is resent on the next stream
+		_ = q.send(ctx, s.c.Self) // on failure, it is resent on the next stream
 	}
-	for next := questionLook; ; {
+	for next := standalonePollInterval; ; {
 		select {
-		case answer := <-q.answer:
+		case answer := <-q.response:
 			return answer.WithID(m.ID()), nil
 		case <-ctx.Done():
-			q.takeBack(ctx, out.ID())
+			q.withdraw(ctx, out.ID())
 			return nil, context.Cause(ctx)
-		case <-s.shut:
+		case <-s.stopped:
 			return nil, errDraining()
 		case <-time.After(next):
 		}
@@ -74,40 +74,40 @@ func (l *Listener) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 	}
 }
 
-var errUnanswered = fault.New(fault.Timeout, "the client did not respond within %v", questionLife)
+var errNoResponse = fault.New(fault.Timeout, "the client did not respond within %v", standaloneTimeout)
 
-// questions returns the session's pending requests that belong to no call, and the stream ID to use
+// standaloneRequests returns the session's pending requests that belong to no call, and the stream ID to use
 // in their tokens.
-func (s *Sessions) questions(l *Live) (*asks, record.ID) {
+func (s *Sessions) standaloneRequests(l *Live) (*pendingRequests, record.ID) {
 	sh := s.shard(l.Record.ID)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	h := sh.hubFor(l)
-	if h.asking.IsZero() {
-		h.asking = s.newStreamID()
+	if h.requestStreamID.IsZero() {
+		h.requestStreamID = s.newStreamID()
 	}
-	return &h.questions, h.asking
+	return &h.requests, h.requestStreamID
 }
 
 // follow resends the question if it is not on an open stream. It returns the delay until the next
 // check.
-func (q *question) follow(ctx context.Context) (next time.Duration, err error) {
-	if q.asks.isClosed() {
+func (q *standaloneRequest) follow(ctx context.Context) (next time.Duration, err error) {
+	if q.requests.isClosed() {
 		return 0, errEnded()
 	}
 	if l := q.s.listener(q.out.Session, q.on); l != nil && l.newest() {
-		q.stood = time.Now()
-		return questionLook, nil
+		q.lastOnStream = time.Now()
+		return standalonePollInterval, nil
 	}
 	open := q.s.openStreams(q.out.Session, q.s.announce(ctx, q.out.Session))
 	stands := slices.ContainsFunc(open, func(o openStream) bool { return o.id == q.on })
 	left := slices.ContainsFunc(open, func(o openStream) bool { return o.after == q.on })
 	if stands && !left {
-		q.stood = time.Now()
-		return settleInterval, nil
+		q.lastOnStream = time.Now()
+		return listenerSyncInterval, nil
 	}
-	if len(q.answer) > 0 {
-		return questionLook, nil // the response arrived during the check
+	if len(q.response) > 0 {
+		return standalonePollInterval, nil // the response arrived during the check
 	}
 	if len(open) > 0 {
 		newest := open[len(open)-1]
@@ -115,19 +115,19 @@ func (q *question) follow(ctx context.Context) (next time.Duration, err error) {
 			q.out.Before, q.out.Event = q.on, 0 // the client had the question before that stream's first event
 		}
 		q.out.Stream = newest.id
-		if err = q.goOut(ctx, newest.node); err == nil {
-			return questionLook, nil
+		if err = q.send(ctx, newest.node); err == nil {
+			return standalonePollInterval, nil
 		}
 		q.s.log.Debug("cannot resend a server-to-client request", "node", newest.node, "error", err)
 	}
-	if time.Since(q.stood) > questionRest {
-		return 0, fault.New(fault.Unavailable, "cannot send a request to the client: it has had no open stream for %v", questionRest)
+	if time.Since(q.lastOnStream) > standaloneNoStreamTimeout {
+		return 0, fault.New(fault.Unavailable, "cannot send a request to the client: it has had no open stream for %v", standaloneNoStreamTimeout)
 	}
-	return questionLook, nil
+	return standalonePollInterval, nil
 }
 
-// takeBack sends the client a cancellation for the question, if a stream is open.
-func (q *question) takeBack(ctx context.Context, id mcp.ID) {
+// withdraw sends the client a cancellation for the question, if a stream is open.
+func (q *standaloneRequest) withdraw(ctx context.Context, id mcp.ID) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deliverWait)
 	defer cancel()
 	open := q.s.openStreams(q.out.Session, q.s.announce(ctx, q.out.Session))
@@ -135,47 +135,47 @@ func (q *question) takeBack(ctx context.Context, id mcp.ID) {
 		return
 	}
 	newest := open[len(open)-1]
-	q.out = askRequest{Session: q.out.Session, Stream: newest.id, Message: withdrawal(id).Bytes()}
-	_ = q.goOut(ctx, newest.node) // the client may have gone
+	q.out = sendRequestArgs{Session: q.out.Session, Stream: newest.id, Message: withdrawal(id).Bytes()}
+	_ = q.send(ctx, newest.node) // the client may have gone
 }
 
-// goOut sends the question on its target stream, which is on node.
-func (q *question) goOut(ctx context.Context, node string) error {
-	var a askResponse
+// send sends the question on its target stream, which is on node.
+func (q *standaloneRequest) send(ctx context.Context, node string) error {
+	var a sendRequestReply
 	var err error
 	if node == q.s.c.Self {
-		a, err = q.s.askHere(&q.out)
+		a, err = q.s.sendRequestLocal(&q.out)
 	} else {
 		limited, cancel := context.WithTimeout(ctx, deliverWait)
 		defer cancel()
-		a, err = peer.Ask[askResponse](limited, q.s.node.Call, node, opAsk, &q.out)
+		a, err = peer.Ask[sendRequestReply](limited, q.s.node.Call, node, opSendRequest, &q.out)
 	}
 	if err != nil {
 		return err
 	}
-	q.on, q.stood = q.out.Stream, time.Now()
+	q.on, q.lastOnStream = q.out.Stream, time.Now()
 	if a.Event > 0 { // otherwise the client had it, and may resume from the same event again
 		q.out.Before, q.out.Event = q.out.Stream, a.Event
 	}
 	return nil
 }
 
-func (s *Sessions) serveAsk(_ context.Context, _ peer.From, q askRequest) (askResponse, error) {
-	return s.askHere(&q)
+func (s *Sessions) serveSendRequest(_ context.Context, _ peer.From, q sendRequestArgs) (sendRequestReply, error) {
+	return s.sendRequestLocal(&q)
 }
 
-// askHere sends a question on a local stream, unless the client resumed at or after the event that
+// sendRequestLocal sends a question on a local stream, unless the client resumed at or after the event that
 // carried it.
-func (s *Sessions) askHere(q *askRequest) (askResponse, error) {
+func (s *Sessions) sendRequestLocal(q *sendRequestArgs) (sendRequestReply, error) {
 	l := s.listener(q.Session, q.Stream)
 	if l == nil {
-		return askResponse{}, errUnknownStream
+		return sendRequestReply{}, errUnknownStream
 	}
 	if !q.Before.IsZero() && l.after.stream == q.Before && l.after.sequence >= q.Event {
-		return askResponse{}, nil
+		return sendRequestReply{}, nil
 	}
 	number, err := l.sendNumbered(q.Message)
-	return askResponse{Event: number}, err
+	return sendRequestReply{Event: number}, err
 }
 
 // listener returns the open local GET stream with the given ID, or nil.

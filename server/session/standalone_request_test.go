@@ -96,7 +96,7 @@ func questionFollowsTheClient(t *testing.T, w *world) {
 		if !c.older {
 			endNext = open()
 		}
-		time.Sleep(2 * settleInterval)
+		time.Sleep(2 * listenerSyncInterval)
 		if got := next.questions(); len(got) > 1 || (len(got) == 1) != c.again || c.again && got[0] != asked[0] {
 			t.Errorf("%s: the next stream has the questions %v, want it there: %v", name, got, c.again)
 		}
@@ -110,7 +110,7 @@ func questionFollowsTheClient(t *testing.T, w *world) {
 		}
 		late := new(wire)
 		endLate := a.listen(id, late, ListenOptions{})
-		time.Sleep(settleInterval)
+		time.Sleep(listenerSyncInterval)
 		if n := len(late.questions()); n > 0 {
 			t.Errorf("%s: a question that was answered is asked again", name)
 		}
@@ -135,7 +135,7 @@ func questionAskedOnce(t *testing.T, w *world) {
 				want = 1
 			}
 			end := w.node(c.node).listen(id, client, o)
-			time.Sleep(2 * settleInterval)
+			time.Sleep(2 * listenerSyncInterval)
 			if got := len(client.questions()); got != want {
 				t.Errorf("%s: stream %d has %d questions, want %d", version, i, got, want)
 			}
@@ -159,7 +159,7 @@ func questionWithdrawn(t *testing.T, w *world) {
 		asked := first.questions()
 		_ = end()
 		end = w.node(node).listen(id, next, ListenOptions{LastEventID: first.lastID()})
-		time.Sleep(settleInterval)
+		time.Sleep(listenerSyncInterval)
 		withdraw()
 		<-answered
 		got := next.messages()
@@ -174,7 +174,7 @@ func questionWithoutAStream(t *testing.T, w *world) {
 	a := w.node("a")
 	source, answered := curious(w.ctx)
 	_ = a.listen(a.begin(alice, mcp.V20250618), new(wire), ListenOptions{Source: source})()
-	time.Sleep(questionRest / 2)
+	time.Sleep(standaloneNoStreamTimeout / 2)
 	if len(answered) > 0 {
 		t.Errorf("given up too soon: %v", <-answered)
 	}
@@ -190,7 +190,7 @@ func questionOfAnEndedSession(t *testing.T, w *world) {
 		t.Fatal(err)
 	}
 	_ = end()
-	time.Sleep(2 * questionLook)
+	time.Sleep(2 * standalonePollInterval)
 	synctest.Wait()
 	if len(answered) == 0 {
 		t.Fatal("somebody still waits for the client")

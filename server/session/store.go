@@ -36,8 +36,8 @@ type store struct {
 
 	// Log time follows the monotonic clock from when the store was opened, so it never jumps while
 	// the process runs.
-	began  record.LogTime
-	opened time.Time
+	openedAt record.LogTime
+	opened   time.Time
 
 	applying sync.Mutex // serializes the assignment of entry indexes
 }
@@ -75,14 +75,14 @@ func openStore(dir string, o fsm.Options, synced bool) (*store, error) {
 		return nil, err
 	}
 	now := time.Now()
-	return &store{machine: m, synced: synced, began: max(record.LogTimeAt(now), m.Meta().LogTime), opened: now}, nil
+	return &store{machine: m, synced: synced, openedAt: max(record.LogTimeAt(now), m.Meta().LogTime), opened: now}, nil
 }
 
 // openDirectory is like openStore, for a persistent directory. If the directory is damaged,
 // openDirectory moves it aside, creates an empty store, and returns the cause as damage.
 func openDirectory(dir string, o fsm.Options) (s *store, damage, err error) {
 	s, err = openStore(dir, o, true)
-	if err == nil || passes(err) {
+	if err == nil || isTransient(err) {
 		return s, nil, err
 	}
 	damage = err
@@ -96,9 +96,9 @@ func openDirectory(dir string, o fsm.Options) (s *store, damage, err error) {
 	return s, damage, err
 }
 
-// passes reports whether err is a failure of the environment, such as a full disk, that does not
+// isTransient reports whether err is a failure of the environment, such as a full disk, that does not
 // imply a damaged directory.
-func passes(err error) bool {
+func isTransient(err error) bool {
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.EROFS, fs.ErrPermission} {
 		if errors.Is(err, cause) {
 			return true
@@ -113,7 +113,7 @@ func exists(in vfs.FS, path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-func (s *store) now() record.LogTime { return s.began.Add(time.Since(s.opened)) }
+func (s *store) now() record.LogTime { return s.openedAt.Add(time.Since(s.opened)) }
 
 // Propose applies one command. Concurrent proposals share a disk sync.
 func (s *store) Propose(_ context.Context, q raftnode.Request) (raftnode.Receipt, error) {

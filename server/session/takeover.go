@@ -11,8 +11,8 @@ import (
 // that request waits for the outcome and then reads the replacement stream. There is at most one
 // takeover per call in flight or retained here, and one per GET that is waiting for a leader.
 type takeover struct {
-	done chan struct{} // closed when the outcome is known
-	heir record.ID     // the replacement stream; guarded by the shard lock
+	done      chan struct{} // closed when the outcome is known
+	successor record.ID     // the replacement stream; guarded by the shard lock
 }
 
 func (t *takeover) settled() bool {
@@ -52,7 +52,7 @@ func (s *Sessions) endTakeover(session string, id record.ID, t *takeover, heir r
 	if t.settled() {
 		return
 	}
-	t.heir = heir
+	t.successor = heir
 	close(t.done)
 	if heir.IsZero() {
 		delete(sh.hubOf(session).takeovers, id)
@@ -78,11 +78,11 @@ func (s *Sessions) awaitTakeover(ctx context.Context, session string, id record.
 	}
 }
 
-// forgetTakeovers removes the takeovers whose replacement stream is gone. The shard lock must be
+// pruneTakeovers removes the takeovers whose replacement stream is gone. The shard lock must be
 // held.
-func (h *hub) forgetTakeovers() {
+func (h *hub) pruneTakeovers() {
 	for id, t := range h.takeovers {
-		if t.settled() && h.calls[t.heir] == nil && h.kept[t.heir] == nil {
+		if t.settled() && h.calls[t.successor] == nil && h.retained[t.successor] == nil {
 			delete(h.takeovers, id)
 		}
 	}

@@ -145,7 +145,7 @@ func TestSyslogLinesAndAReceiverThatClosesFirst(t *testing.T) {
 		}
 	}
 	conn.Close()
-	s.gone <- <-s.gone // waits until the sink has noticed
+	s.closed <- <-s.closed // waits until the sink has noticed
 	if s.Close() == nil {
 		t.Error("Close confirms the delivery to a receiver that closed first")
 	}

@@ -96,7 +96,7 @@ func (w *worker) isolate(ctx context.Context, b *Batch, cause error) (rejected r
 		case len(lines) > 1:
 			parts = slices.Insert(parts, 0, lines[:len(lines)/2], lines[len(lines)/2:])
 		default:
-			rejected.add(rejections{1, brief(err)})
+			rejected.add(rejections{1, shortError(err)})
 			ids, confirmed, cause = append(ids, lines[0].Row.ID), false, err
 		}
 	}

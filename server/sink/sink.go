@@ -59,15 +59,15 @@ type Config struct {
 
 // A pace holds the intervals and timeouts of Sinks.
 type pace struct {
-	look  time.Duration // between polls for new events
-	note  time.Duration // between reading the state and storing the cursors
-	away  time.Duration // how long a node is unreachable before another sends its events
-	retry time.Duration // maximum retry delay; the first delay is 1/100 of it
-	alarm time.Duration // how long a sink can fail before the alarm is raised
-	send  time.Duration // timeout for one batch
+	poll       time.Duration // between polls for new events
+	checkpoint time.Duration // between reading the state and storing the cursors
+	failover   time.Duration // how long a node is unreachable before another sends its events
+	retry      time.Duration // maximum retry delay; the first delay is 1/100 of it
+	alarm      time.Duration // how long a sink can fail before the alarm is raised
+	send       time.Duration // timeout for one batch
 }
 
-var usual = pace{look: time.Second, note: 5 * time.Second, away: 30 * time.Second, retry: time.Minute, alarm: time.Minute, send: time.Minute}
+var defaultPace = pace{poll: time.Second, checkpoint: 5 * time.Second, failover: 30 * time.Second, retry: time.Minute, alarm: time.Minute, send: time.Minute}
 
 // Sinks exports audit events from one node to its configured sinks.
 type Sinks struct {
@@ -75,9 +75,9 @@ type Sinks struct {
 	metrics metrics
 	workers []*worker
 
-	mu    sync.Mutex
-	known replicatedState
-	away  map[string]time.Time // when each unreachable node was first seen as unreachable
+	mu               sync.Mutex
+	known            replicatedState
+	unreachableSince map[string]time.Time // when each unreachable node was first seen as unreachable
 }
 
 // replicatedState holds the records that were most recently read from the replica.
@@ -93,12 +93,12 @@ type replicatedState struct {
 // New returns the Sinks for c. Nothing is sent until Run is called.
 func New(c Config) *Sinks {
 	if c.pace == (pace{}) {
-		c.pace = usual
+		c.pace = defaultPace
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Sinks{c: c, metrics: newMetrics(c.Registerer), away: make(map[string]time.Time)}
+	s := &Sinks{c: c, metrics: newMetrics(c.Registerer), unreachableSince: make(map[string]time.Time)}
 	for _, o := range c.Sinks {
 		s.workers = append(s.workers, newWorker(s, o))
 	}
@@ -110,14 +110,14 @@ func New(c Config) *Sinks {
 
 // Run sends events until ctx is done.
 func (s *Sinks) Run(ctx context.Context) error {
-	if !s.begin(ctx) {
+	if !s.awaitCursors(ctx) {
 		return nil
 	}
 	var wg sync.WaitGroup
 	for _, w := range s.workers {
 		wg.Go(func() { supervise.Repeat(ctx, w.recordResult, w.run) })
 	}
-	tick := time.NewTicker(s.c.pace.note)
+	tick := time.NewTicker(s.c.pace.checkpoint)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		select {
@@ -125,24 +125,24 @@ func (s *Sinks) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 		if ctx.Err() == nil {
-			s.look(ctx)
-			s.note(ctx)
+			s.refresh(ctx)
+			s.saveCursors(ctx)
 			s.alarm()
 		}
 	}
 	wg.Wait()
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second) // store the cursors, or recent events are sent twice
 	defer cancel()
-	s.note(last)
+	s.saveCursors(last)
 	return nil
 }
 
-// begin waits until the cursors are read from the state. It returns false if ctx is done first.
-func (s *Sinks) begin(ctx context.Context) bool {
-	tick := time.NewTicker(s.c.pace.look)
+// awaitCursors waits until the cursors are read from the state. It returns false if ctx is done first.
+func (s *Sinks) awaitCursors(ctx context.Context) bool {
+	tick := time.NewTicker(s.c.pace.poll)
 	defer tick.Stop()
 	for {
-		if s.look(ctx); s.now().read {
+		if s.refresh(ctx); s.now().read {
 			return true
 		}
 		select {
@@ -159,9 +159,9 @@ func (s *Sinks) now() replicatedState {
 	return s.known
 }
 
-// look refreshes the state and, if this node has copies of other nodes' chains, the reachability of
+// refresh refreshes the state and, if this node has copies of other nodes' chains, the reachability of
 // the members.
-func (s *Sinks) look(ctx context.Context) {
+func (s *Sinks) refresh(ctx context.Context) {
 	k, err := s.read(ctx)
 	if err != nil {
 		s.c.Logger.Debug("cannot read audit sink positions", "err", err)
@@ -183,10 +183,10 @@ func (s *Sinks) look(ctx context.Context) {
 	defer s.mu.Unlock()
 	s.known = k
 	for node, there := range k.members {
-		if _, known := s.away[node]; there {
-			delete(s.away, node)
+		if _, known := s.unreachableSince[node]; there {
+			delete(s.unreachableSince, node)
 		} else if !known {
-			s.away[node] = time.Now()
+			s.unreachableSince[node] = time.Now()
 		}
 	}
 }
@@ -225,7 +225,7 @@ func nodeOf(chain string) string {
 
 // sends reports whether this node is responsible for sending a chain that it stores. A node sends
 // its own chains, and the chains that it has the copy of if their owner has been unavailable for
-// pace.away. whole reports that no other node has the events missing from this node's files.
+// pace.failover. whole reports that no other node has the events missing from this node's files.
 func (s *Sinks) sends(chain string) (sends, whole bool) {
 	node := nodeOf(chain)
 	if node == s.c.Node {
@@ -234,9 +234,9 @@ func (s *Sinks) sends(chain string) (sends, whole bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	gone := func(node string) bool {
-		since, away := s.away[node]
+		since, away := s.unreachableSince[node]
 		_, member := s.known.members[node]
-		return !member || away && time.Since(since) >= s.c.pace.away
+		return !member || away && time.Since(since) >= s.c.pace.failover
 	}
 	_, member := s.known.members[node]
 	left := !member || s.known.followed(chain)
@@ -275,8 +275,8 @@ func (s *Sinks) Has(chain string) uint64 {
 	return least
 }
 
-// note stores changed cursors in the replicated state and drops outdated cursors.
-func (s *Sinks) note(ctx context.Context) {
+// saveCursors stores changed cursors in the replicated state and drops outdated cursors.
+func (s *Sinks) saveCursors(ctx context.Context) {
 	k := s.now()
 	var c fsm.NoteSinks
 	for _, w := range s.workers {
@@ -299,8 +299,8 @@ func (s *Sinks) note(ctx context.Context) {
 	}
 }
 
-// forget is how long a cursor is retained for a chain that no longer exists.
-const forget = 24 * time.Hour
+// cursorRetention is how long a cursor is retained for a chain that no longer exists.
+const cursorRetention = 24 * time.Hour
 
 // outdated returns the cursors to drop: cursors on this node's chains for sinks that it no longer
 // has, and cursors on chains that no longer exist.
@@ -309,7 +309,7 @@ func (s *Sinks) outdated(k *replicatedState) (list []fsm.SinkID) {
 		switch {
 		case nodeOf(c.Chain) == s.c.Node && s.named(c.Sink) == nil:
 			list = append(list, id)
-		case k.head(c.Chain) == nil && time.Since(c.At.Time()) > forget:
+		case k.head(c.Chain) == nil && time.Since(c.At.Time()) > cursorRetention:
 			list = append(list, id)
 		}
 	}

@@ -199,7 +199,7 @@ func rowOf(chain string, r *trail.Row) adminapi.AuditRow {
 }
 
 var quick = pace{
-	look: 5 * time.Millisecond, note: 10 * time.Millisecond, away: 50 * time.Millisecond,
+	poll: 5 * time.Millisecond, checkpoint: 10 * time.Millisecond, failover: 50 * time.Millisecond,
 	retry: 50 * time.Millisecond, alarm: 10 * time.Millisecond, send: 5 * time.Second,
 }
 

@@ -32,27 +32,27 @@ const DefaultEnterpriseNumber = 32473
 // Syslog is a Target that sends events as RFC 5424 messages, in either framing of RFC 6587.
 //
 // Syslog has no acknowledgments. An event counts as delivered once the connection has stayed open
-// for the duration doubt after it was written. If the connection ends earlier, the event is sent
+// for the duration confirmDelay after it was written. If the connection ends earlier, the event is sent
 // again.
 type Syslog struct {
-	o    SyslogOptions
-	conn net.Conn   // nil if not connected
-	gone chan error // receives the reason when the connection ends
+	o      SyslogOptions
+	conn   net.Conn   // nil if not connected
+	closed chan error // receives the reason when the connection ends
 }
 
 const (
-	doubt = 30 * time.Second
+	confirmDelay = 30 * time.Second
 	// unacknowledged is how long the kernel waits for TCP acknowledgments before it drops the
-	// connection. It must be less than doubt.
+	// connection. It must be less than confirmDelay.
 	unacknowledged = 20 * time.Second
-	farewell       = time.Second // how long Close waits for the receiver to close its side
+	closeTimeout   = time.Second // how long Close waits for the receiver to close its side
 )
 
 // NewSyslog returns a Syslog that sends to the receiver in o.
 func NewSyslog(o SyslogOptions) *Syslog { return &Syslog{o: o} }
 
 // Manner requests events as they arrive.
-func (*Syslog) Manner() Manner { return Manner{Bytes: 256 << 10, Doubt: doubt} }
+func (*Syslog) Manner() Manner { return Manner{Bytes: 256 << 10, Doubt: confirmDelay} }
 
 // Check returns an error if the connection was closed by the receiver or has failed.
 func (s *Syslog) Check() error {
@@ -60,7 +60,7 @@ func (s *Syslog) Check() error {
 		return nil
 	}
 	select {
-	case err := <-s.gone:
+	case err := <-s.closed:
 		_ = s.conn.Close()
 		s.conn = nil
 		if err == nil {
@@ -105,7 +105,7 @@ func (s *Syslog) Send(ctx context.Context, b *Batch) error {
 }
 
 func (s *Syslog) connect(ctx context.Context) (err error) {
-	dialer := &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: unacknowledged / 2, Interval: unacknowledged / 4, Count: 2}, Control: giveUp}
+	dialer := &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: unacknowledged / 2, Interval: unacknowledged / 4, Count: 2}, Control: setUserTimeout}
 	conn, err := dialer.DialContext(ctx, "tcp", s.o.Address)
 	if err != nil {
 		return fault.New(fault.Unreachable, "%v", err)
@@ -118,11 +118,11 @@ func (s *Syslog) connect(ctx context.Context) (err error) {
 		}
 		conn = secure
 	}
-	s.conn, s.gone = conn, make(chan error, 1)
+	s.conn, s.closed = conn, make(chan error, 1)
 	go func(gone chan error) { // Close stops this goroutine and waits for it
 		_, err := io.Copy(io.Discard, conn)
 		gone <- err
-	}(s.gone)
+	}(s.closed)
 	return nil
 }
 
@@ -134,16 +134,16 @@ func (s *Syslog) Close() error {
 	}
 	conn := s.conn
 	s.conn = nil
-	err := conn.SetDeadline(time.Now().Add(farewell))
+	err := conn.SetDeadline(time.Now().Add(closeTimeout))
 	if err == nil {
 		err = conn.(interface{ CloseWrite() error }).CloseWrite() // both TCP and TLS connections implement it
 	}
 	if err != nil {
 		_ = conn.Close()
-		<-s.gone
+		<-s.closed
 		return err
 	}
-	err = <-s.gone
+	err = <-s.closed
 	_ = conn.Close()
 	return err
 }

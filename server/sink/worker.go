@@ -61,7 +61,7 @@ func (w *worker) run(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return nil
 		}
-		wait := pace.look
+		wait := pace.poll
 		if err != nil {
 			pause = min(max(2*pause, pace.retry/100), pace.retry)
 			wait = max(pause/2+rand.N(pause/2+1), min(fault.As(err).RetryAfter, pace.retry))
@@ -107,11 +107,11 @@ func (w *worker) recordResult(err error) {
 		w.since = time.Now()
 		w.s.c.Logger.Warn("audit sink is not accepting events", "sink", w.Name, "err", err)
 	}
-	w.err = brief(err)
+	w.err = shortError(err)
 }
 
-// brief returns the message and hint of err, sanitized and truncated to fit in a cursor.
-func brief(err error) string {
+// shortError returns the message and hint of err, sanitized and truncated to fit in a cursor.
+func shortError(err error) string {
 	e := fault.As(err)
 	text := e.Message
 	if e.Hint != "" {
@@ -162,13 +162,13 @@ func (w *worker) cursors() (list []record.SinkCursor) {
 // are outstanding.
 func (w *worker) round(ctx context.Context) (arrived bool, err error) {
 	if err := w.Target.Check(); err != nil {
-		doubtful := w.again()
+		doubtful := w.rewind()
 		if !doubtful { // an idle connection ended, so nothing was lost
 			err = nil
 		}
 		return false, err
 	}
-	chains, err := w.mine()
+	chains, err := w.assignedChains()
 	if err != nil {
 		return false, err
 	}
@@ -183,7 +183,7 @@ func (w *worker) round(ctx context.Context) (arrived bool, err error) {
 			c.batch.Name = fmt.Sprintf("%s/%016d-%016d", c.name, c.first, c.last.row)
 			rejected, err := w.deliver(ctx, c.batch)
 			if err != nil {
-				w.again()
+				w.rewind()
 				return false, err
 			}
 			c.sent(w.manner.Doubt, rejected)
@@ -193,7 +193,7 @@ func (w *worker) round(ctx context.Context) (arrived bool, err error) {
 	if err := w.sendHeads(ctx); err != nil {
 		return false, err
 	}
-	return w.settle(), nil
+	return w.confirmBatches(), nil
 }
 
 // send makes one request, and returns the events that a partial success excludes.
@@ -202,7 +202,7 @@ func (w *worker) send(ctx context.Context, b *Batch) (rejected rejections, err e
 	defer cancel()
 	err = w.Target.Send(ctx, b)
 	if r, ok := errors.AsType[*RejectedError](err); ok {
-		rejected, err = rejections{uint64(min(r.Lines, int64(len(b.Lines)))), brief(fault.New(fault.Invalid, "%s", r.Why))}, nil
+		rejected, err = rejections{uint64(min(r.Lines, int64(len(b.Lines)))), shortError(fault.New(fault.Invalid, "%s", r.Why))}, nil
 	}
 	if err == nil {
 		w.s.metrics.rows.WithLabelValues(w.Name).Add(float64(uint64(len(b.Lines)) - rejected.count))
@@ -210,13 +210,13 @@ func (w *worker) send(ctx context.Context, b *Batch) (rejected rejections, err e
 	return rejected, err
 }
 
-// again closes the target and rewinds to the last confirmed positions. doubtful reports that some
+// rewind closes the target and rewinds to the last confirmed positions. doubtful reports that some
 // events were sent but not confirmed.
-func (w *worker) again() (doubtful bool) {
+func (w *worker) rewind() (doubtful bool) {
 	if w.manner.Doubt > 0 { // the failure could predate the end of a doubt period, so confirm nothing
-		w.lacks(w.waits())
+		w.setOldestUnconfirmed(w.oldestUnconfirmed())
 	} else {
-		w.settle()
+		w.confirmBatches()
 	}
 	_ = w.Target.Close() // ignore the result: unconfirmed events are sent again
 	for _, c := range w.chains {
@@ -229,24 +229,24 @@ func (w *worker) again() (doubtful bool) {
 	return doubtful
 }
 
-// waits returns the time of the oldest unconfirmed event, or the zero time if there is none.
-func (w *worker) waits() (oldest time.Time) {
+// oldestUnconfirmed returns the time of the oldest unconfirmed event, or the zero time if there is none.
+func (w *worker) oldestUnconfirmed() (oldest time.Time) {
 	for _, c := range w.chains {
-		if since := c.waits(); !since.IsZero() && (oldest.IsZero() || since.Before(oldest)) {
+		if since := c.oldestUnconfirmed(); !since.IsZero() && (oldest.IsZero() || since.Before(oldest)) {
 			oldest = since
 		}
 	}
 	return oldest
 }
 
-func (w *worker) lacks(since time.Time) {
+func (w *worker) setOldestUnconfirmed(since time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.oldest = since
 }
 
-// mine returns the chains that this node sends, each positioned after the events that the sink has.
-func (w *worker) mine() (list []*chain, err error) {
+// assignedChains returns the chains that this node sends, each positioned after the events that the sink has.
+func (w *worker) assignedChains() (list []*chain, err error) {
 	names, err := trail.Chains(w.s.c.Dir)
 	if err != nil {
 		return nil, fault.New(fault.Unavailable, "cannot read the audit log directory: %v", err)
@@ -255,7 +255,7 @@ func (w *worker) mine() (list []*chain, err error) {
 		sends, whole := w.s.sends(name)
 		if !sends {
 			delete(w.chains, name)
-			w.forget(name)
+			w.dropChain(name)
 			continue
 		}
 		c := w.chains[name]
@@ -268,11 +268,11 @@ func (w *worker) mine() (list []*chain, err error) {
 			if noted.Rejected > from.rejected.count {
 				from.rejected = rejections{noted.Rejected, noted.Rejection}
 			}
-			c = &chain{w: w, name: name, whole: whole, row: from.row, rejected: from.rejected, follower: w.s.c.Disk.Follow(w.s.dir(name), from.row)}
+			c = &chain{w: w, name: name, complete: whole, row: from.row, rejected: from.rejected, follower: w.s.c.Disk.Follow(w.s.dir(name), from.row)}
 			w.chains[name] = c
 			w.reach(name, from)
 		}
-		c.whole = whole
+		c.complete = whole
 		list = append(list, c)
 	}
 	return list, nil
@@ -290,19 +290,19 @@ func (w *worker) reach(chain string, at position) {
 	w.at[chain] = at
 }
 
-func (w *worker) forget(chain string) {
+func (w *worker) dropChain(chain string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.at, chain)
 }
 
-// settle confirms the batches whose doubt period has passed. arrived reports that new events were
+// confirmBatches confirms the batches whose doubt period has passed. arrived reports that new events were
 // confirmed or that none are outstanding.
-func (w *worker) settle() (arrived bool) {
+func (w *worker) confirmBatches() (arrived bool) {
 	now := time.Now()
 	for name, c := range w.chains {
 		i := 0
-		for i < len(c.marks) && !c.marks[i].sure.After(now) {
+		for i < len(c.marks) && !c.marks[i].confirmAt.After(now) {
 			i++
 		}
 		if i > 0 {
@@ -311,8 +311,8 @@ func (w *worker) settle() (arrived bool) {
 			arrived = true
 		}
 	}
-	oldest := w.waits()
-	w.lacks(oldest)
+	oldest := w.oldestUnconfirmed()
+	w.setOldestUnconfirmed(oldest)
 	return arrived || oldest.IsZero()
 }
 
@@ -326,7 +326,7 @@ func (w *worker) sendHeads(ctx context.Context) error {
 		return err
 	}
 	if _, err := w.send(ctx, b); err != nil {
-		w.again()
+		w.rewind()
 		return err
 	}
 	w.headed = b.Lines[0].Row.ID
@@ -359,42 +359,42 @@ func (w *worker) heads() (*Batch, error) {
 
 // A chain is a worker's state for sending one chain.
 type chain struct {
-	w        *worker
-	name     string
-	whole    bool // no other node has the events that are missing here
-	follower *trail.Follower
-	row      uint64      // last event read
-	rest     []trail.Row // events read but not yet batched
-	batch    *Batch      // pending batch; nil if none
-	began    time.Time   // when the first event was added to batch
-	first    uint64      // number of the first event in batch
-	last     position    // position of the last event in batch
-	rejected rejections  // total over all sent batches
-	marks    []mark      // sent but unconfirmed batches, oldest first
+	w          *worker
+	name       string
+	complete   bool // no other node has the events that are missing here
+	follower   *trail.Follower
+	row        uint64      // last event read
+	unbatched  []trail.Row // events read but not yet batched
+	batch      *Batch      // pending batch; nil if none
+	batchStart time.Time   // when the first event was added to batch
+	first      uint64      // number of the first event in batch
+	last       position    // position of the last event in batch
+	rejected   rejections  // total over all sent batches
+	marks      []mark      // sent but unconfirmed batches, oldest first
 }
 
-// A mark is the end position of a sent batch, which counts as delivered at the time sure.
+// A mark is the end position of a sent batch, which counts as delivered at the time confirmAt.
 type mark struct {
 	position
-	first time.Time // timestamp of the batch's first event
-	sure  time.Time
+	first     time.Time // timestamp of the batch's first event
+	confirmAt time.Time
 }
 
 // fill adds events to the batch until it reaches limit bytes or no events remain.
 func (c *chain) fill(limit int) {
 	for c.batch == nil || c.batch.bytes < limit {
-		if len(c.rest) == 0 {
+		if len(c.unbatched) == 0 {
 			if !c.read() {
 				return
 			}
 			continue
 		}
 		if c.batch == nil {
-			c.batch, c.began, c.first = new(Batch), time.Now(), c.rest[0].Number
+			c.batch, c.batchStart, c.first = new(Batch), time.Now(), c.unbatched[0].Number
 		}
-		c.batch.add(lineOf(c.w.s.c.Row(c.name, &c.rest[0])))
-		c.last = position{row: c.rest[0].Number, time: time.UnixMicro(c.rest[0].Time)}
-		c.rest = c.rest[1:]
+		c.batch.add(lineOf(c.w.s.c.Row(c.name, &c.unbatched[0])))
+		c.last = position{row: c.unbatched[0].Number, time: time.UnixMicro(c.unbatched[0].Time)}
+		c.unbatched = c.unbatched[1:]
 	}
 }
 
@@ -416,7 +416,7 @@ func (c *chain) read() (more bool) {
 			continue
 		}
 		if b.First > c.row+1 {
-			if !c.whole { // the owner will send the missing events when it returns
+			if !c.complete { // the owner will send the missing events when it returns
 				c.follower = c.w.s.c.Disk.Follow(c.w.s.dir(c.name), c.row)
 				return false
 			}
@@ -429,11 +429,11 @@ func (c *chain) read() (more bool) {
 				break
 			}
 			if row.Number > c.row {
-				c.rest = append(c.rest, row)
+				c.unbatched = append(c.unbatched, row)
 			}
 		}
 		c.row = b.Last()
-		if len(c.rest) == 0 && c.batch == nil && len(c.marks) == 0 { // every event in the block was erased
+		if len(c.unbatched) == 0 && c.batch == nil && len(c.marks) == 0 { // every event in the block was erased
 			c.w.reach(c.name, position{c.row, time.UnixMicro(b.To), c.rejected})
 		}
 		return true
@@ -443,19 +443,19 @@ func (c *chain) read() (more bool) {
 
 // due reports whether the batch should be sent now.
 func (c *chain) due(w *worker) bool {
-	return c.batch != nil && (c.batch.bytes >= w.bytes || time.Since(c.began) >= w.manner.Every)
+	return c.batch != nil && (c.batch.bytes >= w.bytes || time.Since(c.batchStart) >= w.manner.Every)
 }
 
 // sent records that the target accepted the batch.
 func (c *chain) sent(doubt time.Duration, rejected rejections) {
 	c.rejected.add(rejected)
 	c.last.rejected = c.rejected
-	c.marks = append(c.marks, mark{position: c.last, first: c.batch.Lines[0].Row.Timestamp, sure: time.Now().Add(doubt)})
+	c.marks = append(c.marks, mark{position: c.last, first: c.batch.Lines[0].Row.Timestamp, confirmAt: time.Now().Add(doubt)})
 	c.batch = nil
 }
 
-// waits returns the time of the oldest unconfirmed event, or the zero time if there is none.
-func (c *chain) waits() time.Time {
+// oldestUnconfirmed returns the time of the oldest unconfirmed event, or the zero time if there is none.
+func (c *chain) oldestUnconfirmed() time.Time {
 	if len(c.marks) > 0 {
 		return c.marks[0].first
 	}

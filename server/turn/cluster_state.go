@@ -22,15 +22,15 @@ type Cluster interface {
 
 // A clusterState is a snapshot of the locks and the members.
 type clusterState struct {
-	turns   map[string]turn   // by key
-	index   uint64            // log index that covers everything committed before the snapshot
-	members []adminapi.Member // Serving is true only for members that are also ready
+	entries map[string]lockEntry // by key
+	index   uint64               // log index that covers everything committed before the snapshot
+	members []adminapi.Member    // Serving is true only for members that are also ready
 }
 
-// look takes a snapshot of the cluster. It reads the locks before the members, so that any node
+// readClusterState takes a snapshot of the cluster. It reads the locks before the members, so that any node
 // whose lock is absent was already back when the members were read. It fails if there is no leader.
-func look(ctx context.Context, c Cluster) (clusterState, error) {
-	turns, index, err := readTurns(ctx, c, adminapi.Linearizable)
+func readClusterState(ctx context.Context, c Cluster) (clusterState, error) {
+	turns, index, err := readEntries(ctx, c, adminapi.Linearizable)
 	if err != nil {
 		return clusterState{}, err
 	}
@@ -56,24 +56,24 @@ func look(ctx context.Context, c Cluster) (clusterState, error) {
 	return clusterState{turns, index, status.Members}, err
 }
 
-func readTurns(ctx context.Context, c Cluster, consistency adminapi.Consistency) (map[string]turn, uint64, error) {
+func readEntries(ctx context.Context, c Cluster, consistency adminapi.Consistency) (map[string]lockEntry, uint64, error) {
 	page, info, err := c.Entries(ctx, &adminapi.EntriesRequest{
 		ReadOptions: adminapi.ReadOptions{Consistency: consistency}, Type: entryType.String(), Prefix: key, Limit: maxEntries,
 	})
-	turns := make(map[string]turn)
+	turns := make(map[string]lockEntry)
 	for _, e := range page.Items {
-		if isTurn(e.Key) {
-			turns[e.Key] = turnOf(e)
+		if isLockKey(e.Key) {
+			turns[e.Key] = parseEntry(e)
 		}
 	}
 	return turns, info.Index, err
 }
 
-func isTurn(k string) bool { return k == key || strings.HasPrefix(k, missed) }
+func isLockKey(k string) bool { return k == key || strings.HasPrefix(k, missedKeyPrefix) }
 
-// lacks returns why m is not ready for another node to restart, or "" if it is. m must have applied
+// notReadyReason returns why m is not ready for another node to restart, or "" if it is. m must have applied
 // the log up to index.
-func lacks(m adminapi.Member, index uint64) string {
+func notReadyReason(m adminapi.Member, index uint64) string {
 	switch {
 	case unavailableReason(m) != "":
 		return unavailableReason(m)
@@ -88,14 +88,14 @@ func lacks(m adminapi.Member, index uint64) string {
 // Trouble returns the messages that the restart alarm would contain, for a cluster whose nodes are
 // too old to raise it. It returns nothing if the locks cannot be read.
 func Trouble(ctx context.Context, c Cluster, members []adminapi.Member) []string {
-	turns, _, _ := readTurns(ctx, c, adminapi.Any)
-	return troubles(turns, members, time.Now())
+	turns, _, _ := readEntries(ctx, c, adminapi.Any)
+	return alarmMessages(turns, members, time.Now())
 }
 
-// troubles returns the alarm messages for all entries, sorted.
-func troubles(turns map[string]turn, members []adminapi.Member, now time.Time) (all []string) {
+// alarmMessages returns the alarm messages for all entries, sorted.
+func alarmMessages(turns map[string]lockEntry, members []adminapi.Member, now time.Time) (all []string) {
 	for _, t := range turns {
-		if trouble := t.trouble(members, now); trouble != "" {
+		if trouble := t.alarmMessage(members, now); trouble != "" {
 			all = append(all, trouble)
 		}
 	}

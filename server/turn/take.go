@@ -16,8 +16,8 @@ import (
 const (
 	pause = 500 * time.Millisecond // between polls
 
-	// lastWord is the timeout for recording a problem in the cluster or releasing the lock.
-	lastWord = 15 * time.Second
+	// writeTimeout is the timeout for recording a problem in the cluster or releasing the lock.
+	writeTimeout = 15 * time.Second
 
 	maxProblem = 1024 // bytes
 )
@@ -37,9 +37,9 @@ type Options struct {
 // An acquirer holds the state of one call to Take.
 type acquirer struct {
 	Options
-	mine       turn
+	entry      lockEntry
 	index      uint64 // index at the previous poll; applying it counts as caught up, however busy the cluster
-	still      staleTimer
+	stale      staleTimer
 	lastReport string
 }
 
@@ -47,7 +47,7 @@ type acquirer struct {
 // lock. It reports whether the node was restarted. If the node may be down or about to go down when
 // Take returns, the lock stays held.
 func Take(ctx context.Context, o Options, command func(context.Context) error) (restarted bool, err error) {
-	t := &acquirer{Options: o, mine: turn{key: key, node: o.Node, taker: rand.Text()}}
+	t := &acquirer{Options: o, entry: lockEntry{key: key, node: o.Node, holderID: rand.Text()}}
 	if err := t.acquire(ctx); err != nil {
 		return false, err
 	}
@@ -57,28 +57,28 @@ func Take(ctx context.Context, o Options, command func(context.Context) error) (
 		restarted, err = t.awaitReturn(ctx, failure)
 	}
 	if ctx.Err() != nil {
-		t.Say(fmt.Sprintf("%s holds the restart lock until it has restarted; if it will not restart, run: %s", t.Node, giveBackCommand))
+		t.Say(fmt.Sprintf("%s holds the restart lock until it has restarted; if it will not restart, run: %s", t.Node, releaseCommand))
 		return false, ctx.Err()
 	}
 	if err != nil {
 		return false, err
 	}
-	err = t.giveBack(ctx, restarted)
+	err = t.release(ctx, restarted)
 	return restarted, cmp.Or(failure, err)
 }
 
 // Obstacle returns what Take would have to wait for now, or "" if it could acquire the lock.
 func Obstacle(ctx context.Context, o Options) (string, error) {
 	t := &acquirer{Options: o}
-	if _, _, err := t.obstacle(ctx); err != nil { // detecting catch-up takes two polls
-		return t.passing(err)
+	if _, _, err := t.blockReason(ctx); err != nil { // detecting catch-up takes two polls
+		return t.waitIfTransient(err)
 	}
 	if err := sleep(ctx, pause); err != nil { // followers learn of a commit slightly after the leader
 		return "", err
 	}
-	_, why, err := t.obstacle(ctx)
+	_, why, err := t.blockReason(ctx)
 	if err != nil {
-		return t.passing(err)
+		return t.waitIfTransient(err)
 	}
 	return why, nil
 }
@@ -87,28 +87,28 @@ func (t *acquirer) acquire(ctx context.Context) error {
 	deadline := time.Now().Add(t.Wait)
 	holders := make(map[string]bool) // each member extends the deadline once
 	for {
-		p, why, err := t.obstacle(ctx)
+		p, why, err := t.blockReason(ctx)
 		if m, ok := member(p.members, t.Node); ok {
-			t.mine.process = m.Process
+			t.entry.process = m.Process
 		}
 		if err == nil && why == "" {
-			if err = t.put(ctx, t.mine, p.turns[key].revision); err == nil {
-				if old, ok := p.turns[missed+t.Node]; ok {
+			if err = t.put(ctx, t.entry, p.entries[key].revision); err == nil {
+				if old, ok := p.entries[missedKeyPrefix+t.Node]; ok {
 					_ = t.remove(ctx, old) // on failure, the entry is removed after the restart
 				}
 				return nil
 			}
 		}
 		if err != nil {
-			if why, err = t.passing(err); err != nil {
+			if why, err = t.waitIfTransient(err); err != nil {
 				return err
 			}
 		}
-		if holder, ok := p.turns[key]; ok && !holders[holder.node] {
+		if holder, ok := p.entries[key]; ok && !holders[holder.node] {
 			holders[holder.node], deadline = true, time.Now().Add(t.Wait)
 		}
 		if time.Now().After(deadline) {
-			return t.giveUp(ctx, why)
+			return t.recordTimeout(ctx, why)
 		}
 		t.report("waiting: " + why)
 		if err := sleep(ctx, pause); err != nil {
@@ -117,9 +117,9 @@ func (t *acquirer) acquire(ctx context.Context) error {
 	}
 }
 
-// obstacle polls the cluster and returns why the lock cannot be acquired, or "" if it can.
-func (t *acquirer) obstacle(ctx context.Context) (clusterState, string, error) {
-	p, index, err := t.look(ctx)
+// blockReason polls the cluster and returns why the lock cannot be acquired, or "" if it can.
+func (t *acquirer) blockReason(ctx context.Context) (clusterState, string, error) {
+	p, index, err := t.poll(ctx)
 	if err != nil {
 		return p, "", err
 	}
@@ -133,13 +133,13 @@ func (t *acquirer) obstacle(ctx context.Context) (clusterState, string, error) {
 	}
 	var reasons []string
 	for _, m := range p.members {
-		if why := lacks(m, index); why != "" {
+		if why := notReadyReason(m, index); why != "" {
 			reasons = append(reasons, why)
 		}
 	}
 	// An abandoned lock for this same node can be taken over, because no additional node goes down.
-	holder, held := p.turns[key]
-	if held && !t.still.abandoned(holder, len(reasons) == 0 && (holder.node == t.Node || holder.settled(p.members))) {
+	holder, held := p.entries[key]
+	if held && !t.stale.abandoned(holder, len(reasons) == 0 && (holder.node == t.Node || holder.settled(p.members))) {
 		if holder.problem != "" && len(reasons) > 0 {
 			return p, holder.node + " holds the restart lock and has not recovered: " + holder.problem, nil
 		}
@@ -148,11 +148,11 @@ func (t *acquirer) obstacle(ctx context.Context) (clusterState, string, error) {
 	return p, strings.Join(reasons, "; "), nil
 }
 
-// look polls the cluster and also returns the index that members must have applied.
-func (t *acquirer) look(ctx context.Context) (clusterState, uint64, error) {
-	p, err := look(ctx, t.Cluster)
+// poll polls the cluster and also returns the index that members must have applied.
+func (t *acquirer) poll(ctx context.Context) (clusterState, uint64, error) {
+	p, err := readClusterState(ctx, t.Cluster)
 	if err != nil {
-		t.still = staleTimer{}
+		t.stale = staleTimer{}
 		return clusterState{}, 0, err
 	}
 	index := cmp.Or(t.index, p.index)
@@ -160,8 +160,8 @@ func (t *acquirer) look(ctx context.Context) (clusterState, uint64, error) {
 	return p, index, nil
 }
 
-// passing converts a transient error into a reason for waiting. It returns other errors unchanged.
-func (t *acquirer) passing(err error) (string, error) {
+// waitIfTransient converts a transient error into a reason for waiting. It returns other errors unchanged.
+func (t *acquirer) waitIfTransient(err error) (string, error) {
 	switch kind := fault.Of(err); {
 	case kind == fault.Conflict, kind == fault.Precondition, kind == fault.NotFound:
 		return "another node has just acquired the restart lock", nil
@@ -173,14 +173,14 @@ func (t *acquirer) passing(err error) (string, error) {
 	return "", err
 }
 
-// giveUp records the missed restart in the cluster, if possible, and returns a Timeout error.
+// recordTimeout records the missed restart in the cluster, if possible, and returns a Timeout error.
 // Without the record, the node could keep running its old release unnoticed.
-func (t *acquirer) giveUp(ctx context.Context, why string) error {
-	ctx, cancel := context.WithTimeout(ctx, lastWord)
+func (t *acquirer) recordTimeout(ctx context.Context, why string) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	if turns, _, err := readTurns(ctx, t.Cluster, adminapi.Linearizable); err == nil && t.mine.process != "" {
-		word := t.mine
-		word.key, word.problem = missed+t.Node, why
+	if turns, _, err := readEntries(ctx, t.Cluster, adminapi.Linearizable); err == nil && t.entry.process != "" {
+		word := t.entry
+		word.key, word.problem = missedKeyPrefix+t.Node, why
 		_ = t.put(ctx, word, turns[word.key].revision)
 	}
 	return fault.New(fault.Timeout, "%s did not acquire the restart lock within %v, so the command was not run: %s", t.Node, t.Wait, why).
@@ -197,7 +197,7 @@ func (t *acquirer) run(ctx context.Context, command func(context.Context) error)
 	wg.Go(func() {
 		for sleep(renewing, renewal) == nil {
 			try, cancel := context.WithTimeout(renewing, renewal)
-			_ = t.change(try, func(revision uint64) error { return t.put(try, t.mine, revision) })
+			_ = t.change(try, func(revision uint64) error { return t.put(try, t.entry, revision) })
 			cancel()
 		}
 	})
@@ -214,9 +214,9 @@ func (t *acquirer) awaitReturn(ctx context.Context, failure error) (restarted bo
 		grace, wait = 0, min(wait, abandoned)
 	}
 	for {
-		p, index, err := t.look(ctx)
+		p, index, err := t.poll(ctx)
 		m, ok := member(p.members, t.Node)
-		why := lacks(m, index)
+		why := notReadyReason(m, index)
 		if why == "" && t.Own != nil {
 			if own, _, err := t.Own.Status(ctx, &adminapi.StatusRequest{}); err == nil && !own.Ready {
 				why = t.Node + " is not ready"
@@ -224,12 +224,12 @@ func (t *acquirer) awaitReturn(ctx context.Context, failure error) (restarted bo
 		}
 		switch {
 		case err != nil:
-			if why, err = t.passing(err); err != nil {
+			if why, err = t.waitIfTransient(err); err != nil {
 				return false, err
 			}
 		case !ok: // the command removed the node
 			return false, nil
-		case why == "" && m.Process != t.mine.process:
+		case why == "" && m.Process != t.entry.process:
 			return true, nil
 		case why == "" && time.Since(ended) >= grace:
 			return false, nil
@@ -250,19 +250,19 @@ func (t *acquirer) notBack(ctx context.Context, failure error, why string) error
 	if failure != nil {
 		kind, problem = fault.Of(failure), fmt.Sprintf("%v, and %s", failure, why)
 	}
-	t.mine.problem = problem
-	ctx, cancel := context.WithTimeout(ctx, lastWord)
+	t.entry.problem = problem
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	_ = t.change(ctx, func(revision uint64) error { return t.put(ctx, t.mine, revision) }) // on failure, the alarm is raised once the lock is overdue
+	_ = t.change(ctx, func(revision uint64) error { return t.put(ctx, t.entry, revision) }) // on failure, the alarm is raised once the lock is overdue
 	return fault.New(kind, "%s has not recovered: %s", t.Node, problem).
 		WithHint("check its log (journalctl -u mcpraft); it holds the restart lock, and no other node restarts, until it is ready again")
 }
 
-func (t *acquirer) giveBack(ctx context.Context, restarted bool) error {
-	ctx, cancel := context.WithTimeout(ctx, lastWord)
+func (t *acquirer) release(ctx context.Context, restarted bool) error {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	for {
-		err := t.change(ctx, func(revision uint64) error { return t.remove(ctx, turn{key: key, revision: revision}) })
+		err := t.change(ctx, func(revision uint64) error { return t.remove(ctx, lockEntry{key: key, revision: revision}) })
 		if err == nil {
 			return nil
 		}
@@ -272,35 +272,35 @@ func (t *acquirer) giveBack(ctx context.Context, restarted bool) error {
 		if restarted { // a Watcher removes the abandoned lock
 			return nil
 		}
-		return fault.New(fault.Of(err), "the command ran, but the restart lock cannot be released: %w", err).WithHint("%s", giveBackCommand)
+		return fault.New(fault.Of(err), "the command ran, but the restart lock cannot be released: %w", err).WithHint("%s", releaseCommand)
 	}
 }
 
 // change calls f with the lock's current revision, unless this taker no longer holds the lock.
 func (t *acquirer) change(ctx context.Context, f func(revision uint64) error) error {
-	turns, _, err := readTurns(ctx, t.Cluster, adminapi.Linearizable)
-	if err != nil || turns[key].taker != t.mine.taker {
+	turns, _, err := readEntries(ctx, t.Cluster, adminapi.Linearizable)
+	if err != nil || turns[key].holderID != t.entry.holderID {
 		return err
 	}
 	return f(turns[key].revision)
 }
 
 // put writes entry if its current revision matches. A revision of 0 means that it must not exist.
-func (t *acquirer) put(ctx context.Context, entry turn, revision uint64) error {
+func (t *acquirer) put(ctx context.Context, entry lockEntry, revision uint64) error {
 	entry.problem = strings.ToValidUTF8(entry.problem[:min(len(entry.problem), maxProblem)], "")
 	entry.problem = strings.Join(strings.Fields(entry.problem), " ")
-	_, _, err := t.Cluster.Register(ctx, &adminapi.RegisterRequest{WriteOptions: once(revision), Type: entryType.String(), Key: entry.key, EntrySpec: entry.spec()})
+	_, _, err := t.Cluster.Register(ctx, &adminapi.RegisterRequest{WriteOptions: idempotentOptions(revision), Type: entryType.String(), Key: entry.key, EntrySpec: entry.spec()})
 	return err
 }
 
-func (t *acquirer) remove(ctx context.Context, entry turn) error {
-	_, _, err := t.Cluster.Unregister(ctx, &adminapi.UnregisterRequest{WriteOptions: once(entry.revision), Type: entryType.String(), Key: entry.key})
+func (t *acquirer) remove(ctx context.Context, entry lockEntry) error {
+	_, _, err := t.Cluster.Unregister(ctx, &adminapi.UnregisterRequest{WriteOptions: idempotentOptions(entry.revision), Type: entryType.String(), Key: entry.key})
 	return err
 }
 
-// once returns write options that let the client safely retry on another node if the first goes
+// idempotentOptions returns write options that let the client safely retry on another node if the first goes
 // down.
-func once(revision uint64) adminapi.WriteOptions {
+func idempotentOptions(revision uint64) adminapi.WriteOptions {
 	return adminapi.WriteOptions{IfMatch: revision, IdempotencyKey: rand.Text(), Expendable: true}
 }
 

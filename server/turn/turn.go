@@ -12,9 +12,9 @@ import (
 
 // Registry keys of the entries. See docs/format/turn.md.
 const (
-	entryType = record.TypeResource
-	key       = "mcpraft://turn"
-	missed    = key + "/missed/" // followed by the name of a node that timed out waiting
+	entryType       = record.TypeResource
+	key             = "mcpraft://turn"
+	missedKeyPrefix = key + "/missed/" // followed by the name of a node that timed out waiting
 )
 
 const (
@@ -23,36 +23,36 @@ const (
 	renewal   = 3 * time.Second
 	abandoned = 10 * time.Second
 
-	// overdue is the age at which a lock raises an alarm even if it records no problem. Most
+	// overdueAfter is the age at which a lock raises an alarm even if it records no problem. Most
 	// machines reboot faster than that.
-	overdue = 5 * time.Minute
+	overdueAfter = 5 * time.Minute
 
 	// maxEntries limits the entries read. There is one lock and at most one missed entry per
 	// member.
 	maxEntries = 64
 )
 
-// A turn is a registry entry: either the restart lock or the record of a node that timed out
+// A lockEntry is a registry entry: either the restart lock or the record of a node that timed out
 // waiting for it.
-type turn struct {
+type lockEntry struct {
 	key      string
 	node     string
 	process  string // the node's process ID when the lock was acquired
-	taker    string // random ID of one call to Take
+	holderID string // random ID of one call to Take
 	problem  string
 	updated  time.Time // by the leader's clock
 	revision uint64
 }
 
-func turnOf(e adminapi.Entry) turn {
-	return turn{
-		key: e.Key, node: e.OwnerNode, process: e.Metadata["process"], taker: e.Metadata["taker"], problem: e.Metadata["problem"],
+func parseEntry(e adminapi.Entry) lockEntry {
+	return lockEntry{
+		key: e.Key, node: e.OwnerNode, process: e.Metadata["process"], holderID: e.Metadata["taker"], problem: e.Metadata["problem"],
 		updated: e.Updated.Time(), revision: e.Revision,
 	}
 }
 
-func (t turn) spec() adminapi.EntrySpec {
-	metadata := map[string]string{"format": "1", "process": t.process, "taker": t.taker}
+func (t lockEntry) spec() adminapi.EntrySpec {
+	metadata := map[string]string{"format": "1", "process": t.process, "taker": t.holderID}
 	if t.problem != "" {
 		metadata["problem"] = t.problem
 	}
@@ -60,13 +60,13 @@ func (t turn) spec() adminapi.EntrySpec {
 }
 
 // settled reports whether t's node is back as a new process or is no longer a member.
-func (t turn) settled(members []adminapi.Member) bool {
+func (t lockEntry) settled(members []adminapi.Member) bool {
 	m, ok := member(members, t.node)
 	return !ok || m.Process != t.process && unavailableReason(m) == ""
 }
 
-// trouble returns the alarm message for t, or "" if it needs no attention.
-func (t turn) trouble(members []adminapi.Member, now time.Time) string {
+// alarmMessage returns the alarm message for t, or "" if it needs no attention.
+func (t lockEntry) alarmMessage(members []adminapi.Member, now time.Time) string {
 	m, _ := member(members, t.node)
 	age := max(now.Sub(t.updated), 0).Round(time.Second)
 	switch {
@@ -74,17 +74,17 @@ func (t turn) trouble(members []adminapi.Member, now time.Time) string {
 		return ""
 	case t.key != key:
 		return fmt.Sprintf("%s stopped waiting for the restart lock %v ago, and has not restarted: %s. Run mcpraft cluster in-turn on that node again (packages: systemctl start mcpraft-restart)", t.node, age, t.problem)
-	case t.problem == "" && age < overdue:
+	case t.problem == "" && age < overdueAfter:
 		return ""
 	case unavailableReason(m) == "":
-		return fmt.Sprintf("%s has held the restart lock for %v without restarting, so the other nodes are waiting. If no restart is pending, run: %s", t.node, age, giveBackCommand)
+		return fmt.Sprintf("%s has held the restart lock for %v without restarting, so the other nodes are waiting. If no restart is pending, run: %s", t.node, age, releaseCommand)
 	}
 	return fmt.Sprintf("%s holds the restart lock and has not recovered, so the other nodes are waiting: %s. Check its log (journalctl -u mcpraft); the rolling restart continues when it is ready",
 		t.node, cmp.Or(t.problem, unavailableReason(m)))
 }
 
-// giveBackCommand is the command that releases the lock manually.
-const giveBackCommand = "mcpraft registry unregister resource " + key
+// releaseCommand is the command that releases the lock manually.
+const releaseCommand = "mcpraft registry unregister resource " + key
 
 // member returns the node's current member entry, ignoring an entry for a replaced disk.
 func member(members []adminapi.Member, node string) (adminapi.Member, bool) {
@@ -117,7 +117,7 @@ type staleTimer struct {
 // abandoned records an observation of t and reports whether t has gone unchanged long enough to be
 // abandoned. counts is whether t could otherwise be taken over now. An observation where it is
 // false restarts the timer.
-func (s *staleTimer) abandoned(t turn, counts bool) bool {
+func (s *staleTimer) abandoned(t lockEntry, counts bool) bool {
 	if !counts || s.since.IsZero() || s.revision != t.revision {
 		*s = staleTimer{}
 		if counts {

@@ -261,7 +261,7 @@ func TestAnInterruptedTurnIsItsOwnNodesAlone(t *testing.T) {
 		}
 		_, err := c.take(t.Context(), "n2", c.restart("n2"))
 		wantWords(t, err, "n1 holds the restart lock")
-		wantWords(t, c.trouble(), "n1 has held the restart lock for", "without restarting", giveBackCommand)
+		wantWords(t, c.trouble(), "n1 has held the restart lock for", "without restarting", releaseCommand)
 		if restarted, err := c.take(t.Context(), "n1", c.restart("n1")); !restarted || err != nil {
 			t.Errorf("again on n1: %v, %v", restarted, err)
 		}
@@ -301,8 +301,8 @@ func TestANodeThatIsNoMemberIsRefused(t *testing.T) {
 
 // Other releases read this entry: docs/format/turn.md.
 func TestTheEntryIsAsDocumented(t *testing.T) {
-	spec := turn{node: "n1", process: "ab", taker: "T", problem: "p"}.spec()
-	if got, want := fmt.Sprint(key, " ", missed, " ", spec), "mcpraft://turn mcpraft://turn/missed/ {map[format:1 problem:p process:ab taker:T] n1 }"; got != want {
+	spec := lockEntry{node: "n1", process: "ab", holderID: "T", problem: "p"}.spec()
+	if got, want := fmt.Sprint(key, " ", missedKeyPrefix, " ", spec), "mcpraft://turn mcpraft://turn/missed/ {map[format:1 problem:p process:ab taker:T] n1 }"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -35,27 +35,27 @@ type Watcher struct {
 	Self    record.Principal // its Subject is the node name
 	Members func(context.Context) ([]adminapi.Member, error)
 
-	still staleTimer
+	stale staleTimer
 }
 
 // Run monitors the restart lock until ctx is done.
 func (w *Watcher) Run(ctx context.Context) error {
 	for sleep(ctx, watchInterval) == nil {
-		turns, err := w.turns(ctx)
+		turns, err := w.entries(ctx)
 		switch {
 		case err != nil: // a node that cannot read reports that elsewhere
 		case len(turns) == 0:
-			w.still = staleTimer{}
+			w.stale = staleTimer{}
 			w.Node.Clear(raftnode.AlarmTurn)
 		default:
-			w.tend(ctx, turns)
+			w.reconcile(ctx, turns)
 		}
 	}
 	return nil
 }
 
-// turns returns the entries that this node is responsible for.
-func (w *Watcher) turns(ctx context.Context) (map[string]turn, error) {
+// entries returns the entries that this node is responsible for.
+func (w *Watcher) entries(ctx context.Context) (map[string]lockEntry, error) {
 	if leader, _, _ := w.Node.Leader(); leader != w.Self.Subject && w.Node.ClusterVersion() >= watchedSince {
 		return nil, nil
 	}
@@ -64,13 +64,13 @@ func (w *Watcher) turns(ctx context.Context) (map[string]turn, error) {
 		return nil, err
 	}
 	defer view.Close()
-	turns, seen := make(map[string]turn), 0
+	turns, seen := make(map[string]lockEntry), 0
 	for e, err := range view.Entries(0, entryType, key, "") {
 		if seen++; err != nil || seen > maxEntries {
 			return turns, err
 		}
-		if isTurn(e.Key) {
-			turns[e.Key] = turnOf(adminapi.Entry{
+		if isLockKey(e.Key) {
+			turns[e.Key] = parseEntry(adminapi.Entry{
 				Key: e.Key, OwnerNode: e.OwnerNode, Metadata: e.Metadata, Updated: adminapi.TimeOf(e.Updated.Time()), Revision: e.Revision,
 			})
 		}
@@ -78,14 +78,14 @@ func (w *Watcher) turns(ctx context.Context) (map[string]turn, error) {
 	return turns, nil
 }
 
-func (w *Watcher) tend(ctx context.Context, turns map[string]turn) {
-	ctx, cancel := context.WithTimeout(ctx, lastWord)
+func (w *Watcher) reconcile(ctx context.Context, turns map[string]lockEntry) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
 	members, err := w.Members(ctx)
 	if err != nil || len(members) == 0 {
 		return
 	}
-	if all := troubles(turns, members, time.Now()); len(all) > 0 {
+	if all := alarmMessages(turns, members, time.Now()); len(all) > 0 {
 		w.Node.Raise(raftnode.AlarmTurn, strings.Join(all, ". "))
 	} else {
 		w.Node.Clear(raftnode.AlarmTurn)
@@ -93,7 +93,7 @@ func (w *Watcher) tend(ctx context.Context, turns map[string]turn) {
 	for _, t := range turns {
 		over := t.settled(members)
 		if t.key == key {
-			over = w.still.abandoned(t, over)
+			over = w.stale.abandoned(t, over)
 		}
 		if over { // a failure is retried at the next poll
 			_, _ = w.Node.Propose(ctx, raftnode.Request{Actor: w.Self, Command: &fsm.UnregisterEntry{Type: entryType, Key: t.key, IfRevision: t.revision}})

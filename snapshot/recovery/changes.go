@@ -35,7 +35,7 @@ func (h *History) Changes(ctx context.Context, from, to time.Time) ([]Change, er
 		for _, run := range c.Runs {
 			for i, ref := range run {
 				over := i+1 < len(run) && run[i+1].FirstTime < record.LogTimeAt(from)
-				if over || ref.FirstTime >= behind(to) {
+				if over || ref.FirstTime >= logTimeAfter(to) {
 					continue
 				}
 				found, err := h.changesIn(ctx, ref, from, to)
@@ -62,7 +62,7 @@ func (h *History) changesIn(ctx context.Context, ref wal.Ref, from, to time.Time
 		if err != nil {
 			return nil, err
 		}
-		if e.Kind != wal.Commands || e.LogTime < record.LogTimeAt(from) || e.LogTime >= behind(to) {
+		if e.Kind != wal.Commands || e.LogTime < record.LogTimeAt(from) || e.LogTime >= logTimeAfter(to) {
 			continue
 		}
 		envelope, err := fsm.DecodeEnvelope(e.Data)
@@ -70,7 +70,7 @@ func (h *History) changesIn(ctx context.Context, ref wal.Ref, from, to time.Time
 			return nil, err
 		}
 		for _, p := range envelope.Proposals {
-			if asked(p) {
+			if isCallerRequest(p) {
 				list = appendChange(list, Change{
 					Timeline: ref.Timeline, Index: e.Index, LogTime: e.LogTime, Command: fsm.CommandName(p.Command), Removed: removedBy(p.Command), Count: 1, By: p.Actor,
 				})
@@ -119,9 +119,9 @@ func labeller(e wal.Entry, name string) (by record.Principal, err error) {
 	return by, fault.New(fault.NotFound, "label %s was not created at index %d", name, e.Index)
 }
 
-// asked reports whether a caller requested p, as opposed to housekeeping or a node updating its own
+// isCallerRequest reports whether a caller requested p, as opposed to housekeeping or a node updating its own
 // records.
-func asked(p fsm.Proposal) bool {
+func isCallerRequest(p fsm.Proposal) bool {
 	return p.Actor.Issuer != record.NodeIssuer && !fsm.Upkeep(p.Command)
 }
 

@@ -31,15 +31,15 @@ func Find(ctx context.Context, b snapshot.Backups, name string) (found, others [
 			others = append(others, h)
 		}
 	}
-	slices.SortStableFunc(found, likelier)
+	slices.SortStableFunc(found, compareHistories)
 	return found, others, nil
 }
 
-func likelier(a, b *History) int {
+func compareHistories(a, b *History) int {
 	switch {
-	case a.vacant() == b.vacant():
+	case a.isEmpty() == b.isEmpty():
 		return cmp.Compare(b.Until(), a.Until())
-	case a.vacant():
+	case a.isEmpty():
 		return 1
 	}
 	return -1
@@ -55,9 +55,9 @@ func (h *History) newest() (snapshot.Backup, bool) {
 	return snapshot.Backup{}, false
 }
 
-// vacant reports whether the latest backup shows an empty cluster, or no backup is readable.
+// isEmpty reports whether the latest backup shows an empty cluster, or no backup is readable.
 // Backups from older releases have no upstream count and are never considered empty.
-func (h *History) vacant() bool {
+func (h *History) isEmpty() bool {
 	b, ok := h.newest()
 	if !ok {
 		return true

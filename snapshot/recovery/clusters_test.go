@@ -25,7 +25,7 @@ func TestTheClusterThatHoldsSomethingIsLookedForFirst(t *testing.T) {
 	older := cluster(2, 19, map[string]uint64{"upstreams": 3, "sessions": 0})
 	newer := cluster(3, 20, map[string]uint64{"sessions": 0}) // of a release that does not count upstreams
 	list := []*History{empty, older, newer}
-	slices.SortFunc(list, likelier)
+	slices.SortFunc(list, compareHistories)
 	if list[0] != newer || list[1] != older || list[2] != empty {
 		t.Errorf("the order is %s, %s, %s", list[0].Brief(), list[1].Brief(), list[2].Brief())
 	}

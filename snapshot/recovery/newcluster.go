@@ -187,7 +187,7 @@ func (p *Plan) Run(ctx context.Context, t Target) (_ Result, err error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if err := copyDir(fs, replaying, building, func(m fsm.Meta) fsm.Meta { return t.found(m, p.To) }); err != nil {
+	if err := copyDir(fs, replaying, building, func(m fsm.Meta) fsm.Meta { return t.bootstrapMeta(m, p.To) }); err != nil {
 		return Result{}, err
 	}
 	if err := fs.Rename(building, t.Dir); err != nil {
@@ -202,8 +202,8 @@ func (p *Plan) Run(ctx context.Context, t Target) (_ Result, err error) {
 // (an ETag or a fencing token) is never reused. It is a round number because people read revisions.
 const revisionStep = 1_000_000_000_000
 
-// found returns m updated for the new cluster's timeline and membership.
-func (t Target) found(m fsm.Meta, timeline record.Timeline) fsm.Meta {
+// bootstrapMeta returns m updated for the new cluster's timeline and membership.
+func (t Target) bootstrapMeta(m fsm.Meta, timeline record.Timeline) fsm.Meta {
 	m.Timeline, m.Configuration, m.ConfigurationIndex = timeline, t.Configuration, m.Index
 	m.Revision += revisionStep
 	return m

@@ -136,7 +136,7 @@ func (h *History) find(u Until) (wal.Stretch, Until, error) {
 			continue
 		}
 		switch {
-		case u.Latest, u.Index > 0 && (s.Covers(u.Index) || h.missing(s, u) != nil), !u.Time.IsZero() && s.From < behind(u.Time):
+		case u.Latest, u.Index > 0 && (s.Covers(u.Index) || h.missing(s, u) != nil), !u.Time.IsZero() && s.From < logTimeAfter(u.Time):
 			found = append(found, s)
 		}
 	}
@@ -151,9 +151,9 @@ func (h *History) find(u Until) (wal.Stretch, Until, error) {
 	return best, u, nil
 }
 
-// rivalry is how much further a timeline must extend than a concurrent timeline to be selected
+// minTimelineLead is how much further a timeline must extend than a concurrent timeline to be selected
 // automatically as the cluster's history.
-const rivalry = 24 * time.Hour
+const minTimelineLead = 24 * time.Hour
 
 // choose selects, from the stretches that may contain the target, the last stretch of the timeline
 // that extends furthest. The highest-numbered timeline is not always the current history, because a
@@ -171,7 +171,7 @@ func (h *History) choose(found []wal.Stretch, u Until) (best wal.Stretch, other 
 		if u.Time.IsZero() {
 			return ended[s.Timeline]
 		}
-		return min(ended[s.Timeline], behind(u.Time))
+		return min(ended[s.Timeline], logTimeAfter(u.Time))
 	}
 	for _, s := range found {
 		if reach(s) >= reach(best) {
@@ -179,7 +179,7 @@ func (h *History) choose(found []wal.Stretch, u Until) (best wal.Stretch, other 
 		}
 	}
 	for i, s := range found {
-		rival := ended[s.Timeline] > began[best.Timeline] && reach(s).Add(rivalry) > reach(best)
+		rival := ended[s.Timeline] > began[best.Timeline] && reach(s).Add(minTimelineLead) > reach(best)
 		if s.Timeline != best.Timeline && (u.Index > 0 || rival) {
 			return best, &found[i]
 		}
@@ -200,8 +200,8 @@ func (h *History) label(u Until) (found wal.Label, err error) {
 	return found, nil
 }
 
-// behind returns the first log time after t's millisecond.
-func behind(t time.Time) record.LogTime {
+// logTimeAfter returns the first log time after t's millisecond.
+func logTimeAfter(t time.Time) record.LogTime {
 	return record.LogTimeAt(t.Truncate(time.Millisecond).Add(time.Millisecond))
 }
 
@@ -213,7 +213,7 @@ func (h *History) missing(s wal.Stretch, u Until) error {
 	i := slices.IndexFunc(c.Gaps, func(g wal.Gap) bool { return g.First == s.Last+1 })
 	switch {
 	case i < 0 && u.Latest && u.Timeline.IsZero():
-		return h.baseless(s)
+		return h.checkBaseBackups(s)
 	case i < 0 || u.Index > 0 && (u.Index <= s.Last || u.Index > c.Runs[len(c.Runs)-1].Last()):
 		return nil
 	}
@@ -225,8 +225,8 @@ func (h *History) missing(s wal.Stretch, u Until) error {
 	return holeBehind(s, fmt.Sprintf("timeline %s has a %v", s.Timeline, c.Gaps[i]))
 }
 
-// baseless returns an error if a timeline with later changes than s has no good backup.
-func (h *History) baseless(s wal.Stretch) error {
+// checkBaseBackups returns an error if a timeline with later changes than s has no good backup.
+func (h *History) checkBaseBackups(s wal.Stretch) error {
 	for _, c := range h.Chains {
 		end := c.Runs[len(c.Runs)-1]
 		if end[len(end)-1].FirstTime > s.Until && len(h.bases(c.Timeline)) == 0 {
@@ -286,7 +286,7 @@ func (p *PointPlan) locate(ctx context.Context, s wal.Stretch, hole error) error
 	if !reached && p.Damage == nil {
 		p.Damage = hole
 	}
-	if !p.Until.Time.IsZero() && !reached && p.Damage == nil && behind(p.Until.Time) > p.LogTime+1<<16 {
+	if !p.Until.Time.IsZero() && !reached && p.Damage == nil && logTimeAfter(p.Until.Time) > p.LogTime+1<<16 {
 		return p.history.Outside(p.Until.String() + ", after the latest archived change (" + stamp(p.LogTime) + "),")
 	}
 	return nil
@@ -298,7 +298,7 @@ func (p *PointPlan) wants(index uint64, at record.LogTime) bool {
 	case u.Index > 0:
 		return index <= u.Index
 	case !u.Time.IsZero():
-		return at < behind(u.Time)
+		return at < logTimeAfter(u.Time)
 	}
 	return true
 }
@@ -319,7 +319,7 @@ func (p *PointPlan) undo(e wal.Entry) error {
 	}
 	u := &p.Undone
 	for _, proposal := range envelope.Proposals {
-		if !asked(proposal) {
+		if !isCallerRequest(proposal) {
 			continue
 		}
 		if u.Commands == nil {
@@ -350,7 +350,7 @@ func (p *PointPlan) tail() []wal.Ref {
 	i := len(p.run)
 	for i > 0 {
 		i--
-		if r := p.run[i]; p.Until.Index > 0 && r.First <= p.Until.Index || !p.Until.Time.IsZero() && r.FirstTime < behind(p.Until.Time) {
+		if r := p.run[i]; p.Until.Index > 0 && r.First <= p.Until.Index || !p.Until.Time.IsZero() && r.FirstTime < logTimeAfter(p.Until.Time) {
 			break
 		}
 		if p.Until.Latest {

@@ -493,7 +493,7 @@ func TestWhatNodesDoForThemselvesIsNoChange(t *testing.T) {
 	for by, want := range map[record.Principal]bool{
 		{Issuer: record.NodeIssuer, Subject: "n1"}: false, {Issuer: "mcpraft", Subject: "node/n1"}: true, {Issuer: "mcpraft", Subject: "deploy"}: true, alice: true,
 	} {
-		if got := asked(fsm.Proposal{Actor: by, Command: c}); got != want {
+		if got := isCallerRequest(fsm.Proposal{Actor: by, Command: c}); got != want {
 			t.Errorf("%s: %v", by, got)
 		}
 	}

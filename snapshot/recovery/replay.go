@@ -108,7 +108,7 @@ func (p *PointPlan) Drill(ctx context.Context, scratch string, want snapshot.Sta
 
 func (o ReplayOptions) fs() vfs.FS { return Copy{FS: o.FS}.fs() }
 
-func (o ReplayOptions) note(text string) {
+func (o ReplayOptions) notify(text string) {
 	if o.Note != nil {
 		o.Note(text)
 	}
@@ -132,7 +132,7 @@ func (p *PointPlan) replay(ctx context.Context, dir string, o ReplayOptions, don
 			return err
 		}
 		damages = append(damages, err)
-		o.note(err.Error() + "; trying the previous backup")
+		o.notify(err.Error() + "; trying the previous backup")
 	}
 	return errors.Join(damages...)
 }
@@ -173,7 +173,7 @@ func (p *PointPlan) roll(ctx context.Context, m *fsm.Machine, base snapshot.Back
 		if err == errReached {
 			break
 		}
-		if fault.Of(err) == fault.Integrity && r.wrong == nil && o.StopBeforeDamage {
+		if fault.Of(err) == fault.Integrity && r.stateErr == nil && o.StopBeforeDamage {
 			done.Stopped = err
 			break
 		}
@@ -195,10 +195,10 @@ var errReached = errors.New("recovery: the point is reached")
 // A roller applies entries up to the point and checks digests along the way.
 type roller struct {
 	replayer
-	plan   *PointPlan
-	points []snapshot.State // remaining checkpoints
-	done   *Reached
-	wrong  error // error in the state rather than a segment; StopBeforeDamage does not apply
+	plan     *PointPlan
+	points   []snapshot.State // remaining checkpoints
+	done     *Reached
+	stateErr error // error in the state rather than a segment; StopBeforeDamage does not apply
 }
 
 func (r *roller) take(e wal.Entry) error {
@@ -218,7 +218,7 @@ func (r *roller) take(e wal.Entry) error {
 	}
 	r.done.Entries++
 	if err := r.add(e); err != nil {
-		r.wrong = err
+		r.stateErr = err
 		return err
 	}
 	return nil
@@ -228,16 +228,16 @@ func (r *roller) take(e wal.Entry) error {
 // index.
 func (r *roller) compare(index uint64) error {
 	if err := r.flush(); err != nil {
-		r.wrong = err
+		r.stateErr = err
 		return err
 	}
 	for len(r.points) > 0 && r.points[0].Index <= index {
 		want := r.points[0]
 		r.points = r.points[1:]
 		if got := snapshot.Digest(r.machine.Meta().Digest); got != want.Digest {
-			r.wrong = fault.New(fault.Integrity, "the state replayed to index %d has digest %v, but a backup at that index has %v", want.Index, got, want.Digest).
+			r.stateErr = fault.New(fault.Integrity, "the state replayed to index %d has digest %v, but a backup at that index has %v", want.Index, got, want.Digest).
 				WithHint("recover to an earlier point with --to-index, and do not modify the destination: either the log archive or the backup is wrong")
-			return r.wrong
+			return r.stateErr
 		}
 		r.done.Compared++
 	}

@@ -72,7 +72,7 @@ func build(ctx context.Context, fs vfs.FS, t Target, from, to record.Timeline, s
 	result := Restored{From: from, Result: Result{Dir: t.Dir, Timeline: to}}
 	seeded, err := seed(building, func(m fsm.Meta) (fsm.Meta, error) {
 		result.Reached, result.LogTime = m.Digest, m.LogTime
-		return t.found(m, to), nil
+		return t.bootstrapMeta(m, to), nil
 	})
 	if ctx.Err() != nil {
 		err = ctx.Err() // report cancellation instead of any error that it caused

@@ -71,8 +71,8 @@ func (d *rulesDiff) add(what string, repeat ...[]string) {
 
 func (d *rulesDiff) expired(t record.LogTime) bool { return t != 0 && t <= d.now }
 
-// lasts returns the --for flag for a rule that expires at t, or nil if it never expires.
-func (d *rulesDiff) lasts(t record.LogTime) []string {
+// expiryFlag returns the --for flag for a rule that expires at t, or nil if it never expires.
+func (d *rulesDiff) expiryFlag(t record.LogTime) []string {
 	if t == 0 {
 		return nil
 	}
@@ -97,7 +97,7 @@ func (d *rulesDiff) tokens() {
 		case !remains:
 			d.Commands = append(d.Commands, &fsm.RevokeToken{Name: name})
 			d.add("API token "+name+" was revoked, replaced, or lost its roles", []string{"token", "revoke", name})
-		case !slices.EqualFunc(t.Roles, old.Roles, sameHeld):
+		case !slices.EqualFunc(t.Roles, old.Roles, sameRole):
 			d.Commands = append(d.Commands, &fsm.PutToken{Token: t, IfRevision: old.Revision})
 			args := []string{"token", "roles", name}
 			for _, h := range t.Roles {
@@ -112,7 +112,7 @@ func (d *rulesDiff) blocks() {
 	for _, subject := range slices.Sorted(maps.Keys(d.after.blocks)) {
 		if b := d.after.blocks[subject]; b != d.before.blocks[subject] && !d.expired(b.Until) {
 			d.change.PutBlocks = append(d.change.PutBlocks, b)
-			d.add(subject+" was blocked", slices.Concat([]string{"auth", "block", subject}, flags("--reason", b.Reason), d.lasts(b.Until)))
+			d.add(subject+" was blocked", slices.Concat([]string{"auth", "block", subject}, flags("--reason", b.Reason), d.expiryFlag(b.Until)))
 		}
 	}
 }
@@ -133,7 +133,7 @@ func (d *rulesDiff) grants() {
 			}
 		default:
 			d.change.PutGrants = append(d.change.PutGrants, g)
-			d.add(what+" was narrowed", revoke, slices.Concat([]string{"auth", "grant", id.Role, id.Subject}, flags("--on", g.On...), flags("--scope", g.Scopes...), d.lasts(g.Expires)))
+			d.add(what+" was narrowed", revoke, slices.Concat([]string{"auth", "grant", id.Role, id.Subject}, flags("--on", g.On...), flags("--scope", g.Scopes...), d.expiryFlag(g.Expires)))
 		}
 	}
 }

@@ -106,8 +106,8 @@ func (r *rules) restrict(later *rules) {
 	})
 	restrictEach(r.tokens, later.tokens, func(t, other record.Token) (record.Token, bool) {
 		held := record.TokenRoles(t.Roles, t.Admin)
-		left := r.intersectHeld(held, record.TokenRoles(other.Roles, other.Admin))
-		if !slices.EqualFunc(held, left, sameHeld) {
+		left := r.intersectRoles(held, record.TokenRoles(other.Roles, other.Admin))
+		if !slices.EqualFunc(held, left, sameRole) {
 			t.Roles = left
 		}
 		return t, bytes.Equal(t.Hash, other.Hash) && len(left) > 0 && t.Validate() == nil
@@ -138,7 +138,7 @@ func restrictEach[K comparable, T any](own, later map[K]T, intersect func(own, l
 // endsBefore compares two expiry times, where 0 means never.
 func endsBefore(a, b record.LogTime) bool { return a != 0 && (b == 0 || a < b) }
 
-func sameHeld(a, b record.HeldRole) bool { return a.Role == b.Role && slices.Equal(a.On, b.On) }
+func sameRole(a, b record.HeldRole) bool { return a.Role == b.Role && slices.Equal(a.On, b.On) }
 
 // role returns a stored or built-in role.
 func (r *rules) role(name string) (record.Role, bool) {
@@ -159,8 +159,8 @@ func (r *rules) includes(outer, inner string) bool {
 	return outer == inner || hasInner && hasOuter && !narrowed
 }
 
-// intersectHeld returns the parts of the roles in own that the roles in later allow too.
-func (r *rules) intersectHeld(own, later []record.HeldRole) (left []record.HeldRole) {
+// intersectRoles returns the parts of the roles in own that the roles in later allow too.
+func (r *rules) intersectRoles(own, later []record.HeldRole) (left []record.HeldRole) {
 	for _, h := range own {
 		var parts []record.HeldRole
 		for _, other := range later {
@@ -171,7 +171,7 @@ func (r *rules) intersectHeld(own, later []record.HeldRole) (left []record.HeldR
 				parts = append(parts, record.HeldRole{Role: other.Role, On: on})
 			}
 		}
-		if slices.ContainsFunc(parts, func(part record.HeldRole) bool { return sameHeld(part, h) }) {
+		if slices.ContainsFunc(parts, func(part record.HeldRole) bool { return sameRole(part, h) }) {
 			parts = []record.HeldRole{h}
 		}
 		left = append(left, parts...)

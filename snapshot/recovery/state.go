@@ -33,7 +33,7 @@ func StateOf(v *fsm.View) (snapshot.State, error) {
 		Index: meta.Index, Term: meta.Term, LogTime: meta.LogTime, Digest: snapshot.Digest(meta.Digest),
 		Counts: map[string]uint64{"sessions": sessions, "upstreams": upstreams, "tokens": tokens},
 	}
-	if err := noteRootKeys(v, &s); err != nil {
+	if err := recordRootKeys(v, &s); err != nil {
 		return snapshot.State{}, err
 	}
 	s.At = s.LogTime.Time()
@@ -50,8 +50,8 @@ func count[T any](records iter.Seq2[T, error]) (n uint64, err error) {
 	return n, nil
 }
 
-// noteRootKeys records in s the root keys that seal the cluster's key ring, if a key ring exists.
-func noteRootKeys(v *fsm.View, s *snapshot.State) error {
+// recordRootKeys records in s the root keys that seal the cluster's key ring, if a key ring exists.
+func recordRootKeys(v *fsm.View, s *snapshot.State) error {
 	ring, err := v.KeyRing()
 	switch {
 	case fault.Of(err) == fault.NotFound:
@@ -86,14 +86,14 @@ func Amend(fs vfs.FS, dir string, actor record.Principal, decide func(*fsm.View)
 		return err
 	}
 	for _, c := range commands {
-		if err := amend(m, fsm.Proposal{Actor: actor, Command: c}); err != nil {
+		if err := applyProposal(m, fsm.Proposal{Actor: actor, Command: c}); err != nil {
 			return err
 		}
 	}
 	return m.Sync()
 }
 
-func amend(m *fsm.Machine, p fsm.Proposal) error {
+func applyProposal(m *fsm.Machine, p fsm.Proposal) error {
 	meta := m.Meta()
 	entry := fsm.Envelope{Time: meta.LogTime + 1, Proposals: []fsm.Proposal{p}}
 	data, err := entry.Encode()

@@ -221,7 +221,7 @@ func unread(err error) error {
 
 // Put returns doc with e stored under name, replacing any existing entry.
 func (c Client) Put(doc []byte, name string, e Entry) ([]byte, error) {
-	after, err := inForm(doc, func(text []byte) ([]byte, error) { return c.format.put(text, name, e) })
+	after, err := editPreservingEncoding(doc, func(text []byte) ([]byte, error) { return c.format.put(text, name, e) })
 	if err != nil {
 		return nil, err
 	}
@@ -233,11 +233,11 @@ func (c Client) Put(doc []byte, name string, e Entry) ([]byte, error) {
 
 // Remove returns doc without the named entry. If there is no such entry, doc is unchanged.
 func (c Client) Remove(doc []byte, name string) ([]byte, error) {
-	return inForm(doc, func(text []byte) ([]byte, error) { return c.format.remove(text, name) })
+	return editPreservingEncoding(doc, func(text []byte) ([]byte, error) { return c.format.remove(text, name) })
 }
 
-// inForm applies change to the text of doc, preserving its byte order mark and line endings.
-func inForm(doc []byte, change func([]byte) ([]byte, error)) ([]byte, error) {
+// editPreservingEncoding applies change to the text of doc, preserving its byte order mark and line endings.
+func editPreservingEncoding(doc []byte, change func([]byte) ([]byte, error)) ([]byte, error) {
 	text, err := savedfile.Text(doc)
 	if err != nil {
 		return nil, unread(err)
@@ -247,13 +247,13 @@ func inForm(doc []byte, change func([]byte) ([]byte, error)) ([]byte, error) {
 		return nil, err
 	}
 	if end := bytes.IndexByte(text, '\n'); end > 0 && text[end-1] == '\r' {
-		after = endLikeWindows(text, after)
+		after = changedLinesToCRLF(text, after)
 	}
 	return slices.Concat(doc[:len(doc)-len(text)], after), nil
 }
 
-// endLikeWindows converts the line endings in the changed part of after to CRLF.
-func endLikeWindows(before, after []byte) []byte {
+// changedLinesToCRLF converts the line endings in the changed part of after to CRLF.
+func changedLinesToCRLF(before, after []byte) []byte {
 	head, most := 0, min(len(before), len(after))
 	for head < most && before[head] == after[head] {
 		head++

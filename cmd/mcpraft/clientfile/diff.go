@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// around is the number of context lines on each side of a change.
-const around = 3
+// contextLines is the number of context lines on each side of a change.
+const contextLines = 3
 
 // A Line is one line of a diff.
 type Line struct {
@@ -29,12 +29,12 @@ func Diff(before, after []byte) []Line {
 	if head == len(was) && head == len(is) {
 		return nil
 	}
-	from := max(0, head-around)
+	from := max(0, head-contextLines)
 	out := []Line{{'@', fmt.Sprintf("line %d", from+1)}}
 	out = mark(out, ' ', is[from:head])
 	out = mark(out, '-', was[head:len(was)-tail])
 	out = mark(out, '+', is[head:len(is)-tail])
-	return mark(out, ' ', is[len(is)-tail:min(len(is), len(is)-tail+around)])
+	return mark(out, ' ', is[len(is)-tail:min(len(is), len(is)-tail+contextLines)])
 }
 
 func mark(out []Line, m byte, texts []string) []Line {

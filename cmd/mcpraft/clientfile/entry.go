@@ -11,8 +11,8 @@ import (
 // A members holds the keys of an entry that have not been consumed yet. Keys are matched
 // case-insensitively, under any of the names that clients use. err holds the first error.
 type members struct {
-	left map[string]any
-	err  error
+	remaining map[string]any
+	err       error
 }
 
 // readEntry parses an entry from any client's file.
@@ -21,7 +21,7 @@ func readEntry(value any) (Entry, error) {
 	if !ok {
 		return Entry{}, fmt.Errorf("the entry is %s, not a server definition", kindOf(value))
 	}
-	m := &members{left: maps.Clone(object)}
+	m := &members{remaining: maps.Clone(object)}
 	for _, name := range []string{"transport", "command", "requestOptions"} { // some clients nest the settings under these keys
 		if inner, ok := m.peek(name).(map[string]any); ok {
 			m.take(name)
@@ -60,7 +60,7 @@ func readEntry(value any) (Entry, error) {
 			e.Transport = "sse" // clients detect this by probing
 		}
 	}
-	e.Unread = slices.Sorted(maps.Keys(m.left))
+	e.Unread = slices.Sorted(maps.Keys(m.remaining))
 	return e, m.err
 }
 
@@ -99,13 +99,13 @@ func with(m map[string]string, name, value string) map[string]string {
 func (m *members) add(more map[string]any) {
 	for key, value := range more {
 		if m.peek(key) == nil {
-			m.left[key] = value
+			m.remaining[key] = value
 		}
 	}
 }
 
 func (m *members) peek(name string) any {
-	for key, value := range m.left {
+	for key, value := range m.remaining {
 		if strings.EqualFold(key, name) {
 			return value
 		}
@@ -119,12 +119,12 @@ func (m *members) take(names ...string) (found any) {
 		if value := m.peek(name); found == nil && value != "" {
 			found = value
 		}
-		maps.DeleteFunc(m.left, func(key string, _ any) bool { return strings.EqualFold(key, name) })
+		maps.DeleteFunc(m.remaining, func(key string, _ any) bool { return strings.EqualFold(key, name) })
 	}
 	return found
 }
 
-func (m *members) wrong(name string, value any, want string) {
+func (m *members) addTypeError(name string, value any, want string) {
 	if m.err == nil {
 		m.err = fmt.Errorf("%[1]q must be %[3]s, not %[2]s", name, kindOf(value), want)
 	}
@@ -134,7 +134,7 @@ func (m *members) text(names ...string) string {
 	value := m.take(names...)
 	text, ok := scalar(value)
 	if !ok && value != nil {
-		m.wrong(names[0], value, "a string")
+		m.addTypeError(names[0], value, "a string")
 	}
 	return text
 }
@@ -150,12 +150,12 @@ func (m *members) texts(names ...string) (out []string) {
 	}
 	list, ok := value.([]any)
 	if !ok {
-		m.wrong(names[0], value, "a list")
+		m.addTypeError(names[0], value, "a list")
 	}
 	for _, item := range list {
 		text, ok := scalar(item)
 		if !ok {
-			m.wrong(names[0], item, "a string")
+			m.addTypeError(names[0], item, "a string")
 		}
 		out = append(out, text)
 	}
@@ -179,12 +179,12 @@ func (m *members) pairs(names ...string) (set map[string]string, unset []string)
 			case found:
 				object[name] = value
 			default:
-				m.wrong(names[0], item, "of the form NAME=VALUE")
+				m.addTypeError(names[0], item, "of the form NAME=VALUE")
 			}
 		}
 	}
 	if !ok && value != nil {
-		m.wrong(names[0], value, "an object of strings")
+		m.addTypeError(names[0], value, "an object of strings")
 	}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		text, ok := scalar(object[name])
@@ -192,7 +192,7 @@ func (m *members) pairs(names ...string) (set map[string]string, unset []string)
 		case object[name] == nil:
 			unset = append(unset, name)
 		case !ok:
-			m.wrong(name, object[name], "a string")
+			m.addTypeError(name, object[name], "a string")
 		default:
 			set = with(set, name, text)
 		}
@@ -208,7 +208,7 @@ func (m *members) flag(name string, absent bool) bool {
 		return absent
 	}
 	if err != nil {
-		m.wrong(name, value, "true or false")
+		m.addTypeError(name, value, "true or false")
 	}
 	return on
 }

@@ -28,8 +28,8 @@ var (
 // toolFilter consumes the tool filters of an entry. An invalid filter is an error, because ignoring
 // it would expose the tools that it disables.
 func (m *members) toolFilter() (f ToolFilter) {
-	for _, key := range slices.Sorted(maps.Keys(m.left)) {
-		value := m.left[key]
+	for _, key := range slices.Sorted(maps.Keys(m.remaining)) {
+		value := m.remaining[key]
 		table, isTable := value.(map[string]any)
 		switch name := withoutSeparators.Replace(strings.ToLower(key)); {
 		case name == "tools" && isTable:
@@ -47,7 +47,7 @@ func (m *members) toolFilter() (f ToolFilter) {
 		default:
 			continue
 		}
-		delete(m.left, key)
+		delete(m.remaining, key)
 	}
 	return f
 }
@@ -92,7 +92,7 @@ func (m *members) toolNames(key string, value any) (names []string) {
 	for _, item := range list {
 		name, ok := item.(string)
 		if !ok {
-			m.wrong(key, item, "a tool name")
+			m.addTypeError(key, item, "a tool name")
 		}
 		name, _, _ = strings.Cut(name, "(") // Gemini CLI accepts NAME(ARGUMENTS)
 		if strings.ContainsAny(name, "?[{|^$,") && m.err == nil {
@@ -130,15 +130,15 @@ func excludeFileWide(servers []Named, file *hujson.Object) {
 	}
 	for i := range servers {
 		for _, name := range names {
-			if own, ok := ownName(servers[i].Name, name); ok {
+			if own, ok := unqualifiedName(servers[i].Name, name); ok {
 				servers[i].Tools.Exclude = append(servers[i].Tools.Exclude, own)
 			}
 		}
 	}
 }
 
-// ownName strips the server prefix from a client's qualified tool name.
-func ownName(server, qualified string) (string, bool) {
+// unqualifiedName strips the server prefix from a client's qualified tool name.
+func unqualifiedName(server, qualified string) (string, bool) {
 	if qualified == "mcp__"+server || qualified == server+"*" {
 		return "*", true
 	}

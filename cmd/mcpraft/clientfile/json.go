@@ -106,14 +106,14 @@ func entries(list *hujson.Object) (all []Named) {
 	for i := range list.Members {
 		name := list.Members[i].Name.Value.(hujson.Literal).String() // the parser accepts only string keys
 		if member(list, name) == i {
-			all = append(all, named(name, plain(&list.Members[i].Value)))
+			all = append(all, parseNamed(name, plain(&list.Members[i].Value)))
 		}
 	}
 	return all
 }
 
-// named parses an entry. On failure it sets Odd.
-func named(name string, value any) Named {
+// parseNamed parses an entry. On failure it sets Odd.
+func parseNamed(name string, value any) Named {
 	e, err := readEntry(value)
 	if err != nil {
 		return Named{Name: name, Odd: err.Error()}

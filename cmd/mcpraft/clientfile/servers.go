@@ -57,7 +57,7 @@ func serversIn(object *hujson.Object) (all []Named, found bool) {
 		}
 	}
 	if !found {
-		return bare(object)
+		return parseBareList(object)
 	}
 	return all, found
 }
@@ -78,7 +78,7 @@ func listed(value *hujson.Value) ([]Named, bool) {
 				}
 				delete(object, "name")
 			}
-			all = append(all, named(name, entry))
+			all = append(all, parseNamed(name, entry))
 		}
 		return all, len(all) > 0
 	}
@@ -116,9 +116,9 @@ func ofProjects(projects *hujson.Object) (all []Named, found bool) {
 	return all, found
 }
 
-// bare parses an object that is itself the server list, as shown in many servers' setup
+// parseBareList parses an object that is itself the server list, as shown in many servers' setup
 // instructions.
-func bare(object *hujson.Object) ([]Named, bool) {
+func parseBareList(object *hujson.Object) ([]Named, bool) {
 	all := entries(object)
 	for _, s := range all {
 		if strings.TrimSpace(s.URL+s.Command) != "" {

@@ -29,7 +29,7 @@ func (tomlFormat) read(doc []byte) ([]Named, error) {
 	servers, _ := file[tomlList].(map[string]any)
 	var all []Named
 	for _, name := range slices.Sorted(maps.Keys(servers)) {
-		all = append(all, named(name, servers[name]))
+		all = append(all, parseNamed(name, servers[name]))
 	}
 	return all, nil
 }
@@ -54,7 +54,7 @@ func (f tomlFormat) put(doc []byte, name string, e Entry) ([]byte, error) {
 		}
 		after = append(after, block...)
 	}
-	return after, onlyChanges(doc, after, name)
+	return after, checkOnlyServerChanged(doc, after, name)
 }
 
 func (f tomlFormat) remove(doc []byte, name string) ([]byte, error) {
@@ -70,7 +70,7 @@ func (f tomlFormat) remove(doc []byte, name string) ([]byte, error) {
 		}
 	}
 	after := slices.Concat(before, behind)
-	return after, onlyChanges(doc, after, name)
+	return after, checkOnlyServerChanged(doc, after, name)
 }
 
 // tables returns the byte range of a server's consecutive tables. It excludes trailing blank and
@@ -122,8 +122,8 @@ func lastContentEnd(doc []byte, from, to int) int {
 	return to
 }
 
-// onlyChanges returns an error if an edit changed anything other than the named server.
-func onlyChanges(before, after []byte, name string) error {
+// checkOnlyServerChanged returns an error if an edit changed anything other than the named server.
+func checkOnlyServerChanged(before, after []byte, name string) error {
 	was, err := without(before, name)
 	if err != nil {
 		return notTOML(err)

@@ -196,7 +196,7 @@ func (c *fileChecker) audit() {
 			continue
 		}
 		if s.Type == "file" {
-			if err := takesFile(s.Path); err != nil {
+			if err := checkFilePath(s.Path); err != nil {
 				c.addProblem(at+".path", err)
 			}
 			continue
@@ -207,8 +207,8 @@ func (c *fileChecker) audit() {
 	}
 }
 
-// takesFile returns an error if path is not a valid location for a regular file.
-func takesFile(path string) error {
+// checkFilePath returns an error if path is not a valid location for a regular file.
+func checkFilePath(path string) error {
 	folder := filepath.Dir(path)
 	info, err := os.Stat(folder)
 	switch {

@@ -56,7 +56,7 @@ func (l *loader) checkKeyFile(name string) {
 	reason := ""
 	host, _, ok := splitAddress(l.config.Listen.Peer.Addr)
 	switch {
-	case l.others() > 0:
+	case l.countPeers() > 0:
 		reason = "cluster.join"
 	case slices.Contains([]int{3, 5}, l.config.Cluster.BootstrapExpect):
 		reason = "cluster.bootstrap_expect"
@@ -185,7 +185,7 @@ func (c *fileChecker) auth() {
 			}
 		}
 		if file := i.Console.ClientSecretFile; file != "" {
-			if _, err := readWord(file); err != nil {
+			if _, err := readSecretFile(file); err != nil {
 				c.addProblem(at+".console.client_secret_file", err)
 			}
 		}
@@ -222,7 +222,7 @@ func (c *Config) AuthIssuers() ([]auth.Issuer, error) {
 		}
 		one.Login.ClientID = i.Console.ClientID
 		if i.Console.ClientSecretFile != "" {
-			secret, err := readWord(i.Console.ClientSecretFile)
+			secret, err := readSecretFile(i.Console.ClientSecretFile)
 			if err != nil {
 				return nil, err
 			}

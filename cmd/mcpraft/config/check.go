@@ -134,7 +134,7 @@ func (l *loader) checkTLS(path string, listener *Listener, host string) {
 	case listener.TLS == PlainText && !peer:
 	case listener.TLS == PlainText:
 		l.addProblem(path+".tls", "create certificates with mcpraft cluster cert init and cluster cert issue", "connections between nodes require TLS")
-	case listener.TLS == "" && isLoopback(host) && !(peer && l.others() > 0):
+	case listener.TLS == "" && isLoopback(host) && !(peer && l.countPeers() > 0):
 	case listener.TLS == "" && isLoopback(host):
 		l.missing(path+".tls", "cluster.join", "create certificates with mcpraft cluster cert init and cluster cert issue, and set this key to their profile",
 			"cluster.join lists other nodes")
@@ -156,8 +156,8 @@ func (l *loader) checkTLS(path string, listener *Listener, host string) {
 	}
 }
 
-// others counts the addresses in cluster.join other than this node's.
-func (l *loader) others() int {
+// countPeers counts the addresses in cluster.join other than this node's.
+func (l *loader) countPeers() int {
 	self, n := l.config.PeerAddr(), 0
 	for _, addr := range l.config.Cluster.Join {
 		if addr != self {
@@ -233,7 +233,7 @@ func (l *loader) checkCluster() {
 	if c.NonVoter {
 		l.addProblem("cluster.non_voter", "remove one of the two", "a non-voter cannot bootstrap a cluster, but cluster.bootstrap_expect is %d", c.BootstrapExpect)
 	}
-	if others := l.others(); others < c.BootstrapExpect-1 {
+	if others := l.countPeers(); others < c.BootstrapExpect-1 {
 		l.addProblem("cluster.join", "list the peer address of every node", "only %d of the %d other nodes are listed, and cluster.bootstrap_expect is %d",
 			others, c.BootstrapExpect-1, c.BootstrapExpect)
 	}

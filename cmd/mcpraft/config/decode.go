@@ -75,9 +75,9 @@ func (d *decoder) entries(n *strictyaml.Node, path string) iter.Seq2[string, str
 		for _, entry := range n.Entries {
 			switch key := entry.Key; {
 			case entry.IsMerge():
-				d.add(d.at(key.Position), "", "%s: merge keys are not supported; repeat the values instead", place(path))
+				d.add(d.at(key.Position), "", "%s: merge keys are not supported; repeat the values instead", displayPath(path))
 			case !is(key, strictyaml.String):
-				d.add(d.at(key.Position), "", "%s: the key %s is not a string; put it in quotes", place(path), key.Text)
+				d.add(d.at(key.Position), "", "%s: the key %s is not a string; put it in quotes", displayPath(path), key.Text)
 			case !strings.HasPrefix(key.Text, "x-") && !yield(key.Text, entry):
 				return
 			}
@@ -110,7 +110,7 @@ func (d *decoder) named(n *strictyaml.Node, v reflect.Value, path string) {
 	for name, entry := range d.entries(n, path) {
 		origin, at := d.at(entry.Key.Position), under(path, name)
 		if err := nameError(name); err != nil {
-			d.add(origin, "", "%s: %v", place(path), err)
+			d.add(origin, "", "%s: %v", displayPath(path), err)
 			continue
 		}
 		if v.Len() >= maxNames {
@@ -201,10 +201,10 @@ func (d *decoder) mismatch(n *strictyaml.Node, want shape, path string) {
 	found, hint := n.Text, ""
 	switch {
 	case n.Shared:
-		d.add(d.at(n.Position), "repeat the value instead", "%s: anchors and aliases are not supported", place(path))
+		d.add(d.at(n.Position), "repeat the value instead", "%s: anchors and aliases are not supported", displayPath(path))
 		return
 	case n.Kind == strictyaml.Null:
-		d.add(d.origins[path], "give it a value, or remove the key", "%s has no value", place(path))
+		d.add(d.origins[path], "give it a value, or remove the key", "%s has no value", displayPath(path))
 		return
 	case n.Kind == strictyaml.Map:
 		found = "a mapping"
@@ -218,11 +218,11 @@ func (d *decoder) mismatch(n *strictyaml.Node, want shape, path string) {
 	if want == list {
 		hint = "use a list, such as [one, two]"
 	}
-	d.add(d.at(n.Position), hint, "%s must be %s, not %s", place(path), want.want(), found)
+	d.add(d.at(n.Position), hint, "%s must be %s, not %s", displayPath(path), want.want(), found)
 }
 
-// place returns the name of path for use in messages.
-func place(path string) string {
+// displayPath returns the name of path for use in messages.
+func displayPath(path string) string {
 	if path == "" {
 		return "the configuration"
 	}

@@ -120,7 +120,7 @@ func (f field) assign(v reflect.Value, in string) error {
 		v.SetBool(strings.EqualFold(in, "true"))
 		return nil
 	default:
-		if err := plain(in); err != nil {
+		if err := checkPlainText(in); err != nil {
 			return err
 		}
 		if len(f.enum) > 0 && !slices.Contains(f.enum, in) {
@@ -134,8 +134,8 @@ func (f field) assign(v reflect.Value, in string) error {
 // maxTextBytes limits every string in a configuration.
 const maxTextBytes = 4096
 
-// plain rejects strings that are too long or contain control characters.
-func plain(in string) error {
+// checkPlainText rejects strings that are too long or contain control characters.
+func checkPlainText(in string) error {
 	if len(in) > maxTextBytes {
 		return fmt.Errorf("has %d bytes, the limit is %d", len(in), maxTextBytes)
 	}

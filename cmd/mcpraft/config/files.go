@@ -119,7 +119,7 @@ func (c *fileChecker) profile(name string, p Profile) {
 // ReadSecret reads a cluster secret from a file that is not world-accessible. It enforces the
 // minimum secret length.
 func ReadSecret(name string) (string, error) {
-	secret, err := readWord(name)
+	secret, err := readSecretFile(name)
 	if err == nil && len(secret) < minSecretBytes {
 		return "", fault.New(fault.Invalid, "%s contains %d characters, but a secret must have at least %d", name, len(secret), minSecretBytes).
 			WithHint("generate a secret with: openssl rand -hex 32")
@@ -127,9 +127,9 @@ func ReadSecret(name string) (string, error) {
 	return secret, err
 }
 
-// readWord reads a secret from a file that is not world-accessible and trims white space. It has no
+// readSecretFile reads a secret from a file that is not world-accessible and trims white space. It has no
 // minimum length, because a third party may have chosen the secret.
-func readWord(name string) (string, error) {
+func readSecretFile(name string) (string, error) {
 	if err := checkPrivate(name); err != nil {
 		return "", err
 	}
@@ -139,7 +139,7 @@ func readWord(name string) (string, error) {
 		return "", fileFault(err)
 	case secret == "":
 		return "", fault.New(fault.Invalid, "%s is empty", name)
-	case plain(secret) != nil || strings.ContainsAny(secret, " \t"):
+	case checkPlainText(secret) != nil || strings.ContainsAny(secret, " \t"):
 		return "", fault.New(fault.Invalid, "%s contains more than one word", name)
 	}
 	return secret, nil

@@ -108,9 +108,9 @@ func (r RootKey) kinds() (given []string) {
 	return given
 }
 
-// which identifies the key in the same way on every node, however the node reaches it. The result
+// identity identifies the key in the same way on every node, however the node reaches it. The result
 // is part of the key ID, so its format must never change.
-func (r RootKey) which() string {
+func (r RootKey) identity() string {
 	switch r.kinds()[0] {
 	case "pkcs11":
 		return r.PKCS11.Token + "/" + r.PKCS11.Key
@@ -209,10 +209,10 @@ func (l *loader) checkKeys() {
 		case 0:
 			l.missing(at+".file", at, "set file, pkcs11, vault or program", "the entry does not specify a key")
 		case 1:
-			if first, twice := seen[kinds[0]+r.which()]; twice {
-				l.addProblem(at+"."+kinds[0], "remove one entry, or rename the second key in its key store", "%s is already used as root key %s", r.which(), first)
+			if first, twice := seen[kinds[0]+r.identity()]; twice {
+				l.addProblem(at+"."+kinds[0], "remove one entry, or rename the second key in its key store", "%s is already used as root key %s", r.identity(), first)
 			}
-			seen[kinds[0]+r.which()] = name
+			seen[kinds[0]+r.identity()] = name
 			l.checkRootKey(at+"."+kinds[0], r)
 		default:
 			l.addProblem(at+"."+kinds[1], "use a separate entry for each key", "cannot be used with %s in the same entry", kinds[0])
@@ -259,7 +259,7 @@ func (c *fileChecker) keys(starting bool) {
 			err = lostKeyFile(err, r.File)
 		}
 		if file := r.Vault.TokenFile; err == nil && file != "" && (!starting || !missingOrEmpty(file)) {
-			_, err = readWord(file)
+			_, err = readSecretFile(file)
 		}
 		if err != nil {
 			c.addProblem("keys.root."+name+"."+r.kinds()[0], err)
@@ -269,7 +269,7 @@ func (c *fileChecker) keys(starting bool) {
 		c.addProblem("keys.recovery_file", err)
 	}
 	if c.Config.Encryption.Mode == string(atrest.Encrypt) {
-		c.keysBesideData()
+		c.checkKeysInDataDir()
 	}
 }
 
@@ -284,9 +284,9 @@ func lostKeyFile(err error, file string) error {
 		"create a key file with `mcpraft keys generate %s`, as for a new cluster, then run `mcpraft keys recover`, which needs only the recovery kit", shell.Quote(file))
 }
 
-// keysBesideData detects root keys in the data directory that path checks miss: symlinks into it,
+// checkKeysInDataDir detects root keys in the data directory that path checks miss: symlinks into it,
 // and a node-generated key file that was copied out instead of moved.
-func (c *fileChecker) keysBesideData() {
+func (c *fileChecker) checkKeysInDataDir() {
 	dir, err := filepath.EvalSymlinks(c.Config.Node.DataDir)
 	if err != nil {
 		return // the directory does not exist yet
@@ -337,7 +337,7 @@ func (c *Config) rootKey(name string, r RootKey) (_ rootkey.Entry, err error) {
 			err = fault.New(fault.Invalid, "%s is not an executable that this user can run", r.Program.Command[0]).WithHint("install the program at that path, and make it executable with chmod +x")
 		}
 	}
-	return rootkey.Outside(name, r.kinds()[0], r.which(), w), err
+	return rootkey.Outside(name, r.kinds()[0], r.identity(), w), err
 }
 
 func runnable(path string) bool {
@@ -364,7 +364,7 @@ func (t RootToken) wrapper(unextractable bool) (seal.Wrapper, error) {
 func (v RootVault) wrapper() (seal.Wrapper, error) {
 	w := &rootkey.Vault{
 		Address: v.Address, Namespace: v.Namespace, Mount: v.mount(), Key: v.Key,
-		Token: func() (string, error) { return readWord(v.TokenFile) },
+		Token: func() (string, error) { return readSecretFile(v.TokenFile) },
 	}
 	if v.CAFile == "" {
 		return w, nil

@@ -182,7 +182,7 @@ func (l *loader) setList(f field, v reflect.Value, at, in string, origin Origin)
 		if item = strings.Trim(item, ` "'`); item == "" {
 			continue
 		}
-		if err := plain(item); err != nil {
+		if err := checkPlainText(item); err != nil {
 			l.add(origin, "", "%s: %v", at, err)
 			return
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/mcpraft/mcpraft/internal/notation"
 )
 
-// homes returns the paths of all nested fields named key.
-func homes(key string) []string {
+// pathsOfKey returns the paths of all nested fields named key.
+func pathsOfKey(key string) []string {
 	var found []string
 	for s := range sections() {
 		if _, ok := fieldNamed(s.typ, key); ok && s.path != "" {
@@ -50,9 +50,9 @@ func walkSections(path string, t reflect.Type, yield func(sectionType) bool) boo
 	return true
 }
 
-// elsewhere holds hints for unsupported keys that users may expect from other products or earlier
+// unsupportedKeyHints holds hints for unsupported keys that users may expect from other products or earlier
 // designs.
-var elsewhere = map[string]string{
+var unsupportedKeyHints = map[string]string{
 	"backup.enabled":        "backups are enabled when backup.destination is set; to disable them, set backup.schedule: \"\"",
 	"backup.retention_days": "use backup.retention.days",
 	"snapshot":              "run mcpraft snapshot save to write a snapshot file; configure automatic backups under backup",
@@ -66,7 +66,7 @@ func describeUnknown(path string, t reflect.Type, key string) (message, hint str
 		where = "in " + path
 	}
 	message = "unknown key \"" + key + "\" " + where
-	if hint, ok := elsewhere[under(path, key)]; ok {
+	if hint, ok := unsupportedKeyHints[under(path, key)]; ok {
 		return message, hint, false
 	}
 	switch near := notation.Nearest(key, keysOf(t)); {
@@ -74,8 +74,8 @@ func describeUnknown(path string, t reflect.Type, key string) (message, hint str
 		hint = "did you mean " + near + "?"
 	case looksSecret(key):
 		hint = "secrets are read from files; valid keys: " + strings.Join(keysOf(t), ", ")
-	case len(homes(key)) == 1:
-		hint = "did you mean " + homes(key)[0] + "?"
+	case len(pathsOfKey(key)) == 1:
+		hint = "did you mean " + pathsOfKey(key)[0] + "?"
 	default:
 		hint = "valid keys: " + strings.Join(keysOf(t), ", ")
 	}

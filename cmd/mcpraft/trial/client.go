@@ -38,7 +38,7 @@ func (c *client) work(ctx context.Context) {
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		c.call(context.WithoutCancel(ctx))
-		if c.n++; c.n%roam == 0 && c.Client != nil {
+		if c.n++; c.n%callsPerNode == 0 && c.Client != nil {
 			c.Roam()
 		}
 		select {
@@ -69,7 +69,7 @@ func (c *client) call(ctx context.Context) {
 	for {
 		tries++
 		result, err := c.try(ctx, tool, arguments)
-		again := kind != Once && err != nil || proven(err)
+		again := kind != Once && err != nil || provesNotExecuted(err)
 		if again && ctx.Err() == nil {
 			select {
 			case <-ctx.Done():
@@ -77,14 +77,14 @@ func (c *client) call(ctx context.Context) {
 				continue
 			}
 		}
-		c.trial.note(c, call{kind: kind, key: key, tries: tries, err: checkResult(ctx, result, want, err)})
+		c.trial.record(c, call{kind: kind, key: key, tries: tries, err: checkResult(ctx, result, want, err)})
 		return
 	}
 }
 
-// proven reports whether err proves that the call was not executed, because the session no longer
+// provesNotExecuted reports whether err proves that the call was not executed, because the session no longer
 // exists.
-func proven(err error) bool {
+func provesNotExecuted(err error) bool {
 	refusal, ok := errors.AsType[*mcpclient.Refusal](err)
 	return ok && refusal.Status == http.StatusNotFound
 }
@@ -119,7 +119,7 @@ func (c *client) try(ctx context.Context, tool, arguments string) ([]byte, error
 		c.trial.opened()
 	}
 	result, err := c.Call(ctx, mcp.ToolsCall, fmt.Appendf(nil, `{"name":%s,"arguments":%s,"_meta":{"progressToken":1}}`, mcp.Quote(c.trial.c.Prefix+tool), arguments))
-	if proven(err) {
+	if provesNotExecuted(err) {
 		c.Client = nil
 	}
 	return result, err
@@ -133,8 +133,8 @@ type call struct {
 	err   error
 }
 
-// note records the outcome of a call.
-func (t *Trial) note(c *client, made call) {
+// record records the outcome of a call.
+func (t *Trial) record(c *client, made call) {
 	now := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -150,14 +150,14 @@ func (t *Trial) note(c *client, made call) {
 			tally.Again++
 		}
 		if gap := now.Sub(c.last); !c.long && !c.last.IsZero() && gap > t.gap {
-			t.gap, t.ended = gap, now.Sub(t.begun)
+			t.gap, t.ended = gap, now.Sub(t.startedAt)
 		}
 		c.last = now
 	case errors.Is(made.err, errLost):
 		tally.Lost++
 	default:
 		tally.Failed++
-		t.why[reason(made.err)]++
+		t.reasons[reason(made.err)]++
 	}
 }
 

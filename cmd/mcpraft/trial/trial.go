@@ -11,11 +11,11 @@ import (
 )
 
 const (
-	pace        = 20 * time.Millisecond // interval between a client's calls
-	callTimeout = 30 * time.Second      // timeout per call; a call that reaches it is lost
-	retry       = 50 * time.Millisecond // delay before a retry
-	roam        = 20                    // calls before a client moves to the next node
-	longOnes    = 4                     // every fourth client makes long calls
+	pace         = 20 * time.Millisecond // interval between a client's calls
+	callTimeout  = 30 * time.Second      // timeout per call; a call that reaches it is lost
+	retry        = 50 * time.Millisecond // delay before a retry
+	callsPerNode = 20                    // calls before a client moves to the next node
+	longOnes     = 4                     // every fourth client makes long calls
 )
 
 // Config configures a Trial.
@@ -29,23 +29,23 @@ type Config struct {
 
 // A Trial is one run of clients.
 type Trial struct {
-	c     Config
-	name  string // prefix of the call keys in this run
-	mu    sync.Mutex
-	kinds map[Kind]*Tally
-	why   map[string]int
-	calls map[string]bool // by key of each Once call: whether it succeeded
-	begun time.Time
-	gap   time.Duration // longest time that a client went without a response
-	ended time.Duration // end of that gap, relative to begun
-	open  int           // sessions opened
+	c         Config
+	name      string // prefix of the call keys in this run
+	mu        sync.Mutex
+	kinds     map[Kind]*Tally
+	reasons   map[string]int
+	calls     map[string]bool // by key of each Once call: whether it succeeded
+	startedAt time.Time
+	gap       time.Duration // longest time that a client went without a response
+	ended     time.Duration // end of that gap, relative to startedAt
+	open      int           // sessions opened
 }
 
 // New returns a Trial. It sends nothing until Run is called.
 func New(c Config) *Trial {
 	t := &Trial{
 		c: c, name: rand.Text()[:8],
-		kinds: make(map[Kind]*Tally), why: make(map[string]int), calls: make(map[string]bool),
+		kinds: make(map[Kind]*Tally), reasons: make(map[string]int), calls: make(map[string]bool),
 	}
 	for _, k := range Kinds {
 		t.kinds[k] = new(Tally)
@@ -55,7 +55,7 @@ func New(c Config) *Trial {
 
 // Run runs the clients until ctx is done, then waits for in-flight calls to finish or time out.
 func (t *Trial) Run(ctx context.Context) {
-	t.begun = time.Now()
+	t.startedAt = time.Now()
 	var clients sync.WaitGroup
 	for i := range t.c.Clients {
 		c := newClient(t, i)
@@ -129,7 +129,7 @@ func (t *Trial) Report() Report {
 	for kind, tally := range t.kinds {
 		r.Kinds[kind] = *tally
 	}
-	maps.Copy(r.Reasons, t.why)
+	maps.Copy(r.Reasons, t.reasons)
 	once := r.Kinds[Once]
 	for key, answered := range t.calls {
 		switch done := t.c.Upstream.Counted(key); {

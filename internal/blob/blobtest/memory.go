@@ -48,7 +48,7 @@ var (
 type Memory struct {
 	mu      sync.Mutex
 	objects map[string]object
-	gone    map[string]object // deleted objects, for stale listings
+	deleted map[string]object // deleted objects, for stale listings
 	faults  []*Fault
 	stale   time.Duration
 }
@@ -60,7 +60,7 @@ type object struct {
 
 // NewMemory returns an empty store.
 func NewMemory() *Memory {
-	return &Memory{objects: map[string]object{}, gone: map[string]object{}}
+	return &Memory{objects: map[string]object{}, deleted: map[string]object{}}
 }
 
 // Inject adds a fault. A call triggers the first fault that matches it.
@@ -253,7 +253,7 @@ func (m *Memory) list(prefix, after string) []blob.Info {
 	defer m.mu.Unlock()
 	then := time.Now().Add(-m.stale)
 	seen := map[string]object{}
-	for name, o := range m.gone {
+	for name, o := range m.deleted {
 		if o.deleted.After(then) {
 			seen[name] = o
 		}
@@ -284,7 +284,7 @@ func (m *Memory) Delete(ctx context.Context, name string) error {
 	defer m.mu.Unlock()
 	if o, ok := m.objects[name]; ok {
 		o.deleted = time.Now()
-		m.gone[name] = o
+		m.deleted[name] = o
 		delete(m.objects, name)
 	}
 	return nil

@@ -16,7 +16,7 @@ import (
 
 func emptyStoreHasNothing(t *testing.T, place Place) {
 	o := open(t, place, 0)
-	o.holds(t, nil)
+	o.assertEntries(t, nil)
 	if _, err := o.Get([]byte("absent")); err == nil || err.Error() != "not found" {
 		t.Errorf("absent key: %v, raft expects the text %q", err, "not found")
 	}
@@ -46,18 +46,18 @@ func entriesComeBackAsTheyWere(t *testing.T, place Place) {
 		t.Fatal(err)
 	}
 	o.store(t, want[2:])
-	o.holds(t, want)
+	o.assertEntries(t, want)
 	if err := o.Close(); err != nil {
 		t.Fatal(err)
 	}
-	open(t, place, 0).holds(t, want)
+	open(t, place, 0).assertEntries(t, want)
 }
 
 func emptyLogStartsAnywhere(t *testing.T, place Place) {
 	o := open(t, place, 0)
 	o.store(t, run(1000, 1010, 3))
 	o.store(t, run(1011, 1011, 4))
-	o.holds(t, append(run(1000, 1010, 3), entry(1011, 4)))
+	o.assertEntries(t, append(run(1000, 1010, 3), entry(1011, 4)))
 	o.healthy(t)
 }
 
@@ -76,13 +76,13 @@ func gapIsRejected(t *testing.T, place Place) {
 		if err := o.StoreLogs(batch); fault.Of(err) != fault.Integrity {
 			t.Errorf("%s: %v, want an integrity error", name, err)
 		}
-		o.holds(t, stored)
+		o.assertEntries(t, stored)
 		o.ended(t, fault.Integrity)
 		if err := o.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	open(t, place, 0).holds(t, stored)
+	open(t, place, 0).assertEntries(t, stored)
 }
 
 func suffixDeleteMakesRoom(t *testing.T, place Place) {
@@ -90,14 +90,14 @@ func suffixDeleteMakesRoom(t *testing.T, place Place) {
 	o.store(t, run(1, 10, 1))
 	o.remove(t, 6, 10)
 	want := run(1, 5, 1)
-	o.holds(t, want)
+	o.assertEntries(t, want)
 	o.store(t, run(6, 7, 2))
 	want = append(want, run(6, 7, 2)...)
-	o.holds(t, want)
+	o.assertEntries(t, want)
 	o.remove(t, 7, 99) // a range may end beyond the log
-	o.holds(t, want[:6])
+	o.assertEntries(t, want[:6])
 	o.remove(t, 7, 7) // or be empty
-	o.holds(t, want[:6])
+	o.assertEntries(t, want[:6])
 	o.healthy(t)
 }
 
@@ -105,13 +105,13 @@ func prefixDeleteStopsAtTheFloor(t *testing.T, place Place) {
 	o := open(t, place, 6)
 	o.store(t, run(1, 10, 1))
 	o.remove(t, 1, 4)
-	o.holds(t, run(5, 10, 1))
+	o.assertEntries(t, run(5, 10, 1))
 	o.remove(t, 1, 9)
-	o.holds(t, run(7, 10, 1))
+	o.assertEntries(t, run(7, 10, 1))
 	o.remove(t, 7, 9) // entirely above the floor
-	o.holds(t, run(7, 10, 1))
+	o.assertEntries(t, run(7, 10, 1))
 	o.store(t, run(11, 11, 1))
-	o.holds(t, run(7, 11, 1))
+	o.assertEntries(t, run(7, 11, 1))
 	o.healthy(t)
 }
 
@@ -121,7 +121,7 @@ func middleDeleteIsRejected(t *testing.T, place Place) {
 	if err := o.DeleteRange(4, 6); fault.Of(err) != fault.Integrity {
 		t.Errorf("delete of a middle: %v, want an integrity error", err)
 	}
-	o.holds(t, run(1, 10, 1))
+	o.assertEntries(t, run(1, 10, 1))
 	o.ended(t, fault.Integrity)
 }
 
@@ -129,9 +129,9 @@ func wipePassesTheFloor(t *testing.T, place Place) {
 	o := open(t, place, 2)
 	o.store(t, run(1, 10, 1))
 	o.remove(t, 1, 10)
-	o.holds(t, nil)
+	o.assertEntries(t, nil)
 	o.store(t, run(500, 501, 2)) // after a snapshot at 499
-	o.holds(t, run(500, 501, 2))
+	o.assertEntries(t, run(500, 501, 2))
 	o.healthy(t)
 }
 
@@ -157,7 +157,7 @@ func deletesAreShort(t *testing.T, place Place) {
 		o := open(t, place, n, over(f))
 		o.store(t, run(1, n, 1))
 		o.remove(t, c.first, c.last)
-		o.holds(t, c.left)
+		o.assertEntries(t, c.left)
 		if want := c.last - c.first + 1; deleted != want {
 			t.Errorf("%s: deleted %d entries, want %d", name, deleted, want)
 		}
@@ -196,7 +196,7 @@ func interruptedDeleteLeavesNoGap(t *testing.T, place Place) {
 			t.Fatal(err)
 		}
 		o = open(t, place, n)
-		o.holds(t, c.left)
+		o.assertEntries(t, c.left)
 		o.remove(t, 1, n) // for the next case
 		if err := o.Close(); err != nil {
 			t.Fatal(err)
@@ -220,13 +220,13 @@ func storeSurvivesReopening(t *testing.T, place Place) {
 	for _, s := range steps {
 		o := open(t, place, 5)
 		s.do(o)
-		o.holds(t, s.want)
+		o.assertEntries(t, s.want)
 		o.healthy(t)
 		if err := o.Close(); err != nil {
 			t.Fatalf("%s: close: %v", s.name, err)
 		}
 		o = open(t, place, 5)
-		o.holds(t, s.want)
+		o.assertEntries(t, s.want)
 		if err := o.Close(); err != nil {
 			t.Fatalf("%s: close: %v", s.name, err)
 		}
@@ -258,7 +258,7 @@ func stableStoreKeepsKeys(t *testing.T, place Place) {
 	if got, err := o.GetUint64([]byte("term")); err != nil || got != 3+1<<40 {
 		t.Errorf("term = %d, %v, want %d", got, err, uint64(3+1<<40))
 	}
-	o.holds(t, nil) // stable store writes do not affect the log
+	o.assertEntries(t, nil) // stable store writes do not affect the log
 	o.healthy(t)
 }
 
@@ -271,11 +271,11 @@ func largeEntriesFit(t *testing.T, place Place) {
 	}
 	o := open(t, place, 0)
 	o.store(t, want)
-	o.holds(t, want)
+	o.assertEntries(t, want)
 	if err := o.Close(); err != nil {
 		t.Fatal(err)
 	}
-	open(t, place, 0).holds(t, want)
+	open(t, place, 0).assertEntries(t, want)
 }
 
 func fullDiskIsTheEnd(t *testing.T, place Place) {
@@ -287,13 +287,13 @@ func fullDiskIsTheEnd(t *testing.T, place Place) {
 		t.Error("store on a full disk succeeded")
 	}
 	f.storeLogs = nil // space is available again, but the failure is permanent
-	o.holds(t, run(1, 3, 1))
+	o.assertEntries(t, run(1, 3, 1))
 	o.ended(t, fault.Unavailable)
 	if err := o.Close(); err != nil {
 		t.Fatal(err)
 	}
 	o = open(t, place, 0)
-	o.holds(t, run(1, 3, 1))
+	o.assertEntries(t, run(1, 3, 1))
 	o.store(t, run(4, 5, 1))
 	o.healthy(t)
 }
@@ -316,7 +316,7 @@ func tornWriteLeavesAPrefix(t *testing.T, place Place) {
 		t.Fatal(err)
 	}
 	o = open(t, place, 0)
-	o.holds(t, run(1, 6, 1))
+	o.assertEntries(t, run(1, 6, 1))
 	o.store(t, run(7, 7, 2))
 	o.healthy(t)
 }
@@ -352,7 +352,7 @@ func flip(index uint64) func(logstore.Base, []*raft.Log) error {
 func damagedEntryIsNotRead(t *testing.T, place Place) {
 	o := open(t, place, 0, over(&faulty{storeLogs: flip(2)}))
 	o.store(t, run(1, 3, 1))
-	o.holds(t, run(1, 3, 1)) // the cached copy is intact
+	o.assertEntries(t, run(1, 3, 1)) // the cached copy is intact
 	if err := o.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -393,7 +393,7 @@ func damagedArrivalIsNotStored(t *testing.T, place Place) {
 		if err := follower.StoreLogs([]*raft.Log{logs[0], logs[1], &arrived}); fault.Of(err) != fault.Integrity {
 			t.Errorf("damaged %s: %v, want an integrity error", name, err)
 		}
-		follower.holds(t, nil)
+		follower.assertEntries(t, nil)
 		follower.ended(t, fault.Integrity)
 		if err := follower.Close(); err != nil {
 			t.Fatal(err)
@@ -401,7 +401,7 @@ func damagedArrivalIsNotStored(t *testing.T, place Place) {
 	}
 	follower := open(t, place, 0)
 	follower.store(t, logs)
-	follower.holds(t, logs)
+	follower.assertEntries(t, logs)
 }
 
 func readersRunBesideWriters(t *testing.T, place Place) {
@@ -443,7 +443,7 @@ func readersRunBesideWriters(t *testing.T, place Place) {
 	}
 	close(stop)
 	wg.Wait()
-	o.holds(t, run(15, last, 1))
+	o.assertEntries(t, run(15, last, 1))
 	o.healthy(t)
 }
 
@@ -535,7 +535,7 @@ func randomHistories(t *testing.T, place Place) {
 			}
 			o = open(t, place, floor)
 		}
-		o.holds(t, model)
+		o.assertEntries(t, model)
 	}
 	o.healthy(t)
 }

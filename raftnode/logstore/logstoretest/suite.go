@@ -169,8 +169,8 @@ func (o *opened) remove(t *testing.T, first, last uint64) {
 	}
 }
 
-// holds checks that the log contains exactly the entries in want.
-func (o *opened) holds(t *testing.T, want []*raft.Log) {
+// assertEntries checks that the log contains exactly the entries in want.
+func (o *opened) assertEntries(t *testing.T, want []*raft.Log) {
 	t.Helper()
 	var first, last uint64
 	if n := len(want); n > 0 {

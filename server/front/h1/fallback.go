@@ -16,15 +16,15 @@ type fallbackListener struct {
 	done  chan struct{} // closed by Close
 }
 
-func newRest(addr net.Addr) *fallbackListener {
+func newFallbackListener(addr net.Addr) *fallbackListener {
 	return &fallbackListener{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
 }
 
-// hand passes nc and the bytes already read from it to net/http. It returns false if the listener
+// handOff passes nc and the bytes already read from it to net/http. It returns false if the listener
 // is closed.
-func (l *fallbackListener) hand(nc net.Conn, begin []byte) bool {
+func (l *fallbackListener) handOff(nc net.Conn, begin []byte) bool {
 	if len(begin) > 0 {
-		replay := &handoffConn{Conn: nc, begin: bytes.Clone(begin)}
+		replay := &handoffConn{Conn: nc, prefix: bytes.Clone(begin)}
 		if _, secure := nc.(*tls.Conn); secure {
 			nc = handoffTLSConn{replay}
 		} else {
@@ -58,16 +58,16 @@ func (l *fallbackListener) Addr() net.Addr { return l.addr }
 // A handoffConn first replays the bytes that the fast path has read.
 type handoffConn struct {
 	net.Conn
-	begin []byte
+	prefix []byte
 }
 
 func (c *handoffConn) Read(p []byte) (int, error) {
-	if len(c.begin) == 0 {
+	if len(c.prefix) == 0 {
 		return c.Conn.Read(p)
 	}
-	n := copy(p, c.begin)
-	if c.begin = c.begin[n:]; len(c.begin) == 0 {
-		c.begin = nil // it may be large, and connections are long-lived
+	n := copy(p, c.prefix)
+	if c.prefix = c.prefix[n:]; len(c.prefix) == 0 {
+		c.prefix = nil // it may be large, and connections are long-lived
 	}
 	return n, nil
 }

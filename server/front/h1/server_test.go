@@ -208,7 +208,7 @@ func TestTheContextEndsWhenTheClientHasGone(t *testing.T) {
 		send(t, nc, post("x"))
 		time.Sleep(time.Hour) // no deadline of the read ends it
 		nc.Close()
-		if err := <-ended; !errors.Is(err, errGone) {
+		if err := <-ended; !errors.Is(err, errClientGone) {
 			t.Errorf("context ended with %v", err)
 		}
 	})

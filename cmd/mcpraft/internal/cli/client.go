@@ -49,7 +49,7 @@ func (t Target) Client(timeout time.Duration, addrs ...string) (*adminapi.Client
 // TLS returns a configuration that trusts only t's CA file, so that the token is never sent to a
 // server with another certificate. Without a CA file it returns nil, which selects the system
 // roots.
-func (t Target) TLS() (*tls.Config, error) { return trustAlso(x509.NewCertPool(), t.CAFile) }
+func (t Target) TLS() (*tls.Config, error) { return tlsConfigWithCA(x509.NewCertPool(), t.CAFile) }
 
 // MCPTLS is like tls for the MCP port. It also trusts the system roots, because a load balancer may
 // use a publicly trusted certificate.
@@ -62,12 +62,12 @@ func SystemRootsWith(caFile string) (*tls.Config, error) {
 	if err != nil { // no system roots
 		roots = x509.NewCertPool()
 	}
-	return trustAlso(roots, caFile)
+	return tlsConfigWithCA(roots, caFile)
 }
 
-// trustAlso returns a configuration that trusts roots and the certificates in caFile. If caFile is
+// tlsConfigWithCA returns a configuration that trusts roots and the certificates in caFile. If caFile is
 // empty it returns nil, which selects the system roots.
-func trustAlso(roots *x509.CertPool, caFile string) (*tls.Config, error) {
+func tlsConfigWithCA(roots *x509.CertPool, caFile string) (*tls.Config, error) {
 	if caFile == "" {
 		return nil, nil
 	}

@@ -81,17 +81,17 @@ func (d *Document) CheckNames(stored map[string]bool) error {
 	return nil
 }
 
-// place matches the path of an invalid item in a cluster error. Paths that start with "remove." do
+// itemPathPattern matches the path of an invalid item in a cluster error. Paths that start with "remove." do
 // not occur in the file.
-var place = regexp.MustCompile(`\b(remove\.)?[a-z]+\[\d+\]`)
+var itemPathPattern = regexp.MustCompile(`\b(remove\.)?[a-z]+\[\d+\]`)
 
 // Refused adds the file's line numbers to the item paths in a cluster error.
 func (d *Document) Refused(err error) error {
 	e, ok := errors.AsType[*fault.Error](err)
-	if !ok || !place.MatchString(e.Message) {
+	if !ok || !itemPathPattern.MatchString(e.Message) {
 		return err
 	}
-	e.Message = d.Path + ": " + place.ReplaceAllStringFunc(e.Message, func(item string) string {
+	e.Message = d.Path + ": " + itemPathPattern.ReplaceAllStringFunc(e.Message, func(item string) string {
 		for n := range d.root.All() {
 			if n.Path == item {
 				return fmt.Sprintf("%s (line %d)", item, n.Line)

@@ -37,15 +37,15 @@ func (a *App) RunCommand(ctx context.Context, args []string, more ...string) err
 // A TailBuffer retains the last limit bytes written to it. It is not safe for concurrent use.
 type TailBuffer struct {
 	Limit int
-	kept  []byte
+	buf   []byte
 }
 
 func (t *TailBuffer) Write(p []byte) (int, error) {
-	t.kept = append(t.kept, p...)
-	if over := len(t.kept) - t.Limit; over > 0 {
-		t.kept = append(t.kept[:0], t.kept[over:]...)
+	t.buf = append(t.buf, p...)
+	if over := len(t.buf) - t.Limit; over > 0 {
+		t.buf = append(t.buf[:0], t.buf[over:]...)
 	}
 	return len(p), nil
 }
 
-func (t *TailBuffer) String() string { return string(t.kept) }
+func (t *TailBuffer) String() string { return string(t.buf) }

@@ -201,20 +201,20 @@ const (
 	Yellow Color = "33"
 )
 
-// painted is text that needs no further escaping.
-type painted string
+// escapedText is text that needs no further escaping.
+type escapedText string
 
 // Paint escapes s and, if the page uses color, applies c.
-func (p *Page) Paint(c Color, s string) painted {
+func (p *Page) Paint(c Color, s string) escapedText {
 	if !p.Color {
-		return painted(Escape(s))
+		return escapedText(Escape(s))
 	}
-	return painted("\x1b[" + string(c) + "m" + Escape(s) + "\x1b[0m")
+	return escapedText("\x1b[" + string(c) + "m" + Escape(s) + "\x1b[0m")
 }
 
 func escapeArg(arg any) any {
 	switch v := arg.(type) {
-	case painted:
+	case escapedText:
 		return string(v)
 	case string:
 		return Escape(v)
@@ -246,8 +246,8 @@ func (p *Page) Text(s string) {
 }
 
 // EscapeLines is like escape for multi-line text. It accepts CRLF line endings.
-func EscapeLines(s string) painted {
-	return painted(safetext.EscapeExcept(strings.ReplaceAll(s, "\r\n", "\n"), "\n\t"))
+func EscapeLines(s string) escapedText {
+	return escapedText(safetext.EscapeExcept(strings.ReplaceAll(s, "\r\n", "\n"), "\n\t"))
 }
 
 // EncodeJSON returns value as indented JSON that is safe to print on a terminal. Unsafe runes can

@@ -9,26 +9,26 @@ import (
 // Intervals between progress updates. A terminal gets one line that is rewritten; other outputs get
 // separate lines.
 const (
-	progressAtTerminal = 200 * time.Millisecond
-	progressElsewhere  = 10 * time.Second
+	progressAtTerminal  = 200 * time.Millisecond
+	progressNonTerminal = 10 * time.Second
 )
 
 // A Progress reports the bytes processed by a long operation on standard error. It is not safe for
 // concurrent use.
 type Progress struct {
-	a        *App
-	what     string // follows the byte count, as in "5 MiB verified"
-	terminal bool
-	began    time.Time
-	told     time.Time
-	N        int64
-	total    int64 // 0 if unknown
+	a          *App
+	label      string // follows the byte count, as in "5 MiB verified"
+	terminal   bool
+	startedAt  time.Time
+	reportedAt time.Time
+	N          int64
+	total      int64 // 0 if unknown
 }
 
 // Progress starts a progress indicator for the named operation.
 func (a *App) Progress(what string, total int64) *Progress {
 	now := time.Now()
-	return &Progress{a: a, what: what, total: total, terminal: IsTerminal(a.Stderr), began: now, told: now}
+	return &Progress{a: a, label: what, total: total, terminal: IsTerminal(a.Stderr), startedAt: now, reportedAt: now}
 }
 
 // Write adds len(b) to the byte count.
@@ -39,21 +39,21 @@ func (p *Progress) Write(b []byte) (int, error) {
 
 // At records that n of total bytes are done in the stage what.
 func (p *Progress) At(what string, n, total int64) {
-	p.what, p.total = what, total
+	p.label, p.total = what, total
 	p.Reach(n)
 }
 
 // Reach records that n bytes are done, and prints an update if one is due.
 func (p *Progress) Reach(n int64) {
 	p.N = n
-	every := progressElsewhere
+	every := progressNonTerminal
 	if p.terminal {
 		every = progressAtTerminal
 	}
-	if time.Since(p.told) < every {
+	if time.Since(p.reportedAt) < every {
 		return
 	}
-	p.told = time.Now()
+	p.reportedAt = time.Now()
 	if p.terminal {
 		fmt.Fprint(p.a.Stderr, "\r\x1b[K"+p.bar()+p.String())
 		return
@@ -63,11 +63,11 @@ func (p *Progress) Reach(n int64) {
 
 // String describes the current progress.
 func (p *Progress) String() string {
-	took := time.Since(p.began).Round(time.Second)
+	took := time.Since(p.startedAt).Round(time.Second)
 	if p.total == 0 {
-		return fmt.Sprintf("%s %s, %v", FormatSize(p.N), p.what, took)
+		return fmt.Sprintf("%s %s, %v", FormatSize(p.N), p.label, took)
 	}
-	return fmt.Sprintf("%d %%, %s of %s %s, %v", p.percent(), FormatSize(p.N), FormatSize(p.total), p.what, took)
+	return fmt.Sprintf("%d %%, %s of %s %s, %v", p.percent(), FormatSize(p.N), FormatSize(p.total), p.label, took)
 }
 
 func (p *Progress) percent() int64 { return min(100, 100*p.N/max(p.total, 1)) }

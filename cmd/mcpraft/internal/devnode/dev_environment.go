@@ -53,7 +53,7 @@ func passedInDev(environ []string) []string {
 
 func passesInDev(name, value string) bool {
 	if name == "node_options" {
-		return harmless(value)
+		return safeNodeOptions(value)
 	}
 	if slices.Contains(devPassed, name) {
 		return true
@@ -63,9 +63,9 @@ func passesInDev(name, value string) bool {
 	return slices.ContainsFunc(devPassedPrefixes, begins) && !slices.ContainsFunc(secretParts, holds)
 }
 
-// harmless reports whether the Node.js options neither preload code nor start a debugger. Editors
+// safeNodeOptions reports whether the Node.js options neither preload code nor start a debugger. Editors
 // set such options in their integrated terminals.
-func harmless(options string) bool {
+func safeNodeOptions(options string) bool {
 	return !slices.ContainsFunc(strings.Fields(options), func(option string) bool {
 		name, _, _ := strings.Cut(option, "=")
 		return name == "-r" || slices.ContainsFunc([]string{"--require", "--import", "--loader", "--experimental-loader", "--inspect", "--debug"},

@@ -59,9 +59,9 @@ func (e *Section) access(mode string, configured record.AccessMode) {
 	e.Findings = append(e.Findings, Finding{LevelOK, "access mode is " + mode + ": " + cli.DescribeMode(mode), cli.EnforceSteps(mode)})
 }
 
-// mistakes adds a failure for each problem in a configuration error, or one failure for any other
+// addErrors adds a failure for each problem in a configuration error, or one failure for any other
 // error.
-func (e *Section) mistakes(err error) {
+func (e *Section) addErrors(err error) {
 	if mistakes, ok := errors.AsType[*config.Error](err); ok {
 		for _, p := range mistakes.Problems {
 			e.fail(p.Hint, "%s: %s", p.Origin, p.Message)
@@ -106,7 +106,7 @@ func Node(ctx context.Context, a *cli.App, flags nodeconf.ConfigFlags, files []s
 	first := &Section{Name: "configuration"}
 	loaded, err := flags.Load(a, files...)
 	if err != nil {
-		first.mistakes(err)
+		first.addErrors(err)
 		return Report{first}
 	}
 	c := &loaded.Config
@@ -119,15 +119,15 @@ func Node(ctx context.Context, a *cli.App, flags nodeconf.ConfigFlags, files []s
 		first.warn("set cluster.join, or cluster.bootstrap_expect on the nodes of a new cluster, or run mcpraft cluster add on a member", "the node has no cluster to join or form")
 	}
 
-	data, running := examineData(c.Node.DataDir)
-	report := Report{first, data, examineCertificates(loaded)}
+	data, running := checkDataDir(c.Node.DataDir)
+	report := Report{first, data, checkCertificates(loaded)}
 	if !running {
-		report = append(report, examinePorts(c))
+		report = append(report, checkPorts(c))
 	}
 	report = append(report, Clock())
 	if !offline {
-		report = append(report, examinePeers(ctx, a, c))
-		report = append(report, examineNode(ctx, a, c, running))
+		report = append(report, checkPeers(ctx, a, c))
+		report = append(report, checkNode(ctx, a, c, running))
 	}
 	return report
 }

@@ -31,19 +31,19 @@ import (
 const FullSpacePercent = 5
 
 const (
-	lowSpacePercent = 10                  // doctor warns below this free space, per raftnode.FreeDisk
-	expiresSoon     = 30 * 24 * time.Hour // warning period for certificate expiry
-	doctorTimeout   = 2 * time.Second     // per connection to another node
+	lowSpacePercent     = 10                  // doctor warns below this free space, per raftnode.FreeDisk
+	expiryWarningPeriod = 30 * 24 * time.Hour // warning period for certificate expiry
+	doctorTimeout       = 2 * time.Second     // per connection to another node
 )
 
-// examineData checks the data directory. The node is running if another process holds the
+// checkDataDir checks the data directory. The node is running if another process holds the
 // directory's lock.
-func examineData(dir string) (e *Section, running bool) {
+func checkDataDir(dir string) (e *Section, running bool) {
 	e = &Section{Name: "data directory"}
 	info, err := os.Stat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		examineParent(e, dir)
+		checkParentDir(e, dir)
 		return e, false
 	case err != nil:
 		e.fail("", "%s", err)
@@ -65,12 +65,12 @@ func examineData(dir string) (e *Section, running bool) {
 	} else {
 		e.OK("%s is writable and not in use", dir)
 	}
-	examineSpace(e, dir)
+	checkDiskSpace(e, dir)
 	return e, running
 }
 
-// examineParent checks whether a missing data directory can be created.
-func examineParent(e *Section, dir string) {
+// checkParentDir checks whether a missing data directory can be created.
+func checkParentDir(e *Section, dir string) {
 	parent := filepath.Dir(dir)
 	for {
 		if _, err := os.Stat(parent); err == nil || parent == filepath.Dir(parent) {
@@ -83,10 +83,10 @@ func examineParent(e *Section, dir string) {
 		return
 	}
 	e.OK("%s does not exist yet; the node will create it", dir)
-	examineSpace(e, parent)
+	checkDiskSpace(e, parent)
 }
 
-func examineSpace(e *Section, dir string) {
+func checkDiskSpace(e *Section, dir string) {
 	free, percent, err := raftnode.FreeDisk(dir)
 	if err != nil || free == 0 && percent == 100 {
 		return // not available on this system
@@ -102,12 +102,12 @@ func examineSpace(e *Section, dir string) {
 	}
 }
 
-// examineCertificates checks all files named in the configuration, and the expiry of the
+// checkCertificates checks all files named in the configuration, and the expiry of the
 // certificates.
-func examineCertificates(loaded *config.Loaded) *Section {
+func checkCertificates(loaded *config.Loaded) *Section {
 	e := &Section{Name: "certificates and secrets"}
 	if err := loaded.CheckFiles(); err != nil {
-		e.mistakes(err)
+		e.addErrors(err)
 		return e
 	}
 	profiles := loaded.Config.TLS.Profiles
@@ -118,7 +118,7 @@ func examineCertificates(loaded *config.Loaded) *Section {
 			continue
 		}
 		left := time.Until(pair.Leaf.NotAfter)
-		if left < expiresSoon {
+		if left < expiryWarningPeriod {
 			e.warn(fmt.Sprintf("renew it on the machine that has the CA: mcpraft cluster cert issue %s --dir DIRECTORY --replace", loaded.Config.Node.Name), "profile %s expires in %d days", name, int(left.Hours()/24))
 			continue
 		}
@@ -135,13 +135,13 @@ func examineCertificates(loaded *config.Loaded) *Section {
 		e.OK("no certificates are configured: the node runs alone on loopback")
 	}
 	if loaded.Config.Encryption.Mode != "" {
-		examineDataKeys(e, &loaded.Config)
+		checkDataKeys(e, &loaded.Config)
 	}
 	return e
 }
 
-// examineDataKeys decrypts the data keys of an encrypted directory, as the node does at startup.
-func examineDataKeys(e *Section, c *config.Config) {
+// checkDataKeys decrypts the data keys of an encrypted directory, as the node does at startup.
+func checkDataKeys(e *Section, c *config.Config) {
 	roots, err := c.RootKeys()
 	if err != nil || !raftnode.InCluster(c.Node.DataDir) {
 		return // an unreadable key was already reported
@@ -154,8 +154,8 @@ func examineDataKeys(e *Section, c *config.Config) {
 	}
 }
 
-// examinePorts checks that the node's listen addresses are free.
-func examinePorts(c *config.Config) *Section {
+// checkPorts checks that the node's listen addresses are free.
+func checkPorts(c *config.Config) *Section {
 	e := &Section{Name: "ports"}
 	for _, l := range []struct{ key, addr string }{
 		{"listen.mcp", c.Listen.MCP.Addr}, {"listen.admin", c.Listen.Admin.Addr}, {"listen.peer", c.Listen.Peer.Addr}, {"listen.tcp", c.Listen.TCP.Addr},
@@ -181,7 +181,7 @@ func examinePorts(c *config.Config) *Section {
 // the others cannot be leader.
 func Clock() *Section {
 	e := &Section{Name: "clock"}
-	switch kept, known := clockKept(); {
+	switch kept, known := clockSynced(); {
 	case !known:
 		e.OK("cannot determine whether the clock is synchronized on this system")
 	case kept:
@@ -192,8 +192,8 @@ func Clock() *Section {
 	return e
 }
 
-// examinePeers connects to all addresses in cluster.join concurrently.
-func examinePeers(ctx context.Context, a *cli.App, c *config.Config) *Section {
+// checkPeers connects to all addresses in cluster.join concurrently.
+func checkPeers(ctx context.Context, a *cli.App, c *config.Config) *Section {
 	e := &Section{Name: "other nodes"}
 	others := slices.DeleteFunc(slices.Clone(c.Cluster.Join), func(addr string) bool { return addr == c.PeerAddr() })
 	problems := make([]error, len(others))
@@ -228,8 +228,8 @@ func reach(ctx context.Context, addr string) error {
 	return conn.Close()
 }
 
-// examineNode queries the node's health, which needs no token, and its access mode.
-func examineNode(ctx context.Context, a *cli.App, c *config.Config, running bool) *Section {
+// checkNode queries the node's health, which needs no token, and its access mode.
+func checkNode(ctx context.Context, a *cli.App, c *config.Config, running bool) *Section {
 	e := &Section{Name: "running node"}
 	client, err := AdminClient(c, "")
 	if err != nil {

@@ -4,8 +4,8 @@ import "golang.org/x/sys/unix"
 
 func writable(dir string) bool { return unix.Access(dir, unix.W_OK|unix.X_OK) == nil }
 
-// clockKept reports whether the kernel considers the clock synchronized.
-func clockKept() (kept, known bool) {
+// clockSynced reports whether the kernel considers the clock synchronized.
+func clockSynced() (kept, known bool) {
 	var t unix.Timex
 	state, err := unix.Adjtimex(&t)
 	if err != nil {

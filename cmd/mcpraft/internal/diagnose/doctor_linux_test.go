@@ -17,14 +17,14 @@ func TestDoctorSeesThatANodeIsRunning(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if _, running := examineData(dir); running {
+	if _, running := checkDataDir(dir); running {
 		t.Error("a lock file that nobody holds counts as a running node")
 	}
 	lock := unix.Flock_t{Type: unix.F_WRLCK}
 	if err := unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock); err != nil {
 		t.Fatal(err)
 	}
-	if e, running := examineData(dir); !running {
+	if e, running := checkDataDir(dir); !running {
 		t.Errorf("a held lock does not count:\n%s", findings(e))
 	}
 }

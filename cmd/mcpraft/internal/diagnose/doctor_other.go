@@ -13,4 +13,4 @@ func writable(dir string) bool {
 	return os.Remove(f.Name()) == nil
 }
 
-func clockKept() (kept, known bool) { return false, false }
+func clockSynced() (kept, known bool) { return false, false }

@@ -46,7 +46,7 @@ func TestDoctorSeesTheStateOfTheDataDirectory(t *testing.T) {
 		open:                              "warn " + open + " is accessible to every user",
 		dir:                               "ok " + dir + " is writable and not in use",
 	} {
-		e, running := examineData(path)
+		e, running := checkDataDir(path)
 		if got := findings(e); running || !strings.Contains(got, want) {
 			t.Errorf("%s: running %t, got\n%s\nwant %s", path, running, got, want)
 		}
@@ -72,7 +72,7 @@ func TestDoctorWarnsAMonthBeforeACertificateExpires(t *testing.T) {
 		if err := errors.Join(pair.Write(p.CertFile, p.KeyFile, true), os.WriteFile(p.CAFile, ca.Pair().Cert, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if got := findings(examineCertificates(loaded)); !strings.Contains(got, want) {
+		if got := findings(checkCertificates(loaded)); !strings.Contains(got, want) {
 			t.Errorf("%d days before:\n%s", days, got)
 		}
 	}
@@ -86,7 +86,7 @@ func TestDoctorFindsATakenPort(t *testing.T) {
 	defer listener.Close()
 	c := config.Default()
 	c.Listen.MCP.Addr = listener.Addr().String()
-	e := examinePorts(&c)
+	e := checkPorts(&c)
 	if got := findings(e); !strings.HasPrefix(got, "fail listen.mcp: ") || !strings.Contains(got, "in use") {
 		t.Errorf("got\n%s", got)
 	}
@@ -96,11 +96,11 @@ func TestDoctorWarnsOfANodeThatWouldBeginASecondCluster(t *testing.T) {
 	c := config.Default()
 	c.Cluster.BootstrapExpect = 1
 	a, _, _ := clitest.NewApp()
-	if got := findings(examinePeers(t.Context(), a, &c)); !strings.HasPrefix(got, "ok ") {
+	if got := findings(checkPeers(t.Context(), a, &c)); !strings.HasPrefix(got, "ok ") {
 		t.Errorf("alone on loopback:\n%s", got)
 	}
 	c.Listen.Peer.TLS = "peer"
-	if got := findings(examinePeers(t.Context(), a, &c)); !strings.HasPrefix(got, "warn ") {
+	if got := findings(checkPeers(t.Context(), a, &c)); !strings.HasPrefix(got, "warn ") {
 		t.Errorf("open to others:\n%s", got)
 	}
 }
@@ -119,7 +119,7 @@ func TestDoctorAsksEveryOtherNode(t *testing.T) {
 	c := config.Default()
 	c.Cluster.Join = []string{listener.Addr().String(), gone.Addr().String(), c.PeerAddr()}
 	a, _, _ := clitest.NewApp()
-	got := findings(examinePeers(t.Context(), a, &c))
+	got := findings(checkPeers(t.Context(), a, &c))
 	if !strings.Contains(got, "ok "+listener.Addr().String()+" is reachable\n") || !strings.Contains(got, "warn "+gone.Addr().String()) || strings.Count(got, "\n") != 2 {
 		t.Errorf("got\n%s", got)
 	}
@@ -139,17 +139,17 @@ func TestDoctorAsksTheRunningNode(t *testing.T) {
 	c := config.Default()
 	c.Listen.Admin.Addr = node.Listener.Addr().String()
 	a, _, _ := clitest.NewApp()
-	if got, want := findings(examineNode(t.Context(), a, &c, true)), "ok disk\nfail leader: none is known\nfail replica: no leader\n"; got != want {
+	if got, want := findings(checkNode(t.Context(), a, &c, true)), "ok disk\nfail leader: none is known\nfail replica: no leader\n"; got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
-	if got := findings(examineNode(t.Context(), a, &c, false)); !strings.Contains(got, "warn the admin API responds, but no process is using the data directory") {
+	if got := findings(checkNode(t.Context(), a, &c, false)); !strings.Contains(got, "warn the admin API responds, but no process is using the data directory") {
 		t.Errorf("another process on the port:\n%s", got)
 	}
 	c.Listen.Admin.Addr = "127.0.0.1:1"
-	if got := findings(examineNode(t.Context(), a, &c, true)); !strings.Contains(got, "fail a process is using the data directory") {
+	if got := findings(checkNode(t.Context(), a, &c, true)); !strings.Contains(got, "fail a process is using the data directory") {
 		t.Errorf("a node that does not answer:\n%s", got)
 	}
-	if got := findings(examineNode(t.Context(), a, &c, false)); got != "ok not running\n" {
+	if got := findings(checkNode(t.Context(), a, &c, false)); got != "ok not running\n" {
 		t.Errorf("a node that is stopped:\n%s", got)
 	}
 }
@@ -174,14 +174,14 @@ func TestDoctorNamesTheModeOfAccess(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, _, _ := clitest.NewApp()
-	if got := findings(examineNode(t.Context(), a, &c, false)); shown || strings.Contains(got, "mode") {
+	if got := findings(checkNode(t.Context(), a, &c, false)); shown || strings.Contains(got, "mode") {
 		t.Errorf("another process on the port was shown the token: %t, and said\n%s", shown, got)
 	}
-	if got, want := findings(examineNode(t.Context(), a, &c, true)), "ok access mode is observe: requests that no role permits are allowed and recorded\n"; !strings.HasSuffix(got, want) {
+	if got, want := findings(checkNode(t.Context(), a, &c, true)), "ok access mode is observe: requests that no role permits are allowed and recorded\n"; !strings.HasSuffix(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 	c.Access.Mode = "enforce"
-	if got, want := findings(examineNode(t.Context(), a, &c, true)), "warn access mode is observe, although access.mode is enforce"; !strings.Contains(got, want) {
+	if got, want := findings(checkNode(t.Context(), a, &c, true)), "warn access mode is observe, although access.mode is enforce"; !strings.Contains(got, want) {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }

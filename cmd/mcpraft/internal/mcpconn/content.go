@@ -206,7 +206,7 @@ func ShowResult(a *cli.App, result []byte, member string, to OutFile) error {
 		return err
 	}
 	structured := mcp.Field(result, "structuredContent")
-	if structured != nil && string(structured) != "null" && !hasSubstance(contents) {
+	if structured != nil && string(structured) != "null" && !hasContent(contents) {
 		text, err := cli.EncodeJSON(PlainJSON(structured))
 		if err != nil {
 			return err
@@ -223,8 +223,8 @@ func ShowResult(a *cli.App, result []byte, member string, to OutFile) error {
 	return errors.Join(shown, err)
 }
 
-// hasSubstance reports whether any item in contents is non-empty.
-func hasSubstance(contents []content) bool {
+// hasContent reports whether any item in contents is non-empty.
+func hasContent(contents []content) bool {
 	for _, c := range contents {
 		if c.Data != "" || c.URI != "" || c.Text != nil && *c.Text != "" {
 			return true

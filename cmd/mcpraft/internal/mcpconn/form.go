@@ -12,18 +12,18 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-var errNobody = errors.New("cannot handle the request: the mcpraft CLI supports only elicitation")
+var errUnsupportedRequest = errors.New("cannot handle the request: the mcpraft CLI supports only elicitation")
 
-// asked prompts the user for each field of an elicitation form, in order. An empty line selects the
+// promptForm prompts the user for each field of an elicitation form, in order. An empty line selects the
 // default or skips the field, and EOF cancels the form.
-func asked(a *cli.App, input *bufio.Reader, method string, params []byte) ([]byte, error) {
+func promptForm(a *cli.App, input *bufio.Reader, method string, params []byte) ([]byte, error) {
 	if method != mcp.ElicitationCreate {
-		return nil, errNobody
+		return nil, errUnsupportedRequest
 	}
 	a.Note("the server requests input: %s", cli.JSONString(params, "message"))
 	content := make(map[string]json.RawMessage)
 	for _, p := range toolschema.New(mcp.Field(params, "requestedSchema")).Properties() {
-		value, err := askOne(a, input, p)
+		value, err := promptField(a, input, p)
 		if err != nil {
 			return []byte(`{"action":"cancel"}`), nil //nolint:nilerr // the person gave up
 		}
@@ -34,8 +34,8 @@ func asked(a *cli.App, input *bufio.Reader, method string, params []byte) ([]byt
 	return json.Marshal(map[string]any{"action": "accept", "content": content})
 }
 
-// askOne prompts until the input is valid. It returns nil if the user skips the field.
-func askOne(a *cli.App, input *bufio.Reader, p toolschema.Property) (json.RawMessage, error) {
+// promptField prompts until the input is valid. It returns nil if the user skips the field.
+func promptField(a *cli.App, input *bufio.Reader, p toolschema.Property) (json.RawMessage, error) {
 	label := cli.FirstNonEmpty(cli.JSONString(p.Raw, "title"), p.Name)
 	if said := cli.JSONString(p.Raw, "description"); said != "" {
 		label += ", " + said

@@ -30,8 +30,8 @@ type Gateway struct {
 // needs to diagnose a failure: 10 s to dial, 10 s to detect the era and 30 s for the handshake.
 const ProbeTimeout = time.Minute
 
-// outlookLimit limits the admin request that looks up why an upstream timed out.
-const outlookLimit = 3 * time.Second
+// diagnosisTimeout limits the admin request that looks up why an upstream timed out.
+const diagnosisTimeout = 3 * time.Second
 
 // WithGateway runs f with a gateway for the selected cluster. It uses the MCP addresses from
 // MCPRAFT_MCP_ADDR or the context, or else those that the nodes advertise.
@@ -150,12 +150,12 @@ func (g *Gateway) Within(ctx context.Context, alias string, f func(context.Conte
 	case alias == "":
 		return fault.New(fault.Timeout, "no response within %v", g.Limit).WithHint("use --timeout to wait longer")
 	}
-	return g.silent(ctx, alias)
+	return g.timeoutError(ctx, alias)
 }
 
-// silent returns the timeout error for a server, including the cause if the cluster knows it.
-func (g *Gateway) silent(ctx context.Context, alias string) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), outlookLimit)
+// timeoutError returns the timeout error for a server, including the cause if the cluster knows it.
+func (g *Gateway) timeoutError(ctx context.Context, alias string) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), diagnosisTimeout)
 	defer cancel()
 	u, _, err := g.Admin.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
 	if fault.Of(err) == fault.NotFound { // a virtual server

@@ -298,17 +298,17 @@ func (p PlainJSON) MarshalJSON() ([]byte, error) {
 // ClientConfig returns a client configuration that prints server notifications to standard error.
 // At a terminal, it also prompts the user for elicitations.
 func ClientConfig(a *cli.App) mcpclient.Config {
-	c := mcpclient.Config{Notify: func(method string, params []byte) { told(a, method, params) }}
+	c := mcpclient.Config{Notify: func(method string, params []byte) { printNotification(a, method, params) }}
 	if cli.IsTerminal(a.Stdin) && cli.IsTerminal(a.Stderr) {
 		input := bufio.NewReader(a.Stdin)
 		c.Answer = func(_ context.Context, method string, params []byte) ([]byte, error) {
-			return asked(a, input, method, params)
+			return promptForm(a, input, method, params)
 		}
 	}
 	return c
 }
 
-func told(a *cli.App, method string, params []byte) {
+func printNotification(a *cli.App, method string, params []byte) {
 	switch method {
 	case mcp.Progress:
 		line := string(mcp.Field(params, "progress"))

@@ -22,7 +22,7 @@ func TestAPersonAnswersAFormLineByLine(t *testing.T) {
 	} {
 		var screen bytes.Buffer
 		a := &cli.App{Stderr: &screen}
-		answer, err := asked(a, bufio.NewReader(strings.NewReader(c.typed)), mcp.ElicitationCreate, []byte(form))
+		answer, err := promptForm(a, bufio.NewReader(strings.NewReader(c.typed)), mcp.ElicitationCreate, []byte(form))
 		if err != nil || string(answer) != c.want {
 			t.Errorf("%q answers %s, %v, want %s", c.typed, answer, err, c.want)
 		}
@@ -50,7 +50,7 @@ func TestAnswersAreCheckedBeforeTheServerHasThem(t *testing.T) {
 	} {
 		var screen bytes.Buffer
 		form := `{"message":"?","requestedSchema":{"type":"object","required":["x"],"properties":{"x":` + c.schema + `}}}`
-		answer, err := asked(&cli.App{Stderr: &screen}, bufio.NewReader(strings.NewReader(c.typed)), mcp.ElicitationCreate, []byte(form))
+		answer, err := promptForm(&cli.App{Stderr: &screen}, bufio.NewReader(strings.NewReader(c.typed)), mcp.ElicitationCreate, []byte(form))
 		if want := `{"action":"accept","content":{"x":` + c.want + `}}`; err != nil || string(answer) != want || !strings.Contains(screen.String(), c.said) {
 			t.Errorf("%s: %s answers %s, %v; the person reads %q", c.schema, c.typed, answer, err, &screen)
 		}
@@ -59,7 +59,7 @@ func TestAnswersAreCheckedBeforeTheServerHasThem(t *testing.T) {
 
 func TestOnlyFormsAreAskedOfAPerson(t *testing.T) {
 	a := &cli.App{Stderr: new(bytes.Buffer)}
-	if answer, err := asked(a, bufio.NewReader(strings.NewReader("yes\n")), mcp.SamplingCreate, []byte(`{}`)); err == nil {
+	if answer, err := promptForm(a, bufio.NewReader(strings.NewReader("yes\n")), mcp.SamplingCreate, []byte(`{}`)); err == nil {
 		t.Errorf("a model's work was answered by %s", answer)
 	}
 }

@@ -53,8 +53,8 @@ func (g *Gateway) WithTool(ctx context.Context, c mcpclient.Config, name string,
 	})
 }
 
-// leftOut returns an error that explains why a virtual server omits a selected tool, or nil.
-func leftOut(ctx context.Context, c *adminapi.Client, server, own string) error {
+// omittedToolError returns an error that explains why a virtual server omits a selected tool, or nil.
+func omittedToolError(ctx context.Context, c *adminapi.Client, server, own string) error {
 	v, _, err := c.Virtual(ctx, &adminapi.VirtualRequest{Name: server})
 	if err != nil {
 		return nil
@@ -80,7 +80,7 @@ func hiddenTool(ctx context.Context, c *adminapi.Client, name string) error {
 	hidden := true
 	list, err := ListTools(ctx, c, []string{server}, &hidden)
 	if err != nil {
-		return leftOut(ctx, c, server, own)
+		return omittedToolError(ctx, c, server, own)
 	}
 	for _, t := range list {
 		if t.Held && (t.Name == name || t.Own == own) {

@@ -38,8 +38,8 @@ func NewKey(file, cipher string, add bool) (seal.Key, error) {
 // OwnKeyFile is the key file that a single node on loopback generates in its data directory.
 const OwnKeyFile = config.OwnKeyFile
 
-// makeOwnKeys returns the path of a single node's key file, creating the file on the first start.
-func makeOwnKeys(c *config.Config, log *slog.Logger) (string, error) {
+// ensureKeyFile returns the path of a single node's key file, creating the file on the first start.
+func ensureKeyFile(c *config.Config, log *slog.Logger) (string, error) {
 	file := filepath.Join(c.Node.DataDir, OwnKeyFile)
 	if _, err := os.Stat(file); !errors.Is(err, fs.ErrNotExist) {
 		return file, nil

@@ -18,7 +18,7 @@ func RootKeys(c *config.Config, log *slog.Logger) (rootkey.Set, error) {
 	if err != nil || c.NamesRootKeys() {
 		return set, err
 	}
-	file, err := makeOwnKeys(c, log)
+	file, err := ensureKeyFile(c, log)
 	if err != nil {
 		return set, err
 	}

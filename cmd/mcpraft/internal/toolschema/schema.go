@@ -140,12 +140,12 @@ func (s Schema) Accepts(value []byte) bool {
 	return true
 }
 
-// silent reports whether s leaves the type of a value unconstrained.
-func (s Schema) silent() bool {
+// untyped reports whether s leaves the type of a value unconstrained.
+func (s Schema) untyped() bool {
 	return !slices.ContainsFunc(s.All(), func(one Schema) bool {
 		among := one.any()
 		return one.types() != nil || one.choices() != nil || one.Field("pattern") != nil || one.Field("maxLength") != nil || one.Field("minLength") != nil ||
-			among != nil && !slices.ContainsFunc(among, Schema.silent)
+			among != nil && !slices.ContainsFunc(among, Schema.untyped)
 	})
 }
 
@@ -185,8 +185,8 @@ func sameValue(a, b []byte) bool {
 	return bytes.Equal(strictjson.Compact(a), strictjson.Compact(b))
 }
 
-// truths maps accepted boolean words to JSON.
-var truths = map[string]string{"true": "true", "yes": "true", "y": "true", "on": "true", "1": "true", "false": "false", "no": "false", "n": "false", "off": "false", "0": "false"}
+// booleanWords maps accepted boolean words to JSON.
+var booleanWords = map[string]string{"true": "true", "yes": "true", "y": "true", "on": "true", "1": "true", "false": "false", "no": "false", "n": "false", "off": "false", "0": "false"}
 
 // value converts user input to a JSON value for s. It prefers a string if s accepts one, and
 // otherwise tries other types. If s does not constrain the type, valid JSON is used as is.
@@ -194,14 +194,14 @@ func (s Schema) value(typed string) (json.RawMessage, error) {
 	quoted, plain := mcp.Quote(typed), []byte(savedfile.Trim(typed))
 	valid := json.Valid(plain)
 	switch {
-	case valid && s.silent():
+	case valid && s.untyped():
 		return plain, nil
 	case s.Accepts(quoted):
 		return quoted, nil
 	case valid && s.Accepts(plain):
 		return plain, nil
 	}
-	if truth, ok := truths[strings.ToLower(string(plain))]; ok && s.Accepts([]byte(truth)) {
+	if truth, ok := booleanWords[strings.ToLower(string(plain))]; ok && s.Accepts([]byte(truth)) {
 		return json.RawMessage(truth), nil
 	}
 	if kind := s.Kind(); strings.HasPrefix(kind, oneOf) {

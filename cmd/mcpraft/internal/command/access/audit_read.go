@@ -48,7 +48,7 @@ func (f *auditFlags) filter() (adminapi.AuditFilter, error) {
 		if t.text == "" {
 			continue
 		}
-		at, err := moment(t.text, time.Now())
+		at, err := parseTimeOrAgo(t.text, time.Now())
 		if err != nil {
 			return f.AuditFilter, fault.New(fault.Invalid, "%s: %v", t.flag, err)
 		}
@@ -57,8 +57,8 @@ func (f *auditFlags) filter() (adminapi.AuditFilter, error) {
 	return f.AuditFilter, nil
 }
 
-// moment parses a time, or a duration that is subtracted from now.
-func moment(text string, now time.Time) (time.Time, error) {
+// parseTimeOrAgo parses a time, or a duration that is subtracted from now.
+func parseTimeOrAgo(text string, now time.Time) (time.Time, error) {
 	if d, err := notation.ParseDuration(text); err == nil && d >= 0 {
 		return now.Add(-d), nil
 	}

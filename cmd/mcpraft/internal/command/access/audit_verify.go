@@ -151,7 +151,7 @@ func verifyFiles(a *cli.App, dirs []string, anchors string, from *nodeconf.Confi
 		if err != nil {
 			return v, err
 		}
-		places[f.Chain] = append(places[f.Chain], trail.Place{Disk: disk, Dir: f.Dir, Copy: !isOwn(f)})
+		places[f.Chain] = append(places[f.Chain], trail.Place{Disk: disk, Dir: f.Dir, Copy: !isOwnChain(f)})
 	}
 	for name := range heads {
 		if chain := (trail.Chain{Cluster: found[0].Chain.Cluster, Name: name}); places[chain] == nil {
@@ -200,10 +200,10 @@ func chainOf(chain string, p trail.Place, r *trail.Report) adminapi.AuditChain {
 	return c
 }
 
-// isOwn reports whether f is a node's own chain rather than a copy, which may be incomplete. It
+// isOwnChain reports whether f is a node's own chain rather than a copy, which may be incomplete. It
 // takes the node name from the data directory, or else looks for a parent directory named after the
 // node.
-func isOwn(f trail.Found) bool {
+func isOwnChain(f trail.Found) bool {
 	node, _, _ := strings.Cut(f.Chain.Name, ".")
 	path, err := filepath.Abs(f.Dir)
 	if err != nil {

@@ -120,20 +120,22 @@ func showIdentity(p *cli.Page, me adminapi.Identity) {
 func showHolders(p *cli.Page, subject string, list []adminapi.Holder) {
 	var rows [][]string
 	for _, h := range list {
-		rows = append(rows, []string{p.WithIssuerName(h.Subject), h.Role, heldOn(h.On), cli.FormatExpiry(h.Expires), holderNeeds(h)})
+		rows = append(rows, []string{p.WithIssuerName(h.Subject), h.Role, formatGrantResources(h.On), cli.FormatExpiry(h.Expires), holderRequirements(h)})
 	}
 	header := []string{subject, "ROLE", "ON", "EXPIRES", "CONDITIONS"}
-	if !slices.ContainsFunc(list, func(h adminapi.Holder) bool { return holderNeeds(h) != "" }) {
+	if !slices.ContainsFunc(list, func(h adminapi.Holder) bool { return holderRequirements(h) != "" }) {
 		header = header[:4]
 	}
 	p.Table(header, rows)
 }
 
-// heldOn formats the resources to which a grant is limited.
-func heldOn(on []string) string { return cli.FirstNonEmpty(some(on), "whole role") }
+// formatGrantResources formats the resources to which a grant is limited.
+func formatGrantResources(on []string) string {
+	return cli.FirstNonEmpty(abbreviateList(on), "whole role")
+}
 
-// holderNeeds describes the scopes and condition that a role holder must also satisfy.
-func holderNeeds(h adminapi.Holder) string {
+// holderRequirements describes the scopes and condition that a role holder must also satisfy.
+func holderRequirements(h adminapi.Holder) string {
 	var needs []string
 	if len(h.Scopes) > 0 {
 		needs = append(needs, "with scopes "+strings.Join(h.Scopes, " "))
@@ -153,13 +155,15 @@ type rulesChange struct {
 // changeOfRules is changeRules for changes given as arguments and flags. It strips request
 // positions from errors, because the user never saw the request.
 func changeOfRules(a *cli.App, cmd *cobra.Command, to adminapi.AccessChange) error {
-	return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error { return unplaced(changeRules(ctx, a, c, to, 0)) })
+	return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error {
+		return stripPosition(changeRules(ctx, a, c, to, 0))
+	})
 }
 
 // position matches the prefix of an error message that locates the error in the request.
 var position = regexp.MustCompile(`^(remove\.)?(roles|grants|blocks)\[\d+\](\.[a-z]+)?(\[\d+\])?: `)
 
-func unplaced(err error) error {
+func stripPosition(err error) error {
 	if e, ok := errors.AsType[*fault.Error](err); ok {
 		e.Message = position.ReplaceAllString(e.Message, "")
 	}

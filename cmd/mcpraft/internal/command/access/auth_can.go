@@ -18,9 +18,9 @@ import (
 // ExitNo is the exit code of can-i when permission is denied.
 const ExitNo cli.ExitCode = 1
 
-// askedFor parses [PERMISSION] RESOURCE. If the permission is omitted, it is inferred from the kind
+// parsePermissionArgs parses [PERMISSION] RESOURCE. If the permission is omitted, it is inferred from the kind
 // of resource.
-func askedFor(args []string) (permission, on string) {
+func parsePermissionArgs(args []string) (permission, on string) {
 	if len(args) == 2 {
 		return args[0], args[1]
 	}
@@ -59,7 +59,7 @@ cluster only learns a user's groups from the user's token.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := &adminapi.ExplainRequest{}
-			r.Permission, r.On = askedFor(args)
+			r.Permission, r.On = parsePermissionArgs(args)
 			if token, ok := strings.CutPrefix(who, "token/"); ok {
 				as.Token = token
 			} else {
@@ -129,7 +129,7 @@ PERMISSION and RESOURCE, see mcpraft auth can-i.`,
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r := &adminapi.WhoRequest{After: pages.After, Limit: pages.Limit}
-			r.Permission, r.On = askedFor(args)
+			r.Permission, r.On = parsePermissionArgs(args)
 			return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error {
 				list, _, err := c.Who(ctx, r)
 				if err != nil {

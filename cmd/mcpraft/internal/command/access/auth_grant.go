@@ -20,8 +20,8 @@ func (f *changeFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.force, "force", false, "apply the change even if it locks you out or removes the last admin")
 }
 
-// until returns the current time plus the duration lasts, or 0 (never) if the duration is 0.
-func until(lasts time.Duration) adminapi.Time {
+// expiryAfter returns the current time plus the duration lasts, or 0 (never) if the duration is 0.
+func expiryAfter(lasts time.Duration) adminapi.Time {
 	if lasts == 0 {
 		return 0
 	}
@@ -76,7 +76,7 @@ including in open sessions. For SUBJECT and RESOURCE, see mcpraft auth --help.`,
 			to := adminapi.AccessChange{Add: true, DryRun: flags.dryRun, Force: flags.force}
 			for _, subject := range args[1:] {
 				to.Grants = append(to.Grants, adminapi.GrantSpec{
-					Subject: subjectOf(subject), HeldRole: adminapi.HeldRole{Role: args[0], On: ExpandResources(on)}, Scopes: scopes, Expires: until(lasts),
+					Subject: subjectOf(subject), HeldRole: adminapi.HeldRole{Role: args[0], On: ExpandResources(on)}, Scopes: scopes, Expires: expiryAfter(lasts),
 				})
 			}
 			return changeOfRules(a, cmd, to)
@@ -138,7 +138,7 @@ that user, and the tokens that those tokens created.`,
 			}
 			to := adminapi.AccessChange{DryRun: flags.dryRun, Force: flags.force}
 			for _, subject := range args {
-				to.Blocks = append(to.Blocks, adminapi.BlockSpec{Subject: subjectOf(subject), Reason: reason, Until: until(lasts)})
+				to.Blocks = append(to.Blocks, adminapi.BlockSpec{Subject: subjectOf(subject), Reason: reason, Until: expiryAfter(lasts)})
 			}
 			return changeOfRules(a, cmd, to)
 		},

@@ -62,7 +62,7 @@ access. You can then add narrower grants for each group, and finally revoke user
 				if *to.Settings == (adminapi.AccessSettingsChange{}) {
 					return showMode(ctx, a, c)
 				}
-				return unplaced(changeRules(ctx, a, c, to, 0))
+				return stripPosition(changeRules(ctx, a, c, to, 0))
 			})
 		},
 	}
@@ -121,7 +121,7 @@ subject. In observe mode, these are the requests that enforce mode would deny.`,
 				}
 				show := showReview
 				if refused {
-					show = showRefused
+					show = showDenials
 				}
 				if err := a.ShowPage(review.Next, review, func(p *cli.Page) { show(p, review) }); err != nil {
 					return err
@@ -146,7 +146,7 @@ func showReview(p *cli.Page, review adminapi.Review) {
 			if r.By != (adminapi.Principal{}) {
 				by = p.WithIssuerName(r.By.String())
 			}
-			rows = append(rows, []string{p.WithIssuerName(s.Subject), r.Role, heldOn(r.On), by, cli.FormatAge(r.At), cli.FormatExpiry(r.Expires)})
+			rows = append(rows, []string{p.WithIssuerName(s.Subject), r.Role, formatGrantResources(r.On), by, cli.FormatAge(r.At), cli.FormatExpiry(r.Expires)})
 		}
 	}
 	if len(rows) == 0 {
@@ -156,7 +156,7 @@ func showReview(p *cli.Page, review adminapi.Review) {
 	p.Table([]string{"SUBJECT", "ROLE", "ON", "GRANTED BY", "AGE", "EXPIRES"}, rows)
 }
 
-func showRefused(p *cli.Page, review adminapi.Review) {
+func showDenials(p *cli.Page, review adminapi.Review) {
 	var rows [][]string
 	for _, s := range review.Items {
 		for _, r := range s.Refused {

@@ -41,14 +41,14 @@ func completeRoles(a *cli.App, cmd *cobra.Command, args []string, _ string) ([]s
 
 // roleFlags set all or some fields of a role.
 type roleFlags struct {
-	may, on, except   []string
-	when, description string
-	noWhen            bool
+	permissions, on, except []string
+	when, description       string
+	noWhen                  bool
 }
 
 func (f *roleFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringSliceVar(&f.may, "permissions", nil, "comma-separated `PERMISSIONS`: tools.call, prompts.get, resources.read, or admin API operations; each can start or end with a wildcard (default: the first three)")
+	flags.StringSliceVar(&f.permissions, "permissions", nil, "comma-separated `PERMISSIONS`: tools.call, prompts.get, resources.read, or admin API operations; each can start or end with a wildcard (default: the first three)")
 	flags.StringArrayVar(&f.on, "on", nil, "comma-separated `RESOURCES` that the role applies to")
 	flags.StringArrayVar(&f.except, "except", nil, "comma-separated `RESOURCES` to exclude")
 	flags.StringVar(&f.when, "when", "", "`CONDITION` in CEL, such as 'args.amount <= 500'")
@@ -56,8 +56,8 @@ func (f *roleFlags) add(cmd *cobra.Command) {
 	flags.StringVar(&f.description, "description", "", "`TEXT` for other administrators")
 }
 
-// isAbout reports whether resource is an inclusion rather than an exclusion.
-func isAbout(resource string) bool { return !strings.HasPrefix(resource, "!") }
+// isInclusion reports whether resource is an inclusion rather than an exclusion.
+func isInclusion(resource string) bool { return !strings.HasPrefix(resource, "!") }
 
 // set replaces the fields of r whose flags were given. A new role defaults to the MCP permissions.
 func (f *roleFlags) set(cmd *cobra.Command, r *adminapi.RoleSpec) {
@@ -66,10 +66,10 @@ func (f *roleFlags) set(cmd *cobra.Command, r *adminapi.RoleSpec) {
 		r.Permissions = []string{record.MayCallTools, record.MayGetPrompts, record.MayReadResources}
 	}
 	if given("permissions") {
-		r.Permissions = cli.Map(f.may, strings.TrimSpace)
+		r.Permissions = cli.Map(f.permissions, strings.TrimSpace)
 	}
-	about := slices.DeleteFunc(slices.Clone(r.Resources), func(resource string) bool { return !isAbout(resource) })
-	without := slices.DeleteFunc(slices.Clone(r.Resources), isAbout)
+	about := slices.DeleteFunc(slices.Clone(r.Resources), func(resource string) bool { return !isInclusion(resource) })
+	without := slices.DeleteFunc(slices.Clone(r.Resources), isInclusion)
 	if given("on") {
 		about = ExpandResources(f.on)
 	}
@@ -112,10 +112,10 @@ caller.groups, args.NAME, tool.read_only, ip, now. See docs/guides/access.md for
 						role = all.Roles[i].RoleSpec
 					}
 					given.set(cmd, &role)
-					if !slices.ContainsFunc(role.Resources, isAbout) {
+					if !slices.ContainsFunc(role.Resources, isInclusion) {
 						return cli.UsageError(cmd, errors.New("the role needs at least one resource: use --on server/NAME, or --on '*' for everything"))
 					}
-					err = unplaced(changeRules(ctx, a, c, adminapi.AccessChange{Roles: []adminapi.RoleSpec{role}, DryRun: dryRun}, all.Revision))
+					err = stripPosition(changeRules(ctx, a, c, adminapi.AccessChange{Roles: []adminapi.RoleSpec{role}, DryRun: dryRun}, all.Revision))
 					if fault.Of(err) != fault.Precondition || again == maxRereads {
 						return err
 					}
@@ -141,8 +141,8 @@ func Holders(all adminapi.Access, role string) []adminapi.Grant {
 // listWidth is the maximum width of a list in a table cell.
 const listWidth = 32
 
-// some formats as many items as fit in a table cell, followed by a count of the rest.
-func some(list []string) string {
+// abbreviateList formats as many items as fit in a table cell, followed by a count of the rest.
+func abbreviateList(list []string) string {
 	for n := len(list); n > 1; n-- {
 		text := strings.Join(list[:n], " ")
 		if n < len(list) {
@@ -177,7 +177,7 @@ func newRolesListCommand(a *cli.App) *cobra.Command {
 				return a.Show(adminapi.Page[adminapi.Role]{Items: all.Roles}, func(p *cli.Page) {
 					var rows [][]string
 					for _, r := range all.Roles {
-						rows = append(rows, []string{r.Name, strconv.Itoa(len(Holders(all, r.Name))), some(r.Resources), cli.FirstNonEmpty(r.Description, some(r.Permissions))})
+						rows = append(rows, []string{r.Name, strconv.Itoa(len(Holders(all, r.Name))), abbreviateList(r.Resources), cli.FirstNonEmpty(r.Description, abbreviateList(r.Permissions))})
 					}
 					p.Table([]string{"NAME", "GRANTS", "ON", "DESCRIPTION"}, rows)
 				})
@@ -246,7 +246,7 @@ func showRole(p *cli.Page, r adminapi.Role, grants []adminapi.Grant) {
 	}
 	var rows [][]string
 	for _, g := range grants {
-		rows = append(rows, []string{p.WithIssuerName(g.Subject), heldOn(g.On), p.WithIssuerName(g.By.String()), cli.FormatAge(g.At), cli.FormatExpiry(g.Expires)})
+		rows = append(rows, []string{p.WithIssuerName(g.Subject), formatGrantResources(g.On), p.WithIssuerName(g.By.String()), cli.FormatAge(g.At), cli.FormatExpiry(g.Expires)})
 	}
 	p.Table([]string{"SUBJECT", "ON", "GRANTED BY", "AGE", "EXPIRES"}, rows)
 }

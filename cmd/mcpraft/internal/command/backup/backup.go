@@ -68,7 +68,7 @@ verified, the log archive has gaps, or the destination cannot be read.`,
 
 // drawBackupStatus prints a prose summary followed by the details.
 func drawBackupStatus(p *cli.Page, s adminapi.BackupStatus) {
-	drawSurvivors(p, s.PITR)
+	drawRecoverability(p, s.PITR)
 	p.Line("")
 	p.Fields(
 		[2]string{"destination", s.PITR.Destination},
@@ -126,11 +126,11 @@ func newBackupListCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "ls",
 		Short: "List backups, oldest first",
-		Long:  "List backups, oldest first.\n" + lookHelp,
+		Long:  "List backups, oldest first.\n" + queryHelp,
 		Example: `  mcpraft backup ls
   mcpraft backup ls --config /etc/mcpraft/mcpraft.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, err := look(a, cmd, &from,
+			list, err := queryNodeOrDestination(a, cmd, &from,
 				func(ctx context.Context, c *adminapi.Client) (adminapi.Page[adminapi.Backup], error) {
 					return c.Backups(ctx)
 				},
@@ -173,11 +173,11 @@ func newBackupShowCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "show ID",
 		Short:   "Show a backup and the keys that can decrypt it",
-		Long:    "Show a backup and the keys that can decrypt it.\n" + lookHelp,
+		Long:    "Show a backup and the keys that can decrypt it.\n" + queryHelp,
 		Example: `  mcpraft backup show 20260512T140210Z-88120-5f3a90c1`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			b, err := look(a, cmd, &from,
+			b, err := queryNodeOrDestination(a, cmd, &from,
 				func(ctx context.Context, c *adminapi.Client) (adminapi.Backup, error) { return c.Backup(ctx, args[0]) },
 				func(_ context.Context, h *recovery.History) (adminapi.Backup, error) {
 					if err := snapshot.ValidID(args[0]); err != nil {

@@ -23,8 +23,8 @@ const auditFromHelp = `Backups do not contain the audit events of requests. Use 
 from the node's previous data directory. On the other nodes, use "offline
 import-audit".`
 
-// A foundingPlace is the node and new data directory in which a restored cluster is bootstrapped.
-type foundingPlace struct {
+// A bootstrapTarget is the node and new data directory in which a restored cluster is bootstrapped.
+type bootstrapTarget struct {
 	into string
 	node string
 	keys RestoredKeys
@@ -36,7 +36,7 @@ type foundingPlace struct {
 	encryption config.AtRest // from the configuration, if one was read
 }
 
-func (p *foundingPlace) add(cmd *cobra.Command) {
+func (p *bootstrapTarget) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&p.into, "into", "", "data `DIRECTORY` to create; empty: node.data_dir from the configuration")
 	f.StringVar(&p.node, "node", "", "`NAME` of the restored node; empty: node.name from the configuration")
@@ -48,7 +48,7 @@ func (p *foundingPlace) add(cmd *cobra.Command) {
 }
 
 // complete fills in unset flags from the configuration.
-func (p *foundingPlace) complete(a *cli.App, from *nodeconf.ConfigFlags) error {
+func (p *bootstrapTarget) complete(a *cli.App, from *nodeconf.ConfigFlags) error {
 	if p.into == "" || p.node == "" || from.Given() {
 		loaded, err := from.Load(a)
 		if err != nil {
@@ -72,14 +72,14 @@ func (p *foundingPlace) complete(a *cli.App, from *nodeconf.ConfigFlags) error {
 	return record.ValidNode(p.node)
 }
 
-func (p *foundingPlace) config() raftnode.OfflineConfig { return raftnode.OfflineConfig{Dir: p.into} }
+func (p *bootstrapTarget) config() raftnode.OfflineConfig { return raftnode.OfflineConfig{Dir: p.into} }
 
 // check returns a Conflict error if the directory is not empty.
-func (p *foundingPlace) check() error { return raftnode.CanFound(p.config()) }
+func (p *bootstrapTarget) check() error { return raftnode.CanFound(p.config()) }
 
 // report starts the report of a restore and checks that the audit log in --audit-from can be
 // imported. The root keys must already be loaded.
-func (p *foundingPlace) report(h *recovery.History, cluster record.ID) (r RecoveryReport, err error) {
+func (p *bootstrapTarget) report(h *recovery.History, cluster record.ID) (r RecoveryReport, err error) {
 	r = RecoveryReport{Kept: p.keepRevocations, AuditFrom: p.auditFrom, history: h}
 	if p.auditFrom == "" {
 		return r, nil
@@ -90,10 +90,10 @@ func (p *foundingPlace) report(h *recovery.History, cluster record.ID) (r Recove
 	return r, p.formerAudit.belongsTo(cluster)
 }
 
-// found creates the data directory from the state that recover builds. recover receives a file
+// bootstrap creates the data directory from the state that recover builds. recover receives a file
 // system that encrypts if the node is configured to. Leftovers of an interrupted attempt are
 // removed first. finish is called with the state directory before anything else modifies it.
-func (p *foundingPlace) found(recover func(recovery.Target, vfs.FS) (recovery.Restored, error), finish func(vfs.FS, string) error) (recovery.Restored, error) {
+func (p *bootstrapTarget) bootstrap(recover func(recovery.Target, vfs.FS) (recovery.Restored, error), finish func(vfs.FS, string) error) (recovery.Restored, error) {
 	if err := os.MkdirAll(filepath.Dir(p.into), 0o750); err != nil {
 		return recovery.Restored{}, err
 	}

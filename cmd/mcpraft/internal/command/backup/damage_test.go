@@ -30,7 +30,7 @@ func TestTheVerdictOfAVerification(t *testing.T) {
 		{"the end is missing", adminapi.PITRVerification{Gaps: gap("tip")}, fault.Integrity, "indexes 5 to 9"},
 		{"no backup to start from", adminapi.PITRVerification{Gaps: gap("no_backup")}, fault.Integrity, "indexes 5 to 9"},
 	} {
-		err := verdictOf(c.v)
+		err := verificationError(c.v)
 		if fault.Of(err) != c.want || err != nil && !strings.Contains(err.Error(), c.says) {
 			t.Errorf("%s: %v, want %v saying %q", c.name, err, c.want, c.says)
 		}

@@ -81,9 +81,9 @@ func (f *destinationFlags) keys(c *config.Config, looks bool) (seal.Ring, error)
 	return ring.Opening(roots.Ring()).OpeningKit(f.kit), err
 }
 
-// whatOpens extends a missing-key error with a hint that names the latest backup in h that the
+// withDecryptableBackupHint extends a missing-key error with a hint that names the latest backup in h that the
 // available keys can decrypt.
-func whatOpens(h *recovery.History, refusal error) error {
+func withDecryptableBackupHint(h *recovery.History, refusal error) error {
 	e := fault.As(refusal)
 	for _, b := range slices.Backward(h.List) {
 		if b.Good() && h.HasKey(b.Manifest) == nil {
@@ -93,13 +93,13 @@ func whatOpens(h *recovery.History, refusal error) error {
 	return fault.New(e.Kind, "%v", refusal).WithHint("%s; without either, no backup in the destination can be decrypted", e.Hint)
 }
 
-// lookHelp is appended to the help of commands that use look.
-const lookHelp = `
+// queryHelp is appended to the help of commands that use queryNodeOrDestination.
+const queryHelp = `
 With --config, it reads the configured destination directly instead of contacting a node.`
 
-// look queries a node with ask or, if a configuration was given, applies read to the configured
+// queryNodeOrDestination queries a node with ask or, if a configuration was given, applies read to the configured
 // destination.
-func look[T any](a *cli.App, cmd *cobra.Command, f *destinationFlags, ask func(context.Context, *adminapi.Client) (T, error), read func(context.Context, *recovery.History) (T, error)) (found T, err error) {
+func queryNodeOrDestination[T any](a *cli.App, cmd *cobra.Command, f *destinationFlags, ask func(context.Context, *adminapi.Client) (T, error), read func(context.Context, *recovery.History) (T, error)) (found T, err error) {
 	if !f.Given() {
 		err = a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 			found, err = ask(ctx, c)
@@ -130,23 +130,23 @@ func findHistory(ctx context.Context, b snapshot.Backups, name string, look func
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) > 1 && look != nil:
-		look("%s contains %d clusters named %s; showing the first (select another with --cluster-id ID): %s", b.Store, len(found), name, briefs(found))
+		look("%s contains %d clusters named %s; showing the first (select another with --cluster-id ID): %s", b.Store, len(found), name, describeClusters(found))
 		return found[0], nil
 	case len(found) > 1:
-		return nil, fault.New(fault.Conflict, "%s contains %d clusters named %s: %s", b.Store, len(found), name, briefs(found)).
+		return nil, fault.New(fault.Conflict, "%s contains %d clusters named %s: %s", b.Store, len(found), name, describeClusters(found)).
 			WithHint("choose one with --cluster-id, as in --cluster-id %s", found[0].Cluster)
 	case len(others) > 0:
 		var names []string
 		for _, h := range others {
 			names = append(names, h.Name())
 		}
-		return nil, fault.New(fault.NotFound, "%s contains no backups of cluster %s, only of %s: %s", b.Store, name, strings.Join(names, ", "), briefs(others)).
+		return nil, fault.New(fault.NotFound, "%s contains no backups of cluster %s, only of %s: %s", b.Store, name, strings.Join(names, ", "), describeClusters(others)).
 			WithHint("set cluster.name, or select a cluster with --cluster-id")
 	}
 	return nil, fault.New(fault.NotFound, "%s contains no backups of any cluster", b.Store).WithHint("check that backup.destination is the destination that the nodes used, and that it is mounted")
 }
 
-func briefs(list []*recovery.History) string {
+func describeClusters(list []*recovery.History) string {
 	var texts []string
 	for _, h := range list {
 		texts = append(texts, h.Brief())

@@ -76,7 +76,7 @@ func drawPITR(p *cli.Page, s adminapi.PITR) {
 	if !s.Enabled {
 		p.Line("This node does not archive the log: pitr.enabled is false in its configuration.")
 	}
-	drawSurvivors(p, s)
+	drawRecoverability(p, s)
 	p.Line("")
 	p.Fields(
 		[2]string{"destination", s.Destination},
@@ -87,8 +87,8 @@ func drawPITR(p *cli.Page, s adminapi.PITR) {
 	)
 }
 
-// drawSurvivors prints what would be lost if all nodes failed now, and what can be restored.
-func drawSurvivors(p *cli.Page, s adminapi.PITR) {
+// drawRecoverability prints what would be lost if all nodes failed now, and what can be restored.
+func drawRecoverability(p *cli.Page, s adminapi.PITR) {
 	p.Line("%s", lossOf(s))
 	switch {
 	case s.Problem != "":
@@ -162,7 +162,7 @@ listed points that have no gap between them.
 
 --around TIME lists the changes made around that time, who made them, and the names of
 removed records. To undo a change, restore to the index before it.
-` + lookHelp,
+` + queryHelp,
 		Example: `  mcpraft pitr timeline
   mcpraft pitr timeline --since 168h -o json
   mcpraft pitr timeline --around 2026-05-12T14:02:09Z --config /etc/mcpraft/mcpraft.yaml`,
@@ -175,7 +175,7 @@ removed records. To undo a change, restore to the index before it.
 				}
 				spec.Around = adminapi.TimeOf(at)
 			}
-			list, err := look(a, cmd, &from,
+			list, err := queryNodeOrDestination(a, cmd, &from,
 				func(ctx context.Context, c *adminapi.Client) (adminapi.Page[adminapi.PITRPoint], error) {
 					return c.PITRTimeline(ctx, spec)
 				},
@@ -237,10 +237,10 @@ func newPITRGapsCommand(a *cli.App) *cobra.Command {
 lost before they were archived (recorded), missing segments (missing, tip), or
 segments that have no backup to start from (no_backup). The exit code is 8 if there
 are gaps.
-` + lookHelp,
+` + queryHelp,
 		Example: `  mcpraft pitr gaps`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, err := look(a, cmd, &from,
+			list, err := queryNodeOrDestination(a, cmd, &from,
 				func(ctx context.Context, c *adminapi.Client) (adminapi.Page[adminapi.PITRGap], error) {
 					return c.PITRGaps(ctx)
 				},
@@ -289,7 +289,7 @@ exit code is 7. The leader runs the same check on backup.verify.schedule.
 
 Segments that no available key decrypts are listed, and the rest are verified. If there is no
 damage, the exit code is then 4. To decrypt them with a recovery kit, use --kit with --config.
-` + lookHelp,
+` + queryHelp,
 		Example: `  mcpraft pitr verify
   mcpraft pitr verify --config /etc/mcpraft/mcpraft.yaml --kit recovery.kit`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
@@ -300,7 +300,7 @@ damage, the exit code is then 4. To decrypt them with a recovery kit, use --kit 
 				return err
 			}
 			told := a.Progress("verified", 0)
-			v, err := look(a, cmd, &from,
+			v, err := queryNodeOrDestination(a, cmd, &from,
 				func(ctx context.Context, c *adminapi.Client) (adminapi.PITRVerification, error) {
 					return c.VerifyPITR(ctx, told.Reach)
 				},
@@ -321,7 +321,7 @@ damage, the exit code is then 4. To decrypt them with a recovery kit, use --kit 
 			if err := a.Show(v, func(p *cli.Page) { drawVerification(p, v) }); err != nil {
 				return err
 			}
-			return verdictOf(v)
+			return verificationError(v)
 		},
 	}
 	from.add(cmd)
@@ -343,9 +343,9 @@ func drawVerification(p *cli.Page, v adminapi.PITRVerification) {
 	}
 }
 
-// verdictOf returns the error for a verification result, or nil. Recorded gaps are expected and do
+// verificationError returns the error for a verification result, or nil. Recorded gaps are expected and do
 // not count as damage.
-func verdictOf(v adminapi.PITRVerification) error {
+func verificationError(v adminapi.PITRVerification) error {
 	if len(v.Damage) > 0 {
 		return fault.New(fault.Integrity, "damaged or missing objects: %d", len(v.Damage)).WithHint("%s", v.Damage[0].Hint)
 	}
@@ -424,11 +424,11 @@ func newPITRLabelsCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "labels",
 		Short: "List the labels of restore points",
-		Long:  "List the labels of restore points.\n" + lookHelp,
+		Long:  "List the labels of restore points.\n" + queryHelp,
 		Example: `  mcpraft pitr labels
   mcpraft pitr labels --config /etc/mcpraft/mcpraft.yaml`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			list, err := look(a, cmd, &from,
+			list, err := queryNodeOrDestination(a, cmd, &from,
 				func(ctx context.Context, c *adminapi.Client) (adminapi.Page[adminapi.PITRLabel], error) {
 					return c.PITRLabels(ctx)
 				},

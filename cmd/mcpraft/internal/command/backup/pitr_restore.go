@@ -20,14 +20,14 @@ import (
 
 // A pointRestore holds the options of pitr restore.
 type pointRestore struct {
-	destination destinationFlags
-	place       foundingPlace
-	until       recovery.Until
-	time        string
-	timeline    string
-	stop        bool
-	dryRun      bool
-	yes         bool
+	destination     destinationFlags
+	bootstrapTarget bootstrapTarget
+	until           recovery.Until
+	time            string
+	timeline        string
+	stop            bool
+	dryRun          bool
+	yes             bool
 }
 
 // A RestoredPoint is the result or dry-run plan of a point-in-time recovery.
@@ -100,13 +100,13 @@ terminal, confirm by typing the cluster name. Otherwise, --yes is required.`,
 				return err
 			}
 			if !r.dryRun {
-				a.Note("start node %s; then move the data directories of the other nodes aside and start them", r.place.node)
+				a.Note("start node %s; then move the data directories of the other nodes aside and start them", r.bootstrapTarget.node)
 			}
 			return nil
 		},
 	}
 	r.destination.add(cmd)
-	r.place.add(cmd)
+	r.bootstrapTarget.add(cmd)
 	f := cmd.Flags()
 	f.StringVar(&r.time, "to-time", "", "restore up to this `TIME` (RFC 3339, such as 2026-05-12T14:02:09Z)")
 	f.Uint64Var(&r.until.Index, "to-index", 0, "restore up to and including this log `INDEX`")
@@ -135,14 +135,14 @@ func (r *pointRestore) complete(a *cli.App) error {
 	if err := r.until.Validate(); err != nil {
 		return err
 	}
-	err = r.place.complete(a, &r.destination.ConfigFlags)
-	r.destination.kit = r.place.keys.kit
+	err = r.bootstrapTarget.complete(a, &r.destination.ConfigFlags)
+	r.destination.kit = r.bootstrapTarget.keys.kit
 	return err
 }
 
 // restorePoint plans the restore, confirms it and runs it.
 func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (RestoredPoint, error) {
-	if err := r.place.check(); err != nil {
+	if err := r.bootstrapTarget.check(); err != nil {
 		return RestoredPoint{}, err
 	}
 	h, err := r.destination.history(ctx, a, false)
@@ -151,17 +151,17 @@ func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (RestoredPoi
 	}
 	plan, err := h.Plan(ctx, r.until)
 	if err != nil && fault.As(err).Details["keys"] != "" {
-		err = whatOpens(h, err)
+		err = withDecryptableBackupHint(h, err)
 	}
 	if err != nil {
 		return RestoredPoint{}, err
 	}
 	base := plan.Bases[0]
-	if err := r.place.keys.find(a, base.State, len(plan.Segments) > 0, func() ([]byte, error) { return h.RootKeys(base.Manifest) }); err != nil {
+	if err := r.bootstrapTarget.keys.find(a, base.State, len(plan.Segments) > 0, func() ([]byte, error) { return h.RootKeys(base.Manifest) }); err != nil {
 		return RestoredPoint{}, err
 	}
 	result := pointOf(h, plan, r)
-	if result.RecoveryReport, err = r.place.report(h, h.Cluster); err != nil {
+	if result.RecoveryReport, err = r.bootstrapTarget.report(h, h.Cluster); err != nil {
 		return RestoredPoint{}, err
 	}
 	if r.dryRun {
@@ -170,13 +170,13 @@ func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (RestoredPoi
 		})
 		return result, err
 	}
-	what := fmt.Sprintf("restore cluster %s on node %s to its state at %s", result.Cluster, r.place.node, result.LogTime)
+	what := fmt.Sprintf("restore cluster %s on node %s to its state at %s", result.Cluster, r.bootstrapTarget.node, result.LogTime)
 	if err := a.Confirm(what, result.Cluster, r.yes); err != nil {
 		return RestoredPoint{}, err
 	}
 	began := time.Now()
 	var reached recovery.Reached
-	if _, err = r.place.found(func(target recovery.Target, fs vfs.FS) (recovery.Restored, error) {
+	if _, err = r.bootstrapTarget.bootstrap(func(target recovery.Target, fs vfs.FS) (recovery.Restored, error) {
 		p := a.Progress(string(recovery.StageBase), 0)
 		defer p.End()
 		reached, err = plan.Run(ctx, target, record.LogTimeAt(time.Now()), recovery.ReplayOptions{
@@ -194,7 +194,7 @@ func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (RestoredPoi
 	}
 	result.To, result.LogTime = reached.Timeline.String(), logTime(reached.LogTime)
 	result.Base, result.Entries, result.Compared, result.Sessions = reached.Base, reached.Entries, reached.Compared, reached.Sessions
-	result.lostKeys = r.place.keys.lost
+	result.lostKeys = r.bootstrapTarget.keys.lost
 	result.Digest, result.TookMS = reached.Reached.String(), time.Since(began).Milliseconds()
 	if reached.Stopped != nil {
 		result.Index, result.Damage = reached.Index, reached.Stopped.Error()
@@ -204,7 +204,7 @@ func restorePoint(ctx context.Context, a *cli.App, r *pointRestore) (RestoredPoi
 
 func pointOf(h *recovery.History, plan *recovery.PointPlan, r *pointRestore) RestoredPoint {
 	result := RestoredPoint{
-		DryRun: r.dryRun, Target: r.until.String(), DataDir: r.place.into, Node: r.place.node,
+		DryRun: r.dryRun, Target: r.until.String(), DataDir: r.bootstrapTarget.into, Node: r.bootstrapTarget.node,
 		Cluster: plan.Cluster, ClusterID: h.Cluster.String(), From: plan.From.String(), To: plan.To.String(),
 		Index: plan.Index, LogTime: logTime(plan.LogTime), Base: plan.Bases[0].ID, Segments: len(plan.Segments), Bytes: plan.Bytes,
 		Undone: plan.Undone.Commands, Unread: plan.Undone.Unread,

@@ -20,15 +20,15 @@ import (
 	"github.com/mcpraft/mcpraft/snapshot/recovery"
 )
 
-// A restoring holds the options of snapshot restore.
-type restoring struct {
-	destination destinationFlags
-	keys        keyFlags
-	place       foundingPlace
-	backup      string // ID of a backup in the destination
-	latest      bool
-	dryRun      bool
-	yes         bool
+// A snapshotRestore holds the options of snapshot restore.
+type snapshotRestore struct {
+	destination     destinationFlags
+	keys            keyFlags
+	bootstrapTarget bootstrapTarget
+	backup          string // ID of a backup in the destination
+	latest          bool
+	dryRun          bool
+	yes             bool
 }
 
 // A RestoredCluster is the result or dry-run plan of a restore.
@@ -51,7 +51,7 @@ type RestoredCluster struct {
 }
 
 func newSnapshotRestoreCommand(a *cli.App) *cobra.Command {
-	var r restoring
+	var r snapshotRestore
 	cmd := &cobra.Command{
 		Use:   "restore [FILE]",
 		Short: "Restore a cluster from a snapshot file or a backup",
@@ -84,10 +84,10 @@ the cluster name. Otherwise, --yes is required.`,
 			if err := r.oneSource(path); err != nil {
 				return err
 			}
-			if err := r.place.complete(a, &r.destination.ConfigFlags); err != nil {
+			if err := r.bootstrapTarget.complete(a, &r.destination.ConfigFlags); err != nil {
 				return err
 			}
-			r.destination.kit = r.place.keys.kit
+			r.destination.kit = r.bootstrapTarget.keys.kit
 			done, err := restore(cmd.Context(), a, path, &r)
 			if err != nil {
 				return err
@@ -96,13 +96,13 @@ the cluster name. Otherwise, --yes is required.`,
 				return err
 			}
 			if !r.dryRun {
-				a.Note("start node %s; then move the data directories of the other nodes aside and start them", r.place.node)
+				a.Note("start node %s; then move the data directories of the other nodes aside and start them", r.bootstrapTarget.node)
 			}
 			return nil
 		},
 	}
 	r.destination.add(cmd)
-	r.place.add(cmd)
+	r.bootstrapTarget.add(cmd)
 	r.keys.add(cmd, "`FILE` with a key that decrypts the snapshot; repeatable")
 	f := cmd.Flags()
 	f.StringVar(&r.backup, "backup", "", "`ID` of the backup to restore from the configured backup.destination")
@@ -113,7 +113,7 @@ the cluster name. Otherwise, --yes is required.`,
 }
 
 // oneSource returns an error unless exactly one source was given.
-func (r *restoring) oneSource(path string) error {
+func (r *snapshotRestore) oneSource(path string) error {
 	n := 0
 	for _, given := range []bool{path != "", r.backup != "", r.latest} {
 		if given {
@@ -127,8 +127,8 @@ func (r *restoring) oneSource(path string) error {
 }
 
 // restore verifies the source, confirms the restore and runs it. path is empty for a backup.
-func restore(ctx context.Context, a *cli.App, path string, r *restoring) (RestoredCluster, error) {
-	if err := r.place.check(); err != nil {
+func restore(ctx context.Context, a *cli.App, path string, r *snapshotRestore) (RestoredCluster, error) {
+	if err := r.bootstrapTarget.check(); err != nil {
 		return RestoredCluster{}, err
 	}
 	source, err := sourceOf(ctx, a, path, r)
@@ -136,15 +136,15 @@ func restore(ctx context.Context, a *cli.App, path string, r *restoring) (Restor
 		return RestoredCluster{}, err
 	}
 	state := source.state
-	if err := r.place.keys.find(a, state, false, source.rootKeys); err != nil {
+	if err := r.bootstrapTarget.keys.find(a, state, false, source.rootKeys); err != nil {
 		return RestoredCluster{}, err
 	}
 	result := RestoredCluster{
-		DryRun: r.dryRun, File: path, Backup: source.backup, DataDir: r.place.into, Node: r.place.node,
+		DryRun: r.dryRun, File: path, Backup: source.backup, DataDir: r.bootstrapTarget.into, Node: r.bootstrapTarget.node,
 		Cluster: state.ClusterName, ClusterID: state.Cluster.String(), From: state.Timeline.String(),
 		Index: state.Index, LogTime: logTime(state.LogTime), Sessions: state.Counts["sessions"],
 	}
-	if result.RecoveryReport, err = r.place.report(source.history, state.Cluster); err == nil && source.history == nil {
+	if result.RecoveryReport, err = r.bootstrapTarget.report(source.history, state.Cluster); err == nil && source.history == nil {
 		err = result.findArchive(ctx, a, r.destination, state.Cluster)
 	}
 	if err != nil {
@@ -160,11 +160,11 @@ func restore(ctx context.Context, a *cli.App, path string, r *restoring) (Restor
 		})
 		return result, err
 	}
-	what := fmt.Sprintf("restore cluster %s on node %s to its state at %s", result.Cluster, r.place.node, result.LogTime)
+	what := fmt.Sprintf("restore cluster %s on node %s to its state at %s", result.Cluster, r.bootstrapTarget.node, result.LogTime)
 	if err := a.Confirm(what, result.Cluster, r.yes); err != nil {
 		return RestoredCluster{}, err
 	}
-	done, err := r.place.found(func(target recovery.Target, fs vfs.FS) (done recovery.Restored, err error) {
+	done, err := r.bootstrapTarget.bootstrap(func(target recovery.Target, fs vfs.FS) (done recovery.Restored, err error) {
 		err = source.open(func(c recovery.Copy) error {
 			c.FS = fs
 			done, err = recovery.Restore(ctx, c, target, record.LogTimeAt(time.Now()))
@@ -176,7 +176,7 @@ func restore(ctx context.Context, a *cli.App, path string, r *restoring) (Restor
 		return RestoredCluster{}, err
 	}
 	result.To, result.Sessions, result.Digest = done.Timeline.String(), done.Sessions, done.Digest.String()
-	result.lostKeys = r.place.keys.lost
+	result.lostKeys = r.bootstrapTarget.keys.lost
 	return result, nil
 }
 
@@ -191,7 +191,7 @@ type restoreSource struct {
 
 // sourceOf returns the snapshot file at path, or a backup if path is empty. A file is fully
 // verified here; a backup is verified during the restore.
-func sourceOf(ctx context.Context, a *cli.App, path string, r *restoring) (restoreSource, error) {
+func sourceOf(ctx context.Context, a *cli.App, path string, r *snapshotRestore) (restoreSource, error) {
 	if path == "" {
 		return backupSource(ctx, a, r)
 	}
@@ -209,7 +209,7 @@ func sourceOf(ctx context.Context, a *cli.App, path string, r *restoring) (resto
 	}}, nil
 }
 
-func backupSource(ctx context.Context, a *cli.App, r *restoring) (restoreSource, error) {
+func backupSource(ctx context.Context, a *cli.App, r *snapshotRestore) (restoreSource, error) {
 	h, err := r.destination.history(ctx, a, false)
 	if err != nil {
 		return restoreSource{}, err
@@ -219,7 +219,7 @@ func backupSource(ctx context.Context, a *cli.App, r *restoring) (restoreSource,
 		return restoreSource{}, err
 	}
 	if err := h.HasKey(b.Manifest); err != nil {
-		return restoreSource{}, whatOpens(h, err)
+		return restoreSource{}, withDecryptableBackupHint(h, err)
 	}
 	rootKeys := func() ([]byte, error) { return h.RootKeys(b.Manifest) }
 	return restoreSource{state: b.State, backup: b.ID, history: h, rootKeys: rootKeys, open: func(use func(recovery.Copy) error) (err error) {

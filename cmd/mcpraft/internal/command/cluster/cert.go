@@ -80,7 +80,7 @@ func newCertInitCommand(a *cli.App) *cobra.Command {
 		Example: `  mcpraft cluster cert init --cluster prod
   mcpraft cluster cert init --cluster prod --dir ./pki`,
 		RunE: func(*cobra.Command, []string) error {
-			if _, err := makeAuthority(cluster, dir); err != nil {
+			if _, err := createCA(cluster, dir); err != nil {
 				return err
 			}
 			c := certificate{Cluster: cluster, CertFile: filepath.Join(dir, CACertFile), KeyFile: filepath.Join(dir, caKeyFile)}
@@ -94,8 +94,8 @@ func newCertInitCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// makeAuthority creates a certificate authority in dir, which must not already hold one.
-func makeAuthority(cluster, dir string) (*peer.CA, error) {
+// createCA creates a certificate authority in dir, which must not already hold one.
+func createCA(cluster, dir string) (*peer.CA, error) {
 	ca, err := peer.MakeCA(cluster)
 	if err != nil {
 		return nil, err

@@ -135,7 +135,7 @@ func (r *release) hostsOfPod(i int) []string {
 // secret creates any missing files in the directory, renews the certificates and returns the Secret
 // for the pods.
 func (r *release) secret(a *cli.App) (*KubeSecret, error) {
-	if err := r.recall(); err != nil {
+	if err := r.loadPrevious(); err != nil {
 		return nil, err
 	}
 	ca, err := r.authority(a)
@@ -170,9 +170,9 @@ func (r *release) secret(a *cli.App) (*KubeSecret, error) {
 	return s, nil
 }
 
-// recall restores the pod count and hosts from the previous certificates, so that forgetting a flag
+// loadPrevious restores the pod count and hosts from the previous certificates, so that forgetting a flag
 // during renewal does not break a running cluster.
-func (r *release) recall() error {
+func (r *release) loadPrevious() error {
 	former, err := hostsOf(r.path(r.pod(0) + ".crt"))
 	if err != nil || len(former) == 0 {
 		return err
@@ -196,7 +196,7 @@ func (r *release) recall() error {
 func (r *release) authority(a *cli.App) (*peer.CA, error) {
 	certFile, keyFile := r.path(CACertFile), r.path(caKeyFile)
 	if absent(certFile) {
-		ca, err := makeAuthority(r.name, r.dir)
+		ca, err := createCA(r.name, r.dir)
 		if err == nil {
 			a.Note("created a certificate authority; configure clients to trust %s", certFile)
 		}
@@ -219,7 +219,7 @@ func (r *release) keys(a *cli.App) ([]seal.Key, error) {
 	if !absent(file) {
 		return seal.ReadKeyFile(file)
 	}
-	if err := r.neverHad(SecretKeyFile); err != nil {
+	if err := r.checkNotIssued(SecretKeyFile); err != nil {
 		return nil, err
 	}
 	key, err := nodeconf.NewKey(file, seal.AESGCM.String(), false)
@@ -235,7 +235,7 @@ func (r *release) token(a *cli.App) (string, error) {
 	if !absent(file) {
 		return config.ReadSecret(file)
 	}
-	if err := r.neverHad(SecretTokenFile); err != nil {
+	if err := r.checkNotIssued(SecretTokenFile); err != nil {
 		return "", err
 	}
 	token := rand.Text() + rand.Text()
@@ -246,9 +246,9 @@ func (r *release) token(a *cli.App) (string, error) {
 	return token, nil
 }
 
-// neverHad returns an error if a Secret was already built from the directory. A missing file must
+// checkNotIssued returns an error if a Secret was already built from the directory. A missing file must
 // not be regenerated then, because a cluster may depend on the lost one.
-func (r *release) neverHad(name string) error {
+func (r *release) checkNotIssued(name string) error {
 	if absent(r.path(r.pod(0) + ".crt")) {
 		return nil
 	}

@@ -212,16 +212,16 @@ func (g *quorumGuard) change(a *cli.App, cmd *cobra.Command, node, plan, done st
 	})
 }
 
-// leaderHeard is how recently a node must have had contact with the leader for its view of the
+// maxLeaderContactAge is how recently a node must have had contact with the leader for its view of the
 // members to be trusted.
-const leaderHeard = time.Second
+const maxLeaderContactAge = time.Second
 
 // canSpare runs quorumWithout on the member list of a node that is in contact with the leader. A
 // partitioned node would consider the others down and could not forward the change. Later requests
 // on c go to the node that responded.
 func canSpare(ctx context.Context, c *adminapi.Client, node string) error {
 	list, _, err := c.Members(ctx, &adminapi.MembersRequest{ReadOptions: adminapi.ReadOptions{
-		Consistency: adminapi.Bounded, MaxStaleness: adminapi.DurationOf(leaderHeard),
+		Consistency: adminapi.Bounded, MaxStaleness: adminapi.DurationOf(maxLeaderContactAge),
 	}})
 	if fault.Of(err) == fault.Stale {
 		return fault.New(fault.NoLeader, "no reachable node is in contact with a leader (tried %s)", strings.Join(c.Addrs(), ", ")).

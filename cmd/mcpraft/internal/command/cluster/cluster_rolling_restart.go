@@ -23,16 +23,16 @@ import (
 // installedConfig is the configuration path used by the packages and the container image.
 const installedConfig = "/etc/mcpraft/mcpraft.yaml"
 
-// turnFlags are the flags of cluster in-turn.
-type turnFlags struct {
+// rollingRestartFlags are the flags of cluster in-turn.
+type rollingRestartFlags struct {
 	config      nodeconf.ConfigFlags
 	node        string
 	wait, grace time.Duration
 	dryRun      bool
 }
 
-// A turnResult is the result of cluster in-turn.
-type turnResult struct {
+// A rollingRestartResult is the result of cluster in-turn.
+type rollingRestartResult struct {
 	Node           string `json:"node"`
 	ClusterVersion uint32 `json:"cluster_version,omitempty"` // before the command; absent if no node responded
 	Restarted      bool   `json:"restarted"`
@@ -41,7 +41,7 @@ type turnResult struct {
 }
 
 func newInTurnCommand(a *cli.App) *cobra.Command {
-	var f turnFlags
+	var f rollingRestartFlags
 	cmd := &cobra.Command{
 		Use:   "in-turn -- COMMAND [ARG...]",
 		Short: "Run a restart command on one node at a time",
@@ -67,7 +67,7 @@ The exit code is the command's exit code, or 9 if waiting for the lock or the no
 			case f.wait <= 0 || f.grace < 0:
 				return cli.UsageError(cmd, fmt.Errorf("--wait (%v) must be positive, and --grace (%v) must not be negative", f.wait, f.grace))
 			}
-			return inTurn(cmd.Context(), a, &f, args)
+			return rollingRestart(cmd.Context(), a, &f, args)
 		},
 	}
 	f.config.Add(cmd)
@@ -80,13 +80,13 @@ The exit code is the command's exit code, or 9 if waiting for the lock or the no
 	return cmd
 }
 
-func inTurn(ctx context.Context, a *cli.App, f *turnFlags, args []string) error {
+func rollingRestart(ctx context.Context, a *cli.App, f *rollingRestartFlags, args []string) error {
 	if len(args) > 0 {
 		if _, err := exec.LookPath(args[0]); err != nil {
 			return fault.New(fault.Invalid, "cannot run the command: %w", err).WithHint("specify an executable; to run a shell command, use -- sh -c '…'")
 		}
 	}
-	t, node, err := turnTarget(a, f)
+	t, node, err := rollingRestartTarget(a, f)
 	if err != nil {
 		return err
 	}
@@ -113,11 +113,11 @@ func inTurn(ctx context.Context, a *cli.App, f *turnFlags, args []string) error 
 	}
 	defer all.Close()
 	o.Cluster = all
-	result := turnResult{Node: o.Node, ClusterVersion: status.ClusterVersion, DryRun: f.dryRun}
+	result := rollingRestartResult{Node: o.Node, ClusterVersion: status.ClusterVersion, DryRun: f.dryRun}
 	if f.dryRun {
 		result.WaitsFor, err = turn.Obstacle(ctx, o)
 	} else {
-		result.Restarted, err = turn.Take(ctx, o, func(ctx context.Context) error { return runInTurn(ctx, a, args) })
+		result.Restarted, err = turn.Take(ctx, o, func(ctx context.Context) error { return runRestartCommand(ctx, a, args) })
 	}
 	if err != nil {
 		return t.Explain(err)
@@ -125,7 +125,7 @@ func inTurn(ctx context.Context, a *cli.App, f *turnFlags, args []string) error 
 	return a.Show(result, result.draw)
 }
 
-func (r turnResult) draw(p *cli.Page) {
+func (r rollingRestartResult) draw(p *cli.Page) {
 	switch {
 	case r.WaitsFor != "":
 		p.Line("%s would wait: %s", r.Node, r.WaitsFor)
@@ -138,9 +138,9 @@ func (r turnResult) draw(p *cli.Page) {
 	}
 }
 
-// turnTarget returns the cluster to contact and the node name, if --node or a configuration
+// rollingRestartTarget returns the cluster to contact and the node name, if --node or a configuration
 // provides one.
-func turnTarget(a *cli.App, f *turnFlags) (cli.Target, string, error) {
+func rollingRestartTarget(a *cli.App, f *rollingRestartFlags) (cli.Target, string, error) {
 	addressed := cli.FirstNonEmpty(a.Flags.Addr, a.Flags.Context, a.Getenv("MCPRAFT_ADDR"), a.Getenv("MCPRAFT_CONTEXT")) != ""
 	if _, err := os.Stat(installedConfig); err == nil && len(f.config.Files) == 0 && f.node == "" && !addressed {
 		f.config.Files = []string{installedConfig}
@@ -196,9 +196,9 @@ func localNode(t cli.Target, answered adminapi.Status) string {
 	return config.NodeName(host)
 }
 
-// runInTurn runs the command. With machine-readable output, the command's stdout is redirected to
+// runRestartCommand runs the command. With machine-readable output, the command's stdout is redirected to
 // stderr so that stdout holds only the result.
-func runInTurn(ctx context.Context, a *cli.App, args []string) error {
+func runRestartCommand(ctx context.Context, a *cli.App, args []string) error {
 	at := *a
 	if a.Flags.Output != cli.FormatTable {
 		at.Stdout = a.Stderr

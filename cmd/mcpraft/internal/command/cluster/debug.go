@@ -56,7 +56,7 @@ It does contain the names of upstreams, tools, users and hosts. Review it before
 				return err
 			}
 			began := time.Now()
-			b := &bundle{App: a, target: t, seconds: seconds, began: began, examined: flags.Given(), files: make(map[string][]byte)}
+			b := &bundle{App: a, target: t, seconds: seconds, startedAt: began, examined: flags.Given(), files: make(map[string][]byte)}
 			b.name = "mcpraft-debug-" + began.UTC().Format("20060102T150405Z")
 			file := cli.FirstNonEmpty(strings.Join(args, ""), b.name+".tar.gz")
 			if _, err := os.Lstat(file); err == nil {
@@ -91,12 +91,12 @@ It does contain the names of upstreams, tools, users and hosts. Review it before
 // A bundle holds the collected diagnostics in memory. Each part of a node is at most a few MiB.
 type bundle struct {
 	*cli.App
-	target   cli.Target
-	seconds  uint64
-	began    time.Time
-	examined bool   // a local node's configuration was given
-	name     string // directory name in the archive
-	size     int64  // archive size in bytes
+	target    cli.Target
+	seconds   uint64
+	startedAt time.Time
+	examined  bool   // a local node's configuration was given
+	name      string // directory name in the archive
+	size      int64  // archive size in bytes
 
 	mu      sync.Mutex
 	files   map[string][]byte
@@ -111,7 +111,7 @@ func (b *bundle) add(name string, text []byte) {
 	b.files[name] = text
 }
 
-func (b *bundle) lacks(what string, err error) {
+func (b *bundle) recordMissing(what string, err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.missing = append(b.missing, what+": "+fault.As(err).Message)
@@ -120,12 +120,12 @@ func (b *bundle) lacks(what string, err error) {
 // json adds value as a JSON file, or records err as the reason it is missing.
 func (b *bundle) json(name string, value any, err error) {
 	if err != nil {
-		b.lacks(name, err)
+		b.recordMissing(name, err)
 		return
 	}
 	text, err := cli.EncodeJSON(value)
 	if err != nil {
-		b.lacks(name, err)
+		b.recordMissing(name, err)
 		return
 	}
 	b.add(name, text)
@@ -138,9 +138,9 @@ func (b *bundle) fill(cmd *cobra.Command, flags nodeconf.ConfigFlags) error {
 	wg.Go(func() { b.machine(cmd, flags) })
 	ctx, cancel := context.WithTimeout(cmd.Context(), bundleTimeout+time.Duration(b.seconds)*time.Second)
 	defer func() { wg.Wait(); cancel() }()
-	c, view, err := b.living(ctx)
+	c, view, err := b.firstResponsive(ctx)
 	if err != nil {
-		b.lacks("all nodes", err)
+		b.recordMissing("all nodes", err)
 		return err
 	}
 	wg.Go(func() { b.cluster(ctx, c, view) })
@@ -155,9 +155,9 @@ func (b *bundle) fill(cmd *cobra.Command, flags nodeconf.ConfigFlags) error {
 	return nil
 }
 
-// living queries all addresses concurrently, so that a hung node causes no delay, and returns the
+// firstResponsive queries all addresses concurrently, so that a hung node causes no delay, and returns the
 // first that reports the cluster status.
-func (b *bundle) living(ctx context.Context) (*adminapi.Client, adminapi.ClusterStatus, error) {
+func (b *bundle) firstResponsive(ctx context.Context) (*adminapi.Client, adminapi.ClusterStatus, error) {
 	type answer struct {
 		client *adminapi.Client
 		view   adminapi.ClusterStatus
@@ -244,7 +244,7 @@ func (b *bundle) node(ctx context.Context, c *adminapi.Client, m adminapi.Member
 		}
 	}
 	if err != nil {
-		b.lacks("node "+m.Node, err)
+		b.recordMissing("node "+m.Node, err)
 		return
 	}
 	b.mu.Lock()
@@ -256,7 +256,7 @@ func (b *bundle) node(ctx context.Context, c *adminapi.Client, m adminapi.Member
 	b.json(in("digest.json"), digest, err)
 	lines, err := logOf(ctx, c, &adminapi.LogsRequest{OfNode: of}, adminapi.MaxNodeLogLines)
 	if err != nil {
-		b.lacks(in("log.jsonl"), err)
+		b.recordMissing(in("log.jsonl"), err)
 	}
 	var log bytes.Buffer
 	for _, l := range lines {
@@ -272,7 +272,7 @@ func (b *bundle) node(ctx context.Context, c *adminapi.Client, m adminapi.Member
 		}
 		text, err := c.Debug(ctx, r)
 		if err != nil {
-			b.lacks(in(part.file), err)
+			b.recordMissing(in(part.file), err)
 			if fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Unsupported { // an older release without this route
 				break
 			}
@@ -315,7 +315,7 @@ func (b *bundle) machine(cmd *cobra.Command, flags nodeconf.ConfigFlags) {
 		found.Draw(&cli.Page{W: &text})
 		b.add("this-machine/doctor.txt", text.Bytes())
 	case <-ctx.Done():
-		b.lacks("this-machine/doctor.txt", fault.New(fault.Timeout, "doctor took longer than %v", bundleTimeout))
+		b.recordMissing("this-machine/doctor.txt", fault.New(fault.Timeout, "doctor took longer than %v", bundleTimeout))
 	}
 }
 
@@ -339,9 +339,9 @@ func (b *bundle) write(file string) (err error) {
 	for _, name := range append([]string{"README.txt"}, slices.DeleteFunc(slices.Sorted(maps.Keys(b.files)), func(s string) bool { return s == "README.txt" })...) {
 		text := b.files[name]
 		if !strings.HasSuffix(name, ".gz") {
-			text = b.discreet(text)
+			text = b.redact(text)
 		}
-		if err := t.WriteHeader(&tar.Header{Name: b.name + "/" + name, Mode: 0o600, Size: int64(len(text)), ModTime: b.began, Format: tar.FormatPAX}); err != nil {
+		if err := t.WriteHeader(&tar.Header{Name: b.name + "/" + name, Mode: 0o600, Size: int64(len(text)), ModTime: b.startedAt, Format: tar.FormatPAX}); err != nil {
 			return err
 		}
 		if _, err := t.Write(text); err != nil {
@@ -359,8 +359,8 @@ var repeated = []*regexp.Regexp{
 	regexp.MustCompile(`(: )(?:[^"\\\n]|\\.)*( \(\d{3} [A-Za-z ]+, status \d{3}\))`),
 }
 
-// discreet redacts quoted third-party text, possible secrets in URLs, and all known secrets.
-func (b *bundle) discreet(text []byte) []byte {
+// redact redacts quoted third-party text, possible secrets in URLs, and all known secrets.
+func (b *bundle) redact(text []byte) []byte {
 	s := strings.ReplaceAll(string(text), `\u0026`, "&")
 	for _, q := range repeated {
 		s = q.ReplaceAllString(s, "${1}"+redact.Mask+"${2}")
@@ -371,7 +371,7 @@ func (b *bundle) discreet(text []byte) []byte {
 func (b *bundle) readme() []byte {
 	var text bytes.Buffer
 	p := &cli.Page{W: &text}
-	p.Line("Diagnostics collected by mcpraft %s at %s, in %s.", cli.CurrentBuild().Version, b.began.UTC().Format(time.RFC3339), time.Since(b.began).Round(time.Millisecond))
+	p.Line("Diagnostics collected by mcpraft %s at %s, in %s.", cli.CurrentBuild().Version, b.startedAt.UTC().Format(time.RFC3339), time.Since(b.startedAt).Round(time.Millisecond))
 	p.Line("")
 	p.Line("Start with status.txt, then read the log of any node that has a problem.")
 	p.Line("")

@@ -24,7 +24,7 @@ func TestBundleMasksThirdPartyText(t *testing.T) {
 		`s3://b refuses x: FOREIGN (403 Forbidden, status 403)`,
 	} {
 		line := `{"error":"` + message + `","node":"n1"}`
-		got := string(new(bundle).discreet([]byte(strings.Replace(line, "FOREIGN", `an \"echoed\" header`, 1))))
+		got := string(new(bundle).redact([]byte(strings.Replace(line, "FOREIGN", `an \"echoed\" header`, 1))))
 		if strings.Contains(got, "echoed") || !strings.Contains(got, redact.Mask) || !strings.HasSuffix(got, `","node":"n1"}`) {
 			t.Errorf("%s: got %s", message, got)
 		}

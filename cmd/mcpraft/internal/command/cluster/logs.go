@@ -78,10 +78,10 @@ see its standard error on the host. For the logs of stdio servers, use mcpraft u
 // A logReader reads the logs of several nodes and tracks its position in each.
 type logReader struct {
 	*cli.App
-	client *adminapi.Client
-	level  string
-	logs   []*adminapi.LogsRequest
-	silent map[string]bool // nodes already reported as not responding
+	client       *adminapi.Client
+	level        string
+	logs         []*adminapi.LogsRequest
+	unresponsive map[string]bool // nodes already reported as not responding
 }
 
 // A nodeLine is a log line and the node that wrote it.
@@ -91,7 +91,7 @@ type nodeLine struct {
 }
 
 func (t *logReader) run(ctx context.Context, newest uint64, follow bool) error {
-	t.silent = make(map[string]bool)
+	t.unresponsive = make(map[string]bool)
 	lines, err := t.read(ctx, newest)
 	if err != nil {
 		return err
@@ -135,9 +135,9 @@ func (t *logReader) read(ctx context.Context, newest uint64) (lines []nodeLine, 
 		switch {
 		case errs[i] == nil:
 			answered++
-			t.silent[r.Node] = false
-		case ctx.Err() == nil && !t.silent[r.Node] && (len(t.logs) > 1 || newest == 0):
-			t.silent[r.Node] = true
+			t.unresponsive[r.Node] = false
+		case ctx.Err() == nil && !t.unresponsive[r.Node] && (len(t.logs) > 1 || newest == 0):
+			t.unresponsive[r.Node] = true
 			t.Note("cannot read the log of %s: %s", cli.FirstNonEmpty(r.Node, "the node"), fault.As(errs[i]).Message)
 		}
 	}

@@ -69,7 +69,7 @@ from the node that holds them. Nodes that do not respond are reported.`,
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					var rows [][]string
 					for _, s := range list.Items {
-						rows = append(rows, []string{shownID(s), s.State, s.User.String(), sessionClient(s), s.Endpoint, s.Protocol, cli.FormatAge(s.LastActive), cli.FormatAge(s.Created), cli.FirstNonEmpty(s.Transport, "-"), sessionBackend(s)})
+						rows = append(rows, []string{shortSessionID(s), s.State, s.User.String(), sessionClient(s), s.Endpoint, s.Protocol, cli.FormatAge(s.LastActive), cli.FormatAge(s.Created), cli.FirstNonEmpty(s.Transport, "-"), sessionBackend(s)})
 					}
 					p.Table([]string{"ID", "STATE", "USER", "CLIENT", "UPSTREAM", "PROTOCOL", "ACTIVE", "AGE", "TRANSPORT", "BACKEND"}, rows)
 				})
@@ -133,15 +133,15 @@ func sessionBackend(s adminapi.Session) string {
 	return s.Backend + "@" + s.OwnerNode
 }
 
-// shownID returns the abbreviated session ID used in lists.
-func shownID(s adminapi.Session) string { return s.ID[:min(8, len(s.ID))] }
+// shortSessionID returns the abbreviated session ID used in lists.
+func shortSessionID(s adminapi.Session) string { return s.ID[:min(8, len(s.ID))] }
 
 // completeSessions completes the IDs of live sessions.
 func completeSessions(a *cli.App, cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return a.Complete(cmd, func(ctx context.Context, c *adminapi.Client) (ids []string, err error) {
 		list, err := listSessions(ctx, c, adminapi.SessionsRequest{}, false)
 		for _, s := range list.Items {
-			if id := shownID(s); !slices.Contains(args, id) {
+			if id := shortSessionID(s); !slices.Contains(args, id) {
 				ids = append(ids, id)
 			}
 		}

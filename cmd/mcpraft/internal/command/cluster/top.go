@@ -51,10 +51,10 @@ Keys: n, u, t and w expand nodes, servers, tools and users; s sorts by calls, er
 func top(ctx context.Context, a *cli.App, c *adminapi.Client, once bool) error {
 	s := screen{App: a, framing: framing{table: 'n'}}
 	if once {
-		return s.show(askForTop(ctx, c))
+		return s.show(fetchTop(ctx, c))
 	}
 	if a.Flags.Output == cli.FormatTable {
-		restore, err := s.take()
+		restore, err := s.enterRawMode()
 		if err != nil {
 			return err
 		}
@@ -67,13 +67,13 @@ func top(ctx context.Context, a *cli.App, c *adminapi.Client, once bool) error {
 func (s *screen) follow(ctx context.Context, c *adminapi.Client) error {
 	crew, asking := supervise.NewCrew(ctx)
 	defer crew.Stop()
-	answers := make(chan topAnswer)
-	crew.Go(func() { keepAskingForTop(asking, c, answers) }) // so that keys work while a node hangs
+	answers := make(chan topResult)
+	crew.Go(func() { pollTop(asking, c, answers) }) // so that keys work while a node hangs
 	var err error
 	for err == nil && ctx.Err() == nil {
 		select {
 		case key := <-s.keys:
-			if !s.press(key) {
+			if !s.handleKey(key) {
 				return nil
 			}
 			err = s.draw()
@@ -88,19 +88,19 @@ func (s *screen) follow(ctx context.Context, c *adminapi.Client) error {
 	return err
 }
 
-// A topAnswer is the result of one poll.
-type topAnswer struct {
+// A topResult is the result of one poll.
+type topResult struct {
 	view *TopView
 	err  error
 }
 
-// keepAskingForTop polls the cluster and sends the results until ctx is done.
-func keepAskingForTop(ctx context.Context, c *adminapi.Client, answers chan<- topAnswer) {
+// pollTop polls the cluster and sends the results until ctx is done.
+func pollTop(ctx context.Context, c *adminapi.Client, answers chan<- topResult) {
 	tick := time.NewTicker(topInterval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		select {
-		case answers <- askForTop(ctx, c):
+		case answers <- fetchTop(ctx, c):
 		case <-ctx.Done():
 		}
 		select {
@@ -128,8 +128,8 @@ const (
 	endOfScreen = "\x1b[J"
 )
 
-// take switches the terminal to raw mode and the alternate screen until restore is called.
-func (s *screen) take() (restore func(), err error) {
+// enterRawMode switches the terminal to raw mode and the alternate screen until restore is called.
+func (s *screen) enterRawMode() (restore func(), err error) {
 	in, ok := s.Stdin.(*os.File)
 	if !ok || !term.IsTerminal(int(in.Fd())) {
 		return func() {}, nil
@@ -154,8 +154,8 @@ func (s *screen) take() (restore func(), err error) {
 	}, nil
 }
 
-// press handles a key. It returns false to quit.
-func (s *screen) press(key byte) bool {
+// handleKey handles a key. It returns false to quit.
+func (s *screen) handleKey(key byte) bool {
 	switch key {
 	case 'n', 'u', 't', 'w':
 		s.table = key
@@ -167,22 +167,22 @@ func (s *screen) press(key byte) bool {
 	return true
 }
 
-// askForTop fetches the current metrics and status.
-func askForTop(ctx context.Context, c *adminapi.Client) topAnswer {
+// fetchTop fetches the current metrics and status.
+func fetchTop(ctx context.Context, c *adminapi.Client) topResult {
 	numbers, _, err := c.Numbers(ctx, &adminapi.NumbersRequest{Last: adminapi.DurationOf(20 * time.Second)})
 	if err != nil {
-		return topAnswer{err: err}
+		return topResult{err: err}
 	}
 	status, _, err := c.ClusterStatus(ctx, &adminapi.ClusterStatusRequest{})
 	if fault.Of(err) == fault.Forbidden {
-		return topAnswer{view: &TopView{Numbers: numbers}}
+		return topResult{view: &TopView{Numbers: numbers}}
 	}
-	return topAnswer{&TopView{numbers, &status}, err}
+	return topResult{&TopView{numbers, &status}, err}
 }
 
 // show draws a poll result. Once an interactive screen has data, errors only mark the data as
 // stale.
-func (s *screen) show(a topAnswer) error {
+func (s *screen) show(a topResult) error {
 	if s.stale = a.err; a.err == nil {
 		s.newest = a.view
 	} else if s.keys == nil || s.newest == nil {

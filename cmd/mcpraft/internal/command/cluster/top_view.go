@@ -37,9 +37,9 @@ var orders = []struct {
 }
 
 const (
-	maxRemarks = 3  // lines for problems
-	usualRows  = 10 // rows per table when there is no screen to fill
-	fewRows    = 3  // rows for each table before the selected table gets more
+	maxProblemLines = 3  // lines for problems
+	defaultRows     = 10 // rows per table when there is no screen to fill
+	minRows         = 3  // rows for each table before the selected table gets more
 )
 
 // A topTable is one table on the screen.
@@ -51,7 +51,7 @@ type topTable struct {
 }
 
 func (c *TopView) draw(p *cli.Page, f framing) {
-	remarks := c.remarks()
+	remarks := c.problems()
 	tables := []topTable{c.nodes(), c.servers(f), c.tools(f)}
 	if c.Users != nil {
 		tables = append(tables, c.users(f))
@@ -63,7 +63,7 @@ func (c *TopView) draw(p *cli.Page, f framing) {
 	shares := share(tables, f.table, f.lines-2-len(remarks)-2*len(tables))
 	for i, t := range tables {
 		if f.lines == 0 {
-			shares[i] = min(len(t.rows), usualRows)
+			shares[i] = min(len(t.rows), defaultRows)
 		}
 		p.Line("")
 		if len(t.rows) == 0 {
@@ -86,7 +86,7 @@ func share(tables []topTable, chosen byte, room int) []int {
 		more := max(min(min(len(tables[i].rows), most)-shares[i], room), 0)
 		shares[i], room = shares[i]+more, room-more
 	}
-	for most := 1; most <= fewRows; most++ {
+	for most := 1; most <= minRows; most++ {
 		for i := range tables {
 			give(i, most)
 		}
@@ -123,9 +123,9 @@ func (c *TopView) summary(p *cli.Page) {
 	p.Line("%s messages/s   %s errors/s   p50 %s   p99 %s", rateText(now.Messages.Rate), rateText(now.ErrorRate), cli.FormatMillis(now.P50), cli.FormatMillis(now.P99))
 }
 
-// remarks returns the cluster's problems, and the reasons for missing metrics that those do not
+// problems returns the cluster's problems, and the reasons for missing metrics that those do not
 // explain.
-func (c *TopView) remarks() (list []string) {
+func (c *TopView) problems() (list []string) {
 	if c.Status != nil {
 		list = slices.Clone(c.Status.Problems)
 	}
@@ -134,8 +134,8 @@ func (c *TopView) remarks() (list []string) {
 			list = append(list, cli.FirstNonEmpty(n.Problem, n.Node+" has no metrics yet"))
 		}
 	}
-	if len(list) > maxRemarks {
-		list = append(list[:maxRemarks-1], fmt.Sprintf("and %d more; to see all, run: mcpraft status", len(list)-maxRemarks+1))
+	if len(list) > maxProblemLines {
+		list = append(list[:maxProblemLines-1], fmt.Sprintf("and %d more; to see all, run: mcpraft status", len(list)-maxProblemLines+1))
 	}
 	return list
 }

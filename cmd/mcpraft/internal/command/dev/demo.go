@@ -24,13 +24,13 @@ import (
 )
 
 const (
-	demoNodes    = 3
-	demoUpstream = "trial"         // alias of the upstream that counts calls
-	demoDead     = 3 * time.Second // how long a killed node stays down
-	demoWhole    = 2 * time.Second // how long the cluster is healthy before the next kill
-	demoLast     = 8 * time.Second // final period in which no node is killed
-	demoSettle   = 60 * time.Second
-	demoLook     = 100 * time.Millisecond
+	demoNodes         = 3
+	demoUpstream      = "trial"         // alias of the upstream that counts calls
+	demoDowntime      = 3 * time.Second // how long a killed node stays down
+	demoHealthyPeriod = 2 * time.Second // how long the cluster is healthy before the next kill
+	demoLast          = 8 * time.Second // final period in which no node is killed
+	demoSettle        = 60 * time.Second
+	demoPollInterval  = 100 * time.Millisecond
 )
 
 func newDemoCommand(a *cli.App) *cobra.Command {
@@ -70,11 +70,11 @@ type demoRun struct {
 	duration time.Duration
 	clients  int
 
-	dev    *ownDev
-	admin  *adminapi.Client
-	begun  time.Time // start of the load
-	events []demoEvent
-	struck int // PID of the last process stopped; 0 if none
+	dev        *privateDev
+	admin      *adminapi.Client
+	startedAt  time.Time // start of the load
+	events     []demoEvent
+	stoppedPID int // PID of the last process stopped; 0 if none
 }
 
 // A demoEvent records the kill or restart of a node.
@@ -112,7 +112,7 @@ func (d *demoRun) run(ctx context.Context) (err error) {
 		err = errors.Join(err, <-served)
 	}()
 	d.app.Note("starting %d nodes", demoNodes)
-	if d.dev, err = startOwnDev(ctx, d.app, "--nodes", fmt.Sprint(demoNodes), "--restart-after", demoDead.String()); err != nil {
+	if d.dev, err = startPrivateDev(ctx, d.app, "--nodes", fmt.Sprint(demoNodes), "--restart-after", demoDowntime.String()); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.dev.stop()) }()
@@ -145,18 +145,18 @@ func (d *demoRun) measure(ctx context.Context, upstream *demo.Server, url string
 	d.app.Note("%d clients are calling tools through %d nodes for %v", d.clients, demoNodes, d.duration)
 	load, cancel := context.WithTimeout(ctx, d.duration)
 	defer cancel()
-	d.begun = time.Now()
+	d.startedAt = time.Now()
 	over := make(chan struct{})
 	go func() {
 		run.Run(load)
 		close(over)
 	}()
-	err = d.strikeInTurn(load)
+	err = d.injectFaults(load)
 	if err != nil {
 		cancel()
 	}
 	<-over
-	took := time.Since(d.begun)
+	took := time.Since(d.startedAt)
 	if err = errors.Join(err, ctx.Err()); err != nil {
 		return report, err
 	}
@@ -214,17 +214,17 @@ func await(ctx context.Context, try func() error) error {
 		select {
 		case <-ctx.Done():
 			return err
-		case <-time.After(demoLook):
+		case <-time.After(demoPollInterval):
 		}
 	}
 }
 
-// strikeInTurn repeatedly kills the leader, kills a follower and restarts a node, until the load is
-// nearly over. Before each step it waits for the cluster to be healthy for demoWhole.
-func (d *demoRun) strikeInTurn(load context.Context) error {
-	end := d.begun.Add(d.duration)
+// injectFaults repeatedly kills the leader, kills a follower and restarts a node, until the load is
+// nearly over. Before each step it waits for the cluster to be healthy for demoHealthyPeriod.
+func (d *demoRun) injectFaults(load context.Context) error {
+	end := d.startedAt.Add(d.duration)
 	for round := 0; ; round++ {
-		if await(load, func() error { return d.whole(load) }) != nil {
+		if await(load, func() error { return d.checkHealthy(load) }) != nil {
 			return nil //nolint:nilerr // the load is over
 		}
 		if round > 0 {
@@ -233,30 +233,30 @@ func (d *demoRun) strikeInTurn(load context.Context) error {
 			d.app.Note("%6.1f s  %s is back", last.Back, last.Node)
 		}
 		select {
-		case <-time.After(demoWhole):
+		case <-time.After(demoHealthyPeriod):
 		case <-load.Done():
 			return nil
 		}
 		if time.Until(end) < demoLast {
 			return nil
 		}
-		if err := d.strike(load, round); err != nil && load.Err() == nil {
+		if err := d.stopNode(load, round); err != nil && load.Err() == nil {
 			return err
 		}
 	}
 }
 
-func (d *demoRun) since() float64 { return time.Since(d.begun).Seconds() }
+func (d *demoRun) since() float64 { return time.Since(d.startedAt).Seconds() }
 
-// whole returns nil if every node is a serving voter and the last stopped process has been
+// checkHealthy returns nil if every node is a serving voter and the last stopped process has been
 // replaced.
-func (d *demoRun) whole(ctx context.Context) error {
-	ready, err := d.dev.now()
+func (d *demoRun) checkHealthy(ctx context.Context) error {
+	ready, err := d.dev.readReady()
 	if err != nil {
 		return err
 	}
-	if slices.ContainsFunc(ready.Nodes, func(n devReadyNode) bool { return n.PID == d.struck }) {
-		return fault.New(fault.Unavailable, "process %d has not been replaced", d.struck)
+	if slices.ContainsFunc(ready.Nodes, func(n devReadyNode) bool { return n.PID == d.stoppedPID }) {
+		return fault.New(fault.Unavailable, "process %d has not been replaced", d.stoppedPID)
 	}
 	members, _, err := d.admin.Members(ctx, &adminapi.MembersRequest{})
 	if err != nil {
@@ -274,13 +274,13 @@ func (d *demoRun) whole(ctx context.Context) error {
 	return nil
 }
 
-// strike kills or terminates the process of one node.
-func (d *demoRun) strike(ctx context.Context, round int) error {
+// stopNode kills or terminates the process of one node.
+func (d *demoRun) stopNode(ctx context.Context, round int) error {
 	leader, _, err := d.admin.Leader(ctx, &adminapi.LeaderRequest{})
 	if err != nil {
 		return err
 	}
-	ready, err := d.dev.now()
+	ready, err := d.dev.readReady()
 	if err != nil {
 		return err
 	}
@@ -304,7 +304,7 @@ func (d *demoRun) strike(ctx context.Context, round int) error {
 	if err := end(process); err != nil {
 		return fmt.Errorf("cannot stop %s (process %d): %w", e.Node, process.Pid, err)
 	}
-	e.At, d.struck = d.since(), process.Pid
+	e.At, d.stoppedPID = d.since(), process.Pid
 	d.events = append(d.events, e)
 	d.app.Note("%6.1f s  %s %s, the %s (process %d)", e.At, e.What, e.Node, e.Role, process.Pid)
 	return nil

@@ -20,8 +20,8 @@ func (r *devRun) banner(status adminapi.Status) error {
 	ready := r.readyNow()
 	secret := ready.Token
 	ready.Token = ""
-	took := time.Since(r.begun).Round(time.Millisecond)
-	if moved := r.home.moved(); moved != "" {
+	took := time.Since(r.startedAt).Round(time.Millisecond)
+	if moved := r.dataDir.portNotice(); moved != "" {
 		r.app.Note("%s", moved)
 	}
 	return r.app.Show(ready, func(p *cli.Page) {
@@ -36,7 +36,7 @@ func (r *devRun) banner(status adminapi.Status) error {
 		}
 		p.Line("")
 		p.Line("Over TCP, using only bash:")
-		for _, line := range overTCP(r.home.plan.Nodes[0].TCP, r.command("token show")) {
+		for _, line := range overTCP(r.dataDir.plan.Nodes[0].TCP, r.command("token show")) {
 			p.Line("  %s", line)
 		}
 		p.Line("")
@@ -51,8 +51,8 @@ func (r *devRun) bannerFields(status adminapi.Status, ready devReady, secret str
 		metrics = append(metrics, n.Admin+"/metrics")
 		nodes = append(nodes, fmt.Sprintf("%s pid %d", n.ID, n.PID))
 	}
-	data := r.home.dir
-	if r.home.ephemeral {
+	data := r.dataDir.dir
+	if r.dataDir.ephemeral {
 		data += " (deleted on exit)"
 	}
 	token := `saved in context "dev" (` + r.command("token show") + `)`
@@ -74,7 +74,7 @@ func (r *devRun) bannerFields(status adminapi.Status, ready devReady, secret str
 }
 
 func (r *devRun) history() string {
-	if r.home.reopened {
+	if r.dataDir.reopened {
 		return "existing cluster"
 	}
 	return "new cluster"

@@ -45,7 +45,7 @@ func serveDemo(ctx context.Context, l net.Listener, handler *demo.Server) error 
 // the same name that a user created. If a user removed the demo upstream, the next start adds it
 // again.
 func (r *devRun) registerDemo(ctx context.Context, client *adminapi.Client) error {
-	address := "http://" + net.JoinHostPort("127.0.0.1", strconv.Itoa(r.home.plan.Demo)) + "/mcp"
+	address := "http://" + net.JoinHostPort("127.0.0.1", strconv.Itoa(r.dataDir.plan.Demo)) + "/mcp"
 	put := &adminapi.PutUpstreamRequest{
 		WriteOptions: cli.IdempotentWrite(), Alias: demoAlias,
 		UpstreamSpec: adminapi.UpstreamSpec{Transport: record.TransportHTTP, URL: address, Metadata: map[string]string{demoMark: demoMarker}},
@@ -64,13 +64,13 @@ func (r *devRun) registerDemo(ctx context.Context, client *adminapi.Client) erro
 	return err
 }
 
-// demoPatience is how long dev waits for the demo upstream's listing.
-const demoPatience = 3 * time.Second
+// demoListTimeout is how long dev waits for the demo upstream's listing.
+const demoListTimeout = 3 * time.Second
 
 // demoListed waits until the demo upstream's tools are in the catalog, because the banner suggests
 // calling one.
 func demoListed(ctx context.Context, client *adminapi.Client) {
-	ctx, cancel := context.WithTimeout(ctx, demoPatience)
+	ctx, cancel := context.WithTimeout(ctx, demoListTimeout)
 	defer cancel()
 	for ctx.Err() == nil {
 		u, _, err := client.Upstream(ctx, &adminapi.UpstreamRequest{Alias: demoAlias})

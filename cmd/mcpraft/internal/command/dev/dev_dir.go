@@ -36,7 +36,7 @@ type devPlan struct {
 	Demo  int           `yaml:"demo,omitempty"`  // port of the demo upstream
 	Nodes []devNodePlan `yaml:"nodes"`
 
-	elsewhere bool // use random ports, after racing another process for the planned ones
+	randomPorts bool // use random ports, after racing another process for the planned ones
 }
 
 // A devNodePlan is one node and its loopback ports.
@@ -107,7 +107,7 @@ func (p *devPlan) claim() (own devPorts, err error) {
 		}
 	}()
 	for _, port := range p.ports() {
-		if p.elsewhere {
+		if p.randomPorts {
 			*port = 0
 		}
 		l, err := net.Listen("tcp", loopback(*port))
@@ -127,8 +127,8 @@ func (p *devPlan) claim() (own devPorts, err error) {
 	return own, nil
 }
 
-// taken reports whether another process holds any of the ports.
-func (p *devPlan) taken() bool {
+// portsInUse reports whether another process holds any of the ports.
+func (p *devPlan) portsInUse() bool {
 	return slices.ContainsFunc(p.ports(), func(port *int) bool {
 		l, err := net.Listen("tcp", loopback(*port))
 		if err == nil {
@@ -140,7 +140,7 @@ func (p *devPlan) taken() bool {
 
 func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
-// A devHome is the data directory of a dev cluster, locked by this process:
+// A devDir is the data directory of a dev cluster, locked by this process:
 //
 //	dev.yaml         the devPlan
 //	token            the administrator's token
@@ -149,19 +149,19 @@ func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.It
 //	ca.crt, ca.key   the cluster's certificate authority
 //	dev-1/           one directory per node: node.yaml, node.crt, node.key,
 //	                 node.log, and its data
-type devHome struct {
-	dir       string
-	ephemeral bool // removed by Close
-	reopened  bool // the directory already held a cluster
-	plan      devPlan
-	usual     int // port that clients expect; may be in use
-	token     string
-	lock      io.Closer
+type devDir struct {
+	dir         string
+	ephemeral   bool // removed by Close
+	reopened    bool // the directory already held a cluster
+	plan        devPlan
+	defaultPort int // port that clients expect; may be in use
+	token       string
+	lock        io.Closer
 }
 
-// openDevHome opens dir, or creates it with a cluster of n nodes. If n is 0, it accepts any
+// openDevDir opens dir, or creates it with a cluster of n nodes. If n is 0, it accepts any
 // existing cluster and defaults to one node.
-func openDevHome(dir string, n int, ephemeral bool) (*devHome, error) {
+func openDevDir(dir string, n int, ephemeral bool) (*devDir, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -170,22 +170,22 @@ func openDevHome(dir string, n int, ephemeral bool) (*devHome, error) {
 		return nil, fault.New(fault.Conflict, "another mcpraft dev process is using %s", dir).
 			WithHint("stop it, or use another directory: --data DIR, or --ephemeral")
 	}
-	h := &devHome{dir: dir, ephemeral: ephemeral, lock: lock}
-	if err := errors.Join(h.loadPlan(n), h.loadToken(), h.makeKeys()); err != nil {
+	h := &devDir{dir: dir, ephemeral: ephemeral, lock: lock}
+	if err := errors.Join(h.loadPlan(n), h.loadToken(), h.ensureKeyFile()); err != nil {
 		return nil, errors.Join(err, h.Close())
 	}
-	h.usual = h.plan.front()
+	h.defaultPort = h.plan.front()
 	return h, nil
 }
 
-func (h *devHome) path(elem ...string) string {
+func (h *devDir) path(elem ...string) string {
 	return filepath.Join(append([]string{h.dir}, elem...)...)
 }
 
 // maxPlanBytes limits the size of dev.yaml.
 const maxPlanBytes = 64 << 10
 
-func (h *devHome) loadPlan(n int) error {
+func (h *devDir) loadPlan(n int) error {
 	text, err := cli.ReadPrivate(h.path("dev.yaml"), maxPlanBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		h.plan = newDevPlan(max(n, 1))
@@ -215,7 +215,7 @@ func (h *devHome) loadPlan(n int) error {
 	return nil
 }
 
-func (h *devHome) loadToken() error {
+func (h *devDir) loadToken() error {
 	text, err := cli.ReadPrivate(h.path("token"), cli.MaxTokenBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		text = []byte(cli.DevTokenPrefix + rand.Text())
@@ -225,8 +225,8 @@ func (h *devHome) loadToken() error {
 	return err
 }
 
-// makeKeys creates the key file shared by all nodes if it does not exist.
-func (h *devHome) makeKeys() error {
+// ensureKeyFile creates the key file shared by all nodes if it does not exist.
+func (h *devDir) ensureKeyFile() error {
 	_, err := os.Stat(h.path("keys"))
 	if errors.Is(err, fs.ErrNotExist) {
 		_, err = nodeconf.NewKey(h.path("keys"), seal.AESGCM.String(), false)
@@ -236,7 +236,7 @@ func (h *devHome) makeKeys() error {
 
 // prepare chooses the ports and writes the nodes' certificates and configuration files. The output
 // is the same at every start, except for replaced ports and the certificates, which are reissued.
-func (h *devHome) prepare() (own devPorts, err error) {
+func (h *devDir) prepare() (own devPorts, err error) {
 	if own, err = h.plan.claim(); err != nil {
 		return devPorts{}, err
 	}
@@ -264,20 +264,20 @@ func (h *devHome) prepare() (own devPorts, err error) {
 	return own, cli.WritePrivate(h.path("dev.yaml"), text)
 }
 
-// moved returns a notice if the cluster is not on its usual port, or "".
-func (h *devHome) moved() string {
+// portNotice returns a notice if the cluster is not on its usual port, or "".
+func (h *devDir) portNotice() string {
 	at, until := h.plan.front(), "from now on"
-	if at == h.usual {
+	if at == h.defaultPort {
 		return ""
 	}
 	if h.reopened {
 		until = "for this run"
 	}
-	return fmt.Sprintf("port %d is in use by another process; the cluster uses port %d %s", h.usual, at, until)
+	return fmt.Sprintf("port %d is in use by another process; the cluster uses port %d %s", h.defaultPort, at, until)
 }
 
 // authority returns the cluster's CA, creating it on the first start.
-func (h *devHome) authority() (*peer.CA, error) {
+func (h *devDir) authority() (*peer.CA, error) {
 	cert, key := h.path("ca.crt"), h.path("ca.key")
 	ca, err := peer.LoadCA(cert, key)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -289,7 +289,7 @@ func (h *devHome) authority() (*peer.CA, error) {
 	return ca, ca.Pair().Write(cert, key, true)
 }
 
-func (h *devHome) prepareNode(ca *peer.CA, n devNodePlan) error {
+func (h *devDir) prepareNode(ca *peer.CA, n devNodePlan) error {
 	if err := os.MkdirAll(h.path(n.ID), 0o700); err != nil {
 		return err
 	}
@@ -307,13 +307,13 @@ func (h *devHome) prepareNode(ca *peer.CA, n devNodePlan) error {
 	return cli.WritePrivate(h.configFile(n.ID), text.Bytes())
 }
 
-func (h *devHome) configFile(id string) string { return h.path(id, "node.yaml") }
+func (h *devDir) configFile(id string) string { return h.path(id, "node.yaml") }
 
 // Path exposes path to the template.
-func (h *devHome) Path(elem ...string) string { return h.path(elem...) }
+func (h *devDir) Path(elem ...string) string { return h.path(elem...) }
 
 // CommandFile returns the path of the file that lists the commands allowed as stdio upstreams.
-func (h *devHome) CommandFile() string { return h.path("commands.yaml") }
+func (h *devDir) CommandFile() string { return h.path("commands.yaml") }
 
 // devNodeFile is the template for a node's configuration. It uses small caches because several
 // nodes share one machine.
@@ -353,7 +353,7 @@ shutdown: {drain: 5s}
 `))
 
 // Close unlocks the directory, and removes it if it is ephemeral.
-func (h *devHome) Close() error {
+func (h *devDir) Close() error {
 	err := h.lock.Close()
 	if h.ephemeral {
 		err = errors.Join(err, os.RemoveAll(h.dir))

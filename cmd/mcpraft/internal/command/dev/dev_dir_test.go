@@ -82,7 +82,7 @@ func TestWhoHasLostAPortBeginsElsewhere(t *testing.T) {
 	for _, port := range p.ports() {
 		before = append(before, *port)
 	}
-	p.elsewhere = true
+	p.randomPorts = true
 	own, err := p.claim()
 	if err != nil {
 		t.Fatal(err)
@@ -95,9 +95,9 @@ func TestWhoHasLostAPortBeginsElsewhere(t *testing.T) {
 	}
 }
 
-func openHome(t *testing.T, dir string, n int) *devHome {
+func openHome(t *testing.T, dir string, n int) *devDir {
 	t.Helper()
-	h, err := openDevHome(dir, n, false)
+	h, err := openDevDir(dir, n, false)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,7 +139,7 @@ func TestDevHomeKeepsTheClusterBetweenRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	if _, err := openDevHome(dir, 1, false); fault.Of(err) != fault.Conflict {
+	if _, err := openDevDir(dir, 1, false); fault.Of(err) != fault.Conflict {
 		t.Errorf("a cluster of 3 opened as one of 1: %v", err)
 	}
 }
@@ -169,20 +169,20 @@ func TestAPortThatIsTakenIsReplacedForOneRun(t *testing.T) {
 	h = openHome(t, dir, 0)
 	start()
 	other.Close()
-	if want := fmt.Sprintf("%d is in use", usual); h.plan.Front == usual || !strings.Contains(h.moved(), want) {
-		t.Errorf("port %d is in use, the cluster is at %d, and the banner says %q", usual, h.plan.Front, h.moved())
+	if want := fmt.Sprintf("%d is in use", usual); h.plan.Front == usual || !strings.Contains(h.portNotice(), want) {
+		t.Errorf("port %d is in use, the cluster is at %d, and the banner says %q", usual, h.plan.Front, h.portNotice())
 	}
 	h = openHome(t, dir, 0)
 	defer h.Close()
-	if h.plan.Front != usual || h.moved() != "" {
-		t.Errorf("port %d is free again, and the cluster goes to %d%s", usual, h.plan.Front, h.moved())
+	if h.plan.Front != usual || h.portNotice() != "" {
+		t.Errorf("port %d is free again, and the cluster goes to %d%s", usual, h.plan.Front, h.portNotice())
 	}
 }
 
 func TestDevHomeIsForOneProcess(t *testing.T) {
 	dir := t.TempDir()
 	h := openHome(t, dir, 1)
-	if _, err := openDevHome(dir, 1, false); fault.Of(err) != fault.Conflict {
+	if _, err := openDevDir(dir, 1, false); fault.Of(err) != fault.Conflict {
 		t.Errorf("opened twice: %v", err)
 	}
 	if err := h.Close(); err != nil {
@@ -196,7 +196,7 @@ func TestDevHomeIsForOneProcess(t *testing.T) {
 
 func TestEphemeralHomeIsRemoved(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "gone")
-	h, err := openDevHome(dir, 1, true)
+	h, err := openDevDir(dir, 1, true)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -221,7 +221,7 @@ func TestSecretsThatOthersMayReadAreRefused(t *testing.T) {
 	if err := os.Chmod(token, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := openDevHome(dir, 1, false); fault.Of(err) != fault.Forbidden {
+	if _, err := openDevDir(dir, 1, false); fault.Of(err) != fault.Forbidden {
 		t.Errorf("a token that others may read was taken: %v", err)
 	}
 }
@@ -248,10 +248,10 @@ func TestNodeFileIsAValidConfiguration(t *testing.T) {
 }
 
 func TestDevSaysAtOnceThatTheDiskIsFull(t *testing.T) {
-	if err := enoughRoom("/data", 40<<30, 40); err != nil {
+	if err := checkFreeSpace("/data", 40<<30, 40); err != nil {
 		t.Error(err)
 	}
-	if err := enoughRoom("/data", 1<<30, 1); fault.Of(err) != fault.Unavailable || !strings.Contains(err.Error(), "1.0 GiB") {
+	if err := checkFreeSpace("/data", 1<<30, 1); fault.Of(err) != fault.Unavailable || !strings.Contains(err.Error(), "1.0 GiB") {
 		t.Errorf("on a full disk: %v", err)
 	}
 }
@@ -261,12 +261,12 @@ func TestAClusterThatIsNotKeptReturnsTheContext(t *testing.T) {
 	config := t.TempDir()
 	a.Getenv = func(name string) string { return map[string]string{"XDG_CONFIG_HOME": config}[name] }
 	run := func() *devRun {
-		h, err := openDevHome(t.TempDir(), 1, true)
+		h, err := openDevDir(t.TempDir(), 1, true)
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = h.Close() })
-		r := &devRun{app: a, home: h, nodes: []*devNode{{}}}
+		r := &devRun{app: a, dataDir: h, nodes: []*devNode{{}}}
 		if err := r.saveContext(cli.Target{Token: h.token}); err != nil {
 			t.Fatal(err)
 		}
@@ -281,13 +281,13 @@ func TestAClusterThatIsNotKeptReturnsTheContext(t *testing.T) {
 	}
 
 	first := run()
-	if err := run().forget(); err != nil {
+	if err := run().cleanUp(); err != nil {
 		t.Fatal(err)
 	}
-	if got := inUse(); got != first.home.token {
+	if got := inUse(); got != first.dataDir.token {
 		t.Errorf("after a second run the context has the token %q, not that of the first, which goes on", got)
 	}
-	if err := first.forget(); err != nil {
+	if err := first.cleanUp(); err != nil {
 		t.Fatal(err)
 	}
 	if got := inUse(); got != "" {
@@ -295,7 +295,7 @@ func TestAClusterThatIsNotKeptReturnsTheContext(t *testing.T) {
 	}
 
 	first, second := run(), run()
-	if err := errors.Join(first.forget(), os.RemoveAll(first.home.dir), second.forget()); err != nil {
+	if err := errors.Join(first.cleanUp(), os.RemoveAll(first.dataDir.dir), second.cleanUp()); err != nil {
 		t.Fatal(err)
 	}
 	if got := inUse(); got != "" {
@@ -307,7 +307,7 @@ func TestDevNamesTheClustersThatItDoesNotOpen(t *testing.T) {
 	state := t.TempDir()
 	one := openHome(t, filepath.Join(state, devFolder(0)), 0)
 	defer one.Close()
-	if others := keptBeside(one.dir); len(others) > 0 {
+	if others := siblingClusters(one.dir); len(others) > 0 {
 		t.Errorf("there is no other cluster, and it names %q", others)
 	}
 	three := openHome(t, filepath.Join(state, devFolder(3)), 3)
@@ -318,10 +318,10 @@ func TestDevNamesTheClustersThatItDoesNotOpen(t *testing.T) {
 		t.Fatal(err)
 	}
 	own.close()
-	if others := keptBeside(one.dir); len(others) != 1 || !strings.Contains(others[0], three.dir+" (mcpraft dev --nodes 3)") {
+	if others := siblingClusters(one.dir); len(others) != 1 || !strings.Contains(others[0], three.dir+" (mcpraft dev --nodes 3)") {
 		t.Errorf("a cluster of three is kept beside, and it names %q", others)
 	}
-	if others := keptBeside(three.dir); len(others) > 0 {
+	if others := siblingClusters(three.dir); len(others) > 0 {
 		t.Errorf("nothing is kept in %s yet, and it names %q", one.dir, others)
 	}
 }

@@ -16,7 +16,7 @@ const (
 	frontConnections = 1024                   // concurrent; more wait in the accept queue
 	frontProbeEvery  = 250 * time.Millisecond // interval between readiness probes
 	frontProbeLimit  = time.Second            // timeout of one probe
-	frontHold        = 5 * time.Second        // how long a connection waits for an available node
+	frontWaitTimeout = 5 * time.Second        // how long a connection waits for an available node
 	frontRetry       = 100 * time.Millisecond // delay between attempts to find a node
 )
 
@@ -147,10 +147,10 @@ func pass(dst, src net.Conn) {
 }
 
 // connect dials a node. It prefers the current node if it is ready, then the next ready node, then
-// any node, because existing sessions work without a leader. It retries for frontHold, which covers
+// any node, because existing sessions work without a leader. It retries for frontWaitTimeout, which covers
 // an election.
 func (f *devFront) connect(ctx context.Context) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, frontHold)
+	ctx, cancel := context.WithTimeout(ctx, frontWaitTimeout)
 	defer cancel()
 	for {
 		for _, wantReady := range []bool{true, false} {

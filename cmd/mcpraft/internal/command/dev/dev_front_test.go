@@ -86,7 +86,7 @@ func startFront(t *testing.T, nodes ...*frontNode) string {
 // whoAnswers asks over a connection of its own.
 func whoAnswers(t *testing.T, base string) string {
 	t.Helper()
-	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: frontHold + 5*time.Second}
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: frontWaitTimeout + 5*time.Second}
 	resp, err := client.Get(base + "/name")
 	if err != nil {
 		t.Fatal(err)

@@ -14,20 +14,20 @@ import (
 
 // Limits on the node logs that dev retains.
 const (
-	devLogBytes  = 32 << 20 // per log file; the previous file is kept as <file>.1
-	devLineBytes = 16 << 10 // per line; longer lines are truncated
-	devHeldLines = 256      // buffered until the banner is printed; more are only counted
+	devLogBytes         = 32 << 20 // per log file; the previous file is kept as <file>.1
+	devLineBytes        = 16 << 10 // per line; longer lines are truncated
+	devMaxBufferedLines = 256      // buffered until the banner is printed; more are only counted
 )
 
 // A devGate buffers log lines until it is opened, so that they do not interleave with the banner.
 // It is safe for concurrent use.
 type devGate struct {
-	mu      sync.Mutex
-	out     io.Writer
-	open    bool
-	shut    bool
-	held    []string
-	dropped int
+	mu       sync.Mutex
+	out      io.Writer
+	open     bool
+	closed   bool
+	buffered []string
+	dropped  int
 }
 
 // Print prints line now, or when the gate opens.
@@ -35,11 +35,11 @@ func (g *devGate) Print(line string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
-	case g.shut:
+	case g.closed:
 	case g.open:
 		fmt.Fprintln(g.out, line)
-	case len(g.held) < devHeldLines:
-		g.held = append(g.held, line)
+	case len(g.buffered) < devMaxBufferedLines:
+		g.buffered = append(g.buffered, line)
 	default:
 		g.dropped++
 	}
@@ -49,13 +49,13 @@ func (g *devGate) Print(line string) {
 func (g *devGate) Open() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, line := range g.held {
+	for _, line := range g.buffered {
 		fmt.Fprintln(g.out, line)
 	}
 	if g.dropped > 0 {
 		fmt.Fprintf(g.out, "… and %d more lines, see the log files\n", g.dropped)
 	}
-	g.open, g.held, g.dropped = true, nil, 0
+	g.open, g.buffered, g.dropped = true, nil, 0
 }
 
 // Shut flushes the buffered lines and discards all later ones. Nodes that shut down in sequence log
@@ -64,7 +64,7 @@ func (g *devGate) Shut() {
 	g.Open()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.shut = true
+	g.closed = true
 }
 
 // A devLog receives the output of one node. It writes every line to the node's log file. Warnings,
@@ -128,7 +128,7 @@ func (l *devLog) put(line []byte) {
 	}
 	l.store(line)
 	text := strings.TrimSpace(string(line))
-	if text == "" || !worthShowing(text) {
+	if text == "" || !shouldShow(text) {
 		return
 	}
 	text = cli.Escape(text)
@@ -152,8 +152,8 @@ func (l *devLog) store(line []byte) {
 	l.size += int64(n)
 }
 
-// worthShowing reports whether a line of node output is shown to the user.
-func worthShowing(line string) bool {
+// shouldShow reports whether a line of node output is shown to the user.
+func shouldShow(line string) bool {
 	if !strings.HasPrefix(line, devnode.LogPrefix) {
 		return true
 	}

@@ -11,7 +11,7 @@ import (
 func TestGateHoldsLinesUntilItIsOpened(t *testing.T) {
 	var out bytes.Buffer
 	g := &devGate{out: &out}
-	for range devHeldLines + 3 {
+	for range devMaxBufferedLines + 3 {
 		g.Print("early")
 	}
 	if out.Len() != 0 {
@@ -20,7 +20,7 @@ func TestGateHoldsLinesUntilItIsOpened(t *testing.T) {
 	g.Open()
 	g.Print("late")
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
-	if n := len(lines); n != devHeldLines+2 || lines[n-2] != "… and 3 more lines, see the log files" || lines[n-1] != "late" {
+	if n := len(lines); n != devMaxBufferedLines+2 || lines[n-2] != "… and 3 more lines, see the log files" || lines[n-1] != "late" {
 		t.Errorf("%d lines, the last ones %q", n, lines[n-2:])
 	}
 }

@@ -50,7 +50,7 @@ func (n *devNode) Run(ctx, force context.Context) error {
 	defer runtime.UnlockOSThread()
 	wait := n.restartAfter
 	for {
-		ended, err := n.once(ctx, force)
+		ended, err := n.runOnce(ctx, force)
 		if err != nil {
 			return fmt.Errorf("cannot start node %s: %w", n.id, err)
 		}
@@ -67,8 +67,8 @@ func (n *devNode) Run(ctx, force context.Context) error {
 	}
 }
 
-// once runs the node's process until it exits and describes the exit.
-func (n *devNode) once(ctx, force context.Context) (ended string, err error) {
+// runOnce runs the node's process until it exits and describes the exit.
+func (n *devNode) runOnce(ctx, force context.Context) (ended string, err error) {
 	self, err := os.Executable()
 	if err != nil {
 		return "", err

@@ -16,27 +16,27 @@ import (
 )
 
 const (
-	ownDevStart = 60 * time.Second // timeout for an ownDev to become ready
-	ownDevStop  = 30 * time.Second // timeout for it to exit
-	ownDevLook  = 50 * time.Millisecond
+	privateDevStartTimeout = 60 * time.Second // timeout for a privateDev to become ready
+	privateDevStopTimeout  = 30 * time.Second // timeout for it to exit
+	privateDevPollInterval = 50 * time.Millisecond
 )
 
-// An ownDev is a private dev cluster started by another command. Its ready file, contexts and data
+// A privateDev is a private dev cluster started by another command. Its ready file, contexts and data
 // are temporary, and the user's current context is not changed.
-type ownDev struct {
+type privateDev struct {
 	dir   string
 	ready devReady // as first read
 	child *exec.Cmd
 	ended chan error // result of child.Wait
 }
 
-// startOwnDev runs mcpraft dev with args and waits until it is ready.
-func startOwnDev(ctx context.Context, a *cli.App, args ...string) (_ *ownDev, err error) {
+// startPrivateDev runs mcpraft dev with args and waits until it is ready.
+func startPrivateDev(ctx context.Context, a *cli.App, args ...string) (_ *privateDev, err error) {
 	dir, err := os.MkdirTemp("", cli.DevTempPrefix)
 	if err != nil {
 		return nil, err
 	}
-	d := &ownDev{dir: dir, ended: make(chan error, 1)}
+	d := &privateDev{dir: dir, ended: make(chan error, 1)}
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, d.stop())
@@ -66,11 +66,11 @@ func startOwnDev(ctx context.Context, a *cli.App, args ...string) (_ *ownDev, er
 	return nil, err
 }
 
-func (d *ownDev) readyFile() string { return filepath.Join(d.dir, "ready.json") }
+func (d *privateDev) readyFile() string { return filepath.Join(d.dir, "ready.json") }
 
 // commandFile returns the path of the file of allowed stdio commands, from the context that the
 // cluster saved.
-func (d *ownDev) commandFile() (string, error) {
+func (d *privateDev) commandFile() (string, error) {
 	a := &cli.App{Getenv: func(name string) string { return map[string]string{"XDG_CONFIG_HOME": d.dir}[name] }}
 	saved, err := a.LoadContexts()
 	if err != nil {
@@ -79,8 +79,8 @@ func (d *ownDev) commandFile() (string, error) {
 	return saved.Saved[cli.DevContext].CommandFile, nil
 }
 
-// now rereads the ready file. Process IDs change when nodes restart.
-func (d *ownDev) now() (ready devReady, err error) {
+// readReady rereads the ready file. Process IDs change when nodes restart.
+func (d *privateDev) readReady() (ready devReady, err error) {
 	text, err := os.ReadFile(d.readyFile())
 	if err != nil {
 		return ready, err
@@ -88,13 +88,13 @@ func (d *ownDev) now() (ready devReady, err error) {
 	return ready, json.Unmarshal(text, &ready)
 }
 
-func (d *ownDev) await(ctx context.Context) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, ownDevStart)
+func (d *privateDev) await(ctx context.Context) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, privateDevStartTimeout)
 	defer cancel()
-	tick := time.NewTicker(ownDevLook)
+	tick := time.NewTicker(privateDevPollInterval)
 	defer tick.Stop()
 	for {
-		if d.ready, err = d.now(); err == nil {
+		if d.ready, err = d.readReady(); err == nil {
 			return nil
 		}
 		select {
@@ -103,22 +103,22 @@ func (d *ownDev) await(ctx context.Context) (err error) {
 			d.ended <- err // put it back for d.end
 			return fault.New(fault.Unavailable, "the cluster did not start")
 		case <-ctx.Done():
-			return fault.New(fault.Timeout, "the cluster was not ready within %v", ownDevStart)
+			return fault.New(fault.Timeout, "the cluster was not ready within %v", privateDevStartTimeout)
 		}
 	}
 }
 
 // stop terminates the cluster, waits for it and removes its files.
-func (d *ownDev) stop() error { return errors.Join(d.end(), os.RemoveAll(d.dir)) }
+func (d *privateDev) stop() error { return errors.Join(d.end(), os.RemoveAll(d.dir)) }
 
-func (d *ownDev) end() error {
+func (d *privateDev) end() error {
 	if d.child == nil {
 		return nil
 	}
 	_ = cli.Terminate(d.child.Process)
 	select {
 	case <-d.ended: //nolint:errcheck // how it ended does not matter any more
-	case <-time.After(ownDevStop):
+	case <-time.After(privateDevStopTimeout):
 		_ = d.child.Process.Kill()
 		<-d.ended //nolint:errcheck // likewise
 	}

@@ -33,8 +33,8 @@ func (r devReady) mcps() []string {
 }
 
 func (r *devRun) readyNow() devReady {
-	plan := r.home.plan
-	doc := devReady{Token: r.home.token, Front: "http://" + loopback(plan.front())}
+	plan := r.dataDir.plan
+	doc := devReady{Token: r.dataDir.token, Front: "http://" + loopback(plan.front())}
 	for i, n := range plan.Nodes {
 		doc.Nodes = append(doc.Nodes, devReadyNode{
 			ID: n.ID, PID: r.nodes[i].PID(),

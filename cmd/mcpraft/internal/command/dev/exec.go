@@ -66,7 +66,7 @@ func execWithTarget(ctx context.Context, a *cli.App, args []string) error {
 
 // execWithNode runs the command against a private dev cluster.
 func execWithNode(ctx context.Context, a *cli.App, nodes int, args []string) (err error) {
-	own, err := startOwnDev(ctx, a, "--nodes", fmt.Sprint(nodes))
+	own, err := startPrivateDev(ctx, a, "--nodes", fmt.Sprint(nodes))
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ prompts for a passphrase, which is required to use the secret half.`,
   mcpraft keys kit create recovery.kit --no-passphrase`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) (err error) {
-			made := madeKit{File: args[0], Public: args[0] + ".pub"}
+			made := createdKit{File: args[0], Public: args[0] + ".pub"}
 			for _, file := range []string{made.File, made.Public} {
 				if _, err := os.Lstat(file); !errors.Is(err, fs.ErrNotExist) {
 					return fault.New(fault.Conflict, "%s already exists", file).WithHint("choose another name: a kit is never overwritten")
@@ -72,14 +72,14 @@ prompts for a passphrase, which is required to use the secret half.`,
 	return cmd
 }
 
-// A madeKit names the files of a new recovery kit.
-type madeKit struct {
+// A createdKit names the files of a new recovery kit.
+type createdKit struct {
 	Kit    string `json:"kit"`
 	File   string `json:"file"`
 	Public string `json:"public_file"`
 }
 
-func (m *madeKit) write(passphrase string) error {
+func (m *createdKit) write(passphrase string) error {
 	kit, err := seal.NewKit()
 	if err != nil {
 		return err
@@ -98,7 +98,7 @@ func (m *madeKit) write(passphrase string) error {
 	return nil
 }
 
-func (m *madeKit) draw(p *cli.Page) {
+func (m *createdKit) draw(p *cli.Page) {
 	p.Fields([2]string{"kit", m.Kit}, [2]string{"secret half", m.File}, [2]string{"public half", m.Public})
 	p.Line("")
 	p.Line("1. Copy %s to every node, set it as keys.recovery_file, and restart the nodes one at a time.", m.Public)

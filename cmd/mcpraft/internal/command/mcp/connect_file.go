@@ -19,10 +19,10 @@ import (
 
 // A clientFile is an MCP client's configuration file as it was read from disk.
 type clientFile struct {
-	path string
-	text []byte
-	mode fs.FileMode // mode of the existing file, else 0600
-	had  bool        // whether the file exists
+	path   string
+	text   []byte
+	mode   fs.FileMode // mode of the existing file, else 0600
+	exists bool        // whether the file exists
 }
 
 // openClientFile reads the file at path. A missing file is treated as empty.
@@ -41,7 +41,7 @@ func openClientFile(path string) (*clientFile, error) {
 	if info.Size() > clientfile.MaxBytes {
 		return nil, fault.New(fault.TooLarge, "%s is too large: %d bytes (limit %d)", path, info.Size(), clientfile.MaxBytes)
 	}
-	f.had, f.mode = true, info.Mode().Perm()
+	f.exists, f.mode = true, info.Mode().Perm()
 	f.text, err = os.ReadFile(path)
 	return f, cli.FileError(path, err)
 }
@@ -80,7 +80,7 @@ func (f *clientFile) open() bool { return f.mode&0o044 != 0 }
 // not exist. In a git work tree, where the copy's secrets could be committed, the copy goes into
 // the directory elsewhere, if set.
 func (f *clientFile) backUp(now time.Time, elsewhere string) (string, error) {
-	if !f.had {
+	if !f.exists {
 		return "", nil
 	}
 	path := f.path + "." + now.Format("20060102-150405.000") + ".bak"

@@ -68,13 +68,13 @@ func probeCommand(ctx context.Context, env []string, command string, args []stri
 func listOverStdio(in io.Writer, out io.Reader) (int, error) {
 	lines := bufio.NewReaderSize(out, 64<<10)
 	hello := fmt.Sprintf(`{"protocolVersion":%q,"capabilities":{},"clientInfo":{"name":"mcpraft connect","version":%q}}`, mcp.NewestLegacy, cli.CurrentBuild().Version)
-	if _, err := askOverStdio(in, lines, mcp.Request(mcp.NumberID(1), mcp.Initialize, []byte(hello))); err != nil {
+	if _, err := callOverStdio(in, lines, mcp.Request(mcp.NumberID(1), mcp.Initialize, []byte(hello))); err != nil {
 		return 0, err
 	}
 	if err := writeLine(in, mcp.Notification(mcp.Initialized, nil)); err != nil {
 		return 0, err
 	}
-	answer, err := askOverStdio(in, lines, mcp.Request(mcp.NumberID(2), mcp.ToolsList, []byte("{}")))
+	answer, err := callOverStdio(in, lines, mcp.Request(mcp.NumberID(2), mcp.ToolsList, []byte("{}")))
 	if err != nil {
 		return 0, err
 	}
@@ -85,7 +85,7 @@ func listOverStdio(in io.Writer, out io.Reader) (int, error) {
 	return n, nil
 }
 
-func askOverStdio(in io.Writer, lines *bufio.Reader, q *mcp.Message) (*mcp.Message, error) {
+func callOverStdio(in io.Writer, lines *bufio.Reader, q *mcp.Message) (*mcp.Message, error) {
 	if err := writeLine(in, q); err != nil {
 		return nil, err
 	}

@@ -99,7 +99,7 @@ byte. With several messages, each message follows its role.`,
 			}
 			return mcpconn.WithGateway(a, cmd, func(ctx context.Context, g *mcpconn.Gateway) error {
 				return g.WithNamed(ctx, mcpconn.ClientConfig(a), mcp.PromptsList, "prompts", args[0], func(ctx context.Context, f mcpconn.Match) error {
-					if err := promptTakes(args[0], f.Item, values); err != nil {
+					if err := checkPromptArguments(args[0], f.Item, values); err != nil {
 						return err
 					}
 					params := fmt.Appendf(nil, `{"name":%s,"arguments":%s}`, mcp.Quote(f.Name), arguments)
@@ -118,9 +118,9 @@ byte. With several messages, each message follows its role.`,
 	}
 }
 
-// promptTakes returns an error if values lacks a required argument. prompt is the list entry, or
+// checkPromptArguments returns an error if values lacks a required argument. prompt is the list entry, or
 // nil if unknown.
-func promptTakes(name string, prompt []byte, values map[string]string) error {
+func checkPromptArguments(name string, prompt []byte, values map[string]string) error {
 	var list []struct {
 		Name        string `json:"name"`
 		Description string `json:"description"`

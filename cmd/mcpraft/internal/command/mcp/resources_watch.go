@@ -28,8 +28,8 @@ var watchEvents = []string{"create", "update", "delete"}
 
 // Keys that the gateway sets in the _meta of an update notification.
 const (
-	metaEvent = "io.github.mcpraft/event"
-	metaBegun = "io.github.mcpraft/begun" // synthetic update: the server has only now received the subscription
+	metaEvent      = "io.github.mcpraft/event"
+	metaSubscribed = "io.github.mcpraft/begun" // synthetic update: the server has only now received the subscription
 )
 
 func newResourcesWatchCommand(a *cli.App) *cobra.Command {
@@ -77,10 +77,10 @@ type resourceWatch struct {
 	events   []string
 	count    int
 
-	to    *io.PipeWriter
-	lines *bufio.Reader
-	seen  int
-	told  []string // URIs for which a change was printed
+	to      *io.PipeWriter
+	lines   *bufio.Reader
+	seen    int
+	printed []string // URIs for which a change was printed
 }
 
 // A resourceChange is the printed form of one change.
@@ -139,10 +139,10 @@ func (w *resourceWatch) joined() bool { return w.upstream != "" && len(w.events)
 // watch subscribes and prints the notifications.
 func (w *resourceWatch) watch() error {
 	hello := fmt.Sprintf(`{"protocolVersion":%q,"capabilities":{},"clientInfo":{"name":"mcpraft","version":%s}}`, mcp.V20251125, mcp.Quote(cli.CurrentBuild().Version))
-	if err := w.ask(0, mcp.Initialize, []byte(hello)); err != nil {
+	if err := w.call(0, mcp.Initialize, []byte(hello)); err != nil {
 		return err
 	}
-	if err := w.say(mcp.Notification(mcp.Initialized, nil)); err != nil {
+	if err := w.send(mcp.Notification(mcp.Initialized, nil)); err != nil {
 		return err
 	}
 	for i, uri := range w.uris {
@@ -157,7 +157,7 @@ func (w *resourceWatch) watch() error {
 			}
 			params = mcp.WithField(params, list, "events")
 		}
-		if err := w.ask(i+1, mcp.ResourcesSub, params); err != nil {
+		if err := w.call(i+1, mcp.ResourcesSub, params); err != nil {
 			return err
 		}
 	}
@@ -170,14 +170,14 @@ func (w *resourceWatch) watch() error {
 	return nil
 }
 
-func (w *resourceWatch) say(m *mcp.Message) error {
+func (w *resourceWatch) send(m *mcp.Message) error {
 	_, err := w.to.Write(append(m.Bytes(), '\n'))
 	return err
 }
 
-// ask sends a request and waits for its response.
-func (w *resourceWatch) ask(id int, method string, params []byte) error {
-	if err := w.say(mcp.Request(mcp.NumberID(int64(id)), method, params)); err != nil {
+// call sends a request and waits for its response.
+func (w *resourceWatch) call(id int, method string, params []byte) error {
+	if err := w.send(mcp.Request(mcp.NumberID(int64(id)), method, params)); err != nil {
 		return err
 	}
 	for {
@@ -206,11 +206,11 @@ func (w *resourceWatch) next() (*mcp.Message, error) {
 		return nil, err
 	}
 	uri := cli.JSONString(m.Params(), "uri")
-	again := slices.Contains(w.told, uri) // it may have changed while the server was unavailable
-	if m.Method() == mcp.ResourceUpdated && (again || mcp.Field(m.Params(), "_meta", metaBegun) == nil) {
+	again := slices.Contains(w.printed, uri) // it may have changed while the server was unavailable
+	if m.Method() == mcp.ResourceUpdated && (again || mcp.Field(m.Params(), "_meta", metaSubscribed) == nil) {
 		w.seen++
 		if !again {
-			w.told = append(w.told, uri)
+			w.printed = append(w.printed, uri)
 		}
 		event := cli.FirstNonEmpty(cli.JSONString(m.Params(), "_meta", metaEvent), "update")
 		if _, own, ok := catalog.UnwrapURI(uri); ok && w.joined() {

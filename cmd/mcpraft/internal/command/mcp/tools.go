@@ -37,7 +37,7 @@ tools, see mcpraft virtual.`,
 	}
 	cmd.AddCommand(newToolsListCommand(a), newToolsFindCommand(a), newToolsShowCommand(a), newToolsCallCommand(a),
 		newToolsHideCommand(a, true), newToolsHideCommand(a, false),
-		newToolsReviewCommand(a), newToolsJudgeCommand(a, true), newToolsJudgeCommand(a, false))
+		newToolsReviewCommand(a), newToolsDecisionCommand(a, true), newToolsDecisionCommand(a, false))
 	return cmd
 }
 
@@ -152,7 +152,7 @@ tool reports an error, the exit code is 1.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			call := toolCall{app: a, name: args[0], to: to}
 			var err error
-			if call.given, err = toolschema.ReadArguments(a, args[1:], call.hint()); err != nil {
+			if call.flagArguments, err = toolschema.ReadArguments(a, args[1:], call.hint()); err != nil {
 				return err
 			}
 			if arguments != "" {
@@ -178,11 +178,11 @@ tool reports an error, the exit code is 1.`,
 
 // A toolCall is a tool call specified on the command line.
 type toolCall struct {
-	app    *cli.App
-	name   string // as typed
-	given  []toolschema.Argument
-	object map[string]json.RawMessage // value of --json, or nil
-	to     mcpconn.OutFile
+	app           *cli.App
+	name          string // as typed
+	flagArguments []toolschema.Argument
+	object        map[string]json.RawMessage // value of --json, or nil
+	to            mcpconn.OutFile
 }
 
 // progressToken requests progress notifications. It can be constant because a session runs one call
@@ -224,7 +224,7 @@ func (t *toolCall) run(ctx context.Context, f mcpconn.Match) error {
 		return nil
 	}
 	if f.Item != nil {
-		if lacks := t.lacks(f.Item, arguments); lacks != "" {
+		if lacks := t.missingArguments(f.Item, arguments); lacks != "" {
 			t.app.Note("%s; %s", lacks, t.hint())
 		}
 	}
@@ -240,14 +240,14 @@ func (t *toolCall) arguments(ctx context.Context, f mcpconn.Match) ([]byte, erro
 		values = make(map[string]json.RawMessage)
 	}
 	var schema toolschema.Schema
-	if len(t.given) > 0 {
+	if len(t.flagArguments) > 0 {
 		tool, err := f.Tool(ctx)
 		if err != nil {
 			return nil, err
 		}
 		schema = toolschema.New(mcp.Field(tool, "inputSchema"))
 	}
-	for _, one := range t.given {
+	for _, one := range t.flagArguments {
 		of, known := schema.Property(one.Key)
 		if !known {
 			t.app.Note("%s has no argument %s; %s", t.name, one.Key, t.hint())
@@ -265,8 +265,8 @@ func (t *toolCall) arguments(ctx context.Context, f mcpconn.Match) ([]byte, erro
 	return json.Marshal(values)
 }
 
-// lacks describes the required arguments that are missing, or returns "".
-func (t *toolCall) lacks(tool, arguments []byte) string {
+// missingArguments describes the required arguments that are missing, or returns "".
+func (t *toolCall) missingArguments(tool, arguments []byte) string {
 	var missing []string
 	schema := toolschema.New(mcp.Field(tool, "inputSchema"))
 	for _, name := range schema.Required() {

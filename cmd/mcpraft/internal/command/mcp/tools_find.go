@@ -15,16 +15,16 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
 
-// A foundTool is one search result from find_tools.
-type foundTool struct {
+// A searchResult is one search result from find_tools.
+type searchResult struct {
 	Name        string          `json:"name"`
 	Description string          `json:"description,omitempty"`
 	ReadOnly    bool            `json:"read_only"`
 	InputSchema json.RawMessage `json:"inputSchema,omitempty"`
 }
 
-// maxFound is the maximum number of search results.
-const maxFound = 20
+// maxSearchResults is the maximum number of search results.
+const maxSearchResults = 20
 
 func newToolsFindCommand(a *cli.App) *cobra.Command {
 	var limit int
@@ -40,8 +40,8 @@ mcpraft connect.`,
   mcpraft tools find add numbers -o json`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if limit < 1 || limit > maxFound {
-				return cli.UsageError(cmd, fmt.Errorf("invalid --limit %d: must be between 1 and %d", limit, maxFound))
+			if limit < 1 || limit > maxSearchResults {
+				return cli.UsageError(cmd, fmt.Errorf("invalid --limit %d: must be between 1 and %d", limit, maxSearchResults))
 			}
 			return mcpconn.WithGateway(a, cmd, func(ctx context.Context, g *mcpconn.Gateway) error {
 				g.Find = true
@@ -55,7 +55,7 @@ mcpraft connect.`,
 							list[i].Name = mcpconn.WireName(server, list[i].Name)
 						}
 					}
-					return showFound(a, list, said)
+					return showSearchResults(a, list, said)
 				})
 				if server != "" && fault.Of(err) == fault.NotFound {
 					return fault.As(err).WithHint("run mcpraft virtual ls to list the searchable servers, or mcpraft tools ls NAME to list the tools of any server")
@@ -73,7 +73,7 @@ mcpraft connect.`,
 // findTools calls an endpoint's find_tools. It returns the tools and the text lines before them. It
 // drops the trailing text, which tells models how to get details; CLI users have tools show for
 // that.
-func findTools(ctx context.Context, c *mcpclient.Client, query string, limit int) (list []foundTool, said []string, err error) {
+func findTools(ctx context.Context, c *mcpclient.Client, query string, limit int) (list []searchResult, said []string, err error) {
 	arguments := fmt.Appendf(nil, `{"name":"find_tools","arguments":{"query":%s,"limit":%d}}`, mcp.Quote(query), limit)
 	result, err := c.Call(ctx, mcp.ToolsCall, arguments)
 	if err != nil {
@@ -87,9 +87,9 @@ func findTools(ctx context.Context, c *mcpclient.Client, query string, limit int
 	if string(mcp.Field(result, "isError")) == "true" {
 		return nil, nil, fault.New(fault.Invalid, "%s", strings.TrimSpace(answer))
 	}
-	list = []foundTool{} // non-nil, to encode as []
+	list = []searchResult{} // non-nil, to encode as []
 	for line := range strings.Lines(answer) {
-		var tool foundTool
+		var tool searchResult
 		if line = strings.TrimSpace(line); json.Unmarshal([]byte(line), &tool) == nil && tool.Name != "" {
 			list = append(list, tool)
 		} else if line != "" && len(list) == 0 {
@@ -99,7 +99,7 @@ func findTools(ctx context.Context, c *mcpclient.Client, query string, limit int
 	return list, said, nil
 }
 
-func showFound(a *cli.App, list []foundTool, said []string) error {
+func showSearchResults(a *cli.App, list []searchResult, said []string) error {
 	err := a.Show(list, func(p *cli.Page) {
 		var rows [][]string
 		for _, t := range list {

@@ -14,8 +14,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// shownHash is the number of hash digits that users see and type.
-const shownHash = 12
+// shortHashLen is the number of hash digits that users see and type.
+const shortHashLen = 12
 
 // A reviewView holds one server's definitions for review.
 type reviewView struct {
@@ -110,7 +110,7 @@ func showReview(a *cli.App, found []reviewView) error {
 		var names []string
 		for _, d := range of.Definitions {
 			if d.State == "new" || d.State == "changed" {
-				names = append(names, d.Name+"@"+d.Hash[:shownHash])
+				names = append(names, d.Name+"@"+d.Hash[:shortHashLen])
 			}
 		}
 		const most = 3
@@ -133,12 +133,12 @@ func drawDefinition(p *cli.Page, d adminapi.Definition) {
 	if d.Held {
 		state += ", held"
 	}
-	p.Line("%s  %s  %s  %s", p.Paint(cli.Bold, d.Public), d.Kind, p.Paint(cli.Yellow, state), d.Hash[:shownHash])
+	p.Line("%s  %s  %s  %s", p.Paint(cli.Bold, d.Public), d.Kind, p.Paint(cli.Yellow, state), d.Hash[:shortHashLen])
 	before := make(map[string]string)
-	for _, was := range saidParts("", d.Before) {
+	for _, was := range flattenDefinition("", d.Before) {
 		before[was.path] = was.text
 	}
-	for _, is := range saidParts("", d.Now) {
+	for _, is := range flattenDefinition("", d.Now) {
 		was, known := before[is.path]
 		delete(before, is.path)
 		switch {
@@ -148,7 +148,7 @@ func drawDefinition(p *cli.Page, d adminapi.Definition) {
 			drawDifference(p, is.path, was, is.text)
 		}
 	}
-	for _, was := range saidParts("", d.Before) {
+	for _, was := range flattenDefinition("", d.Before) {
 		if text, gone := before[was.path]; gone {
 			drawDifference(p, was.path, text, "")
 		}
@@ -156,15 +156,15 @@ func drawDefinition(p *cli.Page, d adminapi.Definition) {
 	p.Line("")
 }
 
-// A judgement is the result of approve and reject.
-type judgement struct {
+// A reviewResult is the result of approve and reject.
+type reviewResult struct {
 	Server      string `json:"server"`
 	Definitions int    `json:"definitions"`
 	cli.Change
 }
 
-// newToolsJudgeCommand returns the approve command, or reject if approve is false.
-func newToolsJudgeCommand(a *cli.App, approve bool) *cobra.Command {
+// newToolsDecisionCommand returns the approve command, or reject if approve is false.
+func newToolsDecisionCommand(a *cli.App, approve bool) *cobra.Command {
 	var all, yes bool
 	cmd := &cobra.Command{
 		Use:   "approve SERVER [NAME…]",
@@ -198,11 +198,11 @@ server has changed a definition again in the meantime, nothing is approved.`,
 					return err
 				}
 				if approve && !read && !yes {
-					if err := showFirst(a, chosen, args[0]); err != nil {
+					if err := confirmApproval(a, chosen, args[0]); err != nil {
 						return err
 					}
 				}
-				return judge(ctx, a, c, args[0], chosen, approve)
+				return submitDecisions(ctx, a, c, args[0], chosen, approve)
 			})
 		},
 	}
@@ -236,7 +236,7 @@ func chooseDefinitions(server string, list []adminapi.Definition, names []string
 		known := func(d adminapi.Definition) bool { return d.Name == text || d.Public == text }
 		if !slices.ContainsFunc(list, known) {
 			at := strings.LastIndexByte(text, '@')
-			if at < 0 || len(text)-at <= shownHash {
+			if at < 0 || len(text)-at <= shortHashLen {
 				return nil, false, fault.New(fault.NotFound, "definition %[2]q not found on %[1]s", server, text).WithHint("to list its definitions, run: mcpraft tools review %s --all", server)
 			}
 			name, hash := text[:at], text[at+1:]
@@ -258,11 +258,11 @@ func chooseDefinitions(server string, list []adminapi.Definition, names []string
 	return chosen, read, nil
 }
 
-// showFirst prints the definitions to approve and asks for confirmation.
-func showFirst(a *cli.App, chosen []adminapi.Definition, server string) error {
+// confirmApproval prints the definitions to approve and asks for confirmation.
+func confirmApproval(a *cli.App, chosen []adminapi.Definition, server string) error {
 	if !cli.IsTerminal(a.Stdin) {
 		return fault.New(fault.Invalid, "cannot prompt for approval: standard input is not a terminal").
-			WithHint("specify the definition that you read, as mcpraft tools review %s prints it: %s; or add --yes", server, shell.Operands(chosen[0].Name+"@"+chosen[0].Hash[:shownHash]))
+			WithHint("specify the definition that you read, as mcpraft tools review %s prints it: %s; or add --yes", server, shell.Operands(chosen[0].Name+"@"+chosen[0].Hash[:shortHashLen]))
 	}
 	p := &cli.Page{W: a.Stderr, Color: a.Color(a.Stderr), Width: cli.TerminalWidth(a.Stderr)}
 	for _, d := range chosen {
@@ -271,10 +271,10 @@ func showFirst(a *cli.App, chosen []adminapi.Definition, server string) error {
 	return a.Confirm("let clients use "+cli.Plural(len(chosen), "definition")+" of "+server+" as shown", server, false)
 }
 
-// judge approves or rejects definitions in batches of maxJudged.
-func judge(ctx context.Context, a *cli.App, c *adminapi.Client, server string, chosen []adminapi.Definition, approve bool) error {
+// submitDecisions approves or rejects definitions in batches of maxDecisionBatch.
+func submitDecisions(ctx context.Context, a *cli.App, c *adminapi.Client, server string, chosen []adminapi.Definition, approve bool) error {
 	var last cli.Change
-	for part := range slices.Chunk(chosen, maxJudged) {
+	for part := range slices.Chunk(chosen, maxDecisionBatch) {
 		hashes := cli.Map(part, func(d adminapi.Definition) string { return d.Hash })
 		r := &adminapi.JudgeRequest{Alias: server, JudgeSpec: adminapi.JudgeSpec{Approve: hashes}}
 		if !approve {
@@ -287,10 +287,10 @@ func judge(ctx context.Context, a *cli.App, c *adminapi.Client, server string, c
 		last = cli.NewChange(receipt, info)
 	}
 	said := map[bool]string{true: "approved", false: "rejected"}[approve]
-	return a.Show(judgement{server, len(chosen), last}, func(p *cli.Page) {
+	return a.Show(reviewResult{server, len(chosen), last}, func(p *cli.Page) {
 		p.Line("%s: %s of %s  index %d", said, cli.Plural(len(chosen), "definition"), server, last.Index)
 	})
 }
 
-// maxJudged is the maximum number of definitions per request.
-const maxJudged = 1000
+// maxDecisionBatch is the maximum number of definitions per request.
+const maxDecisionBatch = 1000

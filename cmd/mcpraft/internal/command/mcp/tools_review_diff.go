@@ -16,8 +16,8 @@ import (
 // A part is one string, number or flat list in a definition.
 type part struct{ path, text string }
 
-// saidParts flattens a definition into parts, in document order.
-func saidParts(path string, value []byte) (list []part) {
+// flattenDefinition flattens a definition into parts, in document order.
+func flattenDefinition(path string, value []byte) (list []part) {
 	elements := slices.Collect(strictjson.Elements(value))
 	plain := !slices.ContainsFunc(elements, func(e []byte) bool { return e[0] == '{' || e[0] == '[' })
 	switch {
@@ -25,11 +25,11 @@ func saidParts(path string, value []byte) (list []part) {
 	case value[0] == '{' && string(value) != "{}":
 		for m := range strictjson.Members(value) {
 			name, _ := mcp.Text(m.Name)
-			list = append(list, saidParts(strings.TrimPrefix(path+"."+name, "."), m.Value)...)
+			list = append(list, flattenDefinition(strings.TrimPrefix(path+"."+name, "."), m.Value)...)
 		}
 	case value[0] == '[' && !plain:
 		for i, e := range elements {
-			list = append(list, saidParts(fmt.Sprintf("%s[%d]", path, i), e)...)
+			list = append(list, flattenDefinition(fmt.Sprintf("%s[%d]", path, i), e)...)
 		}
 	case value[0] == '[':
 		list = append(list, part{path, strings.Join(cli.Map(elements, cli.PlainText), ", ")})
@@ -155,8 +155,8 @@ func visible(word string, changed bool) string {
 // shared is the number of context words shown on each side of a change.
 const shared = 8
 
-// around elides the words of an unchanged run that are far from any change.
-func around(words []string, first, last bool) []string {
+// elideUnchanged elides the words of an unchanged run that are far from any change.
+func elideUnchanged(words []string, first, last bool) []string {
 	from, to := shared, len(words)-shared
 	if first {
 		from = 0
@@ -181,7 +181,7 @@ func drawDifference(p *cli.Page, path, before, after string) {
 		case '+':
 			w.write(cli.Green, "{+", r.words, "+}")
 		default:
-			w.write("", "", around(r.words, i == 0, i == len(runs)-1), "")
+			w.write("", "", elideUnchanged(r.words, i == 0, i == len(runs)-1), "")
 		}
 	}
 	w.end()
@@ -203,13 +203,13 @@ const (
 // A wrapper writes a label followed by words wrapped to the terminal width.
 type wrapper struct {
 	*cli.Page
-	most, used int
+	width, used int
 }
 
 func newWrapper(p *cli.Page, path string) *wrapper {
-	w := &wrapper{Page: p, most: wrapped}
+	w := &wrapper{Page: p, width: wrapped}
 	if p.Width > 0 {
-		w.most = max(p.Width, minWrapped)
+		w.width = max(p.Width, minWrapped)
 	}
 	name := "  " + visible(" "+path, true) + ":"
 	fmt.Fprint(p.W, p.Paint(cli.Bold, name))
@@ -226,8 +226,8 @@ func (w *wrapper) write(c cli.Color, begin string, words []string, end string) {
 		if i == len(words)-1 {
 			text += end
 		}
-		for piece := range slices.Chunk([]rune(text), w.most-len(indent)) { // a word can be longer than a line
-			if w.used+1+len(piece) > w.most {
+		for piece := range slices.Chunk([]rune(text), w.width-len(indent)) { // a word can be longer than a line
+			if w.used+1+len(piece) > w.width {
 				fmt.Fprint(w.W, "\n"+indent[1:])
 				w.used = len(indent) - 1
 			}

@@ -13,7 +13,7 @@ import (
 func TestHintsKeepToolNamesFromBeingFlagsOrCommands(t *testing.T) {
 	a, _, stderr := clitest.NewApp()
 	a.Flags.Output = cli.FormatTable
-	hash := strings.Repeat("a", shownHash)
+	hash := strings.Repeat("a", shortHashLen)
 	err := showReview(a, []reviewView{{Server: "crm", Definitions: []adminapi.Definition{
 		{Name: "--all", Hash: hash, State: "new"}, {Name: "a;b\n", Hash: hash, State: "new"},
 	}}})

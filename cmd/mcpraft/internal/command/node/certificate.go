@@ -14,24 +14,24 @@ import (
 // certificateInterval is how often a handshake checks the files for changes.
 const certificateInterval = time.Second
 
-// A certificateKeeper serves a certificate and key from two files and reloads them when they
+// A certificateReloader serves a certificate and key from two files and reloads them when they
 // change. If the pair does not match, as between the two writes of a renewal, it keeps serving the
 // old pair. It is safe for concurrent use.
-type certificateKeeper struct {
+type certificateReloader struct {
 	certFile, keyFile string
 	log               *slog.Logger
 
-	mu      sync.Mutex
-	current *tls.Certificate
-	written [2]time.Time // modification times of the files of current
-	refused string       // last reload error that was logged
-	looked  time.Time
+	mu        sync.Mutex
+	current   *tls.Certificate
+	modTimes  [2]time.Time // modification times of the files of current
+	lastError string       // last reload error that was logged
+	checkedAt time.Time
 }
 
-func newCertificateKeeper(certFile, keyFile string, log *slog.Logger) (*certificateKeeper, error) {
-	k := &certificateKeeper{certFile: certFile, keyFile: keyFile, log: log, looked: time.Now()}
+func newCertificateReloader(certFile, keyFile string, log *slog.Logger) (*certificateReloader, error) {
+	k := &certificateReloader{certFile: certFile, keyFile: keyFile, log: log, checkedAt: time.Now()}
 	var err error
-	if k.written, err = k.times(); err != nil {
+	if k.modTimes, err = k.times(); err != nil {
 		return nil, err
 	}
 	pair, err := savedfile.KeyPair(certFile, keyFile)
@@ -43,11 +43,11 @@ func newCertificateKeeper(certFile, keyFile string, log *slog.Logger) (*certific
 }
 
 // get implements tls.Config.GetCertificate.
-func (k *certificateKeeper) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (k *certificateReloader) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if time.Since(k.looked) >= certificateInterval {
-		k.looked = time.Now()
+	if time.Since(k.checkedAt) >= certificateInterval {
+		k.checkedAt = time.Now()
 		k.refresh()
 	}
 	return k.current, nil
@@ -55,10 +55,10 @@ func (k *certificateKeeper) get(*tls.ClientHelloInfo) (*tls.Certificate, error) 
 
 // refresh reloads the files if they changed. A failed load is retried at every check, because
 // fixing a file's permissions does not change its modification time.
-func (k *certificateKeeper) refresh() {
+func (k *certificateReloader) refresh() {
 	written, err := k.times()
-	if err == nil && written == k.written {
-		k.refused = ""
+	if err == nil && written == k.modTimes {
+		k.lastError = ""
 		return
 	}
 	var pair tls.Certificate
@@ -66,17 +66,17 @@ func (k *certificateKeeper) refresh() {
 		pair, err = savedfile.KeyPair(k.certFile, k.keyFile)
 	}
 	if err == nil {
-		k.current, k.written, k.refused = &pair, written, ""
+		k.current, k.modTimes, k.lastError = &pair, written, ""
 		k.log.Info("certificate renewed", "file", k.certFile, "expires", pair.Leaf.NotAfter)
 		return
 	}
-	if err.Error() != k.refused {
-		k.refused = err.Error()
+	if err.Error() != k.lastError {
+		k.lastError = err.Error()
 		k.log.Warn("certificate not renewed, the old one stays in use", "file", k.certFile, "err", err)
 	}
 }
 
-func (k *certificateKeeper) times() (written [2]time.Time, err error) {
+func (k *certificateReloader) times() (written [2]time.Time, err error) {
 	cert, errCert := os.Stat(k.certFile)
 	key, errKey := os.Stat(k.keyFile)
 	if err := errors.Join(errCert, errKey); err != nil {

@@ -174,7 +174,7 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 		return server.Config{}, err
 	}
 	backup.PITR = c.ArchiveOptions()
-	if backup.RootKeys, err = ownKeys(c); err != nil {
+	if backup.RootKeys, err = generatedKeys(c); err != nil {
 		return server.Config{}, err
 	}
 	sinks, err := c.SinkOptions()
@@ -207,7 +207,7 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 		Logger:   log,
 	}
 	result.Node.Encryption = c.Encryption.Settings(roots.Ring())
-	result.Node.MayFound = mayFound(loaded, backup)
+	result.Node.MayFound = bootstrapCheck(loaded, backup)
 	result.Node.Listener = ports.open("listen.peer", c.Listen.Peer.Addr)
 	result.Admin = ports.open("listen.admin", c.Listen.Admin.Addr)
 	result.MCP = devnode.Link(ports.open("listen.mcp", c.Listen.MCP.Addr))
@@ -246,7 +246,7 @@ func nodeConfig(c *config.Config, credentials *peer.Credentials) raftnode.Config
 
 func gatewayConfig(c *config.Config, log *slog.Logger) server.Gateway {
 	return server.Gateway{
-		Commands:            newCommandBook(&c.Upstreams, log).now,
+		Commands:            newCommandSet(&c.Upstreams, log).current,
 		Reaper:              reaper(log),
 		Origins:             c.MCP.AllowedOrigins,
 		Proxies:             c.MCP.Proxies(),
@@ -284,7 +284,7 @@ func serverTLS(c *config.Config, l config.Listener, log *slog.Logger) (*tls.Conf
 	if !ok {
 		return nil, nil
 	}
-	keeper, err := newCertificateKeeper(profile.CertFile, profile.KeyFile, log)
+	keeper, err := newCertificateReloader(profile.CertFile, profile.KeyFile, log)
 	if err != nil {
 		return nil, err
 	}

@@ -55,9 +55,9 @@ func bootstrapToken(c *config.Config, log *slog.Logger) ([]auth.Static, error) {
 	return []auth.Static{token}, nil
 }
 
-// ownKeys returns the contents of the node-generated key file, or nil if the configuration names
+// generatedKeys returns the contents of the node-generated key file, or nil if the configuration names
 // root keys.
-func ownKeys(c *config.Config) ([]byte, error) {
+func generatedKeys(c *config.Config) ([]byte, error) {
 	if c.NamesRootKeys() {
 		return nil, nil
 	}

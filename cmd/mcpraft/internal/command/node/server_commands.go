@@ -44,9 +44,9 @@ func reaper(log *slog.Logger) []string {
 	return []string{self, ReapCommand}
 }
 
-// A commandBook holds the stdio commands from the configuration and from the command file, which it
+// A commandSet holds the stdio commands from the configuration and from the command file, which it
 // reloads on change. It is not safe for concurrent use.
-type commandBook struct {
+type commandSet struct {
 	fixed map[string]process.Command
 	file  string   // "" if not configured
 	pass  []string // variables that every command inherits
@@ -57,8 +57,8 @@ type commandBook struct {
 	all  map[string]process.Command
 }
 
-func newCommandBook(u *config.Upstreams, log *slog.Logger) *commandBook {
-	b := &commandBook{file: u.CommandFile, pass: devnode.PassedVariables(), log: log}
+func newCommandSet(u *config.Upstreams, log *slog.Logger) *commandSet {
+	b := &commandSet{file: u.CommandFile, pass: devnode.PassedVariables(), log: log}
 	b.fixed = processesOf(u.Commands, b.pass)
 	b.all = b.fixed
 	return b
@@ -73,9 +73,9 @@ func processesOf(commands map[string]config.Command, pass []string) map[string]p
 	return m
 }
 
-// now returns the current commands. The configuration overrides the file for commands of the same
+// current returns the current commands. The configuration overrides the file for commands of the same
 // name. An invalid file leaves the commands unchanged.
-func (b *commandBook) now() map[string]process.Command {
+func (b *commandSet) current() map[string]process.Command {
 	if b.file == "" {
 		return b.all
 	}
@@ -85,7 +85,7 @@ func (b *commandBook) now() map[string]process.Command {
 		b.all, b.read, b.size = b.fixed, time.Time{}, 0
 		return b.all
 	case err != nil:
-		b.complain(err)
+		b.logError(err)
 		return b.all
 	case info.ModTime().Equal(b.read) && info.Size() == b.size:
 		return b.all
@@ -93,7 +93,7 @@ func (b *commandBook) now() map[string]process.Command {
 	b.read, b.size = info.ModTime(), info.Size()
 	more, err := config.ReadCommands(b.file)
 	if err != nil {
-		b.complain(err)
+		b.logError(err)
 		return b.all
 	}
 	b.all = processesOf(more, b.pass)
@@ -101,6 +101,6 @@ func (b *commandBook) now() map[string]process.Command {
 	return b.all
 }
 
-func (b *commandBook) complain(err error) {
+func (b *commandSet) logError(err error) {
 	b.log.Error("cannot load the command file; ignoring it", "file", b.file, "error", err)
 }

@@ -31,12 +31,12 @@ func TestRenewedCertificatesAreServed(t *testing.T) {
 		}
 	}
 	write()
-	k, err := newCertificateKeeper(certFile, keyFile, slog.New(slog.DiscardHandler))
+	k, err := newCertificateReloader(certFile, keyFile, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	serial := func() string {
-		k.looked = time.Time{} // the last look is long ago
+		k.checkedAt = time.Time{} // the last look is long ago
 		cert, err := k.get(nil)
 		if err != nil {
 			t.Fatal(err)

@@ -77,7 +77,7 @@ standard error. A server that does not respond stays registered and is retried.`
 				return cli.UsageError(cmd, fmt.Errorf("--command cannot be used with a program after --: specify either a configured command or a program"))
 			case len(program) > 0:
 				if save.file == "" {
-					return programElsewhere(cmd, args[0], program, save.env)
+					return newRemoteCommandError(cmd, args[0], program, save.env)
 				}
 				spec.Command = args[0]
 			case len(save.env) > 0 && spec.Command != "":
@@ -98,7 +98,7 @@ standard error. A server that does not respond stays registered and is retried.`
 			err = a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				var old adminapi.Upstream
 				if len(program)+len(save.headers)+len(save.keyPair) > 0 || more.ifRevision != 0 {
-					if old, err = mayPut(ctx, c, args[0], more.ifRevision); err != nil {
+					if old, err = checkPut(ctx, c, args[0], more.ifRevision); err != nil {
 						return err
 					}
 				}
@@ -108,7 +108,7 @@ standard error. A server that does not respond stays registered and is retried.`
 				}
 				return showSaved(ctx, a, c, args[0], done, spec, &more)
 			})
-			return refusedAdd(err, args[0], save.file != "")
+			return withAddHint(err, args[0], save.file != "")
 		},
 	}
 	f := cmd.Flags()
@@ -119,8 +119,8 @@ standard error. A server that does not respond stays registered and is retried.`
 	return cmd
 }
 
-// refusedAdd adds a hint to an error from add that names the right command to use.
-func refusedAdd(err error, alias string, dev bool) error {
+// withAddHint adds a hint to an error from add that names the right command to use.
+func withAddHint(err error, alias string, dev bool) error {
 	e, ok := errors.AsType[*fault.Error](err)
 	switch {
 	case !ok:
@@ -140,15 +140,15 @@ func showSaved(ctx context.Context, a *cli.App, c *adminapi.Client, alias string
 	if err != nil {
 		return err
 	}
-	noteKeyInURL(a, alias, spec)
+	warnKeyInURL(a, alias, spec)
 	if spec.Disabled {
 		return nil
 	}
 	return tryUpstream(ctx, a, c, alias, done.Revision, more.wait)
 }
 
-// noteKeyInURL explains what happens to a key in a URL that the user gave.
-func noteKeyInURL(a *cli.App, alias string, spec adminapi.UpstreamSpec) {
+// warnKeyInURL explains what happens to a key in a URL that the user gave.
+func warnKeyInURL(a *cli.App, alias string, spec adminapi.UpstreamSpec) {
 	for _, address := range append([]string{spec.URL}, spec.FallbackURLs...) {
 		if _, given := redact.Restore(address); given && len(redact.URLSecrets(address)) > 0 {
 			a.Note("the URL may contain a key: listings and audit events show it as %s, but it is stored unsealed, also in snapshots and backups", redact.Listed(address))
@@ -178,7 +178,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	f.StringVar(&u.serverCA, "server-ca", "", "PEM `FILE` with the CA certificates to trust for the MCP server, instead of the system's; it is stored in the cluster")
 	u.keyPair.add(cmd)
 	f.StringArrayVar(&u.metadata, "meta", nil, "`KEY=VALUE` metadata to store with the upstream; repeatable")
-	wait := tryElsewhere
+	wait := tryNonTerminal
 	if cli.IsTerminal(a.Stderr) {
 		wait = tryAtTerminal
 	}

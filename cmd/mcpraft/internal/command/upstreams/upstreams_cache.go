@@ -23,7 +23,7 @@ type cacheFlags struct {
 	lists, remove    bool
 	ttl              time.Duration
 	write            string
-	terms            adminapi.CacheRule
+	rule             adminapi.CacheRule
 }
 
 // termFlags are the flags that set the options of a cache rule.
@@ -71,22 +71,22 @@ is called.`,
 	f.StringArrayVar(&given.resources, "resource", nil, "`URI` of a resource on the server, which can end in a wildcard")
 	f.BoolVar(&given.lists, "lists", false, "cache the server's lists for clients of /servers/NAME/mcp")
 	cli.DurationVar(f, &given.ttl, "ttl", 0, "cache results for this `DURATION`, at most 24h")
-	f.Uint32Var(&given.terms.MaxSize, "max-size", 0, "maximum `NUMBER` of results per node for this rule; 0: limited only by the cache size")
-	f.BoolVar(&given.terms.Public, "public", false, "share cached results among all authorized callers")
-	f.BoolVar(&given.terms.IgnoreEvents, "ignore-events", false, "do not invalidate results when the server reports a change")
-	f.BoolVar(&given.terms.IgnoreWrites, "ignore-writes", false, "do not invalidate results when a tool that writes is called")
+	f.Uint32Var(&given.rule.MaxSize, "max-size", 0, "maximum `NUMBER` of results per node for this rule; 0: limited only by the cache size")
+	f.BoolVar(&given.rule.Public, "public", false, "share cached results among all authorized callers")
+	f.BoolVar(&given.rule.IgnoreEvents, "ignore-events", false, "do not invalidate results when the server reports a change")
+	f.BoolVar(&given.rule.IgnoreWrites, "ignore-writes", false, "do not invalidate results when a tool that writes is called")
 	f.StringVar(&given.write, "write", "back", "`WHEN` to write a result to disk and Redis: through (before responding) or back (after responding)")
-	f.BoolVar(&given.terms.EvenIfItWrites, "allow-mutating", false, "also cache tools that the server does not mark as read-only")
+	f.BoolVar(&given.rule.EvenIfItWrites, "allow-mutating", false, "also cache tools that the server does not mark as read-only")
 	f.BoolVar(&given.remove, "remove", false, "remove the rules for the specified tools, resources or lists")
 	return cmd
 }
 
 // rules returns the rules that the flags describe, or nil if the command only shows the rules.
 func (g *cacheFlags) rules(cmd *cobra.Command) (rules []adminapi.CacheRule, err error) {
-	g.terms.TTL, g.terms.WriteThrough = adminapi.DurationOf(g.ttl), g.write == "through"
+	g.rule.TTL, g.rule.WriteThrough = adminapi.DurationOf(g.ttl), g.write == "through"
 	add := func(what string, names ...string) {
 		for _, name := range names {
-			r := g.terms
+			r := g.rule
 			r.What, r.Name, r.EvenIfItWrites = what, name, r.EvenIfItWrites && what == record.CacheTool
 			rules = append(rules, r)
 		}

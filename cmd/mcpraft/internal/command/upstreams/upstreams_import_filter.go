@@ -59,7 +59,7 @@ func (r *importRun) addFiltered(ctx context.Context, from cli.Workspace, s clien
 	}
 	switch kind := fault.Of(err); {
 	case kind == fault.Forbidden, kind == fault.Invalid, kind == fault.Quota, kind == fault.Unsupported:
-		i.leave("cannot hide the tools that the file disables: %s", fault.As(err).Message)
+		i.skip("cannot hide the tools that the file disables: %s", fault.As(err).Message)
 		return nil
 	case err != nil:
 		return err

@@ -74,8 +74,8 @@ minute, or longer while a stdio server is being installed.`,
 	}
 }
 
-// catalogueSoon is how long to wait for a responsive upstream to appear in the catalog.
-const catalogueSoon = time.Second
+// catalogWait is how long to wait for a responsive upstream to appear in the catalog.
+const catalogWait = time.Second
 
 func ms(n float64) string { return strconv.FormatFloat(n, 'f', 1, 64) + " ms" }
 
@@ -124,7 +124,7 @@ func probeProtocol(ctx context.Context, g *mcpconn.Gateway, alias string) (strin
 		if u.Catalogue != nil && u.Catalogue.Protocol != "" {
 			return u.Catalogue.Protocol, nil
 		}
-		if time.Since(begun) > catalogueSoon { // the upstream responds but is not in the catalog yet
+		if time.Since(begun) > catalogWait { // the upstream responds but is not in the catalog yet
 			return "", nil
 		}
 		select {

@@ -85,20 +85,20 @@ func withoutVariable(env []string, name string) []string {
 	return slices.DeleteFunc(slices.Clone(env), func(v string) bool { return strings.HasPrefix(v, name+"=") })
 }
 
-// An elsewhereError rejects a program for a cluster whose commands the CLI cannot edit. It includes
+// A remoteCommandError rejects a program for a cluster whose commands the CLI cannot edit. It includes
 // the configuration lines that the nodes need.
-type elsewhereError struct {
-	refusal *fault.Error
-	lines   string
+type remoteCommandError struct {
+	err   *fault.Error
+	lines string
 }
 
-func (e *elsewhereError) Error() string  { return e.refusal.Error() }
-func (e *elsewhereError) Unwrap() error  { return e.refusal }
-func (e *elsewhereError) Report() string { return e.lines }
+func (e *remoteCommandError) Error() string  { return e.err.Error() }
+func (e *remoteCommandError) Unwrap() error  { return e.err }
+func (e *remoteCommandError) Report() string { return e.lines }
 
-// programElsewhere returns the error for a program given for a cluster that is not a local dev
+// newRemoteCommandError returns the error for a program given for a cluster that is not a local dev
 // cluster.
-func programElsewhere(cmd *cobra.Command, alias string, program, env []string) error {
+func newRemoteCommandError(cmd *cobra.Command, alias string, program, env []string) error {
 	s := clientfile.Named{Entry: clientfile.Entry{Command: program[0], Args: program[1:], Env: make(map[string]string)}}
 	for _, variable := range env {
 		name, value, _ := strings.Cut(variable, "=")
@@ -106,17 +106,17 @@ func programElsewhere(cmd *cobra.Command, alias string, program, env []string) e
 	}
 	command := strings.ReplaceAll(alias, "-", "_") // configuration names cannot contain "-"
 	lines := commandConfig(command, s)
-	return &elsewhereError{
+	return &remoteCommandError{
 		fault.New(fault.Unsupported, "cannot add a program directly: this is not a local mcpraft dev cluster; add these lines to the nodes' configuration").
-			WithHint("add the lines to each node that should run the server, restart those nodes, then run: %s", retyped(cmd, alias, "--command "+command)).
+			WithHint("add the lines to each node that should run the server, restart those nodes, then run: %s", rebuildCommandLine(cmd, alias, "--command "+command)).
 			WithDetail("config", lines),
 		lines,
 	}
 }
 
-// retyped rebuilds the command line without the program and its related flags. with holds the
+// rebuildCommandLine rebuilds the command line without the program and its related flags. with holds the
 // arguments that replace them.
-func retyped(cmd *cobra.Command, alias, with string) string {
+func rebuildCommandLine(cmd *cobra.Command, alias, with string) string {
 	words := []string{cmd.CommandPath(), alias, with}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		switch f.Name {

@@ -156,9 +156,9 @@ func (s *upstreamSave) edit(ctx context.Context, c *adminapi.Client, ifRevision 
 		}
 		now = old.UpstreamSpec
 		now.Metadata = maps.Clone(now.Metadata)
-		err = errors.Join(fields(&now), s.hasProgram(&now))
+		err = errors.Join(fields(&now), s.checkProgramWritable(&now))
 		if err == nil {
-			err = s.keepsHeaders(ctx, c, now.Credential)
+			err = s.checkNoHeadersLost(ctx, c, now.Credential)
 		}
 		if err != nil {
 			return done, now, err
@@ -170,8 +170,8 @@ func (s *upstreamSave) edit(ctx context.Context, c *adminapi.Client, ifRevision 
 	}
 }
 
-// hasProgram returns an error if the requested program or variables cannot be written for u.
-func (s *upstreamSave) hasProgram(u *adminapi.UpstreamSpec) error {
+// checkProgramWritable returns an error if the requested program or variables cannot be written for u.
+func (s *upstreamSave) checkProgramWritable(u *adminapi.UpstreamSpec) error {
 	switch {
 	case !s.changesProgram():
 		return nil

@@ -32,7 +32,7 @@ func TestTheFirstAnswerOfAnUpstreamIsOfWhatWasSaved(t *testing.T) {
 		"it failed and is started once more": {&adminapi.Catalogue{Upstream: 7, Error: "it ended", Failed: at(4 * time.Second)}, []adminapi.UpstreamHealth{again}, "x is not responding yet: exit status 1"},
 	} {
 		u := adminapi.Upstream{Alias: "x", UpstreamSpec: program, Revision: 7, Updated: at(0), Catalogue: c.catalogue, Health: c.health}
-		said, found := firstAnswer(u, 7)
+		said, found := describeListing(u, 7)
 		if found != (c.says != "") || !strings.HasPrefix(said, c.says) {
 			t.Errorf("%s: %v, %q", what, found, said)
 		}

@@ -153,12 +153,12 @@ func (v *virtualFlags) replace(cmd *cobra.Command, to *adminapi.VirtualSpec, fla
 			to.Items = append(to.Items, item)
 		}
 	}
-	v.tellApart(kind, to.Items)
+	v.disambiguate(kind, to.Items)
 }
 
-// tellApart renames each single tool or prompt whose name conflicts with an earlier item to its
+// disambiguate renames each single tool or prompt whose name conflicts with an earlier item to its
 // /mcp name, such as crm__search.
-func (v *virtualFlags) tellApart(kind record.PatternKind, items []adminapi.VirtualItem) {
+func (v *virtualFlags) disambiguate(kind record.PatternKind, items []adminapi.VirtualItem) {
 	taken := make(map[string]string) // item pattern by name
 	for i := range items {
 		item := &items[i]
@@ -289,8 +289,8 @@ func newVirtualListCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// noteVirtuals reports the virtual servers that lose items when an upstream is removed.
-func noteVirtuals(ctx context.Context, a *cli.App, c *adminapi.Client, upstream string) {
+// warnAffectedVirtuals reports the virtual servers that lose items when an upstream is removed.
+func warnAffectedVirtuals(ctx context.Context, a *cli.App, c *adminapi.Client, upstream string) {
 	list, _, err := c.Virtuals(ctx, &adminapi.VirtualsRequest{Limit: adminapi.MaxListLimit})
 	if err != nil { // the note is optional
 		return
@@ -305,9 +305,9 @@ func noteVirtuals(ctx context.Context, a *cli.App, c *adminapi.Client, upstream 
 	}
 }
 
-// noteRights warns if access rules still name a removed server, because they would apply to a new
+// warnStaleAccessRules warns if access rules still name a removed server, because they would apply to a new
 // server with that name.
-func noteRights(ctx context.Context, a *cli.App, c *adminapi.Client, server string) {
+func warnStaleAccessRules(ctx context.Context, a *cli.App, c *adminapi.Client, server string) {
 	all, _, err := c.Access(ctx, &adminapi.AccessRequest{})
 	if err != nil { // the note is optional
 		return
@@ -429,7 +429,7 @@ rejected. To remove it from a client's configuration, run: mcpraft connect CLIEN
 				if err != nil {
 					return orUpstream(ctx, c, args[0], err)
 				}
-				noteRights(ctx, a, c, args[0])
+				warnStaleAccessRules(ctx, a, c, args[0])
 				done := virtualChange{args[0], cli.NewChange(receipt, info)}
 				return a.Show(done, func(p *cli.Page) { p.Line("removed virtual server %s  index %d", args[0], done.Index) })
 			})
