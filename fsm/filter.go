@@ -25,9 +25,9 @@ func newKeyFilter() *keyFilter {
 	return &keyFilter{blocks: make([]filterBlock, 1<<filterBlockBits)}
 }
 
-// isWriteOnly reports whether commands never read a table's keys, which is true of indexes and producer
-// windows. All other tables, including new ones, are loaded into the filter. If a key were missing
-// from the filter, this node alone would fail to find it.
+// isWriteOnly reports whether commands never read a table's keys, which is true of indexes and
+// producer windows. All other tables, including new ones, are loaded into the filter. If a key were
+// missing from the filter, this node alone would fail to find it.
 func isWriteOnly(id tableID) bool {
 	switch id {
 	case tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner,

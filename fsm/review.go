@@ -73,9 +73,10 @@ func (t *tx) takeSeen(r, old *record.Review) bool {
 	return true
 }
 
-// setReviewBaseline sets the baseline for comparing definitions when listing s replaces old, which is nil
-// for the first listing. The baseline is the first listing since the pin mode was set, or empty for
-// PinEverything. With PinReport, that listing is recorded only when it is about to be replaced.
+// setReviewBaseline sets the baseline for comparing definitions when listing s replaces old, which
+// is nil for the first listing. The baseline is the first listing since the pin mode was set, or
+// empty for PinEverything. With PinReport, that listing is recorded only when it is about to be
+// replaced.
 func (t *tx) setReviewBaseline(old, s *record.Slice) {
 	u, _ := t.upstream(s.ID.Alias)
 	r := t.review(s.ID.Alias)

@@ -145,7 +145,8 @@ func (c *CreateSession) apply(t *tx) Outcome {
 	return accept()
 }
 
-// checkSessionLimit reports whether p can add a session, and returns the session to evict first, if any.
+// checkSessionLimit reports whether p can add a session, and returns the session to evict first, if
+// any.
 func (t *tx) checkSessionLimit(settings record.SessionSettings, p record.Principal, evict string) (victim *record.Session, o Outcome, ok bool) {
 	if t.count(sessionCountOfKey(t.scope, p)) < settings.MaxPerPrincipal {
 		if t.count(sessionCountKey(t.scope)) >= settings.MaxTotal {

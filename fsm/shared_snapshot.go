@@ -9,8 +9,8 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// maxCachedEntryBytes is the approximate memory limit for the registry entries that a sharedSnapshot
-// caches.
+// maxCachedEntryBytes is the approximate memory limit for the registry entries that a
+// sharedSnapshot caches.
 const maxCachedEntryBytes = 8 << 20
 
 // A sharedSnapshot is a Pebble snapshot shared by all Views of the same state. It is shared because
@@ -30,7 +30,8 @@ type snapshotCache struct {
 	snapshot *sharedSnapshot
 }
 
-// currentSnapshot returns a sharedSnapshot for the latest applied state. The caller must release it.
+// currentSnapshot returns a sharedSnapshot for the latest applied state. The caller must release
+// it.
 func (m *Machine) currentSnapshot() (*sharedSnapshot, error) {
 	m.newest.mu.Lock()
 	defer m.newest.mu.Unlock()

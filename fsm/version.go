@@ -128,9 +128,9 @@ func Needs(p *Proposal) (version uint32, what string) {
 	return version, what
 }
 
-// checkVersion returns an error if the state's cluster version is newer than this binary supports. The
-// binary must not continue from such a state, because it would decode and apply entries differently
-// from other members.
+// checkVersion returns an error if the state's cluster version is newer than this binary supports.
+// The binary must not continue from such a state, because it would decode and apply entries
+// differently from other members.
 func (m *Meta) checkVersion() error {
 	if m.ClusterVersion <= MaxVersion {
 		return nil

@@ -176,8 +176,8 @@ func (n *Node) formCluster(ctx context.Context) {
 	n.alarms.clear(AlarmFormer)
 }
 
-// formClusterOnce makes one attempt to join or bootstrap a cluster. It returns the reason to keep waiting,
-// or "" on success.
+// formClusterOnce makes one attempt to join or bootstrap a cluster. It returns the reason to keep
+// waiting, or "" on success.
 func (n *Node) formClusterOnce(ctx context.Context) (waiting string) {
 	if n.discovery.acquire(ctx) != nil {
 		return "this node is stopping"

@@ -32,8 +32,8 @@ func (n *Node) compact(ctx context.Context) {
 	}
 }
 
-// uncompacted returns the number of entries beyond TrailingLogs that earlier processes left in the log.
-// Without counting them, a node that restarts often would never reach the snapshot threshold.
+// uncompacted returns the number of entries beyond TrailingLogs that earlier processes left in the
+// log. Without counting them, a node that restarts often would never reach the snapshot threshold.
 func (n *Node) uncompacted() uint64 {
 	first, last, err := logRange(n.store)
 	if err != nil || last < first+n.cfg.TrailingLogs {
@@ -56,8 +56,8 @@ func (n *Node) snapshot(ctx context.Context) error {
 	return err
 }
 
-// compactionLimit returns the highest index that compaction may delete. The entry at the durable state's
-// index is retained so that the next start can check the state against the log.
+// compactionLimit returns the highest index that compaction may delete. The entry at the durable
+// state's index is retained so that the next start can check the state against the log.
 func (n *Node) compactionLimit() uint64 {
 	floor := n.fsm.DurableIndex()
 	if floor > 0 {

@@ -62,9 +62,9 @@ type disk struct {
 
 func (d *disk) level() diskLevel { return diskLevel(d.now.Load()) }
 
-// updateLevel measures free space, updates the level, and returns the old and new levels. An unknown size
-// never causes commands to be rejected. The level has hysteresis, because leadership depends on it
-// and would otherwise flap between nodes.
+// updateLevel measures free space, updates the level, and returns the old and new levels. An
+// unknown size never causes commands to be rejected. The level has hysteresis, because leadership
+// depends on it and would otherwise flap between nodes.
 func (d *disk) updateLevel() (before, after diskLevel, percent float64, err error) {
 	before = d.level()
 	after, percent, err = d.measure()
@@ -97,8 +97,8 @@ func levelAt(percent float64) diskLevel {
 	}
 }
 
-// releaseBallastIfFull deletes the ballast file if the disk is full. It runs before the stores are opened, so
-// that a process that exited on a full disk can start again.
+// releaseBallastIfFull deletes the ballast file if the disk is full. It runs before the stores are
+// opened, so that a process that exited on a full disk can start again.
 func (d *disk) releaseBallastIfFull() error {
 	if level, _, err := d.measure(); err != nil || level != diskCritical {
 		return nil //nolint:nilerr // watchDisk tells

@@ -152,8 +152,8 @@ func (n *Node) logEpoch(ctx context.Context, r *raft.Raft, term uint64) (*epoch,
 	return e, nil
 }
 
-// internalProposal wraps a command that the node issues on its own behalf. The proposal has no producer,
-// because these commands are harmless if applied twice.
+// internalProposal wraps a command that the node issues on its own behalf. The proposal has no
+// producer, because these commands are harmless if applied twice.
 func (n *Node) internalProposal(term uint64, c fsm.Command) *fsm.Proposal {
 	return &fsm.Proposal{Actor: n.actor(), Term: term, Command: c}
 }

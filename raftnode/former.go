@@ -69,8 +69,8 @@ func (f *formerCluster) decide(free bool, held string) {
 	f.free, f.blockReason = free, held
 }
 
-// checkFormerCluster calls Config.MayFound, if a check is due, to find out whether a bootstrap would
-// recreate a cluster that merely lost its data. It reports whether this call unblocked the
+// checkFormerCluster calls Config.MayFound, if a check is due, to find out whether a bootstrap
+// would recreate a cluster that merely lost its data. It reports whether this call unblocked the
 // bootstrap.
 func (n *Node) checkFormerCluster(ctx context.Context) (allowed bool) {
 	if !n.former.due(time.Now()) {

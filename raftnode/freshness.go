@@ -61,8 +61,8 @@ func (f *freshness) staleness(applied uint64) time.Duration {
 	return time.Since(f.newest.at)
 }
 
-// maintainFreshness keeps the staleness bound under about one second while there is a leader. It also
-// samples whether the state machine is stalled on its disk. It never appends to the log.
+// maintainFreshness keeps the staleness bound under about one second while there is a leader. It
+// also samples whether the state machine is stalled on its disk. It never appends to the log.
 func (n *Node) maintainFreshness(ctx context.Context) {
 	for sleep(ctx, freshInterval) == nil {
 		n.stalled.Store(n.fsm.Stalled())

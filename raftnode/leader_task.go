@@ -69,8 +69,8 @@ func (d *leaderTasks) run(ctx context.Context, term Term) {
 	d.mu.Unlock()
 }
 
-// proposeInternal proposes a command on the node's own behalf and waits until it is applied. A term of 0
-// means any term.
+// proposeInternal proposes a command on the node's own behalf and waits until it is applied. A term
+// of 0 means any term.
 func (n *Node) proposeInternal(ctx context.Context, term Term, c fsm.Command) error {
 	p := n.internalProposal(uint64(term), c)
 	if err := n.allSupport(ctx, p); err != nil {

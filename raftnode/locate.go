@@ -12,8 +12,8 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
-// locateMembers searches for members that are unreachable at their known addresses, sends the cluster
-// ID to members that lack it, and detects whether this node has been removed.
+// locateMembers searches for members that are unreachable at their known addresses, sends the
+// cluster ID to members that lack it, and detects whether this node has been removed.
 func (n *Node) locateMembers(ctx context.Context) {
 	heard, _ := n.hellos(ctx, n.unconnectedAddresses())
 	for _, h := range heard {
@@ -36,10 +36,10 @@ func (n *Node) locateMembers(ctx context.Context) {
 	}
 }
 
-// wasRemoved reports whether a majority of the other voters have a configuration without this node. In
-// that case the node was removed while it was unavailable, and its log does not show the removal. A
-// minority is not enough, because those voters may not have learned of a newly added node yet. The
-// request also gives the voters this node's current address.
+// wasRemoved reports whether a majority of the other voters have a configuration without this node.
+// In that case the node was removed while it was unavailable, and its log does not show the
+// removal. A minority is not enough, because those voters may not have learned of a newly added
+// node yet. The request also gives the voters this node's current address.
 func (n *Node) wasRemoved(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
@@ -53,9 +53,9 @@ func (n *Node) wasRemoved(ctx context.Context) bool {
 	return without > min(members, n.otherVoters())/2 // the cluster may have shrunk or grown since
 }
 
-// unconnectedAddresses returns the addresses to try for members that this node needs but is not connected to. The
-// leader needs every member, and a follower needs the leader. The members' known addresses come
-// before the join addresses.
+// unconnectedAddresses returns the addresses to try for members that this node needs but is not
+// connected to. The leader needs every member, and a follower needs the leader. The members' known
+// addresses come before the join addresses.
 func (n *Node) unconnectedAddresses() []string {
 	up := make(map[string]string) // addresses of connected nodes
 	for _, s := range n.port.Peers() {

@@ -139,8 +139,8 @@ func (n *Node) otherVoters() int {
 	return count
 }
 
-// callVoters calls the other voters concurrently and returns the responses that arrive before ctx is
-// done.
+// callVoters calls the other voters concurrently and returns the responses that arrive before ctx
+// is done.
 func callVoters[A any](ctx context.Context, n *Node, op uint16, q any) []A {
 	self := raft.ServerID(n.ident.serverID())
 	var mu sync.Mutex
@@ -391,8 +391,8 @@ func (n *Node) removeServer(ctx context.Context, s raft.Server) error {
 	return nil
 }
 
-// stepDownIfSelf transfers leadership if id is this node. It then returns NoLeader, so that the caller
-// retries the change on the new leader.
+// stepDownIfSelf transfers leadership if id is this node. It then returns NoLeader, so that the
+// caller retries the change on the new leader.
 func (n *Node) stepDownIfSelf(ctx context.Context, id raft.ServerID) error {
 	if string(id) != n.ident.serverID() || n.otherVoters() == 0 {
 		return nil

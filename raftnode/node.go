@@ -335,8 +335,8 @@ func (n *Node) observe(ctx context.Context) {
 	}
 }
 
-// endStartupTiming switches Raft from the longer startup timeouts to the configured ones, once the node has
-// caught up or has waited long enough for a leader.
+// endStartupTiming switches Raft from the longer startup timeouts to the configured ones, once the
+// node has caught up or has waited long enough for a leader.
 func (n *Node) endStartupTiming(ctx context.Context) {
 	deadline := time.Now().Add(10 * bootTimeoutFactor * n.cfg.Timing.Election)
 	if n.isMember() && n.otherVoters() == 0 {
@@ -364,8 +364,8 @@ func (n *Node) installed(divergent bool) {
 	}
 }
 
-// superviseRaft restarts Raft when its in-memory log state has been superseded by a snapshot, and stops
-// Raft after a fatal error.
+// superviseRaft restarts Raft when its in-memory log state has been superseded by a snapshot, and
+// stops Raft after a fatal error.
 func (n *Node) superviseRaft(ctx context.Context) {
 	for {
 		failed := n.health.changed.wait()

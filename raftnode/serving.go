@@ -8,8 +8,8 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// maxLagRounds is the number of consecutive rounds of locateMembers in which a node can lag behind a
-// leader before it stops serving. Every node lags briefly after an election, so one is too few.
+// maxLagRounds is the number of consecutive rounds of locateMembers in which a node can lag behind
+// a leader before it stops serving. Every node lags briefly after an election, so one is too few.
 const maxLagRounds = 2
 
 // servingState records what CanServe needs to know about the past.

@@ -13,8 +13,8 @@ import (
 // transferTimeout bounds a leadership transfer. Raft itself gives up after an election timeout.
 const transferTimeout = 3 * time.Second
 
-// transferLeadership transfers leadership to the named voter, or to the best candidate if to is empty.
-// It returns once this node is no longer the leader.
+// transferLeadership transfers leadership to the named voter, or to the best candidate if to is
+// empty. It returns once this node is no longer the leader.
 func (n *Node) transferLeadership(ctx context.Context, to string) error {
 	r := n.raft()
 	if r.State() != raft.Leader {
@@ -100,9 +100,9 @@ func (r *report) lag(last uint64) uint64 {
 	return last - r.LastIndex
 }
 
-// transferTarget returns the server ID of the voter to, or an error if it cannot lead now. A transfer to an
-// unreachable or lagging node must not start, because Raft rejects commands while it waits for that
-// node.
+// transferTarget returns the server ID of the voter to, or an error if it cannot lead now. A
+// transfer to an unreachable or lagging node must not start, because Raft rejects commands while it
+// waits for that node.
 func (n *Node) transferTarget(ctx context.Context, to string) (raft.ServerID, error) {
 	s, err := n.server(to)
 	if err != nil {

@@ -113,8 +113,8 @@ func (t *transport) AppendEntries(id raft.ServerID, target raft.ServerAddress, q
 	return err
 }
 
-// cachedResponse reports whether the follower recently accepted an identical request. If so, it copies the
-// cached response to a.
+// cachedResponse reports whether the follower recently accepted an identical request. If so, it
+// copies the cached response to a.
 func (t *transport) cachedResponse(id raft.ServerID, q *raft.AppendEntriesRequest, a *raft.AppendEntriesResponse) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

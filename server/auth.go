@@ -36,9 +36,9 @@ func (s *Server) buildAuth(self record.Principal) (err error) {
 	return nil
 }
 
-// revalidateCallback returns a callback that revalidates admitted callers when the set of blocked callers
-// changes or the node's rules become stale. Changes to grants and roles do not trigger it, because
-// revalidation has a cost for every connection.
+// revalidateCallback returns a callback that revalidates admitted callers when the set of blocked
+// callers changes or the node's rules become stale. Changes to grants and roles do not trigger it,
+// because revalidation has a cost for every connection.
 func (s *Server) revalidateCallback(known *access.Policy) func() {
 	return func() {
 		now := s.access.Now()

@@ -209,8 +209,8 @@ func (s *Server) releaseSession(ctx context.Context, l *session.Live) {
 	}
 }
 
-// handoverTimeout is the time that shutdown can take beyond the drain, to hand over session state that
-// clients may still request and to notify clients of abandoned calls.
+// handoverTimeout is the time that shutdown can take beyond the drain, to hand over session state
+// that clients may still request and to notify clients of abandoned calls.
 const handoverTimeout = 4 * time.Second
 
 // drainGateway shuts down the data plane. It rejects new connections, moves streams to other nodes,

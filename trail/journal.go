@@ -104,9 +104,9 @@ func (w *Writer) openJournal() error {
 	return nil
 }
 
-// takePending returns the pending events. Later events go to a new journal so that the current journal can
-// be deleted. If an older journal remains because a block could not be written, takePending does not start
-// a new one, so that journals do not accumulate.
+// takePending returns the pending events. Later events go to a new journal so that the current
+// journal can be deleted. If an older journal remains because a block could not be written,
+// takePending does not start a new one, so that journals do not accumulate.
 func (w *Writer) takePending() [][]byte {
 	w.rows.Lock()
 	defer w.rows.Unlock()

@@ -356,8 +356,9 @@ func firstDifference(a, b *Block) uint64 {
 	return 0
 }
 
-// firstInvalidBlock returns the number of the first block, starting at the current block, at which this place's
-// chain is broken or contradicts an anchor. It returns math.MaxUint64 if there is no such block.
+// firstInvalidBlock returns the number of the first block, starting at the current block, at which
+// this place's chain is broken or contradicts an anchor. It returns math.MaxUint64 if there is no
+// such block.
 func (s *side) firstInvalidBlock() uint64 {
 	former := Head{Number: s.block.Number - 1, Hash: s.block.Former}
 	broken := uint64(math.MaxUint64)

@@ -107,8 +107,8 @@ type node struct {
 	length int   // length of that path, including this node
 }
 
-// compareNodes orders competing nodes, best first: by longer path, then by higher last index, then by tag
-// to make the order deterministic.
+// compareNodes orders competing nodes, best first: by longer path, then by higher last index, then
+// by tag to make the order deterministic.
 func compareNodes(a, b *node) int {
 	return cmp.Or(cmp.Compare(b.length, a.length), cmp.Compare(b.Last, a.Last), bytes.Compare(a.Tag[:], b.Tag[:]))
 }

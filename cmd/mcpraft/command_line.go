@@ -35,8 +35,8 @@ var (
 	// verbatimCommands take arguments that may be empty.
 	verbatimCommands = []string{"mcpraft audit hash", "mcpraft tools find", "mcpraft exec", "mcpraft cluster in-turn"}
 
-	// commaJoinedNames matches a URI or a subject that is followed by a comma and another name. Both can
-	// contain commas, so commands do not split them, and the whole would match nothing.
+	// commaJoinedNames matches a URI or a subject that is followed by a comma and another name.
+	// Both can contain commas, so commands do not split them, and the whole would match nothing.
 	commaJoinedNames = regexp.MustCompile(`(resource/|://|#|token/).*, *!?((resource|tool|prompt|server|upstream|token)/|(user|group|client|issuer):|[\w*-]+(#|__|/\w+://))`)
 )
 

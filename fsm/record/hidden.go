@@ -170,7 +170,8 @@ func (c *Hiding) replaced(i int) bool {
 	return false
 }
 
-// newest returns the index of the latest rule in ruleIndex that matches everything p selects, or -1.
+// newest returns the index of the latest rule in ruleIndex that matches everything p selects, or
+// -1.
 func (c *Hiding) newest(p Pattern) int {
 	place := -1
 	if len(c.rules) == 0 {

@@ -164,7 +164,8 @@ func (p Pattern) listedPrefix() string {
 	return prefix[:min(len(prefix), p.maxToolNameLen()-len("_")-NameHashDigits)]
 }
 
-// maxToolNameLen returns how many bytes a listed name has left for the tool at any server that p matches.
+// maxToolNameLen returns how many bytes a listed name has left for the tool at any server that p
+// matches.
 func (p Pattern) maxToolNameLen() int {
 	server := min(len(p.Server), MaxAlias)
 	if !p.OneServer() {

@@ -155,8 +155,8 @@ func (fs *sealingFS) Link(oldname, newname string) error {
 	return fs.FS.Link(oldname, newname)
 }
 
-// markRemoved records that path, and everything below it, was removed, renamed or replaced. The caller
-// must hold fs.mu.
+// markRemoved records that path, and everything below it, was removed, renamed or replaced. The
+// caller must hold fs.mu.
 func (fs *sealingFS) markRemoved(path string) {
 	path = filepath.Clean(path)
 	if within(fs.copying, path) {

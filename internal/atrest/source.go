@@ -91,7 +91,8 @@ func readFull(f vfs.File, p []byte, offset int64) error {
 	return err
 }
 
-// lastValidLabel returns the label of the last valid page at or after page first, or the zero label.
+// lastValidLabel returns the label of the last valid page at or after page first, or the zero
+// label.
 func (src *source) lastValidLabel(b *buffers, first int64) (label, error) {
 	page := b.pages[:pageBytes]
 	for number := src.pages - 1; number >= first; number-- {

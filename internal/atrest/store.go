@@ -136,9 +136,9 @@ func (s *Store) save(set keySet) error {
 	return nil
 }
 
-// saveDeferrable is like save, for changes that can be postponed. It returns an error without saving if
-// a root key that opens the current file is unresponsive, because that key could not open the new
-// file.
+// saveDeferrable is like save, for changes that can be postponed. It returns an error without
+// saving if a root key that opens the current file is unresponsive, because that key could not open
+// the new file.
 func (s *Store) saveDeferrable(set keySet) error {
 	answering := s.settings.Roots.Answering()
 	for _, id := range s.settings.Roots.Wanted() {

@@ -32,8 +32,8 @@ const (
 	// abandonedAfter is the age at which files that a crash left in incoming are removed.
 	abandonedAfter = 24 * time.Hour
 	directoryMode  = 0o700
-	// cancelGracePeriod is how long an operation may take to finish after its context is done. After that
-	// it is considered hung.
+	// cancelGracePeriod is how long an operation may take to finish after its context is done.
+	// After that it is considered hung.
 	cancelGracePeriod = time.Second
 )
 
@@ -475,7 +475,8 @@ func (f *Folder) entries(ctx context.Context, dir, prefix, after string) ([]Info
 	return entries, nil
 }
 
-// mayContain reports whether dir can contain a name that starts with prefix and is greater than after.
+// mayContain reports whether dir can contain a name that starts with prefix and is greater than
+// after.
 func mayContain(dir, prefix, after string) bool {
 	return (strings.HasPrefix(dir, prefix) || strings.HasPrefix(prefix, dir)) && (dir > after || strings.HasPrefix(after, dir))
 }

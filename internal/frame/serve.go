@@ -105,8 +105,8 @@ func (c *Conn) admit(size int) reason {
 	}
 }
 
-// dispatch hands an admitted call to a worker. It returns false if a call with the same ID is already
-// running.
+// dispatch hands an admitted call to a worker. It returns false if a call with the same ID is
+// already running.
 func (c *Conn) dispatch(ctx context.Context, r *request) bool {
 	if c.o.CallTimeout > 0 {
 		r.ctx, r.cancel = context.WithTimeout(ctx, c.o.CallTimeout)

@@ -18,8 +18,8 @@ type Guard struct {
 	AllowPrivate bool
 }
 
-// alwaysDenied lists the ranges that are always denied: addresses of the machine or its cloud provider's
-// services, and addresses that no host has.
+// alwaysDenied lists the ranges that are always denied: addresses of the machine or its cloud
+// provider's services, and addresses that no host has.
 var alwaysDenied = prefixes(
 	"0.0.0.0/8",          // "this host", which connects to loopback
 	"169.254.0.0/16",     // link-local, including most cloud metadata services

@@ -34,7 +34,7 @@ type Lines struct {
 
 	mu          sync.Mutex
 	lines       []Line // oldest first
-	bytes       int    // total size of the texts in buffered
+	bytes       int    // total size of the texts in lines
 	last        uint64 // Number of the most recent line
 	lastEvicted uint64 // Number of the most recently evicted line
 }

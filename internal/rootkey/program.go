@@ -169,9 +169,9 @@ func lastLine(stderr, sent []byte) string {
 // secretLike matches text that may be 32 bytes in base64 or hexadecimal.
 var secretLike = regexp.MustCompile(`[A-Za-z0-9+/_-]{43}=|[0-9A-Fa-f]{64}`)
 
-// sanitizeMessage sanitizes a program's or server's message for logging. It removes the data that was sent
-// and anything that looks like an unwrapped secret, replaces unprintable characters, and truncates
-// the result.
+// sanitizeMessage sanitizes a program's or server's message for logging. It removes the data that
+// was sent and anything that looks like an unwrapped secret, replaces unprintable characters, and
+// truncates the result.
 func sanitizeMessage(words string, sent []byte) string {
 	if len(sent) > 0 {
 		words = strings.NewReplacer(base64.StdEncoding.EncodeToString(sent), "[data]", hex.EncodeToString(sent), "[data]", string(sent), "[data]").Replace(words)

@@ -101,8 +101,8 @@ func checkHasKey(text []byte) error {
 	return fmt.Errorf("contains no PEM private key%s", describeContents(text))
 }
 
-// describeContents returns an error message suffix that describes what the file contains instead, if that is
-// recognizable.
+// describeContents returns an error message suffix that describes what the file contains instead,
+// if that is recognizable.
 func describeContents(text []byte) string {
 	block, _ := pem.Decode(text)
 	switch {

@@ -9,9 +9,9 @@ import (
 // maxFastNames limits the total number of names in all open objects on the fast path.
 const maxFastNames = 128
 
-// validFast reports whether data is a single valid JSON value without duplicate names, nested at most
-// depth levels. It is the fast path, and false does not mean that data is invalid: the full parser
-// handles escapes in names, very many names and all errors.
+// validFast reports whether data is a single valid JSON value without duplicate names, nested at
+// most depth levels. It is the fast path, and false does not mean that data is invalid: the full
+// parser handles escapes in names, very many names and all errors.
 func validFast(data []byte, depth int) bool {
 	u := fastValidator{data: data, depth: depth}
 	return u.whole()

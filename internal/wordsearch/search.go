@@ -79,8 +79,8 @@ func (l *List) Search(query string, n int) Found {
 	return found
 }
 
-// inverseDocFrequency returns the inverse document frequency of a word that occurs in have out of all
-// documents.
+// inverseDocFrequency returns the inverse document frequency of a word that occurs in have out of
+// all documents.
 func inverseDocFrequency(have, all int) float32 {
 	return float32(math.Log(1 + (float64(all-have)+0.5)/(float64(have)+0.5)))
 }

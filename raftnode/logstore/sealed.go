@@ -86,8 +86,8 @@ func Seal(base Base, s Sealer, path string) *Sealed {
 	return &Sealed{Base: base, sealer: s, path: path, sem: make(chan struct{}, 1)}
 }
 
-// acquire acquires the write lock. The lock is a channel, not a mutex, so that virtual time advances
-// in tests that simulate a slow disk.
+// acquire acquires the write lock. The lock is a channel, not a mutex, so that virtual time
+// advances in tests that simulate a slow disk.
 func (s *Sealed) acquire() { s.sem <- struct{}{} }
 
 func (s *Sealed) release() { <-s.sem }

@@ -267,7 +267,8 @@ func (e *session) handle(ctx context.Context, op uint16, body []byte) ([]byte, e
 	return h.serve(ctx, e.from, body)
 }
 
-// authorization returns the session's authorization, recomputing it if the local identity has changed.
+// authorization returns the session's authorization, recomputing it if the local identity has
+// changed.
 func (e *session) authorization() *cachedAuthorization {
 	own := e.port.o.Identity()
 	if st := e.cachedAuth.Load(); st != nil && st.local == own {

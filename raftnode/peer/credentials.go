@@ -294,8 +294,8 @@ func matchName(got, want Name) error {
 	return nil
 }
 
-// checkLocalValidity returns an error if the local certificate is outside its validity period. In that case
-// the peer only aborts the handshake, without a useful reason.
+// checkLocalValidity returns an error if the local certificate is outside its validity period. In
+// that case the peer only aborts the handshake, without a useful reason.
 func (c *Credentials) checkLocalValidity() error {
 	_, err := nameWhenValid(c.current().cert.Leaf, time.Now())
 	return err

@@ -28,8 +28,8 @@ func (p *Port) admit(nc net.Conn) {
 	}
 }
 
-// addHalfOpen adds nc to the half-open connections. If the limit is reached, it evicts and returns the
-// oldest.
+// addHalfOpen adds nc to the half-open connections. If the limit is reached, it evicts and returns
+// the oldest.
 func (p *Port) addHalfOpen(nc net.Conn) (oldest net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -152,8 +152,9 @@ func (p *Port) decide(own Identity, target record.ID, s *stream) error {
 	return nil
 }
 
-// checkSameCluster checks that two identities name the same cluster and timeline. member is true if both nodes
-// have joined the cluster. If member is false and err is nil, at least one node has not joined yet.
+// checkSameCluster checks that two identities name the same cluster and timeline. member is true if
+// both nodes have joined the cluster. If member is false and err is nil, at least one node has not
+// joined yet.
 func checkSameCluster(own, other Identity) (member bool, err error) {
 	switch {
 	case own.Cluster != other.Cluster:

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// minConnectionLifetime is the minimum lifetime of a successful connection. A shorter one counts as a failed
-	// dial, so that a node that closes immediately is not redialed in a tight loop.
+	// minConnectionLifetime is the minimum lifetime of a successful connection. A shorter one
+	// counts as a failed dial, so that a node that closes immediately is not redialed in a tight
+	// loop.
 	minConnectionLifetime = time.Second
 
 	// redialPeriod is how long a link keeps redialing after the last call.
@@ -210,8 +211,8 @@ func (l *link) serve(c *connection) (pause time.Duration) {
 	return 0
 }
 
-// waitToRedial waits between dials. It returns false if dialing should stop, because the link is idle or
-// the Port is stopping.
+// waitToRedial waits between dials. It returns false if dialing should stop, because the link is
+// idle or the Port is stopping.
 func (l *link) waitToRedial(pause time.Duration) bool {
 	timer := time.NewTimer(pause)
 	defer timer.Stop()

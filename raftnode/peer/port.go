@@ -146,8 +146,8 @@ func New(c Config) (*Port, error) {
 // CertExpiry returns when this node's certificate expires.
 func (p *Port) CertExpiry() time.Time { return p.o.Credentials.Expiry() }
 
-// updateExpiryMetric updates the certificate expiry metric. It runs for every connection, because the
-// certificate may have been reloaded.
+// updateExpiryMetric updates the certificate expiry metric. It runs for every connection, because
+// the certificate may have been reloaded.
 func (p *Port) updateExpiryMetric() {
 	p.o.Metrics.certExpiry.Set(float64(p.o.Credentials.Expiry().Unix()))
 }

@@ -101,8 +101,9 @@ func (e *inboundConns) lastReceived() time.Time {
 	return time.Unix(0, last)
 }
 
-// register registers s with the Port. It rejects an accepted stream if another process of the same node
-// is connected and responsive. If that process has gone silent, its streams are closed instead.
+// register registers s with the Port. It rejects an accepted stream if another process of the same
+// node is connected and responsive. If that process has gone silent, its streams are closed
+// instead.
 func (p *Port) register(s *stream) error {
 	s.lastRead.Store(time.Now().UnixNano())
 	dead, err := p.registerLocked(s)

@@ -31,7 +31,8 @@ func (a *Access) Judge(c *exchange.Caller, act *Act) *Verdict {
 	return nil
 }
 
-// recordDenial records that no role allows act. It returns v if the request is denied, or nil otherwise.
+// recordDenial records that no role allows act. It returns v if the request is denied, or nil
+// otherwise.
 func (a *Access) recordDenial(c *exchange.Caller, act *Act, v Verdict, refused bool) *Verdict {
 	a.metrics.count(act, refused)
 	a.denials.add(Noted{Who: c.Principal, Permission: act.permission(), On: act.On, Via: act.Via, Refused: refused}, time.Now())

@@ -2,8 +2,9 @@ package access
 
 import "sync"
 
-// maxItemSetBytes limits the total size of the places cached by all Rights on a node. A list request
-// checks every upstream, so without a shared limit the cache grows with callers times upstreams.
+// maxItemSetBytes limits the total size of the item sets cached by all Rights on a node. A list
+// request checks every upstream, so without a shared limit the cache grows with callers times
+// upstreams.
 const maxItemSetBytes = 8 << 20
 
 // Approximate sizes in bytes, including the overhead of maps.
@@ -14,15 +15,15 @@ const (
 	heldBytes    = 256
 )
 
-// An itemSetBudget counts the bytes of cached places. When they exceed maxItemSetBytes it evicts all of
-// them; each is computed again when a caller needs it.
+// An itemSetBudget counts the bytes of cached item sets. When they exceed maxItemSetBytes it evicts
+// all of them; each is computed again when a caller needs it.
 type itemSetBudget struct {
 	mu     sync.Mutex
 	bytes  int
 	owners map[*Rights]struct{}
 }
 
-// charge records that r has cached a place. The caller must not hold r.mu.
+// charge records that r has cached an item set. The caller must not hold r.mu.
 func (b *itemSetBudget) charge(r *Rights, parts []part) {
 	if b == nil {
 		return

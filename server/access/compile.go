@@ -172,7 +172,8 @@ func (p *program) recordArguments(e ast.NavigableExpr) {
 	})
 }
 
-// extractCallerExprs replaces each maximal subexpression of e that depends only on the caller with a variable.
+// extractCallerExprs replaces each maximal subexpression of e that depends only on the caller with
+// a variable.
 func (p *program) extractCallerExprs(a *ast.AST, e ast.NavigableExpr) error {
 	ofCaller, ofOthers := false, false
 	variablesOf(e, nil, func(name string, _ ast.NavigableExpr) {

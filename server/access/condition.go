@@ -47,8 +47,8 @@ func textOf(v ref.Val) string {
 	return fmt.Sprintf("%q", parts)
 }
 
-// A callerCondition is a condition whose caller-dependent subexpressions have been evaluated for one
-// caller.
+// A callerCondition is a condition whose caller-dependent subexpressions have been evaluated for
+// one caller.
 type callerCondition struct {
 	*condition
 	ofCaller    []ref.Val
@@ -121,8 +121,8 @@ func (h *callerCondition) eval(a *Act) (bool, error) {
 	return bool(yes), nil
 }
 
-// mayBeTrue reports whether the condition could be true for a with some arguments, client address and
-// time.
+// mayBeTrue reports whether the condition could be true for a with some arguments, client address
+// and time.
 func (h *callerCondition) mayBeTrue(a *Act) bool {
 	if h == nil || h.alwaysFalse {
 		return h == nil

@@ -19,7 +19,7 @@ type names struct {
 	tools []*record.Pattern // all tool patterns, for tools whose names are rewritten
 }
 
-// namesOf returns the items at the given place that patterns match. A pattern that matches a
+// namesOf returns the items in the given set that patterns match. A pattern that matches a
 // virtual server matches every item reached through that server.
 func namesOf(patterns []record.Pattern, at itemSet) (n names) {
 	for i, p := range patterns {

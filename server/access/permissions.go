@@ -112,7 +112,7 @@ type itemSet struct {
 	server, via string
 }
 
-// A part holds the patterns of one held role, compiled for one place.
+// A part holds the patterns of one held role, compiled for one item set.
 type part struct {
 	*heldRole
 	allow, on, deny names
@@ -145,7 +145,7 @@ func (r *Rights) at(p itemSet) []part {
 	return parts
 }
 
-// evictItemSets empties the cache of places.
+// evictItemSets empties the cache of compiled patterns, which is keyed by item set.
 func (r *Rights) evictItemSets() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -153,11 +153,12 @@ func (r *Rights) evictItemSets() {
 	r.newItemSets, r.missed = nil, 0
 }
 
-// lookupsPerCopy is how many locked lookups pay for copying one cached place. A list looks up each
-// place once per item, so a lower value copies the map many times during a single list.
+// lookupsPerCopy is how many locked lookups pay for copying one cache entry. A list looks up each
+// entry once per item, so a lower value copies the map many times during a single list.
 const lookupsPerCopy = 32
 
-// publish makes new places available without a lock, once enough lookups have needed the lock.
+// publish makes new cache entries available without a lock, once enough lookups have needed the
+// lock.
 func (r *Rights) publish() {
 	var known map[itemSet][]part
 	if old := r.itemSets.Load(); old != nil {

@@ -62,8 +62,8 @@ func (c *call) act(permission string, on record.Pattern) *access.Act {
 	return &access.Act{Operation: permission, On: on, Facts: access.Facts{Remote: c.remote}}
 }
 
-// canSee reports whether the caller is allowed the operation on one of the resources that the request
-// covers.
+// canSee reports whether the caller is allowed the operation on one of the resources that the
+// request covers.
 func (c *call) canSee(on record.Pattern) bool {
 	return c.all || c.checkAllowed(c.route.op.Name, on) == nil
 }

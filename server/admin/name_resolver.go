@@ -220,8 +220,8 @@ func (n *nameResolver) unknownNames(subject string, resources ...string) (list [
 // itemKinds holds the kinds of items whose names in rules are checked for misspellings.
 var itemKinds = map[record.PatternKind]catalog.Kind{record.PatternTool: catalog.Tool, record.PatternPrompt: catalog.Prompt}
 
-// noMatchWarning returns a warning if a resource in a rule matches nothing that its server lists, or ""
-// otherwise. A misspelled name would silently allow or exclude nothing.
+// noMatchWarning returns a warning if a resource in a rule matches nothing that its server lists,
+// or "" otherwise. A misspelled name would silently allow or exclude nothing.
 func (n *nameResolver) noMatchWarning(text string) string {
 	p, err := record.ParseResource(strings.TrimPrefix(text, "!"))
 	kind, ok := itemKinds[p.What]

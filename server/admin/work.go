@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	// progressInterval is the interval between progress lines. It is well below adminapi.StallTimeout.
+	// progressInterval is the interval between progress lines. It is well below
+	// adminapi.StallTimeout.
 	progressInterval = 2 * time.Second
 	// maxWork limits the concurrent long-running operations on a node.
 	maxWork = 8

@@ -193,8 +193,8 @@ func (h *httpTransport) exchange(req *http.Request) (*http.Response, []byte, err
 	return resp, body, nil
 }
 
-// sendRequest sends a request and returns the response if it is successful. The caller must read and
-// close the body.
+// sendRequest sends a request and returns the response if it is successful. The caller must read
+// and close the body.
 func (h *httpTransport) sendRequest(ctx context.Context, t target, method, path string, query url.Values, body []byte) (*http.Response, error) {
 	address := t.base() + path
 	if len(query) > 0 {

@@ -61,10 +61,11 @@ type Backups struct {
 	c       Config
 	working atomic.Bool // this process is running a backup or prune
 
-	// queryWorking queries another node's working flag. NewArchiver sets it. If it is nil, no node is
-	// queried.
+	// queryWorking queries another node's working flag. NewArchiver sets it. If it is nil, no node
+	// is queried.
 	queryWorking func(ctx context.Context, node string) (working bool, err error)
-	// checkRules returns an error if another node has different retention rules. NewArchiver sets it.
+	// checkRules returns an error if another node has different retention rules. NewArchiver sets
+	// it.
 	checkRules func(ctx context.Context) error
 }
 
@@ -95,8 +96,8 @@ func (b *Backups) Run(ctx context.Context, reason string, told Progress) (m snap
 	return m, err
 }
 
-// recordBackup records a backup in the replicated state, so that every node knows the age of the latest
-// backup.
+// recordBackup records a backup in the replicated state, so that every node knows the age of the
+// latest backup.
 func (b *Backups) recordBackup(ctx context.Context, m snapshot.Manifest) error {
 	err := b.propose(ctx, 0, &fsm.NoteBackup{
 		Timeline: m.State.Timeline,

@@ -46,7 +46,8 @@ func (a *Archiver) Rebase(ctx context.Context, _ raftnode.Term) error {
 	return nil
 }
 
-// gapOf returns the gap alarm message for a reason from baseBackupReason, or "" if the reason is not a gap.
+// gapOf returns the gap alarm message for a reason from baseBackupReason, or "" if the reason is
+// not a gap.
 func gapOf(reason string) string {
 	if reason != "gap" {
 		return ""

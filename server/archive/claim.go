@@ -52,8 +52,8 @@ func (b *Backups) withClaim(ctx context.Context, work func(snapshot.Backups) err
 	return work(backups)
 }
 
-// holderStopped reports whether the claim's holder appears to have stopped working. A node that lost
-// leadership partway through may have been unable to release the claim.
+// holderStopped reports whether the claim's holder appears to have stopped working. A node that
+// lost leadership partway through may have been unable to release the claim.
 func (b *Backups) holderStopped(ctx context.Context, claim record.Claim) bool {
 	if claim.Process == b.c.Process || time.Since(claim.Acquired.Time()) > claimAge {
 		return true // too old, or left over from earlier work by this process

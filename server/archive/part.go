@@ -184,7 +184,8 @@ func (p *part) skip(index uint64) {
 	p.first, p.last = index, index-1
 }
 
-// recordGap logs and counts a gap. Rebase raises the alarm and takes the backup that covers the gap.
+// recordGap logs and counts a gap. Rebase raises the alarm and takes the backup that covers the
+// gap.
 func (r *run) recordGap(p *part) {
 	if !p.gap {
 		return

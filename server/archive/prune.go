@@ -109,9 +109,9 @@ func (s *Survey) expired(since record.LogTime) (needed map[baseName]bool, gone P
 	return needed, gone
 }
 
-// abandoned reports whether the cluster abandoned c's timeline before since. A timeline that is newer
-// than the current one, or is still growing, belongs to another site, and this cluster may be the
-// abandoned one.
+// abandoned reports whether the cluster abandoned c's timeline before since. A timeline that is
+// newer than the current one, or is still growing, belongs to another site, and this cluster may be
+// the abandoned one.
 func (s *Survey) abandoned(c wal.Chain, since record.LogTime) bool {
 	current := s.Chain(s.Timeline).Runs
 	if len(current) == 0 || current[0][0].FirstTime >= since || wal.CompareTimelines(c.Timeline, s.Timeline) >= 0 {
@@ -185,8 +185,8 @@ func (b *Backups) removeLabels(ctx context.Context, gone []wal.Label) error {
 	return nil
 }
 
-// labelsInState returns the names of the labels in gone that the state still has at the same timeline and
-// index.
+// labelsInState returns the names of the labels in gone that the state still has at the same
+// timeline and index.
 func (b *Backups) labelsInState(ctx context.Context, gone []wal.Label) (names []string, err error) {
 	view, _, err := b.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {

@@ -21,9 +21,9 @@ import (
 // backup.
 var errHistory = errors.New("the archived log is damaged")
 
-// testRecovery recovers a backup's point without using that backup. It restores the previous backup,
-// replays the archived log in between, and compares digests. It returns the time taken, or 0 if no
-// archived log connects an earlier backup to this one.
+// testRecovery recovers a backup's point without using that backup. It restores the previous
+// backup, replays the archived log in between, and compares digests. It returns the time taken, or
+// 0 if no archived log connects an earlier backup to this one.
 func (b *Backups) testRecovery(ctx context.Context, backups snapshot.Backups, m snapshot.Manifest) (took time.Duration, err error) {
 	began := time.Now()
 	history, err := recovery.ReadHistory(ctx, backups)
@@ -83,15 +83,15 @@ func (a *Archiver) audit(ctx context.Context) error {
 	return a.saveProblem(ctx, alarmMessage(found.Err()))
 }
 
-// reportVerification raises or clears the alarm for damage to the archived log. It also stores the result in
-// the destination, so that the next leader does not have to read the whole log.
+// reportVerification raises or clears the alarm for damage to the archived log. It also stores the
+// result in the destination, so that the next leader does not have to read the whole log.
 func (a *Archiver) reportVerification(ctx context.Context, found error) error {
 	a.alarm(raftnode.AlarmHistory, alarmMessage(found))
 	return a.saveProblem(ctx, alarmMessage(found))
 }
 
-// saveProblem stores the archived log's problem for later leaders. An empty problem means that the log is
-// intact.
+// saveProblem stores the archived log's problem for later leaders. An empty problem means that the
+// log is intact.
 func (a *Archiver) saveProblem(ctx context.Context, problem string) error {
 	backups, err := a.backups(ctx)
 	if err != nil {
@@ -116,10 +116,11 @@ func (a *Archiver) loadProblem(ctx context.Context) (problem string, err error) 
 	return check.Problem, nil
 }
 
-// updateHistoryAlarm updates the history alarm and reports whether it is raised. It raises the alarm if
-// a listing of the archive lacks a segment, and otherwise uses the last stored result. This needs
-// little more than a listing, so a new leader does it immediately, then hourly, and every minute
-// while the alarm is active. An unreachable destination is reported by the tasks that write to it.
+// updateHistoryAlarm updates the history alarm and reports whether it is raised. It raises the
+// alarm if a listing of the archive lacks a segment, and otherwise uses the last stored result.
+// This needs little more than a listing, so a new leader does it immediately, then hourly, and
+// every minute while the alarm is active. An unreachable destination is reported by the tasks that
+// write to it.
 func (a *Archiver) updateHistoryAlarm(ctx context.Context) (raised bool) {
 	s, err := a.Survey(ctx)
 	if err != nil {

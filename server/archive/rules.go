@@ -24,8 +24,8 @@ func (a *Archiver) serveRules(context.Context, peer.From, empty) (rulesResponse,
 	return rulesResponse{Rules: a.rules()}, nil
 }
 
-// checkPeerRules returns an error if another member has different retention rules. Each node prunes by
-// its own rules when it leads, so one node could delete what another is configured to retain.
+// checkPeerRules returns an error if another member has different retention rules. Each node prunes
+// by its own rules when it leads, so one node could delete what another is configured to retain.
 // Unreachable members are ignored, because otherwise a lost machine would block pruning until the
 // destination filled up.
 func (a *Archiver) checkPeerRules(ctx context.Context) error {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// schedulePollInterval is the maximum interval between checks for due work. A check reads only the
-	// local replica, and picks up clock jumps and manual backups.
+	// schedulePollInterval is the maximum interval between checks for due work. A check reads only
+	// the local replica, and picks up clock jumps and manual backups.
 	schedulePollInterval = time.Minute
 
 	// Backoff after a failure. A backup reads the whole state and a drill reads the whole backup,
@@ -120,9 +120,9 @@ type scheduledJob struct {
 	do    func(context.Context) error
 }
 
-// runScheduled runs c whenever it is due, until ctx is done. A failure raises c's alarm until the next
-// success, and is retried with backoff. A conflict with other work on the backups is not a failure,
-// since that may be the very work that is due.
+// runScheduled runs c whenever it is due, until ctx is done. A failure raises c's alarm until the
+// next success, and is retried with backoff. A conflict with other work on the backups is not a
+// failure, since that may be the very work that is due.
 func (a *Archiver) runScheduled(ctx context.Context, c scheduledJob) error {
 	defer a.c.Alarms.Clear(c.alarm)
 	if err := a.awaitBootstrap(ctx); err != nil {
@@ -159,7 +159,8 @@ func (a *Archiver) wait(ctx context.Context, d time.Duration) {
 	}
 }
 
-// destinationResponds reports whether the destination responds, by looking up an object that does not exist.
+// destinationResponds reports whether the destination responds, by looking up an object that does
+// not exist.
 func (a *Archiver) destinationResponds(ctx context.Context) bool {
 	if a.Backups.c.Store == nil {
 		return true
@@ -170,8 +171,8 @@ func (a *Archiver) destinationResponds(ctx context.Context) bool {
 	return err == nil || fault.Of(err) == fault.NotFound
 }
 
-// awaitBootstrap waits until the cluster is initialized, which its first leader does right after the
-// election.
+// awaitBootstrap waits until the cluster is initialized, which its first leader does right after
+// the election.
 func (a *Archiver) awaitBootstrap(ctx context.Context) error {
 	for ctx.Err() == nil {
 		at, err := a.position(ctx)
@@ -337,9 +338,9 @@ var depths = map[snapshot.Level]record.Depth{
 	snapshot.LevelDrill:  record.DepthDrill,
 }
 
-// recordVerified records a passed verification in the replicated state, so that every node knows the
-// age of the latest verification. A backup from an earlier timeline is ignored, because it proves
-// nothing about the current timeline.
+// recordVerified records a passed verification in the replicated state, so that every node knows
+// the age of the latest verification. A backup from an earlier timeline is ignored, because it
+// proves nothing about the current timeline.
 func (b *Backups) recordVerified(ctx context.Context, m snapshot.Manifest, c *snapshot.Check) error {
 	err := b.propose(ctx, 0, &fsm.NoteVerification{
 		Timeline:     m.State.Timeline,

@@ -205,7 +205,8 @@ func (v *verifier) damaged(object string, err error) {
 	v.result.Damage = append(v.result.Damage, Damage{Object: object, Problem: e.Message, Hint: e.Hint})
 }
 
-// segmentMissing reports whether a segment no longer exists, in which case it is reported as a gap instead.
+// segmentMissing reports whether a segment no longer exists, in which case it is reported as a gap
+// instead.
 func (v *verifier) segmentMissing(ref wal.Ref) (bool, error) {
 	_, err := v.Store.Stat(v.ctx, ref.Name())
 	if fault.Of(err) == fault.NotFound {

@@ -134,8 +134,8 @@ func (l *Log) moveBatch(ctx context.Context) (more bool, err error) {
 	return len(rows) == maxMoved, l.propose(ctx, &fsm.AnchorAudit{Moved: last})
 }
 
-// pendingChanges returns the oldest change events that are not in a chain yet, and the number of the last
-// of them.
+// pendingChanges returns the oldest change events that are not in a chain yet, and the number of
+// the last of them.
 func (l *Log) pendingChanges(ctx context.Context) (rows []*trail.Row, last uint64, err error) {
 	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {

@@ -139,8 +139,8 @@ func shareOf(list []argument) int {
 	return maxArguments
 }
 
-// truncateValue returns a JSON value in at most limit bytes. A longer value becomes a string with its
-// beginning and its size.
+// truncateValue returns a JSON value in at most limit bytes. A longer value becomes a string with
+// its beginning and its size.
 func truncateValue(value []byte, limit int) []byte {
 	if len(value) <= limit {
 		return value

@@ -84,8 +84,8 @@ func (l *Log) sessionOf(id string) string {
 	return hash
 }
 
-// targetName returns the type and name of the message's target. It uses the name at the upstream if the
-// target was resolved.
+// targetName returns the type and name of the message's target. It uses the name at the upstream if
+// the target was resolved.
 func (n *rawEvent) targetName() (kind, name string) {
 	switch {
 	case n.item != "":

@@ -124,9 +124,9 @@ func (l *Log) latestChain() (newest int, err error) {
 	return newest, err
 }
 
-// anchoredChains returns the number and last block of this node's latest anchored chain, and the lowest
-// chain number that can be written. has reports whether this node has a chain on disk. If not, its
-// replica could be stale too, so anchoredChains uses a linearizable read.
+// anchoredChains returns the number and last block of this node's latest anchored chain, and the
+// lowest chain number that can be written. has reports whether this node has a chain on disk. If
+// not, its replica could be stale too, so anchoredChains uses a linearizable read.
 func (l *Log) anchoredChains(has bool) (newest int, block uint64, first int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), openLimit)
 	defer cancel()

@@ -224,8 +224,8 @@ func (l *Log) storeOn(ctx context.Context, node string, q storeRequest) (storeRe
 	return peer.Ask[storeResponse](ctx, l.c.Node.Call, node, opStore, q)
 }
 
-// lastCopiedToOther returns the last event of chain that was copied to a member other than node, or 0.
-// That member is currently unavailable, and the new copy on node continues from there. If the
+// lastCopiedToOther returns the last event of chain that was copied to a member other than node, or
+// 0. That member is currently unavailable, and the new copy on node continues from there. If the
 // member has left the cluster, the new copy gets the whole chain.
 func (l *Log) lastCopiedToOther(ctx context.Context, node, chain string) (row uint64, err error) {
 	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})

@@ -131,8 +131,8 @@ type syncs struct {
 	waiting []chan error
 }
 
-// schedule schedules a sync for the waiting callers. If err is not nil, their events were not written,
-// and they receive err immediately.
+// schedule schedules a sync for the waiting callers. If err is not nil, their events were not
+// written, and they receive err immediately.
 func (s *syncs) schedule(waiting []chan error, err error) {
 	if err != nil {
 		notifyWaiters(waiting, err)

@@ -68,7 +68,7 @@ type Log struct {
 
 	oldChainsMu sync.Mutex // serializes access to this node's older chains
 
-	rules   atomic.Pointer[rules] // nil until the settings are known; notes queue until then
+	rules   atomic.Pointer[rules] // nil until the settings are known; events are queued until then
 	reread  chan struct{}         // capacity 1
 	loaded  chan struct{}         // closed after the state is first read
 	settled chan struct{}         // closed once rules is set
@@ -180,7 +180,7 @@ const (
 	retryEvery = time.Second
 )
 
-// write appends queued notes to the chain until ctx is done.
+// write appends queued events to the chain until ctx is done.
 func (l *Log) write(ctx context.Context) {
 	select {
 	case <-l.settled:
@@ -302,7 +302,7 @@ func (l *Log) seal(ctx context.Context) {
 		case <-tick.C:
 			_ = l.sealNow() // sealNow logs the error
 		case done := <-l.flushes:
-			pause(ctx, 2*writeEvery) // let write pick up the most recent notes
+			pause(ctx, 2*writeEvery) // let write pick up the most recent events
 			done <- l.sealNow()
 		case <-ctx.Done():
 			return

@@ -45,7 +45,7 @@ var (
 	deleteAction    = action{name: "sessions.end", recordedByDefault: true} // DELETE
 	listening       = action{name: "sessions.listen"}                       // GET
 	unreadAction    = action{name: "request"}                               // the body was not read
-	anonymousAction = action{name: Refused}                                 // unread and unauthenticated
+	anonymousAction = action{name: Refused}                                 // unauthenticated, and the body was not read
 	notification    = action{name: "notification"}
 	responseAction  = action{name: "answer"}
 	other           = action{name: "other", recordedByDefault: true} // a method that MCP does not define
@@ -81,8 +81,8 @@ var protocolMethods = mcp.Methods()
 // Refused is the action recorded for a request without valid credentials.
 const Refused = "auth.refused"
 
-// maxQueuedBody is the size in bytes of the largest message that is queued with its body. The arguments
-// of a larger message are extracted immediately.
+// maxQueuedBody is the size in bytes of the largest message that is queued with its body. The
+// arguments of a larger message are extracted immediately.
 const maxQueuedBody = 64 << 10
 
 // Message records a completed client message. If no message was read from the request, the HTTP

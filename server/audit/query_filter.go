@@ -132,8 +132,8 @@ func (m *matcher) mayMatchBlock(h *trail.Head) bool {
 	return m.Chain == "" || m.Chain == trail.Changes || m.Number >= h.First && m.Number <= h.Last()
 }
 
-// mayMatch reports whether the encoding of one or more events could contain a match. It is much faster
-// than decoding.
+// mayMatch reports whether the encoding of one or more events could contain a match. It is much
+// faster than decoding.
 func (m *matcher) mayMatch(encoded []byte) bool {
 	for _, needle := range m.needles {
 		if !bytes.Contains(encoded, needle) {

@@ -55,7 +55,8 @@ func (k *replicatedState) lost(all []nodeResponse, q *Query) (chains []string) {
 	return chains
 }
 
-// mayMatchChain reports whether a chain could have events in q's time range that are later than newest.
+// mayMatchChain reports whether a chain could have events in q's time range that are later than
+// newest.
 func (q *Query) mayMatchChain(h *record.AuditHead, newest int64) bool {
 	return h.At.Time().Add(clockSlack).UnixMicro() >= q.Filter.Since && (q.Filter.Until == 0 || q.Filter.Until > newest)
 }

@@ -319,8 +319,8 @@ func (s *search) changes(view *fsm.View, first, last uint64) ([]part, error) {
 	return parts, nil
 }
 
-// changeContainsText reports whether change contains the filter text in the encoding that a chain would
-// store.
+// changeContainsText reports whether change contains the filter text in the encoding that a chain
+// would store.
 func (s *search) changeContainsText(change *record.ChangeRow) bool {
 	if s.Text == "" {
 		return true

@@ -45,14 +45,14 @@ type rawEvent struct {
 	required bool       // a failed write aborts the action, so the event is not counted as lost
 }
 
-// A queue passes notes from many goroutines to the writer.
+// A queue passes raw events from many goroutines to the writer.
 type queue struct {
 	wake chan struct{} // capacity 1
 
 	mu    sync.Mutex
 	list  []rawEvent
 	bytes int    // total size of the messages in list
-	lost  uint64 // dropped notes that no event has reported yet
+	lost  uint64 // dropped events that are not reported yet
 }
 
 // put adds n to the queue without blocking. It returns false if the queue is full.
@@ -81,7 +81,7 @@ func (q *queue) put(n *rawEvent) bool {
 	return true
 }
 
-// take returns all queued notes and the lost count. It reuses into as the buffer for later notes.
+// take returns all queued events and the lost count. It reuses into as the buffer for later events.
 func (q *queue) take(into []rawEvent) (list []rawEvent, lost uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

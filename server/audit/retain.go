@@ -89,8 +89,9 @@ func (l *Log) retainChain(ctx context.Context, name string, heads map[string]rec
 	})
 }
 
-// exceedsRetention reports whether the events before next should be removed because they are too old or the
-// chain is too large. Events that a sink still needs are removed only if the chain is too large.
+// exceedsRetention reports whether the events before next should be removed because they are too
+// old or the chain is too large. Events that a sink still needs are removed only if the chain is
+// too large.
 func (l *Log) exceedsRetention(chain string, next *trail.Head, total int64) bool {
 	r := l.rules.Load()
 	if r == nil {
@@ -109,7 +110,8 @@ func (l *Log) exceedsRetention(chain string, next *trail.Head, total int64) bool
 
 var errNotOpen = errors.New("this node's audit chain is not open yet")
 
-// withLocalChain calls f with one of this node's chains, either the current chain or an older chain.
+// withLocalChain calls f with one of this node's chains, either the current chain or an older
+// chain.
 func (l *Log) withLocalChain(name string, f func(*trail.Writer) error) error {
 	c := l.chain.Load()
 	if c == nil {
@@ -139,8 +141,8 @@ type erasures struct {
 	late atomic.Bool   // a copy received events from before that cutoff
 }
 
-// blockReceived is called with the start time of each block received for a copy. It schedules an erasure
-// pass if the block could contain erased events.
+// blockReceived is called with the start time of each block received for a copy. It schedules an
+// erasure pass if the block could contain erased events.
 func (e *erasures) blockReceived(from int64) {
 	if from <= e.last.Load() {
 		e.late.Store(true)

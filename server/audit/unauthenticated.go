@@ -47,8 +47,8 @@ func (s *unauthenticatedRequests) first(n *rawEvent) bool {
 	return false
 }
 
-// expiredSummaries returns a summary event for each address whose interval has ended and that has unrecorded
-// requests.
+// expiredSummaries returns a summary event for each address whose interval has ended and that has
+// unrecorded requests.
 func (s *unauthenticatedRequests) expiredSummaries(now time.Time) []rawEvent {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -216,8 +216,8 @@ func (a *Auth) Watch(f func()) {
 	a.watchers = append(a.watchers, f)
 }
 
-// invalidateCache clears the token cache and notifies the watchers, so that every caller is authenticated
-// again.
+// invalidateCache clears the token cache and notifies the watchers, so that every caller is
+// authenticated again.
 func (a *Auth) invalidateCache() {
 	a.cache.clear()
 	a.Recheck()

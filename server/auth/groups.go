@@ -71,8 +71,9 @@ func (v *verifier) invalidGroupReason(prefix, value string) string {
 	return ""
 }
 
-// isDistributed reports whether the issuer replaced the named claim with a link: either an OpenID Connect
-// distributed claim, or the marker that Entra ID uses when the token has no room for a link.
+// isDistributed reports whether the issuer replaced the named claim with a link: either an OpenID
+// Connect distributed claim, or the marker that Entra ID uses when the token has no room for a
+// link.
 func (c claims) isDistributed(name string) bool {
 	var links map[string]json.RawMessage
 	_ = json.Unmarshal(c["_claim_names"], &links) // a value that is not an object has no links

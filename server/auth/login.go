@@ -115,8 +115,8 @@ func (a *Auth) loginAt(ctx context.Context, name, redirect string) (*verifier, *
 	}, nil
 }
 
-// verifyIDToken verifies that an ID token was issued for the console and for this login, and returns its
-// user.
+// verifyIDToken verifies that an ID token was issued for the console and for this login, and
+// returns its user.
 func (v *verifier) verifyIDToken(ctx context.Context, text, nonce string) (exchange.Caller, error) {
 	var c claims
 	if _, err := v.parser.ParseWithClaims(text, &c, v.key(ctx)); err != nil {

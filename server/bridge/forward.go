@@ -59,8 +59,8 @@ func (w *httpWire) forward(ctx context.Context, m *mcp.Message, e era, each func
 	}
 }
 
-// isOutcomeUnknown reports whether err means that a request may have been executed but its response did not
-// arrive.
+// isOutcomeUnknown reports whether err means that a request may have been executed but its response
+// did not arrive.
 func isOutcomeUnknown(err error) bool {
 	return errors.Is(err, errConnectionClosed) || rejectionOf(err) == nil && fault.Of(err) == fault.OutcomeUnknown
 }

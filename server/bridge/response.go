@@ -27,7 +27,8 @@ type responseReader struct {
 	retry  time.Duration      // reconnect delay requested by the stream; 0 if none
 }
 
-// read returns the response message in resp, or errConnectionClosed if the connection closed without it.
+// read returns the response message in resp, or errConnectionClosed if the connection closed
+// without it.
 func (r *responseReader) read(ctx context.Context, resp *http.Response) (*mcp.Message, error) {
 	defer resp.Body.Close()
 	if strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") {

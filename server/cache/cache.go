@@ -160,8 +160,9 @@ func (c *Cache) connected() bool {
 	return int64(time.Since(c.startedAt)) <= c.connectedUntil.Load() || c.refreshConnected()
 }
 
-// refreshConnected extends connectedUntil if the node has recent contact with the leader. If connectedUntil had already
-// passed, the node was partitioned or paused, so refreshConnected invalidates everything.
+// refreshConnected extends connectedUntil if the node has recent contact with the leader. If
+// connectedUntil had already passed, the node was partitioned or paused, so refreshConnected
+// invalidates everything.
 func (c *Cache) refreshConnected() (here bool) {
 	c.connectedMu.Lock()
 	defer c.connectedMu.Unlock()

@@ -31,8 +31,8 @@ type Peers interface {
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
 }
 
-// invalidationBatch is the message that carries the invalidations that a node has not confirmed yet. It is built
-// from the tables at send time, so there is no queue and nothing can be lost.
+// invalidationBatch is the message that carries the invalidations that a node has not confirmed
+// yet. It is built from the tables at send time, so there is no queue and nothing can be lost.
 type invalidationBatch struct {
 	Count  count             `cbor:"1,keyasint"`
 	Events []event           `cbor:"2,keyasint,omitempty"`
@@ -43,7 +43,7 @@ type confirmation struct {
 	Process uint64 `cbor:"1,keyasint"`
 }
 
-// A link sends news to one node, one message at a time.
+// A link sends invalidations to one node, one message at a time.
 type link struct {
 	node string
 	wake chan struct{}
@@ -94,13 +94,14 @@ func signal(c chan<- struct{}) {
 	}
 }
 
-// refreshMembers is like wakeLinks, but also refreshes the membership so that new nodes are included.
+// refreshMembers is like wakeLinks, but also refreshes the membership so that new nodes are
+// included.
 func (p *peers) refreshMembers() {
 	signal(p.members)
 	p.wakeLinks()
 }
 
-// wakeLinks wakes every link to send its news. It does not block.
+// wakeLinks wakes every link to send its pending invalidations. It does not block.
 func (p *peers) wakeLinks() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -137,8 +138,8 @@ func (p *peers) await(ctx context.Context, number uint64, limit time.Duration) (
 	}
 }
 
-// unconfirmed returns the nodes that have not confirmed the given event. progress is nil if there are
-// no such nodes or all of them are failing.
+// unconfirmed returns the nodes that have not confirmed the given event. progress is nil if there
+// are no such nodes or all of them are failing.
 func (p *peers) unconfirmed(number uint64) (nodes []string, progress <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -197,7 +198,7 @@ func (p *peers) follow(ctx context.Context, crew *supervise.Crew, members []stri
 	}
 }
 
-// serve sends news to one node until ctx is done.
+// serve sends invalidations to one node until ctx is done.
 func (p *peers) serve(ctx context.Context, l *link) {
 	var has peerState
 	pause := firstRetry

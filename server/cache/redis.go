@@ -42,7 +42,8 @@ type RedisOptions struct {
 	Timeout  time.Duration          // how long a caller waits for a command; 0 means DefaultRedisTimeout
 }
 
-// silenceRedisLog stops the library from logging to standard error. The alarm reports problems instead.
+// silenceRedisLog stops the library from logging to standard error. The alarm reports problems
+// instead.
 var silenceRedisLog = sync.OnceFunc(logging.Disable)
 
 // redisStore is the Redis store. It names each value by a MAC of its key, so that someone who can

@@ -88,7 +88,8 @@ func (e *Edition) ByOwnNames(p record.Pattern) record.Pattern {
 	return p
 }
 
-// upstreamPrefix returns the upstream's spelling of a public name prefix, such as "get." for "get_".
+// upstreamPrefix returns the upstream's spelling of a public name prefix, such as "get." for
+// "get_".
 func (s *Slice) upstreamPrefix(prefix string) string {
 	if slices.ContainsFunc(s.items[Tool], func(i *Item) bool { return strings.HasPrefix(i.Name, prefix) }) {
 		return prefix

@@ -12,13 +12,13 @@ import (
 // depth, makes the official SDKs reject the whole list.
 type shape struct {
 	description string                  // description for error messages
-	accepts     func(value []byte) bool // validates a leaf value; nil for other forms
+	accepts     func(value []byte) bool // validates a leaf value; nil for other shapes
 	members     []member                // for an object; other members are not checked
 	element     *shape                  // for an array
 	schema      bool                    // a JSON Schema; see schema.go
 }
 
-// A member describes one member of an object form.
+// A member describes one member of an object shape.
 type member struct {
 	name     string
 	shape    *shape
@@ -34,12 +34,12 @@ func (f *shape) member(name string) *member {
 	return nil
 }
 
-// first returns a form that accepts values starting with one of the given bytes.
+// first returns a shape that accepts values starting with one of the given bytes.
 func first(what, bytes string) *shape {
 	return &shape{description: what, accepts: func(value []byte) bool { return slices.Contains([]byte(bytes), value[0]) }}
 }
 
-// oneOf returns a form that accepts only the given strings.
+// oneOf returns a shape that accepts only the given strings.
 func oneOf(what string, texts ...string) *shape {
 	return &shape{description: what, accepts: func(value []byte) bool {
 		text, ok := mcp.Text(value)
@@ -86,7 +86,7 @@ var (
 	)
 )
 
-// initializeShape is the form of an initialize result.
+// initializeShape is the shape of an initialize result.
 var initializeShape = object(
 	member{"capabilities", object(
 		member{"experimental", open, false}, member{"logging", open, false}, member{"completions", open, false}, member{"extensions", open, false},
@@ -100,7 +100,7 @@ var initializeShape = object(
 	member{"instructions", text, false}, member{"_meta", open, false},
 )
 
-// shapes holds the form of each kind of item.
+// shapes holds the shape of each kind of item.
 var shapes = [kinds]*shape{
 	Tool: object(
 		member{"name", text, true}, member{"title", text, false}, member{"description", text, false},

@@ -216,8 +216,8 @@ func (v *Virtual) names(alias, uri string) bool {
 	return slices.ContainsFunc(v.items, func(c selectedItem) bool { return c.of.Match(record.PatternResource, alias, uri) })
 }
 
-// producesResource reports whether a resource derives from an item in s: it matches a template or is a tool's
-// UI resource.
+// producesResource reports whether a resource derives from an item in s: it matches a template or
+// is a tool's UI resource.
 func (s *Slice) producesResource(uri string) bool {
 	return !record.Climbs(uri) && slices.ContainsFunc(s.items[Template], func(i *Item) bool {
 		t, err := uritemplate.New(i.Name)

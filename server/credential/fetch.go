@@ -51,7 +51,8 @@ func (c *Credentials) fetch(ctx context.Context, name string) (decryptedCredenti
 	}
 }
 
-// fetchWithLock fetches and stores a token while this node holds the lock, and then releases the lock.
+// fetchWithLock fetches and stores a token while this node holds the lock, and then releases the
+// lock.
 func (c *Credentials) fetchWithLock(ctx context.Context, name string, fence uint64) (k decryptedCredential, err error) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)

@@ -49,8 +49,8 @@ func (s *Server) summarize(_ context.Context, r *mcp.CallToolRequest, in words) 
 	return &mcp.CallToolResult{Content: answer.Content}, nil, nil
 }
 
-// requestInput returns the client's response to question. If there is no response yet, it returns an
-// input_required result in asked. The client then repeats the call with the response and the
+// requestInput returns the client's response to question. If there is no response yet, it returns
+// an input_required result in asked. The client then repeats the call with the response and the
 // request state, which authenticates the question. For a legacy-era client, the SDK performs both
 // steps while the call waits.
 func requestInput[Answer mcp.InputResponse](s *Server, r *mcp.CallToolRequest, question mcp.InputRequest) (answer Answer, asked *mcp.CallToolResult, err error) {
@@ -74,9 +74,9 @@ func requestInput[Answer mcp.InputResponse](s *Server, r *mcp.CallToolRequest, q
 	return answer, nil, nil
 }
 
-// checkCapability returns an error if the client did not declare the capability that question needs. The
-// legacy era has no error code for this, so the error becomes a tool result that the model can
-// read.
+// checkCapability returns an error if the client did not declare the capability that question
+// needs. The legacy era has no error code for this, so the error becomes a tool result that the
+// model can read.
 func checkCapability(r *mcp.CallToolRequest, question mcp.InputRequest) error {
 	declared := r.ClientCapabilities()
 	if declared == nil {

@@ -141,8 +141,8 @@ func (all *sessions) stream(id, name string) *stream {
 	return nil
 }
 
-// contextOf returns the context of a session's lifetime, or the server's context if there is no such
-// session.
+// contextOf returns the context of a session's lifetime, or the server's context if there is no
+// such session.
 func (all *sessions) contextOf(id string) context.Context {
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -182,7 +182,8 @@ func (all *sessions) enter(r *http.Request) (_ *http.Request, leave func()) {
 	}
 }
 
-// requestDone records that a request has finished. listened means that it read the standalone stream.
+// requestDone records that a request has finished. listened means that it read the standalone
+// stream.
 func (all *sessions) requestDone(s *session, listened bool) {
 	all.mu.Lock()
 	defer all.mu.Unlock()

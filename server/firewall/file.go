@@ -51,8 +51,8 @@ func replaceFile(name string, text []byte) (err error) {
 	return os.Rename(file.Name(), name)
 }
 
-// formatRuleNumbers formats rule numbers for messages, as in "rule 3" or "rules 3 and 4". It abbreviates a
-// long list.
+// formatRuleNumbers formats rule numbers for messages, as in "rule 3" or "rules 3 and 4". It
+// abbreviates a long list.
 func formatRuleNumbers(rules []int) string {
 	const some = 8
 	if len(rules) == 1 {

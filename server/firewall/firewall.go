@@ -243,8 +243,8 @@ func WayOf(r *http.Request, client string) Way {
 	return w
 }
 
-// evaluatePath evaluates the rules for w. Both the connection's peer and the client must be allowed. p is
-// the packet that determined the verdict.
+// evaluatePath evaluates the rules for w. Both the connection's peer and the client must be
+// allowed. p is the packet that determined the verdict.
 func (r *Rules) evaluatePath(w Way) (p Packet, v Verdict) {
 	p = Packet{Protocol: record.ProtocolTCP, From: w.From, To: w.To.Addr(), Port: w.To.Port()}
 	if v = r.Judge(p); v.Deny || w.Client == w.From {

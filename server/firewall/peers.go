@@ -74,8 +74,8 @@ func (f *Firewall) nodesWithoutFile(ctx context.Context) ([]string, error) {
 	return lacking, nil
 }
 
-// checkNodeFile returns "" if node confirms that it writes an nftables file. Otherwise it returns the
-// node's name, with the reason if the node could not be queried.
+// checkNodeFile returns "" if node confirms that it writes an nftables file. Otherwise it returns
+// the node's name, with the reason if the node could not be queried.
 func (f *Firewall) checkNodeFile(ctx context.Context, node string) string {
 	if node == f.c.Node {
 		if f.c.File == "" {

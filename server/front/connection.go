@@ -163,8 +163,8 @@ func (c *connection) busy() bool {
 	return c.running > 0
 }
 
-// abortedResponses returns error responses for the requests that are cut off. Without them, clients would
-// wait until they time out.
+// abortedResponses returns error responses for the requests that are cut off. Without them, clients
+// would wait until they time out.
 func (c *connection) abortedResponses(why *fault.Error) (list []*mcp.Message) {
 	cut := fault.New(fault.OutcomeUnknown, "the connection is closing, and this request may have been executed: %s", why.Message).
 		WithHint("check whether it took effect before you retry")

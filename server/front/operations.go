@@ -24,8 +24,8 @@ const (
 	otherError = "_OTHER" // as in the OpenTelemetry conventions
 )
 
-// latencyBuckets holds the histogram buckets from the OpenTelemetry conventions for MCP, plus some smaller
-// ones.
+// latencyBuckets holds the histogram buckets from the OpenTelemetry conventions for MCP, plus some
+// smaller ones.
 var latencyBuckets = []float64{0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 30, 60, 120, 300}
 
 // operations tracks the count, outcome and latency of client requests.
@@ -67,8 +67,8 @@ func newOperations(r prometheus.Registerer, lists func(server, tool string) bool
 	return o
 }
 
-// observe counts a finished message. It records no latency for subscriptions, whose duration is up to
-// the client.
+// observe counts a finished message. It records no latency for subscriptions, whose duration is up
+// to the client.
 func (o *operations) observe(method string, m *exchange.Message) {
 	o.messages.Add(1)
 	switch m.Outcome.Result {
@@ -101,8 +101,8 @@ func (o *operations) observe(method string, m *exchange.Message) {
 	}
 }
 
-// observeBatch counts n successful fast-path messages. If they are requests, it records took as their
-// latency.
+// observeBatch counts n successful fast-path messages. If they are requests, it records took as
+// their latency.
 func (o *operations) observeBatch(who record.Principal, method string, n int, requests bool, took time.Duration) {
 	o.messages.Add(uint64(n))
 	if !requests {

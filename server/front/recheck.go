@@ -52,8 +52,8 @@ func (f *Front) Run(ctx context.Context) error {
 	}
 }
 
-// closeRevoked revalidates all streams and connections. It checks each combination of token, endpoint
-// and address once.
+// closeRevoked revalidates all streams and connections. It checks each combination of token,
+// endpoint and address once.
 func (f *Front) closeRevoked(ctx context.Context) {
 	found := make(map[[3]string]error)
 	refused := func(a *admission, source *http.Request) error {
@@ -91,8 +91,8 @@ func (f *Front) closeRevoked(ctx context.Context) {
 // forceCloseAfter is how long a handler has to end a stream that was cut.
 const forceCloseAfter = 250 * time.Millisecond
 
-// abort ends the stream of v. Only the reason is written afterward. A session's call continues after
-// its context is canceled, so the connection is also closed after forceCloseAfter.
+// abort ends the stream of v. Only the reason is written afterward. A session's call continues
+// after its context is canceled, so the connection is also closed after forceCloseAfter.
 func (v *requestState) abort(why error) {
 	if !v.revoked.CompareAndSwap(nil, fault.As(why)) {
 		return
@@ -101,8 +101,8 @@ func (v *requestState) abort(why error) {
 	time.AfterFunc(forceCloseAfter, v.forceClose)
 }
 
-// sendAbortError sends an error response on a stream that was cut. Without it, clients wait until they
-// time out, even after the stream has ended.
+// sendAbortError sends an error response on a stream that was cut. Without it, clients wait until
+// they time out, even after the stream has ended.
 func (v *requestState) sendAbortError() {
 	if v.failed != nil {
 		return
@@ -119,8 +119,8 @@ func (v *requestState) sendAbortError() {
 	}
 }
 
-// forceClose closes the connection of a handler that has not returned. For HTTP/2 it resets only the
-// stream, because the connection may be shared.
+// forceClose closes the connection of a handler that has not returned. For HTTP/2 it resets only
+// the stream, because the connection may be shared.
 func (v *requestState) forceClose() {
 	v.mu.Lock()
 	defer v.mu.Unlock()

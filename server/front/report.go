@@ -31,7 +31,8 @@ func (f *Front) report(ctx context.Context, m *exchange.Message, verb, path stri
 	}
 }
 
-// panicError logs a handler's panic with its stack, and returns an error without details for the client.
+// panicError logs a handler's panic with its stack, and returns an error without details for the
+// client.
 func (f *Front) panicError(ctx context.Context, q *exchange.Request, method string, panicked error) error {
 	f.log.ErrorContext(ctx, "panic", "request_id", q.ID, "method", method, "error", panicked)
 	return fault.New(fault.Internal, "internal error").WithHint("search the node's log for this request ID")

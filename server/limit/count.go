@@ -82,8 +82,8 @@ func (r *rule) fixed() bool           { return r.Algorithm == record.FixedWindow
 // rate returns the refill rate in calls per nanosecond.
 func (r *rule) rate() float64 { return float64(r.Limit.Limit) / float64(r.length()) }
 
-// advance advances c to now. wall is the time since the Unix epoch, which numbers the windows. It is
-// read only when a window begins, so a clock adjustment cannot end a window early.
+// advance advances c to now. wall is the time since the Unix epoch, which numbers the windows. It
+// is read only when a window begins, so a clock adjustment cannot end a window early.
 func (c *count) advance(r *rule, now, wall time.Duration) {
 	if c.rule != r {
 		c.adopt(r)
@@ -116,8 +116,8 @@ func (c *count) adopt(r *rule) {
 	c.capacity, c.rule = most, r
 }
 
-// startWindow starts the next window. Window numbers keep increasing even if a new leader's clock is
-// behind.
+// startWindow starts the next window. Window numbers keep increasing even if a new leader's clock
+// is behind.
 func (c *count) startWindow(now, wall time.Duration) {
 	k := uint64(wall / c.length)
 	until := c.length - wall%c.length

@@ -7,8 +7,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
-// minLeaseRequest is the minimum number of calls that a node requests in a lease. The leader grants fewer
-// if there are not enough for all nodes.
+// minLeaseRequest is the minimum number of calls that a node requests in a lease. The leader grants
+// fewer if there are not enough for all nodes.
 const minLeaseRequest = 4
 
 // A lease holds the calls of one count that a node can admit without contacting the

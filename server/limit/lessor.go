@@ -74,8 +74,8 @@ func (l *lessor) announce() {
 	}
 }
 
-// streamBroken handles a broken stream to or from node. The node's leases count as used until it reports
-// them again.
+// streamBroken handles a broken stream to or from node. The node's leases count as used until it
+// reports them again.
 func (l *lessor) streamBroken(node string) {
 	p := l.peers[node]
 	if p == nil {
@@ -361,8 +361,8 @@ func (l *lessor) copy(c *count) {
 	}
 }
 
-// sendWhenReplicated sends msg once a majority of voters has stored the current state of all counts. Messages to
-// a node stay in order.
+// sendWhenReplicated sends msg once a majority of voters has stored the current state of all
+// counts. Messages to a node stay in order.
 func (l *lessor) sendWhenReplicated(to string, msg message) {
 	p := l.peers[to]
 	msg.Term, msg.Round = l.term, p.round

@@ -31,8 +31,8 @@ const (
 	pauseAfter    = 100 * time.Millisecond
 )
 
-// A messageBatch is one batch in the stream of messages from one node to another. Batches are sent one at a
-// time. If the delivery of a batch is uncertain, the next batch starts a new stream.
+// A messageBatch is one batch in the stream of messages from one node to another. Batches are sent
+// one at a time. If the delivery of a batch is uncertain, the next batch starts a new stream.
 type messageBatch struct {
 	Stream   uint64    `cbor:"1,keyasint"`
 	Messages []message `cbor:"2,keyasint,omitempty"`
@@ -67,8 +67,8 @@ func (l *Limits) send(to string, m message) {
 	}
 }
 
-// maintainLinks maintains a link to each member, and announces this node to a leader that has not contacted
-// it yet.
+// maintainLinks maintains a link to each member, and announces this node to a leader that has not
+// contacted it yet.
 func (l *Limits) maintainLinks(ctx context.Context, all *supervise.Crew) {
 	s := l.c.Node.Status()
 	members := slices.Sorted(slices.Values(slices.Concat(s.Voters, s.Replicas)))

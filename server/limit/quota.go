@@ -34,7 +34,8 @@ func (m *machine) remember(noted []record.Usage) {
 	}
 }
 
-// takeDirtyUsage returns the quota usage records to write and to delete, and marks them as persisted.
+// takeDirtyUsage returns the quota usage records to write and to delete, and marks them as
+// persisted.
 func (m *machine) takeDirtyUsage() (put []record.Usage, drop []fsm.UsageID) {
 	for _, c := range m.counts.list {
 		name, key, _ := strings.Cut(c.id, " ")
@@ -52,7 +53,8 @@ func (m *machine) takeDirtyUsage() (put []record.Usage, drop []fsm.UsageID) {
 	return put, drop
 }
 
-// restoreDirtyUsage reverts the bookkeeping of takeDirtyUsage after a failed write, so that the write is retried.
+// restoreDirtyUsage reverts the bookkeeping of takeDirtyUsage after a failed write, so that the
+// write is retried.
 func (m *machine) restoreDirtyUsage(put []record.Usage, drop []fsm.UsageID) {
 	for _, u := range put {
 		if c := m.counts.byID[u.Limit+" "+u.Key]; c != nil {

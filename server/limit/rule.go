@@ -57,8 +57,8 @@ func (r *rule) appliesTo(c *Call, tool record.ToolName) bool {
 // methodJWT equals auth.MethodJWT.
 const methodJWT = "jwt"
 
-// subjectMatches reports whether subject s matches c. Group and client subjects match only JWT callers, so
-// that a client cannot choose its limit through a self-reported name.
+// subjectMatches reports whether subject s matches c. Group and client subjects match only JWT
+// callers, so that a client cannot choose its limit through a self-reported name.
 func subjectMatches(s record.Subject, c *exchange.Caller) bool {
 	if s.Kind == record.SubjectAnyone {
 		return true

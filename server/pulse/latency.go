@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// bucketsPerOctave is the number of buckets per power of two, which limits the error of a quantile to 1/16.
+// bucketsPerOctave is the number of buckets per power of two, which limits the error of a quantile
+// to 1/16.
 const bucketsPerOctave = 8
 
 // buckets is the number of buckets, which cover 1 µs to more than an hour.

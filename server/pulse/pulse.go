@@ -182,8 +182,8 @@ func (r *reading) since(former *reading) adminapi.Sample {
 	return s
 }
 
-// mergeSamples merges consecutive samples into one. It uses the last value for counts, the mean for CPU
-// usage and rates, and the maximum for latencies.
+// mergeSamples merges consecutive samples into one. It uses the last value for counts, the mean for
+// CPU usage and rates, and the maximum for latencies.
 func mergeSamples(list []adminapi.Sample) adminapi.Sample {
 	s := list[len(list)-1]
 	if len(list) == 1 {

@@ -23,7 +23,7 @@ type aggregate struct {
 	virtual    string // name of the virtual server; "" for all upstreams
 	q          *exchange.Request
 	unfiltered *catalog.View // unfiltered view when q arrived; nil after forStream
-	by         door.Sight    // the caller's visibility filter for unfiltered
+	by         door.Sight    // the caller's visibility filter, applied to the unfiltered view
 }
 
 func (e aggregate) name() string { return e.virtual }

@@ -9,11 +9,11 @@ import (
 
 // A server can ask its client for input during a call in two ways: with a request on the call's
 // stream (legacy) or with an input_required result (modern). The gateway relays both within an era,
-// but cannot yet translate between eras. rejectForModernClient rejects such a request, and inputOfLegacy tells
-// the client what is unsupported.
+// but cannot yet translate between eras. rejectForModernClient rejects such a request, and
+// inputOfLegacy tells the client what is unsupported.
 
-// rejectForModernClient rejects a legacy upstream's request during the call of a modern client, which cannot
-// receive requests.
+// rejectForModernClient rejects a legacy upstream's request during the call of a modern client,
+// which cannot receive requests.
 func rejectForModernClient(m *mcp.Message) (*mcp.Message, error) {
 	return nil, &mcp.Error{
 		Code:    mcp.CodeMethodNotFound,
@@ -47,8 +47,8 @@ func inputOfLegacy(ctx context.Context, m *mcp.Message, result []byte, round int
 	return state, nil, nil
 }
 
-// unsupportedInputResponse returns a response that names the unsupported input request: a tool error for a
-// tool call, and a JSON-RPC error otherwise.
+// unsupportedInputResponse returns a response that names the unsupported input request: a tool
+// error for a tool call, and a JSON-RPC error otherwise.
 func unsupportedInputResponse(m *mcp.Message, asked mcp.InputRequest) *mcp.Message {
 	text := "the server requested " + asked.Method + " during the call, and the gateway cannot yet translate that request between the server's and the client's protocol versions"
 	if m.Method() == mcp.ToolsCall {

@@ -8,9 +8,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/session"
 )
 
-// forwardToLegacyClient forwards a legacy upstream's request to a session's client, converted to the client's
-// protocol version. It rejects a request that needs an undeclared capability or that the protocol
-// version does not support.
+// forwardToLegacyClient forwards a legacy upstream's request to a session's client, converted to
+// the client's protocol version. It rejects a request that needs an undeclared capability or that
+// the protocol version does not support.
 func forwardToLegacyClient(m *mcp.Message, l *session.Live, ask func(*mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
 	if isTask(m.Method()) {
 		return nil, mcp.NoMethod(m.Method())

@@ -14,8 +14,8 @@ func mismatch(format string, args ...any) *mcp.Error {
 	return &mcp.Error{Code: mcp.CodeHeaderMismatch, Message: fmt.Sprintf(format, args...)}
 }
 
-// translationError returns the error for a message that cannot be translated between eras. The reason is
-// machine-readable.
+// translationError returns the error for a message that cannot be translated between eras. The
+// reason is machine-readable.
 func translationError(reason, format string, args ...any) *mcp.Error {
 	return &mcp.Error{
 		Code:    mcp.CodeInternal,

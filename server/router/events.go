@@ -85,8 +85,8 @@ func interestsOf(l *session.Live, joined bool) []interest {
 	return list
 }
 
-// forEachChange calls tell with the upstream URI of each resource matching i that was created or deleted
-// between two views.
+// forEachChange calls tell with the upstream URI of each resource matching i that was created or
+// deleted between two views.
 func (i *interest) forEachChange(before, now *catalog.View, tell func(uri string, e record.Events)) {
 	if i.events&(record.EventCreate|record.EventDelete) == 0 || before == now {
 		return
@@ -104,9 +104,9 @@ func (i *interest) forEachChange(before, now *catalog.View, tell func(uri string
 	}
 }
 
-// eventAfterGap returns the event to send for i after a gap in the stream, or 0 for none. It prefers an
-// update, which makes the client read the resource again. If the client did not request updates, it
-// returns create if the catalog lists a matching resource, and delete otherwise.
+// eventAfterGap returns the event to send for i after a gap in the stream, or 0 for none. It
+// prefers an update, which makes the client read the resource again. If the client did not request
+// updates, it returns create if the catalog lists a matching resource, and delete otherwise.
 func (i *interest) eventAfterGap(now *catalog.View) record.Events {
 	switch {
 	case i.events&record.EventUpdate != 0:

@@ -52,8 +52,8 @@ func (b *fastBatch) Respond(g *mcp.Glance) (result []byte, done bool) {
 	return b.localResult(g, b.protocolVersion(g))
 }
 
-// protocolVersion returns the protocol version of a message whose caller can use the endpoint, or "" if Post
-// must handle the message.
+// protocolVersion returns the protocol version of a message whose caller can use the endpoint, or
+// "" if Post must handle the message.
 func (b *fastBatch) protocolVersion(g *mcp.Glance) mcp.Version {
 	if !b.loaded {
 		b.load()
@@ -81,7 +81,8 @@ func (b *fastBatch) load() {
 	b.requestPending = b.live != nil && b.r.sessions.Asked(b.live)
 }
 
-// localResult returns the result of a request that the endpoint can serve successfully without an upstream.
+// localResult returns the result of a request that the endpoint can serve successfully without an
+// upstream.
 func (b *fastBatch) localResult(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
 	if v == "" {
 		return nil, false

@@ -25,8 +25,9 @@ const (
 	shortDescriptionBytes = 120       // length of a shortened description
 	maxErrorNameBytes     = 60        // length of an unknown name in an error
 
-	// minRelevantScore is the score below which the best match is considered irrelevant. With 576 tools from
-	// 24 servers, relevant matches rarely scored below 0.29, and irrelevant matches never above.
+	// minRelevantScore is the score below which the best match is considered irrelevant. With 576
+	// tools from 24 servers, relevant matches rarely scored below 0.29, and irrelevant matches
+	// never above.
 	minRelevantScore = 0.2
 )
 

@@ -72,7 +72,8 @@ func proposedSession(q *exchange.Request, c *claim) (*session.Draft, *mcp.Error)
 	}, nil
 }
 
-// requestedBackend returns the session backend that the client requests, or zero if it requests none.
+// requestedBackend returns the session backend that the client requests, or zero if it requests
+// none.
 func requestedBackend(c *claim) (record.Backend, *mcp.Error) {
 	if c.meta == nil {
 		return 0, nil

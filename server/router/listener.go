@@ -124,8 +124,8 @@ func (l *listener) attempt(ctx context.Context) (err error) {
 	return src.t.door.Listen(ctx, as, door.ForUpstream(src.alias, joined, nil), w, hear)
 }
 
-// hasFallback reports whether l is about to replace a working listener of a modern upstream. If so, a
-// failure of l affects only the new topics; see endRound. The table must be locked.
+// hasFallback reports whether l is about to replace a working listener of a modern upstream. If so,
+// a failure of l affects only the new topics; see endRound. The table must be locked.
 func (l *listener) hasFallback() bool {
 	return l.src.modern && l.group.next == l && l.group.current != nil && l.group.current.established()
 }
@@ -180,9 +180,9 @@ func (l *listener) activate(refusals []string) {
 	}
 }
 
-// retire stops a replaced listener after the overlap period, and then delivers the changes that only
-// it received. No change is lost, and a change that both listeners receive is delivered once. The
-// table must be locked.
+// retire stops a replaced listener after the overlap period, and then delivers the changes that
+// only it received. No change is lost, and a change that both listeners receive is delivered once.
+// The table must be locked.
 func (l *listener) retire() {
 	src, on := l.src, l.group
 	if !l.established() {
@@ -234,8 +234,8 @@ func (l *listener) handleNotification(m *mcp.Message) {
 	}
 }
 
-// notifyGap reports a possible change for every topic of the group, after notifications may have been
-// lost.
+// notifyGap reports a possible change for every topic of the group, after notifications may have
+// been lost.
 func (l *listener) notifyGap() {
 	src := l.src
 	src.t.mu.Lock()

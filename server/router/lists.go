@@ -90,7 +90,8 @@ func render(k pageKey, cursor string) ([]byte, error) {
 	return encodeList(field, k.modern, list, next), nil
 }
 
-// toolForEra converts a tool to an era. It returns nil if clients of that era must not see the tool.
+// toolForEra converts a tool to an era. It returns nil if clients of that era must not see the
+// tool.
 func toolForEra(tool []byte, modern bool) []byte {
 	tool = withoutTask(tool)
 	switch {

@@ -71,8 +71,8 @@ func (s *subscription) reconcile() {
 	s.memberships = places
 }
 
-// reconcileAt returns the membership of s at an upstream: p if it is still valid, and a new membership
-// otherwise.
+// reconcileAt returns the membership of s at an upstream: p if it is still valid, and a new
+// membership otherwise.
 func (s *subscription) reconcileAt(p *membership, to target) *membership {
 	if p != nil && p.modern == to.modern && s.updateWanted(p, to.wanted) {
 		return p

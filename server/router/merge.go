@@ -106,11 +106,12 @@ func (e aggregate) allHidden() bool { return e.view() != e.unfiltered && e.view(
 // maxGroups is the maximum number of groups named in the NothingHere instructions.
 const maxGroups = 5
 
-// maxSuggestedVirtuals is the maximum number of virtual servers named in the NothingHere instructions.
+// maxSuggestedVirtuals is the maximum number of virtual servers named in the NothingHere
+// instructions.
 const maxSuggestedVirtuals = 5
 
-// usableVirtuals returns the paths of virtual servers that the caller can use, if it can use nothing at
-// e. A permission on a virtual server applies only at that server's endpoint.
+// usableVirtuals returns the paths of virtual servers that the caller can use, if it can use
+// nothing at e. A permission on a virtual server applies only at that server's endpoint.
 func (e aggregate) usableVirtuals() (list []string) {
 	if !e.allHidden() {
 		return nil

@@ -44,8 +44,8 @@ func (r *Router) snapshotFor(ctx context.Context, q *exchange.Request) (stateSna
 	return r.now(), err
 }
 
-// unfilteredView returns the unfiltered view of a virtual server, or of all upstreams if virtual is "". It
-// returns false if the virtual server does not exist.
+// unfilteredView returns the unfiltered view of a virtual server, or of all upstreams if virtual is
+// "". It returns false if the virtual server does not exist.
 func (m stateSnapshot) unfilteredView(virtual string) (*catalog.View, bool) {
 	if virtual == "" {
 		return m.catalog.Shown, true

@@ -14,9 +14,9 @@ import (
 //
 // The source indexes its members by topic and puts each change into their outboxes without blocking
 // on clients. Adding or removing a topic only marks the source as due. A background goroutine
-// (reconcile, in topic_groups.go) then assigns the topics to groups and updates one listener per group.
-// If notifications may have been lost, the source synthesizes an update so that clients read the
-// resource again.
+// (reconcile, in topic_groups.go) then assigns the topics to groups and updates one listener per
+// group. If notifications may have been lost, the source synthesizes an update so that clients read
+// the resource again.
 //
 // A source is closed when its last member leaves. It is guarded by the table's lock, which must be
 // held for all methods in this file except close.

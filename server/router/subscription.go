@@ -166,9 +166,9 @@ func (s *subscription) awaited() (progress <-chan struct{}, turned bool, err err
 	return nil, false, nil
 }
 
-// markAcknowledged is called just before the acknowledgment. From then on, the client is notified when an
-// upstream subscription begins late. It returns the public URIs that will get no notifications,
-// because the upstream rejected them and no catalog events were requested.
+// markAcknowledged is called just before the acknowledgment. From then on, the client is notified
+// when an upstream subscription begins late. It returns the public URIs that will get no
+// notifications, because the upstream rejected them and no catalog events were requested.
 func (s *subscription) markAcknowledged() (public []string) {
 	s.t.mu.Lock()
 	defer s.t.mu.Unlock()

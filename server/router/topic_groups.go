@@ -51,8 +51,8 @@ func (l *topicGroup) remove(t *topic) {
 	}
 }
 
-// hasRoomFor reports whether a modern upstream's group has room for t. A group that the upstream has not
-// accepted takes no more topics, because one of its topics may be the cause.
+// hasRoomFor reports whether a modern upstream's group has room for t. A group that the upstream
+// has not accepted takes no more topics, because one of its topics may be the cause.
 func (l *topicGroup) hasRoomFor(t *topic) bool {
 	if l.next != nil || l.current != nil && !l.current.established() {
 		return false
@@ -68,8 +68,9 @@ func (src *source) wake() {
 	}
 }
 
-// reconcile reconciles the listeners with the topics in rounds, and returns when they match. A burst of
-// subscriptions takes few rounds, because all that arrive during one round are handled in the next.
+// reconcile reconciles the listeners with the topics in rounds, and returns when they match. A
+// burst of subscriptions takes few rounds, because all that arrive during one round are handled in
+// the next.
 func (src *source) reconcile() {
 	if src.after != nil {
 		<-src.after // the previous source must not unsubscribe this source's topics
@@ -256,8 +257,8 @@ func (src *source) endRound(lanes []*topicGroup) {
 	src.progressed()
 }
 
-// recordListenResult records the upstream's response to a listener's request. If gap is true, notifications may
-// have been missed. The table must be locked.
+// recordListenResult records the upstream's response to a listener's request. If gap is true,
+// notifications may have been missed. The table must be locked.
 func (src *source) recordListenResult(l *listener, gap bool) {
 	silent, j := make(map[subject]bool, len(l.rejectedURIs)), src.t.authorizer()
 	for _, uri := range l.rejectedURIs {

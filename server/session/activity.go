@@ -27,8 +27,8 @@ const (
 	unusedFor      = 10 * time.Minute // how long an unused session created here is tracked
 )
 
-// maxClockJump is how far log time may run ahead of a node's estimate. A larger difference counts as a
-// jump: log time has caught up after a machine slept or had a wrong clock.
+// maxClockJump is how far log time may run ahead of a node's estimate. A larger difference counts
+// as a jump: log time has caught up after a machine slept or had a wrong clock.
 const maxClockJump = ReportInterval
 
 // ActivityConfig configures an Activity.
@@ -248,15 +248,16 @@ func (a *Activity) send(ctx context.Context, batch []due) bool {
 	return true
 }
 
-// recordSample records that log time was t at local time at. It ignores a jump, which follow must handle.
+// recordSample records that log time was t at local time at. It ignores a jump, which follow must
+// handle.
 func (a *Activity) recordSample(t record.LogTime, at time.Time) {
 	if !a.jumped(t) {
 		a.clock.Store(&logTimeSample{t, at})
 	}
 }
 
-// jumped reports whether the current log time t is more than maxClockJump ahead of the estimate from the
-// last sample.
+// jumped reports whether the current log time t is more than maxClockJump ahead of the estimate
+// from the last sample.
 func (a *Activity) jumped(t record.LogTime) bool {
 	known := a.clock.Load()
 	return known != nil && t > known.logTime.Add(time.Since(known.at)+maxClockJump)

@@ -33,10 +33,10 @@
 // A record ID identifies where the record is stored (record_store.go). Statements here about the
 // log and the leader apply to replicated sessions. Sessions of the memory and node backends are
 // stored on the node that created them, their home node. That node runs the same state machine
-// without a log (store.go) and does the leader's work for it (local_backend.go). Other nodes fetch the record
-// from the home node on every request (remote.go, host.go) and poll it while they have a call or
-// stream open (poll.go). docs/guides/sessions.md describes which failures each backend survives and
-// when it returns 404.
+// without a log (store.go) and does the leader's work for it (local_backend.go). Other nodes fetch
+// the record from the home node on every request (remote.go, host.go) and poll it while they have a
+// call or stream open (poll.go). docs/guides/sessions.md describes which failures each backend
+// survives and when it returns 404.
 //
 // # Not found
 //

@@ -109,8 +109,8 @@ func (s *Sessions) awaitCalls(ctx context.Context, calm time.Duration) {
 	}
 }
 
-// abandonCalls ends all calls in flight. A call that has a record and a resumable stream is left for
-// another node to take over.
+// abandonCalls ends all calls in flight. A call that has a record and a resumable stream is left
+// for another node to take over.
 func (s *Sessions) abandonCalls(ctx context.Context) {
 	s.putCalls(ctx, true)
 	var calls []*Call
@@ -175,8 +175,8 @@ func (s *Sessions) handOver(ctx context.Context) {
 	}
 }
 
-// handoverRequest returns the request that hands st to another node. It returns false if st has no response
-// or is too large.
+// handoverRequest returns the request that hands st to another node. It returns false if st has no
+// response or is too large.
 func (st *stream) handoverRequest() (*adoptRequest, bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()

@@ -27,8 +27,8 @@ const (
 
 	// scanCacheTTL is how long the result of a scan is retained to speed up the next scan.
 	scanCacheTTL = time.Minute
-	// maxCreateDelay is the expected maximum time between generating a session's ID and creating the
-	// session, including clock skew. A session that takes longer forces a full scan, including
+	// maxCreateDelay is the expected maximum time between generating a session's ID and creating
+	// the session, including clock skew. A session that takes longer forces a full scan, including
 	// tombstones.
 	maxCreateDelay = 10 * time.Second
 
@@ -170,8 +170,8 @@ func (s *Sessions) cachedVictim(ctx context.Context, g *localStore, p record.Pri
 	}
 }
 
-// awaitVictim returns the session to evict for a new session of p, or "" if p is below its limit. If
-// only fresh sessions could be evicted, it waits until ctx ends for one of them to end or age.
+// awaitVictim returns the session to evict for a new session of p, or "" if p is below its limit.
+// If only fresh sessions could be evicted, it waits until ctx ends for one of them to end or age.
 func (s *Sessions) awaitVictim(ctx context.Context, g *localStore, p record.Principal, attempt int) (victim string, waited bool, err error) {
 	for {
 		victim, err = s.findVictim(ctx, g, p, attempt)
@@ -323,9 +323,9 @@ func liveSince(view *fsm.View, p record.Principal, known []string, from string) 
 	return live, nil
 }
 
-// fetchActivity updates list with the activity seen by other nodes and with the calls and streams open on
-// any node. It waits at most limit for responses. The log alone is not enough, because activity is
-// written only once per third of the TTL.
+// fetchActivity updates list with the activity seen by other nodes and with the calls and streams
+// open on any node. It waits at most limit for responses. The log alone is not enough, because
+// activity is written only once per third of the TTL.
 func (s *Sessions) fetchActivity(ctx context.Context, g *localStore, list []idleSession, limit time.Duration) {
 	var q seenRequest
 	for i := range list {

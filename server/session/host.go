@@ -13,9 +13,9 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
-// This file implements the home node's side of remote.go and poll.go. A session is "lent" once
+// This file implements the home node's side of remote.go and poll.go. A session is "exported" once
 // another node has requested its record. The home node notifies or queries other nodes only about
-// lent sessions.
+// exported sessions.
 
 const (
 	notifyTimeout = time.Second // timeout for notifying other nodes of changes
@@ -34,8 +34,8 @@ func (s *Sessions) hosted(h home) (*localStore, error) {
 	return s.localStoreOf(h)
 }
 
-// export marks a session as lent and returns the result of read. It marks first, so that other nodes
-// are notified of every change after the read.
+// export marks a session as exported and returns the result of read. It marks first, so that other
+// nodes are notified of every change after the read.
 func (s *Sessions) export(recordID string, read func() (record.Session, error)) (record.Session, error) {
 	sh := s.shard(recordID)
 	sh.mu.Lock()
@@ -153,7 +153,7 @@ func (s *Sessions) watchLocal(changes []fsm.Change) {
 	}
 }
 
-// notifyPeers notifies the other nodes of changes to lent sessions until ctx is done.
+// notifyPeers notifies the other nodes of changes to exported sessions until ctx is done.
 func (s *Sessions) notifyPeers(ctx context.Context) {
 	for {
 		select {
@@ -167,7 +167,8 @@ func (s *Sessions) notifyPeers(ctx context.Context) {
 	}
 }
 
-// conditionsOf returns the status of lent sessions and removes the dead ones from the lent set.
+// conditionsOf returns the status of exported sessions and removes the dead ones from the exported
+// set.
 func (s *Sessions) conditionsOf(ctx context.Context, ids []string) (list []sessionStatus) {
 	for _, id := range ids {
 		r := record.Session{ID: id, State: record.Dead}

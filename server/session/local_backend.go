@@ -158,8 +158,8 @@ func (o *localBackend) expiry(g *localStore) *Expiry {
 	return NewExpiry(ExpiryConfig{Replica: g, Actor: c.Actor, Metrics: c.Metrics, Sealer: c.Sealer, LetGo: c.LetGo, local: true})
 }
 
-// maintain applies the cluster's settings, removes expired records other than sessions, and updates the
-// session count metric.
+// maintain applies the cluster's settings, removes expired records other than sessions, and updates
+// the session count metric.
 func (o *localBackend) maintain(ctx context.Context) error {
 	g, err := o.used()
 	if g == nil {
@@ -206,7 +206,8 @@ func (o *localBackend) count() uint64 {
 // Own returns the number of live sessions that are stored only on this node.
 func (s *Sessions) Own() uint64 { return s.inMemory.count() + s.onDisk.count() }
 
-// maintainLocal maintains both backends, immediately and then every maintenanceInterval, until ctx is done.
+// maintainLocal maintains both backends, immediately and then every maintenanceInterval, until ctx
+// is done.
 func (s *Sessions) maintainLocal(ctx context.Context) {
 	tick := time.NewTicker(maintenanceInterval)
 	defer tick.Stop()

@@ -299,8 +299,8 @@ func (s *Sessions) recordRemoteStreams(node string, o *openStreams) openStreams 
 	return h.localStreams()
 }
 
-// syncListeners runs every listenerSyncInterval and rechecks the sessions that have, or may have, GET
-// streams on other nodes too.
+// syncListeners runs every listenerSyncInterval and rechecks the sessions that have, or may have,
+// GET streams on other nodes too.
 func (s *Sessions) syncListeners(ctx context.Context) {
 	tick := time.NewTicker(listenerSyncInterval)
 	defer tick.Stop()
@@ -333,8 +333,8 @@ func (s *Sessions) unsettled() (list []openStreams) {
 	return list
 }
 
-// syncListenerBatch exchanges the GET streams of a batch of sessions with the other nodes. A node that does
-// not respond is assumed to have none.
+// syncListenerBatch exchanges the GET streams of a batch of sessions with the other nodes. A node
+// that does not respond is assumed to have none.
 func (s *Sessions) syncListenerBatch(ctx context.Context, batch []openStreams) {
 	answers, all := callPeers[listenResponse](ctx, s, listenerSyncTimeout, opListen, &listenRequest{Sessions: batch})
 	nodes := s.OtherNodes()

@@ -171,7 +171,8 @@ type (
 		Sessions []sessionStatus `cbor:"1,keyasint,omitempty"` // at most pollBatch
 	}
 
-	// A sessionStatus is a session's status on its home node. A missing session is reported as dead.
+	// A sessionStatus is a session's status on its home node. A missing session is reported as
+	// dead.
 	sessionStatus struct {
 		Session  string              `cbor:"1,keyasint"`
 		State    record.SessionState `cbor:"2,keyasint"`

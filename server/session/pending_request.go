@@ -9,16 +9,16 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// maxPendingRequests limits the pending server-to-client requests of one call. The same limit applies to a
-// session's requests on one node that belong to no call.
+// maxPendingRequests limits the pending server-to-client requests of one call. The same limit
+// applies to a session's requests on one node that belong to no call.
 const maxPendingRequests = 16
 
-// primingRequestNumber is the request number of pings that are sent only to give the client an event ID.
-// Their responses are ignored.
+// primingRequestNumber is the request number of pings that are sent only to give the client an
+// event ID. Their responses are ignored.
 const primingRequestNumber = 0
 
-// pendingRequests is a set of pending server-to-client requests: either those of one call, or those of a
-// session that belong to no call.
+// pendingRequests is a set of pending server-to-client requests: either those of one call, or those
+// of a session that belong to no call.
 type pendingRequests struct {
 	mu     sync.Mutex
 	last   uint64

@@ -45,7 +45,8 @@ func (s *Sessions) pollHomes(ctx context.Context) {
 	}
 }
 
-// activeRemoteSessions returns the record IDs of the guests with an open call or stream, grouped by home.
+// activeRemoteSessions returns the record IDs of the guests with an open call or stream, grouped by
+// home.
 func (s *Sessions) activeRemoteSessions() map[home][]string {
 	all := make(map[home][]string)
 	s.eachHub(func(h *hub) {
@@ -72,8 +73,8 @@ func (s *Sessions) pollHome(ctx context.Context, h home, open, givenUp []string)
 	}
 }
 
-// pollFailed handles a failed poll of h. It closes the calls and streams of the guests that are gone or
-// abandoned.
+// pollFailed handles a failed poll of h. It closes the calls and streams of the guests that are
+// gone or abandoned.
 func (s *Sessions) pollFailed(h home, open []string, gone bool) {
 	if gone {
 		s.absent.remove(h)

@@ -155,7 +155,8 @@ type absence struct {
 	abandoned map[string]struct{} // record IDs reported to clients as gone but not yet to the home node
 }
 
-// recordFailure records that h did not respond and reports whether the session is abandoned as a result.
+// recordFailure records that h did not respond and reports whether the session is abandoned as a
+// result.
 func (a *absences) recordFailure(h home, recordID string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()

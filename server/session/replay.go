@@ -131,8 +131,8 @@ func (m *remoteReplay) fetch(ctx context.Context, wait time.Duration) (readRespo
 	return a, asStreamError(err)
 }
 
-// retryFetch retries a read that failed with err, for up to ownerTimeout. Connections can break, and
-// repeating a read loses nothing.
+// retryFetch retries a read that failed with err, for up to ownerTimeout. Connections can break,
+// and repeating a read loses nothing.
 func (m *remoteReplay) retryFetch(ctx context.Context, err error) (a readResponse, _ error) {
 	for until := time.Now().Add(ownerTimeout); !isDefinite(err) && time.Now().Before(until); {
 		select {

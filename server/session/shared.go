@@ -29,8 +29,8 @@ const (
 	maxRejected  = 1 << 12
 )
 
-// maxSharedSessions limits the shared session IDs that a node caches. Others are looked up in the replica
-// on use.
+// maxSharedSessions limits the shared session IDs that a node caches. Others are looked up in the
+// replica on use.
 const maxSharedSessions = 1 << 16
 
 // sharedSessions caches the shared sessions that this node has used.
@@ -139,8 +139,8 @@ func (s *Sessions) sharedSession(ctx context.Context, caller, principal record.P
 	return s.Get(ctx, id, principal)
 }
 
-// findOrCreate returns the ID of the session that matches like, creating it if necessary. If several
-// nodes create one concurrently, all use the oldest and the others expire.
+// findOrCreate returns the ID of the session that matches like, creating it if necessary. If
+// several nodes create one concurrently, all use the oldest and the others expire.
 func (s *Sessions) findOrCreate(ctx context.Context, caller record.Principal, like *record.Session) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, sharedCreateWait)
 	defer cancel()

@@ -19,10 +19,10 @@ const (
 	standaloneTimeout         = time.Hour   // overall timeout
 )
 
-// A standaloneRequest is a server-to-client request that belongs to no call. Clients often lose their GET
-// streams, so a question belongs to the session rather than to a stream. When its stream closes, it
-// is resent on the newest stream, on any node. Its state lives on the node that sent it and is lost
-// when that node stops.
+// A standaloneRequest is a server-to-client request that belongs to no call. Clients often lose
+// their GET streams, so a standalone request belongs to the session rather than to a stream. When
+// its stream closes, it is resent on the newest stream, on any node. Its state lives on the node
+// that sent it and is lost when that node stops.
 type standaloneRequest struct {
 	*pendingRequest
 	s            *Sessions
@@ -76,8 +76,8 @@ func (l *Listener) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error
 
 var errNoResponse = fault.New(fault.Timeout, "the client did not respond within %v", standaloneTimeout)
 
-// standaloneRequests returns the session's pending requests that belong to no call, and the stream ID to use
-// in their tokens.
+// standaloneRequests returns the session's pending requests that belong to no call, and the stream
+// ID to use in their tokens.
 func (s *Sessions) standaloneRequests(l *Live) (*pendingRequests, record.ID) {
 	sh := s.shard(l.Record.ID)
 	sh.mu.Lock()
@@ -89,7 +89,7 @@ func (s *Sessions) standaloneRequests(l *Live) (*pendingRequests, record.ID) {
 	return &h.requests, h.requestStreamID
 }
 
-// follow resends the question if it is not on an open stream. It returns the delay until the next
+// follow resends the request if it is not on an open stream. It returns the delay until the next
 // check.
 func (q *standaloneRequest) follow(ctx context.Context) (next time.Duration, err error) {
 	if q.requests.isClosed() {
@@ -112,7 +112,7 @@ func (q *standaloneRequest) follow(ctx context.Context) (next time.Duration, err
 	if len(open) > 0 {
 		newest := open[len(open)-1]
 		if newest.after == q.on && q.on != q.out.Before {
-			q.out.Before, q.out.Event = q.on, 0 // the client had the question before that stream's first event
+			q.out.Before, q.out.Event = q.on, 0 // the client had the request before that stream's first event
 		}
 		q.out.Stream = newest.id
 		if err = q.send(ctx, newest.node); err == nil {
@@ -126,7 +126,7 @@ func (q *standaloneRequest) follow(ctx context.Context) (next time.Duration, err
 	return standalonePollInterval, nil
 }
 
-// withdraw sends the client a cancellation for the question, if a stream is open.
+// withdraw sends the client a cancellation for the request, if a stream is open.
 func (q *standaloneRequest) withdraw(ctx context.Context, id mcp.ID) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deliverWait)
 	defer cancel()
@@ -139,7 +139,7 @@ func (q *standaloneRequest) withdraw(ctx context.Context, id mcp.ID) {
 	_ = q.send(ctx, newest.node) // the client may have gone
 }
 
-// send sends the question on its target stream, which is on node.
+// send sends the request on its target stream, which is on node.
 func (q *standaloneRequest) send(ctx context.Context, node string) error {
 	var a sendRequestReply
 	var err error
@@ -164,8 +164,8 @@ func (s *Sessions) serveSendRequest(_ context.Context, _ peer.From, q sendReques
 	return s.sendRequestLocal(&q)
 }
 
-// sendRequestLocal sends a question on a local stream, unless the client resumed at or after the event that
-// carried it.
+// sendRequestLocal sends a standalone request on a local stream, unless the client resumed at or
+// after the event that carried it.
 func (s *Sessions) sendRequestLocal(q *sendRequestArgs) (sendRequestReply, error) {
 	l := s.listener(q.Session, q.Stream)
 	if l == nil {

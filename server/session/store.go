@@ -96,8 +96,8 @@ func openDirectory(dir string, o fsm.Options) (s *store, damage, err error) {
 	return s, damage, err
 }
 
-// isTransient reports whether err is a failure of the environment, such as a full disk, that does not
-// imply a damaged directory.
+// isTransient reports whether err is a failure of the environment, such as a full disk, that does
+// not imply a damaged directory.
 func isTransient(err error) bool {
 	for _, cause := range []error{syscall.ENOSPC, syscall.EDQUOT, syscall.EMFILE, syscall.ENFILE, syscall.EROFS, fs.ErrPermission} {
 		if errors.Is(err, cause) {

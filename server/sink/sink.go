@@ -137,7 +137,8 @@ func (s *Sinks) Run(ctx context.Context) error {
 	return nil
 }
 
-// awaitCursors waits until the cursors are read from the state. It returns false if ctx is done first.
+// awaitCursors waits until the cursors are read from the state. It returns false if ctx is done
+// first.
 func (s *Sinks) awaitCursors(ctx context.Context) bool {
 	tick := time.NewTicker(s.c.pace.poll)
 	defer tick.Stop()
@@ -159,8 +160,8 @@ func (s *Sinks) now() replicatedState {
 	return s.known
 }
 
-// refresh refreshes the state and, if this node has copies of other nodes' chains, the reachability of
-// the members.
+// refresh refreshes the state and, if this node has copies of other nodes' chains, the reachability
+// of the members.
 func (s *Sinks) refresh(ctx context.Context) {
 	k, err := s.read(ctx)
 	if err != nil {

@@ -32,8 +32,8 @@ const DefaultEnterpriseNumber = 32473
 // Syslog is a Target that sends events as RFC 5424 messages, in either framing of RFC 6587.
 //
 // Syslog has no acknowledgments. An event counts as delivered once the connection has stayed open
-// for the duration confirmDelay after it was written. If the connection ends earlier, the event is sent
-// again.
+// for the duration confirmDelay after it was written. If the connection ends earlier, the event is
+// sent again.
 type Syslog struct {
 	o      SyslogOptions
 	conn   net.Conn   // nil if not connected

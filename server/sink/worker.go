@@ -229,7 +229,8 @@ func (w *worker) rewind() (doubtful bool) {
 	return doubtful
 }
 
-// oldestUnconfirmed returns the time of the oldest unconfirmed event, or the zero time if there is none.
+// oldestUnconfirmed returns the time of the oldest unconfirmed event, or the zero time if there is
+// none.
 func (w *worker) oldestUnconfirmed() (oldest time.Time) {
 	for _, c := range w.chains {
 		if since := c.oldestUnconfirmed(); !since.IsZero() && (oldest.IsZero() || since.Before(oldest)) {
@@ -245,7 +246,8 @@ func (w *worker) setOldestUnconfirmed(since time.Time) {
 	w.oldest = since
 }
 
-// assignedChains returns the chains that this node sends, each positioned after the events that the sink has.
+// assignedChains returns the chains that this node sends, each positioned after the events that the
+// sink has.
 func (w *worker) assignedChains() (list []*chain, err error) {
 	names, err := trail.Chains(w.s.c.Dir)
 	if err != nil {
@@ -296,8 +298,8 @@ func (w *worker) dropChain(chain string) {
 	delete(w.at, chain)
 }
 
-// confirmBatches confirms the batches whose doubt period has passed. arrived reports that new events were
-// confirmed or that none are outstanding.
+// confirmBatches confirms the batches whose doubt period has passed. arrived reports that new
+// events were confirmed or that none are outstanding.
 func (w *worker) confirmBatches() (arrived bool) {
 	now := time.Now()
 	for name, c := range w.chains {
@@ -454,7 +456,8 @@ func (c *chain) sent(doubt time.Duration, rejected rejections) {
 	c.batch = nil
 }
 
-// oldestUnconfirmed returns the time of the oldest unconfirmed event, or the zero time if there is none.
+// oldestUnconfirmed returns the time of the oldest unconfirmed event, or the zero time if there is
+// none.
 func (c *chain) oldestUnconfirmed() time.Time {
 	if len(c.marks) > 0 {
 		return c.marks[0].first

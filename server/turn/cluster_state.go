@@ -27,8 +27,9 @@ type clusterState struct {
 	members []adminapi.Member    // Serving is true only for members that are also ready
 }
 
-// readClusterState takes a snapshot of the cluster. It reads the locks before the members, so that any node
-// whose lock is absent was already back when the members were read. It fails if there is no leader.
+// readClusterState takes a snapshot of the cluster. It reads the locks before the members, so that
+// any node whose lock is absent was already back when the members were read. It fails if there is
+// no leader.
 func readClusterState(ctx context.Context, c Cluster) (clusterState, error) {
 	turns, index, err := readEntries(ctx, c, adminapi.Linearizable)
 	if err != nil {
@@ -71,8 +72,8 @@ func readEntries(ctx context.Context, c Cluster, consistency adminapi.Consistenc
 
 func isLockKey(k string) bool { return k == key || strings.HasPrefix(k, missedKeyPrefix) }
 
-// notReadyReason returns why m is not ready for another node to restart, or "" if it is. m must have applied
-// the log up to index.
+// notReadyReason returns why m is not ready for another node to restart, or "" if it is. m must
+// have applied the log up to index.
 func notReadyReason(m adminapi.Member, index uint64) string {
 	switch {
 	case unavailableReason(m) != "":

@@ -160,7 +160,8 @@ func (t *acquirer) poll(ctx context.Context) (clusterState, uint64, error) {
 	return p, index, nil
 }
 
-// waitIfTransient converts a transient error into a reason for waiting. It returns other errors unchanged.
+// waitIfTransient converts a transient error into a reason for waiting. It returns other errors
+// unchanged.
 func (t *acquirer) waitIfTransient(err error) (string, error) {
 	switch kind := fault.Of(err); {
 	case kind == fault.Conflict, kind == fault.Precondition, kind == fault.NotFound:
@@ -173,8 +174,8 @@ func (t *acquirer) waitIfTransient(err error) (string, error) {
 	return "", err
 }
 
-// recordTimeout records the missed restart in the cluster, if possible, and returns a Timeout error.
-// Without the record, the node could keep running its old release unnoticed.
+// recordTimeout records the missed restart in the cluster, if possible, and returns a Timeout
+// error. Without the record, the node could keep running its old release unnoticed.
 func (t *acquirer) recordTimeout(ctx context.Context, why string) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
@@ -298,8 +299,8 @@ func (t *acquirer) remove(ctx context.Context, entry lockEntry) error {
 	return err
 }
 
-// idempotentOptions returns write options that let the client safely retry on another node if the first goes
-// down.
+// idempotentOptions returns write options that let the client safely retry on another node if the
+// first goes down.
 func idempotentOptions(revision uint64) adminapi.WriteOptions {
 	return adminapi.WriteOptions{IfMatch: revision, IdempotencyKey: rand.Text(), Expendable: true}
 }

@@ -119,8 +119,8 @@ func labeller(e wal.Entry, name string) (by record.Principal, err error) {
 	return by, fault.New(fault.NotFound, "label %s was not created at index %d", name, e.Index)
 }
 
-// isCallerRequest reports whether a caller requested p, as opposed to housekeeping or a node updating its own
-// records.
+// isCallerRequest reports whether a caller requested p, as opposed to housekeeping or a node
+// updating its own records.
 func isCallerRequest(p fsm.Proposal) bool {
 	return p.Actor.Issuer != record.NodeIssuer && !fsm.Upkeep(p.Command)
 }

@@ -151,8 +151,8 @@ func (h *History) find(u Until) (wal.Stretch, Until, error) {
 	return best, u, nil
 }
 
-// minTimelineLead is how much further a timeline must extend than a concurrent timeline to be selected
-// automatically as the cluster's history.
+// minTimelineLead is how much further a timeline must extend than a concurrent timeline to be
+// selected automatically as the cluster's history.
 const minTimelineLead = 24 * time.Hour
 
 // choose selects, from the stretches that may contain the target, the last stretch of the timeline

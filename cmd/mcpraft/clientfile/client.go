@@ -236,7 +236,8 @@ func (c Client) Remove(doc []byte, name string) ([]byte, error) {
 	return editPreservingEncoding(doc, func(text []byte) ([]byte, error) { return c.format.remove(text, name) })
 }
 
-// editPreservingEncoding applies change to the text of doc, preserving its byte order mark and line endings.
+// editPreservingEncoding applies change to the text of doc, preserving its byte order mark and line
+// endings.
 func editPreservingEncoding(doc []byte, change func([]byte) ([]byte, error)) ([]byte, error) {
 	text, err := savedfile.Text(doc)
 	if err != nil {

@@ -127,8 +127,8 @@ func ReadSecret(name string) (string, error) {
 	return secret, err
 }
 
-// readSecretFile reads a secret from a file that is not world-accessible and trims white space. It has no
-// minimum length, because a third party may have chosen the secret.
+// readSecretFile reads a secret from a file that is not world-accessible and trims white space. It
+// has no minimum length, because a third party may have chosen the secret.
 func readSecretFile(name string) (string, error) {
 	if err := checkPrivate(name); err != nil {
 		return "", err

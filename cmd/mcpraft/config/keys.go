@@ -108,8 +108,8 @@ func (r RootKey) kinds() (given []string) {
 	return given
 }
 
-// identity identifies the key in the same way on every node, however the node reaches it. The result
-// is part of the key ID, so its format must never change.
+// identity identifies the key in the same way on every node, however the node reaches it. The
+// result is part of the key ID, so its format must never change.
 func (r RootKey) identity() string {
 	switch r.kinds()[0] {
 	case "pkcs11":
@@ -284,8 +284,8 @@ func lostKeyFile(err error, file string) error {
 		"create a key file with `mcpraft keys generate %s`, as for a new cluster, then run `mcpraft keys recover`, which needs only the recovery kit", shell.Quote(file))
 }
 
-// checkKeysInDataDir detects root keys in the data directory that path checks miss: symlinks into it,
-// and a node-generated key file that was copied out instead of moved.
+// checkKeysInDataDir detects root keys in the data directory that path checks miss: symlinks into
+// it, and a node-generated key file that was copied out instead of moved.
 func (c *fileChecker) checkKeysInDataDir() {
 	dir, err := filepath.EvalSymlinks(c.Config.Node.DataDir)
 	if err != nil {

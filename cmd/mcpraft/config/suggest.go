@@ -50,8 +50,8 @@ func walkSections(path string, t reflect.Type, yield func(sectionType) bool) boo
 	return true
 }
 
-// unsupportedKeyHints holds hints for unsupported keys that users may expect from other products or earlier
-// designs.
+// unsupportedKeyHints holds hints for unsupported keys that users may expect from other products or
+// earlier designs.
 var unsupportedKeyHints = map[string]string{
 	"backup.enabled":        "backups are enabled when backup.destination is set; to disable them, set backup.schedule: \"\"",
 	"backup.retention_days": "use backup.retention.days",

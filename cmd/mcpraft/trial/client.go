@@ -82,8 +82,8 @@ func (c *client) call(ctx context.Context) {
 	}
 }
 
-// provesNotExecuted reports whether err proves that the call was not executed, because the session no longer
-// exists.
+// provesNotExecuted reports whether err proves that the call was not executed, because the session
+// no longer exists.
 func provesNotExecuted(err error) bool {
 	refusal, ok := errors.AsType[*mcpclient.Refusal](err)
 	return ok && refusal.Status == http.StatusNotFound

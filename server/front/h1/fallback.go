@@ -20,8 +20,8 @@ func newFallbackListener(addr net.Addr) *fallbackListener {
 	return &fallbackListener{addr: addr, conns: make(chan net.Conn), done: make(chan struct{})}
 }
 
-// handOff passes nc and the bytes already read from it to net/http. It returns false if the listener
-// is closed.
+// handOff passes nc and the bytes already read from it to net/http. It returns false if the
+// listener is closed.
 func (l *fallbackListener) handOff(nc net.Conn, begin []byte) bool {
 	if len(begin) > 0 {
 		replay := &handoffConn{Conn: nc, prefix: bytes.Clone(begin)}

@@ -65,8 +65,8 @@ func SystemRootsWith(caFile string) (*tls.Config, error) {
 	return tlsConfigWithCA(roots, caFile)
 }
 
-// tlsConfigWithCA returns a configuration that trusts roots and the certificates in caFile. If caFile is
-// empty it returns nil, which selects the system roots.
+// tlsConfigWithCA returns a configuration that trusts roots and the certificates in caFile. If
+// caFile is empty it returns nil, which selects the system roots.
 func tlsConfigWithCA(roots *x509.CertPool, caFile string) (*tls.Config, error) {
 	if caFile == "" {
 		return nil, nil

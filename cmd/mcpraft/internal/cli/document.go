@@ -81,8 +81,8 @@ func (d *Document) CheckNames(stored map[string]bool) error {
 	return nil
 }
 
-// itemPathPattern matches the path of an invalid item in a cluster error. Paths that start with "remove." do
-// not occur in the file.
+// itemPathPattern matches the path of an invalid item in a cluster error. Paths that start with
+// "remove." do not occur in the file.
 var itemPathPattern = regexp.MustCompile(`\b(remove\.)?[a-z]+\[\d+\]`)
 
 // Refused adds the file's line numbers to the item paths in a cluster error.

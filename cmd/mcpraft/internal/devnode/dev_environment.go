@@ -63,8 +63,8 @@ func passesInDev(name, value string) bool {
 	return slices.ContainsFunc(devPassedPrefixes, begins) && !slices.ContainsFunc(secretParts, holds)
 }
 
-// safeNodeOptions reports whether the Node.js options neither preload code nor start a debugger. Editors
-// set such options in their integrated terminals.
+// safeNodeOptions reports whether the Node.js options neither preload code nor start a debugger.
+// Editors set such options in their integrated terminals.
 func safeNodeOptions(options string) bool {
 	return !slices.ContainsFunc(strings.Fields(options), func(option string) bool {
 		name, _, _ := strings.Cut(option, "=")

@@ -14,8 +14,8 @@ import (
 
 var errUnsupportedRequest = errors.New("cannot handle the request: the mcpraft CLI supports only elicitation")
 
-// promptForm prompts the user for each field of an elicitation form, in order. An empty line selects the
-// default or skips the field, and EOF cancels the form.
+// promptForm prompts the user for each field of an elicitation form, in order. An empty line
+// selects the default or skips the field, and EOF cancels the form.
 func promptForm(a *cli.App, input *bufio.Reader, method string, params []byte) ([]byte, error) {
 	if method != mcp.ElicitationCreate {
 		return nil, errUnsupportedRequest

@@ -53,7 +53,8 @@ func (g *Gateway) WithTool(ctx context.Context, c mcpclient.Config, name string,
 	})
 }
 
-// omittedToolError returns an error that explains why a virtual server omits a selected tool, or nil.
+// omittedToolError returns an error that explains why a virtual server omits a selected tool, or
+// nil.
 func omittedToolError(ctx context.Context, c *adminapi.Client, server, own string) error {
 	v, _, err := c.Virtual(ctx, &adminapi.VirtualRequest{Name: server})
 	if err != nil {

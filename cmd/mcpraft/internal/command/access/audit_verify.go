@@ -200,9 +200,9 @@ func chainOf(chain string, p trail.Place, r *trail.Report) adminapi.AuditChain {
 	return c
 }
 
-// isOwnChain reports whether f is a node's own chain rather than a copy, which may be incomplete. It
-// takes the node name from the data directory, or else looks for a parent directory named after the
-// node.
+// isOwnChain reports whether f is a node's own chain rather than a copy, which may be incomplete.
+// It takes the node name from the data directory, or else looks for a parent directory named after
+// the node.
 func isOwnChain(f trail.Found) bool {
 	node, _, _ := strings.Cut(f.Chain.Name, ".")
 	path, err := filepath.Abs(f.Dir)

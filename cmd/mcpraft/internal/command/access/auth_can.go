@@ -18,8 +18,8 @@ import (
 // ExitNo is the exit code of can-i when permission is denied.
 const ExitNo cli.ExitCode = 1
 
-// parsePermissionArgs parses [PERMISSION] RESOURCE. If the permission is omitted, it is inferred from the kind
-// of resource.
+// parsePermissionArgs parses [PERMISSION] RESOURCE. If the permission is omitted, it is inferred
+// from the kind of resource.
 func parsePermissionArgs(args []string) (permission, on string) {
 	if len(args) == 2 {
 		return args[0], args[1]

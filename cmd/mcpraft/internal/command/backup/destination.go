@@ -81,8 +81,8 @@ func (f *destinationFlags) keys(c *config.Config, looks bool) (seal.Ring, error)
 	return ring.Opening(roots.Ring()).OpeningKit(f.kit), err
 }
 
-// withDecryptableBackupHint extends a missing-key error with a hint that names the latest backup in h that the
-// available keys can decrypt.
+// withDecryptableBackupHint extends a missing-key error with a hint that names the latest backup in
+// h that the available keys can decrypt.
 func withDecryptableBackupHint(h *recovery.History, refusal error) error {
 	e := fault.As(refusal)
 	for _, b := range slices.Backward(h.List) {
@@ -97,8 +97,8 @@ func withDecryptableBackupHint(h *recovery.History, refusal error) error {
 const queryHelp = `
 With --config, it reads the configured destination directly instead of contacting a node.`
 
-// queryNodeOrDestination queries a node with ask or, if a configuration was given, applies read to the configured
-// destination.
+// queryNodeOrDestination queries a node with ask or, if a configuration was given, applies read to
+// the configured destination.
 func queryNodeOrDestination[T any](a *cli.App, cmd *cobra.Command, f *destinationFlags, ask func(context.Context, *adminapi.Client) (T, error), read func(context.Context, *recovery.History) (T, error)) (found T, err error) {
 	if !f.Given() {
 		err = a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {

@@ -343,8 +343,8 @@ func drawVerification(p *cli.Page, v adminapi.PITRVerification) {
 	}
 }
 
-// verificationError returns the error for a verification result, or nil. Recorded gaps are expected and do
-// not count as damage.
+// verificationError returns the error for a verification result, or nil. Recorded gaps are expected
+// and do not count as damage.
 func verificationError(v adminapi.PITRVerification) error {
 	if len(v.Damage) > 0 {
 		return fault.New(fault.Integrity, "damaged or missing objects: %d", len(v.Damage)).WithHint("%s", v.Damage[0].Hint)

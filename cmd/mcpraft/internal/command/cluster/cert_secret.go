@@ -170,8 +170,8 @@ func (r *release) secret(a *cli.App) (*KubeSecret, error) {
 	return s, nil
 }
 
-// loadPrevious restores the pod count and hosts from the previous certificates, so that forgetting a flag
-// during renewal does not break a running cluster.
+// loadPrevious restores the pod count and hosts from the previous certificates, so that forgetting
+// a flag during renewal does not break a running cluster.
 func (r *release) loadPrevious() error {
 	former, err := hostsOf(r.path(r.pod(0) + ".crt"))
 	if err != nil || len(former) == 0 {
@@ -246,8 +246,8 @@ func (r *release) token(a *cli.App) (string, error) {
 	return token, nil
 }
 
-// checkNotIssued returns an error if a Secret was already built from the directory. A missing file must
-// not be regenerated then, because a cluster may depend on the lost one.
+// checkNotIssued returns an error if a Secret was already built from the directory. A missing file
+// must not be regenerated then, because a cluster may depend on the lost one.
 func (r *release) checkNotIssued(name string) error {
 	if absent(r.path(r.pod(0) + ".crt")) {
 		return nil

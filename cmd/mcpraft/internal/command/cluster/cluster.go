@@ -212,8 +212,8 @@ func (g *quorumGuard) change(a *cli.App, cmd *cobra.Command, node, plan, done st
 	})
 }
 
-// maxLeaderContactAge is how recently a node must have had contact with the leader for its view of the
-// members to be trusted.
+// maxLeaderContactAge is how recently a node must have had contact with the leader for its view of
+// the members to be trusted.
 const maxLeaderContactAge = time.Second
 
 // canSpare runs quorumWithout on the member list of a node that is in contact with the leader. A

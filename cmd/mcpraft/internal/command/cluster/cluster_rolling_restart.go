@@ -138,8 +138,8 @@ func (r rollingRestartResult) draw(p *cli.Page) {
 	}
 }
 
-// rollingRestartTarget returns the cluster to contact and the node name, if --node or a configuration
-// provides one.
+// rollingRestartTarget returns the cluster to contact and the node name, if --node or a
+// configuration provides one.
 func rollingRestartTarget(a *cli.App, f *rollingRestartFlags) (cli.Target, string, error) {
 	addressed := cli.FirstNonEmpty(a.Flags.Addr, a.Flags.Context, a.Getenv("MCPRAFT_ADDR"), a.Getenv("MCPRAFT_CONTEXT")) != ""
 	if _, err := os.Stat(installedConfig); err == nil && len(f.config.Files) == 0 && f.node == "" && !addressed {
@@ -196,8 +196,8 @@ func localNode(t cli.Target, answered adminapi.Status) string {
 	return config.NodeName(host)
 }
 
-// runRestartCommand runs the command. With machine-readable output, the command's stdout is redirected to
-// stderr so that stdout holds only the result.
+// runRestartCommand runs the command. With machine-readable output, the command's stdout is
+// redirected to stderr so that stdout holds only the result.
 func runRestartCommand(ctx context.Context, a *cli.App, args []string) error {
 	at := *a
 	if a.Flags.Output != cli.FormatTable {

@@ -155,8 +155,8 @@ func (b *bundle) fill(cmd *cobra.Command, flags nodeconf.ConfigFlags) error {
 	return nil
 }
 
-// firstResponsive queries all addresses concurrently, so that a hung node causes no delay, and returns the
-// first that reports the cluster status.
+// firstResponsive queries all addresses concurrently, so that a hung node causes no delay, and
+// returns the first that reports the cluster status.
 func (b *bundle) firstResponsive(ctx context.Context) (*adminapi.Client, adminapi.ClusterStatus, error) {
 	type answer struct {
 		client *adminapi.Client

@@ -147,8 +147,8 @@ func pass(dst, src net.Conn) {
 }
 
 // connect dials a node. It prefers the current node if it is ready, then the next ready node, then
-// any node, because existing sessions work without a leader. It retries for frontWaitTimeout, which covers
-// an election.
+// any node, because existing sessions work without a leader. It retries for frontWaitTimeout, which
+// covers an election.
 func (f *devFront) connect(ctx context.Context) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, frontWaitTimeout)
 	defer cancel()

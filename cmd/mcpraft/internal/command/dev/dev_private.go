@@ -21,8 +21,8 @@ const (
 	privateDevPollInterval = 50 * time.Millisecond
 )
 
-// A privateDev is a private dev cluster started by another command. Its ready file, contexts and data
-// are temporary, and the user's current context is not changed.
+// A privateDev is a private dev cluster started by another command. Its ready file, contexts and
+// data are temporary, and the user's current context is not changed.
 type privateDev struct {
 	dir   string
 	ready devReady // as first read

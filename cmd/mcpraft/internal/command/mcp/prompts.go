@@ -118,8 +118,8 @@ byte. With several messages, each message follows its role.`,
 	}
 }
 
-// checkPromptArguments returns an error if values lacks a required argument. prompt is the list entry, or
-// nil if unknown.
+// checkPromptArguments returns an error if values lacks a required argument. prompt is the list
+// entry, or nil if unknown.
 func checkPromptArguments(name string, prompt []byte, values map[string]string) error {
 	var list []struct {
 		Name        string `json:"name"`

@@ -55,8 +55,8 @@ func bootstrapToken(c *config.Config, log *slog.Logger) ([]auth.Static, error) {
 	return []auth.Static{token}, nil
 }
 
-// generatedKeys returns the contents of the node-generated key file, or nil if the configuration names
-// root keys.
+// generatedKeys returns the contents of the node-generated key file, or nil if the configuration
+// names root keys.
 func generatedKeys(c *config.Config) ([]byte, error) {
 	if c.NamesRootKeys() {
 		return nil, nil

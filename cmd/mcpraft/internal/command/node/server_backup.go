@@ -34,9 +34,9 @@ func backupOptions(c *config.Backup, roots rootkey.Set) (o archive.Options, err 
 	return o, nil
 }
 
-// bootstrapCheck returns a check that blocks bootstrapping if the destination has backups of a cluster
-// with this name. Nodes that all lost their data, or whose disks are not mounted, look like a new
-// cluster.
+// bootstrapCheck returns a check that blocks bootstrapping if the destination has backups of a
+// cluster with this name. Nodes that all lost their data, or whose disks are not mounted, look like
+// a new cluster.
 func bootstrapCheck(loaded *config.Loaded, o archive.Options) func(context.Context) error {
 	if o.Store == nil {
 		return nil

@@ -73,8 +73,8 @@ func processesOf(commands map[string]config.Command, pass []string) map[string]p
 	return m
 }
 
-// current returns the current commands. The configuration overrides the file for commands of the same
-// name. An invalid file leaves the commands unchanged.
+// current returns the current commands. The configuration overrides the file for commands of the
+// same name. An invalid file leaves the commands unchanged.
 func (b *commandSet) current() map[string]process.Command {
 	if b.file == "" {
 		return b.all

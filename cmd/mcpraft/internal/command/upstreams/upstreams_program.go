@@ -85,8 +85,8 @@ func withoutVariable(env []string, name string) []string {
 	return slices.DeleteFunc(slices.Clone(env), func(v string) bool { return strings.HasPrefix(v, name+"=") })
 }
 
-// A remoteCommandError rejects a program for a cluster whose commands the CLI cannot edit. It includes
-// the configuration lines that the nodes need.
+// A remoteCommandError rejects a program for a cluster whose commands the CLI cannot edit. It
+// includes the configuration lines that the nodes need.
 type remoteCommandError struct {
 	err   *fault.Error
 	lines string
@@ -114,8 +114,8 @@ func newRemoteCommandError(cmd *cobra.Command, alias string, program, env []stri
 	}
 }
 
-// rebuildCommandLine rebuilds the command line without the program and its related flags. with holds the
-// arguments that replace them.
+// rebuildCommandLine rebuilds the command line without the program and its related flags. with
+// holds the arguments that replace them.
 func rebuildCommandLine(cmd *cobra.Command, alias, with string) string {
 	words := []string{cmd.CommandPath(), alias, with}
 	cmd.Flags().Visit(func(f *pflag.Flag) {

@@ -170,7 +170,8 @@ func (s *upstreamSave) edit(ctx context.Context, c *adminapi.Client, ifRevision 
 	}
 }
 
-// checkProgramWritable returns an error if the requested program or variables cannot be written for u.
+// checkProgramWritable returns an error if the requested program or variables cannot be written for
+// u.
 func (s *upstreamSave) checkProgramWritable(u *adminapi.UpstreamSpec) error {
 	switch {
 	case !s.changesProgram():

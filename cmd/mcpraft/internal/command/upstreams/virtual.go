@@ -305,8 +305,8 @@ func warnAffectedVirtuals(ctx context.Context, a *cli.App, c *adminapi.Client, u
 	}
 }
 
-// warnStaleAccessRules warns if access rules still name a removed server, because they would apply to a new
-// server with that name.
+// warnStaleAccessRules warns if access rules still name a removed server, because they would apply
+// to a new server with that name.
 func warnStaleAccessRules(ctx context.Context, a *cli.App, c *adminapi.Client, server string) {
 	all, _, err := c.Access(ctx, &adminapi.AccessRequest{})
 	if err != nil { // the note is optional
