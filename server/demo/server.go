@@ -105,7 +105,7 @@ func (s *Server) step(now time.Time) {
 // ServeHTTP serves the MCP endpoint on any path.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !isLocal(r.Host) || !isLocalOrigin(r.Header.Get("Origin")) {
-		http.Error(w, "the demo server answers this machine only", http.StatusForbidden)
+		http.Error(w, "the demo server accepts only local requests", http.StatusForbidden)
 		return
 	}
 	select {
