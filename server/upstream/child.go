@@ -14,8 +14,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
@@ -149,45 +147,6 @@ func errNotHeld(name string) *fault.Error {
 // detailClaim is the detail key that identifies an errNotHeld error, including across nodes.
 const detailClaim = "claim"
 
-// A child is one running process. It implements link.
-type child struct {
-	of     *children
-	slot   *slot
-	hold   atomic.Pointer[hold]
-	proc   *process.Process
-	ending atomic.Bool // the gateway is stopping it on purpose
-}
-
-// A hold is the claim that a process runs under: its slot's claim or a standby claim.
-type hold struct {
-	claim string
-	token uint64
-}
-
-// A slot is this node's state for the process of one claim. It persists across process restarts.
-type slot struct {
-	name string // claim name
-	log  process.Log
-
-	mu       sync.Mutex
-	child    *child // running or stopping; nil if there is none
-	starts   uint64
-	failures int           // consecutive
-	after    time.Time     // earliest time for the next start
-	begun    time.Time     // when child started
-	ended    string        // how the last process ended
-	trouble  string        // reason for the last failure
-	start    *start        // pending start; nil if there is none or the process has responded
-	barred   bool          // no process may start, because the claim is moving to another node
-	of       *upstream     // the upstream client that failures are counted for
-	inside   int           // client calls in flight
-	closed   bool          // no call may enter, because the claim is about to move
-	emptied  chan struct{} // closed when the slot is closed and empty; nil if there is no waiter
-	warm     *standby      // set while child is a usable standby
-
-	health health // health of the current process
-}
-
 // children tracks the processes on this node.
 type children struct {
 	ups  *Upstreams
@@ -208,17 +167,6 @@ func newChildren(u *Upstreams) *children {
 		ups: u, kick: make(chan struct{}, 1),
 		slots: make(map[string]*slot), alive: make(map[*child]bool), kept: make(map[string]bool), programs: make(map[string]*program),
 	}
-}
-
-func (cs *children) slot(name string) *slot {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	sl := cs.slots[name]
-	if sl == nil {
-		sl = &slot{name: name, health: health{threshold: DefaultCheckThreshold}}
-		cs.slots[name] = sl
-	}
-	return sl
 }
 
 // send writes one message to the process. It writes nothing unless this node holds the claim.
@@ -381,145 +329,6 @@ func (up *upstream) startChild(k key, name string, sl *slot, command process.Com
 	return ch, c, nil
 }
 
-// adopt installs a newly started process in its slot. It returns false if the slot has been barred.
-func (cs *children) adopt(up *upstream, c *child, first bool) bool {
-	sl := c.slot
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.barred {
-		return false
-	}
-	sl.child, sl.begun, sl.warm = c, time.Now(), nil
-	if sl.start != nil {
-		sl.start.begun, sl.start.first = sl.begun, first
-	}
-	sl.health.setThreshold(up.checks.threshold)
-	if sl.starts++; sl.starts > 1 {
-		up.metrics.restarted()
-	}
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	cs.alive[c] = true
-	return true
-}
-
-// bar forbids or allows starting processes in the slot. It returns the current process.
-func (sl *slot) bar(on bool) *child {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	sl.barred = on
-	return sl.child
-}
-
-// enter admits a call, unless the claim is about to move. On success, the caller must call exit.
-func (sl *slot) enter() error {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.closed {
-		return errNotHeld(sl.name)
-	}
-	sl.inside++
-	return nil
-}
-
-func (sl *slot) exit() {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.inside--; sl.inside == 0 && sl.emptied != nil {
-		close(sl.emptied)
-		sl.emptied = nil
-	}
-}
-
-// empty stops admitting calls and waits until the running calls finish or ctx ends.
-func (sl *slot) empty(ctx context.Context) {
-	emptied := make(chan struct{})
-	sl.mu.Lock()
-	sl.closed = true
-	if sl.inside == 0 {
-		close(emptied)
-	} else {
-		sl.emptied = emptied
-	}
-	sl.mu.Unlock()
-	select {
-	case <-emptied:
-	case <-ctx.Done():
-	}
-}
-
-// serve assigns the slot to up, and resets failures that occurred under a different upstream
-// record.
-func (sl *slot) serve(up *upstream) {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.of != nil && sl.of != up {
-		sl.failures, sl.after, sl.trouble = 0, time.Time{}, ""
-	}
-	sl.of = up
-}
-
-// clear stops the slot's previous process, which belongs to an older record, and waits for it to
-// exit. It then waits for the failure backoff.
-func (sl *slot) clear(ctx context.Context) error {
-	for {
-		sl.mu.Lock()
-		c, pause, barred := sl.child, time.Until(sl.after), sl.barred
-		sl.mu.Unlock()
-		switch {
-		case barred:
-			return errNotHeld(sl.name)
-		case c != nil:
-			c.ending.Store(true)
-			c.proc.Stop()
-			sl.gone(c)
-		case pause > 0:
-			if err := sleep(ctx, pause); err != nil {
-				return err
-			}
-		default:
-			return nil
-		}
-	}
-}
-
-// gone records that a process has exited.
-func (sl *slot) gone(c *child) {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.child != c {
-		return
-	}
-	sl.child, sl.ended, sl.warm = nil, c.proc.How(), nil
-	if c.ending.Load() {
-		return
-	}
-	if sl.start == nil && time.Since(sl.begun) > provenAfter {
-		sl.failures = 0
-	}
-	sl.fail("its process ended: " + sl.ended)
-}
-
-// failed records that a process could not be started or used.
-func (sl *slot) failed(trouble string) {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	sl.fail(trouble)
-}
-
-// fail records a failure and sets the backoff. sl.mu must be held.
-func (sl *slot) fail(trouble string) {
-	sl.trouble = trouble
-	sl.failures++
-	sl.after = time.Now().Add(min(firstRestart<<min(sl.failures-1, 10), longestRestart))
-}
-
-func (sl *slot) lastEnd() string {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	return sl.ended
-}
-
 // runChild reads the output of the process until it exits.
 func (ch *channel) runChild(ctx context.Context, c *child) {
 	defer ch.end(nil)
@@ -563,35 +372,6 @@ func (ch *channel) readChild(lines *process.Lines, metered *meteredReader, c *ch
 	}
 }
 
-// noiseFilter handles output lines that are not messages or match no request, such as banners and
-// logs written to standard output.
-type noiseFilter struct {
-	log      *process.Log
-	pace     *rate.Limiter // limits reading, in bytes
-	logLimit *rate.Limiter // limits logged lines
-	skipped  int           // lines omitted from the log
-}
-
-func newNoiseFilter(log *process.Log) *noiseFilter {
-	return &noiseFilter{log: log, pace: rate.NewLimiter(noiseRate, 2*noiseRate), logLimit: rate.NewLimiter(1, noiseLogBurst)}
-}
-
-// skip logs a line, subject to a rate limit. It sleeps if lines arrive too fast, which applies
-// backpressure to the process.
-func (s *noiseFilter) skip(line []byte) {
-	switch {
-	case !s.logLimit.Allow():
-		s.skipped++
-	case s.skipped > 0:
-		s.log.Say(fmt.Sprintf("mcpraft: %d more lines on standard output were not MCP messages", s.skipped))
-		s.skipped = 0
-		fallthrough
-	default:
-		s.log.Quote("mcpraft: standard output line is not an MCP message, or responds to an unknown request: ", clean(string(line)))
-	}
-	time.Sleep(s.pace.ReserveN(time.Now(), min(len(line)+noiseLineCost, s.pace.Burst())).Delay())
-}
-
 // ended is called by a process's goroutine after the process has exited.
 func (cs *children) ended(ch *channel, c *child) {
 	c.slot.gone(c)
@@ -605,18 +385,6 @@ func (cs *children) ended(ch *channel, c *child) {
 		ch.up.failed.Store(c.slot)
 	}
 	log("process ended", "claim", c.slot.name, "how", c.proc.Err().Error())
-}
-
-// killFenced kills the processes whose claims this node no longer holds.
-func (cs *children) killFenced() {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	for c := range cs.alive {
-		if !cs.holds(c) {
-			c.ending.Store(true)
-			c.proc.Kill("this node lost the lock on the process")
-		}
-	}
 }
 
 // sharedKey is the inverse of childSlot for shared processes.

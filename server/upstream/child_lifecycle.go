@@ -155,15 +155,6 @@ func (cs *children) giveUp(ctx context.Context, name string) {
 	cs.forget(sl)
 }
 
-// forget drops the slot of a claim that this node no longer holds.
-func (cs *children) forget(sl *slot) {
-	cs.mu.Lock()
-	defer cs.mu.Unlock()
-	if cs.slots[sl.name] == sl {
-		delete(cs.slots, sl.name)
-	}
-}
-
 // forgetLost drops the slots of claims that were taken from this node, once their processes have
 // exited. The new holder reports on the process from then on.
 func (cs *children) forgetLost() {
@@ -175,17 +166,6 @@ func (cs *children) forgetLost() {
 			cs.forget(sl)
 		}
 	}
-}
-
-// retire bars the slot from starting processes. It returns false if a process is running.
-func (sl *slot) retire() bool {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.child != nil {
-		return false
-	}
-	sl.barred = true
-	return true
 }
 
 // lost reports whether neither the named claim nor its standby claim is assigned to this node,

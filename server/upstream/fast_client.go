@@ -392,3 +392,20 @@ func (c *fastConn) nothingBuffered() bool {
 	}
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
+
+// sendFast sends r on an idle connection, with the deadline until. It returns nil if r was not
+// sent.
+func (w *fastClient) sendFast(r *request, until time.Time) *fastConn {
+	c := w.idle.pop()
+	if c == nil {
+		return nil
+	}
+	_ = c.socket.SetDeadline(until)
+	if c.compose(r) == nil {
+		if c.awaitResponse() == nil || c.socket.sent {
+			return c // an error after sending recurs on the next read
+		}
+	}
+	c.close()
+	return nil
+}

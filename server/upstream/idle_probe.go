@@ -63,17 +63,6 @@ func (c *child) answered(up *upstream) {
 	}
 }
 
-// down returns the reason for the last failure if that failure left the slot without a responsive
-// process. It returns "" once a replacement has been starting for longer than provenAfter.
-func (sl *slot) down() (trouble string) {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.failures == 0 || sl.child != nil && (sl.start == nil || time.Since(sl.begun) > provenAfter) {
-		return ""
-	}
-	return sl.trouble
-}
-
 // health returns the health of an upstream's processes on this node. A process that has exited and
 // not yet recovered counts as failing.
 func (cs *children) health(alias string) []Health {

@@ -1,8 +1,6 @@
 package upstream
 
 import (
-	"context"
-	"errors"
 	"sync"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -90,27 +88,6 @@ func (in *inbox) result() *mcp.Message {
 		return nil
 	}
 	return in.answer
-}
-
-// await passes the messages of in to take until the response arrives. It returns the response even
-// if the stream has since ended.
-func (ch *channel) await(ctx context.Context, in *inbox, take func(*mcp.Message)) (*mcp.Message, error) {
-	for {
-		var err error
-		select {
-		case <-in.filled:
-		case <-ch.done:
-			err = errors.Join(errChannelBroken, ch.cause)
-		case <-ctx.Done():
-			return nil, context.Cause(ctx)
-		}
-		if answer := in.hand(take); answer != nil {
-			return answer, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
 }
 
 // inboxes is a linked list of the inboxes of a channel's calls, in start order. Adding and removing

@@ -20,8 +20,8 @@ func markInterrupted(ctx context.Context, err error) error {
 	return &interruptedError{err}
 }
 
-// Interrupted reports whether a call failed because its context ended, with an error whose kind does
-// not show that the upstream may have run the call.
+// Interrupted reports whether a call failed because its context ended, with an error whose kind
+// does not show that the upstream may have run the call.
 func Interrupted(err error) bool {
 	_, ok := errors.AsType[*interruptedError](err)
 	return ok

@@ -1,13 +1,8 @@
 package upstream
 
 import (
-	"context"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/raftnode/peer"
-	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 // Operations between nodes (docs/format/peer.md). The numbers are permanent.
@@ -101,64 +96,10 @@ const (
 	newsStanding newsKind = 2 // for opListen: the stream is open
 )
 
-func (c *Caller) toWire() wireCaller {
-	return wireCaller{
-		Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo,
-		Attachment: c.Attachment, Version: string(c.Version), Modern: c.Modern, LogLevel: c.LogLevel,
-	}
-}
-
-func (w *wireCaller) caller() *Caller {
-	return &Caller{
-		Principal: w.Principal, Session: w.Session, Capabilities: w.Capabilities, ClientInfo: w.ClientInfo,
-		Attachment: w.Attachment, Version: mcp.Version(w.Version), Modern: w.Modern, LogLevel: w.LogLevel,
-	}
-}
-
-// handle registers h for op, with typed bodies. Large bodies are chunked in both directions.
-func handle[Q, A any](r *remote, op uint16, h func(context.Context, peer.From, *Q) (A, error)) {
-	r.peers.Handle(op, func(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
-		data, release, err := r.unpack(from.Node, body)
-		if err != nil {
-			return nil, err
-		}
-		defer release()
-		q := new(Q)
-		if err := record.DecodeMessage(data, q); err != nil {
-			return nil, fault.New(fault.Invalid, "cannot decode operation %d from node %s: %w", op, from.Node, err)
-		}
-		a, err := h(ctx, from, q)
-		if err != nil {
-			return nil, err
-		}
-		answer, err := r.pack(ctx, from.Node, a)
-		if err != nil { // the operation has run, regardless of the kind of error
-			self := r.ups.o.Children.Self
-			return nil, fault.New(fault.OutcomeUnknown, "no response from node %s, which holds the upstream: %w", self, err).
-				WithHint("the call may have been executed").WithDetail(detailHop, self)
-		}
-		return answer, nil
-	})
-}
-
-// callPeer runs op on node and returns the decoded response.
-func callPeer[A any](ctx context.Context, r *remote, node string, op uint16, q any) (A, error) {
-	var a A
-	body, err := r.pack(ctx, node, q)
-	if err != nil {
-		return a, hopFault(node, err)
-	}
-	answer, err := r.peers.Call(ctx, node, op, body)
-	if err != nil {
-		return a, hopFault(node, err)
-	}
-	data, release, err := r.unpack(node, answer)
-	if err != nil {
-		return a, err
-	}
-	defer release()
-	if err := record.DecodeMessage(data, &a); err != nil {
-		return a, fault.New(fault.Internal, "cannot decode the response of node %s to operation %d: %w", node, op, err)
-	}
-	return a, nil
+// A wireSpan is the trace context of a forwarded operation.
+type wireSpan struct {
+	Parent     string `cbor:"1,keyasint,omitempty"` // traceparent of a recorded span
+	State      string `cbor:"2,keyasint,omitempty"`
+	Baggage    string `cbor:"3,keyasint,omitempty"`
+	Unrecorded string `cbor:"4,keyasint,omitempty"` // the client's traceparent; older nodes would record a Parent
 }

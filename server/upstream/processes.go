@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -81,20 +79,6 @@ func (r *remote) serveHealth(_ context.Context, _ peer.From, q *processesRequest
 	return r.ups.health(q.Alias), nil
 }
 
-// slotsOf returns the slots of an upstream, sorted by name.
-func (cs *children) slotsOf(alias string) []*slot {
-	var list []*slot
-	cs.mu.Lock()
-	for name, sl := range cs.slots {
-		if strings.HasPrefix(name, record.ChildClaim(alias, "")) {
-			list = append(list, sl)
-		}
-	}
-	cs.mu.Unlock()
-	slices.SortFunc(list, func(a, b *slot) int { return cmp.Compare(a.name, b.name) })
-	return list
-}
-
 func (cs *children) processes(alias string) []Process {
 	list := []Process{}
 	for _, sl := range cs.slotsOf(alias) {
@@ -111,24 +95,6 @@ func (cs *children) running(alias string) (n int) {
 		}
 	}
 	return n
-}
-
-func (sl *slot) process() Process {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	_, slot, _ := record.ParseChildClaim(sl.name)
-	p := Process{Slot: slot, Restarts: max(sl.starts, 1) - 1, Failures: sl.failures, LastExit: sl.ended}
-	if !sl.begun.IsZero() {
-		p.Since = sl.begun.UnixMilli()
-	}
-	if sl.child != nil {
-		p.Resident = sl.child.proc.Resident()
-		p.PID, p.Standby, p.Ready = sl.child.proc.PID(), sl.child.standby(), sl.warm != nil
-	}
-	if sl.start != nil && (sl.child != nil || sl.failures == 0) { // otherwise it is waiting to restart
-		p.Starting, p.Said = sl.start.begun.UnixMilli(), sl.log.Newest()
-	}
-	return p
 }
 
 // logged returns the slots whose logs Log includes.

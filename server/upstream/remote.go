@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -34,10 +33,6 @@ const (
 	// updateTimeout is the timeout for relaying one message to the originating node.
 	updateTimeout = 30 * time.Second
 )
-
-// detailHop is the detail key that marks a failed hop to another node. Its value is the node's
-// name.
-const detailHop = "node"
 
 // A remote forwards operations to the nodes that hold processes and connections, and serves
 // operations from other nodes. Each operation is a single peer call. Notifications and requests
@@ -87,25 +82,6 @@ func newRemote(u *Upstreams) *remote {
 	handle(r, opHealth, r.serveHealth)
 	handle(r, opProgress, r.serveProgress)
 	return r
-}
-
-// hopFault converts the error of a peer call into an error for the upstream's caller.
-func hopFault(node string, err error) error {
-	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[detailHop] != "") {
-		return err // the node responded with an error about the upstream
-	}
-	switch fault.Of(err) {
-	case fault.Unreachable:
-		f := fault.New(fault.Unreachable, "node %s, which holds the upstream, cannot be reached", node).WithDetail(detailHop, node).After(time.Second)
-		f.Cause = err
-		return f
-	case fault.OutcomeUnknown:
-		f := fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, was lost during the call", node).
-			WithHint("the call may have been executed").WithDetail(detailHop, node)
-		f.Cause = err
-		return f
-	}
-	return err
 }
 
 // begin registers a hop, waiting up to patience for a slot in room. The other node refers to the
@@ -253,4 +229,18 @@ func (r *remote) serveAsk(ctx context.Context, from peer.From, q *news) ([]byte,
 		return nil, err
 	}
 	return answer.Bytes(), nil
+}
+
+func (c *Caller) toWire() wireCaller {
+	return wireCaller{
+		Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo,
+		Attachment: c.Attachment, Version: string(c.Version), Modern: c.Modern, LogLevel: c.LogLevel,
+	}
+}
+
+func (w *wireCaller) caller() *Caller {
+	return &Caller{
+		Principal: w.Principal, Session: w.Session, Capabilities: w.Capabilities, ClientInfo: w.ClientInfo,
+		Attachment: w.Attachment, Version: mcp.Version(w.Version), Modern: w.Modern, LogLevel: w.LogLevel,
+	}
 }

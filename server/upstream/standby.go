@@ -8,17 +8,6 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-// A standby is an initialized process that can replace another node's process without a startup
-// delay. It runs under a separate claim, and receives no calls until its node acquires the primary
-// claim. Each slot has at most one standby in the cluster.
-type standby struct {
-	state *state
-	taken chan struct{} // closed when the standby is promoted
-}
-
-// standby reports whether c is a standby.
-func (c *child) standby() bool { return c.hold.Load().claim != c.slot.name }
-
 // wantsStandby reports whether the current upstream record calls for a standby for the slot.
 func (up *upstream) wantsStandby(slot string) bool {
 	return up.stdio() && up.rec.Recovery == record.RecoverTakeover && up.wants(slot)
@@ -80,35 +69,6 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 		st.channel.close()
 	}
 	return ctx.Err() == nil
-}
-
-// stand makes s available for promotion. It returns false if c is no longer the slot's process.
-func (sl *slot) stand(c *child, s *standby) bool {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.child != c {
-		return false
-	}
-	sl.warm = s
-	return true
-}
-
-// unstand withdraws s. It returns false if s was already promoted or removed.
-func (sl *slot) unstand(s *standby) bool {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.warm != s {
-		return false
-	}
-	sl.warm = nil
-	return true
-}
-
-// standing returns the slot's ready standby, or nil.
-func (sl *slot) standing() *standby {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	return sl.warm
 }
 
 // promote makes the standby for k the slot's primary process and returns its session. It returns

@@ -4,12 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -29,91 +27,6 @@ const (
 	// startAsked is the timeout for querying another node about a start.
 	startAsked = time.Second
 )
-
-// A start tracks a process until its first response. The node owns the start, so it continues even
-// if the waiting callers give up.
-type start struct {
-	begun time.Time
-	first bool          // first run of the command on this node, which may install the server
-	done  chan struct{} // closed when the start ends
-}
-
-// begin marks the slot as starting until end is called.
-func (sl *slot) begin() (end func()) {
-	s := &start{begun: time.Now(), done: make(chan struct{})}
-	sl.mu.Lock()
-	sl.start = s
-	sl.mu.Unlock()
-	return func() {
-		sl.mu.Lock()
-		if sl.start == s {
-			sl.start = nil
-		}
-		sl.mu.Unlock()
-		close(s.done)
-	}
-}
-
-// starting returns the start in progress, or nil.
-func (sl *slot) starting() *start {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	return sl.start
-}
-
-// installs reports whether the slot is starting a server that may be installing itself.
-func (sl *slot) installs() bool {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	return sl.start != nil && sl.start.first && sl.child != nil
-}
-
-// A program is this node's state for one configured command.
-type program struct {
-	ran     process.Command // the command as of its last successful start
-	install chan struct{}   // closed when the first start ends; nil if none is in progress
-}
-
-// turn waits if another process is performing the first start of the command, because concurrent
-// installations interfere with each other. It reports whether the command has run on this node in
-// its current form. The caller must call over when the start succeeds or fails.
-func (cs *children) turn(ctx context.Context, name string, command process.Command) (ran bool, over func(answered bool), err error) {
-	cs.mu.Lock()
-	p := cs.programs[name]
-	if p == nil {
-		p = new(program)
-		cs.programs[name] = p
-	}
-	ran = reflect.DeepEqual(p.ran, command)
-	before := p.install
-	var mine chan struct{}
-	if !ran && before == nil {
-		mine = make(chan struct{})
-		p.install = mine
-	}
-	cs.mu.Unlock()
-	if !ran && before != nil {
-		select {
-		case <-before:
-		case <-ctx.Done():
-			return false, nil, context.Cause(ctx)
-		}
-		cs.mu.Lock()
-		ran = reflect.DeepEqual(p.ran, command)
-		cs.mu.Unlock()
-	}
-	return ran, func(answered bool) {
-		cs.mu.Lock()
-		defer cs.mu.Unlock()
-		if p.ran = command; !answered {
-			p.ran = process.Command{} // the next start gets the firstStart timeout
-		}
-		if mine != nil {
-			p.install = nil
-			close(mine)
-		}
-	}, nil
-}
 
 // startupTimeout returns the startup timeout of a process. It is at least the request timeout and
 // the failover timeout in the upstream record.

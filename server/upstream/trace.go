@@ -52,14 +52,6 @@ func (c *call) traced(answer *mcp.Message, err error) {
 	c.span.End(exchange.OutcomeOf(answer, c.up.fault(err)).Error)
 }
 
-// A wireSpan is the trace context of a forwarded operation.
-type wireSpan struct {
-	Parent     string `cbor:"1,keyasint,omitempty"` // traceparent of a recorded span
-	State      string `cbor:"2,keyasint,omitempty"`
-	Baggage    string `cbor:"3,keyasint,omitempty"`
-	Unrecorded string `cbor:"4,keyasint,omitempty"` // the client's traceparent; older nodes would record a Parent
-}
-
 func spanOf(ctx context.Context) wireSpan {
 	s := trace.Of(ctx)
 	c := s.Context()

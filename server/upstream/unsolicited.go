@@ -31,16 +31,6 @@ func (ch *channel) askUnsolicited(ctx context.Context, m *mcp.Message) (*mcp.Mes
 	return nil, ch.up.noClient(m)
 }
 
-// listening returns the request handler of the newest listener, or nil.
-func (ch *channel) listening() askFunc {
-	ch.mu.Lock()
-	defer ch.mu.Unlock()
-	if n := len(ch.listeners); n > 0 {
-		return ch.listeners[n-1].ask
-	}
-	return nil
-}
-
 // requeueUnsolicited requeues an unanswered roots/list request of a call as an unsolicited request,
 // and reports whether it did. The server needs the roots regardless of what happens to that call.
 func (ch *channel) requeueUnsolicited(m *mcp.Message) bool {

@@ -1,0 +1,39 @@
+package upstream
+
+import (
+	"fmt"
+	"time"
+
+	"golang.org/x/time/rate"
+
+	"github.com/mcpraft/mcpraft/internal/process"
+)
+
+// noiseFilter handles output lines that are not messages or match no request, such as banners and
+// logs written to standard output.
+type noiseFilter struct {
+	log      *process.Log
+	pace     *rate.Limiter // limits reading, in bytes
+	logLimit *rate.Limiter // limits logged lines
+	skipped  int           // lines omitted from the log
+}
+
+func newNoiseFilter(log *process.Log) *noiseFilter {
+	return &noiseFilter{log: log, pace: rate.NewLimiter(noiseRate, 2*noiseRate), logLimit: rate.NewLimiter(1, noiseLogBurst)}
+}
+
+// skip logs a line, subject to a rate limit. It sleeps if lines arrive too fast, which applies
+// backpressure to the process.
+func (s *noiseFilter) skip(line []byte) {
+	switch {
+	case !s.logLimit.Allow():
+		s.skipped++
+	case s.skipped > 0:
+		s.log.Say(fmt.Sprintf("mcpraft: %d more lines on standard output were not MCP messages", s.skipped))
+		s.skipped = 0
+		fallthrough
+	default:
+		s.log.Quote("mcpraft: standard output line is not an MCP message, or responds to an unknown request: ", clean(string(line)))
+	}
+	time.Sleep(s.pace.ReserveN(time.Now(), min(len(line)+noiseLineCost, s.pace.Burst())).Delay())
+}

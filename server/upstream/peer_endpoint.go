@@ -1,0 +1,82 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+)
+
+// detailHop is the detail key that marks a failed hop to another node. Its value is the node's
+// name.
+const detailHop = "node"
+
+// handle registers h for op, with typed bodies. Large bodies are chunked in both directions.
+func handle[Q, A any](r *remote, op uint16, h func(context.Context, peer.From, *Q) (A, error)) {
+	r.peers.Handle(op, func(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
+		data, release, err := r.unpack(from.Node, body)
+		if err != nil {
+			return nil, err
+		}
+		defer release()
+		q := new(Q)
+		if err := record.DecodeMessage(data, q); err != nil {
+			return nil, fault.New(fault.Invalid, "cannot decode operation %d from node %s: %w", op, from.Node, err)
+		}
+		a, err := h(ctx, from, q)
+		if err != nil {
+			return nil, err
+		}
+		answer, err := r.pack(ctx, from.Node, a)
+		if err != nil { // the operation has run, regardless of the kind of error
+			self := r.ups.o.Children.Self
+			return nil, fault.New(fault.OutcomeUnknown, "no response from node %s, which holds the upstream: %w", self, err).
+				WithHint("the call may have been executed").WithDetail(detailHop, self)
+		}
+		return answer, nil
+	})
+}
+
+// callPeer runs op on node and returns the decoded response.
+func callPeer[A any](ctx context.Context, r *remote, node string, op uint16, q any) (A, error) {
+	var a A
+	body, err := r.pack(ctx, node, q)
+	if err != nil {
+		return a, hopFault(node, err)
+	}
+	answer, err := r.peers.Call(ctx, node, op, body)
+	if err != nil {
+		return a, hopFault(node, err)
+	}
+	data, release, err := r.unpack(node, answer)
+	if err != nil {
+		return a, err
+	}
+	defer release()
+	if err := record.DecodeMessage(data, &a); err != nil {
+		return a, fault.New(fault.Internal, "cannot decode the response of node %s to operation %d: %w", node, op, err)
+	}
+	return a, nil
+}
+
+// hopFault converts the error of a peer call into an error for the upstream's caller.
+func hopFault(node string, err error) error {
+	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[detailHop] != "") {
+		return err // the node responded with an error about the upstream
+	}
+	switch fault.Of(err) {
+	case fault.Unreachable:
+		f := fault.New(fault.Unreachable, "node %s, which holds the upstream, cannot be reached", node).WithDetail(detailHop, node).After(time.Second)
+		f.Cause = err
+		return f
+	case fault.OutcomeUnknown:
+		f := fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, was lost during the call", node).
+			WithHint("the call may have been executed").WithDetail(detailHop, node)
+		f.Cause = err
+		return f
+	}
+	return err
+}
