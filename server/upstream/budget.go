@@ -14,21 +14,13 @@ const (
 	// maxRejectionBody is the maximum number of bytes read from an HTTP error body.
 	maxRejectionBody = 1 << 20
 
-	// firstRead is the initial buffer size for a response of unknown length.
-	firstRead = 4 << 10
-
-	// firstStreamRead is firstRead for an event stream, whose events are not read into that buffer.
+	// firstStreamRead is the initial buffer size for an event stream, whose events are read into
+	// another buffer.
 	firstStreamRead = 1 << 10
-
-	// grain is the maximum number of bytes in one read from a stream.
-	grain = 64 << 10
 
 	// maxAsked is the part of the budget that pending server-to-client requests may use. They can
 	// wait a long time for a person, and must not starve other messages.
 	maxAsked = DefaultBudget / 4
-
-	// budgetWait is how long a message waits for memory from the budget.
-	budgetWait = 5 * time.Second
 )
 
 // A Budget limits the total size of all messages in flight on a node, including those of other

@@ -13,13 +13,14 @@ import (
 )
 
 func TestBlankLinesOfAProcessHoldNothingOfTheBudget(t *testing.T) {
-	m := &meter{budget: new(counter)}
-	blank := &meteredReader{ctx: t.Context(), from: strings.NewReader(strings.Repeat(" \n", 8*grain)), meter: m, lasting: true}
+	budget := new(counter)
+	blank := newMeteredReader(t.Context(), strings.NewReader(strings.Repeat(" \n", 8*grain)), &meter{budget: budget})
+	blank.lasting = true
 	if err := new(channel).readChild(process.NewLines(blank, MaxMessage), blank, &child{slot: new(slot)}); err != io.EOF {
 		t.Errorf("reading ended with %v", err)
 	}
-	if m.held != 0 {
-		t.Errorf("%d bytes are held for blank lines", m.held)
+	if budget.held != 0 {
+		t.Errorf("%d bytes are held for blank lines", budget.held)
 	}
 }
 

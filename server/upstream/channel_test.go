@@ -31,7 +31,8 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	}
 	const answer = `{"jsonrpc":"2.0","id":7,"result":{}}`
 	output := strings.Repeat("loading\n"+unasked+"\n", 5000) + answer + "\n"
-	lines := &meteredReader{ctx: t.Context(), from: strings.NewReader(output), meter: &meter{budget: new(counter)}, lasting: true}
+	lines := newMeteredReader(t.Context(), strings.NewReader(output), &meter{budget: new(counter)})
+	lines.lasting = true
 	in, sl := newInbox(), new(slot)
 	ch := &channel{up: up, calls: map[mcp.ID]*inbox{"7": in}}
 	if err := ch.readChild(process.NewLines(lines, MaxMessage), lines, &child{slot: sl}); err != io.EOF {

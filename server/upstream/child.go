@@ -334,7 +334,8 @@ func (ch *channel) runChild(ctx context.Context, c *child) {
 	defer ch.end(nil)
 	m := &meter{budget: ch.up.ups.o.Budget}
 	defer m.giveBack()
-	metered := &meteredReader{ctx: ctx, from: c.proc, meter: m, lasting: true}
+	metered := newMeteredReader(ctx, c.proc, m)
+	metered.lasting = true
 	err := ch.readChild(process.NewLines(metered, MaxMessage), metered, c)
 	if err != io.EOF && !c.ending.Load() {
 		c.proc.Kill(err.Error())

@@ -246,7 +246,7 @@ func (j *cookieJar) merge(origin string, data []byte) {
 	now := time.Now().UnixNano()
 	for line := range strings.SplitSeq(lines, "\n") {
 		f := strings.Split(line, "\t")
-		if len(f) != 5 || !isToken(f[3]) || !printable(f[2]+f[4]) {
+		if len(f) != 5 || !validStored(f[3], f[2]+f[4]) {
 			continue
 		}
 		c := cookie{path: f[2], name: f[3], value: f[4]}
@@ -256,4 +256,11 @@ func (j *cookieJar) merge(origin string, data []byte) {
 			j.put(c, now)
 		}
 	}
+}
+
+// validStored reports whether name is an HTTP token and text is printable ASCII, so that both are
+// safe to send in a header.
+func validStored(name, text string) bool {
+	unprintable := func(r rune) bool { return r < ' ' || r > '~' }
+	return name != "" && !strings.ContainsAny(name, ` "(),/:;<=>?@[\]{}`) && !strings.ContainsFunc(name+text, unprintable)
 }

@@ -51,3 +51,7 @@ type Health struct {
 	Starting int64  `cbor:"8,keyasint,omitempty"` // for a process; see Process
 	Said     string `cbor:"9,keyasint,omitempty"` // for a process; see Process
 }
+
+func healthOf(target string, s healthStatus) Health {
+	return Health{Target: target, Failing: s.Failing, Failures: s.Failures, Since: s.Since, Heard: s.LastResponse, Reason: s.Reason}
+}

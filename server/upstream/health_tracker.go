@@ -20,6 +20,7 @@ type health struct {
 	reason   string    // reason for the last failure
 }
 
+// setThreshold sets the number of consecutive failures at which the target is failing.
 func (h *health) setThreshold(n int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -80,10 +81,23 @@ func (h *health) proven(d time.Duration) bool {
 	return !h.doubted.Load() && time.Since(time.Unix(0, h.heard.Load())) < d
 }
 
-func (h *health) shown(target string) Health {
+// lastResponse returns the time of the last response in Unix nanoseconds, or 0 if there was none.
+func (h *health) lastResponse() int64 { return h.heard.Load() }
+
+// A healthStatus is a snapshot of a tracker.
+type healthStatus struct {
+	Failing      bool
+	Failures     int    // consecutive
+	Since        int64  // when Failing last changed, in Unix ms; 0 if never
+	LastResponse int64  // in Unix ms; 0 if none
+	Reason       string // reason for the last failure; "" if Failures is 0
+}
+
+// status returns the current state of h.
+func (h *health) status() healthStatus {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	s := Health{Target: target, Failing: h.failing, Failures: h.failures, Heard: h.heard.Load() / int64(time.Millisecond)}
+	s := healthStatus{Failing: h.failing, Failures: h.failures, LastResponse: h.heard.Load() / int64(time.Millisecond)}
 	if !h.since.IsZero() {
 		s.Since = h.since.UnixMilli()
 	}

@@ -27,14 +27,14 @@ func (ch *channel) probeWhenIdle(c *child, st *state) {
 		if took = 0; h.proven(k.interval) {
 			continue
 		}
-		before, begun := h.heard.Load(), time.Now()
+		before, begun := h.lastResponse(), time.Now()
 		pong := ch.probe(st, sign)
 		knowsPing = knowsPing || pong
 		if !pong && !knowsPing { // some servers ignore ping, in violation of the specification
 			ch.probe(st, mcp.ToolsList)
 		}
 		took = time.Since(begun)
-		if h.heard.Load() != before || ch.broken() || c.ending.Load() {
+		if h.lastResponse() != before || ch.broken() || c.ending.Load() {
 			continue
 		}
 		if h.failed("it does not respond to pings") {
@@ -69,7 +69,7 @@ func (cs *children) health(alias string) []Health {
 	list := []Health{}
 	for _, sl := range cs.slotsOf(alias) {
 		p := sl.process()
-		h := sl.health.shown(p.Slot)
+		h := healthOf(p.Slot, sl.health.status())
 		h.InUse = p.PID != 0 && !p.Standby
 		h.Starting, h.Said = p.Starting, p.Said
 		if trouble := sl.down(); trouble != "" && !h.Failing {

@@ -10,12 +10,30 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
+const (
+	// firstRead is the initial buffer size for a message of unknown length.
+	firstRead = 4 << 10
+	// grain is the maximum number of bytes in one read from a stream.
+	grain = 64 << 10
+	// budgetWait is how long a message waits for memory from the budget.
+	budgetWait = 5 * time.Second
+)
+
+// A byteBudget limits the total size of the messages in flight.
+// golang.org/x/sync/semaphore.Weighted implements it.
+type byteBudget interface {
+	Acquire(ctx context.Context, bytes int64) error
+	TryAcquire(bytes int64) bool
+	Release(bytes int64)
+}
+
+// errBudget is wrapped by the error for a message that got no memory in time.
 var errBudget = errors.New("memory budget exhausted")
 
 // A meter tracks the memory that one reader holds from the budget. The memory is released after
 // each message.
 type meter struct {
-	budget Budget
+	budget byteBudget
 	held   int64
 }
 
@@ -36,6 +54,7 @@ func (m *meter) draw(ctx context.Context, n int64) error {
 	return nil
 }
 
+// giveBack releases all bytes that m holds.
 func (m *meter) giveBack() {
 	if m.held > 0 {
 		m.budget.Release(m.held)
@@ -58,6 +77,13 @@ type meteredReader struct {
 	cut     bool // a line was truncated since settle
 }
 
+// newMeteredReader returns a reader that charges m for the bytes that it reads from from. ctx
+// bounds each wait for memory.
+func newMeteredReader(ctx context.Context, from io.Reader, m *meter) *meteredReader {
+	return &meteredReader{ctx: ctx, from: from, meter: m}
+}
+
+// Read implements io.Reader.
 func (r *meteredReader) Read(p []byte) (int, error) {
 	n, err := r.from.Read(p[:min(len(p), grain)])
 	r.taken += int64(n)
@@ -96,6 +122,7 @@ func (r *meteredReader) skip(p []byte, n int, err error) (int, error) {
 	}
 }
 
+// settle releases the memory of the message that was just read.
 func (r *meteredReader) settle() {
 	r.taken, r.cut = 0, false
 	r.meter.giveBack()

@@ -124,7 +124,7 @@ func (b *body) all(ctx context.Context, limit int64) ([]byte, error) {
 // events returns readers for the body as an event stream.
 func (b *body) events(ctx context.Context) (*sse.Reader, *meteredReader) {
 	b.meter.giveBack()
-	metered := &meteredReader{ctx: ctx, from: io.MultiReader(bytes.NewReader(b.begin), b.head.body), meter: &b.meter}
+	metered := newMeteredReader(ctx, io.MultiReader(bytes.NewReader(b.begin), b.head.body), &b.meter)
 	return sse.NewReader(metered, MaxMessage), metered
 }
 

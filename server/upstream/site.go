@@ -74,7 +74,8 @@ func newSites(up *upstream) (*sites, error) {
 		if err != nil {
 			return nil, fault.New(fault.Invalid, "upstream %q: cannot parse URL %d: %w", up.rec.Alias, i+1, err)
 		}
-		at := &site{siteState: &siteState{up: up, number: uint8(i), url: target, health: health{threshold: up.checks.threshold}}}
+		at := &site{siteState: &siteState{up: up, number: uint8(i), url: target}}
+		at.health.setThreshold(up.checks.threshold)
 		at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
 		if up.overHTTP() {
 			if at.transport, err = newHTTPTransport(at); err != nil {
@@ -206,7 +207,7 @@ func (s *site) failed(reason string) {
 	if !s.health.failed(reason) {
 		return
 	}
-	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.health.threshold, "reason", reason)
+	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.up.checks.threshold, "reason", reason)
 	if len(s.up.sites.all) > 1 {
 		s.up.reconnectListeners()
 	}
@@ -364,7 +365,7 @@ func (up *upstream) health() []Health {
 	}
 	active := up.sites.active()
 	for _, s := range up.sites.all {
-		h := s.health.shown(s.name())
+		h := healthOf(s.name(), s.health.status())
 		h.InUse = s == active
 		list = append(list, h)
 	}

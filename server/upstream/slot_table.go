@@ -17,7 +17,8 @@ func (cs *children) slot(name string) *slot {
 	defer cs.mu.Unlock()
 	sl := cs.slots[name]
 	if sl == nil {
-		sl = &slot{name: name, health: health{threshold: DefaultCheckThreshold}}
+		sl = &slot{name: name}
+		sl.health.setThreshold(DefaultCheckThreshold)
 		cs.slots[name] = sl
 	}
 	return sl
