@@ -10,12 +10,13 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 func TestBlankLinesOfAProcessHoldNothingOfTheBudget(t *testing.T) {
 	budget := new(counter)
-	blank := newMeteredReader(t.Context(), strings.NewReader(strings.Repeat(" \n", 8*grain)), &meter{budget: budget})
-	blank.lasting = true
+	blank := membudget.NewReader(t.Context(), strings.NewReader(strings.Repeat(" \n", 8*membudget.MaxRead)), &membudget.Meter{Budget: budget})
+	blank.Persistent = true
 	if err := new(channel).readChild(process.NewLines(blank, MaxMessage), blank, &child{slot: new(slot)}); err != io.EOF {
 		t.Errorf("reading ended with %v", err)
 	}
@@ -51,8 +52,8 @@ func TestWhatUpstreamsAskTakesAQuarterOfTheBudget(t *testing.T) {
 func TestAQuestionThatNobodyIsToAnswerTakesNothingOfTheBudget(t *testing.T) {
 	u := New(Config{Budget: semaphore.NewWeighted(0)})
 	a := newAsks(&upstream{ups: u}, nil, nil, nil)
-	large := mcp.Request("1", mcp.ElicitationCreate, []byte(`{"message":"`+strings.Repeat("m", 2*grain)+`"}`))
-	if held, answer, _ := a.hold(large); answer != nil || len(held.Bytes()) > grain {
+	large := mcp.Request("1", mcp.ElicitationCreate, []byte(`{"message":"`+strings.Repeat("m", 2*membudget.MaxRead)+`"}`))
+	if held, answer, _ := a.hold(large); answer != nil || len(held.Bytes()) > membudget.MaxRead {
 		t.Errorf("%d bytes are held, to be answered: %v", len(held.Bytes()), answer != nil)
 	}
 }

@@ -168,7 +168,7 @@ func (s *callStream) read(ctx context.Context, opened func()) error {
 		for _, m := range p.up.messagesOf(e) {
 			s.dispatch(ctx, m, unowned)
 		}
-		metered.settle()
+		metered.Release()
 	}
 }
 

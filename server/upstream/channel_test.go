@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 const unasked = `{"jsonrpc":"2.0","id":1,"result":{}}`
@@ -31,8 +32,8 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	}
 	const answer = `{"jsonrpc":"2.0","id":7,"result":{}}`
 	output := strings.Repeat("loading\n"+unasked+"\n", 5000) + answer + "\n"
-	lines := newMeteredReader(t.Context(), strings.NewReader(output), &meter{budget: new(counter)})
-	lines.lasting = true
+	lines := membudget.NewReader(t.Context(), strings.NewReader(output), &membudget.Meter{Budget: new(counter)})
+	lines.Persistent = true
 	in, sl := newInbox(), new(slot)
 	ch := &channel{up: up, calls: map[mcp.ID]*inbox{"7": in}}
 	if err := ch.readChild(process.NewLines(lines, MaxMessage), lines, &child{slot: sl}); err != io.EOF {

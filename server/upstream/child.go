@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 // Defaults for stdio upstreams.
@@ -332,10 +333,10 @@ func (up *upstream) startChild(k key, name string, sl *slot, command process.Com
 // runChild reads the output of the process until it exits.
 func (ch *channel) runChild(ctx context.Context, c *child) {
 	defer ch.end(nil)
-	m := &meter{budget: ch.up.ups.o.Budget}
-	defer m.giveBack()
-	metered := newMeteredReader(ctx, c.proc, m)
-	metered.lasting = true
+	m := &membudget.Meter{Budget: ch.up.ups.o.Budget}
+	defer m.Release()
+	metered := membudget.NewReader(ctx, c.proc, m)
+	metered.Persistent = true
 	err := ch.readChild(process.NewLines(metered, MaxMessage), metered, c)
 	if err != io.EOF && !c.ending.Load() {
 		c.proc.Kill(err.Error())
@@ -349,7 +350,7 @@ func (ch *channel) runChild(ctx context.Context, c *child) {
 	ch.up.ups.children.ended(ch, c)
 }
 
-func (ch *channel) readChild(lines *process.Lines, metered *meteredReader, c *child) error {
+func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c *child) error {
 	noise := newNoiseFilter(&c.slot.log)
 	for {
 		line, err := lines.Next()
@@ -357,19 +358,19 @@ func (ch *channel) readChild(lines *process.Lines, metered *meteredReader, c *ch
 			return err
 		}
 		if len(line) == 0 {
-			metered.settle()
+			metered.Release()
 			continue
 		}
 		switch err := ch.take(line); {
 		case err == nil:
 			c.answered(ch.up)
-		case metered.cut:
+		case metered.Truncated:
 			c.slot.log.Say("mcpraft: dropped a message: in-flight messages on this node use all the memory reserved for them")
 		default:
 			ch.up.metrics.garbage()
 			noise.skip(line)
 		}
-		metered.settle()
+		metered.Release()
 	}
 }
 

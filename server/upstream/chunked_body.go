@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 // The first byte of a body between nodes indicates where the data is.
@@ -40,7 +41,7 @@ type chunkedBodyKey struct {
 }
 
 type chunkedBody struct {
-	meter meter
+	meter membudget.Meter
 	data  []byte
 	size  int
 	life  *time.Timer
@@ -95,11 +96,11 @@ func (p *chunkedBodies) take(k chunkedBodyKey) ([]byte, func(), error) {
 	}
 	if c == nil || len(c.data) != c.size {
 		if c != nil {
-			c.meter.giveBack()
+			c.meter.Release()
 		}
 		return nil, nil, fault.New(fault.Invalid, "chunked body %d from node %s is incomplete", k.number, k.node)
 	}
-	return c.data, c.meter.giveBack, nil
+	return c.data, c.meter.Release, nil
 }
 
 // part receives one chunk. The chunks of a body arrive in order.
@@ -129,15 +130,15 @@ func (p *chunkedBodies) begin(ctx context.Context, k chunkedBodyKey, size int) e
 	if size <= 0 || size > maxChunkedBodySize {
 		return chunkedBodyTooLarge(size)
 	}
-	c := &chunkedBody{meter: meter{budget: p.budget}, size: size}
-	if err := c.meter.draw(ctx, int64(size)); err != nil {
+	c := &chunkedBody{meter: membudget.Meter{Budget: p.budget}, size: size}
+	if err := c.meter.Acquire(ctx, int64(size)); err != nil {
 		return err
 	}
 	c.data = make([]byte, 0, size)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if _, twice := p.come[k]; twice || len(p.come) >= maxChunkedBodies {
-		c.meter.giveBack()
+		c.meter.Release()
 		return fault.New(fault.Overloaded, "%d large messages from other nodes are already pending on this node", len(p.come)).After(time.Second)
 	}
 	p.come[k] = c
@@ -151,7 +152,7 @@ func (p *chunkedBodies) forget(k chunkedBodyKey, c *chunkedBody) {
 	defer p.mu.Unlock()
 	if p.come[k] == c {
 		delete(p.come, k)
-		c.meter.giveBack()
+		c.meter.Release()
 	}
 }
 

@@ -338,7 +338,7 @@ func (l *listener) readStream(ctx context.Context, p *path, b *body) error {
 		if e.HasID && len(e.ID) <= maxEventID {
 			l.last = e.ID
 		}
-		metered.settle()
+		metered.Release()
 	}
 }
 
@@ -453,7 +453,7 @@ func (l *listener) subscribed(ctx context.Context, p *path, c *call, b *body) er
 				l.handleNotification(p, m)
 			}
 		}
-		metered.settle()
+		metered.Release()
 	}
 }
 

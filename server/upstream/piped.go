@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 const (
@@ -46,13 +47,13 @@ type pipeLink struct {
 	opened  chan struct{} // closed when pipe is set
 	living  context.Context
 	stop    context.CancelCauseFunc
-	meter   meter // meter and garbage are used only by the pipe's reader
-	garbage int   // consecutive invalid messages
+	meter   membudget.Meter // meter and garbage are used only by the pipe's reader
+	garbage int             // consecutive invalid messages
 }
 
 // openPipe connects to the site. It retries if the credential is rejected and another is available.
 func (s *site) openPipe(ctx context.Context, shared bool) (*channel, error) {
-	l := &pipeLink{opened: make(chan struct{}), meter: meter{budget: s.up.ups.o.Budget}}
+	l := &pipeLink{opened: make(chan struct{}), meter: membudget.Meter{Budget: s.up.ups.o.Budget}}
 	l.living, l.stop = context.WithCancelCause(context.Background())
 	l.ch = newChannel(s, l, shared)
 	l.ch.stop, l.ch.startupTimeout = func() { l.stop(nil) }, min(s.up.timeout, handshakeLimit)
@@ -181,10 +182,10 @@ func (l *pipeLink) send(ctx context.Context, m *mcp.Message, _ http.Header) erro
 // hold charges n bytes of a large message to the budget. A negative n releases all of them.
 func (l *pipeLink) hold(n int) error {
 	if n < 0 {
-		l.meter.giveBack()
+		l.meter.Release()
 		return nil
 	}
-	return l.meter.draw(l.living, int64(n))
+	return l.meter.Acquire(l.living, int64(n))
 }
 
 // deliver passes the messages from one read to the channel.
@@ -227,7 +228,7 @@ func (l *pipeLink) run() {
 	l.ch.end(cause)
 	l.stop(nil)
 	_ = l.pipe.Close(protocolViolation(cause))
-	l.meter.giveBack()
+	l.meter.Release()
 }
 
 // protocolViolation returns the server's protocol violation that made this node close the

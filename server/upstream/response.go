@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 // A form is the detected format of a response body.
@@ -71,7 +72,7 @@ type body struct {
 	head     *response
 	begin    []byte // bytes already read
 	ended    bool   // begin is the entire body
-	meter    meter
+	meter    membudget.Meter
 	watchdog *idleWatchdog // nil unless the stream is resumed
 	sent     *credential   // in the request, if known; the upstream's credential may have changed since
 	closed   bool
@@ -80,17 +81,17 @@ type body struct {
 // openBody reads enough of res to detect its form, which for a stream is the first line. The caller
 // must close the body.
 func openBody(ctx context.Context, budget Budget, res *response) (*body, error) {
-	b := &body{head: res, meter: meter{budget: budget}}
+	b := &body{head: res, meter: membudget.Meter{Budget: budget}}
 	if res.status == http.StatusNoContent || res.length == 0 {
 		return b, nil
 	}
-	size := int64(firstRead)
-	if res.length > 0 && res.length <= grain {
+	size := int64(membudget.InitialSize)
+	if res.length > 0 && res.length <= membudget.MaxRead {
 		size = res.length
 	} else if isMedia(res.header.Get("Content-Type"), "text/event-stream") {
 		size = firstStreamRead
 	}
-	if err := b.meter.draw(ctx, size); err != nil {
+	if err := b.meter.Acquire(ctx, size); err != nil {
 		b.close()
 		return nil, err
 	}
@@ -106,7 +107,7 @@ func openBody(ctx context.Context, budget Budget, res *response) (*body, error) 
 			b.close()
 			return nil, err
 		}
-		if b.form != formEmpty || err == io.EOF || len(buf) >= firstRead {
+		if b.form != formEmpty || err == io.EOF || len(buf) >= membudget.InitialSize {
 			return b, nil
 		}
 		buf = slices.Grow(buf, 1) // only whitespace so far
@@ -118,13 +119,13 @@ func (b *body) all(ctx context.Context, limit int64) ([]byte, error) {
 	if b.ended {
 		return b.begin, nil
 	}
-	return readAll(ctx, &b.meter, b.begin, b.head.body, b.head.length, limit)
+	return membudget.ReadAll(ctx, &b.meter, b.begin, b.head.body, b.head.length, limit)
 }
 
 // events returns readers for the body as an event stream.
-func (b *body) events(ctx context.Context) (*sse.Reader, *meteredReader) {
-	b.meter.giveBack()
-	metered := newMeteredReader(ctx, io.MultiReader(bytes.NewReader(b.begin), b.head.body), &b.meter)
+func (b *body) events(ctx context.Context) (*sse.Reader, *membudget.Reader) {
+	b.meter.Release()
+	metered := membudget.NewReader(ctx, io.MultiReader(bytes.NewReader(b.begin), b.head.body), &b.meter)
 	return sse.NewReader(metered, MaxMessage), metered
 }
 
@@ -133,7 +134,7 @@ func (b *body) close() {
 	if !b.closed {
 		b.closed = true
 		b.head.body.Close()
-		b.meter.giveBack()
+		b.meter.Release()
 		b.watchdog.end()
 	}
 }
@@ -198,13 +199,13 @@ func readRejection(ctx context.Context, b *body) *rejection {
 }
 
 // firstData returns the data of the first nonempty event, or nil if the stream ends first.
-func firstData(events *sse.Reader, metered *meteredReader) []byte {
+func firstData(events *sse.Reader, metered *membudget.Reader) []byte {
 	for {
 		e, err := events.Next()
 		if err != nil || len(e.Data) > 0 {
 			return e.Data
 		}
-		metered.settle()
+		metered.Release()
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 const maxEndpoint = 4 << 10 // maximum URI length in an endpoint event, in bytes
@@ -21,7 +22,7 @@ type sseLink struct {
 	endpoint *url.URL
 	body     *body
 	events   *sse.Reader
-	metered  *meteredReader
+	metered  *membudget.Reader
 	sent     *credential // used to open the stream
 }
 
@@ -78,7 +79,7 @@ func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, er
 		return nil, err
 	}
 	l.events, l.metered = l.body.events(ctx)
-	l.metered.lasting = true
+	l.metered.Persistent = true
 	for err == nil && l.endpoint == nil {
 		var e sse.Event
 		if e, err = l.events.Next(); err == nil && e.Name == "endpoint" {
@@ -87,7 +88,7 @@ func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, er
 			err = fault.New(fault.Unreachable, "upstream %q rejected the connection: %s", s.up.rec.Alias, cmp.Or(s.reasonIn(nil, e.Data, l.sent), noReason)).
 				WithDetail("upstream", s.up.rec.Alias)
 		}
-		l.metered.settle()
+		l.metered.Release()
 	}
 	if err != nil {
 		l.body.close()
@@ -132,10 +133,10 @@ func (l *sseLink) run() {
 		} else if len(e.Data) > 0 && (e.Name == "" || e.Name == "message") {
 			cause = nil
 			if err := ch.take(e.Data); err != nil {
-				ch.up.complain("upstream sent an invalid message", "error", clean(err.Error()), "cut", l.metered.cut)
+				ch.up.complain("upstream sent an invalid message", "error", clean(err.Error()), "cut", l.metered.Truncated)
 			}
 		}
-		l.metered.settle()
+		l.metered.Release()
 	}
 }
 

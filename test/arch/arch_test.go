@@ -87,6 +87,9 @@ var floors = map[string]int{
 	"server/turn":       4,
 	"server/upstream":   4,
 
+	// Parts of server/upstream.
+	"server/upstream/internal/membudget": 1,
+
 	"server/custody":  5,
 	"server/door":     5,
 	"server/front/h1": 5,
