@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 )
 
 // Defaults for the zero fields of a health check.
@@ -52,6 +53,6 @@ type Health struct {
 	Said     string `cbor:"9,keyasint,omitempty"` // for a process; see Process
 }
 
-func healthOf(target string, s healthStatus) Health {
+func healthOf(target string, s health.Status) Health {
 	return Health{Target: target, Failing: s.Failing, Failures: s.Failures, Since: s.Since, Heard: s.LastResponse, Reason: s.Reason}
 }

@@ -24,23 +24,23 @@ func (ch *channel) probeWhenIdle(c *child, st *state) {
 		case <-ch.done:
 			return
 		}
-		if took = 0; h.proven(k.interval) {
+		if took = 0; h.RespondedWithin(k.interval) {
 			continue
 		}
-		before, begun := h.lastResponse(), time.Now()
+		before, begun := h.LastResponse(), time.Now()
 		pong := ch.probe(st, sign)
 		knowsPing = knowsPing || pong
 		if !pong && !knowsPing { // some servers ignore ping, in violation of the specification
 			ch.probe(st, mcp.ToolsList)
 		}
 		took = time.Since(begun)
-		if h.lastResponse() != before || ch.broken() || c.ending.Load() {
+		if h.LastResponse() != before || ch.broken() || c.ending.Load() {
 			continue
 		}
-		if h.failed("it does not respond to pings") {
+		if h.RecordFailure("it does not respond to pings") {
 			ch.up.log.Warn("process is failing", "claim", c.hold.Load().claim, "pid", c.proc.PID(), "failures", k.threshold)
 		}
-		if h.count() >= k.threshold {
+		if h.Failures() >= k.threshold {
 			c.proc.Kill(fmt.Sprintf("it did not respond to %d consecutive probes", k.threshold))
 			return
 		}
@@ -58,7 +58,7 @@ func (ch *channel) probe(st *state, method string) bool {
 
 // answered records that the process has sent a message.
 func (c *child) answered(up *upstream) {
-	if changed, after := c.slot.health.answered(); changed {
+	if changed, after := c.slot.health.RecordResponse(); changed {
 		up.log.Info("process has recovered", "claim", c.slot.name, "pid", c.proc.PID(), "after", after.Round(time.Millisecond).String())
 	}
 }
@@ -69,7 +69,7 @@ func (cs *children) health(alias string) []Health {
 	list := []Health{}
 	for _, sl := range cs.slotsOf(alias) {
 		p := sl.process()
-		h := healthOf(p.Slot, sl.health.status())
+		h := healthOf(p.Slot, sl.health.Status())
 		h.InUse = p.PID != 0 && !p.Standby
 		h.Starting, h.Said = p.Starting, p.Said
 		if trouble := sl.down(); trouble != "" && !h.Failing {

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 )
 
 // ReturnAfter is how long a recovered URL must stay healthy before new sessions and calls return to
@@ -37,7 +38,7 @@ type siteState struct {
 	number    uint8     // index among the record's URLs
 	url       *url.URL  // nil for stdio
 	transport transport // nil unless the transport is HTTP
-	health    health
+	health    health.Tracker
 	pipes     atomic.Int64 // open TCP or WebSocket connections
 	origin    string       // identifies the server that cookies belong to
 
@@ -75,7 +76,7 @@ func newSites(up *upstream) (*sites, error) {
 			return nil, fault.New(fault.Invalid, "upstream %q: cannot parse URL %d: %w", up.rec.Alias, i+1, err)
 		}
 		at := &site{siteState: &siteState{up: up, number: uint8(i), url: target}}
-		at.health.setThreshold(up.checks.threshold)
+		at.health.SetThreshold(up.checks.threshold)
 		at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
 		if up.overHTTP() {
 			if at.transport, err = newHTTPTransport(at); err != nil {
@@ -109,7 +110,7 @@ func (s *sites) active() *site {
 func (s *sites) choose() int {
 	second := s.present
 	for i, at := range s.all {
-		well, since := at.health.well()
+		well, since := at.health.Healthy()
 		switch {
 		case !well:
 		case i >= s.present || time.Since(since) >= ReturnAfter:
@@ -198,13 +199,13 @@ func (s *site) probed(err error) {
 }
 
 func (s *site) lives() {
-	if changed, after := s.health.answered(); changed {
+	if changed, after := s.health.RecordResponse(); changed {
 		s.up.log.Info("upstream has recovered", "url", s.name(), "after", after.Round(time.Millisecond).String())
 	}
 }
 
 func (s *site) failed(reason string) {
-	if !s.health.failed(reason) {
+	if !s.health.RecordFailure(reason) {
 		return
 	}
 	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.up.checks.threshold, "reason", reason)
@@ -229,7 +230,7 @@ func (st *state) stays() bool {
 	if st.at.url == nil || len(st.at.up.sites.all) == 1 || st.at.number == st.at.up.sites.active().number {
 		return true
 	}
-	well, _ := st.at.health.well()
+	well, _ := st.at.health.Healthy()
 	return well && (st.id != "" || st.channel != nil)
 }
 
@@ -247,7 +248,7 @@ func onward[T any](ctx context.Context, up *upstream, do func() (T, error)) (T, 
 			return done, err
 		}
 		next := up.sites.active()
-		if well, _ := next.health.well(); !well {
+		if well, _ := next.health.Healthy(); !well {
 			return done, err
 		}
 		if next == at && sleep(ctx, routeRetry) != nil {
@@ -280,7 +281,7 @@ func (s *site) watch() {
 		begun := time.Now()
 		if s.up.heldElsewhere() {
 			s.leave()
-		} else if !s.health.proven(s.up.checks.interval) {
+		} else if !s.health.RespondedWithin(s.up.checks.interval) {
 			s.probe(s.up.living)
 		}
 		pause = max(0, s.up.checks.interval-time.Since(begun))
@@ -365,7 +366,7 @@ func (up *upstream) health() []Health {
 	}
 	active := up.sites.active()
 	for _, s := range up.sites.all {
-		h := healthOf(s.name(), s.health.status())
+		h := healthOf(s.name(), s.health.Status())
 		h.InUse = s == active
 		list = append(list, h)
 	}

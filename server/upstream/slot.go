@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 )
 
 // A slot is this node's state for the process of one claim. It persists across process restarts.
@@ -30,7 +31,7 @@ type slot struct {
 	emptied  chan struct{} // closed when the slot is closed and empty; nil if there is no waiter
 	warm     *standby      // set while child is a usable standby
 
-	health health // health of the current process
+	health health.Tracker // health of the current process
 }
 
 // A start tracks a process until its first response. The node owns the start, so it continues even

@@ -18,7 +18,7 @@ func (cs *children) slot(name string) *slot {
 	sl := cs.slots[name]
 	if sl == nil {
 		sl = &slot{name: name}
-		sl.health.setThreshold(DefaultCheckThreshold)
+		sl.health.SetThreshold(DefaultCheckThreshold)
 		cs.slots[name] = sl
 	}
 	return sl
@@ -50,7 +50,7 @@ func (cs *children) adopt(up *upstream, c *child, first bool) bool {
 	if sl.start != nil {
 		sl.start.begun, sl.start.first = sl.begun, first
 	}
-	sl.health.setThreshold(up.checks.threshold)
+	sl.health.SetThreshold(up.checks.threshold)
 	if sl.starts++; sl.starts > 1 {
 		up.metrics.restarted()
 	}
