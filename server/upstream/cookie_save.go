@@ -29,7 +29,7 @@ type cookieSaver struct {
 // shareCookies saves later changes to the cookies of st, if other nodes can continue st.
 func (s *session) shareCookies(st *state) {
 	if s.key.own() && st.id != "" && st.channel == nil && st.at.jar != nil {
-		st.at.jar.watch((&cookieSaver{session: s, at: st.at, wake: make(chan struct{}, 1)}).changed)
+		st.at.jar.OnChange((&cookieSaver{session: s, at: st.at, wake: make(chan struct{}, 1)}).changed)
 	}
 }
 
@@ -59,7 +59,7 @@ func (c *cookieSaver) due() time.Duration {
 	}
 	wait := time.Until(c.saved.Add(interval))
 	if wait <= 0 {
-		_, c.expires = c.at.jar.encode(c.at.origin)
+		_, c.expires = c.at.jar.Encode(c.at.origin)
 		c.saved, c.pending, c.urgent = time.Now(), false, false
 	}
 	return wait
@@ -91,6 +91,6 @@ func (st *state) cookies() []byte {
 	if st.id == "" || st.channel != nil {
 		return nil
 	}
-	data, _ := st.at.jar.encode(st.at.origin)
+	data, _ := st.at.jar.Encode(st.at.origin)
 	return data
 }

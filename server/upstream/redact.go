@@ -20,7 +20,7 @@ func (s *site) secrets(sent *credential) *redact.Values {
 		value = sent.value
 	}
 	secrets := redact.Sent(address, value)
-	s.jar.hide(secrets)
+	s.jar.AddSecrets(secrets)
 	return secrets
 }
 

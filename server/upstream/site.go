@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 )
 
@@ -29,7 +30,7 @@ const ReturnAfter = 30 * time.Second
 // of the session uses the cookies of that session and no others.
 type site struct {
 	*siteState
-	jar *cookieJar // nil outside a session
+	jar *cookiejar.Jar // nil outside a session
 }
 
 // siteState is the part of a site that all sessions share.
@@ -49,7 +50,7 @@ type siteState struct {
 }
 
 // forSession returns s with an empty cookie jar.
-func (s *site) forSession() *site { return &site{siteState: s.siteState, jar: new(cookieJar)} }
+func (s *site) forSession() *site { return &site{siteState: s.siteState, jar: new(cookiejar.Jar)} }
 
 // unalias replaces the Host override in a URL that the server sent with the host of the site.
 // Servers build redirects and endpoints from the Host header.

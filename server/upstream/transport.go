@@ -40,7 +40,7 @@ func (r *request) headers() http.Header {
 	if r.at == nil {
 		return r.header
 	}
-	return r.at.jar.addTo(r.header, r.url)
+	return r.at.jar.AddTo(r.header, r.url)
 }
 
 // A response is an HTTP response. The caller must close its body.
@@ -118,7 +118,7 @@ func (c *httpTransport) send(ctx context.Context, r *request) (*response, error)
 	}
 	if err == nil {
 		r.at.noteResponse()
-		r.at.jar.receive(r.url, res.header["Set-Cookie"])
+		r.at.jar.Store(r.url, res.header["Set-Cookie"])
 	} else if rejected := r.at.certificateRejection(err, r.again || r.method == http.MethodGet); rejected != nil && ctx.Err() == nil {
 		err = &notSentError{rejected}
 	}

@@ -88,6 +88,7 @@ var floors = map[string]int{
 	"server/upstream":   4,
 
 	// Parts of server/upstream.
+	"server/upstream/internal/cookiejar": 1,
 	"server/upstream/internal/health":    0,
 	"server/upstream/internal/membudget": 1,
 

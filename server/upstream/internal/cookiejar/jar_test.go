@@ -1,4 +1,4 @@
-package upstream
+package cookiejar
 
 import "testing"
 
@@ -10,13 +10,13 @@ const (
 )
 
 func TestJarEncoding(t *testing.T) {
-	var j cookieJar
-	j.merge(goldenOrigin, []byte("2"+goldenJar[1:]))
+	var j Jar
+	j.Merge(goldenOrigin, []byte("2"+goldenJar[1:]))
 	if len(j.cookies) > 0 {
 		t.Errorf("an unknown version was read as %v", j.cookies)
 	}
-	j.merge(goldenOrigin, []byte(goldenJar))
-	if got, _ := j.encode(goldenOrigin); string(got) != goldenJar {
+	j.Merge(goldenOrigin, []byte(goldenJar))
+	if got, _ := j.Encode(goldenOrigin); string(got) != goldenJar {
 		t.Errorf("the encoding is %q, want %q", got, goldenJar)
 	}
 }
@@ -24,11 +24,11 @@ func TestJarEncoding(t *testing.T) {
 func FuzzJarEncoding(f *testing.F) {
 	f.Add([]byte(goldenJar))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		var first, second cookieJar
-		first.merge(goldenOrigin, data)
-		want, _ := first.encode(goldenOrigin)
-		second.merge(goldenOrigin, want)
-		if got, _ := second.encode(goldenOrigin); string(got) != string(want) || len(first.cookies) > maxCookies {
+		var first, second Jar
+		first.Merge(goldenOrigin, data)
+		want, _ := first.Encode(goldenOrigin)
+		second.Merge(goldenOrigin, want)
+		if got, _ := second.Encode(goldenOrigin); string(got) != string(want) || len(first.cookies) > maxCookies {
 			t.Errorf("%q was read back as %q", want, got)
 		}
 	})

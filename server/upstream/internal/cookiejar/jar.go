@@ -1,4 +1,9 @@
-package upstream
+// Package cookiejar stores the cookies of one upstream session at one origin. Unlike
+// net/http/cookiejar, it limits their size and encodes them for other nodes.
+//
+// Start with a zero [Jar]. Call [Jar.Store] for each response and [Jar.AddTo] for each request.
+// [Jar.Encode] and [Jar.Merge] copy the cookies between nodes.
+package cookiejar
 
 import (
 	"bytes"
@@ -70,9 +75,9 @@ func parseCookie(line, path string, now time.Time) (c cookie, ok bool) {
 	return c, true
 }
 
-// A cookieJar holds the cookies of one upstream session at one origin. A nil jar stores nothing.
+// A Jar holds the cookies of one upstream session at one origin. A nil jar stores nothing.
 // All methods are safe for concurrent use.
-type cookieJar struct {
+type Jar struct {
 	used atomic.Bool // lets requests skip the lock while there are no cookies
 
 	mu       sync.Mutex
@@ -82,23 +87,23 @@ type cookieJar struct {
 	changed  func(urgent bool)
 }
 
-// disable discards the cookies and ignores further ones.
-func (j *cookieJar) disable() {
+// Disable discards the cookies and ignores further ones.
+func (j *Jar) Disable() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.cookies, j.disabled = nil, true
 }
 
-// watch sets the function that is called after a response changes the jar. A change is urgent if a
-// cookie was added or deleted, rather than renewed.
-func (j *cookieJar) watch(changed func(urgent bool)) {
+// OnChange sets the function that is called after a response changes the jar. A change is urgent if
+// a cookie was added or deleted, rather than renewed.
+func (j *Jar) OnChange(changed func(urgent bool)) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.changed = changed
 }
 
-// receive stores the Set-Cookie headers of a response from the URL.
-func (j *cookieJar) receive(from *url.URL, lines []string) {
+// Store stores the Set-Cookie headers of a response from the URL.
+func (j *Jar) Store(from *url.URL, lines []string) {
 	if j == nil || len(lines) == 0 {
 		return
 	}
@@ -129,7 +134,7 @@ func (j *cookieJar) receive(from *url.URL, lines []string) {
 
 func (c cookie) same(other cookie) bool { return c.name == other.name && c.path == other.path }
 
-func (j *cookieJar) find(c cookie) (cookie, bool) {
+func (j *Jar) find(c cookie) (cookie, bool) {
 	if i := slices.IndexFunc(j.cookies, c.same); i >= 0 {
 		return j.cookies[i], true
 	}
@@ -138,7 +143,7 @@ func (j *cookieJar) find(c cookie) (cookie, bool) {
 
 // put adds or replaces c, and reports whether the jar now has it. A full jar evicts expired cookies
 // and then the largest, because the cookies of load balancers are small. The caller holds j.mu.
-func (j *cookieJar) put(c cookie, now int64) bool {
+func (j *Jar) put(c cookie, now int64) bool {
 	if j.disabled || c.size() > maxCookieBytes {
 		return false
 	}
@@ -167,9 +172,9 @@ func (j *cookieJar) put(c cookie, now int64) bool {
 	}
 }
 
-// addTo returns header with the cookies for a request to the URL. It does not modify header. A
+// AddTo returns header with the cookies for a request to the URL. It does not modify header. A
 // cookie that the upstream's credential sets takes precedence over a stored cookie of that name.
-func (j *cookieJar) addTo(header http.Header, to *url.URL) http.Header {
+func (j *Jar) AddTo(header http.Header, to *url.URL) http.Header {
 	if j == nil || !j.used.Load() {
 		return header
 	}
@@ -190,8 +195,8 @@ func (j *cookieJar) addTo(header http.Header, to *url.URL) http.Header {
 	return header
 }
 
-// hide adds the cookies to secrets. Short values are hidden only together with their names.
-func (j *cookieJar) hide(secrets *redact.Values) {
+// AddSecrets adds the cookies to secrets. Short values are hidden only together with their names.
+func (j *Jar) AddSecrets(secrets *redact.Values) {
 	if j == nil {
 		return
 	}
@@ -209,9 +214,9 @@ func (j *cookieJar) hide(secrets *redact.Values) {
 // jarVersion starts the encoding of a jar; see docs/format/cookies.md.
 const jarVersion = "1\t"
 
-// encode returns the jar for other nodes, or nil if it is empty. It also returns the time at which
+// Encode returns the jar for other nodes, or nil if it is empty. It also returns the time at which
 // the first valid cookie expires, or the zero time if none does.
-func (j *cookieJar) encode(origin string) (data []byte, expires time.Time) {
+func (j *Jar) Encode(origin string) (data []byte, expires time.Time) {
 	if j == nil {
 		return nil, expires
 	}
@@ -230,9 +235,9 @@ func (j *cookieJar) encode(origin string) (data []byte, expires time.Time) {
 	return data, expires
 }
 
-// merge adds the cookies in the result of encode that are newer than those in the jar. It ignores
+// Merge adds the cookies in the result of encode that are newer than those in the jar. It ignores
 // data of another origin or version.
-func (j *cookieJar) merge(origin string, data []byte) {
+func (j *Jar) Merge(origin string, data []byte) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if bytes.Equal(j.merged, data) {
