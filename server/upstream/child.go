@@ -174,11 +174,11 @@ func newChildren(u *Upstreams) *children {
 func (c *child) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
 	if !c.of.holds(c) {
 		c.proc.Kill("this node lost the lock on the process")
-		return &notSentError{errNotHeld(c.slot.name)}
+		return &notSentError{cause: errNotHeld(c.slot.name)}
 	}
 	err := c.proc.Send(ctx, m.Bytes())
 	if process.NotSent(err) {
-		return &notSentError{err}
+		return &notSentError{cause: err}
 	}
 	return err
 }

@@ -19,10 +19,6 @@ const (
 	maxZstdWindow = 8 << 20 // in bytes; the size that RFC 9659 requires decoders to support
 )
 
-// plainly requests uncompressed responses, so that stream events are not delayed in a compressor.
-// Some servers and proxies compress anyway.
-var plainly = []string{"identity"}
-
 // A codingError reports a response with an unsupported content coding.
 type codingError struct{ name string }
 
@@ -30,8 +26,10 @@ func (e *codingError) Error() string {
 	return fmt.Sprintf("the response is compressed as %q", e.name)
 }
 
-// unpack wraps the body of res to decompress it. All size limits apply to the decompressed data.
-func unpack(res *response) {
+// unpack wraps the body of res to decompress it, so that the size limits of the caller apply to the
+// decompressed data. sanitize makes the name of an unsupported coding safe to show in a
+// codingError.
+func (res *httpResponse) unpack(sanitize func(string) string) {
 	value := strings.ToLower(strings.Join(res.header["Content-Encoding"], ","))
 	if value == "" || res.length == 0 {
 		return
@@ -43,7 +41,7 @@ func unpack(res *response) {
 	}
 	for _, name := range slices.Backward(codings) {
 		res.length = -1
-		res.body = &decompressedBody{Closer: res.body, from: bufio.NewReader(res.body), coding: name}
+		res.body = &decompressedBody{Closer: res.body, from: bufio.NewReader(res.body), coding: name, sanitize: sanitize}
 	}
 }
 
@@ -51,10 +49,11 @@ func unpack(res *response) {
 // arrive long before its first event.
 type decompressedBody struct {
 	io.Closer
-	from   *bufio.Reader
-	coding string
-	plain  io.Reader // nil before the first read
-	err    error     // error from open
+	from     *bufio.Reader
+	coding   string
+	sanitize func(string) string
+	plain    io.Reader // nil before the first read
+	err      error     // error from open
 }
 
 func (u *decompressedBody) Read(p []byte) (int, error) {
@@ -91,12 +90,18 @@ func (u *decompressedBody) open() (io.Reader, error) {
 		switch {
 		case begin[0]&0x0f == 8 && len(begin) == 2 && (int(begin[0])<<8|int(begin[1]))%31 == 0:
 			return zlib.NewReader(u.from)
-		case formOf("", begin) != formJSON:
+		case !startsJSON(begin):
 			return flate.NewReader(u.from), nil // old servers send raw deflate
 		}
 	case "gzip", "x-gzip":
 	default:
-		return nil, &codingError{clean(u.coding)}
+		return nil, &codingError{u.sanitize(u.coding)}
 	}
 	return u.from, nil
+}
+
+// startsJSON reports whether data begins like a JSON object or array.
+func startsJSON(data []byte) bool {
+	data = bytes.TrimLeft(data, " \t\r\n")
+	return len(data) > 0 && (data[0] == '{' || data[0] == '[')
 }

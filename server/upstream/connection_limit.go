@@ -2,9 +2,6 @@ package upstream
 
 import "sync"
 
-// defaultExtraConnections is used if Config.ExtraConnections is 0.
-const defaultExtraConnections = 8192
-
 // A connectionLimit limits the connections that all upstreams of a node hold beyond their
 // guaranteed part of the pool. It keeps large pools within the node's file descriptors and memory.
 // Idle connections get at most a quarter of it, so that they cannot lock calls out.
@@ -14,6 +11,25 @@ type connectionLimit struct {
 	mu         sync.Mutex
 	used, idle int // used includes idle
 }
+
+// newConnectionLimit returns a limit of size connections.
+func newConnectionLimit(size int) *connectionLimit { return &connectionLimit{size: size} }
+
+// capacity returns the maximum number of connections.
+func (a *connectionLimit) capacity() int { return a.size }
+
+// inUse returns the number of connections that are counted, including idle connections.
+func (a *connectionLimit) inUse() int {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.used
+}
+
+// tryAcquire counts the connection of one call, and reports false if there is no room for it.
+func (a *connectionLimit) tryAcquire() bool { return a.take(forCall) }
+
+// releaseCall returns the connection of one call.
+func (a *connectionLimit) releaseCall() { a.release(forCall, 1) }
 
 // A use is the category under which a connection limit counts a connection.
 type use bool

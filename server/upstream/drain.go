@@ -3,6 +3,7 @@ package upstream
 import (
 	"context"
 	"io"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -31,26 +32,33 @@ type detachable interface {
 	detach(ctx context.Context) bool
 }
 
-// drains are the streams of one upstream that are being drained. They hold no slot in the pool, but
-// give up their connections to calls: see makeRoom.
+// A drains reads the remainder of event streams in the background, so that their connections can be
+// reused. Such streams give up their connections to calls; see makeRoom. The zero value is ready
+// for use.
 type drains struct {
 	mu      sync.Mutex
 	cancels []*context.CancelFunc // oldest first
 }
 
-// drain takes over body, and closes it when the stream has ended or a limit is reached.
-func (up *upstream) drain(body detachable) {
+// drain takes over the body of res, and closes it when the stream has ended, a limit is reached or
+// ctx ends. spawn runs a function in a new goroutine, or returns false if it cannot.
+func (d *drains) drain(ctx context.Context, res *httpResponse, spawn func(func()) bool) {
+	body := res.raw
+	if body == nil {
+		return
+	}
+	res.body = http.NoBody
 	if body.finished() {
 		body.Close()
 		return
 	}
-	ctx, cancel := context.WithTimeout(up.living, drainTimeout)
+	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	finish := func() {
 		body.Close()
-		up.drains.remove(&cancel)
+		d.remove(&cancel)
 		cancel()
 	}
-	started := up.drains.add(&cancel) && body.detach(ctx) && up.ups.own(func() {
+	started := d.add(&cancel) && body.detach(ctx) && spawn(func() {
 		defer finish()
 		_, _ = io.CopyN(io.Discard, body, maxDrainBytes)
 	})

@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"os"
 	"slices"
 	"strconv"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/kept"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
 )
 
 const (
@@ -136,11 +138,11 @@ func (c *fastConn) close() {
 	c.socket.Close()
 }
 
-func (w *fastClient) send(ctx context.Context, r *request) (*response, error) {
+func (w *fastClient) send(ctx context.Context, r *request) (httpResponse, error) {
 	for first := true; ; first = false {
 		c, used, err := w.take(ctx, r, first)
 		if err != nil {
-			return nil, err
+			return httpResponse{}, err
 		}
 		if used {
 			_ = c.socket.SetDeadline(time.Time{}) // clear the deadline from sendFast
@@ -153,20 +155,20 @@ func (w *fastClient) send(ctx context.Context, r *request) (*response, error) {
 		stop()
 		c.close()
 		if ctx.Err() != nil {
-			return nil, context.Cause(ctx)
+			return httpResponse{}, context.Cause(ctx)
 		}
 		if !used {
-			return nil, err
+			return httpResponse{}, err
 		}
 		if _, unsent := errors.AsType[*notSentError](err); unsent {
 			continue
 		}
 		if c.heard {
-			return nil, err
+			return httpResponse{}, err
 		}
 		c.closedByUpstream(true)
 		if !r.again {
-			return nil, err
+			return httpResponse{}, err
 		}
 	}
 }
@@ -204,7 +206,7 @@ var methods = map[string]*http.Request{
 func (c *fastConn) exchange(r *request) (*http.Response, error) {
 	if r.on != c {
 		if err := c.compose(r); err != nil {
-			return nil, &notSentError{err}
+			return nil, &notSentError{cause: err}
 		}
 	}
 	defer func() { c.left = -1 }()
@@ -216,7 +218,7 @@ func (c *fastConn) exchange(r *request) (*http.Response, error) {
 	for range maxInterim {
 		res, err := http.ReadResponse(c.r, methods[r.method])
 		if err == nil && res.StatusCode == http.StatusSwitchingProtocols {
-			return nil, errGarbage
+			return nil, errUpgrade
 		}
 		if err != nil || res.StatusCode >= http.StatusOK {
 			return res, err
@@ -263,12 +265,12 @@ func (c *fastConn) compose(r *request) error {
 }
 
 // response wraps res. The connection returns to the pool at the end of the body.
-func (w *fastClient) response(ctx context.Context, c *fastConn, stop func() bool, res *http.Response) *response {
+func (w *fastClient) response(ctx context.Context, c *fastConn, stop func() bool, res *http.Response) httpResponse {
 	b := &fastBody{ctx: ctx, c: c, from: res.Body, stop: stop, keep: w.stays(c, res.Header.Get("Keep-Alive")) && !res.Close}
 	if res.ContentLength == 0 {
 		b.release(true)
 	}
-	return &response{status: res.StatusCode, header: res.Header, length: res.ContentLength, body: b, raw: b}
+	return httpResponse{status: res.StatusCode, header: res.Header, length: res.ContentLength, body: b, raw: b}
 }
 
 // stays records a response with the given Keep-Alive header, sets the expiry of c, and reports
@@ -276,7 +278,7 @@ func (w *fastClient) response(ctx context.Context, c *fastConn, stop func() bool
 func (w *fastClient) stays(c *fastConn, keepAlive string) bool {
 	c.since = time.Now()
 	c.responses++
-	idle := w.closes.idleLimit(c.since, w.idle.gate.keepAlive)
+	idle := w.closes.idleLimit(c.since, w.idle.config.KeepAlive)
 	if announced, ok := announcedIdle(keepAlive); ok {
 		idle = min(idle, announced-time.Second)
 	}
@@ -408,4 +410,37 @@ func (w *fastClient) sendFast(r *request, until time.Time) *fastConn {
 	}
 	c.close()
 	return nil
+}
+
+// A peekedResponse is a complete response that is still in the buffer of its connection.
+type peekedResponse struct {
+	Body []byte // valid until the connection is used again
+	head plainHead
+}
+
+// peek returns the response to a request that Start sent, without consuming it. ok is false unless
+// the response has status 200 and a Content-Length, is not compressed, fits in the read buffer and
+// arrives before the deadline.
+func (c *fastConn) peek() (res peekedResponse, ok bool) {
+	if c.r == nil {
+		return res, false
+	}
+	buffered, _ := c.r.Peek(c.r.Buffered())
+	head, ok := readPlainHead(buffered)
+	if !ok {
+		return res, false
+	}
+	whole, err := c.r.Peek(head.size + head.length)
+	if err != nil {
+		return res, false
+	}
+	return peekedResponse{Body: whole[head.size:], head: head}, true
+}
+
+// consume completes the exchange whose response Peek returned. It stores the cookies that the URL
+// has set in jar, which may be nil, and returns c to the pool.
+func (c *fastConn) consume(res peekedResponse, jar *cookiejar.Jar, from *url.URL) {
+	jar.Store(from, res.head.cookies)
+	_, _ = c.r.Discard(res.head.size + res.head.length)
+	c.done(c.w.stays(c, res.head.keepAlive))
 }

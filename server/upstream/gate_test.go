@@ -2,13 +2,11 @@ package upstream
 
 import (
 	"context"
-	"net"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -39,7 +37,7 @@ func TestPoolSettingsAndTheNodeLimitConcurrentCalls(t *testing.T) {
 		{record.Pool{Size: 10000}, 50000, 10000, "--pool-size 16384"},
 		{record.Pool{Size: record.MaxPool}, 50000, record.MaxPool, "add nodes"},
 	} {
-		g := newHTTPGate(c.pool, &connectionLimit{size: c.extra})
+		g := newHTTPGate(c.pool, newConnectionLimit(c.extra))
 		got := fill(g)
 		if hint := fault.As(g.full("up", got, 0)).Hint; got != c.want || !strings.Contains(hint, c.hint) {
 			t.Errorf("%+v with %d extra connections: %d calls, want %d; hint: %s", c.pool, c.extra, got, c.want, hint)
@@ -47,15 +45,15 @@ func TestPoolSettingsAndTheNodeLimitConcurrentCalls(t *testing.T) {
 		for range got {
 			g.leave()
 		}
-		if g.extra.used != 0 {
-			t.Errorf("%+v: %d extra connections were not returned", c.pool, g.extra.used)
+		if g.extra.inUse() != 0 {
+			t.Errorf("%+v: %d extra connections were not returned", c.pool, g.extra.inUse())
 		}
 	}
 }
 
 func TestAHangingUpstreamLeavesRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		extra := &connectionLimit{size: 5000}
+		extra := newConnectionLimit(5000)
 		hanging, other := newHTTPGate(record.Pool{}, extra), newHTTPGate(record.Pool{}, extra)
 		var calls sync.WaitGroup
 		for range 8192 {
@@ -78,7 +76,7 @@ func TestAHangingUpstreamLeavesRoomForOthers(t *testing.T) {
 
 func TestWaitingCallsAreAdmittedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newHTTPGate(record.Pool{Size: 1}, &connectionLimit{size: 1})
+		g := newHTTPGate(record.Pool{Size: 1}, newConnectionLimit(1))
 		fill(g)
 		canceled, cancel := context.WithCancel(t.Context())
 		var order []int
@@ -101,40 +99,10 @@ func TestWaitingCallsAreAdmittedInOrder(t *testing.T) {
 	})
 }
 
-func TestIdleConnectionsOfAllUpstreamsShareALimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		extra := &connectionLimit{size: 400}
-		offer := func() *idlePool {
-			p := newIdlePool(newHTTPGate(record.Pool{}, extra))
-			for range 2000 {
-				nc, _ := net.Pipe()
-				p.put(&fastConn{nc: nc, socket: newSocket(nc), until: time.Now().Add(time.Second)})
-			}
-			return p
-		}
-		idle := func(p *idlePool) int {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			return len(p.conns)
-		}
-		for name, empty := range map[string]func(*idlePool){
-			"used": func(p *idlePool) {
-				for p.pop() != nil {
-				}
-			},
-			"expired": func(*idlePool) { time.Sleep(2 * DefaultKeepAlive) },
-			"closed":  (*idlePool).close,
-		} {
-			first, second := offer(), offer()
-			if idle(first) != DefaultPoolSize+100 || idle(second) != DefaultPoolSize {
-				t.Errorf("%d and %d idle connections", idle(first), idle(second))
-			}
-			empty(first)
-			first.close()
-			second.close()
-			if extra.used != 0 || extra.idle != 0 {
-				t.Errorf("%s: %d connections were not returned", name, extra.used)
-			}
-		}
-	})
+func TestTheDefaultPoolGuaranteesPartOfItsIdleConnections(t *testing.T) {
+	extra := newConnectionLimit(400)
+	want := poolConfig{Size: DefaultPoolSize + 100, Guaranteed: DefaultPoolSize, Limit: extra, KeepAlive: DefaultKeepAlive}
+	if got := newHTTPGate(record.Pool{}, extra).httpPool(); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
 }

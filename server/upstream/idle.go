@@ -6,9 +6,17 @@ import (
 	"time"
 )
 
-// An idlePool holds the idle connections of a fastClient, within the limits of its gate.
+// A poolConfig limits the idle connections of a client.
+type poolConfig struct {
+	Size       int // maximum number of idle connections
+	Guaranteed int // idle connections beyond this number are charged to Limit
+	Limit      *connectionLimit
+	KeepAlive  time.Duration // how long a connection may be idle
+}
+
+// An idlePool holds the idle connections of a fastClient.
 type idlePool struct {
-	gate *gate
+	config poolConfig
 
 	mu     sync.Mutex // never held while blocking
 	conns  []*fastConn
@@ -16,8 +24,8 @@ type idlePool struct {
 	closed bool
 }
 
-func newIdlePool(g *gate) *idlePool {
-	p := &idlePool{gate: g}
+func newIdlePool(config poolConfig) *idlePool {
+	p := &idlePool{config: config}
 	p.sweep = time.AfterFunc(time.Hour, p.expire)
 	p.sweep.Stop()
 	return p
@@ -46,13 +54,13 @@ func (p *idlePool) pop() *fastConn {
 func (p *idlePool) put(c *fastConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	g, n := p.gate, len(p.conns)
-	if p.closed || n >= g.size || n >= g.guaranteedIdle && !g.extra.take(forIdle) {
+	n := len(p.conns)
+	if p.closed || n >= p.config.Size || n >= p.config.Guaranteed && !p.config.Limit.take(forIdle) {
 		c.close()
 		return
 	}
 	if n == 0 {
-		p.sweep.Reset(g.keepAlive)
+		p.sweep.Reset(p.config.KeepAlive)
 	}
 	p.conns = append(p.conns, c)
 }
@@ -71,7 +79,7 @@ func (p *idlePool) expire() {
 		return true
 	})
 	if len(p.conns) > 0 {
-		p.sweep.Reset(p.gate.keepAlive / 2)
+		p.sweep.Reset(p.config.KeepAlive / 2)
 	}
 }
 
@@ -91,5 +99,5 @@ func (p *idlePool) close() {
 // releaseSince updates the node's connection limit for the connections removed since the pool had
 // the size before. p.mu must be held.
 func (p *idlePool) releaseSince(before int) {
-	p.gate.extra.release(forIdle, max(before-max(len(p.conns), p.gate.guaranteedIdle), 0))
+	p.config.Limit.release(forIdle, max(before-max(len(p.conns), p.config.Guaranteed), 0))
 }

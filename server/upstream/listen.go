@@ -272,7 +272,7 @@ func (p *path) get(ctx context.Context, lastEventID string) (*response, error) {
 		header = maps.Clone(header)
 		header[mcp.HeaderLastEventID] = []string{lastEventID}
 	}
-	return p.up.send(ctx, &request{at: p.state.at, method: http.MethodGet, url: p.state.at.url, header: header, again: true})
+	return p.state.at.send(ctx, &request{method: http.MethodGet, url: p.state.at.url, header: header, again: true})
 }
 
 // handleRejection handles the upstream's rejection of a GET stream.
@@ -382,7 +382,7 @@ func (l *listener) modern(ctx context.Context, p *path) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	res, err := p.up.send(ctx, &request{at: c.at, method: http.MethodPost, url: c.to, header: c.header, body: c.message.Bytes(), again: true})
+	res, err := c.at.send(ctx, &request{method: http.MethodPost, url: c.to, header: c.header, body: c.message.Bytes(), again: true})
 	if err != nil {
 		return err
 	}

@@ -4,55 +4,50 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/tls"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"net/url"
-	"os"
 	"sync/atomic"
-	"time"
 
 	"github.com/mcpraft/mcpraft/internal/kept"
 )
 
-// netTransport is a transport that uses HTTP/1.1 through net/http. It holds the idle connections of
-// one upstream.
+// A netTransport sends HTTP/1.1 requests through net/http. It also limits and counts the
+// connections that the fastClient opens.
 type netTransport struct {
-	transport kept.Transport
-	proxied   bool
-	override  string // the Host header; "" means the host of the URL
-	open      atomic.Int64
-	up        *upstream
-	dials     chan struct{} // one element for each dial in progress
+	transport  kept.Transport
+	proxied    bool
+	override   string // the Host header; "" means the host of the URL
+	open       atomic.Int64
+	beforeDial func()        // may be nil
+	dials      chan struct{} // one element for each dial in progress
 }
 
-// newNetTransport returns a transport for one upstream. It uses the proxy via, if not nil.
-func newNetTransport(via *url.URL, at *site) *netTransport {
-	o, g, secure := &at.up.ups.o, at.up.gate, at.tlsConfig()
-	c := &netTransport{override: at.up.rec.HostHeader, up: at.up, dials: make(chan struct{}, maxDials)}
+// newNetTransport returns the transport for config.
+func newNetTransport(config *clientConfig) *netTransport {
+	c := &netTransport{override: config.Host, beforeDial: config.BeforeDial, dials: make(chan struct{}, maxDials)}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
-	dial := kept.Dial(c.counted(o.Dial))
+	dial := kept.Dial(c.counted(config.Dial))
 	c.transport = kept.Transport{Transport: &http.Transport{
 		DialContext:            dial,
-		DialTLSContext:         c.secured(dial, secure),
+		DialTLSContext:         c.secured(dial, config.TLS),
 		Protocols:              protocols,
 		DisableCompression:     true, // no hidden decompression: count the bytes as received
-		MaxIdleConns:           g.guaranteedIdle,
-		MaxIdleConnsPerHost:    g.guaranteedIdle,
-		IdleConnTimeout:        g.keepAlive,
+		MaxIdleConns:           config.Pool.Guaranteed,
+		MaxIdleConnsPerHost:    config.Pool.Guaranteed,
+		IdleConnTimeout:        config.Pool.KeepAlive,
 		MaxResponseHeaderBytes: maxHeaderBytes,
 		WriteBufferSize:        writeBufferBytes,
 		ReadBufferSize:         readBufferBytes,
 	}}
-	if via != nil {
-		dial = kept.Dial(c.counted(o.dialProxy))
-		c.transport.DialContext, c.transport.DialTLSContext = dial, c.secured(dial, o.TLS) // the upstream's settings are not for the proxy
-		c.transport.Proxy, c.transport.OnProxyConnectResponse = http.ProxyURL(via), tunnelled
-		c.transport.TLSClientConfig, c.transport.TLSHandshakeTimeout = secure, handshakeTimeout
+	if config.Proxy != nil {
+		dial = kept.Dial(c.counted(config.DialProxy))
+		c.transport.DialContext, c.transport.DialTLSContext = dial, c.secured(dial, config.ProxyTLS) // the upstream's settings are not for the proxy
+		c.transport.Proxy, c.transport.OnProxyConnectResponse = http.ProxyURL(config.Proxy), tunnelled
+		c.transport.TLSClientConfig, c.transport.TLSHandshakeTimeout = config.TLS, handshakeTimeout
 		c.proxied = true
 	}
 	c.transport.DialContext, c.transport.DialTLSContext = c.limited(c.transport.DialContext), c.limited(c.transport.DialTLSContext)
@@ -80,57 +75,7 @@ func (e *proxyError) Error() string {
 // blank is the template for requests.
 var blank = &http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
 
-// limited makes dial wait while maxDials others are in progress, for at most dialTimeout.
-func (c *netTransport) limited(dial dialFunc) dialFunc {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		select {
-		case c.dials <- struct{}{}:
-			defer func() { <-c.dials }()
-			return dial(ctx, network, addr)
-		case <-time.After(dialTimeout):
-			return nil, &notSentError{os.ErrDeadlineExceeded}
-		case <-ctx.Done():
-			return nil, &notSentError{context.Cause(ctx)}
-		}
-	}
-}
-
-// counted wraps dial to count open connections and to mark dial errors as not sent.
-func (c *netTransport) counted(dial dialFunc) dialFunc {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		c.up.drains.makeRoom(c.up.gate.slots() - c.up.gate.inUse())
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-		defer cancel()
-		nc, err := dial(ctx, network, addr)
-		if err != nil {
-			return nil, &notSentError{err}
-		}
-		c.open.Add(1)
-		return &countedConn{Conn: nc, open: &c.open}, nil
-	}
-}
-
-func (c *netTransport) secured(dial dialFunc, roots *tls.Config) dialFunc {
-	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		nc, err := dial(ctx, network, addr)
-		if err != nil {
-			return nil, err
-		}
-		host, _, _ := net.SplitHostPort(addr)
-		config := secureConfig(roots)
-		config.ServerName, config.NextProtos = cmp.Or(config.ServerName, host), []string{"http/1.1"}
-		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
-		defer cancel()
-		secure := tls.Client(nc, config)
-		if err := secure.HandshakeContext(ctx); err != nil {
-			nc.Close()
-			return nil, &notSentError{err}
-		}
-		return secure, nil
-	}
-}
-
-func (c *netTransport) send(ctx context.Context, r *request) (*response, error) {
+func (c *netTransport) send(ctx context.Context, r *request) (httpResponse, error) {
 	if !c.proxied {
 		return c.sendDirectly(ctx, r)
 	}
@@ -138,12 +83,12 @@ func (c *netTransport) send(ctx context.Context, r *request) (*response, error) 
 	trace := httptrace.ClientTrace{GetConn: func(string) { connected = false }, GotConn: func(httptrace.GotConnInfo) { connected = true }}
 	res, err := c.sendDirectly(httptrace.WithClientTrace(ctx, &trace), r)
 	if err != nil && !connected {
-		return nil, &notSentError{err}
+		return httpResponse{}, &notSentError{cause: err}
 	}
 	return res, err
 }
 
-func (c *netTransport) sendDirectly(ctx context.Context, r *request) (*response, error) {
+func (c *netTransport) sendDirectly(ctx context.Context, r *request) (httpResponse, error) {
 	body, sending := newNetBody(ctx)
 	req := blank.WithContext(sending) // a copy
 	req.Method, req.URL, req.Host, req.Header = r.method, r.url, cmp.Or(c.override, r.url.Host), r.headers()
@@ -161,10 +106,10 @@ func (c *netTransport) sendDirectly(ctx context.Context, r *request) (*response,
 	res, err := c.transport.RoundTrip(req)
 	if err != nil {
 		body.release()
-		return nil, err
+		return httpResponse{}, err
 	}
 	body.from = res.Body
-	return &response{status: res.StatusCode, header: res.Header, length: res.ContentLength, body: body, raw: body}, nil
+	return httpResponse{status: res.StatusCode, header: res.Header, length: res.ContentLength, body: body, raw: body}, nil
 }
 
 // A netBody makes a response body of net/http detachable.

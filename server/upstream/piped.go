@@ -168,13 +168,13 @@ func (s *site) notOpened(ctx context.Context, shown *credential, err error) erro
 		}
 	}
 	s.failed(reason(err))
-	return &notSentError{err}
+	return &notSentError{cause: err}
 }
 
 // send queues m. Messages from concurrent calls are combined into one write.
 func (l *pipeLink) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
 	if err := l.pipe.Send(ctx, m); err != nil {
-		return &notSentError{err}
+		return &notSentError{cause: err}
 	}
 	return nil
 }
@@ -287,7 +287,7 @@ func (up *upstream) handshakePipe(ctx context.Context, c *Caller, at *site) (*st
 	if unanswered(err) && ctx.Err() == nil {
 		err = cmp.Or(at.certificateRejection(err, fault.Of(err) != fault.Timeout), errMute)
 		at.failed(err.Error())
-		return nil, &notSentError{err} // the caller's own request was not sent
+		return nil, &notSentError{cause: err} // the caller's own request was not sent
 	}
 	return nil, err
 }

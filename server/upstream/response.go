@@ -142,9 +142,8 @@ func (b *body) close() {
 // drain is close for a stream whose response has arrived. It reads the rest of the stream in the
 // background, so that the connection can be reused.
 func (b *body) drain(up *upstream) {
-	if raw := b.head.raw; raw != nil && !b.closed {
-		b.head.body = http.NoBody
-		up.drain(raw)
+	if !b.closed {
+		up.drains.drain(up.living, &b.head.httpResponse, up.ups.own)
 	}
 	b.close()
 }

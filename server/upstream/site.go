@@ -80,7 +80,7 @@ func newSites(up *upstream) (*sites, error) {
 		at.health.SetThreshold(up.checks.threshold)
 		at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
 		if up.overHTTP() {
-			if at.transport, err = newHTTPTransport(at); err != nil {
+			if at.transport, err = at.newClient(); err != nil {
 				return nil, fault.New(fault.Invalid, "upstream %q cannot be reached: the proxy in the environment is not a valid URL: %w", up.rec.Alias, err).
 					WithHint("correct HTTPS_PROXY and HTTP_PROXY in the environment of the node")
 			}

@@ -60,7 +60,7 @@ func (s *socket) Read(p []byte) (int, error) {
 	if len(s.queue) > 0 && s.turn != nil {
 		written, n, err := s.turn.Take(s.queue[s.flushed:], p, s.check && !s.sent)
 		if err == kept.ErrLeft { //nolint:errorlint // it is never wrapped
-			return 0, &notSentError{err}
+			return 0, &notSentError{cause: err}
 		}
 		if s.advance(written); len(s.queue) == 0 {
 			return n, err
@@ -69,7 +69,7 @@ func (s *socket) Read(p []byte) (int, error) {
 	if len(s.queue) > 0 {
 		n, err := s.Conn.Write(s.queue[s.flushed:])
 		if s.advance(n); err != nil && !s.sent {
-			return 0, &notSentError{err}
+			return 0, &notSentError{cause: err}
 		} else if err != nil {
 			return 0, err
 		}

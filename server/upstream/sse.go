@@ -70,7 +70,7 @@ func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, er
 	opened, stop := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(waiting, func() { stop(context.Cause(waiting)) })
 	defer unhook()
-	res, err := s.up.send(opened, &request{at: s, method: http.MethodGet, url: s.url, header: headers.get})
+	res, err := s.send(opened, &request{method: http.MethodGet, url: s.url, header: headers.get})
 	if err != nil {
 		return nil, err
 	}
@@ -162,7 +162,7 @@ func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header) 
 	if m.Kind() != mcp.KindRequest {
 		return up.post(ctx, l.ch.at, l.endpoint, header, m.Bytes())
 	}
-	res, err := up.send(ctx, &request{at: l.ch.at, method: http.MethodPost, url: l.endpoint, header: header, body: m.Bytes()})
+	res, err := l.ch.at.send(ctx, &request{method: http.MethodPost, url: l.endpoint, header: header, body: m.Bytes()})
 	if err != nil {
 		return err
 	}

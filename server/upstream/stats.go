@@ -110,7 +110,7 @@ func (up *upstream) stats() Stats {
 	for _, at := range up.sites.all {
 		s.Connections += int(at.pipes.Load())
 		if c, ok := at.transport.(*httpTransport); ok {
-			s.Connections += int(c.open.Load())
+			s.Connections += c.openConns()
 		}
 	}
 	if up.stdio() {
