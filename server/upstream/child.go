@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
@@ -174,11 +175,11 @@ func newChildren(u *Upstreams) *children {
 func (c *child) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
 	if !c.of.holds(c) {
 		c.proc.Kill("this node lost the lock on the process")
-		return &notSentError{cause: errNotHeld(c.slot.name)}
+		return &httpclient.NotSentError{Err: errNotHeld(c.slot.name)}
 	}
 	err := c.proc.Send(ctx, m.Bytes())
 	if process.NotSent(err) {
-		return &notSentError{cause: err}
+		return &httpclient.NotSentError{Err: err}
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 const (
@@ -176,7 +177,7 @@ func (up *upstream) acceptsInitialize(ctx context.Context) (accepts, certain boo
 		return true, true
 	}
 	r, rejected := errors.AsType[*rejection](err)
-	_, unsent := errors.AsType[*notSentError](err)
+	_, unsent := errors.AsType[*httpclient.NotSentError](err)
 	return false, !unsent && !(rejected && r.inconclusive())
 }
 

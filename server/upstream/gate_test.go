@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 // fill takes all free slots of g and returns their number.
@@ -37,7 +38,7 @@ func TestPoolSettingsAndTheNodeLimitConcurrentCalls(t *testing.T) {
 		{record.Pool{Size: 10000}, 50000, 10000, "--pool-size 16384"},
 		{record.Pool{Size: record.MaxPool}, 50000, record.MaxPool, "add nodes"},
 	} {
-		g := newHTTPGate(c.pool, newConnectionLimit(c.extra))
+		g := newHTTPGate(c.pool, httpclient.NewConnLimit(c.extra))
 		got := fill(g)
 		if hint := fault.As(g.full("up", got, 0)).Hint; got != c.want || !strings.Contains(hint, c.hint) {
 			t.Errorf("%+v with %d extra connections: %d calls, want %d; hint: %s", c.pool, c.extra, got, c.want, hint)
@@ -45,15 +46,15 @@ func TestPoolSettingsAndTheNodeLimitConcurrentCalls(t *testing.T) {
 		for range got {
 			g.leave()
 		}
-		if g.extra.inUse() != 0 {
-			t.Errorf("%+v: %d extra connections were not returned", c.pool, g.extra.inUse())
+		if g.extra.InUse() != 0 {
+			t.Errorf("%+v: %d extra connections were not returned", c.pool, g.extra.InUse())
 		}
 	}
 }
 
 func TestAHangingUpstreamLeavesRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		extra := newConnectionLimit(5000)
+		extra := httpclient.NewConnLimit(5000)
 		hanging, other := newHTTPGate(record.Pool{}, extra), newHTTPGate(record.Pool{}, extra)
 		var calls sync.WaitGroup
 		for range 8192 {
@@ -76,7 +77,7 @@ func TestAHangingUpstreamLeavesRoomForOthers(t *testing.T) {
 
 func TestWaitingCallsAreAdmittedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newHTTPGate(record.Pool{Size: 1}, newConnectionLimit(1))
+		g := newHTTPGate(record.Pool{Size: 1}, httpclient.NewConnLimit(1))
 		fill(g)
 		canceled, cancel := context.WithCancel(t.Context())
 		var order []int
@@ -100,8 +101,8 @@ func TestWaitingCallsAreAdmittedInOrder(t *testing.T) {
 }
 
 func TestTheDefaultPoolGuaranteesPartOfItsIdleConnections(t *testing.T) {
-	extra := newConnectionLimit(400)
-	want := poolConfig{Size: DefaultPoolSize + 100, Guaranteed: DefaultPoolSize, Limit: extra, KeepAlive: DefaultKeepAlive}
+	extra := httpclient.NewConnLimit(400)
+	want := httpclient.PoolConfig{Size: DefaultPoolSize + 100, Guaranteed: DefaultPoolSize, Limit: extra, KeepAlive: DefaultKeepAlive}
 	if got := newHTTPGate(record.Pool{}, extra).httpPool(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

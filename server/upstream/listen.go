@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 const (
@@ -272,7 +273,7 @@ func (p *path) get(ctx context.Context, lastEventID string) (*response, error) {
 		header = maps.Clone(header)
 		header[mcp.HeaderLastEventID] = []string{lastEventID}
 	}
-	return p.state.at.send(ctx, &request{method: http.MethodGet, url: p.state.at.url, header: header, again: true})
+	return p.state.at.send(ctx, &httpclient.Request{Method: http.MethodGet, URL: p.state.at.url, Header: header, Idempotent: true})
 }
 
 // handleRejection handles the upstream's rejection of a GET stream.
@@ -382,7 +383,7 @@ func (l *listener) modern(ctx context.Context, p *path) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	res, err := c.at.send(ctx, &request{method: http.MethodPost, url: c.to, header: c.header, body: c.message.Bytes(), again: true})
+	res, err := c.at.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: c.to, Header: c.header, Body: c.message.Bytes(), Idempotent: true})
 	if err != nil {
 		return err
 	}
@@ -391,7 +392,7 @@ func (l *listener) modern(ctx context.Context, p *path) error {
 		return err
 	}
 	defer b.close()
-	if res.status >= 300 {
+	if res.Status >= 300 {
 		r := readRejection(ctx, b)
 		if p.era.doubts(r) {
 			if p.up.changed(ctx, p.era) {

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
@@ -96,7 +97,7 @@ func (l *pipeLink) dial(ctx context.Context, shown *credential) (*pipe.Pipe, err
 	if up.rec.Transport == record.TransportWebSocket {
 		transport = pipe.WebSocket{}
 	}
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout+handshakeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, httpclient.DialTimeout+httpclient.HandshakeTimeout)
 	defer cancel()
 	header := up.introduction(shown)
 	if up.rec.HostHeader != "" {
@@ -168,13 +169,13 @@ func (s *site) notOpened(ctx context.Context, shown *credential, err error) erro
 		}
 	}
 	s.failed(reason(err))
-	return &notSentError{cause: err}
+	return &httpclient.NotSentError{Err: err}
 }
 
 // send queues m. Messages from concurrent calls are combined into one write.
 func (l *pipeLink) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
 	if err := l.pipe.Send(ctx, m); err != nil {
-		return &notSentError{cause: err}
+		return &httpclient.NotSentError{Err: err}
 	}
 	return nil
 }
@@ -261,7 +262,7 @@ func (s *site) discoverOverPipe(ctx context.Context, version mcp.Version, limit 
 
 // unanswered reports whether a handshake over a pipe timed out or lost its connection.
 func unanswered(err error) bool {
-	_, unsent := errors.AsType[*notSentError](err)
+	_, unsent := errors.AsType[*httpclient.NotSentError](err)
 	return unsent || errors.Is(err, errChannelBroken) || fault.Of(err) == fault.Timeout
 }
 
@@ -287,7 +288,7 @@ func (up *upstream) handshakePipe(ctx context.Context, c *Caller, at *site) (*st
 	if unanswered(err) && ctx.Err() == nil {
 		err = cmp.Or(at.certificateRejection(err, fault.Of(err) != fault.Timeout), errMute)
 		at.failed(err.Error())
-		return nil, &notSentError{cause: err} // the caller's own request was not sent
+		return nil, &httpclient.NotSentError{Err: err} // the caller's own request was not sent
 	}
 	return nil, err
 }

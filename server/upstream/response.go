@@ -82,13 +82,13 @@ type body struct {
 // must close the body.
 func openBody(ctx context.Context, budget Budget, res *response) (*body, error) {
 	b := &body{head: res, meter: membudget.Meter{Budget: budget}}
-	if res.status == http.StatusNoContent || res.length == 0 {
+	if res.Status == http.StatusNoContent || res.Length == 0 {
 		return b, nil
 	}
 	size := int64(membudget.InitialSize)
-	if res.length > 0 && res.length <= membudget.MaxRead {
-		size = res.length
-	} else if isMedia(res.header.Get("Content-Type"), "text/event-stream") {
+	if res.Length > 0 && res.Length <= membudget.MaxRead {
+		size = res.Length
+	} else if isMedia(res.Header.Get("Content-Type"), "text/event-stream") {
 		size = firstStreamRead
 	}
 	if err := b.meter.Acquire(ctx, size); err != nil {
@@ -97,11 +97,11 @@ func openBody(ctx context.Context, budget Budget, res *response) (*body, error) 
 	}
 	buf := make([]byte, 0, size)
 	for {
-		n, err := res.body.Read(buf[len(buf):cap(buf)])
+		n, err := res.Body.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+n]
 		b.begin, b.ended = buf, err == io.EOF
 		if n > 0 {
-			b.form = formOf(res.header.Get("Content-Type"), buf)
+			b.form = formOf(res.Header.Get("Content-Type"), buf)
 		}
 		if err != nil && (err != io.EOF || b.form == formStream && len(buf) == 0) {
 			b.close()
@@ -119,13 +119,13 @@ func (b *body) all(ctx context.Context, limit int64) ([]byte, error) {
 	if b.ended {
 		return b.begin, nil
 	}
-	return membudget.ReadAll(ctx, &b.meter, b.begin, b.head.body, b.head.length, limit)
+	return membudget.ReadAll(ctx, &b.meter, b.begin, b.head.Body, b.head.Length, limit)
 }
 
 // events returns readers for the body as an event stream.
 func (b *body) events(ctx context.Context) (*sse.Reader, *membudget.Reader) {
 	b.meter.Release()
-	metered := membudget.NewReader(ctx, io.MultiReader(bytes.NewReader(b.begin), b.head.body), &b.meter)
+	metered := membudget.NewReader(ctx, io.MultiReader(bytes.NewReader(b.begin), b.head.Body), &b.meter)
 	return sse.NewReader(metered, MaxMessage), metered
 }
 
@@ -133,7 +133,7 @@ func (b *body) events(ctx context.Context) (*sse.Reader, *membudget.Reader) {
 func (b *body) close() {
 	if !b.closed {
 		b.closed = true
-		b.head.body.Close()
+		b.head.Body.Close()
 		b.meter.Release()
 		b.watchdog.end()
 	}
@@ -143,7 +143,7 @@ func (b *body) close() {
 // background, so that the connection can be reused.
 func (b *body) drain(up *upstream) {
 	if !b.closed {
-		up.drains.drain(up.living, &b.head.httpResponse, up.ups.own)
+		up.drains.Drain(up.living, &b.head.Response, up.ups.own)
 	}
 	b.close()
 }
@@ -173,7 +173,7 @@ func (r *rejection) Error() string {
 // readRejection reads a response with a status of 300 or above and reports it to the site. It
 // ignores read errors, because the status is what matters.
 func readRejection(ctx context.Context, b *body) *rejection {
-	r := &rejection{status: b.head.status, location: clean(b.head.header.Get("Location")), retryAfter: retryAfter(b.head.header)}
+	r := &rejection{status: b.head.Status, location: clean(b.head.Header.Get("Location")), retryAfter: retryAfter(b.head.Header)}
 	data := b.begin
 	switch b.form {
 	case formStream:
@@ -186,7 +186,7 @@ func readRejection(ctx context.Context, b *body) *rejection {
 	if at := b.head.from; at != nil {
 		current, _ := at.up.credential(ctx) // on error, the other secrets are still removed
 		data = []byte(at.secrets(b.sent).Replace(at.secrets(current).Replace(string(data))))
-		r.reason = at.reasonIn(b.head.header, data, b.sent, current)
+		r.reason = at.reasonIn(b.head.Header, data, b.sent, current)
 	}
 	if m := failureIn(data); m != nil {
 		r.failure = r.withDelay(m)

@@ -17,6 +17,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 // ReturnAfter is how long a recovered URL must stay healthy before new sessions and calls return to
@@ -55,7 +56,7 @@ func (s *site) forSession() *site { return &site{siteState: s.siteState, jar: ne
 // unalias replaces the Host override in a URL that the server sent with the host of the site.
 // Servers build redirects and endpoints from the Host header.
 func (s *site) unalias(to *url.URL) {
-	if s != nil && s.up.rec.HostHeader != "" && sameOrigin(to, &url.URL{Scheme: s.url.Scheme, Host: s.up.rec.HostHeader}) {
+	if s != nil && s.up.rec.HostHeader != "" && httpclient.SameOrigin(to, &url.URL{Scheme: s.url.Scheme, Host: s.up.rec.HostHeader}) {
 		to.Host = s.url.Host
 	}
 }
@@ -150,9 +151,9 @@ func (s *site) name() string {
 // statuses, which recordRejection handles after the body is read.
 func (s *site) recordOutcome(ctx context.Context, res *response, err error) {
 	switch {
-	case err == nil && absent(res.status):
-		s.failed(fmt.Sprintf("it responded with HTTP %d", res.status))
-	case err == nil && !unclear(res.status):
+	case err == nil && absent(res.Status):
+		s.failed(fmt.Sprintf("it responded with HTTP %d", res.Status))
+	case err == nil && !unclear(res.Status):
 		s.lives()
 	case err == nil:
 	case ctx.Err() == nil:
@@ -245,7 +246,7 @@ func onward[T any](ctx context.Context, up *upstream, do func() (T, error)) (T, 
 	for begun := time.Now(); ; {
 		at := up.sites.active()
 		done, err := do()
-		if _, unsent := errors.AsType[*notSentError](err); !unsent || ctx.Err() != nil || time.Since(begun) >= up.failover() {
+		if _, unsent := errors.AsType[*httpclient.NotSentError](err); !unsent || ctx.Err() != nil || time.Since(begun) >= up.failover() {
 			return done, err
 		}
 		next := up.sites.active()

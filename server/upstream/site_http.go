@@ -7,6 +7,7 @@ import (
 	"net/url"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 const (
@@ -16,46 +17,46 @@ const (
 
 // A transport sends HTTP requests. Tests replace the HTTP client with their own implementation.
 type transport interface {
-	send(ctx context.Context, r *request) (httpResponse, error)
+	Send(ctx context.Context, r *httpclient.Request) (httpclient.Response, error)
 }
 
 // A response is an HTTP response from a site. The caller must close its body.
 type response struct {
-	httpResponse
+	httpclient.Response
 	from *site // the site that responded; may be nil
 }
 
 // newClient returns the HTTP client for s. It fails if the proxy settings are invalid.
-func (s *site) newClient() (*httpTransport, error) {
+func (s *site) newClient() (*httpclient.Client, error) {
 	up, o := s.up, &s.up.ups.o
 	proxy, err := o.Proxy(s.url)
 	if err != nil {
 		return nil, err
 	}
-	return newHTTPTransport(clientConfig{
+	return httpclient.New(httpclient.Config{
 		URL: s.url, Host: up.rec.HostHeader, Dial: o.Dial, TLS: s.tlsConfig(), Pool: up.gate.httpPool(),
 		Proxy: proxy, DialProxy: o.dialProxy, ProxyTLS: o.TLS,
-		BeforeDial: func() { up.drains.makeRoom(up.gate.slots() - up.gate.inUse()) },
+		BeforeDial: func() { up.drains.MakeRoom(up.gate.slots() - up.gate.inUse()) },
 	}), nil
 }
 
 // send sends one request with the cookies of s, following 307 and 308 redirects within the same
 // origin.
-func (s *site) send(ctx context.Context, r *request) (*response, error) {
-	r.jar = s.jar
+func (s *site) send(ctx context.Context, r *httpclient.Request) (*response, error) {
+	r.Jar = s.jar
 	for range maxRedirects {
 		res, err := s.roundTrip(ctx, r)
 		s.recordOutcome(ctx, res, err)
-		if err != nil || res.status != http.StatusTemporaryRedirect && res.status != http.StatusPermanentRedirect {
+		if err != nil || res.Status != http.StatusTemporaryRedirect && res.Status != http.StatusPermanentRedirect {
 			return res, err
 		}
-		to, err := redirected(r.url, res)
+		to, err := redirected(r.URL, res)
 		if err != nil {
 			return res, nil //nolint:nilerr // the caller converts the response to a rejection
 		}
-		res.body.Close()
+		res.Body.Close()
 		moved := *r
-		moved.url, moved.on = to, nil
+		moved.URL, moved.Conn = to, nil
 		r = &moved
 	}
 	return nil, fault.New(fault.Unreachable, "upstream %q has a redirect loop", s.up.rec.Alias).
@@ -63,18 +64,18 @@ func (s *site) send(ctx context.Context, r *request) (*response, error) {
 }
 
 // roundTrip sends r without following redirects, and returns the decompressed response.
-func (s *site) roundTrip(ctx context.Context, r *request) (*response, error) {
-	res, err := s.transport.send(ctx, r)
+func (s *site) roundTrip(ctx context.Context, r *httpclient.Request) (*response, error) {
+	res, err := s.transport.Send(ctx, r)
 	if err == nil {
 		s.noteResponse()
-		res.unpack(clean)
-		return &response{httpResponse: res, from: s}, nil
+		res.Decompress(clean)
+		return &response{Response: res, from: s}, nil
 	}
-	if errors.Is(err, errUpgrade) {
+	if errors.Is(err, httpclient.ErrUpgrade) {
 		err = errGarbage
 	}
-	if rejected := s.certificateRejection(err, r.again || r.method == http.MethodGet); rejected != nil && ctx.Err() == nil {
-		err = &notSentError{cause: rejected}
+	if rejected := s.certificateRejection(err, r.Idempotent || r.Method == http.MethodGet); rejected != nil && ctx.Err() == nil {
+		err = &httpclient.NotSentError{Err: rejected}
 	}
 	return nil, err
 }
@@ -85,7 +86,7 @@ var errRedirect = errors.New("redirected elsewhere")
 // redirected returns the target of a 307 or 308 response if it has the same origin. Messages never
 // go to a host other than the registered host, because they carry credentials.
 func redirected(from *url.URL, res *response) (*url.URL, error) {
-	location := res.header.Get("Location")
+	location := res.Header.Get("Location")
 	if len(location) > maxLocationLength {
 		return nil, errRedirect
 	}
@@ -93,7 +94,7 @@ func redirected(from *url.URL, res *response) (*url.URL, error) {
 	if err != nil || location == "" || to.User != nil {
 		return nil, errRedirect
 	}
-	if res.from.unalias(to); !sameOrigin(from, to) {
+	if res.from.unalias(to); !httpclient.SameOrigin(from, to) {
 		return nil, errRedirect
 	}
 	return to, nil

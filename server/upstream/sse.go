@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
@@ -70,7 +71,7 @@ func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, er
 	opened, stop := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(waiting, func() { stop(context.Cause(waiting)) })
 	defer unhook()
-	res, err := s.send(opened, &request{method: http.MethodGet, url: s.url, header: headers.get})
+	res, err := s.send(opened, &httpclient.Request{Method: http.MethodGet, URL: s.url, Header: headers.get})
 	if err != nil {
 		return nil, err
 	}
@@ -108,7 +109,7 @@ func (s *site) endpoint(uri string) (*url.URL, error) {
 	if err != nil || to.User != nil || to.Host == "" {
 		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint that is not a URL", s.up.rec.Alias)
 	}
-	if s.unalias(to); !sameOrigin(s.url, to) {
+	if s.unalias(to); !httpclient.SameOrigin(s.url, to) {
 		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint on another server", s.up.rec.Alias).
 			WithHint("the endpoint must have the scheme, host and port of the registered URL")
 	}
@@ -162,12 +163,12 @@ func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header) 
 	if m.Kind() != mcp.KindRequest {
 		return up.post(ctx, l.ch.at, l.endpoint, header, m.Bytes())
 	}
-	res, err := l.ch.at.send(ctx, &request{method: http.MethodPost, url: l.endpoint, header: header, body: m.Bytes()})
+	res, err := l.ch.at.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: l.endpoint, Header: header, Body: m.Bytes()})
 	if err != nil {
 		return err
 	}
-	if res.status < 300 && res.length <= 0 && !isMedia(res.header.Get("Content-Type"), "application/json") {
-		res.body.Close() // no body worth waiting for
+	if res.Status < 300 && res.Length <= 0 && !isMedia(res.Header.Get("Content-Type"), "application/json") {
+		res.Body.Close() // no body worth waiting for
 		return nil
 	}
 	b, err := openBody(ctx, up.ups.o.Budget, res)
@@ -176,7 +177,7 @@ func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header) 
 	}
 	defer b.close()
 	switch {
-	case res.status >= 300:
+	case res.Status >= 300:
 		return readRejection(ctx, b)
 	case b.form == formJSON:
 		return l.answered(ctx, m.ID(), b)

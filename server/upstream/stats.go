@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 // Stats is a snapshot of this node's state for one upstream.
@@ -109,8 +111,8 @@ func (up *upstream) stats() Stats {
 	}
 	for _, at := range up.sites.all {
 		s.Connections += int(at.pipes.Load())
-		if c, ok := at.transport.(*httpTransport); ok {
-			s.Connections += c.openConns()
+		if c, ok := at.transport.(*httpclient.Client); ok {
+			s.Connections += c.OpenConns()
 		}
 	}
 	if up.stdio() {

@@ -10,12 +10,13 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 // tlsConfig returns the TLS configuration of the node with the settings of the upstream applied.
 func (s *site) tlsConfig() *tls.Config {
 	rec, o := &s.up.rec, &s.up.ups.o
-	config := secureConfig(o.TLS)
+	config := httpclient.CloneTLS(o.TLS)
 	if rec.ServerName != "" {
 		config.ServerName = rec.ServerName
 	}

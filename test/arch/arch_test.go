@@ -88,9 +88,10 @@ var floors = map[string]int{
 	"server/upstream":   4,
 
 	// Parts of server/upstream.
-	"server/upstream/internal/cookiejar": 1,
-	"server/upstream/internal/health":    0,
-	"server/upstream/internal/membudget": 1,
+	"server/upstream/internal/cookiejar":  1,
+	"server/upstream/internal/health":     0,
+	"server/upstream/internal/httpclient": 2,
+	"server/upstream/internal/membudget":  1,
 
 	"server/custody":  5,
 	"server/door":     5,

@@ -1,4 +1,4 @@
-package upstream
+package httpclient
 
 import (
 	"bufio"
@@ -30,7 +30,7 @@ const (
 
 // A fastClient is an HTTP/1.1 client for one host, with or without TLS. The caller writes and reads
 // on its own goroutine, whereas net/http runs two goroutines per connection and passes each request
-// between them three times. It carries nearly all calls; httpTransport sends the rest to net/http.
+// between them three times. It carries nearly all calls; Client sends the rest to net/http.
 //
 // An idle connection is checked before it is reused, and replaced if the upstream has closed it or
 // has sent unsolicited bytes. If it fails after the request was sent, the request is repeated once
@@ -39,7 +39,7 @@ const (
 // An idle connection expires at the earliest of: keepAlive, one second before the timeout that the
 // upstream has announced, and half of the idle time after which the upstream was seen to close one.
 type fastClient struct {
-	dial     dialFunc // returns a *socket, or a *tls.Conn over one
+	dial     DialFunc // returns a *socket, or a *tls.Conn over one
 	addr     string   // host:port
 	override string   // the Host header; "" means the host of the URL
 
@@ -47,9 +47,9 @@ type fastClient struct {
 	closes closeHistory
 }
 
-// A fastConn is a connection that carries one exchange at a time. Only abort may be called from
+// A Conn is a connection that carries one exchange at a time. Only abort may be called from
 // another goroutine.
-type fastConn struct {
+type Conn struct {
 	w      *fastClient
 	nc     net.Conn // socket, or TLS over it
 	socket *socket
@@ -72,7 +72,7 @@ var (
 )
 
 // Read reads from the network for c.r, and enforces the size limit of the response head.
-func (c *fastConn) Read(p []byte) (int, error) {
+func (c *Conn) Read(p []byte) (int, error) {
 	switch {
 	case len(c.first) > 0:
 		n := copy(p, c.first)
@@ -96,18 +96,18 @@ func (c *fastConn) Read(p []byte) (int, error) {
 
 // readBuffered reads what TLS has already received, without a system call. It returns
 // os.ErrDeadlineExceeded if there is nothing.
-func (c *fastConn) readBuffered(p []byte) (int, error) {
+func (c *Conn) readBuffered(p []byte) (int, error) {
 	c.socket.mode = bufferedOnly
 	defer func() { c.socket.mode = blocking }()
 	return c.nc.Read(p)
 }
 
-// readers holds the buffers for fastConn.r.
+// readers holds the buffers for Conn.r.
 var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, readBufferBytes) }}
 
 // awaitResponse sends the queued request, if any, and waits until c.r holds a byte of the response.
 // TLS buffers what it reads, so a call over TLS waits without a second buffer.
-func (c *fastConn) awaitResponse() error {
+func (c *Conn) awaitResponse() error {
 	if c.r == nil {
 		if _, secure := c.nc.(*tls.Conn); secure {
 			if n, err := c.Read(c.one[:]); n == 0 {
@@ -123,26 +123,26 @@ func (c *fastConn) awaitResponse() error {
 }
 
 // closedByUpstream records that the upstream has closed c; lost is set if that cost a request.
-func (c *fastConn) closedByUpstream(lost bool) {
+func (c *Conn) closedByUpstream(lost bool) {
 	c.w.closes.record(closedConn{opened: c.opened, idleSince: c.since, lostFirstReuse: lost && c.responses == 1})
 }
 
 // abort interrupts any read or write.
-func (c *fastConn) abort() { _ = c.socket.SetDeadline(time.Unix(1, 0)) }
+func (c *Conn) abort() { _ = c.socket.SetDeadline(time.Unix(1, 0)) }
 
-// close closes the connection without blocking. It sends no further byte of a request.
-func (c *fastConn) close() {
+// Close closes the connection without blocking. It sends no further byte of a request.
+func (c *Conn) Close() {
 	if secure, ok := c.nc.(*tls.Conn); ok && len(c.socket.queue) == 0 && secure.CloseWrite() == nil {
 		c.socket.sendQueued() // the close_notify alert
 	}
 	c.socket.Close()
 }
 
-func (w *fastClient) send(ctx context.Context, r *request) (httpResponse, error) {
+func (w *fastClient) send(ctx context.Context, r *Request) (Response, error) {
 	for first := true; ; first = false {
 		c, used, err := w.take(ctx, r, first)
 		if err != nil {
-			return httpResponse{}, err
+			return Response{}, err
 		}
 		if used {
 			_ = c.socket.SetDeadline(time.Time{}) // clear the deadline from sendFast
@@ -153,30 +153,30 @@ func (w *fastClient) send(ctx context.Context, r *request) (httpResponse, error)
 			return w.response(ctx, c, stop, res), nil
 		}
 		stop()
-		c.close()
+		c.Close()
 		if ctx.Err() != nil {
-			return httpResponse{}, context.Cause(ctx)
+			return Response{}, context.Cause(ctx)
 		}
 		if !used {
-			return httpResponse{}, err
+			return Response{}, err
 		}
-		if _, unsent := errors.AsType[*notSentError](err); unsent {
+		if _, unsent := errors.AsType[*NotSentError](err); unsent {
 			continue
 		}
 		if c.heard {
-			return httpResponse{}, err
+			return Response{}, err
 		}
 		c.closedByUpstream(true)
-		if !r.again {
-			return httpResponse{}, err
+		if !r.Idempotent {
+			return Response{}, err
 		}
 	}
 }
 
 // take returns a connection for r. The first attempt uses the connection that r was already sent
 // on, or an idle one. Otherwise take dials.
-func (w *fastClient) take(ctx context.Context, r *request, first bool) (c *fastConn, used bool, err error) {
-	if c = r.on; first && c == nil {
+func (w *fastClient) take(ctx context.Context, r *Request, first bool) (c *Conn, used bool, err error) {
+	if c = r.Conn; first && c == nil {
 		c = w.idle.pop()
 	}
 	if first && c != nil {
@@ -186,7 +186,7 @@ func (w *fastClient) take(ctx context.Context, r *request, first bool) (c *fastC
 	if err != nil {
 		return nil, false, err
 	}
-	c = &fastConn{w: w, nc: nc, opened: time.Now()}
+	c = &Conn{w: w, nc: nc, opened: time.Now()}
 	if secure, ok := nc.(*tls.Conn); ok {
 		nc = secure.NetConn()
 	}
@@ -203,10 +203,10 @@ var methods = map[string]*http.Request{
 }
 
 // exchange sends the request, unless it is already in flight, and reads the response head.
-func (c *fastConn) exchange(r *request) (*http.Response, error) {
-	if r.on != c {
+func (c *Conn) exchange(r *Request) (*http.Response, error) {
+	if r.Conn != c {
 		if err := c.compose(r); err != nil {
-			return nil, &notSentError{cause: err}
+			return nil, &NotSentError{Err: err}
 		}
 	}
 	defer func() { c.left = -1 }()
@@ -216,9 +216,9 @@ func (c *fastConn) exchange(r *request) (*http.Response, error) {
 		return nil, err
 	}
 	for range maxInterim {
-		res, err := http.ReadResponse(c.r, methods[r.method])
+		res, err := http.ReadResponse(c.r, methods[r.Method])
 		if err == nil && res.StatusCode == http.StatusSwitchingProtocols {
-			return nil, errUpgrade
+			return nil, ErrUpgrade
 		}
 		if err != nil || res.StatusCode >= http.StatusOK {
 			return res, err
@@ -231,13 +231,13 @@ func (c *fastConn) exchange(r *request) (*http.Response, error) {
 var requestBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
 // compose queues r, which the next read sends.
-func (c *fastConn) compose(r *request) error {
+func (c *Conn) compose(r *Request) error {
 	c.heard, c.left = false, maxHeaderBytes
 	buffer := requestBuffers.Get().(*[]byte)
 	defer requestBuffers.Put(buffer)
-	out := append(append((*buffer)[:0], r.method...), ' ')
-	out = append(append(out, r.url.RequestURI()...), " HTTP/1.1\r\nHost: "...)
-	out = append(append(out, cmp.Or(c.w.override, r.url.Host)...), "\r\n"...)
+	out := append(append((*buffer)[:0], r.Method...), ' ')
+	out = append(append(out, r.URL.RequestURI()...), " HTTP/1.1\r\nHost: "...)
+	out = append(append(out, cmp.Or(c.w.override, r.URL.Host)...), "\r\n"...)
 	header := r.headers()
 	c.keys = c.keys[:0]
 	for key := range header {
@@ -253,11 +253,11 @@ func (c *fastConn) compose(r *request) error {
 			out = append(out, "\r\n"...)
 		}
 	}
-	if r.method == http.MethodPost || len(r.body) > 0 {
+	if r.Method == http.MethodPost || len(r.Body) > 0 {
 		out = append(out, "Content-Length: "...)
-		out = append(strconv.AppendInt(out, int64(len(r.body)), 10), "\r\n"...)
+		out = append(strconv.AppendInt(out, int64(len(r.Body)), 10), "\r\n"...)
 	}
-	out = append(append(out, "\r\n"...), r.body...)
+	out = append(append(out, "\r\n"...), r.Body...)
 	c.socket.check, c.socket.sent = c.responses > 0, false
 	_, err := c.nc.Write(out)
 	*buffer = out
@@ -265,17 +265,17 @@ func (c *fastConn) compose(r *request) error {
 }
 
 // response wraps res. The connection returns to the pool at the end of the body.
-func (w *fastClient) response(ctx context.Context, c *fastConn, stop func() bool, res *http.Response) httpResponse {
+func (w *fastClient) response(ctx context.Context, c *Conn, stop func() bool, res *http.Response) Response {
 	b := &fastBody{ctx: ctx, c: c, from: res.Body, stop: stop, keep: w.stays(c, res.Header.Get("Keep-Alive")) && !res.Close}
 	if res.ContentLength == 0 {
 		b.release(true)
 	}
-	return httpResponse{status: res.StatusCode, header: res.Header, length: res.ContentLength, body: b, raw: b}
+	return Response{Status: res.StatusCode, Header: res.Header, Length: res.ContentLength, Body: b, raw: b}
 }
 
 // stays records a response with the given Keep-Alive header, sets the expiry of c, and reports
 // whether c can be reused.
-func (w *fastClient) stays(c *fastConn, keepAlive string) bool {
+func (w *fastClient) stays(c *Conn, keepAlive string) bool {
 	c.since = time.Now()
 	c.responses++
 	idle := w.closes.idleLimit(c.since, w.idle.config.KeepAlive)
@@ -303,7 +303,7 @@ func announcedIdle(value string) (time.Duration, bool) {
 // A fastBody is a response body that owns its connection.
 type fastBody struct {
 	ctx  context.Context
-	c    *fastConn // nil after release
+	c    *Conn // nil after release
 	from io.ReadCloser
 	stop func() bool
 	keep bool
@@ -371,20 +371,20 @@ func (b *fastBody) release(complete bool) {
 
 // done ends an exchange. It pools c if keep is set and the upstream has sent nothing after the
 // response, and otherwise closes c.
-func (c *fastConn) done(keep bool) {
+func (c *Conn) done(keep bool) {
 	keep = keep && c.nothingBuffered()
 	c.r.Reset(nil)
 	readers.Put(c.r)
 	if c.r = nil; keep {
 		c.w.idle.put(c)
 	} else {
-		c.close()
+		c.Close()
 	}
 }
 
 // nothingBuffered reports whether neither c.r nor TLS holds unread data or the end of the stream.
 // The check before the next request sees only the socket. It makes no system call.
-func (c *fastConn) nothingBuffered() bool {
+func (c *Conn) nothingBuffered() bool {
 	if c.r.Buffered() > 0 {
 		return false
 	}
@@ -397,7 +397,7 @@ func (c *fastConn) nothingBuffered() bool {
 
 // sendFast sends r on an idle connection, with the deadline until. It returns nil if r was not
 // sent.
-func (w *fastClient) sendFast(r *request, until time.Time) *fastConn {
+func (w *fastClient) sendFast(r *Request, until time.Time) *Conn {
 	c := w.idle.pop()
 	if c == nil {
 		return nil
@@ -408,20 +408,20 @@ func (w *fastClient) sendFast(r *request, until time.Time) *fastConn {
 			return c // an error after sending recurs on the next read
 		}
 	}
-	c.close()
+	c.Close()
 	return nil
 }
 
-// A peekedResponse is a complete response that is still in the buffer of its connection.
-type peekedResponse struct {
+// A PeekedResponse is a complete response that is still in the buffer of its connection.
+type PeekedResponse struct {
 	Body []byte // valid until the connection is used again
 	head plainHead
 }
 
-// peek returns the response to a request that Start sent, without consuming it. ok is false unless
+// Peek returns the response to a request that Start sent, without consuming it. ok is false unless
 // the response has status 200 and a Content-Length, is not compressed, fits in the read buffer and
 // arrives before the deadline.
-func (c *fastConn) peek() (res peekedResponse, ok bool) {
+func (c *Conn) Peek() (res PeekedResponse, ok bool) {
 	if c.r == nil {
 		return res, false
 	}
@@ -434,12 +434,12 @@ func (c *fastConn) peek() (res peekedResponse, ok bool) {
 	if err != nil {
 		return res, false
 	}
-	return peekedResponse{Body: whole[head.size:], head: head}, true
+	return PeekedResponse{Body: whole[head.size:], head: head}, true
 }
 
-// consume completes the exchange whose response Peek returned. It stores the cookies that the URL
+// Consume completes the exchange whose response Peek returned. It stores the cookies that the URL
 // has set in jar, which may be nil, and returns c to the pool.
-func (c *fastConn) consume(res peekedResponse, jar *cookiejar.Jar, from *url.URL) {
+func (c *Conn) Consume(res PeekedResponse, jar *cookiejar.Jar, from *url.URL) {
 	jar.Store(from, res.head.cookies)
 	_, _ = c.r.Discard(res.head.size + res.head.length)
 	c.done(c.w.stays(c, res.head.keepAlive))

@@ -1,4 +1,4 @@
-package upstream
+package httpclient
 
 import (
 	"slices"
@@ -6,25 +6,25 @@ import (
 	"time"
 )
 
-// A poolConfig limits the idle connections of a client.
-type poolConfig struct {
+// A PoolConfig limits the idle connections of a client.
+type PoolConfig struct {
 	Size       int // maximum number of idle connections
 	Guaranteed int // idle connections beyond this number are charged to Limit
-	Limit      *connectionLimit
+	Limit      *ConnLimit
 	KeepAlive  time.Duration // how long a connection may be idle
 }
 
 // An idlePool holds the idle connections of a fastClient.
 type idlePool struct {
-	config poolConfig
+	config PoolConfig
 
 	mu     sync.Mutex // never held while blocking
-	conns  []*fastConn
+	conns  []*Conn
 	sweep  *time.Timer // runs while conns is not empty
 	closed bool
 }
 
-func newIdlePool(config poolConfig) *idlePool {
+func newIdlePool(config PoolConfig) *idlePool {
 	p := &idlePool{config: config}
 	p.sweep = time.AfterFunc(time.Hour, p.expire)
 	p.sweep.Stop()
@@ -33,7 +33,7 @@ func newIdlePool(config poolConfig) *idlePool {
 
 // pop returns the most recently used connection that has not expired, or nil. Surplus connections
 // thus stay unused and expire.
-func (p *idlePool) pop() *fastConn {
+func (p *idlePool) pop() *Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer p.releaseSince(len(p.conns))
@@ -45,18 +45,18 @@ func (p *idlePool) pop() *fastConn {
 		if now.Before(c.until) {
 			return c
 		}
-		c.close()
+		c.Close()
 	}
 	return nil
 }
 
 // put adds a connection whose exchange is complete, or closes it if there is no room.
-func (p *idlePool) put(c *fastConn) {
+func (p *idlePool) put(c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := len(p.conns)
 	if p.closed || n >= p.config.Size || n >= p.config.Guaranteed && !p.config.Limit.take(forIdle) {
-		c.close()
+		c.Close()
 		return
 	}
 	if n == 0 {
@@ -71,11 +71,11 @@ func (p *idlePool) expire() {
 	defer p.mu.Unlock()
 	defer p.releaseSince(len(p.conns))
 	now := time.Now()
-	p.conns = slices.DeleteFunc(p.conns, func(c *fastConn) bool {
+	p.conns = slices.DeleteFunc(p.conns, func(c *Conn) bool {
 		if now.Before(c.until) {
 			return false
 		}
-		c.close()
+		c.Close()
 		return true
 	})
 	if len(p.conns) > 0 {
@@ -91,7 +91,7 @@ func (p *idlePool) close() {
 	p.closed = true
 	p.sweep.Stop()
 	for _, c := range p.conns {
-		c.close()
+		c.Close()
 	}
 	p.conns = nil
 }

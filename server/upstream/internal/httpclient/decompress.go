@@ -1,4 +1,4 @@
-package upstream
+package httpclient
 
 import (
 	"bufio"
@@ -19,19 +19,19 @@ const (
 	maxZstdWindow = 8 << 20 // in bytes; the size that RFC 9659 requires decoders to support
 )
 
-// A codingError reports a response with an unsupported content coding.
-type codingError struct{ name string }
+// A CodingError reports a response with an unsupported content coding.
+type CodingError struct{ Name string }
 
-func (e *codingError) Error() string {
-	return fmt.Sprintf("the response is compressed as %q", e.name)
+func (e *CodingError) Error() string {
+	return fmt.Sprintf("the response is compressed as %q", e.Name)
 }
 
-// unpack wraps the body of res to decompress it, so that the size limits of the caller apply to the
-// decompressed data. sanitize makes the name of an unsupported coding safe to show in a
-// codingError.
-func (res *httpResponse) unpack(sanitize func(string) string) {
-	value := strings.ToLower(strings.Join(res.header["Content-Encoding"], ","))
-	if value == "" || res.length == 0 {
+// Decompress wraps the body of res to decompress it, so that the size limits of the caller apply to
+// the decompressed data. sanitize makes the name of an unsupported coding safe to show in a
+// CodingError.
+func (res *Response) Decompress(sanitize func(string) string) {
+	value := strings.ToLower(strings.Join(res.Header["Content-Encoding"], ","))
+	if value == "" || res.Length == 0 {
 		return
 	}
 	codings := strings.FieldsFunc(value, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })
@@ -40,8 +40,8 @@ func (res *httpResponse) unpack(sanitize func(string) string) {
 		codings = []string{value}
 	}
 	for _, name := range slices.Backward(codings) {
-		res.length = -1
-		res.body = &decompressedBody{Closer: res.body, from: bufio.NewReader(res.body), coding: name, sanitize: sanitize}
+		res.Length = -1
+		res.Body = &decompressedBody{Closer: res.Body, from: bufio.NewReader(res.Body), coding: name, sanitize: sanitize}
 	}
 }
 
@@ -95,7 +95,7 @@ func (u *decompressedBody) open() (io.Reader, error) {
 		}
 	case "gzip", "x-gzip":
 	default:
-		return nil, &codingError{u.sanitize(u.coding)}
+		return nil, &CodingError{u.sanitize(u.coding)}
 	}
 	return u.from, nil
 }

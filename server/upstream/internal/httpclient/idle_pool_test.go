@@ -1,4 +1,4 @@
-package upstream
+package httpclient
 
 import (
 	"net"
@@ -10,12 +10,12 @@ import (
 func TestIdleConnectionsOfAllUpstreamsShareALimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const guaranteed = 256
-		extra := newConnectionLimit(400)
+		extra := NewConnLimit(400)
 		offer := func() *idlePool {
-			p := newIdlePool(poolConfig{Size: 1024, Guaranteed: guaranteed, Limit: extra, KeepAlive: time.Minute})
+			p := newIdlePool(PoolConfig{Size: 1024, Guaranteed: guaranteed, Limit: extra, KeepAlive: time.Minute})
 			for range 2000 {
 				nc, _ := net.Pipe()
-				p.put(&fastConn{nc: nc, socket: newSocket(nc), until: time.Now().Add(time.Second)})
+				p.put(&Conn{nc: nc, socket: newSocket(nc), until: time.Now().Add(time.Second)})
 			}
 			return p
 		}

@@ -1,4 +1,4 @@
-package upstream
+package httpclient
 
 import (
 	"net"
@@ -7,7 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/kept"
 )
 
-// A socket is the TCP connection of a fastConn, below TLS if there is any.
+// A socket is the TCP connection of a Conn, below TLS if there is any.
 //
 // Once queueing is set, Write only queues, and the next Read sends the queued bytes before it waits
 // for the response. The liveness check, the write and the first read then share one call of the
@@ -46,7 +46,7 @@ func (s *socket) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Read sends what is queued and then reads. It returns a *notSentError if it fails before any byte
+// Read sends what is queued and then reads. It returns a *NotSentError if it fails before any byte
 // of the current request was written.
 func (s *socket) Read(p []byte) (int, error) {
 	if s.mode == nonblocking && s.turn != nil {
@@ -60,7 +60,7 @@ func (s *socket) Read(p []byte) (int, error) {
 	if len(s.queue) > 0 && s.turn != nil {
 		written, n, err := s.turn.Take(s.queue[s.flushed:], p, s.check && !s.sent)
 		if err == kept.ErrLeft { //nolint:errorlint // it is never wrapped
-			return 0, &notSentError{cause: err}
+			return 0, &NotSentError{Err: err}
 		}
 		if s.advance(written); len(s.queue) == 0 {
 			return n, err
@@ -69,7 +69,7 @@ func (s *socket) Read(p []byte) (int, error) {
 	if len(s.queue) > 0 {
 		n, err := s.Conn.Write(s.queue[s.flushed:])
 		if s.advance(n); err != nil && !s.sent {
-			return 0, &notSentError{cause: err}
+			return 0, &NotSentError{Err: err}
 		} else if err != nil {
 			return 0, err
 		}

@@ -1,4 +1,4 @@
-package upstream
+package httpclient
 
 import (
 	"context"
@@ -32,22 +32,22 @@ type detachable interface {
 	detach(ctx context.Context) bool
 }
 
-// A drains reads the remainder of event streams in the background, so that their connections can be
-// reused. Such streams give up their connections to calls; see makeRoom. The zero value is ready
+// A Drainer reads the remainder of event streams in the background, so that their connections can
+// be reused. Such streams give up their connections to calls; see MakeRoom. The zero value is ready
 // for use.
-type drains struct {
+type Drainer struct {
 	mu      sync.Mutex
 	cancels []*context.CancelFunc // oldest first
 }
 
-// drain takes over the body of res, and closes it when the stream has ended, a limit is reached or
+// Drain takes over the body of res, and closes it when the stream has ended, a limit is reached or
 // ctx ends. spawn runs a function in a new goroutine, or returns false if it cannot.
-func (d *drains) drain(ctx context.Context, res *httpResponse, spawn func(func()) bool) {
+func (d *Drainer) Drain(ctx context.Context, res *Response, spawn func(func()) bool) {
 	body := res.raw
 	if body == nil {
 		return
 	}
-	res.body = http.NoBody
+	res.Body = http.NoBody
 	if body.finished() {
 		body.Close()
 		return
@@ -67,7 +67,7 @@ func (d *drains) drain(ctx context.Context, res *httpResponse, spawn func(func()
 	}
 }
 
-func (d *drains) add(cancel *context.CancelFunc) bool {
+func (d *Drainer) add(cancel *context.CancelFunc) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if len(d.cancels) >= maxDraining {
@@ -77,7 +77,7 @@ func (d *drains) add(cancel *context.CancelFunc) bool {
 	return true
 }
 
-func (d *drains) remove(cancel *context.CancelFunc) {
+func (d *Drainer) remove(cancel *context.CancelFunc) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if i := slices.Index(d.cancels, cancel); i >= 0 {
@@ -85,9 +85,9 @@ func (d *drains) remove(cancel *context.CancelFunc) {
 	}
 }
 
-// makeRoom abandons the oldest streams until at most limit remain. It is called before each dial
+// MakeRoom abandons the oldest streams until at most limit remain. It is called before each dial
 // with the number of free slots, so that calls and drains together stay within the pool.
-func (d *drains) makeRoom(limit int) {
+func (d *Drainer) MakeRoom(limit int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	excess := max(len(d.cancels)-limit, 0)

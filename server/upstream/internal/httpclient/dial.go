@@ -1,4 +1,4 @@
-package upstream
+package httpclient
 
 import (
 	"cmp"
@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// A dialFunc opens a connection, like net.Dialer.DialContext.
-type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
+// A DialFunc opens a connection, like net.Dialer.DialContext.
+type DialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
 type countedConn struct {
 	net.Conn
@@ -37,40 +37,40 @@ func (c *countedConn) SyscallConn() (syscall.RawConn, error) {
 	return file.SyscallConn()
 }
 
-// secureConfig returns a copy of base, or the default configuration if base is nil.
-func secureConfig(base *tls.Config) *tls.Config {
+// CloneTLS returns a copy of base, or the default configuration if base is nil.
+func CloneTLS(base *tls.Config) *tls.Config {
 	if base != nil {
 		return base.Clone()
 	}
 	return &tls.Config{MinVersion: tls.VersionTLS12}
 }
 
-// limited makes dial wait while maxDials others are in progress, for at most dialTimeout.
-func (c *netTransport) limited(dial dialFunc) dialFunc {
+// limited makes dial wait while maxDials others are in progress, for at most DialTimeout.
+func (c *netTransport) limited(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		select {
 		case c.dials <- struct{}{}:
 			defer func() { <-c.dials }()
 			return dial(ctx, network, addr)
-		case <-time.After(dialTimeout):
-			return nil, &notSentError{cause: os.ErrDeadlineExceeded}
+		case <-time.After(DialTimeout):
+			return nil, &NotSentError{Err: os.ErrDeadlineExceeded}
 		case <-ctx.Done():
-			return nil, &notSentError{cause: context.Cause(ctx)}
+			return nil, &NotSentError{Err: context.Cause(ctx)}
 		}
 	}
 }
 
 // counted wraps dial to count open connections and to mark dial errors as not sent.
-func (c *netTransport) counted(dial dialFunc) dialFunc {
+func (c *netTransport) counted(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if c.beforeDial != nil {
 			c.beforeDial()
 		}
-		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+		ctx, cancel := context.WithTimeout(ctx, DialTimeout)
 		defer cancel()
 		nc, err := dial(ctx, network, addr)
 		if err != nil {
-			return nil, &notSentError{cause: err}
+			return nil, &NotSentError{Err: err}
 		}
 		c.open.Add(1)
 		return &countedConn{Conn: nc, open: &c.open}, nil
@@ -78,21 +78,21 @@ func (c *netTransport) counted(dial dialFunc) dialFunc {
 }
 
 // secured wraps dial to perform a TLS handshake.
-func (c *netTransport) secured(dial dialFunc, base *tls.Config) dialFunc {
+func (c *netTransport) secured(dial DialFunc, base *tls.Config) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		nc, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
 		host, _, _ := net.SplitHostPort(addr)
-		config := secureConfig(base)
+		config := CloneTLS(base)
 		config.ServerName, config.NextProtos = cmp.Or(config.ServerName, host), []string{"http/1.1"}
-		ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
+		ctx, cancel := context.WithTimeout(ctx, HandshakeTimeout)
 		defer cancel()
 		secure := tls.Client(nc, config)
 		if err := secure.HandshakeContext(ctx); err != nil {
 			nc.Close()
-			return nil, &notSentError{cause: err}
+			return nil, &NotSentError{Err: err}
 		}
 		return secure, nil
 	}

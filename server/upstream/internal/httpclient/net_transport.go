@@ -1,4 +1,4 @@
-package upstream
+package httpclient
 
 import (
 	"bytes"
@@ -26,7 +26,7 @@ type netTransport struct {
 }
 
 // newNetTransport returns the transport for config.
-func newNetTransport(config *clientConfig) *netTransport {
+func newNetTransport(config *Config) *netTransport {
 	c := &netTransport{override: config.Host, beforeDial: config.BeforeDial, dials: make(chan struct{}, maxDials)}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
@@ -47,7 +47,7 @@ func newNetTransport(config *clientConfig) *netTransport {
 		dial = kept.Dial(c.counted(config.DialProxy))
 		c.transport.DialContext, c.transport.DialTLSContext = dial, c.secured(dial, config.ProxyTLS) // the upstream's settings are not for the proxy
 		c.transport.Proxy, c.transport.OnProxyConnectResponse = http.ProxyURL(config.Proxy), tunnelled
-		c.transport.TLSClientConfig, c.transport.TLSHandshakeTimeout = config.TLS, handshakeTimeout
+		c.transport.TLSClientConfig, c.transport.TLSHandshakeTimeout = config.TLS, HandshakeTimeout
 		c.proxied = true
 	}
 	c.transport.DialContext, c.transport.DialTLSContext = c.limited(c.transport.DialContext), c.limited(c.transport.DialTLSContext)
@@ -59,13 +59,13 @@ func tunnelled(_ context.Context, _ *url.URL, _ *http.Request, res *http.Respons
 	if res.StatusCode == http.StatusOK {
 		return nil
 	}
-	return &proxyError{res.StatusCode}
+	return &ProxyError{res.StatusCode}
 }
 
-// A proxyError is a rejection by the proxy configured in the environment.
-type proxyError struct{ status int }
+// A ProxyError is a rejection by the proxy configured in the environment.
+type ProxyError struct{ status int }
 
-func (e *proxyError) Error() string {
+func (e *ProxyError) Error() string {
 	if e.status == http.StatusProxyAuthRequired {
 		return "the proxy in HTTPS_PROXY requires a username and password (HTTP 407)"
 	}
@@ -75,7 +75,7 @@ func (e *proxyError) Error() string {
 // blank is the template for requests.
 var blank = &http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
 
-func (c *netTransport) send(ctx context.Context, r *request) (httpResponse, error) {
+func (c *netTransport) send(ctx context.Context, r *Request) (Response, error) {
 	if !c.proxied {
 		return c.sendDirectly(ctx, r)
 	}
@@ -83,33 +83,33 @@ func (c *netTransport) send(ctx context.Context, r *request) (httpResponse, erro
 	trace := httptrace.ClientTrace{GetConn: func(string) { connected = false }, GotConn: func(httptrace.GotConnInfo) { connected = true }}
 	res, err := c.sendDirectly(httptrace.WithClientTrace(ctx, &trace), r)
 	if err != nil && !connected {
-		return httpResponse{}, &notSentError{cause: err}
+		return Response{}, &NotSentError{Err: err}
 	}
 	return res, err
 }
 
-func (c *netTransport) sendDirectly(ctx context.Context, r *request) (httpResponse, error) {
+func (c *netTransport) sendDirectly(ctx context.Context, r *Request) (Response, error) {
 	body, sending := newNetBody(ctx)
 	req := blank.WithContext(sending) // a copy
-	req.Method, req.URL, req.Host, req.Header = r.method, r.url, cmp.Or(c.override, r.url.Host), r.headers()
-	if c.proxied && c.override != "" && r.url.Scheme == "http" {
+	req.Method, req.URL, req.Host, req.Header = r.Method, r.URL, cmp.Or(c.override, r.URL.Host), r.headers()
+	if c.proxied && c.override != "" && r.URL.Scheme == "http" {
 		// net/http would ask the proxy to connect to the override.
-		req.URL = &url.URL{Scheme: "http", Host: r.url.Host, Opaque: "//" + r.url.Host + r.url.RequestURI()}
+		req.URL = &url.URL{Scheme: "http", Host: r.URL.Host, Opaque: "//" + r.URL.Host + r.URL.RequestURI()}
 	}
-	if len(r.body) > 0 {
-		req.ContentLength = int64(len(r.body))
-		req.Body = io.NopCloser(bytes.NewReader(r.body)) // net/http writes this type together with the headers
+	if len(r.Body) > 0 {
+		req.ContentLength = int64(len(r.Body))
+		req.Body = io.NopCloser(bytes.NewReader(r.Body)) // net/http writes this type together with the headers
 		// net/http replaces a connection that fails before anything was written, but only if
 		// GetBody is set.
-		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(r.body)), nil }
+		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(r.Body)), nil }
 	}
 	res, err := c.transport.RoundTrip(req)
 	if err != nil {
 		body.release()
-		return httpResponse{}, err
+		return Response{}, err
 	}
 	body.from = res.Body
-	return httpResponse{status: res.StatusCode, header: res.Header, length: res.ContentLength, body: body, raw: body}, nil
+	return Response{Status: res.StatusCode, Header: res.Header, Length: res.ContentLength, Body: body, raw: body}, nil
 }
 
 // A netBody makes a response body of net/http detachable.
