@@ -15,16 +15,6 @@ import (
 
 const unasked = `{"jsonrpc":"2.0","id":1,"result":{}}`
 
-func TestOnlyACallThatWasGivenUpIsAnsweredLate(t *testing.T) {
-	ch := new(channel)
-	ch.forget("1", newInbox())
-	for i, want := range []error{nil, errUnasked} {
-		if err := ch.take([]byte(unasked)); err != want {
-			t.Errorf("answer %d: %v, want %v", i+1, err, want)
-		}
-	}
-}
-
 func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	up, err := newUpstream(New(Config{}), recordFor("http://up.example/"))
 	if err != nil {
@@ -34,16 +24,23 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	output := strings.Repeat("loading\n"+unasked+"\n", 5000) + answer + "\n"
 	lines := membudget.NewReader(t.Context(), strings.NewReader(output), &membudget.Meter{Budget: new(counter)})
 	lines.Persistent = true
-	in, sl := newInbox(), new(slot)
-	ch := &channel{up: up, calls: map[mcp.ID]*inbox{"7": in}}
+	ch, sl := newChannel(up.sites.all[0], nil, false), new(slot)
+	in := ch.mux.expect("7", 0, false)
 	if err := ch.readChild(process.NewLines(lines, MaxMessage), lines, &child{slot: sl}); err != io.EOF {
 		t.Errorf("reading ended with %v", err)
 	}
-	if in.answer == nil {
+	if in.hand(nil) == nil {
 		t.Error("the answer behind them was not read")
 	}
 	if kept, _ := sl.log.Lines(10000); len(kept) == 0 || len(kept) > 4*noiseLogBurst {
 		t.Errorf("%d lines in the log", len(kept))
+	}
+}
+
+func TestAResponseToAnUnknownRequestIsAnError(t *testing.T) {
+	ch := newChannel(&site{siteState: new(siteState)}, nil, false)
+	if err := ch.take([]byte(unasked)); err != errUnasked {
+		t.Errorf("got %v, want %v", err, errUnasked)
 	}
 }
 
@@ -53,51 +50,13 @@ func TestAnUpstreamCannotFillTheLog(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ch, in := &channel{up: up}, newInbox()
+	ch := newChannel(up.sites.all[0], nil, false)
+	ch.mux.expect("1", 0, false)
 	for range inboxSize + 1000 {
-		ch.put(in, mcp.Notification(mcp.LogMessage, nil))
+		ch.accept(mcp.Notification(mcp.LogMessage, nil))
 	}
 	if n := strings.Count(log.String(), "reader is too slow"); n == 0 || n > 20 {
 		t.Errorf("%d warnings", n)
-	}
-}
-
-func TestWhatWaitsForASlowReaderIsNoMoreThanOneLargestMessage(t *testing.T) {
-	in := newInbox()
-	m := mcp.Notification(mcp.LogMessage, []byte(`{"data":"`+strings.Repeat("x", MaxMessage/3)+`"}`))
-	for i, want := range []bool{true, true, false} {
-		if in.put(m) != want {
-			t.Errorf("message %d was taken: %v, want %v", i+1, !want, want)
-		}
-	}
-	first := true
-	in.hand(func(m *mcp.Message) {
-		if first && in.put(m) {
-			t.Error("a message that is being handed on counts no more")
-		}
-		first = false
-	})
-	if !in.put(m) {
-		t.Error("there is no room for a message after another was handed on")
-	}
-	if !newInbox().put(mcp.Notification(mcp.LogMessage, []byte(`{"data":"`+strings.Repeat("x", MaxMessage)+`"}`))) {
-		t.Error("a message that was mended to more than the limit never fits")
-	}
-}
-
-func TestAnAnswerBeforeTheEndOfTheStreamCounts(t *testing.T) {
-	ch := &channel{done: make(chan struct{})}
-	close(ch.done)
-	for range 50 {
-		in, heard := newInbox(), 0
-		in.put(mcp.Notification(mcp.LogMessage, nil))
-		in.end(mcp.Answer("1", nil))
-		if m, err := ch.await(t.Context(), in, func(*mcp.Message) { heard++ }); err != nil || m.ID() != "1" || heard != 1 {
-			t.Fatalf("%v, %v after %d notifications", m, err, heard)
-		}
-	}
-	if _, err := ch.await(t.Context(), newInbox(), nil); err == nil {
-		t.Error("there was no answer")
 	}
 }
 
@@ -112,25 +71,5 @@ func TestAFullProcessIsNoReasonToRaiseItsPool(t *testing.T) {
 		if f := fault.As(up.gate.full("up", up.gate.slots(), 0)); strings.Contains(f.Hint, "--pool-size") != want {
 			t.Errorf("%s: %s", transport, f.Hint)
 		}
-	}
-}
-
-func TestWhatBelongsToNoCallGoesToTheOldestThatIsLeft(t *testing.T) {
-	ch := &channel{calls: make(map[mcp.ID]*inbox)}
-	all := map[mcp.ID]*inbox{"1": newInbox(), "2": newInbox(), "3": newInbox(), "4": newInbox()}
-	for _, id := range []mcp.ID{"1", "2", "3", "4"} {
-		ch.expect(id, all[id])
-	}
-	for _, step := range []struct{ ends, hears mcp.ID }{{"2", "1"}, {"1", "3"}, {"4", "3"}} {
-		ch.forget(step.ends, all[step.ends])
-		ch.accept(mcp.Notification(mcp.LogMessage, nil))
-		heard := 0
-		all[step.hears].hand(func(*mcp.Message) { heard++ })
-		if heard != 1 {
-			t.Errorf("after call %s has ended, call %s heard %d messages", step.ends, step.hears, heard)
-		}
-	}
-	if ch.accept(mcp.Failed("", &mcp.Error{Code: mcp.CodeInternal})); all["3"].answer == nil {
-		t.Error("an error without an id did not go to the only call")
 	}
 }

@@ -7,19 +7,22 @@ import (
 )
 
 const (
-	inboxSize  = 4096       // queued messages per call or listener; more than one read can deliver
-	inboxBytes = MaxMessage // total size, including the message being delivered
+	// inboxSize limits the messages in an inbox. It exceeds what one read can deliver.
+	inboxSize = 4096
+	// inboxBytes limits the total size of an inbox, including the message being delivered.
+	inboxBytes = 16 << 20
 )
 
 // An inbox queues the messages for one call or listener. It always has room for the response, and
-// drops other messages when it is full. The channel adds messages, and one goroutine consumes them.
+// drops other messages when it is full. Any goroutine adds messages, and one goroutine consumes
+// them.
 type inbox struct {
 	level   int           // requested log severity; 0 if none
 	listens bool          // belongs to a subscriptions/listen request
 	ask     askFunc       // forwards requests to a listener's client; may be nil
 	filled  chan struct{} // capacity 1; signals new messages
 
-	// Guarded by channel.mu.
+	// Guarded by Mux.mu.
 	answered     bool
 	ticks        int // ticks until it is woken; see hurry
 	older, newer *inbox
@@ -30,7 +33,11 @@ type inbox struct {
 	answer   *mcp.Message
 }
 
+// newInbox returns an empty inbox that belongs to no mux.
 func newInbox() *inbox { return &inbox{filled: make(chan struct{}, 1)} }
+
+// ready returns a channel that receives a value after messages have arrived.
+func (in *inbox) ready() <-chan struct{} { return in.filled }
 
 // put queues m and reports whether there was room. An empty inbox accepts a message of any size.
 func (in *inbox) put(m *mcp.Message) bool {
@@ -90,7 +97,7 @@ func (in *inbox) result() *mcp.Message {
 	return in.answer
 }
 
-// inboxes is a linked list of the inboxes of a channel's calls, in start order. Adding and removing
+// inboxes is a linked list of the inboxes of a stream's calls, in start order. Adding and removing
 // take constant time.
 type inboxes struct{ oldest, newest *inbox }
 

@@ -372,7 +372,7 @@ func (l *listener) take(p *path, m *mcp.Message) {
 // overChannel listens on the channel of a connection-based legacy session.
 func (l *listener) overChannel(ctx context.Context, p *path) error {
 	l.standing(true)
-	return p.state.channel.listen(ctx, l.ask(p.up), func(m *mcp.Message) { l.take(p, m) })
+	return p.state.channel.mux.listen(ctx, l.ask(p.up), func(m *mcp.Message) { l.take(p, m) })
 }
 
 // modern sends subscriptions/listen and reads its stream.

@@ -173,7 +173,7 @@ func (r *progressRelay) run(ctx context.Context) {
 	defer slow.Stop()
 	for {
 		select {
-		case <-r.in.filled:
+		case <-r.in.ready():
 			r.relay(ctx)
 		case <-slow.C:
 			if r.stream == nil && r.call.token != nil && r.call.up.progress.possible() {
@@ -201,7 +201,7 @@ func (r *progressRelay) awaitLate(ctx context.Context) {
 			return
 		}
 		select {
-		case <-r.in.filled:
+		case <-r.in.ready():
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return
