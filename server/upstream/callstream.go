@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 )
 
 // A callStream retries after firstStreamRetry, and doubles that pause up to longestStreamRetry.
@@ -41,12 +42,12 @@ type callStream struct {
 
 	// Guarded by callStreams.mu.
 	users  int
-	owners []*inbox // calls whose client is the session's only user, oldest first
+	owners []*demux.Inbox // calls whose client is the session's only user, oldest first
 }
 
 // join adds c to the callStream of its session, and starts that if necessary. The caller must call
 // leave.
-func (all *callStreams) join(c *call, in *inbox) *callStream {
+func (all *callStreams) join(c *call, in *demux.Inbox) *callStream {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	s := all.streams[c.path.streamKey()]
@@ -68,10 +69,10 @@ func (all *callStreams) join(c *call, in *inbox) *callStream {
 	return s
 }
 
-func (all *callStreams) leave(s *callStream, in *inbox) {
+func (all *callStreams) leave(s *callStream, in *demux.Inbox) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	s.owners = slices.DeleteFunc(s.owners, func(other *inbox) bool { return other == in })
+	s.owners = slices.DeleteFunc(s.owners, func(other *demux.Inbox) bool { return other == in })
 	if s.users--; s.users == 0 {
 		delete(all.streams, s.path.streamKey())
 		s.stop()
@@ -106,7 +107,7 @@ func (all *callStreams) hasListener(p *path) bool {
 func (all *callStreams) toOwner(s *callStream, m *mcp.Message) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return len(s.owners) > 0 && s.owners[0].put(m)
+	return len(s.owners) > 0 && s.owners[0].Put(m)
 }
 
 // run keeps the stream open until ctx ends. A failure has no effect on the upstream session.
@@ -186,7 +187,7 @@ func (s *callStream) dispatch(ctx context.Context, m *mcp.Message, unowned *asks
 		}
 	case request:
 		unowned.take(ctx, m)
-	case listensTo(m) && m.Method() != mcp.ResourceUpdated:
+	case demux.IsChangeNotification(m) && m.Method() != mcp.ResourceUpdated:
 		up.ups.o.ListChanged(up.rec.Alias, m.Method())
 	}
 }

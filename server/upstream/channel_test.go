@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
@@ -25,11 +26,11 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	lines := membudget.NewReader(t.Context(), strings.NewReader(output), &membudget.Meter{Budget: new(counter)})
 	lines.Persistent = true
 	ch, sl := newChannel(up.sites.all[0], nil, false), new(slot)
-	in := ch.mux.expect("7", 0, false)
+	in := ch.mux.Register("7", 0, false)
 	if err := ch.readChild(process.NewLines(lines, MaxMessage), lines, &child{slot: sl}); err != io.EOF {
 		t.Errorf("reading ended with %v", err)
 	}
-	if in.hand(nil) == nil {
+	if in.Drain(nil) == nil {
 		t.Error("the answer behind them was not read")
 	}
 	if kept, _ := sl.log.Lines(10000); len(kept) == 0 || len(kept) > 4*noiseLogBurst {
@@ -51,8 +52,8 @@ func TestAnUpstreamCannotFillTheLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	ch := newChannel(up.sites.all[0], nil, false)
-	ch.mux.expect("1", 0, false)
-	for range inboxSize + 1000 {
+	ch.mux.Register("1", 0, false)
+	for range demux.InboxSize + 1000 {
 		ch.accept(mcp.Notification(mcp.LogMessage, nil))
 	}
 	if n := strings.Count(log.String(), "reader is too slow"); n == 0 || n > 20 {

@@ -251,7 +251,7 @@ func (cs *children) keepOnce(ctx context.Context, alias, slot string, claim reco
 		return cs.recover(ctx, up, claim)
 	}
 	select {
-	case <-st.channel.mux.ended():
+	case <-st.channel.mux.Done():
 		return cs.recover(ctx, up, claim)
 	case <-up.living.Done():
 		return true

@@ -21,7 +21,7 @@ func (ch *channel) probeWhenIdle(c *child, st *state) {
 	for {
 		select {
 		case <-time.After(max(0, k.interval-took)):
-		case <-ch.mux.ended():
+		case <-ch.mux.Done():
 			return
 		}
 		if took = 0; h.RespondedWithin(k.interval) {

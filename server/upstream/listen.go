@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
@@ -207,7 +208,7 @@ func (l *listener) callerAt(ctx context.Context, up *upstream) (*Caller, error) 
 
 // ask returns the handler for server-to-client requests, or nil to reject them. It returns nil for
 // a shared session, where a request cannot be attributed to a client.
-func (l *listener) ask(up *upstream) askFunc {
+func (l *listener) ask(up *upstream) demux.RequestHandler {
 	if up.sharedWith(l.caller) {
 		return nil
 	}
@@ -372,7 +373,7 @@ func (l *listener) take(p *path, m *mcp.Message) {
 // overChannel listens on the channel of a connection-based legacy session.
 func (l *listener) overChannel(ctx context.Context, p *path) error {
 	l.standing(true)
-	return p.state.channel.mux.listen(ctx, l.ask(p.up), func(m *mcp.Message) { l.take(p, m) })
+	return p.state.channel.mux.Listen(ctx, l.ask(p.up), func(m *mcp.Message) { l.take(p, m) })
 }
 
 // modern sends subscriptions/listen and reads its stream.

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
@@ -263,7 +264,7 @@ func (s *site) discoverOverPipe(ctx context.Context, version mcp.Version, limit 
 // unanswered reports whether a handshake over a pipe timed out or lost its connection.
 func unanswered(err error) bool {
 	_, unsent := errors.AsType[*httpclient.NotSentError](err)
-	return unsent || errors.Is(err, errChannelBroken) || fault.Of(err) == fault.Timeout
+	return unsent || errors.Is(err, demux.ErrStreamEnded) || fault.Of(err) == fault.Timeout
 }
 
 // handshakePipe opens a connection and performs the handshake, in the caller's era if the server

@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 )
 
 // Some legacy servers, including the Python SDK before 1.29, send progress notifications on the
@@ -65,7 +66,7 @@ func (m *progressMode) expected() bool {
 // of the upstreams limit its size.
 type progressRoutes struct {
 	mu    sync.Mutex
-	calls map[progressKey]*inbox
+	calls map[progressKey]*demux.Inbox
 }
 
 // A progressKey includes the upstream session, so that a server cannot report progress for a call
@@ -76,11 +77,11 @@ type progressKey struct {
 }
 
 // add routes the progress for k to in until remove is called.
-func (r *progressRoutes) add(k progressKey, in *inbox) (remove func()) {
+func (r *progressRoutes) add(k progressKey, in *demux.Inbox) (remove func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.calls == nil {
-		r.calls = make(map[progressKey]*inbox)
+		r.calls = make(map[progressKey]*demux.Inbox)
 	}
 	r.calls[k] = in
 	return func() {
@@ -94,10 +95,10 @@ func (r *progressRoutes) add(k progressKey, in *inbox) (remove func()) {
 // a full inbox drops m.
 func (r *progressRoutes) deliver(alias, session string, m *mcp.Message) bool {
 	r.mu.Lock()
-	in := r.calls[progressKey{alias, session, progressOf(m)}]
+	in := r.calls[progressKey{alias, session, demux.ProgressToken(m)}]
 	r.mu.Unlock()
 	if in != nil {
-		in.put(m)
+		in.Put(m)
 	}
 	return in != nil
 }
@@ -136,7 +137,7 @@ func (r *remote) serveProgress(_ context.Context, _ peer.From, q *forwardedProgr
 
 // exchangeWithGET is like exchange, but also relays messages from the GET stream.
 func (c *call) exchangeWithGET(ctx context.Context) (*mcp.Message, error) {
-	r := &progressRelay{call: c, in: newInbox(), answered: make(chan struct{})}
+	r := &progressRelay{call: c, in: demux.NewInbox(), answered: make(chan struct{})}
 	defer c.up.ups.routes.add(progressKey{c.up.rec.Alias, c.path.state.id, c.id}, r.in)()
 	defer r.leaveStream()
 	if c.on == nil && c.needsGET() {
@@ -153,7 +154,7 @@ func (c *call) exchangeWithGET(ctx context.Context) (*mcp.Message, error) {
 // that a slow client does not block a stream that other calls share.
 type progressRelay struct {
 	call     *call
-	in       *inbox
+	in       *demux.Inbox
 	answered chan struct{} // closed when the call has its response or has failed
 	stream   *callStream   // nil until joinStream
 
@@ -173,7 +174,7 @@ func (r *progressRelay) run(ctx context.Context) {
 	defer slow.Stop()
 	for {
 		select {
-		case <-r.in.ready():
+		case <-r.in.Ready():
 			r.relay(ctx)
 		case <-slow.C:
 			if r.stream == nil && r.call.token != nil && r.call.up.progress.possible() {
@@ -201,7 +202,7 @@ func (r *progressRelay) awaitLate(ctx context.Context) {
 			return
 		}
 		select {
-		case <-r.in.ready():
+		case <-r.in.Ready():
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return
@@ -210,7 +211,7 @@ func (r *progressRelay) awaitLate(ctx context.Context) {
 }
 
 func (r *progressRelay) relay(ctx context.Context) {
-	r.in.hand(func(m *mcp.Message) {
+	r.in.Drain(func(m *mcp.Message) {
 		if m.Method() == mcp.Progress {
 			r.begun, r.complete = true, reachedTotal(m)
 		}

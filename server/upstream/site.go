@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
@@ -192,7 +193,7 @@ func (s *site) probed(err error) {
 	r, ok := errors.AsType[*rejection](err)
 	switch {
 	case s.up.piped(): // a failure to connect has already been recorded
-		if errors.Is(err, errTimeout) || fault.Of(err) == fault.Timeout || errors.Is(err, errNoAnswer) || errors.Is(err, errChannelBroken) {
+		if errors.Is(err, errTimeout) || fault.Of(err) == fault.Timeout || errors.Is(err, errNoAnswer) || errors.Is(err, demux.ErrStreamEnded) {
 			s.failed("it did not respond to a probe")
 		}
 	case ok && r.failure == nil && unclear(r.status):

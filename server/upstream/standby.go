@@ -60,7 +60,7 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 	select {
 	case <-ready.taken:
 		return false
-	case <-st.channel.mux.ended():
+	case <-st.channel.mux.Done():
 		return true
 	case <-up.living.Done():
 	case <-ctx.Done():

@@ -20,7 +20,7 @@ func (ch *channel) askUnsolicited(ctx context.Context, m *mcp.Message) (*mcp.Mes
 	waiting, cancel := context.WithTimeout(ctx, unsolicitedWait)
 	defer cancel()
 	for !ch.shared {
-		if ask := ch.mux.listening(); ask != nil {
+		if ask := ch.mux.ListenerHandler(); ask != nil {
 			return ask(ctx, m)
 		}
 		if sleep(waiting, unsolicitedPoll) != nil {

@@ -89,6 +89,7 @@ var floors = map[string]int{
 
 	// Parts of server/upstream.
 	"server/upstream/internal/cookiejar":  1,
+	"server/upstream/internal/demux":      2,
 	"server/upstream/internal/health":     0,
 	"server/upstream/internal/httpclient": 2,
 	"server/upstream/internal/membudget":  1,

@@ -1,4 +1,4 @@
-package upstream
+package demux
 
 import (
 	"sync"
@@ -7,25 +7,25 @@ import (
 )
 
 const (
-	// inboxSize limits the messages in an inbox. It exceeds what one read can deliver.
-	inboxSize = 4096
-	// inboxBytes limits the total size of an inbox, including the message being delivered.
-	inboxBytes = 16 << 20
+	// InboxSize limits the messages in an inbox. It exceeds what one read can deliver.
+	InboxSize = 4096
+	// InboxBytes limits the total size of an inbox, including the message being delivered.
+	InboxBytes = 16 << 20
 )
 
-// An inbox queues the messages for one call or listener. It always has room for the response, and
+// An Inbox queues the messages for one call or listener. It always has room for the response, and
 // drops other messages when it is full. Any goroutine adds messages, and one goroutine consumes
 // them.
-type inbox struct {
-	level   int           // requested log severity; 0 if none
-	listens bool          // belongs to a subscriptions/listen request
-	ask     askFunc       // forwards requests to a listener's client; may be nil
-	filled  chan struct{} // capacity 1; signals new messages
+type Inbox struct {
+	level   int            // requested log severity; 0 if none
+	listens bool           // belongs to a subscriptions/listen request
+	ask     RequestHandler // forwards requests to a listener's client; may be nil
+	filled  chan struct{}  // capacity 1; signals new messages
 
 	// Guarded by Mux.mu.
 	answered     bool
 	ticks        int // ticks until it is woken; see hurry
-	older, newer *inbox
+	older, newer *Inbox
 
 	mu       sync.Mutex
 	messages []*mcp.Message
@@ -33,18 +33,18 @@ type inbox struct {
 	answer   *mcp.Message
 }
 
-// newInbox returns an empty inbox that belongs to no mux.
-func newInbox() *inbox { return &inbox{filled: make(chan struct{}, 1)} }
+// NewInbox returns an empty inbox that belongs to no mux.
+func NewInbox() *Inbox { return &Inbox{filled: make(chan struct{}, 1)} }
 
-// ready returns a channel that receives a value after messages have arrived.
-func (in *inbox) ready() <-chan struct{} { return in.filled }
+// Ready returns a channel that receives a value after messages have arrived.
+func (in *Inbox) Ready() <-chan struct{} { return in.filled }
 
-// put queues m and reports whether there was room. An empty inbox accepts a message of any size.
-func (in *inbox) put(m *mcp.Message) bool {
+// Put queues m and reports whether there was room. An empty inbox accepts a message of any size.
+func (in *Inbox) Put(m *mcp.Message) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	size := len(m.Bytes())
-	if len(in.messages) >= inboxSize || in.held > 0 && in.held+size > inboxBytes {
+	if len(in.messages) >= InboxSize || in.held > 0 && in.held+size > InboxBytes {
 		return false
 	}
 	in.messages, in.held = append(in.messages, m), in.held+size
@@ -53,7 +53,7 @@ func (in *inbox) put(m *mcp.Message) bool {
 }
 
 // end stores the final message. It ignores later calls.
-func (in *inbox) end(m *mcp.Message) {
+func (in *Inbox) end(m *mcp.Message) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.answer == nil {
@@ -62,15 +62,15 @@ func (in *inbox) end(m *mcp.Message) {
 	}
 }
 
-func (in *inbox) wake() {
+func (in *Inbox) wake() {
 	select {
 	case in.filled <- struct{}{}:
 	default:
 	}
 }
 
-// hand passes the queued messages to take, and returns the response if it has arrived.
-func (in *inbox) hand(take func(*mcp.Message)) *mcp.Message {
+// Drain passes the queued messages to take, and returns the response if it has arrived.
+func (in *Inbox) Drain(take func(*mcp.Message)) *mcp.Message {
 	in.mu.Lock()
 	messages, answer := in.messages, in.answer
 	in.messages = nil
@@ -87,7 +87,7 @@ func (in *inbox) hand(take func(*mcp.Message)) *mcp.Message {
 
 // result returns the response if it is a result and no message preceded it. Otherwise it returns
 // nil and leaves everything for await.
-func (in *inbox) result() *mcp.Message {
+func (in *Inbox) result() *mcp.Message {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if in.answer == nil || in.answer.Kind() != mcp.KindResult || len(in.messages) > 0 {
@@ -99,9 +99,9 @@ func (in *inbox) result() *mcp.Message {
 
 // inboxes is a linked list of the inboxes of a stream's calls, in start order. Adding and removing
 // take constant time.
-type inboxes struct{ oldest, newest *inbox }
+type inboxes struct{ oldest, newest *Inbox }
 
-func (l *inboxes) add(in *inbox) {
+func (l *inboxes) add(in *Inbox) {
 	if in.older = l.newest; in.older == nil {
 		l.oldest = in
 	} else {
@@ -110,7 +110,7 @@ func (l *inboxes) add(in *inbox) {
 	l.newest = in
 }
 
-func (l *inboxes) remove(in *inbox) {
+func (l *inboxes) remove(in *Inbox) {
 	if in.older == nil {
 		l.oldest = in.newer
 	} else {

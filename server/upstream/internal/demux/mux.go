@@ -1,4 +1,4 @@
-package upstream
+package demux
 
 import (
 	"context"
@@ -10,15 +10,15 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// errChannelBroken reports that the stream has ended, which ends the session.
-var errChannelBroken = errors.New("the session's stream has ended")
+// ErrStreamEnded reports that the stream has ended, which ends the session.
+var ErrStreamEnded = errors.New("the session's stream has ended")
 
-// An askFunc responds to a server-to-client request.
-type askFunc func(ctx context.Context, m *mcp.Message) (*mcp.Message, error)
+// A RequestHandler responds to a server-to-client request.
+type RequestHandler func(ctx context.Context, m *mcp.Message) (*mcp.Message, error)
 
-// A mux routes the messages of one stream to the inboxes of calls and listeners. It is safe for
+// A Mux routes the messages of one stream to the inboxes of calls and listeners. It is safe for
 // concurrent use.
-type mux struct {
+type Mux struct {
 	shared   bool
 	fastWait time.Duration
 	dropped  func(*mcp.Message)
@@ -26,45 +26,45 @@ type mux struct {
 	cause    error         // why the stream ended; valid after done; may be nil
 
 	mu        sync.Mutex // never held while blocking
-	calls     map[mcp.ID]*inbox
+	calls     map[mcp.ID]*Inbox
 	order     inboxes  // calls, oldest first
 	abandoned int      // responses that may still arrive for abandoned calls
 	ticking   bool     // see hurry
-	listeners []*inbox // oldest first
+	listeners []*Inbox // oldest first
 }
 
-// newMux returns the mux for a new stream. shared is set if its callers must not see each other's
-// messages. fastWait limits the wait in awaitFast. dropped is called for each message that does not
+// New returns the mux for a new stream. shared is set if its callers must not see each other's
+// messages. fastWait limits the wait in AwaitFast. dropped is called for each message that does not
 // fit in an inbox; it must not block or call the mux.
-func newMux(shared bool, fastWait time.Duration, dropped func(*mcp.Message)) *mux {
-	return &mux{shared: shared, fastWait: fastWait, dropped: dropped, done: make(chan struct{}), calls: make(map[mcp.ID]*inbox)}
+func New(shared bool, fastWait time.Duration, dropped func(*mcp.Message)) *Mux {
+	return &Mux{shared: shared, fastWait: fastWait, dropped: dropped, done: make(chan struct{}), calls: make(map[mcp.ID]*Inbox)}
 }
 
-// end records that the stream has ended, and wakes all waiters. It must be called only once. cause
+// End records that the stream has ended, and wakes all waiters. It must be called only once. cause
 // may be nil.
-func (x *mux) end(cause error) {
+func (x *Mux) End(cause error) {
 	x.cause = cause
 	close(x.done)
 }
 
-// ended returns a channel that is closed when the stream has ended.
-func (x *mux) ended() <-chan struct{} { return x.done }
+// Done returns a channel that is closed when the stream has ended.
+func (x *Mux) Done() <-chan struct{} { return x.done }
 
-// dispatch queues m for its recipients. It returns false for an unmatched response, and for a
+// Dispatch queues m for its recipients. It returns false for an unmatched response, and for a
 // request that belongs to no call.
 //
 // The stream does not identify the call that a request or log message belongs to, so the oldest
 // call receives it. If there is no call, the newest listener receives anything other than a
 // request. Changes to the upstream go to all listeners, which may serve different nodes. In a
 // shared session, log messages go to every call whose caller requested them.
-func (x *mux) dispatch(m *mcp.Message) (taken bool) {
+func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	switch {
 	case m.Kind() == mcp.KindResult || m.Kind() == mcp.KindFailure:
 		return x.answered(m)
 	case m.Method() == mcp.Progress:
-		if in := x.calls[progressOf(m)]; in != nil {
+		if in := x.calls[ProgressToken(m)]; in != nil {
 			x.put(in, m)
 		}
 	case x.subscription(m) != nil:
@@ -74,7 +74,7 @@ func (x *mux) dispatch(m *mcp.Message) (taken bool) {
 		} else {
 			x.put(in, m)
 		}
-	case listensTo(m) && (x.shared || len(x.listeners) > 0):
+	case IsChangeNotification(m) && (x.shared || len(x.listeners) > 0):
 		for _, in := range x.listeners {
 			x.put(in, m)
 		}
@@ -97,8 +97,8 @@ func (x *mux) dispatch(m *mcp.Message) (taken bool) {
 	return true
 }
 
-// listensTo reports whether m describes a change to the upstream rather than a call.
-func listensTo(m *mcp.Message) bool {
+// IsChangeNotification reports whether m describes a change to the upstream rather than a call.
+func IsChangeNotification(m *mcp.Message) bool {
 	switch m.Method() {
 	case mcp.ToolsListChanged, mcp.PromptsListChanged, mcp.ResourcesListChanged, mcp.ResourceUpdated:
 		return true
@@ -108,7 +108,7 @@ func listensTo(m *mcp.Message) bool {
 
 // subscription returns the inbox of the subscriptions/listen request that m belongs to or cancels,
 // or nil. x.mu must be held.
-func (x *mux) subscription(m *mcp.Message) *inbox {
+func (x *Mux) subscription(m *mcp.Message) *Inbox {
 	raw := mcp.Meta(m.Params(), mcp.MetaSubscriptionID)
 	if raw == nil && m.Method() == mcp.Cancelled {
 		raw = mcp.Field(m.Params(), "requestId")
@@ -120,15 +120,15 @@ func (x *mux) subscription(m *mcp.Message) *inbox {
 	return nil
 }
 
-// progressOf returns the token of a progress notification as a numeric ID.
-func progressOf(m *mcp.Message) mcp.ID {
+// ProgressToken returns the token of a progress notification as a numeric ID.
+func ProgressToken(m *mcp.Message) mcp.ID {
 	id, _ := mcp.ParseID(mcp.Field(m.Params(), mcp.MetaProgressToken))
 	return id.Number()
 }
 
 // answered delivers the response m to its call. It returns false if no call matches and no
 // abandoned call is still owed a response. x.mu must be held.
-func (x *mux) answered(m *mcp.Message) bool {
+func (x *Mux) answered(m *mcp.Message) bool {
 	in := x.calls[m.ID().Number()]
 	if in == nil && m.ID() == "" && x.order.oldest == x.order.newest {
 		in = x.order.oldest
@@ -145,16 +145,16 @@ func (x *mux) answered(m *mcp.Message) bool {
 	return late
 }
 
-func (x *mux) put(in *inbox, m *mcp.Message) {
-	if !in.put(m) {
+func (x *Mux) put(in *Inbox, m *mcp.Message) {
+	if !in.Put(m) {
 		x.dropped(m)
 	}
 }
 
-// expect registers a call and returns the inbox for its messages. level is the log severity that
+// Register registers a call and returns the inbox for its messages. level is the log severity that
 // the caller requested, or 0. listens is set for subscriptions/listen. The caller must call forget.
-func (x *mux) expect(id mcp.ID, level int, listens bool) *inbox {
-	in := newInbox()
+func (x *Mux) Register(id mcp.ID, level int, listens bool) *Inbox {
+	in := NewInbox()
 	in.level, in.listens = level, listens
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -165,8 +165,8 @@ func (x *mux) expect(id mcp.ID, level int, listens bool) *inbox {
 	return in
 }
 
-// forget unregisters a call. If the call has no response yet, a late response is ignored.
-func (x *mux) forget(id mcp.ID, in *inbox) {
+// Unregister unregisters a call. If the call has no response yet, a late response is ignored.
+func (x *Mux) Unregister(id mcp.ID, in *Inbox) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	delete(x.calls, id)
@@ -178,19 +178,19 @@ func (x *mux) forget(id mcp.ID, in *inbox) {
 	}
 }
 
-// await passes the messages of in to take until the response arrives. It returns the response even
+// Await passes the messages of in to take until the response arrives. It returns the response even
 // if the stream has since ended.
-func (x *mux) await(ctx context.Context, in *inbox, take func(*mcp.Message)) (*mcp.Message, error) {
+func (x *Mux) Await(ctx context.Context, in *Inbox, take func(*mcp.Message)) (*mcp.Message, error) {
 	for {
 		var err error
 		select {
 		case <-in.filled:
 		case <-x.done:
-			err = errors.Join(errChannelBroken, x.cause)
+			err = errors.Join(ErrStreamEnded, x.cause)
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
-		if answer := in.hand(take); answer != nil {
+		if answer := in.Drain(take); answer != nil {
 			return answer, nil
 		}
 		if err != nil {
@@ -199,10 +199,10 @@ func (x *mux) await(ctx context.Context, in *inbox, take func(*mcp.Message)) (*m
 	}
 }
 
-// listen passes messages that belong to no call to take, until ctx or the stream ends. ask forwards
+// Listen passes messages that belong to no call to take, until ctx or the stream ends. ask forwards
 // server-to-client requests to the listener's client.
-func (x *mux) listen(ctx context.Context, ask askFunc, take func(*mcp.Message)) error {
-	in := newInbox()
+func (x *Mux) Listen(ctx context.Context, ask RequestHandler, take func(*mcp.Message)) error {
+	in := NewInbox()
 	in.ask = ask
 	x.mu.Lock()
 	x.listeners = append(x.listeners, in)
@@ -210,14 +210,14 @@ func (x *mux) listen(ctx context.Context, ask askFunc, take func(*mcp.Message)) 
 	defer func() {
 		x.mu.Lock()
 		defer x.mu.Unlock()
-		x.listeners = slices.DeleteFunc(x.listeners, func(other *inbox) bool { return other == in })
+		x.listeners = slices.DeleteFunc(x.listeners, func(other *Inbox) bool { return other == in })
 	}()
-	_, err := x.await(ctx, in, take)
+	_, err := x.Await(ctx, in, take)
 	return err
 }
 
-// listening returns the request handler of the newest listener, or nil.
-func (x *mux) listening() askFunc {
+// ListenerHandler returns the request handler of the newest listener, or nil.
+func (x *Mux) ListenerHandler() RequestHandler {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if n := len(x.listeners); n > 0 {
@@ -226,21 +226,21 @@ func (x *mux) listening() askFunc {
 	return nil
 }
 
-// awaitFast waits briefly for the result of a call, and unregisters the call if the result is its
+// AwaitFast waits briefly for the result of a call, and unregisters the call if the result is its
 // first message. Otherwise it consumes nothing and returns nil.
-func (x *mux) awaitFast(id mcp.ID, in *inbox) *mcp.Message {
+func (x *Mux) AwaitFast(id mcp.ID, in *Inbox) *mcp.Message {
 	x.hurry(in)
 	<-in.filled
 	result := in.result()
 	if result != nil {
-		x.forget(id, in)
+		x.Unregister(id, in)
 	}
 	return result
 }
 
 // hurry arranges to wake in within fastWait. All calls share one timer, which runs
 // only while a call is waiting.
-func (x *mux) hurry(in *inbox) {
+func (x *Mux) hurry(in *Inbox) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if in.ticks = 2; !x.ticking {
@@ -249,7 +249,7 @@ func (x *mux) hurry(in *inbox) {
 	}
 }
 
-func (x *mux) tick() {
+func (x *Mux) tick() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.ticking = false
