@@ -33,7 +33,7 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	if in.Drain(nil) == nil {
 		t.Error("the answer behind them was not read")
 	}
-	if kept, _ := sl.log.Lines(10000); len(kept) == 0 || len(kept) > 4*noiseLogBurst {
+	if kept, _ := sl.log.Lines(10000); len(kept) == 0 || len(kept) > 80 {
 		t.Errorf("%d lines in the log", len(kept))
 	}
 }

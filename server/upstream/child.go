@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"io"
@@ -33,16 +34,8 @@ const (
 )
 
 const (
-	firstRestart   = 250 * time.Millisecond // delay after the first consecutive failure
-	longestRestart = 30 * time.Second
-	provenAfter    = 10 * time.Second // a process that runs this long has started successfully
-	endGrace       = time.Second      // time for a process to exit after closing its output
-
-	// Any amount of non-message output from a process is skipped. These constants limit how fast it
-	// is read and logged.
-	noiseRate     = 8 << 20 // bytes per second
-	noiseLineCost = 256     // extra bytes charged per line
-	noiseLogBurst = 20      // burst of logged lines; then one per second
+	// endGrace is the time for a process to exit after it closes its output.
+	endGrace = time.Second
 )
 
 // Claims provides the locks, with fencing tokens, that assign each child process to a node. It also
@@ -156,24 +149,26 @@ type children struct {
 
 	leaving atomic.Bool // no more processes may start
 
-	mu    sync.Mutex
-	slots map[string]*slot // by claim
-	alive map[*child]bool
-	kept  map[string]bool // claims that have a keeper
+	table *slotTable
 
-	programs map[string]*program // by command name
+	mu   sync.Mutex
+	kept map[string]bool // claims that have a keeper
 }
 
 func newChildren(u *Upstreams) *children {
-	return &children{
-		ups: u, kick: make(chan struct{}, 1),
-		slots: make(map[string]*slot), alive: make(map[*child]bool), kept: make(map[string]bool), programs: make(map[string]*program),
-	}
+	return &children{ups: u, kick: make(chan struct{}, 1), table: newSlotTable(DefaultCheckThreshold), kept: make(map[string]bool)}
+}
+
+// A childLink is the link to a process.
+type childLink struct {
+	of    *children
+	child *child
 }
 
 // send writes one message to the process. It writes nothing unless this node holds the claim.
-func (c *child) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
-	if !c.of.holds(c) {
+func (l *childLink) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
+	c := l.child
+	if !l.of.holds(c) {
 		c.proc.Kill("this node lost the lock on the process")
 		return &httpclient.NotSentError{Err: errNotHeld(c.slot.name)}
 	}
@@ -186,15 +181,15 @@ func (c *child) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
 
 // holds reports whether this node currently holds the claim that c runs under.
 func (cs *children) holds(c *child) bool {
-	h := c.hold.Load()
-	token, ok := cs.ups.o.Children.Claims.Held(h.claim)
-	return ok && token == h.token
+	name, token := c.claim()
+	current, ok := cs.ups.o.Children.Claims.Held(name)
+	return ok && current == token
 }
 
 // handshakeChild returns a session with the process for k. It promotes a standby or starts a new
 // process. If a standby is still starting, it waits for the standby.
 func (up *upstream) handshakeChild(ctx context.Context, k key, c *Caller) (*state, error) {
-	sl := up.ups.children.slot(up.claim(k))
+	sl := up.ups.children.table.slot(up.claim(k))
 	for {
 		if st := up.promote(k); st != nil {
 			return st, nil
@@ -204,7 +199,7 @@ func (up *upstream) handshakeChild(ctx context.Context, k key, c *Caller) (*stat
 			break
 		}
 		select {
-		case <-before.done:
+		case <-before:
 		case <-ctx.Done():
 			return nil, errNotHeld(sl.name)
 		}
@@ -221,16 +216,18 @@ func (up *upstream) initializeChild(ctx context.Context, k key, claim string, c 
 		c = new(Caller)
 	}
 	cs := up.ups.children
-	sl := cs.slot(up.claim(k))
+	sl := cs.table.slot(up.claim(k))
 	sl.serve(up)
-	if err := sl.clear(ctx); err != nil {
+	if err := sl.clear(ctx); errors.Is(err, errBarred) {
+		return nil, nil, errNotHeld(sl.name)
+	} else if err != nil {
 		return nil, nil, err
 	}
 	command, ok := up.ups.o.Children.Command(up.rec.Command)
 	if !ok {
 		return nil, nil, up.notStarted(sl, fmt.Errorf("the node has no command %q", up.rec.Command))
 	}
-	ran, over, err := cs.turn(ctx, up.rec.Command, command)
+	ran, over, err := cs.table.turn(ctx, up.rec.Command, command)
 	if err != nil {
 		return nil, nil, errNotHeld(claim)
 	}
@@ -255,7 +252,7 @@ func (up *upstream) initializeChild(ctx context.Context, k key, claim string, c 
 // handshakeFailed stops a process whose handshake failed and returns the error to report. A process
 // that was stopped on purpose does not count as failed.
 func (up *upstream) handshakeFailed(ctx context.Context, ch *channel, c *child, claim string, err error) error {
-	unwanted := ctx.Err() != nil || c.ending.Load()
+	unwanted := ctx.Err() != nil || c.stopping()
 	ended := ch.broken()
 	ch.close()
 	if unwanted {
@@ -309,17 +306,20 @@ func (up *upstream) startChild(k key, name string, sl *slot, command process.Com
 	if err != nil {
 		return nil, nil, up.notStarted(sl, err)
 	}
-	c := &child{of: up.ups.children, slot: sl, proc: proc}
-	c.hold.Store(&hold{name, token})
-	if !up.ups.children.adopt(up, c, first) { // the claim is moving; the process has received nothing
+	c := newChild(sl, proc, name, token)
+	restarted, ok := up.ups.children.table.adopt(c, first, up.checks.threshold)
+	if !ok { // the claim is moving; the process has received nothing
 		proc.Kill("its lock is being transferred")
 		<-proc.Done()
 		proc.Close()
 		return nil, nil, errNotHeld(name)
 	}
-	ch := newChannel(up.sites.all[0], c, k.mode == modeShared)
+	if restarted {
+		up.metrics.restarted()
+	}
+	ch := newChannel(up.sites.all[0], &childLink{up.ups.children, c}, k.mode == modeShared)
 	living, stop := context.WithCancel(context.Background())
-	ch.stop = func() { c.ending.Store(true); stop() }
+	ch.stop = func() { c.markStopping(); stop() }
 	context.AfterFunc(living, proc.Stop)
 	if !up.ups.own(func() { ch.runChild(living, c) }) {
 		stop()
@@ -339,7 +339,7 @@ func (ch *channel) runChild(ctx context.Context, c *child) {
 	metered := membudget.NewReader(ctx, c.proc, m)
 	metered.Persistent = true
 	err := ch.readChild(process.NewLines(metered, MaxMessage), metered, c)
-	if err != io.EOF && !c.ending.Load() {
+	if err != io.EOF && !c.stopping() {
 		c.proc.Kill(err.Error())
 	}
 	select {
@@ -352,7 +352,7 @@ func (ch *channel) runChild(ctx context.Context, c *child) {
 }
 
 func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c *child) error {
-	noise := newNoiseFilter(&c.slot.log)
+	noise := newNoiseFilter(&c.slot.log, clean)
 	for {
 		line, err := lines.Next()
 		if err != nil {
@@ -364,7 +364,7 @@ func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c 
 		}
 		switch err := ch.take(line); {
 		case err == nil:
-			c.answered(ch.up)
+			ch.up.childAnswered(c)
 		case metered.Truncated:
 			c.slot.log.Say("mcpraft: dropped a message: in-flight messages on this node use all the memory reserved for them")
 		default:
@@ -377,12 +377,9 @@ func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c 
 
 // ended is called by a process's goroutine after the process has exited.
 func (cs *children) ended(ch *channel, c *child) {
-	c.slot.gone(c)
-	cs.mu.Lock()
-	delete(cs.alive, c)
-	cs.mu.Unlock()
+	cs.table.exited(c)
 	log := ch.up.log.Info
-	if !c.ending.Load() {
+	if !c.stopping() {
 		log = ch.up.log.Warn
 		ch.up.metrics.crashed()
 		ch.up.failed.Store(c.slot)

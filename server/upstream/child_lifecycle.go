@@ -2,8 +2,6 @@ package upstream
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"sync"
 	"time"
 
@@ -57,7 +55,7 @@ func (cs *children) tend(ctx context.Context) {
 			cs.ups.o.Logger.Debug("cannot read process locks", "error", err)
 			continue
 		}
-		cs.forgetLost()
+		cs.table.forgetLost(cs.lost)
 		cs.disconnectLost()
 		for _, claim := range own {
 			cs.see(ctx, claim)
@@ -72,7 +70,7 @@ func (cs *children) fence(ctx context.Context) {
 		return
 	}
 	for sleep(ctx, fenceEvery) == nil {
-		cs.killFenced()
+		cs.table.killFenced(cs.holds)
 	}
 }
 
@@ -125,7 +123,7 @@ func (up *upstream) wants(slot string) bool {
 // unused reports whether a claim is older than unusedAfter and has no session or starting process
 // on this node.
 func (up *upstream) unused(claim record.Claim) bool {
-	if time.Since(claim.Acquired.Time()) < unusedAfter || up.ups.children.slot(claim.Name).starting() != nil {
+	if time.Since(claim.Acquired.Time()) < unusedAfter || up.ups.children.table.slot(claim.Name).starting() != nil {
 		return false
 	}
 	up.mu.Lock()
@@ -144,28 +142,16 @@ func (cs *children) giveUp(ctx context.Context, name string) {
 	if !held {
 		return
 	}
-	sl := cs.end(name)
+	sl := cs.table.slot(name)
+	sl.barAndStop()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseLimit)
 	defer cancel()
 	if err := cs.ups.o.Children.Claims.Release(ctx, name, token); err != nil {
-		sl.bar(false)
+		sl.unbar()
 		cs.ups.o.Logger.Warn("cannot release a process lock", "claim", name, "error", err)
 		return
 	}
-	cs.forget(sl)
-}
-
-// forgetLost drops the slots of claims that were taken from this node, once their processes have
-// exited. The new holder reports on the process from then on.
-func (cs *children) forgetLost() {
-	cs.mu.Lock()
-	all := slices.Collect(maps.Values(cs.slots))
-	cs.mu.Unlock()
-	for _, sl := range all {
-		if cs.lost(sl.name) && sl.retire() {
-			cs.forget(sl)
-		}
-	}
+	cs.table.forget(sl)
 }
 
 // lost reports whether neither the named claim nor its standby claim is assigned to this node,
@@ -179,19 +165,6 @@ func (cs *children) lost(name string) bool {
 		}
 	}
 	return true
-}
-
-// end stops the process of a claim, if any, and waits for it to exit. No process starts under the
-// claim until its slot is unbarred.
-func (cs *children) end(name string) *slot {
-	sl := cs.slot(name)
-	c := sl.bar(true)
-	if c != nil {
-		c.ending.Store(true)
-		c.proc.Stop()
-		sl.gone(c)
-	}
-	return sl
 }
 
 // keep starts a keeper, which keeps a shared process running while this node holds the claim with
@@ -283,12 +256,13 @@ func (cs *children) recover(ctx context.Context, up *upstream, claim record.Clai
 
 // move stops the process of a claim and transfers the claim to another node.
 func (cs *children) move(ctx context.Context, up *upstream, claim record.Claim) error {
-	sl := cs.end(claim.Name)
+	sl := cs.table.slot(claim.Name)
+	sl.barAndStop()
 	if err := cs.ups.o.Children.Claims.Move(ctx, claim.Name, claim.Token, up.rec.Command); err != nil {
-		sl.bar(false)
+		sl.unbar()
 		return err
 	}
-	cs.forget(sl)
+	cs.table.forget(sl)
 	return nil
 }
 
@@ -334,7 +308,7 @@ func (cs *children) leave(ctx, calls context.Context, claim record.Claim) {
 		cs.leaveConnections(ctx, calls, alias, claim)
 		return
 	}
-	cs.slot(claim.Name).empty(calls)
+	cs.table.slot(claim.Name).empty(calls)
 	up, err := cs.ups.find(alias)
 	if err == nil && record.SharedSlot(slot) && up.wants(slot) {
 		if err := cs.move(ctx, up, claim); err == nil {

@@ -34,11 +34,12 @@ func (ch *channel) probeWhenIdle(c *child, st *state) {
 			ch.probe(st, mcp.ToolsList)
 		}
 		took = time.Since(begun)
-		if h.LastResponse() != before || ch.broken() || c.ending.Load() {
+		if h.LastResponse() != before || ch.broken() || c.stopping() {
 			continue
 		}
 		if h.RecordFailure("it does not respond to pings") {
-			ch.up.log.Warn("process is failing", "claim", c.hold.Load().claim, "pid", c.proc.PID(), "failures", k.threshold)
+			claim, _ := c.claim()
+			ch.up.log.Warn("process is failing", "claim", claim, "pid", c.proc.PID(), "failures", k.threshold)
 		}
 		if h.Failures() >= k.threshold {
 			c.proc.Kill(fmt.Sprintf("it did not respond to %d consecutive probes", k.threshold))
@@ -56,8 +57,8 @@ func (ch *channel) probe(st *state, method string) bool {
 	return err == nil
 }
 
-// answered records that the process has sent a message.
-func (c *child) answered(up *upstream) {
+// childAnswered records that the process has sent a message.
+func (up *upstream) childAnswered(c *child) {
 	if changed, after := c.slot.health.RecordResponse(); changed {
 		up.log.Info("process has recovered", "claim", c.slot.name, "pid", c.proc.PID(), "after", after.Round(time.Millisecond).String())
 	}
@@ -68,7 +69,7 @@ func (c *child) answered(up *upstream) {
 func (cs *children) health(alias string) []Health {
 	list := []Health{}
 	for _, sl := range cs.slotsOf(alias) {
-		p := sl.process()
+		p := processOf(sl)
 		h := healthOf(p.Slot, sl.health.Status())
 		h.InUse = p.PID != 0 && !p.Standby
 		h.Starting, h.Said = p.Starting, p.Said

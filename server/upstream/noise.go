@@ -9,17 +9,27 @@ import (
 	"github.com/mcpraft/mcpraft/internal/process"
 )
 
-// noiseFilter handles output lines that are not messages or match no request, such as banners and
+const (
+	// Any amount of non-message output from a process is skipped. These constants limit how fast it
+	// is read and logged.
+	noiseRate     = 8 << 20 // bytes per second
+	noiseLineCost = 256     // extra bytes charged per line
+	noiseLogBurst = 20      // burst of logged lines; then one per second
+)
+
+// A noiseFilter handles output lines that are not messages or match no request, such as banners and
 // logs written to standard output.
 type noiseFilter struct {
 	log      *process.Log
+	sanitize func(string) string
 	pace     *rate.Limiter // limits reading, in bytes
 	logLimit *rate.Limiter // limits logged lines
 	skipped  int           // lines omitted from the log
 }
 
-func newNoiseFilter(log *process.Log) *noiseFilter {
-	return &noiseFilter{log: log, pace: rate.NewLimiter(noiseRate, 2*noiseRate), logLimit: rate.NewLimiter(1, noiseLogBurst)}
+// newNoiseFilter returns a filter that writes to log. sanitize makes a line safe to log.
+func newNoiseFilter(log *process.Log, sanitize func(string) string) *noiseFilter {
+	return &noiseFilter{log: log, sanitize: sanitize, pace: rate.NewLimiter(noiseRate, 2*noiseRate), logLimit: rate.NewLimiter(1, noiseLogBurst)}
 }
 
 // skip logs a line, subject to a rate limit. It sleeps if lines arrive too fast, which applies
@@ -33,7 +43,7 @@ func (s *noiseFilter) skip(line []byte) {
 		s.skipped = 0
 		fallthrough
 	default:
-		s.log.Quote("mcpraft: standard output line is not an MCP message, or responds to an unknown request: ", clean(string(line)))
+		s.log.Quote("mcpraft: standard output line is not an MCP message, or responds to an unknown request: ", s.sanitize(string(line)))
 	}
 	time.Sleep(s.pace.ReserveN(time.Now(), min(len(line)+noiseLineCost, s.pace.Burst())).Delay())
 }

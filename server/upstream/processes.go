@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
@@ -79,10 +80,24 @@ func (r *remote) serveHealth(_ context.Context, _ peer.From, q *processesRequest
 	return r.ups.health(q.Alias), nil
 }
 
+// slotsOf returns the slots of an upstream, sorted by name.
+func (cs *children) slotsOf(alias string) []*slot {
+	return cs.table.slotsOf(record.ChildClaim(alias, ""))
+}
+
+func processOf(sl *slot) Process {
+	_, name, _ := record.ParseChildClaim(sl.name)
+	s := sl.status()
+	return Process{
+		Slot: name, PID: s.PID, Restarts: s.Restarts, Failures: s.Failures, Since: s.Since, LastExit: s.LastExit,
+		Standby: s.Standby, Ready: s.Ready, Resident: s.Resident, Starting: s.Starting, Said: s.LastOutput,
+	}
+}
+
 func (cs *children) processes(alias string) []Process {
 	list := []Process{}
 	for _, sl := range cs.slotsOf(alias) {
-		list = append(list, sl.process())
+		list = append(list, processOf(sl))
 	}
 	return list
 }
@@ -115,7 +130,7 @@ func (cs *children) log(alias string, limit int) (l Log) {
 	for _, sl := range cs.logged(alias) {
 		lines, earlier := sl.log.Lines(limit)
 		l.Earlier += earlier
-		slot := sl.process().Slot
+		slot := processOf(sl).Slot
 		for _, line := range lines {
 			l.Lines = append(l.Lines, LogLine{Slot: slot, At: line.At.UnixMilli(), Text: line.Text})
 		}

@@ -42,8 +42,8 @@ func (c *call) redactFailure(answer *mcp.Message) *mcp.Message {
 	failure := *answer.Err()
 	failure.Message = c.at.secrets(c.path.shown).Replace(failure.Message)
 	if ch := c.path.channel(); ch != nil {
-		if child, ok := ch.link.(*child); ok {
-			failure.Message = child.slot.log.Redact(failure.Message)
+		if l, ok := ch.link.(*childLink); ok {
+			failure.Message = l.child.slot.log.Redact(failure.Message)
 		}
 	}
 	if failure.Message == answer.Err().Message {

@@ -2,18 +2,30 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 )
 
-// A slot is this node's state for the process of one claim. It persists across process restarts.
+const (
+	firstRestart   = 250 * time.Millisecond // delay after the first consecutive failure
+	longestRestart = 30 * time.Second
+	provenAfter    = 10 * time.Second // a process that runs this long has started successfully
+)
+
+// errBarred reports that no process may start in a slot, because its claim is moving to another
+// node.
+var errBarred = errors.New("the slot does not allow a process to start")
+
+// A slot is this node's state for the process of one claim. It persists across process restarts,
+// and is safe for concurrent use.
 type slot struct {
-	name string // claim name
-	log  process.Log
+	name   string // claim name
+	log    process.Log
+	health health.Tracker // health of the current process
 
 	mu       sync.Mutex
 	child    *child // running or stopping; nil if there is none
@@ -25,13 +37,11 @@ type slot struct {
 	trouble  string        // reason for the last failure
 	start    *start        // pending start; nil if there is none or the process has responded
 	barred   bool          // no process may start, because the claim is moving to another node
-	of       *upstream     // the upstream client that failures are counted for
+	of       any           // the configuration that failures are counted for
 	inside   int           // client calls in flight
 	closed   bool          // no call may enter, because the claim is about to move
 	emptied  chan struct{} // closed when the slot is closed and empty; nil if there is no waiter
 	warm     *standby      // set while child is a usable standby
-
-	health health.Tracker // health of the current process
 }
 
 // A start tracks a process until its first response. The node owns the start, so it continues even
@@ -42,25 +52,19 @@ type start struct {
 	done  chan struct{} // closed when the start ends
 }
 
-// bar forbids or allows starting processes in the slot. It returns the current process.
-func (sl *slot) bar(on bool) *child {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	sl.barred = on
-	return sl.child
-}
-
-// enter admits a call, unless the claim is about to move. On success, the caller must call exit.
-func (sl *slot) enter() error {
+// enter admits a call, and returns false if the claim is about to move. On success, the caller must
+// call exit.
+func (sl *slot) enter() bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.closed {
-		return errNotHeld(sl.name)
+		return false
 	}
 	sl.inside++
-	return nil
+	return true
 }
 
+// exit ends a call that was admitted.
 func (sl *slot) exit() {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
@@ -87,19 +91,19 @@ func (sl *slot) empty(ctx context.Context) {
 	}
 }
 
-// serve assigns the slot to up, and resets failures that occurred under a different upstream
-// record.
-func (sl *slot) serve(up *upstream) {
+// serve assigns the slot to owner, a comparable value that identifies the configuration of the
+// process. It resets the failures that occurred under another owner.
+func (sl *slot) serve(owner any) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.of != nil && sl.of != up {
+	if sl.of != nil && sl.of != owner {
 		sl.failures, sl.after, sl.trouble = 0, time.Time{}, ""
 	}
-	sl.of = up
+	sl.of = owner
 }
 
 // clear stops the slot's previous process, which belongs to an older record, and waits for it to
-// exit. It then waits for the failure backoff.
+// exit. It then waits for the failure backoff. It returns errBarred if no process may start.
 func (sl *slot) clear(ctx context.Context) error {
 	for {
 		sl.mu.Lock()
@@ -107,14 +111,14 @@ func (sl *slot) clear(ctx context.Context) error {
 		sl.mu.Unlock()
 		switch {
 		case barred:
-			return errNotHeld(sl.name)
+			return errBarred
 		case c != nil:
-			c.ending.Store(true)
-			c.proc.Stop()
-			sl.gone(c)
+			c.stop()
 		case pause > 0:
-			if err := sleep(ctx, pause); err != nil {
-				return err
+			select {
+			case <-time.After(pause):
+			case <-ctx.Done():
+				return context.Cause(ctx)
 			}
 		default:
 			return nil
@@ -153,6 +157,7 @@ func (sl *slot) fail(trouble string) {
 	sl.after = time.Now().Add(min(firstRestart<<min(sl.failures-1, 10), longestRestart))
 }
 
+// lastEnd returns how the last process ended.
 func (sl *slot) lastEnd() string {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
@@ -181,53 +186,6 @@ func (sl *slot) down() (trouble string) {
 	return sl.trouble
 }
 
-func (sl *slot) process() Process {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	_, slot, _ := record.ParseChildClaim(sl.name)
-	p := Process{Slot: slot, Restarts: max(sl.starts, 1) - 1, Failures: sl.failures, LastExit: sl.ended}
-	if !sl.begun.IsZero() {
-		p.Since = sl.begun.UnixMilli()
-	}
-	if sl.child != nil {
-		p.Resident = sl.child.proc.Resident()
-		p.PID, p.Standby, p.Ready = sl.child.proc.PID(), sl.child.standby(), sl.warm != nil
-	}
-	if sl.start != nil && (sl.child != nil || sl.failures == 0) { // otherwise it is waiting to restart
-		p.Starting, p.Said = sl.start.begun.UnixMilli(), sl.log.Newest()
-	}
-	return p
-}
-
-// stand makes s available for promotion. It returns false if c is no longer the slot's process.
-func (sl *slot) stand(c *child, s *standby) bool {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.child != c {
-		return false
-	}
-	sl.warm = s
-	return true
-}
-
-// unstand withdraws s. It returns false if s was already promoted or removed.
-func (sl *slot) unstand(s *standby) bool {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.warm != s {
-		return false
-	}
-	sl.warm = nil
-	return true
-}
-
-// standing returns the slot's ready standby, or nil.
-func (sl *slot) standing() *standby {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	return sl.warm
-}
-
 // begin marks the slot as starting until end is called.
 func (sl *slot) begin() (end func()) {
 	s := &start{begun: time.Now(), done: make(chan struct{})}
@@ -244,11 +202,15 @@ func (sl *slot) begin() (end func()) {
 	}
 }
 
-// starting returns the start in progress, or nil.
-func (sl *slot) starting() *start {
+// starting returns a channel that is closed when the start in progress ends, or nil if there is
+// none.
+func (sl *slot) starting() <-chan struct{} {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	return sl.start
+	if sl.start == nil {
+		return nil
+	}
+	return sl.start.done
 }
 
 // installs reports whether the slot is starting a server that may be installing itself.
@@ -256,4 +218,55 @@ func (sl *slot) installs() bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	return sl.start != nil && sl.start.first && sl.child != nil
+}
+
+// barAndStop stops the slot's process, if any, and waits for it to exit. No process starts in the
+// slot until unbar is called.
+func (sl *slot) barAndStop() {
+	sl.mu.Lock()
+	sl.barred = true
+	c := sl.child
+	sl.mu.Unlock()
+	if c != nil {
+		c.stop()
+	}
+}
+
+// unbar allows processes to start again.
+func (sl *slot) unbar() {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.barred = false
+}
+
+// A slotStatus is a snapshot of a slot.
+type slotStatus struct {
+	PID        int   // 0 if no process is running
+	Resident   int64 // resident memory, including descendants, in bytes
+	Restarts   uint64
+	Failures   int    // consecutive
+	Since      int64  // start of the current or last process, in Unix ms; 0 if there was none
+	LastExit   string // how the previous process ended
+	Standby    bool
+	Ready      bool   // the standby can be promoted
+	Starting   int64  // when startup began, in Unix ms; 0 if not starting
+	LastOutput string // last line of output, while starting
+}
+
+// status returns the current state of the slot.
+func (sl *slot) status() slotStatus {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	s := slotStatus{Restarts: max(sl.starts, 1) - 1, Failures: sl.failures, LastExit: sl.ended}
+	if !sl.begun.IsZero() {
+		s.Since = sl.begun.UnixMilli()
+	}
+	if sl.child != nil {
+		s.Resident = sl.child.proc.Resident()
+		s.PID, s.Standby, s.Ready = sl.child.proc.PID(), sl.child.standby(), sl.warm != nil
+	}
+	if sl.start != nil && (sl.child != nil || sl.failures == 0) { // otherwise it is waiting to restart
+		s.Starting, s.LastOutput = sl.start.begun.UnixMilli(), sl.log.Newest()
+	}
+	return s
 }

@@ -1,9 +1,72 @@
 package upstream
 
+import "time"
+
 // A standby is an initialized process that can replace another node's process without a startup
 // delay. It runs under a separate claim, and receives no calls until its node acquires the primary
 // claim. Each slot has at most one standby in the cluster.
 type standby struct {
-	state *state
-	taken chan struct{} // closed when the standby is promoted
+	Session any // the caller's session with the process
+	Child   *child
+
+	taken chan struct{}
+}
+
+// promoted returns a channel that is closed when s is promoted.
+func (s *standby) promoted() <-chan struct{} { return s.taken }
+
+// stand makes c available for promotion. It returns nil if c is no longer the slot's process.
+func (sl *slot) stand(c *child, session any) *standby {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.child != c {
+		return nil
+	}
+	sl.warm = &standby{Session: session, Child: c, taken: make(chan struct{})}
+	return sl.warm
+}
+
+// unstand withdraws s. It returns false if s was already promoted or removed.
+func (sl *slot) unstand(s *standby) bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.warm != s {
+		return false
+	}
+	sl.warm = nil
+	return true
+}
+
+// standing reports whether the slot has a standby that is ready.
+func (sl *slot) standing() bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	return sl.warm != nil
+}
+
+// promote makes the standby the primary process, under the slot's claim with the given token. It
+// returns the standby and the age of its process, or nil if there is no usable standby. usable is
+// called with the slot locked.
+func (sl *slot) promote(token uint64, usable func(*standby) bool) (s *standby, age time.Duration) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	s = sl.warm
+	if s == nil || sl.barred || !usable(s) {
+		return nil, 0
+	}
+	sl.warm = nil
+	sl.child.hold.Store(&hold{sl.name, token})
+	close(s.taken)
+	return s, time.Since(sl.begun)
+}
+
+// stopStandby stops the slot's process if it is a standby, and waits for it to exit.
+func (sl *slot) stopStandby() {
+	sl.mu.Lock()
+	c := sl.child
+	sl.warm = nil
+	sl.mu.Unlock()
+	if c != nil && c.standby() {
+		c.stop()
+	}
 }

@@ -22,7 +22,7 @@ func (cs *children) seeStandby(ctx context.Context, alias, slot string, claim re
 	case err != nil || !up.wantsStandby(slot):
 		cs.dismiss(ctx, alias, slot, claim)
 	case owns:
-		if sl := cs.slot(record.ChildClaim(alias, slot)); sl.standing() == nil && sl.starting() == nil {
+		if sl := cs.table.slot(record.ChildClaim(alias, slot)); !sl.standing() && sl.starting() == nil {
 			cs.release(ctx, claim) // promoted, so another node may start a new standby
 		}
 	default:
@@ -41,10 +41,12 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 	if !held || token != claim.Token || owns || err != nil || !ok || !up.wantsStandby(slot) {
 		return false
 	}
-	end := cs.slot(up.claim(k)).begin()
+	end := cs.table.slot(up.claim(k)).begin()
 	st, c, err := up.initializeChild(ctx, k, claim.Name, new(Caller))
-	ready := &standby{state: st, taken: make(chan struct{})}
-	stands := err == nil && c.slot.stand(c, ready)
+	var ready *standby
+	if err == nil {
+		ready = c.slot.stand(c, st)
+	}
 	end()
 	if notDone(err) { // the claim is moving
 		return sleep(ctx, handOver) == nil
@@ -53,12 +55,12 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 		up.log.Warn("standby not usable", "claim", claim.Name, "error", err)
 		return ctx.Err() == nil
 	}
-	if !stands {
+	if ready == nil {
 		return true
 	}
 	up.log.Info("standby is ready", "claim", claim.Name, "pid", c.proc.PID())
 	select {
-	case <-ready.taken:
+	case <-ready.promoted():
 		return false
 	case <-st.channel.mux.Done():
 		return true
@@ -76,37 +78,30 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 func (up *upstream) promote(k key) *state {
 	cs, name := up.ups.children, up.claim(k)
 	token, held := up.ups.o.Children.Claims.Held(name)
-	sl := cs.slot(name)
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	s := sl.warm
-	if s == nil || !held || sl.barred || s.state.channel.up != up || s.state.channel.broken() {
+	sl := cs.table.slot(name)
+	if !held {
 		return nil
 	}
-	sl.warm = nil
-	sl.child.hold.Store(&hold{name, token})
-	close(s.taken)
+	s, age := sl.promote(token, func(s *standby) bool {
+		ch := s.Session.(*state).channel
+		return ch.up == up && !ch.broken()
+	})
+	if s == nil {
+		return nil
+	}
 	up.metrics.tookOver()
-	up.log.Info("standby has taken over", "claim", name, "pid", sl.child.proc.PID(), "token", token, "waited", time.Since(sl.begun).Round(time.Millisecond).String())
+	up.log.Info("standby has taken over", "claim", name, "pid", s.Child.proc.PID(), "token", token, "waited", age.Round(time.Millisecond).String())
 	cs.look() // to release the standby claim
-	return s.state
+	return s.Session.(*state)
 }
 
 // dismiss stops the standby of a slot and releases its claim.
 func (cs *children) dismiss(ctx context.Context, alias, slot string, claim record.Claim) {
-	sl := cs.slot(record.ChildClaim(alias, slot))
-	sl.mu.Lock()
-	c := sl.child
-	sl.warm = nil
-	sl.mu.Unlock()
-	if c != nil && c.standby() {
-		c.ending.Store(true)
-		c.proc.Stop()
-		sl.gone(c)
-	}
+	sl := cs.table.slot(record.ChildClaim(alias, slot))
+	sl.stopStandby()
 	cs.release(ctx, claim)
 	if _, owns := cs.ups.o.Children.Claims.Held(sl.name); !owns {
-		cs.forget(sl)
+		cs.table.forget(sl)
 	}
 }
 

@@ -58,7 +58,7 @@ func (up *upstream) await(ctx context.Context, k key, c *Caller, m *mcp.Message,
 			return err
 		}
 		if sink != nil {
-			p := up.ups.children.slot(up.claim(k)).process()
+			p := processOf(up.ups.children.table.slot(up.claim(k)))
 			up.reportStart(p.outlook(), time.Since(begun), m, sink)
 		}
 	}
