@@ -11,13 +11,14 @@ import (
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
 func TestBlankLinesOfAProcessHoldNothingOfTheBudget(t *testing.T) {
 	budget := new(counter)
 	blank := membudget.NewReader(t.Context(), strings.NewReader(strings.Repeat(" \n", 8*membudget.MaxRead)), &membudget.Meter{Budget: budget})
 	blank.Persistent = true
-	if err := new(channel).readChild(process.NewLines(blank, MaxMessage), blank, &child{slot: new(slot)}); err != io.EOF {
+	if err := new(channel).readChild(process.NewLines(blank, MaxMessage), blank, &stdio.Child{Slot: new(stdio.Slot)}); err != io.EOF {
 		t.Errorf("reading ended with %v", err)
 	}
 	if budget.held != 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
 const unasked = `{"jsonrpc":"2.0","id":1,"result":{}}`
@@ -25,15 +26,15 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	output := strings.Repeat("loading\n"+unasked+"\n", 5000) + answer + "\n"
 	lines := membudget.NewReader(t.Context(), strings.NewReader(output), &membudget.Meter{Budget: new(counter)})
 	lines.Persistent = true
-	ch, sl := newChannel(up.sites.all[0], nil, false), new(slot)
+	ch, sl := newChannel(up.sites.all[0], nil, false), new(stdio.Slot)
 	in := ch.mux.Register("7", 0, false)
-	if err := ch.readChild(process.NewLines(lines, MaxMessage), lines, &child{slot: sl}); err != io.EOF {
+	if err := ch.readChild(process.NewLines(lines, MaxMessage), lines, &stdio.Child{Slot: sl}); err != io.EOF {
 		t.Errorf("reading ended with %v", err)
 	}
 	if in.Drain(nil) == nil {
 		t.Error("the answer behind them was not read")
 	}
-	if kept, _ := sl.log.Lines(10000); len(kept) == 0 || len(kept) > 80 {
+	if kept, _ := sl.Log.Lines(10000); len(kept) == 0 || len(kept) > 80 {
 		t.Errorf("%d lines in the log", len(kept))
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
 // Defaults for stdio upstreams.
@@ -149,30 +150,30 @@ type children struct {
 
 	leaving atomic.Bool // no more processes may start
 
-	table *slotTable
+	table *stdio.Table
 
 	mu   sync.Mutex
 	kept map[string]bool // claims that have a keeper
 }
 
 func newChildren(u *Upstreams) *children {
-	return &children{ups: u, kick: make(chan struct{}, 1), table: newSlotTable(DefaultCheckThreshold), kept: make(map[string]bool)}
+	return &children{ups: u, kick: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), kept: make(map[string]bool)}
 }
 
 // A childLink is the link to a process.
 type childLink struct {
 	of    *children
-	child *child
+	child *stdio.Child
 }
 
 // send writes one message to the process. It writes nothing unless this node holds the claim.
 func (l *childLink) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
 	c := l.child
 	if !l.of.holds(c) {
-		c.proc.Kill("this node lost the lock on the process")
-		return &httpclient.NotSentError{Err: errNotHeld(c.slot.name)}
+		c.Proc.Kill("this node lost the lock on the process")
+		return &httpclient.NotSentError{Err: errNotHeld(c.Slot.Name)}
 	}
-	err := c.proc.Send(ctx, m.Bytes())
+	err := c.Proc.Send(ctx, m.Bytes())
 	if process.NotSent(err) {
 		return &httpclient.NotSentError{Err: err}
 	}
@@ -180,8 +181,8 @@ func (l *childLink) send(ctx context.Context, m *mcp.Message, _ http.Header) err
 }
 
 // holds reports whether this node currently holds the claim that c runs under.
-func (cs *children) holds(c *child) bool {
-	name, token := c.claim()
+func (cs *children) holds(c *stdio.Child) bool {
+	name, token := c.Claim()
 	current, ok := cs.ups.o.Children.Claims.Held(name)
 	return ok && current == token
 }
@@ -189,37 +190,37 @@ func (cs *children) holds(c *child) bool {
 // handshakeChild returns a session with the process for k. It promotes a standby or starts a new
 // process. If a standby is still starting, it waits for the standby.
 func (up *upstream) handshakeChild(ctx context.Context, k key, c *Caller) (*state, error) {
-	sl := up.ups.children.table.slot(up.claim(k))
+	sl := up.ups.children.table.Slot(up.claim(k))
 	for {
 		if st := up.promote(k); st != nil {
 			return st, nil
 		}
-		before := sl.starting()
+		before := sl.Starting()
 		if before == nil {
 			break
 		}
 		select {
 		case <-before:
 		case <-ctx.Done():
-			return nil, errNotHeld(sl.name)
+			return nil, errNotHeld(sl.Name)
 		}
 	}
-	defer sl.begin()()
-	st, _, err := up.initializeChild(ctx, k, sl.name, c)
+	defer sl.BeginStart()()
+	st, _, err := up.initializeChild(ctx, k, sl.Name, c)
 	return st, err
 }
 
 // initializeChild starts the process for k under claim and opens a session with it. It first waits
 // for the backoff from the last failure. A shared process is not given any caller's capabilities.
-func (up *upstream) initializeChild(ctx context.Context, k key, claim string, c *Caller) (*state, *child, error) {
+func (up *upstream) initializeChild(ctx context.Context, k key, claim string, c *Caller) (*state, *stdio.Child, error) {
 	if k.mode == modeShared {
 		c = new(Caller)
 	}
 	cs := up.ups.children
-	sl := cs.table.slot(up.claim(k))
-	sl.serve(up)
-	if err := sl.clear(ctx); errors.Is(err, errBarred) {
-		return nil, nil, errNotHeld(sl.name)
+	sl := cs.table.Slot(up.claim(k))
+	sl.SetOwner(up)
+	if err := sl.Prepare(ctx); errors.Is(err, stdio.ErrBlocked) {
+		return nil, nil, errNotHeld(sl.Name)
 	} else if err != nil {
 		return nil, nil, err
 	}
@@ -227,7 +228,7 @@ func (up *upstream) initializeChild(ctx context.Context, k key, claim string, c 
 	if !ok {
 		return nil, nil, up.notStarted(sl, fmt.Errorf("the node has no command %q", up.rec.Command))
 	}
-	ran, over, err := cs.table.turn(ctx, up.rec.Command, command)
+	ran, over, err := cs.table.AwaitInstall(ctx, up.rec.Command, command)
 	if err != nil {
 		return nil, nil, errNotHeld(claim)
 	}
@@ -251,27 +252,27 @@ func (up *upstream) initializeChild(ctx context.Context, k key, claim string, c 
 
 // handshakeFailed stops a process whose handshake failed and returns the error to report. A process
 // that was stopped on purpose does not count as failed.
-func (up *upstream) handshakeFailed(ctx context.Context, ch *channel, c *child, claim string, err error) error {
-	unwanted := ctx.Err() != nil || c.stopping()
+func (up *upstream) handshakeFailed(ctx context.Context, ch *channel, c *stdio.Child, claim string, err error) error {
+	unwanted := ctx.Err() != nil || c.Stopping()
 	ended := ch.broken()
 	ch.close()
 	if unwanted {
 		return errNotHeld(claim)
 	}
-	sl := c.slot
+	sl := c.Slot
 	up.failed.Store(sl)
 	if ended {
-		return up.childFault("exited before it was ready: " + sl.lastEnd())
+		return up.childFault("exited before it was ready: " + sl.LastExit())
 	}
 	if fault.Of(err) != fault.Timeout {
-		sl.failed("it cannot be used: " + fault.As(up.fault(err)).Message)
+		sl.RecordFailure("it cannot be used: " + fault.As(up.fault(err)).Message)
 		return err
 	}
 	what := fmt.Sprintf("did not respond within %v of starting", ch.startupTimeout)
-	if said := sl.log.Newest(); said != "" {
+	if said := sl.Log.Newest(); said != "" {
 		what += ": " + said
 	}
-	sl.failed("it " + what)
+	sl.RecordFailure("it " + what)
 	f := up.childFault(what)
 	f.Hint += fmt.Sprintf("; to allow more time, run: mcpraft upstreams set %s --request-timeout 30m", up.rec.Alias)
 	return f
@@ -284,30 +285,30 @@ func (up *upstream) childFault(what string) *fault.Error {
 }
 
 // notStarted records a failure to start a process and returns the error to report.
-func (up *upstream) notStarted(sl *slot, err error) error {
-	sl.log.Say("mcpraft: not started: " + err.Error())
+func (up *upstream) notStarted(sl *stdio.Slot, err error) error {
+	sl.Log.Say("mcpraft: not started: " + err.Error())
 	up.failed.Store(sl)
-	sl.failed("it cannot be started: " + err.Error())
+	sl.RecordFailure("it cannot be started: " + err.Error())
 	return up.childFault("cannot be started: " + err.Error())
 }
 
 // startChild starts the process for k under the named claim. first is set if the command has not
 // yet run on this node.
-func (up *upstream) startChild(k key, name string, sl *slot, command process.Command, first bool) (*channel, *child, error) {
+func (up *upstream) startChild(k key, name string, sl *stdio.Slot, command process.Command, first bool) (*channel, *stdio.Child, error) {
 	o := &up.ups.o.Children
 	token, held := o.Claims.Held(name)
 	if !held || up.ups.children.leaving.Load() {
 		return nil, nil, errNotHeld(name)
 	}
-	proc, err := o.Runner.Start(command, &sl.log, func(t process.Trouble) {
+	proc, err := o.Runner.Start(command, &sl.Log, func(t process.Trouble) {
 		up.metrics.troubled(string(t))
 		up.log.Warn("process has a problem", "claim", name, "reason", string(t))
 	})
 	if err != nil {
 		return nil, nil, up.notStarted(sl, err)
 	}
-	c := newChild(sl, proc, name, token)
-	restarted, ok := up.ups.children.table.adopt(c, first, up.checks.threshold)
+	c := stdio.NewChild(sl, proc, name, token)
+	restarted, ok := up.ups.children.table.Add(c, first, up.checks.threshold)
 	if !ok { // the claim is moving; the process has received nothing
 		proc.Kill("its lock is being transferred")
 		<-proc.Done()
@@ -319,7 +320,7 @@ func (up *upstream) startChild(k key, name string, sl *slot, command process.Com
 	}
 	ch := newChannel(up.sites.all[0], &childLink{up.ups.children, c}, k.mode == modeShared)
 	living, stop := context.WithCancel(context.Background())
-	ch.stop = func() { c.markStopping(); stop() }
+	ch.stop = func() { c.MarkStopping(); stop() }
 	context.AfterFunc(living, proc.Stop)
 	if !up.ups.own(func() { ch.runChild(living, c) }) {
 		stop()
@@ -332,27 +333,27 @@ func (up *upstream) startChild(k key, name string, sl *slot, command process.Com
 }
 
 // runChild reads the output of the process until it exits.
-func (ch *channel) runChild(ctx context.Context, c *child) {
+func (ch *channel) runChild(ctx context.Context, c *stdio.Child) {
 	defer ch.end(nil)
 	m := &membudget.Meter{Budget: ch.up.ups.o.Budget}
 	defer m.Release()
-	metered := membudget.NewReader(ctx, c.proc, m)
+	metered := membudget.NewReader(ctx, c.Proc, m)
 	metered.Persistent = true
 	err := ch.readChild(process.NewLines(metered, MaxMessage), metered, c)
-	if err != io.EOF && !c.stopping() {
-		c.proc.Kill(err.Error())
+	if err != io.EOF && !c.Stopping() {
+		c.Proc.Kill(err.Error())
 	}
 	select {
-	case <-c.proc.Done():
+	case <-c.Proc.Done():
 	case <-time.After(endGrace): // it closed its output but is still running
-		c.proc.Stop()
+		c.Proc.Stop()
 	}
-	c.proc.Close()
+	c.Proc.Close()
 	ch.up.ups.children.ended(ch, c)
 }
 
-func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c *child) error {
-	noise := newNoiseFilter(&c.slot.log, clean)
+func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c *stdio.Child) error {
+	noise := stdio.NewNoiseFilter(&c.Slot.Log, clean)
 	for {
 		line, err := lines.Next()
 		if err != nil {
@@ -366,25 +367,25 @@ func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c 
 		case err == nil:
 			ch.up.childAnswered(c)
 		case metered.Truncated:
-			c.slot.log.Say("mcpraft: dropped a message: in-flight messages on this node use all the memory reserved for them")
+			c.Slot.Log.Say("mcpraft: dropped a message: in-flight messages on this node use all the memory reserved for them")
 		default:
 			ch.up.metrics.garbage()
-			noise.skip(line)
+			noise.Skip(line)
 		}
 		metered.Release()
 	}
 }
 
 // ended is called by a process's goroutine after the process has exited.
-func (cs *children) ended(ch *channel, c *child) {
-	cs.table.exited(c)
+func (cs *children) ended(ch *channel, c *stdio.Child) {
+	cs.table.Exited(c)
 	log := ch.up.log.Info
-	if !c.stopping() {
+	if !c.Stopping() {
 		log = ch.up.log.Warn
 		ch.up.metrics.crashed()
-		ch.up.failed.Store(c.slot)
+		ch.up.failed.Store(c.Slot)
 	}
-	log("process ended", "claim", c.slot.name, "how", c.proc.Err().Error())
+	log("process ended", "claim", c.Slot.Name, "how", c.Proc.Err().Error())
 }
 
 // sharedKey is the inverse of childSlot for shared processes.

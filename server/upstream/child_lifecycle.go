@@ -55,7 +55,7 @@ func (cs *children) tend(ctx context.Context) {
 			cs.ups.o.Logger.Debug("cannot read process locks", "error", err)
 			continue
 		}
-		cs.table.forgetLost(cs.lost)
+		cs.table.RemoveLost(cs.lost)
 		cs.disconnectLost()
 		for _, claim := range own {
 			cs.see(ctx, claim)
@@ -70,7 +70,7 @@ func (cs *children) fence(ctx context.Context) {
 		return
 	}
 	for sleep(ctx, fenceEvery) == nil {
-		cs.table.killFenced(cs.holds)
+		cs.table.KillFenced(cs.holds)
 	}
 }
 
@@ -123,7 +123,7 @@ func (up *upstream) wants(slot string) bool {
 // unused reports whether a claim is older than unusedAfter and has no session or starting process
 // on this node.
 func (up *upstream) unused(claim record.Claim) bool {
-	if time.Since(claim.Acquired.Time()) < unusedAfter || up.ups.children.table.slot(claim.Name).starting() != nil {
+	if time.Since(claim.Acquired.Time()) < unusedAfter || up.ups.children.table.Slot(claim.Name).Starting() != nil {
 		return false
 	}
 	up.mu.Lock()
@@ -142,16 +142,16 @@ func (cs *children) giveUp(ctx context.Context, name string) {
 	if !held {
 		return
 	}
-	sl := cs.table.slot(name)
-	sl.barAndStop()
+	sl := cs.table.Slot(name)
+	sl.BlockAndStop()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseLimit)
 	defer cancel()
 	if err := cs.ups.o.Children.Claims.Release(ctx, name, token); err != nil {
-		sl.unbar()
+		sl.Unblock()
 		cs.ups.o.Logger.Warn("cannot release a process lock", "claim", name, "error", err)
 		return
 	}
-	cs.table.forget(sl)
+	cs.table.Remove(sl)
 }
 
 // lost reports whether neither the named claim nor its standby claim is assigned to this node,
@@ -256,13 +256,13 @@ func (cs *children) recover(ctx context.Context, up *upstream, claim record.Clai
 
 // move stops the process of a claim and transfers the claim to another node.
 func (cs *children) move(ctx context.Context, up *upstream, claim record.Claim) error {
-	sl := cs.table.slot(claim.Name)
-	sl.barAndStop()
+	sl := cs.table.Slot(claim.Name)
+	sl.BlockAndStop()
 	if err := cs.ups.o.Children.Claims.Move(ctx, claim.Name, claim.Token, up.rec.Command); err != nil {
-		sl.unbar()
+		sl.Unblock()
 		return err
 	}
-	cs.table.forget(sl)
+	cs.table.Remove(sl)
 	return nil
 }
 
@@ -308,7 +308,7 @@ func (cs *children) leave(ctx, calls context.Context, claim record.Claim) {
 		cs.leaveConnections(ctx, calls, alias, claim)
 		return
 	}
-	cs.table.slot(claim.Name).empty(calls)
+	cs.table.Slot(claim.Name).Drain(calls)
 	up, err := cs.ups.find(alias)
 	if err == nil && record.SharedSlot(slot) && up.wants(slot) {
 		if err := cs.move(ctx, up, claim); err == nil {

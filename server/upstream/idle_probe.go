@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
 // probeWhenIdle probes a process whenever it has been silent for the check interval, and kills it
 // when consecutive failures reach the threshold. The keeper then handles the failure as the
 // upstream record specifies. probeWhenIdle returns when the process ends.
-func (ch *channel) probeWhenIdle(c *child, st *state) {
-	k, h := ch.up.checks, &c.slot.health
+func (ch *channel) probeWhenIdle(c *stdio.Child, st *state) {
+	k, h := ch.up.checks, &c.Slot.Health
 	knowsPing, sign := false, mcp.Ping
 	if st.version.Modern() {
 		sign = mcp.Discover // the modern era has no ping
@@ -34,15 +35,15 @@ func (ch *channel) probeWhenIdle(c *child, st *state) {
 			ch.probe(st, mcp.ToolsList)
 		}
 		took = time.Since(begun)
-		if h.LastResponse() != before || ch.broken() || c.stopping() {
+		if h.LastResponse() != before || ch.broken() || c.Stopping() {
 			continue
 		}
 		if h.RecordFailure("it does not respond to pings") {
-			claim, _ := c.claim()
-			ch.up.log.Warn("process is failing", "claim", claim, "pid", c.proc.PID(), "failures", k.threshold)
+			claim, _ := c.Claim()
+			ch.up.log.Warn("process is failing", "claim", claim, "pid", c.Proc.PID(), "failures", k.threshold)
 		}
 		if h.Failures() >= k.threshold {
-			c.proc.Kill(fmt.Sprintf("it did not respond to %d consecutive probes", k.threshold))
+			c.Proc.Kill(fmt.Sprintf("it did not respond to %d consecutive probes", k.threshold))
 			return
 		}
 	}
@@ -58,9 +59,9 @@ func (ch *channel) probe(st *state, method string) bool {
 }
 
 // childAnswered records that the process has sent a message.
-func (up *upstream) childAnswered(c *child) {
-	if changed, after := c.slot.health.RecordResponse(); changed {
-		up.log.Info("process has recovered", "claim", c.slot.name, "pid", c.proc.PID(), "after", after.Round(time.Millisecond).String())
+func (up *upstream) childAnswered(c *stdio.Child) {
+	if changed, after := c.Slot.Health.RecordResponse(); changed {
+		up.log.Info("process has recovered", "claim", c.Slot.Name, "pid", c.Proc.PID(), "after", after.Round(time.Millisecond).String())
 	}
 }
 
@@ -70,10 +71,10 @@ func (cs *children) health(alias string) []Health {
 	list := []Health{}
 	for _, sl := range cs.slotsOf(alias) {
 		p := processOf(sl)
-		h := healthOf(p.Slot, sl.health.Status())
+		h := healthOf(p.Slot, sl.Health.Status())
 		h.InUse = p.PID != 0 && !p.Standby
 		h.Starting, h.Said = p.Starting, p.Said
-		if trouble := sl.down(); trouble != "" && !h.Failing {
+		if trouble := sl.DownReason(); trouble != "" && !h.Failing {
 			h.Failing, h.Failures, h.Reason = true, p.Failures, trouble
 		}
 		list = append(list, h)

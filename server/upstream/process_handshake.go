@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
 // initializeProcess opens a session with a newly started process, using initialize (which all
@@ -17,7 +18,7 @@ import (
 // If the process rejects one method, or reads it and stays silent, initializeProcess tries the
 // other. If the process exits, the next process gets the other method first, unless an earlier
 // process accepted initialize.
-func (up *upstream) initializeProcess(ctx context.Context, c *Caller, ch *channel, started *child) (*state, error) {
+func (up *upstream) initializeProcess(ctx context.Context, c *Caller, ch *channel, started *stdio.Child) (*state, error) {
 	if version := up.pinned(); version != "" {
 		return up.handshakeAs(ctx, c, ch, version.Modern())
 	}
@@ -38,7 +39,7 @@ func (up *upstream) initializeProcess(ctx context.Context, c *Caller, ch *channe
 // first, or if doubted is set and the process is silent for handshakeLimit. A process that has not
 // read the first request is still being installed, and gets no second request because that might
 // make it exit.
-func (up *upstream) tryHandshake(ctx context.Context, c *Caller, ch *channel, started *child, modern, doubted bool) (*state, error) {
+func (up *upstream) tryHandshake(ctx context.Context, c *Caller, ch *channel, started *stdio.Child, modern, doubted bool) (*state, error) {
 	type greeting struct {
 		modern bool
 		state  *state
@@ -73,7 +74,7 @@ func (up *upstream) tryHandshake(ctx context.Context, c *Caller, ch *channel, st
 				ask(!modern)
 			}
 		case <-silence.C:
-			if doubted && !both && started.proc.HasRead() {
+			if doubted && !both && started.Proc.HasRead() {
 				both = true
 				ask(!modern)
 			}

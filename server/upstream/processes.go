@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
 // MaxLogLines is the maximum number of lines that Log returns.
@@ -80,14 +81,14 @@ func (r *remote) serveHealth(_ context.Context, _ peer.From, q *processesRequest
 	return r.ups.health(q.Alias), nil
 }
 
-// slotsOf returns the slots of an upstream, sorted by name.
-func (cs *children) slotsOf(alias string) []*slot {
-	return cs.table.slotsOf(record.ChildClaim(alias, ""))
+// Slots returns the slots of an upstream, sorted by name.
+func (cs *children) slotsOf(alias string) []*stdio.Slot {
+	return cs.table.Slots(record.ChildClaim(alias, ""))
 }
 
-func processOf(sl *slot) Process {
-	_, name, _ := record.ParseChildClaim(sl.name)
-	s := sl.status()
+func processOf(sl *stdio.Slot) Process {
+	_, name, _ := record.ParseChildClaim(sl.Name)
+	s := sl.Status()
 	return Process{
 		Slot: name, PID: s.PID, Restarts: s.Restarts, Failures: s.Failures, Since: s.Since, LastExit: s.LastExit,
 		Standby: s.Standby, Ready: s.Ready, Resident: s.Resident, Starting: s.Starting, Said: s.LastOutput,
@@ -113,7 +114,7 @@ func (cs *children) running(alias string) (n int) {
 }
 
 // logged returns the slots whose logs Log includes.
-func (cs *children) logged(alias string) []*slot {
+func (cs *children) logged(alias string) []*stdio.Slot {
 	list := cs.slotsOf(alias)
 	up, err := cs.ups.find(alias)
 	if err != nil {
@@ -128,7 +129,7 @@ func (cs *children) logged(alias string) []*slot {
 func (cs *children) log(alias string, limit int) (l Log) {
 	limit = min(max(limit, 0), MaxLogLines)
 	for _, sl := range cs.logged(alias) {
-		lines, earlier := sl.log.Lines(limit)
+		lines, earlier := sl.Log.Lines(limit)
 		l.Earlier += earlier
 		slot := processOf(sl).Slot
 		for _, line := range lines {

@@ -43,7 +43,7 @@ func (c *call) redactFailure(answer *mcp.Message) *mcp.Message {
 	failure.Message = c.at.secrets(c.path.shown).Replace(failure.Message)
 	if ch := c.path.channel(); ch != nil {
 		if l, ok := ch.link.(*childLink); ok {
-			failure.Message = l.child.slot.log.Redact(failure.Message)
+			failure.Message = l.child.Slot.Log.Redact(failure.Message)
 		}
 	}
 	if failure.Message == answer.Err().Message {

@@ -179,11 +179,11 @@ func (up *upstream) callChild(ctx context.Context, k key, c *Caller, m *mcp.Mess
 		answer, err := answered(err, m.ID())
 		return answer, up.count(err)
 	}
-	sl := up.ups.children.table.slot(up.claim(k))
-	if !sl.enter() {
-		return nil, errNotHeld(sl.name)
+	sl := up.ups.children.table.Slot(up.claim(k))
+	if !sl.Enter() {
+		return nil, errNotHeld(sl.Name)
 	}
-	defer sl.exit()
+	defer sl.Exit()
 	if k.mode == modeShared && sink != nil {
 		sink = deafSink{sink, up}
 	}
@@ -248,7 +248,7 @@ func (up *upstream) endHeld(ctx context.Context, k key, c *Caller) {
 	if s != nil {
 		s.drop()
 	}
-	if up.ups.children.table.slot(up.claim(k)).installs() {
+	if up.ups.children.table.Slot(up.claim(k)).Installing() {
 		return // let the installation finish first, or the next caller would start over
 	}
 	up.ups.children.giveUp(ctx, up.claim(k))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
 // wantsStandby reports whether the current upstream record calls for a standby for the slot.
@@ -22,7 +23,7 @@ func (cs *children) seeStandby(ctx context.Context, alias, slot string, claim re
 	case err != nil || !up.wantsStandby(slot):
 		cs.dismiss(ctx, alias, slot, claim)
 	case owns:
-		if sl := cs.table.slot(record.ChildClaim(alias, slot)); !sl.standing() && sl.starting() == nil {
+		if sl := cs.table.Slot(record.ChildClaim(alias, slot)); !sl.HasStandby() && sl.Starting() == nil {
 			cs.release(ctx, claim) // promoted, so another node may start a new standby
 		}
 	default:
@@ -41,11 +42,11 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 	if !held || token != claim.Token || owns || err != nil || !ok || !up.wantsStandby(slot) {
 		return false
 	}
-	end := cs.table.slot(up.claim(k)).begin()
+	end := cs.table.Slot(up.claim(k)).BeginStart()
 	st, c, err := up.initializeChild(ctx, k, claim.Name, new(Caller))
-	var ready *standby
+	var ready *stdio.Standby
 	if err == nil {
-		ready = c.slot.stand(c, st)
+		ready = c.Slot.OfferStandby(c, st)
 	}
 	end()
 	if notDone(err) { // the claim is moving
@@ -58,16 +59,16 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 	if ready == nil {
 		return true
 	}
-	up.log.Info("standby is ready", "claim", claim.Name, "pid", c.proc.PID())
+	up.log.Info("standby is ready", "claim", claim.Name, "pid", c.Proc.PID())
 	select {
-	case <-ready.promoted():
+	case <-ready.Promoted():
 		return false
 	case <-st.channel.mux.Done():
 		return true
 	case <-up.living.Done():
 	case <-ctx.Done():
 	}
-	if c.slot.unstand(ready) {
+	if c.Slot.WithdrawStandby(ready) {
 		st.channel.close()
 	}
 	return ctx.Err() == nil
@@ -78,11 +79,11 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 func (up *upstream) promote(k key) *state {
 	cs, name := up.ups.children, up.claim(k)
 	token, held := up.ups.o.Children.Claims.Held(name)
-	sl := cs.table.slot(name)
+	sl := cs.table.Slot(name)
 	if !held {
 		return nil
 	}
-	s, age := sl.promote(token, func(s *standby) bool {
+	s, age := sl.Promote(token, func(s *stdio.Standby) bool {
 		ch := s.Session.(*state).channel
 		return ch.up == up && !ch.broken()
 	})
@@ -90,18 +91,18 @@ func (up *upstream) promote(k key) *state {
 		return nil
 	}
 	up.metrics.tookOver()
-	up.log.Info("standby has taken over", "claim", name, "pid", s.Child.proc.PID(), "token", token, "waited", age.Round(time.Millisecond).String())
+	up.log.Info("standby has taken over", "claim", name, "pid", s.Child.Proc.PID(), "token", token, "waited", age.Round(time.Millisecond).String())
 	cs.look() // to release the standby claim
 	return s.Session.(*state)
 }
 
 // dismiss stops the standby of a slot and releases its claim.
 func (cs *children) dismiss(ctx context.Context, alias, slot string, claim record.Claim) {
-	sl := cs.table.slot(record.ChildClaim(alias, slot))
-	sl.stopStandby()
+	sl := cs.table.Slot(record.ChildClaim(alias, slot))
+	sl.StopStandby()
 	cs.release(ctx, claim)
-	if _, owns := cs.ups.o.Children.Claims.Held(sl.name); !owns {
-		cs.table.forget(sl)
+	if _, owns := cs.ups.o.Children.Claims.Held(sl.Name); !owns {
+		cs.table.Remove(sl)
 	}
 }
 

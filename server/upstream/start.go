@@ -58,7 +58,7 @@ func (up *upstream) await(ctx context.Context, k key, c *Caller, m *mcp.Message,
 			return err
 		}
 		if sink != nil {
-			p := processOf(up.ups.children.table.slot(up.claim(k)))
+			p := processOf(up.ups.children.table.Slot(up.claim(k)))
 			up.reportStart(p.outlook(), time.Since(begun), m, sink)
 		}
 	}

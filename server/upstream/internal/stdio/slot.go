@@ -1,4 +1,4 @@
-package upstream
+package stdio
 
 import (
 	"context"
@@ -16,19 +16,19 @@ const (
 	provenAfter    = 10 * time.Second // a process that runs this long has started successfully
 )
 
-// errBarred reports that no process may start in a slot, because its claim is moving to another
+// ErrBlocked reports that no process may start in a slot, because its claim is moving to another
 // node.
-var errBarred = errors.New("the slot does not allow a process to start")
+var ErrBlocked = errors.New("the slot does not allow a process to start")
 
-// A slot is this node's state for the process of one claim. It persists across process restarts,
+// A Slot is this node's state for the process of one claim. It persists across process restarts,
 // and is safe for concurrent use.
-type slot struct {
-	name   string // claim name
-	log    process.Log
-	health health.Tracker // health of the current process
+type Slot struct {
+	Name   string // claim name
+	Log    process.Log
+	Health health.Tracker // health of the current process
 
 	mu       sync.Mutex
-	child    *child // running or stopping; nil if there is none
+	child    *Child // running or stopping; nil if there is none
 	starts   uint64
 	failures int           // consecutive
 	after    time.Time     // earliest time for the next start
@@ -41,7 +41,7 @@ type slot struct {
 	inside   int           // client calls in flight
 	closed   bool          // no call may enter, because the claim is about to move
 	emptied  chan struct{} // closed when the slot is closed and empty; nil if there is no waiter
-	warm     *standby      // set while child is a usable standby
+	warm     *Standby      // set while child is a usable standby
 }
 
 // A start tracks a process until its first response. The node owns the start, so it continues even
@@ -52,9 +52,9 @@ type start struct {
 	done  chan struct{} // closed when the start ends
 }
 
-// enter admits a call, and returns false if the claim is about to move. On success, the caller must
+// Enter admits a call, and returns false if the claim is about to move. On success, the caller must
 // call exit.
-func (sl *slot) enter() bool {
+func (sl *Slot) Enter() bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.closed {
@@ -64,8 +64,8 @@ func (sl *slot) enter() bool {
 	return true
 }
 
-// exit ends a call that was admitted.
-func (sl *slot) exit() {
+// Exit ends a call that was admitted.
+func (sl *Slot) Exit() {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.inside--; sl.inside == 0 && sl.emptied != nil {
@@ -74,8 +74,8 @@ func (sl *slot) exit() {
 	}
 }
 
-// empty stops admitting calls and waits until the running calls finish or ctx ends.
-func (sl *slot) empty(ctx context.Context) {
+// Drain stops admitting calls and waits until the running calls finish or ctx ends.
+func (sl *Slot) Drain(ctx context.Context) {
 	emptied := make(chan struct{})
 	sl.mu.Lock()
 	sl.closed = true
@@ -91,9 +91,9 @@ func (sl *slot) empty(ctx context.Context) {
 	}
 }
 
-// serve assigns the slot to owner, a comparable value that identifies the configuration of the
+// SetOwner assigns the slot to owner, a comparable value that identifies the configuration of the
 // process. It resets the failures that occurred under another owner.
-func (sl *slot) serve(owner any) {
+func (sl *Slot) SetOwner(owner any) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.of != nil && sl.of != owner {
@@ -102,16 +102,16 @@ func (sl *slot) serve(owner any) {
 	sl.of = owner
 }
 
-// clear stops the slot's previous process, which belongs to an older record, and waits for it to
-// exit. It then waits for the failure backoff. It returns errBarred if no process may start.
-func (sl *slot) clear(ctx context.Context) error {
+// Prepare stops the slot's previous process, which belongs to an older record, and waits for it to
+// exit. It then waits for the failure backoff. It returns ErrBlocked if no process may start.
+func (sl *Slot) Prepare(ctx context.Context) error {
 	for {
 		sl.mu.Lock()
 		c, pause, barred := sl.child, time.Until(sl.after), sl.barred
 		sl.mu.Unlock()
 		switch {
 		case barred:
-			return errBarred
+			return ErrBlocked
 		case c != nil:
 			c.stop()
 		case pause > 0:
@@ -127,13 +127,13 @@ func (sl *slot) clear(ctx context.Context) error {
 }
 
 // gone records that a process has exited.
-func (sl *slot) gone(c *child) {
+func (sl *Slot) gone(c *Child) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.child != c {
 		return
 	}
-	sl.child, sl.ended, sl.warm = nil, c.proc.How(), nil
+	sl.child, sl.ended, sl.warm = nil, c.Proc.How(), nil
 	if c.ending.Load() {
 		return
 	}
@@ -143,29 +143,29 @@ func (sl *slot) gone(c *child) {
 	sl.fail("its process ended: " + sl.ended)
 }
 
-// failed records that a process could not be started or used.
-func (sl *slot) failed(trouble string) {
+// RecordFailure records that a process could not be started or used.
+func (sl *Slot) RecordFailure(trouble string) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	sl.fail(trouble)
 }
 
 // fail records a failure and sets the backoff. sl.mu must be held.
-func (sl *slot) fail(trouble string) {
+func (sl *Slot) fail(trouble string) {
 	sl.trouble = trouble
 	sl.failures++
 	sl.after = time.Now().Add(min(firstRestart<<min(sl.failures-1, 10), longestRestart))
 }
 
-// lastEnd returns how the last process ended.
-func (sl *slot) lastEnd() string {
+// LastExit returns how the last process ended.
+func (sl *Slot) LastExit() string {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	return sl.ended
 }
 
 // retire bars the slot from starting processes. It returns false if a process is running.
-func (sl *slot) retire() bool {
+func (sl *Slot) retire() bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.child != nil {
@@ -175,9 +175,10 @@ func (sl *slot) retire() bool {
 	return true
 }
 
-// down returns the reason for the last failure if that failure left the slot without a responsive
-// process. It returns "" once a replacement has been starting for longer than provenAfter.
-func (sl *slot) down() (trouble string) {
+// DownReason returns the reason for the last failure if that failure left the slot without a
+// responsive process. It returns "" once a replacement has been starting for longer than
+// provenAfter.
+func (sl *Slot) DownReason() (trouble string) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.failures == 0 || sl.child != nil && (sl.start == nil || time.Since(sl.begun) > provenAfter) {
@@ -186,8 +187,8 @@ func (sl *slot) down() (trouble string) {
 	return sl.trouble
 }
 
-// begin marks the slot as starting until end is called.
-func (sl *slot) begin() (end func()) {
+// BeginStart marks the slot as starting until end is called.
+func (sl *Slot) BeginStart() (end func()) {
 	s := &start{begun: time.Now(), done: make(chan struct{})}
 	sl.mu.Lock()
 	sl.start = s
@@ -202,9 +203,9 @@ func (sl *slot) begin() (end func()) {
 	}
 }
 
-// starting returns a channel that is closed when the start in progress ends, or nil if there is
+// Starting returns a channel that is closed when the start in progress ends, or nil if there is
 // none.
-func (sl *slot) starting() <-chan struct{} {
+func (sl *Slot) Starting() <-chan struct{} {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.start == nil {
@@ -213,16 +214,16 @@ func (sl *slot) starting() <-chan struct{} {
 	return sl.start.done
 }
 
-// installs reports whether the slot is starting a server that may be installing itself.
-func (sl *slot) installs() bool {
+// Installing reports whether the slot is starting a server that may be installing itself.
+func (sl *Slot) Installing() bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	return sl.start != nil && sl.start.first && sl.child != nil
 }
 
-// barAndStop stops the slot's process, if any, and waits for it to exit. No process starts in the
+// BlockAndStop stops the slot's process, if any, and waits for it to exit. No process starts in the
 // slot until unbar is called.
-func (sl *slot) barAndStop() {
+func (sl *Slot) BlockAndStop() {
 	sl.mu.Lock()
 	sl.barred = true
 	c := sl.child
@@ -232,15 +233,15 @@ func (sl *slot) barAndStop() {
 	}
 }
 
-// unbar allows processes to start again.
-func (sl *slot) unbar() {
+// Unblock allows processes to start again.
+func (sl *Slot) Unblock() {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	sl.barred = false
 }
 
-// A slotStatus is a snapshot of a slot.
-type slotStatus struct {
+// A Status is a snapshot of a slot.
+type Status struct {
 	PID        int   // 0 if no process is running
 	Resident   int64 // resident memory, including descendants, in bytes
 	Restarts   uint64
@@ -253,20 +254,20 @@ type slotStatus struct {
 	LastOutput string // last line of output, while starting
 }
 
-// status returns the current state of the slot.
-func (sl *slot) status() slotStatus {
+// Status returns the current state of the slot.
+func (sl *Slot) Status() Status {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	s := slotStatus{Restarts: max(sl.starts, 1) - 1, Failures: sl.failures, LastExit: sl.ended}
+	s := Status{Restarts: max(sl.starts, 1) - 1, Failures: sl.failures, LastExit: sl.ended}
 	if !sl.begun.IsZero() {
 		s.Since = sl.begun.UnixMilli()
 	}
 	if sl.child != nil {
-		s.Resident = sl.child.proc.Resident()
-		s.PID, s.Standby, s.Ready = sl.child.proc.PID(), sl.child.standby(), sl.warm != nil
+		s.Resident = sl.child.Proc.Resident()
+		s.PID, s.Standby, s.Ready = sl.child.Proc.PID(), sl.child.standby(), sl.warm != nil
 	}
 	if sl.start != nil && (sl.child != nil || sl.failures == 0) { // otherwise it is waiting to restart
-		s.Starting, s.LastOutput = sl.start.begun.UnixMilli(), sl.log.Newest()
+		s.Starting, s.LastOutput = sl.start.begun.UnixMilli(), sl.Log.Newest()
 	}
 	return s
 }

@@ -1,4 +1,4 @@
-package upstream
+package stdio
 
 import (
 	"fmt"
@@ -17,9 +17,9 @@ const (
 	noiseLogBurst = 20      // burst of logged lines; then one per second
 )
 
-// A noiseFilter handles output lines that are not messages or match no request, such as banners and
+// A NoiseFilter handles output lines that are not messages or match no request, such as banners and
 // logs written to standard output.
-type noiseFilter struct {
+type NoiseFilter struct {
 	log      *process.Log
 	sanitize func(string) string
 	pace     *rate.Limiter // limits reading, in bytes
@@ -27,14 +27,14 @@ type noiseFilter struct {
 	skipped  int           // lines omitted from the log
 }
 
-// newNoiseFilter returns a filter that writes to log. sanitize makes a line safe to log.
-func newNoiseFilter(log *process.Log, sanitize func(string) string) *noiseFilter {
-	return &noiseFilter{log: log, sanitize: sanitize, pace: rate.NewLimiter(noiseRate, 2*noiseRate), logLimit: rate.NewLimiter(1, noiseLogBurst)}
+// NewNoiseFilter returns a filter that writes to log. sanitize makes a line safe to log.
+func NewNoiseFilter(log *process.Log, sanitize func(string) string) *NoiseFilter {
+	return &NoiseFilter{log: log, sanitize: sanitize, pace: rate.NewLimiter(noiseRate, 2*noiseRate), logLimit: rate.NewLimiter(1, noiseLogBurst)}
 }
 
-// skip logs a line, subject to a rate limit. It sleeps if lines arrive too fast, which applies
+// Skip logs a line, subject to a rate limit. It sleeps if lines arrive too fast, which applies
 // backpressure to the process.
-func (s *noiseFilter) skip(line []byte) {
+func (s *NoiseFilter) Skip(line []byte) {
 	switch {
 	case !s.logLimit.Allow():
 		s.skipped++

@@ -1,0 +1,73 @@
+package stdio
+
+import "time"
+
+// A Standby is an initialized process that can replace another node's process without a startup
+// delay. It runs under a separate claim, and receives no calls until its node acquires the primary
+// claim. Each slot has at most one standby in the cluster.
+type Standby struct {
+	Session any // the caller's session with the process
+	Child   *Child
+
+	taken chan struct{}
+}
+
+// Promoted returns a channel that is closed when s is promoted.
+func (s *Standby) Promoted() <-chan struct{} { return s.taken }
+
+// OfferStandby makes c available for promotion. It returns nil if c is no longer the slot's
+// process.
+func (sl *Slot) OfferStandby(c *Child, session any) *Standby {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.child != c {
+		return nil
+	}
+	sl.warm = &Standby{Session: session, Child: c, taken: make(chan struct{})}
+	return sl.warm
+}
+
+// WithdrawStandby withdraws s. It returns false if s was already promoted or removed.
+func (sl *Slot) WithdrawStandby(s *Standby) bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.warm != s {
+		return false
+	}
+	sl.warm = nil
+	return true
+}
+
+// HasStandby reports whether the slot has a standby that is ready.
+func (sl *Slot) HasStandby() bool {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	return sl.warm != nil
+}
+
+// Promote makes the standby the primary process, under the slot's claim with the given token. It
+// returns the standby and the age of its process, or nil if there is no usable standby. usable is
+// called with the slot locked.
+func (sl *Slot) Promote(token uint64, usable func(*Standby) bool) (s *Standby, age time.Duration) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	s = sl.warm
+	if s == nil || sl.barred || !usable(s) {
+		return nil, 0
+	}
+	sl.warm = nil
+	sl.child.hold.Store(&hold{sl.Name, token})
+	close(s.taken)
+	return s, time.Since(sl.begun)
+}
+
+// StopStandby stops the slot's process if it is a standby, and waits for it to exit.
+func (sl *Slot) StopStandby() {
+	sl.mu.Lock()
+	c := sl.child
+	sl.warm = nil
+	sl.mu.Unlock()
+	if c != nil && c.standby() {
+		c.stop()
+	}
+}

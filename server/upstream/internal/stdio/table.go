@@ -1,0 +1,165 @@
+package stdio
+
+import (
+	"cmp"
+	"context"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/process"
+)
+
+// A Table holds the slots and the running processes of a node. It is safe for concurrent use.
+type Table struct {
+	threshold int
+
+	mu       sync.Mutex
+	slots    map[string]*Slot // by claim
+	alive    map[*Child]bool
+	programs map[string]*program // by command name
+}
+
+// NewTable returns an empty table. threshold is the failure threshold of a slot until its first
+// process starts.
+func NewTable(threshold int) *Table {
+	return &Table{threshold: threshold, slots: make(map[string]*Slot), alive: make(map[*Child]bool), programs: make(map[string]*program)}
+}
+
+// Slot returns the slot for the named claim, and creates it if necessary.
+func (t *Table) Slot(name string) *Slot {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	sl := t.slots[name]
+	if sl == nil {
+		sl = &Slot{Name: name}
+		sl.Health.SetThreshold(t.threshold)
+		t.slots[name] = sl
+	}
+	return sl
+}
+
+// Slots returns the slots whose names start with prefix, sorted by name.
+func (t *Table) Slots(prefix string) []*Slot {
+	var list []*Slot
+	t.mu.Lock()
+	for name, sl := range t.slots {
+		if strings.HasPrefix(name, prefix) {
+			list = append(list, sl)
+		}
+	}
+	t.mu.Unlock()
+	slices.SortFunc(list, func(a, b *Slot) int { return cmp.Compare(a.Name, b.Name) })
+	return list
+}
+
+// Add installs a newly started process in its slot. first is set if the command has not run
+// before, and threshold is the failure threshold. ok is false if the slot has been barred.
+// restarted is set if the slot had an earlier process.
+func (t *Table) Add(c *Child, first bool, threshold int) (restarted, ok bool) {
+	sl := c.Slot
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.barred {
+		return false, false
+	}
+	sl.child, sl.begun, sl.warm = c, time.Now(), nil
+	if sl.start != nil {
+		sl.start.begun, sl.start.first = sl.begun, first
+	}
+	sl.Health.SetThreshold(threshold)
+	sl.starts++
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.alive[c] = true
+	return sl.starts > 1, true
+}
+
+// Exited records that the process of c has exited.
+func (t *Table) Exited(c *Child) {
+	c.Slot.gone(c)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.alive, c)
+}
+
+// Remove drops the slot of a claim that this node no longer holds.
+func (t *Table) Remove(sl *Slot) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.slots[sl.Name] == sl {
+		delete(t.slots, sl.Name)
+	}
+}
+
+// RemoveLost drops the slots of claims that were taken from this node, once their processes have
+// exited. The new holder reports on the process from then on.
+func (t *Table) RemoveLost(lost func(claim string) bool) {
+	for _, sl := range t.Slots("") {
+		if lost(sl.Name) && sl.retire() {
+			t.Remove(sl)
+		}
+	}
+}
+
+// KillFenced kills the processes whose claims this node no longer holds. held is called with the
+// table locked.
+func (t *Table) KillFenced(held func(*Child) bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for c := range t.alive {
+		if !held(c) {
+			c.MarkStopping()
+			c.Proc.Kill("this node lost the lock on the process")
+		}
+	}
+}
+
+// A program is this node's state for one configured command.
+type program struct {
+	ran     process.Command // the command as of its last successful start
+	install chan struct{}   // closed when the first start ends; nil if none is in progress
+}
+
+// AwaitInstall waits if another process is performing the first start of the command, because
+// concurrent installations interfere with each other. It reports whether the command has run on
+// this node in its current form. The caller must call over when the start succeeds or fails.
+func (t *Table) AwaitInstall(ctx context.Context, name string, command process.Command) (ran bool, over func(answered bool), err error) {
+	t.mu.Lock()
+	p := t.programs[name]
+	if p == nil {
+		p = new(program)
+		t.programs[name] = p
+	}
+	ran = reflect.DeepEqual(p.ran, command)
+	before := p.install
+	var mine chan struct{}
+	if !ran && before == nil {
+		mine = make(chan struct{})
+		p.install = mine
+	}
+	t.mu.Unlock()
+	if !ran && before != nil {
+		select {
+		case <-before:
+		case <-ctx.Done():
+			return false, nil, context.Cause(ctx)
+		}
+		t.mu.Lock()
+		ran = reflect.DeepEqual(p.ran, command)
+		t.mu.Unlock()
+	}
+	return ran, func(answered bool) {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if p.ran = command; !answered {
+			p.ran = process.Command{} // the next start counts as a first start
+		}
+		if mine != nil {
+			p.install = nil
+			close(mine)
+		}
+	}, nil
+}
