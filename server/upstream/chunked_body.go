@@ -19,16 +19,16 @@ const (
 )
 
 const (
-	partBytes          = 2 << 20            // chunk size
-	inlineMost         = 3 << 20            // larger bodies are chunked
-	maxChunkedBodySize = MaxMessage + 1<<20 // maximum body size, in bytes
-	maxChunkedBodies   = 64                 // incomplete or unconsumed bodies from other nodes
-	chunkedBodyTTL     = 30 * time.Second
+	partBytes        = 2 << 20 // chunk size
+	inlineMost       = 3 << 20 // larger bodies are chunked
+	maxChunkedBodies = 64      // incomplete or unconsumed bodies from other nodes
+	chunkedBodyTTL   = 30 * time.Second
 )
 
 // chunkedBodies reassembles chunked bodies from other nodes.
 type chunkedBodies struct {
-	budget Budget
+	budget  membudget.Budget
+	maxSize int // of one body, in bytes
 
 	mu   sync.Mutex
 	last uint64
@@ -49,7 +49,7 @@ type chunkedBody struct {
 
 // pack encodes v as a request or response body for node. If v is too large for one frame, pack
 // sends it ahead in chunks and returns a reference.
-func (r *remote) pack(ctx context.Context, node string, v any) ([]byte, error) {
+func (e *endpoint) pack(ctx context.Context, node string, v any) ([]byte, error) {
 	data, err := record.Encode(v)
 	if err != nil {
 		return nil, err
@@ -57,17 +57,17 @@ func (r *remote) pack(ctx context.Context, node string, v any) ([]byte, error) {
 	if len(data) <= inlineMost {
 		return append(append(make([]byte, 0, len(data)+1), bodyInline), data...), nil
 	}
-	r.chunkedBodies.mu.Lock()
-	r.chunkedBodies.last++
-	number := r.chunkedBodies.last
-	r.chunkedBodies.mu.Unlock()
+	e.chunkedBodies.mu.Lock()
+	e.chunkedBodies.last++
+	number := e.chunkedBodies.last
+	e.chunkedBodies.mu.Unlock()
 	for at := 0; at < len(data); at += partBytes {
 		p := part{Body: number, Offset: at, Size: len(data), Data: data[at:min(at+partBytes, len(data))]}
 		body, err := record.Encode(&p)
 		if err != nil {
 			return nil, err
 		}
-		if _, err := r.peers.Call(ctx, node, opPart, body); err != nil {
+		if _, err := e.peers.Call(ctx, node, opPart, body); err != nil {
 			return nil, err
 		}
 	}
@@ -75,12 +75,12 @@ func (r *remote) pack(ctx context.Context, node string, v any) ([]byte, error) {
 }
 
 // unpack is the inverse of pack. The data is valid until release is called.
-func (r *remote) unpack(node string, body []byte) (data []byte, release func(), err error) {
+func (e *endpoint) unpack(node string, body []byte) (data []byte, release func(), err error) {
 	switch {
 	case len(body) > 0 && body[0] == bodyInline:
 		return body[1:], func() {}, nil
 	case len(body) == 9 && body[0] == bodyChunked:
-		return r.chunkedBodies.take(chunkedBodyKey{node, binary.BigEndian.Uint64(body[1:])})
+		return e.chunkedBodies.take(chunkedBodyKey{node, binary.BigEndian.Uint64(body[1:])})
 	default:
 		return nil, nil, fault.New(fault.Invalid, "node %s sent a body in an unknown format", node)
 	}
@@ -104,18 +104,18 @@ func (p *chunkedBodies) take(k chunkedBodyKey) ([]byte, func(), error) {
 }
 
 // part receives one chunk. The chunks of a body arrive in order.
-func (r *remote) part(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
+func (e *endpoint) part(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
 	var q part
 	if err := record.DecodeMessage(body, &q); err != nil {
 		return nil, fault.New(fault.Invalid, "cannot decode a chunk from node %s: %w", from.Node, err)
 	}
 	k := chunkedBodyKey{from.Node, q.Body}
 	if q.Offset == 0 {
-		if err := r.chunkedBodies.begin(ctx, k, q.Size); err != nil {
+		if err := e.chunkedBodies.begin(ctx, k, q.Size); err != nil {
 			return nil, err
 		}
 	}
-	p := &r.chunkedBodies
+	p := &e.chunkedBodies
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c := p.come[k]
@@ -127,8 +127,8 @@ func (r *remote) part(ctx context.Context, from peer.From, body []byte) ([]byte,
 }
 
 func (p *chunkedBodies) begin(ctx context.Context, k chunkedBodyKey, size int) error {
-	if size <= 0 || size > maxChunkedBodySize {
-		return chunkedBodyTooLarge(size)
+	if size <= 0 || size > p.maxSize {
+		return fault.New(fault.TooLarge, "a message of %d bytes exceeds the limit of %d between nodes", size, p.maxSize)
 	}
 	c := &chunkedBody{meter: membudget.Meter{Budget: p.budget}, size: size}
 	if err := c.meter.Acquire(ctx, int64(size)); err != nil {
@@ -154,8 +154,4 @@ func (p *chunkedBodies) forget(k chunkedBodyKey, c *chunkedBody) {
 		delete(p.come, k)
 		c.meter.Release()
 	}
-}
-
-func chunkedBodyTooLarge(size int) error {
-	return fault.New(fault.TooLarge, "a message of %d bytes exceeds the limit of %d between nodes", size, maxChunkedBodySize)
 }

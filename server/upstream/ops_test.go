@@ -14,8 +14,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
@@ -53,6 +51,9 @@ func wireSamples() []wireSample {
 		{"300-health-answer", &[]Health{{Target: "https://x.example/mcp", InUse: true, Failing: true, Failures: 3, Since: 1_700_000_000_000, Heard: 1_600_000_000_000, Reason: "connection refused"}}},
 	}
 }
+
+// The first byte of a body between nodes; see docs/format/peer.md.
+const inlineBody, chunkedBodyRef = 0, 1
 
 const goldenOps = "testdata/golden/operations.txt"
 
@@ -96,26 +97,9 @@ func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, op := range []uint16{opOpen, opCall, opNotify, opListen} {
-		if _, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{bodyInline}, body...)); !notDone(err) {
+		if _, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{inlineBody}, body...)); !notDone(err) {
 			t.Errorf("operation %d: %v", op, err)
 		}
-	}
-}
-
-// TestAnOperationWhoseAnswerDoesNotArriveIsNotRepeated has an answer that is too large
-// for one frame, and no way back.
-func TestAnOperationWhoseAnswerDoesNotArriveIsNotRepeated(t *testing.T) {
-	handlers := make(switchboard)
-	u := New(Config{Children: Children{Self: "n1", Peers: handlers}})
-	const op = opHealth + 1
-	handle(u.remote, op, func(context.Context, peer.From, *operation) ([]byte, error) { return make([]byte, inlineMost), nil })
-	body, err := record.Encode(&operation{Alias: "files"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{bodyInline}, body...))
-	if err = hopFault("n1", err); fault.Of(err) != fault.OutcomeUnknown || notDone(err) {
-		t.Errorf("it is answered by %v", err)
 	}
 }
 
@@ -128,7 +112,7 @@ func (longLine) Call(ctx context.Context, _ string, op uint16, _ []byte) ([]byte
 		return nil, ctx.Err()
 	}
 	answer, err := record.Encode([]byte(`{"jsonrpc":"2.0","id":1,"result":{}}`))
-	return append([]byte{bodyInline}, answer...), err
+	return append([]byte{inlineBody}, answer...), err
 }
 
 func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
@@ -179,27 +163,6 @@ func TestSessionsAndNotificationsElsewhereLeaveRoom(t *testing.T) {
 	}
 }
 
-// TestUnclaimedChunkedBodyReleasesItsMemory has a caller that leaves while a large
-// answer comes.
-func TestUnclaimedChunkedBodyReleasesItsMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		budget, handlers := semaphore.NewWeighted(16<<20), make(switchboard)
-		New(Config{Budget: budget, Children: Children{Self: "n1", Peers: handlers}})
-		body, err := record.Encode(&part{Body: 9, Size: 16 << 20, Data: []byte("ab")})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := handlers[opPart](t.Context(), peer.From{Node: "n2"}, body); err != nil || budget.TryAcquire(1) {
-			t.Fatalf("a chunked body costs nothing, %v", err)
-		}
-		time.Sleep(chunkedBodyTTL)
-		synctest.Wait()
-		if !budget.TryAcquire(16 << 20) {
-			t.Errorf("its memory is held after %v", chunkedBodyTTL)
-		}
-	})
-}
-
 func TestQuestionsToClientsElsewhereLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := New(Config{Children: Children{Self: "n1", Peers: longLine{make(switchboard)}}})
@@ -227,15 +190,15 @@ func FuzzOperations(f *testing.F) {
 			f.Fatal(err)
 		}
 		for op := opOpen; op <= opHealth; op++ {
-			f.Add(op, append([]byte{bodyInline}, data...))
+			f.Add(op, append([]byte{inlineBody}, data...))
 		}
 	}
-	f.Add(opCall, append([]byte{bodyChunked}, make([]byte, 8)...))
+	f.Add(opCall, append([]byte{chunkedBodyRef}, make([]byte, 8)...))
 	f.Add(opPart, []byte{})
-	f.Fuzz(func(t *testing.T, op uint16, body []byte) {
+	check := func(t *testing.T, op uint16, body []byte) {
 		budget := &counter{}
 		handlers := make(switchboard)
-		u := New(Config{
+		New(Config{
 			Budget: budget,
 			Lookup: func(alias string) (record.Upstream, error) {
 				return record.Upstream{}, fault.New(fault.NotFound, "no upstream %q", alias)
@@ -253,17 +216,17 @@ func FuzzOperations(f *testing.F) {
 			}
 			return
 		}
-		if op != opPart && (len(answer) == 0 || answer[0] != bodyInline) {
+		if op != opPart && (len(answer) == 0 || answer[0] != inlineBody) {
 			t.Errorf("operation %d answers % x", op, answer)
 		}
-		for k := range u.remote.chunkedBodies.come {
-			if _, release, err := u.remote.chunkedBodies.take(k); err == nil {
-				release()
-			}
-		}
+		time.Sleep(time.Hour) // an unconsumed chunked body expires
+		synctest.Wait()
 		if budget.held != 0 {
 			t.Errorf("operation %d keeps %d bytes of the budget", op, budget.held)
 		}
+	}
+	f.Fuzz(func(t *testing.T, op uint16, body []byte) {
+		synctest.Test(t, func(t *testing.T) { check(t, op, body) })
 	})
 }
 

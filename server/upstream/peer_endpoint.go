@@ -3,21 +3,48 @@ package upstream
 import (
 	"context"
 	"errors"
+	"math/rand/v2"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
+
+// A peerTransport provides calls to and from other nodes. *raftnode.Node implements it.
+type peerTransport interface {
+	Handle(op uint16, h peer.Handler)
+	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
+}
+
+// An endpoint is one node's side of the protocol. It is safe for concurrent use.
+type endpoint struct {
+	self          string
+	peers         peerTransport
+	chunkedBodies chunkedBodies
+}
+
+// newEndpoint returns the endpoint of the node self. Chunked bodies from other nodes are charged to
+// budget and limited to maxBody bytes each. If peers is nil, the endpoint must not be used.
+func newEndpoint(self string, peers peerTransport, budget membudget.Budget, maxBody int) *endpoint {
+	e := &endpoint{self: self, peers: peers}
+	e.chunkedBodies = chunkedBodies{budget: budget, maxSize: maxBody, come: make(map[chunkedBodyKey]*chunkedBody)}
+	e.chunkedBodies.last = rand.Uint64() // peers may still hold chunks from a previous run of this node
+	if peers != nil {
+		peers.Handle(opPart, e.part)
+	}
+	return e
+}
 
 // detailHop is the detail key that marks a failed hop to another node. Its value is the node's
 // name.
 const detailHop = "node"
 
 // handle registers h for op, with typed bodies. Large bodies are chunked in both directions.
-func handle[Q, A any](r *remote, op uint16, h func(context.Context, peer.From, *Q) (A, error)) {
-	r.peers.Handle(op, func(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
-		data, release, err := r.unpack(from.Node, body)
+func handle[Q, A any](e *endpoint, op uint16, h func(context.Context, peer.From, *Q) (A, error)) {
+	e.peers.Handle(op, func(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
+		data, release, err := e.unpack(from.Node, body)
 		if err != nil {
 			return nil, err
 		}
@@ -30,28 +57,27 @@ func handle[Q, A any](r *remote, op uint16, h func(context.Context, peer.From, *
 		if err != nil {
 			return nil, err
 		}
-		answer, err := r.pack(ctx, from.Node, a)
+		answer, err := e.pack(ctx, from.Node, a)
 		if err != nil { // the operation has run, regardless of the kind of error
-			self := r.ups.o.Children.Self
-			return nil, fault.New(fault.OutcomeUnknown, "no response from node %s, which holds the upstream: %w", self, err).
-				WithHint("the call may have been executed").WithDetail(detailHop, self)
+			return nil, fault.New(fault.OutcomeUnknown, "no response from node %s, which holds the upstream: %w", e.self, err).
+				WithHint("the call may have been executed").WithDetail(detailHop, e.self)
 		}
 		return answer, nil
 	})
 }
 
 // callPeer runs op on node and returns the decoded response.
-func callPeer[A any](ctx context.Context, r *remote, node string, op uint16, q any) (A, error) {
+func callPeer[A any](ctx context.Context, e *endpoint, node string, op uint16, q any) (A, error) {
 	var a A
-	body, err := r.pack(ctx, node, q)
+	body, err := e.pack(ctx, node, q)
 	if err != nil {
 		return a, hopFault(node, err)
 	}
-	answer, err := r.peers.Call(ctx, node, op, body)
+	answer, err := e.peers.Call(ctx, node, op, body)
 	if err != nil {
 		return a, hopFault(node, err)
 	}
-	data, release, err := r.unpack(node, answer)
+	data, release, err := e.unpack(node, answer)
 	if err != nil {
 		return a, err
 	}

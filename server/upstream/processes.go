@@ -42,11 +42,6 @@ type (
 		Lines   []LogLine `cbor:"1,keyasint,omitempty"` // oldest first
 		Earlier uint64    `cbor:"2,keyasint,omitempty"` // number of earlier lines omitted
 	}
-
-	processesRequest struct {
-		Alias string `cbor:"1,keyasint"`
-		Lines int    `cbor:"2,keyasint,omitempty"` // for opLog: maximum number of lines
-	}
 )
 
 // Processes returns an upstream's processes on a node, ordered by slot. The error is Unreachable if
@@ -55,7 +50,7 @@ func (u *Upstreams) Processes(ctx context.Context, node, alias string) ([]Proces
 	if node == u.o.Children.Self {
 		return u.children.processes(alias), nil
 	}
-	return callPeer[[]Process](ctx, u.remote, node, opProcess, &processesRequest{Alias: alias})
+	return callPeer[[]Process](ctx, u.remote.endpoint, node, opProcess, &processesRequest{Alias: alias})
 }
 
 // Log returns the most recent output of an upstream's processes on a node, up to the smaller of
@@ -66,7 +61,7 @@ func (u *Upstreams) Log(ctx context.Context, node, alias string, lines int) (Log
 	if node == u.o.Children.Self {
 		return u.children.log(alias, lines), nil
 	}
-	return callPeer[Log](ctx, u.remote, node, opLog, &processesRequest{Alias: alias, Lines: lines})
+	return callPeer[Log](ctx, u.remote.endpoint, node, opLog, &processesRequest{Alias: alias, Lines: lines})
 }
 
 func (r *remote) serveProcesses(_ context.Context, _ peer.From, q *processesRequest) ([]Process, error) {

@@ -116,7 +116,7 @@ func (p *path) routeProgress(ctx context.Context, m *mcp.Message) {
 	var crew supervise.Crew
 	for _, node := range u.o.Children.Others() {
 		crew.Go(func() {
-			if a, err := callPeer[progressResponse](ctx, u.remote, node, opProgress, q); err == nil && a.Delivered {
+			if a, err := callPeer[progressResponse](ctx, u.remote.endpoint, node, opProgress, q); err == nil && a.Delivered {
 				cancel() // an unreachable node must not delay the next notification
 			}
 		})

@@ -30,6 +30,10 @@ const (
 	maxFarListens = 320
 	maxFarAsks    = 128
 
+	// maxPeerBody limits a request or response between nodes, in bytes: one message and its
+	// envelope.
+	maxPeerBody = MaxMessage + 1<<20
+
 	// updateTimeout is the timeout for relaying one message to the originating node.
 	updateTimeout = 30 * time.Second
 )
@@ -38,12 +42,11 @@ const (
 // operations from other nodes. Each operation is a single peer call. Notifications and requests
 // that precede its response travel back in order, as peer calls in the opposite direction.
 type remote struct {
-	ups           *Upstreams
-	peers         Peers
-	hops          *semaphore.Weighted // limits calls, notifications and session opens
-	listens       *semaphore.Weighted
-	asks          *semaphore.Weighted
-	chunkedBodies chunkedBodies
+	ups      *Upstreams
+	endpoint *endpoint
+	hops     *semaphore.Weighted // limits calls, notifications and session opens
+	listens  *semaphore.Weighted
+	asks     *semaphore.Weighted
 
 	mu   sync.Mutex
 	last uint64
@@ -61,26 +64,24 @@ type hop struct {
 
 func newRemote(u *Upstreams) *remote {
 	r := &remote{
-		ups: u, peers: u.o.Children.Peers, hops: semaphore.NewWeighted(maxHops), listens: semaphore.NewWeighted(maxFarListens), asks: semaphore.NewWeighted(maxFarAsks),
-		chunkedBodies: chunkedBodies{budget: u.o.Budget, come: make(map[chunkedBodyKey]*chunkedBody)},
-		last:          rand.Uint64(), mine: make(map[uint64]*hop),
+		ups: u, hops: semaphore.NewWeighted(maxHops), listens: semaphore.NewWeighted(maxFarListens), asks: semaphore.NewWeighted(maxFarAsks),
+		endpoint: newEndpoint(u.o.Children.Self, u.o.Children.Peers, u.o.Budget, maxPeerBody),
+		last:     rand.Uint64(), mine: make(map[uint64]*hop),
 	}
-	r.chunkedBodies.last = rand.Uint64() // peers may still hold chunks from a previous run of this node
-	if r.peers == nil {
+	if u.o.Children.Peers == nil {
 		return r
 	}
-	r.peers.Handle(opPart, r.part)
-	handle(r, opOpen, r.serveOpen)
-	handle(r, opCall, r.serveCall)
-	handle(r, opNotify, r.serveNotify)
-	handle(r, opListen, r.serveListen)
-	handle(r, opEnd, r.serveEnd)
-	handle(r, opUpdate, r.serveUpdate)
-	handle(r, opAsk, r.serveAsk)
-	handle(r, opProcess, r.serveProcesses)
-	handle(r, opLog, r.serveLog)
-	handle(r, opHealth, r.serveHealth)
-	handle(r, opProgress, r.serveProgress)
+	handle(r.endpoint, opOpen, r.serveOpen)
+	handle(r.endpoint, opCall, r.serveCall)
+	handle(r.endpoint, opNotify, r.serveNotify)
+	handle(r.endpoint, opListen, r.serveListen)
+	handle(r.endpoint, opEnd, r.serveEnd)
+	handle(r.endpoint, opUpdate, r.serveUpdate)
+	handle(r.endpoint, opAsk, r.serveAsk)
+	handle(r.endpoint, opProcess, r.serveProcesses)
+	handle(r.endpoint, opLog, r.serveLog)
+	handle(r.endpoint, opHealth, r.serveHealth)
+	handle(r.endpoint, opProgress, r.serveProgress)
 	return r
 }
 
@@ -113,7 +114,7 @@ func (r *remote) open(ctx context.Context, up *upstream, claim record.Claim, c *
 		return Opened{}, err
 	}
 	defer end()
-	a, err := callPeer[openedResponse](ctx, r, claim.Node, opOpen, &operation{Alias: up.rec.Alias, Caller: c.toWire(), Span: spanOf(ctx)})
+	a, err := callPeer[openedResponse](ctx, r.endpoint, claim.Node, opOpen, &operation{Alias: up.rec.Alias, Caller: c.toWire(), Span: spanOf(ctx)})
 	if err != nil {
 		return Opened{}, err
 	}
@@ -131,7 +132,7 @@ func (r *remote) call(ctx context.Context, up *upstream, claim record.Claim, c *
 		return nil, err
 	}
 	defer end()
-	data, err := callPeer[[]byte](ctx, r, claim.Node, opCall, &operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes(), ID: number, Span: spanOf(ctx)})
+	data, err := callPeer[[]byte](ctx, r.endpoint, claim.Node, opCall, &operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes(), ID: number, Span: spanOf(ctx)})
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -147,7 +148,7 @@ func (r *remote) notify(ctx context.Context, up *upstream, claim record.Claim, c
 		return err
 	}
 	defer end()
-	_, err = callPeer[empty](ctx, r, claim.Node, opNotify, &operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes()})
+	_, err = callPeer[empty](ctx, r.endpoint, claim.Node, opNotify, &operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes()})
 	return err
 }
 
@@ -160,7 +161,7 @@ func (r *remote) end(ctx context.Context, up *upstream, k key, c *Caller) error 
 	if err != nil {
 		return err
 	}
-	_, err = callPeer[empty](ctx, r, claim.Node, opEnd, &operation{Alias: up.rec.Alias, Caller: c.toWire()})
+	_, err = callPeer[empty](ctx, r.endpoint, claim.Node, opEnd, &operation{Alias: up.rec.Alias, Caller: c.toWire()})
 	return err
 }
 
@@ -176,7 +177,7 @@ func (r *remote) listen(ctx context.Context, up *upstream, claim record.Claim, l
 	}
 	defer end()
 	w := l.watch
-	_, err = callPeer[empty](ctx, r, claim.Node, opListen, &operation{
+	_, err = callPeer[empty](ctx, r.endpoint, claim.Node, opListen, &operation{
 		Alias: up.rec.Alias, Caller: l.caller.toWire(), ID: number,
 		Watch: wireWatch{Tools: w.Tools, Prompts: w.Prompts, Resources: w.Resources, URIs: w.URIs, Asks: w.Ask != nil},
 	})

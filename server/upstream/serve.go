@@ -130,7 +130,7 @@ func (s *remoteSink) send(n *news) {
 	n.ID = s.operation
 	ctx, cancel := context.WithTimeout(s.ctx, updateTimeout)
 	defer cancel()
-	_, err := callPeer[empty](ctx, s.remote, s.node, opUpdate, n)
+	_, err := callPeer[empty](ctx, s.remote.endpoint, s.node, opUpdate, n)
 	if err != nil && s.failed != nil {
 		s.failed(err)
 	}
@@ -144,7 +144,7 @@ func (s *remoteSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, err
 			WithHint("try again after some requests complete").After(time.Second)
 	}
 	defer s.remote.asks.Release(1)
-	data, err := callPeer[[]byte](ctx, s.remote, s.node, opAsk, &news{ID: s.operation, Message: m.Bytes()})
+	data, err := callPeer[[]byte](ctx, s.remote.endpoint, s.node, opAsk, &news{ID: s.operation, Message: m.Bytes()})
 	if err != nil {
 		return nil, err
 	}

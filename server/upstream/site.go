@@ -349,7 +349,7 @@ func (u *Upstreams) Health(ctx context.Context, node, alias string) ([]Health, e
 	if node == u.o.Children.Self {
 		return u.health(alias), nil
 	}
-	return callPeer[[]Health](ctx, u.remote, node, opHealth, &processesRequest{Alias: alias})
+	return callPeer[[]Health](ctx, u.remote.endpoint, node, opHealth, &processesRequest{Alias: alias})
 }
 
 func (u *Upstreams) health(alias string) []Health {
