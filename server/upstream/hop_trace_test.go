@@ -5,12 +5,13 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 func TestUnrecordedTraceContextCrossesNodes(t *testing.T) {
 	want := trace.Context{Parent: trace.Read("00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", "a=1"), Baggage: "user=alice"}
-	var q operation
-	data, err := record.Marshal(&operation{Span: spanOf(trace.Span{}.Carry(want).In(t.Context()))})
+	var q peerproto.Operation
+	data, err := record.Marshal(&peerproto.Operation{Span: spanOf(trace.Span{}.Carry(want).In(t.Context()))})
 	if err == nil {
 		err = record.Unmarshal(data, &q)
 	}

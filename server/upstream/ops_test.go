@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the golden files")
@@ -30,22 +31,22 @@ type wireSample struct {
 }
 
 func wireSamples() []wireSample {
-	caller := wireCaller{
+	caller := peerproto.Caller{
 		Principal: record.Principal{Issuer: "https://idp.example", Subject: "alice"}, Session: "session-1",
 		Capabilities: []byte(`{"roots":{}}`), ClientInfo: []byte(`{"name":"ide"}`),
 		Attachment: &record.Attachment{Alias: "files", Protocol: "2025-11-25", Session: []byte("s1"), Site: 1},
 		Version:    "2025-11-25", Modern: true, LogLevel: "warning",
 	}
 	return []wireSample{
-		{"290-open", &operation{Alias: "files", Caller: caller}},
-		{"290-open-answer", &openedResponse{Initialize: []byte(`{}`), Version: "2025-11-25"}},
-		{"291-call", &operation{Alias: "files", Caller: caller, Message: []byte(`{"jsonrpc":"2.0","id":1,"method":"tools/list"}`), ID: 7}},
-		{"291-call-traced", &operation{Alias: "files", Span: wireSpan{Parent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", State: "a=1"}}},
-		{"293-listen", &operation{Alias: "files", Caller: caller, ID: 8, Watch: wireWatch{Tools: true, Prompts: true, Resources: true, URIs: []string{"note://a"}, Asks: true}}},
-		{"295-tell", &news{ID: 7, Kind: newsMessage, Message: []byte(`{"jsonrpc":"2.0","method":"m"}`)}},
-		{"295-tell-standing", &news{ID: 8, Kind: newsStanding, Refused: []string{"note://a"}}},
-		{"297-part", &part{Body: 9, Offset: 2, Size: 4, Data: []byte("cd")}},
-		{"298-processes", &processesRequest{Alias: "files", Lines: 10}},
+		{"290-open", &peerproto.Operation{Alias: "files", Caller: caller}},
+		{"290-open-answer", &peerproto.OpenResponse{Initialize: []byte(`{}`), Version: "2025-11-25"}},
+		{"291-call", &peerproto.Operation{Alias: "files", Caller: caller, Message: []byte(`{"jsonrpc":"2.0","id":1,"method":"tools/list"}`), ID: 7}},
+		{"291-call-traced", &peerproto.Operation{Alias: "files", Span: peerproto.Span{Parent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01", State: "a=1"}}},
+		{"293-listen", &peerproto.Operation{Alias: "files", Caller: caller, ID: 8, Watch: peerproto.Watch{Tools: true, Prompts: true, Resources: true, URIs: []string{"note://a"}, Asks: true}}},
+		{"295-tell", &peerproto.Update{ID: 7, Kind: peerproto.UpdateMessage, Message: []byte(`{"jsonrpc":"2.0","method":"m"}`)}},
+		{"295-tell-standing", &peerproto.Update{ID: 8, Kind: peerproto.UpdateStreamOpen, Refused: []string{"note://a"}}},
+		{"297-part", &peerproto.Chunk{Body: 9, Offset: 2, Size: 4, Data: []byte("cd")}},
+		{"298-processes", &peerproto.StatusRequest{Alias: "files", Lines: 10}},
 		{"298-processes-answer", &[]Process{{Slot: "0", PID: 4711, Restarts: 2, Failures: 1, Since: 1_700_000_000_000, LastExit: "exit status 1", Standby: true, Resident: 64 << 20}}},
 		{"299-log-answer", &Log{Lines: []LogLine{{Slot: "0", At: 1_700_000_000_000, Text: "ready"}}, Earlier: 3}},
 		{"300-health-answer", &[]Health{{Target: "https://x.example/mcp", InUse: true, Failing: true, Failures: 3, Since: 1_700_000_000_000, Heard: 1_600_000_000_000, Reason: "connection refused"}}},
@@ -92,11 +93,11 @@ func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 		Children: Children{Self: "n1", Peers: handlers, Claims: struct{ Claims }{}},
 	})
 	u.close()
-	body, err := record.Encode(&operation{Alias: "files"})
+	body, err := record.Encode(&peerproto.Operation{Alias: "files"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, op := range []uint16{opOpen, opCall, opNotify, opListen} {
+	for _, op := range []uint16{peerproto.OpOpen, peerproto.OpCall, peerproto.OpNotify, peerproto.OpListen} {
 		if _, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{inlineBody}, body...)); !notDone(err) {
 			t.Errorf("operation %d: %v", op, err)
 		}
@@ -107,7 +108,7 @@ func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 type longLine struct{ switchboard }
 
 func (longLine) Call(ctx context.Context, _ string, op uint16, _ []byte) ([]byte, error) {
-	if op == opListen || op == opAsk || op == opOpen || op == opNotify {
+	if op == peerproto.OpListen || op == peerproto.OpServerRequest || op == peerproto.OpOpen || op == peerproto.OpNotify {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
@@ -189,12 +190,12 @@ func FuzzOperations(f *testing.F) {
 		if err != nil {
 			f.Fatal(err)
 		}
-		for op := opOpen; op <= opHealth; op++ {
+		for op := peerproto.OpOpen; op <= peerproto.OpHealth; op++ {
 			f.Add(op, append([]byte{inlineBody}, data...))
 		}
 	}
-	f.Add(opCall, append([]byte{chunkedBodyRef}, make([]byte, 8)...))
-	f.Add(opPart, []byte{})
+	f.Add(peerproto.OpCall, append([]byte{chunkedBodyRef}, make([]byte, 8)...))
+	f.Add(peerproto.OpChunk, []byte{})
 	check := func(t *testing.T, op uint16, body []byte) {
 		budget := &counter{}
 		handlers := make(switchboard)
@@ -216,7 +217,7 @@ func FuzzOperations(f *testing.F) {
 			}
 			return
 		}
-		if op != opPart && (len(answer) == 0 || answer[0] != inlineBody) {
+		if op != peerproto.OpChunk && (len(answer) == 0 || answer[0] != inlineBody) {
 			t.Errorf("operation %d answers % x", op, answer)
 		}
 		time.Sleep(time.Hour) // an unconsumed chunked body expires

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
@@ -50,7 +51,7 @@ func (u *Upstreams) Processes(ctx context.Context, node, alias string) ([]Proces
 	if node == u.o.Children.Self {
 		return u.children.processes(alias), nil
 	}
-	return callPeer[[]Process](ctx, u.remote.endpoint, node, opProcess, &processesRequest{Alias: alias})
+	return peerproto.Call[[]Process](ctx, u.remote.endpoint, node, peerproto.OpProcesses, &peerproto.StatusRequest{Alias: alias})
 }
 
 // Log returns the most recent output of an upstream's processes on a node, up to the smaller of
@@ -61,18 +62,18 @@ func (u *Upstreams) Log(ctx context.Context, node, alias string, lines int) (Log
 	if node == u.o.Children.Self {
 		return u.children.log(alias, lines), nil
 	}
-	return callPeer[Log](ctx, u.remote.endpoint, node, opLog, &processesRequest{Alias: alias, Lines: lines})
+	return peerproto.Call[Log](ctx, u.remote.endpoint, node, peerproto.OpLog, &peerproto.StatusRequest{Alias: alias, Lines: lines})
 }
 
-func (r *remote) serveProcesses(_ context.Context, _ peer.From, q *processesRequest) ([]Process, error) {
+func (r *remote) serveProcesses(_ context.Context, _ peer.From, q *peerproto.StatusRequest) ([]Process, error) {
 	return r.ups.children.processes(q.Alias), nil
 }
 
-func (r *remote) serveLog(_ context.Context, _ peer.From, q *processesRequest) (Log, error) {
+func (r *remote) serveLog(_ context.Context, _ peer.From, q *peerproto.StatusRequest) (Log, error) {
 	return r.ups.children.log(q.Alias, q.Lines), nil
 }
 
-func (r *remote) serveHealth(_ context.Context, _ peer.From, q *processesRequest) ([]Health, error) {
+func (r *remote) serveHealth(_ context.Context, _ peer.From, q *peerproto.StatusRequest) ([]Health, error) {
 	return r.ups.health(q.Alias), nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 // Some legacy servers, including the Python SDK before 1.29, send progress notifications on the
@@ -112,11 +113,11 @@ func (p *path) routeProgress(ctx context.Context, m *mcp.Message) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, forwardWait)
 	defer cancel()
-	q := &forwardedProgress{Alias: p.up.rec.Alias, Session: p.state.id, Message: m.Bytes()}
+	q := &peerproto.ProgressRequest{Alias: p.up.rec.Alias, Session: p.state.id, Message: m.Bytes()}
 	var crew supervise.Crew
 	for _, node := range u.o.Children.Others() {
 		crew.Go(func() {
-			if a, err := callPeer[progressResponse](ctx, u.remote.endpoint, node, opProgress, q); err == nil && a.Delivered {
+			if a, err := peerproto.Call[peerproto.ProgressResponse](ctx, u.remote.endpoint, node, peerproto.OpProgress, q); err == nil && a.Delivered {
 				cancel() // an unreachable node must not delay the next notification
 			}
 		})
@@ -124,15 +125,15 @@ func (p *path) routeProgress(ctx context.Context, m *mcp.Message) {
 	crew.Wait()
 }
 
-func (r *remote) serveProgress(_ context.Context, _ peer.From, q *forwardedProgress) (progressResponse, error) {
+func (r *remote) serveProgress(_ context.Context, _ peer.From, q *peerproto.ProgressRequest) (peerproto.ProgressResponse, error) {
 	m, err := mcp.Parse(q.Message, mcp.FromUpstream)
 	if err != nil || m.Kind() != mcp.KindNotification || m.Method() != mcp.Progress {
-		return progressResponse{}, err
+		return peerproto.ProgressResponse{}, err
 	}
 	if up := r.ups.known(q.Alias); up != nil {
 		up.progress.onGET.Store(true)
 	}
-	return progressResponse{Delivered: r.ups.routes.deliver(q.Alias, q.Session, m)}, nil
+	return peerproto.ProgressResponse{Delivered: r.ups.routes.deliver(q.Alias, q.Session, m)}, nil
 }
 
 // exchangeWithGET is like exchange, but also relays messages from the GET stream.

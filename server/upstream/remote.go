@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 // Peers provides calls to and from other nodes. *raftnode.Node implements it.
@@ -43,7 +44,7 @@ const (
 // that precede its response travel back in order, as peer calls in the opposite direction.
 type remote struct {
 	ups      *Upstreams
-	endpoint *endpoint
+	endpoint *peerproto.Endpoint
 	hops     *semaphore.Weighted // limits calls, notifications and session opens
 	listens  *semaphore.Weighted
 	asks     *semaphore.Weighted
@@ -65,23 +66,23 @@ type hop struct {
 func newRemote(u *Upstreams) *remote {
 	r := &remote{
 		ups: u, hops: semaphore.NewWeighted(maxHops), listens: semaphore.NewWeighted(maxFarListens), asks: semaphore.NewWeighted(maxFarAsks),
-		endpoint: newEndpoint(u.o.Children.Self, u.o.Children.Peers, u.o.Budget, maxPeerBody),
+		endpoint: peerproto.NewEndpoint(u.o.Children.Self, u.o.Children.Peers, u.o.Budget, maxPeerBody),
 		last:     rand.Uint64(), mine: make(map[uint64]*hop),
 	}
 	if u.o.Children.Peers == nil {
 		return r
 	}
-	handle(r.endpoint, opOpen, r.serveOpen)
-	handle(r.endpoint, opCall, r.serveCall)
-	handle(r.endpoint, opNotify, r.serveNotify)
-	handle(r.endpoint, opListen, r.serveListen)
-	handle(r.endpoint, opEnd, r.serveEnd)
-	handle(r.endpoint, opUpdate, r.serveUpdate)
-	handle(r.endpoint, opAsk, r.serveAsk)
-	handle(r.endpoint, opProcess, r.serveProcesses)
-	handle(r.endpoint, opLog, r.serveLog)
-	handle(r.endpoint, opHealth, r.serveHealth)
-	handle(r.endpoint, opProgress, r.serveProgress)
+	peerproto.Handle(r.endpoint, peerproto.OpOpen, r.serveOpen)
+	peerproto.Handle(r.endpoint, peerproto.OpCall, r.serveCall)
+	peerproto.Handle(r.endpoint, peerproto.OpNotify, r.serveNotify)
+	peerproto.Handle(r.endpoint, peerproto.OpListen, r.serveListen)
+	peerproto.Handle(r.endpoint, peerproto.OpEnd, r.serveEnd)
+	peerproto.Handle(r.endpoint, peerproto.OpUpdate, r.serveUpdate)
+	peerproto.Handle(r.endpoint, peerproto.OpServerRequest, r.serveAsk)
+	peerproto.Handle(r.endpoint, peerproto.OpProcesses, r.serveProcesses)
+	peerproto.Handle(r.endpoint, peerproto.OpLog, r.serveLog)
+	peerproto.Handle(r.endpoint, peerproto.OpHealth, r.serveHealth)
+	peerproto.Handle(r.endpoint, peerproto.OpProgress, r.serveProgress)
 	return r
 }
 
@@ -114,7 +115,7 @@ func (r *remote) open(ctx context.Context, up *upstream, claim record.Claim, c *
 		return Opened{}, err
 	}
 	defer end()
-	a, err := callPeer[openedResponse](ctx, r.endpoint, claim.Node, opOpen, &operation{Alias: up.rec.Alias, Caller: c.toWire(), Span: spanOf(ctx)})
+	a, err := peerproto.Call[peerproto.OpenResponse](ctx, r.endpoint, claim.Node, peerproto.OpOpen, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(), Span: spanOf(ctx)})
 	if err != nil {
 		return Opened{}, err
 	}
@@ -132,7 +133,7 @@ func (r *remote) call(ctx context.Context, up *upstream, claim record.Claim, c *
 		return nil, err
 	}
 	defer end()
-	data, err := callPeer[[]byte](ctx, r.endpoint, claim.Node, opCall, &operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes(), ID: number, Span: spanOf(ctx)})
+	data, err := peerproto.Call[[]byte](ctx, r.endpoint, claim.Node, peerproto.OpCall, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes(), ID: number, Span: spanOf(ctx)})
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -148,7 +149,7 @@ func (r *remote) notify(ctx context.Context, up *upstream, claim record.Claim, c
 		return err
 	}
 	defer end()
-	_, err = callPeer[empty](ctx, r.endpoint, claim.Node, opNotify, &operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes()})
+	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpNotify, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes()})
 	return err
 }
 
@@ -161,7 +162,7 @@ func (r *remote) end(ctx context.Context, up *upstream, k key, c *Caller) error 
 	if err != nil {
 		return err
 	}
-	_, err = callPeer[empty](ctx, r.endpoint, claim.Node, opEnd, &operation{Alias: up.rec.Alias, Caller: c.toWire()})
+	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpEnd, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire()})
 	return err
 }
 
@@ -177,9 +178,9 @@ func (r *remote) listen(ctx context.Context, up *upstream, claim record.Claim, l
 	}
 	defer end()
 	w := l.watch
-	_, err = callPeer[empty](ctx, r.endpoint, claim.Node, opListen, &operation{
+	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpListen, &peerproto.Operation{
 		Alias: up.rec.Alias, Caller: l.caller.toWire(), ID: number,
-		Watch: wireWatch{Tools: w.Tools, Prompts: w.Prompts, Resources: w.Resources, URIs: w.URIs, Asks: w.Ask != nil},
+		Watch: peerproto.Watch{Tools: w.Tools, Prompts: w.Prompts, Resources: w.Resources, URIs: w.URIs, Asks: w.Ask != nil},
 	})
 	return err
 }
@@ -194,26 +195,26 @@ func (r *remote) hopOf(from peer.From, number uint64) (*hop, error) {
 	return nil, fault.New(fault.NotFound, "that operation has ended")
 }
 
-func (r *remote) serveUpdate(_ context.Context, from peer.From, q *news) (empty, error) {
+func (r *remote) serveUpdate(_ context.Context, from peer.From, q *peerproto.Update) (peerproto.Empty, error) {
 	h, err := r.hopOf(from, q.ID)
 	if err != nil {
-		return empty{}, err
+		return peerproto.Empty{}, err
 	}
-	if q.Kind == newsStanding {
+	if q.Kind == peerproto.UpdateStreamOpen {
 		if h.up != nil {
 			h.up(q.Refused)
 		}
-		return empty{}, nil
+		return peerproto.Empty{}, nil
 	}
 	m, err := mcp.Parse(q.Message, mcp.FromUpstream)
 	if err != nil {
-		return empty{}, fault.New(fault.Invalid, "node %s sent an invalid message: %w", from.Node, err)
+		return peerproto.Empty{}, fault.New(fault.Invalid, "node %s sent an invalid message: %w", from.Node, err)
 	}
 	h.hear(m)
-	return empty{}, nil
+	return peerproto.Empty{}, nil
 }
 
-func (r *remote) serveAsk(ctx context.Context, from peer.From, q *news) ([]byte, error) {
+func (r *remote) serveAsk(ctx context.Context, from peer.From, q *peerproto.Update) ([]byte, error) {
 	h, err := r.hopOf(from, q.ID)
 	if err != nil {
 		return nil, err
@@ -232,14 +233,14 @@ func (r *remote) serveAsk(ctx context.Context, from peer.From, q *news) ([]byte,
 	return answer.Bytes(), nil
 }
 
-func (c *Caller) toWire() wireCaller {
-	return wireCaller{
+func (c *Caller) toWire() peerproto.Caller {
+	return peerproto.Caller{
 		Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo,
 		Attachment: c.Attachment, Version: string(c.Version), Modern: c.Modern, LogLevel: c.LogLevel,
 	}
 }
 
-func (w *wireCaller) caller() *Caller {
+func callerFromWire(w *peerproto.Caller) *Caller {
 	return &Caller{
 		Principal: w.Principal, Session: w.Session, Capabilities: w.Capabilities, ClientInfo: w.ClientInfo,
 		Attachment: w.Attachment, Version: mcp.Version(w.Version), Modern: w.Modern, LogLevel: w.LogLevel,

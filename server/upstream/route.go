@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 // routeRetry is the delay before retrying an operation that did not run because its process is
@@ -101,7 +102,7 @@ func notDone(err error) bool {
 	if !ok {
 		return false
 	}
-	return f.Kind == fault.Fenced && f.Details[detailClaim] != "" || f.Kind == fault.Unreachable && f.Details[detailHop] != ""
+	return f.Kind == fault.Fenced && f.Details[detailClaim] != "" || f.Kind == fault.Unreachable && f.Details[peerproto.DetailNode] != ""
 }
 
 // notRouted returns the error for an operation that no node ran.

@@ -8,11 +8,12 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 // ours returns the upstream, caller and session key for a forwarded operation. It fails if this
 // node does not hold the claim.
-func (r *remote) ours(q *operation) (*upstream, *Caller, key, error) {
+func (r *remote) ours(q *peerproto.Operation) (*upstream, *Caller, key, error) {
 	up, err := r.ups.find(q.Alias)
 	if err != nil && r.ups.stopped() { // its processes have moved, or will move, to another node
 		return nil, nil, key{}, errNotHeld(record.ChildClaim(q.Alias, ""))
@@ -20,23 +21,23 @@ func (r *remote) ours(q *operation) (*upstream, *Caller, key, error) {
 	if err != nil {
 		return nil, nil, key{}, err
 	}
-	c := q.Caller.caller()
+	c := callerFromWire(&q.Caller)
 	k, _ := up.keyFor(c)
 	return up, c, k, up.holds(k)
 }
 
-func (r *remote) serveOpen(ctx context.Context, _ peer.From, q *operation) (_ openedResponse, err error) {
+func (r *remote) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Operation) (_ peerproto.OpenResponse, err error) {
 	ctx, done := r.hopped(ctx, q)
 	defer func() { done(err) }()
 	up, c, k, err := r.ours(q)
 	if err != nil {
-		return openedResponse{}, err
+		return peerproto.OpenResponse{}, err
 	}
 	opened, err := up.openHeld(ctx, k, c)
-	return openedResponse{Initialize: opened.Initialize, Version: string(opened.Version), Discover: opened.Discover, Dual: opened.Dual}, err
+	return peerproto.OpenResponse{Initialize: opened.Initialize, Version: string(opened.Version), Discover: opened.Discover, Dual: opened.Dual}, err
 }
 
-func (r *remote) serveCall(ctx context.Context, from peer.From, q *operation) (_ []byte, err error) {
+func (r *remote) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (_ []byte, err error) {
 	ctx, done := r.hopped(ctx, q)
 	defer func() { done(err) }()
 	up, c, k, err := r.ours(q)
@@ -58,35 +59,35 @@ func (r *remote) serveCall(ctx context.Context, from peer.From, q *operation) (_
 	return answer.Bytes(), nil
 }
 
-func (r *remote) serveNotify(ctx context.Context, from peer.From, q *operation) (empty, error) {
+func (r *remote) serveNotify(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
 	up, c, k, err := r.ours(q)
 	if err != nil {
-		return empty{}, err
+		return peerproto.Empty{}, err
 	}
 	m, err := mcp.Parse(clone(q.Message), mcp.FromUpstream)
 	if err != nil {
-		return empty{}, fault.New(fault.Invalid, "node %s sent an invalid message: %w", from.Node, err)
+		return peerproto.Empty{}, fault.New(fault.Invalid, "node %s sent an invalid message: %w", from.Node, err)
 	}
-	return empty{}, up.notifyHeld(ctx, k, c, m)
+	return peerproto.Empty{}, up.notifyHeld(ctx, k, c, m)
 }
 
-func (r *remote) serveEnd(ctx context.Context, _ peer.From, q *operation) (empty, error) {
+func (r *remote) serveEnd(ctx context.Context, _ peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
 	up, c, k, err := r.ours(q)
 	if err != nil {
-		return empty{}, err
+		return peerproto.Empty{}, err
 	}
 	if !k.own() {
-		return empty{}, fault.New(fault.Invalid, "that process of upstream %q belongs to more than one session", q.Alias)
+		return peerproto.Empty{}, fault.New(fault.Invalid, "that process of upstream %q belongs to more than one session", q.Alias)
 	}
 	up.endHeld(ctx, k, c)
-	return empty{}, nil
+	return peerproto.Empty{}, nil
 }
 
 // serveListen runs a stream for another node until the stream ends or that node cancels.
-func (r *remote) serveListen(ctx context.Context, from peer.From, q *operation) (empty, error) {
+func (r *remote) serveListen(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
 	up, c, k, err := r.ours(q)
 	if err != nil {
-		return empty{}, err
+		return peerproto.Empty{}, err
 	}
 	far := &remoteSink{remote: r, node: from.Node, operation: q.ID, ctx: ctx}
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -94,17 +95,19 @@ func (r *remote) serveListen(ctx context.Context, from peer.From, q *operation) 
 	far.failed = cancel
 	w := Watch{
 		Tools: q.Watch.Tools, Prompts: q.Watch.Prompts, Resources: q.Watch.Resources, URIs: q.Watch.URIs,
-		Begun: func(refused []string) { far.send(&news{Kind: newsStanding, Refused: refused}) },
+		Begun: func(refused []string) {
+			far.send(&peerproto.Update{Kind: peerproto.UpdateStreamOpen, Refused: refused})
+		},
 	}
 	if q.Watch.Asks {
 		w.Ask = far.Ask
 	}
 	l := &listener{ups: r.ups, alias: q.Alias, caller: c, watch: w, deliver: far.Notification}
 	if err := up.admit(l, func() { cancel(errRetired) }); err != nil {
-		return empty{}, err
+		return peerproto.Empty{}, err
 	}
 	defer up.dismiss(l)
-	return empty{}, up.count(l.held(ctx, up, k))
+	return peerproto.Empty{}, up.count(l.held(ctx, up, k))
 }
 
 // errRetired reports that the upstream record has changed.
@@ -123,14 +126,14 @@ type remoteSink struct {
 
 // Notification relays m and waits for the other node to receive it, which preserves the order.
 func (s *remoteSink) Notification(m *mcp.Message) {
-	s.send(&news{Kind: newsMessage, Message: m.Bytes()})
+	s.send(&peerproto.Update{Kind: peerproto.UpdateMessage, Message: m.Bytes()})
 }
 
-func (s *remoteSink) send(n *news) {
+func (s *remoteSink) send(n *peerproto.Update) {
 	n.ID = s.operation
 	ctx, cancel := context.WithTimeout(s.ctx, updateTimeout)
 	defer cancel()
-	_, err := callPeer[empty](ctx, s.remote.endpoint, s.node, opUpdate, n)
+	_, err := peerproto.Call[peerproto.Empty](ctx, s.remote.endpoint, s.node, peerproto.OpUpdate, n)
 	if err != nil && s.failed != nil {
 		s.failed(err)
 	}
@@ -144,7 +147,7 @@ func (s *remoteSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, err
 			WithHint("try again after some requests complete").After(time.Second)
 	}
 	defer s.remote.asks.Release(1)
-	data, err := callPeer[[]byte](ctx, s.remote.endpoint, s.node, opAsk, &news{ID: s.operation, Message: m.Bytes()})
+	data, err := peerproto.Call[[]byte](ctx, s.remote.endpoint, s.node, peerproto.OpServerRequest, &peerproto.Update{ID: s.operation, Message: m.Bytes()})
 	if err != nil {
 		return nil, err
 	}

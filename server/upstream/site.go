@@ -19,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 // ReturnAfter is how long a recovered URL must stay healthy before new sessions and calls return to
@@ -349,7 +350,7 @@ func (u *Upstreams) Health(ctx context.Context, node, alias string) ([]Health, e
 	if node == u.o.Children.Self {
 		return u.health(alias), nil
 	}
-	return callPeer[[]Health](ctx, u.remote.endpoint, node, opHealth, &processesRequest{Alias: alias})
+	return peerproto.Call[[]Health](ctx, u.remote.endpoint, node, peerproto.OpHealth, &peerproto.StatusRequest{Alias: alias})
 }
 
 func (u *Upstreams) health(alias string) []Health {

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 // trace starts the span of a call if its request is recorded. It always sends the trace context,
@@ -52,17 +53,17 @@ func (c *call) traced(answer *mcp.Message, err error) {
 	c.span.End(exchange.OutcomeOf(answer, c.up.fault(err)).Error)
 }
 
-func spanOf(ctx context.Context) wireSpan {
+func spanOf(ctx context.Context) peerproto.Span {
 	s := trace.Of(ctx)
 	c := s.Context()
 	if s.Records() {
-		return wireSpan{Parent: s.Remote().Parent(), State: s.Remote().State(), Baggage: c.Baggage}
+		return peerproto.Span{Parent: s.Remote().Parent(), State: s.Remote().State(), Baggage: c.Baggage}
 	}
-	return wireSpan{Unrecorded: c.Parent.Parent(), State: c.Parent.State(), Baggage: c.Baggage}
+	return peerproto.Span{Unrecorded: c.Parent.Parent(), State: c.Parent.State(), Baggage: c.Baggage}
 }
 
 // hopped starts the span of an operation that another node has forwarded.
-func (r *remote) hopped(ctx context.Context, q *operation) (context.Context, func(error)) {
+func (r *remote) hopped(ctx context.Context, q *peerproto.Operation) (context.Context, func(error)) {
 	t, w := r.ups.o.Tracer, &q.Span
 	_, span := t.Join(ctx, trace.Internal, "hop", trace.Read(w.Parent, w.State))
 	span = span.Carry(t.Accept(trace.Read(cmp.Or(w.Parent, w.Unrecorded), w.State), w.Baggage))

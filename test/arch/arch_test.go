@@ -93,6 +93,7 @@ var floors = map[string]int{
 	"server/upstream/internal/health":     0,
 	"server/upstream/internal/httpclient": 2,
 	"server/upstream/internal/membudget":  1,
+	"server/upstream/internal/peerproto":  3,
 	"server/upstream/internal/stdio":      2,
 
 	"server/custody":  5,

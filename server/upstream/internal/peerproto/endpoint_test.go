@@ -1,4 +1,4 @@
-package upstream
+package peerproto
 
 import (
 	"context"
@@ -33,10 +33,10 @@ func TestOperationNumbersStartAtTheFirstFreeNumber(t *testing.T) {
 // for one frame, and no way back.
 func TestAnOperationWhoseAnswerDoesNotArriveIsNotRepeated(t *testing.T) {
 	handlers := make(noPeers)
-	e := newEndpoint("n1", handlers, semaphore.NewWeighted(16<<20), 16<<20)
-	const op = opHealth + 1
-	handle(e, op, func(context.Context, peer.From, *operation) ([]byte, error) { return make([]byte, inlineMost), nil })
-	body, err := record.Encode(&operation{Alias: "files"})
+	e := NewEndpoint("n1", handlers, semaphore.NewWeighted(16<<20), 16<<20)
+	const op = OpHealth + 1
+	Handle(e, op, func(context.Context, peer.From, *Operation) ([]byte, error) { return make([]byte, inlineMost), nil })
+	body, err := record.Encode(&Operation{Alias: "files"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,12 +51,12 @@ func TestAnOperationWhoseAnswerDoesNotArriveIsNotRepeated(t *testing.T) {
 func TestUnclaimedChunkedBodyReleasesItsMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		budget, handlers := semaphore.NewWeighted(16<<20), make(noPeers)
-		newEndpoint("n1", handlers, budget, 16<<20)
-		body, err := record.Encode(&part{Body: 9, Size: 16 << 20, Data: []byte("ab")})
+		NewEndpoint("n1", handlers, budget, 16<<20)
+		body, err := record.Encode(&Chunk{Body: 9, Size: 16 << 20, Data: []byte("ab")})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := handlers[opPart](t.Context(), peer.From{Node: "n2"}, body); err != nil || budget.TryAcquire(1) {
+		if _, err := handlers[OpChunk](t.Context(), peer.From{Node: "n2"}, body); err != nil || budget.TryAcquire(1) {
 			t.Fatalf("a chunked body costs nothing, %v", err)
 		}
 		time.Sleep(chunkedBodyTTL)

@@ -1,4 +1,4 @@
-package upstream
+package peerproto
 
 import (
 	"context"
@@ -12,37 +12,37 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
-// A peerTransport provides calls to and from other nodes. *raftnode.Node implements it.
-type peerTransport interface {
+// A Transport provides calls to and from other nodes. *raftnode.Node implements it.
+type Transport interface {
 	Handle(op uint16, h peer.Handler)
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
 }
 
-// An endpoint is one node's side of the protocol. It is safe for concurrent use.
-type endpoint struct {
+// An Endpoint is one node's side of the protocol. It is safe for concurrent use.
+type Endpoint struct {
 	self          string
-	peers         peerTransport
+	peers         Transport
 	chunkedBodies chunkedBodies
 }
 
-// newEndpoint returns the endpoint of the node self. Chunked bodies from other nodes are charged to
+// NewEndpoint returns the endpoint of the node self. Chunked bodies from other nodes are charged to
 // budget and limited to maxBody bytes each. If peers is nil, the endpoint must not be used.
-func newEndpoint(self string, peers peerTransport, budget membudget.Budget, maxBody int) *endpoint {
-	e := &endpoint{self: self, peers: peers}
+func NewEndpoint(self string, peers Transport, budget membudget.Budget, maxBody int) *Endpoint {
+	e := &Endpoint{self: self, peers: peers}
 	e.chunkedBodies = chunkedBodies{budget: budget, maxSize: maxBody, come: make(map[chunkedBodyKey]*chunkedBody)}
 	e.chunkedBodies.last = rand.Uint64() // peers may still hold chunks from a previous run of this node
 	if peers != nil {
-		peers.Handle(opPart, e.part)
+		peers.Handle(OpChunk, e.part)
 	}
 	return e
 }
 
-// detailHop is the detail key that marks a failed hop to another node. Its value is the node's
+// DetailNode is the detail key that marks a failed hop to another node. Its value is the node's
 // name.
-const detailHop = "node"
+const DetailNode = "node"
 
-// handle registers h for op, with typed bodies. Large bodies are chunked in both directions.
-func handle[Q, A any](e *endpoint, op uint16, h func(context.Context, peer.From, *Q) (A, error)) {
+// Handle registers h for op, with typed bodies. Large bodies are chunked in both directions.
+func Handle[Q, A any](e *Endpoint, op uint16, h func(context.Context, peer.From, *Q) (A, error)) {
 	e.peers.Handle(op, func(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
 		data, release, err := e.unpack(from.Node, body)
 		if err != nil {
@@ -60,14 +60,14 @@ func handle[Q, A any](e *endpoint, op uint16, h func(context.Context, peer.From,
 		answer, err := e.pack(ctx, from.Node, a)
 		if err != nil { // the operation has run, regardless of the kind of error
 			return nil, fault.New(fault.OutcomeUnknown, "no response from node %s, which holds the upstream: %w", e.self, err).
-				WithHint("the call may have been executed").WithDetail(detailHop, e.self)
+				WithHint("the call may have been executed").WithDetail(DetailNode, e.self)
 		}
 		return answer, nil
 	})
 }
 
-// callPeer runs op on node and returns the decoded response.
-func callPeer[A any](ctx context.Context, e *endpoint, node string, op uint16, q any) (A, error) {
+// Call runs op on node and returns the decoded response.
+func Call[A any](ctx context.Context, e *Endpoint, node string, op uint16, q any) (A, error) {
 	var a A
 	body, err := e.pack(ctx, node, q)
 	if err != nil {
@@ -90,17 +90,17 @@ func callPeer[A any](ctx context.Context, e *endpoint, node string, op uint16, q
 
 // hopFault converts the error of a peer call into an error for the upstream's caller.
 func hopFault(node string, err error) error {
-	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[detailHop] != "") {
+	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[DetailNode] != "") {
 		return err // the node responded with an error about the upstream
 	}
 	switch fault.Of(err) {
 	case fault.Unreachable:
-		f := fault.New(fault.Unreachable, "node %s, which holds the upstream, cannot be reached", node).WithDetail(detailHop, node).After(time.Second)
+		f := fault.New(fault.Unreachable, "node %s, which holds the upstream, cannot be reached", node).WithDetail(DetailNode, node).After(time.Second)
 		f.Cause = err
 		return f
 	case fault.OutcomeUnknown:
 		f := fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, was lost during the call", node).
-			WithHint("the call may have been executed").WithDetail(detailHop, node)
+			WithHint("the call may have been executed").WithDetail(DetailNode, node)
 		f.Cause = err
 		return f
 	}

@@ -1,4 +1,4 @@
-package upstream
+package peerproto
 
 import (
 	"context"
@@ -49,7 +49,7 @@ type chunkedBody struct {
 
 // pack encodes v as a request or response body for node. If v is too large for one frame, pack
 // sends it ahead in chunks and returns a reference.
-func (e *endpoint) pack(ctx context.Context, node string, v any) ([]byte, error) {
+func (e *Endpoint) pack(ctx context.Context, node string, v any) ([]byte, error) {
 	data, err := record.Encode(v)
 	if err != nil {
 		return nil, err
@@ -62,12 +62,12 @@ func (e *endpoint) pack(ctx context.Context, node string, v any) ([]byte, error)
 	number := e.chunkedBodies.last
 	e.chunkedBodies.mu.Unlock()
 	for at := 0; at < len(data); at += partBytes {
-		p := part{Body: number, Offset: at, Size: len(data), Data: data[at:min(at+partBytes, len(data))]}
+		p := Chunk{Body: number, Offset: at, Size: len(data), Data: data[at:min(at+partBytes, len(data))]}
 		body, err := record.Encode(&p)
 		if err != nil {
 			return nil, err
 		}
-		if _, err := e.peers.Call(ctx, node, opPart, body); err != nil {
+		if _, err := e.peers.Call(ctx, node, OpChunk, body); err != nil {
 			return nil, err
 		}
 	}
@@ -75,7 +75,7 @@ func (e *endpoint) pack(ctx context.Context, node string, v any) ([]byte, error)
 }
 
 // unpack is the inverse of pack. The data is valid until release is called.
-func (e *endpoint) unpack(node string, body []byte) (data []byte, release func(), err error) {
+func (e *Endpoint) unpack(node string, body []byte) (data []byte, release func(), err error) {
 	switch {
 	case len(body) > 0 && body[0] == bodyInline:
 		return body[1:], func() {}, nil
@@ -104,8 +104,8 @@ func (p *chunkedBodies) take(k chunkedBodyKey) ([]byte, func(), error) {
 }
 
 // part receives one chunk. The chunks of a body arrive in order.
-func (e *endpoint) part(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
-	var q part
+func (e *Endpoint) part(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
+	var q Chunk
 	if err := record.DecodeMessage(body, &q); err != nil {
 		return nil, fault.New(fault.Invalid, "cannot decode a chunk from node %s: %w", from.Node, err)
 	}

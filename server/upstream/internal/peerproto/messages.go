@@ -1,0 +1,118 @@
+package peerproto
+
+import "github.com/mcpraft/mcpraft/fsm/record"
+
+// firstOp equals raftnode.FirstOp, the first operation number that is available to other packages.
+const firstOp uint16 = 256
+
+// Operations between nodes (docs/format/peer.md). The numbers are permanent.
+const (
+	OpOpen          = firstOp + 34 // open a session with a process on the receiving node
+	OpCall          = firstOp + 35 // send a request and return the response
+	OpNotify        = firstOp + 36 // send a notification
+	OpListen        = firstOp + 37 // stream the messages sent outside calls
+	OpEnd           = firstOp + 38 // stop the process that belongs to a session
+	OpUpdate        = firstOp + 39 // relay a message to the node that started an operation
+	OpServerRequest = firstOp + 40 // relay a server-to-client request to that node
+	OpChunk         = firstOp + 41 // one chunk of a body that is too large for a frame
+	OpProcesses     = firstOp + 42 // get the status of processes
+	OpLog           = firstOp + 43 // get the logs of processes
+	OpHealth        = firstOp + 44 // get the receiving node's view of an upstream's health
+
+	OpProgress = firstOp + 45 // deliver a progress notification if the receiving node has its call
+)
+
+type (
+	// An Operation is a request forwarded to the node that holds a process or connection.
+	Operation struct {
+		Alias   string `cbor:"1,keyasint"`
+		Caller  Caller `cbor:"2,keyasint"`
+		Message []byte `cbor:"3,keyasint,omitempty"`
+		ID      uint64 `cbor:"4,keyasint,omitempty"` // assigned by the sender, for OpUpdate and OpServerRequest; 0 means no callbacks
+		Watch   Watch  `cbor:"5,keyasint,omitzero"`  // for OpListen
+		Span    Span   `cbor:"6,keyasint,omitzero"`  // trace context
+	}
+
+	// A Caller identifies the client of an operation.
+	Caller struct {
+		Principal    record.Principal   `cbor:"1,keyasint"`
+		Session      string             `cbor:"2,keyasint,omitempty"`
+		Capabilities []byte             `cbor:"3,keyasint,omitempty"`
+		ClientInfo   []byte             `cbor:"4,keyasint,omitempty"`
+		Attachment   *record.Attachment `cbor:"5,keyasint,omitempty"`
+		Version      string             `cbor:"6,keyasint,omitempty"`
+		Modern       bool               `cbor:"7,keyasint,omitempty"`
+		LogLevel     string             `cbor:"8,keyasint,omitempty"`
+	}
+
+	// A Watch selects the notifications that a listener wants.
+	Watch struct {
+		Tools     bool     `cbor:"1,keyasint,omitempty"`
+		Prompts   bool     `cbor:"2,keyasint,omitempty"`
+		Resources bool     `cbor:"3,keyasint,omitempty"`
+		URIs      []string `cbor:"4,keyasint,omitempty"`
+		Asks      bool     `cbor:"5,keyasint,omitempty"` // the listener handles requests outside calls
+	}
+
+	// An OpenResponse is the response to OpOpen.
+	OpenResponse struct {
+		Initialize []byte `cbor:"1,keyasint,omitempty"`
+		Version    string `cbor:"2,keyasint,omitempty"`
+		Discover   []byte `cbor:"3,keyasint,omitempty"`
+		Dual       bool   `cbor:"4,keyasint,omitempty"`
+	}
+
+	// A Update is a message for an operation that is still running.
+	Update struct {
+		ID      uint64     `cbor:"1,keyasint"` // operation ID
+		Kind    UpdateKind `cbor:"2,keyasint"`
+		Message []byte     `cbor:"3,keyasint,omitempty"` // for UpdateMessage
+		Refused []string   `cbor:"4,keyasint,omitempty"` // for UpdateStreamOpen: URIs whose subscriptions were rejected
+	}
+
+	// A UpdateKind is the type of an update.
+	UpdateKind uint8
+
+	// A Chunk is one chunk of a body that a later message refers to.
+	Chunk struct {
+		Body   uint64 `cbor:"1,keyasint"`
+		Offset int    `cbor:"2,keyasint,omitempty"`
+		Size   int    `cbor:"3,keyasint"` // size of the whole body
+		Data   []byte `cbor:"4,keyasint"`
+	}
+
+	// A ProgressRequest is a notification from the GET stream of an upstream session.
+	ProgressRequest struct {
+		Alias   string `cbor:"1,keyasint"`
+		Session string `cbor:"2,keyasint,omitempty"` // upstream session ID
+		Message []byte `cbor:"3,keyasint"`
+	}
+
+	// A ProgressResponse is the response to OpProgress.
+	ProgressResponse struct {
+		Delivered bool `cbor:"1,keyasint,omitempty"`
+	}
+
+	// A StatusRequest is the request of OpProcesses, OpLog and OpHealth.
+	StatusRequest struct {
+		Alias string `cbor:"1,keyasint"`
+		Lines int    `cbor:"2,keyasint,omitempty"` // for OpLog: maximum number of lines
+	}
+
+	// An Empty is the response of an operation that has no result.
+	Empty struct{}
+)
+
+// Kinds of updates.
+const (
+	UpdateMessage    UpdateKind = 1 // a notification
+	UpdateStreamOpen UpdateKind = 2 // for OpListen: the stream is open
+)
+
+// A Span is the trace context of a forwarded operation.
+type Span struct {
+	Parent     string `cbor:"1,keyasint,omitempty"` // traceparent of a recorded span
+	State      string `cbor:"2,keyasint,omitempty"`
+	Baggage    string `cbor:"3,keyasint,omitempty"`
+	Unrecorded string `cbor:"4,keyasint,omitempty"` // the client's traceparent; older nodes would record a Parent
+}
