@@ -18,9 +18,9 @@ const (
 	// another buffer.
 	firstStreamRead = 1 << 10
 
-	// maxAsked is the part of the budget that pending server-to-client requests may use. They can
-	// wait a long time for a person, and must not starve other messages.
-	maxAsked = DefaultBudget / 4
+	// maxServerRequestBytes is the part of the budget that pending server-to-client requests may
+	// use. They can wait a long time for a person, and must not starve other messages.
+	maxServerRequestBytes = DefaultBudget / 4
 )
 
 // A Budget limits the total size of all messages in flight on a node, including those of other
@@ -31,21 +31,21 @@ type Budget interface {
 	Release(bytes int64)
 }
 
-// holdAsked acquires memory for a pending server-to-client request. It does not wait, because a
-// waiter blocks all other users of the budget.
-func (u *Upstreams) holdAsked(size int64) error {
-	if u.asked.TryAcquire(size) {
-		if u.o.Budget.TryAcquire(size) {
+// reserveServerRequest acquires memory for a pending server-to-client request. It does not wait,
+// because a waiter blocks all other users of the budget.
+func (u *Upstreams) reserveServerRequest(size int64) error {
+	if u.serverRequestBytes.TryAcquire(size) {
+		if u.config.Budget.TryAcquire(size) {
 			return nil
 		}
-		u.asked.Release(size)
+		u.serverRequestBytes.Release(size)
 	}
 	return fault.New(fault.Overloaded, "this node has no free memory to hold a request of %d bytes until the client responds", size).
 		WithHint("try again after other requests complete, or send a smaller request").After(time.Second)
 }
 
-// giveBackAsked releases memory acquired by holdAsked.
-func (u *Upstreams) giveBackAsked(size int64) {
-	u.o.Budget.Release(size)
-	u.asked.Release(size)
+// releaseServerRequest releases memory acquired by reserveServerRequest.
+func (u *Upstreams) releaseServerRequest(size int64) {
+	u.config.Budget.Release(size)
+	u.serverRequestBytes.Release(size)
 }

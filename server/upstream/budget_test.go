@@ -29,32 +29,32 @@ func TestBlankLinesOfAProcessHoldNothingOfTheBudget(t *testing.T) {
 func TestWhatUpstreamsAskTakesAQuarterOfTheBudget(t *testing.T) {
 	budget := semaphore.NewWeighted(DefaultBudget)
 	u := New(Config{Budget: budget})
-	for range maxAsked / MaxMessage {
-		if err := u.holdAsked(MaxMessage); err != nil {
+	for range maxServerRequestBytes / MaxMessage {
+		if err := u.reserveServerRequest(MaxMessage); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := u.holdAsked(1); fault.Of(err) != fault.Overloaded {
+	if err := u.reserveServerRequest(1); fault.Of(err) != fault.Overloaded {
 		t.Errorf("beyond that: %v", err)
 	}
-	u.giveBackAsked(MaxMessage)
-	if !budget.TryAcquire(DefaultBudget - maxAsked + MaxMessage) {
+	u.releaseServerRequest(MaxMessage)
+	if !budget.TryAcquire(DefaultBudget - maxServerRequestBytes + MaxMessage) {
 		t.Fatal("the rest is not free")
 	}
-	if err := u.holdAsked(1); fault.Of(err) != fault.Overloaded {
+	if err := u.reserveServerRequest(1); fault.Of(err) != fault.Overloaded {
 		t.Errorf("while others take the rest: %v", err)
 	}
 	budget.Release(1)
-	if err := u.holdAsked(1); err != nil {
+	if err := u.reserveServerRequest(1); err != nil {
 		t.Errorf("when there is room again: %v", err)
 	}
 }
 
 func TestAQuestionThatNobodyIsToAnswerTakesNothingOfTheBudget(t *testing.T) {
 	u := New(Config{Budget: semaphore.NewWeighted(0)})
-	a := newAsks(&upstream{ups: u}, nil, nil, nil)
+	a := newServerRequests(&upstream{ups: u}, nil, nil, nil)
 	large := mcp.Request("1", mcp.ElicitationCreate, []byte(`{"message":"`+strings.Repeat("m", 2*membudget.MaxRead)+`"}`))
-	if held, answer, _ := a.hold(large); answer != nil || len(held.Bytes()) > membudget.MaxRead {
+	if held, answer, _ := a.reserveMemory(large); answer != nil || len(held.Bytes()) > membudget.MaxRead {
 		t.Errorf("%d bytes are held, to be answered: %v", len(held.Bytes()), answer != nil)
 	}
 }

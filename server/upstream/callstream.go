@@ -41,8 +41,8 @@ type callStream struct {
 	ready chan struct{} // closed when waiting for the stream is no longer useful
 
 	// Guarded by callStreams.mu.
-	users  int
-	owners []*demux.Inbox // calls whose client is the session's only user, oldest first
+	users        int
+	ownerInboxes []*demux.Inbox // calls whose client is the session's only user, oldest first
 }
 
 // join adds c to the callStream of its session, and starts that if necessary. The caller must call
@@ -58,13 +58,13 @@ func (all *callStreams) join(c *call, in *demux.Inbox) *callStream {
 			all.streams = make(map[streamKey]*callStream)
 		}
 		all.streams[c.path.streamKey()] = s
-		if !c.up.ups.own(func() { s.run(ctx) }) {
+		if !c.up.ups.spawn(func() { s.run(ctx) }) {
 			close(s.ready)
 		}
 	}
 	s.users++
 	if c.ownedByCaller() {
-		s.owners = append(s.owners, in)
+		s.ownerInboxes = append(s.ownerInboxes, in)
 	}
 	return s
 }
@@ -72,15 +72,15 @@ func (all *callStreams) join(c *call, in *demux.Inbox) *callStream {
 func (all *callStreams) leave(s *callStream, in *demux.Inbox) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	s.owners = slices.DeleteFunc(s.owners, func(other *demux.Inbox) bool { return other == in })
+	s.ownerInboxes = slices.DeleteFunc(s.ownerInboxes, func(other *demux.Inbox) bool { return other == in })
 	if s.users--; s.users == 0 {
 		delete(all.streams, s.path.streamKey())
 		s.stop()
 	}
 }
 
-// listen records that a listener holds the GET stream of p, until done is called.
-func (all *callStreams) listen(p *path) (done func()) {
+// addListener records that a listener holds the GET stream of p, until done is called.
+func (all *callStreams) addListener(p *path) (done func()) {
 	k := p.streamKey()
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -103,11 +103,11 @@ func (all *callStreams) hasListener(p *path) bool {
 	return all.listeners[p.streamKey()] > 0
 }
 
-// toOwner queues m for the oldest call of the session's only client, if there is one.
-func (all *callStreams) toOwner(s *callStream, m *mcp.Message) bool {
+// deliverToOwner queues m for the oldest call of the session's only client, if there is one.
+func (all *callStreams) deliverToOwner(s *callStream, m *mcp.Message) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return len(s.owners) > 0 && s.owners[0].Put(m)
+	return len(s.ownerInboxes) > 0 && s.ownerInboxes[0].Put(m)
 }
 
 // run keeps the stream open until ctx ends. A failure has no effect on the upstream session.
@@ -124,7 +124,7 @@ func (s *callStream) run(ctx context.Context) {
 		conflict := rejected && r.status == http.StatusConflict
 		if rejected && !conflict && !r.inconclusive() {
 			s.path.state.endStreamTrials()
-			if !up.progress.onGET.Load() && !r.lostSession(true) { // otherwise only this session is gone
+			if !up.progress.onGET.Load() && !r.provesSessionLost(true) { // otherwise only this session is gone
 				up.progress.noStream.Store(time.Now().Add(noStreamPause).Unix())
 			}
 			return
@@ -148,18 +148,18 @@ func (s *callStream) read(ctx context.Context, opened func()) error {
 	p := s.path
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	res, err := p.get(ctx, "")
+	res, err := p.getStream(ctx, "")
 	if err != nil {
 		return err
 	}
-	b, err := openStream(ctx, p.up.ups.o.Budget, res)
+	b, err := openStream(ctx, p.up.ups.config.Budget, res)
 	if err != nil {
 		return err
 	}
 	defer b.close()
 	opened()
-	unowned := newAsks(p.up, nil, func(ctx context.Context, m *mcp.Message) error { return p.up.notifyIn(ctx, p.state, m) }, nil)
-	defer unowned.end()
+	unowned := newServerRequests(p.up, nil, func(ctx context.Context, m *mcp.Message) error { return p.up.notifyIn(ctx, p.state, m) }, nil)
+	defer unowned.close()
 	events, metered := b.events(ctx)
 	for {
 		e, err := events.Next()
@@ -175,19 +175,19 @@ func (s *callStream) read(ctx context.Context, opened func()) error {
 
 // dispatch routes progress by its token. The stream also carries messages that a listener would
 // receive. They go to the client through its oldest call, unless clients share the session.
-func (s *callStream) dispatch(ctx context.Context, m *mcp.Message, unowned *asks) {
+func (s *callStream) dispatch(ctx context.Context, m *mcp.Message, unowned *serverRequests) {
 	up := s.path.up
 	switch request := m.Kind() == mcp.KindRequest; {
 	case !request && m.Kind() != mcp.KindNotification:
 	case !request && m.Method() == mcp.Progress:
 		s.path.routeProgress(ctx, m)
-	case up.streams.toOwner(s, m):
+	case up.streams.deliverToOwner(s, m):
 		if request { // the session continues to need the stream
 			s.path.state.streamTrials.Store(0)
 		}
 	case request:
-		unowned.take(ctx, m)
+		unowned.start(ctx, m)
 	case demux.IsChangeNotification(m) && m.Method() != mcp.ResourceUpdated:
-		up.ups.o.ListChanged(up.rec.Alias, m.Method())
+		up.ups.config.ListChanged(up.rec.Alias, m.Method())
 	}
 }

@@ -13,11 +13,11 @@ import (
 
 // ownedByCaller reports whether the client of c is the only user of the upstream session.
 func (c *call) ownedByCaller() bool {
-	if c.path.alone {
+	if c.path.singleCall {
 		return true
 	}
 	k := c.path.session.key
-	return k.own() && k.session == c.from
+	return k.exclusive() && k.session == c.callerSession
 }
 
 // usesGET reports whether messages about c may arrive on a GET stream.
@@ -30,7 +30,7 @@ func (c *call) needsGET() bool {
 
 // mayGetProgressOnGET reports whether c asks for progress in a Streamable HTTP session.
 func (c *call) mayGetProgressOnGET() bool {
-	return c.token != nil && c.path.session != nil && c.path.channel() == nil
+	return c.progressToken != nil && c.path.session != nil && c.path.channel() == nil
 }
 
 // mayGetRequestOnGET reports whether c can cause a request that its client could answer, in a
@@ -55,12 +55,12 @@ func (c *call) mayGetRequestOnGET() bool {
 }
 
 // endStreamTrials stops the calls of a session from opening its GET stream for requests.
-func (st *state) endStreamTrials() { st.streamTrials.Store(trialCalls) }
+func (st *sessionState) endStreamTrials() { st.streamTrials.Store(trialCalls) }
 
 // awaitStream joins the callStream and waits until it is open, or is held by another connection.
 func (r *progressRelay) awaitStream(ctx context.Context) {
 	c, mode := r.call, &r.call.up.progress
-	if c.token != nil && !mode.onGET.Load() {
+	if c.progressToken != nil && !mode.onGET.Load() {
 		mode.trials.Add(1)
 	}
 	if c.mayGetRequestOnGET() {
@@ -69,7 +69,7 @@ func (r *progressRelay) awaitStream(ctx context.Context) {
 	r.joinStream()
 	select {
 	case <-r.stream.ready:
-	case <-time.After(streamWait):
+	case <-time.After(streamOpenTimeout):
 		mode.slowStream.Store(time.Now().Add(slowStreamPause).Unix())
 	case <-ctx.Done():
 	}

@@ -41,8 +41,8 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 
 func TestAResponseToAnUnknownRequestIsAnError(t *testing.T) {
 	ch := newChannel(&site{siteState: new(siteState)}, nil, false)
-	if err := ch.take([]byte(unasked)); err != errUnasked {
-		t.Errorf("got %v, want %v", err, errUnasked)
+	if err := ch.handleData([]byte(unasked)); err != errUnknownResponse {
+		t.Errorf("got %v, want %v", err, errUnknownResponse)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestAnUpstreamCannotFillTheLog(t *testing.T) {
 	ch := newChannel(up.sites.all[0], nil, false)
 	ch.mux.Register("1", 0, false)
 	for range demux.InboxSize + 1000 {
-		ch.accept(mcp.Notification(mcp.LogMessage, nil))
+		ch.handleMessage(mcp.Notification(mcp.LogMessage, nil))
 	}
 	if n := strings.Count(log.String(), "reader is too slow"); n == 0 || n > 20 {
 		t.Errorf("%d warnings", n)
@@ -70,7 +70,7 @@ func TestAFullProcessIsNoReasonToRaiseItsPool(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f := fault.As(up.gate.full("up", up.gate.slots(), 0)); strings.Contains(f.Hint, "--pool-size") != want {
+		if f := fault.As(up.limiter.overloadedError("up", up.limiter.slots(), 0)); strings.Contains(f.Hint, "--pool-size") != want {
 			t.Errorf("%s: %s", transport, f.Hint)
 		}
 	}

@@ -35,8 +35,8 @@ const (
 )
 
 const (
-	// endGrace is the time for a process to exit after it closes its output.
-	endGrace = time.Second
+	// exitGrace is the time for a process to exit after it closes its output.
+	exitGrace = time.Second
 )
 
 // Claims provides the locks, with fencing tokens, that assign each child process to a node. It also
@@ -69,15 +69,15 @@ type Children struct {
 func (up *upstream) stdio() bool { return up.rec.Transport == record.TransportStdio }
 
 // childKey returns the key of the process that serves c.
-func (up *upstream) childKey(c *Caller) key {
+func (up *upstream) childKey(c *Caller) sessionKey {
 	switch {
 	case up.rec.SessionMode == modePerSession && c.Session != "":
-		return key{mode: modePerSession, session: c.Session, principal: c.Principal}
+		return sessionKey{mode: modePerSession, session: c.Session, principal: c.Principal}
 	case up.rec.SessionMode == modePerSession, up.rec.SessionMode == modePerPrincipal:
-		return key{mode: modePerPrincipal, principal: c.Principal, capabilities: profile(c.Capabilities)}
+		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(c.Capabilities)}
 	}
-	k := key{mode: modeShared}
-	if n := up.mostChildren(); n > 1 { // a caller always gets the same process, through any node
+	k := sessionKey{mode: modeShared}
+	if n := up.maxChildren(); n > 1 { // a caller always gets the same process, through any node
 		h := fnv.New32a()
 		for _, part := range []string{c.Session, c.Principal.Issuer, c.Principal.Subject} {
 			_, _ = io.WriteString(h, part+"\x00") // never fails
@@ -90,8 +90,8 @@ func (up *upstream) childKey(c *Caller) key {
 	return k
 }
 
-// mostChildren returns the maximum number of the upstream's processes in the cluster.
-func (up *upstream) mostChildren() int {
+// maxChildren returns the maximum number of the upstream's processes in the cluster.
+func (up *upstream) maxChildren() int {
 	size, overflow := up.childPool()
 	return size + overflow
 }
@@ -105,17 +105,17 @@ func (up *upstream) childPool() (size, overflow int) {
 	return cmp.Or(size, DefaultIsolatedChildren), int(up.rec.Pool.MaxOverflow)
 }
 
-// claim returns the name of the claim on the process for k, or on the upstream's connections.
-func (up *upstream) claim(k key) string {
+// claimName returns the name of the claim on the process for k, or on the upstream's connections.
+func (up *upstream) claimName(k sessionKey) string {
 	if !up.stdio() {
-		return up.connections
+		return up.connectionsClaim
 	}
 	return record.ChildClaim(up.rec.Alias, k.childSlot())
 }
 
 // childSlot returns the slot name for k. For an isolated process, the name ends with the owner, so
 // that the leader can count processes per owner.
-func (k key) childSlot() string {
+func (k sessionKey) childSlot() string {
 	digest := func(parts ...string) string {
 		h := sha256.New()
 		for _, part := range parts {
@@ -143,33 +143,33 @@ func errNotHeld(name string) *fault.Error {
 // detailClaim is the detail key that identifies an errNotHeld error, including across nodes.
 const detailClaim = "claim"
 
-// children tracks the processes on this node.
-type children struct {
-	ups  *Upstreams
-	kick chan struct{} // capacity 1; triggers a check of the claims
+// childManager tracks the processes on this node.
+type childManager struct {
+	ups          *Upstreams
+	reconcileNow chan struct{} // capacity 1; triggers a check of the claims
 
 	leaving atomic.Bool // no more processes may start
 
 	table *stdio.Table
 
-	mu   sync.Mutex
-	kept map[string]bool // claims that have a keeper
+	mu         sync.Mutex
+	supervised map[string]bool // claims that have a supervisor
 }
 
-func newChildren(u *Upstreams) *children {
-	return &children{ups: u, kick: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), kept: make(map[string]bool)}
+func newChildManager(u *Upstreams) *childManager {
+	return &childManager{ups: u, reconcileNow: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), supervised: make(map[string]bool)}
 }
 
 // A childLink is the link to a process.
 type childLink struct {
-	of    *children
-	child *stdio.Child
+	manager *childManager
+	child   *stdio.Child
 }
 
 // send writes one message to the process. It writes nothing unless this node holds the claim.
 func (l *childLink) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
 	c := l.child
-	if !l.of.holds(c) {
+	if !l.manager.holdsClaim(c) {
 		c.Proc.Kill("this node lost the lock on the process")
 		return &httpclient.NotSentError{Err: errNotHeld(c.Slot.Name)}
 	}
@@ -180,17 +180,17 @@ func (l *childLink) send(ctx context.Context, m *mcp.Message, _ http.Header) err
 	return err
 }
 
-// holds reports whether this node currently holds the claim that c runs under.
-func (cs *children) holds(c *stdio.Child) bool {
+// holdsClaim reports whether this node currently holds the claim that c runs under.
+func (cs *childManager) holdsClaim(c *stdio.Child) bool {
 	name, token := c.Claim()
-	current, ok := cs.ups.o.Children.Claims.Held(name)
+	current, ok := cs.ups.config.Children.Claims.Held(name)
 	return ok && current == token
 }
 
 // handshakeChild returns a session with the process for k. It promotes a standby or starts a new
 // process. If a standby is still starting, it waits for the standby.
-func (up *upstream) handshakeChild(ctx context.Context, k key, c *Caller) (*state, error) {
-	sl := up.ups.children.table.Slot(up.claim(k))
+func (up *upstream) handshakeChild(ctx context.Context, k sessionKey, c *Caller) (*sessionState, error) {
+	sl := up.ups.children.table.Slot(up.claimName(k))
 	for {
 		if st := up.promote(k); st != nil {
 			return st, nil
@@ -212,28 +212,28 @@ func (up *upstream) handshakeChild(ctx context.Context, k key, c *Caller) (*stat
 
 // initializeChild starts the process for k under claim and opens a session with it. It first waits
 // for the backoff from the last failure. A shared process is not given any caller's capabilities.
-func (up *upstream) initializeChild(ctx context.Context, k key, claim string, c *Caller) (*state, *stdio.Child, error) {
+func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim string, c *Caller) (*sessionState, *stdio.Child, error) {
 	if k.mode == modeShared {
 		c = new(Caller)
 	}
 	cs := up.ups.children
-	sl := cs.table.Slot(up.claim(k))
+	sl := cs.table.Slot(up.claimName(k))
 	sl.SetOwner(up)
 	if err := sl.Prepare(ctx); errors.Is(err, stdio.ErrBlocked) {
 		return nil, nil, errNotHeld(sl.Name)
 	} else if err != nil {
 		return nil, nil, err
 	}
-	command, ok := up.ups.o.Children.Command(up.rec.Command)
+	command, ok := up.ups.config.Children.Command(up.rec.Command)
 	if !ok {
-		return nil, nil, up.notStarted(sl, fmt.Errorf("the node has no command %q", up.rec.Command))
+		return nil, nil, up.startFailed(sl, fmt.Errorf("the node has no command %q", up.rec.Command))
 	}
-	ran, over, err := cs.table.AwaitInstall(ctx, up.rec.Command, command)
+	ran, finish, err := cs.table.AwaitInstall(ctx, up.rec.Command, command)
 	if err != nil {
 		return nil, nil, errNotHeld(claim)
 	}
-	answered := false
-	defer func() { over(answered) }()
+	responded := false
+	defer func() { finish(responded) }()
 	ch, started, err := up.startChild(k, claim, sl, command, !ran)
 	if err != nil {
 		return nil, nil, err
@@ -243,9 +243,9 @@ func (up *upstream) initializeChild(ctx context.Context, k key, claim string, c 
 	if err != nil {
 		return nil, nil, up.handshakeFailed(ctx, ch, started, claim, err)
 	}
-	answered = true
+	responded = true
 	if up.checks.probes {
-		up.ups.own(func() { ch.probeWhenIdle(started, st) })
+		up.ups.spawn(func() { ch.probeWhenIdle(started, st) })
 	}
 	return st, started, nil
 }
@@ -254,23 +254,23 @@ func (up *upstream) initializeChild(ctx context.Context, k key, claim string, c 
 // that was stopped on purpose does not count as failed.
 func (up *upstream) handshakeFailed(ctx context.Context, ch *channel, c *stdio.Child, claim string, err error) error {
 	unwanted := ctx.Err() != nil || c.Stopping()
-	ended := ch.broken()
+	ended := ch.ended()
 	ch.close()
 	if unwanted {
 		return errNotHeld(claim)
 	}
 	sl := c.Slot
-	up.failed.Store(sl)
+	up.lastFailedSlot.Store(sl)
 	if ended {
 		return up.childFault("exited before it was ready: " + sl.LastExit())
 	}
 	if fault.Of(err) != fault.Timeout {
-		sl.RecordFailure("it cannot be used: " + fault.As(up.fault(err)).Message)
+		sl.RecordFailure("it cannot be used: " + fault.As(up.toFault(err)).Message)
 		return err
 	}
 	what := fmt.Sprintf("did not respond within %v of starting", ch.startupTimeout)
-	if said := sl.Log.Newest(); said != "" {
-		what += ": " + said
+	if text := sl.Log.Newest(); text != "" {
+		what += ": " + text
 	}
 	sl.RecordFailure("it " + what)
 	f := up.childFault(what)
@@ -280,32 +280,32 @@ func (up *upstream) handshakeFailed(ctx context.Context, ch *channel, c *stdio.C
 
 // childFault returns an error that describes a problem with a process.
 func (up *upstream) childFault(what string) *fault.Error {
-	return fault.New(fault.Unavailable, "the process of upstream %q on node %s %s", up.rec.Alias, up.ups.o.Children.Self, what).
+	return fault.New(fault.Unavailable, "the process of upstream %q on node %s %s", up.rec.Alias, up.ups.config.Children.Self, what).
 		WithHint("mcpraft upstreams logs %s", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
 }
 
-// notStarted records a failure to start a process and returns the error to report.
-func (up *upstream) notStarted(sl *stdio.Slot, err error) error {
+// startFailed records a failure to start a process and returns the error to report.
+func (up *upstream) startFailed(sl *stdio.Slot, err error) error {
 	sl.Log.Say("mcpraft: not started: " + err.Error())
-	up.failed.Store(sl)
+	up.lastFailedSlot.Store(sl)
 	sl.RecordFailure("it cannot be started: " + err.Error())
 	return up.childFault("cannot be started: " + err.Error())
 }
 
 // startChild starts the process for k under the named claim. first is set if the command has not
 // yet run on this node.
-func (up *upstream) startChild(k key, name string, sl *stdio.Slot, command process.Command, first bool) (*channel, *stdio.Child, error) {
-	o := &up.ups.o.Children
+func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, command process.Command, first bool) (*channel, *stdio.Child, error) {
+	o := &up.ups.config.Children
 	token, held := o.Claims.Held(name)
 	if !held || up.ups.children.leaving.Load() {
 		return nil, nil, errNotHeld(name)
 	}
 	proc, err := o.Runner.Start(command, &sl.Log, func(t process.Trouble) {
-		up.metrics.troubled(string(t))
+		up.metrics.processProblem(string(t))
 		up.log.Warn("process has a problem", "claim", name, "reason", string(t))
 	})
 	if err != nil {
-		return nil, nil, up.notStarted(sl, err)
+		return nil, nil, up.startFailed(sl, err)
 	}
 	c := stdio.NewChild(sl, proc, name, token)
 	restarted, ok := up.ups.children.table.Add(c, first, up.checks.threshold)
@@ -319,10 +319,10 @@ func (up *upstream) startChild(k key, name string, sl *stdio.Slot, command proce
 		up.metrics.restarted()
 	}
 	ch := newChannel(up.sites.all[0], &childLink{up.ups.children, c}, k.mode == modeShared)
-	living, stop := context.WithCancel(context.Background())
+	lifetime, stop := context.WithCancel(context.Background())
 	ch.stop = func() { c.MarkStopping(); stop() }
-	context.AfterFunc(living, proc.Stop)
-	if !up.ups.own(func() { ch.runChild(living, c) }) {
+	context.AfterFunc(lifetime, proc.Stop)
+	if !up.ups.spawn(func() { ch.runChild(lifetime, c) }) {
 		stop()
 		<-proc.Done()
 		proc.Close()
@@ -334,8 +334,8 @@ func (up *upstream) startChild(k key, name string, sl *stdio.Slot, command proce
 
 // runChild reads the output of the process until it exits.
 func (ch *channel) runChild(ctx context.Context, c *stdio.Child) {
-	defer ch.end(nil)
-	m := &membudget.Meter{Budget: ch.up.ups.o.Budget}
+	defer ch.finish(nil)
+	m := &membudget.Meter{Budget: ch.up.ups.config.Budget}
 	defer m.Release()
 	metered := membudget.NewReader(ctx, c.Proc, m)
 	metered.Persistent = true
@@ -345,15 +345,15 @@ func (ch *channel) runChild(ctx context.Context, c *stdio.Child) {
 	}
 	select {
 	case <-c.Proc.Done():
-	case <-time.After(endGrace): // it closed its output but is still running
+	case <-time.After(exitGrace): // it closed its output but is still running
 		c.Proc.Stop()
 	}
 	c.Proc.Close()
-	ch.up.ups.children.ended(ch, c)
+	ch.up.ups.children.childExited(ch, c)
 }
 
 func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c *stdio.Child) error {
-	noise := stdio.NewNoiseFilter(&c.Slot.Log, clean)
+	noise := stdio.NewNoiseFilter(&c.Slot.Log, sanitize)
 	for {
 		line, err := lines.Next()
 		if err != nil {
@@ -363,33 +363,33 @@ func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c 
 			metered.Release()
 			continue
 		}
-		switch err := ch.take(line); {
+		switch err := ch.handleData(line); {
 		case err == nil:
-			ch.up.childAnswered(c)
+			ch.up.recordChildResponse(c)
 		case metered.Truncated:
 			c.Slot.Log.Say("mcpraft: dropped a message: in-flight messages on this node use all the memory reserved for them")
 		default:
-			ch.up.metrics.garbage()
+			ch.up.metrics.invalidLine()
 			noise.Skip(line)
 		}
 		metered.Release()
 	}
 }
 
-// ended is called by a process's goroutine after the process has exited.
-func (cs *children) ended(ch *channel, c *stdio.Child) {
+// childExited is called by a process's goroutine after the process has exited.
+func (cs *childManager) childExited(ch *channel, c *stdio.Child) {
 	cs.table.Exited(c)
 	log := ch.up.log.Info
 	if !c.Stopping() {
 		log = ch.up.log.Warn
 		ch.up.metrics.crashed()
-		ch.up.failed.Store(c.Slot)
+		ch.up.lastFailedSlot.Store(c.Slot)
 	}
 	log("process ended", "claim", c.Slot.Name, "how", c.Proc.Err().Error())
 }
 
 // sharedKey is the inverse of childSlot for shared processes.
-func sharedKey(slot string) (key, bool) {
+func sharedKey(slot string) (sessionKey, bool) {
 	n, err := strconv.ParseUint(slot, 10, 32)
-	return key{mode: modeShared, slot: uint32(n)}, err == nil
+	return sessionKey{mode: modeShared, slot: uint32(n)}, err == nil
 }

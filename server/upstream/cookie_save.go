@@ -16,7 +16,7 @@ const (
 // other nodes can continue the session. Calls never wait for it.
 type cookieSaver struct {
 	session *session
-	at      *site
+	site    *site
 	wake    chan struct{}
 
 	mu      sync.Mutex
@@ -27,9 +27,9 @@ type cookieSaver struct {
 }
 
 // shareCookies saves later changes to the cookies of st, if other nodes can continue st.
-func (s *session) shareCookies(st *state) {
-	if s.key.own() && st.id != "" && st.channel == nil && st.at.jar != nil {
-		st.at.jar.OnChange((&cookieSaver{session: s, at: st.at, wake: make(chan struct{}, 1)}).changed)
+func (s *session) shareCookies(st *sessionState) {
+	if s.key.exclusive() && st.id != "" && st.channel == nil && st.site.jar != nil {
+		st.site.jar.OnChange((&cookieSaver{session: s, site: st.site, wake: make(chan struct{}, 1)}).changed)
 	}
 }
 
@@ -38,7 +38,7 @@ func (c *cookieSaver) changed(urgent bool) {
 	defer c.mu.Unlock()
 	c.urgent = c.urgent || urgent
 	if !c.pending {
-		c.pending = c.session.up.ups.own(c.run)
+		c.pending = c.session.up.ups.spawn(c.run)
 	} else if urgent {
 		select {
 		case c.wake <- struct{}{}:
@@ -47,8 +47,9 @@ func (c *cookieSaver) changed(urgent bool) {
 	}
 }
 
-// due returns how long to wait before the next save. If it is time, due starts a new interval.
-func (c *cookieSaver) due() time.Duration {
+// untilNextSave returns how long to wait before the next save. If it is time, untilNextSave starts
+// a new interval.
+func (c *cookieSaver) untilNextSave() time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	interval := saveRenewedAfter
@@ -59,7 +60,7 @@ func (c *cookieSaver) due() time.Duration {
 	}
 	wait := time.Until(c.saved.Add(interval))
 	if wait <= 0 {
-		_, c.expires = c.at.jar.Encode(c.at.origin)
+		_, c.expires = c.site.jar.Encode(c.site.origin)
 		c.saved, c.pending, c.urgent = time.Now(), false, false
 	}
 	return wait
@@ -67,11 +68,11 @@ func (c *cookieSaver) due() time.Duration {
 
 func (c *cookieSaver) run() {
 	s := c.session
-	for wait := c.due(); wait > 0; wait = c.due() {
+	for wait := c.untilNextSave(); wait > 0; wait = c.untilNextSave() {
 		select {
 		case <-time.After(wait):
 		case <-c.wake:
-		case <-s.up.living.Done():
+		case <-s.up.ctx.Done():
 			return
 		}
 	}
@@ -81,16 +82,16 @@ func (c *cookieSaver) run() {
 	s.mu.Lock()
 	st := s.state
 	s.mu.Unlock()
-	if open && st != nil && st.at == c.at {
-		s.up.ups.o.Sessions.Attach(s.key.session, s.attachment(st), nil)
+	if open && st != nil && st.site == c.site {
+		s.up.ups.config.Sessions.Attach(s.key.session, s.attachment(st), nil)
 	}
 }
 
 // cookies returns the cookies that another node needs to continue st.
-func (st *state) cookies() []byte {
+func (st *sessionState) cookies() []byte {
 	if st.id == "" || st.channel != nil {
 		return nil
 	}
-	data, _ := st.at.jar.Encode(st.at.origin)
+	data, _ := st.site.jar.Encode(st.site.origin)
 	return data
 }

@@ -16,48 +16,48 @@ import (
 const (
 	probeTimeout = 10 * time.Second
 
-	// doubtEvery is the minimum interval between probes triggered by responses that contradict the
-	// cached era. Many such responses are ordinary errors.
-	doubtEvery = 10 * time.Second
+	// minReprobeInterval is the minimum interval between probes triggered by responses that
+	// contradict the cached era. Many such responses are ordinary errors.
+	minReprobeInterval = 10 * time.Second
 
-	// discoverFor is how long Open caches the result of server/discover.
-	discoverFor = time.Minute
+	// discoverTTL is how long Open caches the result of server/discover.
+	discoverTTL = time.Minute
 )
 
 // An era describes the protocol to use with an upstream. It is immutable. Each process of a stdio
 // upstream has its own era (see initializeProcess), and the upstream reports that of the newest
 // process.
 type era struct {
-	modern    bool
-	connected bool        // a session is a connection: HTTP+SSE, TCP, WebSocket or a child process
-	version   mcp.Version // set for a modern upstream or a process
-	discover  []byte      // raw result of server/discover; nil if legacy or unavailable
-	legacy    *era        // for a modern upstream, its legacy era; nil if unsupported
-	found     time.Time
+	modern          bool
+	connectionBased bool        // a session is a connection: HTTP+SSE, TCP, WebSocket or a child process
+	version         mcp.Version // set for a modern upstream or a process
+	discover        []byte      // raw result of server/discover; nil if legacy or unavailable
+	legacy          *era        // for a modern upstream, its legacy era; nil if unsupported
+	detectedAt      time.Time
 
 	// legacyUnknown is set if the probe for initialize support was inconclusive.
 	legacyUnknown bool
 }
 
 // sessionless reports whether requests in era e need no session.
-func (e *era) sessionless() bool { return e != nil && e.modern && !e.connected }
+func (e *era) sessionless() bool { return e != nil && e.modern && !e.connectionBased }
 
-// spokenBy returns the era to use for c. If the upstream supports both eras, that is the caller's
+// forCaller returns the era to use for c. If the upstream supports both eras, that is the caller's
 // era, which avoids a lossy translation.
-func (e *era) spokenBy(c *Caller) *era {
+func (e *era) forCaller(c *Caller) *era {
 	if e != nil && e.legacy != nil && !c.Modern {
 		return e.legacy
 	}
 	return e
 }
 
-// offers reports whether an upstream of era e also supports other.
-func (e *era) offers(other *era) bool {
+// supports reports whether an upstream of era e also supports other.
+func (e *era) supports(other *era) bool {
 	return e.same(other) || e.legacy != nil && e.legacy.same(other)
 }
 
 func (e *era) same(other *era) bool {
-	return e.modern == other.modern && e.connected == other.connected && e.version == other.version
+	return e.modern == other.modern && e.connectionBased == other.connectionBased && e.version == other.version
 }
 
 // currentEra returns the upstream's era, probing if it is not cached. A nil era means that the
@@ -72,41 +72,41 @@ func (up *upstream) currentEra(ctx context.Context) (*era, error) {
 		}
 		e, err := up.probe(ctx, nil)
 		if e != nil {
-			up.learn(e)
+			up.setEra(e)
 		}
 		return e, err
 	})
 }
 
-// learn caches the upstream's era and reports whether it changed.
-func (up *upstream) learn(e *era) bool {
+// setEra caches the upstream's era and reports whether it changed.
+func (up *upstream) setEra(e *era) bool {
 	old := up.era.Swap(e)
-	news := old == nil || !old.same(e)
-	if news {
-		up.log.Info("upstream probed", "modern", e.modern, "legacy", !e.modern || e.legacy != nil, "connected", e.connected, "version", string(e.version))
+	changed := old == nil || !old.same(e)
+	if changed {
+		up.log.Info("upstream probed", "modern", e.modern, "legacy", !e.modern || e.legacy != nil, "connected", e.connectionBased, "version", string(e.version))
 	}
-	return news
+	return changed
 }
 
-// changed probes again after a response contradicted old, and reports whether the era has changed.
-// An inconclusive probe has no effect.
-func (up *upstream) changed(ctx context.Context, old *era) bool {
+// eraChanged probes again after a response contradicted old, and reports whether the era has
+// changed. An inconclusive probe has no effect.
+func (up *upstream) eraChanged(ctx context.Context, old *era) bool {
 	if old == nil {
 		old = new(era) // the session was resumed without a probe
 	}
 	now := up.era.Load()
-	if now != nil && !now.offers(old) {
+	if now != nil && !now.supports(old) {
 		return true
 	}
-	if now != nil && time.Since(now.found) < doubtEvery {
+	if now != nil && time.Since(now.detectedAt) < minReprobeInterval {
 		return false
 	}
 	fresh, err := up.probing.do(ctx, func() (*era, error) { return up.probe(ctx, nil) })
 	if err != nil || fresh == nil {
 		return false
 	}
-	up.learn(fresh)
-	return !fresh.offers(old)
+	up.setEra(fresh)
+	return !fresh.supports(old)
 }
 
 // probe detects the era of the upstream. It returns nil without an error if the response to
@@ -116,20 +116,20 @@ func (up *upstream) probe(ctx context.Context, known *era) (*era, error) {
 	e, err := up.probeOnce(ctx, known)
 	switch {
 	case err != nil:
-		up.metrics.probe("failed")
+		up.metrics.countProbe("failed")
 	case e == nil:
-		up.metrics.probe("inconclusive")
+		up.metrics.countProbe("inconclusive")
 	case e.modern:
-		up.metrics.probe("modern")
+		up.metrics.countProbe("modern")
 	default:
-		up.metrics.probe("legacy")
+		up.metrics.countProbe("legacy")
 	}
 	return e, err
 }
 
 func (up *upstream) probeOnce(ctx context.Context, known *era) (*era, error) {
 	if up.rec.Transport == transportSSE {
-		return &era{connected: true, found: time.Now()}, nil
+		return &era{connectionBased: true, detectedAt: time.Now()}, nil
 	}
 	e, err := up.negotiate(func(version mcp.Version) ([]byte, error) {
 		return up.discoverAt(ctx, up.sites.active(), version)
@@ -143,11 +143,11 @@ func (up *upstream) probeOnce(ctx context.Context, known *era) (*era, error) {
 			return nil, context.Cause(ctx)
 		}
 		if e.legacyUnknown = !certain; accepts {
-			e.legacy = &era{found: e.found}
+			e.legacy = &era{detectedAt: e.detectedAt}
 		}
 	}
 	for each := e; each != nil; each = each.legacy {
-		each.connected = up.piped()
+		each.connectionBased = up.piped()
 	}
 	return e, err
 }
@@ -166,12 +166,12 @@ func (up *upstream) acceptsInitialize(ctx context.Context) (accepts, certain boo
 		}
 		defer ch.close()
 	}
-	p := &path{up: up, state: &state{at: at, channel: ch}, probing: ch == nil}
+	p := &path{up: up, state: &sessionState{site: at, channel: ch}, probing: ch == nil}
 	st, err := p.initialize(ctx, new(Caller), mcp.NewestLegacy)
 	if err == nil {
 		// A modern-only server of the Go SDK responds to initialize, and rejects the next message.
 		err = up.notifyIn(ctx, st, mcp.Notification(mcp.Initialized, nil))
-		up.bye(ctx, st)
+		up.deleteSession(ctx, st)
 	}
 	if err == nil {
 		return true, true
@@ -201,11 +201,11 @@ func (up *upstream) negotiate(discover func(version mcp.Version) ([]byte, error)
 	for range len(mcp.ModernVersions()) + 1 {
 		result, err := discover(version)
 		if err == nil {
-			return discovered(result), nil
+			return eraFromDiscover(result), nil
 		}
 		r, ok := errors.AsType[*rejection](err)
 		if !ok {
-			return nil, undecided(err)
+			return nil, fatalProbeError(err)
 		}
 		if r.code() != mcp.CodeUnsupportedVersion {
 			return eraFromRejection(r, version)
@@ -214,23 +214,23 @@ func (up *upstream) negotiate(discover func(version mcp.Version) ([]byte, error)
 		// error. Its list of versions distinguishes the two.
 		other := newestModern(r.supported())
 		if other == "" {
-			return &era{found: time.Now()}, nil
+			return &era{detectedAt: time.Now()}, nil
 		}
 		version = other
 	}
 	return nil, fault.New(fault.Unsupported, "upstream %q rejects every protocol version that it advertises", up.rec.Alias)
 }
 
-// discovered derives the era from a server/discover result.
-func discovered(result []byte) *era {
+// eraFromDiscover derives the era from a server/discover result.
+func eraFromDiscover(result []byte) *era {
 	list := versionsIn(mcp.Field(result, "supportedVersions"))
 	version := newestModern(list)
 	if version == "" {
-		return &era{found: time.Now()} // a legacy server that implements server/discover
+		return &era{detectedAt: time.Now()} // a legacy server that implements server/discover
 	}
-	e := &era{modern: true, version: version, discover: result, found: time.Now()}
+	e := &era{modern: true, version: version, discover: result, detectedAt: time.Now()}
 	if slices.ContainsFunc(list, func(v mcp.Version) bool { return v.Known() && !v.Modern() }) {
-		e.legacy = &era{found: e.found}
+		e.legacy = &era{detectedAt: e.detectedAt}
 	}
 	return e
 }
@@ -242,17 +242,17 @@ func eraFromRejection(r *rejection, version mcp.Version) (*era, error) {
 		return nil, r
 	case r.inconclusive():
 		return nil, nil
-	case r.modernWord():
-		return &era{modern: true, version: version, found: time.Now()}, nil
+	case r.hasModernCode():
+		return &era{modern: true, version: version, detectedAt: time.Now()}, nil
 	default:
-		return &era{found: time.Now()}, nil
+		return &era{detectedAt: time.Now()}, nil
 	}
 }
 
-// undecided returns the error for a failed probe. It returns nil if the upstream sent an unusable
-// response, in which case initialize may still work.
-func undecided(err error) error {
-	if errors.Is(err, errGarbage) || errors.Is(err, errNoAnswer) {
+// fatalProbeError returns the error for a failed probe. It returns nil if the upstream sent an
+// unusable response, in which case initialize may still work.
+func fatalProbeError(err error) error {
+	if errors.Is(err, errNotJSONRPC) || errors.Is(err, errNoResponse) {
 		return nil
 	}
 	return err
@@ -274,26 +274,26 @@ func (up *upstream) discoverAt(ctx context.Context, at *site, version mcp.Versio
 	if up.piped() {
 		return at.discoverOverPipe(ctx, version, limit)
 	}
-	p := &path{up: up, era: &era{modern: true, version: version}, at: at}
+	p := &path{up: up, era: &era{modern: true, version: version}, directSite: at}
 	return p.discover(ctx, limit)
 }
 
 // discover sends server/discover with the timeout limit. It returns a JSON-RPC error as a
 // *rejection, regardless of the HTTP status.
 func (p *path) discover(ctx context.Context, limit time.Duration) ([]byte, error) {
-	_, answer, err := p.sendHandshake(ctx, &Caller{Modern: true}, mcp.Request(mcp.NumberID(0), mcp.Discover, p.up.ups.marked(nil)), limit)
+	_, reply, err := p.sendHandshake(ctx, &Caller{Modern: true}, mcp.Request(mcp.NumberID(0), mcp.Discover, p.up.ups.withClusterName(nil)), limit)
 	if err != nil {
 		return nil, err
 	}
-	if answer.Kind() == mcp.KindFailure {
-		return nil, &rejection{status: http.StatusOK, failure: answer}
+	if reply.Kind() == mcp.KindFailure {
+		return nil, &rejection{status: http.StatusOK, failure: reply}
 	}
-	return answer.Result(), nil
+	return reply.Result(), nil
 }
 
-// doubts reports whether r may mean that the upstream's era is not e. If so, the request was not
-// processed, and a new probe settles the question.
-func (e *era) doubts(r *rejection) bool {
+// contradictedBy reports whether r may mean that the upstream's era is not e. If so, the request
+// was not processed, and a new probe settles the question.
+func (e *era) contradictedBy(r *rejection) bool {
 	switch r.code() {
 	case mcp.CodeUnsupportedVersion, mcp.CodeMethodNotFound:
 		return true
@@ -302,5 +302,5 @@ func (e *era) doubts(r *rejection) bool {
 		return true
 	}
 	// A server that uses sessions rejects a request without a session.
-	return e.modern && r.status == http.StatusBadRequest && !r.modernWord() && r.code() != mcp.CodeInvalidParams
+	return e.modern && r.status == http.StatusBadRequest && !r.hasModernCode() && r.code() != mcp.CodeInvalidParams
 }

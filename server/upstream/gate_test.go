@@ -14,8 +14,8 @@ import (
 )
 
 // fill takes all free slots of g and returns their number.
-func fill(g *gate) (n int) {
-	for g.tryEnter() {
+func fill(g *callLimiter) (n int) {
+	for g.tryAcquire() {
 		n++
 	}
 	return n
@@ -38,13 +38,13 @@ func TestPoolSettingsAndTheNodeLimitConcurrentCalls(t *testing.T) {
 		{record.Pool{Size: 10000}, 50000, 10000, "--pool-size 16384"},
 		{record.Pool{Size: record.MaxPool}, 50000, record.MaxPool, "add nodes"},
 	} {
-		g := newHTTPGate(c.pool, httpclient.NewConnLimit(c.extra))
+		g := newHTTPCallLimiter(c.pool, httpclient.NewConnLimit(c.extra))
 		got := fill(g)
-		if hint := fault.As(g.full("up", got, 0)).Hint; got != c.want || !strings.Contains(hint, c.hint) {
+		if hint := fault.As(g.overloadedError("up", got, 0)).Hint; got != c.want || !strings.Contains(hint, c.hint) {
 			t.Errorf("%+v with %d extra connections: %d calls, want %d; hint: %s", c.pool, c.extra, got, c.want, hint)
 		}
 		for range got {
-			g.leave()
+			g.release()
 		}
 		if g.extra.InUse() != 0 {
 			t.Errorf("%+v: %d extra connections were not returned", c.pool, g.extra.InUse())
@@ -55,10 +55,10 @@ func TestPoolSettingsAndTheNodeLimitConcurrentCalls(t *testing.T) {
 func TestAHangingUpstreamLeavesRoomForOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		extra := httpclient.NewConnLimit(5000)
-		hanging, other := newHTTPGate(record.Pool{}, extra), newHTTPGate(record.Pool{}, extra)
+		hanging, other := newHTTPCallLimiter(record.Pool{}, extra), newHTTPCallLimiter(record.Pool{}, extra)
 		var calls sync.WaitGroup
 		for range 8192 {
-			calls.Go(func() { _ = hanging.enter(t.Context(), "hanging") })
+			calls.Go(func() { _ = hanging.acquire(t.Context(), "hanging") })
 		}
 		synctest.Wait()
 		if running, waiting := hanging.counts(); running != 5512 || running+waiting != maxDefaultCalls {
@@ -68,7 +68,7 @@ func TestAHangingUpstreamLeavesRoomForOthers(t *testing.T) {
 			t.Errorf("another upstream gets %d slots", n)
 		}
 		calls.Wait()
-		hanging.leave()
+		hanging.release()
 		if n := fill(other); n != 1 {
 			t.Errorf("another upstream gets %d more slots after one was returned", n)
 		}
@@ -77,22 +77,22 @@ func TestAHangingUpstreamLeavesRoomForOthers(t *testing.T) {
 
 func TestWaitingCallsAreAdmittedInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g := newHTTPGate(record.Pool{Size: 1}, httpclient.NewConnLimit(1))
+		g := newHTTPCallLimiter(record.Pool{Size: 1}, httpclient.NewConnLimit(1))
 		fill(g)
 		canceled, cancel := context.WithCancel(t.Context())
 		var order []int
 		var calls sync.WaitGroup
 		for i, ctx := range []context.Context{t.Context(), canceled, t.Context(), t.Context()} {
 			calls.Go(func() {
-				if g.enter(ctx, "up") == nil {
+				if g.acquire(ctx, "up") == nil {
 					order = append(order, i)
-					g.leave()
+					g.release()
 				}
 			})
 			synctest.Wait()
 		}
 		cancel()
-		g.leave()
+		g.release()
 		calls.Wait()
 		if running, waiting := g.counts(); !slices.Equal(order, []int{0, 2, 3}) || running+waiting != 0 {
 			t.Errorf("order %v; %d calls run and %d wait", order, running, waiting)
@@ -103,7 +103,7 @@ func TestWaitingCallsAreAdmittedInOrder(t *testing.T) {
 func TestTheDefaultPoolGuaranteesPartOfItsIdleConnections(t *testing.T) {
 	extra := httpclient.NewConnLimit(400)
 	want := httpclient.PoolConfig{Size: DefaultPoolSize + 100, Guaranteed: DefaultPoolSize, Limit: extra, KeepAlive: DefaultKeepAlive}
-	if got := newHTTPGate(record.Pool{}, extra).httpPool(); got != want {
+	if got := newHTTPCallLimiter(record.Pool{}, extra).httpPool(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 }

@@ -14,17 +14,17 @@ const (
 	DefaultCheckThreshold = 3
 )
 
-// checks is the health check configuration of an upstream. An upstream with several URLs is always
-// probed, because only a probe can detect that a preferred URL has recovered.
-type checks struct {
+// healthCheckConfig is the health check configuration of an upstream. An upstream with several URLs
+// is always probed, because only a probe can detect that a preferred URL has recovered.
+type healthCheckConfig struct {
 	probes            bool
 	interval, timeout time.Duration
 	threshold         int
 }
 
-func checksOf(rec *record.Upstream) checks {
+func newHealthCheckConfig(rec *record.Upstream) healthCheckConfig {
 	h := rec.HealthCheck
-	c := checks{
+	c := healthCheckConfig{
 		probes:   h != record.HealthCheck{} || len(rec.FallbackURLs) > 0,
 		interval: milliseconds(h.Interval), timeout: milliseconds(h.Timeout), threshold: int(h.Threshold),
 	}

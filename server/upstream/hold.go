@@ -10,12 +10,12 @@ import (
 // An Audience is a group of callers that an upstream cannot distinguish outside calls, so one
 // listener can serve them all. Audiences are comparable.
 type Audience struct {
-	key       key
+	key       sessionKey
 	stateless bool // the upstream has no sessions
 }
 
 // Alone reports whether a is a single gateway session, which can receive server-to-client requests.
-func (a Audience) Alone() bool { return a.key.own() }
+func (a Audience) Alone() bool { return a.key.exclusive() }
 
 // ErrOtherAudience ends a listener whose Audience is out of date, because the upstream record has
 // changed or the node has learned more about the upstream.
@@ -34,10 +34,10 @@ func (u *Upstreams) Audience(alias string, c Caller) (Audience, Caller, error) {
 // audience returns the audience of c and a caller in that audience. When in doubt it picks the
 // smaller audience, because an upstream of unknown era may have sessions.
 func (up *upstream) audience(c *Caller) (Audience, Caller) {
-	alone := Audience{key: key{mode: modePerSession, session: c.Session}}
+	alone := Audience{key: sessionKey{mode: modePerSession, session: c.Session}}
 	as := Caller{Principal: c.Principal, Capabilities: c.Capabilities, Modern: true}
 	e := up.era.Load()
-	if spoken := e.spokenBy(c); !up.stdio() && spoken != nil && spoken.modern {
+	if spoken := e.forCaller(c); !up.stdio() && spoken != nil && spoken.modern {
 		// The upstream sees the same credential for all callers, but a session mode in its record
 		// still separates them.
 		var of record.Principal
@@ -48,11 +48,11 @@ func (up *upstream) audience(c *Caller) (Audience, Caller) {
 			of = c.Principal
 		}
 		as.Capabilities = nil
-		return Audience{key{principal: of}, true}, as
+		return Audience{sessionKey{principal: of}, true}, as
 	}
 	k, _ := up.keyFor(&as)
 	if c.Session != "" {
-		if own, _ := up.keyFor(c); own != k || k.mode != modeShared || e.spokenBy(c) != e {
+		if own, _ := up.keyFor(c); own != k || k.mode != modeShared || e.forCaller(c) != e {
 			return alone, *c
 		}
 	}
@@ -64,33 +64,33 @@ func (up *upstream) audience(c *Caller) (Audience, Caller) {
 type Hold struct {
 	Audience Audience
 
-	stands     atomic.Bool
-	deaf       atomic.Bool              // the upstream offers no stream, and the listener is paused
+	streamOpen atomic.Bool
+	noStream   atomic.Bool              // the upstream offers no stream, and the listener is paused
 	uris       atomic.Pointer[[]string] // set by Amend; nil means the URIs of the Watch
 	subscriber atomic.Pointer[subscriber]
 }
 
 // Stands reports whether the listener's stream is open.
-func (h *Hold) Stands() bool { return h.stands.Load() }
+func (h *Hold) Stands() bool { return h.streamOpen.Load() }
 
 // Amend replaces the resources that the listener watches, and returns the URIs that the upstream
 // rejects. It waits for the upstream's responses, or until the listener stops. If ok is false, the
 // caller needs a new listener: an open stream can be amended only in a legacy session that this
 // node reaches directly.
-func (h *Hold) Amend(uris []string) (refused []string, ok bool) {
+func (h *Hold) Amend(uris []string) (rejected []string, ok bool) {
 	if s := h.subscriber.Load(); s != nil && h.Stands() {
 		h.uris.Store(&uris)
 		return s.amend()
 	}
-	if !h.deaf.Load() {
+	if !h.noStream.Load() {
 		return nil, false
 	}
 	h.uris.Store(&uris)
-	return uris, h.deaf.Load() // if not, the next attempt may have started without the URIs
+	return uris, h.noStream.Load() // if not, the next attempt may have started without the URIs
 }
 
-// wanted returns the URIs that l currently watches.
-func (l *listener) wanted() []string {
+// watchedURIs returns the URIs that l currently watches.
+func (l *listener) watchedURIs() []string {
 	if h := l.watch.Hold; h != nil {
 		if uris := h.uris.Load(); uris != nil {
 			return *uris
@@ -99,8 +99,8 @@ func (l *listener) wanted() []string {
 	return l.watch.URIs
 }
 
-// misplaced reports whether the audience of l no longer matches how up groups its callers.
-func (l *listener) misplaced(up *upstream) bool {
+// audienceChanged reports whether the audience of l no longer matches how up groups its callers.
+func (l *listener) audienceChanged(up *upstream) bool {
 	if l.watch.Hold == nil {
 		return false
 	}
@@ -108,10 +108,10 @@ func (l *listener) misplaced(up *upstream) bool {
 	return a != l.watch.Hold.Audience
 }
 
-// note publishes the state of the stream to the Hold of l, if any.
-func (l *listener) note(stands, deaf bool) {
+// publishState publishes the state of the stream to the Hold of l, if any.
+func (l *listener) publishState(stands, deaf bool) {
 	if h := l.watch.Hold; h != nil {
-		h.stands.Store(stands)
-		h.deaf.Store(deaf)
+		h.streamOpen.Store(stands)
+		h.noStream.Store(deaf)
 	}
 }

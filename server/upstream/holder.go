@@ -23,33 +23,33 @@ func (up *upstream) piped() bool { return record.Piped(up.rec.Transport) }
 // overHTTP reports whether each message to the upstream is an HTTP request.
 func (up *upstream) overHTTP() bool { return !up.stdio() && !up.piped() }
 
-// dialled reports whether each upstream session is a network connection.
-func (up *upstream) dialled() bool {
+// connectionBased reports whether each upstream session is a network connection.
+func (up *upstream) connectionBased() bool {
 	if up.rec.Transport != record.TransportHTTP {
 		return !up.stdio()
 	}
 	e := up.era.Load()
-	return e != nil && e.connected
+	return e != nil && e.connectionBased
 }
 
-// held reports whether operations must go to the node that holds a claim. That applies to stdio
-// upstreams, and to dialed upstreams once all nodes support holders.
-func (up *upstream) held() bool {
-	hold := up.ups.o.Children.HoldConnections
-	return up.stdio() || up.dialled() && hold != nil && hold()
+// needsHolder reports whether operations must go to the node that holds a claim. That applies to
+// stdio upstreams, and to dialed upstreams once all nodes support holders.
+func (up *upstream) needsHolder() bool {
+	hold := up.ups.config.Children.HoldConnections
+	return up.stdio() || up.connectionBased() && hold != nil && hold()
 }
 
 // heldElsewhere reports whether the upstream's connections need a holder and this node is not the
 // holder.
 func (up *upstream) heldElsewhere() bool {
-	return !up.stdio() && up.held() && up.holds(key{}) != nil
+	return !up.stdio() && up.needsHolder() && up.checkHeld(sessionKey{}) != nil
 }
 
 // holdsConnections reports whether the local replica assigns the claim on the connections to this
 // node.
 func (up *upstream) holdsConnections() bool {
-	claim, err := up.ups.o.Children.Claims.Known(up.connections)
-	return err == nil && claim.Node == up.ups.o.Children.Self
+	claim, err := up.ups.config.Children.Claims.Known(up.connectionsClaim)
+	return err == nil && claim.Node == up.ups.config.Children.Self
 }
 
 // disconnect drops the upstream's sessions and makes its listeners reconnect. Running calls are
@@ -57,7 +57,7 @@ func (up *upstream) holdsConnections() bool {
 func (up *upstream) disconnect() {
 	up.mu.Lock()
 	sessions := up.sessions
-	up.sessions = make(map[key]*session)
+	up.sessions = make(map[sessionKey]*session)
 	up.mu.Unlock()
 	if len(sessions) == 0 {
 		return
@@ -69,7 +69,7 @@ func (up *upstream) disconnect() {
 }
 
 // disconnectLost closes the connections of upstreams that this node no longer holds.
-func (cs *children) disconnectLost() {
+func (cs *childManager) disconnectLost() {
 	for _, up := range cs.ups.all() {
 		if up.heldElsewhere() {
 			up.disconnect()
@@ -77,24 +77,24 @@ func (cs *children) disconnectLost() {
 	}
 }
 
-// seeConnections releases the claim on the connections of an upstream that is no longer dialed. It
-// retains a recent claim for a while, because another node may have detected HTTP+SSE before this
-// node.
-func (cs *children) seeConnections(ctx context.Context, alias string, claim record.Claim) {
+// reconcileConnections releases the claim on the connections of an upstream that is no longer
+// dialed. It retains a recent claim for a while, because another node may have detected HTTP+SSE
+// before this node.
+func (cs *childManager) reconcileConnections(ctx context.Context, alias string, claim record.Claim) {
 	up, err := cs.ups.find(alias)
 	gone := fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Unavailable
-	if gone || err == nil && !up.dialled() && (up.stdio() || time.Since(claim.Acquired.Time()) > unusedAfter) {
+	if gone || err == nil && !up.connectionBased() && (up.stdio() || time.Since(claim.Acquired.Time()) > unusedClaimTimeout) {
 		cs.release(ctx, claim)
 	}
 }
 
-// leaveConnections moves the claim to another node immediately. It then waits until this node has
+// handOffConnections moves the claim to another node immediately. It then waits until this node has
 // no running calls, or the context named calls ends.
-func (cs *children) leaveConnections(ctx, calls context.Context, alias string, claim record.Claim) {
-	if cs.ups.o.Children.Claims.Move(ctx, claim.Name, claim.Token, "") != nil {
+func (cs *childManager) handOffConnections(ctx, calls context.Context, alias string, claim record.Claim) {
+	if cs.ups.config.Children.Claims.Move(ctx, claim.Name, claim.Token, "") != nil {
 		defer cs.release(ctx, claim)
 	}
-	up := cs.ups.known(alias)
-	for up != nil && up.gate.inUse() > 0 && sleep(calls, handOver) == nil {
+	up := cs.ups.cached(alias)
+	for up != nil && up.limiter.inUse() > 0 && sleep(calls, handOffPollInterval) == nil {
 	}
 }

@@ -18,7 +18,7 @@ func TestUnrecordedTraceContextCrossesNodes(t *testing.T) {
 	if err != nil || q.Span.Parent != "" {
 		t.Fatalf("the operation has %+v, which the other node would record: %v", q.Span, err)
 	}
-	ctx, _ := (&remote{ups: new(Upstreams)}).hopped(t.Context(), &q)
+	ctx, _ := (&forwarder{ups: new(Upstreams)}).startSpan(t.Context(), &q)
 	if got := trace.Of(ctx).Context(); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}

@@ -10,13 +10,13 @@ import (
 )
 
 // probeWhenIdle probes a process whenever it has been silent for the check interval, and kills it
-// when consecutive failures reach the threshold. The keeper then handles the failure as the
+// when consecutive failures reach the threshold. The supervisor then handles the failure as the
 // upstream record specifies. probeWhenIdle returns when the process ends.
-func (ch *channel) probeWhenIdle(c *stdio.Child, st *state) {
+func (ch *channel) probeWhenIdle(c *stdio.Child, st *sessionState) {
 	k, h := ch.up.checks, &c.Slot.Health
-	knowsPing, sign := false, mcp.Ping
+	knowsPing, method := false, mcp.Ping
 	if st.version.Modern() {
-		sign = mcp.Discover // the modern era has no ping
+		method = mcp.Discover // the modern era has no ping
 	}
 	var took time.Duration
 	for {
@@ -28,14 +28,14 @@ func (ch *channel) probeWhenIdle(c *stdio.Child, st *state) {
 		if took = 0; h.RespondedWithin(k.interval) {
 			continue
 		}
-		before, begun := h.LastResponse(), time.Now()
-		pong := ch.probe(st, sign)
+		before, started := h.LastResponse(), time.Now()
+		pong := ch.probe(st, method)
 		knowsPing = knowsPing || pong
 		if !pong && !knowsPing { // some servers ignore ping, in violation of the specification
 			ch.probe(st, mcp.ToolsList)
 		}
-		took = time.Since(begun)
-		if h.LastResponse() != before || ch.broken() || c.Stopping() {
+		took = time.Since(started)
+		if h.LastResponse() != before || ch.ended() || c.Stopping() {
 			continue
 		}
 		if h.RecordFailure("it does not respond to pings") {
@@ -50,16 +50,16 @@ func (ch *channel) probeWhenIdle(c *stdio.Child, st *state) {
 }
 
 // probe sends a request to the process and reports whether it responded. An error response counts.
-func (ch *channel) probe(st *state, method string) bool {
+func (ch *channel) probe(st *sessionState, method string) bool {
 	ctx, cancel := context.WithTimeoutCause(context.Background(), ch.up.checks.timeout, errTimeout)
 	defer cancel()
 	p := &path{up: ch.up, state: st}
-	_, err := p.ask(ctx, new(Caller), mcp.Request(mcp.NumberID(0), method, nil))
+	_, err := p.roundTrip(ctx, new(Caller), mcp.Request(mcp.NumberID(0), method, nil))
 	return err == nil
 }
 
-// childAnswered records that the process has sent a message.
-func (up *upstream) childAnswered(c *stdio.Child) {
+// recordChildResponse records that the process has sent a message.
+func (up *upstream) recordChildResponse(c *stdio.Child) {
 	if changed, after := c.Slot.Health.RecordResponse(); changed {
 		up.log.Info("process has recovered", "claim", c.Slot.Name, "pid", c.Proc.PID(), "after", after.Round(time.Millisecond).String())
 	}
@@ -67,15 +67,15 @@ func (up *upstream) childAnswered(c *stdio.Child) {
 
 // health returns the health of an upstream's processes on this node. A process that has exited and
 // not yet recovered counts as failing.
-func (cs *children) health(alias string) []Health {
+func (cs *childManager) health(alias string) []Health {
 	list := []Health{}
 	for _, sl := range cs.slotsOf(alias) {
 		p := processOf(sl)
 		h := healthOf(p.Slot, sl.Health.Status())
 		h.InUse = p.PID != 0 && !p.Standby
 		h.Starting, h.Said = p.Starting, p.Said
-		if trouble := sl.DownReason(); trouble != "" && !h.Failing {
-			h.Failing, h.Failures, h.Reason = true, p.Failures, trouble
+		if reason := sl.DownReason(); reason != "" && !h.Failing {
+			h.Failing, h.Failures, h.Reason = true, p.Failures, reason
 		}
 		list = append(list, h)
 	}

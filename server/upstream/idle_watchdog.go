@@ -6,46 +6,46 @@ import (
 	"time"
 )
 
-// quietFor is how long a resumed stream may be silent before it is resumed again. The limit doubles
-// after each silence. The MCP reference server stores events that occur after a resumption without
-// sending them, so the response arrives only on another resumption.
-const quietFor = 3 * time.Second
+// resumeIdleTimeout is how long a resumed stream may be silent before it is resumed again. The
+// limit doubles after each silence. The MCP reference server stores events that occur after a
+// resumption without sending them, so the response arrives only on another resumption.
+const resumeIdleTimeout = 3 * time.Second
 
-// An idleWatchdog closes a connection when no event arrives in time. Its alive,
-// expired and end methods accept a nil receiver.
+// An idleWatchdog closes a connection when no event arrives in time. Its recordActivity, expired
+// and stop methods accept a nil receiver.
 type idleWatchdog struct {
-	quiet  time.Duration
-	cancel context.CancelFunc
-	timer  *time.Timer
-	fired  atomic.Bool
+	timeout time.Duration
+	cancel  context.CancelFunc
+	timer   *time.Timer
+	fired   atomic.Bool
 }
 
 // newIdleWatchdog returns an idleWatchdog and the context for its connection. The caller must call
-// end.
+// stop.
 func newIdleWatchdog(ctx context.Context, quiet time.Duration) (context.Context, *idleWatchdog) {
 	ctx, cancel := context.WithCancel(ctx)
-	return ctx, &idleWatchdog{quiet: quiet, cancel: cancel}
+	return ctx, &idleWatchdog{timeout: quiet, cancel: cancel}
 }
 
-// begin starts the timer once the connection is open.
-func (v *idleWatchdog) begin() {
-	v.timer = time.AfterFunc(v.quiet, func() {
+// start starts the timer once the connection is open.
+func (v *idleWatchdog) start() {
+	v.timer = time.AfterFunc(v.timeout, func() {
 		v.fired.Store(true)
 		v.cancel()
 	})
 }
 
-// alive resets the timer after an event.
-func (v *idleWatchdog) alive() {
+// recordActivity resets the timer after an event.
+func (v *idleWatchdog) recordActivity() {
 	if v != nil {
-		v.timer.Reset(v.quiet)
+		v.timer.Reset(v.timeout)
 	}
 }
 
 // expired reports whether the idleWatchdog closed the connection.
 func (v *idleWatchdog) expired() bool { return v != nil && v.fired.Load() }
 
-func (v *idleWatchdog) end() {
+func (v *idleWatchdog) stop() {
 	if v == nil {
 		return
 	}

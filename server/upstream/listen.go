@@ -20,12 +20,12 @@ import (
 )
 
 const (
-	maxListeners   = 1 << 14 // per upstream and node
-	firstBackoff   = time.Second
-	longestBackoff = 30 * time.Second
+	maxListeners = 1 << 14 // per upstream and node
+	minBackoff   = time.Second
+	maxBackoff   = 30 * time.Second
 
-	// settled is how long a stream must stay open for its end not to count as a failure.
-	settled = 10 * time.Second
+	// stableStreamAfter is how long a stream must stay open for its end not to count as a failure.
+	stableStreamAfter = 10 * time.Second
 
 	// noStreamPause is how long to wait before retrying an upstream that offers no stream.
 	noStreamPause = 5 * time.Minute
@@ -46,50 +46,50 @@ type listener struct {
 	watch   Watch
 	deliver func(*mcp.Message)
 
-	last   string        // last event ID of the legacy stream
-	of     *state        // the session that the event ID belongs to
-	retry  time.Duration // reconnect delay requested by the upstream
-	stood  bool          // a stream has been open before
-	begun  bool          // watch.Begun was called
-	silent []string      // URIs whose subscriptions the upstream did not accept
+	lastEventID  string        // last event ID of the legacy stream
+	eventSession *sessionState // the session that the event ID belongs to
+	retry        time.Duration // reconnect delay requested by the upstream
+	wasOpen      bool          // a stream has been open before
+	begunCalled  bool          // watch.Begun was called
+	rejectedURIs []string      // URIs whose subscriptions the upstream did not accept
 
-	taken time.Time // when errStreamTaken began; zero if the last attempt ended otherwise
+	takenSince time.Time // when errStreamTaken began; zero if the last attempt ended otherwise
 
-	renewed bool // the session was replaced and no stream has opened since; see forgotten
+	renewed bool // the session was replaced and no stream has opened since; see renewIfLost
 }
 
 func (l *listener) run(ctx context.Context) error {
-	backoff := firstBackoff
+	backoff := minBackoff
 	for {
 		up, err := l.ups.find(l.alias)
 		if err != nil {
 			return err
 		}
-		if l.misplaced(up) {
+		if l.audienceChanged(up) {
 			return ErrOtherAudience
 		}
-		attending, leave := context.WithCancel(ctx)
-		if err := up.admit(l, leave); err != nil {
+		attemptCtx, leave := context.WithCancel(ctx)
+		if err := up.addListener(l, leave); err != nil {
 			leave()
 			return err
 		}
-		begun := time.Now()
-		l.note(false, false)
-		l.watch.URIs = l.wanted()
-		err = l.listen(attending, up)
-		l.note(false, errors.Is(err, errNoStream))
+		started := time.Now()
+		l.publishState(false, false)
+		l.watch.URIs = l.watchedURIs()
+		err = l.listen(attemptCtx, up)
+		l.publishState(false, errors.Is(err, errNoStream))
 		if errors.Is(err, errNoStream) {
-			l.silent = l.watch.URIs
-			l.begin()
+			l.rejectedURIs = l.watch.URIs
+			l.notifyBegun()
 		}
 		if !errors.Is(err, errStreamTaken) {
-			l.taken = time.Time{}
-		} else if l.taken.IsZero() {
-			l.taken = time.Now()
-			l.begin()
+			l.takenSince = time.Time{}
+		} else if l.takenSince.IsZero() {
+			l.takenSince = time.Now()
+			l.notifyBegun()
 		}
-		retired := attending.Err() != nil
-		up.dismiss(l)
+		retired := attemptCtx.Err() != nil
+		up.removeListener(l)
 		leave()
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -97,26 +97,26 @@ func (l *listener) run(ctx context.Context) error {
 		if retired || errors.Is(err, ErrOtherAudience) {
 			continue // retry with the current record
 		}
-		if time.Since(begun) > settled {
-			backoff = firstBackoff
+		if time.Since(started) > stableStreamAfter {
+			backoff = minBackoff
 		}
-		pause := l.pause(err, backoff)
+		pause := l.retryDelay(err, backoff)
 		up.log.Debug("listening again", "in", pause, "error", err)
 		up.backOff(ctx, err, pause)
 		if err := sleep(ctx, pause); err != nil {
 			return err
 		}
-		backoff = min(2*backoff, longestBackoff)
+		backoff = min(2*backoff, maxBackoff)
 	}
 }
 
-// pause returns how long to wait after err.
-func (l *listener) pause(err error, backoff time.Duration) time.Duration {
+// retryDelay returns how long to wait after err.
+func (l *listener) retryDelay(err error, backoff time.Duration) time.Duration {
 	if errors.Is(err, errNoStream) {
 		return noStreamPause
 	}
 	if errors.Is(err, errStreamTaken) {
-		return min(max(time.Since(l.taken)/8, minRetry), longestBackoff)
+		return min(max(time.Since(l.takenSince)/8, minRetry), maxBackoff)
 	}
 	if errors.Is(err, io.EOF) && l.retry > 0 {
 		return min(max(l.retry, minRetry), maxRetry)
@@ -124,8 +124,8 @@ func (l *listener) pause(err error, backoff time.Duration) time.Duration {
 	return backoff/2 + rand.N(backoff/2)
 }
 
-// admit registers a listener. leave interrupts it when up is retired.
-func (up *upstream) admit(l *listener, leave context.CancelFunc) error {
+// addListener registers a listener. leave interrupts it when up is retired.
+func (up *upstream) addListener(l *listener, leave context.CancelFunc) error {
 	up.mu.Lock()
 	defer up.mu.Unlock()
 	if len(up.listeners) >= maxListeners {
@@ -138,8 +138,8 @@ func (up *upstream) admit(l *listener, leave context.CancelFunc) error {
 	return nil
 }
 
-// dismiss unregisters a listener.
-func (up *upstream) dismiss(l *listener) {
+// removeListener unregisters a listener.
+func (up *upstream) removeListener(l *listener) {
 	up.mu.Lock()
 	defer up.mu.Unlock()
 	delete(up.listeners, l)
@@ -147,48 +147,48 @@ func (up *upstream) dismiss(l *listener) {
 
 // listen opens one stream and reads it until it ends.
 func (l *listener) listen(ctx context.Context, up *upstream) error {
-	if up.held() {
-		return l.toHolder(ctx, up)
+	if up.needsHolder() {
+		return l.listenRouted(ctx, up)
 	}
-	err := l.here(ctx, up)
+	err := l.listenLocal(ctx, up)
 	if e := up.era.Load(); l.watch.AnyEra && errors.Is(err, errNoStream) && e.sessionless() && e.legacy != nil {
-		return l.modern(ctx, &path{up: up, era: e, at: up.sites.active()})
+		return l.listenModern(ctx, &path{up: up, era: e, directSite: up.sites.active()})
 	}
 	return err
 }
 
-// here is listen for an upstream that this node reaches directly.
-func (l *listener) here(ctx context.Context, up *upstream) error {
+// listenLocal implements listen for an upstream that this node reaches directly.
+func (l *listener) listenLocal(ctx context.Context, up *upstream) error {
 	c, err := l.callerAt(ctx, up)
 	if err != nil {
 		return err
 	}
-	p, err := up.reach(ctx, c, true)
+	p, err := up.acquirePath(ctx, c, true)
 	if err != nil {
 		return err
 	}
-	defer p.leave(ctx)
+	defer p.release(ctx)
 	if c != l.caller {
 		defer p.session.discard(p.state)
 	}
-	if l.misplaced(up) { // the era may have just been detected
+	if l.audienceChanged(up) { // the era may have just been detected
 		return ErrOtherAudience
 	}
 	if p.session == nil {
-		return l.modern(ctx, p)
+		return l.listenModern(ctx, p)
 	}
-	if p.alone {
+	if p.singleCall {
 		return errNoStream // per-call sessions have no messages between calls
 	}
 	if p.modern() {
-		return l.modernOverChannel(ctx, p)
+		return l.listenModernOnChannel(ctx, p)
 	}
 	undo := l.subscribe(ctx, p)
 	defer undo()
 	if p.state.channel != nil {
-		return l.overChannel(ctx, p)
+		return l.listenLegacyOnChannel(ctx, p)
 	}
-	return l.legacy(ctx, p)
+	return l.listenLegacy(ctx, p)
 }
 
 // callerAt returns the caller whose session l listens in. A subscriptions/listen over TCP or
@@ -202,69 +202,69 @@ func (l *listener) callerAt(ctx context.Context, up *upstream) (*Caller, error) 
 		return l.caller, err
 	}
 	apart := *l.caller
-	apart.Session, apart.apart = "", up.ups.lastID.Add(2)|1
+	apart.Session, apart.isolationID = "", up.ups.lastID.Add(2)|1
 	return &apart, nil
 }
 
-// ask returns the handler for server-to-client requests, or nil to reject them. It returns nil for
-// a shared session, where a request cannot be attributed to a client.
-func (l *listener) ask(up *upstream) demux.RequestHandler {
+// requestHandler returns the handler for server-to-client requests, or nil to reject them. It
+// returns nil for a shared session, where a request cannot be attributed to a client.
+func (l *listener) requestHandler(up *upstream) demux.RequestHandler {
 	if up.sharedWith(l.caller) {
 		return nil
 	}
 	return l.watch.Ask
 }
 
-// asks returns the handler for requests on a GET stream of p's session.
-func (l *listener) asks(p *path) *asks {
-	a := newAsks(p.up, l.ask(p.up), func(ctx context.Context, m *mcp.Message) error { return p.up.notifyIn(ctx, p.state, m) }, nil)
-	a.of = p.session
-	p.session.asks(a)
+// newServerRequests returns the handler for requests on a GET stream of p's session.
+func (l *listener) newServerRequests(p *path) *serverRequests {
+	a := newServerRequests(p.up, l.requestHandler(p.up), func(ctx context.Context, m *mcp.Message) error { return p.up.notifyIn(ctx, p.state, m) }, nil)
+	a.session = p.session
+	p.session.addServerRequests(a)
 	return a
 }
 
-// standing is called when a stream has opened. gap is set if messages may have been missed.
-func (l *listener) standing(gap bool) {
-	l.note(true, false)
-	if l.stood && gap && l.watch.Missed != nil {
+// streamOpened is called when a stream has opened. gap is set if messages may have been missed.
+func (l *listener) streamOpened(gap bool) {
+	l.publishState(true, false)
+	if l.wasOpen && gap && l.watch.Missed != nil {
 		l.watch.Missed()
 	}
-	l.stood, l.renewed = true, false
-	l.begin()
+	l.wasOpen, l.renewed = true, false
+	l.notifyBegun()
 }
 
-func (l *listener) begin() {
-	if !l.begun && l.watch.Begun != nil {
-		l.watch.Begun(l.silent)
+func (l *listener) notifyBegun() {
+	if !l.begunCalled && l.watch.Begun != nil {
+		l.watch.Begun(l.rejectedURIs)
 	}
-	l.begun = true
+	l.begunCalled = true
 }
 
-// legacy opens and reads the GET stream of a session.
-func (l *listener) legacy(ctx context.Context, p *path) error {
+// listenLegacy opens and reads the GET stream of a session.
+func (l *listener) listenLegacy(ctx context.Context, p *path) error {
 	last := ""
-	if l.of == p.state {
-		last = l.last
+	if l.eventSession == p.state {
+		last = l.lastEventID
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	res, err := p.get(ctx, last)
+	res, err := p.getStream(ctx, last)
 	if err != nil {
 		return err
 	}
-	b, err := openStream(ctx, p.up.ups.o.Budget, res)
+	b, err := openStream(ctx, p.up.ups.config.Budget, res)
 	if err != nil {
 		return l.handleRejection(ctx, p, err)
 	}
 	defer b.close()
-	defer p.up.streams.listen(p)()
-	l.standing(last == "")
-	l.of = p.state
+	defer p.up.streams.addListener(p)()
+	l.streamOpened(last == "")
+	l.eventSession = p.state
 	return l.readStream(ctx, p, b)
 }
 
-// get requests the GET stream of p's session, after lastEventID if that is not empty.
-func (p *path) get(ctx context.Context, lastEventID string) (*response, error) {
+// getStream requests the GET stream of p's session, after lastEventID if that is not empty.
+func (p *path) getStream(ctx context.Context, lastEventID string) (*response, error) {
 	headers, err := p.up.headers(ctx, p.state)
 	if err != nil {
 		return nil, err
@@ -274,7 +274,7 @@ func (p *path) get(ctx context.Context, lastEventID string) (*response, error) {
 		header = maps.Clone(header)
 		header[mcp.HeaderLastEventID] = []string{lastEventID}
 	}
-	return p.state.at.send(ctx, &httpclient.Request{Method: http.MethodGet, URL: p.state.at.url, Header: header, Idempotent: true})
+	return p.state.site.send(ctx, &httpclient.Request{Method: http.MethodGet, URL: p.state.site.url, Header: header, Idempotent: true})
 }
 
 // handleRejection handles the upstream's rejection of a GET stream.
@@ -283,9 +283,9 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 	if !ok {
 		return err
 	}
-	if !r.lostSession(true) {
+	if !r.provesSessionLost(true) {
 		p.renewed = l.renewed
-		if renewed, _ := p.forgotten(ctx, "", r); renewed {
+		if renewed, _ := p.renewIfLost(ctx, "", r); renewed {
 			l.renewed = true
 			return err
 		}
@@ -293,16 +293,16 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 	switch {
 	case r.inconclusive():
 		return err
-	case l.last != "":
-		l.last = "" // the upstream may have forgotten only the event ID
+	case l.lastEventID != "":
+		l.lastEventID = "" // the upstream may have forgotten only the event ID
 		return err
-	case r.lostSession(p.state.id != ""):
-		p.session.lose(ctx, p.state)
+	case r.provesSessionLost(p.state.id != ""):
+		p.session.markLost(ctx, p.state)
 		return err
-	case r.status == http.StatusConflict && !p.session.key.of(l.caller) && l.caller.apart == 0:
+	case r.status == http.StatusConflict && !p.session.key.belongsTo(l.caller) && l.caller.isolationID == 0:
 		// Another listener has the session's only stream, so use a separate session.
 		apart := *l.caller
-		apart.apart = p.up.ups.lastID.Add(1) | 1
+		apart.isolationID = p.up.ups.lastID.Add(1) | 1
 		l.caller = &apart
 		return err
 	case r.status == http.StatusConflict:
@@ -314,8 +314,8 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 
 // readStream reads an open GET stream.
 func (l *listener) readStream(ctx context.Context, p *path, b *body) error {
-	asks := l.asks(p)
-	defer asks.end()
+	asks := l.newServerRequests(p)
+	defer asks.close()
 	events, metered := b.events(ctx)
 	for {
 		e, err := events.Next()
@@ -328,17 +328,17 @@ func (l *listener) readStream(ctx context.Context, p *path, b *body) error {
 		for _, m := range p.up.messagesOf(e) {
 			switch {
 			case m.Kind() == mcp.KindRequest:
-				asks.take(ctx, m)
+				asks.start(ctx, m)
 			case m.Method() == mcp.Cancelled:
-				p.session.withdrawn(m)
+				p.session.handleCancellation(m)
 			case m.Method() == mcp.Progress:
 				p.routeProgress(ctx, m)
 			default:
-				l.take(p, m)
+				l.deliverNotification(p, m)
 			}
 		}
 		if e.HasID && len(e.ID) <= maxEventID {
-			l.last = e.ID
+			l.lastEventID = e.ID
 		}
 		metered.Release()
 	}
@@ -349,15 +349,15 @@ func (up *upstream) messagesOf(e sse.Event) []*mcp.Message {
 	if len(e.Data) == 0 || e.Name != "" && e.Name != "message" {
 		return nil
 	}
-	list, err := parse(e.Data)
+	list, err := parseMessages(e.Data)
 	if err != nil {
-		up.complain("upstream sent an invalid message", "error", clean(err.Error()))
+		up.warnLimited("upstream sent an invalid message", "error", sanitize(err.Error()))
 	}
 	return list
 }
 
-// take delivers a notification.
-func (l *listener) take(p *path, m *mcp.Message) {
+// deliverNotification delivers a notification.
+func (l *listener) deliverNotification(p *path, m *mcp.Message) {
 	if m.Kind() != mcp.KindNotification {
 		return
 	}
@@ -365,52 +365,52 @@ func (l *listener) take(p *path, m *mcp.Message) {
 	case mcp.Cancelled, mcp.Progress:
 		return // refers to a request that is elsewhere or has finished
 	case mcp.ToolsListChanged:
-		p.up.tools.changed()
+		p.up.tools.invalidate()
 	}
 	l.deliver(m)
 }
 
-// overChannel listens on the channel of a connection-based legacy session.
-func (l *listener) overChannel(ctx context.Context, p *path) error {
-	l.standing(true)
-	return p.state.channel.mux.Listen(ctx, l.ask(p.up), func(m *mcp.Message) { l.take(p, m) })
+// listenLegacyOnChannel listens on the channel of a connection-based legacy session.
+func (l *listener) listenLegacyOnChannel(ctx context.Context, p *path) error {
+	l.streamOpened(true)
+	return p.state.channel.mux.Listen(ctx, l.requestHandler(p.up), func(m *mcp.Message) { l.deliverNotification(p, m) })
 }
 
-// modern sends subscriptions/listen and reads its stream.
-func (l *listener) modern(ctx context.Context, p *path) error {
+// listenModern sends subscriptions/listen and reads its stream.
+func (l *listener) listenModern(ctx context.Context, p *path) error {
 	c, err := p.newCall(ctx, l.caller, mcp.Request(mcp.NumberID(0), mcp.SubscriptionsListen, l.filter()))
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	res, err := c.at.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: c.to, Header: c.header, Body: c.message.Bytes(), Idempotent: true})
+	res, err := c.site.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: c.url, Header: c.header, Body: c.message.Bytes(), Idempotent: true})
 	if err != nil {
 		return err
 	}
-	b, err := openBody(ctx, p.up.ups.o.Budget, res)
+	b, err := openBody(ctx, p.up.ups.config.Budget, res)
 	if err != nil {
 		return err
 	}
 	defer b.close()
 	if res.Status >= 300 {
 		r := readRejection(ctx, b)
-		if p.era.doubts(r) {
-			if p.up.changed(ctx, p.era) {
+		if p.era.contradictedBy(r) {
+			if p.up.eraChanged(ctx, p.era) {
 				return r
 			}
 			return fmt.Errorf("%w: %v", errNoStream, r) //nolint:errorlint // likewise
 		}
 		return r
 	}
-	if b.form != formStream {
-		answer, err := c.whole(ctx, b)
-		if err == nil && answer.Kind() == mcp.KindFailure {
-			return fmt.Errorf("%w: %s", errNoStream, clean(answer.Err().Message))
+	if b.format != formatStream {
+		reply, err := c.readJSON(ctx, b)
+		if err == nil && reply.Kind() == mcp.KindFailure {
+			return fmt.Errorf("%w: %s", errNoStream, sanitize(reply.Err().Message))
 		}
 		return err
 	}
-	return l.subscribed(ctx, p, c, b)
+	return l.readSubscription(ctx, p, c, b)
 }
 
 // filter returns the params for subscriptions/listen.
@@ -432,25 +432,25 @@ func (l *listener) filter() []byte {
 	return params
 }
 
-// subscribed reads a subscriptions/listen stream until it ends. The upstream may end it at any time
-// by sending a result.
-func (l *listener) subscribed(ctx context.Context, p *path, c *call, b *body) error {
+// readSubscription reads a subscriptions/listen stream until it ends. The upstream may end it at
+// any time by sending a result.
+func (l *listener) readSubscription(ctx context.Context, p *path, c *call, b *body) error {
 	events, metered := b.events(ctx)
 	for {
 		e, err := events.Next()
 		if err != nil {
 			return err
 		}
-		list, err := parse(e.Data)
+		list, err := parseMessages(e.Data)
 		if len(e.Data) > 0 && err != nil {
-			p.up.complain("upstream sent an invalid message", "error", clean(err.Error()))
+			p.up.warnLimited("upstream sent an invalid message", "error", sanitize(err.Error()))
 		}
 		for _, m := range list {
 			switch {
 			case m.Kind() == mcp.KindResult:
 				return io.EOF
 			case m.Kind() == mcp.KindFailure:
-				return fmt.Errorf("listening: %s", clean(m.Err().Message))
+				return fmt.Errorf("listening: %s", sanitize(m.Err().Message))
 			case m.Kind() == mcp.KindNotification:
 				l.handleNotification(p, m)
 			}
@@ -463,17 +463,17 @@ func (l *listener) subscribed(ctx context.Context, p *path, c *call, b *body) er
 func (l *listener) handleNotification(p *path, m *mcp.Message) {
 	switch m.Method() {
 	case mcp.Acknowledged:
-		l.silent = l.leftOut(m)
-		l.standing(true)
+		l.rejectedURIs = l.missingURIs(m)
+		l.streamOpened(true)
 		return
 	case mcp.ToolsListChanged:
-		p.up.tools.changed()
+		p.up.tools.invalidate()
 	}
 	l.deliver(m.WithParams(mcp.WithoutProtocolMeta(orEmpty(m.Params()))))
 }
 
-// leftOut returns the requested URIs that are missing from an acknowledgment.
-func (l *listener) leftOut(acknowledged *mcp.Message) []string {
+// missingURIs returns the requested URIs that are missing from an acknowledgment.
+func (l *listener) missingURIs(acknowledged *mcp.Message) []string {
 	granted := make(map[string]bool)
 	for element := range strictjson.Elements(mcp.Field(acknowledged.Params(), "notifications", "resourceSubscriptions")) {
 		uri, _ := mcp.Text(element)
@@ -482,29 +482,29 @@ func (l *listener) leftOut(acknowledged *mcp.Message) []string {
 	return slices.DeleteFunc(slices.Clone(l.watch.URIs), func(uri string) bool { return granted[uri] })
 }
 
-// modernOverChannel is like modern for a connection-based upstream.
-func (l *listener) modernOverChannel(ctx context.Context, p *path) error {
+// listenModernOnChannel is like listenModern for a connection-based upstream.
+func (l *listener) listenModernOnChannel(ctx context.Context, p *path) error {
 	c, err := p.newCall(ctx, l.caller, mcp.Request(mcp.NumberID(0), mcp.SubscriptionsListen, l.filter()))
 	if err != nil {
 		return err
 	}
-	heard := false
+	received := false
 	end, err := p.state.channel.subscribe(ctx, c, func(m *mcp.Message) {
-		heard = true
+		received = true
 		l.handleNotification(p, m)
 	})
 	switch {
 	case ctx.Err() != nil:
-		c.abandon(ctx, err)
+		c.sendCancellation(ctx, err)
 		return context.Cause(ctx)
 	case err != nil:
 		return err
 	case end.Kind() != mcp.KindFailure:
 		return io.EOF
-	case heard:
-		return fmt.Errorf("listening: %s", clean(end.Err().Message))
+	case received:
+		return fmt.Errorf("listening: %s", sanitize(end.Err().Message))
 	default:
-		return fmt.Errorf("%w: %s", errNoStream, clean(end.Err().Message))
+		return fmt.Errorf("%w: %s", errNoStream, sanitize(end.Err().Message))
 	}
 }
 

@@ -19,26 +19,28 @@ import (
 // as lost if the upstream rejects a ping in the same way as the call, and then opens a new session.
 
 const (
-	// tryTimeout is the timeout for a request that checks whether a session is alive.
-	tryTimeout = 5 * time.Second
+	// sessionCheckTimeout is the timeout for a request that checks whether a session is alive.
+	sessionCheckTimeout = 5 * time.Second
 
-	// doubtPause is how long session checks for an upstream are suspended after a session was found
-	// alive, or a replacement session did not help.
-	doubtPause = 2 * time.Second
+	// sessionCheckPause is how long session checks for an upstream are suspended after a session
+	// was found alive, or a replacement session did not help.
+	sessionCheckPause = 2 * time.Second
 )
 
-// doubts records when a session of an upstream was last suspected needlessly.
-type doubts struct {
-	alive atomic.Int64 // when a ping succeeded, in Unix nanoseconds
-	vain  atomic.Int64 // when a new session did not help, in Unix nanoseconds
+// sessionChecks records when a session of an upstream was last suspected needlessly.
+type sessionChecks struct {
+	lastAlive         atomic.Int64 // when a ping succeeded, in Unix nanoseconds
+	lastFailedRenewal atomic.Int64 // when a new session did not help, in Unix nanoseconds
 }
 
-func note(at *atomic.Int64)        { at.Store(time.Now().UnixNano()) }
-func lately(at *atomic.Int64) bool { return time.Since(time.Unix(0, at.Load())) < doubtPause }
+func storeNow(at *atomic.Int64) { at.Store(time.Now().UnixNano()) }
+func withinCheckPause(at *atomic.Int64) bool {
+	return time.Since(time.Unix(0, at.Load())) < sessionCheckPause
+}
 
-// lostSession reports whether r states unambiguously that the upstream does not know the request's
-// session. If so, the request was not processed.
-func (r *rejection) lostSession(hadID bool) bool {
+// provesSessionLost reports whether r states unambiguously that the upstream does not know the
+// request's session. If so, the request was not processed.
+func (r *rejection) provesSessionLost(hadID bool) bool {
 	switch r.code() {
 	case mcp.CodeMethodNotFound, mcp.CodeUnsupportedVersion, mcp.CodeInvalidParams:
 		return false
@@ -90,9 +92,9 @@ func containsAny(text string, words ...string) bool {
 	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(text, word) })
 }
 
-// aboutSession reports whether the session may be the cause of r. Some rejections depend only on
-// the request.
-func (r *rejection) aboutSession() bool {
+// mayConcernSession reports whether the session may be the cause of r. Some rejections depend only
+// on the request.
+func (r *rejection) mayConcernSession() bool {
 	if r.status == http.StatusTooManyRequests || r.retryAfter > 0 && !r.isUnknownSession() {
 		return false
 	}
@@ -110,46 +112,46 @@ func (r *rejection) aboutSession() bool {
 	return r.status < 300 || r.status >= 400
 }
 
-// like reports whether two rejections have the same HTTP status and error code.
-func (r *rejection) like(other *rejection) bool {
+// sameStatusAndCode reports whether two rejections have the same HTTP status and error code.
+func (r *rejection) sameStatusAndCode(other *rejection) bool {
 	return r.status == other.status && r.code() == other.code()
 }
 
-// forgotten checks whether r means that the upstream has lost the session of p. If so, it opens a
-// replacement, at most once per request. unseen is true if the upstream did not process the
+// renewIfLost checks whether r means that the upstream has lost the session of p. If so, it opens a
+// replacement, at most once per request. unprocessed is true if the upstream did not process the
 // request, so that it may be resent.
-func (p *path) forgotten(ctx context.Context, method string, r *rejection) (renewed, unseen bool) {
-	refused := r.status >= 400 && r.status < 500
-	sure := r.uninitialized() || refused && r.isUnknownSession() && r.code() != mcp.CodeInvalidParams
-	d := &p.up.doubts
+func (p *path) renewIfLost(ctx context.Context, method string, r *rejection) (renewed, unprocessed bool) {
+	rejected := r.status >= 400 && r.status < 500
+	certain := r.uninitialized() || rejected && r.isUnknownSession() && r.code() != mcp.CodeInvalidParams
+	d := &p.up.sessionChecks
 	switch {
-	case p.state == nil || p.session == nil || p.alone || !p.up.overHTTP() || p.state.id == "" && p.state.channel == nil:
+	case p.state == nil || p.session == nil || p.singleCall || !p.up.overHTTP() || p.state.id == "" && p.state.channel == nil:
 		return false, false // there is no session to lose
-	case !r.aboutSession() || lately(&d.vain) || !sure && lately(&d.alive):
+	case !r.mayConcernSession() || withinCheckPause(&d.lastFailedRenewal) || !certain && withinCheckPause(&d.lastAlive):
 		return false, false
 	case p.renewed:
-		note(&d.vain)
+		storeNow(&d.lastFailedRenewal)
 		return false, false
 	}
-	unseen = refused || r.isUnknownSession() || method != mcp.ToolsCall
-	if !sure {
-		other := p.rejectsSession(ctx, mcp.Ping)
-		if r.isUnknownSession() && !r.like(other) {
-			other = p.rejectsSession(ctx, mcp.ToolsList) // some servers respond to ping in any session
+	unprocessed = rejected || r.isUnknownSession() || method != mcp.ToolsCall
+	if !certain {
+		other := p.probeSession(ctx, mcp.Ping)
+		if r.isUnknownSession() && !r.sameStatusAndCode(other) {
+			other = p.probeSession(ctx, mcp.ToolsList) // some servers respond to ping in any session
 		}
-		if !r.like(other) && !other.lostSession(true) {
-			note(&d.alive)
+		if !r.sameStatusAndCode(other) && !other.provesSessionLost(true) {
+			storeNow(&d.lastAlive)
 			return false, false
 		}
-		unseen = unseen || r.lowerMessage() == other.lowerMessage() && !r.mayBeCrash()
+		unprocessed = unprocessed || r.lowerMessage() == other.lowerMessage() && !r.mayBeCrash()
 	}
-	if err := p.session.renew(ctx, p.by, p.state); err != nil {
+	if err := p.session.renew(ctx, p.reopener, p.state); err != nil {
 		p.up.log.Debug("cannot replace a rejected upstream session", "error", err)
-		note(&d.vain)
+		storeNow(&d.lastFailedRenewal)
 		return false, false
 	}
-	p.up.metrics.lost()
-	return true, unseen
+	p.up.metrics.sessionLost()
+	return true, unprocessed
 }
 
 // mayBeCrash reports whether the status could mean that the request crashed the server. The
@@ -158,14 +160,14 @@ func (r *rejection) mayBeCrash() bool {
 	return r.status == http.StatusInternalServerError || r.status == http.StatusBadGateway || r.status == http.StatusGatewayTimeout
 }
 
-// rejectsSession sends a cheap request in the session of p and returns the upstream's rejection, or
+// probeSession sends a cheap request in the session of p and returns the upstream's rejection, or
 // a zero rejection if there is none.
-func (p *path) rejectsSession(ctx context.Context, method string) *rejection {
-	ctx, cancel := context.WithTimeoutCause(ctx, tryTimeout, errTimeout)
+func (p *path) probeSession(ctx context.Context, method string) *rejection {
+	ctx, cancel := context.WithTimeoutCause(ctx, sessionCheckTimeout, errTimeout)
 	defer cancel()
-	answer, err := p.ask(ctx, p.by, mcp.Request(mcp.NumberID(0), method, nil))
-	if err == nil && answer.Kind() == mcp.KindFailure {
-		return &rejection{status: http.StatusOK, failure: answer}
+	reply, err := p.roundTrip(ctx, p.reopener, mcp.Request(mcp.NumberID(0), method, nil))
+	if err == nil && reply.Kind() == mcp.KindFailure {
+		return &rejection{status: http.StatusOK, failure: reply}
 	}
 	if r, ok := errors.AsType[*rejection](err); ok {
 		return r
@@ -175,27 +177,27 @@ func (p *path) rejectsSession(ctx context.Context, method string) *rejection {
 
 // renew replaces st with a new upstream session. If none can be opened, it retains st: the upstream
 // is then rejecting the callers and has not lost the session.
-func (s *session) renew(ctx context.Context, c *Caller, st *state) error {
-	_, err := s.open.do(ctx, func() (*state, error) {
-		if now := s.live(nil); now != st {
+func (s *session) renew(ctx context.Context, c *Caller, st *sessionState) error {
+	_, err := s.opening.do(ctx, func() (*sessionState, error) {
+		if now := s.openState(nil); now != st {
 			return now, nil // another caller already replaced it
 		}
 		fresh, err := s.handshake(ctx, c)
 		if err != nil {
 			return nil, err
 		}
-		s.lose(ctx, st)
-		fresh = s.begin(ctx, c, fresh, true)
-		s.up.ups.own(func() { s.up.discard(st) })
+		s.markLost(ctx, st)
+		fresh = s.activate(ctx, c, fresh, true)
+		s.up.ups.spawn(func() { s.up.discard(st) })
 		return fresh, nil
 	})
 	return err
 }
 
 // discard closes any remains of a replaced session.
-func (up *upstream) discard(st *state) {
+func (up *upstream) discard(st *sessionState) {
 	if st.channel != nil {
 		st.channel.close()
 	}
-	up.bye(up.living, st)
+	up.deleteSession(up.ctx, st)
 }

@@ -11,18 +11,18 @@ import (
 // Metrics holds the metrics of a node's upstreams. Label cardinality is bounded: values are
 // upstream aliases or fixed strings.
 type Metrics struct {
-	calls    *prometheus.CounterVec   // upstream, code
-	seconds  *prometheus.HistogramVec // upstream
-	probes   *prometheus.CounterVec   // upstream, result
-	sessions *prometheus.CounterVec   // upstream, event
-	resumed  *prometheus.CounterVec   // upstream
-	refused  *prometheus.CounterVec   // upstream
-	dropped  *prometheus.CounterVec   // upstream
-	children *prometheus.CounterVec   // upstream, event
-	garbaged *prometheus.CounterVec   // upstream
-	failover *prometheus.CounterVec   // upstream
-	troubles *prometheus.CounterVec   // upstream, reason
-	panics   prometheus.Counter
+	calls        *prometheus.CounterVec   // upstream, code
+	seconds      *prometheus.HistogramVec // upstream
+	probes       *prometheus.CounterVec   // upstream, result
+	sessions     *prometheus.CounterVec   // upstream, event
+	resumed      *prometheus.CounterVec   // upstream
+	rejected     *prometheus.CounterVec   // upstream
+	dropped      *prometheus.CounterVec   // upstream
+	children     *prometheus.CounterVec   // upstream, event
+	invalidLines *prometheus.CounterVec   // upstream
+	failover     *prometheus.CounterVec   // upstream
+	problems     *prometheus.CounterVec   // upstream, reason
+	panics       prometheus.Counter
 }
 
 // NewMetrics creates the metrics and registers them with r, if r is not nil.
@@ -40,27 +40,27 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 			Help:    "Time from sending a call to an upstream until its response.",
 			Buckets: []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60},
 		}, []string{"upstream"}),
-		probes:   counter("probes_total", "Probes of an upstream's era, by result: modern, legacy, inconclusive, failed.", "result"),
-		sessions: counter("sessions_total", "Upstream sessions, by event: opened, reopened, lost.", "event"),
-		resumed:  counter("streams_resumed_total", "Call streams that were resumed after their connection closed."),
-		refused:  counter("requests_refused_total", "Upstream requests that this node rejected because no client was available or too many were in flight."),
-		dropped:  counter("tools_dropped_total", "Tools omitted from a list because their x-mcp-header is invalid."),
-		children: counter("process_events_total", "Process events of stdio servers on this node: restarted, crashed, took over.", "event"),
-		garbaged: counter("process_garbage_total", "Standard output lines of stdio servers, and lines and frames from TCP or WebSocket servers, that are not MCP messages."),
-		failover: counter("failovers_total", "Changes of the URL that an upstream's new sessions and calls use."),
-		troubles: counter("process_troubles_total", "Problems with stdio server processes on this node, by reason: stderr_flood, memory_limit, process_limit, sigterm_ignored, input_unread.", "reason"),
-		panics:   prometheus.NewCounter(prometheus.CounterOpts(opts("panics_total", "Panics in tasks that read from or maintain upstreams. The task was abandoned or restarted."))),
+		probes:       counter("probes_total", "Probes of an upstream's era, by result: modern, legacy, inconclusive, failed.", "result"),
+		sessions:     counter("sessions_total", "Upstream sessions, by event: opened, reopened, lost.", "event"),
+		resumed:      counter("streams_resumed_total", "Call streams that were resumed after their connection closed."),
+		rejected:     counter("requests_refused_total", "Upstream requests that this node rejected because no client was available or too many were in flight."),
+		dropped:      counter("tools_dropped_total", "Tools omitted from a list because their x-mcp-header is invalid."),
+		children:     counter("process_events_total", "Process events of stdio servers on this node: restarted, crashed, took over.", "event"),
+		invalidLines: counter("process_garbage_total", "Standard output lines of stdio servers, and lines and frames from TCP or WebSocket servers, that are not MCP messages."),
+		failover:     counter("failovers_total", "Changes of the URL that an upstream's new sessions and calls use."),
+		problems:     counter("process_troubles_total", "Problems with stdio server processes on this node, by reason: stderr_flood, memory_limit, process_limit, sigterm_ignored, input_unread.", "reason"),
+		panics:       prometheus.NewCounter(prometheus.CounterOpts(opts("panics_total", "Panics in tasks that read from or maintain upstreams. The task was abandoned or restarted."))),
 	}
 	if r != nil {
-		r.MustRegister(m.calls, m.seconds, m.probes, m.sessions, m.resumed, m.refused, m.dropped, m.children, m.garbaged, m.failover, m.troubles, m.panics)
+		r.MustRegister(m.calls, m.seconds, m.probes, m.sessions, m.resumed, m.rejected, m.dropped, m.children, m.invalidLines, m.failover, m.problems, m.panics)
 	}
 	return m
 }
 
-// forget deletes the series of a removed upstream.
-func (m *Metrics) forget(alias string) {
+// deleteSeries deletes the series of a removed upstream.
+func (m *Metrics) deleteSeries(alias string) {
 	label := prometheus.Labels{"upstream": alias}
-	for _, v := range []*prometheus.CounterVec{m.calls, m.probes, m.sessions, m.resumed, m.refused, m.dropped, m.children, m.garbaged, m.failover, m.troubles} {
+	for _, v := range []*prometheus.CounterVec{m.calls, m.probes, m.sessions, m.resumed, m.rejected, m.dropped, m.children, m.invalidLines, m.failover, m.problems} {
 		v.DeletePartialMatch(label)
 	}
 	m.seconds.DeletePartialMatch(label)
@@ -68,48 +68,52 @@ func (m *Metrics) forget(alias string) {
 
 // upstreamMetrics caches the metrics of one upstream.
 type upstreamMetrics struct {
-	of    *Metrics
+	all   *Metrics
 	alias string
 	ok    prometheus.Counter
 	time  prometheus.Observer
 }
 
 func (m *Metrics) upstream(alias string) upstreamMetrics {
-	return upstreamMetrics{of: m, alias: alias, ok: m.calls.WithLabelValues(alias, "ok"), time: m.seconds.WithLabelValues(alias)}
+	return upstreamMetrics{all: m, alias: alias, ok: m.calls.WithLabelValues(alias, "ok"), time: m.seconds.WithLabelValues(alias)}
 }
 
-func (m *upstreamMetrics) took(begun time.Time) { m.time.Observe(time.Since(begun).Seconds()) }
+func (m *upstreamMetrics) observeDuration(started time.Time) {
+	m.time.Observe(time.Since(started).Seconds())
+}
 
-func (m *upstreamMetrics) ended(err error) {
+func (m *upstreamMetrics) countOutcome(err error) {
 	if err == nil {
 		m.ok.Inc()
 		return
 	}
-	m.of.calls.WithLabelValues(m.alias, fault.Of(err).String()).Inc()
+	m.all.calls.WithLabelValues(m.alias, fault.Of(err).String()).Inc()
 }
 
-func (m *upstreamMetrics) probe(result string) { m.of.probes.WithLabelValues(m.alias, result).Inc() }
+func (m *upstreamMetrics) countProbe(result string) {
+	m.all.probes.WithLabelValues(m.alias, result).Inc()
+}
 
-func (m *upstreamMetrics) opened(again bool) {
+func (m *upstreamMetrics) sessionOpened(retry bool) {
 	event := "opened"
-	if again {
+	if retry {
 		event = "reopened"
 	}
-	m.of.sessions.WithLabelValues(m.alias, event).Inc()
+	m.all.sessions.WithLabelValues(m.alias, event).Inc()
 }
 
-func (m *upstreamMetrics) lost()        { m.of.sessions.WithLabelValues(m.alias, "lost").Inc() }
-func (m *upstreamMetrics) resumed()     { m.of.resumed.WithLabelValues(m.alias).Inc() }
-func (m *upstreamMetrics) askRejected() { m.of.refused.WithLabelValues(m.alias).Inc() }
-func (m *upstreamMetrics) toolDropped() { m.of.dropped.WithLabelValues(m.alias).Inc() }
+func (m *upstreamMetrics) sessionLost()           { m.all.sessions.WithLabelValues(m.alias, "lost").Inc() }
+func (m *upstreamMetrics) streamResumed()         { m.all.resumed.WithLabelValues(m.alias).Inc() }
+func (m *upstreamMetrics) serverRequestRejected() { m.all.rejected.WithLabelValues(m.alias).Inc() }
+func (m *upstreamMetrics) toolDropped()           { m.all.dropped.WithLabelValues(m.alias).Inc() }
 
-func (m *upstreamMetrics) failedOver() { m.of.failover.WithLabelValues(m.alias).Inc() }
+func (m *upstreamMetrics) failedOver() { m.all.failover.WithLabelValues(m.alias).Inc() }
 
-func (m *upstreamMetrics) tookOver()  { m.of.children.WithLabelValues(m.alias, "took over").Inc() }
-func (m *upstreamMetrics) restarted() { m.of.children.WithLabelValues(m.alias, "restarted").Inc() }
-func (m *upstreamMetrics) crashed()   { m.of.children.WithLabelValues(m.alias, "crashed").Inc() }
-func (m *upstreamMetrics) garbage()   { m.of.garbaged.WithLabelValues(m.alias).Inc() }
+func (m *upstreamMetrics) tookOver()    { m.all.children.WithLabelValues(m.alias, "took over").Inc() }
+func (m *upstreamMetrics) restarted()   { m.all.children.WithLabelValues(m.alias, "restarted").Inc() }
+func (m *upstreamMetrics) crashed()     { m.all.children.WithLabelValues(m.alias, "crashed").Inc() }
+func (m *upstreamMetrics) invalidLine() { m.all.invalidLines.WithLabelValues(m.alias).Inc() }
 
-func (m *upstreamMetrics) troubled(reason string) {
-	m.of.troubles.WithLabelValues(m.alias, reason).Inc()
+func (m *upstreamMetrics) processProblem(reason string) {
+	m.all.problems.WithLabelValues(m.alias, reason).Inc()
 }

@@ -20,22 +20,23 @@ const (
 	transportSSE = record.TransportSSE
 )
 
-// A key identifies the callers that share an upstream session. Capabilities declared in initialize
-// apply to the whole session, so callers with different capabilities never share a session.
-type key struct {
+// A sessionKey identifies the callers that share an upstream session. Capabilities declared in
+// initialize apply to the whole session, so callers with different capabilities never share a
+// session.
+type sessionKey struct {
 	mode         string
 	principal    record.Principal // for per_principal; for a process, also for per_session
 	session      string           // gateway session ID, for per_session
 	capabilities [32]byte         // unused for per_session, which has one client
 	modern       bool             // for TCP and WebSocket, where each era has separate connections
-	slot         uint32           // index of a shared stdio process; otherwise Caller.apart
+	slot         uint32           // index of a shared stdio process; otherwise Caller.isolationID
 }
 
 // keyFor returns the key of the session that c uses. ok is false if each call gets its own session.
 // If the record sets no mode and the upstream supports sessions, each caller gets its own session:
 // two chats must not share a browser. A modern caller has no session, so it is keyed by its
 // principal.
-func (up *upstream) keyFor(c *Caller) (k key, ok bool) {
+func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
 	if up.stdio() {
 		return up.childKey(c), true
 	}
@@ -51,13 +52,13 @@ func (up *upstream) keyFor(c *Caller) (k key, ok bool) {
 	}
 	switch mode {
 	case modePerCall:
-		return key{}, false
+		return sessionKey{}, false
 	case modePerSession:
-		return key{mode: mode, session: c.Session}, true
+		return sessionKey{mode: mode, session: c.Session}, true
 	case modePerPrincipal:
-		return key{mode: mode, principal: c.Principal, capabilities: profile(forSeveral(c.Capabilities)), slot: c.apart, modern: c.Modern && up.piped()}, true
+		return sessionKey{mode: mode, principal: c.Principal, capabilities: capabilitiesDigest(sharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
 	default:
-		return key{mode: modeShared, capabilities: profile(forSeveral(c.Capabilities)), slot: c.apart, modern: c.Modern && up.piped()}, true
+		return sessionKey{mode: modeShared, capabilities: capabilitiesDigest(sharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
 	}
 }
 
@@ -68,41 +69,41 @@ func (up *upstream) sharedWith(c *Caller) bool {
 	return k.mode == modeShared
 }
 
-// unsharedFor is how long this node uses local sessions after the cluster fails to provide a common
-// session, so that not every call waits for the cluster.
-const unsharedFor = 10 * time.Second
+// localSessionsPeriod is how long this node uses local sessions after the cluster fails to provide
+// a common session, so that not every call waits for the cluster.
+const localSessionsPeriod = 10 * time.Second
 
-// common returns the caller and key that represent all users of k's session across the cluster. It
-// returns c and k if the session is local to this node, as when the upstream assigns no session IDs
-// or the session is a connection: no other node could continue it. An error affects only this
-// caller, and others continue to use the common session.
-func (up *upstream) common(ctx context.Context, c *Caller, k key) (*Caller, key, error) {
-	nobodys := c.Session == "" && !c.Modern // the gateway's own request
+// commonSession returns the caller and key that represent all users of k's session across the
+// cluster. It returns c and k if the session is local to this node, as when the upstream assigns no
+// session IDs or the session is a connection: no other node could continue it. An error affects
+// only this caller, and others continue to use the common session.
+func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) (*Caller, sessionKey, error) {
+	fromGateway := c.Session == "" && !c.Modern // the gateway's own request
 	switch {
-	case up.stdio(), k.own(), k.slot != 0, nobodys:
+	case up.stdio(), k.exclusive(), k.slot != 0, fromGateway:
 		return c, k, nil
-	case up.noSessions.Load(), up.dialled(), time.Now().Unix() < up.unshared.Load():
+	case up.noSessions.Load(), up.connectionBased(), time.Now().Unix() < up.localSessionsUntil.Load():
 		return c, k, nil
 	}
-	declared := forSeveral(c.Capabilities)
-	session, held, err := up.ups.o.Sessions.Common(ctx, c.Principal, k.principal, up.rec.Alias, declared)
+	declared := sharedCapabilities(c.Capabilities)
+	session, held, err := up.ups.config.Sessions.Common(ctx, c.Principal, k.principal, up.rec.Alias, declared)
 	switch {
 	case err == nil && session == "":
 		return c, k, nil
 	case err == nil:
 	case ctx.Err() != nil:
-		return nil, key{}, context.Cause(ctx)
+		return nil, sessionKey{}, context.Cause(ctx)
 	case deniedToCaller(err):
-		return nil, key{}, err
+		return nil, sessionKey{}, err
 	case fault.Of(err) == fault.Overloaded: // affects only the capabilities that this caller declares
 		return c, k, nil
 	default:
 		up.log.WarnContext(ctx, "cannot share an upstream session with other nodes", "error", err)
-		up.unshared.Store(time.Now().Add(unsharedFor).Unix())
+		up.localSessionsUntil.Store(time.Now().Add(localSessionsPeriod).Unix())
 		return c, k, nil
 	}
 	stands := &Caller{Principal: c.Principal, Session: session, Attachment: held, Capabilities: declared, LogLevel: c.LogLevel}
-	return stands, key{mode: modePerSession, session: session}, nil
+	return stands, sessionKey{mode: modePerSession, session: session}, nil
 }
 
 // deniedToCaller reports whether a common session was denied because of the caller, rather than a
@@ -115,10 +116,10 @@ func deniedToCaller(err error) bool {
 	return false
 }
 
-// forSeveral returns the capabilities to declare in a shared session. It retains only those with a
-// fixed meaning. There are 48 possible results, so a client cannot force unlimited sessions or
-// connections by varying its capabilities.
-func forSeveral(capabilities []byte) []byte {
+// sharedCapabilities returns the capabilities to declare in a shared session. It retains only those
+// with a fixed meaning. There are 48 possible results, so a client cannot force unlimited sessions
+// or connections by varying its capabilities.
+func sharedCapabilities(capabilities []byte) []byte {
 	c := mcp.ParseClientCapabilities(capabilities)
 	declared := []byte("{}")
 	set := func(wanted bool, value string, path ...string) {
@@ -135,15 +136,15 @@ func forSeveral(capabilities []byte) []byte {
 	return declared
 }
 
-func profile(capabilities []byte) [32]byte {
+func capabilitiesDigest(capabilities []byte) [32]byte {
 	if len(capabilities) == 0 {
 		return [32]byte{}
 	}
 	return sha256.Sum256(capabilities)
 }
 
-// own reports whether the upstream session of k belongs to a single gateway session.
-func (k key) own() bool { return k.mode == modePerSession }
+// exclusive reports whether the upstream session of k belongs to a single gateway session.
+func (k sessionKey) exclusive() bool { return k.mode == modePerSession }
 
-// of reports whether the upstream session of k belongs only to c.
-func (k key) of(c *Caller) bool { return k.own() && k.session == c.Session }
+// belongsTo reports whether the upstream session of k belongs only to c.
+func (k sessionKey) belongsTo(c *Caller) bool { return k.exclusive() && k.session == c.Session }

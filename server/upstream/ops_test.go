@@ -98,7 +98,7 @@ func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, op := range []uint16{peerproto.OpOpen, peerproto.OpCall, peerproto.OpNotify, peerproto.OpListen} {
-		if _, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{inlineBody}, body...)); !notDone(err) {
+		if _, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{inlineBody}, body...)); !notExecuted(err) {
 			t.Errorf("operation %d: %v", op, err)
 		}
 	}
@@ -122,11 +122,11 @@ func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
 		up, there := &upstream{rec: record.Upstream{Alias: "files"}}, record.Claim{Node: "n2"}
 		ctx, cancel := context.WithCancel(t.Context())
 		var listening sync.WaitGroup
-		for range maxHops + 1 {
-			listening.Go(func() { _ = u.remote.listen(ctx, up, there, &listener{caller: new(Caller)}) })
+		for range maxForwardedCalls + 1 {
+			listening.Go(func() { _ = u.forwarder.listen(ctx, up, there, &listener{caller: new(Caller)}) })
 		}
 		synctest.Wait()
-		if _, err := u.remote.call(ctx, up, there, new(Caller), mcp.Request("1", mcp.ToolsCall, nil), nil); err != nil {
+		if _, err := u.forwarder.call(ctx, up, there, new(Caller), mcp.Request("1", mcp.ToolsCall, nil), nil); err != nil {
 			t.Errorf("a call: %v", err)
 		}
 		cancel()
@@ -136,12 +136,12 @@ func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
 
 func TestSessionsAndNotificationsElsewhereLeaveRoom(t *testing.T) {
 	up, there := &upstream{rec: record.Upstream{Alias: "files"}}, record.Claim{Node: "n2"}
-	for name, send := range map[string]func(context.Context, *remote) error{
-		"a session": func(ctx context.Context, r *remote) error {
+	for name, send := range map[string]func(context.Context, *forwarder) error{
+		"a session": func(ctx context.Context, r *forwarder) error {
 			_, err := r.open(ctx, up, there, new(Caller))
 			return err
 		},
-		"a notification": func(ctx context.Context, r *remote) error {
+		"a notification": func(ctx context.Context, r *forwarder) error {
 			return r.notify(ctx, up, there, new(Caller), mcp.Notification(mcp.Progress, nil))
 		},
 	} {
@@ -149,13 +149,13 @@ func TestSessionsAndNotificationsElsewhereLeaveRoom(t *testing.T) {
 			u := New(Config{Children: Children{Self: "n1", Peers: longLine{make(switchboard)}}})
 			ctx, cancel := context.WithCancel(t.Context())
 			var waiting sync.WaitGroup
-			for range maxHops {
-				waiting.Go(func() { _ = send(ctx, u.remote) })
+			for range maxForwardedCalls {
+				waiting.Go(func() { _ = send(ctx, u.forwarder) })
 			}
 			synctest.Wait()
 			late, giveUp := context.WithTimeout(ctx, time.Second)
 			defer giveUp()
-			if err := send(late, u.remote); fault.Of(err) != fault.Overloaded {
+			if err := send(late, u.forwarder); fault.Of(err) != fault.Overloaded {
 				t.Errorf("%s more: %v", name, err)
 			}
 			cancel()
@@ -168,9 +168,9 @@ func TestQuestionsToClientsElsewhereLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := New(Config{Children: Children{Self: "n1", Peers: longLine{make(switchboard)}}})
 		ctx, cancel := context.WithCancel(t.Context())
-		far := &remoteSink{remote: u.remote, node: "n2", operation: 1, ctx: ctx}
+		far := &remoteSink{forwarder: u.forwarder, node: "n2", operation: 1, ctx: ctx}
 		var asking sync.WaitGroup
-		for range maxFarAsks {
+		for range maxForwardedServerRequests {
 			asking.Go(func() { _, _ = far.Ask(ctx, mcp.Request("1", mcp.ElicitationCreate, nil)) })
 		}
 		synctest.Wait()

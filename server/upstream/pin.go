@@ -18,30 +18,30 @@ func (up *upstream) pinned() mcp.Version { return mcp.Version(up.rec.ProtocolVer
 func (up *upstream) pinnedEra(discover func(mcp.Version) ([]byte, error)) (*era, error) {
 	version := up.pinned()
 	if !version.Modern() {
-		return &era{found: time.Now()}, nil
+		return &era{detectedAt: time.Now()}, nil
 	}
 	result, err := discover(version)
 	r, rejected := errors.AsType[*rejection](err)
 	switch {
 	case err == nil && newestModern(versionsIn(mcp.Field(result, "supportedVersions"))) != "":
-		return &era{modern: true, version: version, discover: result, found: time.Now()}, nil
+		return &era{modern: true, version: version, discover: result, detectedAt: time.Now()}, nil
 	case err == nil:
 		return nil, up.errPinned("it lists only older versions")
-	case rejected && !r.inconclusive(), undecided(err) == nil:
-		return nil, up.errPinned("it does not accept server/discover: " + clean(err.Error()))
+	case rejected && !r.inconclusive(), fatalProbeError(err) == nil:
+		return nil, up.errPinned("it does not accept server/discover: " + sanitize(err.Error()))
 	default:
 		return nil, err
 	}
 }
 
 // initializePinned opens a session in the pinned version and in no other.
-func (up *upstream) initializePinned(ctx context.Context, c *Caller, at *site, ch *channel) (*state, error) {
+func (up *upstream) initializePinned(ctx context.Context, c *Caller, at *site, ch *channel) (*sessionState, error) {
 	st, err := up.initializeAs(ctx, c, at, ch, up.pinned())
 	if r, ok := errors.AsType[*rejection](err); ok && (r.code() == mcp.CodeUnsupportedVersion || r.code() == mcp.CodeMethodNotFound) {
-		return nil, up.errPinned("it does not accept initialize: " + clean(r.Error()))
+		return nil, up.errPinned("it does not accept initialize: " + sanitize(r.Error()))
 	}
 	if err == nil && st.version != up.pinned() {
-		up.bye(ctx, st)
+		up.deleteSession(ctx, st)
 		return nil, up.errPinned("it responded with " + string(st.version))
 	}
 	return st, err

@@ -26,19 +26,20 @@ const (
 	// Such calls share connections.
 	DefaultPipedCalls = 16384
 
-	// stallLimit is how long a server may stop reading, or leave a message incomplete.
-	stallLimit = 30 * time.Second
+	// stallTimeout is how long a server may stop reading, or leave a message incomplete.
+	stallTimeout = 30 * time.Second
 
-	// maxGarbage is the number of consecutive invalid or unmatched lines or frames at which the
-	// connection is closed.
-	maxGarbage = 1000
+	// maxInvalidMessages is the number of consecutive invalid or unmatched lines or frames at which
+	// the connection is closed.
+	maxInvalidMessages = 1000
 )
 
 var (
-	// errMute reports that a server accepts a connection but does not respond to the handshake.
-	errMute = errors.New("it accepts the connection, but does not respond as an MCP server")
+	// errNoHandshake reports that a server accepts a connection but does not respond to the
+	// handshake.
+	errNoHandshake = errors.New("it accepts the connection, but does not respond as an MCP server")
 
-	errBabble = fmt.Errorf("%d consecutive lines or frames were not MCP messages", maxGarbage)
+	errTooManyInvalid = fmt.Errorf("%d consecutive lines or frames were not MCP messages", maxInvalidMessages)
 )
 
 // A pipeLink is a link over a TCP or WebSocket connection.
@@ -47,31 +48,31 @@ type pipeLink struct {
 	pipe *pipe.Pipe
 
 	opened  chan struct{} // closed when pipe is set
-	living  context.Context
+	ctx     context.Context
 	stop    context.CancelCauseFunc
-	meter   membudget.Meter // meter and garbage are used only by the pipe's reader
-	garbage int             // consecutive invalid messages
+	meter   membudget.Meter // meter and invalid are used only by the pipe's reader
+	invalid int             // consecutive invalid messages
 }
 
 // openPipe connects to the site. It retries if the credential is rejected and another is available.
 func (s *site) openPipe(ctx context.Context, shared bool) (*channel, error) {
-	l := &pipeLink{opened: make(chan struct{}), meter: membudget.Meter{Budget: s.up.ups.o.Budget}}
-	l.living, l.stop = context.WithCancelCause(context.Background())
+	l := &pipeLink{opened: make(chan struct{}), meter: membudget.Meter{Budget: s.up.ups.config.Budget}}
+	l.ctx, l.stop = context.WithCancelCause(context.Background())
 	l.ch = newChannel(s, l, shared)
-	l.ch.stop, l.ch.startupTimeout = func() { l.stop(nil) }, min(s.up.timeout, handshakeLimit)
+	l.ch.stop, l.ch.startupTimeout = func() { l.stop(nil) }, min(s.up.timeout, maxHandshakeTime)
 	for try := 1; l.pipe == nil; try++ {
-		shown, err := s.up.pipeCredential(ctx)
+		cred, err := s.up.pipeCredential(ctx)
 		if err != nil {
 			return nil, err
 		}
-		l.pipe, err = l.dial(ctx, shown)
-		if err != nil && (try == maxTries || !unauthorized(err) || !s.up.invalidateCredential(shown)) {
-			return nil, s.notOpened(ctx, shown, err)
+		l.pipe, err = l.dial(ctx, cred)
+		if err != nil && (try == maxAttempts || !unauthorized(err) || !s.up.invalidateCredential(cred)) {
+			return nil, s.connectError(ctx, cred, err)
 		}
 	}
 	close(l.opened)
 	s.pipes.Add(1)
-	if !s.up.ups.own(l.run) {
+	if !s.up.ups.spawn(l.run) {
 		l.stop(nil)
 		l.run()
 		return nil, errStopping
@@ -81,18 +82,18 @@ func (s *site) openPipe(ctx context.Context, shared bool) (*channel, error) {
 
 // pipeCredential returns the upstream's credential, or an error if the transport cannot carry it.
 func (up *upstream) pipeCredential(ctx context.Context) (*credential, error) {
-	shown, err := up.credential(ctx)
-	if err != nil || shown == nil || up.rec.Transport != record.TransportTCP {
-		return shown, err
+	cred, err := up.credential(ctx)
+	if err != nil || cred == nil || up.rec.Transport != record.TransportTCP {
+		return cred, err
 	}
-	if !strings.EqualFold(shown.header, "Authorization") || !strings.HasPrefix(shown.value, "Bearer ") {
+	if !strings.EqualFold(cred.header, "Authorization") || !strings.HasPrefix(cred.value, "Bearer ") {
 		return nil, fault.New(fault.Unreachable, "the credential of upstream %q is not a bearer token, and TCP supports only bearer tokens", up.rec.Alias).
 			WithHint("an administrator can replace it: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", up.rec.Alias).WithDetail("upstream", up.rec.Alias)
 	}
-	return shown, nil
+	return cred, nil
 }
 
-func (l *pipeLink) dial(ctx context.Context, shown *credential) (*pipe.Pipe, error) {
+func (l *pipeLink) dial(ctx context.Context, cred *credential) (*pipe.Pipe, error) {
 	up := l.ch.up
 	var transport pipe.Transport = pipe.TCP{}
 	if up.rec.Transport == record.TransportWebSocket {
@@ -100,29 +101,29 @@ func (l *pipeLink) dial(ctx context.Context, shown *credential) (*pipe.Pipe, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, httpclient.DialTimeout+httpclient.HandshakeTimeout)
 	defer cancel()
-	header := up.introduction(shown)
+	header := up.identityHeaders(cred)
 	if up.rec.HostHeader != "" {
 		header.Set("Host", up.rec.HostHeader)
 	}
 	var connected atomic.Bool
 	p, err := transport.Open(ctx, pipe.Options{
-		Endpoint: l.ch.at.url.String(), TLS: l.ch.at.tlsConfig(), Header: header, Deliver: l.deliver,
-		Limits: pipe.Limits{MaxMessage: MaxMessage, ReadTimeout: stallLimit, WriteTimeout: stallLimit, Hold: l.hold},
+		Endpoint: l.ch.site.url.String(), TLS: l.ch.site.tlsConfig(), Header: header, Deliver: l.deliver,
+		Limits: pipe.Limits{MaxMessage: MaxMessage, ReadTimeout: stallTimeout, WriteTimeout: stallTimeout, Hold: l.chargeBudget},
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			nc, err := up.ups.o.Dial(ctx, network, addr)
+			nc, err := up.ups.config.Dial(ctx, network, addr)
 			connected.Store(err == nil)
 			return nc, err
 		},
 	})
 	if _, responded := errors.AsType[*pipe.Refusal](err); responded {
-		l.ch.at.noteResponse()
+		l.ch.site.markResponded()
 	} else if err != nil && connected.Load() {
-		if rejected := l.ch.at.certificateRejection(err, true); rejected != nil {
+		if rejected := l.ch.site.certificateRejection(err, true); rejected != nil {
 			return nil, rejected
 		}
 	}
 	if err != nil && connected.Load() {
-		err = fmt.Errorf("%w: %w", errMute, err)
+		err = fmt.Errorf("%w: %w", errNoHandshake, err)
 	}
 	return p, err
 }
@@ -134,42 +135,42 @@ func unauthorized(err error) bool {
 	return ok && (r.Status == 0 || r.Status == http.StatusUnauthorized)
 }
 
-// A rejectedConn reports that an upstream rejected a connection. Its text is safe to show to any
-// client.
-type rejectedConn struct{ reason, remedy string }
+// A connRejectedError reports that an upstream rejected a connection. Its text is safe to show to
+// any client.
+type connRejectedError struct{ reason, hint string }
 
-func (e *rejectedConn) Error() string { return e.reason }
+func (e *connRejectedError) Error() string { return e.reason }
 
-// notOpened returns the error for a failed connection attempt, and updates the site's health.
-func (s *site) notOpened(ctx context.Context, shown *credential, err error) error {
+// connectError returns the error for a failed connection attempt, and updates the site's health.
+func (s *site) connectError(ctx context.Context, cred *credential, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
 	alias := s.up.rec.Alias
-	switch r, refused := errors.AsType[*pipe.Refusal](err); {
-	case !refused:
-	case r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden || len(s.up.sites.all) == 1 && s.upgradeRejection(r, shown).throttled():
-		s.failed(fmt.Sprintf("it responded to a new connection with HTTP %d", r.Status))
-		return s.upgradeRejection(r, shown)
+	switch r, rejected := errors.AsType[*pipe.Refusal](err); {
+	case !rejected:
+	case r.Status == http.StatusUnauthorized || r.Status == http.StatusForbidden || len(s.up.sites.all) == 1 && s.upgradeRejection(r, cred).throttled():
+		s.recordFailure(fmt.Sprintf("it responded to a new connection with HTTP %d", r.Status))
+		return s.upgradeRejection(r, cred)
 	case r.Status == http.StatusMisdirectedRequest:
-		err = &rejectedConn{"it rejects the Host header (HTTP 421)", s.up.hostHint()}
+		err = &connRejectedError{"it rejects the Host header (HTTP 421)", s.up.hostHint()}
 	case r.Status != 0:
-		err = &rejectedConn{
+		err = &connRejectedError{
 			fmt.Sprintf("it responded with HTTP %d instead of opening a WebSocket", r.Status),
 			fmt.Sprintf("check the path, or use https:// if the server uses Streamable HTTP: mcpraft upstreams set %s --url URL", alias),
 		}
 	case r.Answer.Code == mcp.CodeMethodNotFound:
-		err = &rejectedConn{
+		err = &connRejectedError{
 			"it does not support the opening line that carries a token and a path over TCP",
 			fmt.Sprintf("use a URL without a path, and no credential: mcpraft upstreams set %s --url URL --unset header,secret", alias),
 		}
 	default:
-		err = &rejectedConn{
-			"it rejected the connection: " + clean(s.secrets(shown).Replace(r.Answer.Message)),
+		err = &connRejectedError{
+			"it rejected the connection: " + sanitize(s.secrets(cred).Replace(r.Answer.Message)),
 			fmt.Sprintf("check its token and its path: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN' --url URL", alias),
 		}
 	}
-	s.failed(reason(err))
+	s.recordFailure(connectFailureReason(err))
 	return &httpclient.NotSentError{Err: err}
 }
 
@@ -181,35 +182,35 @@ func (l *pipeLink) send(ctx context.Context, m *mcp.Message, _ http.Header) erro
 	return nil
 }
 
-// hold charges n bytes of a large message to the budget. A negative n releases all of them.
-func (l *pipeLink) hold(n int) error {
+// chargeBudget charges n bytes of a large message to the budget. A negative n releases all of them.
+func (l *pipeLink) chargeBudget(n int) error {
 	if n < 0 {
 		l.meter.Release()
 		return nil
 	}
-	return l.meter.Acquire(l.living, int64(n))
+	return l.meter.Acquire(l.ctx, int64(n))
 }
 
 // deliver passes the messages from one read to the channel.
 func (l *pipeLink) deliver(block [][]byte) {
 	<-l.opened // responding to a server request needs the pipe
-	up, heard := l.ch.up, false
+	up, received := l.ch.up, false
 	for _, data := range block {
-		err := l.ch.take(bytes.Clone(data))
+		err := l.ch.handleData(bytes.Clone(data))
 		if err == nil {
-			l.garbage, heard = 0, true
+			l.invalid, received = 0, true
 			continue
 		}
-		up.metrics.garbage()
-		up.complain("upstream sent an invalid message", "error", clean(err.Error()))
-		if l.garbage++; l.garbage >= maxGarbage {
-			l.stop(errBabble)
+		up.metrics.invalidLine()
+		up.warnLimited("upstream sent an invalid message", "error", sanitize(err.Error()))
+		if l.invalid++; l.invalid >= maxInvalidMessages {
+			l.stop(errTooManyInvalid)
 			return
 		}
 	}
-	if heard {
-		l.ch.at.lives()
-		l.ch.at.noteResponse()
+	if received {
+		l.ch.site.recordSuccess()
+		l.ch.site.markResponded()
 	}
 }
 
@@ -220,14 +221,14 @@ func (l *pipeLink) run() {
 	case <-l.pipe.Done():
 		cause = l.pipe.Err()
 		l.ch.up.log.Debug("connection ended", "error", cause)
-	case <-l.living.Done():
-		if context.Cause(l.living) == errBabble {
-			cause = errBabble
+	case <-l.ctx.Done():
+		if context.Cause(l.ctx) == errTooManyInvalid {
+			cause = errTooManyInvalid
 		}
 		_ = l.pipe.Close(cause) // close first, so that nothing is delivered to an ended channel
 	}
-	l.ch.at.pipes.Add(-1)
-	l.ch.end(cause)
+	l.ch.site.pipes.Add(-1)
+	l.ch.finish(cause)
 	l.stop(nil)
 	_ = l.pipe.Close(protocolViolation(cause))
 	l.meter.Release()
@@ -236,7 +237,7 @@ func (l *pipeLink) run() {
 // protocolViolation returns the server's protocol violation that made this node close the
 // connection, or nil if err is no such violation.
 func protocolViolation(err error) error {
-	for _, known := range []error{pipe.ErrTooLarge, pipe.ErrBinary, pipe.ErrStalled, pipe.ErrNotReading, errBabble} {
+	for _, known := range []error{pipe.ErrTooLarge, pipe.ErrBinary, pipe.ErrStalled, pipe.ErrNotReading, errTooManyInvalid} {
 		if errors.Is(err, known) {
 			return known
 		}
@@ -245,50 +246,50 @@ func protocolViolation(err error) error {
 }
 
 // discoverOverPipe sends server/discover on a separate connection, because some servers close the
-// connection or stay silent if the first message is not initialize. It returns errNoAnswer in that
-// case.
+// connection or stay silent if the first message is not initialize. It returns errNoResponse in
+// that case.
 func (s *site) discoverOverPipe(ctx context.Context, version mcp.Version, limit time.Duration) ([]byte, error) {
 	ch, err := s.openPipe(ctx, true)
 	if err != nil {
 		return nil, err
 	}
 	defer ch.close()
-	p := &path{up: s.up, state: &state{at: s, version: version, channel: ch}}
+	p := &path{up: s.up, state: &sessionState{site: s, version: version, channel: ch}}
 	result, err := p.discover(ctx, limit)
-	if unanswered(err) && ctx.Err() == nil {
-		return nil, errNoAnswer
+	if handshakeGotNoResponse(err) && ctx.Err() == nil {
+		return nil, errNoResponse
 	}
 	return result, err
 }
 
-// unanswered reports whether a handshake over a pipe timed out or lost its connection.
-func unanswered(err error) bool {
+// handshakeGotNoResponse reports whether a handshake over a pipe timed out or lost its connection.
+func handshakeGotNoResponse(err error) bool {
 	_, unsent := errors.AsType[*httpclient.NotSentError](err)
 	return unsent || errors.Is(err, demux.ErrStreamEnded) || fault.Of(err) == fault.Timeout
 }
 
 // handshakePipe opens a connection and performs the handshake, in the caller's era if the server
 // supports it.
-func (up *upstream) handshakePipe(ctx context.Context, c *Caller, at *site) (*state, error) {
+func (up *upstream) handshakePipe(ctx context.Context, c *Caller, at *site) (*sessionState, error) {
 	ch, err := at.openPipe(ctx, up.sharedWith(c))
 	if err != nil {
 		return nil, err
 	}
-	e, greet := up.era.Load().spokenBy(c), up.initialize
+	e, handshake := up.era.Load().forCaller(c), up.initialize
 	if e != nil && e.modern {
-		greet = up.discover
+		handshake = up.discover
 	}
-	st, err := greet(ctx, c, at, ch)
+	st, err := handshake(ctx, c, at, ch)
 	if err == nil {
 		if e == nil {
-			up.learn(&era{connected: true, found: time.Now()})
+			up.setEra(&era{connectionBased: true, detectedAt: time.Now()})
 		}
 		return st, nil
 	}
 	ch.close()
-	if unanswered(err) && ctx.Err() == nil {
-		err = cmp.Or(at.certificateRejection(err, fault.Of(err) != fault.Timeout), errMute)
-		at.failed(err.Error())
+	if handshakeGotNoResponse(err) && ctx.Err() == nil {
+		err = cmp.Or(at.certificateRejection(err, fault.Of(err) != fault.Timeout), errNoHandshake)
+		at.recordFailure(err.Error())
 		return nil, &httpclient.NotSentError{Err: err} // the caller's own request was not sent
 	}
 	return nil, err

@@ -48,10 +48,10 @@ type (
 // Processes returns an upstream's processes on a node, ordered by slot. The error is Unreachable if
 // the node cannot be contacted.
 func (u *Upstreams) Processes(ctx context.Context, node, alias string) ([]Process, error) {
-	if node == u.o.Children.Self {
+	if node == u.config.Children.Self {
 		return u.children.processes(alias), nil
 	}
-	return peerproto.Call[[]Process](ctx, u.remote.endpoint, node, peerproto.OpProcesses, &peerproto.StatusRequest{Alias: alias})
+	return peerproto.Call[[]Process](ctx, u.forwarder.endpoint, node, peerproto.OpProcesses, &peerproto.StatusRequest{Alias: alias})
 }
 
 // Log returns the most recent output of an upstream's processes on a node, up to the smaller of
@@ -59,26 +59,26 @@ func (u *Upstreams) Processes(ctx context.Context, node, alias string) ([]Proces
 // fails or the claim moves, except that the log of the last process that was unusable or exited
 // unexpectedly outlives its claim.
 func (u *Upstreams) Log(ctx context.Context, node, alias string, lines int) (Log, error) {
-	if node == u.o.Children.Self {
+	if node == u.config.Children.Self {
 		return u.children.log(alias, lines), nil
 	}
-	return peerproto.Call[Log](ctx, u.remote.endpoint, node, peerproto.OpLog, &peerproto.StatusRequest{Alias: alias, Lines: lines})
+	return peerproto.Call[Log](ctx, u.forwarder.endpoint, node, peerproto.OpLog, &peerproto.StatusRequest{Alias: alias, Lines: lines})
 }
 
-func (r *remote) serveProcesses(_ context.Context, _ peer.From, q *peerproto.StatusRequest) ([]Process, error) {
+func (r *forwarder) serveProcesses(_ context.Context, _ peer.From, q *peerproto.StatusRequest) ([]Process, error) {
 	return r.ups.children.processes(q.Alias), nil
 }
 
-func (r *remote) serveLog(_ context.Context, _ peer.From, q *peerproto.StatusRequest) (Log, error) {
+func (r *forwarder) serveLog(_ context.Context, _ peer.From, q *peerproto.StatusRequest) (Log, error) {
 	return r.ups.children.log(q.Alias, q.Lines), nil
 }
 
-func (r *remote) serveHealth(_ context.Context, _ peer.From, q *peerproto.StatusRequest) ([]Health, error) {
+func (r *forwarder) serveHealth(_ context.Context, _ peer.From, q *peerproto.StatusRequest) ([]Health, error) {
 	return r.ups.health(q.Alias), nil
 }
 
-// Slots returns the slots of an upstream, sorted by name.
-func (cs *children) slotsOf(alias string) []*stdio.Slot {
+// slotsOf returns the slots of an upstream, sorted by name.
+func (cs *childManager) slotsOf(alias string) []*stdio.Slot {
 	return cs.table.Slots(record.ChildClaim(alias, ""))
 }
 
@@ -91,7 +91,7 @@ func processOf(sl *stdio.Slot) Process {
 	}
 }
 
-func (cs *children) processes(alias string) []Process {
+func (cs *childManager) processes(alias string) []Process {
 	list := []Process{}
 	for _, sl := range cs.slotsOf(alias) {
 		list = append(list, processOf(sl))
@@ -100,7 +100,7 @@ func (cs *children) processes(alias string) []Process {
 }
 
 // running returns the number of an upstream's processes on this node.
-func (cs *children) running(alias string) (n int) {
+func (cs *childManager) running(alias string) (n int) {
 	for _, p := range cs.processes(alias) {
 		if p.PID != 0 {
 			n++
@@ -109,22 +109,22 @@ func (cs *children) running(alias string) (n int) {
 	return n
 }
 
-// logged returns the slots whose logs Log includes.
-func (cs *children) logged(alias string) []*stdio.Slot {
+// slotsWithLogs returns the slots whose logs Log includes.
+func (cs *childManager) slotsWithLogs(alias string) []*stdio.Slot {
 	list := cs.slotsOf(alias)
 	up, err := cs.ups.find(alias)
 	if err != nil {
 		return list
 	}
-	if sl := up.failed.Load(); sl != nil && !slices.Contains(list, sl) {
+	if sl := up.lastFailedSlot.Load(); sl != nil && !slices.Contains(list, sl) {
 		list = append(list, sl)
 	}
 	return list
 }
 
-func (cs *children) log(alias string, limit int) (l Log) {
+func (cs *childManager) log(alias string, limit int) (l Log) {
 	limit = min(max(limit, 0), MaxLogLines)
-	for _, sl := range cs.logged(alias) {
+	for _, sl := range cs.slotsWithLogs(alias) {
 		lines, earlier := sl.Log.Lines(limit)
 		l.Earlier += earlier
 		slot := processOf(sl).Slot

@@ -25,22 +25,23 @@ const (
 	// It is also how many calls of a session open the stream for requests on one node.
 	trialCalls = 16
 
-	// streamWait limits how long a call waits for the GET stream before it is sent.
-	streamWait = 500 * time.Millisecond
+	// streamOpenTimeout limits how long a call waits for the GET stream before it is sent.
+	streamOpenTimeout = 500 * time.Millisecond
 
 	// slowStreamPause is how long calls stop waiting for the stream to receive requests after
-	// streamWait has expired, as it always does behind a proxy that buffers responses.
+	// streamOpenTimeout has expired, as it always does behind a proxy that buffers responses.
 	slowStreamPause = time.Minute
 
 	// A response can overtake progress that was sent before it on the other connection. The call
-	// waits lateProgress for it, or lateLastProgress if its progress has begun and is incomplete.
-	lateProgress     = 10 * time.Millisecond
-	lateLastProgress = 50 * time.Millisecond
+	// waits lateProgressWait for it, or lateLastProgressWait if its progress has begun and is
+	// incomplete.
+	lateProgressWait     = 10 * time.Millisecond
+	lateLastProgressWait = 50 * time.Millisecond
 
-	// forwardWait and maxForwarded limit the time and the bytes of one notification that is
+	// forwardTimeout and maxForwardedBytes limit the time and the bytes of one notification that is
 	// offered to other nodes.
-	forwardWait  = 500 * time.Millisecond
-	maxForwarded = 64 << 10
+	forwardTimeout    = 500 * time.Millisecond
+	maxForwardedBytes = 64 << 10
 )
 
 // progressMode is what this node has observed about where an upstream sends progress.
@@ -108,16 +109,16 @@ func (r *progressRoutes) deliver(alias, session string, m *mcp.Message) bool {
 func (p *path) routeProgress(ctx context.Context, m *mcp.Message) {
 	u := p.up.ups
 	p.up.progress.onGET.Store(true)
-	if u.routes.deliver(p.up.rec.Alias, p.state.id, m) || u.o.Children.Others == nil || len(m.Bytes()) > maxForwarded {
+	if u.routes.deliver(p.up.rec.Alias, p.state.id, m) || u.config.Children.Others == nil || len(m.Bytes()) > maxForwardedBytes {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, forwardWait)
+	ctx, cancel := context.WithTimeout(ctx, forwardTimeout)
 	defer cancel()
 	q := &peerproto.ProgressRequest{Alias: p.up.rec.Alias, Session: p.state.id, Message: m.Bytes()}
 	var crew supervise.Crew
-	for _, node := range u.o.Children.Others() {
+	for _, node := range u.config.Children.Others() {
 		crew.Go(func() {
-			if a, err := peerproto.Call[peerproto.ProgressResponse](ctx, u.remote.endpoint, node, peerproto.OpProgress, q); err == nil && a.Delivered {
+			if a, err := peerproto.Call[peerproto.ProgressResponse](ctx, u.forwarder.endpoint, node, peerproto.OpProgress, q); err == nil && a.Delivered {
 				cancel() // an unreachable node must not delay the next notification
 			}
 		})
@@ -125,12 +126,12 @@ func (p *path) routeProgress(ctx context.Context, m *mcp.Message) {
 	crew.Wait()
 }
 
-func (r *remote) serveProgress(_ context.Context, _ peer.From, q *peerproto.ProgressRequest) (peerproto.ProgressResponse, error) {
+func (r *forwarder) serveProgress(_ context.Context, _ peer.From, q *peerproto.ProgressRequest) (peerproto.ProgressResponse, error) {
 	m, err := mcp.Parse(q.Message, mcp.FromUpstream)
 	if err != nil || m.Kind() != mcp.KindNotification || m.Method() != mcp.Progress {
 		return peerproto.ProgressResponse{}, err
 	}
-	if up := r.ups.known(q.Alias); up != nil {
+	if up := r.ups.cached(q.Alias); up != nil {
 		up.progress.onGET.Store(true)
 	}
 	return peerproto.ProgressResponse{Delivered: r.ups.routes.deliver(q.Alias, q.Session, m)}, nil
@@ -138,15 +139,15 @@ func (r *remote) serveProgress(_ context.Context, _ peer.From, q *peerproto.Prog
 
 // exchangeWithGET is like exchange, but also relays messages from the GET stream.
 func (c *call) exchangeWithGET(ctx context.Context) (*mcp.Message, error) {
-	r := &progressRelay{call: c, in: demux.NewInbox(), answered: make(chan struct{})}
-	defer c.up.ups.routes.add(progressKey{c.up.rec.Alias, c.path.state.id, c.id}, r.in)()
+	r := &progressRelay{call: c, inbox: demux.NewInbox(), callDone: make(chan struct{})}
+	defer c.up.ups.routes.add(progressKey{c.up.rec.Alias, c.path.state.id, c.id}, r.inbox)()
 	defer r.leaveStream()
-	if c.on == nil && c.needsGET() {
+	if c.conn == nil && c.needsGET() {
 		r.awaitStream(ctx)
 	}
 	var crew supervise.Crew
 	defer crew.Wait()
-	defer close(r.answered)
+	defer close(r.callDone)
 	crew.Go(func() { r.run(ctx) })
 	return c.exchange(ctx)
 }
@@ -155,18 +156,18 @@ func (c *call) exchangeWithGET(ctx context.Context) (*mcp.Message, error) {
 // that a slow client does not block a stream that other calls share.
 type progressRelay struct {
 	call     *call
-	in       *demux.Inbox
-	answered chan struct{} // closed when the call has its response or has failed
+	inbox    *demux.Inbox
+	callDone chan struct{} // closed when the call has its response or has failed
 	stream   *callStream   // nil until joinStream
 
-	begun, complete bool // state of the progress that was relayed
+	started, complete bool // state of the progress that was relayed
 }
 
-func (r *progressRelay) joinStream() { r.stream = r.call.up.streams.join(r.call, r.in) }
+func (r *progressRelay) joinStream() { r.stream = r.call.up.streams.join(r.call, r.inbox) }
 
 func (r *progressRelay) leaveStream() {
 	if r.stream != nil {
-		r.call.up.streams.leave(r.stream, r.in)
+		r.call.up.streams.leave(r.stream, r.inbox)
 	}
 }
 
@@ -175,13 +176,13 @@ func (r *progressRelay) run(ctx context.Context) {
 	defer slow.Stop()
 	for {
 		select {
-		case <-r.in.Ready():
+		case <-r.inbox.Ready():
 			r.relay(ctx)
 		case <-slow.C:
-			if r.stream == nil && r.call.token != nil && r.call.up.progress.possible() {
+			if r.stream == nil && r.call.progressToken != nil && r.call.up.progress.possible() {
 				r.joinStream()
 			}
-		case <-r.answered:
+		case <-r.callDone:
 			r.awaitLate(ctx)
 			return
 		}
@@ -191,19 +192,19 @@ func (r *progressRelay) run(ctx context.Context) {
 // awaitLate relays the progress that the response has overtaken.
 func (r *progressRelay) awaitLate(ctx context.Context) {
 	r.relay(ctx)
-	if r.call.token == nil || r.stream == nil && !r.begun || !r.call.up.progress.possible() {
+	if r.call.progressToken == nil || r.stream == nil && !r.started || !r.call.up.progress.possible() {
 		return
 	}
 	for answered := time.Now(); !r.complete; r.relay(ctx) {
-		wait := lateProgress
-		if r.begun {
-			wait = lateLastProgress
+		wait := lateProgressWait
+		if r.started {
+			wait = lateLastProgressWait
 		}
 		if wait -= time.Since(answered); wait <= 0 {
 			return
 		}
 		select {
-		case <-r.in.Ready():
+		case <-r.inbox.Ready():
 		case <-time.After(wait):
 		case <-ctx.Done():
 			return
@@ -212,11 +213,11 @@ func (r *progressRelay) awaitLate(ctx context.Context) {
 }
 
 func (r *progressRelay) relay(ctx context.Context) {
-	r.in.Drain(func(m *mcp.Message) {
+	r.inbox.Drain(func(m *mcp.Message) {
 		if m.Method() == mcp.Progress {
-			r.begun, r.complete = true, reachedTotal(m)
+			r.started, r.complete = true, reachedTotal(m)
 		}
-		r.call.take(ctx, m)
+		r.call.handleMessage(ctx, m)
 	})
 }
 

@@ -9,19 +9,19 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// dated matches protocol versions in an error message.
-var dated = regexp.MustCompile(`\b20\d\d-\d\d-\d\d\b`)
+// versionPattern matches protocol versions in an error message.
+var versionPattern = regexp.MustCompile(`\b20\d\d-\d\d-\d\d\b`)
 
-// wants returns the protocol versions to try, in order, after the upstream rejected initialize with
-// offer. If the error names other versions, it returns the newest legacy version among them. If the
-// error only reports a bad version or parameter, it returns all older versions.
-func (r *rejection) wants(offer mcp.Version) []mcp.Version {
+// fallbackVersions returns the protocol versions to try, in order, after the upstream rejected
+// initialize with offer. If the error names other versions, it returns the newest legacy version
+// among them. If the error only reports a bad version or parameter, it returns all older versions.
+func (r *rejection) fallbackVersions(offer mcp.Version) []mcp.Version {
 	text := r.lowerMessage()
 	if r.failure != nil {
 		text += string(r.failure.Err().Data)
 	}
 	var named []mcp.Version
-	for _, name := range dated.FindAllString(text, -1) {
+	for _, name := range versionPattern.FindAllString(text, -1) {
 		if mcp.Version(name) != offer {
 			named = append(named, mcp.Version(name))
 		}
@@ -29,13 +29,13 @@ func (r *rejection) wants(offer mcp.Version) []mcp.Version {
 	if newest := newestLegacy(named); newest != "" {
 		return []mcp.Version{newest}
 	}
-	if r.status != http.StatusOK && r.status != http.StatusBadRequest || !r.aboutRevision() {
+	if r.status != http.StatusOK && r.status != http.StatusBadRequest || !r.concernsVersion() {
 		return nil
 	}
 	return slices.DeleteFunc(mcp.LegacyVersions(), func(v mcp.Version) bool { return v >= offer })
 }
 
-func (r *rejection) aboutRevision() bool {
+func (r *rejection) concernsVersion() bool {
 	switch r.code() {
 	case mcp.CodeInvalidParams, mcp.CodeInvalidRequest, mcp.CodeUnsupportedVersion:
 		return true

@@ -35,19 +35,19 @@ func (s *site) redact(ctx context.Context, body []byte) []byte {
 
 // redactFailure removes the secrets that the upstream received from the message of a JSON-RPC
 // error. Errors of tool calls are unchanged: they go only to the caller, like results.
-func (c *call) redactFailure(answer *mcp.Message) *mcp.Message {
+func (c *call) redactFailure(reply *mcp.Message) *mcp.Message {
 	if c.method == mcp.ToolsCall {
-		return answer
+		return reply
 	}
-	failure := *answer.Err()
-	failure.Message = c.at.secrets(c.path.shown).Replace(failure.Message)
+	failure := *reply.Err()
+	failure.Message = c.site.secrets(c.path.sentCredential).Replace(failure.Message)
 	if ch := c.path.channel(); ch != nil {
 		if l, ok := ch.link.(*childLink); ok {
 			failure.Message = l.child.Slot.Log.Redact(failure.Message)
 		}
 	}
-	if failure.Message == answer.Err().Message {
-		return answer
+	if failure.Message == reply.Err().Message {
+		return reply
 	}
-	return mcp.Failed(answer.ID(), &failure)
+	return mcp.Failed(reply.ID(), &failure)
 }

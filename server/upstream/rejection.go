@@ -15,7 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
-// errorEvent is the name of the SSE event in which some servers report a failure.
+// handleErrorEvent is the name of the SSE event in which some servers report a failure.
 const errorEvent = "error"
 
 const noReason = "no reason given"
@@ -50,7 +50,7 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	if r.status < 300 { // readRejection did not create r
 		reason = r.text
 		if r.failure != nil {
-			reason = clean(r.failure.Err().Message)
+			reason = sanitize(r.failure.Err().Message)
 		}
 	} else {
 		e.WithDetail(mcp.DetailUpstreamStatus, strconv.Itoa(r.status))
@@ -142,14 +142,14 @@ func (s *site) readErrorEvent(data []byte, sent *credential) (*mcp.Message, *fau
 	return m, fault.New(fault.OutcomeUnknown, "upstream %q sent an error event: %s", alias, reason).WithDetail("upstream", alias)
 }
 
-// errorEvent ends a call on whose stream an error event arrived.
-func (c *call) errorEvent(data []byte) (*mcp.Message, error) {
-	m, f := c.at.readErrorEvent(data, c.path.shown)
+// handleErrorEvent ends a call on whose stream an error event arrived.
+func (c *call) handleErrorEvent(data []byte) (*mcp.Message, error) {
+	m, f := c.site.readErrorEvent(data, c.path.sentCredential)
 	switch {
 	case m == nil:
-		f.Cause = errNoAnswer // after server/discover, initialize is still tried
+		f.Cause = errNoResponse // after server/discover, initialize is still tried
 		return nil, f
-	case c.resumed && !answers(m, c.id):
+	case c.resumed && !isResponseTo(m, c.id):
 		return nil, nil // some servers replay the whole session
 	default:
 		return m.WithID(c.id), nil
@@ -171,11 +171,11 @@ func (up *upstream) backOff(ctx context.Context, err error, usual time.Duration)
 	if errors.Is(err, errNoStream) {
 		return
 	}
-	t := time.NewTimer(mcp.Backoff(up.fault(err), usual) - usual) // the caller waits for usual itself
+	t := time.NewTimer(mcp.Backoff(up.toFault(err), usual) - usual) // the caller waits for usual itself
 	defer t.Stop()
 	select {
 	case <-t.C:
 	case <-ctx.Done():
-	case <-up.living.Done():
+	case <-up.ctx.Done():
 	}
 }

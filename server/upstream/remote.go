@@ -22,14 +22,14 @@ type Peers interface {
 }
 
 const (
-	// maxHops limits the concurrent calls, notifications and session opens that this node forwards
-	// to other nodes. maxFarListens limits forwarded streams. maxFarAsks limits requests from local
-	// processes to clients on other nodes. All of these can be long-lived, and they share the call
-	// capacity of a peer connection (docs/format/peer.md), so each must leave room for the others
-	// and for unrelated calls.
-	maxHops       = 384
-	maxFarListens = 320
-	maxFarAsks    = 128
+	// maxForwardedCalls limits the concurrent calls, notifications and session opens that this node
+	// forwards to other nodes. maxForwardedListens limits forwarded streams.
+	// maxForwardedServerRequests limits requests from local processes to clients on other nodes.
+	// All of these can be long-lived, and they share the call capacity of a peer connection
+	// (docs/format/peer.md), so each must leave room for the others and for unrelated calls.
+	maxForwardedCalls          = 384
+	maxForwardedListens        = 320
+	maxForwardedServerRequests = 128
 
 	// maxPeerBody limits a request or response between nodes, in bytes: one message and its
 	// envelope.
@@ -39,37 +39,37 @@ const (
 	updateTimeout = 30 * time.Second
 )
 
-// A remote forwards operations to the nodes that hold processes and connections, and serves
+// A forwarder forwards operations to the nodes that hold processes and connections, and serves
 // operations from other nodes. Each operation is a single peer call. Notifications and requests
 // that precede its response travel back in order, as peer calls in the opposite direction.
-type remote struct {
-	ups      *Upstreams
-	endpoint *peerproto.Endpoint
-	hops     *semaphore.Weighted // limits calls, notifications and session opens
-	listens  *semaphore.Weighted
-	asks     *semaphore.Weighted
+type forwarder struct {
+	ups            *Upstreams
+	endpoint       *peerproto.Endpoint
+	calls          *semaphore.Weighted // limits calls, notifications and session opens
+	listens        *semaphore.Weighted
+	serverRequests *semaphore.Weighted
 
-	mu   sync.Mutex
-	last uint64
-	mine map[uint64]*hop // operations forwarded to other nodes
+	mu       sync.Mutex
+	lastID   uint64
+	inFlight map[uint64]*forwardedOp // operations forwarded to other nodes
 }
 
-// A hop is an operation that this node has forwarded to another node.
-type hop struct {
-	node string
-	hear func(m *mcp.Message)
-	ask  func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) // nil rejects all requests
-	up   func(refused []string)                                          // called when the stream is open; may be nil
-	ctx  context.Context
+// A forwardedOp is an operation that this node has forwarded to another node.
+type forwardedOp struct {
+	node           string
+	onNotification func(m *mcp.Message)
+	onRequest      func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) // nil rejects all requests
+	onStreamOpen   func(rejected []string)                                         // called when the stream is open; may be nil
+	ctx            context.Context
 }
 
-func newRemote(u *Upstreams) *remote {
-	r := &remote{
-		ups: u, hops: semaphore.NewWeighted(maxHops), listens: semaphore.NewWeighted(maxFarListens), asks: semaphore.NewWeighted(maxFarAsks),
-		endpoint: peerproto.NewEndpoint(u.o.Children.Self, u.o.Children.Peers, u.o.Budget, maxPeerBody),
-		last:     rand.Uint64(), mine: make(map[uint64]*hop),
+func newForwarder(u *Upstreams) *forwarder {
+	r := &forwarder{
+		ups: u, calls: semaphore.NewWeighted(maxForwardedCalls), listens: semaphore.NewWeighted(maxForwardedListens), serverRequests: semaphore.NewWeighted(maxForwardedServerRequests),
+		endpoint: peerproto.NewEndpoint(u.config.Children.Self, u.config.Children.Peers, u.config.Budget, maxPeerBody),
+		lastID:   rand.Uint64(), inFlight: make(map[uint64]*forwardedOp),
 	}
-	if u.o.Children.Peers == nil {
+	if u.config.Children.Peers == nil {
 		return r
 	}
 	peerproto.Handle(r.endpoint, peerproto.OpOpen, r.serveOpen)
@@ -78,7 +78,7 @@ func newRemote(u *Upstreams) *remote {
 	peerproto.Handle(r.endpoint, peerproto.OpListen, r.serveListen)
 	peerproto.Handle(r.endpoint, peerproto.OpEnd, r.serveEnd)
 	peerproto.Handle(r.endpoint, peerproto.OpUpdate, r.serveUpdate)
-	peerproto.Handle(r.endpoint, peerproto.OpServerRequest, r.serveAsk)
+	peerproto.Handle(r.endpoint, peerproto.OpServerRequest, r.serveServerRequest)
 	peerproto.Handle(r.endpoint, peerproto.OpProcesses, r.serveProcesses)
 	peerproto.Handle(r.endpoint, peerproto.OpLog, r.serveLog)
 	peerproto.Handle(r.endpoint, peerproto.OpHealth, r.serveHealth)
@@ -86,31 +86,31 @@ func newRemote(u *Upstreams) *remote {
 	return r
 }
 
-// begin registers a hop, waiting up to patience for a slot in room. The other node refers to the
-// hop by the returned number. The caller must call end.
-func (r *remote) begin(h *hop, room *semaphore.Weighted, patience time.Duration) (number uint64, end func(), err error) {
-	if !room.TryAcquire(1) {
-		waiting, cancel := context.WithTimeout(h.ctx, patience)
+// register adds an operation, waiting up to timeout for one of the slots. The other node refers to
+// the operation by the returned number. The caller must call end.
+func (r *forwarder) register(h *forwardedOp, slots *semaphore.Weighted, timeout time.Duration) (number uint64, end func(), err error) {
+	if !slots.TryAcquire(1) {
+		waiting, cancel := context.WithTimeout(h.ctx, timeout)
 		defer cancel()
-		if room.Acquire(waiting, 1) != nil {
+		if slots.Acquire(waiting, 1) != nil {
 			return 0, nil, fault.New(fault.Overloaded, "this node has too many operations in flight to upstreams that other nodes hold").After(time.Second)
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.last++
-	number = r.last
-	r.mine[number] = h
+	r.lastID++
+	number = r.lastID
+	r.inFlight[number] = h
 	return number, func() {
 		r.mu.Lock()
-		delete(r.mine, number)
+		delete(r.inFlight, number)
 		r.mu.Unlock()
-		room.Release(1)
+		slots.Release(1)
 	}, nil
 }
 
-func (r *remote) open(ctx context.Context, up *upstream, claim record.Claim, c *Caller) (Opened, error) {
-	_, end, err := r.begin(&hop{ctx: ctx}, r.hops, 0) // a process may be slow to start
+func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, c *Caller) (Opened, error) {
+	_, end, err := r.register(&forwardedOp{ctx: ctx}, r.calls, 0) // a process may be slow to start
 	if err != nil {
 		return Opened{}, err
 	}
@@ -123,12 +123,12 @@ func (r *remote) open(ctx context.Context, up *upstream, claim record.Claim, c *
 	return Opened{Initialize: a.Initialize, Discover: a.Discover, Dual: a.Dual, Version: version, Modern: version.Modern()}, nil
 }
 
-func (r *remote) call(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
-	h := &hop{node: claim.Node, ctx: ctx, hear: func(*mcp.Message) {}}
+func (r *forwarder) call(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
+	h := &forwardedOp{node: claim.Node, ctx: ctx, onNotification: func(*mcp.Message) {}}
 	if sink != nil {
-		h.hear, h.ask = sink.Notification, sink.Ask
+		h.onNotification, h.onRequest = sink.Notification, sink.Ask
 	}
-	number, end, err := r.begin(h, r.hops, DefaultPoolWait)
+	number, end, err := r.register(h, r.calls, DefaultPoolWait)
 	if err != nil {
 		return nil, err
 	}
@@ -143,8 +143,8 @@ func (r *remote) call(ctx context.Context, up *upstream, claim record.Claim, c *
 	return mcp.Parse(data, mcp.FromUpstream)
 }
 
-func (r *remote) notify(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message) error {
-	_, end, err := r.begin(&hop{ctx: ctx}, r.hops, 0) // a process may be slow to read it
+func (r *forwarder) notify(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message) error {
+	_, end, err := r.register(&forwardedOp{ctx: ctx}, r.calls, 0) // a process may be slow to read it
 	if err != nil {
 		return err
 	}
@@ -154,8 +154,8 @@ func (r *remote) notify(ctx context.Context, up *upstream, claim record.Claim, c
 }
 
 // end asks the holder to stop the process or close the connection for k, if there is one.
-func (r *remote) end(ctx context.Context, up *upstream, k key, c *Caller) error {
-	claim, err := up.ups.o.Children.Claims.Known(up.claim(k))
+func (r *forwarder) end(ctx context.Context, up *upstream, k sessionKey, c *Caller) error {
+	claim, err := up.ups.config.Children.Claims.Known(up.claimName(k))
 	if fault.Of(err) == fault.NotFound {
 		return nil
 	}
@@ -167,12 +167,12 @@ func (r *remote) end(ctx context.Context, up *upstream, k key, c *Caller) error 
 }
 
 // listen runs one stream through another node.
-func (r *remote) listen(ctx context.Context, up *upstream, claim record.Claim, l *listener) error {
-	h := &hop{node: claim.Node, ctx: ctx, hear: l.deliver, ask: l.watch.Ask, up: func(refused []string) {
-		l.silent = refused
-		l.standing(true)
+func (r *forwarder) listen(ctx context.Context, up *upstream, claim record.Claim, l *listener) error {
+	h := &forwardedOp{node: claim.Node, ctx: ctx, onNotification: l.deliver, onRequest: l.watch.Ask, onStreamOpen: func(rejected []string) {
+		l.rejectedURIs = rejected
+		l.streamOpened(true)
 	}}
-	number, end, err := r.begin(h, r.listens, 0)
+	number, end, err := r.register(h, r.listens, 0)
 	if err != nil {
 		return err
 	}
@@ -185,24 +185,24 @@ func (r *remote) listen(ctx context.Context, up *upstream, claim record.Claim, l
 	return err
 }
 
-// hopOf returns the forwarded operation that a node refers to by number.
-func (r *remote) hopOf(from peer.From, number uint64) (*hop, error) {
+// lookup returns the forwarded operation that a node refers to by number.
+func (r *forwarder) lookup(from peer.From, number uint64) (*forwardedOp, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if h := r.mine[number]; h != nil && h.node == from.Node {
+	if h := r.inFlight[number]; h != nil && h.node == from.Node {
 		return h, nil
 	}
 	return nil, fault.New(fault.NotFound, "that operation has ended")
 }
 
-func (r *remote) serveUpdate(_ context.Context, from peer.From, q *peerproto.Update) (peerproto.Empty, error) {
-	h, err := r.hopOf(from, q.ID)
+func (r *forwarder) serveUpdate(_ context.Context, from peer.From, q *peerproto.Update) (peerproto.Empty, error) {
+	h, err := r.lookup(from, q.ID)
 	if err != nil {
 		return peerproto.Empty{}, err
 	}
 	if q.Kind == peerproto.UpdateStreamOpen {
-		if h.up != nil {
-			h.up(q.Refused)
+		if h.onStreamOpen != nil {
+			h.onStreamOpen(q.Refused)
 		}
 		return peerproto.Empty{}, nil
 	}
@@ -210,27 +210,27 @@ func (r *remote) serveUpdate(_ context.Context, from peer.From, q *peerproto.Upd
 	if err != nil {
 		return peerproto.Empty{}, fault.New(fault.Invalid, "node %s sent an invalid message: %w", from.Node, err)
 	}
-	h.hear(m)
+	h.onNotification(m)
 	return peerproto.Empty{}, nil
 }
 
-func (r *remote) serveAsk(ctx context.Context, from peer.From, q *peerproto.Update) ([]byte, error) {
-	h, err := r.hopOf(from, q.ID)
+func (r *forwarder) serveServerRequest(ctx context.Context, from peer.From, q *peerproto.Update) ([]byte, error) {
+	h, err := r.lookup(from, q.ID)
 	if err != nil {
 		return nil, err
 	}
-	if h.ask == nil {
+	if h.onRequest == nil {
 		return nil, fault.New(fault.Unsupported, "no client is available to respond")
 	}
 	m, err := mcp.Parse(q.Message, mcp.FromUpstream)
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "node %s sent an invalid request: %w", from.Node, err)
 	}
-	answer, err := h.ask(ctx, m)
+	reply, err := h.onRequest(ctx, m)
 	if err != nil {
 		return nil, err
 	}
-	return answer.Bytes(), nil
+	return reply.Bytes(), nil
 }
 
 func (c *Caller) toWire() peerproto.Caller {

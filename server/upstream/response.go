@@ -19,31 +19,31 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
-// A form is the detected format of a response body.
-type form uint8
+// A bodyFormat is the detected format of a response body.
+type bodyFormat uint8
 
 const (
-	formEmpty  form = iota
-	formJSON        // one message, or a batch
-	formStream      // server-sent events
-	formOther       // a proxy's error page or plain text
+	formatEmpty  bodyFormat = iota
+	formatJSON              // one message, or a batch
+	formatStream            // server-sent events
+	formatOther             // a proxy's error page or plain text
 )
 
-// formOf detects the form of a body from its first bytes. It uses the content type only as a
-// fallback, because servers and proxies mislabel both JSON and event streams.
-func formOf(contentType string, begin []byte) form {
+// detectFormat detects the format of a body from its first bytes. It uses the content type only as
+// a fallback, because servers and proxies mislabel both JSON and event streams.
+func detectFormat(contentType string, begin []byte) bodyFormat {
 	begin = bytes.TrimLeft(bytes.TrimPrefix(begin, []byte("\xef\xbb\xbf")), " \t\r\n")
 	switch {
 	case len(begin) == 0:
-		return formEmpty
+		return formatEmpty
 	case begin[0] == '{' || begin[0] == '[':
-		return formJSON
+		return formatJSON
 	case begin[0] == ':' || startsField(begin):
-		return formStream
+		return formatStream
 	case isMedia(contentType, "text/event-stream"):
-		return formStream
+		return formatStream
 	default:
-		return formOther
+		return formatOther
 	}
 }
 
@@ -66,22 +66,22 @@ func isMedia(contentType, want string) bool {
 	return strings.EqualFold(strings.TrimSpace(name), want)
 }
 
-// A body is a response body whose form is known.
+// A body is a response body whose format is known.
 type body struct {
-	form     form
-	head     *response
-	begin    []byte // bytes already read
-	ended    bool   // begin is the entire body
+	format   bodyFormat
+	response *response
+	prefix   []byte // bytes already read
+	complete bool   // begin is the entire body
 	meter    membudget.Meter
 	watchdog *idleWatchdog // nil unless the stream is resumed
 	sent     *credential   // in the request, if known; the upstream's credential may have changed since
 	closed   bool
 }
 
-// openBody reads enough of res to detect its form, which for a stream is the first line. The caller
-// must close the body.
+// openBody reads enough of res to detect its format, which for a stream is the first line. The
+// caller must close the body.
 func openBody(ctx context.Context, budget Budget, res *response) (*body, error) {
-	b := &body{head: res, meter: membudget.Meter{Budget: budget}}
+	b := &body{response: res, meter: membudget.Meter{Budget: budget}}
 	if res.Status == http.StatusNoContent || res.Length == 0 {
 		return b, nil
 	}
@@ -99,33 +99,33 @@ func openBody(ctx context.Context, budget Budget, res *response) (*body, error) 
 	for {
 		n, err := res.Body.Read(buf[len(buf):cap(buf)])
 		buf = buf[:len(buf)+n]
-		b.begin, b.ended = buf, err == io.EOF
+		b.prefix, b.complete = buf, err == io.EOF
 		if n > 0 {
-			b.form = formOf(res.Header.Get("Content-Type"), buf)
+			b.format = detectFormat(res.Header.Get("Content-Type"), buf)
 		}
-		if err != nil && (err != io.EOF || b.form == formStream && len(buf) == 0) {
+		if err != nil && (err != io.EOF || b.format == formatStream && len(buf) == 0) {
 			b.close()
 			return nil, err
 		}
-		if b.form != formEmpty || err == io.EOF || len(buf) >= membudget.InitialSize {
+		if b.format != formatEmpty || err == io.EOF || len(buf) >= membudget.InitialSize {
 			return b, nil
 		}
 		buf = slices.Grow(buf, 1) // only whitespace so far
 	}
 }
 
-// all returns the entire body, or an error if it exceeds limit bytes.
-func (b *body) all(ctx context.Context, limit int64) ([]byte, error) {
-	if b.ended {
-		return b.begin, nil
+// readAll returns the entire body, or an error if it exceeds limit bytes.
+func (b *body) readAll(ctx context.Context, limit int64) ([]byte, error) {
+	if b.complete {
+		return b.prefix, nil
 	}
-	return membudget.ReadAll(ctx, &b.meter, b.begin, b.head.Body, b.head.Length, limit)
+	return membudget.ReadAll(ctx, &b.meter, b.prefix, b.response.Body, b.response.Length, limit)
 }
 
 // events returns readers for the body as an event stream.
 func (b *body) events(ctx context.Context) (*sse.Reader, *membudget.Reader) {
 	b.meter.Release()
-	metered := membudget.NewReader(ctx, io.MultiReader(bytes.NewReader(b.begin), b.head.Body), &b.meter)
+	metered := membudget.NewReader(ctx, io.MultiReader(bytes.NewReader(b.prefix), b.response.Body), &b.meter)
 	return sse.NewReader(metered, MaxMessage), metered
 }
 
@@ -133,9 +133,9 @@ func (b *body) events(ctx context.Context) (*sse.Reader, *membudget.Reader) {
 func (b *body) close() {
 	if !b.closed {
 		b.closed = true
-		b.head.Body.Close()
+		b.response.Body.Close()
 		b.meter.Release()
-		b.watchdog.end()
+		b.watchdog.stop()
 	}
 }
 
@@ -143,7 +143,7 @@ func (b *body) close() {
 // background, so that the connection can be reused.
 func (b *body) drain(up *upstream) {
 	if !b.closed {
-		up.drains.Drain(up.living, &b.head.Response, up.ups.own)
+		up.drainer.Drain(up.ctx, &b.response.Response, up.ups.spawn)
 	}
 	b.close()
 }
@@ -162,7 +162,7 @@ type rejection struct {
 func (r *rejection) Error() string {
 	switch {
 	case r.failure != nil:
-		return fmt.Sprintf("HTTP %d, %d: %s", r.status, r.failure.Err().Code, cmp.Or(r.reason, clean(r.failure.Err().Message)))
+		return fmt.Sprintf("HTTP %d, %d: %s", r.status, r.failure.Err().Code, cmp.Or(r.reason, sanitize(r.failure.Err().Message)))
 	case r.text != "":
 		return fmt.Sprintf("HTTP %d, %s", r.status, cmp.Or(r.reason, r.text))
 	default:
@@ -173,27 +173,27 @@ func (r *rejection) Error() string {
 // readRejection reads a response with a status of 300 or above and reports it to the site. It
 // ignores read errors, because the status is what matters.
 func readRejection(ctx context.Context, b *body) *rejection {
-	r := &rejection{status: b.head.Status, location: clean(b.head.Header.Get("Location")), retryAfter: retryAfter(b.head.Header)}
-	data := b.begin
-	switch b.form {
-	case formStream:
+	r := &rejection{status: b.response.Status, location: sanitize(b.response.Header.Get("Location")), retryAfter: retryAfter(b.response.Header)}
+	data := b.prefix
+	switch b.format {
+	case formatStream:
 		data = firstData(b.events(ctx))
-	case formJSON, formOther:
-		if whole, err := b.all(ctx, maxRejectionBody); err == nil {
+	case formatJSON, formatOther:
+		if whole, err := b.readAll(ctx, maxRejectionBody); err == nil {
 			data = whole
 		}
 	}
-	if at := b.head.from; at != nil {
+	if at := b.response.site; at != nil {
 		current, _ := at.up.credential(ctx) // on error, the other secrets are still removed
 		data = []byte(at.secrets(b.sent).Replace(at.secrets(current).Replace(string(data))))
-		r.reason = at.reasonIn(b.head.Header, data, b.sent, current)
+		r.reason = at.reasonIn(b.response.Header, data, b.sent, current)
 	}
 	if m := failureIn(data); m != nil {
 		r.failure = r.withDelay(m)
 	} else {
-		r.text = clean(string(data[:min(len(data), 4*maxExcerpt)]))
+		r.text = sanitize(string(data[:min(len(data), 4*maxExcerpt)]))
 	}
-	b.head.from.recordRejection(r)
+	b.response.site.recordRejection(r)
 	return r
 }
 
@@ -234,8 +234,8 @@ func (r *rejection) lowerMessage() string {
 	return strings.ToLower(r.text)
 }
 
-// modernWord reports whether the error code is specific to the modern era.
-func (r *rejection) modernWord() bool {
+// hasModernCode reports whether the error code is specific to the modern era.
+func (r *rejection) hasModernCode() bool {
 	switch r.code() {
 	case mcp.CodeHeaderMismatch, mcp.CodeMissingCapability, mcp.CodeUnsupportedVersion:
 		return true
@@ -281,9 +281,9 @@ func versionsIn(raw []byte) []mcp.Version {
 // maxExcerpt is the maximum length of an excerpt of untrusted text, in characters.
 const maxExcerpt = 160
 
-// clean returns the start of untrusted text as one printable line for a log or an error. It removes
-// recognizable secrets.
-func clean(text string) string { return excerpt(text, maxExcerpt) }
+// sanitize returns the start of untrusted text as one printable line for a log or an error. It
+// removes recognizable secrets.
+func sanitize(text string) string { return excerpt(text, maxExcerpt) }
 
 // excerpt is like clean, but returns up to limit characters.
 func excerpt(text string, limit int) string {
@@ -311,27 +311,27 @@ func excerpt(text string, limit int) string {
 
 // Errors for malformed responses.
 var (
-	errNoAnswer = errors.New("the response contains no message")
-	errGarbage  = errors.New("the response is not a JSON-RPC message")
+	errNoResponse = errors.New("the response contains no message")
+	errNotJSONRPC = errors.New("the response is not a JSON-RPC message")
 )
 
 // A wrongIDError reports a response whose ID does not match the request.
 type wrongIDError struct{ sent, got mcp.ID }
 
 func (e *wrongIDError) Error() string {
-	return fmt.Sprintf("it responded to request %s, but request %s was sent", clean(string(e.got)), e.sent)
+	return fmt.Sprintf("it responded to request %s, but request %s was sent", sanitize(string(e.got)), e.sent)
 }
 
-// pick returns the response in list to the request with the given ID. It also accepts an error
-// without an ID, because some servers omit it.
-func pick(list []*mcp.Message, id mcp.ID) (*mcp.Message, error) {
+// findResponse returns the response in list to the request with the given ID. It also accepts an
+// error without an ID, because some servers omit it.
+func findResponse(list []*mcp.Message, id mcp.ID) (*mcp.Message, error) {
 	var wrongID mcp.ID
 	found := false
 	for _, m := range list {
 		if m.Kind() != mcp.KindResult && m.Kind() != mcp.KindFailure {
 			continue
 		}
-		if answers(m, id) {
+		if isResponseTo(m, id) {
 			return m, nil
 		}
 		wrongID, found = m.ID(), true
@@ -339,12 +339,12 @@ func pick(list []*mcp.Message, id mcp.ID) (*mcp.Message, error) {
 	if found {
 		return nil, &wrongIDError{sent: id, got: wrongID}
 	}
-	return nil, errNoAnswer
+	return nil, errNoResponse
 }
 
-// answers reports whether m is the response to the request with the numeric ID id. The number also
-// matches if the upstream returned it as a string.
-func answers(m *mcp.Message, id mcp.ID) bool {
+// isResponseTo reports whether m is the response to the request with the numeric ID id. The number
+// also matches if the upstream returned it as a string.
+func isResponseTo(m *mcp.Message, id mcp.ID) bool {
 	if m.ID() == "" {
 		return m.Kind() == mcp.KindFailure
 	}

@@ -14,61 +14,61 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
-// routeRetry is the delay before retrying an operation that did not run because its process is
+// routeRetryDelay is the delay before retrying an operation that did not run because its process is
 // moving or its node has failed.
-const routeRetry = 100 * time.Millisecond
+const routeRetryDelay = 100 * time.Millisecond
 
-func (up *upstream) failover() time.Duration {
+func (up *upstream) failoverTimeout() time.Duration {
 	if up.rec.FailoverTimeout > 0 {
 		return milliseconds(up.rec.FailoverTimeout)
 	}
 	return DefaultFailover
 }
 
-// route runs an operation on the node that holds the caller's process or connection. It calls here
-// if that is this node, and otherwise calls there to forward the operation in one hop. It retries
+// route runs an operation on the node that holds the caller's process or connection. It calls local
+// if that is this node, and otherwise calls forward to send the operation in one hop. It retries
 // within the upstream's failover timeout, but only if the operation certainly did not run.
-func route[T any](ctx context.Context, up *upstream, c *Caller, here func(up *upstream, k key) (T, error), there func(up *upstream, claim record.Claim) (T, error)) (T, error) {
+func route[T any](ctx context.Context, up *upstream, c *Caller, local func(up *upstream, k sessionKey) (T, error), forward func(up *upstream, claim record.Claim) (T, error)) (T, error) {
 	var none T
 	var last error
-	var went string
-	for until := time.Now().Add(up.failover()); ; {
+	var lastNode string
+	for until := time.Now().Add(up.failoverTimeout()); ; {
 		k, _ := up.keyFor(c)
 		waiting, cancel := context.WithDeadline(ctx, until)
-		claim, err := up.ups.o.Children.Claims.Find(waiting, up.claim(k), up.rec.Command, up.mostChildren())
+		claim, err := up.ups.config.Children.Claims.Find(waiting, up.claimName(k), up.rec.Command, up.maxChildren())
 		cancel()
 		if kind := fault.Of(err); kind == fault.Overloaded || kind == fault.Quota {
-			up.gate.refused.Add(1)
+			up.limiter.rejected.Add(1)
 		}
 		if err != nil {
-			return none, up.notRouted(ctx, err, last)
+			return none, up.routingError(ctx, err, last)
 		}
 		var done T
 		tried := time.Now()
-		if claim.Node == up.ups.o.Children.Self {
-			done, err = here(up, k)
+		if claim.Node == up.ups.config.Children.Self {
+			done, err = local(up, k)
 		} else {
-			if claim.Node != went { // a span holds only a few events
-				trace.Of(ctx).Event(up.hopEvent(), trace.Node, claim.Node)
+			if claim.Node != lastNode { // a span holds only a few events
+				trace.Of(ctx).Event(up.forwardEvent(), trace.Node, claim.Node)
 			}
-			went = claim.Node
-			done, err = there(up, claim)
+			lastNode = claim.Node
+			done, err = forward(up, claim)
 		}
 		if err != nil && ctx.Err() != nil && up.stdio() {
-			err = cmp.Or(up.overdue(ctx, claim), err)
+			err = cmp.Or(up.startTimeoutError(ctx, claim), err)
 		}
-		if !notDone(err) {
+		if !notExecuted(err) {
 			return done, err
 		}
 		if last == nil {
 			trace.Of(ctx).Event("did not get to the server, and is tried again", trace.ErrorType, fault.Of(err).String())
 		}
 		last = err
-		if fault.Of(err) == fault.Fenced && time.Since(tried) > routeRetry {
-			until = time.Now().Add(up.failover()) // the time was spent waiting for a process that has only now left
+		if fault.Of(err) == fault.Fenced && time.Since(tried) > routeRetryDelay {
+			until = time.Now().Add(up.failoverTimeout()) // the time was spent waiting for a process that has only now left
 		}
-		if time.Until(until) < routeRetry || sleep(ctx, routeRetry) != nil {
-			return none, up.notRouted(ctx, err, last)
+		if time.Until(until) < routeRetryDelay || sleep(ctx, routeRetryDelay) != nil {
+			return none, up.routingError(ctx, err, last)
 		}
 		if up, err = up.current(); err != nil {
 			return none, err
@@ -76,7 +76,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, here func(up *up
 	}
 }
 
-func (up *upstream) hopEvent() string {
+func (up *upstream) forwardEvent() string {
 	if up.stdio() {
 		return "goes to the node that runs the program"
 	}
@@ -85,19 +85,19 @@ func (up *upstream) hopEvent() string {
 
 // current returns the upstream for the latest record.
 func (up *upstream) current() (*upstream, error) {
-	if up.living.Err() == nil {
+	if up.ctx.Err() == nil {
 		return up, nil
 	}
 	now, err := up.ups.find(up.rec.Alias)
-	if err == nil && !now.held() {
+	if err == nil && !now.needsHolder() {
 		return nil, errRetired
 	}
 	return now, err
 }
 
-// notDone reports whether err proves that an operation did not run, because it reached the wrong
-// node or no node.
-func notDone(err error) bool {
+// notExecuted reports whether err proves that an operation did not run, because it reached the
+// wrong node or no node.
+func notExecuted(err error) bool {
 	f, ok := errors.AsType[*fault.Error](err)
 	if !ok {
 		return false
@@ -105,32 +105,32 @@ func notDone(err error) bool {
 	return f.Kind == fault.Fenced && f.Details[detailClaim] != "" || f.Kind == fault.Unreachable && f.Details[peerproto.DetailNode] != ""
 }
 
-// notRouted returns the error for an operation that no node ran.
-func (up *upstream) notRouted(ctx context.Context, err, last error) error {
+// routingError returns the error for an operation that no node ran.
+func (up *upstream) routingError(ctx context.Context, err, last error) error {
 	if ctx.Err() != nil {
-		return up.count(context.Cause(ctx))
+		return up.recordOutcome(context.Cause(ctx))
 	}
 	if kind := fault.Of(err); last != nil && kind != fault.Overloaded && kind != fault.Quota && kind != fault.Unsupported {
 		err = last
 	}
-	if notDone(err) || fault.Of(err) == fault.Timeout {
-		f := fault.New(fault.Unavailable, "the process of upstream %q did not restart on any node within %v", up.rec.Alias, up.failover()).
+	if notExecuted(err) || fault.Of(err) == fault.Timeout {
+		f := fault.New(fault.Unavailable, "the process of upstream %q did not restart on any node within %v", up.rec.Alias, up.failoverTimeout()).
 			WithHint("to see its last output, run: mcpraft upstreams logs %s", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
 		if !up.stdio() {
-			f.Message = fmt.Sprintf("no node that holds the connections to upstream %q could be reached within %v", up.rec.Alias, up.failover())
+			f.Message = fmt.Sprintf("no node that holds the connections to upstream %q could be reached within %v", up.rec.Alias, up.failoverTimeout())
 			f.Hint = "to see which nodes are unavailable, run: mcpraft status"
 		}
 		f.Cause = err
 		err = f
 	}
-	return up.count(err)
+	return up.recordOutcome(err)
 }
 
-// holds returns an error if this node does not hold the claim for k.
-func (up *upstream) holds(k key) error {
-	name, ok := up.claim(k), false
+// checkHeld returns an error if this node does not hold the claim for k.
+func (up *upstream) checkHeld(k sessionKey) error {
+	name, ok := up.claimName(k), false
 	if up.stdio() {
-		_, ok = up.ups.o.Children.Claims.Held(name)
+		_, ok = up.ups.config.Children.Claims.Held(name)
 	} else {
 		ok = up.holdsConnections()
 	}
@@ -141,103 +141,105 @@ func (up *upstream) holds(k key) error {
 }
 
 func (up *upstream) openRouted(ctx context.Context, c *Caller) (Opened, error) {
-	return route(ctx, up, c, func(up *upstream, k key) (Opened, error) { return up.openHeld(ctx, k, c) },
-		func(up *upstream, claim record.Claim) (Opened, error) { return up.ups.remote.open(ctx, up, claim, c) })
-}
-
-func (up *upstream) openHeld(ctx context.Context, k key, c *Caller) (Opened, error) {
-	if err := up.holds(k); err != nil {
-		return Opened{}, err
-	}
-	if up.stdio() {
-		if err := up.await(ctx, k, c, mcp.Request("", mcp.Initialize, nil), nil); err != nil {
-			return Opened{}, up.count(err)
-		}
-	}
-	return up.openGated(ctx, c)
-}
-
-func (up *upstream) callRouted(ctx context.Context, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
-	return route(ctx, up, c, func(up *upstream, k key) (*mcp.Message, error) { return up.callHeld(ctx, k, c, m, sink) },
-		func(up *upstream, claim record.Claim) (*mcp.Message, error) {
-			return up.ups.remote.call(ctx, up, claim, c, m, sink)
+	return route(ctx, up, c, func(up *upstream, k sessionKey) (Opened, error) { return up.openHeld(ctx, k, c) },
+		func(up *upstream, claim record.Claim) (Opened, error) {
+			return up.ups.forwarder.open(ctx, up, claim, c)
 		})
 }
 
-func (up *upstream) callHeld(ctx context.Context, k key, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
-	if err := up.holds(k); err != nil {
+func (up *upstream) openHeld(ctx context.Context, k sessionKey, c *Caller) (Opened, error) {
+	if err := up.checkHeld(k); err != nil {
+		return Opened{}, err
+	}
+	if up.stdio() {
+		if err := up.awaitChild(ctx, k, c, mcp.Request("", mcp.Initialize, nil), nil); err != nil {
+			return Opened{}, up.recordOutcome(err)
+		}
+	}
+	return up.openLocal(ctx, c)
+}
+
+func (up *upstream) callRouted(ctx context.Context, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
+	return route(ctx, up, c, func(up *upstream, k sessionKey) (*mcp.Message, error) { return up.callHeld(ctx, k, c, m, sink) },
+		func(up *upstream, claim record.Claim) (*mcp.Message, error) {
+			return up.ups.forwarder.call(ctx, up, claim, c, m, sink)
+		})
+}
+
+func (up *upstream) callHeld(ctx context.Context, k sessionKey, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
+	if err := up.checkHeld(k); err != nil {
 		return nil, err
 	}
 	if up.stdio() {
 		return up.callChild(ctx, k, c, m, sink)
 	}
-	return up.callGated(ctx, c, m, sink, nil)
+	return up.callLocal(ctx, c, m, sink, nil)
 }
 
 // callChild waits for the process for k to start, and calls it.
-func (up *upstream) callChild(ctx context.Context, k key, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
-	if err := up.await(ctx, k, c, m, sink); err != nil {
-		answer, err := answered(err, m.ID())
-		return answer, up.count(err)
+func (up *upstream) callChild(ctx context.Context, k sessionKey, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
+	if err := up.awaitChild(ctx, k, c, m, sink); err != nil {
+		reply, err := rejectionToResponse(err, m.ID())
+		return reply, up.recordOutcome(err)
 	}
-	sl := up.ups.children.table.Slot(up.claim(k))
+	sl := up.ups.children.table.Slot(up.claimName(k))
 	if !sl.Enter() {
 		return nil, errNotHeld(sl.Name)
 	}
 	defer sl.Exit()
 	if k.mode == modeShared && sink != nil {
-		sink = deafSink{sink, up}
+		sink = noRequestsSink{sink, up}
 	}
-	return up.callGated(ctx, c, m, sink, nil)
+	return up.callLocal(ctx, c, m, sink, nil)
 }
 
-// A deafSink wraps the sink of a caller that shares a process. It rejects server-to-client
+// A noRequestsSink wraps the sink of a caller that shares a process. It rejects server-to-client
 // requests, which cannot be attributed to a caller.
-type deafSink struct {
+type noRequestsSink struct {
 	Sink
 	up *upstream
 }
 
-func (s deafSink) Ask(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
-	return mcp.Failed(m.ID(), s.up.noClient(m)), nil
+func (s noRequestsSink) Ask(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
+	return mcp.Failed(m.ID(), s.up.noClientError(m)), nil
 }
 
 func (up *upstream) notifyRouted(ctx context.Context, c *Caller, m *mcp.Message) error {
 	if up.stdio() && up.childKey(c).mode == modeShared {
 		return nil // it would affect the other callers
 	}
-	_, err := route(ctx, up, c, func(up *upstream, k key) (struct{}, error) { return struct{}{}, up.notifyHeld(ctx, k, c, m) },
+	_, err := route(ctx, up, c, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, up.notifyHeld(ctx, k, c, m) },
 		func(up *upstream, claim record.Claim) (struct{}, error) {
-			return struct{}{}, up.ups.remote.notify(ctx, up, claim, c, m)
+			return struct{}{}, up.ups.forwarder.notify(ctx, up, claim, c, m)
 		})
 	return err
 }
 
-func (up *upstream) notifyHeld(ctx context.Context, k key, c *Caller, m *mcp.Message) error {
-	if err := up.holds(k); err != nil {
+func (up *upstream) notifyHeld(ctx context.Context, k sessionKey, c *Caller, m *mcp.Message) error {
+	if err := up.checkHeld(k); err != nil {
 		return err
 	}
-	return up.count(up.notify(ctx, c, m))
+	return up.recordOutcome(up.notify(ctx, c, m))
 }
 
 // endRouted stops the process or closes the connection that belongs to one session, on whichever
 // node holds it. If that node is unreachable, its idle timeout cleans up later.
 func (up *upstream) endRouted(ctx context.Context, c *Caller) {
 	k, _ := up.keyFor(c)
-	if !k.own() {
+	if !k.exclusive() {
 		return
 	}
-	if up.holds(k) == nil {
+	if up.checkHeld(k) == nil {
 		up.endHeld(ctx, k, c)
 		return
 	}
-	if err := up.ups.remote.end(ctx, up, k, c); err != nil {
+	if err := up.ups.forwarder.end(ctx, up, k, c); err != nil {
 		up.log.Debug("cannot release an ended session's upstream state; it will be released when idle", "error", err)
 	}
 }
 
 // endHeld closes the connection for k, or stops its process and releases the claim.
-func (up *upstream) endHeld(ctx context.Context, k key, c *Caller) {
+func (up *upstream) endHeld(ctx context.Context, k sessionKey, c *Caller) {
 	if !up.stdio() {
 		up.endSession(ctx, c)
 		return
@@ -249,24 +251,24 @@ func (up *upstream) endHeld(ctx context.Context, k key, c *Caller) {
 	if s != nil {
 		s.drop()
 	}
-	if up.ups.children.table.Slot(up.claim(k)).Installing() {
+	if up.ups.children.table.Slot(up.claimName(k)).Installing() {
 		return // let the installation finish first, or the next caller would start over
 	}
-	up.ups.children.giveUp(ctx, up.claim(k))
+	up.ups.children.stopAndRelease(ctx, up.claimName(k))
 }
 
-// toHolder listens to the caller's process or connection, on any node, until the stream ends.
-func (l *listener) toHolder(ctx context.Context, up *upstream) error {
-	_, err := route(ctx, up, l.caller, func(up *upstream, k key) (struct{}, error) { return struct{}{}, l.held(ctx, up, k) },
+// listenRouted listens to the caller's process or connection, on any node, until the stream ends.
+func (l *listener) listenRouted(ctx context.Context, up *upstream) error {
+	_, err := route(ctx, up, l.caller, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, l.listenHeld(ctx, up, k) },
 		func(up *upstream, claim record.Claim) (struct{}, error) {
-			return struct{}{}, up.ups.remote.listen(ctx, up, claim, l)
+			return struct{}{}, up.ups.forwarder.listen(ctx, up, claim, l)
 		})
 	return err
 }
 
-func (l *listener) held(ctx context.Context, up *upstream, k key) error {
-	if err := up.holds(k); err != nil {
+func (l *listener) listenHeld(ctx context.Context, up *upstream, k sessionKey) error {
+	if err := up.checkHeld(k); err != nil {
 		return err
 	}
-	return l.here(ctx, up)
+	return l.listenLocal(ctx, up)
 }

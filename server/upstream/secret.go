@@ -17,7 +17,7 @@ import (
 
 const (
 	maxSecretBytes = 16 << 10
-	recheckSecret  = time.Second // how long a secret is cached before its file is checked again
+	secretCacheTTL = time.Second // how long a secret is cached before its file is checked again
 )
 
 // A Secret configures a file that holds a credential for upstreams.
@@ -42,7 +42,7 @@ func NewSecrets(byName map[string]Secret) (*Secrets, error) {
 		if err := from.validate(); err != nil {
 			errs = append(errs, fmt.Errorf("secret %q: %w", name, err))
 		}
-		s.byName[name] = &secret{from: from}
+		s.byName[name] = &secret{config: from}
 	}
 	return s, errors.Join(errs...)
 }
@@ -121,12 +121,12 @@ func (c *credential) equal(o *credential) bool {
 // credential returns the credential to send to the upstream, or nil if there is none.
 func (up *upstream) credential(ctx context.Context) (*credential, error) {
 	if up.rec.Credential == "" {
-		return up.ups.o.Secrets.get(up.rec.SecretRef)
+		return up.ups.config.Secrets.get(up.rec.SecretRef)
 	}
-	if up.ups.o.Credentials == nil {
+	if up.ups.config.Credentials == nil {
 		return nil, fault.New(fault.Unavailable, "upstream %q requires credential %q, but this node has no cluster credentials", up.rec.Alias, up.rec.Credential)
 	}
-	header, value, err := up.ups.o.Credentials.Get(ctx, up.rec.Credential)
+	header, value, err := up.ups.config.Credentials.Get(ctx, up.rec.Credential)
 	if err != nil {
 		return nil, err
 	}
@@ -135,15 +135,15 @@ func (up *upstream) credential(ctx context.Context) (*credential, error) {
 
 // invalidateCredential invalidates a rejected credential and reports whether to retry with a new
 // value.
-func (up *upstream) invalidateCredential(shown *credential) bool {
+func (up *upstream) invalidateCredential(cred *credential) bool {
 	if up.rec.Credential == "" {
-		up.ups.o.Secrets.forget(up.rec.SecretRef)
+		up.ups.config.Secrets.invalidate(up.rec.SecretRef)
 		return false
 	}
-	if shown == nil || up.ups.o.Credentials == nil {
+	if cred == nil || up.ups.config.Credentials == nil {
 		return false
 	}
-	return up.ups.o.Credentials.Refused(up.rec.Credential, shown.header, shown.value)
+	return up.ups.config.Credentials.Refused(up.rec.Credential, cred.header, cred.value)
 }
 
 // get returns the named credential, or nil if name is empty.
@@ -167,46 +167,46 @@ func (s *Secrets) get(name string) (*credential, error) {
 	return c, nil
 }
 
-// forget makes the next get check the file, because an upstream has rejected the value.
-func (s *Secrets) forget(name string) {
+// invalidate makes the next get check the file, because an upstream has rejected the value.
+func (s *Secrets) invalidate(name string) {
 	if s == nil || s.byName[name] == nil {
 		return
 	}
 	found := s.byName[name]
 	found.mu.Lock()
 	defer found.mu.Unlock()
-	found.looked = time.Time{}
+	found.checkedAt = time.Time{}
 }
 
 type secret struct {
-	from Secret
+	config Secret
 
-	mu      sync.Mutex
-	current *credential
-	looked  time.Time // when the file was last checked
-	seen    fs.FileInfo
+	mu        sync.Mutex
+	current   *credential
+	checkedAt time.Time // when the file was last checked
+	fileInfo  fs.FileInfo
 }
 
 func (s *secret) get(now time.Time) (*credential, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.current != nil && now.Sub(s.looked) < recheckSecret {
+	if s.current != nil && now.Sub(s.checkedAt) < secretCacheTTL {
 		return s.current, nil
 	}
-	info, err := os.Stat(s.from.File)
+	info, err := os.Stat(s.config.File)
 	if err != nil {
 		return s.stale(err)
 	}
-	if s.current == nil || !unchanged(s.seen, info) {
-		value, err := readSecret(s.from.File)
+	if s.current == nil || !unchanged(s.fileInfo, info) {
+		value, err := readSecret(s.config.File)
 		if err != nil {
 			return s.stale(err)
 		}
-		if c := s.from.credential(value); s.current == nil || *c != *s.current {
+		if c := s.config.credential(value); s.current == nil || *c != *s.current {
 			s.current = c
 		}
 	}
-	s.seen, s.looked = info, now
+	s.fileInfo, s.checkedAt = info, now
 	return s.current, nil
 }
 

@@ -11,25 +11,25 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
-// ours returns the upstream, caller and session key for a forwarded operation. It fails if this
+// resolve returns the upstream, caller and session key for a forwarded operation. It fails if this
 // node does not hold the claim.
-func (r *remote) ours(q *peerproto.Operation) (*upstream, *Caller, key, error) {
+func (r *forwarder) resolve(q *peerproto.Operation) (*upstream, *Caller, sessionKey, error) {
 	up, err := r.ups.find(q.Alias)
 	if err != nil && r.ups.stopped() { // its processes have moved, or will move, to another node
-		return nil, nil, key{}, errNotHeld(record.ChildClaim(q.Alias, ""))
+		return nil, nil, sessionKey{}, errNotHeld(record.ChildClaim(q.Alias, ""))
 	}
 	if err != nil {
-		return nil, nil, key{}, err
+		return nil, nil, sessionKey{}, err
 	}
 	c := callerFromWire(&q.Caller)
 	k, _ := up.keyFor(c)
-	return up, c, k, up.holds(k)
+	return up, c, k, up.checkHeld(k)
 }
 
-func (r *remote) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Operation) (_ peerproto.OpenResponse, err error) {
-	ctx, done := r.hopped(ctx, q)
+func (r *forwarder) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Operation) (_ peerproto.OpenResponse, err error) {
+	ctx, done := r.startSpan(ctx, q)
 	defer func() { done(err) }()
-	up, c, k, err := r.ours(q)
+	up, c, k, err := r.resolve(q)
 	if err != nil {
 		return peerproto.OpenResponse{}, err
 	}
@@ -37,10 +37,10 @@ func (r *remote) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Operat
 	return peerproto.OpenResponse{Initialize: opened.Initialize, Version: string(opened.Version), Discover: opened.Discover, Dual: opened.Dual}, err
 }
 
-func (r *remote) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (_ []byte, err error) {
-	ctx, done := r.hopped(ctx, q)
+func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (_ []byte, err error) {
+	ctx, done := r.startSpan(ctx, q)
 	defer func() { done(err) }()
-	up, c, k, err := r.ours(q)
+	up, c, k, err := r.resolve(q)
 	if err != nil {
 		return nil, err
 	}
@@ -50,17 +50,17 @@ func (r *remote) serveCall(ctx context.Context, from peer.From, q *peerproto.Ope
 	}
 	var sink Sink
 	if q.ID != 0 {
-		sink = &remoteSink{remote: r, node: from.Node, operation: q.ID, ctx: ctx}
+		sink = &remoteSink{forwarder: r, node: from.Node, operation: q.ID, ctx: ctx}
 	}
-	answer, err := up.callHeld(ctx, k, c, m, sink)
+	reply, err := up.callHeld(ctx, k, c, m, sink)
 	if err != nil {
 		return nil, err
 	}
-	return answer.Bytes(), nil
+	return reply.Bytes(), nil
 }
 
-func (r *remote) serveNotify(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
-	up, c, k, err := r.ours(q)
+func (r *forwarder) serveNotify(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
+	up, c, k, err := r.resolve(q)
 	if err != nil {
 		return peerproto.Empty{}, err
 	}
@@ -71,12 +71,12 @@ func (r *remote) serveNotify(ctx context.Context, from peer.From, q *peerproto.O
 	return peerproto.Empty{}, up.notifyHeld(ctx, k, c, m)
 }
 
-func (r *remote) serveEnd(ctx context.Context, _ peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
-	up, c, k, err := r.ours(q)
+func (r *forwarder) serveEnd(ctx context.Context, _ peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
+	up, c, k, err := r.resolve(q)
 	if err != nil {
 		return peerproto.Empty{}, err
 	}
-	if !k.own() {
+	if !k.exclusive() {
 		return peerproto.Empty{}, fault.New(fault.Invalid, "that process of upstream %q belongs to more than one session", q.Alias)
 	}
 	up.endHeld(ctx, k, c)
@@ -84,30 +84,30 @@ func (r *remote) serveEnd(ctx context.Context, _ peer.From, q *peerproto.Operati
 }
 
 // serveListen runs a stream for another node until the stream ends or that node cancels.
-func (r *remote) serveListen(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
-	up, c, k, err := r.ours(q)
+func (r *forwarder) serveListen(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
+	up, c, k, err := r.resolve(q)
 	if err != nil {
 		return peerproto.Empty{}, err
 	}
-	far := &remoteSink{remote: r, node: from.Node, operation: q.ID, ctx: ctx}
+	sink := &remoteSink{forwarder: r, node: from.Node, operation: q.ID, ctx: ctx}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	far.failed = cancel
+	sink.onError = cancel
 	w := Watch{
 		Tools: q.Watch.Tools, Prompts: q.Watch.Prompts, Resources: q.Watch.Resources, URIs: q.Watch.URIs,
-		Begun: func(refused []string) {
-			far.send(&peerproto.Update{Kind: peerproto.UpdateStreamOpen, Refused: refused})
+		Begun: func(rejected []string) {
+			sink.send(&peerproto.Update{Kind: peerproto.UpdateStreamOpen, Refused: rejected})
 		},
 	}
 	if q.Watch.Asks {
-		w.Ask = far.Ask
+		w.Ask = sink.Ask
 	}
-	l := &listener{ups: r.ups, alias: q.Alias, caller: c, watch: w, deliver: far.Notification}
-	if err := up.admit(l, func() { cancel(errRetired) }); err != nil {
+	l := &listener{ups: r.ups, alias: q.Alias, caller: c, watch: w, deliver: sink.Notification}
+	if err := up.addListener(l, func() { cancel(errRetired) }); err != nil {
 		return peerproto.Empty{}, err
 	}
-	defer up.dismiss(l)
-	return peerproto.Empty{}, up.count(l.held(ctx, up, k))
+	defer up.removeListener(l)
+	return peerproto.Empty{}, up.recordOutcome(l.listenHeld(ctx, up, k))
 }
 
 // errRetired reports that the upstream record has changed.
@@ -117,11 +117,11 @@ func clone(data []byte) []byte { return append([]byte(nil), data...) }
 
 // A remoteSink is the sink of a forwarded operation. It relays messages to the originating node.
 type remoteSink struct {
-	remote    *remote
+	forwarder *forwarder
 	node      string
 	operation uint64 // operation ID on that node
 	ctx       context.Context
-	failed    context.CancelCauseFunc // called if a message cannot be relayed; nil ignores the loss
+	onError   context.CancelCauseFunc // called if a message cannot be relayed; nil ignores the loss
 }
 
 // Notification relays m and waits for the other node to receive it, which preserves the order.
@@ -133,21 +133,21 @@ func (s *remoteSink) send(n *peerproto.Update) {
 	n.ID = s.operation
 	ctx, cancel := context.WithTimeout(s.ctx, updateTimeout)
 	defer cancel()
-	_, err := peerproto.Call[peerproto.Empty](ctx, s.remote.endpoint, s.node, peerproto.OpUpdate, n)
-	if err != nil && s.failed != nil {
-		s.failed(err)
+	_, err := peerproto.Call[peerproto.Empty](ctx, s.forwarder.endpoint, s.node, peerproto.OpUpdate, n)
+	if err != nil && s.onError != nil {
+		s.onError(err)
 	}
 }
 
 // Ask relays a request to the client on the other node. Such requests can wait a long time for a
 // person, so their number is limited.
 func (s *remoteSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	if !s.remote.asks.TryAcquire(1) {
-		return nil, fault.New(fault.Overloaded, "this node's processes already have the maximum of %d pending requests to clients of other nodes", maxFarAsks).
+	if !s.forwarder.serverRequests.TryAcquire(1) {
+		return nil, fault.New(fault.Overloaded, "this node's processes already have the maximum of %d pending requests to clients of other nodes", maxForwardedServerRequests).
 			WithHint("try again after some requests complete").After(time.Second)
 	}
-	defer s.remote.asks.Release(1)
-	data, err := peerproto.Call[[]byte](ctx, s.remote.endpoint, s.node, peerproto.OpServerRequest, &peerproto.Update{ID: s.operation, Message: m.Bytes()})
+	defer s.forwarder.serverRequests.Release(1)
+	data, err := peerproto.Call[[]byte](ctx, s.forwarder.endpoint, s.node, peerproto.OpServerRequest, &peerproto.Update{ID: s.operation, Message: m.Bytes()})
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ type site struct {
 // siteState is the part of a site that all sessions share.
 type siteState struct {
 	up        *upstream
-	number    uint8     // index among the record's URLs
+	index     uint8     // index among the record's URLs
 	url       *url.URL  // nil for stdio
 	transport transport // nil unless the transport is HTTP
 	health    health.Tracker
@@ -49,15 +49,15 @@ type siteState struct {
 	certificateRequested atomic.Bool // the server has asked for a client certificate
 	responded            atomic.Bool // the server has accepted a connection and responded
 
-	own *state // session for probes; used only by the probing goroutine
+	probeSession *sessionState // session for probes; used only by the probing goroutine
 }
 
 // forSession returns s with an empty cookie jar.
 func (s *site) forSession() *site { return &site{siteState: s.siteState, jar: new(cookiejar.Jar)} }
 
-// unalias replaces the Host override in a URL that the server sent with the host of the site.
-// Servers build redirects and endpoints from the Host header.
-func (s *site) unalias(to *url.URL) {
+// replaceHostOverride replaces the Host override in a URL that the server sent with the host of the
+// site. Servers build redirects and endpoints from the Host header.
+func (s *site) replaceHostOverride(to *url.URL) {
 	if s != nil && s.up.rec.HostHeader != "" && httpclient.SameOrigin(to, &url.URL{Scheme: s.url.Scheme, Host: s.up.rec.HostHeader}) {
 		to.Host = s.url.Host
 	}
@@ -68,8 +68,8 @@ func (s *site) unalias(to *url.URL) {
 type sites struct {
 	all []*site
 
-	mu      sync.Mutex
-	present int // index of the active site
+	mu          sync.Mutex
+	activeIndex int // index of the active site
 }
 
 func newSites(up *upstream) (*sites, error) {
@@ -79,7 +79,7 @@ func newSites(up *upstream) (*sites, error) {
 		if err != nil {
 			return nil, fault.New(fault.Invalid, "upstream %q: cannot parse URL %d: %w", up.rec.Alias, i+1, err)
 		}
-		at := &site{siteState: &siteState{up: up, number: uint8(i), url: target}}
+		at := &site{siteState: &siteState{up: up, index: uint8(i), url: target}}
 		at.health.SetThreshold(up.checks.threshold)
 		at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
 		if up.overHTTP() {
@@ -101,34 +101,34 @@ func (s *sites) active() *site {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if next := s.choose(); next != s.present {
-		from, to := s.all[s.present], s.all[next]
-		s.present = next
+	if next := s.choose(); next != s.activeIndex {
+		from, to := s.all[s.activeIndex], s.all[next]
+		s.activeIndex = next
 		to.up.metrics.failedOver()
 		to.up.log.Info("upstream switched to another URL", "url", to.name(), "before", from.name())
 	}
-	return s.all[s.present]
+	return s.all[s.activeIndex]
 }
 
 // choose returns the index of the site to use. s.mu must be held.
 func (s *sites) choose() int {
-	second := s.present
+	second := s.activeIndex
 	for i, at := range s.all {
-		well, since := at.health.Healthy()
+		healthy, since := at.health.Healthy()
 		switch {
-		case !well:
-		case i >= s.present || time.Since(since) >= ReturnAfter:
+		case !healthy:
+		case i >= s.activeIndex || time.Since(since) >= ReturnAfter:
 			return i
-		case second == s.present:
+		case second == s.activeIndex:
 			second = i // better than a failing site
 		}
 	}
 	return second
 }
 
-// numbered returns the site that an Attachment names, or the first site if that index no longer
+// byIndex returns the site that an Attachment names, or the first site if that index no longer
 // exists.
-func (s *sites) numbered(n uint8) *site {
+func (s *sites) byIndex(n uint8) *site {
 	if int(n) < len(s.all) {
 		return s.all[n]
 	}
@@ -145,7 +145,7 @@ func (s *site) name() string {
 	if len(s.up.rec.FallbackURLs) == 0 {
 		return origin
 	}
-	return fmt.Sprintf("%s (URL %d)", origin, s.number+1)
+	return fmt.Sprintf("%s (URL %d)", origin, s.index+1)
 }
 
 // recordOutcome updates the site's health from the outcome of a request. Any response counts as
@@ -153,62 +153,63 @@ func (s *site) name() string {
 // statuses, which recordRejection handles after the body is read.
 func (s *site) recordOutcome(ctx context.Context, res *response, err error) {
 	switch {
-	case err == nil && absent(res.Status):
-		s.failed(fmt.Sprintf("it responded with HTTP %d", res.Status))
-	case err == nil && !unclear(res.Status):
-		s.lives()
+	case err == nil && isBackendDown(res.Status):
+		s.recordFailure(fmt.Sprintf("it responded with HTTP %d", res.Status))
+	case err == nil && !isAmbiguousStatus(res.Status):
+		s.recordSuccess()
 	case err == nil:
 	case ctx.Err() == nil:
-		s.failed(reason(err))
+		s.recordFailure(connectFailureReason(err))
 	case errors.Is(context.Cause(ctx), errTimeout):
-		s.failed("it did not respond in time")
+		s.recordFailure("it did not respond in time")
 	}
 }
 
-func absent(status int) bool {
+func isBackendDown(status int) bool {
 	return status == http.StatusBadGateway || status == http.StatusServiceUnavailable || status == http.StatusGatewayTimeout
 }
 
-// unclear reports whether a status can come either from a healthy MCP server, with a JSON-RPC
-// error, or from something that responds in its place.
-func unclear(status int) bool {
+// isAmbiguousStatus reports whether a status can come either from a healthy MCP server, with a
+// JSON-RPC error, or from something that responds in its place.
+func isAmbiguousStatus(status int) bool {
 	switch status {
 	case http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound:
 		return true
 	}
-	return status >= 500 && !absent(status)
+	return status >= 500 && !isBackendDown(status)
 }
 
 // recordRejection marks the site healthy if a rejection with an ambiguous status contains a
 // JSON-RPC error. Without one, the rejection proves nothing: the cause may be one caller's request,
-// an ended session or an unsupported feature. It counts as a failure only for a probe; see probed.
+// an ended session or an unsupported feature. It counts as a failure only for a probe; see
+// recordProbe.
 func (s *site) recordRejection(r *rejection) {
-	if s != nil && unclear(r.status) && r.failure != nil {
-		s.lives()
+	if s != nil && isAmbiguousStatus(r.status) && r.failure != nil {
+		s.recordSuccess()
 	}
 }
 
-// probed updates the site's health from the outcome of a probe. A rejected probe implies that all
-// callers are rejected.
-func (s *site) probed(err error) {
+// recordProbe updates the site's health from the outcome of a probe. A rejected probe implies that
+// all callers are rejected.
+func (s *site) recordProbe(err error) {
 	r, ok := errors.AsType[*rejection](err)
 	switch {
 	case s.up.piped(): // a failure to connect has already been recorded
-		if errors.Is(err, errTimeout) || fault.Of(err) == fault.Timeout || errors.Is(err, errNoAnswer) || errors.Is(err, demux.ErrStreamEnded) {
-			s.failed("it did not respond to a probe")
+		if errors.Is(err, errTimeout) || fault.Of(err) == fault.Timeout || errors.Is(err, errNoResponse) || errors.Is(err, demux.ErrStreamEnded) {
+			s.recordFailure("it did not respond to a probe")
 		}
-	case ok && r.failure == nil && unclear(r.status):
-		s.failed(fmt.Sprintf("it responds to every request with HTTP %d", r.status))
+	case ok && r.failure == nil && isAmbiguousStatus(r.status):
+		s.recordFailure(fmt.Sprintf("it responds to every request with HTTP %d", r.status))
 	}
 }
 
-func (s *site) lives() {
+func (s *site) recordSuccess() {
 	if changed, after := s.health.RecordResponse(); changed {
 		s.up.log.Info("upstream has recovered", "url", s.name(), "after", after.Round(time.Millisecond).String())
 	}
 }
 
-func (s *site) failed(reason string) {
+func (s *site) recordFailure(reason string) {
 	if !s.health.RecordFailure(reason) {
 		return
 	}
@@ -228,34 +229,34 @@ func (up *upstream) reconnectListeners() {
 	}
 }
 
-// stays reports whether a session can remain at its site. A session without an ID or a connection
-// always moves to the active site.
-func (st *state) stays() bool {
-	if st.at.url == nil || len(st.at.up.sites.all) == 1 || st.at.number == st.at.up.sites.active().number {
+// canStayAtSite reports whether a session can remain at its site. A session without an ID or a
+// connection always moves to the active site.
+func (st *sessionState) canStayAtSite() bool {
+	if st.site.url == nil || len(st.site.up.sites.all) == 1 || st.site.index == st.site.up.sites.active().index {
 		return true
 	}
-	well, _ := st.at.health.Healthy()
-	return well && (st.id != "" || st.channel != nil)
+	healthy, _ := st.site.health.Healthy()
+	return healthy && (st.id != "" || st.channel != nil)
 }
 
-// onward runs an operation, and retries it only if the upstream certainly received nothing. It
-// stops when a URL is reachable, all URLs are failing or the failover timeout expires. With a
+// withFailover runs an operation, and retries it only if the upstream certainly received nothing.
+// It stops when a URL is reachable, all URLs are failing or the failover timeout expires. With a
 // single URL, the operation runs once.
-func onward[T any](ctx context.Context, up *upstream, do func() (T, error)) (T, error) {
+func withFailover[T any](ctx context.Context, up *upstream, do func() (T, error)) (T, error) {
 	if len(up.sites.all) == 1 {
 		return do()
 	}
-	for begun := time.Now(); ; {
+	for started := time.Now(); ; {
 		at := up.sites.active()
 		done, err := do()
-		if _, unsent := errors.AsType[*httpclient.NotSentError](err); !unsent || ctx.Err() != nil || time.Since(begun) >= up.failover() {
+		if _, unsent := errors.AsType[*httpclient.NotSentError](err); !unsent || ctx.Err() != nil || time.Since(started) >= up.failoverTimeout() {
 			return done, err
 		}
 		next := up.sites.active()
-		if well, _ := next.health.Healthy(); !well {
+		if healthy, _ := next.health.Healthy(); !healthy {
 			return done, err
 		}
-		if next == at && sleep(ctx, routeRetry) != nil {
+		if next == at && sleep(ctx, routeRetryDelay) != nil {
 			return done, err
 		}
 		if next != at {
@@ -264,36 +265,36 @@ func onward[T any](ctx context.Context, up *upstream, do func() (T, error)) (T, 
 	}
 }
 
-// begin starts the upstream's background probes once it is in use.
-func (up *upstream) begin() {
+// startProbes starts the upstream's background probes once it is in use.
+func (up *upstream) startProbes() {
 	if up.stdio() || !up.checks.probes {
 		return // initializeChild starts the probes of a process
 	}
 	for _, s := range up.sites.all {
-		up.ups.own(func() {
-			supervise.Repeat(up.living, up.ups.panicked, func(context.Context) error { s.watch(); return nil })
+		up.ups.spawn(func() {
+			supervise.Repeat(up.ctx, up.ups.reportPanic, func(context.Context) error { s.probeLoop(); return nil })
 		})
 	}
 }
 
-// watch probes the site whenever it has been silent for the check interval, until the upstream is
-// retired.
-func (s *site) watch() {
-	defer s.leave()
+// probeLoop probes the site whenever it has been silent for the check interval, until the upstream
+// is retired.
+func (s *site) probeLoop() {
+	defer s.endProbeSession()
 	pause := rand.N(s.up.checks.interval) // spread out the probes of different nodes
-	for sleep(s.up.living, pause) == nil {
-		begun := time.Now()
+	for sleep(s.up.ctx, pause) == nil {
+		started := time.Now()
 		if s.up.heldElsewhere() {
-			s.leave()
+			s.endProbeSession()
 		} else if !s.health.RespondedWithin(s.up.checks.interval) {
-			s.probe(s.up.living)
+			s.probe(s.up.ctx)
 		}
-		pause = max(0, s.up.checks.interval-time.Since(begun))
+		pause = max(0, s.up.checks.interval-time.Since(started))
 	}
 }
 
-// probe sends a cheap request; recordOutcome, recordRejection and probed record the outcome. Any
-// response from an MCP server counts as healthy, because many servers do not implement ping.
+// probe sends a cheap request; recordOutcome, recordRejection and recordProbe record the outcome.
+// Any response from an MCP server counts as healthy, because many servers do not implement ping.
 func (s *site) probe(ctx context.Context) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.up.checks.timeout, errTimeout)
 	defer cancel()
@@ -301,60 +302,60 @@ func (s *site) probe(ctx context.Context) {
 	if e == nil || e.modern {
 		_, err := s.up.discoverAt(ctx, s, mcp.ModernVersions()[0])
 		r, ok := errors.AsType[*rejection](err)
-		if refused := ok && r.failure == nil || s.up.piped() && errors.Is(err, errNoAnswer); e != nil || !refused {
-			s.probed(err)
+		if rejected := ok && r.failure == nil || s.up.piped() && errors.Is(err, errNoResponse); e != nil || !rejected {
+			s.recordProbe(err)
 			return
 		}
 		// A server that knows only initialize may reject server/discover this way.
 	}
-	s.probed(s.ping(ctx))
+	s.recordProbe(s.ping(ctx))
 }
 
 // ping sends a ping in the probe session, opening that session if necessary.
 func (s *site) ping(ctx context.Context) error {
 	var err error
 	for range 2 {
-		if s.own == nil || s.own.channel != nil && s.own.channel.broken() {
+		if s.probeSession == nil || s.probeSession.channel != nil && s.probeSession.channel.ended() {
 			st, err := s.up.handshake(ctx, new(Caller), s.forSession())
 			if err != nil {
 				return err
 			}
-			s.own = st
+			s.probeSession = st
 		}
-		p := &path{up: s.up, state: s.own}
-		_, err = p.ask(ctx, new(Caller), mcp.Request(mcp.NumberID(0), mcp.Ping, nil))
-		r, refused := errors.AsType[*rejection](err)
-		if !refused || r.code() == mcp.CodeMethodNotFound {
+		p := &path{up: s.up, state: s.probeSession}
+		_, err = p.roundTrip(ctx, new(Caller), mcp.Request(mcp.NumberID(0), mcp.Ping, nil))
+		r, rejected := errors.AsType[*rejection](err)
+		if !rejected || r.code() == mcp.CodeMethodNotFound {
 			return err
 		}
-		s.leave() // the server may have restarted, so open a new session
+		s.endProbeSession() // the server may have restarted, so open a new session
 	}
 	return err
 }
 
-// leave ends the probe session.
-func (s *site) leave() {
-	if s.own == nil {
+// endProbeSession ends the probe session.
+func (s *site) endProbeSession() {
+	if s.probeSession == nil {
 		return
 	}
-	if s.own.channel != nil {
-		s.own.channel.close()
+	if s.probeSession.channel != nil {
+		s.probeSession.channel.close()
 	}
-	s.up.bye(context.Background(), s.own)
-	s.own = nil
+	s.up.deleteSession(context.Background(), s.probeSession)
+	s.probeSession = nil
 }
 
 // Health returns a node's view of an upstream's URLs, or of its processes on that node. The result
 // is empty if the node has not used the upstream.
 func (u *Upstreams) Health(ctx context.Context, node, alias string) ([]Health, error) {
-	if node == u.o.Children.Self {
+	if node == u.config.Children.Self {
 		return u.health(alias), nil
 	}
-	return peerproto.Call[[]Health](ctx, u.remote.endpoint, node, peerproto.OpHealth, &peerproto.StatusRequest{Alias: alias})
+	return peerproto.Call[[]Health](ctx, u.forwarder.endpoint, node, peerproto.OpHealth, &peerproto.StatusRequest{Alias: alias})
 }
 
 func (u *Upstreams) health(alias string) []Health {
-	if up := u.known(alias); up != nil {
+	if up := u.cached(alias); up != nil {
 		return up.health()
 	}
 	return []Health{}

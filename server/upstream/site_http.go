@@ -23,20 +23,20 @@ type transport interface {
 // A response is an HTTP response from a site. The caller must close its body.
 type response struct {
 	httpclient.Response
-	from *site // the site that responded; may be nil
+	site *site // the site that responded; may be nil
 }
 
 // newClient returns the HTTP client for s. It fails if the proxy settings are invalid.
 func (s *site) newClient() (*httpclient.Client, error) {
-	up, o := s.up, &s.up.ups.o
+	up, o := s.up, &s.up.ups.config
 	proxy, err := o.Proxy(s.url)
 	if err != nil {
 		return nil, err
 	}
 	return httpclient.New(httpclient.Config{
-		URL: s.url, Host: up.rec.HostHeader, Dial: o.Dial, TLS: s.tlsConfig(), Pool: up.gate.httpPool(),
+		URL: s.url, Host: up.rec.HostHeader, Dial: o.Dial, TLS: s.tlsConfig(), Pool: up.limiter.httpPool(),
 		Proxy: proxy, DialProxy: o.dialProxy, ProxyTLS: o.TLS,
-		BeforeDial: func() { up.drains.MakeRoom(up.gate.slots() - up.gate.inUse()) },
+		BeforeDial: func() { up.drainer.MakeRoom(up.limiter.slots() - up.limiter.inUse()) },
 	}), nil
 }
 
@@ -50,7 +50,7 @@ func (s *site) send(ctx context.Context, r *httpclient.Request) (*response, erro
 		if err != nil || res.Status != http.StatusTemporaryRedirect && res.Status != http.StatusPermanentRedirect {
 			return res, err
 		}
-		to, err := redirected(r.URL, res)
+		to, err := redirectTarget(r.URL, res)
 		if err != nil {
 			return res, nil //nolint:nilerr // the caller converts the response to a rejection
 		}
@@ -67,12 +67,12 @@ func (s *site) send(ctx context.Context, r *httpclient.Request) (*response, erro
 func (s *site) roundTrip(ctx context.Context, r *httpclient.Request) (*response, error) {
 	res, err := s.transport.Send(ctx, r)
 	if err == nil {
-		s.noteResponse()
-		res.Decompress(clean)
-		return &response{Response: res, from: s}, nil
+		s.markResponded()
+		res.Decompress(sanitize)
+		return &response{Response: res, site: s}, nil
 	}
 	if errors.Is(err, httpclient.ErrUpgrade) {
-		err = errGarbage
+		err = errNotJSONRPC
 	}
 	if rejected := s.certificateRejection(err, r.Idempotent || r.Method == http.MethodGet); rejected != nil && ctx.Err() == nil {
 		err = &httpclient.NotSentError{Err: rejected}
@@ -83,9 +83,9 @@ func (s *site) roundTrip(ctx context.Context, r *httpclient.Request) (*response,
 // errRedirect reports a redirect that was not followed.
 var errRedirect = errors.New("redirected elsewhere")
 
-// redirected returns the target of a 307 or 308 response if it has the same origin. Messages never
-// go to a host other than the registered host, because they carry credentials.
-func redirected(from *url.URL, res *response) (*url.URL, error) {
+// redirectTarget returns the target of a 307 or 308 response if it has the same origin. Messages
+// never go to a host other than the registered host, because they carry credentials.
+func redirectTarget(from *url.URL, res *response) (*url.URL, error) {
 	location := res.Header.Get("Location")
 	if len(location) > maxLocationLength {
 		return nil, errRedirect
@@ -94,7 +94,7 @@ func redirected(from *url.URL, res *response) (*url.URL, error) {
 	if err != nil || location == "" || to.User != nil {
 		return nil, errRedirect
 	}
-	if res.from.unalias(to); !httpclient.SameOrigin(from, to) {
+	if res.site.replaceHostOverride(to); !httpclient.SameOrigin(from, to) {
 		return nil, errRedirect
 	}
 	return to, nil

@@ -35,8 +35,8 @@ func (s *site) openSSE(ctx context.Context, shared bool) (*channel, error) {
 			return nil, err
 		}
 		ch, err := s.openSSEWith(ctx, headers, shared)
-		r, refused := errors.AsType[*rejection](err)
-		if renewed || !refused || r.status != http.StatusUnauthorized || !s.up.invalidateCredential(headers.credential) {
+		r, rejected := errors.AsType[*rejection](err)
+		if renewed || !rejected || r.status != http.StatusUnauthorized || !s.up.invalidateCredential(headers.credential) {
 			return ch, err
 		}
 	}
@@ -44,9 +44,9 @@ func (s *site) openSSE(ctx context.Context, shared bool) (*channel, error) {
 
 func (s *site) openSSEWith(ctx context.Context, headers *headerSet, shared bool) (*channel, error) {
 	// The stream is bound to ctx only until it is open, and then outlives the call.
-	living, stop := context.WithCancel(context.WithoutCancel(ctx))
+	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
 	unhook := context.AfterFunc(ctx, stop)
-	l, err := s.connectSSE(living, headers)
+	l, err := s.connectSSE(lifetime, headers)
 	if !unhook() && err == nil {
 		l.body.close()
 		err = context.Cause(ctx)
@@ -57,7 +57,7 @@ func (s *site) openSSEWith(ctx context.Context, headers *headerSet, shared bool)
 	}
 	l.ch = newChannel(s, l, shared)
 	l.ch.stop = stop
-	if !s.up.ups.own(l.run) {
+	if !s.up.ups.spawn(l.run) {
 		stop()
 		l.body.close()
 		return nil, errStopping
@@ -66,7 +66,7 @@ func (s *site) openSSEWith(ctx context.Context, headers *headerSet, shared bool)
 }
 
 func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, error) {
-	waiting, cancel := context.WithTimeoutCause(ctx, handshakeLimit, errTimeout)
+	waiting, cancel := context.WithTimeoutCause(ctx, maxHandshakeTime, errTimeout)
 	defer cancel()
 	opened, stop := context.WithCancelCause(ctx)
 	unhook := context.AfterFunc(waiting, func() { stop(context.Cause(waiting)) })
@@ -76,7 +76,7 @@ func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, er
 		return nil, err
 	}
 	l := &sseLink{sent: headers.credential}
-	if l.body, err = openStream(opened, s.up.ups.o.Budget, res); err != nil {
+	if l.body, err = openStream(opened, s.up.ups.config.Budget, res); err != nil {
 		return nil, err
 	}
 	l.events, l.metered = l.body.events(ctx)
@@ -109,7 +109,7 @@ func (s *site) endpoint(uri string) (*url.URL, error) {
 	if err != nil || to.User != nil || to.Host == "" {
 		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint that is not a URL", s.up.rec.Alias)
 	}
-	if s.unalias(to); !httpclient.SameOrigin(s.url, to) {
+	if s.replaceHostOverride(to); !httpclient.SameOrigin(s.url, to) {
 		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint on another server", s.up.rec.Alias).
 			WithHint("the endpoint must have the scheme, host and port of the registered URL")
 	}
@@ -120,7 +120,7 @@ func (s *site) endpoint(uri string) (*url.URL, error) {
 func (l *sseLink) run() {
 	ch := l.ch
 	var cause error // the last event, if it was an error that no call received
-	defer func() { ch.end(cause) }()
+	defer func() { ch.finish(cause) }()
 	defer ch.stop()
 	defer l.body.close()
 	for {
@@ -130,29 +130,30 @@ func (l *sseLink) run() {
 			return
 		}
 		if len(e.Data) > 0 && e.Name == errorEvent {
-			cause = l.errorEvent(e.Data)
+			cause = l.handleErrorEvent(e.Data)
 		} else if len(e.Data) > 0 && (e.Name == "" || e.Name == "message") {
 			cause = nil
-			if err := ch.take(e.Data); err != nil {
-				ch.up.complain("upstream sent an invalid message", "error", clean(err.Error()), "cut", l.metered.Truncated)
+			if err := ch.handleData(e.Data); err != nil {
+				ch.up.warnLimited("upstream sent an invalid message", "error", sanitize(err.Error()), "cut", l.metered.Truncated)
 			}
 		}
 		l.metered.Release()
 	}
 }
 
-// errorEvent delivers an error event to its call. An event without a request ID can be attributed
-// only if one call is in flight, so it is also returned: it may explain the end of the stream.
-func (l *sseLink) errorEvent(data []byte) error {
+// handleErrorEvent delivers an error event to its call. An event without a request ID can be
+// attributed only if one call is in flight, so it is also returned: it may explain the end of the
+// stream.
+func (l *sseLink) handleErrorEvent(data []byte) error {
 	up := l.ch.up
-	m, f := l.ch.at.readErrorEvent(data, l.sent)
+	m, f := l.ch.site.readErrorEvent(data, l.sent)
 	if m == nil {
 		m = mcp.Failed("", mcp.FromFault(f, ""))
 	}
-	if l.ch.accept(m) && m.ID() != "" {
+	if l.ch.handleMessage(m) && m.ID() != "" {
 		return nil
 	}
-	up.complain("upstream sent an error event", "error", f.Message)
+	up.warnLimited("upstream sent an error event", "error", f.Message)
 	return f
 }
 
@@ -161,9 +162,9 @@ func (l *sseLink) errorEvent(data []byte) error {
 func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header) error {
 	up := l.ch.up
 	if m.Kind() != mcp.KindRequest {
-		return up.post(ctx, l.ch.at, l.endpoint, header, m.Bytes())
+		return up.post(ctx, l.ch.site, l.endpoint, header, m.Bytes())
 	}
-	res, err := l.ch.at.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: l.endpoint, Header: header, Body: m.Bytes()})
+	res, err := l.ch.site.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: l.endpoint, Header: header, Body: m.Bytes()})
 	if err != nil {
 		return err
 	}
@@ -171,7 +172,7 @@ func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header) 
 		res.Body.Close() // no body worth waiting for
 		return nil
 	}
-	b, err := openBody(ctx, up.ups.o.Budget, res)
+	b, err := openBody(ctx, up.ups.config.Budget, res)
 	if err != nil {
 		return err
 	}
@@ -179,32 +180,32 @@ func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header) 
 	switch {
 	case res.Status >= 300:
 		return readRejection(ctx, b)
-	case b.form == formJSON:
-		return l.answered(ctx, m.ID(), b)
+	case b.format == formatJSON:
+		return l.handlePostResponse(ctx, m.ID(), b)
 	default:
-		_, err := b.all(ctx, maxRejectionBody)
+		_, err := b.readAll(ctx, maxRejectionBody)
 		return err
 	}
 }
 
-// answered passes the messages in a POST body to the channel, with the response last.
-func (l *sseLink) answered(ctx context.Context, id mcp.ID, b *body) error {
-	data, err := b.all(ctx, MaxMessage)
+// handlePostResponse passes the messages in a POST body to the channel, with the response last.
+func (l *sseLink) handlePostResponse(ctx context.Context, id mcp.ID, b *body) error {
+	data, err := b.readAll(ctx, MaxMessage)
 	if err != nil {
 		return err
 	}
-	list, err := parse(data)
+	list, err := parseMessages(data)
 	if err != nil {
 		return err
 	}
 	for _, m := range list {
 		if m.Kind() == mcp.KindRequest || m.Kind() == mcp.KindNotification {
-			l.ch.accept(m)
+			l.ch.handleMessage(m)
 		}
 	}
-	answer, err := pick(list, id)
+	reply, err := findResponse(list, id)
 	if err == nil {
-		l.ch.accept(answer.WithID(id))
+		l.ch.handleMessage(reply.WithID(id))
 	}
 	return err
 }

@@ -11,30 +11,30 @@ import (
 
 // wantsStandby reports whether the current upstream record calls for a standby for the slot.
 func (up *upstream) wantsStandby(slot string) bool {
-	return up.stdio() && up.rec.Recovery == record.RecoverTakeover && up.wants(slot)
+	return up.stdio() && up.rec.Recovery == record.RecoverTakeover && up.wantsSlot(slot)
 }
 
-// seeStandby reconciles a standby claim.
-func (cs *children) seeStandby(ctx context.Context, alias, slot string, claim record.Claim) {
+// reconcileStandby reconciles a standby claim.
+func (cs *childManager) reconcileStandby(ctx context.Context, alias, slot string, claim record.Claim) {
 	up, err := cs.ups.find(alias)
-	_, owns := cs.ups.o.Children.Claims.Held(record.ChildClaim(alias, slot))
+	_, owns := cs.ups.config.Children.Claims.Held(record.ChildClaim(alias, slot))
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
 	case err != nil || !up.wantsStandby(slot):
-		cs.dismiss(ctx, alias, slot, claim)
+		cs.releaseStandby(ctx, alias, slot, claim)
 	case owns:
 		if sl := cs.table.Slot(record.ChildClaim(alias, slot)); !sl.HasStandby() && sl.Starting() == nil {
 			cs.release(ctx, claim) // promoted, so another node may start a new standby
 		}
 	default:
-		cs.startLoop(ctx, claim, func() bool { return cs.standOnce(ctx, alias, slot, claim) })
+		cs.startLoop(ctx, claim, func() bool { return cs.runStandbyOnce(ctx, alias, slot, claim) })
 	}
 }
 
-// standOnce starts a standby and waits until it exits or is promoted, the upstream is retired, or
-// ctx ends. It reports whether to continue.
-func (cs *children) standOnce(ctx context.Context, alias, slot string, claim record.Claim) bool {
-	claims := cs.ups.o.Children.Claims
+// runStandbyOnce starts a standby and waits until it exits or is promoted, the upstream is retired,
+// or ctx ends. It reports whether to continue.
+func (cs *childManager) runStandbyOnce(ctx context.Context, alias, slot string, claim record.Claim) bool {
+	claims := cs.ups.config.Children.Claims
 	token, held := claims.Held(claim.Name)
 	_, owns := claims.Held(record.ChildClaim(alias, slot))
 	up, err := cs.ups.find(alias)
@@ -42,15 +42,15 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 	if !held || token != claim.Token || owns || err != nil || !ok || !up.wantsStandby(slot) {
 		return false
 	}
-	end := cs.table.Slot(up.claim(k)).BeginStart()
+	end := cs.table.Slot(up.claimName(k)).BeginStart()
 	st, c, err := up.initializeChild(ctx, k, claim.Name, new(Caller))
 	var ready *stdio.Standby
 	if err == nil {
 		ready = c.Slot.OfferStandby(c, st)
 	}
 	end()
-	if notDone(err) { // the claim is moving
-		return sleep(ctx, handOver) == nil
+	if notExecuted(err) { // the claim is moving
+		return sleep(ctx, handOffPollInterval) == nil
 	}
 	if err != nil {
 		up.log.Warn("standby not usable", "claim", claim.Name, "error", err)
@@ -65,7 +65,7 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 		return false
 	case <-st.channel.mux.Done():
 		return true
-	case <-up.living.Done():
+	case <-up.ctx.Done():
 	case <-ctx.Done():
 	}
 	if c.Slot.WithdrawStandby(ready) {
@@ -76,40 +76,40 @@ func (cs *children) standOnce(ctx context.Context, alias, slot string, claim rec
 
 // promote makes the standby for k the slot's primary process and returns its session. It returns
 // nil if there is no usable standby.
-func (up *upstream) promote(k key) *state {
-	cs, name := up.ups.children, up.claim(k)
-	token, held := up.ups.o.Children.Claims.Held(name)
+func (up *upstream) promote(k sessionKey) *sessionState {
+	cs, name := up.ups.children, up.claimName(k)
+	token, held := up.ups.config.Children.Claims.Held(name)
 	sl := cs.table.Slot(name)
 	if !held {
 		return nil
 	}
 	s, age := sl.Promote(token, func(s *stdio.Standby) bool {
-		ch := s.Session.(*state).channel
-		return ch.up == up && !ch.broken()
+		ch := s.Session.(*sessionState).channel
+		return ch.up == up && !ch.ended()
 	})
 	if s == nil {
 		return nil
 	}
 	up.metrics.tookOver()
 	up.log.Info("standby has taken over", "claim", name, "pid", s.Child.Proc.PID(), "token", token, "waited", age.Round(time.Millisecond).String())
-	cs.look() // to release the standby claim
-	return s.Session.(*state)
+	cs.requestReconcile() // to release the standby claim
+	return s.Session.(*sessionState)
 }
 
-// dismiss stops the standby of a slot and releases its claim.
-func (cs *children) dismiss(ctx context.Context, alias, slot string, claim record.Claim) {
+// releaseStandby stops the standby of a slot and releases its claim.
+func (cs *childManager) releaseStandby(ctx context.Context, alias, slot string, claim record.Claim) {
 	sl := cs.table.Slot(record.ChildClaim(alias, slot))
 	sl.StopStandby()
 	cs.release(ctx, claim)
-	if _, owns := cs.ups.o.Children.Claims.Held(sl.Name); !owns {
+	if _, owns := cs.ups.config.Children.Claims.Held(sl.Name); !owns {
 		cs.table.Remove(sl)
 	}
 }
 
-func (cs *children) release(ctx context.Context, claim record.Claim) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseLimit)
+func (cs *childManager) release(ctx context.Context, claim record.Claim) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
 	defer cancel()
-	if err := cs.ups.o.Children.Claims.Release(ctx, claim.Name, claim.Token); err != nil {
-		cs.ups.o.Logger.Warn("cannot release a process lock", "claim", claim.Name, "error", err)
+	if err := cs.ups.config.Children.Claims.Release(ctx, claim.Name, claim.Token); err != nil {
+		cs.ups.config.Logger.Warn("cannot release a process lock", "claim", claim.Name, "error", err)
 	}
 }

@@ -13,27 +13,27 @@ import (
 )
 
 const (
-	// firstStart is the startup timeout for a command that has not yet run on this node. npx, uvx
-	// and docker run install the server first.
-	firstStart = 10 * time.Minute
+	// firstStartTimeout is the startup timeout for a command that has not yet run on this node.
+	// npx, uvx and docker run install the server first.
+	firstStartTimeout = 10 * time.Minute
 
-	// laterStart is the startup timeout for a command that has run before.
-	laterStart = 30 * time.Second
+	// restartTimeout is the startup timeout for a command that has run before.
+	restartTimeout = 30 * time.Second
 
 	// startProgressInterval is the interval between progress notifications to a caller that waits
 	// for a start.
 	startProgressInterval = 3 * time.Second
 
-	// startAsked is the timeout for querying another node about a start.
-	startAsked = time.Second
+	// startQueryTimeout is the timeout for querying another node about a start.
+	startQueryTimeout = time.Second
 )
 
 // startupTimeout returns the startup timeout of a process. It is at least the request timeout and
 // the failover timeout in the upstream record.
 func (up *upstream) startupTimeout(ran bool) time.Duration {
-	limit := firstStart
+	limit := firstStartTimeout
 	if ran {
-		limit = laterStart
+		limit = restartTimeout
 	}
 	return max(limit, milliseconds(up.rec.RequestTimeout), milliseconds(up.rec.FailoverTimeout))
 }
@@ -41,25 +41,25 @@ func (up *upstream) startupTimeout(ran bool) time.Duration {
 // errStillStarting ends one interval of the wait for a start.
 var errStillStarting = errors.New("the process is still starting")
 
-// await waits until the process for k has started or ctx ends. It reports progress to sink if m has
-// a progress token.
-func (up *upstream) await(ctx context.Context, k key, c *Caller, m *mcp.Message, sink Sink) error {
-	s := up.session(k)
-	defer s.leave()
-	if s.live(c.Attachment) != nil {
+// awaitChild waits until the process for k has started or ctx ends. It reports progress to sink if
+// m has a progress token.
+func (up *upstream) awaitChild(ctx context.Context, k sessionKey, c *Caller, m *mcp.Message, sink Sink) error {
+	s := up.acquireSession(k)
+	defer s.release()
+	if s.openState(c.Attachment) != nil {
 		return nil
 	}
 	defer trace.Wait(ctx, "the program to start").End(trace.Upstream, up.rec.Alias)
-	for begun := time.Now(); s.live(c.Attachment) == nil; {
+	for started := time.Now(); s.openState(c.Attachment) == nil; {
 		waiting, cancel := context.WithTimeoutCause(ctx, startProgressInterval, errStillStarting)
-		_, err := s.current(waiting, c, true)
+		_, err := s.ensureOpen(waiting, c, true)
 		cancel()
 		if !errors.Is(err, errStillStarting) {
 			return err
 		}
 		if sink != nil {
-			p := processOf(up.ups.children.table.Slot(up.claim(k)))
-			up.reportStart(p.outlook(), time.Since(begun), m, sink)
+			p := processOf(up.ups.children.table.Slot(up.claimName(k)))
+			up.reportStart(p.describeStart(), time.Since(started), m, sink)
 		}
 	}
 	return nil
@@ -78,28 +78,28 @@ func (up *upstream) reportStart(outlook string, waited time.Duration, m *mcp.Mes
 	sink.Notification(mcp.Notification(mcp.Progress, params))
 }
 
-// outlook describes the state of a process that has not yet responded.
-func (p *Process) outlook() string {
+// describeStart describes the state of a process that has not yet responded.
+func (p *Process) describeStart() string {
 	switch {
 	case p.Starting == 0 && p.LastExit != "":
 		return "is restarting after its process ended: " + p.LastExit
 	case p.Starting == 0:
 		return "is about to start"
 	}
-	said := fmt.Sprintf("is still starting, %d s", time.Since(time.UnixMilli(p.Starting)).Round(time.Second)/time.Second)
+	text := fmt.Sprintf("is still starting, %d s", time.Since(time.UnixMilli(p.Starting)).Round(time.Second)/time.Second)
 	if p.Said != "" {
-		said += ": " + p.Said
+		text += ": " + p.Said
 	}
-	return said
+	return text
 }
 
-// overdue returns an explanatory error if a caller timed out because the claim's process has not
-// finished starting. Otherwise it returns nil.
-func (up *upstream) overdue(ctx context.Context, claim record.Claim) error {
+// startTimeoutError returns an explanatory error if a caller timed out because the claim's process
+// has not finished starting. Otherwise it returns nil.
+func (up *upstream) startTimeoutError(ctx context.Context, claim record.Claim) error {
 	if !errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startAsked)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), startQueryTimeout)
 	defer cancel()
 	list, err := up.ups.Processes(ctx, claim.Node, up.rec.Alias)
 	if err != nil {
@@ -108,7 +108,7 @@ func (up *upstream) overdue(ctx context.Context, claim record.Claim) error {
 	_, slot, _ := record.ParseChildClaim(claim.Name)
 	for _, p := range list {
 		if p.Slot == slot && (p.Starting != 0 || p.PID == 0) {
-			return fault.New(fault.Unavailable, "upstream %q %s", up.rec.Alias, p.outlook()).
+			return fault.New(fault.Unavailable, "upstream %q %s", up.rec.Alias, p.describeStart()).
 				WithHint("try again: startup continues in the background; see mcpraft upstreams logs %s", up.rec.Alias).
 				WithDetail("upstream", up.rec.Alias).After(startProgressInterval)
 		}

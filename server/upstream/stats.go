@@ -95,16 +95,16 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 
 func (up *upstream) stats() Stats {
 	s := Stats{
-		Alias: up.rec.Alias, Transport: up.rec.Transport, Size: up.gate.size, MaxOverflow: up.gate.overflow,
-		KeepAlive: up.gate.keepAlive, Timeout: up.gate.wait,
-		Refused: up.gate.refused.Load(),
+		Alias: up.rec.Alias, Transport: up.rec.Transport, Size: up.limiter.size, MaxOverflow: up.limiter.overflow,
+		KeepAlive: up.limiter.keepAlive, Timeout: up.limiter.waitTimeout,
+		Refused: up.limiter.rejected.Load(),
 	}
-	s.InUse, s.Waiting = up.gate.counts()
+	s.InUse, s.Waiting = up.limiter.counts()
 	switch e := up.era.Load(); {
 	case e == nil:
 	case e.modern:
 		s.Era = "modern"
-	case e.connected && up.overHTTP():
+	case e.connectionBased && up.overHTTP():
 		s.Era = "legacy sse"
 	default:
 		s.Era = "legacy"
@@ -139,14 +139,14 @@ func dialReason(err error) string {
 		return "its host name cannot be resolved right now"
 	}
 	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return "its certificate is not trusted: " + clean(untrusted.Err.Error())
+		return "its certificate is not trusted: " + sanitize(untrusted.Err.Error())
 	}
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return "it does not support TLS"
 	}
 	switch {
-	case errors.Is(err, errMute):
-		return errMute.Error()
+	case errors.Is(err, errNoHandshake):
+		return errNoHandshake.Error()
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):

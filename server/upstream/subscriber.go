@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-const maxAside = 64 // queued updates per subscriber
+const maxRelayedUpdates = 64 // queued updates per subscriber
 
 // A subscriber subscribes a legacy upstream session to the resources that one listener watches.
 //
@@ -27,31 +27,31 @@ type subscriber struct {
 	caller *Caller // the listener's caller when it joined this session
 	p      *path
 
-	aside chan *mcp.Message // updates from other callers' calls; dropped when full
-	ctx   context.Context   // ends before the subscriptions are removed
+	relayed chan *mcp.Message // updates from other callers' calls; dropped when full
+	ctx     context.Context   // ends before the subscriptions are removed
 
-	turn   chan struct{}   // capacity 1; a lock for the fields below and for requests to the upstream
-	wanted []string        // last argument to want
-	held   map[string]bool // wanted as a set; each entry is counted in the session
+	mu        chan struct{}   // capacity 1; a lock for the fields below and for requests to the upstream
+	wanted    []string        // last argument to setSubscriptions
+	wantedSet map[string]bool // wanted as a set; each entry is counted in the session
 }
 
 // subscribe subscribes a legacy upstream to the resources of l until undo is called.
 func (l *listener) subscribe(ctx context.Context, p *path) (undo func()) {
 	following, stop := context.WithCancel(ctx)
 	s := &subscriber{
-		l: l, caller: l.caller, p: p, aside: make(chan *mcp.Message, maxAside), ctx: following,
-		turn: make(chan struct{}, 1), held: make(map[string]bool),
+		l: l, caller: l.caller, p: p, relayed: make(chan *mcp.Message, maxRelayedUpdates), ctx: following,
+		mu: make(chan struct{}, 1), wantedSet: make(map[string]bool),
 	}
-	s.want(ctx, l.watch.URIs)
-	l.silent = p.session.silent(l.watch.URIs, p.state)
+	s.setSubscriptions(ctx, l.watch.URIs)
+	l.rejectedURIs = p.session.rejectedURIs(l.watch.URIs, p.state)
 	var follower supervise.Crew
-	if !p.session.key.of(l.caller) {
+	if !p.session.key.belongsTo(l.caller) {
 		p.up.subscribers.Store(s, nil)
 		var changed <-chan struct{} // nil if there is no session to follow
 		unfollow := func() {}
 		if l.caller.Session != "" {
-			changed, unfollow = p.up.ups.o.Sessions.Follow(l.caller.Session) // first, so that no change is missed
-			s.follow(ctx)
+			changed, unfollow = p.up.ups.config.Sessions.Follow(l.caller.Session) // first, so that no change is missed
+			s.syncSubscriptions(ctx)
 		}
 		follower.Go(func() {
 			defer unfollow()
@@ -68,47 +68,47 @@ func (l *listener) subscribe(ctx context.Context, p *path) (undo func()) {
 		p.up.subscribers.Delete(s)
 		stop()
 		follower.Wait()
-		defer s.take()()
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), byeTimeout)
+		defer s.lock()()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 		defer cancel()
-		s.want(ctx, nil)
+		s.setSubscriptions(ctx, nil)
 	}
 }
 
-// take acquires s.turn and returns a function that releases it.
-func (s *subscriber) take() (give func()) {
-	s.turn <- struct{}{}
-	return func() { <-s.turn }
+// lock acquires s.mu and returns a function that releases it.
+func (s *subscriber) lock() (give func()) {
+	s.mu <- struct{}{}
+	return func() { <-s.mu }
 }
 
 // amend implements Hold.Amend.
-func (s *subscriber) amend() (refused []string, ok bool) {
-	defer s.take()()
+func (s *subscriber) amend() (rejected []string, ok bool) {
+	defer s.lock()()
 	if s.ctx.Err() != nil {
 		return nil, false
 	}
-	uris, more := s.l.wanted(), []string(nil)
-	if s.caller.Session != "" && !s.p.session.key.of(s.caller) {
-		more, _ = s.p.up.ups.o.Sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias)
+	uris, more := s.l.watchedURIs(), []string(nil)
+	if s.caller.Session != "" && !s.p.session.key.belongsTo(s.caller) {
+		more, _ = s.p.up.ups.config.Sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias)
 	}
-	s.want(s.ctx, slices.Concat(uris, more))
-	return s.p.session.silent(uris, s.p.state), s.ctx.Err() == nil
+	s.setSubscriptions(s.ctx, slices.Concat(uris, more))
+	return s.p.session.rejectedURIs(uris, s.p.state), s.ctx.Err() == nil
 }
 
-// holds reports whether the listener watches uri.
-func (s *subscriber) holds(uri string) bool {
-	defer s.take()()
-	return s.held[uri]
+// watches reports whether the listener watches uri.
+func (s *subscriber) watches(uri string) bool {
+	defer s.lock()()
+	return s.wantedSet[uri]
 }
 
-// run tracks the client's subscriptions and delivers updates from s.aside, until ctx ends.
+// run tracks the client's subscriptions and delivers updates from s.relayed, until ctx ends.
 func (s *subscriber) run(ctx context.Context, changed <-chan struct{}) {
 	for {
 		select {
 		case <-changed:
-			s.follow(ctx)
-		case m := <-s.aside:
-			if uri, _ := mcp.Text(mcp.Field(m.Params(), "uri")); s.holds(uri) {
+			s.syncSubscriptions(ctx)
+		case m := <-s.relayed:
+			if uri, _ := mcp.Text(mcp.Field(m.Params(), "uri")); s.watches(uri) {
 				s.l.deliver(m)
 			}
 		case <-ctx.Done():
@@ -121,67 +121,68 @@ func (s *subscriber) run(ctx context.Context, changed <-chan struct{}) {
 func (c *call) relayUpdate(m *mcp.Message) {
 	c.up.subscribers.Range(func(key, _ any) bool {
 		s := key.(*subscriber)
-		if s.p.session != c.path.session || c.from != "" && s.caller.Session == c.from {
+		if s.p.session != c.path.session || c.callerSession != "" && s.caller.Session == c.callerSession {
 			return true // this caller receives it through the call
 		}
 		select {
-		case s.aside <- m:
+		case s.relayed <- m:
 		default:
-			c.up.complain("dropped a resource update: its reader is too slow")
+			c.up.warnLimited("dropped a resource update: its reader is too slow")
 		}
 		return true
 	})
 }
 
-// follow applies the client's current subscriptions, made through any node.
-func (s *subscriber) follow(ctx context.Context) {
-	defer s.take()()
-	if uris, ok := s.p.up.ups.o.Sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias); ok {
-		s.want(ctx, slices.Concat(s.l.wanted(), uris))
+// syncSubscriptions applies the client's current subscriptions, made through any node.
+func (s *subscriber) syncSubscriptions(ctx context.Context) {
+	defer s.lock()()
+	if uris, ok := s.p.up.ups.config.Sessions.Subscribed(s.caller.Session, s.p.up.rec.Alias); ok {
+		s.setSubscriptions(ctx, slices.Concat(s.l.watchedURIs(), uris))
 	}
 }
 
-// want sets this listener's subscriptions to uris, subscribing and unsubscribing as needed.
-func (s *subscriber) want(ctx context.Context, uris []string) {
+// setSubscriptions sets this listener's subscriptions to uris, subscribing and unsubscribing as
+// needed.
+func (s *subscriber) setSubscriptions(ctx context.Context, uris []string) {
 	if slices.Equal(uris, s.wanted) {
 		return
 	}
 	s.wanted = uris
-	before := s.held
-	s.held = make(map[string]bool, len(uris))
+	before := s.wantedSet
+	s.wantedSet = make(map[string]bool, len(uris))
 	for _, uri := range uris {
-		if !before[uri] && !s.held[uri] && s.p.session.watch(uri, s.p.state) && s.p.sendOwnRequest(ctx, s.caller, mcp.ResourcesSub, "uri", uri) {
-			s.p.session.subscribed(uri, s.p.state)
+		if !before[uri] && !s.wantedSet[uri] && s.p.session.watch(uri, s.p.state) && s.p.sendOwnRequest(ctx, s.caller, mcp.ResourcesSub, "uri", uri) {
+			s.p.session.markSubscribed(uri, s.p.state)
 		}
-		s.held[uri] = true
+		s.wantedSet[uri] = true
 	}
-	common := s.p.session.key.own() && !s.p.session.key.of(s.caller)
+	common := s.p.session.key.exclusive() && !s.p.session.key.belongsTo(s.caller)
 	for uri := range before {
-		if !s.held[uri] && s.p.session.unwatch(uri, s.p.state) && !common {
+		if !s.wantedSet[uri] && s.p.session.unwatch(uri, s.p.state) && !common {
 			s.p.sendOwnRequest(ctx, s.caller, mcp.ResourcesUnsub, "uri", uri)
 		}
 	}
 }
 
-// watching holds the number of listeners of a resource, and the session state in which the upstream
-// accepted the subscription.
-type watching struct {
+// resourceWatch holds the number of listeners of a resource, and the session state in which the
+// upstream accepted the subscription.
+type resourceWatch struct {
 	listeners    int
-	subscribedIn *state
+	subscribedIn *sessionState
 }
 
 // watch adds a listener of uri and reports whether resources/subscribe must be sent.
-func (s *session) watch(uri string, st *state) (tell bool) {
+func (s *session) watch(uri string, st *sessionState) (send bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.watched[uri]
 	w.listeners++
 	s.watched[uri] = w
-	return w.subscribedIn != st && !s.asked[uri]
+	return w.subscribedIn != st && !s.subscriptions[uri]
 }
 
-// subscribed records that the upstream accepted the subscription to uri in st.
-func (s *session) subscribed(uri string, st *state) {
+// markSubscribed records that the upstream accepted the subscription to uri in st.
+func (s *session) markSubscribed(uri string, st *sessionState) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if w, ok := s.watched[uri]; ok {
@@ -190,16 +191,16 @@ func (s *session) subscribed(uri string, st *state) {
 	}
 }
 
-// silent returns the uris that have no accepted subscription in st.
-func (s *session) silent(uris []string, st *state) []string {
+// rejectedURIs returns the uris that have no accepted subscription in st.
+func (s *session) rejectedURIs(uris []string, st *sessionState) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(uris), func(uri string) bool { return s.asked[uri] || s.watched[uri].subscribedIn == st })
+	return slices.DeleteFunc(slices.Clone(uris), func(uri string) bool { return s.subscriptions[uri] || s.watched[uri].subscribedIn == st })
 }
 
 // unwatch removes a listener of uri and reports whether resources/unsubscribe must be sent. A lost
 // session needs none.
-func (s *session) unwatch(uri string, st *state) (tell bool) {
+func (s *session) unwatch(uri string, st *sessionState) (send bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	w := s.watched[uri]
@@ -208,13 +209,13 @@ func (s *session) unwatch(uri string, st *state) (tell bool) {
 		return false
 	}
 	delete(s.watched, uri)
-	return !s.asked[uri] && s.state == st && (st.channel == nil || !st.channel.broken())
+	return !s.subscriptions[uri] && s.state == st && (st.channel == nil || !st.channel.ended())
 }
 
-// kept responds locally to a request that would affect other callers in a shared session:
+// localResponse responds locally to a request that would affect other callers in a shared session:
 // unsubscribing, or reducing log verbosity. It returns nil if the request must go to the upstream.
-func (p *path) kept(c *Caller, m *mcp.Message) *mcp.Message {
-	if p.session == nil || p.alone || p.session.key.of(c) {
+func (p *path) localResponse(c *Caller, m *mcp.Message) *mcp.Message {
+	if p.session == nil || p.singleCall || p.session.key.belongsTo(c) {
 		return nil
 	}
 	switch m.Method() {
@@ -222,17 +223,17 @@ func (p *path) kept(c *Caller, m *mcp.Message) *mcp.Message {
 		return mcp.Answer(m.ID(), nil)
 	case mcp.SetLevel:
 		level, _ := mcp.Text(mcp.Field(m.Params(), "level"))
-		if p.session.logs(level) {
+		if p.session.logsAt(level) {
 			return mcp.Answer(m.ID(), nil)
 		}
 	}
 	return nil
 }
 
-// logs reports whether the session's log level includes level.
-func (s *session) logs(level string) bool {
+// logsAt reports whether the session's log level includes level.
+func (s *session) logsAt(level string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	set := mcp.Severity(s.level)
+	set := mcp.Severity(s.logLevel)
 	return set != 0 && mcp.Severity(level) >= set
 }

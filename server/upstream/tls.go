@@ -15,7 +15,7 @@ import (
 
 // tlsConfig returns the TLS configuration of the node with the settings of the upstream applied.
 func (s *site) tlsConfig() *tls.Config {
-	rec, o := &s.up.rec, &s.up.ups.o
+	rec, o := &s.up.rec, &s.up.ups.config
 	config := httpclient.CloneTLS(o.TLS)
 	if rec.ServerName != "" {
 		config.ServerName = rec.ServerName
@@ -40,8 +40,8 @@ func (s *site) tlsConfig() *tls.Config {
 	return config
 }
 
-// noteResponse records that the server has responded.
-func (s *site) noteResponse() {
+// markResponded records that the server has responded.
+func (s *site) markResponded() {
 	if !s.responded.Load() {
 		s.responded.Store(true)
 	}
@@ -71,7 +71,7 @@ func (s *site) certificateRejection(err error, repeatable bool) error {
 	if alert {
 		reason += " (" + op.Err.Error() + ")"
 	}
-	return &rejectedConn{reason, s.up.clientCertificateHint()}
+	return &connRejectedError{reason, s.up.clientCertificateHint()}
 }
 
 func (up *upstream) clientCertificateHint() string {

@@ -32,7 +32,7 @@ func (u *Upstreams) CredentialChanged(name string) {
 
 // loadCertificate returns the client certificate for a handshake.
 func (up *upstream) loadCertificate(ctx context.Context) (*tls.Certificate, error) {
-	pair, err := up.ups.o.Certificate(ctx, up.rec.ClientCredential)
+	pair, err := up.ups.config.Certificate(ctx, up.rec.ClientCredential)
 	if err == nil && up.certificate.first.CompareAndSwap(nil, pair) {
 		up.certificate.changes.Add(1) // it may have been replaced while it was loaded
 	}
@@ -44,9 +44,9 @@ func (up *upstream) loadCertificate(ctx context.Context) (*tls.Certificate, erro
 func (up *upstream) certificateReplaced() bool {
 	c := &up.certificate
 	if first, changes := c.first.Load(), c.changes.Load(); first != nil && changes != c.compared.Load() {
-		ctx, cancel := context.WithTimeout(up.living, probeTimeout)
+		ctx, cancel := context.WithTimeout(up.ctx, probeTimeout)
 		defer cancel()
-		pair, err := up.ups.o.Certificate(ctx, up.rec.ClientCredential)
+		pair, err := up.ups.config.Certificate(ctx, up.rec.ClientCredential)
 		if err == nil && !bytes.Equal(pair.Certificate[0], first.Certificate[0]) {
 			c.replaced.Store(true)
 		}

@@ -19,7 +19,7 @@ const (
 // its latest listing. It learns from the tools/list results that pass through, and lists the tools
 // itself when an unknown tool is called.
 type toolHeaderCache struct {
-	listing flight[struct{}]
+	listing singleFlight[struct{}]
 
 	mu       sync.Mutex // never held while blocking
 	byName   map[string][]mcp.HeaderParam
@@ -47,8 +47,8 @@ func (t *toolHeaderCache) prepare(ctx context.Context, p *path, c *Caller, tool 
 	}
 }
 
-// changed invalidates the cache after the upstream reports a change to its tools.
-func (t *toolHeaderCache) changed() {
+// invalidate invalidates the cache after the upstream reports a change to its tools.
+func (t *toolHeaderCache) invalidate() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.complete = false
@@ -69,15 +69,15 @@ func (t *toolHeaderCache) list(ctx context.Context, p *path, c *Caller) error {
 		if cursor != nil {
 			params = mcp.WithField(nil, cursor, "cursor")
 		}
-		answer, err := p.ask(ctx, c, mcp.Request(mcp.NumberID(0), mcp.ToolsList, params))
+		reply, err := p.roundTrip(ctx, c, mcp.Request(mcp.NumberID(0), mcp.ToolsList, params))
 		if err != nil {
-			return nil, p.up.fault(err)
+			return nil, p.up.toFault(err)
 		}
-		if answer.Kind() != mcp.KindResult {
-			return nil, answer.Err()
+		if reply.Kind() != mcp.KindResult {
+			return nil, reply.Err()
 		}
-		t.listed(p.up, answer.Result(), cursor == nil)
-		return answer.Result(), nil
+		t.cachePage(p.up, reply.Result(), cursor == nil)
+		return reply.Result(), nil
 	}, func([]byte, bool) bool { return true })
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -86,9 +86,9 @@ func (t *toolHeaderCache) list(ctx context.Context, p *path, c *Caller) error {
 	return err
 }
 
-// listed caches one page of tools/list. It returns the page without the tools that violate the
+// cachePage caches one page of tools/list. It returns the page without the tools that violate the
 // x-mcp-header rules, which clients must not see.
-func (t *toolHeaderCache) listed(up *upstream, result []byte, first bool) []byte {
+func (t *toolHeaderCache) cachePage(up *upstream, result []byte, first bool) []byte {
 	tools := mcp.Field(result, "tools")
 	found := make(map[string][]mcp.HeaderParam)
 	var kept [][]byte
@@ -99,13 +99,13 @@ func (t *toolHeaderCache) listed(up *upstream, result []byte, first bool) []byte
 		if err != nil {
 			dropped++
 			up.metrics.toolDropped()
-			up.log.Warn("tool dropped from the list", "tool", clean(name), "reason", clean(err.Error()))
+			up.log.Warn("tool dropped from the list", "tool", sanitize(name), "reason", sanitize(err.Error()))
 			continue
 		}
 		found[name] = params
 		kept = append(kept, tool)
 	}
-	t.learn(found, first, mcp.Field(result, "nextCursor") == nil)
+	t.addPage(found, first, mcp.Field(result, "nextCursor") == nil)
 	if dropped == 0 {
 		return result
 	}
@@ -113,8 +113,8 @@ func (t *toolHeaderCache) listed(up *upstream, result []byte, first bool) []byte
 	return mcp.WithField(result, append(list, ']'), "tools")
 }
 
-// learn adds one page to the cache. A page that is the whole list replaces the cache.
-func (t *toolHeaderCache) learn(page map[string][]mcp.HeaderParam, first, last bool) {
+// addPage adds one page to the cache. A page that is the whole list replaces the cache.
+func (t *toolHeaderCache) addPage(page map[string][]mcp.HeaderParam, first, last bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.byName == nil || first && last {

@@ -11,9 +11,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
-// trace starts the span of a call if its request is recorded. It always sends the trace context,
-// both in _meta and in headers, because some servers read only one of them.
-func (c *call) trace(ctx context.Context, params []byte) []byte {
+// startSpan starts the span of a call if its request is recorded. It always sends the trace
+// context, both in _meta and in headers, because some servers read only one of them.
+func (c *call) startSpan(ctx context.Context, params []byte) []byte {
 	c.span = trace.Start(ctx, trace.Client, c.method)
 	if sent := c.span.Context(); sent != (trace.Context{}) {
 		params = exchange.WithTraceContext(params, sent, c.span.Records())
@@ -42,15 +42,15 @@ func (c *call) trace(ctx context.Context, params []byte) []byte {
 	return params
 }
 
-// traced ends the span of the call.
-func (c *call) traced(answer *mcp.Message, err error) {
+// endSpan ends the span of the call.
+func (c *call) endSpan(reply *mcp.Message, err error) {
 	if !c.span.Records() {
 		return
 	}
 	if err != nil {
-		answer, err = answered(err, c.id)
+		reply, err = rejectionToResponse(err, c.id)
 	}
-	c.span.End(exchange.OutcomeOf(answer, c.up.fault(err)).Error)
+	c.span.End(exchange.OutcomeOf(reply, c.up.toFault(err)).Error)
 }
 
 func spanOf(ctx context.Context) peerproto.Span {
@@ -62,9 +62,9 @@ func spanOf(ctx context.Context) peerproto.Span {
 	return peerproto.Span{Unrecorded: c.Parent.Parent(), State: c.Parent.State(), Baggage: c.Baggage}
 }
 
-// hopped starts the span of an operation that another node has forwarded.
-func (r *remote) hopped(ctx context.Context, q *peerproto.Operation) (context.Context, func(error)) {
-	t, w := r.ups.o.Tracer, &q.Span
+// startSpan starts the span of an operation that another node has forwarded.
+func (r *forwarder) startSpan(ctx context.Context, q *peerproto.Operation) (context.Context, func(error)) {
+	t, w := r.ups.config.Tracer, &q.Span
 	_, span := t.Join(ctx, trace.Internal, "hop", trace.Read(w.Parent, w.State))
 	span = span.Carry(t.Accept(trace.Read(cmp.Or(w.Parent, w.Unrecorded), w.State), w.Baggage))
 	return span.In(ctx), func(err error) { span.End(exchange.OutcomeOf(nil, err).Error) }

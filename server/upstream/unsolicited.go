@@ -12,11 +12,11 @@ const (
 	unsolicitedPoll = 100 * time.Millisecond // interval between checks for a listener
 )
 
-// askUnsolicited handles a server-to-client request that belongs to no call. It
+// handleUnsolicited handles a server-to-client request that belongs to no call. It
 // forwards the request to the listening client, which may respond after it stops listening. If no
-// client is listening, askUnsolicited waits for one. Servers request roots right after
+// client is listening, handleUnsolicited waits for one. Servers request roots right after
 // initialization and may never ask again, while the client opens its stream slightly later.
-func (ch *channel) askUnsolicited(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+func (ch *channel) handleUnsolicited(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 	waiting, cancel := context.WithTimeout(ctx, unsolicitedWait)
 	defer cancel()
 	for !ch.shared {
@@ -27,22 +27,22 @@ func (ch *channel) askUnsolicited(ctx context.Context, m *mcp.Message) (*mcp.Mes
 			break
 		}
 	}
-	ch.up.metrics.askRejected()
-	return nil, ch.up.noClient(m)
+	ch.up.metrics.serverRequestRejected()
+	return nil, ch.up.noClientError(m)
 }
 
 // requeueUnsolicited requeues an unanswered roots/list request of a call as an unsolicited request,
 // and reports whether it did. The server needs the roots regardless of what happens to that call.
 func (ch *channel) requeueUnsolicited(m *mcp.Message) bool {
-	if ch == nil || ch.shared || m.Method() != mcp.RootsList || ch.broken() {
+	if ch == nil || ch.shared || m.Method() != mcp.RootsList || ch.ended() {
 		return false
 	}
-	ch.asks.take(context.Background(), m)
+	ch.serverRequests.start(context.Background(), m)
 	return true
 }
 
-// noClient returns the error for a server-to-client request that no client can receive.
-func (up *upstream) noClient(m *mcp.Message) *mcp.Error {
+// noClientError returns the error for a server-to-client request that no client can receive.
+func (up *upstream) noClientError(m *mcp.Message) *mcp.Error {
 	text := "no client is available to respond to " + m.Method()
 	if up.stdio() && up.childKey(new(Caller)).mode == modeShared {
 		text += ": clients share this process; to give each session a separate process, run: mcpraft upstreams set " + up.rec.Alias + " --isolation per_session"

@@ -83,7 +83,7 @@ type Jar struct {
 	mu       sync.Mutex
 	cookies  []cookie // longest path first
 	disabled bool
-	merged   []byte // the last input of merge
+	merged   []byte // the last input of Merge
 	changed  func(urgent bool)
 }
 
@@ -235,7 +235,7 @@ func (j *Jar) Encode(origin string) (data []byte, expires time.Time) {
 	return data, expires
 }
 
-// Merge adds the cookies in the result of encode that are newer than those in the jar. It ignores
+// Merge adds the cookies in the result of Encode that are newer than those in the jar. It ignores
 // data of another origin or version.
 func (j *Jar) Merge(origin string, data []byte) {
 	j.mu.Lock()
@@ -251,7 +251,7 @@ func (j *Jar) Merge(origin string, data []byte) {
 	now := time.Now().UnixNano()
 	for line := range strings.SplitSeq(lines, "\n") {
 		f := strings.Split(line, "\t")
-		if len(f) != 5 || !validStored(f[3], f[2]+f[4]) {
+		if len(f) != 5 || !safeInHeader(f[3], f[2]+f[4]) {
 			continue
 		}
 		c := cookie{path: f[2], name: f[3], value: f[4]}
@@ -263,9 +263,9 @@ func (j *Jar) Merge(origin string, data []byte) {
 	}
 }
 
-// validStored reports whether name is an HTTP token and text is printable ASCII, so that both are
+// safeInHeader reports whether name is an HTTP token and text is printable ASCII, so that both are
 // safe to send in a header.
-func validStored(name, text string) bool {
+func safeInHeader(name, text string) bool {
 	unprintable := func(r rune) bool { return r < ' ' || r > '~' }
 	return name != "" && !strings.ContainsAny(name, ` "(),/:;<=>?@[\]{}`) && !strings.ContainsFunc(name+text, unprintable)
 }

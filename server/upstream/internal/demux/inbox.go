@@ -17,54 +17,54 @@ const (
 // drops other messages when it is full. Any goroutine adds messages, and one goroutine consumes
 // them.
 type Inbox struct {
-	level   int            // requested log severity; 0 if none
-	listens bool           // belongs to a subscriptions/listen request
-	ask     RequestHandler // forwards requests to a listener's client; may be nil
-	filled  chan struct{}  // capacity 1; signals new messages
+	level          int            // requested log severity; 0 if none
+	isSubscription bool           // belongs to a subscriptions/listen request
+	handler        RequestHandler // forwards requests to a listener's client; may be nil
+	ready          chan struct{}  // capacity 1; signals new messages
 
 	// Guarded by Mux.mu.
-	answered     bool
-	ticks        int // ticks until it is woken; see hurry
+	hasResponse  bool
+	ticks        int // ticks until it is woken; see scheduleWake
 	older, newer *Inbox
 
-	mu       sync.Mutex
-	messages []*mcp.Message
-	held     int // in bytes
-	answer   *mcp.Message
+	mu          sync.Mutex
+	messages    []*mcp.Message
+	queuedBytes int // in bytes
+	response    *mcp.Message
 }
 
 // NewInbox returns an empty inbox that belongs to no mux.
-func NewInbox() *Inbox { return &Inbox{filled: make(chan struct{}, 1)} }
+func NewInbox() *Inbox { return &Inbox{ready: make(chan struct{}, 1)} }
 
 // Ready returns a channel that receives a value after messages have arrived.
-func (in *Inbox) Ready() <-chan struct{} { return in.filled }
+func (in *Inbox) Ready() <-chan struct{} { return in.ready }
 
 // Put queues m and reports whether there was room. An empty inbox accepts a message of any size.
 func (in *Inbox) Put(m *mcp.Message) bool {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	size := len(m.Bytes())
-	if len(in.messages) >= InboxSize || in.held > 0 && in.held+size > InboxBytes {
+	if len(in.messages) >= InboxSize || in.queuedBytes > 0 && in.queuedBytes+size > InboxBytes {
 		return false
 	}
-	in.messages, in.held = append(in.messages, m), in.held+size
+	in.messages, in.queuedBytes = append(in.messages, m), in.queuedBytes+size
 	in.wake()
 	return true
 }
 
-// end stores the final message. It ignores later calls.
-func (in *Inbox) end(m *mcp.Message) {
+// finish stores the final message. It ignores later calls.
+func (in *Inbox) finish(m *mcp.Message) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.answer == nil {
-		in.answer = m
+	if in.response == nil {
+		in.response = m
 		in.wake()
 	}
 }
 
 func (in *Inbox) wake() {
 	select {
-	case in.filled <- struct{}{}:
+	case in.ready <- struct{}{}:
 	default:
 	}
 }
@@ -72,36 +72,36 @@ func (in *Inbox) wake() {
 // Drain passes the queued messages to take, and returns the response if it has arrived.
 func (in *Inbox) Drain(take func(*mcp.Message)) *mcp.Message {
 	in.mu.Lock()
-	messages, answer := in.messages, in.answer
+	messages, reply := in.messages, in.response
 	in.messages = nil
 	in.mu.Unlock()
 	for i, m := range messages {
 		take(m)
 		messages[i] = nil
 		in.mu.Lock()
-		in.held -= len(m.Bytes())
+		in.queuedBytes -= len(m.Bytes())
 		in.mu.Unlock()
 	}
-	return answer
+	return reply
 }
 
 // result returns the response if it is a result and no message preceded it. Otherwise it returns
-// nil and leaves everything for await.
+// nil and leaves everything for Await.
 func (in *Inbox) result() *mcp.Message {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.answer == nil || in.answer.Kind() != mcp.KindResult || len(in.messages) > 0 {
+	if in.response == nil || in.response.Kind() != mcp.KindResult || len(in.messages) > 0 {
 		in.wake()
 		return nil
 	}
-	return in.answer
+	return in.response
 }
 
-// inboxes is a linked list of the inboxes of a stream's calls, in start order. Adding and removing
-// take constant time.
-type inboxes struct{ oldest, newest *Inbox }
+// inboxList is a linked list of the inboxes of a stream's calls, in start order. Adding and
+// removing take constant time.
+type inboxList struct{ oldest, newest *Inbox }
 
-func (l *inboxes) add(in *Inbox) {
+func (l *inboxList) add(in *Inbox) {
 	if in.older = l.newest; in.older == nil {
 		l.oldest = in
 	} else {
@@ -110,7 +110,7 @@ func (l *inboxes) add(in *Inbox) {
 	l.newest = in
 }
 
-func (l *inboxes) remove(in *Inbox) {
+func (l *inboxList) remove(in *Inbox) {
 	if in.older == nil {
 		l.oldest = in.newer
 	} else {

@@ -27,10 +27,10 @@ type Mux struct {
 
 	mu        sync.Mutex // never held while blocking
 	calls     map[mcp.ID]*Inbox
-	order     inboxes  // calls, oldest first
-	abandoned int      // responses that may still arrive for abandoned calls
-	ticking   bool     // see hurry
-	listeners []*Inbox // oldest first
+	order     inboxList // calls, oldest first
+	abandoned int       // responses that may still arrive for abandoned calls
+	ticking   bool      // see scheduleWake
+	listeners []*Inbox  // oldest first
 }
 
 // New returns the mux for a new stream. shared is set if its callers must not see each other's
@@ -62,7 +62,7 @@ func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 	defer x.mu.Unlock()
 	switch {
 	case m.Kind() == mcp.KindResult || m.Kind() == mcp.KindFailure:
-		return x.answered(m)
+		return x.deliverResponse(m)
 	case m.Method() == mcp.Progress:
 		if in := x.calls[ProgressToken(m)]; in != nil {
 			x.put(in, m)
@@ -70,7 +70,7 @@ func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 	case x.subscription(m) != nil:
 		in := x.subscription(m)
 		if m.Method() == mcp.Cancelled {
-			in.end(m)
+			in.finish(m)
 		} else {
 			x.put(in, m)
 		}
@@ -114,7 +114,7 @@ func (x *Mux) subscription(m *mcp.Message) *Inbox {
 		raw = mcp.Field(m.Params(), "requestId")
 	}
 	id, _ := mcp.ParseID(raw)
-	if in := x.calls[id.Number()]; in != nil && in.listens {
+	if in := x.calls[id.Number()]; in != nil && in.isSubscription {
 		return in
 	}
 	return nil
@@ -126,16 +126,16 @@ func ProgressToken(m *mcp.Message) mcp.ID {
 	return id.Number()
 }
 
-// answered delivers the response m to its call. It returns false if no call matches and no
+// deliverResponse delivers the response m to its call. It returns false if no call matches and no
 // abandoned call is still owed a response. x.mu must be held.
-func (x *Mux) answered(m *mcp.Message) bool {
+func (x *Mux) deliverResponse(m *mcp.Message) bool {
 	in := x.calls[m.ID().Number()]
 	if in == nil && m.ID() == "" && x.order.oldest == x.order.newest {
 		in = x.order.oldest
 	}
 	if in != nil {
-		in.answered = true
-		in.end(m)
+		in.hasResponse = true
+		in.finish(m)
 		return true
 	}
 	late := x.abandoned > 0
@@ -152,14 +152,15 @@ func (x *Mux) put(in *Inbox, m *mcp.Message) {
 }
 
 // Register registers a call and returns the inbox for its messages. level is the log severity that
-// the caller requested, or 0. listens is set for subscriptions/listen. The caller must call forget.
+// the caller requested, or 0. listens is set for subscriptions/listen. The caller must call
+// Unregister.
 func (x *Mux) Register(id mcp.ID, level int, listens bool) *Inbox {
 	in := NewInbox()
-	in.level, in.listens = level, listens
+	in.level, in.isSubscription = level, listens
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.calls[id] = in
-	if !in.listens {
+	if !in.isSubscription {
 		x.order.add(in)
 	}
 	return in
@@ -170,10 +171,10 @@ func (x *Mux) Unregister(id mcp.ID, in *Inbox) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	delete(x.calls, id)
-	if !in.answered {
+	if !in.hasResponse {
 		x.abandoned++
 	}
-	if !in.listens {
+	if !in.isSubscription {
 		x.order.remove(in)
 	}
 }
@@ -184,14 +185,14 @@ func (x *Mux) Await(ctx context.Context, in *Inbox, take func(*mcp.Message)) (*m
 	for {
 		var err error
 		select {
-		case <-in.filled:
+		case <-in.ready:
 		case <-x.done:
 			err = errors.Join(ErrStreamEnded, x.cause)
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
-		if answer := in.Drain(take); answer != nil {
-			return answer, nil
+		if reply := in.Drain(take); reply != nil {
+			return reply, nil
 		}
 		if err != nil {
 			return nil, err
@@ -203,7 +204,7 @@ func (x *Mux) Await(ctx context.Context, in *Inbox, take func(*mcp.Message)) (*m
 // server-to-client requests to the listener's client.
 func (x *Mux) Listen(ctx context.Context, ask RequestHandler, take func(*mcp.Message)) error {
 	in := NewInbox()
-	in.ask = ask
+	in.handler = ask
 	x.mu.Lock()
 	x.listeners = append(x.listeners, in)
 	x.mu.Unlock()
@@ -221,7 +222,7 @@ func (x *Mux) ListenerHandler() RequestHandler {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if n := len(x.listeners); n > 0 {
-		return x.listeners[n-1].ask
+		return x.listeners[n-1].handler
 	}
 	return nil
 }
@@ -229,8 +230,8 @@ func (x *Mux) ListenerHandler() RequestHandler {
 // AwaitFast waits briefly for the result of a call, and unregisters the call if the result is its
 // first message. Otherwise it consumes nothing and returns nil.
 func (x *Mux) AwaitFast(id mcp.ID, in *Inbox) *mcp.Message {
-	x.hurry(in)
-	<-in.filled
+	x.scheduleWake(in)
+	<-in.ready
 	result := in.result()
 	if result != nil {
 		x.Unregister(id, in)
@@ -238,9 +239,9 @@ func (x *Mux) AwaitFast(id mcp.ID, in *Inbox) *mcp.Message {
 	return result
 }
 
-// hurry arranges to wake in within fastWait. All calls share one timer, which runs
+// scheduleWake arranges to wake the inbox within fastWait. All calls share one timer, which runs
 // only while a call is waiting.
-func (x *Mux) hurry(in *Inbox) {
+func (x *Mux) scheduleWake(in *Inbox) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if in.ticks = 2; !x.ticking {

@@ -46,7 +46,7 @@ func TestAnAnswerBeforeTheEndOfTheStreamCounts(t *testing.T) {
 	for range 50 {
 		in, heard := NewInbox(), 0
 		in.Put(mcp.Notification(mcp.LogMessage, nil))
-		in.end(mcp.Answer("1", nil))
+		in.finish(mcp.Answer("1", nil))
 		if m, err := x.Await(t.Context(), in, func(*mcp.Message) { heard++ }); err != nil || m.ID() != "1" || heard != 1 {
 			t.Fatalf("%v, %v after %d notifications", m, err, heard)
 		}
@@ -71,7 +71,7 @@ func TestWhatBelongsToNoCallGoesToTheOldestThatIsLeft(t *testing.T) {
 			t.Errorf("after call %s has ended, call %s heard %d messages", step.ends, step.hears, heard)
 		}
 	}
-	if x.Dispatch(mcp.Failed("", &mcp.Error{Code: mcp.CodeInternal})); all["3"].answer == nil {
+	if x.Dispatch(mcp.Failed("", &mcp.Error{Code: mcp.CodeInternal})); all["3"].response == nil {
 		t.Error("an error without an id did not go to the only call")
 	}
 }

@@ -83,14 +83,14 @@ var ErrUpgrade = errors.New("the server switched protocols")
 // others. It is safe for concurrent use.
 type Client struct {
 	std          *netTransport
-	wire         *fastClient
+	fast         *fastClient
 	scheme, host string // of the URLs that the fastClient serves; "" if it serves none
 }
 
 // New returns a client. It dials nothing until the first request.
 func New(config Config) *Client {
 	to, std := config.URL, newNetTransport(&config)
-	counted := std.counted(config.Dial)
+	counted := std.countConns(config.Dial)
 	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
 		nc, err := counted(ctx, network, addr)
 		if err != nil {
@@ -99,19 +99,19 @@ func New(config Config) *Client {
 		return newSocket(nc), nil
 	}
 	if to.Scheme == "https" {
-		dial = std.secured(dial, config.TLS)
+		dial = std.withTLS(dial, config.TLS)
 	}
 	c := &Client{std: std}
-	c.wire = &fastClient{dial: std.limited(dial), addr: net.JoinHostPort(to.Hostname(), port(to)), override: config.Host, idle: newIdlePool(config.Pool)}
-	if plainHost(to.Host) && config.Proxy == nil {
+	c.fast = &fastClient{dial: std.limitDials(dial), addr: net.JoinHostPort(to.Hostname(), port(to)), hostHeader: config.Host, idle: newIdlePool(config.Pool)}
+	if simpleHost(to.Host) && config.Proxy == nil {
 		c.scheme, c.host = to.Scheme, to.Host
 	}
 	return c
 }
 
-// plainHost reports whether host can be written without encoding. Non-ASCII names are left to
+// simpleHost reports whether host can be written without encoding. Non-ASCII names are left to
 // net/http.
-func plainHost(host string) bool {
+func simpleHost(host string) bool {
 	return strings.IndexFunc(host, func(r rune) bool {
 		return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-._:[]", r)
 	}) < 0
@@ -122,7 +122,7 @@ func plainHost(host string) bool {
 // error is a *NotSentError if nothing was sent.
 func (c *Client) Send(ctx context.Context, r *Request) (res Response, err error) {
 	if c.usesFastClient(r) {
-		res, err = c.wire.send(ctx, r)
+		res, err = c.fast.send(ctx, r)
 	} else {
 		res, err = c.std.send(ctx, r)
 	}
@@ -139,7 +139,7 @@ func (c *Client) Start(r *Request, deadline time.Time) *Conn {
 	if !c.usesFastClient(r) {
 		return nil
 	}
-	return c.wire.sendFast(r, deadline)
+	return c.fast.start(r, deadline)
 }
 
 func (c *Client) usesFastClient(r *Request) bool {
@@ -151,7 +151,7 @@ func (c *Client) OpenConns() int { return int(c.std.open.Load()) }
 
 // CloseIdle closes the idle connections. Requests in flight are allowed to finish.
 func (c *Client) CloseIdle() {
-	c.wire.idle.close()
+	c.fast.idle.close()
 	c.std.transport.CloseIdleConnections()
 }
 

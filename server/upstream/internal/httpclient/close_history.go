@@ -26,7 +26,7 @@ const (
 // A closeHistory infers from closed connections how long an upstream leaves idle connections open.
 // It is safe for concurrent use.
 type closeHistory struct {
-	any atomic.Bool // a close was recorded; until then idleLimit takes no lock
+	hasCloses atomic.Bool // a close was recorded; until then idleLimit takes no lock
 
 	mu          sync.Mutex
 	early       int       // early closes that count
@@ -48,7 +48,7 @@ type closedConn struct {
 func (h *closeHistory) record(c closedConn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.any.Store(true)
+	h.hasCloses.Store(true)
 	now := time.Now()
 	if idle := now.Sub(c.idleSince); idle >= earlyClose {
 		if idle < h.timeout || !now.Before(h.timeoutEnds) {
@@ -73,7 +73,7 @@ func (h *closeHistory) record(c closedConn) {
 // idleLimit returns how long a connection may stay idle from now, at most limit. It returns 0 while
 // reuse is suspended.
 func (h *closeHistory) idleLimit(now time.Time, limit time.Duration) time.Duration {
-	if !h.any.Load() {
+	if !h.hasCloses.Load() {
 		return limit
 	}
 	h.mu.Lock()

@@ -26,21 +26,21 @@ func (a *ConnLimit) InUse() int {
 }
 
 // TryAcquire counts the connection of one call, and reports false if there is no room for it.
-func (a *ConnLimit) TryAcquire() bool { return a.take(forCall) }
+func (a *ConnLimit) TryAcquire() bool { return a.acquire(forCall) }
 
 // Release returns the connection of one call.
 func (a *ConnLimit) Release() { a.release(forCall, 1) }
 
-// A use is the category under which a connection limit counts a connection.
-type use bool
+// A connKind is the category under which a connection limit counts a connection.
+type connKind bool
 
 const (
-	forCall use = false
-	forIdle use = true
+	forCall connKind = false
+	forIdle connKind = true
 )
 
-// take counts one connection, and reports false if there is no room for it.
-func (a *ConnLimit) take(u use) bool {
+// acquire counts one connection, and reports false if there is no room for it.
+func (a *ConnLimit) acquire(u connKind) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.used >= a.size || u == forIdle && a.idle >= a.size/4 {
@@ -53,7 +53,7 @@ func (a *ConnLimit) take(u use) bool {
 }
 
 // release returns n connections.
-func (a *ConnLimit) release(u use, n int) {
+func (a *ConnLimit) release(u connKind, n int) {
 	if n == 0 {
 		return
 	}

@@ -41,7 +41,7 @@ func (res *Response) Decompress(sanitize func(string) string) {
 	}
 	for _, name := range slices.Backward(codings) {
 		res.Length = -1
-		res.Body = &decompressedBody{Closer: res.Body, from: bufio.NewReader(res.Body), coding: name, sanitize: sanitize}
+		res.Body = &decompressedBody{Closer: res.Body, source: bufio.NewReader(res.Body), coding: name, sanitize: sanitize}
 	}
 }
 
@@ -49,21 +49,21 @@ func (res *Response) Decompress(sanitize func(string) string) {
 // arrive long before its first event.
 type decompressedBody struct {
 	io.Closer
-	from     *bufio.Reader
-	coding   string
-	sanitize func(string) string
-	plain    io.Reader // nil before the first read
-	err      error     // error from open
+	source       *bufio.Reader
+	coding       string
+	sanitize     func(string) string
+	decompressor io.Reader // nil before the first read
+	err          error     // error from open
 }
 
 func (u *decompressedBody) Read(p []byte) (int, error) {
-	if u.plain == nil && u.err == nil {
-		u.plain, u.err = u.open()
+	if u.decompressor == nil && u.err == nil {
+		u.decompressor, u.err = u.open()
 	}
 	if u.err != nil {
 		return 0, u.err
 	}
-	return u.plain.Read(p)
+	return u.decompressor.Read(p)
 }
 
 var (
@@ -74,30 +74,30 @@ var (
 // open returns the decompressor. It trusts the data over the header, because some proxies
 // decompress a body without updating the header.
 func (u *decompressedBody) open() (io.Reader, error) {
-	begin, err := u.from.Peek(2)
+	begin, err := u.source.Peek(2)
 	if err != nil && len(begin) == 0 {
 		return nil, err
 	}
 	if bytes.Equal(begin, gzipMagic) {
-		return gzip.NewReader(u.from)
+		return gzip.NewReader(u.source)
 	}
 	switch u.coding {
 	case "zstd":
-		if begin, _ = u.from.Peek(len(zstdMagic)); bytes.Equal(begin, zstdMagic) {
-			return zstd.NewReader(u.from, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxZstdWindow))
+		if begin, _ = u.source.Peek(len(zstdMagic)); bytes.Equal(begin, zstdMagic) {
+			return zstd.NewReader(u.source, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(maxZstdWindow))
 		}
 	case "deflate":
 		switch {
 		case begin[0]&0x0f == 8 && len(begin) == 2 && (int(begin[0])<<8|int(begin[1]))%31 == 0:
-			return zlib.NewReader(u.from)
+			return zlib.NewReader(u.source)
 		case !startsJSON(begin):
-			return flate.NewReader(u.from), nil // old servers send raw deflate
+			return flate.NewReader(u.source), nil // old servers send raw deflate
 		}
 	case "gzip", "x-gzip":
 	default:
 		return nil, &CodingError{u.sanitize(u.coding)}
 	}
-	return u.from, nil
+	return u.source, nil
 }
 
 // startsJSON reports whether data begins like a JSON object or array.

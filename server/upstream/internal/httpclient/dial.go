@@ -45,8 +45,8 @@ func CloneTLS(base *tls.Config) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12}
 }
 
-// limited makes dial wait while maxDials others are in progress, for at most DialTimeout.
-func (c *netTransport) limited(dial DialFunc) DialFunc {
+// limitDials makes dial wait while maxDials others are in progress, for at most DialTimeout.
+func (c *netTransport) limitDials(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		select {
 		case c.dials <- struct{}{}:
@@ -60,8 +60,8 @@ func (c *netTransport) limited(dial DialFunc) DialFunc {
 	}
 }
 
-// counted wraps dial to count open connections and to mark dial errors as not sent.
-func (c *netTransport) counted(dial DialFunc) DialFunc {
+// countConns wraps dial to count open connections and to mark dial errors as not sent.
+func (c *netTransport) countConns(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if c.beforeDial != nil {
 			c.beforeDial()
@@ -77,8 +77,8 @@ func (c *netTransport) counted(dial DialFunc) DialFunc {
 	}
 }
 
-// secured wraps dial to perform a TLS handshake.
-func (c *netTransport) secured(dial DialFunc, base *tls.Config) DialFunc {
+// withTLS wraps dial to perform a TLS handshake.
+func (c *netTransport) withTLS(dial DialFunc, base *tls.Config) DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		nc, err := dial(ctx, network, addr)
 		if err != nil {

@@ -23,9 +23,9 @@ import (
 )
 
 const (
-	maxFastBody   = 64 << 10 // bytes of a request body, which is written before anything is read
-	maxInterim    = 5        // informational responses before the final one
-	maxIdleBuffer = 8 << 10  // bytes of a request buffer that an idle connection retains
+	maxFastBody      = 64 << 10 // bytes of a request body, which is written before anything is read
+	maxInformational = 5        // informational responses before the final one
+	maxIdleBuffer    = 8 << 10  // bytes of a request buffer that an idle connection retains
 )
 
 // A fastClient is an HTTP/1.1 client for one host, with or without TLS. The caller writes and reads
@@ -39,55 +39,55 @@ const (
 // An idle connection expires at the earliest of: keepAlive, one second before the timeout that the
 // upstream has announced, and half of the idle time after which the upstream was seen to close one.
 type fastClient struct {
-	dial     DialFunc // returns a *socket, or a *tls.Conn over one
-	addr     string   // host:port
-	override string   // the Host header; "" means the host of the URL
+	dial       DialFunc // returns a *socket, or a *tls.Conn over one
+	addr       string   // host:port
+	hostHeader string   // the Host header; "" means the host of the URL
 
 	idle   *idlePool
 	closes closeHistory
 }
 
-// A Conn is a connection that carries one exchange at a time. Only abort may be called from
-// another goroutine.
+// A Conn is a connection that carries one exchange at a time. Only its abort method may be called
+// from another goroutine.
 type Conn struct {
-	w      *fastClient
-	nc     net.Conn // socket, or TLS over it
-	socket *socket
-	r      *bufio.Reader // nil between responses; see awaitResponse
-	first  []byte        // read before r was attached
-	one    [1]byte       // backs first
-	keys   []string
+	client     *fastClient
+	nc         net.Conn // socket, or TLS over it
+	socket     *socket
+	r          *bufio.Reader // nil between responses; see awaitResponse
+	prefetched []byte        // read before r was attached
+	oneByte    [1]byte       // backs first
+	keys       []string
 
-	opened    time.Time
-	responses int
-	since     time.Time // when the last response arrived
-	until     time.Time // when it expires if it is idle
-	heard     bool      // a byte of the current response has arrived
-	left      int       // bytes that the response head may still have; negative while a body is read
+	opened          time.Time
+	responses       int
+	idleSince       time.Time // when the last response arrived
+	expires         time.Time // when it expires if it is idle
+	responseStarted bool      // a byte of the current response has arrived
+	headBytesLeft   int       // bytes that the response head may still have; negative while a body is read
 }
 
 var (
-	errLargeHead = errors.New("the response headers exceed the size limit")
-	errInterim   = errors.New("too many informational responses")
+	errLargeHead            = errors.New("the response headers exceed the size limit")
+	errTooManyInformational = errors.New("too many informational responses")
 )
 
 // Read reads from the network for c.r, and enforces the size limit of the response head.
 func (c *Conn) Read(p []byte) (int, error) {
 	switch {
-	case len(c.first) > 0:
-		n := copy(p, c.first)
-		c.first = nil
+	case len(c.prefetched) > 0:
+		n := copy(p, c.prefetched)
+		c.prefetched = nil
 		more, _ := c.readBuffered(p[n:]) // the next read repeats an error
-		c.left -= more
+		c.headBytesLeft -= more
 		return n + more, nil
-	case c.left == 0:
+	case c.headBytesLeft == 0:
 		return 0, errLargeHead
-	case c.left > 0:
-		n, err := c.nc.Read(p[:min(len(p), c.left)])
-		c.left -= n
-		c.heard = c.heard || n > 0
+	case c.headBytesLeft > 0:
+		n, err := c.nc.Read(p[:min(len(p), c.headBytesLeft)])
+		c.headBytesLeft -= n
+		c.responseStarted = c.responseStarted || n > 0
 		if err != nil && !c.socket.sent && errors.Is(err, kept.ErrLeft) {
-			c.closedByUpstream(false)
+			c.recordClose(false)
 		}
 		return n, err
 	}
@@ -110,10 +110,10 @@ var readers = sync.Pool{New: func() any { return bufio.NewReaderSize(nil, readBu
 func (c *Conn) awaitResponse() error {
 	if c.r == nil {
 		if _, secure := c.nc.(*tls.Conn); secure {
-			if n, err := c.Read(c.one[:]); n == 0 {
+			if n, err := c.Read(c.oneByte[:]); n == 0 {
 				return cmp.Or(err, io.ErrNoProgress)
 			}
-			c.first = c.one[:]
+			c.prefetched = c.oneByte[:]
 		}
 		c.r = readers.Get().(*bufio.Reader)
 		c.r.Reset(c)
@@ -122,9 +122,9 @@ func (c *Conn) awaitResponse() error {
 	return err
 }
 
-// closedByUpstream records that the upstream has closed c; lost is set if that cost a request.
-func (c *Conn) closedByUpstream(lost bool) {
-	c.w.closes.record(closedConn{opened: c.opened, idleSince: c.since, lostFirstReuse: lost && c.responses == 1})
+// recordClose records that the upstream has closed c; lost is set if that cost a request.
+func (c *Conn) recordClose(lost bool) {
+	c.client.closes.record(closedConn{opened: c.opened, idleSince: c.idleSince, lostFirstReuse: lost && c.responses == 1})
 }
 
 // abort interrupts any read or write.
@@ -140,17 +140,17 @@ func (c *Conn) Close() {
 
 func (w *fastClient) send(ctx context.Context, r *Request) (Response, error) {
 	for first := true; ; first = false {
-		c, used, err := w.take(ctx, r, first)
+		c, used, err := w.connFor(ctx, r, first)
 		if err != nil {
 			return Response{}, err
 		}
 		if used {
-			_ = c.socket.SetDeadline(time.Time{}) // clear the deadline from sendFast
+			_ = c.socket.SetDeadline(time.Time{}) // clear the deadline from start
 		}
 		stop := context.AfterFunc(ctx, c.abort)
 		res, err := c.exchange(r)
 		if err == nil {
-			return w.response(ctx, c, stop, res), nil
+			return w.newResponse(ctx, c, stop, res), nil
 		}
 		stop()
 		c.Close()
@@ -163,19 +163,19 @@ func (w *fastClient) send(ctx context.Context, r *Request) (Response, error) {
 		if _, unsent := errors.AsType[*NotSentError](err); unsent {
 			continue
 		}
-		if c.heard {
+		if c.responseStarted {
 			return Response{}, err
 		}
-		c.closedByUpstream(true)
+		c.recordClose(true)
 		if !r.Idempotent {
 			return Response{}, err
 		}
 	}
 }
 
-// take returns a connection for r. The first attempt uses the connection that r was already sent
-// on, or an idle one. Otherwise take dials.
-func (w *fastClient) take(ctx context.Context, r *Request, first bool) (c *Conn, used bool, err error) {
+// connFor returns a connection for r. The first attempt uses the connection that r was already sent
+// on, or an idle one. Otherwise connFor dials.
+func (w *fastClient) connFor(ctx context.Context, r *Request, first bool) (c *Conn, used bool, err error) {
 	if c = r.Conn; first && c == nil {
 		c = w.idle.pop()
 	}
@@ -186,7 +186,7 @@ func (w *fastClient) take(ctx context.Context, r *Request, first bool) (c *Conn,
 	if err != nil {
 		return nil, false, err
 	}
-	c = &Conn{w: w, nc: nc, opened: time.Now()}
+	c = &Conn{client: w, nc: nc, opened: time.Now()}
 	if secure, ok := nc.(*tls.Conn); ok {
 		nc = secure.NetConn()
 	}
@@ -205,17 +205,17 @@ var methods = map[string]*http.Request{
 // exchange sends the request, unless it is already in flight, and reads the response head.
 func (c *Conn) exchange(r *Request) (*http.Response, error) {
 	if r.Conn != c {
-		if err := c.compose(r); err != nil {
+		if err := c.queueRequest(r); err != nil {
 			return nil, &NotSentError{Err: err}
 		}
 	}
-	defer func() { c.left = -1 }()
+	defer func() { c.headBytesLeft = -1 }()
 	if err := c.awaitResponse(); err == io.EOF {
 		return nil, io.ErrUnexpectedEOF
 	} else if err != nil {
 		return nil, err
 	}
-	for range maxInterim {
+	for range maxInformational {
 		res, err := http.ReadResponse(c.r, methods[r.Method])
 		if err == nil && res.StatusCode == http.StatusSwitchingProtocols {
 			return nil, ErrUpgrade
@@ -224,20 +224,20 @@ func (c *Conn) exchange(r *Request) (*http.Response, error) {
 			return res, err
 		}
 	}
-	return nil, errInterim
+	return nil, errTooManyInformational
 }
 
 // requestBuffers holds the buffers in which requests are assembled.
 var requestBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// compose queues r, which the next read sends.
-func (c *Conn) compose(r *Request) error {
-	c.heard, c.left = false, maxHeaderBytes
+// queueRequest queues r, which the next read sends.
+func (c *Conn) queueRequest(r *Request) error {
+	c.responseStarted, c.headBytesLeft = false, maxHeaderBytes
 	buffer := requestBuffers.Get().(*[]byte)
 	defer requestBuffers.Put(buffer)
 	out := append(append((*buffer)[:0], r.Method...), ' ')
 	out = append(append(out, r.URL.RequestURI()...), " HTTP/1.1\r\nHost: "...)
-	out = append(append(out, cmp.Or(c.w.override, r.URL.Host)...), "\r\n"...)
+	out = append(append(out, cmp.Or(c.client.hostHeader, r.URL.Host)...), "\r\n"...)
 	header := r.headers()
 	c.keys = c.keys[:0]
 	for key := range header {
@@ -258,36 +258,36 @@ func (c *Conn) compose(r *Request) error {
 		out = append(strconv.AppendInt(out, int64(len(r.Body)), 10), "\r\n"...)
 	}
 	out = append(append(out, "\r\n"...), r.Body...)
-	c.socket.check, c.socket.sent = c.responses > 0, false
+	c.socket.checkIdle, c.socket.sent = c.responses > 0, false
 	_, err := c.nc.Write(out)
 	*buffer = out
 	return err
 }
 
-// response wraps res. The connection returns to the pool at the end of the body.
-func (w *fastClient) response(ctx context.Context, c *Conn, stop func() bool, res *http.Response) Response {
-	b := &fastBody{ctx: ctx, c: c, from: res.Body, stop: stop, keep: w.stays(c, res.Header.Get("Keep-Alive")) && !res.Close}
+// newResponse wraps res. The connection returns to the pool at the end of the body.
+func (w *fastClient) newResponse(ctx context.Context, c *Conn, stop func() bool, res *http.Response) Response {
+	b := &fastBody{ctx: ctx, c: c, source: res.Body, stop: stop, reusable: w.recordResponse(c, res.Header.Get("Keep-Alive")) && !res.Close}
 	if res.ContentLength == 0 {
 		b.release(true)
 	}
 	return Response{Status: res.StatusCode, Header: res.Header, Length: res.ContentLength, Body: b, raw: b}
 }
 
-// stays records a response with the given Keep-Alive header, sets the expiry of c, and reports
-// whether c can be reused.
-func (w *fastClient) stays(c *Conn, keepAlive string) bool {
-	c.since = time.Now()
+// recordResponse records a response with the given Keep-Alive header, sets the expiry of c, and
+// reports whether c can be reused.
+func (w *fastClient) recordResponse(c *Conn, keepAlive string) bool {
+	c.idleSince = time.Now()
 	c.responses++
-	idle := w.closes.idleLimit(c.since, w.idle.config.KeepAlive)
-	if announced, ok := announcedIdle(keepAlive); ok {
+	idle := w.closes.idleLimit(c.idleSince, w.idle.config.KeepAlive)
+	if announced, ok := parseKeepAlive(keepAlive); ok {
 		idle = min(idle, announced-time.Second)
 	}
-	c.until = c.since.Add(idle)
-	return c.socket.turn != nil && idle > 0
+	c.expires = c.idleSince.Add(idle)
+	return c.socket.raw != nil && idle > 0
 }
 
-// announcedIdle parses the idle timeout in a Keep-Alive header.
-func announcedIdle(value string) (time.Duration, bool) {
+// parseKeepAlive parses the idle timeout in a Keep-Alive header.
+func parseKeepAlive(value string) (time.Duration, bool) {
 	if value == "" {
 		return 0, false
 	}
@@ -302,18 +302,18 @@ func announcedIdle(value string) (time.Duration, bool) {
 
 // A fastBody is a response body that owns its connection.
 type fastBody struct {
-	ctx  context.Context
-	c    *Conn // nil after release
-	from io.ReadCloser
-	stop func() bool
-	keep bool
+	ctx      context.Context
+	c        *Conn // nil after release
+	source   io.ReadCloser
+	stop     func() bool
+	reusable bool
 }
 
 func (b *fastBody) Read(p []byte) (int, error) {
 	if b.c == nil {
 		return 0, io.EOF
 	}
-	n, err := b.from.Read(p)
+	n, err := b.source.Read(p)
 	switch {
 	case err == nil:
 	case err == io.EOF:
@@ -356,7 +356,7 @@ func (b *fastBody) Close() error {
 		return nil
 	}
 	b.c.socket.mode = bufferedOnly
-	_, err := io.Copy(io.Discard, b.from)
+	_, err := io.Copy(io.Discard, b.source)
 	b.release(err == nil)
 	return nil
 }
@@ -366,17 +366,17 @@ func (b *fastBody) release(complete bool) {
 	c := b.c
 	b.c = nil
 	untouched := b.stop()
-	c.done(complete && untouched && b.keep)
+	c.finishExchange(complete && untouched && b.reusable)
 }
 
-// done ends an exchange. It pools c if keep is set and the upstream has sent nothing after the
-// response, and otherwise closes c.
-func (c *Conn) done(keep bool) {
+// finishExchange ends an exchange. It pools c if keep is set and the upstream has sent nothing
+// after the response, and otherwise closes c.
+func (c *Conn) finishExchange(keep bool) {
 	keep = keep && c.nothingBuffered()
 	c.r.Reset(nil)
 	readers.Put(c.r)
 	if c.r = nil; keep {
-		c.w.idle.put(c)
+		c.client.idle.put(c)
 	} else {
 		c.Close()
 	}
@@ -388,22 +388,22 @@ func (c *Conn) nothingBuffered() bool {
 	if c.r.Buffered() > 0 {
 		return false
 	}
-	_, err := c.readBuffered(c.one[:])
+	_, err := c.readBuffered(c.oneByte[:])
 	if err == io.EOF {
-		c.closedByUpstream(false)
+		c.recordClose(false)
 	}
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// sendFast sends r on an idle connection, with the deadline until. It returns nil if r was not
+// start sends r on an idle connection, with the deadline until. It returns nil if r was not
 // sent.
-func (w *fastClient) sendFast(r *Request, until time.Time) *Conn {
+func (w *fastClient) start(r *Request, until time.Time) *Conn {
 	c := w.idle.pop()
 	if c == nil {
 		return nil
 	}
 	_ = c.socket.SetDeadline(until)
-	if c.compose(r) == nil {
+	if c.queueRequest(r) == nil {
 		if c.awaitResponse() == nil || c.socket.sent {
 			return c // an error after sending recurs on the next read
 		}
@@ -415,7 +415,7 @@ func (w *fastClient) sendFast(r *Request, until time.Time) *Conn {
 // A PeekedResponse is a complete response that is still in the buffer of its connection.
 type PeekedResponse struct {
 	Body []byte // valid until the connection is used again
-	head plainHead
+	head simpleHead
 }
 
 // Peek returns the response to a request that Start sent, without consuming it. ok is false unless
@@ -426,7 +426,7 @@ func (c *Conn) Peek() (res PeekedResponse, ok bool) {
 		return res, false
 	}
 	buffered, _ := c.r.Peek(c.r.Buffered())
-	head, ok := readPlainHead(buffered)
+	head, ok := parseSimpleHead(buffered)
 	if !ok {
 		return res, false
 	}
@@ -442,5 +442,5 @@ func (c *Conn) Peek() (res PeekedResponse, ok bool) {
 func (c *Conn) Consume(res PeekedResponse, jar *cookiejar.Jar, from *url.URL) {
 	jar.Store(from, res.head.cookies)
 	_, _ = c.r.Discard(res.head.size + res.head.length)
-	c.done(c.w.stays(c, res.head.keepAlive))
+	c.finishExchange(c.client.recordResponse(c, res.head.keepAlive))
 }

@@ -36,13 +36,13 @@ func newIdlePool(config PoolConfig) *idlePool {
 func (p *idlePool) pop() *Conn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	defer p.releaseSince(len(p.conns))
+	defer p.releaseRemoved(len(p.conns))
 	now := time.Now()
 	for last := len(p.conns) - 1; last >= 0; last-- {
 		c := p.conns[last]
 		p.conns[last] = nil
 		p.conns = p.conns[:last]
-		if now.Before(c.until) {
+		if now.Before(c.expires) {
 			return c
 		}
 		c.Close()
@@ -55,7 +55,7 @@ func (p *idlePool) put(c *Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	n := len(p.conns)
-	if p.closed || n >= p.config.Size || n >= p.config.Guaranteed && !p.config.Limit.take(forIdle) {
+	if p.closed || n >= p.config.Size || n >= p.config.Guaranteed && !p.config.Limit.acquire(forIdle) {
 		c.Close()
 		return
 	}
@@ -69,10 +69,10 @@ func (p *idlePool) put(c *Conn) {
 func (p *idlePool) expire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	defer p.releaseSince(len(p.conns))
+	defer p.releaseRemoved(len(p.conns))
 	now := time.Now()
 	p.conns = slices.DeleteFunc(p.conns, func(c *Conn) bool {
-		if now.Before(c.until) {
+		if now.Before(c.expires) {
 			return false
 		}
 		c.Close()
@@ -87,7 +87,7 @@ func (p *idlePool) expire() {
 func (p *idlePool) close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	defer p.releaseSince(len(p.conns))
+	defer p.releaseRemoved(len(p.conns))
 	p.closed = true
 	p.sweep.Stop()
 	for _, c := range p.conns {
@@ -96,8 +96,8 @@ func (p *idlePool) close() {
 	p.conns = nil
 }
 
-// releaseSince updates the node's connection limit for the connections removed since the pool had
+// releaseRemoved updates the node's connection limit for the connections removed since the pool had
 // the size before. p.mu must be held.
-func (p *idlePool) releaseSince(before int) {
+func (p *idlePool) releaseRemoved(before int) {
 	p.config.Limit.release(forIdle, max(before-max(len(p.conns), p.config.Guaranteed), 0))
 }

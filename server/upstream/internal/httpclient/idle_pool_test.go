@@ -15,7 +15,7 @@ func TestIdleConnectionsOfAllUpstreamsShareALimit(t *testing.T) {
 			p := newIdlePool(PoolConfig{Size: 1024, Guaranteed: guaranteed, Limit: extra, KeepAlive: time.Minute})
 			for range 2000 {
 				nc, _ := net.Pipe()
-				p.put(&Conn{nc: nc, socket: newSocket(nc), until: time.Now().Add(time.Second)})
+				p.put(&Conn{nc: nc, socket: newSocket(nc), expires: time.Now().Add(time.Second)})
 			}
 			return p
 		}

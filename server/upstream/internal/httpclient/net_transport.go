@@ -19,7 +19,7 @@ import (
 type netTransport struct {
 	transport  kept.Transport
 	proxied    bool
-	override   string // the Host header; "" means the host of the URL
+	hostHeader string // the Host header; "" means the host of the URL
 	open       atomic.Int64
 	beforeDial func()        // may be nil
 	dials      chan struct{} // one element for each dial in progress
@@ -27,13 +27,13 @@ type netTransport struct {
 
 // newNetTransport returns the transport for config.
 func newNetTransport(config *Config) *netTransport {
-	c := &netTransport{override: config.Host, beforeDial: config.BeforeDial, dials: make(chan struct{}, maxDials)}
+	c := &netTransport{hostHeader: config.Host, beforeDial: config.BeforeDial, dials: make(chan struct{}, maxDials)}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
-	dial := kept.Dial(c.counted(config.Dial))
+	dial := kept.Dial(c.countConns(config.Dial))
 	c.transport = kept.Transport{Transport: &http.Transport{
 		DialContext:            dial,
-		DialTLSContext:         c.secured(dial, config.TLS),
+		DialTLSContext:         c.withTLS(dial, config.TLS),
 		Protocols:              protocols,
 		DisableCompression:     true, // no hidden decompression: count the bytes as received
 		MaxIdleConns:           config.Pool.Guaranteed,
@@ -44,18 +44,18 @@ func newNetTransport(config *Config) *netTransport {
 		ReadBufferSize:         readBufferBytes,
 	}}
 	if config.Proxy != nil {
-		dial = kept.Dial(c.counted(config.DialProxy))
-		c.transport.DialContext, c.transport.DialTLSContext = dial, c.secured(dial, config.ProxyTLS) // the upstream's settings are not for the proxy
-		c.transport.Proxy, c.transport.OnProxyConnectResponse = http.ProxyURL(config.Proxy), tunnelled
+		dial = kept.Dial(c.countConns(config.DialProxy))
+		c.transport.DialContext, c.transport.DialTLSContext = dial, c.withTLS(dial, config.ProxyTLS) // the upstream's settings are not for the proxy
+		c.transport.Proxy, c.transport.OnProxyConnectResponse = http.ProxyURL(config.Proxy), checkConnectResponse
 		c.transport.TLSClientConfig, c.transport.TLSHandshakeTimeout = config.TLS, HandshakeTimeout
 		c.proxied = true
 	}
-	c.transport.DialContext, c.transport.DialTLSContext = c.limited(c.transport.DialContext), c.limited(c.transport.DialTLSContext)
+	c.transport.DialContext, c.transport.DialTLSContext = c.limitDials(c.transport.DialContext), c.limitDials(c.transport.DialTLSContext)
 	return c
 }
 
-// tunnelled returns an error if a proxy rejects a CONNECT request.
-func tunnelled(_ context.Context, _ *url.URL, _ *http.Request, res *http.Response) error {
+// checkConnectResponse returns an error if a proxy rejects a CONNECT request.
+func checkConnectResponse(_ context.Context, _ *url.URL, _ *http.Request, res *http.Response) error {
 	if res.StatusCode == http.StatusOK {
 		return nil
 	}
@@ -72,27 +72,27 @@ func (e *ProxyError) Error() string {
 	return fmt.Sprintf("the proxy in HTTPS_PROXY responded with HTTP %d", e.status)
 }
 
-// blank is the template for requests.
-var blank = &http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
+// requestTemplate is the template for requests.
+var requestTemplate = &http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
 
 func (c *netTransport) send(ctx context.Context, r *Request) (Response, error) {
 	if !c.proxied {
-		return c.sendDirectly(ctx, r)
+		return c.roundTrip(ctx, r)
 	}
 	connected := false // to the upstream, through a tunnel if needed
 	trace := httptrace.ClientTrace{GetConn: func(string) { connected = false }, GotConn: func(httptrace.GotConnInfo) { connected = true }}
-	res, err := c.sendDirectly(httptrace.WithClientTrace(ctx, &trace), r)
+	res, err := c.roundTrip(httptrace.WithClientTrace(ctx, &trace), r)
 	if err != nil && !connected {
 		return Response{}, &NotSentError{Err: err}
 	}
 	return res, err
 }
 
-func (c *netTransport) sendDirectly(ctx context.Context, r *Request) (Response, error) {
+func (c *netTransport) roundTrip(ctx context.Context, r *Request) (Response, error) {
 	body, sending := newNetBody(ctx)
-	req := blank.WithContext(sending) // a copy
-	req.Method, req.URL, req.Host, req.Header = r.Method, r.URL, cmp.Or(c.override, r.URL.Host), r.headers()
-	if c.proxied && c.override != "" && r.URL.Scheme == "http" {
+	req := requestTemplate.WithContext(sending) // a copy
+	req.Method, req.URL, req.Host, req.Header = r.Method, r.URL, cmp.Or(c.hostHeader, r.URL.Host), r.headers()
+	if c.proxied && c.hostHeader != "" && r.URL.Scheme == "http" {
 		// net/http would ask the proxy to connect to the override.
 		req.URL = &url.URL{Scheme: "http", Host: r.URL.Host, Opaque: "//" + r.URL.Host + r.URL.RequestURI()}
 	}
@@ -108,13 +108,13 @@ func (c *netTransport) sendDirectly(ctx context.Context, r *Request) (Response, 
 		body.release()
 		return Response{}, err
 	}
-	body.from = res.Body
+	body.source = res.Body
 	return Response{Status: res.StatusCode, Header: res.Header, Length: res.ContentLength, Body: body, raw: body}, nil
 }
 
 // A netBody makes a response body of net/http detachable.
 type netBody struct {
-	from   io.ReadCloser
+	source io.ReadCloser
 	cancel context.CancelCauseFunc // ends the exchange
 	stop   func() bool             // unbinds the context that calls cancel
 	ended  bool
@@ -147,14 +147,14 @@ func (b *netBody) detach(ctx context.Context) bool {
 func (b *netBody) finished() bool { return b.ended }
 
 func (b *netBody) Read(p []byte) (int, error) {
-	n, err := b.from.Read(p)
+	n, err := b.source.Read(p)
 	b.ended = err != nil
 	return n, err
 }
 
 func (b *netBody) Close() error {
 	defer b.release()
-	return b.from.Close()
+	return b.source.Close()
 }
 
 func (b *netBody) release() {

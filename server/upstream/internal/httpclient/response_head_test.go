@@ -26,7 +26,7 @@ func FuzzAPlainAnswerIsWhatNetHTTPReads(f *testing.F) {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, wire []byte) {
-		got, ok := readPlainHead(wire)
+		got, ok := parseSimpleHead(wire)
 		if !ok || len(wire) < got.size+got.length {
 			return
 		}

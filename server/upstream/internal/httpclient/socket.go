@@ -15,14 +15,14 @@ import (
 // read that hits the fast path's deadline can be repeated later.
 type socket struct {
 	net.Conn
-	turn     *kept.Turn // nil if the connection cannot be checked, and so cannot be reused
+	raw      *kept.Turn // nil if the connection cannot be checked, and so cannot be reused
 	queueing bool       // set after the TLS handshake
 
-	queue   []byte
-	flushed int  // bytes of queue that were written
-	check   bool // the connection was idle: check it before the first write
-	sent    bool // a byte of the current request was written
-	mode    readMode
+	queue     []byte
+	flushed   int  // bytes of queue that were written
+	checkIdle bool // the connection was idle: check it before the first write
+	sent      bool // a byte of the current request was written
+	mode      readMode
 }
 
 // A readMode limits how far socket.Read goes for data. If there is none, Read returns
@@ -35,7 +35,7 @@ const (
 	bufferedOnly          // no data, so that callers see only what is buffered above the socket
 )
 
-func newSocket(nc net.Conn) *socket { return &socket{Conn: nc, turn: kept.NewTurn(nc)} }
+func newSocket(nc net.Conn) *socket { return &socket{Conn: nc, raw: kept.NewTurn(nc)} }
 
 // Write queues p after the handshake, and otherwise writes it.
 func (s *socket) Write(p []byte) (int, error) {
@@ -49,16 +49,16 @@ func (s *socket) Write(p []byte) (int, error) {
 // Read sends what is queued and then reads. It returns a *NotSentError if it fails before any byte
 // of the current request was written.
 func (s *socket) Read(p []byte) (int, error) {
-	if s.mode == nonblocking && s.turn != nil {
-		if n := s.turn.ReadReady(p); n > 0 {
+	if s.mode == nonblocking && s.raw != nil {
+		if n := s.raw.ReadReady(p); n > 0 {
 			return n, nil
 		}
 	}
 	if s.mode != blocking {
 		return 0, os.ErrDeadlineExceeded
 	}
-	if len(s.queue) > 0 && s.turn != nil {
-		written, n, err := s.turn.Take(s.queue[s.flushed:], p, s.check && !s.sent)
+	if len(s.queue) > 0 && s.raw != nil {
+		written, n, err := s.raw.Take(s.queue[s.flushed:], p, s.checkIdle && !s.sent)
 		if err == kept.ErrLeft { //nolint:errorlint // it is never wrapped
 			return 0, &NotSentError{Err: err}
 		}
@@ -90,7 +90,7 @@ func (s *socket) advance(n int) {
 
 // sendQueued writes as much of the queue as fits without blocking.
 func (s *socket) sendQueued() {
-	if s.turn != nil {
-		s.turn.Offer(s.queue[s.flushed:])
+	if s.raw != nil {
+		s.raw.Offer(s.queue[s.flushed:])
 	}
 }

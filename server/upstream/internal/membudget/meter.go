@@ -62,30 +62,30 @@ func (m *Meter) Release() {
 	}
 }
 
-// A Reader charges the bytes that it reads to the budget. The caller must call settle after
+// A Reader charges the bytes that it reads to the budget. The caller must call Release after
 // passing on each message.
 type Reader struct {
-	ctx   context.Context
-	from  io.Reader
-	meter *Meter
-	read  int64 // bytes read since settle
+	ctx    context.Context
+	source io.Reader
+	meter  *Meter
+	read   int64 // bytes read since Release
 
 	// Persistent is set if an exhausted budget must not end the stream, because that would end a
-	// session or a process. The first grain bytes of each message are then free, and a line that
+	// session or a process. The first MaxRead bytes of each message are then free, and a line that
 	// gets no memory is truncated.
 	Persistent bool
-	Truncated  bool // a line was truncated since settle
+	Truncated  bool // a line was truncated since Release
 }
 
-// NewReader returns a reader that charges m for the bytes that it reads from from. ctx
+// NewReader returns a reader that charges m for the bytes that it reads from source. ctx
 // bounds each wait for memory.
-func NewReader(ctx context.Context, from io.Reader, m *Meter) *Reader {
-	return &Reader{ctx: ctx, from: from, meter: m}
+func NewReader(ctx context.Context, source io.Reader, m *Meter) *Reader {
+	return &Reader{ctx: ctx, source: source, meter: m}
 }
 
 // Read implements io.Reader.
 func (r *Reader) Read(p []byte) (int, error) {
-	n, err := r.from.Read(p[:min(len(p), MaxRead)])
+	n, err := r.source.Read(p[:min(len(p), MaxRead)])
 	r.read += int64(n)
 	short := r.read - r.meter.acquired
 	if r.Persistent {
@@ -94,7 +94,7 @@ func (r *Reader) Read(p []byte) (int, error) {
 	if short <= 0 {
 		return n, err
 	}
-	// Thousands of streams may hold only a keep-alive comment, so the first draws are small.
+	// Thousands of streams may hold only a keep-alive comment, so the first charges are small.
 	step := min(max(r.meter.acquired, InitialSize), MaxRead)
 	failed := r.meter.Acquire(r.ctx, (short+step-1)/step*step)
 	switch {
@@ -102,15 +102,15 @@ func (r *Reader) Read(p []byte) (int, error) {
 		return n, err
 	case r.Persistent && errors.Is(failed, ErrExhausted):
 		r.read, r.Truncated = 0, true
-		return r.skip(p, n, err)
+		return r.skipLine(p, n, err)
 	default:
 		return 0, failed
 	}
 }
 
-// skip discards the rest of the current line, of which p holds n bytes. It leaves in p the bytes
-// from the line terminator onward.
-func (r *Reader) skip(p []byte, n int, err error) (int, error) {
+// skipLine discards the rest of the current line, of which p holds n bytes. It leaves in p the
+// bytes from the line terminator onward.
+func (r *Reader) skipLine(p []byte, n int, err error) (int, error) {
 	for {
 		if end := bytes.IndexAny(p[:n], "\r\n"); end >= 0 {
 			return copy(p, p[end:n]), err
@@ -118,7 +118,7 @@ func (r *Reader) skip(p []byte, n int, err error) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		n, err = r.from.Read(p[:min(len(p), MaxRead)])
+		n, err = r.source.Read(p[:min(len(p), MaxRead)])
 	}
 }
 
@@ -128,9 +128,9 @@ func (r *Reader) Release() {
 	r.meter.Release()
 }
 
-// ReadAll appends the rest of from to first, up to limit bytes, and charges the memory to the
+// ReadAll appends the rest of source to first, up to limit bytes, and charges the memory to the
 // budget. length is the declared size, or -1 if unknown. It guides allocation but is not trusted.
-func ReadAll(ctx context.Context, m *Meter, first []byte, from io.Reader, length, limit int64) ([]byte, error) {
+func ReadAll(ctx context.Context, m *Meter, first []byte, source io.Reader, length, limit int64) ([]byte, error) {
 	if length > limit {
 		return nil, tooLarge(length, limit)
 	}
@@ -143,7 +143,7 @@ func ReadAll(ctx context.Context, m *Meter, first []byte, from io.Reader, length
 			}
 			data = grown
 		}
-		n, err := from.Read(data[len(data):cap(data)])
+		n, err := source.Read(data[len(data):cap(data)])
 		data = data[:len(data)+n]
 		if int64(len(data)) > limit {
 			return nil, tooLarge(-1, limit)

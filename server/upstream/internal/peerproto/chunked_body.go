@@ -19,8 +19,8 @@ const (
 )
 
 const (
-	partBytes        = 2 << 20 // chunk size
-	inlineMost       = 3 << 20 // larger bodies are chunked
+	chunkBytes       = 2 << 20 // chunk size
+	maxInlineBody    = 3 << 20 // larger bodies are chunked
 	maxChunkedBodies = 64      // incomplete or unconsumed bodies from other nodes
 	chunkedBodyTTL   = 30 * time.Second
 )
@@ -30,9 +30,9 @@ type chunkedBodies struct {
 	budget  membudget.Budget
 	maxSize int // of one body, in bytes
 
-	mu   sync.Mutex
-	last uint64
-	come map[chunkedBodyKey]*chunkedBody
+	mu         sync.Mutex
+	lastNumber uint64
+	pending    map[chunkedBodyKey]*chunkedBody
 }
 
 type chunkedBodyKey struct {
@@ -41,28 +41,28 @@ type chunkedBodyKey struct {
 }
 
 type chunkedBody struct {
-	meter membudget.Meter
-	data  []byte
-	size  int
-	life  *time.Timer
+	meter  membudget.Meter
+	data   []byte
+	size   int
+	expiry *time.Timer
 }
 
-// pack encodes v as a request or response body for node. If v is too large for one frame, pack
-// sends it ahead in chunks and returns a reference.
-func (e *Endpoint) pack(ctx context.Context, node string, v any) ([]byte, error) {
+// encodeBody encodes v as a request or response body for node. If v is too large for one frame,
+// encodeBody sends it ahead in chunks and returns a reference.
+func (e *Endpoint) encodeBody(ctx context.Context, node string, v any) ([]byte, error) {
 	data, err := record.Encode(v)
 	if err != nil {
 		return nil, err
 	}
-	if len(data) <= inlineMost {
+	if len(data) <= maxInlineBody {
 		return append(append(make([]byte, 0, len(data)+1), bodyInline), data...), nil
 	}
 	e.chunkedBodies.mu.Lock()
-	e.chunkedBodies.last++
-	number := e.chunkedBodies.last
+	e.chunkedBodies.lastNumber++
+	number := e.chunkedBodies.lastNumber
 	e.chunkedBodies.mu.Unlock()
-	for at := 0; at < len(data); at += partBytes {
-		p := Chunk{Body: number, Offset: at, Size: len(data), Data: data[at:min(at+partBytes, len(data))]}
+	for at := 0; at < len(data); at += chunkBytes {
+		p := Chunk{Body: number, Offset: at, Size: len(data), Data: data[at:min(at+chunkBytes, len(data))]}
 		body, err := record.Encode(&p)
 		if err != nil {
 			return nil, err
@@ -74,8 +74,8 @@ func (e *Endpoint) pack(ctx context.Context, node string, v any) ([]byte, error)
 	return binary.BigEndian.AppendUint64([]byte{bodyChunked}, number), nil
 }
 
-// unpack is the inverse of pack. The data is valid until release is called.
-func (e *Endpoint) unpack(node string, body []byte) (data []byte, release func(), err error) {
+// resolveBody is the inverse of encodeBody. The data is valid until release is called.
+func (e *Endpoint) resolveBody(node string, body []byte) (data []byte, release func(), err error) {
 	switch {
 	case len(body) > 0 && body[0] == bodyInline:
 		return body[1:], func() {}, nil
@@ -89,10 +89,10 @@ func (e *Endpoint) unpack(node string, body []byte) (data []byte, release func()
 func (p *chunkedBodies) take(k chunkedBodyKey) ([]byte, func(), error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := p.come[k]
+	c := p.pending[k]
 	if c != nil {
-		c.life.Stop()
-		delete(p.come, k)
+		c.expiry.Stop()
+		delete(p.pending, k)
 	}
 	if c == nil || len(c.data) != c.size {
 		if c != nil {
@@ -103,8 +103,8 @@ func (p *chunkedBodies) take(k chunkedBodyKey) ([]byte, func(), error) {
 	return c.data, c.meter.Release, nil
 }
 
-// part receives one chunk. The chunks of a body arrive in order.
-func (e *Endpoint) part(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
+// serveChunk receives one chunk. The chunks of a body arrive in order.
+func (e *Endpoint) serveChunk(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
 	var q Chunk
 	if err := record.DecodeMessage(body, &q); err != nil {
 		return nil, fault.New(fault.Invalid, "cannot decode a chunk from node %s: %w", from.Node, err)
@@ -118,7 +118,7 @@ func (e *Endpoint) part(ctx context.Context, from peer.From, body []byte) ([]byt
 	p := &e.chunkedBodies
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c := p.come[k]
+	c := p.pending[k]
 	if c == nil || q.Offset != len(c.data) || q.Size != c.size || len(c.data)+len(q.Data) > c.size {
 		return nil, fault.New(fault.Invalid, "node %s sent a chunk out of sequence", from.Node)
 	}
@@ -137,21 +137,21 @@ func (p *chunkedBodies) begin(ctx context.Context, k chunkedBodyKey, size int) e
 	c.data = make([]byte, 0, size)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, twice := p.come[k]; twice || len(p.come) >= maxChunkedBodies {
+	if _, twice := p.pending[k]; twice || len(p.pending) >= maxChunkedBodies {
 		c.meter.Release()
-		return fault.New(fault.Overloaded, "%d large messages from other nodes are already pending on this node", len(p.come)).After(time.Second)
+		return fault.New(fault.Overloaded, "%d large messages from other nodes are already pending on this node", len(p.pending)).After(time.Second)
 	}
-	p.come[k] = c
-	c.life = time.AfterFunc(chunkedBodyTTL, func() { p.forget(k, c) })
+	p.pending[k] = c
+	c.expiry = time.AfterFunc(chunkedBodyTTL, func() { p.expire(k, c) })
 	return nil
 }
 
-// forget drops a body that was never consumed, for example because its receiver gave up.
-func (p *chunkedBodies) forget(k chunkedBodyKey, c *chunkedBody) {
+// expire drops a body that was never consumed, for example because its receiver gave up.
+func (p *chunkedBodies) expire(k chunkedBodyKey, c *chunkedBody) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.come[k] == c {
-		delete(p.come, k)
+	if p.pending[k] == c {
+		delete(p.pending, k)
 		c.meter.Release()
 	}
 }

@@ -29,10 +29,10 @@ type Endpoint struct {
 // budget and limited to maxBody bytes each. If peers is nil, the endpoint must not be used.
 func NewEndpoint(self string, peers Transport, budget membudget.Budget, maxBody int) *Endpoint {
 	e := &Endpoint{self: self, peers: peers}
-	e.chunkedBodies = chunkedBodies{budget: budget, maxSize: maxBody, come: make(map[chunkedBodyKey]*chunkedBody)}
-	e.chunkedBodies.last = rand.Uint64() // peers may still hold chunks from a previous run of this node
+	e.chunkedBodies = chunkedBodies{budget: budget, maxSize: maxBody, pending: make(map[chunkedBodyKey]*chunkedBody)}
+	e.chunkedBodies.lastNumber = rand.Uint64() // peers may still hold chunks from a previous run of this node
 	if peers != nil {
-		peers.Handle(OpChunk, e.part)
+		peers.Handle(OpChunk, e.serveChunk)
 	}
 	return e
 }
@@ -44,7 +44,7 @@ const DetailNode = "node"
 // Handle registers h for op, with typed bodies. Large bodies are chunked in both directions.
 func Handle[Q, A any](e *Endpoint, op uint16, h func(context.Context, peer.From, *Q) (A, error)) {
 	e.peers.Handle(op, func(ctx context.Context, from peer.From, body []byte) ([]byte, error) {
-		data, release, err := e.unpack(from.Node, body)
+		data, release, err := e.resolveBody(from.Node, body)
 		if err != nil {
 			return nil, err
 		}
@@ -57,27 +57,27 @@ func Handle[Q, A any](e *Endpoint, op uint16, h func(context.Context, peer.From,
 		if err != nil {
 			return nil, err
 		}
-		answer, err := e.pack(ctx, from.Node, a)
+		reply, err := e.encodeBody(ctx, from.Node, a)
 		if err != nil { // the operation has run, regardless of the kind of error
 			return nil, fault.New(fault.OutcomeUnknown, "no response from node %s, which holds the upstream: %w", e.self, err).
 				WithHint("the call may have been executed").WithDetail(DetailNode, e.self)
 		}
-		return answer, nil
+		return reply, nil
 	})
 }
 
 // Call runs op on node and returns the decoded response.
 func Call[A any](ctx context.Context, e *Endpoint, node string, op uint16, q any) (A, error) {
 	var a A
-	body, err := e.pack(ctx, node, q)
+	body, err := e.encodeBody(ctx, node, q)
 	if err != nil {
-		return a, hopFault(node, err)
+		return a, forwardingError(node, err)
 	}
-	answer, err := e.peers.Call(ctx, node, op, body)
+	reply, err := e.peers.Call(ctx, node, op, body)
 	if err != nil {
-		return a, hopFault(node, err)
+		return a, forwardingError(node, err)
 	}
-	data, release, err := e.unpack(node, answer)
+	data, release, err := e.resolveBody(node, reply)
 	if err != nil {
 		return a, err
 	}
@@ -88,8 +88,8 @@ func Call[A any](ctx context.Context, e *Endpoint, node string, op uint16, q any
 	return a, nil
 }
 
-// hopFault converts the error of a peer call into an error for the upstream's caller.
-func hopFault(node string, err error) error {
+// forwardingError converts the error of a peer call into an error for the upstream's caller.
+func forwardingError(node string, err error) error {
 	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[DetailNode] != "") {
 		return err // the node responded with an error about the upstream
 	}

@@ -35,13 +35,13 @@ func TestAnOperationWhoseAnswerDoesNotArriveIsNotRepeated(t *testing.T) {
 	handlers := make(noPeers)
 	e := NewEndpoint("n1", handlers, semaphore.NewWeighted(16<<20), 16<<20)
 	const op = OpHealth + 1
-	Handle(e, op, func(context.Context, peer.From, *Operation) ([]byte, error) { return make([]byte, inlineMost), nil })
+	Handle(e, op, func(context.Context, peer.From, *Operation) ([]byte, error) { return make([]byte, maxInlineBody), nil })
 	body, err := record.Encode(&Operation{Alias: "files"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, err = handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{bodyInline}, body...))
-	if err = hopFault("n1", err); fault.Of(err) != fault.OutcomeUnknown {
+	if err = forwardingError("n1", err); fault.Of(err) != fault.OutcomeUnknown {
 		t.Errorf("it is answered by %v", err)
 	}
 }

@@ -20,16 +20,16 @@ const (
 // A NoiseFilter handles output lines that are not messages or match no request, such as banners and
 // logs written to standard output.
 type NoiseFilter struct {
-	log      *process.Log
-	sanitize func(string) string
-	pace     *rate.Limiter // limits reading, in bytes
-	logLimit *rate.Limiter // limits logged lines
-	skipped  int           // lines omitted from the log
+	log       *process.Log
+	sanitize  func(string) string
+	readLimit *rate.Limiter // limits reading, in bytes
+	logLimit  *rate.Limiter // limits logged lines
+	skipped   int           // lines omitted from the log
 }
 
 // NewNoiseFilter returns a filter that writes to log. sanitize makes a line safe to log.
 func NewNoiseFilter(log *process.Log, sanitize func(string) string) *NoiseFilter {
-	return &NoiseFilter{log: log, sanitize: sanitize, pace: rate.NewLimiter(noiseRate, 2*noiseRate), logLimit: rate.NewLimiter(1, noiseLogBurst)}
+	return &NoiseFilter{log: log, sanitize: sanitize, readLimit: rate.NewLimiter(noiseRate, 2*noiseRate), logLimit: rate.NewLimiter(1, noiseLogBurst)}
 }
 
 // Skip logs a line, subject to a rate limit. It sleeps if lines arrive too fast, which applies
@@ -45,5 +45,5 @@ func (s *NoiseFilter) Skip(line []byte) {
 	default:
 		s.log.Quote("mcpraft: standard output line is not an MCP message, or responds to an unknown request: ", s.sanitize(string(line)))
 	}
-	time.Sleep(s.pace.ReserveN(time.Now(), min(len(line)+noiseLineCost, s.pace.Burst())).Delay())
+	time.Sleep(s.readLimit.ReserveN(time.Now(), min(len(line)+noiseLineCost, s.readLimit.Burst())).Delay())
 }

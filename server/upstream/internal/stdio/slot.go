@@ -11,9 +11,9 @@ import (
 )
 
 const (
-	firstRestart   = 250 * time.Millisecond // delay after the first consecutive failure
-	longestRestart = 30 * time.Second
-	provenAfter    = 10 * time.Second // a process that runs this long has started successfully
+	minRestartDelay = 250 * time.Millisecond // delay after the first consecutive failure
+	maxRestartDelay = 30 * time.Second
+	stableAfter     = 10 * time.Second // a process that runs this long has started successfully
 )
 
 // ErrBlocked reports that no process may start in a slot, because its claim is moving to another
@@ -27,40 +27,40 @@ type Slot struct {
 	Log    process.Log
 	Health health.Tracker // health of the current process
 
-	mu       sync.Mutex
-	child    *Child // running or stopping; nil if there is none
-	starts   uint64
-	failures int           // consecutive
-	after    time.Time     // earliest time for the next start
-	begun    time.Time     // when child started
-	ended    string        // how the last process ended
-	trouble  string        // reason for the last failure
-	start    *start        // pending start; nil if there is none or the process has responded
-	barred   bool          // no process may start, because the claim is moving to another node
-	of       any           // the configuration that failures are counted for
-	inside   int           // client calls in flight
-	closed   bool          // no call may enter, because the claim is about to move
-	emptied  chan struct{} // closed when the slot is closed and empty; nil if there is no waiter
-	warm     *Standby      // set while child is a usable standby
+	mu          sync.Mutex
+	child       *Child // running or stopping; nil if there is none
+	starts      uint64
+	failures    int           // consecutive
+	restartAt   time.Time     // earliest time for the next start
+	startedAt   time.Time     // when child started
+	lastExit    string        // how the last process ended
+	lastFailure string        // reason for the last failure
+	start       *startAttempt // pending start; nil if there is none or the process has responded
+	blocked     bool          // no process may start, because the claim is moving to another node
+	owner       any           // the configuration that failures are counted for
+	calls       int           // client calls in flight
+	draining    bool          // no call may enter, because the claim is about to move
+	drained     chan struct{} // closed when the slot is closed and empty; nil if there is no waiter
+	standby     *Standby      // set while child is a usable standby
 }
 
-// A start tracks a process until its first response. The node owns the start, so it continues even
-// if the waiting callers give up.
-type start struct {
-	begun time.Time
-	first bool          // first run of the command on this node, which may install the server
-	done  chan struct{} // closed when the start ends
+// A startAttempt tracks a process until its first response. The node owns the start, so it
+// continues even if the waiting callers give up.
+type startAttempt struct {
+	startedAt time.Time
+	first     bool          // first run of the command on this node, which may install the server
+	done      chan struct{} // closed when the start ends
 }
 
 // Enter admits a call, and returns false if the claim is about to move. On success, the caller must
-// call exit.
+// call Exit.
 func (sl *Slot) Enter() bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.closed {
+	if sl.draining {
 		return false
 	}
-	sl.inside++
+	sl.calls++
 	return true
 }
 
@@ -68,9 +68,9 @@ func (sl *Slot) Enter() bool {
 func (sl *Slot) Exit() {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.inside--; sl.inside == 0 && sl.emptied != nil {
-		close(sl.emptied)
-		sl.emptied = nil
+	if sl.calls--; sl.calls == 0 && sl.drained != nil {
+		close(sl.drained)
+		sl.drained = nil
 	}
 }
 
@@ -78,11 +78,11 @@ func (sl *Slot) Exit() {
 func (sl *Slot) Drain(ctx context.Context) {
 	emptied := make(chan struct{})
 	sl.mu.Lock()
-	sl.closed = true
-	if sl.inside == 0 {
+	sl.draining = true
+	if sl.calls == 0 {
 		close(emptied)
 	} else {
-		sl.emptied = emptied
+		sl.drained = emptied
 	}
 	sl.mu.Unlock()
 	select {
@@ -96,10 +96,10 @@ func (sl *Slot) Drain(ctx context.Context) {
 func (sl *Slot) SetOwner(owner any) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.of != nil && sl.of != owner {
-		sl.failures, sl.after, sl.trouble = 0, time.Time{}, ""
+	if sl.owner != nil && sl.owner != owner {
+		sl.failures, sl.restartAt, sl.lastFailure = 0, time.Time{}, ""
 	}
-	sl.of = owner
+	sl.owner = owner
 }
 
 // Prepare stops the slot's previous process, which belongs to an older record, and waits for it to
@@ -107,7 +107,7 @@ func (sl *Slot) SetOwner(owner any) {
 func (sl *Slot) Prepare(ctx context.Context) error {
 	for {
 		sl.mu.Lock()
-		c, pause, barred := sl.child, time.Until(sl.after), sl.barred
+		c, pause, barred := sl.child, time.Until(sl.restartAt), sl.blocked
 		sl.mu.Unlock()
 		switch {
 		case barred:
@@ -126,70 +126,70 @@ func (sl *Slot) Prepare(ctx context.Context) error {
 	}
 }
 
-// gone records that a process has exited.
-func (sl *Slot) gone(c *Child) {
+// recordExit records that a process has exited.
+func (sl *Slot) recordExit(c *Child) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.child != c {
 		return
 	}
-	sl.child, sl.ended, sl.warm = nil, c.Proc.How(), nil
-	if c.ending.Load() {
+	sl.child, sl.lastExit, sl.standby = nil, c.Proc.How(), nil
+	if c.stopping.Load() {
 		return
 	}
-	if sl.start == nil && time.Since(sl.begun) > provenAfter {
+	if sl.start == nil && time.Since(sl.startedAt) > stableAfter {
 		sl.failures = 0
 	}
-	sl.fail("its process ended: " + sl.ended)
+	sl.recordFailureLocked("its process ended: " + sl.lastExit)
 }
 
 // RecordFailure records that a process could not be started or used.
-func (sl *Slot) RecordFailure(trouble string) {
+func (sl *Slot) RecordFailure(reason string) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	sl.fail(trouble)
+	sl.recordFailureLocked(reason)
 }
 
-// fail records a failure and sets the backoff. sl.mu must be held.
-func (sl *Slot) fail(trouble string) {
-	sl.trouble = trouble
+// recordFailureLocked records a failure and sets the backoff. sl.mu must be held.
+func (sl *Slot) recordFailureLocked(reason string) {
+	sl.lastFailure = reason
 	sl.failures++
-	sl.after = time.Now().Add(min(firstRestart<<min(sl.failures-1, 10), longestRestart))
+	sl.restartAt = time.Now().Add(min(minRestartDelay<<min(sl.failures-1, 10), maxRestartDelay))
 }
 
 // LastExit returns how the last process ended.
 func (sl *Slot) LastExit() string {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	return sl.ended
+	return sl.lastExit
 }
 
-// retire bars the slot from starting processes. It returns false if a process is running.
-func (sl *Slot) retire() bool {
+// blockIfEmpty blocks the slot from starting processes. It returns false if a process is running.
+func (sl *Slot) blockIfEmpty() bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
 	if sl.child != nil {
 		return false
 	}
-	sl.barred = true
+	sl.blocked = true
 	return true
 }
 
 // DownReason returns the reason for the last failure if that failure left the slot without a
 // responsive process. It returns "" once a replacement has been starting for longer than
-// provenAfter.
-func (sl *Slot) DownReason() (trouble string) {
+// stableAfter.
+func (sl *Slot) DownReason() (reason string) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.failures == 0 || sl.child != nil && (sl.start == nil || time.Since(sl.begun) > provenAfter) {
+	if sl.failures == 0 || sl.child != nil && (sl.start == nil || time.Since(sl.startedAt) > stableAfter) {
 		return ""
 	}
-	return sl.trouble
+	return sl.lastFailure
 }
 
 // BeginStart marks the slot as starting until end is called.
 func (sl *Slot) BeginStart() (end func()) {
-	s := &start{begun: time.Now(), done: make(chan struct{})}
+	s := &startAttempt{startedAt: time.Now(), done: make(chan struct{})}
 	sl.mu.Lock()
 	sl.start = s
 	sl.mu.Unlock()
@@ -222,10 +222,10 @@ func (sl *Slot) Installing() bool {
 }
 
 // BlockAndStop stops the slot's process, if any, and waits for it to exit. No process starts in the
-// slot until unbar is called.
+// slot until Unblock is called.
 func (sl *Slot) BlockAndStop() {
 	sl.mu.Lock()
-	sl.barred = true
+	sl.blocked = true
 	c := sl.child
 	sl.mu.Unlock()
 	if c != nil {
@@ -237,7 +237,7 @@ func (sl *Slot) BlockAndStop() {
 func (sl *Slot) Unblock() {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	sl.barred = false
+	sl.blocked = false
 }
 
 // A Status is a snapshot of a slot.
@@ -258,16 +258,16 @@ type Status struct {
 func (sl *Slot) Status() Status {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	s := Status{Restarts: max(sl.starts, 1) - 1, Failures: sl.failures, LastExit: sl.ended}
-	if !sl.begun.IsZero() {
-		s.Since = sl.begun.UnixMilli()
+	s := Status{Restarts: max(sl.starts, 1) - 1, Failures: sl.failures, LastExit: sl.lastExit}
+	if !sl.startedAt.IsZero() {
+		s.Since = sl.startedAt.UnixMilli()
 	}
 	if sl.child != nil {
 		s.Resident = sl.child.Proc.Resident()
-		s.PID, s.Standby, s.Ready = sl.child.Proc.PID(), sl.child.standby(), sl.warm != nil
+		s.PID, s.Standby, s.Ready = sl.child.Proc.PID(), sl.child.isStandby(), sl.standby != nil
 	}
 	if sl.start != nil && (sl.child != nil || sl.failures == 0) { // otherwise it is waiting to restart
-		s.Starting, s.LastOutput = sl.start.begun.UnixMilli(), sl.Log.Newest()
+		s.Starting, s.LastOutput = sl.start.startedAt.UnixMilli(), sl.Log.Newest()
 	}
 	return s
 }

@@ -9,11 +9,11 @@ type Standby struct {
 	Session any // the caller's session with the process
 	Child   *Child
 
-	taken chan struct{}
+	promoted chan struct{}
 }
 
 // Promoted returns a channel that is closed when s is promoted.
-func (s *Standby) Promoted() <-chan struct{} { return s.taken }
+func (s *Standby) Promoted() <-chan struct{} { return s.promoted }
 
 // OfferStandby makes c available for promotion. It returns nil if c is no longer the slot's
 // process.
@@ -23,18 +23,18 @@ func (sl *Slot) OfferStandby(c *Child, session any) *Standby {
 	if sl.child != c {
 		return nil
 	}
-	sl.warm = &Standby{Session: session, Child: c, taken: make(chan struct{})}
-	return sl.warm
+	sl.standby = &Standby{Session: session, Child: c, promoted: make(chan struct{})}
+	return sl.standby
 }
 
 // WithdrawStandby withdraws s. It returns false if s was already promoted or removed.
 func (sl *Slot) WithdrawStandby(s *Standby) bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.warm != s {
+	if sl.standby != s {
 		return false
 	}
-	sl.warm = nil
+	sl.standby = nil
 	return true
 }
 
@@ -42,7 +42,7 @@ func (sl *Slot) WithdrawStandby(s *Standby) bool {
 func (sl *Slot) HasStandby() bool {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	return sl.warm != nil
+	return sl.standby != nil
 }
 
 // Promote makes the standby the primary process, under the slot's claim with the given token. It
@@ -51,23 +51,23 @@ func (sl *Slot) HasStandby() bool {
 func (sl *Slot) Promote(token uint64, usable func(*Standby) bool) (s *Standby, age time.Duration) {
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	s = sl.warm
-	if s == nil || sl.barred || !usable(s) {
+	s = sl.standby
+	if s == nil || sl.blocked || !usable(s) {
 		return nil, 0
 	}
-	sl.warm = nil
-	sl.child.hold.Store(&hold{sl.Name, token})
-	close(s.taken)
-	return s, time.Since(sl.begun)
+	sl.standby = nil
+	sl.child.claim.Store(&claimRef{sl.Name, token})
+	close(s.promoted)
+	return s, time.Since(sl.startedAt)
 }
 
 // StopStandby stops the slot's process if it is a standby, and waits for it to exit.
 func (sl *Slot) StopStandby() {
 	sl.mu.Lock()
 	c := sl.child
-	sl.warm = nil
+	sl.standby = nil
 	sl.mu.Unlock()
-	if c != nil && c.standby() {
+	if c != nil && c.isStandby() {
 		c.stop()
 	}
 }

@@ -18,14 +18,14 @@ type Table struct {
 
 	mu       sync.Mutex
 	slots    map[string]*Slot // by claim
-	alive    map[*Child]bool
-	programs map[string]*program // by command name
+	running  map[*Child]bool
+	commands map[string]*commandState // by command name
 }
 
 // NewTable returns an empty table. threshold is the failure threshold of a slot until its first
 // process starts.
 func NewTable(threshold int) *Table {
-	return &Table{threshold: threshold, slots: make(map[string]*Slot), alive: make(map[*Child]bool), programs: make(map[string]*program)}
+	return &Table{threshold: threshold, slots: make(map[string]*Slot), running: make(map[*Child]bool), commands: make(map[string]*commandState)}
 }
 
 // Slot returns the slot for the named claim, and creates it if necessary.
@@ -56,33 +56,33 @@ func (t *Table) Slots(prefix string) []*Slot {
 }
 
 // Add installs a newly started process in its slot. first is set if the command has not run
-// before, and threshold is the failure threshold. ok is false if the slot has been barred.
+// before, and threshold is the failure threshold. ok is false if the slot is blocked.
 // restarted is set if the slot had an earlier process.
 func (t *Table) Add(c *Child, first bool, threshold int) (restarted, ok bool) {
 	sl := c.Slot
 	sl.mu.Lock()
 	defer sl.mu.Unlock()
-	if sl.barred {
+	if sl.blocked {
 		return false, false
 	}
-	sl.child, sl.begun, sl.warm = c, time.Now(), nil
+	sl.child, sl.startedAt, sl.standby = c, time.Now(), nil
 	if sl.start != nil {
-		sl.start.begun, sl.start.first = sl.begun, first
+		sl.start.startedAt, sl.start.first = sl.startedAt, first
 	}
 	sl.Health.SetThreshold(threshold)
 	sl.starts++
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.alive[c] = true
+	t.running[c] = true
 	return sl.starts > 1, true
 }
 
 // Exited records that the process of c has exited.
 func (t *Table) Exited(c *Child) {
-	c.Slot.gone(c)
+	c.Slot.recordExit(c)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.alive, c)
+	delete(t.running, c)
 }
 
 // Remove drops the slot of a claim that this node no longer holds.
@@ -98,7 +98,7 @@ func (t *Table) Remove(sl *Slot) {
 // exited. The new holder reports on the process from then on.
 func (t *Table) RemoveLost(lost func(claim string) bool) {
 	for _, sl := range t.Slots("") {
-		if lost(sl.Name) && sl.retire() {
+		if lost(sl.Name) && sl.blockIfEmpty() {
 			t.Remove(sl)
 		}
 	}
@@ -109,7 +109,7 @@ func (t *Table) RemoveLost(lost func(claim string) bool) {
 func (t *Table) KillFenced(held func(*Child) bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for c := range t.alive {
+	for c := range t.running {
 		if !held(c) {
 			c.MarkStopping()
 			c.Proc.Kill("this node lost the lock on the process")
@@ -117,28 +117,28 @@ func (t *Table) KillFenced(held func(*Child) bool) {
 	}
 }
 
-// A program is this node's state for one configured command.
-type program struct {
-	ran     process.Command // the command as of its last successful start
-	install chan struct{}   // closed when the first start ends; nil if none is in progress
+// A commandState is this node's state for one configured command.
+type commandState struct {
+	lastStarted process.Command // the command as of its last successful start
+	installDone chan struct{}   // closed when the first start ends; nil if none is in progress
 }
 
 // AwaitInstall waits if another process is performing the first start of the command, because
 // concurrent installations interfere with each other. It reports whether the command has run on
-// this node in its current form. The caller must call over when the start succeeds or fails.
-func (t *Table) AwaitInstall(ctx context.Context, name string, command process.Command) (ran bool, over func(answered bool), err error) {
+// this node in its current form. The caller must call finish when the start succeeds or fails.
+func (t *Table) AwaitInstall(ctx context.Context, name string, command process.Command) (ran bool, finish func(responded bool), err error) {
 	t.mu.Lock()
-	p := t.programs[name]
+	p := t.commands[name]
 	if p == nil {
-		p = new(program)
-		t.programs[name] = p
+		p = new(commandState)
+		t.commands[name] = p
 	}
-	ran = reflect.DeepEqual(p.ran, command)
-	before := p.install
-	var mine chan struct{}
+	ran = reflect.DeepEqual(p.lastStarted, command)
+	before := p.installDone
+	var installing chan struct{}
 	if !ran && before == nil {
-		mine = make(chan struct{})
-		p.install = mine
+		installing = make(chan struct{})
+		p.installDone = installing
 	}
 	t.mu.Unlock()
 	if !ran && before != nil {
@@ -148,18 +148,18 @@ func (t *Table) AwaitInstall(ctx context.Context, name string, command process.C
 			return false, nil, context.Cause(ctx)
 		}
 		t.mu.Lock()
-		ran = reflect.DeepEqual(p.ran, command)
+		ran = reflect.DeepEqual(p.lastStarted, command)
 		t.mu.Unlock()
 	}
-	return ran, func(answered bool) {
+	return ran, func(responded bool) {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if p.ran = command; !answered {
-			p.ran = process.Command{} // the next start counts as a first start
+		if p.lastStarted = command; !responded {
+			p.lastStarted = process.Command{} // the next start counts as a first start
 		}
-		if mine != nil {
-			p.install = nil
-			close(mine)
+		if installing != nil {
+			p.installDone = nil
+			close(installing)
 		}
 	}, nil
 }
