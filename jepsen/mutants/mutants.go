@@ -88,7 +88,7 @@ func All() []Mutant {
 		},
 		{
 			Name: "broken-is-unreachable", About: "a connection that broke in the midst of a call counts as never made",
-			file:      "server/upstream/upstream.go",
+			file:      "server/upstream/errors.go",
 			old:       "\t\treturn f(fault.OutcomeUnknown, \"the connection to upstream %q was lost before it responded\", alias).",
 			new:       "\t\treturn f(fault.Unreachable, \"the connection to upstream %q was lost before it responded\", alias).",
 			Workloads: []string{"tools"}, Faults: []string{"upstream-resets"}, Claim: "call-once",

@@ -1,16 +1,9 @@
 package upstream
 
 import (
-	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"hash/fnv"
-	"io"
-	"net/http"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,25 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
-	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
-	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
-)
-
-// Defaults for stdio upstreams.
-const (
-	DefaultSharedChildren   = 1  // processes per upstream, if callers share them
-	DefaultIsolatedChildren = 64 // processes per upstream in the cluster, if callers are isolated
-
-	// DefaultFailover is how long a call waits for a process that is moving or whose node has
-	// failed.
-	DefaultFailover = 15 * time.Second
-)
-
-const (
-	// exitGrace is the time for a process to exit after it closes its output.
-	exitGrace = time.Second
 )
 
 // Claims provides the locks, with fencing tokens, that assign each child process to a node. It also
@@ -68,72 +43,6 @@ type Children struct {
 
 func (up *upstream) stdio() bool { return up.rec.Transport == record.TransportStdio }
 
-// childKey returns the key of the process that serves c.
-func (up *upstream) childKey(c *Caller) sessionKey {
-	switch {
-	case up.rec.SessionMode == modePerSession && c.Session != "":
-		return sessionKey{mode: modePerSession, session: c.Session, principal: c.Principal}
-	case up.rec.SessionMode == modePerSession, up.rec.SessionMode == modePerPrincipal:
-		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(c.Capabilities)}
-	}
-	k := sessionKey{mode: modeShared}
-	if n := up.maxChildren(); n > 1 { // a caller always gets the same process, through any node
-		h := fnv.New32a()
-		for _, part := range []string{c.Session, c.Principal.Issuer, c.Principal.Subject} {
-			_, _ = io.WriteString(h, part+"\x00") // never fails
-			if c.Session != "" {
-				break
-			}
-		}
-		k.slot = h.Sum32() % uint32(n)
-	}
-	return k
-}
-
-// maxChildren returns the maximum number of the upstream's processes in the cluster.
-func (up *upstream) maxChildren() int {
-	size, overflow := up.childPool()
-	return size + overflow
-}
-
-// childPool returns the pool limits of a stdio upstream, counted in processes.
-func (up *upstream) childPool() (size, overflow int) {
-	size = int(up.rec.Pool.Size)
-	if up.rec.SessionMode == "" || up.rec.SessionMode == modeShared {
-		return cmp.Or(size, DefaultSharedChildren), 0
-	}
-	return cmp.Or(size, DefaultIsolatedChildren), int(up.rec.Pool.MaxOverflow)
-}
-
-// claimName returns the name of the claim on the process for k, or on the upstream's connections.
-func (up *upstream) claimName(k sessionKey) string {
-	if !up.stdio() {
-		return up.connectionsClaim
-	}
-	return record.ChildClaim(up.rec.Alias, k.childSlot())
-}
-
-// childSlot returns the slot name for k. For an isolated process, the name ends with the owner, so
-// that the leader can count processes per owner.
-func (k sessionKey) childSlot() string {
-	digest := func(parts ...string) string {
-		h := sha256.New()
-		for _, part := range parts {
-			fmt.Fprintf(h, "%d:%s", len(part), part)
-		}
-		return hex.EncodeToString(h.Sum(nil)[:12])
-	}
-	owner := func() string { return "-" + record.OwnerOf(k.principal) }
-	switch k.mode {
-	case modePerSession:
-		return "s" + digest(k.session) + owner()
-	case modePerPrincipal:
-		return "p" + digest(k.principal.Issuer, k.principal.Subject, string(k.capabilities[:])) + owner()
-	default:
-		return strconv.FormatUint(uint64(k.slot), 10)
-	}
-}
-
 // errNotHeld returns the error for a claim that this node does not hold. The error means that
 // nothing was executed.
 func errNotHeld(name string) *fault.Error {
@@ -158,26 +67,6 @@ type childManager struct {
 
 func newChildManager(u *Upstreams) *childManager {
 	return &childManager{ups: u, reconcileNow: make(chan struct{}, 1), table: stdio.NewTable(DefaultCheckThreshold), supervised: make(map[string]bool)}
-}
-
-// A childLink is the link to a process.
-type childLink struct {
-	manager *childManager
-	child   *stdio.Child
-}
-
-// send writes one message to the process. It writes nothing unless this node holds the claim.
-func (l *childLink) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
-	c := l.child
-	if !l.manager.holdsClaim(c) {
-		c.Proc.Kill("this node lost the lock on the process")
-		return &httpclient.NotSentError{Err: errNotHeld(c.Slot.Name)}
-	}
-	err := c.Proc.Send(ctx, m.Bytes())
-	if process.NotSent(err) {
-		return &httpclient.NotSentError{Err: err}
-	}
-	return err
 }
 
 // holdsClaim reports whether this node currently holds the claim that c runs under.
@@ -332,50 +221,6 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 	return ch, c, nil
 }
 
-// runChild reads the output of the process until it exits.
-func (ch *channel) runChild(ctx context.Context, c *stdio.Child) {
-	defer ch.finish(nil)
-	m := &membudget.Meter{Budget: ch.up.ups.config.Budget}
-	defer m.Release()
-	metered := membudget.NewReader(ctx, c.Proc, m)
-	metered.Persistent = true
-	err := ch.readChild(process.NewLines(metered, MaxMessage), metered, c)
-	if err != io.EOF && !c.Stopping() {
-		c.Proc.Kill(err.Error())
-	}
-	select {
-	case <-c.Proc.Done():
-	case <-time.After(exitGrace): // it closed its output but is still running
-		c.Proc.Stop()
-	}
-	c.Proc.Close()
-	ch.up.ups.children.childExited(ch, c)
-}
-
-func (ch *channel) readChild(lines *process.Lines, metered *membudget.Reader, c *stdio.Child) error {
-	noise := stdio.NewNoiseFilter(&c.Slot.Log, sanitize)
-	for {
-		line, err := lines.Next()
-		if err != nil {
-			return err
-		}
-		if len(line) == 0 {
-			metered.Release()
-			continue
-		}
-		switch err := ch.handleData(line); {
-		case err == nil:
-			ch.up.recordChildResponse(c)
-		case metered.Truncated:
-			c.Slot.Log.Say("mcpraft: dropped a message: in-flight messages on this node use all the memory reserved for them")
-		default:
-			ch.up.metrics.invalidLine()
-			noise.Skip(line)
-		}
-		metered.Release()
-	}
-}
-
 // childExited is called by a process's goroutine after the process has exited.
 func (cs *childManager) childExited(ch *channel, c *stdio.Child) {
 	cs.table.Exited(c)
@@ -386,10 +231,4 @@ func (cs *childManager) childExited(ch *channel, c *stdio.Child) {
 		ch.up.lastFailedSlot.Store(c.Slot)
 	}
 	log("process ended", "claim", c.Slot.Name, "how", c.Proc.Err().Error())
-}
-
-// sharedKey is the inverse of childSlot for shared processes.
-func sharedKey(slot string) (sessionKey, bool) {
-	n, err := strconv.ParseUint(slot, 10, 32)
-	return sessionKey{mode: modeShared, slot: uint32(n)}, err == nil
 }

@@ -19,8 +19,8 @@
 //
 // With Streamable HTTP, each request is a separate exchange that any node can send. With every
 // other transport, a session is tied to a process or connection, modeled as a channel over a link
-// (child.go, sse.go, piped.go). One node holds it under a claim, which is a lock with a fencing
-// token. The other nodes forward their requests to that node in one hop (route.go).
+// (child_link.go, sse_link.go, pipe_link.go). One node holds it under a claim, which is a lock with
+// a fencing token. The other nodes forward their requests to that node in one hop (route.go).
 //
 // # Guarantees
 //

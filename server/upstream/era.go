@@ -304,3 +304,18 @@ func (e *era) contradictedBy(r *rejection) bool {
 	// A server that uses sessions rejects a request without a session.
 	return e.modern && r.status == http.StatusBadRequest && !r.hasModernCode() && r.code() != mcp.CodeInvalidParams
 }
+
+// versionsIn parses a list of protocol versions, omitting unknown versions.
+func versionsIn(raw []byte) []mcp.Version {
+	var names []string
+	if raw == nil || mcp.Unmarshal(raw, &names) != nil {
+		return nil
+	}
+	var known []mcp.Version
+	for _, name := range names {
+		if v := mcp.Version(name); v.Known() {
+			known = append(known, v)
+		}
+	}
+	return known
+}

@@ -1,10 +1,12 @@
 package upstream
 
 import (
+	"context"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 // Defaults for the zero fields of a health check.
@@ -55,4 +57,54 @@ type Health struct {
 
 func healthOf(target string, s health.Status) Health {
 	return Health{Target: target, Failing: s.Failing, Failures: s.Failures, Since: s.Since, Heard: s.LastResponse, Reason: s.Reason}
+}
+
+// Health returns a node's view of an upstream's URLs, or of its processes on that node. The result
+// is empty if the node has not used the upstream.
+func (u *Upstreams) Health(ctx context.Context, node, alias string) ([]Health, error) {
+	if node == u.config.Children.Self {
+		return u.health(alias), nil
+	}
+	return peerproto.Call[[]Health](ctx, u.forwarder.endpoint, node, peerproto.OpHealth, &peerproto.StatusRequest{Alias: alias})
+}
+
+func (u *Upstreams) health(alias string) []Health {
+	if up := u.cached(alias); up != nil {
+		return up.health()
+	}
+	return []Health{}
+}
+
+func (up *upstream) health() []Health {
+	if up.stdio() {
+		return up.ups.children.health(up.rec.Alias)
+	}
+	list := make([]Health, 0, len(up.sites.all))
+	if up.heldElsewhere() {
+		return list
+	}
+	active := up.sites.active()
+	for _, s := range up.sites.all {
+		h := healthOf(s.name(), s.health.Status())
+		h.InUse = s == active
+		list = append(list, h)
+	}
+	return list
+}
+
+// health returns the health of an upstream's processes on this node. A process that has exited and
+// not yet recovered counts as failing.
+func (cs *childManager) health(alias string) []Health {
+	list := []Health{}
+	for _, sl := range cs.slotsOf(alias) {
+		p := processOf(sl)
+		h := healthOf(p.Slot, sl.Health.Status())
+		h.InUse = p.PID != 0 && !p.Standby
+		h.Starting, h.Said = p.Starting, p.Said
+		if reason := sl.DownReason(); reason != "" && !h.Failing {
+			h.Failing, h.Failures, h.Reason = true, p.Failures, reason
+		}
+		list = append(list, h)
+	}
+	return list
 }

@@ -2,6 +2,8 @@ package upstream
 
 import (
 	"context"
+	"strings"
+	"unicode"
 
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -50,4 +52,35 @@ func (c *call) redactFailure(reply *mcp.Message) *mcp.Message {
 		return reply
 	}
 	return mcp.Failed(reply.ID(), &failure)
+}
+
+// maxExcerpt is the maximum length of an excerpt of untrusted text, in characters.
+const maxExcerpt = 160
+
+// sanitize returns the start of untrusted text as one printable line for a log or an error. It
+// removes recognizable secrets.
+func sanitize(text string) string { return excerpt(text, maxExcerpt) }
+
+// excerpt is like clean, but returns up to limit characters.
+func excerpt(text string, limit int) string {
+	const maxInput = 4 << 10 // far longer than the excerpt, so that secrets are matched in full
+	text = redact.Message(text[:min(len(text), maxInput)])
+	var out strings.Builder
+	length, blank := 0, false
+	for _, r := range text {
+		if unicode.IsSpace(r) || !unicode.IsPrint(r) {
+			blank = out.Len() > 0
+			continue
+		}
+		if length++; length > limit {
+			out.WriteString("…")
+			break
+		}
+		if blank {
+			out.WriteByte(' ')
+			blank = false
+		}
+		out.WriteRune(r)
+	}
+	return out.String()
 }

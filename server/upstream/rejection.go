@@ -11,83 +11,16 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
 // handleErrorEvent is the name of the SSE event in which some servers report a failure.
 const errorEvent = "error"
 
 const noReason = "no reason given"
-
-// rejectionFault converts a rejection into the error that the caller receives. Its kind is never
-// Unauthenticated or Forbidden, because clients would blame their own token.
-func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
-	alias := up.rec.Alias
-	var e *fault.Error
-	switch {
-	case r.status == http.StatusTooManyRequests || r.status == http.StatusServiceUnavailable:
-		e = f(fault.Overloaded, "upstream %q is busy (HTTP %d)", alias, r.status)
-	case r.status == http.StatusForbidden && r.retryAfter > 0: // a rate limit, regardless of the credential
-		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
-	case r.status == http.StatusUnauthorized || r.status == http.StatusForbidden:
-		e = up.credentialFault(r, f)
-	case r.failure != nil:
-		e = f(fault.Unreachable, "upstream %q rejected the request", alias)
-	case r.status >= 300 && r.status < 400:
-		// The body of a redirect repeats an address that callers need not know.
-		return f(fault.Unreachable, "upstream %q redirects to another URL (HTTP %d)", alias, r.status).
-			WithHint("an administrator can register the final URL: mcpraft upstreams set %s --url URL", alias)
-	case r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed || r.status == http.StatusGone:
-		e = f(fault.Unreachable, "no MCP server found at the URL of upstream %q (HTTP %d)", alias, r.status).
-			WithHint("most servers use the path /mcp, and older servers use /sse: mcpraft upstreams set %s --url URL", alias)
-	case r.status >= 500:
-		e = f(fault.OutcomeUnknown, "upstream %q failed (HTTP %d)", alias, r.status)
-	default:
-		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
-	}
-	reason := r.reason
-	if r.status < 300 { // readRejection did not create r
-		reason = r.text
-		if r.failure != nil {
-			reason = sanitize(r.failure.Err().Message)
-		}
-	} else {
-		e.WithDetail(mcp.DetailUpstreamStatus, strconv.Itoa(r.status))
-	}
-	if reason != "" && !markup.MatchString(reason) {
-		e.Message += ": " + reason
-	}
-	if r.retryAfter > 0 {
-		e.After(r.retryAfter).Hint = strings.TrimSuffix(tryAgainIn(r.retryAfter)+"; "+e.Hint, "; ")
-	}
-	return e
-}
-
-// tryAgainIn states a delay in words, because models see only the message of an error.
-func tryAgainIn(d time.Duration) string {
-	return fmt.Sprintf("try again in %d s", (d+time.Second-1)/time.Second)
-}
-
-// credentialFault returns the error for an upstream that rejects the gateway's credential, or
-// requires one.
-func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
-	alias := up.rec.Alias
-	switch {
-	case up.rec.Credential != "":
-		return f(fault.Unreachable, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
-			WithHint("an administrator can replace credential %q: mcpraft credentials add --help", up.rec.Credential)
-	case up.rec.SecretRef != "":
-		return f(fault.Unreachable, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
-			WithHint("an administrator can update the file of upstream secret %q on every node", up.rec.SecretRef)
-	case up.rec.ClientCredential != "":
-		return f(fault.Unreachable, "upstream %q does not accept the client certificate %q (HTTP %d)", alias, up.rec.ClientCredential, r.status).
-			WithHint("%s, or add the token that it requires with --header", up.clientCertificateHint())
-	default:
-		return f(fault.Unreachable, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
-			WithHint("an administrator can add credentials: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", alias)
-	}
-}
 
 // rejectsAll reports whether the rejection applies to any request of the gateway, so that another
 // protocol version or transport would not help.
@@ -178,4 +111,119 @@ func (up *upstream) backOff(ctx context.Context, err error, usual time.Duration)
 	case <-ctx.Done():
 	case <-up.ctx.Done():
 	}
+}
+
+// A rejection is an upstream's negative response to a request, normally an HTTP status of 300 or
+// above.
+type rejection struct {
+	status     int
+	failure    *mcp.Message // the JSON-RPC error in the body, or nil
+	text       string       // sanitized start of a non-JSON-RPC body, for logs and errors
+	reason     string       // the explanation in the headers and body, for the caller
+	location   string       // redirect target
+	retryAfter time.Duration
+}
+
+func (r *rejection) Error() string {
+	switch {
+	case r.failure != nil:
+		return fmt.Sprintf("HTTP %d, %d: %s", r.status, r.failure.Err().Code, cmp.Or(r.reason, sanitize(r.failure.Err().Message)))
+	case r.text != "":
+		return fmt.Sprintf("HTTP %d, %s", r.status, cmp.Or(r.reason, r.text))
+	default:
+		return fmt.Sprintf("HTTP %d", r.status)
+	}
+}
+
+// readRejection reads a response with a status of 300 or above and reports it to the site. It
+// ignores read errors, because the status is what matters.
+func readRejection(ctx context.Context, b *body) *rejection {
+	r := &rejection{status: b.response.Status, location: sanitize(b.response.Header.Get("Location")), retryAfter: retryAfter(b.response.Header)}
+	data := b.prefix
+	switch b.format {
+	case formatStream:
+		data = firstData(b.events(ctx))
+	case formatJSON, formatOther:
+		if whole, err := b.readAll(ctx, maxRejectionBody); err == nil {
+			data = whole
+		}
+	}
+	if at := b.response.site; at != nil {
+		current, _ := at.up.credential(ctx) // on error, the other secrets are still removed
+		data = []byte(at.secrets(b.sent).Replace(at.secrets(current).Replace(string(data))))
+		r.reason = at.reasonIn(b.response.Header, data, b.sent, current)
+	}
+	if m := failureIn(data); m != nil {
+		r.failure = r.withDelay(m)
+	} else {
+		r.text = sanitize(string(data[:min(len(data), 4*maxExcerpt)]))
+	}
+	b.response.site.recordRejection(r)
+	return r
+}
+
+// firstData returns the data of the first nonempty event, or nil if the stream ends first.
+func firstData(events *sse.Reader, metered *membudget.Reader) []byte {
+	for {
+		e, err := events.Next()
+		if err != nil || len(e.Data) > 0 {
+			return e.Data
+		}
+		metered.Release()
+	}
+}
+
+// failureIn returns the JSON-RPC error in data, or nil. In a batch, it checks only the first
+// message.
+func failureIn(data []byte) *mcp.Message {
+	list, _, err := mcp.ParseAny(data, mcp.FromUpstream)
+	if err != nil || list[0].Kind() != mcp.KindFailure {
+		return nil
+	}
+	return list[0]
+}
+
+// code returns the JSON-RPC error code, or 0 if there is none.
+func (r *rejection) code() int {
+	if r.failure == nil {
+		return 0
+	}
+	return r.failure.Err().Code
+}
+
+// lowerMessage returns the error message in lowercase.
+func (r *rejection) lowerMessage() string {
+	if r.failure != nil {
+		return strings.ToLower(r.failure.Err().Message)
+	}
+	return strings.ToLower(r.text)
+}
+
+// hasModernCode reports whether the error code is specific to the modern era.
+func (r *rejection) hasModernCode() bool {
+	switch r.code() {
+	case mcp.CodeHeaderMismatch, mcp.CodeMissingCapability, mcp.CodeUnsupportedVersion:
+		return true
+	}
+	return false
+}
+
+// inconclusive reports whether the rejection reveals nothing about what the upstream supports,
+// because it comes from an intermediary, a failing upstream, or an early check such as
+// authentication.
+func (r *rejection) inconclusive() bool {
+	switch r.status {
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusProxyAuthRequired, http.StatusRequestTimeout,
+		http.StatusTooManyRequests, http.StatusMisdirectedRequest, http.StatusTooEarly:
+		return true
+	}
+	return r.status >= 500 && r.status != http.StatusNotImplemented
+}
+
+// supported returns the protocol versions that the upstream listed in the error.
+func (r *rejection) supported() []mcp.Version {
+	if r.failure == nil {
+		return nil
+	}
+	return versionsIn(mcp.Field(r.failure.Err().Data, "supported"))
 }

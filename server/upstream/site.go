@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"sync"
@@ -12,14 +11,10 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/internal/trace"
-	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
-	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
-	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 // ReturnAfter is how long a recovered URL must stay healthy before new sessions and calls return to
@@ -189,20 +184,6 @@ func (s *site) recordRejection(r *rejection) {
 	}
 }
 
-// recordProbe updates the site's health from the outcome of a probe. A rejected probe implies that
-// all callers are rejected.
-func (s *site) recordProbe(err error) {
-	r, ok := errors.AsType[*rejection](err)
-	switch {
-	case s.up.piped(): // a failure to connect has already been recorded
-		if errors.Is(err, errTimeout) || fault.Of(err) == fault.Timeout || errors.Is(err, errNoResponse) || errors.Is(err, demux.ErrStreamEnded) {
-			s.recordFailure("it did not respond to a probe")
-		}
-	case ok && r.failure == nil && isAmbiguousStatus(r.status):
-		s.recordFailure(fmt.Sprintf("it responds to every request with HTTP %d", r.status))
-	}
-}
-
 func (s *site) recordSuccess() {
 	if changed, after := s.health.RecordResponse(); changed {
 		s.up.log.Info("upstream has recovered", "url", s.name(), "after", after.Round(time.Millisecond).String())
@@ -263,117 +244,4 @@ func withFailover[T any](ctx context.Context, up *upstream, do func() (T, error)
 			trace.Of(ctx).Event("goes to the next URL", trace.Upstream, up.rec.Alias)
 		}
 	}
-}
-
-// startProbes starts the upstream's background probes once it is in use.
-func (up *upstream) startProbes() {
-	if up.stdio() || !up.checks.probes {
-		return // initializeChild starts the probes of a process
-	}
-	for _, s := range up.sites.all {
-		up.ups.spawn(func() {
-			supervise.Repeat(up.ctx, up.ups.reportPanic, func(context.Context) error { s.probeLoop(); return nil })
-		})
-	}
-}
-
-// probeLoop probes the site whenever it has been silent for the check interval, until the upstream
-// is retired.
-func (s *site) probeLoop() {
-	defer s.endProbeSession()
-	pause := rand.N(s.up.checks.interval) // spread out the probes of different nodes
-	for sleep(s.up.ctx, pause) == nil {
-		started := time.Now()
-		if s.up.heldElsewhere() {
-			s.endProbeSession()
-		} else if !s.health.RespondedWithin(s.up.checks.interval) {
-			s.probe(s.up.ctx)
-		}
-		pause = max(0, s.up.checks.interval-time.Since(started))
-	}
-}
-
-// probe sends a cheap request; recordOutcome, recordRejection and recordProbe record the outcome.
-// Any response from an MCP server counts as healthy, because many servers do not implement ping.
-func (s *site) probe(ctx context.Context) {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.up.checks.timeout, errTimeout)
-	defer cancel()
-	e := s.up.era.Load()
-	if e == nil || e.modern {
-		_, err := s.up.discoverAt(ctx, s, mcp.ModernVersions()[0])
-		r, ok := errors.AsType[*rejection](err)
-		if rejected := ok && r.failure == nil || s.up.piped() && errors.Is(err, errNoResponse); e != nil || !rejected {
-			s.recordProbe(err)
-			return
-		}
-		// A server that knows only initialize may reject server/discover this way.
-	}
-	s.recordProbe(s.ping(ctx))
-}
-
-// ping sends a ping in the probe session, opening that session if necessary.
-func (s *site) ping(ctx context.Context) error {
-	var err error
-	for range 2 {
-		if s.probeSession == nil || s.probeSession.channel != nil && s.probeSession.channel.ended() {
-			st, err := s.up.handshake(ctx, new(Caller), s.forSession())
-			if err != nil {
-				return err
-			}
-			s.probeSession = st
-		}
-		p := &path{up: s.up, state: s.probeSession}
-		_, err = p.roundTrip(ctx, new(Caller), mcp.Request(mcp.NumberID(0), mcp.Ping, nil))
-		r, rejected := errors.AsType[*rejection](err)
-		if !rejected || r.code() == mcp.CodeMethodNotFound {
-			return err
-		}
-		s.endProbeSession() // the server may have restarted, so open a new session
-	}
-	return err
-}
-
-// endProbeSession ends the probe session.
-func (s *site) endProbeSession() {
-	if s.probeSession == nil {
-		return
-	}
-	if s.probeSession.channel != nil {
-		s.probeSession.channel.close()
-	}
-	s.up.deleteSession(context.Background(), s.probeSession)
-	s.probeSession = nil
-}
-
-// Health returns a node's view of an upstream's URLs, or of its processes on that node. The result
-// is empty if the node has not used the upstream.
-func (u *Upstreams) Health(ctx context.Context, node, alias string) ([]Health, error) {
-	if node == u.config.Children.Self {
-		return u.health(alias), nil
-	}
-	return peerproto.Call[[]Health](ctx, u.forwarder.endpoint, node, peerproto.OpHealth, &peerproto.StatusRequest{Alias: alias})
-}
-
-func (u *Upstreams) health(alias string) []Health {
-	if up := u.cached(alias); up != nil {
-		return up.health()
-	}
-	return []Health{}
-}
-
-func (up *upstream) health() []Health {
-	if up.stdio() {
-		return up.ups.children.health(up.rec.Alias)
-	}
-	list := make([]Health, 0, len(up.sites.all))
-	if up.heldElsewhere() {
-		return list
-	}
-	active := up.sites.active()
-	for _, s := range up.sites.all {
-		h := healthOf(s.name(), s.health.Status())
-		h.InUse = s == active
-		list = append(list, h)
-	}
-	return list
 }

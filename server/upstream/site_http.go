@@ -99,3 +99,26 @@ func redirectTarget(from *url.URL, res *response) (*url.URL, error) {
 	}
 	return to, nil
 }
+
+// post sends a message that expects no response: a notification, or the response to a
+// server-to-client request.
+func (up *upstream) post(ctx context.Context, at *site, to *url.URL, header http.Header, message []byte) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, min(up.timeout, gatewayRequestTimeout), errTimeout)
+	defer cancel()
+	res, err := at.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: to, Header: header, Body: message, Idempotent: true})
+	if err != nil {
+		return err
+	}
+	b, err := openBody(ctx, up.ups.config.Budget, res)
+	if err != nil {
+		return err
+	}
+	defer b.close()
+	if res.Status >= 300 {
+		return readRejection(ctx, b)
+	}
+	if b.format != formatStream { // a stream may stay open forever with nothing to deliver
+		_, err = b.readAll(ctx, maxRejectionBody)
+	}
+	return err
+}

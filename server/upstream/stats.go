@@ -2,11 +2,7 @@ package upstream
 
 import (
 	"cmp"
-	"crypto/tls"
-	"errors"
-	"net"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -128,32 +124,4 @@ func (up *upstream) stats() Stats {
 	defer up.mu.Unlock()
 	s.Sessions, s.Listeners = len(up.sessions), len(up.listeners)
 	return s
-}
-
-// dialReason explains why a connection failed, without revealing addresses.
-func dialReason(err error) string {
-	if dns, ok := errors.AsType[*net.DNSError](err); ok {
-		if dns.IsNotFound {
-			return "its host name does not resolve"
-		}
-		return "its host name cannot be resolved right now"
-	}
-	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
-		return "its certificate is not trusted: " + sanitize(untrusted.Err.Error())
-	}
-	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
-		return "it does not support TLS"
-	}
-	switch {
-	case errors.Is(err, errNoHandshake):
-		return errNoHandshake.Error()
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return "connection refused"
-	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):
-		return "no route to host"
-	}
-	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
-		return "connection timed out"
-	}
-	return "connection failed"
 }

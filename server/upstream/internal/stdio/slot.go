@@ -44,14 +44,6 @@ type Slot struct {
 	standby     *Standby      // set while child is a usable standby
 }
 
-// A startAttempt tracks a process until its first response. The node owns the start, so it
-// continues even if the waiting callers give up.
-type startAttempt struct {
-	startedAt time.Time
-	first     bool          // first run of the command on this node, which may install the server
-	done      chan struct{} // closed when the start ends
-}
-
 // Enter admits a call, and returns false if the claim is about to move. On success, the caller must
 // call Exit.
 func (sl *Slot) Enter() bool {
@@ -185,40 +177,6 @@ func (sl *Slot) DownReason() (reason string) {
 		return ""
 	}
 	return sl.lastFailure
-}
-
-// BeginStart marks the slot as starting until end is called.
-func (sl *Slot) BeginStart() (end func()) {
-	s := &startAttempt{startedAt: time.Now(), done: make(chan struct{})}
-	sl.mu.Lock()
-	sl.start = s
-	sl.mu.Unlock()
-	return func() {
-		sl.mu.Lock()
-		if sl.start == s {
-			sl.start = nil
-		}
-		sl.mu.Unlock()
-		close(s.done)
-	}
-}
-
-// Starting returns a channel that is closed when the start in progress ends, or nil if there is
-// none.
-func (sl *Slot) Starting() <-chan struct{} {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.start == nil {
-		return nil
-	}
-	return sl.start.done
-}
-
-// Installing reports whether the slot is starting a server that may be installing itself.
-func (sl *Slot) Installing() bool {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	return sl.start != nil && sl.start.first && sl.child != nil
 }
 
 // BlockAndStop stops the slot's process, if any, and waits for it to exit. No process starts in the

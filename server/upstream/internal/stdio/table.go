@@ -2,14 +2,10 @@ package stdio
 
 import (
 	"cmp"
-	"context"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/mcpraft/mcpraft/internal/process"
 )
 
 // A Table holds the slots and the running processes of a node. It is safe for concurrent use.
@@ -115,51 +111,4 @@ func (t *Table) KillFenced(held func(*Child) bool) {
 			c.Proc.Kill("this node lost the lock on the process")
 		}
 	}
-}
-
-// A commandState is this node's state for one configured command.
-type commandState struct {
-	lastStarted process.Command // the command as of its last successful start
-	installDone chan struct{}   // closed when the first start ends; nil if none is in progress
-}
-
-// AwaitInstall waits if another process is performing the first start of the command, because
-// concurrent installations interfere with each other. It reports whether the command has run on
-// this node in its current form. The caller must call finish when the start succeeds or fails.
-func (t *Table) AwaitInstall(ctx context.Context, name string, command process.Command) (ran bool, finish func(responded bool), err error) {
-	t.mu.Lock()
-	p := t.commands[name]
-	if p == nil {
-		p = new(commandState)
-		t.commands[name] = p
-	}
-	ran = reflect.DeepEqual(p.lastStarted, command)
-	before := p.installDone
-	var installing chan struct{}
-	if !ran && before == nil {
-		installing = make(chan struct{})
-		p.installDone = installing
-	}
-	t.mu.Unlock()
-	if !ran && before != nil {
-		select {
-		case <-before:
-		case <-ctx.Done():
-			return false, nil, context.Cause(ctx)
-		}
-		t.mu.Lock()
-		ran = reflect.DeepEqual(p.lastStarted, command)
-		t.mu.Unlock()
-	}
-	return ran, func(responded bool) {
-		t.mu.Lock()
-		defer t.mu.Unlock()
-		if p.lastStarted = command; !responded {
-			p.lastStarted = process.Command{} // the next start counts as a first start
-		}
-		if installing != nil {
-			p.installDone = nil
-			close(installing)
-		}
-	}, nil
 }

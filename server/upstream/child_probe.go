@@ -64,20 +64,3 @@ func (up *upstream) recordChildResponse(c *stdio.Child) {
 		up.log.Info("process has recovered", "claim", c.Slot.Name, "pid", c.Proc.PID(), "after", after.Round(time.Millisecond).String())
 	}
 }
-
-// health returns the health of an upstream's processes on this node. A process that has exited and
-// not yet recovered counts as failing.
-func (cs *childManager) health(alias string) []Health {
-	list := []Health{}
-	for _, sl := range cs.slotsOf(alias) {
-		p := processOf(sl)
-		h := healthOf(p.Slot, sl.Health.Status())
-		h.InUse = p.PID != 0 && !p.Standby
-		h.Starting, h.Said = p.Starting, p.Said
-		if reason := sl.DownReason(); reason != "" && !h.Failing {
-			h.Failing, h.Failures, h.Reason = true, p.Failures, reason
-		}
-		list = append(list, h)
-	}
-	return list
-}

@@ -1,0 +1,96 @@
+package upstream
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"hash/fnv"
+	"io"
+	"strconv"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// Defaults for stdio upstreams.
+const (
+	DefaultSharedChildren   = 1  // processes per upstream, if callers share them
+	DefaultIsolatedChildren = 64 // processes per upstream in the cluster, if callers are isolated
+
+	// DefaultFailover is how long a call waits for a process that is moving or whose node has
+	// failed.
+	DefaultFailover = 15 * time.Second
+)
+
+// childKey returns the key of the process that serves c.
+func (up *upstream) childKey(c *Caller) sessionKey {
+	switch {
+	case up.rec.SessionMode == modePerSession && c.Session != "":
+		return sessionKey{mode: modePerSession, session: c.Session, principal: c.Principal}
+	case up.rec.SessionMode == modePerSession, up.rec.SessionMode == modePerPrincipal:
+		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(c.Capabilities)}
+	}
+	k := sessionKey{mode: modeShared}
+	if n := up.maxChildren(); n > 1 { // a caller always gets the same process, through any node
+		h := fnv.New32a()
+		for _, part := range []string{c.Session, c.Principal.Issuer, c.Principal.Subject} {
+			_, _ = io.WriteString(h, part+"\x00") // never fails
+			if c.Session != "" {
+				break
+			}
+		}
+		k.slot = h.Sum32() % uint32(n)
+	}
+	return k
+}
+
+// maxChildren returns the maximum number of the upstream's processes in the cluster.
+func (up *upstream) maxChildren() int {
+	size, overflow := up.childPool()
+	return size + overflow
+}
+
+// childPool returns the pool limits of a stdio upstream, counted in processes.
+func (up *upstream) childPool() (size, overflow int) {
+	size = int(up.rec.Pool.Size)
+	if up.rec.SessionMode == "" || up.rec.SessionMode == modeShared {
+		return cmp.Or(size, DefaultSharedChildren), 0
+	}
+	return cmp.Or(size, DefaultIsolatedChildren), int(up.rec.Pool.MaxOverflow)
+}
+
+// claimName returns the name of the claim on the process for k, or on the upstream's connections.
+func (up *upstream) claimName(k sessionKey) string {
+	if !up.stdio() {
+		return up.connectionsClaim
+	}
+	return record.ChildClaim(up.rec.Alias, k.childSlot())
+}
+
+// childSlot returns the slot name for k. For an isolated process, the name ends with the owner, so
+// that the leader can count processes per owner.
+func (k sessionKey) childSlot() string {
+	digest := func(parts ...string) string {
+		h := sha256.New()
+		for _, part := range parts {
+			fmt.Fprintf(h, "%d:%s", len(part), part)
+		}
+		return hex.EncodeToString(h.Sum(nil)[:12])
+	}
+	owner := func() string { return "-" + record.OwnerOf(k.principal) }
+	switch k.mode {
+	case modePerSession:
+		return "s" + digest(k.session) + owner()
+	case modePerPrincipal:
+		return "p" + digest(k.principal.Issuer, k.principal.Subject, string(k.capabilities[:])) + owner()
+	default:
+		return strconv.FormatUint(uint64(k.slot), 10)
+	}
+}
+
+// sharedKey is the inverse of childSlot for shared processes.
+func sharedKey(slot string) (sessionKey, bool) {
+	n, err := strconv.ParseUint(slot, 10, 32)
+	return sessionKey{mode: modeShared, slot: uint32(n)}, err == nil
+}

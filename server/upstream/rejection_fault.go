@@ -1,0 +1,81 @@
+package upstream
+
+import (
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// rejectionFault converts a rejection into the error that the caller receives. Its kind is never
+// Unauthenticated or Forbidden, because clients would blame their own token.
+func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
+	alias := up.rec.Alias
+	var e *fault.Error
+	switch {
+	case r.status == http.StatusTooManyRequests || r.status == http.StatusServiceUnavailable:
+		e = f(fault.Overloaded, "upstream %q is busy (HTTP %d)", alias, r.status)
+	case r.status == http.StatusForbidden && r.retryAfter > 0: // a rate limit, regardless of the credential
+		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
+	case r.status == http.StatusUnauthorized || r.status == http.StatusForbidden:
+		e = up.credentialFault(r, f)
+	case r.failure != nil:
+		e = f(fault.Unreachable, "upstream %q rejected the request", alias)
+	case r.status >= 300 && r.status < 400:
+		// The body of a redirect repeats an address that callers need not know.
+		return f(fault.Unreachable, "upstream %q redirects to another URL (HTTP %d)", alias, r.status).
+			WithHint("an administrator can register the final URL: mcpraft upstreams set %s --url URL", alias)
+	case r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed || r.status == http.StatusGone:
+		e = f(fault.Unreachable, "no MCP server found at the URL of upstream %q (HTTP %d)", alias, r.status).
+			WithHint("most servers use the path /mcp, and older servers use /sse: mcpraft upstreams set %s --url URL", alias)
+	case r.status >= 500:
+		e = f(fault.OutcomeUnknown, "upstream %q failed (HTTP %d)", alias, r.status)
+	default:
+		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
+	}
+	reason := r.reason
+	if r.status < 300 { // readRejection did not create r
+		reason = r.text
+		if r.failure != nil {
+			reason = sanitize(r.failure.Err().Message)
+		}
+	} else {
+		e.WithDetail(mcp.DetailUpstreamStatus, strconv.Itoa(r.status))
+	}
+	if reason != "" && !markup.MatchString(reason) {
+		e.Message += ": " + reason
+	}
+	if r.retryAfter > 0 {
+		e.After(r.retryAfter).Hint = strings.TrimSuffix(tryAgainIn(r.retryAfter)+"; "+e.Hint, "; ")
+	}
+	return e
+}
+
+// tryAgainIn states a delay in words, because models see only the message of an error.
+func tryAgainIn(d time.Duration) string {
+	return fmt.Sprintf("try again in %d s", (d+time.Second-1)/time.Second)
+}
+
+// credentialFault returns the error for an upstream that rejects the gateway's credential, or
+// requires one.
+func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
+	alias := up.rec.Alias
+	switch {
+	case up.rec.Credential != "":
+		return f(fault.Unreachable, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
+			WithHint("an administrator can replace credential %q: mcpraft credentials add --help", up.rec.Credential)
+	case up.rec.SecretRef != "":
+		return f(fault.Unreachable, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
+			WithHint("an administrator can update the file of upstream secret %q on every node", up.rec.SecretRef)
+	case up.rec.ClientCredential != "":
+		return f(fault.Unreachable, "upstream %q does not accept the client certificate %q (HTTP %d)", alias, up.rec.ClientCredential, r.status).
+			WithHint("%s, or add the token that it requires with --header", up.clientCertificateHint())
+	default:
+		return f(fault.Unreachable, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
+			WithHint("an administrator can add credentials: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", alias)
+	}
+}

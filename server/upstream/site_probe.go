@@ -1,0 +1,108 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
+)
+
+// startProbes starts the upstream's background probes once it is in use.
+func (up *upstream) startProbes() {
+	if up.stdio() || !up.checks.probes {
+		return // initializeChild starts the probes of a process
+	}
+	for _, s := range up.sites.all {
+		up.ups.spawn(func() {
+			supervise.Repeat(up.ctx, up.ups.reportPanic, func(context.Context) error { s.probeLoop(); return nil })
+		})
+	}
+}
+
+// probeLoop probes the site whenever it has been silent for the check interval, until the upstream
+// is retired.
+func (s *site) probeLoop() {
+	defer s.endProbeSession()
+	pause := rand.N(s.up.checks.interval) // spread out the probes of different nodes
+	for sleep(s.up.ctx, pause) == nil {
+		started := time.Now()
+		if s.up.heldElsewhere() {
+			s.endProbeSession()
+		} else if !s.health.RespondedWithin(s.up.checks.interval) {
+			s.probe(s.up.ctx)
+		}
+		pause = max(0, s.up.checks.interval-time.Since(started))
+	}
+}
+
+// probe sends a cheap request; recordOutcome, recordRejection and recordProbe record the outcome.
+// Any response from an MCP server counts as healthy, because many servers do not implement ping.
+func (s *site) probe(ctx context.Context) {
+	ctx, cancel := context.WithTimeoutCause(ctx, s.up.checks.timeout, errTimeout)
+	defer cancel()
+	e := s.up.era.Load()
+	if e == nil || e.modern {
+		_, err := s.up.discoverAt(ctx, s, mcp.ModernVersions()[0])
+		r, ok := errors.AsType[*rejection](err)
+		if rejected := ok && r.failure == nil || s.up.piped() && errors.Is(err, errNoResponse); e != nil || !rejected {
+			s.recordProbe(err)
+			return
+		}
+		// A server that knows only initialize may reject server/discover this way.
+	}
+	s.recordProbe(s.ping(ctx))
+}
+
+// ping sends a ping in the probe session, opening that session if necessary.
+func (s *site) ping(ctx context.Context) error {
+	var err error
+	for range 2 {
+		if s.probeSession == nil || s.probeSession.channel != nil && s.probeSession.channel.ended() {
+			st, err := s.up.handshake(ctx, new(Caller), s.forSession())
+			if err != nil {
+				return err
+			}
+			s.probeSession = st
+		}
+		p := &path{up: s.up, state: s.probeSession}
+		_, err = p.roundTrip(ctx, new(Caller), mcp.Request(mcp.NumberID(0), mcp.Ping, nil))
+		r, rejected := errors.AsType[*rejection](err)
+		if !rejected || r.code() == mcp.CodeMethodNotFound {
+			return err
+		}
+		s.endProbeSession() // the server may have restarted, so open a new session
+	}
+	return err
+}
+
+// endProbeSession ends the probe session.
+func (s *site) endProbeSession() {
+	if s.probeSession == nil {
+		return
+	}
+	if s.probeSession.channel != nil {
+		s.probeSession.channel.close()
+	}
+	s.up.deleteSession(context.Background(), s.probeSession)
+	s.probeSession = nil
+}
+
+// recordProbe updates the site's health from the outcome of a probe. A rejected probe implies that
+// all callers are rejected.
+func (s *site) recordProbe(err error) {
+	r, ok := errors.AsType[*rejection](err)
+	switch {
+	case s.up.piped(): // a failure to connect has already been recorded
+		if errors.Is(err, errTimeout) || fault.Of(err) == fault.Timeout || errors.Is(err, errNoResponse) || errors.Is(err, demux.ErrStreamEnded) {
+			s.recordFailure("it did not respond to a probe")
+		}
+	case ok && r.failure == nil && isAmbiguousStatus(r.status):
+		s.recordFailure(fmt.Sprintf("it responds to every request with HTTP %d", r.status))
+	}
+}
