@@ -15,7 +15,7 @@ import (
 )
 
 func TestBlankLinesOfAProcessHoldNothingOfTheBudget(t *testing.T) {
-	budget := new(counter)
+	budget := new(countingBudget)
 	blank := membudget.NewReader(t.Context(), strings.NewReader(strings.Repeat(" \n", 8*membudget.MaxRead)), &membudget.Meter{Budget: budget})
 	blank.Persistent = true
 	if err := new(channel).readChild(process.NewLines(blank, MaxMessage), blank, &stdio.Child{Slot: new(stdio.Slot)}); err != io.EOF {

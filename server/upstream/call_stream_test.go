@@ -16,10 +16,10 @@ import (
 func TestRequestOnGETStreamReachesCall(t *testing.T) {
 	for _, mode := range []string{record.ModePerSession, record.ModePerCall} {
 		f := legacy()
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			b.change(func(u *record.Upstream) { u.SessionMode = mode })
 			requests, responses := make(chan string), make(chan *mcp.Message, 1)
-			f.script("GET", func(h *hit) {
+			f.script("GET", func(h *fakeRequest) {
 				h.stream()
 				select {
 				case request := <-requests:
@@ -28,11 +28,11 @@ func TestRequestOnGETStreamReachesCall(t *testing.T) {
 				case <-h.in.Context().Done():
 				}
 			})
-			f.script("answer", func(h *hit) {
+			f.script("answer", func(h *fakeRequest) {
 				responses <- h.m
 				h.behave()
 			})
-			f.script("tools/call", func(h *hit) {
+			f.script("tools/call", func(h *fakeRequest) {
 				synctest.Wait()
 				select {
 				case requests <- `{"jsonrpc":"2.0","id":7,"method":"roots/list"}`:
@@ -54,7 +54,7 @@ func TestRequestOnGETStreamReachesCall(t *testing.T) {
 }
 
 func TestCallsStopOpeningGETStream(t *testing.T) {
-	open := func(h *hit) {
+	open := func(h *fakeRequest) {
 		h.stream()
 		h.gone()
 	}
@@ -62,19 +62,19 @@ func TestCallsStopOpeningGETStream(t *testing.T) {
 	incapable.Capabilities = []byte(`{"experimental":{}}`)
 	for name, test := range map[string]struct {
 		caller upstream.Caller
-		get    func(*hit)
+		get    func(*fakeRequest)
 		want   int
 	}{
 		"client without capabilities": {incapable, open, 0},
 		"no request arrives":          {user("a"), open, 16},
-		"no stream":                   {user("a"), func(h *hit) { h.WriteHeader(http.StatusMethodNotAllowed) }, 1},
-		"held by another node":        {user("a"), func(h *hit) { h.WriteHeader(http.StatusConflict) }, 2},
-		"buffering proxy":             {user("a"), (*hit).gone, 1},
+		"no stream":                   {user("a"), func(h *fakeRequest) { h.WriteHeader(http.StatusMethodNotAllowed) }, 1},
+		"held by another node":        {user("a"), func(h *fakeRequest) { h.WriteHeader(http.StatusConflict) }, 2},
+		"buffering proxy":             {user("a"), (*fakeRequest).gone, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := legacy()
 			f.script("GET", test.get)
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				for range 40 {
 					b.ok(test.caller, nil)
 					time.Sleep(time.Second)

@@ -27,10 +27,12 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-func withCancel(b *bed) (context.Context, context.CancelFunc) { return context.WithCancel(b.Context()) }
+func withCancel(b *fixture) (context.Context, context.CancelFunc) {
+	return context.WithCancel(b.Context())
+}
 
 // onCall runs one tools/call against a legacy upstream with this script.
-func onCall(t *testing.T, script func(*hit), test func(b *bed), change ...func(*upstream.Config)) {
+func onCall(t *testing.T, script func(*fakeRequest), test func(b *fixture), change ...func(*upstream.Config)) {
 	t.Helper()
 	f := legacy()
 	f.script("tools/call", script)
@@ -38,38 +40,38 @@ func onCall(t *testing.T, script func(*hit), test func(b *bed), change ...func(*
 }
 
 func TestAnswersAreReadHoweverTheyAreLabelled(t *testing.T) {
-	message := func(h *hit) string { return string(mcp.Answer(h.m.ID(), []byte(`{"x":1}`)).Bytes()) }
-	for name, script := range map[string]func(*hit){
-		"JSON":               func(h *hit) { h.raw("application/json", message(h)) },
-		"JSON with charset":  func(h *hit) { h.raw("application/json; charset=utf-8", message(h)) },
-		"JSON as text":       func(h *hit) { h.raw("text/plain", message(h)) },
-		"JSON as events":     func(h *hit) { h.raw("text/event-stream", message(h)) },
-		"JSON with BOM":      func(h *hit) { h.raw("application/json", "\xef\xbb\xbf \r\n"+message(h)) },
-		"JSON on many lines": func(h *hit) { h.raw("application/json", strings.ReplaceAll(message(h), ",", ",\r\n  ")) },
-		"a batch of one":     func(h *hit) { h.raw("application/json", "["+message(h)+"]") },
-		"events":             func(h *hit) { h.stream(h.answer(`{"x":1}`)) },
-		"events as JSON":     func(h *hit) { h.raw("application/json", "event: message\ndata: "+message(h)+"\n\n") },
-		"events after silence": func(h *hit) {
+	message := func(h *fakeRequest) string { return string(mcp.Answer(h.m.ID(), []byte(`{"x":1}`)).Bytes()) }
+	for name, script := range map[string]func(*fakeRequest){
+		"JSON":               func(h *fakeRequest) { h.raw("application/json", message(h)) },
+		"JSON with charset":  func(h *fakeRequest) { h.raw("application/json; charset=utf-8", message(h)) },
+		"JSON as text":       func(h *fakeRequest) { h.raw("text/plain", message(h)) },
+		"JSON as events":     func(h *fakeRequest) { h.raw("text/event-stream", message(h)) },
+		"JSON with BOM":      func(h *fakeRequest) { h.raw("application/json", "\xef\xbb\xbf \r\n"+message(h)) },
+		"JSON on many lines": func(h *fakeRequest) { h.raw("application/json", strings.ReplaceAll(message(h), ",", ",\r\n  ")) },
+		"a batch of one":     func(h *fakeRequest) { h.raw("application/json", "["+message(h)+"]") },
+		"events":             func(h *fakeRequest) { h.stream(h.answer(`{"x":1}`)) },
+		"events as JSON":     func(h *fakeRequest) { h.raw("application/json", "event: message\ndata: "+message(h)+"\n\n") },
+		"events after silence": func(h *fakeRequest) {
 			h.stream(sse.Event{Comment: "wait"})
 			time.Sleep(20 * time.Second)
 			h.send(h.answer(`{"x":1}`))
 		},
-		"id as a string": func(h *hit) {
+		"id as a string": func(h *fakeRequest) {
 			h.raw("application/json", string(mcp.Answer(mcp.TextID(string(h.m.ID())), []byte(`{"x":1}`)).Bytes()))
 		},
-		"id as a floating number": func(h *hit) {
+		"id as a floating number": func(h *fakeRequest) {
 			h.raw("application/json", string(mcp.Answer(h.m.ID()+".0", []byte(`{"x":1}`)).Bytes()))
 		},
-		"id as the text of a floating number": func(h *hit) {
+		"id as the text of a floating number": func(h *fakeRequest) {
 			h.raw("application/json", string(mcp.Answer(mcp.TextID(string(h.m.ID())+".0"), []byte(`{"x":1}`)).Bytes()))
 		},
-		"stream left open": func(h *hit) {
+		"stream left open": func(h *fakeRequest) {
 			h.stream(h.answer(`{"x":1}`))
 			h.gone()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onCall(t, script, func(b *bed) {
+			onCall(t, script, func(b *fixture) {
 				if got := string(b.ok(user("a"), nil).Result()); !strings.Contains(got, "1") {
 					b.Errorf("the result is %s", got)
 				}
@@ -80,7 +82,7 @@ func TestAnswersAreReadHoweverTheyAreLabelled(t *testing.T) {
 
 func TestErrorsOfUpstreamsAreRelayedWhateverTheirStatus(t *testing.T) {
 	for _, status := range []int{200, 400, 404, 422, 500} {
-		onCall(t, func(h *hit) { h.fail(status, -32123, "odd") }, func(b *bed) {
+		onCall(t, func(h *fakeRequest) { h.fail(status, -32123, "odd") }, func(b *fixture) {
 			answer, err := b.call(user("a"), nil)
 			if err != nil || answer.Kind() != mcp.KindFailure || answer.Err().Code != -32123 || answer.ID() != `"client-1"` {
 				b.Fatalf("status %d: %v, %v", status, answer, err)
@@ -102,7 +104,7 @@ func TestOtherErrorsBecomeClearFaults(t *testing.T) {
 		{500, fault.OutcomeUnknown, "500"},
 		{503, fault.Overloaded, "busy"},
 	} {
-		onCall(t, func(h *hit) { http.Error(h, "plain \x1b[31mtext", test.status) }, func(b *bed) {
+		onCall(t, func(h *fakeRequest) { http.Error(h, "plain \x1b[31mtext", test.status) }, func(b *fixture) {
 			_, err := b.call(user("a"), nil)
 			b.wantFault(err, test.kind, test.says, `"up"`)
 			b.wantSeen("tools/call", 1)
@@ -114,20 +116,20 @@ func TestOtherErrorsBecomeClearFaults(t *testing.T) {
 }
 
 func TestGarbageIsAnErrorToTheCallerOnly(t *testing.T) {
-	for name, script := range map[string]func(*hit){
-		"HTML":            func(h *hit) { h.raw("text/html", "<html><body>Welcome") },
-		"half a message":  func(h *hit) { h.raw("application/json", `{"jsonrpc":"2.0","id":`) },
-		"not JSON-RPC":    func(h *hit) { h.raw("application/json", `{"hello":"world"}`) },
-		"nothing":         func(h *hit) { h.WriteHeader(http.StatusAccepted) },
-		"empty stream":    func(h *hit) { h.stream() },
-		"garbage event":   func(h *hit) { h.stream(event("[DONE]")) },
-		"binary":          func(h *hit) { h.raw("application/octet-stream", "\x00\x01\x02") },
-		"a batch of junk": func(h *hit) { h.raw("application/json", `[1,2,3]`) },
+	for name, script := range map[string]func(*fakeRequest){
+		"HTML":            func(h *fakeRequest) { h.raw("text/html", "<html><body>Welcome") },
+		"half a message":  func(h *fakeRequest) { h.raw("application/json", `{"jsonrpc":"2.0","id":`) },
+		"not JSON-RPC":    func(h *fakeRequest) { h.raw("application/json", `{"hello":"world"}`) },
+		"nothing":         func(h *fakeRequest) { h.WriteHeader(http.StatusAccepted) },
+		"empty stream":    func(h *fakeRequest) { h.stream() },
+		"garbage event":   func(h *fakeRequest) { h.stream(event("[DONE]")) },
+		"binary":          func(h *fakeRequest) { h.raw("application/octet-stream", "\x00\x01\x02") },
+		"a batch of junk": func(h *fakeRequest) { h.raw("application/json", `[1,2,3]`) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := legacy()
 			f.script("tools/call", script)
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				_, err := b.call(user("a"), nil)
 				b.wantFault(err, fault.OutcomeUnknown)
 				b.wantSeen("tools/call", 1)
@@ -141,13 +143,13 @@ func TestGarbageIsAnErrorToTheCallerOnly(t *testing.T) {
 
 func TestWrongIDIsAnErrorToTheCallerAndHarmsNoConnection(t *testing.T) {
 	wrong := string(mcp.Answer("4711", nil).Bytes())
-	for name, script := range map[string]func(*hit){
-		"JSON":   func(h *hit) { h.raw("application/json", wrong) },
-		"stream": func(h *hit) { h.stream(event(wrong)) },
+	for name, script := range map[string]func(*fakeRequest){
+		"JSON":   func(h *fakeRequest) { h.raw("application/json", wrong) },
+		"stream": func(h *fakeRequest) { h.stream(event(wrong)) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := legacy()
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				b.ok(user("a"), nil)
 				connections := b.ups.Stats()[0].Connections
 				f.script("tools/call", script)
@@ -165,21 +167,21 @@ func TestWrongIDIsAnErrorToTheCallerAndHarmsNoConnection(t *testing.T) {
 
 // Whatever may have been carried out is not sent again.
 func TestBrokenCallIsNotSentAgain(t *testing.T) {
-	for name, script := range map[string]func(*hit){
-		"before the head": func(h *hit) { panic(http.ErrAbortHandler) },
-		"in the body": func(h *hit) {
+	for name, script := range map[string]func(*fakeRequest){
+		"before the head": func(h *fakeRequest) { panic(http.ErrAbortHandler) },
+		"in the body": func(h *fakeRequest) {
 			h.Header().Set("Content-Length", "1000")
 			io.WriteString(h, `{"jsonrpc"`)
 			h.ResponseWriter.(http.Flusher).Flush()
 			panic(http.ErrAbortHandler)
 		},
-		"in the stream": func(h *hit) {
+		"in the stream": func(h *fakeRequest) {
 			h.stream(event(`{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"info","data":1}}`))
 			panic(http.ErrAbortHandler)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			onCall(t, script, func(b *bed) {
+			onCall(t, script, func(b *fixture) {
 				_, err := b.call(user("a"), nil)
 				b.wantFault(err, fault.OutcomeUnknown, "up")
 				b.wantSeen("tools/call", 1)
@@ -189,7 +191,7 @@ func TestBrokenCallIsNotSentAgain(t *testing.T) {
 }
 
 func TestUnreachableUpstreamIsSaidToBeUnreachable(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.URL = "http://nobody.example:80/mcp" })
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Unreachable, "cannot be reached")
@@ -200,7 +202,7 @@ func TestUnreachableUpstreamIsSaidToBeUnreachable(t *testing.T) {
 }
 
 func TestHeadersAreNothingButOurs(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		b.ok(user("a"), nil)
 		var names []string
 		for name := range b.fake.seen("tools/call")[0].in.Header {
@@ -216,13 +218,13 @@ func TestHeadersAreNothingButOurs(t *testing.T) {
 
 func TestModernHeadersRepeatTheBodyThatIsSent(t *testing.T) {
 	f := modern()
-	f.script("tools/list", func(h *hit) {
+	f.script("tools/list", func(h *fakeRequest) {
 		h.result(`{"resultType":"complete","tools":[{"name":"t","inputSchema":{"type":"object","properties":{
 			"region":{"type":"string","x-mcp-header":"Region"},
 			"where":{"type":"object","properties":{"n":{"type":"integer","x-mcp-header":"N"}}},
 			"none":{"type":"string","x-mcp-header":"None"}}}}]}`)
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.request(user("a"), "tools/call", `{"name":"t","arguments":{"region":"é","where":{"n":42},"none":null}}`, nil)
 		b.wantSeen("tools/list", 1) // it was not known
 		header := f.seen("tools/call")[0].in.Header
@@ -242,7 +244,7 @@ func TestModernHeadersRepeatTheBodyThatIsSent(t *testing.T) {
 }
 
 func TestModernRequestsCarryTheProtocolsMeta(t *testing.T) {
-	inBubble(t, modern(), func(b *bed) {
+	inBubble(t, modern(), func(b *fixture) {
 		c := user("a")
 		c.LogLevel = "info"
 		b.ok(c, nil)
@@ -268,10 +270,10 @@ func TestModernRequestsCarryTheProtocolsMeta(t *testing.T) {
 
 func TestToolThatBreaksTheHeaderRulesIsDroppedAlone(t *testing.T) {
 	f := modern()
-	f.script("tools/list", func(h *hit) {
+	f.script("tools/list", func(h *fakeRequest) {
 		h.result(`{"tools":[{"name":"good","inputSchema":{}},{"name":"bad","inputSchema":{"properties":{"x":{"type":"number","x-mcp-header":"X"}}}},{"name":"fine","inputSchema":{}}],"nextCursor":"n"}`)
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		answer, err := b.request(user("a"), "tools/list", `{}`, nil)
 		if err != nil {
 			b.Fatal(err)
@@ -286,15 +288,15 @@ func TestToolThatBreaksTheHeaderRulesIsDroppedAlone(t *testing.T) {
 func TestHeaderMismatchListsTheToolsAndTriesOnceMore(t *testing.T) {
 	f := modern()
 	schema := `{}`
-	f.script("tools/list", func(h *hit) { h.result(`{"tools":[{"name":"t","inputSchema":` + schema + `}]}`) })
-	f.script("tools/call", func(h *hit) {
+	f.script("tools/list", func(h *fakeRequest) { h.result(`{"tools":[{"name":"t","inputSchema":` + schema + `}]}`) })
+	f.script("tools/call", func(h *fakeRequest) {
 		if h.in.Header.Get("Mcp-Param-X") != "1" {
 			h.fail(http.StatusBadRequest, mcp.CodeHeaderMismatch, "Mcp-Param-X missing")
 			return
 		}
 		h.result(`{}`)
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.request(user("a"), "tools/list", `{}`, nil)
 		schema = `{"properties":{"x":{"type":"integer","x-mcp-header":"X"}}}`
 		answer, err := b.request(user("a"), "tools/call", `{"name":"t","arguments":{"x":1}}`, nil)
@@ -307,13 +309,13 @@ func TestHeaderMismatchListsTheToolsAndTriesOnceMore(t *testing.T) {
 }
 
 func TestProgressTokenIsOursOnTheWayUpAndTheCallersOnTheWayBack(t *testing.T) {
-	onCall(t, func(h *hit) {
+	onCall(t, func(h *fakeRequest) {
 		token := h.param("_meta", "progressToken")
 		progress := func(token string, n int) sse.Event {
 			return event(fmt.Sprintf(`{"jsonrpc":"2.0","method":"notifications/progress","params":{"progressToken":%s,"progress":%d}}`, token, n))
 		}
 		h.stream(progress(token, 1), progress(`"theirs"`, 2), progress(`99`, 3), progress(`"`+token+`"`, 4), progress(token+".0", 5), h.answer(`{}`))
-	}, func(b *bed) {
+	}, func(b *fixture) {
 		s := &sink{}
 		if _, err := b.request(user("a"), "tools/call", `{"name":"t","_meta":{"progressToken":"theirs","x":1}}`, s); err != nil {
 			b.Fatal(err)
@@ -334,10 +336,10 @@ func TestProgressTokenIsOursOnTheWayUpAndTheCallersOnTheWayBack(t *testing.T) {
 
 func TestWordOfAChangedListIsHeardInTheAnswerToACall(t *testing.T) {
 	var heard []string
-	onCall(t, func(h *hit) {
+	onCall(t, func(h *fakeRequest) {
 		h.stream(event(`{"jsonrpc":"2.0","method":"notifications/tools/list_changed"}`), event(`{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"info","data":1}}`),
 			event(`{"jsonrpc":"2.0","method":"notifications/resources/list_changed"}`), h.answer(`{}`))
-	}, func(b *bed) {
+	}, func(b *fixture) {
 		s := &sink{}
 		b.ok(user("a"), s)
 		b.ok(user("a"), nil)
@@ -353,7 +355,7 @@ func TestWordOfAChangedListIsHeardInTheAnswerToACall(t *testing.T) {
 }
 
 func TestIDsAreOurs(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.ok(user("a"), nil)
 		calls := b.fake.seen("tools/call")
@@ -365,9 +367,9 @@ func TestIDsAreOurs(t *testing.T) {
 
 // ask is a script that sends requests on the stream, waits for so many answers
 // and gives the result.
-func askScript(requests []string, answers int) (func(*hit), func(*fake)) {
+func askScript(requests []string, answers int) (func(*fakeRequest), func(*fake)) {
 	arrived := sync.OnceValue(func() chan struct{} { return make(chan struct{}, 100) }) // in the bubble
-	call := func(h *hit) {
+	call := func(h *fakeRequest) {
 		h.stream()
 		for _, r := range requests {
 			h.send(event(r))
@@ -382,7 +384,7 @@ func askScript(requests []string, answers int) (func(*hit), func(*fake)) {
 		h.send(h.answer(`{"done":true}`))
 	}
 	return call, func(f *fake) {
-		f.script("answer", func(h *hit) {
+		f.script("answer", func(h *fakeRequest) {
 			h.WriteHeader(http.StatusAccepted)
 			arrived() <- struct{}{}
 		})
@@ -398,7 +400,7 @@ func TestRequestsOfUpstreamsAreAnsweredConcurrently(t *testing.T) {
 	f := legacy()
 	f.script("tools/call", call)
 	answers(f)
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		both := make(chan struct{}, 2)
 		s := &sink{ask: func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 			both <- struct{}{}
@@ -431,7 +433,7 @@ func TestTooManyRequestsOfAnUpstreamAreRefused(t *testing.T) {
 	f := legacy()
 	f.script("tools/call", call)
 	answers(f)
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		running, most := 0, 0
 		var mu sync.Mutex
 		s := &sink{ask: func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
@@ -459,7 +461,7 @@ func TestRequestWithoutAnybodyToAskIsRefused(t *testing.T) {
 	f := legacy()
 	f.script("tools/call", call)
 	answers(f)
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		if h := f.seen("answer")[0]; h.m.Err() == nil || h.m.Err().Code != mcp.CodeMethodNotFound {
 			b.Errorf("answered by %s", h.m.Bytes())
@@ -472,7 +474,7 @@ func TestErrorOfTheClientReachesTheUpstream(t *testing.T) {
 	f := legacy()
 	f.script("tools/call", call)
 	answers(f)
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), &sink{ask: func(context.Context, *mcp.Message) (*mcp.Message, error) {
 			return nil, &mcp.Error{Code: -1, Message: "declined"}
 		}})
@@ -484,13 +486,13 @@ func TestErrorOfTheClientReachesTheUpstream(t *testing.T) {
 
 func TestUpstreamCanWithdrawItsRequest(t *testing.T) {
 	asked := sync.OnceValue(func() chan struct{} { return make(chan struct{}) }) // in the bubble
-	onCall(t, func(h *hit) {
+	onCall(t, func(h *fakeRequest) {
 		h.stream(event(elicitation(1)))
 		<-asked()
 		h.send(event(`{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":"up-1"}}`))
 		time.Sleep(time.Second)
 		h.send(h.answer(`{}`))
-	}, func(b *bed) {
+	}, func(b *fixture) {
 		withdrawn := false
 		s := &sink{ask: func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 			close(asked())
@@ -511,8 +513,8 @@ func TestUpstreamCanWithdrawItsRequest(t *testing.T) {
 
 func TestRequestsOfAModernUpstreamAreRefused(t *testing.T) {
 	f := modern()
-	f.script("tools/call", func(h *hit) { h.stream(event(elicitation(1)), h.answer(`{}`)) })
-	inBubble(t, f, func(b *bed) {
+	f.script("tools/call", func(h *fakeRequest) { h.stream(event(elicitation(1)), h.answer(`{}`)) })
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), &sink{ask: func(context.Context, *mcp.Message) (*mcp.Message, error) {
 			b.Error("it was asked")
 			return nil, errors.New("no")
@@ -527,7 +529,7 @@ func TestAskingDoesNotCountAgainstTheTimeout(t *testing.T) {
 	f := legacy()
 	f.script("tools/call", call)
 	answers(f)
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), &sink{ask: func(context.Context, *mcp.Message) (*mcp.Message, error) {
 			time.Sleep(10 * time.Minute)
 			return mcp.Answer("1", nil), nil
@@ -537,15 +539,15 @@ func TestAskingDoesNotCountAgainstTheTimeout(t *testing.T) {
 
 func TestBrokenStreamIsResumedAfterThePauseThatWasAskedFor(t *testing.T) {
 	f := legacy()
-	var call *hit
+	var call *fakeRequest
 	var ended time.Time
-	f.script("tools/call", func(h *hit) {
+	f.script("tools/call", func(h *fakeRequest) {
 		call = h
 		h.stream(sse.Event{ID: "e1", HasID: true, Retry: 700 * time.Millisecond})
 		ended = time.Now()
 	})
 	first := true
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		if got := time.Since(ended); first && got != 700*time.Millisecond {
 			t.Errorf("resumed after %v", got)
 		}
@@ -556,7 +558,7 @@ func TestBrokenStreamIsResumedAfterThePauseThatWasAskedFor(t *testing.T) {
 		e.ID, e.HasID = "e2", true
 		h.send(e)
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		s := &sink{}
 		b.ok(plainUser("a"), s)
 		if id := f.seen("GET")[0].in.Header.Get("Last-Event-ID"); id != "e1" {
@@ -571,14 +573,14 @@ func TestBrokenStreamIsResumedAfterThePauseThatWasAskedFor(t *testing.T) {
 
 func TestStreamIsResumedAgainAndAgain(t *testing.T) {
 	f := legacy()
-	var call *hit
-	f.script("tools/call", func(h *hit) {
+	var call *fakeRequest
+	f.script("tools/call", func(h *fakeRequest) {
 		call = h
 		h.stream(numbered("0", ""))
 		panic(http.ErrAbortHandler)
 	})
 	n := 0
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		switch n++; {
 		case n == 3:
 			h.WriteHeader(http.StatusBadGateway) // a proxy in trouble
@@ -588,7 +590,7 @@ func TestStreamIsResumedAgainAndAgain(t *testing.T) {
 			h.stream(call.answer(`{}`))
 		}
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.RequestTimeout = 3_600_000 })
 		s := &sink{}
 		b.ok(user("a"), s)
@@ -600,9 +602,9 @@ func TestStreamIsResumedAgainAndAgain(t *testing.T) {
 
 func TestStreamThatBringsNothingNewIsGivenUp(t *testing.T) {
 	f := legacy()
-	f.script("tools/call", func(h *hit) { h.stream(numbered("0", "")) })
-	f.script("GET", func(h *hit) { h.stream(sse.Event{Comment: "x"}) })
-	inBubble(t, f, func(b *bed) {
+	f.script("tools/call", func(h *fakeRequest) { h.stream(numbered("0", "")) })
+	f.script("GET", func(h *fakeRequest) { h.stream(sse.Event{Comment: "x"}) })
+	inBubble(t, f, func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.RequestTimeout = 3_600_000 })
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.OutcomeUnknown)
@@ -612,9 +614,9 @@ func TestStreamThatBringsNothingNewIsGivenUp(t *testing.T) {
 func TestStreamThatCannotBeResumedIsAnUnknownOutcome(t *testing.T) {
 	for _, status := range []int{404, 405, 400} {
 		f := legacy()
-		f.script("tools/call", func(h *hit) { h.stream(numbered("0", "")) })
-		f.script("GET", func(h *hit) { h.WriteHeader(status) })
-		inBubble(t, f, func(b *bed) {
+		f.script("tools/call", func(h *fakeRequest) { h.stream(numbered("0", "")) })
+		f.script("GET", func(h *fakeRequest) { h.WriteHeader(status) })
+		inBubble(t, f, func(b *fixture) {
 			_, err := b.call(plainUser("a"), nil)
 			b.wantFault(err, fault.OutcomeUnknown)
 			b.wantSeen("tools/call", 1)
@@ -625,8 +627,8 @@ func TestStreamThatCannotBeResumedIsAnUnknownOutcome(t *testing.T) {
 
 func TestModernStreamIsNeverResumed(t *testing.T) {
 	f := modern()
-	f.script("tools/call", func(h *hit) { h.stream(numbered("0", "")) })
-	inBubble(t, f, func(b *bed) {
+	f.script("tools/call", func(h *fakeRequest) { h.stream(numbered("0", "")) })
+	inBubble(t, f, func(b *fixture) {
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.OutcomeUnknown)
 		b.wantSeen("GET", 0)
@@ -637,11 +639,11 @@ func TestAnotherNodesCallIsTakenUp(t *testing.T) {
 	for _, mode := range []string{"", record.ModePerPrincipal, record.ModeShared} {
 		f := legacy()
 		f.live["s-old"] = true
-		f.script("GET", func(h *hit) {
+		f.script("GET", func(h *fakeRequest) {
 			h.stream(numbered("e8", `{"jsonrpc":"2.0","method":"notifications/progress","params":{"progressToken":5,"progress":1}}`),
 				numbered("e9", `{"jsonrpc":"2.0","id":12345,"result":{"late":true}}`))
 		})
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			b.change(func(r *record.Upstream) { r.SessionMode = mode })
 			s := &sink{}
 			answer, err := b.ups.Resume(b.Context(), "up", bound("a", "s-old"), "e7", "12345", `"client-9"`, s)
@@ -664,7 +666,7 @@ func TestAnotherNodesCallIsTakenUp(t *testing.T) {
 func TestProgressExtendsTheTimeOfACallThatWasTakenUp(t *testing.T) {
 	f := legacy()
 	f.live["s-old"] = true
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		h.stream()
 		for n := range 3 {
 			h.send(numbered(fmt.Sprint("e", n), fmt.Sprintf(`{"jsonrpc":"2.0","method":"notifications/progress","params":{"progressToken":12345,"progress":%d}}`, n)))
@@ -672,7 +674,7 @@ func TestProgressExtendsTheTimeOfACallThatWasTakenUp(t *testing.T) {
 		}
 		h.send(numbered("e9", `{"jsonrpc":"2.0","id":12345,"result":{}}`))
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		s := &sink{}
 		if _, err := b.ups.Resume(b.Context(), "up", bound("a", "s-old"), "e7", "12345", `1`, s); err != nil {
 			b.Error(err)
@@ -689,14 +691,14 @@ func TestQuestionIsPassedOnlyWhenItWasAnswered(t *testing.T) {
 	note := `{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"info","data":1}}`
 	answered := sync.OnceValue(func() chan struct{} { return make(chan struct{}) }) // in the bubble
 	f := legacy()
-	f.script("answer", func(h *hit) { h.WriteHeader(http.StatusAccepted) })
-	f.script("tools/call", func(h *hit) {
+	f.script("answer", func(h *fakeRequest) { h.WriteHeader(http.StatusAccepted) })
+	f.script("tools/call", func(h *fakeRequest) {
 		h.stream(numbered("e1", note), numbered("e2", elicitation(1)), numbered("e3", note))
 		<-answered()
 		time.Sleep(time.Second)
 		h.send(h.answer(`{}`))
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		s := &sink{ask: func(context.Context, *mcp.Message) (*mcp.Message, error) {
 			<-answered()
 			return mcp.Answer("1", nil), nil
@@ -721,11 +723,11 @@ func TestQuestionIsPassedOnlyWhenItWasAnswered(t *testing.T) {
 
 func TestQuestionOfACallThatIsHandedOverComesAgain(t *testing.T) {
 	f := legacy()
-	f.script("tools/call", func(h *hit) {
+	f.script("tools/call", func(h *fakeRequest) {
 		h.stream(numbered("e1", ""), numbered("e2", elicitation(1)))
 		h.gone()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		ctx, cancel := withCancel(b)
 		s := &sink{ask: func(ctx context.Context, _ *mcp.Message) (*mcp.Message, error) {
 			time.AfterFunc(time.Second, cancel)
@@ -746,7 +748,7 @@ func TestResumedStreamThatStaysSilentIsResumedAnew(t *testing.T) {
 	f := legacy()
 	f.live["s-old"] = true
 	asked := 0
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		if asked++; asked < 4 {
 			h.stream(numbered("e8", `{"jsonrpc":"2.0","id":11,"result":{"of":"another"}}`))
 			h.gone()
@@ -754,7 +756,7 @@ func TestResumedStreamThatStaysSilentIsResumedAnew(t *testing.T) {
 		}
 		h.stream(numbered("e9", `{"jsonrpc":"2.0","id":12345,"result":{"late":true}}`))
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		answer, err := b.ups.Resume(b.Context(), "up", bound("a", "s-old"), "e7", "12345", `1`, nil)
 		if err != nil || string(answer.Result()) != `{"late":true}` {
 			b.Fatalf("%v, %v", answer, err)
@@ -767,14 +769,14 @@ func TestStreamThatIsStillTakenIsResumedLater(t *testing.T) {
 	f := legacy()
 	f.live["s-old"] = true
 	asked := 0
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		if asked++; asked == 1 {
 			h.WriteHeader(http.StatusConflict)
 			return
 		}
 		h.stream(numbered("e9", `{"jsonrpc":"2.0","id":12345,"result":{}}`))
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		if _, err := b.ups.Resume(b.Context(), "up", bound("a", "s-old"), "e7", "12345", `1`, nil); err != nil {
 			b.Fatal(err)
 		}
@@ -783,7 +785,7 @@ func TestStreamThatIsStillTakenIsResumedLater(t *testing.T) {
 
 func TestCallOfALostSessionCannotBeTakenUp(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		_, err := b.ups.Resume(b.Context(), "up", bound("a", "s-gone"), "e7", "5", `1`, nil)
 		b.wantFault(err, fault.OutcomeUnknown)
 		_, err = b.ups.Resume(b.Context(), "up", user("a"), "e7", "5", `1`, nil)
@@ -793,8 +795,8 @@ func TestCallOfALostSessionCannotBeTakenUp(t *testing.T) {
 
 func TestCancellationIsSaidToALegacyUpstream(t *testing.T) {
 	f := legacy()
-	f.script("tools/call", (*hit).gone)
-	inBubble(t, f, func(b *bed) {
+	f.script("tools/call", (*fakeRequest).gone)
+	inBubble(t, f, func(b *fixture) {
 		ctx, cancel := withCancel(b)
 		time.AfterFunc(time.Second, cancel)
 		_, err := b.ups.Call(ctx, "up", user("a"), mcp.Request("1", "tools/call", []byte(`{"name":"t"}`)), nil)
@@ -809,8 +811,8 @@ func TestCancellationIsSaidToALegacyUpstream(t *testing.T) {
 func TestCancellationIsAClosedConnectionToAModernUpstream(t *testing.T) {
 	f := modern()
 	closed := false
-	f.script("tools/call", func(h *hit) { h.gone(); closed = true })
-	inBubble(t, f, func(b *bed) {
+	f.script("tools/call", func(h *fakeRequest) { h.gone(); closed = true })
+	inBubble(t, f, func(b *fixture) {
 		ctx, cancel := withCancel(b)
 		time.AfterFunc(time.Second, cancel)
 		_, err := b.ups.Call(ctx, "up", user("a"), mcp.Request("1", "tools/call", []byte(`{"name":"t"}`)), nil)
@@ -824,7 +826,7 @@ func TestCancellationIsAClosedConnectionToAModernUpstream(t *testing.T) {
 }
 
 func TestHangingCallEndsAtTheUpstreamsTimeout(t *testing.T) {
-	onCall(t, (*hit).gone, func(b *bed) {
+	onCall(t, (*fakeRequest).gone, func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.RequestTimeout = 7000 })
 		begun := time.Now()
 		_, err := b.call(user("a"), nil)
@@ -840,13 +842,13 @@ func TestHangingCallEndsAtTheUpstreamsTimeout(t *testing.T) {
 }
 
 func TestProgressExtendsTheTimeUpToAMaximum(t *testing.T) {
-	onCall(t, func(h *hit) {
+	onCall(t, func(h *fakeRequest) {
 		h.stream()
 		for n := 0; h.in.Context().Err() == nil; n++ {
 			time.Sleep(50 * time.Second)
 			h.send(event(fmt.Sprintf(`{"jsonrpc":"2.0","method":"notifications/progress","params":{"progressToken":%s,"progress":%d}}`, h.param("_meta", "progressToken"), n)))
 		}
-	}, func(b *bed) {
+	}, func(b *fixture) {
 		begun := time.Now()
 		_, err := b.request(user("a"), "tools/call", `{"name":"t","_meta":{"progressToken":1}}`, &sink{})
 		b.wantFault(err, fault.Timeout, "did not finish", "6h")
@@ -857,13 +859,13 @@ func TestProgressExtendsTheTimeUpToAMaximum(t *testing.T) {
 }
 
 func TestOtherMessagesDoNotExtendTheTime(t *testing.T) {
-	onCall(t, func(h *hit) {
+	onCall(t, func(h *fakeRequest) {
 		h.stream()
 		for h.in.Context().Err() == nil {
 			time.Sleep(10 * time.Second)
 			h.send(sse.Event{Comment: "alive"})
 		}
-	}, func(b *bed) {
+	}, func(b *fixture) {
 		begun := time.Now()
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Timeout)
@@ -874,7 +876,7 @@ func TestOtherMessagesDoNotExtendTheTime(t *testing.T) {
 }
 
 // endless is a body of a gibibyte; it counts what is taken of it.
-func endless(h *hit, contentType, begin string, announce bool) (sent int) {
+func endless(h *fakeRequest, contentType, begin string, announce bool) (sent int) {
 	const size = 1 << 30
 	h.Header().Set("Content-Type", contentType)
 	if announce {
@@ -906,8 +908,8 @@ func TestHugeAnswerIsCutOffAtTheLimit(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			sent := 0
 			f := legacy()
-			f.script("tools/call", func(h *hit) { sent = endless(h, test.contentType, test.begin, test.announce) })
-			inBubble(t, f, func(b *bed) {
+			f.script("tools/call", func(h *fakeRequest) { sent = endless(h, test.contentType, test.begin, test.announce) })
+			inBubble(t, f, func(b *fixture) {
 				_, err := b.call(user("a"), nil)
 				b.wantFault(err, fault.OutcomeUnknown)
 				synctest.Wait()
@@ -924,13 +926,13 @@ func TestHugeAnswerIsCutOffAtTheLimit(t *testing.T) {
 func TestLargeAnswerWithinTheLimitArrives(t *testing.T) {
 	for _, stream := range []bool{false, true} {
 		large := `{"x":"` + strings.Repeat("y", 15<<20) + `"}`
-		onCall(t, func(h *hit) {
+		onCall(t, func(h *fakeRequest) {
 			if stream {
 				h.stream(h.answer(large))
 			} else {
 				h.result(large)
 			}
-		}, func(b *bed) {
+		}, func(b *fixture) {
 			if got := len(b.ok(user("a"), nil).Result()); got != len(large) {
 				b.Errorf("%d bytes arrived of %d", got, len(large))
 			}
@@ -940,10 +942,10 @@ func TestLargeAnswerWithinTheLimitArrives(t *testing.T) {
 
 func TestHugeErrorBodyIsCutOff(t *testing.T) {
 	sent := 0
-	onCall(t, func(h *hit) {
+	onCall(t, func(h *fakeRequest) {
 		h.WriteHeader(http.StatusInternalServerError)
 		sent = endless(h, "text/plain", "oh", false)
-	}, func(b *bed) {
+	}, func(b *fixture) {
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.OutcomeUnknown, "500")
 		synctest.Wait()
@@ -960,12 +962,12 @@ func TestAnswerWithoutRoomInTheBudgetIsAnUnknownOutcome(t *testing.T) {
 	large := `{"x":"` + strings.Repeat("y", 2<<20) + `"}`
 	f := legacy()
 	f.live["s-old"] = true
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
-		f.script("tools/call", func(h *hit) { h.result(large) })
+		f.script("tools/call", func(h *fakeRequest) { h.result(large) })
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.OutcomeUnknown, "memory")
-		f.script("GET", func(h *hit) { h.stream(numbered("e8", `{"jsonrpc":"2.0","id":5,"result":`+large+`}`)) })
+		f.script("GET", func(h *fakeRequest) { h.stream(numbered("e8", `{"jsonrpc":"2.0","id":5,"result":`+large+`}`)) })
 		_, err = b.ups.Resume(b.Context(), "up", bound("b", "s-old"), "e7", "5", `1`, nil)
 		b.wantFault(err, fault.OutcomeUnknown, "memory")
 		f.script("tools/call", nil)
@@ -981,13 +983,13 @@ func TestAnswerWithoutRoomInTheBudgetIsAnUnknownOutcome(t *testing.T) {
 
 func TestStreamGivesTheBudgetBackAfterEachMessage(t *testing.T) {
 	budget := semaphore.NewWeighted(256 << 10)
-	onCall(t, func(h *hit) {
+	onCall(t, func(h *fakeRequest) {
 		h.stream()
 		for range 100 {
 			h.send(event(`{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"info","data":"` + strings.Repeat("x", 50<<10) + `"}}`))
 		}
 		h.send(h.answer(`{}`))
-	}, func(b *bed) {
+	}, func(b *fixture) {
 		b.ok(user("a"), &sink{})
 		if !budget.TryAcquire(256 << 10) {
 			b.Error("not everything was given back")
@@ -1006,7 +1008,7 @@ func TestOpenQuestionsTakeTheirShareOfTheBudget(t *testing.T) {
 	f := legacy()
 	f.script("tools/call", call)
 	answers(f)
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		var asked atomic.Int32
 		b.ok(user("a"), &sink{ask: func(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
 			asked.Add(1)
@@ -1027,7 +1029,7 @@ func TestOpenQuestionsTakeTheirShareOfTheBudget(t *testing.T) {
 
 func TestPoolRefusesWhatWaitsTooLong(t *testing.T) {
 	release := sync.OnceValue(func() chan struct{} { return make(chan struct{}) }) // in the bubble
-	onCall(t, func(h *hit) { <-release(); h.result(`{}`) }, func(b *bed) {
+	onCall(t, func(h *fakeRequest) { <-release(); h.result(`{}`) }, func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.Pool = record.Pool{Size: 2, MaxOverflow: 1, Timeout: 2000} })
 		var calls sync.WaitGroup
 		for range 3 {
@@ -1081,7 +1083,7 @@ func TestAnswersToUpstreamsNeedNoPlaceInThePool(t *testing.T) {
 	f := legacy()
 	f.script("tools/call", call)
 	answers(f)
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.Pool = record.Pool{Size: 1} })
 		b.ok(user("a"), &sink{ask: func(context.Context, *mcp.Message) (*mcp.Message, error) { return mcp.Answer("1", nil), nil }})
 	})
@@ -1089,7 +1091,7 @@ func TestAnswersToUpstreamsNeedNoPlaceInThePool(t *testing.T) {
 
 func TestRedirectIsFollowedToTheSameOriginOnly(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		defer b.serve("moved.example:80", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/other" {
 				w.Header().Set("Location", "http://"+address+"/mcp")
@@ -1131,7 +1133,7 @@ func TestSecretIsSentAndReadAgainWhenItsFileChanges(t *testing.T) {
 		t.Fatal(err)
 	}
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.SecretRef = "s" })
 		b.ok(user("a"), nil)
 		write("second", time.Unix(2, 0))

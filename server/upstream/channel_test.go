@@ -15,7 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
 )
 
-const unasked = `{"jsonrpc":"2.0","id":1,"result":{}}`
+const unknownResponse = `{"jsonrpc":"2.0","id":1,"result":{}}`
 
 func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 	up, err := newUpstream(New(Config{}), recordFor("http://up.example/"))
@@ -23,8 +23,8 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 		t.Fatal(err)
 	}
 	const answer = `{"jsonrpc":"2.0","id":7,"result":{}}`
-	output := strings.Repeat("loading\n"+unasked+"\n", 5000) + answer + "\n"
-	lines := membudget.NewReader(t.Context(), strings.NewReader(output), &membudget.Meter{Budget: new(counter)})
+	output := strings.Repeat("loading\n"+unknownResponse+"\n", 5000) + answer + "\n"
+	lines := membudget.NewReader(t.Context(), strings.NewReader(output), &membudget.Meter{Budget: new(countingBudget)})
 	lines.Persistent = true
 	ch, sl := newChannel(up.sites.all[0], nil, false), new(stdio.Slot)
 	in := ch.mux.Register("7", 0, false)
@@ -41,7 +41,7 @@ func TestNonMessageLinesOfAProcessAreSkippedAndFillNoLog(t *testing.T) {
 
 func TestAResponseToAnUnknownRequestIsAnError(t *testing.T) {
 	ch := newChannel(&site{siteState: new(siteState)}, nil, false)
-	if err := ch.handleData([]byte(unasked)); err != errUnknownResponse {
+	if err := ch.handleData([]byte(unknownResponse)); err != errUnknownResponse {
 		t.Errorf("got %v, want %v", err, errUnknownResponse)
 	}
 }

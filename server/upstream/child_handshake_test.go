@@ -98,7 +98,7 @@ func TestAProcessOfTheModernEraIsSpokenToInIt(t *testing.T) {
 			if err != nil || !opened.Modern || opened.Version != mcp.V20260728 || mcp.Field(opened.Initialize, "capabilities", "tools") == nil {
 				t.Fatalf("opened %+v, %v", opened, err)
 			}
-			h := new(heard)
+			h := new(recordingSink)
 			result, err := do(t, u, c, "progress", h)
 			if err != nil || string(mcp.Field(result, "pid")) != pid || mcp.Field(result, "capabilities", "sampling") == nil {
 				t.Errorf("%s for process %s, %v", result, pid, err)
@@ -186,7 +186,7 @@ func TestSubscriptionsOfAModernProcessAreApart(t *testing.T) {
 	}
 	hear()
 	leave()
-	until(t, "the process has no listener", func() bool {
+	waitUntil(t, "the process has no listener", func() bool {
 		result, err := do(t, n1, upstream.Caller{}, "count", nil)
 		return err == nil && string(mcp.Field(result, "listens")) == "0"
 	})
@@ -197,7 +197,7 @@ func TestSubscriptionsOfAModernProcessAreApart(t *testing.T) {
 func TestAModernProcessIsFoundWhateverItMakesOfInitialize(t *testing.T) {
 	for _, role := range []string{"modern, silent", "modern, strict"} {
 		_, n2, _ := stdioNodes(t, record.Upstream{RequestTimeout: 2000}, childVariable+"="+role)
-		until(t, role+" is called", func() bool {
+		waitUntil(t, role+" is called", func() bool {
 			opened, err := n2.Open(t.Context(), "kid", upstream.Caller{})
 			return err == nil && opened.Modern
 		})
@@ -223,7 +223,7 @@ func TestAModernProcessIsAskedForASignOfLifeThatItKnows(t *testing.T) {
 	n1, n2, _ := stdioNodes(t, record.Upstream{HealthCheck: record.HealthCheck{Interval: 100, Timeout: 500, Threshold: 2}}, modernChild)
 	before := pidOf(t, n2, upstream.Caller{})
 	first := int64(0)
-	until(t, "it is probed five times", func() bool {
+	waitUntil(t, "it is probed five times", func() bool {
 		list, err := n1.Health(t.Context(), "n1", "kid")
 		if err != nil || len(list) != 1 || list[0].Failing {
 			t.Fatalf("%+v, %v", list, err)

@@ -14,14 +14,14 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// A slowPage is that of a node without a leader: nothing is released.
-type slowPage struct {
-	page
+// A leaderlessClaims is the claims of a node without a leader, which cannot release them.
+type leaderlessClaims struct {
+	nodeClaims
 	releasing chan struct{}
 	leader    chan struct{} // closed when there is one
 }
 
-func (p slowPage) Release(context.Context, string, uint64) error {
+func (p leaderlessClaims) Release(context.Context, string, uint64) error {
 	select {
 	case p.releasing <- struct{}{}:
 	case <-p.leader:
@@ -35,8 +35,8 @@ func TestAChildEndsWithItsClaimWhileAnotherIsGivenUp(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	l := &ledger{claims: make(map[string]record.Claim), changes: map[string]chan struct{}{"n1": make(chan struct{}, 1)}}
-	claims := slowPage{page{l, "n1"}, make(chan struct{}), make(chan struct{})}
+	l := &clusterClaims{claims: make(map[string]record.Claim), changes: map[string]chan struct{}{"n1": make(chan struct{}, 1)}}
+	claims := leaderlessClaims{nodeClaims{l, "n1"}, make(chan struct{}), make(chan struct{})}
 	runner := process.NewRunner(process.Config{})
 	u := upstream.New(upstream.Config{
 		Lookup: func(alias string) (record.Upstream, error) {
@@ -63,31 +63,31 @@ func TestAChildEndsWithItsClaimWhileAnotherIsGivenUp(t *testing.T) {
 	l.give("stdio/removed/0", "n1")
 	<-claims.releasing
 	l.give(kid, "n2")
-	until(t, "the process ends", func() bool {
+	waitUntil(t, "the process ends", func() bool {
 		list, err := u.Processes(t.Context(), "n1", "kid")
 		return err == nil && len(list) == 1 && list[0].PID == 0
 	})
 }
 
-// An openPage gives this node whatever claim is asked for.
-type openPage struct{ page }
+// A grantingClaims grants this node every claim that it requests.
+type grantingClaims struct{ nodeClaims }
 
-func (p openPage) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
+func (p grantingClaims) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
 	if _, err := p.Known(name); err != nil {
 		p.give(name, p.self)
 	}
 	return p.Known(name)
 }
 
-// withoutPrograms runs a test on a node on which no process can be started.
-func withoutPrograms(t *testing.T, rec record.Upstream, test func(t *testing.T, u *upstream.Upstreams, l *ledger)) {
+// withoutCommands runs a test on a node on which no process can be started.
+func withoutCommands(t *testing.T, rec record.Upstream, test func(t *testing.T, u *upstream.Upstreams, l *clusterClaims)) {
 	synctest.Test(t, func(t *testing.T) {
-		l := &ledger{claims: make(map[string]record.Claim), changes: map[string]chan struct{}{"n1": make(chan struct{}, 1)}}
+		l := &clusterClaims{claims: make(map[string]record.Claim), changes: map[string]chan struct{}{"n1": make(chan struct{}, 1)}}
 		rec.Alias, rec.Transport, rec.Command = "kid", record.TransportStdio, "child"
 		u := upstream.New(upstream.Config{
 			Lookup: func(string) (record.Upstream, error) { return rec, nil },
 			Children: upstream.Children{
-				Self: "n1", Claims: openPage{page{l, "n1"}}, Changes: l.changes["n1"],
+				Self: "n1", Claims: grantingClaims{nodeClaims{l, "n1"}}, Changes: l.changes["n1"],
 				Command: func(string) (process.Command, bool) { return process.Command{}, false },
 			},
 		})
@@ -101,7 +101,7 @@ func withoutPrograms(t *testing.T, rec record.Upstream, test func(t *testing.T, 
 }
 
 func TestASessionWhoseProcessDidNotStartSoonTakesNoPlace(t *testing.T) {
-	withoutPrograms(t, record.Upstream{SessionMode: record.ModePerSession}, func(t *testing.T, u *upstream.Upstreams, l *ledger) {
+	withoutCommands(t, record.Upstream{SessionMode: record.ModePerSession}, func(t *testing.T, u *upstream.Upstreams, l *clusterClaims) {
 		if _, err := u.Open(t.Context(), "kid", upstream.Caller{Session: "a"}); fault.Of(err) != fault.Unavailable {
 			t.Errorf("opened: %v", err)
 		}
@@ -116,7 +116,7 @@ func TestASessionWhoseProcessDidNotStartSoonTakesNoPlace(t *testing.T) {
 }
 
 func TestAProcessThatFailedIsNotOursOnceItsClaimIsTaken(t *testing.T) {
-	withoutPrograms(t, record.Upstream{}, func(t *testing.T, u *upstream.Upstreams, l *ledger) {
+	withoutCommands(t, record.Upstream{}, func(t *testing.T, u *upstream.Upstreams, l *clusterClaims) {
 		_, _ = u.Open(t.Context(), "kid", upstream.Caller{})
 		if list, err := u.Health(t.Context(), "n1", "kid"); err != nil || len(list) != 1 || !list[0].Failing {
 			t.Errorf("it stands as %+v, %v", list, err)

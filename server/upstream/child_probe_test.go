@@ -9,8 +9,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// until waits for a condition that a process brings about.
-func until(t *testing.T, what string, reached func() bool) {
+// waitUntil waits for a condition that depends on a process.
+func waitUntil(t *testing.T, what string, reached func() bool) {
 	t.Helper()
 	limit := time.After(10 * time.Second)
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -30,7 +30,7 @@ func TestAProcessThatHangsIsKilledAndReplaced(t *testing.T) {
 	if _, err := do(t, n2, upstream.Caller{}, "hang", nil); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the process that hangs is killed", func() bool {
+	waitUntil(t, "the process that hangs is killed", func() bool {
 		list, err := n1.Processes(t.Context(), "n1", "kid")
 		return err == nil && len(list) == 1 && strings.Contains(list[0].LastExit, "did not respond to 2 consecutive probes")
 	})
@@ -48,7 +48,7 @@ func TestAProcessThatKnowsNoPingIsLeftAlone(t *testing.T) {
 	before := pidOf(t, n1, upstream.Caller{})
 	begun := time.Now()
 	var heard int64
-	until(t, "it is probed five times", func() bool {
+	waitUntil(t, "it is probed five times", func() bool {
 		list, err := n1.Health(t.Context(), "n1", "kid")
 		if err != nil || len(list) != 1 || list[0].Failing {
 			t.Fatalf("%+v, %v", list, err)

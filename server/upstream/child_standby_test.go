@@ -19,8 +19,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// A ledger is the claims of all nodes of a test.
-type ledger struct {
+// A clusterClaims holds the claims of all nodes of a test.
+type clusterClaims struct {
 	mu      sync.Mutex
 	claims  map[string]record.Claim
 	last    uint64
@@ -28,14 +28,14 @@ type ledger struct {
 }
 
 // give gives a claim to a node; "" takes it.
-func (l *ledger) give(name, node string) {
+func (l *clusterClaims) give(name, node string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.giveLocked(name, node)
 }
 
 // pass is give by who holds the claim; false if that token is out of date.
-func (l *ledger) pass(name string, token uint64, node string) bool {
+func (l *clusterClaims) pass(name string, token uint64, node string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.claims[name].Token != token {
@@ -45,7 +45,7 @@ func (l *ledger) pass(name string, token uint64, node string) bool {
 	return true
 }
 
-func (l *ledger) giveLocked(name, node string) {
+func (l *clusterClaims) giveLocked(name, node string) {
 	l.last++
 	l.claims[name] = record.Claim{Name: name, Node: node, Token: l.last}
 	if node == "" {
@@ -59,25 +59,25 @@ func (l *ledger) giveLocked(name, node string) {
 	}
 }
 
-func (l *ledger) holder(name string) string {
+func (l *clusterClaims) holder(name string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.claims[name].Node
 }
 
-func (l *ledger) count() int {
+func (l *clusterClaims) count() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.claims)
 }
 
-// A page is the ledger as one node reads it.
-type page struct {
-	*ledger
+// A nodeClaims is one node's view of a clusterClaims.
+type nodeClaims struct {
+	*clusterClaims
 	self string
 }
 
-func (p page) Known(name string) (record.Claim, error) {
+func (p nodeClaims) Known(name string) (record.Claim, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	c, ok := p.claims[name]
@@ -87,16 +87,16 @@ func (p page) Known(name string) (record.Claim, error) {
 	return c, nil
 }
 
-func (p page) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
+func (p nodeClaims) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
 	return p.Known(name)
 }
 
-func (p page) Held(name string) (uint64, bool) {
+func (p nodeClaims) Held(name string) (uint64, bool) {
 	c, err := p.Known(name)
 	return c.Token, err == nil && c.Node == p.self
 }
 
-func (p page) Own() (own []record.Claim, err error) {
+func (p nodeClaims) Own() (own []record.Claim, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, c := range p.claims {
@@ -107,13 +107,13 @@ func (p page) Own() (own []record.Claim, err error) {
 	return own, nil
 }
 
-func (p page) Release(_ context.Context, name string, token uint64) error {
+func (p nodeClaims) Release(_ context.Context, name string, token uint64) error {
 	p.pass(name, token, "")
 	return nil
 }
 
 // Move does as the leader does: the standby's node goes first.
-func (p page) Move(_ context.Context, name string, token uint64, _ string) error {
+func (p nodeClaims) Move(_ context.Context, name string, token uint64, _ string) error {
 	heir := p.holder(strings.Replace(name, record.ChildPrefix, record.StandbyPrefix, 1))
 	if heir == "" || heir == p.self {
 		return fault.New(fault.Unavailable, "no other node")
@@ -130,25 +130,25 @@ const (
 )
 
 // takeoverNodes are two nodes with a ledger, and an upstream with a standby.
-func takeoverNodes(t *testing.T, env ...string) (map[string]*upstream.Upstreams, *ledger) {
+func takeoverNodes(t *testing.T, env ...string) (map[string]*upstream.Upstreams, *clusterClaims) {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
 	rec := record.Upstream{Alias: "kid", Transport: record.TransportStdio, Command: "child", Recovery: record.RecoverTakeover, Revision: 1}
-	l := &ledger{claims: make(map[string]record.Claim), changes: make(map[string]chan struct{})}
-	posts, nodes := make(map[string]*post), make(map[string]*upstream.Upstreams)
+	l := &clusterClaims{claims: make(map[string]record.Claim), changes: make(map[string]chan struct{})}
+	posts, nodes := make(map[string]*fakePeers), make(map[string]*upstream.Upstreams)
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	for _, name := range []string{"n1", "n2"} {
-		posts[name] = &post{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
+		posts[name] = &fakePeers{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
 		l.changes[name] = make(chan struct{}, 1)
 		runner := process.NewRunner(process.Config{})
 		u := upstream.New(upstream.Config{
 			Lookup: func(string) (record.Upstream, error) { return rec, nil },
 			Children: upstream.Children{
-				Self: name, Claims: page{l, name}, Changes: l.changes[name], Peers: posts[name], Runner: runner,
+				Self: name, Claims: nodeClaims{l, name}, Changes: l.changes[name], Peers: posts[name], Runner: runner,
 				Command: func(string) (process.Command, bool) {
 					return process.Command{Path: self, Env: append([]string{childVariable + "=1"}, env...)}, true
 				},
@@ -164,7 +164,7 @@ func takeoverNodes(t *testing.T, env ...string) (map[string]*upstream.Upstreams,
 // standby waits until a node has one that is ready, and gives its process.
 func standbyOf(t *testing.T, u *upstream.Upstreams, node string) (pid string) {
 	t.Helper()
-	until(t, "a standby on "+node, func() bool {
+	waitUntil(t, "a standby on "+node, func() bool {
 		list, err := u.Processes(t.Context(), node, "kid")
 		if err != nil || len(list) != 1 || !list[0].Ready {
 			return false
@@ -186,7 +186,7 @@ func TestAStandbyTakesOverAsItIs(t *testing.T) {
 	if after := pidOf(t, nodes["n1"], upstream.Caller{}); after != second || after == before {
 		t.Errorf("process %s answers, the standby was %s, the first %s", after, second, before)
 	}
-	until(t, "the claim of the standby is given up", func() bool { return l.holder(kidsTwo) == "" })
+	waitUntil(t, "the claim of the standby is given up", func() bool { return l.holder(kidsTwo) == "" })
 	if list, err := nodes["n1"].Processes(t.Context(), "n2", "kid"); err != nil || len(list) != 1 || list[0].Standby || list[0].Restarts != 0 {
 		t.Errorf("it is told as %+v, %v", list, err)
 	}
@@ -201,7 +201,7 @@ func TestAfterACrashTheStandbyTakesOver(t *testing.T) {
 	if _, err := do(t, nodes["n1"], upstream.Caller{}, "crash", nil); fault.Of(err) != fault.OutcomeUnknown {
 		t.Errorf("a call that ended its process: %v", err)
 	}
-	until(t, "the child is the standby's node's", func() bool { return l.holder(kid) == "n2" })
+	waitUntil(t, "the child is the standby's node's", func() bool { return l.holder(kid) == "n2" })
 	if after := pidOf(t, nodes["n1"], upstream.Caller{}); after != second {
 		t.Errorf("process %s answers, the standby was %s", after, second)
 	}
@@ -213,7 +213,7 @@ func TestAStandbyEndsWithItsClaim(t *testing.T) {
 	l.give(kidsTwo, "n2")
 	pid := standbyOf(t, nodes["n1"], "n2")
 	l.give(kidsTwo, "n3")
-	until(t, "the standby is gone", func() bool {
+	waitUntil(t, "the standby is gone", func() bool {
 		list, err := nodes["n1"].Processes(t.Context(), "n2", "kid")
 		return err == nil && (len(list) == 0 || list[0].PID == 0)
 	})
@@ -265,7 +265,7 @@ func TestANodeThatLeavesLetsOthersFinish(t *testing.T) {
 		t.Fatal(err)
 	}
 	working.Go(func() { nodes["n1"].Leave(t.Context()) })
-	until(t, "no call enters", func() bool {
+	waitUntil(t, "no call enters", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 		defer cancel()
 		answer, err := nodes["n2"].Call(ctx, "kid", upstream.Caller{}, mcp.Request(mcp.NumberID(1), mcp.ToolsCall, []byte(`{"name":"pid"}`)), nil)

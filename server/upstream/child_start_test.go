@@ -32,10 +32,10 @@ func installing(t *testing.T) (env string, finish func()) {
 	}
 }
 
-// kidOf is the one process of n1, which is started if there is none.
-func kidOf(t *testing.T, u *upstream.Upstreams) (p upstream.Process) {
+// onlyProcess returns the only process of n1, and starts it if necessary.
+func onlyProcess(t *testing.T, u *upstream.Upstreams) (p upstream.Process) {
 	t.Helper()
-	until(t, "there is a process", func() bool {
+	waitUntil(t, "there is a process", func() bool {
 		list, err := u.Processes(t.Context(), "n1", "kid")
 		if err != nil || len(list) != 1 || list[0].PID == 0 {
 			return false
@@ -59,21 +59,21 @@ func TestAStartGoesOnWhenItsCallersGiveUp(t *testing.T) {
 				t.Errorf("%s: whose time was up learns %+v", mode, f)
 			}
 		}
-		until(t, "its words are told", func() bool { return kidOf(t, n2).Said == "fetching 3 packages" })
-		before := kidOf(t, n2)
+		waitUntil(t, "its words are told", func() bool { return onlyProcess(t, n2).Said == "fetching 3 packages" })
+		before := onlyProcess(t, n2)
 		n1.Close(t.Context(), "kid", c) // as a client's session that was never opened
 		if h, err := n2.Health(t.Context(), "n1", "kid"); err != nil || len(h) != 1 || h[0].Starting == 0 || h[0].Failing {
 			t.Errorf("%s: health %+v, %v", mode, h, err)
 		}
-		if after := kidOf(t, n1); after.PID != before.PID || after.Starting != before.Starting {
+		if after := onlyProcess(t, n1); after.PID != before.PID || after.Starting != before.Starting {
 			t.Errorf("%s: %+v, it was %+v", mode, after, before)
 		}
 		finish()
-		if mode == record.ModeShared && pidOf(t, n2, c) == "" || kidOf(t, n1).Restarts != 0 {
+		if mode == record.ModeShared && pidOf(t, n2, c) == "" || onlyProcess(t, n1).Restarts != 0 {
 			t.Errorf("%s: it was started again", mode)
 		}
 		if mode == record.ModePerSession { // nobody has the session that it was started for
-			until(t, "it ends once it has answered", func() bool { return !alive(before.PID) })
+			waitUntil(t, "it ends once it has answered", func() bool { return !alive(before.PID) })
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestAStartGoesOnWhenItsCallersGiveUp(t *testing.T) {
 func TestWhoWaitsForAStartHearsHowFarItIs(t *testing.T) {
 	env, finish := installing(t)
 	_, n2, _ := stdioNodes(t, record.Upstream{}, env)
-	h := &told{make(chan string, 16)}
+	h := &channelSink{make(chan string, 16)}
 	var calling sync.WaitGroup
 	defer calling.Wait()
 	calling.Go(func() {
@@ -95,14 +95,14 @@ func TestWhoWaitsForAStartHearsHowFarItIs(t *testing.T) {
 	finish()
 }
 
-// told hands on what a caller is told before the answer.
-type told struct{ heard chan string }
+// A channelSink sends the messages that precede a response to a channel.
+type channelSink struct{ heard chan string }
 
-func (s *told) Notification(m *mcp.Message) { s.heard <- string(m.Bytes()) }
-func (s *told) Ask(context.Context, *mcp.Message) (*mcp.Message, error) {
+func (s *channelSink) Notification(m *mcp.Message) { s.heard <- string(m.Bytes()) }
+func (s *channelSink) Ask(context.Context, *mcp.Message) (*mcp.Message, error) {
 	return nil, fault.New(fault.Unsupported, "nobody is there")
 }
-func (s *told) Progressed(string, string, mcp.ID) {}
+func (s *channelSink) Progressed(string, string, mcp.ID) {}
 
 // TestAStartEndsWithWhatItIsFor changes the command of an upstream while its program installs
 // itself: that ends, and who waits for it gets the answer of the new one.
@@ -118,7 +118,7 @@ func TestAStartEndsWithWhatItIsFor(t *testing.T) {
 	u := upstream.New(upstream.Config{
 		Lookup: func(string) (record.Upstream, error) { return *now.Load(), nil },
 		Children: upstream.Children{
-			Self: "n1", Claims: &office{self: "n1", owner: "n1", token: 1}, Runner: runner,
+			Self: "n1", Claims: &singleNodeClaims{self: "n1", owner: "n1", token: 1}, Runner: runner,
 			Command: func(name string) (process.Command, bool) {
 				c := process.Command{Path: self, Env: []string{childVariable + "=1"}}
 				if name == "slow" {
@@ -139,11 +139,11 @@ func TestAStartEndsWithWhatItIsFor(t *testing.T) {
 			t.Errorf("who waited: %v", err)
 		}
 	})
-	before := kidOf(t, u)
+	before := onlyProcess(t, u)
 	now.Store(&record.Upstream{Alias: "kid", Transport: record.TransportStdio, Command: "quick", Revision: 2})
 	u.Refresh("kid")
-	until(t, "another process answers", func() bool {
-		p := kidOf(t, u)
+	waitUntil(t, "another process answers", func() bool {
+		p := onlyProcess(t, u)
 		return p.PID != before.PID && p.Starting == 0
 	})
 	if alive(before.PID) {

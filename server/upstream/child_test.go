@@ -132,8 +132,8 @@ func serveStdio() {
 	}
 }
 
-// An office holds all claims for one node, until it is told otherwise.
-type office struct {
+// A singleNodeClaims assigns all claims to one node until the test changes that.
+type singleNodeClaims struct {
 	self string
 
 	mu    sync.Mutex
@@ -142,51 +142,51 @@ type office struct {
 	full  error // what Find says; nil: there is room
 }
 
-func (o *office) claim(name string) record.Claim {
+func (o *singleNodeClaims) claim(name string) record.Claim {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return record.Claim{Name: name, Node: o.owner, Token: o.token}
 }
 
-func (o *office) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
+func (o *singleNodeClaims) Find(_ context.Context, name, _ string, _ int) (record.Claim, error) {
 	o.mu.Lock()
 	full := o.full
 	o.mu.Unlock()
 	return o.claim(name), full
 }
-func (o *office) Known(name string) (record.Claim, error) { return o.claim(name), nil }
+func (o *singleNodeClaims) Known(name string) (record.Claim, error) { return o.claim(name), nil }
 
-func (o *office) Held(name string) (uint64, bool) {
+func (o *singleNodeClaims) Held(name string) (uint64, bool) {
 	c := o.claim(name)
 	return c.Token, c.Node == o.self
 }
-func (o *office) Own() ([]record.Claim, error)                               { return nil, nil }
-func (o *office) Release(context.Context, string, uint64) error              { return nil }
-func (o *office) Move(_ context.Context, _ string, _ uint64, _ string) error { return nil }
+func (o *singleNodeClaims) Own() ([]record.Claim, error)                               { return nil, nil }
+func (o *singleNodeClaims) Release(context.Context, string, uint64) error              { return nil }
+func (o *singleNodeClaims) Move(_ context.Context, _ string, _ uint64, _ string) error { return nil }
 
-func (o *office) refuse(err error) {
+func (o *singleNodeClaims) refuse(err error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.full = err
 }
 
-func (o *office) give(node string) {
+func (o *singleNodeClaims) give(node string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.owner = node
 	o.token++
 }
 
-// A post carries calls between the nodes of a test.
-type post struct {
+// A fakePeers delivers calls between the nodes of a test.
+type fakePeers struct {
 	self  string
-	nodes map[string]*post
+	nodes map[string]*fakePeers
 	ops   map[uint16]peer.Handler
 }
 
-func (p *post) Handle(op uint16, h peer.Handler) { p.ops[op] = h }
+func (p *fakePeers) Handle(op uint16, h peer.Handler) { p.ops[op] = h }
 
-func (p *post) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
+func (p *fakePeers) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
 	if len(body) > 4<<20 {
 		return nil, fault.New(fault.TooLarge, "a frame has at most 4 MiB")
 	}
@@ -199,13 +199,13 @@ func (p *post) Call(ctx context.Context, node string, op uint16, body []byte) ([
 
 // stdioNodes are two nodes; all processes are n1's. A session whose id is a URI is
 // subscribed to it.
-func stdioNodes(t *testing.T, rec record.Upstream, env ...string) (n1, n2 *upstream.Upstreams, offices [2]*office) {
+func stdioNodes(t *testing.T, rec record.Upstream, env ...string) (n1, n2 *upstream.Upstreams, offices [2]*singleNodeClaims) {
 	t.Helper()
 	return stdioNodesWith(t, nil, rec, env...)
 }
 
 // stdioNodesWith has both draw on one budget.
-func stdioNodesWith(t *testing.T, budget upstream.Budget, rec record.Upstream, env ...string) (n1, n2 *upstream.Upstreams, offices [2]*office) {
+func stdioNodesWith(t *testing.T, budget upstream.Budget, rec record.Upstream, env ...string) (n1, n2 *upstream.Upstreams, offices [2]*singleNodeClaims) {
 	t.Helper()
 	self, err := os.Executable()
 	if err != nil {
@@ -213,14 +213,14 @@ func stdioNodesWith(t *testing.T, budget upstream.Budget, rec record.Upstream, e
 	}
 	rec.Alias, rec.Transport, rec.Command = "kid", record.TransportStdio, "child"
 	command := process.Command{Path: self, Env: append([]string{childVariable + "=1"}, env...)}
-	posts := make(map[string]*post)
+	posts := make(map[string]*fakePeers)
 	var nodes [2]*upstream.Upstreams
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	for i, name := range []string{"n1", "n2"} {
-		posts[name] = &post{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
+		posts[name] = &fakePeers{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
 		runner := process.NewRunner(process.Config{})
-		offices[i] = &office{self: name, owner: "n1", token: 1}
+		offices[i] = &singleNodeClaims{self: name, owner: "n1", token: 1}
 		nodes[i] = upstream.New(upstream.Config{
 			Budget:   budget,
 			Lookup:   func(string) (record.Upstream, error) { return rec, nil },
@@ -259,10 +259,10 @@ func pidOf(t *testing.T, u *upstream.Upstreams, c upstream.Caller) string {
 	return string(mcp.Field(result, "pid"))
 }
 
-// heard notes what comes before an answer.
-type heard struct{ progress, logs []string }
+// A recordingSink records the messages that precede a response.
+type recordingSink struct{ progress, logs []string }
 
-func (h *heard) Notification(m *mcp.Message) {
+func (h *recordingSink) Notification(m *mcp.Message) {
 	if m.Method() == mcp.Progress {
 		h.progress = append(h.progress, string(mcp.Field(m.Params(), "progressToken"))+string(mcp.Field(m.Params(), "progress")))
 	}
@@ -271,10 +271,10 @@ func (h *heard) Notification(m *mcp.Message) {
 	}
 }
 
-func (h *heard) Ask(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
+func (h *recordingSink) Ask(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
 	return mcp.Answer(m.ID(), []byte(`{"roots":[]}`)), nil
 }
-func (h *heard) Progressed(string, string, mcp.ID) {}
+func (h *recordingSink) Progressed(string, string, mcp.ID) {}
 
 func TestChildIsReachedFromBothNodes(t *testing.T) {
 	n1, n2, _ := stdioNodes(t, record.Upstream{})
@@ -284,7 +284,7 @@ func TestChildIsReachedFromBothNodes(t *testing.T) {
 		if err != nil || opened.Version != "2025-11-25" || opened.Modern {
 			t.Fatalf("opened %+v, %v", opened, err)
 		}
-		h := new(heard)
+		h := new(recordingSink)
 		if _, err := do(t, u, caller, "progress", h); err != nil {
 			t.Fatal(err)
 		}
@@ -297,7 +297,7 @@ func TestChildIsReachedFromBothNodes(t *testing.T) {
 		if _, err := do(t, u, caller, "garbage", nil); err != nil {
 			t.Errorf("with garbage before the answer: %v", err)
 		}
-		if result, err := do(t, u, caller, "ask", new(heard)); err != nil || !strings.Contains(string(result), "-32601") {
+		if result, err := do(t, u, caller, "ask", new(recordingSink)); err != nil || !strings.Contains(string(result), "-32601") {
 			t.Errorf("a shared process asked and heard %s, %v", result, err)
 		}
 	}
@@ -310,7 +310,7 @@ func TestLogMessagesOfASharedChildReachTheCallsThatAskedForThem(t *testing.T) {
 	n1, n2, _ := stdioNodes(t, record.Upstream{})
 	for level, want := range map[string]string{"": "", "debug": "debug warning", "info": "warning", "error": ""} {
 		for _, u := range []*upstream.Upstreams{n1, n2} {
-			h := new(heard)
+			h := new(recordingSink)
 			if _, err := do(t, u, upstream.Caller{Session: "a", LogLevel: level}, "log", h); err != nil {
 				t.Fatal(err)
 			}
@@ -328,7 +328,7 @@ func TestSessionsWithAChildOfTheirOwnAreAsked(t *testing.T) {
 		t.Error("sessions share what is theirs, or have two")
 	}
 	for _, u := range []*upstream.Upstreams{n1, n2} {
-		if result, err := do(t, u, a, "ask", new(heard)); err != nil || !strings.Contains(string(result), "roots") {
+		if result, err := do(t, u, a, "ask", new(recordingSink)); err != nil || !strings.Contains(string(result), "roots") {
 			t.Errorf("asked and heard %s, %v", result, err)
 		}
 	}

@@ -14,20 +14,20 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// A common is what the nodes of a cluster know together of upstream sessions.
-type common struct {
+// A commonSessions holds the upstream sessions that the nodes of a test share.
+type commonSessions struct {
 	mu   sync.Mutex
 	held map[string]*record.Attachment
 }
 
-func (c *common) find(_ context.Context, _, principal record.Principal, _ string, capabilities []byte) (string, *record.Attachment, error) {
+func (c *commonSessions) find(_ context.Context, _, principal record.Principal, _ string, capabilities []byte) (string, *record.Attachment, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	id := "of " + principal.Subject + string(capabilities)
 	return id, c.held[id], nil
 }
 
-func (c *common) rebound(session string, now record.Attachment, lost []string) *record.Attachment {
+func (c *commonSessions) rebound(session string, now record.Attachment, lost []string) *record.Attachment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if held := c.held[session]; held != nil && !slices.Contains(lost, string(held.Session)) {
@@ -38,9 +38,9 @@ func (c *common) rebound(session string, now record.Attachment, lost []string) *
 }
 
 // inCluster runs a test with two nodes that reach f and know the same.
-func inCluster(t *testing.T, f *fake, test func(b *bed, nodes [2]*upstream.Upstreams), change ...func(*upstream.Config)) {
+func inCluster(t *testing.T, f *fake, test func(b *fixture, nodes [2]*upstream.Upstreams), change ...func(*upstream.Config)) {
 	var config upstream.Config
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		ctx, cancel := context.WithCancel(b.Context())
 		second := upstream.New(config)
 		var running sync.WaitGroup
@@ -49,7 +49,7 @@ func inCluster(t *testing.T, f *fake, test func(b *bed, nodes [2]*upstream.Upstr
 		cancel()
 		running.Wait()
 	}, func(c *upstream.Config) {
-		known := &common{held: make(map[string]*record.Attachment)}
+		known := &commonSessions{held: make(map[string]*record.Attachment)}
 		c.Sessions = &sessions{common: known.find, attach: known.rebound}
 		for _, edit := range change {
 			edit(c)
@@ -72,7 +72,7 @@ func (f *fake) called() (sessions []string) {
 
 func TestAModernCallerIsInOneUpstreamSessionWhateverNodeItComesTo(t *testing.T) {
 	f := legacy()
-	inCluster(t, f, func(b *bed, nodes [2]*upstream.Upstreams) {
+	inCluster(t, f, func(b *fixture, nodes [2]*upstream.Upstreams) {
 		for _, who := range []string{"alice", "bob"} {
 			for _, b.ups = range nodes {
 				if opened, err := b.ups.Open(b.Context(), "up", modernUser(who)); err != nil || mcp.Field(opened.Initialize, "serverInfo") == nil || opened.Session != "" {
@@ -104,11 +104,11 @@ func TestAModernCallerIsInOneUpstreamSessionWhateverNodeItComesTo(t *testing.T) 
 
 func TestASessionThatTwoNodesOpenAtOnceIsKeptOnce(t *testing.T) {
 	f := legacy()
-	f.script("initialize", func(h *hit) {
+	f.script("initialize", func(h *fakeRequest) {
 		time.Sleep(time.Second)
 		h.initialize()
 	})
-	inCluster(t, f, func(b *bed, nodes [2]*upstream.Upstreams) {
+	inCluster(t, f, func(b *fixture, nodes [2]*upstream.Upstreams) {
 		var calls sync.WaitGroup
 		for _, node := range nodes {
 			calls.Go(func() {
@@ -130,7 +130,7 @@ func TestASecondListenerOfASharedSessionGetsOneOfItsOwn(t *testing.T) {
 	f := legacy()
 	var mu sync.Mutex
 	busy := make(map[string]bool)
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		id := h.in.Header.Get("Mcp-Session-Id")
 		mu.Lock()
 		taken := busy[id]
@@ -143,7 +143,7 @@ func TestASecondListenerOfASharedSessionGetsOneOfItsOwn(t *testing.T) {
 		h.stream(event(`{"jsonrpc":"2.0","method":"notifications/tools/list_changed"}`))
 		h.gone()
 	})
-	inCluster(t, f, func(b *bed, nodes [2]*upstream.Upstreams) {
+	inCluster(t, f, func(b *fixture, nodes [2]*upstream.Upstreams) {
 		ctx, cancel := context.WithCancel(b.Context())
 		heard := make(chan int)
 		var listening sync.WaitGroup
@@ -162,7 +162,7 @@ func TestASecondListenerOfASharedSessionGetsOneOfItsOwn(t *testing.T) {
 
 func TestARefusedCallerCostsNobodyTheCommonSession(t *testing.T) {
 	f := legacy()
-	inCluster(t, f, func(b *bed, nodes [2]*upstream.Upstreams) {
+	inCluster(t, f, func(b *fixture, nodes [2]*upstream.Upstreams) {
 		mallory := modernUser("mallory")
 		_, err := b.call(mallory, nil)
 		b.wantFault(err, fault.Quota)
@@ -186,7 +186,7 @@ func TestARefusedCallerCostsNobodyTheCommonSession(t *testing.T) {
 
 func TestWhatAClientMakesUpOpensNoOtherSessionForEverybody(t *testing.T) {
 	f := legacy()
-	inCluster(t, f, func(b *bed, _ [2]*upstream.Upstreams) {
+	inCluster(t, f, func(b *fixture, _ [2]*upstream.Upstreams) {
 		b.change(func(r *record.Upstream) { r.SessionMode = "shared" })
 		for _, capabilities := range []string{
 			`{"sampling":{}}`, `{"sampling":{"x":1},"experimental":{"1":{}}}`, `{"made up":{},"sampling":{},"extensions":{"mine":{}}}`,
@@ -203,7 +203,7 @@ func TestWhatAClientMakesUpOpensNoOtherSessionForEverybody(t *testing.T) {
 }
 
 func TestWhatAClientMakesUpOpensNoOtherConnection(t *testing.T) {
-	overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+	overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
 		c := modernUser("alice")
 		for _, name := range []string{"1", "2"} {
 			c.Capabilities = []byte(`{"experimental":{"` + name + `":{}}}`)
@@ -219,8 +219,8 @@ func TestWhatAClientMakesUpOpensNoOtherConnection(t *testing.T) {
 func TestACallInACommonSessionIsTakenUpWhereThatIs(t *testing.T) {
 	f := legacy()
 	f.live["s-old"] = true
-	f.script("GET", func(h *hit) { h.stream(numbered("e9", `{"jsonrpc":"2.0","id":5,"result":{}}`)) })
-	inBubble(t, f, func(b *bed) {
+	f.script("GET", func(h *fakeRequest) { h.stream(numbered("e9", `{"jsonrpc":"2.0","id":5,"result":{}}`)) })
+	inBubble(t, f, func(b *fixture) {
 		defer b.serve("second.example:80", f)()
 		b.change(func(r *record.Upstream) {
 			r.SessionMode, r.FallbackURLs = record.ModeShared, []string{"http://second.example:80/mcp"}

@@ -21,7 +21,7 @@ import (
 // sticky makes f set a different cookie in each session, as a load balancer does.
 func sticky(f *fake) *fake {
 	var sessions atomic.Int64
-	f.script("initialize", func(h *hit) {
+	f.script("initialize", func(h *fakeRequest) {
 		h.Header().Set("Set-Cookie", fmt.Sprintf("route=replica-s%d; Path=/; HttpOnly", sessions.Add(1)))
 		h.behave()
 	})
@@ -30,14 +30,14 @@ func sticky(f *fake) *fake {
 
 // setsCookies makes the tool calls of f set the given cookies.
 func setsCookies(f *fake, lines ...string) {
-	f.script("tools/call", func(h *hit) {
+	f.script("tools/call", func(h *fakeRequest) {
 		h.Header()["Set-Cookie"] = lines
 		h.behave()
 	})
 }
 
 // wantCookie makes a call for c and checks its Cookie header.
-func (b *bed) wantCookie(c upstream.Caller, want string) {
+func (b *fixture) wantCookie(c upstream.Caller, want string) {
 	b.Helper()
 	b.ok(c, nil)
 	calls := b.fake.seen("tools/call")
@@ -47,7 +47,7 @@ func (b *bed) wantCookie(c upstream.Caller, want string) {
 }
 
 // resumed returns the caller of a session as another node reads it from the session record.
-func (b *bed) resumed(session string) upstream.Caller {
+func (b *fixture) resumed(session string) upstream.Caller {
 	synctest.Wait()
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -57,8 +57,8 @@ func (b *bed) resumed(session string) upstream.Caller {
 }
 
 // overSockets returns a bed that uses real connections, which the fast path and TLS need.
-func overSockets(t *testing.T, f *fake, rec record.Upstream, config upstream.Config) *bed {
-	b := &bed{T: t, fake: f, rec: rec}
+func overSockets(t *testing.T, f *fake, rec record.Upstream, config upstream.Config) *fixture {
+	b := &fixture{T: t, fake: f, rec: rec}
 	b.rec.Alias, b.rec.Transport, b.rec.Revision = "up", record.TransportOf(rec.URL), 1
 	config.Lookup, config.AllowPrivate = b.lookup, true
 	b.ups = upstream.New(config)
@@ -73,7 +73,7 @@ func TestEveryRequestHasTheCookiesOfItsSession(t *testing.T) {
 	for _, mode := range []string{"", "per_session", "per_principal", "shared", "per_call"} {
 		t.Run(mode, func(t *testing.T) {
 			f := sticky(legacy())
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				b.change(func(u *record.Upstream) { u.SessionMode = mode })
 				for _, c := range []upstream.Caller{plainUser("a"), plainUser("b"), modernUser("m"), {}, plainUser("a")} {
 					b.ok(c, nil)
@@ -106,7 +106,7 @@ func TestEveryRequestHasTheCookiesOfItsSession(t *testing.T) {
 
 func TestAnotherNodeContinuesWithTheCookies(t *testing.T) {
 	f := sticky(legacy())
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		restart := func() { b.change(func(*record.Upstream) {}) } // the node forgets its sessions
 		opened, err := b.ups.Open(b.Context(), "up", user("a"))
 		if err != nil {
@@ -131,12 +131,12 @@ func TestAnotherNodeContinuesWithTheCookies(t *testing.T) {
 func TestRenewedCookiesAreSavedAtALimitedRate(t *testing.T) {
 	for maxAge, writes := range map[int]int{3600: 4, 20: 14} {
 		f, renewals := legacy(), 0
-		f.script("tools/call", func(h *hit) {
+		f.script("tools/call", func(h *fakeRequest) {
 			renewals++
 			h.Header().Set("Set-Cookie", fmt.Sprintf("AWSALB=%d; Max-Age=%d", renewals, maxAge))
 			h.behave()
 		})
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			b.ok(user("a"), nil)
 			for i := 1; i < 1000; i++ {
 				time.Sleep(110 * time.Millisecond)
@@ -177,7 +177,7 @@ func TestCookieRules(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f := legacy()
 			setsCookies(f, test.set...)
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				b.wantCookie(user("a"), "")
 				time.Sleep(10 * time.Second)
 				b.wantCookie(user("a"), test.want)
@@ -191,7 +191,7 @@ func TestClientsOfAServerWithoutSessionsShareNoCookies(t *testing.T) {
 	stateless.sessions = false
 	for _, f := range []*fake{stateless, modern()} {
 		setsCookies(f, "login=alice")
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			for _, session := range []string{"a", "a", "b", "c"} {
 				b.wantCookie(user(session), "")
 			}
@@ -201,8 +201,8 @@ func TestClientsOfAServerWithoutSessionsShareNoCookies(t *testing.T) {
 
 func TestErrorsDoNotRepeatCookies(t *testing.T) {
 	f := sticky(legacy())
-	f.script("tools/call", func(h *hit) { http.Error(h, "bad route replica-s1", http.StatusTeapot) })
-	inBubble(t, f, func(b *bed) {
+	f.script("tools/call", func(h *fakeRequest) { http.Error(h, "bad route replica-s1", http.StatusTeapot) })
+	inBubble(t, f, func(b *fixture) {
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Unreachable, "bad route")
 		if strings.Contains(err.Error(), "replica-s1") {
@@ -232,7 +232,7 @@ func TestFastPathUsesCookiesAndTheHostOverride(t *testing.T) {
 func TestSSESessionUsesTheCookiesOfItsStreamAndTheHostOverride(t *testing.T) {
 	s := oldServer()
 	s.endpoint = "http://localhost:8000/messages"
-	inBubble(t, s.fake, func(b *bed) {
+	inBubble(t, s.fake, func(b *fixture) {
 		defer b.serve("old.example:80", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Host != "localhost:8000" {
 				b.Errorf("%s has the Host header %q", r.Method, r.Host)
@@ -249,7 +249,7 @@ func TestSSESessionUsesTheCookiesOfItsStreamAndTheHostOverride(t *testing.T) {
 
 func TestFallbackURLDoesNotGetTheCookiesOfTheFirstURL(t *testing.T) {
 	f := sticky(legacy())
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		stop := b.serve("first.example:80", f)
 		b.change(func(u *record.Upstream) { u.URL, u.FallbackURLs = "http://first.example/mcp", []string{u.URL} })
 		setsCookies(f, "first=1")

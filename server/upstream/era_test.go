@@ -10,7 +10,7 @@ import (
 )
 
 func TestModernUpstreamIsProbedOnceAndHasNoSessions(t *testing.T) {
-	inBubble(t, modern(), func(b *bed) {
+	inBubble(t, modern(), func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.ok(user("b"), nil)
 		b.wantSeen("server/discover", 1)
@@ -25,10 +25,10 @@ func TestModernUpstreamIsProbedOnceAndHasNoSessions(t *testing.T) {
 
 func TestDiscoverThatListsOnlyLegacyVersionsMeansLegacy(t *testing.T) {
 	f := legacy()
-	f.script("server/discover", func(h *hit) {
+	f.script("server/discover", func(h *fakeRequest) {
 		h.result(`{"resultType":"complete","supportedVersions":["2025-11-25","2025-06-18"],"capabilities":{}}`)
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.wantSeen("initialize", 1)
 	})
@@ -37,7 +37,7 @@ func TestDiscoverThatListsOnlyLegacyVersionsMeansLegacy(t *testing.T) {
 func TestRefusedVersionIsFollowedByOneThatIsSupported(t *testing.T) {
 	f := modern()
 	refused := false
-	f.script("server/discover", func(h *hit) {
+	f.script("server/discover", func(h *fakeRequest) {
 		if !refused {
 			refused = true
 			h.Header().Set("Content-Type", "application/json")
@@ -47,7 +47,7 @@ func TestRefusedVersionIsFollowedByOneThatIsSupported(t *testing.T) {
 		}
 		h.behave()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.wantSeen("server/discover", 2)
 		b.wantSeen("initialize", 1) // the probe
@@ -57,8 +57,8 @@ func TestRefusedVersionIsFollowedByOneThatIsSupported(t *testing.T) {
 // 401 and no connection prove nothing: the next call probes again.
 func TestInconclusiveProbeIsNotRemembered(t *testing.T) {
 	f := modern()
-	f.script("server/discover", func(h *hit) { h.WriteHeader(http.StatusUnauthorized) })
-	inBubble(t, f, func(b *bed) {
+	f.script("server/discover", func(h *fakeRequest) { h.WriteHeader(http.StatusUnauthorized) })
+	inBubble(t, f, func(b *fixture) {
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Unreachable, "credentials")
 		b.wantSeen("initialize", 0)
@@ -72,8 +72,8 @@ func TestInconclusiveProbeIsNotRemembered(t *testing.T) {
 // Until it is known, each session asks again.
 func TestProbeThatFailsByServerErrorFallsBackToInitialize(t *testing.T) {
 	f := legacy()
-	f.script("server/discover", func(h *hit) { h.WriteHeader(http.StatusInternalServerError) })
-	inBubble(t, f, func(b *bed) {
+	f.script("server/discover", func(h *fakeRequest) { h.WriteHeader(http.StatusInternalServerError) })
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.ok(user("b"), nil)
 		b.wantSeen("server/discover", 2)
@@ -83,16 +83,16 @@ func TestProbeThatFailsByServerErrorFallsBackToInitialize(t *testing.T) {
 
 func TestGarbageToTheProbeFallsBackToInitialize(t *testing.T) {
 	f := legacy()
-	f.script("server/discover", func(h *hit) { h.raw("text/html", "<html>hello</html>") })
-	inBubble(t, f, func(b *bed) { b.ok(user("a"), nil) })
+	f.script("server/discover", func(h *fakeRequest) { h.raw("text/html", "<html>hello</html>") })
+	inBubble(t, f, func(b *fixture) { b.ok(user("a"), nil) })
 }
 
 func TestModernServerThatOnlyRespondsToInitializeStaysModern(t *testing.T) {
 	f := modern()
 	f.version = "2025-11-25"
-	f.script("initialize", func(h *hit) { h.initialize() })
-	f.script("notifications/initialized", func(h *hit) { h.WriteHeader(http.StatusBadRequest) })
-	inBubble(t, f, func(b *bed) {
+	f.script("initialize", func(h *fakeRequest) { h.initialize() })
+	f.script("notifications/initialized", func(h *fakeRequest) { h.WriteHeader(http.StatusBadRequest) })
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.wantSeen("initialize", 1)
 	})
@@ -103,12 +103,12 @@ func TestModernServerThatOnlyRespondsToInitializeStaysModern(t *testing.T) {
 func TestUpstreamOfBothErasIsSpokenToInTheCallersEra(t *testing.T) {
 	f := modern()
 	f.version, f.sessions = "2025-11-25", true
-	f.script("server/discover", func(h *hit) {
+	f.script("server/discover", func(h *fakeRequest) {
 		h.result(`{"resultType":"complete","supportedVersions":["2026-07-28","2025-11-25"],"capabilities":{"tools":{}},"ttlMs":0,"cacheScope":"private"}`)
 	})
-	f.script("initialize", func(h *hit) { h.initialize() })
-	f.script("notifications/initialized", func(h *hit) { h.WriteHeader(http.StatusAccepted) })
-	f.script("tools/call", func(h *hit) {
+	f.script("initialize", func(h *fakeRequest) { h.initialize() })
+	f.script("notifications/initialized", func(h *fakeRequest) { h.WriteHeader(http.StatusAccepted) })
+	f.script("tools/call", func(h *fakeRequest) {
 		switch id := h.in.Header.Get("Mcp-Session-Id"); {
 		case id != "" && !f.knows(id):
 			h.WriteHeader(http.StatusNotFound)
@@ -118,7 +118,7 @@ func TestUpstreamOfBothErasIsSpokenToInTheCallersEra(t *testing.T) {
 			h.result(`{}`)
 		}
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		asker := user("")
 		asker.Modern = true
 		b.ok(asker, nil)
@@ -141,13 +141,13 @@ func TestUpstreamOfBothErasIsSpokenToInTheCallersEra(t *testing.T) {
 
 func TestModernUpstreamThatBecomesLegacyIsProbedAgain(t *testing.T) {
 	f := modern()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		time.Sleep(time.Minute)
 		f.mu.Lock()
 		f.modern, f.version, f.sessions = false, "2025-06-18", true
 		f.mu.Unlock()
-		f.script("server/discover", func(h *hit) { h.fail(http.StatusBadRequest, -32000, "Bad Request: Server not initialized") })
+		f.script("server/discover", func(h *fakeRequest) { h.fail(http.StatusBadRequest, -32000, "Bad Request: Server not initialized") })
 		b.ok(user("a"), nil)
 		b.wantSeen("initialize", 2) // one was the first probe
 		b.wantSeen("tools/call", 3) // the second was refused unread
@@ -156,13 +156,13 @@ func TestModernUpstreamThatBecomesLegacyIsProbedAgain(t *testing.T) {
 
 func TestLegacyUpstreamThatBecomesModernIsProbedAgain(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		time.Sleep(time.Minute)
 		f.mu.Lock()
 		f.modern = true
 		f.mu.Unlock()
-		f.script("tools/call", func(h *hit) {
+		f.script("tools/call", func(h *fakeRequest) {
 			if h.in.Header.Get("Mcp-Session-Id") != "" {
 				h.fail(http.StatusBadRequest, mcp.CodeUnsupportedVersion, "unsupported")
 				return
@@ -177,8 +177,8 @@ func TestLegacyUpstreamThatBecomesModernIsProbedAgain(t *testing.T) {
 // Clients call what a server does not have all the time.
 func TestMethodNotFoundIsRelayedAndDoubtedRarely(t *testing.T) {
 	f := modern()
-	f.script("tools/call", func(h *hit) { h.fail(http.StatusNotFound, mcp.CodeMethodNotFound, "no tools here") })
-	inBubble(t, f, func(b *bed) {
+	f.script("tools/call", func(h *fakeRequest) { h.fail(http.StatusNotFound, mcp.CodeMethodNotFound, "no tools here") })
+	inBubble(t, f, func(b *fixture) {
 		for range 20 {
 			answer, err := b.call(user("a"), nil)
 			if err != nil || answer.Err() == nil || answer.Err().Message != "no tools here" || answer.ID() != `"client-1"` {
@@ -194,8 +194,8 @@ func TestMethodNotFoundIsRelayedAndDoubtedRarely(t *testing.T) {
 
 func TestHangingProbeEndsInTime(t *testing.T) {
 	f := modern()
-	f.script("server/discover", (*hit).gone)
-	inBubble(t, f, func(b *bed) {
+	f.script("server/discover", (*fakeRequest).gone)
+	inBubble(t, f, func(b *fixture) {
 		begun := time.Now()
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Timeout, "did not respond")
@@ -206,7 +206,7 @@ func TestHangingProbeEndsInTime(t *testing.T) {
 }
 
 func TestChangedRecordIsProbedAnew(t *testing.T) {
-	inBubble(t, modern(), func(b *bed) {
+	inBubble(t, modern(), func(b *fixture) {
 		b.ok(user("a"), nil)
 		other := legacy()
 		defer b.serve("other.example:80", other)()

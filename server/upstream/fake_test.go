@@ -31,14 +31,14 @@ type fake struct {
 	sessions bool   // gives session ids
 
 	mu    sync.Mutex
-	on    map[string]func(*hit)
-	hits  []*hit
+	on    map[string]func(*fakeRequest)
+	hits  []*fakeRequest
 	live  map[string]bool
 	count int
 }
 
-// A hit is one request to the fake.
-type hit struct {
+// A fakeRequest is one request to the fake server.
+type fakeRequest struct {
 	http.ResponseWriter
 	in   *http.Request
 	fake *fake
@@ -47,15 +47,15 @@ type hit struct {
 }
 
 func legacy() *fake {
-	return &fake{version: "2025-11-25", sessions: true, on: make(map[string]func(*hit)), live: make(map[string]bool)}
+	return &fake{version: "2025-11-25", sessions: true, on: make(map[string]func(*fakeRequest)), live: make(map[string]bool)}
 }
 
 func modern() *fake {
-	return &fake{modern: true, on: make(map[string]func(*hit)), live: make(map[string]bool)}
+	return &fake{modern: true, on: make(map[string]func(*fakeRequest)), live: make(map[string]bool)}
 }
 
 func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h := &hit{ResponseWriter: w, in: r, fake: f, what: r.Method}
+	h := &fakeRequest{ResponseWriter: w, in: r, fake: f, what: r.Method}
 	if r.Method == http.MethodPost {
 		data, err := io.ReadAll(r.Body)
 		if err != nil {
@@ -80,7 +80,7 @@ func (f *fake) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // behave is what a proper server does.
-func (h *hit) behave() {
+func (h *fakeRequest) behave() {
 	f := h.fake
 	switch {
 	case h.what == "server/discover" && f.modern:
@@ -107,7 +107,7 @@ func (h *hit) behave() {
 	}
 }
 
-func (h *hit) modernCall() {
+func (h *fakeRequest) modernCall() {
 	switch {
 	case mcp.LegacyOnly(h.what):
 		h.fail(http.StatusNotFound, mcp.CodeMethodNotFound, "unknown method")
@@ -120,7 +120,7 @@ func (h *hit) modernCall() {
 	}
 }
 
-func (h *hit) initialize() {
+func (h *fakeRequest) initialize() {
 	h.fake.mu.Lock()
 	h.fake.count++
 	id := "s" + strconv.Itoa(h.fake.count)
@@ -150,45 +150,45 @@ func (f *fake) forget(ids ...string) {
 	}
 }
 
-func (f *fake) script(what string, do func(*hit)) {
+func (f *fake) script(what string, do func(*fakeRequest)) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.on[what] = do
 }
 
 // seen are the requests of one kind so far.
-func (f *fake) seen(what string) []*hit {
+func (f *fake) seen(what string) []*fakeRequest {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(f.hits), func(h *hit) bool { return h.what != what })
+	return slices.DeleteFunc(slices.Clone(f.hits), func(h *fakeRequest) bool { return h.what != what })
 }
 
-func (h *hit) result(result string) { h.write(mcp.Answer(h.m.ID(), []byte(result))) }
+func (h *fakeRequest) result(result string) { h.write(mcp.Answer(h.m.ID(), []byte(result))) }
 
-func (h *hit) write(m *mcp.Message) {
+func (h *fakeRequest) write(m *mcp.Message) {
 	h.Header().Set("Content-Type", "application/json")
 	h.Write(m.Bytes())
 }
 
-func (h *hit) fail(status, code int, message string) {
+func (h *fakeRequest) fail(status, code int, message string) {
 	h.Header().Set("Content-Type", "application/json")
 	h.WriteHeader(status)
 	h.Write(mcp.Failed(h.m.ID(), &mcp.Error{Code: code, Message: message}).Bytes())
 }
 
 // raw answers 200 with this content type and body.
-func (h *hit) raw(contentType, body string) {
+func (h *fakeRequest) raw(contentType, body string) {
 	h.Header().Set("Content-Type", contentType)
 	io.WriteString(h, body)
 }
 
 // stream begins an event stream.
-func (h *hit) stream(events ...sse.Event) {
+func (h *fakeRequest) stream(events ...sse.Event) {
 	h.Header().Set("Content-Type", "text/event-stream")
 	h.send(events...)
 }
 
-func (h *hit) send(events ...sse.Event) {
+func (h *fakeRequest) send(events ...sse.Event) {
 	for _, e := range events {
 		h.Write(sse.Append(nil, e))
 	}
@@ -196,14 +196,14 @@ func (h *hit) send(events ...sse.Event) {
 }
 
 // answer is the event that answers the request of h.
-func (h *hit) answer(result string) sse.Event {
+func (h *fakeRequest) answer(result string) sse.Event {
 	return sse.Event{Data: mcp.Answer(h.m.ID(), []byte(result)).Bytes()}
 }
 
-func (h *hit) param(path ...string) string { return string(mcp.Field(h.m.Params(), path...)) }
+func (h *fakeRequest) param(path ...string) string { return string(mcp.Field(h.m.Params(), path...)) }
 
 // gone waits until the client has closed the connection.
-func (h *hit) gone() { <-h.in.Context().Done() }
+func (h *fakeRequest) gone() { <-h.in.Context().Done() }
 
 func event(data string) sse.Event { return sse.Event{Data: []byte(data)} }
 
@@ -211,9 +211,8 @@ func numbered(id, data string) sse.Event {
 	return sse.Event{ID: id, HasID: true, Data: []byte(data)}
 }
 
-// A bed is a fake and the upstreams of a node that reach it as "up", in a
-// bubble.
-type bed struct {
+// A fixture is a fake server and a node that reaches it as "up", in a synctest bubble.
+type fixture struct {
 	*testing.T
 	net  *memnet.Network
 	fake *fake
@@ -232,9 +231,9 @@ const (
 
 // inBubble runs a test against f in virtual time. What is left running at its
 // end fails it.
-func inBubble(t *testing.T, f *fake, test func(b *bed), change ...func(*upstream.Config)) {
+func inBubble(t *testing.T, f *fake, test func(b *fixture), change ...func(*upstream.Config)) {
 	synctest.Test(t, func(t *testing.T) {
-		b := &bed{T: t, net: memnet.New(), fake: f}
+		b := &fixture{T: t, net: memnet.New(), fake: f}
 		b.rec = record.Upstream{Alias: "up", Transport: "http", URL: "http://" + address + "/mcp", Revision: 1}
 		defer b.serve(address, f)()
 		config := upstream.Config{
@@ -256,7 +255,7 @@ func inBubble(t *testing.T, f *fake, test func(b *bed), change ...func(*upstream
 }
 
 // serve runs a handler at an address until the function it gives is called.
-func (b *bed) serve(at string, h http.Handler) (stop func()) {
+func (b *fixture) serve(at string, h http.Handler) (stop func()) {
 	host, _, _ := net.SplitHostPort(at)
 	ln, err := b.net.Host(host).Listen(at)
 	if err != nil {
@@ -276,7 +275,7 @@ func (b *bed) serve(at string, h http.Handler) (stop func()) {
 	}
 }
 
-func (b *bed) lookup(alias string) (record.Upstream, error) {
+func (b *fixture) lookup(alias string) (record.Upstream, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if alias != b.rec.Alias {
@@ -286,14 +285,14 @@ func (b *bed) lookup(alias string) (record.Upstream, error) {
 }
 
 // change puts another record in place.
-func (b *bed) change(edit func(*record.Upstream)) {
+func (b *fixture) change(edit func(*record.Upstream)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	edit(&b.rec)
 	b.rec.Revision++
 }
 
-func (b *bed) note(session string, now record.Attachment, _ []string) *record.Attachment {
+func (b *fixture) note(session string, now record.Attachment, _ []string) *record.Attachment {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.rebound = append(b.rebound, session+">"+string(now.Session))
@@ -323,16 +322,16 @@ func bound(session, id string) upstream.Caller {
 }
 
 // call calls a tool for c.
-func (b *bed) call(c upstream.Caller, sink upstream.Sink) (*mcp.Message, error) {
+func (b *fixture) call(c upstream.Caller, sink upstream.Sink) (*mcp.Message, error) {
 	return b.request(c, "tools/call", `{"name":"t","arguments":{}}`, sink)
 }
 
-func (b *bed) request(c upstream.Caller, method, params string, sink upstream.Sink) (*mcp.Message, error) {
+func (b *fixture) request(c upstream.Caller, method, params string, sink upstream.Sink) (*mcp.Message, error) {
 	return b.ups.Call(b.Context(), "up", c, mcp.Request(`"client-1"`, method, []byte(params)), awaiting(b.Context(), sink))
 }
 
 // ok calls a tool and expects a result under the client's id.
-func (b *bed) ok(c upstream.Caller, sink upstream.Sink) *mcp.Message {
+func (b *fixture) ok(c upstream.Caller, sink upstream.Sink) *mcp.Message {
 	b.Helper()
 	answer, err := b.call(c, sink)
 	if err != nil {
@@ -345,7 +344,7 @@ func (b *bed) ok(c upstream.Caller, sink upstream.Sink) *mcp.Message {
 }
 
 // wantFault checks the kind of an error and that its message says the words.
-func (b *bed) wantFault(err error, kind fault.Kind, words ...string) {
+func (b *fixture) wantFault(err error, kind fault.Kind, words ...string) {
 	b.Helper()
 	if fault.Of(err) != kind {
 		b.Fatalf("the error is %v (%v), want %v", err, fault.Of(err), kind)
@@ -357,7 +356,7 @@ func (b *bed) wantFault(err error, kind fault.Kind, words ...string) {
 	}
 }
 
-func (b *bed) wantSeen(what string, want int) {
+func (b *fixture) wantSeen(what string, want int) {
 	b.Helper()
 	if got := len(b.fake.seen(what)); got != want {
 		b.Errorf("%d × %s reached the upstream, want %d", got, what, want)

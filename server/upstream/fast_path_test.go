@@ -19,8 +19,8 @@ import (
 	"github.com/mcpraft/mcpraft/test/model/memnet"
 )
 
-// wireInBubble runs a test with a wireServer in virtual time, to which connections are kept.
-func wireInBubble(t *testing.T, answer func(call int, id string) (string, func(net.Conn)), test func(t *testing.T, s *wireServer), change ...func(*upstream.Config)) {
+// rawServerInBubble runs a test with a rawServer in virtual time, to which connections are kept.
+func rawServerInBubble(t *testing.T, answer func(call int, id string) (string, func(net.Conn)), test func(t *testing.T, s *rawServer), change ...func(*upstream.Config)) {
 	quiet, other, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -35,12 +35,12 @@ func wireInBubble(t *testing.T, answer func(call int, id string) (string, func(n
 		}
 		config := upstream.Config{Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
 			nc, err := memory.Host("node").Dial(ctx, addr)
-			return quietConn{nc, quiet}, err
+			return alwaysIdleConn{nc, quiet}, err
 		}}
 		for _, c := range change {
 			c(&config)
 		}
-		s := serveWire(t, l, config, answer)
+		s := serveRaw(t, l, config, answer)
 		if err := s.call(); err != nil { // opens a session, and leaves a connection
 			t.Fatal(err)
 		}
@@ -48,18 +48,18 @@ func wireInBubble(t *testing.T, answer func(call int, id string) (string, func(n
 	})
 }
 
-// A quietConn always looks as it was left.
-type quietConn struct {
+// An alwaysIdleConn always passes the check of idle connections.
+type alwaysIdleConn struct {
 	net.Conn
 	quiet *os.File
 }
 
-func (c quietConn) SyscallConn() (syscall.RawConn, error) { return c.quiet.SyscallConn() }
+func (c alwaysIdleConn) SyscallConn() (syscall.RawConn, error) { return c.quiet.SyscallConn() }
 
 func TestOnlyACallThatWaitsAsksForWhatWaitingNeeds(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
 		wait := ""
-		wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return wait + jsonAnswer("", id, "{}"), nil }, func(t *testing.T, s *wireServer) {
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return wait + jsonAnswer("", id, "{}"), nil }, func(t *testing.T, s *rawServer) {
 			for _, wait = range []string{"", pause, "", pause} {
 				begun, awaited := time.Now(), time.Duration(-1)
 				answer, err := s.callAwaiting(func() (context.Context, upstream.Sink, error) {
@@ -109,17 +109,17 @@ func jsonText(status, text string) string {
 	return fmt.Sprintf("HTTP/1.1 %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", status, len(text), text)
 }
 
-// renewed is a credential of which there is always another.
-type renewed struct {
+// unlimitedCredentials always has another credential after a rejection.
+type unlimitedCredentials struct {
 	n    int
 	text string // behind its number
 }
 
-func (r *renewed) Get(context.Context, string) (header, value string, err error) {
+func (r *unlimitedCredentials) Get(context.Context, string) (header, value string, err error) {
 	return "Authorization", fmt.Sprintf("Bearer %d%s", r.n, r.text), nil
 }
 
-func (r *renewed) Refused(string, string, string) bool {
+func (r *unlimitedCredentials) Refused(string, string, string) bool {
 	r.n++
 	return true
 }
@@ -140,7 +140,7 @@ func TestAnAnswerMayPauseAtAnyByte(t *testing.T) {
 					}
 					return text[:at] + pause + text[at:], nil
 				}
-				wireInBubble(t, answer, func(t *testing.T, s *wireServer) {
+				rawServerInBubble(t, answer, func(t *testing.T, s *rawServer) {
 					for length := len(a.say("1234567890")); at <= length; {
 						at++
 						said = false
@@ -152,7 +152,7 @@ func TestAnAnswerMayPauseAtAnyByte(t *testing.T) {
 							t.Fatalf("a pause after %d bytes: sent %d times", at, calls-before)
 						}
 					}
-				}, func(c *upstream.Config) { c.Credentials = new(renewed) })
+				}, func(c *upstream.Config) { c.Credentials = new(unlimitedCredentials) })
 			})
 		}
 	})
@@ -170,7 +170,7 @@ func TestACallIsSentOnceWhereverItsConnectionBreaks(t *testing.T) {
 					}
 					return text[:min(at, len(text))], func(nc net.Conn) { nc.Close() }
 				}
-				wireInBubble(t, answer, func(t *testing.T, s *wireServer) {
+				rawServerInBubble(t, answer, func(t *testing.T, s *rawServer) {
 					for cut := range strings.Index(answers[name].say("1234567890"), `"result"`) {
 						at = cut
 						_, before := s.counts()
@@ -197,8 +197,8 @@ func TestACallIsSentOnceWhereverItsConnectionBreaks(t *testing.T) {
 
 func TestAHeaderThatCannotBeWrittenIsNotWaitedFor(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
-		shown := new(renewed)
-		wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil }, func(t *testing.T, s *wireServer) {
+		shown := new(unlimitedCredentials)
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil }, func(t *testing.T, s *rawServer) {
 			shown.text = "\r"
 			if err := s.call(); fault.Of(err) != fault.Unreachable {
 				t.Errorf("%v (%v)", err, fault.Of(err))
@@ -214,12 +214,12 @@ func TestAHeaderThatCannotBeWrittenIsNotWaitedFor(t *testing.T) {
 func TestAnAnswerToSomethingElseIsNone(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
 		other := false
-		wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) {
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) {
 			if other {
 				id = "-1"
 			}
 			return jsonAnswer("", id, "{}"), nil
-		}, func(t *testing.T, s *wireServer) {
+		}, func(t *testing.T, s *rawServer) {
 			other = true
 			if answer, err := s.callAwaiting(nil); fault.Of(err) != fault.OutcomeUnknown {
 				t.Errorf("%v, %v", answer, err)
@@ -234,7 +234,7 @@ func TestAnAnswerToSomethingElseIsNone(t *testing.T) {
 func TestAnUpstreamHearsThatNobodyCanWait(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
 		wait := ""
-		wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return wait + jsonAnswer("", id, "{}"), nil }, func(t *testing.T, s *wireServer) {
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return wait + jsonAnswer("", id, "{}"), nil }, func(t *testing.T, s *rawServer) {
 			wait = pause
 			_, err := s.callAwaiting(func() (context.Context, upstream.Sink, error) {
 				return nil, nil, fault.New(fault.Quota, "too much is open")
@@ -263,20 +263,20 @@ func TestAnUpstreamHearsThatNobodyCanWait(t *testing.T) {
 	})
 }
 
-// A loudSink notes the methods of what it is told.
-type loudSink struct {
+// A methodSink records the methods of the notifications that it receives.
+type methodSink struct {
 	upstream.Sink
 	heard []string
 }
 
-func (s *loudSink) Notification(m *mcp.Message) { s.heard = append(s.heard, m.Method()) }
+func (s *methodSink) Notification(m *mcp.Message) { s.heard = append(s.heard, m.Method()) }
 
 func TestWhatComesBeforeAQuickAnswerIsHeard(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
 		for _, name := range []string{"batch", "stream"} {
 			t.Run(name, func(t *testing.T) {
-				wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return answers[name].say(id), nil }, func(t *testing.T, s *wireServer) {
-					sink := new(loudSink)
+				rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return answers[name].say(id), nil }, func(t *testing.T, s *rawServer) {
+					sink := new(methodSink)
 					if _, err := s.callAwaiting(upstream.Awaiting(t.Context(), sink)); err != nil {
 						t.Fatal(err)
 					}

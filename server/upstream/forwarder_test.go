@@ -85,7 +85,7 @@ func TestBodiesBetweenNodesAreWhatTheyWere(t *testing.T) {
 // TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere has one whose sender has not
 // heard yet that the processes there are another node's.
 func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
-	handlers := make(switchboard)
+	handlers := make(handlerMap)
 	u := New(Config{
 		Lookup: func(alias string) (record.Upstream, error) {
 			return record.Upstream{Alias: alias, Transport: record.TransportStdio}, nil
@@ -104,10 +104,10 @@ func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 	}
 }
 
-// A longLine carries streams that last, and answers calls.
-type longLine struct{ switchboard }
+// A blockingPeers responds to calls, and blocks other operations until they are canceled.
+type blockingPeers struct{ handlerMap }
 
-func (longLine) Call(ctx context.Context, _ string, op uint16, _ []byte) ([]byte, error) {
+func (blockingPeers) Call(ctx context.Context, _ string, op uint16, _ []byte) ([]byte, error) {
 	if op == peerproto.OpListen || op == peerproto.OpServerRequest || op == peerproto.OpOpen || op == peerproto.OpNotify {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -118,7 +118,7 @@ func (longLine) Call(ctx context.Context, _ string, op uint16, _ []byte) ([]byte
 
 func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := New(Config{Children: Children{Self: "n1", Peers: longLine{make(switchboard)}}})
+		u := New(Config{Children: Children{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
 		up, there := &upstream{rec: record.Upstream{Alias: "files"}}, record.Claim{Node: "n2"}
 		ctx, cancel := context.WithCancel(t.Context())
 		var listening sync.WaitGroup
@@ -146,7 +146,7 @@ func TestSessionsAndNotificationsElsewhereLeaveRoom(t *testing.T) {
 		},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			u := New(Config{Children: Children{Self: "n1", Peers: longLine{make(switchboard)}}})
+			u := New(Config{Children: Children{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
 			ctx, cancel := context.WithCancel(t.Context())
 			var waiting sync.WaitGroup
 			for range maxForwardedCalls {
@@ -166,7 +166,7 @@ func TestSessionsAndNotificationsElsewhereLeaveRoom(t *testing.T) {
 
 func TestQuestionsToClientsElsewhereLeaveRoom(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := New(Config{Children: Children{Self: "n1", Peers: longLine{make(switchboard)}}})
+		u := New(Config{Children: Children{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
 		ctx, cancel := context.WithCancel(t.Context())
 		far := &remoteSink{forwarder: u.forwarder, node: "n2", operation: 1, ctx: ctx}
 		var asking sync.WaitGroup
@@ -197,8 +197,8 @@ func FuzzOperations(f *testing.F) {
 	f.Add(peerproto.OpCall, append([]byte{chunkedBodyRef}, make([]byte, 8)...))
 	f.Add(peerproto.OpChunk, []byte{})
 	check := func(t *testing.T, op uint16, body []byte) {
-		budget := &counter{}
-		handlers := make(switchboard)
+		budget := &countingBudget{}
+		handlers := make(handlerMap)
 		New(Config{
 			Budget: budget,
 			Lookup: func(alias string) (record.Upstream, error) {
@@ -231,11 +231,11 @@ func FuzzOperations(f *testing.F) {
 	})
 }
 
-// A switchboard keeps the handlers of a node and calls nobody.
-type switchboard map[uint16]peer.Handler
+// A handlerMap records the handlers of a node. Calls to other nodes fail.
+type handlerMap map[uint16]peer.Handler
 
-func (s switchboard) Handle(op uint16, h peer.Handler) { s[op] = h }
+func (s handlerMap) Handle(op uint16, h peer.Handler) { s[op] = h }
 
-func (switchboard) Call(context.Context, string, uint16, []byte) ([]byte, error) {
+func (handlerMap) Call(context.Context, string, uint16, []byte) ([]byte, error) {
 	return nil, fault.New(fault.Unreachable, "nobody is there")
 }

@@ -19,40 +19,40 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// A packer compresses what is written to it; Flush lets the reader have it.
-type packer interface {
+// A compressor compresses its input. Flush makes the data available to the reader.
+type compressor interface {
 	io.WriteCloser
 	Flush() error
 }
 
-var packers = map[string]func(io.Writer) packer{
-	"gzip":    func(w io.Writer) packer { return gzip.NewWriter(w) },
-	"X-GZip":  func(w io.Writer) packer { return gzip.NewWriter(w) },
-	"deflate": func(w io.Writer) packer { return zlib.NewWriter(w) },
-	"Deflate": func(w io.Writer) packer { // without its frame, as old servers send it
+var compressors = map[string]func(io.Writer) compressor{
+	"gzip":    func(w io.Writer) compressor { return gzip.NewWriter(w) },
+	"X-GZip":  func(w io.Writer) compressor { return gzip.NewWriter(w) },
+	"deflate": func(w io.Writer) compressor { return zlib.NewWriter(w) },
+	"Deflate": func(w io.Writer) compressor { // without its frame, as old servers send it
 		p, _ := flate.NewWriter(w, flate.BestSpeed)
 		return p
 	},
-	"zstd": func(w io.Writer) packer {
+	"zstd": func(w io.Writer) compressor {
 		p, _ := zstd.NewWriter(w)
 		return p
 	},
 }
 
-func packed(name, text string) string {
+func compressed(name, text string) string {
 	var out bytes.Buffer
-	p := packers[name](&out)
+	p := compressors[name](&out)
 	io.WriteString(p, text)
 	p.Close()
 	return out.String()
 }
 
 func TestCompressedAnswersAreRead(t *testing.T) {
-	for name := range packers {
-		onCall(t, func(h *hit) {
+	for name := range compressors {
+		onCall(t, func(h *fakeRequest) {
 			h.Header().Set("Content-Encoding", name)
-			h.raw("application/json", packed(name, string(mcp.Answer(h.m.ID(), []byte(`{"x":1}`)).Bytes())))
-		}, func(b *bed) {
+			h.raw("application/json", compressed(name, string(mcp.Answer(h.m.ID(), []byte(`{"x":1}`)).Bytes())))
+		}, func(b *fixture) {
 			if got := string(b.ok(user("a"), nil).Result()); got != `{"x":1}` {
 				b.Errorf("%s: the result is %s", name, got)
 			}
@@ -64,9 +64,9 @@ func TestCompressedAnswersAreRead(t *testing.T) {
 }
 
 func TestCompressedEventsAreReadAsTheyCome(t *testing.T) {
-	for name, pack := range packers {
+	for name, pack := range compressors {
 		begun := time.Hour
-		onCall(t, func(h *hit) {
+		onCall(t, func(h *fakeRequest) {
 			h.Header().Set("Content-Encoding", name)
 			h.Header().Set("Content-Type", "text/event-stream")
 			p := pack(h)
@@ -76,7 +76,7 @@ func TestCompressedEventsAreReadAsTheyCome(t *testing.T) {
 			time.Sleep(30 * time.Second)
 			p.Write(sse.Append(nil, h.answer(`{}`)))
 			p.Close()
-		}, func(b *bed) {
+		}, func(b *fixture) {
 			start := time.Now()
 			b.ok(user("a"), &promptSink{tell: func() { begun = time.Since(start) }})
 			if begun > time.Second {
@@ -96,23 +96,23 @@ func (s *promptSink) Notification(*mcp.Message) { s.tell() }
 
 func TestCodingThatIsNotTrueIsOverlooked(t *testing.T) {
 	for _, name := range []string{"gzip", "deflate", "zstd", "identity", ""} {
-		onCall(t, func(h *hit) {
+		onCall(t, func(h *fakeRequest) {
 			h.Header()["Content-Encoding"] = []string{name}
 			h.behave()
-		}, func(b *bed) { b.ok(user("a"), nil) })
+		}, func(b *fixture) { b.ok(user("a"), nil) })
 	}
-	onCall(t, func(h *hit) {
+	onCall(t, func(h *fakeRequest) {
 		h.Header().Set("Content-Encoding", "deflate, gzip")
-		h.raw("", packed("gzip", packed("deflate", string(mcp.Answer(h.m.ID(), []byte(`{}`)).Bytes()))))
-	}, func(b *bed) { b.ok(user("a"), nil) })
+		h.raw("", compressed("gzip", compressed("deflate", string(mcp.Answer(h.m.ID(), []byte(`{}`)).Bytes()))))
+	}, func(b *fixture) { b.ok(user("a"), nil) })
 }
 
 func TestCompressedErrorsAreRead(t *testing.T) {
-	onCall(t, func(h *hit) {
+	onCall(t, func(h *fakeRequest) {
 		h.Header().Set("Content-Encoding", "gzip")
 		h.WriteHeader(http.StatusUnprocessableEntity)
-		io.WriteString(h, packed("gzip", string(mcp.Failed(h.m.ID(), &mcp.Error{Code: -32050, Message: "it is full"}).Bytes())))
-	}, func(b *bed) {
+		io.WriteString(h, compressed("gzip", string(mcp.Failed(h.m.ID(), &mcp.Error{Code: -32050, Message: "it is full"}).Bytes())))
+	}, func(b *fixture) {
 		answer, err := b.call(user("a"), nil)
 		if err != nil || answer.Kind() != mcp.KindFailure || answer.Err().Message != "it is full" {
 			b.Errorf("the call gave %v, %v", answer, err)
@@ -121,11 +121,11 @@ func TestCompressedErrorsAreRead(t *testing.T) {
 }
 
 func TestUnpackedAnswersHaveTheSameLimit(t *testing.T) {
-	bomb := packed("gzip", `{"jsonrpc":"2.0","id":1,"result":{"x":"`+strings.Repeat("a", upstream.MaxMessage)+`"}}`)
-	onCall(t, func(h *hit) {
+	bomb := compressed("gzip", `{"jsonrpc":"2.0","id":1,"result":{"x":"`+strings.Repeat("a", upstream.MaxMessage)+`"}}`)
+	onCall(t, func(h *fakeRequest) {
 		h.Header().Set("Content-Encoding", "gzip")
 		h.raw("application/json", bomb)
-	}, func(b *bed) {
+	}, func(b *fixture) {
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.OutcomeUnknown, "exceeds the limit")
 	})
@@ -133,10 +133,10 @@ func TestUnpackedAnswersHaveTheSameLimit(t *testing.T) {
 
 func TestCodingThatIsNotKnownIsNamed(t *testing.T) {
 	for _, name := range []string{"br", "gzip, gzip, gzip"} {
-		onCall(t, func(h *hit) {
+		onCall(t, func(h *fakeRequest) {
 			h.Header().Set("Content-Encoding", name)
 			h.raw("application/json", "\x0b\x02\x80{}\x03")
-		}, func(b *bed) {
+		}, func(b *fixture) {
 			_, err := b.call(user("a"), nil)
 			b.wantFault(err, fault.OutcomeUnknown, name)
 		})

@@ -20,10 +20,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// A wireServer is an upstream that answers initialize as it should, and each tools/call
-// by the bytes that its script gives for the how-manieth it is; "" closes the connection,
-// and pause, anywhere in them, is one. After an answer it may say more, or close.
-type wireServer struct {
+// A rawServer is an upstream that responds to initialize normally, and to each tools/call with the
+// bytes that its script returns. An empty string closes the connection, and the pause marker delays
+// the following bytes. After a response, the script can write more or close the connection.
+type rawServer struct {
 	t      *testing.T
 	ups    *upstream.Upstreams
 	rec    record.Upstream
@@ -43,23 +43,23 @@ const (
 	pauseTime = time.Second
 )
 
-// withAndWithoutTLS runs test twice. In the second run, every wireServer uses TLS.
+// withAndWithoutTLS runs test twice. In the second run, every rawServer uses TLS.
 func withAndWithoutTLS(t *testing.T, test func(t *testing.T)) {
 	t.Run("plain", test)
 	t.Run("TLS", test)
 }
 
-func newWireServer(t *testing.T, answer func(call int, id string) (string, func(net.Conn))) *wireServer {
+func newRawServer(t *testing.T, answer func(call int, id string) (string, func(net.Conn))) *rawServer {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return serveWire(t, l, upstream.Config{AllowPrivate: true}, answer)
+	return serveRaw(t, l, upstream.Config{AllowPrivate: true}, answer)
 }
 
-func serveWire(t *testing.T, l net.Listener, config upstream.Config, answer func(call int, id string) (string, func(net.Conn))) *wireServer {
-	s := &wireServer{t: t, answer: answer, gone: make(chan struct{}, 64), ended: make(chan struct{}, 1<<16)}
+func serveRaw(t *testing.T, l net.Listener, config upstream.Config, answer func(call int, id string) (string, func(net.Conn))) *rawServer {
+	s := &rawServer{t: t, answer: answer, gone: make(chan struct{}, 64), ended: make(chan struct{}, 1<<16)}
 	rec := record.Upstream{Alias: "up", Transport: "http", URL: "http://" + l.Addr().String() + "/mcp", Revision: 1}
 	if strings.Contains(t.Name(), "/TLS") {
 		certificate := selfSigned(t, "up.example")
@@ -93,7 +93,7 @@ func serveWire(t *testing.T, l net.Listener, config upstream.Config, answer func
 	return s
 }
 
-func (s *wireServer) serve(nc net.Conn) {
+func (s *rawServer) serve(nc net.Conn) {
 	defer func() {
 		nc.Close()
 		s.ended <- struct{}{}
@@ -132,7 +132,7 @@ func (s *wireServer) serve(nc net.Conn) {
 	}
 }
 
-func (s *wireServer) reply(m *mcp.Message) (text string, then func(net.Conn)) {
+func (s *rawServer) reply(m *mcp.Message) (text string, then func(net.Conn)) {
 	switch {
 	case m.Kind() != mcp.KindRequest:
 		s.mu.Lock()
@@ -164,18 +164,18 @@ func jsonAnswer(headers, id, result string) string {
 }
 
 // counts are how many connections there were, and how many calls came.
-func (s *wireServer) counts() (conns, calls int) {
+func (s *rawServer) counts() (conns, calls int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.conns, s.calls
 }
 
-func (s *wireServer) call() error {
+func (s *rawServer) call() error {
 	_, err := s.callAwaiting(nil)
 	return err
 }
 
-func (s *wireServer) callAwaiting(await upstream.Await) (*mcp.Message, error) {
+func (s *rawServer) callAwaiting(await upstream.Await) (*mcp.Message, error) {
 	m, err := mcp.Parse([]byte(`{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"echo"}}`), mcp.Inbound)
 	if err != nil {
 		s.t.Fatal(err)
@@ -185,7 +185,7 @@ func (s *wireServer) callAwaiting(await upstream.Await) (*mcp.Message, error) {
 
 // twentyCalls makes as many calls, which must succeed, and reports how many
 // connections there were in all.
-func (s *wireServer) twentyCalls() (conns int) {
+func (s *rawServer) twentyCalls() (conns int) {
 	s.t.Helper()
 	for range 20 {
 		if err := s.call(); err != nil {
@@ -210,7 +210,7 @@ func TestConnectionsAreUsedAgain(t *testing.T) {
 			},
 		} {
 			t.Run(name, func(t *testing.T) {
-				if conns := newWireServer(t, answer).twentyCalls(); conns != 1 {
+				if conns := newRawServer(t, answer).twentyCalls(); conns != 1 {
 					t.Errorf("%d connections", conns)
 				}
 			})
@@ -222,7 +222,7 @@ func TestConnectionsThatTheUpstreamEndsAreNotUsedAgain(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
 		for name, headers := range map[string]string{"Connection: close": "Connection: close\r\n", "Keep-Alive of a second": "Keep-Alive: max=5, timeout=1\r\n"} {
 			t.Run(name, func(t *testing.T) {
-				s := newWireServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer(headers, id, "{}"), nil })
+				s := newRawServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer(headers, id, "{}"), nil })
 				if conns := s.twentyCalls(); conns != 20 {
 					t.Errorf("%d connections for 20 calls", conns)
 				}
@@ -242,7 +242,7 @@ func TestAnIdleConnectionIsLookedAtBeforeItIsUsed(t *testing.T) {
 			},
 		} {
 			t.Run(name, func(t *testing.T) {
-				s := newWireServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), then })
+				s := newRawServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), then })
 				for i := range 5 {
 					if err := s.call(); err != nil {
 						t.Fatalf("call %d: %v", i+1, err)
@@ -268,7 +268,7 @@ func TestWhatBreaksAfterItWasSentIsNotSentAgain(t *testing.T) {
 			"an upgrade":   "HTTP/1.1 101 Switching Protocols\r\nUpgrade: x\r\nConnection: Upgrade\r\n\r\n",
 		} {
 			t.Run(name, func(t *testing.T) {
-				s := newWireServer(t, func(call int, id string) (string, func(net.Conn)) {
+				s := newRawServer(t, func(call int, id string) (string, func(net.Conn)) {
 					if call == 2 {
 						return broken, func(nc net.Conn) { nc.Close() }
 					}
@@ -294,7 +294,7 @@ func TestWhatBreaksAfterItWasSentIsNotSentAgain(t *testing.T) {
 // An upstream may close an idle connection at the moment at which it is used again.
 func TestWhatDoesNoHarmTwiceIsRepeatedOnceOnANewConnection(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
-		s := newWireServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil })
+		s := newRawServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil })
 		prompts := func(drops int) error {
 			s.mu.Lock()
 			s.drops = drops
@@ -319,7 +319,7 @@ func TestWhatDoesNoHarmTwiceIsRepeatedOnceOnANewConnection(t *testing.T) {
 func TestNoConnectionIsKeptToAHastyUpstream(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
 		closing := true
-		s := newWireServer(t, func(_ int, id string) (string, func(net.Conn)) {
+		s := newRawServer(t, func(_ int, id string) (string, func(net.Conn)) {
 			if closing {
 				return jsonAnswer("", id, "{}"), func(nc net.Conn) { nc.Close() }
 			}
@@ -341,7 +341,7 @@ func TestNoConnectionIsKeptToAHastyUpstream(t *testing.T) {
 
 func TestOneEarlyCloseDoesNotStopConnectionReuse(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
-		s := newWireServer(t, func(call int, id string) (string, func(net.Conn)) {
+		s := newRawServer(t, func(call int, id string) (string, func(net.Conn)) {
 			if call == 1 {
 				return jsonAnswer("", id, "{}"), func(nc net.Conn) { nc.Close() }
 			}
@@ -361,7 +361,7 @@ func TestOneEarlyCloseDoesNotStopConnectionReuse(t *testing.T) {
 func TestBytesAfterAResponseEndItsConnection(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
 		for _, size := range []int{0, 8 << 10, 16 << 10, 32 << 10} {
-			s := newWireServer(t, func(_ int, id string) (string, func(net.Conn)) {
+			s := newRawServer(t, func(_ int, id string) (string, func(net.Conn)) {
 				text := jsonAnswer("", id, fmt.Sprintf(`{"text":%q}`, strings.Repeat("x", size)))
 				return text + "HTTP/1.1 408 Request Timeout\r\nContent-Length: 0\r\n\r\n", func(net.Conn) {}
 			})
@@ -377,7 +377,7 @@ func TestBytesAfterAResponseEndItsConnection(t *testing.T) {
 
 func TestALargeRequestArrivesWhole(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
-		s := newWireServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil })
+		s := newRawServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil })
 		for _, size := range []int{10, 60 << 10, 70 << 10, 3 << 20} {
 			m, err := mcp.Parse(fmt.Appendf(nil, `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":%q}}`, strings.Repeat("x", size)), mcp.Inbound)
 			if err != nil {
@@ -392,7 +392,7 @@ func TestALargeRequestArrivesWhole(t *testing.T) {
 
 func TestIdleConnectionsEndWithTheNode(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
-		s := newWireServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil })
+		s := newRawServer(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil })
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = s.ups.Run(ctx) })

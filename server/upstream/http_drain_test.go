@@ -32,7 +32,7 @@ func forEachClient(t *testing.T, test func(t *testing.T, size int)) {
 }
 
 // callAtOnce makes a call with an argument of the given size, which must succeed without delay.
-func (s *wireServer) callAtOnce(size int) {
+func (s *rawServer) callAtOnce(size int) {
 	s.t.Helper()
 	begun := time.Now()
 	m := mcp.Request("1", mcp.ToolsCall, fmt.Appendf(nil, `{"name":%q}`, strings.Repeat("x", size)))
@@ -41,19 +41,19 @@ func (s *wireServer) callAtOnce(size int) {
 	}
 }
 
-func (s *wireServer) openConnections() int {
+func (s *rawServer) openConnections() int {
 	synctest.Wait()
 	return s.ups.Stats()[0].Connections
 }
 
 func TestAConnectionIsReusedIfItsStreamEndsAfterTheResponse(t *testing.T) {
 	forEachClient(t, func(t *testing.T, size int) {
-		wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) {
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) {
 			return openStream(id), func(nc net.Conn) {
 				time.Sleep(10 * time.Millisecond)
 				_, _ = io.WriteString(nc, chunk(": bye\n\n")+lastChunk)
 			}
-		}, func(t *testing.T, s *wireServer) {
+		}, func(t *testing.T, s *rawServer) {
 			for range 20 {
 				time.Sleep(time.Second) // a deadline of the drain must not reach the next call
 				s.callAtOnce(size)
@@ -68,7 +68,7 @@ func TestAConnectionIsReusedIfItsStreamEndsAfterTheResponse(t *testing.T) {
 
 func TestAStreamThatNeverEndsHoldsItsConnectionBriefly(t *testing.T) {
 	forEachClient(t, func(t *testing.T, size int) {
-		wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return openStream(id), nil }, func(t *testing.T, s *wireServer) {
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return openStream(id), nil }, func(t *testing.T, s *rawServer) {
 			for range 300 {
 				s.callAtOnce(size)
 			}
@@ -85,9 +85,9 @@ func TestAStreamThatNeverEndsHoldsItsConnectionBriefly(t *testing.T) {
 
 func TestAStreamThatGoesOnIsNotReadWithoutLimit(t *testing.T) {
 	forEachClient(t, func(t *testing.T, size int) {
-		wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) {
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) {
 			return openStream(id) + strings.Repeat(chunk(strings.Repeat(": more\n", 1000)), 9), nil
-		}, func(t *testing.T, s *wireServer) {
+		}, func(t *testing.T, s *rawServer) {
 			s.callAtOnce(size)
 			if n := s.openConnections(); n != 0 {
 				t.Errorf("%d connections are open", n)
@@ -98,7 +98,7 @@ func TestAStreamThatGoesOnIsNotReadWithoutLimit(t *testing.T) {
 
 func TestDrainsGiveWayToCallsInASmallPool(t *testing.T) {
 	forEachClient(t, func(t *testing.T, size int) {
-		wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return openStream(id), nil }, func(t *testing.T, s *wireServer) {
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return openStream(id), nil }, func(t *testing.T, s *rawServer) {
 			s.rec.Pool, s.rec.Revision = record.Pool{Size: 2}, 2
 			for range 10 {
 				s.callAtOnce(size)

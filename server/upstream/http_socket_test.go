@@ -13,7 +13,7 @@ import (
 // A slowConn transfers a few bytes and then stalls past the fast path's deadline, once in each
 // direction that is armed.
 type slowConn struct {
-	quietConn
+	alwaysIdleConn
 	stallRead, stallWrite *atomic.Bool
 }
 
@@ -22,23 +22,23 @@ func (c slowConn) Read(p []byte) (int, error) {
 		defer time.Sleep(pauseTime)
 		p = p[:9]
 	}
-	return c.quietConn.Read(p)
+	return c.alwaysIdleConn.Read(p)
 }
 
 func (c slowConn) Write(p []byte) (int, error) {
 	if !c.stallWrite.Swap(false) {
-		return c.quietConn.Write(p)
+		return c.alwaysIdleConn.Write(p)
 	}
-	n, _ := c.quietConn.Write(p[:9])
+	n, _ := c.alwaysIdleConn.Write(p[:9])
 	time.Sleep(pauseTime)
-	rest, err := c.quietConn.Write(p[n:])
+	rest, err := c.alwaysIdleConn.Write(p[n:])
 	return n + rest, err
 }
 
 func TestACallSurvivesTheFastPathDeadlineInsideATLSRecord(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
 		var stallRead, stallWrite atomic.Bool
-		wireInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil }, func(t *testing.T, s *wireServer) {
+		rawServerInBubble(t, func(_ int, id string) (string, func(net.Conn)) { return jsonAnswer("", id, "{}"), nil }, func(t *testing.T, s *rawServer) {
 			for _, stall := range []*atomic.Bool{&stallWrite, &stallRead} {
 				stall.Store(true)
 				if err := s.call(); err != nil || stall.Load() {
@@ -52,7 +52,7 @@ func TestACallSurvivesTheFastPathDeadlineInsideATLSRecord(t *testing.T) {
 			dial := c.Dial
 			c.Dial = func(ctx context.Context, network, addr string) (net.Conn, error) {
 				nc, err := dial(ctx, network, addr)
-				return slowConn{nc.(quietConn), &stallRead, &stallWrite}, err
+				return slowConn{nc.(alwaysIdleConn), &stallRead, &stallWrite}, err
 			}
 		})
 	})

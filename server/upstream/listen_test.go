@@ -28,7 +28,7 @@ const (
 )
 
 // hearing listens in the background until stop; heard are the methods that came.
-func (b *bed) hearing(c upstream.Caller, w upstream.Watch) (heard func() []string, stop func() error) {
+func (b *fixture) hearing(c upstream.Caller, w upstream.Watch) (heard func() []string, stop func() error) {
 	ctx, cancel := withCancel(b)
 	var mu sync.Mutex
 	var methods []string
@@ -48,7 +48,7 @@ func (b *bed) hearing(c upstream.Caller, w upstream.Watch) (heard func() []strin
 	return heard, func() error { cancel(); return <-ended }
 }
 
-func (b *bed) wantHeard(got []string, want ...string) {
+func (b *fixture) wantHeard(got []string, want ...string) {
 	b.Helper()
 	if !slices.Equal(got, want) {
 		b.Errorf("heard %v, want %v", got, want)
@@ -57,11 +57,11 @@ func (b *bed) wantHeard(got []string, want ...string) {
 
 func TestListenerHearsTheStreamOfTheSession(t *testing.T) {
 	f := legacy()
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		h.stream(event(toolsChanged), event(updated))
 		h.gone()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		heard, stop := b.hearing(user("a"), upstream.Watch{})
 		synctest.Wait()
 		b.wantHeard(heard(), "tools/list_changed", "resources/updated")
@@ -75,19 +75,19 @@ func TestListenerHearsTheStreamOfTheSession(t *testing.T) {
 }
 
 func TestListenerSaysOnceThatItHears(t *testing.T) {
-	stands := func(h *hit) {
+	stands := func(h *fakeRequest) {
 		h.stream(event(toolsChanged))
 		if len(h.fake.seen("GET")) > 1 {
 			h.gone()
 		}
 	}
-	for name, get := range map[string]func(*hit){
+	for name, get := range map[string]func(*fakeRequest){
 		"a stream stands": stands,
-		"there is none":   func(h *hit) { h.WriteHeader(http.StatusMethodNotAllowed) },
+		"there is none":   func(h *fakeRequest) { h.WriteHeader(http.StatusMethodNotAllowed) },
 	} {
 		f := legacy()
 		f.script("GET", get)
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			var order []string
 			begun := func([]string) { order = append(order, "begun") }
 			ctx, cancel := withCancel(b)
@@ -109,7 +109,7 @@ func TestListenerResumesOrSaysThatItMissedSomething(t *testing.T) {
 	f := legacy()
 	ids := []string{"e1", "", ""}
 	n := 0
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		if n++; n <= len(ids) {
 			h.stream(sse.Event{ID: ids[n-1], HasID: true, Data: []byte(toolsChanged)})
 			return
@@ -117,7 +117,7 @@ func TestListenerResumesOrSaysThatItMissedSomething(t *testing.T) {
 		h.stream(sse.Event{Comment: "x"})
 		h.gone()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		missed := 0
 		_, stop := b.hearing(user("a"), upstream.Watch{Missed: func() { missed++ }})
 		time.Sleep(time.Minute)
@@ -139,8 +139,8 @@ func TestUpstreamWithoutAStreamIsLeftAlone(t *testing.T) {
 	for _, status := range []int{405, 400, 404, 501} {
 		f := legacy()
 		f.sessions = false
-		f.script("GET", func(h *hit) { h.WriteHeader(status) })
-		inBubble(t, f, func(b *bed) {
+		f.script("GET", func(h *fakeRequest) { h.WriteHeader(status) })
+		inBubble(t, f, func(b *fixture) {
 			_, stop := b.hearing(user("a"), upstream.Watch{})
 			time.Sleep(4 * time.Minute)
 			b.wantSeen("GET", 1)
@@ -154,7 +154,7 @@ func TestUpstreamWithoutAStreamIsLeftAlone(t *testing.T) {
 
 func TestListenerOpensALostSessionAgain(t *testing.T) {
 	f := legacy()
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		if !f.knows(h.in.Header.Get("Mcp-Session-Id")) {
 			h.WriteHeader(http.StatusNotFound)
 			return
@@ -166,7 +166,7 @@ func TestListenerOpensALostSessionAgain(t *testing.T) {
 		}
 		h.gone()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		heard, stop := b.hearing(user("a"), upstream.Watch{})
 		time.Sleep(time.Minute)
 		b.wantHeard(heard(), "tools/list_changed", "tools/list_changed")
@@ -177,8 +177,8 @@ func TestListenerOpensALostSessionAgain(t *testing.T) {
 
 func TestListenerBacksOff(t *testing.T) {
 	f := legacy()
-	f.script("GET", func(h *hit) { h.WriteHeader(http.StatusServiceUnavailable) })
-	inBubble(t, f, func(b *bed) {
+	f.script("GET", func(h *fakeRequest) { h.WriteHeader(http.StatusServiceUnavailable) })
+	inBubble(t, f, func(b *fixture) {
 		_, stop := b.hearing(user("a"), upstream.Watch{})
 		time.Sleep(time.Hour)
 		if n := len(f.seen("GET")); n < 100 || n > 300 {
@@ -196,11 +196,11 @@ func TestRequestsOnTheListenersStreamAreAnswered(t *testing.T) {
 		"refused": nil,
 	} {
 		f := legacy()
-		f.script("GET", func(h *hit) {
+		f.script("GET", func(h *fakeRequest) {
 			h.stream(event(`{"jsonrpc":"2.0","id":"r","method":"roots/list"}`))
 			h.gone()
 		})
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			_, stop := b.hearing(user("a"), upstream.Watch{Ask: ask})
 			synctest.Wait()
 			if h := f.seen("answer"); len(h) != 1 || (h[0].m.Kind() == mcp.KindResult) != (ask != nil) || h[0].m.ID() != `"r"` {
@@ -215,16 +215,16 @@ func TestRequestsOnTheListenersStreamAreAnswered(t *testing.T) {
 func TestAServerOfBothErasIsHeardInTheOneThatHasAStream(t *testing.T) {
 	f := modern()
 	f.version = "2025-11-25"
-	f.script("server/discover", func(h *hit) {
+	f.script("server/discover", func(h *fakeRequest) {
 		h.result(`{"resultType":"complete","supportedVersions":["2026-07-28","2025-11-25"],"capabilities":{"tools":{}},"ttlMs":0,"cacheScope":"private"}`)
 	})
-	f.script("initialize", func(h *hit) { h.initialize() })
-	f.script("notifications/initialized", func(h *hit) { h.WriteHeader(http.StatusAccepted) })
-	f.script("subscriptions/listen", func(h *hit) {
+	f.script("initialize", func(h *fakeRequest) { h.initialize() })
+	f.script("notifications/initialized", func(h *fakeRequest) { h.WriteHeader(http.StatusAccepted) })
+	f.script("subscriptions/listen", func(h *fakeRequest) {
 		h.stream(event(`{"jsonrpc":"2.0","method":"notifications/subscriptions/acknowledged","params":{}}`), event(toolsChanged))
 		h.gone()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		for _, either := range []bool{false, true} {
 			heard, stop := b.hearing(user("a"), upstream.Watch{Tools: true, AnyEra: either})
 			synctest.Wait()
@@ -244,7 +244,7 @@ func TestWhatASharedSessionAsksOutsideACallIsNobodys(t *testing.T) {
 			return mcp.Answer("1", nil), nil
 		}
 	}
-	refused := func(b *bed) {
+	refused := func(b *fixture) {
 		b.Helper()
 		if h := b.fake.seen("answer"); len(h) != 1 || h[0].m.Kind() != mcp.KindFailure || h[0].m.ID() != `"r"` {
 			b.Errorf("the upstream hears %d answers, want a refusal", len(h))
@@ -254,11 +254,11 @@ func TestWhatASharedSessionAsksOutsideACallIsNobodys(t *testing.T) {
 		t.Run(fmt.Sprintf("http, session ids %v", sessions), func(t *testing.T) {
 			f := legacy()
 			f.sessions = sessions
-			f.script("GET", func(h *hit) {
+			f.script("GET", func(h *fakeRequest) {
 				h.stream(event(question))
 				h.gone()
 			})
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				if sessions {
 					b.change(func(r *record.Upstream) { r.SessionMode = "shared" })
 				}
@@ -268,7 +268,7 @@ func TestWhatASharedSessionAsksOutsideACallIsNobodys(t *testing.T) {
 				stop()
 
 				asked := false // what comes in the stream of a call is its caller's
-				f.script("tools/call", func(h *hit) {
+				f.script("tools/call", func(h *fakeRequest) {
 					h.stream(event(question))
 					time.Sleep(time.Second)
 					h.send(h.answer(`{}`))
@@ -284,9 +284,9 @@ func TestWhatASharedSessionAsksOutsideACallIsNobodys(t *testing.T) {
 		})
 	}
 	t.Run("http+sse", func(t *testing.T) {
-		overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+		overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
 			b.change(func(r *record.Upstream) { r.SessionMode = "shared" })
-			s.script("tools/call", func(h *hit) {
+			s.script("tools/call", func(h *fakeRequest) {
 				h.WriteHeader(http.StatusAccepted)
 				s.current().send(event(question), event(string(mcp.Answer(h.m.ID(), []byte(`{}`)).Bytes())))
 			})
@@ -302,13 +302,13 @@ func TestBlankLinesOnAStreamHoldNothingOfTheBudget(t *testing.T) {
 	for _, transport := range []string{"http", "sse"} { // the latter waits for an endpoint meanwhile
 		t.Run(transport, func(t *testing.T) {
 			f := legacy()
-			f.script("GET", func(h *hit) {
+			f.script("GET", func(h *fakeRequest) {
 				h.raw("text/event-stream", strings.Repeat("\n", all/2))
 				h.send()
 				h.gone()
 			})
 			budget := semaphore.NewWeighted(all)
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				b.change(func(r *record.Upstream) { r.Transport = transport })
 				_, stop := b.hearing(user("a"), upstream.Watch{})
 				synctest.Wait()
@@ -326,11 +326,11 @@ func TestBlankLinesOnAStreamHoldNothingOfTheBudget(t *testing.T) {
 
 func TestListenersShareTheSubscriptionsOfALegacySession(t *testing.T) {
 	f := legacy()
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		h.stream(sse.Event{Comment: "x"})
 		h.gone()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		c := user("")
 		c.Modern = true
 		w := upstream.Watch{URIs: []string{"x://1"}}
@@ -348,14 +348,14 @@ func TestListenersShareTheSubscriptionsOfALegacySession(t *testing.T) {
 
 func TestAnUpdateThatIsToldInACallReachesAllWhoShareTheSession(t *testing.T) {
 	f := legacy()
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		h.stream(sse.Event{Comment: "x"})
 		h.gone()
 	})
-	f.script("tools/call", func(h *hit) {
+	f.script("tools/call", func(h *fakeRequest) {
 		h.stream(event(`{"jsonrpc":"2.0","method":"notifications/resources/updated","params":{"uri":"x://1"}}`), h.answer(`{}`))
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.SessionMode = "shared" })
 		wants, wantsAnother := modernUser("a"), modernUser("b")
 		heard, stop := b.hearing(wants, upstream.Watch{URIs: []string{"x://1"}})
@@ -372,14 +372,14 @@ func TestAnUpdateThatIsToldInACallReachesAllWhoShareTheSession(t *testing.T) {
 
 func TestModernListenerAsksForWhatIsWatched(t *testing.T) {
 	f := modern()
-	f.script("subscriptions/listen", func(h *hit) {
+	f.script("subscriptions/listen", func(h *fakeRequest) {
 		id := string(h.m.ID())
 		meta := `"_meta":{"io.modelcontextprotocol/subscriptionId":` + id + `}`
 		h.stream(event(`{"jsonrpc":"2.0","method":"notifications/subscriptions/acknowledged","params":{`+meta+`,"notifications":{}}}`),
 			event(`{"jsonrpc":"2.0","method":"notifications/resources/updated","params":{`+meta+`,"uri":"x://1"}}`))
 		h.gone()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		var got []string
 		ctx, cancel := withCancel(b)
 		ended := make(chan error, 1)
@@ -406,18 +406,18 @@ func TestModernListenerAsksForWhatIsWatched(t *testing.T) {
 
 func TestListenerLearnsOfWhatTheUpstreamDoesNotTell(t *testing.T) {
 	less, refusing, silent := modern(), streaming(), legacy()
-	less.script("subscriptions/listen", func(h *hit) {
+	less.script("subscriptions/listen", func(h *fakeRequest) {
 		h.stream(event(`{"jsonrpc":"2.0","method":"notifications/subscriptions/acknowledged","params":{"notifications":{"resourceSubscriptions":["x://1"]}}}`))
 		h.gone()
 	})
-	refusing.script(mcp.ResourcesSub, func(h *hit) {
+	refusing.script(mcp.ResourcesSub, func(h *fakeRequest) {
 		if h.param("uri") == `"x://1"` {
 			h.behave()
 			return
 		}
 		h.fail(http.StatusOK, mcp.CodeInvalidParams, "no such resource")
 	})
-	silent.script("GET", func(h *hit) { h.WriteHeader(http.StatusMethodNotAllowed) })
+	silent.script("GET", func(h *fakeRequest) { h.WriteHeader(http.StatusMethodNotAllowed) })
 	for name, c := range map[string]struct {
 		f    *fake
 		want []string
@@ -426,7 +426,7 @@ func TestListenerLearnsOfWhatTheUpstreamDoesNotTell(t *testing.T) {
 		"a legacy one refuses to subscribe": {refusing, []string{"x://2"}},
 		"a legacy one offers no stream":     {silent, []string{"x://1", "x://2"}},
 	} {
-		inBubble(t, c.f, func(b *bed) {
+		inBubble(t, c.f, func(b *fixture) {
 			var got []string
 			_, stop := b.hearing(user("a"), upstream.Watch{URIs: []string{"x://1", "x://2"}, Begun: func(refused []string) { got = refused }})
 			synctest.Wait()
@@ -440,10 +440,10 @@ func TestListenerLearnsOfWhatTheUpstreamDoesNotTell(t *testing.T) {
 
 func TestModernListenerListensAgainAfterTheEnd(t *testing.T) {
 	f := modern()
-	f.script("subscriptions/listen", func(h *hit) {
+	f.script("subscriptions/listen", func(h *fakeRequest) {
 		h.stream(event(`{"jsonrpc":"2.0","method":"notifications/subscriptions/acknowledged","params":{"notifications":{}}}`), h.answer(`{"resultType":"complete"}`))
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		missed := 0
 		_, stop := b.hearing(user("a"), upstream.Watch{Tools: true, Missed: func() { missed++ }})
 		time.Sleep(10 * time.Second)
@@ -456,8 +456,8 @@ func TestModernListenerListensAgainAfterTheEnd(t *testing.T) {
 
 func TestListenEndsWhenTheUpstreamIsUnregistered(t *testing.T) {
 	f := legacy()
-	f.script("GET", func(h *hit) { h.stream(sse.Event{Comment: "x"}) })
-	inBubble(t, f, func(b *bed) {
+	f.script("GET", func(h *fakeRequest) { h.stream(sse.Event{Comment: "x"}) })
+	inBubble(t, f, func(b *fixture) {
 		ended := make(chan error, 1)
 		go func() { ended <- b.ups.Listen(b.Context(), "up", user("a"), upstream.Watch{}, func(*mcp.Message) {}) }()
 		time.Sleep(time.Second)
@@ -468,12 +468,12 @@ func TestListenEndsWhenTheUpstreamIsUnregistered(t *testing.T) {
 
 func TestListenerMovesWithTheRecord(t *testing.T) {
 	f := legacy()
-	hold := func(h *hit) {
+	hold := func(h *fakeRequest) {
 		h.stream(sse.Event{Comment: "x"})
 		h.gone()
 	}
 	f.script("GET", hold)
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		missed := 0
 		_, stop := b.hearing(user("a"), upstream.Watch{Missed: func() { missed++ }})
 		synctest.Wait()
@@ -500,19 +500,19 @@ func TestListenerMovesWithTheRecord(t *testing.T) {
 type sseServer struct {
 	*fake
 	endpoint string
-	streams  chan *hit // the open one
+	streams  chan *fakeRequest // the open one
 }
 
 // http+sse: everything but the endpoint comes on the stream.
 func oldServer() *sseServer {
-	s := &sseServer{fake: legacy(), endpoint: "/messages?session=1", streams: make(chan *hit, 1)}
+	s := &sseServer{fake: legacy(), endpoint: "/messages?session=1", streams: make(chan *fakeRequest, 1)}
 	s.version, s.sessions = "2024-11-05", false
 	return s
 }
 
 func (s *sseServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet && r.URL.Path == "/mcp" {
-		h := &hit{ResponseWriter: w, in: r, fake: s.fake, what: "GET"}
+		h := &fakeRequest{ResponseWriter: w, in: r, fake: s.fake, what: "GET"}
 		s.mu.Lock()
 		s.hits = append(s.hits, h)
 		s.mu.Unlock()
@@ -538,7 +538,7 @@ func (s *sseServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *sseServer) set(h *hit) {
+func (s *sseServer) set(h *fakeRequest) {
 	s.forget()
 	s.streams <- h
 }
@@ -551,7 +551,7 @@ func (s *sseServer) forget() {
 	}
 }
 
-func (s *sseServer) current() *hit {
+func (s *sseServer) current() *fakeRequest {
 	h := <-s.streams
 	s.streams <- h
 	return h
@@ -576,9 +576,9 @@ func (o *onStream) WriteHeader(status int) {
 }
 
 // overSSE runs a test against a server of HTTP+SSE.
-func overSSE(t *testing.T, transport string, prepare func(*sseServer), test func(b *bed, s *sseServer), change ...func(*upstream.Config)) {
+func overSSE(t *testing.T, transport string, prepare func(*sseServer), test func(b *fixture, s *sseServer), change ...func(*upstream.Config)) {
 	t.Helper()
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		s := oldServer()
 		if prepare != nil {
 			prepare(s)
@@ -592,7 +592,7 @@ func overSSE(t *testing.T, transport string, prepare func(*sseServer), test func
 }
 
 func TestOldTransportIsSpoken(t *testing.T) {
-	overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+	overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
 		b.ok(user("a"), nil)
 		b.ok(user("a"), nil)
 		b.wantSeen("initialize", 1)
@@ -602,7 +602,7 @@ func TestOldTransportIsSpoken(t *testing.T) {
 }
 
 func TestReleaseLetsGoHereAndTellsNobody(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.ups.Release("a")
 		if n := b.ups.Stats()[0].Sessions; n != 0 {
@@ -610,7 +610,7 @@ func TestReleaseLetsGoHereAndTellsNobody(t *testing.T) {
 		}
 		b.wantSeen("DELETE", 0)
 	})
-	overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+	overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
 		b.ok(user("a"), nil)
 		b.ups.Release("a")
 		b.ok(user("a"), nil)
@@ -619,7 +619,7 @@ func TestReleaseLetsGoHereAndTellsNobody(t *testing.T) {
 }
 
 func TestOldTransportIsFoundWhenPostIsRefused(t *testing.T) {
-	overSSE(t, "http", nil, func(b *bed, s *sseServer) {
+	overSSE(t, "http", nil, func(b *fixture, s *sseServer) {
 		b.ok(user("a"), nil)
 		if era := b.ups.Stats(); era[len(era)-1].Era != "legacy sse" {
 			b.Errorf("the era is %q", era[len(era)-1].Era)
@@ -630,7 +630,7 @@ func TestOldTransportIsFoundWhenPostIsRefused(t *testing.T) {
 func TestWhoDidNotAskForTheOldTransportIsWarnedOnce(t *testing.T) {
 	for transport, want := range map[string]int{"http": 1, "sse": 0} {
 		var log bytes.Buffer
-		overSSE(t, transport, nil, func(b *bed, s *sseServer) {
+		overSSE(t, transport, nil, func(b *fixture, s *sseServer) {
 			b.ok(user("a"), nil)
 			b.ok(user("b"), nil)
 		}, func(c *upstream.Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
@@ -642,7 +642,7 @@ func TestWhoDidNotAskForTheOldTransportIsWarnedOnce(t *testing.T) {
 
 func TestEndpointOfAnotherOriginIsRefused(t *testing.T) {
 	for _, endpoint := range []string{"http://evil.example/m", "https://old.example:80/m", "http://old.example:81/m", "//evil.example/m", "http://u@old.example:80/m"} {
-		overSSE(t, "sse", func(s *sseServer) { s.endpoint = endpoint }, func(b *bed, s *sseServer) {
+		overSSE(t, "sse", func(s *sseServer) { s.endpoint = endpoint }, func(b *fixture, s *sseServer) {
 			_, err := b.call(user("a"), nil)
 			b.wantFault(err, fault.Unreachable, "endpoint")
 		})
@@ -650,9 +650,9 @@ func TestEndpointOfAnotherOriginIsRefused(t *testing.T) {
 }
 
 func TestBrokenStreamEndsTheCallsOfAnOldSessionAndTheNextOpensIt(t *testing.T) {
-	overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+	overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
 		b.ok(user("a"), nil)
-		s.script("tools/call", func(h *hit) {
+		s.script("tools/call", func(h *fakeRequest) {
 			h.WriteHeader(http.StatusAccepted)
 			b.net.Host("old.example").Kill()
 		})
@@ -669,10 +669,10 @@ func TestBrokenStreamEndsTheCallsOfAnOldSessionAndTheNextOpensIt(t *testing.T) {
 
 func TestAnOldSessionThatIsForgottenBehindAStreamThatStandsIsOpenedAgain(t *testing.T) {
 	for _, status := range []int{http.StatusNotFound, http.StatusBadRequest, http.StatusUnauthorized} {
-		overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+		overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
 			b.ok(user("a"), nil)
 			for _, what := range []string{"tools/call", "ping"} {
-				s.script(what, func(h *hit) {
+				s.script(what, func(h *fakeRequest) {
 					if len(s.seen("GET")) > 1 {
 						h.behave()
 					} else {
@@ -689,7 +689,7 @@ func TestAnOldSessionThatIsForgottenBehindAStreamThatStandsIsOpenedAgain(t *test
 
 func TestOldSessionOutlivesAFullBudget(t *testing.T) {
 	budget := semaphore.NewWeighted(1 << 20)
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		s := oldServer()
 		b.fake = s.fake
 		defer b.serve("old.example:80", s)()
@@ -700,7 +700,7 @@ func TestOldSessionOutlivesAFullBudget(t *testing.T) {
 			b.Fatal("the budget is not free")
 		}
 		b.ok(user("a"), nil)
-		s.script("tools/call", func(h *hit) { h.result(`{"x":"` + strings.Repeat("y", 1<<20) + `"}`) })
+		s.script("tools/call", func(h *fakeRequest) { h.result(`{"x":"` + strings.Repeat("y", 1<<20) + `"}`) })
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Timeout) // its answer was dropped, and nothing else
 		s.script("tools/call", nil)
@@ -711,12 +711,12 @@ func TestOldSessionOutlivesAFullBudget(t *testing.T) {
 }
 
 func TestOldSessionCarriesProgressAndRequests(t *testing.T) {
-	overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
-		s.script("answer", func(h *hit) {
+	overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
+		s.script("answer", func(h *fakeRequest) {
 			h.WriteHeader(http.StatusAccepted)
 			s.current().send(event(string(mcp.Answer(s.seen("tools/call")[0].m.ID(), []byte(`{}`)).Bytes())))
 		})
-		s.script("tools/call", func(h *hit) {
+		s.script("tools/call", func(h *fakeRequest) {
 			h.WriteHeader(http.StatusAccepted)
 			s.current().send(event(`{"jsonrpc":"2.0","method":"notifications/progress","params":{"progressToken":`+h.param("_meta", "progressToken")+`,"progress":1}}`), event(elicitation(1)))
 		})
@@ -732,7 +732,7 @@ func TestOldSessionCarriesProgressAndRequests(t *testing.T) {
 }
 
 func TestListenerHearsAnOldSession(t *testing.T) {
-	overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+	overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
 		heard, stop := b.hearing(user("a"), upstream.Watch{})
 		synctest.Wait()
 		s.current().send(event(toolsChanged))
@@ -743,8 +743,8 @@ func TestListenerHearsAnOldSession(t *testing.T) {
 }
 
 func TestAnOldServerMayAnswerInThePost(t *testing.T) {
-	overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
-		s.script("tools/call", func(h *hit) {
+	overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
+		s.script("tools/call", func(h *fakeRequest) {
 			post := h.ResponseWriter.(*onStream).ResponseWriter
 			fmt.Fprintf(post, `[{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"info"}},%s]`, mcp.Answer(h.m.ID(), nil).Bytes())
 		})

@@ -9,7 +9,7 @@ import (
 
 func TestPinReplacesSessionOfAnotherVersion(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		caller := bound("a", "s1")
 		b.change(func(u *record.Upstream) { u.ProtocolVersion = "2025-11-25" })

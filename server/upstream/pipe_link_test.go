@@ -30,20 +30,20 @@ import (
 // A lineServer speaks MCP on connections. It answers a call with the number of its connection.
 type lineServer struct {
 	mu      sync.Mutex
-	scripts map[string]func(*line, *mcp.Message) // by method, in the place of the usual answer
-	lines   []*line
+	scripts map[string]func(*lineConn, *mcp.Message) // by method, in the place of the usual answer
+	lines   []*lineConn
 	heard   []string // methods
 }
 
-// A line is one connection of a lineServer.
-type line struct {
+// A lineConn is one connection of a lineServer.
+type lineConn struct {
 	number int
 	conn   net.Conn
 	ws     *websocket.Conn // nil: TCP
 	open   bool            // guarded by the server's mu
 }
 
-func (l *line) say(text string) {
+func (l *lineConn) say(text string) {
 	if l.ws != nil {
 		_ = l.ws.Write(context.Background(), websocket.MessageText, []byte(text))
 		return
@@ -51,15 +51,15 @@ func (l *line) say(text string) {
 	fmt.Fprintln(l.conn, text)
 }
 
-func (l *line) answer(m *mcp.Message, result string) {
+func (l *lineConn) answer(m *mcp.Message, result string) {
 	l.say(string(mcp.Answer(m.ID(), []byte(result)).Bytes()))
 }
 
-func (l *line) refuse(m *mcp.Message, code int, why string) {
+func (l *lineConn) refuse(m *mcp.Message, code int, why string) {
 	l.say(string(mcp.Failed(m.ID(), &mcp.Error{Code: code, Message: why}).Bytes()))
 }
 
-func (s *lineServer) script(method string, do func(*line, *mcp.Message)) {
+func (s *lineServer) script(method string, do func(*lineConn, *mcp.Message)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.scripts[method] = do
@@ -77,14 +77,14 @@ func (s *lineServer) count(method string) (n int) {
 	return n
 }
 
-func (s *lineServer) standing() []*line {
+func (s *lineServer) standing() []*lineConn {
 	synctest.Wait()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(s.lines), func(l *line) bool { return !l.open })
+	return slices.DeleteFunc(slices.Clone(s.lines), func(l *lineConn) bool { return !l.open })
 }
 
-func (s *lineServer) serve(l *line, next func() ([]byte, error)) {
+func (s *lineServer) serve(l *lineConn, next func() ([]byte, error)) {
 	s.mu.Lock()
 	l.number, l.open = len(s.lines), true
 	s.lines = append(s.lines, l)
@@ -100,7 +100,7 @@ func (s *lineServer) serve(l *line, next func() ([]byte, error)) {
 	l.open = false
 }
 
-func (s *lineServer) take(l *line, m *mcp.Message) {
+func (s *lineServer) take(l *lineConn, m *mcp.Message) {
 	s.mu.Lock()
 	s.heard = append(s.heard, m.Method())
 	script := s.scripts[m.Method()]
@@ -126,15 +126,15 @@ func (s *lineServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	conn := websocket.NetConn(context.Background(), ws, websocket.MessageText)
-	s.serve(&line{conn: conn, ws: ws}, func() ([]byte, error) {
+	s.serve(&lineConn{conn: conn, ws: ws}, func() ([]byte, error) {
 		_, data, err := ws.Read(context.Background())
 		return data, err
 	})
 }
 
 // lines runs a lineServer at a URL until the function it gives is called.
-func (b *bed) lines(url string) (s *lineServer, stop func()) {
-	s = &lineServer{scripts: make(map[string]func(*line, *mcp.Message))}
+func (b *fixture) lines(url string) (s *lineServer, stop func()) {
+	s = &lineServer{scripts: make(map[string]func(*lineConn, *mcp.Message))}
 	scheme, at, _ := strings.Cut(url, "://")
 	host, _, _ := net.SplitHostPort(at)
 	if scheme == "ws" {
@@ -149,15 +149,15 @@ func (b *bed) lines(url string) (s *lineServer, stop func()) {
 	running.Go(func() {
 		for nc, err := ln.Accept(); err == nil; nc, err = ln.Accept() {
 			r := bufio.NewReader(nc)
-			running.Go(func() { s.serve(&line{conn: nc}, func() ([]byte, error) { return r.ReadBytes('\n') }) })
+			running.Go(func() { s.serve(&lineConn{conn: nc}, func() ([]byte, error) { return r.ReadBytes('\n') }) })
 		}
 	})
 	return s, func() { b.net.Host(host).Kill(); running.Wait() }
 }
 
-func overPipe(t *testing.T, scheme string, test func(b *bed, s *lineServer), change ...func(*upstream.Config)) {
+func overPipe(t *testing.T, scheme string, test func(b *fixture, s *lineServer), change ...func(*upstream.Config)) {
 	t.Helper()
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		url := scheme + "://lines.example:7"
 		s, stop := b.lines(url)
 		defer stop()
@@ -167,14 +167,14 @@ func overPipe(t *testing.T, scheme string, test func(b *bed, s *lineServer), cha
 }
 
 // lineOf is the connection that a call of c arrives on.
-func (b *bed) lineOf(c upstream.Caller) string {
+func (b *fixture) lineOf(c upstream.Caller) string {
 	b.Helper()
 	return string(mcp.Field(b.ok(c, nil).Result(), "line"))
 }
 
 func TestEachSessionHasAConnectionThatEndsWithIt(t *testing.T) {
 	for _, scheme := range []string{"tcp", "ws"} {
-		overPipe(t, scheme, func(b *bed, s *lineServer) {
+		overPipe(t, scheme, func(b *fixture, s *lineServer) {
 			if a := b.lineOf(user("a")); a != b.lineOf(user("a")) || a == b.lineOf(user("b")) {
 				b.Error("sessions share a connection, or one has two")
 			}
@@ -192,10 +192,10 @@ func TestAPipeIsSpokenToInTheCallersEra(t *testing.T) {
 		`["2026-07-28"]`:              {false, true}, // it accepts initialize without listing a version for it
 		`["2025-11-25"]`:              {false, false},
 	} {
-		overPipe(t, "tcp", func(b *bed, s *lineServer) {
+		overPipe(t, "tcp", func(b *fixture, s *lineServer) {
 			b.change(func(r *record.Upstream) { r.SessionMode = record.ModeShared })
-			s.script(mcp.Discover, func(l *line, m *mcp.Message) { l.answer(m, `{"supportedVersions":`+versions+`}`) })
-			s.script(mcp.ToolsCall, func(l *line, m *mcp.Message) {
+			s.script(mcp.Discover, func(l *lineConn, m *mcp.Message) { l.answer(m, `{"supportedVersions":`+versions+`}`) })
+			s.script(mcp.ToolsCall, func(l *lineConn, m *mcp.Message) {
 				l.answer(m, fmt.Sprintf(`{"line":%t}`, mcp.Meta(m.Params(), mcp.MetaProtocolVersion) != nil))
 			})
 			for i, c := range []upstream.Caller{user("a"), modernUser("alice")} {
@@ -208,9 +208,9 @@ func TestAPipeIsSpokenToInTheCallersEra(t *testing.T) {
 }
 
 func TestEachSubscriptionOverAPipeHasAConnectionOfItsOwn(t *testing.T) {
-	overPipe(t, "tcp", func(b *bed, s *lineServer) {
-		s.script(mcp.Discover, func(l *line, m *mcp.Message) { l.answer(m, `{"supportedVersions":["2026-07-28"]}`) })
-		s.script(mcp.SubscriptionsListen, func(*line, *mcp.Message) {})
+	overPipe(t, "tcp", func(b *fixture, s *lineServer) {
+		s.script(mcp.Discover, func(l *lineConn, m *mcp.Message) { l.answer(m, `{"supportedVersions":["2026-07-28"]}`) })
+		s.script(mcp.SubscriptionsListen, func(*lineConn, *mcp.Message) {})
 		b.ok(modernUser("alice"), nil)
 		var stops []func() error
 		for range 2 {
@@ -230,11 +230,11 @@ func TestEachSubscriptionOverAPipeHasAConnectionOfItsOwn(t *testing.T) {
 }
 
 func TestAServerThatEndsOrIgnoresDiscoverIsGreetedByInitialize(t *testing.T) {
-	for _, react := range []func(*line, *mcp.Message){
-		func(l *line, _ *mcp.Message) { l.conn.Close() },
-		func(*line, *mcp.Message) {},
+	for _, react := range []func(*lineConn, *mcp.Message){
+		func(l *lineConn, _ *mcp.Message) { l.conn.Close() },
+		func(*lineConn, *mcp.Message) {},
 	} {
-		overPipe(t, "tcp", func(b *bed, s *lineServer) {
+		overPipe(t, "tcp", func(b *fixture, s *lineServer) {
 			s.script(mcp.Discover, react)
 			b.ok(user("a"), nil)
 			b.ok(modernUser("alice"), nil)
@@ -248,26 +248,26 @@ func TestAServerThatEndsOrIgnoresDiscoverIsGreetedByInitialize(t *testing.T) {
 func TestWhatEndsAConnectionLosesItsCallsAndTheNextConnectsAgain(t *testing.T) {
 	for _, c := range []struct {
 		name, scheme, says string
-		do                 func(*line)
+		do                 func(*lineConn)
 	}{
-		{"half a line and the end", "tcp", "was lost before it responded", func(l *line) { fmt.Fprint(l.conn, `{"jsonrpc":"2.0","id":`); l.conn.Close() }},
-		{"half a line and silence", "tcp", "timed out waiting for the rest of a message", func(l *line) { fmt.Fprint(l.conn, `{"jsonrpc":"2.0","id":`) }},
-		{"a line too long", "tcp", "larger than the limit", func(l *line) { l.say(strings.Repeat("x", upstream.MaxMessage+1)) }},
-		{"a frame too long", "ws", "larger than the limit", func(l *line) { l.say(strings.Repeat("x", upstream.MaxMessage+1)) }},
-		{"garbage without end", "tcp", "were not MCP messages", func(l *line) { l.say(strings.Repeat("loading\n", 5000)) }},
-		{"a binary frame", "ws", "binary frame", func(l *line) { _ = l.ws.Write(context.Background(), websocket.MessageBinary, []byte("{}")) }},
-		{"a close frame", "ws", "was lost before it responded", func(l *line) { _ = l.ws.Close(websocket.StatusInternalError, "bye") }},
+		{"half a line and the end", "tcp", "was lost before it responded", func(l *lineConn) { fmt.Fprint(l.conn, `{"jsonrpc":"2.0","id":`); l.conn.Close() }},
+		{"half a line and silence", "tcp", "timed out waiting for the rest of a message", func(l *lineConn) { fmt.Fprint(l.conn, `{"jsonrpc":"2.0","id":`) }},
+		{"a line too long", "tcp", "larger than the limit", func(l *lineConn) { l.say(strings.Repeat("x", upstream.MaxMessage+1)) }},
+		{"a frame too long", "ws", "larger than the limit", func(l *lineConn) { l.say(strings.Repeat("x", upstream.MaxMessage+1)) }},
+		{"garbage without end", "tcp", "were not MCP messages", func(l *lineConn) { l.say(strings.Repeat("loading\n", 5000)) }},
+		{"a binary frame", "ws", "binary frame", func(l *lineConn) { _ = l.ws.Write(context.Background(), websocket.MessageBinary, []byte("{}")) }},
+		{"a close frame", "ws", "was lost before it responded", func(l *lineConn) { _ = l.ws.Close(websocket.StatusInternalError, "bye") }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			const all = 64 << 20
 			budget := semaphore.NewWeighted(all)
-			overPipe(t, c.scheme, func(b *bed, s *lineServer) {
+			overPipe(t, c.scheme, func(b *fixture, s *lineServer) {
 				before, other := b.lineOf(user("a")), b.lineOf(user("b"))
-				s.script(mcp.ToolsCall, func(*line, *mcp.Message) {})
+				s.script(mcp.ToolsCall, func(*lineConn, *mcp.Message) {})
 				waiting := make(chan error)
 				go func() { _, err := b.call(user("a"), nil); waiting <- err }()
 				synctest.Wait()
-				s.script(mcp.ToolsCall, func(l *line, _ *mcp.Message) { c.do(l) })
+				s.script(mcp.ToolsCall, func(l *lineConn, _ *mcp.Message) { c.do(l) })
 				_, err := b.call(user("a"), nil)
 				b.wantFault(err, fault.OutcomeUnknown, c.says)
 				b.wantFault(<-waiting, fault.OutcomeUnknown, c.says)
@@ -284,9 +284,9 @@ func TestWhatEndsAConnectionLosesItsCallsAndTheNextConnectsAgain(t *testing.T) {
 }
 
 func TestSomeGarbageOnAConnectionIsSkipped(t *testing.T) {
-	overPipe(t, "tcp", func(b *bed, s *lineServer) {
+	overPipe(t, "tcp", func(b *fixture, s *lineServer) {
 		before := b.lineOf(user("a"))
-		s.script(mcp.ToolsCall, func(l *line, m *mcp.Message) {
+		s.script(mcp.ToolsCall, func(l *lineConn, m *mcp.Message) {
 			l.say(strings.Repeat("\xff\x00{\n"+`{"jsonrpc":"2.0","id":"nobody","result":{}}`+"\n", 400))
 			l.answer(m, fmt.Sprintf(`{"line":%d}`, l.number))
 		})
@@ -299,18 +299,18 @@ func TestSomeGarbageOnAConnectionIsSkipped(t *testing.T) {
 }
 
 func TestALongMessageWithoutRoomInTheBudgetLosesItsCall(t *testing.T) {
-	overPipe(t, "tcp", func(b *bed, s *lineServer) {
-		s.script(mcp.ToolsCall, func(l *line, m *mcp.Message) { l.answer(m, `{"x":"`+strings.Repeat("y", 2<<20)+`"}`) })
+	overPipe(t, "tcp", func(b *fixture, s *lineServer) {
+		s.script(mcp.ToolsCall, func(l *lineConn, m *mcp.Message) { l.answer(m, `{"x":"`+strings.Repeat("y", 2<<20)+`"}`) })
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.OutcomeUnknown, "not enough memory")
 	}, func(c *upstream.Config) { c.Budget = semaphore.NewWeighted(1 << 20) })
 }
 
 func TestAServerThatNeverReadsLosesItsConnection(t *testing.T) {
-	overPipe(t, "tcp", func(b *bed, s *lineServer) {
+	overPipe(t, "tcp", func(b *fixture, s *lineServer) {
 		deaf := make(chan struct{})
 		defer close(deaf)
-		s.script("stop", func(l *line, m *mcp.Message) { l.answer(m, "{}"); <-deaf })
+		s.script("stop", func(l *lineConn, m *mcp.Message) { l.answer(m, "{}"); <-deaf })
 		if _, err := b.request(user("a"), "stop", "{}", nil); err != nil {
 			b.Fatal(err)
 		}
@@ -325,15 +325,15 @@ func TestAServerThatNeverReadsLosesItsConnection(t *testing.T) {
 }
 
 func TestACallOverAPipeHearsProgressIsAskedAndIsCancelled(t *testing.T) {
-	overPipe(t, "tcp", func(b *bed, s *lineServer) {
+	overPipe(t, "tcp", func(b *fixture, s *lineServer) {
 		b.ok(user("a"), nil)
 		const steps = 1000
-		s.script(mcp.ToolsCall, func(l *line, m *mcp.Message) {
+		s.script(mcp.ToolsCall, func(l *lineConn, m *mcp.Message) {
 			step := `{"jsonrpc":"2.0","method":"notifications/progress","params":{"progress":1,"progressToken":` + string(mcp.Meta(m.Params(), mcp.MetaProgressToken)) + "}}\n"
 			l.say(strings.Repeat(step, steps) + elicitation(1))
 		})
 		ctx, cancel := context.WithCancel(b.Context())
-		s.script("", func(*line, *mcp.Message) { cancel() }) // at the answer to the question
+		s.script("", func(*lineConn, *mcp.Message) { cancel() }) // at the answer to the question
 		got := &sink{ask: func(context.Context, *mcp.Message) (*mcp.Message, error) { return mcp.Answer("1", nil), nil }}
 		m := mcp.Request("1", mcp.ToolsCall, []byte(`{"name":"t","_meta":{"progressToken":"p"}}`))
 		if _, err := b.ups.Call(ctx, "up", user("a"), m, upstream.Awaiting(ctx, got)); !errors.Is(err, context.Canceled) {
@@ -351,9 +351,9 @@ func TestACallOverAPipeHearsProgressIsAskedAndIsCancelled(t *testing.T) {
 }
 
 func TestACallThatIsNotAnsweredAtOnceGetsWhatWaitingNeeds(t *testing.T) {
-	overPipe(t, "tcp", func(b *bed, s *lineServer) {
+	overPipe(t, "tcp", func(b *fixture, s *lineServer) {
 		b.ok(user("a"), nil)
-		s.script(mcp.ToolsCall, func(*line, *mcp.Message) {})
+		s.script(mcp.ToolsCall, func(*lineConn, *mcp.Message) {})
 		var calls sync.WaitGroup
 		for range 5 {
 			calls.Go(func() {
@@ -371,24 +371,24 @@ func TestACallThatIsNotAnsweredAtOnceGetsWhatWaitingNeeds(t *testing.T) {
 	})
 }
 
-// A wallet has one credential, and another after each refusal.
-type wallet struct {
+// A renewableCredential has a new value after each rejection.
+type renewableCredential struct {
 	header, prefix string
 	refused        int
 }
 
-func (w *wallet) Get(context.Context, string) (header, value string, err error) {
+func (w *renewableCredential) Get(context.Context, string) (header, value string, err error) {
 	return w.header, fmt.Sprint(w.prefix, "long-secret-", w.refused), nil
 }
 
-func (w *wallet) Refused(_, _, _ string) bool { w.refused++; return w.refused < 2 }
+func (w *renewableCredential) Refused(_, _, _ string) bool { w.refused++; return w.refused < 2 }
 
 func TestOverTCPATokenGoesInTheFirstLine(t *testing.T) {
-	shown := &wallet{header: "Authorization", prefix: "Bearer "}
-	overPipe(t, "tcp", func(b *bed, s *lineServer) {
+	shown := &renewableCredential{header: "Authorization", prefix: "Bearer "}
+	overPipe(t, "tcp", func(b *fixture, s *lineServer) {
 		b.change(func(r *record.Upstream) { r.Credential, r.URL = "c", r.URL+"/servers/x/mcp" })
 		wanted := `{"token":"long-secret-1","endpoint":"/servers/x/mcp"}`
-		s.script(pipe.MethodOpen, func(l *line, m *mcp.Message) {
+		s.script(pipe.MethodOpen, func(l *lineConn, m *mcp.Message) {
 			if string(m.Params()) == wanted {
 				l.answer(m, "{}")
 			} else {
@@ -413,7 +413,7 @@ func TestWhyAWebSocketIsNotOpenedIsTold(t *testing.T) {
 		http.StatusNotFound:          "HTTP 404 instead of opening a WebSocket",
 		http.StatusTemporaryRedirect: "HTTP 307 instead of opening a WebSocket",
 	} {
-		inBubble(t, legacy(), func(b *bed) {
+		inBubble(t, legacy(), func(b *fixture) {
 			defer b.serve("ws.example:80", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if !strings.HasPrefix(r.Header.Get("X-Key"), "long-secret") {
 					b.Errorf("the upgrade has the headers %v", r.Header)
@@ -427,12 +427,12 @@ func TestWhyAWebSocketIsNotOpenedIsTold(t *testing.T) {
 			_, err := b.call(user("a"), nil)
 			b.wantFault(err, fault.Unreachable, says)
 			b.wantSeen("GET", 0)
-		}, func(c *upstream.Config) { c.Credentials = &wallet{header: "X-Key"} })
+		}, func(c *upstream.Config) { c.Credentials = &renewableCredential{header: "X-Key"} })
 	}
 }
 
 func TestWhatIsNoMCPServerHasHadNoCall(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		for url, says := range map[string]string{"tcp://" + address: "does not respond as an MCP server", "tls://" + address: "does not support TLS"} {
 			b.change(func(r *record.Upstream) { r.URL, r.Transport = url, record.TransportTCP })
 			_, err := b.call(user("a"), nil)
@@ -443,7 +443,7 @@ func TestWhatIsNoMCPServerHasHadNoCall(t *testing.T) {
 
 func TestEveryPipeIsDialledThroughTheGuard(t *testing.T) {
 	for _, scheme := range []string{"tcp", "tls", "ws", "wss"} {
-		inBubble(t, legacy(), func(b *bed) {
+		inBubble(t, legacy(), func(b *fixture) {
 			url := scheme + "://inside.example:7"
 			b.change(func(r *record.Upstream) { r.URL, r.Transport = url, record.TransportOf(url) })
 			if _, err := b.call(user("a"), nil); fault.Of(err) != fault.Unreachable || !strings.Contains(fault.As(err).Hint, "upstreams.allow_private") {
@@ -458,13 +458,13 @@ func TestEveryPipeIsDialledThroughTheGuard(t *testing.T) {
 }
 
 func TestAPipeThatHangsIsLeftForTheNextURL(t *testing.T) {
-	overPipe(t, "tcp", func(b *bed, first *lineServer) {
+	overPipe(t, "tcp", func(b *fixture, first *lineServer) {
 		second, stop := b.lines("tcp://second.example:7")
 		defer stop()
 		b.change(func(r *record.Upstream) { r.FallbackURLs = []string{"tcp://second.example:7"} })
 		b.ok(user("a"), nil)
 		for _, method := range []string{mcp.Initialize, mcp.Ping, mcp.ToolsCall} {
-			first.script(method, func(*line, *mcp.Message) {})
+			first.script(method, func(*lineConn, *mcp.Message) {})
 		}
 		time.Sleep(2 * time.Minute)
 		b.ok(user("a"), nil)
@@ -477,26 +477,26 @@ func TestAPipeThatHangsIsLeftForTheNextURL(t *testing.T) {
 	})
 }
 
-// A pair is two nodes that know of holders. All claims are n1's at first.
-type pair struct {
+// A nodePair is two nodes that support held connections. n1 initially holds all claims.
+type nodePair struct {
 	nodes   [2]*upstream.Upstreams
-	offices [2]*office
+	offices [2]*singleNodeClaims
 	configs [2]upstream.Config
 }
 
 // first makes the node of a bed n1.
-func (p *pair) first(c *upstream.Config) {
-	posts := make(map[string]*post)
+func (p *nodePair) first(c *upstream.Config) {
+	posts := make(map[string]*fakePeers)
 	for i, name := range []string{"n1", "n2"} {
-		posts[name] = &post{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
-		p.offices[i], p.configs[i] = &office{self: name, owner: "n1", token: 1}, *c
+		posts[name] = &fakePeers{self: name, nodes: posts, ops: make(map[uint16]peer.Handler)}
+		p.offices[i], p.configs[i] = &singleNodeClaims{self: name, owner: "n1", token: 1}, *c
 		p.configs[i].Children = upstream.Children{Self: name, Claims: p.offices[i], Peers: posts[name], HoldConnections: func() bool { return true }}
 	}
 	*c = p.configs[0]
 }
 
 // start runs n2 until the function it gives is called.
-func (p *pair) start(b *bed) (stop func()) {
+func (p *nodePair) start(b *fixture) (stop func()) {
 	ctx, cancel := context.WithCancel(b.Context())
 	p.nodes = [2]*upstream.Upstreams{b.ups, upstream.New(p.configs[1])}
 	var running sync.WaitGroup
@@ -505,8 +505,8 @@ func (p *pair) start(b *bed) (stop func()) {
 }
 
 func TestOneNodeHoldsTheConnectionsForBoth(t *testing.T) {
-	var p pair
-	overPipe(t, "tcp", func(b *bed, s *lineServer) {
+	var p nodePair
+	overPipe(t, "tcp", func(b *fixture, s *lineServer) {
 		defer p.start(b)()
 		held := func(by int) (line string) {
 			b.ups = p.nodes[1]
@@ -545,8 +545,8 @@ func TestOneNodeHoldsTheConnectionsForBoth(t *testing.T) {
 }
 
 func TestASessionEndsAtItsHolderThroughAnyNode(t *testing.T) {
-	var p pair
-	overPipe(t, "ws", func(b *bed, s *lineServer) {
+	var p nodePair
+	overPipe(t, "ws", func(b *fixture, s *lineServer) {
 		defer p.start(b)()
 		b.ok(user("a"), nil)
 		p.nodes[1].Close(b.Context(), "up", user("a"))
@@ -558,8 +558,8 @@ func TestASessionEndsAtItsHolderThroughAnyNode(t *testing.T) {
 
 func TestAServerOfHTTPAndSSEIsHeldByOneNodeAlsoIfItWasFoundOut(t *testing.T) {
 	for _, transport := range []string{"sse", "http"} {
-		var p pair
-		overSSE(t, transport, nil, func(b *bed, s *sseServer) {
+		var p nodePair
+		overSSE(t, transport, nil, func(b *fixture, s *sseServer) {
 			defer p.start(b)()
 			for _, b.ups = range []*upstream.Upstreams{p.nodes[1], p.nodes[0], p.nodes[1]} {
 				b.ok(user("a"), nil)

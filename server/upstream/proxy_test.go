@@ -18,8 +18,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// A tunneller is a proxy that leads everybody to one server, whatever was asked for.
-type tunneller struct {
+// A fakeProxy connects every client to one server, regardless of the requested host.
+type fakeProxy struct {
 	to     string
 	refuse int // status
 
@@ -28,7 +28,7 @@ type tunneller struct {
 	copies sync.WaitGroup
 }
 
-func (p *tunneller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (p *fakeProxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.asked = append(p.asked, r.Method+" "+r.RequestURI)
@@ -37,7 +37,7 @@ func (p *tunneller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if r.Method != http.MethodConnect {
-		carryOn(w, r, p.to)
+		forwardPlain(w, r, p.to)
 		return
 	}
 	up, err := net.Dial("tcp", p.to)
@@ -55,8 +55,8 @@ func (p *tunneller) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.copies.Go(func() { io.Copy(down, up); down.Close() })
 }
 
-// carryOn carries a plain request on.
-func carryOn(w http.ResponseWriter, r *http.Request, to string) {
+// forwardPlain forwards a request that does not use a tunnel.
+func forwardPlain(w http.ResponseWriter, r *http.Request, to string) {
 	r.URL.Host, r.RequestURI = to, ""
 	res, err := http.DefaultTransport.RoundTrip(r)
 	if err != nil {
@@ -79,7 +79,7 @@ func TestUpstreamsAreReachedByTheProxy(t *testing.T) {
 			server = httptest.NewTLSServer(f)
 			roots.AddCert(server.Certificate())
 		}
-		p := &tunneller{to: server.Listener.Addr().String()}
+		p := &fakeProxy{to: server.Listener.Addr().String()}
 		before := httptest.NewServer(p)
 		ups := upstream.New(upstream.Config{
 			TLS: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: roots},

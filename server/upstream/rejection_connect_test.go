@@ -15,7 +15,7 @@ import (
 func TestListenerHonorsRetryAfterUntilRecordChanges(t *testing.T) {
 	f := legacy()
 	f.script("server/discover", rejectWith(429, "", "Retry-After", "120"))
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		ctx, cancel := context.WithCancel(b.Context())
 		var listening sync.WaitGroup
 		defer listening.Wait()
@@ -41,7 +41,7 @@ func TestRejectedSSEFallbackIsReported(t *testing.T) {
 	f := legacy()
 	f.script("initialize", rejectWith(405, ""))
 	f.script("GET", rejectWith(429, "no quota"))
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Overloaded, "no quota")
 	})

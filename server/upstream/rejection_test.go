@@ -18,8 +18,8 @@ import (
 )
 
 // rejectWith returns a script that responds with the status, body and header name-value pairs.
-func rejectWith(status int, body string, header ...string) func(*hit) {
-	return func(h *hit) {
+func rejectWith(status int, body string, header ...string) func(*fakeRequest) {
+	return func(h *fakeRequest) {
 		for i := 0; i < len(header); i += 2 {
 			h.Header().Add(header[i], header[i+1])
 		}
@@ -29,7 +29,7 @@ func rejectWith(status int, body string, header ...string) func(*hit) {
 }
 
 // callError calls a tool and returns the error that a client would receive.
-func (b *bed) callError() *mcp.Error {
+func (b *fixture) callError() *mcp.Error {
 	b.Helper()
 	answer, err := b.call(user("a"), nil)
 	if kind := fault.Of(err); kind == fault.Unauthenticated || kind == fault.Forbidden {
@@ -45,17 +45,17 @@ func (b *bed) callError() *mcp.Error {
 }
 
 // eachStep runs test with a function that scripts one step of a call, for every step and era.
-func eachStep(t *testing.T, test func(b *bed, script func(func(*hit))), change ...func(*upstream.Config)) {
+func eachStep(t *testing.T, test func(b *fixture, script func(func(*fakeRequest))), change ...func(*upstream.Config)) {
 	for step, newFake := range map[string]func() *fake{"tools/call": legacy, "initialize": legacy, "modern": modern} {
-		inBubble(t, newFake(), func(b *bed) {
-			test(b, func(do func(*hit)) { b.fake.script(strings.Replace(step, "modern", "tools/call", 1), do) })
+		inBubble(t, newFake(), func(b *fixture) {
+			test(b, func(do func(*fakeRequest)) { b.fake.script(strings.Replace(step, "modern", "tools/call", 1), do) })
 		}, change...)
 	}
 }
 
 func TestRejectionReasonReachesCaller(t *testing.T) {
 	const challenge = `Basic realm="error_description=no", Bearer error=invalid_token, error_description="it \"ended\", sorry"`
-	eachStep(t, func(b *bed, script func(func(*hit))) {
+	eachStep(t, func(b *fixture, script func(func(*fakeRequest))) {
 		for _, status := range []int{401, 402, 403, 422, 429, 500, 503} {
 			for _, c := range []struct{ body, challenge, want string }{
 				{"no\x1b\nquota\u202e", "", ": no quota"},
@@ -86,7 +86,7 @@ func TestRejectionReasonReachesCaller(t *testing.T) {
 
 func TestRetryAfterReachesCaller(t *testing.T) {
 	const failure = `{"jsonrpc":"2.0","id":null,"error":{"code":-32000,"message":"later","data":`
-	eachStep(t, func(b *bed, script func(func(*hit))) {
+	eachStep(t, func(b *fixture, script func(func(*fakeRequest))) {
 		for _, status := range []int{401, 403, 429, 503} {
 			for _, body := range []string{"later", failure + `{"a":1}}}`, failure + `7}}`} {
 				for value, want := range map[string]string{
@@ -124,15 +124,15 @@ func (c *rotatingCredential) Refused(_, _, _ string) bool {
 func TestRejectionReasonHasNoSecrets(t *testing.T) {
 	const secret = "q7Zr/81mXw+p0LkV93hT"
 	for _, value := range []string{"Bearer " + secret, "Basic " + base64.StdEncoding.EncodeToString([]byte("user:"+secret))} {
-		eachStep(t, func(b *bed, script func(func(*hit))) {
+		eachStep(t, func(b *fixture, script func(func(*fakeRequest))) {
 			b.change(func(r *record.Upstream) { r.Credential = "key" })
 			for _, echo := range []string{secret, secret[:12] + "...", strings.ReplaceAll(secret, "/", `\/`), "password=81mXw", strings.Repeat("x", 280) + secret} {
 				text := `"not ` + echo + `"`
 				failure := `{"jsonrpc":"2.0","id":null,"error":{"code":1,"message":` + text + `}}`
-				for _, do := range []func(*hit){
+				for _, do := range []func(*fakeRequest){
 					rejectWith(401, `{"message":`+text+`}`), rejectWith(429, failure), rejectWith(403, "", "WWW-Authenticate", "Bearer error_description="+text),
-					func(h *hit) { h.stream(sse.Event{Name: "error", Data: []byte(text)}) },
-					func(h *hit) { h.stream(sse.Event{Name: "error", Data: []byte(failure)}) },
+					func(h *fakeRequest) { h.stream(sse.Event{Name: "error", Data: []byte(text)}) },
+					func(h *fakeRequest) { h.stream(sse.Event{Name: "error", Data: []byte(failure)}) },
 				} {
 					script(do)
 					if got := b.callError().Message; !strings.Contains(got, "not ") || strings.Contains(got, "81mXw") || strings.Contains(got, "q7Zr") {
@@ -150,23 +150,23 @@ func TestErrorEventEndsCall(t *testing.T) {
 		`{"jsonrpc":"2.0","id":ID,"error":{"code":-32000,"message":"no quota"}}`,
 		`{"jsonrpc":"2.0","id":null,"error":{"code":-32000,"message":"no quota"}}`,
 	} {
-		eventFor := func(h *hit) sse.Event {
+		eventFor := func(h *fakeRequest) sse.Event {
 			return sse.Event{Name: "error", Data: []byte(strings.Replace(data, "ID", string(h.m.ID()), 1))}
 		}
-		check := func(b *bed) {
+		check := func(b *fixture) {
 			if got := b.callError().Message; !strings.HasSuffix(got, "no quota") || len(b.fake.seen("tools/call")) > 1 {
 				b.Errorf("%s: got %q after %d calls", data, got, len(b.fake.seen("tools/call")))
 			}
 		}
-		eachStep(t, func(b *bed, script func(func(*hit))) {
-			script(func(h *hit) {
+		eachStep(t, func(b *fixture, script func(func(*fakeRequest))) {
+			script(func(h *fakeRequest) {
 				h.stream(eventFor(h))
 				h.gone()
 			})
 			check(b)
 		})
-		overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
-			s.script("tools/call", func(h *hit) {
+		overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
+			s.script("tools/call", func(h *fakeRequest) {
 				s.mu.Lock()
 				defer s.mu.Unlock()
 				s.current().send(eventFor(h))
@@ -177,7 +177,7 @@ func TestErrorEventEndsCall(t *testing.T) {
 }
 
 func TestSSEStreamRenewsRejectedToken(t *testing.T) {
-	overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+	overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
 		defer b.serve("guard.example:80", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.Header.Get("Authorization") != "Bearer second" {
 				w.WriteHeader(http.StatusUnauthorized)
@@ -195,7 +195,7 @@ func TestSSEStreamRenewsRejectedToken(t *testing.T) {
 func TestRejectedToolListingIsNotRepeatedForEachCall(t *testing.T) {
 	f := modern()
 	f.script("tools/list", rejectWith(429, "", "Retry-After", "60"))
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.ok(user("a"), nil)
 		b.wantSeen("tools/list", 1)

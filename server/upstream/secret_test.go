@@ -46,7 +46,7 @@ func TestSecretThatCannotBeUsedIsNamedAndNeverShown(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		inBubble(t, legacy(), func(b *bed) {
+		inBubble(t, legacy(), func(b *fixture) {
 			b.change(func(r *record.Upstream) { r.SecretRef = "s" })
 			_, err := b.call(user("a"), nil)
 			b.wantFault(err, fault.Unavailable, `"s"`)
@@ -58,14 +58,14 @@ func TestSecretThatCannotBeUsedIsNamedAndNeverShown(t *testing.T) {
 	}
 }
 
-// keys are credentials of the cluster: key-1, and key-2 once that was refused.
-type keys struct{ refused []string }
+// twoKeys provides the cluster credential key-1, and key-2 after key-1 is rejected.
+type twoKeys struct{ refused []string }
 
-func (k *keys) Get(context.Context, string) (header, value string, err error) {
+func (k *twoKeys) Get(context.Context, string) (header, value string, err error) {
 	return "X-Key", fmt.Sprintf("key-%d", len(k.refused)+1), nil
 }
 
-func (k *keys) Refused(_, header, value string) bool {
+func (k *twoKeys) Refused(_, header, value string) bool {
 	k.refused = append(k.refused, header+" "+value)
 	return len(k.refused) < 2
 }
@@ -77,15 +77,15 @@ func TestRefusedCredentialIsReplacedAndTheRequestSentAgain(t *testing.T) {
 			opening = "server/discover"
 		}
 		for _, what := range []string{opening, "tools/call"} {
-			shown := &keys{}
-			f.script(what, func(h *hit) {
+			shown := &twoKeys{}
+			f.script(what, func(h *fakeRequest) {
 				if h.in.Header.Get("X-Key") != "key-2" {
 					h.WriteHeader(http.StatusUnauthorized)
 					return
 				}
 				h.behave()
 			})
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				b.change(func(r *record.Upstream) { r.Credential = "c" })
 				if _, err := b.call(user("a"), nil); err != nil {
 					b.Errorf("%s: %v", what, err)
@@ -108,15 +108,18 @@ func TestWhatAServerRepeatsOfItsCredentialIsNotShown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, answer := range map[string]func(h *hit){
-		"text":        func(h *hit) { h.WriteHeader(http.StatusTeapot); fmt.Fprintf(h, "I got %v", h.in.Header) },
-		"error":       func(h *hit) { h.fail(http.StatusInternalServerError, -32603, h.in.Header.Get("Authorization")) },
-		"no MCP":      func(h *hit) { h.raw("text/plain", "I got "+h.in.Header.Get("Authorization")) },
-		"bad gateway": func(h *hit) { h.WriteHeader(http.StatusBadGateway); fmt.Fprint(h, h.in.Header.Get("Authorization")) },
+	for name, answer := range map[string]func(h *fakeRequest){
+		"text":   func(h *fakeRequest) { h.WriteHeader(http.StatusTeapot); fmt.Fprintf(h, "I got %v", h.in.Header) },
+		"error":  func(h *fakeRequest) { h.fail(http.StatusInternalServerError, -32603, h.in.Header.Get("Authorization")) },
+		"no MCP": func(h *fakeRequest) { h.raw("text/plain", "I got "+h.in.Header.Get("Authorization")) },
+		"bad gateway": func(h *fakeRequest) {
+			h.WriteHeader(http.StatusBadGateway)
+			fmt.Fprint(h, h.in.Header.Get("Authorization"))
+		},
 	} {
 		f := legacy()
 		f.script("tools/call", answer)
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			b.change(func(r *record.Upstream) { r.SecretRef = "s" })
 			answer, err := b.call(user("a"), nil)
 			said := fmt.Sprint(err)

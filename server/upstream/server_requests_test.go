@@ -16,17 +16,17 @@ const (
 	rootsUnwanted = `{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":"r"}}`
 )
 
-// A patient is a client that answers when the test says so.
-type patient struct {
+// A manualClient responds to a request when the test tells it to.
+type manualClient struct {
 	answer chan *mcp.Message
 	freed  chan error // why it need not answer any more
 }
 
-func newPatient() *patient {
-	return &patient{answer: make(chan *mcp.Message, 1), freed: make(chan error, 1)}
+func newManualClient() *manualClient {
+	return &manualClient{answer: make(chan *mcp.Message, 1), freed: make(chan error, 1)}
 }
 
-func (p *patient) ask(ctx context.Context, _ *mcp.Message) (*mcp.Message, error) {
+func (p *manualClient) ask(ctx context.Context, _ *mcp.Message) (*mcp.Message, error) {
 	select {
 	case m := <-p.answer:
 		return m, nil
@@ -36,7 +36,7 @@ func (p *patient) ask(ctx context.Context, _ *mcp.Message) (*mcp.Message, error)
 	}
 }
 
-func (b *bed) wantAnswered(f *fake, p *patient, end string, want mcp.Kind) {
+func (b *fixture) wantAnswered(f *fake, p *manualClient, end string, want mcp.Kind) {
 	b.Helper()
 	synctest.Wait()
 	p.answer <- mcp.Answer("1", []byte(`{"roots":[]}`))
@@ -54,7 +54,7 @@ func TestAQuestionOutsideCallsOutlivesTheClientsStream(t *testing.T) {
 		"answered": mcp.KindResult, "withdrawn": 0, "withdrawn on the next stream": 0, "let go": mcp.KindFailure, "of a session that is lost": 0,
 	} {
 		f := legacy()
-		f.script("GET", func(h *hit) {
+		f.script("GET", func(h *fakeRequest) {
 			first := len(f.seen("GET")) == 1
 			h.stream()
 			if first {
@@ -65,8 +65,8 @@ func TestAQuestionOutsideCallsOutlivesTheClientsStream(t *testing.T) {
 			}
 			h.gone()
 		})
-		inBubble(t, f, func(b *bed) {
-			client := newPatient()
+		inBubble(t, f, func(b *fixture) {
+			client := newManualClient()
 			_, stop := b.hearing(user("a"), upstream.Watch{Ask: client.ask})
 			synctest.Wait()
 			stop()
@@ -91,8 +91,8 @@ func TestAQuestionOutsideCallsOutlivesTheClientsStream(t *testing.T) {
 
 func TestAQuestionOnAConnectionEndsWithIt(t *testing.T) {
 	for end, want := range map[string]mcp.Kind{"answered": mcp.KindResult, "withdrawn in a call": 0, "disconnected": 0} {
-		overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
-			client := newPatient()
+		overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
+			client := newManualClient()
 			_, stop := b.hearing(user("a"), upstream.Watch{Ask: client.ask})
 			synctest.Wait()
 			s.current().send(event(rootsWanted))
@@ -100,7 +100,7 @@ func TestAQuestionOnAConnectionEndsWithIt(t *testing.T) {
 			stop()
 			switch end {
 			case "withdrawn in a call":
-				s.script("tools/call", func(h *hit) {
+				s.script("tools/call", func(h *fakeRequest) {
 					h.WriteHeader(http.StatusAccepted)
 					s.current().send(event(rootsUnwanted), h.answer(`{}`))
 				})

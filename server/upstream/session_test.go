@@ -21,7 +21,7 @@ func TestAnyLegacyRevisionIsTakenBack(t *testing.T) {
 	for _, version := range mcp.LegacyVersions() {
 		f := legacy()
 		f.version = string(version)
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			opened, err := b.ups.Open(b.Context(), "up", user("a"))
 			if err != nil || opened.Version != version {
 				b.Fatalf("opened %v, %v", opened.Version, err)
@@ -42,7 +42,7 @@ func TestAnyLegacyRevisionIsTakenBack(t *testing.T) {
 func TestUnknownRevisionIsRefusedByName(t *testing.T) {
 	f := legacy()
 	f.version = "2031-01-01"
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		_, err := b.call(user("a"), nil)
 		b.wantFault(err, fault.Unsupported, "2031-01-01")
 	})
@@ -50,7 +50,7 @@ func TestUnknownRevisionIsRefusedByName(t *testing.T) {
 
 func TestCallersOwnRevisionIsOffered(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		c := user("a")
 		c.Version = mcp.V20250326
 		b.ok(c, nil)
@@ -63,14 +63,14 @@ func TestCallersOwnRevisionIsOffered(t *testing.T) {
 func TestRevisionThatAnErrorNamesIsOfferedNext(t *testing.T) {
 	f := legacy()
 	f.version = "2024-11-05"
-	f.script("initialize", func(h *hit) {
+	f.script("initialize", func(h *fakeRequest) {
 		if h.param("protocolVersion") != `"2024-11-05"` {
 			h.raw("application/json", `{"jsonrpc":"2.0","id":`+string(h.m.ID())+`,"error":{"code":-32602,"message":"no","data":{"supported":["2024-11-05"]}}}`)
 			return
 		}
 		h.initialize()
 	})
-	inBubble(t, f, func(b *bed) { b.ok(user("a"), nil) })
+	inBubble(t, f, func(b *fixture) { b.ok(user("a"), nil) })
 }
 
 func TestOlderRevisionsAreOfferedToWhoRefusesTheNewestBarely(t *testing.T) {
@@ -83,14 +83,14 @@ func TestOlderRevisionsAreOfferedToWhoRefusesTheNewestBarely(t *testing.T) {
 	} {
 		f := legacy()
 		f.version = "2025-03-26"
-		f.script("initialize", func(h *hit) {
+		f.script("initialize", func(h *fakeRequest) {
 			if h.param("protocolVersion") > `"2025-03-26"` {
 				h.raw("application/json", `{"jsonrpc":"2.0","id":`+string(h.m.ID())+`,"error":`+said+`}`)
 				return
 			}
 			h.initialize()
 		})
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			b.ok(user("a"), nil)
 			b.wantSeen("initialize", want)
 			if b.Failed() {
@@ -99,8 +99,8 @@ func TestOlderRevisionsAreOfferedToWhoRefusesTheNewestBarely(t *testing.T) {
 		})
 	}
 	f := legacy()
-	f.script("initialize", func(h *hit) { h.fail(http.StatusOK, -32000, "the licence has expired") })
-	inBubble(t, f, func(b *bed) {
+	f.script("initialize", func(h *fakeRequest) { h.fail(http.StatusOK, -32000, "the licence has expired") })
+	inBubble(t, f, func(b *fixture) {
 		_, _ = b.call(user("a"), nil)
 		if n := len(f.seen("initialize")); n > 2 { // once more after a look at the era
 			b.Errorf("%d × initialize, though the revision was not the reason", n)
@@ -109,7 +109,7 @@ func TestOlderRevisionsAreOfferedToWhoRefusesTheNewestBarely(t *testing.T) {
 }
 
 func TestHandshakeSaysWhoTheClientIs(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		opened, err := b.ups.Open(b.Context(), "up", user("a"))
 		if err != nil || opened.Session != "s1" || !strings.Contains(string(opened.Initialize), `"fake"`) {
 			b.Fatalf("opened %+v, %v", opened, err)
@@ -132,7 +132,7 @@ func TestSessionModesDecideWhoShares(t *testing.T) {
 	bob.Principal.Subject = "bob"
 	alice2 := user("a2")
 	for mode, want := range map[string]int{"shared": 1, "per_principal": 2, "per_session": 3, "per_call": 6, "": 3} {
-		inBubble(t, legacy(), func(b *bed) {
+		inBubble(t, legacy(), func(b *fixture) {
 			b.change(func(r *record.Upstream) { r.SessionMode = mode })
 			for range 2 {
 				for _, c := range []upstream.Caller{alice, alice2, bob} {
@@ -148,7 +148,7 @@ func TestSessionModesDecideWhoShares(t *testing.T) {
 }
 
 func TestCallersOfDifferentCapabilitiesNeverShare(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.SessionMode = "shared" })
 		other := user("b")
 		other.Capabilities = []byte(`{}`)
@@ -162,7 +162,7 @@ func TestCallersOfDifferentCapabilitiesNeverShare(t *testing.T) {
 }
 
 func TestModernCallersShareASessionPerPrincipal(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		c := user("")
 		c.Modern = true
 		answer, err := b.request(c, "tools/call", `{"name":"t","_meta":{"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{},"mine":1}}`, nil)
@@ -180,7 +180,7 @@ func TestModernCallersShareASessionPerPrincipal(t *testing.T) {
 func TestUpstreamWithoutSessionIDIsShared(t *testing.T) {
 	f := legacy()
 	f.sessions = false
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		for i := range 5 {
 			b.ok(user(fmt.Sprint(i)), nil)
 		}
@@ -191,21 +191,21 @@ func TestUpstreamWithoutSessionIDIsShared(t *testing.T) {
 }
 
 func TestLostSessionIsOpenedAgainAlone(t *testing.T) {
-	for name, refuse := range map[string]func(*hit){
-		"404": func(h *hit) { http.Error(h, "whatever", http.StatusNotFound) },
-		"400 that says so": func(h *hit) {
+	for name, refuse := range map[string]func(*fakeRequest){
+		"404": func(h *fakeRequest) { http.Error(h, "whatever", http.StatusNotFound) },
+		"400 that says so": func(h *fakeRequest) {
 			h.fail(http.StatusBadRequest, -32000, "Bad Request: No valid session ID provided")
 		},
-		"400 of a server that restarted": func(h *hit) {
+		"400 of a server that restarted": func(h *fakeRequest) {
 			h.fail(http.StatusBadRequest, -32000, "Bad Request: Server not initialized")
 		},
 	} {
 		f := legacy()
-		inBubble(t, f, func(b *bed) {
+		inBubble(t, f, func(b *fixture) {
 			b.ok(user("a"), nil)
 			b.ok(user("other"), nil)
 			f.forget("s1")
-			f.script("tools/call", func(h *hit) {
+			f.script("tools/call", func(h *fakeRequest) {
 				if id := h.in.Header.Get("Mcp-Session-Id"); !f.knows(id) {
 					refuse(h)
 					return
@@ -225,13 +225,13 @@ func TestLostSessionIsOpenedAgainAlone(t *testing.T) {
 // Servers say in many ways that they know no session any more. All requests are refused
 // alike, and initialize is not.
 func TestASessionIsOpenedAgainHoweverTheUpstreamSaysThatItIsLost(t *testing.T) {
-	text := func(status int, text string) func(*hit) {
-		return func(h *hit) { http.Error(h, text, status) }
+	text := func(status int, text string) func(*fakeRequest) {
+		return func(h *fakeRequest) { http.Error(h, text, status) }
 	}
-	failure := func(status, code int, message string) func(*hit) {
-		return func(h *hit) { h.fail(status, code, message) }
+	failure := func(status, code int, message string) func(*fakeRequest) {
+		return func(h *fakeRequest) { h.fail(status, code, message) }
 	}
-	for name, refuse := range map[string]func(*hit){
+	for name, refuse := range map[string]func(*fakeRequest){
 		"401, as Rust says it":       text(401, "Unauthorized: Session not found"),
 		"401 and nothing else":       text(401, ""),
 		"403":                        failure(403, -32000, "Forbidden"),
@@ -256,7 +256,7 @@ func TestASessionIsOpenedAgainHoweverTheUpstreamSaysThatItIsLost(t *testing.T) {
 	} {
 		for _, mode := range []string{"", "shared", "per_principal"} {
 			f := legacy()
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				b.change(func(r *record.Upstream) { r.SessionMode = mode })
 				b.ok(user("a"), nil)
 				f.forget()
@@ -264,7 +264,7 @@ func TestASessionIsOpenedAgainHoweverTheUpstreamSaysThatItIsLost(t *testing.T) {
 					if what == "ping" && name == "200, -32001" {
 						continue // it answers a ping in any session
 					}
-					f.script(what, func(h *hit) {
+					f.script(what, func(h *fakeRequest) {
 						if f.knows(h.in.Header.Get("Mcp-Session-Id")) {
 							h.behave()
 						} else {
@@ -286,14 +286,14 @@ func TestASessionIsOpenedAgainHoweverTheUpstreamSaysThatItIsLost(t *testing.T) {
 }
 
 func TestAnUpstreamThatKnowsTheSessionKeepsIt(t *testing.T) {
-	for name, refuse := range map[string]func(*hit){
-		"a right that is missing":        func(h *hit) { h.fail(403, -32000, "insufficient scope") },
-		"a session of the tool's own":    func(h *hit) { h.fail(200, -32000, "Browser session not found") },
-		"a resource that is not there":   func(h *hit) { h.fail(404, -32002, "Resource not found") },
-		"an argument that is missing":    func(h *hit) { h.fail(400, -32602, "session_id is required") },
-		"a server that cannot do it now": func(h *hit) { h.WriteHeader(503) },
+	for name, refuse := range map[string]func(*fakeRequest){
+		"a right that is missing":        func(h *fakeRequest) { h.fail(403, -32000, "insufficient scope") },
+		"a session of the tool's own":    func(h *fakeRequest) { h.fail(200, -32000, "Browser session not found") },
+		"a resource that is not there":   func(h *fakeRequest) { h.fail(404, -32002, "Resource not found") },
+		"an argument that is missing":    func(h *fakeRequest) { h.fail(400, -32602, "session_id is required") },
+		"a server that cannot do it now": func(h *fakeRequest) { h.WriteHeader(503) },
 	} {
-		onCall(t, refuse, func(b *bed) {
+		onCall(t, refuse, func(b *fixture) {
 			for range 3 {
 				if answer, err := b.call(user("a"), nil); err == nil && answer.Kind() != mcp.KindFailure {
 					b.Errorf("%s: the call gave %s", name, answer.Bytes())
@@ -318,7 +318,7 @@ func TestUnknownNameIsNotMistakenForUnknownSession(t *testing.T) {
 		{404, -32001, `virtual server "sessions" not found`},
 		{404, -32001, `path /servers/sessions not found; MCP is at /mcp`},
 	} {
-		onCall(t, func(h *hit) { h.fail(c.status, c.code, c.message) }, func(b *bed) {
+		onCall(t, func(h *fakeRequest) { h.fail(c.status, c.code, c.message) }, func(b *fixture) {
 			if answer, err := b.call(user("a"), nil); err == nil && answer.Kind() != mcp.KindFailure {
 				b.Errorf("%s: the call returned %s", c.message, answer.Bytes())
 			}
@@ -333,10 +333,10 @@ func TestUnknownNameIsNotMistakenForUnknownSession(t *testing.T) {
 
 func TestARefusedCredentialStaysOneAndKeepsTheSession(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		for _, what := range []string{"tools/call", "ping", "initialize"} {
-			f.script(what, func(h *hit) { http.Error(h, "your session has expired: log in", http.StatusUnauthorized) })
+			f.script(what, func(h *fakeRequest) { http.Error(h, "your session has expired: log in", http.StatusUnauthorized) })
 		}
 		for range 5 {
 			_, err := b.call(user("a"), nil)
@@ -358,9 +358,9 @@ func TestARefusedCredentialStaysOneAndKeepsTheSession(t *testing.T) {
 func TestAnUpstreamThatRefusesAllButInitializeIsNotGreetedWithoutEnd(t *testing.T) {
 	f := legacy()
 	for _, what := range []string{"tools/call", "ping", "GET"} {
-		f.script(what, func(h *hit) { h.WriteHeader(http.StatusForbidden) })
+		f.script(what, func(h *fakeRequest) { h.WriteHeader(http.StatusForbidden) })
 	}
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		_, stop := b.hearing(user("a"), upstream.Watch{})
 		for range 20 {
 			_, err := b.call(user("a"), nil)
@@ -376,11 +376,11 @@ func TestAnUpstreamThatRefusesAllButInitializeIsNotGreetedWithoutEnd(t *testing.
 
 func TestACallThatMayHaveBrokenTheUpstreamIsNotSentAgain(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		f.forget()
 		for _, what := range []string{"tools/call", "ping"} {
-			f.script(what, func(h *hit) {
+			f.script(what, func(h *fakeRequest) {
 				if f.knows(h.in.Header.Get("Mcp-Session-Id")) {
 					h.behave()
 				} else {
@@ -398,10 +398,10 @@ func TestACallThatMayHaveBrokenTheUpstreamIsNotSentAgain(t *testing.T) {
 
 func TestConcurrentCallersReopenOnce(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		f.forget()
-		f.script("initialize", func(h *hit) {
+		f.script("initialize", func(h *fakeRequest) {
 			time.Sleep(time.Second)
 			h.initialize()
 		})
@@ -417,11 +417,11 @@ func TestConcurrentCallersReopenOnce(t *testing.T) {
 // The one who makes the handshake may be cancelled; the others go on.
 func TestHandshakeSurvivesTheCallerThatBeganIt(t *testing.T) {
 	f := legacy()
-	f.script("initialize", func(h *hit) {
+	f.script("initialize", func(h *fakeRequest) {
 		time.Sleep(time.Second)
 		h.initialize()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		ctx, cancel := withCancel(b)
 		var calls sync.WaitGroup
 		calls.Go(func() {
@@ -439,7 +439,7 @@ func TestHandshakeSurvivesTheCallerThatBeganIt(t *testing.T) {
 
 func TestReopenedSessionGetsItsSubscriptionsAndLevelBack(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		c := user("a")
 		b.request(c, "resources/subscribe", `{"uri":"x://1"}`, nil)
 		b.request(c, "resources/subscribe", `{"uri":"x://2"}`, nil)
@@ -463,13 +463,13 @@ func TestReopenedSessionGetsItsSubscriptionsAndLevelBack(t *testing.T) {
 
 func TestReopenedSessionGetsItsSubscriptionsBackThoughItsCallerGivesUp(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		c := user("a")
 		b.request(c, "resources/subscribe", `{"uri":"x://1"}`, nil)
 		b.request(c, "resources/subscribe", `{"uri":"x://2"}`, nil)
 		f.forget()
 		ctx, cancel := context.WithCancel(b.Context())
-		f.script("resources/subscribe", func(h *hit) {
+		f.script("resources/subscribe", func(h *fakeRequest) {
 			cancel()
 			time.Sleep(time.Second)
 			h.behave()
@@ -485,13 +485,13 @@ func TestReopenedSessionGetsItsSubscriptionsBackThoughItsCallerGivesUp(t *testin
 
 func TestReopenedSessionGetsItsSubscriptionsBackFromASlowUpstream(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		c := user("a")
 		for i := range 50 {
 			b.request(c, "resources/subscribe", fmt.Sprintf(`{"uri":"x://%d"}`, i), nil)
 		}
 		f.forget()
-		f.script("resources/subscribe", func(h *hit) {
+		f.script("resources/subscribe", func(h *fakeRequest) {
 			time.Sleep(time.Second)
 			h.behave()
 		})
@@ -507,7 +507,7 @@ func TestReopenedSessionGetsItsSubscriptionsBackFromASlowUpstream(t *testing.T) 
 func TestBindingIsTakenUpWithoutProbeOrHandshake(t *testing.T) {
 	f := legacy()
 	f.live["from-another-node"] = true
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(bound("a", "from-another-node"), nil)
 		b.wantSeen("server/discover", 0)
 		b.wantSeen("initialize", 0)
@@ -518,7 +518,7 @@ func TestBindingIsTakenUpWithoutProbeOrHandshake(t *testing.T) {
 func TestNewerBindingWins(t *testing.T) {
 	f := legacy()
 	f.live["s-new"] = true
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.ok(bound("a", "s-new"), nil)
 		calls := f.seen("tools/call")
@@ -531,7 +531,7 @@ func TestNewerBindingWins(t *testing.T) {
 // What the cluster knows lags behind: an id that was lost is not taken back.
 func TestLostBindingIsNotAdoptedAgain(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		for range 3 {
 			b.ok(bound("a", "s-gone"), nil)
 		}
@@ -542,7 +542,7 @@ func TestLostBindingIsNotAdoptedAgain(t *testing.T) {
 
 func TestLostBindingKeepsItsSubscriptions(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		c := bound("a", "s-gone")
 		c.Attachment.Subscriptions = []string{"x://1"}
 		b.ok(c, nil)
@@ -552,16 +552,16 @@ func TestLostBindingKeepsItsSubscriptions(t *testing.T) {
 
 func TestCloseEndsTheUpstreamSessionWhateverTheUpstreamSays(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		b.ups.Close(b.Context(), "up", user("a"))
 		if f.knows("s1") {
 			b.Error("the upstream session still stands")
 		}
-		f.script("DELETE", func(h *hit) { h.WriteHeader(http.StatusMethodNotAllowed) })
+		f.script("DELETE", func(h *fakeRequest) { h.WriteHeader(http.StatusMethodNotAllowed) })
 		b.ok(user("b"), nil)
 		b.ups.Close(b.Context(), "up", user("b"))
-		f.script("DELETE", (*hit).gone)
+		f.script("DELETE", (*fakeRequest).gone)
 		b.ok(user("c"), nil)
 		begun := time.Now()
 		b.ups.Close(b.Context(), "up", user("c"))
@@ -573,7 +573,7 @@ func TestCloseEndsTheUpstreamSessionWhateverTheUpstreamSays(t *testing.T) {
 }
 
 func TestCloseNeedsTheBindingOnly(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		b.ups.Close(b.Context(), "up", bound("a", "s9"))
 		b.wantSeen("DELETE", 1)
 		if id := b.fake.seen("DELETE")[0].in.Header.Get("Mcp-Session-Id"); id != "s9" {
@@ -587,7 +587,7 @@ func TestCloseNeedsTheBindingOnly(t *testing.T) {
 }
 
 func TestCloseLeavesSharedSessionsAlone(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		b.change(func(r *record.Upstream) { r.SessionMode = "shared" })
 		b.ok(user("a"), nil)
 		b.ups.Close(b.Context(), "up", user("a"))
@@ -597,7 +597,7 @@ func TestCloseLeavesSharedSessionsAlone(t *testing.T) {
 
 func TestIdleSessionsAreForgottenAndComeBackFromTheBinding(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
 		time.Sleep(time.Hour)
 		if stats := b.ups.Stats(); stats[0].Sessions != 0 {
@@ -610,7 +610,7 @@ func TestIdleSessionsAreForgottenAndComeBackFromTheBinding(t *testing.T) {
 }
 
 func TestNotifyNeedsASession(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		m := mcp.Notification("notifications/roots/list_changed", nil)
 		if err := b.ups.Notify(b.Context(), "up", user("a"), m); err != nil {
 			b.Fatal(err)
@@ -625,7 +625,7 @@ func TestNotifyNeedsASession(t *testing.T) {
 }
 
 func TestMostCuriousCallerSetsTheLevelOfAnUpstreamSession(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		c := user("")
 		c.Modern = true
 		for _, level := range []string{"warning", "error", "debug", "debug"} {
@@ -643,7 +643,7 @@ func TestMostCuriousCallerSetsTheLevelOfAnUpstreamSession(t *testing.T) {
 }
 
 func TestUnknownAndDisabledUpstreamsAreRefused(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		_, err := b.ups.Call(b.Context(), "nobody", user("a"), mcp.Request("1", "ping", nil), nil)
 		b.wantFault(err, fault.NotFound)
 		b.change(func(r *record.Upstream) { r.Disabled = true })

@@ -19,9 +19,9 @@ const otherAddress = "other.example:80"
 
 // twoURLs runs a test with an upstream that has a second URL, and what serves it. The
 // first is served until stop is called.
-func twoURLs(t *testing.T, first *fake, test func(b *bed, other *fake, stop func())) {
+func twoURLs(t *testing.T, first *fake, test func(b *fixture, other *fake, stop func())) {
 	const began = "began.example:80" // the bed's own server is not used
-	synctestBed(t, first, func(b *bed) {
+	synctestFixture(t, first, func(b *fixture) {
 		other := legacy()
 		other.count = 100 // ids of its sessions differ
 		b.rec.FallbackURLs = []string{"http://" + otherAddress + "/mcp"}
@@ -33,8 +33,8 @@ func twoURLs(t *testing.T, first *fake, test func(b *bed, other *fake, stop func
 	})
 }
 
-func synctestBed(t *testing.T, f *fake, test func(b *bed)) {
-	inBubble(t, f, func(b *bed) {
+func synctestFixture(t *testing.T, f *fake, test func(b *fixture)) {
+	inBubble(t, f, func(b *fixture) {
 		test(b)
 		b.change(func(u *record.Upstream) { u.Disabled = true })
 		b.ups.Refresh("up") // what probes is gone before its servers are
@@ -42,7 +42,7 @@ func synctestBed(t *testing.T, f *fake, test func(b *bed)) {
 	})
 }
 
-func (b *bed) targets() (inUse string, failing []string) {
+func (b *fixture) targets() (inUse string, failing []string) {
 	b.Helper()
 	list, err := b.ups.Health(b.Context(), "", "up")
 	if err != nil {
@@ -61,7 +61,7 @@ func (b *bed) targets() (inUse string, failing []string) {
 
 func TestASessionMovesToTheNextURLWhenItsOwnRefuses(t *testing.T) {
 	first := legacy()
-	twoURLs(t, first, func(b *bed, other *fake, stop func()) {
+	twoURLs(t, first, func(b *fixture, other *fake, stop func()) {
 		b.change(func(u *record.Upstream) { u.HealthCheck.Interval = 3_600_000 }) // probes open sessions, too
 		b.ok(user("a"), nil)
 		b.ok(user("b"), nil)
@@ -93,13 +93,13 @@ func TestASessionMovesToTheNextURLWhenItsOwnRefuses(t *testing.T) {
 
 func TestACallThatMayHaveArrivedIsNotSentToAnotherURL(t *testing.T) {
 	first := legacy()
-	first.on["tools/call"] = func(h *hit) {
+	first.on["tools/call"] = func(h *fakeRequest) {
 		nc, _, err := http.NewResponseController(h.ResponseWriter).Hijack()
 		if err == nil {
 			_ = nc.Close()
 		}
 	}
-	twoURLs(t, first, func(b *bed, other *fake, _ func()) {
+	twoURLs(t, first, func(b *fixture, other *fake, _ func()) {
 		for range 5 {
 			_, err := b.call(user("a"), nil)
 			if fault.Of(err) == fault.OutcomeUnknown {
@@ -118,7 +118,7 @@ func TestACallThatMayHaveArrivedIsNotSentToAnotherURL(t *testing.T) {
 
 func TestTheFirstURLIsUsedAgainOnceItHasAnsweredForAWhile(t *testing.T) {
 	first := legacy()
-	twoURLs(t, first, func(b *bed, other *fake, stop func()) {
+	twoURLs(t, first, func(b *fixture, other *fake, stop func()) {
 		stop()
 		b.ok(user("a"), nil)
 		defer b.serve("began.example:80", first)()
@@ -141,10 +141,10 @@ func TestTheFirstURLIsUsedAgainOnceItHasAnsweredForAWhile(t *testing.T) {
 
 func TestProbesFindAURLThatIsSilent(t *testing.T) {
 	first := legacy()
-	twoURLs(t, first, func(b *bed, other *fake, _ func()) {
+	twoURLs(t, first, func(b *fixture, other *fake, _ func()) {
 		b.ok(user("a"), nil)
 		for _, what := range []string{"initialize", "ping", "tools/call", "server/discover"} {
-			first.script(what, (*hit).gone)
+			first.script(what, (*fakeRequest).gone)
 		}
 		time.Sleep(5 * upstream.DefaultCheckInterval)
 		if _, failing := b.targets(); len(failing) != 1 {
@@ -160,8 +160,8 @@ func TestProbesFindAURLThatIsSilent(t *testing.T) {
 
 func TestAnErrorIsASignOfLife(t *testing.T) {
 	first := legacy()
-	first.on["ping"] = func(h *hit) { h.fail(http.StatusNotFound, mcp.CodeMethodNotFound, "no such method") }
-	synctestBed(t, first, func(b *bed) {
+	first.on["ping"] = func(h *fakeRequest) { h.fail(http.StatusNotFound, mcp.CodeMethodNotFound, "no such method") }
+	synctestFixture(t, first, func(b *fixture) {
 		b.change(func(u *record.Upstream) { u.HealthCheck = record.HealthCheck{Interval: 1000} })
 		b.ok(user("a"), nil)
 		time.Sleep(time.Minute)
@@ -179,7 +179,7 @@ func TestAnErrorIsASignOfLife(t *testing.T) {
 
 func TestProbesAreNotSentWhereCallsAreAnswered(t *testing.T) {
 	first := legacy()
-	synctestBed(t, first, func(b *bed) {
+	synctestFixture(t, first, func(b *fixture) {
 		b.change(func(u *record.Upstream) { u.HealthCheck = record.HealthCheck{Interval: 1000} })
 		for range 100 {
 			b.ok(user("a"), nil)
@@ -191,8 +191,8 @@ func TestProbesAreNotSentWhereCallsAreAnswered(t *testing.T) {
 
 func TestAnUpstreamOfOneURLIsToldToBeFailingAndCalledAllTheSame(t *testing.T) {
 	first := legacy()
-	first.on["tools/call"] = func(h *hit) { h.WriteHeader(http.StatusBadGateway) }
-	synctestBed(t, first, func(b *bed) {
+	first.on["tools/call"] = func(h *fakeRequest) { h.WriteHeader(http.StatusBadGateway) }
+	synctestFixture(t, first, func(b *fixture) {
 		for range 5 {
 			_, _ = b.call(user("a"), nil)
 		}
@@ -207,10 +207,10 @@ func TestAURLThatRefusesEverythingIsFailing(t *testing.T) {
 	for _, status := range []int{http.StatusInternalServerError, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound} {
 		t.Run(fmt.Sprint(status), func(t *testing.T) {
 			first := legacy()
-			twoURLs(t, first, func(b *bed, other *fake, _ func()) {
+			twoURLs(t, first, func(b *fixture, other *fake, _ func()) {
 				b.ok(user("a"), nil)
 				for _, what := range []string{"initialize", "ping", "tools/call", "server/discover", "GET"} {
-					first.script(what, func(h *hit) { http.Error(h, "<html>", status) })
+					first.script(what, func(h *fakeRequest) { http.Error(h, "<html>", status) })
 				}
 				time.Sleep(5 * upstream.DefaultCheckInterval)
 				b.ok(user("a"), nil)
@@ -224,8 +224,8 @@ func TestAURLThatRefusesEverythingIsFailing(t *testing.T) {
 
 func TestAURLThatFailsToOfferAStreamIsWell(t *testing.T) {
 	first := legacy()
-	first.on["GET"] = func(h *hit) { http.Error(h, "no streams here", http.StatusInternalServerError) }
-	twoURLs(t, first, func(b *bed, _ *fake, _ func()) {
+	first.on["GET"] = func(h *fakeRequest) { http.Error(h, "no streams here", http.StatusInternalServerError) }
+	twoURLs(t, first, func(b *fixture, _ *fake, _ func()) {
 		b.ok(user("a"), nil)
 		_, stop := b.hearing(user("a"), upstream.Watch{Tools: true})
 		defer func() { _ = stop() }()
@@ -241,8 +241,8 @@ func TestAURLThatFailsToOfferAStreamIsWell(t *testing.T) {
 func TestWhatOneCallerIsRefusedWithTakesNoURLFromOthers(t *testing.T) {
 	for _, status := range []int{http.StatusForbidden, http.StatusInternalServerError} {
 		first := legacy()
-		first.on["tools/call"] = func(h *hit) { http.Error(h, "not you", status) }
-		twoURLs(t, first, func(b *bed, _ *fake, _ func()) {
+		first.on["tools/call"] = func(h *fakeRequest) { http.Error(h, "not you", status) }
+		twoURLs(t, first, func(b *fixture, _ *fake, _ func()) {
 			for range 60 {
 				_, _ = b.call(user("a"), nil)
 				time.Sleep(time.Second)
@@ -255,7 +255,7 @@ func TestWhatOneCallerIsRefusedWithTakesNoURLFromOthers(t *testing.T) {
 }
 
 func TestAKeyInTheURLIsNotTold(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		b.change(func(u *record.Upstream) { u.URL = "http://" + address + "/key/mcp?key=1" })
 		b.ok(user("a"), nil)
 		if inUse, _ := b.targets(); inUse != "http://"+address {

@@ -44,7 +44,7 @@ func (s *subscriptions) get(session, _ string) ([]string, bool) {
 }
 
 // change asks for a change as a client does, and notes it as the router does.
-func (s *subscriptions) change(b *bed, session, method, uri string) {
+func (s *subscriptions) change(b *fixture, session, method, uri string) {
 	b.Helper()
 	answer, err := b.request(user(session), method, `{"uri":"`+uri+`"}`, nil)
 	if err != nil || answer.Kind() != mcp.KindResult {
@@ -70,7 +70,7 @@ func (s *subscriptions) change(b *bed, session, method, uri string) {
 // streaming is a legacy upstream with a stream that stands until the client goes.
 func streaming() *fake {
 	f := legacy()
-	f.script("GET", func(h *hit) {
+	f.script("GET", func(h *fakeRequest) {
 		h.stream(sse.Event{Comment: "x"})
 		h.gone()
 	})
@@ -79,11 +79,11 @@ func streaming() *fake {
 
 func shared(rec *record.Upstream) { rec.SessionMode = record.ModeShared }
 
-func known(c *upstream.Config) *sessions { return c.Sessions.(*sessions) }
+func sessionsOf(c *upstream.Config) *sessions { return c.Sessions.(*sessions) }
 
 func TestASharedSessionStaysSubscribedForWhoStillListens(t *testing.T) {
 	var subs subscriptions
-	inBubble(t, streaming(), func(b *bed) {
+	inBubble(t, streaming(), func(b *fixture) {
 		b.change(shared)
 		_, stopA := b.hearing(user("a"), upstream.Watch{})
 		_, stopB := b.hearing(user("b"), upstream.Watch{})
@@ -97,7 +97,7 @@ func TestASharedSessionStaysSubscribedForWhoStillListens(t *testing.T) {
 		b.wantSeen(mcp.ResourcesUnsub, 1)
 		stopA()
 		b.wantSeen(mcp.ResourcesUnsub, 1)
-	}, func(c *upstream.Config) { known(c).subscribed, known(c).follow = subs.get, subs.follow })
+	}, func(c *upstream.Config) { sessionsOf(c).subscribed, sessionsOf(c).follow = subs.get, subs.follow })
 }
 
 // A client subscribes on one node while its stream begins on another.
@@ -109,19 +109,19 @@ func TestASubscriptionIsNotMissedWhileItsListenerBegins(t *testing.T) {
 		subs.mu.Unlock()
 		return subs.follow(session)
 	}
-	inBubble(t, streaming(), func(b *bed) {
+	inBubble(t, streaming(), func(b *fixture) {
 		b.change(shared)
 		_, stop := b.hearing(user("a"), upstream.Watch{})
 		synctest.Wait()
 		b.wantSeen(mcp.ResourcesSub, 1)
 		stop()
-	}, func(c *upstream.Config) { known(c).subscribed, known(c).follow = subs.get, follow })
+	}, func(c *upstream.Config) { sessionsOf(c).subscribed, sessionsOf(c).follow = subs.get, follow })
 }
 
 func TestASessionThatNodesShareStaysSubscribed(t *testing.T) {
 	var subs subscriptions
 	f := streaming()
-	inCluster(t, f, func(b *bed, nodes [2]*upstream.Upstreams) {
+	inCluster(t, f, func(b *fixture, nodes [2]*upstream.Upstreams) {
 		b.change(shared)
 		subs.change(b, "a", mcp.ResourcesSub, "x://1")
 		_, stopA := b.hearing(user("a"), upstream.Watch{})
@@ -149,19 +149,19 @@ func TestASessionThatNodesShareStaysSubscribed(t *testing.T) {
 		}
 		stopA()
 		stopB()
-	}, func(c *upstream.Config) { known(c).subscribed, known(c).follow = subs.get, subs.follow })
+	}, func(c *upstream.Config) { sessionsOf(c).subscribed, sessionsOf(c).follow = subs.get, subs.follow })
 }
 
 func TestAResourceThatOneListenerFailedToSubscribeToIsAskedForByTheNext(t *testing.T) {
 	f := streaming()
-	f.script(mcp.ResourcesSub, func(h *hit) {
+	f.script(mcp.ResourcesSub, func(h *fakeRequest) {
 		if len(f.seen(mcp.ResourcesSub)) == 1 {
 			h.WriteHeader(http.StatusInternalServerError)
 			return
 		}
 		h.behave()
 	})
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.change(shared)
 		for _, want := range []int{1, 2, 2} {
 			_, stop := b.hearing(user("a"), upstream.Watch{URIs: []string{"x://1"}})
@@ -173,7 +173,7 @@ func TestAResourceThatOneListenerFailedToSubscribeToIsAskedForByTheNext(t *testi
 }
 
 func TestNobodyMakesASharedSessionMoreSilent(t *testing.T) {
-	inBubble(t, legacy(), func(b *bed) {
+	inBubble(t, legacy(), func(b *fixture) {
 		b.change(shared)
 		for _, level := range []string{"info", "error", "debug"} {
 			if answer, err := b.request(user(level), mcp.SetLevel, `{"level":"`+level+`"}`, nil); err != nil || answer.Kind() != mcp.KindResult {
@@ -216,7 +216,7 @@ func TestSubscriptionsMoveWithTheProcess(t *testing.T) {
 			<-updates
 		}
 	}
-	until(t, "an update", hears)
+	waitUntil(t, "an update", hears)
 
 	for _, method := range []string{mcp.ResourcesSub, mcp.ResourcesUnsub} {
 		answer, err := n2.Call(t.Context(), "kid", upstream.Caller{Session: "other"}, mcp.Request(mcp.NumberID(1), method, []byte(`{"uri":"x://1"}`)), nil)
@@ -225,7 +225,7 @@ func TestSubscriptionsMoveWithTheProcess(t *testing.T) {
 		}
 	}
 	forget()
-	until(t, "an update after another client has unsubscribed", hears)
+	waitUntil(t, "an update after another client has unsubscribed", hears)
 
 	before := pidOf(t, n1, upstream.Caller{})
 	if _, err := do(t, n1, upstream.Caller{}, "crash", nil); err == nil {
@@ -235,7 +235,7 @@ func TestSubscriptionsMoveWithTheProcess(t *testing.T) {
 		o.give("n2")
 	}
 	forget()
-	until(t, "an update after the move", hears)
+	waitUntil(t, "an update after the move", hears)
 	if pidOf(t, n1, upstream.Caller{}) == before {
 		t.Error("it is the same process")
 	}

@@ -171,7 +171,7 @@ func TestWebSocketRejectionHasReason(t *testing.T) {
 
 func TestHostOverrideDoesNotChangeWhereAProxyConnects(t *testing.T) {
 	f := legacy()
-	inBubble(t, f, func(b *bed) {
+	inBubble(t, f, func(b *fixture) {
 		b.change(func(u *record.Upstream) { u.URL, u.HostHeader = "http://far.example/mcp?a=1", "localhost:8000" })
 		b.ok(user("a"), nil)
 		if got := f.seen("tools/call")[0].in.RequestURI; got != "http://far.example/mcp?a=1" {

@@ -16,7 +16,7 @@ import (
 )
 
 // traced calls a tool in a span of its own.
-func (b *bed) traced(tracer *trace.Tracer, c upstream.Caller, sink upstream.Sink) {
+func (b *fixture) traced(tracer *trace.Tracer, c upstream.Caller, sink upstream.Sink) {
 	ctx, span := tracer.Begin(b.Context(), trace.Server, "call", time.Now())
 	defer span.End("")
 	m := mcp.Request(`"client-1"`, "tools/call", []byte(`{"name":"t","arguments":{"secret":"hunter2"}}`))
@@ -29,7 +29,7 @@ func (b *bed) traced(tracer *trace.Tracer, c upstream.Caller, sink upstream.Sink
 func TestWhatIsNotRecordedIsRelayedAsItCame(t *testing.T) {
 	for name, f := range map[string]*fake{"legacy": legacy(), "modern": modern()} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				const meta = `"traceparent":"00-4BF9-nonsense","tracestate":"a=1","baggage":"user=alice"`
 				if _, err := b.request(user("a"), "tools/call", `{"name":"t","_meta":{`+meta+`}}`, nil); err != nil {
 					b.Fatal(err)
@@ -57,7 +57,7 @@ func TestSpansSayWhatACallWaitedFor(t *testing.T) {
 	}{
 		{"nothing", func(t *testing.T, tracer *trace.Tracer) {
 			f := legacy()
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				b.ok(user("a"), nil)
 				b.traced(tracer, user("a"), nil)
 				h := f.seen("tools/call")[1]
@@ -69,7 +69,7 @@ func TestSpansSayWhatACallWaitedFor(t *testing.T) {
   node CLIENT: tools/call t
 `},
 		{"a session", func(t *testing.T, tracer *trace.Tracer) {
-			inBubble(t, legacy(), func(b *bed) { b.traced(tracer, user("a"), nil) })
+			inBubble(t, legacy(), func(b *fixture) { b.traced(tracer, user("a"), nil) })
 		}, `node SERVER: call
   node CLIENT: server/discover (-32000)
   node CLIENT: initialize
@@ -77,11 +77,11 @@ func TestSpansSayWhatACallWaitedFor(t *testing.T) {
 `},
 		{"a place in the pool", func(t *testing.T, tracer *trace.Tracer) {
 			f := legacy()
-			f.script("tools/call", func(h *hit) {
+			f.script("tools/call", func(h *fakeRequest) {
 				time.Sleep(time.Second)
 				h.result(`{}`)
 			})
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				b.change(func(r *record.Upstream) { r.Pool = record.Pool{Size: 1} })
 				done := make(chan struct{})
 				go func() {
@@ -108,7 +108,7 @@ func TestSpansSayWhatACallWaitedFor(t *testing.T) {
   node CLIENT: tools/call pid
 `},
 		{"another URL", func(t *testing.T, tracer *trace.Tracer) {
-			twoURLs(t, legacy(), func(b *bed, _ *fake, stop func()) {
+			twoURLs(t, legacy(), func(b *fixture, _ *fake, stop func()) {
 				b.change(func(u *record.Upstream) { u.HealthCheck.Interval = 3_600_000 })
 				b.ok(user("a"), nil)
 				stop()
@@ -124,13 +124,13 @@ func TestSpansSayWhatACallWaitedFor(t *testing.T) {
 `},
 		{"the rest of a stream", func(t *testing.T, tracer *trace.Tracer) {
 			f := legacy()
-			var call *hit
-			f.script("tools/call", func(h *hit) {
+			var call *fakeRequest
+			f.script("tools/call", func(h *fakeRequest) {
 				call = h
 				h.stream(numbered("e1", ""))
 			})
-			f.script("GET", func(h *hit) { h.stream(call.answer(`{}`)) })
-			inBubble(t, f, func(b *bed) {
+			f.script("GET", func(h *fakeRequest) { h.stream(call.answer(`{}`)) })
+			inBubble(t, f, func(b *fixture) {
 				b.ok(user("a"), nil)
 				b.traced(tracer, user("a"), nil)
 			})
@@ -141,17 +141,17 @@ func TestSpansSayWhatACallWaitedFor(t *testing.T) {
 		{"its client", func(t *testing.T, tracer *trace.Tracer) {
 			f := legacy()
 			answered := make(chan struct{}, 2)
-			f.script("answer", func(h *hit) {
+			f.script("answer", func(h *fakeRequest) {
 				h.WriteHeader(http.StatusAccepted)
 				answered <- struct{}{}
 			})
-			f.script("tools/call", func(h *hit) {
+			f.script("tools/call", func(h *fakeRequest) {
 				h.stream(event(`{"jsonrpc":"2.0","id":1,"method":"elicitation/create","params":{}}`))
 				<-answered
 				h.send(h.answer(`{}`))
 			})
 			s := &sink{ask: func(context.Context, *mcp.Message) (*mcp.Message, error) { return mcp.Answer("1", nil), nil }}
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				b.ok(user("a"), s)
 				b.traced(tracer, user("a"), s)
 			})
@@ -180,7 +180,7 @@ func TestUnrecordedTraceContextReachesTheUpstream(t *testing.T) {
 	span := trace.Span{}.Carry(trace.Context{Parent: trace.Read(parent, "a=1"), Baggage: "user=alice"})
 	for name, f := range map[string]*fake{"legacy": legacy(), "modern": modern()} {
 		t.Run(name, func(t *testing.T) {
-			inBubble(t, f, func(b *bed) {
+			inBubble(t, f, func(b *fixture) {
 				ctx := span.In(b.Context())
 				for i := range 2 { // the second call finds an idle connection
 					if _, err := b.ups.Call(ctx, "up", user("a"), mcp.Request(`1`, "tools/call", []byte(`{"name":"t"}`)), awaiting(ctx, nil)); err != nil {

@@ -27,9 +27,9 @@ func TestAClientThatListensIsAskedWhatCameBefore(t *testing.T) {
 		"and has withdrawn":                {asks: "notifications/initialized", late: time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			overSSE(t, "sse", nil, func(b *bed, s *sseServer) {
+			overSSE(t, "sse", nil, func(b *fixture, s *sseServer) {
 				b.change(func(r *record.Upstream) { r.SessionMode = c.mode })
-				s.script(c.asks, func(h *hit) {
+				s.script(c.asks, func(h *fakeRequest) {
 					h.WriteHeader(http.StatusAccepted)
 					s.current().send(event(rootsWanted))
 					if h.m.Kind() == mcp.KindRequest {
