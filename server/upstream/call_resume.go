@@ -56,7 +56,7 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 		last = err
 		pause = min(2*max(pause, defaultRetry), maxRetry)
 	}
-	return nil, fmt.Errorf("the stream cannot be resumed: %v", last) //nolint:errorlint // its kind is not that of the call
+	return nil, fmt.Errorf("the stream cannot be resumed: %v", last) //nolint:errorlint // the kind of last must not become the kind of the call
 }
 
 // openStream opens an event stream with a GET request.

@@ -103,7 +103,7 @@ func (up *upstream) startTimeoutError(ctx context.Context, claim record.Claim) e
 	defer cancel()
 	list, err := up.ups.Processes(ctx, claim.Node, up.rec.Alias)
 	if err != nil {
-		return nil //nolint:nilerr // it is not known
+		return nil //nolint:nilerr // the state of the process is unknown
 	}
 	_, slot, _ := record.ParseChildClaim(claim.Name)
 	for _, p := range list {

@@ -160,8 +160,11 @@ func (o *singleNodeClaims) Held(name string) (uint64, bool) {
 	c := o.claim(name)
 	return c.Token, c.Node == o.self
 }
-func (o *singleNodeClaims) Own() ([]record.Claim, error)                               { return nil, nil }
-func (o *singleNodeClaims) Release(context.Context, string, uint64) error              { return nil }
+
+func (o *singleNodeClaims) Own() ([]record.Claim, error) { return nil, nil }
+
+func (o *singleNodeClaims) Release(context.Context, string, uint64) error { return nil }
+
 func (o *singleNodeClaims) Move(_ context.Context, _ string, _ uint64, _ string) error { return nil }
 
 func (o *singleNodeClaims) refuse(err error) {

@@ -22,6 +22,16 @@
 // (child_link.go, sse_link.go, pipe_link.go). One node holds it under a claim, which is a lock with
 // a fencing token. The other nodes forward their requests to that node in one hop (route.go).
 //
+// # Internal packages
+//
+// This package owns sessions, eras, claims and errors. Its internal packages do not depend on it:
+//
+//   - httpclient sends HTTP requests, and cookiejar stores the cookies of a session.
+//   - demux matches the messages of a process or held connection to calls.
+//   - stdio holds the state of each process slot.
+//   - peerproto defines and encodes the operations between nodes.
+//   - health tracks failures, and membudget charges messages to the node's memory budget.
+//
 // # Guarantees
 //
 //   - A client's HTTP headers do not reach an upstream, except for the trace context (trace.go).

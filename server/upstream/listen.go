@@ -306,7 +306,7 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 	case r.status == http.StatusConflict:
 		return errStreamTaken
 	default:
-		return fmt.Errorf("%w: %v", errNoStream, err) //nolint:errorlint // 405, and whatever else servers say instead
+		return fmt.Errorf("%w: %v", errNoStream, err) //nolint:errorlint // callers must match only errNoStream
 	}
 }
 

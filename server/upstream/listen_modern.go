@@ -35,7 +35,7 @@ func (l *listener) listenModern(ctx context.Context, p *path) error {
 			if p.up.eraChanged(ctx, p.era) {
 				return r
 			}
-			return fmt.Errorf("%w: %v", errNoStream, r) //nolint:errorlint // likewise
+			return fmt.Errorf("%w: %v", errNoStream, r) //nolint:errorlint // callers must match only errNoStream
 		}
 		return r
 	}

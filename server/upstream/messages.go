@@ -19,13 +19,13 @@ func parseMessages(data []byte) ([]*mcp.Message, error) {
 	if len(data) > 0 && data[0] == '{' {
 		m, err := mcp.Parse(data, mcp.FromUpstream)
 		if err != nil {
-			return nil, fmt.Errorf("%w: %v", errNotJSONRPC, err) //nolint:errorlint // what it was is for people
+			return nil, fmt.Errorf("%w: %v", errNotJSONRPC, err) //nolint:errorlint // callers must match only errNotJSONRPC
 		}
 		return []*mcp.Message{m}, nil
 	}
 	list, _, err := mcp.ParseAny(data, mcp.FromUpstream)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %v", errNotJSONRPC, err) //nolint:errorlint // what it was is for people
+		return nil, fmt.Errorf("%w: %v", errNotJSONRPC, err) //nolint:errorlint // callers must match only errNotJSONRPC
 	}
 	return list, nil
 }

@@ -109,7 +109,8 @@ func (m *upstreamMetrics) toolDropped()           { m.all.dropped.WithLabelValue
 
 func (m *upstreamMetrics) failedOver() { m.all.failover.WithLabelValues(m.alias).Inc() }
 
-func (m *upstreamMetrics) tookOver()    { m.all.children.WithLabelValues(m.alias, "took over").Inc() }
+func (m *upstreamMetrics) tookOver() { m.all.children.WithLabelValues(m.alias, "took over").Inc() }
+
 func (m *upstreamMetrics) restarted()   { m.all.children.WithLabelValues(m.alias, "restarted").Inc() }
 func (m *upstreamMetrics) crashed()     { m.all.children.WithLabelValues(m.alias, "crashed").Inc() }
 func (m *upstreamMetrics) invalidLine() { m.all.invalidLines.WithLabelValues(m.alias).Inc() }

@@ -78,7 +78,7 @@ func (a *serverRequests) start(stream context.Context, m *mcp.Message) {
 	})
 }
 
-// reserveMemory charges m to the memory budget until Release is called, and returns the handler for
+// reserveMemory charges m to the memory budget until release is called, and returns the handler for
 // m. Requests of up to membudget.MaxRead bytes are free, so they are handled even if the budget is
 // exhausted. If a larger request gets no memory or has no handler, reserveMemory retains only the
 // parts needed to reject it.

@@ -160,8 +160,8 @@ func (r *rejection) mayBeCrash() bool {
 	return r.status == http.StatusInternalServerError || r.status == http.StatusBadGateway || r.status == http.StatusGatewayTimeout
 }
 
-// probeSession sends a cheap request in the session of p and returns the upstream's rejection, or
-// a zero rejection if there is none.
+// probeSession sends a cheap request in the session of p and returns the upstream's rejection, or a
+// zero rejection if there is none.
 func (p *path) probeSession(ctx context.Context, method string) *rejection {
 	ctx, cancel := context.WithTimeoutCause(ctx, sessionCheckTimeout, errTimeout)
 	defer cancel()

@@ -12,10 +12,10 @@ const (
 	unsolicitedPoll = 100 * time.Millisecond // interval between checks for a listener
 )
 
-// handleUnsolicited handles a server-to-client request that belongs to no call. It
-// forwards the request to the listening client, which may respond after it stops listening. If no
-// client is listening, handleUnsolicited waits for one. Servers request roots right after
-// initialization and may never ask again, while the client opens its stream slightly later.
+// handleUnsolicited handles a server-to-client request that belongs to no call. It forwards the
+// request to the listening client, which may respond after it stops listening. If no client is
+// listening, handleUnsolicited waits for one. Servers request roots right after initialization and
+// may never ask again, while the client opens its stream slightly later.
 func (ch *channel) handleUnsolicited(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
 	waiting, cancel := context.WithTimeout(ctx, unsolicitedWait)
 	defer cancel()

@@ -75,8 +75,8 @@ func parseCookie(line, path string, now time.Time) (c cookie, ok bool) {
 	return c, true
 }
 
-// A Jar holds the cookies of one upstream session at one origin. A nil jar stores nothing.
-// All methods are safe for concurrent use.
+// A Jar holds the cookies of one upstream session at one origin. A nil jar stores nothing. All
+// methods are safe for concurrent use.
 type Jar struct {
 	used atomic.Bool // lets requests skip the lock while there are no cookies
 

@@ -78,8 +78,8 @@ func (e *NotSentError) Unwrap() error { return e.Err }
 // ErrUpgrade reports a response with status 101, which no request asks for.
 var ErrUpgrade = errors.New("the server switched protocols")
 
-// A Client sends requests to one URL and has its own connection pool. It uses a fastClient
-// for requests that go directly to the host and are at most maxFastBody bytes, and net/http for all
+// A Client sends requests to one URL and has its own connection pool. It uses a fastClient for
+// requests that go directly to the host and are at most maxFastBody bytes, and net/http for all
 // others. It is safe for concurrent use.
 type Client struct {
 	std          *netTransport

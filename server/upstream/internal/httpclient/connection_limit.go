@@ -2,9 +2,9 @@ package httpclient
 
 import "sync"
 
-// A ConnLimit limits the connections that all upstreams of a node hold beyond their
-// guaranteed part of the pool. It keeps large pools within the node's file descriptors and memory.
-// Idle connections get at most a quarter of it, so that they cannot lock calls out.
+// A ConnLimit limits the connections that all upstreams of a node hold beyond their guaranteed part
+// of the pool. It keeps large pools within the node's file descriptors and memory. Idle connections
+// get at most a quarter of it, so that they cannot lock calls out.
 type ConnLimit struct {
 	size int
 

@@ -395,8 +395,7 @@ func (c *Conn) nothingBuffered() bool {
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// start sends r on an idle connection, with the deadline until. It returns nil if r was not
-// sent.
+// start sends r on an idle connection, with the deadline until. It returns nil if r was not sent.
 func (w *fastClient) start(r *Request, until time.Time) *Conn {
 	c := w.idle.pop()
 	if c == nil {

@@ -17,8 +17,8 @@ const (
 	acquireTimeout = 5 * time.Second
 )
 
-// A Budget limits the total size of the messages in flight.
-// golang.org/x/sync/semaphore.Weighted implements it.
+// A Budget limits the total size of the messages in flight. golang.org/x/sync/semaphore.Weighted
+// implements it.
 type Budget interface {
 	Acquire(ctx context.Context, bytes int64) error
 	TryAcquire(bytes int64) bool

@@ -22,8 +22,8 @@ type Reader struct {
 	Truncated  bool // a line was truncated since Release
 }
 
-// NewReader returns a reader that charges m for the bytes that it reads from source. ctx
-// bounds each wait for memory.
+// NewReader returns a reader that charges m for the bytes that it reads from source. ctx bounds
+// each wait for memory.
 func NewReader(ctx context.Context, source io.Reader, m *Meter) *Reader {
 	return &Reader{ctx: ctx, source: source, meter: m}
 }

@@ -62,7 +62,7 @@ type (
 		Dual       bool   `cbor:"4,keyasint,omitempty"`
 	}
 
-	// A Update is a message for an operation that is still running.
+	// An Update is a message for an operation that is still running.
 	Update struct {
 		ID      uint64     `cbor:"1,keyasint"` // operation ID
 		Kind    UpdateKind `cbor:"2,keyasint"`
@@ -70,7 +70,7 @@ type (
 		Refused []string   `cbor:"4,keyasint,omitempty"` // for UpdateStreamOpen: URIs whose subscriptions were rejected
 	}
 
-	// A UpdateKind is the type of an update.
+	// An UpdateKind is the type of an update.
 	UpdateKind uint8
 
 	// A Chunk is one chunk of a body that a later message refers to.
@@ -99,7 +99,7 @@ type (
 		Lines int    `cbor:"2,keyasint,omitempty"` // for OpLog: maximum number of lines
 	}
 
-	// An Empty is the response of an operation that has no result.
+	// Empty is the response of an operation that has no result.
 	Empty struct{}
 )
 

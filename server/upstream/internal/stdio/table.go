@@ -51,9 +51,9 @@ func (t *Table) Slots(prefix string) []*Slot {
 	return list
 }
 
-// Add installs a newly started process in its slot. first is set if the command has not run
-// before, and threshold is the failure threshold. ok is false if the slot is blocked.
-// restarted is set if the slot had an earlier process.
+// Add installs a newly started process in its slot. first is set if the command has not run before,
+// and threshold is the failure threshold. ok is false if the slot is blocked. restarted is set if
+// the slot had an earlier process.
 func (t *Table) Add(c *Child, first bool, threshold int) (restarted, ok bool) {
 	sl := c.Slot
 	sl.mu.Lock()
