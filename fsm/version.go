@@ -81,6 +81,10 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.HostHeader+c.Upstream.ServerName+c.Upstream.ServerCA+c.Upstream.ClientCredential != ""
 	}},
+	{3, "restarting an upstream", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && c.Upstream.RestartRequests != 0
+	}},
 	{3, "a pool size or overflow above 1024", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && max(c.Upstream.Pool.Size, c.Upstream.Pool.MaxOverflow) > record.SmallPool

@@ -85,7 +85,8 @@ func samples() map[string]any {
 			Alias: "crm", Transport: TransportHTTP, URL: "https://crm.example/mcp", Created: 1 << 40, Updated: 2 << 40, Revision: 9,
 			ProtocolVersion: "2025-11-25", HostHeader: "localhost:8000", ServerName: "crm.internal", ServerCA: "PEM", ClientCredential: "cert-crm",
 		},
-		"upstream-pinned": &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, Pin: PinChanges},
+		"upstream-restarted": &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, RestartRequests: 2},
+		"upstream-pinned":    &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, Pin: PinChanges},
 		"review": &Review{
 			Alias: "files", Seen: &Seen{Key: SeenKey, Generation: 4, Pages: 2}, Approved: [][]byte{bytes.Repeat([]byte{0xab}, SliceDigestBytes)},
 			Rejected: [][]byte{bytes.Repeat([]byte{0xcd}, SliceDigestBytes)}, By: alice, At: 2 << 40, Revision: 6,
@@ -213,6 +214,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			connection := slices.Contains([]string{"ProtocolVersion", "HostHeader", "ServerName", "ServerCA", "ClientCredential"}, field.Name)
 			if strings.HasPrefix(name, "upstream") && (name == "upstream-connection" || connection) {
 				skip = (name == "upstream-connection") != connection
+			}
+			if strings.HasPrefix(name, "upstream") && (name == "upstream-restarted" || field.Name == "RestartRequests") {
+				skip = (name == "upstream-restarted") != (field.Name == "RestartRequests")
 			}
 			if name == "token" || name == "token-roles" { // as it was released, and with what it has got since
 				skip = (name == "token") == (field.Name == "Roles")
