@@ -21,6 +21,7 @@ func (s *Server) buildCatalog(self record.Principal) {
 		Logger:    s.log,
 	})
 	s.changeForwarder = newChangeForwarder(s.node, watchers, s.log) // first, because the leader task can start immediately
+	s.refreshUpstream = newRefresher(s.node, watchers)
 	s.node.Watch(watchers.Changed)
 	s.node.Duty("catalogue", watchers.Run)
 }

@@ -78,6 +78,7 @@ type Server struct {
 	cache           *cache.Cache
 	catalog         *catalog.Catalog
 	changeForwarder *changeForwarder
+	refreshUpstream func(ctx context.Context, alias string) (failure string, err error)
 	router          *router.Router
 	front           *front.Front
 	custody         *custody.Custody // key manager
@@ -209,6 +210,8 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Workers:       s.workers,
 		Authenticator: s.auth,
 		Credentials:   s.auth,
+		HashToken:     s.auth.Keys().HashToken,
+		Refresh:       s.refreshUpstream,
 		Custody:       s.custody,
 		Sealer:        s.credentials,
 		Backups:       s.archiver.Backups,

@@ -52,6 +52,8 @@ func UpstreamOf(u *record.Upstream) Upstream {
 		Created:  TimeOf(u.Created.Time()),
 		Updated:  TimeOf(u.Updated.Time()),
 		Revision: u.Revision,
+
+		RestartRequests: u.RestartRequests,
 	}
 }
 

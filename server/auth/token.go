@@ -28,15 +28,21 @@ type Secret struct {
 }
 
 // NewToken generates the secret for the named API token.
-func (k *KeyRing) NewToken(name string) (Secret, error) {
+func (k *KeyRing) NewToken(name string) (Secret, error) { return k.HashToken(name, rand.Text()) }
+
+// HashToken is like NewToken, for a secret that the caller generated with rand.Text.
+func (k *KeyRing) HashToken(name, secret string) (Secret, error) {
 	if err := record.ValidTokenName(name); err != nil {
 		return Secret{}, err
+	}
+	if len(secret) != secretBytes || !base32Text(secret) {
+		return Secret{}, fault.New(fault.Invalid, "invalid secret: must be %d random characters from A-Z and 2-7", secretBytes).
+			WithHint("to generate a secret, run: head -c 20 /dev/urandom | base32 | cut -c 1-%d", secretBytes)
 	}
 	known := k.keys.Load()
 	if known == nil {
 		return Secret{}, k.Err()
 	}
-	secret := rand.Text()
 	return Secret{
 		Text:  tokenPrefix + name + "_" + secret,
 		Hash:  known.current.tokenHash(name, secret),

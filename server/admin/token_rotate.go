@@ -1,0 +1,75 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// rotateToken replaces the secret of a token. The caller knows the new secret, so the caller needs
+// the roles that creating the token would require, and becomes the token's creator.
+func (a *API) rotateToken(ctx context.Context, c *call, r *adminapi.RotateTokenRequest) (adminapi.Token, adminapi.Info, error) {
+	if err := rejectOptions(r.WriteOptions, false, true, idempotent); err != nil {
+		return adminapi.Token{}, adminapi.Info{}, err
+	}
+	for again := 0; ; again++ {
+		t, err := a.rotatedToken(ctx, c, r)
+		if err != nil {
+			return adminapi.Token{}, adminapi.Info{}, err
+		}
+		outcome, info, err := a.propose(ctx, c, r.WriteOptions, r, &fsm.PutToken{Token: t, IfRevision: cmp.Or(r.IfMatch, t.Revision)})
+		if fault.Of(err) == fault.Precondition && r.IfMatch == 0 && again < maxConflictRetries {
+			continue // lost a race with another change
+		}
+		if err != nil {
+			return adminapi.Token{}, info, err
+		}
+		a.awaitIndex(ctx, info.Index)
+		t.Revision = outcome.Revision
+		return adminapi.TokenOf(&t), info, nil
+	}
+}
+
+// rotatedToken authorizes r and returns the record to store, at the token's current revision.
+func (a *API) rotatedToken(ctx context.Context, c *call, r *adminapi.RotateTokenRequest) (t record.Token, err error) {
+	secret, err := a.c.HashToken(r.Name, r.Secret)
+	if err != nil {
+		return t, err
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return t, err
+	}
+	t, err = view.Token(0, r.Name)
+	view.Close()
+	now := record.LogTimeAt(time.Now())
+	switch {
+	case fault.Of(err) == fault.NotFound:
+		return t, fault.As(err).WithHint("to list the API tokens, run: mcpraft token ls; to replace the bootstrap token, change auth.bootstrap_token_file on each node")
+	case err != nil:
+		return t, err
+	case r.TTL != 0:
+		if err := checkTokenTTL(r.TTL); err != nil {
+			return t, err
+		}
+		t.Expires = now.Add(r.TTL.Duration())
+	case t.Expires != 0 && t.Expires <= now:
+		return t, fault.New(fault.Invalid, "cannot rotate token %s: it has expired", r.Name).
+			WithHint("to renew it, add --expires 90d (in the API: ttl)")
+	}
+	if expiry := c.tokenExpiry(); !expiry.IsZero() { // a delegated token cannot extend its own access
+		limit := record.LogTimeAt(expiry)
+		t.Expires = min(cmp.Or(t.Expires, limit), limit)
+	}
+	t.Hash, t.KeyID = secret.Hash, secret.KeyID
+	if err := a.authorizeToken(ctx, c, &t, nil); err != nil {
+		return t, err
+	}
+	t.Creators, err = a.creators(ctx, c)
+	return t, err
+}

@@ -1,0 +1,72 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// restartUpstream increments the upstream's restart count. Each node restarts the upstream when it
+// applies the change, so a node that is unavailable cannot miss the request.
+func (a *API) restartUpstream(ctx context.Context, c *call, r *adminapi.RestartUpstreamRequest) (adminapi.Receipt, adminapi.Info, error) {
+	for again := 0; ; again++ {
+		u, err := a.enabledUpstream(ctx, "restart", r.Alias)
+		if err != nil {
+			return adminapi.Receipt{}, adminapi.Info{}, err
+		}
+		u.RestartRequests++
+		receipt, info, err := a.write(ctx, c, r.WriteOptions, r, &fsm.PutUpstream{Upstream: u, IfRevision: cmp.Or(r.IfMatch, u.Revision)})
+		if fault.Of(err) != fault.Precondition || r.IfMatch != 0 || again == maxConflictRetries {
+			return receipt, info, err
+		}
+	}
+}
+
+func (a *API) refreshUpstream(ctx context.Context, _ *call, r *adminapi.RefreshUpstreamRequest) (adminapi.Catalogue, adminapi.Info, error) {
+	var none adminapi.Catalogue
+	if err := rejectOptions(r.WriteOptions, true, true, idempotent); err != nil {
+		return none, adminapi.Info{}, err
+	}
+	if _, err := a.enabledUpstream(ctx, "refresh", r.Alias); err != nil {
+		return none, adminapi.Info{}, err
+	}
+	failure, err := a.c.Refresh(ctx, r.Alias)
+	if err != nil {
+		return none, adminapi.Info{}, err
+	}
+	view, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return none, info, err
+	}
+	defer view.Close()
+	edition, err := a.c.Catalogue.Current(ctx)
+	if err != nil {
+		return none, info, err
+	}
+	listed, err := catalogOf(view, edition, r.Alias)
+	listed = cmp.Or(listed, &none)
+	listed.Error = cmp.Or(failure, listed.Error)
+	return *listed, info, err
+}
+
+// enabledUpstream returns the latest record of an upstream, or an error if it is disabled.
+func (a *API) enabledUpstream(ctx context.Context, action, alias string) (record.Upstream, error) {
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return record.Upstream{}, err
+	}
+	defer view.Close()
+	u, err := view.Upstream(0, alias)
+	switch {
+	case fault.Of(err) == fault.NotFound:
+		err = fault.As(err).WithHint("to list the upstreams, run: mcpraft upstreams ls")
+	case err == nil && u.Disabled:
+		err = fault.New(fault.Conflict, "cannot %s upstream %s: it is disabled", action, alias).
+			WithHint("to start it, run: mcpraft upstreams enable %s", alias)
+	}
+	return u, err
+}

@@ -1,0 +1,52 @@
+package server
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/catalog"
+)
+
+// opRefresh requests a listing of an upstream from the leader (docs/format/peer.md). Operation
+// numbers are permanent.
+const opRefresh = raftnode.FirstOp + 59
+
+type (
+	refreshRequest struct {
+		Alias string `cbor:"1,keyasint"`
+	}
+
+	refreshResponse struct {
+		Failure string `cbor:"1,keyasint,omitempty"` // why the listing failed
+	}
+)
+
+// newRefresher returns a function that calls watchers.Refresh on the leader.
+func newRefresher(node *raftnode.Node, watchers *catalog.Watchers) func(ctx context.Context, alias string) (string, error) {
+	node.Handle(opRefresh, peer.HandlerOf(func(ctx context.Context, _ peer.From, q refreshRequest) (r refreshResponse, err error) {
+		r.Failure, err = watchers.Refresh(ctx, q.Alias)
+		return r, err
+	}))
+	return func(ctx context.Context, alias string) (_ string, err error) {
+		var r refreshResponse
+		switch leader, _, ok := node.Leader(); {
+		case !ok:
+			err = fault.New(fault.NoLeader, "cannot refresh upstream %s: the cluster has no leader", alias)
+		case leader == node.Status().Node:
+			r.Failure, err = watchers.Refresh(ctx, alias)
+		default:
+			r, err = peer.Ask[refreshResponse](ctx, node.Call, leader, opRefresh, refreshRequest{alias})
+			if fault.Of(err) == fault.Unsupported {
+				err = fault.New(fault.Unsupported, "cannot refresh upstream %s: the leader, %s, runs an older release", alias, leader).
+					WithHint("upgrade that node, or run: mcpraft cluster leader transfer --to %s", node.Status().Node)
+			}
+		}
+		if err != nil && (ctx.Err() != nil || fault.Of(err) == fault.Timeout) {
+			err = fault.New(fault.Timeout, "cannot refresh upstream %s: the listing did not finish in time, and continues in the background", alias).
+				WithHint("to see the result later, run: mcpraft upstreams show %s", alias)
+		}
+		return r.Failure, err
+	}
+}
