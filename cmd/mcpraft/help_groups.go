@@ -18,7 +18,7 @@ var helpGroups = []struct {
 	{"Operate the cluster:", []string{"cluster", "keys", "registry", "sessions"}},
 	{"Monitor and troubleshoot:", []string{"console", "debug", "doctor", "logs", "status", "top", "workers"}},
 	{"Back up and restore:", []string{"backup", "offline", "pitr", "snapshot"}},
-	{"Set up the CLI:", []string{"completion", "context", "version"}},
+	{"Set up the CLI:", []string{"completion", "context", "login", "logout", "version"}},
 }
 
 // groupCommands assigns the commands of root to helpGroups. The help command joins the last group.

@@ -124,14 +124,14 @@ func (t Target) Explain(err error) error {
 	case nobody && slices.Equal(t.Addresses, []string{DefaultAddr}):
 		e.Hint = "start a local cluster with mcpraft dev, or select a cluster with --addr, MCPRAFT_ADDR or a context"
 	case e.Kind == fault.Unauthenticated && t.Token == "":
-		e.Hint = "no token is configured for " + t.Addresses[0] + ": set MCPRAFT_TOKEN or save a context (mcpraft context add)"
+		e.Hint = "no token is configured for " + t.Addresses[0] + ": set MCPRAFT_TOKEN or run mcpraft login"
 	case e.Kind == fault.Unauthenticated && t.TokenFrom != "":
 		e.Hint = "the token comes from " + t.TokenFrom + "; replace it with a valid token"
 		if t.Context != "" {
 			e.Hint += fmt.Sprintf(", or remove it to use the token of context %q", t.Context)
 		}
 	case e.Kind == fault.Unauthenticated && t.Context != "":
-		e.Hint = fmt.Sprintf("the token comes from context %q; save a valid token with mcpraft context add", t.Context)
+		e.Hint = fmt.Sprintf("the token comes from context %q; save a valid token with mcpraft login", t.Context)
 	}
 	return err
 }

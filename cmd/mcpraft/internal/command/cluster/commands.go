@@ -21,5 +21,7 @@ func Commands(a *cli.App) []*cobra.Command {
 		newLogsCommand(a),
 		newWorkersCommand(a),
 		newContextCommand(a),
+		newLoginCommand(a),
+		newLogoutCommand(a),
 	}
 }

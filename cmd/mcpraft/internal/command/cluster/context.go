@@ -138,8 +138,7 @@ func newContextUseCommand(a *cli.App) *cobra.Command {
 }
 
 func newContextAddCommand(a *cli.App) *cobra.Command {
-	var tokenFile, caFile string
-	var ports []string
+	var flags contextFlags
 	cmd := &cobra.Command{
 		Use:   "add NAME --addr HOST:PORT[,HOST:PORT…]",
 		Short: "Add or replace a context",
@@ -157,20 +156,9 @@ a load balancer, set its URL with --mcp.`,
 				return fault.New(fault.Invalid, "--addr is required").
 					WithHint("add --addr HOST:PORT with a node's admin API address; preferably list several nodes, separated by commas")
 			}
-			c := cli.SavedContext{Addresses: strings.Split(a.Flags.Addr, ","), Token: a.Flags.Token, MCP: ports}
-			if caFile != "" { // later commands may run in other directories
-				path, err := filepath.Abs(caFile)
-				if err != nil {
-					return err
-				}
-				c.CAFile = path
-			}
-			if tokenFile != "" {
-				token, err := a.ReadToken(tokenFile)
-				if err != nil {
-					return err
-				}
-				c.Token = token
+			c := cli.SavedContext{Addresses: strings.Split(a.Flags.Addr, ","), Token: a.Flags.Token}
+			if err := flags.apply(a, &c); err != nil {
+				return err
 			}
 			saved, err := a.LoadContexts()
 			if err != nil {
@@ -189,10 +177,36 @@ a load balancer, set its URL with --mcp.`,
 			})
 		},
 	}
-	cmd.Flags().StringVar(&tokenFile, "token-file", "", "`FILE` with the bearer token, - for standard input")
-	cmd.Flags().StringSliceVar(&ports, "mcp", nil, "base `URL` for MCP clients, such as a load balancer's URL (repeatable)")
-	cmd.Flags().StringVar(&caFile, "ca-file", "", "`FILE` with CA certificates to trust (for MCP ports, in addition to the system's); addresses without a scheme then use https")
+	flags.add(cmd)
 	return cmd
+}
+
+// contextFlags are the flags of the commands that save a context.
+type contextFlags struct {
+	tokenFile, caFile string
+	mcp               []string
+}
+
+func (f *contextFlags) add(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&f.tokenFile, "token-file", "", "`FILE` with the bearer token, - for standard input")
+	cmd.Flags().StringSliceVar(&f.mcp, "mcp", nil, "base `URL` for MCP clients, such as a load balancer's URL (repeatable)")
+	cmd.Flags().StringVar(&f.caFile, "ca-file", "", "`FILE` with CA certificates to trust (for MCP ports, in addition to the system's); addresses without a scheme then use https")
+}
+
+// apply sets the fields of c whose flags were given.
+func (f *contextFlags) apply(a *cli.App, c *cli.SavedContext) (err error) {
+	if f.mcp != nil {
+		c.MCP = f.mcp
+	}
+	if f.caFile != "" { // later commands may run in other directories
+		if c.CAFile, err = filepath.Abs(f.caFile); err != nil {
+			return err
+		}
+	}
+	if f.tokenFile != "" {
+		c.Token, err = a.ReadToken(f.tokenFile)
+	}
+	return err
 }
 
 func newContextRemoveCommand(a *cli.App) *cobra.Command {
