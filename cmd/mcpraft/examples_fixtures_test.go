@@ -42,10 +42,10 @@ var fixtures = []fixture{
 	// Names that examples use.
 	{match: `[ /',](demo)(?:\b|__)`, script: `mcpraft upstreams add demo http://$DEMO/mcp --wait 1m`},
 	{match: `( add)?[ /',](browser|crm|docs|files|legacy|search|tracker|wiki)(?:[ /',]|__|$)`, script: `[ "$1" ] || upstream $2`},
-	{match: `upstreams (?:set github|(?:logs|show) files)`, script: `mcpraft upstreams rm files; mcpraft upstreams add files -- npx; mcpraft upstreams add github --env LOG_LEVEL=info -- npx`},
+	{match: `upstreams (?:set github|(?:logs|restart|show) files)`, script: `mcpraft upstreams rm files; mcpraft upstreams add files -- npx; mcpraft upstreams add github --env LOG_LEVEL=info -- npx`},
 	{match: `virtual (?:put|show|rm)|[ /]support\b`, script: `upstream crm; upstream tracker; upstream wiki; mcpraft virtual put support --tools 'crm__*'`},
 	{match: `(?:credentials (?:show|rm)|--credential) (\w+)`, script: `mcpraft upstreams rm $1; mcpraft credentials add $1 --value-file key.txt`},
-	{match: `(?:token/|token (?:revoke|roles) )([\w-]+)`, script: `mcpraft token create $1 --role viewer`},
+	{match: `(?:token/|token (?:revoke|roles|rotate) )([\w-]+)`, script: `mcpraft token create $1 --role viewer`},
 	{match: `auth roles (?:show|rm) (crm-user)`, script: `upstream crm; mcpraft auth roles put $1 --on server/crm`},
 	{match: `auth revoke (.*)`, script: `eval "mcpraft auth grant $1"`},
 	{match: `auth unblock (\S+)`, script: `mcpraft auth block $1`},

@@ -178,11 +178,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	f.StringVar(&u.serverCA, "server-ca", "", "PEM `FILE` with the CA certificates to trust for the MCP server, instead of the system's; it is stored in the cluster")
 	u.keyPair.add(cmd)
 	f.StringArrayVar(&u.metadata, "meta", nil, "`KEY=VALUE` metadata to store with the upstream; repeatable")
-	wait := tryNonTerminal
-	if cli.IsTerminal(a.Stderr) {
-		wait = tryAtTerminal
-	}
-	cli.DurationVar(f, &u.wait, "wait", wait, "how long to wait for the server's first response; 0 does not wait")
+	addWaitFlag(a, cmd, &u.wait)
 	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(
 		[]string{record.TransportHTTP, record.TransportSSE, record.TransportTCP, record.TransportWebSocket, record.TransportStdio}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("protocol-version", cobra.FixedCompletions(
