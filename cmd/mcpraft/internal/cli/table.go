@@ -21,6 +21,8 @@ type layout struct {
 	sort      string   // column to sort by; a "-" prefix means descending
 	noHeaders bool
 	quiet     bool // only the first column, for use as command arguments
+
+	widths map[int]int // by column; nil unless tables continue each other
 }
 
 // isList reports whether cmd is a list command, based on its name.
@@ -41,6 +43,24 @@ func (a *App) AddLayout(cmd *cobra.Command) {
 	f.StringVar(&l.sort, "sort", "", "sort by this `COLUMN`; use -COLUMN for descending order")
 	f.BoolVar(&l.noHeaders, "no-headers", false, "omit the header row")
 	f.BoolVarP(&l.quiet, "quiet", "q", false, "print only names, one per line")
+}
+
+// ContinueTables makes each table continue the previous table: the header is printed once, and
+// columns never become narrower.
+func (a *App) ContinueTables() { a.Flags.layout.widths = make(map[int]int) }
+
+// pad widens the cells of rows to the widest cell of their column so far.
+func (l *layout) pad(header []string, rows [][]string) {
+	for _, row := range append([][]string{header}, rows...) {
+		for i := range len(row) - 1 {
+			l.widths[i] = max(l.widths[i], utf8.RuneCountInString(row[i]))
+		}
+	}
+	for _, row := range rows {
+		for i := range len(row) - 1 {
+			row[i] = fmt.Sprintf("%-*s", l.widths[i], cmp.Or(row[i], "-"))
+		}
+	}
 }
 
 // check rejects layout flags for formats other than table.
@@ -169,6 +189,10 @@ func (p *Page) Table(header []string, rows [][]string) {
 		}
 		if width = len(header); header == nil && len(rows) > 0 {
 			width = len(rows[0])
+		}
+		if p.layout.widths != nil {
+			p.layout.pad(header, rows)
+			p.layout.noHeaders = true
 		}
 	}
 	if p.Width > 0 {

@@ -93,20 +93,27 @@ func newAuditListCommand(a *cli.App) *cobra.Command {
 	var flags auditFlags
 	var limit uint64
 	var after string
-	var oldest bool
+	var oldest, follow bool
 	cmd := &cobra.Command{
 		Use:   "ls",
 		Short: "List audit events, latest first",
 		Long: `List audit events, latest first. Events whose IDs start with s- are configuration changes. To see
-the values before and after a change, run mcpraft audit show ID.`,
+the values before and after a change, run mcpraft audit show ID.
+
+With --follow, print new events as they arrive, oldest first, until interrupted. Add --since to
+include earlier events. With -o json, each event is one line.`,
 		Example: `  mcpraft audit ls --since 1h --user corp#alice
   mcpraft audit ls --on upstream/crm --action '*.remove'
-  mcpraft audit ls --outcome refused`,
+  mcpraft audit ls --outcome refused
+  mcpraft audit ls --follow --since 1h -o json`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			filter, err := flags.filter()
 			if err != nil {
 				return err
+			}
+			if follow {
+				return followAudit(a, cmd, filter)
 			}
 			if limit == 0 || limit > adminapi.MaxAuditRows {
 				return fault.New(fault.Invalid, "invalid --limit %d: must be between 1 and %d", limit, adminapi.MaxAuditRows).WithHint("to get all events, run mcpraft audit export")
@@ -139,6 +146,7 @@ the values before and after a change, run mcpraft audit show ID.`,
 	cmd.Flags().Uint64Var(&limit, "limit", 100, "maximum number of events to list")
 	cmd.Flags().StringVar(&after, "after", "", "continue after this `CURSOR` from the previous page")
 	cmd.Flags().BoolVar(&oldest, "oldest", false, "list the oldest events first")
+	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "print new events as they arrive")
 	return cmd
 }
 
