@@ -23,6 +23,8 @@ const module = "github.com/mcpraft/mcpraft"
 // floors is the layer table of docs/internals/packages.md: a package imports only
 // from lower layers. Direct imports count.
 var floors = map[string]int{
+	"internal/confine":    0,
+	"internal/egress":     0,
 	"internal/failpoint":  0,
 	"internal/fault":      0,
 	"internal/frame":      0,
@@ -155,6 +157,7 @@ var homes = []struct {
 	{"golang.org/x/crypto/chacha20poly1305", nil, []string{"internal/seal"}},
 	{"crypto/hpke", nil, []string{"internal/seal"}},
 	{"github.com/ebitengine/purego", nil, []string{"cmd/mcpraft-pkcs11"}},
+	{"github.com/landlock-lsm/go-landlock", nil, []string{"internal/confine"}},
 	{"github.com/shirou/gopsutil", nil, []string{"internal/machine"}},
 	{"go.opentelemetry.io", nil, []string{"internal/trace", "server/sink"}}, // the messages of traces and of logs
 	{"github.com/minio/minio-go", nil, []string{"internal/blob"}},

@@ -1,0 +1,142 @@
+package confine
+
+import (
+	"cmp"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// privateDirs manages the directories that belong to one command or one process:
+//
+//	home/NAME   the home directory of a command
+//	tmp/NUMBER  a directory that is removed when its process exits
+type privateDirs struct {
+	root  string
+	clean sync.Once // removes the temporary directories of a node that was killed
+}
+
+// prepare creates the private directories that s needs, and points cmd at them.
+func (d *privateDirs) prepare(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) {
+	switch s.Plan.Level {
+	case Shield:
+		err = d.replaceUnusable(s, cmd.Env, p)
+	case Strict:
+		if s.temp, err = d.temporary(s); err == nil {
+			s.home, err = d.home(s, p.Home)
+		}
+		cmd.Dir = cmp.Or(cmd.Dir, s.home)
+	}
+	if s.temp != "" {
+		cmd.Env = append(cmd.Env, "TMPDIR="+s.temp)
+	}
+	if s.home != "" {
+		cmd.Env = append(slices.DeleteFunc(cmd.Env, namesHomeDir), "HOME="+s.home)
+	}
+	cmd.Dir = cmp.Or(cmd.Dir, "/")
+	return err
+}
+
+// replaceUnusable creates a private directory for each directory in env that a program could not
+// work in under Shield.
+func (d *privateDirs) replaceUnusable(s *Sandbox, env []string, p *Policy) (err error) {
+	fixed := newExclusion(p.Protected.Secret, p.Protected.modifiable())
+	if temp, _ := resolve(cmp.Or(variable(env, "TMPDIR"), "/tmp")); fixed.covers(temp) {
+		s.temp, err = d.temporary(s)
+	} else if fixed.parents[temp] {
+		// Stay in the same place: socket paths are limited to 107 bytes, and Chromium needs 45.
+		if s.temp, err = os.MkdirTemp(temp, "mcpraft-"); err == nil {
+			s.remove = append(s.remove, s.temp)
+		} else {
+			s.temp, err = d.temporary(s)
+		}
+	}
+	if err != nil || !filepath.IsAbs(variable(env, "HOME")) {
+		return err
+	}
+	if home, _ := resolve(variable(env, "HOME")); fixed.covers(home) {
+		s.home, err = d.home(s, p.Home)
+	} else if fixed.parents[home] && home != "/" {
+		createCacheDirs(home)
+	}
+	return err
+}
+
+// createCacheDirs creates the directories that package managers and browsers would create on first
+// use. It ignores errors, because the program would have failed in the same way.
+func createCacheDirs(home string) {
+	for _, dir := range []string{".cache", ".config", ".local/share", ".local/state", ".npm"} {
+		_ = os.MkdirAll(filepath.Join(home, dir), 0o700)
+	}
+}
+
+// namesHomeDir reports whether a variable points into the home directory of the node's user.
+func namesHomeDir(variable string) bool {
+	name, _, _ := strings.Cut(variable, "=")
+	return name == "XDG_RUNTIME_DIR" || strings.HasPrefix(name, "XDG_") && strings.HasSuffix(name, "_HOME")
+}
+
+func (d *privateDirs) home(s *Sandbox, name string) (string, error) {
+	if name == "" {
+		return d.temporary(s)
+	}
+	return createResolved(filepath.Join(d.root, "home", name))
+}
+
+// temporary creates a directory that s.Close removes.
+func (d *privateDirs) temporary(s *Sandbox) (string, error) {
+	parent := filepath.Join(d.root, "tmp")
+	d.clean.Do(func() { removeAll(parent) })
+	parent, err := createResolved(parent)
+	if err != nil {
+		return "", err
+	}
+	dir, err := os.MkdirTemp(parent, "") // a short name leaves room for socket paths
+	if err == nil {
+		s.remove = append(s.remove, dir)
+	}
+	return dir, err
+}
+
+// createResolved creates dir and returns its path without symbolic links.
+func createResolved(dir string) (string, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(dir)
+}
+
+// removeAll removes dir, including read-only subdirectories such as those of Go's module cache.
+// Anything that remains is removed after the node's next start.
+func removeAll(dir string) {
+	if os.RemoveAll(dir) == nil {
+		return
+	}
+	_ = os.Chmod(dir, 0o700)
+	root, err := os.OpenRoot(dir) // the program chose the contents, so links must not lead outside
+	if err != nil {
+		return
+	}
+	defer root.Close()
+	_ = fs.WalkDir(root.FS(), ".", func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() {
+			_ = root.Chmod(path, 0o700)
+		}
+		return nil
+	})
+	_ = os.RemoveAll(dir)
+}
+
+// variable returns the value of the last entry for name in env.
+func variable(env []string, name string) string {
+	for _, pair := range slices.Backward(env) {
+		if value, ok := strings.CutPrefix(pair, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}

@@ -1,0 +1,113 @@
+package confine
+
+import (
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxLinks is the number of symbolic links that the kernel follows in one path.
+const maxLinks = 40
+
+// An exclusion is a set of paths that a ruleset must not cover. Its paths contain no symbolic links.
+type exclusion struct {
+	paths map[string]bool
+
+	// parents holds every directory that the kernel searches to resolve one of the paths. That
+	// includes the directories of symbolic links: a program that could replace a link could make
+	// the node read another file.
+	parents map[string]bool
+}
+
+func newExclusion(lists ...[]string) *exclusion {
+	e := &exclusion{paths: make(map[string]bool), parents: make(map[string]bool)}
+	for _, path := range slices.Concat(lists...) {
+		target, parents := resolve(path)
+		if target == "" {
+			continue
+		}
+		e.paths[target] = true
+		for _, dir := range parents {
+			e.parents[dir] = true
+		}
+	}
+	return e
+}
+
+// resolve returns the path that path leads to, and the directories that were searched for it. If a
+// component cannot be found, the result ends with that component, so that it cannot be created.
+//
+// It returns "" for a device or a path in /proc, such as /dev/stdout. These hold no data, and
+// excluding a path in /proc would hide every process that starts later from itself.
+func resolve(path string) (target string, parents []string) {
+	target = "/"
+	rest := strings.Split(path, "/")
+	for links := 0; len(rest) > 0; {
+		name := rest[0]
+		if rest = rest[1:]; name == "" || name == "." {
+			continue
+		}
+		dir := target
+		if target = filepath.Join(dir, name); target == "/proc" {
+			return "", nil
+		}
+		parents = append(parents, dir)
+		info, err := os.Lstat(target)
+		if err != nil {
+			break
+		}
+		if info.Mode()&fs.ModeCharDevice != 0 {
+			return "", nil
+		}
+		if info.Mode()&fs.ModeSymlink == 0 {
+			continue
+		}
+		link, err := os.Readlink(target)
+		if links++; err != nil || links > maxLinks {
+			break
+		}
+		if target = dir; filepath.IsAbs(link) {
+			target = "/"
+		}
+		rest = append(strings.Split(link, "/"), rest...)
+	}
+	return target, parents
+}
+
+// modifiable returns the read-only paths that this process's user could change or replace. The
+// others need no rules, which saves listing large directories such as /usr/bin.
+func (p *Protected) modifiable() (paths []string) {
+	canChange := func(path string) bool {
+		var st unix.Stat_t
+		return unix.Access(path, unix.W_OK) == nil || unix.Stat(path, &st) == nil && int(st.Uid) == os.Geteuid()
+	}
+	for _, path := range p.ReadOnly {
+		if target, parents := resolve(path); canChange(target) || slices.ContainsFunc(parents, canChange) {
+			paths = append(paths, path)
+		}
+	}
+	return paths
+}
+
+// covers reports whether path, which must be resolved, is excluded or is below an excluded path.
+func (e *exclusion) covers(path string) bool {
+	for ; !e.paths[path]; path = filepath.Dir(path) {
+		if path == filepath.Dir(path) {
+			return false
+		}
+	}
+	return true
+}
+
+// writableParents returns the parents that are not excluded themselves and that this process can
+// write to.
+func (e *exclusion) writableParents() []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(e.parents)), func(dir string) bool {
+		return e.covers(dir) || unix.Access(dir, unix.W_OK) != nil
+	})
+}

@@ -1,0 +1,90 @@
+package confine
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// Landlock ABI versions that introduced the features that this package uses.
+const (
+	abiMin         = 2 // Linux 5.19: renames between directories, which package managers need
+	abiTruncate    = 3 // Linux 6.2
+	abiTCP         = 4 // Linux 6.7
+	abiIoctl       = 5 // Linux 6.10
+	abiScopes      = 6 // Linux 6.12: signals and abstract Unix sockets
+	abiUnixSockets = 9
+)
+
+// Support describes what a machine can enforce.
+type Support struct {
+	ABI     int    // Landlock ABI version; 0 if no sandbox can be enforced
+	Problem string // why ABI is 0
+
+	NamespaceProblem string // why network namespaces are unavailable; "" if they are available
+}
+
+// A Plan describes how a machine runs a policy.
+type Plan struct {
+	Level    Level    // the level that is applied
+	Enforced Level    // the highest level whose restrictions all hold
+	Gaps     []string // why Enforced is lower than the policy's level
+
+	// FixedDirs lists the directories in which the program cannot create files only because they
+	// contain protected paths.
+	FixedDirs []string
+
+	abi       int
+	network   Network
+	namespace bool // the program gets a new network namespace
+}
+
+// plan returns the plan for p, or an error if p must not run on this machine.
+func (s Support) plan(p *Policy) (Plan, error) {
+	switch {
+	case s.ABI < abiMin && p.Optional:
+		return Plan{Level: Off, Enforced: Off, Gaps: []string{s.Problem}}, nil
+	case s.ABI < abiMin:
+		return Plan{}, fmt.Errorf("cannot enforce sandbox level %s: %s; to run without a sandbox, set sandbox.level: off", p.Level, s.Problem)
+	}
+	plan := Plan{Level: p.Level, Enforced: p.Level, abi: s.ABI, network: AnyNetwork}
+	if p.Level == Strict {
+		plan.network = p.Network
+		plan.namespace = plan.proxied() && s.NamespaceProblem == ""
+	}
+	if plan.proxied() && !plan.namespace && s.ABI < abiTCP {
+		return Plan{}, fmt.Errorf("cannot restrict network hosts: that needs network namespaces (%s) or Linux 6.7; set sandbox.network to none or any", s.NamespaceProblem)
+	}
+	if plan.network == Proxied && !plan.namespace {
+		plan.weaken(Shield, "the program can reach the proxy's port number on any host, because "+s.NamespaceProblem)
+	}
+	if s.ABI < abiScopes {
+		plan.weaken(Off, fmt.Sprintf("the program can signal the node, because the kernel has Landlock ABI %d and blocking signals needs ABI 6 (Linux 6.12)", s.ABI))
+	}
+	if len(plan.Gaps) > 0 && !p.Optional && !p.AllowPartial {
+		return Plan{}, errors.New("cannot fully enforce sandbox level " + string(p.Level) + ": " + strings.Join(plan.Gaps, "; ") + "; to accept that, set sandbox.allow_partial: true")
+	}
+	if plan.network == Observed {
+		plan.weaken(Shield, "network_mode is observe, which allows all hosts")
+	}
+	return plan, nil
+}
+
+// weaken records a gap that leaves at most the given level intact.
+func (p *Plan) weaken(to Level, gap string) {
+	p.Gaps = append(p.Gaps, gap)
+	if p.Enforced != Off {
+		p.Enforced = to
+	}
+}
+
+func (p *Plan) proxied() bool { return p.network == Proxied || p.network == Observed }
+
+// Detail describes the plan's gaps and side effects in one line. It returns "" if there are none.
+func (p *Plan) Detail() string {
+	parts := p.Gaps[:len(p.Gaps):len(p.Gaps)]
+	if len(p.FixedDirs) > 0 {
+		parts = append(parts, "cannot create files directly in "+strings.Join(p.FixedDirs, ", "))
+	}
+	return strings.Join(parts, "; ")
+}

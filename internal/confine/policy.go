@@ -1,0 +1,87 @@
+package confine
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+	"slices"
+)
+
+// A Level is the strength of a sandbox.
+type Level string
+
+// Levels, from weakest to strongest. The empty Level means Off.
+const (
+	Off    Level = "off"
+	Shield Level = "shield" // everything is allowed except access to the node
+	Strict Level = "strict" // only the system directories and the policy's grants are allowed
+)
+
+// A Network is the kind of network access that a strict policy allows.
+type Network uint8
+
+// Kinds of network access.
+const (
+	NoNetwork Network = iota
+	Proxied           // only through the listener in Sandbox.Proxy
+	Observed          // like Proxied, but the proxy allows all hosts
+	AnyNetwork
+)
+
+// A Policy describes the sandbox of one program. The zero value means no sandbox.
+type Policy struct {
+	Level        Level
+	Optional     bool // run with whatever the machine can enforce, even nothing
+	AllowPartial bool // run even if the machine cannot enforce every restriction
+	Protected    Protected
+
+	// The remaining fields apply only to Strict.
+	Read, Write []string // files and directories; Write implies Read
+	Network     Network
+	Home        string // name of the home directory, which persists; "" means a temporary one
+}
+
+// Protected lists the paths that no policy can grant. They need not exist.
+type Protected struct {
+	Secret   []string // cannot be read or written
+	ReadOnly []string
+}
+
+// Validate returns all errors in p that do not depend on the machine.
+func (p *Policy) Validate() error {
+	var errs []error
+	if !slices.Contains([]Level{"", Off, Shield, Strict}, p.Level) {
+		errs = append(errs, fmt.Errorf("invalid sandbox level %q: must be off, shield or strict", p.Level))
+	}
+	for _, path := range slices.Concat(p.Read, p.Write) {
+		switch clean := filepath.Clean(path); {
+		case !filepath.IsAbs(path):
+			errs = append(errs, fmt.Errorf("invalid sandbox path %q: must be an absolute path", path))
+		case clean == "/":
+			errs = append(errs, fmt.Errorf("invalid sandbox path %q: it grants every file; list the directories that the program needs, or use level shield", path))
+		case clean != path && clean+"/" != path:
+			errs = append(errs, fmt.Errorf("invalid sandbox path %q: must not contain ., .. or //; write %s", path, clean))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// checkGrants returns an error if a granted path is unusable on this machine. It rejects symbolic
+// links, because a program that can replace a link would choose its own grants at the next start.
+func (p *Policy) checkGrants(secret *exclusion) error {
+	for _, path := range slices.Concat(p.Read, p.Write) {
+		target, err := filepath.EvalSymlinks(path)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			return fmt.Errorf("cannot grant %s: it does not exist; create it, or remove it from the policy", path)
+		case err != nil:
+			return fmt.Errorf("cannot grant %s: %w", path, err)
+		case target != filepath.Clean(path):
+			return fmt.Errorf("cannot grant %s: it is a symbolic link, or is below one; list its target, %s", path, target)
+		case secret.covers(target):
+			return fmt.Errorf("cannot grant %s: it holds the node's data or secrets; move the program's files elsewhere", path)
+		}
+	}
+	return nil
+}
