@@ -30,6 +30,10 @@ const BackendsSince = 2
 // CookiesSince is the cluster version from which session records store the cookies of upstream sessions.
 const CookiesSince = 3
 
+// SandboxesSince is the cluster version from which members report their sandboxes, and upstreams can
+// require one.
+const SandboxesSince = 3
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -88,6 +92,14 @@ var Newers = []Newer{
 	{3, "a pool size or overflow above 1024", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && max(c.Upstream.Pool.Size, c.Upstream.Pool.MaxOverflow) > record.SmallPool
+	}},
+	{SandboxesSince, "an upstream that requires a sandbox", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && c.Upstream.RequireSandbox != ""
+	}},
+	{SandboxesSince, "a member that reports its sandboxes", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutMember)
+		return ok && len(c.Member.Sandboxes) > 0
 	}},
 	{3, "a client certificate", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutCredential)

@@ -21,6 +21,9 @@ func (n *Node) announce(ctx context.Context) {
 	for {
 		moved := n.moved.wait()
 		pause := announceInterval
+		if n.cfg.Sandboxes != nil && n.ClusterVersion() < fsm.SandboxesSince && len(n.cfg.Sandboxes()) > 0 {
+			pause = announceRetry // report them soon after the version rises
+		}
 		if !n.isMember() {
 			pause = announceRetry
 		} else if err := n.announceOnce(ctx); err != nil {
@@ -102,22 +105,27 @@ func (n *Node) handleProducerRejection(id record.ID) {
 // memberRecord returns the member record that describes this process.
 func (n *Node) memberRecord() record.Member {
 	id := n.ident.get()
-	return record.Member{
+	m := record.Member{
 		Node: id.Node, Disk: id.Disk, Process: n.ident.process,
 		PeerAddr: n.cfg.PeerAddr, AdminAddr: n.cfg.AdminAddr, MCPAddr: n.cfg.MCPAddr,
 		Binary: n.cfg.Binary, Supports: n.cfg.supports, Commands: n.cfg.Commands(),
 	}
+	if n.cfg.Sandboxes != nil && n.ClusterVersion() >= fsm.SandboxesSince {
+		m.Sandboxes = n.cfg.Sandboxes()
+	}
+	return m
 }
 
 // Announce schedules a refresh of this node's member record. Call it when the result of
-// Config.Commands changes. It does not block.
+// Config.Commands or Config.Sandboxes changes. It does not block.
 func (n *Node) Announce() { n.moved.fire() }
 
 // same reports whether a and b are equal, ignoring the fields that the state machine sets.
 func same(a, b record.Member) bool {
 	return a.Node == b.Node && a.Disk == b.Disk && a.Process == b.Process &&
 		a.PeerAddr == b.PeerAddr && a.AdminAddr == b.AdminAddr && a.MCPAddr == b.MCPAddr &&
-		a.Binary == b.Binary && a.Supports == b.Supports && slices.Equal(a.Commands, b.Commands)
+		a.Binary == b.Binary && a.Supports == b.Supports && slices.Equal(a.Commands, b.Commands) &&
+		slices.Equal(a.Sandboxes, b.Sandboxes)
 }
 
 // member returns the node's member record from the local state.

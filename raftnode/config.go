@@ -68,6 +68,7 @@ type Config struct {
 	MCPAddr     string                                                   // advertised host:port of the MCP listener; may be empty
 	Binary      string                                                   // human-readable version of the binary
 	Commands    func() []string                                          // returns the sorted, advertised names of commands this node can run; nil means none
+	Sandboxes   func() []record.Sandbox                                  // returns record.Member.Sandboxes; nil means none
 
 	BootstrapExpect int      // number of empty nodes that form a new cluster; 0 means join only
 	Join            []string // peer addresses (host:port): the nodes of a new cluster, or any members of an existing one

@@ -2,32 +2,47 @@ package server
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+	"unicode"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/process"
 )
 
-// commandsEvery is the polling interval for a node's commands.
-const commandsEvery = time.Second
+// commandPollInterval is the polling interval for a node's commands.
+const commandPollInterval = time.Second
 
-// commands tracks the commands that this node can run as stdio upstreams. Their names are announced
-// to the other nodes.
+// commands tracks the commands that this node can run as stdio upstreams. Their names and sandboxes
+// are announced to the other nodes.
 type commands struct {
+	plan func(*process.Command) (confine.Plan, error)
+	log  *slog.Logger
+
 	mu     sync.Mutex // guards source
 	source func() map[string]process.Command
-	known  atomic.Pointer[[]string] // names at the last poll
+	last   atomic.Pointer[commandOffer]
 }
 
-func newCommands(source func() map[string]process.Command) *commands {
+// A commandOffer is the result of one poll. Both lists are sorted by name.
+type commandOffer struct {
+	names     []string         // excludes the commands whose sandbox this node cannot enforce
+	sandboxes []record.Sandbox // excludes the commands that are configured to run without one
+}
+
+func newCommands(source func() map[string]process.Command, runner *process.Runner, log *slog.Logger) *commands {
 	if source == nil {
 		source = func() map[string]process.Command { return nil }
 	}
-	c := &commands{source: source}
-	c.look()
+	c := &commands{source: source, plan: runner.Plan, log: log}
+	c.last.Store(new(commandOffer))
+	c.poll()
 	return c
 }
 
@@ -37,14 +52,51 @@ func (c *commands) all() map[string]process.Command {
 	return c.source()
 }
 
-// look polls the command names and reports whether they changed.
-func (c *commands) look() (changed bool) {
-	now := slices.Sorted(maps.Keys(c.all()))
-	before := c.known.Swap(&now)
-	return before == nil || !slices.Equal(*before, now)
+// poll updates the offer and reports whether it changed.
+func (c *commands) poll() (changed bool) {
+	all, before, now := c.all(), c.last.Load(), new(commandOffer)
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		s := c.sandboxOf(name, all[name])
+		if s.Level != "" {
+			now.names = append(now.names, name)
+		}
+		if s.Level == record.SandboxOff && s.Detail == "" {
+			continue
+		}
+		now.sandboxes = append(now.sandboxes, s)
+		switch {
+		case slices.Contains(before.sandboxes, s):
+		case s.Level == "":
+			c.log.Warn("this node cannot run a command", "command", name, "reason", s.Detail)
+		case s.Enforced == record.SandboxOff:
+			c.log.Warn("a command's sandbox is not fully enforced", "command", name, "sandbox", s.Level, "reason", s.Detail)
+		}
+	}
+	c.last.Store(now)
+	return !slices.Equal(before.names, now.names) || !slices.Equal(before.sandboxes, now.sandboxes)
 }
 
-func (c *commands) names() []string { return *c.known.Load() }
+// sandboxOf returns how this node would run command now.
+func (c *commands) sandboxOf(name string, command process.Command) record.Sandbox {
+	plan, err := c.plan(&command)
+	if err != nil {
+		return record.Sandbox{Command: name, Detail: sandboxDetail(err.Error())}
+	}
+	return record.Sandbox{Command: name, Level: string(plan.Level), Enforced: string(plan.Enforced), Detail: sandboxDetail(plan.Detail())}
+}
+
+// sandboxDetail makes text, which can contain paths, valid for a member record.
+func sandboxDetail(text string) string {
+	text = strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), unicode.IsControl), " ")
+	if len(text) > record.MaxSandboxDetail {
+		text = strings.ToValidUTF8(text[:record.MaxSandboxDetail-len("…")], "") + "…"
+	}
+	return text
+}
+
+func (c *commands) names() []string { return c.last.Load().names }
+
+func (c *commands) sandboxes() []record.Sandbox { return c.last.Load().sandboxes }
 
 // get returns the current definition of a command without waiting for a poll. If an operator
 // changes a command and then its upstream, the new process thus runs the new command.
@@ -53,14 +105,14 @@ func (c *commands) get(name string) (process.Command, bool) {
 	return command, ok
 }
 
-// watch calls changed whenever the command names change, until ctx is done.
+// watch calls changed whenever the offer changes, until ctx is done.
 func (c *commands) watch(ctx context.Context, changed func()) error {
-	tick := time.NewTicker(commandsEvery)
+	tick := time.NewTicker(commandPollInterval)
 	defer tick.Stop()
 	for {
 		select {
 		case <-tick.C:
-			if c.look() {
+			if c.poll() {
 				changed()
 			}
 		case <-ctx.Done():

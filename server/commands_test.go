@@ -1,6 +1,7 @@
 package server
 
 import (
+	"log/slog"
 	"slices"
 	"testing"
 
@@ -11,7 +12,7 @@ import (
 
 func TestAProcessIsOfTheCommandAsItIsWhenItStarts(t *testing.T) {
 	path := "old"
-	c := newCommands(func() map[string]process.Command { return map[string]process.Command{"files": {Path: path}} })
+	c := newCommands(func() map[string]process.Command { return map[string]process.Command{"files": {Path: path}} }, process.NewRunner(process.Config{}), slog.New(slog.DiscardHandler))
 	path = "new"
 	if command, ok := c.get("files"); !ok || command.Path != "new" {
 		t.Errorf("the command is %+v, %t before the next look", command, ok)

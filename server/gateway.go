@@ -47,6 +47,8 @@ type Gateway struct {
 	// called every second and should be fast if nothing has changed. If nil, there are no commands.
 	Commands func() map[string]process.Command
 	Reaper   []string // argv of a program that runs process.Reap
+
+	SandboxDir string // holds the private directories of sandboxed commands; required if there are any
 }
 
 // Validate reports all errors in g.
@@ -103,7 +105,6 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Actor:   self,
 		Logger:  s.log,
 	})
-	s.processes = process.NewRunner(process.Config{Reaper: g.Reaper, Logger: s.log})
 	s.upstreams = upstream.New(upstream.Config{
 		Children: upstream.Children{
 			Self:    s.c.Node.Node,
@@ -113,6 +114,9 @@ func (s *Server) buildGateway(self record.Principal) error {
 			Others:  s.sessions.OtherNodes,
 			Runner:  s.processes,
 			Command: s.commands.get,
+			Denied: func(alias string, user record.Principal, h upstream.HostUse) {
+				s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
+			},
 
 			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.ConnectionsSince },
 		},

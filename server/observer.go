@@ -29,6 +29,7 @@ func (s *Server) Status() adminapi.Status {
 		Process:     node.Process.String(),
 		Alarms:      alarmTexts(node.Alarms),
 		Protection:  s.custody.Protection(),
+		Sandbox:     s.sandboxStatus(),
 		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),
 	}

@@ -122,8 +122,10 @@ func New(ctx context.Context, c Config) (*Server, error) {
 		policyLoaded: make(chan struct{}),
 	}
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	s.commands = newCommands(c.Gateway.Commands)
-	c.Node.Commands = s.commands.names
+	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, AllowPrivate: c.Gateway.AllowPrivate, Logger: s.log})
+	s.commands = newCommands(c.Gateway.Commands, s.processes, s.log)
+	s.registerSandboxMetrics()
+	c.Node.Commands, c.Node.Sandboxes = s.commands.names, s.commands.sandboxes
 	c.Node.Fatal = s.fatal
 	c.Node.Waiting = (&waitingStart{c: &s.c}).setReason
 	var built atomic.Bool

@@ -106,6 +106,17 @@ tests:
         eval_time: 2h
         exp_samples: [{labels: 'ALERTS{alertname="McpraftDiskFills", alertstate="firing", instance="node-1"}', value: 1}]
 
+  - name: McpraftSandboxUnenforced
+    interval: 1m
+    input_series:
+      - {series: 'mcpraft_sandbox_unenforced_commands{instance="node-1"}', values: 2x20}
+      - {series: 'mcpraft_sandbox_unenforced_commands{instance="node-2"}', values: 0x20}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 14m}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 15m
+        exp_samples: [{labels: 'ALERTS{alertname="McpraftSandboxUnenforced", alertstate="firing", instance="node-1"}', value: 1}]
+
   - name: McpraftUpstreamDown uses the view of the leader or of the stdio server's node, because other views can be stale
     interval: 1m
     input_series:

@@ -180,9 +180,23 @@ upstreams:
     #   command: /usr/local/bin/mcp-server-filesystem
     #   args: [/srv/files]
     #   memory_limit: 512MiB
+    #   sandbox: {level: strict, write: [/srv/files]}
   # File with additional commands, in the same format as commands. It is reloaded when
   # it changes and does not have to exist. Must not be writable by other users.
   command_file: ""
+  # Sandbox settings for all commands. The sandbox requires Linux 5.19 or later.
+  sandbox:
+    # Level for commands that set none. auto: shield, as far as the kernel can enforce
+    # it; mcpraft status reports any gaps. Other values apply as if each command had set
+    # them.
+    default: auto
+    # Additional files and directories that no sandboxed program can read or write, as
+    # absolute paths. The data directory, the configuration, and the secrets that it
+    # names are always protected.
+    protect: []
+    # Absolute path of the directory that holds the private home and temporary
+    # directories of sandboxed programs. Empty: sandbox, in the data directory.
+    dir: ""
 
 # Response cache of this node. Upstreams declare which results are cacheable; use
 # mcpraft upstreams cache to add rules.

@@ -24,6 +24,10 @@ type Member struct {
 	Revision  uint64  `cbor:"10,keyasint,omitempty"` // set when applied
 
 	Commands []string `cbor:"11,keyasint,omitempty"` // sorted names of the commands that it can run as stdio upstreams
+
+	// Sandboxes describes the node's commands, sorted by name. It includes the commands whose policy
+	// the node cannot enforce, and omits those that are configured to run without a sandbox.
+	Sandboxes []Sandbox `cbor:"12,keyasint,omitempty"`
 }
 
 // MaxCommands is the maximum number of commands that a node can offer.
@@ -60,6 +64,7 @@ func (m *Member) Validate() error {
 	for _, name := range m.Commands {
 		p.reference("commands", name)
 	}
+	m.validateSandboxes(&p)
 	return p.err()
 }
 

@@ -86,7 +86,12 @@ func samples() map[string]any {
 			ProtocolVersion: "2025-11-25", HostHeader: "localhost:8000", ServerName: "crm.internal", ServerCA: "PEM", ClientCredential: "cert-crm",
 		},
 		"upstream-restarted": &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, RestartRequests: 2},
-		"upstream-pinned":    &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, Pin: PinChanges},
+		"upstream-sandboxed": &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, RequireSandbox: SandboxStrict},
+		"member-sandboxes": &Member{
+			Node: "node-1", Disk: ID{1}, Process: ID{2}, PeerAddr: "10.0.0.1:7442", Supports: 3, Commands: []string{"files"},
+			Sandboxes: []Sandbox{{Command: "files", Level: SandboxStrict, Enforced: SandboxShield, Detail: "no namespaces"}},
+		},
+		"upstream-pinned": &Upstream{Alias: "files", Transport: TransportStdio, Command: "mcp-files", Created: 1 << 40, Updated: 2 << 40, Revision: 6, Pin: PinChanges},
 		"review": &Review{
 			Alias: "files", Seen: &Seen{Key: SeenKey, Generation: 4, Pages: 2}, Approved: [][]byte{bytes.Repeat([]byte{0xab}, SliceDigestBytes)},
 			Rejected: [][]byte{bytes.Repeat([]byte{0xcd}, SliceDigestBytes)}, By: alice, At: 2 << 40, Revision: 6,
@@ -217,6 +222,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if strings.HasPrefix(name, "upstream") && (name == "upstream-restarted" || field.Name == "RestartRequests") {
 				skip = (name == "upstream-restarted") != (field.Name == "RestartRequests")
+			}
+			if sandbox := field.Name == "RequireSandbox" || field.Name == "Sandboxes"; sandbox || strings.Contains(name, "-sandbox") {
+				skip = strings.Contains(name, "-sandbox") != sandbox
 			}
 			if name == "token" || name == "token-roles" { // as it was released, and with what it has got since
 				skip = (name == "token") == (field.Name == "Roles")

@@ -88,7 +88,10 @@ func awsClient(proxy func(*http.Request) (*url.URL, error)) *http.Client {
 }
 
 // hasSharedFile reports whether the user has an AWS credentials or config file.
-func hasSharedFile() bool {
+func hasSharedFile() bool { return len(sharedFiles()) > 0 }
+
+// sharedFiles returns the user's AWS credentials and config files, if they exist.
+func sharedFiles() (paths []string) {
 	home, _ := os.UserHomeDir()
 	for variable, name := range map[string]string{"AWS_SHARED_CREDENTIALS_FILE": "credentials", "AWS_CONFIG_FILE": "config"} {
 		path := os.Getenv(variable)
@@ -96,8 +99,14 @@ func hasSharedFile() bool {
 			path = filepath.Join(home, ".aws", name)
 		}
 		if _, err := os.Stat(path); path != "" && err == nil {
-			return true
+			paths = append(paths, path)
 		}
 	}
-	return false
+	return paths
+}
+
+// CredentialFiles returns the files from which a bucket without key files can get its credentials.
+// The list can include empty strings.
+func CredentialFiles() []string {
+	return append(sharedFiles(), os.Getenv("AWS_WEB_IDENTITY_TOKEN_FILE"), os.Getenv("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"))
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/internal/egress"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 )
 
@@ -23,7 +25,7 @@ const maxEnvFile = 64 << 10
 type Command struct {
 	Path string   // absolute path, or a name to look up in PATH
 	Args []string // excluding the program name
-	Dir  string   // absolute working directory; "" means the file system root
+	Dir  string   // absolute working directory; "" means the root, or the home of a strict sandbox
 	Env  []string // KEY=VALUE
 	Pass []string // names of variables to inherit, in addition to a few safe defaults
 
@@ -34,6 +36,12 @@ type Command struct {
 	// MemoryLimit is the maximum total resident memory of the process group, in bytes. The group is
 	// killed if it exceeds the limit. 0 means no limit. Linux only.
 	MemoryLimit int64
+
+	Sandbox confine.Policy
+	Hosts   []string // the hosts that a sandbox with a proxy allows; see egress.ParseHosts
+
+	// OnConnections, if not nil, receives the reports of the sandbox's proxy. It must not block.
+	OnConnections func(egress.Event)
 }
 
 // Validate returns all errors in c that can be detected without starting it.
@@ -66,7 +74,8 @@ func (c *Command) Validate() error {
 	if c.MemoryLimit > 0 && !canMeasure {
 		errs = append(errs, errors.New("memory limits are supported only on Linux"))
 	}
-	return errors.Join(errs...)
+	_, err := egress.ParseHosts(c.Hosts)
+	return errors.Join(append(errs, c.Sandbox.Validate(), err)...)
 }
 
 func validKey(key string) bool {
@@ -75,7 +84,7 @@ func validKey(key string) bool {
 
 // environment returns the child's environment. Later entries take precedence.
 func (c *Command) environment() ([]string, error) {
-	var env []string
+	env := []string{} // nil would mean this process's environment
 	if c.runsNPM() {
 		env = append(env, "npm_config_loglevel=info") // otherwise npm reports neither install progress nor failed scripts
 	}

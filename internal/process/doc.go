@@ -19,6 +19,7 @@
 //     does not kill groups created by descendants.
 //   - A child receives only the environment that its Command specifies, never this process's entire
 //     environment.
+//   - A child runs in the sandbox that its Command specifies, or not at all. See package confine.
 //   - On Linux, a child and its descendants are limited to [MaxProcesses] processes and to the
 //     Command's memory limit. They are measured every second and killed if they exceed a limit.
 //   - When running as PID 1 in a container, Run reaps orphans. It never reaps a child that other

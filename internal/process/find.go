@@ -73,8 +73,8 @@ func variable(env []string, name string) (value string) {
 	return value
 }
 
-// explained converts an error from starting cmd into a more helpful error.
-func explained(cmd *exec.Cmd, err error) error {
+// explain converts an error from starting cmd into a more helpful error.
+func explain(cmd *exec.Cmd, err error) error {
 	program, noProgram := os.Stat(cmd.Path)
 	_, noDir := os.Stat(cmd.Dir)
 	switch {

@@ -16,6 +16,9 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/internal/egress"
 )
 
 const (
@@ -54,6 +57,9 @@ type Process struct {
 	cmd    *exec.Cmd
 	log    *Log
 	limit  int64 // resident memory limit in bytes; 0 means no limit
+
+	level confine.Level // of its sandbox
+	proxy *egress.Proxy // nil unless its sandbox has a proxy
 
 	in, out, errs *os.File // the parent's ends of the pipes
 
@@ -223,16 +229,16 @@ func (p *Process) within(d time.Duration) bool {
 
 // live starts the child and waits for it to exit. The kernel sends the parent-death signal when the
 // thread that started the child exits, so the goroutine stays locked to its thread.
-func (p *Process) live(theirs []*os.File) {
+func (p *Process) live(c *Command, theirs []*os.File) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	err := p.cmd.Start()
+	closeSandbox, err := p.start(c)
 	for _, f := range theirs {
 		f.Close()
 	}
 	if err != nil {
 		p.closePipes()
-		p.begun <- explained(p.cmd, err)
+		p.begun <- err
 		return
 	}
 	p.runner.started(p)
@@ -244,6 +250,7 @@ func (p *Process) live(theirs []*os.File) {
 	_ = p.out.SetReadDeadline(deadline) // a process that left the group may still hold the write end
 	_ = p.errs.SetReadDeadline(deadline)
 	readers.Wait()
+	closeSandbox()
 	p.err = p.ending()
 	p.log.Say("mcpraft: " + p.err.Error())
 	p.runner.ended(p)
@@ -259,7 +266,7 @@ func (p *Process) How() string {
 		return how + ": " + *why
 	}
 	if reason := p.log.Reason(); reason != "" {
-		return how + ": " + reason
+		return how + ": " + reason + p.sandboxNote(reason)
 	}
 	return how + ", with no output"
 }

@@ -7,9 +7,10 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/confine"
 )
 
 // sampleEvery is the interval between measurements of the children's resource usage.
@@ -21,6 +22,9 @@ type Config struct {
 	// process groups are not killed when this process is killed.
 	Reaper []string
 
+	SandboxDir   string // holds the private directories of sandboxes
+	AllowPrivate bool   // the proxies of sandboxes can connect to private and loopback addresses
+
 	Logger *slog.Logger // nil means discard
 }
 
@@ -29,6 +33,8 @@ type Config struct {
 type Runner struct {
 	c   Config
 	log *slog.Logger
+
+	launcher *confine.Launcher
 
 	mu     sync.Mutex
 	live   map[*Process]struct{}
@@ -43,7 +49,7 @@ func NewRunner(c Config) *Runner {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	return &Runner{c: c, log: c.Logger, live: make(map[*Process]struct{})}
+	return &Runner{c: c, log: c.Logger, launcher: confine.NewLauncher(c.SandboxDir), live: make(map[*Process]struct{})}
 }
 
 // Run monitors the children's resource usage until ctx is done. It then kills the remaining
@@ -113,7 +119,7 @@ func (r *Runner) Start(c Command, log *Log, onTrouble func(Trouble)) (*Process, 
 		p.closePipes()
 		return nil, errClosed
 	}
-	r.running.Go(func() { p.live(theirs) })
+	r.running.Go(func() { p.live(&c, theirs) })
 	r.mu.Unlock()
 	if err := <-p.begun; err != nil {
 		return nil, err
@@ -134,10 +140,6 @@ func (r *Runner) prepare(c Command, log *Log) (_ *Process, theirs []*os.File, er
 	if err != nil {
 		return nil, nil, err
 	}
-	dir := c.Dir
-	if dir == "" {
-		dir = string(filepath.Separator)
-	}
 	p := &Process{
 		runner: r, log: log, limit: c.MemoryLimit,
 		turn: make(chan struct{}, 1), begun: make(chan error, 1), done: make(chan struct{}),
@@ -145,7 +147,7 @@ func (r *Runner) prepare(c Command, log *Log) (_ *Process, theirs []*os.File, er
 	p.turn <- struct{}{}
 	p.cmd = exec.Command(program, c.Args...)
 	p.cmd.Args[0] = c.Path
-	p.cmd.Dir, p.cmd.Env, p.cmd.SysProcAttr = dir, env, ownSession()
+	p.cmd.Dir, p.cmd.Env, p.cmd.SysProcAttr = c.Dir, env, ownSession()
 	var ours []*os.File
 	for range 3 {
 		read, write, err := os.Pipe()

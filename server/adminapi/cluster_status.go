@@ -45,7 +45,8 @@ type MemberStatus struct {
 	Committed uint64   `cbor:"20,keyasint,omitempty" json:"committed_index,omitempty"` // 0 if the member did not report its own status
 	Alarms    []string `cbor:"21,keyasint,omitempty" json:"alarms,omitempty"`
 
-	Protection *Protection `cbor:"22,keyasint,omitempty" json:"protection,omitempty"`
+	Protection *Protection    `cbor:"22,keyasint,omitempty" json:"protection,omitempty"`
+	Sandbox    *SandboxStatus `cbor:"23,keyasint,omitempty" json:"sandbox,omitempty"`
 }
 
 // Values of MemberStatus.State.
@@ -120,7 +121,7 @@ func memberStatus(m *Member, own *Status, committed uint64) MemberStatus {
 	case own != nil:
 		v.Role, v.Applied, v.Version = own.Role, own.Applied, cmp.Or(own.Version, v.Version)
 		v.Committed, v.Alarms = max(own.Committed, own.Applied), own.Alarms
-		v.Rate, v.Protection = float64(own.Messages)/10, own.Protection
+		v.Rate, v.Protection, v.Sandbox = float64(own.Messages)/10, own.Protection, own.Sandbox
 		if v.State = MemberReady; !own.Ready {
 			v.State, v.Detail = MemberNotReady, failedCheck(own)
 		}

@@ -48,6 +48,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			ServerName:       u.ServerName,
 			ServerCA:         u.ServerCA,
 			ClientCredential: u.ClientCredential,
+			RequireSandbox:   u.RequireSandbox,
 		},
 		Created:  TimeOf(u.Created.Time()),
 		Updated:  TimeOf(u.Updated.Time()),

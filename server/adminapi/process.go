@@ -22,6 +22,8 @@ type Process struct {
 	Resident int64  `cbor:"20,keyasint,omitempty" json:"resident_bytes,omitempty"` // memory of the process and its descendants; 0 if unknown
 	Starting Time   `cbor:"21,keyasint,omitempty" json:"starting,omitzero"`        // when a start began that has not yet produced a response; a server may install itself first
 	Said     string `cbor:"22,keyasint,omitempty" json:"said,omitempty"`           // while starting, its latest output as one line
+
+	Network *ProcessNetwork `cbor:"23,keyasint,omitempty" json:"network,omitempty"` // nil unless its sandbox has denied or observed connections
 }
 
 // An UpstreamLog holds the latest output of a stdio upstream's processes.

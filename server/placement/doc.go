@@ -24,6 +24,8 @@
 //   - The leader revokes a claim if its holder has not renewed for twice the lease duration,
 //     counted from no earlier than the start of the leader's term, or if a newer process has
 //     replaced the holder. A live node loses a claim only at its own request.
+//   - A child or standby goes only to a node that enforces the sandbox level that its upstream
+//     requires.
 //   - One principal gets at most half of an upstream's children, rounded up.
 //   - If an upstream is configured for standbys, its child has a standby as long as another live
 //     node offers the command. The standby is a separate claim on that node, which is the first
@@ -32,5 +34,6 @@
 // # Dependencies
 //
 // The package does not depend on what a child is or how it is started. From an upstream it reads
-// only the command, whether it is enabled, and whether its children have standbys.
+// only the command, the required sandbox level, whether it is enabled, and whether its children have
+// standbys.
 package placement

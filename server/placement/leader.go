@@ -141,9 +141,19 @@ func (t *term) lives(m record.Member) bool {
 	return ok && !s.leaving && time.Since(s.at) < Lease
 }
 
-// choose returns the live member with the fewest children among those that offer command, excluding
+// requirementOf returns what a node must offer to hold the named claim, whose process runs command.
+func requirementOf(view *fsm.View, name, command string) (record.Requirement, error) {
+	alias, _, _ := record.ParseChildClaim(name)
+	u, err := view.Upstream(0, alias)
+	if command == "" || fault.Of(err) == fault.NotFound {
+		return record.Requirement{Command: command}, nil
+	}
+	return record.Requirement{Command: command, Sandbox: u.RequireSandbox}, err
+}
+
+// choose returns the live member with the fewest children among those that meet need, excluding
 // avoid.
-func (t *term) choose(view *fsm.View, command, avoid string) (record.Member, error) {
+func (t *term) choose(view *fsm.View, need record.Requirement, avoid string) (record.Member, error) {
 	load := make(map[string]int)
 	for claim, err := range view.Claims(record.ChildPrefix) {
 		if err != nil {
@@ -151,13 +161,14 @@ func (t *term) choose(view *fsm.View, command, avoid string) (record.Member, err
 		}
 		load[claim.Node]++
 	}
-	var candidates []record.Member
+	var candidates, unfit []record.Member
 	offered := 0
 	for m, err := range view.Members() {
 		if err != nil {
 			return record.Member{}, err
 		}
-		if !m.Offers(command) {
+		if !need.MetBy(&m) {
+			unfit = append(unfit, m)
 			continue
 		}
 		offered++
@@ -166,7 +177,10 @@ func (t *term) choose(view *fsm.View, command, avoid string) (record.Member, err
 		}
 	}
 	if len(candidates) == 0 {
-		return record.Member{}, nobody(command, offered)
+		if err := need.SandboxError(unfit, offered > 0); err != nil {
+			return record.Member{}, err
+		}
+		return record.Member{}, noNodeError(need.Command, offered)
 	}
 	return slices.MinFunc(candidates, func(a, b record.Member) int {
 		return cmp.Or(cmp.Compare(load[a.Node], load[b.Node]), strings.Compare(a.Node, b.Node))
@@ -176,18 +190,22 @@ func (t *term) choose(view *fsm.View, command, avoid string) (record.Member, err
 // successor returns the member that should take over a child: the standby's node if it is live, or
 // else the result of choose.
 func (t *term) successor(view *fsm.View, name, command, avoid string) (record.Member, error) {
+	need, err := requirementOf(view, name, command)
+	if err != nil {
+		return record.Member{}, err
+	}
 	alias, slot, _ := record.ParseChildClaim(name)
 	standby, err := view.Claim(record.StandbyClaim(alias, slot))
 	if err == nil && standby.Node != avoid {
 		m, err := view.Member(standby.Node)
-		if err == nil && m.Process == standby.Process && m.Offers(command) && t.lives(m) {
+		if err == nil && m.Process == standby.Process && need.MetBy(&m) && t.lives(m) {
 			return m, nil
 		}
 	}
-	return t.choose(view, command, avoid)
+	return t.choose(view, need, avoid)
 }
 
-func nobody(command string, offered int) *fault.Error {
+func noNodeError(command string, offered int) *fault.Error {
 	if command == "" {
 		return fault.New(fault.Unavailable, "no node is available to hold the connections").After(time.Second)
 	}
@@ -351,9 +369,9 @@ func (t *term) second(ctx context.Context, view *fsm.View, claim record.Claim) e
 	if _, err := view.Claim(name); fault.Of(err) != fault.NotFound {
 		return err
 	}
-	to, err := t.choose(view, u.Command, claim.Node)
+	to, err := t.choose(view, record.Requirement{Command: u.Command, Sandbox: u.RequireSandbox}, claim.Node)
 	if err != nil {
-		return nil //nolint:nilerr // nobody can: it has none
+		return nil //nolint:nilerr // no other node can run a standby
 	}
 	_, err = t.giveTo(ctx, record.Claim{Name: name}, to)
 	return err
@@ -377,8 +395,13 @@ func (t *term) replace(ctx context.Context, view *fsm.View, claim record.Claim) 
 		return err
 	}
 	to, err := t.successor(view, claim.Name, u.Command, "")
+	if err != nil && fault.As(err).Details[record.DetailSandbox] != "" {
+		// Without a holder, calls reach choose and fail with its reason.
+		_, err := t.propose(ctx, &fsm.ReleaseClaim{Name: claim.Name, Token: claim.Token})
+		return err
+	}
 	if err != nil {
-		return nil //nolint:nilerr // nobody can: it stays with the node that may come back
+		return nil //nolint:nilerr // the claim stays with its node, which may return
 	}
 	_, err = t.giveTo(ctx, claim, to)
 	return err

@@ -36,6 +36,10 @@ type Children struct {
 	Runner  *process.Runner
 	Command func(name string) (process.Command, bool) // from the node's configuration
 
+	// Denied, if not nil, is called when the sandbox of a process has denied connections. user is
+	// zero for a shared process. It must not block.
+	Denied func(alias string, user record.Principal, h HostUse)
+
 	// HoldConnections reports whether all nodes support having one node hold an upstream's
 	// connections. If it is nil or returns false, each node opens its own connections.
 	HoldConnections func() bool
@@ -117,12 +121,19 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if !ok {
 		return nil, nil, up.startFailed(sl, fmt.Errorf("the node has no command %q", up.rec.Command))
 	}
+	if !up.canEnforce(&command) {
+		cs.requestReconcile() // releases the claim; placement then finds another node or reports the reason
+		return nil, nil, errNotHeld(claim)
+	}
 	ran, finish, err := cs.table.AwaitInstall(ctx, up.rec.Command, command)
 	if err != nil {
 		return nil, nil, errNotHeld(claim)
 	}
 	responded := false
 	defer func() { finish(responded) }()
+	if emptyHome := up.adaptSandbox(&command, k); emptyHome {
+		ran = false
+	}
 	ch, started, err := up.startChild(k, claim, sl, command, !ran)
 	if err != nil {
 		return nil, nil, err

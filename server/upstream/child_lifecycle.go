@@ -95,7 +95,7 @@ func (cs *childManager) reconcileClaim(ctx context.Context, claim record.Claim) 
 	up, err := cs.ups.find(alias)
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
-	case err != nil || !up.stdio() || !up.wantsSlot(slot):
+	case err != nil || !up.stdio() || !up.wantsSlot(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
 		cs.stopAndRelease(ctx, claim.Name)
 	case record.SharedSlot(slot):
 		cs.startSupervisor(ctx, up, claim)

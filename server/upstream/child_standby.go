@@ -20,7 +20,7 @@ func (cs *childManager) reconcileStandby(ctx context.Context, alias, slot string
 	_, owns := cs.ups.config.Children.Claims.Held(record.ChildClaim(alias, slot))
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
-	case err != nil || !up.wantsStandby(slot):
+	case err != nil || !up.wantsStandby(slot) || up.cannotStart(cs.table.Slot(record.ChildClaim(alias, slot))):
 		cs.releaseStandby(ctx, alias, slot, claim)
 	case owns:
 		if sl := cs.table.Slot(record.ChildClaim(alias, slot)); !sl.HasStandby() && sl.Starting() == nil {

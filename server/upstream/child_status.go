@@ -28,6 +28,8 @@ type (
 		Resident int64  `cbor:"9,keyasint,omitempty"`  // resident memory, including descendants, in bytes
 		Starting int64  `cbor:"10,keyasint,omitempty"` // when startup began, in Unix ms; 0 if not starting
 		Said     string `cbor:"11,keyasint,omitempty"` // last line of output, while starting
+
+		Network *ProcessNetwork `cbor:"12,keyasint,omitempty"` // nil unless its sandbox has denied or observed connections
 	}
 
 	// A LogLine is a printable line that a process wrote to stderr, or a note from its node about
@@ -88,6 +90,7 @@ func processOf(sl *stdio.Slot) Process {
 	return Process{
 		Slot: name, PID: s.PID, Restarts: s.Restarts, Failures: s.Failures, Since: s.Since, LastExit: s.LastExit,
 		Standby: s.Standby, Ready: s.Ready, Resident: s.Resident, Starting: s.Starting, Said: s.LastOutput,
+		Network: networkOf(s.Connections),
 	}
 }
 

@@ -22,6 +22,7 @@ type Metrics struct {
 	invalidLines *prometheus.CounterVec   // upstream
 	failover     *prometheus.CounterVec   // upstream
 	problems     *prometheus.CounterVec   // upstream, reason
+	denied       *prometheus.CounterVec   // upstream
 	panics       prometheus.Counter
 }
 
@@ -49,10 +50,11 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 		invalidLines: counter("process_garbage_total", "Standard output lines of stdio servers, and lines and frames from TCP or WebSocket servers, that are not MCP messages."),
 		failover:     counter("failovers_total", "Changes of the URL that an upstream's new sessions and calls use."),
 		problems:     counter("process_troubles_total", "Problems with stdio server processes on this node, by reason: stderr_flood, memory_limit, process_limit, sigterm_ignored, input_unread.", "reason"),
+		denied:       counter("sandbox_denied_connections_total", "Connections of stdio servers on this node that the sandbox's proxy denied. Repeated denials for one host are added once a minute."),
 		panics:       prometheus.NewCounter(prometheus.CounterOpts(opts("panics_total", "Panics in tasks that read from or maintain upstreams. The task was abandoned or restarted."))),
 	}
 	if r != nil {
-		r.MustRegister(m.calls, m.seconds, m.probes, m.sessions, m.resumed, m.rejected, m.dropped, m.children, m.invalidLines, m.failover, m.problems, m.panics)
+		r.MustRegister(m.calls, m.seconds, m.probes, m.sessions, m.resumed, m.rejected, m.dropped, m.children, m.invalidLines, m.failover, m.problems, m.denied, m.panics)
 	}
 	return m
 }
@@ -60,7 +62,7 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 // deleteSeries deletes the series of a removed upstream.
 func (m *Metrics) deleteSeries(alias string) {
 	label := prometheus.Labels{"upstream": alias}
-	for _, v := range []*prometheus.CounterVec{m.calls, m.probes, m.sessions, m.resumed, m.rejected, m.dropped, m.children, m.invalidLines, m.failover, m.problems} {
+	for _, v := range []*prometheus.CounterVec{m.calls, m.probes, m.sessions, m.resumed, m.rejected, m.dropped, m.children, m.invalidLines, m.failover, m.problems, m.denied} {
 		v.DeletePartialMatch(label)
 	}
 	m.seconds.DeletePartialMatch(label)
@@ -117,4 +119,8 @@ func (m *upstreamMetrics) invalidLine() { m.all.invalidLines.WithLabelValues(m.a
 
 func (m *upstreamMetrics) processProblem(reason string) {
 	m.all.problems.WithLabelValues(m.alias, reason).Inc()
+}
+
+func (m *upstreamMetrics) connectionsDenied(n uint64) {
+	m.all.denied.WithLabelValues(m.alias).Add(float64(n))
 }

@@ -110,7 +110,8 @@ func (up *upstream) routingError(ctx context.Context, err, last error) error {
 	if ctx.Err() != nil {
 		return up.recordOutcome(context.Cause(ctx))
 	}
-	if kind := fault.Of(err); last != nil && kind != fault.Overloaded && kind != fault.Quota && kind != fault.Unsupported {
+	bySandbox := fault.As(err).Details[record.DetailSandbox] != ""
+	if kind := fault.Of(err); last != nil && !bySandbox && kind != fault.Overloaded && kind != fault.Quota && kind != fault.Unsupported {
 		err = last
 	}
 	if notExecuted(err) || fault.Of(err) == fault.Timeout {

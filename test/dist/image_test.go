@@ -73,6 +73,9 @@ func TestTheImageIsANodeThatDoesItsJob(t *testing.T) {
 		if said, err := inside("tools", "call", "demo__add", "a=20", "b=22"); err != nil || !strings.Contains(said, "42") {
 			t.Errorf("a call from inside: %v\n%s", err, said)
 		}
+		if said, _ := inside("status", "-o", "json"); !strings.Contains(said, `"landlock_abi"`) || strings.Contains(said, `"landlock_abi": 0`) {
+			t.Errorf("the node cannot sandbox stdio servers:\n%s", said)
+		}
 		if err := stop(); err != nil {
 			t.Errorf("the node's end: %v", err)
 		}

@@ -65,6 +65,23 @@ func (m *machine) upgrade(script string, args ...string) {
 	m.says(addsUp, "42")
 }
 
+// checkSandbox checks that the packaged unit allows the sandbox, and that the documented drop-in
+// allows a list of hosts.
+func (m *machine) checkSandbox() {
+	m.t.Helper()
+	const doctor = "mcpraft doctor --config /etc/mcpraft/mcpraft.yaml"
+	m.must(`echo '    strict: {command: node, args: [/srv/node_modules/@modelcontextprotocol/server-everything/dist/index.js],
+			sandbox: {level: strict, read: [/srv/node_modules], network: [api.example]}}' | tr -d '\t' | paste -s -d ' ' >>/etc/mcpraft/mcpraft.yaml
+		systemctl start mcpraft-restart`)
+	m.says(doctor, "the running node enforces level shield for command everything", "cannot run command strict", "cannot create network namespaces")
+	m.must(`mkdir /etc/systemd/system/mcpraft.service.d
+		printf '[Service]\nRestrictNamespaces=user net\n' >/etc/systemd/system/mcpraft.service.d/override.conf
+		systemctl daemon-reload; systemctl start mcpraft-restart`)
+	m.says(doctor, "the running node enforces level strict for command strict")
+	m.says("mcpraft upstreams add strict --command strict --require-sandbox strict; mcpraft tools call strict__get-sum a=2 b=3", "is 5")
+	m.must("mcpraft upstreams rm strict; rm -r /etc/systemd/system/mcpraft.service.d; systemctl daemon-reload")
+}
+
 func TestTheDebFromInstallToPurge(t *testing.T) {
 	m, deb := boot(t, "alone")[0], released(t, "*.deb")
 	m.beginAlone(m.must(aptInstall, deb))
@@ -82,6 +99,7 @@ func TestTheDebFromInstallToPurge(t *testing.T) {
 		tar czf /srv/everything.tgz -C /tmp package; mcpraft upstreams add everything --command everything`) // the official server, without a registry
 	m.says("mcpraft tools call everything__get-sum a=2 b=3", "is 5")
 	m.must("test -d /var/cache/mcpraft/.npm/_npx")
+	m.checkSandbox()
 
 	m.upgrade(aptInstall, deb)
 	before := m.process()

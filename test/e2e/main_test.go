@@ -27,6 +27,10 @@ func TestMain(m *testing.M) {
 		runProgram(url)
 		return
 	}
+	if len(os.Args) == 2 && os.Args[1] == sandboxServerArg {
+		_ = runSandboxServer() // ends when its input is closed
+		return
+	}
 	flag.Parse()
 	if err := flag.Set("test.parallel", parallel); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -21,7 +21,7 @@ func (c *Cluster) programs(files string) {
 	c.commands(fmt.Sprintf(`memory: {command: %[1]s, args: [%[2]s], env: [MEMORY_FILE_PATH=%[3]s]}
 files: {command: %[1]s, args: [%[4]s, %[5]s]}
 everything: {command: %[1]s, args: [%[6]s, stdio]}
-`, nodeBinary(c.t), script("server-memory"), filepath.Join(c.dir, "memory.jsonl"), script("server-filesystem"), files, script("server-everything")))
+`, nodeBinary(c.t), script("server-memory"), filepath.Join(c.t.TempDir(), "memory.jsonl"), script("server-filesystem"), files, script("server-everything")))
 }
 
 // commands writes the file of commands for all nodes.

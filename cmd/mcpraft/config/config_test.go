@@ -76,7 +76,7 @@ func TestExampleEqualsDefaults(t *testing.T) {
 	want := Default()
 	want.Node.Name = "node-1"
 	want.Cluster.Join, want.MCP.AllowedOrigins, want.MCP.TrustedProxies, want.Firewall.Rules = []string{}, []string{}, []string{}, []string{} // [] in the file
-	want.Backup.Encryption.KeyFiles = []string{}
+	want.Backup.Encryption.KeyFiles, want.Upstreams.Sandbox.Protect = []string{}, []string{}
 	want.TLS.Profiles, want.Auth.Issuers, want.Upstreams.Secrets = nil, nil, nil
 	want.Audit.Sinks = nil
 	if got := loaded.Config; !reflect.DeepEqual(got, want) {
@@ -151,7 +151,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 	}
 	for _, s := range (&Loaded{Config: defaults.Interface().(Config)}).Settings() {
 		if s.Value == "" && s.Path != "node.name" && s.Path != "encryption.mode" && s.Path != "listen.tcp.addr" && !strings.HasSuffix(s.Path, ".tls") && !strings.HasSuffix(s.Path, ".advertise") && !strings.HasSuffix(s.Path, "_file") && !strings.HasSuffix(s.Path, "_url") && !strings.HasSuffix(s.Path, ".schedule") && !strings.HasSuffix(s.Path, ".endpoint") &&
-			!strings.HasPrefix(s.Path, "backup.destination.") && s.Path != "cache.redis.addr" && s.Path != "cache.redis.user" {
+			!strings.HasPrefix(s.Path, "backup.destination.") && s.Path != "cache.redis.addr" && s.Path != "cache.redis.user" && s.Path != "upstreams.sandbox.dir" {
 			t.Errorf("%s has no default", s.Path)
 		}
 	}

@@ -155,6 +155,10 @@ func nameError(name string) error {
 
 // list decodes a sequence of strings. A later layer replaces the whole list.
 func (d *decoder) list(n *strictyaml.Node, f field, v reflect.Value, path string) {
+	if is(n, strictyaml.String) && slices.Contains(f.words, n.Text) {
+		v.Set(reflect.ValueOf([]string{n.Text}))
+		return
+	}
 	if !is(n, strictyaml.List) {
 		d.mismatch(n, list, path)
 		return

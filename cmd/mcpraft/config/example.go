@@ -44,6 +44,7 @@ const commandSample = `    # files:
     #   command: /usr/local/bin/mcp-server-filesystem
     #   args: [/srv/files]
     #   memory_limit: 512MiB
+    #   sandbox: {level: strict, write: [/srv/files]}
 `
 
 // rootKeySample follows the empty keys.root in the example.

@@ -17,6 +17,7 @@ type field struct {
 	key      string
 	help     string
 	enum     []string // allowed values; empty means any
+	words    []string // for a list, the items that can also be written without brackets
 	min, max string   // bounds in the type's notation; empty means unbounded
 	index    int      // index in the struct
 	typ      reflect.Type
@@ -28,7 +29,7 @@ func fieldsOf(section reflect.Type) []field {
 	for i := range fields {
 		f := section.Field(i)
 		fields[i] = field{
-			key:   f.Tag.Get("yaml"),
+			key:   strings.TrimSuffix(f.Tag.Get("yaml"), ",omitempty"),
 			help:  f.Tag.Get("help"),
 			min:   f.Tag.Get("min"),
 			max:   f.Tag.Get("max"),
@@ -37,6 +38,9 @@ func fieldsOf(section reflect.Type) []field {
 		}
 		if words := f.Tag.Get("enum"); words != "" {
 			fields[i].enum = strings.Split(words, ",")
+		}
+		if words := f.Tag.Get("words"); words != "" {
+			fields[i].words = strings.Split(words, ",")
 		}
 	}
 	return fields

@@ -3,6 +3,7 @@ package config
 import (
 	"encoding/json"
 	"reflect"
+	"strings"
 )
 
 // Schema returns the JSON Schema (draft 2020-12) of a configuration file, for editors and
@@ -45,6 +46,9 @@ func schemaOf(f field) schema {
 		s["type"] = "array"
 		s["items"] = schema{"type": "string"}
 		s["maxItems"] = maxListItems
+		if len(f.words) > 0 {
+			s["type"], s["pattern"] = []string{"array", "string"}, "^("+strings.Join(f.words, "|")+")$"
+		}
 	case number:
 		s["type"] = "integer"
 		if low := f.bound(f.min); low != nil {

@@ -68,7 +68,7 @@ type Contexts struct {
 // such as a service account, has no home directory.
 func (a *App) LoadContexts() (*Contexts, error) {
 	c := &Contexts{Saved: make(map[string]SavedContext)}
-	dir, err := a.configDir()
+	dir, err := a.ConfigDir()
 	if err != nil {
 		return c, nil //nolint:nilerr // save tells it who wants to keep one
 	}
@@ -122,8 +122,8 @@ func (c *Contexts) Get(name string) (SavedContext, error) {
 	return saved, e.WithHint("the saved contexts are: %s", strings.Join(c.Names(), ", "))
 }
 
-// configDir returns mcpraft's subdirectory of the user configuration directory.
-func (a *App) configDir() (string, error) {
+// ConfigDir returns mcpraft's subdirectory of the user configuration directory.
+func (a *App) ConfigDir() (string, error) {
 	if dir := a.Getenv("XDG_CONFIG_HOME"); filepath.IsAbs(dir) {
 		return filepath.Join(dir, "mcpraft"), nil
 	}

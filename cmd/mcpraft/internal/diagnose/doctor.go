@@ -124,7 +124,7 @@ func Node(ctx context.Context, a *cli.App, flags nodeconf.ConfigFlags, files []s
 	if !running {
 		report = append(report, checkPorts(c))
 	}
-	report = append(report, Clock())
+	report = append(report, Clock(), checkSandbox(ctx, loaded, running && !offline))
 	if !offline {
 		report = append(report, checkPeers(ctx, a, c))
 		report = append(report, checkNode(ctx, a, c, running))

@@ -268,17 +268,22 @@ func checkNode(ctx context.Context, a *cli.App, c *config.Config, running bool) 
 
 // accessMode queries the node configured by c for its access mode, using the bootstrap token.
 func accessMode(ctx context.Context, c *config.Config) (string, error) {
-	token, err := config.ReadSecret(c.Auth.BootstrapTokenFile)
-	if err != nil {
-		return "", err
-	}
-	client, err := AdminClient(c, token)
+	client, err := bootstrapClient(c)
 	if err != nil {
 		return "", err
 	}
 	defer client.Close()
 	me, _, err := client.WhoAmI(ctx, &adminapi.WhoAmIRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
 	return me.Mode, err
+}
+
+// bootstrapClient returns a client for the node configured by c that uses the bootstrap token.
+func bootstrapClient(c *config.Config) (*adminapi.Client, error) {
+	token, err := config.ReadSecret(c.Auth.BootstrapTokenFile)
+	if err != nil {
+		return nil, err
+	}
+	return AdminClient(c, token)
 }
 
 // AdminClient returns a client for the node configured by c. Health checks work with an empty
@@ -337,6 +342,9 @@ func Cluster(a *cli.App, cmd *cobra.Command) *Section {
 	for _, m := range view.Members {
 		if m.State == adminapi.MemberReady && len(m.Alarms) == 0 {
 			e.OK("%s is ready", m.Node)
+		}
+		if m.Sandbox != nil && len(m.Sandbox.Commands) > 0 {
+			e.sandbox(m.Node, m.Sandbox)
 		}
 	}
 	if view.Access != "" && !view.dev {

@@ -80,6 +80,9 @@ func (view ClusterView) Draw(p *cli.Page) {
 	if view.Protected != "" {
 		fields = append(fields, [2]string{"protected", view.Protected})
 	}
+	if text := view.sandboxes(); text != "" {
+		fields = append(fields, [2]string{"sandbox", text})
+	}
 	p.Fields(append(fields, [2]string{"reported by", view.Answered})...)
 	p.Line("")
 	var rows [][]string

@@ -68,6 +68,12 @@ groups:
         annotations:
           summary: The upstream {{ $labels.upstream }} is not responding. Calls to its tools fail.
           action: Run `mcpraft upstreams show {{ $labels.upstream }}` to see the reason. Restart the server, then check it with `mcpraft upstreams test {{ $labels.upstream }}`.
+      - alert: McpraftSandboxUnenforced
+        expr: mcpraft_sandbox_unenforced_commands > 0
+        for: 15m
+        annotations:
+          summary: "{{ $labels.instance }} does not fully enforce the sandbox of {{ $value }} commands. A stdio server might be able to attack the node."
+          action: Run `mcpraft doctor` to see what is missing, and see docs/guides/sandbox.md.
       - alert: McpraftErrors # needs more than 15 errors in 5 minutes; errors reported by tools do not count
         expr: >-
           sum by (cluster) (rate(mcp_server_operation_duration_seconds_count{error_type!~"|tool_error"}[5m]))

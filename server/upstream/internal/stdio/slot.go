@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/egress"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 )
@@ -210,6 +211,8 @@ type Status struct {
 	Ready      bool   // the standby can be promoted
 	Starting   int64  // when startup began, in Unix ms; 0 if not starting
 	LastOutput string // last line of output, while starting
+
+	Connections []egress.Event // that the process's sandbox has denied or observed
 }
 
 // Status returns the current state of the slot.
@@ -221,7 +224,7 @@ func (sl *Slot) Status() Status {
 		s.Since = sl.startedAt.UnixMilli()
 	}
 	if sl.child != nil {
-		s.Resident = sl.child.Proc.Resident()
+		s.Resident, s.Connections = sl.child.Proc.Resident(), sl.child.Proc.Connections()
 		s.PID, s.Standby, s.Ready = sl.child.Proc.PID(), sl.child.isStandby(), sl.standby != nil
 	}
 	if sl.start != nil && (sl.child != nil || sl.failures == 0) { // otherwise it is waiting to restart

@@ -347,6 +347,7 @@ auth:
 upstreams:
   allow_private: true
   command_file: {{quote .Home.CommandFile}}
+  sandbox: {default: "off", protect: [{{quote .Home.Path}}]}
 storage: {cache: 64MiB, memtable: 16MiB}
 log: {level: info, format: text}
 shutdown: {drain: 5s}

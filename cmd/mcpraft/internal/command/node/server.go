@@ -79,7 +79,7 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 			log.Warn("cannot disable core dumps; a core dump would contain the data keys", "err", err)
 		}
 	}
-	c, err := serverConfig(loaded, log)
+	c, err := serverConfig(a, loaded, log)
 	if err != nil {
 		return err
 	}
@@ -137,7 +137,7 @@ func logger(a *cli.App, c *config.Config, lines *recent.Lines) *slog.Logger {
 
 // serverConfig opens the ports and reads the secrets named in loaded. On error, no port is left
 // open.
-func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err error) {
+func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server.Config, err error) {
 	c := &loaded.Config
 	ports := ports{loaded: loaded}
 	defer func() {
@@ -198,7 +198,7 @@ func serverConfig(loaded *config.Loaded, log *slog.Logger) (_ server.Config, err
 		TCPTLS:   tcpTLS,
 		Auth:     options,
 		Keys:     nodeconf.KeyManagerOptions(c, roots, log),
-		Gateway:  gatewayConfig(c, log),
+		Gateway:  gatewayConfig(a, loaded, log),
 		Cache:    levels,
 		Backup:   backup,
 		Seed:     &server.Seed{Sessions: c.Sessions.Settings(), Access: c.Access.Settings(), Audit: c.AuditSettings(), Limits: c.SeededLimits(), Firewall: c.FirewallRules()},
@@ -244,9 +244,11 @@ func nodeConfig(c *config.Config, credentials *peer.Credentials) raftnode.Config
 	}
 }
 
-func gatewayConfig(c *config.Config, log *slog.Logger) server.Gateway {
+func gatewayConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) server.Gateway {
+	c := &loaded.Config
 	return server.Gateway{
-		Commands:            newCommandSet(&c.Upstreams, log).current,
+		Commands:            newCommandSet(a, loaded, log).current,
+		SandboxDir:          c.SandboxDir(),
 		Reaper:              reaper(log),
 		Origins:             c.MCP.AllowedOrigins,
 		Proxies:             c.MCP.Proxies(),

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io/fs"
 	"log/slog"
-	"maps"
 	"os"
 	"slices"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
+	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/process"
 )
 
@@ -47,30 +47,49 @@ func reaper(log *slog.Logger) []string {
 // A commandSet holds the stdio commands from the configuration and from the command file, which it
 // reloads on change. It is not safe for concurrent use.
 type commandSet struct {
-	fixed map[string]process.Command
-	file  string   // "" if not configured
-	pass  []string // variables that every command inherits
-	log   *slog.Logger
+	loaded    *config.Loaded
+	file      string            // "" if not configured
+	pass      []string          // variables that every command inherits
+	protected confine.Protected // paths that the configuration does not name
+	log       *slog.Logger
 
-	read time.Time // modification time of the file when it was read
+	read time.Time // modification time of the file when it was read; zero if there is no file
 	size int64
 	all  map[string]process.Command
 }
 
-func newCommandSet(u *config.Upstreams, log *slog.Logger) *commandSet {
-	b := &commandSet{file: u.CommandFile, pass: devnode.PassedVariables(), log: log}
-	b.fixed = processesOf(u.Commands, b.pass)
-	b.all = b.fixed
+func newCommandSet(a *cli.App, loaded *config.Loaded, log *slog.Logger) *commandSet {
+	b := &commandSet{loaded: loaded, file: loaded.Config.Upstreams.CommandFile, pass: devnode.PassedVariables(), protected: protectedPaths(a), log: log}
+	b.load(nil)
 	return b
 }
 
-func processesOf(commands map[string]config.Command, pass []string) map[string]process.Command {
-	m := make(map[string]process.Command, len(commands))
-	for name, c := range commands {
-		c.PassEnv = slices.Concat(pass, c.PassEnv)
-		m[name] = c.Process()
+// packageEnvironment is the environment file of the packaged service, which can hold secrets.
+const packageEnvironment = "/etc/default/mcpraft"
+
+// protectedPaths returns this binary, and the places outside the configuration where tokens of the
+// cluster are commonly stored. A place that does not exist is omitted, because protecting it would
+// keep programs from creating files next to it.
+func protectedPaths(a *cli.App) (p confine.Protected) {
+	contexts, _ := a.ConfigDir()
+	devState, _ := a.StateDir()
+	for _, path := range []string{contexts, devState, packageEnvironment, a.Getenv("MCPRAFT_TOKEN_FILE"), a.Getenv("CREDENTIALS_DIRECTORY")} {
+		if _, err := os.Stat(path); err == nil {
+			p.Secret = append(p.Secret, path)
+		}
 	}
-	return m
+	if self, err := os.Executable(); err == nil {
+		p.ReadOnly = []string{self}
+	}
+	return p
+}
+
+func (b *commandSet) load(fromFile map[string]config.Command) {
+	b.all = b.loaded.Processes(fromFile, b.protected)
+	for name, c := range b.all {
+		c.Pass = slices.Concat(b.pass, c.Pass)
+		b.all[name] = c
+	}
 }
 
 // current returns the current commands. The configuration overrides the file for commands of the
@@ -82,7 +101,10 @@ func (b *commandSet) current() map[string]process.Command {
 	info, err := os.Stat(b.file)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		b.all, b.read, b.size = b.fixed, time.Time{}, 0
+		if !b.read.IsZero() {
+			b.read, b.size = time.Time{}, 0
+			b.load(nil)
+		}
 		return b.all
 	case err != nil:
 		b.logError(err)
@@ -96,8 +118,7 @@ func (b *commandSet) current() map[string]process.Command {
 		b.logError(err)
 		return b.all
 	}
-	b.all = processesOf(more, b.pass)
-	maps.Copy(b.all, b.fixed)
+	b.load(more)
 	return b.all
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -48,11 +49,15 @@ mcpraft dev cluster, the program after "--" and the --env variables are written 
 cluster's command file, and the program runs in the current directory. For any other
 cluster, the command prints the lines to add to the nodes' configuration.
 
+--sandbox and its related flags restrict that program. In a strict sandbox, it runs in
+a private home directory, unless --read or --write covers the current directory.
+
 After saving, the cluster fetches the server's catalog and the result is reported on
 standard error. A server that does not respond stays registered and is retried.`,
 		Example: `  mcpraft upstreams add search https://search.example/mcp
   mcpraft upstreams add tracker https://tracker.example/mcp --header "Authorization: Bearer $API_KEY"
   mcpraft upstreams add files -- npx -y @modelcontextprotocol/server-filesystem /srv
+  mcpraft upstreams add docs --sandbox strict --read /srv -- mcp-server-filesystem /srv
   mcpraft upstreams add github --env GITHUB_TOKEN --env LOG_LEVEL=debug -- docker run -i --rm -e GITHUB_TOKEN -e LOG_LEVEL ghcr.io/github/github-mcp-server
   mcpraft upstreams add crm https://a.example/mcp https://b.example/mcp --health-interval 5s
   mcpraft upstreams add old https://old.example/sse --transport sse
@@ -77,9 +82,11 @@ standard error. A server that does not respond stays registered and is retried.`
 				return cli.UsageError(cmd, fmt.Errorf("--command cannot be used with a program after --: specify either a configured command or a program"))
 			case len(program) > 0:
 				if save.file == "" {
-					return newRemoteCommandError(cmd, args[0], program, save.env)
+					return newRemoteCommandError(cmd, save)
 				}
 				spec.Command = args[0]
+			case !save.sandbox.empty():
+				return cli.UsageError(cmd, fmt.Errorf("--%s requires a program after --; for a configured command, set its sandbox in the nodes' configuration", save.sandbox.given[0]))
 			case len(save.env) > 0 && spec.Command != "":
 				return cli.UsageError(cmd, fmt.Errorf("--env cannot be used with --command: set env, env_files or pass_env for that command in the nodes' configuration"))
 			case len(save.env) > 0:
@@ -126,7 +133,7 @@ func withAddHint(err error, alias string, dev bool) error {
 	case !ok:
 	case e.Kind == fault.Conflict && e.Details["revision"] != "":
 		e.Hint = fmt.Sprintf("to change individual fields, run: mcpraft upstreams set %s; to replace the whole upstream, add --if-revision %s", alias, e.Details["revision"])
-	case e.Kind == fault.Unsupported && dev:
+	case e.Kind == fault.Unsupported && dev && e.Details[record.DetailSandbox] == "":
 		e.Hint = fmt.Sprintf("specify the program directly: mcpraft upstreams add %s -- PROGRAM", alias)
 	}
 	return err
@@ -166,6 +173,7 @@ type upstreamFlags struct {
 	headers    []string
 	serverCA   string // file path
 	keyPair    keyPairFlags
+	sandbox    config.Sandbox
 	ifRevision uint64
 	wait       time.Duration // for the first response
 }
@@ -177,6 +185,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	f.StringArrayVarP(&u.headers, "header", "H", nil, "`'NAME: VALUE'` header to send with each request, sealed in the cluster; repeatable")
 	f.StringVar(&u.serverCA, "server-ca", "", "PEM `FILE` with the CA certificates to trust for the MCP server, instead of the system's; it is stored in the cluster")
 	u.keyPair.add(cmd)
+	addSandboxFlags(cmd, &u.sandbox)
 	f.StringArrayVar(&u.metadata, "meta", nil, "`KEY=VALUE` metadata to store with the upstream; repeatable")
 	addWaitFlag(a, cmd, &u.wait)
 	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(
@@ -204,6 +213,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.StringVar(&spec.Credential, "credential", spec.Credential, "`NAME` of a cluster credential (mcpraft credentials) to send to the server")
 	f.StringVar(&spec.SecretRef, "secret", spec.SecretRef, "`NAME` of a credential in the nodes' configuration to send to the server")
 	f.StringVar(&spec.Recovery, "recovery", spec.Recovery, "stdio: how to recover a failed process: restart (on the same node, the default), relocate (to another node) or takeover (by a standby process on another node)")
+	f.StringVar(&spec.RequireSandbox, "require-sandbox", spec.RequireSandbox, "stdio: run the server only on nodes that fully enforce this sandbox `LEVEL`: shield, strict or off (the default)")
 	duration(&spec.Failover, "failover-timeout", "how long a call waits for a lost or moving process or connection, or tries fallback URLs (default 15s)")
 	duration(&spec.HealthCheck.Interval, "health-interval", "probe the server after this long without a message from it (default 10s if another --health flag or several URLs are given, otherwise no probes)")
 	duration(&spec.HealthCheck.Timeout, "health-timeout", "timeout for each probe (default 5s)")

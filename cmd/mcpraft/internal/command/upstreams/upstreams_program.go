@@ -98,14 +98,15 @@ func (e *remoteCommandError) Report() string { return e.lines }
 
 // newRemoteCommandError returns the error for a program given for a cluster that is not a local dev
 // cluster.
-func newRemoteCommandError(cmd *cobra.Command, alias string, program, env []string) error {
+func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
+	alias, program := save.alias, save.program
 	s := clientfile.Named{Entry: clientfile.Entry{Command: program[0], Args: program[1:], Env: make(map[string]string)}}
-	for _, variable := range env {
+	for _, variable := range save.env {
 		name, value, _ := strings.Cut(variable, "=")
 		s.Env[name] = value
 	}
 	command := strings.ReplaceAll(alias, "-", "_") // configuration names cannot contain "-"
-	lines := commandConfig(command, s)
+	lines := commandConfig(command, s) + save.sandbox.configLine()
 	return &remoteCommandError{
 		fault.New(fault.Unsupported, "cannot add a program directly: this is not a local mcpraft dev cluster; add these lines to the nodes' configuration").
 			WithHint("add the lines to each node that should run the server, restart those nodes, then run: %s", rebuildCommandLine(cmd, alias, "--command "+command)).
@@ -121,6 +122,9 @@ func rebuildCommandLine(cmd *cobra.Command, alias, with string) string {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		switch f.Name {
 		case "env", "env-file", "header", "token", "transport", "output", "wait": // secret or not needed
+			return
+		}
+		if sandboxFields[f.Name] != nil {
 			return
 		}
 		values := []string{f.Value.String()}

@@ -32,7 +32,8 @@ concurrent changes by other users. The flags are the same as for add.
 variable or metadata key.
 
 With a local mcpraft dev cluster, a program after "--" replaces the program of a stdio
-server, and --env sets its individual environment variables.`,
+server, and --env sets its individual environment variables. --read, --write and
+--allow-host replace the whole list in its sandbox.`,
 		Example: `  mcpraft upstreams set search --request-timeout 5m
   mcpraft upstreams set search --url https://new.example/mcp --unset request-timeout
   mcpraft upstreams set tracker --header "Authorization: Bearer $API_KEY"
@@ -106,14 +107,16 @@ func changesAny(cmd *cobra.Command) (changes bool) {
 func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, save *upstreamSave) error {
 	fields, defaults := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
 	specFlags(fields, u)
-	specFlags(defaults, &adminapi.UpstreamSpec{Transport: record.TransportHTTP, Pin: "report"})
-	save.unsetEnv = nil
+	specFlags(defaults, &adminapi.UpstreamSpec{Transport: record.TransportHTTP, Pin: "report", RequireSandbox: record.SandboxOff})
+	save.unsetEnv, save.sandbox.unset = nil, nil
 	for _, name := range unset {
 		flag, key, single := strings.Cut(name, "=")
 		field := fields.Lookup(flag)
 		switch {
 		case flag == "env" && single:
 			save.unsetEnv = append(save.unsetEnv, key)
+		case sandboxFields[flag] != nil && !single:
+			save.sandbox.unset = append(save.sandbox.unset, flag)
 		case flag == "meta" && single:
 			delete(u.Metadata, key)
 		case flag == "meta":
@@ -181,7 +184,7 @@ func (s *upstreamSave) checkProgramWritable(u *adminapi.UpstreamSpec) error {
 			WithHint("for a URL, use --header; to replace it with a stdio server, run mcpraft upstreams rm %s, then add it again", s.alias)
 	case s.file == "":
 		return fault.New(fault.Unsupported, "cannot change the program of upstream %s: it is defined in the nodes' configuration, under upstreams.commands.%s", s.alias, u.Command).
-			WithHint("change command, args, env or env_files in that configuration, and restart the nodes")
+			WithHint("change command, args, env, env_files or sandbox in that configuration, and restart the nodes")
 	}
 	commands, err := config.ReadCommands(s.file)
 	if _, ok := commands[u.Command]; ok || len(s.program) > 0 {

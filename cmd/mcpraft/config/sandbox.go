@@ -1,0 +1,111 @@
+package config
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/internal/process"
+)
+
+// Values of Sandbox.Network and Sandbox.NetworkMode.
+const (
+	networkNone    = "none"
+	networkAny     = "any"
+	networkEnforce = "enforce"
+	networkObserve = "observe"
+)
+
+// Sandboxes holds the sandbox settings that apply to all commands.
+type Sandboxes struct {
+	Default string   `yaml:"default" enum:"auto,off,shield,strict" help:"Level for commands that set none. auto: shield, as far as the kernel can enforce it; mcpraft status reports any gaps. Other values apply as if each command had set them."`
+	Protect []string `yaml:"protect" path:"secret" help:"Additional files and directories that no sandboxed program can read or write, as absolute paths. The data directory, the configuration, and the secrets that it names are always protected."`
+	Dir     string   `yaml:"dir" path:"secret" help:"Absolute path of the directory that holds the private home and temporary directories of sandboxed programs. Empty: sandbox, in the data directory."`
+}
+
+// A Sandbox is the sandbox policy of one command.
+type Sandbox struct {
+	Level        string   `yaml:"level,omitempty" enum:"off,shield,strict" help:"shield: the program cannot access the node's files or signal the node. strict: it can access only system directories, a private home directory, and what read, write and network list. off: no sandbox. Empty: upstreams.sandbox.default."`
+	Read         []string `yaml:"read,omitempty" path:"program" help:"strict: files and directories that the program can read and execute, as absolute paths without symbolic links."`
+	Write        []string `yaml:"write,omitempty" path:"program" help:"strict: files and directories that the program can also write."`
+	Network      []string `yaml:"network,omitempty" words:"none,any" help:"strict: hosts that the program can reach through the node's HTTP proxy, as HOST, HOST:PORT or *.DOMAIN; the default port is 443. Instead of a list, none or any. Empty: none."`
+	NetworkMode  string   `yaml:"network_mode,omitempty" enum:"enforce,observe" help:"strict: how the proxy treats hosts. observe: allow all hosts, and list them in mcpraft upstreams show. Empty: enforce."`
+	AllowPartial bool     `yaml:"allow_partial,omitempty" help:"Start the program even on a node that cannot enforce every restriction of the level."`
+}
+
+// policy converts s, and returns the hosts that it allows.
+func (s *Sandbox) policy() (p confine.Policy, hosts []string) {
+	p = confine.Policy{Level: confine.Level(s.Level), AllowPartial: s.AllowPartial, Read: s.Read, Write: s.Write}
+	hosts = slices.DeleteFunc(slices.Clone(s.Network), func(host string) bool { return host == networkNone || host == networkAny })
+	switch {
+	case s.NetworkMode == networkObserve:
+		p.Network = confine.Observed
+	case len(hosts) > 0:
+		p.Network = confine.Proxied
+	case slices.Contains(s.Network, networkAny):
+		p.Network = confine.AnyNetwork
+	}
+	return p, hosts
+}
+
+// validate reports the errors in s that process.Command.Validate cannot see.
+func (s *Sandbox) validate() error {
+	var errs []error
+	if s.Level != string(confine.Strict) && (len(s.Read)+len(s.Write)+len(s.Network) > 0 || s.NetworkMode != "") {
+		errs = append(errs, errors.New("invalid sandbox: read, write, network and network_mode require level: strict"))
+	}
+	if len(s.Network) > 1 && (slices.Contains(s.Network, networkNone) || slices.Contains(s.Network, networkAny)) {
+		errs = append(errs, errors.New("invalid sandbox network: none and any cannot be combined with hosts"))
+	}
+	if !slices.Contains([]string{"", networkEnforce, networkObserve}, s.NetworkMode) {
+		errs = append(errs, fmt.Errorf("invalid sandbox network_mode %q: must be enforce or observe", s.NetworkMode))
+	}
+	if n := max(len(s.Read), len(s.Write), len(s.Network)); n > maxListItems {
+		errs = append(errs, fmt.Errorf("invalid sandbox: a list has %d items, the limit is %d", n, maxListItems))
+	}
+	return errors.Join(errs...)
+}
+
+func (l *loader) checkSandboxes() {
+	s := &l.config.Upstreams.Sandbox
+	for i, path := range s.Protect {
+		at := fmt.Sprintf("upstreams.sandbox.protect[%d]", i)
+		if l.checkPath(at, path); path != "" && filepath.Clean(path) == "/" {
+			l.addProblem(at, "to deny all files by default, set upstreams.sandbox.default: strict", "cannot protect the root directory, because no program could start")
+		}
+	}
+	if s.Dir != "" {
+		l.checkPath("upstreams.sandbox.dir", s.Dir)
+	}
+}
+
+// SandboxDir returns the directory for the private directories of sandboxed programs.
+func (c *Config) SandboxDir() string {
+	return cmp.Or(c.Upstreams.Sandbox.Dir, filepath.Join(c.Node.DataDir, "sandbox"))
+}
+
+// Processes returns the commands of the configuration and of its command file, with their complete
+// sandbox policies. The configuration overrides the file. protected holds the paths that the
+// configuration does not name, to which Processes adds the rest.
+func (l *Loaded) Processes(fromFile map[string]Command, protected confine.Protected) map[string]process.Command {
+	protected = l.protectedPaths(fromFile, protected)
+	all := make(map[string]process.Command)
+	for _, commands := range []map[string]Command{fromFile, l.Config.Upstreams.Commands} {
+		for name, c := range commands {
+			p := c.Process()
+			p.Sandbox.Protected, p.Sandbox.Home = protected, name
+			switch level := l.Config.Upstreams.Sandbox.Default; {
+			case p.Sandbox.Level != "":
+			case level == "auto":
+				p.Sandbox.Level, p.Sandbox.Optional = confine.Shield, true
+			default:
+				p.Sandbox.Level = confine.Level(level)
+			}
+			all[name] = p
+		}
+	}
+	return all
+}

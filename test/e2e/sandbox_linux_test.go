@@ -1,0 +1,226 @@
+package e2e
+
+import (
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// withoutLandlockArg makes the test binary execute the rest of its command line as if the kernel
+// had no Landlock.
+const withoutLandlockArg = "without-landlock"
+
+func init() {
+	if len(os.Args) < 3 || os.Args[1] != withoutLandlockArg {
+		return
+	}
+	runtime.LockOSThread()
+	filter := []unix.SockFilter{
+		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS},
+		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_LANDLOCK_CREATE_RULESET, Jf: 1},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)},
+		{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW},
+	}
+	_ = unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) // the next call fails if this one does
+	program := unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	if _, _, errno := unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&program))); errno != 0 {
+		panic(errno)
+	}
+	panic(syscall.Exec(os.Args[2], os.Args[2:], os.Environ()))
+}
+
+// sandboxCommand returns a line of a command file for the test's stdio server. It skips the test
+// unless the kernel can enforce every level.
+func sandboxCommand(t *testing.T, name, settings string) string {
+	t.Helper()
+	if s := confine.Detect(); s.ABI < 6 {
+		t.Skipf("this test needs Landlock ABI 6, and the kernel has %d. %s", s.ABI, s.Problem)
+	}
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fmt.Sprintf("%s: {command: %s, args: [%s], %s}\n", name, self, sandboxServerArg, settings)
+}
+
+// A sandboxClient calls the tools of one upstream as one user.
+type sandboxClient struct {
+	t *testing.T
+	*goClient
+}
+
+func (c *Cluster) sandboxClient(node int, alias, token string) sandboxClient {
+	return sandboxClient{c.t, startGoClient(c.t, alias, "http://"+c.mcp()[node]+"/servers/"+alias+"/mcp", token, "2025-11-25")}
+}
+
+func (s sandboxClient) ok(tool, target string) string {
+	s.t.Helper()
+	text, err := s.tool(s.t.Context(), tool, map[string]any{"target": target})
+	if err != nil {
+		s.t.Fatalf("%s %s: %v", tool, target, err)
+	}
+	return text
+}
+
+func (s sandboxClient) denied(tool, target, reason string) {
+	s.t.Helper()
+	if _, err := s.tool(s.t.Context(), tool, map[string]any{"target": target}); err == nil || !strings.Contains(err.Error(), reason) {
+		s.t.Errorf("%s %s: got %v, want %q", tool, target, err, reason)
+	}
+}
+
+// prints waits until the output of a command contains all of want.
+func (c *Cluster) prints(line string, want ...string) {
+	c.t.Helper()
+	var output string
+	defer func() {
+		if c.t.Failed() {
+			c.t.Logf("mcpraft %s:\n%s", line, output)
+		}
+	}()
+	eventually(c.t, fmt.Sprintf("mcpraft %s prints %q", line, want), func() bool {
+		stdout, stderr, _ := c.Run(strings.Fields(line)...)
+		output = stdout + stderr
+		for _, text := range want {
+			if !strings.Contains(output, text) {
+				return false
+			}
+		}
+		return true
+	})
+}
+
+func TestTheDefaultSandboxHidesTheNode(t *testing.T) {
+	t.Parallel()
+	c, work := NewCluster(t, "e2e", 1), t.TempDir()
+	c.write("secret", "of another command")
+	c.commands(sandboxCommand(t, "shielded", "") + sandboxCommand(t, "open", "sandbox: {level: off}, env_files: [KEY="+filepath.Join(c.dir, "secret")+"]"))
+	c.StartAll()
+	c.addCommand("shielded")
+	c.addCommand("open")
+	shielded, open, n := c.sandboxClient(0, "shielded", c.token), c.sandboxClient(0, "open", c.token), c.nodes[0]
+
+	files := 0
+	err := filepath.WalkDir(c.dir, func(path string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return nil //nolint:nilerr // the node removes files while it runs
+		}
+		if files++; filepath.Ext(path) != ".crt" {
+			shielded.denied("read", path, "open "+path)
+		}
+		shielded.denied("write", path, "permission denied")
+		return nil
+	})
+	if err != nil || files < 10 {
+		t.Fatalf("found %d files: %v", files, err)
+	}
+	shielded.denied("write", filepath.Join(c.dir, "x"), "permission denied")
+	shielded.denied("read", fmt.Sprintf("/proc/%d/environ", n.pid), "permission denied")
+	shielded.denied("signal", strconv.Itoa(n.pid), "not permitted")
+	shielded.ok("write", filepath.Join(work, "file"))
+	shielded.ok("write", shielded.ok("getenv", "TMPDIR")+"/file")
+	if token := open.ok("read", filepath.Join(c.dir, "token")); token != c.token {
+		t.Errorf("without a sandbox, the server read %q", token)
+	}
+	c.prints("upstreams show shielded", "shield", "cannot create files directly in", c.dir)
+	c.prints("status", "enforced on n1")
+	c.prints("doctor --config "+n.config(), "the running node enforces level shield for command shielded")
+
+	pid := c.Process("shielded").PID
+	n.Kill()
+	eventually(t, "the sandboxed process exits with its node", func() bool {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		return err != nil || strings.Contains(string(stat), ") Z ")
+	})
+}
+
+func TestAStrictSandboxReportsHostsAndSeparatesUsers(t *testing.T) {
+	t.Parallel()
+	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "page") }))
+	defer site.Close()
+	host, c := site.Listener.Addr().String(), NewCluster(t, "e2e", 1)
+	c.commands(sandboxCommand(t, "listed", "sandbox: {level: strict, allow_partial: true, network: ['"+host+"']}") +
+		sandboxCommand(t, "observed", "sandbox: {level: strict, network_mode: observe}") +
+		sandboxCommand(t, "broken", "sandbox: {level: strict, read: [/does/not/exist]}"))
+	c.StartAll()
+	c.addCommand("listed", "--isolation", "per_principal")
+	c.addCommand("observed")
+	var created adminapi.CreatedToken
+	c.RunJSON(&created, "token", "create", "bob")
+	alice, bob := c.sandboxClient(0, "listed", c.token), c.sandboxClient(0, "listed", created.Token)
+
+	file := alice.ok("getenv", "HOME") + "/notes"
+	alice.ok("write", file)
+	bob.denied("read", file, "permission denied")
+
+	if page := bob.ok("fetch", site.URL); page != "page" {
+		t.Errorf("the allowed host responded with %q", page)
+	}
+	bob.denied("fetch", "http://denied.example/", "not in sandbox.network")
+	c.prints("upstreams logs listed", "the sandbox denied a connection to denied.example:80")
+	c.prints("upstreams show listed", "denied.example:80")
+	c.prints("audit ls --action sandbox.connect --on upstream/listed -o json", "denied.example:80", "bob")
+	if got := c.metric("mcpraft_upstream_sandbox_denied_connections_total"); len(got) != 1 {
+		t.Errorf("the metric has the series %v", got)
+	}
+
+	c.sandboxClient(0, "observed", c.token).ok("fetch", site.URL)
+	c.prints("upstreams show observed", host, "allowed")
+	c.prints("upstreams set observed --require-sandbox strict", "no node can run", "network_mode is observe")
+	c.prints("upstreams add broken --command broken", "no node can run", "cannot grant /does/not/exist")
+}
+
+func TestFailoverSkipsANodeWithoutLandlock(t *testing.T) {
+	t.Parallel()
+	c := NewCluster(t, "e2e", 3)
+	c.commands(sandboxCommand(t, "required", "") + sandboxCommand(t, "explicit", "sandbox: {level: strict}"))
+	self, _ := os.Executable()
+	c.write("without-landlock", fmt.Sprintf("#!/bin/sh\nexec %s %s %s \"$@\"\n", self, withoutLandlockArg, binary))
+	weak := c.nodes[0] // placement prefers the first name
+	weak.program = filepath.Join(c.dir, "without-landlock")
+	if err := os.Chmod(weak.program, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	c.StartAll()
+	c.prints("status", "off on n1 (the kernel has no Landlock", "enforced on n2, n3")
+	c.prints("doctor", "n1 runs command required without a sandbox", "n1 cannot run command explicit")
+
+	// Without a requirement, the default level falls back. A requirement moves the process.
+	c.addCommand("required", "--failover-timeout", "10s")
+	client := c.sandboxClient(0, "required", c.token)
+	client.ok("signal", strconv.Itoa(weak.pid))
+	c.prints("upstreams set required --require-sandbox shield --wait 0", "revision")
+	eventually(t, "the process moves to a node with a sandbox", func() bool {
+		_, err := client.tool(t.Context(), "signal", map[string]any{"target": strconv.Itoa(weak.pid)})
+		return err != nil && strings.Contains(err.Error(), "not permitted")
+	})
+	starts := strings.Count(weak.output.String(), "process started")
+	c.addCommand("explicit", "--recovery", "takeover")
+	c.prints("upstreams set required --meta owner=team --wait 0", "revision") // retains the requirement
+	client.ok("getenv", "HOME")
+
+	owner := c.index(c.Process("required").Node)
+	c.nodes[owner].Kill()
+	c.missed(owner)
+	for _, alias := range []string{"required", "explicit"} {
+		c.sandboxClient(0, alias, c.token).denied("read", filepath.Join(c.dir, "token"), "permission denied")
+	}
+	if now := strings.Count(weak.output.String(), "process started"); now != starts {
+		t.Errorf("the node without Landlock started %d more processes", now-starts)
+	}
+}
