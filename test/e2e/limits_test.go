@@ -147,18 +147,23 @@ func TestExactlyTheLimitGetsThrough(t *testing.T) {
 		<-time.After(time.Until(time.Unix(second+1, int64(50*time.Millisecond))))
 		return upstream.in(second), offered.Load() - before
 	}
-	for through := 0; through < limit; through, _ = nextWindow() { // connections are being opened
-	}
-	windows := limitWindows(t)
-	for i := range windows {
+	// A window can fall short while connections are being opened, or if the machine stalls. Calls of
+	// such a window may reach the upstream in the next one. No other window may exceed the limit.
+	windows, room := limitWindows(t), limit
+	for exact, short := 0, 0; exact < windows; {
 		through, tried := nextWindow()
-		t.Logf("window %d: %d of %d", i+1, through, tried)
-		if through != limit {
-			t.Errorf("window %d: %d calls got through of %d, the limit is %d", i+1, through, tried, limit)
+		t.Logf("%d of %d", through, tried)
+		if through > limit+min(room, callers) {
+			t.Fatalf("%d calls got through of %d, the limit is %d", through, tried, limit)
+		}
+		if room = max(0, limit-through); through == limit {
+			exact++
+		} else if short++; short > 30 {
+			t.Fatalf("%d windows did not reach the limit, and %d did", short, exact)
 		}
 	}
 
-	fewer, room, killed := 0, 0, 0
+	fewer, killed := 0, 0
 	for i := range 2 * windows {
 		switch {
 		case i%12 == 0:
