@@ -17,6 +17,21 @@ UNIT    := $$($(GO) list ./... | grep -Ev '$(SLOW)')
 # Packages that start goroutines.
 RACE    := ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/model/... ./test/transcripts
 
+# make check runs two lists at once. The tests of the first start servers and spend much of their
+# time waiting. The steps of the second only compute, so they run at the lowest priority and use the
+# processor time that the tests leave.
+FOREGROUND := test e2e redis observe conformance console s3 race jepsen-smoke
+BACKGROUND := test-tools format vet staticcheck apidiff crash sim-short
+
+# All checks build as a release does, so that they share one set of compiled packages. Only the race
+# detector needs cgo. The vet target replaces the checks of go test. Less frequent garbage collection
+# saves a quarter of the compiler's time.
+CHECKS := check fips $(FOREGROUND) $(BACKGROUND)
+$(CHECKS): export CGO_ENABLED := 0
+$(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -ldflags=-w
+$(CHECKS): export GOGC := 400
+race: export CGO_ENABLED := 1
+
 .DEFAULT_GOAL := help
 .PHONY: help
 help: ## print this list
@@ -63,8 +78,24 @@ crash: ## use failpoints to crash at every step of save, archive, prune, restore
 	$(GO) test -tags failpoint -run 'Crash|Die|Dies|Failpoint' ./snapshot/... ./server/archive ./raftnode
 	$(GO) test -tags failpoint ./internal/failpoint
 
-.PHONY: check
-check: format vet staticcheck apidiff test crash race sim-short e2e redis observe console s3 conformance jepsen-smoke ## run everything that CI runs
+.PHONY: check check-build check-install check-foreground check-background
+check: ## run everything that CI runs
+	$(MAKE) -j2 check-build check-install
+	$(MAKE) -j2 check-foreground check-background
+check-build:
+	$(GO) build ./...
+check-install:
+	$(MAKE) -j1 softhsm2 redis-server prometheus chromium test/peers/node_modules/.package-lock.json test/console/node_modules/.package-lock.json
+check-foreground:
+	$(MAKE) -j1 $(FOREGROUND)
+check-background:
+	nice -n 19 $(MAKE) -j1 $(BACKGROUND)
+
+# Compile what the last tests of make check need, before they need it.
+.PHONY: test-tools
+test-tools:
+	$(GO) tool -modfile=test/tools/s3.mod -n versitygw >/dev/null
+	CGO_ENABLED=1 $(GO) build -race ./server/...
 
 .PHONY: format
 format: ## check that gofumpt and go fix would change nothing
@@ -185,6 +216,10 @@ PYTHON_PACKAGES := python=3.12 mcp=1.28.1 fastmcp=3.1.0 openai-agents=0.10.5
 .PHONY: python-clients
 python-clients: bin/python/installed ## run Python clients and servers through three nodes, with and without node failures; needs micromamba
 	PYTHON_SDK1=$(abspath bin/python/bin/python) $(GO) test -v -count=1 -timeout 30m -run '^TestPython' ./test/e2e
+
+.PHONY: sandbox-servers
+sandbox-servers: bin/python/installed chromium ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba
+	SANDBOX_PYTHON=$(abspath bin/python/bin/python) $(GO) test -v -count=1 -timeout 30m -run PublishedServers ./test/e2e
 
 bin/python/installed: Makefile
 	@command -v micromamba >/dev/null || { echo "make python-clients needs micromamba to install Python packages from conda-forge"; exit 1; }
