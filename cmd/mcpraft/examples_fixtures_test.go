@@ -17,6 +17,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`mcpraft resources watch .*--events`, "prints nothing until a file is created"},
 	{`mcpraft cluster remove mcpraft-\d`, "names a Kubernetes pod"},
 	{`mcpraft upstreams add .*--server-ca`, "needs a TLS server, and the sandbox has none"},
+	{`mcpraft upstreams (add|set) .*sandbox (shield|strict)`, "needs Landlock; test/e2e runs these flags"},
 }
 
 // runAllSpans is the page on which even the bare name of a command is meant to be run.

@@ -140,6 +140,7 @@ var records = map[string]any{
 	"access": Access{}, "access change": AccessChange{}, "access settings": AccessSettings{}, "settings change": AccessSettingsChange{}, "removal": AccessRemoval{}, "removed grant": RemovedGrant{},
 	"role spec": RoleSpec{}, "role": Role{}, "held role": HeldRole{}, "grant spec": GrantSpec{}, "grant": Grant{}, "block spec": BlockSpec{}, "block": Block{},
 	"changed access": ChangedAccess{}, "changed rule": ChangedRule{}, "somebody": Somebody{}, "explanation": Explanation{}, "holder": Holder{}, "identity": Identity{},
+	"sandbox": Sandbox{}, "sandbox status": SandboxStatus{}, "process network": ProcessNetwork{}, "host use": HostUse{},
 	"review": Review{}, "reviewed": Reviewed{}, "reason": Reason{}, "refusal": Refusal{},
 	"limit": Limit{}, "limit use": LimitUse{},
 	"cache rule": CacheRule{}, "node cache": NodeCache{}, "cache level": CacheLevel{}, "cache use": CacheUse{},

@@ -22,7 +22,7 @@ func TestAProgramOfTheModernEraServesClientsOfBoth(t *testing.T) {
 func TestAnOfficialModernProgramServesClientsOfBothEras(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, "e2e", 3)
-	command := fmt.Sprintf("{command: %s, args: [%s, %s]}", nodeBinary(t), peerFile(t, "only-modern.mjs"), filepath.Join(c.dir, "calls"))
+	command := fmt.Sprintf("{command: %s, args: [%s, %s]}", nodeBinary(t), peerFile(t, "only-modern.mjs"), filepath.Join(t.TempDir(), "calls"))
 	c.servesBothEras(c.startWithCommand(command))
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -183,6 +184,24 @@ func TestAStrictSandboxReportsHostsAndSeparatesUsers(t *testing.T) {
 	c.prints("upstreams show observed", host, "allowed")
 	c.prints("upstreams set observed --require-sandbox strict", "no node can run", "network_mode is observe")
 	c.prints("upstreams add broken --command broken", "no node can run", "cannot grant /does/not/exist")
+}
+
+func TestDevRunsProgramsInASandboxOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	sandboxCommand(t, "", "")
+	self, _ := os.Executable()
+	const script = `mcpraft=$1 server="$2 $3"; mkdir docs; echo granted >docs/file; echo private >file
+		try() { $mcpraft tools call s__read target=$PWD/$1 >result 2>&1 && cat result || echo denied; }
+		$mcpraft upstreams add s --wait 1m -- $server; try file
+		$mcpraft upstreams set s --wait 1m --sandbox strict --read docs; try file; try docs/file
+		$mcpraft upstreams set s --wait 1m --unset read; try docs/file
+		$mcpraft upstreams set s --read missing || $mcpraft upstreams set s --sandbox shield --read docs || echo rejected
+		$mcpraft upstreams set s --wait 1m --sandbox shield; try file`
+	stdout, stderr, _ := mcpraft(t, t.TempDir(), "exec", "--", "sh", "-ec", script, "sh", binary, self, sandboxServerArg)
+	got := slices.DeleteFunc(strings.Split(stdout, "\n"), func(line string) bool { return line == "" || strings.Contains(line, "revision") })
+	if want := []string{"private", "denied", "granted", "denied", "rejected", "private"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q\n%s", got, want, stderr)
+	}
 }
 
 func TestFailoverSkipsANodeWithoutLandlock(t *testing.T) {

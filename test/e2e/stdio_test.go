@@ -45,10 +45,11 @@ func (c *Cluster) addCommand(alias string, flags ...string) {
 func (c *Cluster) Process(alias string) adminapi.Process {
 	c.t.Helper()
 	var u adminapi.Upstream
-	c.RunJSON(&u, "upstreams", "show", alias)
-	if len(u.Processes) != 1 || u.Processes[0].PID == 0 {
-		c.t.Fatalf("processes of %s: %+v", alias, u.Processes)
-	}
+	eventually(c.t, alias+" has one running process", func() bool {
+		u = adminapi.Upstream{}
+		c.RunJSON(&u, "upstreams", "show", alias)
+		return len(u.Processes) == 1 && u.Processes[0].PID != 0
+	})
 	return u.Processes[0]
 }
 
