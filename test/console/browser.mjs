@@ -55,6 +55,8 @@ await page.getByRole('region', { name: 'Result' }).waitFor();
 
 step('find the same numbers on the page, in top and on /metrics');
 await go(page, '#/servers/again/add');
+// locator.all does not wait, and the form appears only after the tool list has loaded.
+await page.locator('form.schema input').nth(1).waitFor();
 for (const field of await page.locator('form.schema input').all()) await field.fill('2');
 for (let i = 0; i < 7; i++) await Promise.all([page.waitForResponse((r) => r.request().headers()['mcp-method'] === 'tools/call'), page.getByRole('button', { name: 'Run', exact: true }).click()]);
 await go(page, '#/now');
