@@ -321,6 +321,11 @@ bench-atrest: build ## measure the overhead of encryption at rest; prints JSON l
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench atrest -sessions $(or $(SESSIONS),1000000)
 
+.PHONY: bench-sandbox
+bench-sandbox: build ## measure the start time and call rate of a stdio server at each sandbox level; prints JSON lines
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench sandbox -rounds 9 -duration 1s
+
 .PHONY: golden
 golden: ## rewrite golden files and the generated references; read the diff before you commit it
 	$(GO) test ./fsm ./cmd/mcpraft/config ./raftnode/logstore ./internal/seal ./wal ./snapshot ./server/cache ./test/observe ./test/transcripts -rewrite

@@ -162,7 +162,6 @@ func (r *roamer) outlive(ctx context.Context, owner string) (time.Duration, erro
 
 // runChild is an MCP server on its standard input.
 func runChild(in io.Reader, out io.Writer) error {
-	time.Sleep(childStart)
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {

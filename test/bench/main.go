@@ -55,7 +55,7 @@ var core = []benchmark{
 }
 
 // alone are those of no group: `make outage`, `make bench-search`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"tools-call-before", benchCallBefore}, {"outage", benchOutage}, {"search", benchSearch}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}}
+var alone = []benchmark{{"tools-call-before", benchCallBefore}, {"outage", benchOutage}, {"search", benchSearch}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -81,6 +81,9 @@ func run(ctx context.Context, args []string) error {
 	case "load":
 		return runLoad(ctx, args)
 	case "child":
+		time.Sleep(childStart)
+		return runChild(os.Stdin, os.Stdout)
+	case "quick-child":
 		return runChild(os.Stdin, os.Stdout)
 	case "native":
 		return runNative(ctx, args)
