@@ -187,9 +187,10 @@ func (endless) Read(b []byte) (int, error) { return copy(b, strings.Repeat("x", 
 func TestWhatIsNoMessageGetsItsErrorUpToAThousandInARow(t *testing.T) {
 	atDesk(t, func(t *testing.T, d *desk) {
 		c := d.connect()
-		c.say(`{"jsonrpc":"2.0","id":1,"method":"x","params":{"a":1,"a":2}}`, `{"jsonrpc":"2.0","id":2,"method":7}`, asking(3, "fine"))
+		c.say(`{"jsonrpc":"2.0","id":1,"method":"x","params":{"a":1,"a":2}}`, `{"jsonrpc":"2.0","id":2,"method":7}`)
 		c.hears(`"code":-32600`, "cannot parse the message")
 		c.hears(`"id":2,"error"`)
+		c.say(asking(3, "fine")) // only now, because its response could overtake the errors
 		c.hears(`"id":3,"result"`)
 		go c.say(strings.Repeat("nonsense\n", 1_000_000))
 		for range maxUnreadable {
