@@ -41,7 +41,7 @@ func benchSandbox(ctx context.Context, o options) error {
 	defer admin.Close()
 	for _, level := range sandboxLevels {
 		for _, isolation := range []string{"shared", "per_session"} {
-			q := &adminapi.PutUpstreamRequest{Alias: sandboxAlias(level, isolation), UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: level, Isolation: isolation}}
+			q := &adminapi.PutUpstreamRequest{Alias: sandboxAlias(level, isolation), UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: level, SessionMode: isolation}}
 			if err := waitFor(ctx, 30*time.Second, func() error { _, _, err := admin.PutUpstream(ctx, q); return err }); err != nil {
 				return err
 			}
