@@ -3,6 +3,7 @@ package upstream_test
 import (
 	"context"
 	"crypto/ed25519"
+	"crypto/fips140"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -78,7 +79,7 @@ func serveTLS(t *testing.T, scheme string, config *tls.Config) (address string) 
 			http.Redirect(w, r, "https://mcp.internal/mcp", http.StatusTemporaryRedirect)
 		} else if scheme == "https" {
 			f.ServeHTTP(w, r)
-		} else if ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}}); err == nil {
+		} else if ws, err := acceptWebSocket(w, r); err == nil {
 			serveLines(websocket.NetConn(r.Context(), ws, websocket.MessageText))
 		}
 	}))
@@ -86,6 +87,13 @@ func serveTLS(t *testing.T, scheme string, config *tls.Config) (address string) 
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	return scheme + "://" + server.Listener.Addr().String() + map[string]string{"https": "/moved", "wss": "/mcp"}[scheme]
+}
+
+// acceptWebSocket accepts a connection also in FIPS 140-only mode, which rejects the SHA-1 of the
+// handshake.
+func acceptWebSocket(w http.ResponseWriter, r *http.Request) (ws *websocket.Conn, err error) {
+	fips140.WithoutEnforcement(func() { ws, err = websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}}) })
+	return ws, err
 }
 
 func TestEachTLSErrorNamesTheFlagThatFixesIt(t *testing.T) {

@@ -27,7 +27,7 @@ func benchSandbox(ctx context.Context, o options) error {
 	}
 	var commands []string
 	for _, level := range sandboxLevels {
-		commands = append(commands, fmt.Sprintf("%q: {command: %q, args: [quick-child], sandbox: {level: %[1]q}}", level, self))
+		commands = append(commands, fmt.Sprintf("level-%s: {command: %q, args: [quick-child], sandbox: {level: %[1]q}}", level, self))
 	}
 	c, err := startConfigured(ctx, o, "upstreams: {commands: {"+strings.Join(commands, ", ")+"}}\n")
 	if err != nil {
@@ -41,7 +41,7 @@ func benchSandbox(ctx context.Context, o options) error {
 	defer admin.Close()
 	for _, level := range sandboxLevels {
 		for _, isolation := range []string{"shared", "per_session"} {
-			q := &adminapi.PutUpstreamRequest{Alias: sandboxAlias(level, isolation), UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: level, SessionMode: isolation}}
+			q := &adminapi.PutUpstreamRequest{Alias: sandboxAlias(level, isolation), UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: "level-" + level, SessionMode: isolation}}
 			if err := waitFor(ctx, 30*time.Second, func() error { _, _, err := admin.PutUpstream(ctx, q); return err }); err != nil {
 				return err
 			}

@@ -37,7 +37,8 @@ func TestTheImageIsANodeThatDoesItsJob(t *testing.T) {
 	const run = `init=$1 root=$2/rootfs volume=$3/mcpraft user=$4; shift 4
 		exec nsenter --target $init --net unshare --mount --pid --kill-child=TERM sh -ec '
 			root=$1 volume=$2 user=$3; shift 3
-			mkdir -p $root/proc; mount --bind -o ro $root $root; mount -t proc proc $root/proc; mount --bind $volume $root/var/lib/mcpraft
+			mkdir -p $root/proc $root/dev; mount --bind -o ro $root $root; mount -t proc proc $root/proc; mount --rbind /dev $root/dev
+			mount --bind $volume $root/var/lib/mcpraft
 			while [ $1 != -- ]; do export "$1"; shift; done; shift
 			exec /usr/sbin/chroot --userspec=$user $root "$@"' sh $root $volume $user "$@"`
 	p := spec.Process

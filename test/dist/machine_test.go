@@ -62,12 +62,14 @@ func boot(t *testing.T, names ...string) []*machine {
 	return all
 }
 
-// Without a systemd outside, each machine needs a control group to itself from us.
+// nspawn boots a machine. Without a systemd on the host, the script creates its control group. The
+// default system call filter of systemd-nspawn 252 denies Landlock, which a real machine allows.
 const nspawn = `
 for group in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified; do
 	[ ! -f $group/cgroup.procs ] || { mkdir -p $group/$1; echo $$ >$group/$1/cgroup.procs; }
 done
 exec systemd-nspawn --quiet --boot --directory root --machine $1 --register=no --keep-unit --console=passive --link-journal=no \
+	--system-call-filter='landlock_create_ruleset landlock_add_rule landlock_restrict_self' \
 	--resolv-conf=off --network-namespace-path=/run/netns/$1 --bind-ro="$2:/srv/test" --bind-ro="$3/test/peers/node_modules:/srv/node_modules"`
 
 func (m *machine) start(root, hosts string) {
