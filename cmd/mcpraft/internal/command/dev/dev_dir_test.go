@@ -75,8 +75,8 @@ func TestTakenPortsAreReplaced(t *testing.T) {
 	}
 }
 
-// Two clusters that begin at once find the same ports free.
-func TestWhoHasLostAPortBeginsElsewhere(t *testing.T) {
+// Two clusters that start together find the same ports free, so the loser retries with random ports.
+func TestRetryUsesRandomPorts(t *testing.T) {
 	p := freePlan(t, 3)
 	var before []int
 	for _, port := range p.ports() {
@@ -88,10 +88,18 @@ func TestWhoHasLostAPortBeginsElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer own.close()
+	unchanged := 0
 	for i, port := range p.ports() {
-		if *port == before[i] || *port == 0 {
-			t.Errorf("port %d became %d", before[i], *port)
+		switch *port {
+		case 0:
+			t.Errorf("port %d was not replaced", before[i])
+		case before[i]:
+			unchanged++
 		}
+	}
+	// The kernel can pick a previous port again by chance.
+	if unchanged > len(before)/2 {
+		t.Errorf("%d of %d ports are unchanged: %+v", unchanged, len(before), p)
 	}
 }
 
