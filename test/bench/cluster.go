@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -101,7 +102,10 @@ func startConfigured(ctx context.Context, o options, config string, flags ...str
 		return nil, err
 	}
 	c := &cluster{dir: dir}
-	args := []string{"dev", "--nodes", fmt.Sprint(nodes), "--data", filepath.Join(dir, "data"), "--ready-file", c.readyPath()}
+	args := []string{"dev", "--data", filepath.Join(dir, "data"), "--ready-file", c.readyPath()}
+	if !slices.Contains(flags, "--nodes") {
+		args = append(args, "--nodes", fmt.Sprint(nodes))
+	}
 	if config != "" {
 		args = append(args, "--config", c.config())
 		err = os.WriteFile(c.config(), []byte(strings.ReplaceAll(config, "{DIR}", dir)), 0o600)

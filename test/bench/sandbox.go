@@ -5,21 +5,20 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// sandboxStarts is the number of processes that are started at each level.
-const sandboxStarts = 40
+// sandboxStarts is the number of processes that are started at each level. One user can have 32.
+const sandboxStarts = 30
 
 // sandboxLevels are compared with the first level.
 var sandboxLevels = []string{"off", "shield", "strict"}
 
 // benchSandbox measures the start time and the call rate of one stdio server at each sandbox level.
-// The levels take turns in one cluster.
+// The levels take turns on one node. In a cluster, placement would dominate the start time.
 func benchSandbox(ctx context.Context, o options) error {
 	self, err := os.Executable()
 	if err != nil {
@@ -27,9 +26,9 @@ func benchSandbox(ctx context.Context, o options) error {
 	}
 	var commands []string
 	for _, level := range sandboxLevels {
-		commands = append(commands, fmt.Sprintf("level-%s: {command: %q, args: [quick-child], sandbox: {level: %[1]q}}", level, self))
+		commands = append(commands, fmt.Sprintf("level_%s: {command: %q, args: [quick-child], sandbox: {level: %[1]q}}", level, self))
 	}
-	c, err := startConfigured(ctx, o, "upstreams: {commands: {"+strings.Join(commands, ", ")+"}}\n")
+	c, err := startConfigured(ctx, o, "upstreams: {commands: {"+strings.Join(commands, ", ")+"}}\n", "--nodes", "1")
 	if err != nil {
 		return err
 	}
@@ -41,13 +40,13 @@ func benchSandbox(ctx context.Context, o options) error {
 	defer admin.Close()
 	for _, level := range sandboxLevels {
 		for _, isolation := range []string{"shared", "per_session"} {
-			q := &adminapi.PutUpstreamRequest{Alias: sandboxAlias(level, isolation), UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: "level-" + level, SessionMode: isolation}}
+			q := &adminapi.PutUpstreamRequest{Alias: sandboxAlias(level, isolation), UpstreamSpec: adminapi.UpstreamSpec{Transport: "stdio", Command: "level_" + level, SessionMode: isolation}}
 			if err := waitFor(ctx, 30*time.Second, func() error { _, _, err := admin.PutUpstream(ctx, q); return err }); err != nil {
 				return err
 			}
 		}
 	}
-	if err := measureSandboxCalls(ctx, o, c, admin); err != nil {
+	if err := measureSandboxCalls(ctx, o, c); err != nil {
 		return err
 	}
 	return measureSandboxStarts(ctx, c)
@@ -57,8 +56,8 @@ func sandboxAlias(level, isolation string) string {
 	return level + "-" + strings.TrimPrefix(isolation, "per_")
 }
 
-// measureSandboxCalls calls each shared process through the node that runs it.
-func measureSandboxCalls(ctx context.Context, o options, c *cluster, admin *adminapi.Client) error {
+// measureSandboxCalls calls the shared process of each level.
+func measureSandboxCalls(ctx context.Context, o options, c *cluster) error {
 	ready, err := c.ready()
 	if err != nil {
 		return err
@@ -66,12 +65,7 @@ func measureSandboxCalls(ctx context.Context, o options, c *cluster, admin *admi
 	ratios, samples := map[string][]float64{}, map[string][]sample{}
 	for round := range o.rounds {
 		for _, level := range sandboxLevels {
-			alias := sandboxAlias(level, "shared")
-			owner, err := ownerOf(ctx, admin, alias, false)
-			if err != nil {
-				return err
-			}
-			node := ready.Nodes[slices.IndexFunc(ready.Nodes, func(n devNode) bool { return n.ID == owner })]
+			alias, node := sandboxAlias(level, "shared"), ready.Nodes[0]
 			s, err := frontLoad{
 				op: "call", addrs: strings.TrimPrefix(node.MCP, "http://"), path: "/servers/" + alias + "/mcp", tool: "echo",
 				token: c.token, conns: 32, duration: o.duration, pids: c.pids(),
@@ -87,7 +81,7 @@ func measureSandboxCalls(ctx context.Context, o options, c *cluster, admin *admi
 	for _, level := range sandboxLevels[1:] {
 		line{
 			Bench: "sandbox-calls/" + level, Ours: median(samples[level], rates), Theirs: median(samples["off"], rates), Unit: "calls/s",
-			Ratio: median(ratios[level], func(r float64) float64 { return r }), Conns: 32, Nodes: nodes,
+			Ratio: median(ratios[level], func(r float64) float64 { return r }), Conns: 32, Nodes: 1,
 			Conditions: fmt.Sprintf("against level off; median of the ratios of %d rounds of %v; %s", o.rounds, o.duration, machine()),
 		}.print()
 	}
@@ -116,7 +110,7 @@ func measureSandboxStarts(ctx context.Context, c *cluster) error {
 	ms := func(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 	for _, level := range sandboxLevels[1:] {
 		line{
-			Bench: "sandbox-start/" + level, Ours: median(times[level], ms), Theirs: median(times["off"], ms), Unit: "ms", Nodes: nodes,
+			Bench: "sandbox-start/" + level, Ours: median(times[level], ms), Theirs: median(times["off"], ms), Unit: "ms", Nodes: 1,
 			Conditions: fmt.Sprintf("against level off; from initialize to the first result of a new process; median of %d; %s", sandboxStarts, machine()),
 		}.print()
 	}
