@@ -72,7 +72,11 @@ func (r Requirement) SandboxError(members []Member, temporary bool) *fault.Error
 			continue
 		}
 		reason := s.Detail
-		if s.Level != "" {
+		switch {
+		case s.Level == "":
+		case s.Level != SandboxOff && s.Enforced != s.Level:
+			reason = "level " + s.Level + " is only partly enforced: " + s.Detail
+		default:
 			reason = strings.TrimSuffix("it runs with level "+s.Level+": "+s.Detail, ": ")
 		}
 		if nodes[reason] == nil {
@@ -90,11 +94,13 @@ func (r Requirement) SandboxError(members []Member, temporary bool) *fault.Error
 	if temporary {
 		kind, subject = fault.Unavailable, "no available node"
 	}
+	hint := "to see what each node enforces, run: mcpraft doctor"
 	if r.Sandbox != "" {
 		level = "sandbox level " + r.Sandbox
+		hint = "set that level for the command on a node that can enforce it, or lower the upstream's --require-sandbox"
 	}
 	return fault.New(kind, "%s can run the command %q with %s: %s", subject, r.Command, level, strings.Join(reasons, "; ")).
-		WithHint("to see what each node enforces, run: mcpraft doctor").WithDetail(DetailSandbox, r.Command)
+		WithHint("%s", hint).WithDetail(DetailSandbox, r.Command)
 }
 
 func (m *Member) validateSandboxes(p *problems) {

@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-const sandboxAdvice = "see docs/guides/sandbox.md#requirements"
+const sandboxAdvice = "see docs/guides/sandbox.md"
 
 // checkSandbox reports what the node enforces. It asks a running node if it can, because a service
 // manager can restrict the node more than this process.
@@ -98,6 +98,8 @@ func sandboxState(s *adminapi.SandboxStatus) string {
 	switch {
 	case s.LandlockABI == 0:
 		return "off on %s (" + strings.ReplaceAll(s.Problem, "%", "%%") + ")"
+	case slices.ContainsFunc(s.Commands, func(c adminapi.Sandbox) bool { return c.Level == "" }):
+		return "a command cannot run on %s (see mcpraft doctor)"
 	case slices.ContainsFunc(s.Commands, func(c adminapi.Sandbox) bool { return !c.Complete() }):
 		return "incomplete on %s (see mcpraft doctor)"
 	}

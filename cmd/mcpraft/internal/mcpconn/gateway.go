@@ -66,7 +66,7 @@ func (g *Gateway) findPorts(ctx context.Context) error {
 	status, _, err := g.Admin.Status(ctx, &adminapi.StatusRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
 	if fault.Of(err) == fault.Forbidden {
 		return fault.New(fault.Forbidden, "cannot discover the MCP ports: the token has no access to the admin API").
-			WithHint("set MCPRAFT_MCP_ADDR=URL, or pass --mcp URL to mcpraft context add")
+			WithHint("set MCPRAFT_MCP_ADDR=URL, or pass --mcp URL to mcpraft login or mcpraft context add")
 	}
 	if err != nil {
 		return err
