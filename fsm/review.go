@@ -73,10 +73,12 @@ func (t *tx) takeSeen(r, old *record.Review) bool {
 	return true
 }
 
-// setReviewBaseline sets the baseline for comparing definitions when listing s replaces old, which
-// is nil for the first listing. The baseline is the first listing since the pin mode was set, or
-// empty for PinEverything. With PinReport, that listing is recorded only when it is about to be
-// replaced.
+// setReviewBaseline records the listing that later definitions are compared with, unless the
+// upstream already has one. It runs when listing s replaces old, which is nil for the first listing.
+// The baseline depends on the pin mode:
+//   - PinChanges: s, so only later changes need a review.
+//   - PinEverything: an empty listing, so every definition needs a review.
+//   - PinReport: old, if s differs from it. An upstream that never changes stores no baseline.
 func (t *tx) setReviewBaseline(old, s *record.Slice) {
 	u, _ := t.upstream(s.ID.Alias)
 	r := t.review(s.ID.Alias)
