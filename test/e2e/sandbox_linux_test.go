@@ -191,7 +191,7 @@ func TestDevRunsProgramsInASandboxOnlyOnRequest(t *testing.T) {
 	sandboxCommand(t, "", "")
 	self, _ := os.Executable()
 	const script = `mcpraft=$1 server="$2 $3"; mkdir docs; echo granted >docs/file; echo private >file
-		try() { $mcpraft tools call s__read target=$PWD/$1 >result 2>&1 && cat result || echo denied; }
+		try() { $mcpraft tools call s__read target=$PWD/$1 >result && cat result || echo denied; }
 		$mcpraft upstreams add s --wait 1m -- $server; try file
 		$mcpraft upstreams set s --wait 1m --sandbox strict --read docs; try file; try docs/file
 		$mcpraft upstreams set s --wait 1m --unset read; try docs/file
