@@ -106,7 +106,7 @@ func TestWhatStandsInFrontOfNodesMayHaveAPublicCertificate(t *testing.T) {
 	}
 	public, err := x509.SystemCertPool()
 	if err != nil {
-		t.Skip("this system trusts nobody")
+		t.Skipf("cannot load the system certificate pool: %v", err)
 	}
 	alone := x509.NewCertPool()
 	public.AppendCertsFromPEM(text)

@@ -20,7 +20,7 @@ import (
 // nobody may send it twice.
 func TestARequestIsNotWrittenToAConnectionThatWasLeft(t *testing.T) {
 	if runtime.GOOS != "linux" {
-		t.Skip("a connection that was left is told from others on Linux only")
+		t.Skip("detecting an idle connection that the peer closed requires Linux")
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
