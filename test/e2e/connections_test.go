@@ -114,7 +114,7 @@ func (c *Cluster) startConnected(scheme, only string) *connected {
 
 // ServeHTTP takes a WebSocket.
 func (s *connected) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}})
+	ws, err := acceptWebSocket(w, r)
 	if err != nil {
 		return
 	}

@@ -82,9 +82,9 @@ func limitWindows(t *testing.T) int {
 // callers are those who call at once.
 const callers = 20
 
-// offer makes calls at all nodes, three quarters of them at one, until the test ends. Whose node is
-// gone calls the next one.
-func offer(c *Cluster) *atomic.Int64 {
+// offer makes up to perSecond calls at all nodes, three quarters of them at one node, until the test
+// ends. A caller whose node has failed moves to the next node.
+func offer(c *Cluster, perSecond int) *atomic.Int64 {
 	const body = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"note","arguments":{},"_meta":{` +
 		`"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{}}}}`
 	offered := new(atomic.Int64)
@@ -94,7 +94,7 @@ func offer(c *Cluster) *atomic.Int64 {
 		client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: workers}, Timeout: 10 * time.Second}
 		for range workers {
 			all.Go(func() {
-				tick := time.NewTicker(callers * time.Second / 10_000) // 10,000 in all
+				tick := time.NewTicker(callers * time.Second / time.Duration(perSecond))
 				defer tick.Stop()
 				for at := node; ctx.Err() == nil; {
 					r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+c.nodes[at].mcp+"/servers/tally/mcp", strings.NewReader(body))
@@ -126,20 +126,23 @@ func offer(c *Cluster) *atomic.Int64 {
 	return offered
 }
 
-// TestExactlyTheLimitGetsThrough has three nodes with one limit of 1,000 calls a second and ten
-// times as many callers, most of them at one node. LIMIT_WINDOWS=60 looks at more windows.
+// TestExactlyTheLimitGetsThrough offers three nodes ten times their shared limit, mostly at one node.
+// LIMIT_WINDOWS=60 checks more windows, at 1,000 calls per second.
 func TestExactlyTheLimitGetsThrough(t *testing.T) {
 	t.Parallel()
-	const limit = 1000
+	limit := 200 // a machine that runs other tests cannot always offer more than 1,000 calls per second
+	if os.Getenv("LIMIT_WINDOWS") != "" {
+		limit = 1000
+	}
 	c := StartCluster(t, 3)
 	upstream := startBySecond(t)
 	if out, talk, code := c.Run("upstreams", "add", "tally", upstream.URL+"/mcp"); code != 0 {
 		t.Fatal(out, talk)
 	}
-	if _, _, err := c.Client().PutLimit(t.Context(), &adminapi.PutLimitRequest{Name: "all", LimitSpec: adminapi.LimitSpec{Limit: limit, Window: adminapi.DurationOf(time.Second)}}); err != nil {
+	if _, _, err := c.Client().PutLimit(t.Context(), &adminapi.PutLimitRequest{Name: "all", LimitSpec: adminapi.LimitSpec{Limit: uint64(limit), Window: adminapi.DurationOf(time.Second)}}); err != nil {
 		t.Fatal(err)
 	}
-	offered := offer(c)
+	offered := offer(c, 10*limit)
 
 	// nextWindow is what got through in the window that ends next.
 	nextWindow := func() (through int, tried int64) {

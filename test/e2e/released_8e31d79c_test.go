@@ -22,6 +22,7 @@ import (
 // a snapshot of that release, and compares the state with the output of the release.
 func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 	t.Parallel()
+	needsChaCha(t)
 	standIn(t,
 		"127.0.42.2:28441", "127.0.42.2:28442", "127.0.42.3:28441", "127.0.42.3:28442", // the other nodes
 		"127.0.42.9:28500", "127.0.42.9:28501", "127.0.42.9:28502", // the enabled upstreams

@@ -52,7 +52,8 @@ func leftNode(t *testing.T) *Cluster {
 	return c
 }
 
-// needsChaCha is for tests that read the archive which was left to its end.
+// needsChaCha skips a test in FIPS 140-only mode, because it reads data that a release sealed with
+// ChaCha20-Poly1305.
 func needsChaCha(t *testing.T) {
 	if fips140.Enforced() {
 		t.Skip("it is sealed by chacha20_poly1305, which FIPS mode refuses")

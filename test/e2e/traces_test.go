@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"crypto/fips140"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -171,10 +172,18 @@ func serveLines(t *testing.T, server *mcp.Server) string {
 	return ln.Addr().String()
 }
 
+// acceptWebSocket also works in FIPS 140-only mode, which rejects the SHA-1 of the handshake.
+func acceptWebSocket(w http.ResponseWriter, r *http.Request) (ws *websocket.Conn, err error) {
+	fips140.WithoutEnforcement(func() {
+		ws, err = websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}})
+	})
+	return ws, err
+}
+
 // webSocketsOf has a server answer over WebSocket. The SDK reads one JSON value after the other, with or without lines.
 func webSocketsOf(server *mcp.Server) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if ws, err := websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}}); err == nil {
+		if ws, err := acceptWebSocket(w, r); err == nil {
 			nc := websocket.NetConn(r.Context(), ws, websocket.MessageText)
 			_ = server.Run(r.Context(), &mcp.IOTransport{Reader: nc, Writer: nc})
 		}
