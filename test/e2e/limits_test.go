@@ -126,11 +126,12 @@ func offer(c *Cluster, perSecond int) *atomic.Int64 {
 	return offered
 }
 
-// TestExactlyTheLimitGetsThrough offers three nodes ten times their shared limit, mostly at one node.
-// LIMIT_WINDOWS=60 checks more windows, at 1,000 calls per second.
+// TestExactlyTheLimitGetsThrough checks that three nodes admit exactly their shared rate limit when
+// callers send up to ten times as many calls. LIMIT_WINDOWS=60 checks more windows, with a limit of
+// 1,000 calls per second.
 func TestExactlyTheLimitGetsThrough(t *testing.T) {
 	t.Parallel()
-	limit := 200 // a machine that runs other tests cannot always offer more than 1,000 calls per second
+	limit := 200 // low enough that callers exceed it while other tests use the CPU
 	if os.Getenv("LIMIT_WINDOWS") != "" {
 		limit = 1000
 	}

@@ -52,11 +52,11 @@ func leftNode(t *testing.T) *Cluster {
 	return c
 }
 
-// needsChaCha skips a test in FIPS 140-only mode, because it reads data that a release sealed with
-// ChaCha20-Poly1305.
+// needsChaCha skips the test in FIPS 140-only mode. Call it before reading data that a release sealed
+// with ChaCha20-Poly1305.
 func needsChaCha(t *testing.T) {
 	if fips140.Enforced() {
-		t.Skip("it is sealed by chacha20_poly1305, which FIPS mode refuses")
+		t.Skip("the stored data is sealed with chacha20_poly1305, which FIPS 140-only mode rejects")
 	}
 }
 

@@ -172,7 +172,8 @@ func serveLines(t *testing.T, server *mcp.Server) string {
 	return ln.Addr().String()
 }
 
-// acceptWebSocket also works in FIPS 140-only mode, which rejects the SHA-1 of the handshake.
+// acceptWebSocket accepts a WebSocket connection. It suspends FIPS 140-only mode, which would reject
+// the SHA-1 hash in the handshake.
 func acceptWebSocket(w http.ResponseWriter, r *http.Request) (ws *websocket.Conn, err error) {
 	fips140.WithoutEnforcement(func() {
 		ws, err = websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}})
