@@ -4,3 +4,8 @@ package fsm
 //
 // Deprecated: Use [Needs], which also considers the fields that the command sets.
 func Since(c Command) uint32 { return kinds[c.kind()].since }
+
+// ConnectionsSince is the former name of HeldConnectionsSince.
+//
+// Deprecated: Use [HeldConnectionsSince].
+const ConnectionsSince = HeldConnectionsSince

@@ -16,9 +16,9 @@ type Newer struct {
 	In    func(*Proposal) bool
 }
 
-// ConnectionsSince is the cluster version from which one node holds the connections to an upstream
-// for all nodes.
-const ConnectionsSince = 2
+// HeldConnectionsSince is the cluster version from which one node holds the network connections to an
+// upstream for all nodes.
+const HeldConnectionsSince = 2
 
 // CacheSince is the cluster version from which results are cached. Caching requires every node to
 // report changes to the others.
@@ -62,11 +62,11 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutUpstream)
 		return ok && len(c.Upstream.Cache) > 0
 	}},
-	{ConnectionsSince, "an upstream over TCP or WebSocket", func(p *Proposal) bool {
+	{HeldConnectionsSince, "an upstream over TCP or WebSocket", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && (record.Piped(c.Upstream.Transport) || c.Upstream.Plain)
 	}},
-	{ConnectionsSince, "a failover timeout for an HTTP+SSE upstream with one URL", func(p *Proposal) bool {
+	{HeldConnectionsSince, "a failover timeout for an HTTP+SSE upstream with one URL", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.Transport == record.TransportSSE && c.Upstream.FailoverTimeout != 0 && len(c.Upstream.FallbackURLs) == 0
 	}},

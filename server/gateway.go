@@ -118,7 +118,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 				s.audit.DeniedConnections(alias, user, h.Host, h.Denied, h.Connections)
 			},
 
-			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.ConnectionsSince },
+			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.HeldConnectionsSince },
 		},
 		Lookup:       upstreamRecords.get,
 		Sessions:     s.sessions,
