@@ -239,7 +239,8 @@ func (a *Auth) Changed(changes []fsm.Change) {
 	for _, c := range changes {
 		switch c.Noun {
 		case fsm.ChangedToken:
-			a.invalidateCache()
+			a.cache.evictToken(c.Key)
+			a.Recheck()
 		case fsm.ChangedKeyRing, fsm.ChangedAll:
 			a.invalidateCache()
 			a.keys.changed()
@@ -363,6 +364,7 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 	}
 	switch {
 	case strings.HasPrefix(credentials, tokenPrefix):
+		g.token, _, _ = parseToken(credentials)
 		g.caller, err = a.checkToken(ctx, credentials)
 		if err != nil {
 			err = rejected(err, reasonAPIToken, err.Error(), "")

@@ -27,11 +27,13 @@ type cache struct {
 type shard struct {
 	mu     sync.RWMutex
 	grants map[tokenSum]grant
+	tokens map[string]tokenSum // the API tokens in grants, by name
 }
 
 // A grant describes a valid token: its caller and where it can be used.
 type grant struct {
 	caller    exchange.Caller
+	token     string   // name of an API token; "" for other credentials
 	endpoints []string // allowed MCP endpoint paths; nil means all
 	admin     bool     // JWT that is valid only for the admin API
 	static    bool     // token from the node's configuration
@@ -51,7 +53,7 @@ func (c *cache) get(sum tokenSum, now time.Time) (grant, bool) {
 	return g, ok && (g.caller.Expires.IsZero() || now.Before(g.caller.Expires))
 }
 
-// put caches g, unless the cache was cleared after generation was read. In that case g could be
+// put caches g, unless anything was invalidated after generation was read. In that case g could be
 // stale.
 func (c *cache) put(generation uint64, sum tokenSum, g grant) {
 	s := &c.shards[sum[0]%cacheShards]
@@ -61,15 +63,38 @@ func (c *cache) put(generation uint64, sum tokenSum, g grant) {
 		return
 	}
 	if s.grants == nil {
-		s.grants = make(map[tokenSum]grant)
+		s.grants, s.tokens = make(map[tokenSum]grant), make(map[string]tokenSum)
 	}
 	if len(s.grants) >= cachePerShard {
-		for any := range s.grants {
+		for any, evicted := range s.grants {
 			delete(s.grants, any)
+			delete(s.tokens, evicted.token)
 			break
 		}
 	}
+	if g.token != "" {
+		s.evictToken(g.token) // its previous secret
+		s.tokens[g.token] = sum
+	}
 	s.grants[sum] = g
+}
+
+// evictToken removes the named API token. Other callers stay cached.
+func (c *cache) evictToken(name string) {
+	c.generation.Add(1)
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		s.evictToken(name)
+		s.mu.Unlock()
+	}
+}
+
+func (s *shard) evictToken(name string) {
+	if sum, ok := s.tokens[name]; ok {
+		delete(s.grants, sum)
+		delete(s.tokens, name)
+	}
 }
 
 // clear removes all entries. It blocks no longer than a map access.
@@ -78,7 +103,7 @@ func (c *cache) clear() {
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		s.grants = nil
+		s.grants, s.tokens = nil, nil
 		s.mu.Unlock()
 	}
 }
