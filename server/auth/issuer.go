@@ -3,13 +3,12 @@ package auth
 import (
 	"errors"
 	"fmt"
-	"net"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 )
 
 // Defaults and limits for an Issuer.
@@ -182,23 +181,12 @@ func (i *Issuer) isServer() bool { return CheckURL(i.Issuer) == nil }
 
 // CheckURL returns an error if s is not a safe URL to fetch keys from. Anyone who can alter the
 // response can forge tokens.
-func CheckURL(s string) error { return CheckJWKSURL(s, false) }
+func CheckURL(s string) error { return oauth.CheckURL(s) }
 
 // CheckJWKSURL is like CheckURL, but accepts http on any host if allowHTTP is true.
 func CheckJWKSURL(s string, allowHTTP bool) error {
-	u, err := url.Parse(s)
-	switch {
-	case err != nil:
-		return fmt.Errorf("%q is not a URL", s)
-	case u.Scheme != "https" && (u.Scheme != "http" || !allowHTTP && !isLoopback(u.Hostname())):
-		return fmt.Errorf("%q must use https", s)
-	case u.Host == "" || u.User != nil || u.Fragment != "" || strings.ContainsAny(s, " \t\r\n"):
-		return fmt.Errorf("%q must have a host, and must not have a user or a fragment", s)
+	if rest, ok := strings.CutPrefix(strings.ToLower(s), "http://"); ok && allowHTTP && CheckURL("https://"+rest) == nil {
+		return nil
 	}
-	return nil
-}
-
-func isLoopback(host string) bool {
-	ip := net.ParseIP(host)
-	return host == "localhost" || ip != nil && ip.IsLoopback()
+	return CheckURL(s)
 }

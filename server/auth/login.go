@@ -14,7 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
@@ -36,6 +36,9 @@ type Login struct {
 // redirects back.
 type Begun struct {
 	Issuer, State, Nonce, Verifier, Redirect string
+
+	IssuerURL   string // the expected iss parameter of the response (RFC 9207)
+	NamesIssuer bool   // the issuer always sends that parameter
 }
 
 // Logins returns the names of the issuers that support console sign-in.
@@ -51,11 +54,15 @@ func (a *Auth) Logins() (names []string) {
 // BeginLogin starts a login at the named issuer and returns the URL to send the user to. The issuer
 // sends the user back to redirect, which must be registered with the issuer.
 func (a *Auth) BeginLogin(ctx context.Context, issuer, redirect string) (address string, b Begun, err error) {
-	v, flow, err := a.loginAt(ctx, issuer, redirect)
+	v, server, err := a.loginAt(ctx, issuer)
 	if err != nil {
 		return "", Begun{}, err
 	}
-	b = Begun{Issuer: v.c.Name, State: oauth2.GenerateVerifier(), Nonce: oauth2.GenerateVerifier(), Verifier: oauth2.GenerateVerifier(), Redirect: redirect}
+	b = Begun{
+		Issuer: v.c.Name, State: oauth2.GenerateVerifier(), Nonce: oauth2.GenerateVerifier(), Verifier: oauth2.GenerateVerifier(), Redirect: redirect,
+		IssuerURL: v.c.Issuer, NamesIssuer: server.NamesIssuer,
+	}
+	flow := oauth2.Config{ClientID: v.c.Login.ClientID, RedirectURL: redirect, Scopes: []string{"openid", "profile"}, Endpoint: oauth2.Endpoint{AuthURL: server.AuthorizeURL}}
 	return flow.AuthCodeURL(b.State, oauth2.SetAuthURLParam("nonce", b.Nonce), oauth2.S256ChallengeOption(b.Verifier)), b, nil
 }
 
@@ -64,55 +71,53 @@ func (a *Auth) BeginLogin(ctx context.Context, issuer, redirect string) (address
 func (a *Auth) FinishLogin(ctx context.Context, b Begun, code string) (credentials string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, loginWait)
 	defer cancel()
-	v, flow, err := a.loginAt(ctx, b.Issuer, b.Redirect)
+	v, server, err := a.loginAt(ctx, b.Issuer)
 	if err != nil {
 		return "", err
 	}
-	tokens, err := flow.Exchange(context.WithValue(ctx, oauth2.HTTPClient, a.c.HTTP), code, oauth2.VerifierOption(b.Verifier))
+	// Providers do not reliably publish the client's method, and a code can safely be sent twice.
+	methods := []string{oauth.AuthBasic, oauth.AuthPost}
+	if v.c.Login.Secret == "" {
+		methods = []string{oauth.AuthNone, oauth.AuthBasic}
+	}
+	var tokens oauth.Token
+	for _, method := range methods {
+		client := oauth.Client{ID: v.c.Login.ClientID, Secret: v.c.Login.Secret, AuthMethod: method}
+		if tokens, err = oauth.RequestToken(ctx, a.c.HTTP, server.TokenURL, client, oauth.CodeGrant(code, b.Verifier, b.Redirect)); err == nil {
+			break
+		}
+	}
 	if err != nil {
 		return "", fault.New(fault.Unauthenticated, "issuer %s did not confirm your identity: %w", v.c.Name, err).
 			WithHint("sign in again; if that fails, check client_id and client_secret_file under auth.issuers.%s.console", v.c.Name)
 	}
-	text, _ := tokens.Extra("id_token").(string)
-	caller, err := v.verifyIDToken(ctx, text, b.Nonce)
+	caller, err := v.verifyIDToken(ctx, tokens.ID, b.Nonce)
 	if err != nil {
 		return "", err
 	}
 	return a.loginOf(&caller)
 }
 
-func (a *Auth) loginAt(ctx context.Context, name, redirect string) (*verifier, *oauth2.Config, error) {
+func (a *Auth) loginAt(ctx context.Context, name string) (*verifier, *oauth.Server, error) {
 	i := slices.IndexFunc(a.verifiers, func(v *verifier) bool { return v.c.Name == name && v.c.Login.ClientID != "" })
 	if i < 0 {
 		return nil, nil, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", name).WithHint("configure console sign-in under auth.issuers.NAME.console")
 	}
 	v := a.verifiers[i]
 	at := strings.TrimSuffix(v.c.Issuer, "/") + openIDPath
-	text, err := get(ctx, a.c.HTTP, at)
-	var published struct {
-		Issuer string `json:"issuer"`
-		Auth   string `json:"authorization_endpoint"`
-		Token  string `json:"token_endpoint"`
-	}
-	if err == nil {
-		rules := strictjson.Rules{Depth: maxKeySetDepth, AllowUnknown: true}
-		err = rules.DecodeBytes(text, &published)
-	}
+	server, err := oauth.FetchServer(ctx, a.c.HTTP, at)
 	switch {
 	case err != nil:
 		return nil, nil, fault.New(fault.Unavailable, "cannot query issuer %s: %w", name, err).WithHint("sign in with an API token, or try again")
-	case published.Issuer != v.c.Issuer:
-		return nil, nil, fault.New(fault.Integrity, "%s describes issuer %q, not %q", at, published.Issuer, v.c.Issuer)
+	case server.Issuer != v.c.Issuer:
+		return nil, nil, fault.New(fault.Integrity, "%s describes issuer %q, not %q", at, server.Issuer, v.c.Issuer)
 	}
-	for _, address := range []string{published.Auth, published.Token} {
+	for _, address := range []string{server.AuthorizeURL, server.TokenURL} {
 		if err := CheckURL(address); err != nil {
 			return nil, nil, fault.New(fault.Integrity, "%s contains an untrusted address: %v", at, err)
 		}
 	}
-	return v, &oauth2.Config{
-		ClientID: v.c.Login.ClientID, ClientSecret: v.c.Login.Secret, RedirectURL: redirect, Scopes: []string{"openid", "profile"},
-		Endpoint: oauth2.Endpoint{AuthURL: published.Auth, TokenURL: published.Token},
-	}, nil
+	return v, server, nil
 }
 
 // verifyIDToken verifies that an ID token was issued for the console and for this login, and

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/internal/weburl"
 )
@@ -228,17 +228,11 @@ func (s *servers) metadata(ctx context.Context) ([]byte, error) {
 }
 
 // fetch fetches the metadata from the RFC 8414 location, or else from the OpenID Connect location.
-func (s *servers) fetch(ctx context.Context) ([]byte, error) {
-	issuer := s.list[0]
-	u, err := url.Parse(issuer)
-	if err != nil {
-		return nil, err
-	}
-	inserted := *u
-	inserted.Path = serverPath + strings.TrimSuffix(u.Path, "/")
-	text, err := s.get(ctx, issuer, inserted.String())
-	if err != nil {
-		text, err = s.get(ctx, issuer, strings.TrimSuffix(issuer, "/")+openIDPath)
+func (s *servers) fetch(ctx context.Context) (text []byte, err error) {
+	for _, at := range oauth.ServerMetadataURLs(s.list[0]) {
+		if text, err = s.get(ctx, s.list[0], at); err == nil {
+			break
+		}
 	}
 	return text, err
 }

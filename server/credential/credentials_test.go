@@ -100,7 +100,7 @@ func node(replica *solo.Replica, s Sealer, name string) *Credentials {
 	})
 }
 
-func oauth(t *testing.T, replica *solo.Replica, c *Credentials, url string) (rec record.Credential, revision uint64) {
+func putOAuth(t *testing.T, replica *solo.Replica, c *Credentials, url string) (rec record.Credential, revision uint64) {
 	t.Helper()
 	secret, err := c.Seal("tracker", []byte("s3cret"))
 	if err != nil {
@@ -129,7 +129,7 @@ func TestOneNodeFetchesForAllNodesAndCallers(t *testing.T) {
 			Node: name, Disk: record.ID{byte(i + 1)}, Process: record.ID{byte(len(name))}, PeerAddr: name + ":1",
 		}})
 	}
-	oauth(t, replica, nodes[0], e.URL)
+	putOAuth(t, replica, nodes[0], e.URL)
 	var callers sync.WaitGroup
 	for _, c := range nodes {
 		for range 20 {
@@ -157,7 +157,7 @@ func TestOneNodeFetchesForAllNodesAndCallers(t *testing.T) {
 func TestTokenThatEndedIsFetchedAgain(t *testing.T) {
 	replica, ring, e := solo.New(t), &sealer{key: "k1"}, newEndpoint(t)
 	c := node(replica, ring, "a")
-	rec, revision := oauth(t, replica, c, e.URL)
+	rec, revision := putOAuth(t, replica, c, e.URL)
 	rec.Token, _ = ring.Seal(tokenPurpose, []byte("tracker"), []byte("old"))
 	rec.TokenExpires = record.LogTimeAt(time.Now().Add(-time.Second))
 	replica.Must(t, self, &fsm.PutCredential{Credential: rec, IfRevision: revision})
@@ -167,7 +167,7 @@ func TestTokenThatEndedIsFetchedAgain(t *testing.T) {
 func TestRefusedTokenIsReplacedOnce(t *testing.T) {
 	replica, ring, e := solo.New(t), &sealer{key: "k1"}, newEndpoint(t)
 	c := node(replica, ring, "a")
-	oauth(t, replica, c, e.URL)
+	putOAuth(t, replica, c, e.URL)
 	first := must(t, c, "Bearer token-1")
 	if !c.Refused("tracker", first) {
 		t.Error("another token was not offered")
@@ -186,7 +186,7 @@ func TestRefusedTokenThatIsGivenAgainIsUsed(t *testing.T) {
 	replica, ring, e := solo.New(t), &sealer{key: "k1"}, newEndpoint(t)
 	e.caches.Store(true)
 	c := node(replica, ring, "a")
-	oauth(t, replica, c, e.URL)
+	putOAuth(t, replica, c, e.URL)
 	c.Refused("tracker", must(t, c, "Bearer token-1"))
 	for range 3 {
 		must(t, c, "Bearer token-1")
@@ -200,7 +200,7 @@ func TestRefusedTokenThatIsGivenAgainIsUsed(t *testing.T) {
 func TestRefusedTokenThatWasReplacedStaysRefused(t *testing.T) {
 	replica, ring, e := solo.New(t), &sealer{key: "k1"}, newEndpoint(t)
 	c := node(replica, ring, "a")
-	oauth(t, replica, c, e.URL)
+	putOAuth(t, replica, c, e.URL)
 	old := decryptedCredential{header: must(t, c, "Bearer token-1"), ends: time.Now().Add(time.Hour)}
 	c.Refused("tracker", old.header)
 	must(t, c, "Bearer token-2")
@@ -212,7 +212,7 @@ func TestRefusedTokenThatWasReplacedStaysRefused(t *testing.T) {
 func TestEndpointThatRefusesIsLeftInPeaceAndNotQuoted(t *testing.T) {
 	replica, ring, e := solo.New(t), &sealer{key: "k1"}, newEndpoint(t)
 	c := node(replica, ring, "a")
-	oauth(t, replica, c, e.URL)
+	putOAuth(t, replica, c, e.URL)
 	e.refuses.Store(true)
 	_, err := c.Get(t.Context(), "tracker")
 	if fault.Of(err) != fault.Unavailable || !strings.Contains(err.Error(), "invalid_client") || strings.Contains(err.Error(), "s3cret") {
@@ -232,7 +232,7 @@ func TestRedirectOfATokenEndpointIsNotFollowed(t *testing.T) {
 	from := httptest.NewServer(http.RedirectHandler(e.URL, http.StatusTemporaryRedirect))
 	defer from.Close()
 	c := node(replica, ring, "a")
-	oauth(t, replica, c, from.URL)
+	putOAuth(t, replica, c, from.URL)
 	if _, err := c.Get(t.Context(), "tracker"); err == nil || e.asked.Load() != 0 {
 		t.Errorf("Get = %v, asked %d times", err, e.asked.Load())
 	}
@@ -241,7 +241,7 @@ func TestRedirectOfATokenEndpointIsNotFollowed(t *testing.T) {
 func TestOnlyTheHolderOfTheClaimFetches(t *testing.T) {
 	replica, ring, e := solo.New(t), &sealer{key: "k1"}, newEndpoint(t)
 	c := node(replica, ring, "a")
-	rec, revision := oauth(t, replica, c, e.URL)
+	rec, revision := putOAuth(t, replica, c, e.URL)
 	other := record.Member{Node: "other", Disk: record.ID{8}, Process: record.ID{9}, PeerAddr: "h:1"}
 	replica.Must(t, self, &fsm.PutMember{Member: other})
 	claim := record.Claim{Name: fsm.CredentialClaim("tracker"), Node: "other", Process: record.ID{9}}
@@ -306,7 +306,7 @@ func TestHeaderIsWhatWasPut(t *testing.T) {
 func TestSecretsMoveToTheNewestKey(t *testing.T) {
 	replica, ring, e := solo.New(t), &sealer{key: "k1"}, newEndpoint(t)
 	c := node(replica, ring, "a")
-	oauth(t, replica, c, e.URL)
+	putOAuth(t, replica, c, e.URL)
 	must(t, c, "Bearer token-1")
 	ring.key = "k2"
 	for range 2 { // the second time there is nothing to do
@@ -341,7 +341,7 @@ func TestSecretsMoveToTheNewestKey(t *testing.T) {
 func TestALeaderWithoutItsKeysWaitsForThem(t *testing.T) {
 	replica, ring := solo.New(t), &sealer{key: "k1"}
 	c := node(replica, ring, "a")
-	oauth(t, replica, c, "https://id.example/token")
+	putOAuth(t, replica, c, "https://id.example/token")
 	ring.key, ring.ready = "", make(chan struct{}) // what it has now opens and seals nothing
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -365,11 +365,11 @@ func TestTokensAreReplacedBeforeTheyEnd(t *testing.T) {
 	for life, want := range map[time.Duration]time.Duration{
 		time.Hour: time.Hour - 30*time.Second, 10 * time.Second: 8 * time.Second, 48 * time.Hour: 24*time.Hour - 30*time.Second,
 	} {
-		if got := usedUntil(asked, asked.Add(life)).Sub(asked); got != want {
+		if got := usedUntil(asked, life).Sub(asked); got != want {
 			t.Errorf("a life of %v is used for %v, want %v", life, got, want)
 		}
 	}
-	if got := usedUntil(asked, time.Time{}).Sub(asked); got != defaultLifetime-maxMargin {
+	if got := usedUntil(asked, 0).Sub(asked); got != defaultLifetime-maxMargin {
 		t.Errorf("a life that nobody knows is used for %v", got)
 	}
 }
@@ -403,7 +403,7 @@ func TestTheLoginThatWorkedIsKept(t *testing.T) {
 	})
 	replica := solo.New(t)
 	c := node(replica, &sealer{key: "k1"}, "a")
-	oauth(t, replica, c, address)
+	putOAuth(t, replica, c, address)
 	h := must(t, c, "Bearer token-2")
 	if !c.Refused("tracker", h) {
 		t.Fatal("no other token may be tried")
@@ -442,7 +442,7 @@ func TestTheTrueRefusalIsTold(t *testing.T) {
 			address, _ := strictEndpoint(t, test.answer)
 			replica := solo.New(t)
 			c := node(replica, &sealer{key: "k1"}, "a")
-			oauth(t, replica, c, address)
+			putOAuth(t, replica, c, address)
 			_, err := c.Get(t.Context(), "tracker")
 			if e := fault.As(err); e.Kind != fault.Unavailable || !strings.Contains(e.Message, test.want) || e.Hint == "" {
 				t.Errorf("message %q, hint %q; want %s", e.Message, e.Hint, test.want)
@@ -470,7 +470,7 @@ func TestTheResourceIsTheAudienceToo(t *testing.T) {
 			address, _ := strictEndpoint(t, answer)
 			replica := solo.New(t)
 			c := node(replica, &sealer{key: "k1"}, "a")
-			rec, revision := oauth(t, replica, c, address)
+			rec, revision := putOAuth(t, replica, c, address)
 			rec.Resource = "https://crm.example"
 			replica.Must(t, self, &fsm.PutCredential{Credential: rec, IfRevision: revision})
 			if _, err := c.Get(t.Context(), "tracker"); err != nil {

@@ -1,17 +1,14 @@
 package credential
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
-
-	"golang.org/x/oauth2"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -23,7 +20,6 @@ const (
 	defaultLifetime = 5 * time.Minute // used if the endpoint reports no lifetime
 	maxLifetime     = 24 * time.Hour  // bounds how long a revoked client goes unnoticed
 	maxMargin       = 30 * time.Second
-	maxTokenBytes   = 16 << 10
 )
 
 // fetch returns the credential with a usable access token. It either waits for another node to
@@ -72,16 +68,16 @@ func (c *Credentials) fetchWithLock(ctx context.Context, name string, fence uint
 	if err != nil {
 		return decryptedCredential{}, err
 	}
-	token, err := c.request(ctx, &rec)
+	token, until, err := c.request(ctx, &rec)
 	c.metrics.fetched(err)
 	if err != nil {
 		return decryptedCredential{}, err
 	}
-	sealed, err := c.c.Sealer.Seal(tokenPurpose, []byte(name), []byte(token.AccessToken))
+	sealed, err := c.c.Sealer.Seal(tokenPurpose, []byte(name), []byte(token))
 	if err != nil {
 		return decryptedCredential{}, err
 	}
-	ends := record.LogTimeAt(token.Expiry)
+	ends := record.LogTimeAt(until)
 	change := &fsm.SealCredential{Name: name, IfRevision: rec.Revision, Fence: fence, Token: sealed, TokenExpires: ends}
 	if _, err := c.c.Replica.Propose(ctx, raftnode.Request{Actor: c.c.Actor, Command: change}); err != nil {
 		return decryptedCredential{}, err
@@ -91,29 +87,8 @@ func (c *Credentials) fetchWithLock(ctx context.Context, name string, fence uint
 	return c.open(&rec)
 }
 
-// usable checks that token can be sent to an upstream, and sets its Expiry to when it should be
-// replaced.
-func usable(token *oauth2.Token, asked time.Time) (*oauth2.Token, error) {
-	switch {
-	case !strings.EqualFold(token.Type(), "Bearer"):
-		return nil, fault.New(fault.Unreachable, "the token endpoint returned a token of type %q, but only Bearer is supported", token.Type())
-	case len(token.AccessToken) > maxTokenBytes || !printable(token.AccessToken):
-		return nil, fault.New(fault.Unreachable, "the token endpoint returned a token that cannot be sent in a header")
-	}
-	token.Expiry = usedUntil(asked, token.Expiry)
-	return token, nil
-}
-
-// usedUntil returns when to replace a token that was requested at asked. expires is zero if the
-// expiry is unknown.
-func usedUntil(asked, expires time.Time) time.Time {
-	life := defaultLifetime
-	if !expires.IsZero() {
-		life = min(expires.Sub(asked), maxLifetime)
-	}
+// usedUntil returns when to replace a token that was requested at asked. life is 0 if it is unknown.
+func usedUntil(asked time.Time, life time.Duration) time.Time {
+	life = min(cmp.Or(life, defaultLifetime), maxLifetime)
 	return asked.Add(life - min(maxMargin, life/5))
-}
-
-func printable(s string) bool {
-	return s != "" && !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r >= 0x7f })
 }
