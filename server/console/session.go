@@ -21,9 +21,6 @@ const (
 
 	purposeSession = "console session" // sealing purposes (docs/format/console.md)
 	purposeCode    = "console code"
-	purposeLogin   = "console login" // for the state of a pending login at an issuer
-	loginAge       = 10 * time.Minute
-	loginCookie    = "mcpraft-login"
 	cookiePrefix   = "mcpraft-"
 	cookieDigits   = 8    // key characters in the cookie name, as nodes can share a host
 	maxCookie      = 4096 // cookie size in bytes that every browser supports
@@ -47,6 +44,12 @@ type Console struct {
 func New(keys Keys, secure func(*http.Request) bool) *Console {
 	return &Console{keys: keys, secure: secure}
 }
+
+// Keys returns the keys that seal the console's cookies.
+func (c *Console) Keys() Keys { return c.keys }
+
+// Secure reports whether the browser sent r over TLS.
+func (c *Console) Secure(r *http.Request) bool { return c.secure(r) }
 
 // Address returns the scheme and host at which the browser that sent r reaches this node.
 func (c *Console) Address(r *http.Request) string {
@@ -138,30 +141,6 @@ func (c *Console) Redeem(code string) (string, error) {
 		err = fault.New(fault.Unauthenticated, "this sign-in link has expired: it was valid for one minute").WithHint("run mcpraft console again, or sign in with a token")
 	}
 	return token, err
-}
-
-// Remember stores the state of a pending login in a cookie, because the issuer can redirect the
-// user to a different node behind the same address.
-func (c *Console) Remember(w http.ResponseWriter, r *http.Request, known string) error {
-	value, err := c.seal(purposeLogin, "", known, time.Now().Add(loginAge))
-	if err != nil {
-		return err
-	}
-	http.SetCookie(w, &http.Cookie{
-		Name: loginCookie, Value: value, Path: Path, MaxAge: int(loginAge / time.Second),
-		HttpOnly: true, SameSite: http.SameSiteLaxMode, Secure: c.secure(r), // Lax, because the redirect comes from another site
-	})
-	return nil
-}
-
-// Recall returns the state that Remember stored, and deletes its cookie.
-func (c *Console) Recall(w http.ResponseWriter, r *http.Request) (string, error) {
-	cookie, err := r.Cookie(loginCookie)
-	if err != nil {
-		return "", fault.New(fault.Unauthenticated, "no sign-in was started in this browser, or the attempt has expired").WithHint("sign in again at %s", Path)
-	}
-	http.SetCookie(w, &http.Cookie{Name: loginCookie, Path: Path, MaxAge: -1})
-	return c.open(purposeLogin, "", cookie.Value)
 }
 
 // seal encodes a version byte followed by the sealed expiry (Unix milliseconds) and token.

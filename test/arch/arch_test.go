@@ -47,6 +47,7 @@ var floors = map[string]int{
 
 	"fsm/record":          1,
 	"internal/blob":       1,
+	"internal/oauth":      1,
 	"internal/process":    1,
 	"internal/seal":       1,
 	"internal/strictyaml": 1,
@@ -97,6 +98,8 @@ var floors = map[string]int{
 	"server/upstream/internal/membudget":  1,
 	"server/upstream/internal/peerproto":  3,
 	"server/upstream/internal/stdio":      2,
+
+	"server/internal/signin": 5,
 
 	"server/custody":  5,
 	"server/door":     5,
@@ -161,7 +164,7 @@ var homes = []struct {
 	{"github.com/shirou/gopsutil", nil, []string{"internal/machine"}},
 	{"go.opentelemetry.io", nil, []string{"internal/trace", "server/sink"}}, // the messages of traces and of logs
 	{"github.com/minio/minio-go", nil, []string{"internal/blob"}},
-	{"github.com/modelcontextprotocol/go-sdk", nil, []string{"server/demo"}},
+	{"github.com/modelcontextprotocol/go-sdk", nil, []string{"server/demo", "internal/oauth"}},
 	{"github.com/hanwen/go-fuse", nil, nil}, // of jepsen/cachefs: no part of the product
 }
 
