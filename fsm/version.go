@@ -105,15 +105,29 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutCredential)
 		return ok && (c.Credential.Kind == record.CredentialCertificate || c.Credential.CertificateSubject != "" || c.Credential.CertificateExpires != 0)
 	}},
-	{CookiesSince, "an upstream session with cookies", func(p *Proposal) bool {
+	{CookiesSince, "an upstream session with cookies", anyAttachment(func(a record.Attachment) bool { return len(a.Cookies) > 0 })},
+	{LoginsSince, "an upstream session of a user's account", anyAttachment(func(a record.Attachment) bool { return a.Login != 0 })},
+	{LoginsSince, "a login or a personal API key", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutCredential)
+		return ok && (c.Credential.HasConnections() || !c.Credential.Login.IsZero())
+	}},
+	{LoginsSince, "an upstream that learns who is calling", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && (c.Upstream.IdentifiesCallers() || c.Upstream.Transport == record.TransportStdio && c.Upstream.Credential != "")
+	}},
+}
+
+// anyAttachment returns a function that reports whether a proposal stores a matching Attachment.
+func anyAttachment(matches func(record.Attachment) bool) func(*Proposal) bool {
+	return func(p *Proposal) bool {
 		switch c := p.Command.(type) {
 		case *BindSession:
-			return len(c.Attachment.Cookies) > 0
+			return matches(c.Attachment)
 		case *CreateSession:
-			return slices.ContainsFunc(c.Session.Attachments, func(a record.Attachment) bool { return len(a.Cookies) > 0 })
+			return slices.ContainsFunc(c.Session.Attachments, matches)
 		}
 		return false
-	}},
+	}
 }
 
 // MaxVersion is the highest cluster version that this binary supports, derived from its newest

@@ -36,6 +36,9 @@ const (
 
 	AlarmCacheRedis = "cache_redis" // the Redis cache is failing or holds tampered values
 	AlarmCacheDisk  = "cache_disk"  // the disk cache is failing or holds tampered values
+
+	AlarmLoginClient  = "login_client"  // a provider rejects the gateway's OAuth client
+	AlarmLoginCatalog = "login_catalog" // the account that lists an upstream needs a new login
 )
 
 // An Alarm is a condition that needs an operator's attention.

@@ -85,7 +85,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Keys:   s.auth.Keys(),
 		Sealer: s.auth.Keys(),
 		Ended: func(r *record.Session) {
-			s.upstreams.Release(r.ID)
+			s.upstreams.ReleaseOf(r.Principal, r.ID)
 			s.router.Release(r.ID)
 		},
 		Activity: s.activity,
@@ -127,6 +127,8 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Secrets:      secrets,
 		Credentials:  upstreamCredentials{s.credentials},
 		Certificate:  s.credentials.Certificate,
+		Accounts:     upstreamAccounts{s.accounts},
+		Assert:       s.auth.Assert,
 		AllowPrivate: g.AllowPrivate,
 		Budget:       budget,
 		Timeout:      g.RequestTimeout,
@@ -142,6 +144,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 	s.buildCache(upstreamRecords.get)
 	s.door = door.New(door.Config{
 		Upstreams: s.upstreams,
+		Accounts:  s.upstreams,
 		Lookup:    upstreamRecords.get,
 		Hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
 			return s.catalog.Now().Hides(what, alias, name, raw)
@@ -185,6 +188,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Firewall:            s.firewall.Request,
 		Challenge:           s.auth.Challenge,
 		Metadata:            s.auth.Metadata(),
+		Pages:               s.connectionPages(),
 		Requests:            g.Requests,
 		StreamsPerPrincipal: g.StreamsPerPrincipal,
 		Refuses:             s.mcpRejection,

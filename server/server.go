@@ -35,6 +35,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/firewall"
 	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/pulse"
@@ -68,6 +69,7 @@ type Server struct {
 	challenges      *challenges
 	limits          *limit.Limits
 	credentials     *credential.Credentials
+	accounts        *connection.Manager // users' accounts at upstreams
 	sessionMetrics  *session.Metrics
 	sessions        *session.Sessions
 	commands        *commands
@@ -187,6 +189,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		return err
 	}
 	s.buildCredentials(self)
+	s.buildAccounts(self)
 	s.buildLimits(self)
 	if err := s.buildGateway(self); err != nil {
 		return err
@@ -216,6 +219,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Refresh:       s.refreshUpstream,
 		Custody:       s.custody,
 		Sealer:        s.credentials,
+		Connections:   s.accounts,
 		Backups:       s.archiver.Backups,
 		Archive:       s.archiver,
 		Upstreams:     s.upstreams,
@@ -289,6 +293,7 @@ func (s *Server) Run(ctx context.Context) error {
 	// These run outside the tree, because a restart could not recover what they shut down.
 	ports.Go(func() { _ = s.upstreams.Run(base) })
 	ports.Go(func() { _ = s.processes.Run(base) })
+	ports.Go(func() { s.accounts.Run(base) })
 	var treeErr error
 	tree := make(chan struct{})
 	go func() { // awaited below through tree

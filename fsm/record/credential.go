@@ -11,6 +11,9 @@ const (
 	CredentialOAuth  = "oauth"  // access tokens from the client credentials grant (RFC 6749, section 4.4)
 
 	CredentialCertificate = "certificate" // a TLS client certificate; the secret is its chain and private key in PEM
+
+	CredentialLogin = "login" // access tokens from users' OAuth logins; the secret is the client secret, if any
+	CredentialKey   = "key"   // an API key for each user; it has no secret
 )
 
 // Limits on a Credential.
@@ -28,10 +31,10 @@ type Credential struct {
 	Name         string   `cbor:"1,keyasint"` // [a-z0-9][a-z0-9-]*
 	Kind         string   `cbor:"2,keyasint"`
 	Header       string   `cbor:"3,keyasint,omitempty"` // comma-separated header names; "" means Authorization
-	TokenURL     string   `cbor:"4,keyasint,omitempty"` // oauth only
-	ClientID     string   `cbor:"5,keyasint,omitempty"` // oauth only
-	Scopes       []string `cbor:"6,keyasint,omitempty"` // oauth only
-	Resource     string   `cbor:"7,keyasint,omitempty"` // oauth only: resource indicator (RFC 8707); "" omits it
+	TokenURL     string   `cbor:"4,keyasint,omitempty"` // oauth and login
+	ClientID     string   `cbor:"5,keyasint,omitempty"` // oauth and login
+	Scopes       []string `cbor:"6,keyasint,omitempty"` // oauth and login
+	Resource     string   `cbor:"7,keyasint,omitempty"` // oauth and login: resource indicator (RFC 8707); "" omits it
 	Secret       []byte   `cbor:"8,keyasint"`           // sealed header values, one per line, or the client secret
 	Token        []byte   `cbor:"9,keyasint,omitempty"` // latest access token, sealed
 	TokenExpires LogTime  `cbor:"10,keyasint,omitempty"`
@@ -41,6 +44,8 @@ type Credential struct {
 
 	CertificateSubject string  `cbor:"14,keyasint,omitempty"` // certificate only; at most MaxCertificateSubject bytes
 	CertificateExpires LogTime `cbor:"15,keyasint,omitempty"` // certificate only
+
+	Login Login `cbor:"16,keyasint,omitzero"` // login and key only
 }
 
 // Validate reports every error in c.
@@ -76,8 +81,13 @@ func (c *Credential) Validate() error {
 		p.httpURL("token_url", c.TokenURL)
 		p.text("client_id", c.ClientID, MaxClientID, true)
 		p.text("resource", c.Resource, MaxURL, false)
+	case CredentialLogin, CredentialKey:
+		c.validateLogin(&p)
 	default:
-		p.add("kind", "%q is not one of header, oauth, certificate", c.Kind)
+		p.add("kind", "%q is not one of header, oauth, certificate, login, key", c.Kind)
+	}
+	if !c.HasConnections() && !c.Login.IsZero() {
+		p.add("kind", "%s cannot have login settings", c.Kind)
 	}
 	if c.Kind != CredentialCertificate && (c.CertificateSubject != "" || c.CertificateExpires != 0) {
 		p.add("kind", "%s cannot have a certificate", c.Kind)
@@ -89,7 +99,7 @@ func (c *Credential) Validate() error {
 	for _, scope := range c.Scopes {
 		p.text("scopes", scope, MaxKey, true)
 	}
-	p.sealed("secret", c.Secret, true)
+	p.sealed("secret", c.Secret, !c.HasConnections())
 	p.sealed("token", c.Token, false)
 	return p.err()
 }

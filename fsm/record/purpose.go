@@ -8,4 +8,5 @@ const (
 	PurposeCredential      = "upstream credential"   // Credential.Secret, bound to its name
 	PurposeAccessToken     = "upstream access token" // Credential.Token, bound to its name
 	PurposeUpstreamSession = "upstream session"      // Attachment.Session, Attachment.Cookies and Call.UpstreamSession, bound to the session ID
+	PurposeConnection      = "connection"            // Connection.Tokens.Sealed, bound to its key
 )

@@ -33,6 +33,9 @@ type Command struct {
 	// surrounding white space removed.
 	EnvFiles []string
 
+	// PersonalEnv names the variable for a user's own API key. The caller of Start adds it to Env.
+	PersonalEnv string
+
 	// MemoryLimit is the maximum total resident memory of the process group, in bytes. The group is
 	// killed if it exceeds the limit. 0 means no limit. Linux only.
 	MemoryLimit int64
@@ -62,6 +65,9 @@ func (c *Command) Validate() error {
 		if !validKey(name) {
 			errs = append(errs, fmt.Errorf("%q is not a valid variable name", name))
 		}
+	}
+	if c.PersonalEnv != "" && !validKey(c.PersonalEnv) {
+		errs = append(errs, fmt.Errorf("%q is not a valid variable name", c.PersonalEnv))
 	}
 	for _, text := range slices.Concat([]string{c.Path}, c.Args, c.Env) {
 		if strings.ContainsRune(text, 0) {

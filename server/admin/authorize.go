@@ -17,7 +17,7 @@ import (
 var whoAmI, _ = adminapi.OpWhoAmI.Operation()
 
 // authenticate identifies the caller who presents token. It accepts an MCP-only token only if who
-// is true, which marks a whoami request.
+// is true, which marks a request that concerns only the caller.
 func (a *API) authenticate(ctx context.Context, token string, who bool) (exchange.Caller, error) {
 	caller, err := a.c.Authenticator.AuthenticateAdmin(ctx, token)
 	if who && fault.Of(err) == fault.Forbidden {

@@ -19,6 +19,9 @@ func (a *API) rotateToken(ctx context.Context, c *call, r *adminapi.RotateTokenR
 	}
 	for again := 0; ; again++ {
 		t, err := a.rotatedToken(ctx, c, r)
+		if err == nil {
+			err = a.disconnectHolder(ctx, c, &t, cmp.Or(r.IfMatch, t.Revision))
+		}
 		if err != nil {
 			return adminapi.Token{}, adminapi.Info{}, err
 		}

@@ -16,6 +16,8 @@ const (
 	UpstreamPartly   = "listed in part"
 	UpstreamListed   = "listed" // healthy
 	UpstreamUnknown  = "not listed yet"
+
+	UpstreamNeedsLogin = "needs login" // an administrator has to connect an account
 )
 
 // StateOf returns a short description of the state of u, and the time when that state began, if
@@ -26,6 +28,8 @@ func (u *Upstream) StateOf() (state string, since Time) {
 	switch {
 	case u.Disabled:
 		return UpstreamDisabled, 0
+	case u.NeedsLogin():
+		return UpstreamNeedsLogin, 0
 	case u.Start() != "":
 		return UpstreamStarting, u.starting().Starting
 	case failing && (part.InUse || len(u.FallbackURLs) == 0):
@@ -44,6 +48,17 @@ func (u *Upstream) StateOf() (state string, since Time) {
 		return fmt.Sprintf("%d quarantined", c.Hidden), 0
 	}
 	return UpstreamListed, 0
+}
+
+// NeedsLogin reports whether u lacks its shared account, or cannot be listed without an account.
+func (u *Upstream) NeedsLogin() bool {
+	l, c := u.Login, u.Catalogue
+	return l != nil && !l.Connected && (l.Mode == LoginShared || c != nil && c.Error != "" && !c.Partly())
+}
+
+// WantsCredentials reports whether the server rejected the gateway, which has no credential for it.
+func (c *Catalogue) WantsCredentials() bool {
+	return c != nil && strings.Contains(c.Error, "requires credentials, but none are configured")
 }
 
 // Start describes the startup progress of an upstream that is not yet usable because its process is
@@ -85,10 +100,10 @@ func StartedFor(since Time) string {
 	return fmt.Sprintf("still starting, %d s", max(0, int(time.Since(since.Time()).Seconds())))
 }
 
-// Down reports whether u is unusable for clients, and why. An upstream that is starting is not
-// down.
+// Down reports whether u is unusable for clients, and why. An upstream that is starting or
+// needs a login is not down.
 func (u *Upstream) Down() (reason string, down bool) {
-	if u.Start() != "" {
+	if u.Start() != "" || u.NeedsLogin() {
 		return "", false
 	}
 	if part, failing := u.FailingPart(); failing && (part.InUse || len(u.FallbackURLs) == 0) {
@@ -125,7 +140,7 @@ func (s *ClusterStatus) AddUpstreams(list []Upstream) {
 			continue
 		}
 		s.Upstreams = append(s.Upstreams, u.Alias)
-		if start := u.Start(); start != "" {
+		if start := u.Start(); start != "" && !u.NeedsLogin() {
 			s.Starting = append(s.Starting, fmt.Sprintf("upstream %s is %s", u.Alias, start))
 		}
 		if reason, down := u.Down(); down {

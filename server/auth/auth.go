@@ -311,7 +311,7 @@ func (a *Auth) Authenticate(ctx context.Context, clientID, credentials, endpoint
 	}
 	a.metrics.accepted(caller.Method).Inc()
 	if caller.ClientID == "" && clientID != "" && record.ValidText("client id", clientID, record.MaxClientID) == nil {
-		caller.ClientID = clientID
+		caller.ClientID, caller.SelfReported = clientID, true
 	}
 	return caller, nil
 }
@@ -457,7 +457,7 @@ func (a *Auth) checkJWT(ctx context.Context, token string) (grant, error) {
 		// The cause can quote the token, so only the message is logged.
 		return grant{}, rejected(err, reasonFormat, fault.As(err).Message, "")
 	}
-	if v, ok := a.issuerNamed(issuer); ok {
+	if v, ok := a.issuerNamed(issuer); ok && !a.keys.signedAssertion(token) {
 		return v.verify(ctx, token)
 	}
 	return grant{}, a.unknownIssuer(issuer)

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,8 +58,9 @@ type keys struct {
 	revision uint64
 	byID     map[uint32]*ringKey
 	current  *ringKey
-	sealing  seal.Ring // current key only; other nodes may not have the upcoming key
-	opening  seal.Ring // all keys
+	sealing  seal.Ring      // current key only; other nodes may not have the upcoming key
+	opening  seal.Ring      // all keys
+	signers  []assertionKey // the current key first
 	report   Report
 	replaced chan struct{} // closed when a newer revision is loaded
 }
@@ -185,8 +187,10 @@ func newKeys(r ring, revision uint64) (*keys, error) {
 			return nil, fault.New(fault.Integrity, "cannot parse key %d of the key ring: %w", one.ID, err)
 		}
 		all = append(all, sealers...)
+		k.signers = append(k.signers, newAssertionKey(one))
 		if one == k.current {
 			k.sealing = seal.NewRing(sealers...)
+			slices.Reverse(k.signers)
 		}
 	}
 	k.opening = seal.NewRing(all...)

@@ -136,6 +136,9 @@ func errorBody(err error) []byte {
 // well-known path, as in a challenge, or after it, where RFC 9728 section 3.1 puts it.
 func (a *Auth) document(r *http.Request) ([]byte, error) {
 	path := r.URL.Path
+	if a.unprefixed(path) == assertionKeysPath {
+		return a.keys.assertionKeySet()
+	}
 	if len(a.servers.list) == 0 {
 		return nil, fault.New(fault.NotFound, "%s not found: this gateway does not use an OAuth server", path).
 			WithHint("send Authorization: Bearer TOKEN with an API token")

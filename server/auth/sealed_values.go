@@ -25,12 +25,12 @@ func (v sealedValue) String() string {
 	if v.purpose == record.PurposeUpstreamSession {
 		return "the upstream session ID of an MCP session"
 	}
-	return fmt.Sprintf("%s %q", v.purpose, v.boundTo)
+	return fmt.Sprintf("%s %q", v.purpose, strings.TrimSpace(strings.ReplaceAll(v.boundTo, "\x00", " ")))
 }
 
 // isStored reports whether sealedValues visits the values that are sealed for purpose.
 func isStored(purpose string) bool {
-	return purpose == record.PurposeCredential || purpose == record.PurposeAccessToken || purpose == record.PurposeUpstreamSession
+	return purpose == record.PurposeCredential || purpose == record.PurposeAccessToken || purpose == record.PurposeUpstreamSession || purpose == record.PurposeConnection
 }
 
 // sealedValues calls visit for every value in view that is sealed under the key ring and can still
@@ -47,6 +47,12 @@ func sealedValues(view *fsm.View, visit func(sealedValue)) error {
 		}
 		add(record.PurposeCredential, c.Name, c.Secret)
 		add(record.PurposeAccessToken, c.Name, c.Token)
+	}
+	for c, err := range view.Connections(0, "", nil) {
+		if err != nil {
+			return err
+		}
+		add(record.PurposeConnection, c.Key.String(), c.Tokens.Sealed)
 	}
 	for s, err := range view.Sessions(0, "") {
 		if err != nil {

@@ -3,6 +3,7 @@ package auth
 import (
 	"crypto/rand"
 	"crypto/subtle"
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -78,8 +79,17 @@ func base32Text(s string) bool {
 func HolderOf(t *record.Token) exchange.Caller {
 	return exchange.Caller{
 		Principal: t.Principal, ClientID: t.ClientID, Method: MethodToken, Scopes: t.Scopes, Admin: t.Admin, Roles: t.Roles,
-		Sessions: t.Sessions, Creators: t.Creators,
+		Sessions: t.Sessions, Creators: t.Creators, Delegated: isDelegated(t),
 	}
+}
+
+// isDelegated reports whether someone other than the user that t acts as had a part in creating it.
+// A token that acts under its own name is that user.
+func isDelegated(t *record.Token) bool {
+	if t.Principal == (record.Principal{Issuer: TokenIssuer, Subject: t.Name}) {
+		return false
+	}
+	return len(t.Creators) == 0 || slices.ContainsFunc(t.Creators, func(p record.Principal) bool { return p != t.Principal })
 }
 
 // verifyToken reports whether secret matches the hash in t.

@@ -30,6 +30,9 @@ func publicKey(r *Request, revision, generation uint64) key {
 	b = appendTexts(b, r.Server, era, r.Version, r.Message.Method())
 	b = appendObject(b, r.Capabilities, false)
 	b = appendObject(b, r.Message.Params(), true)
+	if r.Account != "" {
+		b = appendTexts(b, r.Account)
+	}
 	return sha256.Sum256(b)
 }
 

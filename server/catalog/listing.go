@@ -29,6 +29,7 @@ type Opened struct {
 	Initialize []byte // the initialize result, or its equivalent built from server/discover
 	Discover   []byte // the result of server/discover; nil for a legacy upstream
 	Dual       bool   // connected in the legacy era, but also supports the modern era
+	Personal   bool   // listed with one user's account, whose resources are private
 }
 
 // A list describes how to request one kind of item.
@@ -71,6 +72,7 @@ type listing struct {
 	loops     loopDetector // detects items that loop back to this cluster
 	back      int          // number of such items
 	loop      bool         // the upstream is this cluster, so nothing is listed
+	personal  bool         // see Opened.Personal
 }
 
 // A failure is an error for one list while others succeeded.
@@ -86,7 +88,7 @@ type itemName struct {
 }
 
 func newListing(alias string, o Opened) *listing {
-	l := &listing{byName: make(map[itemName][]byte), differs: make(map[itemName]bool)}
+	l := &listing{byName: make(map[itemName][]byte), differs: make(map[itemName]bool), personal: o.Personal}
 	l.slice.ID.Alias = alias
 	l.slice.Modern = o.Modern
 	l.slice.Protocol = printable(o.Version, record.MaxProtocol)
@@ -145,6 +147,8 @@ func (l *listing) walk(ctx context.Context, ask requester) error {
 		undeclared := isUndeclared(l.slice.Capabilities, list.capability)
 		timeout := listTimeout
 		switch {
+		case l.personal && list.kind == Resource:
+			continue
 		case undeclared && list.kind != Tool:
 			timeout = undeclaredTimeout
 		case !undeclared && !isDeclared(l.slice.Capabilities, list.capability):

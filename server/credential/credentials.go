@@ -241,6 +241,9 @@ func (c *Credentials) open(rec *record.Credential) (decryptedCredential, error) 
 	if rec.Kind == record.CredentialCertificate {
 		return decryptedCredential{}, fault.New(fault.Invalid, "it is a client certificate, which cannot be sent in a header")
 	}
+	if rec.HasConnections() {
+		return decryptedCredential{}, fault.New(fault.Invalid, "it needs a user's connection")
+	}
 	name := http.CanonicalHeaderKey(cmp.Or(rec.Header, "Authorization"))
 	if rec.Kind == record.CredentialHeader {
 		value, err := c.c.Sealer.Open(secretPurpose, []byte(rec.Name), rec.Secret)

@@ -10,13 +10,13 @@ import (
 
 // fetch returns the response to t's request, from the cache if possible. The request has already
 // passed authorization, rate limits and auditing. The gateway's own requests bypass the cache.
-func (d *Door) fetch(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (answer *mcp.Message, err error) {
+func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Scope, t *Target, await upstream.Await) (answer *mcp.Message, err error) {
 	if d.cache == nil || t.of == nil {
 		return d.upstreams.Call(ctx, t.server, by, t.request, await)
 	}
 	use := d.cache.Consider(cache.Request{
 		Server: t.server, Message: t.request, Item: t.item, ReadOnly: t.readOnly,
-		Principal: by.Principal, Session: by.Session,
+		Principal: by.Principal, Session: by.Session, Account: scope.Key,
 		Modern: by.Modern, Version: string(by.Version), Capabilities: by.Capabilities,
 	})
 	if use.Watched || use.Question != nil {

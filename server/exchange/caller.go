@@ -33,6 +33,12 @@ type Caller struct {
 
 	Creators []record.Principal // an API token's creators; blocking any of them blocks the caller
 
+	// Delegated is set for an API token that someone else created for Principal. Such a token never
+	// reaches the user's own accounts at upstreams.
+	Delegated bool
+
+	SelfReported bool // ClientID comes from the client, not from its token
+
 	key CallerKey
 }
 

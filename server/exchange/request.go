@@ -1,5 +1,7 @@
 package exchange
 
+import "net/http"
+
 // A Request holds the sender and the HTTP headers of a message to an MCP endpoint. Header values
 // are trimmed but not decoded. The Has fields distinguish an empty header from an absent one. The
 // values of a repeated header are joined with ", ", so the result matches no single value.
@@ -34,6 +36,10 @@ type Request struct {
 	// Param returns the value of the Mcp-Param-{name} header, ignoring the case of name. It is nil
 	// if the request has no such headers.
 	Param func(name string) (value string, ok bool)
+
+	// Header holds the HTTP headers of the request, or of the request that opened the Connection. It
+	// is nil for TCP, and must not be modified.
+	Header http.Header
 
 	// JSONOnly is true if the client does not accept event streams. Nothing can then precede the
 	// response, so server-to-client requests must be rejected.

@@ -88,6 +88,9 @@ type Config struct {
 	Challenge func(r *http.Request, err error) string
 	// Metadata, if not nil, serves /.well-known/* (RFC 9728).
 	Metadata http.Handler
+	// Pages, if not nil, serves /connections and the paths below it to browsers. It must reject
+	// cross-origin requests itself. path has no prefix, and q has no caller.
+	Pages func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
 
 	// SSE enables HTTP+SSE. Forward, if not nil, passes an HTTP+SSE message to Deliver on another
 	// node.

@@ -19,6 +19,7 @@ const (
 	messages                  // the HTTP+SSE message endpoint
 	readiness                 // health check: the node can serve MCP
 	liveness                  // health check: the process needs no restart
+	pages                     // where users connect their accounts
 )
 
 // oauthPaths are the fallback paths that OAuth clients of earlier protocol versions try if they
@@ -45,6 +46,9 @@ func resourceKindOf(path string) (p resourceKind, alias string, find bool) {
 	}
 	if strings.HasPrefix(path, "/.well-known/") || oauthPaths[path] {
 		return discovery, "", false
+	}
+	if path == "/connections" || strings.HasPrefix(path, "/connections/") {
+		return pages, "", false
 	}
 	path, find = strings.CutSuffix(path, "/find")
 	if rest, ok := strings.CutPrefix(path, "/servers/"); ok {

@@ -26,7 +26,7 @@ const (
 // requestOf builds the exchange.Request for r, without the caller.
 func (f *Front) requestOf(r *http.Request, alias string, find bool) exchange.Request {
 	h := r.Header
-	req := exchange.Request{Alias: alias, Find: find, Prefix: f.prefix, Remote: f.c.Proxies.Client(r), Agent: auth.Agent(h), Transport: transportHTTP}
+	req := exchange.Request{Alias: alias, Find: find, Prefix: f.prefix, Remote: f.c.Proxies.Client(r), Agent: auth.Agent(h), Transport: transportHTTP, Header: h}
 	req.Session, req.HasSession = word(h, headerSession)
 	req.Version, req.HasVersion = word(h, headerVersion)
 	req.Method, req.HasMethod = word(h, headerMethod)

@@ -129,7 +129,7 @@ func (e aggregate) setLogLevel(ctx context.Context, q *exchange.Request, m *mcp.
 	if !e.r.offers(alias, "logging") {
 		return
 	}
-	caller, _, err := e.r.sessionCaller(alias, l)
+	caller, _, err := e.r.sessionCaller(q, alias, l)
 	if err == nil {
 		var answer *mcp.Message
 		answer, err = e.r.door.Call(ctx, caller, door.ForUpstream(alias, true, m), nil)

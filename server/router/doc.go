@@ -17,6 +17,7 @@
 //	modern.go        stateless requests; headers.go checks their mirrored headers
 //	fast_path.go     fast path for messages that need no upstream
 //	discover.go      server/discover
+//	login.go         requests of a user who has not connected an account
 //	batch.go         JSON-RPC batches
 //
 // Notifications outside calls are delivered on a session's GET stream (stream.go) or through

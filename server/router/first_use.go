@@ -15,7 +15,7 @@ import (
 // upstream. If the query fails, the call proceeds with local state, because sessions must work
 // without a leader.
 func (r *Router) beforeFirstUse(ctx context.Context, l *session.Live, to *door.Target) (*session.Live, error) {
-	if !to.Joined() || l.Protocol(to.Server()) != "" || !r.lookups.first(l.Record.ID, to.Server()) {
+	if l.Protocol(to.Server()) != "" || !r.lookups.first(l.Record.ID, to.Server()) {
 		return l, nil
 	}
 	now, err := r.sessions.Newest(ctx, l)

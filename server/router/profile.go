@@ -23,42 +23,50 @@ type profile struct {
 	discover   []byte      // the result of server/discover; nil for a legacy upstream
 	version    mcp.Version // negotiated with the upstream
 	serverInfo []byte      // nil if not reported
+	personal   bool        // it can depend on the user
 }
 
 func (p *profile) modern() bool { return p.version.Modern() }
 
-// profiles caches profiles by alias. An upstream's era does not depend on the caller.
+// profiles caches profiles by alias and upstream.Scope.
 type profiles struct {
 	mu   sync.Mutex
-	list map[string]*profile // at most maxProfiles entries
+	list map[profileKey]*profile // at most maxProfiles entries
 }
 
-func newProfiles() *profiles { return &profiles{list: make(map[string]*profile)} }
+type profileKey struct{ alias, scope string }
 
-func (p *profiles) get(alias string) *profile {
+func newProfiles() *profiles { return &profiles{list: make(map[profileKey]*profile)} }
+
+func (p *profiles) get(key profileKey) *profile {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if known := p.list[alias]; known != nil && time.Since(known.at) < profileFor {
+	if known := p.list[key]; known != nil && time.Since(known.at) < profileFor {
 		return known
 	}
 	return nil
 }
 
-func (p *profiles) put(alias string, o *profile) {
+func (p *profiles) put(key profileKey, o *profile) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, ok := p.list[alias]; !ok && len(p.list) >= maxProfiles {
+	if _, ok := p.list[key]; !ok && len(p.list) >= maxProfiles {
 		for other := range p.list { // evict any entry; it is fetched again on demand
 			delete(p.list, other)
 			break
 		}
 	}
-	p.list[alias] = o
+	p.list[key] = o
 }
 
 // profile returns an upstream's profile, which is at most profileFor old.
 func (r *Router) profile(ctx context.Context, alias string, caller upstream.Caller) (*profile, error) {
-	if known := r.profiles.get(alias); known != nil {
+	scope, err := r.door.Scope(alias, caller)
+	if err != nil {
+		return nil, err
+	}
+	key := profileKey{alias, scope.Key}
+	if known := r.profiles.get(key); known != nil {
 		return known, nil
 	}
 	caller.Modern = true
@@ -72,7 +80,8 @@ func (r *Router) profile(ctx context.Context, alias string, caller upstream.Call
 		return nil, catalog.LeadsBack(alias)
 	}
 	p := profileOf(&opened)
-	r.profiles.put(alias, p)
+	p.personal = scope.Personal
+	r.profiles.put(key, p)
 	return p, nil
 }
 

@@ -25,10 +25,10 @@ func forModern(q *exchange.Request, m *mcp.Message, p *profile, caps mcp.ClientC
 	return answer.WithResultSummary(completed(m.Method(), result, p.serverInfo))
 }
 
-// personal sets the cache scope of result to private if access rules filter what the caller of q
-// sees. The upstream does not know about those rules.
-func (r *Router) personal(q *exchange.Request, result []byte) []byte {
-	if door.SightOf(r.access.Now(), &q.Caller, "").Whole() || mcp.Field(result, "cacheScope") == nil {
+// personal sets the cache scope of result to private if the upstream can tell users apart, or if
+// access rules, which the upstream does not know, filter what the caller of q sees.
+func (r *Router) personal(q *exchange.Request, perUser bool, result []byte) []byte {
+	if !perUser && door.SightOf(r.access.Now(), &q.Caller, "").Whole() || mcp.Field(result, "cacheScope") == nil {
 		return result
 	}
 	return mcp.WithField(result, []byte(`"private"`), "cacheScope")
@@ -214,7 +214,7 @@ func urlsForModern(q *exchange.Request, m *mcp.Message, caps mcp.ClientCapabilit
 		asked = append(asked, mcp.InputRequest{
 			Key:    "url" + string(rune('a'+len(asked))),
 			Method: mcp.ElicitationCreate,
-			Params: mcp.WithField(mcp.WithoutField(elicitation, "elicitationId"), []byte(`"url"`), "mode"),
+			Params: mcp.WithField(elicitation, []byte(`"url"`), "mode"), // retains elicitationId, which Codex requires
 		})
 	}
 	if len(asked) == 0 {

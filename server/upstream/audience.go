@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
 // An Audience is a group of callers that an upstream cannot distinguish outside calls, so one
@@ -12,6 +13,13 @@ import (
 type Audience struct {
 	key       sessionKey
 	stateless bool // the upstream has no sessions
+
+	user   record.Principal // set if the upstream can tell users apart, or the user has to log in
+	login  uint64
+	sender string // see senderKey
+
+	// waiting is set until the user logs in. A delegated caller waits forever, apart from its user.
+	waiting, delegated bool
 }
 
 // Alone reports whether a is a single gateway session, which can receive server-to-client requests.
@@ -23,7 +31,11 @@ var ErrOtherAudience = errors.New("the upstream now groups its callers different
 
 // Audience returns the audience of c at an upstream, and the caller to listen as.
 func (u *Upstreams) Audience(alias string, c Caller) (Audience, Caller, error) {
-	up, err := u.find(alias)
+	up, err := u.findFor(alias, &c)
+	if _, needsLogin := exchange.LoginOf(err); needsLogin {
+		as := Caller{Principal: c.Principal, Request: &exchange.Request{Caller: exchange.Caller{Delegated: c.delegated()}}}
+		return Audience{user: c.Principal, waiting: true, delegated: c.delegated()}, as, nil
+	}
 	if err != nil {
 		return Audience{}, c, err
 	}
@@ -31,11 +43,23 @@ func (u *Upstreams) Audience(alias string, c Caller) (Audience, Caller, error) {
 	return a, as, nil
 }
 
-// audience returns the audience of c and a caller in that audience. When in doubt it picks the
-// smaller audience, because an upstream of unknown era may have sessions.
+// audience returns the audience of c and a caller in that audience, which can outlive c's request.
 func (up *upstream) audience(c *Caller) (Audience, Caller) {
+	a, as := up.sessionAudience(c)
+	if as.Request = nil; up.mayIdentify() {
+		a.user, a.login, as.Request = up.user, identity{account: c.account}.login(), up.senderOf(c)
+	}
+	if up.rec.IdentifiesCallers() {
+		a.sender = senderKey(as.Request)
+	}
+	return a, as
+}
+
+// sessionAudience groups callers by their upstream session. When in doubt it picks the smaller
+// audience, because an upstream of unknown era may have sessions.
+func (up *upstream) sessionAudience(c *Caller) (Audience, Caller) {
 	alone := Audience{key: sessionKey{mode: modePerSession, session: c.Session}}
-	as := Caller{Principal: c.Principal, Capabilities: c.Capabilities, Modern: true}
+	as := Caller{Principal: c.Principal, Capabilities: c.Capabilities, Modern: true, account: c.account}
 	e := up.era.Load()
 	if spoken := e.forCaller(c); !up.stdio() && spoken != nil && spoken.modern {
 		// The upstream sees the same credential for all callers, but a session mode in its record
@@ -48,7 +72,7 @@ func (up *upstream) audience(c *Caller) (Audience, Caller) {
 			of = c.Principal
 		}
 		as.Capabilities = nil
-		return Audience{sessionKey{principal: of}, true}, as
+		return Audience{key: sessionKey{principal: of}, stateless: true}, as
 	}
 	k, _ := up.keyFor(&as)
 	if c.Session != "" {

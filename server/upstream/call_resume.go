@@ -102,7 +102,7 @@ func (up *upstream) resumeCall(ctx context.Context, c *Caller, lastEventID strin
 		return nil, errNotResumable(up.rec.Alias)
 	}
 	p := &path{up: up, state: st}
-	headers, err := p.headers(ctx)
+	headers, err := p.headers(ctx, c)
 	if err != nil {
 		return nil, err
 	}

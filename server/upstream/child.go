@@ -134,10 +134,14 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if emptyHome := up.adaptSandbox(&command, k); emptyHome {
 		ran = false
 	}
+	if err := up.addPersonalKey(ctx, &command, c); err != nil {
+		return nil, nil, up.startFailed(sl, err)
+	}
 	ch, started, err := up.startChild(k, claim, sl, command, !ran)
 	if err != nil {
 		return nil, nil, err
 	}
+	up.stopWithAccount(ch, k, c, started.Proc.Done())
 	ch.startupTimeout = up.startupTimeout(ran)
 	st, err := up.initializeProcess(ctx, c, ch, started)
 	if err != nil {

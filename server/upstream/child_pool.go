@@ -25,11 +25,12 @@ const (
 
 // childKey returns the key of the process that serves c.
 func (up *upstream) childKey(c *Caller) sessionKey {
+	login := identity{account: c.account}.login()
 	switch {
 	case up.rec.SessionMode == modePerSession && c.Session != "":
-		return sessionKey{mode: modePerSession, session: c.Session, principal: c.Principal}
+		return sessionKey{mode: modePerSession, session: c.Session, principal: c.Principal, login: login}
 	case up.rec.SessionMode == modePerSession, up.rec.SessionMode == modePerPrincipal:
-		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(c.Capabilities)}
+		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(c.Capabilities), login: login}
 	}
 	k := sessionKey{mode: modeShared}
 	if n := up.maxChildren(); n > 1 { // a caller always gets the same process, through any node
@@ -75,6 +76,9 @@ func (k sessionKey) childSlot() string {
 		h := sha256.New()
 		for _, part := range parts {
 			fmt.Fprintf(h, "%d:%s", len(part), part)
+		}
+		if k.login != 0 {
+			fmt.Fprintf(h, "login %d", k.login)
 		}
 		return hex.EncodeToString(h.Sum(nil)[:12])
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
@@ -41,6 +42,12 @@ type Config struct {
 	Credentials  Credentials // the cluster's credentials; may be nil
 	AllowPrivate bool        // allows dialing private and loopback addresses
 	TLS          *tls.Config // for https, tls and wss; nil means the system roots and TLS 1.2 or newer
+
+	Accounts Accounts // users' own accounts; nil if there are none
+
+	// Assert returns a signed statement of a caller's identity. It is required for upstreams with an
+	// identity header.
+	Assert func(audience string, c *exchange.Caller) (string, error)
 
 	// Certificate returns the client certificate in a cluster credential. It is called during each
 	// TLS handshake in which the server requests a certificate. Nil means that there are no
@@ -83,6 +90,9 @@ type Config struct {
 func (c Config) withDefaults() Config {
 	if c.Sessions == nil {
 		c.Sessions = noSessions{}
+	}
+	if c.Accounts == nil {
+		c.Accounts = noAccounts{}
 	}
 	if c.ListChanged == nil {
 		c.ListChanged = func(string, string) {}

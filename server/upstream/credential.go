@@ -21,21 +21,47 @@ type Credentials interface {
 type credential struct {
 	header string
 	value  string
+	stored *credential // in a result of withSender, the part that it did not add
 }
 
 func (c *credential) equal(o *credential) bool {
-	return c == o || c != nil && o != nil && *c == *o
+	return c == o || c != nil && o != nil && c.header == o.header && c.value == o.value
 }
 
-// credential returns the credential to send to the upstream, or nil if there is none.
+// credential returns the credential for a request that the gateway sends on its own, or nil if there
+// is none.
 func (up *upstream) credential(ctx context.Context) (*credential, error) {
+	return up.credentialFor(ctx, nil)
+}
+
+// credentialFor returns the credential to send with a request of c, which may be nil.
+func (up *upstream) credentialFor(ctx context.Context, c *Caller) (*credential, error) {
+	cred, err := up.storedCredential(ctx)
+	if err != nil || !up.rec.IdentifiesCallers() {
+		return cred, err
+	}
+	return up.withSender(cred, c)
+}
+
+// storedCredential returns the token of the upstream's account, or else the credential that its
+// record names.
+func (up *upstream) storedCredential(ctx context.Context) (*credential, error) {
 	if up.rec.Credential == "" {
 		return up.ups.config.Secrets.get(up.rec.SecretRef)
+	}
+	if up.account != nil {
+		return credentialOf(up.account.Header(ctx, up.rec.Alias))
+	}
+	if connected, _, err := up.mode(); err != nil || connected {
+		return nil, err // a probe or an anonymous listing
 	}
 	if up.ups.config.Credentials == nil {
 		return nil, fault.New(fault.Unavailable, "upstream %q requires credential %q, but this node has no cluster credentials", up.rec.Alias, up.rec.Credential)
 	}
-	header, value, err := up.ups.config.Credentials.Get(ctx, up.rec.Credential)
+	return credentialOf(up.ups.config.Credentials.Get(ctx, up.rec.Credential))
+}
+
+func credentialOf(header, value string, err error) (*credential, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -45,12 +71,17 @@ func (up *upstream) credential(ctx context.Context) (*credential, error) {
 // invalidateCredential invalidates a rejected credential and reports whether to retry with a new
 // value.
 func (up *upstream) invalidateCredential(cred *credential) bool {
-	if up.rec.Credential == "" {
+	if cred != nil && up.rec.IdentifiesCallers() {
+		cred = cred.stored
+	}
+	switch {
+	case up.rec.Credential == "":
 		up.ups.config.Secrets.invalidate(up.rec.SecretRef)
 		return false
-	}
-	if cred == nil || up.ups.config.Credentials == nil {
+	case cred == nil:
 		return false
+	case up.account != nil:
+		return up.account.Refused(cred.value)
 	}
-	return up.ups.config.Credentials.Refused(up.rec.Credential, cred.header, cred.value)
+	return up.ups.config.Credentials != nil && up.ups.config.Credentials.Refused(up.rec.Credential, cred.header, cred.value)
 }

@@ -34,10 +34,11 @@
 //
 // # Guarantees
 //
-//   - A client's HTTP headers do not reach an upstream, except for the trace context (trace.go).
-//     Headers are rebuilt from the outgoing body and, for Mcp-Param-*, from the schema that the
-//     upstream listed. The only credential sent is the one that the upstream record names: a
-//     cluster credential or a file on the node.
+//   - A client's HTTP headers do not reach an upstream, except for the trace context (trace.go) and
+//     the headers that its record lists (sender.go). Headers are rebuilt from the outgoing body and,
+//     for Mcp-Param-*, from the schema that the upstream listed. The only credential sent is the one
+//     that the upstream record names: a cluster credential, a user's account or a file on the node.
+//   - Users that an upstream can tell apart share no session, listener or process (account.go).
 //   - Cookies that an upstream sets return only to its origin, and only in the upstream session
 //     that received them.
 //   - A tool call is resent only if the upstream reported that it did not process it, because of an
@@ -61,7 +62,7 @@
 //
 // # Scope
 //
-// The package knows a client only by its principal and session ID. It does not decide what happens
+// The package knows a client only by its identity and session ID. It does not decide what happens
 // to notifications, and it does not translate messages between eras. It sets only the protocol's
 // own _meta keys, which identify a request, because the headers must match them.
 package upstream

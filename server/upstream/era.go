@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -81,8 +82,9 @@ func (up *upstream) currentEra(ctx context.Context) (*era, error) {
 // setEra caches the upstream's era and reports whether it changed.
 func (up *upstream) setEra(e *era) bool {
 	old := up.era.Swap(e)
+	up.foundSSE.Store(e.connectionBased)
 	changed := old == nil || !old.same(e)
-	if changed {
+	if changed && (old != nil || !up.perUser() || up.user == record.Catalogue) { // not once for each user
 		up.log.Info("upstream probed", "modern", e.modern, "legacy", !e.modern || e.legacy != nil, "connected", e.connectionBased, "version", string(e.version))
 	}
 	return changed

@@ -115,7 +115,7 @@ func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, 
 		return Opened{}, err
 	}
 	defer end()
-	a, err := peerproto.Call[peerproto.OpenResponse](ctx, r.endpoint, claim.Node, peerproto.OpOpen, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(), Span: spanOf(ctx)})
+	a, err := peerproto.Call[peerproto.OpenResponse](ctx, r.endpoint, claim.Node, peerproto.OpOpen, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Span: spanOf(ctx)})
 	if err != nil {
 		return Opened{}, err
 	}
@@ -133,7 +133,7 @@ func (r *forwarder) call(ctx context.Context, up *upstream, claim record.Claim, 
 		return nil, err
 	}
 	defer end()
-	data, err := peerproto.Call[[]byte](ctx, r.endpoint, claim.Node, peerproto.OpCall, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes(), ID: number, Span: spanOf(ctx)})
+	data, err := peerproto.Call[[]byte](ctx, r.endpoint, claim.Node, peerproto.OpCall, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes(), ID: number, Span: spanOf(ctx)})
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -149,7 +149,7 @@ func (r *forwarder) notify(ctx context.Context, up *upstream, claim record.Claim
 		return err
 	}
 	defer end()
-	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpNotify, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(), Message: m.Bytes()})
+	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpNotify, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes()})
 	return err
 }
 
@@ -162,7 +162,7 @@ func (r *forwarder) end(ctx context.Context, up *upstream, k sessionKey, c *Call
 	if err != nil {
 		return err
 	}
-	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpEnd, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire()})
+	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpEnd, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up)})
 	return err
 }
 
@@ -179,7 +179,7 @@ func (r *forwarder) listen(ctx context.Context, up *upstream, claim record.Claim
 	defer end()
 	w := l.watch
 	_, err = peerproto.Call[peerproto.Empty](ctx, r.endpoint, claim.Node, peerproto.OpListen, &peerproto.Operation{
-		Alias: up.rec.Alias, Caller: l.caller.toWire(), ID: number,
+		Alias: up.rec.Alias, Caller: l.caller.toWire(up), ID: number,
 		Watch: peerproto.Watch{Tools: w.Tools, Prompts: w.Prompts, Resources: w.Resources, URIs: w.URIs, Asks: w.Ask != nil},
 	})
 	return err
@@ -233,10 +233,11 @@ func (r *forwarder) serveServerRequest(ctx context.Context, from peer.From, q *p
 	return reply.Bytes(), nil
 }
 
-func (c *Caller) toWire() peerproto.Caller {
+func (c *Caller) toWire(up *upstream) peerproto.Caller {
 	return peerproto.Caller{
 		Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo,
 		Attachment: c.Attachment, Version: string(c.Version), Modern: c.Modern, LogLevel: c.LogLevel,
+		Sender: up.senderToWire(c),
 	}
 }
 
@@ -244,5 +245,6 @@ func callerFromWire(w *peerproto.Caller) *Caller {
 	return &Caller{
 		Principal: w.Principal, Session: w.Session, Capabilities: w.Capabilities, ClientInfo: w.ClientInfo,
 		Attachment: w.Attachment, Version: mcp.Version(w.Version), Modern: w.Modern, LogLevel: w.LogLevel,
+		Request: senderFromWire(w.Principal, w.Sender),
 	}
 }

@@ -14,14 +14,17 @@ import (
 // resolve returns the upstream, caller and session key for a forwarded operation. It fails if this
 // node does not hold the claim.
 func (r *forwarder) resolve(q *peerproto.Operation) (*upstream, *Caller, sessionKey, error) {
-	up, err := r.ups.find(q.Alias)
+	return r.resolveFor(q, callerFromWire(&q.Caller))
+}
+
+func (r *forwarder) resolveFor(q *peerproto.Operation, c *Caller) (*upstream, *Caller, sessionKey, error) {
+	up, err := r.ups.findFor(q.Alias, c)
 	if err != nil && r.ups.stopped() { // its processes have moved, or will move, to another node
 		return nil, nil, sessionKey{}, errNotHeld(record.ChildClaim(q.Alias, ""))
 	}
 	if err != nil {
 		return nil, nil, sessionKey{}, err
 	}
-	c := callerFromWire(&q.Caller)
 	k, _ := up.keyFor(c)
 	return up, c, k, up.checkHeld(k)
 }
@@ -72,7 +75,9 @@ func (r *forwarder) serveNotify(ctx context.Context, from peer.From, q *peerprot
 }
 
 func (r *forwarder) serveEnd(ctx context.Context, _ peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
-	up, c, k, err := r.resolve(q)
+	c := callerFromWire(&q.Caller)
+	c.closing = true
+	up, _, k, err := r.resolveFor(q, c)
 	if err != nil {
 		return peerproto.Empty{}, err
 	}

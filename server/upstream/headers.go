@@ -31,10 +31,15 @@ var identityEncoding = []string{"identity"}
 
 // headers returns the headers for requests in st. If st is nil, they include no protocol version.
 func (up *upstream) headers(ctx context.Context, st *sessionState) (*headerSet, error) {
+	return up.headersFor(ctx, st, nil)
+}
+
+// headersFor is like headers, for a request of c.
+func (up *upstream) headersFor(ctx context.Context, st *sessionState, c *Caller) (*headerSet, error) {
 	if !up.overHTTP() {
 		return noHeaders, nil
 	}
-	cred, err := up.credential(ctx)
+	cred, err := up.credentialFor(ctx, c)
 	if err != nil {
 		return nil, err
 	}
@@ -79,12 +84,12 @@ func (up *upstream) newHeaders(cred *credential, version mcp.Version, session st
 	return &headerSet{credential: cred, post: post, get: get}
 }
 
-func (p *path) headers(ctx context.Context) (*headerSet, error) {
+func (p *path) headers(ctx context.Context, c *Caller) (*headerSet, error) {
 	st := p.state
 	if st != nil && st.version == "" {
 		st = nil
 	}
-	h, err := p.up.headers(ctx, st)
+	h, err := p.up.headersFor(ctx, st, c)
 	if err == nil {
 		p.sentCredential = h.credential
 	}

@@ -28,8 +28,10 @@ func (up *upstream) connectionBased() bool {
 	if up.rec.Transport != record.TransportHTTP {
 		return !up.stdio()
 	}
-	e := up.era.Load()
-	return e != nil && e.connectionBased
+	if e := up.era.Load(); e != nil {
+		return e.connectionBased
+	}
+	return up.foundSSE.Load()
 }
 
 // needsHolder reports whether operations must go to the node that holds a claim. That applies to
@@ -72,7 +74,9 @@ func (up *upstream) disconnect() {
 func (cs *childManager) disconnectLost() {
 	for _, up := range cs.ups.all() {
 		if up.heldElsewhere() {
-			up.disconnect()
+			for _, each := range append(up.allUsers(), up) {
+				each.disconnect()
+			}
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -59,7 +60,7 @@ type listener struct {
 func (l *listener) run(ctx context.Context) error {
 	backoff := minBackoff
 	for {
-		up, err := l.ups.find(l.alias)
+		up, err := l.find(ctx)
 		if err != nil {
 			return err
 		}
@@ -105,6 +106,29 @@ func (l *listener) run(ctx context.Context) error {
 			return err
 		}
 		backoff = min(2*backoff, maxBackoff)
+	}
+}
+
+// find returns the upstream to listen to. If the caller has no account, it waits for a login.
+func (l *listener) find(ctx context.Context) (*upstream, error) {
+	for {
+		up, err := l.ups.findFor(l.alias, l.caller)
+		if _, needsLogin := exchange.LoginOf(err); !needsLogin {
+			return up, err
+		}
+		if h := l.watch.Hold; h != nil && !h.Audience.waiting {
+			return nil, ErrOtherAudience
+		}
+		l.publishState(false, true)
+		l.rejectedURIs = l.watchedURIs()
+		l.notifyBegun()
+		waiting, cancel := context.WithTimeout(ctx, maxBackoff) // the record can change too
+		if l.caller.delegated() || l.ups.AwaitLogin(waiting, l.alias, l.caller.Principal, 0) != nil {
+			<-waiting.Done()
+		}
+		if cancel(); ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
 	}
 }
 

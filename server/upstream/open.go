@@ -27,7 +27,7 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 		// Another node opened this session, so its initialize result is not known here. Open a new
 		// session.
 		p.session.markLost(ctx, st)
-		if st, err = p.session.ensureOpen(ctx, &Caller{Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo, Version: c.Version}, false); err != nil {
+		if st, err = p.session.ensureOpen(ctx, &Caller{Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo, Version: c.Version, Request: c.Request, account: c.account}, false); err != nil {
 			return Opened{}, err
 		}
 	}
@@ -35,7 +35,7 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 	e := up.era.Load()
 	opened.Dual = !opened.Modern && !up.stdio() && e != nil && e.modern
 	if p.session.key.belongsTo(c) {
-		opened.Session, opened.Site, opened.Cookies = st.id, st.site.index, st.cookies()
+		opened.Session, opened.Site, opened.Cookies, opened.Login = st.id, st.site.index, st.cookies(), up.login()
 	}
 	return opened, nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
@@ -95,7 +96,7 @@ func (s *site) upgradeRejection(r *pipe.Refusal, sent *credential) *rejection {
 	if r.Answer != nil {
 		body = mcp.Quote(r.Answer.Message)
 	}
-	return &rejection{status: r.Status, reason: s.reasonIn(r.Header, body, sent), retryAfter: retryAfter(r.Header)}
+	return &rejection{status: r.Status, reason: s.reasonIn(r.Header, body, sent), retryAfter: retryAfter(r.Header), challenge: oauth.ChallengeOf(r.Header)}
 }
 
 // backOff waits if err is a rejection that delays the gateway's own requests; see [mcp.Backoff].
@@ -122,6 +123,7 @@ type rejection struct {
 	reason     string       // the explanation in the headers and body, for the caller
 	location   string       // redirect target
 	retryAfter time.Duration
+	challenge  oauth.Challenge
 }
 
 func (r *rejection) Error() string {
@@ -139,6 +141,7 @@ func (r *rejection) Error() string {
 // ignores read errors, because the status is what matters.
 func readRejection(ctx context.Context, b *body) *rejection {
 	r := &rejection{status: b.response.Status, location: sanitize(b.response.Header.Get("Location")), retryAfter: retryAfter(b.response.Header)}
+	r.challenge = oauth.ChallengeOf(b.response.Header)
 	data := b.prefix
 	switch b.format {
 	case formatStream:

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -15,6 +16,10 @@ import (
 // Unauthenticated or Forbidden, because clients would blame their own token.
 func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
 	alias := up.rec.Alias
+	if e := up.loginFault(r); e != nil {
+		e.Cause = r
+		return e.WithDetail("upstream", alias).WithDetail(mcp.DetailUpstreamStatus, strconv.Itoa(r.status))
+	}
 	var e *fault.Error
 	switch {
 	case r.status == http.StatusTooManyRequests || r.status == http.StatusServiceUnavailable:
@@ -60,11 +65,30 @@ func tryAgainIn(d time.Duration) string {
 	return fmt.Sprintf("try again in %d s", (d+time.Second-1)/time.Second)
 }
 
+// loginFault returns the error for a rejection that a new login might resolve, or nil.
+func (up *upstream) loginFault(r *rejection) *fault.Error {
+	switch {
+	case up.account == nil:
+		return nil
+	case r.challenge.Error == "insufficient_scope":
+		return up.account.LacksScopes(up.rec.Alias, r.challenge.Scopes)
+	case r.status == http.StatusUnauthorized:
+		return up.account.Unauthorized(up.rec.Alias)
+	}
+	return nil
+}
+
 // credentialFault returns the error for an upstream that rejects the gateway's credential, or
 // requires one.
 func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
 	alias := up.rec.Alias
+	connected, personal, _ := up.mode() // on error, the general message applies
 	switch {
+	case up.account != nil:
+		return f(fault.Unreachable, "upstream %q denied the request of the connected account (HTTP %d)", alias, r.status)
+	case connected:
+		return f(fault.Unreachable, "upstream %q cannot be listed without an account (HTTP %d)", alias, r.status).
+			WithHint("an administrator can connect one: mcpraft upstreams login %s%s", alias, map[bool]string{true: " --catalog"}[personal])
 	case up.rec.Credential != "":
 		return f(fault.Unreachable, "upstream %q rejected this gateway's credentials (HTTP %d)", alias, r.status).
 			WithHint("an administrator can replace credential %q: mcpraft credentials add --help", up.rec.Credential)
@@ -74,6 +98,12 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 	case up.rec.ClientCredential != "":
 		return f(fault.Unreachable, "upstream %q does not accept the client certificate %q (HTTP %d)", alias, up.rec.ClientCredential, r.status).
 			WithHint("%s, or add the token that it requires with --header", up.clientCertificateHint())
+	case up.rec.IdentifiesCallers():
+		return f(fault.Unreachable, "upstream %q does not accept the caller's identity (HTTP %d)", alias, r.status).
+			WithHint("check the server's rules; the gateway lists tools as %s#%s", record.Catalogue.Issuer, record.Catalogue.Subject)
+	case r.challenge.Metadata != "":
+		return f(fault.Unreachable, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
+			WithHint("it uses OAuth: run mcpraft upstreams set %s --login personal (an account for each user) or --login shared (one account)", alias)
 	default:
 		return f(fault.Unreachable, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
 			WithHint("an administrator can add credentials: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", alias)

@@ -70,7 +70,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, local func(up *u
 		if time.Until(until) < routeRetryDelay || sleep(ctx, routeRetryDelay) != nil {
 			return none, up.routingError(ctx, err, last)
 		}
-		if up, err = up.current(); err != nil {
+		if up, err = up.current(c); err != nil {
 			return none, err
 		}
 	}
@@ -84,11 +84,11 @@ func (up *upstream) forwardEvent() string {
 }
 
 // current returns the upstream for the latest record.
-func (up *upstream) current() (*upstream, error) {
+func (up *upstream) current(c *Caller) (*upstream, error) {
 	if up.ctx.Err() == nil {
 		return up, nil
 	}
-	now, err := up.ups.find(up.rec.Alias)
+	now, err := up.ups.findFor(up.rec.Alias, c)
 	if err == nil && !now.needsHolder() {
 		return nil, errRetired
 	}

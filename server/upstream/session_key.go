@@ -30,6 +30,7 @@ type sessionKey struct {
 	capabilities [32]byte         // unused for per_session, which has one client
 	modern       bool             // for TCP and WebSocket, where each era has separate connections
 	slot         uint32           // index of a shared stdio process; otherwise Caller.isolationID
+	login        uint64           // for a process that holds a personal API key
 }
 
 // keyFor returns the key of the session that c uses. ok is false if each call gets its own session.
@@ -47,7 +48,7 @@ func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
 			mode = modeShared
 		}
 	}
-	if mode == modePerSession && c.Session == "" {
+	if mode == modePerSession && c.Session == "" || mode == modeShared && up.perUser() {
 		mode = modePerPrincipal
 	}
 	switch mode {
@@ -102,7 +103,7 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 		up.localSessionsUntil.Store(time.Now().Add(localSessionsPeriod).Unix())
 		return c, k, nil
 	}
-	stands := &Caller{Principal: c.Principal, Session: session, Attachment: held, Capabilities: declared, LogLevel: c.LogLevel}
+	stands := &Caller{Principal: c.Principal, Session: session, Attachment: held, Capabilities: declared, LogLevel: c.LogLevel, Request: c.Request}
 	return stands, sessionKey{mode: modePerSession, session: session}, nil
 }
 

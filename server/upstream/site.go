@@ -28,12 +28,12 @@ const ReturnAfter = 30 * time.Second
 // of the session uses the cookies of that session and no others.
 type site struct {
 	*siteState
+	up  *upstream
 	jar *cookiejar.Jar // nil outside a session
 }
 
-// siteState is the part of a site that all sessions share.
+// siteState is the part of a site that all sessions and users share.
 type siteState struct {
-	up        *upstream
 	index     uint8     // index among the record's URLs
 	url       *url.URL  // nil for stdio
 	transport transport // nil unless the transport is HTTP
@@ -48,7 +48,9 @@ type siteState struct {
 }
 
 // forSession returns s with an empty cookie jar.
-func (s *site) forSession() *site { return &site{siteState: s.siteState, jar: new(cookiejar.Jar)} }
+func (s *site) forSession() *site {
+	return &site{siteState: s.siteState, up: s.up, jar: new(cookiejar.Jar)}
+}
 
 // replaceHostOverride replaces the Host override in a URL that the server sent with the host of the
 // site. Servers build redirects and endpoints from the Host header.
@@ -61,7 +63,8 @@ func (s *site) replaceHostOverride(to *url.URL) {
 // sites holds the URLs of an upstream. New sessions and calls go to the first URL that is not
 // failing. Each node decides independently, from its own observations.
 type sites struct {
-	all []*site
+	all  []*site
+	root *sites // chooses the active site for a derived upstream; nil for the root
 
 	mu          sync.Mutex
 	activeIndex int // index of the active site
@@ -74,7 +77,7 @@ func newSites(up *upstream) (*sites, error) {
 		if err != nil {
 			return nil, fault.New(fault.Invalid, "upstream %q: cannot parse URL %d: %w", up.rec.Alias, i+1, err)
 		}
-		at := &site{siteState: &siteState{up: up, index: uint8(i), url: target}}
+		at := &site{siteState: &siteState{index: uint8(i), url: target}, up: up}
 		at.health.SetThreshold(up.checks.threshold)
 		at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
 		if up.overHTTP() {
@@ -88,11 +91,23 @@ func newSites(up *upstream) (*sites, error) {
 	return s, nil
 }
 
+// forUser returns the sites of a derived upstream.
+func (s *sites) forUser(d *upstream) *sites {
+	own := &sites{root: s}
+	for _, at := range s.all {
+		own.all = append(own.all, &site{siteState: at.siteState, up: d})
+	}
+	return own
+}
+
 // active returns the site for new sessions and calls. It leaves a working fallback only for a site
 // that has been healthy for ReturnAfter. If all sites are failing, the active site does not change.
 func (s *sites) active() *site {
 	if len(s.all) == 1 {
 		return s.all[0]
+	}
+	if s.root != nil {
+		return s.all[s.root.active().index]
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -196,7 +211,9 @@ func (s *site) recordFailure(reason string) {
 	}
 	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.up.checks.threshold, "reason", reason)
 	if len(s.up.sites.all) > 1 {
-		s.up.reconnectListeners()
+		for _, up := range append(s.up.root.allUsers(), s.up.root) {
+			up.reconnectListeners()
+		}
 	}
 }
 

@@ -102,7 +102,15 @@ func (s *site) recordProbe(err error) {
 		if errors.Is(err, errTimeout) || fault.Of(err) == fault.Timeout || errors.Is(err, errNoResponse) || errors.Is(err, demux.ErrStreamEnded) {
 			s.recordFailure("it did not respond to a probe")
 		}
+	case ok && r.rejectsAll() && s.up.expectsCallers(): // the probe has no user
+		s.recordSuccess()
 	case ok && r.failure == nil && isAmbiguousStatus(r.status):
 		s.recordFailure(fmt.Sprintf("it responds to every request with HTTP %d", r.status))
 	}
+}
+
+// expectsCallers reports whether the server is meant to reject requests that no user has made.
+func (up *upstream) expectsCallers() bool {
+	connected, _, _ := up.mode()
+	return connected || up.rec.IdentifiesCallers()
 }

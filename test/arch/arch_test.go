@@ -99,7 +99,9 @@ var floors = map[string]int{
 	"server/upstream/internal/peerproto":  3,
 	"server/upstream/internal/stdio":      2,
 
-	"server/internal/signin": 5,
+	"server/internal/connection":  4,
+	"server/internal/signin":      5,
+	"server/internal/connectpage": 6,
 
 	"server/custody":  5,
 	"server/door":     5,

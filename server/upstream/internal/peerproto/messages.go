@@ -43,6 +43,15 @@ type (
 		Version      string             `cbor:"6,keyasint,omitempty"`
 		Modern       bool               `cbor:"7,keyasint,omitempty"`
 		LogLevel     string             `cbor:"8,keyasint,omitempty"`
+		Sender       *Sender            `cbor:"9,keyasint,omitempty"` // only for an upstream that can tell callers apart
+	}
+
+	// A Sender describes how the client of an operation authenticated.
+	Sender struct {
+		Delegated bool                `cbor:"1,keyasint,omitempty"`
+		ClientID  string              `cbor:"2,keyasint,omitempty"`
+		Groups    []string            `cbor:"3,keyasint,omitempty"`
+		Header    map[string][]string `cbor:"4,keyasint,omitempty"` // the headers to forward
 	}
 
 	// A Watch selects the notifications that a listener wants.

@@ -1,0 +1,102 @@
+package record
+
+// Limits on a Connection.
+const (
+	MaxSealedTokens     = 34 << 10 // an access token and a refresh token of 16 KiB each
+	MaxConnectionScopes = 2 * MaxCredentialScopes
+	MaxConnectionReason = 512 // bytes
+)
+
+// A ConnectionKey identifies a Connection.
+type ConnectionKey struct {
+	Credential string    `cbor:"1,keyasint"`
+	User       Principal `cbor:"2,keyasint,omitzero"` // zero for the connection that all users share
+}
+
+// String returns the credential, issuer and subject, separated by zero bytes. It is the key of the
+// record in the state, and the additional data of its sealed tokens.
+func (k ConnectionKey) String() string {
+	return k.Credential + "\x00" + k.User.Issuer + "\x00" + k.User.Subject
+}
+
+// Validate reports every error in k.
+func (k ConnectionKey) Validate() error {
+	p := problems{noun: "connection"}
+	k.validate(&p)
+	return p.err()
+}
+
+func (k ConnectionKey) validate(p *problems) {
+	p.name("credential", k.Credential, MaxName)
+	if k.User != (Principal{}) {
+		p.principal("user", k.User)
+	}
+}
+
+// A Connection holds one account's tokens or API key for a credential.
+type Connection struct {
+	Key        ConnectionKey `cbor:"1,keyasint"`
+	Generation uint64        `cbor:"2,keyasint"` // Login.Generation of the credential at the time of the login
+	Tokens     Tokens        `cbor:"3,keyasint"`
+	Scopes     []string      `cbor:"4,keyasint,omitempty"` // requested at the login
+
+	// The remaining fields are set when a command is applied.
+	Login   uint64  `cbor:"5,keyasint,omitempty"` // revision at which the user logged in; refreshes do not change it
+	Version uint64  `cbor:"6,keyasint,omitempty"` // revision at which Tokens last got new contents
+	Created LogTime `cbor:"7,keyasint,omitempty"`
+	Used    LogTime `cbor:"8,keyasint,omitempty"` // updated about once a day
+
+	WantedScopes []string `cbor:"9,keyasint,omitempty"`  // more scopes that the upstream has asked for
+	NeedsLogin   bool     `cbor:"10,keyasint,omitempty"` // the provider has rejected the refresh token
+	Refresh      Refresh  `cbor:"11,keyasint,omitzero"`
+}
+
+// Tokens holds the sealed tokens of a Connection.
+type Tokens struct {
+	Sealed      []byte  `cbor:"1,keyasint"` // see docs/format/connections.md
+	Issued      LogTime `cbor:"2,keyasint,omitempty"`
+	Expires     LogTime `cbor:"3,keyasint,omitempty"` // of the access token; 0 if unknown
+	Refreshable bool    `cbor:"4,keyasint,omitempty"` // Sealed includes a refresh token
+}
+
+// A Refresh is the state of a Connection's token refreshes.
+type Refresh struct {
+	// Node and Process identify the process that is refreshing the tokens, if Node is not empty.
+	Node    string  `cbor:"1,keyasint,omitempty"`
+	Process ID      `cbor:"2,keyasint,omitzero"`
+	At      LogTime `cbor:"3,keyasint,omitempty"` // when the refresh began, or else when the last one failed
+
+	Failures uint32  `cbor:"4,keyasint,omitempty"` // consecutive
+	Reason   string  `cbor:"5,keyasint,omitempty"` // for the last failure
+	Forced   LogTime `cbor:"6,keyasint,omitempty"` // when a rejection by the upstream last caused a refresh
+}
+
+// ValidFor reports whether c belongs to the current generation of a credential.
+func (c *Connection) ValidFor(of *Credential) bool {
+	return of.HasConnections() && c.Generation == of.Login.Generation
+}
+
+// Validate reports every error in c.
+func (c *Connection) Validate() error {
+	p := problems{noun: "connection"}
+	c.Key.validate(&p)
+	if len(c.Tokens.Sealed) == 0 {
+		p.add("tokens", "is missing")
+	}
+	p.bounded("tokens", len(c.Tokens.Sealed), MaxSealedTokens)
+	for _, scopes := range [][]string{c.Scopes, c.WantedScopes} {
+		p.atMost("scopes", len(scopes), MaxConnectionScopes)
+		for _, scope := range scopes {
+			p.text("scopes", scope, MaxKey, true)
+		}
+	}
+	p.text("reason", c.Refresh.Reason, MaxConnectionReason, false)
+	return p.err()
+}
+
+// atMost is like count, but allows an empty list.
+func (p *problems) atMost(field string, n, limit int) {
+	if n > 0 {
+		p.count(field, n, limit)
+	}
+}

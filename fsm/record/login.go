@@ -1,0 +1,144 @@
+package record
+
+import (
+	"net/url"
+	"slices"
+	"strings"
+)
+
+// Ways in which the gateway obtains the OAuth client of a login credential.
+const (
+	RegistrationManual   = "preregistered" // an administrator registered it with the provider
+	RegistrationDocument = "cimd"          // its ID is the URL of a client ID metadata document
+	RegistrationDynamic  = "dynamic"       // RFC 7591
+)
+
+// Limits on a Login.
+const (
+	MaxLoginOrigins = 2 * (1 + MaxFallbackURLs)
+	MaxLoginParams  = 16
+	MaxLoginClient  = 2 << 10 // bytes in a client ID
+)
+
+// A Login holds the settings of a credential whose tokens or API keys are in Connection records.
+// They are pinned when an administrator saves the credential. Nothing that a server sends later
+// changes them.
+type Login struct {
+	Personal bool     `cbor:"1,keyasint,omitempty"` // each user has a connection; otherwise all users share one
+	Origins  []string `cbor:"2,keyasint,omitempty"` // the only destinations of tokens; see Upstream.Origins
+
+	// These fields are set only for CredentialLogin.
+	Issuer       string   `cbor:"3,keyasint,omitempty"`
+	AuthorizeURL string   `cbor:"4,keyasint,omitempty"`
+	RevokeURL    string   `cbor:"5,keyasint,omitempty"`
+	RegisterURL  string   `cbor:"6,keyasint,omitempty"` // set if Registration is dynamic
+	RedirectURL  string   `cbor:"7,keyasint,omitempty"`
+	Registration string   `cbor:"8,keyasint,omitempty"`
+	AuthMethod   string   `cbor:"9,keyasint,omitempty"`  // token_endpoint_auth_method of RFC 7591
+	Params       []string `cbor:"10,keyasint,omitempty"` // more parameters of the authorization request, as NAME=VALUE
+	NamesIssuer  bool     `cbor:"11,keyasint,omitempty"` // authorization responses must have iss (RFC 9207)
+
+	// These fields are set when a command is applied.
+	Generation     uint64    `cbor:"12,keyasint,omitempty"` // only connections of this generation are valid
+	Catalog        Principal `cbor:"13,keyasint,omitzero"`  // the user whose connection lists a personal upstream
+	ClientRejected LogTime   `cbor:"14,keyasint,omitempty"` // when the provider began to reject the client; 0 if it accepts it
+}
+
+// IsZero reports whether no field of l is set.
+func (l Login) IsZero() bool {
+	return !l.Personal && len(l.Origins)+len(l.Params) == 0 && !l.hasProvider() &&
+		l.Generation == 0 && l.Catalog == (Principal{}) && l.ClientRejected == 0
+}
+
+func (l *Login) hasProvider() bool {
+	return l.Issuer+l.AuthorizeURL+l.RevokeURL+l.RegisterURL+l.RedirectURL+l.Registration+l.AuthMethod != "" || l.NamesIssuer
+}
+
+// HasConnections reports whether the tokens or API keys of c are in Connection records.
+func (c *Credential) HasConnections() bool {
+	return c.Kind == CredentialLogin || c.Kind == CredentialKey
+}
+
+// ConnectionOf returns the key of the connection that serves user. ok is false for the catalog of a
+// personal credential until an administrator provides a connection.
+func (c *Credential) ConnectionOf(user Principal) (key ConnectionKey, ok bool) {
+	switch {
+	case !c.Login.Personal:
+		return ConnectionKey{Credential: c.Name}, true
+	case user == Catalogue:
+		user = c.Login.Catalog
+	}
+	return ConnectionKey{Credential: c.Name, User: user}, user != Principal{}
+}
+
+// SameDestinations reports whether c sends the same client's tokens to the same places as old. If
+// not, the connections of old must not be used with c.
+func (c *Credential) SameDestinations(old *Credential) bool {
+	a, b := &c.Login, &old.Login
+	return c.Kind == old.Kind && c.Header == old.Header && c.TokenURL == old.TokenURL && c.ClientID == old.ClientID && c.Resource == old.Resource &&
+		a.Personal == b.Personal && slices.Equal(a.Origins, b.Origins) && a.Issuer == b.Issuer && a.AuthorizeURL == b.AuthorizeURL && a.RevokeURL == b.RevokeURL
+}
+
+// Origins returns the sorted destinations of the credential of u: the origin of each URL and of the
+// Host header, or "command:NAME" for a stdio server.
+func (u *Upstream) Origins() []string {
+	if u.Transport == TransportStdio {
+		return []string{"command:" + u.Command}
+	}
+	var origins []string
+	for _, address := range append([]string{u.URL}, u.FallbackURLs...) {
+		to, err := url.Parse(address)
+		if err != nil {
+			to = new(url.URL)
+		}
+		origins = append(origins, strings.ToLower(to.Scheme+"://"+to.Host))
+		if u.HostHeader != "" {
+			origins = append(origins, strings.ToLower(to.Scheme+"://"+u.HostHeader))
+		}
+	}
+	slices.Sort(origins)
+	return slices.Compact(origins)
+}
+
+// Unpinned returns an origin of u to which l does not allow sending tokens, or "" if there is none.
+func (l *Login) Unpinned(u *Upstream) string {
+	for _, origin := range u.Origins() {
+		if !slices.Contains(l.Origins, origin) {
+			return origin
+		}
+	}
+	return ""
+}
+
+func (c *Credential) validateLogin(p *problems) {
+	l := &c.Login
+	p.count("login.origins", len(l.Origins), MaxLoginOrigins)
+	for _, origin := range l.Origins {
+		p.text("login.origins", origin, MaxURL, true)
+	}
+	if len(HeaderNames(c.Header)) > 1 || len(c.Token) > 0 {
+		p.add("kind", "%s cannot be used with several headers or with token", c.Kind)
+	}
+	if c.Kind == CredentialKey {
+		if !l.Personal || l.hasProvider() || len(l.Params)+len(c.Scopes)+len(c.Secret) > 0 || c.TokenURL+c.ClientID+c.Resource != "" {
+			p.add("kind", "key must be personal, and cannot be used with a secret or with OAuth settings")
+		}
+		return
+	}
+	p.httpURL("token_url", c.TokenURL)
+	p.httpURL("login.issuer", l.Issuer)
+	p.httpURL("login.authorize_url", l.AuthorizeURL)
+	p.httpURL("login.redirect_url", l.RedirectURL)
+	p.text("login.revoke_url", l.RevokeURL, MaxURL, false)
+	p.text("login.register_url", l.RegisterURL, MaxURL, l.Registration == RegistrationDynamic)
+	p.text("login.auth_method", l.AuthMethod, MaxName, true)
+	p.text("client_id", c.ClientID, MaxLoginClient, true)
+	p.text("resource", c.Resource, MaxURL, false)
+	if !slices.Contains([]string{RegistrationManual, RegistrationDocument, RegistrationDynamic}, l.Registration) {
+		p.add("login.registration", "%q is not one of preregistered, cimd, dynamic", l.Registration)
+	}
+	p.atMost("login.params", len(l.Params), MaxLoginParams)
+	for _, param := range l.Params {
+		p.text("login.params", param, MaxURL, true)
+	}
+}

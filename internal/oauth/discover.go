@@ -1,0 +1,184 @@
+package oauth
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/modelcontextprotocol/go-sdk/oauthex"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// A Challenge is the Bearer challenge in an MCP server's WWW-Authenticate header (RFC 6750).
+type Challenge struct {
+	Error    string // such as invalid_token or insufficient_scope
+	Scopes   []string
+	Metadata string // URL of the resource metadata (RFC 9728)
+}
+
+// ChallengeOf returns the Bearer challenge in h, or the zero value if there is none.
+func ChallengeOf(h http.Header) Challenge {
+	list, _ := oauthex.ParseWWWAuthenticate(h.Values("WWW-Authenticate")) // a malformed header has no challenge
+	for _, c := range list {
+		if strings.EqualFold(c.Scheme, "bearer") {
+			return Challenge{Error: c.Params["error"], Scopes: strings.Fields(c.Params["scope"]), Metadata: c.Params["resource_metadata"]}
+		}
+	}
+	return Challenge{}
+}
+
+// A Query names an MCP server. Its other fields, if set, replace what the server publishes.
+type Query struct {
+	URL      string
+	Issuer   string
+	Resource string
+	Scopes   []string
+	Params   []string // more parameters of the authorization request, as NAME=VALUE
+}
+
+// A Provider describes how to get tokens for one MCP server.
+type Provider struct {
+	Server   *Server
+	Resource string // the resource indicator (RFC 8707); "" if the provider rejects it
+	Scopes   []string
+	Params   []string
+}
+
+// resourceMetadata is the metadata of a protected resource (RFC 9728).
+type resourceMetadata struct {
+	Resource string   `json:"resource"`
+	Issuers  []string `json:"authorization_servers"`
+	Scopes   []string `json:"scopes_supported"`
+}
+
+// Discover finds the authorization server of an MCP server, and checks that the metadata of both is
+// consistent and safe to use. Errors are *fault.Error.
+func Discover(ctx context.Context, client *http.Client, q Query) (*Provider, error) {
+	server, err := url.Parse(q.URL)
+	if err != nil {
+		return nil, fault.New(fault.Invalid, "invalid server URL")
+	}
+	server.Scheme = cmp.Or(map[string]string{"ws": "http", "wss": "https"}[server.Scheme], server.Scheme)
+	challenge := challengeAt(ctx, client, server.String())
+	server.RawQuery = "" // it can hold a key
+	if err := CheckURL(server.String()); err != nil {
+		return nil, fault.New(fault.Invalid, "cannot send users' tokens to this server: %v", err).WithHint("use the server's https:// or wss:// URL")
+	}
+	resource, err := findResource(ctx, client, server, challenge.Metadata, q)
+	if err != nil {
+		return nil, err
+	}
+	p := &Provider{Resource: cmp.Or(q.Resource, resource.Resource), Scopes: resource.Scopes, Params: slices.Clone(q.Params)}
+	for _, scopes := range [][]string{challenge.Scopes, q.Scopes} {
+		if len(scopes) > 0 {
+			p.Scopes = slices.Clone(scopes)
+		}
+	}
+	if p.Server, err = findServer(ctx, client, cmp.Or(q.Issuer, resource.Issuers[0])); err != nil {
+		return nil, err
+	}
+	p.adapt(q)
+	return p, p.Server.check()
+}
+
+// challengeAt returns the server's challenge to a request without a token. Errors are left to the
+// requests for metadata, because some servers challenge only tool calls.
+func challengeAt(ctx context.Context, client *http.Client, address string) Challenge {
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(`{"jsonrpc":"2.0","id":1,"method":"tools/list"}`))
+	if err != nil {
+		return Challenge{}
+	}
+	req.Header = http.Header{"Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"}, "User-Agent": {"mcpraft"}}
+	res, err := client.Do(req)
+	if err != nil {
+		return Challenge{}
+	}
+	defer res.Body.Close()
+	return ChallengeOf(res.Header)
+}
+
+// findResource returns the server's resource metadata, with at least one issuer. named is the URL
+// from the server's challenge, if any. A server without metadata is its own issuer, as in protocol
+// version 2025-03-26.
+func findResource(ctx context.Context, client *http.Client, server *url.URL, named string, q Query) (*resourceMetadata, error) {
+	origin := server.Scheme + "://" + server.Host
+	root := origin + "/.well-known/oauth-protected-resource"
+	addresses := slices.Compact([]string{root + strings.TrimSuffix(server.EscapedPath(), "/"), root})
+	if named != "" {
+		addresses = []string{named}
+	}
+	for _, address := range addresses {
+		m := new(resourceMetadata)
+		switch err := fetchJSON(ctx, client, address, m); {
+		case errors.Is(err, errNoDocument) && (named == "" || q.Issuer != ""):
+			continue
+		case err != nil:
+			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).
+				WithHint("check the server's URL; a private address also needs upstreams.allow_private")
+		case !covers(m.Resource, server) && (m.Resource == "" || m.Resource != q.Resource):
+			return nil, fault.New(fault.Invalid, "the server's OAuth metadata is for the resource %.200q, not for %s", m.Resource, server).
+				WithHint("the server would receive tokens for that resource; if both belong to the same service, pass it with --resource")
+		case len(m.Issuers) == 0:
+			m.Issuers = []string{origin}
+		}
+		return m, nil
+	}
+	return &resourceMetadata{Resource: server.String(), Issuers: []string{origin}}, nil
+}
+
+// covers reports whether resource is the URL of server, or a prefix of it on the same origin.
+func covers(resource string, server *url.URL) bool {
+	u, err := url.Parse(resource)
+	if err != nil || u.Scheme != server.Scheme || !strings.EqualFold(u.Host, server.Host) || u.User != nil {
+		return false
+	}
+	return strings.HasPrefix(server.Path+"/", strings.TrimSuffix(u.Path, "/")+"/")
+}
+
+// findServer returns the metadata of an issuer.
+func findServer(ctx context.Context, client *http.Client, issuer string) (*Server, error) {
+	if err := CheckURL(issuer); err != nil {
+		return nil, fault.New(fault.Invalid, "invalid issuer: %.300s", err.Error()).WithHint("pass the provider's HTTPS URL with --issuer")
+	}
+	var first error
+	for _, address := range ServerMetadataURLs(issuer) {
+		s, err := FetchServer(ctx, client, address)
+		switch {
+		case errors.Is(err, errNoDocument):
+			first = cmp.Or(first, err)
+		case err != nil:
+			return nil, fault.New(fault.Unreachable, "cannot read the metadata of issuer %s: %v", issuer, err).WithHint("try again, or pass another issuer with --issuer")
+		case !sameIssuer(s.Issuer, issuer):
+			return nil, fault.New(fault.Invalid, "the metadata of issuer %s names another issuer, %.200q", issuer, s.Issuer).
+				WithHint("if that is the server's provider, pass it with --issuer")
+		default:
+			return s, nil
+		}
+	}
+	return nil, fault.New(fault.NotFound, "cannot find an OAuth provider at %s: %v", issuer, first).
+		WithHint("pass the provider's URL with --issuer; if the server takes API keys instead, use --personal-key or --header")
+}
+
+// check returns an error unless a login at s is safe.
+func (s *Server) check() error {
+	for i, address := range []string{s.AuthorizeURL, s.TokenURL, s.RegisterURL, s.RevokeURL} {
+		if err := CheckURL(address); err != nil && (address != "" || i < 2) {
+			name := [...]string{"authorization", "token", "registration", "revocation"}[i]
+			return fault.New(fault.Invalid, "the %s endpoint of issuer %s is invalid: %.300s", name, s.Issuer, fmt.Sprint(err)).
+				WithHint("ask the provider to correct its metadata, or use an API key with --personal-key")
+		}
+	}
+	if !slices.Contains(s.ChallengeMethods, "S256") {
+		return fault.New(fault.Unsupported, "issuer %s does not declare support for PKCE with S256, which MCP requires", s.Issuer).
+			WithHint("ask the provider to publish code_challenge_methods_supported, or use an API key with --personal-key")
+	}
+	return nil
+}

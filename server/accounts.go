@@ -1,0 +1,53 @@
+package server
+
+import (
+	"net/http"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/outbound"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/connectpage"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// buildAccounts creates the manager of users' accounts at upstreams. Providers are subject to the
+// same address and proxy rules as upstreams.
+func (s *Server) buildAccounts(self record.Principal) {
+	s.accounts = connection.New(connection.Config{
+		Replica:    s.node,
+		Keys:       s.auth.Keys(),
+		Alarms:     s.node,
+		Actor:      self,
+		Node:       s.c.Node.Node,
+		Process:    s.node.Status().Process,
+		PublicURL:  s.c.Auth.PublicURL,
+		Transport:  outbound.NewTransport(&outbound.Guard{AllowPrivate: s.c.Gateway.AllowPrivate}),
+		Registerer: s.registry,
+		Logger:     s.log,
+	})
+	s.node.Watch(s.accounts.Changed)
+	s.node.Duty("connections", s.accounts.Maintain)
+}
+
+// connectionPages returns the handler for /connections on the MCP port.
+func (s *Server) connectionPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
+	names := make(map[string]string)
+	for _, i := range s.c.Auth.Issuers {
+		names[i.Issuer] = i.Name
+	}
+	return connectpage.New(connectpage.Config{
+		Replica: s.node, Auth: s.auth, Access: s.access, Connections: s.accounts, PublicURL: s.c.Auth.PublicURL, IssuerNames: names, Logger: s.log,
+	}).Serve
+}
+
+// upstreamAccounts adapts the manager to the interface of package upstream.
+type upstreamAccounts struct{ *connection.Manager }
+
+func (a upstreamAccounts) Account(u *record.Upstream, user record.Principal, delegated bool) (upstream.Account, error) {
+	account, err := a.Manager.Account(u, user, delegated)
+	if err != nil {
+		return nil, err
+	}
+	return account, nil
+}

@@ -1,0 +1,185 @@
+package admin
+
+import (
+	"context"
+	"iter"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
+)
+
+func connectionOf(t *connection.Target, c *record.Connection) adminapi.Connection {
+	shown := adminapi.ConnectionOf(c)
+	shown.Upstream, shown.Catalog = t.Upstream.Alias, c.Key.User == t.Credential.Login.Catalog
+	switch {
+	case connection.Unusable(c):
+		shown.State = adminapi.ConnectionNeedsLogin
+	case c.Refresh.Failures > 0:
+		shown.State = adminapi.ConnectionRetrying
+	default:
+		shown.State = adminapi.ConnectionOK
+	}
+	return shown
+}
+
+func removedOf(r connection.Removal) adminapi.RemovedConnections {
+	return adminapi.RemovedConnections{Removed: uint64(r.Removed), Revoked: uint64(r.Revoked)}
+}
+
+// upstreamLogin describes the accounts of an upstream, or returns nil if it uses none.
+func (a *API) upstreamLogin(view *fsm.View, u *adminapi.Upstream) (*adminapi.UpstreamLogin, error) {
+	if u.Credential == "" {
+		return nil, nil //nolint:nilnil // it uses none
+	}
+	c, err := optional(view.Credential(0, u.Credential))
+	if err != nil || !c.HasConnections() {
+		return nil, err
+	}
+	login := &adminapi.UpstreamLogin{Mode: loginMode(&c)}
+	if c.Login.Personal {
+		login.URL = a.c.Connections.Link(u.Alias)
+	}
+	login.Connected, _, err = connection.CatalogState(view, &c)
+	return login, err
+}
+
+// userNamed resolves a user of a request. It returns nil if text is empty.
+func (a *API) userNamed(ctx context.Context, text string) (*record.Principal, error) {
+	user, err := a.sessionUser(ctx, text)
+	if err != nil || text == "" {
+		return nil, err
+	}
+	issuer, subject, _ := strings.Cut(user, "#")
+	if issuer == "" || subject == "" {
+		return nil, fault.New(fault.Invalid, "invalid user %q: must have the form ISSUER#NAME or token/NAME", text).
+			WithHint("to see the users, run: mcpraft connections ls")
+	}
+	return &record.Principal{Issuer: issuer, Subject: subject}, nil
+}
+
+// connectionsAt lists the valid connections of t's credential: that of user, or else all after behind.
+func connectionsAt(view *fsm.View, t *connection.Target, user *record.Principal, behind *record.ConnectionKey) iter.Seq2[record.Connection, error] {
+	return func(yield func(record.Connection, error) bool) {
+		if user != nil {
+			c, err := view.Connection(0, record.ConnectionKey{Credential: t.Credential.Name, User: *user})
+			if behind == nil && fault.Of(err) != fault.NotFound && (err != nil || c.ValidFor(&t.Credential)) {
+				yield(c, err)
+			}
+			return
+		}
+		for c, err := range view.Connections(0, t.Credential.Name, behind) {
+			if (err != nil || c.ValidFor(&t.Credential)) && !yield(c, err) {
+				return
+			}
+		}
+	}
+}
+
+func (a *API) connections(ctx context.Context, c *call, r *adminapi.ConnectionsRequest) (adminapi.Page[adminapi.Connection], adminapi.Info, error) {
+	user, err := a.userNamed(ctx, r.User)
+	if err != nil {
+		return adminapi.Page[adminapi.Connection]{}, adminapi.Info{}, err
+	}
+	// A cursor has the form ALIAS/ISSUER#SUBJECT.
+	afterAlias, afterUser, _ := strings.Cut(r.After, "/")
+	read := func(view *fsm.View) iter.Seq2[adminapi.Connection, error] {
+		return func(yield func(adminapi.Connection, error) bool) {
+			for u, err := range view.Upstreams(0, "") {
+				if err == nil && (u.Credential == "" || u.Alias < afterAlias || r.Upstream != "" && u.Alias != r.Upstream || !c.canSee(upstreamNamed(u.Alias))) {
+					continue
+				}
+				var t *connection.Target
+				if err == nil {
+					t, err = connection.TargetOf(view, u.Alias, record.Principal{})
+				}
+				if fault.Of(err) == fault.Unsupported {
+					continue
+				} else if err != nil {
+					yield(adminapi.Connection{}, err)
+					return
+				}
+				var behind *record.ConnectionKey
+				if u.Alias == afterAlias {
+					behind = &record.ConnectionKey{Credential: u.Credential}
+					behind.User.Issuer, behind.User.Subject, _ = strings.Cut(afterUser, "#")
+				}
+				for stored, err := range connectionsAt(view, t, user, behind) {
+					if !yield(connectionOf(t, &stored), err) {
+						return
+					}
+				}
+			}
+		}
+	}
+	return list(ctx, a, c, r.ReadOptions, r.Limit, read, listing[adminapi.Connection, adminapi.Connection]{
+		size: func(c *adminapi.Connection) int { return 2048 + len(strings.Join(c.Scopes, `","`)) },
+		show: func(c *adminapi.Connection) adminapi.Connection { return *c },
+		on:   func(c *adminapi.Connection) record.Pattern { return upstreamNamed(c.Upstream) },
+		key: func(c *adminapi.Connection) string {
+			if c.User == nil {
+				return c.Upstream + "/"
+			}
+			return c.Upstream + "/" + c.User.Issuer + "#" + c.User.Subject
+		},
+	})
+}
+
+func (a *API) removeConnections(ctx context.Context, c *call, r *adminapi.RemoveConnectionsRequest) (result adminapi.RemovedConnections, info adminapi.Info, err error) {
+	if err := rejectOptions(r.WriteOptions, true, true, idempotent); err != nil {
+		return result, info, err
+	}
+	if r.All == (r.User != "") {
+		return result, info, fault.New(fault.Invalid, "invalid request: must have either user or all")
+	}
+	user, err := a.userNamed(ctx, r.User)
+	if err != nil {
+		return result, info, err
+	}
+	found, info, err := a.findConnections(ctx, r.Alias, user)
+	if err != nil {
+		return result, info, err
+	}
+	removal, err := a.c.Connections.Remove(ctx, found, a.proposer(c, &info))
+	return removedOf(removal), info, err
+}
+
+// findConnections returns up to a page of an upstream's connections.
+func (a *API) findConnections(ctx context.Context, alias string, user *record.Principal) (found []record.Connection, info adminapi.Info, err error) {
+	view, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return nil, info, err
+	}
+	defer view.Close()
+	t, err := connection.TargetOf(view, alias, record.Principal{})
+	if err != nil {
+		return nil, info, err
+	}
+	for c, err := range connectionsAt(view, t, user, nil) {
+		if found = append(found, c); err != nil || len(found) == adminapi.MaxListLimit {
+			return found, info, err
+		}
+	}
+	return found, info, nil
+}
+
+// removeConnections denies disconnecting the users of another team's upstream that has the same
+// credential.
+func (d *delegate) removeConnections(r *adminapi.RemoveConnectionsRequest) error {
+	named, err := optional(d.view.Upstream(0, r.Alias))
+	if err != nil || named.Credential == "" {
+		return err
+	}
+	for u, err := range d.view.Upstreams(0, "") {
+		if err != nil {
+			return err
+		}
+		if u.Credential == named.Credential && d.checkAllowed(d.route.op.Name, upstreamNamed(u.Alias)) != nil {
+			return fault.New(fault.Forbidden, "permission denied: %s uses the same connections", d.upstreamCalled(u.Alias)).WithHint("ask an administrator to remove them")
+		}
+	}
+	return nil
+}

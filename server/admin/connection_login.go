@@ -1,0 +1,176 @@
+package admin
+
+import (
+	"context"
+	"net/url"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
+)
+
+// isLoginPath reports whether path belongs to an operation with which users manage their own
+// connections. Those operations accept a token that is only for MCP.
+func isLoginPath(path string) bool {
+	rest, ok := strings.CutPrefix(path, "/v1/upstreams/")
+	_, operation, _ := strings.Cut(rest, "/")
+	return ok && (operation == "login" || operation == "connection")
+}
+
+// loginTarget authorizes a change to the caller's connection at an upstream, and returns its target.
+// Every user who is allowed to use a personal upstream can connect to it.
+func (a *API) loginTarget(ctx context.Context, c *call, o adminapi.WriteOptions, alias string, catalog bool) (*connection.Target, error) {
+	if err := rejectOptions(o, true, true, "a login cannot be repeated"); err != nil {
+		return nil, err
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	policy, err := a.c.Access.Current(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.rights = policy.Of(&c.caller)
+	allowed, err := door.CanUse(policy, view, &c.caller, alias)
+	if err != nil {
+		return nil, err
+	}
+	t, err := connection.TargetOf(view, alias, c.caller.Principal)
+	switch {
+	case fault.Of(err) == fault.NotFound, !allowed && (c.mcpOnly || !c.canSeeServer(alias)):
+		return nil, door.NoServer(alias)
+	case err != nil:
+		return nil, err
+	case t.Credential.Login.Personal && c.caller.Delegated:
+		return nil, fault.New(fault.Forbidden, "permission denied: %s", connection.ErrDelegated(alias).Message).WithHint("%s", connection.ErrDelegated(alias).Hint)
+	case t.Credential.Login.Personal && !catalog:
+		return t, nil
+	case c.mcpOnly:
+		return nil, fault.New(fault.Forbidden, "permission denied: only an administrator can change the account that all users of %s depend on", alias).
+			WithHint("ask an administrator of this gateway")
+	}
+	t.Catalog = catalog
+	return t, a.checkReplacesCredential(c, view, t.Credential.Name)
+}
+
+// checkReplacesCredential requires the permissions that replacing a credential would.
+func (a *API) checkReplacesCredential(c *call, view *fsm.View, name string) error {
+	put := adminapi.OpPutCredential.String()
+	if err := c.checkAllowed(put, credentialNamed(name)); err != nil || c.isAdmin() {
+		return err
+	}
+	d := &delegate{call: c, view: view, backing: c.rights.Backing(c.act(put, credentialNamed(name)))}
+	return d.checkCredentialUsers(name)
+}
+
+// proposer returns a Proposer that acts for the caller, and stores the position of its last change
+// in info.
+func (a *API) proposer(c *call, info *adminapi.Info) connection.Proposer {
+	return func(ctx context.Context, command fsm.Command) (err error) {
+		if _, *info, err = a.propose(ctx, c, adminapi.WriteOptions{}, nil, command); err == nil {
+			a.awaitIndex(ctx, info.Index)
+		}
+		info.Revision = 0
+		return err
+	}
+}
+
+func (a *API) beginUpstreamLogin(ctx context.Context, c *call, r *adminapi.BeginLoginRequest) (result adminapi.LoginAttempt, info adminapi.Info, err error) {
+	t, err := a.loginTarget(ctx, c, r.WriteOptions, r.Alias, r.Catalog)
+	if err != nil {
+		return result, info, err
+	}
+	if result.Mode = loginMode(&t.Credential); result.Mode == adminapi.LoginKey {
+		return result, info, nil
+	}
+	if r.Port == 0 {
+		return result, info, fault.New(fault.Invalid, "invalid port: must be the loopback port at which the browser ends")
+	}
+	var attempt *connection.Attempt
+	if result.URL, attempt, err = a.c.Connections.Begin(ctx, t, r.Port); err == nil {
+		result.Attempt, err = a.c.Connections.SealAttempt(attempt)
+	}
+	return result, info, err
+}
+
+func loginMode(c *record.Credential) string {
+	switch {
+	case c.Kind == record.CredentialKey:
+		return adminapi.LoginKey
+	case c.Login.Personal:
+		return adminapi.LoginPersonal
+	}
+	return adminapi.LoginShared
+}
+
+func (a *API) connect(ctx context.Context, c *call, r *adminapi.ConnectRequest) (result adminapi.Connection, info adminapi.Info, err error) {
+	if (r.Attempt == "") == (r.Key == "") {
+		return result, info, fault.New(fault.Invalid, "invalid request: must have either attempt and response, or key")
+	}
+	if a.c.Connections == nil {
+		return result, info, fault.New(fault.Unsupported, "this node does not support logins")
+	}
+	attempt := &connection.Attempt{Catalog: r.Catalog}
+	if r.Attempt != "" {
+		if attempt, err = a.c.Connections.OpenAttempt(r.Attempt); err != nil {
+			return result, info, err
+		}
+	}
+	t, err := a.loginTarget(ctx, c, r.WriteOptions, r.Alias, attempt.Catalog)
+	if err != nil {
+		return result, info, err
+	}
+	if r.Key != "" {
+		err = a.c.Connections.SaveKey(ctx, t, r.Key, a.proposer(c, &info))
+	} else {
+		response, _ := url.ParseQuery(r.Response) // Finish reports what is missing
+		err = a.c.Connections.Finish(ctx, t, attempt, response, a.proposer(c, &info))
+	}
+	if err != nil {
+		return result, info, err
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Any)
+	if err != nil {
+		return result, info, err
+	}
+	defer view.Close()
+	if t, err = connection.TargetOf(view, r.Alias, t.User); err != nil {
+		return result, info, err
+	}
+	stored, err := t.Connection(view)
+	return connectionOf(t, &stored), info, err
+}
+
+func (a *API) logout(ctx context.Context, c *call, r *adminapi.LogoutRequest) (result adminapi.RemovedConnections, info adminapi.Info, err error) {
+	t, err := a.loginTarget(ctx, c, r.WriteOptions, r.Alias, false)
+	if err != nil {
+		return result, info, err
+	}
+	removal, err := a.c.Connections.Logout(ctx, t, a.proposer(c, &info))
+	return removedOf(removal), info, err
+}
+
+// disconnectHolder removes the connections of the user that the API token t is, unless that user
+// made the request. Otherwise an administrator could reach them by replacing the token's secret.
+// It does nothing if writing t at revision would fail.
+func (a *API) disconnectHolder(ctx context.Context, c *call, t *record.Token, revision uint64) error {
+	if a.c.Connections == nil || t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) || t.Principal == c.caller.Principal && !c.caller.Delegated {
+		return nil
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return err
+	}
+	old, err := optional(view.Token(0, t.Name))
+	if view.Close(); err != nil || old.Revision != revision {
+		return err
+	}
+	_, err = a.c.Connections.RemoveUser(ctx, t.Principal, a.proposer(c, new(adminapi.Info)))
+	return err
+}

@@ -1,0 +1,127 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// loginCredential returns the record for a request of kind login or key. For a login, it contacts
+// the MCP server and its provider.
+func (a *API) loginCredential(ctx context.Context, r *adminapi.PutCredentialRequest) (c record.Credential, err error) {
+	l := r.Login
+	switch {
+	case a.c.Connections == nil:
+		return c, fault.New(fault.Unsupported, "this node does not support kind %s", r.Kind)
+	case l == nil:
+		return c, fault.New(fault.Invalid, "invalid credential: kind %s requires login", r.Kind).WithHint("use mcpraft upstreams add with --login or --personal-key")
+	case r.TokenURL != "":
+		return c, fault.New(fault.Invalid, "invalid token_url: kind %s does not take one", r.Kind).WithHint("to choose the provider, set login.issuer")
+	case r.Kind == record.CredentialKey && (r.Secret+r.ClientID+r.Resource+l.Issuer != "" || len(r.Scopes) > 0):
+		return c, fault.New(fault.Invalid, "invalid credential: kind key cannot be used with a secret or with OAuth settings")
+	}
+	if err := cmp.Or(record.ValidCredentialName(r.Name), upstream.ValidHeader(r.Header)); err != nil {
+		return c, fault.New(fault.Invalid, "%v", err)
+	}
+	if r.Secret != "" {
+		if err := validSecret(r); err != nil {
+			return c, err
+		}
+	}
+	c = record.Credential{Name: r.Name, Kind: r.Kind}
+	if r.Kind == record.CredentialLogin {
+		if c, err = a.discoverLogin(ctx, r); err != nil {
+			return c, err
+		}
+	}
+	c.Header, c.Login.Personal = r.Header, l.Personal || r.Kind == record.CredentialKey
+	c.Login.Origins = slices.Compact(slices.Sorted(slices.Values(l.Origins)))
+	return c, nil
+}
+
+func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialRequest) (none record.Credential, err error) {
+	l := r.Login
+	if err := record.ValidAlias(l.Upstream); err != nil {
+		return none, withField("login.upstream", err)
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return none, err
+	}
+	version := view.Meta().ClusterVersion
+	old, err := optional(view.Credential(0, r.Name))
+	named, unread := optional(view.Upstream(0, l.Upstream))
+	view.Close()
+	if err := cmp.Or(err, unread); err != nil {
+		return none, err
+	}
+	if version < fsm.LoginsSince { // checked early, so that no client is registered in vain
+		return none, fault.New(fault.Unsupported, "a login needs cluster version %d, and the cluster has version %d", fsm.LoginsSince, version).WithHint("upgrade all nodes first")
+	}
+	if named.Credential != r.Name {
+		named.URL = "" // the caller may not be allowed to use that upstream's key
+	}
+	address, ok := redact.Restore(l.ServerURL, named.URL)
+	if !ok {
+		return none, redactedURLError("login.server_url", r.IfMatch, old.Revision)
+	}
+	if origin := (&record.Login{Origins: l.Origins}).Unpinned(&record.Upstream{URL: address}); origin != "" {
+		return none, fault.New(fault.Invalid, "invalid login.origins: must include the origin of login.server_url, %s", origin)
+	}
+	for _, origin := range l.Origins {
+		if oauth.CheckURL(strings.NewReplacer("wss://", "https://", "ws://", "http://").Replace(origin)) != nil {
+			return none, fault.New(fault.Invalid, "cannot send users' tokens to %s: a login needs an https:// or wss:// URL", origin)
+		}
+	}
+	return a.c.Connections.Configure(ctx, connection.Setup{
+		Query: oauth.Query{URL: address, Issuer: l.Issuer, Resource: r.Resource, Scopes: r.Scopes, Params: l.Params},
+		Name:  r.Name, Alias: l.Upstream, Registration: l.Registration,
+		Client: oauth.Client{ID: r.ClientID, Secret: r.Secret, AuthMethod: l.AuthMethod},
+	}, &old)
+}
+
+// checkAccounts rejects an upstream that could not use the accounts of its credential, or could not
+// tell its server who is calling.
+func (a *API) checkAccounts(ctx context.Context, u *record.Upstream) error {
+	for _, name := range u.ForwardHeaders {
+		if err := upstream.ValidForwardHeader(name); err != nil {
+			return fault.New(fault.Invalid, "invalid forward_headers: %v", err)
+		}
+	}
+	if err := upstream.ValidHeader(u.IdentityHeader); err != nil {
+		return fault.New(fault.Invalid, "invalid identity_header: %v", err)
+	}
+	if u.Credential == "" || u.Validate() != nil { // the state machine reports those errors
+		return nil
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	c, err := optional(view.Credential(0, u.Credential))
+	switch {
+	case err != nil:
+		return err
+	case u.Transport == record.TransportStdio && c.Kind != record.CredentialKey:
+		return fault.New(fault.Invalid, "invalid credential: a stdio server takes only personal API keys").WithHint("use --personal-key")
+	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.Header), func(name string) bool { return strings.EqualFold(name, u.IdentityHeader) }):
+		return fault.New(fault.Invalid, "invalid identity_header: credential %s is sent in the header %s", c.Name, u.IdentityHeader).WithHint("use another header, such as X-Mcpraft-Identity")
+	case !c.HasConnections():
+		return nil
+	}
+	if err := connection.CheckPinned(u, &c); err != nil {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,31 @@
+package door
+
+import (
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+// CanUse reports whether a caller is allowed to use anything of an upstream, directly or through a
+// virtual server. Only such a caller can connect an account to it.
+func CanUse(rules *access.Policy, view *fsm.View, c *exchange.Caller, alias string) (bool, error) {
+	if SightOf(rules, c, "").Reaches(alias) {
+		return true, nil
+	}
+	includes := func(item record.VirtualItem) bool {
+		of, err := record.ParsePattern(item.Of)
+		return err == nil && of.MatchServer(alias)
+	}
+	for v, err := range view.Virtuals(0, "") {
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(v.Items, includes) && SightOf(rules, c, v.Name).Reaches(alias) {
+			return true, nil
+		}
+	}
+	return false, nil
+}

@@ -1,0 +1,135 @@
+package connection
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/outbound"
+)
+
+// A Setup holds an administrator's choices for a login credential. Empty fields are discovered.
+type Setup struct {
+	oauth.Query
+	Name         string // of the credential
+	Alias        string // of the upstream, which the redirect URI names
+	Client       oauth.Client
+	Registration string
+}
+
+// reservedParams are the parameters of an authorization request that the gateway sets itself.
+var reservedParams = []string{"client_id", "code_challenge", "code_challenge_method", "redirect_uri", "request", "request_uri", "resource", "response_mode", "response_type", "scope", "state"}
+
+// Configure discovers the provider of an MCP server, obtains a client, and returns the credential to
+// store, without Personal and Origins. It reuses the dynamic client of old if it can, so that saving
+// the same settings again disconnects nobody.
+func (m *Manager) Configure(ctx context.Context, s Setup, old *record.Credential) (c record.Credential, err error) {
+	for _, param := range s.Params {
+		if name, _, ok := strings.Cut(param, "="); !ok || name == "" || slices.Contains(reservedParams, name) {
+			return c, fault.New(fault.Invalid, "invalid authorization parameter %.80q: must have the form NAME=VALUE, with a name other than %s", name, strings.Join(reservedParams, ", "))
+		}
+	}
+	redirect := m.CallbackURL(s.Alias)
+	if oauth.CheckURL(redirect) != nil {
+		return c, fault.New(fault.Unsupported, "cannot use %s as a redirect URI: providers require HTTPS", redirect).
+			WithHint("set auth.public_url on every node to the HTTPS URL at which users reach the MCP port")
+	}
+	p, err := oauth.Discover(ctx, m.http, s.Query)
+	if err != nil {
+		return c, err
+	}
+	if len(p.Scopes) > record.MaxCredentialScopes {
+		return c, fault.New(fault.Invalid, "the server lists %d scopes, the limit is %d", len(p.Scopes), record.MaxCredentialScopes).WithHint("select scopes with --scope")
+	}
+	c = record.Credential{Name: s.Name, Kind: record.CredentialLogin, TokenURL: p.Server.TokenURL, Scopes: union(p.Scopes), Resource: p.Resource, Login: record.Login{
+		Issuer: p.Server.Issuer, AuthorizeURL: p.Server.AuthorizeURL, RevokeURL: p.Server.RevokeURL, RedirectURL: redirect,
+		Registration: cmp.Or(s.Registration, m.registrationFor(ctx, s, p.Server)), Params: p.Params, NamesIssuer: p.Server.NamesIssuer,
+	}}
+	client, err := m.obtainClient(ctx, s, p.Server, &c, old)
+	if err != nil {
+		return c, err
+	}
+	return c, m.setClient(&c, client)
+}
+
+// registrationFor returns the best way to obtain a client.
+func (m *Manager) registrationFor(ctx context.Context, s Setup, server *oauth.Server) string {
+	switch {
+	case s.Client.ID != "":
+		return record.RegistrationManual
+	case server.MetadataDocument && isPublic(ctx, m.c.PublicURL):
+		return record.RegistrationDocument
+	}
+	return record.RegistrationDynamic
+}
+
+// isPublic reports whether a provider on the internet could fetch address.
+func isPublic(ctx context.Context, address string) bool {
+	u, err := url.Parse(address)
+	if err != nil || u.Scheme != "https" {
+		return false
+	}
+	addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", u.Hostname())
+	return err == nil && len(addrs) > 0 && outbound.Guard{}.Permit(addrs[0]) == nil
+}
+
+func (m *Manager) obtainClient(ctx context.Context, s Setup, server *oauth.Server, c, old *record.Credential) (oauth.Client, error) {
+	given, l := s.Client, &c.Login
+	if (l.Registration == record.RegistrationManual) != (given.ID != "") || given.ID == "" && given.Secret+given.AuthMethod != "" {
+		return given, fault.New(fault.Invalid, "invalid client: a preregistered client needs a client ID, and only that client takes an ID, a secret or an authentication method")
+	}
+	switch l.Registration {
+	case record.RegistrationManual:
+		if given.Secret == "" && given.AuthMethod == "" {
+			given.AuthMethod = oauth.AuthNone
+		}
+		given.AuthMethod = cmp.Or(given.AuthMethod, server.SecretMethod())
+		if !slices.Contains([]string{oauth.AuthNone, oauth.AuthBasic, oauth.AuthPost}, given.AuthMethod) || (given.AuthMethod == oauth.AuthNone) != (given.Secret == "") {
+			return given, fault.New(fault.Invalid, "invalid client authentication method %.40q: must be client_secret_basic or client_secret_post with a secret, or none without", given.AuthMethod)
+		}
+		return given, nil
+	case record.RegistrationDocument:
+		return oauth.Client{ID: m.Link(s.Alias) + "/client.json", AuthMethod: oauth.AuthNone}, nil
+	case record.RegistrationDynamic:
+	default:
+		return given, fault.New(fault.Invalid, "invalid registration %.40q: must be preregistered, cimd or dynamic", l.Registration)
+	}
+	if l.RegisterURL = server.RegisterURL; l.RegisterURL == "" {
+		return given, fault.New(fault.Unsupported, "issuer %s does not support dynamic client registration", l.Issuer).
+			WithHint("create a client there with the redirect URI %s, and pass it with --client-id and --client-secret-file", l.RedirectURL)
+	}
+	was := &old.Login
+	if was.RegisterURL == l.RegisterURL && was.RedirectURL == l.RedirectURL && was.ClientRejected == 0 && old.TokenURL == c.TokenURL &&
+		len(union(old.Scopes, c.Scopes)) == len(old.Scopes) { // a client is registered for its scopes
+		return m.client(old)
+	}
+	return oauth.Register(ctx, m.http, l.RegisterURL, l.RedirectURL, server.RegistrationMethod(), c.Scopes)
+}
+
+func (m *Manager) setClient(c *record.Credential, client oauth.Client) (err error) {
+	c.ClientID, c.Login.AuthMethod, c.Secret = client.ID, client.AuthMethod, nil
+	if client.Secret != "" {
+		c.Secret, err = m.c.Keys.Seal(record.PurposeCredential, []byte(c.Name), []byte(client.Secret))
+	}
+	return err
+}
+
+// CallbackURL returns the redirect URI for an upstream. Each upstream has its own, so that one
+// provider cannot pass off another provider's code as its own.
+func (m *Manager) CallbackURL(alias string) string { return m.Link(alias) + "/callback" }
+
+// ClientDocument returns the client ID metadata document for an upstream.
+func (m *Manager) ClientDocument(alias string) ([]byte, error) {
+	metadata := oauth.ClientMetadata(m.CallbackURL(alias), oauth.AuthNone, nil)
+	return json.Marshal(map[string]any{
+		"client_id": m.Link(alias) + "/client.json", "client_name": metadata.ClientName, "redirect_uris": metadata.RedirectURIs,
+		"grant_types": metadata.GrantTypes, "response_types": metadata.ResponseTypes, "token_endpoint_auth_method": metadata.TokenEndpointAuthMethod,
+	})
+}

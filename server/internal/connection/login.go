@@ -1,0 +1,267 @@
+package connection
+
+import (
+	"context"
+	"errors"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/oauth2"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/raftnode"
+)
+
+const (
+	attemptAge      = 10 * time.Minute
+	exchangeTimeout = 20 * time.Second
+
+	// maxChanges limits a user's logins per minute and node, because each one is a change event
+	// in the audit log.
+	maxChanges = 30
+)
+
+// A Proposer proposes a command on behalf of the user who made the request.
+type Proposer func(context.Context, fsm.Command) error
+
+// A Target names the connection that a login or logout changes. The caller must have authorized it.
+type Target struct {
+	Upstream   record.Upstream
+	Credential record.Credential
+	User       record.Principal // who makes the request
+	Catalog    bool             // the login also lists the upstream
+}
+
+// Key returns the key of the connection.
+func (t *Target) Key() record.ConnectionKey {
+	key, _ := t.Credential.ConnectionOf(t.User)
+	return key
+}
+
+// TargetOf returns the target for user at an upstream. The error is fault.NotFound if the upstream
+// does not exist, and fault.Unsupported if it has no connections.
+func TargetOf(view *fsm.View, alias string, user record.Principal) (*Target, error) {
+	u, err := view.Upstream(0, alias)
+	if err != nil {
+		return nil, err
+	}
+	c, err := view.Credential(0, u.Credential)
+	if fault.Of(err) == fault.NotFound || err == nil && !c.HasConnections() {
+		return nil, fault.New(fault.Unsupported, "upstream %s does not use logins or personal API keys", alias).
+			WithHint("an administrator can set it up: mcpraft upstreams set %s --login personal", alias)
+	}
+	return &Target{Upstream: u, Credential: c, User: user}, err
+}
+
+// Connection returns the valid connection of t, or the zero value if there is none.
+func (t *Target) Connection(view *fsm.View) (record.Connection, error) {
+	c, err := view.Connection(0, t.Key())
+	if fault.Of(err) == fault.NotFound || err == nil && !c.ValidFor(&t.Credential) {
+		return record.Connection{}, nil
+	}
+	return c, err
+}
+
+func (m *Manager) connectionOf(ctx context.Context, t *Target) (c record.Connection, err error) {
+	err = m.read(ctx, raftnode.Linearizable, func(view *fsm.View) error {
+		c, err = t.Connection(view)
+		return err
+	})
+	return c, err
+}
+
+// An Attempt is a login in progress. It contains the PKCE verifier, so it must be sealed before it
+// leaves the node.
+type Attempt struct {
+	Alias           string
+	User            record.Principal
+	Credential      string
+	Generation      uint64
+	Catalog         bool
+	Replaces        uint64 // Connection.Login when the attempt began
+	State, Verifier string
+	Scopes          []string
+	Expires         time.Time
+}
+
+// Begin starts a login and returns the provider's URL for the user's browser. If port is not 0, the
+// callback forwards the response to that port on the user's machine; see LoopbackURL.
+func (m *Manager) Begin(ctx context.Context, t *Target, port uint16) (address string, a *Attempt, err error) {
+	if t.Credential.Kind != record.CredentialLogin {
+		return "", nil, fault.New(fault.Invalid, "upstream %s takes an API key, not a login", t.Upstream.Alias)
+	}
+	if pinned := t.Credential.Login.RedirectURL; !strings.HasSuffix(pinned, "/connections/"+t.Upstream.Alias+"/callback") {
+		return "", nil, fault.New(fault.Unsupported, "upstream %s shares its accounts with the upstream that has the redirect URI %s", t.Upstream.Alias, pinned).
+			WithHint("log in at that upstream")
+	}
+	if err := m.changes.take(t.User); err != nil {
+		return "", nil, err
+	}
+	if l := &t.Credential.Login; l.ClientRejected != 0 && l.Registration == record.RegistrationDynamic {
+		if err := m.registerAgain(ctx, &t.Credential); err != nil {
+			return "", nil, err
+		}
+	}
+	old, err := m.connectionOf(ctx, t)
+	if err != nil {
+		return "", nil, err
+	}
+	c := &t.Credential
+	a = &Attempt{
+		Alias: t.Upstream.Alias, User: t.User, Credential: c.Name, Generation: c.Login.Generation, Catalog: t.Catalog, Replaces: old.Login,
+		State: m.newState(t.Upstream.Alias, port), Verifier: oauth2.GenerateVerifier(), Scopes: c.Scopes, Expires: time.Now().Add(attemptAge),
+	}
+	if all := union(c.Scopes, old.Scopes, old.WantedScopes); len(all) <= record.MaxConnectionScopes {
+		a.Scopes = all
+	}
+	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(a.Verifier)}
+	for _, param := range c.Login.Params {
+		name, value, _ := strings.Cut(param, "=")
+		options = append(options, oauth2.SetAuthURLParam(name, value))
+	}
+	if c.Resource != "" {
+		options = append(options, oauth2.SetAuthURLParam("resource", c.Resource))
+	}
+	flow := oauth2.Config{ClientID: c.ClientID, RedirectURL: c.Login.RedirectURL, Scopes: a.Scopes, Endpoint: oauth2.Endpoint{AuthURL: c.Login.AuthorizeURL}}
+	return flow.AuthCodeURL(a.State, options...), a, nil
+}
+
+// registerAgain replaces a dynamic client that the provider has forgotten, and reloads c. The old
+// client's connections become invalid.
+func (m *Manager) registerAgain(ctx context.Context, c *record.Credential) error {
+	client, err := oauth.Register(ctx, m.http, c.Login.RegisterURL, c.Login.RedirectURL, c.Login.AuthMethod, c.Scopes)
+	if err == nil {
+		err = m.setClient(c, client)
+	}
+	if err == nil {
+		err = m.propose(ctx, &fsm.PutCredential{Credential: *c, IfRevision: c.Revision})
+	}
+	if err != nil && fault.Of(err) != fault.Precondition { // otherwise another login registered first
+		return err
+	}
+	return m.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {
+		*c, err = view.Credential(0, c.Name)
+		return err
+	})
+}
+
+// Finish redeems the code in the provider's response and stores the connection. t must be the
+// current target for a.Alias and the user who presents the attempt.
+func (m *Manager) Finish(ctx context.Context, t *Target, a *Attempt, response url.Values, propose Proposer) error {
+	failed := func(kind fault.Kind, reason any) error {
+		return fault.New(kind, "cannot connect to %s: %v", a.Alias, reason).WithHint("start the login again")
+	}
+	c := &t.Credential
+	code, err := oauth.Callback{State: a.State, Issuer: c.Login.Issuer, NamesIssuer: c.Login.NamesIssuer}.Code(response)
+	switch {
+	case a.User != t.User || a.Alias != t.Upstream.Alias:
+		return failed(fault.Forbidden, "the login was started by another user, or for another server")
+	case time.Now().After(a.Expires):
+		return failed(fault.Invalid, "the login has expired")
+	case a.Credential != c.Name || a.Generation != c.Login.Generation:
+		return failed(fault.Conflict, "its settings have changed since the login began")
+	case err != nil:
+		return failed(fault.Invalid, err)
+	}
+	// A provider that sees a code twice revokes the tokens that it issued the first time.
+	if old, err := m.connectionOf(ctx, t); err != nil {
+		return err
+	} else if old.Login != a.Replaces {
+		return failed(fault.Conflict, "this login, or another one, has already finished")
+	}
+	tokens, err := m.redeem(ctx, t, a, code)
+	if err != nil {
+		return err
+	}
+	return propose(ctx, &fsm.PutConnection{Catalog: a.Catalog, Connection: record.Connection{Key: t.Key(), Generation: a.Generation, Tokens: tokens, Scopes: a.Scopes}})
+}
+
+func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string) (record.Tokens, error) {
+	c := &t.Credential
+	client, err := m.client(c)
+	if err != nil {
+		return record.Tokens{}, err
+	}
+	form := oauth.CodeGrant(code, a.Verifier, c.Login.RedirectURL)
+	if c.Resource != "" {
+		form.Set("resource", c.Resource)
+	}
+	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
+	defer cancel()
+	asked := time.Now()
+	token, err := oauth.RequestToken(ctx, m.http, c.TokenURL, client, form)
+	if err == nil {
+		err = token.Check()
+	}
+	if err == nil && len(token.Refresh) > oauth.MaxTokenBytes {
+		err = errors.New("the refresh token is too large")
+	}
+	if err == nil {
+		return m.tokensOf(t.Key(), token, asked)
+	}
+	e := fault.New(fault.Unreachable, "cannot connect to %s: %s", a.Alias, reasonOf(err)).WithHint("start the login again")
+	if oauth.ClientRejected(err) {
+		e.Hint = "the provider does not accept the gateway's client; an administrator can correct it: " + clientHint(a.Alias, c)
+	}
+	return record.Tokens{}, e
+}
+
+// clientHint returns the command that replaces the client of a credential.
+func clientHint(alias string, c *record.Credential) string {
+	command := "mcpraft upstreams set " + alias + " --login " + modeOf(c)
+	if c.Login.Registration == record.RegistrationManual {
+		command += " --client-secret-file FILE"
+	}
+	return command
+}
+
+func modeOf(c *record.Credential) string {
+	if c.Login.Personal {
+		return "personal"
+	}
+	return "shared"
+}
+
+// SaveKey stores a user's API key.
+func (m *Manager) SaveKey(ctx context.Context, t *Target, key string, propose Proposer) error {
+	key = strings.TrimSpace(key)
+	switch {
+	case t.Credential.Kind != record.CredentialKey:
+		return fault.New(fault.Invalid, "upstream %s takes a login, not an API key", t.Upstream.Alias).WithHint("run: mcpraft upstreams login %s", t.Upstream.Alias)
+	case key == "" || len(key) > oauth.MaxTokenBytes || strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r >= 0x7f }):
+		return fault.New(fault.Invalid, "invalid API key: must be one line of 1 to %d printable ASCII characters", oauth.MaxTokenBytes)
+	}
+	if err := m.changes.take(t.User); err != nil {
+		return err
+	}
+	tokens, err := m.tokensOf(t.Key(), oauth.Token{Access: key}, time.Now())
+	if err != nil {
+		return err
+	}
+	return propose(ctx, &fsm.PutConnection{Catalog: t.Catalog, Connection: record.Connection{Key: t.Key(), Generation: t.Credential.Login.Generation, Tokens: tokens}})
+}
+
+// A changeLimiter counts each user's logins in fixed one-minute windows.
+type changeLimiter struct {
+	mu     sync.Mutex
+	minute int64
+	counts map[record.Principal]int
+}
+
+func (l *changeLimiter) take(user record.Principal) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	if minute := now.Unix() / 60; minute != l.minute || len(l.counts) >= fsm.MaxConnections {
+		l.minute, l.counts = minute, make(map[record.Principal]int)
+	}
+	if l.counts[user]++; l.counts[user] > maxChanges {
+		return fault.New(fault.Quota, "too many logins: the limit is %d per minute", maxChanges).WithHint("try again in a minute").After(time.Minute)
+	}
+	return nil
+}

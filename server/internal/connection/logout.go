@@ -1,0 +1,117 @@
+package connection
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/raftnode"
+)
+
+const (
+	revokeTimeout  = 5 * time.Second // for all revocations of one request
+	maxRevocations = 16              // in flight for one request
+)
+
+// A Removal is the result of removing connections.
+type Removal struct {
+	Removed int
+	Revoked int // connections whose provider confirmed the revocation of their tokens
+}
+
+// Remove removes connections, and then asks their providers to revoke the tokens, because backups
+// retain them. A failed revocation is not an error.
+func (m *Manager) Remove(ctx context.Context, list []record.Connection, propose Proposer) (r Removal, err error) {
+	for batch := range slices.Chunk(list, fsm.MaxConnectionBatch) {
+		if err = propose(ctx, removalOf(batch)); err != nil {
+			break
+		}
+		r.Removed += len(batch)
+	}
+	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
+	defer cancel()
+	var all errgroup.Group
+	all.SetLimit(maxRevocations)
+	revoked := make(chan struct{}, r.Removed)
+	for i := 0; i < r.Removed && ctx.Err() == nil; i++ {
+		all.Go(func() error {
+			c, err := m.credential(list[i].Key.Credential)
+			if err != nil || !list[i].ValidFor(c) { // the endpoint may now be another provider's
+				return nil //nolint:nilerr // revocation is optional
+			}
+			if s, err := m.open(&list[i]); err == nil && m.revoke(ctx, c, s) {
+				revoked <- struct{}{}
+			}
+			return nil
+		})
+	}
+	_ = all.Wait() // no goroutine fails
+	r.Revoked = len(revoked)
+	return r, err
+}
+
+func removalOf(list []record.Connection) *fsm.RemoveConnections {
+	c := new(fsm.RemoveConnections)
+	for i := range list {
+		c.Connections = append(c.Connections, fsm.ConnectionAt{Key: list[i].Key, Login: list[i].Login})
+	}
+	return c
+}
+
+// Logout removes the connection of t, if it exists.
+func (m *Manager) Logout(ctx context.Context, t *Target, propose Proposer) (Removal, error) {
+	c, err := m.connectionOf(ctx, t)
+	if err != nil || c.Login == 0 {
+		return Removal{}, err
+	}
+	return m.Remove(ctx, []record.Connection{c}, propose)
+}
+
+// RemoveUser removes all connections of a user.
+func (m *Manager) RemoveUser(ctx context.Context, user record.Principal, propose Proposer) (Removal, error) {
+	var list []record.Connection
+	err := m.read(ctx, raftnode.Linearizable, func(view *fsm.View) error {
+		for of, err := range view.Credentials(0, "") {
+			if err != nil {
+				return err
+			}
+			c, err := view.Connection(0, record.ConnectionKey{Credential: of.Name, User: user})
+			if err == nil {
+				list = append(list, c)
+			} else if fault.Of(err) != fault.NotFound {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return Removal{}, err
+	}
+	return m.Remove(ctx, list, propose)
+}
+
+// revoke asks the provider to revoke a connection's tokens, and reports whether it did. Revoking a
+// refresh token also revokes its access tokens (RFC 7009, section 2.1).
+func (m *Manager) revoke(ctx context.Context, c *record.Credential, s secrets) bool {
+	if c.Login.RevokeURL == "" {
+		return false
+	}
+	token, hint := s.Refresh, "refresh_token"
+	if token == "" {
+		token, hint = s.Access, "access_token"
+	}
+	client, err := m.client(c)
+	if err == nil {
+		err = oauth.Revoke(ctx, m.http, c.Login.RevokeURL, client, token, hint)
+	}
+	if err != nil {
+		m.c.Logger.Warn("cannot revoke the tokens of a removed connection", "credential", c.Name, "reason", reasonOf(err))
+	}
+	return err == nil
+}

@@ -1,0 +1,249 @@
+// Package connectpage serves /connections on the MCP port, where users connect their own accounts to
+// upstreams. Create the pages with [New], and pass requests to [Pages.Serve].
+//
+// The pages have no scripts. All state of a sign-in or login is in sealed cookies, so each step can
+// reach another node. A link to a page contains no identity: a connection always belongs to the user
+// who is signed in to the browser.
+package connectpage
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/weburl"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/signin"
+)
+
+const (
+	root           = "/connections"
+	requestTimeout = 25 * time.Second
+	maxForm        = 64 << 10 // bytes
+
+	attemptPurpose = "connection attempt"
+)
+
+// Config holds the dependencies of Pages. Every field must be set.
+type Config struct {
+	Replica     raftnode.Replica
+	Auth        *auth.Auth
+	Access      *access.Access
+	Connections *connection.Manager
+	PublicURL   string
+	IssuerNames map[string]string // by issuer URL
+	Logger      *slog.Logger
+}
+
+// Pages serves the pages of one node.
+type Pages struct {
+	c       Config
+	base    string // root, behind the prefix of the public URL
+	origins *http.CrossOriginProtection
+	cookies signin.Cookies
+}
+
+// New returns the Pages for c.
+func New(c Config) *Pages {
+	p := &Pages{c: c, base: weburl.Prefix(c.PublicURL) + root, origins: http.NewCrossOriginProtection()}
+	secure := strings.HasPrefix(c.PublicURL, "https:")
+	p.cookies = signin.Cookies{Keys: c.Auth.Keys(), Secure: func(r *http.Request) bool { return secure || r.TLS != nil }}
+	return p
+}
+
+// A visit is one request to the pages.
+type visit struct {
+	*Pages
+	w      http.ResponseWriter
+	r      *http.Request
+	origin record.Origin
+	id     string
+
+	session session
+	caller  exchange.Caller // zero until signedIn succeeds
+}
+
+// Serve serves a request. path is its path without the prefix of the public URL, and q has its ID and
+// client address.
+func (p *Pages) Serve(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
+	defer cancel()
+	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
+	v := &visit{Pages: p, w: w, r: r.WithContext(ctx), origin: record.Origin{Address: q.Remote, Agent: q.Agent}, id: q.ID}
+	setSecurityHeaders(w.Header())
+	alias, action, _ := strings.Cut(strings.Trim(strings.TrimPrefix(path, root), "/"), "/")
+	if err := v.route(alias, action); err != nil {
+		v.fail(err)
+	}
+}
+
+func (v *visit) route(alias, action string) error {
+	if err := v.origins.Check(v.r); err != nil {
+		return fault.New(fault.Forbidden, "this request came from another site").WithHint("open %s and try again", v.c.PublicURL+root)
+	}
+	if alias != "" && alias != "-" && record.ValidAlias(alias) != nil {
+		return errNoPage
+	}
+	get, post := v.r.Method == http.MethodGet, v.r.Method == http.MethodPost
+	switch {
+	case alias == "-":
+		return v.routeSignIn(action)
+	case get && action == "":
+		return v.list(alias)
+	case post && action == "" && alias != "":
+		return v.change(alias)
+	case get && action == "callback":
+		return v.callback(alias)
+	case get && action == "client.json":
+		document, err := v.c.Connections.ClientDocument(alias)
+		v.w.Header().Set("Content-Type", "application/json")
+		_, _ = v.w.Write(document) // fails only if the client is gone
+		return err
+	}
+	return errNoPage
+}
+
+var errNoPage = fault.New(fault.NotFound, "this page does not exist")
+
+func (v *visit) redirect(address string) error {
+	v.w.Header().Set("Location", address)
+	v.w.WriteHeader(http.StatusSeeOther)
+	return nil
+}
+
+// pageOf returns the path of an upstream's page, or of the list if alias is empty.
+func (v *visit) pageOf(alias string) string { return strings.TrimSuffix(v.base+"/"+alias, "/") }
+
+// read calls f with a view that includes every finished login. Without a leader, the view can be
+// older, so that the list still loads.
+func (v *visit) read(f func(*fsm.View) error) error {
+	ctx, cancel := context.WithTimeout(v.r.Context(), 3*time.Second)
+	defer cancel()
+	view, _, err := v.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
+	if err != nil {
+		view, _, err = v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any})
+	}
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	return f(view)
+}
+
+// targetIn returns the user's target at an upstream, or nil if the user cannot connect to it.
+func (v *visit) targetIn(view *fsm.View, alias string) (*connection.Target, error) {
+	t, err := connection.TargetOf(view, alias, v.caller.Principal)
+	if k := fault.Of(err); k == fault.NotFound || k == fault.Unsupported || err == nil && !t.Credential.Login.Personal {
+		return nil, nil //nolint:nilnil // not for this user
+	}
+	if err != nil {
+		return nil, err
+	}
+	if allowed, err := door.CanUse(v.c.Access.Now(), view, &v.caller, alias); !allowed {
+		return nil, err
+	}
+	return t, nil
+}
+
+func (v *visit) target(alias string) (t *connection.Target, err error) {
+	err = v.read(func(view *fsm.View) (err error) {
+		t, err = v.targetIn(view, alias)
+		return err
+	})
+	if t == nil {
+		err = cmp.Or(err, errNoServer(alias))
+	}
+	return t, err
+}
+
+// errNoServer is also returned for a server that exists, so that the page reveals nothing.
+func errNoServer(alias string) error {
+	return fault.New(fault.NotFound, "there is no server %s that you can connect an account to", alias).
+		WithHint("check that you are signed in as the user of your MCP client, or ask an administrator for access")
+}
+
+func (v *visit) propose(action string) connection.Proposer {
+	return func(ctx context.Context, c fsm.Command) error {
+		origin := v.origin
+		origin.Action = action
+		_, err := v.c.Replica.Propose(ctx, raftnode.Request{Actor: v.caller.Principal, RequestID: v.id, Origin: origin, Command: c})
+		return err
+	}
+}
+
+// change handles the form of an upstream.
+func (v *visit) change(alias string) error {
+	if ok, err := v.signedIn(); err != nil {
+		return err
+	} else if !ok {
+		return v.redirect(v.pageOf(alias))
+	}
+	if err := v.checkForm(); err != nil {
+		return err
+	}
+	t, err := v.target(alias)
+	if err != nil {
+		return err
+	}
+	ctx := v.r.Context()
+	switch v.r.PostFormValue("action") {
+	case "disconnect":
+		_, err = v.c.Connections.Logout(ctx, t, v.propose("connections.logout"))
+	case "key":
+		err = v.c.Connections.SaveKey(ctx, t, v.r.PostFormValue("key"), v.propose("connections.connect"))
+	default:
+		return v.begin(t)
+	}
+	if err != nil {
+		return err
+	}
+	return v.redirect(v.pageOf(alias))
+}
+
+func (v *visit) begin(t *connection.Target) error {
+	address, attempt, err := v.c.Connections.Begin(v.r.Context(), t, 0)
+	if err == nil {
+		err = v.cookies.SaveAttempt(v.w, v.r, attemptPurpose, attempt.State, attempt)
+	}
+	if err != nil {
+		return err
+	}
+	return v.redirect(address)
+}
+
+// callback handles the provider's redirect.
+func (v *visit) callback(alias string) error {
+	response := v.r.URL.Query()
+	if address, ok := v.c.Connections.LoopbackURL(alias, response); ok {
+		return v.redirect(address)
+	}
+	var attempt connection.Attempt
+	err := v.cookies.TakeAttempt(v.w, v.r, attemptPurpose, &attempt)
+	ok, unknown := v.signedIn()
+	switch {
+	case fault.Of(err) == fault.Unavailable || unknown != nil:
+		return cmp.Or(unknown, err)
+	case err != nil || !ok:
+		return fault.New(fault.Invalid, "this login was not started in this browser, has expired, or has already finished").
+			WithHint("start again at %s", v.c.Connections.Link(alias))
+	}
+	t, err := v.target(alias)
+	if err == nil {
+		err = v.c.Connections.Finish(v.r.Context(), t, &attempt, response, v.propose("connections.connect"))
+	}
+	if err != nil {
+		return err
+	}
+	return v.redirect(v.pageOf(alias))
+}

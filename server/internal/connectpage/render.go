@@ -1,0 +1,164 @@
+package connectpage
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	_ "embed"
+	"encoding/base64"
+	"html/template"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
+)
+
+var (
+	//go:embed page.html
+	pageText string
+	//go:embed style.css
+	style string
+
+	pageTemplate = template.Must(template.New("page").Parse(pageText))
+	styleHash    = sha256.Sum256([]byte(style))
+)
+
+// setSecurityHeaders forbids scripts and frames. There is no form-action, because Chrome applies it
+// to the redirects that follow a form.
+func setSecurityHeaders(h http.Header) {
+	h.Set("Content-Security-Policy", "default-src 'none'; img-src data:; base-uri 'none'; frame-ancestors 'none'; style-src 'sha256-"+base64.StdEncoding.EncodeToString(styleHash[:])+"'")
+	h.Set("Referrer-Policy", "same-origin") // a callback's URL has a code
+	h.Set("X-Frame-Options", "DENY")
+}
+
+// A page is the data of page.html.
+type page struct {
+	Style       template.CSS
+	Base, Title string
+	User, CSRF  string
+	Error, Hint string
+
+	SignIn  bool
+	Issuers []link
+
+	List    bool
+	Server  string // the alias that the link names, or ""
+	Servers []server
+}
+
+type link struct{ Name, URL string }
+
+// A server is one row of the list.
+type server struct {
+	Name, Initial, Detail string
+	TakesKey              bool
+	Connected, NeedsLogin bool
+}
+
+// list shows the servers that the user can connect to, or only the one with the given alias.
+func (v *visit) list(alias string) error {
+	if ok, err := v.signedIn(); err != nil {
+		return err
+	} else if !ok {
+		return v.requireSignIn(alias)
+	}
+	p := page{Title: "Your connections", List: true, Server: alias}
+	err := v.read(func(view *fsm.View) error {
+		for u, err := range view.Upstreams(0, "") {
+			if err != nil {
+				return err
+			}
+			if u.Credential == "" || alias != "" && u.Alias != alias {
+				continue
+			}
+			t, err := v.targetIn(view, u.Alias)
+			if t == nil {
+				if err != nil {
+					return err
+				}
+				continue
+			}
+			c, err := t.Connection(view)
+			if err != nil {
+				return err
+			}
+			p.Servers = append(p.Servers, serverOf(t, &c))
+		}
+		return nil
+	})
+	if err == nil && alias != "" && len(p.Servers) == 0 {
+		err = errNoServer(alias)
+	}
+	if err != nil {
+		return err
+	}
+	return v.render(http.StatusOK, p)
+}
+
+func serverOf(t *connection.Target, c *record.Connection) server {
+	name := t.Upstream.Alias
+	s := server{Name: name, Initial: strings.ToUpper(name[:1]), TakesKey: t.Credential.Kind == record.CredentialKey}
+	switch days := int(time.Since(c.Used.Time()) / (24 * time.Hour)); {
+	case c.Login == 0:
+		if provider, err := url.Parse(t.Credential.Login.AuthorizeURL); err == nil && !s.TakesKey {
+			s.Detail = "Opens " + provider.Host
+		}
+	case connection.Unusable(c):
+		s.NeedsLogin, s.Detail = true, "The authorization expired or was revoked"
+	case len(c.WantedScopes) > 0:
+		s.NeedsLogin, s.Detail = true, "The server needs more permissions: "+strings.Join(c.WantedScopes, ", ")
+	case days < 2: // the record is updated once a day
+		s.Connected, s.Detail = true, "Used recently"
+	default:
+		s.Connected, s.Detail = true, "Last used on "+c.Used.Time().UTC().Format("January 2, 2006")
+	}
+	return s
+}
+
+func (v *visit) render(status int, p page) error {
+	p.Style, p.Base = template.CSS(style), v.base //nolint:gosec // a constant
+	if user := v.caller.Principal; user != (record.Principal{}) {
+		p.User, p.CSRF = cmp.Or(v.c.IssuerNames[user.Issuer], user.Issuer)+"#"+user.Subject, v.session.CSRF
+	}
+	var html bytes.Buffer
+	if err := pageTemplate.Execute(&html, p); err != nil {
+		return err
+	}
+	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")
+	v.w.WriteHeader(status)
+	_, _ = v.w.Write(html.Bytes()) // fails only if the client is gone
+	return nil
+}
+
+func (v *visit) fail(err error) {
+	if err := v.renderError(page{Title: "Something went wrong"}, err); err != nil {
+		http.Error(v.w, "internal error", http.StatusInternalServerError)
+	}
+}
+
+// renderError shows p with an error. The status is never 401, which would need a challenge.
+func (v *visit) renderError(p page, err error) error {
+	e := fault.As(err)
+	if e.Kind.Status() >= 500 {
+		v.c.Logger.Warn("cannot serve the connections page", "request_id", v.id, "error", err)
+	}
+	p.Error, p.Hint = sentence(e.Message), sentence(e.Hint)
+	if e.Kind == fault.Unauthenticated {
+		return v.render(http.StatusForbidden, p)
+	}
+	return v.render(e.Kind.Status(), p)
+}
+
+// sentence capitalizes the text of an error.
+func sentence(text string) string {
+	if text == "" || text[0] > unicode.MaxASCII {
+		return text
+	}
+	return strings.ToUpper(text[:1]) + text[1:]
+}

@@ -1,0 +1,155 @@
+package router
+
+import (
+	"context"
+	"crypto/rand"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// A request can fail because its user has no account at the upstream. The gateway then asks the user
+// to open a link, by URL elicitation, and runs the request after the login. Any other client gets the
+// link in the response. That response is never HTTP 401, which concerns the gateway's own token, and
+// never error -32042, whose link some clients hide from the model.
+
+const (
+	loginWait  = 2 * time.Minute           // for the login, after the user has accepted
+	replyWait  = 10 * time.Minute          // for a legacy client's reply
+	loginInput = "io.github.mcpraft.login" // key in inputRequests
+)
+
+// loginElicitation returns the params that ask a user to open the link. It has an elicitationId in
+// both eras, because Codex requires one.
+func loginElicitation(alias string, login exchange.Login, id string) []byte {
+	return marshal(map[string]string{
+		"mode": "url", "url": login.URL, "elicitationId": id, "message": "Connect your account to use " + alias + ".",
+	})
+}
+
+// accepts reports whether result is the reply of a user who agreed to open the link.
+func accepts(result []byte) bool {
+	action, _ := mcp.Text(mcp.Field(result, "action"))
+	return action == "accept"
+}
+
+// awaitLogin waits up to loginWait for a new login, and reports whether there is one.
+func (r *Router) awaitLogin(ctx context.Context, q *exchange.Request, to *door.Target, login exchange.Login) bool {
+	ctx, cancel := context.WithTimeout(ctx, loginWait)
+	defer cancel()
+	return r.door.AwaitLogin(ctx, to, q.Caller.Principal, login.Rejected) == nil
+}
+
+// callWithLogin sends a session's request, and asks its user to log in at most once.
+func (w *sessionCall) callWithLogin(to *door.Target) (*mcp.Message, error) {
+	answer, err := w.r.door.Call(w.ctx, w.caller, to, w.await)
+	if login, ok := exchange.LoginOf(err); ok && w.elicitLogin(to, login) {
+		answer, err = w.r.door.Call(w.ctx, w.caller, to, w.await)
+	}
+	if _, ok := exchange.LoginOf(err); ok && w.ctx.Err() == nil {
+		return w.r.withoutLogin(w.q, to, err), nil
+	}
+	return answer, err
+}
+
+// elicitLogin asks the user to log in if the client supports that, and reports whether the user did.
+func (w *sessionCall) elicitLogin(to *door.Target, login exchange.Login) bool {
+	version := w.live.Version()
+	can := mcp.ParseClientCapabilities(declared(w.live.Record.Capabilities, eras{client: version, upstream: version}))
+	if login.URL == "" || !can.ElicitationURL || w.q.JSONOnly || !mcp.TakesInput(to.Request().Method()) {
+		return false
+	}
+	if _, _, err := w.await(); err != nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(w.ctx, replyWait)
+	defer cancel()
+	id := rand.Text()
+	reply, err := w.call.Ask(ctx, mcp.Request(mcp.NumberID(0), mcp.ElicitationCreate, loginElicitation(to.Server(), login, id)))
+	if err != nil || !accepts(reply.Result()) || !w.r.awaitLogin(w.ctx, w.q, to, login) {
+		return false
+	}
+	w.call.Notify(mcp.Notification(mcp.ElicitationComplete, mcp.WithField(nil, mcp.Quote(id), "elicitationId")))
+	return true
+}
+
+// cutLoginReply removes a modern client's reply to the login elicitation from a retried request.
+// reply is nil if there is none.
+func cutLoginReply(to *door.Target) (_ *door.Target, reply []byte) {
+	if reply = mcp.Field(to.Request().Params(), "inputResponses", loginInput); reply == nil {
+		return to, nil
+	}
+	return to.Without("inputResponses"), reply // the gateway requested nothing else
+}
+
+// modernWithoutLogin responds to a modern request that failed with the login error err. asked is
+// set if the request is the retry after an elicitation.
+func (r *Router) modernWithoutLogin(q *exchange.Request, to *door.Target, caller upstream.Caller, asked bool, err error) exchange.Answer {
+	login, _ := exchange.LoginOf(err)
+	m, can := to.Request(), mcp.ParseClientCapabilities(caller.Capabilities)
+	answer := r.withoutLogin(q, to, err)
+	_, continued := mcp.RequestState(m.Params()) // a retry would lose the input that the upstream asked for
+	if login.URL != "" && can.ElicitationURL && !asked && !continued && mcp.TakesInput(m.Method()) {
+		ask := mcp.InputRequest{Key: loginInput, Method: mcp.ElicitationCreate, Params: loginElicitation(to.Server(), login, rand.Text())}
+		answer = mcp.Answer(m.ID(), mcp.InputRequired([]mcp.InputRequest{ask}, ""))
+	}
+	return exchange.Answer{Message: forModern(q, m, r.listedProfile(to.Server(), err), can, answer)}
+}
+
+// withoutLogin responds in place of the upstream to a request that failed with the login error err.
+// Lists come from the catalog.
+func (r *Router) withoutLogin(q *exchange.Request, to *door.Target, err error) *mcp.Message {
+	m := to.Request()
+	kind, field, isList := catalog.ListOf(m.Method())
+	switch {
+	case m.Method() == mcp.ToolsCall:
+		return mcp.Answer(m.ID(), toolError(loginText(err)))
+	case m.Method() == mcp.SetLevel, m.Method() == mcp.ResourcesUnsub:
+		return mcp.Answer(m.ID(), nil) // the session stores the change
+	case !isList:
+		return mcp.Failed(m.ID(), mcp.FromFault(err, q.ID))
+	}
+	var items [][]byte
+	if listed, ok := (single{r, to.Server(), q}).visibleView(r.now()).Slice(to.Server()); ok {
+		for _, item := range listed.Items(kind) {
+			items = append(items, item.Raw)
+		}
+	}
+	return mcp.Answer(m.ID(), encodeList(field, false, items, ""))
+}
+
+// loginText returns the text of a login error for a model.
+func loginText(err error) string { return fault.As(err).Message + "; " + fault.As(err).Hint }
+
+// profileOrListed is like profile, but describes the upstream from the catalog until the caller has
+// logged in.
+func (r *Router) profileOrListed(ctx context.Context, alias string, caller upstream.Caller) (*profile, error) {
+	p, err := r.profile(ctx, alias, caller)
+	if _, ok := exchange.LoginOf(err); ok {
+		return r.listedProfile(alias, err), nil
+	}
+	return p, err
+}
+
+// listedProfile returns an upstream's profile according to the catalog. If the upstream has not been
+// listed, there are no tools to call, so the instructions carry the text of the login error err.
+func (r *Router) listedProfile(alias string, err error) *profile {
+	p := &profile{version: r.listedVersion(alias), serverInfo: marshal(map[string]string{"name": alias, "version": "0"}), personal: true}
+	capabilities, instructions := []byte(`{"tools":{"listChanged":true}}`), loginText(err)
+	if listed, ok := r.catalog.Now().All.Slice(alias); ok && listed.Capabilities != nil {
+		capabilities, instructions = mcp.WithoutField(listed.Capabilities, "experimental"), listed.Instructions
+		if listed.ServerInfo != nil {
+			p.serverInfo = listed.ServerInfo
+		}
+	}
+	p.initialize = mcp.WithField(mcp.WithField(nil, capabilities, "capabilities"), p.serverInfo, "serverInfo")
+	if instructions != "" {
+		p.initialize = mcp.WithField(p.initialize, mcp.Quote(instructions), "instructions")
+	}
+	return p
+}
