@@ -12,7 +12,7 @@ var helpGroups = []struct {
 	commands []string
 }{
 	{"Run nodes:", []string{"config", "demo", "dev", "exec", "server"}},
-	{"Add MCP servers:", []string{"cache", "credentials", "pool", "upstreams", "virtual"}},
+	{"Add MCP servers:", []string{"cache", "connections", "credentials", "pool", "upstreams", "virtual"}},
 	{"Use MCP servers:", []string{"connect", "prompts", "resources", "stdio", "tools"}},
 	{"Control access:", []string{"audit", "auth", "firewall", "limits", "token"}},
 	{"Operate the cluster:", []string{"cluster", "keys", "registry", "sessions"}},

@@ -56,11 +56,6 @@ func (u *Upstream) NeedsLogin() bool {
 	return l != nil && !l.Connected && (l.Mode == LoginShared || c != nil && c.Error != "" && !c.Partly())
 }
 
-// WantsCredentials reports whether the server rejected the gateway, which has no credential for it.
-func (c *Catalogue) WantsCredentials() bool {
-	return c != nil && strings.Contains(c.Error, "requires credentials, but none are configured")
-}
-
 // Start describes the startup progress of an upstream that is not yet usable because its process is
 // starting or restarting. Otherwise it returns "".
 func (u *Upstream) Start() string {

@@ -102,8 +102,8 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 		return f(fault.Unreachable, "upstream %q does not accept the caller's identity (HTTP %d)", alias, r.status).
 			WithHint("check the server's rules; the gateway lists tools as %s#%s", record.Catalogue.Issuer, record.Catalogue.Subject)
 	case r.challenge.Metadata != "":
-		return f(fault.Unreachable, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
-			WithHint("it uses OAuth: run mcpraft upstreams set %s --login personal (an account for each user) or --login shared (one account)", alias)
+		return f(fault.Unreachable, "upstream %q requires an OAuth login, but none is configured (HTTP %d)", alias, r.status).
+			WithHint("an administrator can run: mcpraft upstreams set %s --login personal (an account for each user) or --login shared (one account)", alias)
 	default:
 		return f(fault.Unreachable, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
 			WithHint("an administrator can add credentials: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", alias)

@@ -28,8 +28,8 @@ type Setup struct {
 var reservedParams = []string{"client_id", "code_challenge", "code_challenge_method", "redirect_uri", "request", "request_uri", "resource", "response_mode", "response_type", "scope", "state"}
 
 // Configure discovers the provider of an MCP server, obtains a client, and returns the credential to
-// store, without Personal and Origins. It reuses the dynamic client of old if it can, so that saving
-// the same settings again disconnects nobody.
+// store, without Personal and Origins. It reuses the client and secret of old if it can, so that
+// saving the same settings again disconnects nobody.
 func (m *Manager) Configure(ctx context.Context, s Setup, old *record.Credential) (c record.Credential, err error) {
 	for _, param := range s.Params {
 		if name, _, ok := strings.Cut(param, "="); !ok || name == "" || slices.Contains(reservedParams, name) {
@@ -85,8 +85,17 @@ func (m *Manager) obtainClient(ctx context.Context, s Setup, server *oauth.Serve
 	if (l.Registration == record.RegistrationManual) != (given.ID != "") || given.ID == "" && given.Secret+given.AuthMethod != "" {
 		return given, fault.New(fault.Invalid, "invalid client: a preregistered client needs a client ID, and only that client takes an ID, a secret or an authentication method")
 	}
+	was := &old.Login
+	sameEndpoints := old.TokenURL == c.TokenURL && was.RevokeURL == l.RevokeURL // both receive the client's secret
 	switch l.Registration {
 	case record.RegistrationManual:
+		if given.Secret == "" && given.AuthMethod != oauth.AuthNone && given.ID == old.ClientID && sameEndpoints {
+			stored, err := m.client(old)
+			if err != nil {
+				return given, err
+			}
+			given.Secret = stored.Secret
+		}
 		if given.Secret == "" && given.AuthMethod == "" {
 			given.AuthMethod = oauth.AuthNone
 		}
@@ -105,8 +114,7 @@ func (m *Manager) obtainClient(ctx context.Context, s Setup, server *oauth.Serve
 		return given, fault.New(fault.Unsupported, "issuer %s does not support dynamic client registration", l.Issuer).
 			WithHint("create a client there with the redirect URI %s, and pass it with --client-id and --client-secret-file", l.RedirectURL)
 	}
-	was := &old.Login
-	if was.RegisterURL == l.RegisterURL && was.RedirectURL == l.RedirectURL && was.ClientRejected == 0 && old.TokenURL == c.TokenURL &&
+	if was.RegisterURL == l.RegisterURL && was.RedirectURL == l.RedirectURL && was.ClientRejected == 0 && sameEndpoints &&
 		len(union(old.Scopes, c.Scopes)) == len(old.Scopes) { // a client is registered for its scopes
 		return m.client(old)
 	}

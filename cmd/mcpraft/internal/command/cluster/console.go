@@ -2,18 +2,12 @@ package cluster
 
 import (
 	"context"
-	"os/exec"
-	"runtime"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
-
-// browserTimeout limits the command that opens a browser. Most return immediately.
-const browserTimeout = 5 * time.Second
 
 func newConsoleCommand(a *cli.App) *cobra.Command {
 	var print bool
@@ -33,7 +27,7 @@ Anyone who opens the printed URL within a minute is signed in.`,
 				if err != nil {
 					return err
 				}
-				if !print && cli.IsTerminal(a.Stdout) && openBrowser(ctx, address) != nil {
+				if !print && cli.IsTerminal(a.Stdout) && a.OpenBrowser(address) != nil {
 					a.Note("cannot start a browser; open the URL manually")
 				}
 				return a.Show(map[string]string{"address": address}, func(p *cli.Page) { p.Line("%s", address) })
@@ -42,15 +36,4 @@ Anyone who opens the printed URL within a minute is signed in.`,
 	}
 	cmd.Flags().BoolVar(&print, "print", false, "print the URL without opening a browser")
 	return cmd
-}
-
-// openBrowser opens address in the default browser.
-func openBrowser(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, browserTimeout)
-	defer cancel()
-	opener := "xdg-open"
-	if runtime.GOOS == "darwin" {
-		opener = "open"
-	}
-	return exec.CommandContext(ctx, opener, address).Run()
 }

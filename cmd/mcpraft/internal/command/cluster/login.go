@@ -2,13 +2,10 @@ package cluster
 
 import (
 	"context"
-	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -102,35 +99,16 @@ func loginContext(a *cli.App, saved *cli.Contexts) (name string, c cli.SavedCont
 // promptForToken reads a token from standard input, without echo if that is a terminal.
 func promptForToken(ctx context.Context, a *cli.App, addr string) (string, error) {
 	const hint = "enter an API token, or use --token-file FILE; an administrator can create a token with mcpraft token create NAME"
-	in, ok := a.Stdin.(*os.File)
-	if !ok || !cli.IsTerminal(in) {
-		token, err := a.ReadToken("-")
-		if err != nil {
-			return "", fault.As(err).WithHint(hint)
-		}
-		return token, nil
-	}
-	state, err := term.GetState(int(in.Fd()))
-	if err != nil {
-		return "", err
-	}
-	fmt.Fprintf(a.Stderr, "API token for %s: ", cli.Escape(addr))
-	defer fmt.Fprintln(a.Stderr)
-	typed := make(chan string, 1)
-	go func() { // a read cannot be canceled, so it ends with the process
-		text, _ := term.ReadPassword(int(in.Fd())) // an error leaves the token empty
-		typed <- savedfile.Trim(string(text))
-	}()
-	select {
-	case token := <-typed:
-		if token == "" {
-			return "", fault.New(fault.Invalid, "cannot log in: the token is empty").WithHint(hint)
-		}
-		return token, nil
-	case <-ctx.Done():
-		_ = term.Restore(int(in.Fd()), state) // turns echo back on
+	token, err := a.PromptSecret(ctx, "API token for "+addr)
+	switch {
+	case ctx.Err() != nil:
 		return "", ctx.Err()
+	case err != nil:
+		return "", fault.New(fault.Invalid, "cannot read the token: %v", err).WithHint(hint)
+	case token == "":
+		return "", fault.New(fault.Invalid, "cannot log in: the token is empty").WithHint(hint)
 	}
+	return token, nil
 }
 
 // verifyToken returns the identity that the cluster of c assigns to the token of c.

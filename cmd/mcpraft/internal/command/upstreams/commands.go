@@ -1,5 +1,5 @@
-// Package upstreams implements the commands that manage upstreams, credentials, virtual servers and
-// the cache. Call Commands to add them to the root command.
+// Package upstreams implements the commands that manage upstreams, credentials, connected accounts,
+// virtual servers and the cache. Call Commands to add them to the root command.
 package upstreams
 
 import (
@@ -15,6 +15,7 @@ func Commands(a *cli.App) []*cobra.Command {
 		newPoolCommand(a),
 		newCacheCommand(a),
 		newCredentialsCommand(a),
+		newConnectionsCommand(a),
 		newVirtualCommand(a),
 	}
 }

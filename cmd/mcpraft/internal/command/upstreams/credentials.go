@@ -187,7 +187,7 @@ func newCredentialsListCommand(a *cli.App) *cobra.Command {
 
 // credentialHeaders returns the names of the headers that carry a credential.
 func credentialHeaders(c adminapi.Credential) string {
-	if c.Kind == record.CredentialCertificate {
+	if c.Kind == record.CredentialCertificate || c.Kind == record.CredentialKey && c.Header == "" {
 		return "-"
 	}
 	return strings.Join(record.HeaderNames(c.Header), ", ")
@@ -233,6 +233,9 @@ func credentialFields(c adminapi.Credential) [][2]string {
 	fields := [][2]string{{"name", c.Name}, {"kind", c.Kind}, {"header", credentialHeaders(c)}}
 	if c.Kind == record.CredentialCertificate {
 		fields = append(fields[:2], [][2]string{{"subject", cli.FirstNonEmpty(c.CertificateSubject, "-")}, {"expires", cli.FormatTime(c.CertificateExpires)}}...)
+	}
+	if c.Login != nil {
+		fields = append(append(fields, [2]string{"origins", strings.Join(c.Login.Origins, ", ")}), loginFields(c)...)
 	}
 	if c.Kind == record.CredentialOAuth {
 		fields = append(fields, [][2]string{

@@ -38,6 +38,11 @@ loopback requires --plain.
 server. Prefer a header to a key in the URL, which is hidden in listings but stored
 unsealed.
 
+--login is for a server that requires OAuth. The cluster discovers its provider, obtains a
+client, and pins both. With --personal-key, each user enters an API key instead. Users then
+connect their accounts in a browser or with mcpraft upstreams login. With a local mcpraft
+dev cluster, a server that requires OAuth gets a shared login without the flag.
+
 Multiple URLs are addresses of the same server, in priority order. Each node uses the
 first that responds, and fails back to an earlier URL after it has responded for 30s.
 Sessions move when their URL fails. A call that may have reached one URL is not
@@ -56,6 +61,7 @@ After saving, the cluster fetches the server's catalog and the result is reporte
 standard error. A server that does not respond stays registered and is retried.`,
 		Example: `  mcpraft upstreams add search https://search.example/mcp
   mcpraft upstreams add tracker https://tracker.example/mcp --header "Authorization: Bearer $API_KEY"
+  mcpraft upstreams add notion https://mcp.notion.example/mcp --login personal
   mcpraft upstreams add files -- npx -y @modelcontextprotocol/server-filesystem /srv
   mcpraft upstreams add docs --sandbox strict --read /srv -- mcp-server-filesystem /srv
   mcpraft upstreams add github --env GITHUB_TOKEN --env LOG_LEVEL=debug -- docker run -i --rm -e GITHUB_TOKEN -e LOG_LEVEL ghcr.io/github/github-mcp-server
@@ -99,12 +105,13 @@ standard error. A server that does not respond stays registered and is retried.`
 			if spec.Metadata, err = cli.ParsePairs(cmd, "meta", more.metadata); err != nil {
 				return err
 			}
+			spec.ForwardHeaders = more.forward
 			if err := save.check(cmd, &spec); err != nil {
 				return err
 			}
 			err = a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				var old adminapi.Upstream
-				if len(program)+len(save.headers)+len(save.keyPair) > 0 || more.ifRevision != 0 {
+				if len(program)+len(save.headers)+len(save.keyPair) > 0 || save.accounts != nil || more.ifRevision != 0 {
 					if old, err = checkPut(ctx, c, args[0], more.ifRevision); err != nil {
 						return err
 					}
@@ -113,7 +120,7 @@ standard error. A server that does not respond stays registered and is retried.`
 				if err != nil {
 					return err
 				}
-				return showSaved(ctx, a, c, args[0], done, spec, &more)
+				return save.show(ctx, c, done, spec, &more)
 			})
 			return withAddHint(err, args[0], save.file != "")
 		},
@@ -139,8 +146,9 @@ func withAddHint(err error, alias string, dev bool) error {
 	return err
 }
 
-// showSaved prints that an upstream was saved, then reports its first response.
-func showSaved(ctx context.Context, a *cli.App, c *adminapi.Client, alias string, done cli.Change, spec adminapi.UpstreamSpec, more *upstreamFlags) error {
+// show prints that an upstream was saved, then reports its first response.
+func (s *upstreamSave) show(ctx context.Context, c *adminapi.Client, done cli.Change, spec adminapi.UpstreamSpec, more *upstreamFlags) error {
+	a, alias := s.app, s.alias
 	err := a.Show(upstreamChange{alias, done}, func(p *cli.Page) {
 		p.Line("saved upstream %s  revision %d  index %d", alias, done.Revision, done.Index)
 	})
@@ -148,10 +156,11 @@ func showSaved(ctx context.Context, a *cli.App, c *adminapi.Client, alias string
 		return err
 	}
 	warnKeyInURL(a, alias, spec)
+	s.notePinned()
 	if spec.Disabled {
 		return nil
 	}
-	return tryUpstream(ctx, a, c, alias, done.Revision, more.wait)
+	return s.finishSetup(ctx, c, done.Revision, more)
 }
 
 // warnKeyInURL explains what happens to a key in a URL that the user gave.
@@ -171,6 +180,8 @@ type upstreamFlags struct {
 	env        []string
 	envFiles   []string
 	headers    []string
+	forward    []string
+	accounts   accountFlags
 	serverCA   string // file path
 	keyPair    keyPairFlags
 	sandbox    config.Sandbox
@@ -184,7 +195,9 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	f.StringArrayVar(&u.envFiles, "env-file", nil, "`FILE` of environment variables, one NAME=VALUE per line, read when you run this command; repeatable")
 	f.StringArrayVarP(&u.headers, "header", "H", nil, "`'NAME: VALUE'` header to send with each request, sealed in the cluster; repeatable")
 	f.StringVar(&u.serverCA, "server-ca", "", "PEM `FILE` with the CA certificates to trust for the MCP server, instead of the system's; it is stored in the cluster")
+	f.StringSliceVar(&u.forward, "forward-header", nil, "`NAME` of a client's header to pass to the server; repeatable")
 	u.keyPair.add(cmd)
+	u.accounts.add(cmd)
 	addSandboxFlags(cmd, &u.sandbox)
 	f.StringArrayVar(&u.metadata, "meta", nil, "`KEY=VALUE` metadata to store with the upstream; repeatable")
 	addWaitFlag(a, cmd, &u.wait)
@@ -205,6 +218,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.StringVar(&spec.HostHeader, "host-header", spec.HostHeader, "`HOST[:PORT]` to send in the Host header (default: the host of the URL)")
 	f.StringVar(&spec.ServerName, "server-name", spec.ServerName, "`NAME` to request with TLS and to verify in the MCP server's certificate (default: the host of the URL)")
 	f.StringVar(&spec.ClientCredential, "client-credential", spec.ClientCredential, "`NAME` of a credential with the TLS client certificate, instead of --client-cert")
+	f.StringVar(&spec.IdentityHeader, "identity-header", spec.IdentityHeader, "`NAME` of a header, such as Authorization, in which to send a signed JWT that names the caller")
 	f.BoolVar(&spec.Plain, "plain", spec.Plain, "allow tcp:// beyond loopback, where calls and credentials travel unencrypted")
 	f.StringVar(&spec.Command, "command", spec.Command, "stdio: `NAME` of a command in the nodes' configuration")
 	f.StringVar(&spec.SessionMode, "session-mode", spec.SessionMode, "how upstream sessions are shared: shared, per_principal, per_session or per_call")

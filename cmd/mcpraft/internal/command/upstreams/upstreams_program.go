@@ -106,10 +106,13 @@ func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
 		s.Env[name] = value
 	}
 	command := strings.ReplaceAll(alias, "-", "_") // configuration names cannot contain "-"
-	lines := commandConfig(command, s) + save.sandbox.configLine()
+	lines, with := commandConfig(command, s)+save.sandbox.configLine(), "--command "+command
+	if save.accounts != nil && save.accounts.key != "" {
+		lines, with = lines+"\n      personal_env: "+save.accounts.key, with+" --personal-key "+keyInEnv
+	}
 	return &remoteCommandError{
 		fault.New(fault.Unsupported, "cannot add a program directly: this is not a local mcpraft dev cluster; add these lines to the nodes' configuration").
-			WithHint("add the lines to each node that should run the server, restart those nodes, then run: %s", rebuildCommandLine(cmd, alias, "--command "+command)).
+			WithHint("add the lines to each node that should run the server, restart those nodes, then run: %s", rebuildCommandLine(cmd, alias, with)).
 			WithDetail("config", lines),
 		lines,
 	}
@@ -121,7 +124,7 @@ func rebuildCommandLine(cmd *cobra.Command, alias, with string) string {
 	words := []string{cmd.CommandPath(), alias, with}
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		switch f.Name {
-		case "env", "env-file", "header", "token", "transport", "output", "wait": // secret or not needed
+		case "env", "env-file", "header", "personal-key", "token", "transport", "output", "wait": // secret or not needed
 			return
 		}
 		if sandboxFields[f.Name] != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -30,6 +31,9 @@ func newUpstreamsSetCommand(a *cli.App) *cobra.Command {
 concurrent changes by other users. The flags are the same as for add.
 --unset resets a field to its default. It takes a flag name, or a single environment
 variable or metadata key.
+
+The flags of a login change only the settings that they name. Connected accounts remain,
+unless the provider, the client ID, the resource or the server's origin changes.
 
 With a local mcpraft dev cluster, a program after "--" replaces the program of a stdio
 server, and --env sets its individual environment variables. --read, --write and
@@ -68,6 +72,9 @@ server, and --env sets its individual environment variables. --read, --write and
 				if cmd.Flags().Changed("fallback-url") {
 					u.FallbackURLs = fallbacks
 				}
+				if cmd.Flags().Changed("forward-header") {
+					u.ForwardHeaders = more.forward
+				}
 				if u.Metadata == nil {
 					u.Metadata = make(map[string]string)
 				}
@@ -79,7 +86,7 @@ server, and --env sets its individual environment variables. --read, --write and
 				if err != nil {
 					return err
 				}
-				return showSaved(ctx, a, c, args[0], done, spec, &more)
+				return save.show(ctx, c, done, spec, &more)
 			})
 		},
 	}
@@ -123,8 +130,12 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 			u.Metadata = nil
 		case flag == "fallback-url":
 			u.FallbackURLs = nil
-		case flag == "header":
-			u.Credential = ""
+		case flag == "forward-header":
+			u.ForwardHeaders = nil
+		case flag == "header", flag == "login", flag == "personal-key":
+			cli.SetIf(&u.Credential, "", flag == "header" != slices.Contains(managedAccountNames(save.alias), u.Credential))
+		case slices.Contains(providerFlags, flag):
+			return cli.UsageError(cmd, fmt.Errorf("cannot unset --%s alone; to discover all settings again, which disconnects all accounts, use --unset login with --login MODE", flag))
 		case flag == "server-ca":
 			u.ServerCA = ""
 		case flag == "client-cert" || flag == "client-key":
