@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
 // States of an upstream.
@@ -53,7 +55,16 @@ func (u *Upstream) StateOf() (state string, since Time) {
 // NeedsLogin reports whether u lacks its shared account, or cannot be listed without an account.
 func (u *Upstream) NeedsLogin() bool {
 	l, c := u.Login, u.Catalogue
-	return l != nil && !l.Connected && (l.Mode == LoginShared || c != nil && c.Error != "" && !c.Partly())
+	switch {
+	case l == nil || l.Connected:
+		return false
+	case l.Mode == LoginShared:
+		return true
+	case c == nil || c.Error == "" || c.Partly():
+		return false
+	}
+	// A process does not report why it exits. The catalog stores only the text of an error.
+	return u.Transport == record.TransportStdio || strings.Contains(c.Error, "cannot be listed without an account")
 }
 
 // Start describes the startup progress of an upstream that is not yet usable because its process is

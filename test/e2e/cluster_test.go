@@ -274,12 +274,15 @@ func (c *Cluster) missed(i int) {
 		if j == i {
 			continue
 		}
-		eventually(c.t, c.nodes[j].id+" misses "+c.nodes[i].id, func() bool {
-			list, _, err := c.Client(j).Members(c.t.Context(), &adminapi.MembersRequest{})
-			at := slices.IndexFunc(list.Items, func(m adminapi.Member) bool { return m.Node == c.nodes[i].id })
-			return err == nil && at >= 0 && !list.Items[at].Reachable
-		})
+		eventually(c.t, c.nodes[j].id+" misses "+c.nodes[i].id, func() bool { return c.seesAsUnreachable(j, i) })
 	}
+}
+
+// seesAsUnreachable reports whether node j knows that it cannot reach node i.
+func (c *Cluster) seesAsUnreachable(j, i int) bool {
+	list, _, err := c.Client(j).Members(c.t.Context(), &adminapi.MembersRequest{})
+	at := slices.IndexFunc(list.Items, func(m adminapi.Member) bool { return m.Node == c.nodes[i].id })
+	return err == nil && at >= 0 && !list.Items[at].Reachable
 }
 
 // Status is what node i says of itself.

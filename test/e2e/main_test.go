@@ -31,6 +31,19 @@ func TestMain(m *testing.M) {
 		_ = runSandboxServer() // ends when its input is closed
 		return
 	}
+	if len(os.Args) == 3 && os.Args[1] == browserArg {
+		if runBrowser(os.Args[2]) != nil {
+			os.Exit(1)
+		}
+		return
+	}
+	if len(os.Args) == 2 && os.Args[1] == keyServerArg {
+		if err := runKeyServer(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		return
+	}
 	flag.Parse()
 	if err := flag.Set("test.parallel", parallel); err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -108,7 +108,7 @@ func CheckPinned(u *record.Upstream, c *record.Credential) *fault.Error {
 		flag = "--personal-key " + cmp.Or(c.Header, "env")
 	}
 	return fault.New(fault.Invalid, "upstream %q cannot use credential %q: its accounts were not connected for %s", u.Alias, c.Name, origin).
-		WithHint("to move the upstream, which disconnects all accounts, add %s to mcpraft upstreams set", flag)
+		WithHint("to move the upstream, which disconnects all accounts, run: mcpraft upstreams set %s --url URL %s", u.Alias, flag)
 }
 
 // ErrDelegated returns the error for an API token that someone else created for its user.

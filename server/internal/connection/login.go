@@ -214,8 +214,11 @@ func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string
 // clientHint returns the command that replaces the client of a credential.
 func clientHint(alias string, c *record.Credential) string {
 	command := "mcpraft upstreams set " + alias + " --login " + modeOf(c)
-	if c.Login.Registration == record.RegistrationManual {
+	switch l := &c.Login; {
+	case l.Registration == record.RegistrationManual:
 		command += " --client-secret-file FILE"
+	case l.ClientRejected == 0: // Configure would reuse the client
+		command += " --unset login"
 	}
 	return command
 }
@@ -232,7 +235,7 @@ func (m *Manager) SaveKey(ctx context.Context, t *Target, key string, propose Pr
 	key = strings.TrimSpace(key)
 	switch {
 	case t.Credential.Kind != record.CredentialKey:
-		return fault.New(fault.Invalid, "upstream %s takes a login, not an API key", t.Upstream.Alias).WithHint("run: mcpraft upstreams login %s", t.Upstream.Alias)
+		return fault.New(fault.Invalid, "upstream %s takes a login, not an API key", t.Upstream.Alias).WithHint("log in without a key")
 	case key == "" || len(key) > oauth.MaxTokenBytes || strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r >= 0x7f }):
 		return fault.New(fault.Invalid, "invalid API key: must be one line of 1 to %d printable ASCII characters", oauth.MaxTokenBytes)
 	}

@@ -107,7 +107,7 @@ func (l *loginFlags) run(ctx context.Context, a *cli.App, c *adminapi.Client, al
 	})
 	if errors.Is(err, errNoCallback) {
 		err = fault.New(fault.Timeout, "the login at %s did not finish within %v", alias, min(l.wait, maxLoginWait)).
-			WithHint("start it again: mcpraft upstreams login %s%s", alias, cli.TextIf(l.catalog, " --catalog"))
+			WithHint("start the login again, and open the new URL")
 	}
 	return connected, err
 }

@@ -1,0 +1,40 @@
+// The gateway as the client in the auth/ scenarios of the conformance suite.
+//
+//   node auth.mjs URL           adds the server with a login, and calls its tools
+//   node auth.mjs browse URL    acts as the browser
+//
+// MCPRAFT names the binary, and the usual variables select the cluster.
+import { spawnSync } from "node:child_process";
+
+const [first, second] = process.argv.slice(2);
+if (first === "browse") {
+  await fetch(second);
+  process.exit(0);
+}
+
+const alias = `c${process.pid}`;
+const context = JSON.parse(process.env.MCP_CONFORMANCE_CONTEXT ?? "{}");
+const env = { ...process.env, BROWSER: `${process.execPath} ${process.argv[1]} browse` };
+
+/**
+ * Runs mcpraft, and returns its exit code and output.
+ * @param {string[]} args
+ * @param {string} [input]
+ */
+function mcpraft(args, input = "") {
+  const { status, stdout, stderr } = spawnSync(String(process.env.MCPRAFT), args, { env, input, encoding: "utf8" });
+  console.error(`mcpraft ${args.join(" ")}\n${stdout}${stderr}`);
+  return { ok: status === 0, text: stdout + stderr };
+}
+
+const client = context.client_id ? ["--client-id", context.client_id, "--client-secret-file", "-"] : [];
+const login = () => mcpraft(["upstreams", "login", alias, "--wait", "10s"]).ok;
+const call = () => mcpraft(["tools", "call", alias, "test-tool"]);
+
+let ok = mcpraft(["upstreams", "add", alias, first, "--login", "shared", "--wait", "0", ...client], context.client_secret).ok && login();
+if (ok && call().text.includes("needs more permissions")) {
+  ok = login();
+  call();
+}
+mcpraft(["upstreams", "rm", alias]);
+process.exit(ok ? 0 : 1);
