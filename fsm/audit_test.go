@@ -133,10 +133,16 @@ func TestRowsOfChangesHaveNoSecrets(t *testing.T) {
 		propose(&PutKeyRing{Ring: record.KeyRing{Sealed: secret}}),
 		propose(&RevokeToken{Name: "t"}),
 		propose(&RemoveCredential{Name: "c"}),
+		propose(&PutCredential{Credential: keyCredential("k")}),
+	)
+	generation, key := m.Meta().Revision, record.ConnectionKey{Credential: "k", User: testActor}
+	mustApply(t, m, 3,
+		propose(&PutConnection{Connection: record.Connection{Key: key, Generation: generation, Tokens: record.Tokens{Sealed: secret}}}),
+		propose(&RemoveConnections{Connections: []ConnectionAt{{Key: key, Login: generation + 1}}}),
 	)
 	rows := rowsOfChanges(t, m)
-	if len(rows) != 5 {
-		t.Errorf("%d rows, want 5", len(rows))
+	if len(rows) != 8 {
+		t.Errorf("%d rows, want 8", len(rows))
 	}
 	for _, row := range rows {
 		if text := fmt.Sprintf("%s %s", row.Before, row.After); strings.Contains(text, string(secret)) {
@@ -149,7 +155,8 @@ func TestRowsOfChangesHaveNoSecrets(t *testing.T) {
 func TestEveryCommandHasRowsOrIsUpkeep(t *testing.T) {
 	upkeep := strings.Fields(`EpochStart OpenProducer CloseProducers DigestCheck AcquireClaim ReleaseClaim RegisterEntry UnregisterEntry
 		CreateSession MoveSession TouchSessions ExpireSessions PurgeSessions UpdateSession ActivateSessions BindSession SweepIdempotency
-		PutCalls DropCalls StagePage SwapSlice FailSlice DropPages ArchiveAdvance NoteBackup NoteVerification SealCredential NoteUsage AnchorAudit NoteSinks`)
+		PutCalls DropCalls StagePage SwapSlice FailSlice DropPages ArchiveAdvance NoteBackup NoteVerification SealCredential NoteUsage AnchorAudit NoteSinks
+		UpdateConnections BeginRefresh FinishRefresh`)
 	for _, row := range kinds {
 		if row.make != nil && (row.action == "") != slices.Contains(upkeep, row.name) {
 			t.Errorf("%s has the action %q: what administrators change has one, what the cluster does by itself, and what programs do many times a second, is listed here", row.name, row.action)

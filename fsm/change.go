@@ -30,7 +30,7 @@ const (
 	ChangedAudit                      // Key is empty; the audit log settings changed
 	ChangedLog                        // Key is empty; the change event log was updated
 	ChangedErasure                    // Key is the hash of the subject (record.ErasureOf)
-	ChangedConnection                 // Key is the String of its record.ConnectionKey
+	ChangedConnection                 // Key is the result of record.ConnectionKey.Encode
 )
 
 // A Change reports that a record was written or removed. A View opened after the Change is

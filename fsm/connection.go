@@ -26,7 +26,7 @@ var connections = table[record.Connection]{
 }
 
 func connectionKey(scope record.Scope, k record.ConnectionKey) []byte {
-	return tableConnection.textKey(scope, k.String())
+	return tableConnection.textKey(scope, k.Encode())
 }
 
 func (t *tx) connection(k record.ConnectionKey) *record.Connection {

@@ -69,11 +69,17 @@ func drawPrincipal(rt *rapid.T) record.Principal {
 	return record.Principal{Issuer: "dev", Subject: rapid.SampledFrom([]string{"alice", "bob"}).Draw(rt, "subject")}
 }
 
+// keyCredential returns a credential for personal API keys.
+func keyCredential(name string) record.Credential {
+	return record.Credential{Name: name, Kind: record.CredentialKey, Login: record.Login{Personal: true, Origins: []string{"https://a.example"}}}
+}
+
 func drawCommand(rt *rapid.T) Command {
 	number := func(name string, high int) int { return rapid.IntRange(0, high).Draw(rt, name) }
 	key := func() string { return string(rune('a' + number("name", 3))) }
 	revision := func() uint64 { return uint64(number("revision", 9)) }
 	at := func() record.LogTime { return record.LogTime(number("at", 400_000)) << 16 }
+	account := func() record.ConnectionKey { return record.ConnectionKey{Credential: key(), User: drawPrincipal(rt)} }
 	typ := rapid.SampledFrom([]record.EntryType{record.TypeTool, record.TypeSession}).Draw(rt, "type")
 	switch kind(1 + number("kind", len(kinds)-2)) {
 	case kindEpochStart:
@@ -172,7 +178,20 @@ func drawCommand(rt *rapid.T) Command {
 		return &NoteVerification{Timeline: record.Timeline{Number: 1}, Verification: record.Verification{Backup: key(), Depth: record.Depth(1 + number("depth", 2)), TookMS: revision()}}
 	case kindRemoveLabels:
 		return &RemoveLabels{Names: []string{key(), key()}}
+	case kindPutConnection:
+		return &PutConnection{Connection: record.Connection{Key: account(), Generation: revision(), Tokens: record.Tokens{Sealed: []byte(key())}}, Catalog: number("catalog", 1) == 0}
+	case kindRemoveConnections:
+		return &RemoveConnections{Connections: []ConnectionAt{{account(), revision()}, {account(), revision()}}}
+	case kindUpdateConnections:
+		return &UpdateConnections{Updates: []ConnectionUpdate{{Key: account(), Used: true, Resealed: []byte(key()), Version: revision()}}}
+	case kindBeginRefresh:
+		return &BeginRefresh{Key: account(), Version: revision(), Node: key(), Process: testID(number("process", 2))}
+	case kindFinishRefresh:
+		return &FinishRefresh{Key: account(), Version: revision(), Process: testID(number("process", 2)), Tokens: record.Tokens{Sealed: []byte(key())[:number("tokens", 1)]}, Failure: key()}
 	case kindPutCredential:
+		if number("personal", 1) == 0 {
+			return &PutCredential{Credential: keyCredential(key()), IfRevision: revision() / 5}
+		}
 		return &PutCredential{Credential: record.Credential{Name: key(), Kind: record.CredentialHeader, Secret: []byte(key())}, IfRevision: revision() / 5}
 	case kindRemoveCredential:
 		return &RemoveCredential{Name: key(), IfRevision: revision() / 5}

@@ -19,6 +19,8 @@ import (
 // goldenCommands has one of each kind, with every field set.
 func goldenCommands() []Command {
 	p := record.Principal{Issuer: "https://idp.example", Subject: "alice"}
+	account := record.ConnectionKey{Credential: "login-crm", User: p}
+	tokens := record.Tokens{Sealed: []byte("sealed tokens"), Issued: 1 << 40, Expires: 2 << 40, Refreshable: true}
 	return []Command{
 		&EpochStart{Node: "node-1", Process: testID(0x11), Binary: "1.0.0", Supports: 1},
 		&InitCluster{ID: testID(0xc1), Name: "prod", Timeline: record.Timeline{Number: 1, Salt: 0x5f3a90c1}},
@@ -154,6 +156,11 @@ func goldenCommands() []Command {
 			Drop: []SinkID{{"siem", "node-0"}},
 		},
 		&AcknowledgeLoss{Losses: []record.AuditLoss{{Chain: "node-1", Blocks: record.Range{First: 3, Last: 99}, Reason: "disk lost"}}},
+		&PutConnection{Catalog: true, Connection: record.Connection{Key: account, Generation: 7, Tokens: tokens, Scopes: []string{"read"}}},
+		&RemoveConnections{Connections: []ConnectionAt{{Key: account, Login: 8}}},
+		&UpdateConnections{Updates: []ConnectionUpdate{{Key: account, Used: true, WantedScopes: []string{"write"}, Resealed: []byte("resealed tokens"), Version: 9}}},
+		&BeginRefresh{Key: account, Version: 9, Node: "node-1", Process: testID(0x11), Forced: true},
+		&FinishRefresh{Key: account, Version: 9, Process: testID(0x11), Tokens: tokens, Failure: "invalid_client", NeedsLogin: true, ClientRejected: true},
 	}
 }
 
@@ -313,6 +320,8 @@ func TestGoldenState(t *testing.T) {
 			c.Upstream = upstreamAt
 		case *RemoveLabels, *CloseProducers, *RemoveMember, *ReleaseClaim, *UnregisterEntry, *RemoveUpstream, *SetClusterVersion, *RevokeToken, *RemoveCredential, *RemoveVirtual, *RemoveLimit:
 			continue
+		case *PutConnection, *RemoveConnections, *UpdateConnections, *BeginRefresh, *FinishRefresh:
+			continue // they need a credential of another kind; see scripts/connections.txt
 		case *PutLimit:
 			c.IfRevision = 0
 		case *PutFirewall:
@@ -384,7 +393,7 @@ func isTable(id tableID) bool {
 		tableCall, tableCallCount, tableToken, tableTokenCount, tableKeyRing,
 		tableProducer, tableIdempotency, tableIdempotencyByExpiry, tableIdempotencyCount, tableIdempotencyCountByUser,
 		tableWindow, tableProducerOfNode, tableArchive, tableLabel, tableLabelCount,
-		tableCredential, tableCredentialCount, tableVirtual, tableVirtualCount, tableHiddenTools, tableAccess, tableRole, tableGrant, tableBlock, tableReview, tableSlice, tableSlicePage, tableStaging, tableLocal:
+		tableCredential, tableCredentialCount, tableConnection, tableConnectionCount, tableVirtual, tableVirtualCount, tableHiddenTools, tableAccess, tableRole, tableGrant, tableBlock, tableReview, tableSlice, tableSlicePage, tableStaging, tableLocal:
 		return true
 	}
 	return false

@@ -39,6 +39,7 @@ import (
 //	limit name=N   limits [after=N]   usages   firewall
 //	audit   changelog   changes [after=N]   heads   erasures   sinks
 //	fill [limits=N] [erasures=N] [losses=N] [tokens=N] [labels=N] [credentials=N] [virtuals=N] [hidden=N]
+//	connections [credential=N]   fill connections=N credential=N generation=G
 //
 // fill makes records with names that no script uses.
 //
@@ -199,6 +200,13 @@ func (s *script) fill(d *datadriven.TestData) string {
 		proposals = append(proposals, propose(&PutCredential{Credential: record.Credential{
 			Name: fmt.Sprintf("zz-fill-%d", i), Kind: record.CredentialHeader, Secret: []byte("f"),
 		}}))
+	}
+	var accounts, generation uint64
+	scanArg(d, "connections", &accounts)
+	scanArg(d, "generation", &generation)
+	for i := range accounts {
+		key := record.ConnectionKey{Credential: text(d, "credential"), User: record.Principal{Issuer: "zz", Subject: fmt.Sprint(i)}}
+		proposals = append(proposals, propose(&PutConnection{Connection: record.Connection{Key: key, Generation: generation, Tokens: record.Tokens{Sealed: []byte("f")}}}))
 	}
 	for i := range virtuals {
 		proposals = append(proposals, propose(&PutVirtual{Virtual: record.Virtual{Name: fmt.Sprintf("zz-fill-%d", i)}}))
@@ -470,6 +478,8 @@ func (s *script) show(v *View, d *datadriven.TestData) string {
 		return line(v.Credential(sc, text(d, "name")))
 	case "credentials":
 		return lines(v.Credentials(sc, text(d, "after")), 10)
+	case "connections":
+		return lines(v.Connections(sc, text(d, "credential"), nil), 10)
 	case "virtual":
 		return line(v.Virtual(sc, text(d, "name")))
 	case "virtuals":

@@ -13,9 +13,9 @@ type ConnectionKey struct {
 	User       Principal `cbor:"2,keyasint,omitzero"` // zero for the connection that all users share
 }
 
-// String returns the credential, issuer and subject, separated by zero bytes. It is the key of the
+// Encode returns the credential, issuer and subject, separated by zero bytes. It is the key of the
 // record in the state, and the additional data of its sealed tokens.
-func (k ConnectionKey) String() string {
+func (k ConnectionKey) Encode() string {
 	return k.Credential + "\x00" + k.User.Issuer + "\x00" + k.User.Subject
 }
 

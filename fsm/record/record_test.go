@@ -110,6 +110,23 @@ func samples() map[string]any {
 		"credential-certificate": &Credential{
 			Name: "cert-crm", Kind: CredentialCertificate, Secret: []byte("sealed key pair"), CertificateSubject: "CN=gateway", CertificateExpires: 4 << 40,
 		},
+		"credential-login": &Credential{
+			Name: "login-crm", Kind: CredentialLogin, TokenURL: "https://id.example/token", ClientID: "gateway", Login: Login{
+				Personal: true, Origins: []string{"https://crm.example"}, Issuer: "https://id.example", AuthorizeURL: "https://id.example/authorize",
+				RevokeURL: "https://id.example/revoke", RegisterURL: "https://id.example/register", RedirectURL: "https://mcp.example/connections/crm/callback",
+				Registration: RegistrationDynamic, AuthMethod: "none", Params: []string{"prompt=consent"}, NamesIssuer: true,
+				Generation: 5, Catalog: alice, ClientRejected: 3 << 40,
+			},
+		},
+		"connection": &Connection{
+			Key: ConnectionKey{Credential: "login-crm", User: alice}, Generation: 5, Scopes: []string{"read"},
+			Tokens: Tokens{Sealed: []byte("sealed tokens"), Issued: 2 << 40, Expires: 3 << 40, Refreshable: true},
+			Login:  6, Version: 7, Created: 1 << 40, Used: 2 << 40, WantedScopes: []string{"write"}, NeedsLogin: true,
+			Refresh: Refresh{Node: "node-1", Process: ID{2}, At: 3 << 40, Failures: 2, Reason: "timeout", Forced: 2 << 40},
+		},
+		"upstream-identity": &Upstream{
+			Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", IdentityHeader: "Authorization", ForwardHeaders: []string{"X-Tenant"},
+		},
 		"virtual": &Virtual{
 			Name: "support", Title: "Support desk", Instructions: "Look for the customer first.", Items: []VirtualItem{
 				{Of: "tool/github/search", As: "find", Title: "Find", Description: "Finds issues.", Pinned: true},
@@ -237,6 +254,12 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if strings.HasPrefix(name, "credential") {
 				skip = (name == "credential-certificate") != strings.HasPrefix(field.Name, "Certificate")
+			}
+			if login := field.Name == "Login"; strings.HasPrefix(name, "credential") && (login || name == "credential-login") {
+				skip = (name == "credential-login") != login
+			}
+			if identity := field.Name == "IdentityHeader" || field.Name == "ForwardHeaders"; identity || name == "upstream-identity" {
+				skip = (name == "upstream-identity") != identity
 			}
 			skip = skip || name == "settings" && field.Name == "Backend"
 			if value.Field(i).IsZero() && !skip {

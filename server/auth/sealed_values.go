@@ -52,7 +52,7 @@ func sealedValues(view *fsm.View, visit func(sealedValue)) error {
 		if err != nil {
 			return err
 		}
-		add(record.PurposeConnection, c.Key.String(), c.Tokens.Sealed)
+		add(record.PurposeConnection, c.Key.Encode(), c.Tokens.Sealed)
 	}
 	for s, err := range view.Sessions(0, "") {
 		if err != nil {

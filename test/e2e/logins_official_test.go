@@ -36,6 +36,9 @@ func TestLoginsAtTheOfficialExampleServer(t *testing.T) {
 
 // skippedAuthScenarios gives the reason for each auth/ scenario that does not apply to the gateway.
 var skippedAuthScenarios = map[string]string{
+	"auth/basic-cimd":                         "it expects a fixed client ID, but the gateway's is the URL of its own document",
+	"auth/2025-03-26-oauth-endpoint-fallback": "a provider without metadata is rejected, because its support for PKCE is unknown",
+
 	"auth/client-credentials-jwt":           "an extension: the gateway has no private_key_jwt",
 	"auth/client-credentials-basic":         "an extension that is not a login: credentials add takes the token URL, without discovery",
 	"auth/enterprise-managed-authorization": "an extension: the gateway has no ID-JAG",
@@ -62,7 +65,7 @@ func TestConformanceAsAnOAuthClient(t *testing.T) {
 			}
 			ran++
 			command := nodeBinary(t) + " " + peerFile(t, "auth.mjs")
-			if output, code := node(t, c.dir, env, "--import", peerFile(t, "loopback.mjs"), suite, "client", "--command", command, "--scenario", scenario); code != 0 {
+			if output, code := node(t, c.dir, env, suite, "client", "--command", command, "--scenario", scenario); code != 0 {
 				t.Error(lastLines(output, 70))
 			}
 		})

@@ -328,7 +328,9 @@ func TestLoginsSurviveTroubleDuringARefresh(t *testing.T) {
 			w.WriteHeader(status)
 			fmt.Fprint(w, body)
 		})
-		eventually(t, "a failed refresh", func() bool { return strings.Contains(alice.call(t.Context(), "crm", "whoami"), fmt.Sprint("HTTP ", status)) })
+		eventually(t, "a failed refresh", func() bool {
+			return strings.Contains(alice.call(t.Context(), "crm", "whoami"), fmt.Sprint("HTTP ", status))
+		})
 		c.says(0, "connections ls", "retrying")
 	}
 	p.Intercept(nil)

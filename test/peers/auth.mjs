@@ -29,11 +29,16 @@ function mcpraft(args, input = "") {
 
 const client = context.client_id ? ["--client-id", context.client_id, "--client-secret-file", "-"] : [];
 const login = () => mcpraft(["upstreams", "login", alias, "--wait", "10s"]).ok;
-const call = () => mcpraft(["tools", "call", alias, "test-tool"]);
+const call = () => mcpraft(["tools", "call", `${alias}__test-tool`]);
 
 let ok = mcpraft(["upstreams", "add", alias, first, "--login", "shared", "--wait", "0", ...client], context.client_secret).ok && login();
-if (ok && call().text.includes("needs more permissions")) {
+const result = ok ? call().text : "";
+if (result.includes("needs more permissions")) {
   ok = login();
+  call();
+} else if (process.env.MCP_CONFORMANCE_SCENARIO?.endsWith("migration")) {
+  // The provider is pinned, so only an administrator can follow the server to another provider.
+  ok = mcpraft(["upstreams", "set", alias, "--unset", "login", "--login", "shared", "--wait", "0"]).ok && login();
   call();
 }
 mcpraft(["upstreams", "rm", alias]);

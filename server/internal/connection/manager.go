@@ -77,7 +77,7 @@ type Manager struct {
 	mu          sync.RWMutex // never held while blocking
 	credentials map[string]*record.Credential
 	generation  uint64            // counts changes to credentials, so that stale reads are not cached
-	entries     map[string]*entry // by ConnectionKey.String; only connections that exist or are awaited
+	entries     map[string]*entry // by ConnectionKey.Encode; only connections that exist or are awaited
 	outdated    map[*entry]bool
 	stopped     bool
 }
@@ -278,10 +278,10 @@ func (m *Manager) credential(name string) (*record.Credential, error) {
 func (m *Manager) hold(key record.ConnectionKey) (*entry, <-chan struct{}) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	e := m.entries[key.String()]
+	e := m.entries[key.Encode()]
 	if e == nil {
 		e = &entry{key: key, changed: make(chan struct{})}
-		m.entries[key.String()] = e
+		m.entries[key.Encode()] = e
 	}
 	e.holders++
 	return e, e.changed
@@ -291,7 +291,7 @@ func (m *Manager) release(e *entry) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if e.holders--; e.holders == 0 && e.account == nil {
-		delete(m.entries, e.key.String())
+		delete(m.entries, e.key.Encode())
 	}
 }
 

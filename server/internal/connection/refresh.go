@@ -53,7 +53,7 @@ func (m *Manager) startRefresh(e *entry, version uint64, cause refreshCause) *re
 		return e.refresh
 	}
 	r := &refresh{done: make(chan struct{})}
-	if m.stopped || m.entries[e.key.String()] != e {
+	if m.stopped || m.entries[e.key.Encode()] != e {
 		r.failure = "this node is stopping, or the account was disconnected"
 		close(r.done)
 		return r

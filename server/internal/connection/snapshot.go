@@ -23,7 +23,7 @@ type snapshot struct {
 // snapshot returns the current state of a connection on this replica.
 func (m *Manager) snapshot(key record.ConnectionKey) (*snapshot, error) {
 	m.mu.RLock()
-	e := m.entries[key.String()]
+	e := m.entries[key.Encode()]
 	m.mu.RUnlock()
 	if e != nil {
 		if s := e.loaded.Load(); s != nil {
@@ -138,11 +138,11 @@ func (m *Manager) seal(key record.ConnectionKey, s secrets) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.c.Keys.Seal(record.PurposeConnection, []byte(key.String()), plain)
+	return m.c.Keys.Seal(record.PurposeConnection, []byte(key.Encode()), plain)
 }
 
 func (m *Manager) open(c *record.Connection) (secrets, error) {
-	plain, err := m.c.Keys.Open(record.PurposeConnection, []byte(c.Key.String()), c.Tokens.Sealed)
+	plain, err := m.c.Keys.Open(record.PurposeConnection, []byte(c.Key.Encode()), c.Tokens.Sealed)
 	if err != nil {
 		return secrets{}, err
 	}
