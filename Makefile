@@ -217,6 +217,15 @@ PYTHON_PACKAGES := python=3.12 mcp=1.28.1 fastmcp=3.1.0 openai-agents=0.10.5
 python-clients: bin/python/installed ## run Python clients and servers through three nodes, with and without node failures; needs micromamba
 	PYTHON_SDK1=$(abspath bin/python/bin/python) $(GO) test -v -count=1 -timeout 30m -run '^TestPython' ./test/e2e
 
+.PHONY: sign-in
+sign-in: peers test/signin/node_modules/.package-lock.json ## test upstream logins with oidc-provider, Claude Code and Codex; TIME=5m per phase of load; needs npm
+	SIGN_IN=1 SIGN_IN_TIME=$(or $(TIME),5m) HYDRA=$(HYDRA) $(GO) test -v -count=1 -timeout 1h -run 'Logins|PersonalKeys|InHouse|AsAnOAuthClient' ./test/e2e
+
+test/signin/node_modules/.package-lock.json: test/signin/package-lock.json
+	@command -v npm >/dev/null || { echo "make sign-in needs npm: install Node.js 20 or newer"; exit 1; }
+	npm --prefix test/signin ci --no-audit --no-fund --loglevel=error
+	@touch $@
+
 .PHONY: sandbox-servers
 sandbox-servers: bin/python/installed chromium ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba
 	SANDBOX_PYTHON=$(abspath bin/python/bin/python) $(GO) test -v -count=1 -timeout 30m -run PublishedServers ./test/e2e
@@ -325,6 +334,11 @@ bench-atrest: build ## measure the overhead of encryption at rest; prints JSON l
 bench-sandbox: build ## measure the start time and call rate of a stdio server at each sandbox level; prints JSON lines
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench sandbox -rounds 9 -duration 1s
+
+.PHONY: bench-logins
+bench-logins: build ## measure calls and refreshes with users' own accounts, and a node with 200,000 connections; prints JSON lines
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench logins -rounds 5
 
 .PHONY: golden
 golden: ## rewrite golden files and the generated references; read the diff before you commit it

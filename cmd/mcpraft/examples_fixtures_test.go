@@ -17,6 +17,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`mcpraft resources watch .*--events`, "prints nothing until a file is created"},
 	{`mcpraft cluster remove mcpraft-\d`, "names a Kubernetes pod"},
 	{`mcpraft upstreams add .*--server-ca`, "needs a TLS server, and the sandbox has none"},
+	{`mcpraft upstreams (add|set) .*--login|upstreams login notion|login-notion`, "needs an OAuth provider and a browser; test/e2e runs these commands"},
 	{`mcpraft upstreams (add|set) .*sandbox (shield|strict)`, "needs Landlock; test/e2e runs these flags"},
 }
 
@@ -44,6 +45,7 @@ var fixtures = []fixture{
 	{match: `[ /',](demo)(?:\b|__)`, script: `mcpraft upstreams add demo http://$DEMO/mcp --wait 1m`},
 	{match: `( add)?[ /',](browser|crm|docs|files|legacy|search|tracker|wiki)(?:[ /',]|__|$)`, script: `[ "$1" ] || upstream $2`},
 	{match: `upstreams (?:set github|(?:logs|restart|show) files)`, script: `mcpraft upstreams rm files; mcpraft upstreams add files -- npx; mcpraft upstreams add github --env LOG_LEVEL=info -- npx`},
+	{match: `(?:upstreams log(?:in|out)|connections rm) (notion|desk)`, script: `upstream $1 --personal-key X-Api-Key`},
 	{match: `virtual (?:put|show|rm)|[ /]support\b`, script: `upstream crm; upstream tracker; upstream wiki; mcpraft virtual put support --tools 'crm__*'`},
 	{match: `(?:credentials (?:show|rm)|--credential) (\w+)`, script: `mcpraft upstreams rm $1; mcpraft credentials add $1 --value-file key.txt`},
 	{match: `(?:token/|token (?:revoke|roles|rotate) )([\w-]+)`, script: `mcpraft token create $1 --role viewer`},

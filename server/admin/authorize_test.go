@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -32,6 +33,7 @@ var allowed = map[string]string{
 	"keys.rotate": "a", "keys.show": "ra", "keys.test": "a", "keys.sealed": "a", "keys.note_kit": "a",
 	"tokens.put_roles": "a", "tokens.rotate": "a", "upstreams.restart": "a", "upstreams.refresh": "a",
 	"credentials.put": "a", "credentials.list": "rva", "credentials.show": "rva", "credentials.remove": "a",
+	"connections.login": "rvmua", "connections.connect": "rvmua", "connections.logout": "rvmua", "connections.list": "rva", "connections.remove": "a",
 	"upstreams.logs": "rva",
 	"pools.list":     "rva",
 	"cache.status":   "rva", "cache.clear": "a",
@@ -93,7 +95,7 @@ func TestEveryRouteIsForTheRolesThatTheTableSays(t *testing.T) {
 		if overHTTP, onStream := may("nobody"); overHTTP || onStream {
 			t.Errorf("%s is for who has no credentials", o.Name)
 		}
-		if overHTTP, onStream := may(f.as("agent")); (overHTTP || onStream) != (o.Op == adminapi.OpWhoAmI) {
+		if overHTTP, onStream := may(f.as("agent")); (overHTTP || onStream) != (o.Op == adminapi.OpWhoAmI || isLoginPath(path)) {
 			t.Errorf("%s for an API token that is for MCP only: %t over HTTP, %t on a stream", o.Name, overHTTP, onStream)
 		}
 	}
@@ -103,7 +105,11 @@ func TestEveryRouteIsForTheRolesThatTheTableSays(t *testing.T) {
 func TestListsLeaveOutWhatTheCallerHasNoRightOn(t *testing.T) {
 	f := newFixture(t, solo.New(t))
 	f.lists(t, "crm", []datadriven.CmdArg{{Key: "tools", Vals: []string{"search"}}})
+	f.replica.(*solo.Replica).Must(t, record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
 	for _, r := range [][3]string{
+		{http.MethodPut, "/v1/credentials/keys", `{"kind":"key","login":{"origins":["https://a.example"]}}`},
+		{http.MethodPut, "/v1/upstreams/keys", `{"transport":"http","url":"https://a.example","credential":"keys"}`},
+		{http.MethodPost, "/v1/upstreams/keys/connection", `{"key":"k"}`},
 		{http.MethodPut, "/v1/registry/tool/x", `{"location":"y"}`},
 		{http.MethodPost, "/v1/sessions", `{}`},
 		{http.MethodPost, "/v1/tokens", `{"name":"ci"}`},

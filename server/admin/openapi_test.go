@@ -80,6 +80,8 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"AuditRoom": adminapi.AuditRoom{}, "AuditVerification": adminapi.AuditVerification{}, "AuditChain": adminapi.AuditChain{}, "AuditFinding": adminapi.AuditFinding{},
 		"Health": adminapi.Health{}, "Receipt": adminapi.Receipt{}, "Principal": adminapi.Principal{},
 		"Token": adminapi.Token{}, "TokenSpec": adminapi.TokenSpec{}, "CreatedToken": adminapi.CreatedToken{},
+		"LoginSpec": adminapi.LoginSpec{}, "UpstreamLogin": adminapi.UpstreamLogin{}, "LoginOptions": adminapi.LoginOptions{}, "LoginAttempt": adminapi.LoginAttempt{},
+		"ConnectSpec": adminapi.ConnectSpec{}, "Connection": adminapi.Connection{}, "RemovedConnections": adminapi.RemovedConnections{},
 		"NewCredential": adminapi.NewCredential{}, "Credential": adminapi.Credential{},
 		"Virtual": adminapi.Virtual{}, "VirtualSpec": adminapi.VirtualSpec{}, "VirtualItem": adminapi.VirtualItem{}, "ShownItem": adminapi.ShownItem{}, "LeftItem": adminapi.LeftItem{},
 		"Tool": adminapi.Tool{}, "Hidden": adminapi.Hidden{}, "HideToolsSpec": adminapi.HideToolsSpec{}, "HiddenTools": adminapi.HiddenTools{}, "Definition": adminapi.Definition{}, "JudgeSpec": adminapi.JudgeSpec{},

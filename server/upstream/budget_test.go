@@ -52,7 +52,7 @@ func TestWhatUpstreamsAskTakesAQuarterOfTheBudget(t *testing.T) {
 
 func TestAQuestionThatNobodyIsToAnswerTakesNothingOfTheBudget(t *testing.T) {
 	u := New(Config{Budget: semaphore.NewWeighted(0)})
-	a := newServerRequests(&upstream{ups: u}, nil, nil, nil)
+	a := newServerRequests(&upstream{common: &common{ups: u}}, nil, nil, nil)
 	large := mcp.Request("1", mcp.ElicitationCreate, []byte(`{"message":"`+strings.Repeat("m", 2*membudget.MaxRead)+`"}`))
 	if held, answer, _ := a.reserveMemory(large); answer != nil || len(held.Bytes()) > membudget.MaxRead {
 		t.Errorf("%d bytes are held, to be answered: %v", len(held.Bytes()), answer != nil)

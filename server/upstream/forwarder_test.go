@@ -119,7 +119,7 @@ func (blockingPeers) Call(ctx context.Context, _ string, op uint16, _ []byte) ([
 func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := New(Config{Children: Children{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
-		up, there := &upstream{rec: record.Upstream{Alias: "files"}}, record.Claim{Node: "n2"}
+		up, there := &upstream{common: &common{rec: record.Upstream{Alias: "files"}}}, record.Claim{Node: "n2"}
 		ctx, cancel := context.WithCancel(t.Context())
 		var listening sync.WaitGroup
 		for range maxForwardedCalls + 1 {
@@ -135,7 +135,7 @@ func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
 }
 
 func TestSessionsAndNotificationsElsewhereLeaveRoom(t *testing.T) {
-	up, there := &upstream{rec: record.Upstream{Alias: "files"}}, record.Claim{Node: "n2"}
+	up, there := &upstream{common: &common{rec: record.Upstream{Alias: "files"}}}, record.Claim{Node: "n2"}
 	for name, send := range map[string]func(context.Context, *forwarder) error{
 		"a session": func(ctx context.Context, r *forwarder) error {
 			_, err := r.open(ctx, up, there, new(Caller))

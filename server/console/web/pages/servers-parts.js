@@ -25,6 +25,8 @@ export function stands(u) {
 			return { is: 'wait', word: 'answers at another URL', since: failing?.since, why: failing?.reason };
 		case 'listed in part':
 			return { is: 'wait', word: 'answers in part', since: catalogue?.failed, why: catalogue?.error };
+		case 'needs login':
+			return { is: 'wait', word: 'needs login', why: `Run: mcpraft upstreams login ${u.alias}${u.login?.mode === 'shared' ? '' : ' --catalog'}` };
 		case 'not listed yet':
 			return { is: 'wait', word: 'not asked yet', since: u.updated };
 		case 'listed':
@@ -58,7 +60,7 @@ export const Plain = ({ checked, set }) => html`<label class="choice"><input typ
 export const put = (alias, spec, revision) =>
 	call('PUT', `/v1/upstreams/${alias}`, { body: spec, headers: revision && { 'If-Match': `"${revision}"` } });
 
-const known = ['alias', 'created', 'updated', 'revision', 'catalogue', 'processes', 'holder', 'health', 'state']; // beside what one can say of it
+const known = ['alias', 'created', 'updated', 'revision', 'catalogue', 'processes', 'holder', 'health', 'state', 'sandboxes', 'restart_requests', 'login']; // beside what one can say of it
 
 /** change saves a server with some other fields. What else it has stays, also what is not in lists. */
 export async function change(alias, fields) {
@@ -91,7 +93,7 @@ export function Remove({ of, done }) {
 	if (!may('upstreams.remove')) return null;
 	const run = async () => {
 		await call('DELETE', `/v1/upstreams/${of.alias}`, { headers: { 'If-Match': `"${of.revision}"` } });
-		if ([`header-${of.alias}`, `header2-${of.alias}`].includes(of.credential) && may('credentials.remove')) await call('DELETE', `/v1/credentials/${of.credential}`).catch(() => {}); // made for it alone
+		if (['header', 'header2', 'login', 'login2'].map((kind) => `${kind}-${of.alias}`).includes(of.credential) && may('credentials.remove')) await call('DELETE', `/v1/credentials/${of.credential}`).catch(() => {}); // made for it alone
 		if ([`cert-${of.alias}`, `cert2-${of.alias}`].includes(of.client_credential) && may('credentials.remove')) await call('DELETE', `/v1/credentials/${of.client_credential}`).catch(() => {});
 		await done();
 	};

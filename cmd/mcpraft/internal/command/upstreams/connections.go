@@ -89,7 +89,7 @@ providers to revoke the tokens. Without NAME, the user is disconnected from ever
 you administer. A user can connect again; to prevent that, use mcpraft auth block.`,
 		Example: `  mcpraft connections rm notion --user token/alice
   mcpraft connections rm --user token/alice
-  mcpraft connections rm notion --all --yes`,
+  mcpraft connections rm notion --all`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: a.CompleteUpstreams,
 		RunE: func(cmd *cobra.Command, aliases []string) error {

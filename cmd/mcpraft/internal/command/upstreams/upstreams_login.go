@@ -40,7 +40,7 @@ load; paste that address into the terminal.
 For an API key, the command prompts for the key, or reads it from --key-file or standard input.`,
 		Example: `  mcpraft upstreams login notion
   mcpraft upstreams login notion --catalog
-  mcpraft upstreams login crm --key-file key.txt`,
+  mcpraft upstreams login desk --key-file key.txt`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.CompleteUpstreams,
 		RunE: func(cmd *cobra.Command, args []string) error {
