@@ -20,8 +20,8 @@ const (
 var connections = table[record.Connection]{
 	key: func(scope record.Scope, c *record.Connection) []byte { return connectionKey(scope, c.Key) },
 	redact: func(c *record.Connection) string {
-		*c = record.Connection{Key: c.Key, Scopes: c.Scopes, Created: c.Created}
-		return "connection/" + c.Key.Credential
+		*c = record.Connection{Key: c.Key, Scopes: c.Scopes, Created: c.Created, Upstream: c.Upstream}
+		return "upstream/" + c.Upstream
 	},
 }
 
@@ -76,7 +76,7 @@ func (c *PutConnection) apply(t *tx) Outcome {
 		t.addCount(tableConnectionCount.key(t.scope), 1)
 	}
 	connections.put(t, old, &record.Connection{
-		Key: given.Key, Generation: given.Generation, Tokens: given.Tokens, Scopes: given.Scopes,
+		Key: given.Key, Generation: given.Generation, Tokens: given.Tokens, Scopes: given.Scopes, Upstream: given.Upstream,
 		Login: t.revision, Version: t.revision, Created: t.now, Used: t.now,
 	})
 	now := *of

@@ -38,7 +38,8 @@ type Connection struct {
 	Key        ConnectionKey `cbor:"1,keyasint"`
 	Generation uint64        `cbor:"2,keyasint"` // Login.Generation of the credential at the time of the login
 	Tokens     Tokens        `cbor:"3,keyasint"`
-	Scopes     []string      `cbor:"4,keyasint,omitempty"` // requested at the login
+	Scopes     []string      `cbor:"4,keyasint,omitempty"`  // requested at the login
+	Upstream   string        `cbor:"12,keyasint,omitempty"` // at which the user logged in; audit events name it
 
 	// The remaining fields are set when a command is applied.
 	Login   uint64  `cbor:"5,keyasint,omitempty"` // revision at which the user logged in; refreshes do not change it
@@ -80,6 +81,7 @@ func (c *Connection) ValidFor(of *Credential) bool {
 func (c *Connection) Validate() error {
 	p := problems{noun: "connection"}
 	c.Key.validate(&p)
+	p.text("upstream", c.Upstream, MaxName, false)
 	if len(c.Tokens.Sealed) == 0 {
 		p.add("tokens", "is missing")
 	}

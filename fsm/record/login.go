@@ -71,12 +71,24 @@ func (c *Credential) ConnectionOf(user Principal) (key ConnectionKey, ok bool) {
 	return ConnectionKey{Credential: c.Name, User: user}, user != Principal{}
 }
 
-// SameDestinations reports whether c sends the same client's tokens to the same places as old. If
-// not, the connections of old must not be used with c.
-func (c *Credential) SameDestinations(old *Credential) bool {
-	a, b := &c.Login, &old.Login
-	return c.Kind == old.Kind && c.Header == old.Header && c.TokenURL == old.TokenURL && c.ClientID == old.ClientID && c.Resource == old.Resource &&
-		a.Personal == b.Personal && slices.Equal(a.Origins, b.Origins) && a.Issuer == b.Issuer && a.AuthorizeURL == b.AuthorizeURL && a.RevokeURL == b.RevokeURL
+// ChangedDestination names a setting by which c sends tokens to another place than old, or uses
+// another client's tokens. If it is not empty, the connections of old must not be used with c.
+func (c *Credential) ChangedDestination(old *Credential) string {
+	switch a, b := &c.Login, &old.Login; {
+	case c.Kind != old.Kind || a.Personal != b.Personal:
+		return "kind of account"
+	case c.Header != old.Header:
+		return "header"
+	case !slices.Equal(a.Origins, b.Origins):
+		return "origin"
+	case c.TokenURL != old.TokenURL || a.Issuer != b.Issuer || a.AuthorizeURL != b.AuthorizeURL || a.RevokeURL != b.RevokeURL:
+		return "provider"
+	case c.Resource != old.Resource:
+		return "resource"
+	case c.ClientID != old.ClientID:
+		return "OAuth client"
+	}
+	return ""
 }
 
 // Origins returns the sorted destinations of the credential of u: the origin of each URL and of the

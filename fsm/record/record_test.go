@@ -119,7 +119,7 @@ func samples() map[string]any {
 			},
 		},
 		"connection": &Connection{
-			Key: ConnectionKey{Credential: "login-crm", User: alice}, Generation: 5, Scopes: []string{"read"},
+			Key: ConnectionKey{Credential: "login-crm", User: alice}, Generation: 5, Scopes: []string{"read"}, Upstream: "crm",
 			Tokens: Tokens{Sealed: []byte("sealed tokens"), Issued: 2 << 40, Expires: 3 << 40, Refreshable: true},
 			Login:  6, Version: 7, Created: 1 << 40, Used: 2 << 40, WantedScopes: []string{"write"}, NeedsLogin: true,
 			Refresh: Refresh{Node: "node-1", Process: ID{2}, At: 3 << 40, Failures: 2, Reason: "timeout", Forced: 2 << 40},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -120,6 +119,8 @@ func findResource(ctx context.Context, client *http.Client, server *url.URL, nam
 		switch err := fetchJSON(ctx, client, address, m); {
 		case errors.Is(err, errNoDocument) && (named == "" || q.Issuer != ""):
 			continue
+		case errors.Is(err, errNoDocument):
+			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).WithHint("pass the provider's URL with --issuer")
 		case err != nil:
 			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).
 				WithHint("check the server's URL; a private address also needs upstreams.allow_private")
@@ -172,7 +173,10 @@ func (s *Server) check() error {
 	for i, address := range []string{s.AuthorizeURL, s.TokenURL, s.RegisterURL, s.RevokeURL} {
 		if err := CheckURL(address); err != nil && (address != "" || i < 2) {
 			name := [...]string{"authorization", "token", "registration", "revocation"}[i]
-			return fault.New(fault.Invalid, "the %s endpoint of issuer %s is invalid: %.300s", name, s.Issuer, fmt.Sprint(err)).
+			if address == "" {
+				err = errors.New("it is missing")
+			}
+			return fault.New(fault.Invalid, "the %s endpoint of issuer %s is invalid: %.300s", name, s.Issuer, err.Error()).
 				WithHint("ask the provider to correct its metadata, or use an API key with --personal-key")
 		}
 	}

@@ -33,6 +33,9 @@ func Claims() []Claim {
 		{"call-once", "A tool call reaches the upstream at most once; one that was refused never does."},
 		{"call-answer", "An answer belongs to the call; a call that is not answered has a stated reason, which without faults there is none."},
 		{"grant", "Without faults the access token for an upstream is asked for by one node, for all."},
+		{"refresh-once", "A provider receives a user's refresh token twice only if a fault other than a rolling restart interrupted the first refresh."},
+		{"login-kept", "A user has to log in again only if the provider received one of that user's refresh tokens twice."},
+		{"login-own", "An upstream receives only the token of the user who calls it."},
 		{"stream", "A call's messages arrive in order, none twice, over any number of resumptions through other nodes, and no two events have one id. Progress is missed only while its client is away: a node keeps the answer, not that."},
 		{"news", "What a server says outside calls arrives in order and none of it twice, through whichever nodes its client listens."},
 		{"subscription", "Who has subscribed to a resource hears that it changes, through whichever nodes he listens: without faults within six seconds."},
@@ -75,6 +78,7 @@ func All(run *history.Run, ops []history.Operation, faults []history.Fault) []Fi
 	c.calls()
 	c.children()
 	c.grants()
+	c.logins()
 	c.streams()
 	c.news()
 	c.recovery()

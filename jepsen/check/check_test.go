@@ -196,6 +196,9 @@ func TestEveryMutantIsFound(t *testing.T) {
 		{"an answer that the upstream never gave", "call-answer", ops(call(history.Call, history.OK, "", "t"))},
 		{"the answer of another caller", "call-answer", ops(executed(), call(history.Call, history.OK, "", "u"))},
 		{"a call that ends without a reason", "call-answer", ops(executed(), call(history.Call, history.Unknown, "", ""))},
+		{"a refresh token is sent twice", "refresh-once", ops(refreshed("r1"), refreshed("r1"))},
+		{"a login is lost without a cause", "login-kept", ops(ann(history.Login), refreshed("r1"), refreshed("r2"), ann(history.LoginLost))},
+		{"a user gets another user's account", "login-own", ops(history.Operation{Do: history.WhoAmI, Key: "ann", Result: "bob"})},
 		{"two nodes ask for an access token each", "grant", ops(history.Operation{Do: history.Granted, Key: "x"}, history.Operation{Do: history.Granted, Key: "y"})},
 		{"a call fails for no reason", "call-answer", ops(call(history.Call, history.Refused, "unavailable", ""))},
 		{"an event id is used again", "stream", ops(executed(), named(call(history.Stream, history.OK, "", "t", 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12), "e1", "e2", "e1"))},
@@ -258,6 +261,26 @@ func TestACallMayFailDuringAFault(t *testing.T) {
 		if findings := All(&history.Run{}, list, faults); len(findings) > 0 {
 			t.Errorf("%s: %v", name, findings)
 		}
+	}
+}
+
+func ann(do string) history.Operation { return history.Operation{Do: do, Key: "ann", Result: "ann"} }
+
+func refreshed(token string) history.Operation {
+	return history.Operation{Do: history.Refreshed, Key: "ann", Value: token}
+}
+
+func TestOnlyAnInterruptedRefreshCanCostALogin(t *testing.T) {
+	lost := []history.Operation{ann(history.Login), ann(history.WhoAmI), refreshed("r1"), refreshed("r1"), ann(history.LoginLost)}
+	during := func(name string) []history.Fault { return []history.Fault{{Name: name, Began: 3.1e9, Whole: 3.9e9}} }
+	if findings := All(&history.Run{}, ops(lost...), during("kill-leader")); len(findings) > 0 {
+		t.Error(findings)
+	}
+	if !cites(All(&history.Run{}, ops(lost...), during(history.RollingRestart)), "refresh-once") {
+		t.Error("a rolling restart excuses a token that was sent twice")
+	}
+	if !cites(All(&history.Run{}, ops(append(lost, ann(history.Login), ann(history.LoginLost))...), during("kill-leader")), "login-kept") {
+		t.Error("one interrupted refresh excuses the loss of the next login too")
 	}
 }
 
@@ -324,7 +347,7 @@ func TestEveryClaimHasAMutant(t *testing.T) {
 	if !cites(findings, "alive") {
 		t.Error("a node that ended by itself is no finding")
 	}
-	if len(Claims()) != 21 {
+	if len(Claims()) != 24 {
 		t.Errorf("%d claims: give each new one a mutant above", len(Claims()))
 	}
 }

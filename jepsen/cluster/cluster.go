@@ -8,6 +8,7 @@ package cluster
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -141,7 +142,7 @@ cluster:
   name: %s
   bootstrap_expect: %d
   join:%s
-auth: {bootstrap_token_file: %s, key_file: %s}
+auth: {bootstrap_token_file: %s, key_file: %s, public_url: "https://gateway.example"}
 upstreams: {allow_private: true, commands: {%s: %s}}
 sessions: {max_per_principal: 100000}
 storage: {cache: 16MiB, memtable: 4MiB, ballast: 16MiB}
@@ -159,6 +160,15 @@ shutdown: {drain: 2s}
 		}
 	}
 	return nil
+}
+
+// ServerCertificate returns a certificate for a server at host that the nodes trust.
+func (l *Cluster) ServerCertificate(host string) (tls.Certificate, error) {
+	pair, err := l.ca.Issue("upstream", []string{host}, 0)
+	if err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(pair.Cert, pair.Key)
 }
 
 // Nodes are all of them.

@@ -69,6 +69,7 @@ func (n *Node) StartTo(failpoints string) error {
 		args = append(args, "--set", key+"="+value)
 	}
 	env := []string{"HOME=" + n.dir, "TMPDIR=" + n.dir, "PATH=" + os.Getenv("PATH"), clock.Env + "=" + n.clock.Name()}
+	env = append(env, "SSL_CERT_FILE="+filepath.Join(n.cluster.c.Dir, "ca.crt")) // see ServerCertificate
 	if failpoints != "" {
 		env = append(env, failpoint.Variable+"="+failpoints)
 	}

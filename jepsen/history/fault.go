@@ -2,6 +2,9 @@ package history
 
 import "time"
 
+// RollingRestart is the name of the fault that stops and starts each node gracefully.
+const RollingRestart = "rolling-restart"
+
 // A Fault is something that the nemesis did.
 type Fault struct {
 	Name   string `json:"name"`

@@ -45,6 +45,11 @@ const (
 
 	Listen = "listen" // news: Steps is what the stream of the session Key brought, through Hops connections
 
+	Login     = "login"      // logins: the user Key connects an account
+	WhoAmI    = "whoami"     // logins: a call by the user Key; Result is the user whose token the server received
+	LoginLost = "login-lost" // logins: a linearizable read shows that the user Key has to log in again
+	Refreshed = "refreshed"  // by the provider: it received the refresh token Value of the user Key
+
 	Point   = "point"   // recovery: a node says that at Index its digest is Value
 	Backup  = "backup"  // recovery: a backup was taken at Index
 	Restore = "restore" // recovery: the state of Index was made anew from the archive, with digest Value

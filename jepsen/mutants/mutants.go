@@ -70,6 +70,11 @@ func All() []Mutant {
 			Workloads: []string{"once"}, Faults: []string{"kill-leader"}, Claim: "once",
 		},
 		{
+			Name: "refresh-without-lock", About: "a node sends a refresh token although another node has begun the refresh",
+			file: "server/internal/connection/refresh.go", old: "k == fault.NotFound {\n\t\treturn false, nil\n", new: "k == fault.NotFound {\n\t\terr = nil\n",
+			Workloads: []string{"logins"}, Faults: []string{"rolling-restart"}, Claim: "refresh-once",
+		},
+		{
 			Name: "anybodys-session", About: "a session serves whoever names it",
 			file: "server/session/live.go", old: "\tif l.Record.Principal != principal || !open(&l.Record) {\n", new: "\tif !open(&l.Record) {\n",
 			Workloads: []string{"sessions"}, Faults: []string{"kill-follower"}, Claim: "session-own",

@@ -3,10 +3,9 @@ package nemesis
 import (
 	"fmt"
 
+	"github.com/mcpraft/mcpraft/jepsen/history"
 	"github.com/mcpraft/mcpraft/jepsen/workload"
 )
-
-const rollingRestart = "rolling-restart"
 
 // All is every fault that there is.
 func All() []Fault {
@@ -21,7 +20,7 @@ func All() []Fault {
 		{"power-loss-all", "every node loses its power at once, and what was not synced", needCache, (*Nemesis).powerLossAll},
 		{"moment", "a node ends at a named moment, such as between a write of the log and its acknowledgement", needPoints, (*Nemesis).endAtMoment},
 		{"pause", "SIGSTOP of one or two nodes for 0.1 to 30 s", 0, (*Nemesis).pause},
-		{rollingRestart, "SIGTERM and start of each node in turn", 0, (*Nemesis).roll},
+		{history.RollingRestart, "SIGTERM and start of each node in turn", 0, (*Nemesis).roll},
 		{"transfer", "leadership handed over every second or two", 0, (*Nemesis).transfer},
 
 		{"isolate-leader", "the leader cut from all nodes, not from clients", 0, (*Nemesis).isolateLeader},

@@ -161,7 +161,7 @@ func (n *Nemesis) Run(ctx context.Context, faults []Fault, pairs bool) {
 
 // alone reports whether f cannot be one of two at a time: a rolling restart waits
 // until the cluster is whole after each node.
-func alone(f Fault) bool { return f.Name == rollingRestart }
+func alone(f Fault) bool { return f.Name == history.RollingRestart }
 
 // Do does the faults of a batch, one shortly after the other, ends them in any
 // order, waits until the cluster is whole, and writes down what happened. It reports whether

@@ -56,6 +56,7 @@ var judges = map[string]string{
 	"session-kept": workload.Sessions, "session-ended": workload.Sessions, "session-own": workload.Sessions,
 	"token-kept": workload.Tokens, "token-revoked": workload.Tokens,
 	"child": workload.Children, "call-once": workload.Tools, "call-answer": workload.Tools, "stream": workload.Tools, "news": workload.News, "subscription": workload.News, "grant": workload.Guarded,
+	"refresh-once": workload.Logins, "login-kept": workload.Logins, "login-own": workload.Logins,
 	"recovery": workload.Recovery,
 }
 

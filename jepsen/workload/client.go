@@ -28,12 +28,13 @@ const (
 	Children = "children"
 	News     = "news"
 	Guarded  = "guarded"
+	Logins   = "logins"
 	Recovery = "recovery" // needs a cluster with an archive
 )
 
 // All are the workloads in the order in which clients are given to them.
 func All() []string {
-	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded}
+	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins}
 }
 
 // A Setup is what the clients of a run share.
@@ -80,6 +81,8 @@ func New(ctx context.Context, s *Setup, workload string, i int) (*Client, error)
 		c.server = newsAlias
 	case Guarded:
 		c.server = guardedAlias
+	case Logins:
+		c.server = loginsAlias
 	default:
 		c.server = alias
 	}
@@ -127,7 +130,7 @@ func newToken(ctx context.Context, l *cluster.Cluster, name string) (string, err
 // Run works until ctx ends; a request that is under way then is waited for.
 func (c *Client) Run(ctx context.Context) {
 	step := map[string]func(context.Context){
-		Registry: c.registry, Once: c.once, Claims: c.claims, Sessions: c.sessions(), Tokens: c.tokens(), Tools: c.inSession(c.tools), Children: c.inSession(c.call), Guarded: c.inSession(c.call), News: c.listen, Recovery: c.recovery,
+		Registry: c.registry, Once: c.once, Claims: c.claims, Sessions: c.sessions(), Tokens: c.tokens(), Tools: c.inSession(c.tools), Children: c.inSession(c.call), Guarded: c.inSession(c.call), News: c.listen, Logins: c.logins(), Recovery: c.recovery,
 	}[c.workload]
 	for ctx.Err() == nil {
 		step(ctx)

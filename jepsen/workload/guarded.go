@@ -55,13 +55,16 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (u *Upstream) RegisterGuarded(ctx context.Context, l *cluster.Cluster) error {
 	r := &adminapi.PutCredentialRequest{Name: guardedAlias}
 	r.Kind, r.TokenURL, r.ClientID, r.Secret = "oauth", u.url+"/token", "jepsen", rand.Text()
-	var err error
+	spec := adminapi.UpstreamSpec{Transport: "http", URL: u.url + "/" + guardedAlias, Credential: guardedAlias}
+	return errors.Join(putCredential(ctx, l, r), register(ctx, l, guardedAlias, spec))
+}
+
+// putCredential creates a credential through the first node that accepts it.
+func putCredential(ctx context.Context, l *cluster.Cluster, r *adminapi.PutCredentialRequest) (err error) {
 	for _, n := range l.Nodes() {
 		if _, _, err = n.Client().PutCredential(ctx, r); err == nil || fault.Of(err) == fault.Conflict {
-			err = nil
-			break
+			return nil
 		}
 	}
-	spec := adminapi.UpstreamSpec{Transport: "http", URL: u.url + "/" + guardedAlias, Credential: guardedAlias}
-	return errors.Join(err, register(ctx, l, guardedAlias, spec))
+	return err
 }

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/jepsen/cluster"
 	"github.com/mcpraft/mcpraft/jepsen/history"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -38,6 +39,10 @@ type Upstream struct {
 	spoilt atomic.Int64 // calls that a bad mood has met
 	wg     sync.WaitGroup
 	stop   context.CancelFunc
+
+	// These fields are set by RegisterLogins.
+	provider *oauthtest.Provider
+	secure   *http.Server
 }
 
 // NewUpstream serves on l until Close.
@@ -91,6 +96,9 @@ func (u *Upstream) Spoilt() int64 { return u.spoilt.Load() }
 func (u *Upstream) Close() error {
 	u.stop()
 	err := u.server.Close()
+	if u.secure != nil {
+		err = errors.Join(err, u.secure.Close())
+	}
 	u.wg.Wait()
 	return errors.Join(err, u.out.Close())
 }

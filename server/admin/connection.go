@@ -47,9 +47,13 @@ func (a *API) upstreamLogin(view *fsm.View, u *adminapi.Upstream) (*adminapi.Ups
 	return login, err
 }
 
-// userNamed resolves a user of a request. It returns nil if text is empty.
+// userNamed resolves a user of a request. It returns nil if text is empty. A token that is gone, or
+// that the caller is not allowed to see, stands for the user with its name.
 func (a *API) userNamed(ctx context.Context, text string) (*record.Principal, error) {
 	user, err := a.sessionUser(ctx, text)
+	if name, isToken := strings.CutPrefix(text, tokenPrefix); isToken && (fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Forbidden) {
+		return &record.Principal{Issuer: record.TokenIssuer, Subject: name}, nil
+	}
 	if err != nil || text == "" {
 		return nil, err
 	}
@@ -61,18 +65,18 @@ func (a *API) userNamed(ctx context.Context, text string) (*record.Principal, er
 	return &record.Principal{Issuer: issuer, Subject: subject}, nil
 }
 
-// connectionsAt lists the valid connections of t's credential: that of user, or else all after behind.
-func connectionsAt(view *fsm.View, t *connection.Target, user *record.Principal, behind *record.ConnectionKey) iter.Seq2[record.Connection, error] {
+// connectionsAt lists the valid connections of a credential: that of user, or else all after behind.
+func connectionsAt(view *fsm.View, of *record.Credential, user *record.Principal, behind *record.ConnectionKey) iter.Seq2[record.Connection, error] {
 	return func(yield func(record.Connection, error) bool) {
 		if user != nil {
-			c, err := view.Connection(0, record.ConnectionKey{Credential: t.Credential.Name, User: *user})
-			if behind == nil && fault.Of(err) != fault.NotFound && (err != nil || c.ValidFor(&t.Credential)) {
+			c, err := view.Connection(0, record.ConnectionKey{Credential: of.Name, User: *user})
+			if behind == nil && fault.Of(err) != fault.NotFound && (err != nil || c.ValidFor(of)) {
 				yield(c, err)
 			}
 			return
 		}
-		for c, err := range view.Connections(0, t.Credential.Name, behind) {
-			if (err != nil || c.ValidFor(&t.Credential)) && !yield(c, err) {
+		for c, err := range view.Connections(0, of.Name, behind) {
+			if (err != nil || c.ValidFor(of)) && !yield(c, err) {
 				return
 			}
 		}
@@ -107,7 +111,7 @@ func (a *API) connections(ctx context.Context, c *call, r *adminapi.ConnectionsR
 					behind = &record.ConnectionKey{Credential: u.Credential}
 					behind.User.Issuer, behind.User.Subject, _ = strings.Cut(afterUser, "#")
 				}
-				for stored, err := range connectionsAt(view, t, user, behind) {
+				for stored, err := range connectionsAt(view, &t.Credential, user, behind) {
 					if !yield(connectionOf(t, &stored), err) {
 						return
 					}
@@ -158,12 +162,18 @@ func (a *API) findConnections(ctx context.Context, alias string, user *record.Pr
 	if err != nil {
 		return nil, info, err
 	}
-	for c, err := range connectionsAt(view, t, user, nil) {
+	found, err = firstConnections(view, &t.Credential, user)
+	return found, info, err
+}
+
+// firstConnections returns the first page of connectionsAt.
+func firstConnections(view *fsm.View, of *record.Credential, user *record.Principal) (found []record.Connection, err error) {
+	for c, err := range connectionsAt(view, of, user, nil) {
 		if found = append(found, c); err != nil || len(found) == adminapi.MaxListLimit {
-			return found, info, err
+			return found, err
 		}
 	}
-	return found, info, nil
+	return found, nil
 }
 
 // removeConnections denies disconnecting the users of another team's upstream that has the same

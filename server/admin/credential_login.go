@@ -49,6 +49,40 @@ func (a *API) loginCredential(ctx context.Context, r *adminapi.PutCredentialRequ
 	return c, nil
 }
 
+// putLoginCredential stores the result of loginCredential. If that invalidates connections, the
+// request must allow it, and their tokens are revoked.
+func (a *API) putLoginCredential(ctx context.Context, c *call, r *adminapi.PutCredentialRequest, now *record.Credential) (adminapi.Receipt, adminapi.Info, error) {
+	old, connected, err := a.credentialInUse(ctx, r.Name)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
+	changed := now.ChangedDestination(&old)
+	disconnects := len(connected) > 0 && changed != "" && old.Revision == r.IfMatch
+	if disconnects && !r.Login.Disconnect {
+		return adminapi.Receipt{}, adminapi.Info{}, fault.New(fault.Conflict, "cannot change the %s of credential %s without disconnecting its accounts", changed, r.Name).
+			WithHint("to disconnect them, set login.disconnect").WithDetail(adminapi.DetailDisconnects, changed)
+	}
+	receipt, info, err := a.write(ctx, c, r.WriteOptions, r, &fsm.PutCredential{Credential: *now, IfRevision: r.IfMatch})
+	if err == nil && disconnects {
+		a.c.Connections.Revoke(ctx, &old, connected)
+	}
+	return receipt, info, err
+}
+
+// credentialInUse returns a credential, if it exists, and up to a page of its valid connections.
+func (a *API) credentialInUse(ctx context.Context, name string) (c record.Credential, connected []record.Connection, err error) {
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return c, nil, err
+	}
+	defer view.Close()
+	if c, err = optional(view.Credential(0, name)); err != nil || !c.HasConnections() {
+		return c, nil, err
+	}
+	connected, err = firstConnections(view, &c, nil)
+	return c, connected, err
+}
+
 func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialRequest) (none record.Credential, err error) {
 	l := r.Login
 	if err := record.ValidAlias(l.Upstream); err != nil {
@@ -109,6 +143,9 @@ func (a *API) checkAccounts(ctx context.Context, u *record.Upstream) error {
 		return err
 	}
 	defer view.Close()
+	forwarded := func(header string) bool {
+		return slices.ContainsFunc(u.ForwardHeaders, func(name string) bool { return strings.EqualFold(name, header) })
+	}
 	c, err := optional(view.Credential(0, u.Credential))
 	switch {
 	case err != nil:
@@ -117,6 +154,8 @@ func (a *API) checkAccounts(ctx context.Context, u *record.Upstream) error {
 		return fault.New(fault.Invalid, "invalid credential: a stdio server takes only personal API keys").WithHint("use --personal-key")
 	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.Header), func(name string) bool { return strings.EqualFold(name, u.IdentityHeader) }):
 		return fault.New(fault.Invalid, "invalid identity_header: credential %s is sent in the header %s", c.Name, u.IdentityHeader).WithHint("use another header, such as X-Mcpraft-Identity")
+	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.Header), forwarded):
+		return fault.New(fault.Invalid, "invalid forward_headers: credential %s is sent in one of these headers", c.Name).WithHint("do not forward %s", c.Header)
 	case !c.HasConnections():
 		return nil
 	}

@@ -21,6 +21,10 @@ const (
 	ConnectionNeedsLogin = "needs login"
 )
 
+// DetailDisconnects is the detail of an error that names the setting whose change would disconnect
+// accounts.
+const DetailDisconnects = "disconnects"
+
 // A LoginSpec holds the settings of a credential of kind login or key. When a login credential is
 // saved, the cluster discovers the settings that the request leaves empty.
 type LoginSpec struct {
@@ -35,6 +39,10 @@ type LoginSpec struct {
 	Registration string   `cbor:"6,keyasint,omitempty" json:"registration,omitempty"` // preregistered, cimd or dynamic
 	AuthMethod   string   `cbor:"7,keyasint,omitempty" json:"auth_method,omitempty"`  // client_secret_basic, client_secret_post or none
 	Params       []string `cbor:"8,keyasint,omitempty" json:"params,omitempty"`       // more parameters of the authorization request, as NAME=VALUE
+
+	// Disconnect allows a change that invalidates existing connections. Without it, such a request
+	// fails with a conflict that has the detail DetailDisconnects.
+	Disconnect bool `cbor:"15,keyasint,omitempty" json:"disconnect,omitempty"`
 
 	// These fields are ignored in a request.
 	AuthorizeURL   string     `cbor:"9,keyasint,omitempty" json:"authorize_url,omitempty"`
@@ -54,7 +62,7 @@ type UpstreamLogin struct {
 
 // A Connection is one account at an upstream. Its tokens cannot be read.
 type Connection struct {
-	Upstream   string     `cbor:"10,keyasint,omitempty" json:"upstream,omitempty"` // omitted in audit events
+	Upstream   string     `cbor:"10,keyasint,omitempty" json:"upstream,omitempty"`
 	Credential string     `cbor:"11,keyasint" json:"credential"`
 	User       *Principal `cbor:"12,keyasint,omitempty" json:"user,omitempty"` // nil for a shared account
 	State      string     `cbor:"13,keyasint,omitempty" json:"state,omitempty"`
@@ -66,10 +74,10 @@ type Connection struct {
 	Expires    Time       `cbor:"19,keyasint,omitempty" json:"expires,omitzero"` // of the access token
 }
 
-// ConnectionOf converts a record. It leaves Upstream, State and Catalog empty.
+// ConnectionOf converts a record. It leaves State and Catalog empty.
 func ConnectionOf(c *record.Connection) Connection {
 	return Connection{
-		Credential: c.Key.Credential, User: optionalUser(c.Key.User), Reason: c.Refresh.Reason, Scopes: c.Scopes,
+		Upstream: c.Upstream, Credential: c.Key.Credential, User: optionalUser(c.Key.User), Reason: c.Refresh.Reason, Scopes: c.Scopes,
 		Created: TimeAt(c.Created), Used: TimeAt(c.Used), Expires: TimeAt(c.Tokens.Expires),
 	}
 }

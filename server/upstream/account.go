@@ -47,8 +47,9 @@ type Account interface {
 	Header(ctx context.Context, alias string) (name, value string, err error)
 	// Refused records that the upstream rejected value, and reports whether to retry.
 	Refused(value string) bool
-	// Unauthorized returns the error for a request that is not retried after HTTP 401.
-	Unauthorized(alias string) *fault.Error
+	// Unauthorized returns the error for a request that is not retried after HTTP 401. catalog is
+	// set for a request of the catalog.
+	Unauthorized(alias string, catalog bool) *fault.Error
 	// LacksScopes returns the error for a missing scope, or nil if a login would not help.
 	LacksScopes(alias string, scopes []string) *fault.Error
 }

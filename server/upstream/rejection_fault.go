@@ -73,7 +73,7 @@ func (up *upstream) loginFault(r *rejection) *fault.Error {
 	case r.challenge.Error == "insufficient_scope":
 		return up.account.LacksScopes(up.rec.Alias, r.challenge.Scopes)
 	case r.status == http.StatusUnauthorized:
-		return up.account.Unauthorized(up.rec.Alias)
+		return up.account.Unauthorized(up.rec.Alias, up.user == record.Catalogue)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 	case up.rec.ClientCredential != "":
 		return f(fault.Unreachable, "upstream %q does not accept the client certificate %q (HTTP %d)", alias, up.rec.ClientCredential, r.status).
 			WithHint("%s, or add the token that it requires with --header", up.clientCertificateHint())
-	case up.rec.IdentifiesCallers():
+	case up.rec.IdentityHeader != "":
 		return f(fault.Unreachable, "upstream %q does not accept the caller's identity (HTTP %d)", alias, r.status).
 			WithHint("check the server's rules; the gateway lists tools as %s#%s", record.Catalogue.Issuer, record.Catalogue.Subject)
 	case r.challenge.Metadata != "":

@@ -129,7 +129,24 @@ func TestLoginsAtHydra(t *testing.T) {
 		res, err := http.Get(issuer + "/.well-known/openid-configuration")
 		return err == nil && res.Body.Close() == nil && res.StatusCode == http.StatusOK
 	})
-	refreshUnderFaults(t, watch, issuer, introspect("http://"+addrs[1]+"/admin/oauth2/introspect"), 50, signInTime(t))
+	// Hydra's in-memory database fails concurrent requests, sometimes after it has spent their token.
+	var database sync.Mutex
+	watch.proxy.Transport = serialTransport{&database}
+	verify := introspect("http://" + addrs[1] + "/admin/oauth2/introspect")
+	refreshUnderFaults(t, watch, issuer, func(token string) (user, scope string) {
+		database.Lock()
+		defer database.Unlock()
+		return verify(token)
+	}, 50, signInTime(t))
+}
+
+// A serialTransport sends one request at a time.
+type serialTransport struct{ *sync.Mutex }
+
+func (s serialTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	s.Lock()
+	defer s.Unlock()
+	return direct.RoundTrip(r)
 }
 
 // hydraPages is the login form and the consent step that Hydra leaves to its operator.
@@ -372,7 +389,7 @@ func TestLoginsSurviveTroubleDuringARefresh(t *testing.T) {
 	alice.settles(t, "crm", "needs a new login")
 	alice.connect("crm") // registers a new client
 	alice.wants(t, "crm", "")
-	c.says(0, "upstreams set crm --login personal --unset login --wait 0", "must connect again")
+	c.says(0, "upstreams set crm --login personal --unset login --wait 0 --yes", "all accounts were disconnected")
 	if n := p.Counts().Registrations; n != 3 {
 		t.Errorf("%d clients were registered, want 3", n)
 	}

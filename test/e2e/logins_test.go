@@ -193,6 +193,8 @@ func TestLoginsAreOfferedToCallers(t *testing.T) {
 	early.cli().says(4, "upstreams login crm --catalog", "only an administrator")
 	c.userWith("admin", c.token).loginOverSSH("crm", "--catalog")
 	c.Listed(1)
+	c.says(0, "upstreams test crm", "whoami")
+	c.says(0, "connections rm --user token/deleted", "removed 0 connections")
 	_, modern := p.protect(t, oauthtest.Streamable(true))
 	c.addWithLogin("new", modern)
 	c.Listed(2)
@@ -368,16 +370,26 @@ func TestLoginsBelongToTheirUser(t *testing.T) {
 	c.says(2, "upstreams set crm --url "+elsewhere+" --login personal --pool-size 99999999")
 	ann.wants(t, "crm", "")
 	c.says(0, "backup run")
-	c.says(0, "upstreams set crm --url "+elsewhere+" --login personal", "must connect again")
+	for _, flags := range []string{"--url " + elsewhere + " --login personal", "--login shared", "--scope more", "--unset login", "--header X-Key:1"} {
+		c.says(2, "upstreams set crm "+flags, "disconnect all of its accounts", "--yes")
+	}
+	c.says(2, "upstreams set crm --login shared --yes --pool-size 99999999")
+	ann.wants(t, "crm", "")
+	revoked := p.Counts().Revocations
+	c.says(0, "upstreams set crm --url "+elsewhere+" --login personal --yes", "all accounts were disconnected")
+	if n := p.Counts().Revocations - revoked; n != 2 {
+		t.Errorf("%d logins were revoked, want those of Ann and the administrator", n)
+	}
+	c.says(5, "upstreams test crm", "upstreams login crm")
 	ann.settles(t, "crm", link)
 	if n := moved.Tokens.Load(); n > 0 {
 		t.Errorf("the new origin got %d tokens", n)
 	}
 	ann.connect("crm")
 	ann.wants(t, "crm", "")
-	c.says(0, "connections rm --user corp#ann", "removed 1 connection; providers revoked the tokens of 1")
+	c.says(0, "connections rm --user corp#ann", "removed 1 connection (1 also revoked at the provider)")
 	ann.settles(t, "crm", "is not connected")
-	c.says(0, "audit ls --limit 1000", "connections.connect", "connections.remove", "corp#ann")
+	c.says(0, "audit ls --limit 1000 --on upstream/crm", "connections.connect", "connections.remove", "corp#ann")
 
 	bundle := filepath.Join(t.TempDir(), "bundle.tar.gz")
 	c.must("debug", bundle)

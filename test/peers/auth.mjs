@@ -38,7 +38,7 @@ if (result.includes("needs more permissions")) {
   call();
 } else if (process.env.MCP_CONFORMANCE_SCENARIO?.endsWith("migration")) {
   // The provider is pinned, so only an administrator can follow the server to another provider.
-  ok = mcpraft(["upstreams", "set", alias, "--unset", "login", "--login", "shared", "--wait", "0"]).ok && login();
+  ok = mcpraft(["upstreams", "set", alias, "--unset", "login", "--login", "shared", "--wait", "0", "--yes"]).ok && login();
   call();
 }
 mcpraft(["upstreams", "rm", alias]);

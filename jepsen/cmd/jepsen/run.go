@@ -154,6 +154,9 @@ func (r *run) register(ctx context.Context) error {
 	if slices.Contains(r.workloads, workload.Guarded) {
 		err = errors.Join(err, r.upstream.RegisterGuarded(ctx, r.cluster))
 	}
+	if slices.Contains(r.workloads, workload.Logins) {
+		err = errors.Join(err, r.upstream.RegisterLogins(ctx, r.cluster))
+	}
 	return err
 }
 

@@ -261,7 +261,7 @@ func (a *Account) Refused(value string) bool {
 		return false
 	case s.value != value:
 		return true
-	case !s.rec.Tokens.Refreshable, s.rec.Refresh.Node == "" && time.Since(s.rec.Refresh.Forced.Time()) < forcedPause:
+	case !s.rec.Tokens.Refreshable, s.rec.Refresh.Node == "" && s.rec.Refresh.Failures == 0 && time.Since(s.rec.Refresh.Forced.Time()) < forcedPause:
 		return false
 	}
 	a.entry.rejected.Store(s.rec.Version)
@@ -270,12 +270,13 @@ func (a *Account) Refused(value string) bool {
 
 // Unauthorized returns the error for a request that the upstream rejected with HTTP 401, if no other
 // token is available. The connection is not changed, because the fault may be the upstream's.
-func (a *Account) Unauthorized(alias string) *fault.Error {
+// catalog is set if the request lists the upstream for all users.
+func (a *Account) Unauthorized(alias string, catalog bool) *fault.Error {
 	s, err := a.current(alias)
 	if err != nil {
 		return fault.As(err)
 	}
-	return a.m.accountError(alias, s, false, "was rejected by the server (HTTP 401)")
+	return a.m.accountError(alias, s, catalog, "was rejected by the server (HTTP 401)")
 }
 
 // LacksScopes records that the upstream asked for scopes, so that the next login requests them. It

@@ -105,6 +105,9 @@ func (m *Manager) obtainClient(ctx context.Context, s Setup, server *oauth.Serve
 		}
 		return given, nil
 	case record.RegistrationDocument:
+		if !server.MetadataDocument {
+			return given, fault.New(fault.Unsupported, "issuer %s does not accept client ID metadata documents", l.Issuer).WithHint("use --registration dynamic, or pass a client with --client-id")
+		}
 		return oauth.Client{ID: m.Link(s.Alias) + "/client.json", AuthMethod: oauth.AuthNone}, nil
 	case record.RegistrationDynamic:
 	default:

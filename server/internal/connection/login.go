@@ -48,6 +48,9 @@ func (t *Target) Key() record.ConnectionKey {
 func TargetOf(view *fsm.View, alias string, user record.Principal) (*Target, error) {
 	u, err := view.Upstream(0, alias)
 	if err != nil {
+		if _, missing := view.Virtual(0, alias); missing == nil {
+			err = fault.New(fault.Unsupported, "%s is a virtual server, which has no accounts", alias).WithHint("connect your account to the upstreams that provide its tools")
+		}
 		return nil, err
 	}
 	c, err := view.Credential(0, u.Credential)
@@ -98,6 +101,10 @@ func (m *Manager) Begin(ctx context.Context, t *Target, port uint16) (address st
 	if pinned := t.Credential.Login.RedirectURL; !strings.HasSuffix(pinned, "/connections/"+t.Upstream.Alias+"/callback") {
 		return "", nil, fault.New(fault.Unsupported, "upstream %s shares its accounts with the upstream that has the redirect URI %s", t.Upstream.Alias, pinned).
 			WithHint("log in at that upstream")
+	}
+	if pinned := t.Credential.Login.RedirectURL; !oauth.SameRedirect(pinned, m.CallbackURL(t.Upstream.Alias)) {
+		return "", nil, fault.New(fault.Precondition, "upstream %s has the redirect URI %s, but the gateway's public URL is now %s", t.Upstream.Alias, pinned, m.c.PublicURL).
+			WithHint("an administrator can run: mcpraft upstreams set %s --login %s", t.Upstream.Alias, modeOf(&t.Credential))
 	}
 	if err := m.changes.take(t.User); err != nil {
 		return "", nil, err
@@ -178,7 +185,7 @@ func (m *Manager) Finish(ctx context.Context, t *Target, a *Attempt, response ur
 	if err != nil {
 		return err
 	}
-	return propose(ctx, &fsm.PutConnection{Catalog: a.Catalog, Connection: record.Connection{Key: t.Key(), Generation: a.Generation, Tokens: tokens, Scopes: a.Scopes}})
+	return propose(ctx, &fsm.PutConnection{Catalog: a.Catalog, Connection: record.Connection{Key: t.Key(), Generation: a.Generation, Tokens: tokens, Scopes: a.Scopes, Upstream: a.Alias}})
 }
 
 func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string) (record.Tokens, error) {
@@ -205,7 +212,9 @@ func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string
 		return m.tokensOf(t.Key(), token, asked)
 	}
 	e := fault.New(fault.Unreachable, "cannot connect to %s: %s", a.Alias, reasonOf(err)).WithHint("start the login again")
-	if oauth.ClientRejected(err) {
+	if token.Access != "" {
+		e.Hint = "the gateway cannot use this provider's tokens; an administrator can set up API keys instead, with --personal-key"
+	} else if oauth.ClientRejected(err) {
 		e.Hint = "the provider does not accept the gateway's client; an administrator can correct it: " + clientHint(a.Alias, c)
 	}
 	return record.Tokens{}, e
@@ -246,7 +255,7 @@ func (m *Manager) SaveKey(ctx context.Context, t *Target, key string, propose Pr
 	if err != nil {
 		return err
 	}
-	return propose(ctx, &fsm.PutConnection{Catalog: t.Catalog, Connection: record.Connection{Key: t.Key(), Generation: t.Credential.Login.Generation, Tokens: tokens}})
+	return propose(ctx, &fsm.PutConnection{Catalog: t.Catalog, Connection: record.Connection{Key: t.Key(), Generation: t.Credential.Login.Generation, Tokens: tokens, Upstream: t.Upstream.Alias}})
 }
 
 // A changeLimiter counts each user's logins in fixed one-minute windows.

@@ -3,6 +3,7 @@ package connection
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -34,26 +35,37 @@ func (m *Manager) Remove(ctx context.Context, list []record.Connection, propose 
 		}
 		r.Removed += len(batch)
 	}
+	r.Revoked = m.revokeAll(ctx, list[:r.Removed], m.credential)
+	return r, err
+}
+
+// Revoke asks the provider to revoke the tokens of connections that a change to their credential
+// has invalidated. old is the credential before that change.
+func (m *Manager) Revoke(ctx context.Context, old *record.Credential, list []record.Connection) {
+	m.revokeAll(ctx, list, func(string) (*record.Credential, error) { return old, nil })
+}
+
+// revokeAll revokes as many tokens as it can within revokeTimeout, and returns their number.
+func (m *Manager) revokeAll(ctx context.Context, list []record.Connection, credential func(name string) (*record.Credential, error)) int {
 	ctx, cancel := context.WithTimeout(ctx, revokeTimeout)
 	defer cancel()
 	var all errgroup.Group
 	all.SetLimit(maxRevocations)
-	revoked := make(chan struct{}, r.Removed)
-	for i := 0; i < r.Removed && ctx.Err() == nil; i++ {
+	var revoked atomic.Int64
+	for i := 0; i < len(list) && ctx.Err() == nil; i++ {
 		all.Go(func() error {
-			c, err := m.credential(list[i].Key.Credential)
+			c, err := credential(list[i].Key.Credential)
 			if err != nil || !list[i].ValidFor(c) { // the endpoint may now be another provider's
 				return nil //nolint:nilerr // revocation is optional
 			}
 			if s, err := m.open(&list[i]); err == nil && m.revoke(ctx, c, s) {
-				revoked <- struct{}{}
+				revoked.Add(1)
 			}
 			return nil
 		})
 	}
 	_ = all.Wait() // no goroutine fails
-	r.Revoked = len(revoked)
-	return r, err
+	return int(revoked.Load())
 }
 
 func removalOf(list []record.Connection) *fsm.RemoveConnections {

@@ -171,6 +171,33 @@ func (w *world) wantRefreshes(refreshes, reuses int) {
 	}
 }
 
+func TestARejectedTokenIsRefreshedAgainAfterAnOutage(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.login("ann")
+		account, err := w.nodes[0].Account(&w.upstream, principal("ann"), false)
+		w.check(err)
+		_, rejected, err := account.Header(t.Context(), "crm")
+		w.check(err)
+		w.provider.Intercept(func(out http.ResponseWriter, _ *http.Request, _ http.HandlerFunc) {
+			out.WriteHeader(http.StatusBadGateway)
+		})
+		for range 2 {
+			if !account.Refused(rejected) {
+				t.Fatal("the user would be asked to log in because of an outage")
+			}
+			if _, _, err := account.Header(t.Context(), "crm"); fault.Of(err) != fault.Unavailable {
+				t.Fatalf("during the outage: %v", err)
+			}
+		}
+		w.provider.Intercept(nil)
+		time.Sleep(2 * time.Second)
+		account.Refused(rejected)
+		if _, value, err := account.Header(t.Context(), "crm"); err != nil || value == rejected {
+			t.Errorf("after the outage, the token is the same: %v", err)
+		}
+	})
+}
+
 func TestOneRequestRefreshesATokenForAllNodes(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.login("ann")

@@ -72,6 +72,7 @@ type visit struct {
 
 	session session
 	caller  exchange.Caller // zero until signedIn succeeds
+	retry   string          // the upstream whose page an error links to, or ""
 }
 
 // Serve serves a request. path is its path without the prefix of the public URL, and q has its ID and
@@ -162,15 +163,16 @@ func (v *visit) target(alias string) (t *connection.Target, err error) {
 		return err
 	})
 	if t == nil {
-		err = cmp.Or(err, errNoServer(alias))
+		return nil, cmp.Or(err, errNoServer(alias))
 	}
-	return t, err
+	v.retry = alias
+	return t, nil
 }
 
 // errNoServer is also returned for a server that exists, so that the page reveals nothing.
 func errNoServer(alias string) error {
-	return fault.New(fault.NotFound, "there is no server %s that you can connect an account to", alias).
-		WithHint("check that you are signed in as the user of your MCP client, or ask an administrator for access")
+	return fault.New(fault.NotFound, "you cannot connect an account to %s", alias).
+		WithHint("the server does not exist, does not use personal accounts, or is not available to you. Check that you are signed in as the user of your MCP client")
 }
 
 func (v *visit) propose(action string) connection.Proposer {
@@ -235,8 +237,8 @@ func (v *visit) callback(alias string) error {
 	case fault.Of(err) == fault.Unavailable || unknown != nil:
 		return cmp.Or(unknown, err)
 	case err != nil || !ok:
-		return fault.New(fault.Invalid, "this login was not started in this browser, has expired, or has already finished").
-			WithHint("start again at %s", v.c.Connections.Link(alias))
+		v.retry = alias
+		return fault.New(fault.Invalid, "this login was not started in this browser, has expired, or has already finished")
 	}
 	t, err := v.target(alias)
 	if err == nil {

@@ -113,6 +113,8 @@ func serverOf(t *connection.Target, c *record.Connection) server {
 		s.NeedsLogin, s.Detail = true, "The authorization expired or was revoked"
 	case len(c.WantedScopes) > 0:
 		s.NeedsLogin, s.Detail = true, "The server needs more permissions: "+strings.Join(c.WantedScopes, ", ")
+	case c.Used == c.Created && days < 2:
+		s.Connected, s.Detail = true, "Added on "+c.Created.Time().UTC().Format("January 2, 2006")
 	case days < 2: // the record is updated once a day
 		s.Connected, s.Detail = true, "Used recently"
 	default:
@@ -137,7 +139,7 @@ func (v *visit) render(status int, p page) error {
 }
 
 func (v *visit) fail(err error) {
-	if err := v.renderError(page{Title: "Something went wrong"}, err); err != nil {
+	if err := v.renderError(page{Title: "Something went wrong", Server: v.retry}, err); err != nil {
 		http.Error(v.w, "internal error", http.StatusInternalServerError)
 	}
 }

@@ -107,7 +107,7 @@ func (v *visit) signInAt(issuer, next string) error {
 func (v *visit) startSession(credentials, next string) error {
 	err := v.authenticate(credentials)
 	if fault.Of(err) == fault.Unauthenticated && strings.HasPrefix(fault.As(err).Hint, "send Authorization") {
-		err = fault.New(fault.Unauthenticated, "%s", fault.As(err).Message).WithHint("enter the API token that your MCP client uses")
+		err = fault.New(fault.Unauthenticated, "%s", strings.ReplaceAll(fault.As(err).Message, "bearer token", "API token")).WithHint("enter the API token that your MCP client uses")
 	}
 	if err == nil {
 		err = v.cookies.Set(v.w, v.r, sessionPurpose, sessionCookie, session{credentials, rand.Text()}, sessionAge)

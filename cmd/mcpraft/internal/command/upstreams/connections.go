@@ -3,6 +3,7 @@ package upstreams
 import (
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
@@ -111,7 +112,7 @@ you administer. A user can connect again; to prevent that, use mcpraft auth bloc
 					return err
 				}
 				return a.Show(total, func(p *cli.Page) {
-					p.Line("removed %s; providers revoked the tokens of %d", cli.Plural(int(total.Removed), "connection"), total.Revoked)
+					p.Line("removed %s%s", cli.Plural(int(total.Removed), "connection"), cli.TextIf(total.Revoked > 0, fmt.Sprintf(" (%d also revoked at the provider)", total.Revoked)))
 				})
 			})
 		},

@@ -23,6 +23,7 @@ type accountFlags struct {
 	mode       string // of --login
 	key        string // header or variable of --personal-key
 	secretFile string
+	yes        bool // disconnect accounts without asking
 
 	// The remaining fields replace what the cluster discovers.
 	clientID, secret, authMethod, registration, issuer, resource string
@@ -44,6 +45,7 @@ func (l *accountFlags) add(cmd *cobra.Command) {
 	f.StringVar(&l.resource, "resource", "", "login: resource indicator `URL` of the tokens (default: from the server's metadata)")
 	f.StringArrayVar(&l.scopes, "scope", nil, "login: `SCOPE` to request (default: the scopes that the server names); repeatable")
 	f.StringArrayVar(&l.params, "auth-param", nil, "login: additional `NAME=VALUE` parameter of the authorization request; repeatable")
+	f.BoolVar(&l.yes, "yes", false, "do not ask for confirmation of a change that disconnects users' accounts")
 	for name, values := range map[string][]string{
 		"login":              {adminapi.LoginPersonal, adminapi.LoginShared},
 		"registration":       {record.RegistrationManual, record.RegistrationDocument, record.RegistrationDynamic},
@@ -82,9 +84,11 @@ func managedAccountNames(alias string) []string { return []string{"login-" + ali
 // saveAccounts stores the credential for the accounts of spec, and sets spec.Credential.
 //
 // It updates the current credential if the tokens still go to the same origins, so that users stay
-// connected. Otherwise it creates a credential, and the accounts last until the upstream is saved.
+// connected. Otherwise it creates a credential. No account is disconnected before the upstream is
+// saved, so an invalid flag disconnects nobody.
 func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spec *adminapi.UpstreamSpec, inUse string) (created bool, err error) {
 	to := &record.Upstream{Transport: spec.Transport, Command: spec.Command, URL: spec.URL, FallbackURLs: spec.FallbackURLs, HostHeader: spec.HostHeader}
+	s.deferred = nil
 	var old adminapi.Credential
 	if slices.Contains(managedAccountNames(s.alias), spec.Credential) {
 		if old, _, err = c.Credential(ctx, &adminapi.CredentialRequest{Name: spec.Credential}); err != nil {
@@ -105,24 +109,63 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 			return false, err
 		}
 	}
-	if _, _, err := c.PutCredential(ctx, r); err != nil {
+	if _, _, err = c.PutCredential(ctx, r); fault.Of(err) == fault.Conflict && fault.As(err).Details[adminapi.DetailDisconnects] != "" {
+		err = s.confirmDisconnect("change the " + fault.As(err).Details[adminapi.DetailDisconnects])
+		r.Login.Disconnect, s.deferred = true, r
+	}
+	if err != nil {
 		return false, err
 	}
 	spec.Credential, spec.SecretRef = r.Name, ""
 	if spec.Transport == record.TransportStdio && spec.SessionMode == "" {
 		spec.SessionMode = "per_principal"
 	}
-	if now, _, err := c.Credential(ctx, &adminapi.CredentialRequest{Name: r.Name}); err == nil && now.Login != nil { // needs another permission
-		s.pinned = loginFields(now)
-		s.disconnected = slices.Contains(managedAccountNames(s.alias), inUse) && now.Login.Generation != old.Login.Generation
-	}
 	return created, nil
+}
+
+// finishAccounts runs after the upstream is saved. It makes the change that saveAccounts has deferred,
+// and reads the pinned settings.
+func (s *upstreamSave) finishAccounts(ctx context.Context, c *adminapi.Client, credential string) error {
+	if s.deferred != nil {
+		if _, _, err := c.PutCredential(ctx, s.deferred); err != nil {
+			return fault.New(fault.Conflict, "upstream %s was saved, but its login settings were not: %s", s.alias, fault.As(err).Message).WithHint("run the command again")
+		}
+	}
+	if now, _, err := c.Credential(ctx, &adminapi.CredentialRequest{Name: credential}); err == nil { // needs another permission
+		s.pinned = loginFields(now)
+	}
+	return nil
+}
+
+// checkAccountsKept asks for confirmation if spec no longer uses the credential that old's accounts
+// are connected to.
+func (s *upstreamSave) checkAccountsKept(ctx context.Context, c *adminapi.Client, old adminapi.Upstream, spec *adminapi.UpstreamSpec) error {
+	if spec.Credential == old.Credential || !slices.Contains(managedAccountNames(s.alias), old.Credential) {
+		return nil
+	}
+	page, _, err := c.Connections(ctx, &adminapi.ConnectionsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Upstream: s.alias, Limit: 1})
+	if err == nil && len(page.Items) == 0 {
+		return nil
+	}
+	return s.confirmDisconnect("replace the login settings")
+}
+
+// confirmDisconnect asks once whether a change may disconnect all accounts.
+func (s *upstreamSave) confirmDisconnect(change string) error {
+	if err := s.app.Confirm(change+" of "+s.alias+" and disconnect all of its accounts", s.alias, s.confirmed); err != nil {
+		return fault.New(fault.Invalid, "%s", fault.As(err).Message).WithHint("add --yes to confirm; to see the accounts, run: mcpraft connections ls %s", s.alias)
+	}
+	s.confirmed, s.disconnected = true, true
+	return nil
 }
 
 // credential returns the credential to store. Settings that are not given remain as in old.
 func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old *adminapi.Credential) (c adminapi.NewCredential, err error) {
 	was := old.Login
 	stdio := spec.Transport == record.TransportStdio
+	if l.key == keyInEnv && !stdio {
+		return c, fault.New(fault.Invalid, "--personal-key %s applies only to stdio servers", keyInEnv).WithHint("pass the header that the server expects, such as --personal-key X-Api-Key")
+	}
 	if l.key != "" {
 		c.Kind, c.Login = record.CredentialKey, &adminapi.LoginSpec{Personal: true, Origins: was.Origins}
 		cli.SetIf(&c.Header, l.key, !stdio)
@@ -132,7 +175,10 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 	case stdio:
 		return c, fault.New(fault.Invalid, "a stdio server cannot use --login").WithHint("to give each user's process an API key, use --personal-key")
 	case l.mode == "" && old.Kind != record.CredentialLogin:
-		return c, fault.New(fault.Invalid, "the flags of a login require --login").WithHint("add --login personal or --login shared")
+		return c, fault.New(fault.Invalid, "upstream %s has no OAuth login to change", alias).WithHint("add --login personal or --login shared")
+	}
+	if l.secret != "" && l.clientID == "" && was.Registration != record.RegistrationManual {
+		return c, fault.New(fault.Invalid, "--client-secret-file requires --client-id").WithHint("omit both flags to let the gateway register a client")
 	}
 	c.Kind, c.Secret, c.Scopes = record.CredentialLogin, l.secret, orList(l.scopes, old.Scopes)
 	c.Login = &adminapi.LoginSpec{
@@ -228,7 +274,9 @@ func (s *upstreamSave) finishSetup(ctx context.Context, c *adminapi.Client, revi
 		login := loginFlags{catalog: u.Login.Mode != adminapi.LoginShared, wait: more.wait}
 		if u.Login.Mode != adminapi.LoginKey || cli.IsTerminal(a.Stdin) { // a script has no key to enter
 			if _, err := login.run(ctx, a, c, s.alias); err == nil {
-				said = listWithAccount(ctx, c, s.alias)
+				if said, err = listWithAccount(ctx, c, s.alias); err != nil {
+					said = fault.As(err).Message
+				}
 			} else {
 				a.Note("%s", fault.As(err).Message)
 			}
@@ -255,6 +303,6 @@ func (s *upstreamSave) notePinned() {
 		s.app.Note("  %-18s %s", field[0], field[1])
 	}
 	if s.disconnected {
-		s.app.Note("the accounts that were connected to %s no longer apply; their users must connect again", s.alias)
+		s.app.Note("all accounts were disconnected from %s", s.alias)
 	}
 }

@@ -72,7 +72,7 @@ is called.`,
 	f.BoolVar(&given.lists, "lists", false, "cache the server's lists for clients of /servers/NAME/mcp")
 	cli.DurationVar(f, &given.ttl, "ttl", 0, "cache results for this `DURATION`, at most 24h")
 	f.Uint32Var(&given.rule.MaxSize, "max-size", 0, "maximum `NUMBER` of results per node for this rule; 0: limited only by the cache size")
-	f.BoolVar(&given.rule.Public, "public", false, "share cached results among all authorized callers")
+	f.BoolVar(&given.rule.Public, "public", false, "share cached results among all authorized callers, unless the server sees each user's account or identity")
 	f.BoolVar(&given.rule.IgnoreEvents, "ignore-events", false, "do not invalidate results when the server reports a change")
 	f.BoolVar(&given.rule.IgnoreWrites, "ignore-writes", false, "do not invalidate results when a tool that writes is called")
 	f.StringVar(&given.write, "write", "back", "`WHEN` to write a result to disk and Redis: through (before responding) or back (after responding)")

@@ -34,8 +34,8 @@ account belongs to the user of the CLI's token, so use the same user as in your 
 For a shared login, an administrator connects the account that all users get.
 
 An OAuth login opens a browser, with the command in $BROWSER if it is set. Over SSH, open the
-printed URL on your own machine. The browser ends at an address on 127.0.0.1 that does not
-load; paste that address into the terminal.
+printed URL on your own machine. The browser is then redirected to a page on 127.0.0.1 that
+does not load; paste that page's URL into the terminal.
 
 For an API key, the command prompts for the key, or reads it from --key-file or standard input.`,
 		Example: `  mcpraft upstreams login notion
@@ -51,8 +51,12 @@ For an API key, the command prompts for the key, or reads it from --key-file or 
 				}
 				learnIssuerNames(ctx, a, c)
 				err = a.Show(connected, func(p *cli.Page) { p.Line("connected %s to %s", accountName(p, connected), args[0]) })
-				if connected.Catalog {
-					a.Note("%s", cli.EscapeLines(listWithAccount(ctx, c, args[0])))
+				if err != nil || !connected.Catalog {
+					return err
+				}
+				said, err := listWithAccount(ctx, c, args[0])
+				if err == nil {
+					a.Note("%s", cli.EscapeLines(said))
 				}
 				return err
 			})
@@ -115,7 +119,7 @@ func (l *loginFlags) run(ctx context.Context, a *cli.App, c *adminapi.Client, al
 func (l *loginFlags) showLoginURL(a *cli.App, alias, address string) {
 	a.Note("to log in to %s, open this URL:", alias)
 	a.Note("  %s", address)
-	a.Note("if the browser is on another machine, paste the address at which it ends here")
+	a.Note("if the browser runs on another machine, its last page will not load; paste that page's URL here")
 	overSSH := a.Getenv("SSH_CONNECTION") != "" && a.Getenv("BROWSER") == ""
 	if !l.noBrowser && !overSSH {
 		_ = a.OpenBrowser(address) // the user has the URL
@@ -124,15 +128,16 @@ func (l *loginFlags) showLoginURL(a *cli.App, alias, address string) {
 
 // listWithAccount lists an upstream whose listing account has just been connected, and describes
 // the result.
-func listWithAccount(ctx context.Context, c *adminapi.Client, alias string) string {
+func listWithAccount(ctx context.Context, c *adminapi.Client, alias string) (string, error) {
 	listed, _, err := c.RefreshUpstream(ctx, &adminapi.RefreshUpstreamRequest{Alias: alias})
 	switch {
 	case err != nil:
-		return fmt.Sprintf("the cluster lists %s with this account; for the result, run: mcpraft upstreams show %[1]s", alias)
+		return fmt.Sprintf("the cluster lists %s with this account; for the result, run: mcpraft upstreams show %[1]s", alias), nil //nolint:nilerr // needs another permission
 	case listed.Error != "" && !listed.Partly():
-		return fmt.Sprintf("cannot list %s with this account: %s", alias, listed.Error)
+		return "", fault.New(fault.Unreachable, "the account is stored, but %s cannot be listed with it: %s", alias, listed.Error).
+			WithHint("check the account, and connect it again")
 	}
-	return fmt.Sprintf("%s responded: %s", alias, itemCounts(&listed))
+	return fmt.Sprintf("%s responded: %s", alias, itemCounts(&listed)), nil
 }
 
 func newUpstreamsLogoutCommand(a *cli.App) *cobra.Command {

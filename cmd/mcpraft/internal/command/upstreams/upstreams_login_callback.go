@@ -91,7 +91,7 @@ func (c *callback) await(ctx context.Context, a *cli.App, finish func(response s
 				return
 			}
 			if line != "" {
-				a.Note("that address does not finish this login; paste the whole address that starts with http://127.0.0.1:%d/callback?", c.port())
+				a.Note("that URL does not belong to this login; paste the whole URL that starts with http://127.0.0.1:%d/callback?", c.port())
 			}
 		}
 	})

@@ -46,6 +46,9 @@ minute, or longer while a stdio server is being installed.`,
 					g.Limit, start = mcpconn.ProbeTimeout, tryAtTerminal
 				}
 				awaitStart(ctx, a, g.Admin, args[0], start)
+				if err := checkConnected(ctx, g.Admin, args[0]); err != nil {
+					return err
+				}
 				var probe upstreamProbe
 				err := g.Within(ctx, args[0], func(ctx context.Context) (err error) {
 					probe, err = probeUpstream(ctx, g, args[0])
@@ -72,6 +75,31 @@ minute, or longer while a stdio server is being installed.`,
 			})
 		},
 	}
+}
+
+// checkConnected returns an error if the caller lacks the account that an upstream needs. The
+// gateway would then respond from its catalog, and the test would prove nothing.
+func checkConnected(ctx context.Context, c *adminapi.Client, alias string) error {
+	u, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
+	if err != nil || u.Login == nil {
+		return nil //nolint:nilerr // the test reports it
+	}
+	connected := u.Login.Connected
+	if u.Login.Mode != adminapi.LoginShared {
+		me, _, err := c.WhoAmI(ctx, new(adminapi.WhoAmIRequest))
+		if err != nil {
+			return err
+		}
+		page, _, err := c.Connections(ctx, &adminapi.ConnectionsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, Upstream: alias, User: me.Subject})
+		if err != nil {
+			return err
+		}
+		connected = len(page.Items) > 0 && page.Items[0].State != adminapi.ConnectionNeedsLogin
+	}
+	if connected {
+		return nil
+	}
+	return fault.New(fault.Precondition, "cannot test %s: it needs a connected account", alias).WithHint("run: mcpraft upstreams login %s", alias)
 }
 
 // catalogWait is how long to wait for a responsive upstream to appear in the catalog.

@@ -32,8 +32,9 @@ concurrent changes by other users. The flags are the same as for add.
 --unset resets a field to its default. It takes a flag name, or a single environment
 variable or metadata key.
 
-The flags of a login change only the settings that they name. Connected accounts remain,
-unless the provider, the client ID, the resource or the server's origin changes.
+--login and its related flags change only the settings that they name. A new provider,
+OAuth client, resource, origin or kind of account disconnects all accounts, so the command
+asks for confirmation first.
 
 With a local mcpraft dev cluster, a program after "--" replaces the program of a stdio
 server, and --env sets its individual environment variables. --read, --write and
@@ -104,7 +105,7 @@ server, and --env sets its individual environment variables. --read, --write and
 // changesAny reports whether any flag that modifies the upstream was given.
 func changesAny(cmd *cobra.Command) (changes bool) {
 	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
-		changes = changes || f.Changed && f.Name != "wait" && f.Name != "if-revision"
+		changes = changes || f.Changed && f.Name != "wait" && f.Name != "yes" && f.Name != "if-revision"
 	})
 	return changes
 }
