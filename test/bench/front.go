@@ -550,17 +550,7 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 		c.nodes = append(c.nodes, c.procs[i].Process.Pid)
 	}
 	for _, addr := range admins {
-		if err := waitFor(ctx, 60*time.Second, func() error {
-			answer, err := http.Get("http://" + addr + "/readyz")
-			if err != nil {
-				return err
-			}
-			defer answer.Body.Close()
-			if answer.StatusCode != http.StatusOK {
-				return fmt.Errorf("readyz: %s", answer.Status)
-			}
-			return nil
-		}); err != nil {
+		if err := waitReady(ctx, addr); err != nil {
 			return nil, err
 		}
 	}
@@ -571,6 +561,21 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 	}
 	err = command("--addr", strings.Join(admins, ","), "--token", benchAdmin, "upstreams", "add", "native", upstream+"/mcp")
 	return &way{c, "/servers/native/mcp", "echo"}, err
+}
+
+// waitReady waits until the node with the admin address addr is ready.
+func waitReady(ctx context.Context, addr string) error {
+	return waitFor(ctx, 60*time.Second, func() error {
+		answer, err := http.Get("http://" + addr + "/readyz")
+		if err != nil {
+			return err
+		}
+		defer answer.Body.Close()
+		if answer.StatusCode != http.StatusOK {
+			return fmt.Errorf("readyz: %s", answer.Status)
+		}
+		return nil
+	})
 }
 
 // administrator is a client of the admin API of the nodes that startFront has started.

@@ -24,7 +24,7 @@ import (
 // A frontLoad is one run against an MCP endpoint; it travels to the process of
 // the load as flags.
 type frontLoad struct {
-	op       string // call, call-other, call-found, list, initialize
+	op       string // call, call-native, call-other, call-found, list, initialize
 	addrs    string // host:port of the listeners, separated by commas
 	path     string
 	tool     string
@@ -143,7 +143,7 @@ func (l frontLoad) caller(addr string, i int) (*frontCaller, error) {
 	return c, nil
 }
 
-// principals is how many there are in all; each caller is some of them.
+// principals is the minimum number of users; each caller acts as one or more of them.
 const principals = 256
 
 // tokens are the headers by which caller i says who it is.
@@ -156,7 +156,7 @@ func (l frontLoad) tokens(i int) []string {
 		return []string{"Authorization: Bearer " + l.token + "\r\n"}
 	}
 	var list []string
-	for p := i % principals; p < principals; p += l.conns {
+	for p := i; p < max(principals, l.conns); p += l.conns {
 		list = append(list, "Authorization: Bearer "+signed(key, fmt.Sprintf("user-%d", p))+"\r\n")
 	}
 	return list
@@ -171,6 +171,9 @@ func (c *frontCaller) step(op string) error {
 	if op == "list" {
 		c.want = fmt.Sprintf("tool-%d", listed-1)
 		return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/list"}`, c.n), true)
+	}
+	if op == "call-native" { // a tool result with an error counts as a failure
+		c.want = nativeText
 	}
 	if op == "call-other" {
 		return c.post(fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":%q,"arguments":{"text":"hello %[1]d"}}}`, c.n, c.tool), true)

@@ -69,7 +69,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say what to measure: core, front, pipes, cache, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
+		return errors.New("say what to measure: core, front, pipes, cache, logins, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
 	}
 	name, args := args[0], args[1:]
 	switch name { // the processes of a benchmark are this binary again
@@ -114,9 +114,9 @@ func run(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability, "atrest": atrest, "cache": caches}
+	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability, "atrest": atrest, "cache": caches, "logins": logins}
 	found := false
-	for _, b := range slices.Concat(core, front, pipes, durability, atrest, caches, alone) {
+	for _, b := range slices.Concat(core, front, pipes, durability, atrest, caches, logins, alone) {
 		if name == b.name || slices.ContainsFunc(groups[name], b.is) {
 			found = true
 			if err := b.run(ctx, o); err != nil {

@@ -21,7 +21,8 @@ import (
 
 const (
 	initializeResult = `{"protocolVersion":"2025-11-25","capabilities":{"tools":{}},"serverInfo":{"name":"native","version":"1"}}`
-	callResult       = `{"content":[{"type":"text","text":"0123456789012345678901234567890123456789012345678901234567890123"}]}`
+	callResult       = `{"content":[{"type":"text","text":"` + nativeText + `"}]}`
+	nativeText       = "0123456789012345678901234567890123456789012345678901234567890123"
 )
 
 // listResult is a list of n tools, as large as those of real servers: 300 bytes each.

@@ -35,6 +35,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/test/clients"
+	"github.com/mcpraft/mcpraft/test/internal/fakemodel"
 )
 
 const (
@@ -60,10 +61,10 @@ func run(ctx context.Context, args []string) error {
 	cut := flags.String("cut", "", "`TOOL` whose first answer is cut")
 	token := flags.String("token", "", "bearer `TOKEN` for a client that cannot be given one")
 	comment := flags.String("comment", "", "what stands at the top of the transcript")
-	var m model
+	var m fakemodel.Model
 	flags.Func("call", "`TOOL {ARGUMENTS}` that the model of the client asks for; may be given again", func(s string) error {
 		tool, args, _ := strings.Cut(s, " ")
-		m.calls = append(m.calls, call{tool: tool, args: cmp.Or(args, "{}")})
+		m.Calls = append(m.Calls, fakemodel.Call{Tool: tool, Args: cmp.Or(args, "{}")})
 		return nil
 	})
 	if err := flags.Parse(args); err != nil {

@@ -1,4 +1,6 @@
-package main
+// Package fakemodel replaces the language model of an MCP client in tests. Serve a [Model] over HTTP,
+// and configure the client to use it.
+package fakemodel
 
 import (
 	"bytes"
@@ -10,23 +12,33 @@ import (
 	"strings"
 )
 
-// A model stands in for the language model of a client: it asks for the calls one by
-// one, then says that it is done. It speaks as much of the APIs of Anthropic, OpenAI
-// (responses and chat completions) and Google as clients need for that.
-type model struct {
-	calls []call
+// A Model requests its calls in order, and then ends the conversation. It implements as much of the
+// APIs of Anthropic, OpenAI (responses and chat completions) and Google as clients need for that.
+type Model struct {
+	Calls []Call
+
+	// Observe, if set, receives the body of each request.
+	Observe func(body []byte)
 }
 
-// A call is a tool, as the gateway names it, and its arguments as JSON.
+// A Call names a tool as the gateway does, and has its arguments as JSON.
+type Call struct{ Tool, Args string }
+
+// A call is a Call as the client must receive it.
 type call struct{ id, space, tool, args string }
+
+const maxBody = 16 << 20
 
 const farewell = "Done."
 
-func (m *model) ServeHTTP(w http.ResponseWriter, q *http.Request) {
-	body, err := io.ReadAll(io.LimitReader(q.Body, 16*maxBody))
+func (m *Model) ServeHTTP(w http.ResponseWriter, q *http.Request) {
+	body, err := io.ReadAll(io.LimitReader(q.Body, maxBody))
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusBadRequest)
 		return
+	}
+	if m.Observe != nil {
+		m.Observe(body)
 	}
 	for _, d := range dialects {
 		if strings.Contains(q.URL.Path, d.path) {
@@ -46,15 +58,14 @@ func (m *model) ServeHTTP(w http.ResponseWriter, q *http.Request) {
 
 // next is the first call whose result the conversation does not have, by the name
 // under which the client offers the tool; nil if there is none, or no such tool.
-func (m *model) next(body []byte, result string) *call {
+func (m *Model) next(body []byte, result string) *call {
 	done := bytes.Count(body, []byte(result))
-	if done >= len(m.calls) {
+	if done >= len(m.Calls) {
 		return nil
 	}
 	var request struct{ Tools any }
 	_ = json.Unmarshal(body, &request)
-	c := m.calls[done]
-	c.id = fmt.Sprint("call_", done+1)
+	c := call{id: fmt.Sprint("call_", done+1), tool: m.Calls[done].Tool, args: m.Calls[done].Args}
 	if !c.find("", request.Tools) {
 		return nil
 	}
