@@ -47,8 +47,10 @@ var skippedAuthScenarios = map[string]string{
 	"auth/wif-jwt-bearer":                   "an extension: the gateway has no workload identity",
 }
 
-// TestConformanceAsAnOAuthClient runs the auth/ client scenarios with the gateway as the client.
+// TestConformanceAsAnOAuthClient runs the auth/ client scenarios with the gateway as the client. It
+// takes more than a minute, so only make sign-in runs it.
 func TestConformanceAsAnOAuthClient(t *testing.T) {
+	signInFile(t)
 	t.Parallel()
 	c := newLoginCluster(t).start()
 	suite := peerFile(t, "node_modules", "conformance-0.2", "dist", "index.js")
