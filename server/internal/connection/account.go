@@ -261,11 +261,20 @@ func (a *Account) Refused(value string) bool {
 		return false
 	case s.value != value:
 		return true
-	case !s.rec.Tokens.Refreshable, s.rec.Refresh.Node == "" && s.rec.Refresh.Failures == 0 && time.Since(s.rec.Refresh.Forced.Time()) < forcedPause:
+	case !s.rec.Tokens.Refreshable, s.justForced():
 		return false
 	}
 	a.entry.rejected.Store(s.rec.Version)
 	return true
+}
+
+// justForced reports whether a rejection has recently caused a refresh, so that another one would not
+// help. That does not hold near the end of a token's life: some providers round the expiry down, or
+// revoke the token as soon as another node refreshes it.
+func (s *snapshot) justForced() bool {
+	r := &s.rec.Refresh
+	from, _ := s.refreshWindow()
+	return r.Node == "" && r.Failures == 0 && time.Since(r.Forced.Time()) < forcedPause && (from.IsZero() || time.Now().Before(from))
 }
 
 // Unauthorized returns the error for a request that the upstream rejected with HTTP 401, if no other

@@ -198,6 +198,26 @@ func TestARejectedTokenIsRefreshedAgainAfterAnOutage(t *testing.T) {
 	})
 }
 
+func TestOnlyAFreshTokenIsNotRefreshedAfterARejection(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		w.provider.SetLifetime(5 * time.Second)
+		w.login("ann")
+		account, err := w.nodes[0].Account(&w.upstream, principal("ann"), false)
+		w.check(err)
+		_, first, err := account.Header(t.Context(), "crm")
+		w.check(err)
+		account.Refused(first)
+		_, second, err := account.Header(t.Context(), "crm")
+		w.check(err)
+		if account.Refused(second) {
+			t.Error("a server that rejects every token causes a refresh for each call")
+		}
+		if time.Sleep(4100 * time.Millisecond); !account.Refused(second) {
+			t.Error("a token that expires a little early makes the user log in")
+		}
+	})
+}
+
 func TestOneRequestRefreshesATokenForAllNodes(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.login("ann")
