@@ -42,7 +42,11 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 			return nil, err
 		}
 		watched, v := newIdleWatchdog(ctx, max(c.idleTimeout, resumeIdleTimeout))
-		b, err := c.openStream(watched, header)
+		var b *body
+		err := c.up.withCurrentCredential(watched, c.caller, header, func(header http.Header) (err error) {
+			b, err = c.openStream(watched, header)
+			return err
+		})
 		if err == nil {
 			b.watchdog = v
 			v.start()
@@ -107,7 +111,7 @@ func (up *upstream) resumeCall(ctx context.Context, c *Caller, lastEventID strin
 		return nil, err
 	}
 	out := &call{
-		up: up, path: p, method: "the rest of a call", id: request, sink: sink, timeout: up.timeout,
+		up: up, path: p, caller: c, method: "the rest of a call", id: request, sink: sink, timeout: up.timeout,
 		site: st.site, url: st.site.url, header: headers.post, getHeader: headers.get, lastEventID: lastEventID, retry: minRetry,
 	}
 	reply, err := out.withTimeout(ctx, func(ctx context.Context) (*mcp.Message, error) {

@@ -2,6 +2,9 @@ package upstream
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"net/http"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -84,4 +87,25 @@ func (up *upstream) invalidateCredential(cred *credential) bool {
 		return up.account.Refused(cred.value)
 	}
 	return up.ups.config.Credentials != nil && up.ups.config.Credentials.Refused(up.rec.Credential, cred.header, cred.value)
+}
+
+// withCurrentCredential calls send with header and the current credential for c, which may be nil.
+// It retries if the credential is rejected and another is available. It is for messages that follow a
+// request, whose credential may have expired in the meantime.
+func (up *upstream) withCurrentCredential(ctx context.Context, c *Caller, header http.Header, send func(http.Header) error) error {
+	if !up.overHTTP() {
+		return send(header)
+	}
+	for try := 1; ; try++ {
+		cred, err := up.credentialFor(ctx, c)
+		if err != nil {
+			return err
+		}
+		header = maps.Clone(header)
+		maps.Copy(header, up.identityHeaders(cred))
+		err = send(header)
+		if r, ok := errors.AsType[*rejection](err); !ok || r.status != http.StatusUnauthorized || try == maxAttempts || !up.invalidateCredential(cred) {
+			return err
+		}
+	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
@@ -76,7 +77,10 @@ func TestRefusedCredentialIsReplacedAndTheRequestSentAgain(t *testing.T) {
 		if f.modern {
 			opening = "server/discover"
 		}
-		for _, what := range []string{opening, "tools/call"} {
+		for _, what := range []string{opening, "tools/call", "notifications/initialized"} {
+			if f.modern && what == "notifications/initialized" {
+				continue
+			}
 			shown := &twoKeys{}
 			f.script(what, func(h *fakeRequest) {
 				if h.in.Header.Get("X-Key") != "key-2" {
@@ -97,6 +101,28 @@ func TestRefusedCredentialIsReplacedAndTheRequestSentAgain(t *testing.T) {
 			f.script(what, nil)
 		}
 	}
+}
+
+// A token can expire while the user answers an elicitation.
+func TestAResponseToTheUpstreamIsSentWithTheCurrentCredential(t *testing.T) {
+	call, answers := askScript([]string{elicitation(1)}, 1)
+	f, accepting := legacy(), legacy()
+	f.script("tools/call", call)
+	answers(accepting)
+	f.script("answer", func(h *fakeRequest) {
+		if h.in.Header.Get("X-Key") != "key-2" {
+			h.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		accepting.on["answer"](h)
+	})
+	inBubble(t, f, func(b *fixture) {
+		b.change(func(r *record.Upstream) { r.Credential = "c" })
+		b.ok(user("a"), &sink{ask: func(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
+			return mcp.Answer(m.ID(), []byte(`{"action":"accept"}`)), nil
+		}})
+		b.wantSeen("answer", 2)
+	}, func(c *upstream.Config) { c.Credentials = new(twoKeys) })
 }
 
 func TestWhatAServerRepeatsOfItsCredentialIsNotShown(t *testing.T) {

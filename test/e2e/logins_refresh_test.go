@@ -199,7 +199,7 @@ func (l *loginLoad) run(ctx context.Context, t *testing.T, u *user) {
 		case strings.Contains(got, `"text":"`+u.name+`"`):
 			l.served[u.name]++
 		case strings.Contains(got, "/connections/crm"):
-			l.lost[u.name] = true
+			l.lost[u.name], l.example = true, got
 		case strings.Contains(got, `"text":"user`), strings.HasPrefix(got, "401"):
 			t.Errorf("%s got %s", u.name, got)
 		case ctx.Err() == nil:
