@@ -31,6 +31,7 @@ const (
 	ChangedLog                        // Key is empty; the change event log was updated
 	ChangedErasure                    // Key is the hash of the subject (record.ErasureOf)
 	ChangedConnection                 // Key is the result of record.ConnectionKey.Encode
+	ChangedUser                       // Key is the result of UserKey; the user's groups or sign-ins changed
 )
 
 // A Change reports that a record was written or removed. A View opened after the Change is
@@ -52,6 +53,7 @@ var followed = [256]Noun{
 
 	tableCredential:  ChangedCredential,
 	tableConnection:  ChangedConnection,
+	tableUser:        ChangedUser,
 	tableVirtual:     ChangedVirtual,
 	tableHiddenTools: ChangedHidden,
 	tableAccess:      ChangedAccess,

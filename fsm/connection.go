@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"iter"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -21,6 +22,9 @@ var connections = table[record.Connection]{
 	key: func(scope record.Scope, c *record.Connection) []byte { return connectionKey(scope, c.Key) },
 	redact: func(c *record.Connection) string {
 		*c = record.Connection{Key: c.Key, Scopes: c.Scopes, Created: c.Created, Upstream: c.Upstream}
+		if c.Key.Credential == record.IssuerCredential {
+			return onCluster
+		}
 		return "upstream/" + c.Upstream
 	},
 }
@@ -56,16 +60,23 @@ func (v *View) Connections(scope record.Scope, credential string, behind *record
 type PutConnection struct {
 	Connection record.Connection `cbor:"1,keyasint"`
 	Catalog    bool              `cbor:"2,keyasint,omitempty"` // list the credential's upstreams with this connection
+	Profile    *record.Profile   `cbor:"3,keyasint,omitempty"` // required for record.IssuerCredential
 }
 
 func (*PutConnection) kind() kind { return kindPutConnection }
 
-func (c *PutConnection) validate() error { return c.Connection.Validate() }
+func (c *PutConnection) validate() error {
+	if (c.Profile != nil) != (c.Connection.Key.Credential == record.IssuerCredential) {
+		return fault.New(fault.Invalid, "invalid connection: only a connection to the identity provider has a profile, and requires it")
+	}
+	return cmp.Or(c.Connection.Validate(), c.Profile.Validate())
+}
 
 func (c *PutConnection) apply(t *tx) Outcome {
 	given := &c.Connection
 	of, _ := t.credential(given.Key.Credential)
-	if of == nil || !given.ValidFor(of) || of.Login.Personal == (given.Key.User == record.Principal{}) {
+	fits := of != nil && of.Kind != record.CredentialExchange && given.ValidFor(of) && of.Login.Personal != (given.Key.User == record.Principal{})
+	if !fits && c.Profile == nil {
 		return reject(fault.Precondition, "credential %s has changed since the login began; log in again", quote(given.Key.Credential))
 	}
 	old := t.connection(given.Key)
@@ -75,10 +86,14 @@ func (c *PutConnection) apply(t *tx) Outcome {
 		}
 		t.addCount(tableConnectionCount.key(t.scope), 1)
 	}
-	connections.put(t, old, &record.Connection{
+	stored := &record.Connection{
 		Key: given.Key, Generation: given.Generation, Tokens: given.Tokens, Scopes: given.Scopes, Upstream: given.Upstream,
 		Login: t.revision, Version: t.revision, Created: t.now, Used: t.now,
-	})
+	}
+	t.applyProfile(stored, c.Profile)
+	if connections.put(t, old, stored); of == nil {
+		return accept()
+	}
 	now := *of
 	now.Login.ClientRejected = 0
 	if c.Catalog {
@@ -117,6 +132,7 @@ type ConnectionAt struct {
 }
 
 // RemoveConnections removes connections. It skips those that are gone or have a newer login.
+// Removing a user's connection to the identity provider ends the user's sign-ins.
 type RemoveConnections struct {
 	Connections []ConnectionAt `cbor:"1,keyasint"`
 }
@@ -144,6 +160,9 @@ func (c *RemoveConnections) apply(t *tx) Outcome {
 		if old := t.connection(at.Key); old != nil && old.Login == at.Login {
 			connections.remove(t, old)
 			t.addCount(tableConnectionCount.key(t.scope), -1)
+			if at.Key.Credential == record.IssuerCredential {
+				t.removeUser(at.Key.User)
+			}
 		}
 	}
 	return accept()

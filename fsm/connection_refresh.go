@@ -108,6 +108,8 @@ type FinishRefresh struct {
 	Failure        string `cbor:"5,keyasint,omitempty"` // why there is no usable access token
 	NeedsLogin     bool   `cbor:"6,keyasint,omitempty"`
 	ClientRejected bool   `cbor:"7,keyasint,omitempty"`
+
+	Profile *record.Profile `cbor:"8,keyasint,omitempty"` // set if the identity provider has confirmed the user
 }
 
 func (*FinishRefresh) kind() kind { return kindFinishRefresh }
@@ -117,7 +119,7 @@ func (c *FinishRefresh) validate() error {
 		return fault.New(fault.Invalid, "invalid refresh result: must have tokens or a failure")
 	}
 	result := record.Connection{Key: c.Key, Tokens: record.Tokens{Sealed: orPlaceholder(c.Tokens.Sealed)}, Refresh: record.Refresh{Reason: c.Failure}}
-	return result.Validate()
+	return cmp.Or(result.Validate(), c.Profile.Validate())
 }
 
 func (c *FinishRefresh) apply(t *tx) Outcome {
@@ -136,6 +138,7 @@ func (c *FinishRefresh) apply(t *tx) Outcome {
 	if c.Failure != "" {
 		now.Refresh.At, now.Refresh.Failures, now.Refresh.Reason = t.now, old.Refresh.Failures+1, c.Failure
 	}
+	t.applyProfile(&now, c.Profile)
 	connections.put(t, old, &now)
 	if of, _ := t.credential(c.Key.Credential); of != nil && old.ValidFor(of) && (hasTokens || c.ClientRejected) {
 		updated := *of

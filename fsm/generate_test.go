@@ -179,9 +179,20 @@ func drawCommand(rt *rapid.T) Command {
 	case kindRemoveLabels:
 		return &RemoveLabels{Names: []string{key(), key()}}
 	case kindPutConnection:
+		if number("issuer", 1) == 0 {
+			return &PutConnection{Connection: record.Connection{Key: record.IssuerKey(drawPrincipal(rt)), Tokens: record.Tokens{Sealed: []byte(key())}}, Profile: &record.Profile{Groups: []string{key()}}}
+		}
 		return &PutConnection{Connection: record.Connection{Key: account(), Generation: revision(), Tokens: record.Tokens{Sealed: []byte(key())}}, Catalog: number("catalog", 1) == 0}
+	case kindPutSignIn:
+		return &PutSignIn{SignIn: record.SignIn{ID: testID(1 + number("id", 3)), User: drawPrincipal(rt), Client: key(), Current: record.Hash{1}, Timeline: record.Timeline{Number: uint32(number("timeline", 1))}}}
+	case kindAdvanceSignIn:
+		return &AdvanceSignIn{ID: testID(1 + number("id", 3)), From: record.Hash{byte(1 + number("from", 1))}, To: record.Hash{byte(2 + number("to", 1)), 1}}
+	case kindEndSignIns:
+		return &EndSignIns{IDs: []record.ID{testID(1 + number("id", 3))}}
+	case kindPurgeSignIns:
+		return &PurgeSignIns{IDs: []record.ID{testID(1 + number("id", 3))}}
 	case kindRemoveConnections:
-		return &RemoveConnections{Connections: []ConnectionAt{{account(), revision()}, {account(), revision()}}}
+		return &RemoveConnections{Connections: []ConnectionAt{{account(), revision()}, {record.IssuerKey(drawPrincipal(rt)), revision()}}}
 	case kindUpdateConnections:
 		return &UpdateConnections{Updates: []ConnectionUpdate{{Key: account(), Used: true, Resealed: []byte(key()), Version: revision()}}}
 	case kindBeginRefresh:

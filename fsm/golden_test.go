@@ -160,7 +160,14 @@ func goldenCommands() []Command {
 		&RemoveConnections{Connections: []ConnectionAt{{Key: account, Login: 8}}},
 		&UpdateConnections{Updates: []ConnectionUpdate{{Key: account, Used: true, WantedScopes: []string{"write"}, Resealed: []byte("resealed tokens"), Version: 9}}},
 		&BeginRefresh{Key: account, Version: 9, Node: "node-1", Process: testID(0x11), Forced: true},
-		&FinishRefresh{Key: account, Version: 9, Process: testID(0x11), Tokens: tokens, Failure: "invalid_client", NeedsLogin: true, ClientRejected: true},
+		&FinishRefresh{Key: account, Version: 9, Process: testID(0x11), Tokens: tokens, Failure: "invalid_client", NeedsLogin: true, ClientRejected: true, Profile: &record.Profile{Groups: []string{"sales"}}},
+		&PutSignIn{SignIn: record.SignIn{
+			ID: testID(0x51), User: p, Client: "dcr:0123", ClientName: "Editor", Endpoint: "/mcp", Scopes: []string{"write"}, Admin: true,
+			Timeline: record.Timeline{Number: 1, Salt: 0x5f3a90c1}, Current: record.Hash{1},
+		}},
+		&AdvanceSignIn{ID: testID(0x51), From: record.Hash{1}, To: record.Hash{2}, Salt: testID(0x52)},
+		&EndSignIns{IDs: []record.ID{testID(0x51)}},
+		&PurgeSignIns{IDs: []record.ID{testID(0x51)}},
 	}
 }
 
@@ -322,6 +329,8 @@ func TestGoldenState(t *testing.T) {
 			continue
 		case *PutConnection, *RemoveConnections, *UpdateConnections, *BeginRefresh, *FinishRefresh:
 			continue // they need a credential of another kind; see scripts/connections.txt
+		case *PutSignIn, *AdvanceSignIn, *EndSignIns, *PurgeSignIns:
+			continue // they need a signed-in user; see scripts/sign_ins.txt
 		case *PutLimit:
 			c.IfRevision = 0
 		case *PutFirewall:
@@ -393,7 +402,7 @@ func isTable(id tableID) bool {
 		tableCall, tableCallCount, tableToken, tableTokenCount, tableKeyRing,
 		tableProducer, tableIdempotency, tableIdempotencyByExpiry, tableIdempotencyCount, tableIdempotencyCountByUser,
 		tableWindow, tableProducerOfNode, tableArchive, tableLabel, tableLabelCount,
-		tableCredential, tableCredentialCount, tableConnection, tableConnectionCount, tableVirtual, tableVirtualCount, tableHiddenTools, tableAccess, tableRole, tableGrant, tableBlock, tableReview, tableSlice, tableSlicePage, tableStaging, tableLocal:
+		tableCredential, tableCredentialCount, tableConnection, tableConnectionCount, tableUser, tableSignIn, tableSignInCount, tableVirtual, tableVirtualCount, tableHiddenTools, tableAccess, tableRole, tableGrant, tableBlock, tableReview, tableSlice, tableSlicePage, tableStaging, tableLocal:
 		return true
 	}
 	return false

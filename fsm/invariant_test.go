@@ -56,6 +56,8 @@ func checkCounters(t testing.TB, m *Machine) {
 			want[string(tableCredentialCount.key(scope))]++
 		case tableConnection:
 			want[string(tableConnectionCount.key(scope))]++
+		case tableSignIn:
+			want[string(tableSignInCount.key(scope))]++
 		case tableVirtual:
 			want[string(tableVirtualCount.key(scope))]++
 		case tableLimit:
@@ -91,7 +93,7 @@ func checkCounters(t testing.TB, m *Machine) {
 			}
 			delete(rules, scope)
 		case tableSessionEntryCount, tableSessionCount, tableSessionCountByUser, tableIdempotencyCount, tableIdempotencyCountByUser, tableCallCount, tableTokenCount, tableLabelCount, tableCredentialCount, tableVirtualCount,
-			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount:
+			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount, tableSignInCount:
 			n, err := decodeCount(p.value)
 			if err != nil || n == 0 || n != want[string(p.key)] {
 				t.Errorf("counter %q is %d (%v), a recount gives %d", p.key, n, err, want[string(p.key)])

@@ -40,6 +40,7 @@ import (
 //	audit   changelog   changes [after=N]   heads   erasures   sinks
 //	fill [limits=N] [erasures=N] [losses=N] [tokens=N] [labels=N] [credentials=N] [virtuals=N] [hidden=N]
 //	connections [credential=N]   fill connections=N credential=N generation=G
+//	signins   user issuer=I subject=S   fill signins=N users=N
 //
 // fill makes records with names that no script uses.
 //
@@ -207,6 +208,17 @@ func (s *script) fill(d *datadriven.TestData) string {
 	for i := range accounts {
 		key := record.ConnectionKey{Credential: text(d, "credential"), User: record.Principal{Issuer: "zz", Subject: fmt.Sprint(i)}}
 		proposals = append(proposals, propose(&PutConnection{Connection: record.Connection{Key: key, Generation: generation, Tokens: record.Tokens{Sealed: []byte("f")}}}))
+	}
+	var signedIn, people uint64
+	scanArg(d, "signins", &signedIn)
+	scanArg(d, "users", &people)
+	for i := range signedIn {
+		user := record.Principal{Issuer: "zz", Subject: fmt.Sprint(i % people)}
+		if i < people {
+			proposals = append(proposals, propose(&PutConnection{Connection: record.Connection{Key: record.IssuerKey(user), Tokens: record.Tokens{Sealed: []byte("f")}}, Profile: new(record.Profile)}))
+		}
+		id := record.ID{0xff, byte(i >> 16), byte(i >> 8), byte(i)}
+		proposals = append(proposals, propose(&PutSignIn{SignIn: record.SignIn{ID: id, User: user, Client: "c", Current: record.Hash{1}}}))
 	}
 	for i := range virtuals {
 		proposals = append(proposals, propose(&PutVirtual{Virtual: record.Virtual{Name: fmt.Sprintf("zz-fill-%d", i)}}))
@@ -480,6 +492,10 @@ func (s *script) show(v *View, d *datadriven.TestData) string {
 		return lines(v.Credentials(sc, text(d, "after")), 10)
 	case "connections":
 		return lines(v.Connections(sc, text(d, "credential"), nil), 10)
+	case "signins":
+		return lines(v.SignIns(sc, record.ID{}), 10)
+	case "user":
+		return line(v.User(sc, record.Principal{Issuer: text(d, "issuer"), Subject: text(d, "subject")}))
 	case "virtual":
 		return line(v.Virtual(sc, text(d, "name")))
 	case "virtuals":

@@ -6,18 +6,20 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/internal/connectpage"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// buildAccounts creates the manager of users' accounts at upstreams. Providers are subject to the
-// same address and proxy rules as upstreams.
+// buildAccounts creates the manager of users' accounts at upstreams, and the authorization server.
+// Providers are subject to the same address and proxy rules as upstreams.
 func (s *Server) buildAccounts(self record.Principal) {
 	s.accounts = connection.New(connection.Config{
 		Replica:    s.node,
 		Keys:       s.auth.Keys(),
 		Alarms:     s.node,
+		Issuers:    s.auth,
 		Actor:      self,
 		Node:       s.c.Node.Node,
 		Process:    s.node.Status().Process,
@@ -28,6 +30,11 @@ func (s *Server) buildAccounts(self record.Principal) {
 	})
 	s.node.Watch(s.accounts.Changed)
 	s.node.Duty("connections", s.accounts.Maintain)
+	s.signIns = authserver.New(authserver.Config{
+		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
+		Documents: outbound.NewTransport(new(outbound.Guard)), Registerer: s.registry, Logger: s.log,
+	})
+	s.node.Duty("sign-ins", s.signIns.Purge)
 }
 
 // connectionPages returns the handler for /connections on the MCP port.
@@ -36,18 +43,24 @@ func (s *Server) connectionPages() func(http.ResponseWriter, *http.Request, stri
 	for _, i := range s.c.Auth.Issuers {
 		names[i.Issuer] = i.Name
 	}
-	return connectpage.New(connectpage.Config{
-		Replica: s.node, Auth: s.auth, Access: s.access, Connections: s.accounts, PublicURL: s.c.Auth.PublicURL, IssuerNames: names, Logger: s.log,
-	}).Serve
+	c := connectpage.Config{Replica: s.node, Auth: s.auth, Access: s.access, Connections: s.accounts, PublicURL: s.c.Auth.PublicURL, IssuerNames: names, Logger: s.log}
+	if s.c.Auth.SignIn.Enabled() {
+		c.SignIns = s.signIns
+	}
+	return connectpage.New(c).Serve
+}
+
+// oauthEndpoints returns the handler of the authorization server, or nil if it is disabled.
+func (s *Server) oauthEndpoints() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
+	if !s.c.Auth.SignIn.Enabled() {
+		return nil
+	}
+	return s.signIns.Serve
 }
 
 // upstreamAccounts adapts the manager to the interface of package upstream.
 type upstreamAccounts struct{ *connection.Manager }
 
 func (a upstreamAccounts) Account(u *record.Upstream, user record.Principal, delegated bool) (upstream.Account, error) {
-	account, err := a.Manager.Account(u, user, delegated)
-	if err != nil {
-		return nil, err
-	}
-	return account, nil
+	return a.Manager.Account(u, user, delegated)
 }

@@ -189,6 +189,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Challenge:           s.auth.Challenge,
 		Metadata:            s.auth.Metadata(),
 		Pages:               s.connectionPages(),
+		OAuth:               s.oauthEndpoints(),
 		Requests:            g.Requests,
 		StreamsPerPrincipal: g.StreamsPerPrincipal,
 		Refuses:             s.mcpRejection,

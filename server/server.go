@@ -35,6 +35,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/firewall"
 	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
@@ -70,6 +71,7 @@ type Server struct {
 	limits          *limit.Limits
 	credentials     *credential.Credentials
 	accounts        *connection.Manager // users' accounts at upstreams
+	signIns         *authserver.Server
 	sessionMetrics  *session.Metrics
 	sessions        *session.Sessions
 	commands        *commands
@@ -241,6 +243,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Settings:      s.c.Settings,
 		Console:       console.New(s.auth.Keys(), s.secure),
 		Logins:        s.auth,
+		SignInURL:     s.auth.SignInURL(),
 		MCP:           http.HandlerFunc(s.front.ServeKnown),
 		Issuers:       issuers,
 		Standing:      standing,

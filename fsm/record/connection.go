@@ -27,8 +27,10 @@ func (k ConnectionKey) Validate() error {
 }
 
 func (k ConnectionKey) validate(p *problems) {
-	p.name("credential", k.Credential, MaxName)
-	if k.User != (Principal{}) {
+	if k.Credential != IssuerCredential {
+		p.name("credential", k.Credential, MaxName)
+	}
+	if k.User != (Principal{}) || k.Credential == IssuerCredential {
 		p.principal("user", k.User)
 	}
 }
@@ -45,7 +47,8 @@ type Connection struct {
 	Login   uint64  `cbor:"5,keyasint,omitempty"` // revision at which the user logged in; refreshes do not change it
 	Version uint64  `cbor:"6,keyasint,omitempty"` // revision at which Tokens last got new contents
 	Created LogTime `cbor:"7,keyasint,omitempty"`
-	Used    LogTime `cbor:"8,keyasint,omitempty"` // updated about once a day
+	Used    LogTime `cbor:"8,keyasint,omitempty"`  // updated about once a day
+	Checked LogTime `cbor:"13,keyasint,omitempty"` // for IssuerCredential: when the identity provider last confirmed the user
 
 	WantedScopes []string `cbor:"9,keyasint,omitempty"`  // more scopes that the upstream has asked for
 	NeedsLogin   bool     `cbor:"10,keyasint,omitempty"` // the provider has rejected the refresh token
@@ -72,9 +75,10 @@ type Refresh struct {
 	Forced   LogTime `cbor:"6,keyasint,omitempty"` // when a rejection by the upstream last caused a refresh
 }
 
-// ValidFor reports whether c belongs to the current generation of a credential.
+// ValidFor reports whether c belongs to the current generation of a credential. A connection to the
+// identity provider has no credential, and is always valid.
 func (c *Connection) ValidFor(of *Credential) bool {
-	return of.HasConnections() && c.Generation == of.Login.Generation
+	return c.Key.Credential == IssuerCredential || of.HasConnections() && c.Generation == of.Login.Generation
 }
 
 // Validate reports every error in c.

@@ -14,6 +14,8 @@ const (
 
 	CredentialLogin = "login" // access tokens from users' OAuth logins; the secret is the client secret, if any
 	CredentialKey   = "key"   // an API key for each user; it has no secret
+
+	CredentialExchange = "exchange" // access tokens that the identity provider issues in exchange for each user's own token
 )
 
 // Limits on a Credential.
@@ -45,7 +47,7 @@ type Credential struct {
 	CertificateSubject string  `cbor:"14,keyasint,omitempty"` // certificate only; at most MaxCertificateSubject bytes
 	CertificateExpires LogTime `cbor:"15,keyasint,omitempty"` // certificate only
 
-	Login Login `cbor:"16,keyasint,omitzero"` // login and key only
+	Login Login `cbor:"16,keyasint,omitzero"` // login, key and exchange only
 }
 
 // Validate reports every error in c.
@@ -81,10 +83,10 @@ func (c *Credential) Validate() error {
 		p.httpURL("token_url", c.TokenURL)
 		p.text("client_id", c.ClientID, MaxClientID, true)
 		p.text("resource", c.Resource, MaxURL, false)
-	case CredentialLogin, CredentialKey:
+	case CredentialLogin, CredentialKey, CredentialExchange:
 		c.validateLogin(&p)
 	default:
-		p.add("kind", "%q is not one of header, oauth, certificate, login, key", c.Kind)
+		p.add("kind", "%q is not one of header, oauth, certificate, login, key, exchange", c.Kind)
 	}
 	if !c.HasConnections() && !c.Login.IsZero() {
 		p.add("kind", "%s cannot have login settings", c.Kind)

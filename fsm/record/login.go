@@ -54,9 +54,9 @@ func (l *Login) hasProvider() bool {
 	return l.Issuer+l.AuthorizeURL+l.RevokeURL+l.RegisterURL+l.RedirectURL+l.Registration+l.AuthMethod != "" || l.NamesIssuer
 }
 
-// HasConnections reports whether the tokens or API keys of c are in Connection records.
+// HasConnections reports whether c needs a Connection for each call.
 func (c *Credential) HasConnections() bool {
-	return c.Kind == CredentialLogin || c.Kind == CredentialKey
+	return c.Kind == CredentialLogin || c.Kind == CredentialKey || c.Kind == CredentialExchange
 }
 
 // ConnectionOf returns the key of the connection that serves user. ok is false for the catalog of a
@@ -67,6 +67,9 @@ func (c *Credential) ConnectionOf(user Principal) (key ConnectionKey, ok bool) {
 		return ConnectionKey{Credential: c.Name}, true
 	case user == Catalogue:
 		user = c.Login.Catalog
+	}
+	if c.Kind == CredentialExchange {
+		return IssuerKey(user), user != Principal{}
 	}
 	return ConnectionKey{Credential: c.Name, User: user}, user != Principal{}
 }
@@ -137,6 +140,20 @@ func (c *Credential) validateLogin(p *problems) {
 		}
 		return
 	}
+	p.text("resource", c.Resource, MaxURL, false)
+	p.atMost("login.params", len(l.Params), MaxLoginParams)
+	for _, param := range l.Params {
+		p.text("login.params", param, MaxURL, true)
+	}
+	if c.Kind == CredentialExchange {
+		if !l.Personal || l.hasProvider() || len(c.Secret) > 0 || c.TokenURL+c.ClientID != "" {
+			p.add("kind", "exchange must be personal, and uses the provider and client of the user's sign-in")
+		}
+		if l.Catalog != (Principal{}) {
+			p.principal("login.catalog_user", l.Catalog)
+		}
+		return
+	}
 	p.httpURL("token_url", c.TokenURL)
 	p.httpURL("login.issuer", l.Issuer)
 	p.httpURL("login.authorize_url", l.AuthorizeURL)
@@ -145,12 +162,7 @@ func (c *Credential) validateLogin(p *problems) {
 	p.text("login.register_url", l.RegisterURL, MaxURL, l.Registration == RegistrationDynamic)
 	p.text("login.auth_method", l.AuthMethod, MaxName, true)
 	p.text("client_id", c.ClientID, MaxLoginClient, true)
-	p.text("resource", c.Resource, MaxURL, false)
 	if !slices.Contains([]string{RegistrationManual, RegistrationDocument, RegistrationDynamic}, l.Registration) {
 		p.add("login.registration", "%q is not one of preregistered, cimd, dynamic", l.Registration)
-	}
-	p.atMost("login.params", len(l.Params), MaxLoginParams)
-	for _, param := range l.Params {
-		p.text("login.params", param, MaxURL, true)
 	}
 }

@@ -119,10 +119,15 @@ func samples() map[string]any {
 			},
 		},
 		"connection": &Connection{
-			Key: ConnectionKey{Credential: "login-crm", User: alice}, Generation: 5, Scopes: []string{"read"}, Upstream: "crm",
+			Key: ConnectionKey{Credential: "login-crm", User: alice}, Generation: 5, Scopes: []string{"read"}, Upstream: "crm", Checked: 2 << 40,
 			Tokens: Tokens{Sealed: []byte("sealed tokens"), Issued: 2 << 40, Expires: 3 << 40, Refreshable: true},
 			Login:  6, Version: 7, Created: 1 << 40, Used: 2 << 40, WantedScopes: []string{"write"}, NeedsLogin: true,
 			Refresh: Refresh{Node: "node-1", Process: ID{2}, At: 3 << 40, Failures: 2, Reason: "timeout", Forced: 2 << 40},
+		},
+		"user": &User{Principal: alice, Profile: Profile{Groups: []string{"sales"}}, SignIns: []ID{{1}}},
+		"sign-in": &SignIn{
+			ID: ID{1}, User: alice, Client: "dcr:0123", ClientName: "Editor", Endpoint: "/mcp", Scopes: []string{"write"}, Admin: true,
+			Timeline: Timeline{Number: 1, Salt: 2}, Current: Hash{3}, Previous: Hash{4}, Salt: ID{5}, Created: 1 << 40, Refreshed: 2 << 40, Ended: 3 << 40,
 		},
 		"upstream-identity": &Upstream{
 			Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", IdentityHeader: "Authorization", ForwardHeaders: []string{"X-Tenant"},

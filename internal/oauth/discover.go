@@ -135,6 +135,19 @@ func findResource(ctx context.Context, client *http.Client, server *url.URL, nam
 	return &resourceMetadata{Resource: server.String(), Issuers: []string{origin}}, nil
 }
 
+// IssuerAt returns the first authorization server in the resource metadata at address, or "" if there
+// is no such document.
+func IssuerAt(ctx context.Context, client *http.Client, address string) (string, error) {
+	var m resourceMetadata
+	switch err := fetchJSON(ctx, client, address, &m); {
+	case errors.Is(err, errNoDocument), err == nil && len(m.Issuers) == 0:
+		return "", nil
+	case err != nil:
+		return "", err
+	}
+	return m.Issuers[0], CheckURL(m.Issuers[0])
+}
+
 // covers reports whether resource is the URL of server, or a prefix of it on the same origin.
 func covers(resource string, server *url.URL) bool {
 	u, err := url.Parse(resource)

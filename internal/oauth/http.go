@@ -45,19 +45,6 @@ func CheckURL(address string) error {
 	return nil
 }
 
-// SameRedirect reports whether two redirect URIs are equal. The port of a loopback URI is ignored
-// (RFC 8252, section 7.3).
-func SameRedirect(a, b string) bool { return withoutLoopbackPort(a) == withoutLoopbackPort(b) }
-
-func withoutLoopbackPort(address string) string {
-	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "http" || !isLoopback(u.Hostname()) {
-		return address
-	}
-	u.Host = net.JoinHostPort(u.Hostname(), "0")
-	return u.String()
-}
-
 func isLoopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()

@@ -21,11 +21,13 @@ func hostOf(address string) string {
 	return u.Hostname()
 }
 
-func isEntra(issuer string) bool {
+// IsEntra reports whether issuer is Microsoft Entra ID.
+func IsEntra(issuer string) bool {
 	return slices.Contains([]string{"login.microsoftonline.com", "login.microsoftonline.us"}, hostOf(issuer))
 }
 
-func isGoogle(issuer string) bool { return hostOf(issuer) == "accounts.google.com" }
+// IsGoogle reports whether issuer is Google.
+func IsGoogle(issuer string) bool { return hostOf(issuer) == "accounts.google.com" }
 
 // sameIssuer reports whether the issuer in a metadata document is the expected issuer. Google's MCP
 // servers add a trailing slash, and Entra's endpoints for several tenants publish a template.
@@ -34,7 +36,7 @@ func sameIssuer(published, expected string) bool {
 	if published == expected {
 		return true
 	}
-	return isEntra(expected) && slices.ContainsFunc([]string{"common", "organizations"}, func(tenant string) bool {
+	return IsEntra(expected) && slices.ContainsFunc([]string{"common", "organizations"}, func(tenant string) bool {
 		return strings.Replace(published, "{tenantid}", tenant, 1) == expected
 	})
 }
@@ -48,7 +50,7 @@ func (p *Provider) adapt(q Query) {
 		}
 	}
 	s := p.Server
-	if isGoogle(s.Issuer) {
+	if IsGoogle(s.Issuer) {
 		p.Scopes = slices.DeleteFunc(p.Scopes, func(scope string) bool { return scope == offlineAccess })
 		setDefault("access_type", "offline")
 		setDefault("prompt", "consent")
@@ -59,7 +61,7 @@ func (p *Provider) adapt(q Query) {
 		p.Scopes = append(p.Scopes, offlineAccess)
 	}
 	switch {
-	case isEntra(s.Issuer): // prompt=consent would require an administrator in many tenants
+	case IsEntra(s.Issuer): // prompt=consent would require an administrator in many tenants
 		p.Resource, s.ChallengeMethods = q.Resource, []string{"S256"}
 	case slices.Contains(p.Scopes, offlineAccess): // OpenID Connect Core, section 11
 		setDefault("prompt", "consent")
@@ -68,7 +70,7 @@ func (p *Provider) adapt(q Query) {
 
 // GrantRejected reports whether err means that a refresh token will never work again.
 func GrantRejected(err error) bool {
-	return hasCode(err, "invalid_grant",
+	return errors.Is(err, ErrUserRejected) || hasCode(err, "invalid_grant",
 		"bad_refresh_token",                                       // GitHub
 		"invalid_refresh_token", "token_revoked", "token_expired", // Slack
 		"token_inactive",                                             // Hydra

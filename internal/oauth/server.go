@@ -9,6 +9,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"golang.org/x/oauth2"
 )
 
 // A Server holds the metadata of an authorization server (RFC 8414).
@@ -18,6 +20,8 @@ type Server struct {
 	TokenURL     string `json:"token_endpoint"`
 	RegisterURL  string `json:"registration_endpoint"`
 	RevokeURL    string `json:"revocation_endpoint"`
+	UserInfoURL  string `json:"userinfo_endpoint"`
+	KeysURL      string `json:"jwks_uri"`
 
 	Scopes           []string `json:"scopes_supported"`
 	AuthMethods      []string `json:"token_endpoint_auth_methods_supported"`
@@ -46,6 +50,15 @@ func ServerMetadataURLs(issuer string) []string {
 		origin + "/.well-known/openid-configuration" + path,
 		origin + path + "/.well-known/openid-configuration",
 	})
+}
+
+// AuthOptions converts parameters of the form NAME=VALUE for an authorization request.
+func AuthOptions(params []string) (options []oauth2.AuthCodeOption) {
+	for _, param := range params {
+		name, value, _ := strings.Cut(param, "=")
+		options = append(options, oauth2.SetAuthURLParam(name, value))
+	}
+	return options
 }
 
 // CodeGrant returns the form that redeems an authorization code with PKCE.

@@ -24,7 +24,8 @@ const (
 )
 
 // A Provider is a strict authorization server with dynamic client registration. It rotates refresh
-// tokens, and revokes a grant if it receives one of its refresh tokens twice.
+// tokens, and revokes a grant if it receives one of its refresh tokens twice. It is also an OpenID
+// provider, and exchanges tokens.
 type Provider struct {
 	http.Handler
 	url string
@@ -40,17 +41,19 @@ type Provider struct {
 	access    map[string]accessToken
 	refresh   map[string]*grant // including spent tokens
 	counts    Counts
+	openID
 }
 
 // Counts holds the number of requests that a Provider has accepted.
 type Counts struct {
-	Registrations, Logins, Refreshes, Revocations int
+	Registrations, Logins, Refreshes, Revocations, Exchanges int
 
 	Reuses int // refresh tokens that were already spent
 }
 
 type grant struct {
 	user, client, scope string
+	nonce               string
 	current             string // the refresh token that is not spent
 	revoked             bool
 }
@@ -81,6 +84,7 @@ func NewProvider(address string, lifetime time.Duration) *Provider {
 			p.token(w, r)
 		}
 	})
+	p.serveOpenID(mux)
 	p.Handler = mux
 	return p
 }
@@ -191,6 +195,10 @@ func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 		Respond(w, http.StatusUnauthorized, map[string]any{"error": "invalid_client"})
 		return
 	}
+	if strings.HasPrefix(r.PostFormValue("grant_type"), "urn:") {
+		p.exchange(w, r.PostForm)
+		return
+	}
 	g := p.redeem(r.PostForm)
 	if g == nil || g.revoked || g.client != client {
 		Respond(w, http.StatusBadRequest, map[string]any{"error": "invalid_grant"})
@@ -199,7 +207,11 @@ func (p *Provider) token(w http.ResponseWriter, r *http.Request) {
 	access := SecretPrefix + rand.Text()
 	g.current = SecretPrefix + rand.Text()
 	p.access[access], p.refresh[g.current] = accessToken{g, time.Now().Add(p.lifetime)}, g
-	Respond(w, http.StatusOK, map[string]any{"access_token": access, "refresh_token": g.current, "token_type": "Bearer", "expires_in": p.lifetime.Seconds()})
+	response := map[string]any{"access_token": access, "refresh_token": g.current, "token_type": "Bearer", "expires_in": p.lifetime.Seconds()}
+	if strings.HasPrefix(g.scope, "openid") {
+		response["id_token"] = p.idToken(g)
+	}
+	Respond(w, http.StatusOK, response)
 }
 
 // redeem spends a code or a refresh token, and returns its grant or nil.
@@ -223,7 +235,7 @@ func (p *Provider) redeem(form url.Values) *grant {
 		return nil
 	}
 	p.counts.Logins++
-	return &grant{user: request.Get(UserParam), client: request.Get("client_id"), scope: strings.Join(request["scope"], " ")}
+	return &grant{user: request.Get(UserParam), client: request.Get("client_id"), nonce: request.Get("nonce"), scope: strings.Join(request["scope"], " ")}
 }
 
 func (p *Provider) revoke(_ http.ResponseWriter, r *http.Request) {

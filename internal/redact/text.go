@@ -11,7 +11,7 @@ const minToken = 14
 var (
 	// tokenFormat matches tokens with well-known issuer prefixes.
 	tokenFormat = regexp.MustCompile(`^(eyJ[\w-]{8,}\.[\w.-]*|[spr]k[-_][\w-]{16,}|(gh[pousr]|hf|npm|whsec)_\w{16,}|` +
-		`mcpraft_[^\s_]{1,128}_[A-Z2-7]{26}|(github_pat_|glpat-|xox[a-z]-)[\w-]+|A[KS]IA[0-9A-Z]{12,}|AIza[\w-]{20,}|bot\d{6,}:[\w-]{20,})`)
+		`mcpraft-(access|refresh1|login)\.[\w-]+|mcpraft_[^\s_]{1,128}_[A-Z2-7]{26}|(github_pat_|glpat-|xox[a-z]-)[\w-]+|A[KS]IA[0-9A-Z]{12,}|AIza[\w-]{20,}|bot\d{6,}:[\w-]{20,})`)
 
 	// following maps a keyword that is not itself a secret name to a pattern for the text after it.
 	// The pattern's first group is the secret.

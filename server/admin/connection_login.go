@@ -89,6 +89,10 @@ func (a *API) beginUpstreamLogin(ctx context.Context, c *call, r *adminapi.Begin
 	if result.Mode = loginMode(&t.Credential); result.Mode == adminapi.LoginKey {
 		return result, info, nil
 	}
+	if result.Mode == adminapi.LoginExchange { // no browser is needed
+		err = a.c.Connections.UseSignIn(ctx, t, a.proposer(c, &info))
+		return result, info, err
+	}
 	if r.Port == 0 {
 		return result, info, fault.New(fault.Invalid, "invalid port: must be the loopback port at which the browser ends")
 	}
@@ -103,6 +107,8 @@ func loginMode(c *record.Credential) string {
 	switch {
 	case c.Kind == record.CredentialKey:
 		return adminapi.LoginKey
+	case c.Kind == record.CredentialExchange:
+		return adminapi.LoginExchange
 	case c.Login.Personal:
 		return adminapi.LoginPersonal
 	}

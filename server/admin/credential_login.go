@@ -16,8 +16,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// loginCredential returns the record for a request of kind login or key. For a login, it contacts
-// the MCP server and its provider.
+// loginCredential returns the record for a request of kind login, key or exchange. For a login, it
+// contacts the MCP server and its provider.
 func (a *API) loginCredential(ctx context.Context, r *adminapi.PutCredentialRequest) (c record.Credential, err error) {
 	l := r.Login
 	switch {
@@ -29,6 +29,10 @@ func (a *API) loginCredential(ctx context.Context, r *adminapi.PutCredentialRequ
 		return c, fault.New(fault.Invalid, "invalid token_url: kind %s does not take one", r.Kind).WithHint("to choose the provider, set login.issuer")
 	case r.Kind == record.CredentialKey && (r.Secret+r.ClientID+r.Resource+l.Issuer != "" || len(r.Scopes) > 0):
 		return c, fault.New(fault.Invalid, "invalid credential: kind key cannot be used with a secret or with OAuth settings")
+	case r.Kind == record.CredentialExchange && a.c.SignInURL == "":
+		return c, fault.New(fault.Unsupported, "a token exchange needs users' tokens from the identity provider, but they do not sign in at this gateway").WithHint("set auth.sign_in on every node")
+	case r.Kind == record.CredentialExchange && r.Secret+r.ClientID+l.Issuer+l.Registration+l.AuthMethod != "":
+		return c, fault.New(fault.Invalid, "invalid credential: a token exchange uses the issuer and the client of the user's sign-in, and takes no others")
 	}
 	if err := cmp.Or(record.ValidCredentialName(r.Name), upstream.ValidHeader(r.Header)); err != nil {
 		return c, fault.New(fault.Invalid, "%v", err)
@@ -44,7 +48,13 @@ func (a *API) loginCredential(ctx context.Context, r *adminapi.PutCredentialRequ
 			return c, err
 		}
 	}
-	c.Header, c.Login.Personal = r.Header, l.Personal || r.Kind == record.CredentialKey
+	if r.Kind == record.CredentialExchange {
+		c.Scopes, c.Resource, c.Login.Params = r.Scopes, r.Resource, l.Params
+		if err := cmp.Or(checkSecureOrigins(l.Origins), connection.CheckParams(l.Params)); err != nil {
+			return c, err
+		}
+	}
+	c.Header, c.Login.Personal = r.Header, l.Personal || r.Kind != record.CredentialLogin
 	c.Login.Origins = slices.Compact(slices.Sorted(slices.Values(l.Origins)))
 	return c, nil
 }
@@ -112,16 +122,23 @@ func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialReques
 	if origin := (&record.Login{Origins: l.Origins}).Unpinned(&record.Upstream{URL: address}); origin != "" {
 		return none, fault.New(fault.Invalid, "invalid login.origins: must include the origin of login.server_url, %s", origin)
 	}
-	for _, origin := range l.Origins {
-		if oauth.CheckURL(strings.NewReplacer("wss://", "https://", "ws://", "http://").Replace(origin)) != nil {
-			return none, fault.New(fault.Invalid, "cannot send users' tokens to %s: a login needs an https:// or wss:// URL", origin)
-		}
+	if err := checkSecureOrigins(l.Origins); err != nil {
+		return none, err
 	}
 	return a.c.Connections.Configure(ctx, connection.Setup{
 		Query: oauth.Query{URL: address, Issuer: l.Issuer, Resource: r.Resource, Scopes: r.Scopes, Params: l.Params},
 		Name:  r.Name, Alias: l.Upstream, Registration: l.Registration,
 		Client: oauth.Client{ID: r.ClientID, Secret: r.Secret, AuthMethod: l.AuthMethod},
 	}, &old)
+}
+
+func checkSecureOrigins(origins []string) error {
+	for _, origin := range origins {
+		if oauth.CheckURL(strings.NewReplacer("wss://", "https://", "ws://", "http://").Replace(origin)) != nil {
+			return fault.New(fault.Invalid, "cannot send users' tokens to %s: a login needs an https:// or wss:// URL", origin)
+		}
+	}
+	return nil
 }
 
 // checkAccounts rejects an upstream that could not use the accounts of its credential, or could not

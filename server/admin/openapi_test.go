@@ -82,6 +82,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"Token": adminapi.Token{}, "TokenSpec": adminapi.TokenSpec{}, "CreatedToken": adminapi.CreatedToken{},
 		"LoginSpec": adminapi.LoginSpec{}, "UpstreamLogin": adminapi.UpstreamLogin{}, "LoginOptions": adminapi.LoginOptions{}, "LoginAttempt": adminapi.LoginAttempt{},
 		"ConnectSpec": adminapi.ConnectSpec{}, "Connection": adminapi.Connection{}, "RemovedConnections": adminapi.RemovedConnections{},
+		"SignIn": adminapi.SignIn{}, "SignedOut": adminapi.SignedOut{},
 		"NewCredential": adminapi.NewCredential{}, "Credential": adminapi.Credential{},
 		"Virtual": adminapi.Virtual{}, "VirtualSpec": adminapi.VirtualSpec{}, "VirtualItem": adminapi.VirtualItem{}, "ShownItem": adminapi.ShownItem{}, "LeftItem": adminapi.LeftItem{},
 		"Tool": adminapi.Tool{}, "Hidden": adminapi.Hidden{}, "HideToolsSpec": adminapi.HideToolsSpec{}, "HiddenTools": adminapi.HiddenTools{}, "Definition": adminapi.Definition{}, "JudgeSpec": adminapi.JudgeSpec{},

@@ -24,6 +24,9 @@ type Config struct {
 	TLS     *tls.Config   // for https addresses; nil means the defaults. If set, a bare host:port uses https
 	Timeout time.Duration // limit for one call across all addresses; 0 means DefaultTimeout
 
+	// CurrentToken, if not nil, replaces Token for HTTP requests. It is called for each request.
+	CurrentToken func() string
+
 	// Dial opens a connection. If nil, the client dials TCP. Tests use it to supply pipes.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }

@@ -12,6 +12,7 @@ const (
 	LoginPersonal = "personal" // each user logs in
 	LoginShared   = "shared"   // an administrator logs in for all users
 	LoginKey      = "key"      // each user has an API key
+	LoginExchange = "exchange" // the identity provider exchanges each signed-in user's token
 )
 
 // States of a [Connection].
@@ -25,8 +26,8 @@ const (
 // accounts.
 const DetailDisconnects = "disconnects"
 
-// A LoginSpec holds the settings of a credential of kind login or key. When a login credential is
-// saved, the cluster discovers the settings that the request leaves empty.
+// A LoginSpec holds the settings of a credential of kind login, key or exchange. When a login
+// credential is saved, the cluster discovers the settings that the request leaves empty.
 type LoginSpec struct {
 	Personal bool     `cbor:"1,keyasint,omitempty" json:"personal"`          // always set for kind key
 	Origins  []string `cbor:"2,keyasint,omitempty" json:"origins,omitempty"` // the only destinations of tokens: SCHEME://HOST[:PORT] or command:NAME

@@ -9,14 +9,14 @@ import (
 
 // A CredentialSpec holds the settings of a credential that is sent to upstreams.
 type CredentialSpec struct {
-	Kind     string   `cbor:"11,keyasint" json:"kind"`                          // header, oauth, certificate, login or key
+	Kind     string   `cbor:"11,keyasint" json:"kind"`                          // header, oauth, certificate, login, key or exchange
 	Header   string   `cbor:"12,keyasint,omitempty" json:"header,omitempty"`    // header name, or several separated by commas; "" means Authorization
 	TokenURL string   `cbor:"13,keyasint,omitempty" json:"token_url,omitempty"` // oauth: the token endpoint
 	ClientID string   `cbor:"14,keyasint,omitempty" json:"client_id,omitempty"` // oauth and login
 	Scopes   []string `cbor:"15,keyasint,omitempty" json:"scopes,omitempty"`    // oauth and login; at most 32
 	Resource string   `cbor:"16,keyasint,omitempty" json:"resource,omitempty"`  // oauth and login: the resource indicator of the tokens (RFC 8707)
 
-	Login *LoginSpec `cbor:"18,keyasint,omitempty" json:"login,omitempty"` // login and key only
+	Login *LoginSpec `cbor:"18,keyasint,omitempty" json:"login,omitempty"` // login, key and exchange only
 }
 
 // A Credential is a stored credential without its secret, which cannot be read back.

@@ -24,13 +24,16 @@ const maxResponseBytes = 16 << 20
 // httpTransport sends each request over HTTP/1.1, reusing connections.
 type httpTransport struct {
 	client *http.Client
-	token  string
+	token  func() string
 	tls    *tls.Config
 	open   func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 func newHTTPTransport(c Config) *httpTransport {
-	h := &httpTransport{token: c.Token, tls: c.TLS, open: c.Dial}
+	h := &httpTransport{token: c.CurrentToken, tls: c.TLS, open: c.Dial}
+	if h.token == nil {
+		h.token = func() string { return c.Token }
+	}
 	if h.open == nil {
 		h.open = func(ctx context.Context, addr string) (net.Conn, error) {
 			return (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", addr)
@@ -146,8 +149,8 @@ const userAgent = "mcpraft"
 
 func (h *httpTransport) authorize(header http.Header) {
 	header.Set("User-Agent", userAgent)
-	if h.token != "" {
-		header.Set("Authorization", "Bearer "+h.token)
+	if token := h.token(); token != "" {
+		header.Set("Authorization", "Bearer "+token)
 	}
 }
 

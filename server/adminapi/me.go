@@ -40,7 +40,7 @@ func (c *Client) Console(ctx context.Context) (address string, err error) {
 		if err != nil {
 			return &unsentError{err}
 		}
-		req.Header.Set("Authorization", "Bearer "+c.http.token)
+		req.Header.Set("Authorization", "Bearer "+c.http.token())
 		resp, body, err := c.http.exchange(req)
 		if err != nil {
 			return err

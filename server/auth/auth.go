@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -61,6 +62,8 @@ type Options struct {
 	Rotation  time.Duration // how long a ring key is used; 0 means DefaultRotation
 	HTTP      *http.Client  // fetches issuer keys and metadata; the default follows no redirects
 
+	SignIn SignIn
+
 	// Reread reloads Root from the key files. If Reread is nil, the root keys never change.
 	Reread func() (seal.Ring, error)
 }
@@ -93,7 +96,7 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf("auth: issuer %s: MCP clients request tokens for the admin audience %q; choose a different audience", i.Name, i.AdminAudience))
 		}
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, o.validateSignIn()...)...)
 }
 
 // Config holds the options and dependencies of an Auth.
@@ -194,9 +197,12 @@ func New(c Config) (*Auth, error) {
 		if v.remote != nil {
 			v.remote.changed, v.remote.seen = a.invalidateCache, a.metrics.refreshed(i.Name)
 		}
+		v.signIn = slices.Contains(c.SignIn.Issuers, i.Name)
 		a.verifiers = append(a.verifiers, v)
 	}
-	a.servers = newServers(c.Issuers, c.HTTP)
+	if a.servers = newServers(c.Issuers, c.HTTP); c.SignIn.Enabled() { // clients use only the first server
+		a.servers = &servers{list: []string{c.PublicURL}}
+	}
 	a.keys.loads = a.invalidateCache
 	return a, nil
 }
@@ -236,8 +242,14 @@ func (a *Auth) Recheck() {
 
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (a *Auth) Changed(changes []fsm.Change) {
+	var users map[string]bool
 	for _, c := range changes {
 		switch c.Noun {
+		case fsm.ChangedUser:
+			if users == nil {
+				users = make(map[string]bool)
+			}
+			users[c.Key] = true
 		case fsm.ChangedToken:
 			a.cache.evictToken(c.Key)
 			a.Recheck()
@@ -246,6 +258,10 @@ func (a *Auth) Changed(changes []fsm.Change) {
 			a.keys.changed()
 			a.rotation.Wake()
 		}
+	}
+	if users != nil {
+		a.cache.evictUsers(users)
+		a.Recheck()
 	}
 }
 
@@ -370,6 +386,9 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 			err = rejected(err, reasonAPIToken, err.Error(), "")
 		}
 		return MethodToken, g, err
+	case strings.HasPrefix(credentials, accessPrefix):
+		g, err = a.checkAccessToken(ctx, credentials)
+		return MethodJWT, g, err
 	case strings.HasPrefix(credentials, loginPrefix):
 		g.caller, err = a.checkLogin(credentials)
 		g.login = true
@@ -498,6 +517,9 @@ func (a *Auth) AuthenticateAdmin(ctx context.Context, token string) (exchange.Ca
 // errNotAdmin returns the error for an MCP JWT that is sent to the admin API. The hint names the
 // issuer's admin audience, if one is configured.
 func (a *Auth) errNotAdmin(issuer string) error {
+	if a.SignsIn(issuer) {
+		return fault.New(fault.Forbidden, "this token is for MCP, and cannot be used for the admin API").WithHint("sign in with mcpraft login")
+	}
 	for _, v := range a.verifiers {
 		if v.c.Issuer == issuer && v.c.AdminAudience != "" {
 			return fault.New(fault.Forbidden, "this token is for MCP, and cannot be used for the admin API").

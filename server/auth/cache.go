@@ -27,17 +27,19 @@ type cache struct {
 type shard struct {
 	mu     sync.RWMutex
 	grants map[tokenSum]grant
-	tokens map[string]tokenSum // the API tokens in grants, by name
+	tokens map[string]tokenSum   // the API tokens in grants, by name
+	users  map[string][]tokenSum // the tokens of sign-ins in grants, by grant.user
 }
 
 // A grant describes a valid token: its caller and where it can be used.
 type grant struct {
 	caller    exchange.Caller
 	token     string   // name of an API token; "" for other credentials
+	user      string   // fsm.UserKey for a token of a sign-in; "" for other credentials
 	endpoints []string // allowed MCP endpoint paths; nil means all
 	admin     bool     // JWT that is valid only for the admin API
 	static    bool     // token from the node's configuration
-	login     bool     // console login, valid for both MCP and the admin API
+	login     bool     // login of the console or the CLI, valid for both MCP and the admin API
 }
 
 func (g *grant) reaches(endpoint string) bool {
@@ -63,18 +65,22 @@ func (c *cache) put(generation uint64, sum tokenSum, g grant) {
 		return
 	}
 	if s.grants == nil {
-		s.grants, s.tokens = make(map[tokenSum]grant), make(map[string]tokenSum)
+		s.grants, s.tokens, s.users = make(map[tokenSum]grant), make(map[string]tokenSum), make(map[string][]tokenSum)
 	}
 	if len(s.grants) >= cachePerShard {
 		for any, evicted := range s.grants {
 			delete(s.grants, any)
 			delete(s.tokens, evicted.token)
+			s.evictUser(evicted.user)
 			break
 		}
 	}
 	if g.token != "" {
 		s.evictToken(g.token) // its previous secret
 		s.tokens[g.token] = sum
+	}
+	if _, known := s.grants[sum]; g.user != "" && !known {
+		s.users[g.user] = append(s.users[g.user], sum)
 	}
 	s.grants[sum] = g
 }
@@ -97,13 +103,33 @@ func (s *shard) evictToken(name string) {
 	}
 }
 
+// evictUsers removes the tokens of all sign-ins of the given users.
+func (c *cache) evictUsers(users map[string]bool) {
+	c.generation.Add(1)
+	for i := range c.shards {
+		s := &c.shards[i]
+		s.mu.Lock()
+		for user := range users {
+			s.evictUser(user)
+		}
+		s.mu.Unlock()
+	}
+}
+
+func (s *shard) evictUser(user string) {
+	for _, sum := range s.users[user] {
+		delete(s.grants, sum)
+	}
+	delete(s.users, user)
+}
+
 // clear removes all entries. It blocks no longer than a map access.
 func (c *cache) clear() {
 	c.generation.Add(1)
 	for i := range c.shards {
 		s := &c.shards[i]
 		s.mu.Lock()
-		s.grants, s.tokens = nil, nil
+		s.grants, s.tokens, s.users = nil, nil, nil
 		s.mu.Unlock()
 	}
 }

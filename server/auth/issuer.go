@@ -31,11 +31,12 @@ var Methods = []string{"RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES
 // defaultMethods are the algorithms that issuers commonly use by default.
 var defaultMethods = []string{"RS256", "ES256", "EdDSA"}
 
-// An Issuer configures a trusted issuer of JWTs. Exactly one of Secret, Keys and JWKS must be set.
+// An Issuer configures a trusted issuer of JWTs. Exactly one of Secret, Keys and JWKS must be set,
+// unless Login is set: the keys then come from the issuer's metadata by default.
 type Issuer struct {
 	Name      string        // for logs and metrics
 	Issuer    string        // expected iss claim, compared byte for byte
-	Audiences []string      // aud must contain one of these, the gateway URL or the endpoint URL
+	Audiences []string      // aud must contain one of these, the gateway URL or the endpoint URL; if empty, no JWT is accepted
 	Methods   []string      // allowed alg values; default HS256 with Secret, else RS256, ES256, EdDSA
 	Secret    []byte        // at least MinSecret bytes
 	Keys      []byte        // a PEM public key, a JWK or a JWK set
@@ -61,8 +62,14 @@ type Issuer struct {
 	// AdminAudience is the audience of tokens that are valid only for the admin API. If empty, the
 	// admin API accepts no JWT from this issuer.
 	AdminAudience string
-	// Login configures console sign-in through this issuer.
+	// Login configures the gateway as a client of this issuer, so that users can sign in.
 	Login Login
+	// LoginScopes are requested at a sign-in in addition to the default scopes.
+	LoginScopes []string
+	// Require restricts Login to the users who match an entry: a group name, or CLAIM=VALUE.
+	Require []string
+	// GitHub marks a GitHub Enterprise Server. It is implied for https://github.com.
+	GitHub bool
 }
 
 // Validate returns all errors in i.
@@ -77,7 +84,7 @@ func (i *Issuer) Validate() error {
 	case Reserved(i.Issuer):
 		wrong("issuer %q is reserved for the cluster's own principals", i.Issuer)
 	}
-	if len(i.Audiences) == 0 || slices.Contains(i.Audiences, "") {
+	if len(i.Audiences) == 0 && i.Login.ClientID == "" || slices.Contains(i.Audiences, "") {
 		wrong("audience is missing: it is required to reject tokens issued for other services")
 	}
 	sources := 0
@@ -86,7 +93,7 @@ func (i *Issuer) Validate() error {
 			sources++
 		}
 	}
-	if sources != 1 {
+	if sources > 1 || sources == 0 && i.Login.ClientID == "" {
 		wrong("exactly one of a secret, keys or a JWKS URL is required, found %d", sources)
 	}
 	if n := len(i.Secret); n > 0 && n < MinSecret {
@@ -177,7 +184,7 @@ func (i Issuer) withDefaults() Issuer {
 
 // isServer reports whether the Issuer field is a URL that clients can use as an authorization
 // server.
-func (i *Issuer) isServer() bool { return CheckURL(i.Issuer) == nil }
+func (i *Issuer) isServer() bool { return CheckURL(i.Issuer) == nil && len(i.Audiences) > 0 }
 
 // CheckURL returns an error if s is not a safe URL to fetch keys from. Anyone who can alter the
 // response can forge tokens.

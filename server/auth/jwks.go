@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/singleflight"
 	"golang.org/x/time/rate"
 
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/redact"
 )
@@ -36,6 +37,8 @@ type remoteKeys struct {
 	log     *slog.Logger
 	changed func() // called when a key is removed from the set
 	seen    func(time.Time)
+
+	discover func(context.Context) (*oauth.Server, error) // finds the URL if url is empty
 
 	fetched atomic.Int64 // time of the last successful fetch in Unix ns; 0 if none
 	flight  singleflight.Group
@@ -102,7 +105,18 @@ func (r *remoteKeys) run(ctx context.Context, every time.Duration) {
 }
 
 func (r *remoteKeys) fetch(ctx context.Context) error {
-	text, err := get(ctx, r.client, r.url)
+	address := r.url
+	if address == "" {
+		server, err := r.discover(ctx)
+		if err != nil {
+			return err
+		}
+		if err := CheckURL(server.KeysURL); err != nil {
+			return fmt.Errorf("invalid jwks_uri: %w", err)
+		}
+		address = server.KeysURL
+	}
+	text, err := get(ctx, r.client, address)
 	if err != nil {
 		return err
 	}

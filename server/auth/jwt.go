@@ -42,6 +42,8 @@ type verifier struct {
 	remote        *remoteKeys     // nil unless the keys are fetched
 	log           *slog.Logger
 	groupWarnings rate.Sometimes // rate-limits warnings about ignored groups
+	idp           loginClient
+	signIn        bool // the issuer's users can sign in to the gateway
 }
 
 func newVerifier(i Issuer, public string, client *http.Client, log *slog.Logger) (v *verifier, err error) {
@@ -54,7 +56,9 @@ func newVerifier(i Issuer, public string, client *http.Client, log *slog.Logger)
 		jwt.WithLeeway(i.Leeway),
 		jwt.WithStrictDecoding(),
 	)}
+	v.idp.http = client
 	switch {
+	case i.IsGitHub(): // it signs nothing
 	case i.JWKS != "":
 		if CheckURL(i.JWKS) != nil {
 			log.Warn("signing keys are fetched without TLS", "issuer", i.Name, "url", redact.URL(i.JWKS))
@@ -64,6 +68,11 @@ func newVerifier(i Issuer, public string, client *http.Client, log *slog.Logger)
 		}
 	case len(i.Keys) > 0:
 		v.keys, err = fixedKeys(i.Keys)
+	case len(i.Secret) == 0:
+		if v.remote, err = newRemoteKeys(i, client, log); err == nil {
+			v.remote.discover = v.metadata
+			v.keys, err = newKeyfunc(v.remote)
+		}
 	}
 	return v, err
 }
@@ -139,6 +148,9 @@ func (v *verifier) admin(c claims) (bool, error) {
 // advertises as the resource (RFC 8707), never grants access to another endpoint, even if it is a
 // configured audience.
 func (v *verifier) endpoints(c claims) (only []string, err error) {
+	if len(v.c.Audiences) == 0 {
+		return nil, fault.New(fault.Unauthenticated, "invalid token: this gateway accepts no tokens from %s directly", v.c.Name).WithHint("sign in at the gateway instead")
+	}
 	audiences, err := c.list("aud")
 	if err != nil {
 		return nil, fault.New(fault.Unauthenticated, "invalid token: cannot read the aud claim: %v", err)
@@ -192,6 +204,9 @@ func errAudience(wanted string) error {
 // them.
 func (v *verifier) key(ctx context.Context) jwt.Keyfunc {
 	return func(t *jwt.Token) (any, error) {
+		if v.keys == nil && len(v.c.Secret) == 0 {
+			return nil, errors.New("the issuer has no keys")
+		}
 		if v.keys == nil {
 			return v.c.Secret, nil
 		}
@@ -368,6 +383,11 @@ type claims map[string]json.RawMessage
 // UnmarshalJSON decodes claims strictly. The JWT library calls it.
 func (c *claims) UnmarshalJSON(data []byte) error {
 	return strictjson.Rules{Depth: maxTokenDepth, AllowUnknown: true}.DecodeBytes(data, (*map[string]json.RawMessage)(c))
+}
+
+// set adds a claim. value must be a string, a number or a list of strings.
+func (c claims) set(name string, value any) {
+	c[name], _ = json.Marshal(value) // those always encode
 }
 
 // text returns the value of a string claim, or "" if the claim is absent.

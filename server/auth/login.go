@@ -26,9 +26,9 @@ const (
 	maxLogin     = 64 << 10         // maximum size of a loginRecord in bytes, including groups
 )
 
-// A Login configures console sign-in with the OpenID Connect authorization code flow.
+// A Login is the gateway's client at an issuer, for the OpenID Connect authorization code flow.
 type Login struct {
-	ClientID string // the console's OAuth client ID; "" disables sign-in
+	ClientID string // the OAuth client ID; "" disables sign-in
 	Secret   string // "" for a public client
 }
 
@@ -41,7 +41,7 @@ type Begun struct {
 	NamesIssuer bool   // the issuer always sends that parameter
 }
 
-// Logins returns the names of the issuers that support console sign-in.
+// Logins returns the names of the issuers at which a browser can sign in.
 func (a *Auth) Logins() (names []string) {
 	for _, v := range a.verifiers {
 		if v.c.Login.ClientID != "" {
@@ -54,84 +54,83 @@ func (a *Auth) Logins() (names []string) {
 // BeginLogin starts a login at the named issuer and returns the URL to send the user to. The issuer
 // sends the user back to redirect, which must be registered with the issuer.
 func (a *Auth) BeginLogin(ctx context.Context, issuer, redirect string) (address string, b Begun, err error) {
-	v, server, err := a.loginAt(ctx, issuer)
+	return a.begin(ctx, issuer, redirect, false)
+}
+
+// BeginSignIn is like BeginLogin, but also asks for tokens with which the gateway can check the user
+// later. The issuer must be one of SignIn.Issuers.
+func (a *Auth) BeginSignIn(ctx context.Context, issuer, redirect string) (address string, b Begun, err error) {
+	if !slices.Contains(a.c.SignIn.Issuers, issuer) {
+		return "", b, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", issuer).WithHint("add the issuer to auth.sign_in.issuers")
+	}
+	return a.begin(ctx, issuer, redirect, true)
+}
+
+func (a *Auth) begin(ctx context.Context, issuer, redirect string, offline bool) (address string, b Begun, err error) {
+	v, err := a.loginAt(issuer)
 	if err != nil {
-		return "", Begun{}, err
+		return "", b, err
+	}
+	server, err := v.metadata(ctx)
+	if err != nil {
+		return "", b, err
 	}
 	b = Begun{
 		Issuer: v.c.Name, State: oauth2.GenerateVerifier(), Nonce: oauth2.GenerateVerifier(), Verifier: oauth2.GenerateVerifier(), Redirect: redirect,
-		IssuerURL: v.c.Issuer, NamesIssuer: server.NamesIssuer,
+		IssuerURL: server.Issuer, NamesIssuer: server.NamesIssuer,
 	}
-	flow := oauth2.Config{ClientID: v.c.Login.ClientID, RedirectURL: redirect, Scopes: []string{"openid", "profile"}, Endpoint: oauth2.Endpoint{AuthURL: server.AuthorizeURL}}
-	return flow.AuthCodeURL(b.State, oauth2.SetAuthURLParam("nonce", b.Nonce), oauth2.S256ChallengeOption(b.Verifier)), b, nil
+	p := &oauth.Provider{Scopes: append([]string{"openid", "profile"}, v.c.LoginScopes...)}
+	switch {
+	case v.c.IsGitHub():
+		p.Scopes = append([]string{"read:org"}, v.c.LoginScopes...)
+	case offline:
+		p = oauth.SignInProvider(server, v.c.LoginScopes)
+	case v.signIn || len(v.c.Require) > 0: // the user must get the same claims as at a sign-in
+		p.Scopes = slices.DeleteFunc(oauth.SignInProvider(server, v.c.LoginScopes).Scopes, func(scope string) bool { return scope == "offline_access" })
+	}
+	options := append(oauth.AuthOptions(p.Params), oauth2.SetAuthURLParam("nonce", b.Nonce), oauth2.S256ChallengeOption(b.Verifier))
+	flow := oauth2.Config{ClientID: v.c.Login.ClientID, RedirectURL: redirect, Scopes: p.Scopes, Endpoint: oauth2.Endpoint{AuthURL: server.AuthorizeURL}}
+	return flow.AuthCodeURL(b.State, options...), b, nil
+}
+
+// An Identity is the result of a login at an issuer.
+type Identity struct {
+	Caller      exchange.Caller
+	Credentials string      // accepted by Authenticate and AuthenticateAdmin on every node
+	Tokens      oauth.Token // the issuer's
 }
 
 // FinishLogin exchanges an authorization code for user credentials that Authenticate and
 // AuthenticateAdmin accept on every node.
 func (a *Auth) FinishLogin(ctx context.Context, b Begun, code string) (credentials string, err error) {
+	id, err := a.FinishSignIn(ctx, b, code)
+	return id.Credentials, err
+}
+
+// FinishSignIn is like FinishLogin, but also returns the user and the issuer's tokens.
+func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Identity, err error) {
 	ctx, cancel := context.WithTimeout(ctx, loginWait)
 	defer cancel()
-	v, server, err := a.loginAt(ctx, b.Issuer)
+	v, err := a.loginAt(b.Issuer)
 	if err != nil {
-		return "", err
+		return id, err
 	}
-	// Providers do not reliably publish the client's method, and a code can safely be sent twice.
-	methods := []string{oauth.AuthBasic, oauth.AuthPost}
-	if v.c.Login.Secret == "" {
-		methods = []string{oauth.AuthNone, oauth.AuthBasic}
+	if id.Tokens, err = v.requestToken(ctx, oauth.CodeGrant(code, b.Verifier, b.Redirect)); err != nil {
+		return id, fault.New(fault.Unauthenticated, "issuer %s did not confirm your identity: %w", v.c.Name, err).
+			WithHint("sign in again; if that fails, check client_id and client_secret_file under auth.issuers.%s.login", v.c.Name)
 	}
-	var tokens oauth.Token
-	for _, method := range methods {
-		client := oauth.Client{ID: v.c.Login.ClientID, Secret: v.c.Login.Secret, AuthMethod: method}
-		if tokens, err = oauth.RequestToken(ctx, a.c.HTTP, server.TokenURL, client, oauth.CodeGrant(code, b.Verifier, b.Redirect)); err == nil {
-			break
-		}
+	if id.Caller, err = v.identify(ctx, id.Tokens, b.Nonce, record.Principal{}); err == nil {
+		id.Credentials, err = a.loginOf(&id.Caller)
 	}
-	if err != nil {
-		return "", fault.New(fault.Unauthenticated, "issuer %s did not confirm your identity: %w", v.c.Name, err).
-			WithHint("sign in again; if that fails, check client_id and client_secret_file under auth.issuers.%s.console", v.c.Name)
-	}
-	caller, err := v.verifyIDToken(ctx, tokens.ID, b.Nonce)
-	if err != nil {
-		return "", err
-	}
-	return a.loginOf(&caller)
+	return id, err
 }
 
-func (a *Auth) loginAt(ctx context.Context, name string) (*verifier, *oauth.Server, error) {
+func (a *Auth) loginAt(name string) (*verifier, error) {
 	i := slices.IndexFunc(a.verifiers, func(v *verifier) bool { return v.c.Name == name && v.c.Login.ClientID != "" })
 	if i < 0 {
-		return nil, nil, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", name).WithHint("configure console sign-in under auth.issuers.NAME.console")
+		return nil, fault.New(fault.NotFound, "sign-in is not configured for issuer %.40q", name).WithHint("configure the gateway's client under auth.issuers.NAME.login")
 	}
-	v := a.verifiers[i]
-	at := strings.TrimSuffix(v.c.Issuer, "/") + openIDPath
-	server, err := oauth.FetchServer(ctx, a.c.HTTP, at)
-	switch {
-	case err != nil:
-		return nil, nil, fault.New(fault.Unavailable, "cannot query issuer %s: %w", name, err).WithHint("sign in with an API token, or try again")
-	case server.Issuer != v.c.Issuer:
-		return nil, nil, fault.New(fault.Integrity, "%s describes issuer %q, not %q", at, server.Issuer, v.c.Issuer)
-	}
-	for _, address := range []string{server.AuthorizeURL, server.TokenURL} {
-		if err := CheckURL(address); err != nil {
-			return nil, nil, fault.New(fault.Integrity, "%s contains an untrusted address: %v", at, err)
-		}
-	}
-	return v, server, nil
-}
-
-// verifyIDToken verifies that an ID token was issued for the console and for this login, and
-// returns its user.
-func (v *verifier) verifyIDToken(ctx context.Context, text, nonce string) (exchange.Caller, error) {
-	var c claims
-	if _, err := v.parser.ParseWithClaims(text, &c, v.key(ctx)); err != nil {
-		return exchange.Caller{}, rejectionError(err)
-	}
-	audiences, err := c.list("aud")
-	if said, _ := c.text("nonce"); err != nil || !slices.Contains(audiences, v.c.Login.ClientID) || said != nonce {
-		return exchange.Caller{}, fault.New(fault.Unauthenticated, "the ID token from %s does not belong to this sign-in attempt", v.c.Name).WithHint("sign in again")
-	}
-	return v.caller(c) // required scopes apply only to access tokens
+	return a.verifiers[i], nil
 }
 
 // A loginRecord identifies a signed-in user. The browser stores it, sealed, and presents it to any

@@ -89,7 +89,7 @@ func listedAt(path string) string { return strings.TrimSuffix(path, "/find") }
 //
 // If issuers are configured, the handler serves each endpoint's resource metadata. It also serves a
 // copy of the first issuer's metadata, because clients of protocol version 2025-03-26 look for it
-// here. It responds to other paths, and to all paths if there are no issuers, with a JSON 404.
+// here. With SignIn, it serves the gateway's own metadata instead. It responds to other paths, and to all paths if there are no issuers, with a JSON 404.
 func (a *Auth) Metadata() http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
@@ -152,6 +152,9 @@ func (a *Auth) document(r *http.Request) ([]byte, error) {
 		return a.resource(a.unprefixed(of))
 	}
 	if of, ok := strings.CutPrefix(route, serverPath); ok && isResource(a.unprefixed(of)) {
+		if a.c.SignIn.Enabled() {
+			return a.serverMetadata()
+		}
 		return a.servers.metadata(r.Context())
 	}
 	return nil, fault.New(fault.NotFound, "%s not found", path).
@@ -177,6 +180,9 @@ func (a *Auth) resource(path string) ([]byte, error) {
 		if !slices.Contains(scopes, scope) {
 			scopes = append(scopes, scope)
 		}
+	}
+	if a.c.SignIn.Enabled() {
+		scopes = a.Approvable(scopes)
 	}
 	return strictjson.Marshal(struct {
 		Resource string   `json:"resource"`

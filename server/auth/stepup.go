@@ -33,10 +33,13 @@ func (a *Auth) StepUp(c *exchange.Caller, lacking []string) error {
 			WithHint("sign in instead, or ask an administrator for a token with a role that allows it")
 	}
 	refused := fault.New(fault.Forbidden, "permission denied: the token lacks the required scope %s", strings.Join(lacking, " "))
+	if c.SignedIn && len(a.Approvable(lacking)) < len(lacking) {
+		return refused.WithHint("users cannot approve that scope at this gateway; an administrator can add it to auth.sign_in.scopes")
+	}
 	wanted := slices.DeleteFunc(a.requestNames(c, lacking), func(s string) bool { return !record.IsScope(s) })
 	scope := strings.Join(wanted, " ")
 	who := Challenged{c.Principal, c.ClientID, c.Scopes}
-	if slices.Contains(a.servers.list, c.Principal.Issuer) && len(scope) <= maxChallenge && a.stepUps.first(who, time.Now()) {
+	if (c.SignedIn || slices.Contains(a.servers.list, c.Principal.Issuer)) && len(scope) <= maxChallenge && a.stepUps.first(who, time.Now()) {
 		a.c.Challenged(who)
 		return refused.WithHint("sign in again and approve the access that the client requests").WithDetail(detailScope, scope)
 	}

@@ -16,9 +16,10 @@ import (
 
 // addressCache discovers and caches the endpoint's addresses.
 type addressCache struct {
-	find  func(ctx context.Context) ([]string, error)
-	token string
-	roots *tls.Config
+	find         func(ctx context.Context) ([]string, error)
+	token        string
+	currentToken func() string // nil means token
+	roots        *tls.Config
 
 	mu       sync.Mutex
 	endpoint *mcpclient.Endpoint // nil until discovered
@@ -38,7 +39,7 @@ func (p *addressCache) at(ctx context.Context) (*mcpclient.Endpoint, error) {
 	if len(urls) == 0 {
 		return nil, fault.New(fault.Unreachable, "no node has an MCP port that can be reached from here")
 	}
-	p.endpoint = mcpclient.NewEndpoint(urls, p.token, p.roots)
+	p.endpoint = mcpclient.NewEndpoint(urls, p.token, p.roots).WithCurrentToken(p.currentToken)
 	return p.endpoint, nil
 }
 

@@ -15,17 +15,21 @@ func CanUse(rules *access.Policy, view *fsm.View, c *exchange.Caller, alias stri
 	if SightOf(rules, c, "").Reaches(alias) {
 		return true, nil
 	}
-	includes := func(item record.VirtualItem) bool {
-		of, err := record.ParsePattern(item.Of)
-		return err == nil && of.MatchServer(alias)
-	}
 	for v, err := range view.Virtuals(0, "") {
 		if err != nil {
 			return false, err
 		}
-		if slices.ContainsFunc(v.Items, includes) && SightOf(rules, c, v.Name).Reaches(alias) {
+		if Includes(&v, alias) && SightOf(rules, c, v.Name).Reaches(alias) {
 			return true, nil
 		}
 	}
 	return false, nil
+}
+
+// Includes reports whether a virtual server can have items of an upstream.
+func Includes(v *record.Virtual, alias string) bool {
+	return slices.ContainsFunc(v.Items, func(item record.VirtualItem) bool {
+		of, err := record.ParsePattern(item.Of)
+		return err == nil && of.MatchServer(alias)
+	})
 }

@@ -37,6 +37,8 @@ type Caller struct {
 	// reaches the user's own accounts at upstreams.
 	Delegated bool
 
+	SignedIn bool // the gateway issued the token; Method is then "jwt", because the same rules apply
+
 	SelfReported bool // ClientID comes from the client, not from its token
 
 	key CallerKey

@@ -91,6 +91,8 @@ type Config struct {
 	// Pages, if not nil, serves /connections and the paths below it to browsers. It must reject
 	// cross-origin requests itself. path has no prefix, and q has no caller.
 	Pages func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
+	// OAuth, if not nil, serves /register, /token and /revoke. Pages then also serves /authorize.
+	OAuth func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
 
 	// SSE enables HTTP+SSE. Forward, if not nil, passes an HTTP+SSE message to Deliver on another
 	// node.

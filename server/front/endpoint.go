@@ -12,24 +12,39 @@ import (
 type resourceKind uint8
 
 const (
-	resourceNone resourceKind = iota
-	endpoint                  // an MCP endpoint
-	discovery                 // OAuth discovery
-	events                    // the HTTP+SSE stream
-	messages                  // the HTTP+SSE message endpoint
-	readiness                 // health check: the node can serve MCP
-	liveness                  // health check: the process needs no restart
-	pages                     // where users connect their accounts
+	resourceNone  resourceKind = iota
+	endpoint                   // an MCP endpoint
+	discovery                  // OAuth discovery
+	events                     // the HTTP+SSE stream
+	messages                   // the HTTP+SSE message endpoint
+	readiness                  // health check: the node can serve MCP
+	liveness                   // health check: the process needs no restart
+	pages                      // where users connect their accounts, and sign clients in
+	oauthEndpoint              // where clients register and get tokens
 )
 
 // oauthPaths are the fallback paths that OAuth clients of earlier protocol versions try if they
 // find no metadata.
 var oauthPaths = map[string]bool{"/register": true, "/authorize": true, "/token": true}
 
+// resourceKindOf is like the function resourceKindOf, and also knows the paths of the gateway's own
+// authorization server.
+func (f *Front) resourceKindOf(path string) (p resourceKind, alias string, find bool) {
+	if f.c.OAuth != nil {
+		switch path {
+		case "/authorize":
+			return pages, "", false
+		case "/register", "/token", "/revoke":
+			return oauthEndpoint, "", false
+		}
+	}
+	return resourceKindOf(path)
+}
+
 // route returns path without the prefix of the public URL, whether or not an ingress removed it.
 func (f *Front) route(path string) string {
 	return weburl.Strip(path, f.prefix, func(path string) bool {
-		p, _, _ := resourceKindOf(path)
+		p, _, _ := f.resourceKindOf(path)
 		return p != resourceNone
 	})
 }

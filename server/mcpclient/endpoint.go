@@ -32,7 +32,7 @@ const maxOpening = 4 << 10
 // An Endpoint is one gateway endpoint, on one or more nodes. It is safe for concurrent use.
 type Endpoint struct {
 	urls    []string
-	token   string
+	token   func() string
 	http    *http.Client
 	opening *http.Client // for initialize
 	current atomic.Int64 // counts address changes; the current index is this modulo len(urls)
@@ -50,7 +50,16 @@ func NewEndpoint(urls []string, token string, roots *tls.Config) *Endpoint {
 		}}
 		return &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	}
-	return &Endpoint{urls: slices.Clone(urls), token: token, http: client(headTimeout), opening: client(openTimeout)}
+	return &Endpoint{urls: slices.Clone(urls), token: func() string { return token }, http: client(headTimeout), opening: client(openTimeout)}
+}
+
+// WithCurrentToken makes e call token for each request, unless token is nil. It returns e, and must be
+// called before the first request.
+func (e *Endpoint) WithCurrentToken(token func() string) *Endpoint {
+	if token != nil {
+		e.token = token
+	}
+	return e
 }
 
 // Close closes idle connections.
@@ -124,7 +133,7 @@ func (e *Endpoint) sendTo(ctx context.Context, url, method string, header http.H
 	}
 	maps.Copy(r.Header, header)
 	h := r.Header
-	h.Set("Authorization", "Bearer "+e.token)
+	h.Set("Authorization", "Bearer "+e.token())
 	h.Set("Accept", "application/json, text/event-stream")
 	if body != nil {
 		h.Set("Content-Type", "application/json")

@@ -101,6 +101,7 @@ var floors = map[string]int{
 
 	"server/internal/connection":  4,
 	"server/internal/signin":      5,
+	"server/internal/authserver":  5,
 	"server/internal/connectpage": 6,
 
 	"server/custody":  5,

@@ -28,13 +28,14 @@ import (
 // A loginCluster is three nodes with every transport, whose public URL is a round-robin balancer.
 type loginCluster struct {
 	*Cluster
-	url string
-	tcp []string
+	url       string
+	tcp       []string
+	transport http.RoundTripper // trusts url
 }
 
 func newLoginCluster(t *testing.T, settings ...string) *loginCluster {
 	t.Helper()
-	c := &loginCluster{Cluster: NewCluster(t, "e2e", 3), tcp: freePorts(t, 3)}
+	c := &loginCluster{Cluster: NewCluster(t, "e2e", 3), tcp: freePorts(t, 3), transport: direct}
 	c.url = startBalancer(t, "", c.mcp()...).URL
 	c.settings = append([]string{"auth.public_url=" + c.url, "mcp.sse=true"}, settings...)
 	return c
@@ -104,7 +105,7 @@ func (c *loginCluster) user(name string) *user {
 
 func (c *loginCluster) userWith(name, token string) *user {
 	jar, _ := cookiejar.New(nil) // never fails
-	return &user{c: c, name: name, token: token, browser: &http.Client{Jar: jar, Transport: direct, CheckRedirect: func(r *http.Request, via []*http.Request) error {
+	return &user{c: c, name: name, token: token, browser: &http.Client{Jar: jar, Transport: c.transport, CheckRedirect: func(r *http.Request, via []*http.Request) error {
 		if strings.HasSuffix(r.URL.Path, "/authorize") {
 			r.URL.RawQuery += "&" + oauthtest.UserParam + "=" + name
 		}
@@ -138,7 +139,7 @@ func (u *user) open(address string, form url.Values) (webPage, error) {
 }
 
 var (
-	formAction  = regexp.MustCompile(`<form[^>]* action="([^"]+)"`)
+	formAction  = regexp.MustCompile(`<form(?:[^>]* action="([^"]+)")?`)
 	hiddenField = regexp.MustCompile(`<input type="hidden" name="(\w+)" value="([^"]*)"`)
 )
 
@@ -155,7 +156,7 @@ func (u *user) submit(p webPage, pairs ...string) (webPage, error) {
 	for pair := range slices.Chunk(pairs, 2) {
 		form.Set(pair[0], pair[1])
 	}
-	to, err := p.url.Parse(html.UnescapeString(p.text[last[2]:last[3]]))
+	to, err := p.url.Parse(html.UnescapeString(formAction.FindStringSubmatch(p.text[last[0]:])[1]))
 	if err != nil {
 		return p, err
 	}
@@ -241,7 +242,7 @@ func (u *user) loginOverSSH(args ...string) string {
 func (u *user) browseUntil(address, path string) (end string) {
 	u.c.t.Helper()
 	stopping := *u
-	stopping.browser = &http.Client{Jar: u.browser.Jar, Transport: direct, CheckRedirect: func(r *http.Request, _ []*http.Request) error {
+	stopping.browser = &http.Client{Jar: u.browser.Jar, Transport: u.c.transport, CheckRedirect: func(r *http.Request, _ []*http.Request) error {
 		if r.URL.Path != path {
 			return nil
 		}
@@ -283,7 +284,8 @@ func (u *user) call(ctx context.Context, alias, tool string) string {
 		"Content-Type": {"application/json"}, "Accept": {"application/json"},
 		"Mcp-Protocol-Version": {modernEra}, "Mcp-Method": {"tools/call"}, "Mcp-Name": {tool},
 	}
-	res, err := bearerClient(u.token).Do(r)
+	r.Header.Set("Authorization", "Bearer "+u.token)
+	res, err := u.c.transport.RoundTrip(r)
 	if err != nil {
 		return err.Error()
 	}

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"net"
 	"strings"
 	"testing"
 )
@@ -11,15 +10,14 @@ import (
 func TestLoginsAtTheOfficialExampleServer(t *testing.T) {
 	t.Parallel()
 	addrs := freePorts(t, 2)
-	port := func(i int) string { _, p, _ := net.SplitHostPort(addrs[i]); return p }
 	script := peerFile(t, "node_modules", "@modelcontextprotocol", "sdk", "dist", "esm", "examples", "server", "simpleStreamableHttp.js")
-	startProgram(t, "example server", t.TempDir(), "/usr/bin/env", "MCP_PORT="+port(0), "MCP_AUTH_PORT="+port(1),
+	startProgram(t, "example server", t.TempDir(), "/usr/bin/env", "MCP_PORT="+portOf(addrs[0]), "MCP_AUTH_PORT="+portOf(addrs[1]),
 		nodeBinary(t), "--import", peerFile(t, "loopback.mjs"), script, "--oauth", "--oauth-strict")
 	c := newLoginCluster(t).start()
 	for _, addr := range addrs {
 		awaitListener(t, addr)
 	}
-	c.addWithLogin("example", "http://localhost:"+port(0)+"/mcp")
+	c.addWithLogin("example", "http://localhost:"+portOf(addrs[0])+"/mcp")
 	c.Listed(1)
 	alice := c.user("alice")
 	g := alice.dial(t, "/mcp", legacyEra, nil)

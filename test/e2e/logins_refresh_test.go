@@ -104,8 +104,7 @@ func TestLoginsAreRefreshedOnce(t *testing.T) {
 func TestLoginsAtTheOfficialOIDCProvider(t *testing.T) {
 	script, addr := signInFile(t, "provider.mjs"), freePorts(t, 1)[0]
 	watch, issuer := watchTokens(t, addr)
-	_, port, _ := net.SplitHostPort(addr)
-	startProgram(t, "oidc-provider", t.TempDir(), nodeBinary(t), script, issuer, port, "5")
+	startProgram(t, "oidc-provider", t.TempDir(), nodeBinary(t), script, issuer, portOf(addr), "5")
 	awaitListener(t, addr)
 	refreshUnderFaults(t, watch, issuer, introspect("http://server:server@"+addr+"/token/introspection"), 50, signInTime(t))
 }
@@ -118,10 +117,9 @@ func TestLoginsAtHydra(t *testing.T) {
 	}
 	watch, issuer := watchTokens(t, addrs[0])
 	_, pages := serveAt(t, func(string) http.HandlerFunc { return hydraPages("http://" + addrs[1]) })
-	port := func(i int) string { _, p, _ := net.SplitHostPort(addrs[i]); return p }
 	dir := t.TempDir()
 	startProgram(t, "hydra", dir, "/usr/bin/env", "DSN=memory", "LOG_LEVEL=error", "TTL_ACCESS_TOKEN=5s", "OAUTH2_HASHERS_PBKDF2_ITERATIONS=1",
-		"SERVE_PUBLIC_HOST=127.0.0.1", "SERVE_PUBLIC_PORT="+port(0), "SERVE_ADMIN_HOST=127.0.0.1", "SERVE_ADMIN_PORT="+port(1),
+		"SERVE_PUBLIC_HOST=127.0.0.1", "SERVE_PUBLIC_PORT="+portOf(addrs[0]), "SERVE_ADMIN_HOST=127.0.0.1", "SERVE_ADMIN_PORT="+portOf(addrs[1]),
 		"URLS_SELF_ISSUER="+issuer, "URLS_LOGIN="+pages+"/login", "URLS_CONSENT="+pages+"/consent", "SECRETS_SYSTEM="+plantedWord()+plantedWord(),
 		"OIDC_DYNAMIC_CLIENT_REGISTRATION_ENABLED=true", "WEBFINGER_OIDC_DISCOVERY_CLIENT_REGISTRATION_URL="+issuer+"/oauth2/register",
 		program, "serve", "all", "--dev", "--sqa-opt-out")
@@ -321,7 +319,7 @@ func TestLoginsSurviveTroubleDuringARefresh(t *testing.T) {
 			rotated.Store(true)
 			<-released
 		})
-		at := &user{c: &loginCluster{Cluster: c.Cluster, url: "http://" + c.nodes[i].mcp}, token: alice.token}
+		at := &user{c: &loginCluster{Cluster: c.Cluster, url: "http://" + c.nodes[i].mcp, transport: direct}, token: alice.token}
 		eventually(t, "a refresh", func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 			defer cancel()

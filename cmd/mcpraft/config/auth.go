@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/internal/seal"
@@ -40,7 +39,9 @@ func (l *loader) checkAuth() {
 		}
 		seen[i.Issuer] = name
 		l.checkIssuer(at, i)
+		l.checkLogin(at, i, slices.Contains(a.SignIn.Issuers, name))
 	}
+	l.checkSignIn()
 }
 
 // checkKeyFile requires a key file or root keys if the cluster has or can have a second node,
@@ -75,7 +76,8 @@ func (l *loader) checkIssuer(at string, i Issuer) {
 	case auth.Reserved(i.Issuer):
 		l.addProblem(at+".issuer", "", "%q is reserved for the cluster's own principals", i.Issuer)
 	}
-	if len(i.Audience) == 0 {
+	login, _ := i.login()
+	if len(i.Audience) == 0 && login.ClientID == "" {
 		l.missing(at+".audience", at, "use the value that the issuer puts in the aud claim for this gateway", "it is needed to reject tokens issued for other services")
 	}
 	if slices.Contains(i.Audience, i.AdminAudience) && i.AdminAudience != "" {
@@ -84,13 +86,7 @@ func (l *loader) checkIssuer(at string, i Issuer) {
 	if auth.IsForMCP(l.config.PublicURL(), i.AdminAudience) {
 		l.addProblem(at+".admin_audience", "use an audience that MCP clients do not request, such as mcpraft-admin", "%q is an audience that MCP clients request", i.AdminAudience)
 	}
-	if i.Console.ClientID == "" && i.Console.ClientSecretFile != "" {
-		l.missing(at+".console.client_id", at+".console.client_secret_file", "set the client ID that was issued with the secret", "a client secret requires a client ID")
-	}
-	if i.Console.ClientID != "" && i.SecretFile != "" {
-		l.addProblem(at+".console.client_id", "set jwks_url to the URL of the issuer's public keys", "console sign-in requires an issuer with public keys, but this issuer uses a shared secret")
-	}
-	l.checkSource(at, i)
+	l.checkSource(at, i, login.ClientID != "")
 	l.checkClaims(at+".claims", i.Claims)
 	if i.JWKSURL != "" {
 		if err := auth.CheckJWKSURL(i.JWKSURL, i.JWKSAllowHTTP); err != nil {
@@ -116,11 +112,7 @@ func (l *loader) checkIssuer(at string, i Issuer) {
 			l.addProblem(fmt.Sprintf("%s.methods[%d]", at, n), "the configured keys support "+strings.Join(allowed, ", "), "%q cannot be used with the configured keys", method)
 		}
 	}
-	for n, scope := range i.Scopes {
-		if !record.IsScope(scope) {
-			l.addProblem(fmt.Sprintf("%s.scopes[%d]", at, n), "", "%q is not a valid scope: must be one word without quotes", scope)
-		}
-	}
+	l.checkScopes(at+".scopes", i.Scopes)
 }
 
 // checkClaims validates the claims from which groups are derived.
@@ -148,8 +140,8 @@ func (l *loader) checkClaims(at string, c IssuerClaims) {
 	}
 }
 
-// checkSource requires exactly one source of keys.
-func (l *loader) checkSource(at string, i Issuer) {
+// checkSource requires exactly one source of keys, or at most one if they can be discovered.
+func (l *loader) checkSource(at string, i Issuer, discoverable bool) {
 	var given []string
 	for key, value := range map[string]string{"jwks_url": i.JWKSURL, "public_key_file": i.PublicKeyFile, "secret_file": i.SecretFile} {
 		if value != "" {
@@ -157,11 +149,10 @@ func (l *loader) checkSource(at string, i Issuer) {
 		}
 	}
 	slices.Sort(given)
-	switch len(given) {
-	case 0:
+	switch {
+	case len(given) == 0 && !discoverable:
 		l.missing(at+".jwks_url", at, "set jwks_url, public_key_file or secret_file", "signatures cannot be verified without keys")
-	case 1:
-	default:
+	case len(given) > 1:
 		l.addProblem(at+"."+given[1], "remove all but one", "cannot be used with %s", given[0])
 	}
 }
@@ -184,9 +175,9 @@ func (c *fileChecker) auth() {
 				c.addProblem(at+".secret_file", err)
 			}
 		}
-		if file := i.Console.ClientSecretFile; file != "" {
-			if _, err := readSecretFile(file); err != nil {
-				c.addProblem(at+".console.client_secret_file", err)
+		if login, key := i.login(); login.ClientSecretFile != "" {
+			if _, err := readSecretFile(login.ClientSecretFile); err != nil {
+				c.addProblem(at+"."+key+".client_secret_file", err)
 			}
 		}
 		if i.PublicKeyFile != "" {
@@ -220,9 +211,10 @@ func (c *Config) AuthIssuers() ([]auth.Issuer, error) {
 			Groups: i.Claims.Groups, Claims: i.Claims.Other, AdminAudience: i.AdminAudience,
 			GroupsSeparator: i.Claims.GroupsSeparator, JWKSAllowHTTP: i.JWKSAllowHTTP,
 		}
-		one.Login.ClientID = i.Console.ClientID
-		if i.Console.ClientSecretFile != "" {
-			secret, err := readSecretFile(i.Console.ClientSecretFile)
+		login, _ := i.login()
+		one.Login.ClientID, one.LoginScopes, one.Require, one.GitHub = login.ClientID, login.Scopes, login.Require, login.GitHub
+		if login.ClientSecretFile != "" {
+			secret, err := readSecretFile(login.ClientSecretFile)
 			if err != nil {
 				return nil, err
 			}

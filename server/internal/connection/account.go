@@ -5,6 +5,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -28,12 +29,24 @@ type Account struct {
 	created record.LogTime // tells logins apart if a restore repeats a revision
 	ctx     context.Context
 	end     context.CancelFunc
+
+	exchanged sync.Map // *Exchanged by credential name, for an account at the identity provider
 }
 
 func newAccount(m *Manager, e *entry, rec *record.Connection) *Account {
 	a := &Account{m: m, entry: e, login: rec.Login, created: rec.Created}
 	a.ctx, a.end = context.WithCancel(context.Background())
 	return a
+}
+
+// A Usable is an *Account or an *Exchanged. It has the methods of upstream.Account.
+type Usable interface {
+	Login() uint64
+	Context() context.Context
+	Header(ctx context.Context, alias string) (name, value string, err error)
+	Refused(value string) bool
+	Unauthorized(alias string, catalog bool) *fault.Error
+	LacksScopes(alias string, scopes []string) *fault.Error
 }
 
 // Mode reports whether the named credential needs a connection, and whether each user has one.
@@ -44,13 +57,16 @@ func (m *Manager) Mode(credential string) (connected, personal bool, err error) 
 
 // Account returns the account with which user calls an upstream. delegated is set for an API token
 // that someone else created for user. If there is no account, exchange.LoginOf recognizes the error.
-func (m *Manager) Account(u *record.Upstream, user record.Principal, delegated bool) (*Account, error) {
+func (m *Manager) Account(u *record.Upstream, user record.Principal, delegated bool) (Usable, error) {
 	c, err := m.credential(u.Credential)
 	if err != nil {
 		return nil, err
 	}
 	if delegated && c.Login.Personal {
 		return nil, ErrDelegated(u.Alias)
+	}
+	if c.Kind == record.CredentialExchange && user != record.Catalogue && !m.c.Issuers.SignsIn(user.Issuer) {
+		return nil, ErrNotSignedIn(u.Alias)
 	}
 	key, named := c.ConnectionOf(user)
 	s := &snapshot{credential: c}
@@ -62,10 +78,16 @@ func (m *Manager) Account(u *record.Upstream, user record.Principal, delegated b
 	if s.account == nil {
 		return nil, m.loginRequired(u.Alias, s, user == record.Catalogue)
 	}
-	if err := m.checkPinned(u, s.credential); err != nil {
+	var account Usable = s.account
+	if c.Kind == record.CredentialExchange {
+		account = s.account.exchangedFor(c)
+	} else {
+		c = s.credential // the generation that the account belongs to
+	}
+	if err := m.checkPinned(u, c); err != nil {
 		return nil, err
 	}
-	return s.account, nil
+	return account, nil
 }
 
 // confirmedSnapshot is like snapshot, but catches up with the leader before it reports that there is

@@ -27,14 +27,22 @@ type Setup struct {
 // reservedParams are the parameters of an authorization request that the gateway sets itself.
 var reservedParams = []string{"client_id", "code_challenge", "code_challenge_method", "redirect_uri", "request", "request_uri", "resource", "response_mode", "response_type", "scope", "state"}
 
+// CheckParams returns an error unless params can be added to a request.
+func CheckParams(params []string) error {
+	for _, param := range params {
+		if name, _, ok := strings.Cut(param, "="); !ok || name == "" || slices.Contains(reservedParams, name) {
+			return fault.New(fault.Invalid, "invalid authorization parameter %.80q: must have the form NAME=VALUE, with a name other than %s", name, strings.Join(reservedParams, ", "))
+		}
+	}
+	return nil
+}
+
 // Configure discovers the provider of an MCP server, obtains a client, and returns the credential to
 // store, without Personal and Origins. It reuses the client and secret of old if it can, so that
 // saving the same settings again disconnects nobody.
 func (m *Manager) Configure(ctx context.Context, s Setup, old *record.Credential) (c record.Credential, err error) {
-	for _, param := range s.Params {
-		if name, _, ok := strings.Cut(param, "="); !ok || name == "" || slices.Contains(reservedParams, name) {
-			return c, fault.New(fault.Invalid, "invalid authorization parameter %.80q: must have the form NAME=VALUE, with a name other than %s", name, strings.Join(reservedParams, ", "))
-		}
+	if err := CheckParams(s.Params); err != nil {
+		return c, err
 	}
 	redirect := m.CallbackURL(s.Alias)
 	if oauth.CheckURL(redirect) != nil {

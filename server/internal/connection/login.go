@@ -96,7 +96,7 @@ type Attempt struct {
 // callback forwards the response to that port on the user's machine; see LoopbackURL.
 func (m *Manager) Begin(ctx context.Context, t *Target, port uint16) (address string, a *Attempt, err error) {
 	if t.Credential.Kind != record.CredentialLogin {
-		return "", nil, fault.New(fault.Invalid, "upstream %s takes an API key, not a login", t.Upstream.Alias)
+		return "", nil, fault.New(fault.Invalid, "upstream %s does not take a login", t.Upstream.Alias)
 	}
 	if pinned := t.Credential.Login.RedirectURL; !strings.HasSuffix(pinned, "/connections/"+t.Upstream.Alias+"/callback") {
 		return "", nil, fault.New(fault.Unsupported, "upstream %s shares its accounts with the upstream that has the redirect URI %s", t.Upstream.Alias, pinned).
@@ -126,11 +126,7 @@ func (m *Manager) Begin(ctx context.Context, t *Target, port uint16) (address st
 	if all := union(c.Scopes, old.Scopes, old.WantedScopes); len(all) <= record.MaxConnectionScopes {
 		a.Scopes = all
 	}
-	options := []oauth2.AuthCodeOption{oauth2.S256ChallengeOption(a.Verifier)}
-	for _, param := range c.Login.Params {
-		name, value, _ := strings.Cut(param, "=")
-		options = append(options, oauth2.SetAuthURLParam(name, value))
-	}
+	options := append(oauth.AuthOptions(c.Login.Params), oauth2.S256ChallengeOption(a.Verifier))
 	if c.Resource != "" {
 		options = append(options, oauth2.SetAuthURLParam("resource", c.Resource))
 	}
@@ -233,6 +229,9 @@ func clientHint(alias string, c *record.Credential) string {
 }
 
 func modeOf(c *record.Credential) string {
+	if c.Kind == record.CredentialExchange {
+		return "exchange"
+	}
 	if c.Login.Personal {
 		return "personal"
 	}
@@ -244,7 +243,7 @@ func (m *Manager) SaveKey(ctx context.Context, t *Target, key string, propose Pr
 	key = strings.TrimSpace(key)
 	switch {
 	case t.Credential.Kind != record.CredentialKey:
-		return fault.New(fault.Invalid, "upstream %s takes a login, not an API key", t.Upstream.Alias).WithHint("log in without a key")
+		return fault.New(fault.Invalid, "upstream %s does not take an API key", t.Upstream.Alias).WithHint("log in without a key")
 	case key == "" || len(key) > oauth.MaxTokenBytes || strings.ContainsFunc(key, func(r rune) bool { return r < ' ' || r >= 0x7f }):
 		return fault.New(fault.Invalid, "invalid API key: must be one line of 1 to %d printable ASCII characters", oauth.MaxTokenBytes)
 	}

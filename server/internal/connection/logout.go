@@ -2,6 +2,7 @@ package connection
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -58,7 +59,7 @@ func (m *Manager) revokeAll(ctx context.Context, list []record.Connection, crede
 			if err != nil || !list[i].ValidFor(c) { // the endpoint may now be another provider's
 				return nil //nolint:nilerr // revocation is optional
 			}
-			if s, err := m.open(&list[i]); err == nil && m.revoke(ctx, c, s) {
+			if s, err := m.open(&list[i]); err == nil && m.revoke(ctx, c, list[i].Key.User, s) {
 				revoked.Add(1)
 			}
 			return nil
@@ -78,6 +79,9 @@ func removalOf(list []record.Connection) *fsm.RemoveConnections {
 
 // Logout removes the connection of t, if it exists.
 func (m *Manager) Logout(ctx context.Context, t *Target, propose Proposer) (Removal, error) {
+	if t.Credential.Kind == record.CredentialExchange {
+		return Removal{}, fault.New(fault.Unsupported, "upstream %s uses your sign-in, and has no account to disconnect", t.Upstream.Alias).WithHint("to end all of a user's sign-ins, run: mcpraft auth sign-out USER")
+	}
 	c, err := m.connectionOf(ctx, t)
 	if err != nil || c.Login == 0 {
 		return Removal{}, err
@@ -85,7 +89,7 @@ func (m *Manager) Logout(ctx context.Context, t *Target, propose Proposer) (Remo
 	return m.Remove(ctx, []record.Connection{c}, propose)
 }
 
-// RemoveUser removes all connections of a user.
+// RemoveUser removes a user's connections to all upstreams.
 func (m *Manager) RemoveUser(ctx context.Context, user record.Principal, propose Proposer) (Removal, error) {
 	var list []record.Connection
 	err := m.read(ctx, raftnode.Linearizable, func(view *fsm.View) error {
@@ -110,19 +114,21 @@ func (m *Manager) RemoveUser(ctx context.Context, user record.Principal, propose
 
 // revoke asks the provider to revoke a connection's tokens, and reports whether it did. Revoking a
 // refresh token also revokes its access tokens (RFC 7009, section 2.1).
-func (m *Manager) revoke(ctx context.Context, c *record.Credential, s secrets) bool {
-	if c.Login.RevokeURL == "" {
-		return false
-	}
+func (m *Manager) revoke(ctx context.Context, c *record.Credential, user record.Principal, s secrets) bool {
 	token, hint := s.Refresh, "refresh_token"
 	if token == "" {
 		token, hint = s.Access, "access_token"
 	}
 	client, err := m.client(c)
-	if err == nil {
+	switch {
+	case c == issuerCredential:
+		err = m.c.Issuers.RevokeAtIssuer(ctx, user, token, hint)
+	case c.Login.RevokeURL == "":
+		err = errors.ErrUnsupported
+	case err == nil:
 		err = oauth.Revoke(ctx, m.http, c.Login.RevokeURL, client, token, hint)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		m.c.Logger.Warn("cannot revoke the tokens of a removed connection", "credential", c.Name, "reason", reasonOf(err))
 	}
 	return err == nil

@@ -45,6 +45,7 @@ type Config struct {
 	Replica   raftnode.Replica
 	Keys      Keys
 	Alarms    Alarms
+	Issuers   Issuers
 	Actor     record.Principal // this node
 	Node      string
 	Process   record.ID
@@ -220,6 +221,7 @@ func (m *Manager) recordUse(ctx context.Context) {
 			}
 		case time.Since(lastUse) > idleTimeout:
 			e.loaded.Store(nil)
+			s.account.dropExchangedTokens()
 		}
 	}
 	m.mu.RUnlock()
@@ -252,6 +254,9 @@ func (m *Manager) read(ctx context.Context, mode raftnode.ReadMode, f func(*fsm.
 // credential returns the named credential, which must not be modified. A credential that does not
 // exist is returned as an empty record.
 func (m *Manager) credential(name string) (*record.Credential, error) {
+	if name == record.IssuerCredential {
+		return issuerCredential, nil
+	}
 	m.mu.RLock()
 	c, generation := m.credentials[name], m.generation
 	m.mu.RUnlock()

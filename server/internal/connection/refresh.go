@@ -36,6 +36,7 @@ const (
 	refreshEarly    refreshCause = "early" // the token is in the last fifth of its life, and no call waits
 	refreshExpired  refreshCause = "expired"
 	refreshRejected refreshCause = "rejected"
+	refreshCheck    refreshCause = "check" // the identity provider has to confirm the user
 )
 
 // A refresh is this node's attempt to get a connection past one version of its tokens, either by
@@ -156,13 +157,19 @@ func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err er
 	if s.rec.Refresh.Node != "" {
 		m.metrics.takeovers.Inc()
 	}
-	form := url.Values{"grant_type": {"refresh_token"}, "refresh_token": {old.Refresh}}
-	if s.credential.Resource != "" {
-		form.Set("resource", s.credential.Resource)
-	}
 	asked := time.Now()
-	token, err := oauth.RequestToken(ctx, m.http, s.credential.TokenURL, client, form)
-	result, err := m.resultOf(s, old, token, asked, err)
+	var result *fsm.FinishRefresh
+	var token oauth.Token
+	if s.rec.Key.Credential == record.IssuerCredential {
+		token, result, err = m.reconfirm(ctx, s, old, asked)
+	} else {
+		form := url.Values{"grant_type": {"refresh_token"}, "refresh_token": {old.Refresh}}
+		if s.credential.Resource != "" {
+			form.Set("resource", s.credential.Resource)
+		}
+		token, err = oauth.RequestToken(ctx, m.http, s.credential.TokenURL, client, form)
+		result, err = m.resultOf(s, old, token, asked, err)
+	}
 	if err != nil {
 		return true, err
 	}
@@ -173,7 +180,7 @@ func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err er
 	if err = m.store(result); fault.Of(err) == fault.NotFound && token.Access != "" { // a logout came first
 		ctx, cancel := context.WithTimeout(context.Background(), revokeTimeout)
 		defer cancel()
-		m.revoke(ctx, s.credential, secrets{Access: token.Access, Refresh: token.Refresh})
+		m.revoke(ctx, s.credential, s.rec.Key.User, secrets{Access: token.Access, Refresh: token.Refresh})
 	}
 	if errors.Is(err, errStopping) {
 		return true, err

@@ -1,5 +1,5 @@
 // Package connectpage serves /connections on the MCP port, where users connect their own accounts to
-// upstreams. Create the pages with [New], and pass requests to [Pages.Serve].
+// upstreams, and /authorize, where they sign MCP clients in. Create the pages with [New], and pass requests to [Pages.Serve].
 //
 // The pages have no scripts. All state of a sign-in or login is in sealed cookies, so each step can
 // reach another node. A link to a page contains no identity: a connection always belongs to the user
@@ -23,6 +23,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/internal/signin"
 )
@@ -41,6 +42,7 @@ type Config struct {
 	Auth        *auth.Auth
 	Access      *access.Access
 	Connections *connection.Manager
+	SignIns     *authserver.Server // nil if the gateway is not an authorization server
 	PublicURL   string
 	IssuerNames map[string]string // by issuer URL
 	Logger      *slog.Logger
@@ -73,6 +75,7 @@ type visit struct {
 	session session
 	caller  exchange.Caller // zero until signedIn succeeds
 	retry   string          // the upstream whose page an error links to, or ""
+	cancel  string          // the URL with which an error page returns to the MCP client, or ""
 }
 
 // Serve serves a request. path is its path without the prefix of the public URL, and q has its ID and
@@ -83,21 +86,23 @@ func (p *Pages) Serve(w http.ResponseWriter, r *http.Request, path string, q *ex
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
 	v := &visit{Pages: p, w: w, r: r.WithContext(ctx), origin: record.Origin{Address: q.Remote, Agent: q.Agent}, id: q.ID}
 	setSecurityHeaders(w.Header())
-	alias, action, _ := strings.Cut(strings.Trim(strings.TrimPrefix(path, root), "/"), "/")
-	if err := v.route(alias, action); err != nil {
+	if err := v.route(strings.TrimSuffix(path, "/")); err != nil {
 		v.fail(err)
 	}
 }
 
-func (v *visit) route(alias, action string) error {
+func (v *visit) route(path string) error {
 	if err := v.origins.Check(v.r); err != nil {
 		return fault.New(fault.Forbidden, "this request came from another site").WithHint("open %s and try again", v.c.PublicURL+root)
 	}
+	get, post := v.r.Method == http.MethodGet, v.r.Method == http.MethodPost
+	alias, action, _ := strings.Cut(strings.Trim(strings.TrimPrefix(path, root), "/"), "/")
 	if alias != "" && alias != "-" && record.ValidAlias(alias) != nil {
 		return errNoPage
 	}
-	get, post := v.r.Method == http.MethodGet, v.r.Method == http.MethodPost
 	switch {
+	case path == "/authorize" && (get || post) && v.c.SignIns != nil:
+		return v.authorize()
 	case alias == "-":
 		return v.routeSignIn(action)
 	case get && action == "":
@@ -151,6 +156,9 @@ func (v *visit) targetIn(view *fsm.View, alias string) (*connection.Target, erro
 	if err != nil {
 		return nil, err
 	}
+	if t.Credential.Kind == record.CredentialExchange && !v.c.Auth.SignsIn(t.User.Issuer) {
+		return nil, nil //nolint:nilnil // the user has no token to exchange
+	}
 	if allowed, err := door.CanUse(v.c.Access.Now(), view, &v.caller, alias); !allowed {
 		return nil, err
 	}
@@ -198,6 +206,9 @@ func (v *visit) change(alias string) error {
 	if err != nil {
 		return err
 	}
+	if t.Credential.Kind == record.CredentialExchange {
+		return v.beginIdentity(v.c.IssuerNames[t.User.Issuer], identityAttempt{Server: alias})
+	}
 	ctx := v.r.Context()
 	switch v.r.PostFormValue("action") {
 	case "disconnect":
@@ -209,6 +220,14 @@ func (v *visit) change(alias string) error {
 	}
 	if err != nil {
 		return err
+	}
+	return v.showChanged(alias)
+}
+
+// showChanged redirects to the page of an upstream, or back to the list during a client's sign-in.
+func (v *visit) showChanged(alias string) error {
+	if v.pendingRequest() != nil {
+		alias = ""
 	}
 	return v.redirect(v.pageOf(alias))
 }
@@ -247,5 +266,5 @@ func (v *visit) callback(alias string) error {
 	if err != nil {
 		return err
 	}
-	return v.redirect(v.pageOf(alias))
+	return v.showChanged(alias)
 }

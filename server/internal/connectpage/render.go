@@ -16,6 +16,8 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 )
 
@@ -43,6 +45,10 @@ type page struct {
 	Base, Title string
 	User, CSRF  string
 	Error, Hint string
+	Cancel      template.URL // with an error: returns to the MCP client
+	Final       bool         // with an error: there is nowhere to go
+
+	Consent *consent
 
 	SignIn  bool
 	Issuers []link
@@ -50,6 +56,8 @@ type page struct {
 	List    bool
 	Server  string // the alias that the link names, or ""
 	Servers []server
+	Clients []signedInClient
+	Pending string // the name of the client that waits for the user to continue, or ""
 }
 
 type link struct{ Name, URL string }
@@ -57,7 +65,7 @@ type link struct{ Name, URL string }
 // A server is one row of the list.
 type server struct {
 	Name, Initial, Detail string
-	TakesKey              bool
+	TakesKey, Exchanges   bool
 	Connected, NeedsLogin bool
 }
 
@@ -69,12 +77,37 @@ func (v *visit) list(alias string) error {
 		return v.requireSignIn(alias)
 	}
 	p := page{Title: "Your connections", List: true, Server: alias}
-	err := v.read(func(view *fsm.View) error {
+	r := v.pendingRequest()
+	if r != nil {
+		p.Title, p.Pending = "Connect your accounts", clientName(r.ClientName)
+	}
+	var err error
+	if p.Servers, err = v.servers(alias, r); err == nil && alias != "" && len(p.Servers) == 0 {
+		err = errNoServer(alias)
+	}
+	if err == nil && alias == "" && r == nil {
+		p.Clients, err = v.clients()
+	}
+	if err != nil {
+		return err
+	}
+	return v.render(http.StatusOK, p)
+}
+
+// servers returns the upstreams that the user can connect to: the one with the given alias, or those
+// that the client of r would reach, or all.
+func (v *visit) servers(alias string, r *authserver.Request) (rows []server, err error) {
+	err = v.read(func(view *fsm.View) error {
+		wanted := func(name string) bool { return alias == "" || name == alias }
+		if r != nil && alias == "" && serverAt(r.Endpoint) != "" {
+			virtual, _ := view.Virtual(0, serverAt(r.Endpoint)) // an upstream has no items
+			wanted = func(name string) bool { return name == serverAt(r.Endpoint) || door.Includes(&virtual, name) }
+		}
 		for u, err := range view.Upstreams(0, "") {
 			if err != nil {
 				return err
 			}
-			if u.Credential == "" || alias != "" && u.Alias != alias {
+			if u.Credential == "" || !wanted(u.Alias) {
 				continue
 			}
 			t, err := v.targetIn(view, u.Alias)
@@ -88,23 +121,20 @@ func (v *visit) list(alias string) error {
 			if err != nil {
 				return err
 			}
-			p.Servers = append(p.Servers, serverOf(t, &c))
+			rows = append(rows, serverOf(t, &c))
 		}
 		return nil
 	})
-	if err == nil && alias != "" && len(p.Servers) == 0 {
-		err = errNoServer(alias)
-	}
-	if err != nil {
-		return err
-	}
-	return v.render(http.StatusOK, p)
+	return rows, err
 }
 
 func serverOf(t *connection.Target, c *record.Connection) server {
 	name := t.Upstream.Alias
 	s := server{Name: name, Initial: strings.ToUpper(name[:1]), TakesKey: t.Credential.Kind == record.CredentialKey}
+	s.Exchanges = t.Credential.Kind == record.CredentialExchange
 	switch days := int(time.Since(c.Used.Time()) / (24 * time.Hour)); {
+	case s.Exchanges:
+		s.Connected, s.Detail = c.Login != 0 && !connection.Unusable(c), "Uses your sign-in"
 	case c.Login == 0:
 		if provider, err := url.Parse(t.Credential.Login.AuthorizeURL); err == nil && !s.TakesKey {
 			s.Detail = "Opens " + provider.Host
@@ -138,8 +168,9 @@ func (v *visit) render(status int, p page) error {
 	return nil
 }
 
+//nolint:gosec // the URL is on the allowlist of redirect URIs
 func (v *visit) fail(err error) {
-	if err := v.renderError(page{Title: "Something went wrong", Server: v.retry}, err); err != nil {
+	if err := v.renderError(page{Title: "Something went wrong", Server: v.retry, Cancel: template.URL(v.cancel)}, err); err != nil {
 		http.Error(v.w, "internal error", http.StatusInternalServerError)
 	}
 }

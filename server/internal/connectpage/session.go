@@ -75,7 +75,15 @@ func (v *visit) routeSignIn(action string) error {
 		return v.showSignIn(next, nil)
 	case "POST signin":
 		return v.startSession(strings.TrimSpace(v.r.PostFormValue("token")), next)
+	case "POST continue":
+		return v.resume()
+	case "POST end":
+		return v.endSignIn()
 	case "GET callback":
+		var a signin.Attempt[identityAttempt]
+		if v.c.SignIns != nil && v.cookies.TakeAttempt(v.w, v.r, identityPurpose, &a) == nil {
+			return v.finishIdentity(a)
+		}
 		credentials, next, err := v.flow().Finish(v.w, v.r)
 		if err != nil {
 			return v.showSignIn(next, err)
@@ -83,6 +91,7 @@ func (v *visit) routeSignIn(action string) error {
 		return v.startSession(credentials, next)
 	case "POST signout":
 		v.cookies.Delete(v.w, v.r, sessionCookie)
+		v.cookies.Delete(v.w, v.r, pendingCookie)
 		return v.redirect(v.base + "/-/signin")
 	}
 	return errNoPage

@@ -24,10 +24,10 @@ type Flow struct {
 	Issuers Issuers
 }
 
-// An attempt is a sign-in in progress.
-type attempt struct {
+// An Attempt is a sign-in in progress. Next says what to do after it.
+type Attempt[T any] struct {
 	auth.Begun
-	Next string
+	Next T
 }
 
 // Begin starts a sign-in at the named issuer and returns the URL to send the browser to. The issuer
@@ -37,24 +37,32 @@ func (f Flow) Begin(w http.ResponseWriter, r *http.Request, issuer, redirect, ne
 	if err != nil {
 		return "", err
 	}
-	return address, f.Cookies.SaveAttempt(w, r, attemptPurpose, begun.State, attempt{begun, next})
+	return address, f.Cookies.SaveAttempt(w, r, attemptPurpose, begun.State, Attempt[string]{begun, next})
 }
 
 // Finish handles the issuer's redirect, and returns credentials that every node accepts.
 func (f Flow) Finish(w http.ResponseWriter, r *http.Request) (credentials, next string, err error) {
-	var a attempt
+	var a Attempt[string]
 	if err := f.Cookies.TakeAttempt(w, r, attemptPurpose, &a); errors.Is(err, ErrNoCookie) {
 		return "", "", fault.New(fault.Unauthenticated, "no sign-in was started in this browser, or the attempt has expired").WithHint("sign in again")
 	} else if err != nil {
 		return "", "", err
 	}
-	code, err := oauth.Callback{State: a.State, Issuer: a.IssuerURL, NamesIssuer: a.NamesIssuer}.Code(r.URL.Query())
+	code, err := CodeOf(r, a.Begun)
+	if err == nil {
+		credentials, err = f.Issuers.FinishLogin(r.Context(), a.Begun, code)
+	}
+	return credentials, a.Next, err
+}
+
+// CodeOf returns the authorization code in the issuer's response to b.
+func CodeOf(r *http.Request, b auth.Begun) (string, error) {
+	code, err := oauth.Callback{State: b.State, Issuer: b.IssuerURL, NamesIssuer: b.NamesIssuer}.Code(r.URL.Query())
 	if denied, ok := errors.AsType[*oauth.DeniedError](err); ok {
-		return "", a.Next, fault.New(fault.Unauthenticated, "%s denied the sign-in: %.200s", a.Issuer, denied.Code).WithHint("%.400s", denied.Description)
+		return "", fault.New(fault.Unauthenticated, "%s denied the sign-in: %.200s", b.Issuer, denied.Code).WithHint("%.400s", denied.Description)
 	}
 	if err != nil {
-		return "", a.Next, fault.New(fault.Unauthenticated, "cannot sign in with %s: %v", a.Issuer, err).WithHint("sign in again")
+		return "", fault.New(fault.Unauthenticated, "cannot sign in with %s: %v", b.Issuer, err).WithHint("sign in again")
 	}
-	credentials, err = f.Issuers.FinishLogin(r.Context(), a.Begun, code)
-	return credentials, a.Next, err
+	return code, nil
 }

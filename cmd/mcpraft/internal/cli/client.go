@@ -43,7 +43,7 @@ func (t Target) Client(timeout time.Duration, addrs ...string) (*adminapi.Client
 	if err != nil {
 		return nil, err
 	}
-	return adminapi.New(adminapi.Config{Addrs: Map(addrs, t.URL), Token: t.Token, TLS: config, Timeout: timeout})
+	return adminapi.New(adminapi.Config{Addrs: Map(addrs, t.URL), Token: t.Token, CurrentToken: t.CurrentToken, TLS: config, Timeout: timeout})
 }
 
 // TLS returns a configuration that trusts only t's CA file, so that the token is never sent to a
@@ -130,6 +130,8 @@ func (t Target) Explain(err error) error {
 		if t.Context != "" {
 			e.Hint += fmt.Sprintf(", or remove it to use the token of context %q", t.Context)
 		}
+	case e.Kind == fault.Unauthenticated && t.renewal != nil:
+		e.Hint = fmt.Sprintf("the token comes from the sign-in of context %q; run: mcpraft login", t.Context)
 	case e.Kind == fault.Unauthenticated && t.Context != "":
 		e.Hint = fmt.Sprintf("the token comes from context %q; save a valid token with mcpraft login", t.Context)
 	}

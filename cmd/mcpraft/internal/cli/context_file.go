@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -27,6 +28,8 @@ type SavedContext struct {
 	Token     string   `yaml:"token,omitempty"`   // bearer token
 	CAFile    string   `yaml:"ca_file,omitempty"` // CAs for https addresses; empty means the system roots
 	MCP       []string `yaml:"mcp,omitempty"`     // base URLs of MCP ports or a load balancer; empty means as advertised
+
+	SignIn *SavedSignIn `yaml:"sign_in,omitempty"` // nil unless the user has signed in with a browser
 
 	// CommandFile is the file from which the nodes of a local dev cluster read commands.
 	CommandFile string `yaml:"command_file,omitempty"`
@@ -61,18 +64,22 @@ type Contexts struct {
 	Current string                  `yaml:"current,omitempty"` // used when --context and MCPRAFT_CONTEXT are absent
 	Saved   map[string]SavedContext `yaml:"contexts"`
 
-	path string
+	path   string
+	loaded map[string]string // the refresh tokens that were read, by context
 }
 
 // LoadContexts reads the contexts file. The result is empty if the file is missing or the user,
 // such as a service account, has no home directory.
 func (a *App) LoadContexts() (*Contexts, error) {
-	c := &Contexts{Saved: make(map[string]SavedContext)}
 	dir, err := a.ConfigDir()
 	if err != nil {
-		return c, nil //nolint:nilerr // save tells it who wants to keep one
+		return &Contexts{Saved: make(map[string]SavedContext)}, nil //nolint:nilerr // Save reports it
 	}
-	c.path = filepath.Join(dir, "contexts.yaml")
+	return readContexts(filepath.Join(dir, "contexts.yaml"))
+}
+
+func readContexts(path string) (*Contexts, error) {
+	c := &Contexts{Saved: make(map[string]SavedContext), path: path, loaded: make(map[string]string)}
 	text, err := ReadPrivate(c.path, maxContextFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil
@@ -87,20 +94,54 @@ func (a *App) LoadContexts() (*Contexts, error) {
 	if c.Saved == nil {
 		c.Saved = make(map[string]SavedContext)
 	}
+	for name, saved := range c.Saved {
+		if saved.SignedIn() {
+			c.loaded[name] = saved.SignIn.RefreshToken
+		}
+	}
 	return c, nil
 }
 
-// Save atomically replaces the contexts file.
+// lockContexts waits until no other process is changing the contexts file at path.
+func lockContexts(path string) (unlock func(), err error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+		return nil, err
+	}
+	dir, err := os.Open(filepath.Dir(path)) // the file itself is replaced
+	if err != nil {
+		return nil, err
+	}
+	_ = syscall.Flock(int(dir.Fd()), syscall.LOCK_EX) // some network file systems have no locks; the grace period of refresh tokens then applies
+	return func() { dir.Close() }, nil
+}
+
+// Save atomically replaces the contexts file. It retains tokens that another process has renewed in
+// the meantime, because using a replaced refresh token ends the sign-in.
 func (c *Contexts) Save() error {
 	if c.path == "" {
 		return fault.New(fault.Invalid, "cannot save contexts: neither HOME nor XDG_CONFIG_HOME is set").
 			WithHint("set one of them, or use MCPRAFT_ADDR and MCPRAFT_TOKEN instead of a context")
 	}
-	text, err := strictyaml.Marshal(c)
+	unlock, err := lockContexts(c.path)
 	if err != nil {
 		return err
 	}
-	if err := os.MkdirAll(filepath.Dir(c.path), 0o700); err != nil {
+	defer unlock()
+	if now, err := readContexts(c.path); err == nil { // a damaged file is replaced
+		for name, saved := range c.Saved {
+			if newer, ok := now.Saved[name]; ok && saved.SignedIn() && saved.SignIn.RefreshToken == c.loaded[name] {
+				saved.Token, saved.SignIn = newer.Token, newer.SignIn
+				c.Saved[name] = saved
+			}
+		}
+	}
+	return c.write()
+}
+
+// write replaces the contexts file. The caller must hold its lock.
+func (c *Contexts) write() error {
+	text, err := strictyaml.Marshal(c)
+	if err != nil {
 		return err
 	}
 	return WritePrivate(c.path, text)

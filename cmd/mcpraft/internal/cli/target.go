@@ -36,6 +36,8 @@ type Target struct {
 	MCP       []string // base URLs of MCP ports; if empty, query the cluster
 	Context   string   // name of the context used; "" if none
 	Data      string   // data directory if the context is a local dev cluster
+
+	renewal *renewal // nil unless Token comes from a sign-in
 }
 
 // Target resolves the cluster to use. For both address and token, the precedence is flag,
@@ -64,6 +66,9 @@ func (a *App) Target() (Target, error) {
 			return Target{}, err
 		}
 		t.Addresses, t.Token, t.CAFile, t.MCP = c.Addresses, c.Token, c.CAFile, c.MCP
+		if c.SignedIn() {
+			t.renewal = &renewal{path: saved.path, name: t.Context, context: c}
+		}
 		if c.CommandFile != "" {
 			t.Data = filepath.Dir(c.CommandFile)
 		}
@@ -79,7 +84,7 @@ func (a *App) Target() (Target, error) {
 		t.Addresses = given
 	}
 	if token != "" {
-		t.Token, t.TokenFrom = token, from
+		t.Token, t.TokenFrom, t.renewal = token, from, nil
 	}
 	if given := a.Getenv("MCPRAFT_MCP_ADDR"); given != "" {
 		t.MCP = strings.Split(given, ",")
@@ -87,7 +92,10 @@ func (a *App) Target() (Target, error) {
 	if len(t.Addresses) == 0 {
 		t.Addresses = []string{DefaultAddr}
 	}
-	return t, nil
+	if t.renewal != nil {
+		t.Token, err = t.renewal.token()
+	}
+	return t, err
 }
 
 // GivenToken returns the token from the command line or the environment, and its source. token is

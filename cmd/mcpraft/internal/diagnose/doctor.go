@@ -125,6 +125,7 @@ func Node(ctx context.Context, a *cli.App, flags nodeconf.ConfigFlags, files []s
 		report = append(report, checkPorts(c))
 	}
 	report = append(report, Clock(), checkSandbox(ctx, loaded, running && !offline))
+	report = append(report, checkSignIn(ctx, c, offline, running)...)
 	if !offline {
 		report = append(report, checkPeers(ctx, a, c))
 		report = append(report, checkNode(ctx, a, c, running))

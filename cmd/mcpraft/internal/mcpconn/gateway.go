@@ -113,7 +113,7 @@ func (g *Gateway) Open(ctx context.Context, alias string, c mcpclient.Config) (*
 	if err != nil {
 		return nil, mcpclient.Server{}, err
 	}
-	c.Token, c.TLS, c.Name, c.Version = g.Target.Token, config, "mcpraft", cli.CurrentBuild().Version
+	c.CurrentToken, c.TLS, c.Name, c.Version = g.Target.CurrentToken, config, "mcpraft", cli.CurrentBuild().Version
 	client := mcpclient.New(c)
 	server, err := client.Open(ctx)
 	if err != nil {

@@ -38,7 +38,7 @@ metrics and admin. See docs/guides/access.md for details.`,
   mcpraft auth can-i crm__search --as corp#alice --group sales
   mcpraft auth mode enforce`,
 	}
-	cmd.AddCommand(newWhoAmICommand(a), newCanICommand(a), newWhoCanCommand(a),
+	cmd.AddCommand(newSignInsCommand(a), newSignOutCommand(a), newWhoAmICommand(a), newCanICommand(a), newWhoCanCommand(a),
 		newGrantCommand(a), newRevokeCommand(a), newBlockCommand(a), newUnblockCommand(a), newRolesCommand(a),
 		newAccessExportCommand(a), newAccessApplyCommand(a), newAccessModeCommand(a), newReviewCommand(a))
 	return cmd

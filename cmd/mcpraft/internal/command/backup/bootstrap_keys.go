@@ -210,6 +210,16 @@ func (k *RestoredKeys) renew(v *fsm.View, stored record.KeyRing) ([]fsm.Command,
 		k.lost.Credentials = append(k.lost.Credentials, c.Name)
 		commands = append(commands, &fsm.RemoveCredential{Name: c.Name})
 	}
+	var identities []fsm.ConnectionAt // the leader removes the connections of the credentials
+	for c, err := range v.Connections(0, record.IssuerCredential, nil) {
+		if err != nil {
+			return nil, err
+		}
+		identities = append(identities, fsm.ConnectionAt{Key: c.Key, Login: c.Login})
+	}
+	for batch := range slices.Chunk(identities, fsm.MaxConnectionBatch) {
+		commands = append(commands, &fsm.RemoveConnections{Connections: batch})
+	}
 	return commands, nil
 }
 

@@ -216,12 +216,13 @@ func newContextRemoveCommand(a *cli.App) *cobra.Command {
 		Example:           `  mcpraft context rm old`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.Completer(completeContexts),
-		RunE: func(_ *cobra.Command, args []string) error {
+		RunE: func(cmd *cobra.Command, args []string) error {
 			saved, err := a.LoadContexts()
 			if err != nil {
 				return err
 			}
-			if _, err := saved.Get(args[0]); err != nil {
+			former, err := saved.Get(args[0])
+			if err != nil {
 				return err
 			}
 			v := viewContext(saved, args[0])
@@ -232,6 +233,7 @@ func newContextRemoveCommand(a *cli.App) *cobra.Command {
 			if err := saved.Save(); err != nil {
 				return err
 			}
+			endSignIn(cmd.Context(), a, former)
 			return a.Show(v, func(p *cli.Page) { p.Line("removed context %s", args[0]) })
 		},
 	}

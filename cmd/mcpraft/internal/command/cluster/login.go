@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -9,17 +10,25 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 func newLoginCommand(a *cli.App) *cobra.Command {
 	var flags contextFlags
+	var how loginMethod
 	cmd := &cobra.Command{
 		Use:   "login",
-		Short: "Log in to a cluster with an API token",
-		Long: `Verify an API token and save it in a context, which becomes the current context. On a terminal,
-the command prompts for the token without showing it. Otherwise, it reads standard input.
+		Short: "Log in to a cluster with a browser or an API token",
+		Long: `Log in, and save the token in a context, which becomes the current context.
+
+If the cluster has auth.sign_in and standard input is a terminal, you sign in at your identity
+provider in a browser, and later commands renew the token. Over SSH, open the printed URL on
+your own machine. The browser is then redirected to a page on 127.0.0.1 that does not load;
+paste that page's URL into the terminal.
+
+Otherwise, the command prompts for an API token without showing it, or reads standard input.
 
 Without --addr, the command logs in to the cluster of the context in use. With --addr, it
 updates the context that has the address, or creates a context that is named after the address.
@@ -35,12 +44,16 @@ To choose the name, add --context. If the token is rejected, nothing is saved.`,
 			if err != nil {
 				return err
 			}
-			c.Token = savedfile.Trim(a.Flags.Token)
+			former := c
+			c.SetToken(savedfile.Trim(a.Flags.Token))
 			if err := flags.apply(a, &c); err != nil {
 				return err
 			}
+			if how.browser && (how.token || c.Token != "") {
+				return cli.UsageError(cmd, errors.New("--sso cannot be used with --with-token, --token or --token-file"))
+			}
 			if c.Token == "" {
-				if c.Token, err = promptForToken(cmd.Context(), a, c.Addresses[0]); err != nil {
+				if err := how.obtainToken(cmd.Context(), a, &c); err != nil {
 					return err
 				}
 			}
@@ -55,6 +68,7 @@ To choose the name, add --context. If the token is rejected, nothing is saved.`,
 			if err := saved.Save(); err != nil {
 				return err
 			}
+			endSignIn(cmd.Context(), a, former)
 			noteTokenOverride(a)
 			a.Issuers = me.Issuers
 			result := struct {
@@ -65,7 +79,40 @@ To choose the name, add --context. If the token is rejected, nothing is saved.`,
 		},
 	}
 	flags.add(cmd)
+	cmd.Flags().BoolVar(&how.browser, "sso", false, "sign in with a browser, even if standard input is not a terminal")
+	cmd.Flags().BoolVar(&how.token, "with-token", false, "ask for an API token, even if the cluster offers a sign-in")
+	cmd.Flags().BoolVar(&how.printOnly, "no-browser", false, "print the URL of the sign-in without opening a browser")
 	return cmd
+}
+
+// A loginMethod holds the flags that choose between a browser and an API token.
+type loginMethod struct{ browser, token, printOnly bool }
+
+// obtainToken asks the user to sign in or to enter a token, and stores the result in c.
+func (m loginMethod) obtainToken(ctx context.Context, a *cli.App, c *cli.SavedContext) (err error) {
+	required := m.browser || m.printOnly && !m.token
+	if required || !m.token && cli.IsTerminal(a.Stdin) {
+		switch server, admin, err := findSignIn(ctx, *c); {
+		case err == nil && server != "":
+			if len(c.MCP) == 0 { // most users are not allowed to list the nodes
+				c.MCP = []string{server}
+			}
+			return signIn(ctx, a, c, server, admin, m.printOnly)
+		case err != nil && required:
+			return err
+		case required:
+			return fault.New(fault.Unsupported, "cannot log in with a browser: the cluster at %s has no auth.sign_in", admin).WithHint("use an API token, with --token-file FILE")
+		}
+	}
+	c.Token, err = promptForToken(ctx, a, c.Addresses[0])
+	return err
+}
+
+// endSignIn ends the sign-in of a context whose tokens were removed or replaced.
+func endSignIn(ctx context.Context, a *cli.App, c cli.SavedContext) {
+	if err := c.EndSignIn(ctx); err != nil {
+		a.Note("cannot end the previous sign-in at %s: %v; to end it later, open %[1]s/connections", c.SignIn.URL, oauth.Reason(err))
+	}
 }
 
 // loginContext returns the context that login updates or creates.
@@ -141,9 +188,10 @@ func newLogoutCommand(a *cli.App) *cobra.Command {
 		Use:   "logout",
 		Short: "Remove the saved token from a context",
 		Long: `Remove the token from the context in use. The context retains its addresses for the next
-login. An API token stays valid until it expires; to invalidate it, run mcpraft token revoke.`,
+login. A sign-in with a browser also ends at the cluster. An API token stays valid until it
+expires; to invalidate it, run mcpraft token revoke.`,
 		Example: `  mcpraft logout --context prod`,
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			saved, err := a.LoadContexts()
 			if err != nil {
 				return err
@@ -154,11 +202,13 @@ login. An API token stays valid until it expires; to invalidate it, run mcpraft 
 				return fault.New(fault.NotFound, "cannot log out: no saved context is selected").
 					WithHint("list the contexts with mcpraft context ls, and select a context with --context NAME")
 			}
-			c.Token = ""
+			former := c
+			c.SetToken("")
 			saved.Saved[name] = c
 			if err := saved.Save(); err != nil {
 				return err
 			}
+			endSignIn(cmd.Context(), a, former)
 			noteTokenOverride(a)
 			return a.Show(viewContext(saved, name), func(p *cli.Page) { p.Line("logged out of context %s", name) })
 		},

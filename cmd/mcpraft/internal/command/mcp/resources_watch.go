@@ -109,8 +109,9 @@ func (w *resourceWatch) run(ctx context.Context) error {
 		at = cli.Endpoint{}
 	}
 	cluster := bridge.HTTP{
-		Find:   func(ctx context.Context) ([]string, error) { return mcpconn.Endpoints(ctx, w.app, t, at) },
-		Logger: slog.New(slog.NewTextHandler(w.app.Stderr, nil)),
+		CurrentToken: t.CurrentToken,
+		Find:         func(ctx context.Context) ([]string, error) { return mcpconn.Endpoints(ctx, w.app, t, at) },
+		Logger:       slog.New(slog.NewTextHandler(w.app.Stderr, nil)),
 	}
 	ended := make(chan error, 1)
 	go func() { // waited for below

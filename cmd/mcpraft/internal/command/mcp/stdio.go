@@ -78,7 +78,7 @@ Logs are written to standard error.`,
 func anyNode(a *cli.App, t cli.Target, at cli.Endpoint) pipe.Transport {
 	log := slog.New(slog.NewTextHandler(a.Stderr, nil))
 	var silent sync.Once // warn only once; clients display this log
-	return bridge.HTTP{Logger: log, Find: func(ctx context.Context) ([]string, error) {
+	return bridge.HTTP{Logger: log, CurrentToken: t.CurrentToken, Find: func(ctx context.Context) ([]string, error) {
 		urls, err := mcpconn.Endpoints(ctx, a, t, at)
 		if err != nil {
 			silent.Do(func() {

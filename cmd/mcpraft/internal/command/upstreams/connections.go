@@ -24,14 +24,6 @@ Their tokens and keys are sealed in the cluster and cannot be read back.`,
 	return cmd
 }
 
-// learnIssuerNames lets a table show issuers by name. If it fails, the table shows their URLs.
-func learnIssuerNames(ctx context.Context, a *cli.App, c *adminapi.Client) {
-	if a.Flags.Output == cli.FormatTable {
-		me, _, _ := c.WhoAmI(ctx, &adminapi.WhoAmIRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
-		a.Issuers = me.Issuers
-	}
-}
-
 func accountName(p *cli.Page, c adminapi.Connection) string {
 	if c.User == nil {
 		return "the shared account"
@@ -60,7 +52,7 @@ func newConnectionsListCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				learnIssuerNames(ctx, a, c)
+				a.LearnIssuerNames(ctx, c)
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					p.Table([]string{"UPSTREAM", "USER", "STATE", "CATALOG", "CREATED", "LAST USED", "REASON"}, cli.Map(list.Items, func(c adminapi.Connection) []string {
 						user := "shared"
@@ -107,7 +99,7 @@ you administer. A user can connect again; to prevent that, use mcpraft auth bloc
 				}
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				total, err := removeConnections(ctx, c, aliases, user)
+				total, err := cli.RemoveConnections(ctx, c, aliases, user)
 				if err != nil {
 					return err
 				}
@@ -121,27 +113,4 @@ you administer. A user can connect again; to prevent that, use mcpraft auth bloc
 	cmd.Flags().BoolVar(&all, "all", false, "disconnect all accounts from the server")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation of --all")
 	return cmd
-}
-
-// removeConnections removes the connections of user, or of all users if user is empty. Without
-// aliases, it removes them at every upstream.
-func removeConnections(ctx context.Context, c *adminapi.Client, aliases []string, user string) (total adminapi.RemovedConnections, err error) {
-	r := &adminapi.ConnectionsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, User: user, Limit: adminapi.MaxListLimit}
-	for more := len(aliases) == 0; more; more = r.After != "" {
-		page, _, err := c.Connections(ctx, r)
-		if err != nil {
-			return total, err
-		}
-		aliases, r.After = append(aliases, cli.Map(page.Items, func(c adminapi.Connection) string { return c.Upstream })...), page.Next
-	}
-	for _, alias := range aliases {
-		for more := true; more; {
-			removed, _, err := c.RemoveConnections(ctx, &adminapi.RemoveConnectionsRequest{Alias: alias, User: user, All: user == ""})
-			if err != nil {
-				return total, err
-			}
-			total.Removed, total.Revoked, more = total.Removed+removed.Removed, total.Revoked+removed.Revoked, removed.Removed == adminapi.MaxListLimit
-		}
-	}
-	return total, nil
 }

@@ -26,16 +26,18 @@ type accountFlags struct {
 	yes        bool // disconnect accounts without asking
 
 	// The remaining fields replace what the cluster discovers.
-	clientID, secret, authMethod, registration, issuer, resource string
-	scopes, params                                               []string
+	clientID, secret, authMethod, registration, issuer, resource, audience string
+	scopes, params                                                         []string
 }
 
+var loginModes = []string{adminapi.LoginPersonal, adminapi.LoginShared, adminapi.LoginExchange}
+
 // providerFlags are the flags that describe the provider and the client of a login.
-var providerFlags = []string{"client-id", "client-secret-file", "client-auth-method", "registration", "issuer", "resource", "scope", "auth-param"}
+var providerFlags = []string{"client-id", "client-secret-file", "client-auth-method", "registration", "issuer", "resource", "audience", "scope", "auth-param"}
 
 func (l *accountFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
-	f.StringVar(&l.mode, "login", "", "call the server with OAuth logins; `MODE` is personal (an account for each user) or shared (one account for all)")
+	f.StringVar(&l.mode, "login", "", "call the server with OAuth logins; `MODE` is personal (an account for each user), shared (one account for all) or exchange (tokens for signed-in users from their identity provider)")
 	f.StringVar(&l.key, "personal-key", "", "send each user's own API key in the header `NAME`; for a program after --, in the variable NAME; for --command, specify env")
 	f.StringVar(&l.clientID, "client-id", "", "login: `ID` of a client that you registered with the provider")
 	f.StringVar(&l.secretFile, "client-secret-file", "", "login: `FILE` that contains the secret of that client")
@@ -43,11 +45,12 @@ func (l *accountFlags) add(cmd *cobra.Command) {
 	f.StringVar(&l.registration, "registration", "", "login: `METHOD` for obtaining a client: preregistered, cimd or dynamic (default: the first that is possible)")
 	f.StringVar(&l.issuer, "issuer", "", "login: `URL` of the provider (default: from the server's metadata)")
 	f.StringVar(&l.resource, "resource", "", "login: resource indicator `URL` of the tokens (default: from the server's metadata)")
+	f.StringVar(&l.audience, "audience", "", "login: `AUDIENCE` of the tokens; the same as --auth-param audience=AUDIENCE")
 	f.StringArrayVar(&l.scopes, "scope", nil, "login: `SCOPE` to request (default: the scopes that the server names); repeatable")
 	f.StringArrayVar(&l.params, "auth-param", nil, "login: additional `NAME=VALUE` parameter of the authorization request; repeatable")
 	f.BoolVar(&l.yes, "yes", false, "do not ask for confirmation of a change that disconnects users' accounts")
 	for name, values := range map[string][]string{
-		"login":              {adminapi.LoginPersonal, adminapi.LoginShared},
+		"login":              loginModes,
 		"registration":       {record.RegistrationManual, record.RegistrationDocument, record.RegistrationDynamic},
 		"client-auth-method": {"client_secret_basic", "client_secret_post", "none"},
 	} {
@@ -63,8 +66,8 @@ func (l *accountFlags) read(a *cli.App, cmd *cobra.Command) (_ *accountFlags, er
 	switch {
 	case !given("login") && !given("personal-key") && provider < 0:
 		return nil, nil //nolint:nilnil // no accounts
-	case given("login") && l.mode != adminapi.LoginPersonal && l.mode != adminapi.LoginShared:
-		err = fmt.Errorf("invalid --login %q: must be personal or shared", l.mode)
+	case given("login") && !slices.Contains(loginModes, l.mode):
+		err = fmt.Errorf("invalid --login %q: must be personal, shared or exchange", l.mode)
 	case given("personal-key") && (l.key == "" || strings.ContainsAny(l.key, ":= ")):
 		err = fmt.Errorf("invalid --personal-key: must be only the name of a header or variable; each user enters the key later")
 	case given("personal-key") && (given("login") || provider >= 0):
@@ -174,6 +177,14 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 	switch {
 	case stdio:
 		return c, fault.New(fault.Invalid, "a stdio server cannot use --login").WithHint("to give each user's process an API key, use --personal-key")
+	case l.mode == adminapi.LoginExchange, l.mode == "" && old.Kind == record.CredentialExchange:
+		if old.Kind != record.CredentialExchange {
+			old = &adminapi.Credential{CredentialSpec: adminapi.CredentialSpec{Login: new(adminapi.LoginSpec)}}
+		}
+		c.Kind, c.Secret, c.ClientID = record.CredentialExchange, l.secret, l.clientID
+		c.Scopes, c.Resource = orList(l.scopes, old.Scopes), cmp.Or(l.resource, old.Resource)
+		c.Login = &adminapi.LoginSpec{Origins: was.Origins, Params: l.paramsOr(old.Login.Params), Issuer: l.issuer, Registration: l.registration, AuthMethod: l.authMethod}
+		return c, nil
 	case l.mode == "" && old.Kind != record.CredentialLogin:
 		return c, fault.New(fault.Invalid, "upstream %s has no OAuth login to change", alias).WithHint("add --login personal or --login shared")
 	}
@@ -183,7 +194,7 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 	c.Kind, c.Secret, c.Scopes = record.CredentialLogin, l.secret, orList(l.scopes, old.Scopes)
 	c.Login = &adminapi.LoginSpec{
 		Personal: l.mode == adminapi.LoginPersonal || l.mode == "" && was.Personal, Origins: was.Origins, Upstream: alias, ServerURL: spec.URL,
-		Issuer: cmp.Or(l.issuer, was.Issuer), Registration: l.registration, AuthMethod: l.authMethod, Params: orList(l.params, was.Params),
+		Issuer: cmp.Or(l.issuer, was.Issuer), Registration: l.registration, AuthMethod: l.authMethod, Params: l.paramsOr(was.Params),
 	}
 	c.Resource, c.ClientID = cmp.Or(l.resource, old.Resource), l.clientID
 	if l.clientID == "" && l.registration == "" {
@@ -196,6 +207,15 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 	return c, nil
 }
 
+// paramsOr returns the parameters of --auth-param, or else old, with those of --audience.
+func (l *accountFlags) paramsOr(old []string) []string {
+	params := slices.Clone(orList(l.params, old))
+	if l.audience == "" {
+		return params
+	}
+	return append(slices.DeleteFunc(params, func(param string) bool { return strings.HasPrefix(param, "audience=") }), "audience="+l.audience)
+}
+
 func orList(list, otherwise []string) []string {
 	if len(list) > 0 {
 		return list
@@ -205,6 +225,9 @@ func orList(list, otherwise []string) []string {
 
 // loginFields returns the pinned settings of a login credential.
 func loginFields(c adminapi.Credential) [][2]string {
+	if c.Kind == record.CredentialExchange {
+		return [][2]string{{"resource", cmp.Or(c.Resource, "-")}, {"scopes", cmp.Or(strings.Join(c.Scopes, " "), "-")}, {"parameters", cmp.Or(strings.Join(c.Login.Params, " "), "-")}}
+	}
 	if c.Kind != record.CredentialLogin || c.Login == nil {
 		return nil
 	}
@@ -231,7 +254,7 @@ func loginFields(c adminapi.Credential) [][2]string {
 // accountFields returns the fields that describe who the server of u sees.
 func accountFields(u adminapi.Upstream) (fields [][2]string) {
 	if l := u.Login; l != nil {
-		modes := map[string]string{adminapi.LoginShared: "one shared login", adminapi.LoginPersonal: "a login for each user", adminapi.LoginKey: "an API key for each user"}
+		modes := map[string]string{adminapi.LoginShared: "one shared login", adminapi.LoginPersonal: "a login for each user", adminapi.LoginKey: "an API key for each user", adminapi.LoginExchange: "a token exchange for each user"}
 		fields = append(fields, [2]string{"accounts", modes[l.Mode] + cli.Prefixed(", at ", l.URL)})
 		if !l.Connected {
 			fields = append(fields, [2]string{"listing account", "none; to connect one, run: " + catalogLoginCommand(u)})
@@ -283,7 +306,7 @@ func (s *upstreamSave) finishSetup(ctx context.Context, c *adminapi.Client, revi
 		}
 	}
 	a.Note("%s", cli.EscapeLines(said))
-	if u.Login != nil && u.Login.URL != "" && s.accounts != nil {
+	if u.Login != nil && u.Login.URL != "" && u.Login.Mode != adminapi.LoginExchange && s.accounts != nil {
 		a.Note("users connect their accounts at %s, or with: mcpraft upstreams login %s", u.Login.URL, s.alias)
 	}
 	return ctx.Err()

@@ -49,7 +49,7 @@ For an API key, the command prompts for the key, or reads it from --key-file or 
 				if err != nil {
 					return err
 				}
-				learnIssuerNames(ctx, a, c)
+				a.LearnIssuerNames(ctx, c)
 				err = a.Show(connected, func(p *cli.Page) { p.Line("connected %s to %s", accountName(p, connected), args[0]) })
 				if err != nil || !connected.Catalog {
 					return err
@@ -83,14 +83,18 @@ func (l *loginFlags) run(ctx context.Context, a *cli.App, c *adminapi.Client, al
 		}
 		return connected, err
 	}
-	callback, err := listenForCallback(ctx)
+	callback, err := cli.ListenForCallback(ctx, "Your account is connected.")
 	if err != nil {
 		return connected, err
 	}
-	defer callback.close()
-	attempt, _, err := c.BeginLogin(ctx, &adminapi.BeginLoginRequest{Alias: alias, LoginOptions: adminapi.LoginOptions{Port: callback.port(), Catalog: l.catalog}})
+	defer callback.Close()
+	attempt, _, err := c.BeginLogin(ctx, &adminapi.BeginLoginRequest{Alias: alias, LoginOptions: adminapi.LoginOptions{Port: callback.Port(), Catalog: l.catalog}})
 	if err != nil {
 		return connected, err
+	}
+	if attempt.Mode == adminapi.LoginExchange { // it uses the caller's sign-in
+		me, _, err := c.WhoAmI(ctx, new(adminapi.WhoAmIRequest))
+		return adminapi.Connection{Upstream: alias, User: &me.User, State: adminapi.ConnectionOK, Catalog: l.catalog}, err
 	}
 	if attempt.Mode == adminapi.LoginKey {
 		key, err := a.PromptSecret(ctx, "Your API key for "+alias)
@@ -102,28 +106,16 @@ func (l *loginFlags) run(ctx context.Context, a *cli.App, c *adminapi.Client, al
 		}
 		return connected, err
 	}
-	callback.serve(attempt.URL)
-	l.showLoginURL(a, alias, attempt.URL)
 	waiting, cancel := context.WithTimeout(ctx, min(l.wait, maxLoginWait))
 	defer cancel()
-	err = callback.await(waiting, a, func(response string) error {
+	err = callback.Await(waiting, a, cli.Browse{Subject: alias, URL: attempt.URL, PrintOnly: l.noBrowser}, func(response string) error {
 		return connect(adminapi.ConnectSpec{Attempt: attempt.Attempt, Response: response})
 	})
-	if errors.Is(err, errNoCallback) {
+	if errors.Is(err, cli.ErrNoCallback) {
 		err = fault.New(fault.Timeout, "the login at %s did not finish within %v", alias, min(l.wait, maxLoginWait)).
 			WithHint("start the login again, and open the new URL")
 	}
 	return connected, err
-}
-
-func (l *loginFlags) showLoginURL(a *cli.App, alias, address string) {
-	a.Note("to log in to %s, open this URL:", alias)
-	a.Note("  %s", address)
-	a.Note("if the browser runs on another machine, its last page will not load; paste that page's URL here")
-	overSSH := a.Getenv("SSH_CONNECTION") != "" && a.Getenv("BROWSER") == ""
-	if !l.noBrowser && !overSSH {
-		_ = a.OpenBrowser(address) // the user has the URL
-	}
 }
 
 // listWithAccount lists an upstream whose listing account has just been connected, and describes

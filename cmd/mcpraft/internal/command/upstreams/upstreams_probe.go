@@ -84,6 +84,10 @@ func checkConnected(ctx context.Context, c *adminapi.Client, alias string) error
 	if err != nil || u.Login == nil {
 		return nil //nolint:nilerr // the test reports it
 	}
+	if u.Login.Mode == adminapi.LoginExchange {
+		_, _, err := c.BeginLogin(ctx, &adminapi.BeginLoginRequest{Alias: alias}) // only checks the caller's sign-in
+		return err
+	}
 	connected := u.Login.Connected
 	if u.Login.Mode != adminapi.LoginShared {
 		me, _, err := c.WhoAmI(ctx, new(adminapi.WhoAmIRequest))

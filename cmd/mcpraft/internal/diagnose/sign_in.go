@@ -1,0 +1,81 @@
+package diagnose
+
+import (
+	"context"
+	"net/http"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/server/auth"
+)
+
+// checkSignIn tests the gateway's clients at the identity providers, and lists their redirect URIs. It
+// returns no section if users cannot sign in.
+func checkSignIn(ctx context.Context, c *config.Config, offline, running bool) []*Section {
+	issuers, _ := c.AuthIssuers() // checkCertificates reports unreadable files
+	e := &Section{Name: "sign-in"}
+	for _, i := range issuers {
+		if i.Login.ClientID == "" {
+			continue
+		}
+		e.OK("client %s at issuer %s needs the redirect URI %s/connections/-/callback", i.Login.ClientID, i.Name, c.PublicURL())
+		e.OK("for the console, it also needs %s/console/callback, and the same for every other address of the console", consoleOrigin(c))
+		if !offline {
+			checkIssuer(ctx, e, c, i)
+		}
+	}
+	if len(c.Auth.SignIn.Issuers) > 0 && running && !offline {
+		checkPublicURL(ctx, e, c.PublicURL())
+	}
+	if len(e.Findings) == 0 {
+		return nil
+	}
+	return []*Section{e}
+}
+
+func consoleOrigin(c *config.Config) string {
+	if c.Listen.Admin.TLS == "" {
+		return "http://" + c.AdminAddr()
+	}
+	return "https://" + c.AdminAddr()
+}
+
+func checkIssuer(ctx context.Context, e *Section, c *config.Config, i auth.Issuer) {
+	warnings, err := auth.CheckLogin(ctx, i)
+	signIn := slices.Contains(c.Auth.SignIn.Issuers, i.Name)
+	switch {
+	case err != nil && signIn:
+		e.fail(adviceFor(err), "%s", fault.As(err).Error())
+	case err != nil: // only browsers depend on it
+		e.warn(adviceFor(err), "%s", fault.As(err).Error())
+	default:
+		e.OK("issuer %s responds, and does not reject the client", i.Name)
+	}
+	for n := 0; signIn && n < len(warnings); n++ {
+		e.warn("see the provider's section of the sign-in guide", "issuer %s: %s", i.Name, warnings[n])
+	}
+}
+
+func adviceFor(err error) string {
+	if fault.Of(err) == fault.Unauthenticated {
+		return fault.As(err).Hint
+	}
+	return "check that the issuer's URL is exact, and that this machine can reach it"
+}
+
+// checkPublicURL requests the metadata as a client does. An ingress often routes only the prefix.
+func checkPublicURL(ctx context.Context, e *Section, public string) {
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
+	defer transport.CloseIdleConnections()
+	address := oauth.ServerMetadataURLs(public)[0]
+	switch server, err := oauth.FetchServer(ctx, oauth.NewHTTPClient(transport), address); {
+	case err != nil:
+		e.warn("clients cannot sign in unless that URL reaches the MCP port; check the load balancer's routes and certificate", "cannot read the gateway's metadata: %v", err)
+	case server.Issuer != public:
+		e.fail("give every node the same auth.public_url and auth.sign_in, and restart them", "%s names the authorization server %s", address, server.Issuer)
+	default:
+		e.OK("clients can sign in at %s", public)
+	}
+}

@@ -1,0 +1,94 @@
+package oauthtest
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"encoding/base64"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+)
+
+// openID holds the state with which a Provider is also an identity provider.
+type openID struct {
+	key    *ecdsa.PrivateKey
+	groups map[string][]string // by user
+	edit   func(kind string, claims jwt.MapClaims)
+}
+
+// Kinds of claims that EditClaims can change.
+const (
+	IDToken  = "id_token"
+	UserInfo = "userinfo"
+)
+
+func (p *Provider) serveOpenID(mux *http.ServeMux) {
+	p.key, _ = ecdsa.GenerateKey(elliptic.P256(), rand.Reader) // never fails
+	p.groups = make(map[string][]string)
+	mux.HandleFunc("GET /.well-known/openid-configuration", func(w http.ResponseWriter, _ *http.Request) {
+		Respond(w, http.StatusOK, map[string]any{
+			"issuer": p.url, "authorization_endpoint": p.url + "/authorize", "token_endpoint": p.url + "/token", "revocation_endpoint": p.url + "/revoke",
+			"jwks_uri": p.url + "/keys", "userinfo_endpoint": p.url + "/userinfo", "scopes_supported": []string{"openid", "profile", "email", "offline_access"},
+		})
+	})
+	mux.HandleFunc("GET /keys", func(w http.ResponseWriter, _ *http.Request) {
+		point, _ := p.key.PublicKey.Bytes() // the key is valid
+		x, y := base64.RawURLEncoding.EncodeToString(point[1:33]), base64.RawURLEncoding.EncodeToString(point[33:])
+		Respond(w, http.StatusOK, map[string]any{"keys": []any{map[string]string{"kty": "EC", "crv": "P-256", "kid": "k", "x": x, "y": y}}})
+	})
+	mux.HandleFunc("GET /userinfo", func(w http.ResponseWriter, r *http.Request) {
+		user, _ := p.Verify(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
+		if user == "" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		p.locked(func() { Respond(w, http.StatusOK, p.claims(UserInfo, user, jwt.MapClaims{})) })
+	})
+}
+
+// SetGroups replaces the groups of a user.
+func (p *Provider) SetGroups(user string, groups ...string) {
+	p.locked(func() { p.groups[user] = groups })
+}
+
+// EditClaims passes the claims of all later ID tokens and userinfo responses to f.
+func (p *Provider) EditClaims(f func(kind string, claims jwt.MapClaims)) {
+	p.locked(func() { p.edit = f })
+}
+
+// Sign returns a JWT with the Provider's signature.
+func (p *Provider) Sign(claims jwt.MapClaims) string {
+	token := jwt.NewWithClaims(jwt.SigningMethodES256, claims)
+	token.Header["kid"] = "k"
+	text, _ := token.SignedString(p.key) // the key is valid
+	return text
+}
+
+func (p *Provider) claims(kind, user string, claims jwt.MapClaims) jwt.MapClaims {
+	if claims["sub"], claims["groups"] = user, append([]string{}, p.groups[user]...); p.edit != nil {
+		p.edit(kind, claims)
+	}
+	return claims
+}
+
+func (p *Provider) idToken(g *grant) string {
+	return p.Sign(p.claims(IDToken, g.user, jwt.MapClaims{"iss": p.url, "aud": g.client, "nonce": g.nonce, "exp": time.Now().Add(time.Hour).Unix()}))
+}
+
+// exchange handles RFC 8693 and on-behalf-of requests. Verify reports the audience as a scope of the
+// new token.
+func (p *Provider) exchange(w http.ResponseWriter, form url.Values) {
+	subject, ok := p.access[form.Get("subject_token")+form.Get("assertion")]
+	if !ok || subject.revoked || time.Now().After(subject.expires) {
+		Respond(w, http.StatusBadRequest, map[string]any{"error": "invalid_grant"})
+		return
+	}
+	p.counts.Exchanges++
+	access := SecretPrefix + rand.Text()
+	p.access[access] = accessToken{&grant{user: subject.user, scope: strings.TrimSpace(form.Get("audience") + " " + form.Get("scope"))}, time.Now().Add(p.lifetime)}
+	Respond(w, http.StatusOK, map[string]any{"access_token": access, "token_type": "Bearer", "expires_in": p.lifetime.Seconds()})
+}

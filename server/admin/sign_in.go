@@ -1,0 +1,100 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"iter"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/authserver"
+)
+
+// isResourceMetadata reports whether r asks where the CLI can sign in.
+func (a *API) isResourceMetadata(r *http.Request) bool {
+	return a.c.SignInURL != "" && r.Method == http.MethodGet && r.URL.Path == adminapi.ResourceMetadataPath
+}
+
+func (a *API) resourceMetadata(x *requestState, r *http.Request) error {
+	return x.json(http.StatusOK, map[string]any{"resource": a.c.Console.Address(r), "authorization_servers": []string{a.c.SignInURL}})
+}
+
+func (a *API) signIns(ctx context.Context, c *call, r *adminapi.SignInsRequest) (none adminapi.Page[adminapi.SignIn], info adminapi.Info, err error) {
+	user, err := a.userNamed(ctx, r.User)
+	if err != nil {
+		return none, info, err
+	}
+	var behind record.ID
+	if r.After != "" {
+		if behind, err = record.ParseID(r.After); err != nil {
+			return none, info, withField("after", err)
+		}
+	}
+	return list(ctx, a, c, r.ReadOptions, r.Limit, func(view *fsm.View) iter.Seq2[record.SignIn, error] { return liveSignIns(view, user, behind) },
+		listing[record.SignIn, adminapi.SignIn]{
+			size: func(s *record.SignIn) int { return 2048 + len(strings.Join(s.Scopes, `","`)) },
+			show: adminapi.SignInOf,
+			on:   func(*record.SignIn) record.Pattern { return r.About().Pattern() },
+			key:  func(s *record.SignIn) string { return s.ID.String() },
+		})
+}
+
+// liveSignIns lists the sign-ins after behind: those of user, or all if user is nil.
+func liveSignIns(view *fsm.View, user *record.Principal, behind record.ID) iter.Seq2[record.SignIn, error] {
+	return func(yield func(record.SignIn, error) bool) {
+		if user == nil {
+			for s, err := range view.SignIns(0, behind) {
+				if (err != nil || authserver.IsLive(view, &s)) && !yield(s, err) {
+					return
+				}
+			}
+			return
+		}
+		own, err := authserver.SignInsOf(view, *user)
+		if err != nil {
+			yield(record.SignIn{}, err)
+		}
+		slices.SortFunc(own, func(a, b record.SignIn) int { return bytes.Compare(a.ID[:], b.ID[:]) })
+		for _, s := range own {
+			if bytes.Compare(s.ID[:], behind[:]) > 0 && !yield(s, nil) {
+				return
+			}
+		}
+	}
+}
+
+func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) (result adminapi.SignedOut, info adminapi.Info, err error) {
+	if err := rejectOptions(r.WriteOptions, true, true, idempotent); err != nil {
+		return result, info, err
+	}
+	user, err := a.userNamed(ctx, r.User)
+	switch {
+	case err != nil:
+		return result, info, err
+	case user == nil:
+		return result, info, fault.New(fault.Invalid, "invalid request: user is missing").WithHint("to see the users, run: mcpraft auth sign-ins")
+	}
+	view, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return result, info, err
+	}
+	live, err := authserver.SignInsOf(view, *user)
+	if view.Close(); err != nil {
+		return result, info, err
+	}
+	if r.ID == "" {
+		err = a.c.Connections.SignOut(ctx, *user, false, a.proposer(c, &info))
+		return adminapi.SignedOut{Ended: uint64(len(live))}, info, err
+	}
+	i := slices.IndexFunc(live, func(s record.SignIn) bool { return s.ID.String() == r.ID })
+	if i < 0 {
+		return result, info, fault.New(fault.NotFound, "user %s has no sign-in %.64q", r.User, r.ID).WithHint("to see the IDs, run: mcpraft auth sign-ins")
+	}
+	err = a.proposer(c, &info)(ctx, &fsm.EndSignIns{IDs: []record.ID{live[i].ID}})
+	return adminapi.SignedOut{Ended: 1}, info, err
+}

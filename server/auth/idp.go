@@ -1,0 +1,318 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+// This file has the requests that the gateway sends to an identity provider as its OAuth client.
+
+const (
+	discoveryAge   = time.Minute // how long the provider's metadata is cached
+	discoveryRetry = time.Second // how long a failure is cached
+)
+
+// A loginClient is the state of the gateway's client at one identity provider.
+type loginClient struct {
+	http      *http.Client
+	preferred atomic.Pointer[string] // the authentication method that the provider last accepted
+
+	mu     sync.Mutex // held during a fetch, so that other requests wait for it
+	server *oauth.Server
+	err    error
+	until  time.Time
+}
+
+// discover returns the metadata of the identity provider i.
+func (i *Issuer) discover(ctx context.Context, client *http.Client) (*oauth.Server, error) {
+	if i.IsGitHub() {
+		return gitHubServer(i.Issuer), nil
+	}
+	at := strings.TrimSuffix(i.Issuer, "/") + openIDPath
+	server, err := oauth.FetchServer(ctx, client, at)
+	switch {
+	case err != nil:
+		return nil, fault.New(fault.Unavailable, "cannot query issuer %s: %w", i.Name, err).WithHint("sign in with an API token, or try again")
+	case server.Issuer != i.Issuer:
+		return nil, fault.New(fault.Integrity, "%s describes issuer %q, not %q", at, server.Issuer, i.Issuer)
+	}
+	for n, address := range []string{server.AuthorizeURL, server.TokenURL, server.UserInfoURL, server.RevokeURL} {
+		if err := CheckURL(address); err != nil && (n < 2 || address != "") {
+			return nil, fault.New(fault.Integrity, "%s contains an untrusted address: %v", at, err)
+		}
+	}
+	return server, nil
+}
+
+// metadata is like discover, with a cache.
+func (v *verifier) metadata(ctx context.Context) (*oauth.Server, error) {
+	c := &v.idp
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Now().After(c.until) {
+		c.server, c.err = v.c.discover(context.WithoutCancel(ctx), c.http)
+		if c.until = time.Now().Add(discoveryAge); c.err != nil {
+			c.until = time.Now().Add(discoveryRetry)
+		}
+	}
+	return c.server, c.err
+}
+
+// requestToken sends a form to the provider's token endpoint. Providers do not reliably publish a
+// client's authentication method, so it tries another method if the provider rejects the client. A
+// provider checks the client first, so that spends no refresh token.
+func (v *verifier) requestToken(ctx context.Context, form url.Values) (token oauth.Token, err error) {
+	server, err := v.metadata(ctx)
+	if err != nil {
+		return token, err
+	}
+	for _, method := range v.authMethods() {
+		token, err = oauth.RequestToken(ctx, v.idp.http, server.TokenURL, v.clientWith(method), form)
+		if err == nil {
+			v.idp.preferred.Store(&method)
+		}
+		response, responded := errors.AsType[*oauth.Error](err)
+		if !responded || !oauth.ClientRejected(err) && response.Status != http.StatusUnauthorized && !form.Has("code") || oauth.GrantRejected(err) {
+			break
+		}
+	}
+	return token, err
+}
+
+func (v *verifier) authMethods() []string {
+	methods := []string{oauth.AuthBasic, oauth.AuthPost}
+	if v.c.Login.Secret == "" {
+		methods = []string{oauth.AuthNone, oauth.AuthBasic}
+	}
+	if last := v.idp.preferred.Load(); last != nil && *last == methods[1] || last == nil && v.c.IsGitHub() {
+		slices.Reverse(methods)
+	}
+	return methods
+}
+
+func (v *verifier) clientWith(method string) oauth.Client {
+	return oauth.Client{ID: v.c.Login.ClientID, Secret: v.c.Login.Secret, AuthMethod: method}
+}
+
+// identify returns the user whom the provider's tokens belong to. nonce is "" after a refresh, and
+// known is zero before the first sign-in. The error is fault.Unauthenticated or fault.Forbidden if
+// the provider does not confirm the user; any other error proves nothing.
+func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string, known record.Principal) (none exchange.Caller, err error) {
+	var c claims
+	switch {
+	case v.c.IsGitHub():
+		c, err = v.gitHubClaims(ctx, token.Access)
+	case token.ID != "" || known.Subject == "":
+		c, err = v.idTokenClaims(ctx, token.ID, nonce)
+	}
+	if err == nil && v.signIn && !v.c.IsGitHub() {
+		c, err = v.addUserInfo(ctx, c, token.Access)
+	}
+	if err != nil {
+		return none, err
+	}
+	if _, named := c[v.c.Subject]; !named && known.Subject != "" { // the token came from that user's refresh token
+		c.set(v.c.Subject, known.Subject)
+	}
+	c.set("exp", time.Now().Add(loginAge).Unix()) // only an ID token has one, and it was verified
+	caller, err := v.caller(c)                    // required scopes apply only to access tokens
+	switch {
+	case err != nil:
+		return none, err
+	case known.Subject != "" && caller.Principal != known:
+		return none, fault.New(fault.Unauthenticated, "%s now reports another user", v.c.Name)
+	case !v.meetsRequirement(c, caller.Groups):
+		return none, fault.New(fault.Forbidden, "the account %s at %s is not allowed to sign in to this gateway", caller.Principal.Subject, v.c.Name).
+			WithHint("use your organization's account, or ask an administrator to check auth.issuers.%s.login.require", v.c.Name)
+	}
+	if err := (&record.Profile{Groups: caller.Groups}).Validate(); err != nil {
+		return none, fault.New(fault.Forbidden, "%s reports too many groups: the limit is %d bytes", v.c.Name, record.MaxProfileBytes).
+			WithHint("configure the issuer to include only the groups that are assigned to this application")
+	}
+	return caller, nil
+}
+
+// idTokenClaims verifies that an ID token was issued to the gateway's client, and for the attempt with
+// the given nonce, if any.
+func (v *verifier) idTokenClaims(ctx context.Context, text, nonce string) (c claims, err error) {
+	if _, err := v.parser.ParseWithClaims(text, &c, v.key(ctx)); err != nil && nonce == "" {
+		// A key rotation or a wrong clock must not sign users out.
+		return nil, fault.New(fault.Unavailable, "cannot verify the ID token from %s: %s", v.c.Name, fault.As(rejectionError(err)).Message)
+	} else if err != nil {
+		return nil, rejectionError(err)
+	}
+	audiences, err := c.list("aud")
+	party, _ := c.text("azp")
+	said, _ := c.text("nonce")
+	if err != nil || !slices.Contains(audiences, v.c.Login.ClientID) || party != "" && party != v.c.Login.ClientID || nonce != "" && said != nonce {
+		return nil, fault.New(fault.Unauthenticated, "the ID token from %s does not belong to this sign-in attempt", v.c.Name).WithHint("sign in again")
+	}
+	return c, nil
+}
+
+// addUserInfo adds claims from the userinfo endpoint if c, which is nil without an ID token, lacks a
+// configured claim. Okta lists groups only there.
+func (v *verifier) addUserInfo(ctx context.Context, c claims, accessToken string) (claims, error) {
+	server, err := v.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if c != nil && (server.UserInfoURL == "" || oauth.HasCompleteIDTokens(v.c.Issuer) || !v.lacksClaims(c)) {
+		return c, nil
+	}
+	if server.UserInfoURL == "" || oauth.HasCompleteIDTokens(v.c.Issuer) {
+		return nil, fault.New(fault.Unauthenticated, "%s did not return an ID token", v.c.Name)
+	}
+	var info claims
+	switch status, err := oauth.GetAs(ctx, v.idp.http, server.UserInfoURL, accessToken, &info); {
+	case c != nil && (status == http.StatusUnauthorized || status == http.StatusForbidden): // the access token is for another resource
+		return c, nil
+	case status == http.StatusUnauthorized:
+		return nil, fault.New(fault.Unauthenticated, "%s no longer accepts the user's token", v.c.Name)
+	case err != nil || info == nil:
+		return nil, fault.New(fault.Unavailable, "cannot read the user's claims at %s: %v", v.c.Name, err).WithHint("try again")
+	}
+	first, _ := c.text("sub")
+	if second, _ := info.text("sub"); second == "" || c != nil && first != second {
+		return nil, fault.New(fault.Unauthenticated, "the userinfo response of %s is for another user", v.c.Name)
+	}
+	maps.Copy(info, c)
+	return info, nil
+}
+
+// lacksClaims reports whether a claim that the configuration names is missing from c.
+func (v *verifier) lacksClaims(c claims) bool {
+	names := append([]string{v.c.Subject, v.c.Groups}, v.c.Claims...)
+	for _, required := range v.c.Require {
+		if name, _, isClaim := strings.Cut(required, "="); isClaim {
+			names = append(names, name)
+		}
+	}
+	return slices.ContainsFunc(names, func(name string) bool {
+		raw, _ := c.find(name)
+		return name != "" && raw == nil
+	})
+}
+
+// meetsRequirement reports whether a user matches an entry of Issuer.Require.
+func (v *verifier) meetsRequirement(c claims, groups []string) bool {
+	return len(v.c.Require) == 0 || slices.ContainsFunc(v.c.Require, func(required string) bool {
+		name, value, isClaim := strings.Cut(required, "=")
+		if v.c.IsGitHub() {
+			required = strings.ToLower(required)
+		}
+		if !isClaim {
+			return slices.Contains(groups, required)
+		}
+		values, _, _ := c.texts(name, "")
+		return slices.Contains(values, value) && (name != "email" || strings.Trim(string(c["email_verified"]), `"`) == "true")
+	})
+}
+
+// signInIssuer returns the verifier of an issuer whose users can sign in to the gateway.
+func (a *Auth) signInIssuer(issuer string) (*verifier, error) {
+	if v, ok := a.issuerNamed(issuer); ok && v.signIn {
+		return v, nil
+	}
+	return nil, fault.New(fault.Unauthenticated, "users of %s cannot sign in to this gateway", issuer)
+}
+
+// SignsIn reports whether the users of the issuer with the given URL can sign in to the gateway.
+func (a *Auth) SignsIn(issuer string) bool {
+	_, err := a.signInIssuer(issuer)
+	return err == nil
+}
+
+// Reconfirm asks the identity provider whether user is still allowed to sign in, and returns the user's
+// new tokens and profile. It sends a refresh token once, and returns the tokens even if it cannot get
+// the profile. A token without a refresh token is returned unchanged.
+//
+// oauth.GrantRejected recognizes the error for a user who has to sign in again.
+func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.Token) (oauth.Token, *record.Profile, error) {
+	v, err := a.signInIssuer(user.Issuer)
+	if err != nil {
+		return oauth.Token{}, nil, err
+	}
+	token := old
+	if old.Refresh != "" {
+		form := url.Values{"grant_type": {"refresh_token"}, "refresh_token": {old.Refresh}}
+		oauth.AdaptSignInRefresh(form, v.c.Issuer, v.c.LoginScopes)
+		if token, err = v.requestToken(ctx, form); err != nil {
+			return token, nil, err
+		}
+	}
+	caller, err := v.identify(ctx, token, "", user)
+	switch fault.Of(err) {
+	case 0:
+		return token, &record.Profile{Groups: caller.Groups}, nil
+	case fault.Unauthenticated, fault.Forbidden:
+		return token, nil, fmt.Errorf("%w: %s", oauth.ErrUserRejected, fault.As(err).Message)
+	}
+	return token, nil, err
+}
+
+// Exchange exchanges a user's access token from the identity provider for a token with the scopes,
+// resource and parameters of c.
+func (a *Auth) Exchange(ctx context.Context, user record.Principal, accessToken string, c *record.Credential) (oauth.Token, error) {
+	v, err := a.signInIssuer(user.Issuer)
+	if err != nil {
+		return oauth.Token{}, err
+	}
+	return v.requestToken(ctx, oauth.ExchangeGrant(v.c.Issuer, accessToken, c.Resource, c.Scopes, c.Login.Params))
+}
+
+// RevokeAtIssuer asks a user's identity provider to revoke a token. It returns errors.ErrUnsupported
+// if the provider has no revocation endpoint.
+func (a *Auth) RevokeAtIssuer(ctx context.Context, user record.Principal, token, hint string) error {
+	v, err := a.signInIssuer(user.Issuer)
+	if err != nil {
+		return errors.ErrUnsupported
+	}
+	server, err := v.metadata(ctx)
+	switch {
+	case err != nil:
+		return err
+	case server.RevokeURL == "":
+		return errors.ErrUnsupported
+	}
+	return oauth.Revoke(ctx, v.idp.http, server.RevokeURL, v.clientWith(v.authMethods()[0]), token, hint)
+}
+
+// CheckLogin tests the gateway's client at the identity provider i without a user. It returns
+// problems that do not prevent a sign-in as warnings.
+func CheckLogin(ctx context.Context, i Issuer) (warnings []string, err error) {
+	v := &verifier{c: i.withDefaults(), idp: loginClient{http: newClient()}}
+	defer v.idp.http.CloseIdleConnections()
+	server, err := v.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	_, err = v.requestToken(ctx, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {"mcpraft-doctor"}})
+	if _, responded := errors.AsType[*oauth.Error](err); oauth.ClientRejected(err) {
+		return nil, fault.New(fault.Unauthenticated, "issuer %s rejects the client %s", i.Name, i.Login.ClientID).
+			WithHint("check client_id and client_secret_file under auth.issuers.%s.login", i.Name)
+	} else if err != nil && !responded {
+		return nil, fault.New(fault.Unavailable, "cannot reach the token endpoint of issuer %s: %v", i.Name, oauth.Reason(err))
+	}
+	if oauth.IsEntra(i.Issuer) && v.c.Subject == "sub" {
+		warnings = append(warnings, "Entra ID gives a user another sub in each application; set claims.subject to oid")
+	}
+	if !i.IsGitHub() && !oauth.SignInProvider(server, i.LoginScopes).RequestsRefreshToken() {
+		warnings = append(warnings, "it does not list the scope offline_access; if it issues no refresh tokens, users must sign in every 12 hours")
+	}
+	return warnings, nil
+}
