@@ -180,9 +180,9 @@ func userInfoAt(endpoint string) func(string) (string, string) {
 	}
 }
 
-// TestSignInWithChromium goes from a client through consent, the identity provider and an upstream's
+// TestSignInAtTheOfficialProviderWithChromium goes from a client through consent, the identity provider and an upstream's
 // login to a tool call. It saves screenshots in the directory SIGN_IN_PICTURES.
-func TestSignInWithChromium(t *testing.T) {
+func TestSignInAtTheOfficialProviderWithChromium(t *testing.T) {
 	c, p := withOIDCProvider(t), startProvider(t, time.Hour)
 	_, address := p.protect(t, oauthtest.Streamable(false))
 	c.addWithLogin("crm", address)
@@ -196,8 +196,8 @@ func TestSignInWithChromium(t *testing.T) {
 	}
 }
 
-// TestSignInsLastWhileNodesAreKilled has 100 clients with short-lived tokens call and refresh.
-func TestSignInsLastWhileNodesAreKilled(t *testing.T) {
+// TestSignInsAtTheOfficialProviderSurviveKills has 100 clients with short-lived tokens call and refresh.
+func TestSignInsAtTheOfficialProviderSurviveKills(t *testing.T) {
 	c := withOIDCProvider(t, "auth.sign_in.token_lifetime=3s")
 	c.addOpen("wiki")
 	client := c.register("Editor")

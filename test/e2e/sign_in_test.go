@@ -39,7 +39,7 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 	c.addOpen("wiki")
 	c.must("audit", "settings", "--calls")
 	c.must("auth", "grant", "user", "group:corp#sales")
-	c.must("auth", "mode", "enforce", "--yes")
+	c.must("auth", "mode", "enforce")
 	editor := c.register("Editor")
 	idp.SetGroups("ann", "sales")
 	ann, bob := editor.signIn("ann", "crm"), editor.signIn("bob")
