@@ -218,8 +218,10 @@ python-clients: bin/python/installed ## run Python clients and servers through t
 	PYTHON_SDK1=$(abspath bin/python/bin/python) $(GO) test -v -count=1 -timeout 30m -run '^TestPython' ./test/e2e
 
 .PHONY: sign-in
-sign-in: peers test/signin/node_modules/.package-lock.json ## test upstream logins with oidc-provider, Claude Code and Codex; TIME=5m per phase of load; needs npm
-	SIGN_IN=1 SIGN_IN_TIME=$(or $(TIME),5m) HYDRA=$(HYDRA) $(GO) test -v -count=1 -timeout 1h -run 'Logins|PersonalKeys|InHouse|AsAnOAuthClient' ./test/e2e
+sign-in: peers chromium bin/python/installed test/console/node_modules/.package-lock.json test/signin/node_modules/.package-lock.json ## test logins and sign-ins with third-party providers and clients; TIME=5m per phase of load; needs npm and micromamba
+	SIGN_IN=1 SIGN_IN_TIME=$(or $(TIME),5m) HYDRA=$(HYDRA) ZITADEL=$$($(GO) tool -modfile=test/tools/zitadel.mod -n server) \
+	  PYTHON_SDK1=$(abspath bin/python/bin/python) SIGN_IN_PICTURES=$(abspath bin/pictures) \
+	  $(GO) test -v -count=1 -timeout 1h -run 'Logins|PersonalKeys|InHouse|AsAnOAuthClient|SignIn' ./test/e2e
 
 test/signin/node_modules/.package-lock.json: test/signin/package-lock.json
 	@command -v npm >/dev/null || { echo "make sign-in needs npm: install Node.js 20 or newer"; exit 1; }
@@ -336,7 +338,7 @@ bench-sandbox: build ## measure the start time and call rate of a stdio server a
 	bin/bench sandbox -rounds 9 -duration 1s
 
 .PHONY: bench-logins
-bench-logins: build ## measure calls and refreshes with users' own accounts, and a node with 200,000 connections; prints JSON lines
+bench-logins: build ## measure calls and refreshes with users' own accounts and sign-ins, and a node with 200,000 connections; prints JSON lines
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench logins -rounds 5
 

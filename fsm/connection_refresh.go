@@ -138,6 +138,9 @@ func (c *FinishRefresh) apply(t *tx) Outcome {
 	if c.Failure != "" {
 		now.Refresh.At, now.Refresh.Failures, now.Refresh.Reason = t.now, old.Refresh.Failures+1, c.Failure
 	}
+	if c.NeedsLogin && c.Key.Credential == record.IssuerCredential {
+		t.endUserSignIns(c.Key.User) // a later sign-in must not make them valid again
+	}
 	t.applyProfile(&now, c.Profile)
 	connections.put(t, old, &now)
 	if of, _ := t.credential(c.Key.Credential); of != nil && old.ValidFor(of) && (hasTokens || c.ClientRejected) {

@@ -74,12 +74,20 @@ func (t *tx) applyProfile(c *record.Connection, profile *record.Profile) {
 	}
 }
 
-// removeUser ends all sign-ins of a user, and deletes the user's record.
-func (t *tx) removeUser(p record.Principal) {
-	if u := t.user(p); u != nil {
+func (t *tx) endUserSignIns(p record.Principal) {
+	if u := t.user(p); u != nil && len(u.SignIns) > 0 {
 		for _, id := range u.SignIns {
 			t.endSignIn(id)
 		}
+		u.SignIns = nil
+		users.put(t, nil, u)
+	}
+}
+
+// removeUser ends all sign-ins of a user, and deletes the user's record.
+func (t *tx) removeUser(p record.Principal) {
+	t.endUserSignIns(p)
+	if u := t.user(p); u != nil {
 		users.remove(t, u)
 	}
 }

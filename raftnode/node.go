@@ -44,17 +44,18 @@ type Node struct {
 	plainLog  error            // why the plaintext log could not be rewritten at startup
 
 	// Peer connections and Raft.
-	port         *peer.Port
-	directory    *directory
-	discovery    *discovery
-	former       formerCluster
-	instance     atomic.Pointer[instance]
-	notify       chan bool             // Raft's leadership notifications; Raft blocks on it
-	observed     chan raft.Observation // leader changes observed by Raft
-	moved        signal                // fires on notify and observed
-	heal         chan struct{}         // capacity 1; requests a Raft restart
-	health       health
-	servingState servingState
+	port          *peer.Port
+	directory     *directory
+	discovery     *discovery
+	former        formerCluster
+	instance      atomic.Pointer[instance]
+	notify        chan bool             // Raft's leadership notifications; Raft blocks on it
+	observed      chan raft.Observation // leader changes observed by Raft
+	leaderChanged atomic.Int64          // time of the last change, in Unix nanoseconds
+	moved         signal                // fires on notify and observed
+	heal          chan struct{}         // capacity 1; requests a Raft restart
+	health        health
+	servingState  servingState
 
 	// Commands and reads.
 	epoch        atomic.Pointer[epoch] // nil unless this node is the leader and ready
@@ -328,6 +329,7 @@ func (n *Node) observe(ctx context.Context) {
 	for {
 		select {
 		case <-n.observed:
+			n.leaderChanged.Store(time.Now().UnixNano())
 			n.moved.fire()
 		case <-ctx.Done():
 			return

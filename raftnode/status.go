@@ -112,6 +112,9 @@ func (n *Node) Leader() (node, addr string, ok bool) {
 	return node, addr, true
 }
 
+// LeaderChanged returns when this node last lost or found a leader, or the Unix epoch if it has not.
+func (n *Node) LeaderChanged() time.Time { return time.Unix(0, n.leaderChanged.Load()) }
+
 // leaderName is like Leader but does not resolve the address.
 func (n *Node) leaderName() (string, bool) {
 	_, id := n.raft().LeaderWithID()

@@ -32,7 +32,7 @@ func (s *Server) buildAccounts(self record.Principal) {
 	s.node.Duty("connections", s.accounts.Maintain)
 	s.signIns = authserver.New(authserver.Config{
 		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
-		Documents: outbound.NewTransport(new(outbound.Guard)), Registerer: s.registry, Logger: s.log,
+		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport(), Registerer: s.registry, Logger: s.log,
 	})
 	s.node.Duty("sign-ins", s.signIns.Purge)
 }

@@ -106,6 +106,27 @@ auth:
     #   issuer: https://idp.example.org/realms/corp
     #   audience: [https://mcp.example.org]
     #   jwks_url: https://idp.example.org/realms/corp/certs
+  # Make the gateway an OAuth authorization server, so that MCP clients and mcpraft
+  # login can sign in with only its URL.
+  sign_in:
+    # Names of the issuers at which users sign in. Each needs a login section. Empty:
+    # the gateway issues no tokens, and clients get them from the issuers.
+    issuers: []
+    # Redirect URIs that clients can use, in addition to loopback addresses and the
+    # callbacks of claude.ai, ChatGPT, VS Code and Cursor. A final /* matches one path
+    # segment.
+    redirect_uris: []
+    # Scopes that any user can approve for a client, for grants that require a scope.
+    # Other scopes are ignored.
+    scopes: []
+    # Accept client ID metadata documents. Set it to false if the nodes have no internet
+    # access; clients then use dynamic registration.
+    cimd: true
+    # Lifetime of an access token. From 1s to 1h.
+    token_lifetime: 1h
+    # When a client refreshes its token, ask the issuer about the user if the last check
+    # is older than this. From 1s to 15m.
+    check_interval: 15m
 
 # Access control. Applied only when the cluster is bootstrapped; use mcpraft auth mode
 # to change it later.

@@ -1,6 +1,9 @@
 package record
 
-import "time"
+import (
+	"errors"
+	"time"
+)
 
 // IssuerCredential is the ConnectionKey.Credential of a user's connection to the identity provider.
 // It is not a valid credential name.
@@ -50,6 +53,14 @@ type User struct {
 	Principal Principal `cbor:"1,keyasint"`
 	Profile   Profile   `cbor:"2,keyasint,omitzero"`
 	SignIns   []ID      `cbor:"3,keyasint,omitempty"` // that have not been ended, oldest first
+}
+
+// Validate reports every error in u.
+func (u *User) Validate() error {
+	p := problems{noun: "user"}
+	p.principal("principal", u.Principal)
+	p.atMost("sign_ins", len(u.SignIns), MaxUserSignIns)
+	return errors.Join(p.err(), u.Profile.Validate())
 }
 
 // A SignIn is one client's authorization to act as a user. It contains no secret; see

@@ -8,6 +8,7 @@
 package outbound
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"net/netip"
@@ -18,10 +19,11 @@ import (
 )
 
 const (
-	dialTimeout = 5 * time.Second
-	keepAlive   = 30 * time.Second
-	idleTimeout = 30 * time.Second
-	maxIdle     = 4 // connections
+	dialTimeout   = 5 * time.Second
+	lookupTimeout = 2 * time.Second
+	keepAlive     = 30 * time.Second
+	idleTimeout   = 30 * time.Second
+	maxIdle       = 4 // connections
 )
 
 // Proxy returns the proxy for requests to u, or nil for a direct connection. The environment is
@@ -52,6 +54,18 @@ func isAddress(host string) bool {
 type Transport struct {
 	direct, proxied *http.Transport
 	proxy           func(*url.URL) (*url.URL, error)
+
+	// If lookup is set, a name that has a nonpublic address is not sent to a proxy.
+	lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
+}
+
+// NewPublicTransport returns a transport for URLs that anyone can choose. It dials only public
+// addresses, and also checks a name before it sends it to a proxy. A name that only the proxy can
+// resolve is left to the proxy's rules.
+func NewPublicTransport() *Transport {
+	t := NewTransport(new(Guard))
+	t.lookup = net.DefaultResolver.LookupNetIP
+	return t
 }
 
 // NewTransport returns a transport that uses the proxies from the environment and otherwise dials
@@ -83,10 +97,20 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if via != nil {
-		return t.proxied.RoundTrip(r)
+	if via == nil {
+		return t.direct.RoundTrip(r)
 	}
-	return t.direct.RoundTrip(r)
+	if t.lookup != nil {
+		ctx, cancel := context.WithTimeout(r.Context(), lookupTimeout)
+		defer cancel()
+		addrs, _ := t.lookup(ctx, "ip", r.URL.Hostname()) // some networks have no public DNS
+		for _, addr := range addrs {
+			if err := new(Guard).Permit(addr); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return t.proxied.RoundTrip(r)
 }
 
 // CloseIdleConnections closes idle direct and proxied connections. It is called by http.Client.

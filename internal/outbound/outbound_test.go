@@ -1,11 +1,13 @@
 package outbound
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"net/url"
 	"testing"
 )
@@ -55,5 +57,28 @@ func TestTheProxysAddressMayBeAny(t *testing.T) {
 		t.Error("the proxy's address was dialled for itself")
 	} else if _, ok := errors.AsType[*RefusedAddressError](err); !ok {
 		t.Errorf("the proxy's address for itself: %v", err)
+	}
+}
+
+func TestAPublicTransportSendsNoPrivateNameToAProxy(t *testing.T) {
+	s := httptest.NewServer(http.NotFoundHandler())
+	defer s.Close()
+	transport := NewPublicTransport()
+	defer transport.CloseIdleConnections()
+	transport.proxy = func(*url.URL) (*url.URL, error) { return parse(t, s.URL), nil }
+	transport.lookup = func(_ context.Context, _, host string) ([]netip.Addr, error) {
+		if host == "wiki.example" {
+			return []netip.Addr{netip.MustParseAddr("10.0.0.1")}, nil
+		}
+		return nil, errors.New("no such host")
+	}
+	for host, want := range map[string]bool{"wiki.example": true, "client.example": false} {
+		res, err := (&http.Client{Transport: transport}).Get("http://" + host)
+		if err == nil {
+			res.Body.Close()
+		}
+		if _, refused := errors.AsType[*RefusedAddressError](err); refused != want {
+			t.Errorf("%s: %v", host, err)
+		}
 	}
 }

@@ -88,7 +88,7 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 		return result, info, err
 	}
 	if r.ID == "" {
-		err = a.c.Connections.SignOut(ctx, *user, false, a.proposer(c, &info))
+		err = a.c.Connections.SignOut(ctx, *user, a.proposer(c, &info))
 		return adminapi.SignedOut{Ended: uint64(len(live))}, info, err
 	}
 	i := slices.IndexFunc(live, func(s record.SignIn) bool { return s.ID.String() == r.ID })

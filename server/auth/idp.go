@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
@@ -109,9 +110,10 @@ func (v *verifier) clientWith(method string) oauth.Client {
 }
 
 // identify returns the user whom the provider's tokens belong to. nonce is "" after a refresh, and
-// known is zero before the first sign-in. The error is fault.Unauthenticated or fault.Forbidden if
+// before is zero at a sign-in. The error is fault.Unauthenticated or fault.Forbidden if
 // the provider does not confirm the user; any other error proves nothing.
-func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string, known record.Principal) (none exchange.Caller, err error) {
+func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string, before record.User) (none exchange.Caller, err error) {
+	known, hadGroups := before.Principal, len(before.Profile.Groups) > 0
 	var c claims
 	switch {
 	case v.c.IsGitHub():
@@ -119,8 +121,12 @@ func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string
 	case token.ID != "" || known.Subject == "":
 		c, err = v.idTokenClaims(ctx, token.ID, nonce)
 	}
+	denied := false
 	if err == nil && v.signIn && !v.c.IsGitHub() {
 		c, err = v.addUserInfo(ctx, c, token.Access)
+		if denied = errors.Is(err, errNoUserInfo); denied {
+			err = nil
+		}
 	}
 	if err != nil {
 		return none, err
@@ -135,6 +141,9 @@ func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string
 		return none, err
 	case known.Subject != "" && caller.Principal != known:
 		return none, fault.New(fault.Unauthenticated, "%s now reports another user", v.c.Name)
+	case denied && known.Subject != "" && (len(caller.Groups) == 0 && hadGroups || !v.meetsRequirement(c, caller.Groups)):
+		// The missing claims came from that endpoint before, so a firewall or a rate limit is at work.
+		return none, fault.New(fault.Unavailable, "cannot read the user's claims at %s: %v", v.c.Name, errNoUserInfo).WithHint("try again")
 	case !v.meetsRequirement(c, caller.Groups):
 		return none, fault.New(fault.Forbidden, "the account %s at %s is not allowed to sign in to this gateway", caller.Principal.Subject, v.c.Name).
 			WithHint("use your organization's account, or ask an administrator to check auth.issuers.%s.login.require", v.c.Name)
@@ -164,8 +173,10 @@ func (v *verifier) idTokenClaims(ctx context.Context, text, nonce string) (c cla
 	return c, nil
 }
 
+var errNoUserInfo = errors.New("its userinfo endpoint denied the request")
+
 // addUserInfo adds claims from the userinfo endpoint if c, which is nil without an ID token, lacks a
-// configured claim. Okta lists groups only there.
+// configured claim. Okta lists groups only there. With errNoUserInfo, it returns c unchanged.
 func (v *verifier) addUserInfo(ctx context.Context, c claims, accessToken string) (claims, error) {
 	server, err := v.metadata(ctx)
 	if err != nil {
@@ -179,8 +190,8 @@ func (v *verifier) addUserInfo(ctx context.Context, c claims, accessToken string
 	}
 	var info claims
 	switch status, err := oauth.GetAs(ctx, v.idp.http, server.UserInfoURL, accessToken, &info); {
-	case c != nil && (status == http.StatusUnauthorized || status == http.StatusForbidden): // the access token is for another resource
-		return c, nil
+	case c != nil && (status == http.StatusUnauthorized || status == http.StatusForbidden): // the access token may be for another resource
+		return c, errNoUserInfo
 	case status == http.StatusUnauthorized:
 		return nil, fault.New(fault.Unauthenticated, "%s no longer accepts the user's token", v.c.Name)
 	case err != nil || info == nil:
@@ -255,7 +266,7 @@ func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.T
 			return token, nil, err
 		}
 	}
-	caller, err := v.identify(ctx, token, "", user)
+	caller, err := v.identify(ctx, token, "", a.storedUser(ctx, user))
 	switch fault.Of(err) {
 	case 0:
 		return token, &record.Profile{Groups: caller.Groups}, nil
@@ -263,6 +274,17 @@ func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.T
 		return token, nil, fmt.Errorf("%w: %s", oauth.ErrUserRejected, fault.As(err).Message)
 	}
 	return token, nil, err
+}
+
+// storedUser returns this replica's record of a user, or a record without a profile.
+func (a *Auth) storedUser(ctx context.Context, user record.Principal) record.User {
+	if view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
+		defer view.Close()
+		if u, err := view.User(0, user); err == nil {
+			return u
+		}
+	}
+	return record.User{Principal: user}
 }
 
 // Exchange exchanges a user's access token from the identity provider for a token with the scopes,

@@ -5,6 +5,7 @@ import (
 	"compress/flate"
 	"context"
 	"encoding/base64"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -116,10 +117,14 @@ func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Ident
 		return id, err
 	}
 	if id.Tokens, err = v.requestToken(ctx, oauth.CodeGrant(code, b.Verifier, b.Redirect)); err != nil {
-		return id, fault.New(fault.Unauthenticated, "issuer %s did not confirm your identity: %w", v.c.Name, err).
+		kind := fault.Unavailable
+		if response, ok := errors.AsType[*oauth.Error](err); ok && response.Status < 500 {
+			kind = fault.Unauthenticated
+		}
+		return id, fault.New(kind, "issuer %s did not confirm your identity: %w", v.c.Name, err).
 			WithHint("sign in again; if that fails, check client_id and client_secret_file under auth.issuers.%s.login", v.c.Name)
 	}
-	if id.Caller, err = v.identify(ctx, id.Tokens, b.Nonce, record.Principal{}); err == nil {
+	if id.Caller, err = v.identify(ctx, id.Tokens, b.Nonce, record.User{}); err == nil {
 		id.Credentials, err = a.loginOf(&id.Caller)
 	}
 	return id, err

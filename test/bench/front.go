@@ -535,6 +535,9 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 	}
 	for i, config := range configs {
 		config = strings.ReplaceAll(config, "JOIN", strings.Join(peersOf, ", "))
+		if o.signInAt != "" {
+			config = strings.Replace(config, "  issuers: {", fmt.Sprintf(signInConfig, c.addrs[0], o.signInAt, file("jwt.key")), 1)
+		}
 		name := file(fmt.Sprintf("n%d.yaml", i+1))
 		if err := os.WriteFile(name, []byte(config), 0o600); err != nil {
 			return nil, err

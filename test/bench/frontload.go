@@ -153,7 +153,8 @@ func (l frontLoad) tokens(i int) []string {
 		return []string{""}
 	}
 	if !ok {
-		return []string{"Authorization: Bearer " + l.token + "\r\n"}
+		given := strings.Fields(l.token) // one for all callers, or one for each
+		return []string{"Authorization: Bearer " + given[i%len(given)] + "\r\n"}
 	}
 	var list []string
 	for p := i; p < max(principals, l.conns); p += l.conns {

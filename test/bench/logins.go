@@ -19,8 +19,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// logins are the benchmarks of users' own accounts: `make bench-logins`.
-var logins = []benchmark{{"logins-calls", benchLoginCalls}, {"logins-refresh", benchLoginRefresh}, {"logins-memory", benchLoginMemory}}
+// logins are the benchmarks of users' own accounts and of sign-ins: `make bench-logins`.
+var logins = []benchmark{{"logins-calls", benchLoginCalls}, {"logins-refresh", benchLoginRefresh}, {"logins-memory", benchLoginMemory}, {"sign-ins", benchSignIns}}
 
 // A loginBench is a cluster with the native upstream registered three times: as static with a header,
 // as personal with logins, and as keys with personal API keys.

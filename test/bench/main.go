@@ -27,6 +27,7 @@ type options struct {
 	kills    int    // failover
 	sessions int    // sessions
 	vmcp     string // path of ToolHive's vmcp
+	signInAt string // URL of an identity provider for auth.sign_in, or ""
 	before   string // numbers, traces: another binary
 	pipes    int    // connections of the benchmarks of pipes
 	setting  string // of those, the only one; "": all

@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"net/url"
 	"os"
 	"os/exec"
@@ -46,7 +48,16 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 	ann.settles(t, "crm", `"text":"ann"`)
 	bob.settles(t, "wiki", "404")
 	ann.cli().says(4, "upstreams ls", "cannot be used for the admin API", "mcpraft login")
+	ann.cli().says(4, "upstreams logout crm", "cannot be used for the admin API")
+	if page, err := c.userWith("eve", "").open(c.url+"/connections/-/signin", url.Values{"token": {ann.token}}); err != nil || page.status != http.StatusForbidden {
+		t.Errorf("a client's token opens the user's page: %v, %s", err, visibleText(page.text))
+	}
 	c.says(0, "auth sign-ins", "corp#ann", "corp#bob", "Editor", "dcr:")
+
+	c.must("auth", "block", "corp#ann")
+	ann.settles(t, "crm", "blocked") // although her account is connected
+	c.must("auth", "unblock", "corp#ann")
+	ann.settles(t, "crm", `"text":"ann"`)
 
 	idp.SetGroups("bob", "sales")
 	older := *bob.user
@@ -119,7 +130,7 @@ func (u *user) listen(t *testing.T, endpoint string) io.Reader {
 // TestSignInNeedsConsentInTheSameBrowser is the confused deputy attack and its relatives.
 func TestSignInNeedsConsentInTheSameBrowser(t *testing.T) {
 	t.Parallel()
-	c, idp := startSignInCluster(t)
+	c, idp := startSignInCluster(t, "auth.sign_in.cimd=true")
 	client := c.register(`<script>alert("x")</script>`)
 	var back *url.URL
 	victim, attacker := c.userWith("ann", "").stopping(&back), c.userWith("eve", "")
@@ -165,8 +176,35 @@ func TestSignInNeedsConsentInTheSameBrowser(t *testing.T) {
 		t.Fatal(atProvider, err)
 	}
 	rejected("the provider's link from the attacker's consent", http.StatusForbidden)(victim.open(atProvider+"&"+oauthtest.UserParam+"=ann", nil))
+	public, _ := url.Parse(c.url)
+	for _, cookie := range victim.browser.Jar.Cookies(public) {
+		swapped := c.userWith("eve", "").stopping(&back)
+		if !strings.HasSuffix(cookie.Name, "consent") {
+			continue
+		}
+		for _, name := range []string{"mcpraft-connections", "mcpraft-pending"} {
+			swapped.browser.Jar.SetCookies(public, []*http.Cookie{{Name: "__Host-" + name, Value: cookie.Value}})
+		}
+		rejected("the consent cookie in the place of the others", http.StatusBadRequest)(swapped.open(c.url+"/connections/-/continue", url.Values{}))
+	}
 	rejected("Continue without a pending sign-in", http.StatusBadRequest)(victim.open(c.url+"/connections/-/continue", url.Values{}))
 	rejected("an unknown redirect URI", http.StatusBadRequest)(victim.open(strings.Replace(client.authorizeURL(), "127.0.0.1%3A1", "evil.example", 1), nil))
+
+	private := httptest.NewUnstartedServer(nil)
+	private.Config.ConnState = func(net.Conn, http.ConnState) {
+		t.Error("the gateway fetches a client's document from a private address")
+	}
+	private.StartTLS()
+	defer private.Close()
+	rejected("a private document", http.StatusServiceUnavailable)(victim.open(c.url+"/authorize?client_id="+url.QueryEscape(private.URL+"/client"), nil))
+
+	for admin, want := range map[string]bool{"https://evil.example:7441": true, "": true, "http://" + c.nodes[0].admin: false} {
+		cli := *client
+		cli.ClientID = "mcpraft-cli"
+		if p, err := victim.open(cli.authorizeURL()+"&admin_api="+url.QueryEscape(admin), nil); err != nil || strings.Contains(p.text, "not the address of a node") != want {
+			t.Errorf("the consent for a CLI that uses %q: %v, %s", admin, err, visibleText(p.text))
+		}
+	}
 
 	if _, err := victim.submit(consent); err != nil || back.Query().Get("error") != "access_denied" || back.Query().Get("state") != "state" || back.Query().Has("code") {
 		t.Errorf("after Cancel: %v, %v", back, err)

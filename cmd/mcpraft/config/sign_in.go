@@ -93,7 +93,7 @@ func (l *loader) checkSignIn() {
 	}
 	for n, uri := range a.SignIn.RedirectURIs {
 		if err := oauth.CheckRedirectURI(uri); err != nil || strings.Contains(strings.TrimSuffix(uri, "/*"), "*") {
-			l.addProblem(fmt.Sprintf("%s.redirect_uris[%d]", at, n), "use the client's exact URI; only its last path segment can be *", "%q is not a valid redirect URI", uri)
+			l.addProblem(fmt.Sprintf("%s.redirect_uris[%d]", at, n), "use the client's exact URI, with HTTPS or an application's own scheme; only its last path segment can be *", "%q is not a valid redirect URI", uri)
 		}
 	}
 	if l.checkScopes(at+".scopes", a.SignIn.Scopes); len(a.SignIn.Scopes) > record.MaxSignInScopes {

@@ -30,6 +30,9 @@ type Request struct {
 	Endpoint    string   `cbor:"5,keyasint,omitempty" json:"e,omitempty"` // see record.SignIn
 	Scopes      []string `cbor:"6,keyasint,omitempty" json:"o,omitempty"`
 	State       string   `cbor:"-" json:"s,omitempty"`
+
+	// Family is random. All codes for one Request share it, so one consent creates at most one sign-in.
+	Family family `cbor:"-" json:"f"`
 }
 
 // IsCLI reports whether the client is the CLI, whose tokens are also valid for the admin API.
@@ -51,6 +54,7 @@ func (s *Server) ParseRequest(ctx context.Context, rawQuery string) (*Request, e
 		return nil, err
 	}
 	r := &Request{Client: publicID(q.Get("client_id")), ClientName: c.Name, RedirectURI: q.Get("redirect_uri"), State: q.Get("state"), Challenge: q.Get("code_challenge")}
+	r.Family = family(randomID())
 	if r.RedirectURI == "" && len(c.RedirectURIs) == 1 {
 		r.RedirectURI = c.RedirectURIs[0]
 	}
@@ -157,7 +161,7 @@ func (s *Server) Approve(ctx context.Context, r *Request, user record.Principal)
 	if err != nil {
 		return "", err
 	}
-	plain, err := record.Encode(code{Request: *r, User: user, Family: family(randomID()), Timeline: timeline, Expires: time.Now().Add(codeAge).UnixMilli()})
+	plain, err := record.Encode(code{Request: *r, User: user, Family: r.Family, Timeline: timeline, Expires: time.Now().Add(codeAge).UnixMilli()})
 	if err != nil {
 		return "", err
 	}

@@ -75,7 +75,9 @@ func (d *documents) get(ctx context.Context, id string) (client, error) {
 			return c, nil
 		}
 		err = oauthError(invalidClient, "cannot get a valid metadata document for the client %s; if this gateway has no internet access, an administrator can set auth.sign_in.cimd to false", id)
-		if definite {
+		if !definite {
+			err.Code = unavailable
+		} else {
 			d.mu.Lock()
 			delete(d.byURL, id)
 			d.mu.Unlock()

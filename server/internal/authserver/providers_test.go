@@ -88,6 +88,46 @@ func TestOkta(t *testing.T) {
 	})
 }
 
+func TestADeniedUserInfoRequestRemovesNoGroups(t *testing.T) {
+	inWorld(t, corp, func(_ *testing.T, w *world) {
+		w.provider.EditClaims(func(kind string, c jwt.MapClaims) {
+			if kind == oauthtest.IDToken {
+				delete(c, "groups")
+			}
+		})
+		w.provider.SetGroups("ann", "sales")
+		tokens := w.signIn("ann")
+		w.serveWeb(func(out http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/userinfo" {
+				out.WriteHeader(http.StatusForbidden)
+			} else {
+				w.serveProvider(out, r)
+			}
+		})
+		w.wantCaller(w.wantOK(w.later(tokens)).Access, "ann sales")
+		w.wantCaller(w.signIn("bob").Access, "bob") // some providers always deny it
+	})
+}
+
+func TestHostileMetadataOfTheIdentityProvider(t *testing.T) {
+	inWorld(t, corp, func(t *testing.T, w *world) {
+		for field, value := range map[string]string{
+			"issuer": "https://other.example", "authorization_endpoint": "javascript:alert(1)", "token_endpoint": "http://id.example/token",
+			"userinfo_endpoint": "file:///etc/passwd", "revocation_endpoint": "http://id.example/revoke",
+		} {
+			w.serveWeb(func(out http.ResponseWriter, _ *http.Request) {
+				metadata := map[string]any{"issuer": corp.Issuer, "authorization_endpoint": corp.Issuer + "/authorize", "token_endpoint": corp.Issuer + "/token"}
+				metadata[field] = value
+				oauthtest.Respond(out, http.StatusOK, metadata)
+			})
+			time.Sleep(2 * time.Minute)
+			if address, _, err := w.c.Auth.BeginSignIn(t.Context(), corp.Name, gateway); err == nil {
+				t.Errorf("with the %s %s, the browser goes to %s", field, value, address)
+			}
+		}
+	})
+}
+
 func TestEntra(t *testing.T) {
 	entra := auth.Issuer{Name: "entra", Issuer: "https://login.microsoftonline.com/tenant/v2.0", Subject: "oid", Groups: "groups", LoginScopes: []string{"api://gateway/use"}}
 	inWorld(t, entra, func(t *testing.T, w *world) {
@@ -238,8 +278,8 @@ func TestATokenExchangeUsesTheUsersStoredToken(t *testing.T) {
 		time.Sleep(2 * time.Hour) // both tokens have expired
 		want("ann", "ann crm")
 		w.provider.RevokeUser("bob")
-		want("bob", "needs a new login")
-		w.check(w.c.Connections.SignOut(t.Context(), w.principal("ann"), false, w.propose))
+		want("bob", "is not connected")
+		w.check(w.c.Connections.SignOut(t.Context(), w.principal("ann"), w.propose))
 		want("ann", "is not connected")
 	})
 }

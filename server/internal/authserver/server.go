@@ -36,6 +36,9 @@ type Config struct {
 	Connections *connection.Manager
 	Actor       record.Principal // this node
 
+	// LeaderChanged returns when this node last lost or found a leader.
+	LeaderChanged func() time.Time
+
 	// Documents fetches client ID metadata documents. Anyone can choose their URLs, so it must connect
 	// only to public addresses.
 	Documents http.RoundTripper
@@ -77,6 +80,14 @@ type Error struct {
 }
 
 func (e *Error) Error() string { return e.Description }
+
+// Kind returns fault.Unavailable if a retry can succeed, and otherwise fault.Invalid.
+func (e *Error) Kind() fault.Kind {
+	if e.Code == unavailable {
+		return fault.Unavailable
+	}
+	return fault.Invalid
+}
 
 // Error codes of RFC 6749, RFC 7591 and RFC 8707.
 const (

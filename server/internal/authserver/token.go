@@ -31,9 +31,8 @@ const (
 
 // Audit actions of the changes that end a sign-in.
 const (
-	actionReuse    = "signins.reuse"
-	actionRevoke   = "signins.revoke"
-	actionRejected = "signins.rejected"
+	actionReuse  = "signins.reuse"
+	actionRevoke = "signins.revoke"
 )
 
 var errEnded = oauthError(invalidGrant, "the sign-in has ended; sign in again")
@@ -133,7 +132,7 @@ func (c *call) refresh(form url.Values, client string) (any, error) {
 			return nil, errEnded
 		case in.Client != client:
 			return nil, oauthError(invalidGrant, "the refresh token was issued to another client")
-		case !current && (in.Previous != presented.hash() || time.Since(in.Refreshed.Time()) > refreshGrace):
+		case !current && (in.Previous != presented.hash() || !c.withinGrace(&in)):
 			return nil, c.end(&in, actionReuse, oauthError(invalidGrant, "the refresh token was already used, so the sign-in has ended; sign in again"))
 		}
 		access, err := c.accessFor(&in, form["resource"])
@@ -152,6 +151,12 @@ func (c *call) refresh(form url.Values, client string) (any, error) {
 		}
 	}
 	return nil, fault.New(fault.Unavailable, "the sign-in changed during the refresh")
+}
+
+// withinGrace reports whether the previous refresh token of in still gets its successor. The period
+// starts again with a new leader: an outage can hide a rotation from the client that asked for it.
+func (s *Server) withinGrace(in *record.SignIn) bool {
+	return min(time.Since(in.Refreshed.Time()), time.Since(s.c.LeaderChanged())) <= refreshGrace
 }
 
 // accessFor checks the resource of a token request and the user's standing at the identity provider,
@@ -174,9 +179,6 @@ func (c *call) accessFor(in *record.SignIn, resources []string) (none auth.Acces
 	defer cancel()
 	standing, err := c.c.Connections.Check(ctx, in.User, c.c.CheckInterval)
 	if errors.Is(err, connection.ErrSignedOut) {
-		if err := c.c.Connections.SignOut(c.ctx, in.User, true, c.proposer(c.c.Actor, actionRejected)); err != nil {
-			return none, err
-		}
 		return none, errEnded
 	}
 	expires, unchecked := time.Now().Add(c.c.TokenLifetime), standing.Checked.Add(uncheckedLimit)

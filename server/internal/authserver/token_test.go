@@ -51,7 +51,7 @@ func TestACodeWorksOnceAndOnlyForItsClient(t *testing.T) {
 		time.Sleep(codeAge)
 		w.want("an expired code", w.redeem(code), invalidGrant)
 		code = w.code("ann")
-		w.check(w.c.Connections.SignOut(t.Context(), w.principal("ann"), false, w.propose))
+		w.check(w.c.Connections.SignOut(t.Context(), w.principal("ann"), w.propose))
 		w.want("a code from before a sign-out", w.redeem(code), invalidGrant)
 	})
 }
@@ -185,7 +185,13 @@ func TestAnOutageNeverEndsASignIn(t *testing.T) {
 		w.want("an unknown token without a leader", w.refresh(firstRefreshToken(family{1}).encode()), unavailable)
 		w.want("a revocation without a leader", w.form("/revoke", "token", tokens.Refresh), unavailable)
 		w.wantCaller(tokens.Access, "ann")
+		time.Sleep(10 * time.Minute)
 		w.leaderless.Store(false)
+		w.elected = time.Now()
+		if retried := w.wantOK(w.refresh(old.Refresh)); retried.Refresh != tokens.Refresh {
+			t.Errorf("a refresh whose response was lost in the outage: %+v", retried)
+		}
+		w.code("ann") // the provider confirms the user
 
 		for _, outage := range []http.HandlerFunc{
 			func(out http.ResponseWriter, _ *http.Request) {
@@ -231,6 +237,40 @@ func TestTheIdentityProviderIsAskedAgain(t *testing.T) {
 		w.wantCaller(chat.Access, "unauthenticated")
 		time.Sleep(time.Hour)
 		w.wantCaller(w.signIn("ann").Access, "ann legal")
+	})
+}
+
+func TestANewSignInDoesNotUndoARejection(t *testing.T) {
+	inWorld(t, corp, func(t *testing.T, w *world) {
+		stolen := w.signIn("ann")
+		w.provider.RevokeUser("ann")
+		w.provider.Intercept(func(out http.ResponseWriter, r *http.Request, next http.HandlerFunc) {
+			time.Sleep(2 * checkWait)
+			next(out, r)
+		})
+		time.Sleep(16 * time.Minute)
+		stolen = w.wantOK(w.refresh(stolen.Refresh)) // the check is still in progress
+		time.Sleep(time.Minute)
+		w.provider.Intercept(nil)
+		w.wantCaller(stolen.Access, "unauthenticated")
+		w.signIn("ann")
+		w.want("a token from before the rejection", w.refresh(stolen.Refresh), invalidGrant)
+	})
+}
+
+func TestOneConsentCreatesOneSignIn(t *testing.T) {
+	inWorld(t, corp, func(t *testing.T, w *world) {
+		w.signIn("ann")
+		r, err := w.ParseRequest(t.Context(), w.query())
+		w.check(err)
+		redeem := func() reply {
+			address, err := w.Approve(t.Context(), r, w.principal("ann"))
+			w.check(err)
+			back, _ := url.Parse(address)
+			return w.redeem(back.Query().Get("code"))
+		}
+		w.wantOK(redeem())
+		w.want("a second code", redeem(), invalidGrant)
 	})
 }
 

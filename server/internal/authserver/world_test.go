@@ -48,6 +48,7 @@ type world struct {
 	provider *oauthtest.Provider
 	clientID string
 
+	elected    time.Time
 	leaderless atomic.Bool
 	web        atomic.Pointer[http.HandlerFunc] // if set, it gets the requests to all other servers
 }
@@ -110,7 +111,10 @@ func inWorld(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
 		}})
 		w.check(err)
 		accounts := connection.New(connection.Config{Replica: w, Keys: a.Keys(), Alarms: w, Issuers: a, Actor: node, Node: "n1", Process: record.ID{1}, PublicURL: gateway, Transport: w})
-		w.Server = New(Config{SignIn: settings, PublicURL: gateway, Replica: w, Auth: a, Connections: accounts, Actor: node, Documents: w})
+		w.Server = New(Config{
+			SignIn: settings, PublicURL: gateway, Replica: w, Auth: a, Connections: accounts, Actor: node, Documents: w,
+			LeaderChanged: func() time.Time { return w.elected },
+		})
 		w.Watch(a.Changed)
 		w.Watch(accounts.Changed)
 		ctx, stop := context.WithCancel(t.Context())

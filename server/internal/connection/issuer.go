@@ -52,6 +52,20 @@ func (m *Manager) reconfirm(ctx context.Context, s *snapshot, old secrets, asked
 	return token, result, err
 }
 
+// removeRejected removes the connection of a user whom the identity provider has rejected, which
+// records that in the audit log. The user's sign-ins have already ended, so a failure is harmless.
+func (m *Manager) removeRejected(user record.Principal) {
+	ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout+revokeTimeout)
+	defer cancel()
+	err := m.signOut(ctx, user, true, func(ctx context.Context, c fsm.Command) error {
+		_, err := m.c.Replica.Propose(ctx, raftnode.Request{Actor: m.c.Actor, Origin: record.Origin{Action: "signins.rejected"}, Command: c})
+		return err
+	})
+	if err != nil {
+		m.c.Logger.Warn("cannot remove the tokens of a rejected user", "user", userText(user), "error", err)
+	}
+}
+
 // A Standing is what the cluster knows about a user's account at the identity provider.
 type Standing struct {
 	Checked   time.Time // when the provider last confirmed the user
@@ -104,9 +118,12 @@ func (m *Manager) Check(ctx context.Context, user record.Principal, maxAge time.
 	return Standing{Checked: s.rec.Checked.Time(), Checkable: checkable, Failure: failure}, nil
 }
 
-// SignOut ends all sign-ins of a user, and removes the user's connection to the identity provider. If
-// onlyRejected is set, it does nothing unless the provider has rejected the user.
-func (m *Manager) SignOut(ctx context.Context, user record.Principal, onlyRejected bool, propose Proposer) error {
+// SignOut ends all sign-ins of a user, and removes the user's connection to the identity provider.
+func (m *Manager) SignOut(ctx context.Context, user record.Principal, propose Proposer) error {
+	return m.signOut(ctx, user, false, propose)
+}
+
+func (m *Manager) signOut(ctx context.Context, user record.Principal, onlyRejected bool, propose Proposer) error {
 	var c record.Connection
 	var u record.User
 	err := m.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {

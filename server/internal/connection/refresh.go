@@ -185,6 +185,9 @@ func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err er
 	if errors.Is(err, errStopping) {
 		return true, err
 	}
+	if err == nil && result.NeedsLogin && s.rec.Key.Credential == record.IssuerCredential {
+		m.removeRejected(s.rec.Key.User)
+	}
 	return true, nil // the record shows the outcome
 }
 

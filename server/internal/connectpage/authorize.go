@@ -13,6 +13,8 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/signin"
 )
@@ -37,6 +39,7 @@ type consent struct {
 	Loopback  bool
 	CLI       bool
 	AdminAPI  string // the address that the CLI claims to use
+	Foreign   bool   // that address is not known to belong to this cluster
 	Server    string // the only server that the client can use, or ""
 	Resource  string
 	Scopes    []string
@@ -52,7 +55,7 @@ func (v *visit) authorize() error {
 	if e, ok := errors.AsType[*authserver.Error](err); ok && r != nil {
 		return v.redirect(server.ErrorURL(r, e))
 	} else if ok {
-		return v.renderError(page{Title: "This client cannot sign in", Final: true}, fault.New(fault.Invalid, "%s", e.Description))
+		return v.renderError(page{Title: "This client cannot sign in", Final: true}, fault.New(e.Kind(), "%s", e.Description))
 	}
 	if err := cmp.Or(err, server.Ready(v.r.Context())); err != nil {
 		return err
@@ -84,9 +87,33 @@ func (v *visit) askConsent(r *authserver.Request, csrf string) error {
 		c.Publisher = hostOf(r.Client)
 	}
 	if c.CLI {
-		c.AdminAPI = hostOf(v.r.URL.Query().Get("admin_api"))
+		address := v.r.URL.Query().Get("admin_api")
+		c.AdminAPI, c.Foreign = hostOf(address), !v.isOwnHost(address)
 	}
 	return v.render(http.StatusOK, page{Title: "Allow access?", Consent: c})
+}
+
+// isOwnHost reports whether address is on the user's machine, the gateway's public host or a node. Any
+// server can direct the CLI to sign in here, and would then receive the user's token.
+func (v *visit) isOwnHost(address string) bool {
+	u, err := url.Parse(address)
+	if err != nil || u.Hostname() == "" {
+		return false
+	}
+	if public, err := url.Parse(v.c.PublicURL); oauth.IsLoopbackRedirect("http://"+u.Host+"/") || err == nil && strings.EqualFold(public.Hostname(), u.Hostname()) {
+		return true
+	}
+	view, _, err := v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return false
+	}
+	defer view.Close()
+	for m, err := range view.Members() {
+		if err == nil && strings.EqualFold(m.AdminAddr, u.Host) {
+			return true
+		}
+	}
+	return false
 }
 
 func clientName(name string) string { return cmp.Or(name, "An unnamed client") }

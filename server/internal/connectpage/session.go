@@ -45,6 +45,10 @@ func (v *visit) authenticate(credentials string) error {
 		err = fault.New(fault.Unauthenticated, "someone else created this API token for its user, so it cannot reach the user's accounts").
 			WithHint("sign in as yourself")
 	}
+	if err == nil && caller.SignedIn { // a client must not replace the user's accounts or revoke other clients
+		err = fault.New(fault.Unauthenticated, "this token was issued to a client, so it cannot manage the user's accounts").
+			WithHint("sign in with your identity provider")
+	}
 	if err == nil {
 		v.caller = caller
 	}
