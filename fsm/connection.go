@@ -23,7 +23,7 @@ var connections = table[record.Connection]{
 	redact: func(c *record.Connection) string {
 		*c = record.Connection{Key: c.Key, Scopes: c.Scopes, Created: c.Created, Upstream: c.Upstream}
 		if c.Key.Credential == record.IssuerCredential {
-			return onCluster
+			return onUser(c.Key.User)
 		}
 		return "upstream/" + c.Upstream
 	},

@@ -22,13 +22,16 @@ var (
 		key: func(scope record.Scope, s *record.SignIn) []byte { return signInKey(scope, s.ID) },
 		redact: func(s *record.SignIn) string {
 			s.Current, s.Previous, s.Salt = record.Hash{}, record.Hash{}, record.ID{}
-			return onCluster
+			return onUser(s.User)
 		},
 	}
 	users = table[record.User]{
 		key: func(scope record.Scope, u *record.User) []byte { return tableUser.textKey(scope, UserKey(u.Principal)) },
 	}
 )
+
+// onUser returns the resource under which the audit log lists a user's sign-ins.
+func onUser(p record.Principal) string { return "subject/user:" + p.Issuer + "#" + p.Subject }
 
 func signInKey(scope record.Scope, id record.ID) []byte {
 	return append(tableSignIn.key(scope), id[:]...)

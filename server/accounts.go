@@ -45,7 +45,7 @@ func (s *Server) connectionPages() func(http.ResponseWriter, *http.Request, stri
 	}
 	c := connectpage.Config{Replica: s.node, Auth: s.auth, Access: s.access, Connections: s.accounts, PublicURL: s.c.Auth.PublicURL, IssuerNames: names, Logger: s.log}
 	if s.c.Auth.SignIn.Enabled() {
-		c.SignIns = s.signIns
+		c.SignIns, c.Denied = s.signIns, s.audit.Operation
 	}
 	return connectpage.New(c).Serve
 }

@@ -129,6 +129,9 @@ func TestListsLeaveOutWhatTheCallerHasNoRightOn(t *testing.T) {
 		if !strings.HasSuffix(rt.op.Name, ".list") && rt.op.Op != adminapi.OpPITRLabels || strings.Contains(target, "{") {
 			continue
 		}
+		if rt.resources.What == record.PatternCluster { // the permission covers all items or none
+			continue
+		}
 		all := f.do(t, http.MethodGet, target, "").Body.String()
 		if !strings.Contains(all, `"items":[{`) {
 			t.Errorf("%s shows an administrator nothing: %s", rt.op.Name, all)

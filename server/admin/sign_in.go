@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 )
 
@@ -25,7 +26,7 @@ func (a *API) resourceMetadata(x *requestState, r *http.Request) error {
 }
 
 func (a *API) signIns(ctx context.Context, c *call, r *adminapi.SignInsRequest) (none adminapi.Page[adminapi.SignIn], info adminapi.Info, err error) {
-	user, err := a.userNamed(ctx, r.User)
+	user, err := a.signInUser(ctx, r.User)
 	if err != nil {
 		return none, info, err
 	}
@@ -42,6 +43,16 @@ func (a *API) signIns(ctx context.Context, c *call, r *adminapi.SignInsRequest) 
 			on:   func(*record.SignIn) record.Pattern { return r.About().Pattern() },
 			key:  func(s *record.SignIn) string { return s.ID.String() },
 		})
+}
+
+// signInUser returns the user that text names, or nil if text is empty. Only an issuer with a URL can
+// have sign-ins, so any other result is a mistyped name.
+func (a *API) signInUser(ctx context.Context, text string) (*record.Principal, error) {
+	user, err := a.userNamed(ctx, text)
+	if fault.Of(err) == fault.Invalid || user != nil && (auth.CheckURL(user.Issuer) != nil || user.Subject == "*") {
+		return nil, fault.New(fault.Invalid, "invalid user %.100q: must be one user of an identity provider, as ISSUER#NAME", text).WithHint("to see the users, run: mcpraft auth sign-ins")
+	}
+	return user, err
 }
 
 // liveSignIns lists the sign-ins after behind: those of user, or all if user is nil.
@@ -72,7 +83,7 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 	if err := rejectOptions(r.WriteOptions, true, true, idempotent); err != nil {
 		return result, info, err
 	}
-	user, err := a.userNamed(ctx, r.User)
+	user, err := a.signInUser(ctx, r.User)
 	switch {
 	case err != nil:
 		return result, info, err

@@ -74,7 +74,7 @@ func (a *Auth) SealAccessToken(t AccessToken) (string, error) {
 	return accessPrefix + base64.RawURLEncoding.EncodeToString(sealed), err
 }
 
-var errSignedOut = fault.New(fault.Unauthenticated, "the sign-in has ended, or belongs to another cluster").WithHint("sign in again")
+var errSignedOut = fault.New(fault.Unauthenticated, "the sign-in has ended, or belongs to another cluster").WithHint("sign in again; for mcpraft stdio, run: mcpraft login")
 
 // OpenAccessToken is the inverse of SealAccessToken. It checks neither the expiry nor the sign-in.
 func (a *Auth) OpenAccessToken(text string) (t AccessToken, err error) {

@@ -70,6 +70,16 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 		t.Errorf("a blocked user signs in: %v", err)
 	}
 	c.must("auth", "unblock", "corp#bob")
+	chat := c.register("Chat")
+	chat.signIn("dan")
+	c.must("auth", "block", "client:corp#"+c.signIns("dan")[0].Client)
+	eventually(t, "a blocked client cannot sign in, and that is audited", func() bool {
+		_, err := c.userWith("eve", "").approve(chat.authorizeURL())
+		return err != nil && strings.Contains(c.must("audit", "ls", "--user", "corp#eve"), "refused")
+	})
+	for _, mistyped := range []string{"nope#ann", "group:corp#sales", "corp#*", "ann"} {
+		c.says(2, "auth sign-out "+mistyped, "mcpraft auth sign-ins")
+	}
 	idp.RevokeUser("bob")
 	eventually(t, "the provider's rejection ends the sign-in", func() bool { return bob.refresh() == "invalid_grant" })
 	bob.settles(t, "wiki", "401")
@@ -297,9 +307,12 @@ type cliUser struct {
 
 // login signs the CLI in as if over SSH.
 func (c *signInCluster) login(name string) cliUser {
-	u := cliUser{c.userWith(name, ""), c.t.TempDir()}
+	return c.loginAs(cliUser{c.userWith(name, ""), c.t.TempDir()})
+}
+
+func (c *signInCluster) loginAs(u cliUser) cliUser {
 	out := u.runSigningIn(c.t, u.env(), true, binary, "login", "--addr", "http://"+c.nodes[1].admin, "--sso", "--no-browser")
-	if !strings.Contains(out, "logged in as user:corp#"+name) {
+	if !strings.Contains(out, "logged in as user:corp#"+u.name) {
 		c.t.Fatal(out)
 	}
 	return u
@@ -398,6 +411,12 @@ func TestSignInOfTheCLI(t *testing.T) {
 		out, err := ann.command(t.Context(), "auth whoami").CombinedOutput()
 		return err != nil && strings.Contains(string(out), "run: mcpraft login")
 	})
+	bridge = c.loginAs(ann).dial(t, "", legacyEra, nil, &mcp.CommandTransport{Command: ann.command(t.Context(), "stdio")})
+	c.must("auth", "sign-out", "corp#ann")
+	c.loginAs(ann)
+	if got, err := bridge.tool(t.Context(), "wiki__whoami", nil); got != "anyone" {
+		t.Errorf("a running bridge after a new login: %q, %v", got, err)
+	}
 	piped := ann.command(t.Context(), "login") // scripts still pipe an API token
 	piped.Stdin = strings.NewReader(c.token)
 	if out, err := piped.CombinedOutput(); err != nil {

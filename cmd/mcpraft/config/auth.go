@@ -77,7 +77,8 @@ func (l *loader) checkIssuer(at string, i Issuer) {
 		l.addProblem(at+".issuer", "", "%q is reserved for the cluster's own principals", i.Issuer)
 	}
 	login, _ := i.login()
-	if len(i.Audience) == 0 && login.ClientID == "" {
+	hasLogin := login.ClientID != "" || slices.Contains(l.config.Auth.SignIn.Issuers, strings.TrimPrefix(at, "auth.issuers.")) // checkLogin then requires one
+	if len(i.Audience) == 0 && !hasLogin {
 		l.missing(at+".audience", at, "use the value that the issuer puts in the aud claim for this gateway", "it is needed to reject tokens issued for other services")
 	}
 	if slices.Contains(i.Audience, i.AdminAudience) && i.AdminAudience != "" {
@@ -86,7 +87,7 @@ func (l *loader) checkIssuer(at string, i Issuer) {
 	if auth.IsForMCP(l.config.PublicURL(), i.AdminAudience) {
 		l.addProblem(at+".admin_audience", "use an audience that MCP clients do not request, such as mcpraft-admin", "%q is an audience that MCP clients request", i.AdminAudience)
 	}
-	l.checkSource(at, i, login.ClientID != "")
+	l.checkSource(at, i, hasLogin)
 	l.checkClaims(at+".claims", i.Claims)
 	if i.JWKSURL != "" {
 		if err := auth.CheckJWKSURL(i.JWKSURL, i.JWKSAllowHTTP); err != nil {

@@ -15,6 +15,8 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/audit"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/signin"
 )
@@ -169,8 +171,8 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 	if err != nil {
 		return err
 	}
-	if v.c.Access.Now().Blocked(&id.Caller) != nil {
-		return fault.New(fault.Forbidden, "you are blocked at this gateway").WithHint("ask an administrator")
+	if err := v.checkBlocks(id.Caller, r); err != nil {
+		return err
 	}
 	v.caller = id.Caller
 	if err := v.c.Connections.SaveIdentity(ctx, id.Caller.Principal, id.Caller.Groups, id.Tokens, v.propose("signins.authenticate")); err != nil {
@@ -190,6 +192,22 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 		return v.redirect(v.base)
 	}
 	return v.approve(r)
+}
+
+// checkBlocks denies and audits the sign-in of a blocked user or client. r can be nil.
+func (v *visit) checkBlocks(user exchange.Caller, r *authserver.Request) error {
+	if r != nil {
+		user.ClientID = r.Client
+	}
+	if user = user.Identified(); v.c.Access.Now().Blocked(&user) == nil {
+		return nil
+	}
+	err := fault.New(fault.Forbidden, "you or this client are blocked at this gateway").WithHint("ask an administrator")
+	v.c.Denied(&audit.Operation{
+		Caller: &user, Name: "signins.authenticate", On: record.Pattern{What: record.PatternCluster},
+		Address: v.origin.Address, Agent: v.origin.Agent, RequestID: v.id, Began: time.Now(), Err: err,
+	})
+	return err
 }
 
 // A pending is an approved request of a signed-in user, who is connecting accounts first.

@@ -20,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/weburl"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
@@ -42,7 +43,8 @@ type Config struct {
 	Auth        *auth.Auth
 	Access      *access.Access
 	Connections *connection.Manager
-	SignIns     *authserver.Server // nil if the gateway is not an authorization server
+	SignIns     *authserver.Server     // nil if the gateway is not an authorization server
+	Denied      func(*audit.Operation) // records a denied sign-in
 	PublicURL   string
 	IssuerNames map[string]string // by issuer URL
 	Logger      *slog.Logger

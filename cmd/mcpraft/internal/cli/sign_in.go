@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"os"
 	"sync"
 	"time"
 
@@ -83,6 +84,7 @@ type renewal struct {
 	mu      sync.Mutex // held during a renewal
 	context SavedContext
 	retryAt time.Time
+	written time.Time // of the file, when it was last read
 }
 
 // token returns the context's token, and renews it first if that is due. It returns an error only if
@@ -90,7 +92,7 @@ type renewal struct {
 func (r *renewal) token() (string, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Now().UnixMilli() < r.context.SignIn.RenewAt || time.Now().Before(r.retryAt) {
+	if r.reload(); time.Now().UnixMilli() < r.context.SignIn.RenewAt || time.Now().Before(r.retryAt) {
 		return r.context.Token, nil
 	}
 	err := r.renew()
@@ -108,6 +110,23 @@ func (r *renewal) token() (string, error) {
 			WithHint("try again; to work without the cluster's leader or the identity provider, set MCPRAFT_TOKEN to an API token")
 	}
 	return r.context.Token, err
+}
+
+// reload adopts the tokens that another process has saved, so that a new login also applies to a
+// running mcpraft stdio.
+func (r *renewal) reload() {
+	file, err := os.Stat(r.path)
+	if err != nil || file.ModTime().Equal(r.written) {
+		return
+	}
+	saved, err := readContexts(r.path)
+	if err != nil {
+		return // the next renewal reports it
+	}
+	r.written = file.ModTime()
+	if c := saved.Saved[r.name]; c.SignedIn() && c.SignIn.URL == r.context.SignIn.URL && c.Token != r.context.Token {
+		r.context, r.retryAt = c, time.Time{}
+	}
 }
 
 // renew refreshes the token and saves it, unless another process has done so.
