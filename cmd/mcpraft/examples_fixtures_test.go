@@ -17,7 +17,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`mcpraft resources watch .*--events`, "prints nothing until a file is created"},
 	{`mcpraft cluster remove mcpraft-\d`, "names a Kubernetes pod"},
 	{`mcpraft upstreams add .*--server-ca`, "needs a TLS server, and the sandbox has none"},
-	{`mcpraft upstreams (add|set) .*--login|upstreams login notion|login-notion`, "needs an OAuth provider and a browser; test/e2e runs these commands"},
+	{`mcpraft upstreams (add|set) .*--login|upstreams login (notion|crm)|login-notion|login --sso`, "needs an OAuth provider and a browser; test/e2e runs these commands"},
 	{`mcpraft upstreams (add|set) .*sandbox (shield|strict)`, "needs Landlock; test/e2e runs these flags"},
 }
 
