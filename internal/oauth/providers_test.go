@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -106,9 +107,7 @@ func TestDiscover(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := web{resourceDoc: resource(serverURL, "https://id.example"), issuerDoc: issuer("https://id.example", pkce)}
-				for address, response := range test.web {
-					w[address] = response
-				}
+				maps.Copy(w, test.web)
 				test.query.URL = cmp.Or(test.query.URL, serverURL)
 				p, err := Discover(t.Context(), NewHTTPClient(w), test.query)
 				if err != nil {

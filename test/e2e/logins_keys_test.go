@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -80,12 +81,13 @@ func TestPersonalKeysReachOnlyTheirUsersServer(t *testing.T) {
 	}
 	var before adminapi.Upstream
 	c.RunJSON(&before, "upstreams", "show", "local")
-	logs := c.must("upstreams", "logs", "local")
+	var logs strings.Builder
+	logs.WriteString(c.must("upstreams", "logs", "local"))
 	for _, n := range c.nodes {
-		logs += n.output.String()
+		logs.WriteString(n.output.String())
 	}
-	if !strings.Contains(logs, "starting with the key") || strings.Contains(logs, oauthtest.SecretPrefix) {
-		t.Errorf("the logs lack the server's output, or show a key:\n%s", logs)
+	if !strings.Contains(logs.String(), "starting with the key") || strings.Contains(logs.String(), oauthtest.SecretPrefix) {
+		t.Errorf("the logs lack the server's output, or show a key:\n%s", logs.String())
 	}
 	c.says(0, "connections rm local --all --yes", "removed 3 connections")
 	alice.settles(t, "local", "is not connected")
@@ -158,9 +160,7 @@ type withHeaders struct {
 
 func (w withHeaders) RoundTrip(r *http.Request) (*http.Response, error) {
 	r = r.Clone(r.Context())
-	for name, values := range w.header {
-		r.Header[name] = values
-	}
+	maps.Copy(r.Header, w.header)
 	return w.RoundTripper.RoundTrip(r)
 }
 

@@ -109,12 +109,13 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 		t.Errorf("after Ann has revoked the client: %v", err)
 	}
 	c.says(0, "audit ls --limit 1000", "signins.authenticate", "signins.create", "signins.end", "signins.rejected", "corp#ann")
-	everything := c.must("audit", "ls", "--limit", "1000", "-o", "json")
+	var everything strings.Builder
+	everything.WriteString(c.must("audit", "ls", "--limit", "1000", "-o", "json"))
 	for _, n := range c.nodes {
-		everything += n.output.String()
+		everything.WriteString(n.output.String())
 	}
 	for _, secret := range []string{oauthtest.SecretPrefix, "mcpraft-access.", "mcpraft-refresh1."} {
-		if strings.Contains(everything, secret) {
+		if strings.Contains(everything.String(), secret) {
 			t.Errorf("the logs or the audit log contain %s", secret)
 		}
 	}

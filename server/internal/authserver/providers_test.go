@@ -2,6 +2,7 @@ package authserver
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -165,9 +166,7 @@ func TestGoogle(t *testing.T) {
 		}
 		w.provider.EditClaims(func(_ string, c jwt.MapClaims) {
 			delete(c, "groups")
-			for name, value := range accounts[c["sub"]] {
-				c[name] = value
-			}
+			maps.Copy(c, accounts[c["sub"]])
 		})
 		for user, want := range map[string]fault.Kind{"ann": 0, "guest": 0, "stranger": fault.Forbidden, "impostor": fault.Forbidden} {
 			_, sent, err := w.identify(user)
