@@ -42,11 +42,7 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 			return nil, err
 		}
 		watched, v := newIdleWatchdog(ctx, max(c.idleTimeout, resumeIdleTimeout))
-		var b *body
-		err := c.up.withCurrentCredential(watched, c.caller, header, func(header http.Header) (err error) {
-			b, err = c.openStream(watched, header)
-			return err
-		})
+		b, err := c.up.requestStream(watched, c.caller, c.site, header)
 		if err == nil {
 			b.watchdog = v
 			v.start()
@@ -63,13 +59,16 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 	return nil, fmt.Errorf("the stream cannot be resumed: %v", last) //nolint:errorlint // the kind of last must not become the kind of the call
 }
 
-// openStream opens an event stream with a GET request.
-func (c *call) openStream(ctx context.Context, header http.Header) (*body, error) {
-	res, err := c.site.send(ctx, &httpclient.Request{Method: http.MethodGet, URL: c.url, Header: header, Idempotent: true})
-	if err != nil {
-		return nil, err
-	}
-	return openStream(ctx, c.up.ups.config.Budget, res)
+// requestStream opens an event stream with a GET request. c can be nil.
+func (up *upstream) requestStream(ctx context.Context, c *Caller, at *site, header http.Header) (b *body, err error) {
+	err = up.withCurrentCredential(ctx, c, header, func(header http.Header) error {
+		res, err := at.send(ctx, &httpclient.Request{Method: http.MethodGet, URL: at.url, Header: header, Idempotent: true})
+		if err == nil {
+			b, err = openStream(ctx, up.ups.config.Budget, res)
+		}
+		return err
+	})
+	return b, err
 }
 
 // openStream returns the event stream in the response to a GET request. It does not wait for the

@@ -148,11 +148,7 @@ func (s *callStream) read(ctx context.Context, opened func()) error {
 	p := s.path
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	res, err := p.getStream(ctx, "")
-	if err != nil {
-		return err
-	}
-	b, err := openStream(ctx, p.up.ups.config.Budget, res)
+	b, err := p.getStream(ctx, "")
 	if err != nil {
 		return err
 	}

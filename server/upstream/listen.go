@@ -15,7 +15,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
-	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 const (
@@ -270,11 +269,7 @@ func (l *listener) listenLegacy(ctx context.Context, p *path) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	res, err := p.getStream(ctx, last)
-	if err != nil {
-		return err
-	}
-	b, err := openStream(ctx, p.up.ups.config.Budget, res)
+	b, err := p.getStream(ctx, last)
 	if err != nil {
 		return l.handleRejection(ctx, p, err)
 	}
@@ -285,8 +280,8 @@ func (l *listener) listenLegacy(ctx context.Context, p *path) error {
 	return l.readStream(ctx, p, b)
 }
 
-// getStream requests the GET stream of p's session, after lastEventID if that is not empty.
-func (p *path) getStream(ctx context.Context, lastEventID string) (*response, error) {
+// getStream opens the GET stream of p's session, after lastEventID if that is not empty.
+func (p *path) getStream(ctx context.Context, lastEventID string) (*body, error) {
 	headers, err := p.up.headers(ctx, p.state)
 	if err != nil {
 		return nil, err
@@ -296,7 +291,7 @@ func (p *path) getStream(ctx context.Context, lastEventID string) (*response, er
 		header = maps.Clone(header)
 		header[mcp.HeaderLastEventID] = []string{lastEventID}
 	}
-	return p.state.site.send(ctx, &httpclient.Request{Method: http.MethodGet, URL: p.state.site.url, Header: header, Idempotent: true})
+	return p.up.requestStream(ctx, nil, p.state.site, header)
 }
 
 // handleRejection handles the upstream's rejection of a GET stream.

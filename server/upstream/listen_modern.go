@@ -31,6 +31,9 @@ func (l *listener) listenModern(ctx context.Context, p *path) error {
 	defer b.close()
 	if res.Status >= 300 {
 		r := readRejection(ctx, b)
+		if r.status == http.StatusUnauthorized {
+			p.up.invalidateCredential(p.sentCredential) // the next attempt uses a new token
+		}
 		if p.era.contradictedBy(r) {
 			if p.up.eraChanged(ctx, p.era) {
 				return r

@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
@@ -157,4 +159,42 @@ func TestWhatAServerRepeatsOfItsCredentialIsNotShown(t *testing.T) {
 			}
 		}, func(c *upstream.Config) { c.Secrets = secrets })
 	}
+}
+
+func TestStreamsAreOpenedWithTheCurrentCredential(t *testing.T) {
+	rejecting := func(f *fake, what string, accepted func(*fakeRequest)) *fake {
+		f.script(what, func(h *fakeRequest) {
+			if h.in.Header.Get("X-Key") != "key-2" {
+				h.WriteHeader(http.StatusUnauthorized)
+				return
+			}
+			accepted(h)
+		})
+		return f
+	}
+	withKeys := func(c *upstream.Config) { c.Credentials = new(twoKeys) }
+	notify := func(h *fakeRequest) {
+		h.stream(event(toolsChanged))
+		h.gone()
+	}
+	for what, f := range map[string]*fake{"GET": legacy(), "subscriptions/listen": modern()} {
+		inBubble(t, rejecting(f, what, notify), func(b *fixture) {
+			b.change(func(r *record.Upstream) { r.Credential = "c" })
+			_, stop := b.hearing(user("a"), upstream.Watch{Tools: true})
+			time.Sleep(10 * time.Minute)
+			stop()
+			b.wantSeen(what, 2)
+		}, withKeys)
+	}
+
+	var call *fakeRequest
+	f := rejecting(legacy(), "GET", func(h *fakeRequest) { h.stream(call.answer(`{}`)) })
+	f.script("tools/call", func(h *fakeRequest) {
+		call = h
+		h.stream(sse.Event{ID: "e1", HasID: true})
+	})
+	inBubble(t, f, func(b *fixture) {
+		b.change(func(r *record.Upstream) { r.Credential = "c" })
+		b.ok(user("a"), new(sink)) // resumes the broken stream
+	}, withKeys)
 }
