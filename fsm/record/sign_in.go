@@ -77,7 +77,7 @@ type SignIn struct {
 	Current    Hash      `cbor:"9,keyasint,omitzero"` // of the secret in the current refresh token
 
 	// The remaining fields are set when a command is applied.
-	Previous  Hash    `cbor:"10,keyasint,omitzero"` // the former Current
+	Previous  Hash    `cbor:"10,keyasint,omitzero"` // the value of Current before the last refresh
 	Salt      ID      `cbor:"11,keyasint,omitzero"` // derives the current secret from the previous secret
 	Created   LogTime `cbor:"12,keyasint,omitempty"`
 	Refreshed LogTime `cbor:"13,keyasint,omitempty"` // when Current was set

@@ -23,7 +23,7 @@ const (
 )
 
 // NewHTTPClient returns a client that follows no redirects, which would send secrets to an address
-// that nobody has checked.
+// that has not been checked.
 func NewHTTPClient(transport http.RoundTripper) *http.Client {
 	return &http.Client{
 		Transport:     transport,

@@ -35,7 +35,7 @@ func SignInProvider(s *Server, more []string) *Provider {
 	return p
 }
 
-// RequestsRefreshToken reports whether a login with p asks for a refresh token.
+// RequestsRefreshToken reports whether a login with p requests a refresh token.
 func (p *Provider) RequestsRefreshToken() bool {
 	return slices.Contains(p.Scopes, offlineAccess) || slices.Contains(p.Params, "access_type=offline")
 }

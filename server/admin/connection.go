@@ -65,7 +65,7 @@ func (a *API) userNamed(ctx context.Context, text string) (*record.Principal, er
 	return &record.Principal{Issuer: issuer, Subject: subject}, nil
 }
 
-// connectionsAt lists the valid connections of a credential: that of user, or else all after behind.
+// connectionsAt lists the valid connections of a credential: the user's, or else all with a key greater than behind.
 func connectionsAt(view *fsm.View, of *record.Credential, user *record.Principal, behind *record.ConnectionKey) iter.Seq2[record.Connection, error] {
 	return func(yield func(record.Connection, error) bool) {
 		if user != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 )
 
-// isResourceMetadata reports whether r asks where the CLI can sign in.
+// isResourceMetadata reports whether r requests the metadata that mcpraft login needs.
 func (a *API) isResourceMetadata(r *http.Request) bool {
 	return a.c.SignInURL != "" && r.Method == http.MethodGet && r.URL.Path == adminapi.ResourceMetadataPath
 }
@@ -55,7 +55,7 @@ func (a *API) signInUser(ctx context.Context, text string) (*record.Principal, e
 	return user, err
 }
 
-// liveSignIns lists the sign-ins after behind: those of user, or all if user is nil.
+// liveSignIns lists the sign-ins with an ID greater than behind. A nil user means all users.
 func liveSignIns(view *fsm.View, user *record.Principal, behind record.ID) iter.Seq2[record.SignIn, error] {
 	return func(yield func(record.SignIn, error) bool) {
 		if user == nil {

@@ -109,7 +109,7 @@ func (v *verifier) clientWith(method string) oauth.Client {
 	return oauth.Client{ID: v.c.Login.ClientID, Secret: v.c.Login.Secret, AuthMethod: method}
 }
 
-// identify returns the user whom the provider's tokens belong to. nonce is "" after a refresh, and
+// identify returns the owner of the provider's tokens. nonce is "" after a refresh, and
 // before is zero at a sign-in. The error is fault.Unauthenticated or fault.Forbidden if
 // the provider does not confirm the user; any other error proves nothing.
 func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string, before record.User) (none exchange.Caller, err error) {

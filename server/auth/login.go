@@ -58,7 +58,7 @@ func (a *Auth) BeginLogin(ctx context.Context, issuer, redirect string) (address
 	return a.begin(ctx, issuer, redirect, false)
 }
 
-// BeginSignIn is like BeginLogin, but also asks for tokens with which the gateway can check the user
+// BeginSignIn is like BeginLogin, but also requests tokens with which the gateway can check the user
 // later. The issuer must be one of SignIn.Issuers.
 func (a *Auth) BeginSignIn(ctx context.Context, issuer, redirect string) (address string, b Begun, err error) {
 	if !slices.Contains(a.c.SignIn.Issuers, issuer) {

@@ -25,7 +25,7 @@ func forModern(q *exchange.Request, m *mcp.Message, p *profile, caps mcp.ClientC
 	return answer.WithResultSummary(completed(m.Method(), result, p.serverInfo))
 }
 
-// personal sets the cache scope of result to private if the upstream can tell users apart, or if
+// personal sets the cache scope of result to private if the upstream identifies users, or if
 // access rules, which the upstream does not know, filter what the caller of q sees.
 func (r *Router) personal(q *exchange.Request, perUser bool, result []byte) []byte {
 	if !perUser && door.SightOf(r.access.Now(), &q.Caller, "").Whole() || mcp.Field(result, "cacheScope") == nil {

@@ -14,7 +14,7 @@ type Audience struct {
 	key       sessionKey
 	stateless bool // the upstream has no sessions
 
-	user   record.Principal // set if the upstream can tell users apart, or the user has to log in
+	user   record.Principal // set if the upstream identifies users, or the user has to log in
 	login  uint64
 	sender string // see senderKey
 

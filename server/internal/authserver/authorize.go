@@ -64,7 +64,7 @@ func (s *Server) ParseRequest(ctx context.Context, rawQuery string) (*Request, e
 	if !s.allows(r.RedirectURI) {
 		return nil, redirectError(r.RedirectURI)
 	}
-	r.Scopes = s.c.Auth.Approvable(strings.Fields(q.Get("scope"))) // clients also ask for scopes that nobody offered
+	r.Scopes = s.c.Auth.Approvable(strings.Fields(q.Get("scope"))) // clients also request scopes that were not offered
 	if r.Endpoint, err = s.endpointOf(q["resource"]); err != nil {
 		return r, err
 	}
@@ -111,7 +111,7 @@ func (s *Server) ErrorURL(r *Request, e *Error) string {
 	return s.responseURL(r, url.Values{"error": {e.Code}, "error_description": {e.Description}})
 }
 
-// DenialURL returns the URL that tells the client of r that it gets no access.
+// DenialURL returns the URL that reports access_denied to the client of r.
 func (s *Server) DenialURL(r *Request) string {
 	return s.ErrorURL(r, oauthError("access_denied", "the user did not finish the sign-in"))
 }

@@ -52,7 +52,7 @@ func isDocumentURL(id string) bool {
 }
 
 // get returns the client that the document at id describes. An error reveals nothing about the
-// response, so that nobody can use the gateway to probe other servers.
+// response, so that the gateway cannot be used to probe other servers.
 func (d *documents) get(ctx context.Context, id string) (client, error) {
 	if !isDocumentURL(id) {
 		return client{}, oauthError(invalidClient, "invalid client ID: must be an HTTPS URL with a path, and have at most %d bytes", record.MaxClientID)

@@ -26,7 +26,7 @@ type Account struct {
 	m       *Manager
 	entry   *entry
 	login   uint64
-	created record.LogTime // tells logins apart if a restore repeats a revision
+	created record.LogTime // distinguishes logins if a restore repeats a revision
 	ctx     context.Context
 	end     context.CancelFunc
 
@@ -97,7 +97,7 @@ func (m *Manager) confirmedSnapshot(key record.ConnectionKey) (*snapshot, error)
 	if err != nil || s.account != nil {
 		return s, err
 	}
-	if view, err := m.newest.Read(context.Background()); err == nil { // without a leader, the replica's answer stands
+	if view, err := m.newest.Read(context.Background()); err == nil { // without a leader, this replica's state applies
 		view.Close()
 	}
 	return m.snapshot(key)

@@ -39,7 +39,7 @@ func CheckParams(params []string) error {
 
 // Configure discovers the provider of an MCP server, obtains a client, and returns the credential to
 // store, without Personal and Origins. It reuses the client and secret of old if it can, so that
-// saving the same settings again disconnects nobody.
+// saving the same settings again disconnects no account.
 func (m *Manager) Configure(ctx context.Context, s Setup, old *record.Credential) (c record.Credential, err error) {
 	if err := CheckParams(s.Params); err != nil {
 		return c, err

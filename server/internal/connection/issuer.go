@@ -52,7 +52,7 @@ func (m *Manager) reconfirm(ctx context.Context, s *snapshot, old secrets, asked
 	return token, result, err
 }
 
-// removeRejected removes the connection of a user whom the identity provider has rejected, which
+// removeRejected removes the connection of a user that the identity provider has rejected, which
 // records that in the audit log. The user's sign-ins have already ended, so a failure is harmless.
 func (m *Manager) removeRejected(user record.Principal) {
 	ctx, cancel := context.WithTimeout(context.Background(), proposeTimeout+revokeTimeout)

@@ -120,7 +120,7 @@ func (v *visit) isOwnHost(address string) bool {
 
 func clientName(name string) string { return cmp.Or(name, "An unnamed client") }
 
-// hostOf returns the part of a URL that says who receives a request.
+// hostOf returns the part of a URL that identifies its recipient.
 func hostOf(address string) string {
 	u, err := url.Parse(address)
 	switch {

@@ -21,7 +21,7 @@ const (
 )
 
 // A session is the content of the session cookie. Its credentials are checked on every request, so a
-// revoked token or a block takes effect at once.
+// revoked token or a block takes effect immediately.
 type session struct {
 	Credentials string
 	CSRF        string

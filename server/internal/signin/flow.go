@@ -24,7 +24,7 @@ type Flow struct {
 	Issuers Issuers
 }
 
-// An Attempt is a sign-in in progress. Next says what to do after it.
+// An Attempt is a sign-in in progress. Next describes the following step.
 type Attempt[T any] struct {
 	auth.Begun
 	Next T

@@ -66,7 +66,7 @@ func (c *SavedContext) RequestToken(ctx context.Context, server string, grant ur
 	})
 }
 
-// EndSignIn asks the cluster to end the sign-in of c, if it has one.
+// EndSignIn revokes the sign-in of c at the cluster, if it has one.
 func (c *SavedContext) EndSignIn(ctx context.Context) error {
 	if !c.SignedIn() {
 		return nil

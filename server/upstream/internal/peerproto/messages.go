@@ -43,7 +43,7 @@ type (
 		Version      string             `cbor:"6,keyasint,omitempty"`
 		Modern       bool               `cbor:"7,keyasint,omitempty"`
 		LogLevel     string             `cbor:"8,keyasint,omitempty"`
-		Sender       *Sender            `cbor:"9,keyasint,omitempty"` // only for an upstream that can tell callers apart
+		Sender       *Sender            `cbor:"9,keyasint,omitempty"` // only for an upstream that identifies callers
 	}
 
 	// A Sender describes how the client of an operation authenticated.

@@ -88,7 +88,7 @@ func managedAccountNames(alias string) []string { return []string{"login-" + ali
 //
 // It updates the current credential if the tokens still go to the same origins, so that users stay
 // connected. Otherwise it creates a credential. No account is disconnected before the upstream is
-// saved, so an invalid flag disconnects nobody.
+// saved, so an invalid flag disconnects no account.
 func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spec *adminapi.UpstreamSpec, inUse string) (created bool, err error) {
 	to := &record.Upstream{Transport: spec.Transport, Command: spec.Command, URL: spec.URL, FallbackURLs: spec.FallbackURLs, HostHeader: spec.HostHeader}
 	s.deferred = nil
