@@ -258,6 +258,7 @@ func (n *Node) stopRaft(in *instance) {
 		_ = in.raft.Apply(nil, time.Second).Error() // expected to fail because the log is closed
 	}
 	n.batcher.wait()
+	in.transport.stopHeartbeats()
 	stopped := in.raft.Shutdown()
 	_ = in.transport.Close() // aborts the RPCs that Shutdown waits for; never fails
 	_ = stopped.Error()      // never fails

@@ -45,8 +45,11 @@ type transport struct {
 	node  replica
 	quiet time.Duration
 
+	heartbeats sync.WaitGroup // those that Raft is handling
+
 	mu        sync.Mutex
 	lastEmpty map[raft.ServerID]emptyAppend
+	stopping  bool // set by stopHeartbeats
 }
 
 // A replica is the part of Node that transport uses.
@@ -83,12 +86,36 @@ func newTransport(layer raft.StreamLayer, logger hclog.Logger, quiet time.Durati
 // SetHeartbeatHandler passes Raft only the heartbeats that would not change its term or role.
 func (t *transport) SetHeartbeatHandler(answer func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(call raft.RPC) {
+		if !t.beginHeartbeat() {
+			call.Respond(nil, raft.ErrRaftShutdown)
+			return
+		}
+		defer t.heartbeats.Done()
 		if q, ok := call.Command.(*raft.AppendEntriesRequest); ok && !t.node.staysIn(q.Term) {
 			call.Respond(&raft.AppendEntriesResponse{Term: q.Term}, nil) // respond without Success
 			return
 		}
 		answer(call)
 	})
+}
+
+func (t *transport) beginHeartbeat() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.stopping {
+		t.heartbeats.Add(1)
+	}
+	return !t.stopping
+}
+
+// stopHeartbeats rejects new heartbeats and waits for those in progress. It must precede Raft's
+// Shutdown, which does not wait for them. A heartbeat that overlaps the shutdown writes the term,
+// and Raft panics if the log has been closed by then.
+func (t *transport) stopHeartbeats() {
+	t.mu.Lock()
+	t.stopping = true
+	t.mu.Unlock()
+	t.heartbeats.Wait()
 }
 
 // AppendEntries sends entries or a commit index to a follower, retrying while it is unreachable.

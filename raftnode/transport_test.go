@@ -5,6 +5,8 @@ import (
 	"math"
 	"net"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -137,5 +139,38 @@ func TestAHeartbeatBeginsNoTerm(t *testing.T) {
 	}
 	if !slices.Equal(answered, []uint64{2, 3}) {
 		t.Errorf("raft heard of terms %v", answered)
+	}
+}
+
+func TestNoHeartbeatOutlastsStopHeartbeats(t *testing.T) {
+	listening, talker := newTalker(t, 0), newTalker(t, 0)
+	entered, release := make(chan struct{}), make(chan struct{})
+	var first, finished atomic.Bool
+	listening.SetHeartbeatHandler(func(call raft.RPC) {
+		if first.CompareAndSwap(false, true) {
+			close(entered)
+			<-release
+			finished.Store(true)
+		}
+		call.Respond(&raft.AppendEntriesResponse{Term: 3, Success: true}, nil)
+	})
+	heartbeat := func() error {
+		q := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte("t")}, Term: 3}
+		return talker.AppendEntries("l", listening.LocalAddr(), q, new(raft.AppendEntriesResponse))
+	}
+	var all sync.WaitGroup
+	defer all.Wait()
+	defer close(release)
+	all.Go(func() { _ = heartbeat() }) // only its handler matters
+	<-entered
+	all.Go(func() {
+		if listening.stopHeartbeats(); !finished.Load() {
+			t.Error("stopHeartbeats returned while Raft was handling a heartbeat")
+		}
+	})
+	for deadline := time.Now().Add(time.Minute); heartbeat() == nil; {
+		if time.Now().After(deadline) {
+			t.Fatal("heartbeats still reach Raft")
+		}
 	}
 }
