@@ -41,3 +41,6 @@ func (w *watchers) notify(changes []fsm.Change) {
 // A cache that receives a change while it is loading from a View must discard what it loaded,
 // because the change may be newer than the view.
 func (n *Node) Watch(watch func(changes []fsm.Change)) { n.watchers.add(watch) }
+
+// Switches returns fsm.Machine.Switches for this replica.
+func (n *Node) Switches() uint64 { return n.fsm.Switches() }
