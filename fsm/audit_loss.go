@@ -55,6 +55,6 @@ func (*AcknowledgeLoss) rejections() []rejection {
 
 // AuditLosses returns the acknowledged losses of audit blocks.
 func (v *View) AuditLosses(scope record.Scope) (all record.AuditLosses, err error) {
-	_, err = readRecord(v.snap, tableAuditLosses.key(scope), &all)
+	_, err = v.read(tableAuditLosses.key(scope), &all)
 	return all, err
 }

@@ -32,6 +32,8 @@ const (
 	ChangedErasure                    // Key is the hash of the subject (record.ErasureOf)
 	ChangedConnection                 // Key is the result of record.ConnectionKey.Encode
 	ChangedUser                       // Key is the result of UserKey; the user's groups or sign-ins changed
+	ChangedObject                     // Key is the kind's ID as two big-endian bytes, then the name
+	ChangedOwnership                  // Key is the kind, NUL, the name
 )
 
 // A Change reports that a record was written or removed. A View opened after the Change is
@@ -63,6 +65,8 @@ var followed = [256]Noun{
 	tableReview:      ChangedReview,
 	tableLimit:       ChangedLimit,
 	tableFirewall:    ChangedFirewall,
+	tableObject:      ChangedObject,
+	tableOwnership:   ChangedOwnership,
 
 	tableAuditSettings: ChangedAudit,
 	tableChangeLog:     ChangedLog,

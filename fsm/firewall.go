@@ -44,6 +44,6 @@ func (*PutFirewall) rejections() []rejection {
 // Firewall returns the firewall rules. If none are stored, it returns the zero value, which allows
 // all connections.
 func (v *View) Firewall(scope record.Scope) (f record.Firewall, err error) {
-	_, err = readRecord(v.snap, tableFirewall.key(scope), &f)
+	_, err = v.read(tableFirewall.key(scope), &f)
 	return f, err
 }

@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -48,4 +51,58 @@ func (c *HideTools) apply(t *tx) Outcome {
 
 func (*HideTools) rejections() []rejection {
 	return []rejection{{fault.Quota, "the limit is reached"}}
+}
+
+// PutHiddenTools replaces all rules for hidden tools. A rule that already exists retains its author
+// and time.
+type PutHiddenTools struct {
+	Rules      []record.HidingRule `cbor:"1,keyasint,omitempty"`
+	IfRevision uint64              `cbor:"2,keyasint,omitempty"` // 0 if no rules are stored yet
+}
+
+func (*PutHiddenTools) kind() kind { return kindPutHiddenTools }
+
+func (c *PutHiddenTools) validate() error {
+	for i := range c.Rules {
+		if err := record.ValidToolPatterns([]string{c.Rules[i].Of}); err != nil {
+			return err
+		}
+	}
+	return (&record.HiddenTools{Rules: c.Rules}).Validate()
+}
+
+func (c *PutHiddenTools) apply(t *tx) Outcome {
+	old := cmp.Or(hiddenTools.get(t, tableHiddenTools.key(t.scope)), new(record.HiddenTools))
+	if old.Revision != c.IfRevision {
+		return rejectAt(old.Revision, fault.Precondition, "the hidden tools are at revision %d, not %d; reload them and try again", old.Revision, c.IfRevision)
+	}
+	find := func(in []record.HidingRule, r record.HidingRule) int {
+		return slices.IndexFunc(in, func(other record.HidingRule) bool { return other.Of == r.Of && other.Shown == r.Shown })
+	}
+	now := &record.HiddenTools{Rules: c.Rules, Revision: t.revision}
+	for i, r := range now.Rules {
+		now.Rules[i].By, now.Rules[i].At = t.actor, t.now
+		if at := find(old.Rules, r); at >= 0 {
+			now.Rules[i] = old.Rules[at]
+		}
+	}
+	if err := now.Validate(); err != nil {
+		return reject(fault.Quota, "%v", err)
+	}
+	hiddenTools.put(t, nil, now)
+	for _, r := range old.Rules {
+		if find(now.Rules, r) < 0 {
+			t.auditChange(tableHiddenTools, r.Of, &record.HidingRule{Of: r.Of, Shown: r.Shown}, nil)
+		}
+	}
+	for i, r := range now.Rules {
+		if find(old.Rules, r) != i { // the order of the rules matters
+			t.auditChange(tableHiddenTools, r.Of, nil, &record.HidingRule{Of: r.Of, Shown: r.Shown})
+		}
+	}
+	return accept()
+}
+
+func (*PutHiddenTools) rejections() []rejection {
+	return []rejection{{fault.Precondition, "they are at another revision"}, {fault.Quota, "the limit is reached"}}
 }

@@ -13,8 +13,18 @@ const PatternsSince = 3
 
 // hasExtendedPattern reports whether p stores a pattern that needs PatternsSince.
 func hasExtendedPattern(p *Proposal) bool {
-	var texts []string
-	switch c := p.Command.(type) {
+	if c, ok := p.Command.(*PutUpstream); ok {
+		return slices.ContainsFunc(c.Upstream.Cache, func(r record.CacheRule) bool { return r.Extended() })
+	}
+	return slices.ContainsFunc(patternsIn(p.Command), func(text string) bool {
+		pattern, _ := record.ParsePattern(strings.TrimPrefix(text, "!"))
+		return pattern.Extended()
+	})
+}
+
+// patternsIn returns the patterns of resources that c stores.
+func patternsIn(c Command) (texts []string) {
+	switch c := c.(type) {
 	case *ChangeAccess:
 		for i := range c.PutRoles {
 			texts = append(texts, c.PutRoles[i].Resources...)
@@ -38,11 +48,14 @@ func hasExtendedPattern(p *Proposal) bool {
 		for _, rule := range c.Settings.Rules {
 			texts = append(texts, rule.On...)
 		}
-	case *PutUpstream:
-		return slices.ContainsFunc(c.Upstream.Cache, func(r record.CacheRule) bool { return r.Extended() })
+	case *PutObject:
+		spec, _ := c.Object.Decode()
+		if naming, ok := spec.(record.NamingSpec); ok {
+			_, resources := naming.Names()
+			for _, text := range resources {
+				texts = append(texts, *text)
+			}
+		}
 	}
-	return slices.ContainsFunc(texts, func(text string) bool {
-		pattern, _ := record.ParsePattern(strings.TrimPrefix(text, "!"))
-		return pattern.Extended()
-	})
+	return texts
 }

@@ -112,6 +112,6 @@ func (t *tx) repin(old, u *record.Upstream) {
 // Review returns the approvals and rejections of an upstream's definitions.
 func (v *View) Review(scope record.Scope, alias string) (record.Review, error) {
 	r := record.Review{Alias: alias}
-	_, err := readRecord(v.snap, tableReview.textKey(scope, alias), &r)
+	_, err := v.read(tableReview.textKey(scope, alias), &r)
 	return r, err
 }

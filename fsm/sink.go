@@ -98,6 +98,6 @@ func (*NoteSinks) rejections() []rejection { return nil }
 // SinkCursors returns the delivery positions of the audit sinks.
 func (v *View) SinkCursors(scope record.Scope) ([]record.SinkCursor, error) {
 	var all record.SinkCursors
-	_, err := readRecord(v.snap, tableSinkCursors.key(scope), &all)
+	_, err := v.read(tableSinkCursors.key(scope), &all)
 	return all.List, err
 }

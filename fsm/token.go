@@ -1,24 +1,19 @@
 package fsm
 
 import (
+	"bytes"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-var tokens = table[record.Token]{
-	key: func(scope record.Scope, k *record.Token) []byte { return tableToken.textKey(scope, k.Name) },
-	redact: func(k *record.Token) string {
-		k.Hash, k.KeyID, k.Created, k.Revision = nil, 0, 0, 0
-		return "token/" + k.Name
+var tokens = newCollection(record.KindToken, collection[record.Token]{
+	noun: "token", keyOf: tableToken.textKey, countKey: tableTokenCount.key, max: MaxTokens,
+	full: "the limit of %d tokens is reached; revoke unused tokens",
+	fields: func(r *record.Token) commonFields {
+		return commonFields{r.Name, &r.Created, new(record.LogTime), &r.Revision}
 	},
-}
-
-func (t *tx) token(name string) (k *record.Token, revision uint64) {
-	if k = tokens.get(t, tableToken.textKey(t.scope, name)); k != nil {
-		revision = k.Revision
-	}
-	return k, revision
-}
+}, func(k *record.Token) { k.Hash, k.KeyID = nil, 0 })
 
 // MaxTokens is the maximum number of API tokens in a scope.
 const MaxTokens = 10_000
@@ -38,35 +33,18 @@ func (c *PutToken) validate() error { return c.Token.Validate() }
 
 func (c *PutToken) apply(t *tx) Outcome {
 	k := &c.Token
-	old, revision := t.token(k.Name)
-	if o, ok := compare(old != nil, "token "+quote(k.Name), revision, c.IfRevision); !ok {
-		return o
-	}
-	if k.Expires != 0 && k.Expires <= t.now {
-		return reject(fault.Invalid, "the expiration time of token %s is in the past", quote(k.Name))
-	}
-	if old == nil {
-		if t.count(tableTokenCount.key(t.scope)) >= MaxTokens {
-			return reject(fault.Quota, "the limit of %d tokens is reached; revoke unused tokens", MaxTokens)
+	return tokens.save(t, k, c.IfRevision, func(old *record.Token) Outcome {
+		if k.Expires != 0 && k.Expires <= t.now {
+			return reject(fault.Invalid, "the expiration time of token %s is in the past", quote(k.Name))
 		}
-		t.addCount(tableTokenCount.key(t.scope), 1)
-	}
-	k.Created, k.Revision = t.now, t.revision
-	if old != nil {
-		k.Created = old.Created
-	}
-	tokens.put(t, old, k)
-	return accept()
+		if old != nil && !bytes.Equal(old.Hash, k.Hash) {
+			t.rememberRevoked(old)
+		}
+		return accept()
+	})
 }
 
-func (*PutToken) rejections() []rejection {
-	return []rejection{
-		{fault.Conflict, "it exists and IfRevision is 0"},
-		{fault.NotFound, "it does not exist and IfRevision is not 0"},
-		{fault.Precondition, "it is at another revision"},
-		{fault.Quota, "the limit is reached"},
-	}
-}
+func (*PutToken) rejections() []rejection { return saveRejections }
 
 // RevokeToken removes an API token.
 type RevokeToken struct {
@@ -79,21 +57,37 @@ func (*RevokeToken) kind() kind { return kindRevokeToken }
 func (c *RevokeToken) validate() error { return record.ValidTokenName(c.Name) }
 
 func (c *RevokeToken) apply(t *tx) Outcome {
-	old, revision := t.token(c.Name)
-	if o, ok := match(old != nil, "token "+quote(c.Name), revision, c.IfRevision); !ok {
-		return o
+	old, _ := tokens.find(t, c.Name)
+	o := tokens.delete(t, c.Name, c.IfRevision)
+	if o.Kind == 0 {
+		t.rememberRevoked(old)
 	}
-	tokens.remove(t, old)
-	t.addCount(tableTokenCount.key(t.scope), -1)
-	return accept()
+	return o
 }
 
-func (*RevokeToken) rejections() []rejection {
-	return []rejection{
-		{fault.NotFound, "it does not exist"},
-		{fault.Precondition, "it is at another revision"},
+// maxRevokedHashes is the number of revoked secrets of declared tokens that a scope remembers.
+const maxRevokedHashes = 1_000_000
+
+func revokedHashKey(scope record.Scope, hash []byte) []byte {
+	return append(tableRevokedHash.key(scope), hash...)
+}
+
+// rememberRevoked records that a command has revoked the secret of a declared token, so that files
+// that still have its hash do not bring it back. A plan can remove a token and add it again.
+func (t *tx) rememberRevoked(k *record.Token) {
+	key, count := revokedHashKey(t.scope, k.Hash), tableRevokedHashCount.key(t.scope)
+	if k.Declared && !t.inPlan && t.get(key) == nil && t.count(count) < maxRevokedHashes {
+		t.put(key, t.encode(t.now))
+		t.addCount(count, 1)
 	}
 }
+
+// HashIsRevoked reports whether a command has revoked or replaced the declared token with this hash.
+func (v *View) HashIsRevoked(scope record.Scope, hash []byte) (bool, error) {
+	return v.read(revokedHashKey(scope, hash), new(record.LogTime))
+}
+
+func (*RevokeToken) rejections() []rejection { return deleteRejections }
 
 var keyRings = table[record.KeyRing]{
 	key: func(scope record.Scope, _ *record.KeyRing) []byte { return tableKeyRing.key(scope) },

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -111,6 +112,11 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutCredential)
 		return ok && (c.Credential.HasConnections() || !c.Credential.Login.IsZero())
 	}},
+	{ApplySince, "a change by a plan, or to an object that has an owner", func(p *Proposal) bool { return p.Origin.Plan != "" || p.Origin.Forced }},
+	{ApplySince, "an API token that a file declares", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutToken)
+		return ok && c.Token.Declared
+	}},
 	{LoginsSince, "an upstream that learns who is calling", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && (c.Upstream.IdentifiesCallers() || c.Upstream.Transport == record.TransportStdio && c.Upstream.Credential != "")
@@ -142,6 +148,9 @@ func newestVersion() uint32 {
 	for _, n := range Newers {
 		version = max(version, n.Since)
 	}
+	for _, k := range record.Kinds {
+		version = max(version, k.Since)
+	}
 	return version
 }
 
@@ -155,7 +164,28 @@ func Needs(p *Proposal) (version uint32, what string) {
 			version, what = n.Since, n.What
 		}
 	}
+	if c, ok := p.Command.(*ApplyChanges); ok {
+		return max(version, c.Version), "applying a configuration"
+	}
+	for _, k := range record.Kinds {
+		if k.Since >= version && usesKind(p.Command, k) {
+			version, what = k.Since, "the kind "+k.Name
+		}
+	}
 	return version, what
+}
+
+// usesKind reports whether c changes an object of kind k, or stores a pattern that names one.
+func usesKind(c Command, k *record.Kind) bool {
+	switch c := c.(type) {
+	case *PutObject:
+		if c.Object.Kind == k.ID {
+			return true
+		}
+	case *RemoveObject:
+		return c.Kind == k.ID
+	}
+	return slices.ContainsFunc(patternsIn(c), func(text string) bool { return strings.HasPrefix(strings.TrimPrefix(text, "!"), k.Name+"/") })
 }
 
 // checkVersion returns an error if the state's cluster version is newer than this binary supports.

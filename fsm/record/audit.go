@@ -20,6 +20,8 @@ type Origin struct {
 	Address string `cbor:"1,keyasint,omitempty"` // client address, resolved through trusted proxies
 	Agent   string `cbor:"2,keyasint,omitempty"` // the client's user agent
 	Action  string `cbor:"3,keyasint,omitempty"` // requested permission; empty means the command's default
+	Plan    string `cbor:"4,keyasint,omitempty"` // digest of the plan that the change is part of
+	Forced  bool   `cbor:"5,keyasint,omitempty"` // the request overrode the owner of an object
 }
 
 // Validate reports every error in o.
@@ -28,6 +30,7 @@ func (o *Origin) Validate() error {
 	p.text("address", o.Address, MaxAddress, false)
 	p.text("agent", o.Agent, MaxAgent, false)
 	p.text("action", o.Action, MaxAction, false)
+	p.text("plan", o.Plan, MaxAction, false)
 	return p.err()
 }
 

@@ -56,7 +56,7 @@ const (
 	PatternCluster    PatternKind = "cluster" // the whole cluster; has no name
 )
 
-// nouns lists the kinds whose patterns have the form KIND/NAME.
+// nouns lists the kinds whose patterns have the form KIND/NAME, in addition to Kinds.
 var nouns = []PatternKind{
 	PatternServer, PatternUpstream, PatternVirtual, PatternCredential, PatternToken, PatternRole, PatternSubject,
 	PatternSession, PatternEntry, PatternMember, PatternBackup, PatternLabel, PatternLimit,
@@ -130,7 +130,7 @@ func ParseResource(text string) (Pattern, error) {
 		}
 		return Pattern{What: what}, nil
 	}
-	if !slices.Contains(nouns, what) {
+	if !slices.Contains(nouns, what) && KindByName(kind) == nil {
 		return Pattern{}, fault.New(fault.Invalid, "%.80q is not a valid resource: use server/NAME, tool/SERVER/NAME, prompt/SERVER/NAME, resource/SERVER/URI, or *", text)
 	}
 	if err := ValidText("resource", text, maxPattern); err != nil {

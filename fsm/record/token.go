@@ -34,6 +34,10 @@ type Token struct {
 	// Creators lists the user who created the token and, if that user presented an API token, the
 	// creators of that token. Blocking any of them disables the token. Empty means unknown.
 	Creators []Principal `cbor:"13,keyasint,omitempty"`
+
+	// Declared is set if a file supplied Hash. Hash is then the SHA-256 of the token's whole text,
+	// and KeyID is 0.
+	Declared bool `cbor:"14,keyasint,omitempty"`
 }
 
 // Validate reports every error in t.
@@ -53,13 +57,13 @@ func (t *Token) Validate() error {
 	}
 	p.backend("sessions", t.Sessions)
 	if len(t.Roles) > MaxTokenRoles {
-		p.add("roles", "%d scopes exceed the limit of %d", len(t.Roles), MaxTokenRoles)
+		p.add("roles", "%d roles exceed the limit of %d", len(t.Roles), MaxTokenRoles)
 	}
 	for i := range t.Roles {
 		p.checkHeldRole(fmt.Sprintf("roles[%d].", i), &t.Roles[i])
 	}
 	if len(t.Creators) > MaxTokenCreators {
-		p.add("creators", "%d scopes exceed the limit of %d", len(t.Creators), MaxTokenCreators)
+		p.add("creators", "%d creators exceed the limit of %d", len(t.Creators), MaxTokenCreators)
 	}
 	for _, creator := range t.Creators {
 		p.principal("creators", creator)

@@ -69,7 +69,7 @@ func (a *API) rotatedToken(ctx context.Context, c *call, r *adminapi.RotateToken
 		limit := record.LogTimeAt(expiry)
 		t.Expires = min(cmp.Or(t.Expires, limit), limit)
 	}
-	t.Hash, t.KeyID = secret.Hash, secret.KeyID
+	t.Hash, t.KeyID, t.Declared = secret.Hash, secret.KeyID, false
 	if err := a.authorizeToken(ctx, c, &t, nil); err != nil {
 		return t, err
 	}

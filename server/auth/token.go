@@ -2,6 +2,7 @@ package auth
 
 import (
 	"crypto/rand"
+	"crypto/sha256"
 	"crypto/subtle"
 	"slices"
 	"strings"
@@ -30,6 +31,14 @@ type Secret struct {
 
 // NewToken generates the secret for the named API token.
 func (k *KeyRing) NewToken(name string) (Secret, error) { return k.HashToken(name, rand.Text()) }
+
+// NewDeclaredToken generates an API token without a cluster. It returns the token's text and the
+// hash with which a file declares it. The secret has 128 random bits, so the hash needs no key.
+func NewDeclaredToken(name string) (Secret, error) {
+	text := tokenPrefix + name + "_" + rand.Text()
+	hash := sha256.Sum256([]byte(text))
+	return Secret{Text: text, Hash: hash[:]}, record.ValidTokenName(name)
+}
 
 // HashToken is like NewToken, for a secret that the caller generated with rand.Text.
 func (k *KeyRing) HashToken(name, secret string) (Secret, error) {
@@ -94,6 +103,10 @@ func isDelegated(t *record.Token) bool {
 
 // verifyToken reports whether secret matches the hash in t.
 func (k *KeyRing) verifyToken(t *record.Token, secret string) (bool, error) {
+	if t.Declared {
+		hash := sha256.Sum256([]byte(tokenPrefix + t.Name + "_" + secret))
+		return subtle.ConstantTimeCompare(hash[:], t.Hash) == 1, nil
+	}
 	known := k.keys.Load()
 	if known == nil {
 		return false, k.errNoKeys()
