@@ -58,26 +58,27 @@ func (a *App) CompleteServers(cmd *cobra.Command, args []string, typed string) (
 }
 
 // CompleteUpstreams completes upstream names.
-func (a *App) CompleteUpstreams(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	return a.Complete(cmd, func(ctx context.Context, c *adminapi.Client) (names []string, err error) {
-		list, _, err := c.Upstreams(ctx, &adminapi.UpstreamsRequest{Limit: adminapi.MaxListLimit})
-		for _, u := range list.Items {
-			names = append(names, u.Alias)
-		}
-		return names, err
-	})
+func (a *App) CompleteUpstreams(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	return UpstreamNames.Completer(a)(cmd, args, typed)
 }
 
 // CompleteVirtuals completes virtual server names.
-func (a *App) CompleteVirtuals(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	return a.Complete(cmd, func(ctx context.Context, c *adminapi.Client) ([]string, error) {
-		list, _, err := c.Virtuals(ctx, &adminapi.VirtualsRequest{Limit: adminapi.MaxListLimit})
-		return Map(list.Items, func(v adminapi.Virtual) string { return v.Name }), err
-	})
+func (a *App) CompleteVirtuals(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
+	return VirtualNames.Completer(a)(cmd, args, typed)
+}
+
+// UpstreamNames lists and names upstreams, which several command packages complete.
+var UpstreamNames = Kind[adminapi.Upstream]{
+	List: func(ctx context.Context, c *adminapi.Client, q ListQuery) (adminapi.Page[adminapi.Upstream], adminapi.Info, error) {
+		return c.Upstreams(ctx, &adminapi.UpstreamsRequest{ReadOptions: q.ReadOptions, After: q.After, Limit: q.Limit})
+	},
+	Name: func(u adminapi.Upstream) string { return u.Alias },
+}
+
+// VirtualNames lists and names virtual servers, which several command packages complete.
+var VirtualNames = Kind[adminapi.Virtual]{
+	List: func(ctx context.Context, c *adminapi.Client, q ListQuery) (adminapi.Page[adminapi.Virtual], adminapi.Info, error) {
+		return c.Virtuals(ctx, &adminapi.VirtualsRequest{ReadOptions: q.ReadOptions, After: q.After, Limit: q.Limit})
+	},
+	Name: func(v adminapi.Virtual) string { return v.Name },
 }

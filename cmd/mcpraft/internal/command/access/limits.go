@@ -27,14 +27,8 @@ requests and calls that roles deny are not counted.`,
 		Example: `  mcpraft limits put crm-user --limit 100 --window 1m --per user --on server/crm
   mcpraft limits top crm-user`,
 	}
-	cmd.AddCommand(newLimitPutCommand(a), newLimitListCommand(a), newLimitShowCommand(a), newLimitRemoveCommand(a), newLimitTopCommand(a))
+	cmd.AddCommand(newLimitPutCommand(a), limitKind.ListCommand(a), limitKind.ShowCommand(a), limitKind.RemoveCommand(a), newLimitTopCommand(a))
 	return cmd
-}
-
-// A limitChange is the result of changing a rate limit.
-type limitChange struct {
-	Name string `json:"name"`
-	cli.Change
 }
 
 func newLimitPutCommand(a *cli.App) *cobra.Command {
@@ -57,7 +51,7 @@ Without --per, all calls share one counter. With --per user, each user has a cou
   mcpraft limits put guests --limit 1000 --window 24h --for group:corp#guests
   mcpraft limits put deletes --limit 5 --window 1m --burst 2 --on 'crm__delete_*'`,
 		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.Completer(completeLimits),
+		ValidArgsFunction: limitKind.Completer(a),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			given.Window = adminapi.DurationOf(window)
 			given.Resources = ExpandResources(on)
@@ -122,7 +116,7 @@ func putLimit(ctx context.Context, a *cli.App, c *adminapi.Client, cmd *cobra.Co
 	if err != nil {
 		return err
 	}
-	done := limitChange{name, cli.NewChange(receipt, info)}
+	done := cli.NamedChange{Name: name, Change: cli.NewChange(receipt, info)}
 	if err := a.Show(done, func(p *cli.Page) { p.Line("saved limit %s  revision %d  index %d", name, done.Revision, done.Index) }); err != nil {
 		return err
 	}
@@ -145,116 +139,44 @@ func rateOf(l *adminapi.LimitSpec) string {
 	return text
 }
 
-func newLimitListCommand(a *cli.App) *cobra.Command {
-	var read cli.ReadFlags
-	var pages cli.PageFlags
-	cmd := &cobra.Command{
-		Use:     "ls",
-		Short:   "List rate limits",
-		Example: `  mcpraft limits ls`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			options, err := read.Options(cmd)
-			if err != nil {
-				return err
-			}
-			r := &adminapi.LimitsRequest{ReadOptions: options, After: pages.After, Limit: pages.Limit}
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Limits(ctx, r)
-				if err != nil {
-					return err
-				}
-				return a.ShowPage(list.Next, list, func(p *cli.Page) {
-					var rows [][]string
-					for _, l := range list.Items {
-						rows = append(rows, []string{
-							l.Name, rateOf(&l.LimitSpec), strings.Join(l.Per, ","), cli.FirstNonEmpty(strings.Join(l.Resources, ","), "everything"),
-							cli.FirstNonEmpty(strings.Join(l.Subjects, ","), "everyone"), strconv.FormatUint(l.Revision, 10),
-						})
-					}
-					p.Table([]string{"NAME", "CALLS", "PER", "ON", "FOR", "REVISION"}, rows)
-				})
-			})
-		},
-	}
-	pages.Add(cmd, "NAME")
-	read.Add(cmd)
-	return cmd
-}
-
-// completeLimits completes rate limit names.
-func completeLimits(a *cli.App, cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		return nil, cobra.ShellCompDirectiveNoFileComp
-	}
-	return a.Complete(cmd, func(ctx context.Context, c *adminapi.Client) ([]string, error) {
-		list, _, err := c.Limits(ctx, &adminapi.LimitsRequest{Limit: adminapi.MaxListLimit})
-		return cli.Map(list.Items, func(l adminapi.Limit) string { return l.Name }), err
-	})
-}
-
-func newLimitShowCommand(a *cli.App) *cobra.Command {
-	var read cli.ReadFlags
-	cmd := &cobra.Command{
-		Use:               "show NAME",
-		Short:             "Show a rate limit",
-		Example:           `  mcpraft limits show crm-user`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.Completer(completeLimits),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			options, err := read.Options(cmd)
-			if err != nil {
-				return err
-			}
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				l, _, err := c.Limit(ctx, &adminapi.LimitRequest{ReadOptions: options, Name: args[0]})
-				if err != nil {
-					return err
-				}
-				return a.Show(l, func(p *cli.Page) {
-					p.Fields(
-						[2]string{"name", l.Name},
-						[2]string{"calls", rateOf(&l.LimitSpec)},
-						[2]string{"counted per", cli.FirstNonEmpty(strings.Join(l.Per, ", "), "cluster (one shared counter)")},
-						[2]string{"on", cli.FirstNonEmpty(strings.Join(l.Resources, ", "), "everything")},
-						[2]string{"for", cli.FirstNonEmpty(strings.Join(l.Subjects, ", "), "everyone")},
-						[2]string{"without a leader", l.WhenUnsure},
-						[2]string{"updated", cli.FormatTime(l.Updated)},
-						[2]string{"revision", strconv.FormatUint(l.Revision, 10)},
-					)
-					for _, note := range l.Notes {
-						p.Line("note: %s", note)
-					}
-				})
-			})
-		},
-	}
-	read.Add(cmd)
-	return cmd
-}
-
-func newLimitRemoveCommand(a *cli.App) *cobra.Command {
-	var ifRevision uint64
-	cmd := &cobra.Command{
-		Use:               "rm NAME",
-		Short:             "Remove a rate limit",
-		Example:           `  mcpraft limits rm crm-user`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.Completer(completeLimits),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			r := &adminapi.RemoveLimitRequest{WriteOptions: cli.IdempotentWrite(), Name: args[0]}
-			r.IfMatch = ifRevision
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				receipt, info, err := c.RemoveLimit(ctx, r)
-				if err != nil {
-					return err
-				}
-				done := limitChange{args[0], cli.NewChange(receipt, info)}
-				return a.Show(done, func(p *cli.Page) { p.Line("removed limit %s  index %d", args[0], done.Index) })
-			})
-		},
-	}
-	cmd.Flags().Uint64Var(&ifRevision, "if-revision", 0, "remove only if the limit is at this `REVISION`")
-	return cmd
+var limitKind = cli.Kind[adminapi.Limit]{
+	Noun:       "limit",
+	Sample:     "crm-user",
+	ListHelp:   cli.Help{Short: "List rate limits"},
+	ShowHelp:   cli.Help{Short: "Show a rate limit"},
+	RemoveHelp: cli.Help{Short: "Remove a rate limit"},
+	List: func(ctx context.Context, c *adminapi.Client, q cli.ListQuery) (adminapi.Page[adminapi.Limit], adminapi.Info, error) {
+		return c.Limits(ctx, &adminapi.LimitsRequest{ReadOptions: q.ReadOptions, After: q.After, Limit: q.Limit})
+	},
+	Get: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.ReadOptions) (adminapi.Limit, adminapi.Info, error) {
+		return c.Limit(ctx, &adminapi.LimitRequest{ReadOptions: o, Name: name})
+	},
+	Remove: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.WriteOptions) (adminapi.Receipt, adminapi.Info, error) {
+		return c.RemoveLimit(ctx, &adminapi.RemoveLimitRequest{WriteOptions: o, Name: name})
+	},
+	Name:   func(l adminapi.Limit) string { return l.Name },
+	Header: []string{"NAME", "CALLS", "PER", "ON", "FOR", "REVISION"},
+	Row: func(l adminapi.Limit) []string {
+		return []string{
+			l.Name, rateOf(&l.LimitSpec), strings.Join(l.Per, ","), cli.FirstNonEmpty(strings.Join(l.Resources, ","), "everything"),
+			cli.FirstNonEmpty(strings.Join(l.Subjects, ","), "everyone"), strconv.FormatUint(l.Revision, 10),
+		}
+	},
+	Detail: func(_ context.Context, _ *adminapi.Client, p *cli.Page, l adminapi.Limit) {
+		p.Fields(
+			[2]string{"name", l.Name},
+			[2]string{"calls", rateOf(&l.LimitSpec)},
+			[2]string{"counted per", cli.FirstNonEmpty(strings.Join(l.Per, ", "), "cluster (one shared counter)")},
+			[2]string{"on", cli.FirstNonEmpty(strings.Join(l.Resources, ", "), "everything")},
+			[2]string{"for", cli.FirstNonEmpty(strings.Join(l.Subjects, ", "), "everyone")},
+			[2]string{"without a leader", l.WhenUnsure},
+			[2]string{"updated", cli.FormatTime(l.Updated)},
+			[2]string{"revision", strconv.FormatUint(l.Revision, 10)},
+		)
+		for _, note := range l.Notes {
+			p.Line("note: %s", note)
+		}
+	},
 }
 
 func newLimitTopCommand(a *cli.App) *cobra.Command {
@@ -266,16 +188,15 @@ func newLimitTopCommand(a *cli.App) *cobra.Command {
 		Example: `  mcpraft limits top
   mcpraft limits top crm-user --limit 100`,
 		Args:              cobra.MaximumNArgs(1),
-		ValidArgsFunction: a.Completer(completeLimits),
+		ValidArgsFunction: limitKind.Completer(a),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				names := args
 				if len(args) == 0 {
-					list, _, err := c.Limits(ctx, &adminapi.LimitsRequest{Limit: adminapi.MaxListLimit})
-					if err != nil {
+					var err error
+					if names, err = limitKind.Names(ctx, c); err != nil {
 						return err
 					}
-					names = cli.Map(list.Items, func(l adminapi.Limit) string { return l.Name })
 				}
 				type use struct {
 					Limit string `json:"limit"`

@@ -15,7 +15,7 @@ func newTokenCommand(a *cli.App) *cobra.Command {
   mcpraft token ls
   mcpraft token revoke ci`,
 	}
-	cmd.AddCommand(newTokenCreateCommand(a), newTokenListCommand(a), newTokenRevokeCommand(a), newTokenRolesCommand(a), newTokenRotateCommand(a), newTokenShowCommand(a))
+	cmd.AddCommand(newTokenCreateCommand(a), tokenKind.ListCommand(a), tokenKind.RemoveCommand(a), newTokenRolesCommand(a), newTokenRotateCommand(a), newTokenShowCommand(a))
 	return cmd
 }
 

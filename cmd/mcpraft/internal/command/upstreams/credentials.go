@@ -31,7 +31,9 @@ each access token for the whole cluster.`,
 		Example: `  mcpraft credentials add tracker --value-file key.txt --header X-Api-Key
   mcpraft upstreams add tracker https://tracker.example/mcp --credential tracker`,
 	}
-	cmd.AddCommand(newCredentialsAddCommand(a), newCredentialsListCommand(a), newCredentialsShowCommand(a), newCredentialsRemoveCommand(a))
+	rm := credentialKind.RemoveCommand(a)
+	rm.Flag("if-revision").Usage = "remove the credential only if it is at this `REVISION`"
+	cmd.AddCommand(newCredentialsAddCommand(a), credentialKind.ListCommand(a), credentialKind.ShowCommand(a), rm)
 	return cmd
 }
 
@@ -77,7 +79,7 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 				spec.Kind = record.CredentialCertificate
 			default:
 				var file string
-				if file, err = credentialKind(cmd, &spec, valueFile, secretFile); err == nil {
+				if file, err = selectSecretFile(cmd, &spec, valueFile, secretFile); err == nil {
 					secret, err = readSecret(a, file)
 				}
 			}
@@ -91,7 +93,7 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 				if err != nil {
 					return err
 				}
-				done := credentialChange{args[0], cli.NewChange(receipt, info)}
+				done := cli.NamedChange{Name: args[0], Change: cli.NewChange(receipt, info)}
 				return a.Show(done, func(p *cli.Page) {
 					p.Line("saved credential %s  revision %d  index %d", args[0], done.Revision, done.Index)
 				})
@@ -112,14 +114,8 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 	return cmd
 }
 
-// A credentialChange is the result of changing a credential.
-type credentialChange struct {
-	Name string `json:"name"`
-	cli.Change
-}
-
-// credentialKind sets spec.Kind from the flags and returns the file that holds the secret.
-func credentialKind(cmd *cobra.Command, spec *adminapi.CredentialSpec, valueFile, secretFile string) (file string, err error) {
+// selectSecretFile sets spec.Kind from the flags and returns the file that holds the secret.
+func selectSecretFile(cmd *cobra.Command, spec *adminapi.CredentialSpec, valueFile, secretFile string) (file string, err error) {
 	switch {
 	case valueFile != "" && (spec.TokenURL != "" || secretFile != ""):
 		return "", cli.UsageError(cmd, fmt.Errorf("--value-file cannot be used with --token-url or --client-secret-file"))
@@ -149,40 +145,31 @@ func readSecret(a *cli.App, file string) (string, error) {
 	return strings.Join(cli.Map(strings.Split(secret, "\n"), savedfile.Trim), "\n"), nil
 }
 
-func newCredentialsListCommand(a *cli.App) *cobra.Command {
-	var read cli.ReadFlags
-	var pages cli.PageFlags
-	cmd := &cobra.Command{
-		Use:     "ls",
-		Short:   "List credentials without their secrets",
-		Example: `  mcpraft credentials ls -o json`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			options, err := read.Options(cmd)
-			if err != nil {
-				return err
-			}
-			r := &adminapi.CredentialsRequest{ReadOptions: options, After: pages.After, Limit: pages.Limit}
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Credentials(ctx, r)
-				if err != nil {
-					return err
-				}
-				return a.ShowPage(list.Next, list, func(p *cli.Page) {
-					var rows [][]string
-					for _, c := range list.Items {
-						rows = append(rows, []string{
-							c.Name, c.Kind, credentialHeaders(c), cli.FirstNonEmpty(c.TokenURL, "-"), tokenState(c),
-							cli.FormatAge(c.Updated), strconv.FormatUint(c.Revision, 10),
-						})
-					}
-					p.Table([]string{"NAME", "KIND", "HEADER", "TOKEN URL", "ACCESS TOKEN", "UPDATED", "REVISION"}, rows)
-				})
-			})
-		},
-	}
-	pages.Add(cmd, "NAME")
-	read.Add(cmd)
-	return cmd
+var credentialKind = cli.Kind[adminapi.Credential]{
+	Noun:       "credential",
+	Sample:     "tracker",
+	ListHelp:   cli.Help{Short: "List credentials without their secrets", Example: `  mcpraft credentials ls -o json`},
+	ShowHelp:   cli.Help{Short: "Show a credential without its secret"},
+	RemoveHelp: cli.Help{Short: "Remove a credential that no upstream uses"},
+	List: func(ctx context.Context, c *adminapi.Client, q cli.ListQuery) (adminapi.Page[adminapi.Credential], adminapi.Info, error) {
+		return c.Credentials(ctx, &adminapi.CredentialsRequest{ReadOptions: q.ReadOptions, After: q.After, Limit: q.Limit})
+	},
+	Get: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.ReadOptions) (adminapi.Credential, adminapi.Info, error) {
+		return c.Credential(ctx, &adminapi.CredentialRequest{ReadOptions: o, Name: name})
+	},
+	Remove: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.WriteOptions) (adminapi.Receipt, adminapi.Info, error) {
+		return c.RemoveCredential(ctx, &adminapi.RemoveCredentialRequest{WriteOptions: o, Name: name})
+	},
+	Header: []string{"NAME", "KIND", "HEADER", "TOKEN URL", "ACCESS TOKEN", "UPDATED", "REVISION"},
+	Row: func(c adminapi.Credential) []string {
+		return []string{
+			c.Name, c.Kind, credentialHeaders(c), cli.FirstNonEmpty(c.TokenURL, "-"), tokenState(c),
+			cli.FormatAge(c.Updated), strconv.FormatUint(c.Revision, 10),
+		}
+	},
+	Detail: func(_ context.Context, _ *adminapi.Client, p *cli.Page, c adminapi.Credential) {
+		p.Fields(credentialFields(c)...)
+	},
 }
 
 // credentialHeaders returns the names of the headers that carry a credential.
@@ -202,31 +189,6 @@ func tokenState(c adminapi.Credential) string {
 		return "none yet"
 	}
 	return "until " + cli.FormatTime(c.TokenExpires)
-}
-
-func newCredentialsShowCommand(a *cli.App) *cobra.Command {
-	var read cli.ReadFlags
-	cmd := &cobra.Command{
-		Use:     "show NAME",
-		Short:   "Show a credential without its secret",
-		Example: `  mcpraft credentials show tracker`,
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			options, err := read.Options(cmd)
-			if err != nil {
-				return err
-			}
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				found, _, err := c.Credential(ctx, &adminapi.CredentialRequest{ReadOptions: options, Name: args[0]})
-				if err != nil {
-					return err
-				}
-				return a.Show(found, func(p *cli.Page) { p.Fields(credentialFields(found)...) })
-			})
-		},
-	}
-	read.Add(cmd)
-	return cmd
 }
 
 func credentialFields(c adminapi.Credential) [][2]string {
@@ -249,28 +211,4 @@ func credentialFields(c adminapi.Credential) [][2]string {
 	return append(fields, [][2]string{
 		{"created", cli.FormatTime(c.Created)}, {"updated", cli.FormatTime(c.Updated)}, {"revision", strconv.FormatUint(c.Revision, 10)},
 	}...)
-}
-
-func newCredentialsRemoveCommand(a *cli.App) *cobra.Command {
-	var ifRevision uint64
-	cmd := &cobra.Command{
-		Use:     "rm NAME",
-		Short:   "Remove a credential that no upstream uses",
-		Example: `  mcpraft credentials rm tracker`,
-		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			r := &adminapi.RemoveCredentialRequest{WriteOptions: cli.IdempotentWrite(), Name: args[0]}
-			r.IfMatch = ifRevision
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				receipt, info, err := c.RemoveCredential(ctx, r)
-				if err != nil {
-					return err
-				}
-				done := credentialChange{args[0], cli.NewChange(receipt, info)}
-				return a.Show(done, func(p *cli.Page) { p.Line("removed credential %s  index %d", args[0], done.Index) })
-			})
-		},
-	}
-	cmd.Flags().Uint64Var(&ifRevision, "if-revision", 0, "remove the credential only if it is at this `REVISION`")
-	return cmd
 }

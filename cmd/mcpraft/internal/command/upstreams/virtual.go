@@ -27,14 +27,11 @@ upstream, at /servers/NAME/mcp.`,
 		Example: `  mcpraft virtual put support --tools 'crm__search_*,tracker__create_issue'
   mcpraft connect cursor --server support`,
 	}
-	cmd.AddCommand(newVirtualPutCommand(a), newVirtualListCommand(a), newVirtualShowCommand(a), newVirtualRemoveCommand(a))
+	kind := newVirtualKind(a)
+	rm := kind.RemoveCommand(a)
+	rm.Flag("if-revision").Usage = "remove only if the server is at this `REVISION`"
+	cmd.AddCommand(newVirtualPutCommand(a), kind.ListCommand(a), kind.ShowCommand(a), rm)
 	return cmd
-}
-
-// A virtualChange is the result of changing a virtual server.
-type virtualChange struct {
-	Name string `json:"name"`
-	cli.Change
 }
 
 func newVirtualPutCommand(a *cli.App) *cobra.Command {
@@ -218,7 +215,7 @@ func putVirtual(ctx context.Context, a *cli.App, c *adminapi.Client, name string
 			return err
 		}
 	}
-	err := a.Show(virtualChange{name, done}, func(p *cli.Page) {
+	err := a.Show(cli.NamedChange{Name: name, Change: done}, func(p *cli.Page) {
 		p.Line("saved virtual server %s  revision %d  index %d", name, done.Revision, done.Index)
 	})
 	if err != nil {
@@ -253,40 +250,40 @@ func virtualSize(v adminapi.Virtual) string {
 	return cli.FirstNonEmpty(strings.Join(has, ", "), "nothing yet")
 }
 
-func newVirtualListCommand(a *cli.App) *cobra.Command {
-	var read cli.ReadFlags
-	var pages cli.PageFlags
-	cmd := &cobra.Command{
-		Use:     "ls",
-		Short:   "List the virtual servers",
-		Example: `  mcpraft virtual ls`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			options, err := read.Options(cmd)
-			if err != nil {
-				return err
+func newVirtualKind(a *cli.App) cli.Kind[adminapi.Virtual] {
+	return cli.Kind[adminapi.Virtual]{
+		Noun:     "virtual server",
+		Parent:   "virtual",
+		Sample:   "support",
+		ListHelp: cli.Help{Short: "List the virtual servers"},
+		ShowHelp: cli.Help{Short: "Show a virtual server and the items that clients see", Example: `  mcpraft virtual show support
+  mcpraft virtual show support -o yaml > support.yaml`},
+		RemoveHelp: cli.Help{Long: `Remove a virtual server. Its upstreams are not affected. Requests from its clients are
+rejected. To remove it from a client's configuration, run: mcpraft connect CLIENT --undo`},
+		List: cli.VirtualNames.List,
+		Get: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.ReadOptions) (adminapi.Virtual, adminapi.Info, error) {
+			v, info, err := c.Virtual(ctx, &adminapi.VirtualRequest{ReadOptions: o, Name: name})
+			return v, info, orUpstream(ctx, c, name, err)
+		},
+		Remove: func(ctx context.Context, c *adminapi.Client, name string, o adminapi.WriteOptions) (adminapi.Receipt, adminapi.Info, error) {
+			receipt, info, err := c.RemoveVirtual(ctx, &adminapi.RemoveVirtualRequest{WriteOptions: o, Name: name})
+			if err == nil {
+				warnStaleAccessRules(ctx, a, c, name)
 			}
-			r := &adminapi.VirtualsRequest{ReadOptions: options, After: pages.After, Limit: pages.Limit}
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list, _, err := c.Virtuals(ctx, r)
-				if err != nil {
-					return err
-				}
-				return a.ShowPage(list.Next, list, func(p *cli.Page) {
-					var rows [][]string
-					for _, v := range list.Items {
-						rows = append(rows, []string{
-							v.Name, v.Title, strconv.Itoa(v.Tools), strconv.Itoa(v.Prompts), strconv.Itoa(v.Resources), strconv.Itoa(v.Tokens),
-							strconv.FormatUint(v.Revision, 10),
-						})
-					}
-					p.Table([]string{"NAME", "TITLE", "TOOLS", "PROMPTS", "RESOURCES", "TOKENS", "REVISION"}, rows)
-				})
-			})
+			return receipt, info, orUpstream(ctx, c, name, err)
+		},
+		Name:   cli.VirtualNames.Name,
+		Header: []string{"NAME", "TITLE", "TOOLS", "PROMPTS", "RESOURCES", "TOKENS", "REVISION"},
+		Row: func(v adminapi.Virtual) []string {
+			return []string{
+				v.Name, v.Title, strconv.Itoa(v.Tools), strconv.Itoa(v.Prompts), strconv.Itoa(v.Resources), strconv.Itoa(v.Tokens),
+				strconv.FormatUint(v.Revision, 10),
+			}
+		},
+		Detail: func(ctx context.Context, c *adminapi.Client, p *cli.Page, v adminapi.Virtual) {
+			showVirtual(p, v, publicPrefix(ctx, c))
 		},
 	}
-	pages.Add(cmd, "NAME")
-	read.Add(cmd)
-	return cmd
 }
 
 // warnAffectedVirtuals reports the virtual servers that lose items when an upstream is removed.
@@ -346,33 +343,6 @@ func orUpstream(ctx context.Context, c *adminapi.Client, name string, err error)
 	return fault.As(err).WithHint("this is an upstream; run: mcpraft upstreams show %s", name)
 }
 
-func newVirtualShowCommand(a *cli.App) *cobra.Command {
-	var read cli.ReadFlags
-	cmd := &cobra.Command{
-		Use:   "show NAME",
-		Short: "Show a virtual server and the items that clients see",
-		Example: `  mcpraft virtual show support
-  mcpraft virtual show support -o yaml > support.yaml`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.CompleteVirtuals,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			options, err := read.Options(cmd)
-			if err != nil {
-				return err
-			}
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				v, _, err := c.Virtual(ctx, &adminapi.VirtualRequest{ReadOptions: options, Name: args[0]})
-				if err != nil {
-					return orUpstream(ctx, c, args[0], err)
-				}
-				return a.Show(v, func(p *cli.Page) { showVirtual(p, v, publicPrefix(ctx, c)) })
-			})
-		},
-	}
-	read.Add(cmd)
-	return cmd
-}
-
 // publicPrefix returns the path of the cluster's public URL, or "" if the caller cannot read it.
 func publicPrefix(ctx context.Context, c *adminapi.Client) string {
 	status, _, err := c.Status(ctx, &adminapi.StatusRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}})
@@ -409,32 +379,4 @@ func showVirtual(p *cli.Page, v adminapi.Virtual, prefix string) {
 		}
 		p.Table([]string{"EXCLUDED", "REASON"}, rows)
 	}
-}
-
-func newVirtualRemoveCommand(a *cli.App) *cobra.Command {
-	var ifRevision uint64
-	cmd := &cobra.Command{
-		Use:   "rm NAME",
-		Short: "Remove a virtual server",
-		Long: `Remove a virtual server. Its upstreams are not affected. Requests from its clients are
-rejected. To remove it from a client's configuration, run: mcpraft connect CLIENT --undo`,
-		Example:           `  mcpraft virtual rm support`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: a.CompleteVirtuals,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			r := &adminapi.RemoveVirtualRequest{WriteOptions: cli.IdempotentWrite(), Name: args[0]}
-			r.IfMatch = ifRevision
-			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				receipt, info, err := c.RemoveVirtual(ctx, r)
-				if err != nil {
-					return orUpstream(ctx, c, args[0], err)
-				}
-				warnStaleAccessRules(ctx, a, c, args[0])
-				done := virtualChange{args[0], cli.NewChange(receipt, info)}
-				return a.Show(done, func(p *cli.Page) { p.Line("removed virtual server %s  index %d", args[0], done.Index) })
-			})
-		},
-	}
-	cmd.Flags().Uint64Var(&ifRevision, "if-revision", 0, "remove only if the server is at this `REVISION`")
-	return cmd
 }
