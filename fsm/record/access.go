@@ -52,6 +52,9 @@ func BuiltInRoles() []Role {
 		"*.list", "*.status", "status", "digest", "workers", "registry.whereis", "sessions.settings", "upstreams.logs", "pitr.gaps", "pitr.labels", "limits.usage",
 		"access.show", "backups.show", "credentials.show", "firewall.show", "leader.show", "limits.show", "me.show", "metrics.show", "pitr.show", "sessions.show", "tokens.show", "upstreams.show", "virtuals.show",
 	}
+	for _, k := range Kinds {
+		looks = append(looks, k.Plural+".show")
+	}
 	return []Role{
 		{Name: RoleAdmin, Permissions: []string{"*"}, Resources: everything, Description: "full access"},
 		{Name: RoleAuditor, Permissions: slices.Concat(looks, []string{"access.explain", "access.who", "access.review", "pitr.timeline", "metrics", "audit.read", "audit.row", "audit.verify", "audit.hash", "audit.settings", "audit.sinks", "logs.show", "keys.show"}), Resources: everything, Description: "read-only access to everything, including access rules and the audit log"},

@@ -47,6 +47,9 @@ func (id ObjectID) Validate() error {
 // DirectoryOwner is the owner of the objects that the nodes' state directory declares.
 const DirectoryOwner = "file:state"
 
+// DirectoryActor is the principal that applies the state directory.
+var DirectoryActor = Principal{Issuer: NodeIssuer, Subject: DirectoryOwner}
+
 // ValidOwner returns an error if name is not a valid owner.
 func ValidOwner(name string) error {
 	if name == DirectoryOwner {

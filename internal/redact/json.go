@@ -2,6 +2,7 @@ package redact
 
 import (
 	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -123,6 +124,17 @@ func (w *walker) text(text string) string {
 	w.changed = true
 	if redacted == Mask {
 		return HiddenValue
+	}
+	return redacted
+}
+
+// Metadata returns a copy of m without the secrets that [Text] and [IsSecret] recognize.
+func Metadata(m map[string]string) map[string]string {
+	redacted := maps.Clone(m)
+	for name, value := range m {
+		if redacted[name] = Text(value); IsSecret(name, value) {
+			redacted[name] = HiddenValue
+		}
 	}
 	return redacted
 }

@@ -151,6 +151,11 @@ func (a *args) write() adminapi.WriteOptions {
 		}
 		o.IdempotencyKey = value
 	}
+	if value, ok := a.header(adminapi.HeaderOverride); ok {
+		if o.Override = value == "true"; !o.Override && value != "false" {
+			a.fail(fault.New(fault.Invalid, "invalid %s header %.40q: must be true or false", adminapi.HeaderOverride, value))
+		}
+	}
 	return o
 }
 
@@ -167,12 +172,14 @@ func (a *args) header(name string) (value string, ok bool) {
 }
 
 // json decodes the body into v. An empty body leaves v unchanged.
-func (a *args) json(v any) {
+func (a *args) json(v any) { a.jsonUpTo(adminapi.MaxBodyBytes, v) }
+
+func (a *args) jsonUpTo(limit int64, v any) {
 	a.body = true
 	if a.err != nil {
 		return
 	}
-	data, err := a.readBody()
+	data, err := a.readBody(limit)
 	if err != nil || len(data) == 0 {
 		a.fail(err)
 		return
@@ -210,12 +217,12 @@ func decodeJSON(data []byte, v any) error {
 	return refused
 }
 
-func (a *args) readBody() ([]byte, error) {
+func (a *args) readBody(limit int64) ([]byte, error) {
 	if a.r.ContentLength == 0 {
 		return nil, nil
 	}
-	if a.r.ContentLength > adminapi.MaxBodyBytes {
-		return nil, tooLarge()
+	if a.r.ContentLength > limit {
+		return nil, tooLarge(limit)
 	}
 	var data []byte
 	var err error
@@ -223,10 +230,10 @@ func (a *args) readBody() ([]byte, error) {
 		data = make([]byte, n)
 		_, err = io.ReadFull(a.r.Body, data) // the body ends at ContentLength
 	} else {
-		data, err = io.ReadAll(http.MaxBytesReader(a.x, a.r.Body, adminapi.MaxBodyBytes))
+		data, err = io.ReadAll(http.MaxBytesReader(a.x, a.r.Body, limit))
 	}
 	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
-		return nil, tooLarge()
+		return nil, tooLarge(limit)
 	}
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "incomplete request body: %w", err)
@@ -234,8 +241,8 @@ func (a *args) readBody() ([]byte, error) {
 	return data, nil
 }
 
-func tooLarge() error {
-	return fault.New(fault.TooLarge, "the request body exceeds the limit of %d bytes", adminapi.MaxBodyBytes)
+func tooLarge(limit int64) error {
+	return fault.New(fault.TooLarge, "the request body exceeds the limit of %d bytes", limit)
 }
 
 // done returns the first error. Any argument that the route did not read is an error, because

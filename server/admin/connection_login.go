@@ -165,7 +165,7 @@ func (a *API) logout(ctx context.Context, c *call, r *adminapi.LogoutRequest) (r
 // disconnectHolder removes the connections of the user that the API token t is, unless that user
 // made the request. Otherwise an administrator could reach them by replacing the token's secret.
 // It does nothing if writing t at revision would fail.
-func (a *API) disconnectHolder(ctx context.Context, c *call, t *record.Token, revision uint64) error {
+func (a *API) disconnectHolder(ctx context.Context, c *call, o adminapi.WriteOptions, t *record.Token) error {
 	if a.c.Connections == nil || t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) || t.Principal == c.caller.Principal && !c.caller.Delegated {
 		return nil
 	}
@@ -174,9 +174,14 @@ func (a *API) disconnectHolder(ctx context.Context, c *call, t *record.Token, re
 		return err
 	}
 	old, err := optional(view.Token(0, t.Name))
-	if view.Close(); err != nil || old.Revision != revision {
+	if view.Close(); err != nil || old.Revision != o.IfMatch {
 		return err
 	}
-	_, err = a.c.Connections.RemoveUser(ctx, t.Principal, a.proposer(c, new(adminapi.Info)))
-	return err
+	if _, err := a.checkOwners(ctx, c, o, &fsm.PutToken{Token: *t}); err != nil {
+		return err
+	}
+	return a.beforeCommit(ctx, func(a *API, ctx context.Context) error {
+		_, err := a.c.Connections.RemoveUser(ctx, t.Principal, a.proposer(c, new(adminapi.Info)))
+		return err
+	})
 }

@@ -74,7 +74,7 @@ func (a *API) putLoginCredential(ctx context.Context, c *call, r *adminapi.PutCr
 	}
 	receipt, info, err := a.write(ctx, c, r.WriteOptions, r, &fsm.PutCredential{Credential: *now, IfRevision: r.IfMatch})
 	if err == nil && disconnects {
-		a.c.Connections.Revoke(ctx, &old, connected)
+		a.revokeAfterCommit(ctx, &old, connected)
 	}
 	return receipt, info, err
 }
@@ -125,7 +125,7 @@ func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialReques
 	if err := checkSecureOrigins(l.Origins); err != nil {
 		return none, err
 	}
-	return a.c.Connections.Configure(ctx, connection.Setup{
+	return a.configureLogin(ctx, connection.Setup{
 		Query: oauth.Query{URL: address, Issuer: l.Issuer, Resource: r.Resource, Scopes: r.Scopes, Params: l.Params},
 		Name:  r.Name, Alias: l.Upstream, Registration: l.Registration,
 		Client: oauth.Client{ID: r.ClientID, Secret: r.Secret, AuthMethod: l.AuthMethod},

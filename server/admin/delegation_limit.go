@@ -25,7 +25,7 @@ func (d *delegate) putLimit(r *adminapi.PutLimitRequest) error {
 	return d.checkRemoveLimit(r.Name)
 }
 
-func (d *delegate) removeLimit(r *adminapi.RemoveLimitRequest) error {
+func (d *delegate) removeLimit(r *removeRequest) error {
 	return d.checkRemoveLimit(r.Name)
 }
 

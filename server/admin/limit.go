@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"fmt"
-	"iter"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -17,6 +16,25 @@ import (
 type Limits interface {
 	// Usage returns up to top counters of a limit, highest usage first.
 	Usage(ctx context.Context, name string, top int) ([]limit.Use, error)
+}
+
+func limitKind() *kind {
+	return collection[record.Limit, adminapi.Limit]{
+		pattern: record.PatternLimit,
+		ops:     adminapi.ObjectOps{Put: adminapi.OpPutLimit, List: adminapi.OpLimits, Show: adminapi.OpLimit, Remove: adminapi.OpRemoveLimit},
+		get:     (*fsm.View).Limit, all: (*fsm.View).Limits, size: limitSize, convert: adminapi.LimitOf,
+		identify: func(r *record.Limit) (string, uint64) { return r.Name, r.Revision },
+		removal: func(name string, ifRevision uint64) fsm.Command {
+			return &fsm.RemoveLimit{Name: name, IfRevision: ifRevision}
+		},
+		document: func(l *record.Limit) any { return adminapi.LimitOf(l).LimitSpec },
+		detail:   (*API).describeLimit,
+	}.declare(&kind{
+		check: checkLimitDocument, put: putLimitDocument,
+		references: func(o *stored) []record.ObjectID {
+			return serversIn(kindServer, recordOf[record.Limit](o).Resources...)
+		},
+	})
 }
 
 func (a *API) putLimit(ctx context.Context, c *call, r *adminapi.PutLimitRequest) (adminapi.Receipt, adminapi.Info, error) {
@@ -60,52 +78,30 @@ func (n *nameResolver) limit(name string, spec *adminapi.LimitSpec) (record.Limi
 	return l, nil
 }
 
-func (a *API) removeLimit(ctx context.Context, c *call, r *adminapi.RemoveLimitRequest) (adminapi.Receipt, adminapi.Info, error) {
-	return a.writeUnversioned(ctx, c, r.WriteOptions, r, &fsm.RemoveLimit{Name: r.Name, IfRevision: r.IfMatch})
+func limitSize(l *record.Limit) int {
+	n := 512
+	for _, text := range slices.Concat(l.Subjects, l.Resources) {
+		n += 4 + len(text)
+	}
+	return n
 }
 
-func (a *API) limits(ctx context.Context, c *call, r *adminapi.LimitsRequest) (adminapi.Page[adminapi.Limit], adminapi.Info, error) {
-	return list(ctx, a, c, r.ReadOptions, r.Limit, func(v *fsm.View) iter.Seq2[record.Limit, error] { return v.Limits(0, r.After) }, listing[record.Limit, adminapi.Limit]{
-		kind: record.PatternLimit,
-		size: func(l *record.Limit) int {
-			n := 512
-			for _, text := range slices.Concat(l.Subjects, l.Resources) {
-				n += 4 + len(text)
-			}
-			return n
-		},
-		show: func(l *record.Limit) adminapi.Limit { return adminapi.LimitOf(l) },
-		key:  func(l *record.Limit) string { return l.Name },
-	})
-}
-
-func (a *API) limit(ctx context.Context, c *call, r *adminapi.LimitRequest) (adminapi.Limit, adminapi.Info, error) {
-	view, info, err := a.view(ctx, r.ReadOptions, adminapi.Linearizable)
-	if err != nil {
-		return adminapi.Limit{}, info, err
-	}
-	defer view.Close()
-	l, err := view.Limit(0, r.Name)
-	if err != nil {
-		return adminapi.Limit{}, info, err
-	}
-	info.Revision = l.Revision
-	shown := adminapi.LimitOf(&l)
+func (a *API) describeLimit(ctx context.Context, c *call, view *fsm.View, l *record.Limit, shown *adminapi.Limit) error {
 	terms, err := a.newNameResolver(ctx)
 	if err != nil {
-		return adminapi.Limit{}, info, err
+		return err
 	}
-	shown.Notes = terms.limitWarnings(&l)
+	shown.Notes = terms.limitWarnings(l)
 	for other, err := range view.Limits(0, "") {
 		if err != nil {
-			return adminapi.Limit{}, info, err
+			return err
 		}
-		if other.Name != l.Name && stops(&other, &l) && c.canSee(record.Pattern{What: record.PatternLimit, Name: other.Name}) {
+		if other.Name != l.Name && stops(&other, l) && c.canSee(record.Pattern{What: record.PatternLimit, Name: other.Name}) {
 			shown.Notes = append(shown.Notes, fmt.Sprintf("this rate limit is never reached: rate limit %s applies to the same calls and is at least as strict", other.Name))
 			break
 		}
 	}
-	return shown, info, nil
+	return nil
 }
 
 func (a *API) limitUsage(ctx context.Context, c *call, r *adminapi.LimitUsageRequest) (adminapi.Page[adminapi.LimitUse], adminapi.Info, error) {

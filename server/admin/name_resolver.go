@@ -30,6 +30,13 @@ type nameResolver struct {
 
 func (a *API) newNameResolver(ctx context.Context) (*nameResolver, error) {
 	n := &nameResolver{api: a, ctx: ctx, call: ctx.Value(callKey{}).(*call), servers: make(map[string]bool)}
+	if p := a.plan; p != nil { // a plan can run thousands of operations
+		if known := p.resolvers[p.simulated]; known != nil {
+			n.snapshot, n.servers, n.virtuals = known.snapshot, known.servers, known.virtuals
+			return n, nil
+		}
+		p.resolvers[p.simulated] = n
+	}
 	n.snapshot, _ = a.c.Catalogue.Current(ctx) // a stale catalog is sufficient
 	return n, n.read(func(view *fsm.View) error {
 		for u, err := range view.Upstreams(0, "") {
@@ -290,23 +297,23 @@ func tokenNamed(name string) record.Pattern {
 // tokenRoles returns the effective roles of an API token.
 func tokenRoles(t *record.Token) []record.HeldRole { return record.TokenRoles(t.Roles, t.Admin) }
 
-// permissions lists all permissions.
-var permissions = func() []string {
+// permissions returns all permissions.
+func permissions() []string {
 	list := []string{record.MayCallTools, record.MayGetPrompts, record.MayReadResources, access.MayGrant}
 	for _, o := range adminapi.Operations() {
 		list = append(list, o.Name)
 	}
 	return list
-}()
+}
 
 // knownPermission rejects a permission pattern that matches nothing, because a misspelled
 // permission would silently grant nothing.
 func knownPermission(text string) error {
-	if slices.ContainsFunc(permissions, func(known string) bool { return record.Permits(text, known) }) {
+	if slices.ContainsFunc(permissions(), func(known string) bool { return record.Permits(text, known) }) {
 		return nil
 	}
-	known := slices.Clone(permissions)
-	for _, p := range permissions { // also suggest wildcard forms
+	known := permissions()
+	for _, p := range permissions() { // also suggest wildcard forms
 		if noun, verb, ok := strings.Cut(p, "."); ok {
 			known = append(known, noun+".*", "*."+verb)
 		}

@@ -20,7 +20,7 @@ func (a *API) rotateToken(ctx context.Context, c *call, r *adminapi.RotateTokenR
 	for again := 0; ; again++ {
 		t, err := a.rotatedToken(ctx, c, r)
 		if err == nil {
-			err = a.disconnectHolder(ctx, c, &t, cmp.Or(r.IfMatch, t.Revision))
+			err = a.disconnectHolder(ctx, c, adminapi.WriteOptions{IfMatch: cmp.Or(r.IfMatch, t.Revision), Override: r.Override}, &t)
 		}
 		if err != nil {
 			return adminapi.Token{}, adminapi.Info{}, err

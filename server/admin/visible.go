@@ -86,7 +86,7 @@ func (n *nameResolver) visibleItems(p record.Pattern, kind catalog.Kind) (items 
 func (n *nameResolver) item(text string) (record.Pattern, error) {
 	edition := n.snapshot
 	if server, _, _ := strings.Cut(text, "__"); record.ValidAlias(server) == nil && !n.call.canSeeServer(server) {
-		edition = catalog.NewEdition(catalog.NewView(), new(record.HiddenTools), nil, nil)
+		edition = emptyEdition()
 	}
 	return n.api.parsePattern(n.ctx, edition, text)
 }

@@ -40,6 +40,8 @@ type AuditDetails struct {
 	Before    json.RawMessage `cbor:"13,keyasint,omitempty" json:"before,omitempty"`     // the record before a change, in API format without secrets; absent if it did not exist
 	After     json.RawMessage `cbor:"14,keyasint,omitempty" json:"after,omitempty"`      // the record after a change, in the same format
 	Left      uint64          `cbor:"15,keyasint,omitempty" json:"left_bytes,omitempty"` // size of Before and After, if they were omitted as too large
+	Plan      string          `cbor:"16,keyasint,omitempty" json:"plan,omitempty"`       // digest of the plan that the change was part of
+	Forced    bool            `cbor:"17,keyasint,omitempty" json:"forced,omitempty"`     // the change overrode the owner of an object
 }
 
 // AuditSettings control which requests are audited and how long events are retained. Configuration

@@ -24,6 +24,9 @@ type Config struct {
 	TLS     *tls.Config   // for https addresses; nil means the defaults. If set, a bare host:port uses https
 	Timeout time.Duration // limit for one call across all addresses; 0 means DefaultTimeout
 
+	// Override sets WriteOptions.Override in every request.
+	Override bool
+
 	// CurrentToken, if not nil, replaces Token for HTTP requests. It is called for each request.
 	CurrentToken func() string
 
@@ -36,6 +39,7 @@ type Config struct {
 type Client struct {
 	targets   []target
 	timeout   time.Duration
+	override  bool
 	transport transport
 	http      *httpTransport // also used for operations that the stream does not support
 	last      atomic.Int64   // index of the target that responded last
@@ -103,7 +107,7 @@ func newClient(c Config) (*Client, error) {
 		return nil, fault.New(fault.Invalid, "no node address specified").
 			WithHint("specify at least one admin address, such as 127.0.0.1:7441")
 	}
-	client := &Client{timeout: c.Timeout}
+	client := &Client{timeout: c.Timeout, override: c.Override}
 	if client.timeout <= 0 {
 		client.timeout = DefaultTimeout
 	}
@@ -158,6 +162,9 @@ func call[T any](ctx context.Context, c *Client, r request) (T, Info, error) {
 	a, by := new(typedResponse[T]), c.transport
 	if r.op() > MaxOp {
 		by = c.http // not available on the stream
+	}
+	if _, write := r.options(); write != nil && c.override {
+		write.Override = true
 	}
 	send := func() error {
 		return c.each(ctx, retrySafetyOf(r), func(ctx context.Context, t target) error {

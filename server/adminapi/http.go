@@ -171,6 +171,9 @@ func (o *WriteOptions) header(h http.Header) {
 	if o.IfMatch != 0 {
 		h.Set(HeaderIfMatch, ETag(o.IfMatch))
 	}
+	if o.Override {
+		h.Set(HeaderOverride, "true")
+	}
 	if o.IdempotencyKey != "" {
 		h.Set(HeaderIdempotency, o.IdempotencyKey)
 	}

@@ -81,7 +81,7 @@ func (f *Filter) matcher() (*matcher, error) {
 // of compiles the user filter.
 func (m *matcher) of(users []string) error {
 	for _, text := range users {
-		if text != "" && !strings.HasPrefix(text, record.NodeIssuer+":") {
+		if text != "" && text != record.DirectoryOwner && !strings.HasPrefix(text, record.NodeIssuer+":") {
 			s, err := record.ParseSubject(text)
 			switch {
 			case err != nil:

@@ -75,6 +75,9 @@ func UserOf(p record.Principal) string {
 	case "":
 		return ""
 	case record.NodeIssuer:
+		if p == record.DirectoryActor {
+			return p.Subject
+		}
 		return record.NodeIssuer + ":" + p.Subject
 	default:
 		return record.UserOf(p).String()

@@ -122,7 +122,7 @@ func labeller(e wal.Entry, name string) (by record.Principal, err error) {
 // isCallerRequest reports whether a caller requested p, as opposed to housekeeping or a node
 // updating its own records.
 func isCallerRequest(p fsm.Proposal) bool {
-	return p.Actor.Issuer != record.NodeIssuer && !fsm.Upkeep(p.Command)
+	return (p.Actor.Issuer != record.NodeIssuer || p.Actor == record.DirectoryActor) && !fsm.Upkeep(p.Command)
 }
 
 // appendChange appends c to list, or merges it into the last element.
@@ -151,6 +151,8 @@ func removedBy(c fsm.Command) []string {
 	case *fsm.RemoveVirtual:
 		return []string{c.Name}
 	case *fsm.RevokeToken:
+		return []string{c.Name}
+	case *fsm.RemoveObject:
 		return []string{c.Name}
 	case *fsm.RemoveMember:
 		return []string{c.Node}

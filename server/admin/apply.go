@@ -1,0 +1,243 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+const (
+	maxApplies      = 2 // planned concurrently on a node; others wait
+	maxApplyRetries = 4 // after a race with another change
+)
+
+// Keys provides the keyed functions of the cluster's key ring, as auth.KeyRing does.
+type Keys interface {
+	MAC(purpose string, parts ...[]byte) []byte
+	Open(purpose string, aad, sealed []byte) ([]byte, error)
+}
+
+// A Directory provides this node's copy of the state directory.
+type Directory interface {
+	// Agreed returns the documents and their keyed hash if a majority of voters have the same
+	// content now, and an error otherwise.
+	Agreed(ctx context.Context) (documents []adminapi.Document, hash []byte, err error)
+}
+
+// actionDiff is the action of the audit event for a dry run.
+const actionDiff = "config.diff"
+
+func (a *API) apply(ctx context.Context, c *call, r *adminapi.ApplyRequest) (adminapi.Plan, adminapi.Info, error) {
+	spec := r.ApplySpec
+	if spec.DryRun {
+		c.action = actionDiff
+	}
+	err := rejectOptions(r.WriteOptions, true, true, "an apply is idempotent, and plan takes the place of a revision")
+	switch {
+	case err != nil:
+	case a.c.Keys == nil:
+		err = fault.New(fault.Unsupported, "this node does not support applies")
+	case spec.Resume && (len(spec.Documents) > 0 || spec.Owner != ""):
+		err = fault.New(fault.Invalid, "resume cannot be used with documents or owner: it applies the state directory")
+	case spec.Resume && !c.isAdmin():
+		err = fault.New(fault.Forbidden, "permission denied: only a full administrator can apply the state directory").WithHint("ask an administrator")
+	case spec.Resume && a.c.Directory == nil:
+		err = fault.New(fault.Unsupported, "node %s has no state directory", a.c.Node).WithHint("set state.dir on every node, or apply files with -f")
+	case spec.Resume:
+	case spec.Owner == record.DirectoryOwner && !spec.DryRun:
+		err = fault.New(fault.Invalid, "owner %s is reserved for the state directory", spec.Owner).WithHint("to apply the directory now, run: mcpraft apply --resume")
+	case spec.Prune && spec.Owner == "":
+		err = fault.New(fault.Invalid, "prune requires an explicit owner").WithHint("add --owner NAME; objects that were applied without it have the owner %s", adminapi.DefaultOwner)
+	case len(spec.Documents) == 0 && !spec.AllowEmpty:
+		err = fault.New(fault.Invalid, "there are no documents").WithHint("to remove all objects of an owner, add --prune --allow-empty")
+	default:
+		spec.Owner = cmp.Or(spec.Owner, adminapi.DefaultOwner)
+		err = record.ValidOwner(spec.Owner)
+	}
+	if err != nil {
+		return adminapi.Plan{}, adminapi.Info{}, err
+	}
+	return a.applyWithRetries(ctx, c, &spec, 0)
+}
+
+// ApplyDirectory applies the state directory as record.DirectoryActor with the given role. The
+// change is rejected if term has ended.
+func (a *API) ApplyDirectory(ctx context.Context, term uint64, role string, adopt bool) (adminapi.Plan, error) {
+	c := &call{
+		route: a.byName[adminapi.OpApply.String()], requestID: a.ids.Of(""),
+		caller: exchange.Caller{Principal: record.DirectoryActor, Method: auth.MethodToken, Roles: []record.HeldRole{{Role: role}}},
+	}
+	plan, _, err := a.applyWithRetries(context.WithValue(ctx, callKey{}, c), c, &adminapi.ApplySpec{Resume: true, Adopt: adopt}, term)
+	return plan, err
+}
+
+// applyWithRetries plans again if a concurrent change has invalidated the plan. It does not if that
+// change was an apply of the same owner, because the retry would silently undo it.
+func (a *API) applyWithRetries(ctx context.Context, c *call, spec *adminapi.ApplySpec, term uint64) (adminapi.Plan, adminapi.Info, error) {
+	select {
+	case a.applies <- struct{}{}:
+		defer func() { <-a.applies }()
+	case <-ctx.Done():
+		return adminapi.Plan{}, adminapi.Info{}, fault.New(fault.Overloaded, "this node is busy with other applies").After(time.Second)
+	}
+	for attempt := 0; ; attempt++ {
+		plan, info, err := a.applyOnce(ctx, c, *spec, term)
+		lost, ok := errors.AsType[*lostRace](err)
+		if !ok {
+			return plan, info, err
+		}
+		if attempt == maxApplyRetries || lost.sameOwner {
+			return adminapi.Plan{}, info, fault.New(fault.Conflict, "cannot apply, because the configuration changed at the same time: %v", lost.error).
+				WithHint("nothing was changed; review the plan with mcpraft diff, and apply again")
+		}
+	}
+}
+
+// A lostRace is the error for a plan that was computed from an outdated state.
+type lostRace struct {
+	error
+	sameOwner bool
+}
+
+func (a *API) applyOnce(ctx context.Context, c *call, spec adminapi.ApplySpec, term uint64) (none adminapi.Plan, info adminapi.Info, err error) {
+	// The view comes first. If another leader applies newer files afterward, this plan is rejected.
+	base, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return none, info, err
+	}
+	defer base.Close()
+	policy, err := a.c.Access.Current(ctx)
+	if err != nil {
+		return none, info, err
+	}
+	if rules, err := base.Access(0); err != nil || rules.Revision != policy.Revision {
+		return none, info, cmp.Or[error](err, &lostRace{error: errors.New("the access rules keep changing")})
+	}
+	c.rights = policy.Of(&c.caller)
+	template := planner{ctx: ctx, call: c, spec: &spec, real: a, base: base, policy: policy}
+	if spec.Resume {
+		spec.Owner, spec.Prune = record.DirectoryOwner, true
+		if spec.Documents, template.directory, err = a.c.Directory.Agreed(ctx); err != nil {
+			return none, info, err
+		}
+	}
+	p := new(template)
+	if err := p.build(); err != nil {
+		return none, info, err
+	}
+	result := p.result
+	if spec.Plan != "" && spec.Plan != result.Digest {
+		return none, info, fault.New(fault.Precondition, "the plan has changed since it was reviewed: its digest is not %.64s", spec.Plan).
+			WithHint("nothing was changed; run mcpraft diff with the same files and flags, and review the new plan")
+	}
+	if spec.DryRun || p.isEmpty() && p.directory == nil {
+		return result, info, nil
+	}
+	if template.discover = p.changedLogins(); len(template.discover) > 0 {
+		p = new(template) // plan again, now with the settings of the real providers
+		if err := p.build(); err != nil {
+			return none, info, err
+		}
+	}
+	if info, err = p.commit(result.Digest, term); err != nil {
+		return none, info, err
+	}
+	result.Applied = true
+	return result, info, nil
+}
+
+// isEmpty reports whether applying the plan would write nothing.
+func (p *planner) isEmpty() bool { return len(p.result.Changes)+len(p.plan.Own) == 0 }
+
+// changedLogins returns the login credentials that the plan writes with predicted settings.
+func (p *planner) changedLogins() map[string]bool {
+	names := make(map[string]bool)
+	for _, d := range p.documents {
+		if spec, ok := d.spec.(*adminapi.CredentialDocument); ok && d.changed && spec.Kind == record.CredentialLogin {
+			names[d.Name] = true
+		}
+	}
+	return names
+}
+
+// commit proposes the plan, and returns after this node enforces it.
+func (p *planner) commit(digest string, term uint64) (info adminapi.Info, err error) {
+	a, c, ctx := p.real, p.call, p.ctx
+	last, err := p.base.Applied(0)
+	if err != nil {
+		return info, err
+	}
+	command := &fsm.ApplyChanges{Owner: p.spec.Owner, IfRevision: last.Revision, Directory: p.directory}
+	p.plan.Steps, command.Version = p.draft.Steps()
+	if command.Tail, err = record.Encode(&p.plan); err != nil {
+		return info, err
+	}
+	if len(command.Tail) > fsm.MaxPlanBytes {
+		return info, tooManyChanges(fmt.Sprintf("%d bytes, the limit is %d", len(command.Tail), fsm.MaxPlanBytes))
+	}
+	propose := func(ctx context.Context, command fsm.Command) (raftnode.Receipt, error) {
+		return a.c.Replica.Propose(ctx, raftnode.Request{
+			Actor: c.caller.Principal, RequestID: c.requestID, Term: term, Command: command,
+			Origin: record.Origin{Address: c.remote, Agent: c.agent, Plan: digest},
+		})
+	}
+	defer func() {
+		if err != nil && command.Pages > 0 && fault.Of(err) != fault.OutcomeUnknown {
+			_, _ = propose(ctx, &fsm.StageChanges{ID: command.Staged}) // otherwise the pages expire
+		}
+	}()
+	for ; len(command.Tail) > fsm.PlanPageBytes; command.Pages++ {
+		if command.Pages == 0 {
+			rand.Read(command.Staged[:])
+		}
+		if _, err := propose(ctx, &fsm.StageChanges{ID: command.Staged, Number: command.Pages, Data: command.Tail[:fsm.PlanPageBytes]}); err != nil {
+			return info, err
+		}
+		command.Tail = command.Tail[fsm.PlanPageBytes:]
+	}
+	if p.base.Meta().ClusterVersion >= max(fsm.ApplySince, command.Version) { // otherwise the proposal is rejected
+		for _, do := range p.beforeApply {
+			if err := do(ctx); err != nil {
+				return info, err
+			}
+		}
+	}
+	receipt, err := propose(ctx, command)
+	switch receipt.Outcome.Kind {
+	case fault.Precondition, fault.Conflict, fault.NotFound:
+		return info, &lostRace{err, a.appliedSince(ctx, p.spec.Owner, last.Revision)}
+	}
+	if err != nil {
+		return info, err
+	}
+	c.audited = true
+	a.awaitIndex(ctx, receipt.Index)
+	a.awaitRules(ctx, receipt.Index)
+	for _, do := range p.afterApply {
+		do(ctx)
+	}
+	return adminapi.Info{Index: receipt.Index, Timeline: a.names.of(receipt.Timeline)}, nil
+}
+
+// appliedSince reports whether the latest apply is by owner and is newer than revision. It returns
+// true if it cannot tell.
+func (a *API) appliedSince(ctx context.Context, owner string, revision uint64) bool {
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return true
+	}
+	defer view.Close()
+	last, err := view.Applied(0)
+	return err != nil || last.Revision != revision && last.Owner == owner
+}

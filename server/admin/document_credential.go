@@ -1,0 +1,128 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"path"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
+)
+
+// credentialDocument returns the spec with which an export declares c. For a login, it omits what
+// the cluster has discovered or registered.
+func credentialDocument(c *record.Credential) any {
+	spec := adminapi.CredentialDocument{CredentialSpec: adminapi.CredentialOf(c).CredentialSpec, KeepSecret: len(c.Secret) > 0}
+	if !c.HasConnections() {
+		return spec
+	}
+	l := &c.Login
+	spec.Login = &adminapi.LoginSpec{Personal: l.Personal, Origins: l.Origins, Issuer: l.Issuer, Registration: l.Registration, Params: l.Params}
+	if spec.TokenURL = ""; l.RedirectURL != "" {
+		spec.Login.Upstream = path.Base(path.Dir(l.RedirectURL))
+	}
+	if l.Registration == record.RegistrationManual {
+		spec.Login.AuthMethod = l.AuthMethod
+	} else {
+		spec.ClientID, spec.KeepSecret = "", false
+	}
+	return spec
+}
+
+// credentialSecrets returns the parts of a credential that its document omits or redacts.
+func credentialSecrets(p *planner, o *stored) string {
+	c := recordOf[record.Credential](o)
+	if len(c.Secret) == 0 {
+		return ""
+	}
+	secret, err := p.api.c.Keys.Open(record.PurposeCredential, []byte(c.Name), c.Secret)
+	if err != nil {
+		secret = c.Secret // differs from any new secret, so an apply repairs the credential
+	}
+	text := string(secret)
+	if redact.Listed(c.TokenURL) != c.TokenURL || redact.Text(c.Resource) != c.Resource {
+		text += "\n" + c.TokenURL + "\n" + c.Resource
+	}
+	return text
+}
+
+func checkCredentialDocument(d *document) error {
+	spec := d.spec.(*adminapi.CredentialDocument)
+	c := record.Credential{
+		Name: d.Name, Kind: spec.Kind, Header: spec.Header, TokenURL: strings.TrimSuffix(spec.TokenURL, redactedSuffix),
+		ClientID: spec.ClientID, Scopes: spec.Scopes, Resource: spec.Resource, Secret: []byte("unread"),
+	}
+	given := spec.ValueFile+spec.ValueEnv+d.Secret != ""
+	switch {
+	case spec.ValueFile != "" && spec.ValueEnv != "", given && spec.KeepSecret:
+		return fault.New(fault.Invalid, "only one of value_file, value_env and keep_secret can be set")
+	case c.HasConnections():
+		return record.ValidCredentialName(d.Name) // the other rules depend on the provider
+	case !given && !spec.KeepSecret:
+		return cmp.Or[error](c.Validate(), fault.New(fault.Invalid, "the secret is missing").WithHint("set value_file or value_env"))
+	}
+	return c.Validate()
+}
+
+func putCredentialDocument(p *planner, d *document, old *stored) error {
+	spec := d.spec.(*adminapi.CredentialDocument)
+	r := &adminapi.PutCredentialRequest{WriteOptions: old.ifMatch(), Name: d.Name}
+	r.CredentialSpec, r.Secret = spec.CredentialSpec, d.Secret
+	switch {
+	case spec.KeepSecret && old == nil:
+		return fault.New(fault.Invalid, "keep_secret is set, but the cluster has no secret to keep").WithHint("replace keep_secret with value_file or value_env")
+	case spec.KeepSecret && spec.Kind != record.CredentialLogin: // a login keeps its secret only for the same client and provider
+		return fault.New(fault.Invalid, "cannot change the credential with keep_secret, because the change could send the secret elsewhere").
+			WithHint("replace keep_secret with value_file or value_env")
+	case (&record.Credential{Kind: spec.Kind}).HasConnections():
+		r.Login = new(*cmp.Or(spec.Login, new(adminapi.LoginSpec)))
+		r.Login.Disconnect = r.Login.Disconnect || p.spec.Force
+		if err := p.completeLogin(d.Name, r); err != nil {
+			return err
+		}
+	}
+	err := p.run(adminapi.OpPutCredential, r)
+	if e := fault.As(err); e != nil && e.Details[adminapi.DetailDisconnects] != "" {
+		e.Hint = "to disconnect them, add --force, or set login.disconnect in the document"
+	}
+	return err
+}
+
+// completeLogin fills in the settings of a login that follow from the upstream that uses it.
+func (p *planner) completeLogin(name string, r *adminapi.PutCredentialRequest) error {
+	l := r.Login
+	var users []record.Upstream
+	for _, d := range p.documents {
+		if spec, ok := d.spec.(*adminapi.UpstreamDocument); ok && spec.Credential == name {
+			u := upstreamRequest(d)
+			users = append(users, record.Upstream{Alias: u.Alias, Transport: u.Transport, URL: u.URL, FallbackURLs: u.FallbackURLs, Command: u.Command, HostHeader: u.HostHeader})
+		}
+	}
+	if len(users) == 0 && (l.Origins == nil || r.Kind == record.CredentialLogin && (l.Upstream == "" || l.ServerURL == "")) {
+		return fault.New(fault.Invalid, "no upstream in the files uses this credential").
+			WithHint("declare the upstream, or set login.origins and, for kind login, also login.upstream and login.server_url")
+	}
+	derived := l.Origins == nil
+	for _, u := range users {
+		if derived {
+			l.Origins = append(l.Origins, u.Origins()...)
+		}
+		if r.Kind == record.CredentialLogin && cmp.Or(l.Upstream, u.Alias) == u.Alias {
+			l.Upstream, l.ServerURL = u.Alias, cmp.Or(l.ServerURL, u.URL)
+		}
+	}
+	return nil
+}
+
+// configureLogin is Manager.Configure, except in a plan that has not been accepted yet, which must
+// not contact a provider or register a client.
+func (a *API) configureLogin(ctx context.Context, s connection.Setup, old *record.Credential) (record.Credential, error) {
+	if a.plan == nil || a.plan.discover[s.Name] {
+		return a.c.Connections.Configure(ctx, s, old)
+	}
+	return a.c.Connections.Predict(s, old)
+}

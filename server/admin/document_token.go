@@ -1,0 +1,122 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// tokenDocument returns the spec with which an export declares t. The keyed hash of a token that a
+// command created is of no use in another cluster, so it is omitted.
+func tokenDocument(t *record.Token) any {
+	shown := adminapi.TokenOf(t)
+	spec := adminapi.TokenDocument{
+		KeepSecret: !t.Declared, Expires: shown.Expires, ClientID: t.ClientID, Admin: t.Admin, Scopes: t.Scopes, Roles: shown.Roles, Sessions: shown.Sessions,
+	}
+	if t.Declared {
+		spec.Hash = adminapi.TokenHashPrefix + hex.EncodeToString(t.Hash)
+	}
+	if t.Principal != (record.Principal{Issuer: record.TokenIssuer, Subject: t.Name}) {
+		spec.User = &shown.User
+	}
+	return spec
+}
+
+// declaredToken returns the request that d stands for, and its hash, which is nil for keep_secret.
+func declaredToken(d *document) (r *adminapi.CreateTokenRequest, hash []byte, err error) {
+	spec := d.spec.(*adminapi.TokenDocument)
+	r = &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{
+		Name: d.Name, User: spec.User, ClientID: spec.ClientID, Admin: spec.Admin, Scopes: spec.Scopes, Roles: spec.Roles, Sessions: spec.Sessions,
+	}}
+	digits, prefixed := strings.CutPrefix(spec.Hash, adminapi.TokenHashPrefix)
+	switch hash, err = hex.DecodeString(digits); {
+	case spec.KeepSecret && spec.Hash != "":
+		return nil, nil, fault.New(fault.Invalid, "only one of hash and keep_secret can be set")
+	case spec.KeepSecret:
+		return r, nil, nil
+	case err != nil || !prefixed || len(hash) != record.TokenHashBytes:
+		return nil, nil, fault.New(fault.Invalid, "invalid hash: must be %s and 64 hexadecimal digits", adminapi.TokenHashPrefix).WithHint("%s", offlineTokenHint(d.Name))
+	}
+	return r, hash, nil
+}
+
+func offlineTokenHint(name string) string {
+	return "to generate a token and its hash, run: mcpraft token create " + shell.Quote(name) + " --offline"
+}
+
+func checkTokenDocument(d *document) error {
+	r, _, err := declaredToken(d)
+	if err != nil {
+		return err
+	}
+	if d.spec.(*adminapi.TokenDocument).Expires == 0 {
+		return fault.New(fault.Invalid, "spec.expires is missing").WithHint("API tokens always expire; give a time such as %s", time.Now().AddDate(0, 3, 0).UTC().Format(time.DateOnly+"T00:00:00Z"))
+	}
+	t, err := tokenRecord(&r.TokenSpec, nil)
+	t.Hash = make([]byte, record.TokenHashBytes)
+	for i := 0; err == nil && i < len(r.Roles); i++ {
+		held := record.HeldRole{Role: r.Roles[i].Role}
+		held.On, err = resolveEach(fmt.Sprintf("roles[%d].on", i), r.Roles[i].On, offlinePattern)
+		t.Roles = append(t.Roles, held)
+	}
+	return cmp.Or(err, t.Validate())
+}
+
+func putTokenDocument(p *planner, d *document, old *stored) error {
+	r, hash, err := declaredToken(d)
+	if err != nil {
+		return err
+	}
+	revoked, err := p.view.HashIsRevoked(0, hash)
+	if err != nil {
+		return err
+	}
+	was, expires := recordOf[record.Token](old), d.spec.(*adminapi.TokenDocument).Expires
+	switch {
+	case old == nil && (revoked || hash == nil && p.owners[d.id()].Owner != ""):
+		d.inactive = true
+		p.warn("token %s was revoked and is not created again; remove its document, or replace its hash", d.Name)
+		return nil
+	case p.skipExpired(d, expires, old != nil && adminapi.TimeAt(was.Expires) != expires):
+		return nil
+	case old == nil && hash == nil:
+		return fault.New(fault.Invalid, "keep_secret is set, but the cluster has no secret to keep").WithHint("%s", offlineTokenHint(d.Name))
+	case revoked:
+		hash = nil
+		p.warn("token %s keeps its current secret, because the hash in its document was revoked", d.Name)
+	}
+	r.WriteOptions = old.ifMatch()
+	return p.runWith(adminapi.OpCreateToken, r, func(ctx context.Context, c *call) error {
+		return p.api.declareToken(ctx, c, r, hash, expires, was)
+	})
+}
+
+// declareToken is createToken for a document. If hash is nil, the token keeps the secret of old.
+func (a *API) declareToken(ctx context.Context, c *call, r *adminapi.CreateTokenRequest, hash []byte, expires adminapi.Time, old *record.Token) error {
+	t, err := tokenRecord(&r.TokenSpec, a.c.Issuers)
+	if err != nil {
+		return err
+	}
+	t.Hash, t.Declared, t.Expires = hash, true, logTime(expires)
+	if hash == nil || bytes.Equal(hash, old.Hash) {
+		t.Hash, t.KeyID, t.Declared, t.Creators = old.Hash, old.KeyID, old.Declared, old.Creators
+	}
+	switch limit := c.tokenExpiry(); {
+	case bytes.Equal(t.Hash, old.Hash) && adminapi.TimeAt(old.Expires) == expires:
+	case time.Until(expires.Time()) > adminapi.MaxTokenTTL.Duration():
+		return fault.New(fault.Invalid, "invalid expires %v: must be at most 366 days from now; API tokens always expire", expires)
+	case !limit.IsZero() && expires.Time().After(limit): // a delegated token cannot extend its own access
+		return fault.New(fault.Forbidden, "permission denied: the token would outlast your own token").WithHint("set expires to %v or earlier", adminapi.TimeOf(limit))
+	}
+	_, _, err = a.storeToken(ctx, c, r, &t, !bytes.Equal(t.Hash, old.Hash))
+	return err
+}

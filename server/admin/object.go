@@ -1,0 +1,113 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"iter"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// objectKind derives the routes and the documents of a kind in record.Kinds.
+func objectKind(of *record.Kind) *kind {
+	ops := adminapi.OpsOf(of)
+	put := onNew(ops.Put, func() *putObjectRequest { return &putObjectRequest{kind: of, Spec: of.New()} }, func(a *args, r *putObjectRequest) {
+		r.Name, r.WriteOptions = a.path("name"), a.write()
+		a.json(r.Spec)
+	}, (*API).putObject)
+	return collection[record.Object, adminapi.Object]{
+		pattern: record.PatternKind(of.Name), ops: ops,
+		get: func(view *fsm.View, scope record.Scope, name string) (record.Object, error) {
+			return view.Object(scope, of, name)
+		},
+		all: func(view *fsm.View, scope record.Scope, after string) iter.Seq2[record.Object, error] {
+			return view.Objects(scope, of, after)
+		},
+		identify: func(o *record.Object) (string, uint64) { return o.Name, o.Revision },
+		size:     func(o *record.Object) int { return 256 + 4*len(o.Spec) },
+		convert:  adminapi.ObjectOf,
+		document: func(o *record.Object) any { return adminapi.ObjectOf(o).Spec },
+		removal: func(name string, ifRevision uint64) fsm.Command {
+			return &fsm.RemoveObject{Kind: of.ID, Name: name, IfRevision: ifRevision}
+		},
+	}.declare(&kind{
+		routes: []*route{put},
+		check: func(d *document) error {
+			spec := of.New()
+			if err := json.Unmarshal(d.Spec, spec); err != nil { // a copy, because the names are replaced
+				return err
+			}
+			return cmp.Or(of.ValidName(d.Name), resolveNames(spec, offlineSubject, offlinePattern), spec.Validate())
+		},
+		references: func(o *stored) []record.ObjectID {
+			spec, _ := recordOf[record.Object](o).Decode()
+			if referring, ok := spec.(record.ReferringSpec); ok {
+				return referring.References()
+			}
+			return nil
+		},
+		put: func(p *planner, d *document, old *stored) error {
+			return p.run(ops.Put, &putObjectRequest{WriteOptions: old.ifMatch(), Name: d.Name, Spec: d.spec.(record.Spec), kind: of})
+		},
+	})
+}
+
+type putObjectRequest struct {
+	adminapi.WriteOptions
+	Name string      `cbor:"10,keyasint"`
+	Spec record.Spec `cbor:"11,keyasint"`
+	kind *record.Kind
+}
+
+func (r *putObjectRequest) About() adminapi.Resource {
+	return resourceNamed(record.PatternKind(r.kind.Name), r.Name)
+}
+
+func (a *API) putObject(ctx context.Context, c *call, r *putObjectRequest) (adminapi.Receipt, adminapi.Info, error) {
+	n, err := a.newNameResolver(ctx)
+	if err == nil {
+		err = resolveNames(r.Spec, n.resolveSubject, n.pattern)
+	}
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
+	spec, err := record.Encode(r.Spec)
+	if err != nil {
+		return adminapi.Receipt{}, adminapi.Info{}, err
+	}
+	return a.write(ctx, c, r.WriteOptions, r, &fsm.PutObject{Object: record.Object{Kind: r.kind.ID, Name: r.Name, Spec: spec}, IfRevision: r.IfMatch})
+}
+
+// resolveNames replaces the subjects and resources that spec names with their canonical text.
+func resolveNames(spec record.Spec, subject, pattern func(field, text string) (string, error)) (err error) {
+	naming, ok := spec.(record.NamingSpec)
+	if !ok {
+		return nil
+	}
+	subjects, resources := naming.Names()
+	for _, text := range subjects {
+		if *text, err = subject("subject", *text); err != nil {
+			return err
+		}
+	}
+	for _, text := range resources {
+		if *text, err = pattern("resource", *text); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// guardOf returns the guard of a write operation, and whether it has one.
+func guardOf(op adminapi.Op) (guard, bool) {
+	for _, k := range record.Kinds {
+		if ops := adminapi.OpsOf(k); k.Confined && (op == ops.Put || op == ops.Remove) {
+			return confined, true
+		}
+	}
+	g, ok := guards[op]
+	return g, ok
+}

@@ -1,0 +1,100 @@
+package admin
+
+import (
+	"context"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// checkOwners rejects a single operation that changes an object that files declare, unless it is an
+// emergency action or overrides the owner. forced reports whether it does the latter.
+func (a *API) checkOwners(ctx context.Context, c *call, o adminapi.WriteOptions, command fsm.Command) (forced bool, err error) {
+	ids, _ := fsm.ObjectsOf(command)
+	switch command := command.(type) {
+	case *fsm.RevokeToken:
+		return false, nil
+	case *fsm.HideTools:
+		if !command.Show {
+			return false, nil
+		}
+	case *fsm.ChangeAccess:
+		unblocking := *command
+		unblocking.PutBlocks = nil
+		ids, _ = fsm.ObjectsOf(&unblocking)
+	case *fsm.PutCredential:
+		if c.route.op.Op != adminapi.OpPutCredential { // a login changes only the credential's status
+			return false, nil
+		}
+	}
+	if len(ids) == 0 || a.plan != nil {
+		return false, nil
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return false, err
+	}
+	defer view.Close()
+	for _, id := range ids {
+		switch owned, err := view.Ownership(0, id); {
+		case err != nil:
+			return false, err
+		case owned.Owner == "" || isOperational(view, command, &owned):
+		case o.Override:
+			return true, nil
+		default:
+			files, next := "the files of owner "+owned.Owner, "change the files and run mcpraft apply"
+			if owned.Owner == record.DirectoryOwner {
+				files, next = "the state directory (owner "+owned.Owner+")", "change the files in state.dir"
+			}
+			return false, fault.New(fault.Conflict, "cannot change %s: it is managed by %s", id, files).WithDetail(adminapi.DetailOwner, owned.Owner).
+				WithHint("%s; to override it until the next apply, add --force (in the API: the header %s: true)", next, adminapi.HeaderOverride)
+		}
+	}
+	return false, nil
+}
+
+// isOperational reports whether command only restarts or disables an upstream, or lifts a
+// restriction that the files do not impose.
+func isOperational(view *fsm.View, command fsm.Command, owned *record.Ownership) bool {
+	switch command := command.(type) {
+	case *fsm.PutUpstream:
+		old, err := view.Upstream(0, command.Upstream.Alias)
+		now := command.Upstream
+		enables := old.Disabled && !now.Disabled
+		now.Disabled = old.Disabled
+		return err == nil && sameSettings(&old, &now) && (!enables || len(owned.Restricts) == 0)
+	case *fsm.HideTools:
+		return !slices.ContainsFunc(command.Of, func(text string) bool {
+			shown, _ := record.ParsePattern(text)
+			return slices.ContainsFunc(owned.Restricts, func(text string) bool {
+				hidden, _ := record.ParsePattern(text)
+				return hidden.Meets(shown)
+			})
+		})
+	}
+	return false
+}
+
+func (a *API) owners(ctx context.Context, c *call, r *adminapi.OwnersRequest) (all adminapi.Owners, info adminapi.Info, err error) {
+	view, info, err := a.view(ctx, r.ReadOptions, adminapi.Linearizable)
+	if err != nil {
+		return all, info, err
+	}
+	defer view.Close()
+	all.Objects = []adminapi.OwnedObject{}
+	for o, err := range view.Ownerships(0) {
+		if err != nil {
+			return all, info, err
+		}
+		if k, err := kindNamed(a.kinds, o.Object.Kind); err == nil && c.canRead(k, o.Object.Name) {
+			all.Objects = append(all.Objects, adminapi.OwnedObjectOf(&o))
+		}
+	}
+	last, err := view.Applied(0)
+	all.DirectoryApplied = adminapi.TimeAt(last.Directory.At)
+	return all, info, err
+}

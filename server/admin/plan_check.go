@@ -1,0 +1,129 @@
+package admin
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/auth"
+)
+
+// checkReferences rejects a plan in which a declared object needs an object that will not exist. It
+// tolerates the references that were already dangling, because single operations allow them.
+func (p *planner) checkReferences() error {
+	required := make(map[record.ObjectID]bool)
+	for _, d := range p.documents {
+		if d.kind.references == nil || d.inactive {
+			continue
+		}
+		o, err := d.kind.get(p.view, d.Name)
+		if err != nil {
+			return err
+		}
+		for _, id := range d.kind.references(o) {
+			found, err := p.find(p.view, id)
+			if err == nil && found.Kind == "" {
+				err = p.dangling(d, id)
+			}
+			if err != nil {
+				return d.wrap(err)
+			}
+			if d.changed && found.Kind != "" && !required[found] {
+				required[found], p.plan.Requires = true, append(p.plan.Requires, found)
+			}
+		}
+	}
+	return nil
+}
+
+// kindServer is the kind in a reference to an upstream or a virtual server.
+const kindServer = string(record.PatternServer)
+
+// find returns the object that id refers to, or the zero ObjectID if it does not exist.
+func (p *planner) find(view *fsm.View, id record.ObjectID) (record.ObjectID, error) {
+	for _, k := range p.real.kinds {
+		if k.Name == id.Kind || id.Kind == kindServer && (k.Name == record.KindUpstream || k.Name == record.KindVirtual) {
+			if o, err := k.get(view, id.Name); o != nil || err != nil {
+				return record.ObjectID{Kind: k.Name, Name: id.Name}, err
+			}
+		}
+	}
+	return record.ObjectID{}, nil
+}
+
+func (p *planner) dangling(d *document, id record.ObjectID) error {
+	existed, err := p.find(p.base, id)
+	switch hidden := (id.Kind == kindServer || id.Kind == record.KindUpstream) && !p.call.canSeeServer(id.Name); {
+	case err != nil, hidden:
+		return err
+	case p.spec.Force, existed.Kind == "" && !d.changed:
+		p.warn("%s refers to %s, which does not exist", d.id(), id)
+		return nil
+	case existed.Kind != "":
+		return fault.New(fault.Invalid, "it refers to %s, which would be pruned", id).WithHint("remove the reference, or declare %s again", id)
+	}
+	return fault.New(fault.Invalid, "it refers to %s, which does not exist", id).WithHint("check the spelling, or declare %s", id)
+}
+
+// serversIn returns references of the given kind to the servers that patterns name.
+func serversIn(kind string, patterns ...string) (ids []record.ObjectID) {
+	for _, text := range patterns {
+		switch on, err := record.ParseResource(text); {
+		case err != nil:
+		case on.Server != "" && on.OneServer():
+			ids = append(ids, record.ObjectID{Kind: kind, Name: on.Server})
+		case on.What == record.PatternServer && !on.Prefix:
+			ids = append(ids, record.ObjectID{Kind: kind, Name: on.Name})
+		}
+	}
+	return ids
+}
+
+// checkLockout rejects a plan after which the caller could not make the same kinds of changes.
+func (p *planner) checkLockout() error {
+	caller, affected := p.call.caller, false
+	if p.spec.Force || p.directory != nil || slices.Contains(p.real.c.Standing, caller.Principal) {
+		return nil
+	}
+	for _, change := range p.result.Changes {
+		affected = affected || change.Kind == record.KindRole || change.Kind == record.KindGrant
+		if change.Kind != record.KindToken || change.Before == nil || caller.Method == auth.MethodJWT {
+			continue
+		}
+		old, err := p.base.Token(0, change.Name)
+		now, unread := optional(p.view.Token(0, change.Name))
+		switch {
+		case err != nil || unread != nil:
+			return cmp.Or(err, unread)
+		case old.Principal != caller.Principal || !old.Expires.Time().Equal(caller.Expires): // another token
+		case !bytes.Equal(old.Hash, now.Hash):
+			return p.lockout("it revokes your token " + change.Name)
+		default:
+			caller.Roles, caller.Admin, affected = now.Roles, now.Admin, true
+		}
+	}
+	if !affected {
+		return nil
+	}
+	policy, err := access.PolicyOf(p.view, record.LogTimeAt(time.Now()))
+	if err != nil {
+		return err
+	}
+	rights := policy.Of(caller.Identified())
+	for _, permission := range slices.Sorted(maps.Keys(p.used)) {
+		if act := p.used[permission]; !rights.May(act).OK && (act.On.One() || rights.MaySome(act) == "") {
+			return p.lockout("you would lose the permission " + permission)
+		}
+	}
+	return nil
+}
+
+func (p *planner) lockout(reason string) error {
+	return fault.New(fault.Conflict, "this plan would lock you out: %s", reason).WithHint("to apply it anyway, add --force")
+}

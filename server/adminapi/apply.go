@@ -1,0 +1,154 @@
+package adminapi
+
+import (
+	"context"
+	"encoding/json"
+	"net/url"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// Limits on an [ApplyRequest]. A larger apply is rejected, because splitting it would not be atomic.
+const (
+	MaxApplyBytes   = 8 << 20 // of the request body
+	MaxApplyChanges = 10_000
+)
+
+// DefaultOwner is the owner of the objects of an apply that names none.
+const DefaultOwner = "default"
+
+// DetailOwner is the detail of an error that names the owner of an object.
+const DetailOwner = "owner"
+
+// An ApplySpec is the body of [ApplyRequest].
+type ApplySpec struct {
+	Documents  []Document `json:"documents,omitempty"`
+	Owner      string     `json:"owner,omitempty"`       // "" means DefaultOwner
+	Prune      bool       `json:"prune,omitempty"`       // remove the owner's objects that no document declares; requires Owner
+	Adopt      bool       `json:"adopt,omitempty"`       // take over objects that have no owner or another owner
+	AllowEmpty bool       `json:"allow_empty,omitempty"` // allow pruning all of the owner's objects
+	Force      bool       `json:"force,omitempty"`       // allow a lockout, a reference to a missing server, and disconnecting accounts
+	DryRun     bool       `json:"dry_run,omitempty"`     // return the plan without applying it
+	Plan       string     `json:"plan,omitempty"`        // fail unless the plan has this digest
+
+	// Resume applies the nodes' state directory in place of Documents. It reverts drift, and ends
+	// the pause that follows a restore.
+	Resume bool `json:"resume,omitempty"`
+}
+
+// ApplyRequest makes the configuration match documents, atomically. It needs no permission of its
+// own. Each change is authorized like the equivalent single operation.
+type ApplyRequest struct {
+	WriteOptions
+	ApplySpec
+}
+
+// A Plan is the response to [ApplyRequest].
+type Plan struct {
+	Digest    string          `json:"digest"`
+	Owner     string          `json:"owner"`
+	Changes   []PlannedChange `json:"changes"` // removals first
+	Unchanged int             `json:"unchanged"`
+	Conflicts []string        `json:"conflicts,omitempty"` // in a dry run, the reasons for which an apply needs Adopt
+	Warnings  []string        `json:"warnings,omitempty"`
+	Applied   bool            `json:"applied"` // false for a dry run, and if there was nothing to write
+}
+
+// Values of [PlannedChange.Action].
+const (
+	PlanCreate  = "create"
+	PlanUpdate  = "update"
+	PlanRemove  = "remove"
+	PlanAdopt   = "adopt"   // only the owner changes
+	PlanRelease = "release" // a singleton loses its owner and retains its value
+)
+
+// A PlannedChange is the change to one object. It contains no secret.
+type PlannedChange struct {
+	Action        string          `json:"action"`
+	Kind          string          `json:"kind"`
+	Name          string          `json:"name,omitempty"`
+	Before        json.RawMessage `json:"before,omitempty"` // the spec, as in an export
+	After         json.RawMessage `json:"after,omitempty"`
+	SecretChanged bool            `json:"secret_changed,omitempty"`
+	Drift         bool            `json:"drift,omitempty"`        // it reverts a forced change
+	FormerOwner   string          `json:"former_owner,omitempty"` // set if the object is taken from another owner
+}
+
+// ExportRequest reads the configuration that the caller is allowed to see, at one log index.
+type ExportRequest struct {
+	ReadOptions
+	Kind  string // only this kind
+	Owner string // only the objects of this owner
+}
+
+// An Export is the response to [ExportRequest].
+type Export struct {
+	Documents []Document `json:"documents"`
+	Omitted   []string   `json:"omitted,omitempty"` // kinds of which the caller is not allowed to see all objects
+}
+
+// OwnersRequest lists the owned objects that the caller is allowed to see.
+type OwnersRequest struct {
+	noParams
+	ReadOptions
+}
+
+// Owners is the response to [OwnersRequest].
+type Owners struct {
+	Objects          []OwnedObject `json:"objects"`
+	DirectoryApplied Time          `json:"directory_applied,omitzero"` // when the state directory was last applied
+}
+
+// An OwnedObject is an object that an owner's files declare.
+type OwnedObject struct {
+	Kind    string     `json:"kind"`
+	Name    string     `json:"name,omitempty"`
+	Owner   string     `json:"owner"`
+	DriftBy *Principal `json:"drift_by,omitempty"` // the user who last forced a change since the object was applied
+	DriftAt Time       `json:"drift_at,omitzero"`
+}
+
+// OwnedObjectOf converts a stored ownership to its API form.
+func OwnedObjectOf(o *record.Ownership) OwnedObject {
+	return OwnedObject{Kind: o.Object.Kind, Name: o.Object.Name, Owner: o.Owner, DriftBy: optionalUser(o.DriftBy), DriftAt: TimeAt(o.DriftAt)}
+}
+
+func (*ApplyRequest) op() Op  { return OpApply }
+func (*ExportRequest) op() Op { return OpExport }
+func (*OwnersRequest) op() Op { return OpOwners }
+
+func (*ApplyRequest) About() Resource  { return own }
+func (*ExportRequest) About() Resource { return own }
+func (*OwnersRequest) About() Resource { return own }
+
+func (*ApplyRequest) parameters(url.Values) {}
+func (r *ApplyRequest) body() any           { return &r.ApplySpec }
+func (*ExportRequest) body() any            { return nil }
+func (r *ExportRequest) parameters(q url.Values) {
+	setIf(q, "kind", r.Kind)
+	setIf(q, "owner", r.Owner)
+}
+
+// options makes a dry run a read, which the client can retry on any node.
+func (r *ApplyRequest) options() (*ReadOptions, *WriteOptions) {
+	if r.DryRun {
+		return new(ReadOptions), nil
+	}
+	return nil, &r.WriteOptions
+}
+
+// Apply plans and applies a configuration.
+func (c *Client) Apply(ctx context.Context, r *ApplyRequest) (Plan, Info, error) {
+	return call[Plan](ctx, c, r)
+}
+
+// Export returns the configuration as documents.
+func (c *Client) Export(ctx context.Context, r *ExportRequest) (Export, Info, error) {
+	return call[Export](ctx, c, r)
+}
+
+// Owners lists the objects that have an owner.
+func (c *Client) Owners(ctx context.Context, r *OwnersRequest) (Owners, Info, error) {
+	return call[Owners](ctx, c, r)
+}

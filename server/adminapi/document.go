@@ -1,0 +1,147 @@
+package adminapi
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// A Document declares one configuration object.
+type Document struct {
+	Kind string          `json:"kind"`
+	Name string          `json:"name,omitempty"`
+	Spec json.RawMessage `json:"spec"` // of the type that DocumentKind.New returns
+
+	// Secret is the value that the spec refers to; see SecretSpec. The client supplies it, because
+	// a node never reads a file or a variable for a request.
+	Secret string `json:"secret,omitempty"`
+
+	Source string `json:"source,omitempty"` // such as "cluster.yaml, line 12"; for error messages
+}
+
+// A Naming describes how the documents of a kind identify their objects.
+type Naming int
+
+const (
+	Named       Naming = iota // by the document's name
+	NamedBySpec               // by fields of the spec; a name is allowed, as a label that is not stored
+	Singleton                 // a cluster has one object, and the document has no name
+)
+
+// A DocumentKind describes the documents of one kind.
+type DocumentKind struct {
+	Name     string
+	Summary  string
+	Naming   Naming
+	Required []string   // keys that the spec must have, because no default would be safe
+	New      func() any // returns a pointer to an empty spec
+}
+
+func newSpec[T any]() any { return new(T) }
+
+// DocumentKinds returns all kinds, in the order in which an apply writes them.
+func DocumentKinds() []DocumentKind {
+	kinds := []DocumentKind{
+		{record.KindCredential, "A secret or a login with which the cluster authenticates to upstreams.", Named, []string{"kind"}, newSpec[CredentialDocument]},
+		{record.KindUpstream, "An MCP server.", Named, nil, newSpec[UpstreamDocument]},
+		{record.KindVirtual, "A server that is composed of items from upstreams.", Named, []string{"items"}, newSpec[VirtualSpec]},
+		{record.KindToken, "An API token, declared by the hash from mcpraft token create --offline.", Named, nil, newSpec[TokenDocument]},
+		{record.KindAccess, "The access mode.", Singleton, []string{"mode"}, newSpec[AccessSettings]},
+		{record.KindRole, "A set of permissions on resources.", Named, []string{"permissions", "resources"}, newSpec[RoleDocument]},
+		{record.KindGrant, "The assignment of a role to a subject.", NamedBySpec, []string{"subject", "role"}, newSpec[GrantSpec]},
+		{record.KindBlock, "A user or client that is denied all access.", NamedBySpec, []string{"subject"}, newSpec[BlockSpec]},
+		{record.KindLimit, "A rate limit or quota.", Named, []string{"limit", "window"}, newSpec[LimitSpec]},
+		{record.KindHiddenTools, "The tools that no client can list or call.", Singleton, []string{"rules"}, newSpec[HiddenToolsDocument]},
+		{record.KindFirewall, "The addresses that can connect.", Singleton, []string{"default"}, newSpec[FirewallSpec]},
+		{record.KindAudit, "What the audit log records, and for how long.", Singleton, []string{"calls"}, newSpec[AuditSettings]},
+		{record.KindSessions, "The lifetime and number of sessions.", Singleton, nil, newSpec[SessionSettings]},
+	}
+	for _, k := range record.Kinds {
+		kinds = append(kinds, DocumentKind{Name: k.Name, Summary: k.Summary, New: func() any { return k.New() }})
+	}
+	return kinds
+}
+
+// A SecretSpec is a spec that can refer to a secret in a file or an environment variable.
+type SecretSpec interface {
+	// SecretSource returns the references, which are empty if unset. field is the common prefix of
+	// their keys, which end in _file and _env.
+	SecretSource() (field, file, env string)
+}
+
+// An UpstreamDocument is the spec of an upstream. Unlike in a PutUpstreamRequest, an omitted field
+// has its default value. The transport defaults to the one that the URL or the command implies.
+type UpstreamDocument struct {
+	UpstreamSpec
+
+	// URLFile or URLEnv replaces URL if the URL contains a key.
+	URLFile string `json:"url_file,omitempty"`
+	URLEnv  string `json:"url_env,omitempty"`
+
+	// Disabled replaces the field of UpstreamSpec. If it is nil, an upstream that a command has
+	// disabled stays disabled.
+	Disabled *bool `json:"disabled,omitempty"`
+}
+
+// A CredentialDocument is the spec of a credential.
+type CredentialDocument struct {
+	CredentialSpec
+	ValueFile  string `json:"value_file,omitempty"`
+	ValueEnv   string `json:"value_env,omitempty"`
+	KeepSecret bool   `json:"keep_secret,omitempty"` // use the secret that the cluster has
+}
+
+// SecretSource implements SecretSpec.
+func (d *UpstreamDocument) SecretSource() (field, file, env string) {
+	return "url", d.URLFile, d.URLEnv
+}
+
+// SecretSource implements SecretSpec.
+func (d *CredentialDocument) SecretSource() (field, file, env string) {
+	return "value", d.ValueFile, d.ValueEnv
+}
+
+// TokenHashPrefix starts TokenDocument.Hash.
+const TokenHashPrefix = "sha256:"
+
+// A TokenDocument is the spec of an API token. Its other fields are as in TokenSpec.
+type TokenDocument struct {
+	Hash       string     `json:"hash,omitempty"`        // TokenHashPrefix and the SHA-256 of the token's text, in hex
+	KeepSecret bool       `json:"keep_secret,omitempty"` // use the secret that the cluster has
+	Expires    Time       `json:"expires,omitzero"`      // at most MaxTokenTTL after the apply
+	User       *Principal `json:"user,omitempty"`
+	ClientID   string     `json:"client_id,omitempty"`
+	Admin      bool       `json:"admin,omitempty"`
+	Scopes     []string   `json:"scopes,omitempty"`
+	Roles      []HeldRole `json:"roles,omitempty"`
+	Sessions   string     `json:"sessions,omitempty"`
+}
+
+// A RoleDocument is a RoleSpec without its name.
+type RoleDocument struct {
+	Description string   `json:"description,omitempty"`
+	Permissions []string `json:"permissions"`
+	Resources   []string `json:"resources"`
+	When        string   `json:"when,omitempty"`
+}
+
+// A HiddenToolsDocument is the spec of the hidden tools. The last rule that matches a tool applies.
+type HiddenToolsDocument struct {
+	Rules []HidingRule `json:"rules"`
+}
+
+// A HidingRule hides tools, or shows tools that an earlier rule hides.
+type HidingRule struct {
+	Of   string `json:"of"` // a pattern such as tool/crm/delete_*, or a tool name at /mcp
+	Show bool   `json:"show,omitempty"`
+}
+
+// DocumentKindNames returns the names of DocumentKinds, sorted.
+func DocumentKindNames() (names []string) {
+	for _, k := range DocumentKinds() {
+		names = append(names, k.Name)
+	}
+	slices.Sort(names)
+	return names
+}
