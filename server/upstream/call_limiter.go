@@ -49,20 +49,20 @@ const defaultExtraConnections = 8192
 // responses to the upstream's requests, bypass the limiter: the call would otherwise wait for
 // itself.
 type callLimiter struct {
-	size        int // idle connections
-	overflow    int
-	keepAlive   time.Duration
-	waitTimeout time.Duration
-	maxCalls    int    // running and waiting together
-	hint        string // for a rejected call; "" suggests a larger pool
+	size      int // idle connections
+	overflow  int
+	keepAlive time.Duration
+	maxCalls  int    // running and waiting together
+	hint      string // for a rejected call; "" suggests a larger pool
 
 	// Calls and idle connections beyond these numbers are charged to extra.
 	guaranteedCalls, guaranteedIdle int
 	extra                           *httpclient.ConnLimit
 
-	mu      sync.Mutex
-	running int
-	waiters list.List // of chan struct{}, closed on admission
+	mu          sync.Mutex
+	waitTimeout time.Duration
+	running     int
+	waiters     list.List // of chan struct{}, closed on admission
 
 	rejected atomic.Uint64
 }
@@ -73,7 +73,7 @@ func newCallLimiter(p record.Pool) *callLimiter {
 		size:        cmp.Or(int(p.Size), DefaultPoolSize),
 		overflow:    int(p.MaxOverflow),
 		keepAlive:   cmp.Or(milliseconds(p.KeepAlive), DefaultKeepAlive),
-		waitTimeout: cmp.Or(milliseconds(p.Timeout), DefaultPoolWait),
+		waitTimeout: poolWait(p),
 	}
 	if p.Size == 0 && p.MaxOverflow == 0 {
 		g.overflow = DefaultPoolOverflow
@@ -99,6 +99,9 @@ func newHTTPCallLimiter(p record.Pool, extra *httpclient.ConnLimit) *callLimiter
 func (g *callLimiter) httpPool() httpclient.PoolConfig {
 	return httpclient.PoolConfig{Size: g.size, Guaranteed: g.guaranteedIdle, Limit: g.extra, KeepAlive: g.keepAlive}
 }
+
+// poolWait returns how long a call waits for a slot.
+func poolWait(p record.Pool) time.Duration { return cmp.Or(milliseconds(p.Timeout), DefaultPoolWait) }
 
 func milliseconds(n uint64) time.Duration { return time.Duration(n) * time.Millisecond }
 
@@ -138,11 +141,11 @@ func (g *callLimiter) acquire(ctx context.Context, alias string) error {
 		return g.overloadedError(alias, running, 0)
 	}
 	admitted := make(chan struct{})
-	waiter := g.waiters.PushBack(admitted)
+	waiter, wait := g.waiters.PushBack(admitted), g.waitTimeout
 	g.mu.Unlock()
 
 	defer trace.Wait(ctx, "a place in the pool").End(trace.Upstream, alias)
-	timeout := time.NewTimer(g.waitTimeout)
+	timeout := time.NewTimer(wait)
 	defer timeout.Stop()
 	select {
 	case <-admitted:
@@ -164,7 +167,7 @@ func (g *callLimiter) acquire(ctx context.Context, alias string) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return g.overloadedError(alias, g.running, g.waitTimeout)
+	return g.overloadedError(alias, g.running, wait)
 }
 
 func (g *callLimiter) release() {

@@ -110,7 +110,7 @@ func (up *upstream) resumeCall(ctx context.Context, c *Caller, lastEventID strin
 		return nil, err
 	}
 	out := &call{
-		up: up, path: p, caller: c, method: "the rest of a call", id: request, sink: sink, timeout: up.timeout,
+		up: up, path: p, caller: c, method: "the rest of a call", id: request, sink: sink, timeout: up.settings().timeout,
 		site: st.site, url: st.site.url, header: headers.post, getHeader: headers.get, lastEventID: lastEventID, retry: minRetry,
 	}
 	reply, err := out.withTimeout(ctx, func(ctx context.Context) (*mcp.Message, error) {

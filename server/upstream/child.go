@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -121,6 +122,9 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if !ok {
 		return nil, nil, up.startFailed(sl, fmt.Errorf("the node has no command %q", up.rec.Command))
 	}
+	if !reflect.DeepEqual(command, up.command) {
+		up.startedOther.Store(true)
+	}
 	if !up.canEnforce(&command) {
 		cs.requestReconcile() // releases the claim; placement then finds another node or reports the reason
 		return nil, nil, errNotHeld(claim)
@@ -148,9 +152,7 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 		return nil, nil, up.handshakeFailed(ctx, ch, started, claim, err)
 	}
 	responded = true
-	if up.checks.probes {
-		up.ups.spawn(func() { ch.probeWhenIdle(started, st) })
-	}
+	up.ups.spawn(func() { ch.probeWhenIdle(started, st) })
 	return st, started, nil
 }
 
@@ -212,7 +214,7 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 		return nil, nil, up.startFailed(sl, err)
 	}
 	c := stdio.NewChild(sl, proc, name, token)
-	restarted, ok := up.ups.children.table.Add(c, first, up.checks.threshold)
+	restarted, ok := up.ups.children.table.Add(c, first, up.settings().checks.threshold)
 	if !ok { // the claim is moving; the process has received nothing
 		proc.Kill("its lock is being transferred")
 		<-proc.Done()

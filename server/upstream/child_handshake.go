@@ -58,7 +58,7 @@ func (up *upstream) tryHandshake(ctx context.Context, c *Caller, ch *channel, st
 		})
 	}
 	ask(modern)
-	silence := time.NewTicker(min(up.timeout, maxHandshakeTime))
+	silence := time.NewTicker(min(up.settings().timeout, maxHandshakeTime))
 	defer silence.Stop()
 	failed := make(map[bool]error)
 	for both := false; open > 0; {

@@ -106,7 +106,7 @@ func (cs *childManager) reconcileClaim(ctx context.Context, claim record.Claim) 
 
 // wantsSlot reports whether the current upstream record calls for the slot.
 func (up *upstream) wantsSlot(slot string) bool {
-	shared := up.rec.SessionMode == "" || up.rec.SessionMode == modeShared
+	shared := sharesChildren(&up.rec)
 	if shared != record.SharedSlot(slot) {
 		return false
 	}
@@ -240,7 +240,7 @@ func (cs *childManager) applyRecovery(ctx context.Context, up *upstream, claim r
 	if ctx.Err() != nil {
 		return false
 	}
-	if up.rec.Recovery != record.RecoverRelocate && up.rec.Recovery != record.RecoverTakeover {
+	if recovery := up.settings().Recovery; recovery != record.RecoverRelocate && recovery != record.RecoverTakeover {
 		return true
 	}
 	if token, held := cs.ups.config.Children.Claims.Held(claim.Name); !held || token != claim.Token {

@@ -47,18 +47,25 @@ func (up *upstream) childKey(c *Caller) sessionKey {
 }
 
 // maxChildren returns the maximum number of the upstream's processes in the cluster.
-func (up *upstream) maxChildren() int {
-	size, overflow := up.childPool()
+func (up *upstream) maxChildren() int { return maxChildrenOf(&up.settings().Upstream) }
+
+func maxChildrenOf(rec *record.Upstream) int {
+	size, overflow := childPool(rec)
 	return size + overflow
 }
 
 // childPool returns the pool limits of a stdio upstream, counted in processes.
-func (up *upstream) childPool() (size, overflow int) {
-	size = int(up.rec.Pool.Size)
-	if up.rec.SessionMode == "" || up.rec.SessionMode == modeShared {
+func childPool(rec *record.Upstream) (size, overflow int) {
+	size = int(rec.Pool.Size)
+	if sharesChildren(rec) {
 		return cmp.Or(size, DefaultSharedChildren), 0
 	}
-	return cmp.Or(size, DefaultIsolatedChildren), int(up.rec.Pool.MaxOverflow)
+	return cmp.Or(size, DefaultIsolatedChildren), int(rec.Pool.MaxOverflow)
+}
+
+// sharesChildren reports whether the callers of a stdio upstream share its processes.
+func sharesChildren(rec *record.Upstream) bool {
+	return rec.SessionMode == "" || rec.SessionMode == modeShared
 }
 
 // claimName returns the name of the claim on the process for k, or on the upstream's connections.

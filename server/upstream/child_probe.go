@@ -11,17 +11,27 @@ import (
 
 // probeWhenIdle probes a process whenever it has been silent for the check interval, and kills it
 // when consecutive failures reach the threshold. The supervisor then handles the failure as the
-// upstream record specifies. probeWhenIdle returns when the process ends.
+// upstream record specifies. probeWhenIdle sends nothing while the record has no health check, and
+// returns when the process ends.
 func (ch *channel) probeWhenIdle(c *stdio.Child, st *sessionState) {
-	k, h := ch.up.checks, &c.Slot.Health
+	h := &c.Slot.Health
 	knowsPing, method := false, mcp.Ping
 	if st.version.Modern() {
 		method = mcp.Discover // the modern era has no ping
 	}
 	var took time.Duration
 	for {
+		now := ch.up.settings()
+		k := now.checks
+		h.SetThreshold(k.threshold)
+		var due <-chan time.Time
+		if k.probes {
+			due = time.After(max(0, k.interval-took))
+		}
 		select {
-		case <-time.After(max(0, k.interval-took)):
+		case <-due:
+		case <-now.outdated:
+			continue
 		case <-ch.mux.Done():
 			return
 		}
@@ -51,7 +61,7 @@ func (ch *channel) probeWhenIdle(c *stdio.Child, st *sessionState) {
 
 // probe sends a request to the process and reports whether it responded. An error response counts.
 func (ch *channel) probe(st *sessionState, method string) bool {
-	ctx, cancel := context.WithTimeoutCause(context.Background(), ch.up.checks.timeout, errTimeout)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), ch.up.settings().checks.timeout, errTimeout)
 	defer cancel()
 	p := &path{up: ch.up, state: st}
 	_, err := p.roundTrip(ctx, new(Caller), mcp.Request(mcp.NumberID(0), method, nil))

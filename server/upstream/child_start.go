@@ -35,7 +35,7 @@ func (up *upstream) startupTimeout(ran bool) time.Duration {
 	if ran {
 		limit = restartTimeout
 	}
-	return max(limit, milliseconds(up.rec.RequestTimeout), milliseconds(up.rec.FailoverTimeout))
+	return max(limit, milliseconds(up.settings().RequestTimeout), milliseconds(up.settings().FailoverTimeout))
 }
 
 // errStillStarting ends one interval of the wait for a start.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/outbound"
+	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -88,6 +89,9 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
+	if c.Children.Command == nil {
+		c.Children.Command = func(string) (process.Command, bool) { return process.Command{}, false }
+	}
 	if c.Sessions == nil {
 		c.Sessions = noSessions{}
 	}

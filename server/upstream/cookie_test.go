@@ -107,7 +107,7 @@ func TestEveryRequestHasTheCookiesOfItsSession(t *testing.T) {
 func TestAnotherNodeContinuesWithTheCookies(t *testing.T) {
 	f := sticky(legacy())
 	inBubble(t, f, func(b *fixture) {
-		restart := func() { b.change(func(*record.Upstream) {}) } // the node forgets its sessions
+		restart := func() { b.change(func(u *record.Upstream) { u.RestartRequests++ }) } // the node forgets its sessions
 		opened, err := b.ups.Open(b.Context(), "up", user("a"))
 		if err != nil {
 			b.Fatal(err)

@@ -272,7 +272,7 @@ func newestModern(list []mcp.Version) mcp.Version {
 
 // discoverAt sends server/discover to one site, using the given protocol version.
 func (up *upstream) discoverAt(ctx context.Context, at *site, version mcp.Version) ([]byte, error) {
-	limit := min(up.timeout, probeTimeout)
+	limit := min(up.settings().timeout, probeTimeout)
 	if up.piped() {
 		return at.discoverOverPipe(ctx, version, limit)
 	}

@@ -59,7 +59,7 @@ func (s *site) openPipe(ctx context.Context, shared bool) (*channel, error) {
 	l := &pipeLink{opened: make(chan struct{}), meter: membudget.Meter{Budget: s.up.ups.config.Budget}}
 	l.ctx, l.stop = context.WithCancelCause(context.Background())
 	l.ch = newChannel(s, l, shared)
-	l.ch.stop, l.ch.startupTimeout = func() { l.stop(nil) }, min(s.up.timeout, maxHandshakeTime)
+	l.ch.stop, l.ch.startupTimeout = func() { l.stop(nil) }, min(s.up.settings().timeout, maxHandshakeTime)
 	for try := 1; l.pipe == nil; try++ {
 		cred, err := s.up.pipeCredential(ctx)
 		if err != nil {

@@ -30,7 +30,7 @@ func TestListenerHonorsRetryAfterUntilRecordChanges(t *testing.T) {
 		b.wantSeen("server/discover", 2)
 
 		f.script("server/discover", nil)
-		b.change(func(*record.Upstream) {})
+		b.change(func(u *record.Upstream) { u.RestartRequests++ })
 		b.ok(plainUser("a"), nil)
 		time.Sleep(3 * time.Second)
 		b.wantSeen("GET", 1)

@@ -19,10 +19,7 @@ import (
 const routeRetryDelay = 100 * time.Millisecond
 
 func (up *upstream) failoverTimeout() time.Duration {
-	if up.rec.FailoverTimeout > 0 {
-		return milliseconds(up.rec.FailoverTimeout)
-	}
-	return DefaultFailover
+	return cmp.Or(milliseconds(up.settings().FailoverTimeout), DefaultFailover)
 }
 
 // route runs an operation on the node that holds the caller's process or connection. It calls local

@@ -78,7 +78,7 @@ func newSites(up *upstream) (*sites, error) {
 			return nil, fault.New(fault.Invalid, "upstream %q: cannot parse URL %d: %w", up.rec.Alias, i+1, err)
 		}
 		at := &site{siteState: &siteState{index: uint8(i), url: target}, up: up}
-		at.health.SetThreshold(up.checks.threshold)
+		at.health.SetThreshold(up.settings().checks.threshold)
 		at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
 		if up.overHTTP() {
 			if at.transport, err = at.newClient(); err != nil {
@@ -209,7 +209,7 @@ func (s *site) recordFailure(reason string) {
 	if !s.health.RecordFailure(reason) {
 		return
 	}
-	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.up.checks.threshold, "reason", reason)
+	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.up.settings().checks.threshold, "reason", reason)
 	if len(s.up.sites.all) > 1 {
 		for _, up := range append(s.up.root.allUsers(), s.up.root) {
 			up.reconnectListeners()

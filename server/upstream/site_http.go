@@ -103,7 +103,7 @@ func redirectTarget(from *url.URL, res *response) (*url.URL, error) {
 // post sends a message that expects no response: a notification, or the response to a
 // server-to-client request.
 func (up *upstream) post(ctx context.Context, at *site, to *url.URL, header http.Header, message []byte) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, min(up.timeout, gatewayRequestTimeout), errTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, min(up.settings().timeout, gatewayRequestTimeout), errTimeout)
 	defer cancel()
 	res, err := at.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: to, Header: header, Body: message, Idempotent: true})
 	if err != nil {

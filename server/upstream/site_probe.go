@@ -15,7 +15,7 @@ import (
 
 // startProbes starts the upstream's background probes once it is in use.
 func (up *upstream) startProbes() {
-	if up.stdio() || !up.checks.probes {
+	if up.stdio() || !up.settings().checks.probes {
 		return // initializeChild starts the probes of a process
 	}
 	for _, s := range up.sites.all {
@@ -29,22 +29,22 @@ func (up *upstream) startProbes() {
 // is retired.
 func (s *site) probeLoop() {
 	defer s.endProbeSession()
-	pause := rand.N(s.up.checks.interval) // spread out the probes of different nodes
+	pause := rand.N(s.up.settings().checks.interval) // spread out the probes of different nodes
 	for sleep(s.up.ctx, pause) == nil {
 		started := time.Now()
 		if s.up.heldElsewhere() {
 			s.endProbeSession()
-		} else if !s.health.RespondedWithin(s.up.checks.interval) {
+		} else if !s.health.RespondedWithin(s.up.settings().checks.interval) {
 			s.probe(s.up.ctx)
 		}
-		pause = max(0, s.up.checks.interval-time.Since(started))
+		pause = max(0, s.up.settings().checks.interval-time.Since(started))
 	}
 }
 
 // probe sends a cheap request; recordOutcome, recordRejection and recordProbe record the outcome.
 // Any response from an MCP server counts as healthy, because many servers do not implement ping.
 func (s *site) probe(ctx context.Context) {
-	ctx, cancel := context.WithTimeoutCause(ctx, s.up.checks.timeout, errTimeout)
+	ctx, cancel := context.WithTimeoutCause(ctx, s.up.settings().checks.timeout, errTimeout)
 	defer cancel()
 	e := s.up.era.Load()
 	if e == nil || e.modern {

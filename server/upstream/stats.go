@@ -92,7 +92,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 func (up *upstream) stats() Stats {
 	s := Stats{
 		Alias: up.rec.Alias, Transport: up.rec.Transport, Size: up.limiter.size, MaxOverflow: up.limiter.overflow,
-		KeepAlive: up.limiter.keepAlive, Timeout: up.limiter.waitTimeout,
+		KeepAlive: up.limiter.keepAlive, Timeout: poolWait(up.settings().Pool),
 		Refused: up.limiter.rejected.Load(),
 	}
 	s.InUse, s.Waiting = up.limiter.counts()
@@ -112,9 +112,9 @@ func (up *upstream) stats() Stats {
 		}
 	}
 	if up.stdio() {
-		s.Size, s.MaxOverflow = up.childPool()
+		s.Size, s.MaxOverflow = childPool(&up.settings().Upstream)
 		s.KeepAlive = 0
-		if up.rec.SessionMode != "" && up.rec.SessionMode != modeShared {
+		if !sharesChildren(&up.rec) {
 			s.KeepAlive = up.processKeepAlive()
 		}
 		s.Processes = up.ups.children.running(up.rec.Alias)
