@@ -39,6 +39,9 @@ func TestNodeThatWasAwayComesBackBySnapshot(t *testing.T) {
 		f.mustHave("k0", ReadOptions{Mode: Linearizable})
 		f.mustHave(fmt.Sprint("k", outrun-1), ReadOptions{Mode: Linearizable})
 		c.sameState(three...)
+		if applied, rose := f.node.AppliedSwitches(); applied < 2 || applied != f.node.Switches() || len(rose) == 0 {
+			t.Errorf("after the install, %d of %d switches are applied, with %d signals", applied, f.node.Switches(), len(rose))
+		}
 		f.put("after")
 		// What was installed survives a crash, and explains the log to the next start.
 		f.crash()

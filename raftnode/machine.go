@@ -27,6 +27,9 @@ type machine struct {
 	onInstall func(divergent bool) // called on Raft's goroutine; must not block
 	metrics   *Metrics
 
+	switches atomic.Uint64 // see Node.AppliedSwitches
+	switched chan struct{} // capacity 1; receives a value after switches rises
+
 	fault   atomic.Pointer[error]
 	entries atomic.Uint64 // entries applied since the last local snapshot
 	bytes   atomic.Uint64 // total data size of those entries
@@ -84,10 +87,21 @@ func (m *machine) apply(entries []fsm.Entry) ([]fsm.Result, error) {
 		return nil, m.fail(fault.New(fault.Internal, "cannot apply entries %d to %d: %w", entries[0].Index, entries[len(entries)-1].Index, err).
 			WithHint("see the node's log for the cause; the node stops to prevent its state from diverging"))
 	}
+	m.publishSwitches()
 	meta := m.fsm.Meta()
 	m.waits.advance(meta.Index)
 	m.metrics.applied.Add(float64(len(entries)))
 	return results, nil
+}
+
+// publishSwitches updates Node.AppliedSwitches. No change to the state may be in progress.
+func (m *machine) publishSwitches() {
+	if now := m.fsm.Switches(); m.switches.Swap(now) != now {
+		select {
+		case m.switched <- struct{}{}:
+		default:
+		}
+	}
 }
 
 // applyAll applies entries and checks that each has a result.
@@ -171,6 +185,7 @@ func (m *machine) Restore(rc io.ReadCloser) error {
 	if err != nil {
 		return fmt.Errorf("cannot install the snapshot at index %d: %w", spool.meta.Index, err)
 	}
+	m.publishSwitches()
 	if err := failpoint.Eval("raftnode/installed"); err != nil {
 		return err
 	}

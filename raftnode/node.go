@@ -172,8 +172,9 @@ func (n *Node) open(ctx context.Context) (err error) {
 	}
 	n.machine = &machine{
 		fsm: n.fsm, log: n.store, snaps: n.snaps, metrics: n.metrics,
-		onFault: n.fatal, onInstall: n.installed,
+		onFault: n.fatal, onInstall: n.installed, switched: make(chan struct{}, 1),
 	}
+	n.machine.switches.Store(n.fsm.Switches())
 	n.machine.waits.advance(n.fsm.Meta().Index)
 	n.batcher = newBatcher(n.metrics)
 	return nil

@@ -44,3 +44,10 @@ func (n *Node) Watch(watch func(changes []fsm.Change)) { n.watchers.add(watch) }
 
 // Switches returns fsm.Machine.Switches for this replica.
 func (n *Node) Switches() uint64 { return n.fsm.Switches() }
+
+// AppliedSwitches is like Switches, but counts a switch only after its state is visible and its
+// Watch callbacks have returned. The channel receives a value after the count rises, and supports
+// one receiver.
+func (n *Node) AppliedSwitches() (uint64, <-chan struct{}) {
+	return n.machine.switches.Load(), n.machine.switched
+}

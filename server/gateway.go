@@ -16,7 +16,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/router"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -142,7 +144,9 @@ func (s *Server) buildGateway(self record.Principal) error {
 	upstreamRecords.follow(s.node.Watch, s.upstreams.Changed)
 	s.registry.MustRegister(s.upstreams.Collector())
 	s.buildCache(upstreamRecords.get)
+	s.gate = &configgate.Gate{Source: s.node, Load: s.readConfiguration}
 	s.door = door.New(door.Config{
+		Gate:      s.gate,
 		Upstreams: s.upstreams,
 		Accounts:  s.upstreams,
 		Lookup:    upstreamRecords.get,
@@ -162,6 +166,8 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Door:        s.door,
 		Catalog:     s.catalog,
 		Access:      s.access,
+		Gate:        s.gate,
+		Readmit:     func(q *exchange.Request) error { return s.firewall.Readmit(q.Peer, q.Local, q.Remote) },
 		Mark:        s.mark,
 		StreamAfter: g.StreamAfter,
 		Version:     s.c.Node.Binary,

@@ -82,5 +82,12 @@ func (s *Server) hasSeeds(ctx context.Context, mode raftnode.ReadMode) (bool, er
 // readPolicy makes each part of the policy at least as new as the replica was before the call.
 func (s *Server) readPolicy(ctx context.Context) error {
 	_, err := s.access.Current(ctx)
-	return errors.Join(err, s.limits.Load(ctx), s.firewall.Enforce(ctx), s.audit.Settled(ctx))
+	return errors.Join(err, s.limits.Load(ctx), s.firewall.Enforce(ctx), s.audit.Settled(ctx), s.audit.Load(ctx))
+}
+
+// readConfiguration is like readPolicy, but includes the catalog. The records of upstreams need no
+// reload, because their cache is invalidated when a change is applied.
+func (s *Server) readConfiguration(ctx context.Context) error {
+	_, err := s.catalog.Current(ctx)
+	return errors.Join(err, s.readPolicy(ctx))
 }

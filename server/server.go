@@ -36,6 +36,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/firewall"
 	"github.com/mcpraft/mcpraft/server/front"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
+	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
@@ -78,7 +79,8 @@ type Server struct {
 	placement       *placement.Placement
 	processes       *process.Runner
 	upstreams       *upstream.Upstreams
-	door            *door.Door // dispatcher to the upstreams
+	gate            *configgate.Gate // holds back messages while a new configuration is loaded
+	door            *door.Door       // dispatcher to the upstreams
 	cache           *cache.Cache
 	catalog         *catalog.Catalog
 	changeForwarder *changeForwarder

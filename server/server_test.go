@@ -83,9 +83,9 @@ func testConfig(t testing.TB, dir string) Config {
 }
 
 // start runs a server until it takes reads and writes.
-func start(t testing.TB, c Config) *instance {
+func start(t testing.TB, c Config, prepare ...func(*Server)) *instance {
 	t.Helper()
-	p := run(t, c)
+	p := run(t, c, prepare...)
 	ready, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if err := p.server.Ready(ready); err != nil {
@@ -94,11 +94,14 @@ func start(t testing.TB, c Config) *instance {
 	return p
 }
 
-func run(t testing.TB, c Config) *instance {
+func run(t testing.TB, c Config, prepare ...func(*Server)) *instance {
 	t.Helper()
 	s, err := New(t.Context(), c)
 	if err != nil {
 		t.Fatal(err)
+	}
+	for _, f := range prepare {
+		f(s)
 	}
 	return serve(t, s)
 }

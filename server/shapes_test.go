@@ -165,7 +165,7 @@ func (c *matrixClient) sendAll(upstream *recordingUpstream) (events []string) {
 	return events
 }
 
-func startMatrixNode(t *testing.T, dir string, upstream http.Handler) (p *instance, tcp string) {
+func startMatrixNode(t *testing.T, dir string, upstream http.Handler, prepare ...func(*Server)) (p *instance, tcp string) {
 	server := httptest.NewServer(upstream)
 	t.Cleanup(server.Close)
 	c := testConfig(t, dir)
@@ -179,7 +179,7 @@ func startMatrixNode(t *testing.T, dir string, upstream http.Handler) (p *instan
 			Subjects: []string{"issuer:https://limited.example"}, Resources: []string{"server/crm"},
 		}},
 	}
-	p = start(t, c)
+	p = start(t, c, prepare...)
 	role := record.Role{
 		Name: "narrow", Permissions: []string{record.MayCallTools, record.MayGetPrompts, record.MayReadResources},
 		Resources: []string{"server/crm", "server/desk", "!tool/crm/denied*", "!prompt/crm/denied", "!resource/crm/note://denied"},

@@ -34,6 +34,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 	callers.Add("challenges", s.challenges.run, supervise.Permanent)
 	callers.Add("limits", s.limits.Run, supervise.Permanent)
 	callers.Add("policy", s.loadPolicy, supervise.Permanent)
+	callers.Add("configuration", s.gate.Run, supervise.Permanent)
 	sessions := one("sessions")
 	sessions.Add("activity", s.activity.Run, supervise.Permanent)
 	sessions.Add("streams", s.sessions.Run, supervise.Permanent)

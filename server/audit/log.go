@@ -68,6 +68,7 @@ type Log struct {
 
 	oldChainsMu sync.Mutex // serializes access to this node's older chains
 
+	loading sync.Mutex            // serializes Load
 	rules   atomic.Pointer[rules] // nil until the settings are known; events are queued until then
 	reread  chan struct{}         // capacity 1
 	loaded  chan struct{}         // closed after the state is first read

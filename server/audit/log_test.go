@@ -433,6 +433,27 @@ func TestALongCallHasARowWhenItBegins(t *testing.T) {
 	})
 }
 
+func TestRetriedCallFollowsTheNewSettingsAndBeginsOnce(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		w := newWorld(t, &record.AuditSettings{Calls: true}, "n1")
+		defer w.end()
+		n1, m := w.nodes["n1"], call(alice, `{}`)
+		if err := n1.Before(t.Context(), m); err != nil {
+			t.Fatal(err)
+		}
+		n1.rules.Store(newRules(&record.AuditSettings{Calls: true, Rules: []record.AuditRule{{On: []string{"tool/crm/delete"}, Before: true}}}))
+		for range 2 {
+			if err := n1.Before(t.Context(), m); err != nil || !m.Noted.(*runningCall).ahead {
+				t.Fatalf("the event was not written before the call: %v", err)
+			}
+		}
+		pause(t.Context(), 5*time.Second)
+		if rows := n1.rows("n1"); len(rows) != 1 {
+			t.Errorf("events of the running call = %+v", rows)
+		}
+	})
+}
+
 // BenchmarkMessage is what a call pays on its own goroutine.
 func BenchmarkMessage(b *testing.B) {
 	l := &Log{queue: queue{wake: make(chan struct{}, 1)}}

@@ -189,7 +189,7 @@ const saveLimit = 5 * time.Second
 // must not be sent.
 func (l *Log) Before(ctx context.Context, m *exchange.Message) error {
 	r := l.rules.Load()
-	if r == nil || !r.calls || m.Noted != nil {
+	if r == nil || !r.calls {
 		return nil
 	}
 	act := actionOf("", m.Message)
@@ -198,8 +198,15 @@ func (l *Log) Before(ctx context.Context, m *exchange.Message) error {
 	}
 	running := &runningCall{rawEvent: rawEventOf(m, act)}
 	running.ended, running.running = m.Began, true
+	running.ahead = r.before && r.of(&m.Request.Caller, running.on()).Before
+	if earlier, ok := m.Noted.(*runningCall); ok { // a retry, possibly under a new configuration
+		if earlier.server == m.Server && earlier.item == m.Item && (earlier.ahead || !running.ahead) {
+			return nil
+		}
+		l.running.remove(earlier)
+	}
 	m.Noted = running
-	if !r.before || !r.of(&m.Request.Caller, running.on()).Before {
+	if !running.ahead {
 		l.running.add(running)
 		return nil
 	}

@@ -120,7 +120,7 @@ func (l *Log) handleChanges(changes []fsm.Change) {
 func (l *Log) follow(ctx context.Context) {
 	for {
 		var retry <-chan time.Time
-		if err := l.readRules(ctx); err != nil && ctx.Err() == nil {
+		if err := l.Load(ctx); err != nil && ctx.Err() == nil {
 			l.log.Warn("cannot read the audit log settings; keeping the current settings", "err", err)
 			retry = time.After(rereadAfter)
 		} else if l.rules.Load() == nil {
@@ -135,7 +135,10 @@ func (l *Log) follow(ctx context.Context) {
 	}
 }
 
-func (l *Log) readRules(ctx context.Context) error {
+// Load applies the audit settings of this replica before it returns. Run calls it after each change.
+func (l *Log) Load(ctx context.Context) error {
+	l.loading.Lock()
+	defer l.loading.Unlock()
 	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err

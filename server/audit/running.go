@@ -11,6 +11,7 @@ const longCallThreshold = time.Second
 // A runningCall is a call that was sent upstream and has no event yet.
 type runningCall struct {
 	rawEvent
+	ahead      bool // the event was written before the call was sent
 	listed     bool
 	prev, next *runningCall
 }

@@ -36,6 +36,9 @@ func (d *Door) fetchWatched(ctx context.Context, by upstream.Caller, t *Target, 
 	}
 	if q := use.Question; q != nil {
 		defer func() { q.Done(ctx, answer) }()
+		if err := by.Ticket.Check(); err != nil { // q comes from the latest cache rules
+			return nil, err
+		}
 		answer, err = q.Find(ctx, func() (context.Context, error) {
 			waiting, s, err := await()
 			await = upstream.Awaiting(waiting, s) // await must be called only once

@@ -13,8 +13,21 @@ import (
 )
 
 // take counts the client message of t against the rate limits that match it. It returns nil if
-// nothing was counted.
+// nothing was counted. If the configuration has been switched, take counts nothing and returns
+// configgate.ErrSwitched, even if a limit rejects the message.
 func (d *Door) take(ctx context.Context, t *Target) (*limit.Taken, error) {
+	taken, err := d.count(ctx, t)
+	if switched := t.ticket().Check(); switched != nil {
+		if taken != nil {
+			taken.GiveBack()
+		}
+		return nil, switched
+	}
+	return taken, err
+}
+
+// count implements take, without regard to the configuration.
+func (d *Door) count(ctx context.Context, t *Target) (*limit.Taken, error) {
 	if t.of == nil || t.counted || t.shape == shapeControl {
 		return nil, nil //nolint:nilnil // no limit applies
 	}

@@ -49,7 +49,9 @@ func (s *Subscription) Add(server, uri string) bool {
 	t.shape = shapeItem
 	absent := func() error { return noItem(record.PatternResource, uri) }
 	if _, err := s.door.admit(t, s.view, catalog.Hints{}, absent); err != nil {
-		s.end(t, err)
+		if s.of.Ticket.Check() == nil { // otherwise Start fails, and the request is decided again
+			s.end(t, err)
+		}
 		return false
 	}
 	s.targets = append(s.targets, t)
@@ -57,25 +59,35 @@ func (s *Subscription) Add(server, uri string) bool {
 }
 
 // Start counts the resources against rate limits and audits them. If one resource is rejected,
-// Start returns the error and none is counted.
+// Start returns the error and none is counted. If the configuration has been switched, none is
+// audited either.
 func (s *Subscription) Start(ctx context.Context) (err error) {
 	var taken []*limit.Taken
-	for _, t := range s.targets {
-		_, err = s.door.pass(ctx, nil, t, func() (*mcp.Message, error) {
-			one, err := s.door.take(ctx, t)
-			if one != nil {
-				taken = append(taken, one)
-			}
-			return nil, err
-		})
-		if t.of.Limit.Name != "" {
-			s.of.Limit = t.of.Limit
-		}
+	defer func() {
 		if err != nil {
 			for _, one := range taken {
 				one.GiveBack()
 			}
+		}
+	}()
+	for _, t := range s.targets {
+		var one *limit.Taken
+		if one, err = s.door.take(ctx, t); one != nil {
+			taken = append(taken, one)
+		}
+		if t.of.Limit.Name != "" {
+			s.of.Limit = t.of.Limit
+		}
+		if err != nil {
 			break
+		}
+	}
+	if switched := s.of.Ticket.Check(); switched != nil {
+		return switched
+	}
+	for _, t := range s.targets {
+		if err == nil {
+			_, err = s.door.pass(ctx, nil, t, func() (*mcp.Message, error) { return nil, nil })
 		}
 	}
 	for _, t := range s.targets {

@@ -1,6 +1,9 @@
 package exchange
 
-import "net/http"
+import (
+	"net"
+	"net/http"
+)
 
 // A Request holds the sender and the HTTP headers of a message to an MCP endpoint. Header values
 // are trimmed but not decoded. The Has fields distinguish an empty header from an absent one. The
@@ -15,6 +18,11 @@ type Request struct {
 	Caller Caller
 	Remote string // client address, resolved through trusted proxies
 	Agent  string // the client's user agent, shortened and printable
+
+	// Peer and Local are the remote and local addresses of the network connection. Local is nil if it
+	// is unknown.
+	Peer  string
+	Local net.Addr
 
 	// Transport names the client's transport in session lists. It is informational only.
 	Transport string

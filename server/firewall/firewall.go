@@ -207,6 +207,21 @@ func (f *Firewall) Admit(w Way) error {
 	if rules == nil || w.Client == w.From {
 		return nil
 	}
+	return f.check(rules, w)
+}
+
+// Readmit is like Admit, but also checks the connection's peer. It is for a request that was admitted
+// under earlier rules. peer and local are the addresses of the connection.
+func (f *Firewall) Readmit(peer string, local net.Addr, client string) error {
+	rules, w := f.now.Load(), wayOf(peer, local, client)
+	if rules == nil || !w.From.IsValid() || !w.To.IsValid() { // invalid for an in-memory connection
+		return nil
+	}
+	return f.check(rules, w)
+}
+
+// check returns an error if rules deny w.
+func (f *Firewall) check(rules *Rules, w Way) error {
 	p, v := rules.evaluatePath(w)
 	if !v.Deny {
 		return nil
@@ -232,11 +247,13 @@ type Way struct {
 
 // WayOf returns the Way of r. client is the address that trusted proxies report.
 func WayOf(r *http.Request, client string) Way {
-	from, _ := netip.ParseAddrPort(r.RemoteAddr)
-	w := Way{From: from.Addr().Unmap().WithZone("")}
-	if local, ok := r.Context().Value(http.LocalAddrContextKey).(net.Addr); ok {
-		w.To = addrPort(local)
-	}
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(net.Addr)
+	return wayOf(r.RemoteAddr, local, client)
+}
+
+func wayOf(peer string, local net.Addr, client string) Way {
+	from, _ := netip.ParseAddrPort(peer)
+	w := Way{From: from.Addr().Unmap().WithZone(""), To: addrPort(local)}
 	if w.Client, _ = netip.ParseAddr(client); !w.Client.IsValid() {
 		w.Client = w.From
 	}

@@ -1,6 +1,7 @@
 package front
 
 import (
+	"net"
 	"net/http"
 	"net/textproto"
 	"strings"
@@ -27,6 +28,8 @@ const (
 func (f *Front) requestOf(r *http.Request, alias string, find bool) exchange.Request {
 	h := r.Header
 	req := exchange.Request{Alias: alias, Find: find, Prefix: f.prefix, Remote: f.c.Proxies.Client(r), Agent: auth.Agent(h), Transport: transportHTTP, Header: h}
+	req.Peer = r.RemoteAddr
+	req.Local, _ = r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	req.Session, req.HasSession = word(h, headerSession)
 	req.Version, req.HasVersion = word(h, headerVersion)
 	req.Method, req.HasMethod = word(h, headerMethod)

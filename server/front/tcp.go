@@ -87,6 +87,7 @@ func (s *TCPServer) serve(nc net.Conn, stranger *list.Element) {
 	_ = nc.SetDeadline(began.Add(headerTimeout))
 	wire := pipe.Accept(nc)
 	a := admission{epoch: f.epoch.Load(), request: exchange.Request{ID: f.ids.Next(), Remote: hostname(nc.RemoteAddr().String())}}
+	a.request.Peer, a.request.Local = nc.RemoteAddr().String(), nc.LocalAddr()
 	id, err := f.admitTCP(wire, &a)
 	var c *connection
 	if err == nil {

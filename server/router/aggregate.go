@@ -101,14 +101,15 @@ func (e aggregate) atOpened(ctx context.Context, l *session.Live, f func(ctx con
 
 // notified forwards a change of the client's roots to every opened upstream. It drops other
 // notifications, which have no defined meaning for several upstreams.
-func (e aggregate) notified(ctx context.Context, q *exchange.Request, m *exchange.Message, l *session.Live) {
+func (e aggregate) notified(ctx context.Context, q *exchange.Request, m *exchange.Message, l *session.Live) error {
 	if m.Method() != mcp.RootsListChanged {
 		e.r.log.DebugContext(ctx, "dropped a notification that has no target upstream", "request_id", q.ID, "method", m.Method())
-		return
+		return nil
 	}
 	e.atOpened(ctx, l, func(ctx context.Context, alias string) {
-		e.r.notify(ctx, q, door.ForUpstream(alias, false, m.Message), l)
+		_ = e.r.notify(ctx, q, door.ForUpstream(alias, false, m.Message), l)
 	})
+	return nil
 }
 
 // setLevel sets the log level at every opened upstream. Upstreams that are opened later receive the

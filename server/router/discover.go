@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/mcpraft/mcpraft/server/catalog"
@@ -15,8 +16,9 @@ func (r *Router) discover(ctx context.Context, q *exchange.Request, e endpoint, 
 	if catalog.IsMarked(m.Params(), r.mark()) {
 		return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(discovery(new(profile)), r.mark()))}, nil
 	}
+	caller.Ticket = m.Ticket
 	result, err := e.discover(ctx, caller)
-	if err != nil {
+	if err = cmp.Or(m.Ticket.Check(), err); err != nil {
 		return r.notCalled(q, e, m, err)
 	}
 	return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(result, r.mark()))}, nil

@@ -58,8 +58,9 @@ type endpoint interface {
 	// setLevel sets the log level of a session and calls note to persist it.
 	setLevel(ctx context.Context, q *exchange.Request, m *exchange.Message, l *session.Live, s exchange.Stream, note func(context.Context) error) (exchange.Answer, error)
 
-	// notified forwards a notification from a session's client.
-	notified(ctx context.Context, q *exchange.Request, m *exchange.Message, l *session.Live)
+	// notified forwards a notification from a session's client. It returns an error only if the
+	// configuration has been switched.
+	notified(ctx context.Context, q *exchange.Request, m *exchange.Message, l *session.Live) error
 
 	// checkEvents returns an error if the given resource events of an upstream cannot be delivered
 	// to the session.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )
@@ -20,6 +21,8 @@ type fastBatch struct {
 	ctx context.Context
 	q   *exchange.Request
 
+	ticket configgate.Ticket
+
 	loaded         bool          // e, live and requestPending are set
 	e              endpoint      // nil if the caller cannot use the endpoint
 	live           *session.Live // nil if there is no active session
@@ -29,7 +32,8 @@ type fastBatch struct {
 
 // Block implements exchange.Quick.
 func (r *Router) Block(ctx context.Context, q *exchange.Request) exchange.Responder {
-	return &fastBatch{r: r, ctx: ctx, q: q}
+	ticket, ok := r.gate.TryEnter()
+	return &fastBatch{r: r, ctx: ctx, q: q, ticket: ticket, loaded: !ok} // without an endpoint, Post handles everything
 }
 
 var emptyResult = []byte("{}")
@@ -74,7 +78,9 @@ func (b *fastBatch) protocolVersion(g *mcp.Glance) mcp.Version {
 
 func (b *fastBatch) load() {
 	b.loaded = true
-	b.e, _ = b.r.endpoint(b.ctx, b.q)
+	if e, _ := b.r.endpoint(b.ctx, b.q); b.ticket.Check() == nil {
+		b.e = e
+	}
 	if b.q.HasSession {
 		b.live, _ = b.r.live(b.ctx, b.q)
 	}

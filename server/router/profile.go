@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -62,7 +63,7 @@ func (p *profiles) put(key profileKey, o *profile) {
 // profile returns an upstream's profile, which is at most profileFor old.
 func (r *Router) profile(ctx context.Context, alias string, caller upstream.Caller) (*profile, error) {
 	scope, err := r.door.Scope(alias, caller)
-	if err != nil {
+	if err = cmp.Or(caller.Ticket.Check(), err); err != nil {
 		return nil, err
 	}
 	key := profileKey{alias, scope.Key}

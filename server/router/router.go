@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )
@@ -22,6 +23,12 @@ type Config struct {
 	Door     *door.Door       // dispatcher to the upstreams
 	Catalog  *catalog.Catalog // items that aggregates serve
 	Access   *access.Access   // access rules; nil means no rules
+
+	// Gate, if not nil, makes the router decide each message under one configuration. Readmit, if not
+	// nil, repeats the transport's checks for a request that arrived before the configuration was
+	// loaded.
+	Gate    *configgate.Gate
+	Readmit func(*exchange.Request) error
 
 	// Mark returns this cluster's mark (catalog.Mark), which is used to detect an upstream that
 	// loops back to this cluster.
@@ -46,6 +53,8 @@ type Router struct {
 	door     *door.Door
 	catalog  *catalog.Catalog
 	access   *access.Access
+	gate     *configgate.Gate
+	readmit  func(*exchange.Request) error
 	mark     func() []byte
 	log      *slog.Logger
 
@@ -76,7 +85,11 @@ func New(c Config) *Router {
 	if c.Access == nil {
 		c.Access = access.New(access.Config{})
 	}
+	if c.Readmit == nil {
+		c.Readmit = func(*exchange.Request) error { return nil }
+	}
 	r := &Router{
+		gate: c.Gate, readmit: c.Readmit,
 		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
 		streamAfter: cmp.Or(c.StreamAfter, DefaultStreamAfter),
 		profiles:    newProfiles(), declarations: newDeclarations(),
@@ -97,10 +110,13 @@ func (r *Router) Drain() { r.table.drain() }
 
 // Post handles one message.
 func (r *Router) Post(ctx context.Context, q *exchange.Request, m *exchange.Message, s exchange.Stream) (exchange.Answer, error) {
-	e, err := r.endpoint(ctx, q)
-	if err != nil {
-		return exchange.Answer{}, err
-	}
+	return r.consistently(ctx, q, m, s, func(e endpoint, s exchange.Stream) (exchange.Answer, error) {
+		return r.post(ctx, q, e, m, s)
+	})
+}
+
+// post makes one attempt to handle a message at its endpoint.
+func (r *Router) post(ctx context.Context, q *exchange.Request, e endpoint, m *exchange.Message, s exchange.Stream) (exchange.Answer, error) {
 	if m.Kind() == mcp.KindNotification {
 		if dropped, err := screen(e, m); dropped {
 			return noTarget(q, m, err)

@@ -1,6 +1,7 @@
 package router
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -54,7 +55,7 @@ func (r *Router) unsubscribe(ctx context.Context, q *exchange.Request, m *exchan
 		events = record.AllEvents
 	}
 	if err := to.Hidden(); err != nil && !subscribed(l, to) {
-		answer, err := noTarget(q, m, to.Reject(err))
+		answer, err := noTarget(q, m, cmp.Or(m.Ticket.Check(), to.Reject(err)))
 		return inOK(answer), err
 	}
 	r.watching.set(l, max(len(l.Subscriptions())-1, 0))

@@ -55,6 +55,8 @@ var floors = map[string]int{
 	"internal/trace":      1,
 	"server/mcp":          1,
 
+	"server/internal/configgate": 1,
+
 	"fsm":               2,
 	"internal/atrest":   2,
 	"internal/rootkey":  2,
