@@ -492,6 +492,26 @@ audit:
 # change them later.
 limits: {}
 
+# Declarative configuration. The cluster applies upstreams, roles and other objects from
+# a directory, and removes the objects that are deleted from it. Use the same settings
+# on every node.
+state:
+  # Absolute path of a directory of configuration documents, or of a single file. The
+  # cluster applies the documents when a majority of voters read the same content. The
+  # path does not need to exist at startup. Empty: disabled.
+  dir: ""
+  # Role with which the documents are applied.
+  role: admin
+  # Let the documents take over objects that have no owner or another owner.
+  adopt: false
+  # Absolute path of a directory of secrets. A document's value_file must be inside this
+  # directory or state.dir, so that the authors of the documents cannot read the node's
+  # keys.
+  secrets_dir: ""
+  # Allow any value_file, and allow value_env. Anyone who can edit the documents can
+  # then read the node's files and environment.
+  allow_any_secret: false
+
 # Export of request traces to a collector. Metrics are always served at /metrics on
 # listen.admin.
 telemetry:

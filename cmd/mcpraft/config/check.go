@@ -37,6 +37,7 @@ func (l *loader) check() {
 	l.checkBackup()
 	l.checkPITR()
 	l.checkAudit()
+	l.checkState()
 	l.checkTelemetry()
 }
 

@@ -1,0 +1,5 @@
+state:
+  dir: state.d
+  role: Platform Team
+  adopt: always
+  secrets_dir: /var/lib
