@@ -4,13 +4,16 @@
 #   mcpraft cluster cert secret --namespace NAMESPACE | kubectl apply -f -
 #   kubectl apply --namespace NAMESPACE -f kubernetes.yaml
 #
-# To change the configuration, also rename the ConfigMap here and in the StatefulSet. Existing pods
+# To change the configuration, also rename its ConfigMap here and in the StatefulSet. Existing pods
 # then keep the old configuration. Apply a change only while all pods are ready and up to date.
+#
+# To declare upstreams and roles, add a key such as state.yaml to the ConfigMap mcpraft-state.
+# Do not rename that ConfigMap. See docs/guides/apply.md.
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: "mcpraft-config-865b8af6fd"
+  name: "mcpraft-config-1bef20d72b"
   labels:
     app.kubernetes.io/name: mcpraft
     app.kubernetes.io/instance: "mcpraft"
@@ -46,6 +49,8 @@ data:
       data_dir: /var/lib/mcpraft/data
     shutdown:
       drain: 20s
+    state:
+      dir: /etc/mcpraft-state/documents
     upstreams:
       allow_private: true
 ---
@@ -99,6 +104,14 @@ spec:
   ports:
     - {name: peer, port: 7442, targetPort: peer}
     - {name: admin, port: 7441, targetPort: admin}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: mcpraft-state
+  labels:
+    app.kubernetes.io/name: mcpraft
+    app.kubernetes.io/instance: "mcpraft"
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -171,6 +184,7 @@ spec:
             - {name: etc, mountPath: /etc/mcpraft, readOnly: true}
             - {name: home, mountPath: /var/cache/mcpraft}
             - {name: tmp, mountPath: /tmp}
+            - {name: mcpraft-state, mountPath: /etc/mcpraft-state/documents, readOnly: true}
           args: [server, --config, /etc/mcpraft/mcpraft.yaml]
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -212,10 +226,11 @@ spec:
           projected:
             defaultMode: 288 # 0440: the group is fsGroup, and a node rejects world-readable keys
             sources:
-              - configMap: {name: mcpraft-config-865b8af6fd}
+              - configMap: {name: mcpraft-config-1bef20d72b}
               - secret: {name: "mcpraft"}
         - {name: home, emptyDir: {}}
         - {name: tmp, emptyDir: {}}
+        - {name: mcpraft-state, configMap: {name: mcpraft-state}}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -174,8 +174,15 @@ func (k *kubelet) volume(p *pod, v core.Volume) string {
 	}
 	group := int(*p.spec.SecurityContext.FSGroup)
 	check(k.t, errors.Join(os.MkdirAll(dir, 0o755), os.Chown(dir, 0, group), os.Chmod(dir, mode|os.ModeSetgid)))
-	if v.Projected != nil {
+	switch {
+	case v.Projected != nil:
 		k.project(dir, v.Projected)
+	case v.ConfigMap != nil:
+		source := core.VolumeProjection{ConfigMap: &core.ConfigMapProjection{LocalObjectReference: v.ConfigMap.LocalObjectReference}}
+		k.project(dir, &core.ProjectedVolumeSource{Sources: []core.VolumeProjection{source}, DefaultMode: v.ConfigMap.DefaultMode})
+	case v.Secret != nil:
+		source := core.VolumeProjection{Secret: &core.SecretProjection{LocalObjectReference: core.LocalObjectReference{Name: v.Secret.SecretName}, Items: v.Secret.Items}}
+		k.project(dir, &core.ProjectedVolumeSource{Sources: []core.VolumeProjection{source}, DefaultMode: v.Secret.DefaultMode})
 	}
 	return dir
 }

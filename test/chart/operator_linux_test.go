@@ -83,7 +83,10 @@ func (o *operator) carry(near net.Conn, addr string) {
 }
 
 // addUpstream registers a server at a private address. Its tool is hello__greet.
-func (o *operator) addUpstream() {
+func (o *operator) addUpstream() { o.mcpraft("upstreams add hello " + o.serveUpstream()) }
+
+// serveUpstream starts a server with the tool greet at a private address, and returns its URL.
+func (o *operator) serveUpstream() string {
 	s := mcp.NewServer(&mcp.Implementation{Name: "hello"}, nil)
 	mcp.AddTool(s, &mcp.Tool{Name: "greet"}, func(context.Context, *mcp.CallToolRequest, struct{}) (*mcp.CallToolResult, any, error) {
 		return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: "hello"}}}, nil, nil
@@ -92,7 +95,7 @@ func (o *operator) addUpstream() {
 	o.wg.Go(func() {
 		_ = http.Serve(l, mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return s }, nil))
 	})
-	o.mcpraft("upstreams add hello http://" + machine + ":8080/mcp")
+	return "http://" + machine + ":8080/mcp"
 }
 
 const serviceHost = "mcpraft." + namespace + ".svc"
@@ -114,12 +117,17 @@ func (b bearer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return b.next.RoundTrip(r)
 }
 
+// connect connects an official client to the Service with token.
+func (o *operator) connect(token string) (*mcp.ClientSession, error) {
+	way := bearer{token, &http.Transport{DialContext: o.dial, TLSClientConfig: o.trust(), DisableKeepAlives: true}}
+	return mcp.NewClient(&mcp.Implementation{Name: "test"}, nil).Connect(o.t.Context(),
+		&mcp.StreamableClientTransport{Endpoint: "https://" + serviceHost + ":7440/mcp", HTTPClient: &http.Client{Transport: way}}, nil)
+}
+
 // underCalls does something while an official client calls a tool through the service, each time at any pod. No call may fail.
 func (o *operator) underCalls(what string, do func()) {
 	ctx := o.t.Context()
-	way := bearer{o.mcpraft("token create " + what), &http.Transport{DialContext: o.dial, TLSClientConfig: o.trust(), DisableKeepAlives: true}}
-	session, err := mcp.NewClient(&mcp.Implementation{Name: "test"}, nil).Connect(ctx,
-		&mcp.StreamableClientTransport{Endpoint: "https://" + serviceHost + ":7440/mcp", HTTPClient: &http.Client{Transport: way}}, nil)
+	session, err := o.connect(o.mcpraft("token create " + what))
 	check(o.t, err)
 	defer session.Close()
 

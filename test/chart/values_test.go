@@ -37,7 +37,7 @@ func TestEveryObjectIsOneThatKubernetesKnows(t *testing.T) {
 			for _, object := range objects {
 				kinds = append(kinds, object.GetObjectKind().GroupVersionKind().Kind)
 			}
-			want := strings.Fields("ConfigMap PodDisruptionBudget Service Service StatefulSet " + c.more)
+			want := strings.Fields("ConfigMap ConfigMap PodDisruptionBudget Service Service StatefulSet " + c.more)
 			equal(t, "kinds", slices.Sorted(slices.Values(kinds)), slices.Sorted(slices.Values(want)))
 
 			set := find[*apps.StatefulSet](t, objects, c.name)
@@ -163,6 +163,17 @@ func TestWhatCannotWorkGetsASentence(t *testing.T) {
 		{values: "updateStrategy: Recreate", want: "must be one of 'RollingUpdate'"},
 		{values: "podLabels: {app.kubernetes.io/name: gateway}", want: "invalid podLabels: must not include app.kubernetes.io/name"},
 		{values: "extraVolumeMounts: [{name: key, mountPath: /etc/mcpraft/key}]", want: "Choose a path outside /etc/mcpraft"},
+		{values: "extraVolumeMounts: [{name: key, mountPath: /etc/mcpraft-state/secrets/key}]", want: "Choose a path outside /etc/mcpraft-state"},
+		{values: "state: true", want: "invalid state: must be a list"},
+		{values: "state: cluster.yaml", want: "use --set-file"},
+		{values: "state: {role: admin}", want: "'/state': got object"},
+		{values: "state: [{name: demo}]", want: "missing property 'kind'"},
+		{values: "state: [{kind: upstream, name: demo, url: x}]", want: "'url' not allowed"},
+		{values: "config: {state: {dir: /state}}", want: "config.state.dir is set by the chart"},
+		{values: "{stateSecrets: [crm], config: {state: {secrets_dir: /run}}}", want: "config.state.secrets_dir is set by the chart"},
+		{values: "stateSecrets: [../crm]", want: "does not match pattern"},
+		{values: "stateSecrets: [crm, crm]", want: "are equal"},
+		{values: "stateSecrets: [mcpraft]", want: "holds the keys of the cluster"},
 		{values: "monitoring: {serviceMonitor: true}", want: "needs a token"},
 		{values: "repair: {args: [offline, status]}", want: "repair.args needs stopped nodes"},
 		{values: "repair: {stop: true, args: [offline, status], pod: 3}", want: "from 0 to 2"},

@@ -27,6 +27,14 @@ config:
   audit:
     keep_bytes: 2GiB # needed twice per volume: for the node's audit events and a copy of another's
 
+# Upstreams, roles, tokens and other objects that the cluster applies; see docs/guides/apply.md.
+# A list of documents with kind, name and spec, or a string of YAML documents, as from
+# --set-file state=cluster.yaml. A change restarts no pod. false: the chart does not set state.dir.
+state: []
+# Existing Secrets that documents can refer to, as value_file: /etc/mcpraft-state/secrets/NAME/KEY.
+# A change to this list causes a rolling restart, but a change to the data of a Secret does not.
+stateSecrets: []
+
 # The volume of each pod. Kubernetes does not allow either value to change after the install.
 storage:
   size: 10Gi

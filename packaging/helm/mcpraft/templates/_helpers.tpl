@@ -40,6 +40,20 @@ auth:
   key_file: /etc/mcpraft/keys
   {{- end }}
 shutdown: {drain: {{ .Values.drainSeconds }}s}
+{{- if or (include "mcpraft.hasState" .) .Values.stateSecrets }}
+state:
+  {{- if include "mcpraft.hasState" . }}
+  dir: /etc/mcpraft-state/documents
+  {{- end }}
+  {{- if .Values.stateSecrets }}
+  secrets_dir: /etc/mcpraft-state/secrets
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* "true" unless state is false. An empty state is also mounted, so that the first document restarts no pod. */}}
+{{- define "mcpraft.hasState" -}}
+{{ if not (kindIs "bool" .Values.state) }}true{{ end }}
 {{- end }}
 
 {{/* Returns http or https. Takes (list $ "mcp") or (list $ "admin"). */}}

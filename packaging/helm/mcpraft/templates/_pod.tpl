@@ -31,6 +31,12 @@ volumeMounts:
   - {name: etc, mountPath: /etc/mcpraft, readOnly: true}
   - {name: home, mountPath: /var/cache/mcpraft}
   - {name: tmp, mountPath: /tmp}
+  {{- if include "mcpraft.hasState" . }}
+  - {name: mcpraft-state, mountPath: /etc/mcpraft-state/documents, readOnly: true}
+  {{- end }}
+  {{- range $i, $secret := .Values.stateSecrets | default list | sortAlpha }}
+  - {name: mcpraft-state-secret-{{ $i }}, mountPath: /etc/mcpraft-state/secrets/{{ $secret }}, readOnly: true}
+  {{- end }}
   {{- with .Values.extraVolumeMounts }}
   {{- toYaml . | nindent 2 }}
   {{- end }}
@@ -78,6 +84,12 @@ volumeMounts:
       {{- end }}
 - {name: home, emptyDir: {}}
 - {name: tmp, emptyDir: {}}
+{{- if include "mcpraft.hasState" . }}
+- {name: mcpraft-state, configMap: {name: {{ $name }}-state}}
+{{- end }}
+{{- range $i, $secret := .Values.stateSecrets | default list | sortAlpha }}
+- {name: mcpraft-state-secret-{{ $i }}, secret: {secretName: {{ $secret | quote }}, defaultMode: 288}}
+{{- end }}
 {{- range deepCopy (.Values.extraVolumes | default list) }}
 {{- with .secret | default .projected }}
 {{- $_ := set . "defaultMode" (.defaultMode | default 288) }}

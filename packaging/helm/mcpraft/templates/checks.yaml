@@ -76,6 +76,26 @@
   {{- if hasPrefix "/etc/mcpraft/" (print .mountPath "/") }}
     {{- fail (printf "invalid extraVolumeMounts: %s is inside the chart's read-only volume. Choose a path outside /etc/mcpraft, such as /etc/%s." .mountPath .name) }}
   {{- end }}
+  {{- if hasPrefix "/etc/mcpraft-state/" (print (clean .mountPath) "/") }}
+    {{- fail (printf "invalid extraVolumeMounts: %s is reserved for state and stateSecrets. Choose a path outside /etc/mcpraft-state." .mountPath) }}
+  {{- end }}
+{{- end }}
+
+{{- if and (kindIs "bool" .Values.state) .Values.state }}
+  {{- fail "invalid state: must be a list of documents, a string of YAML documents, or false." }}
+{{- end }}
+{{- if and (kindIs "string" .Values.state) (regexMatch "^[^\\s:#]+$" (toString .Values.state)) }}
+  {{- fail (printf "invalid state %q: must contain YAML documents. To read a file, use --set-file state=FILE." .Values.state) }}
+{{- end }}
+{{- $state := (.Values.config).state | default dict }}
+{{- if and (include "mcpraft.hasState" .) (hasKey $state "dir") }}
+  {{- fail "config.state.dir is set by the chart. Remove it and put the documents in state, or set state to false." }}
+{{- end }}
+{{- if and .Values.stateSecrets (hasKey $state "secrets_dir") }}
+  {{- fail "config.state.secrets_dir is set by the chart. Remove it, or remove stateSecrets." }}
+{{- end }}
+{{- if has $name (.Values.stateSecrets | default list) }}
+  {{- fail (printf "invalid stateSecrets: must not include %s, which holds the keys of the cluster. Create a separate Secret." $name) }}
 {{- end }}
 
 {{- with .Values.monitoring }}
