@@ -59,7 +59,7 @@ func (r *devRun) bannerFields(status adminapi.Status, ready devReady, secret str
 	if cli.IsTerminal(r.app.Stdout) {
 		token = secret + ", " + token
 	}
-	return [][2]string{
+	fields := [][2]string{
 		{"mcp", ready.Front + "/mcp (all servers combined; individual servers at /servers/NAME/mcp)"},
 		{"tcp", strings.Join(tcp, "  ") + " (one message per line; WebSocket uses the mcp address)"},
 		{"admin", strings.Join(admin, "  ")},
@@ -67,10 +67,15 @@ func (r *devRun) bannerFields(status adminapi.Status, ready devReady, secret str
 		{"console", ready.Nodes[0].Admin + "/console/ (" + r.command("console") + " opens it and signs you in)"},
 		{"nodes", strings.Join(nodes, "  ")},
 		{"data", data},
+	}
+	if r.stateDir != "" {
+		fields = append(fields, [2]string{"state", r.stateDir + " (edits are applied automatically)"})
+	}
+	return append(fields, [][2]string{
 		{"status", fmt.Sprintf("%s, leader %s, term %d, index %d", r.history(), status.Leader, status.Term, status.Applied)},
 		{"token", token},
 		{"started in", took.String()},
-	}
+	}...)
 }
 
 func (r *devRun) history() string {
