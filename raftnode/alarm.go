@@ -39,6 +39,10 @@ const (
 
 	AlarmLoginClient  = "login_client"  // a provider rejects the gateway's OAuth client
 	AlarmLoginCatalog = "login_catalog" // the account that lists an upstream needs a new login
+
+	AlarmState         = "state"          // the state directory is invalid, was rejected, or is paused after a restore
+	AlarmStateMismatch = "state_mismatch" // the voters have had different state directories for five minutes
+	AlarmStateDrift    = "state_drift"    // a forced change overrides the state directory
 )
 
 // An Alarm is a condition that needs an operator's attention.

@@ -43,6 +43,7 @@ type Config struct {
 	Backup      archive.Options // destination of backups and the log archive; zero disables them
 	Traces      trace.Options   // New sets Registerer and Logger
 	Seed        *Seed           // initial settings if this node bootstraps a cluster; nil means defaults
+	State       StateDirectory  // configuration documents that the cluster applies
 	Drain       time.Duration   // shutdown wait for requests in flight, excluding handoverTimeout; 0 means DefaultDrain
 	MemoryLimit int64           // soft limit in bytes; 0 means GOMEMLIMIT or a share of the machine; negative leaves it unchanged
 	Logger      *slog.Logger    // nil discards logs

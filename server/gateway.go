@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -167,7 +168,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Catalog:     s.catalog,
 		Access:      s.access,
 		Gate:        s.gate,
-		Readmit:     func(q *exchange.Request) error { return s.firewall.Readmit(q.Peer, q.Local, q.Remote) },
+		Readmit:     s.readmit,
 		Mark:        s.mark,
 		StreamAfter: g.StreamAfter,
 		Version:     s.c.Node.Binary,
@@ -214,6 +215,11 @@ func (s *Server) buildGateway(self record.Principal) error {
 	s.auth.Watch(s.front.Recheck)
 	s.firewall.Watch(s.front.Recheck)
 	return nil
+}
+
+// readmit repeats the admission checks that depend on the configuration.
+func (s *Server) readmit(q *exchange.Request) error {
+	return cmp.Or(s.firewall.Readmit(q.Peer, q.Local, q.Remote), s.auth.CheckBlocked(&q.Caller))
 }
 
 // releaseSession closes the upstream sessions of an ended session. The leader calls it for

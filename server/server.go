@@ -211,7 +211,14 @@ func (s *Server) build(ctx context.Context) (err error) {
 	for _, t := range s.c.Auth.Static {
 		standing = append(standing, record.Principal{Issuer: auth.TokenIssuer, Subject: t.Name})
 	}
+	directory := s.buildStateDirectory()
+	var agreed admin.Directory
+	if directory != nil {
+		agreed = directory
+	}
 	s.api, err = admin.New(admin.Config{
+		Keys:          s.auth.Keys(),
+		Directory:     agreed,
 		Node:          s.c.Node.Node,
 		Replica:       s.node,
 		Membership:    membership{s.node},
@@ -256,6 +263,9 @@ func (s *Server) build(ctx context.Context) (err error) {
 	})
 	if err != nil {
 		return err
+	}
+	if directory != nil {
+		s.node.Duty("state directory", directory.Lead)
 	}
 	s.node.Handle(opOperation, peer.HandlerOf(s.executeOperation))
 	s.buildPorts()

@@ -4,7 +4,12 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
 )
+
+// configureGroup also lists the commands of record.Kinds.
+const configureGroup = "Manage the configuration as files:"
 
 // helpGroups arranges the top-level commands by task on the help page.
 var helpGroups = []struct {
@@ -15,6 +20,7 @@ var helpGroups = []struct {
 	{"Add MCP servers:", []string{"cache", "connections", "credentials", "pool", "upstreams", "virtual"}},
 	{"Use MCP servers:", []string{"connect", "prompts", "resources", "stdio", "tools"}},
 	{"Control access:", []string{"audit", "auth", "firewall", "limits", "token"}},
+	{configureGroup, []string{"apply", "diff", "export", "owners"}},
 	{"Operate the cluster:", []string{"cluster", "keys", "registry", "sessions"}},
 	{"Monitor and troubleshoot:", []string{"console", "debug", "doctor", "logs", "status", "top", "workers"}},
 	{"Back up and restore:", []string{"backup", "offline", "pitr", "snapshot"}},
@@ -26,7 +32,8 @@ func groupCommands(root *cobra.Command) {
 	for _, group := range helpGroups {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
 		for _, cmd := range root.Commands() {
-			if slices.Contains(group.commands, cmd.Name()) {
+			ofKind := slices.ContainsFunc(record.Kinds, func(k *record.Kind) bool { return k.Plural == cmd.Name() })
+			if slices.Contains(group.commands, cmd.Name()) || ofKind && group.title == configureGroup {
 				cmd.GroupID = group.title
 			}
 		}

@@ -168,6 +168,9 @@ type SessionSettings struct {
 	Backend Backend `cbor:"6,keyasint,omitempty"` // for new sessions; zero means replicated
 }
 
+// SessionsPerPrincipal is the MaxPerPrincipal with which new clusters are seeded.
+const SessionsPerPrincipal = 1024
+
 // DefaultSessionSettings returns the settings that apply until a command changes them.
 func DefaultSessionSettings() SessionSettings {
 	return SessionSettings{

@@ -3,9 +3,9 @@
 //
 // A file is either read the way it looks or rejected with an [*Error] that has a line number and a
 // hint. Scalars retain their original text, so 007 never becomes 7. [Parse] rejects invalid UTF-8,
-// tags, duplicate keys, multiple documents, and list items that run into each other. [Rules.Decode]
-// also checks the file against a Go type and rejects unknown keys, keys and items without a value,
-// and empty values.
+// tags, duplicate keys, multiple documents (see [ParseAll]), and list items that run into each
+// other. [Rules.Decode] also checks the file against a Go type and rejects unknown keys, keys and
+// items without a value, and empty values.
 //
 // Byte order marks and any style of line ending are accepted. Errors quote keys but never the value
 // of a string field, which may be a secret.

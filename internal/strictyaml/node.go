@@ -66,6 +66,16 @@ func (n *Node) merged() []Entry {
 	})
 }
 
+// Get returns the value of a key of the mapping n, or nil.
+func (n *Node) Get(key string) *Node {
+	for _, e := range n.merged() {
+		if e.Key.Text == key {
+			return e.Value
+		}
+	}
+	return nil
+}
+
 // All yields n and every value below it, parents first.
 func (n *Node) All() iter.Seq[*Node] {
 	return func(yield func(*Node) bool) { n.walk(yield) }

@@ -34,26 +34,39 @@ var (
 // Parse returns the single document in data, or nil if data has only comments and white space. The
 // error is an [*Error].
 func Parse(data []byte) (*Node, error) {
-	data, err := savedfile.Text(data)
-	if err != nil {
+	documents, err := parse(data, false)
+	if len(documents) == 0 {
+		return nil, err
+	}
+	return documents[0], nil
+}
+
+// ParseAll is like Parse, but returns every document of a stream. It omits empty documents.
+func ParseAll(data []byte) ([]*Node, error) { return parse(data, true) }
+
+func parse(data []byte, stream bool) (documents []*Node, err error) {
+	if data, err = savedfile.Text(data); err != nil {
 		return nil, start.errorf("", "%v", err)
 	}
 	if err := CheckEncoding(data); err != nil {
 		return nil, err
 	}
-	text := lineEndings.Replace(string(data))
-	read := readYAML
+	text, roots := lineEndings.Replace(string(data)), make([]*yaml.Node, 1)
 	if json.Valid(data) { // YAML parsers reject some JSON, such as surrogate pairs
-		read = readJSON
+		roots[0], err = readJSON(text)
+	} else {
+		roots, err = readYAML(text, stream)
 	}
-	root, err := read(text)
-	if root == nil || err != nil {
+	if err != nil {
 		return nil, err
 	}
 	p := parser{source: cursor{text: text, at: start}, anchors: make(map[*yaml.Node]*Node), used: make(map[*yaml.Node]bool)}
-	n, err := p.node(root, "", 0)
-	if err != nil {
-		return nil, err
+	for _, root := range roots {
+		n, err := p.node(root, "", 0)
+		if err != nil {
+			return nil, err
+		}
+		documents = append(documents, n)
 	}
 	for _, y := range p.anchoredScalars {
 		if !p.used[y] {
@@ -61,7 +74,7 @@ func Parse(data []byte) (*Node, error) {
 				"%s starts with &, which YAML reads as an anchor, and no alias uses it", p.anchors[y].name())
 		}
 	}
-	return n, nil
+	return documents, nil
 }
 
 // CheckEncoding returns an [*Error] for the first byte of data that is not valid UTF-8.
@@ -78,8 +91,8 @@ func CheckEncoding(data []byte) error {
 	return nil
 }
 
-// readYAML returns the syntax tree of the single document in text, or nil.
-func readYAML(text string) (root *yaml.Node, err error) {
+// readYAML returns the syntax trees of the documents in text. Unless stream is set, it allows one.
+func readYAML(text string, stream bool) (roots []*yaml.Node, err error) {
 	if i := strings.IndexFunc(text, needsEscape); i >= 0 {
 		r, _ := utf8.DecodeRuneInString(text[i:])
 		c := cursor{text: text, at: start}
@@ -90,17 +103,17 @@ func readYAML(text string) (root *yaml.Node, err error) {
 		var document yaml.Node
 		switch err := decoder.Decode(&document); {
 		case errors.Is(err, io.EOF):
-			return root, nil
+			return roots, nil
 		case err != nil:
 			return nil, syntaxError(err, text)
 		}
 		for _, y := range document.Content {
 			switch {
 			case y.Tag == "!!null" && y.Value == "" && y.Style == 0: // an empty document after ---
-			case root != nil:
+			case roots != nil && !stream:
 				return nil, positionOf(y).errorf("remove the --- line, or give each document its own file", "the file has more than one document")
 			default:
-				root = y
+				roots = append(roots, y)
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -99,7 +100,7 @@ func (a *API) applyWithRetries(ctx context.Context, c *call, spec *adminapi.Appl
 		}
 		if attempt == maxApplyRetries || lost.sameOwner {
 			return adminapi.Plan{}, info, fault.New(fault.Conflict, "cannot apply, because the configuration changed at the same time: %v", lost.error).
-				WithHint("nothing was changed; review the plan with mcpraft diff, and apply again")
+				WithHint("nothing was changed; review the plan with mcpraft diff, and apply again").WithDetail(adminapi.DetailConcurrent, "true")
 		}
 	}
 }
@@ -141,7 +142,12 @@ func (a *API) applyOnce(ctx context.Context, c *call, spec adminapi.ApplySpec, t
 		return none, info, fault.New(fault.Precondition, "the plan has changed since it was reviewed: its digest is not %.64s", spec.Plan).
 			WithHint("nothing was changed; run mcpraft diff with the same files and flags, and review the new plan")
 	}
-	if spec.DryRun || p.isEmpty() && p.directory == nil {
+	last, err := base.Applied(0)
+	if err != nil {
+		return none, info, err
+	}
+	recorded := p.directory == nil || bytes.Equal(last.Directory.Hash, p.directory) && last.Directory.Timeline == base.Meta().Timeline
+	if spec.DryRun || p.isEmpty() && recorded {
 		return result, info, nil
 	}
 	if template.discover = p.changedLogins(); len(template.discover) > 0 {
@@ -150,7 +156,7 @@ func (a *API) applyOnce(ctx context.Context, c *call, spec adminapi.ApplySpec, t
 			return none, info, err
 		}
 	}
-	if info, err = p.commit(result.Digest, term); err != nil {
+	if info, err = p.commit(&last, result.Digest, term); err != nil {
 		return none, info, err
 	}
 	result.Applied = true
@@ -172,12 +178,8 @@ func (p *planner) changedLogins() map[string]bool {
 }
 
 // commit proposes the plan, and returns after this node enforces it.
-func (p *planner) commit(digest string, term uint64) (info adminapi.Info, err error) {
+func (p *planner) commit(last *record.Applied, digest string, term uint64) (info adminapi.Info, err error) {
 	a, c, ctx := p.real, p.call, p.ctx
-	last, err := p.base.Applied(0)
-	if err != nil {
-		return info, err
-	}
 	command := &fsm.ApplyChanges{Owner: p.spec.Owner, IfRevision: last.Revision, Directory: p.directory}
 	p.plan.Steps, command.Version = p.draft.Steps()
 	if command.Tail, err = record.Encode(&p.plan); err != nil {

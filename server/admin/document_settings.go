@@ -44,7 +44,7 @@ func sessionsKind() *kind {
 		s, defaults := *d.spec.(*adminapi.SessionSettings), adminapi.SessionSettingsOf(new(record.DefaultSessionSettings()))
 		s.TTL, s.CleanupInterval = cmp.Or(s.TTL, defaults.TTL), cmp.Or(s.CleanupInterval, defaults.CleanupInterval)
 		s.TombstoneTTL, s.MaxTotal = cmp.Or(s.TombstoneTTL, defaults.TombstoneTTL), cmp.Or(s.MaxTotal, defaults.MaxTotal)
-		s.MaxPerPrincipal = cmp.Or(s.MaxPerPrincipal, min(defaults.MaxPerPrincipal, s.MaxTotal))
+		s.MaxPerPrincipal = cmp.Or(s.MaxPerPrincipal, min(record.SessionsPerPrincipal, s.MaxTotal))
 		s.Backend = cmp.Or(s.Backend, record.BackendReplicated.String())
 		return s
 	}
@@ -112,7 +112,7 @@ func putHiddenToolsDocument(p *planner, d *document, old *stored) error {
 			named := slices.ContainsFunc(declared, func(other adminapi.HidingRule) bool { return other.Of == r.Of })
 			if !r.Shown && !named && !slices.Contains(p.owners[d.id()].Restricts, r.Of) {
 				rules = append(rules, record.HidingRule{Of: r.Of})
-				p.warn("%s stays hidden, because a command hid it; to show it, run: mcpraft tools show %s", r.Of, shell.Quote(r.Of))
+				p.warn("%s stays hidden, because a command hid it; to show it, run: mcpraft tools unhide %s", r.Of, shell.Quote(r.Of))
 			}
 		}
 		var hidden record.HiddenTools

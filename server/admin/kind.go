@@ -4,12 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
-	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/notation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -263,9 +261,5 @@ func kindNamed(kinds []*kind, name string) (*kind, error) {
 			return k, nil
 		}
 	}
-	e := fault.New(fault.Invalid, "unknown kind %.80q", name)
-	if near := notation.Nearest(name, adminapi.DocumentKindNames()); near != "" {
-		return nil, e.WithHint("did you mean %s?", near)
-	}
-	return nil, e.WithHint("valid kinds: %s", strings.Join(adminapi.DocumentKindNames(), ", "))
+	return nil, fault.New(fault.Invalid, "unknown kind %.80q", name).WithHint("%s", adminapi.SuggestKind(name))
 }

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"bytes"
 	"context"
 	"slices"
 
@@ -77,6 +78,15 @@ func isOperational(view *fsm.View, command fsm.Command, owned *record.Ownership)
 		})
 	}
 	return false
+}
+
+// sameSettings reports whether two records of an upstream differ only in their status.
+func sameSettings(old, u *record.Upstream) bool {
+	now := *u
+	now.Created, now.Updated, now.Revision, now.RestartRequests = old.Created, old.Updated, old.Revision, old.RestartRequests
+	before, err := record.Encode(old)
+	after, also := record.Encode(&now)
+	return err == nil && also == nil && bytes.Equal(before, after)
 }
 
 func (a *API) owners(ctx context.Context, c *call, r *adminapi.OwnersRequest) (all adminapi.Owners, info adminapi.Info, err error) {

@@ -115,7 +115,7 @@ func (p *planner) checkLockout() error {
 	if err != nil {
 		return err
 	}
-	rights := policy.Of(caller.Identified())
+	rights := policy.Of(new(caller.Identified()))
 	for _, permission := range slices.Sorted(maps.Keys(p.used)) {
 		if act := p.used[permission]; !rights.May(act).OK && (act.On.One() || rights.MaySome(act) == "") {
 			return p.lockout("you would lose the permission " + permission)

@@ -20,6 +20,9 @@ const DefaultOwner = "default"
 // DetailOwner is the detail of an error that names the owner of an object.
 const DetailOwner = "owner"
 
+// DetailConcurrent is a detail of the conflict with a concurrent change. Its value is true.
+const DetailConcurrent = "concurrent"
+
 // An ApplySpec is the body of [ApplyRequest].
 type ApplySpec struct {
 	Documents  []Document `json:"documents,omitempty"`

@@ -3,8 +3,10 @@ package adminapi
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/notation"
 )
 
 // A Document declares one configuration object.
@@ -144,4 +146,12 @@ func DocumentKindNames() (names []string) {
 	}
 	slices.Sort(names)
 	return names
+}
+
+// SuggestKind returns a hint for an unknown kind.
+func SuggestKind(name string) string {
+	if near := notation.Nearest(name, DocumentKindNames()); near != "" {
+		return "did you mean " + near + "?"
+	}
+	return "valid kinds: " + strings.Join(DocumentKindNames(), ", ")
 }

@@ -358,6 +358,15 @@ func (a *Auth) find(ctx context.Context, credentials string) (grant, error) {
 	return g, nil
 }
 
+// CheckBlocked returns an error if an authenticated caller is blocked now. The tokens in the node's
+// configuration cannot be blocked, because the admin API rejects such a block.
+func (a *Auth) CheckBlocked(c *exchange.Caller) error {
+	if a.c.Blocked(c) {
+		return errBlocked
+	}
+	return nil
+}
+
 // errBlocked is returned to a blocked caller. It omits the reason, which only administrators can
 // see.
 var errBlocked = fault.New(fault.Forbidden, "you are blocked at this gateway").

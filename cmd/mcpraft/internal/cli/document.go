@@ -68,6 +68,9 @@ func (d *Document) Decode(a *App, path string, limit int64, into any) error {
 // namePath matches the paths of values that a rule compares exactly.
 var namePath = regexp.MustCompile(`\.(subject|(subjects|on|resources|scopes|fields)\[\d+\])$`)
 
+// IsNamePath reports whether the value at a strictyaml path is a name that a rule compares exactly.
+func IsNamePath(path string) bool { return namePath.MatchString(path) }
+
 // CheckNames rejects a name with stray white space, unless the name is in stored.
 func (d *Document) CheckNames(stored map[string]bool) error {
 	for n := range d.root.All() {

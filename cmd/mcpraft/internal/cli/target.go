@@ -37,7 +37,8 @@ type Target struct {
 	Context   string   // name of the context used; "" if none
 	Data      string   // data directory if the context is a local dev cluster
 
-	renewal *renewal // nil unless Token comes from a sign-in
+	renewal  *renewal // nil unless Token comes from a sign-in
+	override bool     // see adminapi.Config.Override
 }
 
 // Target resolves the cluster to use. For both address and token, the precedence is flag,

@@ -60,7 +60,9 @@ func (r *devRun) registerDemo(ctx context.Context, client *adminapi.Client) erro
 	default:
 		put.IfMatch = have.Revision
 	}
-	_, _, err = client.PutUpstream(ctx, put)
+	if _, _, err = client.PutUpstream(ctx, put); err != nil && fault.As(err).Details[adminapi.DetailOwner] != "" {
+		return nil // files declare it
+	}
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/devnode"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/manifest"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/recent"
@@ -203,6 +204,7 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 		Backup:   backup,
 		Seed:     &server.Seed{Sessions: c.Sessions.Settings(), Access: c.Access.Settings(), Audit: c.AuditSettings(), Limits: c.SeededLimits(), Firewall: c.FirewallRules()},
 		NftFile:  c.Firewall.NftFile,
+		State:    stateDirectory(a, &c.State),
 		Drain:    c.Shutdown.Drain.Std(),
 		Logger:   log,
 	}
@@ -215,6 +217,17 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 		result.TCP = ports.open("listen.tcp", c.Listen.TCP.Addr)
 	}
 	return result, ports.err
+}
+
+func stateDirectory(a *cli.App, c *config.State) server.StateDirectory {
+	if c.Dir == "" {
+		return server.StateDirectory{}
+	}
+	secrets := manifest.Secrets{Getenv: a.Getenv}
+	if !c.AllowAnySecret {
+		secrets.Within = []string{c.Dir, c.SecretsDir}
+	}
+	return server.StateDirectory{Read: manifest.Directory(c.Dir, secrets), Role: c.Role, Adopt: c.Adopt}
 }
 
 func nodeConfig(c *config.Config, credentials *peer.Credentials) raftnode.Config {

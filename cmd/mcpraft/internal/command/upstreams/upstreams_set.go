@@ -105,7 +105,7 @@ server, and --env sets its individual environment variables. --read, --write and
 // changesAny reports whether any flag that modifies the upstream was given.
 func changesAny(cmd *cobra.Command) (changes bool) {
 	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
-		changes = changes || f.Changed && f.Name != "wait" && f.Name != "yes" && f.Name != "if-revision"
+		changes = changes || f.Changed && f.Name != "wait" && f.Name != "yes" && f.Name != "if-revision" && f.Name != "force"
 	})
 	return changes
 }
