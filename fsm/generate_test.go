@@ -191,6 +191,14 @@ func drawCommand(rt *rapid.T) Command {
 		return &EndSignIns{IDs: []record.ID{testID(1 + number("id", 3))}}
 	case kindPurgeSignIns:
 		return &PurgeSignIns{IDs: []record.ID{testID(1 + number("id", 3))}}
+	case kindPutObject, kindRemoveObject:
+		return drawStep(rt)
+	case kindStageChanges:
+		return &StageChanges{ID: testID(1 + number("id", 1)), Number: uint32(number("page", 1)), Data: []byte(key())[:number("data", 1)]}
+	case kindApplyChanges:
+		return &ApplyChanges{Owner: key(), IfRevision: revision() / 5, Tail: encodePlan(Plan{}, drawStep(rt), drawStep(rt))}
+	case kindPutHiddenTools:
+		return &PutHiddenTools{Rules: []record.HidingRule{{Of: "tool/a/" + key()}}, IfRevision: revision() / 5}
 	case kindRemoveConnections:
 		return &RemoveConnections{Connections: []ConnectionAt{{account(), revision()}, {record.IssuerKey(drawPrincipal(rt)), revision()}}}
 	case kindUpdateConnections:

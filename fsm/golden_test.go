@@ -168,6 +168,16 @@ func goldenCommands() []Command {
 		&AdvanceSignIn{ID: testID(0x51), From: record.Hash{1}, To: record.Hash{2}, Salt: testID(0x52)},
 		&EndSignIns{IDs: []record.ID{testID(0x51)}},
 		&PurgeSignIns{IDs: []record.ID{testID(0x51)}},
+		&PutObject{Object: notice("sunday", "Maintenance"), IfRevision: 7},
+		&RemoveObject{Kind: 1000, Name: "sunday", IfRevision: 7},
+		&StageChanges{ID: testID(0x61), Number: 1, Data: []byte("page")},
+		&ApplyChanges{Owner: "platform", IfRevision: 7, Version: 3, Staged: testID(0x61), Pages: 2, Directory: []byte("hash"), Tail: encodePlan(Plan{
+			Own:      []record.Ownership{{Object: record.ObjectID{Kind: record.KindUpstream, Name: "crm"}, Restricts: []string{record.RestrictsDisabled}}},
+			Adopt:    []record.Ownership{{Object: record.ObjectID{Kind: record.KindFirewall}}},
+			Release:  []record.ObjectID{{Kind: record.KindLimit, Name: "old"}},
+			Requires: []record.ObjectID{{Kind: record.KindCredential, Name: "crm"}},
+		}, &RemoveLimit{Name: "old", IfRevision: 5})},
+		&PutHiddenTools{Rules: []record.HidingRule{{Of: "tool/crm/*"}, {Of: "tool/crm/search", Shown: true}}, IfRevision: 7},
 	}
 }
 
@@ -331,6 +341,8 @@ func TestGoldenState(t *testing.T) {
 			continue // they need a credential of another kind; see scripts/connections.txt
 		case *PutSignIn, *AdvanceSignIn, *EndSignIns, *PurgeSignIns:
 			continue // they need a signed-in user; see scripts/sign_ins.txt
+		case *PutObject, *RemoveObject, *StageChanges, *ApplyChanges, *PutHiddenTools:
+			continue // see scripts/plans.txt
 		case *PutLimit:
 			c.IfRevision = 0
 		case *PutFirewall:
@@ -394,7 +406,8 @@ func TestGoldenKeys(t *testing.T) {
 
 func isTable(id tableID) bool {
 	switch id {
-	case tableChangeLog, tableChangeRow, tableAuditSettings, tableAuditHead, tableErasure, tableErasureCount,
+	case tableObject, tableObjectCount, tableOwnership, tableApplied, tableStagedPlans, tablePlanPage, tableRevokedHash, tableRevokedHashCount,
+		tableChangeLog, tableChangeRow, tableAuditSettings, tableAuditHead, tableErasure, tableErasureCount,
 		tableLimit, tableLimitCount, tableUsage, tableUsageCount, tableFirewall, tableSinkCursors, tableAuditNumbering, tableAuditLosses,
 		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream,
 		tableSession, tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner,

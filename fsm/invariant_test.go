@@ -62,6 +62,10 @@ func checkCounters(t testing.TB, m *Machine) {
 			want[string(tableVirtualCount.key(scope))]++
 		case tableLimit:
 			want[string(tableLimitCount.key(scope))]++
+		case tableObject:
+			want[string(append(tableObjectCount.key(scope), p.key[6:8]...))]++
+		case tableRevokedHash:
+			want[string(tableRevokedHashCount.key(scope))]++
 		case tableUsage:
 			want[string(tableUsageCount.key(scope))]++
 		case tableErasure:
@@ -93,7 +97,7 @@ func checkCounters(t testing.TB, m *Machine) {
 			}
 			delete(rules, scope)
 		case tableSessionEntryCount, tableSessionCount, tableSessionCountByUser, tableIdempotencyCount, tableIdempotencyCountByUser, tableCallCount, tableTokenCount, tableLabelCount, tableCredentialCount, tableVirtualCount,
-			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount, tableSignInCount:
+			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount, tableSignInCount, tableObjectCount, tableRevokedHashCount:
 			n, err := decodeCount(p.value)
 			if err != nil || n == 0 || n != want[string(p.key)] {
 				t.Errorf("counter %q is %d (%v), a recount gives %d", p.key, n, err, want[string(p.key)])

@@ -35,7 +35,7 @@ import (
 //	expired at=TIME   meta   checks   windows   configure [index=N] DATA   reopen   restore
 //	slice alias=A [key=K]   slices   pages alias=A [key=K] generation=G   loose
 //	archive   label name=N   labels [after=N] [limit=N]
-//	virtual name=N   virtuals [after=N]   hidden   review alias=A
+//	virtual name=N   virtuals [after=N]   hidden   review alias=A   owners
 //	limit name=N   limits [after=N]   usages   firewall
 //	audit   changelog   changes [after=N]   heads   erasures   sinks
 //	fill [limits=N] [erasures=N] [losses=N] [tokens=N] [labels=N] [credentials=N] [virtuals=N] [hidden=N]
@@ -356,7 +356,7 @@ func (s *script) decodeCommand(d *datadriven.TestData, text string, c Command) s
 	if err := dec.Decode(c); err != nil {
 		d.Fatalf(s.t, "%v in %s", err, text)
 	}
-	return text[dec.InputOffset():]
+	return s.encodeArguments(d, c, text[dec.InputOffset():])
 }
 
 func (s *script) setOption(d *datadriven.TestData, p *Proposal, key, value string) {
@@ -502,6 +502,8 @@ func (s *script) show(v *View, d *datadriven.TestData) string {
 		return lines(v.Virtuals(sc, text(d, "after")), 10)
 	case "hidden":
 		return line(v.HiddenTools(sc))
+	case "owners":
+		return lines(v.Ownerships(sc), 10)
 	case "review":
 		return line(v.Review(sc, text(d, "alias")))
 	case "access":

@@ -17,6 +17,7 @@ type Kind struct {
 	Name    string      // such as "guardrail": in files, access patterns and messages
 	Plural  string      // such as "guardrails": in routes, permissions and commands
 	Summary string      // one sentence, for help text and the schema
+	Example string      // a valid spec in JSON, for the schema and the contract test
 	Max     uint64      // maximum number of objects in a scope
 	Since   uint32      // first cluster version that supports the kind
 	New     func() Spec // returns a pointer to an empty spec

@@ -52,6 +52,10 @@ func samples() map[string]any {
 		},
 		"token-sessions": &Token{Name: "ci", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), Principal: alice, Sessions: BackendNode},
 		"token-creators": &Token{Name: "ci", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), Principal: alice, Creators: []Principal{alice}},
+		"token-declared": &Token{Name: "ci", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), Principal: alice, Declared: true},
+		"object":         &Object{Kind: 1000, Name: "sunday", Spec: []byte{0xa0}, Created: 1 << 40, Updated: 2 << 40, Revision: 5},
+		"ownership":      &Ownership{Object: ObjectID{KindUpstream, "crm"}, Owner: "platform", Restricts: []string{RestrictsDisabled}, DriftBy: alice, DriftAt: 1 << 40},
+		"applied":        &Applied{Owner: DirectoryOwner, Plan: "0123", Directory: Directory{Hash: []byte("hash"), Timeline: Timeline{Number: 1}, At: 1 << 40}, Revision: 5},
 		"role": &Role{
 			Name: "crm-user", Permissions: []string{MayCallTools}, Resources: []string{"tool/crm/*", "!tool/crm/delete_*"},
 			When: "args.amount <= 500", Description: "Works with customers", Created: 1 << 40, Updated: 2 << 40, Revision: 5,
@@ -256,6 +260,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if strings.HasPrefix(name, "token") && (name == "token-creators" || field.Name == "Creators") {
 				skip = (name == "token-creators") != (field.Name == "Creators")
+			}
+			if strings.HasPrefix(name, "token") && (name == "token-declared" || field.Name == "Declared") {
+				skip = (name == "token-declared") != (field.Name == "Declared")
 			}
 			if strings.HasPrefix(name, "credential") {
 				skip = (name == "credential-certificate") != strings.HasPrefix(field.Name, "Certificate")

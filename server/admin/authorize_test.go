@@ -34,6 +34,7 @@ var allowed = map[string]string{
 	"tokens.put_roles": "a", "tokens.rotate": "a", "upstreams.restart": "a", "upstreams.refresh": "a",
 	"credentials.put": "a", "credentials.list": "rva", "credentials.show": "rva", "credentials.remove": "a",
 	"connections.login": "rvmua", "connections.connect": "rvmua", "connections.logout": "rvmua", "connections.list": "rva", "connections.remove": "a",
+	"config.apply": "rvmua", "config.export": "rvmua", "config.owners": "rvmua", // each object is authorized
 	"signins.list": "rva", "signins.end": "a",
 	"upstreams.logs": "rva",
 	"pools.list":     "rva",

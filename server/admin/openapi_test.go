@@ -10,6 +10,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -38,6 +39,8 @@ func openAPI(t *testing.T) (d description, text string) {
 }
 
 func TestEveryRouteIsDescribedAndNothingElse(t *testing.T) {
+	defer func(kinds []*record.Kind) { record.Kinds = kinds }(record.Kinds)
+	record.Kinds = nil // their routes have one common description
 	d, _ := openAPI(t)
 	var described []string
 	operations := map[string]bool{}
@@ -82,6 +85,8 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"Token": adminapi.Token{}, "TokenSpec": adminapi.TokenSpec{}, "CreatedToken": adminapi.CreatedToken{},
 		"LoginSpec": adminapi.LoginSpec{}, "UpstreamLogin": adminapi.UpstreamLogin{}, "LoginOptions": adminapi.LoginOptions{}, "LoginAttempt": adminapi.LoginAttempt{},
 		"ConnectSpec": adminapi.ConnectSpec{}, "Connection": adminapi.Connection{}, "RemovedConnections": adminapi.RemovedConnections{},
+		"Document": adminapi.Document{}, "ApplySpec": adminapi.ApplySpec{}, "Plan": adminapi.Plan{}, "PlannedChange": adminapi.PlannedChange{},
+		"Export": adminapi.Export{}, "Owners": adminapi.Owners{}, "OwnedObject": adminapi.OwnedObject{},
 		"SignIn": adminapi.SignIn{}, "SignedOut": adminapi.SignedOut{},
 		"NewCredential": adminapi.NewCredential{}, "Credential": adminapi.Credential{},
 		"Virtual": adminapi.Virtual{}, "VirtualSpec": adminapi.VirtualSpec{}, "VirtualItem": adminapi.VirtualItem{}, "ShownItem": adminapi.ShownItem{}, "LeftItem": adminapi.LeftItem{},

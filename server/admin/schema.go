@@ -6,6 +6,7 @@ import (
 
 	"github.com/google/jsonschema-go/jsonschema"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -31,6 +32,9 @@ func DocumentSchema() ([]byte, error) {
 		spec.Description, spec.Required = k.Summary, k.Required
 		if login := spec.Properties["login"]; login != nil {
 			login.Required = nil // all of its settings have defaults
+		}
+		if of := record.KindByName(k.Name); of != nil {
+			spec.Examples = []any{json.RawMessage(of.Example)}
 		}
 		then := &jsonschema.Schema{Properties: map[string]*jsonschema.Schema{"spec": spec}}
 		if k.Naming == adminapi.Named {

@@ -119,7 +119,7 @@ func TestEveryOperationIsDescribed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, o := range Operations() {
+	for _, o := range operations {
 		want := fmt.Sprintf("| %d | %s |", o.Op, o.Name)
 		if o.Op > MaxOp {
 			want = "`" + o.Name + "`"

@@ -56,6 +56,7 @@ var floors = map[string]int{
 	"server/mcp":          1,
 
 	"server/internal/configgate": 1,
+	"internal/samplekind":        2,
 
 	"fsm":               2,
 	"internal/atrest":   2,
@@ -104,6 +105,7 @@ var floors = map[string]int{
 	"server/internal/connection":  4,
 	"server/internal/signin":      5,
 	"server/internal/authserver":  5,
+	"server/internal/statedir":    4,
 	"server/internal/connectpage": 6,
 
 	"server/custody":  5,
@@ -128,8 +130,10 @@ var floors = map[string]int{
 
 	"cmd/mcpraft/internal/diagnose": 10,
 	"cmd/mcpraft/internal/mcpconn":  10,
+	"cmd/mcpraft/internal/manifest": 9,
 
 	"cmd/mcpraft/internal/command/access":    11,
+	"cmd/mcpraft/internal/command/apply":     11,
 	"cmd/mcpraft/internal/command/backup":    11,
 	"cmd/mcpraft/internal/command/cluster":   11,
 	"cmd/mcpraft/internal/command/dev":       11,
