@@ -99,7 +99,7 @@ func (a *API) applyWithRetries(ctx context.Context, c *call, spec *adminapi.Appl
 			return plan, info, err
 		}
 		if attempt == maxApplyRetries || lost.sameOwner {
-			return adminapi.Plan{}, info, fault.New(fault.Conflict, "cannot apply, because the configuration changed at the same time: %v", lost.error).
+			return adminapi.Plan{}, info, fault.New(fault.Conflict, "cannot apply because of a concurrent change: %v", lost.error).
 				WithHint("nothing was changed; review the plan with mcpraft diff, and apply again").WithDetail(adminapi.DetailConcurrent, "true")
 		}
 	}

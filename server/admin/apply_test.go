@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/datadriven"
 
@@ -46,7 +47,9 @@ func TestADocumentIsDeniedLikeItsOperation(t *testing.T) {
 			words := strings.SplitN(a.request, " ", 3)
 			d := doc(kind, words[1][strings.LastIndex(words[1], "/")+1:], words[2])
 			c.fails(c.member(a.who), applyRequest(adminapi.ApplySpec{Adopt: true}, d), "permission denied")
-			c.fails(c.member(a.who), applyRequest(adminapi.ApplySpec{DryRun: true}, d), "permission denied")
+			if got := c.request(c.member(a.who), applyRequest(adminapi.ApplySpec{DryRun: true}, d)).Body.String(); !strings.Contains(got, "permission denied") {
+				t.Errorf("the dry run of %q by %s has no denial: %s", a.request, a.who, got)
+			}
 		}
 	}
 	for _, d := range decoded[adminapi.Export](t, c.must(c.member("crm"), "GET /v1/export")).Documents {
@@ -216,6 +219,32 @@ func TestEmergencyActionsSurviveAnApply(t *testing.T) {
 	c.plans("release token bot", pruning, files[0], files[1], files[3])
 	c.plans("", pruning, files...)
 	c.plans("create token bot", team, doc("token", "bot", tokenSpec("b", "")))
+}
+
+func TestAnApplyDoesNotUndoABlockByACommand(t *testing.T) {
+	c := newCluster(t)
+	until := func(days int) string {
+		return `{"subject":"corp#al","until":"` + time.Now().AddDate(0, 0, days).Format(time.DateOnly+"T00:00:00Z") + `"}`
+	}
+	block := doc("block", "", until(5))
+	c.apply(pruning, crm, block)
+	c.fails(secret, `POST /v1/access {"blocks":[`+until(3)+`]}`, "owner team")
+	c.must(secret, `POST /v1/access {"blocks":[{"subject":"corp#al","reason":"stolen"}]}`)
+	c.plans("", pruning, crm, block)
+	c.plans("release block user:https://id.example.com#al", pruning, crm)
+	if got := c.must(secret, "GET /v1/access"); !strings.Contains(got, "stolen") {
+		t.Errorf("the block is gone: %s", got)
+	}
+}
+
+func TestAnExpiredDocumentEndsItsGrant(t *testing.T) {
+	c := newCluster(t)
+	expired := doc("grant", "", `{"subject":"anyone","role":"user","expires":"2020-01-01T00:00:00Z"}`)
+	c.must(secret, `POST /v1/access {"grants":[{"subject":"anyone","role":"user"}]}`)
+	c.plans("", team, expired) // it has no owner
+	c.apply(adminapi.ApplySpec{Owner: "team", Adopt: true}, doc("grant", "", `{"subject":"anyone","role":"user"}`))
+	c.plans("remove grant user to anyone", pruning, expired)
+	c.plans("", pruning, expired)
 }
 
 func TestExpiredDocumentsAreIgnored(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -184,19 +185,37 @@ func (c *accessChange) put(p *planner, d *document, old *stored) {
 		c.sources[fmt.Sprintf("roles[%d]", len(c.Roles))] = d
 		c.Roles = append(c.Roles, roleSpecOf(d))
 	case *adminapi.GrantSpec:
-		if p.skipExpired(d, spec.Expires, old != nil && adminapi.TimeAt(recordOf[record.Grant](old).Expires) != spec.Expires) {
+		if hasPassed(spec.Expires) && old != nil && p.owners[d.id()].Owner == p.spec.Owner && !hasPassed(adminapi.TimeAt(recordOf[record.Grant](old).Expires)) {
+			c.remove(d.kind, old) // an operation cannot set a time in the past, and this has the same effect
+			d.changed = true
+			p.result.Changes = append(p.result.Changes, adminapi.PlannedChange{
+				Action: adminapi.PlanRemove, Kind: d.Kind, Name: d.Name, Before: old.spec, Drift: p.owners[d.id()].DriftAt != 0,
+			})
+			return
+		}
+		if p.skipExpired(d, spec.Expires) {
 			return
 		}
 		c.sources[fmt.Sprintf("grants[%d]", len(c.Grants))] = d
 		c.Grants = append(c.Grants, *spec)
 	case *adminapi.BlockSpec:
-		if p.skipExpired(d, spec.Until, false) { // a command may have blocked the subject again
+		if d.inactive = p.skipExpired(d, spec.Until) || p.keepsBlock(d.id(), old, logTime(spec.Until)); d.inactive {
 			return
 		}
 		c.sources[fmt.Sprintf("blocks[%d]", len(c.Blocks))] = d
 		c.Blocks = append(c.Blocks, *spec)
 	}
 	c.written = append(c.written, storedDocument{d, old})
+}
+
+// keepsBlock reports whether id is an owned block that a command has imposed again, until end or
+// later. That is an emergency action, which an apply does not undo.
+func (p *planner) keepsBlock(id record.ObjectID, old *stored, end record.LogTime) bool {
+	if id.Kind != record.KindBlock || old == nil || p.owners[id].DriftAt == 0 || !lastsUntil(recordOf[record.Block](old), end) {
+		return false
+	}
+	p.warn("%s stays as it is, because a command changed it; to lift it, run: mcpraft auth unblock %s --force", id, shell.Quote(id.Name))
+	return true
 }
 
 func (c *accessChange) remove(k *kind, old *stored) {

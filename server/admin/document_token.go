@@ -58,7 +58,10 @@ func checkTokenDocument(d *document) error {
 	if err != nil {
 		return err
 	}
-	if d.spec.(*adminapi.TokenDocument).Expires == 0 {
+	switch expires := d.spec.(*adminapi.TokenDocument).Expires; {
+	case time.Until(expires.Time()) > adminapi.MaxTokenTTL.Duration():
+		return fault.New(fault.Invalid, "invalid expires %v: must be at most 366 days from now; API tokens always expire", expires)
+	case expires == 0:
 		return fault.New(fault.Invalid, "spec.expires is missing").WithHint("API tokens always expire; give a time such as %s", time.Now().AddDate(0, 3, 0).UTC().Format(time.DateOnly+"T00:00:00Z"))
 	}
 	t, err := tokenRecord(&r.TokenSpec, nil)
@@ -86,7 +89,10 @@ func putTokenDocument(p *planner, d *document, old *stored) error {
 		d.inactive = true
 		p.warn("token %s was revoked and is not created again; remove its document, or replace its hash", d.Name)
 		return nil
-	case p.skipExpired(d, expires, old != nil && adminapi.TimeAt(was.Expires) != expires):
+	case old != nil && hasPassed(expires) && !hasPassed(adminapi.TimeAt(was.Expires)) && p.owners[d.id()].DriftAt == 0:
+		return fault.New(fault.Invalid, "expires is in the past, but the token is valid until %v", adminapi.TimeAt(was.Expires)).
+			WithHint("correct the time; to end the token now, run: mcpraft token revoke %s", shell.Quote(d.Name))
+	case p.skipExpired(d, expires):
 		return nil
 	case old == nil && hash == nil:
 		return fault.New(fault.Invalid, "keep_secret is set, but the cluster has no secret to keep").WithHint("%s", offlineTokenHint(d.Name))
@@ -112,8 +118,6 @@ func (a *API) declareToken(ctx context.Context, c *call, r *adminapi.CreateToken
 	}
 	switch limit := c.tokenExpiry(); {
 	case bytes.Equal(t.Hash, old.Hash) && adminapi.TimeAt(old.Expires) == expires:
-	case time.Until(expires.Time()) > adminapi.MaxTokenTTL.Duration():
-		return fault.New(fault.Invalid, "invalid expires %v: must be at most 366 days from now; API tokens always expire", expires)
 	case !limit.IsZero() && expires.Time().After(limit): // a delegated token cannot extend its own access
 		return fault.New(fault.Forbidden, "permission denied: the token would outlast your own token").WithHint("set expires to %v or earlier", adminapi.TimeOf(limit))
 	}

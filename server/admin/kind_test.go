@@ -183,9 +183,21 @@ func checkDocument(t *testing.T, schema *jsonschema.Resolved, d adminapi.Documen
 	}
 }
 
+// holderOf returns a token with a copy of a built-in role. The role itself was compiled before the
+// sample kind was registered.
+func (c cluster) holderOf(builtIn string) string {
+	for _, r := range record.BuiltInRoles() {
+		if r.Name == builtIn {
+			permissions, _ := json.Marshal(r.Permissions)
+			c.must(secret, fmt.Sprintf(`POST /v1/access {"roles":[{"name":"like-%s","permissions":%s,"resources":["*"]}]}`, builtIn, permissions))
+		}
+	}
+	return c.as("reader like-" + builtIn)
+}
+
 func (c cluster) checkWrite(k *kind, d adminapi.Document, isNew bool) {
 	t, team := c.t, adminapi.ApplySpec{Owner: "team"}
-	viewer := c.as("reader " + record.RoleAuditor)
+	viewer := c.holderOf(record.RoleAuditor)
 	c.fails(viewer, applyRequest(team, d), "permission denied")
 	c.fails(c.as("probe "+record.RoleMetrics), applyRequest(adminapi.ApplySpec{Owner: "team", DryRun: true}, d), "permission denied")
 
@@ -217,10 +229,10 @@ func (c cluster) checkWrite(k *kind, d adminapi.Document, isNew bool) {
 }
 
 func (c cluster) checkPrune(k *kind) {
-	t, before := c.t, len(c.export("?kind="+k.Name))
+	t, viewer := c.t, c.holderOf(record.RoleViewer)
+	before := len(c.export("?kind=" + k.Name))
 	if op, ok := k.ops.Show.Operation(); ok && k.routes != nil { // the derived routes
 		path := strings.NewReplacer("{name}", "x", "{alias}", "x").Replace(op.Path)
-		viewer := c.as("reader " + record.RoleViewer)
 		if c.must(viewer, "GET "+path); !strings.Contains(c.must(viewer, "GET "+strings.TrimSuffix(path, "/x")), `"x"`) {
 			t.Errorf("the list lacks the object")
 		}

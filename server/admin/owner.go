@@ -12,7 +12,7 @@ import (
 )
 
 // checkOwners rejects a single operation that changes an object that files declare, unless it is an
-// emergency action or overrides the owner. forced reports whether it does the latter.
+// emergency action or overrides the owner. forced reports whether the change is drift.
 func (a *API) checkOwners(ctx context.Context, c *call, o adminapi.WriteOptions, command fsm.Command) (forced bool, err error) {
 	ids, _ := fsm.ObjectsOf(command)
 	switch command := command.(type) {
@@ -22,10 +22,6 @@ func (a *API) checkOwners(ctx context.Context, c *call, o adminapi.WriteOptions,
 		if !command.Show {
 			return false, nil
 		}
-	case *fsm.ChangeAccess:
-		unblocking := *command
-		unblocking.PutBlocks = nil
-		ids, _ = fsm.ObjectsOf(&unblocking)
 	case *fsm.PutCredential:
 		if c.route.op.Op != adminapi.OpPutCredential { // a login changes only the credential's status
 			return false, nil
@@ -46,16 +42,31 @@ func (a *API) checkOwners(ctx context.Context, c *call, o adminapi.WriteOptions,
 		case owned.Owner == "" || isOperational(view, command, &owned):
 		case o.Override:
 			return true, nil
+		case id.Kind == record.KindBlock && extendsBlock(view, command, id.Name):
+			forced = true
 		default:
 			files, next := "the files of owner "+owned.Owner, "change the files and run mcpraft apply"
 			if owned.Owner == record.DirectoryOwner {
 				files, next = "the state directory (owner "+owned.Owner+")", "change the files in state.dir"
 			}
-			return false, fault.New(fault.Conflict, "cannot change %s: it is managed by %s", id, files).WithDetail(adminapi.DetailOwner, owned.Owner).
+			return false, fault.New(fault.Conflict, "cannot change or remove %s: it is managed by %s", id, files).WithDetail(adminapi.DetailOwner, owned.Owner).
 				WithHint("%s; to override it until the next apply, add --force (in the API: the header %s: true)", next, adminapi.HeaderOverride)
 		}
 	}
-	return false, nil
+	return forced, nil
+}
+
+// extendsBlock reports whether command blocks subject for at least as long as before.
+func extendsBlock(view *fsm.View, command fsm.Command, subject string) bool {
+	blocks := command.(*fsm.ChangeAccess).PutBlocks
+	at := slices.IndexFunc(blocks, func(b record.Block) bool { return b.Subject == subject })
+	old, err := view.Block(0, subject)
+	return at >= 0 && (fault.Of(err) == fault.NotFound || err == nil && lastsUntil(&blocks[at], old.Until))
+}
+
+// lastsUntil reports whether b ends at end or later. As in a block, 0 means never.
+func lastsUntil(b *record.Block, end record.LogTime) bool {
+	return b.Until == 0 || end != 0 && b.Until >= end
 }
 
 // isOperational reports whether command only restarts or disables an upstream, or lifts a

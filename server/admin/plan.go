@@ -186,7 +186,11 @@ func (p *planner) prepare(d *document) (old *stored, differs bool, err error) {
 		}
 	}
 	if !p.call.canRead(k, d.Name) { // before anything depends on whether the object exists
-		return nil, false, p.call.checkAllowed(k.ops.Put.String(), k.pattern(d.Name))
+		needed := k.ops.Put
+		if p.spec.DryRun {
+			needed = k.ops.Show
+		}
+		return nil, false, p.call.checkAllowed(needed.String(), k.pattern(d.Name))
 	}
 	if old, err = k.get(p.view, d.Name); err != nil || d.isStoredAs(old) {
 		return old, false, err
@@ -322,9 +326,8 @@ func (p *planner) warn(format string, args ...any) {
 }
 
 // skipExpired makes d inactive if it has expired, so that files do not stop applying as time passes.
-// If the document changes the time, it is not skipped, and its operation reports the error.
-func (p *planner) skipExpired(d *document, expires adminapi.Time, changesTime bool) bool {
-	if d.inactive = expires != 0 && !expires.Time().After(time.Now()) && !changesTime; d.inactive {
+func (p *planner) skipExpired(d *document, expires adminapi.Time) bool {
+	if d.inactive = hasPassed(expires); d.inactive {
 		p.warn("%s expired at %v and is ignored", d.id(), expires)
 	}
 	return d.inactive

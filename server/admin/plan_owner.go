@@ -3,6 +3,7 @@ package admin
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -36,7 +37,7 @@ func (p *planner) prune(k *kind, remove func(old *stored) error) error {
 		case err != nil:
 			return err
 		case !p.spec.Prune:
-			if visible && old != nil {
+			if visible && old != nil && k.Naming != adminapi.Singleton {
 				p.missing = append(p.missing, id.String())
 			}
 			continue
@@ -45,7 +46,7 @@ func (p *planner) prune(k *kind, remove func(old *stored) error) error {
 				WithHint("use your own --owner")
 		}
 		change := adminapi.PlannedChange{Action: adminapi.PlanRelease, Kind: id.Kind, Name: id.Name}
-		if old != nil && k.Naming != adminapi.Singleton {
+		if old != nil && k.Naming != adminapi.Singleton && !p.keepsBlock(id, old, record.LogTimeAt(time.Now())) {
 			change.Action, change.Before, err = adminapi.PlanRemove, old.spec, remove(old)
 		} else {
 			err = p.checkWritable(k, id.Name)
@@ -107,10 +108,10 @@ func (p *planner) planOwners() error {
 		p.warn("these objects match the files but have no owner: %s; to take ownership, add --adopt", abbreviateList(unowned))
 	}
 	if len(p.missing) > 0 {
-		p.warn("owner %s has objects that the files do not declare: %s; to remove them, add --owner %[1]s --prune", p.spec.Owner, abbreviateList(p.missing))
+		p.warn("owner %s has objects that the files do not declare: %s; to remove them, use --prune with --owner %[1]s", p.spec.Owner, abbreviateList(p.missing))
 	}
 	if kept == 0 && len(p.plan.Release) > 0 && !p.spec.AllowEmpty {
-		return fault.New(fault.Conflict, "pruning would remove everything that owner %s has (%d objects)", p.spec.Owner, len(p.plan.Release)).
+		return fault.New(fault.Conflict, "the files declare none of the objects of owner %s, so pruning would remove all of them", p.spec.Owner).
 			WithHint("check the files and the owner; if this is intended, add --allow-empty")
 	}
 	return nil
@@ -130,8 +131,12 @@ func (p *planner) adopt(d *document, was, now record.Ownership) error {
 func (p *planner) conflict(d *document, owner string) error {
 	err := fault.New(fault.Conflict, "it exists and has no owner").WithHint("to take ownership, add --adopt")
 	if owner != "" {
+		useOwner := ""
+		if p.directory == nil && owner != record.DirectoryOwner {
+			useOwner = "if these are its files, add --owner " + owner + "; "
+		}
 		err = fault.New(fault.Conflict, "it belongs to owner %s", owner).WithDetail(adminapi.DetailOwner, owner).
-			WithHint("to take it over, add --adopt, and remove it from the files of that owner")
+			WithHint("%sto take it over, add --adopt, and remove it from the files of that owner", useOwner)
 	}
 	if !p.spec.DryRun {
 		return err

@@ -29,6 +29,8 @@ type leader struct {
 	agreedAt   time.Time // when all voters last had the same content, or the start of the term
 	rejected   []byte    // digest of the content that the cluster last rejected
 	rejectedAt time.Time
+	waitsFor   []byte // digest of the content that a majority did not have at the last poll
+	problem    string // the message of the alarm, if it is raised
 }
 
 // Lead applies the directory whenever it changes, and maintains its alarms, until ctx is done.
@@ -43,8 +45,7 @@ func (d *Directory) Lead(ctx context.Context, term raftnode.Term) error {
 		if d.c.Ready() {
 			pause = pollInterval
 			if err := l.poll(ctx); err != nil && ctx.Err() == nil {
-				e := fault.As(err)
-				d.c.Node.Raise(raftnode.AlarmState, strings.TrimSuffix("the state directory is not applied: "+e.Message+"; "+e.Hint, "; "))
+				l.report(fault.As(err))
 			}
 		}
 		select {
@@ -55,6 +56,22 @@ func (d *Directory) Lead(ctx context.Context, term raftnode.Term) error {
 	}
 }
 
+// report raises the alarm for e. A different problem is a new alarm, so that it is logged.
+func (l *leader) report(e *fault.Error) {
+	hint := strings.ReplaceAll(e.Hint, "add --", "run mcpraft apply --resume --") // the operator ran no command
+	message := strings.TrimSuffix("the state directory is not applied: "+e.Message+"; "+hint, "; ")
+	if message != l.problem {
+		l.clear()
+	}
+	l.problem = message
+	l.c.Node.Raise(raftnode.AlarmState, message)
+}
+
+func (l *leader) clear() {
+	l.problem = ""
+	l.c.Node.Clear(raftnode.AlarmState)
+}
+
 // poll returns an error if the directory needs an operator's attention.
 func (l *leader) poll(ctx context.Context) error {
 	applied, timeline, err := l.readState(ctx)
@@ -63,6 +80,7 @@ func (l *leader) poll(ctx context.Context) error {
 	}
 	own, err := l.read()
 	if err != nil {
+		l.rejected = nil
 		return err
 	}
 	last := applied.Directory
@@ -73,13 +91,18 @@ func (l *leader) poll(ctx context.Context) error {
 		return fault.New(fault.Conflict, "the cluster was restored, and the files could undo the restore").
 			WithHint("check the files with mcpraft diff --resume, then run: mcpraft apply --resume")
 	case current:
-		l.renewHash(ctx, &applied, own)
-	case !majority, bytes.Equal(l.rejected, own.digest) && time.Since(l.rejectedAt) < retryInterval:
+		if l.renewHash(ctx, &applied, own); l.problem != "" {
+			l.c.Logger.Info("the state directory is up to date")
+		}
+	case bytes.Equal(l.rejected, own.digest) && l.problem != "" && (!majority || time.Since(l.rejectedAt) < retryInterval):
 		return nil
-	default:
+	case majority:
 		return l.apply(ctx, own)
+	case !bytes.Equal(l.waitsFor, own.digest):
+		l.waitsFor = own.digest
+		l.c.Logger.Info("waiting for a majority of voters to have the same state directory")
 	}
-	l.c.Node.Clear(raftnode.AlarmState)
+	l.clear()
 	return nil
 }
 
@@ -97,7 +120,7 @@ func (l *leader) apply(ctx context.Context, own content) error {
 		return err
 	}
 	l.rejected = nil
-	l.c.Node.Clear(raftnode.AlarmState)
+	l.clear()
 	l.c.Logger.Info("applied the state directory", "plan", plan.Digest, "changes", len(plan.Changes))
 	for _, warning := range plan.Warnings {
 		l.c.Logger.Warn("the state directory has a warning", "warning", warning)

@@ -24,6 +24,12 @@ type planFlags struct {
 }
 
 func (p *planFlags) add(cmd *cobra.Command) {
+	cmd.Args = func(_ *cobra.Command, args []string) error {
+		if len(args) > 0 {
+			return fmt.Errorf("unexpected argument %q: to name a file, use -f", args[0])
+		}
+		return nil
+	}
 	f := cmd.Flags()
 	f.StringArrayVarP(&p.files, "file", "f", nil, "YAML or JSON `FILE`, a directory of them, or - for standard input; repeatable")
 	_ = cmd.MarkFlagFilename("file", "yaml", "yml", "json")
@@ -157,9 +163,9 @@ func newDiffCommand(a *cli.App) *cobra.Command {
 		Long: `Show what mcpraft apply would change with the same files and flags, and print the plan's digest.
 To apply exactly this plan, pass the digest to mcpraft apply --plan. Secrets are never shown.
 
-The exit code is 0 if there are no changes and 1 if there are. The viewer role is sufficient,
-except for audit settings.`,
-		Example: `  mcpraft export | mcpraft diff -f -
+The exit code is 0 if there are no changes and 1 if there are. It is 5 if apply would fail because
+objects belong to another owner. The viewer role is sufficient, except for audit settings.`,
+		Example: `  mcpraft export --owner platform | mcpraft diff -f - --owner platform
   mcpraft diff -f cluster.yaml --owner platform --prune`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return p.send(a, cmd, func(_ context.Context, _ *adminapi.Client, r result) error {

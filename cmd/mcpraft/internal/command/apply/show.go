@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -34,7 +35,7 @@ var actions = []struct {
 	{adminapi.PlanRelease, "~", "released", cli.Yellow},
 }
 
-// show prints r, with the changed fields if it is a dry run.
+// show prints r, with the changed fields if it is a dry run. It returns an error if r has conflicts.
 func (r *result) show(a *cli.App, dryRun bool) error {
 	err := a.Show(r, func(p *cli.Page) {
 		counts := make(map[string]int)
@@ -60,19 +61,19 @@ func (r *result) show(a *cli.App, dryRun bool) error {
 			p.Line("%s  plan %s  index %d", totals, r.Digest, r.Index)
 		}
 	})
-	if a.Flags.Output == cli.FormatJSON || a.Flags.Output == cli.FormatYAML {
+	if a.Flags.Output != cli.FormatJSON && a.Flags.Output != cli.FormatYAML {
+		for _, warning := range r.Warnings {
+			a.Note("warning: %s", warning)
+		}
+		for _, conflict := range r.Conflicts[:min(len(r.Conflicts), maxConflicts)] {
+			a.Note("conflict: %s", conflict)
+		}
+	}
+	if err != nil || len(r.Conflicts) == 0 {
 		return err
 	}
-	for _, warning := range r.Warnings {
-		a.Note("warning: %s", warning)
-	}
-	for _, conflict := range r.Conflicts[:min(len(r.Conflicts), maxConflicts)] {
-		a.Note("conflict: %s", conflict)
-	}
-	if len(r.Conflicts) > 0 {
-		a.Note("apply would fail because of %s conflicts; name the owner with --owner, or add --adopt", map[bool]string{true: "these and more", false: "these"}[len(r.Conflicts) > maxConflicts])
-	}
-	return err
+	return fault.New(fault.Conflict, "apply would fail, because owner %s does not own all objects in the files", r.Owner).
+		WithHint("name their owner with --owner, or add --adopt; for the state directory, run: mcpraft diff --resume")
 }
 
 func showChange(p *cli.Page, c *adminapi.PlannedChange, dryRun bool) {

@@ -159,7 +159,8 @@ func shouldShow(line string) bool {
 	}
 	_, rest, _ := strings.Cut(line, " level=")
 	level, _, _ := strings.Cut(rest, " ")
-	return strings.HasPrefix(level, "WARN") || strings.HasPrefix(level, "ERROR")
+	return strings.HasPrefix(level, "WARN") || strings.HasPrefix(level, "ERROR") ||
+		strings.Contains(rest, `msg="applied the state directory"`) || strings.Contains(rest, `msg="the state directory is up to date"`)
 }
 
 func (l *devLog) remember(line string) {
