@@ -4,16 +4,13 @@
 #   mcpraft cluster cert secret --namespace NAMESPACE | kubectl apply -f -
 #   kubectl apply --namespace NAMESPACE -f kubernetes.yaml
 #
-# To change the configuration, also rename its ConfigMap here and in the StatefulSet. Existing pods
+# To change the configuration, also rename the ConfigMap here and in the StatefulSet. Existing pods
 # then keep the old configuration. Apply a change only while all pods are ready and up to date.
-#
-# To declare upstreams and roles, add a key such as state.yaml to the ConfigMap mcpraft-state.
-# Do not rename that ConfigMap. See docs/guides/apply.md.
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: "mcpraft-config-1bef20d72b"
+  name: "mcpraft-config-865b8af6fd"
   labels:
     app.kubernetes.io/name: mcpraft
     app.kubernetes.io/instance: "mcpraft"
@@ -49,8 +46,6 @@ data:
       data_dir: /var/lib/mcpraft/data
     shutdown:
       drain: 20s
-    state:
-      dir: /etc/mcpraft-state/documents
     upstreams:
       allow_private: true
 ---
@@ -104,14 +99,6 @@ spec:
   ports:
     - {name: peer, port: 7442, targetPort: peer}
     - {name: admin, port: 7441, targetPort: admin}
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: mcpraft-state
-  labels:
-    app.kubernetes.io/name: mcpraft
-    app.kubernetes.io/instance: "mcpraft"
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -184,7 +171,6 @@ spec:
             - {name: etc, mountPath: /etc/mcpraft, readOnly: true}
             - {name: home, mountPath: /var/cache/mcpraft}
             - {name: tmp, mountPath: /tmp}
-            - {name: mcpraft-state, mountPath: /etc/mcpraft-state/documents, readOnly: true}
           args: [server, --config, /etc/mcpraft/mcpraft.yaml]
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -226,11 +212,10 @@ spec:
           projected:
             defaultMode: 288 # 0440: the group is fsGroup, and a node rejects world-readable keys
             sources:
-              - configMap: {name: mcpraft-config-1bef20d72b}
+              - configMap: {name: mcpraft-config-865b8af6fd}
               - secret: {name: "mcpraft"}
         - {name: home, emptyDir: {}}
         - {name: tmp, emptyDir: {}}
-        - {name: mcpraft-state, configMap: {name: mcpraft-state}}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

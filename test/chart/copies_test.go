@@ -62,11 +62,8 @@ const plainHead = `# A three-node mcpraft cluster without Helm: the chart render
 #   mcpraft cluster cert secret --namespace NAMESPACE | kubectl apply -f -
 #   kubectl apply --namespace NAMESPACE -f kubernetes.yaml
 #
-# To change the configuration, also rename its ConfigMap here and in the StatefulSet. Existing pods
+# To change the configuration, also rename the ConfigMap here and in the StatefulSet. Existing pods
 # then keep the old configuration. Apply a change only while all pods are ready and up to date.
-#
-# To declare upstreams and roles, add a key such as state.yaml to the ConfigMap mcpraft-state.
-# Do not rename that ConfigMap. See docs/guides/apply.md.
 `
 
 func TestCopiesOfTheChartAreItsRendering(t *testing.T) {

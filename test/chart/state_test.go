@@ -23,8 +23,7 @@ state:
 
 func TestStateIsRenderedAsYAMLDocuments(t *testing.T) {
 	for values, want := range map[string]map[string]string{
-		"":                                   nil,
-		"state: null":                        nil,
+		"state: []":                          nil,
 		`state: ""`:                          nil,
 		`state: "# none\n---\n  \n"`:         nil,
 		stateList:                            {"state.yaml": "---\nkind: limit\nname: \"no\"\nspec:\n  limit: 20000000\n---\nkind: firewall\nspec:\n  default: allow\n"},
@@ -39,8 +38,8 @@ func TestAChangeOfTheStateRestartsNoPod(t *testing.T) {
 	template := func(values string) core.PodTemplateSpec {
 		return find[*apps.StatefulSet](t, decode(t, render(t, values).manifest()), "mcpraft").Spec.Template
 	}
-	for _, values := range []string{"state: null", stateList, "state: " + strconv.Quote(stateText)} {
-		equal(t, values, template(values), template(""))
+	for _, values := range []string{`state: ""`, stateList, "state: " + strconv.Quote(stateText)} {
+		equal(t, values, template(values), template("state: []"))
 	}
 	equal(t, "reordered Secrets", template("stateSecrets: [a, b]"), template("stateSecrets: [b, a]"))
 }
@@ -56,7 +55,7 @@ func stateConfig(t *testing.T, objects []runtime.Object) map[string]any {
 }
 
 func TestStateAndItsSecretsAreMountedWhereTheNodeReadsThem(t *testing.T) {
-	objects := decode(t, render(t, `{stateSecrets: [crm.example, "123"], config: {state: {role: deploy, adopt: true}}}`).manifest())
+	objects := decode(t, render(t, `{state: [], stateSecrets: [crm.example, "123"], config: {state: {role: deploy, adopt: true}}}`).manifest())
 	const documents, secrets = "/etc/mcpraft-state/documents", "/etc/mcpraft-state/secrets"
 	equal(t, "configuration", stateConfig(t, objects), map[string]any{"dir": documents, "secrets_dir": secrets, "role": "deploy", "adopt": true})
 
@@ -75,11 +74,14 @@ func TestStateAndItsSecretsAreMountedWhereTheNodeReadsThem(t *testing.T) {
 }
 
 // An image without the state section rejects a configuration that has the section.
-func TestStateFalseOmitsTheStateDirectory(t *testing.T) {
-	manifest := render(t, "state: false").manifest()
+func TestStateDirectoryIsOmittedByDefault(t *testing.T) {
+	manifest := render(t, "").manifest()
+	for _, values := range []string{"state: false", "state: null"} {
+		equal(t, values, render(t, values).manifest(), manifest)
+	}
 	equal(t, "configuration", stateConfig(t, decode(t, manifest)), nil)
 	equal(t, "has the ConfigMap or the volume", strings.Contains(manifest, "mcpraft-state"), false)
 
-	own := decode(t, render(t, "{state: false, config: {state: {dir: /git}}}").manifest())
+	own := decode(t, render(t, "config: {state: {dir: /git}}").manifest())
 	equal(t, "configuration with another directory", stateConfig(t, own), map[string]any{"dir": "/git"})
 }

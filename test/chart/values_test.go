@@ -37,7 +37,7 @@ func TestEveryObjectIsOneThatKubernetesKnows(t *testing.T) {
 			for _, object := range objects {
 				kinds = append(kinds, object.GetObjectKind().GroupVersionKind().Kind)
 			}
-			want := strings.Fields("ConfigMap ConfigMap PodDisruptionBudget Service Service StatefulSet " + c.more)
+			want := strings.Fields("ConfigMap PodDisruptionBudget Service Service StatefulSet " + c.more)
 			equal(t, "kinds", slices.Sorted(slices.Values(kinds)), slices.Sorted(slices.Values(want)))
 
 			set := find[*apps.StatefulSet](t, objects, c.name)
@@ -169,7 +169,7 @@ func TestWhatCannotWorkGetsASentence(t *testing.T) {
 		{values: "state: {role: admin}", want: "'/state': got object"},
 		{values: "state: [{name: demo}]", want: "missing property 'kind'"},
 		{values: "state: [{kind: upstream, name: demo, url: x}]", want: "'url' not allowed"},
-		{values: "config: {state: {dir: /state}}", want: "config.state.dir is set by the chart"},
+		{values: "{state: [], config: {state: {dir: /state}}}", want: "config.state.dir is set by the chart"},
 		{values: "{stateSecrets: [crm], config: {state: {secrets_dir: /run}}}", want: "config.state.secrets_dir is set by the chart"},
 		{values: "stateSecrets: [../crm]", want: "does not match pattern"},
 		{values: "stateSecrets: [crm, crm]", want: "are equal"},

@@ -29,8 +29,9 @@ config:
 
 # Upstreams, roles, tokens and other objects that the cluster applies; see docs/guides/apply.md.
 # A list of documents with kind, name and spec, or a string of YAML documents, as from
-# --set-file state=cluster.yaml. A change restarts no pod. false: the chart does not set state.dir.
-state: []
+# --set-file state=cluster.yaml. false mounts no state directory, and [] mounts an empty one.
+# A change from or to false causes a rolling restart, but a change to the documents does not.
+state: false
 # Existing Secrets that documents can refer to, as value_file: /etc/mcpraft-state/secrets/NAME/KEY.
 # A change to this list causes a rolling restart, but a change to the data of a Secret does not.
 stateSecrets: []

@@ -51,9 +51,9 @@ state:
 {{- end }}
 {{- end }}
 
-{{/* "true" unless state is false. An empty state is also mounted, so that the first document restarts no pod. */}}
+{{/* "true" if state is a list or a string, even an empty one, so that the first document restarts no pod. */}}
 {{- define "mcpraft.hasState" -}}
-{{ if not (kindIs "bool" .Values.state) }}true{{ end }}
+{{ if or (kindIs "slice" .Values.state) (kindIs "string" .Values.state) }}true{{ end }}
 {{- end }}
 
 {{/* Returns http or https. Takes (list $ "mcp") or (list $ "admin"). */}}
