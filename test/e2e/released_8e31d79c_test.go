@@ -38,6 +38,14 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 		s.matches("labels", s.must("pitr", "labels", "-o", "json"))
 		s.must("keys", "kit", "verify", s.dir+"/etc/recovery.kit", "--passphrase-file", s.dir+"/etc/kit.passphrase")
 	})
+	t.Run("export", func(t *testing.T) {
+		t.Parallel()
+		s := newStoredNode(t)
+		s.offline("offline", "force-new-cluster", "--yes")
+		s.start("mcpraft")
+		s.checkExportApplies()
+		s.checkListings()
+	})
 	t.Run("backups", func(t *testing.T) {
 		t.Parallel()
 		s := newStoredNode(t)

@@ -196,10 +196,7 @@ func TestMixedClusterKeepsTheFeaturesOfTheNewestRelease(t *testing.T) {
 		"audit ls --limit 5",
 	}
 	for _, leader := range []int{0, 2} {
-		eventually(t, c.nodes[leader].id+" leads", func() bool {
-			c.Run("cluster", "leader", "transfer", "--to", c.nodes[leader].id)
-			return c.Leader() == leader
-		})
+		c.lead(leader)
 		for _, at := range []int{1, 2} {
 			name := fmt.Sprintf("l%d-at%d", leader, at)
 			for _, command := range commands {
@@ -212,6 +209,7 @@ func TestMixedClusterKeepsTheFeaturesOfTheNewestRelease(t *testing.T) {
 			session.wants(0, "ok")
 			session.wants(2, "ok")
 		}
+		c.checkApplyNeedsAnUpgrade()
 		c.SameDigest(0, 1, 2)
 	}
 	c.must("keys", "rotate", "--addr", c.nodes[2].admin) // once, because a rotation takes a minute
@@ -225,6 +223,7 @@ func TestMixedClusterKeepsTheFeaturesOfTheNewestRelease(t *testing.T) {
 		c.Ready(i)
 	}
 	c.awaitClusterVersion(fsm.MaxVersion)
+	c.checkExportApplies()
 	c.SameDigest(0, 1, 2)
 	if fsm.MaxVersion > 2 {
 		c.nodes[0].Stop()
