@@ -87,7 +87,7 @@ func (c *PutHiddenTools) apply(t *tx) Outcome {
 		}
 	}
 	if err := now.Validate(); err != nil {
-		return reject(fault.Quota, "%v", err)
+		return reject(fault.Invalid, "%v", err) // the authors add to the size
 	}
 	hiddenTools.put(t, nil, now)
 	for _, r := range old.Rules {
@@ -104,5 +104,5 @@ func (c *PutHiddenTools) apply(t *tx) Outcome {
 }
 
 func (*PutHiddenTools) rejections() []rejection {
-	return []rejection{{fault.Precondition, "they are at another revision"}, {fault.Quota, "the limit is reached"}}
+	return []rejection{{fault.Precondition, "they are at another revision"}}
 }

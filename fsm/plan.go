@@ -166,7 +166,6 @@ func (t *tx) exists(id record.ObjectID) bool {
 func (*ApplyChanges) rejections() []rejection {
 	return []rejection{
 		{fault.Precondition, "another plan was applied, the staged pages have expired, a required object is missing, or a step is rejected this way"},
-		{fault.Invalid, "the plan or a step is invalid"},
 		{fault.Conflict, "a step is rejected this way"},
 		{fault.NotFound, "a step is rejected this way"},
 		{fault.Quota, "a step is rejected this way"},

@@ -22,6 +22,9 @@ func credentialDocument(c *record.Credential) any {
 	}
 	l := &c.Login
 	spec.Login = &adminapi.LoginSpec{Personal: l.Personal, Origins: l.Origins, Issuer: l.Issuer, Registration: l.Registration, Params: l.Params}
+	if l.Issuer == connection.Undiscovered { // in a plan
+		spec.Login.Issuer = ""
+	}
 	if spec.TokenURL = ""; l.RedirectURL != "" {
 		spec.Login.Upstream = path.Base(path.Dir(l.RedirectURL))
 	}

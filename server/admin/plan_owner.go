@@ -110,7 +110,8 @@ func (p *planner) planOwners() error {
 	if len(p.missing) > 0 {
 		p.warn("owner %s has objects that the files do not declare: %s; to remove them, use --prune with --owner %[1]s", p.spec.Owner, abbreviateList(p.missing))
 	}
-	if kept == 0 && len(p.plan.Release) > 0 && !p.spec.AllowEmpty {
+	replacesOne := p.directory != nil && len(p.plan.Release) == 1 && len(p.plan.Own) > 0 // as when a developer renames their first upstream
+	if kept == 0 && len(p.plan.Release) > 0 && !p.spec.AllowEmpty && !replacesOne {
 		return fault.New(fault.Conflict, "the files declare none of the objects of owner %s, so pruning would remove all of them", p.spec.Owner).
 			WithHint("check the files and the owner; if this is intended, add --allow-empty")
 	}

@@ -420,7 +420,11 @@ func TestDeclaredLoginRegistersOnceAndIsRevokedByPruning(t *testing.T) {
 	}
 
 	c.write("empty.yaml", "[]")
-	c.plan("apply -f empty.yaml --owner default --prune --allow-empty")
+	const prune = "apply -f empty.yaml --owner default --prune --allow-empty"
+	if _, message, code := c.Run(strings.Fields(prune)...); code == 0 || !strings.Contains(message, "--force") {
+		t.Errorf("pruning a login with accounts: exit %d\n%s", code, message)
+	}
+	c.plan(prune + " --force")
 	eventually(t, "the provider revokes the grant", func() bool { return p.Counts().Revocations == 1 })
 	alice.settles(t, "notes", "404 ")
 }

@@ -194,9 +194,8 @@ func TestStateDirectoryReportsErrorsAndDriftAndPausesAfterARestore(t *testing.T)
 func TestDevServesItsFileAndFollowsAnEdit(t *testing.T) {
 	t.Parallel()
 	home, url := t.TempDir(), serveTools(t, "read")
-	declare := func(name string) { // the limit stays, because a plan cannot prune all objects
-		replaceFile(t, filepath.Join(home, "cluster.yaml"), fmt.Sprintf("{kind: upstream, name: %s, spec: {url: %q}}\n---\n"+
-			"{kind: limit, name: calls, spec: {limit: 100000, window: 1s}}", name, url))
+	declare := func(name string) {
+		replaceFile(t, filepath.Join(home, "cluster.yaml"), fmt.Sprintf("{kind: upstream, name: %s, spec: {url: %q}}", name, url))
 	}
 	declare("first")
 	dev := start(t, "dev", home, "dev", "--ephemeral", "-f", "cluster.yaml", "--ready-file", "ready.json")

@@ -7,15 +7,15 @@ import (
 	"github.com/mcpraft/mcpraft/internal/oauth"
 )
 
-// undiscovered stands for a URL that only the provider can supply.
-const undiscovered = "https://discovered.invalid"
+// Undiscovered stands for a URL that only the provider can supply.
+const Undiscovered = "https://discovered.invalid"
 
 // Predict is like Configure, but contacts no server. It returns the settings of old if s asks for
 // nothing else, and otherwise a credential that shows what s changes. The result is for comparison
 // and must not be stored.
 func (m *Manager) Predict(s Setup, old *record.Credential) (record.Credential, error) {
-	c := record.Credential{Name: s.Name, Kind: record.CredentialLogin, TokenURL: undiscovered, ClientID: undiscovered, Login: record.Login{
-		Issuer: undiscovered, AuthorizeURL: undiscovered, RegisterURL: undiscovered, Registration: record.RegistrationDynamic, AuthMethod: oauth.AuthNone,
+	c := record.Credential{Name: s.Name, Kind: record.CredentialLogin, TokenURL: Undiscovered, ClientID: Undiscovered, Login: record.Login{
+		Issuer: Undiscovered, AuthorizeURL: Undiscovered, RegisterURL: Undiscovered, Registration: record.RegistrationDynamic, AuthMethod: oauth.AuthNone,
 	}}
 	if old.Kind == record.CredentialLogin && (s.Client.ID != "") == (old.Login.Registration == record.RegistrationManual) {
 		c = *old
@@ -33,7 +33,7 @@ func (m *Manager) Predict(s Setup, old *record.Credential) (record.Credential, e
 	c.Resource, l.Issuer, l.RedirectURL = cmp.Or(s.Resource, c.Resource), cmp.Or(s.Issuer, l.Issuer), m.CallbackURL(s.Alias)
 	l.Registration, l.AuthMethod = cmp.Or(s.Registration, l.Registration), cmp.Or(s.Client.AuthMethod, l.AuthMethod)
 	if l.Registration == record.RegistrationDynamic {
-		l.RegisterURL = cmp.Or(l.RegisterURL, undiscovered)
+		l.RegisterURL = cmp.Or(l.RegisterURL, Undiscovered)
 	}
 	err := CheckParams(s.Params)
 	if err == nil && s.Client.Secret != "" {

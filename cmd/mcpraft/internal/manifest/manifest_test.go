@@ -14,6 +14,7 @@ import (
 const clean = `kind: upstream
 name: crm
 spec:
+  transport: http
   url: https://crm.example/mcp
   metadata: {id: 007, note: ""}
 ---
@@ -48,7 +49,7 @@ func TestSavedFormsReadTheSame(t *testing.T) {
 		"\ufeff" + clean,
 		"# comment\n---\n" + strings.ReplaceAll(clean, "---\n", "--- # next\n\n") + "---\n# end",
 		string(exported),
-		`[{"kind":"upstream","name":"crm","spec":{"url":"https://crm.example/mcp","metadata":{"id":"007","note":""}}},{"kind":"limit","name":"calls","spec":{"limit":0,"window":"1m"}}]`,
+		`[{"kind":"upstream","name":"crm","spec":{"transport":"http","url":"https://crm.example/mcp","metadata":{"id":"007","note":""}}},{"kind":"limit","name":"calls","spec":{"limit":0,"window":"1m"}}]`,
 	} {
 		if got, want := specs(text), specs(clean); !reflect.DeepEqual(got, want) || !strings.Contains(got[0], `"007"`) {
 			t.Errorf("%q reads as %q, want %q", text, got, want)
@@ -65,13 +66,13 @@ func TestErrorsHaveTheFileAndLine(t *testing.T) {
 		"":                                       "f.yaml has no documents",
 		"# nothing\n---\n":                       "f.yaml has no documents",
 		bomb:                                     "aliases of the file expand",
-		clean + "---\nkind: ups":                 `line 11: unknown kind "ups"`,
-		clean + "---\nkind: upstream\nname: a\n": "line 11: spec is missing",
-		clean + "---\nkind: upstream\nname: a\nspec:":                             "line 13: spec has no value",
+		clean + "---\nkind: ups":                 `line 12: unknown kind "ups"`,
+		clean + "---\nkind: upstream\nname: a\n": "line 12: spec is missing",
+		clean + "---\nkind: upstream\nname: a\nspec:":                             "line 14: spec has no value",
 		clean + "---\nkind: limit\nspec: {limit: 1, win":                          "invalid YAML",
-		clean + "---\nkind: limit\nspec: {window: 1m}":                            "line 12: spec.limit is missing",
-		clean + "---\nkind: limit\nspec:\n  windw: 1m":                            `line 13: unknown key "windw"; did you mean window?`,
-		clean + "---\nkind: limit\nkind: role":                                    "line 12: kind is defined twice",
+		clean + "---\nkind: limit\nspec: {window: 1m}":                            "line 13: spec.limit is missing",
+		clean + "---\nkind: limit\nspec:\n  windw: 1m":                            `line 14: unknown key "windw"; did you mean window?`,
+		clean + "---\nkind: limit\nkind: role":                                    "line 13: kind is defined twice",
 		"kind: grant\nspec: {subject: anyone, role: user, on: []}":                "line 2: spec.on is an empty list",
 		"kind: grant\nspec: {subject: \"anyone\u00a0\", role: user}":              "line 2: invalid spec.subject",
 		"kind: credential\nname: c\nspec:\n  kind: header\n  secret: swordfish\n": "line 5: spec.secret is not allowed",

@@ -69,6 +69,8 @@ func (s *Set) add(kinds []adminapi.DocumentKind, f *File, n *strictyaml.Node) er
 		return errorAt(n.Get("kind"), adminapi.SuggestKind(head.Kind), "unknown kind %.80q", head.Kind)
 	case node == nil:
 		return errorAt(n, "check that the file is complete", "spec is missing")
+	case node.Kind == strictyaml.Null:
+		return errorAt(node, "check that the file is complete; for the defaults, write spec: {}", "spec has no value")
 	}
 	if inline := node.Get("secret"); inline != nil {
 		return errorAt(inline, "use value_file or value_env, so that the secret stays out of the file", "%s is not allowed", inline.Path)
