@@ -39,6 +39,7 @@ func Claims() []Claim {
 		{"stream", "A call's messages arrive in order, none twice, over any number of resumptions through other nodes, and no two events have one id. Progress is missed only while its client is away: a node keeps the answer, not that."},
 		{"news", "What a server says outside calls arrives in order and none of it twice, through whichever nodes its client listens."},
 		{"subscription", "Who has subscribed to a resource hears that it changes, through whichever nodes he listens: without faults within six seconds."},
+		{"apply", "An apply is atomic: while two configurations alternate, no call passes that both forbid, some calls pass that only one allows, and every export at any node shows exactly one of the two."},
 		{"recovery", "Every point in time that was archived is restored, from a backup and the archived log, with the digest that the nodes had then; nodes at one index have one digest."},
 		{"errors", "No node answers a well-formed request with an internal error, or an error that does not belong to it."},
 		{"isolated", "A leader that reaches no other node acknowledges no write and serves no linearizable read later than twice its lease."},
@@ -81,6 +82,7 @@ func All(run *history.Run, ops []history.Operation, faults []history.Fault) []Fi
 	c.logins()
 	c.streams()
 	c.news()
+	c.applies()
 	c.recovery()
 	c.isolated()
 	c.errors()

@@ -145,6 +145,21 @@ func restore(index uint64, digest, end string) history.Operation {
 	return history.Operation{Client: "r", Node: "archive", Workload: "recovery", Do: history.Restore, Index: index, Value: digest, End: end}
 }
 
+func probe(allowedBy, end, why string) history.Operation {
+	return history.Operation{Do: history.Probe, Key: "t", Expect: allowedBy, End: end, Error: why, Result: "t"}
+}
+
+func exported(result string) history.Operation {
+	return history.Operation{Do: history.Export, Result: result}
+}
+
+// denials returns maxDenials denied calls that the given configuration allows.
+func denials(allowedBy string) []history.Operation {
+	o := probe(allowedBy, history.Rejected, "not_found")
+	o.Key = "denied"
+	return slices.Repeat([]history.Operation{o}, maxDenials)
+}
+
 // The mutants: histories that a broken product would leave, one for each way in
 // which it can break a promise. Each must be found, and under the right claim.
 func TestEveryMutantIsFound(t *testing.T) {
@@ -211,6 +226,11 @@ func TestEveryMutantIsFound(t *testing.T) {
 
 		{"a subscription is forgotten", "subscription", ops(history.Operation{Do: history.Listen, Key: "s", Subscribed: true, Steps: []int{1, 2}, Ended: 20e9})},
 
+		{"a call that both configurations forbid has a result", "apply", ops(probe("", history.OK, ""))},
+		{"a call that both configurations forbid reaches the upstream", "apply", ops(executed(), probe("", history.Unknown, "outcome_unknown"))},
+		{"an export mixes two configurations", "apply", ops(exported(history.ConfigA), exported(`{"documents":[]}`))},
+		{"one configuration never takes effect", "apply", ops(append(denials(history.ConfigB), executed(), probe(history.ConfigA, history.OK, ""))...)},
+
 		{"a point is restored as it never was", "recovery", ops(point(7, "aa"), restore(7, "bb", history.OK))},
 		{"a point cannot be restored", "recovery", ops(point(7, "aa"), restore(7, "", history.Wrong))},
 		{"two nodes differ at one index", "recovery", ops(point(7, "aa"), point(7, "bb"))},
@@ -241,6 +261,8 @@ func TestSoundHistoriesAreLeftAlone(t *testing.T) {
 		"a token":                    ops(token(history.Issue, history.OK, ""), on("n2", token(history.Present, history.OK, "")), token(history.Revoke, history.OK, ""), token(history.Present, history.Rejected, "not_found")),
 		"a call to a child":          ops(ran("x"), call(history.Call, history.OK, "", "t")),
 		"a call":                     ops(executed(), call(history.Call, history.OK, "", "t")),
+		"calls during applies":       ops(slices.Concat(denials(""), denials(history.ConfigA), []history.Operation{executed(), probe(history.ConfigA, history.OK, "")})...),
+		"exports during applies":     ops(exported(history.ConfigA), exported(history.ConfigB), ended(exported(""), history.Refused, "unreachable")),
 		"news with gaps":             ops(call(history.Listen, history.OK, "", "", 7, 8, 12)),
 		"a stream":                   ops(executed(), call(history.Stream, history.OK, "", "t", twelve...)),
 		"a stream whose client went": ops(executed(), resumed(call(history.Stream, history.OK, "", "t", 1, 2, 3, 6, 7, 8, 9, 10, 11, 12), 1)),
@@ -347,7 +369,7 @@ func TestEveryClaimHasAMutant(t *testing.T) {
 	if !cites(findings, "alive") {
 		t.Error("a node that ended by itself is no finding")
 	}
-	if len(Claims()) != 24 {
+	if len(Claims()) != 25 {
 		t.Errorf("%d claims: give each new one a mutant above", len(Claims()))
 	}
 }

@@ -17,7 +17,7 @@ func (c *checker) calls() {
 	}
 	for i := range c.ops {
 		o := &c.ops[i]
-		if o.Do != history.Call && o.Do != history.Stream {
+		if o.Do != history.Call && o.Do != history.Stream && o.Do != history.Probe {
 			continue
 		}
 		known[o.Key] = true
@@ -35,7 +35,7 @@ func (c *checker) calls() {
 		if o.End != history.OK && o.Error == "" {
 			c.find("call-answer", "%s; nobody says why", brief(o))
 		}
-		if o.End != history.OK && !o.GaveUp && c.calm(o.Call, o.Ended) {
+		if o.End != history.OK && !o.GaveUp && o.Do != history.Probe && c.calm(o.Call, o.Ended) {
 			c.find("call-answer", "%s; no fault was at work", brief(o))
 		}
 	}

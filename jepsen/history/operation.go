@@ -50,12 +50,22 @@ const (
 	LoginLost = "login-lost" // logins: a linearizable read shows that the user Key has to log in again
 	Refreshed = "refreshed"  // by the provider: it received the refresh token Value of the user Key
 
+	Apply  = "apply"  // apply: a switch to the configuration Key
+	Probe  = "probe"  // apply: the call Key to the upstream Value, which only the configuration Expect allows; neither does if Expect is empty
+	Export = "export" // apply: Result is the configuration that a node exported, or the documents if they match neither
+
 	Point   = "point"   // recovery: a node says that at Index its digest is Value
 	Backup  = "backup"  // recovery: a backup was taken at Index
 	Restore = "restore" // recovery: the state of Index was made anew from the archive, with digest Value
 
 	Executed = "executed" // by the upstream itself: it has carried out the call Key
 	Granted  = "granted"  // by the upstream itself: it has given a node the access token Key
+)
+
+// Configurations between which the apply workload alternates.
+const (
+	ConfigA = "A"
+	ConfigB = "B"
 )
 
 // AccessLife is how long an access token of the harness is good.

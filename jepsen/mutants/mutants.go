@@ -75,6 +75,11 @@ func All() []Mutant {
 			Workloads: []string{"logins"}, Faults: []string{"rolling-restart"}, Claim: "refresh-once",
 		},
 		{
+			Name: "mixed-configuration", About: "a node decides calls while it has loaded only a part of an apply",
+			file: "server/internal/configgate/gate.go", old: "\tif t.load != nil && t.load.source.Switches() != t.load.switches {\n", new: "\tif false {\n",
+			Workloads: []string{"apply"}, Faults: []string{"kill-follower"}, Claim: "apply",
+		},
+		{
 			Name: "anybodys-session", About: "a session serves whoever names it",
 			file: "server/session/live.go", old: "\tif l.Record.Principal != principal || !open(&l.Record) {\n", new: "\tif !open(&l.Record) {\n",
 			Workloads: []string{"sessions"}, Faults: []string{"kill-follower"}, Claim: "session-own",

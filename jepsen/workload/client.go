@@ -29,12 +29,13 @@ const (
 	News     = "news"
 	Guarded  = "guarded"
 	Logins   = "logins"
+	Apply    = "apply"
 	Recovery = "recovery" // needs a cluster with an archive
 )
 
 // All are the workloads in the order in which clients are given to them.
 func All() []string {
-	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins}
+	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins, Apply}
 }
 
 // A Setup is what the clients of a run share.
@@ -59,7 +60,7 @@ type Client struct {
 	subject  string
 	admin    map[string]*adminapi.Client // by node
 	home     string                      // asked mostly
-	server   string                      // alias of the one whose sessions and tools it uses
+	server   string                      // alias of the one whose sessions and tools it uses; "" for /mcp
 	count    int
 	last     uint64 // index of its newest write
 
@@ -130,7 +131,7 @@ func newToken(ctx context.Context, l *cluster.Cluster, name string) (string, err
 // Run works until ctx ends; a request that is under way then is waited for.
 func (c *Client) Run(ctx context.Context) {
 	step := map[string]func(context.Context){
-		Registry: c.registry, Once: c.once, Claims: c.claims, Sessions: c.sessions(), Tokens: c.tokens(), Tools: c.inSession(c.tools), Children: c.inSession(c.call), Guarded: c.inSession(c.call), News: c.listen, Logins: c.logins(), Recovery: c.recovery,
+		Registry: c.registry, Once: c.once, Claims: c.claims, Sessions: c.sessions(), Tokens: c.tokens(), Tools: c.inSession(c.tools), Children: c.inSession(c.call), Guarded: c.inSession(c.call), News: c.listen, Logins: c.logins(), Apply: c.apply(), Recovery: c.recovery,
 	}[c.workload]
 	for ctx.Err() == nil {
 		step(ctx)

@@ -35,8 +35,11 @@ type packet struct {
 
 // send sends it once.
 func (c *Client) send(ctx context.Context, p packet) (*http.Response, error) {
-	url := "http://" + c.Cluster.Node(p.node).MCP + "/servers/" + c.server + "/mcp"
-	r, err := http.NewRequestWithContext(ctx, p.method, url, strings.NewReader(p.body))
+	url := "http://" + c.Cluster.Node(p.node).MCP
+	if c.server != "" {
+		url += "/servers/" + c.server
+	}
+	r, err := http.NewRequestWithContext(ctx, p.method, url+"/mcp", strings.NewReader(p.body))
 	if err != nil {
 		return nil, err
 	}

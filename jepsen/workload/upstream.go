@@ -43,6 +43,8 @@ type Upstream struct {
 	// These fields are set by RegisterLogins.
 	provider *oauthtest.Provider
 	secure   *http.Server
+
+	configurations *configurations // set by RegisterApply
 }
 
 // NewUpstream serves on l until Close.

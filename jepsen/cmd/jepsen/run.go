@@ -157,6 +157,9 @@ func (r *run) register(ctx context.Context) error {
 	if slices.Contains(r.workloads, workload.Logins) {
 		err = errors.Join(err, r.upstream.RegisterLogins(ctx, r.cluster))
 	}
+	if slices.Contains(r.workloads, workload.Apply) {
+		err = errors.Join(err, r.upstream.RegisterApply(ctx, r.cluster))
+	}
 	return err
 }
 
