@@ -342,6 +342,11 @@ bench-logins: build ## measure calls and refreshes with users' own accounts and 
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench logins -rounds 5
 
+.PHONY: bench-apply
+bench-apply: build ## measure diff and apply of 1,000 upstreams and 5,000 grants, and the delay of other writes; prints JSON lines; ARGS='-profile DIR'
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench config-apply $(ARGS)
+
 .PHONY: golden
 golden: ## rewrite golden files and the generated references; read the diff before you commit it
 	$(GO) test ./fsm ./cmd/mcpraft/config ./raftnode/logstore ./internal/seal ./wal ./snapshot ./server/cache ./test/observe ./test/transcripts -rewrite

@@ -34,7 +34,7 @@ type options struct {
 	cases    string // production: names, separated by commas
 	peers    string // production: names, separated by commas
 	python   string // production: an interpreter that has the mcp package
-	profile  string // production: directory for profiles of the node
+	profile  string // production, config-apply: directory for profiles of the nodes
 }
 
 // A benchmark is one thing that `bench NAME` measures.
@@ -55,8 +55,8 @@ var core = []benchmark{
 	{"sessions", benchSessions},
 }
 
-// alone are those of no group: `make outage`, `make bench-search`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"tools-call-before", benchCallBefore}, {"outage", benchOutage}, {"search", benchSearch}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}}
+// alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
+var alone = []benchmark{{"tools-call-before", benchCallBefore}, {"outage", benchOutage}, {"search", benchSearch}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"config-apply", benchConfigApply}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -111,7 +111,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&o.cases, "cases", productionCaseNames(), "production: the cases to measure")
 	flags.StringVar(&o.peers, "peers", "nginx,haproxy", "production: the proxies to compare with; empty: none")
 	flags.StringVar(&o.python, "python", "", "production: a Python interpreter that has the mcp package; empty: python-sdk is skipped")
-	flags.StringVar(&o.profile, "profile", "", "production: save CPU and heap profiles of the node in this directory")
+	flags.StringVar(&o.profile, "profile", "", "production, config-apply: save profiles of the nodes in this directory")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
