@@ -165,10 +165,13 @@ func (n *nameResolver) resource(text string) (record.Pattern, error) {
 	if err != nil && record.ValidAlias(text) == nil && !n.call.canSeeServer(text) {
 		return serverNamed(text), nil // whether or not it exists
 	}
-	if near := notation.Nearest(text, slices.Sorted(maps.Keys(n.servers))); err != nil && near != "" {
-		return p, fault.As(err).WithHint("did you mean server/%s?", near)
+	if err != nil {
+		if near := notation.Nearest(text, slices.Sorted(maps.Keys(n.servers))); near != "" {
+			err = fault.As(err).WithHint("did you mean server/%s?", near)
+		}
+		return p, err
 	}
-	if server, tool, deeper := strings.Cut(p.Name, "/"); err == nil && p.What == record.PatternServer && deeper { // no server has such a name
+	if server, tool, deeper := strings.Cut(p.Name, "/"); p.What == record.PatternServer && deeper { // no server has such a name
 		if strings.Contains(server, " ") {
 			return p, fault.New(fault.Invalid, "%.80q names more than one resource", text).WithHint("separate resources with commas")
 		}

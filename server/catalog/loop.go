@@ -56,7 +56,7 @@ type loopDetector struct {
 
 func newLoopDetector(v *View, peer bool) loopDetector {
 	o := loopDetector{view: v, peer: peer, ended: make(map[string]bool)}
-	if v != nil {
+	if v != nil && peer {
 		for _, k := range []Kind{Tool, Prompt} {
 			for _, i := range v.Items(k) {
 				o.ended[hashEnd(i.Public)[:hashDigits+1]] = true
