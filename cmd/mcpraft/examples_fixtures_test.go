@@ -16,6 +16,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`mcpraft cluster in-turn .*-- `, "restarts a machine or a service"},
 	{`mcpraft resources watch .*--events`, "prints nothing until a file is created"},
 	{`mcpraft cluster remove mcpraft-\d`, "names a Kubernetes pod"},
+	{`mcpraft (apply|diff) --resume`, "needs a state directory; test/e2e runs these commands"},
 	{`mcpraft upstreams add .*--server-ca`, "needs a TLS server, and the sandbox has none"},
 	{`mcpraft upstreams (add|set) .*--login|upstreams login (notion|crm)|login-notion|login --sso`, "needs an OAuth provider and a browser; test/e2e runs these commands"},
 	{`mcpraft upstreams (add|set) .*sandbox (shield|strict)`, "needs Landlock; test/e2e runs these flags"},
@@ -72,7 +73,8 @@ var fixtures = []fixture{
 	{match: `connect ([a-z-]+)(?: --[^u]|$)`, script: `mcpraft connect $1 --undo`},
 	{match: `upstreams import`, script: `mcpraft upstreams rm imported`},
 
-	// Files.
+	// Files. An apply gets a new node afterward, because other examples would need --force.
+	{match: `mcpraft (?:apply|diff) -f`, last: true, script: `mcpraft export > cluster.yaml; mcpraft apply -f cluster.yaml --owner platform --adopt`},
 	{match: `cert init.*--dir (\S+)`, script: `rm $1`},
 	{match: `cert issue (\S+)$`, script: `mcpraft cluster cert init --cluster prod`},
 	{match: `cert issue .*--dir (\S+)|--ca-file (pki)/`, script: `mcpraft cluster cert init --cluster prod --dir $1$2; echo $TOKEN > $1$2/token`},

@@ -58,14 +58,14 @@ func TestSavedFormsReadTheSame(t *testing.T) {
 }
 
 func TestErrorsHaveTheFileAndLine(t *testing.T) {
-	bomb := "kind: role\nspec:\n  a0: &a0 [xxxxxxxx, xxxxxxxx]\n"
+	bomb := []byte("kind: role\nspec:\n  a0: &a0 [xxxxxxxx, xxxxxxxx]\n")
 	for i := 1; i < 40; i++ {
-		bomb += fmt.Sprintf("  a%d: &a%[1]d [*a%d, *a%[2]d]\n", i, i-1)
+		bomb = fmt.Appendf(bomb, "  a%d: &a%[1]d [*a%d, *a%[2]d]\n", i, i-1)
 	}
 	for text, want := range map[string]string{
 		"":                                       "f.yaml has no documents",
 		"# nothing\n---\n":                       "f.yaml has no documents",
-		bomb:                                     "aliases of the file expand",
+		string(bomb):                             "aliases of the file expand",
 		clean + "---\nkind: ups":                 `line 12: unknown kind "ups"`,
 		clean + "---\nkind: upstream\nname: a\n": "line 12: spec is missing",
 		clean + "---\nkind: upstream\nname: a\nspec:":                             "line 14: spec has no value",
