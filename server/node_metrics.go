@@ -21,6 +21,8 @@ const opMetrics = raftnode.FirstOp + 84
 type metricsRequest struct {
 	Since int64 `cbor:"1,keyasint,omitempty"`
 	Step  int64 `cbor:"2,keyasint,omitempty"`
+
+	Server string `cbor:"3,keyasint,omitempty"` // see adminapi.NumbersRequest; older releases ignore it
 }
 
 // nodeMetrics provides the metrics of any node.
@@ -38,12 +40,17 @@ func newNodeMetrics(node *raftnode.Node, p *pulse.Pulse) *nodeMetrics {
 }
 
 func (n *nodeMetrics) local(q metricsRequest) adminapi.NodeNumbers {
-	return adminapi.NodeNumbers{Samples: n.pulse.Since(time.Duration(q.Since)*time.Millisecond, time.Duration(q.Step)*time.Millisecond), Busy: n.pulse.Busy()}
+	return adminapi.NodeNumbers{Samples: n.pulse.ServerSince(q.Server, time.Duration(q.Since)*time.Millisecond, time.Duration(q.Step)*time.Millisecond), Busy: n.pulse.Busy()}
 }
 
 // Numbers returns the recent metrics of the given node.
 func (n *nodeMetrics) Numbers(ctx context.Context, node string, since adminapi.Time, step time.Duration) (adminapi.NodeNumbers, error) {
-	q := metricsRequest{int64(since), step.Milliseconds()}
+	return n.ServerNumbers(ctx, node, "", since, step)
+}
+
+// ServerNumbers implements admin.ServerNumbers.
+func (n *nodeMetrics) ServerNumbers(ctx context.Context, node, server string, since adminapi.Time, step time.Duration) (adminapi.NodeNumbers, error) {
+	q := metricsRequest{int64(since), step.Milliseconds(), server}
 	if node == n.node.Status().Node {
 		return n.local(q), nil
 	}

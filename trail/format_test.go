@@ -245,3 +245,13 @@ func TestHeadKnowsWhoIsMissing(t *testing.T) {
 		}
 	}
 }
+
+// Earlier releases ignore the end of an event, so a denial must change nothing before it.
+func TestADenialIsAppendedToAnEvent(t *testing.T) {
+	row := Row{Number: 1, Action: "tools.call", Details: Details{Outcome: "refused"}}
+	before := string(row.encode())
+	row.Details.Denial = "role"
+	if got, err := parseRow(row.encode()); string(row.encode()) != before+"\x04role" || err != nil || !reflect.DeepEqual(got, row) {
+		t.Errorf("%q is read as %+v, %v", row.encode(), got, err)
+	}
+}

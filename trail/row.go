@@ -36,6 +36,7 @@ type Details struct {
 	Times     uint64 // number of requests that the event represents, if more than one
 	Arguments []byte // a JSON object
 	Change    []byte // a record.ChangeRow, if the event was moved here from the replicated state
+	Denial    string // reason why a policy rejected the request
 }
 
 // Size limits for a Row, in bytes.
@@ -74,6 +75,9 @@ func (r *Row) append(b []byte) []byte {
 	}
 	for _, s := range [...][]byte{d.Arguments, d.Change} {
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
+	}
+	if d.Denial != "" {
+		b = append(binary.AppendUvarint(b, uint64(len(d.Denial))), d.Denial...)
 	}
 	return b
 }
@@ -133,6 +137,7 @@ func parseRow(data []byte) (Row, error) {
 	if f.bad {
 		return Row{}, errRow
 	}
+	d.Denial = string(f.bytes()) // optional
 	return r, nil
 }
 

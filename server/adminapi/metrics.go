@@ -26,13 +26,16 @@ type Busy struct {
 	Tools   []UseNumbers `cbor:"13,keyasint,omitempty" json:"tools"`
 	Servers []UseNumbers `cbor:"14,keyasint,omitempty" json:"servers"`
 	Users   []UseNumbers `cbor:"15,keyasint,omitempty" json:"users,omitzero"` // nil unless the caller is allowed to list all sessions
+
+	Denials []UseNumbers `cbor:"16,keyasint,omitempty" json:"denials"` // by reason; see AuditDetails.Denial
 }
 
 // UseNumbers holds the last minute's traffic of one tool, server or user.
 type UseNumbers struct {
 	Name   string   `cbor:"10,keyasint" json:"name"` // SERVER__TOOL for a tool, ISSUER#NAME for a user; _other for all that are not tracked individually
 	Calls  uint64   `cbor:"15,keyasint,omitempty" json:"calls"`
-	Errors uint64   `cbor:"16,keyasint,omitempty" json:"errors"` // includes tool errors
+	Errors uint64   `cbor:"16,keyasint,omitempty" json:"errors"` // includes tool errors and denials
+	Denied uint64   `cbor:"17,keyasint,omitempty" json:"denied"` // calls that a policy rejected
 	Rate   float64  `cbor:"11,keyasint,omitempty" json:"rate"`   // calls per second in the latest sample
 	P50    *float64 `cbor:"13,keyasint,omitempty" json:"p50_ms,omitempty"`
 	P99    *float64 `cbor:"14,keyasint,omitempty" json:"p99_ms,omitempty"`
@@ -76,6 +79,18 @@ type AppSample struct {
 	Streams    uint64       `cbor:"19,keyasint,omitempty" json:"streams"`              // open client streams
 
 	OwnSessions uint64 `cbor:"20,keyasint,omitempty" json:"own_sessions,omitempty"` // sessions stored on a single node
+
+	DenialRate *float64      `cbor:"21,keyasint,omitempty" json:"denial_rate,omitempty"` // denials per second; included in ErrorRate
+	Server     *ServerSample `cbor:"22,keyasint,omitempty" json:"server,omitempty"`      // see NumbersRequest.Server; nil if unknown
+}
+
+// A ServerSample holds the requests to one upstream. Rates are per second.
+type ServerSample struct {
+	Rate       float64  `cbor:"10,keyasint,omitempty" json:"rate"`
+	ErrorRate  float64  `cbor:"11,keyasint,omitempty" json:"error_rate"` // includes tool errors, but not denials
+	DenialRate float64  `cbor:"12,keyasint,omitempty" json:"denial_rate"`
+	P50        *float64 `cbor:"13,keyasint,omitempty" json:"p50_ms,omitempty"`
+	P99        *float64 `cbor:"14,keyasint,omitempty" json:"p99_ms,omitempty"`
 }
 
 // A MessageCount counts the messages received from clients.
@@ -100,6 +115,8 @@ type NumbersRequest struct {
 	Step  Duration `cbor:"11,keyasint,omitempty"` // merge samples into intervals of this length; 0 means no merging
 	Node  string   `cbor:"12,keyasint,omitempty"` // if set, return only this node's metrics
 	Last  Duration `cbor:"13,keyasint,omitempty"` // replaces Since with an age, measured by the responding node's clock
+
+	Server string `cbor:"14,keyasint,omitempty"` // if set, add the traffic of this upstream to the samples
 }
 
 func (*NumbersRequest) op() Op          { return OpNumbers }
@@ -117,6 +134,7 @@ func (r *NumbersRequest) parameters(q url.Values) {
 		q.Set("step", r.Step.String())
 	}
 	setIf(q, "node", r.Node)
+	setIf(q, "server", r.Server)
 }
 
 // Numbers returns the recent metrics of all nodes.

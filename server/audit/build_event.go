@@ -52,6 +52,9 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 		},
 	})
 	row := &l.rowBuf[len(l.rowBuf)-1] // stable: save reserved enough capacity
+	if r.denials {
+		row.Details.Denial = n.outcome.Denial.String()
+	}
 	if n.running {
 		row.Details.Outcome = Began
 	}

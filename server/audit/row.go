@@ -35,6 +35,7 @@ func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
 		Details: adminapi.AuditDetails{
 			Outcome:   d.Outcome,
 			Reason:    d.Error,
+			Denial:    d.Denial,
 			Role:      d.Role,
 			Endpoint:  d.Endpoint,
 			Session:   d.Session,

@@ -17,6 +17,7 @@ type rules struct {
 	calls      bool // requests are audited
 	everything bool // some rule has the level record.AuditEverything
 	before     bool // some rule requires the event to be written before the call
+	denials    bool // the cluster version allows trail.Details.Denial
 	list       []rule
 	listed     record.NameLookup
 }
@@ -108,6 +109,9 @@ func (l *Log) handleChanges(changes []fsm.Change) {
 		}
 		if c.Noun == fsm.ChangedLog {
 			wake(l.changes)
+			if r := l.rules.Load(); r == nil || !r.denials { // a new cluster version is one of these changes
+				wake(l.reread)
+			}
 		}
 		if c.Noun == fsm.ChangedErasure || c.Noun == fsm.ChangedAll {
 			l.erasures.due.Store(true)
@@ -115,6 +119,9 @@ func (l *Log) handleChanges(changes []fsm.Change) {
 		}
 	}
 }
+
+// denialsSince is the cluster version from which events have the reason for a denial.
+const denialsSince = 3
 
 // follow keeps the rules in sync with the replicated state.
 func (l *Log) follow(ctx context.Context) {
@@ -155,7 +162,7 @@ func (l *Log) Load(ctx context.Context) error {
 		}
 	}
 	compiled := newRules(&s)
-	compiled.listed = l.c.ListedName
+	compiled.listed, compiled.denials = l.c.ListedName, view.Meta().ClusterVersion >= denialsSince
 	if known && l.rules.Swap(compiled) == nil {
 		close(l.settled)
 	}

@@ -369,8 +369,8 @@ func (a *Auth) CheckBlocked(c *exchange.Caller) error {
 
 // errBlocked is returned to a blocked caller. It omits the reason, which only administrators can
 // see.
-var errBlocked = fault.New(fault.Forbidden, "you are blocked at this gateway").
-	WithHint("signing in again does not help; ask an administrator (mcpraft auth unblock)")
+var errBlocked = exchange.Deny(exchange.DeniedBlock, fault.New(fault.Forbidden, "you are blocked at this gateway").
+	WithHint("signing in again does not help; ask an administrator (mcpraft auth unblock)"))
 
 // Again reports whether a caller that Authenticate accepted earlier is still accepted, and counts
 // the request. The result is valid only if the watchers have not been notified since then.

@@ -20,7 +20,7 @@ const (
 	// first use. The rest are counted together.
 	MaxNamed = 100
 
-	otherName  = "_other"
+	otherName  = pulse.Other
 	otherError = "_OTHER" // as in the OpenTelemetry conventions
 )
 
@@ -36,6 +36,7 @@ type operations struct {
 	messages   atomic.Uint64
 	errors     atomic.Uint64
 	toolErrors atomic.Uint64
+	denials    [exchange.NumDenials]pulse.Use
 
 	series  sync.Map // operation to *measured
 	mu      sync.Mutex
@@ -78,6 +79,10 @@ func (o *operations) observe(method string, m *exchange.Message) {
 	default:
 		o.errors.Add(1)
 	}
+	denied := m.Outcome.Denial != exchange.NotDenied
+	if denied {
+		o.denials[m.Outcome.Denial].NoteDenied()
+	}
 	if m.Message == nil || m.Kind() != mcp.KindRequest || method == mcp.SubscriptionsListen {
 		return
 	}
@@ -92,12 +97,18 @@ func (o *operations) observe(method string, m *exchange.Message) {
 	} else {
 		s.seconds.Observe(m.Took.Seconds())
 	}
-	failed := m.Outcome.Result != exchange.OK
+	note := func(u *pulse.Use) {
+		if denied {
+			u.NoteDenied()
+		} else {
+			u.Note(m.Took, m.Outcome.Result != exchange.OK)
+		}
+	}
 	for _, u := range s.of {
-		u.Note(m.Took, failed)
+		note(u)
 	}
 	if who := m.Request.Caller.Principal; who.Subject != "" { // empty if the caller was not authenticated
-		o.users.of(who).Note(m.Took, failed)
+		note(o.users.of(who))
 	}
 }
 
@@ -204,6 +215,11 @@ func (f *Front) Sample() pulse.App {
 	a := pulse.App{
 		Messages: o.messages.Load(), Errors: o.errors.Load(), ToolErrors: o.toolErrors.Load(),
 		Took: o.all.Take(), Users: o.users.take(), Streams: uint64(f.streams.count()),
+	}
+	for d := range exchange.NumDenials {
+		if used, some := o.denials[d].Take(d.String()); some {
+			a.Denials = append(a.Denials, used)
+		}
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -27,7 +27,7 @@ type App struct {
 	Messages    uint64 // client messages since the node started; likewise the next two
 	Errors      uint64
 	ToolErrors  uint64
-	Took        *Tally // since the previous sample; likewise Tools, Servers and Users
+	Took        *Tally // since the previous sample; likewise the lists
 	Sessions    uint64 // replicated sessions
 	OwnSessions uint64
 	Resources   uint64
@@ -36,6 +36,7 @@ type App struct {
 	Tools       []Used
 	Servers     []Used
 	Users       []Used
+	Denials     []Used // by reason
 }
 
 // A Pulse stores the metrics of one node. It is safe for concurrent use.
@@ -45,10 +46,11 @@ type Pulse struct {
 
 	mu      sync.Mutex
 	samples []adminapi.Sample // oldest first; at most maxSamples samples
+	traffic []traffic         // for each sample
 	former  *reading
 
-	tools, servers, users window
-	busy                  *adminapi.Busy // cached result of Busy; reset by each sample
+	tools, servers, users, denials window
+	busy                           *adminapi.Busy // cached result of Busy; reset by each sample
 }
 
 // A reading holds the raw values that a sample is computed from.
@@ -73,7 +75,7 @@ func (p *Pulse) Take(now time.Time) {
 	}
 	r := &reading{now, p.machine(), p.app()}
 	if len(p.samples) == maxSamples {
-		p.samples = p.samples[1:]
+		p.samples, p.traffic = p.samples[1:], p.traffic[1:]
 	}
 	p.samples = append(p.samples, r.since(p.former))
 	passed := time.Duration(0)
@@ -83,6 +85,8 @@ func (p *Pulse) Take(now time.Time) {
 	p.tools.take(r.app.Tools, passed)
 	p.servers.take(r.app.Servers, passed)
 	p.users.take(r.app.Users, passed)
+	p.denials.take(r.app.Denials, passed)
+	p.traffic = append(p.traffic, trafficOf(r.app.Servers, passed))
 	p.former, p.busy = r, nil
 }
 
@@ -92,7 +96,7 @@ func (p *Pulse) Busy() adminapi.Busy {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.busy == nil {
-		p.busy = &adminapi.Busy{Tools: p.tools.busy(), Servers: p.servers.busy(), Users: p.users.busy()}
+		p.busy = &adminapi.Busy{Tools: p.tools.busy(), Servers: p.servers.busy(), Users: p.users.busy(), Denials: p.denials.busy()}
 	}
 	return *p.busy
 }
@@ -110,6 +114,11 @@ func (p *Pulse) Machine() (machine.Sample, bool) {
 // Since returns the samples taken after since, an offset from the Unix epoch, merged into one
 // sample per step. A step shorter than Interval is treated as Interval.
 func (p *Pulse) Since(since, step time.Duration) []adminapi.Sample {
+	return p.ServerSince("", since, step)
+}
+
+// ServerSince is like Since, and adds the traffic of server to the samples unless server is "".
+func (p *Pulse) ServerSince(server string, since, step time.Duration) []adminapi.Sample {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	first := len(p.samples)
@@ -122,8 +131,14 @@ func (p *Pulse) Since(since, step time.Duration) []adminapi.Sample {
 	for first > 0 && slotOf(&p.samples[first-1], step) == slotOf(&p.samples[first], step) { // include the whole first step
 		first--
 	}
-	list := []adminapi.Sample{}
-	for rest := p.samples[first:]; len(rest) > 0; {
+	list, rest := []adminapi.Sample{}, p.samples[first:]
+	if server != "" {
+		rest = slices.Clone(rest)
+		for i := range rest {
+			rest[i].App.Server = p.traffic[first+i].of(server)
+		}
+	}
+	for len(rest) > 0 {
 		n := 1
 		for n < len(rest) && slotOf(&rest[n], step) == slotOf(&rest[0], step) {
 			n++
@@ -176,6 +191,11 @@ func (r *reading) since(former *reading) adminapi.Sample {
 	s.System.Network = adminapi.Network{In: rate(m.Received, former.machine.Received), Out: rate(m.Sent, former.machine.Sent)}
 	s.App.Messages.Rate = rate(&a.Messages, &former.app.Messages)
 	s.App.ErrorRate = rate(&a.Errors, &former.app.Errors)
+	denied := uint64(0)
+	for _, reason := range a.Denials {
+		denied += reason.Calls
+	}
+	s.App.DenialRate = new(float64(denied) / passed)
 	if a.Took != nil {
 		s.App.P50, s.App.P99 = a.Took.Quantile(0.5), a.Took.Quantile(0.99)
 	}
@@ -206,6 +226,8 @@ func mergeSamples(list []adminapi.Sample) adminapi.Sample {
 	s.System.Network.Out = mean(func(s *adminapi.Sample) *float64 { return s.System.Network.Out })
 	s.App.Messages.Rate = mean(func(s *adminapi.Sample) *float64 { return s.App.Messages.Rate })
 	s.App.ErrorRate = mean(func(s *adminapi.Sample) *float64 { return s.App.ErrorRate })
+	s.App.DenialRate = mean(func(s *adminapi.Sample) *float64 { return s.App.DenialRate })
+	s.App.Server = meanServer(list)
 	for i := range list {
 		s.App.P50, s.App.P99 = maxKnown(s.App.P50, list[i].App.P50), maxKnown(s.App.P99, list[i].App.P99)
 	}
@@ -253,6 +275,7 @@ func add(all, s *adminapi.AppSample) {
 	all.Messages.Rate = sum(all.Messages.Rate, s.Messages.Rate)
 	all.Errors += s.Errors
 	all.ErrorRate = sum(all.ErrorRate, s.ErrorRate)
+	all.DenialRate, all.Server = sum(all.DenialRate, s.DenialRate), addServer(all.Server, s.Server, 1)
 	all.ToolErrors += s.ToolErrors
 	all.Streams += s.Streams
 	all.P50, all.P99 = maxKnown(all.P50, s.P50), maxKnown(all.P99, s.P99)

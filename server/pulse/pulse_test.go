@@ -131,3 +131,32 @@ func TestWhatWasUsedIsOfTheLastMinute(t *testing.T) {
 		}
 	}
 }
+
+func TestTheHistoryOfAServerSeparatesErrorsFromDenials(t *testing.T) {
+	var a App
+	p, start := New(func() machine.Sample { return machine.Sample{} }, func() App { return a }), time.UnixMilli(1_700_000_000_000)
+	for i, servers := range [][]Used{nil, nil, {{Name: "crm", Calls: 50, Errors: 15, Denied: 10}}, {{Name: "hr", Calls: 5}}, {{Name: Other, Calls: 5}}} {
+		a.Servers = servers
+		p.Take(start.Add(time.Duration(i) * Interval))
+	}
+	history := func(samples []adminapi.AppSample) (list []string) {
+		for _, s := range samples {
+			if list = append(list, "unknown"); s.Server != nil {
+				list[len(list)-1] = fmt.Sprint(s.Server.Rate, s.Server.ErrorRate, s.Server.DenialRate)
+			}
+		}
+		return list
+	}
+	for step, want := range map[time.Duration][]string{
+		Interval:     {"unknown", "0 0 0", "20 2 4", "0 0 0", "unknown"},
+		2 * Interval: {"0 0 0", "10 1 2", "unknown"},
+	} {
+		node := adminapi.NodeNumbers{Samples: p.ServerSince("crm", 0, step)}
+		if got := history(Cluster([]adminapi.NodeNumbers{node, node}, step)); !slices.Equal(got, want) {
+			t.Errorf("two nodes with a step of %v have %q, want %q", step, got, want)
+		}
+	}
+	if p.Since(0, Interval)[2].App.Server != nil {
+		t.Error("the stored samples were changed")
+	}
+}

@@ -14,6 +14,9 @@ const (
 	// Interval because slow tools are usually called infrequently.
 	Window = time.Minute
 
+	// Other is the name of the entry for everything that is not tracked individually.
+	Other = "_other"
+
 	maxBusy = 101 // entries per list: every individually tracked tool, plus one for the rest
 )
 
@@ -21,7 +24,7 @@ const (
 type Use struct {
 	Took *Latency // nil if latency is not tracked
 
-	calls, errors atomic.Uint64
+	calls, errors, denied atomic.Uint64
 }
 
 // Note records one request.
@@ -35,6 +38,14 @@ func (u *Use) Note(took time.Duration, failed bool) {
 	u.calls.Add(1)
 }
 
+// NoteDenied records a request that a policy rejected. It counts as an error, but its latency does
+// not count, because it never reached a server.
+func (u *Use) NoteDenied() {
+	u.errors.Add(1)
+	u.denied.Add(1)
+	u.calls.Add(1)
+}
+
 // NoteMany records n successful requests without their latency.
 func (u *Use) NoteMany(n int) { u.calls.Add(uint64(n)) }
 
@@ -45,6 +56,7 @@ func (u *Use) Take(name string) (Used, bool) {
 	if used.Calls == 0 {
 		return used, false
 	}
+	used.Denied = u.denied.Swap(0) // before the errors, so that they include every denial
 	if used.Errors = u.errors.Swap(0); u.Took != nil {
 		used.Took = u.Took.Take()
 	}
@@ -55,6 +67,7 @@ func (u *Use) Take(name string) (Used, bool) {
 type Used struct {
 	Name          string
 	Calls, Errors uint64
+	Denied        uint64 // included in Errors
 	Took          *Tally // nil if latency is not tracked
 }
 
@@ -82,6 +95,7 @@ func (w *window) busy() []adminapi.UseNumbers {
 			}
 			list[at].Calls += u.Calls
 			list[at].Errors += u.Errors
+			list[at].Denied += u.Denied
 			if age == 0 && w.passed > 0 {
 				list[at].Rate = float64(u.Calls) / w.passed.Seconds()
 			}
@@ -105,6 +119,7 @@ func Busiest(list []adminapi.UseNumbers) []adminapi.UseNumbers {
 		if n := len(joined); n > 0 && joined[n-1].Name == u.Name {
 			all := &joined[n-1]
 			all.Calls, all.Errors, all.Rate = all.Calls+u.Calls, all.Errors+u.Errors, all.Rate+u.Rate
+			all.Denied += u.Denied
 			all.P50, all.P99 = maxKnown(all.P50, u.P50), maxKnown(all.P99, u.P99)
 			continue
 		}

@@ -181,9 +181,17 @@ func onOf(r *adminapi.AuditRow) string {
 	return r.ResourceType + "/" + r.ResourceID
 }
 
+// denialTexts explains the values of AuditDetails.Denial.
+var denialTexts = map[string]string{
+	"role": "no role allows it", "scope": "missing scope", "hidden": "hidden tool", "rate_limit": "rate limit", "block": "blocked", "token": "invalid token",
+}
+
 // endOf returns the outcome of an event. Configuration changes have no outcome and show as "ok".
 func endOf(r *adminapi.AuditRow) string {
 	text := cli.FirstNonEmpty(r.Details.Outcome, "ok")
+	if r.Details.Denial != "" {
+		text += ": " + cli.FirstNonEmpty(denialTexts[r.Details.Denial], r.Details.Denial)
+	}
 	if r.Details.Times > 1 {
 		text += fmt.Sprintf(" (%d times)", r.Details.Times)
 	}
