@@ -13,7 +13,7 @@ await page.getByLabel('API token').fill('mcpraft_nobody_AAAAAAAAAAAAAAAAAAAAAAAA
 await page.getByRole('button', { name: 'Sign in', exact: true }).click();
 await page.getByRole('alert').waitFor();
 await signIn(page, token);
-await page.getByText('All is well.').waitFor();
+await page.getByText('Cluster healthy.').waitFor();
 await (await page.context().newCDPSession(page)).send('Network.clearBrowserCache');
 await page.reload();
 await page.locator('.plot canvas').first().waitFor(); // it is still signed in
@@ -61,11 +61,27 @@ for (const field of await page.locator('form.schema input').all()) await field.f
 for (let i = 0; i < 7; i++) await Promise.all([page.waitForResponse((r) => r.request().headers()['mcp-method'] === 'tools/call'), page.getByRole('button', { name: 'Run', exact: true }).click()]);
 await go(page, '#/now');
 await page.getByRole('table', { name: 'Tools' }).getByRole('row', { name: /^again__add 7 0 / }).waitFor();
-await page.getByText(/The slowest tool is again__slow, with up to \d(\.\d)? s\./).waitFor();
+assert.match(await page.getByRole('table', { name: 'Tools' }).getByRole('row').nth(1).innerText(), /^again__slow.* s$/s); // the slowest comes first
 await page.getByRole('table', { name: 'Users' }).getByRole('link', { name: 'dev' }).click();
 await page.getByRole('table', { name: 'Audit log' }).getByRole('row', { name: /tools\.call.*again.add/ }).first().waitFor(); // what that user did
 assert.equal(JSON.parse(mcpraft('top', '--once', '-o', 'json')).tools.find((t) => t.name === 'again__add').calls, 7);
 assert.match(await ask('GET', '/metrics'), /^mcp_server_operation_duration_seconds_count\{error_type="",gen_ai_tool_name="again__add",mcp_method_name="tools\/call"\} 7$/m);
+
+step('see denials apart from errors and health');
+mcpraft('limits', 'put', 'closed', '--limit', '0', '--window', '1m', '--on', 'again__echo');
+for (let i = 0; i < 3; i++) assert.throws(() => mcpraft('tools', 'call', 'again__echo', 'text=x'));
+mcpraft('limits', 'rm', 'closed');
+await go(page, '#/now');
+await page.getByRole('region', { name: 'Denials' }).getByText('3: a rate limit rejected the request').waitFor();
+await page.getByRole('region', { name: 'Upstream errors' }).getByText(/^None in \d+ requests/).waitFor();
+await page.getByText('Cluster healthy.').waitFor();
+await judge(page, 'denials');
+await page.getByRole('link', { name: 'View events' }).click();
+await page.getByRole('row', { name: /again.echo.*denied: a rate limit rejected/ }).first().waitFor();
+await go(page, '#/servers/again');
+await page.getByRole('img', { name: /^Requests per second/ }).waitFor();
+await page.getByText('one for each client session').waitFor();
+await judge(page, 'traffic');
 
 step('pick a moment to go back to');
 await go(page, '#/backups');
@@ -86,7 +102,7 @@ await ann.getByRole('link', { name: 'Sign in with corp' }).click();
 await ann.getByText('None of your roles').waitFor();
 shell(await ann.locator('.command code').innerText()); // as it is advised
 await ann.reload();
-await ann.getByText('All is well.').waitFor();
+await ann.getByText('Cluster healthy.').waitFor();
 assert.equal(await ann.getByRole('link', { name: 'Audit' }).count(), 0);
 await ann.close();
 
@@ -138,13 +154,13 @@ await page.getByRole('region', { name: 'Result' }).getByText('without a mouse').
 step('kill the leader, and see it');
 page = await open(others[0]);
 await signIn(page, token);
-await page.getByText('All is well.').waitFor();
+await page.getByText('Cluster healthy.').waitFor();
 const { leader } = await roles();
 process.kill(leader.pid, 'SIGKILL');
 await page.getByText(new RegExp(`${leader.id} is unreachable`)).first().waitFor();
 await page.getByText(new RegExp(`led by (?!${leader.id})`)).waitFor();
-await page.getByRole('img', { name: /^Messages a second.* leads since/ }).waitFor(); // the line in the plots
-await page.getByText('All is well.').waitFor(); // it is started again
+await page.getByRole('img', { name: /^Messages per second.* leads since/ }).waitFor(); // the line in the plots
+await page.getByText('Cluster healthy.').waitFor(); // it is started again
 
 step('no leader: reading goes on');
 for (const node of ready().nodes.filter((n) => n.id !== others[0].id)) process.kill(node.pid, 'SIGKILL');

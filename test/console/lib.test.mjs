@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { lineOf, read } from '../../server/console/web/lib/json.js';
 import { mistakes, Schema, Unfinished } from '../../server/console/web/lib/schema.js';
 import { merged, overTime, terms } from '../../server/console/web/lib/samples.js';
-import { plain, sentence } from '../../server/console/web/lib/words.js';
+import { plain, sentence, summary } from '../../server/console/web/lib/words.js';
 import { lanes } from '../../server/console/web/pages/backups-band.js';
 
 const told = (value, schema) => mistakes(value, schema).map((m) => `${m.place} ${m.text}`);
@@ -128,4 +128,11 @@ test('a tab asks while it is seen, also one that was opened in the background', 
 	assert.deepEqual([await after(3), await after(3, { hidden: false }), await after(3, { hidden: true })], [0, 4, 4]);
 	end();
 	assert.equal(await after(3, { hidden: false }), 4);
+});
+
+test('a summary is the first paragraph, and shows that it omits text', () => {
+	assert.equal(summary('\n    Adds two\n    numbers.\n    '), 'Adds two numbers.');
+	assert.equal(summary('Adds.\n\n  Args: a, b'), 'Adds. …');
+	assert.equal(summary('word '.repeat(100)), `${'word '.repeat(60)}…`);
+	assert.equal(summary(undefined), '');
 });

@@ -90,14 +90,14 @@ try {
 	for (const node of rest) process.kill(node.pid, 'SIGCONT');
 }
 await go(page, '#/now');
-await page.getByText('All is well.').waitFor();
+await page.getByText('Cluster healthy.').waitFor();
 
 step('a node that hangs');
 const gone = page.getByRole('alert').filter({ hasText: /has not answered for.*Go on at/s });
 process.kill(here.pid, 'SIGSTOP');
 await gone.waitFor().finally(() => process.kill(here.pid, 'SIGCONT'));
 await gone.waitFor({ state: 'detached' });
-await page.getByText('All is well.').waitFor();
+await page.getByText('Cluster healthy.').waitFor();
 
 await ask('DELETE', '/v1/upstreams/demo');
 const { cluster, ...empty } = lists; // it has a node at least
@@ -107,7 +107,7 @@ await go(page, '#/now');
 await page.getByRole('table', { name: 'Nodes' }).waitFor();
 const fresh = await open(here); // has seen no other page
 await signIn(fresh, token);
-await fresh.getByText('All is well.').waitFor();
+await fresh.getByText('Cluster healthy.').waitFor();
 process.kill(here.pid, 'SIGKILL');
 await everywhere(page, 'gone', () => gone);
 await go(fresh, '#/sessions');

@@ -8,14 +8,15 @@ const dark = matchMedia('(prefers-color-scheme: dark)');
 /**
  * Plot draws series over the same times, so many seconds back from the newest, with a line at each mark. Above it are
  * the newest values, or those under the pointer. Who cannot see it is told the newest and the highest.
- * @param {{title: string, show?: (value: number) => string, back: number, times: number[], series: {label: string, values: (number | null)[]}[], marks?: {at: number, label: string}[]}} props times in s
+ * @param {{title: string, show?: (value: number) => string, back: number, times: number[], series: {label: string, color?: number, values: (number | null)[]}[], marks?: {at: number, label: string}[]}} props times in s; color is an index into colours
  */
 export function Plot({ title, show = number, back, times, series, marks = [] }) {
 	const box = useRef(null);
 	const plot = useRef(null);
 	const [pointed, point] = useState(null);
 	const latest = useRef(null);
-	latest.current = { marks, back, show, point, data: [times, ...series.map((s) => s.values)] };
+	const colors = series.map((s, i) => s.color ?? i);
+	latest.current = { colors, marks, back, show, point, data: [times, ...series.map((s) => s.values)] };
 	useEffect(() => {
 		const draw = () => {
 			plot.current?.destroy();
@@ -41,7 +42,7 @@ export function Plot({ title, show = number, back, times, series, marks = [] }) 
 	const changes = marks.map((m) => `${m.label} leads since ${clock(m.at * 1000)}`);
 	return html`<figure class="plot">
 		<figcaption><span>${title}</span> ${pointed !== null && html`<time class="series">${clock(times[at] * 1000)}</time>`}
-			${series.map((s, i) => html`<span class="series s${i + 1}">${series.length > 1 && `${s.label} `}<strong>${show(s.values[at])}</strong></span>`)}</figcaption>
+			${series.map((s, i) => html`<span class="series s${colors[i] + 1}">${series.length > 1 && `${s.label} `}<strong>${show(s.values[at])}</strong></span>`)}</figcaption>
 		<div ref=${box} class="canvas" role="img" aria-label="${title}. ${[...inWords, ...changes].join('; ')}"></div>
 	</figure>`;
 }
@@ -62,7 +63,7 @@ function make(box, latest) {
 		scales: { x: { range: () => [newest() - latest.current.back, newest()] }, y: { range: (_, low, high) => [0, Math.max(high ?? 0, 1) * 1.2] } },
 		axes: [{ ...axis, size: 24, incrs: [60, 120, 300, 600, 900, 1800], values: (_, ticks) => ticks.map(minute) },
 			{ ...axis, size: 60, values: (_, ticks) => ticks.map((v) => latest.current.show(v)) }],
-		series: [{}, ...latest.current.data.slice(1).map((_, i) => ({ stroke: colour(colours[i]), width: 1.5, spanGaps: false, points: { show: false, size: 4, fill: colour(colours[i]), filter: alone } }))],
+		series: [{}, ...latest.current.colors.map((i) => ({ stroke: colour(colours[i]), width: 1.5, spanGaps: false, points: { show: false, size: 4, fill: colour(colours[i]), filter: alone } }))],
 		hooks: { draw: [(u) => drawMarks(u, latest.current.marks, colour('--bad'))], setCursor: [(u) => latest.current.point(u.cursor.idx ?? null)] },
 	}, latest.current.data, box);
 }

@@ -98,7 +98,7 @@ export const Facts = ({ of }) => html`<dl class="facts">${of.filter(([, value]) 
 	.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
 
 /** State is a word for how something stands, with a sign that does not need colour. @param {{is: 'good' | 'wait' | 'bad' | 'off', children: any}} props */
-export const State = ({ is, children }) => html`<span class="state ${is}"><span aria-hidden="true">${{ good: '●', wait: '◐', bad: '▲', off: '○' }[is]}</span> ${children}</span>`;
+export const State = ({ is, children }) => html`<span class="state ${is}"><span aria-hidden="true">${{ good: '●', wait: '◐', bad: '▲', deny: '■', off: '○' }[is]}</span> ${children}</span>`;
 
 const standing = { ready: 'good', 'not ready': 'wait', unreachable: 'bad', replaced: 'off' };
 

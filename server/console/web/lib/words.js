@@ -47,6 +47,14 @@ export const plain = (text) =>
 	(text && typeof text === 'object' ? JSON.stringify(text) : String(text ?? '')).replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, (c) =>
 		`\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
+/** summary returns the first paragraph of a description on one line. It ends with an ellipsis if it omits text. @param {unknown} text */
+export function summary(text) {
+	const [first, ...more] = (typeof text === 'string' ? text : '').trim().split(/\n\s*\n/);
+	const line = first.replace(/\s+/g, ' ');
+	const short = line.length > 300 ? line.slice(0, 301).replace(/ [^ ]*$/, '').slice(0, 300) : line;
+	return plain(short) + (short !== line || more.length ? ' …' : '');
+}
+
 /** sentence is what a node says in the style of a terminal, as a page writes it. Names and commands at its start stay as they are. @param {string} text @param {string[]} [names] */
 export const sentence = (text, names = []) => plain(text).replace(/^[a-z]+(?=[ ,])/, (word) => (word === 'mcpraft' || names.includes(word) ? word : word[0].toUpperCase() + word.slice(1)));
 

@@ -4,6 +4,7 @@ import { may } from '../lib/api.js';
 import { useData } from '../lib/data.js';
 import { addressOf, Filters, filtersOf, Turn, usePages } from '../lib/list.js';
 import { Command, Empty, Facts, Loaded, Page, State, Table } from '../lib/ui.js';
+import { denialText } from '../lib/use.js';
 import { ago, clock, command, plain } from '../lib/words.js';
 import { Differences } from './audit-differences.js';
 import { Verify } from './audit-verify.js';
@@ -53,8 +54,9 @@ const columns = [
 const resourceOf = (row) => [row.resource_type, row.resource_id].filter(Boolean).join('/');
 
 function Outcome({ of }) {
-	const [is, text] = outcomes[of.outcome] ?? ['wait', of.outcome];
-	return html`<${State} is=${is}>${text}${of.reason && `: ${plain(of.reason)}`}${of.times > 1 && ` (${of.times} times)`}<//>`;
+	const [is, text] = of.denial ? ['deny', 'denied'] : outcomes[of.outcome] ?? ['wait', of.outcome];
+	const reason = of.denial ? denialText(of.denial) : of.reason;
+	return html`<${State} is=${is}>${text}${reason && `: ${plain(reason)}`}${of.times > 1 && ` (${of.times} times)`}<//>`;
 }
 
 function Row({ id }) {

@@ -8,8 +8,9 @@ import { Plot } from '../lib/plot.js';
 import { late, merged, overTime, terms } from '../lib/samples.js';
 import { useStore } from '../lib/store.js';
 import { Command, Empty, Loaded, NodeState, Page, Table } from '../lib/ui.js';
-import { columnsOfUse } from '../lib/use.js';
+import { columnsOfUse, errorsOf } from '../lib/use.js';
 import { bytes, clock, number, plain, plural, took } from '../lib/words.js';
+import { Signals } from './now-signals.js';
 
 const ranges = [{ minutes: 5, step: 5 }, { minutes: 15, step: 5 }, { minutes: 60, step: 30 }];
 
@@ -20,8 +21,9 @@ export default function Now() {
 	const alike = status.error && status.error.code === numbers.error?.code; // one of the two says it
 	return html`<${Page} title="Now" actions=${html`<label>Last <select value=${range.minutes} onChange=${(e) => setRange(ranges.find((r) => r.minutes === Number(e.target.value)))}>
 		${ranges.map((r) => html`<option value=${r.minutes}>${r.minutes} minutes</option>`)}</select></label>`}>
-		<${Loaded} of=${status}>${(now) => html`<${Health} of=${now} at=${status.at} use=${numbers.data} />`}<//>
+		<${Loaded} of=${status}>${(now) => html`<${Health} of=${now} at=${status.at} />`}<//>
 		${may('metrics.show') && (numbers.data || (status.data && !alike)) && html`<${Loaded} of=${alike ? { ...numbers, error: null } : numbers}>${(all) => html`
+			<${Signals} of=${all} />
 			<${Plots} of=${all} range=${range} />
 			<div class="columns">
 				<section><${Tools} of=${all.tools} /></section>
@@ -32,23 +34,13 @@ export default function Now() {
 	<//>`;
 }
 
-/** Health says whether all is well, or what is wrong, each with the way to it; and how the cluster is used. */
-function Health({ of, at, use }) {
-	if (useStore(silentSince)) return html`<p class="health">How the cluster stands now is not known. At ${clock(at)}, ${of.problems.length ? `${plural(of.problems.length, 'thing')} needed attention` : 'all was well'}.</p>`;
+/** Health shows the state of the cluster, with a link for each problem. @param {{of: API.ClusterStatus, at: number}} props */
+function Health({ of, at }) {
+	if (useStore(silentSince)) return html`<p class="health">The cluster's health is unknown. At ${clock(at)}, ${of.problems.length ? `${plural(of.problems.length, 'thing')} needed attention` : 'it was healthy'}.</p>`;
 	const starting = (of.upstreams_starting ?? []).map((w) => ` ${worded(w)}.`);
-	if (!of.problems.length) return html`<p class="health good"><strong>All is well.</strong> ${use && inUse(use)}${starting}</p>`;
+	if (!of.problems.length) return html`<p class="health good"><strong>Cluster healthy.</strong> ${plural(of.members.filter((m) => m.state === 'ready').length, 'node')} ready.${starting}</p>`;
 	return html`<section class="health bad"><h2>${plural(of.problems.length, 'thing')} need${of.problems.length === 1 ? 's' : ''} attention</h2>
-		<ul>${of.problems.map((p) => html`<li>${worded(p)}. ${wayTo(p, of)}</li>`)}</ul>${use && html`<p>${inUse(use)}${starting}</p>`}</section>`;
-}
-
-/** inUse is the last minute in words. @param {API.Numbers} use */
-function inUse({ tools, users }) {
-	const sum = (/** @type {'calls' | 'errors'} */ what) => (users ?? tools).reduce((n, u) => n + u[what], 0);
-	if (!sum('calls')) return 'No tool was called in the last minute.';
-	const sent = users ? `${plural(users.length, 'user')} sent ${plural(sum('calls'), 'request')}` : `there ${sum('calls') === 1 ? 'was' : 'were'} ${plural(sum('calls'), 'tool call')}`;
-	const [slowest] = tools.filter((t) => t.name !== '_other').sort(orders[0].by);
-	return `In the last minute ${sent}, of which ${sum('errors') ? number(sum('errors')) : 'none'} failed.${
-		tools.length > 1 ? ` The slowest tool is ${plain(slowest.name)}, with up to ${took(slowest.p99_ms)}.` : ''}`;
+		<ul>${of.problems.map((p) => html`<li>${worded(p)}. ${wayTo(p, of)}</li>`)}</ul>${starting.length > 0 && html`<p>${starting}</p>`}</section>`;
 }
 
 function wayTo(problem, of) {
@@ -89,9 +81,12 @@ function Plots({ of: numbers, range }) {
 	const { times, of } = overTime(/** @type {API.AppSample[]} */ (numbers.cluster), (s) => s.timestamp, range.step);
 	const all = { times, back: range.minutes * 60, marks: numbers.terms.filter((t) => t.changed && t.at >= times[0]) };
 	return html`<div class="plots">
-		<${Plot} ...${all} title="Messages a second" series=${[{ label: 'messages', values: of((s) => s.messages.rate) }]} />
+		<${Plot} ...${all} title="Messages per second" series=${[{ label: 'messages', values: of((s) => s.messages.rate) }]} />
 		<${Plot} ...${all} title="Latency" show=${took} series=${[{ label: 'p50', values: of((s) => s.p50_ms) }, { label: 'p99', values: of((s) => s.p99_ms) }]} />
-		<${Plot} ...${all} title="Errors a second" series=${[{ label: 'errors', values: of((s) => s.error_rate) }]} />
+		<${Plot} ...${all} title="Errors and denials per second" series=${[
+			{ label: 'errors', color: 1, values: of((s) => s.error_rate && Math.max(0, s.error_rate - (s.denial_rate ?? 0))) },
+			{ label: 'denied', color: 2, values: of((s) => s.denial_rate) },
+		]} />
 		<${Plot} ...${all} title="Sessions" series=${[{ label: 'sessions', values: of((s) => s.sessions) }]} />
 	</div>
 	${numbers.nodes.filter((n) => n.problem).map((n) => html`<p class="aside">What ${n.node} does is missing here: ${plain(n.problem)}.</p>`)}
@@ -106,9 +101,9 @@ function Nodes({ of, numbers }) {
 		{ title: 'State', cell: (m) => html`<${NodeState} of=${m} />` },
 		{ title: 'Role', cell: (m) => `${m.role}${m.voter ? '' : ', no vote'}` },
 		{ title: 'Version', cell: (m) => m.version ?? '–' },
-		{ title: 'Behind by', number: true, cell: (m) => number(m.lag) },
+		{ title: 'Lag', number: true, cell: (m) => number(m.lag) },
 		{ title: 'Messages/s', number: true, cell: (m) => number(newest(m)?.app.messages.rate) },
-		{ title: 'Processor', number: true, cell: (m) => number(newest(m)?.system.cpu, ' %') },
+		{ title: 'CPU', number: true, cell: (m) => number(newest(m)?.system.cpu, ' %') },
 		{ title: 'Memory', number: true, cell: (m) => bytes(newest(m)?.system.memory) },
 		{ title: 'Disk', number: true, cell: (m) => number(newest(m)?.system.disk, ' %') },
 	]} />`;
@@ -120,7 +115,7 @@ const most = 8; // tools and users that are shown
 const orders = [
 	{ name: 'the slowest', by: (a, b) => (b.p99_ms ?? 0) - (a.p99_ms ?? 0) },
 	{ name: 'the busiest', by: (a, b) => b.calls - a.calls },
-	{ name: 'those that fail', by: (a, b) => b.errors - a.errors },
+	{ name: 'those that fail', by: (a, b) => errorsOf(b) - errorsOf(a) },
 ];
 
 /** @param {{of: API.UseNumbers[]}} props */
@@ -142,6 +137,7 @@ function Users({ of }) {
 	return html`<${Table} label="Users" items=${of.slice(0, most)} id=${(u) => u.name} columns=${[
 		{ title: 'User', cell: named },
 		{ title: 'Requests/min', number: true, cell: (u) => number(u.calls) },
-		{ title: 'Errors/min', number: true, cell: (u) => number(u.errors) },
+		{ title: 'Errors/min', number: true, cell: (u) => number(errorsOf(u)) },
+		{ title: 'Denied/min', number: true, cell: (u) => number(u.denied) },
 	]} />`;
 }

@@ -67,13 +67,22 @@ const said = { 'upstreams.put': 'saved', 'upstreams.remove': 'removed', 'definit
 async function* told(alias, signal) {
 	for (const action of may('audit.read') ? Object.keys(said) : []) {
 		const rows = await get('/v1/audit', { resource: `server/${alias}`, action, limit: 50 }, signal).catch(() => null);
-		yield (rows?.items ?? []).map((r) => ({ at: r.timestamp, is: r.details.outcome === 'ok' ? 'off' : 'bad', text: `${said[action]}${r.details.outcome === 'ok' ? '' : `: ${r.details.outcome}`}`, more: `by ${r.user}` }));
+		yield (rows?.items ?? []).filter((r, _, all) => !wasRetried(r, all)).map((r) => ({ at: r.timestamp, is: r.details.outcome === 'ok' ? 'off' : 'bad', text: `${said[action]}${r.details.outcome === 'ok' ? '' : `: ${r.details.outcome}`}`, more: `by ${r.user}` }));
 	}
 	for (const { node } of (may('logs.show') && cluster.get().data?.members) || []) {
 		const log = await get('/v1/logs', { node, limit: 2000, level: 'info' }, signal).catch(() => null);
 		yield (log?.lines ?? []).map((l) => l.line).filter((l) => l.upstream === alias).map((l) => ofLog(node, l));
 	}
 }
+
+/**
+ * wasRetried reports whether an event is an attempt of `upstreams add`, which retries until the nodes have loaded a new command.
+ * @param {API.AuditRow} event @param {API.AuditRow[]} all
+ */
+const wasRetried = (event, all) => event.details.reason === 'unsupported' && all.some((later) => {
+	const ms = Date.parse(later.timestamp) - Date.parse(event.timestamp);
+	return later.details.outcome === 'ok' && later.user === event.user && ms >= 0 && ms < 10_000;
+});
 
 /** ofLog is a line of a node's log. @returns {Event} */
 function ofLog(node, { time, level, msg, ...more }) {

@@ -13,7 +13,8 @@ export function Review({ of: u }) {
 function Quarantined({ of: c }) {
 	if (!c?.hidden) return null;
 	const shown = c.quarantined ?? [];
-	return html`<h2>Nobody is shown</h2>
+	return html`<h2>Invalid definitions</h2>
+		<p class="aside">Clients do not see these items, unless the reason says that only a part is left out.</p>
 		<${Table} label="Quarantined" items=${shown} id=${(q) => q.kind + q.name} columns=${[
 			{ title: 'Name', cell: (q) => plain(q.name || 'no name') },
 			{ title: 'Kind', cell: (q) => html`<span class="word">${q.kind.replace(/s$/, '')}</span>` },

@@ -6,9 +6,10 @@ import { Turn, usePages } from '../lib/list.js';
 import { list } from '../lib/mcp.js';
 import { Empty, Facts, Loaded, Page, Problem, State, Table } from '../lib/ui.js';
 import { columnsOfUse } from '../lib/use.js';
-import { ago, bytes, clock, number, plain, plural } from '../lib/words.js';
+import { ago, bytes, clock, number, plain, plural, summary } from '../lib/words.js';
 import { History } from './server-history.js';
 import { Review } from './server-review.js';
+import { Traffic } from './server-traffic.js';
 import { Move, Remove, Standing, stands, Switch, whatNext, where } from './servers-parts.js';
 
 /** @param {{name: string}} props */
@@ -21,6 +22,7 @@ export function Server({ name }) {
 			<${Standing} of=${u} />
 			${stands(u).is === 'bad' && html`<p>${whatNext(u)}</p>`}
 			<${About} of=${u} />
+			${may('metrics.show') && html`<${Traffic} name=${name} />`}
 			<${Review} of=${u} />
 			<${Tools} key=${[u.catalogue?.listed, u.catalogue?.tools, u.catalogue?.held].join()} of=${u} />
 			<div class="columns">
@@ -35,6 +37,8 @@ export function Server({ name }) {
 	<//>`;
 }
 
+const sessionModes = { shared: 'shared by all clients', per_principal: 'one for each user', per_session: 'one for each client session', per_call: 'one for each call' };
+
 function About({ of: u }) {
 	const c = u.catalogue;
 	const facts = [
@@ -42,7 +46,7 @@ function About({ of: u }) {
 		...(u.holder ? [['Connections held by', plain(u.holder)]] : []),
 		['Revision of MCP', plain(c?.protocol ?? '–')],
 		['Is sent', u.credential ? `credential ${u.credential}` : u.secret_ref ? `secret ${u.secret_ref} of the nodes` : 'no credential'],
-		['Sessions', { per_principal: 'one for each user', per_session: 'one for each session', per_call: 'one for each call' }[u.session_mode] ?? 'shared by all clients'],
+		['Sessions', sessionModes[u.session_mode || (u.transport === 'stdio' ? 'shared' : 'per_session')] ?? plain(u.session_mode)],
 		['What its tools cost a model', c?.tokens ? `about ${plural(c.tokens, 'token')}` : '–'],
 		['Changed', clock(u.updated)],
 	];
@@ -59,7 +63,7 @@ function Tools({ of: u }) {
 	return html`<h2>Tools</h2><${Loaded} of=${tools}>${({ items }) => (items.length
 		? html`<${Table} label="Tools" items=${items} id=${(t) => t.name} columns=${[
 			{ title: 'Tool', cell: (t) => html`<span class="name">${t.hidden || t.held ? plain(t.own) : html`<a href="#/servers/${u.alias}/${encodeURIComponent(t.own)}">${plain(t.own)}</a>`}</span>` },
-			{ title: 'What it does', cell: (t) => html`<div>${plain((t.description || t.title || '').split('\n')[0]).slice(0, 300)}${(t.hidden || t.held) && html`<div><${State} is="off">${unseen(t)}<//></div>`}</div>` },
+			{ title: 'What it does', cell: (t) => html`<div>${summary(t.description || t.title)}${(t.hidden || t.held) && html`<div><${State} is="off">${unseen(t)}<//></div>`}</div>` },
 			...(use ? columnsOfUse((t) => use.get(`${u.alias}__${t.own}`)) : []),
 			{ title: 'Tokens', number: true, cell: (t) => number(t.tokens) },
 		]} /><${Turn} of=${tools} />`
@@ -76,7 +80,7 @@ function Listed({ of: u, member, title, count }) {
 	if (!count) return null;
 	return html`<details onToggle=${(e) => setOpen(e.target.open)}><summary>${title} (${number(count)})</summary>
 		${got.error && html`<${Problem} error=${got.error} retry=${load} />`}
-		${got.items && html`<ul>${got.items.slice(0, 500).map((i) => html`<li><code>${plain(i.uri ?? i.uriTemplate ?? i.name)}</code> ${plain(typeof i.description === 'string' ? i.description : i.title ?? '').slice(0, 300)}</li>`)}</ul>`}
+		${got.items && html`<ul>${got.items.slice(0, 500).map((i) => html`<li><code>${plain(i.uri ?? i.uriTemplate ?? i.name)}</code> ${summary(typeof i.description === 'string' ? i.description : i.title)}</li>`)}</ul>`}
 		${got.items?.length > 500 && html`<p class="aside">${number(got.items.length - 500)} more are not shown.</p>`}
 	</details>`;
 }

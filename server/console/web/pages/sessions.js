@@ -98,7 +98,7 @@ function One({ id }) {
 				['Backend', plain(s.backend ?? 'replicated')],
 				['Signed in by', plain(s.auth_method)],
 				['Opened', `${clock(s.created)} (${ago(s.created)})`],
-				['Last active', `${clock(s.last_active)} (${ago(s.last_active)})`],
+				['Last recorded activity', `${clock(s.last_active)} (${ago(s.last_active)}); activity is recorded about three times per TTL`],
 				s.ended ? ['Ended', clock(s.ended)] : ['Ends, if idle', clock(s.expires)],
 			]} />
 			<h2>Servers that it holds</h2>

@@ -31,7 +31,7 @@ export function TryTool({ server, name }) {
 	return html`<${Page} title=${text(tool?.title) || name} actions=${back}>
 		${error && html`<${Problem} error=${error} retry=${load} />`}
 		${tool === undefined && !error && html`<${Loading} />`}
-		${tool === null && html`<${Problem} error=${{ message: `You may not use the tool ${name} of ${server}, or there is none.`, hint: 'The page of the server says whether it is hidden or held. This tells which roles would do:' }} />
+		${tool === null && html`<${Problem} error=${{ message: `Server ${server} does not list the tool ${name} for you.`, hint: 'The tool may be hidden, unapproved, or available only to other kinds of clients. To check your roles, run:' }} />
 			<${Command} line=${command('mcpraft', 'auth', 'can-i', `${server}__${name}`, '--as', me.get()?.subject)} />`}
 		${tool && html`<${Trial} server=${server} tool=${tool} />`}
 	<//>`;
