@@ -25,14 +25,14 @@ func TestOutcomes(t *testing.T) {
 	}{
 		{"a call", "files", Outcome{}, good, nil, Outcome{}},
 		{"a notification", nowhere, Outcome{}, nil, nil, Outcome{}},
-		{"a tool that failed", "files", Outcome{Result: ToolError, Error: "tool_error"}, sick, nil, Outcome{ToolError, "tool_error"}},
-		{"an error of the upstream", "files", Outcome{Result: Failed, Error: "-32602"}, bad, nil, Outcome{Failed, "-32602"}},
+		{"a tool that failed", "files", Outcome{Result: ToolError, Error: "tool_error"}, sick, nil, Outcome{Result: ToolError, Error: "tool_error"}},
+		{"an error of the upstream", "files", Outcome{Result: Failed, Error: "-32602"}, bad, nil, Outcome{Result: Failed, Error: "-32602"}},
 		{"an error of the gateway", nowhere, Outcome{}, bad, nil, Outcome{Result: Refused, Error: "-32602"}},
-		{"a fault before the door", nowhere, Outcome{}, nil, fault.New(fault.Quota, "too many"), Outcome{Refused, fault.Quota.String()}},
+		{"a fault before the door", nowhere, Outcome{}, nil, fault.New(fault.Quota, "too many"), Outcome{Result: Refused, Error: fault.Quota.String()}},
 		{"an HTTP rejection by the upstream", "files", Outcome{}, nil, fault.New(fault.Overloaded, "busy").WithDetail(mcp.DetailUpstreamStatus, "429"), Outcome{Result: Failed, Error: "overloaded"}},
-		{"lost, and told in other words", "files", Outcome{Result: Lost, Error: "timeout"}, bad, nil, Outcome{Lost, "timeout"}},
-		{"cancelled: nobody waits for an answer", "files", OutcomeOf(nil, context.Canceled), nil, nil, Outcome{Lost, fault.Timeout.String()}},
-		{"failed, and the client has come back for the answer by GET", "files", Outcome{Result: Failed, Error: "-32602"}, nil, nil, Outcome{Failed, "-32602"}},
+		{"lost, and told in other words", "files", Outcome{Result: Lost, Error: "timeout"}, bad, nil, Outcome{Result: Lost, Error: "timeout"}},
+		{"cancelled: nobody waits for an answer", "files", OutcomeOf(nil, context.Canceled), nil, nil, Outcome{Result: Lost, Error: fault.Timeout.String()}},
+		{"failed, and the client has come back for the answer by GET", "files", Outcome{Result: Failed, Error: "-32602"}, nil, nil, Outcome{Result: Failed, Error: "-32602"}},
 		{"failed, and answered by the gateway all the same", "files", Outcome{Result: Refused, Error: "unreachable"}, good, nil, Outcome{}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
