@@ -14,6 +14,10 @@ import (
 const (
 	listTimeout  = 2 * time.Minute
 	listInterval = 200 * time.Millisecond
+
+	// relistTime is how long an error can be from before the apply. A new credential causes a new
+	// listing, but not a new revision of the upstream.
+	relistTime = 5 * time.Second
 )
 
 // awaitUpstreams waits until the declared and the changed upstreams are listed. It returns an error
@@ -30,9 +34,9 @@ func awaitUpstreams(ctx context.Context, a *cli.App, c *adminapi.Client, p *plan
 			aliases = append(aliases, change.Name)
 		}
 	}
-	deadline := time.Now().Add(listTimeout)
+	applied := time.Now()
 	for _, alias := range aliases {
-		problem, err := awaitListing(ctx, c, alias, deadline)
+		problem, err := awaitListing(ctx, c, alias, applied)
 		if err != nil {
 			return err
 		}
@@ -50,15 +54,15 @@ func awaitUpstreams(ctx context.Context, a *cli.App, c *adminapi.Client, p *plan
 
 // awaitListing returns "" once an upstream is listed or cannot be listed yet by design, and otherwise
 // the reason.
-func awaitListing(ctx context.Context, c *adminapi.Client, alias string, deadline time.Time) (problem string, err error) {
+func awaitListing(ctx context.Context, c *adminapi.Client, alias string, applied time.Time) (problem string, err error) {
 	for {
 		u, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
 		switch {
 		case err != nil, u.Disabled, u.Login != nil && !u.Login.Connected:
 			return "", err
-		case u.Catalogue != nil && u.Catalogue.Upstream == u.Revision:
+		case u.Catalogue != nil && u.Catalogue.Upstream == u.Revision && (u.Catalogue.Error == "" || time.Since(applied) > relistTime):
 			return u.Catalogue.Error, nil
-		case time.Now().After(deadline):
+		case time.Since(applied) > listTimeout:
 			return "it was not listed in time", nil
 		}
 		select {
