@@ -69,7 +69,7 @@ func TestAStartGoesOnWhenItsCallersGiveUp(t *testing.T) {
 			t.Errorf("%s: %+v, it was %+v", mode, after, before)
 		}
 		finish()
-		if mode == record.ModeShared && pidOf(t, n2, c) == "" || onlyProcess(t, n1).Restarts != 0 {
+		if mode == record.ModeShared && (pidOf(t, n2, c) == "" || onlyProcess(t, n1).Restarts != 0) {
 			t.Errorf("%s: it was started again", mode)
 		}
 		if mode == record.ModePerSession { // nobody has the session that it was started for
