@@ -233,7 +233,7 @@ func (p *planner) commit(last *record.Applied, digest string, term uint64) (info
 }
 
 // appliedSince reports whether the latest apply is by owner and is newer than revision. It returns
-// true if it cannot tell.
+// true if the state cannot be read.
 func (a *API) appliedSince(ctx context.Context, owner string, revision uint64) bool {
 	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {

@@ -109,7 +109,7 @@ func (l *Log) handleChanges(changes []fsm.Change) {
 		}
 		if c.Noun == fsm.ChangedLog {
 			wake(l.changes)
-			if r := l.rules.Load(); r == nil || !r.denials { // a new cluster version is one of these changes
+			if r := l.rules.Load(); r == nil || !r.denials { // the cluster version may have increased
 				wake(l.reread)
 			}
 		}

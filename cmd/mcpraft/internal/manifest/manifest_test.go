@@ -99,7 +99,7 @@ func write(t *testing.T, path, text string) {
 func link(t *testing.T, target, path string) {
 	t.Helper()
 	if err := os.Symlink(target, path); err != nil {
-		t.Skip(err)
+		t.Skipf("the test needs symbolic links: %v", err)
 	}
 }
 

@@ -14,7 +14,7 @@ function Quarantined({ of: c }) {
 	if (!c?.hidden) return null;
 	const shown = c.quarantined ?? [];
 	return html`<h2>Invalid definitions</h2>
-		<p class="aside">Clients do not see these items, unless the reason says that only a part is left out.</p>
+		<p class="aside">Clients do not see these items, unless the reason says that only one field was removed.</p>
 		<${Table} label="Quarantined" items=${shown} id=${(q) => q.kind + q.name} columns=${[
 			{ title: 'Name', cell: (q) => plain(q.name || 'no name') },
 			{ title: 'Kind', cell: (q) => html`<span class="word">${q.kind.replace(/s$/, '')}</span>` },

@@ -40,7 +40,7 @@ func TestFileFlagConfiguresEveryNodeForOneRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []config.State{
-		{Dir: "/work/a=b, c.yaml", Role: "deploy", Adopt: true, AllowAnySecret: true},
+		{Dir: "/srv/a=b, c.yaml", Role: "deploy", Adopt: true, AllowAnySecret: true},
 		{Role: "deploy"},
 	} {
 		h := openHome(t, dir, 3)
