@@ -36,6 +36,10 @@ var errNoStream = errors.New("the upstream offers no stream")
 // usually a callStream, which closes with its last call.
 var errStreamTaken = errors.New("another connection holds the stream of the session")
 
+// errSessionRenewed reports that a rejected session was replaced. It does not wrap the rejection,
+// because HTTP 401 or 403 would delay the stream of the new session; see [mcp.Backoff].
+var errSessionRenewed = errors.New("the upstream lost the session, and a new session is open")
+
 // A listener receives the messages that one upstream sends outside calls, on behalf of one caller.
 type listener struct {
 	ups     *Upstreams
@@ -304,7 +308,10 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 		p.renewed = l.renewed
 		if renewed, _ := p.renewIfLost(ctx, "", r); renewed {
 			l.renewed = true
-			return err
+			if r.throttled() {
+				return err
+			}
+			return errSessionRenewed
 		}
 	}
 	switch {

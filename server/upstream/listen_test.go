@@ -754,3 +754,39 @@ func TestAnOldServerMayAnswerInThePost(t *testing.T) {
 		}
 	})
 }
+
+// Servers built on the Rust SDK respond to an unknown session with HTTP 401.
+func TestListenerDoesNotDelayARenewedSession(t *testing.T) {
+	for name, c := range map[string]struct {
+		retryAfter string
+		rejected   int // number of GET requests that the upstream rejects
+		after      time.Duration
+		want       int // GET requests by then
+	}{
+		"the new session is accepted": {"", 1, 2 * time.Second, 2},
+		"the new session is rejected": {"", 100, 8 * time.Second, 2},
+		"Retry-After still applies":   {"30", 1, 29 * time.Second, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := legacy()
+			f.script("GET", func(h *fakeRequest) {
+				if len(f.seen("GET")) > c.rejected {
+					h.stream(event(toolsChanged))
+					h.gone()
+					return
+				}
+				if c.retryAfter != "" {
+					h.Header().Set("Retry-After", c.retryAfter)
+				}
+				http.Error(h, "Unauthorized: Session not found", http.StatusUnauthorized)
+			})
+			inBubble(t, f, func(b *fixture) {
+				_, stop := b.hearing(user("a"), upstream.Watch{})
+				time.Sleep(c.after)
+				b.wantSeen("initialize", 2)
+				b.wantSeen("GET", c.want)
+				stop()
+			})
+		})
+	}
+}
