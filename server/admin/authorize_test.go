@@ -35,6 +35,7 @@ var allowed = map[string]string{
 	"credentials.put": "a", "credentials.list": "rva", "credentials.show": "rva", "credentials.remove": "a",
 	"connections.login": "rvmua", "connections.connect": "rvmua", "connections.logout": "rvmua", "connections.list": "rva", "connections.remove": "a",
 	"config.apply": "rvmua", "config.export": "rvmua", "config.owners": "rvmua", // each object is authorized
+	"kinds.list":   "rvmua",
 	"signins.list": "rva", "signins.end": "a",
 	"upstreams.logs": "rva",
 	"pools.list":     "rva",
@@ -130,7 +131,7 @@ func TestListsLeaveOutWhatTheCallerHasNoRightOn(t *testing.T) {
 		if !strings.HasSuffix(rt.op.Name, ".list") && rt.op.Op != adminapi.OpPITRLabels || strings.Contains(target, "{") {
 			continue
 		}
-		if rt.resources.What == record.PatternCluster { // the permission covers all items or none
+		if rt.resources.What == record.PatternCluster || rt.op.Op == adminapi.OpKinds { // the permission covers all items or none
 			continue
 		}
 		all := f.do(t, http.MethodGet, target, "").Body.String()

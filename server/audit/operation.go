@@ -75,5 +75,5 @@ func (r *rules) wants(o *Operation, outcome exchange.Outcome) bool {
 var polled = map[string]bool{
 	"status": true, "metrics": true, "digest": true, "workers": true, "leader.show": true, "access.whoami": true, "stream": true,
 	"registry.whereis": true, "registry.list": true, "cluster.status": true, "metrics.show": true, "me.show": true, "pools.list": true,
-	"backups.status": true, "cache.status": true,
+	"backups.status": true, "cache.status": true, "kinds.list": true,
 }
