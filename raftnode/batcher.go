@@ -71,7 +71,7 @@ func (b *batcher) append(r *raft.Raft, stamp record.LogTime, batch []*pending, d
 			completeAll(batch, appendFailure(err))
 			return
 		}
-		b.metrics.commit.Observe(time.Since(start).Seconds())
+		b.metrics.observeCommit(time.Since(start))
 		a, ok := future.Response().(applied)
 		switch {
 		case !ok:

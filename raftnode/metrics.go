@@ -1,6 +1,8 @@
 package raftnode
 
 import (
+	"time"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -11,6 +13,10 @@ import (
 // Metrics holds one node's metrics. The Raft library's metrics are not used because they require a
 // build tag. This package measures at its interfaces to the library instead.
 type Metrics struct {
+	// OnCommit, if not nil, receives each duration that mcpraft_raft_commit_seconds records. It must
+	// be set before the node starts, and must be safe for concurrent use.
+	OnCommit func(time.Duration)
+
 	log  *logstore.Metrics
 	peer *peer.Metrics
 
@@ -75,6 +81,14 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 			m.rejections, m.diskFree, m.alarms, m.scrubs, m.taskFailures)
 	}
 	return m
+}
+
+// observeCommit records the time from proposing an entry on the leader until the leader applied it.
+func (m *Metrics) observeCommit(took time.Duration) {
+	m.commit.Observe(took.Seconds())
+	if m.OnCommit != nil {
+		m.OnCommit(took)
+	}
 }
 
 // countRejected counts a failed proposal.

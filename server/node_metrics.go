@@ -69,6 +69,7 @@ func (s *Server) app() pulse.App {
 	a := s.front.Sample()
 	status := s.node.Status()
 	a.Raft = adminapi.RaftSample{Role: status.Role, Term: status.Term, Leader: status.Leader, Applied: status.AppliedIndex, Committed: status.CommitIndex}
+	a.Commits = s.commits.Take()
 	a.Resources = uint64(len(s.catalog.Now().Shown.Items(catalog.Resource)))
 	if view, _, err := s.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
 		a.Sessions, _ = view.SessionCount(0) // 0 on error, which happens only during shutdown

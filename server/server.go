@@ -92,6 +92,7 @@ type Server struct {
 	sinks           *sink.Sinks // audit log sinks
 	restartLocks    *turn.Watcher
 	pulse           *pulse.Pulse
+	commits         pulse.Latency // Raft commit latency since the last sample
 	tracer          *trace.Tracer // nil if tracing is off
 	api             *admin.API
 	tree            *supervise.Supervisor
@@ -137,6 +138,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	var built atomic.Bool
 	c.Node.Starting = func() bool { return !built.Load() }
 	c.Node.Metrics = raftnode.NewMetrics(s.registry)
+	c.Node.Metrics.OnCommit = s.commits.Observe
 	c.Node.Logger = c.Logger
 	var floor *archive.Floor
 	if c.Backup.PITR.Enabled {

@@ -106,6 +106,11 @@ type RaftSample struct {
 	Leader    string `cbor:"12,keyasint,omitempty" json:"leader,omitempty"`
 	Applied   uint64 `cbor:"13,keyasint,omitempty" json:"applied_index"`
 	Committed uint64 `cbor:"14,keyasint,omitempty" json:"committed_index"`
+
+	// CommitP50 and CommitP99 are percentiles of the time from proposing an entry until it is applied,
+	// in ms. They are nil unless the node committed an entry as the leader during the sample.
+	CommitP50 *float64 `cbor:"15,keyasint,omitempty" json:"commit_p50,omitempty"`
+	CommitP99 *float64 `cbor:"16,keyasint,omitempty" json:"commit_p99,omitempty"`
 }
 
 // NumbersRequest reads up to the last hour of metrics. It does not require a leader.

@@ -27,7 +27,8 @@ type App struct {
 	Messages    uint64 // client messages since the node started; likewise the next two
 	Errors      uint64
 	ToolErrors  uint64
-	Took        *Tally // since the previous sample; likewise the lists
+	Took        *Tally // since the previous sample; likewise Commits and the lists
+	Commits     *Tally // Raft commit latency
 	Sessions    uint64 // replicated sessions
 	OwnSessions uint64
 	Resources   uint64
@@ -199,6 +200,9 @@ func (r *reading) since(former *reading) adminapi.Sample {
 	if a.Took != nil {
 		s.App.P50, s.App.P99 = a.Took.Quantile(0.5), a.Took.Quantile(0.99)
 	}
+	if a.Commits != nil {
+		s.Raft.CommitP50, s.Raft.CommitP99 = a.Commits.Quantile(0.5), a.Commits.Quantile(0.99)
+	}
 	return s
 }
 
@@ -230,6 +234,7 @@ func mergeSamples(list []adminapi.Sample) adminapi.Sample {
 	s.App.Server = meanServer(list)
 	for i := range list {
 		s.App.P50, s.App.P99 = maxKnown(s.App.P50, list[i].App.P50), maxKnown(s.App.P99, list[i].App.P99)
+		s.Raft.CommitP50, s.Raft.CommitP99 = maxKnown(s.Raft.CommitP50, list[i].Raft.CommitP50), maxKnown(s.Raft.CommitP99, list[i].Raft.CommitP99)
 	}
 	return s
 }

@@ -1,6 +1,7 @@
 package pulse
 
 import (
+	"encoding/json"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -158,5 +159,29 @@ func TestTheHistoryOfAServerSeparatesErrorsFromDenials(t *testing.T) {
 	}
 	if p.Since(0, Interval)[2].App.Server != nil {
 		t.Error("the stored samples were changed")
+	}
+}
+
+func TestCommitLatencyCoversOneSample(t *testing.T) {
+	var commits Latency
+	p, start := New(func() machine.Sample { return machine.Sample{} }, func() App { return App{Commits: commits.Take()} }), time.UnixMilli(1_700_000_000_000)
+	p.Take(start)
+	commits.ObserveMany(2*time.Millisecond, 9)
+	commits.Observe(100 * time.Millisecond)
+	p.Take(start.Add(Interval))
+	p.Take(start.Add(2 * Interval))
+	const latency = `"commit_p50":1.984,"commit_p99":102.4}` // the midpoints of the buckets
+	samples := p.Since(0, 0)
+	for name, c := range map[string]struct {
+		sample adminapi.Sample
+		want   string
+	}{
+		"with commits":    {samples[1], latency},
+		"without commits": {samples[2], `"committed_index":0}`},
+		"merged":          {p.Since(0, time.Minute)[0], latency},
+	} {
+		if got, err := json.Marshal(c.sample.Raft); err != nil || !strings.HasSuffix(string(got), c.want) {
+			t.Errorf("%s: got %s, %v, want the suffix %s", name, got, err, c.want)
+		}
 	}
 }

@@ -332,3 +332,24 @@ func (c *Cluster) metric(name string) (all []counted) {
 	}
 	return all
 }
+
+// TestEveryNodeReturnsTheCommitLatencyOfTheLeader covers the path from Raft to the peer protocol.
+func TestEveryNodeReturnsTheCommitLatencyOfTheLeader(t *testing.T) {
+	t.Parallel()
+	c := NewCluster(t, "e2e", 3)
+	c.StartAll()
+	for i := range c.nodes {
+		eventually(t, "a sample has a commit latency", func() bool {
+			c.must("limits", "put", "any", "--limit", fmt.Sprint(time.Now().UnixMilli()%1000+1), "--window", "1m")
+			all, _, _ := c.Client(i).Numbers(t.Context(), &adminapi.NumbersRequest{})
+			for _, n := range all.Nodes {
+				for _, s := range n.Samples {
+					if r := s.Raft; r.CommitP50 != nil && r.CommitP99 != nil {
+						return *r.CommitP50 > 0 && *r.CommitP99 >= *r.CommitP50
+					}
+				}
+			}
+			return false
+		})
+	}
+}
