@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	_ "embed"
 	"encoding/base64"
+	"fmt"
 	"html/template"
 	"net/http"
 	"net/url"
@@ -26,9 +27,12 @@ var (
 	pageText string
 	//go:embed style.css
 	style string
+	//go:embed logo.svg
+	logo []byte
 
 	pageTemplate = template.Must(template.New("page").Parse(pageText))
 	styleHash    = sha256.Sum256([]byte(style))
+	logoURL      = "data:image/svg+xml;base64," + base64.StdEncoding.EncodeToString(logo)
 )
 
 // setSecurityHeaders forbids scripts and frames. There is no form-action, because Chrome applies it
@@ -42,6 +46,7 @@ func setSecurityHeaders(h http.Header) {
 // A page is the data of page.html.
 type page struct {
 	Style       template.CSS
+	Logo        template.URL
 	Base, Title string
 	User, CSRF  string
 	Error, Hint string
@@ -65,6 +70,7 @@ type link struct{ Name, URL string }
 // A server is one row of the list.
 type server struct {
 	Name, Initial, Detail string
+	Exact                 string // the time that Detail refers to, or ""
 	TakesKey, Exchanges   bool
 	Connected, NeedsLogin bool
 }
@@ -144,17 +150,36 @@ func serverOf(t *connection.Target, c *record.Connection) server {
 	case len(c.WantedScopes) > 0:
 		s.NeedsLogin, s.Detail = true, "The server needs more permissions: "+strings.Join(c.WantedScopes, ", ")
 	case c.Used == c.Created && days < 2:
-		s.Connected, s.Detail = true, "Added on "+c.Created.Time().UTC().Format("January 2, 2006")
+		s.Connected, s.Detail, s.Exact = true, "Added "+ago(c.Created.Time()), exact(c.Created.Time())
 	case days < 2: // the record is updated once a day
 		s.Connected, s.Detail = true, "Used recently"
 	default:
-		s.Connected, s.Detail = true, "Last used on "+c.Used.Time().UTC().Format("January 2, 2006")
+		s.Connected, s.Detail, s.Exact = true, "Last used "+ago(c.Used.Time()), exact(c.Used.Time())
 	}
 	return s
 }
 
+// ago returns the age of t in words, such as "3 days ago".
+func ago(t time.Time) string {
+	age, unit, name := time.Since(t), time.Minute, "minute"
+	switch {
+	case age < time.Minute:
+		return "just now"
+	case age >= 24*time.Hour:
+		unit, name = 24*time.Hour, "day"
+	case age >= time.Hour:
+		unit, name = time.Hour, "hour"
+	}
+	if age >= 2*unit {
+		name += "s"
+	}
+	return fmt.Sprintf("%d %s ago", age/unit, name)
+}
+
+func exact(t time.Time) string { return t.UTC().Format("January 2, 2006 at 15:04 UTC") }
+
 func (v *visit) render(status int, p page) error {
-	p.Style, p.Base = template.CSS(style), v.base //nolint:gosec // a constant
+	p.Style, p.Logo, p.Base = template.CSS(style), template.URL(logoURL), v.base //nolint:gosec // constants
 	if user := v.caller.Principal; user != (record.Principal{}) {
 		p.User, p.CSRF = cmp.Or(v.c.IssuerNames[user.Issuer], user.Issuer)+"#"+user.Subject, v.session.CSRF
 	}

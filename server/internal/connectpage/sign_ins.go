@@ -9,7 +9,7 @@ import (
 )
 
 // A signedInClient is one row of the list of the user's sign-ins.
-type signedInClient struct{ ID, Name, Detail string }
+type signedInClient struct{ ID, Name, Detail, Exact string }
 
 func (v *visit) signIns() (list []record.SignIn, err error) {
 	err = v.read(func(view *fsm.View) (err error) {
@@ -23,11 +23,11 @@ func (v *visit) signIns() (list []record.SignIn, err error) {
 func (v *visit) clients() (rows []signedInClient, err error) {
 	list, err := v.signIns()
 	for _, in := range slices.Backward(list) {
-		detail := "Signed in on " + in.Created.Time().UTC().Format("January 2, 2006 at 15:04 UTC")
+		detail := "Signed in " + ago(in.Created.Time())
 		if server := serverAt(in.Endpoint); server != "" {
 			detail += ", only for " + server
 		}
-		rows = append(rows, signedInClient{in.ID.String(), clientName(in.ClientName), detail})
+		rows = append(rows, signedInClient{in.ID.String(), clientName(in.ClientName), detail, exact(in.Created.Time())})
 	}
 	return rows, err
 }

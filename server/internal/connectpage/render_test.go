@@ -1,0 +1,84 @@
+package connectpage
+
+import (
+	"html"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// pagesWith returns every variant of the page, with text in each field that a user, a client or a
+// server can influence.
+func pagesWith(text string) map[string]page {
+	servers := []server{
+		{Name: text, Initial: text, Detail: text, Exact: text, Connected: true},
+		{Name: text, Detail: text, NeedsLogin: true},
+		{Name: text, TakesKey: true},
+	}
+	return map[string]page{
+		"consent": {Consent: &consent{
+			Client: text, Publisher: text, Returns: text, Server: text, Resource: text, Scopes: []string{text}, Issuers: []string{text}, CSRF: text,
+		}},
+		"CLI consent": {Consent: &consent{Client: text, CLI: true, Loopback: true, AdminAPI: text, Foreign: true}},
+		"sign-in":     {SignIn: true, Server: text, Issuers: []link{{text, text}}, Error: text},
+		"connections": {List: true, Servers: servers, Clients: []signedInClient{{text, text, text, text}}},
+		"one server":  {List: true, Server: text, Servers: servers[:1]},
+		"offer":       {List: true, Servers: servers, Pending: text},
+		"no servers":  {List: true},
+		"error":       {Error: text, Hint: text, Server: text},
+	}
+}
+
+func renderFor(t *testing.T, user string, p page) string {
+	t.Helper()
+	w := httptest.NewRecorder()
+	v := &visit{Pages: &Pages{base: root}, w: w, session: session{CSRF: user}}
+	v.caller.Principal = record.Principal{Issuer: user, Subject: user}
+	if err := v.render(http.StatusOK, p); err != nil {
+		t.Fatal(err)
+	}
+	return w.Body.String()
+}
+
+func TestMarkupIsEscapedInEveryField(t *testing.T) {
+	const markup = `"'><img src=x>`
+	plain := pagesWith("text")
+	for name, p := range pagesWith(markup) {
+		got, want := renderFor(t, markup, p), renderFor(t, "text", plain[name])
+		for _, delimiter := range []string{"<", ">", `"`, "'"} {
+			if strings.Count(got, delimiter) != strings.Count(want, delimiter) {
+				t.Errorf("%s: a field adds an unescaped %s", name, delimiter)
+			}
+		}
+		if !strings.Contains(html.UnescapeString(got), markup) {
+			t.Errorf("%s: the markup is not shown as text", name)
+		}
+	}
+}
+
+func TestEveryIconIsInTheSprite(t *testing.T) {
+	use := regexp.MustCompile(`<use href="#([^"]*)"`)
+	for name, p := range pagesWith("text") {
+		got := renderFor(t, "text", p)
+		for _, icon := range use.FindAllStringSubmatch(got, -1) {
+			if !strings.Contains(got, `<symbol id="`+icon[1]+`"`) {
+				t.Errorf("%s: the sprite lacks %s", name, icon[1])
+			}
+		}
+	}
+}
+
+func TestAgesUseTheLargestUnit(t *testing.T) {
+	for age, want := range map[time.Duration]string{
+		-time.Hour: "just now", 0: "just now", time.Minute: "1 minute ago", 150 * time.Minute: "2 hours ago", 47 * time.Hour: "1 day ago", 72 * time.Hour: "3 days ago",
+	} {
+		if got := ago(time.Now().Add(-age)); got != want {
+			t.Errorf("%v: got %q, want %q", age, got, want)
+		}
+	}
+}
