@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 
@@ -100,4 +101,13 @@ func check(name string, err error) adminapi.Check {
 		return adminapi.Check{Name: name, OK: true}
 	}
 	return adminapi.Check{Name: name, Detail: err.Error()}
+}
+
+// publicURL returns the URL at which clients reach the MCP listener.
+func (s *Server) publicURL() string {
+	scheme := "http://"
+	if s.c.MCPTLS != nil {
+		scheme = "https://"
+	}
+	return cmp.Or(s.c.Auth.PublicURL, scheme+cmp.Or(s.c.Node.MCPAddr, s.c.MCP.Addr().String()))
 }

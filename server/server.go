@@ -254,6 +254,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Settings:      s.c.Settings,
 		Console:       console.New(s.auth.Keys(), s.secure),
 		Logins:        s.auth,
+		PublicURL:     s.publicURL(),
 		SignInURL:     s.auth.SignInURL(),
 		MCP:           http.HandlerFunc(s.front.ServeKnown),
 		Issuers:       issuers,

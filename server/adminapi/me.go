@@ -18,6 +18,9 @@ type Me struct {
 	Version string   `cbor:"17,keyasint" json:"version"`                    // version of the responding node's binary
 	May     []string `cbor:"18,keyasint,omitempty" json:"may"`              // operations that the caller is allowed to use on at least one resource
 	Traces  bool     `cbor:"19,keyasint,omitempty" json:"traces,omitempty"` // the responding node exports traces to a collector
+
+	MCPURL string `cbor:"20,keyasint,omitempty" json:"mcp_url,omitempty"` // the URL of the aggregate endpoint, ending in /mcp
+	SignIn bool   `cbor:"21,keyasint,omitempty" json:"sign_in,omitempty"` // MCP clients can sign in through the gateway, without an API token
 }
 
 // MeRequest reads the caller's identity and permissions. It does not require a leader.
