@@ -230,6 +230,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Credentials:   s.auth,
 		HashToken:     s.auth.Keys().HashToken,
 		Refresh:       s.refreshUpstream,
+		TryUpstream:   s.upstreams.Try,
 		Custody:       s.custody,
 		Sealer:        s.credentials,
 		Connections:   s.accounts,

@@ -59,7 +59,16 @@ func (a *API) authorize(c *call, about adminapi.Resource) error {
 }
 
 func (c *call) act(permission string, on record.Pattern) *access.Act {
-	return &access.Act{Operation: permission, On: on, Facts: access.Facts{Remote: c.remote}}
+	return &access.Act{Operation: permissionFor(permission), On: on, Facts: access.Facts{Remote: c.remote}}
+}
+
+// permissionFor returns the permission that an operation requires, which is usually its name. A
+// connection test can send the same credentials to the same addresses as a put.
+func permissionFor(operation string) string {
+	if operation == "upstreams.test" {
+		return "upstreams.put"
+	}
+	return operation
 }
 
 // canSee reports whether the caller is allowed the operation on one of the resources that the

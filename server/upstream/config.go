@@ -65,6 +65,8 @@ type Config struct {
 
 	dialProxy httpclient.DialFunc // allows any address, because the operator chose the proxy
 
+	initialized func(*upstream, *sessionState) // if not nil, called with each response to initialize; see Try
+
 	// ExtraConnections limits the connections that all HTTP upstreams together hold beyond the
 	// guaranteed part of their pools. That part is DefaultPoolSize plus DefaultPoolOverflow calls
 	// for a default pool, and up to 2,048 calls for a configured one. 0 means 8,192.

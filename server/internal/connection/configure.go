@@ -37,6 +37,12 @@ func CheckParams(params []string) error {
 	return nil
 }
 
+// HasProvider reports whether the MCP server at address publishes the metadata that a login needs.
+func (m *Manager) HasProvider(ctx context.Context, address string) bool {
+	_, err := oauth.Discover(ctx, m.http, oauth.Query{URL: address})
+	return err == nil
+}
+
 // Configure discovers the provider of an MCP server, obtains a client, and returns the credential to
 // store, without Personal and Origins. It reuses the client and secret of old if it can, so that
 // saving the same settings again disconnects no account.
