@@ -93,14 +93,37 @@ func (a *API) beginUpstreamLogin(ctx context.Context, c *call, r *adminapi.Begin
 		err = a.c.Connections.UseSignIn(ctx, t, a.proposer(c, &info))
 		return result, info, err
 	}
-	if r.Port == 0 {
-		return result, info, fault.New(fault.Invalid, "invalid port: must be the loopback port at which the browser ends")
+	to, err := a.loginDestination(&r.LoginOptions)
+	if err != nil {
+		return result, info, err
 	}
 	var attempt *connection.Attempt
-	if result.URL, attempt, err = a.c.Connections.Begin(ctx, t, r.Port); err == nil {
+	if result.URL, attempt, err = a.c.Connections.Begin(ctx, t, to); err == nil {
 		result.Attempt, err = a.c.Connections.SealAttempt(attempt)
 	}
 	return result, info, err
+}
+
+// loginDestination returns where the browser ends after an OAuth login.
+func (a *API) loginDestination(o *adminapi.LoginOptions) (to connection.Destination, err error) {
+	switch {
+	case o.Port == 0 && o.Console == "":
+		return to, fault.New(fault.Invalid, "invalid port: must be the loopback port at which the browser ends")
+	case o.Console == "":
+		return connection.Destination{Port: o.Port}, nil
+	case o.Port != 0:
+		return to, fault.New(fault.Invalid, "invalid console: must not be combined with port")
+	}
+	members, err := a.c.Membership.Known()
+	if err != nil {
+		return to, err
+	}
+	var addrs []string
+	for _, m := range members {
+		addrs = append(addrs, m.AdminAddr)
+	}
+	to.Console, err = connection.ConsoleURL(o.Console, addrs)
+	return to, err
 }
 
 func loginMode(c *record.Credential) string {

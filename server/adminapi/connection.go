@@ -115,6 +115,10 @@ type BeginLoginRequest struct {
 type LoginOptions struct {
 	Port    uint16 `cbor:"11,keyasint,omitempty" json:"port"`              // the browser ends at http://127.0.0.1:PORT/callback
 	Catalog bool   `cbor:"12,keyasint,omitempty" json:"catalog,omitempty"` // also list the upstream with this account
+
+	// Console is the console's base URL, as an alternative to Port. The browser then ends at
+	// CONSOLE#login=RESPONSE, where RESPONSE is the percent-encoded ConnectSpec.Response.
+	Console string `cbor:"13,keyasint,omitempty" json:"console,omitempty"`
 }
 
 // A LoginAttempt is a login that has begun. With mode key, it has no URL and no Attempt.

@@ -92,9 +92,9 @@ type Attempt struct {
 	Expires         time.Time
 }
 
-// Begin starts a login and returns the provider's URL for the user's browser. If port is not 0, the
-// callback forwards the response to that port on the user's machine; see LoopbackURL.
-func (m *Manager) Begin(ctx context.Context, t *Target, port uint16) (address string, a *Attempt, err error) {
+// Begin starts a login and returns the provider's URL for the user's browser. Unless to is zero, the
+// callback forwards the response there; see LoopbackURL.
+func (m *Manager) Begin(ctx context.Context, t *Target, to Destination) (address string, a *Attempt, err error) {
 	if t.Credential.Kind != record.CredentialLogin {
 		return "", nil, fault.New(fault.Invalid, "upstream %s does not take a login", t.Upstream.Alias)
 	}
@@ -121,7 +121,7 @@ func (m *Manager) Begin(ctx context.Context, t *Target, port uint16) (address st
 	c := &t.Credential
 	a = &Attempt{
 		Alias: t.Upstream.Alias, User: t.User, Credential: c.Name, Generation: c.Login.Generation, Catalog: t.Catalog, Replaces: old.Login,
-		State: m.newState(t.Upstream.Alias, port), Verifier: oauth2.GenerateVerifier(), Scopes: c.Scopes, Expires: time.Now().Add(attemptAge),
+		State: m.newState(t.Upstream.Alias, to), Verifier: oauth2.GenerateVerifier(), Scopes: c.Scopes, Expires: time.Now().Add(attemptAge),
 	}
 	if all := union(c.Scopes, old.Scopes, old.WantedScopes); len(all) <= record.MaxConnectionScopes {
 		a.Scopes = all

@@ -143,7 +143,7 @@ func (w *world) stored(user string) record.Connection {
 }
 
 func (w *world) login(user string) {
-	address, attempt, err := w.nodes[0].Begin(w.t.Context(), w.target(user), 0)
+	address, attempt, err := w.nodes[0].Begin(w.t.Context(), w.target(user), Destination{})
 	w.check(err)
 	back, err := w.provider.Authorize(address, user)
 	w.check(err)

@@ -235,7 +235,7 @@ func (v *visit) showChanged(alias string) error {
 }
 
 func (v *visit) begin(t *connection.Target) error {
-	address, attempt, err := v.c.Connections.Begin(v.r.Context(), t, 0)
+	address, attempt, err := v.c.Connections.Begin(v.r.Context(), t, connection.Destination{})
 	if err == nil {
 		err = v.cookies.SaveAttempt(v.w, v.r, attemptPurpose, attempt.State, attempt)
 	}
