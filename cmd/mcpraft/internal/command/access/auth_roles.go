@@ -43,7 +43,7 @@ func completeRoles(a *cli.App, cmd *cobra.Command, args []string, _ string) ([]s
 type roleFlags struct {
 	permissions, on, except []string
 	when, description       string
-	noWhen                  bool
+	noExcept, noWhen        bool
 }
 
 func (f *roleFlags) add(cmd *cobra.Command) {
@@ -51,6 +51,7 @@ func (f *roleFlags) add(cmd *cobra.Command) {
 	flags.StringSliceVar(&f.permissions, "permissions", nil, "comma-separated `PERMISSIONS`: tools.call, prompts.get, resources.read, or admin API operations; each can start or end with a wildcard (default: the first three)")
 	flags.StringArrayVar(&f.on, "on", nil, "comma-separated `RESOURCES` that the role applies to")
 	flags.StringArrayVar(&f.except, "except", nil, "comma-separated `RESOURCES` to exclude")
+	flags.BoolVar(&f.noExcept, "no-except", false, "remove all exceptions")
 	flags.StringVar(&f.when, "when", "", "`CONDITION` in CEL, such as 'args.amount <= 500'")
 	flags.BoolVar(&f.noWhen, "no-when", false, "remove the condition")
 	flags.StringVar(&f.description, "description", "", "`TEXT` for other administrators")
@@ -73,7 +74,7 @@ func (f *roleFlags) set(cmd *cobra.Command, r *adminapi.RoleSpec) {
 	if given("on") {
 		about = ExpandResources(f.on)
 	}
-	if given("except") {
+	if given("except") || f.noExcept {
 		without = cli.Map(ExpandResources(f.except), func(resource string) string { return "!" + strings.TrimPrefix(resource, "!") })
 	}
 	r.Resources = slices.Concat(about, without)
@@ -101,6 +102,9 @@ caller.groups, args.NAME, tool.read_only, ip, now. See docs/guides/access.md for
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.Completer(completeRoles),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if given.noExcept && len(given.except) > 0 {
+				return cli.UsageError(cmd, errors.New("--no-except cannot be used with --except"))
+			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				for again := 0; ; again++ {
 					all, _, err := c.Access(ctx, &adminapi.AccessRequest{})
