@@ -2,12 +2,14 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
@@ -55,6 +57,16 @@ func TestAnInvalidConnectionTestConnectsNowhere(t *testing.T) {
 		if body := got.Body.String(); got.Code == http.StatusOK || !strings.Contains(body, want) || strings.Contains(body, "planted") {
 			t.Errorf("%s: %d %s; want %q", request, got.Code, body, want)
 		}
+	}
+}
+
+func TestAConnectionTestIsAuditedWithoutItsSecret(t *testing.T) {
+	w := newCluster(t)
+	var events []string
+	w.api.c.Ended = func(o *audit.Operation) { events = append(events, fmt.Sprintf("%+v", *o)) }
+	w.must(secret, `POST /v1/upstreams/x/test {"transport":"http","url":"https://new.example/mcp","secret":"planted"}`)
+	if len(events) != 1 || !strings.Contains(events[0], "upstreams.test On:upstream/x") || strings.Contains(events[0], "planted") {
+		t.Errorf("audit events: %q", events)
 	}
 }
 
