@@ -70,3 +70,16 @@ func TestAConnectionTestFollowsTheAddressPolicy(t *testing.T) {
 		t.Errorf("got %+v", got)
 	}
 }
+
+func TestAConnectionTestUsesEveryHTTPTransport(t *testing.T) {
+	var addr string
+	startGateway(t, nil, func(c *Config) { addr, c.Gateway.SSE = c.MCP.Addr().String(), true }) // serves as the upstream
+	c := startGateway(t, nil).client(t, false)
+	for transport, address := range map[string]string{"http": "http://%s/servers/fake/mcp", "sse": "http://%s/servers/fake/sse", "websocket": "ws://%s/servers/fake/mcp"} {
+		r := &adminapi.TestUpstreamRequest{Alias: "new"}
+		r.Transport, r.URL, r.Secret = transport, fmt.Sprintf(address, addr), "Bearer "+secret
+		if got, _, err := c.TestUpstream(t.Context(), r); err != nil || !got.OK || got.Tools != 1 {
+			t.Errorf("%s: %+v, %v", transport, got, err)
+		}
+	}
+}
