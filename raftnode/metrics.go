@@ -13,9 +13,9 @@ import (
 // Metrics holds one node's metrics. The Raft library's metrics are not used because they require a
 // build tag. This package measures at its interfaces to the library instead.
 type Metrics struct {
-	// OnCommit, if not nil, receives each duration that mcpraft_raft_commit_seconds records. It must
+	// Commits, if not nil, receives each duration that mcpraft_raft_commit_seconds records. It must
 	// be set before the node starts, and must be safe for concurrent use.
-	OnCommit func(time.Duration)
+	Commits interface{ Observe(time.Duration) }
 
 	log  *logstore.Metrics
 	peer *peer.Metrics
@@ -86,8 +86,8 @@ func NewMetrics(r prometheus.Registerer) *Metrics {
 // observeCommit records the time from proposing an entry on the leader until the leader applied it.
 func (m *Metrics) observeCommit(took time.Duration) {
 	m.commit.Observe(took.Seconds())
-	if m.OnCommit != nil {
-		m.OnCommit(took)
+	if m.Commits != nil {
+		m.Commits.Observe(took)
 	}
 }
 

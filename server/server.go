@@ -138,7 +138,7 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	var built atomic.Bool
 	c.Node.Starting = func() bool { return !built.Load() }
 	c.Node.Metrics = raftnode.NewMetrics(s.registry)
-	c.Node.Metrics.OnCommit = s.commits.Observe
+	c.Node.Metrics.Commits = &s.commits
 	c.Node.Logger = c.Logger
 	var floor *archive.Floor
 	if c.Backup.PITR.Enabled {
