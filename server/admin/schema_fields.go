@@ -1,6 +1,8 @@
 package admin
 
 import (
+	"strings"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -24,11 +26,11 @@ const (
 )
 
 func protocolVersionNames() string {
-	names := "auto"
+	names := []string{"auto"}
 	for _, v := range mcp.Versions() {
-		names += " " + string(v)
+		names = append(names, string(v))
 	}
-	return names
+	return strings.Join(names, " ")
 }
 
 // fieldInfos holds the annotations of the built-in kinds, by kind and property path. A path joins

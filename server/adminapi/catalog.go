@@ -23,8 +23,8 @@ type Catalogue struct {
 	Tokens      int    `cbor:"14,keyasint,omitempty" json:"tokens,omitempty"`       // estimated model tokens of the visible tools (see Tool); omitted in upstream lists
 	HiddenTools uint32 `cbor:"15,keyasint,omitempty" json:"hidden_tools,omitempty"` // tools hidden by an administrator; not counted in Tools or Hidden
 
-	Unapproved uint32 `cbor:"16,keyasint,omitempty" json:"unapproved,omitempty"` // new or changed definitions that await review; omitted in upstream lists
-	Held       uint32 `cbor:"17,keyasint,omitempty" json:"held,omitempty"`       // items withheld from clients because of their definitions; omitted in upstream lists
+	Unapproved uint32 `cbor:"16,keyasint,omitempty" json:"unapproved,omitempty"` // new or changed definitions that await review; in upstream lists only with States
+	Held       uint32 `cbor:"17,keyasint,omitempty" json:"held,omitempty"`       // items withheld from clients because of their definitions; in upstream lists only with States
 }
 
 // Quarantined describes an item that an upstream lists but no client can see.
