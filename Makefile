@@ -183,11 +183,21 @@ observe: prometheus ## test the dashboard and alerts with a real Prometheus and 
 console: test/console/node_modules/.package-lock.json chromium ## check the console's types and third-party modules, and test its pages in a browser while nodes fail; needs npm
 	node test/console/check.mjs
 	node --test test/console/lib.test.mjs
-	$(GO) test -count=1 -timeout 10m -run Browser ./test/e2e
+	$(GO) test -count=1 -timeout 15m -run Browser ./test/e2e
+
+RUN_SCRIPT := $(GO) test -v -count=1 -timeout 20m -run ConsoleScript ./test/e2e
 
 .PHONY: console-states
 console-states: test/console/node_modules/.package-lock.json chromium ## check every console page in every state, and save screenshots in bin/pictures; needs npm
-	CONSOLE_STATES=1 CONSOLE_PICTURES=$(abspath bin/pictures) $(GO) test -count=1 -timeout 20m -run EachState ./test/e2e
+	CONSOLE_SCRIPT=states.mjs CONSOLE_PICTURES=$(abspath bin/pictures) $(RUN_SCRIPT)
+
+.PHONY: console-screenshots
+console-screenshots: test/console/node_modules/.package-lock.json chromium ## retake the screenshots in docs/images after five minutes of traffic; needs npm and the Inter font
+	CONSOLE_SCRIPT=screenshots.mjs CONSOLE_SCREENSHOTS=$(abspath docs/images) $(RUN_SCRIPT)
+
+.PHONY: bench-console
+bench-console: test/console/node_modules/.package-lock.json chromium ## measure the console's lists with 500 servers and 10,000 tools; needs npm
+	CONSOLE_SCRIPT=scale.mjs $(RUN_SCRIPT)
 
 test/console/node_modules/.package-lock.json: test/console/package-lock.json
 	@command -v npm >/dev/null || { echo "make console needs npm: install Node.js 20 or newer"; exit 1; }

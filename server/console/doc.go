@@ -4,6 +4,16 @@
 // The pages are embedded as source files, without a build step. They are an ordinary client of the
 // admin API, and of MCP when they call tools.
 //
+// # Layout
+//
+// The directory web contains these modules:
+//
+//   - app.js and shell: sign-in, navigation and search.
+//   - pages: one module per page, which is loaded on first use, and its parts.
+//   - kinds: forms, which are generated from the schemas at /v1/kinds, with their commands and YAML.
+//   - ui: shared components.
+//   - lib: the API and MCP clients, and formatting.
+//
 // # Sessions
 //
 // The browser stores the user's token in an HttpOnly cookie. Cookies are not isolated by port, so

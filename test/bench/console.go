@@ -11,8 +11,10 @@ import (
 	"time"
 )
 
-// askedInAMinute is what the page Now of an open console asks its node for.
-var askedInAMinute = map[string]int{"/v1/cluster/status": 6, "/v1/metrics?since=10s&step=5s": 6}
+// askedInAMinute counts the requests that the console's Overview page sends per minute.
+var askedInAMinute = map[string]int{
+	"/v1/cluster/status": 6, "/v1/metrics?since=10s&step=10s": 6, "/v1/upstreams?limit=1000&states=true": 2, "/v1/owners": 1,
+}
 
 // benchConsole: what an open tab of the console costs the node that it asks, in a cluster of three. A minute's
 // requests are too few for the clock ticks of /proc: they are sent again and again, and what the node uses in

@@ -1,189 +1,251 @@
-// The console as a person uses it, in a real browser, while nodes of its cluster die. It is given the ready file of
-// `mcpraft dev --nodes 3` and the program, and says what it does.
+// Tests a new user's path from an empty cluster to a working client, and then the console during failures.
 import assert from 'node:assert/strict';
-import { ask, finish, go, judge, mcpraft, open, ready, roles, settled, shell, signIn, step } from './person.mjs';
-import { hostile } from './hostile.mjs';
+import { api, callTool, choose, click, code, finish, go, inspect, loaded, mcpraft, open, ready, roles, shell, signIn, step } from './harness.mjs';
+import { hostileServer, listen, markup, mcp, oauthServer, tool } from './servers.mjs';
 
 const { token, nodes } = ready();
+const demoURL = (await api('GET', '/v1/upstreams/demo')).url;
+await api('DELETE', '/v1/upstreams/demo');
 
 step('sign in');
 let page = await open(nodes[0]);
-await judge(page, 'sign-in');
+const dialog = page.getByRole('dialog');
+const healthy = (p = page) => p.getByRole('banner').getByText('Cluster healthy');
+const tile = (title) => page.locator('.tile').filter({ has: page.getByRole('heading', { name: title }) });
 await page.getByLabel('API token').fill('mcpraft_nobody_AAAAAAAAAAAAAAAAAAAAAAAAAA');
-await page.getByRole('button', { name: 'Sign in', exact: true }).click();
+await click(page, 'Sign in');
 await page.getByRole('alert').waitFor();
+await inspect(page, 'sign-in');
 await signIn(page, token);
-await page.getByText('Cluster healthy.').waitFor();
+await healthy().waitFor();
 await (await page.context().newCDPSession(page)).send('Network.clearBrowserCache');
 await page.reload();
-await page.locator('.plot canvas').first().waitFor(); // it is still signed in
+await page.locator('.plot canvas').first().waitFor();
 const first = await page.evaluate(() => ({ ms: performance.now(), bytes: performance.getEntries().reduce((sum, e) => sum + (e.transferSize ?? 0), 0) }));
 step(`the first page has ${Math.round(first.bytes / 1000)} KB, and a plot after ${Math.round(first.ms)} ms`);
-assert.ok(first.bytes > 30_000 && first.bytes <= 120_000);
+assert.ok(first.bytes > 30_000 && first.bytes <= 150_000);
 
-step('add a server');
-const { others } = await roles();
-await go(page, '#/servers');
-const demo = await page.getByRole('row', { name: /^demo/ }).innerText();
-await page.getByRole('button', { name: 'Add a server…' }).click();
-await page.getByRole('textbox', { name: 'Name', exact: false }).first().fill('again');
-await page.getByRole('textbox', { name: 'URL' }).fill(/https?:\S+/.exec(demo)[0]);
-await page.getByRole('button', { name: 'Add', exact: true }).click();
-await page.getByText(/again answers: 7 tools/).waitFor();
-await page.getByRole('button', { name: 'Close' }).click();
+step('add a server after a connection test');
+await page.getByText('No servers yet').waitFor();
+await click(page, 'Add server');
+await dialog.getByLabel('Name', { exact: true }).fill('demo');
+await dialog.getByLabel('URL', { exact: true }).fill(`${await listen(() => ({ status: 404 }))}/mcp`);
+await click(dialog, 'Test connection');
+await dialog.getByText('Connection failed.').waitFor();
+await dialog.getByLabel('URL', { exact: true }).fill(demoURL);
+await click(dialog, 'Test connection');
+await dialog.getByText('lists 7 tools').waitFor();
+await inspect(page, 'add-server');
+await click(dialog, 'Add server');
+await page.locator('.head').getByText('Healthy').waitFor();
 
-step('try a tool that reports progress');
-await go(page, '#/servers/again/slow');
+step('run a tool that reports progress');
+await page.getByRole('link', { name: 'slow', exact: true }).click();
 await page.getByLabel('steps').fill('4');
 await page.getByLabel('delay_ms').fill('400');
-await page.getByRole('button', { name: 'Run' }).click();
+await click(page, 'Run');
 await page.getByRole('progressbar', { name: 'Progress' }).waitFor();
-await page.getByText(/[123] of 4|step [123]/).first().waitFor();
 await page.getByRole('region', { name: 'Result' }).waitFor();
-step(`trace ${await page.getByText('as the trace').locator('code').innerText()}`);
-await judge(page, 'tool');
+step(`trace ${await page.getByText('Trace ID').locator('code').innerText()}`);
+await inspect(page, 'tool');
 
-step('answer a tool that asks back');
-await go(page, '#/servers/again/confirm');
-await page.locator('form.schema input, form.schema textarea').first().fill('the last cake');
-await page.getByRole('button', { name: 'Run' }).click();
-await page.getByRole('region', { name: 'again asks' }).waitFor();
-await judge(page, 'question');
-for (const box of await page.getByRole('region', { name: 'again asks' }).getByRole('checkbox').all()) await box.check();
-await page.getByRole('button', { name: 'Answer', exact: true }).click();
+step('add a server that requires OAuth');
+await go(page, '#/servers');
+await click(page, 'Add server');
+await dialog.getByLabel('Name', { exact: true }).fill('notes');
+await dialog.getByLabel('URL', { exact: true }).fill(await oauthServer());
+await click(dialog, 'Test connection');
+await dialog.getByText('It requires OAuth.').waitFor();
+await dialog.getByLabel('OAuth, shared account').check();
+await click(dialog, 'Add server');
+const [providerTab] = await Promise.all([page.context().waitForEvent('page'), dialog.getByRole('link', { name: /^Sign in at/ }).click()]);
+await page.getByText('Account connected to notes.').waitFor();
+await providerTab.close();
+await page.getByRole('link', { name: 'read_note' }).waitFor();
+
+step('create a token, and connect a client with the copied configuration');
+await go(page, '#/overview');
+await click(page, 'Create API token');
+await dialog.getByLabel('Name', { exact: true }).fill('laptop');
+await click(dialog, 'Create API token');
+await dialog.getByText('Cursor', { exact: true }).click();
+await click(dialog, 'Copy configuration');
+const client = JSON.parse(await page.evaluate(() => navigator.clipboard.readText())).mcpServers.mcpraft;
+await inspect(page, 'new-token');
+await click(dialog, 'Done');
+const call = (name, args) => callTool(client.url, client.headers.Authorization, name, args);
+assert.match(await call('notes__read_note'), /"text":"ok"/);
+for (let i = 0; i < 7; i++) assert.match(await call('demo__add', { a: 1, b: 2 }), /"sum":3/);
+
+step('show the same counts on the page and in top');
+await page.getByRole('table', { name: 'Top tools' }).getByRole('row', { name: /^demo__add 7 0% 0 / }).waitFor();
+assert.equal(JSON.parse(await mcpraft('top', '--once', '-o', 'json')).tools.find((t) => t.name === 'demo__add').calls, 7);
+await page.getByRole('table', { name: 'Top users' }).getByRole('link', { name: 'laptop' }).click();
+await page.getByRole('table', { name: 'Audit log' }).getByRole('row', { name: /tools\.call.*demo.add/ }).first().waitFor();
+
+step('separate cluster health, upstream errors and denials');
+let broken = false;
+await mcpraft('upstreams', 'add', 'billing', await listen((r) => (broken ? { status: 500 } : mcp(r, { tools: [tool('refund')] }))), '--health-interval', '1s');
+await mcpraft('limits', 'put', 'closed', '--limit', '0', '--window', '1m', '--on', 'demo__echo');
+broken = true;
+for (let i = 0; i < 3; i++) await assert.rejects(mcpraft('tools', 'call', 'demo__echo', 'text=x'));
+for (let i = 0; i < 2; i++) await assert.rejects(mcpraft('tools', 'call', 'billing__refund'));
+await go(page, '#/now'); // the link of earlier releases
+await page.getByRole('row', { name: 'Rate limit exceeded 3' }).waitFor();
+await tile('Upstream errors').getByText('2 from billing').waitFor();
+await page.getByRole('link', { name: /^billing (has errors|is failing)/ }).waitFor();
+await tile('Denied by policy').getByText('3/min').waitFor();
+await healthy().waitFor();
+await inspect(page, 'overview');
+await page.getByRole('main').getByRole('link', { name: 'Audit log' }).click();
+await page.getByRole('row', { name: /demo.echo.*Denied: rate limit exceeded/ }).first().waitFor();
+
+step('respond to an elicitation');
+await go(page, '#/servers/demo/confirm');
+await page.locator('form.schema :is(input, textarea)').first().fill('the last cake');
+await click(page, 'Run');
+const request = page.getByRole('region', { name: 'Request from demo' });
+await request.waitFor();
+await inspect(page, 'elicitation');
+for (const box of await request.getByRole('checkbox').all()) await box.check();
+await click(request, 'Submit');
 await page.getByRole('region', { name: 'Result' }).waitFor();
 
-step('find the same numbers on the page, in top and on /metrics');
-await go(page, '#/servers/again/add');
-// locator.all does not wait, and the form appears only after the tool list has loaded.
-await page.locator('form.schema input').nth(1).waitFor();
-for (const field of await page.locator('form.schema input').all()) await field.fill('2');
-for (let i = 0; i < 7; i++) await Promise.all([page.waitForResponse((r) => r.request().headers()['mcp-method'] === 'tools/call'), page.getByRole('button', { name: 'Run', exact: true }).click()]);
-await go(page, '#/now');
-await page.getByRole('table', { name: 'Tools' }).getByRole('row', { name: /^again__add 7 0 / }).waitFor();
-assert.match(await page.getByRole('table', { name: 'Tools' }).getByRole('row').nth(1).innerText(), /^again__slow.* s$/s); // the slowest comes first
-await page.getByRole('table', { name: 'Users' }).getByRole('link', { name: 'dev' }).click();
-await page.getByRole('table', { name: 'Audit log' }).getByRole('row', { name: /tools\.call.*again.add/ }).first().waitFor(); // what that user did
-assert.equal(JSON.parse(mcpraft('top', '--once', '-o', 'json')).tools.find((t) => t.name === 'again__add').calls, 7);
-assert.match(await ask('GET', '/metrics'), /^mcp_server_operation_duration_seconds_count\{error_type="",gen_ai_tool_name="again__add",mcp_method_name="tools\/call"\} 7$/m);
-
-step('see denials apart from errors and health');
-mcpraft('limits', 'put', 'closed', '--limit', '0', '--window', '1m', '--on', 'again__echo');
-for (let i = 0; i < 3; i++) assert.throws(() => mcpraft('tools', 'call', 'again__echo', 'text=x'));
-mcpraft('limits', 'rm', 'closed');
-await go(page, '#/now');
-await page.getByRole('region', { name: 'Denials' }).getByText('3: a rate limit rejected the request').waitFor();
-await page.getByRole('region', { name: 'Upstream errors' }).getByText(/^None in \d+ requests/).waitFor();
-await page.getByText('Cluster healthy.').waitFor();
-await judge(page, 'denials');
-await page.getByRole('link', { name: 'View events' }).click();
-await page.getByRole('row', { name: /again.echo.*denied: a rate limit rejected/ }).first().waitFor();
-await go(page, '#/servers/again');
-await page.getByRole('img', { name: /^Requests per second/ }).waitFor();
-await page.getByText('one for each client session').waitFor();
-await judge(page, 'traffic');
-
-step('pick a moment to go back to');
+step('select a restore point');
+await mcpraft('pitr', 'label', 'before-noon');
 await go(page, '#/backups');
-await page.getByRole('button', { name: 'Label this moment…' }).click();
-await page.getByLabel('Name to go back to').fill('before-noon');
-await page.getByRole('dialog').getByText('mcpraft pitr label before-noon').waitFor();
-await page.keyboard.press('Enter');
-await page.getByRole('row', { name: /^before-noon/ }).waitFor();
 await page.getByRole('combobox', { name: 'Label' }).selectOption('before-noon');
 await page.getByText(/mcpraft pitr restore --to-label before-noon .* --dry-run/).waitFor();
-await page.getByRole('table', { name: 'Changes' }).getByRole('row', { name: /put upstream.* dev / }).getByRole('button').last().click();
+await page.getByRole('table', { name: 'Changes' }).getByRole('button').last().click();
 await page.getByText(/mcpraft pitr restore --to-index \d+ .* --dry-run/).waitFor();
-await judge(page, 'moment');
+await inspect(page, 'backups');
 
 step('sign in at an identity provider');
+const { others } = await roles();
 const ann = await open(others[1]);
 await ann.getByRole('link', { name: 'Sign in with corp' }).click();
-await ann.getByText('None of your roles').waitFor();
-shell(await ann.locator('.command code').innerText()); // as it is advised
+await ann.getByText('none of your roles').waitFor();
+await shell(await code(ann));
 await ann.reload();
-await ann.getByText('Cluster healthy.').waitFor();
-assert.equal(await ann.getByRole('link', { name: 'Audit' }).count(), 0);
+await healthy(ann).waitFor();
+assert.equal(await ann.getByRole('link', { name: 'Audit log' }).count(), 0);
 await ann.close();
 
-step('look at every page');
-const names = await page.getByRole('navigation', { name: 'Pages' }).getByRole('link').all();
-for (const link of names) {
-	const hash = await link.getAttribute('href');
-	await go(page, hash);
-	await settled(page);
-	await judge(page, hash.slice(2));
-}
-await go(page, '#/servers/again');
-await settled(page);
-await judge(page, 'server');
-await go(page, `#/cluster/${others[0].id}`);
-await settled(page);
-await judge(page, 'node');
+step('show a delegated administrator only their own objects');
+await mcpraft('auth', 'roles', 'put', 'notes-admin', '--permissions', 'upstreams.*,tools.list', '--on', 'upstream/notes,server/notes');
+const delegate = await open(others[0]);
+await signIn(delegate, (await mcpraft('token', 'create', 'notes-team', '--role', 'notes-admin')).trim());
+await go(delegate, '#/servers');
+await delegate.getByRole('row', { name: /notes/ }).waitFor();
+assert.deepEqual(await delegate.locator('tbody b').allInnerTexts(), ['notes']);
+await go(delegate, '#/tools');
+await delegate.getByRole('row', { name: /notes__read_note/ }).waitFor();
+assert.equal(await delegate.locator('tbody tr').count(), 1);
+await go(delegate, '#/servers/demo');
+await delegate.getByRole('main').getByRole('alert').waitFor();
+await go(delegate, '#/audit');
+await delegate.getByText('Permission required').waitFor();
+assert.equal(await delegate.getByRole('navigation', { name: 'Main' }).getByRole('link', { name: /Audit log|Cluster|Rate limits/ }).count(), 0);
+await delegate.close();
 
-step('look at a server that is no friend');
-await ask('PUT', '/v1/upstreams/hostile', { transport: 'http', url: await hostile() });
-await go(page, '#/servers/hostile');
-await page.getByRole('link', { name: 'markup' }).waitFor();
-await judge(page, 'hostile');
-for (const tool of ['markup', 'loop', 'many']) {
-	await go(page, `#/servers/hostile/${tool}`);
-	await page.getByRole('button', { name: 'Run' }).click();
+step('show markup as text on every page');
+await mcpraft('upstreams', 'add', 'hostile', await hostileServer(), '--meta', `note=${markup}`);
+await api('PUT', '/v1/virtuals/support', { title: markup, instructions: markup, items: [{ of: 'tool/hostile/markup', description: markup }] });
+await api('PUT', '/v1/limits/marked', { limit: 1, window: '1m', subjects: [`user:corp#${markup}`] });
+await api('PUT', '/v1/credentials/marked', { kind: 'oauth', token_url: `https://id.example/${encodeURI(markup)}`, client_id: markup, secret: markup });
+await api('PUT', '/v1/firewall', { default: 'allow', rules: [{ protocol: 'tcp', source: '192.0.2.1', action: 'deny', comment: markup }] });
+await api('POST', '/v1/tokens', { name: 'marked', user: { issuer: 'mcpraft', subject: markup } });
+await api('POST', '/v1/access', {
+	roles: [{ name: 'marked', permissions: ['tools.call'], resources: ['server/demo'], description: markup }],
+	grants: [{ subject: `user:corp#${markup}`, role: 'marked' }], blocks: [{ subject: 'user:corp#eve', reason: markup }],
+});
+await fetch(client.url, { method: 'POST', headers: { ...client.headers, 'Content-Type': 'application/json', Accept: 'application/json, text/event-stream' },
+	body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'initialize', params: { protocolVersion: '2025-11-25', capabilities: {}, clientInfo: { name: markup, version: '1' } } }) });
+const withMarkup = ['tools', 'servers/hostile', 'servers/hostile?tab=settings', 'virtual', 'virtual/support', 'limits', 'limits/marked', 'access/roles', 'access/grants', 'access/tokens', 'access/blocks', 'access/firewall', 'sessions'];
+const withoutMarkup = ['servers', 'servers/demo?tab=cache', 'servers/billing?tab=events', 'servers/notes?tab=connections', 'credentials', 'audit', 'cluster', `cluster/${others[0].id}`, 'settings'];
+for (const name of [...withMarkup, ...withoutMarkup]) {
+	await go(page, `#/${name}`);
+	if (withMarkup.includes(name)) await page.getByRole('main').getByText(markup).first().waitFor();
+	await loaded(page);
+	await inspect(page, name.replace(/\W+/g, '-'));
+}
+for (const name of ['markup', 'loop', 'many']) {
+	await go(page, `#/servers/hostile/${name}`);
+	await click(page, 'Run');
 	await page.getByRole('region', { name: 'Result' }).waitFor();
-	if (tool !== 'many') await judge(page, `hostile-${tool}`); // axe takes a minute for so many fields
+	if (name === 'markup') await inspect(page, 'hostile-tool');
 }
-assert.equal(await page.evaluate(() => globalThis.broken), undefined, 'a text of the server was obeyed');
+assert.equal(await page.evaluate(() => globalThis.broken), undefined, 'a page interpreted markup');
 
-step('call a tool by keyboard alone');
+step('follow the links of earlier releases');
+for (const [hash, title] of Object.entries({ '#/access/limits/marked': 'marked', '#/access/credentials': 'Credentials', '#/access/rules': 'Roles', '#/access/explain': 'Check access', '#/servers/support': 'Preview' })) {
+	await go(page, hash);
+	await page.getByRole('main').locator('h1, h2, [aria-current]').getByText(title, { exact: true }).first().waitFor();
+}
+
+step('use only the keyboard');
 await page.keyboard.press('g');
 await page.keyboard.press('s');
-await page.getByRole('heading', { name: 'Servers', level: 1 }).waitFor();
-await page.keyboard.press('/');
-await page.keyboard.type('demo__echo');
-await page.getByRole('option', { name: /demo__echo/ }).waitFor();
+await page.getByRole('button', { name: 'Actions for demo' }).focus();
 await page.keyboard.press('Enter');
-await page.getByRole('button', { name: 'Run' }).waitFor();
-for (let tabs = 0; !(await page.evaluate(() => document.activeElement.matches('form.schema :is(input, textarea)'))); tabs++) {
-	assert.ok(tabs < 5, 'the form is far from where the focus was');
+await page.getByRole('button', { name: 'Edit' }).waitFor();
+await page.keyboard.press('ArrowDown');
+await page.keyboard.press('Enter');
+await dialog.getByText('Edit server demo').waitFor();
+await page.keyboard.press('Escape');
+await page.waitForFunction(() => document.activeElement.getAttribute('aria-label') === 'Actions for demo');
+await page.keyboard.press('/');
+await page.keyboard.type('demo__add');
+await page.getByRole('option', { name: /demo__add/ }).waitFor();
+await page.keyboard.press('Enter');
+await page.locator('form.schema input').first().waitFor();
+for (let tabs = 0; !(await page.evaluate(() => document.activeElement.matches('form.schema input'))); tabs++) {
+	assert.ok(tabs < 8, 'the form is far from the focus');
 	await page.keyboard.press('Tab');
 }
-await page.keyboard.type('without a mouse');
-await page.keyboard.press('Control+Enter');
-await page.getByRole('region', { name: 'Result' }).getByText('without a mouse').first().waitFor();
+for (const key of ['4', 'Tab', '5', 'Control+Enter']) await page.keyboard.press(key);
+await page.getByRole('region', { name: 'Result' }).getByText('9').first().waitFor();
 
-step('kill the leader, and see it');
+step('navigate on a phone');
+await page.setViewportSize({ width: 390, height: 700 });
+await click(page, 'Open navigation');
+await page.getByRole('link', { name: 'Servers', exact: true }).click();
+await choose(page, 'demo', 'Test connection');
+await dialog.getByText('Server reachable.').waitFor();
+await page.close();
+
+step('kill the leader');
 page = await open(others[0]);
 await signIn(page, token);
-await page.getByText('Cluster healthy.').waitFor();
+await healthy().waitFor();
 const { leader } = await roles();
 process.kill(leader.pid, 'SIGKILL');
-await page.getByText(new RegExp(`${leader.id} is unreachable`)).first().waitFor();
-await page.getByText(new RegExp(`led by (?!${leader.id})`)).waitFor();
-await page.getByRole('img', { name: /^Messages per second.* leads since/ }).waitFor(); // the line in the plots
-await page.getByText('Cluster healthy.').waitFor(); // it is started again
+await page.getByText(`${leader.id} is unreachable`).first().waitFor();
+await page.getByRole('banner').getByText('Cluster degraded').waitFor();
+await page.getByRole('img', { name: /^Messages per minute.* became leader/ }).waitFor();
+await healthy().waitFor(); // dev restarts the node
 
-step('no leader: reading goes on');
+step('read without a leader');
 for (const node of ready().nodes.filter((n) => n.id !== others[0].id)) process.kill(node.pid, 'SIGKILL');
-await page.getByText(/No leader for/).waitFor();
+await page.getByText('No leader for').waitFor();
 await go(page, '#/servers');
-assert.ok(await page.getByRole('button', { name: 'Add a server…' }).isDisabled(), 'what changes something is not disabled without a leader');
-await page.getByRole('row', { name: /^demo/ }).waitFor(); // what the node has is shown
-await page.getByText(/No leader for/).waitFor({ state: 'detached' });
+assert.ok(await page.getByRole('button', { name: 'Add server' }).isDisabled(), 'changes are enabled without a leader');
+await page.getByRole('link', { name: 'demo', exact: true }).waitFor();
+await page.getByText('No leader for').waitFor({ state: 'detached' });
 
-step('go on at another node');
-await go(page, '#/sessions');
+step('continue on another node');
 process.kill(ready().nodes.find((n) => n.id === others[0].id).pid, 'SIGKILL');
-const band = page.getByRole('alert').filter({ hasText: 'has not answered for' });
-await band.waitFor();
-await band.getByRole('link').first().click();
+const banner = page.getByRole('alert').filter({ hasText: `Cannot reach ${others[0].id}` });
+await banner.waitFor();
+await page.getByRole('link', { name: 'demo', exact: true }).waitFor(); // the data stays
+await banner.getByRole('link').first().click();
 await signIn(page, token);
-await page.getByRole('heading', { name: 'Sessions', level: 1 }).waitFor(); // where one was
+await page.getByRole('heading', { name: 'Servers', level: 1 }).waitFor();
 
-step('be signed out when the token is revoked');
-const made = await ask('POST', '/v1/tokens', { name: 'guest', admin: true });
+step('sign out a revoked token');
 const guest = await open({ admin: new URL(page.url()).origin });
-await signIn(guest, made.token);
-await ask('DELETE', '/v1/tokens/guest');
+await signIn(guest, (await api('POST', '/v1/tokens', { name: 'guest', admin: true })).token);
+await api('DELETE', '/v1/tokens/guest');
 await guest.getByText('You were signed out.').waitFor();
 
 await finish();

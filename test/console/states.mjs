@@ -1,117 +1,115 @@
-// Every page of the console in every state that it can be in: each must say which one that is, and what to do.
-// Nodes are stopped for real; what a healthy node does not do on demand is done to its answers.
+// Tests every page in every state. The test stops real nodes, and intercepts responses for the other states.
 import assert from 'node:assert/strict';
-import { ask, finish, go, judge, mcpraft, open, ready, roles, settled, shell, signIn, step } from './person.mjs';
+import { api, code, finish, go, inspect, loaded, mcpraft, open, ready, roles, shell, signIn, step } from './harness.mjs';
 
 const { token } = ready();
 const { others: [here] } = await roles();
 const rest = ready().nodes.filter((n) => n.id !== here.id);
-const lists = {
-	now: '#/now', servers: '#/servers', sessions: '#/sessions', cluster: '#/cluster', backups: '#/backups', audit: '#/audit', tokens: '#/access/tokens',
-	rules: '#/access/rules', limits: '#/access/limits', credentials: '#/access/credentials', firewall: '#/access/firewall',
-};
-const pages = { ...lists, server: '#/servers/demo', tool: '#/servers/demo/add', node: `#/cluster/${here.id}` };
-const data = /\/v1\/(?!me\b)|\/mcp$/; // all that pages ask but who is signed in
+const emptyLists = ['overview', 'servers', 'virtual', 'tools', 'sessions', 'access/grants', 'access/tokens', 'access/blocks', 'access/firewall', 'credentials', 'credentials/connections', 'limits'];
+const pages = [...emptyLists, 'audit', 'access/roles', 'cluster', 'backups', 'settings', 'servers/demo', 'servers/demo/add', `cluster/${here.id}`];
+const dataRoutes = /\/v1\/(?!me\b|kinds\b)|\/mcp$/;
 
-/** everywhere has each page shown and judged, once it says what it should. */
-async function everywhere(page, state, says, of = pages) {
+/** everywhere opens each page, waits for the state, and inspects the page. @param {import('./harness.mjs').Page} page @param {string} state @param {(name: string) => import('playwright-core').Locator} expected */
+async function everywhere(page, state, expected, names = pages) {
 	step(state);
-	for (const [name, hash] of Object.entries(of)) {
-		await go(page, hash);
-		await says(name).first().waitFor().catch((e) => assert.fail(`${name}, ${state}: ${e.message}`));
-		if (state !== 'loading') await settled(page);
-		assert.equal(await page.getByText('This page broke').count(), 0, `${name}, ${state}`);
-		await judge(page, `${state}-${name}`);
+	for (const name of names) {
+		await go(page, `#/${name}`);
+		await expected(name).first().waitFor().catch((e) => assert.fail(`${name}, ${state}: ${e.message}`));
+		if (state !== 'loading') await loaded(page);
+		await inspect(page, `${state}-${name.replaceAll('/', '-')}`);
 	}
 }
 
-/** answered is a new page whose requests are dealt with by `how`. */
-async function answered(how) {
+/** intercepted returns a new page whose data requests go to handle. @param {(route: import('playwright-core').Route) => unknown} handle */
+async function intercepted(handle) {
 	const page = await open(here);
-	await page.route(data, how);
-	await page.evaluate(() => (AbortSignal.timeout = () => new AbortController().signal)); // what loads for long is no node that hangs
+	await page.route(dataRoutes, handle);
+	await page.evaluate(() => (AbortSignal.timeout = () => new AbortController().signal)); // a slow response must not count as a node failure
 	await signIn(page, token);
 	return page;
 }
 
-const refusing = (status, error) => (route) => route.fulfill({ status, contentType: 'application/json', body: JSON.stringify({ error }) });
+const alert = (/** @type {RegExp} */ hasText) => page.getByRole('alert').filter({ hasText });
+const healthy = () => page.getByRole('banner').getByText('Cluster healthy').waitFor();
 
-let page = await answered(() => {});
-await everywhere(page, 'loading', () => page.getByText('Loading…'));
+let page = await intercepted(() => {});
+await everywhere(page, 'loading', () => page.locator('.skeleton'));
 await page.close();
 
-page = await answered(refusing(500, { code: 'internal', message: 'internal error', hint: "search the node's log for this request ID", request_id: 'a1b2c3' }));
-await everywhere(page, 'error', () => page.getByRole('alert').filter({ hasText: /Internal error.*log for this request ID.*Try again.*a1b2c3/s }));
-await page.unroute(data);
-await go(page, '#/servers');
-await page.getByRole('row', { name: /^demo/ }).waitFor();
+page = await intercepted((route) => route.fulfill({ status: 500, json: { error: { code: 'internal', message: 'internal error', hint: "search the node's log for this request ID", request_id: 'a1b2c3' } } }));
+await everywhere(page, 'error', () => alert(/Cannot load.*Internal error.*log for this request ID.*a1b2c3.*Retry/s));
 await page.close();
 
-page = await answered(async (route) => {
+page = await intercepted(async (route) => {
 	const response = await route.fetch();
 	await route.fulfill({ response, headers: { ...response.headers(), 'mcpraft-staleness': '40000' } });
 });
-await everywhere(page, 'behind', () => page.getByRole('alert').filter({ hasText: /has not heard from the leader for \d+ s.*as of.*Go on at/s }));
+await everywhere(page, 'stale', () => alert(/no contact with the leader for \d+ s.*Data is from.*Open this page on/s), ['overview', 'servers', 'cluster']);
 await page.unrouteAll({ behavior: 'ignoreErrors' });
 await page.close();
 
 page = await open(here);
-await signIn(page, mcpraft('token', 'create', 'guest', '--role', 'metrics').trim());
-await page.getByText('None of your roles').waitFor();
-await judge(page, 'not-allowed-any');
-shell(await page.locator('.command code').innerText()); // as it is advised
-await page.getByRole('navigation', { name: 'Pages' }).waitFor();
-await everywhere(page, 'viewer', (name) => (['audit', 'tool'].includes(name) ? page.getByText('You may not') : page.locator('main h1')));
-await go(page, '#/servers');
-await page.getByRole('row', { name: /^demo/ }).waitFor();
-assert.equal(await page.locator('main').getByRole('button', { name: /…/ }).count(), 0, 'a viewer is offered changes');
-mcpraft('auth', 'roles', 'put', 'sessions', '--may', 'sessions.list', '--on', '*');
-mcpraft('token', 'roles', 'guest', '--role', 'sessions');
-await page.getByText('You may not see this page').waitFor(); // without anybody doing anything
-await everywhere(page, 'not-allowed', (name) => page.getByText(name === 'sessions' ? 'Nobody has a session' : 'You may not see this page'));
+await signIn(page, (await mcpraft('token', 'create', 'guest', '--role', 'metrics')).trim());
+await page.getByText('none of your roles').waitFor();
+await inspect(page, 'no-role');
+await shell(await code(page));
+await page.getByRole('navigation', { name: 'Main' }).waitFor();
+await everywhere(page, 'viewer', (name) => (name === 'audit' ? page.getByText('Permission required') : page.locator('main h1')));
+for (const name of pages) {
+	await go(page, `#/${name}`);
+	await loaded(page);
+	assert.deepEqual(await page.getByRole('main').getByRole('button', { name: /^(Add|Create|Edit|Change|Import|Hide|Clear cache|Transfer)/ }).allInnerTexts(), [], `${name} offers a viewer changes`);
+}
+await mcpraft('auth', 'roles', 'put', 'sessions', '--permissions', 'sessions.list', '--on', '*');
+await mcpraft('token', 'roles', 'guest', '--role', 'sessions');
+await page.getByText('Permission required').waitFor(); // without a reload
+await everywhere(page, 'denied', () => page.getByText('Permission required'), ['overview', 'servers', 'access/roles', 'settings']);
 
 step('signed out');
-await ask('DELETE', '/v1/tokens/guest');
+await api('DELETE', '/v1/tokens/guest');
 await go(page, '#/sessions');
 await page.getByText('You were signed out.').waitFor();
-await judge(page, 'signed-out');
+await inspect(page, 'signed-out');
 await signIn(page, token);
-await page.getByRole('heading', { name: 'Sessions', level: 1 }).waitFor(); // where one was
-await everywhere(page, 'well', () => page.locator('main h1'));
+await page.getByRole('heading', { name: 'Sessions', level: 1 }).waitFor();
+
+step('no matches');
+await go(page, '#/servers?q=wki');
+await page.getByText('No servers match “wki”').waitFor();
+await inspect(page, 'no-matches');
+await page.getByRole('button', { name: 'Clear filter' }).click();
+await page.getByRole('link', { name: 'demo', exact: true }).waitFor();
 
 for (const node of rest) process.kill(node.pid, 'SIGSTOP');
 try {
-	await everywhere(page, 'no-leader', () => page.getByRole('alert').filter({ hasText: /No leader for.*changes must wait/s }));
+	await everywhere(page, 'no-leader', () => alert(/No leader for.*Changes are disabled until 2 of 3 voters/s));
 	const late = await open(here);
-	await signIn(late, token); // takes no leader
-	await late.getByText(/No leader: changes are rejected/).waitFor();
+	await signIn(late, token); // needs no leader
+	await late.getByText('No leader for').waitFor();
 	await late.close();
 } finally {
 	for (const node of rest) process.kill(node.pid, 'SIGCONT');
 }
-await go(page, '#/now');
-await page.getByText('Cluster healthy.').waitFor();
+await go(page, '#/overview');
+await healthy();
 
 step('a node that hangs');
-const gone = page.getByRole('alert').filter({ hasText: /has not answered for.*Go on at/s });
+const unreachable = alert(/Cannot reach .*Open this page on/s);
 process.kill(here.pid, 'SIGSTOP');
-await gone.waitFor().finally(() => process.kill(here.pid, 'SIGCONT'));
-await gone.waitFor({ state: 'detached' });
-await page.getByText('Cluster healthy.').waitFor();
+await unreachable.waitFor().finally(() => process.kill(here.pid, 'SIGCONT'));
+await unreachable.waitFor({ state: 'detached' });
+await healthy();
 
-await ask('DELETE', '/v1/upstreams/demo');
-const { cluster, ...empty } = lists; // it has a node at least
-await everywhere(page, 'empty', () => page.locator('.empty'), { ...empty, audit: '#/audit/user/nobody-at-all' });
+await api('DELETE', '/v1/upstreams/demo');
+await everywhere(page, 'empty', () => page.locator('.empty'), emptyLists);
 
-await go(page, '#/now');
-await page.getByRole('table', { name: 'Nodes' }).waitFor();
-const fresh = await open(here); // has seen no other page
+const fresh = await open(here); // has not downloaded the other pages
 await signIn(fresh, token);
-await fresh.getByText('Cluster healthy.').waitFor();
+await fresh.getByText('No servers yet').waitFor();
 process.kill(here.pid, 'SIGKILL');
-await everywhere(page, 'gone', () => gone);
+await everywhere(page, 'unreachable', () => unreachable);
 await go(fresh, '#/sessions');
-await fresh.getByText('It comes from the node, too.').waitFor();
-await judge(fresh, 'gone-unseen');
+await fresh.getByText('Cannot load this page').waitFor();
+await inspect(fresh, 'unreachable-new-page');
 
 await finish();

@@ -13,8 +13,8 @@ import (
 	"github.com/mcpraft/mcpraft/internal/trace/tracetest"
 )
 
-// TestTheConsoleInABrowser: a person signs in, adds a server, tries tools, sees the leader die and goes on at
-// another node; nothing on any page keeps anybody out, or breaks the policy (test/console/browser.mjs).
+// TestTheConsoleInABrowser follows a new user from an empty cluster to a working client, and then
+// kills nodes while a page is open.
 func TestTheConsoleInABrowser(t *testing.T) {
 	idp, traces := startIDP(t, ""), new(tracetest.Collector)
 	collector := httptest.NewServer(traces)
@@ -35,7 +35,12 @@ auth: {issuers: {corp: {issuer: %[3]q, jwks_url: "%[3]s/jwks", audience: [mcp], 
 	}
 }
 
-// TestEachChangeInABrowser: each button does what it says, and so does the command beside it (test/console/changes.mjs).
+// TestEachFormInABrowser checks that each kind's form, command and YAML give the same result.
+func TestEachFormInABrowser(t *testing.T) {
+	inBrowser(t, "forms.mjs")
+}
+
+// TestEachChangeInABrowser checks that each confirmation dialog and its command give the same result.
 func TestEachChangeInABrowser(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "more.yaml")
 	if err := os.WriteFile(config, fmt.Appendf(nil, "backup: {destination: {type: local, path: %q}}\n", t.TempDir()), 0o600); err != nil {
@@ -44,16 +49,17 @@ func TestEachChangeInABrowser(t *testing.T) {
 	inBrowser(t, "changes.mjs", "--restart-after", "1h", "--config", config)
 }
 
-// TestEachPageInEachStateInABrowser: empty, loading, failing, without a leader, behind, gone, signed out and not
-// allowed, in both colours and on a narrow screen (test/console/states.mjs).
-func TestEachPageInEachStateInABrowser(t *testing.T) {
-	if os.Getenv("CONSOLE_STATES") == "" {
-		t.Skip("it takes minutes: run `make console-states`")
+// TestConsoleScript runs one of the scripts that take minutes.
+func TestConsoleScript(t *testing.T) {
+	script := os.Getenv("CONSOLE_SCRIPT")
+	if script == "" {
+		t.Skip("run `make console-states`, `make console-screenshots` or `make bench-console`")
 	}
-	inBrowser(t, "states.mjs", "--restart-after", "1h")
+	inBrowser(t, script, "--restart-after", "1h")
 }
 
-// inBrowser runs a script of test/console against three nodes of mcpraft dev with these flags, and gives what it says.
+// inBrowser runs a script of test/console against three nodes of mcpraft dev with these flags, and
+// returns its output.
 func inBrowser(t *testing.T, script string, flags ...string) string {
 	t.Helper()
 	const folder = "../console"

@@ -1,161 +1,172 @@
-// The admin API, as the signed-in user of this page. What every page needs to know of the node that
-// answers is here, too.
+// The admin API client, and the state of the connection to the node that serves the page.
 import { store } from './store.js';
 
-const root = new URL('../', document.baseURI); // of the node's admin port, also behind a path of a proxy
+const root = new URL('../', document.baseURI); // a proxy can add a path prefix
 const keyName = 'mcpraft-console-key';
+const staleAfterMs = 10_000;
+const readTimeoutSeconds = 3; // how long the node waits for a leader
+const unreachableAfterMs = 2 * readTimeoutSeconds * 1000; // a node that hangs never closes the connection
 
-/** Who is signed in (GET /v1/me); null: nobody. @type {import('./store.js').Store<API.Me | null>} */
+/** The signed-in user, or null. @type {import('./store.js').Store<API.Me | null>} */
 export const me = store(null);
 
-/** Why the node has ended the session of this page; null: it has not. @type {import('./store.js').Store<Failure | null>} */
-export const ended = store(null);
+/** The error that ended the browser session, or null. @type {import('./store.js').Store<APIError | null>} */
+export const sessionError = store(null);
 
-/** Since when the node has not answered; 0: it does. */
-export const silentSince = store(0);
+/** The time at which the node stopped responding, or 0. */
+export const unreachableSince = store(0);
 
-/** Since when no leader is known; 0: there is one. */
+/** The time at which the cluster lost its leader, or 0. */
 export const leaderlessSince = store(0);
 
-/** From when that is what the node shows, if it may be old; 0: it is current. */
-export const shownFrom = store(0);
+/** The time of the node's data if the data is stale, or 0. */
+export const staleSince = store(0);
 
-const oldAfter = 10_000; // ms without word from the leader
-const readWithin = 3; // seconds that the node may wait, for a leader that is not there, say: what it has is shown then
-const silentAfter = 2 * readWithin * 1000; // a node that hangs, or is behind a network that is gone, refuses nothing
-
-/** Failure is why something could not be done, in the words of the node. */
-export class Failure extends Error {
-	/** @param {string} message @param {{hint?: string, code?: string, request_id?: string, retryable?: boolean}} more */
+/** An APIError is an error response. The code is 'offline' if the node does not respond. */
+export class APIError extends Error {
+	/** @param {string} message @param {{hint?: string, code?: string, request_id?: string, details?: Record<string, string>}} [more] */
 	constructor(message, more = {}) {
 		super(message);
 		this.hint = more.hint ?? '';
 		this.code = more.code ?? '';
 		this.requestID = more.request_id ?? '';
+		this.details = more.details ?? {};
 	}
 }
 
-/** may reports whether the user may use an operation on something; pages hide what nobody may. @param {string} operation */
-export const may = (operation) => me.get()?.may.includes(operation) ?? false;
+/** can reports whether the user is allowed to use an operation on at least one resource. @param {string} operation */
+export const can = (operation) => me.get()?.may.includes(operation) ?? false;
 
-/** headers are what shows that a request comes from this page. */
-export const headers = () => ({ 'Mcpraft-Console': localStorage.getItem(keyName) ?? '' });
+/** sessionHeaders returns the headers that prove that a request comes from this page. */
+export const sessionHeaders = () => ({ 'Mcpraft-Console': localStorage.getItem(keyName) ?? '' });
 
-/** at is the address of a path of this node's admin port. @param {string} path */
-export const at = (path) => new URL(path.replace(/^\//, ''), root);
+/** nodeURL returns the URL of a path on this node's admin port. @param {string} path */
+export const nodeURL = (path) => new URL(path.replace(/^\//, ''), root);
+
+/** path is a template tag that escapes each value as a path segment. @param {TemplateStringsArray} parts @param {...(string | number)} values */
+export const path = (parts, ...values) => String.raw(parts, ...values.map(encodeURIComponent));
+
+let lastResponse = 0;
 
 /**
- * call asks the node. What it answers with an error is thrown as a Failure.
+ * call sends a request and returns the decoded response, or throws an APIError. After a write, it
+ * waits until this node has applied the change.
  * @param {string} method
- * @param {string} path such as /v1/status
- * @param {{query?: Record<string, unknown>, body?: unknown, headers?: Record<string, string>, signal?: AbortSignal}} [options]
+ * @param {string} route such as /v1/status
+ * @param {{query?: Record<string, unknown>, body?: unknown, revision?: number, signal?: AbortSignal}} [options] revision sets If-Match
  * @returns {Promise<any>}
  */
-export async function call(method, path, options = {}) {
-	const address = at(path);
+export async function call(method, route, options = {}) {
+	const url = nodeURL(route);
 	for (const [name, value] of Object.entries(options.query ?? {})) {
-		if (value !== undefined && value !== '') address.searchParams.set(name, String(value));
+		if (value !== undefined && value !== '') url.searchParams.set(name, String(value));
 	}
-	const send = { ...headers(), ...options.headers };
-	const reads = method === 'GET';
-	if (reads) send['Mcpraft-Timeout'] = `${readWithin}s`;
-	if (options.body !== undefined) send['Content-Type'] = 'application/json';
-	const signal = AbortSignal.any([options.signal, reads && AbortSignal.timeout(silentAfter)].filter(Boolean));
-	const asked = Date.now();
-	let answer, text;
+	const isRead = method === 'GET';
+	const headers = {
+		...sessionHeaders(),
+		...(isRead && { 'Mcpraft-Timeout': `${readTimeoutSeconds}s` }),
+		...(options.revision && { 'If-Match': `"${options.revision}"` }),
+		...(options.body !== undefined && { 'Content-Type': 'application/json' }),
+	};
+	const signal = AbortSignal.any([options.signal, isRead && AbortSignal.timeout(unreachableAfterMs)].filter(Boolean));
+	const sent = Date.now();
+	let response, text;
 	try {
-		answer = await fetch(address, { method, headers: send, body: options.body === undefined ? undefined : JSON.stringify(options.body), signal });
-		text = await answer.text();
+		response = await fetch(url, { method, headers, body: JSON.stringify(options.body), signal });
+		text = await response.text();
 	} catch (error) {
-		throw options.signal?.aborted ? error : silence(asked, reads);
+		throw options.signal?.aborted ? error : noResponse(sent, isRead);
 	}
-	if (answer.status >= 502 && !answer.headers.get('Content-Type')?.startsWith('application/json')) throw silence(asked, reads); // a proxy in front of it says so
-	heard = Date.now();
-	silentSince.set(0);
-	const age = Number(answer.headers.get('Mcpraft-Staleness') ?? 0);
-	if (answer.headers.has('Mcpraft-Staleness')) shownFrom.set(age > oldAfter ? Math.round((Date.now() - age) / 1000) * 1000 : 0);
-	if (!answer.ok) throw failureOf(answer, text, path);
-	if (!reads) await caughtUp(answer.headers);
-	return answer.headers.get('Content-Type') === 'application/x-ndjson' ? lastLine(text) : text && JSON.parse(text);
+	const type = response.headers.get('Content-Type') ?? '';
+	if (response.status >= 502 && !type.startsWith('application/json')) throw noResponse(sent, isRead); // from a proxy
+	lastResponse = Date.now();
+	unreachableSince.set(0);
+	if (response.headers.has('Mcpraft-Staleness')) {
+		const age = Number(response.headers.get('Mcpraft-Staleness'));
+		staleSince.set(age > staleAfterMs ? Math.round((Date.now() - age) / 1000) * 1000 : 0);
+	}
+	if (!response.ok) throw errorOf(response, text, route);
+	if (!isRead) await waitUntilApplied(response.headers);
+	return type === 'application/x-ndjson' ? resultOfStream(text) : text && JSON.parse(text);
 }
 
-let heard = 0; // when the node has last answered
-
-/** silence notes that what was asked at that time has no answer. The node is gone unless it has answered something else since. */
-function silence(/** @type {number} */ asked, /** @type {boolean} */ reads) {
-	if (heard > asked) return new Failure('The node has not answered this request.', { hint: reads ? 'It answers others: try again.' : 'Look whether it was done before you repeat it.' });
-	if (!silentSince.get()) silentSince.set(asked);
-	return new Failure('This node does not answer.', { code: 'silent', hint: `It may have stopped, or your network is gone.${reads ? '' : ' Look whether it was done before you repeat it.'}` });
+/** noResponse marks the node as unreachable, unless it has responded to another request since. @param {number} sent @param {boolean} isRead */
+function noResponse(sent, isRead) {
+	const hint = isRead ? 'Retry the request.' : 'Check whether the change took effect before you repeat it.';
+	if (lastResponse > sent) return new APIError('The node did not respond to this request.', { hint });
+	if (!unreachableSince.get()) unreachableSince.set(sent);
+	return new APIError('Cannot reach this node.', { code: 'offline', hint: `The node or your network is down. ${hint}` });
 }
 
-/** failureOf is the error in an answer. Some say that the user's rights are no longer what the page thinks. */
-function failureOf(/** @type {Response} */ answer, /** @type {string} */ text, /** @type {string} */ path) {
-	let error;
+/** @param {Response} response @param {string} text @param {string} route */
+function errorOf(response, text, route) {
+	let body;
 	try {
-		error = JSON.parse(text).error;
+		body = JSON.parse(text).error;
 	} catch {
-		// it is not of the node
+		// The response is not from the node.
 	}
-	const failure = new Failure(error?.message ?? `The node answered ${answer.status} ${answer.statusText}.`, error);
-	if (answer.status === 401) end(failure);
-	if (answer.status === 403 && me.get() && path !== '/v1/me') whoAmI().catch(() => {}); // the failure says enough
-	return failure;
+	const error = new APIError(body?.message ?? `The node responded with ${response.status} ${response.statusText}.`, body);
+	if (response.status === 401) endSession(error);
+	if (response.status === 403 && me.get() && route !== '/v1/me') loadMe().catch(() => {}); // the user's roles may have changed
+	return error;
 }
 
-/** end forgets a session that the node no longer takes. @param {Failure} why */
-export function end(why) {
+/** endSession returns to the sign-in page after the node has rejected the session. @param {APIError} error */
+export function endSession(error) {
 	if (!me.get()) return;
-	ended.set(why);
+	sessionError.set(error);
 	me.set(null);
 }
 
-// caughtUp waits until this node, which may not be the leader, has applied a change: what is read next shows it.
-async function caughtUp(told) {
-	const index = told.get('Mcpraft-Index');
-	if (index) await get('/v1/me', { min_index: index, timeline: told.get('Mcpraft-Timeline') ?? '' }).catch(() => {});
+/** @param {Headers} headers */
+async function waitUntilApplied(headers) {
+	const index = headers.get('Mcpraft-Index');
+	if (index) await get('/v1/me', { min_index: index, timeline: headers.get('Mcpraft-Timeline') ?? '' }).catch(() => {});
 }
 
-// What takes its time is answered line by line: how far it is, and last {"result": …} or {"error": …}.
-function lastLine(text) {
+/** resultOfStream returns the result of a long-running operation, which follows its progress lines. @param {string} text */
+function resultOfStream(text) {
 	const last = JSON.parse(text.trimEnd().split('\n').pop());
-	if (last.error) throw new Failure(last.error.message, last.error);
+	if (last.error) throw new APIError(last.error.message, last.error);
 	return last.result;
 }
 
 /**
- * get reads. Where the node cannot tell what is newest, because there is no leader or it does not hear it, what it
- * has is better than nothing: `shownFrom` says how old that may be.
- * @param {string} path @param {Record<string, unknown>} [query] @param {AbortSignal} [signal]
+ * get reads a route. If the node cannot reach a leader, get returns the node's local data, and
+ * staleSince reports the age of that data.
+ * @param {string} route @param {Record<string, unknown>} [query] @param {AbortSignal} [signal]
  */
-export async function get(path, query, signal) {
-	const lax = () => call('GET', path, { query: { ...query, consistency: 'any' }, signal });
-	if (path.startsWith('/v1/backup') || !path.startsWith('/v1/')) return call('GET', path, { query, signal }); // not read from the replica
-	if (leaderlessSince.get() || shownFrom.get()) return lax(); // without waiting to hear that again
+export async function get(route, query, signal) {
+	const local = () => call('GET', route, { query: { ...query, consistency: 'any' }, signal });
+	if (route.startsWith('/v1/backup') || !route.startsWith('/v1/')) return call('GET', route, { query, signal }); // not replicated state
+	if (leaderlessSince.get() || staleSince.get()) return local();
 	try {
-		return await call('GET', path, { query, signal });
+		return await call('GET', route, { query, signal });
 	} catch (error) {
 		if (!['stale', 'no_leader', 'timeout'].includes(error.code)) throw error;
-		return lax();
+		return local();
 	}
 }
 
-/** signIn begins a session with a token, or with a code of mcpraft console. @param {{token?: string, code?: string}} by */
-export async function signIn(by) {
-	const { key } = await call('POST', '/console/signin', { body: by });
+/** signIn starts a browser session with an API token, or with a code from `mcpraft console`. @param {{token?: string, code?: string}} proof */
+export async function signIn(proof) {
+	const { key } = await call('POST', '/console/signin', { body: proof });
 	localStorage.setItem(keyName, key);
-	ended.set(null);
-	await whoAmI();
+	sessionError.set(null);
+	await loadMe();
 }
 
+/** signOut ends the browser session. The cookie is useless without the key, so it works while the node is down. */
 export async function signOut() {
-	await call('POST', '/console/signout').catch(() => {}); // the key is what counts
+	await call('POST', '/console/signout').catch(() => {});
 	localStorage.removeItem(keyName);
 	me.set(null);
 }
 
-/** whoAmI finds out whether the session of this browser is still good, and for what. */
-export async function whoAmI() {
+/** loadMe updates the user's identity and permissions. */
+export async function loadMe() {
 	const key = localStorage.getItem(keyName);
-	const now = key && (await get('/v1/me'));
-	if (now && key === localStorage.getItem(keyName) && JSON.stringify(now) !== JSON.stringify(me.get())) me.set(now);
+	const user = key && (await get('/v1/me'));
+	if (user && key === localStorage.getItem(keyName) && JSON.stringify(user) !== JSON.stringify(me.get())) me.set(user);
 }

@@ -1,53 +1,53 @@
-// The picture of the cluster that all pages share, asked for once.
-import { get, leaderlessSince, may, me, shownFrom, silentSince, whoAmI } from './api.js';
-import { every } from './data.js';
+// The cluster status, which all pages share.
+import { can, get, leaderlessSince, loadMe, me, staleSince, unreachableSince } from './api.js';
+import { changes, every } from './data.js';
+import { sentence } from './format.js';
 import { store, useStore } from './store.js';
-import { sentence } from './words.js';
 
 /** @type {import('./store.js').Store<import('./data.js').Data<API.ClusterStatus>>} */
-export const cluster = store({ data: undefined, error: null, at: 0, reload: refresh });
+export const cluster = store({ data: undefined, error: null, at: 0, reload });
 
-/** refresh asks now: after a change, its effect should be seen at once. */
-export async function refresh() {
-	if (!may('cluster.status')) {
-		forget();
-		return whoAmI().catch(() => {}); // so that the end of the session, or of the node, is noticed
+async function reload() {
+	if (!can('cluster.status')) {
+		reset();
+		return loadMe().catch(() => {}); // detects the end of the session, and a node failure
 	}
 	try {
 		const data = await get('/v1/cluster/status');
-		cluster.set({ data, error: null, at: Date.now(), reload: refresh });
+		cluster.set({ data, error: null, at: Date.now(), reload });
 		leaderlessSince.set(data.leader ? 0 : leaderlessSince.get() || Date.now());
 	} catch (error) {
 		cluster.set({ ...cluster.get(), error });
 	}
 }
 
-/** follow keeps the picture current until the function that it returns is called. */
-export function follow() {
-	refresh();
-	const troubled = () => cannotChange() || shownFrom.get() || unready();
-	const end = every(() => (troubled() ? 2000 : 10_000), refresh); // each request costs the node, and most say what the last one did
-	return () => (end(), forget());
-}
-
-/** forget is for when the user may no longer see the picture, or another one comes. */
-function forget() {
-	cluster.set({ data: undefined, error: null, at: 0, reload: refresh });
+function reset() {
+	cluster.set({ data: undefined, error: null, at: 0, reload });
 	leaderlessSince.set(0);
 }
 
-/** worded is `sentence` that knows the names of the nodes. @param {string} text */
-export const worded = (text) => sentence(text, cluster.get().data?.members.map((m) => m.node));
+/** watchCluster polls the status, more often during a failure. It returns a function that stops polling. */
+export function watchCluster() {
+	reload();
+	const stop = every(() => (writeBlocker() || staleSince.get() || unreadySelf() ? 2000 : 10_000), reload);
+	const unwatch = changes.watch(reload);
+	return () => (stop(), unwatch(), reset());
+}
 
-/** unready is the node that answers, if it is not ready. */
-export const unready = () => cluster.get().data?.members.find((m) => m.node === me.get()?.node && m.state === 'not ready');
+/** clusterProblems returns the problems of the nodes. A failing server does not affect cluster health. @param {API.ClusterStatus} status */
+export const clusterProblems = (status) => status.problems.filter((p) => !status.upstreams_failing?.some((name) => p.startsWith(`upstream ${name} is `)));
 
-/** useWhyNot is cannotChange for what is drawn. */
-export const useWhyNot = () => (useStore(silentSince), useStore(leaderlessSince), cannotChange());
+/** apiText capitalizes a message from the API, unless it starts with the name of a node. @param {string} text */
+export const apiText = (text) => sentence(text, cluster.get().data?.members.map((m) => m.node));
 
-/** cannotChange says why nothing can be changed now; '' if it can. */
-function cannotChange() {
-	if (silentSince.get()) return 'This node does not answer.';
-	if (leaderlessSince.get()) return 'The cluster has no leader: changes must wait.';
+/** unreadySelf returns the node that serves the page, if that node is not ready. */
+export const unreadySelf = () => cluster.get().data?.members.find((m) => m.node === me.get()?.node && m.state === 'not ready');
+
+function writeBlocker() {
+	if (unreachableSince.get()) return 'Changes are disabled while this node is unreachable.';
+	if (leaderlessSince.get()) return 'Changes are disabled while the cluster has no leader.';
 	return '';
 }
+
+/** useWriteBlocker returns the reason that changes are disabled, or ''. */
+export const useWriteBlocker = () => (useStore(unreachableSince), useStore(leaderlessSince), writeBlocker());

@@ -1,42 +1,42 @@
-// A call in a session of revision 2025-11-25, for servers that know nothing newer: only there can they ask the user.
-import { at, headers } from './api.js';
-import { answerOf, capabilities, post } from './mcp.js';
+// Tool calls in a session of protocol version 2025-11-25. A legacy server needs a session to send requests to the client.
+import { sessionHeaders } from './api.js';
+import { readReply, capabilities, post, serverURL } from './mcp.js';
 
-const revision = '2025-11-25';
+const protocolVersion = '2025-11-25';
 
 /**
  * callInSession opens a session, calls a tool, and ends the session.
  * @param {string} server
  * @param {any} tool
  * @param {any} args
- * @param {{signal: AbortSignal, notified: (method: string, params: any) => void, ask: (method: string, params: any) => Promise<any>, traced?: Record<string, string>}} options traced: headers of the call alone
- * @returns {Promise<import('./mcp.js').Answer & {took: number}>}
+ * @param {import('./mcp.js').CallOptions & {traceHeaders?: Record<string, string>}} options traceHeaders applies only to the call
+ * @returns {Promise<import('./mcp.js').Reply & {elapsed: number}>}
  */
-export async function callInSession(server, tool, args, { signal, notified, ask, traced }) {
+export async function callInSession(server, tool, args, { signal, onNotification, prompt, traceHeaders }) {
 	const opened = await post(server, { jsonrpc: '2.0', id: 1, method: 'initialize', params: {
-		protocolVersion: revision, capabilities, clientInfo: { name: 'mcpraft console', version: '1' },
+		protocolVersion, capabilities, clientInfo: { name: 'mcpraft console', version: '1' },
 	} }, { signal });
-	await answerOf(opened, { signal });
-	const session = { 'Mcp-Session-Id': opened.headers.get('Mcp-Session-Id') ?? '', 'MCP-Protocol-Version': revision };
-	const tell = (message) => post(server, { jsonrpc: '2.0', ...message }, { headers: session }); // also after the signal has ended
-	const cancel = () => void tell({ method: 'notifications/cancelled', params: { requestId: 2 } }).catch(() => {}).finally(end);
-	const end = () => fetch(at(`/console/servers/${encodeURIComponent(server)}/mcp`), { method: 'DELETE', keepalive: true, headers: { ...headers(), ...session } }).catch(() => {}); // it expires
-	let waited = 0; // for people
-	const asked = async ({ id, method, params }) => {
-		if (method === 'ping') return tell({ id, result: {} });
-		const begun = performance.now();
-		const result = await ask(method, params ?? {});
-		waited += performance.now() - begun;
-		return tell({ id, result });
+	await readReply(opened, { signal });
+	const session = { 'Mcp-Session-Id': opened.headers.get('Mcp-Session-Id') ?? '', 'MCP-Protocol-Version': protocolVersion };
+	const send = (message) => post(server, { jsonrpc: '2.0', ...message }, { headers: session }); // ignores the signal, so that it can send a cancellation
+	const cancel = () => void send({ method: 'notifications/cancelled', params: { requestId: 2 } }).catch(() => {}).finally(end);
+	const end = () => fetch(serverURL(server), { method: 'DELETE', keepalive: true, headers: { ...sessionHeaders(), ...session } }).catch(() => {}); // the session expires anyway
+	let waited = 0; // for the user
+	const respond = async ({ id, method, params }) => {
+		if (method === 'ping') return send({ id, result: {} });
+		const start = performance.now();
+		const result = await prompt(method, params ?? {});
+		waited += performance.now() - start;
+		return send({ id, result });
 	};
 	signal.addEventListener('abort', cancel, { once: true });
-	addEventListener('pagehide', end); // also when the tab is closed
+	addEventListener('pagehide', end); // closing the tab also ends the session
 	try {
-		await tell({ method: 'notifications/initialized' });
-		const begun = performance.now();
-		const answer = await post(server, { jsonrpc: '2.0', id: 2, method: 'tools/call', params: { name: tool.name, arguments: args, _meta: { progressToken: 'console' } } }, { headers: { ...session, ...traced }, signal });
-		const { result, requestID } = await answerOf(answer, { signal, notified, asked: (message) => void asked(message).catch(() => {}) }); // the call says what came of it
-		return { result, requestID, took: performance.now() - begun - waited };
+		await send({ method: 'notifications/initialized' });
+		const start = performance.now();
+		const response = await post(server, { jsonrpc: '2.0', id: 2, method: 'tools/call', params: { name: tool.name, arguments: args, _meta: { progressToken: 'console' } } }, { headers: { ...session, ...traceHeaders }, signal });
+		const { result, requestID } = await readReply(response, { signal, onNotification, onRequest: (message) => void respond(message).catch(() => {}) }); // the call reports any failure
+		return { result, requestID, elapsed: performance.now() - start - waited };
 	} finally {
 		signal.removeEventListener('abort', cancel);
 		removeEventListener('pagehide', end);

@@ -1,86 +1,91 @@
-// MCP of revision 2026-07-28, spoken to the node's own front: roles, limits and audit hold here as for
-// every client.
-import { at, end, Failure, headers } from './api.js';
+// An MCP client for protocol version 2026-07-28. Requests use the node's MCP frontend, so roles, rate
+// limits and the audit log apply as they do to any client.
+import { APIError, endSession, nodeURL, path, sessionHeaders } from './api.js';
 import { callInSession } from './mcp-session.js';
 
-const revision = '2026-07-28';
-/** What the page can be asked: its user answers, also in the place of a model. */
+const protocolVersion = '2026-07-28';
+/** The client capabilities. The user responds to sampling requests in place of a model. */
 export const capabilities = { elicitation: { form: {}, url: {} }, sampling: {} };
 
-const maxRounds = 20; // of questions in one call
+const maxRounds = 20; // of server-to-client requests in one call
 const maxPages = 100; // of a list
 
 /**
- * @typedef {{result: any, requestID: string}} Answer
- * @typedef {{signal?: AbortSignal, notified?: (method: string, params: any) => void, asked?: (message: any) => void, headers?: Record<string, string>, token?: string}} Options
+ * @typedef {{result: any, requestID: string}} Reply
+ * @typedef {{signal?: AbortSignal, onNotification?: (method: string, params: any) => void, onRequest?: (message: any) => void, headers?: Record<string, string>, token?: string}} Options
+ * @typedef {{signal: AbortSignal, onNotification: (method: string, params: any) => void, prompt: (method: string, params: any) => Promise<any>}} CallOptions prompt returns the user's response to a request from the server
  */
 
 /**
- * request asks a server. Ending the signal cancels: of a call that has been hung up on nobody waits for the answer.
+ * request sends a request to a server. Aborting the signal closes the connection, which cancels the request.
  * @param {string} server
  * @param {string} method
  * @param {Record<string, any>} params
  * @param {Options} [options]
- * @returns {Promise<Answer>}
+ * @returns {Promise<Reply>}
  */
 export async function request(server, method, params, options = {}) {
 	const _meta = {
-		'io.modelcontextprotocol/protocolVersion': revision,
+		'io.modelcontextprotocol/protocolVersion': protocolVersion,
 		'io.modelcontextprotocol/clientInfo': { name: 'mcpraft console', version: '1' },
 		'io.modelcontextprotocol/clientCapabilities': capabilities,
 		...(options.token && { progressToken: options.token }),
 	};
-	const answer = await post(server, { jsonrpc: '2.0', id: 1, method, params: { ...params, _meta } }, {
-		...options, headers: { ...options.headers, ...repeated(method, params.name ?? params.uri) },
+	const response = await post(server, { jsonrpc: '2.0', id: 1, method, params: { ...params, _meta } }, {
+		...options, headers: { ...options.headers, ...messageHeaders(method, params.name ?? params.uri) },
 	});
-	return answerOf(answer, options);
+	return readReply(response, options);
 }
 
-/** repeated are the headers that say again what is in a message. @param {string} method @param {string} [name] @returns {Record<string, string>} */
-const repeated = (method, name) => ({ 'MCP-Protocol-Version': revision, 'Mcp-Method': method, ...(name !== undefined && { 'Mcp-Name': headerValue(name) }) });
+/** messageHeaders returns the headers that mirror a message. @param {string} method @param {string} [name] @returns {Record<string, string>} */
+const messageHeaders = (method, name) => ({ 'MCP-Protocol-Version': protocolVersion, 'Mcp-Method': method, ...(name !== undefined && { 'Mcp-Name': headerValue(name) }) });
 
-/** headersOf are all that a call of a tool needs. */
-export const headersOf = (tool, args) => ({ ...repeated('tools/call', tool.name), ...argumentsIn(tool.inputSchema, args) });
+/** callHeaders returns the MCP headers of a tool call. @param {any} tool @param {any} args */
+export const callHeaders = (tool, args) => ({ ...messageHeaders('tools/call', tool.name), ...argumentHeaders(tool.inputSchema, args) });
+
+/** serverURL returns the console's MCP endpoint for a server. @param {string} server */
+export const serverURL = (server) => nodeURL(path`/console/servers/${server}/mcp`);
 
 /** post sends a message. @param {string} server @param {any} message @param {Options} options */
 export async function post(server, message, options) {
-	const send = { ...headers(), ...options.headers, 'Content-Type': 'application/json', Accept: 'application/json, text/event-stream' };
+	const headers = { ...sessionHeaders(), ...options.headers, 'Content-Type': 'application/json', Accept: 'application/json, text/event-stream' };
 	try {
-		return await fetch(at(`/console/servers/${encodeURIComponent(server)}/mcp`), { method: 'POST', headers: send, signal: options.signal, body: JSON.stringify(message) });
+		return await fetch(serverURL(server), { method: 'POST', headers, signal: options.signal, body: JSON.stringify(message) });
 	} catch (error) {
 		if (options.signal?.aborted) throw error;
-		throw new Failure('This node does not answer.', { hint: `It may have stopped, or your network is gone.${message.method === 'tools/call' ? ' The tool may have run.' : ''}` });
+		throw new APIError('Cannot reach this node.', { hint: `The node or your network is down.${message.method === 'tools/call' ? ' The tool may have run.' : ''}` });
 	}
 }
 
-/** answerOf is the result in what came, after all that came before it was passed on; an error is thrown. @param {Response} answer @param {Options} options @returns {Promise<Answer>} */
-export async function answerOf(answer, options) {
-	const requestID = answer.headers.get('X-Request-Id') ?? '';
-	const message = await last(answer, options);
+/** readReply returns the result in a response, or throws an APIError. @param {Response} response @param {Options} options @returns {Promise<Reply>} */
+export async function readReply(response, options) {
+	const requestID = response.headers.get('X-Request-Id') ?? '';
+	const message = await readMessages(response, options);
 	if (message?.result) return { result: message.result, requestID };
-	const error = message?.error ?? { message: `The node answered ${answer.status} ${answer.statusText}.` };
-	const failure = new Failure(error.message, { code: answer.status === 404 ? 'not_found' : String(error.code ?? ''), hint: error.data?.hint ?? error.hint, request_id: error.data?.request_id ?? error.request_id ?? requestID });
-	if (answer.status === 401) end(failure);
+	const error = message?.error ?? { message: `The node responded with ${response.status} ${response.statusText}.` };
+	const failure = new APIError(error.message, { code: response.status === 404 ? 'not_found' : String(error.code ?? ''), hint: error.data?.hint ?? error.hint, request_id: error.data?.request_id ?? error.request_id ?? requestID });
+	if (response.status === 401) endSession(failure);
 	throw failure;
 }
 
-/** last is the response in an answer. @param {Response} answer @param {Options} options */
-async function last(answer, { notified, asked, signal }) {
+/** readMessages dispatches notifications and requests, and returns the JSON-RPC response. @param {Response} response @param {Options} options */
+async function readMessages(response, { onNotification, onRequest, signal }) {
 	try {
-		if (!answer.headers.get('Content-Type')?.startsWith('text/event-stream')) return parsed(await answer.text());
-		for await (const data of events(answer.body)) {
-			const message = parsed(data);
-			if (message?.method && message.id !== undefined) asked?.(message);
-			else if (message?.method) notified?.(message.method, message.params ?? {});
+		if (!response.headers.get('Content-Type')?.startsWith('text/event-stream')) return parseJSON(await response.text());
+		for await (const data of events(response.body)) {
+			const message = parseJSON(data);
+			if (message?.method && message.id !== undefined) onRequest?.(message);
+			else if (message?.method) onNotification?.(message.method, message.params ?? {});
 			else if (message) return message;
 		}
 	} catch (error) {
 		if (signal?.aborted) throw error;
 	}
-	throw new Failure('The connection broke before the answer came.', { hint: 'What was asked may have been done: check before you repeat it.' });
+	throw new APIError('The connection closed before the response arrived.', { hint: 'Check whether the request took effect before you repeat it.' });
 }
 
-function parsed(text) {
+/** parseJSON returns null for invalid JSON. @param {string} text */
+function parseJSON(text) {
 	try {
 		return JSON.parse(text);
 	} catch {
@@ -89,8 +94,8 @@ function parsed(text) {
 }
 
 /**
- * events gives the data of each server-sent event. Pieces of a line are put together once, at its end: one of 20 MB
- * comes in hundreds.
+ * events yields the data of each server-sent event. It joins the pieces of a line only once, because
+ * a line of 20 MB arrives in hundreds of pieces.
  * @param {ReadableStream<Uint8Array>} body
  */
 async function* events(body) {
@@ -115,7 +120,7 @@ async function* events(body) {
 	}
 }
 
-/** headerValue is a text as the headers of MCP hold it: in base64 if it is not plain. @param {string} text */
+/** headerValue encodes text for an MCP header, in base64 unless it is printable ASCII. @param {string} text */
 function headerValue(text) {
 	if (/^[\x21-\x7e]([\x20-\x7e\t]*[\x21-\x7e])?$/.test(text) && !/^=\?base64\?.*\?=$/.test(text)) return text;
 	let binary = '';
@@ -124,10 +129,10 @@ function headerValue(text) {
 }
 
 /**
- * list gives all items of a list of a server, and whether there are more than anybody reads.
+ * list returns the items of a server's list, from at most maxPages pages.
  * @param {string} server
  * @param {'tools' | 'prompts' | 'resources' | 'resourceTemplates'} member
- * @param {{signal?: AbortSignal, until?: (item: any) => boolean}} [options] until ends it at an item
+ * @param {{signal?: AbortSignal, until?: (item: any) => boolean}} [options] until stops after the page with a matching item
  */
 export async function list(server, member, { signal, until } = {}) {
 	const method = member === 'resourceTemplates' ? 'resources/templates/list' : `${member}/list`;
@@ -143,46 +148,47 @@ export async function list(server, member, { signal, until } = {}) {
 }
 
 /**
- * callTool calls a tool, and answers what the server asks back by making the call again with the answers. Servers of
- * older revisions ask in the middle of a call, which needs a session.
+ * callTool calls a tool. If the server requires input, callTool repeats the call with the responses.
+ * A legacy server sends its requests during the call, which requires a session.
  * @param {string} server
  * @param {any} tool as the server lists it
  * @param {any} args
- * @param {{signal: AbortSignal, notified: (method: string, params: any) => void, ask: (method: string, params: any) => Promise<any>, trace?: string}} options trace: the id of one that the call is to be recorded in
- * @returns {Promise<Answer & {took: number}>} took: ms, without the time that people took to answer
+ * @param {CallOptions & {trace?: string}} options trace is the ID of the trace that records the call
+ * @returns {Promise<Reply & {elapsed: number}>} elapsed is in ms, and excludes the time spent waiting for the user
  */
-export async function callTool(server, tool, args, { signal, notified, ask, trace }) {
-	const traced = trace && { Traceparent: `00-${trace}-${randomHex(8)}-01` };
-	const { result: says } = await request(server, 'server/discover', {}, { signal });
-	if (!says.supportedVersions?.includes(revision)) return callInSession(server, tool, args, { signal, notified, ask, traced });
-	const more = { signal, notified, headers: { ...argumentsIn(tool.inputSchema, args), ...traced }, token: 'console' };
+export async function callTool(server, tool, args, { signal, onNotification, prompt, trace }) {
+	const traceHeaders = trace && { Traceparent: `00-${trace}-${randomHex(8)}-01` };
+	const { result: discovered } = await request(server, 'server/discover', {}, { signal });
+	if (!discovered.supportedVersions?.includes(protocolVersion)) return callInSession(server, tool, args, { signal, onNotification, prompt, traceHeaders });
+	const more = { signal, onNotification, headers: { ...argumentHeaders(tool.inputSchema, args), ...traceHeaders }, token: 'console' };
 	let params = { name: tool.name, arguments: args };
-	let took = 0;
+	let elapsed = 0;
 	for (let round = 0; round < maxRounds; round++) {
-		const begun = performance.now();
-		const answer = await request(server, 'tools/call', params, more);
-		took += performance.now() - begun;
-		if (answer.result.resultType !== 'input_required') return { ...answer, took };
-		const answers = [];
-		for (const [id, question] of Object.entries(answer.result.inputRequests ?? {})) answers.push([id, await ask(question.method, question.params ?? {})]);
-		params = { name: tool.name, arguments: args, inputResponses: Object.fromEntries(answers), requestState: answer.result.requestState };
+		const start = performance.now();
+		const reply = await request(server, 'tools/call', params, more);
+		elapsed += performance.now() - start;
+		if (reply.result.resultType !== 'input_required') return { ...reply, elapsed };
+		const responses = [];
+		for (const [id, input] of Object.entries(reply.result.inputRequests ?? {})) responses.push([id, await prompt(input.method, input.params ?? {})]);
+		params = { name: tool.name, arguments: args, inputResponses: Object.fromEntries(responses), requestState: reply.result.requestState };
 	}
-	throw new Failure(`The server has asked ${maxRounds} times, and still does not answer.`, { hint: 'It may ask for ever: its log may say why.' });
+	throw new APIError(`The server requested input ${maxRounds} times without returning a result.`, { hint: 'Check the logs of the server.' });
 }
 
-/** randomHex is so many random bytes, as ids of traces and spans are written. @param {number} n */
+/** randomHex returns n random bytes in hexadecimal, for trace and span IDs. @param {number} n */
 export const randomHex = (n) => Array.from(crypto.getRandomValues(new Uint8Array(n)), (b) => b.toString(16).padStart(2, '0')).join('');
 
 /**
- * argumentsIn are the headers of arguments that a tool wants repeated there (x-mcp-header).
+ * argumentHeaders returns the headers for arguments that the schema marks with x-mcp-header.
+ * @param {any} schema @param {any} args @param {Record<string, string>} [found]
  * @returns {Record<string, string>}
  */
-function argumentsIn(schema, args, found = {}) {
+function argumentHeaders(schema, args, found = {}) {
 	for (const [name, property] of Object.entries(schema?.properties ?? {})) {
 		const value = Object.hasOwn(args, name) ? args[name] : null;
 		if (value === null || value === undefined) continue;
 		if (typeof property?.['x-mcp-header'] === 'string') found[`Mcp-Param-${property['x-mcp-header']}`] = headerValue(String(value));
-		else if (typeof value === 'object') argumentsIn(property, value, found);
+		else if (typeof value === 'object') argumentHeaders(property, value, found);
 	}
 	return found;
 }

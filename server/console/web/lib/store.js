@@ -1,5 +1,5 @@
-// Values that several parts of the page show.
-import { useEffect, useState } from './html.js';
+// Observable values that components share.
+import { useLayoutEffect, useState } from './html.js';
 
 /**
  * @template T
@@ -7,7 +7,7 @@ import { useEffect, useState } from './html.js';
  */
 
 /**
- * store holds a value and tells who watches that there is another one.
+ * store returns a value that notifies its watchers when it changes.
  * @template T
  * @param {T} value
  * @returns {Store<T>}
@@ -29,13 +29,13 @@ export function store(value) {
 }
 
 /**
- * useStore is the value of a store, and draws anew when there is another one.
+ * useStore returns the value of a store, and renders the component again when the value changes.
  * @template T
  * @param {Store<T>} s
  * @returns {T}
  */
 export function useStore(s) {
-	const [, again] = useState({});
-	useEffect(() => s.watch(() => again({})), [s]);
+	const [, rerender] = useState({});
+	useLayoutEffect(() => s.watch(() => rerender({})), [s]);
 	return s.get();
 }

@@ -1,46 +1,43 @@
-// The firewall: from which addresses clients may connect.
+// The firewall rules, and a test of one connection.
 import { html, useState } from '../lib/html.js';
-import { call, may } from '../lib/api.js';
+import { call, can } from '../lib/api.js';
 import { useData } from '../lib/data.js';
-import { Long } from '../lib/list.js';
-import { Command, Empty, Loaded, Problem, State, Table } from '../lib/ui.js';
-import { clock, command, plain } from '../lib/words.js';
+import { command, plain, principal, sentence } from '../lib/format.js';
+import { ManagedBanner } from '../kinds/actions.js';
+import { Badge, Banner, Card, Code, Time } from '../ui/basics.js';
+import { useSubmit } from '../ui/dialog.js';
+import { Field, Input, Select } from '../ui/inputs.js';
+import { Empty, ErrorBanner, Loaded } from '../ui/page.js';
+import { Table } from '../ui/table.js';
 
-export function Firewall() {
-	const firewall = useData('/v1/firewall');
-	return html`<${Loaded} of=${firewall}>${(f) => html`
-			<p>The first rule that matches decides; what none matches is <strong>${f.default === 'deny' ? 'denied' : 'let in'}</strong>.${f.at && ` ${plain(f.by.subject)} made these rules, ${clock(f.at)}.`}</p>
-			${f.rules.length ? html`<${Long} items=${f.rules.map((r, i) => ({ ...r, number: i + 1 }))}>${(some) => html`<${Table} label="Rules" items=${some} id=${(r) => String(r.number)} columns=${[
-				{ title: 'Rule', cell: (r) => r.number },
-				{ title: 'From', cell: (r) => r.source ?? 'anywhere' },
-				{ title: 'To', cell: (r) => r.destination ?? 'every node' },
-				{ title: 'Port', cell: (r) => r.port ?? (r.protocol === 'tcp' ? 'mcp and admin' : 'all') },
-				{ title: 'Protocol', cell: (r) => r.protocol },
-				{ title: 'Is', cell: (r) => html`<${State} is=${r.action === 'allow' ? 'good' : 'bad'}>${r.action === 'allow' ? 'let in' : 'denied'}<//>` },
-				{ title: 'Comment', cell: (r) => plain(r.comment ?? '–') },
-			]} />`}<//>` : html`<${Empty}>There are no rules.<//>`}`}<//>
-		${may('firewall.test') && html`<h2>Is a connection let in?</h2><${Test} />`}
-		${may('firewall.put') && html`<p class="aside">Change the rules in a file, and put them all at once:</p>
-		<${Command} line="mcpraft firewall export > firewall.yaml" /><${Command} line="mcpraft firewall put firewall.yaml" />`}`;
-}
+const verdict = (/** @type {string} */ action) => (action === 'deny' ? html`<${Badge} tone="deny">Deny<//>` : html`<${Badge} tone="ok">Allow<//>`);
+
+export const Firewall = () => html`<${ManagedBanner} kind="firewall" /><div class="cols start">
+	<${Loaded} of=${useData('/v1/firewall')} what="the firewall">${(/** @type {API.Firewall} */ f) => html`<${Card} title="Rules" aside=${html`<small>Default</small>${verdict(f.default)}`}
+		footer=${f.at && html`<small>The first matching rule applies. Changed by ${principal(f.by)} <${Time} at=${f.at} />.</small>`}>
+		${!f.rules?.length ? html`<${Empty} icon="shield" title="No firewall rules" command="mcpraft firewall put firewall.yaml">Rules restrict the addresses that can connect to the nodes.<//>`
+			: html`<${Table} label="Firewall rules" items=${f.rules.map((r, i) => ({ ...r, position: i + 1 }))} id=${(r) => String(r.position)} columns=${[
+				{ title: 'Rule', cell: (r) => r.position },
+				{ title: 'Action', cell: (r) => verdict(r.action) },
+				{ title: 'Source', cell: (r) => r.source ?? 'Any' },
+				{ title: 'Destination', style: 'wide', cell: (r) => r.destination ?? 'Any' },
+				{ title: 'Port', cell: (r) => `${r.protocol} ${r.port ?? (r.protocol === 'tcp' ? 'mcp, admin' : 'any')}` },
+				{ title: 'Comment', style: 'text wide', cell: (r) => plain(r.comment ?? '–') },
+			]} />`}<//>`}<//>
+	${can('firewall.test') && html`<${Test} />`}
+</div>`;
 
 function Test() {
-	const [tested, set] = useState({ verdict: null, error: null, line: '' });
-	const submit = async (/** @type {SubmitEvent} */ e) => {
-		e.preventDefault();
-		const { from, port } = Object.fromEntries([...new FormData(/** @type {HTMLFormElement} */ (e.target))].map(([name, value]) => [name, String(value).trim()]));
-		try {
-			set({ verdict: await call('POST', '/v1/firewall/test', { body: { from, port } }), error: null, line: command('mcpraft', 'firewall', 'test', '--from', from, '--port', port) });
-		} catch (error) {
-			set({ verdict: null, error, line: '' });
-		}
-	};
-	const { verdict, error, line } = tested;
-	return html`<form class="filters" onSubmit=${submit}>
-			<label>From <input name="from" required placeholder="10.1.2.3" autocomplete="off" /></label>
-			<label>To the port <select name="port"><option value="mcp">mcp</option><option value="admin">admin</option></select></label>
-			<button>Test</button>
-		</form>
-		${error && html`<${Problem} error=${error} />`}
-		<div role="status">${verdict && html`<p><${State} is=${verdict.action === 'allow' ? 'good' : 'bad'}>${verdict.action === 'allow' ? 'Let in' : 'Denied'}<//>: ${plain(verdict.reason)}</p><${Command} line=${line} />`}</div>`;
+	const [body, setBody] = useState({ from: '', port: 'mcp' });
+	const [result, setResult] = useState(null);
+	const { busy, error, submit } = useSubmit();
+	const onSubmit = (/** @type {Event} */ e) => (e.preventDefault(), setResult(null), submit(async () => setResult(await call('POST', '/v1/firewall/test', { body }))));
+	return html`<${Card} title="Test a connection"><form class="stack pad" onSubmit=${onSubmit}>
+		<${Field} label="Source address">${(a) => html`<${Input} ...${a} required placeholder="10.1.2.3" value=${body.from} onChange=${(from) => setBody({ ...body, from: from.trim() })} />`}<//>
+		<${Field} label="Port">${(a) => html`<${Select} ...${a} options=${[{ value: 'mcp', label: 'MCP' }, { value: 'admin', label: 'Admin' }]} value=${body.port} onChange=${(port) => setBody({ ...body, port })} />`}<//>
+		<div class="row"><button class="btn" disabled=${busy}>Test connection</button></div>
+		${error && html`<${ErrorBanner} error=${error} />`}
+		${result && html`<${Banner} role="status" tone=${result.action === 'allow' ? 'ok' : 'deny'} title=${result.action === 'allow' ? 'Allowed.' : 'Denied.'}>${sentence(result.reason)}<//>`}
+		<${Code} text=${command('mcpraft', 'firewall', 'test', '--from', body.from || 'ADDRESS', '--port', body.port)} />
+	</form><//>`;
 }

@@ -1,67 +1,68 @@
-// Roles, who has them, and who is kept out.
-import { html } from '../lib/html.js';
-import { call, may } from '../lib/api.js';
-import { Long, Turn, usePages } from '../lib/list.js';
-import { Command, Do, Empty, Loaded, Table } from '../lib/ui.js';
-import { clock, command, plain } from '../lib/words.js';
+// The lists of roles, grants and blocks.
+import { html, useMemo } from '../lib/html.js';
+import { accessModes, changeAccess, getAccess } from '../lib/access.js';
+import { useLoad } from '../lib/data.js';
+import { command, plain, principal } from '../lib/format.js';
+import { createAction, editAction, exportAction, objectName, ownerColumn, ownerOf, removeAction } from '../kinds/actions.js';
+import { Button } from '../ui/actions.js';
+import { Banner, Tag, Time } from '../ui/basics.js';
+import { confirm } from '../ui/dialog.js';
+import { Empty } from '../ui/page.js';
+import { List } from '../ui/table.js';
 
-const modes = {
-	open: 'Whoever has a good token may use every tool, prompt and resource. Roles count for the admin API only.',
-	observe: 'Whoever has a good token may use everything; what no role allows is noted.',
-	enforce: 'Clients may use what their roles allow, and nothing else.',
-};
-
-export function Rules() {
-	const rules = usePages('/v1/access', { limit: '' });
-	const mayChange = may('access.change');
-	const change = (body) => async () => {
-		await call('POST', '/v1/access', { body });
-		await rules.reload();
-	};
-	return html`<${Loaded} of=${rules}>${(r) => html`
-		<p><strong>Mode: ${r.mode}.</strong> ${modes[r.mode]}</p>
-		${mayChange && html`<${Command} line="mcpraft auth mode ${r.mode === 'open' ? 'observe' : r.mode === 'observe' ? 'enforce --keep-existing' : 'open'}" />`}
-		<h2>Grants</h2>
-		<${Grants} items=${r.grants} change=${change} />
-		${mayChange && html`<${Command} line="mcpraft auth grant ROLE ISSUER#NAME --on server/NAME --for 8h" />`}
-		<h2>Roles</h2>
-		<${Roles} items=${r.roles} />
-		${mayChange && html`<${Command} line="mcpraft auth roles put NAME --on server/NAME --except 'NAME__delete_*'" />`}
-		<h2>Blocked</h2>
-		<${Blocks} items=${r.blocks} change=${change} />
-		${mayChange && html`<${Command} line="mcpraft auth block ISSUER#NAME --reason 'laptop stolen'" />`}`}<//>
-		<${Turn} of=${rules} />`;
+/** Rules shows one list of rules below the access mode. Other properties go to the List. @param {{kind: 'role' | 'grant' | 'block', columns: any[], [property: string]: any}} props */
+function Rules({ kind, columns, ...list }) {
+	const access = useLoad('access', getAccess, 30_000);
+	const data = useMemo(() => access.data && { items: access.data[`${kind}s`] }, [access.data]);
+	const mode = accessModes[access.data?.mode];
+	const id = (/** @type {any} */ rule) => objectName(kind, rule);
+	return html`${mode && html`<div class="row wrap"><div class="grow"><${Banner} tone=${access.data.mode === 'enforce' ? undefined : 'warn'} icon="shield" title="Access mode: ${mode[0]}.">${mode[1]}<//></div>
+			<${Button} action=${editAction('access', '', 'Change mode')} /></div>`}
+		<${List} ...${list} of=${{ ...access, data }} noun=${kind} id=${id} columns=${[...columns, ownerColumn(kind, id)]} toolbar=${html`<${Button} style="end wide" action=${exportAction(kind)} />`} />`;
 }
 
-function Grants({ items, change }) {
-	if (!items.length) return html`<${Empty}>Nobody has a role by a grant. Tokens can have roles of their own.<//>`;
-	return html`<${Long} items=${items}>${(some) => html`<${Table} label="Grants" items=${some} id=${(g) => g.subject + g.role + (g.scopes ?? [])} columns=${[
-		{ title: 'Who', cell: (g) => plain(g.subject) },
-		{ title: 'Role', cell: (g) => (g.scopes?.length ? plain(`${g.role}, only with tokens for ${g.scopes.join(' and ')}`) : g.role) },
-		{ title: 'On', cell: (g) => plain(g.on?.join(', ') || 'all that the role is about') },
-		{ title: 'Until', cell: (g) => (g.expires ? html`<time>${clock(g.expires)}</time>` : 'it is taken back') },
-		{ title: 'By', cell: (g) => plain(g.by.subject) },
-		...(may('access.change') ? [{ title: 'Change', cell: (g) => html`<${Do} danger label="Take back…" about=${`${g.role} from ${g.subject}`} ask=${html`${plain(g.subject)} loses the role ${g.role}.`}
-			command=${command('mcpraft', 'auth', 'revoke', g.role, g.subject)} run=${change({ remove: { grants: [{ subject: g.subject, role: g.role }] } })} done="The role is taken back." />` }] : []),
-	]} />`}<//>`;
-}
+const codes = (/** @type {string[] | undefined} */ list, otherwise = '–') => (list?.length ? html`<code>${plain(list.join(', '))}</code>` : otherwise);
+const expires = (/** @type {string | undefined} */ time) => (time ? html`<${Time} at=${time} />` : 'Never');
 
-const Roles = ({ items }) => html`<${Long} items=${items}>${(some) => html`<${Table} label="Roles" items=${some} id=${(r) => r.name} columns=${[
-	{ title: 'Role', cell: (r) => r.name },
-	{ title: 'May', cell: (r) => (r.description ? plain(r.description) : plain(r.permissions.join(', '))) },
-	{ title: 'On', cell: (r) => plain(r.resources.join(', ').replace(/^\*$/, 'everything')) },
-	{ title: 'If', cell: (r) => (r.when ? html`<code>${plain(r.when)}</code>` : '–') },
-	{ title: 'Made', cell: (r) => (r.built_in ? 'built in' : html`<time>${clock(r.updated)}</time>`) },
-]} />`}<//>`;
+export const Roles = () => html`<${Rules} kind="role" label="Roles" command="mcpraft auth roles ls" empty=${html`<${Empty} icon="user" title="No roles">You are not allowed to see any role.<//>`}
+	actions=${(/** @type {API.Role} */ r) => (r.built_in ? [] : [editAction('role', r.name), removeAction('role', r.name, {
+		text: 'You can remove a role only if no grant or token has it.', command: command('mcpraft', 'auth', 'roles', 'rm', r.name), run: () => changeAccess({ remove: { roles: [r.name] } }),
+	})])}
+	columns=${[
+		{ title: 'Role', style: 'text', cell: (r) => html`<b>${r.name}</b> ${r.built_in && html`<${Tag}>Built-in<//>`}<small>${plain(r.description)}</small>` },
+		{ title: 'Permissions', style: 'wide', cell: (r) => html`<div class="cut" title=${r.permissions.join(', ')}>${codes(r.permissions)}</div>` },
+		{ title: 'Resources', style: 'text', cell: (r) => html`${codes(r.resources)}${r.when && html`<small>When <code>${plain(r.when)}</code></small>`}` },
+	]} />`;
 
-function Blocks({ items, change }) {
-	if (!items.length) return html`<${Empty}>Nobody is blocked.<//>`;
-	return html`<${Long} items=${items}>${(some) => html`<${Table} label="Blocked" items=${some} id=${(b) => b.subject} columns=${[
-		{ title: 'Who', cell: (b) => plain(b.subject) },
-		{ title: 'Reason', cell: (b) => plain(b.reason ?? '–') },
-		{ title: 'Until', cell: (b) => (b.until ? html`<time>${clock(b.until)}</time>` : 'somebody lets them in') },
-		{ title: 'By', cell: (b) => plain(b.by.subject) },
-		...(may('access.change') ? [{ title: 'Change', cell: (b) => html`<${Do} label="Let in…" about=${b.subject} ask=${html`${plain(b.subject)} gets in again, with the roles that they have.`}
-			command=${command('mcpraft', 'auth', 'unblock', b.subject)} run=${change({ remove: { blocks: [b.subject] } })} done="They are let in again." />` }] : []),
-	]} />`}<//>`;
-}
+/** @param {API.Grant} g @returns {import('../ui/actions.js').Action | false} */
+const revokeAction = (g) => !ownerOf('grant', objectName('grant', g)) && { label: 'Revoke', icon: 'trash', danger: true, needs: 'access.change', run: () => confirm({
+	title: `Revoke role ${g.role}?`, text: `${plain(g.subject)} loses the role immediately.`, button: 'Revoke grant', danger: true, done: 'Grant revoked.',
+	command: command('mcpraft', 'auth', 'revoke', g.role, g.subject), run: () => changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role }] } }),
+}) };
+
+export const Grants = () => html`<${Rules} kind="grant" label="Grants" command="mcpraft auth export" filterLabel="Filter by subject or role"
+	empty=${html`<${Empty} icon="user" tone="info" title="No grants yet" actions=${html`<${Button} action=${createAction('grant')} />`} command="mcpraft auth grant ROLE SUBJECT">A grant assigns a role to a user, group or client.<//>`}
+	actions=${(g) => [editAction('grant', objectName('grant', g)), revokeAction(g)]}
+	columns=${[
+		{ title: 'Subject', style: 'text', cell: (g) => html`<b>${plain(g.subject)}</b>` },
+		{ title: 'Role', style: 'text', cell: (g) => html`${g.role}${g.scopes?.length > 0 && html`<small>Requires scope ${plain(g.scopes.join(', '))}</small>`}` },
+		{ title: 'Resources', style: 'text wide', cell: (g) => codes(g.on, 'All of the role') },
+		{ title: 'Expires', style: 'wide', cell: (g) => expires(g.expires) },
+		{ title: 'Granted by', style: 'text extra', cell: (g) => principal(g.by) },
+	]} />`;
+
+/** @param {API.Block} b @returns {import('../ui/actions.js').Action | false} */
+const unblockAction = (b) => !ownerOf('block', b.subject) && { label: 'Unblock', icon: 'ok', needs: 'access.change', run: () => confirm({
+	title: `Unblock ${b.subject}?`, text: 'Its roles apply again.', button: 'Unblock', done: 'Block removed.',
+	command: command('mcpraft', 'auth', 'unblock', b.subject), run: () => changeAccess({ remove: { blocks: [b.subject] } }),
+}) };
+
+export const Blocks = () => html`<${Rules} kind="block" label="Blocks" command="mcpraft auth export" filterLabel="Filter by subject"
+	empty=${html`<${Empty} icon="deny" title="No blocks" actions=${html`<${Button} action=${createAction('block')} />`} command="mcpraft auth block SUBJECT">A block denies all requests of a user or client, regardless of roles.<//>`}
+	actions=${(b) => [editAction('block', b.subject), unblockAction(b)]}
+	columns=${[
+		{ title: 'Subject', style: 'text', cell: (b) => html`<b>${plain(b.subject)}</b>` },
+		{ title: 'Reason', style: 'text', cell: (b) => plain(b.reason ?? '–') },
+		{ title: 'Expires', style: 'wide', cell: (b) => expires(b.until) },
+		{ title: 'Blocked by', style: 'text wide', cell: (b) => principal(b.by) },
+	]} />`;

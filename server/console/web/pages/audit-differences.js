@@ -1,25 +1,27 @@
-// What a change has changed, field by field.
+// The fields of an object before and after a change.
 import { html } from '../lib/html.js';
-import { Table } from '../lib/ui.js';
-import { plain } from '../lib/words.js';
+import { plain } from '../lib/format.js';
+import { Card, Tag } from '../ui/basics.js';
+import { Table } from '../ui/table.js';
 
-/** flat names each value by the way to it: {pool: {size: 4}} is pool.size 4. Lists are values. */
-function flat(value, name = '') {
-	if (value === null || typeof value !== 'object' || Array.isArray(value)) return [[name, value]];
-	return Object.entries(value).flatMap(([key, inner]) => flat(inner, name ? `${name}.${key}` : key));
+/** flatten returns each value with its path: {pool: {size: 4}} becomes pool.size. An array is one value. @param {any} value @param {string} [path] @returns {[string, any][]} */
+function flatten(value, path = '') {
+	if (value === null || typeof value !== 'object' || Array.isArray(value)) return [[path, value]];
+	return Object.entries(value).flatMap(([key, inner]) => flatten(inner, path ? `${path}.${key}` : key));
 }
 
-/** Differences @param {{before?: any, after?: any}} props absent: there was nothing, or is nothing any more */
+/** Differences lists the changed fields first. @param {{before?: any, after?: any}} props before is absent for a new object, and after for a removed object */
 export function Differences({ before, after }) {
-	const [old, now] = [before, after].map((v) => new Map(v === undefined ? [] : flat(v)));
-	const fields = [...new Set([...old.keys(), ...now.keys()])].map((name) => {
-		const [was, is] = [old, now].map((m) => (m.has(name) ? JSON.stringify(m.get(name)) : undefined));
-		return { name, was, is, changed: was !== is };
+	const versions = [before, after].map((v) => new Map(v === undefined ? [] : flatten(v)));
+	const fields = [...new Set(versions.flatMap((v) => [...v.keys()]))].map((name) => {
+		const [from, to] = versions.map((v) => JSON.stringify(v.get(name)));
+		return { name, from, to, changed: from !== to };
 	}).sort((a, b) => Number(b.changed) - Number(a.changed));
-	return html`${before === undefined && html`<p>It is new.</p>`}${after === undefined && html`<p>It is gone.</p>`}
-		<${Table} label="What has changed" items=${fields} id=${(f) => f.name} columns=${[
-			{ title: 'Field', cell: (f) => plain(f.name) },
-			{ title: 'Before', cell: (f) => (f.was === undefined ? '–' : f.changed ? html`<del>${plain(f.was)}</del>` : plain(f.was)) },
-			{ title: 'After', cell: (f) => (f.is === undefined ? '–' : f.changed ? html`<ins>${plain(f.is)}</ins>` : plain(f.is)) },
-		]} />`;
+	const value = (/** @type {string | undefined} */ text, /** @type {string} */ Element) => (text === undefined ? '–' : html`<${Element}><code>${plain(text)}</code><//>`);
+	return html`<${Card} title="Changes" aside=${html`<${Tag}>${before === undefined ? 'Created' : after === undefined ? 'Removed' : 'Updated'}<//>`}>
+		<${Table} label="Changes" items=${fields} id=${(f) => f.name} columns=${[
+			{ title: 'Field', style: 'text', cell: (f) => plain(f.name) },
+			{ title: 'Before', style: 'text', cell: (f) => value(f.from, f.changed ? 'del' : 'span') },
+			{ title: 'After', style: 'text', cell: (f) => value(f.to, f.changed ? 'ins' : 'span') },
+		]} /><//>`;
 }

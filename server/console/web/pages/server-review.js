@@ -1,54 +1,45 @@
-// What a server lists and clients are not shown, and definitions that somebody should look at.
+// New, changed and invalid definitions of a server.
 import { html } from '../lib/html.js';
-import { call, may } from '../lib/api.js';
+import { call, can, path } from '../lib/api.js';
 import { useData } from '../lib/data.js';
-import { Do, State, Table } from '../lib/ui.js';
-import { command, number, plain } from '../lib/words.js';
+import { command, number, plain, plural, sentence } from '../lib/format.js';
+import { Button } from '../ui/actions.js';
+import { Badge, Card, Code } from '../ui/basics.js';
+import { confirm } from '../ui/dialog.js';
+import { Table } from '../ui/table.js';
 
-export function Review({ of: u }) {
-	const found = useData(may('definitions.list') ? `/v1/upstreams/${u.alias}/review` : '', { limit: 50 }, 15_000);
-	return html`<${Quarantined} of=${u.catalogue} /><${Definitions} of=${found.data} server=${u.alias} done=${found.reload} />`;
-}
+const maxDefinitionLength = 100_000;
 
-function Quarantined({ of: c }) {
-	if (!c?.hidden) return null;
-	const shown = c.quarantined ?? [];
-	return html`<h2>Invalid definitions</h2>
-		<p class="aside">Clients do not see these items, unless the reason says that only one field was removed.</p>
-		<${Table} label="Quarantined" items=${shown} id=${(q) => q.kind + q.name} columns=${[
-			{ title: 'Name', cell: (q) => plain(q.name || 'no name') },
-			{ title: 'Kind', cell: (q) => html`<span class="word">${q.kind.replace(/s$/, '')}</span>` },
-			{ title: 'Why', cell: (q) => plain(q.reason) },
-		]} />
-		${c.hidden > shown.length && html`<p class="aside">And ${number(c.hidden - shown.length)} more.</p>`}`;
-}
-
-function Definitions({ of, server, done }) {
-	if (!of?.items.length) return null;
-	const open = of.items.filter((d) => d.state !== 'rejected');
-	return html`<h2>To be looked at</h2>
-		<p class="aside">These say something else than before, or are new. A model reads them and may do what they say.</p>
-		${of.items.map((d) => html`<details class="definition" key=${d.hash}>
-			<summary><strong>${plain(d.name)}</strong> <${State} is=${d.state === 'rejected' ? 'bad' : 'wait'}>${d.state}${d.held ? ', clients do not see it' : ''}<//></summary>
-			<div class="columns">
-				${d.before && html`<section><h3>Approved</h3><pre tabindex="0">${pretty(d.before)}</pre></section>`}
-				<section><h3>Now</h3><pre tabindex="0">${pretty(d.now)}</pre></section>
-			</div>
-			${may('definitions.judge') && html`<div class="actions">
-				${judge(server, [d], 'approve', done)} ${d.state !== 'rejected' && judge(server, [d], 'reject', done)}
-			</div>`}
-		</details>`)}
-		${may('definitions.judge') && open.length > 1 && html`<p>${judge(server, open, 'approve', done)}</p>`}
-		${of.next && html`<p class="aside">There are more: they are shown when these are judged.</p>`}`;
-}
-
-function judge(server, definitions, verdict, done) {
-	const names = definitions.length === 1 ? plain(definitions[0].name) : `all ${definitions.length}`;
+/** @param {string} server @param {API.Definition[]} definitions @param {'approve' | 'reject'} verdict @returns {import('../ui/actions.js').Action} */
+function decideAction(server, definitions, verdict) {
+	const what = definitions.length === 1 ? plain(definitions[0].name) : plural(definitions.length, 'definition');
 	const approve = verdict === 'approve';
-	return html`<${Do} label=${approve ? 'Approve…' : 'Reject…'} about=${names} danger=${!approve} done="${names}: ${approve ? 'approved' : 'rejected'}."
-		ask=${approve ? `Clients may use ${names} as shown here.` : `Clients will not be shown ${names}.`}
-		command=${command('mcpraft', 'tools', verdict, server, ...definitions.map((d) => `${d.name}@${d.hash.slice(0, 12)}`))}
-		run=${async () => (await call('POST', `/v1/upstreams/${server}/review`, { body: { [verdict]: definitions.map((d) => d.hash) } }), await done())} />`;
+	return { label: definitions.length === 1 ? sentence(verdict) : `Approve ${what}`, needs: 'definitions.judge', run: () => confirm({
+		title: `${sentence(verdict)} ${what}?`, text: approve ? 'Clients receive the definition as shown.' : 'Clients cannot list or use it.', button: sentence(verdict), danger: !approve,
+		command: command('mcpraft', 'tools', verdict, server, ...definitions.map((d) => `${d.name}@${d.hash.slice(0, 12)}`)), done: `${approve ? 'Approved' : 'Rejected'} ${what}.`,
+		run: () => call('POST', path`/v1/upstreams/${server}/review`, { body: { [verdict]: definitions.map((d) => d.hash) } }),
+	}) };
 }
 
-const pretty = (definition) => plain(JSON.stringify(definition, null, 2)).slice(0, 100_000);
+/** @param {{server: API.Upstream}} props */
+export function Review({ server: { alias, catalogue } }) {
+	const { data } = useData(can('definitions.list') && path`/v1/upstreams/${alias}/review`, { limit: 50 }, 15_000);
+	const pending = data?.items.filter((d) => d.state !== 'rejected');
+	const version = (/** @type {string} */ title, /** @type {unknown} */ definition) => definition && html`<div class="field"><span>${title}</span>
+		<${Code} label="definition" text=${JSON.stringify(definition, null, 2).slice(0, maxDefinitionLength)} /></div>`;
+	const invalid = catalogue?.quarantined ?? [];
+	return html`${data?.items.length > 0 && html`<${Card} title="Definitions to review" aside=${pending.length > 1 && html`<${Button} action=${decideAction(alias, pending, 'approve')} />`}
+			footer=${html`<small>Models follow the text of a definition, so read it before you approve it. ${data.next && 'More definitions appear after you review these.'}</small>`}>
+			<ul class="list">${data.items.map((/** @type {API.Definition} */ d) => html`<li key=${d.hash}><details>
+				<summary class="text"><code>${plain(d.name)}</code> <${Badge} tone=${d.state === 'rejected' ? 'bad' : 'warn'}>${sentence(d.state)}<//>${d.held && html`<small>Withheld from clients</small>`}</summary>
+				<div class="stack"><div class="cols even">${version('Approved', d.before)}${version('Current', d.now)}</div>
+					<div class="row"><${Button} action=${decideAction(alias, [d], 'approve')} /><${Button} action=${d.state !== 'rejected' && decideAction(alias, [d], 'reject')} /></div></div>
+			</details></li>`)}</ul><//>`}
+		${invalid.length > 0 && html`<${Card} title="Invalid definitions"
+			footer=${html`<small>Clients do not see these items, unless the gateway removed only one field. ${catalogue.hidden > invalid.length && `${number(catalogue.hidden - invalid.length)} more are not shown.`}</small>`}>
+			<${Table} label="Invalid definitions" items=${invalid} id=${(q) => q.kind + q.name} columns=${[
+				{ title: 'Name', style: 'text', cell: (q) => plain(q.name || '–') },
+				{ title: 'Type', style: 'wide', cell: (q) => sentence(q.kind.replace(/s$/, '')) },
+				{ title: 'Reason', style: 'text', cell: (q) => sentence(q.reason) },
+			]} /><//>`}`;
+}

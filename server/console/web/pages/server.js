@@ -1,124 +1,138 @@
-// One server: how it stands, what it has, and what happened to it.
+// The page of one server.
 import { html, useEffect, useState } from '../lib/html.js';
-import { may } from '../lib/api.js';
-import { useData } from '../lib/data.js';
-import { Turn, usePages } from '../lib/list.js';
-import { list } from '../lib/mcp.js';
-import { Empty, Facts, Loaded, Page, Problem, State, Table } from '../lib/ui.js';
-import { columnsOfUse } from '../lib/use.js';
-import { ago, bytes, clock, number, plain, plural, summary } from '../lib/words.js';
-import { History } from './server-history.js';
-import { Review } from './server-review.js';
-import { Traffic } from './server-traffic.js';
-import { Move, Remove, Standing, stands, Switch, whatNext, where } from './servers-parts.js';
+import { can, get, path } from '../lib/api.js';
+import { apiText } from '../lib/cluster.js';
+import { useAll, useData } from '../lib/data.js';
+import { duration, number, plain, plural, relative, sentence } from '../lib/format.js';
+import { useMetrics } from '../lib/metrics.js';
+import { href, redirect, useQuery } from '../lib/route.js';
+import { addressOf, authMethods, authOf, statusOf, transports } from '../lib/servers.js';
+import { editAction, ManagedBanner, Owner, ownerOf, yamlAction } from '../kinds/actions.js';
+import { Button, Menu } from '../ui/actions.js';
+import { Banner, Card, Code, Facts, Time } from '../ui/basics.js';
+import { endpointOf } from '../ui/connect.js';
+import { Loaded, Page, Tabs } from '../ui/page.js';
+import { RangePicker, useRange } from '../ui/plot.js';
+import { ErrorPlot, LoadPlots, TrafficTiles } from '../ui/traffic.js';
+import { Connections } from './connections.js';
+import { loginAction, otherActions, ServerBadge, testAction } from './server-actions.js';
+import { Cache } from './server-cache.js';
+import { Prompts, Resources, Tools, TopTools } from './server-catalog.js';
+import { Events } from './server-events.js';
+import { Processes } from './server-processes.js';
+
+/** @typedef {{server: API.Upstream}} Props */
+
+/** @param {API.Upstream} u */
+const tabsOf = (u) => [
+	{ name: 'overview', title: 'Overview', View: Summary },
+	can('tools.list') && { name: 'tools', title: 'Tools', count: u.catalogue?.tools, View: Tools },
+	{ name: 'prompts', title: 'Prompts', count: u.catalogue?.prompts, View: Prompts },
+	{ name: 'resources', title: 'Resources', count: (u.catalogue?.resources ?? 0) + (u.catalogue?.templates ?? 0), View: Resources },
+	u.login && can('connections.list') && { name: 'connections', title: 'Connections', View: Connections },
+	u.transport === 'stdio' && { name: 'processes', title: 'Processes', View: Processes },
+	{ name: 'cache', title: 'Cache', View: Cache },
+	{ name: 'events', title: 'Events', View: Events },
+	{ name: 'settings', title: 'Settings', View: Settings },
+].filter(Boolean).map((tab) => ({ ...tab, href: `${href('servers', u.alias)}?tab=${tab.name}` }));
 
 /** @param {{name: string}} props */
 export function Server({ name }) {
-	const server = useData(`/v1/upstreams/${encodeURIComponent(name)}`, undefined, 5000);
+	const [settling, setSettling] = useState(true);
+	const server = useData(path`/v1/upstreams/${name}`, undefined, settling ? 1000 : 5000);
 	const u = server.data;
-	const gone = async () => void (location.hash = '#/servers');
-	return html`<${Page} title=${name} actions=${u && html`<${Move} key=${u.url} of=${u} done=${server.reload} /><${Switch} of=${u} done=${server.reload} /><${Remove} of=${u} done=${gone} />`}>
-		<${Loaded} of=${server}>${(u) => html`
-			<${Standing} of=${u} />
-			${stands(u).is === 'bad' && html`<p>${whatNext(u)}</p>`}
-			<${About} of=${u} />
-			${may('metrics.show') && html`<${Traffic} name=${name} />`}
-			<${Review} of=${u} />
-			<${Tools} key=${[u.catalogue?.listed, u.catalogue?.tools, u.catalogue?.held].join()} of=${u} />
-			<div class="columns">
-				<${Listed} of=${u} member="prompts" title="Prompts" count=${u.catalogue?.prompts} />
-				<${Listed} of=${u} member="resources" title="Resources" count=${u.catalogue?.resources} />
-				<${Listed} of=${u} member="resourceTemplates" title="Templates of resources" count=${u.catalogue?.templates} />
+	const query = useQuery();
+	useEffect(() => setSettling(!!u && (statusOf(u).label === 'Starting' || Date.now() - Date.parse(u.updated) < 10_000)), [u]);
+	useEffect(() => { // both kinds of server share the endpoint's namespace
+		if (server.error?.code === 'not_found' && can('virtuals.show')) get(path`/v1/virtuals/${name}`).then(() => redirect(href('virtual', name)), () => {});
+	}, [server.error?.code]);
+	if (!u) return html`<${Page} title=${name}><${Loaded} of=${server} what="the server" /><//>`;
+	const tabs = tabsOf(u);
+	const tab = tabs.find((t) => t.name === query.tab) ?? tabs[0];
+	const actions = html`${tab.name === 'overview' && can('metrics.show') && html`<${RangePicker} />`}<${Button} action=${testAction(u)} /><${Button} action=${editAction('upstream', name)} />
+		<${Menu} name=${name} actions=${[loginAction(u), ...otherActions(u)]} />`;
+	return html`<${Page} title=${name} avatar=${name[0].toUpperCase()} badge=${html`<${ServerBadge} server=${u} />`} description=${plain(addressOf(u))} actions=${actions}>
+		<${Tabs} tabs=${tabs} current=${tab.name} />
+		<${Loaded} of=${server} what="the server" /><${StatusBanner} server=${u} />
+		<${ManagedBanner} kind="upstream" name=${name}>You can still disable the server or hide tools here.<//>
+		<${tab.View} server=${u} />
+	<//>`;
+}
+
+/** StatusBanner explains a status other than Healthy, with the next step. @param {Props} props */
+function StatusBanner({ server: u }) {
+	const { tone, icon, label, reason, since } = statusOf(u);
+	if (!reason) return null;
+	const atRoot = u.transport !== 'tcp' && URL.canParse(u.url) && new URL(u.url).pathname === '/';
+	const link = (/** @type {string} */ tab, /** @type {string} */ text) => html`<a href="${href('servers', u.alias)}?tab=${tab}">${text}</a>`;
+	const next = {
+		Failing: u.transport === 'stdio' ? link('processes', 'View its logs') : atRoot ? 'Most servers use the path /mcp. Check the URL.' : 'Check that the server is running and that the nodes can reach it. The gateway retries automatically.',
+		'Needs review': link('tools', 'Review definitions'),
+		'Needs sign-in': html`<${Button} action=${loginAction(u)} />`,
+	}[label];
+	return html`<${Banner} tone=${tone} icon=${icon} title="${label}${since ? ` since ${relative(since)}` : ''}.">${apiText(reason)}. ${next}<//>`;
+}
+
+/** @param {Props} props */
+function Summary({ server }) {
+	const range = useRange();
+	const metrics = useMetrics(range, server.alias);
+	const props = metrics.data && { metrics: metrics.data, range, server: server.alias };
+	const endpoint = endpointOf(server.alias);
+	return html`${can('metrics.show') && html`<${Loaded} of=${metrics} what="metrics">${() => html`<${TrafficTiles} ...${props} />`}<//>`}
+		<div class="cols">
+			<div class="stack">${can('tools.list') && html`<${TopTools} server=${server} />`}${props && html`<${ErrorPlot} ...${props} />`}<${Events} server=${server} brief /></div>
+			<div class="stack">
+				${endpoint && html`<${Card} title="Endpoint" aside=${html`<a class="link" href="#/overview">Connect a client</a>`}>
+					<div class="field pad"><${Code} label="endpoint" text=${endpoint} /><small>Clients at this URL see only this server.</small></div><//>`}
+				<${Details} server=${server} />
 			</div>
-			${u.transport === 'stdio' && html`<${Processes} of=${u} />`}
-			<${Pool} name=${name} />
-			<${History} of=${u} />`}
-		<//>
-	<//>`;
+		</div>
+		${props && html`<${LoadPlots} ...${props} />`}`;
 }
 
-const sessionModes = { shared: 'shared by all clients', per_principal: 'one for each user', per_session: 'one for each client session', per_call: 'one for each call' };
+const sessionModes = { shared: 'Shared by all clients', per_principal: 'Isolated per user', per_session: 'Isolated per client session', per_call: 'Isolated per call' };
+const reviewModes = { report: 'Changes are reported', changes: 'Changes require review', everything: 'All require review', off: 'Not tracked' };
 
-function About({ of: u }) {
-	const c = u.catalogue;
-	const facts = [
-		u.transport === 'stdio' ? ['Program', plain(u.command)] : ['URL', plain(where(u))],
-		...(u.holder ? [['Connections held by', plain(u.holder)]] : []),
-		['Revision of MCP', plain(c?.protocol ?? '–')],
-		['Is sent', u.credential ? `credential ${u.credential}` : u.secret_ref ? `secret ${u.secret_ref} of the nodes` : 'no credential'],
-		['Sessions', sessionModes[u.session_mode || (u.transport === 'stdio' ? 'shared' : 'per_session')] ?? plain(u.session_mode)],
-		['What its tools cost a model', c?.tokens ? `about ${plural(c.tokens, 'token')}` : '–'],
-		['Changed', clock(u.updated)],
-	];
-	return html`<${Facts} of=${facts} />`;
+/** @param {Props} props */
+function Details({ server: u }) {
+	const pools = useData(can('pools.list') && '/v1/pools', undefined, 10_000).data;
+	const pool = pools?.items.find((p) => p.alias === u.alias);
+	const virtuals = useAll(can('virtuals.list') && '/v1/virtuals').data?.items.filter((v) => v.items.some((item) => [u.alias, '*'].includes(item.of.split('/')[1])));
+	const owner = ownerOf('upstream', u.alias);
+	return html`<${Card} title="Details"><${Facts} of=${[
+		['Transport', transports[u.transport]],
+		['Protocol version', plain(u.catalogue?.protocol ?? '–')],
+		['Authentication', u.secret_ref ? `Node credential ${u.secret_ref}` : authOf(u) === 'credential' ? `Credential ${u.credential}` : authMethods[authOf(u)][0]],
+		['Sessions', sessionModes[u.session_mode || (u.transport === 'stdio' ? 'shared' : 'per_session')]],
+		['Connection holder', u.holder],
+		['Definitions', reviewModes[u.pin || 'report']],
+		['In flight', pool && `${number(pool.in_use)} of ${number(pool.size + pool.max_overflow)} on ${pools.node}`],
+		['Queued', pool && `${number(pool.waiting)}, with ${number(pool.refused)} rejected`],
+		['Connections', pool && plural(pool.connections ?? pool.processes ?? 0, 'open connection')],
+		['Virtual servers', virtuals?.length > 0 && virtuals.map((v, i) => html`${i > 0 && ', '}<a class="link" href=${href('virtual', v.name)}>${v.name}</a>`)],
+		['Managed by', owner && html`<${Owner} of=${owner} />`],
+		['Updated', html`<${Time} at=${u.updated} />`],
+	]} /><//>`;
 }
 
-const unseen = (t) => (t.hidden ? `Clients do not see it: ${plain(t.hidden.by?.subject ?? 'somebody')} hid it ${ago(t.hidden.at)}.` : 'Clients see it when it is approved.');
-
-function Tools({ of: u }) {
-	const tools = usePages(may('tools.list') ? '/v1/tools' : '', { server: u.alias }, { ms: 15_000 });
-	const { data: numbers } = useData(may('metrics.show') ? '/v1/metrics' : '', { since: '1s' }, 10_000);
-	const use = numbers && new Map(numbers.tools.map((t) => [t.name, t]));
-	if (!may('tools.list')) return null;
-	return html`<h2>Tools</h2><${Loaded} of=${tools}>${({ items }) => (items.length
-		? html`<${Table} label="Tools" items=${items} id=${(t) => t.name} columns=${[
-			{ title: 'Tool', cell: (t) => html`<span class="name">${t.hidden || t.held ? plain(t.own) : html`<a href="#/servers/${u.alias}/${encodeURIComponent(t.own)}">${plain(t.own)}</a>`}</span>` },
-			{ title: 'What it does', cell: (t) => html`<div>${summary(t.description || t.title)}${(t.hidden || t.held) && html`<div><${State} is="off">${unseen(t)}<//></div>`}</div>` },
-			...(use ? columnsOfUse((t) => use.get(`${u.alias}__${t.own}`)) : []),
-			{ title: 'Tokens', number: true, cell: (t) => number(t.tokens) },
-		]} /><${Turn} of=${tools} />`
-		: html`<${Empty}>${u.disabled ? 'It is switched off: nobody sees what it has.' : u.catalogue?.listed ? 'It lists no tools that anybody may see.' : 'They are shown when it has answered.'}<//>`)}
-	<//>`;
-}
-
-/** Listed are the prompts or resources that the user may use, asked of the server over MCP when somebody wants to see them. */
-function Listed({ of: u, member, title, count }) {
-	const [open, setOpen] = useState(false);
-	const [got, set] = useState({ items: null, error: null });
-	const load = () => list(u.alias, member).then((items) => set({ items, error: null }), (error) => set({ items: null, error }));
-	useEffect(() => void (open && load()), [open]);
-	if (!count) return null;
-	return html`<details onToggle=${(e) => setOpen(e.target.open)}><summary>${title} (${number(count)})</summary>
-		${got.error && html`<${Problem} error=${got.error} retry=${load} />`}
-		${got.items && html`<ul>${got.items.slice(0, 500).map((i) => html`<li><code>${plain(i.uri ?? i.uriTemplate ?? i.name)}</code> ${summary(typeof i.description === 'string' ? i.description : i.title)}</li>`)}</ul>`}
-		${got.items?.length > 500 && html`<p class="aside">${number(got.items.length - 500)} more are not shown.</p>`}
-	</details>`;
-}
-
-function doing(p) {
-	if (p.problem) return ['bad', p.problem];
-	if (p.starting) return ['wait', `starting${p.said ? `: ${p.said}` : ''}`];
-	if (p.standby) return ['off', p.ready ? 'stands by, ready' : 'stands by'];
-	if (!p.pid) return [p.failures ? 'bad' : 'off', 'does not run'];
-	return p.failures ? ['wait', `runs again, after ${plural(p.failures, 'failure')}`] : ['good', 'runs'];
-}
-
-function Processes({ of: u }) {
-	const running = u.processes ?? [];
-	const log = useData(may('upstreams.logs') ? `/v1/upstreams/${u.alias}/logs` : '', { lines: 200 }, 5000);
-	return html`<h2>Processes</h2>
-		${running.length ? html`<${Table} label="Processes" items=${running} id=${(p) => `${p.node} ${p.slot} ${p.standby}`} columns=${[
-			{ title: 'Node', cell: (p) => html`<a href="#/cluster/${encodeURIComponent(p.node)}">${p.node}</a>` },
-			{ title: 'State', cell: (p) => html`<${State} is=${doing(p)[0]}>${plain(doing(p)[1])}<//>` },
-			{ title: 'Started', cell: (p) => ago(p.since) },
-			{ title: 'Restarts', number: true, cell: (p) => number(p.restarts ?? 0) },
-			{ title: 'Memory', number: true, cell: (p) => bytes(p.resident_bytes) },
-			{ title: 'The one before', cell: (p) => plain(p.last_exit ?? '–') },
-		]} />` : html`<${Empty}>None runs: one is started when somebody needs it.<//>`}
-		${may('upstreams.logs') && html`<h3>What they have written</h3><${Loaded} of=${log}>${(l) => html`
-			${(l.missing ?? []).map((m) => html`<p class="aside">${plain(m.node)}: ${plain(m.problem)}</p>`)}
-			${l.lines?.length ? html`<pre tabindex="0" aria-label="Output of its processes">${l.lines.map((line) => `${clock(line.at)} ${line.node} ${plain(line.text)}\n`)}</pre>` : html`<${Empty}>Nothing yet.<//>`}`}
-		<//>`}`;
-}
-
-/** Pool is how the node that answers stands with the server: each node has a pool of its own. */
-function Pool({ name }) {
-	const { data } = useData(may('pools.list') ? '/v1/pools' : '', {}, 5000);
-	const pool = data?.items.find((p) => p.alias === name);
-	return pool && html`<h2>Connections of ${data.node}</h2><${Facts} of=${[
-		['Calls now', `${number(pool.in_use)} of ${number(pool.size + pool.max_overflow)}`],
-		['Calls that wait for a place', number(pool.waiting)],
-		['Calls that got none', number(pool.refused)],
-		['Open connections', number(pool.connections ?? pool.processes ?? 0)],
-	]} />`;
+/** @param {Props} props */
+function Settings({ server: u }) {
+	const list = (/** @type {object | undefined} */ object) => Object.entries(object ?? {}).filter(([, v]) => v && v !== '0s').map(([key, v]) => `${key.replaceAll('_', ' ')} ${duration(String(v))}`).join(', ');
+	const orDefault = (/** @type {string | undefined} */ text) => (text && text !== '0s' ? sentence(duration(text)) : 'Default');
+	return html`<${Card} title="Settings" aside=${html`<${Button} action=${yamlAction('upstream', u.alias)} />`}><${Facts} of=${[
+		['Address', plain(addressOf(u))],
+		['Fallback URLs', plain(u.fallback_urls?.join(', '))],
+		['Request timeout', orDefault(u.request_timeout)],
+		['Failover timeout', orDefault(u.failover_timeout)],
+		['Protocol version', u.protocol_version || 'Detected'],
+		['Health check', sentence(list(u.health_check)) || 'Default'],
+		['Pool', sentence(list(u.pool)) || 'Default'],
+		['Recovery', u.transport === 'stdio' && sentence(u.recovery || 'restart')],
+		['Required sandbox', u.transport === 'stdio' && sentence(u.require_sandbox || 'off')],
+		['Client certificate', u.client_credential],
+		['Identity header', plain(u.identity_header)],
+		['Forwarded headers', plain(u.forward_headers?.join(', '))],
+		['Metadata', plain(Object.entries(u.metadata ?? {}).map((entry) => entry.join('=')).join(', '))],
+	]} /><//>`;
 }

@@ -1,39 +1,50 @@
-// Servers: which there are, how they stand, and how much they are used; #/servers/NAME is one, #/servers/NAME/TOOL tries a tool.
+// The list of servers. #/servers/NAME is one server, and #/servers/NAME/TOOL runs a tool.
 import { html } from '../lib/html.js';
-import { may } from '../lib/api.js';
-import { useData } from '../lib/data.js';
-import { Turn, usePages } from '../lib/list.js';
-import { Empty, Loaded, Page, Table } from '../lib/ui.js';
-import { columnsOfUse } from '../lib/use.js';
-import { number, plain } from '../lib/words.js';
-import { Add } from './servers-add.js';
-import { Remove, Standing, Switch, where } from './servers-parts.js';
+import { useAll } from '../lib/data.js';
+import { number, plain } from '../lib/format.js';
+import { href } from '../lib/route.js';
+import { addressOf, authMethods, authOf, needsAttention, statusOf } from '../lib/servers.js';
+import { trafficColumns, useTraffic } from '../lib/traffic.js';
+import { createAction, editAction, exportAction, ownerColumn } from '../kinds/actions.js';
+import { Button } from '../ui/actions.js';
+import { openDialog } from '../ui/dialog.js';
+import { Empty, Page } from '../ui/page.js';
+import { List } from '../ui/table.js';
+import { loginAction, otherActions, ServerBadge, testAction } from './server-actions.js';
 import { Server } from './server.js';
-import { TryTool } from './tool.js';
+import { ToolRunner } from './tool.js';
 
+/** @param {{path: string[]}} props */
 export default function Servers({ path: [server, tool] }) {
-	if (tool !== undefined) return html`<${TryTool} key=${`${server}/${tool}`} server=${server} name=${tool} />`;
-	if (server !== undefined) return html`<${Server} key=${server} name=${server} />`;
-	return html`<${All} />`;
+	if (tool !== undefined) return html`<${ToolRunner} key="${server}/${tool}" server=${server} name=${tool} />`;
+	return server === undefined ? html`<${ServerList} />` : html`<${Server} key=${server} name=${server} />`;
 }
 
-function All() {
-	const servers = usePages('/v1/upstreams', { states: true }, { ms: 5000 });
-	const { data: numbers } = useData(may('metrics.show') ? '/v1/metrics' : '', { since: '1s' }, 10_000);
-	const use = numbers && new Map(numbers.servers.map((s) => [s.name, s]));
-	return html`<${Page} title="Servers" actions=${may('upstreams.put') && html`<${Add} added=${servers.reload} />`}>
-		<${Loaded} of=${servers}>${({ items }) => (items.length || servers.back
-			? html`<${List} items=${items} use=${use} reload=${servers.reload} /><${Turn} of=${servers} />`
-			: html`<${Empty} command="mcpraft upstreams add NAME URL">There are no servers yet. Add one here, or on a command line:<//>`)}
-		<//>
+const groups = [
+	{ value: 'healthy', label: 'Healthy', has: (u) => statusOf(u).tone === 'ok' },
+	{ value: 'attention', label: 'Needs attention', has: needsAttention },
+	{ value: 'disabled', label: 'Disabled', has: (u) => u.disabled },
+];
+
+const importAction = { label: 'Import', needs: 'upstreams.put', run: async () => openDialog((await import('../kinds/server-import.js')).Import) };
+
+function ServerList() {
+	const servers = useAll('/v1/upstreams', { states: true }, 5000);
+	const traffic = useTraffic('servers');
+	const buttons = html`<${Button} action=${importAction} /><${Button} style="primary" action=${createAction('upstream')} />`;
+	return html`<${Page} title="Servers" description="Upstream MCP servers that clients reach through the gateway." actions=${buttons}>
+		<${List} of=${servers} label="Servers" noun="server" command="mcpraft upstreams ls" id=${(u) => u.alias} sortBy="Server" groups=${groups}
+			filterLabel="Filter by name or URL" text=${(u) => `${u.alias} ${addressOf(u)}`} toolbar=${html`<${Button} style="end wide" action=${exportAction('upstream')} />`}
+			empty=${html`<${Empty} icon="server" tone="info" title="No servers yet" actions=${buttons} command="mcpraft upstreams add NAME URL">Add an MCP server to make its tools available to clients.<//>`}
+			actions=${(u) => [editAction('upstream', u.alias), testAction(u), loginAction(u), ...otherActions(u)]}
+			columns=${[
+				{ title: 'Server', sort: (u) => u.alias, cell: (u) => html`<div class="row"><span class="avatar wide" aria-hidden="true">${u.alias[0].toUpperCase()}</span>
+					<div><a href=${href('servers', u.alias)}><b>${u.alias}</b></a><small class="cut">${plain(addressOf(u))}</small></div></div>` },
+				{ title: 'Status', sort: (u) => statusOf(u).label, cell: (u) => html`<${ServerBadge} server=${u} />` },
+				{ title: 'Authentication', style: 'extra', cell: (u) => (u.secret_ref ? 'Node credential' : authMethods[authOf(u)][0]) },
+				{ title: 'Tools', style: 'num wide', sort: (u) => u.catalogue?.tools ?? 0, cell: (u) => number(u.catalogue?.tools) },
+				...(traffic ? trafficColumns((u) => traffic.get(u.alias)) : []),
+				ownerColumn('upstream', (u) => u.alias),
+			]} />
 	<//>`;
 }
-
-const List = ({ items, use, reload }) => html`<${Table} label="Servers" items=${items} id=${(u) => u.alias} columns=${[
-	{ title: 'Server', cell: (u) => html`<a href="#/servers/${u.alias}">${u.alias}</a>` },
-	{ title: 'Where', cell: (u) => html`<span class="where">${plain(where(u))}</span>` },
-	{ title: 'State', cell: (u) => html`<${Standing} of=${u} />` },
-	...(use ? columnsOfUse((u) => use.get(u.alias)) : []),
-	{ title: 'Tools', number: true, cell: (u) => number(u.catalogue?.tools) },
-	...(may('upstreams.put') || may('upstreams.remove') ? [{ title: 'Change', cell: (u) => html`<span class="actions"><${Switch} of=${u} done=${reload} /><${Remove} of=${u} done=${reload} /></span>` }] : []),
-]} />`;

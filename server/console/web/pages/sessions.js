@@ -1,113 +1,138 @@
-// Sessions: who is connected, with what, and for how long.
+// The list of MCP sessions, and the details of one session.
 import { html } from '../lib/html.js';
-import { call, may } from '../lib/api.js';
-import { useData } from '../lib/data.js';
-import { addressOf, Filters, filtersOf, Turn, usePages } from '../lib/list.js';
-import { Command, Do, Empty, Facts, Loaded, Page, State, Table } from '../lib/ui.js';
-import { ago, clock, command, number, plain, plural, span } from '../lib/words.js';
+import { call, path as apiPath } from '../lib/api.js';
+import { useData, usePages } from '../lib/data.js';
+import { command, number, plain, plural, principal } from '../lib/format.js';
+import { filterHref, filtersOf, href } from '../lib/route.js';
+import { Button } from '../ui/actions.js';
+import { Badge, Banner, Card, Facts, Time } from '../ui/basics.js';
+import { confirm } from '../ui/dialog.js';
+import { FilterForm, filterText } from '../ui/filter-form.js';
+import { Empty, Loaded, Page } from '../ui/page.js';
+import { Pager, Table } from '../ui/table.js';
 
-const states = { initializing: 'wait', active: 'good', suspended: 'wait', terminating: 'off', dead: 'off' };
+/** @type {Record<string, {tone: import('../ui/basics.js').Tone, icon?: string, label: string}>} */
+const states = {
+	active: { tone: 'ok', label: 'Active' },
+	suspended: { tone: 'warn', label: 'Suspended' },
+	initializing: { tone: 'info', icon: 'clock', label: 'Initializing' },
+	terminating: { tone: 'off', label: 'Ending' },
+	dead: { tone: 'off', label: 'Ended' },
+};
 
+const fields = [
+	{ name: 'user', label: 'User', example: 'ISSUER#NAME' },
+	{ name: 'state', label: 'Status', options: [{ value: '', label: 'Not ended' }, ...Object.entries(states).map(([value, { label }]) => ({ value, label }))] },
+];
+const moreFields = [{ name: 'server', label: 'Server' }, { name: 'client', label: 'Client ID' }];
+
+/** @param {{path: string[]}} props */
 export default function Sessions({ path }) {
-	if (path.length === 1) return html`<${One} id=${path[0]} />`;
-	return html`<${All} filters=${filtersOf(path)} />`;
+	return path.length === 1 ? html`<${Session} id=${path[0]} />` : html`<${SessionList} filters=${filtersOf(path)} />`;
 }
 
-function All({ filters }) {
-	const list = usePages('/v1/sessions', { ...filters, streams: true }, { ms: 10_000 });
-	return html`<${Page} title="Sessions">
-		<${Filters} page="sessions" values=${filters} fields=${[
-			{ name: 'user', label: 'User', example: 'ISSUER#NAME' },
-			{ name: 'client', label: 'Client ID' },
-			{ name: 'state', label: 'State', choices: [['', 'not ended'], ['active', 'active'], ['suspended', 'suspended'], ['initializing', 'initializing'], ['dead', 'ended']] },
-		]} />
-		<${Loaded} of=${list}>${(page) => html`<${Rows} items=${page.items} filters=${filters} more=${!!page.next} reload=${list.reload} />`}<//>
-		${list.data?.silent && html`<p class="aside">No answer from ${plain(list.data.silent.join(', '))}: sessions of the backends memory and node that are there are missing.</p>`}
-		<${Turn} of=${list} />
-		<${Command} line=${command('mcpraft', 'sessions', 'ls', ...Object.entries(filters).flatMap(([name, value]) => [`--${name}`, value]), filters.state === 'dead' ? '--all' : '')} />
+/** @param {API.Session} s */
+const shortID = (s) => s.id.slice(0, 8);
+
+/** serversOf returns the servers that a session is connected to or has state on. @param {API.Session} s */
+const serversOf = (s) => [...new Set([s.endpoint, ...(s.bindings ?? []).map((b) => b.upstream)].filter(Boolean))];
+
+/** clientOf returns the name that the client reports, or the client ID in its token. @param {API.Session} s */
+function clientOf(s) {
+	const { name, title, version } = s.client_info ?? {};
+	return [title || name || s.client_id || '–', version].filter(Boolean).map(plain).join(' ');
+}
+
+/** @param {{of: API.Session}} props */
+function Status({ of }) {
+	const { tone, icon, label } = states[of.state] ?? { tone: 'off', label: of.state };
+	return html`<${Badge} tone=${tone} icon=${icon}>${label}<//>`;
+}
+
+/** @param {{of: API.Session}} props */
+const User = ({ of }) => html`<a class="cut block" href=${filterHref('sessions', { user: `${of.user.issuer}#${of.user.subject}` })} title=${principal(of.user)}>${plain(of.user.subject)}</a>`;
+
+/** @param {API.Session} s @returns {(import('../ui/actions.js').Action | false)[]} */
+function actionsOf(s) {
+	const id = shortID(s);
+	const owner = `The session belongs to ${principal(s.user)}.`;
+	const change = (/** @type {string} */ verb, /** @type {string} */ subcommand, /** @type {string} */ effect, /** @type {string} */ done) => () => confirm({
+		title: `${verb} session ${id}?`, text: `${owner} ${effect}`, button: `${verb} session`, danger: subcommand === 'kill', done: `Session ${id} ${done}.`,
+		command: `mcpraft sessions ${subcommand} ${id}`,
+		run: () => (subcommand === 'kill' ? call('DELETE', apiPath`/v1/sessions/${s.id}`) : call('POST', apiPath`/v1/sessions/${s.id}/${subcommand}`)),
+	});
+	return [
+		s.state === 'active' && { label: 'Suspend', icon: 'off', needs: 'sessions.suspend', run: change('Suspend', 'suspend', 'The gateway rejects its requests until you resume it.', 'suspended') },
+		s.state === 'suspended' && { label: 'Resume', icon: 'play', needs: 'sessions.resume', run: change('Resume', 'resume', 'The gateway accepts its requests again.', 'resumed') },
+		s.state !== 'dead' && { label: 'End session', icon: 'close', danger: true, needs: 'sessions.kill', run: change('End', 'kill', 'Calls in flight are lost. Most clients open a new session automatically.', 'ended') },
+	];
+}
+
+/** @type {import('../ui/table.js').Column[]} */
+const columns = [
+	{ title: 'Session', cell: (s) => html`<a href=${href('sessions', s.id)}><b><code>${shortID(s)}</code></b></a>` },
+	{ title: 'Status', cell: (s) => html`<${Status} of=${s} />` },
+	{ title: 'User', cell: (s) => html`<${User} of=${s} />` },
+	{ title: 'Client', style: 'wide', cell: (s) => html`<div class="cut" title=${clientOf(s)}>${clientOf(s)}</div>` },
+	{ title: 'Servers', style: 'wide', cell: (s) => html`<div class="cut">${plain(serversOf(s).join(', ')) || '–'}</div>` },
+	{ title: 'Protocol version', style: 'extra', cell: (s) => plain(s.protocol ?? '–') },
+	{ title: 'Node', style: 'extra', cell: (s) => s.owner_node ?? '–' },
+	{ title: 'Streams', style: 'num wide', cell: (s) => number(s.streams) },
+	{ title: 'Created', style: 'num wide', cell: (s) => html`<${Time} at=${s.created} />` },
+	{ title: 'Last active', style: 'num wide', cell: (s) => html`<${Time} at=${s.last_active} />` },
+];
+
+/** @param {{filters: Record<string, string>}} props */
+function SessionList({ filters }) {
+	const { server, ...query } = filters; // the API has no filter by server
+	const list = usePages('/v1/sessions', { ...query, streams: true }, { ms: 10_000 });
+	const line = command('mcpraft', 'sessions', 'ls', ...Object.entries(query).flatMap(([name, value]) => [`--${name}`, value]), filters.state === 'dead' && '--all');
+	return html`<${Page} title="Sessions" description="Clients that use an MCP protocol version before 2026-07-28 have a session. Later versions are stateless.">
+		<${FilterForm} page="sessions" values=${filters} fields=${fields} more=${moreFields} />
+		<${Loaded} of=${list} what="sessions">${(/** @type {{items: API.Session[], next?: string, silent?: string[]}} */ { items, next, silent }) => {
+			const matching = items.filter((s) => !server || serversOf(s).includes(server));
+			const shown = matching.filter((s) => filters.state || s.state !== 'dead');
+			const ended = matching.length - shown.length;
+			const footer = html`<small class="grow">${plural(shown.length, 'session')}${server && '. The server filter applies only to the loaded page'}
+				${ended > 0 && html` · <a class="link" href=${filterHref('sessions', { ...filters, state: 'dead' })}>Show ${plural(ended, 'ended session')}</a>`}</small>
+				<code class="muted wide text">${line}</code><${Pager} of=${list} />`;
+			return html`${silent?.length > 0 && html`<${Banner} tone="warn" title="No response from ${plain(silent.join(', '))}.">The list omits sessions that only these nodes store.<//>`}
+				<${Card} footer=${footer}>${shown.length ? html`<${Table} label="Sessions" items=${shown} id=${shortID} columns=${columns} actions=${actionsOf} />`
+					: next ? html`<${Empty} icon="search" title="No sessions on this page">The next page can have more.<//>`
+					: Object.keys(filters).length ? html`<${Empty} icon="search" title="No sessions match" actions=${html`<a class="btn" href=${href('sessions')}>Clear filter</a>`}>Filtered by ${plain(filterText(filters))}.<//>`
+					: html`<${Empty} icon="session" title="No sessions yet">A session appears here when a client initializes.<//>`}<//>`;
+		}}<//>
 	<//>`;
 }
 
-function Rows({ items, filters, more, reload }) {
-	const shown = filters.state ? items : items.filter((s) => s.state !== 'dead');
-	const ended = items.length - shown.length;
-	const aside = ended > 0 && html`<p class="aside">${plural(ended, 'session')} of this page ${ended === 1 ? 'has' : 'have'} ended: <a href=${addressOf('sessions', { ...filters, state: 'dead' })}>show those that have ended</a></p>`;
-	if (!shown.length) {
-		return html`<${Empty}>${more ? 'None on this page; there may be some on the next.'
-			: Object.keys(filters).length ? 'No session matches these filters.'
-			: 'Nobody has a session. Clients get one when they connect by a revision of MCP before 2026-07-28; newer ones have none.'}<//>${aside}`;
-	}
-	return html`<${Table} label="Sessions" items=${shown} id=${(s) => s.id} columns=${[
-		{ title: 'Session', cell: (s) => html`<a href="#/sessions/${s.id}"><code>${s.id.slice(0, 8)}</code></a>` },
-		{ title: 'State', cell: (s) => html`<${Standing} of=${s} />` },
-		{ title: 'User', cell: (s) => html`<a href=${addressOf('sessions', { user: nameOf(s.user) })} title=${plain(nameOf(s.user))}>${plain(s.user.subject)}</a>` },
-		{ title: 'Client', cell: (s) => clientOf(s) },
-		{ title: 'Revision', cell: (s) => plain(s.protocol ?? '–') },
-		{ title: 'Node', cell: (s) => s.owner_node ?? '–' },
-		{ title: 'Servers', cell: (s) => (s.bindings ?? []).map((b) => plain(b.upstream)).join(', ') || '–' },
-		{ title: 'Streams', number: true, cell: (s) => number(s.streams) },
-		{ title: 'Age', number: true, cell: (s) => span(Date.now() - Date.parse(s.created)) },
-		{ title: 'Idle, at most', number: true, cell: (s) => span(Date.now() - Date.parse(s.last_active)) },
-		...(may('sessions.kill') || may('sessions.suspend') ? [{ title: 'Change', cell: (s) => html`<${Actions} of=${s} done=${reload} />` }] : []),
-	]} />${aside}`;
-}
-
-const nameOf = (user) => `${user.issuer}#${user.subject}`;
-
-/** clientOf is what a client says it is, else what its token says. */
-function clientOf(s) {
-	const { name, title, version } = s.client_info ?? {};
-	return plain([title || name || s.client_id || '–', version].filter(Boolean).join(' '));
-}
-
-const Standing = ({ of }) => html`<${State} is=${states[of.state] ?? 'wait'}>${of.state === 'dead' ? 'ended' : of.state}<//>`;
-
-function Actions({ of, done }) {
-	if (of.state === 'dead') return null;
-	const id = of.id.slice(0, 8);
-	const act = (method, path) => async () => {
-		await call(method, `/v1/sessions/${of.id}${path}`);
-		await done();
-	};
-	const whose = html`Session <code>${id}</code> is that of ${plain(of.user.subject)} with ${clientOf(of)}.`;
-	return html`<div class="actions">
-		${of.state === 'suspended' && may('sessions.resume') && html`<${Do} label="Resume…" about="session ${id}" run=${act('POST', '/resume')} done="Session ${id} is active again."
-			ask=${html`${whose} Its requests are answered again.`} command=${`mcpraft sessions resume ${id}`} />`}
-		${of.state === 'active' && may('sessions.suspend') && html`<${Do} label="Suspend…" about="session ${id}" run=${act('POST', '/suspend')} done="Session ${id} is suspended."
-			ask=${html`${whose} Its requests are refused until somebody resumes it.`} command=${`mcpraft sessions suspend ${id}`} />`}
-		${may('sessions.kill') && html`<${Do} danger label="End…" about="session ${id}" run=${act('DELETE', '')} done="Session ${id} has ended."
-			ask=${html`${whose} Calls that are under way are lost; most clients open another session by themselves.`} command=${`mcpraft sessions kill ${id}`} />`}
-	</div>`;
-}
-
-function One({ id }) {
-	const session = useData(`/v1/sessions/${encodeURIComponent(id)}`, undefined, 5000);
-	return html`<${Page} title=${`Session ${id.slice(0, 8)}`} actions=${session.data && html`<${Actions} of=${session.data} done=${session.reload} />`}>
-		<p><a href="#/sessions">All sessions</a></p>
-		<${Loaded} of=${session}>${(s) => html`
-			<${Facts} of=${[
-				['State', html`<${Standing} of=${s} />${s.reason && ` ${plain(s.reason)}`}`],
-				['User', html`<a href=${addressOf('sessions', { user: nameOf(s.user) })}>${plain(nameOf(s.user))}</a>`],
+/** @param {{id: string}} props */
+function Session({ id }) {
+	const session = useData(apiPath`/v1/sessions/${id}`, undefined, 5000);
+	const { data } = session;
+	return html`<${Page} title="Session ${id.slice(0, 8)}" badge=${data && html`<${Status} of=${data} />`} description=${data && plain(data.reason)}
+		actions=${data && actionsOf(data).map((action) => html`<${Button} action=${action} />`)}>
+		<${Loaded} of=${session} what="the session">${(/** @type {API.Session} */ s) => html`<div class="cols even start">
+			<${Card} title="Details" aside=${html`<code class="muted wide">mcpraft sessions show ${shortID(s)}</code>`}><${Facts} of=${[
+				['User', html`<a class="link" href=${filterHref('sessions', { user: `${s.user.issuer}#${s.user.subject}` })}>${principal(s.user)}</a>`],
 				['Client', clientOf(s)],
 				['Client ID', plain(s.client_id)],
-				['Revision of MCP', plain(s.protocol)],
-				['Server', s.endpoint ? plain(s.endpoint) : 'all of them'],
-				['Opened at', s.owner_node],
-				['Streams that it listens on', s.streams],
+				['Protocol version', plain(s.protocol)],
+				['Endpoint', plain(s.endpoint) || 'All servers'],
+				['Initialized on', s.owner_node],
+				['Open streams', s.streams],
 				['Transport', plain(s.transport)],
 				['Backend', plain(s.backend ?? 'replicated')],
-				['Signed in by', plain(s.auth_method)],
-				['Opened', `${clock(s.created)} (${ago(s.created)})`],
-				['Last recorded activity', `${clock(s.last_active)} (${ago(s.last_active)}); activity is recorded about three times per TTL`],
-				s.ended ? ['Ended', clock(s.ended)] : ['Ends, if idle', clock(s.expires)],
-			]} />
-			<h2>Servers that it holds</h2>
-			${s.bindings?.length ? html`<${Table} label="Servers that it holds" items=${s.bindings} id=${(b) => b.upstream} columns=${[
-				{ title: 'Server', cell: (b) => html`<a href="#/servers/${encodeURIComponent(b.upstream)}">${plain(b.upstream)}</a>` },
-				{ title: 'Revision', cell: (b) => plain(b.protocol ?? '–') },
-				{ title: 'Session of its own there', cell: (b) => (b.session ? 'yes' : 'no') },
-				{ title: 'Subscriptions', number: true, cell: (b) => b.subscriptions ?? 0 },
-			]} />` : html`<${Empty}>None: it has not used a server that keeps something for it.<//>`}
-			<${Command} line=${`mcpraft sessions show ${s.id.slice(0, 8)}`} />`}<//>
+				['Authentication', plain(s.auth_method)],
+				['Created', html`<${Time} at=${s.created} />`],
+				['Last active', html`<${Time} at=${s.last_active} /><small class="block">Activity is recorded about three times per TTL.</small>`],
+				s.ended ? ['Ended', html`<${Time} at=${s.ended} />`] : ['Expires', html`<${Time} at=${s.expires} /> if idle`],
+			]} /><//>
+			<${Card} title="Servers">${s.bindings?.length ? html`<${Table} label="Servers" items=${s.bindings} id=${(b) => b.upstream} columns=${[
+				{ title: 'Server', cell: (b) => html`<a href=${href('servers', b.upstream)}><b>${plain(b.upstream)}</b></a>` },
+				{ title: 'Protocol version', cell: (b) => plain(b.protocol ?? '–') },
+				{ title: 'Upstream session', cell: (b) => (b.session ? 'Yes' : 'No') },
+				{ title: 'Subscriptions', style: 'num', cell: (b) => number(b.subscriptions ?? 0) },
+			]} />` : html`<${Empty} icon="server" title="No upstream state">The session has not used a server that stores state for it.<//>`}<//>
+		</div>`}<//>
 	<//>`;
 }

@@ -1,64 +1,70 @@
-// What a server asks in the middle of a call: its user (elicitation), or a model, for which the user answers here.
+// Requests that a server sends during a call: elicitation and sampling.
 import { html, useEffect, useMemo, useRef, useState } from '../lib/html.js';
-import { Mistakes, SchemaForm, text } from '../lib/form.js';
-import { mistakes, Schema } from '../lib/schema.js';
-import { plain } from '../lib/words.js';
+import { plain } from '../lib/format.js';
+import { Schema, validate } from '../lib/schema.js';
+import { Tag } from '../ui/basics.js';
+import { Field } from '../ui/inputs.js';
+import { SchemaForm, serverText } from '../ui/schema-form.js';
 
-/** @param {{of: {method: string, params: any, answer: (given: any) => void}, server: string}} props */
-export function Question({ of, server }) {
-	const { method, params, answer } = of;
+const maxMessages = 100;
+const maxText = 100_000;
+
+/** @typedef {{params: any, respond: (result: any) => void}} Props */
+
+/** @param {{request: Props & {method: string}, server: string}} props */
+export function ServerRequest({ request: { method, params, respond }, server }) {
 	const box = useRef(null);
 	useEffect(() => box.current?.focus(), []);
-	const asks = method === 'sampling/createMessage' ? 'asks a model' : 'asks';
-	return html`<section class="question" ref=${box} tabindex="-1" aria-label="${server} ${asks}">
-		<h2>${server} ${asks}</h2>
-		${method === 'sampling/createMessage' ? html`<${AsModel} params=${params} answer=${answer} />`
-			: method !== 'elicitation/create' ? html`<p>It wants ${plain(method)}, which this page cannot answer. Cancel the call.</p>`
-				: html`<p class="said-by-server" tabindex="0">${text(params.message)}</p>
-					${params.mode === 'url' ? html`<${Address} url=${params.url} answer=${answer} />` : html`<${Answers} schema=${params.requestedSchema ?? {}} answer=${answer} />`}`}
+	const View = method === 'sampling/createMessage' ? Sampling : method === 'elicitation/create' && (params.mode === 'url' ? URLElicitation : FormElicitation);
+	return html`<section class="card elicitation" ref=${box} tabindex="-1" aria-label="Request from ${server}">
+		<header><h2 class="grow text">Request from ${server}</h2>${View && html`<${Tag}>${View === Sampling ? 'Sampling' : 'Elicitation'}<//>`}</header>
+		<div class="stack pad">${serverText(params.message) && html`<p class="prose" tabindex="0">${serverText(params.message)}</p>`}
+			${View ? html`<${View} params=${params} respond=${respond} />` : html`<p>The console does not support <code>${plain(method)}</code>. Cancel the call.</p>`}</div>
 	</section>`;
 }
 
-const Refusals = ({ answer }) => html`<button type="button" onClick=${() => answer({ action: 'decline' })}>Decline</button>
-	<button type="button" onClick=${() => answer({ action: 'cancel' })}>Do not answer</button>`;
+/** @param {Pick<Props, 'respond'>} props */
+const DeclineButtons = ({ respond }) => html`<button type="button" class="btn" onClick=${() => respond({ action: 'decline' })}>Decline</button>
+	<button type="button" class="btn" onClick=${() => respond({ action: 'cancel' })}>Dismiss</button>`;
 
-function Answers({ schema, answer }) {
-	const [value, set] = useState(() => new Schema(schema).first() ?? {});
-	const [tried, setTried] = useState(false);
-	const wrong = useMemo(() => (tried ? mistakes(value, schema) : []), [value, tried]);
-	const submit = (/** @type {Event} */ e) => {
+/** @param {Props} props */
+function FormElicitation({ params, respond }) {
+	const schema = params.requestedSchema ?? {};
+	const [value, setValue] = useState(() => new Schema(schema).initial() ?? {});
+	const [submitted, setSubmitted] = useState(false);
+	const errors = useMemo(() => (submitted ? validate(value, schema) : []), [value, submitted]);
+	const onSubmit = (/** @type {Event} */ e) => {
 		e.preventDefault();
-		setTried(true);
-		if (!mistakes(value, schema).length) answer({ action: 'accept', content: value });
+		setSubmitted(true);
+		if (!validate(value, schema).length) respond({ action: 'accept', content: value });
 	};
-	return html`<form class="schema" onSubmit=${submit} noValidate>
-		<p class="aside">It gets what you write here: no passwords or keys.</p>
-		<${SchemaForm} id="answer" schema=${schema} value=${value} change=${set} wrong=${wrong} /><${Mistakes} of=${wrong} id="answer" />
-		<div class="actions"><button class="first">Answer</button><${Refusals} answer=${answer} /></div>
+	return html`<form class="schema stack" onSubmit=${onSubmit} noValidate>
+		<${SchemaForm} id="response" schema=${schema} value=${value} onChange=${setValue} errors=${errors} />
+		<small>The server receives these values. Do not enter passwords or keys.</small>
+		<div class="row wrap"><button class="btn primary">Submit</button><${DeclineButtons} respond=${respond} /></div>
 	</form>`;
 }
 
-/** Address sends somebody to a page of the server's; what is done there, the server knows. */
-function Address({ url, answer }) {
-	const good = typeof url === 'string' && /^https?:/i.test(url) && URL.canParse(url);
-	return html`<p>It wants you to go to <code>${plain(url)}</code>.</p>
-		<div class="actions">${good && html`<a class="button first" href=${url} target="_blank" rel="noopener noreferrer" onClick=${() => answer({ action: 'accept' })}>Open ${plain(new URL(url).host)} in a new tab</a>`}
-			<${Refusals} answer=${answer} /></div>`;
+/** URLElicitation links only to HTTP and HTTPS URLs. @param {Props} props */
+function URLElicitation({ params: { url }, respond }) {
+	const safe = typeof url === 'string' && /^https?:/i.test(url) && URL.canParse(url);
+	return html`<p>The server requests that you open <code>${plain(url)}</code>.</p>
+		<div class="schema row wrap">${safe && html`<a class="btn primary" href=${url} target="_blank" rel="noopener noreferrer" onClick=${() => respond({ action: 'accept' })}><span class="cut">Open ${plain(new URL(url).host)} in a new tab</span></a>`}
+			<${DeclineButtons} respond=${respond} /></div>`;
 }
 
-/** AsModel lets a person say what a model would: the console has none. */
-function AsModel({ params, answer }) {
-	const [said, set] = useState('');
-	const submit = (/** @type {Event} */ e) => {
+/** Sampling lets the user respond in place of a model. @param {Props} props */
+function Sampling({ params, respond }) {
+	const [text, setText] = useState('');
+	const onSubmit = (/** @type {Event} */ e) => {
 		e.preventDefault();
-		answer({ role: 'assistant', content: { type: 'text', text: said }, model: 'a person', stopReason: 'endTurn' });
+		respond({ role: 'assistant', content: { type: 'text', text }, model: 'console user', stopReason: 'endTurn' });
 	};
-	const messages = Array.isArray(params.messages) ? params.messages.slice(0, 100) : [];
-	return html`<form class="schema" onSubmit=${submit}>
-		<p class="aside">The console has no model: write what one would answer, or cancel the call.</p>
-		${typeof params.systemPrompt === 'string' && html`<p class="said-by-server" tabindex="0">${plain(params.systemPrompt)}</p>`}
-		${messages.map((m) => html`<p class="said-by-server" tabindex="0">${[m?.content].flat().map((c) => (c?.type === 'text' ? plain(c.text).slice(0, 100_000) : `[${plain(JSON.stringify(c?.type))}]`))}</p>`)}
-		<div class="field"><label for="as-model">Answer of the model</label><textarea id="as-model" rows="3" required value=${said} onInput=${(e) => set(e.target.value)}></textarea></div>
-		<div class="actions"><button class="first">Answer</button></div>
+	const messages = Array.isArray(params.messages) ? params.messages.slice(0, maxMessages) : [];
+	return html`<form class="schema stack" onSubmit=${onSubmit}>
+		${serverText(params.systemPrompt) && html`<pre class="output" tabindex="0">${serverText(params.systemPrompt)}</pre>`}
+		${messages.map((m) => html`<pre class="output" tabindex="0">${[m?.content].flat().map((c) => (c?.type === 'text' ? plain(c.text).slice(0, maxText) : `[${plain(c?.type)}]`))}</pre>`)}
+		<${Field} label="Model response" help="The console has no model. Enter a response, or cancel the call.">${(attributes) => html`<textarea class="input" ...${attributes} rows="3" required value=${text} onInput=${(e) => setText(e.target.value)}></textarea>`}<//>
+		<div><button class="btn primary">Submit</button></div>
 	</form>`;
 }

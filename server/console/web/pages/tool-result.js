@@ -1,94 +1,98 @@
-// What a tool has answered. All of it is the server's: text stays text, and what is large is cut, with a download.
+// The result of a tool call. The content is untrusted: it is shown as text, and large content is truncated.
 import { html, useState } from '../lib/html.js';
-import { bytes, number, plain } from '../lib/words.js';
+import { bytes, latency, plain, plural } from '../lib/format.js';
+import { equal } from '../lib/schema.js';
+import { Badge, download } from '../ui/basics.js';
+import { serverText } from '../ui/schema-form.js';
 
-const maxText = 1 << 20; // characters shown of a result
-const maxMedia = 16 << 20; // of an image or a sound, in base64
+const maxText = 1 << 20; // characters in one result
+const maxMedia = 16 << 20; // base64 characters in one image or audio clip
 const maxParts = 200;
 
-/** @param {{of: {result: any, requestID: string, took: number}, name: string}} props */
-export function Result({ of, name }) {
-	const { result, requestID, took } = of;
+/** @typedef {{remaining: number}} Budget the characters that a result can still show */
+
+/** @param {{reply: import('../lib/mcp.js').Reply & {elapsed: number}, name: string}} props name is the base name of downloads */
+export function Result({ reply: { result, requestID, elapsed }, name }) {
 	const parts = Array.isArray(result.content) ? result.content : [];
 	const structured = result.structuredContent;
-	const left = { text: maxText };
-	const repeats = (part) => structured !== undefined && part?.type === 'text' && part.text?.length < 100_000 && isSame(part.text, structured);
-	return html`<section class="result" aria-label="Result">
-		<h2>${result.isError ? html`<span class="bad">▲ The tool reports an error</span>` : 'Result'}</h2>
-		<p class="aside">${number(took)} ms${requestID && html` · request <code>${requestID}</code>`}</p>
-		${structured !== undefined && html`<${Text} text=${JSON.stringify(structured, null, 2)} left=${left} name="${name}.json" label="Structured" />`}
-		${parts.slice(0, maxParts).filter((p) => !repeats(p)).map((part, i) => html`<${Part} part=${part} left=${left} name="${name}-${i + 1}" />`)}
-		${parts.length > maxParts && html`<p class="aside">${number(parts.length - maxParts)} more parts are not shown.</p>`}
-		${!parts.length && structured === undefined && html`<p class="aside">It is empty.</p>`}
-		<p><${Download} label="Download all as JSON" name="${name}.json" type="application/json" data=${() => [JSON.stringify(result, null, 2)]} /></p>
+	const budget = { remaining: maxText };
+	return html`<section class="card" aria-label="Result">
+		<header><h2 class="grow">Result</h2><small>${latency(elapsed)}</small>${result.isError ? html`<${Badge} tone="bad">Tool error<//>` : html`<${Badge} tone="ok">Succeeded<//>`}</header>
+		<div class="stack pad">
+			${structured !== undefined && html`<${Text} text=${JSON.stringify(structured, null, 2)} budget=${budget} name="${name}.json" label="Structured content" />`}
+			${parts.slice(0, maxParts).filter((part) => !duplicates(part, structured)).map((part, i) => html`<${Part} part=${part} budget=${budget} name="${name}-${i + 1}" />`)}
+			${parts.length > maxParts && html`<small>${plural(parts.length - maxParts, 'more part is', 'more parts are')} not shown.</small>`}
+			${!parts.length && structured === undefined && html`<p class="muted">The result is empty.</p>`}
+		</div>
+		<footer><small class="grow text">${requestID && html`Request ID <code>${requestID}</code>`}</small><${Download} label="Download JSON" name="${name}.json" type="application/json" data=${() => JSON.stringify(result, null, 2)} /></footer>
 	</section>`;
 }
 
-function isSame(text, value) {
+/** duplicates reports whether a part is the serialized form of the structured content. @param {any} part @param {unknown} structured */
+function duplicates(part, structured) {
 	try {
-		return JSON.stringify(JSON.parse(text)) === JSON.stringify(value);
+		return structured !== undefined && part?.type === 'text' && part.text?.length < 100_000 && equal(JSON.parse(part.text), structured);
 	} catch {
 		return false;
 	}
 }
 
-function Part({ part, left, name }) {
-	const kind = typeof part?.mimeType === 'string' ? part.mimeType : '';
+/** @param {{part: any, budget: Budget, name: string}} props */
+function Part({ part, budget, name }) {
+	const type = serverText(part?.mimeType);
 	switch (part?.type) {
 		case 'text':
-			return html`<${Text} text=${typeof part.text === 'string' ? part.text : JSON.stringify(part.text ?? null)} left=${left} name="${name}.txt" />`;
+			return html`<${Text} text=${typeof part.text === 'string' ? part.text : JSON.stringify(part.text ?? null)} budget=${budget} name="${name}.txt" />`;
 		case 'image':
 		case 'audio':
-			return html`<${Media} data=${part.data} kind=${kind} name=${name} />`;
+			return html`<${Media} data=${part.data} type=${type} name=${name} />`;
 		case 'resource_link':
-			return html`<p><${Link} uri=${part.uri} /> ${[part.title ?? part.name, kind].filter((s) => s && typeof s === 'string').map(plain).join(', ')}</p>`;
+			return html`<p><${Link} uri=${part.uri} /> ${[serverText(part.title ?? part.name), type].filter(Boolean).join(', ')}</p>`;
 		case 'resource': {
 			const { uri, text, blob, mimeType } = part.resource ?? {};
-			return html`<p><${Link} uri=${uri} /></p>${typeof text === 'string' ? html`<${Text} text=${text} left=${left} name="${name}.txt" />` : html`<${Media} data=${blob} kind=${String(mimeType ?? '')} name=${name} />`}`;
+			return html`<p><${Link} uri=${uri} /></p>${typeof text === 'string' ? html`<${Text} text=${text} budget=${budget} name="${name}.txt" />` : html`<${Media} data=${blob} type=${serverText(mimeType)} name=${name} />`}`;
 		}
 	}
-	return html`<${Text} text=${JSON.stringify(part, null, 2)} left=${left} name="${name}.json" label="A part of a kind that this page does not know" />`;
+	return html`<${Text} text=${JSON.stringify(part, null, 2)} budget=${budget} name="${name}.json" label="Unknown content type" />`;
 }
 
-/** Link is an address that a server names. Only those of the web can be followed. */
+/** Link links only to HTTP and HTTPS URLs. @param {{uri: unknown}} props */
 function Link({ uri }) {
 	if (typeof uri !== 'string') return null;
 	return /^https?:\/\//i.test(uri) ? html`<a href=${uri} target="_blank" rel="noopener noreferrer">${plain(uri)}</a>` : html`<code>${plain(uri)}</code>`;
 }
 
-/** Text shows as much as is left of what one result may show. */
-function Text({ text, left, name, label }) {
-	const shown = text.slice(0, left.text);
-	left.text -= shown.length;
-	return html`${label && html`<h3>${label}</h3>`}
-		${shown && html`<pre tabindex="0" aria-label=${label ?? 'Text'}>${plain(shown.replaceAll('\r\n', '\n'))}</pre>`}
-		${shown.length < text.length && html`<p class="aside">${shown ? `These are the first ${bytes(shown.length)} of ${bytes(text.length)}.` : `${bytes(text.length)} of text are not shown.`} <${Download} label="Download it" name=${name} type="text/plain" data=${() => [text]} /></p>`}`;
+/** Text shows as much text as the budget allows. @param {{text: string, budget: Budget, name: string, label?: string}} props */
+function Text({ text, budget, name, label }) {
+	const shown = text.slice(0, budget.remaining);
+	budget.remaining -= shown.length;
+	return html`<div class="field">${label && html`<span>${label}</span>`}
+		${shown && html`<div><pre class="output" tabindex="0">${plain(shown.replaceAll('\r\n', '\n'))}</pre></div>`}
+		${shown.length < text.length && html`<small>Showing ${bytes(shown.length)} of ${bytes(text.length)}. <${Download} label="Download" name=${name} type="text/plain" data=${() => text} /></small>`}</div>`;
 }
 
-function Media({ data, kind, name }) {
-	const [broken, set] = useState(false);
-	if (typeof data !== 'string') return html`<p class="aside">There is no content.</p>`;
-	const media = /^(image|audio)\/[\w.+-]+$/.exec(kind)?.[1];
-	const address = `data:${kind};base64,${data}`;
-	const shown = media && !broken && data.length < maxMedia;
-	return html`<div class="media">
-		${shown && media === 'image' && html`<img src=${address} alt="Image from the server" onError=${() => set(true)} />`}
-		${shown && media === 'audio' && html`<audio controls src=${address} onError=${() => set(true)}></audio>`}
-		<p class="aside">${plain(kind) || 'bytes'}, ${bytes(data.length * 0.75)}${broken ? ', which this browser cannot show' : ''}. <${Download} label="Download it" name=${name} type="application/octet-stream" data=${() => [Uint8Array.from(atob(data), (c) => c.charCodeAt(0))]} /></p>
+/** @param {{data: unknown, type: string, name: string}} props data is base64 */
+function Media({ data, type, name }) {
+	const [broken, setBroken] = useState(false);
+	if (typeof data !== 'string') return html`<p class="muted">The content is missing.</p>`;
+	const media = !broken && data.length < maxMedia && /^(image|audio)\/[\w.+-]+$/.exec(type)?.[1];
+	const url = `data:${type};base64,${data}`;
+	return html`<div class="media text">
+		${media === 'image' && html`<img src=${url} alt="Image from the server" onError=${() => setBroken(true)} />`}
+		${media === 'audio' && html`<audio controls src=${url} onError=${() => setBroken(true)}></audio>`}
+		<small>${type || 'Binary data'}, ${bytes(Math.floor(data.length * 0.75))}. ${broken && 'The browser cannot display it. '}<${Download} label="Download" name=${name} data=${() => Uint8Array.from(atob(data), (c) => c.charCodeAt(0))} /></small>
 	</div>`;
 }
 
-/** Download writes something into a file of the user's. @param {{label: string, name: string, type: string, data: () => BlobPart[]}} props */
+/** @param {{label: string, name: string, type?: string, data: () => BlobPart}} props */
 function Download({ label, name, type, data }) {
-	const [error, set] = useState('');
+	const [failed, setFailed] = useState(false);
 	const save = () => {
 		try {
-			const address = URL.createObjectURL(new Blob(data(), { type }));
-			Object.assign(document.createElement('a'), { href: address, download: name.replace(/[^\w.-]+/g, '_') }).click();
-			setTimeout(() => URL.revokeObjectURL(address), 60_000);
+			download(name, data(), type);
 		} catch {
-			set(' It is not the base64 that it should be.');
+			setFailed(true);
 		}
 	};
-	return html`<button type="button" onClick=${save}>${label}</button>${error}`;
+	return html`<button type="button" class="link" onClick=${save}>${label}</button>${failed && html` <span class="bad tone" role="alert">The data is not valid base64.</span>`}`;
 }

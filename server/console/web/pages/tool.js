@@ -1,176 +1,142 @@
-// Trying a tool: a form from its schema, its progress, what it asks, and what it answers. It is called over MCP, as
-// any client calls it.
+// The tool runner. It calls a tool over MCP, as any other client does.
 import { html, useEffect, useMemo, useRef, useState } from '../lib/html.js';
-import { may, me } from '../lib/api.js';
-import { useData } from '../lib/data.js';
-import { Editor, marksOf } from '../lib/editor.js';
-import { Mistakes, SchemaForm, text } from '../lib/form.js';
+import { me } from '../lib/api.js';
+import { useLoad } from '../lib/data.js';
+import { command, plain } from '../lib/format.js';
 import { read } from '../lib/json.js';
-import { callTool, headersOf, list, randomHex } from '../lib/mcp.js';
-import { mistakes, Schema } from '../lib/schema.js';
-import { Command, Loading, Page, Problem } from '../lib/ui.js';
-import { command, plain } from '../lib/words.js';
-import { Question } from './tool-question.js';
+import { callTool, list, randomHex } from '../lib/mcp.js';
+import { href } from '../lib/route.js';
+import { Schema, typeOf, validate } from '../lib/schema.js';
+import { Banner, Card, Icon, Tag } from '../ui/basics.js';
+import { JSONEditor, marksOf } from '../ui/json-editor.js';
+import { Empty, ErrorBanner, Loaded, Page } from '../ui/page.js';
+import { SchemaForm, serverText } from '../ui/schema-form.js';
+import { Commands } from './tool-commands.js';
+import { ServerRequest } from './tool-question.js';
 import { Result } from './tool-result.js';
 
-/** @param {{server: string, name: string}} props name: the server's own of the tool */
-export function TryTool({ server, name }) {
-	const [tool, setTool] = useState(undefined);
-	const [error, setError] = useState(null);
-	const load = async () => {
-		setError(null);
-		try {
-			setTool((await list(server, 'tools', { until: (t) => t.name === name })).find((t) => t.name === name) ?? null);
-		} catch (e) {
-			if (e.code === 'not_found') setTool(null); // as a server is to who may use nothing of it
-			else setError(e);
-		}
-	};
-	useEffect(() => void load(), [server, name]);
-	const back = html`<a href="#/servers/${encodeURIComponent(server)}">Back to ${server}</a>`;
-	return html`<${Page} title=${text(tool?.title) || name} actions=${back}>
-		${error && html`<${Problem} error=${error} retry=${load} />`}
-		${tool === undefined && !error && html`<${Loading} />`}
-		${tool === null && html`<${Problem} error=${{ message: `Server ${server} does not list the tool ${name} for you.`, hint: 'The tool may be hidden, unapproved, or available only to other kinds of clients. To check your roles, run:' }} />
-			<${Command} line=${command('mcpraft', 'auth', 'can-i', `${server}__${name}`, '--as', me.get()?.subject)} />`}
-		${tool && html`<${Trial} server=${server} tool=${tool} />`}
+/** @param {{server: string, name: string}} props name is the tool's name on the server, without a prefix */
+export function ToolRunner({ server, name }) {
+	const found = useLoad(`${server}/${name}`, async () => {
+		const tools = await list(server, 'tools', { until: (t) => t.name === name }).catch((error) => (error.code === 'not_found' ? [] : Promise.reject(error))); // a user without access gets 404
+		return { tool: tools.find((t) => t.name === name) };
+	});
+	const tool = found.data?.tool;
+	return html`<${Page} title=${serverText(tool?.title) || name} badge=${html`<${Annotations} of=${tool?.annotations} />`}
+		description=${html`<code>${plain(`${server}__${name}`)}</code> on <a href=${href('servers', server)}>${plain(server)}</a>. Roles, rate limits and the audit log apply to calls from this page.`}>
+		<${Loaded} of=${found} what="the tool">${() => (tool ? html`<${Runner} server=${server} tool=${tool} />`
+			: html`<${Card}><${Empty} icon="tool" title="Tool not available" command=${command('mcpraft', 'auth', 'can-i', `${server}__${name}`, '--as', me.get()?.subject)}>
+				The server does not list this tool for you. The tool may be hidden, unapproved, or restricted to other roles or clients.<//><//>`)}<//>
 	<//>`;
 }
 
-function Trial({ server, tool }) {
+/** Annotations shows the server's claims about a tool, which the gateway does not verify. @param {{of: any}} props */
+function Annotations({ of }) {
+	const labels = [
+		of?.readOnlyHint === true ? 'Read-only' : of?.destructiveHint === true && 'Destructive',
+		of?.idempotentHint === true && 'Idempotent',
+		of?.openWorldHint === true && 'Open world',
+	].filter(Boolean);
+	return labels.map((label) => html`<span title="Reported by the server"><${Tag}>${label}<//></span>`);
+}
+
+/** @param {{server: string, tool: any}} props */
+function Runner({ server, tool }) {
 	const schema = tool.inputSchema ?? {};
-	const [args, setArgs] = useState(() => new Schema(schema).first() ?? {});
-	const [json, setJSON] = useState(null); // the text while it is edited as JSON
-	const [tried, setTried] = useState(false);
+	const [args, setArgs] = useState(() => new Schema(schema).initial() ?? {});
+	const [json, setJSON] = useState(null); // null while the form is shown
+	const [submitted, setSubmitted] = useState(false);
 	const call = useCall(server, tool);
-	const wrong = useMemo(() => (tried && json === null ? mistakes(args, schema) : []), [args, tried, json]);
-	const answer = useMemo(() => call.answer && html`<${Result} of=${call.answer} name="${server}-${tool.name}" />`, [call.answer]);
-	const end = useRef(null);
-	useEffect(() => {
-		if (!call.running && document.activeElement === document.body) end.current?.focus({ preventScroll: true }); // what had it is gone
+	const errors = useMemo(() => (submitted && json === null ? validate(args, schema) : []), [args, submitted, json]);
+	const result = useMemo(() => call.reply && html`<${Result} reply=${call.reply} name="${server}-${tool.name}" />`, [call.reply]);
+	const output = useRef(null);
+	useEffect(() => { // the focused control was disabled or removed during the call
+		if (submitted && !call.running && document.activeElement === document.body) output.current?.focus();
 	}, [call.running]);
+	const value = json === null ? args : read(json).value;
+	const isObject = typeOf(value) === 'object';
 	const run = (/** @type {Event} */ e) => {
 		e.preventDefault();
-		setTried(true);
-		if (call.running || (json === null ? mistakes(args, schema) : marksOf(json, schema)).length) return;
-		call.run(json === null ? args : read(json).value);
+		setSubmitted(true);
+		if (!call.running && !(json === null ? validate(args, schema) : marksOf(json, schema)).length) call.run(value);
 	};
-	const keys = (/** @type {KeyboardEvent} */ e) => e.key === 'Enter' && (e.ctrlKey || e.metaKey) && run(e);
-	const now = json === null ? args : read(json).value;
-	return html`<p class="said-by-server" tabindex="0">${text(tool.description) || 'The server does not say what it does.'}</p>
-		<${Hints} of=${tool.annotations} />
-		<form class="schema" onSubmit=${run} onKeyDown=${keys} noValidate>
-			${json === null
-				? html`<${SchemaForm} id="arg" schema=${schema} value=${args} change=${setArgs} wrong=${wrong} /><${Mistakes} of=${wrong} id="arg" />`
-				: html`<${Editor} id="arguments" label="Arguments as JSON" text=${json} change=${setJSON} schema=${schema} rows=${12} />`}
-			<div class="actions">
-				<button class="first" disabled=${call.running} title="Ctrl+Enter">${call.running ? 'Running…' : 'Run'}</button>
-				${call.running && html`<button type="button" onClick=${call.cancel}>Cancel</button>`}
-				<${Switch} json=${json} toJSON=${() => setJSON(JSON.stringify(args, null, 2))} toForm=${(value) => (setArgs(value), setJSON(null))} />
-			</div>
+	const toggle = json === null ? html`<button type="button" class="link" onClick=${() => setJSON(JSON.stringify(args, null, 2))}>Edit as JSON</button>`
+		: html`<button type="button" class="link" disabled=${!isObject} title=${isObject ? undefined : 'The arguments must be a JSON object.'} onClick=${() => (setArgs(value), setJSON(null))}>Edit as form</button>`;
+	return html`${serverText(tool.description) && html`<p class="prose" tabindex="0">${serverText(tool.description).trim()}</p>`}
+	<div class="cols even start">
+		<form class="schema" onSubmit=${run} onKeyDown=${(e) => e.key === 'Enter' && (e.ctrlKey || e.metaKey) && run(e)} noValidate>
+			<${Card} title="Arguments" aside=${toggle} footer=${html`<button class="btn primary" disabled=${call.running}><${Icon} name="play" />Run</button>
+				${call.running && html`<button type="button" class="btn" onClick=${call.cancel}>Cancel</button>`}<kbd class="end wide">Ctrl+Enter</kbd>`}><div class="stack pad">
+				${json !== null ? html`<${JSONEditor} id="arguments" label="Arguments as JSON" text=${json} onChange=${setJSON} schema=${schema} rows=${12} />`
+					: html`${!new Schema(schema).names.length && html`<p class="muted">The tool declares no arguments.</p>`}<${SchemaForm} id="arg" schema=${schema} value=${args} onChange=${setArgs} errors=${errors} />`}
+			</div><//>
 		</form>
-		<${Progress} of=${call} />
-		${call.question && html`<${Question} key=${call.question.number} of=${call.question} server=${server} />`}
-		<div aria-live="polite" tabindex="-1" ref=${end} class="end">${call.error && html`<${Problem} error=${call.error} />`}${call.cancelled && html`<p class="aside">Cancelled. What the tool had done by then stays done.</p>`}${answer}</div>
-		${call.trace && !call.running && html`<p class="aside">Look for this call in your collector as the trace <code>${call.trace}</code>.</p>`}
-		${now !== undefined && html`<${Same} server=${server} tool=${tool} args=${now} />`}`;
+		<div class="stack">
+			${call.request && html`<${ServerRequest} key=${call.request.number} request=${call.request} server=${server} />`}
+			<${Progress} call=${call} />
+			<div class="stack" aria-live="polite" tabindex="-1" ref=${output}>
+				${call.error && html`<${ErrorBanner} title="The call failed." error=${call.error} />`}
+				${call.canceled && html`<${Banner} title="Call canceled.">Changes that the tool already made are not reverted.<//>`}
+				${result}${call.started || html`<${Card}><${Empty} icon="play" title="No result yet">Run the tool to see its result.<//><//>`}
+				${call.trace && !call.running && html`<small class="text">Trace ID <code>${call.trace}</code></small>`}
+			</div>
+			${isObject && html`<${Commands} server=${server} tool=${tool} args=${value} />`}
+		</div>
+	</div>`;
 }
 
-/** Switch goes from the form to JSON, and back when that is an object. */
-function Switch({ json, toJSON, toForm }) {
-	if (json === null) return html`<button type="button" onClick=${toJSON}>Edit as JSON</button>`;
-	const { value } = read(json);
-	const fits = value !== null && typeof value === 'object' && !Array.isArray(value);
-	return html`<button type="button" disabled=${!fits} title=${fits ? '' : 'The arguments are an object: correct the JSON first.'} onClick=${() => toForm(value)}>Edit as form</button>`;
-}
+const idle = { started: false, running: false, logs: [], progress: null, request: null, reply: null, error: null, canceled: false, trace: '' };
 
-/** Hints are what the server says of a tool's effects. Nobody has checked it. */
-function Hints({ of }) {
-	const said = [
-		of?.readOnlyHint === true && 'only reads',
-		of?.readOnlyHint !== true && of?.destructiveHint === true && 'may destroy something',
-		of?.idempotentHint === true && 'can be repeated',
-		of?.openWorldHint === true && 'reaches the outside world',
-	].filter(Boolean);
-	return said.length > 0 && html`<p class="aside">As the server says, it ${new Intl.ListFormat('en').format(said)}.</p>`;
-}
-
-const idle = { running: false, notes: [], progress: null, question: null, answer: null, error: null, cancelled: false, trace: '' };
-
-/** useCall calls the tool, one call at a time, and has what is known of it. Who leaves the page cancels. */
+/** useCall runs one call at a time, and cancels it when the user leaves the page. @param {string} server @param {any} tool */
 function useCall(server, tool) {
 	const [state, set] = useState(idle);
-	const abort = useRef(null);
-	useEffect(() => () => abort.current?.abort(), []);
-	const run = async (args) => {
-		const { signal } = (abort.current = new AbortController());
-		const update = (more) => !signal.aborted && set((old) => ({ ...old, ...more }));
+	const controller = useRef(null);
+	useEffect(() => () => controller.current?.abort(), []);
+	const run = async (/** @type {any} */ args) => {
+		const { signal } = (controller.current = new AbortController());
+		const update = (/** @type {Partial<typeof idle>} */ changes) => !signal.aborted && set((old) => ({ ...old, ...changes }));
 		const trace = me.get()?.traces ? randomHex(16) : '';
-		set({ ...idle, running: true, trace });
-		let questions = 0;
-		const ask = (method, params) => new Promise((answer, fail) => {
-			signal.addEventListener('abort', () => fail(signal.reason), { once: true });
-			update({ question: { method, params, number: ++questions, answer: (given) => (update({ question: null }), answer(given)) } });
+		set({ ...idle, started: true, running: true, trace });
+		let requests = 0;
+		const prompt = (/** @type {string} */ method, /** @type {any} */ params) => new Promise((resolve, reject) => {
+			signal.addEventListener('abort', () => reject(signal.reason), { once: true });
+			update({ request: { method, params, number: ++requests, respond: (result) => (update({ request: null }), resolve(result)) } });
 		});
 		try {
-			update({ running: false, answer: await callTool(server, tool, args, { signal, ask, trace, notified: seldom(update) }) });
+			update({ running: false, request: null, reply: await callTool(server, tool, args, { signal, prompt, trace, onNotification: throttle(update) }) });
 		} catch (error) {
-			update({ running: false, question: null, error });
+			update({ running: false, request: null, error });
 		}
 	};
 	const cancel = () => {
-		abort.current?.abort();
-		set({ ...idle, cancelled: true });
+		controller.current?.abort();
+		set({ ...idle, started: true, canceled: true });
 	};
 	return { ...state, run, cancel };
 }
 
-/** seldom passes on how far a call is ten times a second: a server may tell more often than anybody draws. */
-function seldom(update) {
+/** throttle returns a notification handler that updates the page at most 10 times per second. @param {(changes: Partial<typeof idle>) => unknown} update */
+function throttle(update) {
 	let timer = 0;
 	let progress = null;
-	let notes = [];
-	return (method, params) => {
+	let logs = [];
+	return (/** @type {string} */ method, /** @type {any} */ params) => {
 		if (method === 'notifications/progress') progress = params;
-		if (method === 'notifications/message') notes = [...notes.slice(-19), params];
+		if (method === 'notifications/message') logs = [...logs.slice(-19), params];
 		timer ||= setTimeout(() => {
 			timer = 0;
-			update({ progress, notes });
+			update({ progress, logs });
 		}, 100);
 	};
 }
 
-function Progress({ of }) {
-	const { progress, notes } = of;
-	if (!of.running && !notes.length) return null;
-	const { progress: done, total } = progress ?? {};
-	return html`<div class="progress" role="status">
-		${of.running && html`<progress value=${total > 0 ? done : undefined} max=${total > 0 ? total : undefined} aria-label="Progress"></progress> ${text(progress?.message) || (typeof done === 'number' ? `${done}${total > 0 ? ` of ${total}` : ''}` : '')}`}
-		${notes.map((n) => html`<p class="aside">${text(n.level)}: ${plain(typeof n.data === 'string' ? n.data : JSON.stringify(n.data) ?? '').slice(0, 2000)}</p>`)}
+/** Progress shows the progress and the latest log messages of a call. @param {{call: typeof idle}} props */
+function Progress({ call: { running, progress, logs } }) {
+	const { progress: done, total, message } = progress ?? {};
+	const counted = Number.isFinite(done) && Number.isFinite(total) && total > 0;
+	return (running || logs.length > 0) && html`<div class="card field pad text" role="status">
+		${running && html`<span>${serverText(message) || (Number.isFinite(done) ? `${done}${counted ? ` of ${total}` : ''}` : 'Running…')}</span>
+			<progress key=${counted} aria-label="Progress" ...${counted && { max: total, value: done }}></progress>`}
+		${logs.map((log) => html`<code class="muted">${serverText(log.level)}: ${plain(log.data).slice(0, 2000)}</code>`)}
 	</div>`;
-}
-
-/** Same is the call as commands for a shell. */
-function Same({ server, tool, args }) {
-	const { data } = useData(may('members.list') ? '/v1/cluster/members' : '');
-	const node = data?.items.find((m) => m.reachable && m.mcp_addr);
-	const body = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: tool.name, arguments: args, _meta: {
-		'io.modelcontextprotocol/protocolVersion': '2026-07-28', 'io.modelcontextprotocol/clientInfo': { name: 'curl', version: '8' }, 'io.modelcontextprotocol/clientCapabilities': {},
-	} } });
-	if (body.length > 100_000) return null;
-	const url = `${location.protocol}//${node?.mcp_addr ?? 'NODE:PORT'}/servers/${server}/mcp`;
-	return html`<details><summary>The same on a command line</summary>
-		<${Command} line=${command('mcpraft', 'tools', 'call', `${server}__${tool.name}`, ...words(args, tool.inputSchema))} />
-		<${Command} line=${`curl ${url} -H "Authorization: Bearer $MCPRAFT_TOKEN" ${command('-H', 'Content-Type: application/json', '-H', 'Accept: application/json, text/event-stream',
-			...Object.entries(headersOf(tool, args)).flatMap(([name, value]) => ['-H', `${name}: ${value}`]), '-d', body)}`} />
-	</details>`;
-}
-
-/** words are arguments as mcpraft tools call takes them. */
-function words(args, schema) {
-	const all = Object.entries(args);
-	if (all.some(([name]) => !/^[\w.]+$/.test(name))) return ['--json', JSON.stringify(args)];
-	const of = new Schema(schema);
-	const plainly = (name, value) => typeof value !== 'object' && of.names.includes(name) && of.property(name).kind !== 'json';
-	return all.map(([name, value]) => (plainly(name, value) ? `${name}=${String(value).startsWith('@') ? '@' : ''}${value}` : `${name}:=${JSON.stringify(value)}`));
 }

@@ -1,0 +1,22 @@
+// Builders for the commands that are equivalent to a form.
+import { quote } from '../lib/format.js';
+import { toYAML } from '../lib/yaml.js';
+
+/** The environment variable that stands for a secret in commands and documents. */
+export const secretVariable = 'SECRET';
+
+/** flag returns a flag for each value, and none for undefined. @param {string} name @param {unknown} value @returns {string[]} */
+export const flag = (name, value) => [value].flat().filter((v) => v !== undefined)
+	.map((v) => (v === true ? `--${name}` : v === false ? `--${name}=false` : `--${name} ${quote(String(v))}`));
+
+/** cli returns an mcpraft command with one flag per line. @param {string[]} words @param {...(string[] | false | undefined)} flags */
+export const cli = (words, ...flags) => [['mcpraft', ...words].map(quote).join(' '), ...flags.flatMap((f) => f || [])].join(' \\\n  ');
+
+/** withInput passes a value to a command as YAML on standard input. @param {string} command @param {unknown} value */
+export const withInput = (command, value) => `${command} <<'EOF'\n${toYAML(value)}\nEOF`;
+
+/** sequence joins commands, and stops at the first failure. @param {...(string | false | undefined | null)} commands */
+export const sequence = (...commands) => commands.filter(Boolean).join(' &&\n');
+
+/** remaining returns the duration until a time, for flags such as --for. @param {string | undefined} time */
+export const remaining = (time) => time && `${Math.round((Date.parse(time) - Date.now()) / 60_000)}m`;

@@ -1,0 +1,112 @@
+// The drawer that creates or edits an object, next to the equivalent command and YAML.
+import { html, useEffect, useMemo, useRef, useState } from '../lib/html.js';
+import { useWriteBlocker } from '../lib/cluster.js';
+import { invalidate } from '../lib/data.js';
+import { plural, sentence } from '../lib/format.js';
+import { toYAML } from '../lib/yaml.js';
+import { Banner, Code, Icon } from '../ui/basics.js';
+import { closeDialog, Dialog, toast, useSubmit } from '../ui/dialog.js';
+import { Field, Input } from '../ui/inputs.js';
+import { ErrorBanner } from '../ui/page.js';
+import { Fields } from './form.js';
+import { fieldsOf, toSpec } from './spec.js';
+
+export { loadForm } from './kinds.js';
+
+/**
+ * @typedef {object} EditorProps
+ * @property {string} kind
+ * @property {string} noun
+ * @property {string} verb for a new object
+ * @property {string | undefined} name
+ * @property {Awaited<ReturnType<typeof import('./kinds.js').loadForm>>} form
+ * @property {string} [focus] the property to show first
+ * @property {() => void} reload opens the form again with the stored object
+ */
+
+/** @param {EditorProps} props */
+export function Editor({ kind, noun, verb, name: oldName, form: { definition, schema, object, isAdvanced, named }, focus, reload }) {
+	const old = useMemo(() => object && { spec: toSpec(schema, object).spec, revision: object.revision, object }, []);
+	const [name, setName] = useState(oldName ?? '');
+	const [values, setValues] = useState(old?.spec ?? definition.initial ?? {});
+	const [attempts, setAttempts] = useState(0);
+	const [tested, setTested] = useState(null);
+	const saving = useSubmit();
+	const testing = useSubmit();
+	const blocker = useWriteBlocker();
+	const element = useRef(null);
+
+	const { spec, errors: invalid } = toSpec(schema, values);
+	if (named && !name.trim()) invalid.name = 'Enter a name.';
+	const draft = { name: name.trim(), spec, old };
+	const errors = attempts ? { ...errorsOfResponse(saving.error, [...(named && !old ? ['name'] : []), ...fieldsOf(schema, values).map((f) => f.key)]), ...invalid } : {};
+	const invalidCount = attempts && Object.keys(invalid).length;
+	const test = definition.test?.(draft);
+	const warning = definition.warning?.(draft);
+
+	useEffect(() => {
+		const selector = attempts ? '[aria-invalid=true], [data-invalid]' : focus ? `[name="${focus}"]` : ':is(input, textarea, select):not([readonly], :disabled)';
+		const target = element.current.querySelector(selector) ?? element.current.querySelector('[role=alert]');
+		if (saving.busy || !target) return;
+		target.closest('details')?.setAttribute('open', '');
+		target.focus();
+		target.scrollIntoView({ block: 'center' });
+	}, [attempts, saving.error]);
+	useEffect(() => void element.current.querySelector('[data-test]')?.scrollIntoView({ block: 'nearest' }), [tested, testing.error]);
+
+	const save = (/** @type {Event} */ e) => {
+		e.preventDefault();
+		setAttempts(attempts + 1);
+		if (Object.keys(invalid).length || saving.busy) return;
+		saving.submit(async () => {
+			const result = await definition.save(draft);
+			invalidate();
+			closeDialog();
+			toast(`${sentence(noun)}${named ? ` ${draft.name}` : ''} ${old ? 'saved' : verb === 'Add' ? 'added' : 'created'}.`);
+			definition.saved?.(draft, result);
+		});
+	};
+	const fields = (/** @type {boolean} */ advanced) => html`<${Fields} schema=${schema} values=${values} form=${{ errors, editing: !!old }} only=${(key) => isAdvanced(key) === advanced} onChange=${setValues} />`;
+	const cannotSave = `Cannot save the ${noun}.`;
+	return html`<${Dialog} style="drawer" title=${old ? `Edit ${noun} ${oldName}`.trim() : `${verb} ${noun}`}>
+		<div class="panes">
+			<form class="stack" id="editor" ref=${element} onSubmit=${save} noValidate>
+				${invalidCount ? html`<${Banner} tone="bad" role="alert" title=${cannotSave}>Fix ${plural(invalidCount, 'field')}.<//>`
+					: saving.error && html`<${ErrorBanner} title=${cannotSave} error=${saving.error}>
+						${old && saving.error.code === 'precondition_failed' && html`<button type="button" class="link" onClick=${reload}>Reload</button>`}<//>`}
+				${named && !old && html`<${Field} label="Name" error=${errors.name} help=${definition.nameHelp ?? 'Use lowercase letters, digits and hyphens. You cannot change the name later.'}>
+					${(attributes) => html`<${Input} ...${attributes} name="name" value=${name} onChange=${setName} />`}<//>`}
+				${fields(false)}
+				${test && (tested || testing.error) && html`<div data-test>${testing.error ? html`<${ErrorBanner} title="Cannot test the connection." error=${testing.error} />` : tested}</div>`}
+				${warning && html`<${Banner} tone="warn">${warning}<//>`}
+				${definition.advanced && html`<details><summary>Advanced <small>${definition.advanced}</small></summary><div class="stack">${fields(true)}</div></details>`}
+			</form>
+			<aside><${Equivalent} kind=${kind} definition=${definition} named=${named} draft=${{ ...draft, name: draft.name || 'NAME' }} /></aside>
+		</div>
+		<div class="row foot">
+			${test && html`<button type="button" class="btn" disabled=${testing.busy} onClick=${() => (setTested(null), testing.submit(async () => setTested(await test())))}><${Icon} name="play" />${testing.busy ? 'Testing…' : 'Test connection'}</button>`}
+			<button type="button" class="btn end" onClick=${closeDialog}>Cancel</button>
+			<button class="btn primary" form="editor" disabled=${saving.busy || !!blocker} title=${blocker || undefined}>${old ? 'Save changes' : `${verb} ${noun}`}</button>
+		</div>
+	<//>`;
+}
+
+/** errorsOfResponse assigns an error to the first field that its message names. @param {import('../lib/api.js').APIError | null} error @param {string[]} keys @returns {Record<string, string>} */
+function errorsOfResponse(error, keys) {
+	if (error?.code === 'conflict' && keys[0] === 'name' && /exists/.test(error.message)) return { name: 'This name is in use.' };
+	const message = error?.code === 'invalid' ? error.message.replace(/^[^:]* is not valid: /, '') : ''; // the prefix names the kind
+	const key = message.split(/[^a-z_]+/).map((word) => (word === 'alias' ? 'name' : word)).find((word) => keys.includes(word));
+	return key ? { [key]: sentence(message) } : {};
+}
+
+/** @param {{kind: string, definition: import('./kinds.js').Definition, named: boolean, draft: import('./kinds.js').Draft}} props */
+function Equivalent({ kind, definition, named, draft }) {
+	const documents = definition.documents?.(draft) ?? [{ kind, name: named ? draft.name : undefined, spec: draft.spec }];
+	const command = definition.command(draft);
+	return html`<div class="stack">
+		<div><h3>Equivalent configuration</h3><small>Updates as you edit the form. Secrets are never shown.</small></div>
+		<div class="field"><span>CLI</span>${command ? html`<${Code} text=${command} />` : html`<small>No changes yet.</small>`}</div>
+		<div class="field"><span>YAML</span>${typeof documents === 'string' ? html`<small>${documents}</small>`
+			: html`<${Code} label="YAML" text=${toYAML(...documents)} /><small>Apply it with <code>mcpraft apply -f FILE</code>.</small>`}</div>
+	</div>`;
+}

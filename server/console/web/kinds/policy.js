@@ -1,0 +1,45 @@
+// The forms of rate limits, the firewall, and the audit and session settings.
+import { call, get, path } from '../lib/api.js';
+import { cli, flag, sequence, withInput } from './cli.js';
+
+/** @type {import('./kinds.js').Definition} */
+export const limit = {
+	initial: { window: '1m', per: ['user'] },
+	fields: () => ({ limit: {}, window: {}, per: {}, resources: {}, subjects: {}, burst: { description: 'If set, a token bucket of this capacity replaces the fixed window.' }, when_unsure: { labels: { allow: 'Allow', refuse: 'Reject' }, widget: 'segments' } }),
+	omit: () => ['algorithm'], // follows from burst, as in the CLI
+	async load(name) {
+		const stored = await get(path`/v1/limits/${name}`);
+		return { ...stored, burst: stored.algorithm === 'token_bucket' ? stored.burst || stored.limit : undefined };
+	},
+	save: ({ name, spec, old }) => call('PUT', path`/v1/limits/${name}`, { body: spec, revision: old?.revision }),
+	command({ name, spec, old }) {
+		// The command retains the fields that it does not name, and no flag clears these lists.
+		const recreate = ['resources', 'subjects'].some((key) => old?.spec[key] && !spec[key]);
+		const kept = recreate ? undefined : old?.spec;
+		return sequence(recreate && cli(['limits', 'rm', name]), cli(['limits', 'put', name], flag('limit', spec.limit), flag('window', spec.window), flag('per', spec.per?.join() ?? (kept?.per && '')),
+			flag('on', spec.resources), flag('for', spec.subjects), flag('burst', spec.burst ?? (kept?.burst && 0)), flag('failure-mode', spec.when_unsure)));
+	},
+};
+
+/** @type {import('./kinds.js').Definition} */
+export const firewall = {
+	load: () => get('/v1/firewall'),
+	save: ({ spec, old }) => call('PUT', '/v1/firewall', { body: spec, revision: old.revision }),
+	command: ({ spec }) => withInput('mcpraft firewall put -', spec),
+};
+
+/** @type {import('./kinds.js').Definition} */
+export const audit = {
+	fields: () => ({ calls: {}, keep_for: { mandatory: true }, keep_bytes: { mandatory: true }, when_full: { labels: { refuse: 'Reject requests', drop: 'Drop events' }, widget: 'segments' } }),
+	load: () => get('/v1/settings/audit'),
+	save: ({ spec, old }) => call('PUT', '/v1/settings/audit', { body: spec, revision: old.revision }),
+	command: ({ spec }) => withInput(cli(['audit', 'settings'], flag('calls', spec.calls), flag('max-age', spec.keep_for), flag('max-size', spec.keep_bytes && `${spec.keep_bytes}B`), flag('when-full', spec.when_full), flag('rules', '-')), spec.rules ?? []),
+};
+
+/** @type {import('./kinds.js').Definition} */
+export const sessions = {
+	fields: () => Object.fromEntries(['ttl', 'max_total', 'max_per_principal', 'cleanup_interval', 'tombstone_ttl'].map((key) => [key, { mandatory: true }])),
+	load: () => get('/v1/settings/sessions'),
+	save: ({ spec }) => call('PUT', '/v1/settings/sessions', { body: spec }),
+	command: ({ spec }) => cli(['sessions', 'settings', 'set'], ...Object.entries(spec).map(([key, value]) => flag(key.replaceAll('_', '-'), value))),
+};

@@ -1,0 +1,138 @@
+// The form of a server. Its authentication fields describe a separate credential.
+import { html } from '../lib/html.js';
+import { APIError, call, can, get, me, path } from '../lib/api.js';
+import { getAll } from '../lib/data.js';
+import { href } from '../lib/route.js';
+import { authMethods, authOf, ownCredentials, removeOwnCredential, transports } from '../lib/servers.js';
+import { openDialog } from '../ui/dialog.js';
+import { secretVariable } from './cli.js';
+import { serverCommand } from './server-command.js';
+import { Login } from './server-login.js';
+import { TestResult } from './server-test.js';
+import { same } from './spec.js';
+
+/** @typedef {import('./kinds.js').Draft} Draft */
+
+const isRemote = (/** @type {any} */ values) => values.transport !== 'stdio';
+const isOAuth = (/** @type {any} */ values) => ['personal', 'shared'].includes(values.auth);
+const hasAccounts = (/** @type {any} */ values) => isOAuth(values) || ['key', 'exchange'].includes(values.auth);
+const identity = (/** @type {string[]} */ names) => ({ enum: names, labels: Object.fromEntries(names.map((name) => [name, name])), widget: /** @type {const} */ ('select') });
+
+/** split separates the fields of the server from those of its credential. @param {any} spec */
+const split = ({ auth, header, secret, client_id, client_secret, scopes, disconnect, ...server }) => ({ server, account: { auth, header, secret, client_id, client_secret, scopes, disconnect } });
+
+/** originsOf returns the only destinations to which a login's tokens can be sent. @param {any} spec */
+function originsOf({ transport, command, url, fallback_urls = [], host_header }) {
+	if (transport === 'stdio') return [`command:${command}`];
+	const origins = [url, ...fallback_urls].flatMap((address) => {
+		const [, scheme = '', host = ''] = /^([^:/]+):\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(address ?? '') ?? [];
+		return [host, host_header].filter(Boolean).map((h) => `${scheme}://${h}`.toLowerCase());
+	});
+	return [...new Set(origins)].sort();
+}
+
+/** credentialOf returns the credential that the server will use. spec is set if the form creates it, and changed is set if it must be written. @param {Draft} draft */
+function credentialOf({ name, spec, old }) {
+	const { server, account } = split(spec);
+	if (spec.auth === 'none' || spec.auth === 'credential') return { name: server.credential, changed: false };
+	const moved = hasAccounts(spec) && !!old && !originsOf(spec).every((origin) => old.object.stored?.login?.origins?.includes(origin));
+	const changed = !old || moved || !same({ ...account, disconnect: undefined }, split(old.spec).account);
+	const current = old?.object.credential;
+	const names = ownCredentials(spec.auth === 'header' ? 'header' : 'login', name);
+	const inPlace = !changed || (hasAccounts(spec) && names.includes(current) && !moved);
+	const { issuer, params } = (inPlace && old.object.stored?.login) || {};
+	const login = { personal: spec.auth !== 'shared', issuer, params };
+	const specs = {
+		header: { kind: 'header', header: account.header },
+		key: { kind: 'key', header: account.header, login: { personal: true } },
+		exchange: { kind: 'exchange', scopes: account.scopes },
+	};
+	const credential = specs[spec.auth] ?? { kind: 'login', client_id: account.client_id, scopes: account.scopes, resource: inPlace ? old.object.stored?.resource : undefined, login };
+	return { name: inPlace ? current : names.find((n) => n !== current), spec: credential, secret: account.secret ?? account.client_secret, changed, inPlace };
+}
+
+/** save writes the credential, and then the server. It removes the credential that is no longer needed. @param {Draft} draft */
+async function save(draft) {
+	const { name, spec, old } = draft;
+	const credential = credentialOf(draft);
+	const created = credential.changed && !credential.inPlace;
+	if (!old && (await get(path`/v1/upstreams/${name}`).catch(() => null))) throw new APIError(`server ${name} already exists`, { code: 'conflict', hint: 'Choose another name.' });
+	if (old && hasAccounts(old.spec) && credential.name !== old.object.credential && !spec.disconnect) {
+		throw new APIError('this change disconnects all accounts', { hint: 'To confirm, select "Allow disconnecting accounts".' });
+	}
+	if (credential.changed && spec.auth === 'header' && !credential.secret) throw new APIError('invalid secret: must be entered to change the header', { code: 'invalid' });
+	if (created) await removeOwnCredential(name, credential.name); // left by an interrupted change
+	if (credential.changed) {
+		const login = hasAccounts(spec) ? { ...credential.spec.login, origins: originsOf(spec), disconnect: spec.disconnect, ...(isOAuth(spec) && { upstream: name, server_url: spec.url }) } : undefined;
+		await call('PUT', path`/v1/credentials/${credential.name}`, { body: { ...credential.spec, login, secret: credential.secret }, revision: created ? undefined : old.object.stored?.revision });
+	}
+	try { // A request retains these three fields if it omits them.
+		const body = { pin: 'report', cache: [], require_sandbox: 'off', ...serverSpec(draft) };
+		await call('PUT', path`/v1/upstreams/${name}`, { body, revision: old?.revision });
+	} catch (error) {
+		if (created) await removeOwnCredential(name, credential.name);
+		throw error;
+	}
+	if (old && old.object.credential !== credential.name) await removeOwnCredential(name, old.object.credential);
+	return created;
+}
+
+/** @param {Draft} draft */
+const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth === 'key' && { session_mode: 'per_principal' }), ...split(draft.spec).server, credential: credentialOf(draft).name });
+
+/** @type {import('./kinds.js').Definition} */
+export const server = {
+	nameHelp: 'Clients see tools as NAME__TOOL. Use up to 16 lowercase letters, digits and hyphens. You cannot change the name later.',
+	initial: { transport: 'http', auth: 'none' },
+	advanced: 'Sessions, health checks, cache, TLS, metadata',
+	async fields(old) {
+		const list = (/** @type {string} */ operation, /** @type {() => Promise<any>} */ load) => (can(operation) ? load().then((page) => page.items, () => null) : null);
+		const [members, credentials] = await Promise.all([list('members.list', () => get('/v1/cluster/members')), list('credentials.list', () => getAll('/v1/credentials'))]);
+		const commands = members && [...new Set([...members.flatMap((m) => m.commands ?? []), old?.command].filter(Boolean))].sort();
+		const stored = credentials && [...new Set([...credentials.filter((c) => ['header', 'oauth'].includes(c.kind)).map((c) => c.name), old?.credential].filter(Boolean))];
+		const offered = { none: true, credential: stored?.length !== 0, exchange: can('credentials.put') && me.get().sign_in };
+		return {
+			transport: { enum: Object.keys(transports), labels: transports, widget: 'segments', mandatory: true, description: '' },
+			url: { when: isRemote, mandatory: true, placeholder: 'https://example.com/mcp', description: '' },
+			plain: { when: (v) => v.transport === 'tcp' },
+			command: {
+				when: (v) => !isRemote(v), mandatory: true, ...(commands?.length && identity(commands)),
+				description: 'An entry of upstreams.commands in the node configuration, which alone decides what a node runs. With mcpraft dev, add a program with: mcpraft upstreams add NAME -- PROGRAM',
+			},
+			auth: { title: 'Authentication', enum: Object.keys(authMethods).filter((m) => m === old?.auth || (offered[m] ?? can('credentials.put'))), labels: authMethods, widget: 'choices', mandatory: true },
+			credential: { when: (v) => v.auth === 'credential', mandatory: true, description: '', ...(stored && identity(stored)) },
+			header: { type: 'string', title: 'Header', placeholder: 'Authorization', when: (v) => isRemote(v) && ['header', 'key'].includes(v.auth) },
+			secret: { type: 'string', title: 'Secret', writeOnly: true, mandatory: old?.auth !== 'header', when: (v) => v.auth === 'header', description: `The complete header value, such as "Bearer KEY".${old?.auth === 'header' ? ' Leave it empty to keep the stored secret.' : ''}` },
+			client_id: { type: 'string', title: 'Client ID', when: isOAuth, description: 'Only if the provider requires a client that you have registered.' },
+			client_secret: { type: 'string', title: 'Client secret', writeOnly: true, when: (v) => isOAuth(v) && !!v.client_id },
+			scopes: { type: 'array', items: { type: 'string' }, title: 'Scopes', when: (v) => isOAuth(v) || v.auth === 'exchange', description: 'By default, the scopes that the server requests.' },
+			disconnect: { type: 'boolean', title: 'Allow disconnecting accounts', when: () => !!old && hasAccounts(old), description: 'A new provider, client or host requires all users to connect again.' },
+			pin: { title: 'Tool definition changes', widget: 'select', description: '', labels: { report: 'Accept and report', changes: 'Require review of changes', everything: 'Require review of all definitions', off: 'Accept without a report' } },
+			request_timeout: {},
+		};
+	},
+	omit: () => ['url_file', 'url_env'],
+	async load(name) {
+		const u = await get(path`/v1/upstreams/${name}`);
+		const stored = u.credential && (await get(path`/v1/credentials/${u.credential}`).catch(() => null)); // needs another permission
+		const own = stored && (authOf(u) === 'header' || ownCredentials('login', name).includes(u.credential));
+		if (!own) return { ...u, auth: u.credential ? 'credential' : 'none' };
+		return { ...u, auth: authOf(u), stored, header: stored.header, scopes: stored.scopes, client_id: stored.login?.registration === 'preregistered' ? stored.client_id : undefined };
+	},
+	save,
+	command: (draft) => serverCommand(draft, credentialOf(draft).changed),
+	documents(draft) {
+		const { name, spec, secret, changed } = credentialOf(draft);
+		const source = secret || (changed && spec?.kind === 'header') ? { value_env: secretVariable } : spec?.kind === 'header' || draft.old?.object.stored?.login?.auth_method?.startsWith('client_secret') && spec?.client_id ? { keep_secret: true } : {};
+		return [...(spec ? [{ kind: 'credential', name, spec: { ...spec, ...source } }] : []), { kind: 'upstream', name: draft.name, spec: serverSpec(draft) }];
+	},
+	test: (draft) => isRemote(draft.spec) && can('upstreams.test') && (async () => {
+		const { header, secret } = draft.spec;
+		const body = { ...serverSpec(draft), ...((secret || hasAccounts(draft.spec) || credentialOf(draft).changed) && { credential: undefined }), ...(secret && { header, secret }) };
+		return html`<${TestResult} result=${await call('POST', path`/v1/upstreams/${draft.name || 'new'}/test`, { body })} usesOAuth=${isOAuth(draft.spec)} />`;
+	}),
+	saved({ name, spec, old }, createdCredential) {
+		if (!old) location.hash = href('servers', name);
+		if (createdCredential && hasAccounts(spec)) openDialog(Login, { server: name, mode: spec.auth });
+	},
+};

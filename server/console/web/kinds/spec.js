@@ -1,0 +1,103 @@
+// Conversion between a kind's JSON Schema, the values of its form, and its spec.
+import { duration } from '../lib/format.js';
+
+/**
+ * A Property is a JSON Schema with optional hints for the form.
+ * @typedef {object} Property
+ * @property {string} [type]
+ * @property {string} [title]
+ * @property {string} [description]
+ * @property {string} [format]
+ * @property {string[]} [enum]
+ * @property {unknown} [default]
+ * @property {boolean} [readOnly]
+ * @property {boolean} [writeOnly]
+ * @property {Property} [items]
+ * @property {Record<string, Property>} [properties]
+ * @property {any} [additionalProperties]
+ * @property {string[]} [required]
+ * @property {Record<string, string | [string, string]>} [labels] the label, or the label and help text, of each enum value
+ * @property {'segments' | 'choices' | 'select' | 'multiline'} [widget]
+ * @property {string} [placeholder]
+ * @property {boolean} [mandatory] like an entry in the parent's required
+ * @property {boolean} [locked] identifies the object, so an edit cannot change it
+ * @property {(values: any) => boolean} [when] whether the property applies; if not, it is hidden and omitted
+ */
+
+/** JSONText is the text of a property that has no form control. */
+export class JSONText {
+	/** @param {string} text */
+	constructor(text) {
+		this.text = text;
+	}
+}
+
+/** controlOf returns the type of control that edits a property. @param {Property} p */
+export function controlOf(p) {
+	if (p.enum) return 'enum';
+	if (['string', 'boolean'].includes(p.type)) return p.type;
+	if (['integer', 'number'].includes(p.type)) return 'number';
+	if (p.type === 'object' && p.properties) return 'object';
+	if (p.type === 'object' && p.additionalProperties?.type === 'string') return 'map';
+	if (p.type !== 'array' || !p.items) return 'json';
+	return { enum: 'set', string: 'lines', object: 'rows' }[controlOf(p.items)] ?? 'json';
+}
+
+/** fieldsOf returns the properties that apply to values. @param {Property} schema @param {any} values */
+export const fieldsOf = (schema, values) => Object.entries(schema.properties).filter(([, p]) => !p.readOnly && (p.when?.(values) ?? true))
+	.map(([key, p]) => ({ key, property: p, required: !!(p.mandatory || schema.required?.includes(key)) }));
+
+/** mapText formats a map as KEY=VALUE lines. @param {Record<string, string>} map */
+export const mapText = (map) => Object.entries(map).map((entry) => entry.join('=')).join('\n');
+
+/**
+ * toSpec converts the values of a form to a spec, and omits empty optional fields. A spec converts to itself.
+ * @param {Property} schema @param {any} values
+ * @returns {{spec: any, errors: Record<string, string>}} errors are keyed by paths such as rules.0.action
+ */
+export function toSpec(schema, values) {
+	/** @type {Record<string, string>} */
+	const errors = {};
+	const object = (/** @type {Property} */ of, /** @type {any} */ value, /** @type {string} */ prefix) => Object.fromEntries(fieldsOf(of, value).flatMap(({ key, property, required }) => {
+		const path = prefix + key;
+		const result = convert(property, value[key], path);
+		const empty = result === undefined || result === '' || result === false || (typeof result === 'object' && !Object.keys(result ?? {}).length);
+		if (!required) return empty || result === 0 || result === '0s' ? [] : [[key, result]];
+		if (property.type === 'boolean') return [[key, !!result]];
+		if (controlOf(property) === 'rows') return [[key, result ?? []]];
+		if (empty) errors[path] ??= 'Enter a value.';
+		return empty ? [] : [[key, result]];
+	}));
+	const convert = (/** @type {Property} */ p, /** @type {any} */ value, /** @type {string} */ path) => {
+		if (value === undefined || value === null || value === '') return undefined;
+		const fail = (/** @type {string} */ text) => void (errors[path] = text);
+		switch (controlOf(p)) {
+			case 'object':
+				return object(p, value, `${path}.`);
+			case 'rows':
+				return value.map((row, i) => object(p.items, row, `${path}.${i}.`));
+			case 'lines':
+				return value.map((line) => line.trim()).filter(Boolean);
+			case 'number':
+				return (p.type === 'integer' ? /^\s*-?\d+\s*$/ : /^\s*-?\d*\.?\d+\s*$/).test(value) ? Number(value) : fail(p.type === 'integer' ? 'Must be a whole number.' : 'Must be a number.');
+			case 'map': {
+				if (typeof value !== 'string') return value;
+				const entries = value.split('\n').filter((line) => line.trim()).map((line) => /^\s*([^=]+?)\s*=(.*)$/.exec(line)?.slice(1));
+				return entries.includes(undefined) ? fail('Each line must be KEY=VALUE.') : Object.fromEntries(entries);
+			}
+			case 'json':
+				try {
+					return value instanceof JSONText ? (value.text.trim() ? JSON.parse(value.text) : undefined) : value;
+				} catch {
+					return fail('Must be valid JSON.');
+				}
+			case 'string':
+				return p.format === 'duration' ? duration(value.trim()) : p.writeOnly || p.widget === 'multiline' ? value : value.trim();
+		}
+		return value;
+	};
+	return { spec: object(schema, values, ''), errors };
+}
+
+/** same reports whether two JSON values are equal, including the order of their keys. @param {unknown} a @param {unknown} b */
+export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);

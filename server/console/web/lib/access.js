@@ -1,0 +1,24 @@
+// The access rules.
+import { call, get } from './api.js';
+
+const maxPages = 100;
+
+/** The label and description of each access mode. @type {Record<string, [string, string]>} */
+export const accessModes = {
+	open: ['Open', 'Every authenticated client can use every tool. Roles apply only to the admin API.'],
+	observe: ['Observe', 'Requests that no role allows succeed, and are recorded.'],
+	enforce: ['Enforce', 'Requests that no role allows are denied.'],
+};
+
+/** getAccess returns all roles, grants and blocks that the user can see. @returns {Promise<API.Access>} */
+export async function getAccess() {
+	let all = await get('/v1/access');
+	for (let i = 0; all.next && i < maxPages; i++) {
+		const page = await get('/v1/access', { after: all.next });
+		all = { ...all, next: page.next, roles: [...all.roles, ...page.roles], grants: [...all.grants, ...page.grants], blocks: [...all.blocks, ...page.blocks] };
+	}
+	return all;
+}
+
+/** changeAccess applies one atomic change. @param {API.AccessChange} body @param {number} [revision] of all rules */
+export const changeAccess = (body, revision) => call('POST', '/v1/access', { body, revision });

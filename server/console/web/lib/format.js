@@ -1,0 +1,83 @@
+// Formatting of numbers, times, untrusted text and shell commands.
+
+const integers = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
+const decimals = new Intl.NumberFormat('en', { maximumFractionDigits: 1 });
+
+/** number formats n, or returns a dash if there is no data. @param {number | undefined | null} n @param {string} [unit] */
+export function number(n, unit = '') {
+	if (n === undefined || n === null || Number.isNaN(n)) return '–';
+	return (Math.abs(n) >= 10 ? integers : decimals).format(n) + unit;
+}
+
+/** @param {number | undefined | null} n */
+export function bytes(n) {
+	if (n === undefined || n === null) return '–';
+	const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+	let i = 0;
+	while (n >= 1024 && i < units.length - 1) {
+		n /= 1024;
+		i++;
+	}
+	return `${n >= 10 || i === 0 ? Math.round(n) : n.toFixed(1)} ${units[i]}`;
+}
+
+/** latency formats the duration of a request. @param {number | undefined | null} ms */
+export const latency = (ms) => (ms >= 1000 ? number(ms / 1000, ' s') : number(ms, ' ms'));
+
+/** span formats a duration in its largest unit. @param {number} ms */
+export function span(ms) {
+	const s = Math.max(0, Math.round(ms / 1000));
+	if (s < 60) return `${s} s`;
+	if (s < 3600) return `${Math.floor(s / 60)} min`;
+	if (s < 48 * 3600) return `${Math.floor(s / 3600)} h`;
+	return `${Math.round(s / 86400)} d`;
+}
+
+/** duration removes the zero units from a duration of the API: 1h0m0s becomes 1h. @param {string} text */
+export const duration = (text) => text.replace(/(?<=[hm])0[ms](0s)?$/, '');
+
+/** relative formats a time as "5 min ago" or "in 5 min". @param {string | number | undefined} time */
+export function relative(time) {
+	if (!time) return '–';
+	const ms = new Date(time).getTime() - Date.now();
+	return ms > 2000 ? `in ${span(ms)}` : `${span(-ms)} ago`;
+}
+
+/** clock formats a time in the user's time zone. It omits today's date. @param {string | number | undefined} time */
+export function clock(time) {
+	if (!time) return '–';
+	const t = new Date(time);
+	const today = new Date().toDateString() === t.toDateString();
+	return t.toLocaleString('sv', today ? { timeStyle: 'medium' } : { dateStyle: 'short', timeStyle: 'medium' });
+}
+
+/** localTime formats a time for a datetime-local input. @param {string | number} time */
+export const localTime = (time) => new Date(time).toLocaleString('sv').replace(' ', 'T');
+
+/** plain converts a value to a string, and escapes control and bidirectional characters. @param {unknown} text */
+export const plain = (text) =>
+	(text && typeof text === 'object' ? JSON.stringify(text) : String(text ?? '')).replace(/[\u0000-\u0008\u000b-\u001f\u007f-\u009f\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g, (c) =>
+		`\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+
+/** summary returns the first paragraph of a description on one line. It ends with an ellipsis if it omits text. @param {unknown} text */
+export function summary(text) {
+	const [first, ...more] = (typeof text === 'string' ? text : '').trim().split(/\n\s*\n/);
+	const line = first.replace(/\s+/g, ' ');
+	const short = line.length > 300 ? line.slice(0, 301).replace(/ [^ ]*$/, '').slice(0, 300) : line;
+	return plain(short) + (short !== line || more.length ? ' …' : '');
+}
+
+/** sentence capitalizes the first word, unless it is mcpraft or one of names. @param {string} text @param {string[]} [names] */
+export const sentence = (text, names = []) => plain(text).replace(/^[a-z]+(?=[ ,]|$)/, (word) => (word === 'mcpraft' || names.includes(word) ? word : word[0].toUpperCase() + word.slice(1)));
+
+/** quote quotes a word for a POSIX shell if necessary. @param {string} word */
+export const quote = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+
+/** command joins words into a shell command, and omits empty words. @param {...(string | undefined | false)} words */
+export const command = (...words) => words.flatMap((w) => (w ? [quote(w)] : [])).join(' ');
+
+/** @param {number} n @param {string} one @param {string} [many] */
+export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
+
+/** principal formats a user as ISSUER#NAME, or as the bare name for API tokens. @param {API.Principal | undefined} user */
+export const principal = (user) => (user ? plain(user.issuer === 'mcpraft' ? user.subject : `${user.issuer}#${user.subject}`) : '–');

@@ -1,0 +1,71 @@
+// The status and settings of servers, and the requests that several pages share.
+import { call, can, get, path } from './api.js';
+import { plural } from './format.js';
+
+/** The names of the transports. */
+export const transports = { http: 'Streamable HTTP', stdio: 'stdio', sse: 'SSE', websocket: 'WebSocket', tcp: 'TCP' };
+
+/** The label and description of each way to authenticate to a server. @type {Record<string, [string, string]>} */
+export const authMethods = {
+	none: ['None', 'The gateway sends no credential.'],
+	header: ['API key or header', 'The cluster stores the secret encrypted.'],
+	personal: ['OAuth, per user', 'Each user connects their own account.'],
+	shared: ['OAuth, shared account', 'You sign in once. Roles control who can use the account.'],
+	key: ['API key, per user', 'Each user enters their own key.'],
+	exchange: ['Token exchange', 'The identity provider issues a token for each signed-in user.'],
+	credential: ['Stored credential', 'A credential from the Credentials page.'],
+};
+
+/** ownCredentials returns the two alternating names of a credential that exists only for one server. The CLI uses the same names. @param {'header' | 'login' | 'cert'} type @param {string} server */
+export const ownCredentials = (type, server) => [`${type}-${server}`, `${type}2-${server}`];
+
+/** authOf returns a key of authMethods. @param {API.Upstream} u */
+export const authOf = (u) => u.login?.mode ?? (ownCredentials('header', u.alias).includes(u.credential) ? 'header' : u.credential ? 'credential' : 'none');
+
+/** addressOf returns the URL or the command of a server. @param {API.Upstream} u */
+export const addressOf = (u) => (u.transport === 'stdio' ? `stdio: ${u.command}` : u.url);
+
+/** @typedef {{tone: import('../ui/basics.js').Tone, icon?: string, label: string, reason?: string, since?: string}} ServerStatus */
+
+/** statusOf returns the status of a server, with the reason if it is not healthy. @param {API.Upstream} u @returns {ServerStatus} */
+export function statusOf(u) {
+	const c = u.catalogue;
+	const failing = u.health?.find((h) => h.failing && h.in_use) ?? u.health?.find((h) => h.failing);
+	const starting = u.health?.find((h) => h.starting);
+	switch (u.state || (u.disabled ? 'disabled' : c?.error ? 'failing' : 'listed')) {
+		case 'disabled':
+			return { tone: 'off', label: 'Disabled' };
+		case 'failing':
+			return { tone: 'bad', label: 'Failing', since: failing?.since ?? c?.failed, reason: failing?.reason ?? c?.error };
+		case 'needs login':
+			return { tone: 'warn', icon: 'key', label: 'Needs sign-in', reason: 'Sign in to list its tools' };
+		case 'starting':
+		case 'not listed yet':
+			return { tone: 'info', icon: 'clock', label: 'Starting', since: starting?.starting, reason: starting?.said };
+		case 'on a fallback':
+			return { tone: 'warn', label: 'Degraded', since: failing?.since, reason: `Using a fallback URL: ${failing?.reason ?? 'the primary URL is failing'}` };
+		case 'listed in part':
+			return { tone: 'warn', label: 'Degraded', since: c?.failed, reason: c?.error };
+	}
+	if (c?.unapproved || c?.held) return { tone: 'warn', label: 'Needs review', reason: `${plural(c.unapproved || c.held, 'definition')} to review` };
+	if (c?.truncated) return { tone: 'warn', label: 'Degraded', reason: 'The server lists more items than the gateway accepts' };
+	return { tone: 'ok', label: 'Healthy' };
+}
+
+/** needsAttention reports whether a server needs an administrator. @param {API.Upstream} u */
+export const needsAttention = (u) => ['bad', 'warn'].includes(statusOf(u).tone);
+
+/** specOf removes the read-only fields from a server. @param {API.Upstream} u @returns {API.UpstreamSpec} */
+export const specOf = ({ alias, created, updated, revision, catalogue, processes, holder, health, state, sandboxes, restart_requests, login, ...spec }) => spec;
+
+/** setDisabled disables or enables a server. A list omits some fields, so it reads the server first. @param {string} name @param {boolean} disabled */
+export async function setDisabled(name, disabled) {
+	const u = await get(path`/v1/upstreams/${name}`);
+	await call('PUT', path`/v1/upstreams/${name}`, { body: { ...specOf(u), disabled }, revision: u.revision });
+}
+
+/** removeOwnCredential removes a credential if it exists only for this server. The cluster rejects the removal if the credential is in use. @param {string} server @param {string | undefined} name */
+export async function removeOwnCredential(server, name) {
+	const own = /** @type {const} */ (['header', 'login', 'cert']).some((type) => ownCredentials(type, server).includes(name));
+	if (own && can('credentials.remove')) await call('DELETE', path`/v1/credentials/${name}`).catch(() => {});
+}

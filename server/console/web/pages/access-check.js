@@ -1,0 +1,37 @@
+// The access check, which explains whether a subject has a permission.
+import { html, useState } from '../lib/html.js';
+import { call, me } from '../lib/api.js';
+import { command, plain } from '../lib/format.js';
+import { useQuery } from '../lib/route.js';
+import { Banner, Card, Code } from '../ui/basics.js';
+import { useSubmit } from '../ui/dialog.js';
+import { Field, Input } from '../ui/inputs.js';
+import { ErrorBanner } from '../ui/page.js';
+
+export function Check() {
+	const [values, setValues] = useState({ subject: '', group: '', permission: 'tools.call', on: useQuery().on ?? '' });
+	const [result, setResult] = useState(null);
+	const { busy, error, submit } = useSubmit();
+	const [subject, group, permission, on] = Object.values(values).map((value) => value.trim());
+	const onSubmit = (/** @type {Event} */ e) => {
+		e.preventDefault();
+		const token = /^token\/(.+)/.exec(subject)?.[1];
+		const as = token ? { token } : subject ? { user: subject, groups: group ? [group] : undefined } : undefined;
+		setResult(null);
+		submit(async () => setResult(await call('POST', '/v1/access/explain', { body: { permission, on: on || undefined, as } })));
+	};
+	const field = (/** @type {string} */ key, /** @type {string} */ label, /** @type {object} */ attributes) => html`<${Field} label=${label} optional=${key !== 'permission'}>
+		${(a) => html`<${Input} ...${a} ...${attributes} value=${values[key]} onChange=${(value) => setValues({ ...values, [key]: value })} />`}<//>`;
+	return html`<${Card} title="Check access"><form class="stack pad" onSubmit=${onSubmit}>
+		<div class="cols even">
+			${field('subject', 'Subject', { placeholder: 'corp#alice or token/ci; you by default' })}${field('group', 'Group', {})}
+			${field('permission', 'Permission', { required: true, list: 'permissions' })}${field('on', 'Resource', { placeholder: 'crm__search or server/crm' })}
+		</div>
+		<datalist id="permissions">${['tools.call', 'prompts.get', 'resources.read', ...me.get().may].map((p) => html`<option value=${p} />`)}</datalist>
+		<${Code} text=${command('mcpraft', 'auth', 'can-i', permission, on, ...(subject ? ['--as', subject] : []), ...(group ? ['--group', group] : []))} />
+		<div class="row"><button class="btn primary" disabled=${busy}>Check access</button></div>
+		${error && html`<${ErrorBanner} error=${error} />`}
+		${result && html`<${Banner} role="status" tone=${result.allowed ? 'ok' : 'deny'} title=${result.allowed ? 'Allowed:' : 'Denied:'}>${plain(result.why)}.<//>
+			${result.next?.length > 0 && html`<div class="field"><span>To allow it, run ${result.next.length === 1 ? 'this command' : 'one of these commands'}</span>${result.next.map((text) => html`<${Code} label="fix" text=${text} />`)}</div>`}`}
+	</form><//>`;
+}

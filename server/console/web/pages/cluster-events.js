@@ -1,0 +1,39 @@
+// Recent leader elections and membership changes.
+import { html } from '../lib/html.js';
+import { can } from '../lib/api.js';
+import { useData } from '../lib/data.js';
+import { plain } from '../lib/format.js';
+import { filterHref, href } from '../lib/route.js';
+import { Card, Icon, Time } from '../ui/basics.js';
+import { Empty, Loaded } from '../ui/page.js';
+
+const maxEvents = 6;
+const filter = { action: 'members.*', outcome: 'ok' };
+
+/** The icon and verb of each action. The other members.* actions are reads. */
+const changes = { 'members.add': ['plus', 'added or updated'], 'members.remove': ['trash', 'removed'], 'members.promote': ['plus', 'promoted'], 'members.demote': ['down', 'demoted'] };
+
+/** @param {API.AuditRow} event */
+function describe(event) {
+	const [icon, verb] = changes[event.action];
+	const user = event.user?.replace(/^(user:(mcpraft#)?|node:)/, '') || 'The cluster';
+	const { before, after } = /** @type {{before?: {node?: string}, after?: {node?: string}}} */ (event.details);
+	const node = after?.node ?? before?.node ?? event.resource_id ?? 'a node';
+	const action = event.action === 'members.add' && after ? (before ? 'updated' : 'added') : verb;
+	return { icon, at: Date.parse(event.timestamp), text: plain(`${user} ${action} ${node}`), link: href('audit', event.id) };
+}
+
+/** @param {{terms: import('../lib/samples.js').Term[]}} props */
+export function RecentEvents({ terms }) {
+	const audit = useData(can('audit.read') && '/v1/audit', { ...filter, since: '168h', limit: 20 }, 60_000);
+	const events = [
+		...terms.filter((t) => t.changed).map((t) => ({ icon: 'leader', at: t.at * 1000, text: `${t.leader} became leader in term ${t.term}`, link: undefined })),
+		...(audit.data?.items ?? []).filter((e) => Object.hasOwn(changes, e.action)).map(describe),
+	].sort((a, b) => b.at - a.at).slice(0, maxEvents);
+	const pending = can('audit.read') && !audit.data;
+	return html`<${Card} title="Recent events" aside=${can('audit.read') && html`<a class="link" href=${filterHref('audit', { action: filter.action })}>All events</a>`}>
+		${events.length > 0 && html`<ul class="list">${events.map((e) => html`<li><${e.link ? 'a' : 'div'} class="row" href=${e.link}>
+			<${Icon} name=${e.icon} style="muted" /><div class="grow">${e.text}</div><small><${Time} at=${e.at} /></small><//></li>`)}</ul>`}
+		${pending ? html`<${Loaded} of=${audit} what="membership changes" inCard />` : !events.length && html`<${Empty} title="No recent events">Leader elections and membership changes appear here.<//>`}
+	<//>`;
+}

@@ -1,0 +1,82 @@
+// The Tools page: all tools, and the rules that hide tools.
+import { html } from '../lib/html.js';
+import { call, can } from '../lib/api.js';
+import { useAll, useData } from '../lib/data.js';
+import { command, number, plain, principal, relative, summary } from '../lib/format.js';
+import { href } from '../lib/route.js';
+import { trafficColumns, useTraffic } from '../lib/traffic.js';
+import { createAction, Owner, ownerOf } from '../kinds/actions.js';
+import { Button } from '../ui/actions.js';
+import { Badge, Card } from '../ui/basics.js';
+import { confirm } from '../ui/dialog.js';
+import { Empty, Loaded, Page, Tabs } from '../ui/page.js';
+import { List, Table } from '../ui/table.js';
+
+/** @typedef {import('../ui/actions.js').Action} Action */
+
+const setHidden = (/** @type {string} */ pattern, /** @type {boolean} */ hidden) => call('POST', '/v1/tools/hidden', { body: { tools: [pattern], show: !hidden } });
+
+/** @param {string} pattern @param {boolean} hidden the current state @returns {Action} */
+const toggleAction = (pattern, hidden) => ({ label: hidden ? 'Unhide' : 'Hide from clients', icon: hidden ? 'ok' : 'off', needs: 'tools.hide', run: () => confirm({
+	title: `${hidden ? 'Unhide' : 'Hide'} ${pattern}?`, text: hidden ? 'Clients can list and call it again.' : 'No client can list or call it until you unhide it.', button: hidden ? 'Unhide' : 'Hide',
+	command: command('mcpraft', 'tools', hidden ? 'unhide' : 'hide', pattern), run: () => setHidden(pattern, !hidden), done: `${pattern} is ${hidden ? 'visible' : 'hidden'}.`,
+}) });
+
+/** @type {Action} */
+const hideAction = { label: 'Hide tools', icon: 'off', needs: 'tools.hide', run: () => confirm({
+	title: 'Hide tools', text: 'The rule also applies to tools that appear later.', button: 'Hide tools', fields: [{ name: 'pattern', label: 'Pattern', placeholder: 'crm__delete_*' }],
+	command: ({ pattern }) => command('mcpraft', 'tools', 'hide', pattern || 'PATTERN'), run: ({ pattern }) => setHidden(pattern, true), done: 'The tools are hidden.',
+}) };
+
+/** toolTable returns the properties of a table of tools. @param {Map<string, API.UseNumbers> | undefined} traffic @param {'name' | 'own'} nameField */
+export const toolTable = (traffic, nameField) => ({
+	label: 'Tools',
+	id: (/** @type {API.Tool} */ t) => t[nameField],
+	actions: (/** @type {API.Tool} */ t) => [
+		!t.hidden && !t.held && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
+		{ label: 'Check access', icon: 'user', needs: 'access.explain', href: `#/access/check?on=${encodeURIComponent(t.name)}` },
+		toggleAction(t.name, !!t.hidden),
+	],
+	columns: [
+		{ title: 'Tool', sort: (t) => t[nameField], cell: (/** @type {API.Tool} */ t) => html`<div class="cut">
+				${t.hidden || t.held ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
+			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${t.held && html`<${Badge} tone="warn">Needs review<//>`}
+			<small class="cut" title=${summary(t.description)}>${summary(t.description || t.title)}</small>` },
+		nameField === 'name' && { title: 'Server', style: 'wide', sort: (t) => t.server, cell: (t) => html`<a href=${href('servers', t.server)}>${t.server}</a>` },
+		...(traffic ? trafficColumns((t) => traffic.get(`${t.server}__${t.own}`)) : []),
+		{ title: 'Tokens', style: 'num extra', sort: (t) => t.tokens, cell: (t) => number(t.tokens) },
+	],
+});
+
+const groups = [
+	{ value: 'visible', label: 'Visible', has: (t) => !t.hidden && !t.held },
+	{ value: 'hidden', label: 'Hidden', has: (t) => !!t.hidden },
+	{ value: 'review', label: 'Needs review', has: (t) => !!t.held },
+];
+
+/** ToolList is a filtered list of all tools, or of the tools of one server. @param {{of: import('../lib/data.js').Data<any>, server?: string, empty: any}} props */
+export const ToolList = ({ of, server, empty }) => html`<${List} ...${toolTable(useTraffic('tools'), server ? 'own' : 'name')} of=${of} noun="tool" groups=${groups} empty=${empty}
+	filterLabel="Filter by name or description" text=${(t) => `${t.name} ${t.title ?? ''} ${t.description ?? ''}`} command=${command('mcpraft', 'tools', 'ls', ...(server ? ['--server', server] : []))} />`;
+
+/** @param {{path: string[]}} props */
+export default function Tools({ path: [tab = 'all'] }) {
+	const tabs = [{ name: 'all', title: 'All tools', href: '#/tools' }, { name: 'hidden', title: 'Hiding rules', href: '#/tools/hidden' }];
+	return html`<${Page} title="Tools" description="The tools of all servers, as clients see them at /mcp." actions=${html`<${Button} action=${hideAction} />`}>
+		${can('config.export') && html`<${Tabs} tabs=${tabs} current=${tab} />`}<${tab === 'hidden' ? HidingRules : AllTools} />
+	<//>`;
+}
+
+const AllTools = () => html`<${ToolList} of=${useAll('/v1/tools')} empty=${html`<${Empty} icon="tool" tone="info" title="No tools yet" command="mcpraft upstreams add NAME URL"
+	actions=${html`<${Button} style="primary" action=${createAction('upstream')} />`}>Tools appear here after you add a server.<//>`} />`;
+
+function HidingRules() {
+	const exported = useData('/v1/export', { kind: 'hidden-tools' });
+	const owner = ownerOf('hidden-tools');
+	return html`<${Loaded} of=${exported} what="hiding rules">${({ documents }) => {
+		const rules = documents[0]?.spec.rules ?? [];
+		if (!rules.length) return html`<${Card}><${Empty} icon="off" title="No hiding rules yet" command="mcpraft tools hide PATTERN">A rule hides tools from every client.<//><//>`;
+		return html`<${Card} title="Hiding rules" aside=${owner && html`<${Owner} of=${owner} />`} footer=${html`<small>The last rule that matches a tool applies.</small>`}>
+			<${Table} label="Hiding rules" items=${rules} id=${(r) => r.of} actions=${(r) => [toggleAction(r.of, !r.show)]}
+				columns=${[{ title: 'Pattern', style: 'text', cell: (r) => html`<code>${plain(r.of)}</code>` }, { title: 'Effect', cell: (r) => (r.show ? 'Show' : 'Hide') }]} /><//>`;
+	}}<//>`;
+}

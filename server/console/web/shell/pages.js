@@ -1,0 +1,48 @@
+// The list of pages.
+import { can, get } from '../lib/api.js';
+import { sentence } from '../lib/format.js';
+import { store } from '../lib/store.js';
+
+/**
+ * @typedef {object} PageEntry
+ * @property {string} name the first segment of the URL, and the module in the pages directory
+ * @property {string} title
+ * @property {string} icon
+ * @property {string} [group]
+ * @property {string} [key] follows g to open the page
+ * @property {string[]} needs the user must be allowed to use one of these operations
+ * @property {string} [kind] is set for a declared kind, which uses the generic page
+ */
+
+/** @type {PageEntry[]} */
+const builtIn = [
+	{ name: 'overview', title: 'Overview', icon: 'overview', key: 'o', needs: ['cluster.status', 'upstreams.list'] },
+	{ name: 'servers', title: 'Servers', icon: 'server', group: 'Catalog', key: 's', needs: ['upstreams.list'] },
+	{ name: 'virtual', title: 'Virtual servers', icon: 'virtual', group: 'Catalog', key: 'v', needs: ['virtuals.list'] },
+	{ name: 'tools', title: 'Tools', icon: 'tool', group: 'Catalog', key: 't', needs: ['tools.list'] },
+	{ name: 'sessions', title: 'Sessions', icon: 'session', group: 'Activity', key: 'e', needs: ['sessions.list'] },
+	{ name: 'audit', title: 'Audit log', icon: 'audit', group: 'Activity', key: 'u', needs: ['audit.read'] },
+	{ name: 'access', title: 'Access', icon: 'user', group: 'Security', key: 'a', needs: ['access.show', 'tokens.list', 'firewall.show', 'access.explain'] },
+	{ name: 'credentials', title: 'Credentials', icon: 'key', group: 'Security', needs: ['credentials.list', 'connections.list'] },
+	{ name: 'limits', title: 'Rate limits', icon: 'limit', group: 'Security', key: 'r', needs: ['limits.list'] },
+	{ name: 'cluster', title: 'Cluster', icon: 'cluster', group: 'Operations', key: 'c', needs: ['cluster.status'] },
+	{ name: 'backups', title: 'Backups', icon: 'backup', group: 'Operations', key: 'b', needs: ['backups.status'] },
+	{ name: 'settings', title: 'Settings', icon: 'settings', group: 'Operations', needs: ['sessions.settings', 'cache.status', 'upstreams.put'] },
+];
+
+/** The groups of the sidebar, in order. */
+export const groups = [undefined, 'Catalog', 'Activity', 'Security', 'Operations'];
+
+/** All pages. complete is false until the declared kinds are known. */
+export const pages = store({ all: builtIn, complete: false });
+
+/** canRead reports whether the user is allowed to open a page. @param {PageEntry} page */
+export const canRead = (page) => page.needs.some(can);
+
+/** loadDeclaredPages adds a page for each declared kind that has no page of its own. */
+export async function loadDeclaredPages() {
+	const { items } = await get('/v1/kinds', { brief: true }).catch(() => ({ items: [] })); // the other pages still work
+	const declared = items.filter((k) => k.plural && !builtIn.some((p) => p.name === k.plural))
+		.map((k) => ({ name: k.plural, title: sentence(k.plural), icon: 'shield', group: 'Security', needs: [`${k.plural}.list`], kind: k.kind }));
+	pages.set({ all: [...builtIn, ...declared], complete: true });
+}

@@ -1,0 +1,94 @@
+// Global search and keyboard shortcuts.
+import { html, useEffect, useMemo, useState } from '../lib/html.js';
+import { can } from '../lib/api.js';
+import { cluster } from '../lib/cluster.js';
+import { useAll, useData } from '../lib/data.js';
+import { plain } from '../lib/format.js';
+import { href } from '../lib/route.js';
+import { Facts, Icon } from '../ui/basics.js';
+import { CloseButton, closeDialog, Dialog, openDialog } from '../ui/dialog.js';
+import { Input } from '../ui/inputs.js';
+
+/** @typedef {{kind: string, icon: string, name: string, detail?: string, link: string}} Result */
+/** @typedef {{pages: import('./pages.js').PageEntry[]}} Props */
+
+const maxResults = 30;
+
+/** useShortcuts handles /, ? and g followed by the key of a page. @param {Props['pages']} pages */
+export function useShortcuts(pages) {
+	useEffect(() => {
+		let pressedG = 0;
+		const onKeyDown = (/** @type {KeyboardEvent} */ e) => {
+			if (e.ctrlKey || e.metaKey || e.altKey || /** @type {HTMLElement} */ (e.target).closest('input, textarea, select') || document.querySelector('dialog[open]')) return;
+			const key = e.key === 'n' ? 'o' : e.key; // earlier releases opened the overview with n
+			const page = Date.now() - pressedG < 1500 && pages.find((p) => p.key === key);
+			pressedG = key === 'g' ? Date.now() : 0;
+			if (page) location.hash = href(page.name);
+			if (key !== '/' && key !== '?') return;
+			e.preventDefault();
+			openDialog(key === '/' ? Search : Shortcuts, { pages });
+		};
+		addEventListener('keydown', onKeyDown);
+		return () => removeEventListener('keydown', onKeyDown);
+	}, [pages.map((p) => p.name).join()]);
+}
+
+/** @param {Props} props */
+export const Shortcuts = ({ pages }) => html`<${Dialog} title="Keyboard shortcuts"><${Facts} of=${[
+	...pages.filter((p) => p.key).map((p) => [p.title, html`<kbd>g</kbd> <kbd>${p.key}</kbd>`]), ['Search', html`<kbd>/</kbd>`], ['Shortcuts', html`<kbd>?</kbd>`], ['Close a dialog', html`<kbd>Esc</kbd>`],
+]} /><${CloseButton} /><//>`;
+
+/** @param {Props} props */
+export function Search({ pages }) {
+	const [text, setText] = useState('');
+	const [selected, setSelected] = useState(0);
+	const { all, loading, partial } = useSearchable(pages);
+	const results = match(all, text);
+	const open = (/** @type {Result} */ result) => {
+		closeDialog();
+		location.hash = result.link;
+	};
+	const onKeyDown = (/** @type {KeyboardEvent} */ e) => {
+		const step = { ArrowDown: 1, ArrowUp: -1 }[e.key];
+		if (step || e.key === 'Enter') e.preventDefault();
+		if (e.key === 'Enter' && results[selected]) open(results[selected]);
+		if (!step) return;
+		const next = (selected + step + results.length) % (results.length || 1);
+		setSelected(next);
+		document.getElementById(`result-${next}`)?.scrollIntoView({ block: 'nearest' });
+	};
+	return html`<${Dialog} title="Search" style="large">
+		<${Input} role="combobox" aria-label="Search" placeholder="Servers, tools, sessions, nodes and pages" aria-expanded=${results.length > 0} aria-controls="results" autofocus
+			aria-activedescendant=${results[selected] ? `result-${selected}` : undefined} value=${text} onChange=${(value) => (setText(value), setSelected(0))} onKeyDown=${onKeyDown} />
+		<ul class="results" id="results" role="listbox" aria-label="Results">${results.map((r, i) => html`<li class="item" id="result-${i}" role="option" aria-selected=${i === selected} onClick=${() => open(r)}>
+			<${Icon} name=${r.icon} /><span class="grow cut">${plain(r.name)} <small>${plain(r.detail)}</small></span><small>${r.kind}</small></li>`)}</ul>
+		${text && !results.length && html`<p role="status">${loading ? 'Searching…' : `No results for “${plain(text)}”.`}</p>`}
+		${text && partial && html`<small>The search covers only the first 1,000 active sessions.</small>`}
+	<//>`;
+}
+
+/** match returns the results that contain every word. Names that start with the text come first. @param {Result[]} all @param {string} text @returns {Result[]} */
+function match(all, text) {
+	const words = text.toLowerCase().split(/\s+/).filter(Boolean);
+	const found = all.filter((r) => words.every((word) => `${r.name} ${r.detail ?? ''} ${r.kind}`.toLowerCase().includes(word)));
+	if (!found.length && /^[0-9a-f]{8,32}$/.test(text)) return [{ kind: 'Session', icon: 'session', name: text, link: href('sessions', text) }];
+	const rank = (/** @type {Result} */ r) => Number(r.name.toLowerCase().startsWith(words[0] ?? ''));
+	return found.sort((a, b) => rank(b) - rank(a)).slice(0, maxResults);
+}
+
+/** @param {Props['pages']} pages */
+function useSearchable(pages) {
+	const servers = useAll(can('upstreams.list') && '/v1/upstreams').data;
+	const virtuals = useAll(can('virtuals.list') && '/v1/virtuals').data;
+	const tools = useAll(can('tools.list') && '/v1/tools');
+	const sessions = useData(can('sessions.list') && '/v1/sessions', { state: 'active', limit: 1000 }).data;
+	const all = useMemo(() => [
+		...pages.map((p) => ({ kind: 'Page', icon: p.icon, name: p.title, link: href(p.name) })),
+		...(servers?.items ?? []).map((u) => ({ kind: 'Server', icon: 'server', name: u.alias, link: href('servers', u.alias) })),
+		...(virtuals?.items ?? []).map((v) => ({ kind: 'Virtual server', icon: 'virtual', name: v.name, detail: v.title, link: href('virtual', v.name) })),
+		...(cluster.get().data?.members ?? []).map((m) => ({ kind: 'Node', icon: 'cluster', name: m.node, link: href('cluster', m.node) })),
+		...(tools.data?.items ?? []).map((t) => ({ kind: 'Tool', icon: 'tool', name: t.name, detail: t.title, link: t.hidden || t.held ? `${href('servers', t.server)}?tab=tools` : href('servers', t.server, t.own) })),
+		...(sessions?.items ?? []).map((s) => ({ kind: 'Session', icon: 'session', name: s.id.slice(0, 8), detail: [s.user.subject, s.client_info?.name ?? s.client_id].filter(Boolean).join(', '), link: href('sessions', s.id) })),
+	], [servers, virtuals, tools.data, sessions]);
+	return { all, loading: can('tools.list') && !tools.error && (!tools.data || !!tools.data.next), partial: !!sessions?.next };
+}

@@ -1,0 +1,114 @@
+// Modal dialogs and toasts. One host renders them, so that they outlive the row or menu that opened them.
+import { html, useEffect, useId, useLayoutEffect, useRef, useState } from '../lib/html.js';
+import { useWriteBlocker } from '../lib/cluster.js';
+import { invalidate } from '../lib/data.js';
+import { plain } from '../lib/format.js';
+import { store, useStore } from '../lib/store.js';
+import { Code, Icon } from './basics.js';
+import { Field, Input, Select } from './inputs.js';
+import { ErrorBanner, ErrorBoundary } from './page.js';
+
+const current = store(null);
+const message = store({ text: '' });
+let opened = 0;
+
+/** openDialog shows a component that renders a Dialog. It replaces the current dialog. @param {Function} View @param {object} [props] */
+export const openDialog = (View, props) => current.set({ View, props, key: ++opened });
+
+/** closeDialog closes the current dialog. */
+export const closeDialog = () => current.set(null);
+
+/** toast reports a success. @param {string} text */
+export const toast = (text) => message.set({ text });
+
+/** Overlays renders the current dialog and toast. */
+export function Overlays() {
+	const dialog = useStore(current);
+	const shown = useStore(message);
+	useEffect(() => {
+		const timer = shown.text && setTimeout(() => toast(''), 5000);
+		return () => clearTimeout(timer);
+	}, [shown]);
+	useEffect(() => closeDialog, []); // a dialog can hold a secret, which must not outlast a sign-out
+	return html`${dialog && html`<${ErrorBoundary} key=${dialog.key}><${dialog.View} ...${dialog.props} /><//>`}
+		<div role="status">${shown.text && html`<div class="card toast row pad"><${Icon} name="ok" style="ok tone" />${plain(shown.text)}</div>`}</div>`;
+}
+
+/** Dialog is a modal window. The style drawer needs a body and a footer as children. @param {{title: string, style?: '' | 'large' | 'drawer', children: any}} props */
+export function Dialog({ title, style = '', children }) {
+	const ref = useRef(null);
+	const id = useId();
+	useLayoutEffect(() => {
+		const opener = document.activeElement;
+		ref.current.showModal();
+		return () => queueMicrotask(() => { // after rendering, which can remove the opener with its row
+			const target = opener instanceof HTMLElement && opener.checkVisibility() ? opener : document.getElementById('content');
+			if (!current.get()) target?.focus({ preventScroll: true });
+		});
+	}, []);
+	const heading = html`<h2 class="grow" id=${id}>${plain(title)}</h2>`;
+	return html`<dialog ref=${ref} class=${style} aria-labelledby=${id} onClose=${closeDialog}>${style === 'drawer'
+		? html`<div class="row">${heading}<button type="button" class="btn icon" aria-label="Close" onClick=${closeDialog}><${Icon} name="close" /></button></div>${children}`
+		: html`<div class="stack pad">${heading}${children}</div>`}</dialog>`;
+}
+
+/** CloseButton is the last row of a dialog that changes nothing. @param {{label?: string, children?: any}} props */
+export const CloseButton = ({ label = 'Close', children }) => html`<div class="row wrap"><button type="button" class="btn end" onClick=${closeDialog}>${label}</button>${children}</div>`;
+
+/** useSubmit tracks one asynchronous operation at a time, and records its error. */
+export function useSubmit() {
+	const [state, set] = useState({ busy: false, error: null });
+	const submit = async (/** @type {() => unknown} */ run) => {
+		set({ busy: true, error: null });
+		try {
+			await run();
+			set({ busy: false, error: null });
+		} catch (error) {
+			set({ busy: false, error });
+		}
+	};
+	return { ...state, submit };
+}
+
+/**
+ * A Confirmation describes a change. The functions receive the values of the fields.
+ * @typedef {object} Confirmation
+ * @property {string} title such as "Remove server wiki?"
+ * @property {any} [text] the consequence
+ * @property {string} button such as "Remove server"
+ * @property {boolean} [danger]
+ * @property {string} [typeName] text that the user must type
+ * @property {{name: string, label: string, value?: string, help?: string, placeholder?: string, optional?: boolean, options?: import('./inputs.js').Option[]}[]} [fields]
+ * @property {string | ((values: Record<string, string>) => string)} command the equivalent command
+ * @property {(values: Record<string, string>) => Promise<unknown>} run can open another dialog
+ * @property {string} done the toast
+ */
+
+/** confirm opens a dialog that makes a change, and then reloads the page's data. @param {Confirmation} change */
+export const confirm = (change) => openDialog(Confirm, change);
+
+/** @param {Confirmation} props */
+function Confirm({ title, text, button, danger, typeName, fields = [], command, run, done }) {
+	const [values, setValues] = useState(() => Object.fromEntries(fields.map((f) => [f.name, f.value ?? f.options?.[0].value ?? ''])));
+	const [typed, setTyped] = useState('');
+	const { busy, error, submit } = useSubmit();
+	const blocker = useWriteBlocker();
+	const onSubmit = (/** @type {Event} */ e) => {
+		e.preventDefault();
+		const self = current.get();
+		submit(async () => {
+			await run(values).finally(invalidate);
+			if (current.get() === self) closeDialog();
+			toast(done);
+		});
+	};
+	return html`<${Dialog} title=${title}><form class="stack" onSubmit=${onSubmit}>
+		${text && html`<p>${text}</p>`}
+		${fields.map((f) => html`<${Field} label=${f.label} help=${f.help} optional=${f.optional}>${(attributes) => html`<${f.options ? Select : Input} ...${attributes} options=${f.options}
+			required=${!f.optional} placeholder=${f.placeholder} value=${values[f.name]} onChange=${(value) => setValues({ ...values, [f.name]: value })} />`}<//>`)}
+		${typeName && html`<label class="field"><span>Type <b>${plain(typeName)}</b> to confirm</span><${Input} value=${typed} onChange=${setTyped} /></label>`}
+		<${Code} text=${typeof command === 'string' ? command : command(values)} />
+		${error && html`<${ErrorBanner} error=${error} />`}
+		<${CloseButton} label="Cancel"><button class="btn ${danger ? 'danger' : 'primary'}" title=${blocker} disabled=${busy || !!blocker || (!!typeName && typed !== typeName)}>${button}</button><//>
+	</form><//>`;
+}
