@@ -145,7 +145,7 @@ await go(delegate, '#/servers/demo');
 await delegate.getByRole('main').getByRole('alert').waitFor();
 await go(delegate, '#/audit');
 await delegate.getByText('Permission required').waitFor();
-assert.equal(await delegate.getByRole('navigation', { name: 'Main' }).getByRole('link', { name: /Audit log|Cluster|Rate limits/ }).count(), 0);
+assert.equal(await delegate.getByRole('navigation', { name: 'Main' }).getByRole('link', { name: /Audit log|Cluster|Rate limits|Settings/ }).count(), 0);
 await delegate.close();
 
 step('show markup as text on every page');
@@ -182,6 +182,12 @@ for (const [hash, title] of Object.entries({ '#/access/limits/marked': 'marked',
 	await go(page, hash);
 	await page.getByRole('main').locator('h1, h2, [aria-current]').getByText(title, { exact: true }).first().waitFor();
 }
+
+step('close a dialog on Back');
+await click(page, 'Edit');
+await dialog.waitFor();
+await page.goBack();
+await dialog.waitFor({ state: 'detached' });
 
 step('use only the keyboard');
 await page.keyboard.press('g');

@@ -29,7 +29,7 @@ auth: {issuers: {corp: {issuer: %[3]q, jwks_url: "%[3]s/jwks", audience: [mcp], 
 	}
 	said := inBrowser(t, "browser.mjs", "--restart-after", "12s", "--config", config)
 	if !slices.ContainsFunc(traces.Spans(), func(s tracetest.Span) bool {
-		return s.GetName() == "tools/call again__slow" && strings.Contains(said, fmt.Sprintf("trace %x\n", s.GetTraceId()))
+		return s.GetName() == "tools/call demo__slow" && strings.Contains(said, fmt.Sprintf("trace %x\n", s.GetTraceId()))
 	}) {
 		t.Errorf("the trace that the page names is not among\n%v", traces.Spans())
 	}

@@ -1,6 +1,6 @@
 // The sidebar and the top bar.
 import { html, useRef } from '../lib/html.js';
-import { signOut } from '../lib/api.js';
+import { signOut, unreachableSince } from '../lib/api.js';
 import { cluster } from '../lib/cluster.js';
 import { plain, sentence } from '../lib/format.js';
 import { docs, href } from '../lib/route.js';
@@ -42,12 +42,13 @@ export function Sidebar({ user, pages, current }) {
 export function TopBar({ user, current }) {
 	const title = useStore(pageTitle);
 	const status = useStore(cluster).data;
+	const connection = useStore(unreachableSince) ? 'Disconnected from' : 'Connected to';
 	const crumb = (/** @type {string} */ link, /** @type {string} */ text) => html`<a class="muted wide" href=${link}>${text}</a><${Icon} name="right" style="muted wide" />`;
 	return html`<header class="top">
 		<button type="button" class="btn icon narrow" aria-label="Open navigation" popovertarget="nav"><${Icon} name="menu" /></button>
 		<span class="brand narrow"><svg role="img" aria-label="mcpraft"><use href="#i-mark" /></svg></span>
 		${crumb('#/', plain(user.cluster || 'mcpraft'))}${current && current.title !== title && crumb(href(current.name), current.title)}
-		<b class="grow cut">${title}</b><small class="wide">Connected to ${user.node}</small>
+		<b class="grow cut">${title}</b><small class="wide">${connection} ${user.node}</small>
 		${status && html`<a href="#/cluster"><${HealthBadge} status=${status} /></a>`}
 	</header>`;
 }

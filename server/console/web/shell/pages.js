@@ -27,7 +27,7 @@ const builtIn = [
 	{ name: 'limits', title: 'Rate limits', icon: 'limit', group: 'Security', key: 'r', needs: ['limits.list'] },
 	{ name: 'cluster', title: 'Cluster', icon: 'cluster', group: 'Operations', key: 'c', needs: ['cluster.status'] },
 	{ name: 'backups', title: 'Backups', icon: 'backup', group: 'Operations', key: 'b', needs: ['backups.status'] },
-	{ name: 'settings', title: 'Settings', icon: 'settings', group: 'Operations', needs: ['sessions.settings', 'cache.status', 'upstreams.put'] },
+	{ name: 'settings', title: 'Settings', icon: 'settings', group: 'Operations', needs: ['sessions.settings', 'audit.settings', 'cache.status'] },
 ];
 
 /** The groups of the sidebar, in order. */

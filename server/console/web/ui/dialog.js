@@ -13,10 +13,13 @@ const message = store({ text: '' });
 let opened = 0;
 
 /** openDialog shows a component that renders a Dialog. It replaces the current dialog. @param {Function} View @param {object} [props] */
-export const openDialog = (View, props) => current.set({ View, props, key: ++opened });
+export const openDialog = (View, props) => current.set({ View, props, key: ++opened, hash: location.hash });
 
 /** closeDialog closes the current dialog. */
 export const closeDialog = () => current.set(null);
+
+// Back and Forward close a dialog, because it belongs to the page that opened it.
+addEventListener('hashchange', () => current.get()?.hash !== location.hash && closeDialog());
 
 /** toast reports a success. @param {string} text */
 export const toast = (text) => message.set({ text });
