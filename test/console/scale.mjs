@@ -6,7 +6,9 @@ const tools = Array.from({ length: 20 }, (_, i) => tool(`search_${i}`, `Searches
 const url = await listen((request) => mcp(request, { tools }));
 await api('DELETE', '/v1/upstreams/demo');
 await api('POST', '/v1/apply', { documents: Array.from({ length: 500 }, (_, i) => ({ kind: 'upstream', name: `s${i}`, spec: { url: `${url}/${i}` } })) });
-while ((await api('GET', '/v1/upstreams?limit=1000')).items.filter((u) => u.catalogue?.tools).length < 500) await new Promise((resolve) => setTimeout(resolve, 1000));
+for (let i = 0; i < 500; i++) {
+	while (!(await api('GET', `/v1/upstreams/s${i}`)).catalogue?.tools) await new Promise((resolve) => setTimeout(resolve, 200));
+}
 
 const page = await open(ready().nodes[0]);
 await signIn(page, ready().token);
