@@ -97,7 +97,7 @@ func (a *API) trialOf(ctx context.Context, c *call, r *adminapi.TestUpstreamRequ
 	return t, err
 }
 
-// checkTrialSecret validates the credential in r that is not stored, if there is one.
+// checkTrialSecret validates the unsaved header and secret in r, if they are set.
 func checkTrialSecret(r *adminapi.TestUpstreamRequest) error {
 	sent := func(name string) bool {
 		return slices.ContainsFunc(record.HeaderNames(r.Header), func(header string) bool { return strings.EqualFold(header, name) })

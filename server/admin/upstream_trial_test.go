@@ -46,12 +46,13 @@ func TestAnInvalidConnectionTestConnectsNowhere(t *testing.T) {
 		`x/test {"transport":"http","url":"https://new.example/mcp?key=HIDDEN#redacted"}`:        "must be complete",
 		`x/test {"transport":"stdio","command":"payroll"}`:                                       `"unsupported"`,
 		`x/test {"transport":"http","url":"https://team.example","credential":"crm-team-login"}`: "needs a connected account",
-		`desk/test ` + valid + `}`:                                                               "a virtual server named desk",
-		`x/test ` + valid + `,"header":"X-Key"}`:                                                 "secret is missing",
-		`x/test ` + valid + `,"header":"Host","secret":"planted"}`:                               "is not a credential",
-		`x/test ` + valid + `,"secret":"planted\r\nX: y"}`:                                       "not allowed in a header",
-		`x/test ` + valid + `,"secret":"planted","credential":"hr"}`:                             "must not be combined",
-		`x/test ` + valid + `,"secret":"planted","identity_header":"authorization"}`:             "must differ",
+
+		`desk/test ` + valid + `}`:                                                   "a virtual server named desk",
+		`x/test ` + valid + `,"header":"X-Key"}`:                                     "secret is missing",
+		`x/test ` + valid + `,"header":"Host","secret":"planted"}`:                   "is not a credential",
+		`x/test ` + valid + `,"secret":"planted\r\nX: y"}`:                           "not allowed in a header",
+		`x/test ` + valid + `,"secret":"planted","credential":"hr"}`:                 "must not be combined",
+		`x/test ` + valid + `,"secret":"planted","identity_header":"authorization"}`: "must differ",
 	} {
 		got := w.request(secret, "POST /v1/upstreams/"+request)
 		if body := got.Body.String(); got.Code == http.StatusOK || !strings.Contains(body, want) || strings.Contains(body, "planted") {
