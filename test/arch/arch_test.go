@@ -23,10 +23,13 @@ const module = "github.com/mcpraft/mcpraft"
 // floors is the layer table of docs/internals/packages.md: a package imports only
 // from lower layers. Direct imports count.
 var floors = map[string]int{
+	"internal/fault":    -1,
+	"internal/safetext": -1,
+
 	"internal/confine":    0,
+	"internal/detect":     0,
 	"internal/egress":     0,
 	"internal/failpoint":  0,
-	"internal/fault":      0,
 	"internal/frame":      0,
 	"internal/kept":       0,
 	"internal/machine":    0,
@@ -36,7 +39,6 @@ var floors = map[string]int{
 	"internal/outbound":   0,
 	"internal/redact":     0,
 	"internal/requestid":  0,
-	"internal/safetext":   0,
 	"internal/savedfile":  0,
 	"internal/shell":      0,
 	"internal/weburl":     0,

@@ -1,0 +1,120 @@
+package detect
+
+import (
+	"bytes"
+	"encoding/binary"
+	"math/bits"
+	"regexp"
+	"strings"
+	"sync"
+)
+
+const (
+	window      = 1024 // bytes after a prefix that decide whether a token matches
+	maxLead     = 32   // bytes of a token before its prefix
+	minDistinct = 8    // different characters in a token; placeholders have fewer
+)
+
+// A keyword is one prefix of a format.
+type keyword struct {
+	*format
+	prefix string
+	regexp func() *regexp.Regexp // nil if the format has no shape
+}
+
+// The index finds keywords by their first three bytes. Most text is rejected by one lookup.
+var (
+	slots   [1 << 16]uint8 // a position in buckets, or 0
+	buckets [][]keyword
+)
+
+// slot hashes the first three of at least four bytes.
+func slot(text []byte) uint16 {
+	return uint16(binary.LittleEndian.Uint32(text) << 8 * 0x9e3779b1 >> 16)
+}
+
+func buildIndex() {
+	buckets = make([][]keyword, 1)
+	for i := range formats {
+		k := keyword{format: &formats[i]}
+		if expr := k.shape; expr != "" {
+			k.regexp = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile("^(?:" + expr + ")") })
+		}
+		for _, k.prefix = range strings.Fields(k.prefixes) {
+			at := &slots[slot([]byte(k.prefix+" "))]
+			if *at == 0 {
+				*at = uint8(len(buckets))
+				buckets = append(buckets, nil)
+			}
+			buckets[*at] = append(buckets[*at], k)
+		}
+	}
+}
+
+func (s *Scan) findSecrets(text []byte) {
+	s.findPrivateKeys(text)
+	covered := 0 // the end of the previous token
+	for i := nextKeyword(text, 0); i < len(text) && !s.exceeded(); i = nextKeyword(text, i+1) {
+		for _, k := range buckets[slots[slot(text[i:])]] {
+			body := i + len(k.prefix)
+			if body+k.min > len(text) || string(text[i:body]) != k.prefix || !k.alphabet.has(text, body, k.min) {
+				continue
+			}
+			start, ok := k.start(text, i)
+			if !ok {
+				continue
+			}
+			s.windows++
+			if !k.accepts(text[body:min(body+window, len(text))]) {
+				continue
+			}
+			// Continuing from covered keeps the scan linear if tokens contain prefixes.
+			covered = max(covered, body)
+			covered += k.alphabet.run(text[covered:])
+			end := start + len(bytes.TrimRight(text[start:covered], ".")) // the end of a sentence
+			s.add(Span{start, end, k.id})
+			break
+		}
+	}
+}
+
+// nextKeyword returns the first offset from i at which a keyword might start, or len(text).
+func nextKeyword(text []byte, i int) int {
+	for ; i+4 <= len(text); i++ {
+		if slots[slot(text[i:i+4])] != 0 {
+			return i
+		}
+	}
+	return len(text)
+}
+
+// start returns the start of the token whose prefix is at offset i, and whether a token can start
+// there.
+func (k keyword) start(text []byte, i int) (int, bool) {
+	if k.lead == 0 {
+		return i, startsWord(text, i)
+	}
+	start := i
+	for i-start < maxLead && k.alphabet.at(text, start-1) && (i-start < k.lead || !followsEscape(text, start)) {
+		start--
+	}
+	return start, i-start >= k.lead
+}
+
+// accepts reports whether text, which follows the prefix, starts with the rest of a token.
+func (k keyword) accepts(text []byte) bool {
+	body := text[:k.alphabet.run(text)]
+	return (k.max == 0 || len(body) <= k.max) && looksRandom(body) && (k.regexp == nil || k.regexp().Match(body))
+}
+
+// looksRandom rejects placeholders such as "xxxx", "your-key-here" and AWS's example keys.
+func looksRandom(body []byte) bool {
+	var seen [2]uint64
+	var used alphabet
+	for _, c := range body {
+		seen[c>>6&1] |= 1 << (c & 63)
+		used |= classes[c]
+	}
+	distinct := bits.OnesCount64(seen[0]) + bits.OnesCount64(seen[1])
+	return distinct >= minDistinct && used&(digit|upper) != 0 && !bytes.HasSuffix(body, []byte("EXAMPLE"))
+}
