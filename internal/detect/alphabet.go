@@ -19,7 +19,6 @@ const (
 	equals
 	tilde
 	escape
-	space
 
 	lower     = lowerAF | lowerGZ
 	upper     = upperAF | upperGZ
@@ -39,7 +38,7 @@ func buildClasses() {
 	for class, members := range map[alphabet]string{
 		digit: "0123456789", lowerAF: "abcdef", lowerGZ: "ghijklmnopqrstuvwxyz", upperAF: "ABCDEF",
 		upperGZ: "GHIJKLMNOPQRSTUVWXYZ", dash: "-", underscore: "_", dot: ".", plus: "+", slash: "/",
-		equals: "=", tilde: "~", escape: `\%`, space: " \t\r\n",
+		equals: "=", tilde: "~", escape: `\%`,
 	} {
 		for _, c := range []byte(members) {
 			classes[c] = class

@@ -62,7 +62,8 @@ var formats = []format{
 	{"heroku-token", "HRKU-", base64URL, 36, 0, 0, ""},
 	{"hubspot-token", "pat-na1- pat-na2- pat-eu1-", hex | dash, 36, 36, 0, ""},
 	{"huggingface-token", "hf_ api_org_", alnum, 34, 40, 0, ""},
-	{"jwt", "eyJ", dotted | equals, 30, 0, 0, `[\w=-]{10,}\.ey[\w=-]{8,}(?:\.[\w-]|$)`},
+	{"jwt", "eyJhbGci eyJ0eXAi eyJraWQi", dotted | equals, 30, 0, 0, `[\w=-]+\.`},
+	{"jwt", ".eyJ", dotted | equals, 16, 0, 16, ""}, // the claims, after any header
 	{"langsmith-key", "lsv2_pt_ lsv2_sk_", word, 43, 0, 0, ""},
 	{"linear-key", "lin_api_ lin_oauth_", alnum, 40, 0, 0, ""},
 	{"mailgun-key", "key-", hex, 32, 32, 0, ""},

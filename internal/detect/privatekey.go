@@ -45,7 +45,8 @@ func keyLabel(text []byte) []byte {
 // key is complete. It returns 0 if there is no key material, as in documentation.
 func keyBody(text []byte) int {
 	const endLine = dashes + "END"
-	end := 0 // of the last full line
+	var end int          // of the last full line
+	var separator []byte // before that line
 	for i := 0; i < len(text) && i-end <= maxKeyGap; {
 		if end > 0 && bytes.HasPrefix(text[i:], []byte(endLine)) {
 			i += len(endLine)
@@ -56,14 +57,13 @@ func keyBody(text []byte) int {
 		}
 		n := keyAlphabet.run(text[i:])
 		if n >= minKeyLine && (end > 0 || looksRandom(text[i:i+n])) {
-			end = i + n
+			separator, end = text[end:i], i+n
 		}
 		i += max(n, 1)
 	}
 	// The key is cut off, possibly in the middle of the next line.
-	next := end + space.run(text[end:])
-	if n := keyAlphabet.run(text[next:]); end > 0 && n > 0 {
-		return next + n
+	if next := end + len(separator); len(separator) > 0 && keyAlphabet.at(text, next) && text[end] == separator[0] {
+		return next + keyAlphabet.run(text[next:])
 	}
 	return end
 }

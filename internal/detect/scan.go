@@ -38,11 +38,20 @@ type Scan struct {
 	spans            []Span // matches in the current call
 }
 
-var buildTables sync.Once
+var tablesOnce sync.Once
+
+// buildTables builds the lookup tables on first use, so that most commands never pay for them.
+func buildTables() {
+	tablesOnce.Do(func() {
+		buildClasses()
+		buildIndex()
+	})
+}
 
 // Scan starts the scan of a message. The Credentials detector finds exact occurrences of the given
 // strings, except those shorter than 8 bytes.
 func (s *Set) Scan(credentials ...string) *Scan {
+	buildTables()
 	return &Scan{set: s, credentials: credentials}
 }
 
@@ -50,10 +59,6 @@ func (s *Set) Scan(credentials ...string) *Scan {
 // label of the first. If nothing matches, Find returns nil and does not allocate. After the Scan
 // exceeds its work limit, every call returns ErrLimit and no spans.
 func (s *Scan) Find(text []byte) ([]Span, error) {
-	buildTables.Do(func() {
-		buildClasses()
-		buildIndex()
-	})
 	for _, name := range s.set.names {
 		switch name {
 		case Secrets:
@@ -122,12 +127,18 @@ func merge(spans []Span) []Span {
 
 func (s *Scan) findCredentials(text []byte) {
 	for _, credential := range s.credentials {
-		for at := 0; len(credential) >= minCredential && !s.exceeded(); at++ {
-			i := bytes.Index(text[at:], []byte(credential))
+		if len(credential) < minCredential || len(credential) > len(text) {
+			continue
+		}
+		head := []byte(credential[:min(len(credential), 32)]) // a longer copy would allocate
+		for at := 0; !s.exceeded(); at++ {
+			i := bytes.Index(text[at:], head)
 			if i < 0 {
 				break
 			}
-			at += i
+			if at += i; string(text[at:min(at+len(credential), len(text))]) != credential {
+				continue
+			}
 			// A credential that is not valid UTF-8 can match part of a character.
 			start, _ := runeAround(text, at)
 			_, end := runeAround(text, at+len(credential)-1)

@@ -11,7 +11,6 @@ import (
 
 const (
 	window      = 1024 // bytes after a prefix that decide whether a token matches
-	maxLead     = 32   // bytes of a token before its prefix
 	minDistinct = 8    // different characters in a token; placeholders have fewer
 )
 
@@ -56,17 +55,17 @@ func (s *Scan) findSecrets(text []byte) {
 	covered := 0 // the end of the previous token
 	for i := nextKeyword(text, 0); i < len(text) && !s.exceeded(); i = nextKeyword(text, i+1) {
 		for _, k := range buckets[slots[slot(text[i:])]] {
-			body := i + len(k.prefix)
-			if body+k.min > len(text) || string(text[i:body]) != k.prefix || !k.alphabet.has(text, body, k.min) {
-				continue
-			}
-			start, ok := k.start(text, i)
-			if !ok {
+			if !k.plausible(text, i) {
 				continue
 			}
 			s.windows++
+			body := i + len(k.prefix)
 			if !k.accepts(text[body:min(body+window, len(text))]) {
 				continue
+			}
+			start := i - k.lead
+			for k.lead > 0 && start > covered && (k.alphabet&^equals).at(text, start-1) && !followsEscape(text, start) {
+				start--
 			}
 			// Continuing from covered keeps the scan linear if tokens contain prefixes.
 			covered = max(covered, body)
@@ -88,21 +87,17 @@ func nextKeyword(text []byte, i int) int {
 	return len(text)
 }
 
-// start returns the start of the token whose prefix is at offset i, and whether a token can start
-// there.
-func (k keyword) start(text []byte, i int) (int, bool) {
-	if k.lead == 0 {
-		return i, startsWord(text, i)
-	}
-	start := i
-	for i-start < maxLead && k.alphabet.at(text, start-1) && (i-start < k.lead || !followsEscape(text, start)) {
-		start--
-	}
-	return start, i-start >= k.lead
+// plausible reports whether a token can have its prefix at offset i. It rejects ordinary text, such
+// as "task-runner", before that text counts against the work limit.
+func (k *keyword) plausible(text []byte, i int) bool {
+	body := i + len(k.prefix)
+	return body <= len(text) && string(text[i:body]) == k.prefix &&
+		(k.lead > 0 || startsWord(text, i)) &&
+		k.alphabet.has(text, i-k.lead, k.lead) && k.alphabet.has(text, body, k.min)
 }
 
 // accepts reports whether text, which follows the prefix, starts with the rest of a token.
-func (k keyword) accepts(text []byte) bool {
+func (k *keyword) accepts(text []byte) bool {
 	body := text[:k.alphabet.run(text)]
 	return (k.max == 0 || len(body) <= k.max) && looksRandom(body) && (k.regexp == nil || k.regexp().Match(body))
 }

@@ -1,0 +1,230 @@
+package detect
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+func newSet(t testing.TB, names []string, patterns ...string) *Set {
+	t.Helper()
+	set, err := New(names, patterns)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return set
+}
+
+// redact replaces each match in text with its label in angle brackets.
+func redact(t testing.TB, scan *Scan, text string) string {
+	t.Helper()
+	spans, err := scan.Find([]byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, span := range slices.Backward(spans) {
+		text = text[:span.Start] + "<" + span.Label + ">" + text[span.End:]
+	}
+	return text
+}
+
+// checkRedacted checks a map from texts to their redacted forms. An empty value means no match.
+func checkRedacted(t *testing.T, set *Set, cases map[string]string, credentials ...string) {
+	t.Helper()
+	for text, want := range cases {
+		if want == "" {
+			want = text
+		}
+		if got := redact(t, set.Scan(credentials...), text); got != want {
+			t.Errorf("%.200q became %.200q, want %.200q", text, got, want)
+		}
+	}
+}
+
+func TestNewRejectsInvalidConfiguration(t *testing.T) {
+	if _, err := New([]string{"secret"}, nil); fault.Of(err) != fault.Invalid {
+		t.Errorf("unknown detector: %v", err)
+	}
+	for _, pattern := range []string{``, `(`, `a*`, `a?b?`, `\b`, `^$`, `a|`, `(a{0,3})+`, `x|\B`, "\xff"} {
+		if _, err := New(nil, []string{pattern}); fault.Of(err) != fault.Invalid {
+			t.Errorf("pattern %q: %v", pattern, err)
+		}
+	}
+	newSet(t, Names, `a+`, `\bx\b`, `a*b`, `(a|b){2,}`, `.`)
+}
+
+func TestOverlappingMatchesAreMerged(t *testing.T) {
+	checkRedacted(t, newSet(t, []string{Email}, `ID-\d+`, `\d+ units`, `com/\w+`), map[string]string{
+		"ID-1ID-2":               "<pattern><pattern>",
+		"ID-12 units left":       "<pattern> left",
+		"ID-1 a@example.com/x y": "<pattern> <email> y",
+	})
+}
+
+func TestCredentials(t *testing.T) {
+	checkRedacted(t, newSet(t, []string{Credentials}), map[string]string{
+		"xopen sesamey open sesame": "x<credential>y <credential>",
+		"ababababab":                "<credential>",
+		"short, OPEN SESAME":        "",
+		"truncatedé!":               "<credential>!",
+	}, "", "short", "open sesame", "abababab", "truncated\xc3")
+	checkRedacted(t, newSet(t, []string{Secrets}), map[string]string{"open sesame": ""}, "open sesame")
+}
+
+func TestInvisible(t *testing.T) {
+	const scotland = "\U0001f3f4\U000e0067\U000e0062\U000e0073\U000e0063\U000e0074\U000e007f"
+	checkRedacted(t, newSet(t, []string{Invisible}), map[string]string{
+		"a\U000e0068\U000e0069\u202eb":     "a<invisible>b",
+		"a\u200b\u200c\u200b\u200cb\x00":   "a<invisible>b<invisible>",
+		"\u2066a\u2069 \u2067b\u2066c":     "\u2066a\u2069 <invisible>b<invisible>c",
+		"\U0001f3f4\U000e0041":             "\U0001f3f4<invisible>",
+		scotland + " ❤\ufe0f\u200d🔥\r\n\t": "",
+		"می\u200cخواهم क्\u200dष":          "",
+		"葛\U000e0100":                      "",
+
+		strings.Repeat("\U000e0041", maxSpans+1): "<invisible>",
+	})
+}
+
+func TestCard(t *testing.T) {
+	checkRedacted(t, newSet(t, []string{Card}), map[string]string{
+		"4111111111111111":               "<card>",
+		"pay 4111 1111 1111 1111 123.":   "pay <card> 123.",
+		"2026 5555-5555-5555-4444 12/28": "2026 <card> 12/28",
+		"3782 822463 10005":              "<card>",
+		`a\n4111111111111111`:            `a\n<card>`,
+		"n%3D4111111111111111":           "n%3D<card>",
+		"n%204111111111111111":           "n%20<card>",
+		"4111111111111112":               "",
+		"0.4111111111111111":             "",
+		"41111111111111110000":           "",
+		"a4111111111111111":              "",
+		"1700000000004":                  "", // a time in milliseconds that passes the Luhn check
+	})
+}
+
+func TestIBAN(t *testing.T) {
+	checkRedacted(t, newSet(t, []string{IBAN}), map[string]string{
+		"DE89370400440532013000":               "<iban>",
+		"to GB82 WEST 1234 5698 7654 32 today": "to <iban> today",
+		"gb82west12345698765432.":              "<iban>.",
+		"DE88370400440532013000":               "",
+		"DE893704004405320130001":              "",
+		"XDE89370400440532013000":              "",
+		"DE89 3704":                            "",
+	})
+}
+
+func TestSSN(t *testing.T) {
+	checkRedacted(t, newSet(t, []string{SSN}), map[string]string{
+		"SSN 123-45-6789.":                    "SSN <ssn>.",
+		"000-45-6789 666-45-6789 900-45-6789": "",
+		"123-00-6789 123-45-0000":             "",
+		"1-123-45-6789 123-45-67890":          "",
+	})
+}
+
+func TestEmail(t *testing.T) {
+	checkRedacted(t, newSet(t, []string{Email}), map[string]string{
+		"Write to a.b+c@mail.example.org.":     "Write to <email>.",
+		"'o'brien@example.com'":                "'<email>'",
+		`a\nbob@example.com\n`:                 `a\n<email>\n`,
+		"josé@bücher.example":                  "<email>",
+		"请联系bob@example.com谢谢":                 "请联系<email>谢谢",
+		"react@18.2.0 logo@2x.png @scope/name": "",
+		"root@localhost, @example.com":         "",
+	})
+}
+
+func TestLimitsApplyToTheWholeScan(t *testing.T) {
+	for _, tc := range []struct {
+		text  string
+		limit int
+	}{
+		{"ghp_" + strings.Repeat("x", 36), maxWindows},
+		{keyLine("BEGIN", "PRIVATE KEY"), maxWindows},
+		{"a@example.com", maxSpans},
+		{"#", maxSpans},
+	} {
+		scan := newSet(t, []string{Secrets, Email}, "#").Scan()
+		if _, err := scan.Find([]byte(strings.Repeat(tc.text+" ", tc.limit))); err != nil {
+			t.Errorf("%q at the limit: %v", tc.text, err)
+		}
+		for _, text := range []string{tc.text, ""} {
+			if spans, err := scan.Find([]byte(text)); !errors.Is(err, ErrLimit) || spans != nil {
+				t.Errorf("%q over the limit: %v, %v", tc.text, spans, err)
+			}
+		}
+	}
+}
+
+const ordinary = `The task-runner checks disk-usage (see https://example.com/patterns/key-value?id=42).
+{"npm_package_version": "1.0.3", "hf_hub_download": true, "at": "2026-03-14T09:26:53Z"} Café, 東京.
+`
+
+func TestOrdinaryTextIsFree(t *testing.T) {
+	scan := newSet(t, Names).Scan(strings.Repeat("credential", 10))
+	text := []byte(strings.Repeat(ordinary, maxWindows+1))
+	allocs := testing.AllocsPerRun(1, func() {
+		if spans, err := scan.Find(text); spans != nil || err != nil {
+			t.Errorf("Find returned %v, %v", spans, err)
+		}
+	})
+	if allocs != 0 || scan.windows != 0 {
+		t.Errorf("Find used %v allocations and %d windows", allocs, scan.windows)
+	}
+}
+
+func FuzzFind(f *testing.F) {
+	g := newGenerator()
+	for _, format := range formats {
+		f.Add("é"+g.token(format, strings.Fields(format.prefixes)[0]), "")
+	}
+	f.Add(g.privateKey("PRIVATE KEY", 2), "")
+	f.Add("4111 1111 1111 1111 DE89370400440532013000 %20123-45-6789 é@é.com", "\xa9@é.com")
+	f.Add("\u2066a\u200b\u200b\u200b\U0001f3f4\U000e0067\xff", "\x80\x8b\u200b\u200b")
+	set := newSet(f, Names, `é.`)
+	f.Fuzz(func(t *testing.T, text, credential string) {
+		spans, err := set.Scan(credential).Find([]byte(text))
+		if err != nil && !errors.Is(err, ErrLimit) {
+			t.Fatal(err)
+		}
+		end := 0
+		for _, span := range spans {
+			if span.Start < end || span.End <= span.Start || span.End > len(text) || span.Label == "" {
+				t.Fatalf("invalid spans %v", spans)
+			}
+			end = span.End
+			if utf8.ValidString(text) && !utf8.ValidString(text[span.Start:end]) {
+				t.Fatalf("span %v splits a character", span)
+			}
+		}
+	})
+}
+
+func BenchmarkFind(b *testing.B) {
+	run := func(name string, names []string, unit string, size int) {
+		set := newSet(b, names)
+		text := []byte(strings.Repeat(unit, size/len(unit)+1)[:size])
+		b.Run(fmt.Sprintf("%s/%d", name, size), func(b *testing.B) {
+			b.SetBytes(int64(size))
+			b.ReportAllocs()
+			for b.Loop() {
+				_, _ = set.Scan("open sesame").Find(text)
+			}
+		})
+	}
+	for _, size := range []int{16, 1 << 10, 16 << 20} {
+		for _, name := range Names {
+			run(name, []string{name}, ordinary, size)
+		}
+		run("all", Names, ordinary, size)
+	}
+	run("keywords", []string{Secrets}, "ghp_ sk- AKIA xoxb- eyJ ", 16<<20)
+	run("windows", []string{Secrets}, "sk-proj-", 16<<20)
+}
