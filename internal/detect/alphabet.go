@@ -3,7 +3,7 @@ package detect
 import "bytes"
 
 // An alphabet is a set of ASCII characters, with one bit for each class in buildClasses.
-type alphabet uint16
+type alphabet uint32
 
 const (
 	digit alphabet = 1 << iota
@@ -18,17 +18,22 @@ const (
 	slash
 	equals
 	tilde
-	escape
+	comma
+	percent
+	backslash
+	punctuation
 
-	lower     = lowerAF | lowerGZ
-	upper     = upperAF | upperGZ
-	letter    = lower | upper
-	hex       = digit | lowerAF | upperAF
-	alnum     = digit | letter
-	word      = alnum | underscore
-	base64    = alnum | plus | slash | equals
-	base64URL = word | dash
-	dotted    = base64URL | dot
+	escape     = percent | backslash
+	assignment = punctuation | backslash | equals // between a name and its value
+	lower      = lowerAF | lowerGZ
+	upper      = upperAF | upperGZ
+	letter     = lower | upper
+	hex        = digit | lowerAF | upperAF
+	alnum      = digit | letter
+	word       = alnum | underscore
+	base64     = alnum | plus | slash | equals
+	base64URL  = word | dash
+	dotted     = base64URL | dot
 )
 
 // classes maps a byte to its class.
@@ -38,7 +43,8 @@ func buildClasses() {
 	for class, members := range map[alphabet]string{
 		digit: "0123456789", lowerAF: "abcdef", lowerGZ: "ghijklmnopqrstuvwxyz", upperAF: "ABCDEF",
 		upperGZ: "GHIJKLMNOPQRSTUVWXYZ", dash: "-", underscore: "_", dot: ".", plus: "+", slash: "/",
-		equals: "=", tilde: "~", escape: `\%`,
+		equals: "=", tilde: "~", comma: ",", percent: "%", backslash: `\`,
+		punctuation: " \t\"':",
 	} {
 		for _, c := range []byte(members) {
 			classes[c] = class

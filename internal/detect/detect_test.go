@@ -165,6 +165,7 @@ func TestLimitsApplyToTheWholeScan(t *testing.T) {
 
 const ordinary = `The task-runner checks disk-usage (see https://example.com/patterns/key-value?id=42).
 {"npm_package_version": "1.0.3", "hf_hub_download": true, "at": "2026-03-14T09:26:53Z"} Café, 東京.
+cursor eyJvZmZzZXQiOjEyMzQ1LCJvcmRlciI6ImNyZWF0ZWRfYXQifQ
 `
 
 func TestOrdinaryTextIsFree(t *testing.T) {

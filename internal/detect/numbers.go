@@ -58,19 +58,22 @@ type issuer struct {
 }
 
 var issuers = []issuer{
-	{"1800", "1800", []int{15}},             // JCB
-	{"2131", "2131", []int{15}},             // JCB
-	{"2200", "2720", []int{16}},             // Mir, Mastercard
-	{"3000", "3059", []int{14, 16}},         // Diners Club
-	{"3400", "3499", []int{15}},             // American Express
-	{"3500", "3599", []int{16, 19}},         // JCB
-	{"3600", "3699", []int{14, 16}},         // Diners Club
-	{"3700", "3799", []int{15}},             // American Express
-	{"3800", "3999", []int{14, 16}},         // Diners Club
-	{"4000", "4999", []int{13, 16, 19}},     // Visa
-	{"5000", "5099", []int{12, 16, 18, 19}}, // Maestro
-	{"5100", "5599", []int{16}},             // Mastercard
-	{"5600", "6999", []int{12, 16, 18, 19}}, // Maestro, Discover, UnionPay, RuPay
+	{"1800", "1800", []int{15}},         // JCB
+	{"2131", "2131", []int{15}},         // JCB
+	{"2200", "2720", []int{16}},         // Mir, Mastercard
+	{"3000", "3059", []int{14, 16}},     // Diners Club
+	{"3400", "3499", []int{15}},         // American Express
+	{"3500", "3599", []int{16, 19}},     // JCB
+	{"3600", "3699", []int{14, 16}},     // Diners Club
+	{"3700", "3799", []int{15}},         // American Express
+	{"3800", "3999", []int{14, 16}},     // Diners Club
+	{"4000", "4999", []int{13, 16, 19}}, // Visa
+	{"5000", "5099", []int{12, 16, 19}}, // Maestro
+	{"5100", "5599", []int{16}},         // Mastercard
+	{"5600", "5899", []int{12, 16, 19}}, // Maestro
+	{"6000", "6999", []int{16, 19}},     // Discover, UnionPay, RuPay, Maestro
+	{"6300", "6399", []int{12}},         // Maestro
+	{"6759", "6763", []int{12}},         // Maestro
 }
 
 // matchCard matches a card number, either unbroken or in groups separated by spaces or dashes.

@@ -10,14 +10,16 @@ import (
 )
 
 const (
-	window      = 1024 // bytes after a prefix that decide whether a token matches
-	minDistinct = 8    // different characters in a token; placeholders have fewer
+	window        = 1024 // bytes of a body that looksRandom and a shape examine
+	maxAssignment = 16   // bytes between a name and its value
+	minDistinct   = 8    // different characters in a token; placeholders have fewer
 )
 
 // A keyword is one prefix of a format.
 type keyword struct {
 	*format
 	prefix string
+	isName bool                  // the prefix names the token and is not part of it
 	regexp func() *regexp.Regexp // nil if the format has no shape
 }
 
@@ -29,7 +31,8 @@ var (
 
 // slot hashes the first three of at least four bytes.
 func slot(text []byte) uint16 {
-	return uint16(binary.LittleEndian.Uint32(text) << 8 * 0x9e3779b1 >> 16)
+	three := binary.LittleEndian.Uint32(text) << 8
+	return uint16(three * 0x9e3779b1 >> 16)
 }
 
 func buildIndex() {
@@ -39,7 +42,8 @@ func buildIndex() {
 		if expr := k.shape; expr != "" {
 			k.regexp = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile("^(?:" + expr + ")") })
 		}
-		for _, k.prefix = range strings.Fields(k.prefixes) {
+		for prefix := range strings.FieldsSeq(k.prefixes) {
+			k.prefix, k.isName = strings.CutSuffix(prefix, "=")
 			at := &slots[slot([]byte(k.prefix+" "))]
 			if *at == 0 {
 				*at = uint8(len(buckets))
@@ -55,15 +59,14 @@ func (s *Scan) findSecrets(text []byte) {
 	covered := 0 // the end of the previous token
 	for i := nextKeyword(text, 0); i < len(text) && !s.exceeded(); i = nextKeyword(text, i+1) {
 		for _, k := range buckets[slots[slot(text[i:])]] {
-			if !k.plausible(text, i) {
+			start, body, ok := k.locate(text, i)
+			if !ok {
 				continue
 			}
 			s.windows++
-			body := i + len(k.prefix)
 			if !k.accepts(text[body:min(body+window, len(text))]) {
 				continue
 			}
-			start := i - k.lead
 			for k.lead > 0 && start > covered && (k.alphabet&^equals).at(text, start-1) && !followsEscape(text, start) {
 				start--
 			}
@@ -87,19 +90,26 @@ func nextKeyword(text []byte, i int) int {
 	return len(text)
 }
 
-// plausible reports whether a token can have its prefix at offset i. It rejects ordinary text, such
-// as "task-runner", before that text counts against the work limit.
-func (k *keyword) plausible(text []byte, i int) bool {
-	body := i + len(k.prefix)
-	return body <= len(text) && string(text[i:body]) == k.prefix &&
-		(k.lead > 0 || startsWord(text, i)) &&
-		k.alphabet.has(text, i-k.lead, k.lead) && k.alphabet.has(text, body, k.min)
+// locate returns the offsets of a token and its body if the keyword is at offset i and the body has
+// the right length. It rejects ordinary text, such as "task-runner", before that text counts
+// against the work limit.
+func (k *keyword) locate(text []byte, i int) (start, body int, ok bool) {
+	start, body = i-k.lead, i+len(k.prefix)
+	if body > len(text) || string(text[i:body]) != k.prefix || k.lead == 0 && !startsWord(text, i) {
+		return 0, 0, false
+	}
+	if k.isName {
+		body += assignment.run(text[body:min(body+maxAssignment, len(text))])
+		start = body
+	}
+	return start, body, k.alphabet.has(text, i-k.lead, k.lead) &&
+		k.alphabet.has(text, body, k.min) && (k.max == 0 || !k.alphabet.has(text, body, k.max+1))
 }
 
-// accepts reports whether text, which follows the prefix, starts with the rest of a token.
+// accepts reports whether text starts with the body of a token.
 func (k *keyword) accepts(text []byte) bool {
 	body := text[:k.alphabet.run(text)]
-	return (k.max == 0 || len(body) <= k.max) && looksRandom(body) && (k.regexp == nil || k.regexp().Match(body))
+	return looksRandom(body) && (k.regexp == nil || k.regexp().Match(body))
 }
 
 // looksRandom rejects placeholders such as "xxxx", "your-key-here" and AWS's example keys.

@@ -35,7 +35,7 @@ func (g generator) token(f format, prefix string) string {
 	case "slack-token":
 		return prefix + g.text(digit, 12) + "-" + g.text(alnum, 24)
 	}
-	return g.text(digit, f.lead) + prefix + g.text(f.alphabet&^dot, f.min)
+	return g.text(digit, f.lead) + prefix + g.text(f.alphabet&^(dot|equals), f.min)
 }
 
 func keyLine(kind, label string) string { return dashes + kind + " " + label + dashes }
@@ -58,6 +58,10 @@ func TestEveryFormatIsFoundWhole(t *testing.T) {
 	for _, f := range formats {
 		for prefix := range strings.FieldsSeq(f.prefixes) {
 			for _, context := range contexts {
+				prefix := prefix
+				if strings.HasSuffix(prefix, "=") {
+					context, prefix = strings.Replace(context, "@", prefix+"@", 1), ""
+				}
 				text := strings.Replace(context, "@", g.token(f, prefix), 1)
 				checkRedacted(t, set, map[string]string{text: strings.Replace(context, "@", "<"+f.id+">", 1)})
 			}
@@ -91,12 +95,13 @@ func TestTokenBoundaries(t *testing.T) {
 		pat + "," + pat:                                    "<github-pat>,<github-pat>",
 		"sk-proj-" + g.text(alnum, 40) + "-" + jwt(30, 60): "<openai-key>",
 		"eyJ" + g.text(alnum, 80):                          "",
-		pat[:39]:                                           "",
-		"task-" + g.text(alnum, 48):                        "",
-		"AKIA" + g.text(upper, 17):                         "",
-		"AKIA" + g.text(upper, 9) + "EXAMPLE":              "",
-		"ghp_" + strings.Repeat("X", 36):                   "",
-		"glpat-replace-this-with-your-token":               "",
+		`\"SecretAccessKey\": \"` + g.text(alnum, 40):      `\"SecretAccessKey\": \"<aws-secret-key>`,
+		pat[:39]:                              "",
+		"task-" + g.text(alnum, 48):           "",
+		"AKIA" + g.text(upper, 17):            "",
+		"AKIA" + g.text(upper, 9) + "EXAMPLE": "",
+		"ghp_" + strings.Repeat("X", 36):      "",
+		"glpat-replace-this-with-your-token":  "",
 	})
 }
 
