@@ -34,6 +34,8 @@ const (
 	ChangedUser                       // Key is the result of UserKey; the user's groups or sign-ins changed
 	ChangedObject                     // Key is the kind's ID as two big-endian bytes, then the name
 	ChangedOwnership                  // Key is the kind, NUL, the name
+	ChangedApproval                   // Key is the result of ApprovalKey
+	ChangedTaint                      // Key is the result of record.TaintKey.Encode
 )
 
 // A Change reports that a record was written or removed. A View opened after the Change is
@@ -67,6 +69,8 @@ var followed = [256]Noun{
 	tableFirewall:    ChangedFirewall,
 	tableObject:      ChangedObject,
 	tableOwnership:   ChangedOwnership,
+	tableApproval:    ChangedApproval,
+	tableTaint:       ChangedTaint,
 
 	tableAuditSettings: ChangedAudit,
 	tableChangeLog:     ChangedLog,

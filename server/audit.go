@@ -25,6 +25,7 @@ func (s *Server) buildAudit(self record.Principal) (err error) {
 		Kept:       func(chain string) uint64 { return s.sinks.Has(chain) },
 		Seeded:     awaited,
 		ListedName: s.listedName,
+		Mask:       func(server string, value []byte) []byte { return s.guardrails.Mask(server, value) },
 		Registerer: s.registry,
 		Logger:     s.log,
 	})

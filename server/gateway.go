@@ -46,6 +46,9 @@ type Gateway struct {
 	AllowPrivate   bool                       // allows upstreams at private and loopback addresses
 	Secrets        map[string]upstream.Secret // upstream credentials, by the name used in upstream records
 
+	ApprovalHold time.Duration // how long a call waits for its approval; 0 means router.DefaultApprovalHold
+	ConsoleURL   string        // the console in links to approvals; "" means the admin address of this node
+
 	// Commands returns the commands that this node can run as stdio upstreams, by name. It is
 	// called every second and should be fast if nothing has changed. If nil, there are no commands.
 	Commands func() map[string]process.Command
@@ -160,19 +163,25 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Cache:  s.cache,
 		Before: s.audit.Before,
 		Audit:  s.audit.Part,
+
+		Guardrails: s.guardrails,
+		Approvals:  s.approvals,
+		Definition: s.toolDefinition,
+		Secrets:    s.upstreams.SentSecrets,
 	})
 	s.buildCatalog(self)
 	s.router = router.New(router.Config{
-		Sessions:    s.sessions,
-		Door:        s.door,
-		Catalog:     s.catalog,
-		Access:      s.access,
-		Gate:        s.gate,
-		Readmit:     s.readmit,
-		Mark:        s.mark,
-		StreamAfter: g.StreamAfter,
-		Version:     s.c.Node.Binary,
-		Logger:      s.log,
+		Sessions:     s.sessions,
+		Door:         s.door,
+		Catalog:      s.catalog,
+		Access:       s.access,
+		Gate:         s.gate,
+		Readmit:      s.readmit,
+		Mark:         s.mark,
+		StreamAfter:  g.StreamAfter,
+		ApprovalHold: g.ApprovalHold,
+		Version:      s.c.Node.Binary,
+		Logger:       s.log,
 	})
 	expiry := session.NewExpiry(session.ExpiryConfig{
 		Replica: s.node, Actor: self, Metrics: s.sessionMetrics, Sealer: s.auth.Keys(), LetGo: s.releaseSession,

@@ -35,9 +35,11 @@ import (
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/firewall"
 	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/pulse"
@@ -70,6 +72,8 @@ type Server struct {
 	firewall        *firewall.Firewall
 	challenges      *challenges
 	limits          *limit.Limits
+	guardrails      *guardrail.Guardrails
+	approvals       *approval.Approvals
 	credentials     *credential.Credentials
 	accounts        *connection.Manager // users' accounts at upstreams
 	signIns         *authserver.Server
@@ -197,6 +201,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.buildCredentials(self)
 	s.buildAccounts(self)
 	s.buildLimits(self)
+	s.buildGuardrails(self)
 	if err := s.buildGateway(self); err != nil {
 		return err
 	}
@@ -264,6 +269,10 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Registerer:    s.registry,
 		Gatherer:      s.registry,
 		Logger:        s.log,
+
+		Guardrails:      s.guardrails,
+		GuardrailCounts: s.guardrailCounts,
+		Approvals:       s.approvals,
 	})
 	if err != nil {
 		return err

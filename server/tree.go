@@ -33,6 +33,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 	callers.Add("firewall", s.firewall.Run, supervise.Permanent)
 	callers.Add("challenges", s.challenges.run, supervise.Permanent)
 	callers.Add("limits", s.limits.Run, supervise.Permanent)
+	callers.Add("guardrails", func(ctx context.Context) error { return s.guardrails.Run(ctx, s.router.SchemasChanged) }, supervise.Permanent)
 	callers.Add("policy", s.loadPolicy, supervise.Permanent)
 	callers.Add("configuration", s.gate.Run, supervise.Permanent)
 	sessions := one("sessions")

@@ -37,6 +37,9 @@ type Details struct {
 	Arguments []byte // a JSON object
 	Change    []byte // a record.ChangeRow, if the event was moved here from the replicated state
 	Denial    string // reason why a policy rejected the request
+
+	Guardrails string // a JSON list of their decisions
+	Approval   string // ID of the approval that the request needed
 }
 
 // Size limits for a Row, in bytes.
@@ -76,14 +79,18 @@ func (r *Row) append(b []byte) []byte {
 	for _, s := range [...][]byte{d.Arguments, d.Change} {
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
-	if d.Denial != "" {
-		b = append(binary.AppendUvarint(b, uint64(len(d.Denial))), d.Denial...)
+	optional := []string{d.Denial, d.Guardrails, d.Approval}
+	for len(optional) > 0 && optional[len(optional)-1] == "" {
+		optional = optional[:len(optional)-1]
+	}
+	for _, s := range optional {
+		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
 	return b
 }
 
 // encode returns the encoding of r. If it would exceed MaxRow, encode drops the arguments and
-// truncates long strings. If that is not enough, it also drops Change.
+// truncates long strings. If that is not enough, it also drops Change and Guardrails.
 func (r *Row) encode() []byte {
 	b := r.append(make([]byte, 0, 256))
 	if len(b) <= MaxRow {
@@ -98,7 +105,7 @@ func (r *Row) encode() []byte {
 		}
 	}
 	if b = short.append(b[:0]); len(b) > MaxRow {
-		d.Change = nil
+		d.Change, d.Guardrails = nil, ""
 		b = short.append(b[:0])
 	}
 	return b
@@ -137,7 +144,7 @@ func parseRow(data []byte) (Row, error) {
 	if f.bad {
 		return Row{}, errRow
 	}
-	d.Denial = string(f.bytes()) // optional
+	d.Denial, d.Guardrails, d.Approval = string(f.bytes()), string(f.bytes()), string(f.bytes()) // optional
 	return r, nil
 }
 

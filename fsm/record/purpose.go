@@ -9,4 +9,5 @@ const (
 	PurposeAccessToken     = "upstream access token" // Credential.Token, bound to its name
 	PurposeUpstreamSession = "upstream session"      // Attachment.Session, Attachment.Cookies and Call.UpstreamSession, bound to the session ID
 	PurposeConnection      = "connection"            // Connection.Tokens.Sealed, bound to its key
+	PurposeApproval        = "approval arguments"    // ApprovalArguments.Sealed, bound to the text form of its binding
 )

@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/egress"
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 )
 
@@ -109,6 +110,19 @@ func (c *Command) environment() ([]string, error) {
 		env = append(env, key+"="+value)
 	}
 	return env, nil
+}
+
+// Secrets returns the values of the variables that hold secrets: those in EnvFiles and PersonalEnv,
+// and those that look like one.
+func (c *Command) Secrets() (secrets []string) {
+	env, _ := c.environment() // on error, the command does not start
+	for i, variable := range env {
+		name, value, _ := strings.Cut(variable, "=")
+		if i >= len(env)-len(c.EnvFiles) || name == c.PersonalEnv || redact.IsSecret(name, value) {
+			secrets = append(secrets, value)
+		}
+	}
+	return secrets
 }
 
 // runsNPM reports whether the program or any of its arguments names npm or npx.

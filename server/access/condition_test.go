@@ -4,10 +4,6 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
-
-	"cel.dev/cel-go/cel"
-	"cel.dev/cel-go/common/types"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -22,6 +18,7 @@ func TestAConditionThatCannotWorkIsExplained(t *testing.T) {
 		"now.getHours('Europe/Berlin') < 18":               "",
 		"args.rows.all(r, r.all(c, c != ''))":              "",
 		"args.path.matches('^/srv/[a-z]+$')":               "",
+		"'web' in caller.taints":                           "only guardrails can read caller.taints",
 		"args.confirmed":                                   "",
 		"caller.usr == 'a'":                                "line 1, column 7: undeclared reference to 'caller.usr' (did you mean 'caller.user'?)",
 		"arguments.x == 1":                                 "undeclared reference to 'arguments'",
@@ -83,8 +80,8 @@ func TestAConditionIsAskedForEachCall(t *testing.T) {
 		{"args[args.a] == 2", `{"a":"b","b":2}`, true, ""},
 		{"!has(args.force)", `{}`, true, ""},
 		{"!has(args.force)", `{"force":null}`, false, ""},
-		{"args.path.startsWith('/srv/')", `{"path":"/srv/x","content":[` + strings.Repeat("0,", maxArgumentBytes) + `0]}`, true, ""},
-		{"args.rows.size() > 0", `{"rows":[` + strings.Repeat("0,", maxArgumentBytes) + `0]}`, false, "the limit for lists and objects"},
+		{"args.path.startsWith('/srv/')", `{"path":"/srv/x","content":[` + strings.Repeat("0,", 256<<10) + `0]}`, true, ""},
+		{"args.rows.size() > 0", `{"rows":[` + strings.Repeat("0,", 256<<10) + `0]}`, false, "the limit for lists and objects"},
 		{"args.rows.all(x, args.rows.all(y, x == y))", `{"rows":[` + strings.Repeat("0,", 5000) + `0]}`, false, "cost limit"},
 		{"args.ok", `{"ok":true}`, true, ""},
 		{"args.ok", `{"ok":"true"}`, false, "has type string"},
@@ -99,16 +96,6 @@ func TestAConditionIsAskedForEachCall(t *testing.T) {
 		v := conditional(t, k.when).Of(person("alice")).May(act)
 		if v.OK != k.ok || (v.Err == nil) != (k.err == "") || !strings.Contains(fmt.Sprint(v.Err), k.err) {
 			t.Errorf("%s with %.60s: %v, %v", k.when, k.args, v.OK, v.Err)
-		}
-	}
-}
-
-func BenchmarkCostliestCondition(b *testing.B) {
-	h := newCondition("args.rows.all(x, args.rows.all(y, x == y))").forCaller(person("alice"))
-	act := &Act{Facts: Facts{Args: []byte(`{"rows":[` + strings.Repeat("0,", 5000) + `0]}`)}}
-	for b.Loop() {
-		if _, err := h.eval(act); err == nil {
-			b.Fatal("there is no limit")
 		}
 	}
 }
@@ -150,73 +137,4 @@ func TestListsShowWhatOtherArgumentsWouldAllow(t *testing.T) {
 			t.Errorf("%s: %v", when, got)
 		}
 	}
-}
-
-// FuzzCondition holds that a condition with what depends on the caller taken out decides as CEL
-// decides the text itself, and that lists show whatever can be called.
-func FuzzCondition(f *testing.F) {
-	for _, text := range []string{
-		"caller.user == 'alice' || args.x == 1", "args.list.all(x, x in caller.groups)", "caller.groups.exists(args, args == 'a') && args.x == 1",
-		"args.list.exists(caller, caller == 'a')", "caller.groups.filter(g, g == args.x).size() > 0", "[caller.user, args.x] == ['alice', 1]",
-		"{'a': caller.user}[args.x] == 'alice'", "(caller.groups.size() > 3 ? caller.groups[3] : args.x) == 'a'", "caller.groups[7] == 'a' || args.x == 1",
-		"args.list.map(g, caller.groups.map(h, h + g)).size() == 2", "type(caller.user) == string && args.x == 1", "dyn(caller.groups) == args.list",
-		"args.list.exists(g, .caller.user == g)", "!has(args.x) || tool.read_only", "caller.user", "!(caller.user == args.x)",
-	} {
-		f.Add(text, `{"x":1,"list":["alice","a"]}`)
-		f.Add(text, `{"x":"a"}`)
-	}
-	caller := person("alice", "a", "b")
-	f.Fuzz(func(t *testing.T, text, args string) {
-		began := time.Now()
-		c := newCondition(text)
-		if c == nil {
-			return
-		}
-		p, err := c.program()
-		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("%q took %v", text, took)
-		}
-		if err != nil {
-			if fault.Of(err) != fault.Invalid {
-				t.Errorf("%q: %v", text, err)
-			}
-			return
-		}
-		act := &Act{On: record.Pattern{What: record.PatternTool, Server: "crm", Name: "pay"}, Facts: Facts{Args: []byte(args), Remote: "10.0.0.1"}}
-		h := c.forCaller(caller)
-		got, failed := h.eval(act)
-		if got && !h.mayBeTrue(act) {
-			t.Errorf("%q can be called with %q and is not shown", text, args)
-		}
-		read, err := p.read(act.Args)
-		if err != nil || strings.Contains(text, "now") { // which goes on
-			return
-		}
-		whole, issues := language().Compile(text)
-		if issues.Err() != nil {
-			t.Fatal(issues.Err())
-		}
-		plain, err := language().Program(whole, cel.CostLimit(maxCost))
-		if err != nil {
-			return
-		}
-		v, _, err := plain.Eval(everyVariable{callerVariables{caller}, conditionInput{of: h, act: act, args: read}})
-		if want := err == nil && v == types.True; want != got {
-			t.Errorf("%q with %q: %v (%v), CEL says %v (%v)", text, args, got, failed, v, err)
-		}
-	})
-}
-
-type everyVariable struct {
-	callerVariables
-	conditionInput
-}
-
-func (everyVariable) Parent() cel.Activation { return nil }
-
-func (v everyVariable) ResolveName(name string) (any, bool) {
-	if value, ok := v.callerVariables.ResolveName(name); ok {
-		return value, true
-	}
-	return v.conditionInput.ResolveName(name)
 }

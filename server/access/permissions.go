@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/internal/condition"
 )
 
 // Rights are a caller's permissions under a Policy. They are immutable and safe for concurrent use.
@@ -29,10 +30,10 @@ type Rights struct {
 // A heldRole is a role together with the restrictions under which a caller holds it.
 type heldRole struct {
 	*role
-	on            []record.Pattern // resources that the role is restricted to; nil if unrestricted
-	condition     *callerCondition // nil if there is no condition or it is always true for the caller
-	missingScopes []string         // missing scopes; the role has no effect without them
-	bound         bool             // the grant expires or requires scopes
+	on            []record.Pattern     // resources that the role is restricted to; nil if unrestricted
+	condition     *condition.ForCaller // nil if there is no condition or it is always true for the caller
+	missingScopes []string             // missing scopes; the role has no effect without them
+	bound         bool                 // the grant expires or requires scopes
 }
 
 // patterns parses the On patterns of a grant or record.HeldRole. It returns nil if on is empty,
@@ -56,7 +57,7 @@ func (r *Rights) rules() string {
 	for _, h := range r.roles {
 		text := fmt.Sprintf("%s %d %t %q %q", h.Name, h.Revision, h.bound, h.missingScopes, h.on)
 		if h.condition != nil {
-			text += h.condition.key()
+			text += h.condition.Key()
 		}
 		list = append(list, text)
 	}
@@ -89,6 +90,14 @@ func (a *Act) permission() string {
 }
 
 func (a *Act) itemSet() itemSet { return itemSet{a.On.What, a.On.Server, a.Via} }
+
+func (a *Act) request() condition.Request {
+	return condition.Request{Admin: a.Operation != "", On: a.On, ReadOnly: a.ReadOnly, Destructive: a.Destructive, Args: a.Args, Remote: a.Remote}
+}
+
+// CheckCondition returns an error if text is not a valid role condition. The empty string means no
+// condition and is valid.
+func CheckCondition(text string) error { return condition.Check(text, false) }
 
 // Facts are the request attributes that conditions can use in addition to the caller.
 type Facts struct {
@@ -241,7 +250,7 @@ func (r *Rights) May(a *Act) (v Verdict) {
 
 // counts checks h's condition and scopes, updates v, and reports whether h allows a.
 func (h *heldRole) counts(a *Act, v *Verdict) bool {
-	ok, err := h.condition.eval(a)
+	ok, err := h.condition.Eval(a.request())
 	switch {
 	case err != nil:
 		if v.Scopes == nil && v.Err == nil {
@@ -275,7 +284,7 @@ func (r *Rights) Sees(a *Act) bool {
 	a.listed = r.listed
 	parts := r.at(a.itemSet())
 	for i := range parts {
-		if p := &parts[i]; p.names(a) && p.condition.mayBeTrue(a) {
+		if p := &parts[i]; p.names(a) && p.condition.MayBeTrue(a.request()) {
 			return true
 		}
 	}

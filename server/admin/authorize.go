@@ -51,6 +51,9 @@ func (a *API) authorize(c *call, about adminapi.Resource) error {
 		c.all = c.rights.May(act).OK
 		return nil
 	}
+	if c.mayConfirm() {
+		return nil
+	}
 	if v := a.c.Access.Judge(&c.caller, act); v != nil {
 		return denialError(act, v)
 	}

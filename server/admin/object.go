@@ -5,9 +5,11 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -40,7 +42,7 @@ func objectKind(of *record.Kind) *kind {
 			if err := json.Unmarshal(d.Spec, spec); err != nil { // a copy, because the names are replaced
 				return err
 			}
-			return cmp.Or(of.ValidName(d.Name), resolveNames(spec, offlineSubject, offlinePattern), spec.Validate())
+			return cmp.Or(of.ValidName(d.Name), resolveNames(spec, offlineSubject, offlinePattern), spec.Validate(), checkSpec(spec))
 		},
 		references: func(o *stored) []record.ObjectID {
 			spec, _ := recordOf[record.Object](o).Decode()
@@ -71,6 +73,9 @@ func (a *API) putObject(ctx context.Context, c *call, r *putObjectRequest) (admi
 	if err == nil {
 		err = resolveNames(r.Spec, n.resolveSubject, n.pattern)
 	}
+	if err == nil {
+		err = cmp.Or(r.Spec.Validate(), checkSpec(r.Spec), a.checkReferences(n, r.Spec))
+	}
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
@@ -79,6 +84,42 @@ func (a *API) putObject(ctx context.Context, c *call, r *putObjectRequest) (admi
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
 	return a.write(ctx, c, r.WriteOptions, r, &fsm.PutObject{Object: record.Object{Kind: r.kind.ID, Name: r.Name, Spec: spec}, IfRevision: r.IfMatch})
+}
+
+// checkReferences returns an error if spec names a credential that does not exist. A plan checks its
+// references itself, after all of its changes.
+func (a *API) checkReferences(n *nameResolver, spec record.Spec) error {
+	referring, ok := spec.(record.ReferringSpec)
+	if !ok || a.plan != nil || len(referring.References()) == 0 {
+		return nil
+	}
+	view, _, err := a.view(n.ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	for _, id := range referring.References() {
+		if _, err := view.Credential(0, id.Name); id.Kind == record.KindCredential && fault.Of(err) == fault.NotFound {
+			return fault.New(fault.Invalid, "credential %s does not exist", id.Name).WithHint("to create it, run: mcpraft credentials add %s --value-file FILE", id.Name)
+		}
+	}
+	return nil
+}
+
+// objectUsing returns an object of a kind in record.Kinds that refers to id, as text, or "".
+func objectUsing(view *fsm.View, id record.ObjectID) (string, error) {
+	for _, k := range record.Kinds {
+		for o, err := range view.Objects(0, k, "") {
+			if err != nil {
+				return "", err
+			}
+			spec, _ := o.Decode()
+			if referring, ok := spec.(record.ReferringSpec); ok && slices.Contains(referring.References(), id) {
+				return k.Name + " " + o.Name, nil
+			}
+		}
+	}
+	return "", nil
 }
 
 // resolveNames replaces the subjects and resources that spec names with their canonical text.

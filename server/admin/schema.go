@@ -10,6 +10,7 @@ import (
 	"github.com/google/jsonschema-go/jsonschema"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/notation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -54,6 +55,8 @@ func specSchema(k adminapi.DocumentKind) (*jsonschema.Schema, error) {
 	spec, err := jsonschema.ForType(reflect.TypeOf(k.New()).Elem(), &jsonschema.ForOptions{TypeSchemas: map[reflect.Type]*jsonschema.Schema{
 		reflect.TypeFor[adminapi.Duration](): {Type: "string", Format: "duration"},
 		reflect.TypeFor[adminapi.Time]():     {Type: "string", Format: "date-time"},
+		reflect.TypeFor[notation.Duration](): {Type: "string", Format: "duration"},
+		reflect.TypeFor[notation.Size]():     {Type: "string"},
 	}})
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/detect"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -36,6 +37,36 @@ func protocolVersionNames() string {
 // fieldInfos holds the annotations of the built-in kinds, by kind and property path. A path joins
 // the names of nested properties with dots, also through lists.
 var fieldInfos = map[string]map[string]fieldInfo{
+	record.GuardrailKind.Name: {
+		"description": {title: "Description", help: "Why the guardrail exists."},
+		"on":          {title: "Applies to", help: "Patterns such as server/crm, crm__search_* or *."},
+		"except":      {title: "Except", help: "Patterns that the guardrail does not apply to."},
+		"who":         {title: "Callers", help: helpSubjects},
+		"when":        {title: "Condition", help: "A CEL expression such as args.amount > 500; it counts as true if it cannot be evaluated."},
+		"detect":      {title: "Detectors", enum: strings.Join(detect.Names, " "), help: "The built-in detectors."},
+		"patterns":    {title: "Regular expressions", help: "Custom detectors in Go syntax."},
+		"max_size":    {title: "Size limit", help: "The maximum size of the JSON, such as 64KiB."},
+		"webhook":     {title: "Webhook URL", help: "A service that allows, denies or changes each message."},
+		"authzen":     {title: "AuthZEN URL", help: "An access evaluation endpoint that allows or denies each call."},
+		"credential":  {title: "Credential", help: "Signs the requests to the webhook, or is sent to the AuthZEN endpoint."},
+		"may_change":  {title: "Webhook can change messages", help: "Use the payload that the webhook returns."},
+		"timeout":     {title: "Timeout", help: "For an external check; empty means 2s."},
+		"on_error":    {title: "If the check fails", enum: "block allow", help: "Empty means block."},
+		"in":          {title: "Inspect", enum: "arguments results both", help: "Empty means results for detectors and size limits, both for a webhook, and arguments otherwise."},
+		"action":      {title: "Action", enum: "block redact truncate approve", help: "Applies to each match, or to every call in scope if there is no check."},
+		"observe":     {title: "Observe only", help: "Record what would happen, and change nothing."},
+		"taint":       {title: "Taint", help: "Marks callers that receive a response, for conditions that read caller.taints."},
+		"for":         {title: "Taint duration", help: "The minimum time that the taint lasts; empty means 1h."},
+
+		"by":                {title: "Approved by", enum: "others self", help: "Empty means others; self asks the requester to confirm."},
+		"approvals":         {title: "Approvers", help: "How many different people must allow a call; empty means 1."},
+		"decide_within":     {title: "Decide within", help: "At most 7d; empty means 1h."},
+		"use_within":        {title: "Use within", help: "How long an approval stays valid; empty means 15m."},
+		"notify":            {title: "Notification URL", help: "Receives each approval request."},
+		"notify_format":     {title: "Notification format", enum: "webhook slack", help: "Empty means webhook."},
+		"notify_credential": {title: "Notification credential", help: "Signs a webhook notification, or holds the URL for Slack."},
+		"notify_arguments":  {title: "Include arguments", help: "Send the arguments of the call in notifications."},
+	},
 	record.KindCredential: {
 		"kind":      {title: "Type", enum: "header oauth certificate login key exchange", help: "A static header, OAuth client credentials, a TLS client certificate, an OAuth login, an API key for each user, or a token exchange."},
 		"header":    {title: "Header", def: "Authorization", help: "The header name, or several names separated by commas; empty means Authorization."},

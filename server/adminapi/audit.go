@@ -42,7 +42,10 @@ type AuditDetails struct {
 	Left      uint64          `cbor:"15,keyasint,omitempty" json:"left_bytes,omitempty"` // size of Before and After, if they were omitted as too large
 	Plan      string          `cbor:"16,keyasint,omitempty" json:"plan,omitempty"`       // digest of the plan that the change was part of
 	Forced    bool            `cbor:"17,keyasint,omitempty" json:"forced,omitempty"`     // the change overrode the owner of an object
-	Denial    string          `cbor:"18,keyasint,omitempty" json:"denial,omitempty"`     // why a policy rejected an MCP request: role, scope, hidden, rate_limit, block or token
+	Denial    string          `cbor:"18,keyasint,omitempty" json:"denial,omitempty"`     // why a policy rejected an MCP request: role, scope, hidden, rate_limit, block, token, guardrail or approval
+
+	Guardrails []GuardrailDecision `cbor:"19,keyasint,omitempty" json:"guardrails,omitempty"` // what guardrails did with the request and its response
+	Approval   string              `cbor:"20,keyasint,omitempty" json:"approval,omitempty"`   // ID of the approval that the call requested or used
 }
 
 // AuditSettings control which requests are audited and how long events are retained. Configuration

@@ -14,6 +14,9 @@ type Resource struct {
 	Names []string
 	Some  bool // any resources of Kind, or under Names, that the caller can access; the handler checks each
 	Own   bool // concerns only the caller; allowed for every user of this API
+
+	// Indirect is set if Names only fill the path, and identify a record that refers to the resource.
+	Indirect bool
 }
 
 var (
@@ -33,6 +36,9 @@ func some(kind record.PatternKind, behind ...string) Resource {
 func (r Resource) Pattern() record.Pattern {
 	if r.Kind == record.PatternCluster { // the cluster is a single resource, so Names are ignored
 		return record.Pattern{What: r.Kind}
+	}
+	if r.Indirect {
+		r.Names = nil
 	}
 	p := record.Pattern{What: r.Kind, Name: strings.Join(r.Names, "/"), Prefix: r.Some}
 	switch {

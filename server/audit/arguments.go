@@ -23,7 +23,7 @@ type argument struct{ name, value []byte }
 
 // arguments returns what a rule stores of the arguments of a request, as JSON: a list of names, or an
 // object with a hash or a value for each. It returns nil if there are none.
-func (l *Log) arguments(r *record.AuditRule, m *mcp.Message) []byte {
+func (l *Log) arguments(r *record.AuditRule, server string, m *mcp.Message) []byte {
 	if r.Arguments == record.ArgumentsNone {
 		return nil
 	}
@@ -33,7 +33,7 @@ func (l *Log) arguments(r *record.AuditRule, m *mcp.Message) []byte {
 	}
 	out := argumentWriter{names: r.Arguments == record.ArgumentNames}
 	if r.Arguments == record.ArgumentsPlain {
-		list, _ := plainArguments(raw, r.Fields)
+		list, _ := plainArguments(l.mask(server, raw), r.Fields)
 		share := shareOf(list)
 		for _, a := range list {
 			out.add(a.name, truncateValue(a.value, share))
@@ -45,9 +45,17 @@ func (l *Log) arguments(r *record.AuditRule, m *mcp.Message) []byte {
 		if r.Arguments == record.ArgumentsHashed {
 			hash = mcp.Quote(l.Hash(a.Value))
 		}
-		out.add(a.Name, hash)
+		out.add(l.mask(server, a.Name), hash)
 	}
 	return out.end()
+}
+
+// mask returns a JSON value without the matches of the server's guardrails.
+func (l *Log) mask(server string, value []byte) []byte {
+	if l.c.Mask == nil {
+		return value
+	}
+	return l.c.Mask(server, value)
 }
 
 // An argumentWriter builds a JSON list or object of at most maxArguments bytes. A last entry counts

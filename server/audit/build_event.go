@@ -41,7 +41,7 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 		rule = r.of(&q.Caller, n.on())
 	}
 	refused := n.outcome.Result == exchange.Refused
-	if !refused && !n.running && (rule.Level == record.AuditNone || !n.action.recordedByDefault && rule.Level != record.AuditEverything) {
+	if !refused && !n.running && n.guardrails == "" && (rule.Level == record.AuditNone || !n.action.recordedByDefault && rule.Level != record.AuditEverything) {
 		return nil
 	}
 	l.rowBuf = append(l.rowBuf, trail.Row{
@@ -53,7 +53,7 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 	})
 	row := &l.rowBuf[len(l.rowBuf)-1] // stable: save reserved enough capacity
 	if r.denials {
-		row.Details.Denial = n.outcome.Denial.String()
+		row.Details.Denial, row.Details.Guardrails, row.Details.Approval = n.outcome.Denial.String(), n.guardrails, n.approval
 	}
 	if n.running {
 		row.Details.Outcome = Began
@@ -63,11 +63,11 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 	}
 	if n.large != nil {
 		row.Type, row.Resource, row.Details.Arguments = n.large.kind, n.large.name, n.large.arguments
-		return row
+	} else if row.Type, row.Resource = n.targetName(); n.message != nil && n.action.kind != "" {
+		row.Details.Arguments = l.arguments(rule, n.server, n.message)
 	}
-	row.Type, row.Resource = n.targetName()
-	if n.message != nil && n.action.kind != "" {
-		row.Details.Arguments = l.arguments(rule, n.message)
+	if row.Type == string(record.PatternResource) {
+		row.Resource, _ = mcp.Text(l.mask(n.server, mcp.Quote(row.Resource)))
 	}
 	return row
 }

@@ -57,6 +57,9 @@ type Config struct {
 
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
+
+	// Mask, if not nil, returns a JSON value without what the guardrails of a server detect.
+	Mask func(server string, value []byte) []byte
 }
 
 // A Log is one node's audit log. It is safe for concurrent use, and its methods can be called

@@ -96,7 +96,7 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 		l.running.remove(running)
 	}
 	act := actionOf(method, m.Message)
-	if r != nil && !act.recordedByDefault && !r.everything && m.Outcome.Result != exchange.Refused {
+	if r != nil && !act.recordedByDefault && !r.everything && m.Outcome.Result != exchange.Refused && m.Guardrails == "" {
 		return
 	}
 	n := rawEventOf(m, act)
@@ -143,7 +143,7 @@ func rawEventOf(m *exchange.Message, act action) rawEvent {
 	if m.Item != "" {
 		act.kind = cmp.Or(m.What, act.kind) // a completion is for a prompt or for a resource
 	}
-	n := rawEvent{request: m.Request, message: m.Message, action: act, server: m.Server, item: m.Item, role: m.Role}
+	n := rawEvent{request: m.Request, message: m.Message, action: act, server: m.Server, item: m.Item, role: m.Role, guardrails: m.Guardrails, approval: m.Approval}
 	if m.Message != nil {
 		n.bytes = len(m.Bytes())
 	}
@@ -176,7 +176,7 @@ type largeMessage struct {
 }
 
 func (n *rawEvent) shrink(l *Log, r *rules) {
-	n.large = &largeMessage{arguments: l.arguments(r.of(&n.request.Caller, n.on()), n.message)}
+	n.large = &largeMessage{arguments: l.arguments(r.of(&n.request.Caller, n.on()), n.server, n.message)}
 	n.large.kind, n.large.name = n.targetName()
 	n.message = nil
 }

@@ -23,6 +23,10 @@ func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
 		}
 	}
 	d := &r.Details
+	var decisions []adminapi.GuardrailDecision
+	if d.Guardrails != "" {
+		_ = json.Unmarshal([]byte(d.Guardrails), &decisions) // the event is still useful without them
+	}
 	return adminapi.AuditRow{
 		ID:           trail.ID(chain, r.Number),
 		Timestamp:    time.UnixMicro(r.Time).UTC(),
@@ -45,6 +49,9 @@ func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
 			Bytes:     d.Bytes,
 			Times:     d.Times,
 			Arguments: redactStored(d.Arguments),
+
+			Guardrails: decisions,
+			Approval:   d.Approval,
 		},
 	}
 }

@@ -30,7 +30,11 @@ func (v sealedValue) String() string {
 
 // isStored reports whether sealedValues visits the values that are sealed for purpose.
 func isStored(purpose string) bool {
-	return purpose == record.PurposeCredential || purpose == record.PurposeAccessToken || purpose == record.PurposeUpstreamSession || purpose == record.PurposeConnection
+	switch purpose {
+	case record.PurposeCredential, record.PurposeAccessToken, record.PurposeUpstreamSession, record.PurposeConnection, record.PurposeApproval:
+		return true
+	}
+	return false
 }
 
 // sealedValues calls visit for every value in view that is sealed under the key ring and can still
@@ -53,6 +57,12 @@ func sealedValues(view *fsm.View, visit func(sealedValue)) error {
 			return err
 		}
 		add(record.PurposeConnection, c.Key.Encode(), c.Tokens.Sealed)
+	}
+	for a, err := range view.AllApprovalArguments(0) {
+		if err != nil {
+			return err
+		}
+		add(record.PurposeApproval, a.Binding.String(), a.Sealed)
 	}
 	for s, err := range view.Sessions(0, "") {
 		if err != nil {

@@ -15,7 +15,7 @@ func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Sco
 		return d.upstreams.Call(ctx, t.server, by, t.request, await)
 	}
 	use := d.cache.Consider(cache.Request{
-		Server: t.server, Message: t.request, Item: t.item, ReadOnly: t.readOnly,
+		Server: t.server, Message: t.request, Item: t.item, ReadOnly: t.hints.ReadOnly,
 		Principal: by.Principal, Session: by.Session, Account: scope.Key,
 		Modern: by.Modern, Version: string(by.Version), Capabilities: by.Capabilities,
 	})

@@ -19,11 +19,13 @@ const (
 	DeniedRateLimit        // a rate limit rejected it
 	DeniedBlock            // the user or client is blocked
 	DeniedToken            // the token was rejected
+	DeniedGuardrail        // a guardrail blocked it
+	DeniedApproval         // it has no approval
 
 	NumDenials // the number of values
 )
 
-var denials = [NumDenials]string{"", "role", "scope", "hidden", "rate_limit", "block", "token"}
+var denials = [NumDenials]string{"", "role", "scope", "hidden", "rate_limit", "block", "token", "guardrail", "approval"}
 
 func (d Denial) String() string { return denials[d] }
 

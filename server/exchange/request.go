@@ -1,6 +1,7 @@
 package exchange
 
 import (
+	"context"
 	"net"
 	"net/http"
 )
@@ -49,7 +50,16 @@ type Request struct {
 	// is nil for TCP, and must not be modified.
 	Header http.Header
 
+	// Admission, if not nil, can check the sender's token again after a long wait.
+	Admission Admission
+
 	// JSONOnly is true if the client does not accept event streams. Nothing can then precede the
 	// response, so server-to-client requests must be rejected.
 	JSONOnly bool
+}
+
+// An Admission holds the token with which a request was admitted.
+type Admission interface {
+	// Authenticate returns the token's current holder, or the reason why it is no longer accepted.
+	Authenticate(ctx context.Context) (Caller, error)
 }

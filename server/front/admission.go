@@ -18,16 +18,22 @@ type admission struct {
 	request  exchange.Request
 	known    bool   // request.Caller is authenticated
 	token    string // the caller's token
+	front    *Front // set with token
 	epoch    uint64 // Front.epoch before authentication
 }
 
 // identify authenticates token for any transport. It records the caller even if the caller is
 // blocked.
 func (f *Front) identify(ctx context.Context, a *admission, token string) (err error) {
-	a.token = token
+	a.token, a.front, a.request.Admission = token, f, a
 	a.request.Caller, err = f.c.Authenticator.Authenticate(ctx, "", token, a.path)
 	a.known = err == nil
 	return err
+}
+
+// Authenticate implements exchange.Admission.
+func (a *admission) Authenticate(ctx context.Context) (exchange.Caller, error) {
+	return a.front.recheckCaller(ctx, a, nil)
 }
 
 // recheckCaller authenticates a again and returns the current caller, or the reason why it is no

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/condition"
 )
 
 // A Call describes a client's use of one tool, prompt or resource.
@@ -45,53 +46,12 @@ func newRule(l record.Limit) *rule {
 
 // appliesTo reports whether r applies to c. For a tool call, tool holds the tool's names.
 func (r *rule) appliesTo(c *Call, tool record.ToolName) bool {
-	return (len(r.Subjects) == 0 || slices.ContainsFunc(r.subjects, func(s record.Subject) bool { return subjectMatches(s, c.Caller) })) &&
-		(len(r.Resources) == 0 || slices.ContainsFunc(r.resources, func(p record.Pattern) bool {
-			if p.What == record.PatternTool {
-				return c.On.What == record.PatternTool && p.CoversTool(tool)
-			}
-			return covers(p, c.On) || c.Via != "" && record.Pattern{What: record.PatternServer, Name: c.Via}.Within(p)
-		}))
+	return (len(r.Subjects) == 0 || slices.ContainsFunc(r.subjects, func(s record.Subject) bool { return condition.Includes(s, c.Caller) })) &&
+		(len(r.Resources) == 0 || slices.ContainsFunc(r.resources, func(p record.Pattern) bool { return condition.Covers(p, c.On, tool, c.Via) }))
 }
 
 // methodJWT equals auth.MethodJWT.
 const methodJWT = "jwt"
-
-// subjectMatches reports whether subject s matches c. Group and client subjects match only JWT
-// callers, so that a client cannot choose its limit through a self-reported name.
-func subjectMatches(s record.Subject, c *exchange.Caller) bool {
-	if s.Kind == record.SubjectAnyone {
-		return true
-	}
-	if s.Issuer != c.Principal.Issuer {
-		return false
-	}
-	switch s.Kind {
-	case record.SubjectIssuer:
-		return true
-	case record.SubjectUser:
-		return s.Name == c.Principal.Subject
-	case record.SubjectClient:
-		return c.Method == methodJWT && s.Name == c.ClientID
-	case record.SubjectGroup:
-		return c.Method == methodJWT && slices.Contains(c.Groups, s.Name)
-	default:
-		return false
-	}
-}
-
-// covers reports whether p matches the target on. It also matches other spellings that a server
-// could treat as the same URI, so that a client cannot bypass a limit by rewriting a URI.
-func covers(p, on record.Pattern) bool {
-	if on.Within(p) {
-		return true
-	}
-	if on.What != record.PatternResource || p.What != record.PatternResource || p.Server != record.AnyServer && p.Server != on.Server {
-		return false
-	}
-	name, uri := record.Plain(p.Name), record.Plain(on.Name)
-	return uri == name || p.Prefix && strings.HasPrefix(uri, name) || record.Climbs(on.Name)
-}
 
 // countOf returns the key of the count of r that c uses, built from the dimensions in r.Per.
 // Caller-controlled values cannot make two keys collide.

@@ -52,7 +52,7 @@ func inputOfLegacy(ctx context.Context, m *mcp.Message, result []byte, round int
 func unsupportedInputResponse(m *mcp.Message, asked mcp.InputRequest) *mcp.Message {
 	text := "the server requested " + asked.Method + " during the call, and the gateway cannot yet translate that request between the server's and the client's protocol versions"
 	if m.Method() == mcp.ToolsCall {
-		return mcp.Answer(m.ID(), toolError(text))
+		return mcp.Answer(m.ID(), mcp.ToolError(text))
 	}
 	return failure(m, translationError("input_required", "%s", text))
 }

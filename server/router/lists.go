@@ -5,6 +5,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -23,7 +24,7 @@ func (r *Router) list(q *exchange.Request, m *exchange.Message, c *claim, view *
 	if e != nil {
 		return reject(q, m, e)
 	}
-	result, err := r.page(pageKey{view, m.Method(), v.Modern()}, cursor)
+	result, err := r.page(pageKey{view, m.Method(), v.Modern(), r.door.Schemas()}, cursor)
 	if err != nil {
 		return reject(q, m, mcp.InvalidParams("unknown params.cursor of %s: %v", m.Method(), err))
 	}
@@ -52,9 +53,10 @@ const maxPages = 36 << 20
 type lists = store[pageKey, []byte]
 
 type pageKey struct {
-	view   *catalog.View
-	method string
-	modern bool // era of the encoding
+	view    *catalog.View
+	method  string
+	modern  bool // era of the encoding
+	schemas *guardrail.Schemas
 }
 
 // page returns one page of a list, encoded for an era.
@@ -84,10 +86,26 @@ func render(k pageKey, cursor string) ([]byte, error) {
 	for i, item := range items {
 		list[i] = item.Aggregate
 		if kind == catalog.Tool {
-			list[i] = item.Worded(k.modern, toolForEra)
+			list[i] = relaxed(k.schemas, item, virtualOf(k.view), item.Worded(k.modern, toolForEra))
 		}
 	}
 	return encodeList(field, k.modern, list, next), nil
+}
+
+// relaxed returns the definition of an item with an output schema that redacted results satisfy.
+func relaxed(s *guardrail.Schemas, item *catalog.Item, via string, definition []byte) []byte {
+	if item.Kind != catalog.Tool {
+		return definition
+	}
+	return s.Relax(item.Alias, item.Name, via, definition)
+}
+
+// virtualOf returns the name of the virtual server that v belongs to, or "".
+func virtualOf(v *catalog.View) string {
+	if v.Virtual == nil {
+		return ""
+	}
+	return v.Virtual.Name
 }
 
 // toolForEra converts a tool to an era. It returns nil if clients of that era must not see the

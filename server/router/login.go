@@ -57,11 +57,18 @@ func (w *sessionCall) callWithLogin(to *door.Target) (*mcp.Message, error) {
 	return answer, err
 }
 
+// canElicit returns the capabilities with which the gateway itself can ask the client for input.
+func (w *sessionCall) canElicit() mcp.ClientCapabilities {
+	if w.q.JSONOnly {
+		return mcp.ClientCapabilities{}
+	}
+	version := w.live.Version()
+	return mcp.ParseClientCapabilities(declared(w.live.Record.Capabilities, eras{client: version, upstream: version}))
+}
+
 // elicitLogin asks the user to log in if the client supports that, and reports whether the user did.
 func (w *sessionCall) elicitLogin(to *door.Target, login exchange.Login) bool {
-	version := w.live.Version()
-	can := mcp.ParseClientCapabilities(declared(w.live.Record.Capabilities, eras{client: version, upstream: version}))
-	if login.URL == "" || !can.ElicitationURL || w.q.JSONOnly || !mcp.TakesInput(to.Request().Method()) {
+	if login.URL == "" || !w.canElicit().ElicitationURL || !mcp.TakesInput(to.Request().Method()) {
 		return false
 	}
 	if _, _, err := w.await(); err != nil {
@@ -108,7 +115,7 @@ func (r *Router) withoutLogin(q *exchange.Request, to *door.Target, err error) *
 	kind, field, isList := catalog.ListOf(m.Method())
 	switch {
 	case m.Method() == mcp.ToolsCall:
-		return mcp.Answer(m.ID(), toolError(loginText(err)))
+		return mcp.Answer(m.ID(), mcp.ToolError(loginText(err)))
 	case m.Method() == mcp.SetLevel, m.Method() == mcp.ResourcesUnsub:
 		return mcp.Answer(m.ID(), nil) // the session stores the change
 	case !isList:
@@ -117,7 +124,7 @@ func (r *Router) withoutLogin(q *exchange.Request, to *door.Target, err error) *
 	var items [][]byte
 	if listed, ok := (single{r, to.Server(), q}).visibleView(r.now()).Slice(to.Server()); ok {
 		for _, item := range listed.Items(kind) {
-			items = append(items, item.Raw)
+			items = append(items, relaxed(r.door.Schemas(), item, "", item.Raw))
 		}
 	}
 	return mcp.Answer(m.ID(), encodeList(field, false, items, ""))

@@ -147,7 +147,7 @@ func errorForLegacy(q *exchange.Request, m *mcp.Message, path eras, answer *mcp.
 	e := answer.Err()
 	switch {
 	case e.Code == mcp.CodeMissingCapability && m.Method() == mcp.ToolsCall:
-		return mcp.Answer(m.ID(), toolError(missingCapability(path, e)))
+		return mcp.Answer(m.ID(), mcp.ToolError(missingCapability(path, e)))
 	case e.Code == mcp.CodeMissingCapability:
 		return failure(m, withRequestID(q, &mcp.Error{Code: mcp.CodeInternal, Message: e.Message + ": " + requiredBy(e), Data: e.Data}))
 	case path.differ() && e.Code == mcp.CodeInvalidParams && m.Method() == mcp.ResourcesRead && mcp.Field(e.Data, "uri") != nil:
@@ -188,12 +188,6 @@ func requiredBy(e *mcp.Error) string {
 		return string(required)
 	}
 	return e.Message
-}
-
-// toolError returns a failed tool result with text for the model.
-func toolError(text string) []byte {
-	result := append([]byte(`{"content":[`), textBlock(text)...)
-	return append(result, `],"isError":true}`...)
 }
 
 // maxURLs is the maximum number of URLs that one error can ask the user to open.

@@ -38,6 +38,9 @@ type Config struct {
 	// Zero means DefaultStreamAfter.
 	StreamAfter time.Duration
 
+	// ApprovalHold is how long a call waits for its approval. Zero means DefaultApprovalHold.
+	ApprovalHold time.Duration
+
 	Version string       // gateway version reported to clients of an aggregate
 	Logger  *slog.Logger // nil discards logs
 }
@@ -58,7 +61,11 @@ type Router struct {
 	mark     func() []byte
 	log      *slog.Logger
 
-	streamAfter time.Duration
+	streamAfter  time.Duration
+	approvalHold time.Duration
+
+	draining      context.Context // canceled by Drain
+	startDraining context.CancelFunc
 
 	profiles     *profiles
 	relisting    singleflight.Group // deduplicates upstream tool lookups; see checkMirrored
@@ -91,11 +98,13 @@ func New(c Config) *Router {
 	r := &Router{
 		gate: c.Gate, readmit: c.Readmit,
 		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
-		streamAfter: cmp.Or(c.StreamAfter, DefaultStreamAfter),
-		profiles:    newProfiles(), declarations: newDeclarations(),
+		streamAfter:  cmp.Or(c.StreamAfter, DefaultStreamAfter),
+		approvalHold: cmp.Or(c.ApprovalHold, DefaultApprovalHold),
+		profiles:     newProfiles(), declarations: newDeclarations(),
 		serverInfo: serverInfoOf(c.Version), lists: lists{capacity: maxPages}, views: views{capacity: maxViews},
 		searches: store[searchKey, *searches]{capacity: allSearchBytes},
 	}
+	r.draining, r.startDraining = context.WithCancel(context.Background())
 	r.table = newTable(r.door, r.now, r.view, r.log)
 	r.catalog.Watch(func(before, now *catalog.Edition) {
 		r.announce(stateSnapshot{catalog: before}, stateSnapshot{catalog: now})
@@ -104,9 +113,12 @@ func New(c Config) *Router {
 	return r
 }
 
-// Drain gracefully ends the subscriptions of modern clients before shutdown, so that they reconnect
-// to another node. Sessions are drained by session.Sessions.
-func (r *Router) Drain() { r.table.drain() }
+// Drain gracefully ends the subscriptions of modern clients and the waits for approvals before
+// shutdown, so that their clients move to another node. Sessions are drained by session.Sessions.
+func (r *Router) Drain() {
+	r.startDraining()
+	r.table.drain()
+}
 
 // Post handles one message.
 func (r *Router) Post(ctx context.Context, q *exchange.Request, m *exchange.Message, s exchange.Stream) (exchange.Answer, error) {

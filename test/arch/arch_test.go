@@ -42,6 +42,7 @@ var floors = map[string]int{
 	"internal/savedfile":  0,
 	"internal/shell":      0,
 	"internal/weburl":     0,
+	"internal/webhook":    0,
 	"internal/sse":        0,
 	"internal/strictjson": 0,
 	"internal/systemd":    0,
@@ -104,6 +105,9 @@ var floors = map[string]int{
 	"server/upstream/internal/peerproto":  3,
 	"server/upstream/internal/stdio":      2,
 
+	"server/internal/condition":   3,
+	"server/internal/guardrail":   4,
+	"server/internal/approval":    4,
 	"server/internal/connection":  4,
 	"server/internal/signin":      5,
 	"server/internal/authserver":  5,

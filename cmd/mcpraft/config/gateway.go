@@ -21,6 +21,8 @@ type MCP struct {
 	SSE                 bool     `yaml:"sse" help:"Serve legacy clients over HTTP+SSE (protocol version 2024-11-05) at /sse and /servers/NAME/sse. Set it on every node, because their messages can arrive at any node."`
 	RequestTimeout      Duration `yaml:"request_timeout" min:"100ms" max:"1h" help:"Default time to wait for an upstream's response, unless the upstream sets a timeout. Progress notifications extend it."`
 	StreamAfter         Duration `yaml:"stream_after" min:"50ms" max:"5s" help:"How long a request may run before its response becomes an event stream, if the client accepts one. Python clients survive a node failure only after the stream has begun."`
+	ApprovalHold        Duration `yaml:"approval_hold" min:"100ms" max:"10m" help:"How long a call waits for its approval before the client is asked to call again. Keep it below the request timeout of your clients, which is 60s in the TypeScript SDK."`
+	ApprovalConsole     string   `yaml:"approval_console" help:"URL of the console in links to approvals, such as https://mcpraft.example.org/console/. If empty, links use the admin address of this node."`
 	MaxRequests         int      `yaml:"max_requests" min:"1" max:"1000000" help:"Maximum number of concurrent requests on this node; one caller can use half of them. Further requests are rejected."`
 	StreamsPerPrincipal int      `yaml:"streams_per_principal" min:"1" max:"1000000" help:"Maximum number of open streams, subscriptions, and TCP or WebSocket connections per caller on this node."`
 }
@@ -78,6 +80,7 @@ func defaultMCP() MCP {
 	return MCP{
 		RequestTimeout:      Duration(upstream.DefaultTimeout),
 		StreamAfter:         Duration(router.DefaultStreamAfter),
+		ApprovalHold:        Duration(router.DefaultApprovalHold),
 		MaxRequests:         front.DefaultRequests,
 		StreamsPerPrincipal: front.DefaultStreamsPerPrincipal,
 	}

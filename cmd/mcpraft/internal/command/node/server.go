@@ -269,6 +269,8 @@ func gatewayConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) server.G
 		StreamsPerPrincipal: c.MCP.StreamsPerPrincipal,
 		SSE:                 c.MCP.SSE,
 		StreamAfter:         c.MCP.StreamAfter.Std(),
+		ApprovalHold:        c.MCP.ApprovalHold.Std(),
+		ConsoleURL:          c.MCP.ApprovalConsole,
 		RequestTimeout:      c.MCP.RequestTimeout.Std(),
 		AllowPrivate:        c.Upstreams.AllowPrivate,
 		Secrets:             c.UpstreamSecrets(),

@@ -1,4 +1,10 @@
-package access
+// Package condition decides whether a rule applies to a request. It is the only package that uses
+// CEL.
+//
+// [New] returns a condition, [Condition.For] evaluates the parts that depend only on the caller, and
+// [ForCaller.Eval] evaluates the rest for one request. [Includes] and [Covers] match the subjects and
+// resources of rules that restrict.
+package condition
 
 import (
 	"fmt"
@@ -18,17 +24,37 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
-// A condition is a role's CEL condition. A nil condition is always true.
-type condition struct {
+// A Request holds the attributes that conditions can use in addition to the caller.
+type Request struct {
+	Admin                 bool           // an admin API operation, which has no tool
+	On                    record.Pattern // a single item, by its name at the upstream
+	ReadOnly, Destructive bool           // the tool's annotations
+	Args                  []byte         // tool arguments as a JSON object
+	Remote                string         // client IP address
+}
+
+// A Condition is a CEL expression. A nil Condition is always true.
+type Condition struct {
 	text    string
 	program func() (*program, error) // compiled on first use
 }
 
-func newCondition(text string) *condition {
+// New returns the condition with the given text, or nil if text is empty. If text is invalid, every
+// evaluation returns the error.
+func New(text string) *Condition {
 	if text == "" {
 		return nil
 	}
-	return &condition{text, sync.OnceValues(func() (*program, error) { return compile(text) })}
+	return &Condition{text, sync.OnceValues(func() (*program, error) { return compile(text) })}
+}
+
+// ReadsTaints reports whether c uses caller.taints.
+func (c *Condition) ReadsTaints() bool {
+	if c == nil {
+		return false
+	}
+	p, err := c.program()
+	return err == nil && p.readsTaints
 }
 
 // textOf returns a string that is equal for equal values of the same type.
@@ -47,26 +73,26 @@ func textOf(v ref.Val) string {
 	return fmt.Sprintf("%q", parts)
 }
 
-// A callerCondition is a condition whose caller-dependent subexpressions have been evaluated for
+// A ForCaller is a condition whose caller-dependent subexpressions have been evaluated for
 // one caller.
-type callerCondition struct {
-	*condition
+type ForCaller struct {
+	condition   *Condition
 	ofCaller    []ref.Val
 	alwaysFalse bool // false for every request of this caller
 }
 
-// forCaller partially evaluates c for caller. It returns nil if c is true for every request of that
+// For partially evaluates c for caller. It returns nil if c is true for every request of that
 // caller.
-func (c *condition) forCaller(caller *exchange.Caller) *callerCondition {
+func (c *Condition) For(caller *exchange.Caller, taints ...string) *ForCaller {
 	if c == nil {
 		return nil
 	}
-	h := &callerCondition{condition: c}
+	h := &ForCaller{condition: c}
 	p, err := c.program()
 	if err != nil {
 		return h // every evaluation will return the compile error
 	}
-	who := callerVariables{caller}
+	who := callerVariables{caller, taints}
 	for _, part := range p.ofCaller {
 		v, _, err := part.Eval(who)
 		if err != nil {
@@ -83,28 +109,30 @@ func (c *condition) forCaller(caller *exchange.Caller) *callerCondition {
 	return h
 }
 
-func (h *callerCondition) isAlwaysFalse() bool { return h != nil && h.alwaysFalse }
+// AlwaysFalse reports whether the condition is false for every request of the caller.
+func (h *ForCaller) AlwaysFalse() bool { return h != nil && h.alwaysFalse }
 
-// key returns a string that is equal only for conditions that evaluate identically for every
+// Key returns a string that is equal only for conditions that evaluate identically for every
 // request.
-func (h *callerCondition) key() string {
-	parts := []string{h.text}
+func (h *ForCaller) Key() string {
+	parts := []string{h.condition.text}
 	for _, v := range h.ofCaller {
 		parts = append(parts, textOf(v))
 	}
 	return fmt.Sprintf("%q", parts)
 }
 
-// eval reports whether the condition is true for a.
-func (h *callerCondition) eval(a *Act) (bool, error) {
+// Eval reports whether the condition is true for a.
+func (h *ForCaller) Eval(a Request) (bool, error) {
 	if h == nil || h.alwaysFalse {
 		return h == nil, nil
 	}
-	p, err := h.program()
+	p, err := h.condition.program()
 	if err != nil {
 		return false, err
 	}
-	q := conditionInput{of: h, act: a}
+	act := a // the copy keeps a off the heap if there is no condition
+	q := conditionInput{of: h, act: &act}
 	if len(p.args) > 0 || p.anyArg {
 		if q.args, err = p.read(a.Args); err != nil {
 			return false, err
@@ -121,23 +149,26 @@ func (h *callerCondition) eval(a *Act) (bool, error) {
 	return bool(yes), nil
 }
 
-// mayBeTrue reports whether the condition could be true for a with some arguments, client address
+// MayBeTrue reports whether the condition could be true for a with some arguments, client address
 // and time.
-func (h *callerCondition) mayBeTrue(a *Act) bool {
+func (h *ForCaller) MayBeTrue(a Request) bool {
 	if h == nil || h.alwaysFalse {
 		return h == nil
 	}
-	p, err := h.program()
+	p, err := h.condition.program()
 	if err != nil {
 		return false
 	}
-	act := *a // the copy keeps a off the heap, which saves one allocation per listed item
+	act := a // the copy keeps a off the heap if there is no condition
 	v, _, err := p.Eval(&conditionInput{of: h, act: &act, listed: true})
 	return err == nil && v != types.False
 }
 
 // callerVariables resolves the caller.* variables.
-type callerVariables struct{ *exchange.Caller }
+type callerVariables struct {
+	*exchange.Caller
+	taints []string
+}
 
 func (callerVariables) Parent() cel.Activation { return nil }
 
@@ -151,6 +182,8 @@ func (c callerVariables) ResolveName(name string) (any, bool) {
 		return c.ClientID, true
 	case "caller.groups": // sorted, as in Caller.Key
 		return slices.Sorted(slices.Values(c.Groups)), true
+	case "caller.taints":
+		return c.taints, true
 	case "caller.scopes":
 		return slices.Sorted(slices.Values(c.Scopes)), true
 	}
@@ -160,8 +193,8 @@ func (c callerVariables) ResolveName(name string) (any, bool) {
 // A conditionInput supplies the variables for one evaluation of a condition. Unavailable variables
 // resolve to a CEL unknown, so an expression that does not depend on them still has a value.
 type conditionInput struct {
-	of     *callerCondition
-	act    *Act // nil if the request is unknown
+	of     *ForCaller
+	act    *Request // nil if the request is unknown
 	args   map[string]any
 	listed bool // args, ip and now are unknown
 }
@@ -184,7 +217,7 @@ func (q *conditionInput) ResolveName(name string) (any, bool) {
 		if q.act == nil {
 			return unknown, true
 		}
-		if q.act.Operation != "" {
+		if q.act.Admin {
 			return types.NewErr("%s is not available for admin API operations", name), true
 		}
 	}

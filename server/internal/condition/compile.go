@@ -1,4 +1,4 @@
-package access
+package condition
 
 import (
 	"fmt"
@@ -34,6 +34,7 @@ var language = sync.OnceValue(func() *cel.Env {
 		cel.Variable("caller.client", cel.StringType),
 		cel.Variable("caller.groups", cel.ListType(cel.StringType)),
 		cel.Variable("caller.scopes", cel.ListType(cel.StringType)),
+		cel.Variable("caller.taints", cel.ListType(cel.StringType)),
 		cel.Variable("tool.server", cel.StringType),
 		cel.Variable("tool.name", cel.StringType),
 		cel.Variable("tool.read_only", cel.BoolType),
@@ -52,15 +53,18 @@ var language = sync.OnceValue(func() *cel.Env {
 })
 
 // variables lists the variables that a condition can use, for error hints.
-const variables = "caller.user, .issuer, .client, .groups and .scopes, tool.server, .name, .read_only and .destructive, args, ip and now"
+const variables = "caller.user, .issuer, .client, .groups and .scopes, tool.server, .name, .read_only and .destructive, args, ip and now; guardrails can also use caller.taints"
 
-// CheckCondition returns an error if text is not a valid role condition. The empty string means no
-// condition and is valid.
-func CheckCondition(text string) error {
+// Check returns an error if text is not a valid condition. The empty string means no condition and
+// is valid. Only guardrails can read caller.taints, because roles are evaluated without them.
+func Check(text string, guardrail bool) error {
 	if text == "" {
 		return nil
 	}
-	_, err := compile(text)
+	p, err := compile(text)
+	if err == nil && p.readsTaints && !guardrail {
+		return fault.New(fault.Invalid, "invalid condition: only guardrails can read caller.taints").WithHint("to create a guardrail, see: mcpraft guardrails put --help")
+	}
 	return err
 }
 
@@ -71,6 +75,8 @@ type program struct {
 	ofCaller []cel.Program
 	args     []string // names of the arguments that the condition uses
 	anyArg   bool     // the condition can use any argument
+
+	readsTaints bool
 }
 
 func compile(text string) (*program, error) {
@@ -91,7 +97,7 @@ func compile(text string) (*program, error) {
 		return nil, fault.New(fault.Invalid, "invalid condition: too expensive (%d steps for lists of %d items, the limit is %d); use fewer nested loops over lists", estimate.Max, assumedSize, maxCost)
 	}
 	p := new(program)
-	p.recordArguments(ast.NavigateAST(a))
+	p.recordInputs(ast.NavigateAST(a))
 	err := p.extractCallerExprs(a, ast.NavigateAST(a))
 	if err == nil {
 		p.Program, err = plan(a)
@@ -151,9 +157,10 @@ func variablesOf(e ast.NavigableExpr, given []string, f func(name string, at ast
 	}
 }
 
-// recordArguments records which arguments e uses.
-func (p *program) recordArguments(e ast.NavigableExpr) {
+// recordInputs records which arguments e uses, and whether it reads taints.
+func (p *program) recordInputs(e ast.NavigableExpr) {
 	variablesOf(e, nil, func(name string, at ast.NavigableExpr) {
+		p.readsTaints = p.readsTaints || name == "caller.taints"
 		if name != "args" {
 			return
 		}

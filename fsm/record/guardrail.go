@@ -1,0 +1,275 @@
+package record
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/notation"
+)
+
+// GuardrailKind declares Guardrail.
+var GuardrailKind = &Kind{
+	ID: 1, Name: "guardrail", Plural: "guardrails", Max: 200, Since: 3,
+	Summary: "A check on arguments or results, and the action to take if it matches.",
+	Example: `{"on":["tool/crm/*"],"detect":["secrets"],"action":"redact"}`,
+	New:     func() Spec { return new(Guardrail) },
+}
+
+// Values of Guardrail.Action.
+const (
+	ActionBlock    = "block"
+	ActionRedact   = "redact"
+	ActionTruncate = "truncate"
+	ActionApprove  = "approve"
+)
+
+// Values of Guardrail.In.
+const (
+	InArguments = "arguments"
+	InResults   = "results"
+	InBoth      = "both"
+)
+
+// Values of Guardrail.OnError, Guardrail.By and Guardrail.NotifyFormat. The first of each pair is
+// the default.
+const (
+	OnErrorBlock, OnErrorAllow = "block", "allow"
+	ByOthers, BySelf           = "others", "self"
+	NotifyWebhook, NotifySlack = "webhook", "slack"
+)
+
+// Limits and defaults of a Guardrail.
+const (
+	MaxGuardrailPatterns = 64
+	MaxGuardrailPattern  = 1 << 10
+	MinGuardrailSize     = 256
+	MaxApprovers         = 5
+
+	DefaultCheckTimeout = 2 * time.Second
+	MaxCheckTimeout     = 30 * time.Second
+	DefaultTaintPeriod  = time.Hour
+	MaxTaintPeriod      = 30 * 24 * time.Hour
+	DefaultDecideWithin = time.Hour
+	DefaultUseWithin    = 15 * time.Minute
+	MaxApprovalPeriod   = 7 * 24 * time.Hour
+)
+
+// A Guardrail restricts the calls in its scope. It has at most one check. Without a check, its
+// action applies to every call in scope. Conditions, detectors and regular expressions are opaque to
+// the state machine; the admin API checks them.
+type Guardrail struct {
+	Description string `cbor:"1,keyasint,omitempty" json:"description,omitempty"`
+
+	// The scope.
+	On     []string `cbor:"2,keyasint" json:"on"`
+	Except []string `cbor:"3,keyasint,omitempty" json:"except,omitempty"`
+	Who    []string `cbor:"4,keyasint,omitempty" json:"who,omitempty"` // empty means all callers
+	When   string   `cbor:"5,keyasint,omitempty" json:"when,omitempty"`
+
+	// The check. Detect and Patterns count as one check.
+	Detect     []string          `cbor:"6,keyasint,omitempty" json:"detect,omitempty"`
+	Patterns   []string          `cbor:"7,keyasint,omitempty" json:"patterns,omitempty"`
+	MaxSize    notation.Size     `cbor:"8,keyasint,omitempty" json:"max_size,omitzero"`
+	Webhook    string            `cbor:"9,keyasint,omitempty" json:"webhook,omitempty"`
+	AuthZEN    string            `cbor:"10,keyasint,omitempty" json:"authzen,omitempty"`
+	Credential string            `cbor:"11,keyasint,omitempty" json:"credential,omitempty"`
+	MayChange  bool              `cbor:"12,keyasint,omitempty" json:"may_change,omitempty"`
+	Timeout    notation.Duration `cbor:"13,keyasint,omitempty" json:"timeout,omitzero"`
+	OnError    string            `cbor:"14,keyasint,omitempty" json:"on_error,omitempty"`
+	In         string            `cbor:"15,keyasint,omitempty" json:"in,omitempty"`
+
+	// The effect: an action or a taint.
+	Action  string            `cbor:"16,keyasint,omitempty" json:"action,omitempty"`
+	Observe bool              `cbor:"17,keyasint,omitempty" json:"observe,omitempty"`
+	Taint   string            `cbor:"18,keyasint,omitempty" json:"taint,omitempty"`
+	For     notation.Duration `cbor:"19,keyasint,omitempty" json:"for,omitzero"`
+
+	// The options of an approval.
+	By               string            `cbor:"20,keyasint,omitempty" json:"by,omitempty"`
+	Approvals        uint32            `cbor:"21,keyasint,omitempty" json:"approvals,omitempty"`
+	DecideWithin     notation.Duration `cbor:"22,keyasint,omitempty" json:"decide_within,omitzero"`
+	UseWithin        notation.Duration `cbor:"23,keyasint,omitempty" json:"use_within,omitzero"`
+	Notify           string            `cbor:"24,keyasint,omitempty" json:"notify,omitempty"`
+	NotifyFormat     string            `cbor:"25,keyasint,omitempty" json:"notify_format,omitempty"`
+	NotifyCredential string            `cbor:"26,keyasint,omitempty" json:"notify_credential,omitempty"`
+	NotifyArguments  bool              `cbor:"27,keyasint,omitempty" json:"notify_arguments,omitempty"`
+}
+
+// Detects reports whether the check of g uses detectors or regular expressions.
+func (g *Guardrail) Detects() bool { return len(g.Detect)+len(g.Patterns) > 0 }
+
+// External reports whether another service performs the check of g.
+func (g *Guardrail) External() bool { return g.Webhook != "" || g.AuthZEN != "" }
+
+// Notifies reports whether g announces approval requests.
+func (g *Guardrail) Notifies() bool { return g.Notify != "" || g.NotifyCredential != "" }
+
+// Inspects returns In, or its default.
+func (g *Guardrail) Inspects() string {
+	switch {
+	case g.In != "":
+		return g.In
+	case g.Action == ActionApprove:
+		return InArguments
+	case g.Webhook != "":
+		return InBoth
+	case g.Detects(), g.MaxSize != 0, g.Taint != "":
+		return InResults
+	default:
+		return InArguments
+	}
+}
+
+// Names implements NamingSpec.
+func (g *Guardrail) Names() (subjects, resources []*string) {
+	pointers := func(list []string) (to []*string) {
+		for i := range list {
+			to = append(to, &list[i])
+		}
+		return to
+	}
+	return pointers(g.Who), slices.Concat(pointers(g.On), pointers(g.Except))
+}
+
+// References implements ReferringSpec.
+func (g *Guardrail) References() (list []ObjectID) {
+	for _, name := range []string{g.Credential, g.NotifyCredential} {
+		if name != "" {
+			list = append(list, ObjectID{Kind: KindCredential, Name: name})
+		}
+	}
+	return list
+}
+
+// Validate reports every error in g.
+func (g *Guardrail) Validate() error {
+	p := problems{noun: "guardrail"}
+	p.title("description", g.Description)
+	g.validateScope(&p)
+	g.validateCheck(&p)
+	g.validateEffect(&p)
+	g.validateApproval(&p)
+	return p.err()
+}
+
+func (g *Guardrail) validateScope(p *problems) {
+	if len(g.On) == 0 {
+		p.add("on", "is missing: use a pattern such as server/crm, or * for everything")
+	}
+	resources := func(field string, list []string) {
+		p.resources(field, list)
+		for _, text := range list {
+			switch of, err := ParseResource(text); {
+			case err != nil:
+			case !slices.Contains(limited, of.What):
+				p.add(field, "%.80q is an admin resource: use server/NAME, tool/SERVER/NAME, prompt/SERVER/NAME, resource/SERVER/URI, or *", text)
+			case g.Action == ActionApprove && (of.What == PatternPrompt || of.What == PatternResource):
+				p.add(field, "%.80q is not a tool, and only tool calls can be approved: use the action block", text)
+			}
+		}
+	}
+	resources("on", g.On)
+	resources("except", g.Except)
+	p.subjects("who", g.Who)
+	p.prose("when", g.When, MaxWhen)
+}
+
+func (g *Guardrail) validateCheck(p *problems) {
+	checks := []bool{g.Detects(), g.MaxSize != 0, g.Webhook != "", g.AuthZEN != "", g.Taint != ""}
+	if first := slices.Index(checks, true); first >= 0 && slices.Contains(checks[first+1:], true) {
+		p.add("check", "use only one of detect and patterns, max_size, webhook, authzen and taint: create a guardrail for each")
+	}
+	p.atMost("detect", len(g.Detect), MaxGuardrailPatterns)
+	for _, name := range g.Detect {
+		p.name("detect", name, MaxName)
+	}
+	p.atMost("patterns", len(g.Patterns), MaxGuardrailPatterns)
+	for _, pattern := range g.Patterns {
+		p.text("patterns", pattern, MaxGuardrailPattern, true)
+	}
+	if g.MaxSize != 0 && g.MaxSize < MinGuardrailSize {
+		p.add("max_size", "must be at least %dB", MinGuardrailSize)
+	}
+	p.optionalURL("webhook", g.Webhook)
+	p.optionalURL("authzen", g.AuthZEN)
+	if g.Credential != "" {
+		p.name("credential", g.Credential, MaxName)
+	}
+	p.requires("credential", g.Credential != "", g.External(), "webhook or authzen; for notifications, use notify_credential")
+	p.requires("timeout", g.Timeout != 0, g.External(), "webhook or authzen")
+	p.requires("may_change", g.MayChange, g.Webhook != "", "webhook")
+	p.requires("on_error", g.OnError != "", g.External() || g.Detects(), "webhook, authzen, detect or patterns")
+	p.period("timeout", g.Timeout, 10*time.Millisecond, MaxCheckTimeout)
+	p.oneOf("on_error", g.OnError, OnErrorBlock, OnErrorAllow)
+	p.oneOf("in", g.In, InArguments, InResults, InBoth)
+}
+
+func (g *Guardrail) validateEffect(p *problems) {
+	p.oneOf("action", g.Action, ActionBlock, ActionRedact, ActionTruncate, ActionApprove)
+	p.requires("action redact", g.Action == ActionRedact, g.Detects(), "detect or patterns; a webhook redacts with may_change")
+	p.requires("action truncate", g.Action == ActionTruncate, g.MaxSize != 0, "max_size")
+	p.requires("for", g.For != 0, g.Taint != "", "taint")
+	p.period("for", g.For, time.Second, MaxTaintPeriod)
+	if g.Taint != "" {
+		p.name("taint", g.Taint, MaxName)
+	}
+	switch in := g.Inspects(); {
+	case g.Taint != "" && g.Action != "":
+		p.add("action", "cannot be used with taint: put the action in a second guardrail whose condition reads caller.taints")
+	case g.Taint == "" && g.Action == "" && !g.External():
+		p.add("action", "is missing: use block, redact, truncate or approve")
+	case in != InResults && (g.Taint != "" || g.Action == ActionTruncate):
+		p.add("in", "must be results for %s", cmp.Or(g.Action, "taint"))
+	case in != InArguments && (g.Action == ActionApprove || g.AuthZEN != "" || !g.Detects() && g.MaxSize == 0 && g.Webhook == "" && g.Taint == ""):
+		p.add("in", "must be arguments, because this guardrail decides before the call")
+	}
+}
+
+func (g *Guardrail) validateApproval(p *problems) {
+	set := g.By != "" || g.Approvals != 0 || g.DecideWithin != 0 || g.UseWithin != 0 || g.Notifies()
+	p.requires("by, approvals, decide_within, use_within or notify", set, g.Action == ActionApprove || g.Webhook != "", "the action approve, or a webhook")
+	p.oneOf("by", g.By, ByOthers, BySelf)
+	if g.Approvals > MaxApprovers || g.Approvals > 1 && g.By == BySelf {
+		p.add("approvals", "must be from 1 to %d, and 1 if by is self", MaxApprovers)
+	}
+	p.period("decide_within", g.DecideWithin, time.Second, MaxApprovalPeriod)
+	p.period("use_within", g.UseWithin, time.Second, MaxApprovalPeriod)
+	p.optionalURL("notify", g.Notify)
+	p.oneOf("notify_format", g.NotifyFormat, NotifyWebhook, NotifySlack)
+	if g.NotifyCredential != "" {
+		p.name("notify_credential", g.NotifyCredential, MaxName)
+	}
+	if g.NotifyFormat == NotifySlack && g.Notify != "" && g.NotifyCredential != "" {
+		p.add("notify", "cannot be used with notify_credential for slack, because the credential holds the URL")
+	}
+	p.requires("notify_credential", g.NotifyCredential != "", g.Notify != "" || g.NotifyFormat == NotifySlack, "notify, or the notify_format slack")
+	p.requires("notify_format or notify_arguments", g.NotifyFormat != "" || g.NotifyArguments, g.Notifies(), "notify or notify_credential")
+}
+
+// requires checks that a field is set only together with the settings that it depends on.
+func (p *problems) requires(field string, set, satisfied bool, what string) {
+	if set && !satisfied {
+		p.add(field, "requires %s", what)
+	}
+}
+
+// oneOf checks that value is empty or valid.
+func (p *problems) oneOf(field, value string, valid ...string) {
+	if value != "" && !slices.Contains(valid, value) {
+		p.add(field, "%.40q is not one of %v", value, valid)
+	}
+}
+
+// period checks that d is zero or within the bounds.
+func (p *problems) period(field string, d notation.Duration, least, most time.Duration) {
+	if d != 0 && (d.Std() < least || d.Std() > most) {
+		p.add(field, "must be from %v to %v", notation.Duration(least), notation.Duration(most))
+	}
+}
+
+func (p *problems) optionalURL(field, value string) {
+	if value != "" {
+		p.httpURL(field, value)
+	}
+}

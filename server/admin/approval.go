@@ -1,0 +1,147 @@
+package admin
+
+import (
+	"context"
+	"iter"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/internal/approval"
+)
+
+func approvalRoutes() []*route {
+	return []*route{
+		on(adminapi.OpApprovals, func(a *args, r *adminapi.ApprovalsRequest) {
+			r.ReadOptions, r.State, r.After, r.Limit = a.read(), a.text("state"), a.text("after"), a.number("limit")
+		}, (*API).approvals),
+		on(adminapi.OpApproval, func(a *args, r *adminapi.ApprovalRequest) {
+			r.ID, r.ReadOptions = a.path("id"), a.read()
+		}, (*API).approval),
+		on(adminapi.OpDecideApproval, func(a *args, r *adminapi.DecideApprovalRequest) {
+			r.ID, r.WriteOptions = a.path("id"), a.write()
+			a.json(&r.DecisionSpec)
+		}, (*API).decideApproval),
+	}
+}
+
+// mayConfirm reports whether the call could be a user's confirmation of their own tool call, which
+// needs no role. It excludes API tokens, because a model can hold the same token that made the call.
+func (c *call) mayConfirm() bool {
+	op := c.route.op.Op
+	return (op == adminapi.OpApproval || op == adminapi.OpDecideApproval) && c.caller.Method == auth.MethodJWT
+}
+
+func (a *API) approvals(ctx context.Context, c *call, r *adminapi.ApprovalsRequest) (none adminapi.Page[adminapi.Approval], info adminapi.Info, err error) {
+	var state record.ApprovalState
+	var behind record.ApprovalID
+	if r.State != "" {
+		if state, err = record.ParseApprovalState(r.State); err != nil {
+			return none, info, err
+		}
+	}
+	if r.After != "" {
+		if behind, err = record.ParseApprovalID(r.After); err != nil {
+			return none, info, withField("after", err)
+		}
+	}
+	return list(ctx, a, c, r.ReadOptions, r.Limit, func(view *fsm.View) iter.Seq2[record.Approval, error] { return approvalsIn(view, state, behind) },
+		listing[record.Approval, adminapi.Approval]{
+			size: func(a *record.Approval) int {
+				return 2048*(1+len(a.Decisions)) + 2*len(a.Tool) + len(strings.Join(a.Guardrails, `","`))
+			},
+			show: adminapi.ApprovalOf,
+			on:   (*record.Approval).Resource,
+			key:  func(a *record.Approval) string { return a.ID.String() },
+		})
+}
+
+// approvalsIn lists the approvals whose current state is state, or all approvals if state is 0.
+func approvalsIn(view *fsm.View, state record.ApprovalState, behind record.ApprovalID) iter.Seq2[record.Approval, error] {
+	stored := view.Approvals(0, behind)
+	if state.Active() {
+		stored = view.ApprovalsIn(0, state, behind)
+	}
+	return func(yield func(record.Approval, error) bool) {
+		for a, err := range stored {
+			a.State = a.StateAt(view.Meta().Timeline, approval.Now(view))
+			if (err != nil || state == 0 || a.State == state) && !yield(a, err) {
+				return
+			}
+		}
+	}
+}
+
+// approvalFor returns the approval with the given ID if the caller is allowed the operation on it. A
+// caller who is not allowed cannot tell whether it exists.
+func approvalFor(c *call, view *fsm.View, text string) (record.Approval, error) {
+	id, err := record.ParseApprovalID(text)
+	if err != nil {
+		return record.Approval{}, err
+	}
+	found, err := view.Approval(0, id)
+	switch {
+	case err != nil && fault.Of(err) != fault.NotFound:
+		return found, err
+	case err == nil && (c.canSee(found.Resource()) || c.mayConfirm() && found.Self && found.Requester.Principal == c.caller.Principal):
+		found.State = found.StateAt(view.Meta().Timeline, approval.Now(view))
+		return found, nil
+	case c.role == "": // admitted only by mayConfirm
+		return record.Approval{}, c.checkAllowed(c.route.op.Name, c.route.resources)
+	default:
+		return record.Approval{}, fault.New(fault.NotFound, "approval %v not found", id).WithHint("to see the approvals for your tools, run: mcpraft approvals ls --all")
+	}
+}
+
+func (a *API) approval(ctx context.Context, c *call, r *adminapi.ApprovalRequest) (shown adminapi.Approval, info adminapi.Info, err error) {
+	view, info, err := a.view(ctx, r.ReadOptions, adminapi.Linearizable)
+	if err != nil {
+		return shown, info, err
+	}
+	defer view.Close()
+	found, err := approvalFor(c, view, r.ID)
+	if err != nil {
+		return shown, info, err
+	}
+	arguments, err := a.c.Approvals.Arguments(view, found.ID)
+	shown = adminapi.ApprovalOf(&found)
+	shown.Arguments = string(arguments)
+	return shown, info, err
+}
+
+func (a *API) decideApproval(ctx context.Context, c *call, r *adminapi.DecideApprovalRequest) (shown adminapi.Approval, info adminapi.Info, err error) {
+	if err := rejectOptions(r.WriteOptions, true, false, "send the binding of the approval instead"); err != nil {
+		return shown, info, err
+	}
+	view, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return shown, info, err
+	}
+	found, err := approvalFor(c, view, r.ID)
+	if view.Close(); err != nil {
+		return shown, info, err
+	}
+	if r.Decision != adminapi.DecisionAllow && r.Decision != adminapi.DecisionDeny {
+		return shown, info, fault.New(fault.Invalid, "invalid decision %.40q: must be allow or deny", r.Decision)
+	}
+	command := &fsm.DecideApproval{ID: found.ID, Binding: found.Binding, Decision: record.Decision{By: approval.PartyOf(&c.caller), Allow: r.Decision == adminapi.DecisionAllow, Reason: r.Reason}}
+	if r.Binding != "" {
+		if command.Binding, err = record.ParseID(r.Binding); err != nil {
+			return shown, info, withField("binding", err)
+		}
+	}
+	if _, info, err = a.propose(ctx, c, r.WriteOptions, r, command); err != nil {
+		if fault.Of(err) == fault.Precondition {
+			err = fault.As(err).WithHint("to see its current state, run: mcpraft approvals show %v", found.ID)
+		}
+		return shown, info, err
+	}
+	info.Revision = 0
+	if decided, err := a.c.Approvals.Decided(ctx, found.ID); err == nil { // the decision is stored either way
+		found = decided
+	}
+	return adminapi.ApprovalOf(&found), info, nil
+}

@@ -1,0 +1,136 @@
+package admin
+
+import (
+	"context"
+	"encoding/base64"
+	"iter"
+	"maps"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+)
+
+// guardrailRoutes returns the routes that do not follow from record.GuardrailKind.
+func guardrailRoutes() []*route {
+	return []*route{
+		withTimeout(trialTimeout, on(adminapi.OpTestGuardrails, func(a *args, r *adminapi.GuardrailTestRequest) {
+			r.ReadOptions = a.read()
+			a.jsonUpTo(adminapi.MaxGuardrailSample, &r.GuardrailTestSpec)
+		}, (*API).testGuardrails)),
+		on(adminapi.OpGuardrailStatus, func(a *args, r *adminapi.GuardrailStatusRequest) {
+			r.ReadOptions = a.read()
+		}, (*API).guardrailStatus),
+		on(adminapi.OpTaints, func(a *args, r *adminapi.TaintsRequest) {
+			r.ReadOptions, r.User, r.After, r.Limit = a.read(), a.text("user"), a.text("after"), a.number("limit")
+		}, (*API).taints),
+		on(adminapi.OpRemoveTaints, func(a *args, r *adminapi.RemoveTaintsRequest) {
+			r.WriteOptions, r.User, r.Taint = a.write(), a.text("user"), a.text("taint")
+		}, (*API).removeTaints),
+	}
+}
+
+// checkSpec reports the errors in spec that the state machine cannot detect.
+func checkSpec(spec record.Spec) error {
+	if g, ok := spec.(*record.Guardrail); ok {
+		return guardrail.Check(g)
+	}
+	return nil
+}
+
+func (a *API) guardrailStatus(ctx context.Context, _ *call, r *adminapi.GuardrailStatusRequest) (status adminapi.GuardrailStatus, info adminapi.Info, err error) {
+	view, info, err := a.view(ctx, r.ReadOptions, adminapi.Any)
+	if err != nil {
+		return status, info, err
+	}
+	nodes, err := nodeNames(view)
+	if view.Close(); err != nil {
+		return status, info, err
+	}
+	sums := make(map[string]adminapi.GuardrailCounts)
+	for _, response := range queryNodes(ctx, nodes, a.c.GuardrailCounts) {
+		if response.err != nil {
+			status.Missing = append(status.Missing, response.node)
+		}
+		for _, n := range response.value {
+			sum := sums[n.Name]
+			sum.Name, sum.Checks, sum.Matches, sum.Errors, sum.Seconds = n.Name, sum.Checks+n.Checks, sum.Matches+n.Matches, sum.Errors+n.Errors, sum.Seconds+n.Seconds
+			if n.Failure != "" {
+				sum.Failure = response.node + ": " + n.Failure
+			}
+			sums[n.Name] = sum
+		}
+	}
+	status.Guardrails = []adminapi.GuardrailCounts{}
+	for _, name := range slices.Sorted(maps.Keys(sums)) {
+		status.Guardrails = append(status.Guardrails, sums[name])
+	}
+	return status, info, nil
+}
+
+// taintedUser returns the user that text names, or nil if text is empty.
+func (a *API) taintedUser(ctx context.Context, text string) (*record.Principal, error) {
+	user, err := a.userNamed(ctx, text)
+	if fault.Of(err) == fault.Invalid {
+		err = fault.As(err).WithHint("to see the users, run: mcpraft guardrails taints")
+	}
+	return user, err
+}
+
+func (a *API) taints(ctx context.Context, c *call, r *adminapi.TaintsRequest) (none adminapi.Page[adminapi.TaintedCaller], info adminapi.Info, err error) {
+	user, err := a.taintedUser(ctx, r.User)
+	if err != nil {
+		return none, info, err
+	}
+	behind, err := base64.RawURLEncoding.DecodeString(r.After)
+	if err != nil {
+		return none, info, fault.New(fault.Invalid, "invalid after: must be the value of next in the previous page")
+	}
+	return list(ctx, a, c, r.ReadOptions, r.Limit, func(view *fsm.View) iter.Seq2[record.Taints, error] {
+		return view.TaintedCallers(0, user, string(behind))
+	},
+		listing[record.Taints, adminapi.TaintedCaller]{
+			size: func(t *record.Taints) int { return 1024 + 2*len(t.Key.Encode()) },
+			show: adminapi.TaintedCallerOf,
+			on:   func(*record.Taints) record.Pattern { return r.About().Pattern() },
+			key:  func(t *record.Taints) string { return base64.RawURLEncoding.EncodeToString([]byte(t.Key.Encode())) },
+		})
+}
+
+func (a *API) removeTaints(ctx context.Context, c *call, r *adminapi.RemoveTaintsRequest) (removed adminapi.RemovedTaints, info adminapi.Info, err error) {
+	if err := rejectOptions(r.WriteOptions, true, true, idempotent); err != nil {
+		return removed, info, err
+	}
+	user, err := a.taintedUser(ctx, r.User)
+	switch {
+	case err != nil:
+		return removed, info, err
+	case user == nil:
+		return removed, info, fault.New(fault.Invalid, "invalid request: user is missing").WithHint("to see the users, run: mcpraft guardrails taints")
+	}
+	view, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return removed, info, err
+	}
+	defer view.Close()
+	var keys []record.TaintKey
+	for t, err := range view.TaintedCallers(0, user, "") {
+		if err != nil {
+			return removed, info, err
+		}
+		keys = append(keys, t.Key)
+	}
+	for batch := range slices.Chunk(keys, fsm.MaxPurgeBatch) {
+		var outcome fsm.Outcome
+		if outcome, info, err = a.propose(ctx, c, r.WriteOptions, r, &fsm.DropTaints{Keys: batch, Name: r.Taint}); err != nil {
+			return removed, info, err
+		}
+		counts, _ := outcome.Counts() // the command always returns them
+		removed.Callers += uint64(counts.Changed)
+	}
+	info.Revision = 0
+	return removed, info, nil
+}

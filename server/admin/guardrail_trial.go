@@ -1,0 +1,90 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+func (a *API) testGuardrails(ctx context.Context, c *call, r *adminapi.GuardrailTestRequest) (test adminapi.GuardrailTest, info adminapi.Info, err error) {
+	if r.On == "" {
+		return test, info, fault.New(fault.Invalid, "invalid test: on is missing").WithHint("name one tool, such as crm__search")
+	}
+	n, err := a.newNameResolver(ctx)
+	if err != nil {
+		return test, info, err
+	}
+	on, err := n.resource(r.On)
+	if err != nil {
+		return test, info, withField("on", err)
+	}
+	if permissionOf[on.What] == "" || !on.One() {
+		return test, info, fault.New(fault.Invalid, "invalid on %.80q: must be one tool, prompt or resource", r.On).WithHint("to see the tools, run: mcpraft tools ls")
+	}
+	q, info, err := a.parsePermissionQuery(ctx, r.ReadOptions, permissionOf[on.What], r.On, nil, true)
+	if err != nil {
+		return test, info, err
+	}
+	on = q.act.On
+	who, caller, remote := callerNamed(&c.caller), c.caller, c.remote
+	if r.As != nil {
+		if who, caller, err = q.resolveCaller(r.As); err != nil {
+			return test, info, err
+		}
+		remote = ""
+	}
+	request, response, err := sampleMessages(on, r.Arguments, r.Result)
+	if err != nil {
+		return test, info, err
+	}
+	set, err := a.c.Guardrails.Now(ctx)
+	if err != nil {
+		return test, info, err
+	}
+	test = set.Try(ctx, guardrail.Call{
+		Caller: &caller, Remote: remote, Server: on.Server, What: on.What, Item: on.Name, ReadOnly: q.act.ReadOnly, Destructive: q.act.Destructive && on.What == record.PatternTool,
+	}, r.Taints, request, response)
+	test.On, test.Who = on.String(), who
+	return test, info, nil
+}
+
+// sampleMessages returns the request and, if there is a result, the response of a sample call.
+func sampleMessages(on record.Pattern, arguments, result []byte) (request, response *mcp.Message, err error) {
+	method, member := mcp.ToolsCall, "name"
+	switch on.What {
+	case record.PatternPrompt:
+		method = mcp.PromptsGet
+	case record.PatternResource:
+		method, member = mcp.ResourcesRead, "uri"
+	}
+	params, id := mcp.WithField(nil, mcp.Quote(on.Name), member), mcp.NumberID(1)
+	if len(arguments) > 0 {
+		if arguments = strictjson.Compact(arguments); arguments[0] != '{' {
+			return nil, nil, fault.New(fault.Invalid, "invalid arguments: must be a JSON object")
+		}
+		params = mcp.WithField(params, arguments, "arguments")
+	}
+	if request = mcp.Request(id, method, params); len(result) == 0 {
+		return request, nil, nil
+	}
+	if result = strictjson.Compact(result); result[0] == '{' && mcp.MethodOf(result) == method {
+		return request, mcp.Answer(id, result), nil
+	}
+	if result[0] != '"' {
+		result = mcp.Quote(string(result))
+	}
+	block := mcp.WithField([]byte(`{"type":"text"}`), result, "text")
+	list, element := "content", block
+	switch on.What {
+	case record.PatternPrompt:
+		list, element = "messages", mcp.WithField([]byte(`{"role":"user"}`), block, "content")
+	case record.PatternResource:
+		list, element = "contents", mcp.WithField(mcp.WithField(nil, mcp.Quote(on.Name), "uri"), result, "text")
+	}
+	return request, mcp.Answer(id, mcp.WithField(nil, mcp.Array([][]byte{element}), list)), nil
+}

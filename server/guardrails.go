@@ -1,0 +1,64 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/outbound"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/approval"
+	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+)
+
+// opGuardrailCounts requests a node's guardrail counters (docs/format/peer.md).
+const opGuardrailCounts = raftnode.FirstOp + 125
+
+// buildGuardrails creates the guardrails and approvals. Their webhooks are subject to the same address
+// and proxy rules as upstreams.
+func (s *Server) buildGuardrails(self record.Principal) {
+	var transport http.RoundTripper = outbound.NewTransport(&outbound.Guard{AllowPrivate: s.c.Gateway.AllowPrivate})
+	credential := upstreamCredentials{s.credentials}.Get
+	s.guardrails = guardrail.New(guardrail.Config{
+		Replica: s.node, Actor: self, ListedName: s.listedName, Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
+	})
+	s.node.Watch(s.guardrails.Changed)
+	s.node.Duty("taints", s.guardrails.PurgeTaints)
+	s.node.Handle(opGuardrailCounts, peer.HandlerOf(func(ctx context.Context, _ peer.From, _ struct{}) ([]adminapi.GuardrailCounts, error) {
+		return s.guardrails.Counts(ctx)
+	}))
+	s.approvals = approval.New(approval.Config{
+		Replica: s.node, Keys: s.auth.Keys(), Actor: self, ConsoleURL: s.consoleURL(), Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
+	})
+	s.node.Watch(s.approvals.Changed)
+	s.node.Duty("approvals", s.approvals.Purge)
+	s.node.Duty("approval notifications", s.approvals.Announce)
+}
+
+// guardrailCounts returns the guardrail counters of a node.
+func (s *Server) guardrailCounts(ctx context.Context, node string) ([]adminapi.GuardrailCounts, error) {
+	if node == s.c.Node.Node {
+		return s.guardrails.Counts(ctx)
+	}
+	return peer.Ask[[]adminapi.GuardrailCounts](ctx, s.node.Call, node, opGuardrailCounts, struct{}{})
+}
+
+// consoleURL returns the address of the console for links in messages.
+func (s *Server) consoleURL() string {
+	scheme := "http://"
+	if s.c.AdminTLS != nil {
+		scheme = "https://"
+	}
+	return cmp.Or(s.c.Gateway.ConsoleURL, scheme+cmp.Or(s.c.Node.AdminAddr, s.c.Admin.Addr().String())+"/console/")
+}
+
+// toolDefinition returns a tool as its upstream lists it, or nil.
+func (s *Server) toolDefinition(alias, name string) []byte {
+	if listed, ok := s.catalog.Now().All.Slice(alias); ok && listed.Tool(name) != nil {
+		return listed.Tool(name).Raw
+	}
+	return nil
+}

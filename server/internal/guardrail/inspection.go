@@ -1,0 +1,292 @@
+package guardrail
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/detect"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/condition"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// maxDecisions limits the decisions that are recorded for one call.
+const maxDecisions = 32
+
+// An Inspection applies the guardrails in scope to the messages of one call. Event and Reply are
+// safe for concurrent use.
+type Inspection struct {
+	g     *Guardrails
+	call  Call
+	rules []*Rule // sorted by stage
+	trial *trial  // nil for a real call
+
+	arguments   []byte   // of a tool call, after all changes so far
+	credentials []string // at the start of the call; a token can be refreshed before the call ends
+	approvals   []*Rule
+
+	mu        sync.Mutex // never held while blocking
+	taints    []string   // nil until they are read
+	decisions []adminapi.GuardrailDecision
+}
+
+// Empty reports whether s has no guardrails.
+func (s *Set) Empty() bool { return len(s.rules) == 0 }
+
+// Inspect returns the Inspection of c, or nil if no guardrail has c in its scope.
+func (s *Set) Inspect(c Call) *Inspection {
+	var rules []*Rule
+	var tool record.ToolName
+	if !s.Empty() && c.What == record.PatternTool {
+		tool = s.g.c.ListedName.Tool(c.Server, c.Item)
+	}
+	for _, r := range s.rules {
+		if r.covers(&c, tool) {
+			rules = append(rules, r)
+		}
+	}
+	if rules == nil {
+		return nil
+	}
+	slices.SortStableFunc(rules, func(a, b *Rule) int { return cmp.Compare(a.stage, b.stage) })
+	in := &Inspection{g: s.g, call: c, rules: rules}
+	if c.Credentials != nil && slices.ContainsFunc(rules, func(r *Rule) bool { return r.credentials }) {
+		in.credentials = c.Credentials()
+	}
+	return in
+}
+
+// ChangeRequest applies the guardrails that can change a request, and returns the request to send.
+// It returns m itself if nothing changed. The error of this and the following methods is a *Blocked.
+func (in *Inspection) ChangeRequest(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	return in.apply(ctx, m, kindRequest, m.Method(), stageChange, stageChange)
+}
+
+// DecideRequest applies the other guardrails to the result of ChangeRequest. It returns the
+// guardrails that require an approval.
+func (in *Inspection) DecideRequest(ctx context.Context, m *mcp.Message) ([]*Rule, error) {
+	_, err := in.apply(ctx, m, kindRequest, m.Method(), stageDecide, stageDecide)
+	return in.approvals, err
+}
+
+// Response returns the response to deliver for a request with the given method. Every taint is
+// committed when it returns.
+func (in *Inspection) Response(ctx context.Context, method string, m *mcp.Message) (*mcp.Message, error) {
+	if m.Err() != nil {
+		return in.apply(ctx, m, kindError, method, stageChange, stageTaint)
+	}
+	return in.apply(ctx, m, kindResult, method, stageChange, stageTaint)
+}
+
+// Event is like Response, for a notification or a request from the upstream.
+func (in *Inspection) Event(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	if m.Params() == nil {
+		return m, nil
+	}
+	return in.apply(ctx, m, kindEvent, m.Method(), stageChange, stageTaint)
+}
+
+// Reply returns the client's response to a request from the upstream, which is checked like
+// arguments.
+func (in *Inspection) Reply(ctx context.Context, method string, m *mcp.Message) (*mcp.Message, error) {
+	if m == nil || m.Err() != nil {
+		return m, nil
+	}
+	return in.apply(ctx, m, kindReply, method, stageChange, stageDecide)
+}
+
+// Decisions returns what the guardrails have done so far.
+func (in *Inspection) Decisions() []adminapi.GuardrailDecision {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return slices.Clone(in.decisions)
+}
+
+// apply runs the rules in the stages from first to last on m.
+func (in *Inspection) apply(ctx context.Context, m *mcp.Message, k kind, method string, first, last stage) (*mcp.Message, error) {
+	p := payloadOf(m, k, method)
+	for _, r := range in.rules {
+		if k == kindRequest && method == mcp.ToolsCall && (r.when != nil || r.in != record.InArguments) {
+			in.arguments = mcp.Field(p.text, "arguments")
+		}
+		if r.stage < first || r.stage > last || !p.concerns(r) {
+			continue
+		}
+		if err := in.run(ctx, r, &p); err != nil {
+			return nil, err
+		}
+	}
+	return p.message(m), nil
+}
+
+// A finding is the result of a check. The zero value lets the message pass.
+type finding struct {
+	action  string
+	counts  map[string]uint64 // matches by detector
+	reason  string
+	changed []byte // the new text of the payload, if any
+}
+
+// run applies one rule to p.
+func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
+	began := time.Now()
+	var f finding
+	applies, err := in.holds(ctx, r)
+	if applies && err == nil {
+		f, err = in.check(ctx, r, p)
+	}
+	if f.action == record.ActionApprove && (p.kind != kindRequest || p.method != mcp.ToolsCall) {
+		f.action, f.reason = record.ActionBlock, "it requires an approval, and only tool calls can be approved"
+	}
+	if err != nil {
+		f = finding{action: decisionError}
+		in.explain(r, err)
+	}
+	in.record(r, p, &f, time.Since(began))
+	switch {
+	case r.Observe, err != nil && r.OnError == record.OnErrorAllow:
+	case err != nil:
+		return &Blocked{Guardrail: r.Name, Reason: publicReason(err), Failed: true}
+	case f.action == record.ActionBlock:
+		return &Blocked{Guardrail: r.Name, Reason: f.reason}
+	default:
+		if f.action == record.ActionApprove {
+			in.approvals = append(in.approvals, r)
+		}
+		if f.changed != nil {
+			p.text = f.changed
+		}
+	}
+	return nil
+}
+
+// A publicError is a failure whose text can be shown to the client. Other errors can reveal the
+// address of a service.
+type publicError string
+
+func (e publicError) Error() string { return string(e) }
+
+func publicReason(err error) string {
+	if e, ok := errors.AsType[publicError](err); ok {
+		return string(e)
+	}
+	return "its check is unavailable"
+}
+
+// holds evaluates the condition of r. A condition that fails, or lacks a variable, is true.
+func (in *Inspection) holds(ctx context.Context, r *Rule) (bool, error) {
+	c := &in.call
+	if r.when == nil || c.Caller == nil {
+		return true, nil
+	}
+	var taints []string
+	if r.when.ReadsTaints() {
+		var err error
+		if taints, err = in.callerTaints(ctx); err != nil {
+			return false, err
+		}
+	}
+	when := r.when.For(c.Caller, taints...)
+	if c.What == "" {
+		return !when.AlwaysFalse(), nil
+	}
+	on := record.Pattern{What: c.What, Server: c.Server, Name: c.Item}
+	if c.What == record.PatternServer { // could run any tool
+		on.What = record.PatternTool
+	}
+	yes, err := when.Eval(condition.Request{On: on, ReadOnly: c.ReadOnly, Destructive: c.Destructive, Args: in.arguments, Remote: c.Remote})
+	if err != nil && in.trial != nil { // elsewhere, the error could reveal an argument
+		in.explain(r, fmt.Errorf("the condition counts as true, because it cannot be evaluated: %w", err))
+	}
+	return yes || err != nil, nil
+}
+
+// check runs the check of r, without changing p.
+func (in *Inspection) check(ctx context.Context, r *Rule, p *payload) (finding, error) {
+	switch {
+	case r.Detects():
+		return in.detect(r, p)
+	case r.MaxSize != 0:
+		return checkSize(r, p), nil
+	case r.External():
+		return in.askService(ctx, r, p)
+	case r.Taint != "":
+		return in.taint(ctx, r, p)
+	default:
+		return finding{action: r.Action}, nil
+	}
+}
+
+func (in *Inspection) detect(r *Rule, p *payload) (finding, error) {
+	if r.invalid != nil {
+		return finding{}, r.invalid
+	}
+	credentials := in.credentials
+	if r.credentials && in.call.Credentials != nil && p.phase() == record.InResults {
+		credentials = slices.Concat(credentials, in.call.Credentials())
+	}
+	s := scanner{scan: r.detectors.Scan(credentials...), rewrite: r.Action == record.ActionRedact && !r.Observe}
+	redacted, err := s.run(p.text, p.place())
+	if errors.Is(err, detect.ErrLimit) {
+		err = publicError("the message has too many possible matches to check")
+	}
+	if err != nil || s.counts == nil {
+		return finding{}, err
+	}
+	f := finding{action: r.Action, counts: s.counts, reason: "found " + strings.Join(slices.Sorted(maps.Keys(s.counts)), ", ")}
+	switch skill := in.call.What == record.PatternResource && strings.HasPrefix(in.call.Item, "skill://"); {
+	case r.Action != record.ActionRedact:
+	case skill: // clients verify the digests of skill files
+		f.action, f.reason = record.ActionBlock, f.reason+" in a skill, which cannot be redacted"
+	case s.fixed:
+		f.action, f.reason = record.ActionBlock, f.reason+" in a number, key or URI, which cannot be redacted"
+	default:
+		f.changed = redacted
+	}
+	return f, nil
+}
+
+// record counts a finding, and adds it to the decisions of the call.
+func (in *Inspection) record(r *Rule, p *payload, f *finding, took time.Duration) {
+	decision := cmp.Or(f.action, decisionPass)
+	if r.Observe && decision != decisionPass && decision != decisionError {
+		decision = decisionObserve
+	}
+	if in.trial == nil {
+		r.counters.count(decision, took)
+	}
+	if f.action == "" {
+		return
+	}
+	if f.counts == nil {
+		f.counts = map[string]uint64{"": 0}
+	}
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	for _, detector := range slices.Sorted(maps.Keys(f.counts)) {
+		d := adminapi.GuardrailDecision{Guardrail: r.Name, Action: f.action, In: p.phase(), Detector: detector, Observed: r.Observe}
+		i := slices.IndexFunc(in.decisions, func(known adminapi.GuardrailDecision) bool { known.Count = 0; return known == d })
+		if d.Count = f.counts[detector]; i >= 0 {
+			in.decisions[i].Count += d.Count
+		} else if len(in.decisions) < maxDecisions {
+			in.decisions = append(in.decisions, d)
+		}
+	}
+}
+
+// explain reports why a check failed. Alarms and metrics tell operators about real calls.
+func (in *Inspection) explain(r *Rule, err error) {
+	if in.trial == nil {
+		in.g.c.Logger.Debug("the check of a guardrail failed", "guardrail", r.Name, "err", err)
+	} else if text := r.Name + ": " + err.Error(); !slices.Contains(in.trial.errors, text) {
+		in.trial.errors = append(in.trial.errors, text)
+	}
+}

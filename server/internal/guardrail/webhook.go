@@ -1,0 +1,225 @@
+package guardrail
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/safetext"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/webhook"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// The formats in this file are specified in docs/format/guardrails.md.
+
+const webhookVersion = 1
+
+type webhookRequest struct {
+	Version int            `json:"version"`
+	ID      string         `json:"id"`
+	Phase   string         `json:"phase"`
+	Kind    kind           `json:"kind"`
+	Caller  *callerSummary `json:"caller"`
+	Server  string         `json:"server"`
+	Method  string         `json:"method"`
+	Item    string         `json:"item"`
+	Hints   hints          `json:"hints"`
+	Test    bool           `json:"test,omitzero"`
+	Payload mcp.Raw        `json:"payload"`
+}
+
+type callerSummary struct {
+	Issuer  string   `json:"issuer"`
+	User    string   `json:"user"`
+	Client  string   `json:"client,omitzero"`
+	Groups  []string `json:"groups,omitzero"`
+	Scopes  []string `json:"scopes,omitzero"`
+	Address string   `json:"ip,omitzero"`
+}
+
+type hints struct {
+	ReadOnly    bool `json:"read_only"`
+	Destructive bool `json:"destructive"`
+}
+
+type webhookResponse struct {
+	Decision string  `json:"decision"`
+	Reason   string  `json:"reason"`
+	Payload  mcp.Raw `json:"payload"`
+}
+
+// summary returns the caller of c, or nil if it is unknown. It omits a client name that the client
+// chose itself.
+func (c *Call) summary() *callerSummary {
+	if c.Caller == nil {
+		return nil
+	}
+	key := TaintKeyOf(c.Caller)
+	return &callerSummary{Issuer: key.User.Issuer, User: key.User.Subject, Client: key.Client, Groups: c.Caller.Groups, Scopes: c.Caller.Scopes, Address: c.Remote}
+}
+
+func (in *Inspection) askWebhook(ctx context.Context, r *Rule, p *payload) (finding, error) {
+	c, id := &in.call, "chk_"+rand.Text()
+	body, err := mcp.Marshal(webhookRequest{
+		Version: webhookVersion, ID: id, Phase: p.phase(), Kind: p.kind, Caller: c.summary(), Server: c.Server, Method: p.method, Item: c.Item,
+		Hints: hints{c.ReadOnly, c.Destructive}, Test: in.trial != nil, Payload: p.content(),
+	})
+	if err != nil {
+		return finding{}, err
+	}
+	_, secret, err := in.g.credential(ctx, r)
+	if err != nil {
+		return finding{}, err
+	}
+	header, err := webhook.Sign(secret, id, time.Now(), body)
+	if err != nil {
+		return finding{}, err
+	}
+	if body, err = webhook.Post(ctx, in.g.c.Transport, r.Webhook, header, body, maxResponse); err != nil {
+		return finding{}, err
+	}
+	return parseWebhookResponse(r, p, body)
+}
+
+func (g *Guardrails) credential(ctx context.Context, r *Rule) (header, value string, err error) {
+	if r.Credential == "" {
+		return "", "", nil
+	}
+	return g.c.Credential(ctx, r.Credential)
+}
+
+// parseWebhookResponse returns the finding in a response. Its errors quote nothing from body, which
+// can repeat the payload.
+func parseWebhookResponse(r *Rule, p *payload, body []byte) (f finding, err error) {
+	var response webhookResponse
+	if (strictjson.Rules{Depth: mcp.FromUpstream.Depth}).DecodeBytes(body, &response) != nil {
+		return f, errors.New("invalid response: must be a JSON object with only decision, reason and payload")
+	}
+	f = finding{counts: map[string]uint64{"webhook": 1}, reason: displayReason(response.Reason)}
+	switch response.Decision {
+	case "allow":
+	case "approve":
+		f.action = record.ActionApprove
+	case "deny":
+		f.action = cmp.Or(r.Action, record.ActionBlock)
+	default:
+		return f, errors.New("invalid response: decision must be allow, deny or approve")
+	}
+	if !r.MayChange || f.action == record.ActionBlock || response.Payload == nil || string(response.Payload) == "null" {
+		return f, nil
+	}
+	changed := strictjson.Compact(response.Payload)
+	if bytes.Equal(strictjson.Canonical(changed), strictjson.Canonical(p.content())) {
+		return f, nil
+	}
+	f.action = cmp.Or(f.action, decisionChange)
+	f.changed, err = p.replaceContent(changed)
+	return f, err
+}
+
+// replaceContent returns the text of p with other content. The content must not change the target
+// of a request or the type of a response.
+func (p *payload) replaceContent(content []byte) ([]byte, error) {
+	sameAs := func(names ...string) bool {
+		for _, name := range names {
+			if old, now := mcp.Field(p.text, name), mcp.Field(content, name); (old == nil) != (now == nil) || !bytes.Equal(strictjson.Canonical(old), strictjson.Canonical(now)) {
+				return false
+			}
+		}
+		return true
+	}
+	_, hasMessage := mcp.Text(mcp.Field(content, "message"))
+	switch {
+	case content[0] != '{':
+		return nil, errors.New("invalid response: payload must be a JSON object")
+	case p.hasArguments():
+		if (strictjson.Rules{Depth: mcp.Inbound.Depth}).Valid(content) != nil {
+			return nil, fmt.Errorf("invalid response: payload must have at most %d levels of nesting", mcp.Inbound.Depth)
+		}
+		return mcp.WithField(p.text, content, "arguments"), nil
+	case p.kind == kindRequest:
+		return nil, errors.New("invalid response: only the arguments of a tool or prompt can be changed")
+	case !sameAs("resultType", "requestState", "progressToken", "code"), p.kind == kindError && !hasMessage,
+		p.kind == kindResult && mcp.MethodOf(p.text) != "" && mcp.MethodOf(content) != mcp.MethodOf(p.text):
+		return nil, errors.New("invalid response: payload must be the same type of message as in the request")
+	}
+	return content, nil
+}
+
+// displayReason returns a service's reason as one short line.
+func displayReason(reason string) string {
+	return safetext.Escape(strings.ToValidUTF8(reason[:min(len(reason), record.MaxReason)], ""))
+}
+
+// An evaluation is an OpenID AuthZEN 1.0 access evaluation request.
+type evaluation struct {
+	Subject  entity `json:"subject"`
+	Action   entity `json:"action"`
+	Resource entity `json:"resource"`
+	Context  struct {
+		Arguments mcp.Raw `json:"arguments"`
+	} `json:"context"`
+}
+
+type entity struct {
+	Type       string `json:"type,omitzero"`
+	ID         string `json:"id,omitzero"`
+	Name       string `json:"name,omitzero"`
+	Properties any    `json:"properties,omitzero"`
+}
+
+type resourceProperties struct {
+	Server      string `json:"server"`
+	Name        string `json:"name"`
+	ReadOnly    bool   `json:"read_only"`
+	Destructive bool   `json:"destructive"`
+}
+
+func (in *Inspection) askAuthZEN(ctx context.Context, r *Rule, p *payload) (finding, error) {
+	c := &in.call
+	e := evaluation{
+		Subject:  entity{Type: "user", ID: c.Caller.Principal.Subject, Properties: c.summary()},
+		Action:   entity{Name: p.method},
+		Resource: entity{Type: string(c.What), ID: strings.TrimSuffix(c.Server+"/"+c.Item, "/"), Properties: resourceProperties{c.Server, c.Item, c.ReadOnly, c.Destructive}},
+	}
+	e.Context.Arguments = p.content()
+	body, err := mcp.Marshal(e)
+	if err != nil {
+		return finding{}, err
+	}
+	names, values, err := in.g.credential(ctx, r)
+	if err != nil {
+		return finding{}, err
+	}
+	header := http.Header{"X-Request-Id": {"chk_" + rand.Text()}}
+	for name := range strings.FieldsFuncSeq(names, func(r rune) bool { return r == ',' }) { // one line for each name
+		var value string
+		value, values, _ = strings.Cut(values, "\n")
+		header.Set(strings.TrimSpace(name), value)
+	}
+	if body, err = webhook.Post(ctx, in.g.c.Transport, r.AuthZEN, header, body, maxResponse); err != nil {
+		return finding{}, err
+	}
+	return parseEvaluation(r, body)
+}
+
+func parseEvaluation(r *Rule, body []byte) (finding, error) {
+	if (strictjson.Rules{}).Valid(body) == nil {
+		switch body = strictjson.Compact(body); string(mcp.Field(body, "decision")) {
+		case "true":
+			return finding{}, nil
+		case "false":
+			reason, _ := mcp.Text(mcp.Field(body, "context", "reason"))
+			return finding{action: cmp.Or(r.Action, record.ActionBlock), counts: map[string]uint64{"authzen": 1}, reason: displayReason(reason)}, nil
+		}
+	}
+	return finding{}, errors.New("invalid response: must be a JSON object whose decision is true or false")
+}

@@ -1,0 +1,48 @@
+package upstream
+
+import (
+	"context"
+	"encoding/base64"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/redact"
+)
+
+// SentSecrets returns the secrets that an upstream receives with a request of c: its credential, the
+// keys in its URLs, and the secret variables of its command. It omits any that are unavailable,
+// because the request then fails as well.
+func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (secrets []string) {
+	up, err := u.findFor(alias, &c)
+	if err != nil {
+		return nil
+	}
+	if up.stdio() {
+		command, _ := u.config.Children.Command(up.rec.Command)
+		_ = up.addPersonalKey(ctx, &command, &c)
+		return command.Secrets()
+	}
+	for _, address := range slices.Concat([]string{up.rec.URL}, up.rec.FallbackURLs) {
+		secrets = append(secrets, redact.URLSecrets(address)...)
+	}
+	sent, err := up.storedCredential(ctx)
+	if err != nil || sent == nil {
+		return secrets
+	}
+	for line := range strings.Lines(sent.value) {
+		words := strings.Fields(line)
+		if len(words) == 0 {
+			continue
+		}
+		secret := words[len(words)-1] // after a scheme such as Bearer
+		secrets = append(secrets, secret)
+		if pair, err := base64.StdEncoding.DecodeString(secret); err == nil && strings.EqualFold(words[0], "Basic") {
+			user, password, _ := strings.Cut(string(pair), ":")
+			if password == "" {
+				password = user // some APIs take a key as the user name
+			}
+			secrets = append(secrets, password)
+		}
+	}
+	return secrets
+}
