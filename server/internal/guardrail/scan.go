@@ -136,7 +136,8 @@ func (s *scanner) value(at place) {
 		}
 		s.at++
 	case '"':
-		if from, quoted := s.at, s.token(); at != inOpaque {
+		from := s.at
+		if quoted := s.token(); at != inOpaque {
 			s.match(from, s.decode(quoted), at, at == inTarget)
 		}
 	default:
