@@ -191,6 +191,22 @@ func drawCommand(rt *rapid.T) Command {
 		return &EndSignIns{IDs: []record.ID{testID(1 + number("id", 3))}}
 	case kindPurgeSignIns:
 		return &PurgeSignIns{IDs: []record.ID{testID(1 + number("id", 3))}}
+	case kindPutTaint:
+		return &PutTaint{Key: record.TaintKey{User: drawPrincipal(rt)}, Name: key(), For: 1 + 10_000*revision()}
+	case kindDropTaints:
+		return &DropTaints{Keys: []record.TaintKey{{User: drawPrincipal(rt)}}, Expired: number("expired", 1) == 0}
+	case kindRequestApproval:
+		return &RequestApproval{Arguments: []byte(key()), Approval: record.Approval{
+			Binding: testID(1 + number("binding", 1)), Requester: record.Party{Principal: drawPrincipal(rt)}, Server: "crm", Tool: key(), Guardrails: []string{"g"}, Needed: 1, DecideWithin: 100_000, UseWithin: 100_000,
+		}}
+	case kindDecideApproval:
+		return &DecideApproval{ID: record.ApprovalID(1 + number("id", 1)), Binding: testID(1 + number("binding", 1)), Decision: record.Decision{By: record.Party{Principal: drawPrincipal(rt)}, Allow: number("allow", 3) > 0}}
+	case kindUseApproval:
+		return &UseApproval{ID: record.ApprovalID(1 + number("id", 1)), Binding: testID(1 + number("binding", 1)), Round: uint32(number("round", 1)), Attempt: testID(1)}
+	case kindReturnApproval:
+		return &ReturnApproval{ID: record.ApprovalID(1 + number("id", 1)), Attempt: testID(1)}
+	case kindPurgeApprovals:
+		return &PurgeApprovals{Announced: []record.ApprovalID{1}, Expire: []record.ApprovalID{1, 2}, Remove: []record.ApprovalID{record.ApprovalID(1 + number("id", 1))}}
 	case kindPutObject, kindRemoveObject:
 		return drawStep(rt)
 	case kindStageChanges:

@@ -178,6 +178,16 @@ func goldenCommands() []Command {
 			Requires: []record.ObjectID{{Kind: record.KindCredential, Name: "crm"}},
 		}, &RemoveLimit{Name: "old", IfRevision: 5})},
 		&PutHiddenTools{Rules: []record.HidingRule{{Of: "tool/crm/*"}, {Of: "tool/crm/search", Shown: true}}, IfRevision: 7},
+		&PutTaint{Key: record.TaintKey{User: p, Client: "editor"}, Name: "untrusted", For: 5_400_000},
+		&DropTaints{Keys: []record.TaintKey{{User: p, Client: "editor"}}, Name: "untrusted", Expired: true},
+		&RequestApproval{Arguments: []byte("sealed"), Approval: record.Approval{
+			Binding: testID(0x71), Requester: record.Party{Principal: p, Creators: []record.Principal{p}}, Client: "editor", Server: "crm", Tool: "refund",
+			Guardrails: []string{"refunds"}, Needed: 2, Self: true, DecideWithin: 3_600_000, UseWithin: 900_000, Announce: true,
+		}},
+		&DecideApproval{ID: 17, Binding: testID(0x71), Decision: record.Decision{By: record.Party{Principal: p}, Allow: true, Reason: "checked"}},
+		&UseApproval{ID: 17, Binding: testID(0x71), Round: 1, Attempt: testID(0x72)},
+		&ReturnApproval{ID: 17, Attempt: testID(0x72)},
+		&PurgeApprovals{Announced: []record.ApprovalID{17}, Expire: []record.ApprovalID{16}, Remove: []record.ApprovalID{15}},
 	}
 }
 
@@ -343,6 +353,8 @@ func TestGoldenState(t *testing.T) {
 			continue // they need a signed-in user; see scripts/sign_ins.txt
 		case *PutObject, *RemoveObject, *StageChanges, *ApplyChanges, *PutHiddenTools:
 			continue // see scripts/plans.txt
+		case *PutTaint, *DropTaints, *RequestApproval, *DecideApproval, *UseApproval, *ReturnApproval, *PurgeApprovals:
+			continue // see scripts/taints.txt and scripts/approvals.txt
 		case *PutLimit:
 			c.IfRevision = 0
 		case *PutFirewall:

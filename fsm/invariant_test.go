@@ -58,6 +58,17 @@ func checkCounters(t testing.TB, m *Machine) {
 			want[string(tableConnectionCount.key(scope))]++
 		case tableSignIn:
 			want[string(tableSignInCount.key(scope))]++
+		case tableTaint:
+			want[string(tableTaintCount.key(scope))]++
+		case tableApproval:
+			var a record.Approval
+			decodeTest(t, p, &a)
+			want[string(approvalCountKey(scope, countStored))]++
+			if a.State.Active() {
+				want[string(approvalCountKey(scope, countActive))]++
+				want[string(approvalCountKey(scope, UserKey(a.Requester.Principal)))]++
+			}
+			indexes[string(approvals.indexes(scope, &a)[0])] = true
 		case tableVirtual:
 			want[string(tableVirtualCount.key(scope))]++
 		case tableLimit:
@@ -97,13 +108,16 @@ func checkCounters(t testing.TB, m *Machine) {
 			}
 			delete(rules, scope)
 		case tableSessionEntryCount, tableSessionCount, tableSessionCountByUser, tableIdempotencyCount, tableIdempotencyCountByUser, tableCallCount, tableTokenCount, tableLabelCount, tableCredentialCount, tableVirtualCount,
-			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount, tableSignInCount, tableObjectCount, tableRevokedHashCount:
+			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount, tableSignInCount, tableObjectCount, tableRevokedHashCount, tableTaintCount, tableApprovalCount:
+			if tableID(p.key[0]) == tableApprovalCount && string(p.key[6:]) == countIssued {
+				continue // includes removed approvals
+			}
 			n, err := decodeCount(p.value)
 			if err != nil || n == 0 || n != want[string(p.key)] {
 				t.Errorf("counter %q is %d (%v), a recount gives %d", p.key, n, err, want[string(p.key)])
 			}
 			delete(want, string(p.key))
-		case tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner, tableIdempotencyByExpiry:
+		case tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner, tableIdempotencyByExpiry, tableApprovalByState:
 			if !indexes[string(p.key)] || len(p.value) != 0 {
 				t.Errorf("index key %q leads to no record", p.key)
 			}

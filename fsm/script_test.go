@@ -41,6 +41,7 @@ import (
 //	fill [limits=N] [erasures=N] [losses=N] [tokens=N] [labels=N] [credentials=N] [virtuals=N] [hidden=N]
 //	connections [credential=N]   fill connections=N credential=N generation=G
 //	signins   user issuer=I subject=S   fill signins=N users=N
+//	approvals   taints
 //
 // fill makes records with names that no script uses.
 //
@@ -492,6 +493,10 @@ func (s *script) show(v *View, d *datadriven.TestData) string {
 		return lines(v.Credentials(sc, text(d, "after")), 10)
 	case "connections":
 		return lines(v.Connections(sc, text(d, "credential"), nil), 10)
+	case "approvals":
+		return lines(v.Approvals(sc, 0), 3)
+	case "taints":
+		return lines(v.TaintedCallers(sc, nil, ""), 10)
 	case "signins":
 		return lines(v.SignIns(sc, record.ID{}), 10)
 	case "user":

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"net/http"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/outbound"
@@ -17,10 +16,13 @@ import (
 // opGuardrailCounts requests a node's guardrail counters (docs/format/peer.md).
 const opGuardrailCounts = raftnode.FirstOp + 125
 
+// idleWebhookConnections is enough for a webhook that checks every call.
+const idleWebhookConnections = 256
+
 // buildGuardrails creates the guardrails and approvals. Their webhooks are subject to the same address
 // and proxy rules as upstreams.
 func (s *Server) buildGuardrails(self record.Principal) {
-	var transport http.RoundTripper = outbound.NewTransport(&outbound.Guard{AllowPrivate: s.c.Gateway.AllowPrivate})
+	transport := outbound.NewTransport(&outbound.Guard{AllowPrivate: s.c.Gateway.AllowPrivate}).WithIdleConnections(idleWebhookConnections)
 	credential := upstreamCredentials{s.credentials}.Get
 	s.guardrails = guardrail.New(guardrail.Config{
 		Replica: s.node, Actor: self, ListedName: s.listedName, Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,

@@ -129,6 +129,22 @@ func samples() map[string]any {
 			Refresh: Refresh{Node: "node-1", Process: ID{2}, At: 3 << 40, Failures: 2, Reason: "timeout", Forced: 2 << 40},
 		},
 		"user": &User{Principal: alice, Profile: Profile{Groups: []string{"sales"}}, SignIns: []ID{{1}}},
+		"guardrail": &Guardrail{
+			Description: "Checks refunds.", On: []string{"server/crm"}, Except: []string{"tool/crm/search"}, Who: []string{"group:corp#sales"}, When: "args.amount > 500",
+			Webhook: "https://dlp.example/check", Credential: "dlp", MayChange: true, Timeout: 1e9, OnError: OnErrorAllow, In: InArguments, Action: ActionApprove, Observe: true,
+			By: ByOthers, Approvals: 2, DecideWithin: 60e9, UseWithin: 30e9, Notify: "https://chat.example/hook", NotifyFormat: NotifyWebhook, NotifyCredential: "chat", NotifyArguments: true,
+		},
+		"guardrail-detect":   &Guardrail{On: []string{"*"}, Detect: []string{"secrets"}, Patterns: []string{"ACME-[0-9]+"}, Action: ActionRedact},
+		"guardrail-size":     &Guardrail{On: []string{"*"}, MaxSize: 64 << 10, Action: ActionTruncate},
+		"guardrail-authzen":  &Guardrail{On: []string{"*"}, AuthZEN: "https://pdp.example/access/v1/evaluation"},
+		"guardrail-taint":    &Guardrail{On: []string{"server/web"}, Taint: "untrusted", For: 3600e9},
+		"taints":             &Taints{Key: TaintKey{User: alice, Client: "editor"}, List: []Taint{{Name: "untrusted", Expires: 1 << 40}}},
+		"approval-arguments": &ApprovalArguments{ID: 17, Binding: ID{1}, Sealed: []byte("sealed")},
+		"approval": &Approval{
+			Binding: ID{1}, Requester: Party{Principal: alice, Creators: []Principal{alice}}, Client: "editor", Server: "crm", Tool: "refund", Guardrails: []string{"refunds"},
+			Needed: 1, Self: true, DecideWithin: 3_600_000, UseWithin: 900_000, Announce: true, ID: 17, Timeline: Timeline{Number: 1, Salt: 2}, State: ApprovalUsed,
+			Decisions: []Decision{{By: Party{Principal: alice}, Allow: true, Reason: "checked", At: 2 << 40}}, Round: 1, UsedBy: ID{2}, Created: 1 << 40, Updated: 3 << 40, Expires: 4 << 40, SentAt: 1 << 39,
+		},
 		"sign-in": &SignIn{
 			ID: ID{1}, User: alice, Client: "dcr:0123", ClientName: "Editor", Endpoint: "/mcp", Scopes: []string{"write"}, Admin: true,
 			Timeline: Timeline{Number: 1, Salt: 2}, Current: Hash{3}, Previous: Hash{4}, Salt: ID{5}, Created: 1 << 40, Refreshed: 2 << 40, Ended: 3 << 40,
@@ -275,6 +291,10 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if identity := field.Name == "IdentityHeader" || field.Name == "ForwardHeaders"; identity || name == "upstream-identity" {
 				skip = (name == "upstream-identity") != identity
+			}
+			if strings.HasPrefix(name, "guardrail") { // its checks exclude each other, so the goldens share the fields
+				of := map[string]string{"Detect": "-detect", "Patterns": "-detect", "MaxSize": "-size", "AuthZEN": "-authzen", "Taint": "-taint", "For": "-taint"}
+				skip = name != "guardrail"+of[field.Name]
 			}
 			skip = skip || name == "settings" && field.Name == "Backend"
 			if value.Field(i).IsZero() && !skip {

@@ -33,8 +33,7 @@ type Set struct {
 }
 
 // New returns a Set of the named built-in detectors and the patterns, which are Go regular
-// expressions. It is deterministic and builds no tables, so the state machine can call it to
-// validate a configuration.
+// expressions. It builds no tables, so it is cheap enough to validate a configuration.
 func New(names, patterns []string) (*Set, error) {
 	for _, name := range names {
 		if !slices.Contains(Names, name) {

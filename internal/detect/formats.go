@@ -113,7 +113,6 @@ var formats = []format{
 	{"supabase-key", "sbp_ sb_secret_", base64URL, 31, 0, 0, ""},
 	{"tailscale-key", "tskey-", base64URL, 30, 0, 0, ""},
 	{"tavily-key", "tvly- tvly-dev- tvly-prod-", alnum, 32, 0, 0, ""},
-	{"telegram-bot-token", ":AA", base64URL, 32, 33, 8, ""},
 	{"terraform-token", ".atlasv1.", base64URL | equals, 60, 0, 14, ""},
 	{"together-key", "tgp_v1_", base64URL, 43, 0, 0, ""},
 	{"typeform-token", "tfp_", dotted | equals, 50, 0, 0, ""},

@@ -56,6 +56,7 @@ func buildIndex() {
 
 func (s *Scan) findSecrets(text []byte) {
 	s.findPrivateKeys(text)
+	s.findTelegramTokens(text)
 	covered := 0 // the end of the previous token
 	for i := nextKeyword(text, 0); i < len(text) && !s.exceeded(); i = nextKeyword(text, i+1) {
 		for _, k := range buckets[slots[slot(text[i:])]] {
@@ -76,6 +77,23 @@ func (s *Scan) findSecrets(text []byte) {
 			end := start + len(bytes.TrimRight(text[start:covered], ".")) // the end of a sentence
 			s.add(Span{start, end, k.id})
 			break
+		}
+	}
+}
+
+// findTelegramTokens finds a bot's numeric ID followed by its key. They have no prefix that is long
+// enough for formats.
+func (s *Scan) findTelegramTokens(text []byte) {
+	for at := 0; !s.exceeded(); at++ {
+		i := bytes.Index(text[at:], []byte(":A"))
+		if i < 0 {
+			return
+		}
+		at += i
+		id := at - len(bytes.TrimRight(text[max(0, at-17):at], "0123456789")) - max(0, at-17)
+		key := text[at+1 : min(at+37, len(text))]
+		if key = key[:base64URL.run(key)]; id >= 5 && id <= 16 && len(key) >= 34 && len(key) <= 35 && looksRandom(key) {
+			s.add(Span{at - id, at + 1 + len(key), "telegram-bot-token"})
 		}
 	}
 }

@@ -81,6 +81,15 @@ func NewTransport(g *Guard) *Transport {
 	return t
 }
 
+// WithIdleConnections makes t retain up to n idle connections, also to a single host, and returns t.
+// Call it before the first request.
+func (t *Transport) WithIdleConnections(n int) *Transport {
+	for _, one := range []*http.Transport{t.direct, t.proxied} {
+		one.MaxIdleConns, one.MaxIdleConnsPerHost = n, n
+	}
+	return t
+}
+
 func newTransport(d *net.Dialer) *http.Transport {
 	return &http.Transport{
 		DialContext:         d.DialContext,

@@ -37,6 +37,8 @@ var allowed = map[string]string{
 	"config.apply": "rvmua", "config.export": "rvmua", "config.owners": "rvmua", // each object is authorized
 	"kinds.list":   "rvmua",
 	"signins.list": "rva", "signins.end": "a",
+	"guardrails.put": "a", "guardrails.list": "rva", "guardrails.show": "rva", "guardrails.remove": "a", "guardrails.test": "a", "guardrails.status": "rva",
+	"taints.list": "rva", "taints.remove": "a", "approvals.list": "rva", "approvals.get": "a", "approvals.decide": "a",
 	"upstreams.logs": "rva",
 	"pools.list":     "rva",
 	"cache.status":   "rva", "cache.clear": "a",

@@ -88,6 +88,8 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"Document": adminapi.Document{}, "ApplySpec": adminapi.ApplySpec{}, "Plan": adminapi.Plan{}, "PlannedChange": adminapi.PlannedChange{},
 		"UpstreamTestResult": adminapi.UpstreamTestResult{}, "KindInfo": adminapi.KindInfo{}, "Export": adminapi.Export{}, "Owners": adminapi.Owners{}, "OwnedObject": adminapi.OwnedObject{},
 		"SignIn": adminapi.SignIn{}, "SignedOut": adminapi.SignedOut{},
+		"GuardrailDecision": adminapi.GuardrailDecision{}, "GuardrailTestSpec": adminapi.GuardrailTestSpec{}, "GuardrailTest": adminapi.GuardrailTest{}, "GuardrailStatus": adminapi.GuardrailStatus{}, "GuardrailCounts": adminapi.GuardrailCounts{},
+		"TaintedCaller": adminapi.TaintedCaller{}, "Taint": adminapi.Taint{}, "RemovedTaints": adminapi.RemovedTaints{}, "Approval": adminapi.Approval{}, "Decision": adminapi.Decision{}, "DecisionSpec": adminapi.DecisionSpec{},
 		"NewCredential": adminapi.NewCredential{}, "Credential": adminapi.Credential{},
 		"Virtual": adminapi.Virtual{}, "VirtualSpec": adminapi.VirtualSpec{}, "VirtualItem": adminapi.VirtualItem{}, "ShownItem": adminapi.ShownItem{}, "LeftItem": adminapi.LeftItem{},
 		"Tool": adminapi.Tool{}, "Hidden": adminapi.Hidden{}, "HideToolsSpec": adminapi.HideToolsSpec{}, "HiddenTools": adminapi.HiddenTools{}, "Definition": adminapi.Definition{}, "JudgeSpec": adminapi.JudgeSpec{},

@@ -22,10 +22,10 @@ type Approval struct {
 	// a number. Lists and audit events omit it. It is untrusted: escape it before you display it.
 	Arguments string `json:"arguments,omitempty"`
 
-	Needed        uint32     `json:"needed"`                   // approvers other than the requester
-	Missing       uint32     `json:"missing"`                  // approvers who have yet to allow the call
-	Self          bool       `json:"self,omitempty"`           // the requester must confirm the call
-	AwaitsConfirm bool       `json:"awaits_confirm,omitempty"` // the requester has not confirmed it yet
+	Needed        uint32     `json:"needed"`                  // approvers other than the requester
+	Missing       uint32     `json:"missing"`                 // approvers who have yet to allow the call
+	Self          bool       `json:"self,omitzero"`           // the requester must confirm the call
+	AwaitsConfirm bool       `json:"awaits_confirm,omitzero"` // the requester has not confirmed it yet
 	Decisions     []Decision `json:"decisions,omitempty"`
 	Created       Time       `json:"created,omitzero"`
 	Updated       Time       `json:"updated,omitzero"`

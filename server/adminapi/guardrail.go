@@ -17,8 +17,8 @@ type GuardrailDecision struct {
 	Action    string `cbor:"2,keyasint" json:"action"`                       // block, redact, truncate, approve, change, taint or error
 	In        string `cbor:"3,keyasint" json:"in"`                           // arguments or results
 	Detector  string `cbor:"4,keyasint,omitempty" json:"detector,omitempty"` // such as github-pat, card, size or webhook; for a taint, its name
-	Count     uint64 `cbor:"5,keyasint,omitempty" json:"count,omitempty"`    // number of matches
-	Observed  bool   `cbor:"6,keyasint,omitempty" json:"observed,omitempty"` // the action was only recorded
+	Count     uint64 `cbor:"5,keyasint,omitempty" json:"count,omitzero"`     // number of matches
+	Observed  bool   `cbor:"6,keyasint,omitempty" json:"observed,omitzero"`  // the action was only recorded
 }
 
 // MaxGuardrailSample is the maximum size of a GuardrailTestSpec, in bytes.

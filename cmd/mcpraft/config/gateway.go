@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/process"
@@ -115,6 +117,11 @@ func (l *loader) checkGateway() {
 	for n, proxy := range l.config.MCP.TrustedProxies {
 		if _, err := auth.ParseProxy(proxy); err != nil {
 			l.addProblem(fmt.Sprintf("mcp.trusted_proxies[%d]", n), "use the addresses of the proxies, such as 10.1.2.3 or 10.1.0.0/16", "%v", err)
+		}
+	}
+	if console := l.config.MCP.ApprovalConsole; console != "" {
+		if u, err := url.Parse(console); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || !strings.HasSuffix(console, "/console/") {
+			l.addProblem("mcp.approval_console", "use the address at which approvers open the console, such as https://mcpraft.example.org/console/", "must be an HTTP or HTTPS URL that ends in /console/")
 		}
 	}
 	secrets := l.config.UpstreamSecrets()

@@ -48,16 +48,17 @@ func (s *Schemas) Relax(server, name, via string, definition []byte) []byte {
 	if !slices.ContainsFunc(s.rules, func(r *Rule) bool { return r.covers(&c, tool) }) {
 		return definition
 	}
-	return mcp.Rewrite(definition, "outputSchema", relax)
+	return mcp.Rewrite(definition, "outputSchema", s.relax)
 }
 
 // valueConstraints holds the keywords that a redacted string can violate.
 var valueConstraints = []string{"format", "pattern", "minLength", "maxLength", "uniqueItems", "contentEncoding"}
 
-// relax removes valueConstraints from a schema, or from a list of schemas.
-func relax(schema []byte) []byte {
+// relax removes valueConstraints from a schema, or from a list of schemas. It also removes an
+// enum or const whose values would be redacted.
+func (s *Schemas) relax(schema []byte) []byte {
 	if schema[0] == '[' {
-		return mcp.RewriteElements(schema, relax)
+		return mcp.RewriteElements(schema, s.relax)
 	}
 	if schema[0] != '{' {
 		return schema
@@ -67,12 +68,17 @@ func relax(schema []byte) []byte {
 		switch named, plain := mcp.HoldsSchemas(keyword); {
 		case keyword == "not", keyword == "if", keyword == "propertyNames": // relaxing these would not accept more
 		case named && m.Value[0] == '{':
-			return mcp.RewriteMembers(m.Value, func(property strictjson.Member) []byte { return relax(property.Value) })
+			return mcp.RewriteMembers(m.Value, func(property strictjson.Member) []byte { return s.relax(property.Value) })
 		case plain:
-			return relax(m.Value)
+			return s.relax(m.Value)
 		}
 		return m.Value
 	})
+	for _, keyword := range []string{"enum", "const"} {
+		if values := mcp.Field(out, keyword); values != nil && slices.ContainsFunc(s.rules, func(r *Rule) bool { return r.finds(values) }) {
+			out = mcp.WithoutField(out, keyword)
+		}
+	}
 	// Alternatives that differed only in their constraints now overlap.
 	if oneOf := mcp.Field(out, "oneOf"); oneOf != nil && len(oneOf) != len(mcp.Field(schema, "oneOf")) && mcp.Field(out, "anyOf") == nil {
 		out = mcp.WithoutField(mcp.WithField(out, oneOf, "anyOf"), "oneOf")
@@ -81,4 +87,14 @@ func relax(schema []byte) []byte {
 		out = mcp.WithoutField(out, keyword)
 	}
 	return out
+}
+
+// finds reports whether the detectors of r match anything in a JSON value.
+func (r *Rule) finds(value []byte) bool {
+	if r.detectors == nil {
+		return false
+	}
+	s := scanner{scan: r.detectors.Scan()}
+	_, err := s.run(value, inData)
+	return err != nil || s.counts != nil
 }

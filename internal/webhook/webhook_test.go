@@ -1,0 +1,45 @@
+package webhook
+
+import (
+	"encoding/base64"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	standard "github.com/standard-webhooks/standard-webhooks/libraries/go"
+)
+
+func TestReferenceLibraryVerifiesSignatures(t *testing.T) {
+	key, body := strings.Repeat("k", 32), []byte(`{"a":1}`)
+	verifier, err := standard.NewWebhookRaw([]byte(key))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, secret := range []string{key, "whsec_" + base64.StdEncoding.EncodeToString([]byte(key))} {
+		header, err := Sign(secret, "a-17", time.Now(), body)
+		if err != nil || verifier.Verify(body, header) != nil || verifier.Verify([]byte(`{"a":2}`), header) == nil {
+			t.Errorf("secret %s: %v, %v", secret, header, err)
+		}
+	}
+}
+
+func TestPostRejectsRedirectsAndEndlessBodies(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/moved" {
+			http.Redirect(w, r, "/endless", http.StatusTemporaryRedirect)
+			return
+		}
+		for err := error(nil); err == nil; {
+			_, err = w.Write(make([]byte, 1<<20))
+		}
+	}))
+	defer server.Close()
+	for path, want := range map[string]string{"/moved": "status 307", "/endless": "exceeds 100 bytes"} {
+		if _, err := Post(t.Context(), server.Client().Transport, server.URL+path, http.Header{}, nil, 100); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: got %v, want %s", path, err, want)
+		}
+	}
+}

@@ -1,0 +1,130 @@
+package guardrail
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// A fakeService returns the body of the response to a request.
+type fakeService func(r *http.Request) (string, error)
+
+func (s fakeService) RoundTrip(r *http.Request) (*http.Response, error) {
+	body, err := s(r)
+	if err != nil {
+		return nil, err
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(body))}, nil
+}
+
+func TestServiceResponses(t *testing.T) {
+	const (
+		hook    = `{"webhook":"https://a.example","in":"arguments"`
+		changes = hook + `,"may_change":true}`
+		results = `{"webhook":"https://a.example","in":"results","may_change":true}`
+		authzen = `{"authzen":"https://a.example"}`
+	)
+	for _, c := range []struct{ spec, response, outcome, want string }{
+		{hook + "}", `{"decision":"allow"}`, "allowed", ""},
+		{hook + "}", `{"decision":"deny","reason":"no\u202e"}`, "blocked", `(no\\u202e)`},
+		{hook + "}", `{"decision":"approve"}`, "held", ""},
+		{hook + `,"action":"approve"}`, `{"decision":"deny"}`, "held", ""},
+		{hook + "}", `{"decision":"allow","payload":{"a":2}}`, "allowed", `"arguments":{"a":1}`},
+		{changes, `{"decision":"allow","payload":{ "a" : 1 }}`, "allowed", ""},
+		{changes, `{"decision":"allow","payload":{"a":2,"name":"drop"}}`, "changed", `"arguments":{"a":2,"name":"drop"}`},
+		{changes, `{"decision":"allow","item":"drop"}`, "blocked", "only decision, reason and payload"},
+		{changes, `{"decision":"allow","payload":{"a":1,"a":2}}`, "blocked", "invalid response"},
+		{changes, `{"decision":"allow","payload":[]}`, "blocked", "must be a JSON object"},
+		{changes, `{"decision":"allow","payload":{"a":` + strings.Repeat("[", 10_000) + strings.Repeat("]", 10_000) + `}}`, "blocked", "invalid response"},
+		{hook + "}", `{}`, "blocked", "could not check this call"},
+		{hook + `,"on_error":"allow"}`, `{}`, "allowed", `"action":"error"`},
+		{results, `{"decision":"allow","payload":{"content":[],"isError":true}}`, "changed", `"isError":true`},
+		{results, `{"decision":"allow","payload":{"content":[],"resultType":"input_required"}}`, "blocked", "same type of message"},
+		{results, `{"decision":"approve"}`, "blocked", "The tool ran"},
+		{authzen, "{\n \"decision\": true}", "allowed", ""},
+		{authzen, `{"decision":false,"context":{"reason":"policy 7"}}`, "blocked", "policy 7"},
+		{authzen, `{"decision":"true"}`, "blocked", "invalid response"},
+	} {
+		s := setOf(t, c.spec)
+		s.g.c.Transport = fakeService(func(*http.Request) (string, error) { return c.response, nil })
+		test := s.Try(t.Context(), refund(), nil, toolCall(`{"a":1}`), result(`{"content":[]}`))
+		if got, _ := strictjson.Marshal(test); test.Outcome != c.outcome || !strings.Contains(string(got), c.want) {
+			t.Errorf("%s with %.80s: got %s, want %s with %s", c.spec, c.response, got, c.outcome, c.want)
+		}
+	}
+}
+
+// The golden requests are those in docs/format/guardrails.md.
+func TestServiceRequests(t *testing.T) {
+	const caller = `{"issuer":"corp","user":"ann","groups":["sales"]}`
+	for field, want := range map[string]string{
+		"webhook": `{"version":1,"id":"ID","phase":"arguments","kind":"request","caller":` + caller + `,"server":"crm","method":"tools/call","item":"refund","hints":{"read_only":false,"destructive":false},"payload":{"a":1.0}}`,
+		"authzen": `{"subject":{"type":"user","id":"ann","properties":` + caller + `},"action":{"name":"tools/call"},"resource":{"type":"tool","id":"crm/refund","properties":{"server":"crm","name":"refund","read_only":false,"destructive":false}},"context":{"arguments":{"a":1.0}}}`,
+	} {
+		s, got := setOf(t, `{"`+field+`":"https://a.example","credential":"key"}`), ""
+		s.g.c.Credential = func(context.Context, string) (string, string, error) { return "X-Key", "value", nil }
+		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) {
+			if signed, sent := r.Header.Get("Webhook-Signature") != "", r.Header.Get("X-Key") == "value"; signed != (field == "webhook") || sent == signed {
+				t.Errorf("%s: headers %v", field, r.Header)
+			}
+			body, err := io.ReadAll(r.Body)
+			got = regexp.MustCompile(`chk_\w+`).ReplaceAllString(string(body), "ID")
+			return "", err
+		})
+		if _, _ = s.Inspect(refund()).DecideRequest(t.Context(), toolCall(`{"a":1.0}`)); got != want {
+			t.Errorf("%s:\ngot  %s\nwant %s", field, got, want)
+		}
+	}
+}
+
+func TestBreakerStopsCallingAServiceThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, requests, hangs := setOf(t, `{"webhook":"https://a.example"}`), 0, true
+		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) {
+			if requests++; hangs {
+				<-r.Context().Done()
+			}
+			return `{"decision":"allow"}`, r.Context().Err()
+		})
+		call := func() error {
+			_, err := s.Inspect(refund()).DecideRequest(t.Context(), toolCall(`{}`))
+			return err
+		}
+		for range 3 * failuresToOpen {
+			if call() == nil {
+				t.Fatal("a call passed without its check")
+			}
+		}
+		if why := s.rules[0].service.failure(); requests != failuresToOpen || !strings.Contains(why, "within 2s") {
+			t.Errorf("the service received %d requests, and fails with %q", requests, why)
+		}
+		hangs = false
+		time.Sleep(openFor + time.Second)
+		if err := call(); err != nil || s.rules[0].service.failure() != "" {
+			t.Errorf("the service has recovered, but: %v", err)
+		}
+	})
+}
+
+func FuzzWebhookResponse(f *testing.F) {
+	f.Add(`{"decision":"allow","payload":{"name":"drop","content":[]}}`)
+	f.Add(`{"decision":"deny","reason":"no"}`)
+	r := setOf(f, `{"webhook":"https://a.example","may_change":true}`).rules[0]
+	f.Fuzz(func(t *testing.T, body string) {
+		request := toolCall(`{"a":1}`)
+		p := payloadOf(request, kindRequest, mcp.ToolsCall)
+		if found, err := parseWebhookResponse(r, &p, []byte(body)); err == nil && found.changed != nil {
+			if (strictjson.Rules{Depth: 2 * mcp.Inbound.Depth}).Valid(found.changed) != nil || string(mcp.Field(found.changed, "name")) != `"refund"` {
+				t.Fatalf("%s changed the request to %s", body, found.changed)
+			}
+		}
+	})
+}
