@@ -6,15 +6,16 @@ import { StreamableHTTPClientTransport as Transport1 } from "@modelcontextprotoc
 import { ElicitRequestSchema, ResourceUpdatedNotificationSchema } from "@modelcontextprotocol/sdk/types.js";
 import { Client as Client2, StreamableHTTPClientTransport as Transport2 } from "@modelcontextprotocol/client";
 
-// open connects. Each question of the server is answered with `answer`; `updated` is
-// told the URI of each resource that changes.
+// open connects. `answer` is the content that accepts every elicitation, or a function that returns
+// the result of an elicitation. `updated` receives the URI of each resource that changes.
 export async function open(sdk, url, token, answer, updated = () => {}) {
   const first = sdk === "1";
   const info = { name: `typescript-${sdk}`, version: "1" };
   const capabilities = { elicitation: { form: {} } };
   const client = first ? new Client1(info, { capabilities })
     : new Client2(info, { capabilities, versionNegotiation: { mode: sdk } });
-  client.setRequestHandler(first ? ElicitRequestSchema : "elicitation/create", () => ({ action: "accept", content: answer }));
+  client.setRequestHandler(first ? ElicitRequestSchema : "elicitation/create",
+    typeof answer === "function" ? answer : () => ({ action: "accept", content: answer }));
   client.setNotificationHandler(first ? ResourceUpdatedNotificationSchema : "notifications/resources/updated", (n) => updated(n.params.uri));
   const transport = new (first ? Transport1 : Transport2)(new URL(url), {
     requestInit: { headers: { Authorization: `Bearer ${token}` } },

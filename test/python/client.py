@@ -33,6 +33,9 @@ async def call(client, progress_keyword, command):
     try:
         result = await client.call_tool(command["tool"], command.get("arguments") or {}, **options)
         outcome["text"] = "".join(item.text for item in result.content)
+        # SDK 1 names these fields as the protocol does.
+        for name, other in ("isError", "is_error"), ("structuredContent", "structured_content"):
+            outcome[name] = getattr(result, name, None) or getattr(result, other, None)
     except Exception as error:
         outcome["error"] = f"{type(error).__name__}: {error}"
     return outcome
