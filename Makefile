@@ -352,6 +352,11 @@ bench-logins: build ## measure calls and refreshes with users' own accounts and 
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench logins -rounds 5
 
+.PHONY: bench-guardrails
+bench-guardrails: build ## measure the cost of guardrails and the delay after an approval; prints JSON lines; BEFORE=a binary without guardrails
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench guardrails -before '$(BEFORE)' -rounds 5 -duration 4s
+
 .PHONY: bench-apply
 bench-apply: build ## measure diff and apply of 1,000 upstreams and 5,000 grants, and the delay of other writes; prints JSON lines; ARGS='-profile DIR'
 	cd test/bench && $(GO) build -o ../../bin/bench .

@@ -56,7 +56,7 @@ var core = []benchmark{
 }
 
 // alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"tools-call-before", benchCallBefore}, {"outage", benchOutage}, {"search", benchSearch}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"config-apply", benchConfigApply}}
+var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"config-apply", benchConfigApply}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -70,7 +70,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say what to measure: core, front, pipes, cache, logins, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
+		return errors.New("say what to measure: core, front, pipes, cache, logins, guardrails, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
 	}
 	name, args := args[0], args[1:]
 	switch name { // the processes of a benchmark are this binary again
@@ -105,7 +105,7 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.pipes, "pipes", 8, "pipe-…: connections")
 	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams")
 	flags.IntVar(&o.kills, "kills", 30, "failover: how often the leader is killed")
-	flags.StringVar(&o.before, "before", "", "tools-call-before, numbers, traces, cache, production: the binary to compare with; traces, production: optional")
+	flags.StringVar(&o.before, "before", "", "tools-call-before, guardrails, numbers, traces, cache, production: the binary to compare with; traces, production: optional")
 	flags.StringVar(&o.vmcp, "vmcp", "", "tools-call: the vmcp of ToolHive; empty: found in PATH, or left out")
 	flags.IntVar(&o.sessions, "sessions", 1_000_000, "sessions, snapshot: how many")
 	flags.StringVar(&o.cases, "cases", productionCaseNames(), "production: the cases to measure")
@@ -115,9 +115,9 @@ func run(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability, "atrest": atrest, "cache": caches, "logins": logins}
+	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability, "atrest": atrest, "cache": caches, "logins": logins, "guardrails": guardrails}
 	found := false
-	for _, b := range slices.Concat(core, front, pipes, durability, atrest, caches, logins, alone) {
+	for _, b := range slices.Concat(core, front, pipes, durability, atrest, caches, logins, guardrails, alone) {
 		if name == b.name || slices.ContainsFunc(groups[name], b.is) {
 			found = true
 			if err := b.run(ctx, o); err != nil {

@@ -43,6 +43,7 @@ func runNative(ctx context.Context, args []string) error {
 	lines := flags.Bool("lines", false, "speak TCP, a message on each line, instead of HTTP")
 	tools := flags.Int("tools", 1, "how many there are")
 	size := flags.Int("bytes", len(callResult), "of the result of a call over HTTP")
+	text := flags.String("text", "", "fill that result with log lines: clean, or secret to add a token")
 	caseName := flags.String("case", "", "respond to calls as in this case of bench production")
 	certs := flags.String("certs", "", "directory with the certificate for that case")
 	if err := flags.Parse(args); err != nil {
@@ -50,6 +51,9 @@ func runNative(ctx context.Context, args []string) error {
 	}
 	n.list = listResult(*tools)
 	n.call = strings.Replace(callResult, "0", strings.Repeat("0", 1+max(0, *size-len(callResult))), 1)
+	if *text != "" {
+		n.call = logResult(*size, *text == "secret")
+	}
 	serve := n.serve
 	if *lines {
 		serve = n.serveLines
