@@ -25,7 +25,7 @@ var (
 	// nameFlags take subjects, resources or other names that are compared exactly.
 	nameFlags = []string{
 		"action", "add", "as", "client", "except", "for", "group", "on", "permissions", "prompts", "resource", "resources",
-		"role", "scope", "server", "tool", "tools", "upstream", "user",
+		"role", "scope", "server", "tool", "tools", "upstream", "user", "who",
 	}
 
 	// nameCommands take such names as arguments. The commands that remove a rule are not listed, so
@@ -110,7 +110,7 @@ func itemsOf(f *pflag.Flag, value string) []string {
 	case f.Value.Type() == "stringSlice":
 		return cli.Map(strings.Split(value, ","), strings.TrimSpace)
 	case f.Name == "on" && f.Value.Type() == "stringArray", f.Name == "except":
-		return access.ExpandResources([]string{value})
+		return cli.ExpandResources([]string{value})
 	case f.Name == "role", f.Name == "add": // ROLE@RESOURCE,…
 		held := access.ParseHeldRole(value)
 		return append(held.On, held.Role)

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -15,4 +16,21 @@ func DurationVar(f *pflag.FlagSet, p *time.Duration, name string, value time.Dur
 	if value == 0 {
 		f.Lookup(name).DefValue = ""
 	}
+}
+
+// ExpandResources splits the comma-separated values of a repeatable flag. Everything after
+// resource/ is a URI, which can contain commas and is not split.
+func ExpandResources(given []string) (list []string) {
+	for _, text := range given {
+		for more := true; more; {
+			one := text
+			if !strings.HasPrefix(strings.TrimPrefix(text, "!"), "resource/") {
+				one, text, more = strings.Cut(text, ",")
+			} else {
+				more = false
+			}
+			list = append(list, strings.TrimSpace(one))
+		}
+	}
+	return list
 }

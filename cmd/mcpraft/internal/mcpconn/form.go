@@ -20,7 +20,7 @@ func promptForm(a *cli.App, input *bufio.Reader, method string, params []byte) (
 	if method != mcp.ElicitationCreate {
 		return nil, errUnsupportedRequest
 	}
-	a.Note("the server requests input: %s", cli.JSONString(params, "message"))
+	a.Note("the server requests input: %s", cli.EscapeLines(strings.ReplaceAll(cli.JSONString(params, "message"), "\n", "\n    ")))
 	content := make(map[string]json.RawMessage)
 	for _, p := range toolschema.New(mcp.Field(params, "requestedSchema")).Properties() {
 		value, err := promptField(a, input, p)

@@ -311,6 +311,10 @@ func ClientConfig(a *cli.App) mcpclient.Config {
 func printNotification(a *cli.App, method string, params []byte) {
 	switch method {
 	case mcp.Progress:
+		if message := cli.JSONString(params, "message"); strings.HasPrefix(message, "Waiting for approval ") { // its number means nothing
+			a.Note("%s", message)
+			return
+		}
 		line := string(mcp.Field(params, "progress"))
 		if total := string(mcp.Field(params, "total")); total != "" {
 			line += "/" + total

@@ -184,6 +184,7 @@ func onOf(r *adminapi.AuditRow) string {
 // denialTexts explains the values of AuditDetails.Denial.
 var denialTexts = map[string]string{
 	"role": "no role allows it", "scope": "missing scope", "hidden": "hidden tool", "rate_limit": "rate limit", "block": "blocked", "token": "invalid token",
+	"approval": "not approved",
 }
 
 // endOf returns the outcome of an event. Configuration changes have no outcome and show as "ok".
@@ -192,10 +193,24 @@ func endOf(r *adminapi.AuditRow) string {
 	if r.Details.Denial != "" {
 		text += ": " + cli.FirstNonEmpty(denialTexts[r.Details.Denial], r.Details.Denial)
 	}
+	if notes := guardrailNotes(&r.Details); notes != nil {
+		text += " (" + strings.Join(notes, ", ") + ")"
+	}
 	if r.Details.Times > 1 {
 		text += fmt.Sprintf(" (%d times)", r.Details.Times)
 	}
 	return text
+}
+
+// guardrailNotes summarizes the guardrail decisions and the approval of an event.
+func guardrailNotes(d *adminapi.AuditDetails) (notes []string) {
+	for _, g := range d.Guardrails {
+		notes = append(notes, g.Guardrail+": "+cli.GuardrailAction(g))
+	}
+	if d.Approval != "" {
+		notes = append(notes, d.Approval)
+	}
+	return slices.Compact(notes)
 }
 
 func newAuditShowCommand(a *cli.App) *cobra.Command {
@@ -232,6 +247,7 @@ func drawAuditRow(p *cli.Page, r *adminapi.AuditRow) {
 		{"session", d.Session},
 		{"request", d.RequestID},
 		{"arguments", string(d.Arguments)},
+		{"approval", d.Approval},
 		{"revision", cli.NumberIf(d.Revision)},
 	} {
 		if f[1] != "" {
@@ -242,6 +258,10 @@ func drawAuditRow(p *cli.Page, r *adminapi.AuditRow) {
 		fields = append(fields, [2]string{"duration", cli.FormatMillis(&d.Took)})
 	}
 	p.Fields(fields...)
+	if len(d.Guardrails) > 0 {
+		p.Line("")
+		p.GuardrailDecisions(d.Guardrails)
+	}
 	if d.Left > 0 {
 		p.Line("\nthe values before and after the change were too large to store (%s)", cli.FormatSize(int64(d.Left)))
 	}

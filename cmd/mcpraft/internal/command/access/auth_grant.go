@@ -36,23 +36,6 @@ func roleFirst(args []string) []string {
 	return args
 }
 
-// ExpandResources splits the comma-separated values of a repeatable flag. Everything after
-// resource/ is a URI, which can contain commas and is not split.
-func ExpandResources(given []string) (list []string) {
-	for _, text := range given {
-		for more := true; more; {
-			one := text
-			if !strings.HasPrefix(strings.TrimPrefix(text, "!"), "resource/") {
-				one, text, more = strings.Cut(text, ",")
-			} else {
-				more = false
-			}
-			list = append(list, strings.TrimSpace(one))
-		}
-	}
-	return list
-}
-
 func newGrantCommand(a *cli.App) *cobra.Command {
 	var flags changeFlags
 	var on, scopes []string
@@ -76,7 +59,7 @@ including in open sessions. For SUBJECT and RESOURCE, see mcpraft auth --help.`,
 			to := adminapi.AccessChange{Add: true, DryRun: flags.dryRun, Force: flags.force}
 			for _, subject := range args[1:] {
 				to.Grants = append(to.Grants, adminapi.GrantSpec{
-					Subject: subjectOf(subject), HeldRole: adminapi.HeldRole{Role: args[0], On: ExpandResources(on)}, Scopes: scopes, Expires: expiryAfter(lasts),
+					Subject: subjectOf(subject), HeldRole: adminapi.HeldRole{Role: args[0], On: cli.ExpandResources(on)}, Scopes: scopes, Expires: expiryAfter(lasts),
 				})
 			}
 			return changeOfRules(a, cmd, to)
@@ -106,7 +89,7 @@ has through another role or group. To check, run mcpraft auth can-i.`,
 			args = roleFirst(args)
 			to := adminapi.AccessChange{DryRun: flags.dryRun, Force: flags.force}
 			for _, subject := range args[1:] {
-				to.Remove.Grants = append(to.Remove.Grants, adminapi.RemovedGrant{Subject: subjectOf(subject), HeldRole: adminapi.HeldRole{Role: args[0], On: ExpandResources(on)}})
+				to.Remove.Grants = append(to.Remove.Grants, adminapi.RemovedGrant{Subject: subjectOf(subject), HeldRole: adminapi.HeldRole{Role: args[0], On: cli.ExpandResources(on)}})
 			}
 			return changeOfRules(a, cmd, to)
 		},

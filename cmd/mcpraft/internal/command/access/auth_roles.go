@@ -72,10 +72,10 @@ func (f *roleFlags) set(cmd *cobra.Command, r *adminapi.RoleSpec) {
 	about := slices.DeleteFunc(slices.Clone(r.Resources), func(resource string) bool { return !isInclusion(resource) })
 	without := slices.DeleteFunc(slices.Clone(r.Resources), isInclusion)
 	if given("on") {
-		about = ExpandResources(f.on)
+		about = cli.ExpandResources(f.on)
 	}
 	if given("except") || f.noExcept {
-		without = cli.Map(ExpandResources(f.except), func(resource string) string { return "!" + strings.TrimPrefix(resource, "!") })
+		without = cli.Map(cli.ExpandResources(f.except), func(resource string) string { return "!" + strings.TrimPrefix(resource, "!") })
 	}
 	r.Resources = slices.Concat(about, without)
 	cli.SetIf(&r.When, f.when, given("when") || f.noWhen)

@@ -54,7 +54,7 @@ Without --per, all calls share one counter. With --per user, each user has a cou
 		ValidArgsFunction: limitKind.Completer(a),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			given.Window = adminapi.DurationOf(window)
-			given.Resources = ExpandResources(on)
+			given.Resources = cli.ExpandResources(on)
 			given.Subjects = cli.Map(whom, limitedOf)
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				return putLimit(ctx, a, c, cmd, args[0], ifRevision, &given)

@@ -189,6 +189,9 @@ type toolCall struct {
 // at a time.
 const progressToken = `{"progressToken":"call"}`
 
+// The members of _meta in the result of a call that a guardrail has held or blocked.
+const approvalMeta, guardrailMeta = "io.github.mcpraft/approval", "io.github.mcpraft/guardrail"
+
 // hint returns a hint that points to the tool's argument documentation.
 func (t *toolCall) hint() string {
 	return "for the tool's arguments and an example, run: mcpraft tools show " + shell.Operands(t.name)
@@ -219,11 +222,19 @@ func (t *toolCall) run(ctx context.Context, f mcpconn.Match) error {
 	if err := mcpconn.ShowResult(t.app, result, "content", to); err != nil {
 		return err
 	}
-	t.app.Note("%s  %s  %s", t.name, map[bool]string{false: "ok", true: "failed"}[failed], mcpconn.Elapsed(begun))
+	outcome, approval := map[bool]string{false: "ok", true: "failed"}[failed], mcp.Field(result, "_meta", approvalMeta)
+	if failed && approval != nil {
+		outcome = "approval " + cli.JSONString(approval, "state")
+	} else if failed && mcp.Field(result, "_meta", guardrailMeta) != nil {
+		outcome = "blocked"
+	}
+	t.app.Note("%s  %s  %s", t.name, outcome, mcpconn.Elapsed(begun))
 	if !failed {
 		return nil
 	}
-	if f.Item != nil {
+	if approval != nil {
+		t.app.Note("to see the request, run: mcpraft approvals show %s", shell.Operands(cli.JSONString(approval, "id")))
+	} else if f.Item != nil {
 		if lacks := t.missingArguments(f.Item, arguments); lacks != "" {
 			t.app.Note("%s; %s", lacks, t.hint())
 		}
