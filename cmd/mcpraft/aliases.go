@@ -21,6 +21,8 @@ var verbAliases = map[string][]string{
 
 // commandAliases lists the other names of individual commands.
 var commandAliases = map[string][]string{
+	"mcpraft approvals allow":     {"approve"},
+	"mcpraft approvals deny":      {"reject"},
 	"mcpraft backup run":          {"create"},
 	"mcpraft cache clear":         {"flush"},
 	"mcpraft cache status":        {"ls", "list"},

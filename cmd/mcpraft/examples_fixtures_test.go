@@ -54,6 +54,7 @@ var fixtures = []fixture{
 	{match: `auth revoke (.*)`, script: `eval "mcpraft auth grant $1"`},
 	{match: `auth unblock (\S+)`, script: `mcpraft auth block $1`},
 	{match: `limits (?:show|rm|top) (\w\S*)`, script: `mcpraft limits put $1 --limit 1 --window 1m`},
+	{match: `guardrails (?:show|rm) (\S+)`, script: `mcpraft guardrails put $1 --on '*' --detect secrets --action redact`},
 	{match: `tools unhide (.*)`, script: `eval "mcpraft tools hide $1"`},
 	{match: `tools (?:approve|reject) (\w+)`, script: `mcpraft upstreams rm $1; upstream $1 --pin everything`},
 	{match: `upstreams cache (.*) --remove`, script: `eval "mcpraft upstreams cache $1 --ttl 1m"`},
@@ -93,6 +94,7 @@ var fixtures = []fixture{
 	{match: `snapshot save(?: -|$)`, script: `mcpraft token create a; mcpraft token revoke a`}, // the default name has the index
 
 	// Made-up IDs.
+	{match: `approvals \w+ (a-17)`, replace: true, script: `hold > /dev/null; mcpraft approvals ls -o json | jq .items[-1].id`},
 	{match: `audit show (s-17)`, replace: true, script: `upstream crm; mcpraft audit ls --action upstreams.put -o json | jq .items[0].id`},
 	{match: `audit show (n1-\d+)`, replace: true, script: `mcpraft token ls > /dev/null; until mcpraft audit ls --action tokens.list -o json | jq .items[0].id; do :; done`},
 	{match: `sessions \w+ (5f3a90c1)`, replace: true, script: `open-session; mcpraft sessions ls -o json | jq '.items[0].id[:8]'`},
@@ -127,6 +129,10 @@ var fixtures = []fixture{
 // fixtureFunctions are available to every script.
 const fixtureFunctions = `
 upstream() { mcpraft upstreams add "$@" http://$SAMPLE/mcp --wait 1m > /dev/null; }
+hold() {
+	upstream held; mcpraft guardrails put held --on server/held --action approve; mcpraft token revoke caller
+	MCPRAFT_MCP_ADDR=http://$MCP mcpraft tools call held__refund --token $(mcpraft token create caller --role user -o json | jq .token)
+}
 newnode() { mcpraft cluster cert issue $1 --dir /etc/mcpraft > /dev/null; start-empty-node $1; }
 join() { mcpraft cluster add $1 $(newnode $1 | jq .peer) && retry mcpraft logs $1; }
 `
@@ -155,6 +161,7 @@ upstreams:
   allow_private: true
   command_file: $etc/commands.yaml
   commands: {files: {command: $PATH/npx}, mcp_files: {command: $PATH/npx}, mcp_notes: {command: $PATH/npx}, notes: {command: $PATH/npx}}
+mcp: {approval_hold: 100ms}
 backup: {schedule: '@every 24h', verify: {schedule: ''}, destination: {type: local, path: $ROOT/backup}, encryption: {cipher: aes_gcm}}
 storage: {cache: 8MiB, memtable: 4MiB, ballast: 0B}
 log: {format: text}
@@ -166,6 +173,8 @@ start-node
 const homeSetup = `
 echo "{current: dev, contexts: {dev: {addresses: ['$ADMIN'], mcp: ['http://$MCP'], token: '$TOKEN', command_file: $ROOT/etc/mcpraft/commands.yaml}}}" > .config/mcpraft/contexts.yaml
 for f in token alice.token key.txt secret.txt main.go notes.md; do echo $TOKEN > $f; done
+echo '{"content": []}' > sample.json
+echo http://$SAMPLE/slack > slack-url.txt
 printf 'one\ntwo\n' > two-lines.txt
 for f in .mcp.json .claude.json claude_desktop_config.json; do
 	echo '{"mcpServers": {"imported": {"type": "http", "url": "http://'$SAMPLE'/mcp"}}}' > $f

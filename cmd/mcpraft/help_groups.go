@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// configureGroup also lists the commands of record.Kinds.
+// configureGroup also lists the commands of record.Kinds that no other group lists.
 const configureGroup = "Manage the configuration as files:"
 
 // helpGroups arranges the top-level commands by task on the help page.
@@ -19,7 +19,7 @@ var helpGroups = []struct {
 	{"Run nodes:", []string{"config", "demo", "dev", "exec", "server"}},
 	{"Add MCP servers:", []string{"cache", "connections", "credentials", "pool", "upstreams", "virtual"}},
 	{"Use MCP servers:", []string{"connect", "prompts", "resources", "stdio", "tools"}},
-	{"Control access:", []string{"audit", "auth", "firewall", "limits", "token"}},
+	{"Control access:", []string{"approvals", "audit", "auth", "firewall", "guardrails", "limits", "token"}},
 	{configureGroup, []string{"apply", "diff", "export", "owners"}},
 	{"Operate the cluster:", []string{"cluster", "keys", "registry", "sessions"}},
 	{"Monitor and troubleshoot:", []string{"console", "debug", "doctor", "logs", "status", "top", "workers"}},
@@ -33,7 +33,7 @@ func groupCommands(root *cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: group.title, Title: group.title})
 		for _, cmd := range root.Commands() {
 			ofKind := slices.ContainsFunc(record.Kinds, func(k *record.Kind) bool { return k.Plural == cmd.Name() })
-			if slices.Contains(group.commands, cmd.Name()) || ofKind && group.title == configureGroup {
+			if slices.Contains(group.commands, cmd.Name()) || ofKind && cmd.GroupID == "" && group.title == configureGroup {
 				cmd.GroupID = group.title
 			}
 		}

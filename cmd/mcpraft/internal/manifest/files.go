@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -39,6 +40,18 @@ func ReadFiles(path string) ([]File, error) {
 		return nil, fault.New(fault.Invalid, "cannot read the documents: %v", err)
 	}
 	return r.files, nil
+}
+
+// ReadInput is like ReadFiles, but reads standard input if path is "-".
+func ReadInput(a *cli.App, path string) ([]File, error) {
+	if path != "-" {
+		return ReadFiles(path)
+	}
+	data, err := a.ReadText(path, MaxBytes)
+	if err != nil {
+		return nil, fault.New(fault.Invalid, "cannot read the documents: %v", err)
+	}
+	return []File{{Name: cli.InputName(path), Data: data}}, nil
 }
 
 type reader struct {

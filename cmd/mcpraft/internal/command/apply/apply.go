@@ -51,24 +51,13 @@ func (p *planFlags) parse(a *cli.App, cmd *cobra.Command) (*manifest.Set, error)
 	}
 	var files []manifest.File
 	for _, path := range p.files {
-		found, err := readFiles(a, path)
+		found, err := manifest.ReadInput(a, path)
 		if err != nil {
 			return nil, err
 		}
 		files = append(files, found...)
 	}
 	return manifest.Parse(files)
-}
-
-func readFiles(a *cli.App, path string) ([]manifest.File, error) {
-	if path != "-" {
-		return manifest.ReadFiles(path)
-	}
-	data, err := a.ReadText(path, manifest.MaxBytes)
-	if err != nil {
-		return nil, fault.New(fault.Invalid, "cannot read the documents: %v", err)
-	}
-	return []manifest.File{{Name: cli.InputName(path), Data: data}}, nil
 }
 
 // send reads the files and their secrets, sends the request, and passes the response to done.

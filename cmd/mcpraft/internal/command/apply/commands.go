@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/kindcmd"
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
@@ -13,7 +14,9 @@ import (
 func Commands(a *cli.App) []*cobra.Command {
 	commands := []*cobra.Command{newApplyCommand(a), newDiffCommand(a), newExportCommand(a), newOwnersCommand(a)}
 	for _, k := range record.Kinds {
-		commands = append(commands, newKindCommand(a, k))
+		if k != record.GuardrailKind { // package guardrails extends its commands
+			commands = append(commands, kindcmd.Command(a, k))
+		}
 	}
 	return commands
 }
