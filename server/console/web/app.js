@@ -9,7 +9,7 @@ import { OutageBanner } from './shell/banners.js';
 import { Sidebar, TopBar } from './shell/frame.js';
 import { canRead, loadDeclaredPages, pages } from './shell/pages.js';
 import { useShortcuts } from './shell/search.js';
-import { NoRole, SignIn, Solo } from './shell/sign-in.js';
+import { NoRole, SignIn, Solo, takeReturnLink } from './shell/sign-in.js';
 import { Card } from './ui/basics.js';
 import { Overlays } from './ui/dialog.js';
 import { Empty, ErrorBoundary, Loaded, Loading, Page, PermissionRequired } from './ui/page.js';
@@ -19,7 +19,7 @@ function App() {
 	const [resumed, setResumed] = useState({ done: false, error: null });
 	useEffect(() => {
 		const code = /^#code=(.+)/.exec(location.hash)?.[1];
-		if (code) redirect('#/');
+		if (code) redirect(takeReturnLink());
 		(code ? signIn({ code }) : loadMe()).then(() => null, (e) => (e.code === 'unauthenticated' && !code ? null : e)).then((error) => setResumed({ done: true, error }));
 	}, []);
 	useEffect(() => void (user && setResumed({ done: true, error: null })), [user]);
@@ -33,6 +33,7 @@ function Console({ user }) {
 	const readable = all.filter(canRead);
 	const [name = readable[0]?.name, ...path] = useStore(route).path;
 	const page = all.find((p) => p.name === name);
+	const allowed = page && (canRead(page) || (page.openDetails && path.length > 0));
 	const stale = [unreachableSince, leaderlessSince, staleSince].map(useStore).some(Boolean);
 	const location = [name, ...path].join('/');
 	const main = useRef(null);
@@ -48,13 +49,13 @@ function Console({ user }) {
 		if (!document.querySelector('dialog[open]')) main.current?.focus({ preventScroll: true });
 		scrollTo(0, 0);
 	}, [location]);
-	if (!readable.length) return complete ? html`<${NoRole} user=${user} />` : html`<${Solo} title="Loading"><${Loading} /><//>`;
+	if (!readable.length && !allowed) return complete ? html`<${NoRole} user=${user} />` : html`<${Solo} title="Loading"><${Loading} /><//>`;
 	return html`<div class="app">
 		<a class="skip" href="#content" onClick=${(e) => (e.preventDefault(), main.current.focus())}>Skip to content</a>
 		<${Sidebar} user=${user} pages=${readable} current=${page} />
 		<div class="sheet"><${TopBar} user=${user} current=${page} />
 			<main id="content" tabindex="-1" ref=${main} class=${stale ? 'stale' : ''}><${OutageBanner} />
-				${page && canRead(page) ? html`<${ErrorBoundary} key=${name + (path.length ? '/' : '')}><${LazyPage} page=${page} path=${path} /><//>`
+				${allowed ? html`<${ErrorBoundary} key=${name + (path.length ? '/' : '')}><${LazyPage} page=${page} path=${path} /><//>`
 					: page ? html`<${Page} title=${page.title}><${Card}><${PermissionRequired} operation=${page.needs[0]} /><//><//>`
 					: complete && html`<${Page} title="Page not found"><${Card}><${Empty} icon="search" title="This page does not exist">Check the URL, or select a page in the navigation.<//><//><//>`}
 			</main>

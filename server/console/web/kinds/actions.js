@@ -21,6 +21,7 @@ const kinds = {
 	grant: { noun: 'grant', put: 'access.change', remove: 'access.change' },
 	block: { noun: 'block', put: 'access.change', remove: 'access.change' },
 	limit: { noun: 'rate limit', put: 'limits.put', remove: 'limits.remove' },
+	guardrail: { noun: 'guardrail', put: 'guardrails.put', remove: 'guardrails.remove' },
 	access: { noun: 'access mode', put: 'access.change' },
 	firewall: { noun: 'firewall', put: 'firewall.put' },
 	audit: { noun: 'audit settings', put: 'audit.put_settings' },

@@ -12,8 +12,10 @@ const maxRadioButtons = 4;
 /** @typedef {{property: import('./spec.js').Property, required: boolean, value: any, onChange: (value: any) => void, path: string, form: FormState}} ControlProps */
 
 /** Fields shows the controls for an object. @param {{schema: import('./spec.js').Property, values: any, onChange: (values: any) => void, form: FormState, only?: (key: string) => boolean, prefix?: string}} props */
-export const Fields = ({ schema, values, onChange, form, only = () => true, prefix = '' }) => fieldsOf(schema, values).filter((f) => only(f.key)).map(({ key, property, required }) =>
-	html`<${controls[controlOf(property)]} key=${key} property=${property} required=${required} path=${prefix + key} form=${form} value=${values[key]} onChange=${(value) => onChange({ ...values, [key]: value })} />`);
+export const Fields = ({ schema, values, onChange, form, only = () => true, prefix = '' }) => fieldsOf(schema, values).filter((f) => only(f.key)).flatMap(({ key, property, required }) => [
+	property.section && html`<h3 class="section" key="${key}.section">${property.section}</h3>`,
+	html`<${controls[controlOf(property)]} key=${key} property=${property} required=${required} path=${prefix + key} form=${form} value=${values[key]} onChange=${(value) => onChange({ ...values, [key]: value })} />`,
+]);
 
 /** @param {import('./spec.js').Property} p @returns {import('../ui/inputs.js').Option[]} */
 const optionsOf = (p) => p.enum.map((value) => {
@@ -57,7 +59,7 @@ const controls = {
 	set(props) {
 		const { property, value = [], onChange } = props;
 		const toggle = (/** @type {string} */ item, /** @type {boolean} */ checked) => onChange(checked ? [...value, item] : value.filter((v) => v !== item));
-		return grouped(props, html`<div class="row wrap checks">${optionsOf(property.items).map((o) => html`<${Checkbox} label=${o.label} checked=${value.includes(o.value)} onChange=${(checked) => toggle(o.value, checked)} />`)}</div>`);
+		return grouped(props, html`<div class="row wrap checks">${optionsOf({ labels: property.labels, ...property.items }).map((o) => html`<${Checkbox} label=${o.label} checked=${value.includes(o.value)} onChange=${(checked) => toggle(o.value, checked)} />`)}</div>`);
 	},
 	lines: (props) => labeled(props, (a) => textarea(a, (props.value ?? []).join('\n'), (text) => props.onChange(text.split('\n'))), 'One per line.'),
 	map: (props) => labeled(props, (a) => textarea(a, typeof props.value === 'string' ? props.value : mapText(props.value ?? {}), props.onChange), 'One KEY=VALUE per line.'),

@@ -4,6 +4,7 @@ import { command } from '../lib/format.js';
 import { access, block, grant, role } from './access.js';
 import { withInput } from './cli.js';
 import { credential } from './credential.js';
+import { guardrail } from './guardrail.js';
 import { audit, firewall, limit, sessions } from './policy.js';
 import { server } from './server.js';
 import { token } from './token.js';
@@ -34,9 +35,6 @@ import { virtual } from './virtual.js';
  * @property {(draft: Draft, result: any) => void} [saved] runs after the form has closed
  */
 
-/** @type {Record<string, Definition>} */
-const builtIn = { upstream: server, virtual, credential, token, access, role, grant, block, limit, firewall, audit, sessions };
-
 /** @param {string} kind @param {string} plural @returns {Definition} */
 const declared = (kind, plural) => ({
 	async load(name) {
@@ -46,6 +44,9 @@ const declared = (kind, plural) => ({
 	save: ({ name, spec, old }) => call('PUT', path`/v1/${plural}/${name}`, { body: spec, revision: old?.revision }),
 	command: ({ name, spec }) => withInput(command('mcpraft', plural, 'put', '-f', '-'), { kind, name, spec }),
 });
+
+/** @type {Record<string, Definition>} */
+const builtIn = { upstream: server, virtual, credential, token, access, role, grant, block, limit, firewall, audit, sessions, guardrail: guardrail(declared('guardrail', 'guardrails')) };
 
 /** loadForm returns everything that the form of an object needs. @param {string} kind @param {string | undefined} name is undefined for a new object */
 export async function loadForm(kind, name) {

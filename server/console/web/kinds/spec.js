@@ -22,6 +22,8 @@ import { duration } from '../lib/format.js';
  * @property {boolean} [mandatory] like an entry in the parent's required
  * @property {boolean} [locked] identifies the object, so an edit cannot change it
  * @property {(values: any) => boolean} [when] whether the property applies; if not, it is hidden and omitted
+ * @property {(values: any) => Property} [vary] returns the hints that depend on other values
+ * @property {string} [section] a heading that precedes the property
  */
 
 /** JSONText is the text of a property that has no form control. */
@@ -45,7 +47,8 @@ export function controlOf(p) {
 
 /** fieldsOf returns the properties that apply to values. @param {Property} schema @param {any} values */
 export const fieldsOf = (schema, values) => Object.entries(schema.properties).filter(([, p]) => !p.readOnly && (p.when?.(values) ?? true))
-	.map(([key, p]) => ({ key, property: p, required: !!(p.mandatory || schema.required?.includes(key)) }));
+	.map(([key, p]) => ({ key, property: { ...p, ...p.vary?.(values) } }))
+	.map(({ key, property }) => ({ key, property, required: !!(property.mandatory || schema.required?.includes(key)) }));
 
 /** mapText formats a map as KEY=VALUE lines. @param {Record<string, string>} map */
 export const mapText = (map) => Object.entries(map).map((entry) => entry.join('=')).join('\n');
@@ -76,6 +79,8 @@ export function toSpec(schema, values) {
 				return object(p, value, `${path}.`);
 			case 'rows':
 				return value.map((row, i) => object(p.items, row, `${path}.${i}.`));
+			case 'enum':
+				return p.vary && !p.enum.includes(value) ? undefined : value; // the option is no longer offered
 			case 'lines':
 				return value.map((line) => line.trim()).filter(Boolean);
 			case 'number':

@@ -1,4 +1,4 @@
-// A JSON parser that reports the position of each value and of the first syntax error.
+// A JSON parser that reports the position of each value and of the first syntax error, and a formatter.
 import { childPointer } from './schema.js';
 
 const maxDepth = 200;
@@ -126,4 +126,24 @@ class Reader {
 export function lineOf(text, at) {
 	const before = text.slice(0, at).split('\n');
 	return { line: before.length, column: before.at(-1).length + 1 };
+}
+
+const maxIndent = 20; // levels
+const invisible = /(?! )[\p{C}\p{Z}\p{Default_Ignorable_Code_Point}\u2800]/gu; // U+2800 is a blank Braille pattern
+
+/**
+ * indent formats valid JSON for review. It does not parse values, so numbers and duplicate keys stay
+ * as written. It escapes invisible characters, so the result is equivalent JSON.
+ * @param {string} text
+ */
+export function indent(text) {
+	let depth = 0;
+	const newline = (/** @type {number} */ step) => `\n${'  '.repeat(Math.min((depth += step), maxIndent))}`;
+	const escape = (/** @type {string} */ c) => c.split('').map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`).join('');
+	return text.replace(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[{}[\],:]|\s+/g, (token) => {
+		if (token[0] === '"') return token.replace(invisible, escape);
+		if (token === '{' || token === '[') return token + newline(1);
+		if (token === '}' || token === ']') return newline(-1) + token;
+		return token === ',' ? token + newline(0) : token === ':' ? ': ' : token.trim();
+	});
 }

@@ -36,6 +36,8 @@ const denials = {
 	rate_limit: 'rate limit exceeded',
 	block: 'the caller is blocked',
 	token: 'the token is invalid',
+	guardrail: 'blocked by a guardrail',
+	approval: 'the call is not approved',
 };
 
 /** denialText explains the reason for a denial. @param {string} reason */

@@ -3,6 +3,7 @@ import { html } from '../lib/html.js';
 import { path } from '../lib/api.js';
 import { useData } from '../lib/data.js';
 import { bytes, clock, command, latency, plain, relative } from '../lib/format.js';
+import { decisionText } from '../lib/guardrails.js';
 import { filterHref, href } from '../lib/route.js';
 import { denialText } from '../lib/traffic.js';
 import { Badge, Banner, Card, Code, Facts } from '../ui/basics.js';
@@ -42,6 +43,8 @@ export function AuditEvent({ id }) {
 				['Resource', link('resource', resourceOf(e))],
 				['Outcome', html`<${Outcome} of=${d} />`],
 				['Allowed by role', plain(d.role)],
+				['Guardrails', d['guardrails']?.map((decision) => html`<div>${decisionText(decision)}</div>`)],
+				['Approval', d['approval'] && html`<a class="link" href=${href('approvals', d['approval'])}>${plain(d['approval'])}</a>`],
 				['IP address', plain(e.ip_address)],
 				['User agent', plain(e.user_agent)],
 				['Client', plain(d.client)],

@@ -11,6 +11,7 @@ import { store } from '../lib/store.js';
  * @property {string} [group]
  * @property {string} [key] follows g to open the page
  * @property {string[]} needs the user must be allowed to use one of these operations
+ * @property {boolean} [openDetails] any user can open the page of one object, and the API decides what they see
  * @property {string} [kind] is set for a declared kind, which uses the generic page
  */
 
@@ -20,10 +21,12 @@ const builtIn = [
 	{ name: 'servers', title: 'Servers', icon: 'server', group: 'Catalog', key: 's', needs: ['upstreams.list'] },
 	{ name: 'virtual', title: 'Virtual servers', icon: 'virtual', group: 'Catalog', key: 'v', needs: ['virtuals.list'] },
 	{ name: 'tools', title: 'Tools', icon: 'tool', group: 'Catalog', key: 't', needs: ['tools.list'] },
+	{ name: 'approvals', title: 'Approvals', icon: 'approval', group: 'Activity', key: 'p', needs: ['approvals.list'], openDetails: true },
 	{ name: 'sessions', title: 'Sessions', icon: 'session', group: 'Activity', key: 'e', needs: ['sessions.list'] },
 	{ name: 'audit', title: 'Audit log', icon: 'audit', group: 'Activity', key: 'u', needs: ['audit.read'] },
 	{ name: 'access', title: 'Access', icon: 'user', group: 'Security', key: 'a', needs: ['access.show', 'tokens.list', 'firewall.show', 'access.explain'] },
 	{ name: 'credentials', title: 'Credentials', icon: 'key', group: 'Security', needs: ['credentials.list', 'connections.list'] },
+	{ name: 'guardrails', title: 'Guardrails', icon: 'shield', group: 'Security', needs: ['guardrails.list'] },
 	{ name: 'limits', title: 'Rate limits', icon: 'limit', group: 'Security', key: 'r', needs: ['limits.list'] },
 	{ name: 'cluster', title: 'Cluster', icon: 'cluster', group: 'Operations', key: 'c', needs: ['cluster.status'] },
 	{ name: 'backups', title: 'Backups', icon: 'backup', group: 'Operations', key: 'b', needs: ['backups.status'] },

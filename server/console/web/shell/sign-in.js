@@ -9,6 +9,15 @@ import { useSubmit } from '../ui/dialog.js';
 import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
 
+const returnKey = 'mcpraft-console-return';
+
+/** takeReturnLink returns the location from which this tab left for the identity provider, and clears it. */
+export function takeReturnLink() {
+	const link = sessionStorage.getItem(returnKey);
+	sessionStorage.removeItem(returnKey);
+	return link || '#/';
+}
+
 /** Solo is a page without navigation. @param {{title: string, children: any}} props */
 export function Solo({ title, children }) {
 	useEffect(() => void (document.title = `${title} · mcpraft`), [title]);
@@ -26,7 +35,7 @@ export function SignIn({ error: first }) {
 	return html`<${Solo} title="Sign in">
 		${failure ? html`<${ErrorBanner} title="Cannot sign in." error=${failure} />`
 			: ended && html`<${ErrorBanner} title="You were signed out." error=${{ message: ended.message, hint: 'Sign in again to return to your page.' }} />`}
-		${logins.data?.issuers.map((name) => html`<a class="btn" href=${nodeURL(path`/console/login/${name}`)}>Sign in with ${plain(name)}</a>`)}
+		${logins.data?.issuers.map((name) => html`<a class="btn" href=${nodeURL(path`/console/login/${name}`)} onClick=${() => sessionStorage.setItem(returnKey, location.hash)}>Sign in with ${plain(name)}</a>`)}
 		<form class="stack" onSubmit=${(e) => (e.preventDefault(), submit(() => signIn({ token })))}>
 			<${Field} label="API token">${(attributes) => html`<${Input} ...${attributes} type="password" autocomplete="current-password" required autofocus value=${token} onChange=${setToken} />`}<//>
 			<button class="btn primary" disabled=${busy}>Sign in</button>

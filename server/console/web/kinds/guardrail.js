@@ -1,0 +1,64 @@
+// The form of a guardrail. The property check exists only in the form, and selects the fields that apply.
+import { checkOf } from '../lib/guardrails.js';
+
+/** uses returns a condition that is true for some checks. @param {...string} checks */
+const uses = (...checks) => (/** @type {any} */ v) => checks.includes(v.check);
+const external = uses('webhook', 'authzen');
+const approves = (/** @type {any} */ v) => v.check === 'webhook' || (v.check !== 'taint' && v.action === 'approve');
+const notifies = (/** @type {any} */ v) => approves(v) && !!(v.notify || v.notify_credential);
+const actionsOf = (/** @type {any} */ v) => ['block', ...({ detect: ['redact'], size: ['truncate'] }[v.check] ?? []), 'approve'];
+
+/** @type {Record<string, import('./spec.js').Property>} */
+const fields = {
+	description: {},
+
+	on: { section: 'Scope', mandatory: true },
+	except: {},
+	who: {},
+	when: {},
+
+	check: {
+		section: 'Check', title: 'Type', type: 'string', mandatory: true, enum: ['none', 'detect', 'size', 'webhook', 'authzen', 'taint'],
+		labels: { none: 'None: act on every call in scope', detect: 'Detect secrets, personal data or patterns', size: 'Limit the size', webhook: 'Call a webhook', authzen: 'Call an AuthZEN endpoint', taint: 'None: taint the caller' },
+	},
+	detect: { when: uses('detect'), vary: (v) => ({ mandatory: !v.patterns?.some((line) => line.trim()) }), labels: { card: 'Card number', iban: 'IBAN', ssn: 'SSN', invisible: 'Invisible characters' } },
+	patterns: { when: uses('detect') },
+	max_size: { when: uses('size'), mandatory: true },
+	webhook: { when: uses('webhook'), mandatory: true },
+	authzen: { when: uses('authzen'), mandatory: true },
+	credential: { when: external },
+	may_change: { when: uses('webhook') },
+	timeout: { when: external },
+	in: { when: (v) => uses('detect', 'size', 'webhook')(v) && v.action !== 'approve' && !(v.check === 'size' && v.action === 'truncate'), description: 'The default is both for a webhook, and results otherwise.' },
+	on_error: { when: uses('detect', 'webhook', 'authzen'), default: 'block', description: '' },
+
+	action: {
+		section: 'Action', title: 'On a match', description: '', when: (v) => v.check !== 'taint', vary: (v) => ({ enum: actionsOf(v), mandatory: !external(v), default: external(v) ? 'block' : undefined }),
+		labels: { block: ['Block', 'Deny the call or withhold its result.'], redact: ['Redact', 'Replace each match.'], truncate: ['Truncate', 'Shorten the result.'], approve: ['Require approval', 'Hold the call until a person decides.'] },
+	},
+	taint: { section: 'Action', when: uses('taint'), mandatory: true, placeholder: 'untrusted' },
+	for: { when: uses('taint') },
+	observe: {},
+
+	by: { section: 'Approval', when: approves, default: 'others', description: '', widget: 'segments', labels: { others: 'Other people', self: 'The requester' } },
+	approvals: { when: (v) => approves(v) && v.by !== 'self' },
+	decide_within: { when: approves },
+	use_within: { when: approves },
+	notify: { when: approves },
+	notify_credential: { when: approves },
+	notify_format: { when: notifies, default: 'webhook', description: '' },
+	notify_arguments: { when: notifies },
+};
+
+/** @param {import('./kinds.js').Draft} draft */
+const withoutCheck = ({ spec: { check, ...spec }, ...draft }) => ({ ...draft, spec });
+
+/** guardrail extends the generic definition of the kind. @param {import('./kinds.js').Definition} generic @returns {import('./kinds.js').Definition} */
+export const guardrail = (generic) => ({
+	initial: { check: 'detect' },
+	fields: () => fields,
+	load: (name) => generic.load(name).then((stored) => ({ ...stored, check: checkOf(stored) })),
+	save: (draft) => generic.save(withoutCheck(draft)),
+	command: (draft) => generic.command(withoutCheck(draft)),
+	documents: (draft) => [{ kind: 'guardrail', name: draft.name, spec: withoutCheck(draft).spec }],
+});
