@@ -128,6 +128,14 @@ await check('create a rate limit', {
 await check('edit a rate limit', {
 	hash: '#/limits/few', open: button('Edit'), values: { limit: '0', burst: '', user: toggle('User'), tool: toggle('Tool') }, want: /"limit":0/, undo: 'mcpraft limits put few --limit 5 --burst 2 --per user,tool',
 });
+await check('create a guardrail', {
+	hash: '#/guardrails', open: button('Create guardrail'), undo: 'mcpraft guardrails rm size', want: /64KiB/,
+	values: { name: 'size', on: 'server/crm', when: 'args.a > 500', check: 'size', max_size: '64KiB', action: 'Truncate' },
+});
+await check('edit a guardrail', {
+	hash: '#/guardrails', open: menu('size'), values: { check: 'none', action: 'Require approval', approvals: '2' }, want: /"approvals":2/,
+	undo: `echo '{kind: guardrail, name: size, spec: {on: [server/crm], when: args.a > 500, max_size: 64KiB, action: truncate}}' | mcpraft guardrails put -f -`,
+});
 await check('edit the firewall', {
 	hash: '#/access/firewall', open: button('Edit firewall'), undo: "echo 'default: allow' | mcpraft firewall put -", want: /8000-8100/,
 	values: { add: inDialog('Add rule'), 'rules.0.protocol': 'TCP', 'rules.0.source': '192.0.2.0/24', 'rules.0.port': '8000-8100', 'rules.0.action': 'Deny' },
@@ -203,7 +211,7 @@ await page.locator('.head').getByText('Disabled').waitFor();
 await click(page, 'View YAML');
 assert.match(await code(dialog, 'YAML'), /^kind: upstream\nname: crm\n/);
 
-// No released kind uses the generic mechanism yet, so the test supplies the routes of one.
+// Every released kind has its own page, so the test supplies the routes of another kind.
 step('generate a page and a form for a declared kind');
 const schema = { type: 'object', required: ['text'], properties: { text: { type: 'string', title: 'Text' }, level: { type: 'string', title: 'Level', enum: ['info', 'warning'] }, extra: { title: 'Extra' } } };
 const notices = [];

@@ -1,7 +1,7 @@
 // Unit tests for the console's modules that do not need a browser.
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { lineOf, read } from '../../server/console/web/lib/json.js';
+import { indent, lineOf, read } from '../../server/console/web/lib/json.js';
 import { validate, Schema, InvalidInput } from '../../server/console/web/lib/schema.js';
 import { merge, mergeTerms, restartedNodes, timeSeries } from '../../server/console/web/lib/samples.js';
 import { bytes, command, duration, latency, number, plain, sentence, span, summary } from '../../server/console/web/lib/format.js';
@@ -11,6 +11,12 @@ const violations = (value, schema) => validate(value, schema).map((m) => `${m.po
 
 test('read agrees with JSON.parse', () => {
 	for (const text of ['{}', '[]', ' {"a": [1, -2.5e3, true, null, "\\u00e4\\n"], "b": {"c": {}}} ', '"x"', '0', '{"__proto__": 1}']) assert.deepEqual(read(text).value, JSON.parse(text));
+});
+
+test('indent retains numbers and escapes invisible characters', () => {
+	assert.equal(indent('{"a":[1.0,12345678901234567890,{}], "a":"{\\",: \\\\"}'), '{\n  "a": [\n    1.0,\n    12345678901234567890,\n    {}\n  ],\n  "a": "{\\",: \\\\"\n}');
+	assert.equal(indent('"ä\u202e\u00a0\u00ad\u3164\ufe0f\u{e0041}"'), '"ä\\u202e\\u00a0\\u00ad\\u3164\\ufe0f\\udb40\\udc41"');
+	assert.ok(indent('['.repeat(10_000) + ']'.repeat(10_000)).length < 1_000_000);
 });
 
 test('read reports the position of a syntax error', () => {

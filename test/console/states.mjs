@@ -5,8 +5,8 @@ import { api, code, finish, go, inspect, loaded, mcpraft, open, ready, roles, sh
 const { token } = ready();
 const { others: [here] } = await roles();
 const rest = ready().nodes.filter((n) => n.id !== here.id);
-const emptyLists = ['overview', 'servers', 'virtual', 'tools', 'sessions', 'access/grants', 'access/tokens', 'access/blocks', 'access/firewall', 'credentials', 'credentials/connections', 'limits'];
-const pages = [...emptyLists, 'audit', 'access/roles', 'cluster', 'backups', 'settings', 'servers/demo', 'servers/demo/add', `cluster/${here.id}`];
+const emptyLists = ['overview', 'servers', 'virtual', 'tools', 'sessions', 'access/grants', 'access/tokens', 'access/blocks', 'access/firewall', 'credentials', 'credentials/connections', 'limits', 'guardrails', 'approvals'];
+const pages = [...emptyLists, 'audit', 'access/roles', 'cluster', 'backups', 'settings', 'servers/demo', 'servers/demo/add', 'approvals/a-1', `cluster/${here.id}`];
 const dataRoutes = /\/v1\/(?!me\b|kinds\b)|\/mcp$/;
 
 /** everywhere opens each page, waits for the state, and inspects the page. @param {import('./harness.mjs').Page} page @param {string} state @param {(name: string) => import('playwright-core').Locator} expected */

@@ -49,6 +49,18 @@ func TestEachChangeInABrowser(t *testing.T) {
 	inBrowser(t, "changes.mjs", "--restart-after", "1h", "--config", config)
 }
 
+// TestGuardrailsInABrowser creates a guardrail, and allows and denies held calls.
+func TestGuardrailsInABrowser(t *testing.T) {
+	idp := startIDP(t, "")
+	t.Setenv("USER_TOKEN", idp.sign(t, "mcp", "ann", nil))
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	text := fmt.Sprintf(`auth: {issuers: {corp: {issuer: %q, jwks_url: "%[1]s/jwks", audience: [mcp], console: {client_id: mcpraft-console}}}}`, idp.URL)
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	inBrowser(t, "guardrails.mjs", "--config", config)
+}
+
 // TestConsoleScript runs one of the scripts that take minutes.
 func TestConsoleScript(t *testing.T) {
 	script := os.Getenv("CONSOLE_SCRIPT")
