@@ -40,6 +40,8 @@ func Claims() []Claim {
 		{"news", "What a server says outside calls arrives in order and none of it twice, through whichever nodes its client listens."},
 		{"subscription", "Who has subscribed to a resource hears that it changes, through whichever nodes he listens: without faults within six seconds."},
 		{"apply", "An apply is atomic: while two configurations alternate, no call passes that both forbid, some calls pass that only one allows, and every export at any node shows exactly one of the two."},
+		{"approval", "Every call that needs an approval and reaches the upstream has a separate approval with equal arguments, which an approver allowed earlier. An acknowledged request or decision is not lost."},
+		{"taint", "After a caller has received content from a tool that taints it, no forbidden call that the caller starts later reaches the upstream through any node."},
 		{"recovery", "Every point in time that was archived is restored, from a backup and the archived log, with the digest that the nodes had then; nodes at one index have one digest."},
 		{"errors", "No node answers a well-formed request with an internal error, or an error that does not belong to it."},
 		{"isolated", "A leader that reaches no other node acknowledges no write and serves no linearizable read later than twice its lease."},
@@ -83,6 +85,9 @@ func All(run *history.Run, ops []history.Operation, faults []history.Fault) []Fi
 	c.streams()
 	c.news()
 	c.applies()
+	c.approvals()
+	c.storedApprovals()
+	c.taints()
 	c.recovery()
 	c.isolated()
 	c.errors()

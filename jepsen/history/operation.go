@@ -54,12 +54,28 @@ const (
 	Probe  = "probe"  // apply: the call Key to the upstream Value, which only the configuration Expect allows; neither does if Expect is empty
 	Export = "export" // apply: Result is the configuration that a node exported, or the documents if they match neither
 
+	Refund       = "refund"        // approvals: a call with the argument Key; Approval is set if the call was held
+	Allow        = "allow"         // approvals: a decision on Approval, which showed the argument Key
+	Deny         = "deny"          // approvals: like Allow
+	ShowApproval = "show-approval" // approvals: a linearizable read of Approval; Key is its argument, and Result is its decision
+
+	Fetch   = "fetch"   // taints: a call that taints the caller of the round Value
+	Send    = "send"    // taints: the call Key in the round Value, which a tainted caller is not allowed to make
+	Untaint = "untaint" // taints: a removal of the taints of the principal Key
+
 	Point   = "point"   // recovery: a node says that at Index its digest is Value
 	Backup  = "backup"  // recovery: a backup was taken at Index
 	Restore = "restore" // recovery: the state of Index was made anew from the archive, with digest Value
 
 	Executed = "executed" // by the upstream itself: it has carried out the call Key
 	Granted  = "granted"  // by the upstream itself: it has given a node the access token Key
+	Arrived  = "arrived"  // by the upstream itself: it received a call of the tool Value, which has a guardrail, with the argument Key
+)
+
+// Workloads whose checkers require that a run has checked something.
+const (
+	Approvals = "approvals"
+	Taints    = "taints"
 )
 
 // Configurations between which the apply workload alternates.
@@ -114,6 +130,7 @@ type Operation struct {
 	Items     []Item `json:"items,omitempty"`
 
 	Result     string   `json:"result,omitempty"`     // of a tool call: whose it is
+	Approval   string   `json:"approval,omitempty"`   // its ID
 	Steps      []int    `json:"steps,omitempty"`      // progress that a stream brought, in order
 	Events     []string `json:"events,omitempty"`     // ids that the events of a stream had, in order
 	Hops       int      `json:"hops,omitempty"`       // times that a stream was resumed

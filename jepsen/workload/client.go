@@ -19,23 +19,25 @@ import (
 
 // Names of the workloads.
 const (
-	Registry = "registry"
-	Once     = "once"
-	Claims   = "claims"
-	Sessions = "sessions"
-	Tokens   = "tokens"
-	Tools    = "tools"
-	Children = "children"
-	News     = "news"
-	Guarded  = "guarded"
-	Logins   = "logins"
-	Apply    = "apply"
-	Recovery = "recovery" // needs a cluster with an archive
+	Registry  = "registry"
+	Once      = "once"
+	Claims    = "claims"
+	Sessions  = "sessions"
+	Tokens    = "tokens"
+	Tools     = "tools"
+	Children  = "children"
+	News      = "news"
+	Guarded   = "guarded"
+	Logins    = "logins"
+	Apply     = "apply"
+	Approvals = history.Approvals
+	Taints    = history.Taints
+	Recovery  = "recovery" // needs a cluster with an archive
 )
 
 // All are the workloads in the order in which clients are given to them.
 func All() []string {
-	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins, Apply}
+	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins, Apply, Approvals, Taints}
 }
 
 // A Setup is what the clients of a run share.
@@ -84,6 +86,8 @@ func New(ctx context.Context, s *Setup, workload string, i int) (*Client, error)
 		c.server = guardedAlias
 	case Logins:
 		c.server = loginsAlias
+	case Approvals, Taints:
+		c.server = guardrailsAlias
 	default:
 		c.server = alias
 	}
@@ -132,6 +136,7 @@ func newToken(ctx context.Context, l *cluster.Cluster, name string) (string, err
 func (c *Client) Run(ctx context.Context) {
 	step := map[string]func(context.Context){
 		Registry: c.registry, Once: c.once, Claims: c.claims, Sessions: c.sessions(), Tokens: c.tokens(), Tools: c.inSession(c.tools), Children: c.inSession(c.call), Guarded: c.inSession(c.call), News: c.listen, Logins: c.logins(), Apply: c.apply(), Recovery: c.recovery,
+		Approvals: c.approvals(), Taints: c.asCaller(c.taints),
 	}[c.workload]
 	for ctx.Err() == nil {
 		step(ctx)

@@ -85,6 +85,11 @@ type message struct {
 			Text string `json:"text"`
 		} `json:"content"`
 		IsError bool `json:"isError"`
+		Meta    struct {
+			Approval struct {
+				ID string `json:"id"`
+			} `json:"io.github.mcpraft/approval"`
+		} `json:"_meta"`
 	} `json:"result"`
 	Error *struct {
 		Code    int    `json:"code"`

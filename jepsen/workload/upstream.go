@@ -28,8 +28,8 @@ const (
 	Babbler             // it carries calls out and answers garbage
 )
 
-// An Upstream is the MCP server behind the cluster. It has one tool, mark, which
-// writes down that it was called, and by which name.
+// An Upstream is the MCP server behind the cluster. Its tools record each call and return its key.
+// The tools other than mark are for the workloads that use guardrails.
 type Upstream struct {
 	url    string
 	server *http.Server
@@ -111,6 +111,7 @@ type incoming struct {
 	Method string          `json:"method"`
 	Params struct {
 		ProtocolVersion string    `json:"protocolVersion"`
+		Name            string    `json:"name"`
 		Arguments       arguments `json:"arguments"`
 		Meta            struct {
 			ProgressToken json.RawMessage `json:"progressToken"`
@@ -125,7 +126,8 @@ func (in *incoming) formality() string {
 	case "initialize":
 		result = fmt.Sprintf(`{"protocolVersion":%q,"capabilities":{"tools":{},"resources":{"subscribe":true}},"serverInfo":{"name":"jepsen","version":"1"}}`, protocol)
 	case "tools/list":
-		result = `{"tools":[{"name":"mark","inputSchema":{"type":"object"}}]}`
+		result = fmt.Sprintf(`{"tools":[{"name":"mark",%[1]s},{"name":%[2]q,%[1]s},{"name":%[3]q,%[1]s},{"name":%[4]q,%[1]s}]}`,
+			`"inputSchema":{"type":"object"}`, history.Refund, history.Fetch, history.Send)
 	case "resources/list":
 		result = `{"resources":[]}`
 	case "resources/templates/list":
@@ -182,7 +184,14 @@ func answerFormality(w http.ResponseWriter, r *http.Request) (other *incoming) {
 // call carries a call out, and answers as the mood is.
 func (u *Upstream) call(w http.ResponseWriter, r *http.Request, in *incoming) {
 	now := u.clock.Now()
-	u.out.Add(&history.Operation{Client: "upstream", Workload: Tools, Do: history.Executed, Key: in.Params.Arguments.Key, Call: now, Return: now, Ended: now, End: history.OK})
+	o := history.Operation{Client: "upstream", Workload: Tools, Do: history.Executed, Key: in.Params.Arguments.Key, Call: now, Return: now, Ended: now, End: history.OK}
+	switch tool := in.Params.Name; tool {
+	case history.Refund:
+		o.Workload, o.Do, o.Value = Approvals, history.Arrived, tool
+	case history.Fetch, history.Send:
+		o.Workload, o.Do, o.Value = Taints, history.Arrived, tool
+	}
+	u.out.Add(&o)
 	mood := Mood(u.mood.Load())
 	if mood != Well {
 		u.spoilt.Add(1)
