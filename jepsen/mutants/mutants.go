@@ -80,6 +80,18 @@ func All() []Mutant {
 			Workloads: []string{"apply"}, Faults: []string{"kill-follower"}, Claim: "apply",
 		},
 		{
+			Name: "sent-before-commit", About: "a node sends an approved call before the use of its approval is committed",
+			file:      "server/internal/approval/claim.go",
+			old:       "\t_, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
+			new:       "\tvar err error\n\tgo a.c.Replica.Propose(context.WithoutCancel(ctx), raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
+			Workloads: []string{"approvals"}, Faults: []string{"kill-leader"}, Claim: "approval",
+		},
+		{
+			Name: "stale-taints", About: "a node reads a caller's taints from its local replica",
+			file: "server/internal/guardrail/taint.go", old: "Mode: raftnode.Linearizable", new: "Mode: raftnode.Any",
+			Workloads: []string{"taints"}, Faults: []string{"slow-links", "split"}, Claim: "taint",
+		},
+		{
 			Name: "anybodys-session", About: "a session serves whoever names it",
 			file: "server/session/live.go", old: "\tif l.Record.Principal != principal || !open(&l.Record) {\n", new: "\tif !open(&l.Record) {\n",
 			Workloads: []string{"sessions"}, Faults: []string{"kill-follower"}, Claim: "session-own",
