@@ -133,8 +133,11 @@ func TestRequesterConfirmsByElicitation(t *testing.T) {
 	const accept = `{"action":"accept","content":{"allow":true}}`
 	token, keyOf := n.token("ann"), regexp.MustCompile(`io\.github\.mcpraft\.approval\.a-\d+`)
 	for i, c := range []struct{ reply, want string }{
-		{accept, "ran"}, {`{"action":"decline"}`, "was denied"}, {`{"action":"accept","content":{"allow":false}}`, "was denied"},
-		{`{"action":"accept"}`, "/console/#/approvals/a-"}, {`{"action":"cancel"}`, "is pending"},
+		{accept, "ran"},
+		{`{"action":"decline"}`, "was denied"},
+		{`{"action":"accept","content":{"allow":false}}`, "was denied"},
+		{`{"action":"accept"}`, "/console/#/approvals/a-"},
+		{`{"action":"cancel"}`, "is pending"},
 	} {
 		respond := func(*mcp.Message) string { return c.reply }
 		expectText(t, n.open(overWebSocket, token, respond).call("refund", fmt.Sprintf(`{"legacy":%d}`, i)), c.want)

@@ -18,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/cache"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -34,8 +35,8 @@ var (
 type leakyUpstream struct {
 	recordingUpstream
 	modern  bool
-	replies chan string // to its requests
-	outside chan string // messages for the GET stream
+	replies chan string   // to its requests
+	outside chan struct{} // closed to send a log message on every GET stream
 }
 
 func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -45,14 +46,15 @@ func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, "data: %s\n\n", plant(text))
 		_ = http.NewResponseController(w).Flush()
 	}
-	for r.Method == http.MethodGet {
+	if r.Method == http.MethodGet {
 		send(`{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"error","data":"listening"}}`)
 		select {
-		case text := <-u.outside:
-			send(text)
+		case <-u.outside:
+			send(`{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"error","data":"outside TOKEN"}}`)
 		case <-r.Context().Done():
-			return
 		}
+		<-r.Context().Done()
+		return
 	}
 	body, _ := io.ReadAll(r.Body)
 	m, err := mcp.Parse(body, mcp.FromUpstream)
@@ -119,11 +121,12 @@ func (n *guardedNode) Write(p []byte) (int, error) {
 }
 
 func startGuardedNode(t *testing.T, modern bool, hold time.Duration) *guardedNode {
-	n := &guardedNode{t: t, dir: t.TempDir(), upstream: &leakyUpstream{modern: modern, replies: make(chan string, 16), outside: make(chan string)}}
+	n := &guardedNode{t: t, dir: t.TempDir(), upstream: &leakyUpstream{modern: modern, replies: make(chan string, 16), outside: make(chan struct{})}}
 	server := httptest.NewServer(n.upstream)
 	t.Cleanup(server.Close)
 	c := testConfig(t, n.dir)
 	c.TCP, c.Gateway.SSE, c.Gateway.AllowPrivate, c.Gateway.ApprovalHold = listen(t), true, true, hold
+	c.Cache = cache.Options{Memory: 16 << 20}
 	c.Logger = slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	c.Seed = &Seed{Sessions: record.DefaultSessionSettings(), Audit: record.AuditSettings{Calls: true, Rules: []record.AuditRule{{Arguments: record.ArgumentsPlain}}}}
 	n.instance, n.tcp = start(t, c), c.TCP.Addr().String()
@@ -327,23 +330,13 @@ func TestNewGuardrailAppliesToAnOpenStream(t *testing.T) {
 	method := func(name, text string) func(*mcp.Message) bool {
 		return func(m *mcp.Message) bool { return m.Method() == name && bytes.Contains(m.Bytes(), []byte(text)) }
 	}
-	c.await(method(mcp.LogMessage, "listening"))
+	if !strings.Contains(fmt.Sprint(c.seen), "listening") { // it can precede the response to initialize
+		c.await(method(mcp.LogMessage, "listening"))
+	}
 	n.guardrail("secrets", `{"on":["crm__get"],"detect":["secrets"],"action":"redact"}`)
 	c.await(method(mcp.ToolsListChanged, ""))
-	done := make(chan struct{})
-	var sender sync.WaitGroup
-	sender.Go(func() { // the catalog also listens
-		for {
-			select {
-			case n.upstream.outside <- `{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"error","data":"outside TOKEN"}}`:
-			case <-done:
-				return
-			}
-		}
-	})
+	close(n.upstream.outside)
 	expectText(t, c.await(method(mcp.LogMessage, "outside")), "outside [redacted:github-pat]")
-	close(done)
-	sender.Wait()
 }
 
 func TestChangedArgumentsAreAuthorizedAgain(t *testing.T) {

@@ -163,6 +163,14 @@ mcp:
   # client accepts one. Python clients survive a node failure only after the stream has
   # begun. From 50ms to 5s.
   stream_after: 50ms
+  # How long a call waits for its approval before the client is asked to call again.
+  # Keep it below the request timeout of your clients, which is 60s in the TypeScript
+  # SDK. From 100ms to 10m.
+  approval_hold: 45s
+  # URL of the console in links to approvals, such as
+  # https://mcpraft.example.org/console/. If empty, links use the admin address of this
+  # node.
+  approval_console: ""
   # Maximum number of concurrent requests on this node; one caller can use half of them.
   # Further requests are rejected. From 1 to 1000000.
   max_requests: 8192

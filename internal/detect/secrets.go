@@ -90,7 +90,8 @@ func (s *Scan) findTelegramTokens(text []byte) {
 			return
 		}
 		at += i
-		id := at - len(bytes.TrimRight(text[max(0, at-17):at], "0123456789")) - max(0, at-17)
+		before := text[max(0, at-17):at]
+		id := len(before) - len(bytes.TrimRight(before, "0123456789"))
 		key := text[at+1 : min(at+37, len(text))]
 		if key = key[:base64URL.run(key)]; id >= 5 && id <= 16 && len(key) >= 34 && len(key) <= 35 && looksRandom(key) {
 			s.add(Span{at - id, at + 1 + len(key), "telegram-bot-token"})

@@ -127,3 +127,11 @@ func TestPrivateKeys(t *testing.T) {
 		keyLine("BEGIN", "PRIVATE KEY") + "\n...\n" + keyLine("END", "PRIVATE KEY"): "",
 	})
 }
+
+func TestTelegramTokenIncludesItsID(t *testing.T) {
+	const token = "123456789:A" + "Bc1dE2fG3hI4jK5lM6nO7pQ8rS9tU0vW_x"
+	text := []byte("https://a.example/bot" + token + "/getMe at 10:AM")
+	if spans, _ := newSet(t, []string{Secrets}).Scan().Find(text); len(spans) != 1 || string(text[spans[0].Start:spans[0].End]) != token {
+		t.Errorf("got %v", spans)
+	}
+}

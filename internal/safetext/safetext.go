@@ -43,14 +43,24 @@ func EscapeExcept(s, keep string) string {
 }
 
 // JSON returns equivalent JSON in which unsafe runes are written as \u escapes.
-func JSON(text []byte) []byte {
-	if utf8.Valid(text) && !bytes.ContainsFunc(text, isUnsafeInJSON) {
+func JSON(text []byte) []byte { return escapeJSON(text, isUnsafeInJSON) }
+
+// VisibleJSON is like [JSON], but also escapes variation selectors and fillers. They are harmless to
+// a terminal, but can hide text from a person who has to review it.
+func VisibleJSON(text []byte) []byte {
+	return escapeJSON(text, func(r rune) bool {
+		return isUnsafeInJSON(r) || unicode.In(r, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point)
+	})
+}
+
+func escapeJSON(text []byte, escaped func(rune) bool) []byte {
+	if utf8.Valid(text) && !bytes.ContainsFunc(text, escaped) {
 		return text
 	}
 	var b bytes.Buffer
 	for _, r := range string(text) {
 		switch {
-		case !isUnsafeInJSON(r):
+		case !escaped(r):
 			b.WriteRune(r)
 		case r < 0x10000:
 			fmt.Fprintf(&b, `\u%04x`, r)

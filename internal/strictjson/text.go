@@ -50,6 +50,22 @@ func Canonical(valid []byte) []byte {
 	return value
 }
 
+// Sorted is like Canonical, but leaves all numbers as they are written, so that 1 and 1.0 differ.
+// Input with duplicate names or invalid UTF-8 is returned unchanged.
+func Sorted(valid []byte) []byte {
+	value := jsontext.Value(bytes.Clone(valid))
+	if value.Canonicalize(jsontext.CanonicalizeRawInts(false), jsontext.CanonicalizeRawFloats(false)) != nil {
+		return valid
+	}
+	return value
+}
+
+// AppendText appends the value of a valid JSON string to dst. It replaces a lone surrogate.
+func AppendText(dst, quoted []byte) []byte {
+	dst, _ = jsontext.AppendUnquote(dst, quoted) // continues after reporting a replacement
+	return dst
+}
+
 // isPlain reports whether the contents of a JSON string are ASCII and need no unescaping.
 func isPlain(s []byte) bool {
 	for _, c := range s {

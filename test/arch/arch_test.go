@@ -172,7 +172,7 @@ var homes = []struct {
 	{"github.com/coder/websocket", nil, []string{"server/pipe"}},
 	{"github.com/redis/go-redis", nil, []string{"server/cache"}},
 	{"github.com/maypok86/otter", nil, []string{"server/cache"}},
-	{"cel.dev/cel-go", nil, []string{"server/access"}},
+	{"cel.dev/cel-go", nil, []string{"server/internal/condition"}},
 	{"crypto/cipher", nil, []string{"internal/seal"}},
 	{"golang.org/x/crypto/chacha20poly1305", nil, []string{"internal/seal"}},
 	{"crypto/hpke", nil, []string{"internal/seal"}},

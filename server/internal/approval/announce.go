@@ -205,7 +205,7 @@ func slackMessage(shown *adminapi.Approval, link string) []byte {
 	if len(shown.Arguments) > maxSlackArguments {
 		text += " The arguments are too long to show here."
 	} else if shown.Arguments != "" {
-		text += " Arguments: " + code(shown.Arguments)
+		text += " Arguments: " + code(string(safetext.VisibleJSON([]byte(shown.Arguments))))
 	}
 	return mcp.WithField([]byte(`{"unfurl_links":false}`), mcp.Quote(text), "text")
 }

@@ -1,7 +1,6 @@
 package approval
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -9,8 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"github.com/go-json-experiment/json/jsontext"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -142,13 +139,9 @@ const bindingPurpose = "approval binding"
 // bindingOf returns a keyed hash of everything that an approval of c covers. The order of members
 // and the spelling of strings do not matter, but 1 and 1.0 differ.
 func (a *Approvals) bindingOf(c *Call, arguments []byte) (binding record.ID, err error) {
-	canonical := jsontext.Value(bytes.Clone(arguments))
-	if err := canonical.Canonicalize(jsontext.CanonicalizeRawInts(false), jsontext.CanonicalizeRawFloats(false)); err != nil {
-		canonical = arguments // only identical bytes then match
-	}
 	p := c.Caller.Principal
 	parts := [][]byte{
-		[]byte(p.Issuer), []byte(p.Subject), []byte(c.Client), []byte(c.Server), binary.BigEndian.AppendUint64(nil, c.Revision), []byte(c.Tool), c.Definition, canonical,
+		[]byte(p.Issuer), []byte(p.Subject), []byte(c.Client), []byte(c.Server), binary.BigEndian.AppendUint64(nil, c.Revision), []byte(c.Tool), c.Definition, strictjson.Sorted(arguments),
 	}
 	for _, r := range c.Guardrails {
 		parts = append(parts, binary.BigEndian.AppendUint64([]byte(r.Name), r.Revision))

@@ -71,12 +71,12 @@ func FuzzRoundState(f *testing.F) {
 }
 
 func TestUntrustedTextIsInert(t *testing.T) {
-	const arguments = "{\"a\":\"<!channel> ` \u202e\",\"n\":1.0}"
+	const arguments = "{\"a\":\"<!channel> ` \u202e\ufe01\",\"n\":1.0}"
 	slack := string(slackMessage(&adminapi.Approval{ID: "a-1", Tool: "<@all>", Arguments: arguments}, "https://a.example"))
-	if strings.Contains(slack, "<!") || strings.Contains(slack, "<@") || strings.Contains(slack, "\u202e") || strings.Count(slack, "`") != 8 {
+	if strings.Contains(slack, "<!") || strings.Contains(slack, "<@") || strings.ContainsAny(slack, "\u202e\ufe01") || strings.Count(slack, "`") != 8 {
 		t.Errorf("Slack receives %s", slack)
 	}
-	if form := string((&Held{Arguments: []byte(arguments)}).Elicitation()); !strings.Contains(form, `\\u202e`) || !strings.Contains(form, "1.0") {
+	if form := string((&Held{Arguments: []byte(arguments)}).Elicitation()); !strings.Contains(form, `\\u202e\\ufe01`) || !strings.Contains(form, "1.0") {
 		t.Errorf("the user sees %s", form)
 	}
 }

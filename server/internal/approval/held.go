@@ -99,7 +99,7 @@ func Confirmation(result []byte) (allow, decided bool) {
 func indented(arguments []byte) []byte {
 	var out bytes.Buffer
 	if json.Indent(&out, arguments, "", "  ") != nil || out.Len() > 2*record.MaxApprovalArguments { // deep nesting
-		return safetext.JSON(arguments)
+		return safetext.VisibleJSON(arguments)
 	}
-	return safetext.JSON(out.Bytes())
+	return safetext.VisibleJSON(out.Bytes())
 }

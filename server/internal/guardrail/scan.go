@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/detect"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
@@ -174,7 +172,7 @@ func (s *scanner) decode(quoted []byte) []byte {
 	if cap(s.decoded) < len(quoted) {
 		s.decoded = make([]byte, 0, len(quoted))
 	}
-	s.decoded, _ = jsontext.AppendUnquote(s.decoded[:0], quoted) // replaces a lone surrogate, and continues
+	s.decoded = strictjson.AppendText(s.decoded[:0], quoted)
 	return s.decoded
 }
 

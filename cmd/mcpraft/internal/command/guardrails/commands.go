@@ -5,15 +5,13 @@ package guardrails
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"strings"
-	"unicode"
-	"unicode/utf16"
 
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/safetext"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -56,16 +54,4 @@ func showJSON(p *cli.Page, title string, text []byte) {
 
 // visibleJSON returns equivalent JSON in which invisible characters are escaped. These include
 // variation selectors and fillers, which are safe on a terminal but can hide text from an approver.
-func visibleJSON(text []byte) string {
-	var b strings.Builder
-	for _, r := range string(cli.EscapeJSON(text)) {
-		if !unicode.In(r, unicode.Variation_Selector, unicode.Other_Default_Ignorable_Code_Point) {
-			b.WriteRune(r)
-			continue
-		}
-		for _, unit := range utf16.AppendRune(nil, r) {
-			fmt.Fprintf(&b, `\u%04x`, unit)
-		}
-	}
-	return b.String()
-}
+func visibleJSON(text []byte) string { return string(safetext.VisibleJSON(text)) }
