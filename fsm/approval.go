@@ -342,17 +342,18 @@ func (*ReturnApproval) rejections() []rejection {
 }
 
 // PurgeApprovals does the leader's housekeeping. It skips approvals to which a step does not apply.
-// Its Counts hold the approvals that it ended.
+// Its Counts hold the approvals that expired.
 type PurgeApprovals struct {
 	Announced []record.ApprovalID `cbor:"1,keyasint,omitempty"` // their notifications were delivered
 	Expire    []record.ApprovalID `cbor:"2,keyasint,omitempty"` // ended if they have expired or predate a restore
 	Remove    []record.ApprovalID `cbor:"3,keyasint,omitempty"` // deleted if they have ended
+	Cancel    []record.ApprovalID `cbor:"4,keyasint,omitempty"` // ended, because no call can match them anymore
 }
 
 func (*PurgeApprovals) kind() kind { return kindPurgeApprovals }
 
 func (c *PurgeApprovals) validate() error {
-	if max(len(c.Announced), len(c.Expire), len(c.Remove)) > MaxPurgeBatch {
+	if max(len(c.Announced), len(c.Expire), len(c.Remove), len(c.Cancel)) > MaxPurgeBatch {
 		return fault.New(fault.Invalid, "invalid batch of approvals: each list must have at most %d", MaxPurgeBatch)
 	}
 	return nil
@@ -369,6 +370,13 @@ func (c *PurgeApprovals) apply(t *tx) Outcome {
 	for _, id := range c.Expire {
 		if a := t.approval(id); a != nil && t.settleApproval(a) {
 			n.Changed++
+		}
+	}
+	for _, id := range c.Cancel {
+		if a := t.approval(id); a != nil && a.State.Active() {
+			canceled := *a
+			canceled.State = record.ApprovalCanceled
+			t.saveApproval(a, canceled)
 		}
 	}
 	for _, id := range c.Remove {

@@ -206,7 +206,7 @@ func drawCommand(rt *rapid.T) Command {
 	case kindReturnApproval:
 		return &ReturnApproval{ID: record.ApprovalID(1 + number("id", 1)), Attempt: testID(1)}
 	case kindPurgeApprovals:
-		return &PurgeApprovals{Announced: []record.ApprovalID{1}, Expire: []record.ApprovalID{1, 2}, Remove: []record.ApprovalID{record.ApprovalID(1 + number("id", 1))}}
+		return &PurgeApprovals{Announced: []record.ApprovalID{1}, Expire: []record.ApprovalID{1, 2}, Cancel: []record.ApprovalID{3}, Remove: []record.ApprovalID{record.ApprovalID(1 + number("id", 1))}}
 	case kindPutObject, kindRemoveObject:
 		return drawStep(rt)
 	case kindStageChanges:

@@ -187,7 +187,7 @@ func goldenCommands() []Command {
 		&DecideApproval{ID: 17, Binding: testID(0x71), Decision: record.Decision{By: record.Party{Principal: p}, Allow: true, Reason: "checked"}},
 		&UseApproval{ID: 17, Binding: testID(0x71), Round: 1, Attempt: testID(0x72)},
 		&ReturnApproval{ID: 17, Attempt: testID(0x72)},
-		&PurgeApprovals{Announced: []record.ApprovalID{17}, Expire: []record.ApprovalID{16}, Remove: []record.ApprovalID{15}},
+		&PurgeApprovals{Announced: []record.ApprovalID{17}, Expire: []record.ApprovalID{16}, Remove: []record.ApprovalID{15}, Cancel: []record.ApprovalID{14}},
 	}
 }
 

@@ -219,3 +219,14 @@ func TestNotificationIsRepeatedUntilItIsDelivered(t *testing.T) {
 	}
 	expectText(t, c.call("get", `{}`), "Approval a-3 has expired")
 }
+
+func TestChangedConfigurationCancelsApprovals(t *testing.T) {
+	n := startGuardedNode(t, false, time.Minute)
+	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
+	c := n.open(modernOverHTTP, n.token("ann"), nil)
+	response := inBackground(func() string { return c.call("refund", `{}`) })
+	n.pending("a-1")
+	n.propose(&fsm.RemoveObject{Kind: record.GuardrailKind.ID, Name: "refunds"})
+	expectText(t, response(), "Approval a-1 was canceled")
+	n.expectCalls(mcp.ToolsCall, 0)
+}

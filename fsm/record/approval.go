@@ -47,7 +47,7 @@ const (
 	ApprovalUsed
 	ApprovalDenied
 	ApprovalExpired
-	ApprovalCanceled // the cluster was restored
+	ApprovalCanceled // the cluster was restored, or the upstream or a guardrail changed
 )
 
 var approvalStates = []string{"", "pending", "approved", "used", "denied", "expired", "canceled"}

@@ -44,6 +44,8 @@ func (h *Held) Error() string {
 		return fmt.Sprintf("Not executed. Approval %v was denied. Do not repeat this call.", h.ID)
 	case h.State == record.ApprovalUsed:
 		return fmt.Sprintf("Not executed. An identical call has used approval %v. Calling again requests a new approval.", h.ID)
+	case h.State == record.ApprovalCanceled:
+		return fmt.Sprintf("Not executed. Approval %v was canceled, because the gateway's configuration changed. Calling again requests a new approval.", h.ID)
 	default:
 		return fmt.Sprintf("Not executed. Approval %v has expired. Calling again requests a new approval.", h.ID)
 	}

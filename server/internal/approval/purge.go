@@ -2,10 +2,12 @@ package approval
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -50,7 +52,8 @@ func earliest(a, b time.Time) time.Time {
 	return a
 }
 
-// Purge ends expired approvals and removes old approvals, until ctx is done. It runs on the leader.
+// Purge ends expired and outdated approvals and removes old approvals, until ctx is done. It runs on
+// the leader.
 func (a *Approvals) Purge(ctx context.Context, term raftnode.Term) error {
 	defer a.pending.Set(0)
 	return repeat(ctx, a.toPurge, func() (next time.Time, scan time.Duration, err error) {
@@ -60,7 +63,7 @@ func (a *Approvals) Purge(ctx context.Context, term raftnode.Term) error {
 			next, err = a.planPurge(view, &command)
 			return err
 		})
-		if scan = time.Since(began); err != nil || len(command.Expire)+len(command.Remove) == 0 {
+		if scan = time.Since(began); err != nil || len(command.Expire)+len(command.Cancel)+len(command.Remove) == 0 {
 			return next, scan, err
 		}
 		receipt, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Term: uint64(term), Command: &command})
@@ -83,6 +86,8 @@ func (a *Approvals) planPurge(view *fsm.View, command *fsm.PurgeApprovals) (next
 			next = earliest(next, stored.Expires.Time())
 			if stored.StateAt(view.Meta().Timeline, now) != state && len(command.Expire) < fsm.MaxPurgeBatch {
 				command.Expire = append(command.Expire, stored.ID)
+			} else if outdated(view, &stored) && len(command.Cancel) < fsm.MaxPurgeBatch {
+				command.Cancel = append(command.Cancel, stored.ID)
 			}
 		}
 	}
@@ -107,4 +112,17 @@ func (a *Approvals) planPurge(view *fsm.View, command *fsm.PurgeApprovals) (next
 		}
 	}
 	return next, nil
+}
+
+// outdated reports whether the upstream or a guardrail of a was changed or removed after a was
+// requested. Their revisions are part of the binding, so no call can use a anymore.
+func outdated(view *fsm.View, a *record.Approval) bool {
+	changed := func(updated record.LogTime, err error) bool {
+		return fault.Of(err) == fault.NotFound || err == nil && updated > a.Created
+	}
+	u, err := view.Upstream(0, a.Server)
+	return changed(u.Updated, err) || slices.ContainsFunc(a.Guardrails, func(name string) bool {
+		o, err := view.Object(0, record.GuardrailKind, name)
+		return changed(o.Updated, err)
+	})
 }

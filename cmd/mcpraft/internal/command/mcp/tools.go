@@ -233,7 +233,7 @@ func (t *toolCall) run(ctx context.Context, f mcpconn.Match) error {
 		return nil
 	}
 	if approval != nil {
-		t.app.Note("to see the request, run: mcpraft approvals show %s", shell.Operands(cli.JSONString(approval, "id")))
+		t.app.Note("an approver can see the request with: mcpraft approvals show %s", shell.Operands(cli.JSONString(approval, "id")))
 	} else if f.Item != nil {
 		if lacks := t.missingArguments(f.Item, arguments); lacks != "" {
 			t.app.Note("%s; %s", lacks, t.hint())
