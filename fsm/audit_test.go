@@ -156,7 +156,8 @@ func TestEveryCommandHasRowsOrIsUpkeep(t *testing.T) {
 	upkeep := strings.Fields(`EpochStart OpenProducer CloseProducers DigestCheck AcquireClaim ReleaseClaim RegisterEntry UnregisterEntry
 		CreateSession MoveSession TouchSessions ExpireSessions PurgeSessions UpdateSession ActivateSessions BindSession SweepIdempotency
 		PutCalls DropCalls StagePage SwapSlice FailSlice DropPages ArchiveAdvance NoteBackup NoteVerification SealCredential NoteUsage AnchorAudit NoteSinks
-		UpdateConnections BeginRefresh FinishRefresh AdvanceSignIn PurgeSignIns StageChanges PutTaint RequestApproval UseApproval ReturnApproval PurgeApprovals`)
+		UpdateConnections BeginRefresh FinishRefresh AdvanceSignIn PurgeSignIns StageChanges PutTaint RequestApproval UseApproval ReturnApproval PurgeApprovals
+		CreateTask UpdateTask StageTaskPage EndTask PurgeTasks`)
 	for _, row := range kinds {
 		if row.make != nil && (row.action == "") != slices.Contains(upkeep, row.name) {
 			t.Errorf("%s has the action %q: what administrators change has one, what the cluster does by itself, and what programs do many times a second, is listed here", row.name, row.action)

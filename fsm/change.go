@@ -36,6 +36,7 @@ const (
 	ChangedOwnership                  // Key is the kind, NUL, the name
 	ChangedApproval                   // Key is the result of ApprovalKey
 	ChangedTaint                      // Key is the result of record.TaintKey.Encode
+	ChangedTask                       // Key is the result of TaskKey
 )
 
 // A Change reports that a record was written or removed. A View opened after the Change is
@@ -71,6 +72,7 @@ var followed = [256]Noun{
 	tableOwnership:   ChangedOwnership,
 	tableApproval:    ChangedApproval,
 	tableTaint:       ChangedTaint,
+	tableTask:        ChangedTask,
 
 	tableAuditSettings: ChangedAudit,
 	tableChangeLog:     ChangedLog,

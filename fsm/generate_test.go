@@ -207,6 +207,20 @@ func drawCommand(rt *rapid.T) Command {
 		return &ReturnApproval{ID: record.ApprovalID(1 + number("id", 1)), Attempt: testID(1)}
 	case kindPurgeApprovals:
 		return &PurgeApprovals{Announced: []record.ApprovalID{1}, Expire: []record.ApprovalID{1, 2}, Cancel: []record.ApprovalID{3}, Remove: []record.ApprovalID{record.ApprovalID(1 + number("id", 1))}}
+	case kindCreateTask:
+		return &CreateTask{Request: []byte(key()), Within: 100_000, Task: record.Task{
+			ID: record.TaskID(testID(1 + number("id", 1))), Principal: drawPrincipal(rt), Server: "crm", Tool: key(), Retention: 100_000,
+			Owner: record.TaskOwner{Node: "n1", Process: testID(1)}, Resumable: number("resumable", 1) > 0,
+		}}
+	case kindUpdateTask:
+		return &UpdateTask{ID: record.TaskID(testID(1 + number("id", 1))), IfRevision: revision(), Status: record.TaskInputRequired, State: []byte(key())}
+	case kindStageTaskPage:
+		return &StageTaskPage{Page: record.TaskPage{Task: record.TaskID(testID(1 + number("id", 1))), Number: uint32(1 + number("page", 1)), Sealed: []byte(key())}, Owner: testID(1)}
+	case kindEndTask:
+		return &EndTask{ID: record.TaskID(testID(1 + number("id", 1))), Status: record.TaskCompleted, Pages: uint32(1 + number("page", 1)), Last: []byte(key())}
+	case kindPurgeTasks:
+		ids := []record.TaskID{record.TaskID(testID(1)), record.TaskID(testID(2))}
+		return &PurgeTasks{Read: ids[:1], Expire: ids, Evict: ids[number("evict", 2):], Release: ids[1:], Lost: testID(1)}
 	case kindPutObject, kindRemoveObject:
 		return drawStep(rt)
 	case kindStageChanges:

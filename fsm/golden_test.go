@@ -188,6 +188,17 @@ func goldenCommands() []Command {
 		&UseApproval{ID: 17, Binding: testID(0x71), Round: 1, Attempt: testID(0x72)},
 		&ReturnApproval{ID: 17, Attempt: testID(0x72)},
 		&PurgeApprovals{Announced: []record.ApprovalID{17}, Expire: []record.ApprovalID{16}, Remove: []record.ApprovalID{15}, Cancel: []record.ApprovalID{14}},
+		&CreateTask{Request: []byte("sealed request"), Within: 3_600_000, Task: record.Task{
+			ID: record.TaskID(testID(0x81)), Principal: p, Endpoint: "desk", Server: "crm", Tool: "export", Retention: 3_600_000,
+			Owner: record.TaskOwner{Node: "n1", Process: testID(0x82)}, Resumable: true, State: []byte("sealed state"),
+		}},
+		&UpdateTask{
+			ID: record.TaskID(testID(0x81)), IfRevision: 7, Status: record.TaskInputRequired, Owner: record.TaskOwner{Node: "n1", Process: testID(0x82)},
+			Resumable: true, State: []byte("sealed state"), Within: 900_000,
+		},
+		&StageTaskPage{Page: record.TaskPage{Task: record.TaskID(testID(0x81)), Number: 1, Sealed: []byte("sealed page")}, Owner: testID(0x82)},
+		&EndTask{ID: record.TaskID(testID(0x81)), Owner: testID(0x82), Status: record.TaskCompleted, Reason: record.TaskNodeLost, ToolError: true, Pages: 2, Last: []byte("sealed page")},
+		&PurgeTasks{Read: []record.TaskID{{1}}, Expire: []record.TaskID{{2}}, Evict: []record.TaskID{{3}}, Release: []record.TaskID{{4}}, Lost: testID(0x82)},
 	}
 }
 
@@ -355,6 +366,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/plans.txt
 		case *PutTaint, *DropTaints, *RequestApproval, *DecideApproval, *UseApproval, *ReturnApproval, *PurgeApprovals:
 			continue // see scripts/taints.txt and scripts/approvals.txt
+		case *CreateTask, *UpdateTask, *StageTaskPage, *EndTask, *PurgeTasks:
+			continue // see scripts/tasks.txt
 		case *PutLimit:
 			c.IfRevision = 0
 		case *PutFirewall:
@@ -428,7 +441,8 @@ func isTable(id tableID) bool {
 		tableProducer, tableIdempotency, tableIdempotencyByExpiry, tableIdempotencyCount, tableIdempotencyCountByUser,
 		tableWindow, tableProducerOfNode, tableArchive, tableLabel, tableLabelCount,
 		tableCredential, tableCredentialCount, tableConnection, tableConnectionCount, tableUser, tableSignIn, tableSignInCount, tableVirtual, tableVirtualCount, tableHiddenTools, tableAccess, tableRole, tableGrant, tableBlock, tableReview, tableSlice, tableSlicePage, tableStaging, tableLocal,
-		tableTaint, tableTaintCount, tableApproval, tableApprovalArguments, tableApprovalByState, tableApprovalByBinding, tableApprovalCount:
+		tableTaint, tableTaintCount, tableApproval, tableApprovalArguments, tableApprovalByState, tableApprovalByBinding, tableApprovalCount,
+		tableTask, tableTaskPage, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry, tableTaskCount:
 		return true
 	}
 	return false

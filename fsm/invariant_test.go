@@ -29,6 +29,7 @@ func checkCounters(t testing.TB, m *Machine) {
 	rules := make(map[record.Scope]record.Access) // as counted
 	indexes := make(map[string]bool)
 	pairs := dump(t, m)
+	taskUsers := make(map[string]record.Principal)
 	for _, p := range pairs {
 		scope := record.Scope(uint32(p.key[2])<<24 | uint32(p.key[3])<<16 | uint32(p.key[4])<<8 | uint32(p.key[5]))
 		switch tableID(p.key[0]) {
@@ -69,6 +70,30 @@ func checkCounters(t testing.TB, m *Machine) {
 				want[string(approvalCountKey(scope, UserKey(a.Requester.Principal)))]++
 			}
 			indexes[string(approvals.indexes(scope, &a)[0])] = true
+		case tableTask:
+			var task record.Task
+			decodeTest(t, p, &task)
+			for _, user := range []record.Principal{task.Principal, {}} {
+				active, bytes := taskCountKeys(scope, user)
+				if want[string(bytes)] += taskOverhead; task.Status.Active() {
+					want[string(active)]++
+				}
+			}
+			for _, key := range tasks.indexes(scope, &task) {
+				indexes[string(key)] = true
+			}
+			taskUsers[string(p.key[2:])] = task.Principal
+		case tableTaskPage: // sorts after its task
+			var page record.TaskPage
+			decodeTest(t, p, &page)
+			user, ok := taskUsers[string(p.key[2:len(p.key)-4])]
+			if !ok {
+				t.Errorf("page %q belongs to no task", p.key)
+			}
+			for _, user := range []record.Principal{user, {}} {
+				_, bytes := taskCountKeys(scope, user)
+				want[string(bytes)] += uint64(len(page.Sealed))
+			}
 		case tableVirtual:
 			want[string(tableVirtualCount.key(scope))]++
 		case tableLimit:
@@ -108,7 +133,7 @@ func checkCounters(t testing.TB, m *Machine) {
 			}
 			delete(rules, scope)
 		case tableSessionEntryCount, tableSessionCount, tableSessionCountByUser, tableIdempotencyCount, tableIdempotencyCountByUser, tableCallCount, tableTokenCount, tableLabelCount, tableCredentialCount, tableVirtualCount,
-			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount, tableSignInCount, tableObjectCount, tableRevokedHashCount, tableTaintCount, tableApprovalCount:
+			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount, tableSignInCount, tableObjectCount, tableRevokedHashCount, tableTaintCount, tableApprovalCount, tableTaskCount:
 			if tableID(p.key[0]) == tableApprovalCount && string(p.key[6:]) == countIssued {
 				continue // includes removed approvals
 			}
@@ -117,7 +142,7 @@ func checkCounters(t testing.TB, m *Machine) {
 				t.Errorf("counter %q is %d (%v), a recount gives %d", p.key, n, err, want[string(p.key)])
 			}
 			delete(want, string(p.key))
-		case tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner, tableIdempotencyByExpiry, tableApprovalByState:
+		case tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner, tableIdempotencyByExpiry, tableApprovalByState, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry:
 			if !indexes[string(p.key)] || len(p.value) != 0 {
 				t.Errorf("index key %q leads to no record", p.key)
 			}

@@ -121,6 +121,10 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutUpstream)
 		return ok && (c.Upstream.IdentifiesCallers() || c.Upstream.Transport == record.TransportStdio && c.Upstream.Credential != "")
 	}},
+	{TasksSince, "a session with tasks", func(p *Proposal) bool {
+		c, ok := p.Command.(*CreateSession)
+		return ok && c.Session.Tasks
+	}},
 }
 
 // anyAttachment returns a function that reports whether a proposal stores a matching Attachment.

@@ -10,4 +10,5 @@ const (
 	PurposeUpstreamSession = "upstream session"      // Attachment.Session, Attachment.Cookies and Call.UpstreamSession, bound to the session ID
 	PurposeConnection      = "connection"            // Connection.Tokens.Sealed, bound to its key
 	PurposeApproval        = "approval arguments"    // ApprovalArguments.Sealed, bound to the text form of its binding
+	PurposeTask            = "task"                  // Task.State, bound to the text form of its ID; TaskPage.Sealed, bound to TaskID.PageBinding
 )

@@ -145,6 +145,12 @@ func samples() map[string]any {
 			Needed: 1, Self: true, DecideWithin: 3_600_000, UseWithin: 900_000, Announce: true, ID: 17, Timeline: Timeline{Number: 1, Salt: 2}, State: ApprovalUsed,
 			Decisions: []Decision{{By: Party{Principal: alice}, Allow: true, Reason: "checked", At: 2 << 40}}, Round: 1, UsedBy: ID{2}, Created: 1 << 40, Updated: 3 << 40, Expires: 4 << 40, SentAt: 1 << 39,
 		},
+		"task-page": &TaskPage{Task: TaskID{1}, Number: 2, Sealed: []byte("sealed")},
+		"task": &Task{
+			ID: TaskID{1}, Principal: alice, Endpoint: "desk", Server: "crm", Tool: "export", Retention: 3_600_000, Status: TaskCompleted, Owner: TaskOwner{Node: "n1", Process: ID{2}},
+			Resumable: true, State: []byte("sealed"), Timeline: Timeline{Number: 1, Salt: 2}, Created: 1 << 40, Updated: 2 << 40, Expires: 3 << 40, Revision: 7,
+			Staged: 2, Pages: 2, Bytes: 200_000, ToolError: true, Reason: TaskNodeLost, Read: true,
+		},
 		"sign-in": &SignIn{
 			ID: ID{1}, User: alice, Client: "dcr:0123", ClientName: "Editor", Endpoint: "/mcp", Scopes: []string{"write"}, Admin: true,
 			Timeline: Timeline{Number: 1, Salt: 2}, Current: Hash{3}, Previous: Hash{4}, Salt: ID{5}, Created: 1 << 40, Refreshed: 2 << 40, Ended: 3 << 40,

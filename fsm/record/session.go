@@ -102,6 +102,7 @@ type Session struct {
 	ClientInfo   []byte            `cbor:"19,keyasint,omitempty"` // raw JSON; informational, never used for decisions
 	LogLevel     string            `cbor:"20,keyasint,omitempty"` // from logging/setLevel; empty if never set
 	Attachments  []Attachment      `cbor:"21,keyasint,omitempty"` // upstream session state, sorted by alias
+	Tasks        bool              `cbor:"22,keyasint,omitempty"` // the gateway offered tasks to its client
 }
 
 // Expires returns the earliest time at which s can expire without further activity: LastActive +

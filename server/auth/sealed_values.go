@@ -31,7 +31,7 @@ func (v sealedValue) String() string {
 // isStored reports whether sealedValues visits the values that are sealed for purpose.
 func isStored(purpose string) bool {
 	switch purpose {
-	case record.PurposeCredential, record.PurposeAccessToken, record.PurposeUpstreamSession, record.PurposeConnection, record.PurposeApproval:
+	case record.PurposeCredential, record.PurposeAccessToken, record.PurposeUpstreamSession, record.PurposeConnection, record.PurposeApproval, record.PurposeTask:
 		return true
 	}
 	return false
@@ -63,6 +63,18 @@ func sealedValues(view *fsm.View, visit func(sealedValue)) error {
 			return err
 		}
 		add(record.PurposeApproval, a.Binding.String(), a.Sealed)
+	}
+	for t, err := range view.Tasks(0, record.TaskID{}) {
+		if err != nil {
+			return err
+		}
+		add(record.PurposeTask, t.ID.String(), t.State)
+	}
+	for p, err := range view.TaskPages(0) {
+		if err != nil {
+			return err
+		}
+		add(record.PurposeTask, string(p.Task.PageBinding(p.Number)), p.Sealed)
 	}
 	for s, err := range view.Sessions(0, "") {
 		if err != nil {

@@ -33,6 +33,7 @@ type Draft struct {
 	Attachments  []record.Attachment // upstream sessions already opened; IDs in plaintext
 	RequestID    string              // for the audit log
 	KeepOthers   bool                // at the principal's limit, fail with Overloaded instead of evicting
+	Tasks        bool                // the gateway offers tasks to the client
 }
 
 // Admit applies the principal's session creation rate limit. Call it before doing any work for a
@@ -114,6 +115,7 @@ func (s *Sessions) creation(d *Draft) (*fsm.CreateSession, error) {
 		Transport:    d.Transport,
 		AuthMethod:   d.Caller.Method,
 		OwnerNode:    s.c.Self,
+		Tasks:        d.Tasks,
 	}
 	for _, b := range d.Attachments {
 		sealed, err := s.sealAttachment(&r, b)
