@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
+	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -48,6 +49,9 @@ type Gateway struct {
 
 	ApprovalHold time.Duration // how long a call waits for its approval; 0 means router.DefaultApprovalHold
 	ConsoleURL   string        // the console in links to approvals; "" means the admin address of this node
+
+	InputTimeout time.Duration // how long a call waits for input; 0 means router.DefaultInputTimeout
+	Tasks        Tasks
 
 	// Commands returns the commands that this node can run as stdio upstreams, by name. It is
 	// called every second and should be fast if nothing has changed. If nil, there are no commands.
@@ -170,6 +174,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Secrets:    s.upstreams.SentSecrets,
 	})
 	s.buildCatalog(self)
+	s.buildTasks(self)
 	s.router = router.New(router.Config{
 		Sessions:     s.sessions,
 		Door:         s.door,
@@ -180,6 +185,11 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Mark:         s.mark,
 		StreamAfter:  g.StreamAfter,
 		ApprovalHold: g.ApprovalHold,
+		Tasks:        s.tasks,
+		Keys:         s.auth.Keys(),
+		InputTimeout: g.InputTimeout,
+		PromoteAfter: g.Tasks.PromoteAfter,
+		Ended:        s.auditOutlived,
 		Version:      s.c.Node.Binary,
 		Logger:       s.log,
 	})
@@ -256,7 +266,10 @@ func (s *Server) drainGateway(calls context.Context) {
 	s.front.LetGo()
 	s.router.Drain()
 	s.placement.Leave()
+	var tasks sync.WaitGroup
+	tasks.Go(func() { s.tasks.Drain(calls) })
 	s.sessions.Drain(calls)
+	tasks.Wait()
 	s.front.AwaitConnections(ctx)
 	s.upstreams.Leave(ctx)
 	s.front.EndStreams()

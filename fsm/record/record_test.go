@@ -145,7 +145,8 @@ func samples() map[string]any {
 			Needed: 1, Self: true, DecideWithin: 3_600_000, UseWithin: 900_000, Announce: true, ID: 17, Timeline: Timeline{Number: 1, Salt: 2}, State: ApprovalUsed,
 			Decisions: []Decision{{By: Party{Principal: alice}, Allow: true, Reason: "checked", At: 2 << 40}}, Round: 1, UsedBy: ID{2}, Created: 1 << 40, Updated: 3 << 40, Expires: 4 << 40, SentAt: 1 << 39,
 		},
-		"task-page": &TaskPage{Task: TaskID{1}, Number: 2, Sealed: []byte("sealed")},
+		"session-tasks": &Session{ID: "s", Principal: alice, State: Active, TTL: 1000, Tasks: true},
+		"task-page":     &TaskPage{Task: TaskID{1}, Number: 2, Sealed: []byte("sealed")},
 		"task": &Task{
 			ID: TaskID{1}, Principal: alice, Endpoint: "desk", Server: "crm", Tool: "export", Retention: 3_600_000, Status: TaskCompleted, Owner: TaskOwner{Node: "n1", Process: ID{2}},
 			Resumable: true, State: []byte("sealed"), Timeline: Timeline{Number: 1, Salt: 2}, Created: 1 << 40, Updated: 2 << 40, Expires: 3 << 40, Revision: 7,
@@ -301,6 +302,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			if strings.HasPrefix(name, "guardrail") { // its checks exclude each other, so the goldens share the fields
 				of := map[string]string{"Detect": "-detect", "Patterns": "-detect", "MaxSize": "-size", "AuthZEN": "-authzen", "Taint": "-taint", "For": "-taint"}
 				skip = name != "guardrail"+of[field.Name]
+			}
+			if field.Name == "Tasks" || name == "session-tasks" {
+				skip = (name == "session-tasks") != (field.Name == "Tasks")
 			}
 			skip = skip || name == "settings" && field.Name == "Backend"
 			if value.Field(i).IsZero() && !skip {

@@ -38,6 +38,10 @@ var actions = map[string]action{
 	mcp.SetLevel:            {"logging.set_level", "", "", false},
 	mcp.Discover:            {"server.discover", "", "", false},
 	mcp.Ping:                {"ping", "", "", false},
+	mcp.TasksGet:            {"tasks.poll", "", "", false},
+	mcp.TasksResult:         {"tasks.result", "", "", true},
+	mcp.TasksUpdate:         {"tasks.update", "", "", true},
+	mcp.TasksCancel:         {"tasks.cancel", "", "", true},
 }
 
 // Actions for messages and requests that have no entry in actions.
@@ -95,7 +99,13 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 	if running, ok := m.Noted.(*runningCall); ok {
 		l.running.remove(running)
 	}
+	if m.Continued {
+		return
+	}
 	act := actionOf(method, m.Message)
+	if m.TaskResult {
+		act = actions[mcp.TasksResult]
+	}
 	if r != nil && !act.recordedByDefault && !r.everything && m.Outcome.Result != exchange.Refused && m.Guardrails == "" {
 		return
 	}

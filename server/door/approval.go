@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
@@ -51,6 +52,11 @@ func HeldOf(err error) (*approval.Held, bool) { return errors.AsType[*approval.H
 // latest state.
 func (d *Door) AwaitDecision(ctx context.Context, h *approval.Held) *approval.Held {
 	return d.approvals.Await(ctx, h)
+}
+
+// Approval returns the latest state of an approval that a task waits for.
+func (d *Door) Approval(ctx context.Context, id record.ApprovalID) (*approval.Held, error) {
+	return d.approvals.Find(ctx, id)
 }
 
 // Confirm records the decision that the sender of q has made on its own call.

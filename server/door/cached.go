@@ -12,7 +12,7 @@ import (
 // passed authorization, rate limits and auditing. The gateway's own requests bypass the cache.
 func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Scope, t *Target, await upstream.Await) (answer *mcp.Message, err error) {
 	if d.cache == nil || t.of == nil {
-		return d.upstreams.Call(ctx, t.server, by, t.request, await)
+		return d.send(ctx, by, t, await)
 	}
 	use := d.cache.Consider(cache.Request{
 		Server: t.server, Message: t.request, Item: t.item, ReadOnly: t.hints.ReadOnly,
@@ -22,7 +22,7 @@ func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Sco
 	if use.Watched || use.Question != nil {
 		return d.fetchWatched(ctx, by, t, await, use)
 	}
-	answer, err = d.upstreams.Call(ctx, t.server, by, t.request, await)
+	answer, err = d.send(ctx, by, t, await)
 	if use.Writes && !upstream.NeverHad(err) {
 		d.cache.Wrote(ctx, t.server)
 	}
@@ -48,7 +48,7 @@ func (d *Door) fetchWatched(ctx context.Context, by upstream.Caller, t *Target, 
 			return answer, err
 		}
 	}
-	answer, err = d.upstreams.Call(ctx, t.server, by, t.request, func() (context.Context, upstream.Sink, error) {
+	answer, err = d.send(ctx, by, t, func() (context.Context, upstream.Sink, error) {
 		waiting, s, err := await()
 		return waiting, d.observed(t.server, use.Question, s), err
 	})

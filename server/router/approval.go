@@ -39,6 +39,7 @@ type heldCall struct {
 	q    *exchange.Request
 	to   *door.Target
 	send func() (*mcp.Message, error) // calls the dispatcher again
+	hold time.Duration                // how long the request can wait for a decision
 
 	// open prepares the client's stream for a wait. Its context ends if the client cancels the call.
 	open upstream.Await
@@ -62,7 +63,7 @@ func (c *heldCall) await(request context.Context, h *approval.Held) (answer *mcp
 	defer cancel()
 	defer context.AfterFunc(request, cancel)()
 	defer context.AfterFunc(c.r.draining, cancel)()
-	until := c.to.Received().Add(c.r.approvalHold)
+	until := c.to.Received().Add(c.hold)
 	for range maxApprovalWaits {
 		if h.AwaitsRequester() && c.confirm != nil {
 			allow, decided := approval.Confirmation(c.confirm(ctx, h))
@@ -113,20 +114,26 @@ func (r *Router) stillAllowed(ctx context.Context, q *exchange.Request, to *door
 			err = to.Reject(err)
 		}
 	}()
-	if q.Admission != nil {
-		if now, err := q.Admission.Authenticate(ctx); err != nil || now.Key() != q.Caller.Key() {
-			return false, err
-		}
-	}
-	if err := r.readmit(q); err != nil {
-		return false, err
-	}
-	e, err := r.endpoint(ctx, q)
-	if err != nil {
+	e, err := r.enterAgain(ctx, q)
+	if e == nil {
 		return false, err
 	}
 	now, err := targetOf(e, to.Message())
 	return err == nil && now.Same(to), err
+}
+
+// enterAgain admits a request again after a wait, and returns its endpoint. The endpoint is nil after an
+// error, and if the caller's permissions may have changed.
+func (r *Router) enterAgain(ctx context.Context, q *exchange.Request) (endpoint, error) {
+	if q.Admission != nil {
+		if now, err := q.Admission.Authenticate(ctx); err != nil || now.Key() != q.Caller.Key() {
+			return nil, err
+		}
+	}
+	if err := r.readmit(q); err != nil {
+		return nil, err
+	}
+	return r.endpoint(ctx, q)
 }
 
 // heldResponse converts the error of a call that has no approval to a tool error. It returns other
@@ -145,7 +152,7 @@ func (w *sessionCall) callWithApproval(to *door.Target) (*mcp.Message, error) {
 	if !held {
 		return answer, err
 	}
-	c := heldCall{r: w.r, q: w.q, to: to, open: w.await, send: func() (*mcp.Message, error) { return w.callWithLogin(to) }}
+	c := heldCall{r: w.r, q: w.q, to: to, hold: w.r.approvalHold, open: w.await, send: func() (*mcp.Message, error) { return w.callWithLogin(to) }}
 	if w.canElicit().ElicitationForm {
 		c.confirm = func(ctx context.Context, h *approval.Held) []byte {
 			ctx, cancel := context.WithTimeout(ctx, min(replyWait, time.Until(h.Expires.Time())))
@@ -161,20 +168,30 @@ func (w *sessionCall) callWithApproval(to *door.Target) (*mcp.Message, error) {
 	return heldResponse(to, answer, err)
 }
 
-// modernWithApproval is like callWithApproval, for a modern request.
-func (r *Router) modernWithApproval(ctx context.Context, q *exchange.Request, to *door.Target, caller upstream.Caller, call *modernCall) (*mcp.Message, error) {
+// callWithApproval sends a modern request, and holds it if it needs an approval. For a client that
+// supports tasks, a task waits instead of the request.
+func (w *modernCall) callWithApproval(ctx context.Context) (*mcp.Message, error) {
 	open := func() (context.Context, upstream.Sink, error) {
 		// The timer starts only now, so that a rate limit is still reported with its HTTP status.
-		call.openAt(q, to.Received().Add(r.streamAfter))
-		return ctx, call, nil
+		w.openAt(w.to.Received().Add(w.r.streamAfter))
+		return ctx, w, nil
 	}
-	answer, err := r.door.Call(ctx, caller, to, open)
+	send := func() (*mcp.Message, error) {
+		if w.tasks || w.detachable {
+			return w.sendInBackground(ctx)
+		}
+		return w.r.door.Call(ctx, w.caller, w.to, open)
+	}
+	answer, err := send()
 	h, held := door.HeldOf(err)
 	if !held {
 		return answer, err
 	}
-	c := heldCall{r: r, q: q, to: to, open: open, send: func() (*mcp.Message, error) { return r.door.Call(ctx, caller, to, open) }}
-	params, unasked := to.Message().Params(), false
+	c := heldCall{r: w.r, q: w.q, to: w.to, open: open, send: send}
+	if !w.tasks {
+		c.hold = w.r.approvalHold
+	}
+	params, unasked := w.m.Params(), false
 	if mcp.ParseClientCapabilities(mcp.Meta(params, mcp.MetaClientCapabilities)).ElicitationForm {
 		c.confirm = func(_ context.Context, h *approval.Held) []byte {
 			reply := mcp.InputResponse(params, confirmationInput+h.ID.String())
@@ -185,9 +202,13 @@ func (r *Router) modernWithApproval(ctx context.Context, q *exchange.Request, to
 	answer, err = c.await(ctx, h)
 	if h, held := door.HeldOf(err); held && unasked {
 		ask := mcp.InputRequest{Key: confirmationInput + h.ID.String(), Method: mcp.ElicitationCreate, Params: mcp.WithField(h.Elicitation(), []byte(`"form"`), "mode")}
-		return mcp.Answer(to.Request().ID(), mcp.InputRequired([]mcp.InputRequest{ask}, "")), nil
+		return mcp.Answer(w.m.ID(), mcp.InputRequired([]mcp.InputRequest{ask}, "")), nil
+	} else if held && w.tasks && h.State.Active() {
+		if task := w.holdAsTask(ctx, h); task != nil {
+			return task, nil
+		}
 	}
-	return heldResponse(to, answer, err)
+	return heldResponse(w.to, answer, err)
 }
 
 // withoutConfirmations removes the replies to the gateway's own elicitations from a retried request.

@@ -2,59 +2,180 @@ package router
 
 import (
 	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// A server can ask its client for input during a call in two ways: with a request on the call's
-// stream (legacy) or with an input_required result (modern). The gateway relays both within an era,
-// but cannot yet translate between eras. rejectForModernClient rejects such a request, and
-// inputOfLegacy tells the client what is unsupported.
+// A server can ask its client for input during a call in two ways: with a request on the call's stream
+// (legacy), or with an input_required result (modern). This file converts the result to requests, for
+// a session or a task. retry.go converts in the other direction.
 
-// rejectForModernClient rejects a legacy upstream's request during the call of a modern client,
-// which cannot receive requests.
-func rejectForModernClient(m *mcp.Message) (*mcp.Message, error) {
-	return nil, &mcp.Error{
-		Code:    mcp.CodeMethodNotFound,
-		Message: m.Method() + " cannot be sent to this client: its protocol version does not support server-to-client requests",
-	}
-}
+// DefaultInputTimeout is the default of Config.InputTimeout.
+const DefaultInputTimeout = 15 * time.Minute
 
-// The attempt limit and backoff for an upstream that only asks for a call to be retried later.
+// The attempt limit for a modern upstream, and the backoff if it needs no new input.
 const (
 	maxRounds  = 10
 	firstPause = 100 * time.Millisecond
 	maxPause   = 2 * time.Second
+
+	urlPauses = 5 // factor for the backoff while the user visits a URL
 )
 
-// inputOfLegacy handles the input_required result that a modern upstream returned for attempt
-// number round of a legacy client's call m. If the result requests no input, the upstream is only
-// shedding load: inputOfLegacy pauses and returns the state for the retry. Otherwise it returns a
-// response that explains the failure to the client. The gateway declared no capability that allows
-// the upstream to request input.
-func inputOfLegacy(ctx context.Context, m *mcp.Message, result []byte, round int) (state []byte, answer *mcp.Message, err error) {
-	state = mcp.Field(result, "requestState")
-	for asked := range mcp.InputRequests(result) {
-		return nil, unsupportedInputResponse(m, asked), nil
-	}
-	if state == nil || round >= maxRounds {
-		return nil, failure(m, translationError("input_required", "the upstream returned no result and requested a retry %d times", round)), nil
-	}
-	if err := pause(ctx, min(firstPause<<(round-1), maxPause)); err != nil {
-		return nil, nil, err
-	}
-	return state, nil, nil
+// An asker sends a server-to-client request and returns the response.
+type asker func(ctx context.Context, m *mcp.Message) (*mcp.Message, error)
+
+// inputRounds answers the input_required results of one call.
+type inputRounds struct {
+	ask     asker // nil if the client cannot receive requests
+	timeout time.Duration
+
+	round    int
+	accepted []string // URLs that the user has agreed to open
 }
 
-// unsupportedInputResponse returns a response that names the unsupported input request: a tool
-// error for a tool call, and a JSON-RPC error otherwise.
-func unsupportedInputResponse(m *mcp.Message, asked mcp.InputRequest) *mcp.Message {
-	text := "the server requested " + asked.Method + " during the call, and the gateway cannot yet translate that request between the server's and the client's protocol versions"
-	if m.Method() == mcp.ToolsCall {
-		return mcp.Answer(m.ID(), mcp.ToolError(text))
+// next returns the retry for the input_required result of to. If the call cannot continue, it returns
+// the response for the client instead.
+func (x *inputRounds) next(ctx context.Context, to *door.Target, result []byte) (retry *door.Target, instead *mcp.Message, err error) {
+	x.round++
+	m, state := to.Request(), mcp.Field(result, "requestState")
+	requests := slices.Collect(mcp.InputRequests(result))
+	repeated := !slices.ContainsFunc(requests, func(in mcp.InputRequest) bool { return !slices.Contains(x.accepted, urlOf(in)) })
+	backoff := min(firstPause<<(x.round-1), maxPause)
+	switch {
+	case len(requests) > 0 && x.ask == nil:
+		return nil, noInput(m, "the server requested %.40q during the call, but the client does not accept text/event-stream", requests[0].Method), nil
+	case len(requests) > task.MaxInputs:
+		return nil, noInput(m, "the server sent %d input requests at once, the limit is %d", len(requests), task.MaxInputs), nil
+	case len(requests) > 0 && repeated && x.round >= maxRounds:
+		return nil, nil, urlRequired(requests)
+	case len(requests) == 0 && state == nil, x.round >= maxRounds:
+		return nil, failure(m, translationError("input_required", "the upstream returned no result and requested a retry %d times", x.round)), nil
+	case len(requests) == 0:
+		return to.WithInput(state, nil), nil, pause(ctx, backoff)
+	case repeated:
+		if err := pause(ctx, urlPauses*backoff); err != nil {
+			return nil, nil, err
+		}
 	}
-	return failure(m, translationError("input_required", "%s", text))
+	responses, err := x.collect(ctx, requests)
+	switch {
+	case ctx.Err() != nil:
+		return nil, nil, context.Cause(ctx)
+	case err != nil:
+		return nil, noInput(m, "%v; the tool may have partly run", err), nil
+	}
+	return to.WithInput(state, responses), nil, nil
+}
+
+// collect sends requests concurrently, and returns the inputResponses for them.
+func (x *inputRounds) collect(ctx context.Context, requests []mcp.InputRequest) (responses []byte, err error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, x.timeout, fmt.Errorf("the client did not respond within %v", x.timeout))
+	defer cancel()
+	group, ctx := errgroup.WithContext(ctx)
+	results := make([][]byte, len(requests))
+	for i, in := range requests {
+		if slices.Contains(x.accepted, urlOf(in)) {
+			results[i] = []byte(`{"action":"accept"}`)
+			continue
+		}
+		group.Go(func() error {
+			reply, err := x.ask(ctx, mcp.Request(mcp.NumberID(0), in.Method, in.Params))
+			if err == nil && reply.Err() != nil { // inputResponses cannot carry an error
+				err = reply.Err()
+			}
+			if err != nil {
+				return fmt.Errorf("the server's request %.40q failed: %w", in.Method, err)
+			}
+			results[i] = reply.Result()
+			return nil
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return nil, err
+	}
+	for i, in := range requests {
+		if url := urlOf(in); url != "" && accepts(results[i]) {
+			x.accepted = append(x.accepted, url)
+		}
+		responses = mcp.WithField(responses, results[i], in.Key)
+	}
+	return responses, nil
+}
+
+// urlOf returns the URL of a URL elicitation, and "" for any other request.
+func urlOf(in mcp.InputRequest) (url string) {
+	if mode, _ := mcp.Text(mcp.Field(in.Params, "mode")); mode == "url" && in.Method == mcp.ElicitationCreate {
+		url, _ = mcp.Text(mcp.Field(in.Params, "url"))
+	}
+	return url
+}
+
+// withElicitationID adds the ID that a URL elicitation needs in the legacy era.
+func withElicitationID(in mcp.InputRequest) []byte {
+	if urlOf(in) == "" || mcp.Field(in.Params, "elicitationId") != nil {
+		return in.Params
+	}
+	return mcp.WithField(in.Params, mcp.Quote(rand.Text()), "elicitationId")
+}
+
+// urlRequired returns the error that asks the client to retry after the user has visited the URLs.
+func urlRequired(requests []mcp.InputRequest) error {
+	var list [][]byte
+	for _, in := range requests {
+		list = append(list, withElicitationID(in))
+	}
+	return &mcp.Error{
+		Code: mcp.CodeURLElicitation, Message: "the server still waits for the user to finish at " + urlOf(requests[0]),
+		Data: mcp.WithField(nil, mcp.Array(list), "elicitations"),
+	}
+}
+
+// noInput returns the response to a call that did not get its input: a tool error for a tool call, so
+// that the model reads it, and a JSON-RPC error otherwise.
+func noInput(m *mcp.Message, format string, args ...any) *mcp.Message {
+	if m.Method() == mcp.ToolsCall {
+		return mcp.Answer(m.ID(), mcp.ToolError(fmt.Sprintf(format, args...)))
+	}
+	return failure(m, translationError("input_required", format, args...))
+}
+
+// checkInputRequest returns an error unless m is an input request that the client has declared.
+func checkInputRequest(m *mcp.Message, can mcp.ClientCapabilities) error {
+	switch m.Method() {
+	case mcp.ElicitationCreate, mcp.SamplingCreate, mcp.RootsList:
+	default:
+		return &mcp.Error{Code: mcp.CodeMethodNotFound, Message: fmt.Sprintf("cannot send %.40q to the client: it is not an input request", m.Method())}
+	}
+	if missing := can.Missing(m.Method(), m.Params()); missing != nil {
+		return &mcp.Error{Code: mcp.CodeMethodNotFound, Message: fmt.Sprintf("cannot send %s to the client: it did not declare %s", m.Method(), missing)}
+	}
+	return nil
+}
+
+// checkInputResponse returns an error unless result has the form of a response to method.
+func checkInputResponse(key, method string, result []byte) *mcp.Error {
+	var err error
+	switch action, _ := mcp.Text(mcp.Field(result, "action")); {
+	case method == mcp.ElicitationCreate && action != "accept" && action != "decline" && action != "cancel":
+		err = errors.New(`an object whose action is "accept", "decline" or "cancel"`)
+	case method == mcp.SamplingCreate && mcp.Field(result, "content") == nil:
+		err = errors.New("an object with content")
+	case method == mcp.RootsList && mcp.Field(result, "roots") == nil:
+		err = errors.New("an object with roots")
+	default:
+		return nil
+	}
+	return mcp.InvalidParams("invalid params.inputResponses[%q]: the response to %s must be %v; the request is still open", key, method, err)
 }
 
 func pause(ctx context.Context, d time.Duration) error {

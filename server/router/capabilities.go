@@ -4,19 +4,29 @@ import (
 	"sync"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/session"
 )
 
 // eras holds the protocol versions at the two ends of a path through the gateway.
-type eras struct{ client, upstream mcp.Version }
+type eras struct {
+	client, upstream mcp.Version
 
-// differ reports whether the client and the upstream are of different eras. If so, the upstream
-// cannot request input during a call.
+	bridged bool // the gateway can relay input requests even if the eras differ
+}
+
+// differ reports whether the client and the upstream are of different eras.
 func (e eras) differ() bool { return e.client.Modern() != e.upstream.Modern() }
+
+// modernPath returns the path from a modern client to an upstream. Nodes of earlier releases reject the
+// request states of the gateway, so the path is bridged only after all nodes have been upgraded.
+func (r *Router) modernPath(upstream mcp.Version) eras {
+	return eras{client: mcp.V20260728, upstream: upstream, bridged: r.tasks.Enabled()}
+}
 
 // declared returns the client capabilities to declare to the upstream: the subset of raw that works
 // through the gateway. It returns nil if raw is nil. It removes:
-//   - Client-hosted tasks, which are not supported yet.
-//   - Sampling, elicitation and roots across eras; see bridge.go.
+//   - Tasks. Client-hosted tasks are not supported, and only some calls declare the extension.
+//   - Sampling, elicitation and roots, if the eras differ and the path is not bridged.
 //   - Capabilities that do not exist in the client's protocol version.
 func declared(raw []byte, path eras) []byte {
 	if raw == nil {
@@ -24,7 +34,7 @@ func declared(raw []byte, path eras) []byte {
 	}
 	raw = mcp.WithoutField(raw, "tasks")
 	raw = mcp.WithoutField(raw, "extensions", mcp.ExtensionTasks)
-	if path.differ() {
+	if path.differ() && !path.bridged {
 		for _, name := range []string{"sampling", "elicitation", "roots"} {
 			raw = mcp.WithoutField(raw, name)
 		}
@@ -42,8 +52,38 @@ func declared(raw []byte, path eras) []byte {
 	return raw
 }
 
-// offered returns an upstream's capabilities without tasks, which the gateway does not support yet
-// in either era.
+func declaresTasksExtension(capabilities []byte) bool {
+	return object(mcp.Field(capabilities, "extensions", mcp.ExtensionTasks)) != nil
+}
+
+func withTasksExtension(capabilities []byte) []byte {
+	return mcp.WithField(capabilities, []byte("{}"), "extensions", mcp.ExtensionTasks)
+}
+
+// legacyTasks is the tasks capability of the gateway in protocol version 2025-11-25.
+const legacyTasks = `{"cancel":{},"requests":{"tools":{"call":{}}}}`
+
+// offersTasks reports whether a new session at e supports tasks. It does if the client or an upstream
+// knows them.
+func (r *Router) offersTasks(e endpoint, d *session.Draft) bool {
+	if !r.tasks.Enabled() || d.Protocol != mcp.V20251125 {
+		return false
+	}
+	for s := range e.visibleView(r.now()).Slices() {
+		if (e.joined() || s.Alias == e.name()) && (mcp.Field(s.Capabilities, "tasks") != nil || declaresTasksExtension(s.Capabilities)) {
+			return true
+		}
+	}
+	return mcp.Field(d.Capabilities, "tasks") != nil
+}
+
+// listsTaskSupport reports whether the tool lists of a session show which tools can run as tasks. Other
+// clients would not call a tool that requires a task.
+func listsTaskSupport(l *session.Live) bool {
+	return l.Record.Tasks && mcp.Field(l.Record.Capabilities, "tasks") != nil
+}
+
+// offered returns an upstream's capabilities without tasks, which the gateway offers itself.
 func offered(raw []byte) []byte {
 	raw = mcp.WithoutField(raw, "tasks")
 	return mcp.WithoutField(raw, "extensions", mcp.ExtensionTasks)

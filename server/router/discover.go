@@ -21,6 +21,12 @@ func (r *Router) discover(ctx context.Context, q *exchange.Request, e endpoint, 
 	if err = cmp.Or(m.Ticket.Check(), err); err != nil {
 		return r.notCalled(q, e, m, err)
 	}
+	if r.tasks.Enabled() {
+		result = mcp.WithField(result, []byte("{}"), "capabilities", "extensions", mcp.ExtensionTasks)
+		if declaresTasksExtension(caller.Capabilities) { // a session would not have the extension
+			result = mcp.WithField(result, allVersions, "supportedVersions")
+		}
+	}
 	return exchange.Answer{Message: mcp.Answer(m.ID(), catalog.Marked(result, r.mark()))}, nil
 }
 
@@ -30,9 +36,9 @@ var (
 	legacyVersions = marshal(mcp.LegacyVersions())
 )
 
-// supportedVersions returns the protocol versions to advertise. A legacy server can send requests
-// during a call, which modern clients cannot receive. Only legacy versions are advertised for such
-// a server, so that clients of both eras open a session. Modern requests are still served.
+// supportedVersions returns the protocol versions to advertise. A legacy server can have state for
+// each session, and can send requests outside calls. Only legacy versions are advertised for such a
+// server, so that clients of both eras open a session. Modern requests are still served.
 func supportedVersions(modern bool) []byte {
 	if modern {
 		return allVersions

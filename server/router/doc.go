@@ -15,6 +15,7 @@
 //	call.go          a session's request in flight
 //	subscribe.go     a session's resource subscriptions
 //	modern.go        stateless requests; headers.go checks their mirrored headers
+//	modern_call.go   a stateless request in flight
 //	fast_path.go     fast path for messages that need no upstream
 //	discover.go      server/discover
 //	login.go         requests of a user who has not connected an account
@@ -38,8 +39,16 @@
 //	payload.go       content for older clients
 //	downgrade.go     server-to-client requests for older clients
 //	nulls.go         removal of null members
-//	bridge.go        server-to-client requests across eras
+//	bridge.go        input requests of a modern upstream, for a session or a task
+//	retry.go         requests of a legacy upstream, for a modern client; see request_state.go
 //	capabilities.go  capability filtering
+//
+// A call can outlive its request:
+//
+//	detach.go        the call, and the recipient of its messages
+//	background.go    the goroutines of such calls
+//	task_run.go      calls that run as tasks
+//	task_methods.go  tasks/get, tasks/update, tasks/result and tasks/cancel
 //
 // An aggregate serves its own responses from the catalog:
 //
@@ -50,8 +59,9 @@
 //	changes.go       catalog change notifications
 //	first_use.go     upstream sessions that another node may have opened
 //
-// The router holds no state that a request needs on another node. It only caches what upstreams
-// report about themselves; that cache is bounded and is refilled on demand.
+// The router holds no state that a request needs on another node, which reaches a running call through
+// its session or its task. The router caches what upstreams report about themselves; that cache is
+// bounded and is refilled on demand.
 //
 // HTTP is handled by server/front and session durability by server/session. All traffic to
 // upstreams goes through server/door.

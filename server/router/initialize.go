@@ -36,6 +36,9 @@ func (r *Router) initialize(ctx context.Context, q *exchange.Request, e endpoint
 	} else if result, err = e.open(ctx, m, draft); err != nil {
 		return r.notCalled(q, e, m, err)
 	}
+	if draft.Tasks = r.offersTasks(e, draft); draft.Tasks {
+		result = mcp.WithField(result, []byte(legacyTasks), "capabilities", "tasks")
+	}
 	if wish != 0 {
 		result = mcp.WithField(result, mcp.Quote(session.BackendOf(draft.ID).String()), "_meta", mcp.MetaSessions)
 	}

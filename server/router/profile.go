@@ -72,7 +72,7 @@ func (r *Router) profile(ctx context.Context, alias string, caller upstream.Call
 	}
 	caller.Modern = true
 	// If this opens a session at a legacy upstream, later calls use that session.
-	caller.Capabilities = declared(caller.Capabilities, eras{client: mcp.V20260728, upstream: mcp.NewestLegacy})
+	caller.Capabilities = declared(caller.Capabilities, r.modernPath(mcp.NewestLegacy))
 	opened, err := r.door.Open(ctx, caller, door.ForUpstream(alias, false, nil))
 	if err != nil {
 		return nil, err

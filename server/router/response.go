@@ -45,9 +45,6 @@ func forLegacy(q *exchange.Request, m *mcp.Message, path eras, answer *mcp.Messa
 	if path.differ() {
 		result = mcp.WithoutProtocolMeta(mcp.WithoutField(result, "resultType"))
 	}
-	if m.Method() == mcp.ToolsList {
-		result = withoutTasks(result)
-	}
 	if !path.client.AtLeast(path.upstream) {
 		result = olderResult(path.client, m.Method(), result)
 	}
@@ -170,13 +167,13 @@ func foreignCode(e *mcp.Error) *mcp.Error {
 	return out
 }
 
-// missingCapability explains why a tool lacks a client capability. Across eras the gateway does
-// not declare elicitation, sampling or roots, even if the client did.
+// missingCapability explains why a tool lacks a client capability. On a path that is not
+// bridged, the gateway does not declare elicitation, sampling or roots, even if the client did.
 func missingCapability(path eras, e *mcp.Error) string {
 	required := mcp.Field(e.Data, "requiredCapabilities")
 	if path.differ() && !bytes.Equal(declared(required, path), required) {
-		return fmt.Sprintf("this tool needs %s, which the gateway cannot relay between a client of protocol version %s and a server of %s",
-			required, path.client, path.upstream)
+		return fmt.Sprintf("this tool needs %s, which requires a client that accepts text/event-stream and whose protocol version has it; this client uses %s",
+			required, path.client)
 	}
 	return "this tool needs a capability that the client did not declare: " + requiredBy(e)
 }

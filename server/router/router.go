@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )
@@ -41,6 +42,22 @@ type Config struct {
 	// ApprovalHold is how long a call waits for its approval. Zero means DefaultApprovalHold.
 	ApprovalHold time.Duration
 
+	// Tasks stores tasks, and Keys seals request states. If Tasks is nil, there are no tasks, and modern
+	// clients receive no input requests from legacy upstreams.
+	Tasks *task.Tasks
+	Keys  session.Sealer
+
+	// InputTimeout is how long a call waits for input from the client, if the gateway translates or stores
+	// the request. Zero means DefaultInputTimeout.
+	InputTimeout time.Duration
+
+	// PromoteAfter is how long an upstream can be silent before the call becomes a task. Zero means
+	// DefaultPromoteAfter, and a negative value means never.
+	PromoteAfter time.Duration
+
+	// Ended, if not nil, receives the outcome of each call that has outlived its client's message.
+	Ended func(*exchange.Message)
+
 	Version string       // gateway version reported to clients of an aggregate
 	Logger  *slog.Logger // nil discards logs
 }
@@ -63,6 +80,13 @@ type Router struct {
 
 	streamAfter  time.Duration
 	approvalHold time.Duration
+	inputTimeout time.Duration
+	promoteAfter time.Duration
+
+	tasks      *task.Tasks
+	keys       session.Sealer
+	ended      func(*exchange.Message)
+	background background
 
 	draining      context.Context // canceled by Drain
 	startDraining context.CancelFunc
@@ -84,7 +108,7 @@ type Router struct {
 
 var _ exchange.Handler = (*Router)(nil)
 
-// New returns a Router. It starts no goroutines and does not need to be closed.
+// New returns a Router. If it has Tasks, call Run.
 func New(c Config) *Router {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -95,15 +119,22 @@ func New(c Config) *Router {
 	if c.Readmit == nil {
 		c.Readmit = func(*exchange.Request) error { return nil }
 	}
+	if c.Ended == nil {
+		c.Ended = func(*exchange.Message) {}
+	}
 	r := &Router{
 		gate: c.Gate, readmit: c.Readmit,
 		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
 		streamAfter:  cmp.Or(c.StreamAfter, DefaultStreamAfter),
 		approvalHold: cmp.Or(c.ApprovalHold, DefaultApprovalHold),
-		profiles:     newProfiles(), declarations: newDeclarations(),
+		inputTimeout: cmp.Or(c.InputTimeout, DefaultInputTimeout),
+		promoteAfter: cmp.Or(c.PromoteAfter, DefaultPromoteAfter),
+		tasks:        c.Tasks, keys: c.Keys, ended: c.Ended, background: background{log: c.Logger},
+		profiles: newProfiles(), declarations: newDeclarations(),
 		serverInfo: serverInfoOf(c.Version), lists: lists{capacity: maxPages}, views: views{capacity: maxViews},
 		searches: store[searchKey, *searches]{capacity: allSearchBytes},
 	}
+	r.background.lifetime, r.background.cancel = context.WithCancel(context.Background())
 	r.draining, r.startDraining = context.WithCancel(context.Background())
 	r.table = newTable(r.door, r.now, r.view, r.log)
 	r.catalog.Watch(func(before, now *catalog.Edition) {

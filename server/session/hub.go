@@ -22,6 +22,7 @@ type hub struct {
 	revision        uint64                   // for a remote session, the last revision reported by its home node
 	calls           map[record.ID]*Call      // in flight
 	retained        map[record.ID]*stream    // streams of finished calls, for resumption
+	finished        []record.ID              // in a shared session, the keys of retained, oldest first
 	ringBytes       atomic.Int64             // total for the streams in calls and retained
 	takeovers       map[record.ID]*takeover  // by the lost node's stream ID; nil until needed
 	listeners       []*Listener              // GET streams, oldest first

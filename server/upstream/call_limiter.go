@@ -65,6 +65,7 @@ type callLimiter struct {
 	waiters     list.List // of chan struct{}, closed on admission
 
 	rejected atomic.Uint64
+	yielded  atomic.Int64 // calls that have given up their slots; see callSlot
 }
 
 // newCallLimiter returns a limiter for calls that share a process or a connection.

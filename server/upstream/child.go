@@ -109,6 +109,9 @@ func (up *upstream) handshakeChild(ctx context.Context, k sessionKey, c *Caller)
 func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim string, c *Caller) (*sessionState, *stdio.Child, error) {
 	if k.mode == modeShared {
 		c = new(Caller)
+	} else if k.mode == modePerPrincipal {
+		one := *c
+		one.Capabilities, c = processCapabilities(c), &one
 	}
 	cs := up.ups.children
 	sl := cs.table.Slot(up.claimName(k))

@@ -30,7 +30,7 @@ func (up *upstream) childKey(c *Caller) sessionKey {
 	case up.rec.SessionMode == modePerSession && c.Session != "":
 		return sessionKey{mode: modePerSession, session: c.Session, principal: c.Principal, login: login}
 	case up.rec.SessionMode == modePerSession, up.rec.SessionMode == modePerPrincipal:
-		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(c.Capabilities), login: login}
+		return sessionKey{mode: modePerPrincipal, principal: c.Principal, capabilities: capabilitiesDigest(processCapabilities(c)), login: login}
 	}
 	k := sessionKey{mode: modeShared}
 	if n := up.maxChildren(); n > 1 { // a caller always gets the same process, through any node
@@ -44,6 +44,15 @@ func (up *upstream) childKey(c *Caller) sessionKey {
 		k.slot = h.Sum32() % uint32(n)
 	}
 	return k
+}
+
+// processCapabilities returns the capabilities to declare to the process of a principal. A modern client
+// can vary its capabilities with each request, which must not start a process each time.
+func processCapabilities(c *Caller) []byte {
+	if c.Modern {
+		return SharedCapabilities(c.Capabilities)
+	}
+	return c.Capabilities
 }
 
 // maxChildren returns the maximum number of the upstream's processes in the cluster.

@@ -57,9 +57,9 @@ func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
 	case modePerSession:
 		return sessionKey{mode: mode, session: c.Session}, true
 	case modePerPrincipal:
-		return sessionKey{mode: mode, principal: c.Principal, capabilities: capabilitiesDigest(sharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
+		return sessionKey{mode: mode, principal: c.Principal, capabilities: capabilitiesDigest(SharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
 	default:
-		return sessionKey{mode: modeShared, capabilities: capabilitiesDigest(sharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
+		return sessionKey{mode: modeShared, capabilities: capabilitiesDigest(SharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
 	}
 }
 
@@ -86,7 +86,7 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 	case up.noSessions.Load(), up.connectionBased(), time.Now().Unix() < up.localSessionsUntil.Load():
 		return c, k, nil
 	}
-	declared := sharedCapabilities(c.Capabilities)
+	declared := SharedCapabilities(c.Capabilities)
 	session, held, err := up.ups.config.Sessions.Common(ctx, c.Principal, k.principal, up.rec.Alias, declared)
 	switch {
 	case err == nil && session == "":
@@ -117,10 +117,10 @@ func deniedToCaller(err error) bool {
 	return false
 }
 
-// sharedCapabilities returns the capabilities to declare in a shared session. It retains only those
+// SharedCapabilities returns the capabilities to declare in a shared session. It retains only those
 // with a fixed meaning. There are 48 possible results, so a client cannot force unlimited sessions
 // or connections by varying its capabilities.
-func sharedCapabilities(capabilities []byte) []byte {
+func SharedCapabilities(capabilities []byte) []byte {
 	c := mcp.ParseClientCapabilities(capabilities)
 	declared := []byte("{}")
 	set := func(wanted bool, value string, path ...string) {

@@ -25,8 +25,18 @@ type MCP struct {
 	StreamAfter         Duration `yaml:"stream_after" min:"50ms" max:"5s" help:"How long a request may run before its response becomes an event stream, if the client accepts one. Python clients survive a node failure only after the stream has begun."`
 	ApprovalHold        Duration `yaml:"approval_hold" min:"100ms" max:"10m" help:"How long a call waits for its approval before the client is asked to call again. Keep it below the request timeout of your clients, which is 60s in the TypeScript SDK."`
 	ApprovalConsole     string   `yaml:"approval_console" help:"URL of the console in links to approvals, such as https://mcpraft.example.org/console/. If empty, links use the admin address of this node."`
+	InputTimeout        Duration `yaml:"input_timeout" min:"100ms" max:"1h" help:"How long a call waits for the user's input before it is canceled, if the call is a task or its client and server are of different protocol eras."`
 	MaxRequests         int      `yaml:"max_requests" min:"1" max:"1000000" help:"Maximum number of concurrent requests on this node; one caller can use half of them. Further requests are rejected."`
 	StreamsPerPrincipal int      `yaml:"streams_per_principal" min:"1" max:"1000000" help:"Maximum number of open streams, subscriptions, and TCP or WebSocket connections per caller on this node."`
+
+	Tasks Tasks `yaml:"tasks" help:"Tool calls that continue after their request, so that clients can poll for the result at any node."`
+}
+
+// Tasks configures the tasks that this node creates.
+type Tasks struct {
+	PromoteAfter Duration `yaml:"promote_after" min:"0s" max:"1h" help:"How long a server can be silent before its call becomes a task, for clients that declare the tasks extension. 0s: only servers and approvals create tasks."`
+	TTL          Duration `yaml:"ttl" min:"1s" max:"24h" help:"How long a task and its result are stored after the task has ended, unless the client requests another period."`
+	MaxResult    Size     `yaml:"max_result" min:"1KiB" max:"16MiB" help:"Maximum size of a task's result. A task with a larger result fails."`
 }
 
 // Upstreams configures how this node reaches upstream MCP servers. The upstreams themselves are
@@ -83,6 +93,8 @@ func defaultMCP() MCP {
 		RequestTimeout:      Duration(upstream.DefaultTimeout),
 		StreamAfter:         Duration(router.DefaultStreamAfter),
 		ApprovalHold:        Duration(router.DefaultApprovalHold),
+		InputTimeout:        Duration(router.DefaultInputTimeout),
+		Tasks:               Tasks{PromoteAfter: Duration(router.DefaultPromoteAfter), TTL: Duration(router.DefaultTaskRetention), MaxResult: record.MaxTaskResult},
 		MaxRequests:         front.DefaultRequests,
 		StreamsPerPrincipal: front.DefaultStreamsPerPrincipal,
 	}

@@ -170,6 +170,21 @@ func (a *Approvals) Await(ctx context.Context, h *Held) *Held {
 	}
 }
 
+// Find returns the latest state of an approval that this node knows of, without its arguments. An
+// approval that has been removed counts as expired.
+func (a *Approvals) Find(ctx context.Context, id record.ApprovalID) (*Held, error) {
+	h := &Held{url: a.urlOf(id)}
+	err := a.read(ctx, raftnode.Any, func(view *fsm.View) (err error) {
+		if h.Approval, err = view.Approval(0, id); fault.Of(err) == fault.NotFound {
+			h.Approval = record.Approval{ID: id, State: record.ApprovalExpired}
+			return nil
+		}
+		h.State = h.StateAt(view.Meta().Timeline, Now(view))
+		return err
+	})
+	return h, err
+}
+
 // PartyOf returns the party that a caller represents.
 func PartyOf(c *exchange.Caller) record.Party {
 	return record.Party{Principal: c.Principal, Creators: c.Creators}

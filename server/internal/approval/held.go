@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/safetext"
@@ -49,6 +50,20 @@ func (h *Held) Error() string {
 	default:
 		return fmt.Sprintf("Not executed. Approval %v has expired. Calling again requests a new approval.", h.ID)
 	}
+}
+
+// Status returns the status message of a task that waits for the approval.
+func (h *Held) Status() string {
+	status := fmt.Sprintf("Waiting for approval %v until %s.", h.ID, h.Expires.Time().Format(timeLayout))
+	if h.AwaitsRequester() {
+		status += " Ask the user to confirm the call at " + h.url + "."
+	}
+	return status
+}
+
+// UsableFor returns how long the approval can still be decided and then used, at most.
+func (h *Held) UsableFor() time.Duration {
+	return max(time.Until(h.Expires.Time()), 0) + time.Duration(h.UseWithin)*time.Millisecond
 }
 
 func (h *Held) reason() string {

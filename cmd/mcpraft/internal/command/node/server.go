@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -270,6 +271,8 @@ func gatewayConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) server.G
 		SSE:                 c.MCP.SSE,
 		StreamAfter:         c.MCP.StreamAfter.Std(),
 		ApprovalHold:        c.MCP.ApprovalHold.Std(),
+		InputTimeout:        c.MCP.InputTimeout.Std(),
+		Tasks:               server.Tasks{PromoteAfter: cmp.Or(c.MCP.Tasks.PromoteAfter.Std(), -1), Retention: c.MCP.Tasks.TTL.Std(), MaxResult: int(c.MCP.Tasks.MaxResult)},
 		ConsoleURL:          c.MCP.ApprovalConsole,
 		RequestTimeout:      c.MCP.RequestTimeout.Std(),
 		AllowPrivate:        c.Upstreams.AllowPrivate,

@@ -1,0 +1,54 @@
+package door
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// A call can span several client messages: retries with input, or polls of its task. Each message is
+// authorized. The call is counted and audited once.
+
+// RecordingOn returns a copy of t that records its outcome on m, for a call that outlives the client's
+// message.
+func (t *Target) RecordingOn(m *exchange.Message) *Target {
+	out := *t
+	out.of = m
+	return &out
+}
+
+// Describe records the upstream and the item of t on m.
+func (t *Target) Describe(m *exchange.Message) { m.Server, m.What, m.Item = t.server, t.kind, t.item }
+
+// Continuing returns a copy of t for a call that an earlier message has started, and counted against
+// rate limits.
+func (t *Target) Continuing() *Target {
+	out := *t
+	out.counted, out.answered = true, true
+	return &out
+}
+
+// WithInput is like Again, and also sets the client's input responses. Both arguments can be nil.
+func (t *Target) WithInput(state, responses []byte) *Target {
+	params := mcp.WithoutField(mcp.WithoutField(t.request.Params(), "requestState"), "inputResponses")
+	if state != nil {
+		params = mcp.WithField(params, state, "requestState")
+	}
+	if responses != nil {
+		if params = mcp.WithField(params, responses, "inputResponses"); t.joined {
+			params = t.inputResponses(params)
+		}
+	}
+	out := *t
+	out.request = t.request.WithParams(params)
+	return &out
+}
+
+// Count counts t against its rate limits, ahead of Call.
+func (d *Door) Count(ctx context.Context, t *Target) error {
+	if _, err := d.take(ctx, t); err != nil {
+		return t.Reject(err)
+	}
+	return nil
+}

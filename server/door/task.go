@@ -1,0 +1,134 @@
+package door
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// An upstream can run a tool call as a task. The dispatcher waits for that task below the guardrails,
+// the cache and the translation of names. They see its status messages as progress, its input requests
+// as server-to-client requests, and its result as the response to the call.
+
+// A following is a target's permission to run as an upstream's task.
+type following struct {
+	request bool                // send the task parameter
+	started func(task.Upstream) // can be nil
+}
+
+// taskParameter asks a legacy upstream to retain a task for as long as the gateway follows it.
+var taskParameter = fmt.Appendf(nil, `{"ttl":%d}`, task.MaxFollow.Milliseconds())
+
+// AcceptsTask reports whether the tool of t can run as a task of protocol version 2025-11-25.
+func (t *Target) AcceptsTask() bool { return t.hints.AcceptsTask }
+
+// RequiresTask reports whether the tool of t can run only as such a task.
+func (t *Target) RequiresTask() bool { return t.hints.RequiresTask }
+
+// FollowingTask returns a copy of t whose Call waits for the result if the upstream returns a task. If
+// request is set, Call asks a legacy upstream for a task. started, if not nil, receives the task.
+func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Target {
+	out := *t
+	out.following = &following{request, started}
+	return &out
+}
+
+// send sends t's request, and returns the response or the result of its task.
+func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, error) {
+	if t.following == nil {
+		return d.upstreams.Call(ctx, t.server, by, t.request, await)
+	}
+	var sink upstream.Sink
+	request, awaited := t.request, await == nil
+	awaitOnce := func() (_ context.Context, _ upstream.Sink, err error) {
+		if !awaited {
+			awaited = true
+			if ctx, sink, err = await(); err != nil {
+				return nil, nil, err
+			}
+		}
+		if sink == nil || !t.following.request {
+			return ctx, sink, nil
+		}
+		return ctx, unresumable{sink}, nil
+	}
+	if t.following.request {
+		request = request.WithParams(mcp.WithField(request.Params(), taskParameter, "task"))
+	}
+	answer, err := d.upstreams.Call(ctx, t.server, by, request, awaitOnce)
+	if err != nil || answer.Err() != nil {
+		return answer, err
+	}
+	u, description := task.UpstreamOf(answer.Result(), t.following.request)
+	if description == nil {
+		return answer, nil
+	}
+	if _, _, err := awaitOnce(); err != nil {
+		return nil, fault.New(fault.OutcomeUnknown, "upstream %q started a task, but the gateway cannot wait for it: %v", t.server, err).
+			WithHint("the call may have been executed")
+	}
+	if t.following.started != nil && u.ID != "" {
+		t.following.started(u)
+	}
+	return d.follow(ctx, by, t, u, description, sink)
+}
+
+// ResumeTask returns the result of a task that another node started at the upstream for t.
+func (d *Door) ResumeTask(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, s upstream.Sink) (*mcp.Message, error) {
+	return d.resume(ctx, &by, t, s, func(s upstream.Sink) (*mcp.Message, error) { return d.follow(ctx, by, t, u, nil, s) })
+}
+
+func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, description []byte, s upstream.Sink) (*mcp.Message, error) {
+	if s == nil {
+		s = taskSink{}
+	}
+	by.Ticket = configgate.Ticket{} // the call finishes under the configuration that allowed it
+	token := mcp.Meta(t.request.Params(), mcp.MetaProgressToken)
+	if token == nil && t.following != nil && t.following.started != nil {
+		token = []byte("0") // the sink shows progress as the status of the gateway's own task
+	}
+	reports := 0
+	f := task.Follower{
+		Upstream: u, Alias: t.server, Ask: s.Ask,
+		Send: func(ctx context.Context, m *mcp.Message, ask func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
+			return d.upstreams.Call(ctx, t.server, by, m, upstream.Awaiting(ctx, taskSink{ask}))
+		},
+		Report: func(message string) {
+			if token != nil {
+				reports++
+				s.Notification(mcp.Notification(mcp.Progress, fmt.Appendf(nil, `{"progressToken":%s,"progress":%d,"message":%s}`, token, reports, mcp.Quote(message))))
+			}
+		},
+	}
+	answer, err := f.Follow(ctx, description)
+	if err != nil {
+		return nil, err
+	}
+	return answer.WithID(t.request.ID()), nil
+}
+
+// unresumable hides the position of a stream whose response is not the result of the call.
+type unresumable struct{ upstream.Sink }
+
+func (unresumable) Progressed(string, string, mcp.ID) {}
+
+// A taskSink receives the messages that precede the response to a request about a task. It drops
+// notifications, which can concern another task of a shared upstream session.
+type taskSink struct {
+	ask func(context.Context, *mcp.Message) (*mcp.Message, error) // nil rejects requests
+}
+
+func (taskSink) Notification(*mcp.Message)         {}
+func (taskSink) Progressed(string, string, mcp.ID) {}
+
+func (s taskSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	if s.ask == nil {
+		return nil, mcp.NoMethod(m.Method())
+	}
+	return s.ask(ctx, m)
+}

@@ -1,0 +1,331 @@
+package router
+
+import (
+	"context"
+	"crypto/rand"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// DefaultPromoteAfter is the default of Config.PromoteAfter.
+const DefaultPromoteAfter = 10 * time.Second
+
+// maxAsks limits the requests of a legacy upstream during one detached call.
+const maxAsks = 100
+
+// A backgroundCall is a call in its own goroutine, so that the client's request can end first. Its
+// messages go to one recipient at a time, in this order:
+//
+//	waiting   the request that started the call
+//	detached  a stream in a shared session, once a legacy upstream has asked for input (retry.go)
+//	task      a task, once the call is slow or the upstream has started a task (task_run.go)
+type backgroundCall struct {
+	r      *Router
+	q      *exchange.Request
+	to     *door.Target
+	caller upstream.Caller
+	can    mcp.ClientCapabilities
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+
+	draft *task.Task // for the promotion; nil if the client does not support tasks
+
+	mu       sync.Mutex // held while a message is sent, and while the recipient changes
+	waiting  *modernCall
+	outcome  chan outcome // for waiting; capacity 1
+	detached *session.Call
+	unlink   func() bool // stops the cancellation by detached
+	task     *task.Run
+
+	checkpoint  task.Checkpoint
+	asks, asked int // open and total requests
+	silence     *time.Timer
+	ended       bool
+}
+
+// An outcome ends the wait of the request that started a backgroundCall.
+type outcome struct {
+	answer *mcp.Message
+	err    error
+	round  *round // if not nil, the call was detached
+
+	continues bool // the call is still running
+}
+
+// newBackgroundCall returns a call that ends with ctx. q and to must come from outliving.
+func (r *Router) newBackgroundCall(ctx context.Context, q *exchange.Request, to *door.Target, caller upstream.Caller) *backgroundCall {
+	caller.Request = q
+	b := &backgroundCall{r: r, q: q, to: to, caller: caller, can: mcp.ParseClientCapabilities(caller.Capabilities)}
+	b.ctx, b.cancel = context.WithCancelCause(ctx)
+	return b
+}
+
+// start runs call in the background, and passes its outcome to the recipient at that time.
+func (b *backgroundCall) start(call func() (*mcp.Message, error)) {
+	run := func(lifetime context.Context) {
+		defer b.cancel(nil)
+		defer context.AfterFunc(lifetime, func() { b.cancel(errStopping()) })()
+		var answer *mcp.Message
+		err := supervise.Contain(func() (err error) {
+			answer, err = call()
+			return err
+		})
+		b.finish(lifetime, answer, err)
+	}
+	if !b.r.background.run(run) {
+		b.cancel(errStopping())
+		b.finish(b.ctx, nil, errStopping())
+	}
+}
+
+// sendInBackground is like door.Call, but can return an input_required result or a task while the call
+// continues.
+func (c *modernCall) sendInBackground(ctx context.Context) (*mcp.Message, error) {
+	q, to := outliving(c.q, c.to)
+	b := c.r.newBackgroundCall(context.WithoutCancel(ctx), q, to, c.caller)
+	b.waiting, b.outcome = c, make(chan outcome, 1)
+	if c.tasks {
+		b.draft = draftOf(c.q, c.m, c.to, "")
+		b.followTasks(!c.profile.modern())
+		defer context.AfterFunc(c.r.draining, b.promoteIfSilent)()
+	}
+	b.start(func() (*mcp.Message, error) { return c.r.door.Call(b.ctx, b.caller, b.to, b.await) })
+	var o outcome
+	select {
+	case o = <-b.outcome:
+	case <-ctx.Done():
+		b.cancel(context.Cause(ctx))
+		o = <-b.outcome
+	}
+	if !o.continues {
+		*c.m, c.to = *b.to.Message(), b.to.RecordingOn(c.m)
+		c.m.Request = c.q
+		return o.answer, o.err
+	}
+	continues(c.m, c.to)
+	if o.round != nil {
+		return o.round.read(ctx)
+	}
+	return o.answer, nil
+}
+
+// followTasks lets the upstream run the call as a task, which promotes the call.
+func (b *backgroundCall) followTasks(legacy bool) {
+	b.to = b.to.FollowingTask(legacy && b.to.AcceptsTask(), func(u task.Upstream) {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if b.checkpoint = (task.Checkpoint{UpstreamTask: u.ID, Modern: u.Modern}); b.task == nil {
+			b.promote()
+		} else if err := b.task.Save(b.ctx, b.checkpoint); err != nil {
+			b.r.log.DebugContext(b.ctx, "cannot record an upstream's task", "request_id", b.q.ID, "error", err)
+		}
+	})
+}
+
+// await is the call's upstream.Await.
+func (b *backgroundCall) await() (context.Context, upstream.Sink, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.waiting != nil {
+		b.waiting.openAt(b.to.Received().Add(b.r.streamAfter))
+		if b.draft != nil && b.r.promoteAfter > 0 {
+			b.silence = time.AfterFunc(b.r.promoteAfter, b.promoteIfSilent)
+		}
+	}
+	return b.ctx, b, nil
+}
+
+// heard restarts the time until the promotion. b.mu must be held.
+func (b *backgroundCall) heard() {
+	if b.silence != nil && b.task == nil && !b.ended {
+		b.silence.Reset(b.r.promoteAfter)
+	}
+}
+
+func (b *backgroundCall) promoteIfSilent() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.silence != nil && b.asks == 0 {
+		b.promote()
+	}
+}
+
+// promote turns the call into a task, and sends that as the call's result. If the task cannot be
+// created, the call continues as before. b.mu must be held.
+func (b *backgroundCall) promote() {
+	if b.task != nil || b.ended || b.ctx.Err() != nil {
+		return
+	}
+	b.draft.State.Checkpoint = b.checkpoint
+	run, err := b.r.tasks.Start(b.ctx, b.draft, b.cancel)
+	if err != nil {
+		b.r.log.DebugContext(b.ctx, "cannot turn a call into a task", "request_id", b.q.ID, "error", err)
+		b.heard()
+		return
+	}
+	b.respond(outcome{answer: mcp.Answer(b.to.Request().ID(), b.draft.Handle(true)), continues: true})
+	b.task, b.draft = run, nil
+}
+
+// respond sends the call's result to the waiting request or the detached stream, which then receives
+// nothing more. b.mu must be held.
+func (b *backgroundCall) respond(o outcome) {
+	if b.detached == nil {
+		b.outcome <- o
+		b.waiting = nil
+		return
+	}
+	if o.err != nil {
+		o.answer = mcp.Failed(b.detached.Request(), mcp.FromFault(o.err, b.q.ID))
+	}
+	b.unlink()
+	b.detached.Finish(o.answer)
+	b.detached = nil
+}
+
+// finish handles the outcome of the call. lifetime limits the wait for commits.
+func (b *backgroundCall) finish(lifetime context.Context, answer *mcp.Message, err error) {
+	b.mu.Lock()
+	if b.ended = true; b.silence != nil {
+		b.silence.Stop()
+	}
+	waited, promoted := b.waiting != nil, b.task != nil
+	if err != nil && !waited {
+		err = ended(b.ctx, err)
+	}
+	if !promoted {
+		b.respond(outcome{answer: answer, err: err})
+	}
+	b.mu.Unlock()
+	if promoted {
+		b.finishTask(lifetime, answer, err)
+	} else if !waited { // otherwise the transport reports it
+		b.report(answer, err)
+	}
+}
+
+// report writes the audit event of a call that has outlived its request.
+func (b *backgroundCall) report(answer *mcp.Message, err error) {
+	m := b.to.Message()
+	b.to.Describe(m)
+	m.Continued = false
+	m.Ended(answer, err)
+	b.r.ended(m)
+}
+
+// resume returns the response to a call whose node has failed.
+func (b *backgroundCall) resume(u session.ResumePoint) (*mcp.Message, error) {
+	b.caller.Attachment = u.Attachment(b.caller.Attachment)
+	b.checkpoint.Protocol = u.Protocol
+	return b.r.door.Resume(b.ctx, b.caller, b.to, u.LastEventID, u.Request, b.to.Request().ID(), b)
+}
+
+// Notification implements upstream.Sink.
+func (b *backgroundCall) Notification(m *mcp.Message) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	progress := m.Method() == mcp.Progress
+	switch {
+	case b.task != nil && progress:
+		b.task.Report(statusOfProgress(m.Params()))
+	case b.waiting != nil:
+		b.waiting.Notification(m)
+	case b.detached != nil && (progress || m.Method() == mcp.LogMessage):
+		b.detached.Notify(m)
+	}
+	if progress {
+		b.heard()
+	}
+}
+
+// Progressed implements upstream.Sink.
+func (b *backgroundCall) Progressed(eventID, upstreamSession string, request mcp.ID) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	protocol := b.checkpoint.Protocol
+	if protocol == "" {
+		protocol = string(b.r.legacyVersion(b.to.Server(), b.caller))
+	}
+	b.checkpoint = task.Checkpoint{LastEventID: eventID, Protocol: protocol, Session: upstreamSession, RequestID: string(request)}
+	if b.task != nil {
+		b.task.Reached(b.checkpoint)
+	} else if b.detached != nil {
+		b.detached.Reached(resumePoint(b.to.Server(), b.checkpoint))
+	}
+}
+
+func resumePoint(alias string, c task.Checkpoint) session.ResumePoint {
+	return session.ResumePoint{Alias: alias, Protocol: c.Protocol, Session: c.Session, Request: mcp.ID(c.RequestID), LastEventID: c.LastEventID}
+}
+
+// Ask implements upstream.Sink. If the client does not respond in time, it cancels the call.
+func (b *backgroundCall) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	if err := checkInputRequest(m, b.can); err != nil {
+		return nil, err
+	}
+	ask, err := b.beginAsk()
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.asks--
+		b.heard()
+	}()
+	defer time.AfterFunc(b.r.inputTimeout, func() {
+		b.cancel(fault.New(fault.OutcomeUnknown, "the call was canceled, because the client did not respond to %s within %v; the tool may have partly run", m.Method(), b.r.inputTimeout))
+	}).Stop()
+	return ask(ctx, m)
+}
+
+// beginAsk returns the function that reaches the client. It detaches the call if necessary.
+func (b *backgroundCall) beginAsk() (asker, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.asked++; b.asked > maxAsks {
+		err := fault.New(fault.OutcomeUnknown, "the call was canceled, because upstream %q sent more than %d requests; the tool may have partly run", b.to.Server(), maxAsks)
+		b.cancel(err)
+		return nil, err
+	}
+	if b.waiting != nil {
+		if err := b.detach(); err != nil {
+			return nil, err
+		}
+	}
+	b.asks++
+	if b.task != nil {
+		return b.task.Ask, nil
+	}
+	call := b.detached
+	return func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+		reply, err := call.Ask(ctx, m)
+		if cause := context.Cause(call.Context()); cause != nil {
+			b.cancel(cause) // before the upstream receives err, because another node may continue the call
+		}
+		return reply, err
+	}, nil
+}
+
+// detach moves the call from the waiting request to a stream. b.mu must be held.
+func (b *backgroundCall) detach() error {
+	id := mcp.TextID(rand.Text()[:12])
+	call, live, start, err := b.r.sessions.Detach(b.ctx, b.q.Caller.Principal, b.to.Server(), upstream.SharedCapabilities(b.caller.Capabilities), id)
+	if err != nil {
+		return err
+	}
+	call.Reached(resumePoint(b.to.Server(), b.checkpoint))
+	b.respond(outcome{round: &round{modernCall: b.waiting, live: live, state: requestState{Session: live.ID, Request: id, Last: start}}, continues: true})
+	b.detached = call
+	b.unlink = context.AfterFunc(call.Context(), func() { b.cancel(context.Cause(call.Context())) })
+	return nil
+}

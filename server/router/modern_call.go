@@ -1,0 +1,161 @@
+package router
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// A modernCall is a modern request in flight at an upstream. It relays the messages that precede
+// the response.
+type modernCall struct {
+	r  *Router
+	q  *exchange.Request
+	m  *exchange.Message
+	to *door.Target
+
+	// Set by relay.
+	caller     upstream.Caller
+	profile    *profile
+	tasks      bool // the call can become a task
+	detachable bool // the upstream can ask for input, and the call is then detached
+
+	stream exchange.Stream
+	level  int         // minimum severity of log messages; 0 disables them
+	marked atomic.Bool // the first event was sent
+
+	openTimer *time.Timer   // opens the stream; nil if no stream is needed
+	opened    chan struct{} // closed when openTimer's function has finished
+}
+
+// relay makes one attempt to send the call, without regard to logins. It returns the errors of the call
+// unchanged.
+func (c *modernCall) relay(ctx context.Context, caller upstream.Caller) (_ exchange.Answer, err error) {
+	r, q, m := c.r, c.q, c.m
+	opener := caller
+	opener.Ticket = m.Ticket
+	c.profile, err = r.profile(ctx, c.to.Server(), opener)
+	if _, ok := exchange.LoginOf(err); ok {
+		err = c.to.Reject(err)
+	}
+	if err != nil {
+		return exchange.Answer{}, err
+	}
+	can := mcp.ParseClientCapabilities(caller.Capabilities)
+	c.prepare(caller, can)
+	if m.Method() == mcp.ToolsCall && !m.Found && q.Connection == nil { // search results omit a tool's headers
+		if bad := r.checkMirrored(ctx, q, c.to, c.caller); bad != nil {
+			return reject(q, m, bad), m.Ticket.Check()
+		}
+	}
+	var answer *mcp.Message
+	state, continued := "", false
+	if !c.profile.modern() {
+		state, continued = mcp.RequestState(m.Params())
+		c.to = c.to.Without("inputResponses") // a legacy upstream never requested them
+	}
+	if continued {
+		answer, err = c.retry(ctx, state)
+	} else {
+		answer, err = c.callWithApproval(ctx)
+	}
+	switch {
+	case err != nil:
+		return exchange.Answer{}, err
+	case (c.tasks || continued) && mcp.ResultType(answer.ResultSummary()) == mcp.ResultTask:
+		return exchange.Answer{Message: answer.WithResult(completed(m.Method(), answer.Result(), c.profile.serverInfo))}, nil
+	}
+	answer = forModern(q, m.Message, c.profile, can, answer)
+	if answer.Err() == nil {
+		answer = answer.WithResultSummary(r.personal(q, c.profile.personal, answer.ResultSummary()))
+	}
+	return modernResponse(answer), nil
+}
+
+// prepare decides how the call reaches its upstream, given the client's capabilities.
+func (c *modernCall) prepare(caller upstream.Caller, can mcp.ClientCapabilities) {
+	path, method := c.r.modernPath(c.profile.version), c.m.Method()
+	c.caller = caller
+	c.caller.Capabilities = declared(caller.Capabilities, path)
+	c.tasks = path.bridged && method == mcp.ToolsCall && can.Extensions != nil && declaresTasksExtension(caller.Capabilities)
+	if !path.differ() {
+		if c.tasks {
+			c.caller.Capabilities = withTasksExtension(c.caller.Capabilities)
+		}
+		return
+	}
+	c.detachable = path.bridged && mcp.TakesInput(method) && (can.ElicitationForm || can.ElicitationURL || can.Sampling || can.Roots)
+	if c.to = c.to.Without("task"); c.to.RequiresTask() { // the modern era has no such parameter
+		c.to = c.to.FollowingTask(true, nil)
+	}
+}
+
+// openAt opens the event stream with a comment at the given time, unless stopTimer is called first.
+func (c *modernCall) openAt(at time.Time) {
+	if c.q.JSONOnly || c.q.Connection != nil || c.openTimer != nil {
+		return
+	}
+	c.opened = make(chan struct{})
+	c.openTimer = time.AfterFunc(time.Until(at), func() {
+		defer close(c.opened)
+		c.send(sse.Event{Comment: "working"})
+	})
+}
+
+// send sends an event. The first event carries the ID that the client sends when it reconnects.
+func (c *modernCall) send(e sse.Event) {
+	if !c.marked.Swap(true) {
+		e.ID = c.r.sessions.Bookmark(c.q.Caller.Principal, c.m.ID())
+		e.HasID = e.ID != ""
+	}
+	_ = c.stream.Send(e) // a disconnect cancels the request's context
+}
+
+// stopTimer stops the timer of openAt. The timer sends nothing after stopTimer returns.
+func (c *modernCall) stopTimer() {
+	if c.openTimer != nil && !c.openTimer.Stop() {
+		<-c.opened
+	}
+}
+
+// Notification forwards the notifications that are allowed on a modern request's stream: progress,
+// and log messages at the requested level.
+func (c *modernCall) Notification(m *mcp.Message) {
+	switch m.Method() {
+	case mcp.Progress: // a retry has another token than the call, or none
+		token := mcp.Meta(c.m.Params(), mcp.MetaProgressToken)
+		if token == nil {
+			return
+		}
+		m = m.WithParams(mcp.WithField(m.Params(), token, mcp.MetaProgressToken))
+	case mcp.LogMessage:
+		if !c.wants(m) {
+			return
+		}
+	default:
+		return
+	}
+	c.send(sse.Event{Data: m.Bytes()})
+}
+
+func (c *modernCall) wants(message *mcp.Message) bool {
+	level, _ := mcp.Text(mcp.Field(message.Params(), "level"))
+	return c.level != 0 && mcp.Severity(level) >= c.level
+}
+
+// Ask rejects the request of a legacy upstream during a call that cannot be detached.
+func (c *modernCall) Ask(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
+	return nil, &mcp.Error{
+		Code:    mcp.CodeMethodNotFound,
+		Message: m.Method() + " cannot be sent to this client: it did not declare the capability, or cannot receive input requests during " + c.m.Method(),
+	}
+}
+
+// Progressed does nothing, because a modern stream cannot be resumed.
+func (c *modernCall) Progressed(string, string, mcp.ID) {}

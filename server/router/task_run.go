@@ -1,0 +1,277 @@
+package router
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/approval"
+	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// A tool call becomes a task in one of three ways: a legacy client requests it (startTask), a modern
+// client's call is slow (detach.go), or it waits for an approval (holdAsTask). This file runs such
+// calls. task_methods.go serves the clients that poll them.
+
+// DefaultTaskRetention is how long a task is stored after it has ended, by default.
+const DefaultTaskRetention = task.DefaultRetention
+
+// draftOf returns the task for the tool call m. session is "" for a modern client.
+func draftOf(q *exchange.Request, m *exchange.Message, to *door.Target, session string) *task.Task {
+	request := task.Request{Params: m.Params(), Session: session}
+	for _, name := range []string{"task", "requestState", "inputResponses"} {
+		request.Params = mcp.WithoutField(request.Params, name)
+	}
+	if len(request.Params) > task.MaxParams {
+		request.Params, request.Partial = mcp.WithField(nil, mcp.Field(m.Params(), "name"), "name"), true
+	}
+	return &task.Task{Task: record.Task{Principal: q.Caller.Principal, Endpoint: q.Alias, Server: to.Server(), Tool: to.Item()}, Request: request}
+}
+
+// startTask handles a session's tool call that has the task parameter. It creates the task before it
+// sends the call, so that no tool runs without a task that the client can poll.
+func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange.Message, to *door.Target, l *session.Live) (exchange.Answer, error) {
+	draft := draftOf(q, m, to, l.ID)
+	if ttl := mcp.Field(m.Params(), "task", "ttl"); ttl != nil && string(ttl) != "null" {
+		ms, err := strconv.ParseFloat(string(ttl), 64)
+		if err != nil || ms < 0 {
+			return inOK(reject(q, m, mcp.InvalidParams("invalid params.task.ttl: must be a number of milliseconds, and not negative"))), nil
+		}
+		draft.Retention = uint64(min(max(ms, float64(task.MinRetention.Milliseconds())), float64(task.MaxRetention.Milliseconds())))
+	}
+	l, err := r.beforeFirstUse(ctx, l, to)
+	if err != nil {
+		return exchange.Answer{}, err
+	}
+	caller, path, err := r.taskCaller(q, to.Server(), l)
+	if err != nil {
+		return exchange.Answer{}, err
+	}
+	r.sessions.RecordCall(l)
+	if err = r.door.Count(ctx, to); err == nil {
+		q, to := outliving(q, to.Without("task").Continuing())
+		b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, caller)
+		b.followTasks(!path.upstream.Modern())
+		if b.task, err = r.tasks.Start(ctx, draft, b.cancel); err == nil {
+			b.start(b.send)
+		}
+	}
+	switch {
+	case switched(err):
+		return exchange.Answer{}, err
+	case err != nil:
+		err = to.Reject(notStarted(err))
+		return exchange.Answer{Message: mcp.Failed(m.ID(), mcp.FromFault(err, q.ID))}, nil
+	}
+	continues(m, to)
+	return exchange.Answer{Message: mcp.Answer(m.ID(), draft.Handle(false))}, nil
+}
+
+// notStarted returns the error for a call whose task was not created. The tool has certainly not run,
+// even if the commit's outcome is unknown.
+func notStarted(err error) error {
+	switch kind := fault.Of(err); {
+	case errors.Is(err, mcp.ErrRateLimited):
+		return err
+	case kind == fault.Quota, kind == fault.TooLarge:
+		return fault.New(fault.Quota, "cannot create a task: %v", fault.As(err).Message).WithHint("fetch the results of earlier tasks, or cancel them")
+	default:
+		return fault.New(fault.Unavailable, "cannot create a task, so the tool was not called: %v", err).WithHint("try again").After(time.Second)
+	}
+}
+
+// taskCaller is like sessionCaller, for a call that runs as a task. Its input requests do not depend on
+// the current request.
+func (r *Router) taskCaller(q *exchange.Request, alias string, l *session.Live) (upstream.Caller, eras, error) {
+	caller, path, err := r.sessionCaller(q, alias, l)
+	if path.bridged = true; path.upstream.Modern() {
+		caller.Capabilities = withTasksExtension(declared(l.Record.Capabilities, path))
+	}
+	return caller, path, err
+}
+
+// holdAsTask returns a task for a modern client's call that waits for the approval h, or nil if it
+// cannot be created.
+func (c *modernCall) holdAsTask(ctx context.Context, h *approval.Held) *mcp.Message {
+	draft := draftOf(c.q, c.m, c.to, "")
+	draft.State = task.State{Message: h.Status(), Checkpoint: task.Checkpoint{Approval: h.ID}}
+	if draft.Request.Partial || c.r.tasks.Hold(ctx, draft, h.UsableFor()) != nil {
+		return nil
+	}
+	return mcp.Answer(c.m.ID(), draft.Handle(true))
+}
+
+func (b *backgroundCall) send() (*mcp.Message, error) {
+	return b.r.door.Call(b.ctx, b.caller, b.to, b.await)
+}
+
+// finishTask continues the call of a task after the given outcome, until it ends or waits for an
+// approval.
+func (b *backgroundCall) finishTask(lifetime context.Context, answer *mcp.Message, err error) {
+	answer, err = b.provideInput(answer, err)
+	if err != nil {
+		err = ended(b.ctx, err)
+	}
+	b.report(answer, err)
+	h, held := door.HeldOf(err)
+	_, needsLogin := exchange.LoginOf(err)
+	switch {
+	case held && h.State.Active():
+		b.task.AwaitApproval(lifetime, h.ID, h.Status(), h.UsableFor())
+		return
+	case held:
+		answer, _ = heldResponse(b.to, nil, h)
+	case needsLogin:
+		answer = b.r.withoutLogin(b.q, b.to, err)
+	case err != nil && (errors.Is(context.Cause(b.ctx), task.Released{}) || lifetime.Err() != nil):
+		answer = nil
+	case err != nil:
+		answer = mcp.Failed(b.to.Request().ID(), mcp.FromFault(err, b.q.ID))
+	}
+	b.task.End(lifetime, b.q.Caller.Principal, answer)
+}
+
+// provideInput sends the call again for as long as the upstream or an approval needs input from the
+// client, and returns the last outcome.
+func (b *backgroundCall) provideInput(answer *mcp.Message, err error) (*mcp.Message, error) {
+	rounds := inputRounds{ask: b.Ask, timeout: b.r.inputTimeout}
+	for confirmed := false; ; answer, err = b.send() {
+		if h, held := door.HeldOf(err); held && !confirmed && h.AwaitsRequester() && b.can.ElicitationForm {
+			if confirmed = b.confirm(h); confirmed {
+				continue
+			}
+		}
+		if err != nil || answer.Err() != nil || mcp.ResultType(answer.ResultSummary()) != mcp.ResultInputRequired {
+			return answer, err
+		}
+		if len(answer.Result()) <= task.MaxInputBytes {
+			b.task.Reached(task.Checkpoint{Round: string(answer.Result())})
+		}
+		retry, instead, err := rounds.next(b.ctx, b.to, answer.Result())
+		if retry == nil || err != nil {
+			return instead, err
+		}
+		if err := b.task.Save(b.ctx, task.Checkpoint{}); err != nil { // or another node could send the same retry
+			return nil, fault.New(fault.OutcomeUnknown, "cannot continue the task: %v; the tool may have partly run", err)
+		}
+		b.to = retry
+	}
+}
+
+// confirm asks the requester to confirm the call, and reports whether a decision was recorded.
+func (b *backgroundCall) confirm(h *approval.Held) bool {
+	reply, err := b.Ask(b.ctx, mcp.Request(mcp.NumberID(0), mcp.ElicitationCreate, h.Elicitation()))
+	if err != nil {
+		return false
+	}
+	allow, decided := approval.Confirmation(reply.Result())
+	return decided && b.r.door.Confirm(b.ctx, b.q, h, allow) == nil
+}
+
+// statusOfProgress returns the status message for the params of a progress notification.
+func statusOfProgress(params []byte) string {
+	message, _ := mcp.Text(mcp.Field(params, "message"))
+	progress := fmt.Sprintf("Progress: %.32s", mcp.Field(params, "progress"))
+	if total := mcp.Field(params, "total"); total != nil {
+		progress += fmt.Sprintf(" of %.32s", total)
+	}
+	return cmp.Or(message, progress)
+}
+
+// adopt continues a task that has no owner, with the credentials of the request that polls it. It
+// reports whether it did. A task that waits for an approval continues only after the decision.
+func (p *polledTask) adopt(ctx context.Context) bool {
+	r, from := p.r, p.State.Checkpoint
+	if !p.Status.Active() || !p.Owner.IsZero() || r.draining.Err() != nil {
+		return false
+	}
+	var denial error
+	if from.Approval != 0 {
+		switch h, err := r.door.Approval(ctx, from.Approval); {
+		case err != nil, h.State == record.ApprovalPending:
+			return false
+		case h.State != record.ApprovalApproved && h.State != record.ApprovalUsed:
+			denial = h
+		}
+	}
+	if p.to == nil { // its arguments were not stored
+		return false
+	}
+	q, to := outliving(p.q, p.to.Continuing())
+	b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, upstream.Caller{})
+	var err error
+	if b.task, err = r.tasks.Adopt(ctx, p.Task, b.cancel); err != nil {
+		b.cancel(nil)
+		return false
+	}
+	request := p.Request
+	b.start(func() (*mcp.Message, error) {
+		if denial != nil {
+			return nil, exchange.Deny(exchange.DeniedApproval, denial)
+		}
+		return b.continueFrom(request, from)
+	})
+	return true
+}
+
+// continueFrom runs the call of an adopted task from its checkpoint.
+func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint) (answer *mcp.Message, err error) {
+	legacy, err := b.restoreCaller(request)
+	if err == nil {
+		b.followTasks(legacy)
+	}
+	switch {
+	case from.Approval != 0 && err != nil:
+		return nil, err
+	case from.Approval != 0:
+		return b.send()
+	case err != nil:
+	case from.Round != "":
+		return mcp.Answer(b.to.Request().ID(), []byte(from.Round)), nil
+	case from.UpstreamTask != "":
+		return b.r.door.ResumeTask(b.ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern}, b)
+	default:
+		if answer, err = b.resume(resumePoint(b.to.Server(), from)); err == nil || b.ctx.Err() != nil {
+			return answer, err
+		}
+	}
+	return nil, fault.New(fault.OutcomeUnknown, "the node that ran the task was lost, and this node cannot continue it (%v); the tool may have run: %w", err, mcp.ErrNodeLost).
+		WithHint("check whether it took effect before you retry")
+}
+
+// restoreCaller gives b the identity with which the task's client reaches the upstream, and reports
+// whether the upstream is of the legacy era.
+func (b *backgroundCall) restoreCaller(request task.Request) (legacy bool, err error) {
+	var path eras
+	if request.Session != "" {
+		l, err := b.r.sessions.Get(b.ctx, request.Session, b.q.Caller.Principal)
+		if err != nil {
+			return false, fault.New(fault.Of(err), "cannot use the session that created the task: %v", fault.As(err).Message)
+		}
+		if b.caller, path, err = b.r.taskCaller(b.q, b.to.Server(), l); err != nil {
+			return false, err
+		}
+	} else {
+		b.caller = modernCaller(b.q, &claim{meta: mcp.Field(request.Params, "_meta")})
+		p, err := b.r.profile(b.ctx, b.to.Server(), b.caller)
+		if err != nil {
+			return false, err
+		}
+		path = b.r.modernPath(p.version)
+		if b.caller.Capabilities = declared(b.caller.Capabilities, path); p.modern() {
+			b.caller.Capabilities = withTasksExtension(b.caller.Capabilities)
+		}
+	}
+	b.can = mcp.ParseClientCapabilities(b.caller.Capabilities)
+	return !path.upstream.Modern(), nil
+}

@@ -1,0 +1,39 @@
+package server
+
+import (
+	"net/http"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/task"
+)
+
+// Tasks configures the tasks that a node creates. The zero value selects the defaults.
+type Tasks struct {
+	PromoteAfter time.Duration // see router.Config
+	Retention    time.Duration // of a task after it has ended; 0 means router.DefaultTaskRetention
+	MaxResult    int           // in bytes; 0 means record.MaxTaskResult
+}
+
+func (s *Server) buildTasks(self record.Principal) {
+	c := s.c.Gateway.Tasks
+	s.tasks = task.New(task.Config{
+		Node: s.node, Keys: s.auth.Keys(), Self: record.TaskOwner{Node: s.c.Node.Node, Process: s.node.Status().Process}, Actor: self,
+		Retention: c.Retention, MaxResult: c.MaxResult, Registerer: s.registry, Logger: s.log,
+	})
+	s.node.Watch(s.tasks.Changed)
+	s.node.Duty("tasks", s.tasks.Supervise)
+}
+
+// auditOutlived records a call that has ended after its client's request.
+func (s *Server) auditOutlived(m *exchange.Message) {
+	path := "/mcp"
+	if q := m.Request; q.Alias != "" {
+		path = "/servers/" + q.Alias + path
+	}
+	if m.Request.Find {
+		path += "/find"
+	}
+	s.audit.Message(m, http.MethodPost, path)
+}

@@ -1,0 +1,68 @@
+package upstream
+
+import (
+	"context"
+	"sync"
+
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// A callSlot is the pool slot of a running call, and its Sink. The call gives up the slot while the
+// upstream waits for the client, so that unanswered requests cannot block other calls. Its connection
+// then counts against the node's limit instead. If the node has no room, the call retains the slot.
+type callSlot struct {
+	Sink
+	up *upstream
+
+	mu      sync.Mutex // held while the slot is acquired again
+	asks    int
+	yielded bool
+}
+
+// newCallSlot takes over an acquired slot. The returned sink replaces sink, which can be nil.
+func (up *upstream) newCallSlot(sink Sink) (*callSlot, Sink) {
+	s := &callSlot{Sink: sink, up: up}
+	if sink == nil {
+		return s, nil
+	}
+	return s, s
+}
+
+func (s *callSlot) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	g := s.up.limiter
+	s.mu.Lock()
+	if s.asks++; !s.yielded && (g.extra == nil || g.extra.TryAcquire()) {
+		s.yielded = true
+		g.yielded.Add(1)
+		g.release()
+	}
+	s.mu.Unlock()
+	defer func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		// If the pool stays full, the call continues without a slot, because it has already started.
+		if s.asks--; s.asks == 0 && s.yielded && ctx.Err() == nil && g.acquire(ctx, s.up.rec.Alias) == nil {
+			s.endYield()
+		}
+	}()
+	return s.Sink.Ask(ctx, m)
+}
+
+func (s *callSlot) endYield() {
+	g := s.up.limiter
+	s.yielded = false
+	if g.yielded.Add(-1); g.extra != nil {
+		g.extra.Release()
+	}
+}
+
+// release must be called once, after the call has ended.
+func (s *callSlot) release() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.yielded {
+		s.endYield()
+	} else {
+		s.up.limiter.release()
+	}
+}
