@@ -174,7 +174,6 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Secrets:    s.upstreams.SentSecrets,
 	})
 	s.buildCatalog(self)
-	s.buildTasks(self)
 	s.router = router.New(router.Config{
 		Sessions:     s.sessions,
 		Door:         s.door,
@@ -185,8 +184,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Mark:         s.mark,
 		StreamAfter:  g.StreamAfter,
 		ApprovalHold: g.ApprovalHold,
-		Tasks:        s.tasks,
-		Keys:         s.auth.Keys(),
+		Tasks:        s.taskStorage(self),
 		InputTimeout: g.InputTimeout,
 		PromoteAfter: g.Tasks.PromoteAfter,
 		Ended:        s.auditOutlived,
@@ -267,7 +265,7 @@ func (s *Server) drainGateway(calls context.Context) {
 	s.router.Drain()
 	s.placement.Leave()
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.tasks.Drain(calls) })
+	tasks.Go(func() { s.router.DrainTasks(calls) })
 	s.sessions.Drain(calls)
 	tasks.Wait()
 	s.front.AwaitConnections(ctx)

@@ -40,7 +40,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
-	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/pulse"
@@ -75,7 +74,6 @@ type Server struct {
 	limits          *limit.Limits
 	guardrails      *guardrail.Guardrails
 	approvals       *approval.Approvals
-	tasks           *task.Tasks
 	credentials     *credential.Credentials
 	accounts        *connection.Manager // users' accounts at upstreams
 	signIns         *authserver.Server

@@ -6,7 +6,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
-	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/router"
 )
 
 // Tasks configures the tasks that a node creates. The zero value selects the defaults.
@@ -16,14 +16,12 @@ type Tasks struct {
 	MaxResult    int           // in bytes; 0 means record.MaxTaskResult
 }
 
-func (s *Server) buildTasks(self record.Principal) {
+func (s *Server) taskStorage(self record.Principal) router.TaskStorage {
 	c := s.c.Gateway.Tasks
-	s.tasks = task.New(task.Config{
+	return router.TaskStorage{
 		Node: s.node, Keys: s.auth.Keys(), Self: record.TaskOwner{Node: s.c.Node.Node, Process: s.node.Status().Process}, Actor: self,
 		Retention: c.Retention, MaxResult: c.MaxResult, Registerer: s.registry, Logger: s.log,
-	})
-	s.node.Watch(s.tasks.Changed)
-	s.node.Duty("tasks", s.tasks.Supervise)
+	}
 }
 
 // auditOutlived records a call that has ended after its client's request.

@@ -63,8 +63,7 @@ func (s *Server) supervision() *supervise.Supervisor {
 
 	transport := one("transport")
 	transport.AddSupervisor(children)
-	transport.Add("tasks", s.tasks.Run, supervise.Permanent)
-	transport.Add("background calls", s.router.Run, supervise.Permanent)
+	transport.Add("tasks", s.router.Run, supervise.Permanent)
 	transport.Add("admin", s.admin.serve, supervise.Permanent)
 	for _, p := range s.clients {
 		transport.Add(p.name, func(ctx context.Context) error { return s.serveMCP(ctx, p) }, supervise.Permanent)

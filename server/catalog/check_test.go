@@ -24,7 +24,6 @@ func TestWhatSpoilsAListIsNamed(t *testing.T) {
 		{Tool, `{"name":"a\u202eb"}`, "it has the character U+202E"},
 		{Tool, `{"name":"a\u200bb"}`, "its name has the character U+200B"},
 		{Tool, `{"name":"a\u200db"}`, "its name has the character U+200D"},
-		{Tool, `{"name":"t","inputSchema":{"type":"object"},"execution":{"taskSupport":"required"}}`, "it runs only as a task"},
 		{Tool, schemaOf(`"object"`), "its inputSchema is not a schema"},
 		{Tool, schemaOf(`{"type":"string"}`), `its inputSchema is not of type "object"`},
 		{Tool, schemaOf(`{"anyOf":[{"type":"object"},{"type":"string"}]}`), `its inputSchema is not of type "object"`},
@@ -148,7 +147,7 @@ func TestSoundItemsKeepTheirBytes(t *testing.T) {
 		schemaOf(`{"type":"object","$defs":{"a":true},"properties":{"$ref":{"$ref":"#/$defs/a"}},"examples":[{"$ref":"http://x"}]}`),
 		schemaOf(`{"type":"object","dependencies":{"a":["b"],"c":{"type":"string"}},"additionalProperties":false,"x-y":null}`),
 		schemaOf(`{"type":"object","properties":{"separator":{"enum":["\u001f","\t"],"default":null,"const":null,"pattern":"[^\u0000]"}}}`),
-		`{"name":"t","inputSchema":{"type":"object"},"execution":{"taskSupport":"optional"}}`,
+		`{"name":"t","inputSchema":{"type":"object"},"execution":{"taskSupport":"required"}}`,
 	} {
 		if now := Mend(Tool, []byte(raw), false); string(now) != raw {
 			t.Errorf("%s becomes %s", raw, now)

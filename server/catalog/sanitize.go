@@ -1,7 +1,6 @@
 package catalog
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -87,8 +86,6 @@ func inspect(k Kind, raw []byte, modern bool) inspection {
 		out.reason = wrong
 	case len(out.raw) > record.MaxItemBytes:
 		out.reason = fmt.Sprintf("it has %d bytes, the limit is %d", len(out.raw), record.MaxItemBytes)
-	case k == Tool && !modern && onlyAsTask(raw):
-		out.reason = "it runs only as a task, which the gateway does not carry"
 	default:
 		out.reason = checkName(name)
 	}
@@ -111,16 +108,6 @@ func plural(name string) string {
 		return name + " are"
 	}
 	return name + " is"
-}
-
-// onlyAsTask reports whether a legacy server accepts calls to the tool only as tasks. A modern
-// server decides for itself which calls become tasks.
-func onlyAsTask(tool []byte) bool {
-	if !bytes.Contains(tool, []byte("taskSupport")) {
-		return false // the common case; cheaper than parsing the members
-	}
-	support, _ := mcp.Text(mcp.Field(tool, "execution", "taskSupport"))
-	return support == "required"
 }
 
 // A sanitizer copies one item, omitting or fixing the parts that clients would reject.

@@ -40,8 +40,15 @@ func (b *background) run(f func(lifetime context.Context)) bool {
 	return true
 }
 
-// Run waits until ctx is done. It then cancels the calls that have outlived their requests, and waits
-// for them.
+// context returns a context that ends when the node stops.
+func (b *background) context() context.Context {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return b.lifetime
+}
+
+// Run does this node's housekeeping of tasks until ctx is done. It then cancels the calls that have
+// outlived their requests, and waits for them.
 func (r *Router) Run(ctx context.Context) error {
 	b := &r.background
 	b.mu.Lock()
@@ -49,6 +56,9 @@ func (r *Router) Run(ctx context.Context) error {
 		b.lifetime, b.cancel = context.WithCancel(context.Background())
 	}
 	b.mu.Unlock()
+	if r.tasks != nil {
+		r.tasks.Run(ctx)
+	}
 	<-ctx.Done()
 	b.mu.Lock()
 	b.cancel()

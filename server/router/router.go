@@ -42,10 +42,9 @@ type Config struct {
 	// ApprovalHold is how long a call waits for its approval. Zero means DefaultApprovalHold.
 	ApprovalHold time.Duration
 
-	// Tasks stores tasks, and Keys seals request states. If Tasks is nil, there are no tasks, and modern
-	// clients receive no input requests from legacy upstreams.
-	Tasks *task.Tasks
-	Keys  session.Sealer
+	// Tasks configures the storage of tasks. Its Keys also seal request states. If it has no Node, there
+	// are no tasks, and modern clients receive no input requests from legacy upstreams.
+	Tasks TaskStorage
 
 	// InputTimeout is how long a call waits for input from the client, if the gateway translates or stores
 	// the request. Zero means DefaultInputTimeout.
@@ -61,6 +60,9 @@ type Config struct {
 	Version string       // gateway version reported to clients of an aggregate
 	Logger  *slog.Logger // nil discards logs
 }
+
+// TaskStorage holds the node that tasks are stored through, and their limits.
+type TaskStorage = task.Config
 
 // DefaultStreamAfter is the default of Config.StreamAfter. It is short because the Python SDK
 // closes the whole client if a connection breaks before the response headers arrive. If it breaks
@@ -108,7 +110,7 @@ type Router struct {
 
 var _ exchange.Handler = (*Router)(nil)
 
-// New returns a Router. If it has Tasks, call Run.
+// New returns a Router. If c has a node for tasks, the caller must call Run.
 func New(c Config) *Router {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -129,10 +131,13 @@ func New(c Config) *Router {
 		approvalHold: cmp.Or(c.ApprovalHold, DefaultApprovalHold),
 		inputTimeout: cmp.Or(c.InputTimeout, DefaultInputTimeout),
 		promoteAfter: cmp.Or(c.PromoteAfter, DefaultPromoteAfter),
-		tasks:        c.Tasks, keys: c.Keys, ended: c.Ended, background: background{log: c.Logger},
+		keys:         c.Tasks.Keys, ended: c.Ended, background: background{log: c.Logger},
 		profiles: newProfiles(), declarations: newDeclarations(),
 		serverInfo: serverInfoOf(c.Version), lists: lists{capacity: maxPages}, views: views{capacity: maxViews},
 		searches: store[searchKey, *searches]{capacity: allSearchBytes},
+	}
+	if c.Tasks.Node != nil {
+		r.tasks = task.New(c.Tasks)
 	}
 	r.background.lifetime, r.background.cancel = context.WithCancel(context.Background())
 	r.draining, r.startDraining = context.WithCancel(context.Background())
@@ -149,6 +154,14 @@ func New(c Config) *Router {
 func (r *Router) Drain() {
 	r.startDraining()
 	r.table.drain()
+}
+
+// DrainTasks lets this node's tasks run until calls is done, and then leaves them to other nodes. It
+// returns at most 2 s later.
+func (r *Router) DrainTasks(calls context.Context) {
+	if r.tasks != nil {
+		r.tasks.Drain(calls)
+	}
 }
 
 // Post handles one message.

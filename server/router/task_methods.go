@@ -241,7 +241,10 @@ func (r *Router) awaitResult(q *exchange.Request, m *exchange.Message, l *sessio
 	call.Reached(session.ResumePoint{Alias: server, Protocol: taskProtocol, LastEventID: text})
 	changed, unwatch := r.tasks.Watch(id)
 	defer unwatch()
-	asking, ctx := supervise.NewCrew(call.Context())
+	ctx, cancel := context.WithCancel(call.Context())
+	defer cancel()
+	defer context.AfterFunc(r.background.context(), cancel)()
+	asking, ctx := supervise.NewCrew(ctx)
 	defer asking.Stop()
 	withdraw := make(map[string]context.CancelFunc) // by key; a task has a limited number of keys
 	for ctx.Err() == nil {

@@ -25,6 +25,7 @@
 //	[404]                         the HTTP status, if it is not 200 or 202
 //	[Mcp-Name: add]               a header
 //	(the stream ends)             what is no message
+//	STATE, TASK                   the latest request state or task ID that the cluster issued
 //
 // JSON-RPC ids match, or the test fails; they are not shown. Nor is what each request of
 // 2026-07-28 says of its sender.
@@ -76,6 +77,7 @@
 //	a caller may have 2 sessions
 //	self leads to n2/mcp                      a server that is the cluster
 //	n1 dies, stops, starts, is cut off, is back, falls behind, catches up
+//	the cluster is upgraded                   to the latest cluster version
 //	10s pass
 //	lines are 50ms apart                      instead of a second
 //	show handshakes, lists, listening         what is hidden, because every server sees it

@@ -3,6 +3,7 @@ package transcripts
 import (
 	"context"
 	"net"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -103,6 +104,9 @@ func (s *stage) start(name string) *node {
 		n.expiry = session.NewExpiry(session.ExpiryConfig{Replica: replica, Actor: actor, Sealer: cluster.Keys{}, LetGo: n.letGo})
 		n.router = router.New(router.Config{
 			Sessions: n.sessions, Door: n.door, Catalog: n.catalog, Access: n.access, Mark: mark, Version: "1.0",
+			Tasks: router.TaskStorage{
+				Node: counting{replica, n}, Keys: cluster.Keys{}, Self: record.TaskOwner{Node: name, Process: record.ID{byte(len(s.all) + 1)}}, Actor: actor, MaxResult: 320,
+			},
 		})
 	})
 	var err error
@@ -117,7 +121,7 @@ func (s *stage) start(name string) *node {
 		s.t.Fatal(err)
 	}
 	s.running.Go(func() { _ = n.port.Serve(listener) })
-	for _, run := range []func(context.Context) error{activity.Run, n.sessions.Run, n.upstreams.Run, n.access.Run, n.limits.Run, results.Run, n.catalog.Run, n.front.Run} {
+	for _, run := range []func(context.Context) error{activity.Run, n.sessions.Run, n.upstreams.Run, n.access.Run, n.limits.Run, results.Run, n.catalog.Run, n.front.Run, n.router.Run} {
 		s.running.Go(func() { _ = run(n.Context()) })
 	}
 	s.nodes[name] = n
@@ -140,7 +144,10 @@ func (n *node) stop() {
 	defer context.AfterFunc(calls, n.front.GiveUp)()
 	n.front.LetGo()
 	n.router.Drain()
+	var tasks sync.WaitGroup
+	tasks.Go(func() { n.router.DrainTasks(calls) })
 	n.sessions.Drain(calls)
+	tasks.Wait()
 	n.upstreams.Leave(calls)
 	n.front.EndStreams()
 	_ = n.port.Shutdown(calls)

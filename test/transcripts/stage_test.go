@@ -46,6 +46,8 @@ type stage struct {
 	mu    sync.Mutex
 	said  []line
 	hosts []string // in the order in which they came
+
+	issued map[string]string // the latest value of each placeholder
 }
 
 // A line is what somebody was told.
@@ -148,7 +150,7 @@ func (s *stage) elect() {
 func (s *stage) tell(order, format string, args ...any) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.said = append(s.said, line{time.Now(), order, strings.TrimSuffix(fmt.Sprintf(format, args...), ": ")})
+	s.said = append(s.said, line{time.Now(), order, s.withPlaceholders(strings.TrimSuffix(fmt.Sprintf(format, args...), ": "))})
 }
 
 // hear is what was told since it was called last.
@@ -252,6 +254,10 @@ var sentences = []sentence{
 	}),
 	form(`(\S+) is upgraded to (\S+)`, func(s *stage, part []string) error {
 		s.server(part[1]).upgrade(mcp.Version(part[2]))
+		return nil
+	}),
+	form(`the cluster is upgraded`, func(s *stage, _ []string) error {
+		s.cluster.Upgrade()
 		return nil
 	}),
 	form(`new sessions are (\S+)`, func(s *stage, part []string) (err error) {
@@ -407,6 +413,7 @@ func (s *stage) say(from, to, which, options, text string) error {
 		}
 	}
 	if c := s.clients[from]; c != nil {
+		text = s.withoutPlaceholders(text)
 		if times, ok := strings.CutSuffix(which, " times"); ok {
 			n, err := strconv.Atoi(times)
 			for range n - 1 {

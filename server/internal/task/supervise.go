@@ -30,7 +30,7 @@ const (
 )
 
 // Run commits this node's housekeeping in batches, until ctx is done.
-func (t *Tasks) Run(ctx context.Context) error {
+func (t *Tasks) Run(ctx context.Context) {
 	tick := time.NewTicker(checkEvery)
 	defer tick.Stop()
 	for {
@@ -39,7 +39,7 @@ func (t *Tasks) Run(ctx context.Context) error {
 			t.releaseOrphans(ctx)
 			t.markRead(ctx)
 		case <-ctx.Done():
-			return nil
+			return
 		}
 	}
 }
@@ -115,9 +115,9 @@ func (t *Tasks) awaitRuns(ctx context.Context) {
 	}
 }
 
-// Supervise releases the tasks of failed owners and removes expired tasks, until ctx is done. It runs on
+// lead releases the tasks of failed owners and removes expired tasks, until ctx is done. It runs on
 // the leader.
-func (t *Tasks) Supervise(ctx context.Context, term raftnode.Term) error {
+func (t *Tasks) lead(ctx context.Context, term raftnode.Term) error {
 	defer t.active.Set(0)
 	defer t.stored.Set(0)
 	tick := time.NewTicker(checkEvery)

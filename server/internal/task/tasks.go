@@ -3,8 +3,8 @@
 //
 // A node that waits for an upstream's response owns the task through a [Run], which [Tasks.Start] and
 // [Tasks.Adopt] return. The owner is part of the replicated record, and the state machine rejects
-// results from any other process. If the owner fails, the leader releases its tasks (see
-// [Tasks.Supervise]). A task with a [Checkpoint] then waits until the client's next poll adopts it,
+// results from any other process. If the owner fails, the leader releases its tasks.
+// A task with a [Checkpoint] then waits until the client's next poll adopts it,
 // because only a client's request has the credentials to continue. Any other task fails. A tool is
 // never started twice.
 //
@@ -49,7 +49,9 @@ type Node interface {
 	raftnode.Replica
 	Handle(op uint16, h peer.Handler)
 	Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error)
-	ClusterVersion() uint32
+	Meta() fsm.Meta
+	Watch(func(changes []fsm.Change))
+	Duty(name string, run func(context.Context, raftnode.Term) error)
 }
 
 // Keys seals values. *auth.KeyRing implements it.
@@ -89,7 +91,8 @@ type Tasks struct {
 	evicting sync.Mutex
 }
 
-// New returns the Tasks of a node. Pass every change of the replica to Changed, and call Run.
+// New returns the Tasks of a node. It registers its peer operation and its leader task, and starts
+// watching the state. The caller must call Run.
 func New(c Config) *Tasks {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.Retention, c.MaxResult = cmp.Or(c.Retention, DefaultRetention), cmp.Or(c.MaxResult, record.MaxTaskResult)
@@ -113,11 +116,13 @@ func New(c Config) *Tasks {
 		c.Registerer.MustRegister(t.active, t.stored, t.events)
 	}
 	c.Node.Handle(opProcess, peer.HandlerOf(func(context.Context, peer.From, struct{}) (record.ID, error) { return c.Self.Process, nil }))
+	c.Node.Watch(t.changed)
+	c.Node.Duty("tasks", t.lead)
 	return t
 }
 
 // Enabled reports whether every node supports tasks. t can be nil.
-func (t *Tasks) Enabled() bool { return t != nil && t.c.Node.ClusterVersion() >= fsm.TasksSince }
+func (t *Tasks) Enabled() bool { return t != nil && t.c.Node.Meta().ClusterVersion >= fsm.TasksSince }
 
 // A Task is a stored task with its request and state in plaintext.
 type Task struct {
@@ -184,8 +189,8 @@ func (t *Tasks) load(ctx context.Context, id record.TaskID, o raftnode.ReadOptio
 	return task, nil
 }
 
-// Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
-func (t *Tasks) Changed(changes []fsm.Change) {
+// changed processes state changes from this replica. It does not block.
+func (t *Tasks) changed(changes []fsm.Change) {
 	for _, c := range changes {
 		if c.Noun != fsm.ChangedTask && c.Noun != fsm.ChangedAll {
 			continue
