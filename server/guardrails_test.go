@@ -91,6 +91,12 @@ func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		response = `"error":{"code":-32000,"message":"TOKEN","data":{"a":"ESCAPED"}}`
 	case do == "input" && string(mcp.Field(m.Params(), "requestState")) != `"own.state"`:
 		response = `"result":{"resultType":"input_required","requestState":"own.state","inputRequests":{"k":{"method":"elicitation/create","params":{"message":"TOKEN"}}}}`
+	case do == "task":
+		response = `"result":{"resultType":"task","taskId":"u","status":"working","statusMessage":"TOKEN","pollIntervalMs":1}`
+	case m.Method() == mcp.TasksGet && len(u.containing(mcp.TasksUpdate)) == 0:
+		response = `"result":{"status":"input_required","pollIntervalMs":1,"inputRequests":{"k":{"method":"elicitation/create","params":{"message":"TOKEN"}}}}`
+	case m.Method() == mcp.TasksGet:
+		response = `"result":{"status":"completed","result":{"content":[{"type":"text","text":"ran TOKEN"}]}}`
 	case do == "stream":
 		send(`{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"error","data":{"a":"TOKEN"}}}`)
 		send(`{"jsonrpc":"2.0","method":"notifications/progress","params":{"progressToken":` + string(mcp.Meta(m.Params(), "progressToken")) + `,"progress":1,"message":"ESCAPED"}}`)
@@ -126,7 +132,7 @@ func startGuardedNode(t *testing.T, modern bool, hold time.Duration) *guardedNod
 	t.Cleanup(server.Close)
 	c := testConfig(t, n.dir)
 	c.TCP, c.Gateway.SSE, c.Gateway.AllowPrivate, c.Gateway.ApprovalHold = listen(t), true, true, hold
-	c.Cache = cache.Options{Memory: 16 << 20}
+	c.Cache, c.Gateway.Tasks.PromoteAfter = cache.Options{Memory: 16 << 20}, -1
 	c.Logger = slog.New(slog.NewTextHandler(n, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	c.Seed = &Seed{Sessions: record.DefaultSessionSettings(), Audit: record.AuditSettings{Calls: true, Rules: []record.AuditRule{{Arguments: record.ArgumentsPlain}}}}
 	n.instance, n.tcp = start(t, c), c.TCP.Addr().String()
@@ -193,12 +199,17 @@ type guardedClient struct {
 	// respond returns the result for a request from the gateway. If it is nil, the client declares no
 	// capabilities.
 	respond func(*mcp.Message) string
+	tasks   bool // it declares the task API of its era
 }
 
 func (n *guardedNode) open(cell matrixCell, token string, respond func(*mcp.Message) string) *guardedClient {
+	return n.openClient(cell, token, &guardedClient{respond: respond})
+}
+
+func (n *guardedNode) openClient(cell matrixCell, token string, c *guardedClient) *guardedClient {
 	version := cell.version
 	cell.version = mcp.V20260728 // so that openMatrixClient does not initialize
-	c := &guardedClient{matrixClient: openMatrixClient(n.t, n.instance, n.tcp, cell, token), respond: respond}
+	c.matrixClient = openMatrixClient(n.t, n.instance, n.tcp, cell, token)
 	if c.version = version; !version.Modern() {
 		c.request(mcp.Initialize, fmt.Sprintf(`{"protocolVersion":%q,"capabilities":%s}`, version, c.capabilities()))
 	}
@@ -206,7 +217,10 @@ func (n *guardedNode) open(cell matrixCell, token string, respond func(*mcp.Mess
 }
 
 func (c *guardedClient) capabilities() []byte {
-	if c.respond == nil {
+	switch {
+	case c.tasks:
+		return []byte(`{"elicitation":{},"tasks":{},"extensions":{"io.modelcontextprotocol/tasks":{}}}`)
+	case c.respond == nil:
 		return []byte("{}")
 	}
 	return []byte(`{"elicitation":{}}`)

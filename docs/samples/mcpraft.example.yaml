@@ -171,12 +171,28 @@ mcp:
   # https://mcpraft.example.org/console/. If empty, links use the admin address of this
   # node.
   approval_console: ""
+  # How long a call waits for the user's input before it is canceled, if the call is a
+  # task or its client and server are of different protocol eras. From 100ms to 1h.
+  input_timeout: 15m
   # Maximum number of concurrent requests on this node; one caller can use half of them.
   # Further requests are rejected. From 1 to 1000000.
   max_requests: 8192
   # Maximum number of open streams, subscriptions, and TCP or WebSocket connections per
   # caller on this node. From 1 to 1000000.
   streams_per_principal: 1024
+  # Tool calls that continue after their request, so that clients can poll for the
+  # result at any node.
+  tasks:
+    # How long a server can be silent before its call becomes a task, for clients that
+    # declare the tasks extension. 0s: only servers and approvals create tasks. From 0s
+    # to 1h.
+    promote_after: 10s
+    # How long a task and its result are stored after the task has ended, unless the
+    # client requests another period. From 1s to 24h.
+    ttl: 1h
+    # Maximum size of a task's result. A task with a larger result fails. From 1KiB to
+    # 16MiB.
+    max_result: 16MiB
 
 # Addresses that clients can connect from. default and rules are applied only when the
 # cluster is bootstrapped; use mcpraft firewall put to change them later.

@@ -31,7 +31,7 @@ const (
 )
 
 // requestShapes and notificationShapes list every method that MCP lets a client send. The router
-// rejects the task requests, and resolves subscriptions/listen to its resources.
+// serves the task requests itself, and resolves subscriptions/listen to its resources.
 var (
 	requestShapes = map[string]shape{
 		mcp.ToolsCall: shapeItem, mcp.PromptsGet: shapeItem, mcp.Complete: shapeItem,

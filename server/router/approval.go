@@ -170,45 +170,55 @@ func (w *sessionCall) callWithApproval(to *door.Target) (*mcp.Message, error) {
 
 // callWithApproval sends a modern request, and holds it if it needs an approval. For a client that
 // supports tasks, a task waits instead of the request.
-func (w *modernCall) callWithApproval(ctx context.Context) (*mcp.Message, error) {
+func (c *modernCall) callWithApproval(ctx context.Context) (*mcp.Message, error) {
 	open := func() (context.Context, upstream.Sink, error) {
 		// The timer starts only now, so that a rate limit is still reported with its HTTP status.
-		w.openAt(w.to.Received().Add(w.r.streamAfter))
-		return ctx, w, nil
+		c.openAt(c.to.Received().Add(c.r.streamAfter))
+		return ctx, c, nil
 	}
 	send := func() (*mcp.Message, error) {
-		if w.tasks || w.detachable {
-			return w.sendInBackground(ctx)
+		if c.tasks || c.detachable {
+			return c.sendInBackground(ctx)
 		}
-		return w.r.door.Call(ctx, w.caller, w.to, open)
+		return c.r.door.Call(ctx, c.caller, c.to, open)
 	}
 	answer, err := send()
-	h, held := door.HeldOf(err)
-	if !held {
+	h, ok := door.HeldOf(err)
+	if !ok {
 		return answer, err
 	}
-	c := heldCall{r: w.r, q: w.q, to: w.to, open: open, send: send}
-	if !w.tasks {
-		c.hold = w.r.approvalHold
+	held := heldCall{r: c.r, q: c.q, to: c.to, open: open, send: send}
+	if !c.tasks {
+		held.hold = c.r.approvalHold
 	}
-	params, unasked := w.m.Params(), false
+	params, unasked := c.m.Params(), false
 	if mcp.ParseClientCapabilities(mcp.Meta(params, mcp.MetaClientCapabilities)).ElicitationForm {
-		c.confirm = func(_ context.Context, h *approval.Held) []byte {
+		held.confirm = func(_ context.Context, h *approval.Held) []byte {
 			reply := mcp.InputResponse(params, confirmationInput+h.ID.String())
 			unasked = reply == nil
 			return reply
 		}
 	}
-	answer, err = c.await(ctx, h)
-	if h, held := door.HeldOf(err); held && unasked {
+	answer, err = held.await(ctx, h)
+	if h, ok := door.HeldOf(err); ok && unasked {
 		ask := mcp.InputRequest{Key: confirmationInput + h.ID.String(), Method: mcp.ElicitationCreate, Params: mcp.WithField(h.Elicitation(), []byte(`"form"`), "mode")}
-		return mcp.Answer(w.m.ID(), mcp.InputRequired([]mcp.InputRequest{ask}, "")), nil
-	} else if held && w.tasks && h.State.Active() {
-		if task := w.holdAsTask(ctx, h); task != nil {
+		c.reportHeld(err)
+		return mcp.Answer(c.m.ID(), mcp.InputRequired([]mcp.InputRequest{ask}, "")), nil
+	} else if ok && c.tasks && h.State.Active() {
+		if task := c.holdAsTask(ctx, h); task != nil {
+			c.reportHeld(err)
 			return task, nil
 		}
 	}
-	return heldResponse(w.to, answer, err)
+	return heldResponse(c.to, answer, err)
+}
+
+// reportHeld audits the call as held. The transport would record its response as a success.
+func (c *modernCall) reportHeld(err error) {
+	held := *c.m
+	held.Ended(nil, err)
+	c.r.ended(&held)
+	c.m.Continued = true
 }
 
 // withoutConfirmations removes the replies to the gateway's own elicitations from a retried request.

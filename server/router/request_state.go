@@ -80,5 +80,5 @@ func openState(keys session.Sealer, binding []byte, text string, now time.Time) 
 		return s, false
 	}
 	plain, err := keys.Open(statePurpose, binding, sealed)
-	return s, err == nil && record.Decode(plain, &s) == nil && now.UnixMilli() < s.Expires
+	return s, err == nil && record.DecodeMessage(plain, &s) == nil && now.UnixMilli() < s.Expires
 }

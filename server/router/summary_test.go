@@ -35,7 +35,7 @@ func FuzzSummary(f *testing.F) {
 				for _, upstream := range mcp.Versions() {
 					translate := func(answer *mcp.Message) []byte {
 						if !client.Modern() {
-							return forLegacy(q, m, eras{client, upstream}, answer).Result()
+							return forLegacy(q, m, eras{client, upstream, false}, answer).Result()
 						}
 						p := &profile{version: upstream, serverInfo: []byte(`{"name":"files"}`)}
 						return forModern(q, m, p, mcp.ClientCapabilities{}, answer).Result()

@@ -77,13 +77,14 @@ func TestCapabilitiesAreDeclaredAsFarAsTheyCanBeCarried(t *testing.T) {
 		path eras
 		want string
 	}{
-		"modern to modern": {eras{mcp.V20260728, mcp.V20260728}, `{"roots":{},"sampling":{"tools":{},"context":{}},"elicitation":{"form":{},"url":{}},"extensions":{"x/y":{}}}`},
-		"modern to legacy": {eras{mcp.V20260728, mcp.V20251125}, `{"extensions":{"x/y":{}}}`},
-		"legacy to modern": {eras{mcp.V20251125, mcp.V20260728}, `{"extensions":{"x/y":{}}}`},
-		"2025-11-25":       {eras{mcp.V20251125, mcp.V20250326}, `{"roots":{},"sampling":{"tools":{},"context":{}},"elicitation":{"form":{},"url":{}},"extensions":{"x/y":{}}}`},
-		"2025-06-18":       {eras{mcp.V20250618, mcp.V20251125}, `{"roots":{},"sampling":{},"elicitation":{},"extensions":{"x/y":{}}}`},
-		"2025-03-26":       {eras{mcp.V20250326, mcp.V20251125}, `{"roots":{},"sampling":{},"extensions":{"x/y":{}}}`},
-		"2024-11-05":       {eras{mcp.V20241105, mcp.V20251125}, `{"roots":{},"sampling":{},"extensions":{"x/y":{}}}`},
+		"modern to modern": {eras{mcp.V20260728, mcp.V20260728, false}, `{"roots":{},"sampling":{"tools":{},"context":{}},"elicitation":{"form":{},"url":{}},"extensions":{"x/y":{}}}`},
+		"modern to legacy": {eras{mcp.V20260728, mcp.V20251125, false}, `{"extensions":{"x/y":{}}}`},
+		"legacy to modern": {eras{mcp.V20251125, mcp.V20260728, false}, `{"extensions":{"x/y":{}}}`},
+		"bridged":          {eras{mcp.V20250618, mcp.V20260728, true}, `{"roots":{},"sampling":{},"elicitation":{},"extensions":{"x/y":{}}}`},
+		"2025-11-25":       {eras{mcp.V20251125, mcp.V20250326, false}, `{"roots":{},"sampling":{"tools":{},"context":{}},"elicitation":{"form":{},"url":{}},"extensions":{"x/y":{}}}`},
+		"2025-06-18":       {eras{mcp.V20250618, mcp.V20251125, false}, `{"roots":{},"sampling":{},"elicitation":{},"extensions":{"x/y":{}}}`},
+		"2025-03-26":       {eras{mcp.V20250326, mcp.V20251125, false}, `{"roots":{},"sampling":{},"extensions":{"x/y":{}}}`},
+		"2024-11-05":       {eras{mcp.V20241105, mcp.V20251125, false}, `{"roots":{},"sampling":{},"extensions":{"x/y":{}}}`},
 	} {
 		if got := string(declared([]byte(all), c.path)); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)

@@ -537,6 +537,25 @@ func TestAskingDoesNotCountAgainstTheTimeout(t *testing.T) {
 	})
 }
 
+func TestCallThatWaitsForItsClientBlocksNoOtherCall(t *testing.T) {
+	call, answers := askScript([]string{elicitation(1)}, 1)
+	f := legacy()
+	f.script("tools/call", call)
+	answers(f)
+	inBubble(t, f, func(b *fixture) {
+		b.change(func(u *record.Upstream) { u.Pool.Size = 1 })
+		b.ok(user("a"), &sink{ask: func(context.Context, *mcp.Message) (*mcp.Message, error) {
+			if _, err := b.request(user("b"), mcp.ToolsList, `{}`, nil); err != nil {
+				t.Error(err)
+			}
+			return mcp.Answer("1", nil), nil
+		}})
+		if s := b.ups.Stats()[0]; s.InUse != 0 {
+			t.Errorf("%d slots are in use after the calls", s.InUse)
+		}
+	})
+}
+
 func TestBrokenStreamIsResumedAfterThePauseThatWasAskedFor(t *testing.T) {
 	f := legacy()
 	var call *fakeRequest

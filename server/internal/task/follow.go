@@ -179,6 +179,8 @@ func (f *Follower) retry(ctx context.Context, m *mcp.Message, ask func(context.C
 	}
 }
 
+var errNoResult = errors.New("it completed without a result")
+
 // legacyResult waits for the result, and relays the requests that the upstream sends until then.
 func (f *Follower) legacyResult(ctx context.Context) (*mcp.Message, error) {
 	answer, err := f.retry(ctx, f.request(mcp.TasksResult), func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
@@ -190,6 +192,9 @@ func (f *Follower) legacyResult(ctx context.Context) (*mcp.Message, error) {
 	})
 	if err != nil || answer.Err() != nil {
 		return answer, err
+	}
+	if mcp.ResultType(answer.Result()) != mcp.ResultComplete { // a retry would start the tool again
+		return nil, errNoResult
 	}
 	return answer.WithResult(Unrelated(answer.Result())), nil
 }
@@ -204,7 +209,7 @@ func modernResult(status string, description []byte) (*mcp.Message, error) {
 	}
 	result := mcp.Field(description, "result")
 	if len(result) == 0 || result[0] != '{' || mcp.ResultType(result) != mcp.ResultComplete {
-		return nil, errors.New("it completed without a result")
+		return nil, errNoResult
 	}
 	return mcp.Answer(mcp.NumberID(0), Unrelated(result)), nil
 }
