@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"runtime/debug"
-	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -264,10 +263,7 @@ func (s *Server) drainGateway(calls context.Context) {
 	s.front.LetGo()
 	s.router.Drain()
 	s.placement.Leave()
-	var tasks sync.WaitGroup
-	tasks.Go(func() { s.router.DrainTasks(calls) })
-	s.sessions.Drain(calls)
-	tasks.Wait()
+	s.router.DrainCalls(calls)
 	s.front.AwaitConnections(ctx)
 	s.upstreams.Leave(ctx)
 	s.front.EndStreams()

@@ -186,3 +186,17 @@ func TestTaskWithLargeArgumentsHasItsResult(t *testing.T) {
 	n.propose(&fsm.HideTools{Of: []string{"tool/crm/send"}})
 	n.eventually("the task is hidden with its tool", func() bool { return strings.Contains(c.request(mcp.TasksGet, task), "task not found") })
 }
+
+func TestDelegatedTokenCannotReadTheUsersOwnTask(t *testing.T) {
+	n := startGuardedNode(t, false, 0)
+	open := func(spec adminapi.TokenSpec) *guardedClient {
+		created, info, err := n.admin.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: spec})
+		n.must(nil, info, err)
+		return n.openWithTasks(overWebSocket, created.Token)
+	}
+	own := open(adminapi.TokenSpec{Name: "ann"})
+	delegated := open(adminapi.TokenSpec{Name: "as-ann", User: &adminapi.Principal{Issuer: record.TokenIssuer, Subject: "ann"}})
+	task := own.startTask("send", `{}`)
+	expectText(t, n.finish(own, task), "ran")
+	expectText(t, delegated.request(mcp.TasksResult, task), "task not found")
+}

@@ -3,6 +3,7 @@ package router
 import (
 	"crypto/sha256"
 	"encoding/base64"
+	"strconv"
 	"strings"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )
@@ -54,9 +56,9 @@ func digestOf(parts ...[]byte) record.ID {
 
 // stateBinding returns the additional data of a request state: the caller, the endpoint and the call.
 func stateBinding(q *exchange.Request, to *door.Target) []byte {
-	p, m := q.Caller.Principal, to.Request()
-	digest := digestOf([]byte(p.Issuer), []byte(p.Subject), []byte(q.Alias), []byte(to.Server()), []byte(m.Method()),
-		mcp.Quote(to.Item()), strictjson.Sorted(object(mcp.Field(m.Params(), "arguments"))))
+	p, holder, m := q.Caller.Principal, task.HolderOf(&q.Caller), to.Request()
+	digest := digestOf([]byte(p.Issuer), []byte(p.Subject), mcp.Quote(holder.Client), strconv.AppendBool(nil, holder.Delegated),
+		[]byte(q.Alias), []byte(to.Server()), []byte(m.Method()), mcp.Quote(to.Item()), strictjson.Sorted(object(mcp.Field(m.Params(), "arguments"))))
 	return digest[:]
 }
 

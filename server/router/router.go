@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/singleflight"
@@ -150,18 +151,26 @@ func New(c Config) *Router {
 }
 
 // Drain gracefully ends the subscriptions of modern clients and the waits for approvals before
-// shutdown, so that their clients move to another node. Sessions are drained by session.Sessions.
+// shutdown, so that their clients move to another node. Call DrainCalls afterward.
 func (r *Router) Drain() {
 	r.startDraining()
 	r.table.drain()
 }
 
-// DrainTasks lets this node's tasks run until calls is done, and then leaves them to other nodes. It
-// returns at most 2 s later.
-func (r *Router) DrainTasks(calls context.Context) {
+// DrainCalls calls Sessions.Drain, and drains this node's tasks in the same time. Tasks can be created
+// for as long as sessions accept calls, and can run until calls is done.
+func (r *Router) DrainCalls(calls context.Context) {
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	accepting, stop := context.WithCancel(calls)
+	defer stop()
 	if r.tasks != nil {
-		r.tasks.Drain(calls)
+		tasks.Go(func() {
+			<-accepting.Done()
+			r.tasks.Drain(calls)
+		})
 	}
+	r.sessions.Drain(calls)
 }
 
 // Post handles one message.

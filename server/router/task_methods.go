@@ -46,7 +46,7 @@ func (r *Router) findTask(ctx context.Context, q *exchange.Request, e endpoint, 
 	}
 	p := &polledTask{r: r, q: q}
 	switch p.Task, err = r.tasks.Get(ctx, id); {
-	case fault.Of(err) == fault.NotFound, err == nil && (p.Principal != q.Caller.Principal || p.Endpoint != q.Alias):
+	case fault.Of(err) == fault.NotFound, err == nil && (p.Principal != q.Caller.Principal || p.Request.Holder != task.HolderOf(&q.Caller) || p.Endpoint != q.Alias):
 		return nil, errNoTask
 	case err != nil:
 		return nil, err
@@ -301,7 +301,7 @@ func (p *polledTask) relayInputs(ctx context.Context, l *session.Live, call *ses
 			if err == nil && reply.Err() == nil {
 				reply = reply.WithResult(task.Unrelated(reply.Result()))
 			}
-			for ctx.Err() == nil {
+			for ctx.Err() == nil && call.Context().Err() == nil {
 				if err != nil && !fault.Of(err).Retryable() { // the upstream must not wait for a response that cannot come
 					reply = mcp.Failed(mcp.NumberID(0), mcp.FromFault(err, p.q.ID))
 				}

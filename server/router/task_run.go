@@ -28,7 +28,7 @@ const DefaultTaskRetention = task.DefaultRetention
 
 // draftOf returns the task for the tool call m. session is "" for a modern client.
 func draftOf(q *exchange.Request, m *exchange.Message, to *door.Target, session string) *task.Task {
-	request := task.Request{Params: m.Params(), Session: session}
+	request := task.Request{Params: m.Params(), Session: session, Holder: task.HolderOf(&q.Caller)}
 	for _, name := range []string{"task", "requestState", "inputResponses"} {
 		request.Params = mcp.WithoutField(request.Params, name)
 	}

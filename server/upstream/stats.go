@@ -12,21 +12,22 @@ import (
 
 // Stats is a snapshot of this node's state for one upstream.
 type Stats struct {
-	Alias       string
-	Transport   string
-	Era         string // "modern", "legacy", "legacy sse", or "" if it has not been probed
-	Size        int    // pool size; for stdio, the process limit in the cluster
-	MaxOverflow int
-	KeepAlive   time.Duration // idle timeout of a connection or stdio process; 0 for shared processes, which have none
-	Timeout     time.Duration // how long a call waits for a slot
-	InUse       int           // calls in flight
-	Waiting     int           // calls waiting for a slot
-	Refused     uint64        // calls that got no slot since the record last changed
-	Connections int           // open connections, in use or idle
-	Processes   int           // stdio processes running on this node
-	Sessions    int           // upstream sessions retained
-	Listeners   int
-	Health      []Health
+	Alias         string
+	Transport     string
+	Era           string // "modern", "legacy", "legacy sse", or "" if it has not been probed
+	Size          int    // pool size; for stdio, the process limit in the cluster
+	MaxOverflow   int
+	KeepAlive     time.Duration // idle timeout of a connection or stdio process; 0 for shared processes, which have none
+	Timeout       time.Duration // how long a call waits for a slot
+	InUse         int           // calls in flight
+	Waiting       int           // calls waiting for a slot
+	AwaitingInput int           // calls that have given up their slot while the server waits for the client
+	Refused       uint64        // calls that got no slot since the record last changed
+	Connections   int           // open connections, in use or idle
+	Processes     int           // stdio processes running on this node
+	Sessions      int           // upstream sessions retained
+	Listeners     int
+	Health        []Health
 }
 
 // Stats returns the stats of the upstreams that this node has used, sorted by alias.
@@ -49,16 +50,17 @@ func statsDesc(name, help string) *prometheus.Desc {
 }
 
 var (
-	descSize        = statsDesc("pool_size", "Maximum concurrent calls to an upstream, or maximum processes of a stdio server in the cluster, excluding overflow.")
-	descInUse       = statsDesc("pool_in_use", "Calls in flight to an upstream.")
-	descWaiting     = statsDesc("pool_waiting", "Calls waiting for a pool slot of an upstream.")
-	descRejected    = statsDesc("pool_refused_total", "Calls rejected for lack of a pool slot since the upstream's record last changed.")
-	descConnections = statsDesc("connections", "Open connections to an upstream, in use or idle.")
-	descProcesses   = statsDesc("processes", "Processes of a stdio server running on this node.")
-	descSessions    = statsDesc("sessions_kept", "Upstream sessions held by this node.")
-	descEra         = prometheus.NewDesc("mcpraft_upstream_info", "Always 1. The era label gives the upstream's era as detected by this node: modern, legacy, legacy sse, or unknown.", []string{"upstream", "era"}, nil)
-	descHealthy     = prometheus.NewDesc("mcpraft_upstream_healthy", "0 while this node sees a URL or process of an upstream as failing, otherwise 1.", []string{"upstream", "target"}, nil)
-	descListeners   = statsDesc("listeners", "Listeners for messages that an upstream sends outside calls.")
+	descSize          = statsDesc("pool_size", "Maximum concurrent calls to an upstream, or maximum processes of a stdio server in the cluster, excluding overflow.")
+	descInUse         = statsDesc("pool_in_use", "Calls in flight to an upstream.")
+	descWaiting       = statsDesc("pool_waiting", "Calls waiting for a pool slot of an upstream.")
+	descAwaitingInput = statsDesc("calls_awaiting_input", "Calls that hold no pool slot, because the upstream waits for input from the client.")
+	descRejected      = statsDesc("pool_refused_total", "Calls rejected for lack of a pool slot since the upstream's record last changed.")
+	descConnections   = statsDesc("connections", "Open connections to an upstream, in use or idle.")
+	descProcesses     = statsDesc("processes", "Processes of a stdio server running on this node.")
+	descSessions      = statsDesc("sessions_kept", "Upstream sessions held by this node.")
+	descEra           = prometheus.NewDesc("mcpraft_upstream_info", "Always 1. The era label gives the upstream's era as detected by this node: modern, legacy, legacy sse, or unknown.", []string{"upstream", "era"}, nil)
+	descHealthy       = prometheus.NewDesc("mcpraft_upstream_healthy", "0 while this node sees a URL or process of an upstream as failing, otherwise 1.", []string{"upstream", "target"}, nil)
+	descListeners     = statsDesc("listeners", "Listeners for messages that an upstream sends outside calls.")
 )
 
 // Describe sends nothing, which makes the collector unchecked. Its descriptors are fixed.
@@ -73,6 +75,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		gauge(descSize, s.Size)
 		gauge(descInUse, s.InUse)
 		gauge(descWaiting, s.Waiting)
+		gauge(descAwaitingInput, s.AwaitingInput)
 		gauge(descConnections, s.Connections)
 		gauge(descProcesses, s.Processes)
 		gauge(descSessions, s.Sessions)
@@ -96,6 +99,7 @@ func (up *upstream) stats() Stats {
 		Refused: up.limiter.rejected.Load(),
 	}
 	s.InUse, s.Waiting = up.limiter.counts()
+	s.AwaitingInput = int(up.limiter.yielded.Load())
 	switch e := up.era.Load(); {
 	case e == nil:
 	case e.modern:

@@ -3,7 +3,6 @@ package transcripts
 import (
 	"context"
 	"net"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -144,10 +143,7 @@ func (n *node) stop() {
 	defer context.AfterFunc(calls, n.front.GiveUp)()
 	n.front.LetGo()
 	n.router.Drain()
-	var tasks sync.WaitGroup
-	tasks.Go(func() { n.router.DrainTasks(calls) })
-	n.sessions.Drain(calls)
-	tasks.Wait()
+	n.router.DrainCalls(calls)
 	n.upstreams.Leave(calls)
 	n.front.EndStreams()
 	_ = n.port.Shutdown(calls)
