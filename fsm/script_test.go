@@ -41,7 +41,7 @@ import (
 //	fill [limits=N] [erasures=N] [losses=N] [tokens=N] [labels=N] [credentials=N] [virtuals=N] [hidden=N]
 //	connections [credential=N]   fill connections=N credential=N generation=G
 //	signins   user issuer=I subject=S   fill signins=N users=N
-//	approvals   taints
+//	approvals   taints   tasks   fill tasks=N user=S [pages=N]
 //
 // fill makes records with names that no script uses.
 //
@@ -109,6 +109,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	}
 	if d.Cmd == "reopen" {
 		return s.reopen()
+	}
+	if d.Cmd == "fill" && d.HasArg("tasks") {
+		return s.fillTasks(d)
 	}
 	if d.Cmd == "fill" {
 		return s.fill(d)
@@ -495,6 +498,8 @@ func (s *script) show(v *View, d *datadriven.TestData) string {
 		return lines(v.Connections(sc, text(d, "credential"), nil), 10)
 	case "approvals":
 		return lines(v.Approvals(sc, 0), 3)
+	case "tasks":
+		return s.tasks(v)
 	case "taints":
 		return lines(v.TaintedCallers(sc, nil, ""), 10)
 	case "signins":

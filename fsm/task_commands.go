@@ -149,15 +149,21 @@ func (t *tx) ownedTask(id record.TaskID, owner record.ID) (*record.Task, Outcome
 
 // putTaskPage stores p and adds it to the size of task, which the caller must save.
 func (t *tx) putTaskPage(task *record.Task, p *record.TaskPage) (Outcome, bool) {
-	if o, ok := taskQuota(t.scope, task.Principal, taskUsage{bytes: uint64(len(p.Sealed))}, t.count); !ok {
+	size, earlier := uint64(len(p.Sealed)), t.taskPageSize(task.ID, p.Number)
+	if o, ok := taskQuota(t.scope, task.Principal, taskUsage{bytes: size - min(size, earlier)}, t.count); !ok {
 		return o, false
 	}
-	if earlier := taskPages.get(t, taskPageKey(t.scope, task.ID, p.Number)); earlier != nil {
-		task.Bytes -= uint64(len(earlier.Sealed))
-	}
-	task.Bytes, task.Staged = task.Bytes+uint64(len(p.Sealed)), max(task.Staged, p.Number)
+	task.Bytes, task.Staged = task.Bytes+size-earlier, max(task.Staged, p.Number)
 	taskPages.put(t, nil, p)
 	return Outcome{}, true
+}
+
+// taskPageSize returns 0 if the page does not exist.
+func (t *tx) taskPageSize(id record.TaskID, number uint32) uint64 {
+	if p := taskPages.get(t, taskPageKey(t.scope, id, number)); p != nil {
+		return uint64(len(p.Sealed))
+	}
+	return 0
 }
 
 // EndTask sets the final status of a task, and starts its retention period. The result consists of
@@ -208,7 +214,15 @@ func (c *EndTask) apply(t *tx) Outcome {
 
 func (*EndTask) rejections() []rejection { return (*StageTaskPage)(nil).rejections() }
 
+// endTask also removes the staged pages that are not part of the result.
 func (t *tx) endTask(old *record.Task, task record.Task, status record.TaskStatus, reason string) {
+	if old.Timeline != t.meta.Timeline { // readers have reported this since the restore
+		status, reason = record.TaskFailed, record.TaskRestored
+	}
+	for ; task.Staged > task.Pages; task.Staged-- {
+		task.Bytes -= t.taskPageSize(task.ID, task.Staged)
+		taskPages.drop(t, taskPageKey(t.scope, task.ID, task.Staged))
+	}
 	task.Status, task.Reason, task.Owner, task.Resumable, task.State = status, reason, record.TaskOwner{}, false, nil
 	task.Updated, task.Expires, task.Revision = t.now, t.now.Add(milliseconds(task.Retention)), t.revision
 	t.saveTask(old, &task)
@@ -260,7 +274,7 @@ func (c *PurgeTasks) apply(t *tx) Outcome {
 	})
 	each(c.Evict, func(old *record.Task) bool { return old.Read }, func(old *record.Task, _ record.Task) { t.removeTask(old) })
 	each(c.Release, func(old *record.Task) bool { return !old.Owner.IsZero() && old.Owner.Process == c.Lost }, func(old *record.Task, task record.Task) {
-		if !old.Resumable {
+		if !old.Resumable || old.Timeline != t.meta.Timeline {
 			t.endTask(old, task, record.TaskFailed, record.TaskNodeLost)
 			return
 		}
