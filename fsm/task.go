@@ -33,6 +33,10 @@ var (
 				append(binary.BigEndian.AppendUint64(tableTaskByExpiry.key(scope), uint64(t.Expires)), t.ID[:]...),
 			}
 		},
+		redact: func(t *record.Task) string {
+			t.State = nil
+			return t.Resource().String()
+		},
 	}
 	taskPages = table[record.TaskPage]{
 		key: func(scope record.Scope, p *record.TaskPage) []byte { return taskPageKey(scope, p.Task, p.Number) },

@@ -207,6 +207,9 @@ func (c *EndTask) apply(t *tx) Outcome {
 			return o
 		}
 	}
+	if c.Reason == record.TaskByAdmin { // the only change of a task that has an audit event
+		t.action = "tasks.cancel"
+	}
 	task.Pages, task.ToolError = c.Pages, c.ToolError
 	t.endTask(old, task, c.Status, c.Reason)
 	return accept()

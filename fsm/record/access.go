@@ -50,7 +50,7 @@ func BuiltInRoles() []Role {
 	// Not *.show, because logs and profiles reveal more about a node than the cluster's status.
 	looks := []string{
 		"*.list", "*.status", "status", "digest", "workers", "registry.whereis", "sessions.settings", "upstreams.logs", "pitr.gaps", "pitr.labels", "limits.usage",
-		"access.show", "backups.show", "credentials.show", "firewall.show", "leader.show", "limits.show", "me.show", "metrics.show", "pitr.show", "sessions.show", "tokens.show", "upstreams.show", "virtuals.show",
+		"access.show", "backups.show", "credentials.show", "firewall.show", "leader.show", "limits.show", "me.show", "metrics.show", "pitr.show", "sessions.show", "tasks.get", "tokens.show", "upstreams.show", "virtuals.show",
 	}
 	for _, k := range Kinds {
 		looks = append(looks, k.Plural+".show")

@@ -39,6 +39,7 @@ var allowed = map[string]string{
 	"signins.list": "rva", "signins.end": "a",
 	"guardrails.put": "a", "guardrails.list": "rva", "guardrails.show": "rva", "guardrails.remove": "a", "guardrails.test": "a", "guardrails.status": "rva",
 	"taints.list": "rva", "taints.remove": "a", "approvals.list": "rva", "approvals.get": "a", "approvals.decide": "a",
+	"tasks.list": "rva", "tasks.get": "rva", "tasks.cancel": "a",
 	"upstreams.logs": "rva",
 	"pools.list":     "rva",
 	"cache.status":   "rva", "cache.clear": "a",
@@ -115,6 +116,7 @@ func TestListsLeaveOutWhatTheCallerHasNoRightOn(t *testing.T) {
 	f.replica.(*solo.Replica).Must(t, ann, &fsm.RequestApproval{Arguments: []byte("{}"), Approval: record.Approval{
 		Binding: record.ID{1}, Requester: record.Party{Principal: ann}, Server: "crm", Tool: "search", Guardrails: []string{"g"}, Needed: 1, DecideWithin: 1000, UseWithin: 1000,
 	}})
+	f.storeTask(t, 1, "crm", "ann", record.TaskOwner{})
 	for _, r := range [][3]string{
 		{http.MethodPut, "/v1/guardrails/g", `{"on":["*"],"action":"approve"}`},
 		{http.MethodPut, "/v1/credentials/keys", `{"kind":"key","login":{"origins":["https://a.example"]}}`},

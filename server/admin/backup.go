@@ -70,10 +70,16 @@ func (a *API) backupStatus(ctx context.Context, _ *call, _ *empty) (adminapi.Bac
 	if err != nil {
 		return adminapi.BackupStatus{}, adminapi.Info{}, err
 	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Any)
+	if err != nil {
+		return adminapi.BackupStatus{}, adminapi.Info{}, err
+	}
+	defer view.Close()
+	_, taskBytes, err := view.TaskUsage(0)
 	return adminapi.BackupStatus{
 		PITR: pitrOf(s), Verified: verifiedOf(s.Archive.Listed), Drilled: verifiedOf(s.Archive.Drilled),
-		NextBackup: nextOf(s.Schedule.Backup), NextVerify: nextOf(s.Schedule.Verify),
-	}, adminapi.Info{}, nil
+		NextBackup: nextOf(s.Schedule.Backup), NextVerify: nextOf(s.Schedule.Verify), TaskBytes: taskBytes,
+	}, adminapi.Info{}, err
 }
 
 func verifiedOf(v *record.Verification) *adminapi.BackupVerified {

@@ -87,7 +87,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"ConnectSpec": adminapi.ConnectSpec{}, "Connection": adminapi.Connection{}, "RemovedConnections": adminapi.RemovedConnections{},
 		"Document": adminapi.Document{}, "ApplySpec": adminapi.ApplySpec{}, "Plan": adminapi.Plan{}, "PlannedChange": adminapi.PlannedChange{},
 		"UpstreamTestResult": adminapi.UpstreamTestResult{}, "KindInfo": adminapi.KindInfo{}, "Export": adminapi.Export{}, "Owners": adminapi.Owners{}, "OwnedObject": adminapi.OwnedObject{},
-		"SignIn": adminapi.SignIn{}, "SignedOut": adminapi.SignedOut{},
+		"SignIn": adminapi.SignIn{}, "SignedOut": adminapi.SignedOut{}, "Task": adminapi.Task{},
 		"GuardrailDecision": adminapi.GuardrailDecision{}, "GuardrailTestSpec": adminapi.GuardrailTestSpec{}, "GuardrailTest": adminapi.GuardrailTest{}, "GuardrailStatus": adminapi.GuardrailStatus{}, "GuardrailCounts": adminapi.GuardrailCounts{},
 		"TaintedCaller": adminapi.TaintedCaller{}, "Taint": adminapi.Taint{}, "RemovedTaints": adminapi.RemovedTaints{}, "Approval": adminapi.Approval{}, "Decision": adminapi.Decision{}, "DecisionSpec": adminapi.DecisionSpec{},
 		"NewCredential": adminapi.NewCredential{}, "Credential": adminapi.Credential{},

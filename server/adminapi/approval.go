@@ -99,11 +99,11 @@ func (*ApprovalRequest) op() Op       { return OpApproval }
 func (*DecideApprovalRequest) op() Op { return OpDecideApproval }
 
 func (*ApprovalsRequest) About() Resource        { return some(record.PatternTool) }
-func (r *ApprovalRequest) About() Resource       { return approval(r.ID) }
-func (r *DecideApprovalRequest) About() Resource { return approval(r.ID) }
+func (r *ApprovalRequest) About() Resource       { return toolCall(r.ID) }
+func (r *DecideApprovalRequest) About() Resource { return toolCall(r.ID) }
 
-// approval returns the resource of a request for one approval. Only the handler knows its tool.
-func approval(id string) Resource {
+// toolCall returns the resource of a request for one approval or task. Only the handler knows its tool.
+func toolCall(id string) Resource {
 	return Resource{Kind: record.PatternTool, Names: []string{id}, Some: true, Indirect: true}
 }
 

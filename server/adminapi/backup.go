@@ -47,6 +47,7 @@ type BackupStatus struct {
 	Drilled    *BackupVerified `json:"drilled,omitempty"`     // the latest successful restore drill
 	NextBackup string          `json:"next_backup,omitempty"` // RFC 3339, in the schedule's time zone; empty if the responding node has none scheduled
 	NextVerify string          `json:"next_verify,omitempty"`
+	TaskBytes  uint64          `json:"task_bytes,omitzero"` // size of the stored tasks, which every backup includes
 }
 
 // A BackupVerified describes a successful verification.

@@ -1,0 +1,138 @@
+package admin
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+func taskRoutes() []*route {
+	return []*route{
+		on(adminapi.OpTasks, func(a *args, r *adminapi.TasksRequest) {
+			r.ReadOptions, r.Status, r.Server, r.User, r.After, r.Limit = a.read(), a.text("status"), a.text("server"), a.text("user"), a.text("after"), a.number("limit")
+		}, (*API).tasks),
+		on(adminapi.OpTask, func(a *args, r *adminapi.TaskRequest) {
+			r.ID, r.ReadOptions = a.path("id"), a.read()
+		}, (*API).task),
+		on(adminapi.OpCancelTask, func(a *args, r *adminapi.CancelTaskRequest) {
+			r.ID, r.WriteOptions = a.path("id"), a.write()
+		}, (*API).cancelTask),
+	}
+}
+
+func (a *API) tasks(ctx context.Context, c *call, r *adminapi.TasksRequest) (none adminapi.Page[adminapi.Task], info adminapi.Info, err error) {
+	statuses, err := taskStatuses(r.Status)
+	if err != nil {
+		return none, info, err
+	}
+	var behind record.TaskID
+	if r.After != "" {
+		if behind, err = record.ParseTaskID(r.After); err != nil {
+			return none, info, withField("after", err)
+		}
+	}
+	name, err := a.sessionUser(ctx, r.User)
+	if err != nil {
+		return none, info, err
+	}
+	user, err := parseUserFilter(name)
+	if err != nil {
+		return none, info, err
+	}
+	matching := func(view *fsm.View) iter.Seq2[record.Task, error] {
+		stored := view.Tasks(0, behind)
+		if user != nil {
+			stored = view.TasksOfUser(0, *user, behind)
+		}
+		return func(yield func(record.Task, error) bool) {
+			for t, err := range stored {
+				failIfRestored(view, &t)
+				if err == nil {
+					err = ctx.Err()
+				}
+				if (err != nil || slices.Contains(statuses, t.Status) && (r.Server == "" || t.Server == r.Server)) && !yield(t, err) {
+					return
+				}
+			}
+		}
+	}
+	return list(ctx, a, c, r.ReadOptions, r.Limit, matching, listing[record.Task, adminapi.Task]{
+		size: func(t *record.Task) int { return 2048 + 2*len(t.Tool) },
+		show: adminapi.TaskOf,
+		on:   (*record.Task).Resource,
+		key:  func(t *record.Task) string { return t.ID.String() },
+	})
+}
+
+// taskStatuses returns the statuses that a filter selects.
+func taskStatuses(filter string) (selected []record.TaskStatus, err error) {
+	names := []string{adminapi.TasksActive}
+	for s := record.TaskWorking; s <= record.TaskCanceled; s++ {
+		if filter == "" || filter == s.String() || filter == adminapi.TasksActive && s.Active() {
+			selected = append(selected, s)
+		}
+		names = append(names, s.String())
+	}
+	if selected == nil {
+		err = fault.New(fault.Invalid, "invalid status %.40q: must be one of %s", filter, strings.Join(names, ", "))
+	}
+	return selected, err
+}
+
+// failIfRestored marks t as failed if it was active when the cluster was restored, and reports whether
+// it did so. The stored record changes later.
+func failIfRestored(view *fsm.View, t *record.Task) bool {
+	restored := t.Status.Active() && t.Timeline != view.Meta().Timeline
+	if restored {
+		t.Status, t.Reason, t.Owner = record.TaskFailed, record.TaskRestored, record.TaskOwner{}
+	}
+	return restored
+}
+
+// taskFor returns the task with the given ID if the caller is allowed the operation on it. A caller
+// who is not allowed cannot tell whether it exists.
+func (a *API) taskFor(ctx context.Context, c *call, text string, o adminapi.ReadOptions) (t record.Task, restored bool, info adminapi.Info, err error) {
+	id, err := record.ParseTaskID(text)
+	if err != nil {
+		return t, false, info, err
+	}
+	view, info, err := a.view(ctx, o, adminapi.Linearizable)
+	if err != nil {
+		return t, false, info, err
+	}
+	defer view.Close()
+	if t, err = view.Task(0, id); fault.Of(err) == fault.NotFound || err == nil && !c.canSee(t.Resource()) {
+		return record.Task{}, false, info, fault.New(fault.NotFound, "task %v not found", id).WithHint("to see the tasks of your tools, run: mcpraft tasks ls --all")
+	}
+	restored = failIfRestored(view, &t)
+	return t, restored, info, err
+}
+
+func (a *API) task(ctx context.Context, c *call, r *adminapi.TaskRequest) (adminapi.Task, adminapi.Info, error) {
+	t, _, info, err := a.taskFor(ctx, c, r.ID, r.ReadOptions)
+	return adminapi.TaskOf(&t), info, err
+}
+
+// cancelTask leaves the rejection of an ended task to the state machine, so that a retry with an
+// idempotency key receives the first response.
+func (a *API) cancelTask(ctx context.Context, c *call, r *adminapi.CancelTaskRequest) (none adminapi.Receipt, info adminapi.Info, err error) {
+	if err := rejectOptions(r.WriteOptions, true, false, "the API does not show the revision of a task"); err != nil {
+		return none, info, err
+	}
+	t, restored, info, err := a.taskFor(ctx, c, r.ID, adminapi.ReadOptions{})
+	if err != nil {
+		return none, info, err
+	}
+	if restored {
+		return none, info, fault.New(fault.Conflict, "cannot cancel task %v: it failed when the cluster was restored", t.ID)
+	}
+	receipt, info, err := a.writeUnversioned(ctx, c, r.WriteOptions, r, &fsm.EndTask{ID: t.ID, Status: record.TaskCanceled, Reason: record.TaskByAdmin})
+	c.audited = err == nil // EndTask writes the event for this reason
+	return receipt, info, err
+}
