@@ -36,6 +36,7 @@ var commandAliases = map[string][]string{
 	"mcpraft registry whereis":    {"get", "show", "describe"},
 	"mcpraft resources read":      {"get"},
 	"mcpraft sessions kill":       {"rm", "delete", "remove"},
+	"mcpraft tasks cancel":        {"kill"},
 	"mcpraft token":               {"tokens"},
 	"mcpraft token revoke":        {"rm", "delete", "remove"},
 	"mcpraft token show":          nil, // prints the CLI's secret, which "get NAME" would not suggest

@@ -299,6 +299,8 @@ func (s *sandbox) standIn(ctx context.Context, args []string) error {
 			"listen.tcp.addr=", "listen.mcp.addr="+addrs[0], "listen.admin.addr="+addrs[1], "listen.peer.addr="+addrs[2])
 	case "open-session":
 		return openSession(ctx, s.mcp)
+	case "start-task":
+		return startTask(ctx, s.mcp, "held__refund", "{}")
 	case "retry": // a command of mcpraft, until it succeeds
 		return poll(ctx, func() error { return runInShell(ctx, args[2:], hc.Stdout) })
 	}
@@ -351,7 +353,15 @@ func openSession(ctx context.Context, mcp string) error {
 		`{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"reader","version":"1"}}}`)
 }
 
-func send(ctx context.Context, method, url, body string) error {
+// startTask calls a tool as a client that supports tasks.
+func startTask(ctx context.Context, mcp, tool, arguments string) error {
+	return send(ctx, http.MethodPost, "http://"+mcp+"/mcp", `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"`+tool+`","arguments":`+arguments+`,"_meta":{
+		"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{"extensions":{"io.modelcontextprotocol/tasks":{}}}}}}`,
+		"Mcp-Protocol-Version", "2026-07-28", "Mcp-Method", "tools/call", "Mcp-Name", tool)
+}
+
+// send takes more headers as pairs of names and values.
+func send(ctx context.Context, method, url, body string, header ...string) error {
 	r, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return err
@@ -359,6 +369,9 @@ func send(ctx context.Context, method, url, body string) error {
 	r.Close = true
 	r.Header = http.Header{
 		"Authorization": {"Bearer " + clitest.Token}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"},
+	}
+	for pair := range slices.Chunk(header, 2) {
+		r.Header.Set(pair[0], pair[1])
 	}
 	response, err := http.DefaultClient.Do(r)
 	if err != nil {
@@ -368,5 +381,6 @@ func send(ctx context.Context, method, url, body string) error {
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s %s: %s", method, url, response.Status)
 	}
-	return nil
+	_, err = io.Copy(io.Discard, response.Body) // a disconnect would cancel a call
+	return err
 }

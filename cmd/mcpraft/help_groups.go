@@ -21,7 +21,7 @@ var helpGroups = []struct {
 	{"Use MCP servers:", []string{"connect", "prompts", "resources", "stdio", "tools"}},
 	{"Control access:", []string{"approvals", "audit", "auth", "firewall", "guardrails", "limits", "token"}},
 	{configureGroup, []string{"apply", "diff", "export", "owners"}},
-	{"Operate the cluster:", []string{"cluster", "keys", "registry", "sessions"}},
+	{"Operate the cluster:", []string{"cluster", "keys", "registry", "sessions", "tasks"}},
 	{"Monitor and troubleshoot:", []string{"console", "debug", "doctor", "logs", "status", "top", "workers"}},
 	{"Back up and restore:", []string{"backup", "offline", "pitr", "snapshot"}},
 	{"Set up the CLI:", []string{"completion", "context", "login", "logout", "version"}},

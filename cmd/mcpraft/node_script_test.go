@@ -3,6 +3,7 @@ package main
 import (
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/cockroachdb/datadriven"
@@ -12,14 +13,15 @@ import (
 
 // TestNodeScripts runs the scripts in testdata/node, which are like those of TestFileScripts. Each
 // script has a real node with the demo server as the upstream "demo". The directive "token NAME ROLE"
-// switches to a new API token, and "token" alone to the administrator's token.
+// switches to a new API token, and "token" alone to the administrator's token. "task TOOL"
+// starts a task with the input as its arguments, and sets $TASK to its ID.
 func TestNodeScripts(t *testing.T) {
 	root, err := filepath.Abs(filepath.Join("testdata", "node"))
 	must(t, err)
 	datadriven.Walk(t, root, func(t *testing.T, path string) {
 		addrs := clitest.FreeAddrs(t, 3)
 		file, addr := clitest.WriteNodeAt(t, false, addrs)
-		stop := startServer(t, file, sets("upstreams.allow_private=true", "mcp.approval_hold=100ms")...)
+		stop := startServer(t, file, sets("upstreams.allow_private=true", "mcp.approval_hold=100ms", "mcp.tasks.promote_after=100ms")...)
 		t.Cleanup(func() { stop() })
 		admin := func(result any, args ...string) {
 			runJSON(t, result, append([]string{"--addr", addr, "--token", clitest.Token}, args...)...)
@@ -39,8 +41,15 @@ func TestNodeScripts(t *testing.T) {
 				}
 				s.env["MCPRAFT_TOKEN"] = created.Token
 				return ""
+			case "task":
+				var list struct{ Items []struct{ ID string } }
+				must(t, startTask(t.Context(), addrs[0], d.CmdArgs[0].Key, d.Input))
+				admin(&list, "tasks", "ls")
+				s.env["TASK"] = list.Items[len(list.Items)-1].ID
+				return ""
 			default:
-				out := waiting.ReplaceAllString(s.step(t, d), "")
+				d.Input = strings.ReplaceAll(d.Input, "$TASK", s.env["TASK"])
+				out := taskID.ReplaceAllString(waiting.ReplaceAllString(s.step(t, d), ""), "t-N")
 				return varying.ReplaceAllString(out, "${1}${2}N")
 			}
 		})
@@ -49,5 +58,6 @@ func TestNodeScripts(t *testing.T) {
 
 var (
 	waiting = regexp.MustCompile(`! Waiting for approval .*\n`) // a slow node can exceed the hold first
-	varying = regexp.MustCompile(`(revision |index |plan |(?:pending|denied|blocked)  )[\da-f][\w.]*|(until )[\d :-]+ UTC`)
+	taskID  = regexp.MustCompile(`t-[\da-f]{32}`)
+	varying = regexp.MustCompile(`(revision |index |plan |(?:pending|denied|blocked)  )[\da-f][\w.]*|((?:until|created|updated|deadline) +)[\d :-]+ UTC`)
 )

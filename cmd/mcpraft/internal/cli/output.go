@@ -15,8 +15,10 @@ import (
 
 	"golang.org/x/term"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/safetext"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // A Format is an output format for command results.
@@ -265,6 +267,14 @@ func EncodeJSON(value any) ([]byte, error) {
 
 // EscapeJSON escapes the characters in JSON text that are unsafe on a terminal.
 func EscapeJSON(text []byte) []byte { return safetext.JSON(text) }
+
+// User formats a principal as commands accept it.
+func (p *Page) User(user adminapi.Principal) string {
+	if user.Issuer == record.TokenIssuer {
+		return "token/" + user.Subject
+	}
+	return p.WithIssuerName(user.String())
+}
 
 // WithIssuerName replaces the issuer URL in text with the issuer's configured name, which is
 // shorter and is what users type.

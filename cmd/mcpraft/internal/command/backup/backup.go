@@ -78,6 +78,9 @@ func drawBackupStatus(p *cli.Page, s adminapi.BackupStatus) {
 		[2]string{"next backup", orNever(s.NextBackup != "", s.NextBackup)},
 		[2]string{"next verification", orNever(s.NextVerify != "", s.NextVerify)},
 	)
+	if s.TaskBytes > 0 {
+		p.Line("\nA backup now includes %s of tasks, with their sealed requests and results.", cli.FormatSize(int64(s.TaskBytes)))
+	}
 }
 
 func verifiedInWords(v *adminapi.BackupVerified) string {

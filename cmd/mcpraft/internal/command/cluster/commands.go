@@ -16,6 +16,7 @@ func Commands(a *cli.App) []*cobra.Command {
 		newClusterCommand(a),
 		newRegistryCommand(a),
 		newSessionsCommand(a),
+		newTasksCommand(a),
 		newTopCommand(a),
 		newConsoleCommand(a),
 		newLogsCommand(a),

@@ -70,7 +70,7 @@ func newApprovalsListCommand(a *cli.App) *cobra.Command {
 				a.LearnIssuerNames(ctx, c)
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					p.Table([]string{"ID", "STATE", "REQUESTER", "TOOL", "GUARDRAILS", "WAITS FOR", "AGE", "DEADLINE"}, cli.Map(list.Items, func(r adminapi.Approval) []string {
-						return []string{r.ID, r.State, userOf(p, r.User), toolOf(&r), strings.Join(r.Guardrails, ","), waitsFor(&r), cli.FormatAge(r.Created), deadlineOf(&r)}
+						return []string{r.ID, r.State, p.User(r.User), toolOf(&r), strings.Join(r.Guardrails, ","), waitsFor(&r), cli.FormatAge(r.Created), deadlineOf(&r)}
 					}))
 				})
 			})
@@ -106,7 +106,7 @@ func showApproval(p *cli.Page, r *adminapi.Approval) {
 	fields := withValues(
 		[2]string{"id", r.ID},
 		[2]string{"state", r.State},
-		[2]string{"requester", userOf(p, r.User)},
+		[2]string{"requester", p.User(r.User)},
 		[2]string{"client", r.Client},
 		[2]string{"tool", toolOf(r)},
 		[2]string{"guardrails", strings.Join(r.Guardrails, ", ")},
@@ -116,7 +116,7 @@ func showApproval(p *cli.Page, r *adminapi.Approval) {
 	)
 	for _, d := range r.Decisions {
 		label := map[bool]string{true: "allowed by", false: "denied by"}[d.Allow]
-		fields = append(fields, [2]string{label, userOf(p, d.By) + " at " + cli.FormatTime(d.At) + cli.Prefixed(": ", d.Reason)})
+		fields = append(fields, [2]string{label, p.User(d.By) + " at " + cli.FormatTime(d.At) + cli.Prefixed(": ", d.Reason)})
 	}
 	p.Fields(fields...)
 	showJSON(p, "Arguments:", []byte(r.Arguments))
@@ -170,7 +170,7 @@ func confirmCall(ctx context.Context, a *cli.App, c *adminapi.Client, id string)
 	p := &cli.Page{W: a.Stderr, Color: a.Color(a.Stderr)}
 	showApproval(p, &r)
 	p.Line("")
-	return r.Binding, a.Confirm("allow one call of "+toolOf(&r)+" by "+userOf(p, r.User), id, false)
+	return r.Binding, a.Confirm("allow one call of "+toolOf(&r)+" by "+p.User(r.User), id, false)
 }
 
 func newDenyCommand(a *cli.App) *cobra.Command {

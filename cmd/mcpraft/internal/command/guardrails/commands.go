@@ -10,22 +10,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/safetext"
-	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // Commands returns the top-level commands of this package.
 func Commands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{newGuardrailsCommand(a), newApprovalsCommand(a)}
-}
-
-// userOf formats a principal as commands accept it.
-func userOf(p *cli.Page, user adminapi.Principal) string {
-	if user.Issuer == record.TokenIssuer {
-		return "token/" + user.Subject
-	}
-	return p.WithIssuerName(user.String())
 }
 
 // withValues returns the fields whose value is not empty.
