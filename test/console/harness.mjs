@@ -47,13 +47,13 @@ export async function api(method, route, body, nodes = ready().nodes) {
 	assert.fail(`${method} ${route}: no node responds`);
 }
 
-/** callTool calls a tool as an MCP client, and returns the response's text. @param {string} url @param {string} authorization @param {string} name @param {object} [args] */
-export async function callTool(url, authorization, name, args = {}) {
+/** callTool calls a tool as an MCP client, and returns the response's text. @param {string} url @param {string} authorization @param {string} name @param {object} [args] @param {object} [capabilities] */
+export async function callTool(url, authorization, name, args = {}, capabilities = {}) {
 	const version = '2026-07-28';
 	const response = await fetch(url, {
 		method: 'POST',
 		headers: { Authorization: authorization, 'Content-Type': 'application/json', Accept: 'application/json, text/event-stream', 'Mcp-Protocol-Version': version, 'Mcp-Method': 'tools/call', 'Mcp-Name': name },
-		body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name, arguments: args, _meta: { 'io.modelcontextprotocol/protocolVersion': version, 'io.modelcontextprotocol/clientCapabilities': {} } } }),
+		body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name, arguments: args, _meta: { 'io.modelcontextprotocol/protocolVersion': version, 'io.modelcontextprotocol/clientCapabilities': capabilities } } }),
 	});
 	return response.text();
 }

@@ -5,7 +5,7 @@ import { api, code, finish, go, inspect, loaded, mcpraft, open, ready, roles, sh
 const { token } = ready();
 const { others: [here] } = await roles();
 const rest = ready().nodes.filter((n) => n.id !== here.id);
-const emptyLists = ['overview', 'servers', 'virtual', 'tools', 'sessions', 'access/grants', 'access/tokens', 'access/blocks', 'access/firewall', 'credentials', 'credentials/connections', 'limits', 'guardrails', 'approvals'];
+const emptyLists = ['overview', 'servers', 'virtual', 'tools', 'sessions', 'access/grants', 'access/tokens', 'access/blocks', 'access/firewall', 'credentials', 'credentials/connections', 'limits', 'guardrails', 'approvals', 'tasks'];
 const pages = [...emptyLists, 'audit', 'access/roles', 'cluster', 'backups', 'settings', 'servers/demo', 'servers/demo/add', 'approvals/a-1', `cluster/${here.id}`];
 const dataRoutes = /\/v1\/(?!me\b|kinds\b)|\/mcp$/;
 

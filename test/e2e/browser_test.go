@@ -61,6 +61,15 @@ func TestGuardrailsInABrowser(t *testing.T) {
 	inBrowser(t, "guardrails.mjs", "--config", config)
 }
 
+// TestTasksInABrowser lists, filters and cancels tasks.
+func TestTasksInABrowser(t *testing.T) {
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	if err := os.WriteFile(config, []byte("mcp: {tasks: {promote_after: 100ms}}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	inBrowser(t, "tasks.mjs", "--config", config)
+}
+
 // TestConsoleScript runs one of the scripts that take minutes.
 func TestConsoleScript(t *testing.T) {
 	script := os.Getenv("CONSOLE_SCRIPT")

@@ -22,6 +22,7 @@ const builtIn = [
 	{ name: 'virtual', title: 'Virtual servers', icon: 'virtual', group: 'Catalog', key: 'v', needs: ['virtuals.list'] },
 	{ name: 'tools', title: 'Tools', icon: 'tool', group: 'Catalog', key: 't', needs: ['tools.list'] },
 	{ name: 'approvals', title: 'Approvals', icon: 'approval', group: 'Activity', key: 'p', needs: ['approvals.list'], openDetails: true },
+	{ name: 'tasks', title: 'Tasks', icon: 'clock', group: 'Activity', needs: ['tasks.list'] },
 	{ name: 'sessions', title: 'Sessions', icon: 'session', group: 'Activity', key: 'e', needs: ['sessions.list'] },
 	{ name: 'audit', title: 'Audit log', icon: 'audit', group: 'Activity', key: 'u', needs: ['audit.read'] },
 	{ name: 'access', title: 'Access', icon: 'user', group: 'Security', key: 'a', needs: ['access.show', 'tokens.list', 'firewall.show', 'access.explain'] },

@@ -71,6 +71,7 @@ export function Search({ pages }) {
 function match(all, text) {
 	const words = text.toLowerCase().split(/\s+/).filter(Boolean);
 	const found = all.filter((r) => words.every((word) => `${r.name} ${r.detail ?? ''} ${r.kind}`.toLowerCase().includes(word)));
+	if (/^t-[0-9a-f]{32}$/.test(text)) return [{ kind: 'Task', icon: 'clock', name: text, link: href('tasks', text) }];
 	if (!found.length && /^[0-9a-f]{8,32}$/.test(text)) return [{ kind: 'Session', icon: 'session', name: text, link: href('sessions', text) }];
 	const rank = (/** @type {Result} */ r) => Number(r.name.toLowerCase().startsWith(words[0] ?? ''));
 	return found.sort((a, b) => rank(b) - rank(a)).slice(0, maxResults);
