@@ -144,7 +144,7 @@ cluster:
   join:%s
 auth: {bootstrap_token_file: %s, key_file: %s, public_url: "https://gateway.example"}
 upstreams: {allow_private: true, commands: {%s: %s}}
-mcp: {approval_hold: 200ms}
+mcp: {approval_hold: 200ms, tasks: {promote_after: 50ms, ttl: 1h}}
 sessions: {max_per_principal: 100000}
 storage: {cache: 16MiB, memtable: 4MiB, ballast: 16MiB}
 log: {level: info, format: text}

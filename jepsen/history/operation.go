@@ -63,19 +63,24 @@ const (
 	Send    = "send"    // taints: the call Key in the round Value, which a tainted caller is not allowed to make
 	Untaint = "untaint" // taints: a removal of the taints of the principal Key
 
+	StartTask  = "start-task"   // tasks: the call Key; Task is set if the node returned a task
+	GetTask    = "tasks/get"    // tasks: a read of Task; Value is its status, and Result is its result or its error
+	CancelTask = "tasks/cancel" // tasks
+
 	Point   = "point"   // recovery: a node says that at Index its digest is Value
 	Backup  = "backup"  // recovery: a backup was taken at Index
 	Restore = "restore" // recovery: the state of Index was made anew from the archive, with digest Value
 
 	Executed = "executed" // by the upstream itself: it has carried out the call Key
 	Granted  = "granted"  // by the upstream itself: it has given a node the access token Key
-	Arrived  = "arrived"  // by the upstream itself: it received a call of the tool Value, which has a guardrail, with the argument Key
+	Arrived  = "arrived"  // by the upstream itself: it received a call with the argument Key; Value is the operation that sends such calls
 )
 
 // Workloads whose checkers require that a run has checked something.
 const (
 	Approvals = "approvals"
 	Taints    = "taints"
+	Tasks     = "tasks"
 )
 
 // Configurations between which the apply workload alternates.
@@ -86,6 +91,9 @@ const (
 
 // AccessLife is how long an access token of the harness is good.
 const AccessLife = 5 * time.Second
+
+// TaskRetention is how long the nodes retain a task after its end.
+const TaskRetention = time.Hour
 
 // Ends of an operation.
 const (
@@ -131,6 +139,7 @@ type Operation struct {
 
 	Result     string   `json:"result,omitempty"`     // of a tool call: whose it is
 	Approval   string   `json:"approval,omitempty"`   // its ID
+	Task       string   `json:"task,omitempty"`       // its ID
 	Steps      []int    `json:"steps,omitempty"`      // progress that a stream brought, in order
 	Events     []string `json:"events,omitempty"`     // ids that the events of a stream had, in order
 	Hops       int      `json:"hops,omitempty"`       // times that a stream was resumed

@@ -92,6 +92,11 @@ func All() []Mutant {
 			Workloads: []string{"taints"}, Faults: []string{"slow-links", "split"}, Claim: "taint",
 		},
 		{
+			Name: "task-not-known", About: "a node reports a task as unknown without asking the leader",
+			file: "server/internal/task/tasks.go", old: "\t\twait = leaderWait\n", new: "\t\treturn nil, err\n",
+			Workloads: []string{"tasks"}, Faults: []string{"slow-links", "split"}, Claim: "task",
+		},
+		{
 			Name: "anybodys-session", About: "a session serves whoever names it",
 			file: "server/session/live.go", old: "\tif l.Record.Principal != principal || !open(&l.Record) {\n", new: "\tif !open(&l.Record) {\n",
 			Workloads: []string{"sessions"}, Faults: []string{"kill-follower"}, Claim: "session-own",

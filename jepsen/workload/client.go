@@ -32,12 +32,13 @@ const (
 	Apply     = "apply"
 	Approvals = history.Approvals
 	Taints    = history.Taints
+	Tasks     = history.Tasks
 	Recovery  = "recovery" // needs a cluster with an archive
 )
 
 // All are the workloads in the order in which clients are given to them.
 func All() []string {
-	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins, Apply, Approvals, Taints}
+	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins, Apply, Approvals, Taints, Tasks}
 }
 
 // A Setup is what the clients of a run share.
@@ -88,6 +89,8 @@ func New(ctx context.Context, s *Setup, workload string, i int) (*Client, error)
 		c.server = loginsAlias
 	case Approvals, Taints:
 		c.server = guardrailsAlias
+	case Tasks:
+		c.server = tasksAlias
 	default:
 		c.server = alias
 	}
@@ -136,7 +139,7 @@ func newToken(ctx context.Context, l *cluster.Cluster, name string) (string, err
 func (c *Client) Run(ctx context.Context) {
 	step := map[string]func(context.Context){
 		Registry: c.registry, Once: c.once, Claims: c.claims, Sessions: c.sessions(), Tokens: c.tokens(), Tools: c.inSession(c.tools), Children: c.inSession(c.call), Guarded: c.inSession(c.call), News: c.listen, Logins: c.logins(), Apply: c.apply(), Recovery: c.recovery,
-		Approvals: c.approvals(), Taints: c.asCaller(c.taints),
+		Approvals: c.approvals(), Taints: c.asCaller(c.taints), Tasks: c.tasks(),
 	}[c.workload]
 	for ctx.Err() == nil {
 		step(ctx)

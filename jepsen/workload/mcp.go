@@ -31,6 +31,8 @@ const maxAnswer = 1 << 20
 // A packet is one HTTP request to the MCP port of a node.
 type packet struct {
 	method, node, session, event, token, body string
+
+	modernMethod, name string // headers of a request without a session
 }
 
 // send sends it once.
@@ -51,7 +53,10 @@ func (c *Client) send(ctx context.Context, p packet) (*http.Response, error) {
 	}
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("Mcp-Protocol-Version", protocol)
-	for key, value := range map[string]string{"Mcp-Session-Id": p.session, "Last-Event-Id": p.event} {
+	if p.modernMethod != "" {
+		r.Header.Set("Mcp-Protocol-Version", modernProtocol)
+	}
+	for key, value := range map[string]string{"Mcp-Session-Id": p.session, "Last-Event-Id": p.event, "Mcp-Method": p.modernMethod, "Mcp-Name": p.name} {
 		if value != "" {
 			r.Header.Set(key, value)
 		}
@@ -80,26 +85,36 @@ type message struct {
 		Progress float64 `json:"progress"`
 		Data     float64 `json:"data"`
 	} `json:"params"`
-	Result *struct {
-		Content []struct {
-			Text string `json:"text"`
-		} `json:"content"`
-		IsError bool `json:"isError"`
-		Meta    struct {
-			Approval struct {
-				ID string `json:"id"`
-			} `json:"io.github.mcpraft/approval"`
-		} `json:"_meta"`
-	} `json:"result"`
-	Error *struct {
-		Code    int    `json:"code"`
-		Message string `json:"message"`
-		Data    struct {
-			Gateway struct {
-				Reason string `json:"reason"`
-			} `json:"gateway"`
-		} `json:"data"`
-	} `json:"error"`
+	Result *result   `json:"result"`
+	Error  *rpcError `json:"error"`
+}
+
+type result struct {
+	Content []struct {
+		Text string `json:"text"`
+	} `json:"content"`
+	IsError bool `json:"isError"`
+	Meta    struct {
+		Approval struct {
+			ID string `json:"id"`
+		} `json:"io.github.mcpraft/approval"`
+	} `json:"_meta"`
+
+	// These fields describe a task.
+	TaskID string    `json:"taskId"`
+	Status string    `json:"status"`
+	Result *result   `json:"result"`
+	Error  *rpcError `json:"error"`
+}
+
+type rpcError struct {
+	Code    int    `json:"code"`
+	Message string `json:"message"`
+	Data    struct {
+		Gateway struct {
+			Reason string `json:"reason"`
+		} `json:"gateway"`
+	} `json:"data"`
 }
 
 // text is the first text of a result.
@@ -141,6 +156,8 @@ func statusFault(a *http.Response, body []byte) error {
 		return nil
 	case m.Error != nil && m.Error.Data.Gateway.Reason != "":
 		return m.fault()
+	case m.Error != nil && strings.HasPrefix(m.Error.Message, "task not found"): // -32602 has no reason
+		return fault.New(fault.NotFound, "%s", m.Error.Message)
 	case a.StatusCode == http.StatusNotFound:
 		return fault.New(fault.NotFound, "404 %s", body)
 	case a.StatusCode == http.StatusMethodNotAllowed:

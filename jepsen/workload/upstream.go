@@ -61,6 +61,7 @@ func NewUpstream(l net.Listener, clock *history.Clock, store *history.Store) (*U
 	g := &gate{Upstream: u, ends: make(map[string]time.Time)}
 	paths.Handle("/mcp/"+guardedAlias, g)
 	paths.HandleFunc("/mcp/token", g.grant)
+	paths.HandleFunc("/mcp/"+tasksAlias, u.serveTasks)
 	u.server = &http.Server{Handler: paths, ReadHeaderTimeout: 10 * time.Second}
 	var ctx context.Context
 	ctx, u.stop = context.WithCancel(context.Background())
@@ -112,6 +113,8 @@ type incoming struct {
 	Params struct {
 		ProtocolVersion string    `json:"protocolVersion"`
 		Name            string    `json:"name"`
+		Task            *struct{} `json:"task"`
+		TaskID          string    `json:"taskId"`
 		Arguments       arguments `json:"arguments"`
 		Meta            struct {
 			ProgressToken json.RawMessage `json:"progressToken"`

@@ -163,6 +163,9 @@ func (r *run) register(ctx context.Context) error {
 	if slices.Contains(r.workloads, workload.Approvals) || slices.Contains(r.workloads, workload.Taints) {
 		err = errors.Join(err, r.upstream.RegisterGuardrails(ctx, r.cluster))
 	}
+	if slices.Contains(r.workloads, workload.Tasks) {
+		err = errors.Join(err, r.upstream.RegisterTasks(ctx, r.cluster))
+	}
 	return err
 }
 
