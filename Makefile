@@ -357,6 +357,11 @@ bench-guardrails: build ## measure the cost of guardrails and the delay after an
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench guardrails -before '$(BEFORE)' -rounds 5 -duration 4s
 
+.PHONY: bench-tasks
+bench-tasks: build ## measure elicitation across protocol eras, detached calls and tasks; prints JSON lines; BEFORE=a binary without tasks
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench tasks -before '$(BEFORE)' -rounds 5 -duration 3s
+
 .PHONY: bench-apply
 bench-apply: build ## measure diff and apply of 1,000 upstreams and 5,000 grants, and the delay of other writes; prints JSON lines; ARGS='-profile DIR'
 	cd test/bench && $(GO) build -o ../../bin/bench .

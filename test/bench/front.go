@@ -534,7 +534,7 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 		configs[i] = fmt.Sprintf(benchConfig, node, file(node), mcp, adminAddr, peer, file(node+".crt"), file(node+".key"), file("ca.crt"), n, file("token"), file("cluster.key"), benchIssuer, benchAudience, file("jwt.key"), self)
 	}
 	for i, config := range configs {
-		config = strings.ReplaceAll(config, "JOIN", strings.Join(peersOf, ", "))
+		config = strings.ReplaceAll(config, "JOIN", strings.Join(peersOf, ", ")) + o.config
 		if o.signInAt != "" {
 			config = strings.Replace(config, "  issuers: {", fmt.Sprintf(signInConfig, c.addrs[0], o.signInAt, file("jwt.key")), 1)
 		}

@@ -24,7 +24,7 @@ import (
 // A frontLoad is one run against an MCP endpoint; it travels to the process of
 // the load as flags.
 type frontLoad struct {
-	op       string // call, call-native, call-other, call-found, list, initialize
+	op       string // call, call-native, call-other, call-found, list, initialize, or one of modernSteps
 	addrs    string // host:port of the listeners, separated by commas
 	path     string
 	tool     string
@@ -119,6 +119,7 @@ type frontCaller struct {
 	heads   []string // of a request, up to the session; one for each principal that the caller is
 	head    string   // the one in use
 	session string
+	task    string // ID of the latest task
 	tool    string
 	want    string // that a result must hold; "" for nothing in particular
 	n       int
@@ -136,6 +137,9 @@ func (l frontLoad) caller(addr string, i int) (*frontCaller, error) {
 		c.heads = append(c.heads, head+token)
 	}
 	c.head = c.heads[0]
+	if modernSteps[l.op] != nil {
+		return c, nil
+	}
 	if err := c.initialize(); err != nil {
 		nc.Close()
 		return nil, err
@@ -164,6 +168,9 @@ func (l frontLoad) tokens(i int) []string {
 }
 
 func (c *frontCaller) step(op string) error {
+	if step := modernSteps[op]; step != nil {
+		return step(c)
+	}
 	if op == "initialize" {
 		c.session, c.head = "", c.heads[c.n%len(c.heads)]
 		return c.initialize()
@@ -197,29 +204,35 @@ func (c *frontCaller) initialize() error {
 // post sends one message and reads the answer to its end. A request must be
 // answered by a result.
 func (c *frontCaller) post(body string, request bool) error {
-	c.out = append(c.out[:0], c.head...)
+	_, err := c.exchange("", body, request)
+	return err
+}
+
+// exchange is like post, but sends more header lines and returns the response's body.
+func (c *frontCaller) exchange(header, body string, request bool) ([]byte, error) {
+	c.out = append(append(c.out[:0], c.head...), header...)
 	if c.session != "" {
 		c.out = fmt.Appendf(c.out, "Mcp-Session-Id: %s\r\nMCP-Protocol-Version: 2025-11-25\r\n", c.session)
 	}
 	c.out = fmt.Appendf(c.out, "Content-Length: %d\r\n\r\n%s", len(body), body)
 	if _, err := c.nc.Write(c.out); err != nil {
-		return err
+		return nil, err
 	}
 	answer, err := http.ReadResponse(c.r, nil)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	text, err := io.ReadAll(answer.Body)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if id := answer.Header.Get("Mcp-Session-Id"); id != "" {
 		c.session = id
 	}
 	if answer.StatusCode/100 != 2 || request && !(bytes.Contains(text, []byte(`"result"`)) && bytes.Contains(text, []byte(c.want))) {
-		return fmt.Errorf("status %d: %.200s", answer.StatusCode, text)
+		return nil, fmt.Errorf("status %d: %.200s", answer.StatusCode, text)
 	}
-	return nil
+	return text, nil
 }
 
 const signing = "signing:"

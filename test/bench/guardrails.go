@@ -88,7 +88,7 @@ func measureSecrets(ctx context.Context, o options, text string) error {
 	defer stop()
 	var ours, theirs []sample
 	for round := range o.rounds {
-		pair, err := measureTogether(ctx, o, upstream, redacting, throughOne)
+		pair, err := measureTogether(ctx, o, upstream, "call", redacting, throughOne)
 		if err != nil {
 			return err
 		}

@@ -28,6 +28,8 @@ type options struct {
 	sessions int    // sessions
 	vmcp     string // path of ToolHive's vmcp
 	signInAt string // URL of an identity provider for auth.sign_in, or ""
+	config   string // more top-level keys for the nodes of startFront
+	detached int    // detached-memory: calls
 	before   string // numbers, traces: another binary
 	pipes    int    // connections of the benchmarks of pipes
 	setting  string // of those, the only one; "": all
@@ -70,7 +72,7 @@ func main() {
 
 func run(ctx context.Context, args []string) error {
 	if len(args) == 0 {
-		return errors.New("say what to measure: core, front, pipes, cache, logins, guardrails, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
+		return errors.New("say what to measure: core, front, pipes, cache, logins, guardrails, tasks, durability or atrest (all of it), or one of them: see docs/benchmarks.md")
 	}
 	name, args := args[0], args[1:]
 	switch name { // the processes of a benchmark are this binary again
@@ -105,9 +107,10 @@ func run(ctx context.Context, args []string) error {
 	flags.IntVar(&o.pipes, "pipes", 8, "pipe-…: connections")
 	flags.StringVar(&o.setting, "setting", "", "pipe-…: only tcp, tls, websocket or governed; fan-out: only tcp or streams")
 	flags.IntVar(&o.kills, "kills", 30, "failover: how often the leader is killed")
-	flags.StringVar(&o.before, "before", "", "tools-call-before, guardrails, numbers, traces, cache, production: the binary to compare with; traces, production: optional")
+	flags.StringVar(&o.before, "before", "", "tools-call-before, guardrails, tasks, numbers, traces, cache, production: the binary to compare with; traces, production: optional")
 	flags.StringVar(&o.vmcp, "vmcp", "", "tools-call: the vmcp of ToolHive; empty: found in PATH, or left out")
 	flags.IntVar(&o.sessions, "sessions", 1_000_000, "sessions, snapshot: how many")
+	flags.IntVar(&o.detached, "detached", 10_000, "detached-memory: the number of calls")
 	flags.StringVar(&o.cases, "cases", productionCaseNames(), "production: the cases to measure")
 	flags.StringVar(&o.peers, "peers", "nginx,haproxy", "production: the proxies to compare with; empty: none")
 	flags.StringVar(&o.python, "python", "", "production: a Python interpreter that has the mcp package; empty: python-sdk is skipped")
@@ -115,17 +118,17 @@ func run(ctx context.Context, args []string) error {
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
-	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability, "atrest": atrest, "cache": caches, "logins": logins, "guardrails": guardrails}
-	found := false
-	for _, b := range slices.Concat(core, front, pipes, durability, atrest, caches, logins, guardrails, alone) {
-		if name == b.name || slices.ContainsFunc(groups[name], b.is) {
-			found = true
+	groups := map[string][]benchmark{"core": core, "front": front, "pipes": pipes, "durability": durability, "atrest": atrest, "cache": caches, "logins": logins, "guardrails": guardrails, "tasks": tasks}
+	found := make(map[string]bool) // a benchmark can be in two groups
+	for _, b := range slices.Concat(core, front, pipes, durability, atrest, caches, logins, guardrails, tasks, alone) {
+		if !found[b.name] && (name == b.name || slices.ContainsFunc(groups[name], b.is)) {
+			found[b.name] = true
 			if err := b.run(ctx, o); err != nil {
 				return fmt.Errorf("%s: %w", b.name, err)
 			}
 		}
 	}
-	if !found {
+	if len(found) == 0 {
 		return fmt.Errorf("there is no benchmark %q", name)
 	}
 	return nil
