@@ -75,7 +75,7 @@ func checkCounters(t testing.TB, m *Machine) {
 			decodeTest(t, p, &task)
 			for _, user := range []record.Principal{task.Principal, {}} {
 				active, bytes := taskCountKeys(scope, user)
-				if want[string(bytes)] += taskOverhead; task.Status.Active() {
+				if want[string(bytes)] += taskOverhead + uint64(len(task.State)); task.Status.Active() {
 					want[string(active)]++
 				}
 			}

@@ -13,7 +13,8 @@ import (
 // TasksSince is the cluster version that supports tasks, and input requests across protocol eras.
 const TasksSince = 3
 
-// Limits on tasks. The byte limits apply to requests and results, plus taskOverhead for each task.
+// Limits on tasks. The byte limits apply to requests, states and results, plus taskOverhead for each
+// task.
 const (
 	MaxActiveTasks     = 100_000
 	MaxUserActiveTasks = 256
@@ -69,7 +70,7 @@ func usageOfTask(t *record.Task) (u taskUsage) {
 	if t == nil {
 		return u
 	}
-	if u.bytes = t.Bytes + taskOverhead; t.Status.Active() {
+	if u.bytes = t.Bytes + uint64(len(t.State)) + taskOverhead; t.Status.Active() {
 		u.active = 1
 	}
 	return u

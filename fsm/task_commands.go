@@ -92,6 +92,10 @@ func (c *UpdateTask) apply(t *tx) Outcome {
 		return o
 	case old.Revision != c.IfRevision || old.Timeline != t.meta.Timeline:
 		return rejectAt(old.Revision, fault.Precondition, "task %v has changed, or predates a restore", c.ID)
+	case c.Status == record.TaskInputRequired && len(c.State) > len(old.State): // other updates let a task finish
+		if o, ok := taskQuota(t.scope, old.Principal, taskUsage{bytes: uint64(len(c.State) - len(old.State))}, t.count); !ok {
+			return o
+		}
 	}
 	task := *old
 	task.Status, task.Owner, task.Resumable, task.State, task.Updated, task.Revision = c.Status, c.Owner, c.Resumable, c.State, t.now, t.revision
@@ -103,7 +107,7 @@ func (c *UpdateTask) apply(t *tx) Outcome {
 }
 
 func (*UpdateTask) rejections() []rejection {
-	return activeTaskRejections(rejection{fault.Precondition, "its revision or timeline differs"})
+	return activeTaskRejections(rejection{fault.Precondition, "its revision or timeline differs"}, rejection{fault.TooLarge, "an input request exceeds the storage limit"})
 }
 
 // StageTaskPage stores a page of a task's result. Clients see it after EndTask.
