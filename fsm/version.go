@@ -35,6 +35,9 @@ const CookiesSince = 3
 // require one.
 const SandboxesSince = 3
 
+// SkillsSince is the cluster version from which upstream listings contain skills.
+const SkillsSince = 3
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -121,6 +124,7 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutUpstream)
 		return ok && (c.Upstream.IdentifiesCallers() || c.Upstream.Transport == record.TransportStdio && c.Upstream.Credential != "")
 	}},
+	{SkillsSince, "an upstream listing with skills", hasSkills},
 	{TasksSince, "a session with tasks", func(p *Proposal) bool {
 		c, ok := p.Command.(*CreateSession)
 		return ok && c.Session.Tasks

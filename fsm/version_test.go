@@ -72,6 +72,24 @@ func TestLargePoolsWaitForTheCluster(t *testing.T) {
 	}
 }
 
+func TestSkillsWaitForTheCluster(t *testing.T) {
+	for kind, want := range map[record.ListKind]bool{record.ListPrompts: false, record.ListSkills: true} {
+		for _, c := range []Command{
+			&StagePage{Page: record.SlicePage{Items: []record.ListItem{{Kind: record.ListTools}, {Kind: kind}}}},
+			&SwapSlice{Slice: record.Slice{Quarantined: []record.Quarantined{{Kind: kind}}}},
+		} {
+			if version, _ := Needs(&Proposal{Command: c}); version > released != want {
+				t.Errorf("%T with %s needs cluster version %d", c, kind, version)
+			}
+		}
+	}
+	// Members of both releases must store the same bytes for the same announcement.
+	var s record.Slice
+	if s.Announce([]record.ListKind{record.ListTools}, 1); len(s.Announced) != 4 || record.ValidListKinds([]record.ListKind{record.ListSkills}) == nil {
+		t.Errorf("announcements have %d positions, or accept skills", len(s.Announced))
+	}
+}
+
 // eachField calls set while one field of v is set and all others are zero, for each in turn.
 func eachField(v reflect.Value, key, name string, set func(key, name string)) {
 	defer v.SetZero()
