@@ -26,6 +26,9 @@ var read = [kinds][]string{
 	Resource: {`"uri"`, `"name"`, `"title"`, `"description"`, `"mimeType"`},
 	Template: {`"uriTemplate"`, `"name"`, `"title"`, `"description"`, `"mimeType"`},
 	Prompt:   {`"name"`, `"title"`, `"description"`, `"arguments"`},
+
+	// holdsRaw takes any entry with frontmatter for a skill, so this includes the members of a resource.
+	Skill: {`"uri"`, `"frontmatter"`, `"resources"`, `"name"`, `"title"`, `"description"`, `"mimeType"`},
 }
 
 // Definition returns the parts of a listed item that a model reads, as canonical JSON: its kind and

@@ -1,5 +1,5 @@
-// Package catalog holds the tools, resources, resource templates and prompts of all upstreams,
-// under their public names in the aggregate endpoint.
+// Package catalog holds the tools, resources, resource templates, prompts and skills of all
+// upstreams, under their public names in the aggregate endpoint.
 //
 // Start with [New], which returns the node's [Catalog]. It follows the local replica and notifies
 // watchers of each new [Edition] once that is visible. [Watchers] runs on the leader, lists the
@@ -41,8 +41,8 @@
 // # Names
 //
 // The public name of a tool or prompt is <alias>__<name>, in at most [MaxPublicName] bytes. URIs
-// are wrapped by [WrapURI]. The original name is always looked up in the View, never parsed from
-// the public name.
+// are wrapped by [PublicURI]. The original name is always looked up in the View, never parsed from
+// the public name. The views of MCP Apps also call tools by their original names (apps.go).
 //
 // # Limits
 //

@@ -46,6 +46,7 @@ var lists = []list{
 	{Tool, "tools", mcp.ToolsList, "tools"},
 	{Prompt, "prompts", mcp.PromptsList, "prompts"},
 	{Template, "resources", mcp.TemplatesList, "resourceTemplates"},
+	{Skill, "resources", mcp.SkillsList, "skills"},
 	{Resource, "resources", mcp.ResourcesList, "resources"},
 }
 
@@ -93,6 +94,7 @@ func newListing(alias string, o Opened) *listing {
 	l.slice.Modern = o.Modern
 	l.slice.Protocol = printable(o.Version, record.MaxProtocol)
 	l.slice.Capabilities = l.bounded(o.Initialize, "capabilities", "experimental", "extensions")
+	l.slice.Capabilities = mcp.WithoutField(l.slice.Capabilities, "experimental", metaSkills) // only markSkills sets it
 	if o.Dual {
 		l.slice.Capabilities = mcp.WithField(l.slice.Capabilities, []byte("{}"), "experimental", metaDual)
 	}
@@ -119,7 +121,7 @@ func (l *listing) bounded(initialize []byte, name string, spared ...string) []by
 	if len(whole) == 0 || whole[0] != '{' {
 		return nil
 	}
-	kept, lost := mcp.Smaller(strictjson.Compact(whole), record.MaxSliceMeta-len(metaDual)-len(`,"experimental":{"":{}}`)-len(allUndeclared), spared...)
+	kept, lost := mcp.Smaller(strictjson.Compact(whole), record.MaxSliceMeta-len(metaDual)-len(metaSkills)-len(`,"experimental":{"":{},"":{}}`)-len(allUndeclared), spared...)
 	if lost != "" {
 		l.quarantine(Tool, name, fmt.Sprintf("what the server says about itself has %d bytes, the limit is %d: %s left out", len(whole), record.MaxSliceMeta, lost))
 	}
@@ -147,7 +149,7 @@ func (l *listing) walk(ctx context.Context, ask requester) error {
 		undeclared := isUndeclared(l.slice.Capabilities, list.capability)
 		timeout := listTimeout
 		switch {
-		case l.personal && list.kind == Resource:
+		case l.personal && (list.kind == Resource || list.kind == Skill), list.kind == Skill && !servesSkills(l.slice.Capabilities):
 			continue
 		case undeclared && list.kind != Tool:
 			timeout = undeclaredTimeout

@@ -76,10 +76,10 @@ func (o *loopDetector) has(k Kind, name string, raw []byte) bool {
 	if item, ok := o.view.Find(k, name); ok {
 		return !o.peer && sameDescription(item.Raw, raw)
 	}
-	if k == Resource || k == Template {
+	if hasURI(k) {
 		_, inner, ok := UnwrapURI(name)
-		_, ours := o.view.Find(k, inner)
-		return ok && ours
+		item, ours := o.view.Find(k, inner)
+		return ok && ours && (o.peer || !IsSkillURI(name) || sameDescription(item.Raw, raw)) // any server can prefix a skill's path
 	}
 	if o.peer && len(name) > hashDigits && o.ended[name[len(name)-hashDigits-1:]] {
 		return true
@@ -104,5 +104,6 @@ func (o *loopDetector) endsInSeparator(server string) bool {
 }
 
 func sameDescription(a, b []byte) bool {
-	return string(mcp.Field(a, "description")) == string(mcp.Field(b, "description"))
+	return string(mcp.Field(a, "description")) == string(mcp.Field(b, "description")) &&
+		string(mcp.Field(a, "frontmatter")) == string(mcp.Field(b, "frontmatter"))
 }

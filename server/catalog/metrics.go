@@ -32,7 +32,7 @@ func (m *Metrics) deleteUpstream(alias string) { m.notifications.DeleteLabelValu
 
 var (
 	descItems = prometheus.NewDesc("mcpraft_catalog_items",
-		"Items of an upstream that are visible to clients, by list: tools, resources, templates, prompts.", []string{"upstream", "list"}, nil)
+		"Items of an upstream that are visible to clients, by list: tools, resources, templates, prompts, skills.", []string{"upstream", "list"}, nil)
 	descQuarantined = prometheus.NewDesc("mcpraft_catalog_quarantined_items",
 		"Quarantined items of an upstream, which clients cannot see. Run mcpraft upstreams show to list them.", []string{"upstream"}, nil)
 	descTruncated = prometheus.NewDesc("mcpraft_catalog_truncated",
@@ -65,7 +65,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		send(descHeld, held, s.Alias)
 	}
 	for s := range now.Shown.Slices() {
-		for _, k := range Kinds() {
+		for _, k := range AllKinds() {
 			send(descItems, len(s.Items(k)), s.Alias, k.String())
 		}
 		send(descQuarantined, s.Hidden, s.Alias)

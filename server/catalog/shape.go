@@ -128,4 +128,9 @@ var shapes = [kinds]*shape{
 		)), false},
 		member{"icons", icons, false}, member{"_meta", open, false},
 	),
+	Skill: object( // never repaired, because clients compare these members with the files
+		member{"uri", text, true},
+		member{"frontmatter", first("an object", "{"), true},
+		member{"resources", &shape{description: `a list of files or "dynamic"`, accepts: isManifest}, true},
+	),
 }

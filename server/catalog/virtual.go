@@ -127,7 +127,7 @@ func (c *selection) take(by *selectedItem, sources []*Slice) {
 		if !by.of.MatchServer(s.Alias) {
 			continue
 		}
-		for _, k := range Kinds() {
+		for _, k := range AllKinds() {
 			for _, i := range s.items[k] {
 				if !i.MatchedBy(by.of) {
 					continue
@@ -179,7 +179,7 @@ func (c *selection) add(by *selectedItem, i *Item) {
 // name returns an item's preferred name in the virtual server.
 func (c *selectedItem) name(i *Item) string {
 	switch {
-	case i.Kind == Resource || i.Kind == Template:
+	case hasURI(i.Kind):
 		return i.Public // two upstreams may have the same URI
 	case c.As != "":
 		return c.As
@@ -190,7 +190,7 @@ func (c *selectedItem) name(i *Item) string {
 
 // publicItem returns an item as the virtual server's clients see it.
 func (c *selectedItem) publicItem(i *Item, public string) *Item {
-	if public == i.Public && c.Title == "" && c.Description == "" {
+	if i.Kind == Skill || public == i.Public && c.Title == "" && c.Description == "" {
 		return i
 	}
 	out := *i
@@ -198,7 +198,7 @@ func (c *selectedItem) publicItem(i *Item, public string) *Item {
 	if c.As != "" || c.Title != "" || c.Description != "" {
 		out.words = document{} // needs a new index entry; see searchable
 	}
-	if i.Kind != Resource && i.Kind != Template {
+	if !hasURI(i.Kind) {
 		out.Aggregate = mcp.WithField(out.Aggregate, mcp.Quote(public), NameField(i.Kind))
 	}
 	if c.Title != "" {
@@ -216,11 +216,11 @@ func (v *Virtual) names(alias, uri string) bool {
 	return slices.ContainsFunc(v.items, func(c selectedItem) bool { return c.of.Match(record.PatternResource, alias, uri) })
 }
 
-// producesResource reports whether a resource derives from an item in s: it matches a template or
-// is a tool's UI resource.
+// producesResource reports whether a resource derives from an item in s: it matches a template,
+// is a file of a skill, or is a tool's UI resource.
 func (s *Slice) producesResource(uri string) bool {
-	return !record.Climbs(uri) && slices.ContainsFunc(s.items[Template], func(i *Item) bool {
+	return !record.Climbs(uri) && (s.skillDirectory(uri) > 0 || slices.ContainsFunc(s.items[Template], func(i *Item) bool {
 		t, err := uritemplate.New(i.Name)
 		return err == nil && t.Match(uri) != nil
-	}) || strings.HasPrefix(uri, viewScheme) && slices.ContainsFunc(s.items[Tool], func(i *Item) bool { return i.hasView(uri) })
+	})) || strings.HasPrefix(uri, viewScheme) && slices.ContainsFunc(s.items[Tool], func(i *Item) bool { return i.hasView(uri) })
 }

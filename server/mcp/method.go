@@ -34,6 +34,10 @@ const (
 	TasksResult = "tasks/result"
 	TasksList   = "tasks/list"
 	TasksCancel = "tasks/cancel"
+
+	// The skills extension.
+	SkillsList = "skills/list"
+	SkillsGet  = "skills/get"
 )
 
 // The notification methods of all protocol versions.
@@ -61,6 +65,7 @@ var methods = func() map[string]string {
 		ResourcesSub, ResourcesUnsub, PromptsList, PromptsGet, Complete, SetLevel, SamplingCreate, ElicitationCreate, RootsList,
 		TasksGet, TasksUpdate, TasksResult, TasksList, TasksCancel, Initialized, Cancelled, Progress, LogMessage, ResourceUpdated,
 		ResourcesListChanged, ToolsListChanged, PromptsListChanged, RootsListChanged, ElicitationComplete, TaskStatus, TaskChanged, Acknowledged,
+		SkillsList, SkillsGet,
 	} {
 		known[m] = m
 	}

@@ -77,7 +77,7 @@ func Paginate(member string, maxPages int, request func(cursor []byte) ([]byte, 
 func identity(member string, item []byte) []byte {
 	field := "name"
 	switch member {
-	case "resources":
+	case "resources", "skills":
 		field = "uri"
 	case "resourceTemplates":
 		field = "uriTemplate"
