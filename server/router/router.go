@@ -58,6 +58,9 @@ type Config struct {
 	// Ended, if not nil, receives the outcome of each call that has outlived its client's message.
 	Ended func(*exchange.Message)
 
+	// NoAppNames disables the unprefixed tool names that the views of MCP Apps call.
+	NoAppNames bool
+
 	Version string       // gateway version reported to clients of an aggregate
 	Logger  *slog.Logger // nil discards logs
 }
@@ -83,6 +86,7 @@ type Router struct {
 
 	streamAfter  time.Duration
 	approvalHold time.Duration
+	appNames     bool
 	inputTimeout time.Duration
 	promoteAfter time.Duration
 
@@ -130,6 +134,7 @@ func New(c Config) *Router {
 		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
 		streamAfter:  cmp.Or(c.StreamAfter, DefaultStreamAfter),
 		approvalHold: cmp.Or(c.ApprovalHold, DefaultApprovalHold),
+		appNames:     !c.NoAppNames,
 		inputTimeout: cmp.Or(c.InputTimeout, DefaultInputTimeout),
 		promoteAfter: cmp.Or(c.PromoteAfter, DefaultPromoteAfter),
 		keys:         c.Tasks.Keys, ended: c.Ended, background: background{log: c.Logger},
