@@ -40,6 +40,7 @@ type Gateway struct {
 	Requests            int          // concurrent client requests; 0 means front.DefaultRequests
 	StreamsPerPrincipal int          // concurrent streams per caller; 0 means front.DefaultStreamsPerPrincipal
 	SSE                 bool         // enables HTTP+SSE
+	NoAppNames          bool         // disables the unprefixed tool names that MCP Apps call
 
 	StreamAfter    time.Duration              // delay before a response becomes an event stream; 0 means router.DefaultStreamAfter
 	RequestTimeout time.Duration              // per upstream request; 0 means upstream.DefaultTimeout
@@ -183,6 +184,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Mark:         s.mark,
 		StreamAfter:  g.StreamAfter,
 		ApprovalHold: g.ApprovalHold,
+		NoAppNames:   g.NoAppNames,
 		Tasks:        s.taskStorage(self),
 		InputTimeout: g.InputTimeout,
 		PromoteAfter: g.Tasks.PromoteAfter,

@@ -67,7 +67,7 @@ func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	u.mu.Lock()
 	u.received = append(u.received, string(body))
 	u.mu.Unlock()
-	const capabilities = `"capabilities":{"tools":{"listChanged":true},"prompts":{},"resources":{},"completions":{},"logging":{}}`
+	const capabilities = `"capabilities":{"tools":{"listChanged":true},"prompts":{},"resources":{},"completions":{},"logging":{},"extensions":{"io.modelcontextprotocol/skills":{}}}`
 	const schemas = `"inputSchema":{"type":"object"},"outputSchema":{"properties":{"a":{"format":"email"}}}`
 	result := map[string]string{
 		mcp.Initialize:    `{"protocolVersion":"2025-11-25",` + capabilities + `,"serverInfo":{"name":"crm","version":"1"}}`,
@@ -76,6 +76,8 @@ func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		mcp.PromptsList:   `{"prompts":[{"name":"get"}]}`,
 		mcp.ResourcesList: `{"resources":[{"name":"get","uri":"note://get"}]}`,
 		mcp.TemplatesList: `{"resourceTemplates":[]}`,
+		mcp.SkillsList:    `{"skills":[{"uri":"file:///get/SKILL.md","frontmatter":{},"resources":"dynamic"}]}`,
+		mcp.SkillsGet:     `{"skill":{"uri":"file:///get/SKILL.md","frontmatter":{"description":"TOKEN"},"resources":"dynamic"}}`,
 		mcp.PromptsGet:    `{"description":"TOKEN","messages":[{"role":"user","content":{"type":"text","text":"ESCAPED"}}]}`,
 		mcp.ResourcesRead: `{"contents":[{"uri":"note://get","text":"TOKEN"}]}`,
 		mcp.Complete:      `{"completion":{"values":["TOKEN"]}}`,
@@ -303,6 +305,8 @@ func TestPlantedTokenReachesNoClientAuditEventOrLog(t *testing.T) {
 					expectText(t, c.request(mcp.Complete, `{"ref":{"type":"ref/prompt","name":"`+c.name("get")+`"}}`), marker)
 					expectText(t, c.request(mcp.ResourcesRead, `{"uri":"`+uri+`"}`), marker)
 					expectText(t, c.request(mcp.ResourcesRead, `{"uri":"`+uri+`/`+plantedToken+`"}`), "Not executed")
+					skill := strings.Replace(uri, "note://get", "file:///get/SKILL.md", 1)
+					expectText(t, c.request(mcp.SkillsGet, `{"uri":"`+skill+`"}`), "in a skill, which cannot be redacted")
 					before := len(c.seen)
 					c.call("get", fmt.Sprintf(`{"do":"stream","cell":"%v"}`, c.matrixCell))
 					expectText(t, strings.Join(c.seen[before:len(c.seen)-1], ""), `"a":"`+marker, `"message":"`+marker)

@@ -33,8 +33,8 @@ const (
 	limited = "limited"
 )
 
-// A messageShape is a client message. In params, NAME and URI stand for the caller's item as the
-// endpoint names it, and WHO for the caller.
+// A messageShape is a client message. In params, NAME, URI and SKILL stand for the caller's item as
+// the endpoint names it, and WHO for the caller. Every client supports MCP Apps.
 type messageShape struct {
 	name, method, params string
 	noID                 bool
@@ -50,6 +50,14 @@ var messageShapes = []messageShape{
 	{name: "call_tool", method: mcp.ToolsCall, params: `{"name":"call_tool","arguments":{"tool_name":"NAME"}}`, event: "tools.call tool/crm/WHO", only: "search"},
 	{name: "call_read_only_tool", method: mcp.ToolsCall, params: `{"name":"call_read_only_tool","arguments":{"tool_name":"NAME"}}`, event: "tools.call tool/crm/WHO", only: "search"},
 	{name: "app-only tool", method: mcp.ToolsCall, params: `{"name":"call_tool","arguments":{"tool_name":"NAME_invalid"}}`, event: "tools.call tool/crm/WHO_invalid", only: "search", invalid: true},
+
+	{name: "name of an app", method: mcp.ToolsCall, params: `{"name":"WHO"}`, event: "tools.call tool/crm/WHO", only: "joined"},
+	{name: "name of an app without an id", method: mcp.ToolsCall, params: `{"name":"WHO","arguments":{"x":"invalid"}}`, noID: true, event: "tools.call tool/crm/WHO", only: "joined modern", invalid: true},
+	{name: "skill", method: mcp.SkillsGet, params: `{"uri":"SKILL"}`, event: "skills.get resource/crm/skill://WHO/SKILL.md"},
+	{name: "wrapped skill", method: mcp.SkillsGet, params: `{"uri":"gw://crm/skill://WHO/SKILL.md"}`, event: "skills.get resource/crm/skill://WHO/SKILL.md", only: "joined"},
+	{name: "skill file", method: mcp.ResourcesRead, params: `{"uri":"SKILL"}`, event: "resources.read resource/crm/skill://WHO/SKILL.md"},
+	{name: "skill without an id", method: mcp.SkillsGet, params: `{"uri":"SKILL","x":"invalid"}`, noID: true, event: "skills.get resource/crm/skill://WHO/SKILL.md", invalid: true},
+	{name: "skill method in another case", method: "Skills/Get", params: `{"uri":"invalid"}`, event: "other server/crm", only: "single", invalid: true},
 
 	{name: "prompt completion", method: mcp.Complete, params: `{"ref":{"type":"ref/prompt","name":"NAME"}}`, event: "completion.complete prompt/crm/WHO"},
 	{name: "resource completion", method: mcp.Complete, params: `{"ref":{"type":"ref/resource","uri":"URI"}}`, event: "completion.complete resource/crm/note://WHO"},
@@ -131,11 +139,17 @@ func TestNoClientMessageReachesAnUpstreamUnchecked(t *testing.T) {
 // sendAll sends each shape that applies, alone and in a batch, and returns the audit events that
 // must result.
 func (c *matrixClient) sendAll(upstream *recordingUpstream) (events []string) {
-	name, uri := "crm__"+c.caller, "gw://crm/note://"+c.caller
+	name, uri, skill := "crm__"+c.caller, "gw://crm/note://"+c.caller, "skill://crm/"+c.caller+"/SKILL.md"
 	if c.has("single") {
-		name, uri = c.caller, "note://"+c.caller
+		name, uri, skill = c.caller, "note://"+c.caller, "skill://"+c.caller+"/SKILL.md"
 	}
-	fill := strings.NewReplacer("NAME", name, "URI", uri, "WHO", c.caller).Replace
+	for method, item := range map[string]string{mcp.SkillsList: skill, mcp.ToolsList: `"name":"` + c.caller + `"`} {
+		want := c.caller != denied && (method == mcp.SkillsList || !c.has("search"))
+		if list := c.send(method, "{}", false, false); list.Err() != nil || bytes.Contains(list.Result(), []byte(item)) != want {
+			c.t.Errorf("%s contains %s: want %t, got %s", method, item, want, list.Bytes())
+		}
+	}
+	fill := strings.NewReplacer("NAME", name, "URI", uri, `"SKILL"`, `"`+skill+`"`, "WHO", c.caller).Replace
 	for _, shape := range messageShapes {
 		if slices.ContainsFunc(strings.Fields(shape.only), func(property string) bool { return !c.has(property) }) {
 			continue
@@ -182,7 +196,7 @@ func startMatrixNode(t *testing.T, dir string, upstream http.Handler, prepare ..
 	p = start(t, c, prepare...)
 	role := record.Role{
 		Name: "narrow", Permissions: []string{record.MayCallTools, record.MayGetPrompts, record.MayReadResources},
-		Resources: []string{"server/crm", "server/desk", "!tool/crm/denied*", "!prompt/crm/denied", "!resource/crm/note://denied"},
+		Resources: []string{"server/crm", "server/desk", "!tool/crm/denied*", "!prompt/crm/denied", "!resource/crm/note://denied", "!resource/crm/skill://denied/*"},
 	}
 	desk := record.Virtual{Name: "desk", Items: []record.VirtualItem{{Of: "resource/crm/*"}}}
 	for _, who := range []string{allowed, denied, limited} {
@@ -200,7 +214,7 @@ func startMatrixNode(t *testing.T, dir string, upstream http.Handler, prepare ..
 		}
 	}
 	for deadline := time.After(time.Minute); ; {
-		if view, _ := p.server.catalog.Now().Virtual("desk"); len(view.Items(catalog.Tool)) > 0 {
+		if view, _ := p.server.catalog.Now().Virtual("desk"); len(view.Items(catalog.Skill)) > 0 {
 			break
 		}
 		select {
@@ -261,10 +275,11 @@ func (u *recordingUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	const tool = `"inputSchema":{"type":"object"},"annotations":{"readOnlyHint":true}`
 	response := mcp.Answer(m.ID(), []byte(cmp.Or(map[string]string{
-		mcp.Initialize:    `{"protocolVersion":"2025-11-25","capabilities":{"tools":{},"prompts":{},"resources":{"subscribe":true},"completions":{}},"serverInfo":{"name":"crm","version":"1"}}`,
-		mcp.ToolsList:     `{"tools":[` + each(`{"name":"WHO",`+tool+`},{"name":"WHO_invalid","_meta":{"ui":{"visibility":["app"]}},`+tool+`}`) + `]}`,
+		mcp.Initialize:    `{"protocolVersion":"2025-11-25","capabilities":{"tools":{},"prompts":{},"resources":{"subscribe":true},"completions":{},"extensions":{"io.modelcontextprotocol/skills":{}}},"serverInfo":{"name":"crm","version":"1"}}`,
+		mcp.ToolsList:     `{"tools":[` + each(`{"name":"WHO","_meta":{"ui":{"resourceUri":"ui://view"}},`+tool+`},{"name":"WHO_invalid","_meta":{"ui":{"visibility":["app"]}},`+tool+`}`) + `]}`,
 		mcp.PromptsList:   `{"prompts":[` + each(`{"name":"WHO"}`) + `]}`,
 		mcp.ResourcesList: `{"resources":[` + each(`{"name":"WHO","uri":"note://WHO"}`) + `]}`,
+		mcp.SkillsList:    `{"skills":[` + each(`{"uri":"skill://WHO/SKILL.md","frontmatter":{},"resources":"dynamic"}`) + `]}`,
 		mcp.TemplatesList: `{"resourceTemplates":[]}`,
 	}[m.Method()], `{"content":[],"messages":[],"contents":[],"completion":{"values":[]}}`)))
 	if m.Method() == mcp.Discover {
@@ -273,6 +288,8 @@ func (u *recordingUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json")
 	_, _ = w.Write(response.Bytes())
 }
+
+const supportsApps = `{"extensions":{"io.modelcontextprotocol/ui":{}}}`
 
 // A matrixClient sends messages exactly as they are given, over any transport.
 type matrixClient struct {
@@ -314,7 +331,7 @@ func openMatrixClient(t *testing.T, p *instance, tcp string, cell matrixCell, to
 		}
 	}
 	if !cell.version.Modern() {
-		if m := c.send(mcp.Initialize, fmt.Sprintf(`{"protocolVersion":%q}`, cell.version), false, false); m.Err() != nil {
+		if m := c.send(mcp.Initialize, fmt.Sprintf(`{"protocolVersion":%q,"capabilities":%s}`, cell.version, supportsApps), false, false); m.Err() != nil {
 			t.Fatal(m.Err())
 		}
 	}
@@ -379,7 +396,7 @@ func (c *matrixClient) send(method, params string, noID, batch bool) *mcp.Messag
 		body := []byte(params)
 		if c.version.Modern() {
 			body = mcp.WithField(body, mcp.Quote(string(c.version)), "_meta", mcp.MetaProtocolVersion)
-			body = mcp.WithField(body, []byte("{}"), "_meta", mcp.MetaClientCapabilities)
+			body = mcp.WithField(body, []byte(supportsApps), "_meta", mcp.MetaClientCapabilities)
 		}
 		c.lastID++
 		return mcp.Request(mcp.NumberID(c.lastID), method, body)

@@ -29,7 +29,7 @@ type Catalogue struct {
 
 // Quarantined describes an item that an upstream lists but no client can see.
 type Quarantined struct {
-	Kind   string `cbor:"1,keyasint" json:"kind"` // tools, resources, templates or prompts
+	Kind   string `cbor:"1,keyasint" json:"kind"` // tools, resources, templates, prompts or skills
 	Name   string `cbor:"2,keyasint,omitempty" json:"name"`
 	Reason string `cbor:"3,keyasint" json:"reason"`
 }

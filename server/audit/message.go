@@ -34,6 +34,8 @@ var actions = map[string]action{
 	mcp.PromptsList:         {"prompts.list", "", "", false},
 	mcp.ResourcesList:       {"resources.list", "", "", false},
 	mcp.TemplatesList:       {"templates.list", "", "", false},
+	mcp.SkillsList:          {"skills.list", "", "", false},
+	mcp.SkillsGet:           {"skills.get", record.PatternResource, "uri", true},
 	mcp.Complete:            {"completion.complete", "", "", true},
 	mcp.SetLevel:            {"logging.set_level", "", "", false},
 	mcp.Discover:            {"server.discover", "", "", false},

@@ -141,7 +141,7 @@ func onlyReads(method string) bool {
 	switch method {
 	case mcp.Initialize, mcp.Ping, mcp.Discover, mcp.SubscriptionsListen, mcp.ToolsList, mcp.ResourcesList, mcp.TemplatesList,
 		mcp.ResourcesRead, mcp.ResourcesSub, mcp.ResourcesUnsub, mcp.PromptsList, mcp.PromptsGet, mcp.Complete, mcp.SetLevel,
-		mcp.TasksGet, mcp.TasksList, mcp.TasksResult:
+		mcp.SkillsList, mcp.SkillsGet, mcp.TasksGet, mcp.TasksList, mcp.TasksResult:
 		return true
 	default:
 		return false

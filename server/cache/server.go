@@ -139,7 +139,7 @@ func (p *plan) ruleFor(r *Request, names record.NameLookup) *rule {
 	switch r.Message.Method() {
 	case mcp.ToolsCall:
 		what = record.CacheTool
-	case mcp.ResourcesRead:
+	case mcp.ResourcesRead, mcp.SkillsGet:
 		what = record.CacheResource
 	}
 	var best *rule

@@ -103,6 +103,7 @@ var allowed = map[string]string{
 	mcp.ToolsList: "arvmun", mcp.PromptsList: "arvmun", mcp.ResourcesList: "arvmun", mcp.TemplatesList: "arvmun", // each has what its caller may use
 	mcp.ResourcesUnsub: "arvmun",
 	mcp.ToolsCall:      "au", mcp.PromptsGet: "au", mcp.ResourcesRead: "au", mcp.ResourcesSub: "au", mcp.Complete: "au",
+	mcp.SkillsGet: "au", mcp.SkillsList: "arvmun",
 	mcp.TasksGet: "", mcp.TasksUpdate: "", mcp.TasksResult: "", mcp.TasksList: "", mcp.TasksCancel: "", // the router authorizes the task's tool call instead
 	mcp.SamplingCreate: "", mcp.ElicitationCreate: "", mcp.RootsList: "", // only servers send these
 	"vendor/run": "au",

@@ -14,6 +14,9 @@ import (
 // finds out when it calls the tool.
 var listedFor = []byte(`{"elicitation":{},"sampling":{}}`)
 
+// listedForApps adds the MCP Apps extension to listedFor.
+var listedForApps = mcp.WithField(listedFor, []byte(`{"mimeTypes":["text/html;profile=mcp-app"]}`), "extensions", mcp.ExtensionUI)
+
 // Catalogue returns the catalog's client for upstreams. It uses a dedicated principal and dedicated
 // upstream sessions, and rejects server-to-client requests.
 func (d *Door) Catalogue() catalog.Upstreams {
@@ -23,6 +26,12 @@ func (d *Door) Catalogue() catalog.Upstreams {
 type lister struct {
 	door   *Door
 	caller upstream.Caller
+}
+
+// WithApps implements catalog.AppUpstreams.
+func (l lister) WithApps() catalog.Upstreams {
+	l.caller.Capabilities = listedForApps
+	return l
 }
 
 func (l lister) Open(ctx context.Context, alias string) (catalog.Opened, error) {

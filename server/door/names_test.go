@@ -54,7 +54,7 @@ func TestWhatAnUpstreamSaysLeavesUnderPublicURIs(t *testing.T) {
 			`{"resultType":"input_required","inputRequests":{"k":{"method":"elicitation/create","params":{"message":"files: Sure?"}},"r":{"method":"roots/list"}}}`,
 		},
 	} {
-		if got := string((names{"files", true}).result(c.method, []byte(c.result))); got != c.want {
+		if got := string((names{server: "files", joined: true}).result(c.method, []byte(c.result))); got != c.want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, got, c.want)
 		}
 		answer := mcp.Answer(mcp.NumberID(1), []byte(c.result))
@@ -65,7 +65,7 @@ func TestWhatAnUpstreamSaysLeavesUnderPublicURIs(t *testing.T) {
 }
 
 func TestNotificationsAndErrorsBearPublicURIs(t *testing.T) {
-	of := names{"files", true}
+	of := names{server: "files", joined: true}
 	for body, want := range map[string]string{
 		`{"jsonrpc":"2.0","method":"notifications/resources/updated","params":{"uri":"note://a"}}`:  `{"uri":"gw://files/note://a"}`,
 		`{"jsonrpc":"2.0","method":"notifications/message","params":{"level":"info","data":1}}`:     `{"level":"info","data":1,"logger":"files"}`,
@@ -90,7 +90,7 @@ func TestNotificationsAndErrorsBearPublicURIs(t *testing.T) {
 }
 
 func TestWhatAClientAnswersArrivesUnderTheUpstreamsURIs(t *testing.T) {
-	of := names{"files", true}
+	of := names{server: "files", joined: true}
 	reply := mcp.Answer(mcp.NumberID(1), []byte(`{"role":"assistant","content":{"type":"resource_link","uri":"gw://files/note://a"}}`))
 	if got := string(of.reply(reply).Result()); got != `{"role":"assistant","content":{"type":"resource_link","uri":"note://a"}}` {
 		t.Errorf("reply %s", got)
@@ -104,7 +104,7 @@ func TestWhatAClientAnswersArrivesUnderTheUpstreamsURIs(t *testing.T) {
 
 // An upstream is not told what others call their things.
 func TestURIsOfOtherUpstreamsAreNotTranslated(t *testing.T) {
-	of := names{"files", true}
+	of := names{server: "files", joined: true}
 	for uri, want := range map[string]string{"gw://files/note://a": "note://a", "ui://files/v": "ui://v", "gw://db/note://a": "gw://db/note://a", "note://a": "note://a"} {
 		if got := of.toUpstream(uri); got != want {
 			t.Errorf("%s becomes %s, want %s", uri, got, want)
@@ -116,7 +116,7 @@ func TestURIsOfOtherUpstreamsAreNotTranslated(t *testing.T) {
 // would keep a core busy for minutes.
 func TestRenamingManyMembersIsOnePass(t *testing.T) {
 	const members = 1000
-	of := names{"files", true}
+	of := names{server: "files", joined: true}
 	for name, rename := range map[string]struct {
 		member string
 		f      func(list string) []byte

@@ -35,12 +35,12 @@ const (
 var (
 	requestShapes = map[string]shape{
 		mcp.ToolsCall: shapeItem, mcp.PromptsGet: shapeItem, mcp.Complete: shapeItem,
-		mcp.ResourcesRead: shapeItem, mcp.ResourcesSub: shapeItem,
+		mcp.ResourcesRead: shapeItem, mcp.ResourcesSub: shapeItem, mcp.SkillsGet: shapeItem,
 
 		mcp.Initialize: shapeControl, mcp.Discover: shapeControl, mcp.Ping: shapeControl,
 		mcp.SetLevel: shapeControl, mcp.SubscriptionsListen: shapeControl, mcp.ResourcesUnsub: shapeControl,
 		mcp.ToolsList: shapeControl, mcp.PromptsList: shapeControl,
-		mcp.ResourcesList: shapeControl, mcp.TemplatesList: shapeControl,
+		mcp.ResourcesList: shapeControl, mcp.TemplatesList: shapeControl, mcp.SkillsList: shapeControl,
 	}
 	notificationShapes = map[string]shape{
 		mcp.Initialized: shapeControl, mcp.Cancelled: shapeControl, mcp.Progress: shapeControl,
@@ -135,7 +135,7 @@ func referenceOf(m *mcp.Message) (reference, error) {
 		r.kind, r.path = record.PatternTool, namePath
 	case mcp.PromptsGet:
 		r.kind, r.path = record.PatternPrompt, namePath
-	case mcp.ResourcesRead, mcp.ResourcesSub, mcp.ResourcesUnsub:
+	case mcp.ResourcesRead, mcp.ResourcesSub, mcp.ResourcesUnsub, mcp.SkillsGet:
 		r.kind, r.path = record.PatternResource, uriPath
 	case mcp.Complete:
 		switch kind, _ := mcp.Text(mcp.Field(r.params, "ref", "type")); kind {

@@ -28,6 +28,7 @@ var labels = []string{
 	mcp.ResourcesList, mcp.TemplatesList, mcp.ResourcesRead,
 	mcp.ResourcesSub, mcp.ResourcesUnsub,
 	mcp.PromptsList, mcp.PromptsGet,
+	mcp.SkillsList, mcp.SkillsGet,
 	mcp.Complete, mcp.SetLevel, mcp.SubscriptionsListen,
 }
 

@@ -131,7 +131,7 @@ func traceEnded(m *exchange.Message) {
 		named(trace.Tool)
 	case mcp.PromptsGet:
 		named(trace.Prompt)
-	case mcp.ResourcesRead:
+	case mcp.ResourcesRead, mcp.SkillsGet:
 		m.Span.Set(trace.Resource, redactURI(m.Item)) // not in the span name, which collectors group by; URIs are unbounded
 	}
 	if m.Kind() == mcp.KindRequest {

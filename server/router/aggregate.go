@@ -60,6 +60,9 @@ func (e aggregate) differs(before, now stateSnapshot, tell func(method string)) 
 }
 
 func (e aggregate) target(m *exchange.Message) (*door.Target, error) {
+	if e.unfiltered.HasApps() && e.r.appNames && m.Method() == mcp.ToolsCall && declaresApps(m) {
+		return e.r.door.FindForApp(e.unfiltered, e.view(), m)
+	}
 	return e.r.door.Find(e.unfiltered, m)
 }
 
@@ -67,7 +70,7 @@ func (e aggregate) list(q *exchange.Request, m *exchange.Message, c *claim, v mc
 	if _, _, ok := catalog.ListOf(m.Method()); !ok {
 		return exchange.Answer{}, false
 	}
-	return e.r.list(q, m, c, e.view(), v), true
+	return e.r.list(q, m, c, e.listed(m), v), true
 }
 
 func (e aggregate) open(_ context.Context, _ *exchange.Message, d *session.Draft) ([]byte, error) {

@@ -122,9 +122,11 @@ func (i *interest) eventAfterGap(now *catalog.View) record.Events {
 func (i *interest) listed(v *catalog.View) map[string]bool {
 	found := make(map[string]bool)
 	items := v.Items(catalog.Resource)
-	at, _ := slices.BinarySearchFunc(items, i.public, func(item *catalog.Item, public string) int { return strings.Compare(item.Public, public) })
+	s, _ := v.Slice(i.server)
+	prefix := catalog.PublicURI(i.server, i.uri, s.ServesSkills()) // i.public can have the other form
+	at, _ := slices.BinarySearchFunc(items, prefix, func(item *catalog.Item, public string) int { return strings.Compare(item.Public, public) })
 	for _, item := range items[at:] {
-		if !strings.HasPrefix(item.Public, i.public) {
+		if !strings.HasPrefix(item.Public, prefix) {
 			break
 		}
 		if item.Alias == i.server && isBelow(i.uri, item.Name) {

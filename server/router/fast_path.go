@@ -94,6 +94,9 @@ func (b *fastBatch) localResult(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
 		return nil, false
 	}
 	m := &exchange.Message{Message: g.Message(), Request: b.q}
+	if g.Version == nil {
+		m.SessionCapabilities = b.live.Record.Capabilities
+	}
 	c := classify(b.q, m.Message)
 	a, ok := b.e.list(b.q, m, &c, v)
 	if !ok || exchange.OutcomeOf(a.Message, nil).Result != exchange.OK {

@@ -20,21 +20,18 @@ const maxInstructions = 16 << 10
 
 const joinedInstructions = "Several MCP servers behind one gateway. The name of a tool or prompt begins with that of its server: SERVER__NAME."
 
-// joinedExtensions are the extensions that work at an endpoint that joins upstreams. Any other
-// extension has methods that cannot be routed there, or describes one upstream only.
-var joinedExtensions = []string{mcp.ExtensionUI}
-
-// mergedCapabilities adds each of joinedExtensions that an upstream offers, with the settings of
-// the first such upstream by name. Experimental capabilities are omitted, because they have no
-// meaning without their upstream.
+// mergedCapabilities adds the MCP Apps extension, with the settings of the first upstream that
+// offers it, and the skills extension, without the optional directoryRead. Any other extension or
+// experimental capability has methods that cannot be routed, or describes one upstream only.
 func mergedCapabilities(v *catalog.View) []byte {
 	merged := []byte(joinedCapabilities)
 	for s := range v.Slices() {
-		for _, id := range joinedExtensions {
-			settings := mcp.Field(s.Capabilities, "extensions", id)
-			if settings != nil && mcp.Field(merged, "extensions", id) == nil {
-				merged = mcp.WithField(merged, settings, "extensions", id)
-			}
+		settings := mcp.Field(s.Capabilities, "extensions", mcp.ExtensionUI)
+		if settings != nil && mcp.Field(merged, "extensions", mcp.ExtensionUI) == nil {
+			merged = mcp.WithField(merged, settings, "extensions", mcp.ExtensionUI)
+		}
+		if s.ServesSkills() {
+			merged = mcp.WithField(merged, []byte("{}"), "extensions", mcp.ExtensionSkills)
 		}
 	}
 	return merged

@@ -55,6 +55,7 @@ type change struct {
 	event     record.Events // set for a resource
 	synthetic bool          // synthesized because the upstream subscription has only now begun
 	original  *mcp.Message  // the upstream's notification; nil if synthesized
+	skills    bool          // see catalog.PublicURI
 
 	unprefixed, joined *notice
 }
@@ -62,6 +63,15 @@ type change struct {
 // changeAt returns a synthesized update of an upstream's subject.
 func changeAt(server string, of subject) *change {
 	return &change{server: server, subject: of, event: record.EventUpdate}
+}
+
+// in makes c use the URIs of the catalog in now, and returns c.
+func (c *change) in(now stateSnapshot) *change {
+	if catalog.IsSkillURI(c.uri) {
+		s, _ := now.catalog.All.Slice(c.server)
+		c.skills = s.ServesSkills()
+	}
+	return c
 }
 
 // notice returns the notice for c, in catalog names if joined is true and in upstream names
@@ -91,6 +101,9 @@ func (c *change) message(joined bool) *mcp.Message {
 	}
 	if joined {
 		m = door.Joined(c.server, m)
+	}
+	if joined && c.skills {
+		m = m.WithParams(mcp.WithField(m.Params(), mcp.Quote(catalog.PublicURI(c.server, c.uri, true)), "uri"))
 	}
 	if joined && c.method == mcp.ResourceUpdated {
 		m = m.WithParams(mcp.WithField(m.Params(), mcp.Quote(eventName(c.event)), "_meta", metaEvent))

@@ -65,6 +65,7 @@ type viewKey struct {
 	unfiltered *catalog.View
 	by         door.Sight
 	forModel   bool // without app-only tools
+	forApps    bool // with the unprefixed names that views call
 }
 
 // view returns whole, filtered by a visibility filter.

@@ -191,7 +191,7 @@ func sendCatchUp(s *subscription, t *topic, d *catchUpChanges, j *noticeAuthoriz
 		return
 	}
 	if d.byKind[owed] == nil {
-		d.byKind[owed] = changeAt(d.server, t.subject)
+		d.byKind[owed] = changeAt(d.server, t.subject).in(j.now)
 		d.byKind[owed].synthetic = owed == catchUpSubscribed
 	}
 	if n := d.byKind[owed].notice(s.joined); !s.outbox.has(n) && j.allows(s, n) {
@@ -202,7 +202,7 @@ func sendCatchUp(s *subscription, t *topic, d *catchUpChanges, j *noticeAuthoriz
 // notifyGap synthesizes a change for t after notifications may have been lost.
 func (src *source) notifyGap(t *topic, j *noticeAuthorizer) {
 	if t.method != "" {
-		src.broadcast(t, changeAt(src.alias, t.subject), j)
+		src.broadcast(t, changeAt(src.alias, t.subject).in(j.now), j)
 	}
 }
 
@@ -224,7 +224,7 @@ func subjectOf(m *mcp.Message) subject {
 // upstream sessions can be shared.
 func (src *source) fanOut(on *topicGroup, about subject, m *mcp.Message) {
 	c, j := changeAt(src.alias, about), src.t.authorizer()
-	c.original = m
+	c.in(j.now).original = m
 	to := func(of subject) {
 		if t := src.topics[of]; t != nil && t.group == on {
 			src.broadcast(t, c, &j)
@@ -248,7 +248,7 @@ func (src *source) fanOut(on *topicGroup, about subject, m *mcp.Message) {
 
 // broadcast queues a change for every subscriber of t that is allowed to see it.
 func (src *source) broadcast(t *topic, c *change, j *noticeAuthorizer) {
-	whole := changeAt(src.alias, t.subject) // fallback for full outboxes
+	whole := changeAt(src.alias, t.subject).in(j.now) // fallback for full outboxes
 	for s := range t.subscriptions {
 		switch n := c.notice(s.joined); {
 		case s.stopped || !j.allows(s, n):

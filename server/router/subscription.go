@@ -94,14 +94,14 @@ func (s *subscription) reevaluate(ctx context.Context) {
 func (s *subscription) compare(before, now *catalog.View) {
 	for _, i := range s.client.interests() {
 		i.forEachChange(before, now, func(uri string, e record.Events) {
-			c := changeAt(i.server, resource(uri))
+			c := changeAt(i.server, resource(uri)).in(s.t.now())
 			c.event = e
 			s.t.mu.Lock()
 			defer s.t.mu.Unlock()
 			if n := c.notice(true); s.outbox.fits(n) {
 				s.put(n)
 			} else {
-				s.put((&change{server: i.server, subject: resource(i.uri), event: e}).notice(true))
+				s.put((&change{server: i.server, subject: resource(i.uri), event: e}).in(s.t.now()).notice(true))
 			}
 			if p := s.membershipAt(i.server); p != nil && e == record.EventCreate {
 				p.source.retryTopic(resource(i.uri))

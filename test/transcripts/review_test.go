@@ -33,7 +33,7 @@ func (s *stage) judge(alias, name string, approve bool) error {
 		return fmt.Errorf("%s is not listed", alias)
 	}
 	var hashes [2][]catalog.Hash // approved, rejected
-	for _, k := range catalog.Kinds() {
+	for _, k := range catalog.AllKinds() {
 		for _, i := range slice.Items(k) {
 			if i.Name == name && approve {
 				hashes[0] = append(hashes[0], catalog.HashOf(k, i.Raw))

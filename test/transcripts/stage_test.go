@@ -502,6 +502,7 @@ var kinds = map[string]struct{ method, member, item, capability string }{
 	"prompts":   {mcp.PromptsList, "prompts", `{"name":%q}`, `{"listChanged":true}`},
 	"resources": {mcp.ResourcesList, "resources", `{"uri":%q,"name":"a resource"}`, `{"subscribe":true,"listChanged":true}`},
 	"templates": {mcp.TemplatesList, "resourceTemplates", `{"uriTemplate":%q,"name":"a template"}`, ""},
+	"skills":    {mcp.SkillsList, "skills", `{"uri":%q,"frontmatter":{},"resources":"dynamic"}`, ""},
 }
 
 // offer reads what a server has: KIND ITEM, ITEM; KIND …, each item a name or JSON.
@@ -535,6 +536,9 @@ func (v *server) offer(text string) error {
 				result = `{"resultType":"complete","ttlMs":0,"cacheScope":"private",` + result[1:]
 			}
 			v.lists[kind.method] = []byte(result)
+			if word == "skills" {
+				v.capabilities = mcp.WithField(v.capabilities, []byte(`{"directoryRead":true}`), "extensions", mcp.ExtensionSkills)
+			}
 			if kind.capability != "" && mcp.Field(v.capabilities, word) == nil {
 				v.capabilities = mcp.WithField(v.capabilities, []byte(kind.capability), word)
 			}

@@ -17,6 +17,7 @@ var named = map[string][2]string{
 	mcp.ToolsCall:       {"name", "arguments"},
 	mcp.PromptsGet:      {"name", "arguments"},
 	mcp.ResourcesRead:   {"uri"},
+	mcp.SkillsGet:       {"uri"},
 	mcp.ResourcesSub:    {"uri"},
 	mcp.ResourcesUnsub:  {"uri"},
 	mcp.ResourceUpdated: {"uri"},

@@ -30,6 +30,7 @@ type MCP struct {
 	StreamsPerPrincipal int      `yaml:"streams_per_principal" min:"1" max:"1000000" help:"Maximum number of open streams, subscriptions, and TCP or WebSocket connections per caller on this node."`
 
 	Tasks Tasks `yaml:"tasks" help:"Tool calls that continue after their request, so that clients can poll for the result at any node."`
+	Apps  Apps  `yaml:"apps" help:"MCP Apps at /mcp and at virtual servers."`
 }
 
 // Tasks configures the tasks that this node creates.
@@ -37,6 +38,11 @@ type Tasks struct {
 	PromoteAfter Duration `yaml:"promote_after" min:"0s" max:"1h" help:"How long a server can be silent before its call becomes a task, for clients that declare the tasks extension. 0s: only servers and approvals create tasks."`
 	TTL          Duration `yaml:"ttl" min:"1s" max:"24h" help:"How long a task and its result are stored after the task has ended, unless the client requests another period."`
 	MaxResult    Size     `yaml:"max_result" min:"1KiB" max:"16MiB" help:"Maximum size of a task's result. A task with a larger result fails."`
+}
+
+// Apps configures MCP Apps.
+type Apps struct {
+	Names bool `yaml:"names" help:"List and accept the unprefixed tool names that the views of MCP Apps call, for clients that support apps. Disable it if a host shows app-only tools to the model. Set the same value on every node."`
 }
 
 // Upstreams configures how this node reaches upstream MCP servers. The upstreams themselves are
@@ -97,6 +103,7 @@ func defaultMCP() MCP {
 		Tasks:               Tasks{PromoteAfter: Duration(router.DefaultPromoteAfter), TTL: Duration(router.DefaultTaskRetention), MaxResult: record.MaxTaskResult},
 		MaxRequests:         front.DefaultRequests,
 		StreamsPerPrincipal: front.DefaultStreamsPerPrincipal,
+		Apps:                Apps{Names: true},
 	}
 }
 

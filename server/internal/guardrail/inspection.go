@@ -143,6 +143,10 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 	if applies && err == nil {
 		f, err = in.check(ctx, r, p)
 	}
+	if f.changed != nil && p.kind == kindResult && in.usesSkill(p) { // clients verify the digests and frontmatter of skills
+		f.action, f.changed = record.ActionBlock, nil
+		f.reason = strings.TrimPrefix(f.reason+", and a skill cannot be changed", ", and ")
+	}
 	if f.action == record.ActionApprove && (p.kind != kindRequest || p.method != mcp.ToolsCall) {
 		f.action, f.reason = record.ActionBlock, "it requires an approval, and only tool calls can be approved"
 	}
@@ -166,6 +170,11 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 		}
 	}
 	return nil
+}
+
+// usesSkill reports whether p belongs to a request for a skill's entry or for one of its files.
+func (in *Inspection) usesSkill(p *payload) bool {
+	return p.method == mcp.SkillsGet || in.call.What == record.PatternResource && strings.HasPrefix(in.call.Item, "skill://")
 }
 
 // A publicError is a failure whose text can be shown to the client. Other errors can reveal the
@@ -242,9 +251,9 @@ func (in *Inspection) detect(r *Rule, p *payload) (finding, error) {
 		return finding{}, err
 	}
 	f := finding{action: r.Action, counts: s.counts, reason: "found " + strings.Join(slices.Sorted(maps.Keys(s.counts)), ", ")}
-	switch skill := in.call.What == record.PatternResource && strings.HasPrefix(in.call.Item, "skill://"); {
+	switch {
 	case r.Action != record.ActionRedact:
-	case skill: // clients verify the digests of skill files
+	case in.usesSkill(p):
 		f.action, f.reason = record.ActionBlock, f.reason+" in a skill, which cannot be redacted"
 	case s.fixed:
 		f.action, f.reason = record.ActionBlock, f.reason+" in a number, key or URI, which cannot be redacted"

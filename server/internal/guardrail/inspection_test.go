@@ -1,6 +1,7 @@
 package guardrail
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -110,6 +111,21 @@ func TestOutcomes(t *testing.T) {
 		got, _ := strictjson.Marshal(test)
 		if test.Outcome != c.outcome || !strings.Contains(string(got), c.want) || c.outcome != "allowed" && strings.Contains(string(got), "ACME") {
 			t.Errorf("%s with %.60s and %.60s: got %.600s, want %s with %s", c.specs, c.arguments, c.result, got, c.outcome, c.want)
+		}
+	}
+}
+
+func TestSkillIsBlockedInsteadOfChanged(t *testing.T) {
+	skill := Call{Caller: ann, Server: "crm", What: record.PatternResource, Item: "skill://pdf/SKILL.md"}
+	in := setOf(t, `{"max_size":"400B","action":"truncate"}`, `{"detect":["secrets","card"],"action":"block"}`).Inspect(skill)
+	_, err := in.Response(t.Context(), mcp.ResourcesRead, result(`{"contents":[{"uri":"skill://pdf/SKILL.md","text":"`+strings.Repeat("a ", 400)+`"}]}`))
+	if err == nil || !strings.Contains(err.Error(), "a skill cannot be changed") {
+		t.Errorf("a large file: %v", err)
+	}
+	for n := range 500 { // a digest is not a secret
+		entry := fmt.Sprintf(`{"skill":{"resources":[{"digest":"sha256:%x","size":%d}]}}`, sha256.Sum256(fmt.Append(nil, n)), n)
+		if _, err := in.Response(t.Context(), mcp.SkillsGet, result(entry)); err != nil {
+			t.Fatalf("%s: %v", entry, err)
 		}
 	}
 }

@@ -269,6 +269,7 @@ func gatewayConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) server.G
 		Requests:            c.MCP.MaxRequests,
 		StreamsPerPrincipal: c.MCP.StreamsPerPrincipal,
 		SSE:                 c.MCP.SSE,
+		NoAppNames:          !c.MCP.Apps.Names,
 		StreamAfter:         c.MCP.StreamAfter.Std(),
 		ApprovalHold:        c.MCP.ApprovalHold.Std(),
 		InputTimeout:        c.MCP.InputTimeout.Std(),

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/weburl"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/catalog"
 )
 
 func newVirtualCommand(a *cli.App) *cobra.Command {
@@ -184,6 +185,9 @@ func PatternOf(kind record.PatternKind, name string) string {
 	case strings.HasPrefix(name, prefix):
 		return name
 	case kind == record.PatternResource:
+		if alias, uri, ok := catalog.UnwrapURI(name); ok {
+			return prefix + alias + "/" + uri
+		}
 		return prefix + strings.TrimPrefix(name, "gw://")
 	default:
 		return prefix + strings.Replace(name, "__", "/", 1)
