@@ -6,6 +6,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
+// supportsApps holds the capabilities of a client that declares only MCP Apps.
+var supportsApps = mcp.WithField(nil, []byte("{}"), "extensions", mcp.ExtensionUI)
+
 // declaresApps reports whether the sender of m supports MCP Apps.
 func declaresApps(m *exchange.Message) bool {
 	capabilities := m.SessionCapabilities

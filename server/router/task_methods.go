@@ -58,6 +58,7 @@ func (r *Router) findTask(ctx context.Context, q *exchange.Request, e endpoint, 
 		allowed = ok && listed.Tool(p.Tool) != nil
 	} else {
 		call := &exchange.Message{Message: mcp.Request(mcp.NumberID(0), mcp.ToolsCall, p.Request.Params), Request: q, Began: time.Now()}
+		call.SessionCapabilities = supportsApps // a view may have started the task
 		p.to, err = e.target(call)
 		allowed, m.Role = err == nil && p.to.Server() == p.Server && p.to.Item() == p.Tool, call.Role
 	}
