@@ -26,7 +26,7 @@ func TestSkillsAreListedOnlyIfEveryUserGetsThem(t *testing.T) {
 		{`"experimental":{"` + metaSkills + `":{}}`, false, false, false},
 		{`"extensions":{}`, true, false, false},
 	} {
-		l := newListing("docs", Opened{Personal: c.personal, Initialize: []byte(`{"capabilities":{"resources":{},` + c.capability + `}}`)})
+		l := newListing("books", Opened{Personal: c.personal, Initialize: []byte(`{"capabilities":{"resources":{},` + c.capability + `}}`)})
 		if c.upgraded {
 			l.markSkills()
 		}
@@ -42,10 +42,10 @@ func TestSkillsAreListedOnlyIfEveryUserGetsThem(t *testing.T) {
 }
 
 func TestSkillsThatLoopBackAreOmitted(t *testing.T) {
-	ours := record.Slice{ID: record.SliceID{Alias: "docs"}, Capabilities: []byte(`{"experimental":{"` + metaSkills + `":{}}}`)}
+	ours := record.Slice{ID: record.SliceID{Alias: "books"}, Capabilities: []byte(`{"experimental":{"` + metaSkills + `":{}}}`)}
 	view := NewView(NewSlice(&ours, []record.ListItem{{Kind: Skill, Name: "skill://pdf/SKILL.md", Raw: skillEntry("skill://pdf/SKILL.md", "ours")}}))
 	loops := newLoopDetector(view, false)
-	for _, uri := range []string{"skill://docs/pdf/SKILL.md", "skill://gateway/docs/pdf/SKILL.md"} {
+	for _, uri := range []string{"skill://books/pdf/SKILL.md", "skill://gateway/books/pdf/SKILL.md"} {
 		for description, want := range map[string]bool{"ours": true, "another": false} {
 			if got := loops.has(Skill, uri, skillEntry(uri, description)); got != want {
 				t.Errorf("%s described as %s: loops is %t", uri, description, got)

@@ -125,8 +125,8 @@ func (c *Cluster) awaitListed(method string, texts ...string) {
 
 func TestConformanceOfSkills(t *testing.T) {
 	t.Parallel()
-	c, _, _ := joinedCluster(t, map[string]string{"docs": startSkillServer(t, "pdf"), "taxes": startSkillServer(t, "refunds")})
-	c.awaitListed(mcp.SkillsList, "skill://docs/pdf/", "skill://taxes/refunds/")
+	c, _, _ := joinedCluster(t, map[string]string{"books": startSkillServer(t, "pdf"), "taxes": startSkillServer(t, "refunds")})
+	c.awaitListed(mcp.SkillsList, "skill://books/pdf/", "skill://taxes/refunds/")
 	front := startBalancer(t, c.token, c.mcp()...)
 	for scenario, want := range map[string]string{
 		"enumeration": `Passed: [1-9]\d/\d+, 0 failed, 0 warnings`,
@@ -173,8 +173,8 @@ func TestSkillsAppearAfterTheLastNodeIsUpgraded(t *testing.T) {
 	c.StartAll()
 	c.awaitClusterVersion(2)
 	c.lead(1)
-	c.must("upstreams", "add", "docs", startSkillServer(t, "pdf"))
-	const wrapped = "gw://docs/skill://pdf/SKILL.md"
+	c.must("upstreams", "add", "books", startSkillServer(t, "pdf"))
+	const wrapped = "gw://books/skill://pdf/SKILL.md"
 	c.awaitListed(mcp.ResourcesList, wrapped)
 	c.SameDigest(0, 1, 2)
 
@@ -183,12 +183,12 @@ func TestSkillsAppearAfterTheLastNodeIsUpgraded(t *testing.T) {
 	c.Start(0)
 	c.Ready(0)
 	c.awaitClusterVersion(fsm.MaxVersion)
-	c.awaitListed(mcp.SkillsList, "skill://docs/pdf/SKILL.md")
+	c.awaitListed(mcp.SkillsList, "skill://books/pdf/SKILL.md")
 	if got := c.requestWithApps(0, mcp.ResourcesRead, wrapped); !strings.Contains(got, "Fills in forms") {
 		t.Errorf("reading %s: %s", wrapped, got)
 	}
-	if out, talk, _ := c.Run("tools", "review"); !strings.Contains(out, "skill://docs/pdf/SKILL.md") || !strings.Contains(out, "sha256:") {
+	if out, talk, _ := c.Run("tools", "review"); !strings.Contains(out, "skill://books/pdf/SKILL.md") || !strings.Contains(out, "sha256:") {
 		t.Errorf("tools review:\n%s%s", out, talk)
 	}
-	c.must("tools", "approve", "docs", "skill://pdf/SKILL.md")
+	c.must("tools", "approve", "books", "skill://pdf/SKILL.md", "--yes")
 }
