@@ -193,6 +193,12 @@ mcp:
     # Maximum size of a task's result. A task with a larger result fails. From 1KiB to
     # 16MiB.
     max_result: 16MiB
+  # MCP Apps at /mcp and at virtual servers.
+  apps:
+    # List and accept the unprefixed tool names that the views of MCP Apps call, for
+    # clients that support apps. Disable it if a host shows app-only tools to the model.
+    # Set the same value on every node.
+    names: true
 
 # Addresses that clients can connect from. default and rules are applied only when the
 # cluster is bootstrapped; use mcpraft firewall put to change them later.

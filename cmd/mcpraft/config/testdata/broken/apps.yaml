@@ -1,0 +1,3 @@
+mcp:
+  apps:
+    names: prefixed
