@@ -99,7 +99,7 @@ func (b *fastBatch) localResult(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
 	}
 	c := classify(b.q, m.Message)
 	a, ok := b.e.list(b.q, m, &c, v)
-	if !ok || exchange.OutcomeOf(a.Message, nil).Result != exchange.OK {
+	if !ok || m.Method() == mcp.ToolsList && !v.Modern() && listsTaskSupport(b.live) || exchange.OutcomeOf(a.Message, nil).Result != exchange.OK {
 		return nil, false
 	}
 	return a.Message.Result(), true
