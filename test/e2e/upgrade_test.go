@@ -20,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/demo"
+	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 )
 
 // These are the commits of the releases from which clusters can be upgraded.
@@ -61,7 +62,7 @@ func buildRelease(t *testing.T, commit string) string {
 // TestUpgradeOfARunningClusterLosesNoCall replaces the nodes of each release by
 // those of this binary, one after the other, and takes one back before the last has gone,
 // while clients call tools through all of them: with the bootstrap token, with an API token of
-// the release, and with the JWT of an issuer.
+// the release, and with the JWT of an issuer. A modern client declares elicitation and tasks.
 func TestUpgradeOfARunningClusterLosesNoCall(t *testing.T) {
 	t.Parallel()
 	for commit := range releaseBuilds {
@@ -88,7 +89,9 @@ func upgradeUnderLoad(t *testing.T, old string) {
 	if out, talk, code := c.Run("upstreams", "add", "trial", server.URL); code != 0 {
 		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
 	}
-	c.Listed(1)
+	fake, url := startFake(t, fakeserver.Legacy)
+	c.must("upstreams", "add", "fake", url)
+	c.Listed(2)
 	var urls []string
 	for _, addr := range c.mcp() {
 		urls = append(urls, "http://"+addr+"/mcp")
@@ -112,7 +115,11 @@ func upgradeUnderLoad(t *testing.T, old string) {
 		runs[kind] = run
 		over.Go(func() { run.Run(load) })
 	}
+	modern := &modernLoad{c: c, fake: fake, client: &rawClient{upstreamPath: upstreamPath{path: "/mcp"}, token: c.token, era: modernEra, tasks: true}}
+	over.Go(func() { modern.run(load) })
 	answered := func() { // by whichever nodes there are now
+		before := modern.calls.Load()
+		eventually(t, "calls of the modern client", func() bool { return modern.calls.Load() > before+9 })
 		for kind, run := range runs {
 			before := run.Report().Sum().OK
 			eventually(t, "calls with the "+kind, func() bool { return run.Report().Sum().OK > before+150 })
@@ -137,6 +144,8 @@ func upgradeUnderLoad(t *testing.T, old string) {
 	answered()
 	stop()
 	over.Wait()
+	modern.call("fake__ask", jsonObject{"key": "ask"}, "Ada") // needs the upgrade
+	t.Logf("modern client: %d calls", modern.calls.Load())
 	for kind, run := range runs {
 		report := run.Report()
 		t.Logf("%s: %+v", kind, report)

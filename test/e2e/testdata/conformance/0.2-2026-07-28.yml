@@ -1,5 +1,5 @@
-# The everything-server has no tasks: these fail when it is asked directly, too.
-# The suite does not score them (an extension).
+# The everything-server lacks the tools of these scenarios, so they also fail without the gateway.
+# TestConformanceAcrossEras runs them against servers that have the tools.
 server:
   - tasks-lifecycle
   - tasks-capability-negotiation

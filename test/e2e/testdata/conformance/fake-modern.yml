@@ -1,0 +1,2 @@
+# Nothing is expected to fail.
+server: []
