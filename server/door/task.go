@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/task"
@@ -42,6 +43,11 @@ func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Targe
 func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, error) {
 	if t.following == nil {
 		return d.upstreams.Call(ctx, t.server, by, t.request, await)
+	}
+	if t.following.request && !t.RequiresTask() {
+		if u, err := d.lookup(t.server); err == nil && u.SessionMode == record.ModePerCall { // a task would end with its session
+			t = t.FollowingTask(false, t.following.started)
+		}
 	}
 	var sink upstream.Sink
 	request, awaited := t.request, await == nil
