@@ -29,6 +29,7 @@ var labels = []string{
 	mcp.ResourcesSub, mcp.ResourcesUnsub,
 	mcp.PromptsList, mcp.PromptsGet,
 	mcp.SkillsList, mcp.SkillsGet,
+	mcp.TasksGet, mcp.TasksUpdate, mcp.TasksResult, mcp.TasksCancel,
 	mcp.Complete, mcp.SetLevel, mcp.SubscriptionsListen,
 }
 
