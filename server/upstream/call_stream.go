@@ -42,7 +42,8 @@ type callStream struct {
 
 	// Guarded by callStreams.mu.
 	users        int
-	ownerInboxes []*demux.Inbox // calls whose client is the session's only user, oldest first
+	ownerInboxes []*demux.Inbox         // calls whose client is the session's only user, oldest first
+	userCalls    map[*demux.Inbox]*call // calls of modern clients, if the session belongs to their user
 }
 
 // join adds c to the callStream of its session, and starts that if necessary. The caller must call
@@ -53,7 +54,10 @@ func (all *callStreams) join(c *call, in *demux.Inbox) *callStream {
 	s := all.streams[c.path.streamKey()]
 	if s == nil {
 		ctx, stop := context.WithCancel(context.Background())
-		s = &callStream{path: &path{up: c.up, session: c.path.session, state: c.path.state}, stop: stop, ready: make(chan struct{})}
+		s = &callStream{
+			path: &path{up: c.up, session: c.path.session, state: c.path.state},
+			stop: stop, ready: make(chan struct{}), userCalls: make(map[*demux.Inbox]*call),
+		}
 		if all.streams == nil {
 			all.streams = make(map[streamKey]*callStream)
 		}
@@ -65,6 +69,8 @@ func (all *callStreams) join(c *call, in *demux.Inbox) *callStream {
 	s.users++
 	if c.ownedByCaller() {
 		s.ownerInboxes = append(s.ownerInboxes, in)
+	} else if c.ownedByUser() {
+		s.userCalls[in] = c
 	}
 	return s
 }
@@ -73,6 +79,7 @@ func (all *callStreams) leave(s *callStream, in *demux.Inbox) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	s.ownerInboxes = slices.DeleteFunc(s.ownerInboxes, func(other *demux.Inbox) bool { return other == in })
+	delete(s.userCalls, in)
 	if s.users--; s.users == 0 {
 		delete(all.streams, s.path.streamKey())
 		s.stop()
@@ -108,6 +115,24 @@ func (all *callStreams) deliverToOwner(s *callStream, m *mcp.Message) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	return len(s.ownerInboxes) > 0 && s.ownerInboxes[0].Put(m)
+}
+
+// deliverToUser queues the request m for the only call of the session's user that does not wait for
+// input. With more such calls, the request could reach a call that ends before the user responds.
+func (all *callStreams) deliverToUser(s *callStream, m *mcp.Message) bool {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	var only *demux.Inbox
+	for in, c := range s.userCalls {
+		if c.timer.isPaused() {
+			continue
+		}
+		if only != nil {
+			return false
+		}
+		only = in
+	}
+	return only != nil && only.Put(m)
 }
 
 // run keeps the stream open until ctx ends. A failure has no effect on the upstream session.
@@ -154,7 +179,7 @@ func (s *callStream) read(ctx context.Context, opened func()) error {
 	}
 	defer b.close()
 	opened()
-	unowned := newServerRequests(p.up, nil, func(ctx context.Context, m *mcp.Message) error { return p.up.notifyIn(ctx, p.state, m) }, nil)
+	unowned := newServerRequests(p.up, p.up.rejectUnattributed, func(ctx context.Context, m *mcp.Message) error { return p.up.notifyIn(ctx, p.state, m) }, nil)
 	defer unowned.close()
 	events, metered := b.events(ctx)
 	for {
@@ -181,6 +206,7 @@ func (s *callStream) dispatch(ctx context.Context, m *mcp.Message, unowned *serv
 		if request { // the session continues to need the stream
 			s.path.state.streamTrials.Store(0)
 		}
+	case request && up.streams.deliverToUser(s, m):
 	case request:
 		unowned.start(ctx, m)
 	case demux.IsChangeNotification(m) && m.Method() != mcp.ResourceUpdated:

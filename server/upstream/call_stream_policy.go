@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -18,6 +19,16 @@ func (c *call) ownedByCaller() bool {
 	}
 	k := c.path.session.key
 	return k.exclusive() && k.session == c.callerSession
+}
+
+// neverListens reports whether the client of c has no GET stream, which is true of modern clients.
+func (c *call) neverListens() bool { return c.caller.Modern && c.callerSession == "" }
+
+// ownedByUser reports whether c is from a modern client, in an upstream session that only clients of
+// the same user share.
+func (c *call) ownedByUser() bool {
+	k, _ := c.up.keyFor(c.caller)
+	return c.neverListens() && k.mode == modePerPrincipal
 }
 
 // usesGET reports whether messages about c may arrive on a GET stream.
@@ -37,13 +48,16 @@ func (c *call) mayGetProgressOnGET() bool {
 // session whose GET stream may have no listener yet.
 func (c *call) mayGetRequestOnGET() bool {
 	st := c.path.state
-	if c.path.session == nil || st == nil || st.id == "" || st.channel != nil || st.streamTrials.Load() >= trialCalls {
+	if c.path.session == nil || st == nil || st.id == "" || st.channel != nil || len(c.capabilities) <= len("{}") {
 		return false
 	}
-	if mcp.NameField(c.method) == "" || len(c.capabilities) <= len("{}") || !c.ownedByCaller() {
+	if !c.neverListens() && (st.streamTrials.Load() >= trialCalls || !c.ownedByCaller()) {
 		return false
 	}
-	if time.Now().Unix() < max(c.up.progress.noStream.Load(), c.up.progress.slowStream.Load()) {
+	if c.method != mcp.ToolsCall && c.method != mcp.PromptsGet && c.method != mcp.ResourcesRead {
+		return false
+	}
+	if _, pausedUntil := c.streamWait(); time.Now().Unix() < max(c.up.progress.noStream.Load(), pausedUntil.Load()) {
 		return false
 	}
 	can := mcp.ParseClientCapabilities(c.capabilities)
@@ -52,6 +66,15 @@ func (c *call) mayGetRequestOnGET() bool {
 		return false
 	}
 	return true
+}
+
+// streamWait returns how long c waits for the stream to receive requests, and the end of the pause
+// that follows a timeout.
+func (c *call) streamWait() (timeout time.Duration, pausedUntil *atomic.Int64) {
+	if c.neverListens() {
+		return onlyStreamOpenTimeout, &c.up.progress.slowOnlyStream
+	}
+	return streamOpenTimeout, &c.up.progress.slowStream
 }
 
 // endStreamTrials stops the calls of a session from opening its GET stream for requests.
@@ -63,14 +86,16 @@ func (r *progressRelay) awaitStream(ctx context.Context) {
 	if c.progressToken != nil && !mode.onGET.Load() {
 		mode.trials.Add(1)
 	}
+	timeout, pausedUntil := streamOpenTimeout, &mode.slowStream
 	if c.mayGetRequestOnGET() {
 		c.path.state.streamTrials.Add(1)
+		timeout, pausedUntil = c.streamWait()
 	}
 	r.joinStream()
 	select {
 	case <-r.stream.ready:
-	case <-time.After(streamOpenTimeout):
-		mode.slowStream.Store(time.Now().Add(slowStreamPause).Unix())
+	case <-time.After(timeout):
+		pausedUntil.Store(time.Now().Add(slowStreamPause).Unix())
 	case <-ctx.Done():
 	}
 }

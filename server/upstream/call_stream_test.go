@@ -3,6 +3,8 @@ package upstream_test
 import (
 	"context"
 	"net/http"
+	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,6 +82,88 @@ func TestCallsStopOpeningGETStream(t *testing.T) {
 					time.Sleep(time.Second)
 				}
 				b.wantSeen("GET", test.want)
+			})
+		})
+	}
+}
+
+// A modern client has no GET stream, so each of its calls opens that of the upstream session.
+func TestRequestOnGETStreamOfAModernClient(t *testing.T) {
+	for name, test := range map[string]struct {
+		mode      string
+		otherCall string // the state of another call of the user
+		delivered bool
+	}{
+		"only call":                    {delivered: true},
+		"another call waits for input": {otherCall: "asks", delivered: true},
+		"another call runs":            {otherCall: "runs"},
+		"users share the session":      {mode: record.ModeShared},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := legacy()
+			inBubble(t, f, func(b *fixture) {
+				b.change(func(u *record.Upstream) { u.SessionMode = test.mode })
+				caller := user("")
+				caller.Modern = true
+				requests, responses := make(chan string), make(chan *mcp.Message, 1)
+				f.script("GET", func(h *fakeRequest) {
+					h.stream()
+					for {
+						select {
+						case request := <-requests:
+							h.send(event(request))
+						case <-h.in.Context().Done():
+							return
+						}
+					}
+				})
+				for range 20 { // more than trialCalls
+					b.ok(caller, nil)
+				}
+				synctest.Wait()
+				if test.otherCall != "" {
+					f.script("tools/call", func(h *fakeRequest) {
+						if h.stream(); test.otherCall == "asks" {
+							h.send(event(`{"jsonrpc":"2.0","id":6,"method":"roots/list"}`))
+						}
+						h.gone()
+					})
+					ctx, cancel := context.WithCancel(b.Context())
+					var other sync.WaitGroup
+					defer other.Wait()
+					defer cancel()
+					other.Go(func() {
+						waits := &sink{ask: func(ctx context.Context, _ *mcp.Message) (*mcp.Message, error) {
+							<-ctx.Done()
+							return nil, ctx.Err()
+						}}
+						_, _ = b.ups.Call(ctx, "up", caller, mcp.Request("1", mcp.ToolsCall, []byte(`{"name":"t"}`)), awaiting(ctx, waits))
+					})
+					synctest.Wait()
+				}
+				f.script("answer", func(h *fakeRequest) {
+					responses <- h.m
+					h.behave()
+				})
+				f.script("tools/call", func(h *fakeRequest) {
+					synctest.Wait()
+					select {
+					case requests <- `{"jsonrpc":"2.0","id":7,"method":"roots/list"}`:
+						h.result(string((<-responses).Bytes()))
+					default:
+						h.result(`{"dropped":true}`)
+					}
+				})
+				got := string(b.ok(caller, &sink{ask: func(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
+					return mcp.Answer(m.ID(), []byte(`{"roots":[]}`)), nil
+				}}).Result())
+				want := "--session-mode per_call"
+				if test.delivered {
+					want = `{"roots":[]}`
+				}
+				if !strings.Contains(got, want) {
+					b.Errorf("the server received %s, want %q", got, want)
+				}
 			})
 		})
 	}

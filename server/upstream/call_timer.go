@@ -56,6 +56,13 @@ func (c *callTimer) resume() {
 	c.resetLocked()
 }
 
+// isPaused reports whether the upstream waits for a response from the client.
+func (c *callTimer) isPaused() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.paused > 0
+}
+
 // resetLocked resets the timer, unless it has already fired and ended the call. c.mu must be held.
 func (c *callTimer) resetLocked() {
 	if !c.timer.Stop() {

@@ -28,6 +28,9 @@ const (
 	// streamOpenTimeout limits how long a call waits for the GET stream before it is sent.
 	streamOpenTimeout = 500 * time.Millisecond
 
+	// onlyStreamOpenTimeout replaces it if no listener will open the stream later.
+	onlyStreamOpenTimeout = 5 * time.Second
+
 	// slowStreamPause is how long calls stop waiting for the stream to receive requests after
 	// streamOpenTimeout has expired, as it always does behind a proxy that buffers responses.
 	slowStreamPause = time.Minute
@@ -51,7 +54,8 @@ type progressMode struct {
 	trials   atomic.Int32 // calls that counted against trialCalls
 	noStream atomic.Int64 // Unix time until which the upstream is assumed to offer no GET stream
 
-	slowStream atomic.Int64 // Unix time at which the current slowStreamPause ends
+	// The Unix times at which slowStreamPause ends, after each of the two timeouts.
+	slowStream, slowOnlyStream atomic.Int64
 }
 
 // possible reports whether opening a GET stream could yield progress.

@@ -41,6 +41,14 @@ func (ch *channel) requeueUnsolicited(m *mcp.Message) bool {
 	return true
 }
 
+// rejectUnattributed rejects a request on the GET stream that cannot be matched to one call.
+func (up *upstream) rejectUnattributed(_ context.Context, m *mcp.Message) (*mcp.Message, error) {
+	up.metrics.serverRequestRejected()
+	e := up.noClientError(m)
+	e.Message += ": the request arrived on the GET stream, and cannot be matched to a call; to give each call a separate session, run: mcpraft upstreams set " + up.rec.Alias + " --session-mode per_call"
+	return mcp.Failed(m.ID(), e), nil
+}
+
 // noClientError returns the error for a server-to-client request that no client can receive.
 func (up *upstream) noClientError(m *mcp.Message) *mcp.Error {
 	text := "no client is available to respond to " + m.Method()

@@ -377,14 +377,10 @@ func TestEveryOfficialToolIsCallable(t *testing.T) {
 			jobs = append(jobs, job)
 		}
 	}
-	for _, client := range []string{"sdk1", "sdk1-tasks"} {
+	for _, client := range []string{"sdk1", "sdk1-tasks", "client-tasks"} {
 		add(client, "official", names...)
 		add(client, "everything", names...)
 	}
-	add("client-tasks", "everything", names...)
-	// Over HTTP, the server sends roots/list on the GET stream. A modern client receives such a
-	// request only if its call has an upstream session to itself.
-	add("client-tasks", "official", slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == "get-roots-list" })...)
 	add("client-tasks", "percall", "get-roots-list")
 
 	reports := typeScriptJobs(t, jobs)()
