@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"sync"
 	"time"
 
@@ -79,6 +80,9 @@ func (b *backgroundCall) start(call func() (*mcp.Message, error)) {
 			answer, err = call()
 			return err
 		})
+		if p, ok := errors.AsType[*supervise.Panic](err); ok {
+			b.r.log.Error("a call panicked", "request_id", b.q.ID, "error", p)
+		}
 		b.finish(lifetime, answer, err)
 	}
 	if !b.r.background.run(run) {

@@ -224,9 +224,15 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 	return true
 }
 
+// restoreFor is how long a new owner waits for a leader or for the upstream before the task fails.
+const restoreFor = 30 * time.Second
+
 // continueFrom runs the call of an adopted task from its checkpoint.
 func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint) (answer *mcp.Message, err error) {
 	legacy, err := b.restoreCaller(request)
+	for until := time.Now().Add(restoreFor); err != nil && fault.Of(err).Retryable() && time.Now().Before(until) && pause(b.ctx, reopenPause) == nil; {
+		legacy, err = b.restoreCaller(request)
+	}
 	if err == nil {
 		b.followTasks(legacy)
 	}

@@ -16,6 +16,7 @@ import (
 const (
 	pagesAtOnce  = 8       // concurrent commits for one result
 	evictAtLeast = 1 << 20 // bytes, so that the next tasks need no eviction
+	smallError   = 4 << 10 // bytes; such an error is stored even if the limit for results is lower
 )
 
 // End stores the response to the call and ends the Run. If response is nil, or cannot be committed
@@ -30,7 +31,7 @@ func (r *Run) End(ctx context.Context, user record.Principal, response *mcp.Mess
 	t := r.tasks
 	end := &fsm.EndTask{ID: r.id, Owner: t.c.Self.Process, Status: record.TaskFailed, Reason: record.TaskTooLarge}
 	var err error
-	if len(response.Bytes()) <= t.c.MaxResult {
+	if size := len(response.Bytes()); size <= t.c.MaxResult || response.Err() != nil && size <= smallError {
 		if err = r.store(ctx, user, response, end); fault.Of(err) == fault.TooLarge {
 			*end = fsm.EndTask{ID: r.id, Owner: end.Owner, Status: record.TaskFailed, Reason: record.TaskOutOfSpace}
 		}
