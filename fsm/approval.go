@@ -49,9 +49,10 @@ func bindingKey(scope record.Scope, binding record.ID) []byte {
 
 // The counters of approvals, other than those for each requester.
 const (
-	countIssued = "issued"
-	countStored = "stored"
-	countActive = "active"
+	countIssued   = "issued"   // the latest ID
+	countTimeline = "timeline" // the number of the timeline that issued it, minus 1
+	countStored   = "stored"
+	countActive   = "active"
 )
 
 func approvalCountKey(scope record.Scope, name string) []byte {
@@ -166,9 +167,8 @@ func (c *RequestApproval) apply(t *tx) Outcome {
 	if o, ok := approvalQuota(a.Requester.Principal, func(name string) uint64 { return t.count(approvalCountKey(t.scope, name)) }); !ok {
 		return o
 	}
-	t.addCount(approvalCountKey(t.scope, countIssued), 1)
 	t.addCount(approvalCountKey(t.scope, countStored), 1)
-	a.ID, a.Timeline, a.State = record.ApprovalID(t.count(approvalCountKey(t.scope, countIssued))), t.meta.Timeline, record.ApprovalPending
+	a.ID, a.Timeline, a.State = t.nextApprovalID(), t.meta.Timeline, record.ApprovalPending
 	a.Decisions, a.Round, a.UsedBy, a.SentAt = nil, 0, record.ID{}, 0
 	a.Created, a.Expires = t.now, t.now.Add(time.Duration(a.DecideWithin)*time.Millisecond)
 	if earlier != nil {
@@ -181,6 +181,21 @@ func (c *RequestApproval) apply(t *tx) Outcome {
 	t.setCount(bindingKey(t.scope, a.Binding), uint64(a.ID))
 	approvalArguments.put(t, nil, &record.ApprovalArguments{ID: a.ID, Binding: a.Binding, Sealed: c.Arguments})
 	return acceptCounts(t, Counts{Changed: 1})
+}
+
+// nextApprovalID issues an ID. After a recovery it skips ahead, because IDs that were issued after the
+// backup may still be in notifications, and an approver must not allow a different call with one. The salt
+// separates two recoveries from the same backup.
+func (t *tx) nextApprovalID() record.ApprovalID {
+	const block, blocks = 1_000_000, 100
+	issued, timeline := approvalCountKey(t.scope, countIssued), approvalCountKey(t.scope, countTimeline)
+	id := t.count(issued)
+	if now := t.meta.Timeline; uint64(now.Number) > t.count(timeline)+1 {
+		id = (id/block + 2 + uint64(now.Salt%blocks)) * block
+		t.setCount(timeline, uint64(now.Number)-1)
+	}
+	t.setCount(issued, id+1)
+	return record.ApprovalID(id + 1)
 }
 
 // approvalQuota checks that user can request another approval. count returns the named counter.

@@ -134,8 +134,8 @@ func checkCounters(t testing.TB, m *Machine) {
 			delete(rules, scope)
 		case tableSessionEntryCount, tableSessionCount, tableSessionCountByUser, tableIdempotencyCount, tableIdempotencyCountByUser, tableCallCount, tableTokenCount, tableLabelCount, tableCredentialCount, tableVirtualCount,
 			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount, tableSignInCount, tableObjectCount, tableRevokedHashCount, tableTaintCount, tableApprovalCount, tableTaskCount:
-			if tableID(p.key[0]) == tableApprovalCount && string(p.key[6:]) == countIssued {
-				continue // includes removed approvals
+			if tableID(p.key[0]) == tableApprovalCount && (string(p.key[6:]) == countIssued || string(p.key[6:]) == countTimeline) {
+				continue // these do not count stored approvals
 			}
 			n, err := decodeCount(p.value)
 			if err != nil || n == 0 || n != want[string(p.key)] {

@@ -19,7 +19,7 @@ const (
 	DenialPeriod = 10 * time.Minute
 )
 
-// An ApprovalID numbers the approvals of a cluster from 1. Its text form is "a-17".
+// An ApprovalID numbers the approvals of a cluster in ascending order. Its text form is "a-17".
 type ApprovalID uint64
 
 func (id ApprovalID) String() string { return "a-" + strconv.FormatUint(uint64(id), 10) }
