@@ -99,12 +99,12 @@ func TestViewListsTasksByUserOwnerAndExpiry(t *testing.T) {
 		"14":    v.TasksOfOwner(0, last),
 		"53214": v.TasksByExpiry(0),
 	} {
-		got := ""
+		var got strings.Builder
 		for task, err := range list {
-			got += fmt.Sprint(task.ID[0]) + errorText(err)
+			got.WriteString(fmt.Sprint(task.ID[0]) + errorText(err))
 		}
-		if got != want {
-			t.Errorf("got the tasks %s, want %s", got, want)
+		if got.String() != want {
+			t.Errorf("got the tasks %s, want %s", got.String(), want)
 		}
 	}
 	if owners, err := v.TaskOwners(0); err != nil || !slices.Equal(owners, []record.TaskOwner{{Node: "n1", Process: first}, {Node: "n1", Process: last}}) {

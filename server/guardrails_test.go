@@ -330,12 +330,12 @@ func TestPlantedTokenReachesNoClientAuditEventOrLog(t *testing.T) {
 		}
 		n.end(t)
 		_, rows := rowsOf(t, n.dir, "n1")
-		audited := ""
+		var audited strings.Builder
 		for _, r := range rows {
-			audited += fmt.Sprintf("%+v %s\n", r, r.Details.Arguments)
+			audited.WriteString(fmt.Sprintf("%+v %s\n", r, r.Details.Arguments))
 		}
-		expectText(t, audited, `{"guardrail":"secrets","action":"redact","in":"arguments","detector":"card","count":1}`)
-		for where, text := range map[string]string{"the audit log": audited, "the log": n.log.String(), "the upstream": fmt.Sprint(n.upstream.containing(""))} {
+		expectText(t, audited.String(), `{"guardrail":"secrets","action":"redact","in":"arguments","detector":"card","count":1}`)
+		for where, text := range map[string]string{"the audit log": audited.String(), "the log": n.log.String(), "the upstream": fmt.Sprint(n.upstream.containing(""))} {
 			if i := max(strings.Index(text, leakOf), strings.Index(text, card)); i >= 0 {
 				t.Errorf("%s has %s", where, text[max(0, i-300):i])
 			}

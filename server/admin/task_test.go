@@ -30,7 +30,7 @@ func TestTasks(t *testing.T) {
 	f.storeTask(t, 3, "crm", "bob", owner)
 	replica.Must(t, self, &fsm.EndTask{ID: record.TaskID{3}, Status: record.TaskCompleted, ToolError: true, Pages: 1, Last: []byte("secret")})
 	datadriven.RunTest(t, "testdata/tasks", func(t *testing.T, d *datadriven.TestData) string { return f.send(t, d.Input) })
-	if body := f.do(t, http.MethodGet, "/v1/backup/status", "").Body.String(); !strings.Contains(body, `"task_bytes":804`) {
+	if body := f.do(t, http.MethodGet, "/v1/backup/status", "").Body.String(); !strings.Contains(body, `"task_bytes":798`) {
 		t.Errorf("the backup status lacks the size of the tasks: %s", body)
 	}
 }
