@@ -13,6 +13,9 @@ import (
 // rejected a request. The RetryAfter of such a fault is the delay that the upstream asked for.
 const DetailUpstreamStatus = "upstream_status"
 
+// DetailTooLarge is the detail of a fault that is set if an upstream's response exceeds the size limit.
+const DetailTooLarge = "response_too_large"
+
 const (
 	// MaxBackoff bounds the result of [Backoff], whatever delay an upstream requests.
 	MaxBackoff = 15 * time.Minute

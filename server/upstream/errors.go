@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
@@ -42,7 +43,7 @@ func (up *upstream) toFault(err error) error {
 			WithHint("configure the server, or the proxy in front of it, to honor Accept-Encoding: identity")
 	}
 	if large, ok := errors.AsType[*membudget.TooLargeError](err); ok {
-		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, large.Limit)
+		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, large.Limit).WithDetail(mcp.DetailTooLarge, "true")
 	}
 	if unsent, ok := errors.AsType[*httpclient.NotSentError](err); ok && !errors.Is(err, context.Canceled) {
 		return f(fault.Unreachable, "upstream %q cannot be reached: %s", alias, connectFailureReason(unsent)).
@@ -64,7 +65,7 @@ func (up *upstream) toFault(err error) error {
 	case errors.Is(err, errNotJSONRPC):
 		return f(fault.OutcomeUnknown, "upstream %q did not respond with an MCP message", alias)
 	case errors.Is(err, sse.ErrTooLarge):
-		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, MaxMessage)
+		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, MaxMessage).WithDetail(mcp.DetailTooLarge, "true")
 	default:
 		return f(fault.OutcomeUnknown, "the connection to upstream %q was lost before it responded", alias).
 			WithHint("the call may have been executed")

@@ -165,7 +165,7 @@ func (f *Follower) retry(ctx context.Context, m *mcp.Message, ask func(context.C
 		switch kind := fault.Of(err); {
 		case kind == fault.Timeout && m.Method() == mcp.TasksResult:
 			failing = time.Time{}
-		case err == nil, !kind.Retryable() && kind != fault.OutcomeUnknown && kind != fault.Timeout:
+		case err == nil, !kind.Retryable() && kind != fault.OutcomeUnknown && kind != fault.Timeout, fault.As(err).Details[mcp.DetailTooLarge] != "":
 			return answer, err
 		case failing.IsZero():
 			failing = time.Now()
