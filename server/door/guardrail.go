@@ -89,15 +89,21 @@ func (t *Target) usesUpstream() bool { return t.shape == shapeItem || t.shape ==
 // conclude applies the guardrails to the outcome of t's request, and records their decisions. The
 // client gets a response instead of an error if a guardrail stops the request or its response.
 func (d *Door) conclude(ctx context.Context, t *Target, in *guardrail.Inspection, answer *mcp.Message, err error) (*mcp.Message, error) {
-	ran := err == nil
-	if ran && t.usesUpstream() {
+	sent := err == nil
+	if sent && t.usesUpstream() {
 		answer, err = in.Response(ctx, t.request.Method(), answer)
 	}
 	if t.of != nil {
 		d.record(t.of, in)
 	}
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
-		return blockedResponse(t.request.ID(), t.request.Method(), blocked, ran), nil
+		at := guardrail.NotSent
+		if sent {
+			at = guardrail.Executed
+		} else if params := t.request.Params(); mcp.Field(params, "requestState") != nil || mcp.Field(params, "inputResponses") != nil {
+			at = guardrail.Started
+		}
+		return blockedResponse(t.request.ID(), t.request.Method(), blocked, at), nil
 	}
 	if rejected, ok := errors.AsType[*approval.Rejected](err); ok {
 		return mcp.Answer(t.request.ID(), mcp.ToolError(rejected.Error())), nil
@@ -115,7 +121,7 @@ func (d *Door) concludeResumed(ctx context.Context, by *upstream.Caller, t *Targ
 	method = cmp.Or(mcp.MethodOf(answer.Result()), method)
 	checked, err := in.Response(ctx, method, answer)
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
-		return blockedResponse(answer.ID(), method, blocked, true), nil
+		return blockedResponse(answer.ID(), method, blocked, guardrail.Executed), nil
 	}
 	return checked, err
 }
@@ -172,16 +178,16 @@ func (d *Door) masked(server string, err error) error {
 
 // blockedResponse returns a tool error for a tool call, so that the model reads it, and a JSON-RPC
 // error otherwise. Both have HTTP status 200, because some clients disconnect after status 400.
-func blockedResponse(id mcp.ID, method string, b *guardrail.Blocked, ran bool) *mcp.Message {
+func blockedResponse(id mcp.ID, method string, b *guardrail.Blocked, at guardrail.Stage) *mcp.Message {
 	details, _ := mcp.Marshal(struct { // strings always encode
 		Name     string `json:"name"`
 		Executed bool   `json:"executed"`
-	}{b.Guardrail, ran})
+	}{b.Guardrail, at != guardrail.NotSent})
 	if method == mcp.ToolsCall {
-		return mcp.Answer(id, mcp.WithField(mcp.ToolError(b.Text(method, ran)), details, "_meta", metaGuardrail))
+		return mcp.Answer(id, mcp.WithField(mcp.ToolError(b.Text(method, at)), details, "_meta", metaGuardrail))
 	}
 	data := mcp.WithField([]byte(`{"gateway":{"reason":"guardrail","retryable":false}}`), details, "gateway", "guardrail")
-	return mcp.Failed(id, &mcp.Error{Code: fault.Forbidden.RPC(), Message: b.Text(method, ran), Data: data})
+	return mcp.Failed(id, &mcp.Error{Code: fault.Forbidden.RPC(), Message: b.Text(method, at), Data: data})
 }
 
 // metaGuardrail is the member of _meta that names the guardrail that blocked a tool call.

@@ -18,13 +18,24 @@ func (b *Blocked) because() string {
 	return " (" + b.Reason + ")"
 }
 
-// Text returns the message for the client whose request has the given method. ran is set if the
-// upstream has executed the request.
-func (b *Blocked) Text(method string, ran bool) string {
+// A Stage is how far a request had come when it was blocked.
+type Stage uint8
+
+// The stages of a request.
+const (
+	NotSent  Stage = iota
+	Started        // the request is a retry, so the upstream has received an earlier round
+	Executed       // the upstream has responded
+)
+
+// Text returns the message for the client whose request has the given method.
+func (b *Blocked) Text(method string, at Stage) string {
 	switch {
-	case ran && method == mcp.ToolsCall:
+	case at == Started:
+		return "The guardrail " + b.Guardrail + " stopped this call when it continued with more input" + b.because() + ". The call may have partly run; check its effect before you repeat it."
+	case at == Executed && method == mcp.ToolsCall:
 		return "The tool ran, but the guardrail " + b.Guardrail + " blocked its result" + b.because() + ". Do not repeat a call that changes something; ask an administrator of this gateway."
-	case ran:
+	case at == Executed:
 		return "The server handled the request, but the guardrail " + b.Guardrail + " blocked its response" + b.because() + ". Ask an administrator of this gateway."
 	case b.Failed:
 		return "Not executed. The guardrail " + b.Guardrail + " could not check this call" + b.because() + ". Try again later, or ask an administrator of this gateway."

@@ -31,18 +31,18 @@ func (s *Set) Try(ctx context.Context, c Call, taints []string, request, respons
 	if err == nil {
 		approvals, err = in.DecideRequest(ctx, sent)
 	}
-	delivered, ran := response, err == nil
-	if ran {
-		test.Arguments = mcp.Field(sent.Params(), "arguments")
+	delivered, at := response, NotSent
+	if err == nil {
+		test.Arguments, at = mcp.Field(sent.Params(), "arguments"), Executed
 	}
-	if ran && response != nil {
+	if at == Executed && response != nil {
 		if delivered, err = in.Response(ctx, request.Method(), response); err == nil {
 			test.Result = delivered.Result()
 		}
 	}
 	switch blocked, ok := errors.AsType[*Blocked](err); {
 	case ok:
-		test.Outcome, test.Message = "blocked", blocked.Text(request.Method(), ran)
+		test.Outcome, test.Message = "blocked", blocked.Text(request.Method(), at)
 	case len(approvals) > 0:
 		test.Outcome = "held"
 	case sent != request || delivered != response:
