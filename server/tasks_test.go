@@ -96,6 +96,9 @@ func TestTaskRequestsAreAuthorizedLikeTheirCall(t *testing.T) {
 			events["denied"]++
 		} else if r.Resource == "crm/get" {
 			events[r.Action+" "+r.Details.Outcome]++
+			if r.Action != "approvals.decide" && r.Details.Outcome != "began" && !taskID.MatchString(r.Details.Task) {
+				t.Errorf("the event does not name its task: %+v", r)
+			}
 		}
 	}
 	if events["denied"] != denials || events["tools.call refused"] != tasks || events["tools.call ok"] != tasks || events["tasks.result ok"] != tasks {
@@ -185,6 +188,44 @@ func TestTaskWithLargeArgumentsHasItsResult(t *testing.T) {
 	expectText(t, n.finish(c, task), "ran")
 	n.propose(&fsm.HideTools{Of: []string{"tool/crm/send"}})
 	n.eventually("the task is hidden with its tool", func() bool { return strings.Contains(c.request(mcp.TasksGet, task), "task not found") })
+}
+
+// allowWhen enforces access, and defines a role that can call the tools of crm under a condition.
+func (n *guardedNode) allowWhen(condition string) adminapi.HeldRole {
+	role := record.Role{Name: "conditional", Permissions: []string{record.MayCallTools}, Resources: []string{"server/crm"}, When: condition}
+	before := n.server.access.Now().Revision
+	n.propose(&fsm.ChangeAccess{IfRevision: before, PutRoles: []record.Role{role}, Settings: &record.AccessSettings{Mode: record.AccessEnforce}})
+	n.eventually("the role applies", func() bool { return n.server.access.Now().Revision > before })
+	return adminapi.HeldRole{Role: role.Name}
+}
+
+func TestConditionsApplyToATaskWithLargeArguments(t *testing.T) {
+	n := startGuardedNode(t, false, 0)
+	c := n.openWithTasks(overWebSocket, n.token("ann", n.allowWhen(`args.to == "eu" && args.text.startsWith("x")`)))
+	task := c.startTask("send", `{"text":"`+strings.Repeat("x", 1<<20)+`","to":"eu"}`)
+	expectText(t, n.finish(c, task), "ran")
+	n.allowWhen(`args.to == "us"`)
+	expectText(t, c.request(mcp.TasksResult, task), "task not found")
+}
+
+func TestRetryForASessionIsAuthorizedAgain(t *testing.T) {
+	n := startGuardedNode(t, true, 0)
+	c := n.openWithTasks(overWebSocket, n.token("ann", n.allowWhen("true")))
+	c.respond = func(m *mcp.Message) string {
+		n.allowWhen(`args.do != "input"`)
+		return acceptAll(m)
+	}
+	expectText(t, c.call("send", `{"do":"input"}`), "cannot continue the call", "may have partly run")
+	n.expectCalls("own.state", 0)
+}
+
+func TestBlockedRetryDoesNotClaimThatNothingRan(t *testing.T) {
+	n := startGuardedNode(t, true, 0)
+	n.guardrail("secrets", `{"on":["crm__send"],"detect":["secrets"],"in":"arguments","action":"block"}`)
+	c := n.openWithTasks(overWebSocket, n.token("ann"))
+	c.respond = func(*mcp.Message) string { return `{"action":"accept","content":{"a":"` + plantedToken + `"}}` }
+	expectText(t, c.call("send", `{"do":"input"}`), "may have partly run", `"executed":true`)
+	n.expectCalls("own.state", 0)
 }
 
 func TestDelegatedTokenCannotReadTheUsersOwnTask(t *testing.T) {

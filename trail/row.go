@@ -40,6 +40,7 @@ type Details struct {
 
 	Guardrails string // a JSON list of their decisions
 	Approval   string // ID of the approval that the request needed
+	Task       string // ID of the task that the request created or addressed
 }
 
 // Size limits for a Row, in bytes.
@@ -79,7 +80,7 @@ func (r *Row) append(b []byte) []byte {
 	for _, s := range [...][]byte{d.Arguments, d.Change} {
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
-	optional := []string{d.Denial, d.Guardrails, d.Approval}
+	optional := []string{d.Denial, d.Guardrails, d.Approval, d.Task}
 	for len(optional) > 0 && optional[len(optional)-1] == "" {
 		optional = optional[:len(optional)-1]
 	}
@@ -144,7 +145,7 @@ func parseRow(data []byte) (Row, error) {
 	if f.bad {
 		return Row{}, errRow
 	}
-	d.Denial, d.Guardrails, d.Approval = string(f.bytes()), string(f.bytes()), string(f.bytes()) // optional
+	d.Denial, d.Guardrails, d.Approval, d.Task = string(f.bytes()), string(f.bytes()), string(f.bytes()), string(f.bytes()) // optional
 	return r, nil
 }
 

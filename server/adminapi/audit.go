@@ -46,6 +46,7 @@ type AuditDetails struct {
 
 	Guardrails []GuardrailDecision `cbor:"19,keyasint,omitempty" json:"guardrails,omitempty"` // what guardrails did with the request and its response
 	Approval   string              `cbor:"20,keyasint,omitempty" json:"approval,omitempty"`   // ID of the approval that the call requested or used
+	Task       string              `cbor:"21,keyasint,omitempty" json:"task,omitempty"`       // ID of the task that the request created or addressed
 }
 
 // AuditSettings control which requests are audited and how long events are retained. Configuration

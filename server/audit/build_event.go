@@ -54,6 +54,7 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 	row := &l.rowBuf[len(l.rowBuf)-1] // stable: save reserved enough capacity
 	if r.denials {
 		row.Details.Denial, row.Details.Guardrails, row.Details.Approval = n.outcome.Denial.String(), n.guardrails, n.approval
+		row.Details.Task = n.task
 	}
 	if n.running {
 		row.Details.Outcome = Began

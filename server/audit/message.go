@@ -155,7 +155,7 @@ func rawEventOf(m *exchange.Message, act action) rawEvent {
 	if m.Item != "" {
 		act.kind = cmp.Or(m.What, act.kind) // a completion is for a prompt or for a resource
 	}
-	n := rawEvent{request: m.Request, message: m.Message, action: act, server: m.Server, item: m.Item, role: m.Role, guardrails: m.Guardrails, approval: m.Approval}
+	n := rawEvent{request: m.Request, message: m.Message, action: act, server: m.Server, item: m.Item, role: m.Role, guardrails: m.Guardrails, approval: m.Approval, task: m.Task}
 	if m.Message != nil {
 		n.bytes = len(m.Bytes())
 	}

@@ -36,7 +36,7 @@ type rawEvent struct {
 	running  bool // the call is still running
 	times    uint64
 
-	guardrails, approval string // as in exchange.Message
+	guardrails, approval, task string // as in exchange.Message
 
 	// wanted is set if the rawEvent was created before the settings were known. It reports whether
 	// the settings call for the event.

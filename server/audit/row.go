@@ -52,6 +52,7 @@ func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
 
 			Guardrails: decisions,
 			Approval:   d.Approval,
+			Task:       d.Task,
 		},
 	}
 }

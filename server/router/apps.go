@@ -11,8 +11,10 @@ var supportsApps = mcp.WithField(nil, []byte("{}"), "extensions", mcp.ExtensionU
 
 // declaresApps reports whether the sender of m supports MCP Apps.
 func declaresApps(m *exchange.Message) bool {
-	capabilities := m.SessionCapabilities
-	if capabilities == nil {
+	var capabilities []byte
+	if m.SessionCapabilities != nil {
+		capabilities = *m.SessionCapabilities
+	} else {
 		capabilities = mcp.Meta(m.Params(), mcp.MetaClientCapabilities)
 	}
 	return object(mcp.Field(capabilities, "extensions", mcp.ExtensionUI)) != nil

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -75,6 +76,24 @@ func (x *inputRounds) next(ctx context.Context, to *door.Target, result []byte) 
 		return nil, noInput(m, "%v; the tool may have partly run", err), nil
 	}
 	return to.WithInput(state, responses), nil, nil
+}
+
+// authorizeRetry checks that the sender of q can still make the call to, which has waited for input. It
+// does not authenticate q again, because its token may have expired since, and the responses have come
+// with their own credentials.
+func (r *Router) authorizeRetry(ctx context.Context, q *exchange.Request, to *door.Target) (err error) {
+	for m := *to.Message(); ; {
+		if m.Ticket, err = r.gate.Enter(ctx); err != nil {
+			return err
+		}
+		e, err := r.endpoint(ctx, q)
+		if err == nil {
+			_, err = e.target(&m)
+		}
+		if m.Ticket.Check() == nil {
+			return err
+		}
+	}
 }
 
 // collect sends requests concurrently, and returns the inputResponses for them.

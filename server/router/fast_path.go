@@ -95,7 +95,7 @@ func (b *fastBatch) localResult(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
 	}
 	m := &exchange.Message{Message: g.Message(), Request: b.q}
 	if g.Version == nil {
-		m.SessionCapabilities = b.live.Record.Capabilities
+		m.SessionCapabilities = &b.live.Record.Capabilities
 	}
 	c := classify(b.q, m.Message)
 	a, ok := b.e.list(b.q, m, &c, v)

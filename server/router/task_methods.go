@@ -34,7 +34,7 @@ type polledTask struct {
 	*task.Task
 	r  *Router
 	q  *exchange.Request
-	to *door.Target // the task's call, authorized for q; nil if Request.Partial is set
+	to *door.Target // the task's call, authorized for q; must not be sent if Request.Partial is set
 }
 
 // findTask returns the task that m names, if the sender of q created it and can still make its call.
@@ -51,17 +51,12 @@ func (r *Router) findTask(ctx context.Context, q *exchange.Request, e endpoint, 
 	case err != nil:
 		return nil, err
 	}
-	m.Server, m.What, m.Item = p.Server, record.PatternTool, p.Tool
-	allowed := false
-	if p.Request.Partial {
-		listed, ok := e.visibleView(r.now()).Slice(p.Server)
-		allowed = ok && listed.Tool(p.Tool) != nil
-	} else {
-		call := &exchange.Message{Message: mcp.Request(mcp.NumberID(0), mcp.ToolsCall, p.Request.Params), Request: q, Began: time.Now()}
-		call.SessionCapabilities = supportsApps // a view may have started the task
-		p.to, err = e.target(call)
-		allowed, m.Role = err == nil && p.to.Server() == p.Server && p.to.Item() == p.Tool, call.Role
-	}
+	m.Server, m.What, m.Item, m.Task = p.Server, record.PatternTool, p.Tool, text
+	call := &exchange.Message{Message: mcp.Request(mcp.NumberID(0), mcp.ToolsCall, p.Request.Params), Request: q, Began: time.Now()}
+	call.SessionCapabilities = &supportsApps // a view may have started the task
+	p.to, err = e.target(call)
+	allowed := err == nil && p.to.Server() == p.Server && p.to.Item() == p.Tool
+	m.Role = call.Role
 	if err := m.Ticket.Check(); err != nil {
 		return nil, err
 	}

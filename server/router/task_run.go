@@ -28,13 +28,7 @@ const DefaultTaskRetention = task.DefaultRetention
 
 // draftOf returns the task for the tool call m. session is "" for a modern client.
 func draftOf(q *exchange.Request, m *exchange.Message, to *door.Target, session string) *task.Task {
-	request := task.Request{Params: m.Params(), Session: session, Holder: task.HolderOf(&q.Caller)}
-	for _, name := range []string{"task", "requestState", "inputResponses"} {
-		request.Params = mcp.WithoutField(request.Params, name)
-	}
-	if len(request.Params) > task.MaxParams {
-		request.Params, request.Partial = mcp.WithField(nil, mcp.Field(m.Params(), "name"), "name"), true
-	}
+	request := task.NewRequest(m.Params(), session, &q.Caller)
 	return &task.Task{Task: record.Task{Principal: q.Caller.Principal, Endpoint: q.Alias, Server: to.Server(), Tool: to.Item()}, Request: request}
 }
 
@@ -108,6 +102,7 @@ func (c *modernCall) holdAsTask(ctx context.Context, h *approval.Held) *mcp.Mess
 	if draft.Request.Partial || c.r.tasks.Hold(ctx, draft, h.UsableFor()) != nil {
 		return nil
 	}
+	c.m.Task = draft.ID.String()
 	return mcp.Answer(c.m.ID(), draft.Handle(true))
 }
 
@@ -122,6 +117,7 @@ func (b *backgroundCall) finishTask(lifetime context.Context, answer *mcp.Messag
 	if err != nil {
 		err = ended(b.ctx, err)
 	}
+	b.to.Message().Task = b.task.ID().String()
 	b.report(answer, err)
 	h, held := door.HeldOf(err)
 	_, needsLogin := exchange.LoginOf(err)
@@ -192,7 +188,7 @@ func statusOfProgress(params []byte) string {
 // reports whether it did. A task that waits for an approval continues only after the decision.
 func (p *polledTask) adopt(ctx context.Context) bool {
 	r, from := p.r, p.State.Checkpoint
-	if !p.Status.Active() || !p.Owner.IsZero() || r.draining.Err() != nil {
+	if !p.Status.Active() || !p.Owner.IsZero() || p.Request.Partial || r.draining.Err() != nil {
 		return false
 	}
 	var denial error
@@ -203,9 +199,6 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 		case h.State != record.ApprovalApproved && h.State != record.ApprovalUsed:
 			denial = h
 		}
-	}
-	if p.to == nil { // its arguments were not stored
-		return false
 	}
 	q, to := outliving(p.q, p.to.Continuing())
 	b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, upstream.Caller{})

@@ -49,6 +49,9 @@ type Run struct {
 	checkpoint Checkpoint
 }
 
+// ID returns the ID of the task.
+func (r *Run) ID() record.TaskID { return r.id }
+
 // Start creates a task that this process owns. draft holds its principal, endpoint, tool, request and
 // state, and can hold a retention. stop is called if the task ends elsewhere or gets another owner.
 func (t *Tasks) Start(ctx context.Context, draft *Task, stop context.CancelCauseFunc) (*Run, error) {

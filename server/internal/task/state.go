@@ -10,7 +10,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -18,33 +17,9 @@ import (
 const (
 	MaxInputs     = 16       // open at one time
 	MaxInputBytes = 64 << 10 // of a request, and of its response
-	MaxParams     = record.TaskPageBytes - 4<<10
 
 	maxMessage = 1024
 )
-
-// A Request is the call that created a task.
-type Request struct {
-	Params  []byte `cbor:"1,keyasint"`           // of tools/call, in the client's names
-	Partial bool   `cbor:"2,keyasint,omitempty"` // Params lacks the arguments, which exceed MaxParams
-	Session string `cbor:"3,keyasint,omitempty"` // the client's session ID; "" for a modern client
-	Holder  Holder `cbor:"4,keyasint,omitzero"`
-}
-
-// A Holder distinguishes the callers of one principal that must not share a call. Taints and approvals
-// belong to one OAuth client, and a delegated token must not see results from the user's own accounts.
-type Holder struct {
-	Client    string `cbor:"1,keyasint,omitempty"` // if the token names it
-	Delegated bool   `cbor:"2,keyasint,omitempty"`
-}
-
-// HolderOf returns the Holder that c is.
-func HolderOf(c *exchange.Caller) Holder {
-	if c.SelfReported {
-		return Holder{Delegated: c.Delegated}
-	}
-	return Holder{c.ClientID, c.Delegated}
-}
 
 // A State holds the parts of an active task that change.
 type State struct {

@@ -45,6 +45,7 @@ export function AuditEvent({ id }) {
 				['Allowed by role', plain(d.role)],
 				['Guardrails', d.guardrails?.map((decision) => html`<div>${decisionText(decision)}</div>`)],
 				['Approval', d.approval && html`<a class="link" href=${href('approvals', d.approval)}>${plain(d.approval)}</a>`],
+				['Task', d.task && html`<a class="link" href=${href('tasks', d.task)}>${plain(d.task)}</a>`],
 				['IP address', plain(e.ip_address)],
 				['User agent', plain(e.user_agent)],
 				['Client', plain(d.client)],

@@ -248,6 +248,7 @@ func drawAuditRow(p *cli.Page, r *adminapi.AuditRow) {
 		{"request", d.RequestID},
 		{"arguments", string(d.Arguments)},
 		{"approval", d.Approval},
+		{"task", d.Task},
 		{"revision", cli.NumberIf(d.Revision)},
 	} {
 		if f[1] != "" {

@@ -1,0 +1,100 @@
+package task
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// MaxParams is the maximum size in bytes of Request.Params.
+const MaxParams = record.TaskPageBytes - 4<<10
+
+// A Request is the call that created a task.
+type Request struct {
+	Params  []byte `cbor:"1,keyasint"`           // of tools/call, in the client's names
+	Partial bool   `cbor:"2,keyasint,omitempty"` // Params is abridged, because it exceeds MaxParams
+	Session string `cbor:"3,keyasint,omitempty"` // the client's session ID; "" for a modern client
+	Holder  Holder `cbor:"4,keyasint,omitzero"`
+}
+
+// NewRequest returns the Request for a tool call. Arguments that are too large are abridged instead of
+// omitted, because the conditions of roles read them each time the task is polled.
+func NewRequest(params []byte, session string, by *exchange.Caller) Request {
+	for _, name := range []string{"task", "requestState", "inputResponses"} {
+		params = mcp.WithoutField(params, name)
+	}
+	r := Request{Params: params, Partial: len(params) > MaxParams, Session: session, Holder: HolderOf(by)}
+	if r.Partial {
+		r.Params = mcp.WithField(nil, mcp.Field(params, "name"), "name")
+		if arguments := abridge(mcp.Field(params, "arguments"), MaxParams-len(r.Params)-len(`,"arguments":`), maxAbridgedDepth); arguments != nil {
+			r.Params = mcp.WithField(r.Params, arguments, "arguments")
+		}
+	}
+	return r
+}
+
+const (
+	maxAbridgedDepth = 4 // of objects; limits how often a large value is scanned
+	maxEscapeRatio   = 6 // size of \u0000
+)
+
+// abridge returns a JSON value of the same type that has at most limit bytes, or nil. Strings and arrays
+// lose their end. The members of an object share the limit, and the smallest are served first.
+func abridge(value []byte, limit, depth int) []byte {
+	switch {
+	case len(value) <= limit:
+		return value
+	case limit < len(`""`):
+		return nil
+	case value[0] == '"':
+		text, _ := mcp.Text(value)
+		return mcp.Quote(strings.ToValidUTF8(text[:min(len(text), (limit-len(`""`))/maxEscapeRatio)], ""))
+	case value[0] == '[':
+		var kept [][]byte
+		for element := range strictjson.Elements(value) {
+			if limit -= len(element) + len(","); limit < len("[") {
+				break
+			}
+			kept = append(kept, element)
+		}
+		return mcp.Array(kept)
+	case value[0] == '{' && depth > 0:
+		return abridgeObject(value, limit, depth-1)
+	default:
+		return nil
+	}
+}
+
+func abridgeObject(object []byte, limit, depth int) []byte {
+	members := slices.SortedStableFunc(strictjson.Members(object), func(a, b strictjson.Member) int { return len(a.Value) - len(b.Value) })
+	out := []byte("{")
+	for i, m := range members {
+		share := (limit - len(out) - len("}")) / (len(members) - i)
+		if value := abridge(m.Value, share-len(m.Name)-len(",:"), depth); value != nil {
+			if len(out) > len("{") {
+				out = append(out, ',')
+			}
+			out = append(append(append(out, m.Name...), ':'), value...)
+		}
+	}
+	return append(out, '}')
+}
+
+// A Holder distinguishes the callers of one principal that must not share a call. Taints and approvals
+// belong to one OAuth client, and a delegated token must not see results from the user's own accounts.
+type Holder struct {
+	Client    string `cbor:"1,keyasint,omitempty"` // if the token names it
+	Delegated bool   `cbor:"2,keyasint,omitempty"`
+}
+
+// HolderOf returns the Holder that c is.
+func HolderOf(c *exchange.Caller) Holder {
+	if c.SelfReported {
+		return Holder{Delegated: c.Delegated}
+	}
+	return Holder{c.ClientID, c.Delegated}
+}
