@@ -209,6 +209,7 @@ func (s *randomState) addPolicy(upstreams []string) {
 	s.run("audit settings --calls", "--rules rules.yaml", "--max-age 30d", "--max-size 1GiB", "--when-full drop")
 	s.run("sessions settings set --ttl "+s.pick("90m", "48h"), "--backend node", "--max-total 5000", "--max-per-principal 50", "--tombstone-ttl 1m")
 	s.run("auth mode "+s.pick("open", "observe", "enforce", "enforce --keep-existing"), "--disclose=false", "--max-staleness 1m")
+	s.run("guardrails put cards --on kid__echo --detect card,iban --action "+s.pick("block", "redact"), "--in arguments", "--observe")
 	s.shows = append(s.shows, "credentials ls", "auth export", "auth mode", "token ls", "limits ls", "firewall show", "audit settings", "sessions settings show")
 }
 

@@ -203,14 +203,11 @@ func carriesEverything(t *testing.T, transport mcp.Transport, era string, s *sho
 	wants("progress", "done")
 	eventually(t, "progress is heard", func() bool { return progress.Load() == 1 })
 
-	// A modern client opens a session at a legacy server. The other way round questions do not cross the eras.
+	// A modern client opens a session at a legacy server.
 	if modern := session.InitializeResult().ProtocolVersion == modernEra; modern != (era == modernEra && modernServer) {
 		t.Errorf("the revision is %s", session.InitializeResult().ProtocolVersion)
-	} else if modern == modernServer {
-		wants("ask", "accept")
-	} else {
-		wants("ask", "nobody can be asked")
 	}
+	wants("ask", "accept")
 
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error)
