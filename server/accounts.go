@@ -24,7 +24,7 @@ func (s *Server) buildAccounts(self record.Principal) {
 		Node:       s.c.Node.Node,
 		Process:    s.node.Status().Process,
 		PublicURL:  s.c.Auth.PublicURL,
-		Transport:  outbound.NewTransport(&outbound.Guard{AllowPrivate: s.c.Gateway.AllowPrivate}),
+		Transport:  s.c.Gateway.transport(),
 		Registerer: s.registry,
 		Logger:     s.log,
 	})
@@ -32,7 +32,7 @@ func (s *Server) buildAccounts(self record.Principal) {
 	s.node.Duty("connections", s.accounts.Maintain)
 	s.signIns = authserver.New(authserver.Config{
 		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
-		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport(), Registerer: s.registry, Logger: s.log,
+		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
 	})
 	s.node.Duty("sign-ins", s.signIns.Purge)
 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/server/credential"
 )
 
@@ -18,7 +17,7 @@ func (s *Server) buildCredentials(self record.Principal) {
 		Actor:      self,
 		Node:       s.c.Node.Node,
 		Process:    s.node.Status().Process,
-		Transport:  outbound.NewTransport(&outbound.Guard{AllowPrivate: s.c.Gateway.AllowPrivate}),
+		Transport:  s.c.Gateway.transport(),
 		Registerer: s.registry,
 		Logger:     s.log,
 	})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -59,6 +60,15 @@ type Gateway struct {
 	Reaper   []string // argv of a program that runs process.Reap
 
 	SandboxDir string // holds the private directories of sandboxed commands; required if there are any
+
+	// Dial replaces TCP with an in-memory network for upstreams, webhooks and OAuth providers. It
+	// bypasses proxies and address checks, so it must not reach a real network. Nil means TCP.
+	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
+}
+
+// transport returns a new HTTP transport with the same address and proxy rules as upstreams.
+func (g *Gateway) transport() *outbound.Transport {
+	return outbound.NewTransport(&outbound.Guard{AllowPrivate: g.AllowPrivate}).WithDial(g.Dial)
 }
 
 // Validate reports all errors in g.
@@ -140,6 +150,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Accounts:     upstreamAccounts{s.accounts},
 		Assert:       s.auth.Assert,
 		AllowPrivate: g.AllowPrivate,
+		Dial:         g.Dial,
 		Budget:       budget,
 		Timeout:      g.RequestTimeout,
 		Version:      s.c.Node.Binary,

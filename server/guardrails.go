@@ -5,7 +5,6 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -22,7 +21,7 @@ const idleWebhookConnections = 256
 // buildGuardrails creates the guardrails and approvals. Their webhooks are subject to the same address
 // and proxy rules as upstreams.
 func (s *Server) buildGuardrails(self record.Principal) {
-	transport := outbound.NewTransport(&outbound.Guard{AllowPrivate: s.c.Gateway.AllowPrivate}).WithIdleConnections(idleWebhookConnections)
+	transport := s.c.Gateway.transport().WithIdleConnections(idleWebhookConnections)
 	credential := upstreamCredentials{s.credentials}.Get
 	s.guardrails = guardrail.New(guardrail.Config{
 		Replica: s.node, Actor: self, ListedName: s.listedName, Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,

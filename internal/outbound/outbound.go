@@ -90,6 +90,16 @@ func (t *Transport) WithIdleConnections(n int) *Transport {
 	return t
 }
 
+// WithDial makes t connect through an in-memory network, without proxies or address checks, and
+// returns t. A nil dial changes nothing. Call it before the first request.
+func (t *Transport) WithDial(dial func(ctx context.Context, network, addr string) (net.Conn, error)) *Transport {
+	if dial != nil {
+		t.direct.DialContext = dial
+		t.proxy = func(*url.URL) (*url.URL, error) { return nil, nil }
+	}
+	return t
+}
+
 func newTransport(d *net.Dialer) *http.Transport {
 	return &http.Transport{
 		DialContext:         d.DialContext,
