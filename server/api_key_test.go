@@ -8,6 +8,7 @@ import (
 )
 
 func TestAPIKeyHeaderWorksOnEveryHTTPTransport(t *testing.T) {
+	t.Parallel()
 	p := startGateway(t, nil, func(c *Config) { c.Gateway.SSE = true })
 	base := "http://" + p.mcp + "/servers/fake"
 	upgrade := []string{"Connection", "Upgrade", "Upgrade", "websocket", "Sec-WebSocket-Version", "13", "Sec-WebSocket-Key", "AAAAAAAAAAAAAAAAAAAAAA=="}

@@ -50,6 +50,7 @@ func inBackground(call func() string) func() string {
 }
 
 func TestHeldCallRunsAfterItsApproval(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, time.Minute)
 	n.guardrail("refunds", `{"on":["*"],"when":"tool.destructive","action":"approve"}`)
 	token, number := n.token("ann"), 0
@@ -83,6 +84,7 @@ func TestHeldCallRunsAfterItsApproval(t *testing.T) {
 }
 
 func TestApprovalCoversOneCall(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, time.Millisecond)
 	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
 	ann, bob := n.open(modernOverHTTP, n.token("ann"), nil), n.open(modernOverHTTP, n.token("bob"), nil)
@@ -108,6 +110,7 @@ func TestApprovalCoversOneCall(t *testing.T) {
 }
 
 func TestHeldCallIsAuthorizedAgain(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, time.Minute)
 	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
 	for i, change := range []func(){
@@ -128,6 +131,7 @@ func TestHeldCallIsAuthorizedAgain(t *testing.T) {
 }
 
 func TestRequesterConfirmsByElicitation(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, time.Millisecond)
 	n.guardrail("deletes", `{"on":["crm__refund"],"action":"approve","by":"self"}`)
 	const accept = `{"action":"accept","content":{"allow":true}}`
@@ -152,6 +156,7 @@ func TestRequesterConfirmsByElicitation(t *testing.T) {
 }
 
 func TestEachRoundOfAnApprovedCallWorksOnce(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, true, time.Millisecond)
 	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
 	c := n.open(modernOverHTTP, n.token("ann"), func(*mcp.Message) string { return "" })
@@ -165,6 +170,7 @@ func TestEachRoundOfAnApprovedCallWorksOnce(t *testing.T) {
 }
 
 func TestApproversNeedThePermissionOnTheTool(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, time.Millisecond)
 	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
 	n.propose(&fsm.ChangeAccess{IfRevision: n.server.access.Now().Revision, PutRoles: []record.Role{{Name: "approver", Permissions: []string{"approvals.*"}, Resources: []string{"*"}}}})
@@ -192,6 +198,7 @@ func TestApproversNeedThePermissionOnTheTool(t *testing.T) {
 }
 
 func TestNotificationIsRepeatedUntilItIsDelivered(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, time.Minute)
 	received, attempts := make(chan string, 16), new(atomic.Int32)
 	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -221,6 +228,7 @@ func TestNotificationIsRepeatedUntilItIsDelivered(t *testing.T) {
 }
 
 func TestChangedConfigurationCancelsApprovals(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, time.Minute)
 	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
 	c := n.open(modernOverHTTP, n.token("ann"), nil)

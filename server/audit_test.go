@@ -35,6 +35,7 @@ func rowsOf(t *testing.T, dir, chain string) (list []string, rows []trail.Row) {
 }
 
 func TestEveryCallHasARow(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	p := startGateway(t, nil, func(c *Config) {
 		c.Node.Dir = dir
@@ -82,6 +83,7 @@ func TestEveryCallHasARow(t *testing.T) {
 }
 
 func TestACallWhoseSessionEndsIsAuditedAsLost(t *testing.T) {
+	t.Parallel()
 	dir, received := t.TempDir(), make(chan struct{})
 	crm := new(recordingUpstream)
 	p, _ := startMatrixNode(t, dir, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

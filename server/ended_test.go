@@ -63,6 +63,7 @@ func startHolding(t *testing.T) (p *instance, ended chan string) {
 }
 
 func TestAKilledSessionEndsItsUpstreamSessionOnce(t *testing.T) {
+	t.Parallel()
 	p, ended := startHolding(t)
 	admin := p.client(t, false)
 	settings, _, err := admin.SessionSettings(t.Context(), &adminapi.SessionSettingsRequest{})
@@ -109,6 +110,7 @@ func TestAKilledSessionEndsItsUpstreamSessionOnce(t *testing.T) {
 }
 
 func TestAStreamEndsWhenItsTokenIsRevokedOrItsPersonBlocked(t *testing.T) {
+	t.Parallel()
 	p, _ := startHolding(t)
 	admin := p.client(t, false)
 	node := record.Principal{Issuer: record.NodeIssuer, Subject: "n1"}
@@ -145,6 +147,7 @@ func TestAStreamEndsWhenItsTokenIsRevokedOrItsPersonBlocked(t *testing.T) {
 
 // Each connection would pay for it.
 func TestAGrantHasNobodyAuthenticateAgain(t *testing.T) {
+	t.Parallel()
 	p := start(t, testConfig(t, t.TempDir()))
 	var told atomic.Int32
 	p.server.auth.Watch(func() { told.Add(1) })

@@ -88,6 +88,7 @@ func (p *instance) mcpClient(alias, token string, notify func(string, []byte)) *
 }
 
 func TestAClientCallsAToolThroughTheNode(t *testing.T) {
+	t.Parallel()
 	p := startGateway(t, nil)
 	progressed := 0
 	client := p.mcpClient("fake", secret, func(method string, params []byte) {
@@ -121,6 +122,7 @@ func TestAClientCallsAToolThroughTheNode(t *testing.T) {
 }
 
 func TestWhoIsRefusedIsToldWhy(t *testing.T) {
+	t.Parallel()
 	p := startGateway(t, nil)
 	for _, test := range []struct {
 		alias, token string
@@ -139,6 +141,7 @@ func TestWhoIsRefusedIsToldWhy(t *testing.T) {
 }
 
 func TestReadinessNeedsTheKeysOfTheCluster(t *testing.T) {
+	t.Parallel()
 	p := startGateway(t, nil)
 	health, err := p.client(t, false).Health(t.Context(), adminapi.Readyz)
 	if err != nil {
@@ -153,6 +156,7 @@ func TestReadinessNeedsTheKeysOfTheCluster(t *testing.T) {
 }
 
 func TestStoppingFinishesCalls(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	p := startGateway(t, release)
 	running := make(chan struct{})
@@ -217,6 +221,7 @@ func (p *instance) callModern(t *testing.T) *bufio.Reader {
 }
 
 func TestStoppingFinishesCallsWithoutASession(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	p := startGateway(t, release)
 	idle, err := net.Dial("tcp", p.mcp)
@@ -237,6 +242,7 @@ func TestStoppingFinishesCallsWithoutASession(t *testing.T) {
 }
 
 func TestWhoseCallAStoppingNodeGivesUpIsToldSo(t *testing.T) {
+	t.Parallel()
 	release := make(chan struct{})
 	defer close(release)
 	p := startGateway(t, release, func(c *Config) { c.Drain = time.Millisecond })

@@ -284,6 +284,7 @@ func expectText(t *testing.T, got string, want ...string) {
 }
 
 func TestPlantedTokenReachesNoClientAuditEventOrLog(t *testing.T) {
+	t.Parallel()
 	const marker, card = "[redacted:github-pat]", "4111 1111 1111 1111"
 	for _, modern := range []bool{false, true} {
 		n := startGuardedNode(t, modern, 0)
@@ -346,6 +347,7 @@ func TestPlantedTokenReachesNoClientAuditEventOrLog(t *testing.T) {
 var overWebSocket = matrixCell{transport: "websocket", endpoint: "/servers/crm/mcp", version: mcp.V20251125}
 
 func TestNewGuardrailAppliesToAnOpenStream(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, 0)
 	c := n.open(overWebSocket, n.token("ann"), nil)
 	method := func(name, text string) func(*mcp.Message) bool {
@@ -361,6 +363,7 @@ func TestNewGuardrailAppliesToAnOpenStream(t *testing.T) {
 }
 
 func TestChangedArgumentsAreAuthorizedAgain(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, 0)
 	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprint(w, `{"decision":"allow","payload":{"amount":9000}}`)
@@ -383,6 +386,7 @@ func TestChangedArgumentsAreAuthorizedAgain(t *testing.T) {
 }
 
 func TestBlockedCallCountsAgainstRateLimits(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, 0)
 	n.guardrail("never", `{"on":["crm__send"],"action":"block"}`)
 	n.propose(&fsm.PutLimit{Limit: record.Limit{Name: "one", Window: 3_600_000, Limit: 1, Algorithm: record.TokenBucket}})
@@ -393,6 +397,7 @@ func TestBlockedCallCountsAgainstRateLimits(t *testing.T) {
 }
 
 func TestTaintForbidsOutboundToolsUntilItEnds(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, 0)
 	n.guardrail("outside", `{"on":["crm__get"],"taint":"untrusted"}`)
 	n.guardrail("briefly", `{"on":["crm__refund"],"taint":"untrusted","for":"1s"}`)

@@ -73,6 +73,7 @@ const (
 )
 
 func TestGrantsAcceptShortScopesOnBothPorts(t *testing.T) {
+	t.Parallel()
 	p := startWithEntra(t, t.TempDir())
 	var change adminapi.ChangeAccessRequest
 	for role, scope := range map[string]string{"user": "api://app/write", "viewer": "api://admin/view"} {
@@ -110,6 +111,7 @@ func TestGrantsAcceptShortScopesOnBothPorts(t *testing.T) {
 }
 
 func TestAuditLogExplainsRejectedTokensOnBothPorts(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	p := startWithEntra(t, dir)
 	for _, port := range []string{"mcp", "admin"} {

@@ -8,6 +8,7 @@ import (
 )
 
 func TestMCPPortReportsHealthBelowThePrefix(t *testing.T) {
+	t.Parallel()
 	c := testConfig(t, t.TempDir())
 	c.Node.BootstrapExpect, c.Auth.PublicURL = 0, "https://tools.example/gateway"
 	p := run(t, c)

@@ -7,6 +7,7 @@ import (
 )
 
 func TestMeNamesTheMCPListener(t *testing.T) {
+	t.Parallel()
 	var want string
 	p := startGateway(t, nil, func(c *Config) { c.Auth.PublicURL, want = "", "http://"+c.MCP.Addr().String()+"/mcp" })
 	for _, stream := range []bool{false, true} {

@@ -13,6 +13,7 @@ import (
 
 // The node runs without its seeds, as the nodes of a new cluster do while a member is missing.
 func TestNodeServesNoMCPUntilItEnforcesItsSeeds(t *testing.T) {
+	t.Parallel()
 	c := testConfig(t, t.TempDir())
 	seed := Seed{
 		Sessions: record.DefaultSessionSettings(),

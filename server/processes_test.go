@@ -24,6 +24,7 @@ const greets = `while read -r message; do
 done`
 
 func TestOneCallerCannotTakeAllProcessesOfAnUpstream(t *testing.T) {
+	t.Parallel()
 	const others = "other-token-of-32-characters-for-test"
 	c := testConfig(t, t.TempDir())
 	c.Auth.Static = append(c.Auth.Static, auth.Static{Name: "other", Secret: others})
@@ -63,6 +64,7 @@ const reportsPID = `while read -r message; do
 done`
 
 func TestStdioServerRestartsOnlyIfItsProcessIsAffected(t *testing.T) {
+	t.Parallel()
 	for _, mode := range []string{record.ModeShared, record.ModePerSession} {
 		t.Run(mode, func(t *testing.T) {
 			c := testConfig(t, t.TempDir())

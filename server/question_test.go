@@ -55,6 +55,7 @@ func curiousUpstream(t *testing.T, answered chan<- *mcp.Message) string {
 }
 
 func TestAQuestionComesAgainOnTheClientsNextStream(t *testing.T) {
+	t.Parallel()
 	p := startGateway(t, nil)
 	answered := make(chan *mcp.Message, 1)
 	put := &adminapi.PutUpstreamRequest{Alias: "curious", UpstreamSpec: adminapi.UpstreamSpec{Transport: "http", URL: curiousUpstream(t, answered)}}

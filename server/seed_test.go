@@ -11,6 +11,7 @@ import (
 // A cluster begins with the seeds of its first leader. One that a release without some of them
 // formed, or whose first leader died with a part of them applied, keeps what it has.
 func TestSeedsAreAppliedOnce(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		has      string // mark of the seed that the cluster has already
 		mode     record.AccessMode

@@ -147,6 +147,7 @@ func (p *instance) client(t testing.TB, stream bool) *adminapi.Client {
 }
 
 func TestAServerServesBothCarriersAndKeepsItsRecords(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	c := testConfig(t, dir)
 	c.Seed = &Seed{Sessions: record.DefaultSessionSettings(), Access: record.AccessSettings{Mode: record.AccessEnforce}}
@@ -199,6 +200,7 @@ func TestAServerServesBothCarriersAndKeepsItsRecords(t *testing.T) {
 }
 
 func TestAPanicEndsNoMoreThanItsPart(t *testing.T) {
+	t.Parallel()
 	c := testConfig(t, t.TempDir())
 	var broken atomic.Bool
 	c.Gateway.Commands = func() map[string]process.Command {
@@ -272,6 +274,7 @@ func (p *instance) metrics(t testing.TB, accept ...string) string {
 }
 
 func TestANodeThatWaitsBeginsAClusterWhenItIsToldTo(t *testing.T) {
+	t.Parallel()
 	c := testConfig(t, t.TempDir())
 	c.Node.BootstrapExpect = 0
 	p := run(t, c)
@@ -296,6 +299,7 @@ func TestANodeThatWaitsBeginsAClusterWhenItIsToldTo(t *testing.T) {
 }
 
 func TestDigestListsTheLoggedChecks(t *testing.T) {
+	t.Parallel()
 	c := testConfig(t, t.TempDir())
 	c.Node.DigestInterval = 50 * time.Millisecond
 	p := start(t, c)
@@ -322,6 +326,7 @@ func namesOf(w adminapi.Worker) []string {
 }
 
 func TestMetricsNeedTheTokenAndNameTheNode(t *testing.T) {
+	t.Parallel()
 	p := start(t, testConfig(t, t.TempDir()))
 	p.server.node.Raise(raftnode.AlarmClock, "for a rule that counts alarms")
 	rules, err := os.ReadFile("../docs/samples/alerts.yaml")
@@ -354,6 +359,7 @@ func TestMetricsNeedTheTokenAndNameTheNode(t *testing.T) {
 
 // TestAProcessSendsItsSpansBeforeItEnds, those of operations of the admin API among them.
 func TestAProcessSendsItsSpansBeforeItEnds(t *testing.T) {
+	t.Parallel()
 	var all tracetest.Collector
 	c := testConfig(t, t.TempDir())
 	c.Traces = trace.Options{URL: "http://collector.test/v1/traces", Transport: &all, Sample: 1, PerSecond: 1000}
@@ -370,6 +376,7 @@ func TestAProcessSendsItsSpansBeforeItEnds(t *testing.T) {
 
 // TestMetricsHaveTheSameNamesInBothForms: Prometheus asks for OpenMetrics, which has exemplars.
 func TestMetricsHaveTheSameNamesInBothForms(t *testing.T) {
+	t.Parallel()
 	p := start(t, testConfig(t, t.TempDir()))
 	names := func(text string) (list []string) {
 		for line := range strings.Lines(text) {
@@ -390,6 +397,7 @@ func TestMetricsHaveTheSameNamesInBothForms(t *testing.T) {
 }
 
 func TestStoppingFinishesWhatWasTaken(t *testing.T) {
+	t.Parallel()
 	p := start(t, testConfig(t, t.TempDir()))
 	client := p.client(t, true)
 	done := make(chan error, 64)
@@ -409,6 +417,7 @@ func TestStoppingFinishesWhatWasTaken(t *testing.T) {
 }
 
 func TestAFatalErrorEndsRun(t *testing.T) {
+	t.Parallel()
 	p := start(t, testConfig(t, t.TempDir()))
 	p.server.fatal(errors.New("the disk is gone"))
 	select {
@@ -422,6 +431,7 @@ func TestAFatalErrorEndsRun(t *testing.T) {
 }
 
 func TestConfigurationMistakesAreReportedTogether(t *testing.T) {
+	t.Parallel()
 	_, err := New(t.Context(), Config{Drain: -1})
 	for _, want := range []string{"admin:", "mcp:", "auth:", "drain:"} {
 		if err == nil || !strings.Contains(err.Error(), want) {

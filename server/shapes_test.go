@@ -98,6 +98,7 @@ func (c matrixCell) has(property string) bool {
 }
 
 func TestNoClientMessageReachesAnUpstreamUnchecked(t *testing.T) {
+	t.Parallel()
 	dir, upstream := t.TempDir(), new(recordingUpstream)
 	p, tcp := startMatrixNode(t, dir, upstream)
 	wanted := make(map[string][]string) // audit events by user

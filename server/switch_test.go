@@ -189,6 +189,7 @@ func (n *switchNode) forEachSwitchPoint(caller string, try func(t *testing.T, c 
 }
 
 func TestSwitchNeverAllowsWhatBothConfigurationsForbid(t *testing.T) {
+	t.Parallel()
 	n := startSwitchNode(t)
 	n.forEachSwitchPoint(denied, func(t *testing.T, c *matrixClient, read int, call func() bool) bool {
 		switched := false
@@ -218,6 +219,7 @@ func TestSwitchNeverAllowsWhatBothConfigurationsForbid(t *testing.T) {
 }
 
 func TestSwitchNeverFailsOrRepeatsWhatBothConfigurationsAllow(t *testing.T) {
+	t.Parallel()
 	n, calls := startSwitchNode(t), 0
 	n.forEachSwitchPoint(allowed, func(t *testing.T, _ *matrixClient, read int, call func() bool) bool {
 		n.allowOneCall()
@@ -244,6 +246,7 @@ func TestSwitchNeverFailsOrRepeatsWhatBothConfigurationsAllow(t *testing.T) {
 }
 
 func TestSwitchNeverSendsToTheNewUpstreamUnderTheOldRules(t *testing.T) {
+	t.Parallel()
 	n := startSwitchNode(t)
 	n.forEachSwitchPoint(allowed, func(t *testing.T, _ *matrixClient, read int, call func() bool) bool {
 		switched := n.source.during(read, func() { n.move(true) }, func() { n.hide(allowed, true) }, func() { call() })
@@ -259,6 +262,7 @@ func TestSwitchNeverSendsToTheNewUpstreamUnderTheOldRules(t *testing.T) {
 }
 
 func TestSwitchAppliesTheNewFirewallToAnAdmittedRequest(t *testing.T) {
+	t.Parallel()
 	n := startSwitchNode(t)
 	token := matrixToken(t, n.instance, 0, denied, record.Principal{Issuer: "https://denied.example", Subject: "eve"})
 	deny := func() {

@@ -51,6 +51,7 @@ func (n *guardedNode) finish(c *guardedClient, task string) (response string) {
 
 // Each task is started by a held call, which works with every client and upstream.
 func TestTaskRequestsAreAuthorizedLikeTheirCall(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, time.Minute)
 	n.guardrail("reads", `{"on":["crm__get"],"action":"approve"}`)
 	role := record.Role{Name: "others", Permissions: []string{record.MayCallTools, record.MayGetPrompts}, Resources: []string{"server/crm", "server/desk", "!tool/crm/get"}}
@@ -107,6 +108,7 @@ func TestTaskRequestsAreAuthorizedLikeTheirCall(t *testing.T) {
 }
 
 func TestTaskOfADeniedCallEndsWithoutRunning(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, time.Minute)
 	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
 	n.guardrail("sends", `{"on":["crm__send"],"action":"approve","by":"self"}`)
@@ -125,6 +127,7 @@ func TestTaskOfADeniedCallEndsWithoutRunning(t *testing.T) {
 }
 
 func TestGuardrailsApplyToTasksAndRetries(t *testing.T) {
+	t.Parallel()
 	for _, modern := range []bool{false, true} {
 		n := startGuardedNode(t, modern, 0)
 		n.guardrail("secrets", `{"on":["crm__send"],"detect":["secrets"],"in":"both","action":"redact"}`)
@@ -153,6 +156,7 @@ func TestGuardrailsApplyToTasksAndRetries(t *testing.T) {
 }
 
 func TestCallWithSeveralRequestsIsCountedAndAuditedOnce(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, 0)
 	n.propose(&fsm.PutLimit{Limit: record.Limit{Name: "two", Limit: 2, Window: 3_600_000, Algorithm: record.TokenBucket, Resources: []string{"tool/crm/send"}}})
 	token := n.token("ann")
@@ -182,6 +186,7 @@ func TestCallWithSeveralRequestsIsCountedAndAuditedOnce(t *testing.T) {
 }
 
 func TestTaskWithLargeArgumentsHasItsResult(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, 0)
 	c := n.openWithTasks(overWebSocket, n.token("ann"))
 	task := c.startTask("send", `{"a":"`+strings.Repeat("x", 1<<20)+`"}`)
@@ -200,6 +205,7 @@ func (n *guardedNode) allowWhen(condition string) adminapi.HeldRole {
 }
 
 func TestConditionsApplyToATaskWithLargeArguments(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, 0)
 	c := n.openWithTasks(overWebSocket, n.token("ann", n.allowWhen(`args.to == "eu" && args.text.startsWith("x")`)))
 	task := c.startTask("send", `{"text":"`+strings.Repeat("x", 1<<20)+`","to":"eu"}`)
@@ -209,6 +215,7 @@ func TestConditionsApplyToATaskWithLargeArguments(t *testing.T) {
 }
 
 func TestRetryForASessionIsAuthorizedAgain(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, true, 0)
 	c := n.openWithTasks(overWebSocket, n.token("ann", n.allowWhen("true")))
 	c.respond = func(m *mcp.Message) string {
@@ -220,6 +227,7 @@ func TestRetryForASessionIsAuthorizedAgain(t *testing.T) {
 }
 
 func TestBlockedRetryDoesNotClaimThatNothingRan(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, true, 0)
 	n.guardrail("secrets", `{"on":["crm__send"],"detect":["secrets"],"in":"arguments","action":"block"}`)
 	c := n.openWithTasks(overWebSocket, n.token("ann"))
@@ -229,6 +237,7 @@ func TestBlockedRetryDoesNotClaimThatNothingRan(t *testing.T) {
 }
 
 func TestDelegatedTokenCannotReadTheUsersOwnTask(t *testing.T) {
+	t.Parallel()
 	n := startGuardedNode(t, false, 0)
 	open := func(spec adminapi.TokenSpec) *guardedClient {
 		created, info, err := n.admin.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: spec})

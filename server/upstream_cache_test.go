@@ -14,6 +14,7 @@ import (
 // TestUpstreamCacheDropsRecordsReadBeforeItFollows: the replica changes while the server is still
 // built, and nobody tells of that.
 func TestUpstreamCacheDropsRecordsReadBeforeItFollows(t *testing.T) {
+	t.Parallel()
 	r := newUpstreamCache(nil)
 	r.known["crm"] = record.Upstream{Alias: "crm"}
 	var tell func([]fsm.Change)
@@ -30,6 +31,7 @@ func TestUpstreamCacheDropsRecordsReadBeforeItFollows(t *testing.T) {
 
 // A client takes 404 for the end of its session, so a server is denied only when that is proven.
 func TestANewServerIsNeverDenied(t *testing.T) {
+	t.Parallel()
 	leader := solo.New(t)
 	leader.Must(t, record.Principal{Issuer: record.TokenIssuer, Subject: "admin"},
 		&fsm.PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: "https://example.com/mcp"}})

@@ -23,6 +23,7 @@ func tryUpstream(t *testing.T, c *adminapi.Client, address, credential string) a
 }
 
 func TestAConnectionTestSavesNothing(t *testing.T) {
+	t.Parallel()
 	c := startGateway(t, nil).client(t, false)
 	got := tryUpstream(t, c, fakeUpstream(t, nil), "")
 	if want := (adminapi.UpstreamTestResult{OK: true, ProtocolVersion: "2025-11-25", ServerName: "fake", ServerVersion: "1", Tools: 1, Took: got.Took}); got != want {
@@ -62,6 +63,7 @@ func TestAConnectionTestSavesNothing(t *testing.T) {
 }
 
 func TestAConnectionTestFollowsTheAddressPolicy(t *testing.T) {
+	t.Parallel()
 	s := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("the node connected to a private address") }))
 	defer s.Close()
 	config := testConfig(t, t.TempDir())
@@ -72,6 +74,7 @@ func TestAConnectionTestFollowsTheAddressPolicy(t *testing.T) {
 }
 
 func TestAConnectionTestUsesEveryHTTPTransport(t *testing.T) {
+	t.Parallel()
 	var addr string
 	startGateway(t, nil, func(c *Config) { addr, c.Gateway.SSE = c.MCP.Addr().String(), true }) // serves as the upstream
 	c := startGateway(t, nil).client(t, false)

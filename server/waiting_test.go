@@ -30,6 +30,7 @@ func (k *lateKMS) Wrap(_ context.Context, data []byte) ([]byte, error) {
 func (k *lateKMS) Unwrap(ctx context.Context, data []byte) ([]byte, error) { return k.Wrap(ctx, data) }
 
 func TestAStartThatWaitsForARootKeySaysSoOnTheAdminPort(t *testing.T) {
+	t.Parallel()
 	c, kms := testConfig(t, t.TempDir()), new(lateKMS)
 	c.Node.Encryption = atrest.Settings{Mode: atrest.Encrypt, Roots: seal.Ring{}.WithRoot(seal.NewRoot("vault:transit/mcpraft", kms))}
 	var told []error
