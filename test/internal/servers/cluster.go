@@ -19,6 +19,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/model/bubble"
 	"github.com/mcpraft/mcpraft/test/model/memnet"
 )
 
@@ -67,12 +68,12 @@ type Cluster struct {
 	running sync.WaitGroup
 }
 
-// Start bootstraps a cluster and waits until all nodes are ready at the newest cluster version.
+// Start bootstraps a cluster and waits until all nodes are ready at the latest cluster version.
 func Start(t testing.TB, o Options) *Cluster {
 	t.Helper()
 	c := &Cluster{Net: memnet.New(), t: t, options: o, nodes: make(map[string]*node)}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.dir = tempDir(t)
+	c.dir = bubble.TempDir(t)
 	key, err := seal.NewKey()
 	c.check(err)
 	c.root = seal.NewRing(key)
@@ -84,7 +85,7 @@ func Start(t testing.TB, o Options) *Cluster {
 	t.Cleanup(c.Close)
 	c.Restart(Names...)
 	for _, name := range Names {
-		c.awaitStatus("the newest cluster version", func(s adminapi.Status) bool { return s.ClusterVersion == fsm.MaxVersion }, name)
+		c.awaitStatus("the latest cluster version", func(s adminapi.Status) bool { return s.ClusterVersion == fsm.MaxVersion }, name)
 	}
 	return c
 }
@@ -176,12 +177,4 @@ func (c *Cluster) check(err error) {
 	if err != nil {
 		c.t.Fatal(err)
 	}
-}
-
-// tempDir creates a directory, in memory if possible, because the audit log calls fsync often.
-func tempDir(t testing.TB) string {
-	if dir, err := os.MkdirTemp("/dev/shm", "mcpraft-test"); err == nil {
-		return dir
-	}
-	return t.TempDir()
 }

@@ -40,3 +40,18 @@ func Run(t *testing.T, f func(t *testing.T)) {
 		t.Logf("%s", out)
 	}
 }
+
+// TempDir is like t.TempDir, but prefers a file system in memory. Virtual time makes periodic calls
+// of fsync frequent.
+func TempDir(t testing.TB) string {
+	dir, err := os.MkdirTemp("/dev/shm", "mcpraft-test")
+	if err != nil {
+		return t.TempDir()
+	}
+	t.Cleanup(func() {
+		if err := os.RemoveAll(dir); err != nil {
+			t.Error(err)
+		}
+	})
+	return dir
+}

@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,12 +36,15 @@ type Cluster struct {
 	t   testing.TB
 	ctx context.Context
 
-	mu    sync.Mutex
-	log   []fsm.Entry
-	truth *fsm.Machine // applies everything at once, for the outcomes
-	nodes []*Node
-	lost  map[string]int // how often a node of that name was removed
-	moved chan struct{}  // closed when anything above has changed
+	mu      sync.Mutex
+	log     []fsm.Entry
+	truth   *fsm.Machine // applies everything at once, for the outcomes
+	nodes   []*Node
+	leader  string // set by Lead
+	elected time.Time
+	starts  int            // of all nodes
+	lost    map[string]int // how often a node of that name was removed
+	moved   chan struct{}  // closed when anything above has changed
 
 	Leaderless bool // proposals and linearizable reads wait; only Change changes it
 }
@@ -56,6 +60,11 @@ type Node struct {
 	watchers []func([]fsm.Change)
 	ctx      context.Context // ends when it is killed
 	kill     context.CancelFunc
+	process  record.ID
+	files    vfs.FS
+	duties   []func(context.Context, raftnode.Term) error
+	switches atomic.Uint64 // see AppliedSwitches
+	switched chan struct{}
 
 	// Only Change changes these.
 	Held     bool   // it applies nothing
@@ -101,6 +110,11 @@ func (c *Cluster) Start(name string, build func(*Node)) *Node {
 		}
 	})
 	n.ctx, n.kill = context.WithCancel(c.ctx)
+	n.files, n.switched = vfs.NewMem(), make(chan struct{}, 1)
+	c.mu.Lock()
+	c.starts++
+	n.process = record.ID{byte(c.starts)}
+	c.mu.Unlock()
 	build(n)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -206,6 +220,7 @@ func (c *Cluster) catchUp(n *Node) {
 		c.t.Error(err)
 	}
 	n.applied = len(c.log)
+	n.publishSwitches()
 }
 
 // await waits until ok, asked under mu, or ctx ends.
@@ -286,7 +301,7 @@ func (n *Node) Handle(op uint16, h peer.Handler) { n.handlers[op] = h }
 func (n *Node) Status() raftnode.Status {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
-	s := raftnode.Status{Disk: n.Disk}
+	s := raftnode.Status{Node: n.Name, Disk: n.Disk, Process: n.process, ClusterID: ID, Timeline: Timeline, Leader: n.c.leader, ClusterVersion: n.ClusterVersion()}
 	for name, message := range n.alarms {
 		s.Alarms = append(s.Alarms, raftnode.Alarm{Name: name, Message: message})
 	}

@@ -46,7 +46,7 @@ import (
 const Window = 256 << 10
 
 // backlog is how many connections a listener holds that were not accepted yet.
-const backlog = 128
+const backlog = 4096
 
 // A Mode is what a link does with packets.
 type Mode uint8

@@ -1,0 +1,36 @@
+package cluster
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/raftnode"
+)
+
+// Duty registers a leader task. Call it from the build function of Start.
+func (n *Node) Duty(_ string, run func(context.Context, raftnode.Term) error) {
+	n.duties = append(n.duties, run)
+}
+
+// Lead makes n the leader, and runs its leader tasks in wg until ctx is done.
+func (n *Node) Lead(ctx context.Context, term raftnode.Term, wg *sync.WaitGroup) {
+	n.c.Change(func() { n.c.leader, n.c.elected = n.Name, time.Now() })
+	for _, run := range n.duties {
+		wg.Go(func() { _ = run(ctx, term) })
+	}
+}
+
+// Leader returns the node that called Lead last.
+func (n *Node) Leader() (name, addr string, ok bool) {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return n.c.leader, "", n.c.leader != ""
+}
+
+// LeaderChanged returns the time of the last call of Lead.
+func (n *Node) LeaderChanged() time.Time {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return n.c.elected
+}
