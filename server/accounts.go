@@ -14,8 +14,8 @@ import (
 
 // buildAccounts creates the manager of users' accounts at upstreams, and the authorization server.
 // Providers are subject to the same address and proxy rules as upstreams.
-func (s *Server) buildAccounts(self record.Principal) {
-	s.accounts = connection.New(connection.Config{
+func (s *dataPlane) buildAccounts(self record.Principal) {
+	s.accounts = connection.New(required(connection.Config{
 		Replica:    s.node,
 		Keys:       s.auth.Keys(),
 		Alarms:     s.node,
@@ -27,23 +27,23 @@ func (s *Server) buildAccounts(self record.Principal) {
 		Transport:  s.c.Gateway.transport(),
 		Registerer: s.registry,
 		Logger:     s.log,
-	})
+	}))
 	s.node.Watch(s.accounts.Changed)
 	s.node.Duty("connections", s.accounts.Maintain)
-	s.signIns = authserver.New(authserver.Config{
+	s.signIns = authserver.New(required(authserver.Config{
 		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
 		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
-	})
+	}))
 	s.node.Duty("sign-ins", s.signIns.Purge)
 }
 
 // connectionPages returns the handler for /connections on the MCP port.
-func (s *Server) connectionPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
+func (s *dataPlane) connectionPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
 	names := make(map[string]string)
 	for _, i := range s.c.Auth.Issuers {
 		names[i.Issuer] = i.Name
 	}
-	c := connectpage.Config{Replica: s.node, Auth: s.auth, Access: s.access, Connections: s.accounts, PublicURL: s.c.Auth.PublicURL, IssuerNames: names, Logger: s.log}
+	c := required(connectpage.Config{Replica: s.node, Auth: s.auth, Access: s.access, Connections: s.accounts, PublicURL: s.c.Auth.PublicURL, IssuerNames: names, Logger: s.log}, "SignIns", "Denied")
 	if s.c.Auth.SignIn.Enabled() {
 		c.SignIns, c.Denied = s.signIns, s.audit.Operation
 	}
@@ -51,7 +51,7 @@ func (s *Server) connectionPages() func(http.ResponseWriter, *http.Request, stri
 }
 
 // oauthEndpoints returns the handler of the authorization server, or nil if it is disabled.
-func (s *Server) oauthEndpoints() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
+func (s *dataPlane) oauthEndpoints() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
 	if !s.c.Auth.SignIn.Enabled() {
 		return nil
 	}

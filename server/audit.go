@@ -9,12 +9,12 @@ import (
 )
 
 // buildAudit creates the audit log.
-func (s *Server) buildAudit(self record.Principal) (err error) {
+func (s *dataPlane) buildAudit(self record.Principal) (err error) {
 	var awaited func(*fsm.View) (bool, error)
 	if s.c.Seed != nil {
 		awaited = seeded
 	}
-	s.audit, err = audit.New(audit.Config{
+	s.audit, err = audit.New(required(audit.Config{
 		Node:       s.node,
 		Self:       s.c.Node.Node,
 		Actor:      self,
@@ -22,19 +22,19 @@ func (s *Server) buildAudit(self record.Principal) (err error) {
 		Disk:       s.auditDisk(),
 		Session:    sessionHash,
 		Hash:       func(value []byte) []byte { return s.auth.Keys().MAC("audit argument", value) },
-		Kept:       func(chain string) uint64 { return s.sinks.Has(chain) },
+		Kept:       s.owner.exported,
 		Seeded:     awaited,
 		ListedName: s.listedName,
 		Mask:       func(server string, value []byte) []byte { return s.guardrails.Mask(server, value) },
 		Registerer: s.registry,
 		Logger:     s.log,
-	})
+	}, "Disk.Keys", "Seeded"))
 	return err
 }
 
 // auditDisk returns the audit storage settings, which seal events with the same keys as the node's
 // state.
-func (s *Server) auditDisk() trail.Disk {
+func (s *dataPlane) auditDisk() trail.Disk {
 	if keys := s.node.DataKeys(); keys != nil {
 		return trail.Disk{Keys: keys}
 	}

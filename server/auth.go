@@ -1,20 +1,18 @@
 package server
 
 import (
-	"context"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/front"
 )
 
 // buildAuth creates authentication and access control, and subscribes both to changes of the
 // replica.
-func (s *Server) buildAuth(self record.Principal) (err error) {
-	s.access = access.New(access.Config{Replica: s.node, Staleness: s.node.Staleness, ListedName: s.listedName, Logger: s.log, Registerer: s.registry})
-	s.auth, err = auth.New(auth.Config{
+func (s *dataPlane) buildAuth(self record.Principal) (err error) {
+	s.access = access.New(required(access.Config{Replica: s.node, Staleness: s.node.Staleness, ListedName: s.listedName, Logger: s.log, Registerer: s.registry}))
+	s.auth, err = auth.New(required(auth.Config{
 		Options:    s.c.Auth,
 		Replica:    s.node,
 		Actor:      self,
@@ -23,9 +21,9 @@ func (s *Server) buildAuth(self record.Principal) (err error) {
 		Blocked:    func(c *exchange.Caller) bool { return s.access.Now().Blocked(c) != nil },
 		Fresh:      s.access.Fresh,
 		Scopes:     func() []string { return s.access.Now().Scopes() },
-		Openers:    func(ctx context.Context) (map[string][]seal.KeyID, error) { return s.custody.Openers(ctx) },
+		Openers:    s.owner.rootKeys,
 		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
-	})
+	}, "Options"))
 	if err != nil {
 		return err
 	}
@@ -39,7 +37,7 @@ func (s *Server) buildAuth(self record.Principal) (err error) {
 // revalidateCallback returns a callback that revalidates admitted callers when the set of blocked
 // callers changes or the node's rules become stale. Changes to grants and roles do not trigger it,
 // because revalidation has a cost for every connection.
-func (s *Server) revalidateCallback(known *access.Policy) func() {
+func (s *dataPlane) revalidateCallback(known *access.Policy) func() {
 	return func() {
 		now := s.access.Now()
 		if !now.BlocksAs(known) || s.access.Fresh() != nil {
@@ -48,3 +46,5 @@ func (s *Server) revalidateCallback(known *access.Policy) func() {
 		known = now
 	}
 }
+
+func (s *Server) authenticator() front.Authenticator { return s.auth }

@@ -11,7 +11,7 @@ import (
 // tasks. Restore drills use the data directory's disk, which is large enough for the restored
 // state.
 func (s *Server) buildArchive(self record.Principal) {
-	backups := archive.New(archive.Config{
+	backups := archive.New(required(archive.Config{
 		Options: s.c.Backup,
 		Replica: s.node,
 		Actor:   self,
@@ -20,11 +20,11 @@ func (s *Server) buildArchive(self record.Principal) {
 		Creator: s.c.Node.Node + " mcpraft " + s.c.Node.Binary,
 		Scratch: filepath.Join(s.c.Node.Dir, "spool"),
 		Keys:    s.auth.Keys(),
-	})
-	s.archiver = archive.NewArchiver(backups, archive.ArchiverConfig{
+	}, "Options"))
+	s.archiver = archive.NewArchiver(backups, required(archive.ArchiverConfig{
 		Log: s.node, Peers: s.node, Alarms: s.node,
 		Metrics: archive.NewMetrics(s.registry), Logger: s.log,
-	})
+	}))
 	s.registry.MustRegister(s.archiver)
 	if s.c.Backup.Store != nil {
 		s.node.Duty("backup", s.archiver.BackUp)

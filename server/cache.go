@@ -13,9 +13,9 @@ import (
 
 // buildCache creates the response cache. The cache is inactive until all nodes are upgraded,
 // because older nodes do not report calls of writing tools.
-func (s *Server) buildCache(lookup func(alias string) (record.Upstream, error)) {
+func (s *dataPlane) buildCache(lookup func(alias string) (record.Upstream, error)) {
 	upgraded := func() bool { return s.node.ClusterVersion() >= fsm.CacheSince }
-	s.cache = cache.New(cache.Config{
+	s.cache = cache.New(required(cache.Config{
 		Options:    s.c.Cache,
 		Dir:        filepath.Join(s.c.Node.Dir, "cache"),
 		FS:         s.c.Node.FS,
@@ -46,6 +46,6 @@ func (s *Server) buildCache(lookup func(alias string) (record.Upstream, error)) 
 		Raise:  s.node.Raise,
 		Clear:  s.node.Clear,
 		Logger: s.log,
-	})
+	}, "Options", "FS"))
 	s.registry.MustRegister(s.cache.Collector())
 }

@@ -6,11 +6,11 @@ import (
 )
 
 // buildCatalog creates this node's catalog and registers the leader task that lists upstreams.
-func (s *Server) buildCatalog(self record.Principal) {
+func (s *dataPlane) buildCatalog(self record.Principal) {
 	s.catalog = catalog.New(s.node, s.log)
 	s.node.Watch(s.catalog.Changed)
 	s.registry.MustRegister(s.catalog.Collector())
-	watchers := catalog.NewWatchers(catalog.WatchersConfig{
+	watchers := catalog.NewWatchers(required(catalog.WatchersConfig{
 		Replica:   s.node,
 		Upstreams: s.door.Catalogue(),
 		Actor:     self,
@@ -19,7 +19,7 @@ func (s *Server) buildCatalog(self record.Principal) {
 		Tracer:    s.tracer,
 		Metrics:   catalog.NewMetrics(s.registry),
 		Logger:    s.log,
-	})
+	}, "Tracer"))
 	s.changeForwarder = newChangeForwarder(s.node, watchers, s.log) // first, because the leader task can start immediately
 	s.refreshUpstream = newRefresher(s.node, watchers)
 	s.node.Watch(watchers.Changed)
@@ -27,7 +27,9 @@ func (s *Server) buildCatalog(self record.Principal) {
 }
 
 // mark returns the cluster's mark, which detects an upstream that loops back to this cluster.
-func (s *Server) mark() []byte { return catalog.Mark(s.node.Status().ClusterID) }
+func (s *dataPlane) mark() []byte { return catalog.Mark(s.node.Status().ClusterID) }
 
 // listedName is the record.NameLookup of this node's catalog, which is built after its users.
-func (s *Server) listedName(alias, own string) string { return s.catalog.Now().ListedName(alias, own) }
+func (s *dataPlane) listedName(alias, own string) string {
+	return s.catalog.Now().ListedName(alias, own)
+}

@@ -24,7 +24,7 @@ type (
 )
 
 // newRefresher returns a function that calls watchers.Refresh on the leader.
-func newRefresher(node *raftnode.Node, watchers *catalog.Watchers) func(ctx context.Context, alias string) (string, error) {
+func newRefresher(node clusterNode, watchers *catalog.Watchers) func(ctx context.Context, alias string) (string, error) {
 	node.Handle(opRefresh, peer.HandlerOf(func(ctx context.Context, _ peer.From, q refreshRequest) (r refreshResponse, err error) {
 		r.Failure, err = watchers.Refresh(ctx, q.Alias)
 		return r, err

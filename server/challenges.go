@@ -25,12 +25,12 @@ const (
 // challenges broadcasts scope challenges to all nodes. A client's next request can reach any node,
 // which would otherwise challenge it again.
 type challenges struct {
-	node     *raftnode.Node
+	node     clusterNode
 	log      *slog.Logger
 	unshared chan auth.Challenged
 }
 
-func newChallenges(node *raftnode.Node, note func(auth.Challenged), log *slog.Logger) *challenges {
+func newChallenges(node clusterNode, note func(auth.Challenged), log *slog.Logger) *challenges {
 	c := &challenges{node: node, log: log, unshared: make(chan auth.Challenged, maxUnshared)}
 	node.Handle(opChallenged, peer.HandlerOf(func(_ context.Context, _ peer.From, who auth.Challenged) (struct{}, error) {
 		note(who)

@@ -28,13 +28,13 @@ const (
 
 // changeForwarder forwards list changes to the leader, which lists upstreams for the whole cluster.
 type changeForwarder struct {
-	node     *raftnode.Node
+	node     clusterNode
 	watchers *catalog.Watchers
 	log      *slog.Logger
 	pending  chan change
 }
 
-func newChangeForwarder(node *raftnode.Node, watchers *catalog.Watchers, log *slog.Logger) *changeForwarder {
+func newChangeForwarder(node clusterNode, watchers *catalog.Watchers, log *slog.Logger) *changeForwarder {
 	h := &changeForwarder{node: node, watchers: watchers, log: log, pending: make(chan change, maxPendingChanges)}
 	node.Handle(opChanged, peer.HandlerOf(func(_ context.Context, _ peer.From, c change) (struct{}, error) {
 		watchers.ListChanged(c.Alias, c.Method)

@@ -61,7 +61,7 @@ type boundedListener struct {
 }
 
 // bounded wraps l with a connection limit and the firewall.
-func (s *Server) bounded(l net.Listener, of *share) net.Listener {
+func (s *dataPlane) bounded(l net.Listener, of *share) net.Listener {
 	b := &boundedListener{Listener: l, share: of, admits: s.firewall.Admits, log: s.log}
 	s.firewall.Watch(b.recheck)
 	return b

@@ -10,8 +10,8 @@ import (
 
 // buildCredentials creates the store of upstream credentials. Token endpoints are subject to the
 // same address and proxy rules as upstreams.
-func (s *Server) buildCredentials(self record.Principal) {
-	s.credentials = credential.New(credential.Config{
+func (s *dataPlane) buildCredentials(self record.Principal) {
+	s.credentials = credential.New(required(credential.Config{
 		Replica:    s.node,
 		Sealer:     s.auth.Keys(),
 		Actor:      self,
@@ -20,13 +20,13 @@ func (s *Server) buildCredentials(self record.Principal) {
 		Transport:  s.c.Gateway.transport(),
 		Registerer: s.registry,
 		Logger:     s.log,
-	})
+	}))
 	s.node.Watch(s.credentials.Changed)
 	s.node.Duty("credentials", s.credentials.Reseal)
 }
 
 // renewCertificates makes upstreams reconnect after their client certificate is replaced.
-func (s *Server) renewCertificates(changes []fsm.Change) {
+func (s *dataPlane) renewCertificates(changes []fsm.Change) {
 	for _, c := range changes {
 		switch c.Noun {
 		case fsm.ChangedCredential:

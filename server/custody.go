@@ -1,14 +1,17 @@
 package server
 
 import (
+	"context"
+
 	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/server/custody"
 )
 
 // buildKeyManager creates this node's key manager. It then registers the leader task that maintains
 // the key ring, which queries the key manager for the other nodes' root keys.
 func (s *Server) buildKeyManager() {
-	c := custody.Config{
+	c := required(custody.Config{
 		Options:  s.c.Keys,
 		Self:     s.c.Node.Node,
 		Mode:     s.c.Node.Encryption.Mode,
@@ -17,10 +20,14 @@ func (s *Server) buildKeyManager() {
 		Rotation: s.auth.Rotation(),
 		Parts:    append(s.sealedSessions(), atrest.Part{Measure: s.audit.Measure, Reseal: s.audit.Reseal}),
 		Logger:   s.log,
-	}
+	}, "Options", "Backups")
 	if s.c.Backup.Store != nil {
 		c.Backups = s.archiver.Backups
 	}
 	s.custody = custody.New(c)
 	s.node.Duty("key ring", s.auth.Rotation().Run)
+}
+
+func (s *Server) rootKeys(ctx context.Context) (map[string][]seal.KeyID, error) {
+	return s.custody.Openers(ctx)
 }

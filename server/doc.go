@@ -9,6 +9,12 @@
 // transport. Ports open before a cluster has formed, so that probes and status work. Ready waits
 // for the rest.
 //
+// # Dependencies
+//
+// Most components skip a check whose dependency is nil. New therefore fails if a component's
+// configuration has a nil dependency that is not listed as optional; see required.go. The MCP data
+// plane is built in data_plane.go, for both New and [Simulate].
+//
 // # Shutdown
 //
 // When the context of Run is done:

@@ -8,8 +8,8 @@ import (
 )
 
 // buildFirewall creates the firewall for this node's ports.
-func (s *Server) buildFirewall(ctx context.Context) {
-	s.firewall = firewall.New(firewall.Config{
+func (s *dataPlane) buildFirewall(ctx context.Context) {
+	s.firewall = firewall.New(required(firewall.Config{
 		Node:       s.c.Node.Node,
 		Replica:    s.node,
 		Peers:      s.node,
@@ -19,7 +19,7 @@ func (s *Server) buildFirewall(ctx context.Context) {
 		Clear:      s.node.Clear,
 		Registerer: s.registry,
 		Logger:     s.log,
-	})
+	}))
 	s.node.Watch(s.firewall.Changed)
 	if err := s.firewall.Load(ctx); err != nil { // load before accepting connections; fails on a node without state
 		s.log.Debug("firewall rules are not loaded yet", "err", err)

@@ -90,7 +90,7 @@ func (g *Gateway) Validate() error {
 }
 
 // buildGateway creates the MCP data plane: sessions, upstreams, dispatcher, router and listener.
-func (s *Server) buildGateway(self record.Principal) error {
+func (s *dataPlane) buildGateway(self record.Principal) error {
 	g := s.c.Gateway
 	secrets, err := upstream.NewSecrets(g.Secrets)
 	if err != nil {
@@ -98,7 +98,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 	}
 	budget := newMessageBudget(s.registry)
 	upstreamRecords := newUpstreamCache(s.node)
-	s.sessions = session.New(session.Config{
+	s.sessions = session.New(required(session.Config{
 		Node:   s.node,
 		Self:   s.c.Node.Node,
 		Actor:  self,
@@ -110,22 +110,22 @@ func (s *Server) buildGateway(self record.Principal) error {
 		},
 		Activity: s.activity,
 		Dir:      s.sessionsDir(),
-		Store:    fsm.Options{FS: s.node.Files(), Fatal: s.fatal, Notice: func(text string) { s.log.Warn(text, "of", "sessions") }},
+		Store:    s.owner.storeOptions(),
 		LetGo:    s.releaseSession,
 		Metrics:  s.sessionMetrics,
 		Logger:   s.log,
 
 		CreateRate:  sessionRate,
 		CreateBurst: sessionBurst,
-	})
-	s.placement = placement.New(placement.Config{
+	}, "Store"))
+	s.placement = placement.New(required(placement.Config{
 		Node:    s.node,
 		Self:    s.c.Node.Node,
 		Process: s.node.Status().Process,
 		Actor:   self,
 		Logger:  s.log,
-	})
-	s.upstreams = upstream.New(upstream.Config{
+	}))
+	s.upstreams = upstream.New(required(upstream.Config{
 		Children: upstream.Children{
 			Self:    s.c.Node.Node,
 			Claims:  s.placement,
@@ -159,12 +159,12 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Logger:       s.log,
 
 		ExtraConnections: extraConnections(descriptors(os.ReadFile), debug.SetMemoryLimit(-1)),
-	})
+	}, "TLS", "Dial", "Proxy", "Tracer"))
 	upstreamRecords.follow(s.node.Watch, s.upstreams.Changed)
 	s.registry.MustRegister(s.upstreams.Collector())
 	s.buildCache(upstreamRecords.get)
 	s.gate = &configgate.Gate{Source: s.node, Load: s.readConfiguration}
-	s.door = door.New(door.Config{
+	s.door = door.New(required(door.Config{
 		Gate:      s.gate,
 		Upstreams: s.upstreams,
 		Accounts:  s.upstreams,
@@ -183,9 +183,9 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Approvals:  s.approvals,
 		Definition: s.toolDefinition,
 		Secrets:    s.upstreams.SentSecrets,
-	})
+	}))
 	s.buildCatalog(self)
-	s.router = router.New(router.Config{
+	s.router = router.New(required(router.Config{
 		Sessions:     s.sessions,
 		Door:         s.door,
 		Catalog:      s.catalog,
@@ -202,24 +202,24 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Ended:        s.auditOutlived,
 		Version:      s.c.Node.Binary,
 		Logger:       s.log,
-	})
-	expiry := session.NewExpiry(session.ExpiryConfig{
+	}))
+	expiry := session.NewExpiry(required(session.ExpiryConfig{
 		Replica: s.node, Actor: self, Metrics: s.sessionMetrics, Sealer: s.auth.Keys(), LetGo: s.releaseSession,
-	})
+	}))
 	s.node.Duty("session expiry", expiry.Run)
-	s.front, err = front.New(front.Config{
+	s.front, err = front.New(required(front.Config{
 		Node:                s.c.Node.Node,
 		Handler:             s.router,
 		SSE:                 g.SSE,
 		Forward:             s.forwardPosted,
-		Authenticator:       s.auth,
+		Authenticator:       s.owner.authenticator(),
 		Again:               s.auth.Again,
 		Budget:              budget,
 		Loopback:            isLoopback(s.c.MCP.Addr()),
 		Origins:             g.Origins,
 		PublicURL:           s.c.Auth.PublicURL,
-		Ready:               func() bool { return s.passes(adminapi.Readyz) },
-		Live:                func() bool { return s.passes(adminapi.Livez) },
+		Ready:               func() bool { return s.owner.passes(adminapi.Readyz) },
+		Live:                func() bool { return s.owner.passes(adminapi.Livez) },
 		Proxies:             g.Proxies,
 		Firewall:            s.firewall.Request,
 		Challenge:           s.auth.Challenge,
@@ -235,7 +235,7 @@ func (s *Server) buildGateway(self record.Principal) error {
 		Tracer:              s.tracer,
 		Registerer:          s.registry,
 		Logger:              s.log,
-	})
+	}, "OAuth", "Tracer"))
 	if err != nil {
 		return err
 	}
@@ -247,13 +247,13 @@ func (s *Server) buildGateway(self record.Principal) error {
 }
 
 // readmit repeats the admission checks that depend on the configuration.
-func (s *Server) readmit(q *exchange.Request) error {
+func (s *dataPlane) readmit(q *exchange.Request) error {
 	return cmp.Or(s.firewall.Readmit(q.Peer, q.Local, q.Remote), s.auth.CheckBlocked(&q.Caller))
 }
 
 // releaseSession closes the upstream sessions of an ended session. The leader calls it for
 // replicated sessions, and each node for its local sessions.
-func (s *Server) releaseSession(ctx context.Context, l *session.Live) {
+func (s *dataPlane) releaseSession(ctx context.Context, l *session.Live) {
 	if err := s.router.LetGo(ctx, l); err != nil {
 		s.log.Warn("cannot close the upstream sessions of an ended session; leaving them to expire", "err", err)
 	}
@@ -266,7 +266,7 @@ const handoverTimeout = 4 * time.Second
 // drainGateway shuts down the data plane. It rejects new connections, moves streams to other nodes,
 // and closes each client's connection after its next response. Calls can run until the calls
 // context is done, and are then abandoned.
-func (s *Server) drainGateway(calls context.Context) {
+func (s *dataPlane) drainGateway(calls context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(calls), s.c.Drain+handoverTimeout)
 	defer cancel()
 	defer context.AfterFunc(calls, s.front.GiveUp)()

@@ -20,27 +20,27 @@ const idleWebhookConnections = 256
 
 // buildGuardrails creates the guardrails and approvals. Their webhooks are subject to the same address
 // and proxy rules as upstreams.
-func (s *Server) buildGuardrails(self record.Principal) {
+func (s *dataPlane) buildGuardrails(self record.Principal) {
 	transport := s.c.Gateway.transport().WithIdleConnections(idleWebhookConnections)
-	credential := upstreamCredentials{s.credentials}.Get
-	s.guardrails = guardrail.New(guardrail.Config{
+	credential := required(upstreamCredentials{s.credentials}).Get
+	s.guardrails = guardrail.New(required(guardrail.Config{
 		Replica: s.node, Actor: self, ListedName: s.listedName, Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
-	})
+	}))
 	s.node.Watch(s.guardrails.Changed)
 	s.node.Duty("taints", s.guardrails.PurgeTaints)
 	s.node.Handle(opGuardrailCounts, peer.HandlerOf(func(ctx context.Context, _ peer.From, _ struct{}) ([]adminapi.GuardrailCounts, error) {
 		return s.guardrails.Counts(ctx)
 	}))
-	s.approvals = approval.New(approval.Config{
+	s.approvals = approval.New(required(approval.Config{
 		Replica: s.node, Keys: s.auth.Keys(), Actor: self, ConsoleURL: s.consoleURL(), Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
-	})
+	}))
 	s.node.Watch(s.approvals.Changed)
 	s.node.Duty("approvals", s.approvals.Purge)
 	s.node.Duty("approval notifications", s.approvals.Announce)
 }
 
 // guardrailCounts returns the guardrail counters of a node.
-func (s *Server) guardrailCounts(ctx context.Context, node string) ([]adminapi.GuardrailCounts, error) {
+func (s *dataPlane) guardrailCounts(ctx context.Context, node string) ([]adminapi.GuardrailCounts, error) {
 	if node == s.c.Node.Node {
 		return s.guardrails.Counts(ctx)
 	}
@@ -48,16 +48,19 @@ func (s *Server) guardrailCounts(ctx context.Context, node string) ([]adminapi.G
 }
 
 // consoleURL returns the address of the console for links in messages.
-func (s *Server) consoleURL() string {
+func (s *dataPlane) consoleURL() string {
+	if s.c.Gateway.ConsoleURL != "" {
+		return s.c.Gateway.ConsoleURL
+	}
 	scheme := "http://"
 	if s.c.AdminTLS != nil {
 		scheme = "https://"
 	}
-	return cmp.Or(s.c.Gateway.ConsoleURL, scheme+cmp.Or(s.c.Node.AdminAddr, s.c.Admin.Addr().String())+"/console/")
+	return scheme + cmp.Or(s.c.Node.AdminAddr, s.c.Admin.Addr().String()) + "/console/"
 }
 
 // toolDefinition returns a tool as its upstream lists it, or nil.
-func (s *Server) toolDefinition(alias, name string) []byte {
+func (s *dataPlane) toolDefinition(alias, name string) []byte {
 	if listed, ok := s.catalog.Now().All.Slice(alias); ok && listed.Tool(name) != nil {
 		return listed.Tool(name).Raw
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // buildLimits creates the cluster-wide rate limiter.
-func (s *Server) buildLimits(self record.Principal) {
-	s.limits = limit.New(limit.Config{Node: s.node, Self: s.c.Node.Node, Actor: self, Registerer: s.registry, Logger: s.log})
+func (s *dataPlane) buildLimits(self record.Principal) {
+	s.limits = limit.New(required(limit.Config{Node: s.node, Self: s.c.Node.Node, Actor: self, Registerer: s.registry, Logger: s.log}))
 	s.limits.SetNameLookup(s.listedName)
 }

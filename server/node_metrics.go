@@ -80,7 +80,7 @@ func (s *Server) app() pulse.App {
 }
 
 // lists reports whether an upstream has a tool.
-func (s *Server) lists(upstream, tool string) bool {
+func (s *dataPlane) lists(upstream, tool string) bool {
 	slice, ok := s.catalog.Now().All.Slice(upstream)
 	return ok && slice.Tool(tool) != nil
 }

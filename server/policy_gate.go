@@ -19,7 +19,7 @@ const seedsSince = 2
 // policyErr returns an error until this node enforces the cluster's policy: access rules, rate
 // limits, the firewall and audit settings. Until then the node is not ready and rejects every MCP
 // message, because each of the four allows everything while it is missing.
-func (s *Server) policyErr() error {
+func (s *dataPlane) policyErr() error {
 	if s.hasPolicy.Load() {
 		return nil
 	}
@@ -34,7 +34,7 @@ func (s *Server) policyErr() error {
 }
 
 // mcpRejection returns the reason why this node accepts no MCP messages now, or nil.
-func (s *Server) mcpRejection() error {
+func (s *dataPlane) mcpRejection() error {
 	if err := s.policyErr(); err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (s *Server) mcpRejection() error {
 
 // loadPolicy tries to load the policy until it succeeds or ctx is done. Afterward each part follows
 // the changes of the replica independently.
-func (s *Server) loadPolicy(ctx context.Context) error {
+func (s *dataPlane) loadPolicy(ctx context.Context) error {
 	for mode := raftnode.Any; s.policyErr() != nil; {
 		ok, err := s.hasSeeds(ctx, mode)
 		if err == nil && !ok {
@@ -67,7 +67,7 @@ func (s *Server) loadPolicy(ctx context.Context) error {
 }
 
 // hasSeeds reports whether the replica has the initial values of all settings.
-func (s *Server) hasSeeds(ctx context.Context, mode raftnode.ReadMode) (bool, error) {
+func (s *dataPlane) hasSeeds(ctx context.Context, mode raftnode.ReadMode) (bool, error) {
 	view, _, err := s.node.Read(ctx, raftnode.ReadOptions{Mode: mode})
 	if err != nil {
 		return false, err
@@ -80,14 +80,14 @@ func (s *Server) hasSeeds(ctx context.Context, mode raftnode.ReadMode) (bool, er
 }
 
 // readPolicy makes each part of the policy at least as new as the replica was before the call.
-func (s *Server) readPolicy(ctx context.Context) error {
+func (s *dataPlane) readPolicy(ctx context.Context) error {
 	_, err := s.access.Current(ctx)
 	return errors.Join(err, s.limits.Load(ctx), s.firewall.Enforce(ctx), s.audit.Settled(ctx), s.audit.Load(ctx))
 }
 
 // readConfiguration is like readPolicy, but includes the catalog. The records of upstreams need no
 // reload, because their cache is invalidated when a change is applied.
-func (s *Server) readConfiguration(ctx context.Context) error {
+func (s *dataPlane) readConfiguration(ctx context.Context) error {
 	_, err := s.catalog.Current(ctx)
 	return errors.Join(err, s.readPolicy(ctx))
 }

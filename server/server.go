@@ -4,50 +4,28 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/machine"
-	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/supervise"
-	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
-	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/admin"
 	"github.com/mcpraft/mcpraft/server/archive"
-	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/server/cache"
-	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/console"
-	"github.com/mcpraft/mcpraft/server/credential"
 	"github.com/mcpraft/mcpraft/server/custody"
-	"github.com/mcpraft/mcpraft/server/door"
-	"github.com/mcpraft/mcpraft/server/firewall"
-	"github.com/mcpraft/mcpraft/server/front"
-	"github.com/mcpraft/mcpraft/server/internal/approval"
-	"github.com/mcpraft/mcpraft/server/internal/authserver"
-	"github.com/mcpraft/mcpraft/server/internal/configgate"
-	"github.com/mcpraft/mcpraft/server/internal/connection"
-	"github.com/mcpraft/mcpraft/server/internal/guardrail"
-	"github.com/mcpraft/mcpraft/server/limit"
-	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/pulse"
-	"github.com/mcpraft/mcpraft/server/router"
-	"github.com/mcpraft/mcpraft/server/session"
 	"github.com/mcpraft/mcpraft/server/sink"
 	"github.com/mcpraft/mcpraft/server/turn"
-	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // ErrFatal is wrapped by the error of Run if the process must not continue. The process should exit
@@ -60,52 +38,19 @@ const abandonNode = 5 * time.Second
 
 // A Server is one mcpraft process. New opens the node, and Run serves until its context is done.
 type Server struct {
-	c               Config
-	log             *slog.Logger
-	started         time.Time
-	registry        *prometheus.Registry
-	node            *raftnode.Node
-	activity        *session.Activity
-	auth            *auth.Auth
-	access          *access.Access // access rules
-	audit           *audit.Log
-	firewall        *firewall.Firewall
-	challenges      *challenges
-	limits          *limit.Limits
-	guardrails      *guardrail.Guardrails
-	approvals       *approval.Approvals
-	credentials     *credential.Credentials
-	accounts        *connection.Manager // users' accounts at upstreams
-	signIns         *authserver.Server
-	sessionMetrics  *session.Metrics
-	sessions        *session.Sessions
-	commands        *commands
-	placement       *placement.Placement
-	processes       *process.Runner
-	upstreams       *upstream.Upstreams
-	gate            *configgate.Gate // holds back messages while a new configuration is loaded
-	door            *door.Door       // dispatcher to the upstreams
-	cache           *cache.Cache
-	catalog         *catalog.Catalog
-	changeForwarder *changeForwarder
-	refreshUpstream func(ctx context.Context, alias string) (failure string, err error)
-	router          *router.Router
-	front           *front.Front
-	custody         *custody.Custody // key manager
-	archiver        *archive.Archiver
-	sinks           *sink.Sinks // audit log sinks
-	restartLocks    *turn.Watcher
-	pulse           *pulse.Pulse
-	commits         pulse.Latency // Raft commit latency since the last sample
-	tracer          *trace.Tracer // nil if tracing is off
-	api             *admin.API
-	tree            *supervise.Supervisor
-	admin           *port
-	clients         []*port      // MCP ports: HTTP and, if enabled, TCP
-	posted          atomic.Int32 // see takePosted
+	*dataPlane
 
-	policyLoaded chan struct{} // closed by loadPolicy
-	hasPolicy    atomic.Bool   // set when policyLoaded is closed; cheaper to read for each MCP message
+	node         *raftnode.Node // dataPlane.node, with its other methods
+	started      time.Time
+	custody      *custody.Custody // key manager
+	archiver     *archive.Archiver
+	sinks        *sink.Sinks // audit log sinks
+	restartLocks *turn.Watcher
+	pulse        *pulse.Pulse
+	commits      pulse.Latency // Raft commit latency since the last sample
+	api          *admin.API
+	tree         *supervise.Supervisor
+	admin        *port
 
 	draining atomic.Bool
 	wasReady atomic.Bool // has been ready at least once, so startup is complete
@@ -123,18 +68,9 @@ func New(ctx context.Context, c Config) (*Server, error) {
 	}
 	c = c.withDefaults()
 	limitMemory(c.MemoryLimit, c.Logger)
-	s := &Server{
-		c:        c,
-		log:      c.Logger,
-		started:  time.Now(),
-		registry: prometheus.NewRegistry(),
-		failed:   make(chan struct{}),
-
-		policyLoaded: make(chan struct{}),
-	}
+	s := &Server{started: time.Now(), failed: make(chan struct{})}
+	s.dataPlane = newDataPlane(c, s)
 	s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
-	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, AllowPrivate: c.Gateway.AllowPrivate, Logger: s.log})
-	s.commands = newCommands(c.Gateway.Commands, s.processes, s.log)
 	s.registerSandboxMetrics()
 	c.Node.Commands, c.Node.Sandboxes = s.commands.names, s.commands.sandboxes
 	c.Node.Fatal = s.fatal
@@ -181,28 +117,15 @@ func (c *Config) close() error {
 // build creates all components above the node. It starts nothing except leader tasks, which the
 // node runs.
 func (s *Server) build(ctx context.Context) (err error) {
-	self := record.Principal{Issuer: record.NodeIssuer, Subject: s.c.Node.Node}
-	s.sessionMetrics = session.NewMetrics(s.registry)
-	s.activity = session.NewActivity(session.ActivityConfig{Replica: s.node, Actor: self, Logger: s.log})
+	defer recoverMissing(&err)
+	self := s.principal()
 	if s.c.Seed != nil {
 		seedTask := &seeder{node: s.node, actor: self, name: s.c.Node.Node, process: s.node.Status().Process, seeds: s.c.Seed.seeds()}
 		s.node.Duty("seed", seedTask.run)
 	}
 	s.pulse = pulse.New(machine.New(s.c.Node.Dir).Read, s.app)
 	s.registry.MustRegister(newCollector(s.node, s.pulse.Machine, s.c.Node.Binary, s.started))
-	s.buildTracing()
-	s.buildFirewall(ctx)
-	if err := s.buildAuth(self); err != nil {
-		return err
-	}
-	if err := s.buildAudit(self); err != nil {
-		return err
-	}
-	s.buildCredentials(self)
-	s.buildAccounts(self)
-	s.buildLimits(self)
-	s.buildGuardrails(self)
-	if err := s.buildGateway(self); err != nil {
+	if err := s.buildDataPlane(ctx, s.node); err != nil {
 		return err
 	}
 	s.buildArchive(self)
@@ -223,7 +146,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 	if directory != nil {
 		agreed = directory
 	}
-	s.api, err = admin.New(admin.Config{
+	s.api, err = admin.New(required(admin.Config{
 		Keys:          s.auth.Keys(),
 		Directory:     agreed,
 		Node:          s.c.Node.Node,
@@ -273,7 +196,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Guardrails:      s.guardrails,
 		GuardrailCounts: s.guardrailCounts,
 		Approvals:       s.approvals,
-	})
+	}, "Directory", "Log", "Tracer"))
 	if err != nil {
 		return err
 	}
@@ -281,8 +204,9 @@ func (s *Server) build(ctx context.Context) (err error) {
 		s.node.Duty("state directory", directory.Lead)
 	}
 	s.node.Handle(opOperation, peer.HandlerOf(s.executeOperation))
-	s.buildPorts()
+	s.buildAdminPort()
 	s.tree = s.supervision()
+	required(s, "failure")
 	return nil
 }
 
@@ -315,13 +239,7 @@ func (s *Server) Run(ctx context.Context) error {
 	defer stop()
 	var ports sync.WaitGroup
 	ports.Go(func() { s.admin.accept(base) })
-	for _, p := range s.clients {
-		ports.Go(func() { p.accept(base) })
-	}
-	// These run outside the tree, because a restart could not recover what they shut down.
-	ports.Go(func() { _ = s.upstreams.Run(base) })
-	ports.Go(func() { _ = s.processes.Run(base) })
-	ports.Go(func() { s.accounts.Run(base) })
+	s.startUnsupervised(base, &ports)
 	var treeErr error
 	tree := make(chan struct{})
 	go func() { // awaited below through tree

@@ -14,7 +14,7 @@ const auditDirectory = "audit"
 
 // buildSinks creates the sinks that export audit events.
 func (s *Server) buildSinks(self record.Principal) {
-	s.sinks = sink.New(sink.Config{
+	s.sinks = sink.New(required(sink.Config{
 		Sinks:      s.c.Sinks,
 		Dir:        filepath.Join(s.c.Node.Dir, auditDirectory),
 		Disk:       s.auditDisk(),
@@ -26,7 +26,7 @@ func (s *Server) buildSinks(self record.Principal) {
 		Members:    s.reachable,
 		Registerer: s.registry,
 		Logger:     s.log,
-	})
+	}, "Disk.Keys"))
 }
 
 // reachable reports for each node of the cluster whether it is reachable.
@@ -41,3 +41,5 @@ func (s *Server) reachable(ctx context.Context) (map[string]bool, error) {
 	}
 	return there, nil
 }
+
+func (s *Server) exported(chain string) uint64 { return s.sinks.Has(chain) }

@@ -21,7 +21,7 @@ const (
 	postedTimeout = 5 * time.Second
 )
 
-func (s *Server) forwardPosted(ctx context.Context, node string, p front.Posted) error {
+func (s *dataPlane) forwardPosted(ctx context.Context, node string, p front.Posted) error {
 	if status := s.node.Status(); !slices.Contains(status.Voters, node) && !slices.Contains(status.Replicas, node) {
 		return front.ErrNoStream()
 	}
@@ -41,7 +41,7 @@ func (s *Server) forwardPosted(ctx context.Context, node string, p front.Posted)
 	}
 }
 
-func (s *Server) takePosted(ctx context.Context, _ peer.From, p front.Posted) (struct{}, error) {
+func (s *dataPlane) takePosted(ctx context.Context, _ peer.From, p front.Posted) (struct{}, error) {
 	defer s.posted.Add(-1)
 	if s.posted.Add(1) > postedAtOnce {
 		return struct{}{}, fault.New(fault.Overloaded, "%d HTTP+SSE messages are already queued on the node that holds the stream", postedAtOnce).

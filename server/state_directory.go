@@ -22,11 +22,11 @@ func (s *Server) buildStateDirectory() *statedir.Directory {
 	if c.Read == nil {
 		return nil
 	}
-	return statedir.New(statedir.Config{
+	return statedir.New(required(statedir.Config{
 		Node: s.node, Self: s.c.Node.Node, Keys: s.auth.Keys(), Logger: s.log, Read: c.Read,
 		Ready: func() bool { return s.hasPolicy.Load() && s.auth.Keys().Err() == nil },
 		Apply: func(ctx context.Context, term uint64) (adminapi.Plan, error) {
 			return s.api.ApplyDirectory(ctx, term, c.Role, c.Adopt)
 		},
-	})
+	}))
 }

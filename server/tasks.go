@@ -16,7 +16,7 @@ type Tasks struct {
 	MaxResult    int           // in bytes; 0 means record.MaxTaskResult
 }
 
-func (s *Server) taskStorage(self record.Principal) router.TaskStorage {
+func (s *dataPlane) taskStorage(self record.Principal) router.TaskStorage {
 	c := s.c.Gateway.Tasks
 	return router.TaskStorage{
 		Node: s.node, Keys: s.auth.Keys(), Self: record.TaskOwner{Node: s.c.Node.Node, Process: s.node.Status().Process}, Actor: self,
@@ -25,7 +25,7 @@ func (s *Server) taskStorage(self record.Principal) router.TaskStorage {
 }
 
 // auditOutlived records a call that has ended after its client's request.
-func (s *Server) auditOutlived(m *exchange.Message) {
+func (s *dataPlane) auditOutlived(m *exchange.Message) {
 	path := "/mcp"
 	if q := m.Request; q.Alias != "" {
 		path = "/servers/" + q.Alias + path

@@ -6,14 +6,14 @@ import (
 )
 
 // buildTracing creates the tracer, which is nil if no collector is configured.
-func (s *Server) buildTracing() {
+func (s *dataPlane) buildTracing() {
 	s.c.Traces.Registerer, s.c.Traces.Logger = s.registry, s.log
 	s.tracer = trace.New(s.c.Traces)
 }
 
 // superviseTracing adds the span exporter to the tree. It stops after the components that record
 // spans.
-func (s *Server) superviseTracing(observability *supervise.Supervisor) {
+func (s *dataPlane) superviseTracing(observability *supervise.Supervisor) {
 	if s.tracer != nil {
 		observability.Add("traces", s.tracer.Run, supervise.Permanent)
 	}

@@ -15,6 +15,26 @@ import (
 // restart together; the others restart independently. Leader-only work runs as leader tasks
 // (raftnode.Node.Duty), whose failures the node contains in the same way.
 func (s *Server) supervision() *supervise.Supervisor {
+	t := s.superviseDataPlane()
+	t.registry.Add("commands", func(ctx context.Context) error { return s.commands.watch(ctx, s.node.Announce) }, supervise.Permanent)
+	t.observability.Add("readiness", s.watchReadiness, supervise.Permanent)
+	t.observability.Add("audit sinks", s.sinks.Run, supervise.Permanent)
+	t.observability.Add("turns", s.restartLocks.Run, supervise.Permanent)
+	s.superviseTracing(t.observability)
+	t.validation.Add("scrub", s.node.Scrub, supervise.Permanent)
+	t.validation.Add("custody of keys", s.custody.Run, supervise.Permanent)
+	t.transport.Add("admin", s.admin.serve, supervise.Permanent)
+	s.superviseClients(t.transport)
+	return t.root
+}
+
+// branches holds the root of the supervision tree and the supervisors to which a Server adds workers.
+type branches struct {
+	root, registry, observability, validation, transport *supervise.Supervisor
+}
+
+// superviseDataPlane builds the tree with the workers of the data plane, except for its ports.
+func (s *dataPlane) superviseDataPlane() branches {
 	failures := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "mcpraft_worker_failures_total",
 		Help: "Failures of supervised workers, by path and by whether the worker was restarted.",
@@ -26,7 +46,6 @@ func (s *Server) supervision() *supervise.Supervisor {
 	one := func(name string) *supervise.Supervisor { return supervise.New(name, supervise.OneForOne, o) }
 
 	registry := one("registry")
-	registry.Add("commands", func(ctx context.Context) error { return s.commands.watch(ctx, s.node.Announce) }, supervise.Permanent)
 	callers := one("auth")
 	callers.Add("keys", s.auth.Run, supervise.Permanent)
 	callers.Add("access", s.access.Run, supervise.Permanent)
@@ -53,35 +72,32 @@ func (s *Server) supervision() *supervise.Supervisor {
 
 	observability := one("observability")
 	observability.Add("audit", s.audit.Run, supervise.Permanent)
-	observability.Add("readiness", s.watchReadiness, supervise.Permanent)
-	observability.Add("audit sinks", s.sinks.Run, supervise.Permanent)
-	observability.Add("turns", s.restartLocks.Run, supervise.Permanent)
-	s.superviseTracing(observability)
-	validation := one("validation")
-	validation.Add("scrub", s.node.Scrub, supervise.Permanent)
-	validation.Add("custody of keys", s.custody.Run, supervise.Permanent)
 
 	transport := one("transport")
 	transport.AddSupervisor(children)
 	transport.Add("tasks", s.router.Run, supervise.Permanent)
-	transport.Add("admin", s.admin.serve, supervise.Permanent)
-	for _, p := range s.clients {
-		transport.Add(p.name, func(ctx context.Context) error { return s.serveMCP(ctx, p) }, supervise.Permanent)
-	}
-	transport.Add("revocations", s.front.Run, supervise.Permanent)
 
+	validation := one("validation")
 	root := one("mcpraft")
 	root.AddSupervisor(core)
 	root.AddSupervisor(observability)
 	root.AddSupervisor(validation)
 	root.AddSupervisor(transport) // last, so that it stops first
-	return root
+	return branches{root: root, registry: registry, observability: observability, validation: validation, transport: transport}
+}
+
+// superviseClients adds the MCP ports. Call it last, so that they stop first.
+func (s *dataPlane) superviseClients(transport *supervise.Supervisor) {
+	for _, p := range s.clients {
+		transport.Add(p.name, func(ctx context.Context) error { return s.serveMCP(ctx, p) }, supervise.Permanent)
+	}
+	transport.Add("revocations", s.front.Run, supervise.Permanent)
 }
 
 // serveMCP runs one instance of a client port's server. Clients wait until the catalog is ready,
 // because a client that received an empty tool list would keep it until the next change. They also
 // wait for the access rules, rate limits and audit settings.
-func (s *Server) serveMCP(ctx context.Context, p *port) error {
+func (s *dataPlane) serveMCP(ctx context.Context, p *port) error {
 	if s.access.Ready(ctx) != nil || s.limits.Ready(ctx) != nil || s.catalog.Ready(ctx) != nil || s.audit.Ready(ctx) != nil {
 		return nil //nolint:nilerr // the node stops
 	}

@@ -1,0 +1,161 @@
+package server
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/process"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/audit"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/cache"
+	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/credential"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/firewall"
+	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/approval"
+	"github.com/mcpraft/mcpraft/server/internal/authserver"
+	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/limit"
+	"github.com/mcpraft/mcpraft/server/placement"
+	"github.com/mcpraft/mcpraft/server/router"
+	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// A dataPlane holds the components that serve MCP and enforce policy. A Server and a Simulation
+// build it with the same code.
+type dataPlane struct {
+	c               Config
+	log             *slog.Logger
+	registry        *prometheus.Registry
+	owner           dataPlaneOwner
+	node            clusterNode
+	activity        *session.Activity
+	auth            *auth.Auth
+	access          *access.Access // access rules
+	audit           *audit.Log
+	firewall        *firewall.Firewall
+	challenges      *challenges
+	limits          *limit.Limits
+	guardrails      *guardrail.Guardrails
+	approvals       *approval.Approvals
+	credentials     *credential.Credentials
+	accounts        *connection.Manager // users' accounts at upstreams
+	signIns         *authserver.Server
+	sessionMetrics  *session.Metrics
+	sessions        *session.Sessions
+	commands        *commands
+	placement       *placement.Placement
+	processes       *process.Runner
+	upstreams       *upstream.Upstreams
+	gate            *configgate.Gate // holds back messages while a new configuration is loaded
+	door            *door.Door       // dispatcher to the upstreams
+	cache           *cache.Cache
+	catalog         *catalog.Catalog
+	changeForwarder *changeForwarder
+	refreshUpstream func(ctx context.Context, alias string) (failure string, err error)
+	router          *router.Router
+	front           *front.Front
+	tracer          *trace.Tracer // nil if tracing is off
+	clients         []*port       // MCP ports: HTTP and, if enabled, TCP
+	posted          atomic.Int32  // see takePosted
+
+	policyLoaded chan struct{} // closed by loadPolicy
+	hasPolicy    atomic.Bool   // set when policyLoaded is closed; cheaper to read for each MCP message
+}
+
+// A dataPlaneOwner is the rest of the process: a Server or a Simulation.
+type dataPlaneOwner interface {
+	// authenticator returns the authenticator of MCP clients.
+	authenticator() front.Authenticator
+	// storeOptions returns the options of the local session store.
+	storeOptions() fsm.Options
+	// passes reports whether a health probe passes.
+	passes(probe string) bool
+	// rootKeys returns the IDs of each node's root keys.
+	rootKeys(context.Context) (map[string][]seal.KeyID, error)
+	// exported returns the last event of an audit chain that all required sinks have.
+	exported(chain string) uint64
+}
+
+// A clusterNode is the part of a raftnode.Node that the data plane uses.
+type clusterNode interface {
+	session.Node
+	limit.Node
+	firewall.Peers
+	configgate.Source
+
+	Meta() fsm.Meta
+	ClusterVersion() uint32
+	Staleness() time.Duration
+	LeaderChanged() time.Time
+	Unannounced() []string
+	Files() vfs.FS
+	DataKeys() *atrest.Store
+}
+
+// newDataPlane creates the components that must exist before the node starts.
+func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
+	s := &dataPlane{c: c, log: c.Logger, registry: prometheus.NewRegistry(), owner: owner, policyLoaded: make(chan struct{})}
+	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, AllowPrivate: c.Gateway.AllowPrivate, Logger: s.log})
+	s.commands = newCommands(c.Gateway.Commands, s.processes, s.log)
+	return s
+}
+
+// buildDataPlane creates the remaining components. It fails if any of them lacks a dependency.
+func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err error) {
+	defer recoverMissing(&err)
+	s.node = node
+	self := s.principal()
+	s.sessionMetrics = session.NewMetrics(s.registry)
+	s.activity = session.NewActivity(required(session.ActivityConfig{Replica: s.node, Actor: self, Logger: s.log}))
+	s.buildTracing()
+	s.buildFirewall(ctx)
+	if err := s.buildAuth(self); err != nil {
+		return err
+	}
+	if err := s.buildAudit(self); err != nil {
+		return err
+	}
+	s.buildCredentials(self)
+	s.buildAccounts(self)
+	s.buildLimits(self)
+	s.buildGuardrails(self)
+	if err := s.buildGateway(self); err != nil {
+		return err
+	}
+	s.buildClientPorts()
+	required(s, "c", "tracer") // closures read these fields later
+	return nil
+}
+
+// principal returns this node as the actor of its proposals.
+func (s *dataPlane) principal() record.Principal {
+	return record.Principal{Issuer: record.NodeIssuer, Subject: s.c.Node.Node}
+}
+
+// startUnsupervised starts the workers that run outside the supervision tree, because a restart
+// could not recover what they shut down.
+func (s *dataPlane) startUnsupervised(ctx context.Context, wg *sync.WaitGroup) {
+	for _, p := range s.clients {
+		wg.Go(func() { p.accept(ctx) })
+	}
+	wg.Go(func() { _ = s.upstreams.Run(ctx) })
+	wg.Go(func() { _ = s.processes.Run(ctx) })
+	wg.Go(func() { s.accounts.Run(ctx) })
+}
