@@ -1,17 +1,11 @@
 package transcripts
 
 import (
-	"context"
 	"slices"
 	"strings"
-	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/seal"
-	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
@@ -21,37 +15,16 @@ type badge struct {
 	roles          []record.HeldRole // of an API token
 }
 
-// doorkeeper knows the callers of a node: a token is the name of whoever has it.
-type doorkeeper struct{ *node }
-
-func (k doorkeeper) Authenticate(_ context.Context, _, token, _ string) (exchange.Caller, error) {
-	k.s.mu.Lock()
-	defer k.s.mu.Unlock()
-	b := k.s.badges[token]
+// identify returns the caller of a token. A token is the name of its holder.
+func (s *stage) identify(token string) exchange.Caller {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	b := s.badges[token]
 	c := exchange.Caller{Principal: person(token), Method: "jwt", Groups: b.groups, Scopes: b.scopes, Roles: b.roles}
 	if b.roles != nil {
 		c.Method = "token"
 	}
-	if block := k.access.Now().Blocked(&c); block != nil {
-		return exchange.Caller{}, fault.New(fault.Unauthenticated, "%s is blocked", token)
-	}
-	return c.Identified(), nil
-}
-
-// challengerOf asks the clients of a node for tokens with more scopes.
-func challengerOf(t *testing.T, replica raftnode.Replica) *auth.Auth {
-	key, err := seal.NewKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	a, err := auth.New(auth.Config{Replica: replica, Options: auth.Options{
-		Root: seal.NewRing(key), PublicURL: "https://gateway.example",
-		Issuers: []auth.Issuer{{Name: "login", Issuer: issuer, Audiences: []string{"gateway"}, Secret: make([]byte, auth.MinSecret)}},
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return a
+	return c.Identified()
 }
 
 // subjectOf is somebody, a group or everybody, as the sentences of access call them.

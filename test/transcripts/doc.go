@@ -11,8 +11,8 @@
 // Read "->" as "to". A line at the margin is what the test does: a client (alice) or a
 // server (files) says something, or something happens. The indented lines under it are
 // what the cluster makes of it within a second. Its nodes n1, n2 and n3 are the real
-// message plane, from the HTTP port to the connections to servers, in virtual time, on a
-// cluster that agrees without Raft (test/model/cluster).
+// data plane, built by the same code as a server (server.Simulate). They run in virtual
+// time, on a cluster that agrees without Raft (test/model/cluster). Tokens are not verified.
 //
 // # Messages
 //
@@ -73,6 +73,7 @@
 //	limit files-user is 3 in 1m per user on server/files for alice, group sales
 //	limit files-user is 3 in 1s with a burst of 5, is removed
 //	tool search of crm is cached for 1m       so can a resource, or lists: for everybody
+//	guardrail cards is {"on":["tool/crm/*"],"patterns":["[0-9]{16}"],"action":"redact"}
 //	new sessions are node                     or memory; a node that starts has an empty disk
 //	a caller may have 2 sessions
 //	self leads to n2/mcp                      a server that is the cluster

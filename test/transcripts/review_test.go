@@ -1,7 +1,9 @@
 package transcripts
 
 import (
+	"context"
 	"fmt"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -28,7 +30,15 @@ func (s *stage) judge(alias, name string, approve bool) error {
 		return err
 	}
 	defer view.Close()
-	slice, ok := s.nodes[s.leader.Name].catalog.Now().All.Slice(alias)
+	ctx, cancel := context.WithTimeout(s.ctx, time.Second)
+	defer cancel()
+	current := catalog.New(s.leader.Node, nil)
+	s.running.Go(func() { _ = current.Run(ctx) })
+	listed, err := current.Current(ctx)
+	if err != nil {
+		return err
+	}
+	slice, ok := listed.All.Slice(alias)
 	if !ok {
 		return fmt.Errorf("%s is not listed", alias)
 	}

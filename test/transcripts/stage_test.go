@@ -16,6 +16,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/test/model/cluster"
@@ -30,7 +31,7 @@ type stage struct {
 	net     *memnet.Network
 	cluster *cluster.Cluster
 	nodes   map[string]*node
-	all     []*node // that were ever started
+	root    seal.Ring
 	leader  *node
 	term    raftnode.Term
 	servers map[string]*server
@@ -83,11 +84,15 @@ const longest = 24 * time.Hour
 
 // perform plays a transcript and gives it as it went.
 func perform(t *testing.T, script string) string {
+	key, err := seal.NewKey()
+	if err != nil {
+		t.Fatal(err)
+	}
 	ctx, cancel := context.WithCancel(t.Context())
 	s := &stage{
 		t: t, ctx: ctx, net: memnet.New(), cluster: cluster.New(t, ctx), nodes: make(map[string]*node),
 		servers: make(map[string]*server), clients: make(map[string]*client), badges: make(map[string]badge), shows: make(map[string]bool), pace: time.Second,
-		hosts: []string{"n1", "n2", "n3"},
+		hosts: []string{"n1", "n2", "n3"}, root: seal.NewRing(key),
 	}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		s.start(name)
@@ -102,11 +107,6 @@ func perform(t *testing.T, script string) string {
 			v.fall()
 		}
 		s.running.Wait()
-		for _, n := range s.all {
-			if err := n.sessions.Close(); err != nil {
-				t.Error(err)
-			}
-		}
 		time.Sleep(longest) // handlers that nobody waits for
 	}()
 	var out strings.Builder
@@ -137,9 +137,7 @@ func (s *stage) elect() {
 	for _, name := range []string{"n1", "n2", "n3"} {
 		if n := s.nodes[name]; n.Context().Err() == nil && !n.Isolated {
 			s.term++
-			s.mu.Lock()
 			s.leader = n
-			s.mu.Unlock()
 			n.lead(s.term)
 			return
 		}
@@ -278,7 +276,7 @@ var sentences = []sentence{
 		return s.register(record.Upstream{Alias: part[1], URL: "http://" + part[1] + "/mcp", ProtocolVersion: part[2]})
 	}),
 	form(`(\S+) leads to (\S+)`, func(s *stage, part []string) error {
-		return s.register(record.Upstream{Alias: part[1], URL: "http://" + part[2], Credential: part[1]})
+		return s.register(record.Upstream{Alias: part[1], URL: "http://" + part[2], SecretRef: loopCredential})
 	}),
 	form(`(\S+) now lists (.*)`, func(s *stage, part []string) error { return s.server(part[1]).offer(part[2]) }),
 	form(`show (.*)`, func(s *stage, part []string) error {
@@ -322,7 +320,7 @@ func (s *stage) act(text string) (err error) {
 		return err
 	}
 	defer func() { time.Sleep(s.pace) }()
-	for _, can := range slices.Concat(aboutLimits, aboutCaches, aboutAccess, aboutReviews, sentences) {
+	for _, can := range slices.Concat(aboutLimits, aboutCaches, aboutAccess, aboutReviews, aboutGuardrails, sentences) {
 		if part := can.form.FindStringSubmatch(text); part != nil {
 			return can.does(s, part)
 		}

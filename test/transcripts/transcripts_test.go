@@ -1,6 +1,7 @@
 package transcripts
 
 import (
+	"errors"
 	"flag"
 	"io/fs"
 	"os"
@@ -8,11 +9,15 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/mcpraft/mcpraft/test/model/cluster"
+	"github.com/mcpraft/mcpraft/trail"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the transcripts as they go now")
 
 func TestTranscripts(t *testing.T) {
+	initCompressor(t)
 	err := filepath.WalkDir(".", func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || filepath.Ext(path) != ".txt" {
 			return err
@@ -38,6 +43,20 @@ func TestTranscripts(t *testing.T) {
 		return nil
 	})
 	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// initCompressor writes an audit block outside any bubble. The shared compressor creates a channel
+// on first use, and a channel from one bubble cannot be used in another.
+func initCompressor(t *testing.T) {
+	w, err := trail.Plain.Open(t.TempDir(), trail.Chain{Cluster: cluster.ID, Name: "n1"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	appendErr := w.Append(&trail.Row{Time: 1, Action: "tools.call"})
+	_, sealErr := w.Seal()
+	if err := errors.Join(appendErr, sealErr, w.Close()); err != nil {
 		t.Fatal(err)
 	}
 }
