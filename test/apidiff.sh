@@ -31,13 +31,9 @@ git archive "$release" | tar -x -C "$old"
 	{ cat "$old/log" >&2; exit 1; }
 
 # Each exception matches one message of apidiff. Do not add one for a change that can be avoided.
-awk -v release="$release" -v sessions='func(context.Context, *SessionsRequest) (SessionPage, Info, error)' '
+awk -v release="$release" '
 	# MaxOp is defined as the highest operation number, so it can grow but not shrink.
 	/^- \.\/server\/adminapi\.MaxOp: value changed from [0-9]+ to [0-9]+$/ && $8 > $6 { next }
-
-	# SessionPage is an alias, so that programs written for ae578aa compile. See docs/operations/install.md.
-	$0 == "- ./server/adminapi.SessionPage: changed from SessionPage to Page[Session]" { next }
-	$0 == "- ./server/adminapi.(*Client).Sessions: changed from " sessions " to " sessions { next }
 
 	{ print; failed = 1 }
 	END {

@@ -101,7 +101,8 @@ func init() { nextPort.Store(mathrand.Uint32N(ports)) }
 
 // Ports are looked for below the range from which the kernel takes those of outgoing
 // connections: one of them would be free now and taken when its node starts.
-const firstPort, ports = 20_000, 12_000
+// The range also excludes the ports that stored data names, which start at 25450.
+const firstPort, ports = 13_000, 12_000
 
 // freePorts are addresses on loopback whose ports are free, each another one in
 // the whole run.

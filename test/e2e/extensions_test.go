@@ -169,7 +169,7 @@ func TestAppNamesCanBeDisabled(t *testing.T) {
 func TestSkillsAppearAfterTheLastNodeIsUpgraded(t *testing.T) {
 	t.Parallel()
 	c := NewCluster(t, "e2e", 3)
-	c.nodes[0].program = buildRelease(t, newestRelease)
+	c.nodes[0].program = buildRelease(t, secondRelease)
 	c.StartAll()
 	c.awaitClusterVersion(2)
 	c.lead(1)

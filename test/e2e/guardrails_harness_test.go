@@ -38,6 +38,13 @@ const shortHold = "mcp.approval_hold=100ms"
 func startGuarded(t *testing.T, nodes int, settings ...string) *guardedCluster {
 	t.Helper()
 	c := &guardedCluster{Cluster: NewCluster(t, "e2e", nodes), runs: make(map[string]int)}
+	c.start(settings...)
+	return c
+}
+
+// start starts the nodes and adds the upstreams and guardrails.
+func (c *guardedCluster) start(settings ...string) {
+	c.t.Helper()
 	c.settings = settings
 	c.StartAll()
 	for alias, era := range guardedUpstreams {
@@ -57,7 +64,6 @@ func startGuarded(t *testing.T, nodes int, settings ...string) *guardedCluster {
 		"no-send":  {On: on("send"), Action: record.ActionBlock, When: "'untrusted' in caller.taints"},
 	})
 	c.Listed(len(guardedUpstreams))
-	return c
 }
 
 // putGuardrails creates guardrails and waits until all nodes have applied them.

@@ -17,6 +17,7 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -169,7 +170,7 @@ func TestLoginsWaitForTheUpgradeAndSurviveARestore(t *testing.T) {
 	t.Parallel()
 	c, p := newLoginCluster(t), startProvider(t, time.Hour)
 	_, address := p.protect(t, oauthtest.Streamable(true))
-	c.nodes[2].program = buildRelease(t, newestRelease)
+	c.nodes[2].program = buildRelease(t, secondRelease)
 	c.StartAll()
 	for _, flags := range []string{"--login personal", "--personal-key X-Api-Key", "--identity-header Authorization"} {
 		args := append([]string{"upstreams", "add", "crm", address, "--addr", c.nodes[0].admin, "--token", c.token, "--timeout", "2s"}, strings.Fields(flags)...)
@@ -183,7 +184,7 @@ func TestLoginsWaitForTheUpgradeAndSurviveARestore(t *testing.T) {
 	}
 	c.nodes[2].program = ""
 	c.again(2)
-	c.awaitClusterVersion(3)
+	c.awaitClusterVersion(fsm.MaxVersion)
 	c.addWithLogin("crm", address)
 	alice := c.user("alice")
 	alice.connect("crm")

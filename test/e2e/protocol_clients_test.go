@@ -16,6 +16,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 )
 
@@ -357,7 +358,7 @@ func TestEveryOfficialToolIsCallable(t *testing.T) {
 	c := NewCluster(t, "e2e", 3)
 	c.programs(t.TempDir())
 	c.StartAll()
-	c.awaitClusterVersion(3)
+	c.awaitClusterVersion(fsm.MaxVersion)
 	_, port, _ := net.SplitHostPort(freePorts(t, 1)[0])
 	url := startReference(t, port)
 	c.must("upstreams", "add", "official", url)

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 )
@@ -48,7 +49,7 @@ func startFakeCluster(t *testing.T, settings ...string) *fakeCluster {
 	c := &fakeCluster{Cluster: NewCluster(t, "e2e", 3), fakes: map[fakeserver.Mode]*fakeserver.Server{}}
 	c.settings = append([]string{fmt.Sprint("mcp.tasks.promote_after=", fakeserver.Slow/2)}, settings...)
 	c.StartAll()
-	c.awaitClusterVersion(3)
+	c.awaitClusterVersion(fsm.MaxVersion)
 	for _, mode := range fakeserver.Modes {
 		var url string
 		c.fakes[mode], url = startFake(t, mode)

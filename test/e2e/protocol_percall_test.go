@@ -3,6 +3,7 @@ package e2e
 import (
 	"testing"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
 )
 
@@ -11,7 +12,7 @@ import (
 func TestTaskWithASessionPerCall(t *testing.T) {
 	t.Parallel()
 	c := StartCluster(t, 1)
-	c.awaitClusterVersion(3)
+	c.awaitClusterVersion(fsm.MaxVersion)
 	_, url := startFake(t, fakeserver.Legacy)
 	c.must("upstreams", "add", "fake", url, "--session-mode", "per_call")
 	c.Listed(1)

@@ -27,9 +27,10 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 		"127.0.42.2:28441", "127.0.42.2:28442", "127.0.42.3:28441", "127.0.42.3:28442", // the other nodes
 		"127.0.42.9:28500", "127.0.42.9:28501", "127.0.42.9:28502", // the enabled upstreams
 	)
+	archives := []string{"data-released-1.tar.gz", "backup.tar.gz"}
 	t.Run("data", func(t *testing.T) {
 		t.Parallel()
-		s := newStoredNode(t)
+		s := newStoredNode(t, secondRelease, archives...)
 		s.matches("audit-chains", s.offline("audit", "verify", s.dir+"/mcpraft", "-o", "json"))
 		s.offline("offline", "force-new-cluster", "--yes")
 		s.start("mcpraft")
@@ -40,7 +41,7 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 	})
 	t.Run("export", func(t *testing.T) {
 		t.Parallel()
-		s := newStoredNode(t)
+		s := newStoredNode(t, secondRelease, archives...)
 		s.offline("offline", "force-new-cluster", "--yes")
 		s.start("mcpraft")
 		s.checkExportApplies()
@@ -48,7 +49,7 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 	})
 	t.Run("backups", func(t *testing.T) {
 		t.Parallel()
-		s := newStoredNode(t)
+		s := newStoredNode(t, secondRelease, archives...)
 		s.offline("pitr", "verify")
 		s.matches("backups", s.offline("backup", "ls", "-o", "json"), "checked")
 		s.offline("pitr", "restore", "--to-label", "before-rotation", "--into", s.dir+"/label", "--yes")
@@ -59,7 +60,7 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 	})
 	t.Run("snapshot", func(t *testing.T) {
 		t.Parallel()
-		s := newStoredNode(t)
+		s := newStoredNode(t, secondRelease, archives...)
 		s.offline("snapshot", "restore", s.dir+"/sealed.snapshot", "--key-file", s.dir+"/etc/snapshot.keys", "--into", s.dir+"/restored", "--yes")
 		s.start("restored")
 		// The snapshot predates the last changes to grants and the registry.
@@ -68,16 +69,16 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 	})
 }
 
-// A storedNode is a copy of testdata/8e31d79c, configured as a single node that is not running.
+// A storedNode is a copy of a release's stored data, configured as a single node that is not running.
 type storedNode struct{ *Cluster }
 
-func newStoredNode(t *testing.T) storedNode {
+func newStoredNode(t *testing.T, release string, archives ...string) storedNode {
 	t.Helper()
 	s := storedNode{&Cluster{t: t, name: "released", dir: t.TempDir()}}
-	if err := os.CopyFS(s.dir, os.DirFS("testdata/8e31d79c")); err != nil {
+	if err := os.CopyFS(s.dir, os.DirFS("testdata/"+release)); err != nil {
 		t.Fatal(err)
 	}
-	unpack := exec.CommandContext(t.Context(), "sh", "-ec", "tar -xzf data-released-1.tar.gz; tar -xzf backup.tar.gz; chmod 600 etc/*")
+	unpack := exec.CommandContext(t.Context(), "sh", "-ec", `for f in $0; do tar -xzf "$f"; done; chmod 600 etc/*`, strings.Join(archives, " "))
 	unpack.Dir = s.dir
 	if out, err := unpack.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -96,6 +97,13 @@ func (s storedNode) read(name string) string {
 		s.t.Fatal(err)
 	}
 	return strings.TrimSpace(string(text))
+}
+
+func (s storedNode) decode(text string, v any) {
+	s.t.Helper()
+	if err := json.Unmarshal([]byte(text), v); err != nil {
+		s.t.Fatalf("%v\n%s", err, text)
+	}
 }
 
 // offline runs a command with the node's configuration and returns its output.
@@ -161,9 +169,7 @@ func (s storedNode) matches(name, output string, ignored ...string) {
 	cutoff := time.Now().Add(time.Hour)
 	decode := func(text string) (v any) {
 		s.t.Helper()
-		if err := json.Unmarshal([]byte(text), &v); err != nil {
-			s.t.Fatalf("%s: %v\n%s", name, err, text)
-		}
+		s.decode(text, &v)
 		return withoutExpired(v, cutoff)
 	}
 	for _, difference := range lost(name, decode(s.read("expected/"+name+".json")), decode(output), ignored) {

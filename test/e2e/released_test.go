@@ -87,16 +87,22 @@ func answerForOthers(t *testing.T) {
 func standIn(t *testing.T, addrs ...string) {
 	t.Helper()
 	for _, addr := range addrs {
-		l, err := net.Listen("tcp", addr)
-		if err != nil {
-			t.Skipf("the state says that somebody is at %s, where this test cannot listen: %v", addr, err)
-		}
-		server := httptest.NewUnstartedServer(http.NotFoundHandler())
-		server.Listener.Close()
-		server.Listener = l
-		server.Start()
-		t.Cleanup(server.Close)
+		serveStored(t, addr, http.NotFoundHandler())
 	}
+}
+
+// serveStored serves h at an address that stored data names. It skips the test if the address is in use.
+func serveStored(t *testing.T, addr string, h http.Handler) {
+	t.Helper()
+	l, err := net.Listen("tcp", addr)
+	if err != nil {
+		t.Skipf("the state says that somebody is at %s, where this test cannot listen: %v", addr, err)
+	}
+	server := httptest.NewUnstartedServer(h)
+	server.Listener.Close()
+	server.Listener = l
+	server.Start()
+	t.Cleanup(server.Close)
 }
 
 // offline runs a command that needs no node, and gives what it says.

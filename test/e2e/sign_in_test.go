@@ -19,6 +19,7 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/internal/oauthtest"
 )
 
@@ -278,7 +279,7 @@ func TestSignInWaitsForTheUpgrade(t *testing.T) {
 	t.Parallel()
 	idp, c := startProvider(t, time.Hour), newSignInCluster(t)
 	idp.SetClient("web", "secret")
-	c.nodes[2].program = buildRelease(t, newestRelease)
+	c.nodes[2].program = buildRelease(t, secondRelease)
 	c.Start(2) // that release does not know auth.sign_in
 	c.settings = c.signInSettings(idp.url)
 	for i := range 2 {
@@ -293,7 +294,7 @@ func TestSignInWaitsForTheUpgrade(t *testing.T) {
 	}
 	c.nodes[2].program = ""
 	c.again(2)
-	c.awaitClusterVersion(3)
+	c.awaitClusterVersion(fsm.MaxVersion)
 	eventually(t, "every node has the new version", func() bool {
 		_, err := c.userWith("ann", "").approve(c.register("Editor").authorizeURL())
 		return err == nil

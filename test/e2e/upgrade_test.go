@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -26,13 +27,15 @@ import (
 // These are the commits of the releases from which clusters can be upgraded.
 const (
 	firstRelease  = "ae578aa"  // cluster version 1
-	newestRelease = "8e31d79c" // cluster version 2
+	secondRelease = "8e31d79c" // cluster version 2
+	thirdRelease  = "d6aab6e1" // cluster version 3
 )
 
 // releaseBuilds builds each release at most once for all tests.
 var releaseBuilds = map[string]func() (string, error){
 	firstRelease:  buildOnce(firstRelease),
-	newestRelease: buildOnce(newestRelease),
+	secondRelease: buildOnce(secondRelease),
+	thirdRelease:  buildOnce(thirdRelease),
 }
 
 func buildOnce(commit string) func() (string, error) {
@@ -172,12 +175,12 @@ func (c *Cluster) awaitClusterVersion(version uint32) {
 	}
 }
 
-// TestMixedClusterKeepsTheFeaturesOfTheNewestRelease uses each feature of cluster version 2
+// TestMixedClusterKeepsTheFeaturesOfTheSecondRelease uses each feature of cluster version 2
 // through an old and a new node, under an old and a new leader. It fails if a new node adds a
 // field of a later version to an ordinary change, or applies a change differently.
-func TestMixedClusterKeepsTheFeaturesOfTheNewestRelease(t *testing.T) {
+func TestMixedClusterKeepsTheFeaturesOfTheSecondRelease(t *testing.T) {
 	t.Parallel()
-	old := buildRelease(t, newestRelease)
+	old := buildRelease(t, secondRelease)
 	c := NewCluster(t, "e2e", 3)
 	c.nodes[0].program, c.nodes[1].program = old, old
 	c.trustCorp()
@@ -243,6 +246,54 @@ func TestMixedClusterKeepsTheFeaturesOfTheNewestRelease(t *testing.T) {
 		}
 		c.nodes[0].Says("this binary supports up to 2")
 	}
+}
+
+// TestMixedClusterKeepsTheFeaturesOfTheThirdRelease starts approvals, taints and tasks on an old node
+// and continues them on a new node, and the reverse, under an old and a new leader.
+func TestMixedClusterKeepsTheFeaturesOfTheThirdRelease(t *testing.T) {
+	t.Parallel()
+	old := buildRelease(t, thirdRelease)
+	c := &guardedCluster{Cluster: NewCluster(t, "e2e", 3), runs: make(map[string]int)}
+	c.nodes[0].program, c.nodes[1].program = old, old
+	c.start(shortHold)
+	c.awaitClusterVersion(3)
+	for _, leader := range []int{0, 2} {
+		c.lead(leader)
+		for first, second := range map[int]int{1: 2, 2: 1} {
+			t.Run(fmt.Sprintf("l%d-at%d", leader, first), func(t *testing.T) { c.checkAcrossNodes(t, c.nodes[first], c.nodes[second]) })
+		}
+		c.SameDigest(0, 1, 2)
+	}
+}
+
+func (c *guardedCluster) checkAcrossNodes(t *testing.T, first, second *Node) {
+	name := filepath.Base(t.Name())
+	c.write("limit.yaml", "{kind: limit, name: "+name+", spec: {limit: 1000, window: 1m}}")
+	c.must("apply", "-f", "limit.yaml", "--owner", name, "--addr", first.admin)
+	client := &rawClient{upstreamPath: upstreamPath{"/mcp", "legacy__"}, token: c.must("token", "create", name, "--addr", first.admin), era: legacyEra, tasks: true}
+	c.SameDigest(0, 1, 2)
+	client.initialize(t, first.mcp)
+	send := func(n *Node, method string, params jsonObject, pattern string) string {
+		t.Helper()
+		r := client.must(t, n.mcp, method, params)
+		match := regexp.MustCompile(pattern).Find(r.body)
+		if match == nil {
+			t.Fatalf("%s %v on %s returned %v, want %s", method, params, n.id, r, pattern)
+		}
+		return string(match)
+	}
+
+	approval := send(first, "tools/call", client.toolCall("refund", keyOf(t)), `\ba-\d+`)
+	c.must("approvals", "allow", approval, "--yes", "--addr", second.admin)
+	c.SameDigest(0, 1, 2)
+	send(second, "tools/call", client.toolCall("refund", keyOf(t)), `"done"`)
+
+	browse := client.toolCall("browse", keyOf(t))
+	browse["task"] = jsonObject{}
+	task := send(first, "tools/call", browse, `t-[\da-f]{32}`)
+	send(second, "tasks/result", jsonObject{"taskId": task}, `"done"`)
+	send(second, "tools/call", client.toolCall("send", keyOf(t)), `"no-send"`)
+	c.wantRuns(t, 2)
 }
 
 // TestWhatTheReleaseCannotReadWaitsForItsNodes has a node of this binary beside two of the
