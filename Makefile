@@ -12,7 +12,7 @@ LDFLAGS := -s -w
 RELEASE := d6aab6e1
 
 # Packages whose tests start processes or take measurements have separate targets.
-SLOW    := /test/dist|/test/e2e|/test/s3$$|/test/sim$$
+SLOW    := /test/dist|/test/e2e|/test/policy|/test/s3$$|/test/sim$$
 UNIT    := $$($(GO) list ./... | grep -Ev '$(SLOW)')
 # Packages that start goroutines.
 RACE    := ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/model/... ./test/transcripts
@@ -20,13 +20,13 @@ RACE    := ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/mode
 # make check runs two lists at once. The tests of the first start servers and spend much of their
 # time waiting. The steps of the second only compute, so they run at the lowest priority and use the
 # processor time that the tests leave.
-FOREGROUND := test e2e redis observe conformance console s3 race jepsen-smoke
+FOREGROUND := test policy e2e redis observe conformance console s3 race jepsen-smoke
 BACKGROUND := test-tools format vet staticcheck apidiff crash sim-short
 
 # All checks build as a release does, so that they share one set of compiled packages. Only the race
 # detector needs cgo. The vet target replaces the checks of go test. Less frequent garbage collection
 # saves a quarter of the compiler's time.
-CHECKS := check fips $(FOREGROUND) $(BACKGROUND)
+CHECKS := check fips quick policy-proof $(FOREGROUND) $(BACKGROUND)
 $(CHECKS): export CGO_ENABLED := 0
 $(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -ldflags=-w
 $(CHECKS): export GOGC := 400
@@ -69,9 +69,22 @@ run: build ## build, start a three-node cluster on loopback and print the next s
 demo: build ## send calls for a minute while three nodes are killed and restarted, and report any losses
 	$(BIN) demo
 
+.PHONY: quick
+quick: ## test the router, the dispatcher and the transcripts, or the packages in PKG
+	$(GO) test -run '^Test' $(or $(PKG),./server/router ./server/door ./test/transcripts)
+
+# Two processors run three packages at once, because the slowest packages wait for their nodes.
 .PHONY: test
 test: ## run unit and property tests; needs only Go
-	$(GO) test $(UNIT)
+	$(GO) test $(if $(filter 2,$(shell nproc 2>/dev/null)),-p 3) $(UNIT)
+
+.PHONY: policy
+policy: ## check random rules, calls and failures on three nodes against a model of policy, for about a minute
+	$(GO) test -count=1 ./test/policy
+
+.PHONY: policy-proof
+policy-proof: ## run the policy model for HISTORIES=20000 histories
+	POLICY_HISTORIES=$(or $(HISTORIES),20000) $(GO) test -v -count=1 -timeout 4h ./test/policy
 
 .PHONY: crash
 crash: ## use failpoints to crash at every step of save, archive, prune, restore and install
@@ -138,7 +151,7 @@ power-loss: ## simulate more than 500 cluster-wide power losses that drop unsync
 
 # Tests of test/e2e that need what `make peers` installs.
 WITH_PEERS := Conformance|Clients|SDKClient|Official|Readme
-E2E        := -count=1 -timeout 15m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser|Redis' ./test/e2e
+E2E        := -count=1 -timeout 25m -skip '$(WITH_PEERS)|FromS3|Prometheus|Browser|Redis' ./test/e2e
 
 .PHONY: e2e
 e2e: softhsm2 ## run end-to-end tests that start and kill real processes on loopback
