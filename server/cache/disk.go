@@ -23,7 +23,7 @@ const (
 type disk struct {
 	fs               vfs.FS
 	dir, instanceDir string
-	index            *otter.Cache[key, *file]
+	index            boundedMap[*file]
 	last             atomic.Uint64 // number of the latest file
 	leftovers        bool          // dir could contain other processes' files; used only by probe
 }

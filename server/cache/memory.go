@@ -2,6 +2,7 @@ package cache
 
 import (
 	"cmp"
+	"iter"
 
 	"github.com/maypok86/otter/v2"
 )
@@ -13,8 +14,17 @@ const entryOverhead = 320
 // goroutines.
 func syncExecutor(f func()) { f() }
 
+// A boundedMap is an otter cache. Fields have this type because the compiler would otherwise
+// instantiate otter's generic code again in every package that imports this package.
+type boundedMap[V any] interface {
+	GetIfPresent(key) (V, bool)
+	Set(key, V) (V, bool)
+	Invalidate(key) (V, bool)
+	All() iter.Seq2[key, V]
+}
+
 // memory is the in-process level. A nil *memory caches nothing.
-type memory struct{ entries *otter.Cache[key, *entry] }
+type memory struct{ entries boundedMap[*entry] }
 
 func newMemory(bytes int64, maxSize int) *memory {
 	// Each entry weighs at least bytes/maxSize, so one weight limit bounds both size and count.

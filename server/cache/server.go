@@ -91,7 +91,7 @@ type plan struct {
 
 type rule struct {
 	record.CacheRule
-	keys *otter.Cache[key, struct{}] // keys cached under this rule, to enforce MaxSize; nil if unlimited
+	keys boundedMap[struct{}] // keys cached under this rule, to enforce MaxSize; nil if unlimited
 }
 
 // planOf returns the current plan for alias, or nil if there is no such upstream.
