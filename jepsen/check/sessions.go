@@ -26,7 +26,7 @@ func (c *checker) sessions() {
 	c.lives(kind{history.Initialize, history.Use, history.End, "session-kept", "session-ended"})
 	for i := range c.ops {
 		if o := &c.ops[i]; o.Do == history.Foreign && o.End == history.OK {
-			c.find("session-own", "%s: status %d", brief(o), o.Status)
+			c.find("session-own", "%s: %s returned status %d %q", brief(o), o.Method, o.Status, o.Result)
 		}
 	}
 }

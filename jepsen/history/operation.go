@@ -113,6 +113,7 @@ type Operation struct {
 	Do       string `json:"do"`
 	Key      string `json:"key,omitempty"`
 
+	Method     string `json:"method,omitempty"` // HTTP method of a request in a session
 	Value      string `json:"value,omitempty"`
 	Expect     string `json:"expect,omitempty"`
 	IfRevision uint64 `json:"if_revision,omitempty"`
@@ -137,7 +138,7 @@ type Operation struct {
 	Staleness int64  `json:"staleness_ms,omitempty"`
 	Items     []Item `json:"items,omitempty"`
 
-	Result     string   `json:"result,omitempty"`     // of a tool call: whose it is
+	Result     string   `json:"result,omitempty"`     // of a tool call: whose it is; of a session's GET: the start of the stream
 	Approval   string   `json:"approval,omitempty"`   // its ID
 	Task       string   `json:"task,omitempty"`       // its ID
 	Steps      []int    `json:"steps,omitempty"`      // progress that a stream brought, in order

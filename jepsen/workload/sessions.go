@@ -3,8 +3,11 @@ package workload
 import (
 	"context"
 	"fmt"
+	"io"
 	"net/http"
+	"strings"
 
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/jepsen/history"
 )
 
@@ -75,6 +78,7 @@ func (c *Client) open(node string) (session, bool) {
 // use sends one request in a session, which is perhaps somebody else's.
 func (c *Client) use(do, method, node string, s session, token string) {
 	o := c.begin(node, do, s.name)
+	o.Method = method
 	ctx, cancel := c.patience()
 	defer cancel()
 	p := packet{method: method, node: node, session: s.id, token: token}
@@ -82,16 +86,36 @@ func (c *Client) use(do, method, node string, s session, token string) {
 		p.body = ping
 	}
 	if method == http.MethodGet {
-		// A stream that is opened would stay open: its status is the answer.
 		a, err := c.send(ctx, p)
 		if err == nil {
+			err = readStreamStart(a, &o)
 			a.Body.Close()
-			o.Status = a.StatusCode
-			err = statusFault(a, nil)
 		}
 		c.finish(&o, err)
 		return
 	}
 	_, _, err := c.exchange(ctx, p, &o)
 	c.finish(&o, err)
+}
+
+// reconnectStream is the whole response to a session's GET from a node that cannot yet check the
+// token or the session. Its status is 200, because clients do not reconnect after an error.
+const reconnectStream = "retry: 1000\n\n"
+
+// readStreamStart records the response to a session's GET in o. It returns nil if the node served
+// the session, which is the case for any successful response that differs from reconnectStream.
+func readStreamStart(a *http.Response, o *history.Operation) error {
+	o.Status = a.StatusCode
+	if err := statusFault(a, nil); err != nil {
+		return err
+	}
+	start, err := io.ReadAll(io.LimitReader(a.Body, int64(len(reconnectStream))+1))
+	o.Result = string(start)
+	switch {
+	case err == nil && o.Result == reconnectStream:
+		return fault.New(fault.Unavailable, "the node asked the client to reconnect")
+	case err != nil && strings.HasPrefix(reconnectStream, o.Result):
+		return fault.New(fault.OutcomeUnknown, "cannot read the stream: %v", err)
+	}
+	return nil
 }
