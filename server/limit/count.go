@@ -47,6 +47,7 @@ type leaseRequest struct {
 	node       string
 	want       uint64
 	receivedAt time.Duration
+	confirm    bool // a rejection requires a recall that began after receivedAt
 }
 
 // pendingOf returns node's entry in the current recall, or nil if no response from node is pending.
@@ -88,17 +89,21 @@ func (c *count) advance(r *rule, now, wall time.Duration) {
 	if c.rule != r {
 		c.adopt(r)
 	}
-	c.leases = slices.DeleteFunc(c.leases, func(l grantedLease) bool { return !r.fixed() && l.Ends <= now.Microseconds() })
+	c.leases = slices.DeleteFunc(c.leases, func(l grantedLease) bool { return !r.fixed() && l.Ends <= (now-returnGrace).Microseconds() })
 	if r.fixed() {
 		if now >= c.ends {
 			c.startWindow(now, wall)
 		}
 		return
 	}
-	// Leased calls still occupy the bucket, so do not refill their share.
-	room := c.capacity - float64(c.outstanding())
-	c.remaining = max(c.remaining, min(room, c.remaining+float64(now-c.filled)*r.rate()))
+	c.refill(float64(now-c.filled) * r.rate())
 	c.filled = now
+}
+
+// refill adds up to n calls to a token bucket. Leased calls still occupy the bucket.
+func (c *count) refill(n float64) {
+	room := c.capacity - float64(c.outstanding())
+	c.remaining = max(c.remaining, min(room, c.remaining+n))
 }
 
 // adopt switches c to a changed rule. Usage carries over unless the window length or the algorithm

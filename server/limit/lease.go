@@ -20,9 +20,12 @@ type lease struct {
 	removed    bool // removed from its table
 	requesting bool // a request to the leader is in flight
 	hadCalls   bool // n was not 0 when that request was sent
+	confirming bool // that request has message.Confirm
 	full       bool // the leader has no capacity for this count
 
 	n            uint64
+	expired      uint64 // unused calls that can only be returned
+	unreported   uint64 // used calls that the leader still counts as leased
 	window       uint64
 	windowSeenAt time.Duration // when this node first saw the window
 	ends         time.Duration // when n expires
@@ -32,6 +35,9 @@ type lease struct {
 	dry          time.Duration  // do not prefetch before this time
 	rejectUntil  time.Duration  // reject calls until this time
 	line         []*acquisition // calls waiting for a lease
+
+	confirmed      int           // rejections that the leader confirmed in the current period
+	confirmedUntil time.Duration // end of that period
 
 	remaining uint64        // remaining calls, as last reported by the leader
 	reset     time.Duration // reset time, as last reported by the leader
@@ -93,6 +99,9 @@ func (m *machine) present(a *lease) *lease {
 
 func (m *machine) has(a *lease) bool {
 	if a.n > 0 && m.now >= a.ends {
+		if m.leaderRefunds {
+			a.expired += a.n
+		}
 		a.n = 0
 	}
 	return a.n > 0
@@ -161,6 +170,7 @@ func (m *machine) spend(a *lease) {
 		return
 	}
 	a.n--
+	a.unreported++
 	if a.n <= a.size/2 && !a.requesting && m.now >= a.dry {
 		m.requestLease(a)
 	}
@@ -171,7 +181,11 @@ func (m *machine) requestLease(a *lease) {
 	if a.requesting || m.leader == "" {
 		return
 	}
+	if !m.has(a) && a.expired > 0 {
+		m.returnUnused(a)
+	}
 	switch since := m.now - a.requestedAt; {
+	case a.remaining == 0 && m.now < a.confirmedUntil: // rejected calls need no larger lease
 	case since < 50*time.Millisecond:
 		a.size = min(8*a.size, 1<<20)
 	case since < 200*time.Millisecond:
@@ -180,7 +194,8 @@ func (m *machine) requestLease(a *lease) {
 		a.size = max(a.size/2, minLeaseRequest)
 	}
 	a.requesting, a.hadCalls, a.requestedAt = true, m.has(a), m.now
-	m.sendTo(m.leader, message{Kind: msgRequest, Term: m.term, Round: m.round, ID: a.id, N: a.size + uint64(len(a.line)), Has: a.n})
+	a.confirming, a.unreported = len(a.line) > 0 && !m.cachesRejections(a), 0
+	m.sendTo(m.leader, message{Kind: msgRequest, Term: m.term, Round: m.round, ID: a.id, N: a.size + uint64(len(a.line)), Has: a.n, Confirm: a.confirming})
 }
 
 // handleLeaderMessage handles a lease, rejection or recall from the leader.
@@ -188,9 +203,8 @@ func (m *machine) handleLeaderMessage(msg *message) {
 	a := m.leases.byID[msg.ID]
 	if msg.Kind == msgRecall {
 		n, window := uint64(0), uint64(0)
-		if a != nil && m.has(a) {
-			n, window = a.n, a.window
-			a.n = 0
+		if a != nil {
+			n, window = m.drain(a), a.window
 		}
 		m.sendTo(m.leader, message{Kind: msgRecalled, Term: m.term, Round: m.round, ID: msg.ID, N: n, Window: window})
 		return
@@ -209,20 +223,41 @@ func (m *machine) handleLeaderMessage(msg *message) {
 	lasts := time.Duration(msg.For) * time.Microsecond
 	switch {
 	case msg.Kind == msgGrant:
-		if !m.has(a) || a.window != msg.Window {
-			a.n = 0
-		}
+		a.n, a.expired = a.n+a.expired, 0 // the grant renews the calls that the request reported
 		if a.window != msg.Window {
+			m.drain(a)
 			a.windowSeenAt = m.now
 		}
 		a.size = max(min(a.size, msg.N), minLeaseRequest)                  // leave scarce quota for other nodes
 		a.n, a.window, a.ends = a.n+msg.N, msg.Window, a.requestedAt+lasts // conservative: the leader's timer starts later
 	case a.hadCalls || a.full: // a prefetch triggers no recall, so other nodes could still hold quota
 		a.dry = m.now + lasts
-	default:
+	case m.cachesRejections(a):
 		a.rejectUntil = m.now + lasts
+	case a.confirming:
+		m.rejectConfirmed(a)
 	}
 	m.serve(a)
+}
+
+// cachesRejections reports whether a rejects too many calls for the leader to confirm each.
+func (m *machine) cachesRejections(a *lease) bool {
+	return a.confirmed >= maxConfirmed && m.now < a.confirmedUntil
+}
+
+// rejectConfirmed rejects the calls that began before a's request. A later call could follow a
+// refund that the leader had not received.
+func (m *machine) rejectConfirmed(a *lease) {
+	if m.now >= a.confirmedUntil {
+		a.confirmed, a.confirmedUntil = 0, m.now+maxRetryDelay
+	}
+	for _, w := range a.line {
+		if !w.ended && w.since <= a.requestedAt {
+			a.confirmed++
+			m.end(w, a)
+		}
+	}
+	a.line = slices.DeleteFunc(a.line, func(w *acquisition) bool { return w.ended })
 }
 
 // serve retries the calls that are waiting for a.
@@ -247,8 +282,12 @@ func (m *machine) refund(w *acquisition) {
 		switch {
 		case w.leaderless, a.windowSeenAt > w.since: // admitted without the leader, or the window has ended
 		case !a.rule.fixed() && float64(m.now-w.since)*a.rule.rate() >= 1: // the bucket has already refilled
-		case !a.removed && m.now < a.ends:
+		case m.leaderRefunds && a.unreported == 0: // the leader would not recall the call from a
+			a.rejectUntil = 0
+			m.sendTo(m.leader, message{Kind: msgRefund, Term: m.term, Round: m.round, ID: a.id, Window: a.window})
+		case m.leaderRefunds, !a.removed && m.now < a.ends:
 			a.n++
+			a.unreported -= min(a.unreported, 1)
 			a.rejectUntil = 0
 			m.serve(a)
 		case a.rule.fixed() && m.leader != "":
@@ -258,23 +297,34 @@ func (m *machine) refund(w *acquisition) {
 	}
 }
 
-// returnUnused returns the unused part of a to the leader.
-func (m *machine) returnUnused(a *lease) {
-	if m.has(a) && m.leader != "" {
-		m.sendTo(m.leader, message{Kind: msgReturn, Term: m.term, Round: m.round, ID: a.id, N: a.n, Window: a.window})
+// drain empties a and returns the number of calls to return to the leader.
+func (m *machine) drain(a *lease) (n uint64) {
+	if m.has(a) {
+		n = a.n
 	}
-	a.n = 0
+	n += a.expired
+	a.n, a.expired, a.unreported = 0, 0, 0
+	return n
 }
 
-// isIdle reports whether a can be evicted. It returns an idle lease to the leader before the lease
-// expires.
+// returnUnused returns the unused part of a to the leader. It also reports a lease that is used up,
+// so that a token bucket can refill.
+func (m *machine) returnUnused(a *lease) {
+	report := m.leaderRefunds && a.unreported > 0 && !a.requesting
+	if n := m.drain(a); (n > 0 || report) && m.leader != "" {
+		m.sendTo(m.leader, message{Kind: msgReturn, Term: m.term, Round: m.round, ID: a.id, N: n, Window: a.window})
+	}
+}
+
+// isIdle reports whether a can be evicted. It returns an idle or expired lease to the leader.
 func (m *machine) isIdle(a *lease) bool {
 	a.line = slices.DeleteFunc(a.line, func(w *acquisition) bool { return w.ended })
-	if a.requesting || len(a.line) > 0 || m.now-a.used < leaseIdleTimeout {
+	idle := m.now-a.used >= leaseIdleTimeout
+	if a.requesting || len(a.line) > 0 || !idle && m.has(a) {
 		return false
 	}
 	m.returnUnused(a)
-	a.removed = m.now >= a.rejectUntil && a.share == nil
+	a.removed = idle && m.now >= max(a.rejectUntil, a.confirmedUntil) && a.share == nil
 	return a.removed
 }
 

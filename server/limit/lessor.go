@@ -67,7 +67,7 @@ func (l *lessor) announce() {
 		}
 		l.rounds++
 		p.round, p.asked, p.known = l.rounds, l.m.now, 0
-		l.m.sendTo(node, message{Kind: msgLead, Term: l.term, Round: p.round, Copies: !l.ready})
+		l.m.sendTo(node, message{Kind: msgLead, Term: l.term, Round: p.round, Copies: !l.ready, Refunds: true})
 		if l.m.lead != l {
 			return
 		}
@@ -129,6 +129,8 @@ func (l *lessor) handle(from string, msg *message) {
 		l.recordReport(from, msg)
 	case msgReturn, msgRecalled:
 		l.handleReturn(from, msg)
+	case msgRefund:
+		l.handleRefund(from, msg)
 	case msgRequest:
 		c := l.count(msg.ID, true)
 		if c == nil {
@@ -136,7 +138,7 @@ func (l *lessor) handle(from string, msg *message) {
 			return
 		}
 		c.of(from).N = msg.Has
-		l.grant(c, leaseRequest{from, msg.N, l.m.now}, msg.Has > 0)
+		l.grant(c, leaseRequest{from, msg.N, l.m.now, msg.Confirm}, msg.Has > 0)
 	}
 }
 
@@ -267,14 +269,14 @@ func (l *lessor) grant(c *count, q leaseRequest, inAdvance bool) {
 		})
 		return
 	}
-	if c.call == nil && !inAdvance {
-		l.recall(c, q.node)
-	}
-	if c.call != nil && !inAdvance {
+	switch {
+	case inAdvance:
+		l.reject(q.node, c.id, c)
+	case c.call != nil:
 		c.call.line = append(c.call.line, q)
-		return
+	default:
+		l.recall(c, q)
 	}
-	l.reject(q.node, c.id, c)
 }
 
 func (l *lessor) reject(node, id string, c *count) {
@@ -286,18 +288,26 @@ func (l *lessor) reject(node, id string, c *count) {
 	l.sendWhenReplicated(node, msg)
 }
 
-// recall asks every node that could hold a lease on c, except but, to return the unused part.
-func (l *lessor) recall(c *count, but string) {
+// recall requests unused calls of c for q from the other nodes that could have any. It
+// rejects q if there is no such node.
+func (l *lessor) recall(c *count, q leaseRequest) {
 	var from []pendingNode
-	for i := range c.leases {
-		if node := c.leases[i].Node; node != but && c.leases[i].N > 0 && l.peers[node] != nil && l.peers[node].joined {
+	for _, node := range l.m.members {
+		if p := l.peers[node]; node == q.node || p == nil || !p.joined {
+			continue
+		}
+		// A token bucket does not record which nodes have admitted calls.
+		if loan := c.of(node); loan.N > 0 || q.confirm && (loan.Got > 0 || !c.rule.fixed()) {
 			from = append(from, pendingNode{node: node})
 		}
 	}
 	if from == nil {
+		l.reject(q.node, c.id, c)
 		return
 	}
-	c.call = &recall{from: from, until: l.m.now + recallTimeout}
+	// Queue q first: the leader's own node responds synchronously, which can end the recall.
+	q.confirm = false
+	c.call = &recall{from: from, until: l.m.now + recallTimeout, line: []leaseRequest{q}}
 	l.calls = append(l.calls, c)
 	for _, o := range slices.Clone(from) {
 		l.sendWhenReplicated(o.node, message{Kind: msgRecall, ID: c.id})
@@ -319,13 +329,33 @@ func (l *lessor) handleReturn(from string, msg *message) {
 		c.remaining = min(c.remaining+float64(msg.N), c.capacity)
 		loan.Got -= min(loan.Got, msg.N)
 	}
-	loan.N = 0
-	if o := c.pendingOf(from); o != nil && msg.Kind == msgRecalled {
+	switch o := c.pendingOf(from); {
+	case msg.Kind == msgReturn:
+		loan.N = 0
+		if msg.N > 0 {
+			l.copy(c)
+		}
+	case o == nil: // the recall timed out, and a later lease could be in flight
+		loan.N -= min(loan.N, msg.N)
+	default:
 		loan.N = o.leased // leases that were still in flight
-	}
-	if msg.Kind == msgRecalled {
 		l.recallDone(c, from)
 	}
+}
+
+// handleRefund credits one call that a node admitted but never made.
+func (l *lessor) handleRefund(from string, msg *message) {
+	c := l.count(msg.ID, false)
+	if c == nil || c.window != msg.Window {
+		return
+	}
+	if !c.rule.fixed() {
+		c.refill(1)
+	} else if loan := c.of(from); loan.Got > 0 {
+		loan.Got--
+		c.remaining++
+	}
+	l.copy(c)
 }
 
 // recallDone stops waiting for node's response to a recall. After the last response, it serves the

@@ -13,12 +13,14 @@ import (
 const (
 	maxCounts        = 500_000                // counts or leases per node; then handled as if leaderless
 	leaderless       = time.Second            // how long a call waits for the leader
-	leaseDuration    = 5 * time.Second        // lease duration; calls not returned by then count as used
+	leaseDuration    = 5 * time.Second        // how long a node can use a lease
+	returnGrace      = 2 * sweepPeriod        // how long a token bucket waits for the return of an expired lease
 	drift            = 1000                   // clock rates can differ by 1 part in this many
 	leaseIdleTimeout = 2 * time.Second        // idle time after which a lease is returned
 	recallTimeout    = 250 * time.Millisecond // how long the leader waits for responses to a recall
 	maxRetryDelay    = time.Second            // maximum retry delay after a rejection; calls can be refunded
 	minRetryDelay    = 100 * time.Microsecond // minimum retry delay after a rejection
+	maxConfirmed     = 10                     // rejections per lease and maxRetryDelay that the leader confirms
 	joinWait         = 50 * time.Millisecond  // how long a new leader waits for nodes beyond a majority
 	retryEvery       = 250 * time.Millisecond
 	sweepPeriod      = time.Second // time for one full sweep of each table
@@ -41,6 +43,10 @@ const (
 //   - A lease, even to the leader's own node, takes effect only after a majority of voters has
 //     stored it. The next leader queries a majority and so learns of every lease, whichever node
 //     failed. A leader without a majority cannot grant leases.
+//
+// A refund can make an exhausted count available again. The leader therefore confirms each
+// rejection, and a node caches rejections only beyond maxConfirmed. Confirmation takes a recall,
+// because each node's response follows the node's earlier refunds in the stream.
 type machine struct {
 	self      string
 	now, wall time.Duration // monotonic time; time since the Unix epoch
@@ -54,6 +60,7 @@ type machine struct {
 	term          uint64 // highest term seen
 	round         uint64
 	leader        string // leader of term; "" if none
+	leaderRefunds bool   // the leader announced message.Refunds
 	counts        table[*count]
 	leases        table[*lease]
 	lead          *lessor       // nil unless this node is the leader
@@ -121,7 +128,7 @@ func (m *machine) handle(from string, msg *message) {
 
 // follow handles msgLead. It reports this node's state to the leader and starts a new round.
 func (m *machine) follow(leader string, msg *message) {
-	m.term, m.round, m.leader = msg.Term, msg.Round, leader
+	m.term, m.round, m.leader, m.leaderRefunds = msg.Term, msg.Round, leader, msg.Refunds
 	m.leaderless, m.leaderContact = false, m.now // calls admitted without the leader are reported below
 	if m.lead != nil && m.lead.term < m.term {
 		m.lead = nil
@@ -143,6 +150,7 @@ func (m *machine) follow(leader string, msg *message) {
 		if m.has(a) {
 			say(message{Kind: msgHolds, ID: a.id, N: a.n, Window: a.window, For: uint64((a.ends - m.now).Microseconds())})
 		}
+		a.unreported, a.expired = 0, 0
 	}
 	say(message{Kind: msgJoined})
 	for _, a := range m.leases.list {

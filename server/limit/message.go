@@ -20,6 +20,7 @@ const (
 	msgLeaderless kind = 13 // reports N calls admitted without the leader
 	msgJoined     kind = 14 // ends the report
 	msgAck        kind = 15 // acknowledges all copies up to Number
+	msgRefund     kind = 16 // refunds one call that was already reported as used
 )
 
 // A message is one protocol message between nodes, usually for a single count
@@ -41,6 +42,9 @@ type message struct {
 	Full   bool   `cbor:"13,keyasint,omitempty"` // rejected because there are too many counts
 
 	Count *wireCount `cbor:"14,keyasint,omitempty"`
+
+	Refunds bool `cbor:"15,keyasint,omitempty"` // the leader accepts msgRefund and expired leases
+	Confirm bool `cbor:"16,keyasint,omitempty"` // collect refunds in flight before rejecting the request
 }
 
 // A wireCount is the wire form of a count.

@@ -54,6 +54,7 @@ type simCase struct {
 	seconds int
 	faults  string
 	exactly bool // each window of the first limit is used up
+	refunds bool // a third of the admitted calls are refunded
 	share   int  // shares of the limit that may come on top: those of nodes that are cut off
 }
 
@@ -243,6 +244,10 @@ func (w *world) call(i int) {
 				w.refused++
 				return
 			}
+			if w.c.refunds && w.r.IntN(3) == 0 {
+				w.after(w.between(0, 2*time.Second)>>w.r.IntN(12), func() { n.at(w, func(m *machine) { m.refund(t) }) })
+				return
+			}
 			if t.leaderless {
 				w.alone++
 			}
@@ -333,7 +338,8 @@ func (w *world) part(who ...int) {
 	w.after(w.between(100*time.Millisecond, 5*time.Second), func() { clear(w.apart) })
 }
 
-func play(c simCase, seed uint64, trace bool) *world {
+// newWorld starts the nodes of c and elects a leader.
+func newWorld(c simCase, seed uint64, trace bool) *world {
 	w := &world{r: rand.New(rand.NewPCG(seed, 1)), c: c, rules: make(map[string]*rule), pipes: make(map[[2]int]*pipe), leader: -1, admitted: make(map[string][]time.Duration), per: make(map[string]map[uint64]int), trace: trace, watch: *simWatch}
 	for _, l := range c.limits {
 		l.Revision = 1
@@ -347,6 +353,18 @@ func play(c simCase, seed uint64, trace bool) *world {
 		w.start(i)
 	}
 	w.elect()
+	return w
+}
+
+// step runs the next event.
+func (w *world) step() {
+	e := heap.Pop(&w.events).(simEvent)
+	w.now = e.at
+	e.do()
+}
+
+func play(c simCase, seed uint64, trace bool) *world {
+	w := newWorld(c, seed, trace)
 	end := time.Duration(c.seconds) * time.Second
 	gap := float64(time.Second) / float64(c.offered)
 	var next func()
@@ -380,9 +398,7 @@ func play(c simCase, seed uint64, trace bool) *world {
 		})
 	}
 	for len(w.events) > 0 && w.now < end+2*time.Second {
-		e := heap.Pop(&w.events).(simEvent)
-		w.now = e.at
-		e.do()
+		w.step()
 	}
 	return w
 }
@@ -437,6 +453,8 @@ var simCases = []simCase{
 	{name: "window, parted", nodes: 3, limits: []record.Limit{window("a", 100)}, offered: 300, seconds: 30, faults: "part"},
 	{name: "bucket, parted", nodes: 5, limits: []record.Limit{bucket("a", 100, 50)}, offered: 300, seconds: 30, faults: "part"},
 	{name: "killed and parted", nodes: 5, limits: []record.Limit{window("a", 100), bucket("b", 30, 10, record.PerUser)}, offered: 300, seconds: 30, faults: "both"},
+	{name: "window, refunds", nodes: 3, limits: []record.Limit{window("a", 20)}, offered: 60, seconds: 30, faults: "kill", refunds: true},
+	{name: "bucket, refunds", nodes: 5, limits: []record.Limit{bucket("a", 10, 5)}, offered: 15, seconds: 30, faults: "both", refunds: true},
 	{name: "with shares, killed", nodes: 3, limits: []record.Limit{alone(window("a", 100))}, offered: 300, seconds: 30, faults: "kill", share: 1},
 	{name: "with shares, parted", nodes: 5, limits: []record.Limit{alone(window("a", 100))}, offered: 300, seconds: 30, faults: "part", share: 1},
 }
@@ -459,6 +477,9 @@ func TestNeverMoreThanTheLimitAndNoneIsRefusedInVain(t *testing.T) {
 				for id := range w.admitted {
 					over, less := w.over(id)
 					allowed := float64(c.share) * w.rules[nameOf(id)].capacity() / float64(c.nodes)
+					if c.refunds && !w.rules[nameOf(id)].fixed() {
+						allowed += 0.99 // the part of a call that was refilled before its refund
+					}
 					if over > allowed {
 						t.Errorf("%s: %.1f more than the limit; -run '%s' -limit.seed=%d", id, over, t.Name(), seed)
 					}
