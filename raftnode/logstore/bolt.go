@@ -45,6 +45,9 @@ func OpenBolt(path string) (Base, error) {
 func openBolt(path string, readOnly bool) (*bolt, error) {
 	var store *raftboltdb.BoltStore
 	err := contain(func() (err error) {
+		if err := checkLength(path); err != nil {
+			return err
+		}
 		store, err = raftboltdb.New(raftboltdb.Options{
 			Path: path,
 			BoltOptions: &bbolt.Options{
@@ -74,6 +77,37 @@ func openBolt(path string, readOnly bool) (*bolt, error) {
 		return nil, fault.New(fault.Unavailable, "raft log (%s): open: %w", path, err).
 			WithHint("check that the directory exists, that this user can write to it, and that the disk has free space")
 	}
+}
+
+// minBoltBytes is the size of a new bbolt file with the smallest page size.
+const minBoltBytes = 4 * 4096
+
+// checkLength returns Integrity if the file ends before its last page. A writable open reads all
+// pages in another goroutine, where contain cannot recover from the fault. A read-only open reads
+// only the meta pages.
+func checkLength(path string) error {
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Size() == 0 {
+		return nil //nolint:nilerr // the open creates the file or reports the error
+	}
+	need := int64(minBoltBytes)
+	if info.Size() >= need {
+		db, err := bbolt.Open(path, 0, &bbolt.Options{ReadOnly: true, Timeout: lockTimeout})
+		if err != nil {
+			return err
+		}
+		defer db.Close()
+		if err := db.View(func(tx *bbolt.Tx) error { need = tx.Size(); return nil }); err != nil {
+			return err
+		}
+		if info, err = os.Stat(path); err != nil { // the previous holder of the lock may have appended
+			return err
+		}
+	}
+	if info.Size() < need {
+		return fault.New(fault.Integrity, "it is truncated to %d of at least %d bytes", info.Size(), need)
+	}
+	return nil
 }
 
 // syncDir fsyncs dir, so that a new file's directory entry is durable.

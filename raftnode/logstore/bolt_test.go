@@ -2,6 +2,7 @@ package logstore_test
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -268,5 +269,21 @@ func TestFileThatIsNoLogIsRefused(t *testing.T) {
 	}
 	if _, err := logstore.OpenBolt(path); fault.Of(err) != fault.Integrity || fault.As(err).Hint == "" {
 		t.Errorf("open: %v, want an integrity error that says what to do", err)
+	}
+}
+
+func TestTruncatedFileIsAnIntegrityError(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "log")
+	s := chain(t, path)
+	if err := errors.Join(s.StoreLogs(entries(1, 3000, 1)), s.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for _, size := range []int64{40961, 40960, 16384, 8192, 4096, 1} {
+		if err := os.Truncate(path, size); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := logstore.OpenBolt(path); fault.Of(err) != fault.Integrity || !strings.Contains(fault.As(err).Hint, "rejoin") {
+			t.Errorf("%d bytes: error = %v", size, err)
+		}
 	}
 }
