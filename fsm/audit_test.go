@@ -81,6 +81,21 @@ func TestOldestRowsOfChangesGo(t *testing.T) {
 	}
 }
 
+func TestChangeEventsRemainUntilTheyAreCopied(t *testing.T) {
+	tx := changingMachine(t).begin()
+	defer tx.batch.Close()
+	tx.meta.ClusterVersion, tx.action, tx.actor = retainUncopiedSince, "tools.hide", testActor
+	for tx.changeLog().Next <= MaxChangeRows+10 {
+		tx.auditChange(tableHiddenTools, onCluster, nil, nil)
+	}
+	for _, step := range []struct{ moved, first uint64 }{{0, 1}, {4, 5}, {100, 11}} {
+		tx.apply(&AnchorAudit{Moved: step.moved})
+		if first := tx.changeLog().First; first != step.first || tx.get(changeRowKey(0, first)) == nil {
+			t.Errorf("with %d events copied, the oldest event is %d, want %d", step.moved, first, step.first)
+		}
+	}
+}
+
 // The bytes of a row are for ever: the chain is over them.
 func TestGoldenChangeRow(t *testing.T) {
 	m := changingMachine(t)
