@@ -2,6 +2,7 @@ package confine
 
 import (
 	"cmp"
+	"fmt"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -64,6 +65,24 @@ func (d *privateDirs) replaceUnusable(s *Sandbox, env []string, p *Policy) (err 
 		createCacheDirs(home)
 	}
 	return err
+}
+
+// Warnings describes how Shield changes the behavior of a program that works without a sandbox. env
+// is the program's environment. A hidden home is not copied, because it can contain the node's secrets.
+func (l *Launcher) Warnings(program string, env []string, p *Policy) (warnings []string) {
+	if p.Level != Shield || l.support().ABI < abiMin {
+		return nil
+	}
+	if home := variable(env, "HOME"); filepath.IsAbs(home) {
+		if target, _ := resolve(home); newExclusion(p.Protected.Secret, p.Protected.modifiable()).covers(target) {
+			warnings = append(warnings, fmt.Sprintf("the sandbox replaces HOME %s, which is among the node's files, with %s; "+
+				"copy the program's files there, or set another HOME in env", home, filepath.Join(l.dirs.root, "home", p.Home)))
+		}
+	}
+	if name := filepath.Base(program); slices.Contains([]string{"sudo", "doas", "su", "pkexec", "podman"}, name) {
+		warnings = append(warnings, name+" cannot gain privileges in the sandbox; if it fails, set sandbox.level: off")
+	}
+	return warnings
 }
 
 // createCacheDirs creates the directories that package managers and browsers would create on first

@@ -15,8 +15,17 @@ import (
 // Plan returns the sandbox in which Start would run c, or the reason why c cannot run.
 func (r *Runner) Plan(c *Command) (confine.Plan, error) { return r.launcher.Plan(&c.Sandbox) }
 
+// SandboxWarnings describes how the sandboxes of l change the behavior of c.
+func (c *Command) SandboxWarnings(l *confine.Launcher) []string {
+	env, _ := c.environment() // on error, the command does not start
+	return l.Warnings(c.Path, env, &c.Sandbox)
+}
+
 // start starts the child in its sandbox, and serves the sandbox's proxy until stop is called.
 func (p *Process) start(c *Command) (stop func(), err error) {
+	for _, warning := range c.SandboxWarnings(p.runner.launcher) {
+		p.log.Say("mcpraft: " + warning)
+	}
 	sandbox, err := p.runner.launcher.Start(p.cmd, &c.Sandbox)
 	if _, ok := err.(*fs.PathError); ok { //nolint:errorlint // errors that wrap one are already explained
 		err = explain(p.cmd, err)

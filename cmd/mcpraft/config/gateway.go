@@ -129,7 +129,7 @@ func (c *Config) UpstreamSecrets() map[string]upstream.Secret {
 
 func (l *loader) checkGateway() {
 	for n, origin := range l.config.MCP.AllowedOrigins {
-		if _, err := front.ParseOrigin(origin); err != nil {
+		if _, err := front.ParseOrigin(origin); err != nil && !hasOriginSyntax(origin) {
 			l.addProblem(fmt.Sprintf("mcp.allowed_origins[%d]", n), "use the origin of the page, such as https://app.example, https://*.preview.example or chrome-extension://ID", "%v", err)
 		}
 	}

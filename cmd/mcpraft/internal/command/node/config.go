@@ -51,6 +51,9 @@ valid. The exit code is 2 if there are errors.`,
 					return err
 				}
 			}
+			for _, warning := range loaded.Warnings() {
+				a.Note("warning: %s", warning)
+			}
 			c := &loaded.Config
 			result := struct {
 				Valid   bool   `json:"valid"`

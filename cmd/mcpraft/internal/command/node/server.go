@@ -81,6 +81,9 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 			log.Warn("cannot disable core dumps; a core dump would contain the data keys", "err", err)
 		}
 	}
+	for _, warning := range loaded.Warnings() {
+		log.Warn("check the configuration", "problem", warning)
+	}
 	c, err := serverConfig(a, loaded, log)
 	if err != nil {
 		return err
@@ -264,7 +267,7 @@ func gatewayConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) server.G
 		Commands:            newCommandSet(a, loaded, log).current,
 		SandboxDir:          c.SandboxDir(),
 		Reaper:              reaper(log),
-		Origins:             c.MCP.AllowedOrigins,
+		Origins:             c.BrowserOrigins(),
 		Proxies:             c.MCP.Proxies(),
 		Requests:            c.MCP.MaxRequests,
 		StreamsPerPrincipal: c.MCP.StreamsPerPrincipal,
