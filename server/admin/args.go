@@ -26,6 +26,7 @@ type args struct {
 	r        *http.Request
 	query    url.Values
 	consumed []string // parameters that the route has read
+	data     []byte   // the JSON body
 	err      error
 	body     bool // the body was read
 	match    bool // If-Match and Idempotency-Key were read
@@ -189,6 +190,7 @@ func (a *args) jsonUpTo(limit int64, v any) {
 			WithHint("send Content-Type: application/json"))
 		return
 	}
+	a.data = data
 	a.fail(decodeJSON(data, v))
 }
 

@@ -149,6 +149,7 @@ const userAgent = "mcpraft"
 
 func (h *httpTransport) authorize(header http.Header) {
 	header.Set("User-Agent", userAgent)
+	header.Set(HeaderClientVersion, clientVersion)
 	if token := h.token(); token != "" {
 		header.Set("Authorization", "Bearer "+token)
 	}

@@ -15,14 +15,14 @@ const (
 
 // A TokenSpec describes an API token to create.
 type TokenSpec struct {
-	Name     string     `cbor:"10,keyasint" json:"name"`                          // 1 to 63 characters from a-z, 0-9 and -
-	User     *Principal `cbor:"11,keyasint,omitempty" json:"user,omitempty"`      // the holder's identity; nil means issuer mcpraft with Name as the subject
-	ClientID string     `cbor:"12,keyasint,omitempty" json:"client_id,omitempty"` // at most 256 bytes
-	Admin    bool       `cbor:"13,keyasint,omitempty" json:"admin,omitempty"`     // also allows the admin API; otherwise the token is for MCP only
-	Scopes   []string   `cbor:"14,keyasint,omitempty" json:"scopes,omitempty"`    // at most 32
-	TTL      Duration   `cbor:"15,keyasint,omitempty" json:"ttl,omitzero"`        // 1s to 366 days; 0 means 90 days
-	Roles    []HeldRole `cbor:"16,keyasint,omitempty" json:"roles,omitempty"`     // the token's only permissions, as an alternative to Admin; at most 16
-	Sessions string     `cbor:"17,keyasint,omitempty" json:"sessions,omitempty"`  // backend of its sessions; empty means the backend in SessionSettings
+	Name     string     `cbor:"10,keyasint" json:"name"`                                   // 1 to 63 characters from a-z, 0-9 and -
+	User     *Principal `cbor:"11,keyasint,omitempty" json:"user,omitempty"`               // the holder's identity; nil means issuer mcpraft with Name as the subject
+	ClientID string     `cbor:"12,keyasint,omitempty" json:"client_id,omitempty"`          // at most 256 bytes
+	Admin    bool       `cbor:"13,keyasint,omitempty" json:"admin,omitempty"`              // also allows the admin API; otherwise the token is for MCP only
+	Scopes   []string   `cbor:"14,keyasint,omitempty" json:"scopes,omitempty"`             // at most 32
+	TTL      Duration   `cbor:"15,keyasint,omitempty" json:"ttl,omitzero"`                 // 1s to 366 days; 0 means 90 days
+	Roles    []HeldRole `cbor:"16,keyasint,omitempty" json:"roles,omitempty" since:"2"`    // the token's only permissions, as an alternative to Admin; at most 16
+	Sessions string     `cbor:"17,keyasint,omitempty" json:"sessions,omitempty" since:"2"` // backend of its sessions; empty means the backend in SessionSettings
 }
 
 // A Token is a stored API token without its secret, which cannot be read back.

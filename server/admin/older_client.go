@@ -1,0 +1,145 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// ownAgent is the user agent of the CLI and of package adminapi, from cluster version 2.
+const ownAgent = "mcpraft"
+
+// clientVersion returns the cluster version whose fields a client is certain to know, or 0 if the
+// client knows every field.
+func clientVersion(h http.Header) int {
+	declared, _ := strconv.Atoi(h.Get(adminapi.HeaderClientVersion))
+	switch {
+	case declared >= int(fsm.MaxVersion):
+		return 0
+	case declared > 0:
+		return declared
+	case h.Get("Authorization") == "": // the console, which the node serves
+		return 0
+	case strings.HasPrefix(h.Get("User-Agent"), "Go-http-client/"): // the first release set no user agent
+		return 1
+	}
+	return 2
+}
+
+// markForOlderClient sets a field of version 3 to its default explicitly. The CLIs of versions 2 and
+// 3 send the same headers, but only version 3 returns this field in its update. That CLI can
+// therefore still remove a setting by omitting it.
+func markForOlderClient(c *call, spec *adminapi.UpstreamSpec) {
+	if c.version != 0 && spec.RequireSandbox == "" && versionUsed(spec, nil) > c.version {
+		spec.RequireSandbox = record.SandboxOff
+	}
+}
+
+// A replacement is the part of a request that replaces one stored object.
+type replacement struct {
+	kind, name string
+	spec       any // a pointer into the request
+}
+
+// replacements returns the objects that r can replace. The requests for the access mode and for
+// hidden tools change only what they name, so they need no entry.
+func (a *API) replacements(ctx context.Context, r request) (list []replacement, err error) {
+	add := func(kind, name string, spec any) { list = append(list, replacement{kind, name, spec}) }
+	switch r := r.(type) {
+	case *adminapi.PutUpstreamRequest:
+		add(record.KindUpstream, r.Alias, &r.UpstreamSpec)
+	case *adminapi.PutCredentialRequest:
+		add(record.KindCredential, r.Name, &r.CredentialSpec)
+	case *adminapi.PutVirtualRequest:
+		add(record.KindVirtual, r.Name, &r.VirtualSpec)
+	case *adminapi.CreateTokenRequest:
+		add(record.KindToken, r.Name, &r.TokenSpec)
+	case *adminapi.PutTokenRolesRequest:
+		add(record.KindToken, r.Name, &r.TokenRoles)
+	case *adminapi.PutLimitRequest:
+		add(record.KindLimit, r.Name, &r.LimitSpec)
+	case *adminapi.PutFirewallRequest:
+		add(record.KindFirewall, "", &r.FirewallSpec)
+	case *adminapi.PutAuditSettingsRequest:
+		add(record.KindAudit, "", &r.AuditSettings)
+	case *adminapi.PutSessionSettingsRequest:
+		add(record.KindSessions, "", &r.SessionSettings)
+	case *putObjectRequest:
+		add(r.kind.Name, r.Name, r.Spec)
+	case *adminapi.ChangeAccessRequest:
+		n, err := a.newNameResolver(ctx)
+		if err != nil {
+			return nil, err
+		}
+		for i, role := range r.Roles {
+			add(record.KindRole, role.Name, &r.Roles[i])
+		}
+		for i, grant := range r.Grants {
+			subject, _ := n.resolveSubject("subject", grant.Subject) // the handler reports errors
+			add(record.KindGrant, record.GrantName(grant.Role, subject), &r.Grants[i])
+		}
+		for i, block := range r.Blocks {
+			subject, _ := n.resolveSubject("subject", block.Subject)
+			add(record.KindBlock, subject, &r.Blocks[i])
+		}
+	}
+	return list, nil
+}
+
+// preserveUnknownFields adds the stored fields that the client does not know to r. It must run
+// before the guard, which has to see everything that will be stored.
+func (a *API) preserveUnknownFields(ctx context.Context, c *call, r request) error {
+	if c.version == 0 {
+		return nil
+	}
+	list, err := a.replacements(ctx, r)
+	if len(list) == 0 {
+		return err
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	var body []byte
+	if _, nested := r.(*adminapi.ChangeAccessRequest); c.args != nil && !nested {
+		body = c.args.data
+	}
+	for _, next := range list {
+		k, _ := kindNamed(a.kinds, next.kind)
+		old, err := k.get(view, next.name)
+		if err != nil {
+			return err
+		}
+		preserve(next.spec, old, max(c.version, versionUsed(next.spec, body)))
+	}
+	return nil
+}
+
+// preserve copies the fields that are newer than version from old, which can be nil, to spec. It
+// skips the fields that spec rules out.
+func preserve(spec any, old *stored, version int) {
+	if old == nil {
+		return
+	}
+	from := reflect.New(reflect.TypeOf(spec).Elem())
+	_ = json.Unmarshal(old.spec, from.Interface()) // a document has the same fields as a request
+	switch had := from.Interface().(type) {
+	case *adminapi.TokenSpec:
+		if spec.(*adminapi.TokenSpec).Admin {
+			had.Roles = nil
+		}
+	case *adminapi.UpstreamSpec:
+		if (had.Transport == record.TransportStdio) != (spec.(*adminapi.UpstreamSpec).Transport == record.TransportStdio) {
+			return
+		}
+	}
+	copyNewer(reflect.ValueOf(spec), from, version)
+}
