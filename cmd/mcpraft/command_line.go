@@ -3,6 +3,7 @@ package main
 import (
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,6 +21,21 @@ var (
 	clearableFlags = []string{
 		"after", "credential", "date", "description", "failure-mode", "instructions", "location", "owner", "per", "prompts",
 		"reason", "recovery", "secret", "title", "tools", "when-full",
+	}
+
+	// readCommands are the last words of the commands that only display something. A check, such as
+	// can-i or verify, is not listed, because a script can base a decision on its exit code.
+	readCommands = []string{
+		"export", "find", "gaps", "inspect", "labels", "logs", "ls", "members", "review", "show", "status", "timeline", "top",
+		"watch", "whereis", "who-can",
+	}
+
+	// harmlessFlags do not affect access, whatever their values are.
+	harmlessFlags = []string{
+		"backend", "cleanup-interval", "clients", "compression", "consistency", "description", "duration", "failover-timeout",
+		"grace", "health-interval", "health-threshold", "health-timeout", "instructions", "location", "nodes",
+		"out", "pool-keep-alive", "pool-overflow", "pool-size", "pool-timeout", "ready-file", "reason", "recovery",
+		"request-timeout", "restart-after", "scratch", "seconds", "sessions", "title", "to", "tombstone-ttl", "transport", "wait",
 	}
 
 	// nameFlags take subjects, resources or other names that are compared exactly.
@@ -42,8 +58,9 @@ var (
 
 // checkCommandLine rejects flags and arguments that a command would misread. It runs before the
 // flags are parsed, because parsing loses how a value was spelled and how often it was given.
-// It leaves unknown commands and flags for Cobra to report.
-func checkCommandLine(root *cobra.Command, args []string) error {
+// It leaves unknown commands and flags for Cobra to report. Input that cannot widen access gets only
+// a warning, because earlier releases accepted it.
+func checkCommandLine(a *cli.App, root *cobra.Command, args []string) error {
 	cmd, rest, err := root.Find(args)
 	if err != nil || !cmd.HasParent() {
 		return nil //nolint:nilerr // see above
@@ -64,12 +81,32 @@ func checkCommandLine(root *cobra.Command, args []string) error {
 		return nil //nolint:nilerr // see above
 	}
 	exact := given["force"] == nil && cmd.CommandPath() != "mcpraft auth revoke"
+	reads := slices.Contains(readCommands, cmd.Name())
 	for _, f := range order {
-		if err := checkFlag(cmd, f, given[f.Name], exact); err != nil {
+		global := root.PersistentFlags().Lookup(f.Name) == f // an empty value would select another cluster or token
+		harmless := reads && !global || slices.Contains(harmlessFlags, f.Name)
+		if err := warnIf(a, harmless && !hasInvalidInteger(f, given[f.Name]), checkFlag(cmd, f, given[f.Name], exact)); err != nil {
 			return err
 		}
 	}
-	return checkArguments(cmd, exact)
+	return warnIf(a, reads, checkArguments(cmd, exact))
+}
+
+// hasInvalidInteger reports whether f is an integer flag with a value that is an integer in no notation.
+func hasInvalidInteger(f *pflag.Flag, values []string) bool {
+	return strings.Contains(f.Value.Type(), "int") && slices.ContainsFunc(values, func(v string) bool {
+		_, err := strconv.ParseInt(v, 0, 64)
+		return err != nil
+	})
+}
+
+// warnIf prints err as a warning if harmless is true, and otherwise returns it.
+func warnIf(a *cli.App, harmless bool, err error) error {
+	if err == nil || !harmless {
+		return err
+	}
+	a.Note("warning: %s; continuing anyway", fault.As(err).Message)
+	return nil
 }
 
 // checkFlag checks all values that were given for f. If exact is false, any spelling of a name passes.
@@ -79,7 +116,8 @@ func checkFlag(cmd *cobra.Command, f *pflag.Flag, values []string, exact bool) e
 	if !repeatable && !global && slices.ContainsFunc(values, func(v string) bool { return v != values[0] }) {
 		return fault.New(fault.Invalid, "invalid --%s: must be given only once", f.Name).WithHint("remove the extra values")
 	}
-	clearable := slices.Contains(clearableFlags, f.Name) || strings.Contains(f.Usage, "empty:")
+	clearable := slices.Contains(clearableFlags, f.Name) || strings.Contains(f.Usage, "empty:") ||
+		f.Name == "when" && cmd.CommandPath() == "mcpraft auth roles put" // checked against the stored role
 	for _, value := range values {
 		if value == "" && clearable {
 			continue

@@ -13,14 +13,14 @@ import (
 
 func checkWords(words ...string) error {
 	a, _, _ := clitest.NewApp()
-	return checkCommandLine(newRootCommand(a), words)
+	return checkCommandLine(a, newRootCommand(a), words)
 }
 
 func TestEveryFlagIsChecked(t *testing.T) {
-	a, _, _ := clitest.NewApp()
+	a, _, stderr := clitest.NewApp()
 	root, exists := newRootCommand(a), make(map[string]bool)
 	walkCommands(root, func(cmd *cobra.Command) {
-		exists[cmd.CommandPath()] = true
+		exists[cmd.CommandPath()], exists[cmd.Name()] = true, true
 		var flags []*pflag.Flag
 		if cmd.HasParent() {
 			cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { flags = append(flags, f) })
@@ -41,13 +41,20 @@ func TestEveryFlagIsChecked(t *testing.T) {
 				flag + "corp#a\u200blice": strings.HasPrefix(kind, "string") && slices.Contains(nameFlags, f.Name) && cmd.CommandPath() != "mcpraft auth revoke",
 			} {
 				line := cmd.CommandPath() + " " + misuse
-				if applies && checkCommandLine(root, strings.Fields(line)[1:]) == nil {
-					t.Errorf("%q is accepted", line)
+				if !applies || line == "mcpraft auth roles put --when=" {
+					continue
+				}
+				before := len(stderr.String())
+				err := checkCommandLine(a, root, strings.Fields(line)[1:])
+				harmless := slices.Contains(readCommands, cmd.Name()) || slices.Contains(harmlessFlags, f.Name)
+				harmless = harmless && (misuse != flag || !strings.Contains(kind, "int"))
+				if warned := len(stderr.String()) > before; warned != harmless || (err == nil) != harmless {
+					t.Errorf("%q: warned = %v, error = %v", line, warned, err)
 				}
 			}
 		}
 	})
-	for _, name := range slices.Concat(clearableFlags, nameFlags, nameCommands, verbatimCommands) {
+	for _, name := range slices.Concat(readCommands, harmlessFlags, clearableFlags, nameFlags, nameCommands, verbatimCommands) {
 		if !exists[name] {
 			t.Errorf("there is no flag or command %q", name)
 		}
@@ -57,7 +64,7 @@ func TestEveryFlagIsChecked(t *testing.T) {
 func TestMisleadingCommandLinesAreRejected(t *testing.T) {
 	for line, want := range map[string]string{
 		"auth grant user corp#a --on ,":                             "empty item",
-		"auth roles put r --when ''":                                "must not be empty",
+		"auth roles put r --on ''":                                  "must not be empty",
 		"token create t --role user@":                               "empty item",
 		"status --context ''":                                       "must not be empty",
 		"cache clear ''":                                            "argument 1",
@@ -94,6 +101,8 @@ func TestMeaningfulCommandLinesAreAccepted(t *testing.T) {
 		"upstreams add a -- program --flag ''",
 		"tools call a__b note=",
 		"audit hash ''",
+		"registry ls tool --prefix '' --limit 5 --limit 6",
+		"upstreams set a --request-timeout 5s --request-timeout 6s",
 	} {
 		if err := checkWords(splitWords(line)...); err != nil {
 			t.Errorf("%s: %v", line, err)

@@ -38,7 +38,7 @@ func TestFlagAliasesAreCheckedLikeTheStandardFlag(t *testing.T) {
 		"auth roles put r --may tools.call --may prompts.get":    true,
 		"auth roles put r --may tools.call,":                     false,
 	} {
-		if err := checkCommandLine(newRootCommand(a), strings.Fields(line)); (err == nil) != valid {
+		if err := checkCommandLine(a, newRootCommand(a), strings.Fields(line)); (err == nil) != valid {
 			t.Errorf("%s: error %v, want valid = %t", line, err, valid)
 		}
 	}

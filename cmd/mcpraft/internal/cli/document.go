@@ -1,10 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -26,6 +28,10 @@ type Document struct {
 	Help string // the command whose output has an example
 	Item string // an example of a list item
 	Star string // an example of a quoted wildcard
+
+	// Harmless, if not nil, reports whether a key without a value can be ignored with a warning, because
+	// omitting the key widens no access. sibling returns the text of another key of the same mapping.
+	Harmless func(key string, sibling func(key string) string) bool
 }
 
 // Read decodes the file at path, or standard input for "-", and checks the names in it.
@@ -48,7 +54,9 @@ func (d *Document) Decode(a *App, path string, limit int64, into any) error {
 	}
 	d.Path = InputName(path)
 	if d.root, err = strictyaml.Parse(text); err == nil {
-		err = documentRules.Decode(d.root, into)
+		rules := documentRules
+		rules.Omit = func(parent *strictyaml.Node, e strictyaml.Entry) bool { return d.omit(a, parent, e) }
+		err = rules.Decode(d.root, into)
 	}
 	if err == nil {
 		return nil
@@ -63,6 +71,17 @@ func (d *Document) Decode(a *App, path string, limit int64, into any) error {
 		e.Hint = d.Help + " shows an example"
 	}
 	return e
+}
+
+// omit implements strictyaml.Rules.Omit.
+func (d *Document) omit(a *App, parent *strictyaml.Node, e strictyaml.Entry) bool {
+	sibling := func(key string) string { return cmp.Or(parent.Get(key), new(strictyaml.Node)).Text }
+	harmless := e.Value.Kind == strictyaml.Null && slices.Contains(documentRules.Prose, e.Key.Text) ||
+		d.Harmless != nil && d.Harmless(e.Key.Text, sibling)
+	if harmless {
+		a.Note("warning: %s, line %d: %s has no value and counts as omitted", d.Path, e.Key.Line, e.Value.Path)
+	}
+	return harmless
 }
 
 // namePath matches the paths of values that a rule compares exactly.

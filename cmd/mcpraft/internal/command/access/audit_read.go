@@ -445,6 +445,7 @@ matching rule applies. Define rules in a YAML or JSON file:
 			var d *cli.Document
 			if changed("rules") {
 				d = &cli.Document{Help: "mcpraft audit settings --help", Item: "- on: [server/crm]", Star: "on: ['crm__*']"}
+				d.Harmless = func(key string, _ func(string) string) bool { return key == "level" || key == "arguments" }
 				if err := d.Read(a, rules, MaxAccessFile, &to.Rules); err != nil {
 					return err
 				}

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -171,6 +172,13 @@ file in this format.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var f AccessFile
 			d := &cli.Document{Help: "mcpraft auth apply --help", Item: "- subject: group:corp#sales", Star: "resources: ['crm__*']"}
+			var emptyConditions []string // role names
+			d.Harmless = func(key string, sibling func(string) string) bool {
+				if key == "when" {
+					emptyConditions = append(emptyConditions, sibling("name"))
+				}
+				return slices.Contains([]string{"mode", "disclose", "max_staleness", "roles", "grants", "blocks", "until", "when"}, key)
+			}
 			err := d.Decode(a, args[0], MaxAccessFile, &f)
 			if errors.Is(err, fs.ErrNotExist) {
 				return fault.New(fault.NotFound, "file %s not found", args[0]).WithHint("to create the file from the current rules, run mcpraft auth export > access.yaml")
@@ -188,6 +196,18 @@ file in this format.`,
 					if err := checkNewNames(ctx, c, d); err != nil {
 						return err
 					}
+				}
+				if len(emptyConditions) > 0 {
+					all, _, err := c.Access(ctx, &adminapi.AccessRequest{})
+					if err != nil {
+						return err
+					}
+					for _, role := range emptyConditions {
+						if !isUnconditional(all, role) {
+							return fault.New(fault.Invalid, "%s: invalid when of role %s: must not be empty", d.Path, role).WithHint("give it a value, or remove it")
+						}
+					}
+					ifRevision = cmp.Or(ifRevision, all.Revision)
 				}
 				err := changeRules(ctx, a, c, to, ifRevision)
 				if e, ok := errors.AsType[*fault.Error](err); ok && strings.Contains(e.Hint, "mcpraft auth roles rm") {

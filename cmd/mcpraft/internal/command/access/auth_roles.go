@@ -115,6 +115,12 @@ caller.groups, args.NAME, tool.read_only, ip, now. See docs/guides/access.md for
 					if i := RoleAt(all, args[0]); i >= 0 {
 						role = all.Roles[i].RoleSpec
 					}
+					if cmd.Flags().Changed("when") && given.when == "" {
+						if !isUnconditional(all, role.Name) {
+							return fault.New(fault.Invalid, "invalid --when: must not be empty").WithHint("%s, or remove the setting with --no-when", cli.UnsetVariableHint)
+						}
+						a.Note("warning: --when is empty; the role still has no condition")
+					}
 					given.set(cmd, &role)
 					if !slices.ContainsFunc(role.Resources, isInclusion) {
 						return cli.UsageError(cmd, errors.New("the role needs at least one resource: use --on server/NAME, or --on '*' for everything"))
@@ -135,6 +141,13 @@ caller.groups, args.NAME, tool.read_only, ip, now. See docs/guides/access.md for
 // RoleAt returns the index of the named role in all.Roles, or -1.
 func RoleAt(all adminapi.Access, name string) int {
 	return slices.IndexFunc(all.Roles, func(r adminapi.Role) bool { return r.Name == name })
+}
+
+// isUnconditional reports whether the role exists and has no condition. For any other role, an empty
+// condition from an unset variable would widen access.
+func isUnconditional(all adminapi.Access, role string) bool {
+	i := RoleAt(all, role)
+	return i >= 0 && all.Roles[i].When == ""
 }
 
 // Holders returns the grants of a role.

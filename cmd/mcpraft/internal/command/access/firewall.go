@@ -141,6 +141,9 @@ To save rules that would block your own address, use --force.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var f FirewallFile
 			d := &cli.Document{Help: "mcpraft firewall put --help", Item: "- {action: allow, protocol: tcp, source: 10.1.0.0/16}", Star: "comment: 'office 2'"}
+			d.Harmless = func(key string, sibling func(string) string) bool { // a missing default is checked below
+				return key == "default" || sibling("default") == adminapi.Deny || sibling("action") == adminapi.Deny
+			}
 			err := d.Read(a, args[0], maxFirewallFile, &f)
 			if errors.Is(err, fs.ErrNotExist) {
 				return fault.New(fault.NotFound, "file %s not found", args[0]).WithHint("to create it from the current rules, run: mcpraft firewall export > %s", shell.Quote(args[0]))

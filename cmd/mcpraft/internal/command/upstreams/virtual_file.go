@@ -29,6 +29,7 @@ type VirtualFile struct {
 func readVirtual(a *cli.App, path string) (*VirtualFile, *cli.Document, error) {
 	f := new(VirtualFile)
 	d := &cli.Document{Help: "mcpraft virtual put --help", Item: "- of: crm__search", Star: "of: '*__search'"}
+	d.Harmless = func(key string, _ func(string) string) bool { return key == "as" || key == "pinned" }
 	switch err := d.Read(a, path, maxVirtualFile, f); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil, nil, fault.New(fault.NotFound, "file %s not found", path).
