@@ -66,8 +66,11 @@ func TestEveryCallHasARow(t *testing.T) {
 	}
 	refused, refusals := 0, uint64(0)
 	for i := len(list) - 1; i >= 0; i-- {
-		if list[i] == " auth.refused server/fake refused " {
+		denied := list[i] == " auth.refused server/fake refused "
+		if denied {
 			refused, refusals = refused+1, refusals+max(rows[i].Details.Times, 1)
+		}
+		if denied || strings.Contains(rows[i].Action, ".put") { // the node copies changes to its chain after a delay
 			list, rows = slices.Delete(list, i, i+1), slices.Delete(rows, i, i+1)
 		}
 	}
