@@ -53,6 +53,7 @@ func newCRM(t *testing.T) string {
 // TestTheGuideToAccessWorksAsItIsWritten gives sales the server crm as docs/guides/access.md says, and asks as Alice
 // of sales, as Bob of support, and as Prometheus.
 func TestTheGuideToAccessWorksAsItIsWritten(t *testing.T) {
+	t.Parallel()
 	lines := regexp.MustCompile(`(?m)^(mcpraft .+)$`).FindAllStringSubmatch(guide(t, "guides/access.md", "## Give a group access to a server"), -1)
 	if len(lines) != 5 {
 		t.Fatalf("the guide has %d commands, want five", len(lines))

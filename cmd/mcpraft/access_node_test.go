@@ -25,6 +25,7 @@ func startAccessNode(t *testing.T) func(token string, result any, line string) {
 }
 
 func TestANewSecretDoesNotWidenAToken(t *testing.T) {
+	t.Parallel()
 	run := startAccessNode(t)
 	var created adminapi.CreatedToken
 	current := func() adminapi.Token {
@@ -49,6 +50,7 @@ func TestANewSecretDoesNotWidenAToken(t *testing.T) {
 }
 
 func TestTheDocumentedTeamRoleCoversDailyWork(t *testing.T) {
+	t.Parallel()
 	guide, err := os.ReadFile("../../docs/guides/access.md")
 	must(t, err)
 	role := regexp.MustCompile("auth roles put crm-team[^`]*").FindString(string(guide))

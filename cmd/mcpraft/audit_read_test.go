@@ -10,6 +10,7 @@ import (
 
 // TestAuditSaysWhoChangedWhat changes a limit at a real node, and asks as an auditor does.
 func TestAuditSaysWhoChangedWhat(t *testing.T) {
+	t.Parallel()
 	file, addr := clitest.WriteNode(t, false)
 	defer startServer(t, file)()
 	run := func(line string) string {
@@ -51,7 +52,8 @@ func TestAuditSaysWhoChangedWhat(t *testing.T) {
 		t.Errorf("the export has:\n%s", rows)
 	}
 	run("mcpraft audit erase --user mcpraft#bootstrap --yes")
-	if left := run("mcpraft audit ls --on limit/crm --until " + time.Now().Add(time.Hour).Format(time.RFC3339) + " --action limits.put"); strings.Contains(left, "limits.put") {
-		t.Errorf("after the rows were erased there are:\n%s", left)
-	}
+	clitest.Eventually(t, "the node has also erased the events from its chain", func() bool {
+		left := run("mcpraft audit ls --on limit/crm --until " + time.Now().Add(time.Hour).Format(time.RFC3339) + " --action limits.put")
+		return !strings.Contains(left, "limits.put")
+	})
 }

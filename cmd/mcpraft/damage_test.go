@@ -58,6 +58,7 @@ func gone([]byte) []byte         { return nil }
 // What a script learns of a damaged destination, it learns from the exit code, and from
 // the name of the object: from the nodes, and with none of them.
 func TestADamagedDestinationEndsWithSeven(t *testing.T) {
+	t.Parallel()
 	v := damagedVault{t, filepath.Join(t.TempDir(), "vault")}
 	file, addr := clitest.WriteNode(t, false)
 	archiving := []string{"--set", "backup.destination.type=local", "--set", "backup.destination.path=" + v.root, "--set", "backup.schedule=", "--set", "backup.verify.schedule="}

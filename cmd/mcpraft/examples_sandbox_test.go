@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -63,20 +62,11 @@ func newSandbox(t *testing.T) *sandbox {
 	return s
 }
 
-// reserve returns a free address. It leaves the port in TIME_WAIT, so that a node can listen on it
-// but the kernel does not assign it to a group that runs in parallel.
+// reserve returns a free address that examples are allowed to use.
 func (s *sandbox) reserve() string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(s.t, err)
-	defer l.Close()
-	client, err := net.Dial("tcp", l.Addr().String())
-	must(s.t, err)
-	defer client.Close()
-	server, err := l.Accept()
-	must(s.t, err)
-	server.Close()
-	s.own = append(s.own, l.Addr().String())
-	return l.Addr().String()
+	addr := clitest.FreeAddrs(s.t, 1)[0]
+	s.own = append(s.own, addr)
+	return addr
 }
 
 func (s *sandbox) stopNodes() {
@@ -332,7 +322,7 @@ func (s *sandbox) startNode(ctx context.Context, name, admin string, settings ..
 
 // poll calls f until it succeeds or ctx ends, and returns the last error.
 func poll(ctx context.Context, f func() error) error {
-	tick := time.NewTicker(20 * time.Millisecond)
+	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for {
 		err := f()

@@ -94,9 +94,10 @@ func TestExamples(t *testing.T) {
 				group = append(group, e)
 			}
 		}
-		if runnable += len(group); len(group) > 0 {
+		runnable += len(group)
+		for i, part := range splitAtNewNodes(group) {
 			running.Go(func() error {
-				t.Run(name, func(t *testing.T) { runInChild(t, group) })
+				t.Run(fmt.Sprint(name, "/", i), func(t *testing.T) { runInChild(t, part) })
 				return nil
 			})
 		}
@@ -106,6 +107,19 @@ func TestExamples(t *testing.T) {
 	for _, reason := range slices.Sorted(maps.Keys(parsed)) {
 		t.Logf("%d are only parsed: %s", parsed[reason], reason)
 	}
+}
+
+// splitAtNewNodes splits a group after each example that is the last on its node. The parts share
+// no state, so they can run at once.
+func splitAtNewNodes(group []example) (parts [][]example) {
+	start := 0
+	for i, e := range group {
+		last := slices.ContainsFunc(fixtures, func(f fixture) bool { return f.last && regexp.MustCompile(f.match).MatchString(e.Line) })
+		if last || i == len(group)-1 {
+			parts, start = append(parts, group[start:i+1]), i+1
+		}
+	}
+	return parts
 }
 
 // groupVariable is set in the child process that runs a group.
@@ -118,7 +132,7 @@ func runInChild(t *testing.T, group []example) {
 	input, err := json.Marshal(group)
 	must(t, err)
 	child := exec.CommandContext(t.Context(), self, "-test.run=^TestChildRunsExampleGroup$", "-test.timeout=8m")
-	child.Env = []string{groupVariable + "=1", "TMPDIR=" + os.TempDir()}
+	child.Env = []string{groupVariable + "=1", "TMPDIR=" + os.TempDir(), "GOGC=400"} // each command builds the command tree
 	child.Stdin = bytes.NewReader(input)
 	if out, err := child.CombinedOutput(); err != nil {
 		t.Errorf("%v\n%s", err, out)

@@ -95,6 +95,7 @@ func TestTheGuideToAClusterWorksAsItIsWritten(t *testing.T) {
 }
 
 func TestTheGuideToOneNodeWorksAsItIsWritten(t *testing.T) {
+	t.Parallel()
 	_, text, _ := strings.Cut(guide(t, "operations/cluster.md", "### One node"), "```yaml\n")
 	text, _, _ = strings.Cut(text, "```")
 	dir, addrs := t.TempDir(), clitest.FreeAddrs(t, 3)
@@ -142,6 +143,7 @@ func settle(t *testing.T, home, sample string, names *strings.Replacer) {
 // TestTheGuideToAPointInTimeWorksAsItIsWritten does what docs/operations/backup.md tells
 // somebody at 3 a.m., in its order, with the names of this machine put in.
 func TestTheGuideToAPointInTimeWorksAsItIsWritten(t *testing.T) {
+	t.Parallel()
 	lines := guideLine.FindAllStringSubmatch(guide(t, "operations/backup.md", "## Point-in-time recovery"), -1)
 	file, addr := clitest.WriteNode(t, false)
 	dir := filepath.Dir(file)

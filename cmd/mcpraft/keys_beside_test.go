@@ -10,6 +10,7 @@ import (
 )
 
 func TestNoKeyLiesBesideWhatItProtects(t *testing.T) {
+	t.Parallel()
 	n := newKeyedNode(t, clitest.FreeAddrs(t, 3))
 	if err := os.Mkdir(n.path("data"), 0o700); err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 
 // Who builds a lost key server again gives its key the name that it had, and so its id.
 func TestARootKeyIsMadeAgainUnderItsName(t *testing.T) {
+	t.Parallel()
 	n := newKeyedNode(t, clitest.FreeAddrs(t, 3))
 	flags := slices.Concat(n.rootProgram("first"), n.kit(), sets("encryption.mode=encrypt"))
 	stop := startServer(t, n.file, flags...)

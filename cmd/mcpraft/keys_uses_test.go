@@ -11,6 +11,7 @@ import (
 
 // The story of docs/operations/encryption.md: auth.key_file is lost, and there are backups from before and after the kit.
 func TestRefusalsForALostKeySayWhatIsLeft(t *testing.T) {
+	t.Parallel()
 	n := newKeyedNode(t, clitest.FreeAddrs(t, 3))
 	flags := sets("auth.key_file="+n.keyFile("keys"), "backup.destination.type=local", "backup.destination.path="+n.path("backups"))
 	n.backUp(flags)

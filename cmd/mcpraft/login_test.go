@@ -43,6 +43,7 @@ func loggedIn(t *testing.T, addr, token string) cliUser {
 }
 
 func TestLoginSavesOnlyAValidToken(t *testing.T) {
+	t.Parallel()
 	file, addr := clitest.WriteNode(t, false)
 	defer startServer(t, file)()
 	u := cliUser{t, t.TempDir()}

@@ -56,6 +56,7 @@ func (n lostNode) restore(flags ...string) []string {
 
 // Who can open the backups has everything that the cluster needs.
 func TestAnEncryptedBackupHoldsTheKeyFileThatANodeHadMadeItself(t *testing.T) {
+	t.Parallel()
 	keys := filepath.Join(t.TempDir(), "backup.keys")
 	runJSON(t, new(struct{}), "keys", "generate", keys)
 	n := loseNode(t, "--set", "backup.encryption.cipher=aes_gcm", "--set", "backup.encryption.key_files="+keys)
@@ -70,6 +71,7 @@ func TestAnEncryptedBackupHoldsTheKeyFileThatANodeHadMadeItself(t *testing.T) {
 // A backup that anybody can read does not have the key file: then the cluster goes on
 // under new keys, if somebody says so, and without what the old ones protected.
 func TestWithoutTheKeyFileAClusterGoesOnUnderNewKeysIfAsked(t *testing.T) {
+	t.Parallel()
 	n := loseNode(t)
 	fails(t, 5, "--new-keys", n.restore()...)
 	var done backup.RestoredPoint

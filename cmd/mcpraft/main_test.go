@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"flag"
 	"os"
 	"os/signal"
 	"syscall"
@@ -21,6 +22,10 @@ func TestMain(m *testing.M) {
 		a, _, _ := clitest.NewApp()
 		a.Stdin = os.Stdin
 		os.Exit(execute(context.Background(), a, os.Args[1:]))
+	}
+	// The parallel tests mostly wait for their nodes. The command line overrides this default.
+	if err := flag.Set("test.parallel", "8"); err != nil {
+		panic(err)
 	}
 	os.Exit(m.Run())
 }

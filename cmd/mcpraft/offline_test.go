@@ -36,6 +36,7 @@ func fails(t *testing.T, code int, words string, args ...string) {
 // What was acknowledged before is there after a recovery from the node's own
 // log, on a new timeline, and the former data is kept.
 func TestForceNewClusterKeepsWhatWasAcknowledged(t *testing.T) {
+	t.Parallel()
 	file, addr := clitest.WriteNode(t, false)
 	data := filepath.Join(filepath.Dir(file), "data")
 	stop := startServer(t, file)
@@ -88,6 +89,7 @@ func TestForceNewClusterKeepsWhatWasAcknowledged(t *testing.T) {
 }
 
 func TestOfflineNamesWhatIsNoDataDirectory(t *testing.T) {
+	t.Parallel()
 	fails(t, 3, "is not a node's data directory", "offline", "status", "--data-dir", t.TempDir())
 	fails(t, 3, "is not a node's data directory", "offline", "force-new-cluster", "--data-dir", filepath.Join(t.TempDir(), "none"), "--yes")
 }

@@ -52,6 +52,7 @@ func startServer(t *testing.T, file string, flags ...string) (stop func() int) {
 }
 
 func TestServerServesAndStopsInOrder(t *testing.T) {
+	t.Parallel()
 	for _, tls := range []bool{false, true} {
 		t.Run(fmt.Sprintf("tls=%t", tls), func(t *testing.T) {
 			file, addr := clitest.WriteNode(t, tls)
@@ -86,6 +87,7 @@ func TestServerServesAndStopsInOrder(t *testing.T) {
 }
 
 func TestServerRefusesWhatValidateRefuses(t *testing.T) {
+	t.Parallel()
 	file, _ := clitest.WriteNode(t, false)
 	if err := os.Chmod(filepath.Join(filepath.Dir(file), "token"), 0o644); err != nil {
 		t.Fatal(err)

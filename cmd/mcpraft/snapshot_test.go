@@ -15,6 +15,7 @@ import (
 // The whole way: a state that is saved while the node runs begins a cluster anew,
 // on a new timeline, and its sessions have all of their time before them.
 func TestASnapshotBeginsTheClusterAnew(t *testing.T) {
+	t.Parallel()
 	file, addr := clitest.WriteNode(t, false)
 	dir := t.TempDir()
 	stop := startServer(t, file)
@@ -38,8 +39,13 @@ func TestASnapshotBeginsTheClusterAnew(t *testing.T) {
 	plain, sealed := filepath.Join(dir, "plain"), filepath.Join(dir, "sealed")
 	reach := []string{"--addr", addr, "--token", clitest.Token}
 	var info, sealedInfo backup.SnapshotInfo
-	runJSON(t, &info, append(reach, "snapshot", "save", plain)...)
-	runJSON(t, &sealedInfo, append(reach, "snapshot", "save", sealed, "--key-file", keys, "--stale")...)
+	clitest.Eventually(t, "two snapshots of one index", func() bool { // a new node also writes by itself
+		must(t, os.RemoveAll(plain))
+		must(t, os.RemoveAll(sealed))
+		runJSON(t, &info, append(reach, "snapshot", "save", plain)...)
+		runJSON(t, &sealedInfo, append(reach, "snapshot", "save", sealed, "--key-file", keys, "--stale")...)
+		return sealedInfo.Index == info.Index
+	})
 	if info.Cluster != "test" || info.Counts["sessions"] != 1 || info.Compression != "zstd" || info.Cipher != "none" {
 		t.Errorf("saved %+v", info)
 	}
@@ -102,6 +108,7 @@ func TestASnapshotBeginsTheClusterAnew(t *testing.T) {
 
 // Every byte of the file counts, and damage has an exit code of its own.
 func TestADamagedSnapshotEndsWithSeven(t *testing.T) {
+	t.Parallel()
 	file, addr := clitest.WriteNode(t, false)
 	defer startServer(t, file)()
 	path := filepath.Join(t.TempDir(), "state")

@@ -11,6 +11,7 @@ import (
 
 // TestTopShowsTheNodeAtWork looks at a real node, as a person and as a program.
 func TestTopShowsTheNodeAtWork(t *testing.T) {
+	t.Parallel()
 	file, addr := clitest.WriteNode(t, false)
 	defer startServer(t, file)()
 	top := func(more ...string) string {

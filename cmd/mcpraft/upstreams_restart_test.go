@@ -17,6 +17,7 @@ import (
 )
 
 func TestUpstreamsRestartReplacesTheProcess(t *testing.T) {
+	t.Parallel()
 	self, err := os.Executable()
 	must(t, err)
 	commands := filepath.Join(t.TempDir(), "commands.yaml")
@@ -43,6 +44,7 @@ func TestUpstreamsRestartReplacesTheProcess(t *testing.T) {
 }
 
 func TestUpstreamsRefreshFindsAnUnannouncedChange(t *testing.T) {
+	t.Parallel()
 	sample := sdk.NewServer(&sdk.Implementation{Name: "silent", Version: "1"}, &sdk.ServerOptions{
 		Capabilities: &sdk.ServerCapabilities{Prompts: &sdk.PromptCapabilities{}},
 	})

@@ -14,18 +14,17 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
 
-// Eventually waits until want holds; the test ends when it does not within 10 s.
-// Eventually waits until want returns true, and fails the test after 10 seconds.
+// Eventually waits until want returns true, and fails the test after a minute.
 func Eventually(t *testing.T, what string, want func() bool) {
 	t.Helper()
 	tick := time.NewTicker(5 * time.Millisecond)
 	defer tick.Stop()
-	limit := time.After(10 * time.Second)
+	limit := time.After(time.Minute)
 	for !want() {
 		select {
 		case <-tick.C:
 		case <-limit:
-			t.Fatalf("not within 10 s: %s", what)
+			t.Fatalf("not within a minute: %s", what)
 		}
 	}
 }
@@ -104,17 +103,32 @@ func IssueCertificate(t *testing.T, ca *peer.CA, certFile, keyFile string) {
 	}
 }
 
-// FreeAddrs are n addresses on loopback that nobody used a moment ago.
+// FreeAddrs returns n loopback addresses that are reserved until the test ends.
 func FreeAddrs(t *testing.T, n int) []string {
 	t.Helper()
 	addrs := make([]string, n)
 	for i := range addrs {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
+		addrs[i] = reserve(t)
+	}
+	return addrs
+}
+
+// reserve holds a connection to a closed listener. A node can then listen on the port, but the
+// kernel does not assign the port to a test that runs in parallel.
+func reserve(t *testing.T) string {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	hold := func(c net.Conn, err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer l.Close()
-		addrs[i] = l.Addr().String()
+		t.Cleanup(func() { c.Close() })
 	}
-	return addrs
+	hold(net.Dial("tcp", l.Addr().String()))
+	hold(l.Accept())
+	return l.Addr().String()
 }
