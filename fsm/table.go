@@ -21,8 +21,10 @@ type table[T any] struct {
 }
 
 // get returns the record under key, or nil.
-func (tb *table[T]) get(t *tx, key []byte) *T {
-	data := t.get(key)
+func (tb *table[T]) get(t *tx, key []byte) *T { return decodeRecord[T](t, key, t.get(key)) }
+
+// decodeRecord returns the record in data, which is the value of key, or nil if data is nil.
+func decodeRecord[T any](t *tx, key, data []byte) *T {
 	if data == nil {
 		return nil
 	}

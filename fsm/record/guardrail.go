@@ -14,6 +14,9 @@ var GuardrailKind = &Kind{
 	Summary: "A check on arguments or results, and the action to take if it matches.",
 	Example: `{"on":["tool/crm/*"],"detect":["secrets"],"action":"redact"}`,
 	New:     func() Spec { return new(Guardrail) },
+
+	Traits:     Traits{Restore: RestoreReport, Access: EffectRestricts},
+	References: []string{KindCredential},
 }
 
 // Values of Guardrail.Action.
@@ -133,13 +136,8 @@ func (g *Guardrail) Names() (subjects, resources []*string) {
 }
 
 // References implements ReferringSpec.
-func (g *Guardrail) References() (list []ObjectID) {
-	for _, name := range []string{g.Credential, g.NotifyCredential} {
-		if name != "" {
-			list = append(list, ObjectID{Kind: KindCredential, Name: name})
-		}
-	}
-	return list
+func (g *Guardrail) References() []ObjectID {
+	return credentialsNamed(g.Credential, g.NotifyCredential)
 }
 
 // Validate reports every error in g.

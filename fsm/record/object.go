@@ -22,6 +22,9 @@ type Kind struct {
 	Since   uint32      // first cluster version that supports the kind
 	New     func() Spec // returns a pointer to an empty spec
 
+	Traits
+	References []string // the kinds that a ReferringSpec can refer to
+
 	// Confined allows delegated administrators to write objects of this kind. Set it only if an
 	// object cannot affect the servers or users of another team.
 	Confined bool

@@ -17,6 +17,9 @@ const (
 	Dead         SessionState = 5 // a tombstone, retained to distinguish ended from unknown sessions
 )
 
+// EndedByAdmin is the Reason of a session that an administrator has ended. It is stored.
+const EndedByAdmin = "ended by an administrator"
+
 var sessionStates = [...]string{
 	Initializing: "initializing",
 	Active:       "active",

@@ -13,6 +13,9 @@ var NoticeKind = &record.Kind{
 	Summary: "A message for the users of some servers.",
 	Example: `{"text":"Maintenance on Sunday","resources":["tool/crm/*"]}`,
 	New:     func() record.Spec { return new(Notice) },
+
+	Traits:     record.Traits{Restore: record.RestoreReport, Access: record.EffectNone},
+	References: []string{record.KindCredential},
 }
 
 // A Notice is a message for the users of some servers.

@@ -31,9 +31,7 @@ func limitKind() *kind {
 		detail:   (*API).describeLimit,
 	}.declare(&kind{
 		check: checkLimitDocument, put: putLimitDocument,
-		references: func(o *stored) []record.ObjectID {
-			return serversIn(kindServer, recordOf[record.Limit](o).Resources...)
-		},
+		references: func(o *stored) []record.ObjectID { return recordOf[record.Limit](o).References() },
 	})
 }
 

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
-	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -44,13 +43,7 @@ func objectKind(of *record.Kind) *kind {
 			}
 			return cmp.Or(of.ValidName(d.Name), resolveNames(spec, offlineSubject, offlinePattern), spec.Validate(), checkSpec(spec))
 		},
-		references: func(o *stored) []record.ObjectID {
-			spec, _ := recordOf[record.Object](o).Decode()
-			if referring, ok := spec.(record.ReferringSpec); ok {
-				return referring.References()
-			}
-			return nil
-		},
+		references: func(o *stored) []record.ObjectID { return recordOf[record.Object](o).References() },
 		put: func(p *planner, d *document, old *stored) error {
 			return p.run(ops.Put, &putObjectRequest{WriteOptions: old.ifMatch(), Name: d.Name, Spec: d.spec.(record.Spec), kind: of})
 		},
@@ -104,22 +97,6 @@ func (a *API) checkReferences(n *nameResolver, spec record.Spec) error {
 		}
 	}
 	return nil
-}
-
-// objectUsing returns an object of a kind in record.Kinds that refers to id, as text, or "".
-func objectUsing(view *fsm.View, id record.ObjectID) (string, error) {
-	for _, k := range record.Kinds {
-		for o, err := range view.Objects(0, k, "") {
-			if err != nil {
-				return "", err
-			}
-			spec, _ := o.Decode()
-			if referring, ok := spec.(record.ReferringSpec); ok && slices.Contains(referring.References(), id) {
-				return k.Name + " " + o.Name, nil
-			}
-		}
-	}
-	return "", nil
 }
 
 // resolveNames replaces the subjects and resources that spec names with their canonical text.

@@ -42,13 +42,10 @@ func (p *planner) checkReferences() error {
 	return nil
 }
 
-// kindServer is the kind in a reference to an upstream or a virtual server.
-const kindServer = string(record.PatternServer)
-
 // find returns the object that id refers to, or the zero ObjectID if it does not exist.
 func (p *planner) find(view *fsm.View, id record.ObjectID) (record.ObjectID, error) {
 	for _, k := range p.real.kinds {
-		if k.Name == id.Kind || id.Kind == kindServer && (k.Name == record.KindUpstream || k.Name == record.KindVirtual) {
+		if k.Name == id.Kind || id.Kind == record.KindServer && (k.Name == record.KindUpstream || k.Name == record.KindVirtual) {
 			if o, err := k.get(view, id.Name); o != nil || err != nil {
 				return record.ObjectID{Kind: k.Name, Name: id.Name}, err
 			}
@@ -59,7 +56,7 @@ func (p *planner) find(view *fsm.View, id record.ObjectID) (record.ObjectID, err
 
 func (p *planner) dangling(d *document, id record.ObjectID) error {
 	existed, err := p.find(p.base, id)
-	switch hidden := (id.Kind == kindServer || id.Kind == record.KindUpstream) && !p.call.canSeeServer(id.Name); {
+	switch hidden := (id.Kind == record.KindServer || id.Kind == record.KindUpstream) && !p.call.canSeeServer(id.Name); {
 	case err != nil, hidden:
 		return err
 	case p.spec.Force, existed.Kind == "" && !d.changed:
@@ -69,20 +66,6 @@ func (p *planner) dangling(d *document, id record.ObjectID) error {
 		return fault.New(fault.Invalid, "it refers to %s, which would be pruned", id).WithHint("remove the reference, or declare %s again", id)
 	}
 	return fault.New(fault.Invalid, "it refers to %s, which does not exist", id).WithHint("check the spelling, or declare %s", id)
-}
-
-// serversIn returns references of the given kind to the servers that patterns name.
-func serversIn(kind string, patterns ...string) (ids []record.ObjectID) {
-	for _, text := range patterns {
-		switch on, err := record.ParseResource(text); {
-		case err != nil:
-		case on.Server != "" && on.OneServer():
-			ids = append(ids, record.ObjectID{Kind: kind, Name: on.Server})
-		case on.What == record.PatternServer && !on.Prefix:
-			ids = append(ids, record.ObjectID{Kind: kind, Name: on.Name})
-		}
-	}
-	return ids
 }
 
 // checkLockout rejects a plan after which the caller could not make the same kinds of changes.

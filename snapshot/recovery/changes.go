@@ -18,6 +18,7 @@ type Change struct {
 	LogTime  record.LogTime
 	Command  string           // command name
 	Removed  []string         // names of the removed records; nil if none
+	Records  []string         // kinds and names of the written or removed records; see fsm.RecordsOf
 	Count    int              // number of similar commands, starting with this one
 	By       record.Principal // caller
 }
@@ -27,10 +28,11 @@ const maxChanges = 2000
 
 // Changes lists the archived changes between from and to, ordered by timeline and index, excluding
 // housekeeping. Consecutive commands of one type from the same caller within a second are merged
-// into one Change, but removals are always listed individually. A corrupt segment is an error,
-// because the changes after the corruption are unknown.
+// into one Change, but removals and changes to the configuration are always listed individually. A
+// corrupt segment is an error, because the changes after the corruption are unknown.
 func (h *History) Changes(ctx context.Context, from, to time.Time) ([]Change, error) {
 	var list []Change
+	staged := make(map[record.ID][]byte) // pages of plans
 	for _, c := range h.Chains {
 		for _, run := range c.Runs {
 			for i, ref := range run {
@@ -38,7 +40,7 @@ func (h *History) Changes(ctx context.Context, from, to time.Time) ([]Change, er
 				if over || ref.FirstTime >= logTimeAfter(to) {
 					continue
 				}
-				found, err := h.changesIn(ctx, ref, from, to)
+				found, err := h.changesIn(ctx, ref, from, to, staged)
 				if err != nil {
 					return nil, err
 				}
@@ -52,7 +54,7 @@ func (h *History) Changes(ctx context.Context, from, to time.Time) ([]Change, er
 	return list, nil
 }
 
-func (h *History) changesIn(ctx context.Context, ref wal.Ref, from, to time.Time) (list []Change, err error) {
+func (h *History) changesIn(ctx context.Context, ref wal.Ref, from, to time.Time, staged map[record.ID][]byte) (list []Change, err error) {
 	segment, err := wal.Open(ctx, h.Store, h.Policy.Ring, ref)
 	if err != nil {
 		return nil, err
@@ -62,7 +64,7 @@ func (h *History) changesIn(ctx context.Context, ref wal.Ref, from, to time.Time
 		if err != nil {
 			return nil, err
 		}
-		if e.Kind != wal.Commands || e.LogTime < record.LogTimeAt(from) || e.LogTime >= logTimeAfter(to) {
+		if e.Kind != wal.Commands || e.LogTime >= logTimeAfter(to) {
 			continue
 		}
 		envelope, err := fsm.DecodeEnvelope(e.Data)
@@ -70,14 +72,35 @@ func (h *History) changesIn(ctx context.Context, ref wal.Ref, from, to time.Time
 			return nil, err
 		}
 		for _, p := range envelope.Proposals {
-			if isCallerRequest(p) {
-				list = appendChange(list, Change{
-					Timeline: ref.Timeline, Index: e.Index, LogTime: e.LogTime, Command: fsm.CommandName(p.Command), Removed: removedBy(p.Command), Count: 1, By: p.Actor,
-				})
+			records := recordsOf(p.Command, staged)
+			if e.LogTime < record.LogTimeAt(from) || len(records) == 0 && !isCallerRequest(p) {
+				continue
+			}
+			c := Change{Timeline: ref.Timeline, Index: e.Index, LogTime: e.LogTime, Command: fsm.CommandName(p.Command), Removed: removedBy(p.Command), Count: 1, By: p.Actor}
+			for _, id := range records {
+				c.Records = append(c.Records, id.String())
+			}
+			if len(records) > 0 && fsm.TraitsOf(records[0].Kind).Restore == record.RestoreReport {
+				list = append(list, c)
+			} else {
+				list = appendChange(list, c)
 			}
 		}
 	}
 	return list, nil
+}
+
+// recordsOf returns the records that c changes. It collects the pages of large plans in staged.
+func recordsOf(c fsm.Command, staged map[record.ID][]byte) []record.ObjectID {
+	var pages []byte
+	switch c := c.(type) {
+	case *fsm.StageChanges:
+		staged[c.ID] = append(staged[c.ID], c.Data...)
+	case *fsm.ApplyChanges:
+		pages = staged[c.Staged]
+		delete(staged, c.Staged)
+	}
+	return fsm.RecordsOf(c, pages)
 }
 
 // LabelledBy returns the principal that created a label, according to the entry at the label's
@@ -130,7 +153,7 @@ func appendChange(list []Change, c Change) []Change {
 	if n := len(list); n > 0 && c.Removed == nil {
 		last := &list[n-1]
 		if last.Removed == nil && last.Command == c.Command && last.By == c.By && c.LogTime < last.LogTime.Add(time.Second) {
-			last.Count++
+			last.Count, last.Records = last.Count+1, append(last.Records, c.Records...)
 			return list
 		}
 	}

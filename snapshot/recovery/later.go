@@ -22,11 +22,12 @@ type Point struct {
 	LogTime  record.LogTime
 }
 
-// Later holds the access rules that an archive has for the time after a Point. The zero value is
+// Later holds the records that an archive has for the time after a Point. The zero value is
 // empty.
 type Later struct {
-	Newest  record.LogTime // log time of the latest state compared; 0 if none
-	Unknown []string       // reasons why revocations may be missing
+	Newest  record.LogTime    // log time of the latest state compared; 0 if none
+	Unknown []string          // reasons why revocations may be missing
+	Records []*fsm.LaterState // for fsm.Merge
 
 	states []*rules
 	erased map[record.Hash]string // names of erased users, where known
@@ -35,7 +36,7 @@ type Later struct {
 // Empty reports whether the archive has no readable state after the point.
 func (l *Later) Empty() bool { return len(l.states) == 0 }
 
-// ReadLater reads the access rules at the end of the point's timeline, and at the end of each
+// ReadLater reads the records at the end of the point's timeline, and at the end of each
 // timeline that continued after the point. It restores those states one by one in the directory
 // scratch, which it removes. Comparing states ignores commands that were rejected or reverted, and
 // costs the same however old the point is.
@@ -81,6 +82,11 @@ func (l *Later) read(ctx context.Context, h *History, timeline record.Timeline, 
 			if err != nil {
 				return err
 			}
+			records, err := view.LaterState()
+			if err != nil {
+				return err
+			}
+			l.Records = append(l.Records, records)
 			l.states, l.Newest = append(l.states, state), max(l.Newest, view.Meta().LogTime)
 			return erasedUsers(view, state, state.erasures, l.erased)
 		})

@@ -319,7 +319,7 @@ func (p *PointPlan) undo(e wal.Entry) error {
 	}
 	u := &p.Undone
 	for _, proposal := range envelope.Proposals {
-		if !isCallerRequest(proposal) {
+		if !isCallerRequest(proposal) && len(fsm.RecordsOf(proposal.Command, nil)) == 0 {
 			continue
 		}
 		if u.Commands == nil {

@@ -48,7 +48,12 @@ func (l *Later) Revocations(view *fsm.View, now record.LogTime) (Revocations, er
 	d.roles()
 	if settings := after.access.Settings; settings != before.access.Settings {
 		d.change.Settings = &settings
-		d.add("access mode was changed to "+settings.Mode.String(), []string{"auth", "mode", settings.Mode.String()})
+		what, args := "access mode was changed to "+settings.Mode.String(), []string{"auth", "mode", settings.Mode.String()}
+		if old := before.access.Settings; settings.Disclose != old.Disclose || settings.MaxStaleness != old.MaxStaleness {
+			what = "access settings were tightened"
+			args = append(args, fmt.Sprint("--disclose=", settings.Disclose), "--max-staleness", (time.Duration(settings.MaxStaleness) * time.Millisecond).String())
+		}
+		d.add(what, args)
 	}
 	if !reflect.DeepEqual(d.change, fsm.ChangeAccess{IfRevision: before.access.Revision}) {
 		d.Commands = append(d.Commands, &d.change)
@@ -94,7 +99,7 @@ func (d *rulesDiff) tokens() {
 		old := d.before.tokens[name]
 		switch t, remains := d.after.tokens[name]; {
 		case d.expired(old.Expires):
-		case !remains:
+		case !remains || d.expired(t.Expires):
 			d.Commands = append(d.Commands, &fsm.RevokeToken{Name: name})
 			d.add("API token "+name+" was revoked, replaced, or lost its roles", []string{"token", "revoke", name})
 		case !slices.EqualFunc(t.Roles, old.Roles, sameRole):
@@ -104,6 +109,9 @@ func (d *rulesDiff) tokens() {
 				args = append(args, "--role", strings.TrimSuffix(h.Role+"@"+strings.Join(h.On, ","), "@"))
 			}
 			d.add("roles of API token "+name+" were narrowed", args)
+		case t.Expires != old.Expires || len(t.Scopes) != len(old.Scopes):
+			d.Commands = append(d.Commands, &fsm.PutToken{Token: t, IfRevision: old.Revision})
+			d.add("API token " + name + " expires earlier or lost scopes")
 		}
 	}
 }

@@ -84,6 +84,7 @@ func TestRevocationsAreNamedAndCarriedOverWithoutAddingAccess(t *testing.T) {
 		},
 		"role widened":    {commands{role("*", "*", "")}, ""},
 		"mode":            {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{Mode: record.AccessEnforce}}}, "auth mode enforce"},
+		"staleness":       {commands{&fsm.ChangeAccess{Settings: &record.AccessSettings{MaxStaleness: 30_000}}}, "auth mode open --disclose=false --max-staleness 30s"},
 		"erasure":         {commands{erase(record.UserOf(alice).String())}, "audit erase --user " + record.UserOf(alice).String() + " --yes"},
 		"unknown erasure": {commands{erase("user:corp#eve")}, "audit erase --user USER --yes"},
 		"erasure of a later user": {

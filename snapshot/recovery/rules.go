@@ -89,7 +89,11 @@ func byKey[K comparable, T any](records iter.Seq2[T, error], failure *error, key
 // later. It never adds access, because the changes after a point may be the reason for the restore.
 // It removes a record if the remaining access is empty or cannot be expressed.
 func (r *rules) restrict(later *rules) {
-	r.access.Settings.Mode = max(r.access.Settings.Mode, later.access.Settings.Mode)
+	own, other := &r.access.Settings, later.access.Settings
+	own.Mode, own.Disclose = max(own.Mode, other.Mode), own.Disclose && other.Disclose
+	if endsBefore(other.MaxStaleness, own.MaxStaleness) {
+		own.MaxStaleness = other.MaxStaleness
+	}
 	restrictEach(r.roles, later.roles, func(role, other record.Role) (record.Role, bool) {
 		role, _ = intersectRoles(role, other)
 		return role, role.Validate() == nil
@@ -110,7 +114,11 @@ func (r *rules) restrict(later *rules) {
 		if !slices.EqualFunc(held, left, sameRole) {
 			t.Roles = left
 		}
-		return t, bytes.Equal(t.Hash, other.Hash) && len(left) > 0 && t.Validate() == nil
+		if endsBefore(other.Expires, t.Expires) {
+			t.Expires = other.Expires
+		}
+		t.Scopes = intersect(t.Scopes, other.Scopes, func(a, b string) bool { return a == b })
+		return t, bytes.Equal(t.Hash, other.Hash) && t.Principal == other.Principal && len(left) > 0 && t.Validate() == nil
 	})
 	for subject, b := range later.blocks {
 		if own, ok := r.blocks[subject]; !ok || endsBefore(own.Until, b.Until) {
@@ -135,8 +143,8 @@ func restrictEach[K comparable, T any](own, later map[K]T, intersect func(own, l
 	})
 }
 
-// endsBefore compares two expiry times, where 0 means never.
-func endsBefore(a, b record.LogTime) bool { return a != 0 && (b == 0 || a < b) }
+// endsBefore compares two expiry times or periods, where 0 means never.
+func endsBefore[T record.LogTime | uint64](a, b T) bool { return a != 0 && (b == 0 || a < b) }
 
 func sameRole(a, b record.HeldRole) bool { return a.Role == b.Role && slices.Equal(a.On, b.On) }
 

@@ -80,7 +80,7 @@ func (p *bootstrapTarget) check() error { return raftnode.CanFound(p.config()) }
 // report starts the report of a restore and checks that the audit log in --audit-from can be
 // imported. The root keys must already be loaded.
 func (p *bootstrapTarget) report(h *recovery.History, cluster record.ID) (r RecoveryReport, err error) {
-	r = RecoveryReport{Kept: p.keepRevocations, AuditFrom: p.auditFrom, history: h}
+	r = RecoveryReport{Kept: p.keepRevocations, AuditFrom: p.auditFrom, history: h, roots: p.keys.ring}
 	if p.auditFrom == "" {
 		return r, nil
 	}

@@ -161,7 +161,7 @@ log position per pitr.point_interval. You can also restore any point between two
 listed points that have no gap between them.
 
 --around TIME lists the changes made around that time, who made them, and the names of
-removed records. To undo a change, restore to the index before it.
+changed records. To undo a change, restore to the index before it.
 ` + queryHelp,
 		Example: `  mcpraft pitr timeline
   mcpraft pitr timeline --since 168h -o json

@@ -1,0 +1,277 @@
+package fsm
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// A LaterState holds the records that a restore compares, from a state after the restored point.
+type LaterState struct {
+	version uint32
+	tables  map[tableID]map[string][]byte // values by key
+	tokens  map[record.LogTime][]string   // API tokens by the time of their change events
+}
+
+// LaterState copies the records that a Merge needs into memory.
+func (v *View) LaterState() (*LaterState, error) {
+	s := &LaterState{v.meta.ClusterVersion, make(map[tableID]map[string][]byte), make(map[record.LogTime][]string)}
+	filters := map[tableID]merger{tableApprovalArguments: nil, tableOwnership: nil}
+	for _, k := range recordKinds() {
+		if k.records != nil {
+			filters[k.tables[0]] = k.records
+		}
+	}
+	for id, filter := range filters { // order: each table fills a separate map
+		s.tables[id] = make(map[string][]byte)
+		for kv, err := range v.scan(id.key(0), prefixEnd(id.key(0))) {
+			if err != nil {
+				return nil, err
+			}
+			if filter == nil || filter.wants(kv.value) {
+				s.tables[id][string(kv.key)] = bytes.Clone(kv.value)
+			}
+		}
+	}
+	for event, err := range v.Changes(0, 0) {
+		if err != nil {
+			return nil, err
+		}
+		if tableID(event.Table) == tableToken {
+			s.tokens[event.At] = append(s.tokens[event.At], event.On)
+		}
+	}
+	return s, nil
+}
+
+func (s *LaterState) get(key []byte) []byte { return s.tables[tableID(key[0])][string(key)] }
+
+// A Merge brings the changes that must survive a restore from later states into the restored state,
+// as each record kind declares.
+type Merge struct {
+	Later            []*LaterState
+	KeepRestrictions bool
+
+	// Reseal converts a value that is sealed under the key ring from to the key ring to. If Reseal
+	// is nil, sealed values are merged only if the key ring has not changed.
+	Reseal func(from, to record.KeyRing, purpose, boundTo string, sealed []byte) ([]byte, error)
+}
+
+// A Treatment is what a Merge does with a Difference.
+type Treatment uint8
+
+const (
+	Undone      Treatment = iota + 1 // the restored record stays
+	Carried                          // the later record is stored
+	Restriction                      // the change is repeated if Merge.KeepRestrictions is set
+	Unresolved                       // the change could not be merged, or is unknown
+)
+
+// A Difference is a change to a record after the restored point.
+type Difference struct {
+	Record    record.ObjectID
+	Change    string // completes a sentence that starts with Record
+	Treatment Treatment
+	Repeat    []string // the arguments of the mcpraft command that repeats a restriction, if one exists
+}
+
+// Plan returns the differences that Machine.Recover will merge into view. It changes no state.
+func (c Merge) Plan(view *View, now record.LogTime) ([]Difference, error) {
+	return c.run(NewDraft(view, record.Principal{}, now).tx, view)
+}
+
+func (c Merge) run(t *tx, restored *View) ([]Difference, error) {
+	m := &merging{Merge: c, t: t, listed: make(map[string]bool)}
+	for _, m.kind = range recordKinds() {
+		if m.kind.records == nil {
+			continue
+		}
+		for _, m.later = range c.Later {
+			m.mergeKind(restored)
+		}
+	}
+	m.listOpenApprovals(restored)
+	return m.found, t.err
+}
+
+// A merging is the state of a running Merge. Read errors are recorded in t.
+type merging struct {
+	Merge
+	t      *tx
+	found  []Difference
+	listed map[string]bool // the text of each element of found
+
+	// These fields describe the current record.
+	later *LaterState
+	kind  recordKind
+	key   []byte
+	id    record.ObjectID
+	named bool // a difference names the record
+}
+
+// mergeKind merges each record of the current kind that differs between the two states.
+func (m *merging) mergeKind(restored *View) {
+	added := maps.Clone(m.later.tables[m.kind.tables[0]])
+	for kv, err := range restored.scan(m.kind.prefix, prefixEnd(m.kind.prefix)) {
+		if err != nil {
+			m.t.fail(err)
+			return
+		}
+		delete(added, string(kv.key))
+		if !bytes.Equal(kv.value, m.later.get(kv.key)) {
+			m.key = bytes.Clone(kv.key)
+			m.kind.records.mergeRecord(m, kv.value)
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(added)) {
+		if m.key = []byte(key); bytes.HasPrefix(m.key, m.kind.prefix) {
+			m.kind.records.mergeRecord(m, nil)
+		}
+	}
+}
+
+// list adds a difference for the current record, unless another later state has added it.
+func (m *merging) list(how Treatment, change string, repeat ...string) {
+	m.named = true
+	if text := m.id.String() + " " + change; !m.listed[text] {
+		m.listed[text], m.found = true, append(m.found, Difference{m.id, change, how, repeat})
+	}
+}
+
+// preserve lists a change and, if its treatment requires it, calls write. A change that write
+// rejects is listed as Unresolved, because it must not prevent a recovery.
+func (m *merging) preserve(how Treatment, change string, write func() error, repeat ...string) {
+	if how == Carried || m.KeepRestrictions {
+		if m.t.meta.ClusterVersion < m.later.version { // the record may have newer fields
+			m.t.fail(m.t.applyRecovered(&SetClusterVersion{Version: m.later.version}))
+		}
+		m.t.action = ""
+		if err := write(); err != nil {
+			how, change = Unresolved, change+", which cannot be preserved: "+err.Error()
+		}
+	}
+	m.list(how, change, repeat...)
+}
+
+// restrict preserves a restriction that c repeats.
+func (m *merging) restrict(change string, c Command, repeat ...string) {
+	m.preserve(Restriction, change, func() error { return m.t.applyRecovered(c) }, repeat...)
+}
+
+// reseal replaces a sealed value of the later state with a value that the restored key ring opens.
+func (m *merging) reseal(purpose, boundTo string, sealed *[]byte) (err error) {
+	key := tableKeyRing.key(0)
+	if len(*sealed) == 0 || bytes.Equal(m.later.get(key), m.t.get(key)) {
+		return nil
+	}
+	from, to := laterRecord[record.KeyRing](m, key), keyRings.get(m.t, key)
+	if m.Reseal == nil || from == nil || to == nil {
+		return fault.New(fault.Precondition, "the key ring has changed")
+	}
+	*sealed, err = m.Reseal(*from, *to, purpose, boundTo, *sealed)
+	return err
+}
+
+// laterRecord returns the record under key in the later state, or nil.
+func laterRecord[T any](m *merging, key []byte) *T {
+	return decodeRecord[T](m.t, key, m.later.get(key))
+}
+
+// A merger provides the operations of a recordKind that depend on the record's type.
+type merger interface {
+	wants(value []byte) bool
+	describe(pair) (name string, references []record.ObjectID, err error)
+	mergeRecord(m *merging, restored []byte)
+}
+
+// A mergeFunc preserves the restrictions and facts in later. own includes the result of merging other
+// later states. One of the records can be nil, and the function is allowed to modify both.
+type mergeFunc[T any] func(m *merging, own, later *T)
+
+// A comparison implements merger for the records of one table.
+type comparison[T any] struct {
+	table  *table[T]
+	name   func(*T) string // nil if records have no name
+	merge  mergeFunc[T]    // nil if nothing is preserved
+	filter func(*T) bool   // selects the later records to compare; nil selects all
+}
+
+func compared[T any](tb *table[T], name func(*T) string, merge mergeFunc[T]) comparison[T] {
+	return comparison[T]{table: tb, name: name, merge: merge}
+}
+
+func named[T any](c *collection[T], merge mergeFunc[T]) comparison[T] {
+	return compared(&c.table, func(v *T) string { return c.fields(v).name }, merge)
+}
+
+func (c comparison[T]) only(filter func(*T) bool) comparison[T] {
+	c.filter = filter
+	return c
+}
+
+func (c comparison[T]) wants(value []byte) bool {
+	var v T
+	return c.filter == nil || record.Unmarshal(value, &v) != nil || c.filter(&v) // mergeRecord reports the error
+}
+
+func (c comparison[T]) describe(kv pair) (string, []record.ObjectID, error) {
+	var v T
+	if err := record.Unmarshal(kv.value, &v); err != nil {
+		return "", nil, decodeFault(kv.key, err)
+	}
+	return c.name(&v), referencesOf(&v), nil
+}
+
+func referencesOf(v any) []record.ObjectID {
+	if referring, ok := v.(record.ReferringSpec); ok {
+		return referring.References()
+	}
+	return nil
+}
+
+func (c comparison[T]) mergeRecord(m *merging, restored []byte) {
+	later := laterRecord[T](m, m.key)
+	if later == nil && c.filter != nil {
+		return
+	}
+	before, own := decodeRecord[T](m.t, m.key, restored), c.table.get(m.t, m.key)
+	if own == nil && later == nil {
+		return
+	}
+	m.id, m.named = record.ObjectID{Kind: m.kind.name}, false
+	if c.name != nil {
+		m.id.Name = c.name(cmp.Or(later, own))
+	}
+	change := c.change(before, later)
+	if c.merge != nil {
+		c.merge(m, own, later)
+	}
+	if m.kind.Restore == record.RestoreReport && change != "" && !m.named && (before != nil || own == nil) {
+		m.list(Undone, change)
+	}
+}
+
+// change describes how a record changed. It returns "" if audit events would show no difference.
+func (c comparison[T]) change(before, later *T) string {
+	switch {
+	case c.name == nil: // a missing record stands for the defaults
+	case before == nil:
+		return "was added"
+	case later == nil:
+		return "was removed"
+	}
+	a, b := *cmp.Or(before, new(T)), *cmp.Or(later, new(T))
+	if c.table.redact != nil {
+		c.table.redact(&a)
+		c.table.redact(&b)
+	}
+	if reflect.DeepEqual(a, b) {
+		return ""
+	}
+	return "was changed"
+}

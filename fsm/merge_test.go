@@ -1,0 +1,159 @@
+package fsm
+
+import (
+	"bytes"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// stateAfter applies commands to a new cluster, each at the current revision of its record.
+func stateAfter(t *testing.T, commands ...Command) *Machine {
+	t.Helper()
+	m := newTest(t)
+	apply := func(c Command) Outcome {
+		meta := m.Meta()
+		results, err := m.Apply([]Entry{envelopeEntry(t, meta.Index+1, meta.LogTime+1, Proposal{Actor: testActor, Command: c})})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return results[0][0]
+	}
+	apply(&InitCluster{ID: testID(1), Name: "prod", Timeline: record.Timeline{Number: 1}})
+	apply(&SetClusterVersion{Version: MaxVersion})
+	for _, c := range commands {
+		o := apply(c)
+		if revision := reflect.ValueOf(c).Elem().FieldByName("IfRevision"); o.Kind != 0 && revision.IsValid() {
+			revision.SetUint(o.Revision)
+			o = apply(c)
+		}
+		if o.Kind != 0 {
+			t.Fatalf("%T: %v", c, o.Err())
+		}
+	}
+	return m
+}
+
+func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
+	type commands = []Command
+	const generation, login = 3, 4 // the revisions of the first two commands of base
+	bob := record.Principal{Issuer: "corp", Subject: "bob"}
+	account, hash := record.ConnectionKey{Credential: "keys", User: bob}, bytes.Repeat([]byte{7}, record.TokenHashBytes)
+	guardrail := func(name string, g record.Guardrail, on ...string) Command {
+		g.On = on
+		spec, _ := record.Encode(&g)
+		return &PutObject{Object: record.Object{Kind: record.GuardrailKind.ID, Name: name, Spec: spec}}
+	}
+	upstream := func(u record.Upstream) Command {
+		u.Alias, u.Transport, u.URL = "crm", "http", "https://crm.example/mcp"
+		return &PutUpstream{Upstream: u}
+	}
+	limit := func(n, window uint64) Command {
+		return &PutLimit{Limit: record.Limit{Name: "calls", Limit: n, Window: window, Algorithm: "fixed_window"}}
+	}
+	virtual := func(of string) Command {
+		return &PutVirtual{Virtual: record.Virtual{Name: "desk", Items: []record.VirtualItem{{Of: of}}}}
+	}
+	ring := func(sealed string) Command { return &PutKeyRing{Ring: record.KeyRing{Sealed: []byte(sealed)}} }
+	block := record.Guardrail{Action: record.ActionBlock}
+	refresh := &FinishRefresh{Key: account, Version: login, Tokens: record.Tokens{Sealed: []byte("new")}}
+	approve := commands{
+		&RequestApproval{Arguments: []byte("{}"), Approval: record.Approval{
+			Binding: testID(2), Requester: record.Party{Principal: bob}, Server: "crm", Tool: "pay", Guardrails: []string{"g"}, Self: true, DecideWithin: 60_000, UseWithin: 60_000,
+		}},
+		&DecideApproval{ID: 1, Binding: testID(2), Decision: record.Decision{By: record.Party{Principal: bob}, Allow: true}},
+	}
+	use := commands{&UseApproval{ID: 1, Binding: testID(2), Attempt: testID(3)}}
+	used := func(v *View) bool {
+		a, _ := v.ApprovalWith(0, testID(2))
+		return a.State == record.ApprovalUsed
+	}
+	base := commands{
+		&PutCredential{Credential: record.Credential{Name: "keys", Kind: record.CredentialKey, Login: record.Login{Personal: true, Origins: []string{"https://crm.example"}}}},
+		&PutConnection{Connection: record.Connection{Key: account, Generation: generation, Tokens: record.Tokens{Sealed: []byte("old")}}},
+		&CreateSession{Session: record.Session{ID: "S", Principal: bob, State: record.Initializing}},
+		upstream(record.Upstream{}), virtual("tool/crm/*"), limit(10, 60_000), guardrail("g", block, "server/crm"), ring("first"),
+	}
+	for want, c := range map[string]struct {
+		how           Treatment
+		before, later commands
+		holds         func(*View) bool // after the change is preserved
+	}{
+		"upstream crm was disabled":   {how: Restriction, later: commands{upstream(record.Upstream{Disabled: true})}},
+		"upstream crm was removed":    {how: Restriction, later: commands{&RemoveUpstream{Alias: "crm"}}},
+		"upstream crm was pinned":     {how: Restriction, later: commands{upstream(record.Upstream{Pin: record.PinChanges})}},
+		"upstream crm was changed":    {how: Undone, later: commands{upstream(record.Upstream{RequestTimeout: 5000})}},
+		"virtual desk was narrowed":   {how: Restriction, later: commands{virtual("tool/crm/read")}},
+		"virtual desk was removed":    {how: Restriction, later: commands{&RemoveVirtual{Name: "desk"}}},
+		"limit calls was tightened":   {how: Restriction, later: commands{limit(5, 60_000)}},
+		"limit calls was changed":     {how: Undone, later: commands{limit(50, 60_000)}},
+		"as calls-kept-1":             {how: Restriction, later: commands{limit(50, 3_600_000)}},
+		"usage of limit calls":        {how: Carried, later: commands{&NoteUsage{Put: []record.Usage{{Limit: "calls", Window: 1, Used: 3}}}}},
+		"guardrail g was tightened":   {how: Restriction, later: commands{guardrail("g", block, "server/crm", "server/hr")}},
+		"as g-kept-1":                 {how: Restriction, later: commands{guardrail("g", block, "server/hr")}},
+		"guardrail g was removed":     {how: Undone, later: commands{&RemoveObject{Kind: record.GuardrailKind.ID, Name: "g"}}},
+		"gained tool/crm/pay":         {how: Restriction, later: commands{&HideTools{Of: []string{"tool/crm/pay"}}}},
+		"firewall denies":             {how: Restriction, later: commands{&PutFirewall{Firewall: record.Firewall{Rules: []record.FirewallRule{{Protocol: "tcp", Source: "10.0.0.1", Deny: true}}}}}},
+		"crm rejects more":            {how: Restriction, later: commands{&ReviewItems{Review: record.Review{Alias: "crm", Rejected: [][]byte{make([]byte, record.SliceDigestBytes)}}}}},
+		"taint web of user:corp#bob":  {how: Restriction, later: commands{&PutTaint{Key: record.TaintKey{User: bob}, Name: "web", For: 60_000}}},
+		"session of user:corp#bob":    {how: Restriction, later: commands{&MoveSession{ID: "S", To: record.Dead, ByAdmin: true, Reason: record.EndedByAdmin}}},
+		"bob to keys was removed":     {how: Restriction, later: commands{&RemoveConnections{Connections: []ConnectionAt{{account, login}}}}},
+		"of token/ci was revoked":     {how: Restriction, later: commands{&PutToken{Token: record.Token{Name: "ci", Hash: hash, Principal: bob, Declared: true}}, &RevokeToken{Name: "ci"}}},
+		"tool/crm/pay was used":       {how: Carried, before: approve, later: use, holds: used},
+		"approval a-1 of user:corp#b": {how: Carried, later: slices.Concat(approve, use), holds: used},
+		"its call may have run":       {how: Unresolved, before: approve},
+		"has newer tokens": {how: Carried, later: commands{ring("second"), refresh}, holds: func(v *View) bool {
+			c, _ := v.Connection(0, account)
+			return string(c.Tokens.Sealed) == "new from second to first"
+		}},
+		"guardrail hook was added": {how: Restriction, later: commands{
+			&PutCredential{Credential: record.Credential{Name: "hook", Kind: "header", Secret: []byte("s")}},
+			guardrail("hook", record.Guardrail{Webhook: "https://check.example", Credential: "hook"}, "*"),
+		}, holds: func(v *View) bool {
+			_, err := v.Credential(0, "hook")
+			return err == nil
+		}},
+	} {
+		t.Run(want, func(t *testing.T) {
+			view := func(m *Machine) *View {
+				v, err := m.View()
+				if err != nil {
+					t.Fatal(err)
+				}
+				t.Cleanup(v.Close)
+				return v
+			}
+			later, err := view(stateAfter(t, slices.Concat(base, c.before, c.later)...)).LaterState()
+			if err != nil {
+				t.Fatal(err)
+			}
+			m := stateAfter(t, slices.Concat(base, c.before)...)
+			merge := Merge{Later: []*LaterState{later, later}, Reseal: func(from, to record.KeyRing, _, _ string, sealed []byte) ([]byte, error) {
+				return slices.Concat(sealed, []byte(" from "), from.Sealed, []byte(" to "), to.Sealed), nil
+			}}
+			expect := func(listed bool) {
+				t.Helper()
+				found, err := merge.Plan(view(m), 0)
+				if err != nil || listed != slices.ContainsFunc(found, func(d Difference) bool {
+					return d.Treatment == c.how && strings.Contains(d.Record.String()+" "+d.Change, want)
+				}) || c.how != Unresolved && slices.ContainsFunc(found, func(d Difference) bool { return d.Treatment == Unresolved }) {
+					t.Fatalf("want listed = %t, got %v, %v", listed, found, err)
+				}
+				if c.holds != nil && c.holds(view(m)) == listed {
+					t.Errorf("the state does not match listed = %t", listed)
+				}
+			}
+			expect(true)
+			for _, merge.KeepRestrictions = range []bool{false, true} {
+				if err := m.Recover(Recovery{Actor: testActor, Merge: merge}); err != nil {
+					t.Fatal(err)
+				}
+				checkDigest(t, m)
+				expect(c.how != Carried && (c.how != Restriction || !merge.KeepRestrictions))
+			}
+		})
+	}
+}
