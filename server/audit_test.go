@@ -70,7 +70,7 @@ func TestEveryCallHasARow(t *testing.T) {
 		if denied {
 			refused, refusals = refused+1, refusals+max(rows[i].Details.Times, 1)
 		}
-		if denied || strings.Contains(rows[i].Action, ".put") { // the node copies changes to its chain after a delay
+		if denied || len(rows[i].Details.Change) > 0 { // the node copies changes to its chain after a delay
 			list, rows = slices.Delete(list, i, i+1), slices.Delete(rows, i, i+1)
 		}
 	}

@@ -387,7 +387,12 @@ func TestMetricsHaveTheSameNamesInBothForms(t *testing.T) {
 		slices.Sort(list)
 		return slices.Compact(list)
 	}
-	plain, open := names(p.metrics(t)), p.metrics(t, "application/openmetrics-text;version=1.0.0,text/plain;q=0.5")
+	var plain []string
+	var open string
+	await(t, "stable names", func() bool { // some metrics appear with their first sample
+		plain, open = names(p.metrics(t)), p.metrics(t, "application/openmetrics-text;version=1.0.0,text/plain;q=0.5")
+		return slices.Equal(plain, names(p.metrics(t)))
+	})
 	if !strings.HasSuffix(open, "# EOF\n") {
 		t.Error("who asks for OpenMetrics gets something else")
 	}
