@@ -306,7 +306,7 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 	}
 	if !r.provesSessionLost(true) {
 		p.renewed = l.renewed
-		if renewed, _ := p.renewIfLost(ctx, "", r); renewed {
+		if renewed, _ := p.renewIfLost(ctx, false, r); renewed {
 			l.renewed = true
 			if r.throttled() {
 				return err

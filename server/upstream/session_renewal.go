@@ -39,7 +39,7 @@ func withinCheckPause(at *atomic.Int64) bool {
 }
 
 // provesSessionLost reports whether r states unambiguously that the upstream does not know the
-// request's session. If so, the request was not processed.
+// request's session. A tool can produce the same response; see resend.go.
 func (r *rejection) provesSessionLost(hadID bool) bool {
 	switch r.code() {
 	case mcp.CodeMethodNotFound, mcp.CodeUnsupportedVersion, mcp.CodeInvalidParams:
@@ -119,31 +119,28 @@ func (r *rejection) sameStatusAndCode(other *rejection) bool {
 
 // renewIfLost checks whether r means that the upstream has lost the session of p. If so, it opens a
 // replacement, at most once per request. unprocessed is true if the upstream did not process the
-// request, so that it may be resent.
-func (p *path) renewIfLost(ctx context.Context, method string, r *rejection) (renewed, unprocessed bool) {
+// request, so that it may be resent. once is set for a request that may run a tool.
+func (p *path) renewIfLost(ctx context.Context, once bool, r *rejection) (renewed, unprocessed bool) {
 	rejected := r.status >= 400 && r.status < 500
-	certain := r.uninitialized() || rejected && r.isUnknownSession() && r.code() != mcp.CodeInvalidParams
+	explicit := r.uninitialized() || rejected && r.isUnknownSession() && r.code() != mcp.CodeInvalidParams
 	d := &p.up.sessionChecks
 	switch {
 	case p.state == nil || p.session == nil || p.singleCall || !p.up.overHTTP() || p.state.id == "" && p.state.channel == nil:
 		return false, false // there is no session to lose
-	case !r.mayConcernSession() || withinCheckPause(&d.lastFailedRenewal) || !certain && withinCheckPause(&d.lastAlive):
+	case !r.mayConcernSession() || withinCheckPause(&d.lastFailedRenewal) || !explicit && withinCheckPause(&d.lastAlive):
 		return false, false
 	case p.renewed:
 		storeNow(&d.lastFailedRenewal)
 		return false, false
 	}
-	unprocessed = rejected || r.isUnknownSession() || method != mcp.ToolsCall
-	if !certain {
-		other := p.probeSession(ctx, mcp.Ping)
-		if r.isUnknownSession() && !r.sameStatusAndCode(other) {
-			other = p.probeSession(ctx, mcp.ToolsList) // some servers respond to ping in any session
-		}
-		if !r.sameStatusAndCode(other) && !other.provesSessionLost(true) {
+	unprocessed = !once
+	if once || !explicit {
+		probe := p.probeLike(ctx, p.reopener, r)
+		if !r.sameStatusAndCode(probe) && !probe.provesSessionLost(true) {
 			storeNow(&d.lastAlive)
 			return false, false
 		}
-		unprocessed = unprocessed || r.lowerMessage() == other.lowerMessage() && !r.mayBeCrash()
+		unprocessed = unprocessed || r.unprocessedLike(probe)
 	}
 	if err := p.session.renew(ctx, p.reopener, p.state); err != nil {
 		p.up.log.Debug("cannot replace a rejected upstream session", "error", err)
@@ -160,12 +157,21 @@ func (r *rejection) mayBeCrash() bool {
 	return r.status == http.StatusInternalServerError || r.status == http.StatusBadGateway || r.status == http.StatusGatewayTimeout
 }
 
+// probeLike tries to reproduce r with a harmless request. It returns the result of probeSession.
+func (p *path) probeLike(ctx context.Context, c *Caller, r *rejection) *rejection {
+	probe := p.probeSession(ctx, c, mcp.Ping)
+	if r.isUnknownSession() && !r.sameStatusAndCode(probe) {
+		return p.probeSession(ctx, c, mcp.ToolsList) // some servers respond to ping in any session
+	}
+	return probe
+}
+
 // probeSession sends a cheap request in the session of p and returns the upstream's rejection, or a
 // zero rejection if there is none.
-func (p *path) probeSession(ctx context.Context, method string) *rejection {
+func (p *path) probeSession(ctx context.Context, c *Caller, method string) *rejection {
 	ctx, cancel := context.WithTimeoutCause(ctx, sessionCheckTimeout, errTimeout)
 	defer cancel()
-	reply, err := p.roundTrip(ctx, p.reopener, mcp.Request(mcp.NumberID(0), method, nil))
+	reply, err := p.roundTrip(ctx, c, mcp.Request(mcp.NumberID(0), method, nil))
 	if err == nil && reply.Kind() == mcp.KindFailure {
 		return &rejection{status: http.StatusOK, failure: reply}
 	}

@@ -1,0 +1,92 @@
+package upstream
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// A tool controls the text and the code of its error, and many servers derive the HTTP status from
+// them. A tool call is therefore resent only on evidence that a tool cannot produce:
+//
+//   - Nothing was written to the connection.
+//   - The server's HTTP layer rejected the request or its credential.
+//   - A harmless request in the same session fails in the same way.
+//   - A separate request shows that the server's era or the tool's headers have changed.
+
+// mayRunTool reports whether a request with the given method must not run twice. That includes the
+// methods that MCP does not define.
+func mayRunTool(method string) bool {
+	return method == mcp.ToolsCall || !slices.Contains(definedMethods, method)
+}
+
+var definedMethods = mcp.Methods()
+
+// handleRejection handles the rejection of out, and reports whether to resend the request.
+func (p *path) handleRejection(ctx context.Context, out *call, r *rejection) (resend bool) {
+	once := mayRunTool(out.method)
+	if once && out.streamed.Load() {
+		return false // the tool has started; the next request finds out if the session is lost
+	}
+	if p.state != nil && r.provesSessionLost(p.state.id != "") {
+		if once && !out.rejectedByTransport(r) && !p.probeLike(ctx, out.caller, r).provesSessionLost(p.state.id != "") {
+			return false
+		}
+		p.up.metrics.sessionLost()
+		p.session.markLost(ctx, p.state)
+		if p.state.channel != nil {
+			p.state.channel.close()
+		}
+		return true
+	}
+	if r.status == http.StatusUnauthorized && !r.isUnknownSession() && p.up.invalidateCredential(p.sentCredential) {
+		return true
+	}
+	if renewed, unprocessed := p.renewIfLost(ctx, once, r); renewed {
+		p.renewed = true
+		return unprocessed
+	}
+	switch {
+	case r.status == http.StatusUnauthorized:
+		return r.isUnknownSession() && p.up.invalidateCredential(p.sentCredential)
+	case p.era != nil && p.era.modern && r.code() == mcp.CodeHeaderMismatch && out.method == mcp.ToolsCall:
+		return p.state == nil && p.up.tools.refresh(ctx, p, out.caller) == nil && out.hadOutdatedHeaders()
+	case p.eraContradictedBy(r):
+		return p.up.eraChanged(ctx, p.era)
+	}
+	return false
+}
+
+// rejectedByTransport reports whether r, which has a 4xx status, cannot be the response of the
+// request's handler.
+func (c *call) rejectedByTransport(r *rejection) bool {
+	if c.path.channel() != nil {
+		return true // handlers respond on the channel
+	}
+	fromHandler := r.failure != nil && r.failure.ID() != "" && isResponseTo(r.failure, c.id)
+	return !fromHandler && (r.status == http.StatusNotFound || r.status == http.StatusGone)
+}
+
+// hadOutdatedHeaders reports whether the tool's latest definition requires other headers than c had.
+func (c *call) hadOutdatedHeaders() bool {
+	base := maps.Clone(c.header)
+	maps.DeleteFunc(base, func(name string, _ []string) bool { return strings.HasPrefix(name, mcp.HeaderParamPrefix) })
+	return !maps.EqualFunc(c.header, c.path.modernHeader(base, c.method, c.message.Params()), slices.Equal)
+}
+
+// unprocessedLike reports whether the request of r was not processed, given that a harmless request in
+// the same session got the rejection probe.
+func (r *rejection) unprocessedLike(probe *rejection) bool {
+	if r.status >= 400 && r.status < 500 {
+		return true
+	}
+	text := func(r *rejection) string { return letters(withoutMethods.Replace(r.lowerMessage())) }
+	return r.sameStatusAndCode(probe) && text(r) == text(probe) && (r.isUnknownSession() || !r.mayBeCrash())
+}
+
+// withoutMethods removes the method, which some servers repeat in their error.
+var withoutMethods = strings.NewReplacer(mcp.ToolsCall, "", mcp.ToolsList, "", mcp.Ping, "")

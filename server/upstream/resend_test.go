@@ -1,0 +1,53 @@
+package upstream_test
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+func TestErrorOfAToolCausesNoResend(t *testing.T) {
+	for _, text := range []string{"Cannot access 'receipt' before initialization", "Server not initialized", "Session not found"} {
+		for _, status := range []int{200, 400, 403, 404, 409, 500} {
+			for _, code := range []int{0, mcp.CodeInternal, -32000} {
+				respond := func(h *fakeRequest) { h.fail(status, code, text) }
+				if code == 0 && status == http.StatusNotFound {
+					continue // the specification reserves this response for a lost session
+				} else if code == 0 {
+					respond = func(h *fakeRequest) { http.Error(h, text, status) }
+				}
+				t.Run(fmt.Sprint(text, status, code), func(t *testing.T) {
+					onCall(t, respond, func(b *fixture) {
+						_, _ = b.call(user("a"), nil)
+						b.wantSeen("tools/call", 1)
+						b.wantSeen("initialize", 1)
+					})
+				})
+			}
+		}
+	}
+}
+
+func TestToolThatFailsWhileItsSessionEndsIsNotResent(t *testing.T) {
+	f := legacy()
+	inBubble(t, f, func(b *fixture) {
+		f.script("tools/call", func(h *fakeRequest) {
+			f.forget()
+			h.fail(http.StatusOK, mcp.CodeInternal, "session closed")
+		})
+		_, _ = b.call(user("a"), nil)
+		b.wantSeen("tools/call", 1)
+		b.wantSeen("initialize", 2)
+	})
+}
+
+func TestHeaderMismatchOfAToolCausesNoResend(t *testing.T) {
+	f := modern()
+	inBubble(t, f, func(b *fixture) {
+		f.script("tools/call", func(h *fakeRequest) { h.fail(http.StatusBadRequest, mcp.CodeHeaderMismatch, "from another server") })
+		_, _ = b.call(user("a"), nil)
+		b.wantSeen("tools/call", 1)
+	})
+}
