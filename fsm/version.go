@@ -38,6 +38,10 @@ const SandboxesSince = 3
 // SkillsSince is the cluster version from which upstream listings contain skills.
 const SkillsSince = 3
 
+// CallRequestsSince is the cluster version from which call records store their request, and stored
+// requests name their abridged arguments.
+const CallRequestsSince = 4
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -128,6 +132,10 @@ var Newers = []Newer{
 	{TasksSince, "a session with tasks", func(p *Proposal) bool {
 		c, ok := p.Command.(*CreateSession)
 		return ok && c.Session.Tasks
+	}},
+	{CallRequestsSince, "a call record with its request", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutCalls)
+		return ok && slices.ContainsFunc(c.Calls, func(call record.Call) bool { return len(call.Request) > 0 })
 	}},
 }
 

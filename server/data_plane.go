@@ -30,6 +30,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/internal/handoff"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/router"
@@ -54,6 +55,7 @@ type dataPlane struct {
 	limits          *limit.Limits
 	guardrails      *guardrail.Guardrails
 	approvals       *approval.Approvals
+	handoffs        *handoff.Table
 	credentials     *credential.Credentials
 	accounts        *connection.Manager // users' accounts at upstreams
 	signIns         *authserver.Server
@@ -135,6 +137,7 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 	s.buildCredentials(self)
 	s.buildAccounts(self)
 	s.buildLimits(self)
+	s.handoffs = handoff.New(s.node, func() []string { return s.sessions.OtherNodes() })
 	s.buildGuardrails(self)
 	if err := s.buildGateway(self); err != nil {
 		return err

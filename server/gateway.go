@@ -192,6 +192,8 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Access:       s.access,
 		Gate:         s.gate,
 		Readmit:      s.readmit,
+		Disconnected: s.upstreams.Disconnected,
+		Handoffs:     s.handoffs,
 		Mark:         s.mark,
 		StreamAfter:  g.StreamAfter,
 		ApprovalHold: g.ApprovalHold,
@@ -243,7 +245,21 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	s.node.Watch(s.renewCertificates)
 	s.auth.Watch(s.front.Recheck)
 	s.firewall.Watch(s.front.Recheck)
+	s.auth.Watch(s.router.Recheck)
+	s.firewall.Watch(s.router.Recheck)
+	s.node.Watch(s.recheckCalls)
 	return nil
+}
+
+// recheckCalls notifies the router if an upstream or an account may be gone.
+func (s *dataPlane) recheckCalls(changes []fsm.Change) {
+	for _, c := range changes {
+		switch c.Noun {
+		case fsm.ChangedUpstream, fsm.ChangedCredential, fsm.ChangedConnection, fsm.ChangedAll:
+			s.router.Recheck()
+			return
+		}
+	}
 }
 
 // readmit repeats the admission checks that depend on the configuration.

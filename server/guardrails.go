@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 )
@@ -32,6 +33,7 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 		return s.guardrails.Counts(ctx)
 	}))
 	s.approvals = approval.New(required(approval.Config{
+		Handoffs: s.handoffs, Blocked: func(c *exchange.Caller) bool { return s.auth.CheckBlocked(c) != nil },
 		Replica: s.node, Keys: s.auth.Keys(), Actor: self, ConsoleURL: s.consoleURL(), Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Watch(s.approvals.Changed)

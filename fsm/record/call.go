@@ -12,16 +12,20 @@ const (
 // A Call records an in-flight client request at an upstream, so that another node can fetch the
 // response if the node that sent the request fails.
 type Call struct {
-	ID              ID      `cbor:"1,keyasint"`           // ID of the stream that the client is waiting on
-	Session         string  `cbor:"2,keyasint"`           // the client's session ID
-	RequestID       []byte  `cbor:"3,keyasint"`           // the client's JSON-RPC ID, as JSON
-	Alias           string  `cbor:"4,keyasint"`           // upstream alias
-	Protocol        string  `cbor:"5,keyasint,omitempty"` // protocol version negotiated with the upstream
-	UpstreamSession []byte  `cbor:"6,keyasint,omitempty"` // sealed
-	UpstreamRequest []byte  `cbor:"7,keyasint,omitempty"` // the JSON-RPC ID sent to the upstream, as JSON
-	LastEventID     []byte  `cbor:"8,keyasint"`           // latest event ID on the upstream's stream
-	Expires         LogTime `cbor:"9,keyasint,omitempty"` // set when applied
+	ID              ID      `cbor:"1,keyasint"`            // ID of the stream that the client is waiting on
+	Session         string  `cbor:"2,keyasint"`            // the client's session ID
+	RequestID       []byte  `cbor:"3,keyasint"`            // the client's JSON-RPC ID, as JSON
+	Alias           string  `cbor:"4,keyasint"`            // upstream alias
+	Protocol        string  `cbor:"5,keyasint,omitempty"`  // protocol version negotiated with the upstream
+	UpstreamSession []byte  `cbor:"6,keyasint,omitempty"`  // sealed
+	UpstreamRequest []byte  `cbor:"7,keyasint,omitempty"`  // the JSON-RPC ID sent to the upstream, as JSON
+	LastEventID     []byte  `cbor:"8,keyasint"`            // latest event ID on the upstream's stream
+	Expires         LogTime `cbor:"9,keyasint,omitempty"`  // set when applied
+	Request         []byte  `cbor:"10,keyasint,omitempty"` // the client's request, sealed; see docs/format/tasks.md
 }
+
+// MaxCallRequest is the maximum size in bytes of Call.Request before it is sealed.
+const MaxCallRequest = 8 << 10
 
 // Validate reports every error in c.
 func (c *Call) Validate() error {
@@ -41,5 +45,6 @@ func (c *Call) Validate() error {
 	bytes("upstream_session", c.UpstreamSession, MaxSealed, false)
 	bytes("upstream_request", c.UpstreamRequest, MaxRequestID, false)
 	bytes("last_event_id", c.LastEventID, MaxEventID, true)
+	bytes("request", c.Request, MaxCallRequest+sealBytes, false)
 	return p.err()
 }

@@ -7,7 +7,7 @@ package record
 const (
 	PurposeCredential      = "upstream credential"   // Credential.Secret, bound to its name
 	PurposeAccessToken     = "upstream access token" // Credential.Token, bound to its name
-	PurposeUpstreamSession = "upstream session"      // Attachment.Session, Attachment.Cookies and Call.UpstreamSession, bound to the session ID
+	PurposeUpstreamSession = "upstream session"      // the sealed fields of Attachment and Call, bound to the session ID
 	PurposeConnection      = "connection"            // Connection.Tokens.Sealed, bound to its key
 	PurposeApproval        = "approval arguments"    // ApprovalArguments.Sealed, bound to the text form of its binding
 	PurposeTask            = "task"                  // Task.State, bound to the text form of its ID; TaskPage.Sealed, bound to TaskID.PageBinding

@@ -81,6 +81,7 @@ const (
 	TaskTooLarge   = "too_large"     // its result exceeds the size limit
 	TaskOutOfSpace = "out_of_space"  // its result exceeds a storage quota
 	TaskByAdmin    = "administrator" // an administrator canceled it
+	TaskRevoked    = "revoked"       // its user, permission, server or account is gone
 )
 
 // A TaskOwner is the process that waits for the upstream's response to a task. A task has no owner

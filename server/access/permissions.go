@@ -92,7 +92,7 @@ func (a *Act) permission() string {
 func (a *Act) itemSet() itemSet { return itemSet{a.On.What, a.On.Server, a.Via} }
 
 func (a *Act) request() condition.Request {
-	return condition.Request{Admin: a.Operation != "", On: a.On, ReadOnly: a.ReadOnly, Destructive: a.Destructive, Args: a.Args, Remote: a.Remote}
+	return condition.Request{Admin: a.Operation != "", On: a.On, ReadOnly: a.ReadOnly, Destructive: a.Destructive, Args: a.Args, Remote: a.Remote, Unknown: a.Abridged}
 }
 
 // CheckCondition returns an error if text is not a valid role condition. The empty string means no
@@ -104,6 +104,10 @@ type Facts struct {
 	ReadOnly, Destructive bool   // the tool's annotations
 	Args                  []byte // tool arguments as a JSON object
 	Remote                string // client IP address
+
+	// Abridged names the arguments of an admitted call that Args does not have in full. A condition that
+	// depends on them allows the call to continue.
+	Abridged []string
 }
 
 // A Verdict is the result of an authorization check.

@@ -87,6 +87,9 @@ var protocolMethods = mcp.Methods()
 // Refused is the action recorded for a request without valid credentials.
 const Refused = "auth.refused"
 
+// repeatedResult is the action of a retry that receives the result of an approved call.
+const repeatedResult = "approvals.result"
+
 // maxQueuedBody is the size in bytes of the largest message that is queued with its body. The
 // arguments of a larger message are extracted immediately.
 const maxQueuedBody = 64 << 10
@@ -107,6 +110,8 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 	act := actionOf(method, m.Message)
 	if m.TaskResult {
 		act = actions[mcp.TasksResult]
+	} else if m.Repeated {
+		act.name = repeatedResult
 	}
 	if r != nil && !act.recordedByDefault && !r.everything && m.Outcome.Result != exchange.Refused && m.Guardrails == "" {
 		return

@@ -34,7 +34,7 @@ var Actions = []string{
 	"auth.refused", "sessions.open", "sessions.end", "sessions.listen", "resources.subscribe", "resources.unsubscribe", "subscriptions.listen",
 	"audit.missing", "audit.begin", "audit.trim", "cluster.upgrade", "cluster.restore", "request", "notification", "answer", "other",
 	"prompts.list", "resources.list", "templates.list", "completion.complete", "logging.set_level", "server.discover", "ping",
-	"skills.list", "skills.get", "tasks.poll", "tasks.result", "tasks.update", sandboxConnect,
+	"skills.list", "skills.get", "tasks.poll", "tasks.result", "tasks.update", repeatedResult, sandboxConnect,
 }
 
 // A matcher is a compiled Filter.

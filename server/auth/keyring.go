@@ -242,6 +242,20 @@ func (k *KeyRing) MAC(purpose string, parts ...[]byte) []byte {
 	return known.current.mac(purpose, parts)
 }
 
+// MACs returns the result of MAC under every key of the ring, in no particular order. It finds records
+// that were indexed before a rotation. It includes keys that Verify rejects, so it must not be used to
+// authenticate.
+func (k *KeyRing) MACs(purpose string, parts ...[]byte) (macs [][]byte) {
+	if known := k.keys.Load(); known != nil {
+		for _, key := range known.byID {
+			if !key.hashesOnly() {
+				macs = append(macs, key.mac(purpose, parts))
+			}
+		}
+	}
+	return macs
+}
+
 // Verify reports whether mac is valid for purpose and parts under the current key, the upcoming
 // key, or a key that was retired within Grace.
 func (k *KeyRing) Verify(purpose string, mac []byte, parts ...[]byte) bool {

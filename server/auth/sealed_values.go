@@ -90,6 +90,7 @@ func sealedValues(view *fsm.View, visit func(sealedValue)) error {
 			return err
 		}
 		add(record.PurposeUpstreamSession, c.Session, c.UpstreamSession)
+		add(record.PurposeUpstreamSession, c.Session, c.Request)
 	}
 	return nil
 }

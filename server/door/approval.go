@@ -3,49 +3,83 @@ package door
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
-	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// fetchApproved is like fetch, for a tool call that needs an approval. It sends the call only after
-// the use of the approval is committed.
-func (d *Door) fetchApproved(ctx context.Context, by upstream.Caller, scope upstream.Scope, t *Target, needed []*guardrail.Rule, await upstream.Await) (*mcp.Message, error) {
+// claim commits the use of the approval for request, which is t's request after the changes of in. It
+// returns nil if the request needs no approval. in can be nil.
+func (d *Door) claim(ctx context.Context, t *Target, in *guardrail.Inspection, request *mcp.Message, needed []*guardrail.Rule) (*approval.Grant, error) {
+	if len(needed) == 0 && (d.approvals == nil || !approval.HasRound(request)) {
+		return nil, nil //nolint:nilnil // see above
+	}
 	u, err := d.lookup(t.server)
 	if err != nil {
 		return nil, err
 	}
-	caller := &t.of.Request.Caller
-	c := &approval.Call{
-		Caller: caller, Client: guardrail.TaintKeyOf(caller).Client, Server: t.server, Revision: u.Revision,
-		Tool: t.item, Definition: d.definition(t.server, t.item), Request: t.request,
-	}
-	for _, r := range needed {
-		c.Guardrails = append(c.Guardrails, approval.Requirement{Name: r.Name, Revision: r.Revision, Guardrail: r.Guardrail})
+	c := t.approvalCall()
+	c.Revision, c.Definition, c.Guardrails, c.Request = u.Revision, d.definition(t.server, t.item), requirements(needed), request
+	if in != nil && slices.ContainsFunc(in.ChangedBy(), func(r *guardrail.Rule) bool { return r.External() }) {
+		c.ChangedBy = requirements(in.ChangedBy())
 	}
 	grant, err := d.approvals.Claim(ctx, c)
-	if err != nil {
-		if held, ok := HeldOf(err); ok {
-			t.of.Approval = held.ID.String()
-		}
+	if held, ok := HeldOf(err); ok {
+		t.of.Approval, t.call.awaited = held.ID.String(), held.ID
+	}
+	if grant == nil {
 		return nil, exchange.Deny(exchange.DeniedApproval, err)
 	}
-	t.of.Approval, t.request = grant.ID.String(), grant.Request
-	answer, err := d.fetch(ctx, by, scope, t, await)
-	if upstream.NeverHad(err) {
-		grant.Return(ctx)
+	t.of.Approval = grant.ID.String()
+	if t.call.grant.Store(grant); t.call.detached.Load() {
+		grant.DropResult()
 	}
-	if err != nil {
-		return nil, err
+	if c.ChangedBy != nil && grant.Missed == nil { // the approved arguments can differ from those just checked
+		if _, err := d.decide(ctx, t, in, grant.Request); err != nil {
+			grant.Return(ctx)
+			return nil, err
+		}
 	}
-	return grant.Response(answer), nil
+	return grant, nil
 }
 
-// HeldOf reports whether err from Call means that the call waits for an approval, or was denied one.
+func (t *Target) approvalCall() *approval.Call {
+	caller := &t.of.Request.Caller
+	return &approval.Call{
+		Caller: caller, Client: guardrail.TaintKeyOf(caller).Client, Server: t.server, Tool: t.item, Original: t.request,
+		Received: t.Received(), Awaited: t.call.awaited, Started: t.call.awaitsInput,
+	}
+}
+
+// missedDespite returns the error limited, unless t is the retry of an approved call whose result it can
+// get. That call may have used up the rate limit.
+func (d *Door) missedDespite(ctx context.Context, t *Target, limited error) (*mcp.Message, error) {
+	if in, _ := d.inspect(ctx, &t.call.by, t, &t.call.history); in == nil || t.kind != record.PatternTool || !in.MayHold() {
+		return nil, limited
+	}
+	grant, err := d.approvals.ClaimMissed(ctx, t.approvalCall())
+	if grant == nil && err == nil {
+		return nil, limited
+	}
+	if t.of.Limit = (exchange.Limit{}); err != nil {
+		return nil, exchange.Deny(exchange.DeniedApproval, err)
+	}
+	t.of.Approval, t.of.Repeated = grant.ID.String(), true
+	return grant.Missed, nil
+}
+
+func requirements(rules []*guardrail.Rule) (list []approval.Requirement) {
+	for _, r := range rules {
+		list = append(list, approval.Requirement{Name: r.Name, Revision: r.Revision, Guardrail: r.Guardrail})
+	}
+	return list
+}
+
+// HeldOf reports whether err from Send means that the call waits for an approval, or was denied one.
 func HeldOf(err error) (*approval.Held, bool) { return errors.AsType[*approval.Held](err) }
 
 // AwaitDecision waits until the approval of h is no longer pending or ctx is done, and returns its

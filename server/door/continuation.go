@@ -3,6 +3,7 @@ package door
 import (
 	"context"
 
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -22,10 +23,15 @@ func (t *Target) RecordingOn(m *exchange.Message) *Target {
 func (t *Target) Describe(m *exchange.Message) { m.Server, m.What, m.Item = t.server, t.kind, t.item }
 
 // Continuing returns a copy of t for a call that an earlier message has started, and counted against
-// rate limits.
+// rate limits. The call continues the decisions of guardrails that the client's message has.
 func (t *Target) Continuing() *Target {
 	out := *t
-	out.counted, out.answered = true, true
+	out.call = &callState{abridged: t.call.abridged, counted: true, started: true, awaitsInput: true}
+	if t.of != nil && t.of.Guardrails != "" {
+		var earlier []adminapi.GuardrailDecision
+		_ = mcp.Unmarshal([]byte(t.of.Guardrails), &earlier) // Door.record has encoded it
+		out.call.history.Add(earlier...)
+	}
 	return &out
 }
 
@@ -45,10 +51,13 @@ func (t *Target) WithInput(state, responses []byte) *Target {
 	return &out
 }
 
-// Count counts t against its rate limits, ahead of Call.
+// Count counts t against its rate limits, ahead of Send.
 func (d *Door) Count(ctx context.Context, t *Target) error {
 	if _, err := d.take(ctx, t); err != nil {
 		return t.Reject(err)
 	}
 	return nil
 }
+
+// Refund undoes Count, for a call that will not be sent.
+func (t *Target) Refund() { t.call.refund() }

@@ -18,14 +18,17 @@ import (
 // Schemas returns the changes that guardrails make to tool definitions in lists.
 func (d *Door) Schemas() *guardrail.Schemas { return d.guardrails.Schemas() }
 
-// inspect returns the inspection of t's messages, or nil if no guardrail applies. The gateway's own
-// requests are not inspected.
-func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target) (*guardrail.Inspection, error) {
+// inspect returns the inspection of one message of t under the current guardrails, or nil if none
+// applies. The gateway's own requests are not inspected.
+func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target, h *guardrail.History) (*guardrail.Inspection, error) {
 	set, err := d.guardrails.Now(ctx)
 	if err != nil || set.Empty() || by.Principal == record.Catalogue {
 		return nil, err
 	}
-	c := guardrail.Call{Server: t.server, Via: t.via, ReadOnly: t.hints.ReadOnly, Destructive: t.hints.Destructive}
+	c := guardrail.Call{
+		Server: t.server, Via: t.via, ReadOnly: t.hints.ReadOnly, Destructive: t.hints.Destructive,
+		Arguments: t.arguments(), Unknown: t.call.abridged, History: h,
+	}
 	switch t.shape {
 	case shapeItem:
 		c.What, c.Item = t.kind, t.item
@@ -33,10 +36,7 @@ func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target) (*gu
 		c.What, c.Destructive = record.PatternServer, true
 	}
 	if q := by.Request; q != nil {
-		c.Caller, c.Remote = &q.Caller, q.Remote
-		if t.of == nil && t.joined {
-			c.Via = q.Alias
-		}
+		c.Caller, c.Remote, c.Via = &q.Caller, q.Remote, t.viaFor(q)
 	}
 	if d.secrets != nil {
 		caller := *by
@@ -45,41 +45,53 @@ func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target) (*gu
 	return set.Inspect(c), nil
 }
 
-// fetchInspected is like fetch, but first applies the guardrails to t's request. It returns a
-// *guardrail.Blocked, *approval.Held or *approval.Rejected if they stop the request.
-func (d *Door) fetchInspected(ctx context.Context, by upstream.Caller, scope upstream.Scope, t *Target, in *guardrail.Inspection, await upstream.Await) (*mcp.Message, error) {
-	if await != nil {
-		inner := await
-		await = func() (context.Context, upstream.Sink, error) {
-			ctx, s, err := inner()
-			return ctx, inspected(ctx, in, s), err
+// inspectLater is like inspect, for a message that follows the request.
+func (d *Door) inspectLater(ctx context.Context, by *upstream.Caller, t *Target, h *guardrail.History) (*guardrail.Inspection, error) {
+	in, err := d.inspect(ctx, by, t, h)
+	if in != nil && t.call.sent.Load() == nil {
+		in.AssumeChanged(ctx)
+	}
+	return in, err
+}
+
+// checkRequest applies the guardrails to t's request, and returns the request to send. If that needs an
+// approval, checkRequest uses it. The error is a *guardrail.Blocked, *approval.Held or *approval.Rejected
+// if they stop the request.
+func (d *Door) checkRequest(ctx context.Context, t *Target) (request *mcp.Message, grant *approval.Grant, err error) {
+	if request = t.request; !t.usesUpstream() {
+		return request, nil, nil
+	}
+	c := t.call
+	in, err := d.inspect(ctx, &c.by, t, &c.history)
+	var needed []*guardrail.Rule
+	if in != nil {
+		if !c.started { // the same request was checked before it was held
+			c.history.Reset()
 		}
+		if request, err = in.ChangeRequest(ctx, request); err != nil {
+			return nil, nil, exchange.Deny(exchange.DeniedGuardrail, err)
+		}
+		needed, err = d.decide(ctx, t, in, request)
 	}
-	if !t.usesUpstream() {
-		return d.fetch(ctx, by, scope, t, await)
+	if err == nil && t.kind == record.PatternTool {
+		grant, err = d.claim(ctx, t, in, request, needed)
 	}
-	sent := *t
-	var err error
-	if sent.request, err = in.ChangeRequest(ctx, t.request); err != nil {
-		return nil, exchange.Deny(exchange.DeniedGuardrail, err)
+	if grant != nil {
+		request = cmp.Or(grant.Request, request)
 	}
-	if sent.request != t.request && t.kind == record.PatternTool {
-		act := use(t.kind, t.server, t.item, t.hints)
-		act.Via, act.Args = t.via, mcp.Field(sent.request.Params(), "arguments")
-		if err := d.authorize(t.of.Request, act, func() error { return noItem(t.kind, t.item) }); err != nil {
+	return request, grant, err
+}
+
+// decide checks the request that t's request was changed to, and returns the guardrails that require an
+// approval.
+func (d *Door) decide(ctx context.Context, t *Target, in *guardrail.Inspection, request *mcp.Message) ([]*guardrail.Rule, error) {
+	if request != t.request {
+		if err := d.authorizeChanged(t, request); err != nil {
 			return nil, err
 		}
-		t.of.Role = act.Role
 	}
-	needed, err := in.DecideRequest(ctx, sent.request)
-	switch {
-	case err != nil:
-		return nil, exchange.Deny(exchange.DeniedGuardrail, err)
-	case len(needed) > 0:
-		return d.fetchApproved(ctx, by, scope, &sent, needed, await)
-	default:
-		return d.fetch(ctx, by, scope, &sent, await)
-	}
+	needed, err := in.DecideRequest(ctx, request)
+	return needed, exchange.Deny(exchange.DeniedGuardrail, err)
 }
 
 // usesUpstream reports whether t is a client's request or notification that does work at the
@@ -88,66 +100,99 @@ func (t *Target) usesUpstream() bool { return t.shape == shapeItem || t.shape ==
 
 // conclude applies the guardrails to the outcome of t's request, and records their decisions. The
 // client gets a response instead of an error if a guardrail stops the request or its response.
-func (d *Door) conclude(ctx context.Context, t *Target, in *guardrail.Inspection, answer *mcp.Message, err error) (*mcp.Message, error) {
-	sent := err == nil
-	if sent && t.usesUpstream() {
-		answer, err = in.Response(ctx, t.request.Method(), answer)
-	}
-	if t.of != nil {
-		d.record(t.of, in)
-	}
-	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
+func (d *Door) conclude(ctx context.Context, t *Target, method string, answer *mcp.Message, err error) (*mcp.Message, error) {
+	c := t.call
+	if err == nil {
+		answer, err = d.checkResponse(ctx, t, method, answer)
+	} else if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
 		at := guardrail.NotSent
-		if sent {
-			at = guardrail.Executed
-		} else if params := t.request.Params(); mcp.Field(params, "requestState") != nil || mcp.Field(params, "inputResponses") != nil {
+		if c.started || mcp.IsRetry(t.request.Params()) {
 			at = guardrail.Started
 		}
-		return blockedResponse(t.request.ID(), t.request.Method(), blocked, at), nil
+		answer, err = blockedResponse(t.request.ID(), method, blocked, at), nil
+	} else if rejected, ok := errors.AsType[*approval.Rejected](err); ok {
+		answer, err = mcp.Answer(t.request.ID(), mcp.ToolError(rejected.Error())), nil
 	}
-	if rejected, ok := errors.AsType[*approval.Rejected](err); ok {
-		return mcp.Answer(t.request.ID(), mcp.ToolError(rejected.Error())), nil
+	if t.of != nil {
+		d.record(t.of, &c.history)
 	}
-	return answer, d.masked(t.server, err)
-}
-
-// concludeResumed is like conclude, for a call that another node started. Its request is unknown.
-func (d *Door) concludeResumed(ctx context.Context, by *upstream.Caller, t *Target, in *guardrail.Inspection, answer *mcp.Message, err error) (*mcp.Message, error) {
-	method := mcp.ToolsCall
-	defer func() { d.recordApart(by, t.server, method, in) }()
 	if err != nil {
 		return nil, d.masked(t.server, err)
 	}
-	method = cmp.Or(mcp.MethodOf(answer.Result()), method)
-	checked, err := in.Response(ctx, method, answer)
+	c.awaitsInput = answer.NeedsInput()
+	return answer, nil
+}
+
+// checkResponse returns what the client receives for the upstream's response.
+func (d *Door) checkResponse(ctx context.Context, t *Target, method string, answer *mcp.Message) (*mcp.Message, error) {
+	if t.request != nil && !t.usesUpstream() {
+		return answer, nil
+	}
+	in, err := d.inspectLater(ctx, &t.call.by, t, &t.call.history)
+	if err != nil {
+		return nil, fault.New(fault.OutcomeUnknown, "cannot check the response to the call, which may have been executed: %v", err)
+	}
+	checked := answer
+	if in != nil {
+		checked, err = in.Response(ctx, method, answer)
+	}
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
 		return blockedResponse(answer.ID(), method, blocked, guardrail.Executed), nil
 	}
+	t.call.relayed = true
 	return checked, err
 }
 
+// CheckStored returns what the client receives for m, a message from the upstream that a task has stored.
+// since is the time when the task was created. Taints are renewed, and newer guardrails apply. Their
+// decisions are recorded on the client's message poll. The result is nil if m is blocked and is not a
+// response.
+func (d *Door) CheckStored(ctx context.Context, t *Target, since record.LogTime, poll *exchange.Message, m *mcp.Message) (*mcp.Message, error) {
+	var h guardrail.History
+	in, err := d.inspectLater(ctx, &upstream.Caller{Principal: poll.Request.Caller.Principal, Request: poll.Request}, t, &h)
+	if err != nil {
+		return nil, err
+	} else if in == nil {
+		return m, nil
+	}
+	in.ForStored(since)
+	var checked *mcp.Message
+	if m.Method() != "" {
+		checked, err = in.Event(ctx, m)
+	} else {
+		checked, err = in.Response(ctx, mcp.ToolsCall, m)
+		d.record(poll, &h)
+	}
+	switch blocked, ok := errors.AsType[*guardrail.Blocked](err); {
+	case !ok:
+		return checked, err
+	case blocked.Failed:
+		return nil, fault.New(fault.Unavailable, "cannot read the task: %v", blocked).WithHint("try again").After(time.Second)
+	case m.Method() != "":
+		return nil, nil //nolint:nilnil // see above
+	default:
+		return blockedResponse(m.ID(), mcp.ToolsCall, blocked, guardrail.Executed), nil
+	}
+}
+
 // notifyInspected applies the guardrails to t's notification and sends it.
-func (d *Door) notifyInspected(ctx context.Context, by upstream.Caller, t *Target) error {
+func (d *Door) notifyInspected(ctx context.Context, by upstream.Caller, t *Target) (err error) {
 	m := t.request
-	in, err := d.inspect(ctx, &by, t)
+	if t.call.by = by; t.usesUpstream() {
+		m, _, err = d.checkRequest(ctx, t) // only tool calls can be approved
+		d.record(t.of, &t.call.history)
+	} else if m.Method() == mcp.Progress {
+		m, err = (&inspector{d, by, t, &t.call.history}).toUpstream(ctx, mcp.Progress, m)
+	}
 	if err != nil {
 		return err
-	}
-	if in != nil && t.usesUpstream() {
-		defer d.record(t.of, in)
-		if m, err = in.ChangeRequest(ctx, m); err == nil {
-			_, err = in.DecideRequest(ctx, m) // only tool calls can be approved
-		}
-		if err != nil {
-			return exchange.Deny(exchange.DeniedGuardrail, err)
-		}
 	}
 	return d.upstreams.Notify(ctx, t.server, by, m)
 }
 
-// record adds the decisions of in to the client's message.
-func (d *Door) record(m *exchange.Message, in *guardrail.Inspection) {
-	if decisions := in.Decisions(); len(decisions) > 0 {
+// record adds the decisions in h to the client's message.
+func (d *Door) record(m *exchange.Message, h *guardrail.History) {
+	if decisions := h.Decisions(); len(decisions) > 0 {
 		text, _ := mcp.Marshal(decisions) // strings and numbers always encode
 		if m.Guardrails = string(text); m.What == record.PatternResource {
 			m.Item = d.guardrails.MaskText(m.Server, m.Item) // logs and traces name the URI
@@ -156,9 +201,10 @@ func (d *Door) record(m *exchange.Message, in *guardrail.Inspection) {
 }
 
 // recordApart audits the decisions on messages that belong to no client message on this node.
-func (d *Door) recordApart(by *upstream.Caller, server, method string, in *guardrail.Inspection) {
-	m := &exchange.Message{Message: mcp.Notification(method, nil), Request: by.Request, Server: server, Began: time.Now()}
-	if d.record(m, in); m.Guardrails != "" {
+func (d *Door) recordApart(by *upstream.Caller, server, method string, h *guardrail.History) {
+	if len(h.Decisions()) > 0 {
+		m := &exchange.Message{Message: mcp.Notification(method, nil), Request: by.Request, Server: server, Began: time.Now()}
+		d.record(m, h)
 		d.audit(m)
 	}
 }
@@ -192,73 +238,3 @@ func blockedResponse(id mcp.ID, method string, b *guardrail.Blocked, at guardrai
 
 // metaGuardrail is the member of _meta that names the guardrail that blocked a tool call.
 const metaGuardrail = "io.github.mcpraft/guardrail"
-
-// inspected wraps s so that guardrails apply to its messages. in and s can be nil.
-func inspected(ctx context.Context, in *guardrail.Inspection, s upstream.Sink) upstream.Sink {
-	if in == nil || s == nil {
-		return s
-	}
-	return &inspectingSink{s, ctx, in}
-}
-
-type inspectingSink struct {
-	upstream.Sink
-	ctx context.Context
-	in  *guardrail.Inspection
-}
-
-// Notification drops a notification that a guardrail blocks.
-func (s *inspectingSink) Notification(m *mcp.Message) {
-	if m, err := s.in.Event(s.ctx, m); err == nil {
-		s.Sink.Notification(m)
-	}
-}
-
-func (s *inspectingSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	return askInspected(ctx, s.in, m, s.Sink.Ask)
-}
-
-// askInspected sends a server-to-client request through client, with guardrails in both directions.
-func askInspected(ctx context.Context, in *guardrail.Inspection, m *mcp.Message, client func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
-	answer, err := in.Event(ctx, m)
-	if err == nil {
-		answer, err = client(ctx, answer)
-	}
-	if err == nil {
-		answer, err = in.Reply(ctx, m.Method(), answer)
-	}
-	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
-		return nil, &mcp.Error{Code: fault.Forbidden.RPC(), Message: blocked.Error()}
-	}
-	return answer, err
-}
-
-// inspectListening wraps w and deliver so that the current guardrails apply to each message outside
-// calls.
-func (d *Door) inspectListening(ctx context.Context, by upstream.Caller, t *Target, w upstream.Watch, deliver func(*mcp.Message)) (upstream.Watch, func(*mcp.Message)) {
-	if ask := w.Ask; ask != nil {
-		w.Ask = func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-			in, err := d.inspect(ctx, &by, t)
-			switch {
-			case err != nil:
-				return nil, err
-			case in == nil:
-				return ask(ctx, m)
-			}
-			defer d.recordApart(&by, t.server, m.Method(), in)
-			return askInspected(ctx, in, m, ask)
-		}
-	} else {
-		by.Request = nil // without requests, the stream is shared by several callers
-	}
-	return w, func(m *mcp.Message) {
-		in, err := d.inspect(ctx, &by, t)
-		if in != nil {
-			defer d.recordApart(&by, t.server, m.Method(), in)
-			m, err = in.Event(ctx, m)
-		}
-		if err == nil {
-			deliver(m)
-		}
-	}
-}

@@ -18,9 +18,7 @@ import (
 func (d *Door) take(ctx context.Context, t *Target) (*limit.Taken, error) {
 	taken, err := d.count(ctx, t)
 	if switched := t.ticket().Check(); switched != nil {
-		if taken != nil {
-			taken.GiveBack()
-		}
+		t.call.refund()
 		return nil, switched
 	}
 	return taken, err
@@ -28,7 +26,7 @@ func (d *Door) take(ctx context.Context, t *Target) (*limit.Taken, error) {
 
 // count implements take, without regard to the configuration.
 func (d *Door) count(ctx context.Context, t *Target) (*limit.Taken, error) {
-	if t.of == nil || t.counted || t.shape == shapeControl {
+	if t.of == nil || t.call.counted || t.shape == shapeControl {
 		return nil, nil //nolint:nilnil // no limit applies
 	}
 	on := record.Pattern{What: t.kind, Server: t.server, Name: t.item}
@@ -36,7 +34,7 @@ func (d *Door) count(ctx context.Context, t *Target) (*limit.Taken, error) {
 		on.What, on.Name = record.PatternServer, t.server
 	}
 	taken, err := d.limits.Take(ctx, &limit.Call{Caller: &t.of.Request.Caller, On: on, Via: t.via})
-	t.counted = err == nil
+	t.call.charge, t.call.counted = taken, err == nil
 	if refused := limit.RefusedOf(err); refused != nil {
 		t.of.Limit = refused.Limit
 		t.of.Limit.Refused = true

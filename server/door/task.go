@@ -20,6 +20,8 @@ import (
 type following struct {
 	request bool                // send the task parameter
 	started func(task.Upstream) // can be nil
+
+	onDemand bool // declare the tasks extension only if the upstream requires it
 }
 
 // taskParameter asks a legacy upstream to retain a task for as long as the gateway follows it.
@@ -31,12 +33,26 @@ func (t *Target) AcceptsTask() bool { return t.hints.AcceptsTask }
 // RequiresTask reports whether the tool of t can run only as such a task.
 func (t *Target) RequiresTask() bool { return t.hints.RequiresTask }
 
-// FollowingTask returns a copy of t whose Call waits for the result if the upstream returns a task. If
-// request is set, Call asks a legacy upstream for a task. started, if not nil, receives the task.
+// FollowingTask returns a copy of t whose Send waits for the result if the upstream returns a task. If
+// request is set, Send asks a legacy upstream for a task. started, if not nil, receives the task.
 func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Target {
 	out := *t
-	out.following = &following{request, started}
+	out.following = &following{request: request, started: started}
 	return &out
+}
+
+// FollowingRequiredTask is like FollowingTask, for a modern upstream and a client without tasks. Such an
+// upstream does not list which tools require a task, and rejects their calls instead.
+func (t *Target) FollowingRequiredTask() *Target {
+	out := *t
+	out.following = &following{onDemand: true}
+	return &out
+}
+
+// requiresTasksExtension reports whether answer is the protocol's rejection of a call that needs a task.
+func requiresTasksExtension(answer *mcp.Message) bool {
+	e := answer.Err()
+	return e != nil && e.Code == mcp.CodeMissingCapability && mcp.Field(e.Data, "requiredCapabilities", "extensions", mcp.ExtensionTasks) != nil
 }
 
 // send sends t's request, and returns the response or the result of its task.
@@ -66,6 +82,14 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 	if t.following.request {
 		request = request.WithParams(mcp.WithField(request.Params(), taskParameter, "task"))
 	}
+	if t.following.onDemand {
+		if t.call.grant.Load() == nil { // an approval covers one request, so it must not be rejected
+			if answer, err := d.upstreams.Call(ctx, t.server, by, request, awaitOnce); err != nil || !requiresTasksExtension(answer) {
+				return answer, err
+			}
+		}
+		by.Capabilities = mcp.WithField(by.Capabilities, []byte("{}"), "extensions", mcp.ExtensionTasks)
+	}
 	answer, err := d.upstreams.Call(ctx, t.server, by, request, awaitOnce)
 	if err != nil || answer.Err() != nil {
 		return answer, err
@@ -86,7 +110,7 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 
 // ResumeTask returns the result of a task that another node started at the upstream for t.
 func (d *Door) ResumeTask(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, s upstream.Sink) (*mcp.Message, error) {
-	return d.resume(ctx, &by, t, s, func(s upstream.Sink) (*mcp.Message, error) { return d.follow(ctx, by, t, u, nil, s) })
+	return d.resume(ctx, by, t, s, func(s upstream.Sink) (*mcp.Message, error) { return d.follow(ctx, by, t, u, nil, s) })
 }
 
 func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, description []byte, s upstream.Sink) (*mcp.Message, error) {

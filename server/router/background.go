@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 // background owns the goroutines of calls that can outlive their request. Their number is limited by
@@ -47,8 +48,8 @@ func (b *background) context() context.Context {
 	return b.lifetime
 }
 
-// Run does this node's housekeeping of tasks until ctx is done. It then cancels the calls that have
-// outlived their requests, and waits for them.
+// Run ends revoked calls and does this node's housekeeping of tasks, until ctx is done. It then cancels
+// the calls that have outlived their requests, and waits for them.
 func (r *Router) Run(ctx context.Context) error {
 	b := &r.background
 	b.mu.Lock()
@@ -56,6 +57,9 @@ func (r *Router) Run(ctx context.Context) error {
 		b.lifetime, b.cancel = context.WithCancel(context.Background())
 	}
 	b.mu.Unlock()
+	crew, ctx := supervise.NewCrew(ctx)
+	defer crew.Stop()
+	crew.Go(func() { r.endRevoked(ctx) })
 	if r.tasks != nil {
 		r.tasks.Run(ctx)
 	}
@@ -76,4 +80,13 @@ func outliving(q *exchange.Request, to *door.Target) (*exchange.Request, *door.T
 	request, message := *q, *to.Message()
 	request.Header, request.Param, message.Request = q.Header.Clone(), nil, &request
 	return &request, to.RecordingOn(&message)
+}
+
+// report writes the audit event of a call that has outlived its request.
+func (r *Router) report(to *door.Target, answer *mcp.Message, err error) {
+	m := to.Message()
+	to.Describe(m)
+	m.Continued = false
+	m.Ended(answer, err)
+	r.ended(m)
 }

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mcpraft/mcpraft/server/door"
-	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -34,6 +33,32 @@ const (
 
 // An asker sends a server-to-client request and returns the response.
 type asker func(ctx context.Context, m *mcp.Message) (*mcp.Message, error)
+
+// elicitWith sends the gateway's own elicitation, and returns the client's result or nil.
+func elicitWith(ctx context.Context, ask asker, params []byte) []byte {
+	reply, err := ask(ctx, mcp.Request(mcp.NumberID(0), mcp.ElicitationCreate, params))
+	if err != nil {
+		return nil
+	}
+	return reply.Result()
+}
+
+// awaitInput collects the input for answer, the input_required result of to, and returns the next round.
+// If there is none, it returns the outcome for the client instead.
+func (c *callLoop) awaitInput(to *door.Target, answer *mcp.Message) (retry *door.Target, instead *mcp.Message, err error) {
+	ask, ok := c.client.inputAsker(answer.Result())
+	if !ok {
+		return nil, answer, nil
+	}
+	ctx, _, err := c.Await()
+	if err != nil {
+		return nil, nil, err
+	}
+	if c.rounds == nil {
+		c.rounds = &inputRounds{ask: ask, timeout: c.r.inputTimeout}
+	}
+	return c.rounds.next(ctx, to, answer.Result())
+}
 
 // inputRounds answers the input_required results of one call.
 type inputRounds struct {
@@ -76,24 +101,6 @@ func (x *inputRounds) next(ctx context.Context, to *door.Target, result []byte) 
 		return nil, noInput(m, "%v; the tool may have partly run", err), nil
 	}
 	return to.WithInput(state, responses), nil, nil
-}
-
-// authorizeRetry checks that the sender of q can still make the call to, which has waited for input. It
-// does not authenticate q again, because its token may have expired since, and the responses have come
-// with their own credentials.
-func (r *Router) authorizeRetry(ctx context.Context, q *exchange.Request, to *door.Target) (err error) {
-	for m := *to.Message(); ; {
-		if m.Ticket, err = r.gate.Enter(ctx); err != nil {
-			return err
-		}
-		e, err := r.endpoint(ctx, q)
-		if err == nil {
-			_, err = e.target(&m)
-		}
-		if m.Ticket.Check() == nil {
-			return err
-		}
-	}
 }
 
 // collect sends requests concurrently, and returns the inputResponses for them.

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/door"
@@ -30,19 +31,15 @@ const maxAsks = 100
 //	detached  a stream in a shared session, once a legacy upstream has asked for input (retry.go)
 //	task      a task, once the call is slow or the upstream has started a task (task_run.go)
 type backgroundCall struct {
-	r      *Router
-	q      *exchange.Request
-	to     *door.Target
-	caller upstream.Caller
+	callLoop
 	can    mcp.ClientCapabilities
-	ctx    context.Context
 	cancel context.CancelCauseFunc
 
 	draft *task.Task // for the promotion; nil if the client does not support tasks
 
 	mu       sync.Mutex // held while a message is sent, and while the recipient changes
 	waiting  *modernCall
-	outcome  chan outcome // for waiting; capacity 1
+	done     chan outcome // for waiting; capacity 1
 	detached *session.Call
 	unlink   func() bool // stops the cancellation by detached
 	task     *task.Run
@@ -65,7 +62,8 @@ type outcome struct {
 // newBackgroundCall returns a call that ends with ctx. q and to must come from outliving.
 func (r *Router) newBackgroundCall(ctx context.Context, q *exchange.Request, to *door.Target, caller upstream.Caller) *backgroundCall {
 	caller.Request = q
-	b := &backgroundCall{r: r, q: q, to: to, caller: caller, can: mcp.ParseClientCapabilities(caller.Capabilities)}
+	b := &backgroundCall{can: mcp.ParseClientCapabilities(caller.Capabilities)}
+	b.callLoop = callLoop{r: r, q: q, to: to, caller: caller, client: b}
 	b.ctx, b.cancel = context.WithCancelCause(ctx)
 	return b
 }
@@ -91,24 +89,25 @@ func (b *backgroundCall) start(call func() (*mcp.Message, error)) {
 	}
 }
 
-// sendInBackground is like door.Call, but can return an input_required result or a task while the call
+// runInBackground is like run, but can return an input_required result or a task while the call
 // continues.
-func (c *modernCall) sendInBackground(ctx context.Context) (*mcp.Message, error) {
+func (c *modernCall) runInBackground() (*mcp.Message, error) {
+	ctx := c.ctx
 	q, to := outliving(c.q, c.to)
 	b := c.r.newBackgroundCall(context.WithoutCancel(ctx), q, to, c.caller)
-	b.waiting, b.outcome = c, make(chan outcome, 1)
+	b.waiting, b.done, b.askedLogin = c, make(chan outcome, 1), c.askedLogin
 	if c.tasks {
 		b.draft = draftOf(c.q, c.m, c.to, "")
 		b.followTasks(!c.profile.modern())
 		defer context.AfterFunc(c.r.draining, b.promoteIfSilent)()
 	}
-	b.start(func() (*mcp.Message, error) { return c.r.door.Call(b.ctx, b.caller, b.to, b.await) })
+	b.start(func() (*mcp.Message, error) { return b.run(nil) })
 	var o outcome
 	select {
-	case o = <-b.outcome:
+	case o = <-b.done:
 	case <-ctx.Done():
 		b.cancel(context.Cause(ctx))
-		o = <-b.outcome
+		o = <-b.done
 	}
 	if !o.continues {
 		*c.m, c.to = *b.to.Message(), b.to.RecordingOn(c.m)
@@ -135,17 +134,70 @@ func (b *backgroundCall) followTasks(legacy bool) {
 	})
 }
 
-// await is the call's upstream.Await.
-func (b *backgroundCall) await() (context.Context, upstream.Sink, error) {
+func (b *backgroundCall) open() (context.Context, upstream.Sink, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.waiting != nil {
 		b.waiting.openAt(b.to.Received().Add(b.r.streamAfter))
-		if b.draft != nil && b.r.promoteAfter > 0 {
+		if b.silence == nil && b.draft != nil && b.r.promoteAfter > 0 && !b.awaitsLogin.Load() {
 			b.silence = time.AfterFunc(b.r.promoteAfter, b.promoteIfSilent)
 		}
 	}
 	return b.ctx, b, nil
+}
+
+// recipient returns the request that waits for the call and the call's task. At most one is not nil.
+func (b *backgroundCall) recipient() (*modernCall, *task.Run) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.waiting, b.task
+}
+
+func (b *backgroundCall) canElicit() mcp.ClientCapabilities {
+	if waiting, _ := b.recipient(); waiting != nil {
+		return waiting.can
+	}
+	return mcp.ClientCapabilities{ElicitationForm: b.can.ElicitationForm} // a task does not wait for a login
+}
+
+func (b *backgroundCall) elicit(ctx context.Context, held record.ApprovalID, params []byte) []byte {
+	waiting, run := b.recipient()
+	if waiting != nil {
+		return waiting.elicit(ctx, held, params)
+	} else if run != nil {
+		run.Reached(task.Checkpoint{Approval: held})
+	}
+	return elicitWith(ctx, b.Ask, params)
+}
+
+func (b *backgroundCall) hold() (time.Duration, context.Context) {
+	if waiting, _ := b.recipient(); waiting != nil {
+		return waiting.hold()
+	}
+	return 0, b.ctx // a task waits without an owner
+}
+
+func (b *backgroundCall) inputAsker(result []byte) (asker, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.task == nil {
+		b.ended = true // prevents a promotion
+		return nil, false
+	}
+	if len(result) <= task.MaxInputBytes {
+		b.task.Reached(task.Checkpoint{Round: string(result)})
+	}
+	return b.Ask, true
+}
+
+// beforeResend clears the checkpoint of a task, or another node could send the same request.
+func (b *backgroundCall) beforeResend() error {
+	if _, run := b.recipient(); run != nil {
+		if err := run.Save(b.ctx, task.Checkpoint{}); err != nil {
+			return fault.New(fault.OutcomeUnknown, "cannot continue the task: %v; the tool may have partly run", err)
+		}
+	}
+	return nil
 }
 
 // heard restarts the time until the promotion. b.mu must be held.
@@ -178,13 +230,14 @@ func (b *backgroundCall) promote() {
 	}
 	b.respond(outcome{answer: mcp.Answer(b.to.Request().ID(), b.draft.Handle(true)), continues: true})
 	b.task, b.draft = run, nil
+	b.to.Detach()
 }
 
 // respond sends the call's result to the waiting request or the detached stream, which then receives
 // nothing more. b.mu must be held.
 func (b *backgroundCall) respond(o outcome) {
 	if b.detached == nil {
-		b.outcome <- o
+		b.done <- o
 		b.waiting = nil
 		return
 	}
@@ -213,24 +266,14 @@ func (b *backgroundCall) finish(lifetime context.Context, answer *mcp.Message, e
 	if promoted {
 		b.finishTask(lifetime, answer, err)
 	} else if !waited { // otherwise the transport reports it
-		b.report(answer, err)
+		b.r.report(b.to, answer, err)
 	}
-}
-
-// report writes the audit event of a call that has outlived its request.
-func (b *backgroundCall) report(answer *mcp.Message, err error) {
-	m := b.to.Message()
-	b.to.Describe(m)
-	m.Continued = false
-	m.Ended(answer, err)
-	b.r.ended(m)
 }
 
 // resume returns the response to a call whose node has failed.
 func (b *backgroundCall) resume(u session.ResumePoint) (*mcp.Message, error) {
-	b.caller.Attachment = u.Attachment(b.caller.Attachment)
 	b.checkpoint.Protocol = u.Protocol
-	return b.r.door.Resume(b.ctx, b.caller, b.to, u.LastEventID, u.Request, b.to.Request().ID(), b)
+	return b.run(func() (*mcp.Message, error) { return b.resumeStream(u, b.to.Request().ID()) })
 }
 
 // Notification implements upstream.Sink.
@@ -330,6 +373,7 @@ func (b *backgroundCall) detach() error {
 	call.Reached(resumePoint(b.to.Server(), b.checkpoint))
 	b.respond(outcome{round: &round{modernCall: b.waiting, live: live, state: requestState{Session: live.ID, Request: id, Last: start}}, continues: true})
 	b.detached = call
+	b.to.Detach()
 	b.unlink = context.AfterFunc(call.Context(), func() { b.cancel(context.Cause(call.Context())) })
 	return nil
 }

@@ -18,8 +18,15 @@
 //	modern_call.go   a stateless request in flight
 //	fast_path.go     fast path for messages that need no upstream
 //	discover.go      server/discover
-//	login.go         requests of a user who has not connected an account
 //	batch.go         JSON-RPC batches
+//
+// Every request to an upstream runs in one loop (call_loop.go):
+//
+//	login.go         the wait for a user who has not connected an account
+//	approval.go      the wait for an approval
+//	reauthorize.go   the check after each wait
+//	revocation.go    the end of waiting calls that are no longer allowed
+//	call_resume.go   calls that another node has started
 //
 // Notifications outside calls are delivered on a session's GET stream (stream.go) or through
 // subscriptions/listen (listen.go). Both use one subscription table (table.go):
@@ -47,6 +54,8 @@
 //
 //	detach.go        the call, and the recipient of its messages
 //	background.go    the goroutines of such calls
+//	suspend.go       a call between two retries of a modern client
+//	task_content.go  stored results, input requests and status messages
 //	task_run.go      calls that run as tasks
 //	task_methods.go  tasks/get, tasks/update, tasks/result and tasks/cancel
 //

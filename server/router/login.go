@@ -38,74 +38,40 @@ func accepts(result []byte) bool {
 	return action == "accept"
 }
 
-// awaitLogin waits up to loginWait for a new login, and reports whether there is one.
-func (r *Router) awaitLogin(ctx context.Context, q *exchange.Request, to *door.Target, login exchange.Login) bool {
+// awaitLogin asks the user to log in, at most once for each call, and reports whether the user did.
+func (c *callLoop) awaitLogin(login exchange.Login) bool {
+	if c.askedLogin || login.URL == "" || !mcp.TakesInput(c.to.Request().Method()) || !c.client.canElicit().ElicitationURL {
+		return false
+	}
+	c.askedLogin = true
+	c.awaitsLogin.Store(true)
+	ctx, sink, err := c.Await()
+	id := rand.Text()
+	if err != nil || !accepts(c.client.elicit(ctx, 0, loginElicitation(c.to.Server(), login, id))) {
+		return false
+	}
 	ctx, cancel := context.WithTimeout(ctx, loginWait)
 	defer cancel()
-	return r.door.AwaitLogin(ctx, to, q.Caller.Principal, login.Rejected) == nil
-}
-
-// callWithLogin sends a session's request, and asks its user to log in at most once.
-func (w *sessionCall) callWithLogin(to *door.Target) (*mcp.Message, error) {
-	answer, err := w.r.door.Call(w.ctx, w.caller, to, w.await)
-	if login, ok := exchange.LoginOf(err); ok && w.elicitLogin(to, login) {
-		answer, err = w.r.door.Call(w.ctx, w.caller, to, w.await)
-	}
-	if _, ok := exchange.LoginOf(err); ok && w.ctx.Err() == nil {
-		return w.r.withoutLogin(w.q, to, err), nil
-	}
-	return answer, err
-}
-
-// canElicit returns the capabilities with which the gateway itself can ask the client for input.
-func (w *sessionCall) canElicit() mcp.ClientCapabilities {
-	if w.q.JSONOnly {
-		return mcp.ClientCapabilities{}
-	}
-	version := w.live.Version()
-	return mcp.ParseClientCapabilities(declared(w.live.Record.Capabilities, eras{client: version, upstream: version}))
-}
-
-// elicitLogin asks the user to log in if the client supports that, and reports whether the user did.
-func (w *sessionCall) elicitLogin(to *door.Target, login exchange.Login) bool {
-	if login.URL == "" || !w.canElicit().ElicitationURL || !mcp.TakesInput(to.Request().Method()) {
+	if c.r.door.AwaitLogin(ctx, c.to, c.q.Caller.Principal, login.Rejected) != nil {
 		return false
 	}
-	if _, _, err := w.await(); err != nil {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(w.ctx, replyWait)
-	defer cancel()
-	id := rand.Text()
-	reply, err := w.call.Ask(ctx, mcp.Request(mcp.NumberID(0), mcp.ElicitationCreate, loginElicitation(to.Server(), login, id)))
-	if err != nil || !accepts(reply.Result()) || !w.r.awaitLogin(w.ctx, w.q, to, login) {
-		return false
-	}
-	w.call.Notify(mcp.Notification(mcp.ElicitationComplete, mcp.WithField(nil, mcp.Quote(id), "elicitationId")))
+	c.awaitsLogin.Store(false)
+	sink.Notification(mcp.Notification(mcp.ElicitationComplete, mcp.WithField(nil, mcp.Quote(id), "elicitationId")))
 	return true
 }
 
-// cutLoginReply removes a modern client's reply to the login elicitation from a retried request.
-// reply is nil if there is none.
-func cutLoginReply(to *door.Target) (_ *door.Target, reply []byte) {
-	if reply = mcp.Field(to.Request().Params(), "inputResponses", loginInput); reply == nil {
-		return to, nil
-	}
-	return to.Without("inputResponses"), reply // the gateway requested nothing else
-}
-
-// modernWithoutLogin responds to a modern request that failed with the login error err. asked is
-// set if the request is the retry after an elicitation.
-func (r *Router) modernWithoutLogin(q *exchange.Request, to *door.Target, caller upstream.Caller, asked bool, err error) exchange.Answer {
+// respondWithoutLogin responds to a modern request that failed with the login error err.
+func (c *modernCall) respondWithoutLogin(err error) exchange.Answer {
 	login, _ := exchange.LoginOf(err)
-	m, can := to.Request(), mcp.ParseClientCapabilities(caller.Capabilities)
-	answer := r.withoutLogin(q, to, err)
+	m, can := c.to.Request(), c.canElicit()
+	answer := c.r.withoutLogin(c.q, c.to, err)
 	_, continued := mcp.RequestState(m.Params()) // a retry would lose the input that the upstream asked for
-	if login.URL != "" && can.ElicitationURL && !asked && !continued && mcp.TakesInput(m.Method()) {
-		ask := mcp.InputRequest{Key: loginInput, Method: mcp.ElicitationCreate, Params: loginElicitation(to.Server(), login, rand.Text())}
+	if login.URL != "" && can.ElicitationURL && mcp.InputResponse(c.m.Params(), loginInput) == nil && !continued && mcp.TakesInput(m.Method()) {
+		ask := mcp.InputRequest{Key: loginInput, Method: mcp.ElicitationCreate, Params: loginElicitation(c.to.Server(), login, rand.Text())}
 		answer = mcp.Answer(m.ID(), mcp.InputRequired([]mcp.InputRequest{ask}, ""))
+		c.reportNotSent(err)
 	}
-	return exchange.Answer{Message: forModern(q, m, r.listedProfile(to.Server(), err), can, answer)}
+	return exchange.Answer{Message: forModern(c.q, m, c.r.listedProfile(c.to.Server(), err), can, answer)}
 }
 
 // withoutLogin responds in place of the upstream to a request that failed with the login error err.

@@ -2,10 +2,13 @@ package router
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -15,13 +18,11 @@ import (
 // A modernCall is a modern request in flight at an upstream. It relays the messages that precede
 // the response.
 type modernCall struct {
-	r  *Router
-	q  *exchange.Request
-	m  *exchange.Message
-	to *door.Target
+	callLoop
+	m   *exchange.Message
+	can mcp.ClientCapabilities
 
 	// Set by relay.
-	caller     upstream.Caller
 	profile    *profile
 	tasks      bool // the call can become a task
 	detachable bool // the upstream can ask for input, and the call is then detached
@@ -34,21 +35,13 @@ type modernCall struct {
 	opened    chan struct{} // closed when openTimer's function has finished
 }
 
-// relay makes one attempt to send the call, without regard to logins. It returns the errors of the call
-// unchanged.
-func (c *modernCall) relay(ctx context.Context, caller upstream.Caller) (_ exchange.Answer, err error) {
-	r, q, m := c.r, c.q, c.m
-	opener := caller
-	opener.Ticket = m.Ticket
-	c.profile, err = r.profile(ctx, c.to.Server(), opener)
-	if _, ok := exchange.LoginOf(err); ok {
-		err = c.to.Reject(err)
-	}
-	if err != nil {
+// relay runs the call. It returns the errors of the call unchanged.
+func (c *modernCall) relay() (_ exchange.Answer, err error) {
+	ctx, r, q, m := c.ctx, c.r, c.q, c.m
+	if err := c.loadProfile(); err != nil {
 		return exchange.Answer{}, err
 	}
-	can := mcp.ParseClientCapabilities(caller.Capabilities)
-	c.prepare(caller, can)
+	c.prepare()
 	if m.Method() == mcp.ToolsCall && !m.Found && q.Connection == nil { // search results omit a tool's headers
 		if bad := r.checkMirrored(ctx, q, c.to, c.caller); bad != nil {
 			return reject(q, m, bad), m.Ticket.Check()
@@ -63,7 +56,7 @@ func (c *modernCall) relay(ctx context.Context, caller upstream.Caller) (_ excha
 	if continued {
 		answer, err = c.retry(ctx, state)
 	} else {
-		answer, err = c.callWithApproval(ctx)
+		answer, err = c.call()
 	}
 	switch {
 	case err != nil:
@@ -71,17 +64,99 @@ func (c *modernCall) relay(ctx context.Context, caller upstream.Caller) (_ excha
 	case (c.tasks || continued) && mcp.ResultType(answer.ResultSummary()) == mcp.ResultTask:
 		return exchange.Answer{Message: answer.WithResult(completed(m.Method(), answer.Result(), c.profile.serverInfo))}, nil
 	}
-	answer = forModern(q, m.Message, c.profile, can, answer)
+	answer = forModern(q, m.Message, c.profile, c.can, answer)
 	if answer.Err() == nil {
 		answer = answer.WithResultSummary(r.personal(q, c.profile.personal, answer.ResultSummary()))
 	}
 	return modernResponse(answer), nil
 }
 
+// loadProfile sets c.profile. That can require a login before the call is sent for the first time.
+func (c *modernCall) loadProfile() (err error) {
+	opener := c.caller
+	opener.Ticket = c.m.Ticket
+	for {
+		c.profile, err = c.r.profile(c.ctx, c.to.Server(), opener)
+		login, ok := exchange.LoginOf(err)
+		if !ok {
+			return err
+		}
+		if !c.awaitLogin(login) || c.reauthorize() != nil {
+			_, err = c.outcome(nil, c.to.Reject(err))
+			return err
+		}
+	}
+}
+
+// call runs the call loop, in the background if the call can outlive the request.
+func (c *modernCall) call() (answer *mcp.Message, err error) {
+	round, err := c.rejoin()
+	switch {
+	case err != nil:
+	case c.tasks || c.detachable:
+		answer, err = c.runInBackground()
+	default:
+		answer, err = c.run(nil)
+	}
+	if h, ok := door.HeldOf(err); ok {
+		return c.respondHeld(c.ctx, h, err)
+	}
+	if err == nil && !c.m.Continued && c.profile.modern() && answer.NeedsInput() {
+		c.suspend(answer, round+1)
+	}
+	return answer, err
+}
+
+// reportNotSent audits a request that ended with err, although the transport would record its response
+// as a success.
+func (c *modernCall) reportNotSent(err error) {
+	m := *c.m
+	m.Ended(nil, err)
+	c.r.ended(&m)
+	c.m.Continued = true
+}
+
+// withoutOwnReplies removes the replies to the gateway's own elicitations from a retried request.
+func withoutOwnReplies(to *door.Target) *door.Target {
+	for reply := range strictjson.Members(mcp.Field(to.Request().Params(), "inputResponses")) {
+		if key, _ := mcp.Text(reply.Name); key == loginInput || strings.HasPrefix(key, confirmationInput) {
+			return to.Without("inputResponses") // the gateway requested nothing else
+		}
+	}
+	return to
+}
+
+// open starts the timer only now, so that a rate limit is still reported with its HTTP status.
+func (c *modernCall) open() (context.Context, upstream.Sink, error) {
+	c.openAt(c.to.Received().Add(c.r.streamAfter))
+	return c.ctx, c, nil
+}
+
+func (c *modernCall) canElicit() mcp.ClientCapabilities { return c.can }
+
+// elicit returns the reply in the request. Without a reply, the request ends with the elicitation.
+func (c *modernCall) elicit(_ context.Context, held record.ApprovalID, _ []byte) []byte {
+	if held == 0 {
+		return mcp.InputResponse(c.m.Params(), loginInput)
+	}
+	return mcp.InputResponse(c.m.Params(), confirmationInput+held.String())
+}
+
+func (c *modernCall) hold() (time.Duration, context.Context) {
+	if c.tasks { // a task waits instead
+		return 0, c.ctx
+	}
+	return c.r.approvalHold, c.ctx
+}
+
+func (*modernCall) inputAsker([]byte) (asker, bool) { return nil, false }
+
+func (*modernCall) beforeResend() error { return nil }
+
 // prepare decides how the call reaches its upstream, given the client's capabilities.
-func (c *modernCall) prepare(caller upstream.Caller, can mcp.ClientCapabilities) {
+func (c *modernCall) prepare() {
 	path, method := c.r.modernPath(c.profile.version), c.m.Method()
-	c.caller = caller
+	caller, can := c.caller, c.can
 	c.caller.Capabilities = declared(caller.Capabilities, path)
 	c.tasks = path.bridged && method == mcp.ToolsCall && can.Extensions != nil && declaresTasksExtension(caller.Capabilities)
 	if !path.differ() {

@@ -180,7 +180,7 @@ func (x *round) open(reading context.Context, stream eventChannel, position stri
 				defer context.AfterFunc(lifetime, func() { b.cancel(errStopping()) })()
 				b.detached = call
 				answer, err := b.resume(u)
-				b.report(answer, err)
+				r.report(b.to, answer, err)
 				return answer, err
 			},
 		})

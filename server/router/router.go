@@ -9,11 +9,13 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/handoff"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -31,6 +33,13 @@ type Config struct {
 	// loaded.
 	Gate    *configgate.Gate
 	Readmit func(*exchange.Request) error
+
+	// Disconnected, if not nil, reports whether a user has no account at an upstream that requires one.
+	Disconnected func(alias string, user record.Principal) bool
+
+	// Handoffs links the retries of a modern client to their call at a modern upstream. If it is nil, each
+	// retry is a separate call.
+	Handoffs *handoff.Table
 
 	// Mark returns this cluster's mark (catalog.Mark), which is used to detect an upstream that
 	// loops back to this cluster.
@@ -94,6 +103,10 @@ type Router struct {
 	keys       session.Sealer
 	ended      func(*exchange.Message)
 	background background
+	handoffs   *handoff.Table
+
+	inFlight     inFlight
+	disconnected func(alias string, user record.Principal) bool
 
 	draining      context.Context // canceled by Drain
 	startDraining context.CancelFunc
@@ -115,7 +128,7 @@ type Router struct {
 
 var _ exchange.Handler = (*Router)(nil)
 
-// New returns a Router. If c has a node for tasks, the caller must call Run.
+// New returns a Router. The caller must call Run, or tasks do not work and revocations end no call.
 func New(c Config) *Router {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -126,11 +139,15 @@ func New(c Config) *Router {
 	if c.Readmit == nil {
 		c.Readmit = func(*exchange.Request) error { return nil }
 	}
+	if c.Disconnected == nil {
+		c.Disconnected = func(string, record.Principal) bool { return false }
+	}
 	if c.Ended == nil {
 		c.Ended = func(*exchange.Message) {}
 	}
 	r := &Router{
-		gate: c.Gate, readmit: c.Readmit,
+		gate: c.Gate, readmit: c.Readmit, disconnected: c.Disconnected, handoffs: c.Handoffs,
+		inFlight: inFlight{changed: make(chan struct{}, 1), calls: make(map[*watchedCall]struct{})},
 		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
 		streamAfter:  cmp.Or(c.StreamAfter, DefaultStreamAfter),
 		approvalHold: cmp.Or(c.ApprovalHold, DefaultApprovalHold),
@@ -144,13 +161,16 @@ func New(c Config) *Router {
 	}
 	if c.Tasks.Node != nil {
 		r.tasks = task.New(c.Tasks)
+		r.tasks.RevokeUnowned(r.isTaskRevoked)
 	}
 	r.background.lifetime, r.background.cancel = context.WithCancel(context.Background())
 	r.draining, r.startDraining = context.WithCancel(context.Background())
 	r.table = newTable(r.door, r.now, r.view, r.log)
 	r.catalog.Watch(func(before, now *catalog.Edition) {
+		r.Recheck()
 		r.announce(stateSnapshot{catalog: before}, stateSnapshot{catalog: now})
 	})
+	r.access.Watch(r.Recheck)
 	r.access.Watch(func() { r.announce(stateSnapshot{}, stateSnapshot{rules: r.access.Now()}) })
 	return r
 }
@@ -165,6 +185,7 @@ func (r *Router) Drain() {
 // DrainCalls calls Sessions.Drain, and drains this node's tasks in the same time. Tasks can be created
 // for as long as sessions accept calls, and can run until calls is done.
 func (r *Router) DrainCalls(calls context.Context) {
+	defer r.handoffs.Close() // audits the calls that wait for a retry
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	accepting, stop := context.WithCancel(calls)

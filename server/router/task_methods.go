@@ -52,7 +52,7 @@ func (r *Router) findTask(ctx context.Context, q *exchange.Request, e endpoint, 
 		return nil, err
 	}
 	m.Server, m.What, m.Item, m.Task = p.Server, record.PatternTool, p.Tool, text
-	call := &exchange.Message{Message: mcp.Request(mcp.NumberID(0), mcp.ToolsCall, p.Request.Params), Request: q, Began: time.Now()}
+	call := &exchange.Message{Message: mcp.Request(mcp.NumberID(0), mcp.ToolsCall, p.Request.Params), Request: q, Began: time.Now(), Abridged: new(p.Request.Unknown())}
 	call.SessionCapabilities = &supportsApps // a view may have started the task
 	p.to, err = e.target(call)
 	allowed := err == nil && p.to.Server() == p.Server && p.to.Item() == p.Tool
@@ -108,12 +108,21 @@ func (r *Router) modernTaskRequest(ctx context.Context, q *exchange.Request, e e
 // details returns the result of a modern tasks/get request m.
 func (p *polledTask) details(ctx context.Context, m *exchange.Message) ([]byte, error) {
 	p.adopt(ctx)
+	p.checkStatus(ctx, m)
 	result := p.Describe(true)
 	switch p.Status {
 	case record.TaskInputRequired:
 		var requests []mcp.InputRequest
 		for _, in := range p.State.OpenInputs() {
-			requests = append(requests, mcp.InputRequest{Key: in.Key, Method: in.Method, Params: in.Params})
+			if ok, err := p.checkInput(ctx, m, &in); err != nil {
+				return nil, err
+			} else if ok {
+				requests = append(requests, mcp.InputRequest{Key: in.Key, Method: in.Method, Params: in.Params})
+			}
+		}
+		if requests == nil {
+			p.Status = record.TaskWorking
+			return p.Describe(true), nil
 		}
 		return mcp.WithField(result, mcp.Field(mcp.InputRequired(requests, ""), "inputRequests"), "inputRequests"), nil
 	case record.TaskCompleted, record.TaskFailed:
@@ -124,23 +133,11 @@ func (p *polledTask) details(ctx context.Context, m *exchange.Message) ([]byte, 
 		if answer.Err() != nil {
 			return mcp.WithField(result, mcp.Field(answer.Bytes(), "error"), "error"), nil
 		}
-		return mcp.WithField(result, completed(mcp.ToolsCall, withoutNulls(mcp.ToolsCall, answer.Result(), true), nil), "result"), nil
+		p.Status = record.TaskCompleted // a guardrail replaces an error with a result
+		return mcp.WithField(p.Describe(true), completed(mcp.ToolsCall, withoutNulls(mcp.ToolsCall, answer.Result(), true), nil), "result"), nil
 	default:
 		return result, nil
 	}
-}
-
-// response returns the response of a task that has ended, for the request m.
-func (p *polledTask) response(ctx context.Context, m *exchange.Message) (*mcp.Message, error) {
-	answer, err := p.r.tasks.Response(ctx, p.Task, p.q.ID)
-	if fault.Of(err) == fault.NotFound {
-		return nil, errNoTask
-	}
-	if err != nil {
-		return nil, err
-	}
-	m.TaskResult = true
-	return answer.WithID(m.ID()), nil
 }
 
 // update commits the responses in a tasks/update request.
@@ -194,6 +191,7 @@ func (r *Router) legacyTaskRequest(ctx context.Context, q *exchange.Request, e e
 	}
 	var result []byte
 	if err == nil {
+		p.checkStatus(ctx, m)
 		result = p.Describe(false)
 	}
 	answer, err := taskResponse(q, m, result, err)
@@ -254,7 +252,7 @@ func (r *Router) awaitResult(q *exchange.Request, m *exchange.Message, l *sessio
 		}
 		if err == nil {
 			p.adopt(ctx)
-			p.relayInputs(ctx, l, call, asking, withdraw)
+			p.relayInputs(ctx, m, l, call, asking, withdraw)
 		}
 		select {
 		case <-changed:
@@ -271,22 +269,25 @@ func (r *Router) findTaskAgain(ctx context.Context, q *exchange.Request, m *exch
 	if m.Ticket, err = r.gate.Enter(ctx); err != nil {
 		return nil, err
 	}
-	e, err := r.enterAgain(ctx, q)
-	if err != nil {
+	if q, err = r.readmitted(ctx, q, false); err != nil {
 		return nil, err
 	}
-	if e == nil {
-		return nil, fault.New(fault.Forbidden, "your permissions have changed").WithHint("send tasks/result again")
+	e, err := r.endpoint(ctx, q)
+	if err != nil {
+		return nil, err
 	}
 	return r.findTask(ctx, q, e, m)
 }
 
 // relayInputs sends the task's new input requests to a session's client, and withdraws those that are no
 // longer open.
-func (p *polledTask) relayInputs(ctx context.Context, l *session.Live, call *session.Call, asking *supervise.Crew, withdraw map[string]context.CancelFunc) {
+func (p *polledTask) relayInputs(ctx context.Context, m *exchange.Message, l *session.Live, call *session.Call, asking *supervise.Crew, withdraw map[string]context.CancelFunc) {
 	open := make(map[string]bool)
 	for _, in := range p.State.OpenInputs() {
 		if open[in.Key] = true; withdraw[in.Key] != nil {
+			continue
+		}
+		if ok, _ := p.checkInput(ctx, m, &in); !ok { // after an error, the next pass tries again
 			continue
 		}
 		ctx, cancel := context.WithCancel(ctx)

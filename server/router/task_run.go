@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
+	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -53,11 +54,15 @@ func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange
 	}
 	r.sessions.RecordCall(l)
 	if err = r.door.Count(ctx, to); err == nil {
-		q, to := outliving(q, to.Without("task").Continuing())
+		q, to := outliving(q, to.Without("task"))
+		to.Message().Ticket = configgate.Ticket{} // a task cannot be decided again from the beginning
+		to.Detach()
 		b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, caller)
 		b.followTasks(!path.upstream.Modern())
 		if b.task, err = r.tasks.Start(ctx, draft, b.cancel); err == nil {
-			b.start(b.send)
+			b.start(func() (*mcp.Message, error) { return b.run(nil) })
+		} else {
+			to.Refund()
 		}
 	}
 	switch {
@@ -106,22 +111,22 @@ func (c *modernCall) holdAsTask(ctx context.Context, h *approval.Held) *mcp.Mess
 	return mcp.Answer(c.m.ID(), draft.Handle(true))
 }
 
-func (b *backgroundCall) send() (*mcp.Message, error) {
-	return b.r.door.Call(b.ctx, b.caller, b.to, b.await)
-}
+// The ID of a task's stored response shows whether guardrails apply when it is read.
+var (
+	relayedResponse = mcp.NumberID(0)
+	ownResponse     = mcp.TextID("io.github.mcpraft")
+)
 
-// finishTask continues the call of a task after the given outcome, until it ends or waits for an
-// approval.
+// finishTask stores the outcome of a task's call, or lets the task wait for its approval.
 func (b *backgroundCall) finishTask(lifetime context.Context, answer *mcp.Message, err error) {
-	answer, err = b.provideInput(answer, err)
-	if err != nil {
-		err = ended(b.ctx, err)
-	}
 	b.to.Message().Task = b.task.ID().String()
-	b.report(answer, err)
+	b.r.report(b.to, answer, err)
 	h, held := door.HeldOf(err)
 	_, needsLogin := exchange.LoginOf(err)
 	switch {
+	case isRevocation(b.denial):
+		b.task.Revoke(lifetime)
+		return
 	case held && h.State.Active():
 		b.task.AwaitApproval(lifetime, h.ID, h.Status(), h.UsableFor())
 		return
@@ -134,44 +139,12 @@ func (b *backgroundCall) finishTask(lifetime context.Context, answer *mcp.Messag
 	case err != nil:
 		answer = mcp.Failed(b.to.Request().ID(), mcp.FromFault(err, b.q.ID))
 	}
+	if answer != nil && b.to.Relayed() {
+		answer = answer.WithID(relayedResponse)
+	} else if answer != nil {
+		answer = answer.WithID(ownResponse)
+	}
 	b.task.End(lifetime, b.q.Caller.Principal, answer)
-}
-
-// provideInput sends the call again for as long as the upstream or an approval needs input from the
-// client, and returns the last outcome.
-func (b *backgroundCall) provideInput(answer *mcp.Message, err error) (*mcp.Message, error) {
-	rounds := inputRounds{ask: b.Ask, timeout: b.r.inputTimeout}
-	for confirmed := false; ; answer, err = b.send() {
-		if h, held := door.HeldOf(err); held && !confirmed && h.AwaitsRequester() && b.can.ElicitationForm {
-			if confirmed = b.confirm(h); confirmed {
-				continue
-			}
-		}
-		if err != nil || answer.Err() != nil || mcp.ResultType(answer.ResultSummary()) != mcp.ResultInputRequired {
-			return answer, err
-		}
-		if len(answer.Result()) <= task.MaxInputBytes {
-			b.task.Reached(task.Checkpoint{Round: string(answer.Result())})
-		}
-		retry, instead, err := rounds.next(b.ctx, b.to, answer.Result())
-		if retry == nil || err != nil {
-			return instead, err
-		}
-		if err := b.task.Save(b.ctx, task.Checkpoint{}); err != nil { // or another node could send the same retry
-			return nil, fault.New(fault.OutcomeUnknown, "cannot continue the task: %v; the tool may have partly run", err)
-		}
-		b.to = retry
-	}
-}
-
-// confirm asks the requester to confirm the call, and reports whether a decision was recorded.
-func (b *backgroundCall) confirm(h *approval.Held) bool {
-	reply, err := b.Ask(b.ctx, mcp.Request(mcp.NumberID(0), mcp.ElicitationCreate, h.Elicitation()))
-	if err != nil {
-		return false
-	}
-	allow, decided := approval.Confirmation(reply.Result())
-	return decided && b.r.door.Confirm(b.ctx, b.q, h, allow) == nil
 }
 
 // statusOfProgress returns the status message for the params of a progress notification.
@@ -194,13 +167,17 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 	var denial error
 	if from.Approval != 0 {
 		switch h, err := r.door.Approval(ctx, from.Approval); {
-		case err != nil, h.State == record.ApprovalPending:
+		case err != nil, h.State == record.ApprovalPending && len(p.State.Inputs) == 0: // or its owner was asking the requester
 			return false
-		case h.State != record.ApprovalApproved && h.State != record.ApprovalUsed:
+		case !h.State.Active() && h.State != record.ApprovalUsed:
 			denial = h
 		}
 	}
-	q, to := outliving(p.q, p.to.Continuing())
+	q, to := outliving(p.q, p.to)
+	if from.Approval == 0 {
+		to = to.Continuing()
+	}
+	to.Detach()
 	b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, upstream.Caller{})
 	var err error
 	if b.task, err = r.tasks.Adopt(ctx, p.Task, b.cancel); err != nil {
@@ -233,12 +210,15 @@ func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint
 	case from.Approval != 0 && err != nil:
 		return nil, err
 	case from.Approval != 0:
-		return b.send()
+		return b.run(nil)
 	case err != nil:
 	case from.Round != "":
-		return mcp.Answer(b.to.Request().ID(), []byte(from.Round)), nil
+		return b.run(func() (*mcp.Message, error) { return mcp.Answer(b.to.Request().ID(), []byte(from.Round)), nil })
 	case from.UpstreamTask != "":
-		return b.r.door.ResumeTask(b.ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern}, b)
+		return b.run(func() (*mcp.Message, error) {
+			ctx, sink, _ := b.Await() // open cannot fail
+			return b.r.door.ResumeTask(ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern}, sink)
+		})
 	default:
 		if answer, err = b.resume(resumePoint(b.to.Server(), from)); err == nil || b.ctx.Err() != nil {
 			return answer, err

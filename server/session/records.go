@@ -31,6 +31,10 @@ type ResumePoint struct {
 	Session     string // upstream session ID in plaintext; "" if none
 	Request     mcp.ID // the call's ID at the upstream
 	LastEventID string // latest event of the upstream's stream
+
+	// Call describes the client's request in at most record.MaxCallRequest bytes. It is "" if the request
+	// is unknown.
+	Call string
 }
 
 // Reached records the position reached in the upstream's stream. Nothing is written for the first 2
@@ -131,10 +135,14 @@ func (r *callRecords) takeDropped() []record.Call {
 func (s *Sessions) recordOf(c *Call) (rec record.Call, ok bool) {
 	u := &c.writes.at
 	sealed, err := sealUpstream(s.c.Sealer, c.session, []byte(u.Session))
+	var request []byte
+	if err == nil && s.node.Meta().ClusterVersion >= fsm.CallRequestsSince {
+		request, err = sealUpstream(s.c.Sealer, c.session, []byte(u.Call))
+	}
 	if err == nil {
 		rec = record.Call{
 			ID: c.id, Session: c.session, RequestID: []byte(c.request), Alias: u.Alias, Protocol: u.Protocol,
-			UpstreamSession: sealed, UpstreamRequest: []byte(u.Request), LastEventID: []byte(u.LastEventID),
+			UpstreamSession: sealed, UpstreamRequest: []byte(u.Request), LastEventID: []byte(u.LastEventID), Request: request,
 		}
 		err = rec.Validate()
 	}
@@ -191,9 +199,17 @@ func byHome(calls []record.Call, do func([]record.Call)) {
 	crew.Wait()
 }
 
-// callBatch returns the prefix of list that fits in one command. A record is at most about 3 KiB,
-// so the maximum count always fits.
-func callBatch(list []record.Call) []record.Call { return list[:min(len(list), fsm.MaxCallsAtOnce)] }
+// callBatch returns the prefix of list that fits in one command.
+func callBatch(list []record.Call) []record.Call {
+	const recordBytes = 3 << 10 // at most, without the request
+	room := fsm.MaxCallsAtOnce * recordBytes
+	for i := range list {
+		if room -= recordBytes + len(list[i].Request); room < 0 {
+			return list[:i]
+		}
+	}
+	return list
+}
 
 func (s *Sessions) dropCalls(ctx context.Context) {
 	byHome(s.records.takeDropped(), func(list []record.Call) {

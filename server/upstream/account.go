@@ -94,8 +94,16 @@ type userState struct {
 // findFor is like find, but returns the upstream that serves c.
 func (u *Upstreams) findFor(alias string, c *Caller) (*upstream, error) {
 	root, err := u.find(alias)
-	if err != nil || !root.mayIdentify() {
-		return root, err
+	if err != nil {
+		return nil, err
+	}
+	return serving(root, c)
+}
+
+// serving returns root, or the upstream that derives from it for c.
+func serving(root *upstream, c *Caller) (*upstream, error) {
+	if !root.mayIdentify() {
+		return root, nil
 	}
 	id, err := root.identify(c)
 	if err != nil {
@@ -274,4 +282,15 @@ func (u *Upstreams) AwaitLogin(ctx context.Context, alias string, user record.Pr
 		return err
 	}
 	return u.config.Accounts.Await(ctx, up.rec.Credential, user, rejected)
+}
+
+// Disconnected reports whether an upstream requires an account, and the user has none. An account whose
+// login has expired is still connected.
+func (u *Upstreams) Disconnected(alias string, user record.Principal) bool {
+	up, err := u.find(alias)
+	if err == nil {
+		_, err = up.identify(&Caller{Principal: user, Request: new(exchange.Request)})
+	}
+	login, required := exchange.LoginOf(err)
+	return required && login.Rejected == 0
 }

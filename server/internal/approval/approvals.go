@@ -25,6 +25,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/handoff"
 )
 
 // Keys seals and authenticates values. *auth.KeyRing implements it.
@@ -32,6 +33,7 @@ type Keys interface {
 	Seal(purpose string, aad, plaintext []byte) ([]byte, error)
 	Open(purpose string, aad, sealed []byte) ([]byte, error)
 	MAC(purpose string, parts ...[]byte) []byte
+	MACs(purpose string, parts ...[]byte) [][]byte
 	Verify(purpose string, mac []byte, parts ...[]byte) bool
 }
 
@@ -41,6 +43,9 @@ type Config struct {
 	Keys       Keys
 	Actor      record.Principal // this node
 	ConsoleURL string           // ends in /console/
+
+	Handoffs *handoff.Table // holds the results that a client may have missed
+	Blocked  func(*exchange.Caller) bool
 
 	// Transport sends notifications. It must reject addresses that this node is not allowed to connect
 	// to. Credential returns the header that a stored credential holds.

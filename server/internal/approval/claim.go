@@ -3,10 +3,10 @@ package approval
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -28,6 +28,15 @@ type Call struct {
 	Definition []byte // the tool as the upstream lists it; nil if it is not listed
 	Guardrails []Requirement
 	Request    *mcp.Message // after all changes by guardrails
+	Original   *mcp.Message // before those changes
+
+	// A webhook can change the same arguments differently each time. If a webhook has changed Request,
+	// ChangedBy lists every guardrail that has changed it, and the approval is bound to Original.
+	ChangedBy []Requirement
+
+	Received time.Time         // when the client's request arrived
+	Awaited  record.ApprovalID // the approval that the request has waited for, or 0
+	Started  bool              // the request is known to continue a call with the same arguments
 }
 
 // A Requirement is a guardrail that requires the approval.
@@ -37,47 +46,41 @@ type Requirement struct {
 	*record.Guardrail
 }
 
-// A Grant is the right to send Request once. Pass the response to Response, or call Return.
-type Grant struct {
-	ID      record.ApprovalID
-	Request *mcp.Message // with the arguments that the approvers saw
-
-	approvals *Approvals
-	use       fsm.UseApproval
-}
-
 // A Rejected is the error for a call that was not sent and has no approval to wait for. Its text is
 // for the client.
-type Rejected struct{ text string }
+type Rejected struct {
+	text  string
+	Retry bool // the text asks the client to call again
+}
 
 func (r *Rejected) Error() string { return r.text }
 
-func rejectf(format string, args ...any) error {
-	return &Rejected{"Not executed. " + fmt.Sprintf(format, args...)}
+func rejectf(format string, args ...any) *Rejected {
+	return &Rejected{text: "Not executed. " + fmt.Sprintf(format, args...)}
 }
 
 func notExecuted(err error) error {
 	if fault.Of(err) == fault.Quota {
 		return rejectf("This call needs an approval, but %s. Wait until approvers have decided on earlier calls.", fault.As(err).Message)
 	}
-	return rejectf("This call needs an approval, but the gateway cannot record it now (%v). Call again with the same arguments.", fault.Of(err))
+	r := rejectf("This call needs an approval, but the gateway cannot record it now (%v). Call again with the same arguments.", fault.Of(err))
+	r.Retry = true
+	return r
 }
 
 // maxClaims limits how often Claim starts again because an identical call was faster.
 const maxClaims = 4
 
-// Claim uses the approval for c, or requests it. The error is a *Held or a *Rejected.
+// Claim uses the approval for c, or requests it. It returns nil and no error if c needs no approval: no
+// guardrail requires it or the call has started, and c is not a round of an approved call. The error is a
+// *Held or a *Rejected.
 func (a *Approvals) Claim(ctx context.Context, c *Call) (*Grant, error) {
-	arguments := strictjson.Compact(mcp.Field(c.Request.Params(), "arguments"))
-	if len(arguments) == 0 || string(arguments) == "null" {
-		arguments = []byte("{}")
-	}
-	if len(arguments) > record.MaxApprovalArguments {
-		return nil, rejectf("This call needs an approval, but its arguments have %d bytes, and the limit is %d. Split it into smaller calls.", len(arguments), record.MaxApprovalArguments)
-	}
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
-	grant, err := a.claim(ctx, c, arguments)
+	grant, err := a.claimRound(ctx, c)
+	if grant == nil && err == nil && !c.Started && len(c.Guardrails) > 0 {
+		grant, err = a.claim(ctx, c)
+	}
 	_, held := errors.AsType[*Held](err)
 	_, rejected := errors.AsType[*Rejected](err)
 	if err != nil && !held && !rejected {
@@ -86,74 +89,124 @@ func (a *Approvals) Claim(ctx context.Context, c *Call) (*Grant, error) {
 	return grant, err
 }
 
-func (a *Approvals) claim(ctx context.Context, c *Call, arguments []byte) (*Grant, error) {
-	binding, err := a.bindingOf(c, arguments)
-	if err != nil {
-		return nil, err
+// argumentsOf returns the arguments of a tool call as an approval stores them.
+func argumentsOf(m *mcp.Message) []byte {
+	arguments := strictjson.Compact(mcp.Field(m.Params(), "arguments"))
+	if len(arguments) == 0 || string(arguments) == "null" {
+		return []byte("{}")
 	}
-	if state, _ := mcp.RequestState(c.Request.Params()); isRoundState(state) {
-		return a.claimRound(ctx, c, binding, state)
+	return arguments
+}
+
+func (a *Approvals) claim(ctx context.Context, c *Call) (*Grant, error) {
+	arguments := argumentsOf(c.Request)
+	if len(arguments) > record.MaxApprovalArguments {
+		return nil, rejectf("This call needs an approval, but its arguments have %d bytes, and the limit is %d. Split it into smaller calls.", len(arguments), record.MaxApprovalArguments)
 	}
 	for attempt := range maxClaims {
-		var current *Held
-		err := a.read(ctx, raftnode.Linearizable, func(view *fsm.View) error {
-			now := view.Meta().LogTime
-			if attempt == 0 { // later attempts follow a command, which has advanced log time
-				now = Now(view)
-			}
-			stored, err := view.ApprovalWith(0, binding)
-			if fault.Of(err) == fault.NotFound || err == nil && !stored.Answers(view.Meta().Timeline, now) {
-				return view.CheckApprovalQuota(0, c.Caller.Principal) // so that a flood of calls causes no commits
-			}
-			if err != nil {
-				return err
-			}
-			current = &Held{Approval: stored, url: a.urlOf(stored.ID)}
-			current.Arguments, err = a.Arguments(view, stored.ID)
-			return err
-		})
-		switch {
-		case err != nil:
+		latest, answers, err := a.latest(ctx, c, arguments, attempt > 0)
+		if err != nil {
 			return nil, err
-		case current == nil:
-			if err := a.request(ctx, c, binding, arguments); err != nil {
-				return nil, err
+		}
+		if !answers {
+			if grant, err := a.ClaimMissed(ctx, c); grant != nil || err != nil {
+				return grant, err
 			}
-		case current.State != record.ApprovalApproved:
-			return nil, current
+		}
+		switch {
+		case latest.State == record.ApprovalUsed && latest.ID == c.Awaited && time.Since(c.Received) >= lateAfter:
+			return nil, latest // the client may have given up, and its own retry was faster
+		case !answers:
+			err = a.request(ctx, c, arguments)
+		case latest.State.Active() && slices.ContainsFunc(latest.Decisions, a.byBlocked):
+			_, err = a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &fsm.PurgeApprovals{Cancel: []record.ApprovalID{latest.ID}}})
+		case latest.State != record.ApprovalApproved:
+			return nil, latest
 		default:
 			// The approvers saw neither of these members.
 			params := mcp.WithoutField(mcp.WithoutField(c.Request.Params(), "requestState"), "inputResponses")
-			grant, err := a.use(ctx, fsm.UseApproval{ID: current.ID, Binding: binding}, c.Request, params, current.Arguments)
+			grant, err := a.use(ctx, c, fsm.UseApproval{ID: latest.ID, Binding: latest.Binding}, params, latest.Arguments)
 			if fault.Of(err) != fault.Precondition {
 				return grant, err
 			}
+		}
+		if err != nil {
+			return nil, err
 		}
 	}
 	return nil, fault.New(fault.Conflict, "identical calls used each approval first")
 }
 
+func (a *Approvals) byBlocked(d record.Decision) bool {
+	return a.c.Blocked(&exchange.Caller{Principal: d.By.Principal, Creators: d.By.Creators})
+}
+
+// latest returns the newest approval for c under any key of the ring, or an empty approval. answers is
+// set if it takes the place of a new request. afterCommand is set if a command has just advanced log time.
+func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, afterCommand bool) (h *Held, answers bool, err error) {
+	h = new(Held)
+	err = a.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {
+		for _, binding := range a.c.Keys.MACs(bindingPurpose, c.identity(arguments)...) {
+			switch stored, err := view.ApprovalWith(0, record.ID(binding)); {
+			case fault.Of(err) == fault.NotFound:
+			case err != nil:
+				return err
+			case stored.ID > h.ID:
+				h.Approval, h.url = stored, a.urlOf(stored.ID)
+			}
+		}
+		now := Now(view)
+		if afterCommand {
+			now = view.Meta().LogTime
+		}
+		if answers = h.Answers(view.Meta().Timeline, now); answers {
+			h.Arguments, err = a.Arguments(view, h.ID)
+		}
+		return err
+	})
+	return h, answers, err
+}
+
 // bindingPurpose separates bindings from the other MACs of the key ring.
 const bindingPurpose = "approval binding"
 
-// bindingOf returns a keyed hash of everything that an approval of c covers. The order of members
-// and the spelling of strings do not matter, but 1 and 1.0 differ.
-func (a *Approvals) bindingOf(c *Call, arguments []byte) (binding record.ID, err error) {
+// identity returns everything that an approval of c covers. The order of members and the spelling of
+// strings do not matter, but 1 and 1.0 differ.
+func (c *Call) identity(arguments []byte) [][]byte {
+	guardrails := c.Guardrails
+	if c.ChangedBy != nil {
+		arguments, guardrails = argumentsOf(c.Original), slices.Concat(guardrails, []Requirement{{}}, c.ChangedBy)
+	}
 	p := c.Caller.Principal
 	parts := [][]byte{
 		[]byte(p.Issuer), []byte(p.Subject), []byte(c.Client), []byte(c.Server), binary.BigEndian.AppendUint64(nil, c.Revision), []byte(c.Tool), c.Definition, strictjson.Sorted(arguments),
 	}
-	for _, r := range c.Guardrails {
+	for _, r := range guardrails {
 		parts = append(parts, binary.BigEndian.AppendUint64([]byte(r.Name), r.Revision))
 	}
-	if copy(binding[:], a.c.Keys.MAC(bindingPurpose, parts...)) == 0 {
+	return parts
+}
+
+// bindingOf returns a hash of the identity of c under the current key.
+func (a *Approvals) bindingOf(c *Call, arguments []byte) (binding record.ID, err error) {
+	if copy(binding[:], a.c.Keys.MAC(bindingPurpose, c.identity(arguments)...)) == 0 {
 		return binding, fault.New(fault.Unavailable, "this node has no keys")
 	}
 	return binding, nil
 }
 
 // request proposes an approval that satisfies every guardrail of c.
-func (a *Approvals) request(ctx context.Context, c *Call, binding record.ID, arguments []byte) error {
+func (a *Approvals) request(ctx context.Context, c *Call, arguments []byte) error {
+	if mcp.IsRetry(c.Request.Params()) {
+		return errNoRound // the approved call would start the tool again
+	}
+	binding, err := a.bindingOf(c, arguments)
+	if err == nil { // so that a flood of calls causes no commits
+		err = a.read(ctx, raftnode.Any, func(view *fsm.View) error { return view.CheckApprovalQuota(0, c.Caller.Principal) })
+	}
+	if err != nil {
+		return err
+	}
 	r := record.Approval{Binding: binding, Requester: PartyOf(c.Caller), Client: c.Client, Server: c.Server, Tool: c.Tool}
 	decideWithin, useWithin := record.MaxApprovalPeriod, record.MaxApprovalPeriod
 	for _, g := range c.Guardrails {
@@ -176,35 +229,4 @@ func (a *Approvals) request(ctx context.Context, c *Call, binding record.ID, arg
 		a.outcomes.WithLabelValues("requested").Inc()
 	}
 	return err
-}
-
-// use commits a UseApproval, and returns the right to send request with params and arguments.
-func (a *Approvals) use(ctx context.Context, command fsm.UseApproval, request *mcp.Message, params, arguments []byte) (*Grant, error) {
-	rand.Read(command.Attempt[:])
-	grant := &Grant{ID: command.ID, Request: request.WithParams(mcp.WithField(params, arguments, "arguments")), approvals: a, use: command}
-	_, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &command})
-	if kind := fault.Of(err); kind == fault.OutcomeUnknown || kind == fault.Timeout {
-		grant.Return(ctx)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if command.Round == 0 {
-		a.outcomes.WithLabelValues(record.ApprovalUsed.String()).Inc()
-	}
-	return grant, nil
-}
-
-// returnWait is how long Return waits for a leader.
-const returnWait = 2 * time.Second
-
-// Return makes the approval usable again. Call it only if the upstream certainly did not receive the
-// request. If it fails, the next identical call needs a new approval.
-func (g *Grant) Return(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), returnWait)
-	defer cancel()
-	c := &g.approvals.c
-	if _, err := c.Replica.Propose(ctx, raftnode.Request{Actor: c.Actor, Command: &fsm.ReturnApproval{ID: g.ID, Attempt: g.use.Attempt}}); err != nil {
-		c.Logger.Debug("cannot return an unused approval", "approval", g.ID.String(), "err", err)
-	}
 }

@@ -1,6 +1,7 @@
 package approval
 
 import (
+	"bytes"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -31,7 +33,11 @@ type round struct {
 	upstream string // the upstream's request state; "" if it returned none
 }
 
-func isRoundState(state string) bool { return strings.HasPrefix(state, roundPrefix) }
+// HasRound reports whether the request state of m has the form of a round.
+func HasRound(m *mcp.Message) bool {
+	state, _ := mcp.RequestState(m.Params())
+	return strings.HasPrefix(state, roundPrefix)
+}
 
 func (r round) signed(binding record.ID) [][]byte {
 	return [][]byte{binding[:], fmt.Appendf(nil, "%v.%d", r.id, r.number), []byte(r.upstream)}
@@ -55,38 +61,54 @@ func decodeRound(keys Keys, binding record.ID, state string) (r round, ok bool) 
 	return r, err == nil && keys.Verify(roundPurpose, mac, r.signed(binding)...)
 }
 
-// Response returns the upstream's response for the client. If the upstream asks for input, the
-// response carries the request state for the next round.
-func (g *Grant) Response(m *mcp.Message) *mcp.Message {
-	if m.Err() != nil || mcp.ResultType(m.ResultSummary()) != mcp.ResultInputRequired {
-		return m
-	}
-	next := round{id: g.ID, number: g.use.Round + 1}
-	next.upstream, _ = mcp.RequestState(m.Result())
-	return m.WithResult(mcp.WithField(m.Result(), mcp.Quote(next.encode(g.approvals.c.Keys, g.use.Binding)), "requestState"))
-}
+var errNoRound = &Rejected{text: "Not executed. This retry does not continue an approved call, or has already been sent. The tool may have run earlier; to start again, call it without requestState and inputResponses."}
 
-// claimRound uses the round that a request state names.
-func (a *Approvals) claimRound(ctx context.Context, c *Call, binding record.ID, state string) (grant *Grant, err error) {
-	invalid := &Rejected{"Not executed. This retry does not continue an approved call, or has already been sent. The tool may have run earlier; to start again, call it without requestState."}
-	r, ok := decodeRound(a.c.Keys, binding, state)
-	if !ok {
-		return nil, invalid
+// claimRound uses the round that the request state of c names, even if no guardrail requires the approval
+// anymore. It returns nil and no error if this cluster did not issue the state, because the upstream can
+// be another gateway.
+func (a *Approvals) claimRound(ctx context.Context, c *Call) (grant *Grant, err error) {
+	if !HasRound(c.Request) {
+		return nil, nil //nolint:nilnil // see above
 	}
-	var arguments []byte
+	state, _ := mcp.RequestState(c.Request.Params())
+	r, issued := decodeRound(a.c.Keys, record.ID{}, state) // only for the ID, which leads to the binding
+	var h Held
+	var u record.Upstream
 	err = a.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {
-		arguments, err = a.Arguments(view, r.id)
+		if h.Approval, err = view.Approval(0, r.id); err != nil {
+			return err
+		}
+		_, issued = decodeRound(a.c.Keys, h.Binding, state)
+		if u, err = view.Upstream(0, h.Server); err == nil {
+			h.Arguments, err = a.Arguments(view, r.id)
+		}
 		return err
 	})
-	if err == nil {
-		params := mcp.WithoutField(c.Request.Params(), "requestState")
-		if r.upstream != "" {
-			params = mcp.WithField(params, mcp.Quote(r.upstream), "requestState")
-		}
-		grant, err = a.use(ctx, fsm.UseApproval{ID: r.id, Binding: binding, Round: r.number}, c.Request, params, arguments)
+	switch {
+	case err != nil && fault.Of(err) != fault.NotFound:
+		return nil, err
+	case !issued:
+		return nil, nil //nolint:nilnil // see above
+	case err != nil, u.Updated > h.Created, !a.continues(c, &h):
+		return nil, errNoRound
 	}
-	if kind := fault.Of(err); kind == fault.NotFound || kind == fault.Precondition {
-		return nil, invalid
+	params := mcp.WithoutField(c.Request.Params(), "requestState")
+	if r.upstream != "" {
+		params = mcp.WithField(params, mcp.Quote(r.upstream), "requestState")
+	}
+	grant, err = a.use(ctx, c, fsm.UseApproval{ID: r.id, Binding: h.Binding, Round: r.number}, params, h.Arguments)
+	if fault.Of(err) == fault.Precondition {
+		return nil, errNoRound
 	}
 	return grant, err
+}
+
+// continues reports whether c is the call that h has approved.
+func (a *Approvals) continues(c *Call, h *Held) bool {
+	if h.Requester.Principal != c.Caller.Principal || h.Client != c.Client || h.Server != c.Server || h.Tool != c.Tool {
+		return false
+	}
+	arguments := argumentsOf(c.Request)
+	return c.Started || bytes.Equal(strictjson.Sorted(arguments), strictjson.Sorted(h.Arguments)) ||
+		a.c.Keys.Verify(bindingPurpose, h.Binding[:], c.identity(arguments)...)
 }

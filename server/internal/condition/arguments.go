@@ -21,8 +21,11 @@ const (
 
 // read decodes the call arguments that the condition uses. It parses them strictly, as untrusted
 // input, so that the upstream cannot interpret them differently.
-func (p *program) read(args []byte) (map[string]any, error) {
+func (p *program) read(args []byte, notStored []string) (map[string]any, error) {
 	seen := make(map[string]any)
+	for _, name := range notStored {
+		seen[name] = unknown
+	}
 	args = bytes.TrimSpace(args)
 	if len(args) == 0 || string(args) == "null" {
 		return seen, nil
@@ -39,6 +42,9 @@ func (p *program) read(args []byte) (map[string]any, error) {
 			if slices.ContainsFunc(p.args, func(asked string) bool { return strings.EqualFold(asked, name) }) {
 				return nil, fault.New(fault.Forbidden, "argument %.80q differs only in case from an argument in the condition, and servers could treat them as the same", name)
 			}
+			continue
+		}
+		if slices.Contains(notStored, name) {
 			continue
 		}
 		if len(m.Value) > maxArgumentBytes && m.Value[0] != '"' {

@@ -31,7 +31,15 @@ type Request struct {
 	ReadOnly, Destructive bool           // the tool's annotations
 	Args                  []byte         // tool arguments as a JSON object
 	Remote                string         // client IP address
+
+	// Unknown names the arguments of an admitted call whose values were not stored, or holds
+	// AllArguments. A condition that depends on such a value is true: a role continues to allow the
+	// call, and a guardrail continues to apply.
+	Unknown []string
 }
+
+// AllArguments stands for every argument in Request.Unknown.
+const AllArguments = "*"
 
 // A Condition is a CEL expression. A nil Condition is always true.
 type Condition struct {
@@ -133,14 +141,17 @@ func (h *ForCaller) Eval(a Request) (bool, error) {
 	}
 	act := a // the copy keeps a off the heap if there is no condition
 	q := conditionInput{of: h, act: &act}
-	if len(p.args) > 0 || p.anyArg {
-		if q.args, err = p.read(a.Args); err != nil {
+	if (len(p.args) > 0 || p.anyArg) && !slices.Contains(a.Unknown, AllArguments) {
+		if q.args, err = p.read(a.Args, a.Unknown); err != nil {
 			return false, err
 		}
 	}
 	v, _, err := p.Eval(&q)
 	if err != nil {
 		return false, fault.New(fault.Forbidden, "%.300v", err)
+	}
+	if len(a.Unknown) > 0 && types.IsUnknown(v) {
+		return true, nil
 	}
 	yes, ok := v.(types.Bool)
 	if !ok {
@@ -223,6 +234,9 @@ func (q *conditionInput) ResolveName(name string) (any, bool) {
 	}
 	switch name {
 	case "args":
+		if slices.Contains(q.act.Unknown, AllArguments) {
+			return unknown, true
+		}
 		return q.args, true
 	case "ip":
 		return address(q.act.Remote), true

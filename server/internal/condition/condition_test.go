@@ -63,7 +63,7 @@ func FuzzCondition(f *testing.F) {
 		if got && !h.MayBeTrue(act) {
 			t.Errorf("%q can be called with %q and is not shown", text, args)
 		}
-		read, err := p.read(act.Args)
+		read, err := p.read(act.Args, nil)
 		if err != nil || strings.Contains(text, "now") { // which goes on
 			return
 		}

@@ -153,6 +153,7 @@ func (g *Guardrails) load(ctx context.Context) (*Set, error) {
 				return nil, err
 			}
 			r = newRule(o.Name, o.Revision, spec.(*record.Guardrail))
+			r.updated = o.Updated
 			r.counters.bind(g.metrics, o.Name)
 		}
 		s.rules, s.masks = append(s.rules, r), s.masks || r.detectors != nil

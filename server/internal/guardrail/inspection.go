@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -18,24 +17,17 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// maxDecisions limits the decisions that are recorded for one call.
-const maxDecisions = 32
-
-// An Inspection applies the guardrails in scope to the messages of one call. Event and Reply are
-// safe for concurrent use.
+// An Inspection applies the guardrails in scope to one message. Use a new Inspection for each message
+// of a call, so that the guardrails and taints of that moment apply.
 type Inspection struct {
 	g     *Guardrails
-	call  Call
+	call  Call    // its Arguments follow the changes to a request
 	rules []*Rule // sorted by stage
 	trial *trial  // nil for a real call
 
-	arguments   []byte   // of a tool call, after all changes so far
-	credentials []string // at the start of the call; a token can be refreshed before the call ends
-	approvals   []*Rule
-
-	mu        sync.Mutex // never held while blocking
-	taints    []string   // nil until they are read
-	decisions []adminapi.GuardrailDecision
+	taints    []string // nil until they are read
+	approvals []*Rule
+	changedBy []*Rule
 }
 
 // Empty reports whether s has no guardrails.
@@ -57,11 +49,13 @@ func (s *Set) Inspect(c Call) *Inspection {
 		return nil
 	}
 	slices.SortStableFunc(rules, func(a, b *Rule) int { return cmp.Compare(a.stage, b.stage) })
-	in := &Inspection{g: s.g, call: c, rules: rules}
-	if c.Credentials != nil && slices.ContainsFunc(rules, func(r *Rule) bool { return r.credentials }) {
-		in.credentials = c.Credentials()
+	if c.History == nil {
+		c.History = new(History)
 	}
-	return in
+	if c.Credentials != nil && slices.ContainsFunc(rules, func(r *Rule) bool { return r.credentials }) {
+		c.History.addCredentials(c.Credentials())
+	}
+	return &Inspection{g: s.g, call: c, rules: rules}
 }
 
 // ChangeRequest applies the guardrails that can change a request, and returns the request to send.
@@ -73,9 +67,18 @@ func (in *Inspection) ChangeRequest(ctx context.Context, m *mcp.Message) (*mcp.M
 // DecideRequest applies the other guardrails to the result of ChangeRequest. It returns the
 // guardrails that require an approval.
 func (in *Inspection) DecideRequest(ctx context.Context, m *mcp.Message) ([]*Rule, error) {
+	in.approvals = nil
 	_, err := in.apply(ctx, m, kindRequest, m.Method(), stageDecide, stageDecide)
 	return in.approvals, err
 }
+
+// MayHold reports whether a guardrail in scope can require an approval.
+func (in *Inspection) MayHold() bool {
+	return slices.ContainsFunc(in.rules, func(r *Rule) bool { return r.Action == record.ActionApprove || r.Webhook != "" })
+}
+
+// ChangedBy returns the guardrails that have changed the arguments of the request.
+func (in *Inspection) ChangedBy() []*Rule { return in.changedBy }
 
 // Response returns the response to deliver for a request with the given method. Every taint is
 // committed when it returns.
@@ -94,37 +97,47 @@ func (in *Inspection) Event(ctx context.Context, m *mcp.Message) (*mcp.Message, 
 	return in.apply(ctx, m, kindEvent, m.Method(), stageChange, stageTaint)
 }
 
-// Reply returns the client's response to a request from the upstream, which is checked like
-// arguments.
+// Reply returns the client's response to a request from the upstream, or its progress on that request.
+// Both are checked like arguments.
 func (in *Inspection) Reply(ctx context.Context, method string, m *mcp.Message) (*mcp.Message, error) {
-	if m == nil || m.Err() != nil {
-		return m, nil
-	}
 	return in.apply(ctx, m, kindReply, method, stageChange, stageDecide)
-}
-
-// Decisions returns what the guardrails have done so far.
-func (in *Inspection) Decisions() []adminapi.GuardrailDecision {
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	return slices.Clone(in.decisions)
 }
 
 // apply runs the rules in the stages from first to last on m.
 func (in *Inspection) apply(ctx context.Context, m *mcp.Message, k kind, method string, first, last stage) (*mcp.Message, error) {
 	p := payloadOf(m, k, method)
-	for _, r := range in.rules {
-		if k == kindRequest && method == mcp.ToolsCall && (r.when != nil || r.in != record.InArguments) {
-			in.arguments = mcp.Field(p.text, "arguments")
-		}
-		if r.stage < first || r.stage > last || !p.concerns(r) {
-			continue
-		}
-		if err := in.run(ctx, r, &p); err != nil {
-			return nil, err
-		}
+	err := in.runStages(ctx, &p, first, last)
+	if k == kindRequest { // the modern era sends replies in the retry of the request
+		p.rewriteReplies(func(reply *payload) {
+			if err == nil {
+				err = in.runStages(ctx, reply, first, last)
+			}
+		})
+	}
+	if err != nil {
+		return nil, err
 	}
 	return p.message(m), nil
+}
+
+func (in *Inspection) runStages(ctx context.Context, p *payload, first, last stage) error {
+	isCall := p.kind == kindRequest && p.method == mcp.ToolsCall
+	if isCall {
+		in.call.Arguments = mcp.Field(p.text, "arguments")
+	}
+	for _, r := range in.rules {
+		if r.stage < first || r.stage > last || !p.concerns(r, &in.call) {
+			continue
+		}
+		before := p.text
+		if err := in.run(ctx, r, p); err != nil {
+			return err
+		}
+		if isCall && !mcp.Same(p.text, before) {
+			in.call.Arguments, in.changedBy = mcp.Field(p.text, "arguments"), append(in.changedBy, r)
+		}
+	}
+	return nil
 }
 
 // A finding is the result of a check. The zero value lets the message pass.
@@ -211,7 +224,7 @@ func (in *Inspection) holds(ctx context.Context, r *Rule) (bool, error) {
 	if c.What == record.PatternServer { // could run any tool
 		on.What = record.PatternTool
 	}
-	yes, err := when.Eval(condition.Request{On: on, ReadOnly: c.ReadOnly, Destructive: c.Destructive, Args: in.arguments, Remote: c.Remote})
+	yes, err := when.Eval(condition.Request{On: on, ReadOnly: c.ReadOnly, Destructive: c.Destructive, Args: c.Arguments, Unknown: c.Unknown, Remote: c.Remote})
 	if err != nil && in.trial != nil { // elsewhere, the error could reveal an argument
 		in.explain(r, fmt.Errorf("the condition counts as true, because it cannot be evaluated: %w", err))
 	}
@@ -238,11 +251,7 @@ func (in *Inspection) detect(r *Rule, p *payload) (finding, error) {
 	if r.invalid != nil {
 		return finding{}, r.invalid
 	}
-	credentials := in.credentials
-	if r.credentials && in.call.Credentials != nil && p.phase() == record.InResults {
-		credentials = slices.Concat(credentials, in.call.Credentials())
-	}
-	s := scanner{scan: r.detectors.Scan(credentials...), rewrite: r.Action == record.ActionRedact && !r.Observe}
+	s := scanner{scan: r.detectors.Scan(in.call.History.knownCredentials()...), rewrite: r.Action == record.ActionRedact && !r.Observe}
 	redacted, err := s.run(p.text, p.place())
 	if errors.Is(err, detect.ErrLimit) {
 		err = publicError("the message has too many possible matches to check")
@@ -278,16 +287,8 @@ func (in *Inspection) record(r *Rule, p *payload, f *finding, took time.Duration
 	if f.counts == nil {
 		f.counts = map[string]uint64{"": 0}
 	}
-	in.mu.Lock()
-	defer in.mu.Unlock()
 	for _, detector := range slices.Sorted(maps.Keys(f.counts)) {
-		d := adminapi.GuardrailDecision{Guardrail: r.Name, Action: f.action, In: p.phase(), Detector: detector, Observed: r.Observe}
-		i := slices.IndexFunc(in.decisions, func(known adminapi.GuardrailDecision) bool { known.Count = 0; return known == d })
-		if d.Count = f.counts[detector]; i >= 0 {
-			in.decisions[i].Count += d.Count
-		} else if len(in.decisions) < maxDecisions {
-			in.decisions = append(in.decisions, d)
-		}
+		in.call.History.Add(adminapi.GuardrailDecision{Guardrail: r.Name, Action: f.action, In: p.phase(), Detector: detector, Count: f.counts[detector], Observed: r.Observe})
 	}
 }
 

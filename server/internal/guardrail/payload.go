@@ -2,6 +2,7 @@ package guardrail
 
 import (
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -26,10 +27,10 @@ type payload struct {
 
 func payloadOf(m *mcp.Message, k kind, method string) payload {
 	var text []byte
-	switch k {
-	case kindRequest, kindEvent:
+	switch {
+	case m.Method() != "":
 		text = m.Params()
-	case kindError:
+	case m.Err() != nil:
 		text = mcp.Field(m.Bytes(), "error")
 	default:
 		text = m.Result()
@@ -45,14 +46,43 @@ func (p *payload) message(m *mcp.Message) *mcp.Message {
 	switch {
 	case mcp.Same(p.text, p.original):
 		return m
-	case p.kind == kindRequest, p.kind == kindEvent:
+	case m.Method() != "":
 		return m.WithParams(p.text)
-	case p.kind == kindError:
+	case m.Err() != nil:
 		message, _ := mcp.Text(mcp.Field(p.text, "message"))
 		return mcp.Failed(m.ID(), &mcp.Error{Code: m.Err().Code, Message: message, Data: mcp.Field(p.text, "data")})
 	default:
 		return m.WithResult(p.text)
 	}
+}
+
+// rewriteReplies calls check with each reply in the inputResponses of a request, and applies its
+// changes.
+func (p *payload) rewriteReplies(check func(*payload)) {
+	rewrite := func(text []byte) []byte {
+		reply := payload{kindReply, methodOfReply(text), text, text}
+		check(&reply)
+		return reply.text
+	}
+	p.text = mcp.Rewrite(p.text, "inputResponses", func(replies []byte) []byte {
+		if replies[0] != '{' && string(replies) != "null" {
+			return rewrite(replies)
+		}
+		return mcp.RewriteMembers(replies, func(m strictjson.Member) []byte { return rewrite(m.Value) })
+	})
+}
+
+// methodOfReply infers the method of the request that a reply answers. If in doubt, it selects
+// elicitation, whose content is scanned completely.
+func methodOfReply(reply []byte) string {
+	switch {
+	case mcp.Field(reply, "action") != nil:
+	case mcp.Field(reply, "role") != nil:
+		return mcp.SamplingCreate
+	case mcp.Field(reply, "roots") != nil:
+		return mcp.RootsList
+	}
+	return mcp.ElicitationCreate
 }
 
 // phase returns the value of record.Guardrail.In that selects p.
@@ -64,21 +94,26 @@ func (p *payload) phase() string {
 }
 
 func (p *payload) place() place {
-	if p.kind == kindRequest {
+	switch {
+	case p.kind == kindRequest:
 		return inRequest
+	case p.kind == kindReply && p.method == mcp.ElicitationCreate:
+		return inForm
+	default:
+		return inProtocol
 	}
-	return inProtocol
 }
 
-// concerns reports whether r has to check p.
-func (p *payload) concerns(r *Rule) bool {
+// concerns reports whether r has to check p, which belongs to c.
+func (p *payload) concerns(r *Rule, c *Call) bool {
 	switch {
 	case r.in != record.InBoth && r.in != p.phase():
 		return false
-	case p.kind == kindReply: // the call itself has been allowed and approved
-		return r.Action != record.ActionApprove && (r.Detects() || r.MaxSize != 0 || r.Webhook != "")
-	case p.kind == kindEvent && !hasFreeText(p):
+	case (p.kind == kindEvent || p.kind == kindReply) && !hasFreeText(p):
 		return r.Detects()
+	case p.kind == kindReply: // approvals and AuthZEN decide on the call as a whole
+		blocksCall := r.Action == record.ActionBlock && !r.External() && c.What != ""
+		return blocksCall || r.Detects() || r.MaxSize != 0 || r.Webhook != ""
 	default:
 		return true
 	}

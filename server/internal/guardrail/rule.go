@@ -23,6 +23,7 @@ type Rule struct {
 	when       *condition.Condition
 	in         string // result of Inspects
 	stage      stage
+	updated    record.LogTime
 
 	detectors   *detect.Set // nil unless the check detects
 	invalid     error       // why the detectors did not compile, for example after a downgrade
@@ -109,12 +110,16 @@ type Call struct {
 	Via    string           // virtual server that the client uses; "" if none
 
 	// What and Item are the tool, prompt or resource. What is record.PatternServer for a method that
-	// MCP does not define. It is empty if the item is unknown, as for a call that another node
-	// started. Every guardrail that covers anything on the server then applies.
+	// MCP does not define. It is empty if the item is unknown, as for a message outside
+	// calls. Every guardrail that covers anything on the server then applies.
 	What record.PatternKind
 	Item string
 
 	ReadOnly, Destructive bool // the tool's annotations
+
+	Arguments []byte   // of a tool call, as the upstream has received them
+	Unknown   []string // see condition.Request
+	History   *History // nil for a message that belongs to no call
 
 	// Credentials, if not nil, returns the secrets that the upstream receives from this caller.
 	Credentials func() []string

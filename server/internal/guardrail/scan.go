@@ -18,6 +18,8 @@ type place uint8
 const (
 	inProtocol place = iota // an object that MCP defines; its numbers and known keys are not content
 	inRequest               // the params of a client request
+	inReplies               // the inputResponses of a request, whose values are scanned separately
+	inForm                  // the reply to an elicitation
 	inBlock                 // a content block, whose data is an image or audio
 	inData                  // JSON that a tool or a model chose; everything is content
 	inURI                   // a string that must remain a valid URI
@@ -56,9 +58,13 @@ func (at place) member(name []byte) (_ place, content bool) {
 		case "uri":
 			return inTarget, false
 		case "inputResponses":
-			return inProtocol, false
+			return inReplies, false
 		}
 		return inData, string(name) != "arguments"
+	case inReplies:
+		return inOpaque, true
+	case inForm:
+		return inData, string(name) != "action" && string(name) != "content"
 	case inProtocol, inBlock:
 		known, ok := protocolMembers[string(name)]
 		switch {

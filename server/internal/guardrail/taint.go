@@ -41,27 +41,22 @@ func (g *Guardrails) readTaints(ctx context.Context, key record.TaintKey) ([]rec
 	return stored.Live(view.Meta().LogTime), view.Meta().LogTime, err
 }
 
-// callerTaints returns the names of the caller's taints. It reads them once for each call.
+// callerTaints returns the names of the caller's taints. It reads them once for each message.
 func (in *Inspection) callerTaints(ctx context.Context) ([]string, error) {
-	in.mu.Lock()
-	names := in.taints
-	in.mu.Unlock()
-	if names != nil {
-		return names, nil
+	if in.taints != nil {
+		return in.taints, nil
 	}
 	live, _, err := in.g.readTaints(ctx, TaintKeyOf(in.call.Caller))
 	if err != nil {
 		return nil, err
 	}
-	names = []string{}
+	names := []string{}
 	for _, t := range live {
 		names = append(names, t.Name)
 	}
 	if in.trial != nil {
 		names = append(names, in.trial.taints...)
 	}
-	in.mu.Lock()
-	defer in.mu.Unlock()
 	in.taints = names
 	return names, nil
 }

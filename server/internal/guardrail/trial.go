@@ -18,6 +18,7 @@ type trial struct {
 // checks, but stores nothing and counts nothing.
 func (s *Set) Try(ctx context.Context, c Call, taints []string, request, response *mcp.Message) adminapi.GuardrailTest {
 	test := adminapi.GuardrailTest{Outcome: "allowed", InScope: []string{}, Decisions: []adminapi.GuardrailDecision{}}
+	c.History = new(History)
 	in := s.Inspect(c)
 	if in == nil {
 		in = &Inspection{call: c}
@@ -48,6 +49,6 @@ func (s *Set) Try(ctx context.Context, c Call, taints []string, request, respons
 	case sent != request || delivered != response:
 		test.Outcome = "changed"
 	}
-	test.Decisions, test.Errors = append(test.Decisions, in.Decisions()...), in.trial.errors
+	test.Decisions, test.Errors = append(test.Decisions, c.History.Decisions()...), in.trial.errors
 	return test
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/condition"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -19,6 +20,8 @@ type Request struct {
 	Partial bool   `cbor:"2,keyasint,omitempty"` // Params is abridged, because it exceeds MaxParams
 	Session string `cbor:"3,keyasint,omitempty"` // the client's session ID; "" for a modern client
 	Holder  Holder `cbor:"4,keyasint,omitzero"`
+
+	Abridged []string `cbor:"5,keyasint,omitempty"` // see Unknown
 }
 
 // NewRequest returns the Request for a tool call. Arguments that are too large are abridged instead of
@@ -29,12 +32,47 @@ func NewRequest(params []byte, session string, by *exchange.Caller) Request {
 	}
 	r := Request{Params: params, Partial: len(params) > MaxParams, Session: session, Holder: HolderOf(by)}
 	if r.Partial {
-		r.Params = mcp.WithField(nil, mcp.Field(params, "name"), "name")
-		if arguments := abridge(mcp.Field(params, "arguments"), MaxParams-len(r.Params)-len(`,"arguments":`), maxAbridgedDepth); arguments != nil {
-			r.Params = mcp.WithField(r.Params, arguments, "arguments")
+		if r.Params, r.Abridged = Abridge(params, MaxParams); r.Abridged == nil {
+			r.Abridged = []string{""} // only other members were large; an empty list would mean all arguments
 		}
 	}
 	return r
+}
+
+// Unknown returns the names of the arguments that r does not have in full; see condition.Request.
+func (r *Request) Unknown() []string {
+	if r.Partial && r.Abridged == nil { // stored before cluster version 4
+		return []string{condition.AllArguments}
+	}
+	return r.Abridged
+}
+
+// maxAbridgedNames limits the names that Abridge returns, in bytes.
+const maxAbridgedNames = 1 << 10
+
+// Abridge returns the name and the arguments in params in about limit bytes, and the names of the
+// arguments that it had to change.
+func Abridge(params []byte, limit int) (short []byte, changed []string) {
+	short, arguments := mcp.WithField(nil, mcp.Field(params, "name"), "name"), mcp.Field(params, "arguments")
+	stored := abridge(arguments, limit-len(short)-len(`,"arguments":`), maxAbridgedDepth)
+	if stored != nil {
+		short = mcp.WithField(short, stored, "arguments")
+	}
+	sizes, room := make(map[string]int), maxAbridgedNames
+	for m := range strictjson.Members(stored) {
+		sizes[string(m.Name)] = len(m.Value)
+	}
+	for m := range strictjson.Members(arguments) {
+		if sizes[string(m.Name)] == len(m.Value) {
+			continue
+		}
+		if room -= len(m.Name); room < 0 {
+			return short, []string{condition.AllArguments}
+		}
+		name, _ := mcp.Text(m.Name)
+		changed = append(changed, name)
+	}
+	return short, changed
 }
 
 const (

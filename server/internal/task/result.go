@@ -178,6 +178,8 @@ func (t *Task) failure() *fault.Error {
 		return fault.New(fault.TooLarge, "the tool ran, but its result exceeds the size limit for tasks (mcp.tasks.max_result)").WithHint("request less data")
 	case record.TaskOutOfSpace:
 		return fault.New(fault.TooLarge, "the tool ran, but the gateway has no space for its result").WithHint("fetch the results of your earlier tasks, which frees their space")
+	case record.TaskRevoked:
+		return fault.New(fault.Conflict, "the task was canceled, because your access, its server or your account there was removed; the tool may have run").WithHint(check)
 	case record.TaskByAdmin:
 		return fault.New(fault.Conflict, "an administrator canceled the task; the tool may have run").WithHint(check)
 	default:

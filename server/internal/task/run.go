@@ -31,8 +31,8 @@ func (Released) Error() string { return "another node continues the task" }
 // HandedOver returns true; see session.HandedOver.
 func (Released) HandedOver() bool { return true }
 
-// A Run is this process's ownership of a task. Its holder must call End or AwaitApproval exactly once.
-// The other methods are safe for concurrent use.
+// A Run is this process's ownership of a task. Its holder must call End, Revoke or AwaitApproval exactly
+// once. The other methods are safe for concurrent use.
 type Run struct {
 	tasks *Tasks
 	id    record.TaskID
@@ -41,7 +41,7 @@ type Run struct {
 	watcher *supervise.Crew
 	unsaved chan struct{} // capacity 1
 
-	saving  sync.Mutex      // held during an update, so that checkpoints commit in order
+	saving  chan struct{}   // capacity 1; full during an update, so that checkpoints commit in order
 	claimed map[string]bool // keys that an Ask waits for; guarded by saving
 
 	mu         sync.Mutex
@@ -71,6 +71,9 @@ func (t *Tasks) create(ctx context.Context, draft *Task, within time.Duration) e
 	defer cancel()
 	draft.Retention, draft.Resumable = cmp.Or(draft.Retention, uint64(t.c.Retention.Milliseconds())), draft.resumable()
 	command := &fsm.CreateTask{Task: draft.Task, Within: uint64(min(within, record.MaxTaskPeriod).Milliseconds())}
+	if t.c.Node.Meta().ClusterVersion < fsm.CallRequestsSince {
+		draft.Request.Abridged = nil
+	}
 	request, err := record.Marshal(&draft.Request)
 	if err == nil {
 		command.Request, err = t.c.Keys.Seal(record.PurposeTask, draft.ID.PageBinding(0), request)
@@ -121,7 +124,7 @@ var errOwned = fault.New(fault.Fenced, "the task has another owner")
 // own returns the Run of a task, after acquire has committed the ownership.
 func (t *Tasks) own(task *Task, stop context.CancelCauseFunc, acquire func() error) (*Run, error) {
 	r := &Run{
-		tasks: t, id: task.ID, stop: stop, unsaved: make(chan struct{}, 1), claimed: make(map[string]bool),
+		tasks: t, id: task.ID, stop: stop, unsaved: make(chan struct{}, 1), saving: make(chan struct{}, 1), claimed: make(map[string]bool),
 		message: task.State.Message, checkpoint: task.State.Checkpoint,
 	}
 	var ctx context.Context
@@ -201,8 +204,8 @@ func (r *Run) current(ctx context.Context) (task *Task, cause error) {
 
 // update commits the latest status message and checkpoint, and change if it is not nil.
 func (r *Run) update(ctx context.Context, within time.Duration, change func(*Task) error) error {
-	r.saving.Lock()
-	defer r.saving.Unlock()
+	r.saving <- struct{}{}
+	defer func() { <-r.saving }()
 	return r.tasks.update(ctx, r.id, within, func(task *Task) error {
 		if task.Owner != r.tasks.c.Self {
 			return errOwned

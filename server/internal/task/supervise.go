@@ -200,6 +200,7 @@ func (t *Tasks) purge(ctx context.Context, term raftnode.Term, plan func(*fsm.Vi
 		}
 		if len(command.Release) > 0 {
 			t.events.WithLabelValues("released").Add(float64(counts.Changed))
+			t.Recheck() // the failed owner may have missed a revocation
 		}
 	}
 }

@@ -89,6 +89,7 @@ type Tasks struct {
 	draining bool
 
 	evicting sync.Mutex
+	recheck  chan struct{} // capacity 1
 }
 
 // New returns the Tasks of a node. It registers its peer operation and its leader task, and starts
@@ -98,7 +99,7 @@ func New(c Config) *Tasks {
 	c.Retention, c.MaxResult = cmp.Or(c.Retention, DefaultRetention), cmp.Or(c.MaxResult, record.MaxTaskResult)
 	t := &Tasks{
 		c: c, runs: make(map[record.TaskID]*Run), watchers: make(map[string]map[chan struct{}]struct{}),
-		read: make(map[record.TaskID]bool), orphans: make(map[record.TaskID]bool),
+		read: make(map[record.TaskID]bool), orphans: make(map[record.TaskID]bool), recheck: make(chan struct{}, 1),
 		active: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "mcpraft_tasks_active",
 			Help: "Tasks that have not ended. Only the leader reports a value other than 0.",

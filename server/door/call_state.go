@@ -1,0 +1,89 @@
+package door
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/internal/approval"
+	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/limit"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// A callState holds the facts of one call, from its admission to its response. Only the goroutine that
+// sends the call can use the fields that are not safe for concurrent use.
+type callState struct {
+	driver   Driver   // nil for the gateway's own requests
+	abridged []string // see exchange.Message
+
+	counted bool         // rate limits apply once
+	charge  *limit.Taken // nil if there is nothing to refund
+
+	started     bool // the upstream may have run the tool, so the call needs no approval anymore
+	awaitsInput bool // the upstream has asked for another round; nothing else permits a resend
+	relayed     bool // the latest response has content from the upstream
+
+	awaited  record.ApprovalID // the approval that has held the call
+	grant    atomic.Pointer[approval.Grant]
+	detached atomic.Bool // see Target.Detach
+
+	sent    atomic.Pointer[mcp.Message] // the latest request that passed the guardrails on this node
+	history guardrail.History
+
+	// The arguments of the current send, for Target.await.
+	door *Door
+	by   upstream.Caller
+}
+
+// A Driver runs a client's call, and authorizes it again when time has passed.
+type Driver interface {
+	// Await implements upstream.Await.
+	Await() (context.Context, upstream.Sink, error)
+
+	// BeforeSend and BeforeReply are the last checks before the upstream receives a request, or the
+	// client's reply to a server-to-client request. An error stops the message. BeforeReply can be called
+	// concurrently.
+	BeforeSend(context.Context) error
+	BeforeReply(context.Context) error
+}
+
+// SetDriver sets the Driver of t's call. Call it before Send, Resume or ResumeTask.
+func (t *Target) SetDriver(d Driver) { t.call.driver = d }
+
+// Started reports whether the upstream may have run the call, or a part of it.
+func (t *Target) Started() bool { return t.call.started }
+
+// AwaitsInput reports whether the upstream has ended the latest round with an input_required result.
+func (t *Target) AwaitsInput() bool { return t.call.awaitsInput }
+
+// Relayed reports whether the latest response comes from the upstream, and not from the gateway.
+func (t *Target) Relayed() bool { return t.call.relayed }
+
+// Detach records that the client fetches the response with later requests, and so cannot miss it. It is
+// safe for concurrent use.
+func (t *Target) Detach() {
+	t.call.detached.Store(true)
+	if grant := t.call.grant.Load(); grant != nil {
+		grant.DropResult()
+	}
+}
+
+// arguments returns the arguments of a tool call as the upstream has received them. If this node has not
+// sent the call, it returns the client's arguments.
+func (t *Target) arguments() []byte {
+	if t.kind != record.PatternTool {
+		return nil
+	}
+	return mcp.Field(cmp.Or(t.call.sent.Load(), t.request).Params(), "arguments")
+}
+
+// refund returns the call's charge to its rate limits.
+func (c *callState) refund() {
+	if c.charge != nil {
+		c.charge.GiveBack()
+	}
+	c.charge, c.counted = nil, false
+}

@@ -1,0 +1,108 @@
+package door
+
+import (
+	"context"
+	"errors"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// An inspector checks the messages on a stream, each under the rules of its moment.
+type inspector struct {
+	door    *Door
+	by      upstream.Caller
+	target  *Target
+	history *guardrail.History
+}
+
+// toClient checks a notification or a request from the upstream.
+func (i *inspector) toClient(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	in, err := i.door.inspectLater(ctx, &i.by, i.target, i.history)
+	if in == nil {
+		return m, err
+	}
+	return in.Event(ctx, m)
+}
+
+// toUpstream checks the client's reply to a request with the given method, and authorizes it.
+func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Message) (*mcp.Message, error) {
+	in, err := i.door.inspectLater(ctx, &i.by, i.target, i.history)
+	if in != nil {
+		m, err = in.Reply(ctx, method, m)
+	}
+	switch driver := i.target.call.driver; {
+	case err != nil:
+	case driver != nil:
+		err = driver.BeforeReply(ctx)
+	case i.by.Request != nil:
+		err = i.door.Recheck(i.by.Request, i.target)
+	}
+	return m, err
+}
+
+// ask sends a server-to-client request through client, with checks in both directions.
+func (i *inspector) ask(ctx context.Context, m *mcp.Message, client func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
+	answer, err := i.toClient(ctx, m)
+	if err == nil {
+		answer, err = client(ctx, answer)
+	}
+	if err == nil && answer != nil {
+		answer, err = i.toUpstream(ctx, m.Method(), answer)
+	}
+	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
+		err = &mcp.Error{Code: fault.Forbidden.RPC(), Message: blocked.Error()}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return answer, nil
+}
+
+// inspected takes the results of an upstream.Await, and wraps the sink so that its messages are checked
+// and translated.
+func (t *Target) inspected(ctx context.Context, s upstream.Sink, err error) (context.Context, upstream.Sink, error) {
+	if c := t.call; s != nil {
+		s = &inspectingSink{t.sink(s), ctx, inspector{c.door, c.by, t, &c.history}}
+	}
+	return ctx, s, err
+}
+
+type inspectingSink struct {
+	upstream.Sink
+	ctx context.Context
+	inspector
+}
+
+// Notification drops a notification that a guardrail blocks.
+func (s *inspectingSink) Notification(m *mcp.Message) {
+	if m, err := s.toClient(s.ctx, m); err == nil {
+		s.Sink.Notification(m)
+	}
+}
+
+func (s *inspectingSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	return s.ask(ctx, m, s.Sink.Ask)
+}
+
+// inspectListening wraps w and deliver so that each message outside calls is checked.
+func (d *Door) inspectListening(ctx context.Context, by upstream.Caller, t *Target, w upstream.Watch, deliver func(*mcp.Message)) (upstream.Watch, func(*mcp.Message)) {
+	if ask := w.Ask; ask != nil {
+		w.Ask = func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+			i := inspector{d, by, t, new(guardrail.History)}
+			defer d.recordApart(&by, t.server, m.Method(), i.history)
+			return i.ask(ctx, m, ask)
+		}
+	} else {
+		by.Request = nil // without requests, the stream is shared by several callers
+	}
+	return w, func(m *mcp.Message) {
+		i := inspector{d, by, t, new(guardrail.History)}
+		defer d.recordApart(&by, t.server, m.Method(), i.history)
+		if m, err := i.toClient(ctx, m); err == nil {
+			deliver(m)
+		}
+	}
+}

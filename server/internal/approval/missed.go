@@ -1,0 +1,85 @@
+package approval
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/internal/handoff"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// Several SDKs time out without a cancellation, and their model then repeats the call. If the response
+// to an approved call is late, the next identical call therefore receives it, instead of asking the
+// approvers for a second run.
+
+const (
+	lateAfter  = 4500 * time.Millisecond // just below the shortest default timeout of an official SDK
+	retainFor  = 2 * time.Minute
+	resultWait = 3 * time.Second // for a call that is still running
+	resultPoll = 100 * time.Millisecond
+)
+
+// errRunning is the error for the retry of an approved call that has not finished.
+var errRunning = &Rejected{Retry: true, text: "Your earlier, identical call was approved and is still running. Call again with the same arguments to get its result."}
+
+// resultKey returns the key of the response to an approved call. Unlike the binding, it does not depend on
+// rules, which can change before the retry. A delegated token must not receive its user's own results.
+func resultKey(c *Call) record.ID {
+	p := c.Caller.Principal
+	return handoff.Key([]byte("result"), []byte(p.Issuer), []byte(p.Subject), []byte(c.Client), strconv.AppendBool(nil, c.Caller.Delegated),
+		[]byte(c.Server), []byte(c.Tool), strictjson.Sorted(argumentsOf(c.Original)))
+}
+
+// retainIfLate stores the response m, which can be nil, if its client may have stopped waiting.
+func (g *Grant) retainIfLate(m *mcp.Message) {
+	if m == nil || time.Since(g.received) < lateAfter {
+		g.DropResult()
+		return
+	}
+	g.result.Fill(m.WithID(mcp.TextID(g.ID.String())).Bytes(), retainFor)
+}
+
+// DropResult ensures that no other call receives the response. It is safe for concurrent use.
+func (g *Grant) DropResult() { g.result.Remove() }
+
+// ClaimMissed returns the response to an approved call if c may be a retry of that call. Otherwise it
+// returns nil and no error.
+func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
+	poll := time.NewTicker(resultPoll)
+	defer poll.Stop()
+	for until := time.Now().Add(resultWait); ; <-poll.C {
+		age := time.Since(c.Received)
+		late := age >= lateAfter // the client of c may have given up too
+		switch r := a.c.Handoffs.Get(ctx, handoff.Query{Key: resultKey(c), MinAge: age + lateAfter, Take: !late}); {
+		case r.Value != nil:
+			m, err := mcp.Parse(r.Value, mcp.FromUpstream)
+			if err != nil {
+				return nil, err
+			}
+			text, _ := m.ID().Text()
+			id, _ := record.ParseApprovalID(text) // see retainIfLate
+			return &Grant{ID: id, Missed: markRepeated(m.WithID(c.Original.ID()), id)}, nil
+		case !r.Found:
+			return nil, ctx.Err()
+		case ctx.Err() != nil || time.Now().After(until):
+			return nil, errRunning
+		}
+	}
+}
+
+// markRepeated adds a notice to a response, because its model may have meant to run the tool again.
+func markRepeated(m *mcp.Message, id record.ApprovalID) *mcp.Message {
+	notice := fmt.Sprintf("This is the result of your earlier, identical call (approval %v). The tool did not run again. Calling again requests a new approval.", id)
+	if e := m.Err(); e != nil {
+		return mcp.Failed(m.ID(), &mcp.Error{Code: e.Code, Message: e.Message + " (" + notice + ")", Data: e.Data})
+	}
+	content := slices.Collect(strictjson.Elements(mcp.Field(m.Result(), "content")))
+	content = append(content, mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text"))
+	meta := fmt.Appendf(nil, `{"id":"%v","state":"used","repeated":true}`, id)
+	return m.WithResult(mcp.WithField(mcp.WithField(m.Result(), mcp.Array(content), "content"), meta, "_meta", MetaKey))
+}

@@ -1,0 +1,96 @@
+package task
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+)
+
+// Revoke cancels the task because its call is no longer allowed, and ends the Run.
+func (r *Run) Revoke(ctx context.Context) {
+	r.watcher.Stop()
+	r.close(persist(ctx, func() error { return r.tasks.revoke(ctx, r.id) }) != nil)
+}
+
+// revoke cancels a task. It succeeds if the task has already ended.
+func (t *Tasks) revoke(ctx context.Context, id record.TaskID) error {
+	_, err := t.commit(ctx, &fsm.EndTask{ID: id, Status: record.TaskCanceled, Reason: record.TaskRevoked})
+	switch fault.Of(err) {
+	case 0:
+		t.events.WithLabelValues(record.TaskCanceled.String()).Inc()
+	case fault.Conflict, fault.NotFound:
+	default:
+		return err
+	}
+	return nil
+}
+
+// Recheck makes the leader pass the tasks that have no owner to the function of RevokeUnowned. It does
+// not block.
+func (t *Tasks) Recheck() { wake(t.recheck) }
+
+const (
+	minScanPause  = 250 * time.Millisecond
+	scanShare     = 20 // the pause is at least this many times as long as the scan
+	revokesAtOnce = 64
+)
+
+// RevokeUnowned registers a leader task that cancels each task without an owner for which revoked
+// returns true. An owner checks its own tasks. revoked can be called concurrently.
+func (t *Tasks) RevokeUnowned(revoked func(*Task) bool) {
+	t.c.Node.Duty("revoked tasks", func(ctx context.Context, _ raftnode.Term) error {
+		for {
+			began := time.Now()
+			ids, err := t.unowned(ctx)
+			pause := time.After(max(minScanPause, scanShare*time.Since(began)))
+			var checks errgroup.Group
+			checks.SetLimit(revokesAtOnce)
+			for _, id := range ids {
+				checks.Go(func() error {
+					if task, _ := t.load(ctx, id, raftnode.ReadOptions{Mode: raftnode.Any}); task == nil || !revoked(task) {
+						return nil // a task that cannot be read cannot be continued either
+					}
+					return t.revoke(ctx, id)
+				})
+			}
+			if err := cmp.Or(checks.Wait(), err); err != nil {
+				return err
+			}
+			select {
+			case <-pause:
+			case <-ctx.Done():
+			}
+			select {
+			case <-t.recheck:
+			case <-ctx.Done():
+				return nil
+			}
+		}
+	})
+}
+
+// unowned returns the active tasks that have no owner. There are at most fsm.MaxActiveTasks.
+func (t *Tasks) unowned(ctx context.Context) (ids []record.TaskID, err error) {
+	err = t.view(ctx, func(view *fsm.View) error {
+		if active, _, err := view.TaskUsage(0); err != nil || active == 0 {
+			return err
+		}
+		for task, err := range view.TasksOfOwner(0, record.ID{}) {
+			if err != nil {
+				return err
+			}
+			if task.Status.Active() {
+				ids = append(ids, task.ID)
+			}
+		}
+		return nil
+	})
+	return ids, err
+}

@@ -1,0 +1,111 @@
+package router
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/session"
+)
+
+// A storedCall is what another node needs to authorize and inspect the rest of a session's call. It is
+// specified in docs/format/tasks.md.
+type storedCall struct {
+	Method   string   `cbor:"1,keyasint"`
+	Params   []byte   `cbor:"2,keyasint,omitempty"` // in the client's names
+	Item     string   `cbor:"3,keyasint,omitempty"` // as the upstream names it
+	Abridged []string `cbor:"4,keyasint,omitempty"`
+}
+
+// maxStoredParams leaves room for the other fields of a storedCall.
+const maxStoredParams = record.MaxCallRequest - 2<<10
+
+// storeCall returns the encoded storedCall for to, or "" if it is unknown or too large.
+func storeCall(to *door.Target) string {
+	m := to.Message()
+	if m == nil {
+		return ""
+	}
+	c := storedCall{Method: m.Method(), Params: m.Params(), Item: to.Item()}
+	if len(c.Params) > maxStoredParams {
+		if c.Method != mcp.ToolsCall && c.Method != mcp.PromptsGet {
+			return ""
+		}
+		c.Params, c.Abridged = task.Abridge(c.Params, maxStoredParams)
+	}
+	if encoded, err := record.Marshal(&c); err == nil && len(encoded) <= record.MaxCallRequest {
+		return string(encoded)
+	}
+	return ""
+}
+
+// restoreCall authorizes the call of u for the sender of q. If its request was not stored, the target is
+// the upstream as a whole.
+func (r *Router) restoreCall(q *exchange.Request, l *session.Live, call *session.Call, u session.ResumePoint) (to *door.Target, err error) {
+	err = r.underOneConfiguration(call.Context(), func() error {
+		e, err := r.endpoint(call.Context(), q)
+		if err != nil {
+			return err
+		}
+		if u.Call == "" {
+			to = door.ForUpstream(u.Alias, e.joined(), nil)
+			return r.door.Recheck(q, to)
+		}
+		var c storedCall
+		if err := record.Unmarshal([]byte(u.Call), &c); err != nil {
+			return err
+		}
+		to, err = e.target(&exchange.Message{
+			Message: mcp.Request(call.Request(), c.Method, c.Params), Request: q, Began: time.Now(),
+			SessionCapabilities: &l.Record.Capabilities, Abridged: &c.Abridged,
+		})
+		if err == nil && (to.Server() != u.Alias || to.Item() != c.Item) {
+			return errTargetChanged
+		}
+		return err
+	})
+	return to, err
+}
+
+// resume takes over a call whose node has failed, starting at the recorded position in the
+// upstream's stream.
+func (r *Router) resume(q *exchange.Request, l *session.Live, call *session.Call, u session.ResumePoint) (*mcp.Message, error) {
+	if u.Protocol == taskProtocol {
+		return r.resumeResult(q, l, call, u), nil
+	}
+	to, err := r.restoreCall(q, l, call, u)
+	if err != nil {
+		return nil, err
+	}
+	caller, path, err := r.sessionCaller(q, u.Alias, l)
+	if err != nil {
+		return nil, err
+	}
+	path.upstream = mcp.Version(u.Protocol)
+	w := &sessionCall{live: l, path: path, call: call, request: call.Context(), stored: u.Call}
+	w.callLoop = callLoop{r: r, q: q, to: to, caller: caller, client: w, ctx: call.Context()}
+	answer, err := w.run(func() (*mcp.Message, error) { return w.resumeStream(u, call.Request()) })
+	if to.Message() != nil {
+		r.report(to, answer, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+	request := cmp.Or(to.Request(), mcp.Request(call.Request(), mcp.MethodOf(answer.Result()), nil))
+	return forLegacy(q, request, path, answer), nil
+}
+
+// resumeStream reads the rest of a call from the stream of its upstream. The response has the given ID.
+func (c *callLoop) resumeStream(u session.ResumePoint, id mcp.ID) (*mcp.Message, error) {
+	c.askedLogin = true // a new account cannot read the stream
+	c.caller.Attachment = u.Attachment(c.caller.Attachment)
+	ctx, sink, err := c.Await()
+	if err != nil {
+		return nil, err
+	}
+	return c.r.door.Resume(ctx, c.caller, c.to, u.LastEventID, u.Request, id, sink)
+}
