@@ -255,6 +255,13 @@ test/signin/node_modules/.package-lock.json: test/signin/package-lock.json
 	npm --prefix test/signin ci --no-audit --no-fund --loglevel=error
 	@touch $@
 
+CERBOS_PACKAGE = cerbos-$(shell node -p 'process.platform + "-" + process.arch')
+
+.PHONY: cerbos
+cerbos: ## run the AuthZEN examples of the docs against Cerbos; needs npm
+	npm install --prefix bin/cerbos --ignore-scripts --no-audit --no-fund --loglevel=error @cerbos/$(CERBOS_PACKAGE)@0.55.0
+	CERBOS=$(abspath bin/cerbos/node_modules/@cerbos/$(CERBOS_PACKAGE)/$(CERBOS_PACKAGE)) $(GO) test -v -count=1 -run Cerbos ./server/internal/guardrail
+
 .PHONY: sandbox-servers
 sandbox-servers: bin/python/installed chromium ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba
 	SANDBOX_PYTHON=$(abspath bin/python/bin/python) $(GO) test -v -count=1 -timeout 30m -run PublishedServers ./test/e2e

@@ -128,6 +128,15 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutUpstream)
 		return ok && (c.Upstream.IdentifiesCallers() || c.Upstream.Transport == record.TransportStdio && c.Upstream.Credential != "")
 	}},
+	{4, "a guardrail with notify_url_credential, qualified_ids or the format teams", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutObject)
+		if !ok {
+			return false
+		}
+		spec, _ := c.Object.Decode() // validation reports the error
+		g, ok := spec.(*record.Guardrail)
+		return ok && (g.NotifyURLCredential != "" || g.QualifiedIDs || g.NotifyFormat == record.NotifyTeams)
+	}},
 	{SkillsSince, "an upstream listing with skills", hasSkills},
 	{TasksSince, "a session with tasks", func(p *Proposal) bool {
 		c, ok := p.Command.(*CreateSession)

@@ -104,6 +104,15 @@ func TestSkillsWaitForTheCluster(t *testing.T) {
 	}
 }
 
+func TestNewGuardrailSettingsWaitForTheCluster(t *testing.T) {
+	for g, want := range map[*record.Guardrail]uint32{{NotifyFormat: record.NotifySlack}: 3, {NotifyFormat: record.NotifyTeams}: 4, {NotifyURLCredential: "url"}: 4, {QualifiedIDs: true}: 4} {
+		spec, err := record.Encode(g)
+		if version, _ := Needs(&Proposal{Command: &PutObject{Object: record.Object{Kind: record.GuardrailKind.ID, Spec: spec}}}); err != nil || version != want {
+			t.Errorf("%+v needs cluster version %d, %v", g, version, err)
+		}
+	}
+}
+
 // eachField calls set while one field of v is set and all others are zero, for each in turn.
 func eachField(v reflect.Value, key, name string, set func(key, name string)) {
 	defer v.SetZero()

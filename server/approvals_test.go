@@ -215,7 +215,7 @@ func TestNotificationIsRepeatedUntilItIsDelivered(t *testing.T) {
 	n.guardrail("mail", `{"on":["crm__send"],"action":"approve","notify_format":"slack","notify_credential":"slack","notify_arguments":true}`)
 	n.guardrail("brief", `{"on":["crm__get"],"action":"approve","decide_within":"1s"}`)
 	c := n.open(overWebSocket, n.token("ann"), nil)
-	for i, want := range []string{`/hook a-1 v1,`, "/slack   {"} {
+	for i, want := range []string{" v1,", "/slack   {"} {
 		response := inBackground(func() string { return c.call([]string{"refund", "send"}[i], `{"customer":7}`) })
 		got := <-received
 		if expectText(t, got, want, fmt.Sprint("/console/#/approvals/a-", i+1)); strings.Contains(got, "customer") != (i == 1) {

@@ -24,8 +24,13 @@ const idleWebhookConnections = 256
 func (s *dataPlane) buildGuardrails(self record.Principal) {
 	transport := s.c.Gateway.transport().WithIdleConnections(idleWebhookConnections)
 	credential := required(upstreamCredentials{s.credentials}).Get
+	issuerNames := make(map[string]string)
+	for _, i := range s.c.Auth.Issuers {
+		issuerNames[i.Issuer] = i.Name
+	}
 	s.guardrails = guardrail.New(required(guardrail.Config{
-		Replica: s.node, Actor: self, ListedName: s.listedName, Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
+		Replica: s.node, Actor: self, ListedName: s.listedName, IssuerNames: issuerNames,
+		Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Watch(s.guardrails.Changed)
 	s.node.Duty("taints", s.guardrails.PurgeTaints)

@@ -196,6 +196,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Guardrails:      s.guardrails,
 		GuardrailCounts: s.guardrailCounts,
 		Approvals:       s.approvals,
+		HasConsoleURL:   s.c.Gateway.ConsoleURL != "",
 	}, "Directory", "Log", "Tracer"))
 	if err != nil {
 		return err

@@ -34,12 +34,12 @@ const (
 	InBoth      = "both"
 )
 
-// Values of Guardrail.OnError, Guardrail.By and Guardrail.NotifyFormat. The first of each pair is
+// Values of Guardrail.OnError, Guardrail.By and Guardrail.NotifyFormat. The first of each line is
 // the default.
 const (
-	OnErrorBlock, OnErrorAllow = "block", "allow"
-	ByOthers, BySelf           = "others", "self"
-	NotifyWebhook, NotifySlack = "webhook", "slack"
+	OnErrorBlock, OnErrorAllow              = "block", "allow"
+	ByOthers, BySelf                        = "others", "self"
+	NotifyWebhook, NotifySlack, NotifyTeams = "webhook", "slack", "teams"
 )
 
 // Limits and defaults of a Guardrail.
@@ -97,6 +97,9 @@ type Guardrail struct {
 	NotifyFormat     string            `cbor:"25,keyasint,omitempty" json:"notify_format,omitempty"`
 	NotifyCredential string            `cbor:"26,keyasint,omitempty" json:"notify_credential,omitempty"`
 	NotifyArguments  bool              `cbor:"27,keyasint,omitempty" json:"notify_arguments,omitempty"`
+
+	NotifyURLCredential string `cbor:"28,keyasint,omitempty" json:"notify_url_credential,omitempty" since:"4"` // replaces Notify
+	QualifiedIDs        bool   `cbor:"29,keyasint,omitempty" json:"qualified_ids,omitempty" since:"4"`         // AuthZEN subject IDs include the issuer
 }
 
 // Detects reports whether the check of g uses detectors or regular expressions.
@@ -106,7 +109,23 @@ func (g *Guardrail) Detects() bool { return len(g.Detect)+len(g.Patterns) > 0 }
 func (g *Guardrail) External() bool { return g.Webhook != "" || g.AuthZEN != "" }
 
 // Notifies reports whether g announces approval requests.
-func (g *Guardrail) Notifies() bool { return g.Notify != "" || g.NotifyCredential != "" }
+func (g *Guardrail) Notifies() bool {
+	return g.Notify != "" || g.NotifyCredential != "" || g.NotifyURLCredential != ""
+}
+
+// NotifiesChat reports whether the notifications of g are chat messages, which have no signature.
+func (g *Guardrail) NotifiesChat() bool {
+	return g.NotifyFormat == NotifySlack || g.NotifyFormat == NotifyTeams
+}
+
+// NotifyCredentials returns the names of the credentials that hold the URL and the signing secret of
+// notifications. Either can be empty.
+func (g *Guardrail) NotifyCredentials() (address, signing string) {
+	if g.NotifiesChat() {
+		return cmp.Or(g.NotifyURLCredential, g.NotifyCredential), ""
+	}
+	return g.NotifyURLCredential, g.NotifyCredential
+}
 
 // Inspects returns In, or its default.
 func (g *Guardrail) Inspects() string {
@@ -137,7 +156,7 @@ func (g *Guardrail) Names() (subjects, resources []*string) {
 
 // References implements ReferringSpec.
 func (g *Guardrail) References() []ObjectID {
-	return credentialsNamed(g.Credential, g.NotifyCredential)
+	return credentialsNamed(g.Credential, g.NotifyCredential, g.NotifyURLCredential)
 }
 
 // Validate reports every error in g.
@@ -197,6 +216,7 @@ func (g *Guardrail) validateCheck(p *problems) {
 	p.requires("credential", g.Credential != "", g.External(), "webhook or authzen; for notifications, use notify_credential")
 	p.requires("timeout", g.Timeout != 0, g.External(), "webhook or authzen")
 	p.requires("may_change", g.MayChange, g.Webhook != "", "webhook")
+	p.requires("qualified_ids", g.QualifiedIDs, g.AuthZEN != "", "authzen")
 	p.requires("on_error", g.OnError != "", g.External() || g.Detects(), "webhook, authzen, detect or patterns")
 	p.period("timeout", g.Timeout, 10*time.Millisecond, MaxCheckTimeout)
 	p.oneOf("on_error", g.OnError, OnErrorBlock, OnErrorAllow)
@@ -234,15 +254,22 @@ func (g *Guardrail) validateApproval(p *problems) {
 	p.period("decide_within", g.DecideWithin, time.Second, MaxApprovalPeriod)
 	p.period("use_within", g.UseWithin, time.Second, MaxApprovalPeriod)
 	p.optionalURL("notify", g.Notify)
-	p.oneOf("notify_format", g.NotifyFormat, NotifyWebhook, NotifySlack)
+	p.oneOf("notify_format", g.NotifyFormat, NotifyWebhook, NotifySlack, NotifyTeams)
 	if g.NotifyCredential != "" {
 		p.name("notify_credential", g.NotifyCredential, MaxName)
 	}
-	if g.NotifyFormat == NotifySlack && g.Notify != "" && g.NotifyCredential != "" {
-		p.add("notify", "cannot be used with notify_credential for slack, because the credential holds the URL")
+	if g.NotifyURLCredential != "" {
+		p.name("notify_url_credential", g.NotifyURLCredential, MaxName)
 	}
-	p.requires("notify_credential", g.NotifyCredential != "", g.Notify != "" || g.NotifyFormat == NotifySlack, "notify, or the notify_format slack")
-	p.requires("notify_format or notify_arguments", g.NotifyFormat != "" || g.NotifyArguments, g.Notifies(), "notify or notify_credential")
+	hasURL := g.Notify != "" || g.NotifyURLCredential != ""
+	switch {
+	case g.Notify != "" && g.NotifyURLCredential != "":
+		p.add("notify", "cannot be used with notify_url_credential, because the credential holds the URL")
+	case g.NotifiesChat() && hasURL && g.NotifyCredential != "":
+		p.add("notify_credential", "cannot be used with another URL for %s, because the credential holds the URL", g.NotifyFormat)
+	}
+	p.requires("notify_credential", g.NotifyCredential != "", hasURL || g.NotifiesChat(), "notify or notify_url_credential; for a secret URL, use notify_url_credential")
+	p.requires("notify_format or notify_arguments", g.NotifyFormat != "" || g.NotifyArguments, g.Notifies(), "notify or notify_url_credential")
 }
 
 // requires checks that a field is set only together with the settings that it depends on.

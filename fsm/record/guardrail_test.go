@@ -13,6 +13,10 @@ func TestGuardrailErrorsNameTheField(t *testing.T) {
 		`{"webhook":"https://a.example","may_change":true,"approvals":2}`:          "",
 		`{"detect":["card"],"action":"approve","by":"self"}`:                       "",
 		`{"action":"approve","notify_format":"slack","notify_credential":"slack"}`: "",
+
+		`{"action":"approve","notify_url_credential":"url","notify_credential":"key"}`:    "",
+		`{"action":"approve","notify_url_credential":"url","notify":"https://a.example"}`: "the credential holds the URL",
+		`{"action":"block","qualified_ids":true}`:                                         "requires authzen",
 		`{}`:                                  "action: is missing",
 		`{"on":[],"action":"block"}`:          "on: is missing",
 		`{"on":["token/x"],"action":"block"}`: "is an admin resource",

@@ -136,6 +136,7 @@ func samples() map[string]any {
 		},
 		"guardrail-detect":   &Guardrail{On: []string{"*"}, Detect: []string{"secrets"}, Patterns: []string{"ACME-[0-9]+"}, Action: ActionRedact},
 		"guardrail-size":     &Guardrail{On: []string{"*"}, MaxSize: 64 << 10, Action: ActionTruncate},
+		"guardrail-teams":    &Guardrail{On: []string{"*"}, AuthZEN: "https://pdp.example", QualifiedIDs: true, Action: ActionApprove, NotifyFormat: NotifyTeams, NotifyURLCredential: "teams"},
 		"guardrail-authzen":  &Guardrail{On: []string{"*"}, AuthZEN: "https://pdp.example/access/v1/evaluation"},
 		"guardrail-taint":    &Guardrail{On: []string{"server/web"}, Taint: "untrusted", For: 3600e9},
 		"taints":             &Taints{Key: TaintKey{User: alice, Client: "editor"}, List: []Taint{{Name: "untrusted", Expires: 1 << 40}}},
@@ -300,7 +301,7 @@ func TestSamplesSetEveryField(t *testing.T) {
 				skip = (name == "upstream-identity") != identity
 			}
 			if strings.HasPrefix(name, "guardrail") { // its checks exclude each other, so the goldens share the fields
-				of := map[string]string{"Detect": "-detect", "Patterns": "-detect", "MaxSize": "-size", "AuthZEN": "-authzen", "Taint": "-taint", "For": "-taint"}
+				of := map[string]string{"Detect": "-detect", "Patterns": "-detect", "MaxSize": "-size", "AuthZEN": "-authzen", "Taint": "-taint", "For": "-taint", "QualifiedIDs": "-teams", "NotifyURLCredential": "-teams"}
 				skip = name != "guardrail"+of[field.Name]
 			}
 			if field.Name == "Tasks" || name == "session-tasks" {

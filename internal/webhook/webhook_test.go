@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -18,7 +19,7 @@ func TestReferenceLibraryVerifiesSignatures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, secret := range []string{key, "whsec_" + base64.StdEncoding.EncodeToString([]byte(key))} {
+	for _, secret := range []string{key, "whsec_" + base64.StdEncoding.EncodeToString([]byte(key)), "whsec_" + base64.RawStdEncoding.EncodeToString([]byte(key))} {
 		header, err := Sign(secret, "a-17", time.Now(), body)
 		if err != nil || verifier.Verify(body, header) != nil || verifier.Verify([]byte(`{"a":2}`), header) == nil {
 			t.Errorf("secret %s: %v, %v", secret, header, err)
@@ -40,6 +41,21 @@ func TestPostRejectsRedirectsAndEndlessBodies(t *testing.T) {
 	for path, want := range map[string]string{"/moved": "status 307", "/endless": "exceeds 100 bytes"} {
 		if _, err := Post(t.Context(), server.Client().Transport, server.URL+path, http.Header{}, nil, 100); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %s", path, err, want)
+		}
+	}
+}
+
+func TestPostIsRepeatedOnANewConnection(t *testing.T) {
+	var used sync.Map
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if _, again := used.LoadOrStore(r.RemoteAddr, true); again {
+			panic(http.ErrAbortHandler)
+		}
+	}))
+	defer server.Close()
+	for range 3 {
+		if _, err := Post(t.Context(), server.Client().Transport, server.URL, http.Header{}, []byte("{}"), 100); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

@@ -41,6 +41,22 @@ func checkSpec(spec record.Spec) error {
 	return nil
 }
 
+// specWarnings returns the likely errors in a valid spec.
+func (a *API) specWarnings(view *fsm.View, spec record.Spec) []string {
+	g, ok := spec.(*record.Guardrail)
+	if !ok {
+		return nil
+	}
+	return guardrail.Environment{Issuers: len(a.c.Issuers), HasConsoleURL: a.c.HasConsoleURL, Secret: func(name string) string {
+		c, err := view.Credential(0, name)
+		if err != nil || a.c.Keys == nil {
+			return ""
+		}
+		secret, _ := a.c.Keys.Open(record.PurposeCredential, []byte(name), c.Secret) // its use reports the error
+		return string(secret)
+	}}.Warnings(g)
+}
+
 func (a *API) guardrailStatus(ctx context.Context, _ *call, r *adminapi.GuardrailStatusRequest) (status adminapi.GuardrailStatus, info adminapi.Info, err error) {
 	view, info, err := a.view(ctx, r.ReadOptions, adminapi.Any)
 	if err != nil {

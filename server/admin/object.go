@@ -31,6 +31,11 @@ func objectKind(of *record.Kind) *kind {
 		size:     func(o *record.Object) int { return 256 + 4*len(o.Spec) },
 		convert:  adminapi.ObjectOf,
 		document: func(o *record.Object) any { return adminapi.ObjectOf(o).Spec },
+		detail: func(a *API, _ context.Context, _ *call, view *fsm.View, o *record.Object, shown *adminapi.Object) error {
+			spec, _ := o.Decode() // an object that cannot be decoded has no warnings
+			shown.Notes = a.specWarnings(view, spec)
+			return nil
+		},
 		removal: func(name string, ifRevision uint64) fsm.Command {
 			return &fsm.RemoveObject{Kind: of.ID, Name: name, IfRevision: ifRevision}
 		},
@@ -45,6 +50,9 @@ func objectKind(of *record.Kind) *kind {
 		},
 		references: func(o *stored) []record.ObjectID { return recordOf[record.Object](o).References() },
 		put: func(p *planner, d *document, old *stored) error {
+			for _, warning := range p.api.specWarnings(p.view, d.spec.(record.Spec)) {
+				p.warn("%s: %s", d.id(), warning)
+			}
 			return p.run(ops.Put, &putObjectRequest{WriteOptions: old.ifMatch(), Name: d.Name, Spec: d.spec.(record.Spec), kind: of})
 		},
 	})

@@ -63,9 +63,12 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"decide_within":     {title: "Decide within", help: "At most 7d; empty means 1h."},
 		"use_within":        {title: "Use within", help: "How long an approval stays valid; empty means 15m."},
 		"notify":            {title: "Notification URL", help: "Receives each approval request."},
-		"notify_format":     {title: "Notification format", enum: "webhook slack", help: "Empty means webhook."},
-		"notify_credential": {title: "Notification credential", help: "Signs a webhook notification, or holds the URL for Slack."},
+		"notify_format":     {title: "Notification format", enum: "webhook slack teams", help: "Empty means webhook."},
+		"notify_credential": {title: "Notification credential", help: "Signs a webhook notification, or holds the URL for Slack or Teams."},
 		"notify_arguments":  {title: "Include arguments", help: "Send the arguments of the call in notifications."},
+
+		"notify_url_credential": {title: "Secret notification URL", help: "The credential that holds the URL, if the URL contains a secret."},
+		"qualified_ids":         {title: "Qualify subject IDs", help: "Send AuthZEN subject IDs as ISSUER#USER."},
 	},
 	record.KindCredential: {
 		"kind":      {title: "Type", enum: "header oauth certificate login key exchange", help: "A static header, OAuth client credentials, a TLS client certificate, an OAuth login, an API key for each user, or a token exchange."},

@@ -41,6 +41,7 @@ type Object struct {
 	Created  Time            `json:"created,omitzero"`
 	Updated  Time            `json:"updated,omitzero"`
 	Revision uint64          `json:"revision,omitempty"`
+	Notes    []string        `json:"notes,omitempty"` // warnings about likely errors; omitted in lists
 }
 
 // ObjectOf converts a stored object to its API form. Spec is nil if this binary cannot decode it.

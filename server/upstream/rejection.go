@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
@@ -96,7 +97,7 @@ func (s *site) upgradeRejection(r *pipe.Refusal, sent *credential) *rejection {
 	if r.Answer != nil {
 		body = mcp.Quote(r.Answer.Message)
 	}
-	return &rejection{status: r.Status, reason: s.reasonIn(r.Header, body, sent), retryAfter: retryAfter(r.Header), challenge: oauth.ChallengeOf(r.Header)}
+	return &rejection{status: r.Status, reason: s.reasonIn(r.Header, body, sent), retryAfter: outbound.RetryAfter(r.Header, maxRetryAfter), challenge: oauth.ChallengeOf(r.Header)}
 }
 
 // backOff waits if err is a rejection that delays the gateway's own requests; see [mcp.Backoff].
@@ -140,7 +141,7 @@ func (r *rejection) Error() string {
 // readRejection reads a response with a status of 300 or above and reports it to the site. It
 // ignores read errors, because the status is what matters.
 func readRejection(ctx context.Context, b *body) *rejection {
-	r := &rejection{status: b.response.Status, location: sanitize(b.response.Header.Get("Location")), retryAfter: retryAfter(b.response.Header)}
+	r := &rejection{status: b.response.Status, location: sanitize(b.response.Header.Get("Location")), retryAfter: outbound.RetryAfter(b.response.Header, maxRetryAfter)}
 	r.challenge = oauth.ChallengeOf(b.response.Header)
 	data := b.prefix
 	switch b.format {

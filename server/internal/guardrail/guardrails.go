@@ -26,9 +26,10 @@ const Alarm = "guardrail"
 
 // Config holds the dependencies of Guardrails.
 type Config struct {
-	Replica    raftnode.Replica
-	Actor      record.Principal  // this node
-	ListedName record.NameLookup // may be nil
+	Replica     raftnode.Replica
+	Actor       record.Principal  // this node
+	ListedName  record.NameLookup // may be nil
+	IssuerNames map[string]string // configured names of the trusted issuers, by URL
 
 	// Transport sends external checks. It must reject addresses that this node is not allowed to
 	// connect to. Credential returns the header that a stored credential holds.

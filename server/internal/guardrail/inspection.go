@@ -169,7 +169,7 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 	}
 	in.record(r, p, &f, time.Since(began))
 	switch {
-	case r.Observe, err != nil && r.OnError == record.OnErrorAllow:
+	case r.Observe, err != nil && r.OnError == record.OnErrorAllow && !errors.Is(err, errRejected):
 	case err != nil:
 		return &Blocked{Guardrail: r.Name, Reason: publicReason(err), Failed: true}
 	case f.action == record.ActionBlock:

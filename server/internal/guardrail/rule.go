@@ -62,7 +62,7 @@ func newRule(name string, revision uint64, spec *record.Guardrail) *Rule {
 		r.credentials = slices.Contains(spec.Detect, detect.Credentials)
 	}
 	if spec.External() {
-		r.service = newService()
+		r.service = new(service)
 	}
 	return r
 }
@@ -87,14 +87,14 @@ func Check(spec *record.Guardrail) error {
 			return err
 		}
 	}
-	if u, err := url.Parse(spec.Notify); err == nil && spec.NotifyFormat == record.NotifySlack && (u.Hostname() == "hooks.slack.com" || holdsSecret(spec.Notify)) {
-		return fault.New(fault.Invalid, "invalid notify: a Slack URL is a secret, and viewers can read guardrails").
-			WithHint("store the URL with mcpraft credentials add slack --value-file FILE, and use --notify-credential slack instead of --notify")
+	if u, err := url.Parse(spec.Notify); holdsSecret(spec.Notify) || err == nil && spec.NotifiesChat() && u.Hostname() == "hooks.slack.com" {
+		return fault.New(fault.Invalid, "invalid notify: the URL is a secret, and viewers can read guardrails").
+			WithHint("store the URL with mcpraft credentials add NAME --value-file FILE, and use --notify-url-credential NAME instead of --notify")
 	}
-	for _, address := range []string{spec.Webhook, spec.AuthZEN, spec.Notify} {
+	for _, address := range []string{spec.Webhook, spec.AuthZEN} {
 		if holdsSecret(address) {
 			return fault.New(fault.Invalid, "invalid URL %s: must not contain a secret, because viewers can read guardrails", redact.Listed(address)).
-				WithHint("remove the secret, and authenticate with --credential or --notify-credential")
+				WithHint("remove the secret, and authenticate with --credential")
 		}
 	}
 	return nil

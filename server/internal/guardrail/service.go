@@ -5,42 +5,35 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync/atomic"
-	"time"
-
-	"github.com/sony/gobreaker/v2"
+	"syscall"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/webhook"
 )
 
 // Limits on external checks, for each guardrail and node.
 const (
-	maxInFlight = 256
-	maxPayload  = 4 << 20
-	maxResponse = maxPayload + 64<<10
-
-	failuresToOpen = 5               // consecutive failures that open the circuit breaker
-	openFor        = 5 * time.Second // after which one request tests the service
+	maxPayload   = 4 << 20
+	maxResponse  = maxPayload + 64<<10
+	largePayload = 4 << 10 // the HTTP client needs several writes for more
 )
 
 // A service is the state of a guardrail's webhook or AuthZEN endpoint.
 type service struct {
-	breaker  *gobreaker.CircuitBreaker[finding]
-	inFlight atomic.Int32
-	failing  atomic.Pointer[string] // the error of the last request; nil after a success
+	breaker breaker
+	failing atomic.Pointer[string] // the error of the last request; nil after a success
 }
 
-func newService() *service {
-	return &service{breaker: gobreaker.NewCircuitBreaker[finding](gobreaker.Settings{
-		Timeout:     openFor,
-		ReadyToTrip: func(c gobreaker.Counts) bool { return c.ConsecutiveFailures >= failuresToOpen },
-		IsExcluded:  func(err error) bool { return errors.Is(err, errAbandoned) },
-	})}
-}
+// errRejected marks an error that the message caused. It blocks the message even with on_error allow,
+// because the sender could otherwise choose to skip the check.
+var errRejected = errors.New("the message cannot be checked")
 
-// errAbandoned means that the call ended during its check, which is no fault of the service.
-var errAbandoned = errors.New("the call was canceled")
+func rejection(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", errRejected, publicError(fmt.Sprintf(format, args...)))
+}
 
 // failure returns why the last request failed, or "". s can be nil.
 func (s *service) failure() string {
@@ -59,31 +52,42 @@ func (in *Inspection) askService(ctx context.Context, r *Rule, p *payload) (find
 	if r.AuthZEN != "" {
 		ask = in.askAuthZEN
 	}
-	if len(p.content()) > maxPayload {
-		return finding{}, publicError(fmt.Sprintf("the message exceeds the %d bytes that its check accepts", maxPayload))
+	size := len(p.content())
+	if size > maxPayload {
+		return finding{}, rejection("the message exceeds the %d bytes that its check accepts", maxPayload)
 	}
-	defer s.inFlight.Add(-1)
-	if s.inFlight.Add(1) > maxInFlight {
-		return finding{}, fmt.Errorf("%d checks are already in flight", maxInFlight)
+	var user record.Principal
+	if in.call.Caller != nil {
+		user = in.call.Caller.Principal
 	}
-	f, err := s.breaker.Execute(func() (finding, error) {
-		timeout := cmp.Or(r.Timeout.Std(), record.DefaultCheckTimeout)
-		limited, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		f, err := ask(limited, r, p)
-		switch {
-		case err != nil && ctx.Err() != nil:
-			return f, errAbandoned
-		case err != nil && limited.Err() != nil:
-			err = fmt.Errorf("the service did not respond within %v", timeout)
-		}
-		in.g.recordHealth(r, err)
-		return f, err
-	})
-	if errors.Is(err, gobreaker.ErrOpenState) || errors.Is(err, gobreaker.ErrTooManyRequests) {
-		err = fmt.Errorf("the service is not contacted for %v after repeated failures: %s", openFor, s.failure())
+	if err := s.breaker.acquire(user); err != nil {
+		return finding{}, err
 	}
+	defer s.breaker.release(user)
+	timeout := cmp.Or(r.Timeout.Std(), record.DefaultCheckTimeout)
+	limited, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	f, err := ask(limited, r, p)
+	switch {
+	case err == nil:
+	case webhook.Rejected(err):
+		return f, rejection("its check rejected the message: %v", err)
+	case ctx.Err() != nil:
+		return f, errors.New("the call was canceled")
+	case limited.Err() != nil:
+		err = fmt.Errorf("the service did not respond within %v", timeout)
+	case size > largePayload && wasReset(err) && s.failure() == "":
+		// A service that responds with 413 without reading the body resets the connection, which can
+		// discard the response.
+		return f, rejection("its check closed the connection during a message of %d bytes", size)
+	}
+	s.breaker.record(user, err)
+	in.g.recordHealth(r, err)
 	return f, err
+}
+
+func wasReset(err error) bool {
+	return errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, net.ErrClosed)
 }
 
 // recordHealth updates the alarm if the service of r has started or stopped failing.

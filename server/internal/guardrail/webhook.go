@@ -37,12 +37,14 @@ type webhookRequest struct {
 }
 
 type callerSummary struct {
-	Issuer  string   `json:"issuer"`
-	User    string   `json:"user"`
-	Client  string   `json:"client,omitzero"`
-	Groups  []string `json:"groups,omitzero"`
-	Scopes  []string `json:"scopes,omitzero"`
-	Address string   `json:"ip,omitzero"`
+	Issuer     string   `json:"issuer"`
+	IssuerName string   `json:"issuer_name"`
+	User       string   `json:"user"`
+	Auth       string   `json:"auth"`
+	Client     string   `json:"client,omitzero"`
+	Groups     []string `json:"groups,omitzero"`
+	Scopes     []string `json:"scopes,omitzero"`
+	Address    string   `json:"ip,omitzero"`
 }
 
 type hints struct {
@@ -58,18 +60,21 @@ type webhookResponse struct {
 
 // summary returns the caller of c, or nil if it is unknown. It omits a client name that the client
 // chose itself.
-func (c *Call) summary() *callerSummary {
+func (g *Guardrails) summary(c *Call) *callerSummary {
 	if c.Caller == nil {
 		return nil
 	}
 	key := TaintKeyOf(c.Caller)
-	return &callerSummary{Issuer: key.User.Issuer, User: key.User.Subject, Client: key.Client, Groups: c.Caller.Groups, Scopes: c.Caller.Scopes, Address: c.Remote}
+	return &callerSummary{
+		Issuer: key.User.Issuer, IssuerName: cmp.Or(g.c.IssuerNames[key.User.Issuer], key.User.Issuer), User: key.User.Subject, Auth: c.Caller.Method,
+		Client: key.Client, Groups: c.Caller.Groups, Scopes: c.Caller.Scopes, Address: c.Remote,
+	}
 }
 
 func (in *Inspection) askWebhook(ctx context.Context, r *Rule, p *payload) (finding, error) {
 	c, id := &in.call, "chk_"+rand.Text()
 	body, err := mcp.Marshal(webhookRequest{
-		Version: webhookVersion, ID: id, Phase: p.phase(), Kind: p.kind, Caller: c.summary(), Server: c.Server, Method: p.method, Item: c.Item,
+		Version: webhookVersion, ID: id, Phase: p.phase(), Kind: p.kind, Caller: in.g.summary(c), Server: c.Server, Method: p.method, Item: c.Item,
 		Hints: hints{c.ReadOnly, c.Destructive}, Test: in.trial != nil, Payload: p.content(),
 	})
 	if err != nil {
@@ -181,14 +186,27 @@ type resourceProperties struct {
 	Name        string `json:"name"`
 	ReadOnly    bool   `json:"read_only"`
 	Destructive bool   `json:"destructive"`
+
+	Arguments mcp.Raw `json:"arguments"` // also here, because Cerbos does not pass the context to policies
+}
+
+// subjectID returns the AuthZEN ID of c. No user has the ID of an API token, whatever the user's name.
+func (c *callerSummary) subjectID(qualified bool) string {
+	switch {
+	case c.IssuerName == record.TokenIssuer:
+		return c.Issuer + "#" + c.User
+	case qualified, strings.HasPrefix(c.User, record.TokenIssuer+"#"):
+		return c.IssuerName + "#" + c.User
+	}
+	return c.User
 }
 
 func (in *Inspection) askAuthZEN(ctx context.Context, r *Rule, p *payload) (finding, error) {
-	c := &in.call
+	c, caller := &in.call, in.g.summary(&in.call)
 	e := evaluation{
-		Subject:  entity{Type: "user", ID: c.Caller.Principal.Subject, Properties: c.summary()},
+		Subject:  entity{Type: "user", ID: caller.subjectID(r.QualifiedIDs), Properties: caller},
 		Action:   entity{Name: p.method},
-		Resource: entity{Type: string(c.What), ID: strings.TrimSuffix(c.Server+"/"+c.Item, "/"), Properties: resourceProperties{c.Server, c.Item, c.ReadOnly, c.Destructive}},
+		Resource: entity{Type: string(c.What), ID: strings.TrimSuffix(c.Server+"/"+c.Item, "/"), Properties: resourceProperties{c.Server, c.Item, c.ReadOnly, c.Destructive, p.content()}},
 	}
 	e.Context.Arguments = p.content()
 	body, err := mcp.Marshal(e)

@@ -6,11 +6,14 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/internal/webhook"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -64,12 +67,13 @@ func TestServiceResponses(t *testing.T) {
 
 // The golden requests are those in docs/format/guardrails.md.
 func TestServiceRequests(t *testing.T) {
-	const caller = `{"issuer":"corp","user":"ann","groups":["sales"]}`
+	const caller = `{"issuer":"https://idp.example","issuer_name":"corp","user":"ann","auth":"jwt","groups":["sales"]}`
 	for field, want := range map[string]string{
 		"webhook": `{"version":1,"id":"ID","phase":"arguments","kind":"request","caller":` + caller + `,"server":"crm","method":"tools/call","item":"refund","hints":{"read_only":false,"destructive":false},"payload":{"a":1.0}}`,
-		"authzen": `{"subject":{"type":"user","id":"ann","properties":` + caller + `},"action":{"name":"tools/call"},"resource":{"type":"tool","id":"crm/refund","properties":{"server":"crm","name":"refund","read_only":false,"destructive":false}},"context":{"arguments":{"a":1.0}}}`,
+		"authzen": `{"subject":{"type":"user","id":"ann","properties":` + caller + `},"action":{"name":"tools/call"},"resource":{"type":"tool","id":"crm/refund","properties":{"server":"crm","name":"refund","read_only":false,"destructive":false,"arguments":{"a":1.0}}},"context":{"arguments":{"a":1.0}}}`,
 	} {
 		s, got := setOf(t, `{"`+field+`":"https://a.example","credential":"key"}`), ""
+		s.g.c.IssuerNames = issuerNames
 		s.g.c.Credential = func(context.Context, string) (string, string, error) { return "X-Key", "value", nil }
 		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) {
 			if signed, sent := r.Header.Get("Webhook-Signature") != "", r.Header.Get("X-Key") == "value"; signed != (field == "webhook") || sent == signed {
@@ -79,7 +83,7 @@ func TestServiceRequests(t *testing.T) {
 			got = regexp.MustCompile(`chk_\w+`).ReplaceAllString(string(body), "ID")
 			return "", err
 		})
-		if _, _ = s.Inspect(refund()).DecideRequest(t.Context(), toolCall(`{"a":1.0}`)); got != want {
+		if _, _ = s.Inspect(refundBy(corp, "ann")).DecideRequest(t.Context(), toolCall(`{"a":1.0}`)); got != want {
 			t.Errorf("%s:\ngot  %s\nwant %s", field, got, want)
 		}
 	}
@@ -112,6 +116,90 @@ func TestBreakerStopsCallingAServiceThatHangs(t *testing.T) {
 			t.Errorf("the service has recovered, but: %v", err)
 		}
 	})
+}
+
+const corp = "https://idp.example"
+
+var issuerNames = map[string]string{corp: "corp"}
+
+func refundBy(issuer, user string) Call {
+	c := refund()
+	c.Caller = new(*ann)
+	c.Caller.Principal = record.Principal{Issuer: issuer, Subject: user}
+	return c
+}
+
+func TestOneUsersArgumentsDoNotDisableTheCheck(t *testing.T) {
+	for _, c := range []struct {
+		err      error
+		size     int
+		rejected bool
+	}{
+		{&webhook.StatusError{Status: 400}, 0, true},
+		{&webhook.StatusError{Status: 413}, 0, true},
+		{&webhook.StatusError{Status: 422}, 0, true},
+		{syscall.EPIPE, largePayload, true},
+		{nil, maxPayload, true},
+		{&webhook.StatusError{Status: 500}, 0, false},
+		{syscall.ECONNRESET, 0, false},
+	} {
+		s, failure := setOf(t, `{"webhook":"https://a.example","on_error":"allow"}`), c.err
+		s.g.c.Transport = fakeService(func(*http.Request) (string, error) { return `{"decision":"deny"}`, failure })
+		request := toolCall(`{"a":"` + strings.Repeat("x", c.size) + `"}`)
+		blocked := func(user string) bool {
+			_, err := s.Inspect(refundBy(corp, user)).DecideRequest(t.Context(), request)
+			return err != nil
+		}
+		for range failuresToOpen + 1 {
+			if blocked("eve") != c.rejected || (s.rules[0].service.failure() == "") != c.rejected {
+				t.Fatalf("%+v: wrong outcome or alarm", c)
+			}
+		}
+		if failure, request = nil, toolCall(`{}`); !blocked("ann") || !blocked("eve") {
+			t.Errorf("%+v: a later call passed without its check", c)
+		}
+	}
+}
+
+func TestOneUserCannotTakeAllSlots(t *testing.T) {
+	var b breaker
+	for b.acquire(record.Principal{Subject: "eve"}) == nil {
+	}
+	if err := b.acquire(ann.Principal); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestSubjectIDs(t *testing.T) {
+	g := New(Config{IssuerNames: issuerNames})
+	for _, c := range []struct{ issuer, user, plain, qualified string }{
+		{corp, "ann", "ann", "corp#ann"},
+		{"https://b.example", "ann", "ann", "https://b.example#ann"},
+		{record.TokenIssuer, "ann", "mcpraft#ann", "mcpraft#ann"},
+		{corp, "mcpraft#ann", "corp#mcpraft#ann", "corp#mcpraft#ann"},
+	} {
+		if caller := g.summary(new(refundBy(c.issuer, c.user))); caller.subjectID(false) != c.plain || caller.subjectID(true) != c.qualified {
+			t.Errorf("%+v: got %s and %s", c, caller.subjectID(false), caller.subjectID(true))
+		}
+	}
+}
+
+func TestWarnings(t *testing.T) {
+	secrets := map[string]string{"good": "whsec_a2V5", "raw": "key", "bad": "whsec_!", "url": "https://a.example?sig=1"}
+	e := Environment{Issuers: 2, HasConsoleURL: true, Secret: func(name string) string { return secrets[name] }}
+	for _, c := range []struct{ spec, want string }{
+		{`{"webhook":"https://a.example","credential":"good"}`, ""},
+		{`{"webhook":"https://a.example","credential":"raw"}`, "does not start with whsec_"},
+		{`{"authzen":"https://a.example"}`, "same AuthZEN subject ID"},
+		{`{"authzen":"https://a.example","credential":"raw","qualified_ids":true}`, ""},
+		{`{"action":"approve","notify_url_credential":"url","notify_credential":"bad"}`, "cannot sign"},
+		{`{"action":"approve","notify_url_credential":"raw"}`, "does not hold"},
+		{`{"action":"approve","notify_format":"teams","notify_credential":"url"}`, ""},
+	} {
+		if got := strings.Join(e.Warnings(setOf(t, c.spec).rules[0].Guardrail), "; "); !strings.Contains(got, c.want) || (got == "") != (c.want == "") {
+			t.Errorf("%s: got %q, want %q", c.spec, got, c.want)
+		}
+	}
 }
 
 func FuzzWebhookResponse(f *testing.F) {

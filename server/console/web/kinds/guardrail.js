@@ -5,7 +5,7 @@ import { checkOf } from '../lib/guardrails.js';
 const uses = (...checks) => (/** @type {any} */ v) => checks.includes(v.check);
 const external = uses('webhook', 'authzen');
 const approves = (/** @type {any} */ v) => v.check === 'webhook' || (v.check !== 'taint' && v.action === 'approve');
-const notifies = (/** @type {any} */ v) => approves(v) && !!(v.notify || v.notify_credential);
+const notifies = (/** @type {any} */ v) => approves(v) && !!(v.notify || v.notify_url_credential || v.notify_credential);
 const actionsOf = (/** @type {any} */ v) => ['block', ...({ detect: ['redact'], size: ['truncate'] }[v.check] ?? []), 'approve'];
 
 /** @type {Record<string, import('./spec.js').Property>} */
@@ -27,6 +27,7 @@ const fields = {
 	webhook: { when: uses('webhook'), mandatory: true },
 	authzen: { when: uses('authzen'), mandatory: true },
 	credential: { when: external },
+	qualified_ids: { when: uses('authzen') },
 	may_change: { when: uses('webhook') },
 	timeout: { when: external },
 	in: { when: (v) => uses('detect', 'size', 'webhook')(v) && v.action !== 'approve' && !(v.check === 'size' && v.action === 'truncate'), description: 'The default is both for a webhook, and results otherwise.' },
@@ -45,6 +46,7 @@ const fields = {
 	decide_within: { when: approves },
 	use_within: { when: approves },
 	notify: { when: approves },
+	notify_url_credential: { when: approves },
 	notify_credential: { when: approves },
 	notify_format: { when: notifies, default: 'webhook', description: '' },
 	notify_arguments: { when: notifies },

@@ -90,6 +90,7 @@ func settingFlags(g *record.Guardrail) *pflag.FlagSet {
 	f.StringVar(&g.Webhook, "webhook", "", "`URL` of a service that checks each message (empty: none)")
 	f.StringVar(&g.AuthZEN, "authzen", "", "`URL` of an AuthZEN evaluation endpoint that checks each call (empty: none)")
 	f.StringVar(&g.Credential, "credential", "", "`NAME` of the credential that signs webhook requests, or is sent to the AuthZEN endpoint")
+	f.BoolVar(&g.QualifiedIDs, "qualified-ids", false, "send AuthZEN subject IDs as ISSUER#USER, so that users of different issuers are distinct")
 	f.BoolVar(&g.MayChange, "may-change", false, "use the changed payload that the webhook returns")
 	duration(&g.Timeout, "check-timeout", "wait this `DURATION` for the webhook or AuthZEN endpoint (default 2s)")
 	f.StringVar(&g.OnError, "on-error", "", "`ACTION` if the check fails: block or allow (empty: block)")
@@ -105,8 +106,9 @@ func settingFlags(g *record.Guardrail) *pflag.FlagSet {
 	duration(&g.DecideWithin, "decide-within", "a request expires after this `DURATION`, up to 7d (default 1h)")
 	duration(&g.UseWithin, "use-within", "an unused approval expires after this `DURATION`, up to 7d (default 15m)")
 	f.StringVar(&g.Notify, "notify", "", "post each approval request to this `URL` (empty: none)")
-	f.StringVar(&g.NotifyFormat, "notify-format", "", "`FORMAT` of notifications: webhook or slack (empty: webhook)")
-	f.StringVar(&g.NotifyCredential, "notify-credential", "", "`NAME` of the credential that signs notifications, or holds the Slack URL (empty: none)")
+	f.StringVar(&g.NotifyURLCredential, "notify-url-credential", "", "`NAME` of the credential that holds a secret URL, instead of --notify (empty: none)")
+	f.StringVar(&g.NotifyFormat, "notify-format", "", "`FORMAT` of notifications: webhook, slack or teams (empty: webhook)")
+	f.StringVar(&g.NotifyCredential, "notify-credential", "", "`NAME` of the credential that signs notifications, or holds the Slack or Teams URL (empty: none)")
 	f.BoolVar(&g.NotifyArguments, "notify-arguments", false, "include the arguments of the call in notifications")
 	return f
 }
@@ -178,8 +180,11 @@ func explain(ctx context.Context, a *cli.App, c *adminapi.Client, name string) {
 	if g.Webhook != "" && g.Credential == "" {
 		a.Note("warning: requests to the webhook are not signed; to sign them, add --credential NAME")
 	}
-	if g.Notify != "" && g.NotifyCredential == "" && g.NotifyFormat != record.NotifySlack {
+	if g.Notify != "" && g.NotifyCredential == "" && !g.NotifiesChat() {
 		a.Note("warning: notifications are not signed; to sign them, add --notify-credential NAME")
+	}
+	for _, note := range o.Notes {
+		a.Note("warning: %s", note)
 	}
 	for _, pattern := range unmatchedTools(ctx, c, slices.Concat(g.On, g.Except)) {
 		a.Note("warning: %s matches no listed tool; to see the tools, run: mcpraft tools ls", pattern)

@@ -1,0 +1,75 @@
+package guardrail
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+const (
+	failuresToOpen = 5               // consecutive failures that open the circuit breaker
+	openFor        = 5 * time.Second // after which one request of each user tests the service
+	maxFailedUsers = 10_000
+
+	maxInFlight     = 1024
+	maxUserInFlight = 256
+)
+
+// A breaker limits the requests to a service. A timeout or a 500 can be an outage, or the effect of one
+// user's arguments. An open breaker therefore stops only the users whose own check has failed, and any
+// success closes it. The zero value is a closed breaker.
+type breaker struct {
+	mu       sync.Mutex
+	failures int                            // since the last success
+	last     error                          // the last failure
+	retryAt  map[record.Principal]time.Time // for the users with such a failure
+	inFlight map[record.Principal]int
+	total    int // sum of inFlight
+}
+
+// acquire admits a request. Unless it returns an error, the caller must call release.
+func (b *breaker) acquire(user record.Principal) error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.total == maxInFlight || b.inFlight[user] == maxUserInFlight {
+		return fmt.Errorf("%d checks are already in flight", b.total)
+	}
+	if at, failed := b.retryAt[user]; failed && b.failures >= failuresToOpen {
+		if time.Now().Before(at) {
+			return fmt.Errorf("the service is not contacted for %v after repeated failures: %w", openFor, b.last)
+		}
+		b.retryAt[user] = time.Now().Add(openFor)
+	}
+	if b.inFlight == nil {
+		b.inFlight = make(map[record.Principal]int)
+	}
+	b.inFlight[user]++
+	b.total++
+	return nil
+}
+
+func (b *breaker) release(user record.Principal) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.total--
+	if b.inFlight[user]--; b.inFlight[user] == 0 {
+		delete(b.inFlight, user)
+	}
+}
+
+// record counts the outcome of a request.
+func (b *breaker) record(user record.Principal, err error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.last = err; err == nil {
+		b.failures, b.retryAt = 0, nil
+		return
+	}
+	if b.retryAt == nil || len(b.retryAt) == maxFailedUsers {
+		b.retryAt = make(map[record.Principal]time.Time)
+	}
+	b.failures++
+	b.retryAt[user] = time.Now().Add(openFor)
+}
