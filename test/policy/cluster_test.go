@@ -1,0 +1,192 @@
+package policy
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/test/internal/servers"
+)
+
+const (
+	// origin serves all upstreams and webhooks on the in-memory network. Personal keys require HTTPS
+	// or a loopback address.
+	origin   = "http://127.0.0.1:23000"
+	webAlias = "web" // an upstream that taints its callers
+
+	issuer       = "https://idp.example"
+	audience     = "gateway"
+	issuerSecret = "the secret that signs the tokens of all users"
+
+	clusterEventTime = 4500 * time.Millisecond
+	settlingTime     = 3 * time.Second
+)
+
+var linearizable = adminapi.ReadOptions{Consistency: adminapi.Linearizable}
+
+// A cluster runs many scenarios concurrently.
+type cluster struct {
+	*servers.Cluster
+	t          *testing.T
+	ctx        context.Context // done after the last observation
+	background sync.WaitGroup
+	nodes      []string // the leader is first
+	admin      *adminapi.Client
+	accessLock chan struct{} // serializes access changes; a mutex would stop virtual time
+	mux        *http.ServeMux
+	scenarios  map[string]*scenario // by alias
+	began      time.Time
+}
+
+// runPlans returns the histories of plans, which must have the same cluster event or none.
+func runPlans(t *testing.T, plans []*plan) (histories []history) {
+	ctx, cancel := context.WithCancel(t.Context())
+	c := &cluster{t: t, ctx: ctx, mux: http.NewServeMux(), accessLock: make(chan struct{}, 1), scenarios: make(map[string]*scenario)}
+	c.Cluster = servers.Start(noCleanup{t}, servers.Options{Configure: configureNode})
+	defer c.background.Wait()
+	defer c.Close()
+	defer cancel()
+	c.setUp(plans)
+	time.Sleep(settlingTime)
+
+	c.began = time.Now()
+	c.background.Go(c.dispatchApprovals)
+	var event sync.WaitGroup
+	if apply := plans[0].event.cluster; apply != nil {
+		event.Go(func() {
+			time.Sleep(clusterEventTime)
+			c.each(func(s *scenario) { s.record(eventHappened, "") })
+			apply(c)
+		})
+	}
+	c.each((*scenario).play)
+	event.Wait()
+	time.Sleep(settlingTime)
+	c.recordFinalState()
+	for _, s := range c.scenarios {
+		histories = append(histories, s.history())
+	}
+	slices.SortFunc(histories, func(a, b history) int { return a.seed - b.seed })
+	return histories
+}
+
+// noCleanup prevents the test from retaining the memory of every closed cluster.
+type noCleanup struct{ testing.TB }
+
+func (noCleanup) Cleanup(func()) {}
+
+// configureNode leaves all timeouts at their defaults.
+func configureNode(_ string, c *server.Config) {
+	c.Auth.Issuers = []auth.Issuer{{Name: "corp", Issuer: issuer, Audiences: []string{audience}, Secret: []byte(issuerSecret)}}
+	c.Auth.PublicURL = "https://gateway.example"
+	c.Gateway.SSE = true
+	c.Cache.Memory = 4 << 20
+	c.Seed = &server.Seed{
+		Sessions: record.DefaultSessionSettings(),
+		Access:   record.AccessSettings{Mode: record.AccessEnforce},
+		Audit:    record.AuditSettings{Calls: true},
+	}
+}
+
+func (c *cluster) setUp(plans []*plan) {
+	first := slices.Index(servers.Names, c.Leader())
+	c.nodes = slices.Concat(servers.Names[first:], servers.Names[:first])
+	c.admin = c.Admin(c.nodes[survivor])
+	c.mux.HandleFunc("/deny", serveWebhook)
+	c.mux.HandleFunc("/mask", serveWebhook)
+	c.Serve(strings.TrimPrefix(origin, "http://"), c.mux)
+
+	taints := guardrail{check: check{spec: `"taint":"untrusted"`}, scope: scope{selector: `"on":["server/SERVER"]`}}
+	web := &scenario{plan: &plan{guardrails: []guardrail{taints}}, cluster: c, alias: webAlias}
+	web.configure()
+	var access adminapi.AccessChange
+	for _, p := range plans {
+		s := c.newScenario(p)
+		c.scenarios[s.alias] = s
+		s.addAccess(&access)
+	}
+	c.changeAccess(access)
+	time.Sleep(propagation)
+	c.each((*scenario).configure)
+}
+
+// each calls f for all scenarios concurrently, and waits for the calls.
+func (c *cluster) each(f func(*scenario)) {
+	var all sync.WaitGroup
+	for _, s := range c.scenarios {
+		all.Go(func() { f(s) })
+	}
+	all.Wait()
+}
+
+func (c *cluster) changeAccess(change adminapi.AccessChange) {
+	c.accessLock <- struct{}{}
+	defer func() { <-c.accessLock }()
+	c.must(c.admin.ChangeAccess(c.ctx, &adminapi.ChangeAccessRequest{AccessChange: change}))
+}
+
+// dispatchApprovals passes each new request to the approver of its scenario.
+func (c *cluster) dispatchApprovals() {
+	seen := make(map[string]bool)
+	for sleep(c.ctx, 700*time.Millisecond) {
+		page, _, _ := c.admin.Approvals(c.ctx, &adminapi.ApprovalsRequest{State: "pending", Limit: 1000}) // fails during an election
+		for _, a := range page.Items {
+			if a.Missing > 0 && a.Tool == "work" && !seen[a.ID] {
+				seen[a.ID] = true
+				c.background.Go(func() { c.scenarios[a.Server].decide(a.ID) })
+			}
+		}
+	}
+}
+
+func (c *cluster) recordFinalState() {
+	tasks, _, err := c.admin.Tasks(c.ctx, &adminapi.TasksRequest{Status: adminapi.TasksActive, Limit: 1000})
+	c.check(err)
+	for _, task := range tasks.Items {
+		c.scenarios[task.Server].record(taskActive, task.Status)
+	}
+	filter := adminapi.AuditFilter{Action: "tools.call"}
+	log, _, err := c.admin.Audit(c.ctx, &adminapi.AuditRequest{AuditFilter: filter, Oldest: true, Limit: adminapi.MaxAuditRows})
+	c.check(err)
+	for _, row := range log.Items {
+		if alias, ok := strings.CutSuffix(row.ResourceID, "/work"); ok {
+			c.scenarios[alias].recordAudit(row)
+		}
+	}
+}
+
+// serveWebhook is an external check that denies or masks card numbers.
+func serveWebhook(w http.ResponseWriter, r *http.Request) {
+	var request struct{ Payload json.RawMessage }
+	_ = json.NewDecoder(r.Body).Decode(&request)
+	switch masked := strings.ReplaceAll(string(request.Payload), anyCard, "****"); {
+	case masked == string(request.Payload):
+		writeJSON(w, http.StatusOK, object{"decision": "allow"})
+	case r.URL.Path == "/mask":
+		writeJSON(w, http.StatusOK, object{"decision": "allow", "payload": json.RawMessage(masked)})
+	default:
+		writeJSON(w, http.StatusOK, object{"decision": "deny"})
+	}
+}
+
+// must checks the error of an admin request.
+func (c *cluster) must(_ any, _ adminapi.Info, err error) {
+	c.t.Helper()
+	c.check(err)
+}
+
+func (c *cluster) check(err error) {
+	c.t.Helper()
+	if err != nil && c.ctx.Err() == nil {
+		c.t.Error(err)
+	}
+}

@@ -1,0 +1,24 @@
+// Package policy tests roles, rate limits, guardrails and approvals against a model.
+//
+// A seed selects a plan from the tables in plan_test.go and events_test.go: rules, a route, the
+// behavior of an upstream, and an event that happens during the call. The plan runs against three
+// real servers in virtual time. The client, the upstream and the administrator record their
+// observations in a history. The oracle, which uses no code of the product, then checks that:
+//
+//   - A tool starts at most once, and never without permission or a required approval.
+//   - Planted content never crosses a guardrail that applies.
+//   - An allowed, undisturbed call completes, is counted once, and has one completion event.
+//   - Equivalent calls get the same decision. Seeds 2n and 2n+1 differ only in their route.
+//
+// By default, the test runs a fixed range of seeds. Two variables select other seeds:
+//
+//	POLICY_HISTORIES=20000 go test -v -timeout 1h ./test/policy  # also prints counts per dimension
+//	POLICY_SEED=1234 go test -v ./test/policy                    # prints one pair of histories
+//
+// If both are set, the range starts at POLICY_SEED. A seed determines the plan but not the order of
+// goroutines, so a race can take several runs to reproduce. If the test hangs, look for a mutex
+// that the product holds during I/O: virtual time stops while a goroutine waits for a mutex.
+//
+// To add a value or an event, add a row to its table. To add a dimension, add a table, a field of
+// plan and a line to generate; each seed retains its other choices.
+package policy

@@ -1,0 +1,121 @@
+package policy
+
+import (
+	"time"
+
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// An event happens once in a history. Its flags describe it to the generator and the oracle.
+type event struct {
+	apply   func(*scenario) // affects only one history
+	cluster func(*cluster)  // affects all histories of a cluster, at clusterEventTime
+
+	forbids       bool // the call must send nothing more to the upstream
+	terminates    bool // waiting calls and tasks must end
+	disconnects   bool
+	addsGuardrail bool
+	taints        bool
+	kills         *int // index of the node
+}
+
+func (e event) none() bool { return e.apply == nil && e.cluster == nil }
+
+var events = table[event]{
+	{8, "none", event{}},
+	{4, "revoke", event{apply: (*scenario).revoke, forbids: true, terminates: true}},
+	{2, "block", event{apply: (*scenario).block, forbids: true, terminates: true}},
+	{1, "upstream removed", event{apply: (*scenario).removeUpstream, forbids: true, terminates: true}},
+	{1, "account disconnected", event{apply: (*scenario).disconnect, forbids: true, terminates: true, disconnects: true}},
+	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, forbids: true}},
+	{4, "new guardrail", event{apply: func(s *scenario) { s.putGuardrail("new", s.added) }, addsGuardrail: true}},
+	{3, "taint", event{apply: (*scenario).browse, taints: true}},
+	{1, "key rotation", event{cluster: (*cluster).rotateKeys}},
+	{3, "follower lost", nodeLoss(follower)},
+	{2, "leader lost", nodeLoss(leader)},
+}
+
+// A point is a step that a person, the tool or the client is about to take.
+type point int
+
+const (
+	beforeLogin point = iota + 1
+	beforeDecision
+	beforeForm
+	beforeInput
+	beforeResult
+	beforeRepeat
+)
+
+var points = table[point]{
+	{8, "before the login", beforeLogin},
+	{4, "before the decision", beforeDecision},
+	{2, "before the input request", beforeForm},
+	{4, "before the input", beforeInput},
+	{2, "before the result", beforeResult},
+	{2, "between calls", beforeRepeat},
+}
+
+func (p *plan) canReach(at point) bool {
+	switch at {
+	case beforeLogin:
+		return p.account.personal && p.account.key != validKey
+	case beforeDecision:
+		initial := history{plan: p}
+		return initial.requires(approve, 0) || initial.requires(confirm, 0)
+	case beforeForm:
+		return p.rounds != rounds{}
+	case beforeInput:
+		return p.rounds.forms > 0
+	case beforeRepeat:
+		return p.calls > 1
+	default:
+		return true
+	}
+}
+
+// reach delays its caller until the event is in force, if the plan has the event at this point.
+// The other participants continue meanwhile.
+func (s *scenario) reach(at point) {
+	if at != s.at || s.reached.Swap(true) {
+		return
+	}
+	if s.event.cluster != nil {
+		time.Sleep(clusterEventTime - time.Since(s.began))
+	} else {
+		time.Sleep(100 * time.Millisecond) // the messages of the previous step arrive first
+		s.event.apply(s)
+		s.record(eventHappened, "")
+	}
+	time.Sleep(propagation + 100*time.Millisecond)
+}
+
+func (s *scenario) revoke() {
+	grant := adminapi.RemovedGrant{Subject: s.subject(), HeldRole: adminapi.HeldRole{Role: s.alias}}
+	s.changeAccess(adminapi.AccessChange{Remove: adminapi.AccessRemoval{Grants: []adminapi.RemovedGrant{grant}}})
+}
+
+func (s *scenario) block() {
+	s.changeAccess(adminapi.AccessChange{Blocks: []adminapi.BlockSpec{{Subject: s.subject()}}})
+}
+
+func (s *scenario) removeUpstream() {
+	s.must(s.admin.RemoveUpstream(s.ctx, &adminapi.RemoveUpstreamRequest{Alias: s.alias}))
+}
+
+func (s *scenario) disconnect() {
+	s.must(s.self.Logout(s.ctx, &adminapi.LogoutRequest{Alias: s.alias}))
+}
+
+// browse taints the user in another conversation.
+func (s *scenario) browse() {
+	if response := s.callOnce(webAlias + "__probe"); response.Error != nil || response.Result.IsError {
+		s.t.Errorf("seed %d: cannot taint the user: %s", s.seed, response.text)
+	}
+}
+
+func (c *cluster) rotateKeys() { c.must(c.admin.RotateKeys(c.ctx, &adminapi.RotateKeysRequest{})) }
+
+func nodeLoss(node int) event {
+	return event{cluster: func(c *cluster) { c.Kill(c.nodes[node]) }, kills: &node}
+}

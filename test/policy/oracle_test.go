@@ -1,0 +1,317 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// propagation is the time within which every node must apply a change.
+const propagation = time.Second
+
+// properties lists the checks for one call. Each check returns a violation, or "".
+var properties = []func(h history, call entries) string{
+	startsAtMostOnce,
+	runsOnlyWithPermission,
+	contentStaysBehindGuardrails,
+	resultsTaint,
+	ends,
+	completes,
+	isCountedOnce,
+	isAuditedOnce,
+}
+
+// violation returns the first property that h violates, or "".
+func (h history) violation() string {
+	for _, property := range properties {
+		for _, e := range h.of(called) {
+			if text := property(h, h.inCall(e.call)); text != "" {
+				return text
+			}
+		}
+	}
+	return ""
+}
+
+func startsAtMostOnce(h history, call entries) string {
+	allowed := 1
+	if call.of(gaveUp).exist() && h.disturbed() { // the outcome is unknown, so a retry is a new request
+		allowed = max(1, len(call.of(approved)))
+	}
+	if len(call.of(started)) > allowed {
+		return "the tool started more than once"
+	}
+	return ""
+}
+
+func runsOnlyWithPermission(h history, call entries) string {
+	for _, e := range call.of(started, continued, toolReceived) {
+		if h.event.forbids && h.eventInForce(e.at) {
+			return fmt.Sprintf("%q after the event forbade the call", e.kind)
+		}
+	}
+	admitted, before := call[0].at, call // a cached result requires the same permissions
+	if starts := call.of(started); starts.exist() {
+		admitted, before = starts[0].at, call.until(starts[0].at)
+		for _, approval := range before.of(approved) {
+			if !h.eventInForce(admitted+propagation) && approval.text != starts[0].text {
+				return "the tool received other arguments than the approver saw"
+			}
+		}
+	} else if !hasResult(call) {
+		return ""
+	}
+	switch {
+	case !h.roleAllows(), h.event.forbids && h.eventInForce(admitted):
+		return "the call ran without permission"
+	case h.redelivered(call):
+		return ""
+	case h.exceedsLimit(call):
+		return "the call exceeded its rate limit"
+	case h.requires(block, admitted):
+		return "the call ran although a guardrail blocks it"
+	case h.requires(approve, admitted) && !before.of(approved).exist():
+		return "the call ran without an approval"
+	case h.requires(confirm, admitted) && !before.of(confirmed).exist():
+		return "the call ran without a confirmation"
+	}
+	return ""
+}
+
+// contentStaysBehindGuardrails applies the guardrails that were in force when the content was sent.
+func contentStaysBehindGuardrails(h history, call entries) string {
+	for _, e := range call.of(toolReceived) {
+		if appliesToAll(h.inForce(sentAt(call.until(e.at), typed, "")), block) {
+			return "the tool received input although a guardrail blocks the call"
+		}
+	}
+	for _, content := range h.planted {
+		in, source, arrivals, stoppedBy := toClient, toolSent, call.of(clientReceived), []action{block, remove}
+		switch content {
+		case argumentCard:
+			in, source, arrivals = toUpstream, started, call.of(started, continued)
+		case inputCard: // no approver sees input
+			in, source, arrivals, stoppedBy = toUpstream, typed, call.of(toolReceived), append(stoppedBy, approve)
+		}
+		for _, e := range arrivals.with(content) {
+			for _, g := range h.inForce(sentAt(call.until(e.at), source, content)) {
+				if slices.Contains(stoppedBy, g.action) && g.detects(in, content) {
+					return fmt.Sprintf("%q crossed a guardrail: %s", content, e.kind)
+				}
+			}
+		}
+	}
+	return ""
+}
+
+func resultsTaint(h history, call entries) string {
+	for _, g := range h.inForce(sentAt(call, toolSent, resultMarker)) {
+		name := map[action]string{taint: "untrusted", taintBriefly: "brief"}[g.action]
+		if name != "" && hasResult(call) && !call.of(hasTaint).with(name).exist() {
+			return "the user has no taint after reading the result"
+		}
+	}
+	return ""
+}
+
+func ends(h history, call entries) string {
+	switch {
+	case call.of(hung).exist():
+		return "the call never ended"
+	case !h.event.terminates:
+		return ""
+	case call.of(taskActive).exist():
+		return "a task is still active after the event"
+	case hasResult(call) && h.eventInForce(sentAt(call, toolSent, resultMarker)):
+		return "the call continued after the event and returned its result"
+	case h.at == beforeResult && call.of(eventHappened).exist() && !call.of(toolCanceled).exist() && !h.event.disconnects:
+		return "the running tool was not canceled" // a cancellation requires the account
+	}
+	return ""
+}
+
+func completes(h history, call entries) string {
+	switch {
+	case !h.mustComplete(call):
+		return ""
+	case !hasResult(call):
+		return "an allowed call did not return the tool's response"
+	case !call.of(started).exist() && (!h.cached || h.ending != success):
+		return "the call returned a result that must not be cached"
+	case call.of(started).exist() && len(call.of(toolReceived)) != h.rounds.forms:
+		return "the tool did not receive each input once"
+	case !call.of(eventHappened).exist() && max(len(call.of(approved)), len(call.of(confirmed))) > 1:
+		return "the call needed more than one approval"
+	}
+	return ""
+}
+
+// isCountedOnce detects a call that was not counted. A call that is counted twice exceeds an exact
+// limit, so it does not complete.
+func isCountedOnce(h history, call entries) string {
+	if h.mustComplete(call) && call[0].call == h.calls && h.limit.set && !call.of(probed).with("retry_after_ms").exist() {
+		return "the rate limit admitted an extra call"
+	}
+	return ""
+}
+
+func isAuditedOnce(h history, call entries) string {
+	completions := call.of(audited).where(func(e entry) bool { return e.text != "began" && !strings.HasPrefix(e.text, "refused") })
+	if h.mustComplete(call) && len(completions) != 1 {
+		return fmt.Sprintf("the call has %d completion events", len(completions))
+	}
+	return ""
+}
+
+// difference compares two histories that differ only in their route. It returns a violation, or "".
+func difference(a, b history) string {
+	if a.disturbed() || b.disturbed() || a.dependsOnOptionalMessage() || b.dependsOnOptionalMessage() {
+		return ""
+	}
+	for n := 1; n <= a.calls; n++ {
+		if x, y := a.decision(n), b.decision(n); x != y && !a.redelivered(a.inCall(n)) && !b.redelivered(b.inCall(n)) {
+			return fmt.Sprintf("the decision depends on the route: %s, or %s", x, y)
+		}
+	}
+	return ""
+}
+
+// decision summarizes how far a call got and which content passed.
+func (h history) decision(n int) string {
+	call := h.inCall(n)
+	facts := []string{"returned"}
+	switch {
+	case hasResult(call):
+	case call.of(started).exist() || n > 1 && h.cached:
+		facts[0] = "stopped"
+	default:
+		facts[0] = "denied"
+	}
+	arrivals := call.of(returned)
+	if n == 1 || !h.cached { // each node has a separate cache
+		arrivals = call.of(started, toolReceived, returned)
+	}
+	for _, content := range h.planted {
+		if arrivals.with(content).exist() {
+			facts = append(facts, content)
+		}
+	}
+	return strings.Join(facts, " + ")
+}
+
+// The model of the rules
+
+func hasResult(call entries) bool { return call.of(returned).with(resultMarker).exist() }
+
+// sentAt returns when content was last sent. Cached content counts as sent when the call began.
+func sentAt(call entries, source kind, content string) time.Duration {
+	if sent := call.of(source).with(content); sent.exist() {
+		return sent[len(sent)-1].at
+	}
+	return call[0].at
+}
+
+func (c check) detects(in direction, content string) bool {
+	return c.in&in != 0 && c.finds != "" && strings.HasPrefix(content, c.finds)
+}
+
+func (h history) roleAllows() bool { return !h.role.excludes && (h.role.when == always || h.full) }
+
+func (h history) exceedsLimit(call entries) bool { return call[0].call > h.calls-h.limit.missing }
+
+func (h history) eventInForce(t time.Duration) bool {
+	return h.of(eventHappened).until(t - propagation).exist()
+}
+
+// applicable returns the guardrails whose scope and condition match the call.
+func (h history) applicable(afterEvent, tainted bool) []guardrail {
+	list := slices.Clone(h.guardrails)
+	if afterEvent {
+		list, tainted = append(list, h.added), tainted || h.event.taints
+	}
+	return slices.DeleteFunc(list, func(g guardrail) bool {
+		return !g.covers || g.when == ifFull && !h.full || g.when == ifTainted && !tainted
+	})
+}
+
+// inForce returns the guardrails that certainly apply at time t.
+func (h history) inForce(t time.Duration) []guardrail {
+	earlier := h.until(t - 1)
+	tainted := earlier.of(hasTaint).with("untrusted").exist() ||
+		earlier.of(clientReceived).with(formMarker).exist() && hasAction(h.applicable(false, false), taint)
+	return h.applicable(h.eventInForce(t), tainted)
+}
+
+// possible returns the guardrails that may apply at some time during a call.
+func (h history) possible(call entries) []guardrail {
+	afterEvent := h.of(eventHappened).until(call[len(call)-1].at).exist()
+	return h.applicable(afterEvent, hasAction(h.applicable(afterEvent, false), taint))
+}
+
+func hasAction(list []guardrail, a action) bool {
+	return slices.ContainsFunc(list, func(g guardrail) bool { return g.action == a })
+}
+
+// matches reports whether a guardrail with action a finds content. Redaction comes first.
+func (h history) matches(list, redactors []guardrail, a action, in direction, content string) bool {
+	finds := func(a action) func(guardrail) bool {
+		return func(g guardrail) bool { return g.action == a && g.detects(in, content) }
+	}
+	return slices.Contains(h.planted, content) && slices.ContainsFunc(list, finds(a)) && !slices.ContainsFunc(redactors, finds(remove))
+}
+
+func (h history) matchesRequest(list, redactors []guardrail, a action) bool {
+	return h.matches(list, redactors, a, toUpstream, argumentCard) || appliesToAll(list, a)
+}
+
+func appliesToAll(list []guardrail, a action) bool {
+	return slices.ContainsFunc(list, func(g guardrail) bool { return g.action == a && g.finds == "" })
+}
+
+// requires reports whether action a certainly applies to a call that starts at time t.
+func (h history) requires(a action, t time.Duration) bool {
+	return h.matchesRequest(h.inForce(t), h.inForce(t+propagation), a)
+}
+
+// disturbed reports whether an event or a failure of the upstream is allowed to end a call.
+func (h history) disturbed() bool {
+	return h.ending >= droppedConnection || h.of(eventHappened).exist() && (h.event.forbids || h.event.kills != nil)
+}
+
+// redelivered reports whether call got the result of the previous call, which had an approval and was
+// slow. The gateway cannot distinguish such a call from the retry of a client that gave up.
+func (h history) redelivered(call entries) bool {
+	if !hasResult(call) || call.of(started, approved, confirmed).exist() {
+		return false
+	}
+	previous := h.inCall(call[0].call - 1)
+	return previous.of(approved, confirmed).exist() && previous.of(returned)[0].at-previous[0].at >= sdkTimeout*9/10
+}
+
+// dependsOnOptionalMessage reports whether the decision can depend on progress, a round without
+// input, or a retry after a timeout. Only some routes have these messages.
+func (h history) dependsOnOptionalMessage() bool {
+	if h.rounds.empty && h.at == beforeForm || h.of(gaveUp).exist() && h.of(eventHappened).exist() {
+		return true
+	}
+	list := h.possible(h.entries)
+	return (slices.Contains(h.planted, progressCard) || h.rounds.empty) && hasAction(list, taint) &&
+		slices.ContainsFunc(list, func(g guardrail) bool { return g.when == ifTainted })
+}
+
+// mustComplete reports whether a call is allowed and undisturbed. It does not depend on the route.
+func (h history) mustComplete(call entries) bool {
+	list, redactors := h.possible(call), h.inForce(call[0].at)
+	stops := func(a action, in direction, content string) bool { return h.matches(list, redactors, a, in, content) }
+	held := h.matchesRequest(list, redactors, approve) || h.matchesRequest(list, redactors, confirm)
+	switch {
+	case h.disturbed(), h.redelivered(call), !h.roleAllows(), h.exceedsLimit(call), held && !h.approver.allows:
+		return false
+	case h.matchesRequest(list, redactors, block), stops(block, toClient, resultCard):
+		return false
+	case h.rounds.forms > 0:
+		return !stops(block, toClient, formCard) && !stops(block, toUpstream, inputCard) && !stops(approve, toUpstream, inputCard)
+	}
+	return true
+}

@@ -1,0 +1,399 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// A plan describes one history. In its strings, SERVER and USER stand for the history's names.
+type plan struct {
+	seed    int
+	choices []choice
+
+	// The rules.
+	role       role
+	limit      limit
+	guardrails []guardrail
+	cached     bool
+	account    account
+	approver   approver
+
+	// The call and the tool.
+	calls    int      // identical calls; each call requires a result of the previous call
+	full     bool     // the optional argument that conditions read
+	planted  []string // content that guardrails can find
+	rounds   rounds
+	duration time.Duration
+	ending   ending
+	failure  rpcError
+
+	// The event.
+	event event
+	at    point
+	added guardrail
+
+	// The route.
+	client      clientKind
+	habit       habit
+	transport   string
+	endpoint    endpoint
+	home        int  // index of the client's first node
+	balanced    bool // each HTTP request goes to the next node
+	server      serverKind
+	sessionLoss rejection
+}
+
+func generate(seed int) *plan {
+	p, c := &plan{seed: seed}, &chooser{seed: seed / 2}
+	p.event = pick(c, "event", events)
+	p.role = pick(c, "role", roles)
+	p.limit = pick(c, "limit", limits)
+	for i := range pick(c, "guardrails", guardrailCounts, func(n int) bool { return n > 0 || !p.event.taints }) {
+		p.guardrails = append(p.guardrails, pickGuardrail(c, fmt.Sprint("guardrail ", i+1), i == 0 && p.event.taints))
+	}
+	if p.event.addsGuardrail {
+		p.added = pickGuardrail(c, "new guardrail", false)
+	}
+	p.cached = pick(c, "cache", chance(20))
+	p.account = pick(c, "account", accounts, func(a account) bool { return a.key == validKey || !p.event.disconnects })
+	if p.has(approve) || p.has(confirm) {
+		p.approver = pick(c, "approver", approvers)
+	}
+
+	p.calls = pick(c, "calls", callCounts, func(n int) bool { return n > 1 || !p.cached })
+	p.full = pick(c, "args.full", chance(85))
+	for _, content := range plantable {
+		if pick(c, content.name, chance(content.weight)) {
+			p.planted = append(p.planted, content.value)
+		}
+	}
+	p.rounds = pick(c, "input", inputRounds)
+	p.duration = pick(c, "duration", durations)
+	if p.ending = pick(c, "ending", endings); p.ending == toolError || p.ending == protocolError {
+		p.failure = rpcError{pick(c, "error code", errorCodes), pick(c, "error subject", errorSubjects) + pick(c, "error text", errorTexts)}
+	}
+	if !p.event.none() {
+		p.at = pick(c, "event time", points, p.canReach)
+	}
+
+	c.seed = seed
+	p.client = pick(c, "client", clientKinds, func(k clientKind) bool { return k.forms || p.rounds.forms == 0 && !p.has(confirm) })
+	p.habit = pick(c, "habit", habits, func(h habit) bool { return (!h.givesUp || p.has(approve)) && (h.firstPoll == 0 || p.client.tasks) })
+	p.transport = pick(c, "transport", transports)
+	p.endpoint = pick(c, "endpoint", endpoints)
+	p.home = pick(c, "node", homes, func(n int) bool { return p.event.kills == nil || n == *p.event.kills })
+	p.balanced = pick(c, "balancer", chance(30), func(yes bool) bool { return !yes || p.transport == "http" })
+	p.server = pick(c, "server", serverKinds, p.client.supports)
+	if !p.server.modern {
+		p.sessionLoss = pick(c, "lost session", sessionLosses)
+	}
+	p.choices = c.choices
+	return p
+}
+
+func pickGuardrail(c *chooser, name string, readsTaint bool) guardrail {
+	return guardrail{
+		pick(c, name, checks),
+		pick(c, name+" scope", scopes),
+		pick(c, name+" condition", conditions, func(when condition) bool { return when == ifTainted || !readsTaint }),
+	}
+}
+
+// has reports whether any guardrail has the action, whether or not that guardrail applies.
+func (p *plan) has(a action) bool {
+	return p.added.action == a || slices.ContainsFunc(p.guardrails, func(g guardrail) bool { return g.action == a })
+}
+
+// plant returns content if the plan includes it, and harmless text otherwise.
+func (p *plan) plant(content string) string {
+	if slices.Contains(p.planted, content) {
+		return content
+	}
+	return "nothing"
+}
+
+// Rules
+
+type role struct {
+	on       []string
+	when     condition
+	excludes bool // does not cover the tool
+}
+
+var roles = table[role]{
+	{12, "server", role{on: []string{"server/SERVER"}}},
+	{8, "tool", role{on: []string{"tool/SERVER/work"}}},
+	{8, "conditional", role{on: []string{"SERVER__w*"}, when: ifFull}},
+	{1, "exception", role{on: []string{"server/SERVER", "!tool/SERVER/work"}, excludes: true}},
+}
+
+type limit struct {
+	set     bool
+	missing int // how many of the planned calls exceed the limit
+}
+
+var limits = table[limit]{{10, "none", limit{}}, {9, "exact", limit{set: true}}, {1, "too low", limit{set: true, missing: 1}}}
+
+type guardrail struct {
+	check
+	scope
+	when condition
+}
+
+var guardrailCounts = table[int]{{1, "0", 0}, {4, "1", 1}, {4, "2", 2}, {2, "3", 3}}
+
+// An action is the oracle's view of a guardrail's effect.
+type action int
+
+const (
+	observe action = iota
+	block
+	remove // redact or truncate
+	approve
+	confirm // approval by the caller
+	taint
+	taintBriefly // with a taint that no condition reads
+)
+
+type direction int
+
+const (
+	toUpstream direction = 1 << iota
+	toClient
+	both = toUpstream | toClient
+)
+
+type check struct {
+	action action
+	in     direction
+	finds  string // a prefix of planted content; "" matches every call
+	spec   string // JSON members of the guardrail
+}
+
+var checks = table[check]{
+	{1, "block", check{block, toUpstream, "", `"action":"block"`}},
+	{2, "block arguments", check{block, toUpstream, anyCard, `"detect":["card"],"in":"arguments","action":"block"`}},
+	{2, "block results", check{block, toClient, anyCard, `"detect":["card"],"action":"block"`}},
+	{2, "redact arguments", check{remove, toUpstream, anyCard, `"detect":["card"],"in":"arguments","action":"redact"`}},
+	{4, "redact results", check{remove, toClient, anyCard, `"detect":["card"],"action":"redact"`}},
+	{2, "redact a pattern", check{remove, both, anyCard, `"patterns":["4111( [0-9]{4}){3}"],"in":"both","action":"redact"`}},
+	{2, "truncate", check{remove, toClient, longTail, `"max_size":"2KiB","action":"truncate"`}},
+	{2, "webhook denies arguments", check{block, toUpstream, anyCard, `"webhook":"` + origin + `/deny","in":"arguments"`}},
+	{1, "webhook denies", check{block, both, anyCard, `"webhook":"` + origin + `/deny"`}},
+	{2, "webhook masks", check{remove, both, anyCard, `"webhook":"` + origin + `/mask","may_change":true`}},
+	{7, "approve", check{approve, toUpstream, "", `"action":"approve"`}},
+	{2, "approve cards", check{approve, toUpstream, anyCard, `"detect":["card"],"action":"approve"`}},
+	{2, "confirm", check{confirm, toUpstream, "", `"action":"approve","by":"self"`}},
+	{3, "taint", check{taint, toClient, "", `"taint":"untrusted"`}},
+	{2, "taint briefly", check{taintBriefly, toClient, "", `"taint":"brief","for":"4s"`}},
+	{1, "observe", check{observe, both, anyCard, `"detect":["card"],"in":"both","action":"block","observe":true`}},
+}
+
+type scope struct {
+	covers   bool
+	selector string // JSON members of the guardrail
+}
+
+var scopes = table[scope]{
+	{8, "server", scope{true, `"on":["server/SERVER"]`}},
+	{8, "tool", scope{true, `"on":["tool/SERVER/work"]`}},
+	{6, "user", scope{true, `"on":["*__work"],"who":["USER"]`}},
+	{1, "other tool", scope{false, `"on":["tool/SERVER/probe"]`}},
+	{1, "other user", scope{false, `"on":["server/SERVER"],"who":["USER0"]`}},
+}
+
+type condition string
+
+const (
+	always    condition = ""
+	ifFull    condition = "has(args.full) && args.full"
+	ifTainted condition = "'untrusted' in caller.taints"
+)
+
+var conditions = table[condition]{{4, "none", always}, {5, "args.full", ifFull}, {1, "tainted", ifTainted}}
+
+type account struct {
+	personal bool
+	key      string // stored before the first call
+}
+
+const validKey = "valid-personal-key"
+
+var accounts = table[account]{
+	{12, "none", account{}},
+	{2, "connected", account{true, validKey}},
+	{4, "not connected", account{true, ""}},
+	{2, "rejected", account{true, "expired-personal-key"}},
+}
+
+type approver struct {
+	allows bool
+	after  time.Duration
+}
+
+var approvers = table[approver]{
+	{4, "allows at once", approver{true, 0}},
+	{4, "allows after 3s", approver{true, 3 * time.Second}},
+	{4, "allows after 6s", approver{true, 6 * time.Second}},
+	{1, "denies", approver{false, time.Second}},
+}
+
+// Calls and tools
+
+var callCounts = table[int]{{4, "1", 1}, {1, "2", 2}}
+
+// Each kind of message has different content, so the oracle can identify the source of a leak.
+const (
+	anyCard      = "4111 1111 1111"
+	argumentCard = anyCard + " 1111"
+	inputCard    = anyCard + " 1129"
+	progressCard = anyCard + " 1137"
+	formCard     = anyCard + " 1145"
+	resultCard   = anyCard + " 1152"
+	longTail     = "the end of a long result"
+)
+
+// plantable has independent rows, whose weights are percentages.
+var plantable = table[string]{
+	{30, "card in arguments", argumentCard},
+	{70, "card in input", inputCard},
+	{25, "card in progress", progressCard},
+	{30, "card in form", formCard},
+	{75, "card in result", resultCard},
+	{40, "long result", longTail},
+}
+
+type rounds struct {
+	forms int
+	empty bool // a modern server also requests a retry without input
+}
+
+var inputRounds = table[rounds]{{5, "none", rounds{}}, {4, "1 form", rounds{forms: 1}}, {2, "2 forms", rounds{forms: 2}}, {1, "state only", rounds{empty: true}}}
+
+// durations straddle the times at which a call gets a checkpoint and becomes a task.
+var durations = table[time.Duration]{{6, "0s", 0}, {3, "3s", 3 * time.Second}, {1, "11s", 11 * time.Second}}
+
+type ending int
+
+const (
+	success ending = iota
+	toolError
+	protocolError
+	droppedConnection
+	crash // also loses all sessions and tasks
+)
+
+var endings = table[ending]{
+	{12, "result", success},
+	{1, "tool error", toolError},
+	{5, "JSON-RPC error", protocolError},
+	{1, "dropped connection", droppedConnection},
+	{1, "crash", crash},
+}
+
+// A tool can fail with any code and text, including the errors of the protocol.
+var (
+	errorCodes = table[int]{
+		{6, "internal", -32603},
+		{2, "server", -32000},
+		{1, "session", -32001},
+		{1, "request", -32600},
+		{1, "method", -32601},
+		{1, "params", -32602},
+		{1, "header", -32020},
+		{1, "capability", -32021},
+		{1, "version", -32022},
+	}
+	errorSubjects = table[string]{{2, "session", "Session"}, {1, "server", "Server"}, {1, "token", "Token"}, {1, "receipt", "'receipt'"}}
+	errorTexts    = table[string]{
+		{1, "not found", " not found"},
+		{1, "expired", " expired, try again"},
+		{1, "unauthorized", ": 401 Unauthorized"},
+		{1, "not initialized", " not initialized"},
+		{1, "before initialization", " used before initialization"},
+	}
+)
+
+// Routes
+
+const (
+	legacyVersion = "2025-11-25"
+	modernVersion = "2026-07-28"
+)
+
+type clientKind struct {
+	version             string
+	forms, links, tasks bool
+}
+
+var clientKinds = table[clientKind]{
+	{1, "2025-03-26", clientKind{version: "2025-03-26"}},
+	{1, "2025-06-18", clientKind{version: "2025-06-18", forms: true}},
+	{3, "legacy", clientKind{version: legacyVersion, forms: true, links: true}},
+	{3, "legacy with tasks", clientKind{version: legacyVersion, forms: true, links: true, tasks: true}},
+	{1, "modern without input", clientKind{version: modernVersion}},
+	{3, "modern", clientKind{version: modernVersion, forms: true, links: true}},
+	{3, "modern with tasks", clientKind{version: modernVersion, forms: true, links: true, tasks: true}},
+}
+
+func (k clientKind) modern() bool { return k.version == modernVersion }
+
+// supports excludes the one combination that docs/reference/protocol.md lists as unsupported.
+func (k clientKind) supports(s serverKind) bool {
+	return !k.modern() || k.tasks || !s.modern || !s.tasks
+}
+
+type habit struct {
+	givesUp   bool          // after sdkTimeout, abandons a call that needs an approval, and retries
+	firstPoll time.Duration // delay before the client polls a task
+}
+
+var habits = table[habit]{{2, "waits", habit{}}, {3, "gives up", habit{givesUp: true}}, {1, "polls late", habit{firstPoll: 8 * time.Second}}}
+
+var transports = table[string]{{5, "HTTP", "http"}, {1, "WebSocket", "ws"}, {1, "TCP", "tcp"}, {1, "HTTP+SSE", "sse"}}
+
+type endpoint struct {
+	path, tool      string
+	search, virtual bool
+}
+
+var endpoints = table[endpoint]{
+	{3, "aggregate", endpoint{path: "/mcp", tool: "SERVER__work"}},
+	{3, "single", endpoint{path: "/servers/SERVER/mcp", tool: "work"}},
+	{1, "search", endpoint{path: "/mcp/find", tool: "SERVER__work", search: true}},
+	{1, "virtual", endpoint{path: "/servers/vSERVER/mcp", tool: "renamed", virtual: true}},
+}
+
+// These constants are indexes of cluster.nodes.
+const (
+	leader = iota
+	follower
+	survivor // a follower that no event kills
+)
+
+var homes = table[int]{{1, "leader", leader}, {2, "follower", follower}}
+
+type serverKind struct{ modern, resumable, tasks bool }
+
+var serverKinds = table[serverKind]{
+	{3, "legacy", serverKind{}},
+	{2, "legacy with resumption", serverKind{resumable: true}},
+	{1, "legacy with tasks", serverKind{tasks: true}},
+	{4, "modern", serverKind{modern: true}},
+	{2, "modern with tasks", serverKind{modern: true, tasks: true}},
+}
+
+// A rejection is a legacy server's response to every request in an unknown session.
+type rejection struct {
+	status int
+	rpcError
+}
+
+// sessionLosses lists servers that restart just before they receive the first call.
+var sessionLosses = table[rejection]{
+	{12, "no", rejection{}},
+	{1, "404", rejection{404, rpcError{-32001, "Session not found"}}},
+	{1, "400", rejection{400, rpcError{-32000, "Bad Request: No valid session ID provided"}}},
+	{1, "200", rejection{200, rpcError{-32600, "Received request before initialization was complete"}}},
+}

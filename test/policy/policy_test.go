@@ -1,0 +1,145 @@
+package policy
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/test/model/bubble"
+)
+
+const (
+	defaultHistories = 1400
+	plansPerCluster  = 48 // even, and low enough for the limit of 200 guardrails
+)
+
+// Virtual time advances fastest on one thread, so two processes each run half of the batches.
+func TestEvenBatchesObeyPolicy(t *testing.T) { testBatches(t, 0) }
+func TestOddBatchesObeyPolicy(t *testing.T)  { testBatches(t, 1) }
+
+func testBatches(t *testing.T, parity int) {
+	bubble.Run(t, func(t *testing.T) {
+		runtime.GOMAXPROCS(1)
+		debug.SetGCPercent(400)
+		first, count := seedRange(t)
+		r := report{t: t, failures: make(map[string][]int), counts: make(map[string]map[string]int)}
+		for i, plans := range batches(first, count) {
+			if i%2 != parity {
+				continue
+			}
+			for pair := range slices.Chunk(runPlans(t, plans), 2) {
+				r.add(pair[0], pair[1])
+				if count == 2 {
+					t.Logf("\n%v\n\n%v", pair[0], pair[1])
+				}
+			}
+		}
+		r.logFailures()
+		if os.Getenv("POLICY_HISTORIES") != "" {
+			r.logCounts()
+		}
+	})
+}
+
+// seedRange returns a range of whole pairs.
+func seedRange(t *testing.T) (first, count int) {
+	number := func(text string) int {
+		n, err := strconv.ParseUint(text, 10, 31)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return int(n)
+	}
+	count = defaultHistories
+	if text := os.Getenv("POLICY_SEED"); text != "" {
+		first, count = number(text), 2
+	}
+	if text := os.Getenv("POLICY_HISTORIES"); text != "" {
+		count = number(text)
+	}
+	return first - first%2, count + count%2
+}
+
+// batches groups the plans that can share a cluster.
+func batches(first, count int) (list [][]*plan) {
+	groups := make(map[string][]*plan)
+	for i := range count {
+		p, group := generate(first+i), ""
+		if p.event.cluster != nil {
+			group = p.choices[0].name // of the event
+		}
+		groups[group] = append(groups[group], p)
+	}
+	for _, group := range slices.Sorted(maps.Keys(groups)) {
+		list = slices.AppendSeq(list, slices.Chunk(groups[group], plansPerCluster))
+	}
+	return list
+}
+
+// A report collects the verdicts of the oracle.
+type report struct {
+	t        *testing.T
+	failures map[string][]int          // seeds by violation
+	counts   map[string]map[string]int // histories by dimension and value
+}
+
+func (r *report) add(a, b history) {
+	valid := true
+	for _, h := range []history{a, b} {
+		if violation := h.violation(); violation != "" {
+			r.fail(violation, h.seed, h.String())
+			valid = false
+		}
+		for _, c := range h.choices {
+			r.count(c.dimension, c.name, true)
+		}
+		for _, k := range []kind{started, toolReceived, approved, confirmed, denied, loggedIn, gaveUp, eventHappened} {
+			r.count("observed", string(k), h.of(k).exist())
+		}
+		r.count("observed", "cache hit", h.of(returned).with("io.github.mcpraft/cache").exist())
+		r.count("observed", "had to complete", h.mustComplete(h.inCall(1)))
+	}
+	if violation := difference(a, b); valid && violation != "" {
+		r.fail(violation, a.seed, a.String()+"\n\n"+b.String())
+	}
+}
+
+// fail prints only the first history of each violation.
+func (r *report) fail(violation string, seed int, history string) {
+	if r.failures[violation] == nil {
+		r.t.Errorf("%s\nto reproduce: POLICY_SEED=%d go test ./test/policy\n%s\n", violation, seed, history)
+	}
+	r.failures[violation] = append(r.failures[violation], seed)
+}
+
+func (r *report) count(dimension, value string, occurred bool) {
+	if r.counts[dimension] == nil {
+		r.counts[dimension] = make(map[string]int)
+	}
+	if occurred {
+		r.counts[dimension][value]++
+	}
+}
+
+func (r *report) logFailures() {
+	for _, violation := range slices.Sorted(maps.Keys(r.failures)) {
+		seeds := r.failures[violation]
+		r.t.Logf("%d failed: %s; seeds %v", len(seeds), violation, seeds[:min(len(seeds), 12)])
+	}
+}
+
+func (r *report) logCounts() {
+	for _, dimension := range slices.Sorted(maps.Keys(r.counts)) {
+		var values []string
+		for _, value := range slices.Sorted(maps.Keys(r.counts[dimension])) {
+			values = append(values, fmt.Sprintf("%s (%d)", value, r.counts[dimension][value]))
+		}
+		r.t.Logf("%s: %s", dimension, strings.Join(values, ", "))
+	}
+}

@@ -1,0 +1,193 @@
+package policy
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// callTimeout exceeds the sum of all delays in a plan.
+const callTimeout = time.Minute
+
+// A scenario runs one plan, with a separate user, upstream and rules.
+type scenario struct {
+	*plan
+	*cluster
+	alias, user, token string
+
+	http    *http.Client
+	self    *adminapi.Client   // acts as the user
+	cancel  context.CancelFunc // cancels the client's call
+	reached atomic.Bool        // a participant has reached the point of the event
+
+	mu         sync.Mutex
+	log        entries
+	callNumber int
+}
+
+func (c *cluster) newScenario(p *plan) *scenario {
+	s := &scenario{plan: p, cluster: c, alias: fmt.Sprint("s", p.seed)}
+	s.user = fmt.Sprintf("00u%.8x", sha256.Sum256([]byte(s.alias)))
+	claims := jwt.MapClaims{"iss": issuer, "aud": audience, "sub": s.user, "exp": time.Now().Add(time.Hour).Unix()}
+	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(issuerSecret))
+	c.check(err)
+	s.token, s.http, s.self = token, c.HTTPClient(s.alias), c.AdminAs(token, c.nodes[survivor])
+	return s
+}
+
+func (s *scenario) subject() string { return "user:" + issuer + "#" + s.user }
+
+func (s *scenario) expand(text string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(text, "SERVER", s.alias), "USER", s.subject())
+}
+
+func (s *scenario) record(k kind, text string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if k == called {
+		s.callNumber++
+	}
+	if s.callNumber > 0 {
+		s.log = append(s.log, entry{time.Since(s.began), s.callNumber, k, text})
+	}
+}
+
+func (s *scenario) history() history {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return history{s.plan, slices.Clone(s.log)}
+}
+
+// addAccess adds the user's role and grants to a change. The second grant is never revoked, so the
+// user retains access to the endpoint.
+func (s *scenario) addAccess(change *adminapi.AccessChange) {
+	role := adminapi.RoleSpec{Name: s.alias, Permissions: []string{"tools.call"}, When: string(s.role.when)}
+	for _, resource := range s.role.on {
+		role.Resources = append(role.Resources, s.expand(resource))
+	}
+	others := adminapi.HeldRole{Role: "user", On: []string{s.expand("tool/SERVER/probe"), "server/" + webAlias}}
+	change.Roles = append(change.Roles, role)
+	change.Grants = append(change.Grants,
+		adminapi.GrantSpec{Subject: s.subject(), HeldRole: adminapi.HeldRole{Role: s.alias}},
+		adminapi.GrantSpec{Subject: s.subject(), HeldRole: others})
+}
+
+// configure creates the upstream and the other rules of the plan.
+func (s *scenario) configure() {
+	s.mux.Handle("/"+s.alias, &upstream{scenario: s})
+	spec := adminapi.UpstreamSpec{Transport: "http", URL: origin + "/" + s.alias}
+	if s.cached {
+		spec.Cache = []adminapi.CacheRule{{What: "tool", Name: "work", TTL: adminapi.DurationOf(time.Hour)}}
+	}
+	if s.account.personal {
+		spec.Credential = s.alias
+		key := adminapi.CredentialSpec{Kind: "key", Header: "X-Api-Key", Login: &adminapi.LoginSpec{Personal: true, Origins: []string{origin}}}
+		s.must(s.admin.PutCredential(s.ctx, &adminapi.PutCredentialRequest{Name: s.alias, NewCredential: adminapi.NewCredential{CredentialSpec: key}}))
+	}
+	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{Alias: s.alias, UpstreamSpec: spec}))
+	if s.account.key != "" {
+		s.check(s.storeKey(s.account.key))
+	}
+	if s.endpoint.virtual {
+		items := []adminapi.VirtualItem{{Of: s.expand("tool/SERVER/work"), As: s.endpoint.tool}, {Of: s.expand("tool/SERVER/probe")}}
+		s.must(s.admin.PutVirtual(s.ctx, &adminapi.PutVirtualRequest{Name: "v" + s.alias, VirtualSpec: adminapi.VirtualSpec{Items: items}}))
+	}
+	if s.limit.set {
+		s.must(s.admin.PutLimit(s.ctx, &adminapi.PutLimitRequest{Name: s.alias, LimitSpec: adminapi.LimitSpec{
+			Limit: uint64(s.calls - s.limit.missing), Window: adminapi.DurationOf(24 * time.Hour),
+			Per: []string{"user"}, Resources: []string{"server/" + s.alias}, WhenUnsure: "refuse",
+		}}))
+	}
+	for i, g := range s.guardrails {
+		s.putGuardrail(fmt.Sprint(i+1), g)
+	}
+}
+
+func (s *scenario) putGuardrail(name string, g guardrail) {
+	spec := s.expand(fmt.Sprintf(`{%s,%s,"when":%q}`, g.selector, g.spec, g.when))
+	s.must(s.admin.PutObject(s.ctx, record.GuardrailKind, s.alias+"-"+name, json.RawMessage(spec), adminapi.WriteOptions{}))
+}
+
+func (s *scenario) storeKey(key string) error {
+	_, _, err := s.self.Connect(s.ctx, &adminapi.ConnectRequest{Alias: s.alias, ConnectSpec: adminapi.ConnectSpec{Key: key}})
+	return err
+}
+
+// play makes the planned calls, and records the state that they leave in the cluster.
+func (s *scenario) play() {
+	ctx, cancel := context.WithCancel(s.ctx)
+	s.cancel = cancel
+	c := &client{scenario: s}
+	c.connect()
+	for n := 1; ctx.Err() == nil; n++ {
+		s.record(called, "")
+		timeout := time.AfterFunc(callTimeout, func() {
+			s.record(hung, "")
+			cancel()
+		})
+		response := c.call(ctx)
+		timeout.Stop()
+		s.record(returned, response.text)
+		s.recordTaints()
+		time.Sleep(thinkingTime)
+		if n == s.calls || !strings.Contains(response.text, resultMarker) {
+			break
+		}
+		s.reach(beforeRepeat)
+	}
+	if s.limit.set && !s.history().disturbed() && s.history().of(started).exist() {
+		s.record(probed, s.callOnce(s.alias+"__probe").text)
+	}
+}
+
+func (s *scenario) recordTaints() {
+	if !s.has(taint) && !s.has(taintBriefly) {
+		return
+	}
+	page, _, err := s.admin.Taints(s.ctx, &adminapi.TaintsRequest{ReadOptions: linearizable, User: issuer + "#" + s.user})
+	s.check(err)
+	for _, caller := range page.Items {
+		for _, t := range caller.Taints {
+			s.record(hasTaint, t.Name)
+		}
+	}
+}
+
+// decide acts as the approver of one request.
+func (s *scenario) decide(id string) {
+	s.record(requested, id)
+	time.Sleep(s.approver.after)
+	s.reach(beforeDecision)
+	request, _, err := s.admin.Approval(s.ctx, &adminapi.ApprovalRequest{ID: id})
+	if err != nil || request.State != "pending" {
+		return // an event can cancel the request
+	}
+	observation, decision := denied, adminapi.DecisionSpec{Decision: "deny"}
+	if s.approver.allows {
+		observation, decision.Decision = approved, "allow"
+	}
+	s.record(observation, request.Arguments) // first, because the tool can start before the response arrives
+	_, _, _ = s.admin.DecideApproval(s.ctx, &adminapi.DecideApprovalRequest{ID: id, DecisionSpec: decision})
+}
+
+// recordAudit adds an audit event to the call that was running at the event's time.
+func (s *scenario) recordAudit(row adminapi.AuditRow) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at := row.Timestamp.Sub(s.began) + time.Microsecond // timestamps are truncated
+	earlier := s.log.until(at)
+	text := strings.Join(strings.Fields(row.Details.Outcome+" "+row.Details.Reason+" "+row.Details.Denial), " ")
+	s.log = slices.Insert(s.log, len(earlier), entry{at, len(earlier.of(called)), audited, text})
+}
