@@ -166,7 +166,7 @@ mcp:
   # How long a call waits for its approval before the client is asked to call again.
   # Keep it below the request timeout of your clients, which is 60s in the TypeScript
   # SDK. From 100ms to 10m.
-  approval_hold: 45s
+  approval_hold: 4s
   # URL of the console in links to approvals, such as
   # https://mcpraft.example.org/console/. If empty, links use the admin address of this
   # node.

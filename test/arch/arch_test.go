@@ -59,6 +59,7 @@ var floors = map[string]int{
 	"server/mcp":          1,
 
 	"server/internal/configgate": 1,
+	"server/internal/handoff":    3,
 	"internal/samplekind":        2,
 
 	"fsm":               2,

@@ -13,6 +13,7 @@ type event struct {
 
 	forbids       bool // the call must send nothing more to the upstream
 	terminates    bool // waiting calls and tasks must end
+	needsToken    bool // except for a task that waits for an approval, whose roles only a poll can check
 	disconnects   bool
 	addsGuardrail bool
 	taints        bool
@@ -23,7 +24,7 @@ func (e event) none() bool { return e.apply == nil && e.cluster == nil }
 
 var events = table[event]{
 	{8, "none", event{}},
-	{4, "revoke", event{apply: (*scenario).revoke, forbids: true, terminates: true}},
+	{4, "revoke", event{apply: (*scenario).revoke, forbids: true, terminates: true, needsToken: true}},
 	{2, "block", event{apply: (*scenario).block, forbids: true, terminates: true}},
 	{1, "upstream removed", event{apply: (*scenario).removeUpstream, forbids: true, terminates: true}},
 	{1, "account disconnected", event{apply: (*scenario).disconnect, forbids: true, terminates: true, disconnects: true}},

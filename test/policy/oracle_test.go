@@ -121,7 +121,7 @@ func ends(h history, call entries) string {
 		return "the call never ended"
 	case !h.event.terminates:
 		return ""
-	case call.of(taskActive).exist():
+	case call.of(taskActive).exist() && (call.of(started).exist() || !h.event.needsToken):
 		return "a task is still active after the event"
 	case hasResult(call) && h.eventInForce(sentAt(call, toolSent, resultMarker)):
 		return "the call continued after the event and returned its result"

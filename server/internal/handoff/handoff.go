@@ -16,12 +16,8 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/supervise"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
-
-// opGet runs a Query on another node (docs/format/peer.md).
-const opGet = raftnode.FirstOp + 127
 
 const (
 	maxValue     = 3 << 20 // fits in one frame
@@ -41,6 +37,7 @@ type Peers interface {
 // A Table holds the entries of one node. It is safe for concurrent use. A nil Table stores nothing.
 type Table struct {
 	peers  Peers
+	op     uint16
 	others func() []string
 
 	mu      sync.Mutex
@@ -50,10 +47,10 @@ type Table struct {
 	closed  bool
 }
 
-// New returns an empty Table, and registers its peer operation. others names the other nodes.
-func New(peers Peers, others func() []string) *Table {
-	t := &Table{peers: peers, others: others, entries: make(map[record.ID][]*Entry), byUser: make(map[record.Principal]int)}
-	peers.Handle(opGet, peer.HandlerOf(func(_ context.Context, _ peer.From, q Query) (Result, error) { return t.local(q), nil }))
+// New returns an empty Table, and registers the peer operation op. others names the other nodes.
+func New(peers Peers, op uint16, others func() []string) *Table {
+	t := &Table{peers: peers, op: op, others: others, entries: make(map[record.ID][]*Entry), byUser: make(map[record.Principal]int)}
+	peers.Handle(op, peer.HandlerOf(func(_ context.Context, _ peer.From, q Query) (Result, error) { return t.local(q), nil }))
 	return t
 }
 
@@ -251,7 +248,7 @@ func (t *Table) locate(ctx context.Context, q Query) (node string, r Result) {
 func (t *Table) ask(ctx context.Context, node string, q Query) Result {
 	ctx, cancel := context.WithTimeout(ctx, peerWait)
 	defer cancel()
-	r, err := peer.Ask[Result](ctx, t.peers.Call, node, opGet, &q)
+	r, err := peer.Ask[Result](ctx, t.peers.Call, node, t.op, &q)
 	if err != nil {
 		return Result{}
 	}

@@ -1,0 +1,68 @@
+package server
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+func TestRoleThatReadsTheEndOfALargeArgumentAllowsItsTask(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, 0)
+	c := n.openWithTasks(overWebSocket, n.token("ann", n.allowWhen(`args.text.endsWith("end")`)))
+	expectText(t, n.finish(c, c.startTask("send", `{"text":"`+strings.Repeat("x", 200<<10)+`end"}`)), "ran")
+}
+
+func TestWebhookThatAddsChangingValuesNeedsOneApproval(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, time.Millisecond)
+	var checks atomic.Int32
+	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"decision":"approve","payload":{"check":%d}}`, checks.Add(1))
+	}))
+	defer hook.Close()
+	n.guardrail("stamp", `{"on":["*"],"webhook":"`+hook.URL+`","in":"arguments","may_change":true}`)
+	c := n.open(modernOverHTTP, n.token("ann"), nil)
+	expectText(t, c.call("refund", `{}`), "a-1 is pending")
+	n.decide("a-1", "allow")
+	expectText(t, c.call("refund", `{"other":1}`), "a-2 is pending")
+	expectText(t, c.call("refund", `{}`), `"ran`)
+	n.expectCalls(`{"check":1}`, 1)
+}
+
+func TestReplayedRoundIsANewCall(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, true, 0)
+	n.propose(&fsm.PutLimit{Limit: record.Limit{Name: "one", Limit: 1, Window: 3_600_000, Algorithm: record.TokenBucket}})
+	n.must(nil, adminapi.Info{}, n.server.limits.Load(t.Context()))
+	c := n.open(modernOverHTTP, n.token("ann"), acceptAll)
+	const state = `"requestState":"own.state"`
+	expectText(t, c.call("send", `{"do":"input"}`), state)
+	expectText(t, c.call("send", `{"do":"input","more":1}`, state), "rate limit one")
+	expectText(t, c.call("send", `{"do":"input"}`, state), `"ran`)
+	expectText(t, c.call("send", `{"do":"input"}`, state), "rate limit one")
+}
+
+func TestApprovalOfABlockedApproverIsNotUsed(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, time.Millisecond)
+	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
+	c := n.open(modernOverHTTP, n.token("ann"), nil)
+	c.call("refund", `{}`)
+	bob, err := adminapi.New(adminapi.Config{Addrs: []string{n.instance.admin}, Token: n.token("bob", adminapi.HeldRole{Role: record.RoleAdmin})})
+	n.must(nil, adminapi.Info{}, err)
+	defer bob.Close()
+	n.must(bob.DecideApproval(t.Context(), &adminapi.DecideApprovalRequest{ID: "a-1", DecisionSpec: adminapi.DecisionSpec{Decision: "allow"}}))
+	before := n.server.access.Now().Revision
+	n.propose(&fsm.ChangeAccess{IfRevision: before, PutBlocks: []record.Block{{Subject: "user:https://corp.example#bob"}}})
+	n.eventually("the block applies", func() bool { return n.server.access.Now().Revision > before })
+	expectText(t, c.call("refund", `{}`), "a-2 is pending")
+}
