@@ -41,8 +41,8 @@ func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Targe
 	return &out
 }
 
-// FollowingRequiredTask is like FollowingTask, for a modern upstream and a client without tasks. Such an
-// upstream does not list which tools require a task, and rejects their calls instead.
+// FollowingRequiredTask is like FollowingTask, for a modern upstream that does not offer tasks. If it
+// rejects the call because it requires the extension nevertheless, Send declares it and sends the call again.
 func (t *Target) FollowingRequiredTask() *Target {
 	out := *t
 	out.following = &following{onDemand: true}
