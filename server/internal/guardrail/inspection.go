@@ -67,7 +67,6 @@ func (in *Inspection) ChangeRequest(ctx context.Context, m *mcp.Message) (*mcp.M
 // DecideRequest applies the other guardrails to the result of ChangeRequest. It returns the
 // guardrails that require an approval.
 func (in *Inspection) DecideRequest(ctx context.Context, m *mcp.Message) ([]*Rule, error) {
-	in.approvals = nil
 	_, err := in.apply(ctx, m, kindRequest, m.Method(), stageDecide, stageDecide)
 	return in.approvals, err
 }
