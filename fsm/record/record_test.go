@@ -42,6 +42,7 @@ func samples() map[string]any {
 			ID: ID{1}, Session: "session-1", RequestID: []byte(`"r-1"`), Alias: "github", Protocol: "2025-11-25",
 			UpstreamSession: []byte("sealed"), UpstreamRequest: []byte("7"), LastEventID: []byte("e-1"), Expires: 3 << 40,
 		},
+		"call-request": &Call{ID: ID{1}, Session: "session-1", RequestID: []byte("1"), Alias: "github", LastEventID: []byte("e-1"), Request: []byte("sealed")},
 		"token": &Token{
 			Name: "ci", Hash: bytes.Repeat([]byte{0xab}, TokenHashBytes), KeyID: 3, Principal: alice, ClientID: "build",
 			Admin: true, Scopes: []string{"mcp:call"}, Created: 1 << 40, Expires: 3 << 40, Revision: 5,
@@ -306,6 +307,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if field.Name == "Tasks" || name == "session-tasks" {
 				skip = (name == "session-tasks") != (field.Name == "Tasks")
+			}
+			if name == "call" || name == "call-request" {
+				skip = (name == "call-request") != (field.Name == "Request")
 			}
 			skip = skip || name == "settings" && field.Name == "Backend"
 			if value.Field(i).IsZero() && !skip {

@@ -81,7 +81,7 @@ func All() []Mutant {
 		},
 		{
 			Name: "sent-before-commit", About: "a node sends an approved call before the use of its approval is committed",
-			file:      "server/internal/approval/claim.go",
+			file:      "server/internal/approval/grant.go",
 			old:       "\t_, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
 			new:       "\tvar err error\n\tgo a.c.Replica.Propose(context.WithoutCancel(ctx), raftnode.Request{Actor: a.c.Actor, Command: &command})\n",
 			Workloads: []string{"approvals"}, Faults: []string{"kill-leader"}, Claim: "approval",
