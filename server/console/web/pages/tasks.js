@@ -27,6 +27,7 @@ const reasons = {
 	restored: 'The cluster was restored from a backup. The tool may have run.',
 	too_large: 'Its result exceeds the size limit.',
 	out_of_space: 'Its result exceeds a storage quota.',
+	revoked: 'Its user, permission, server or account is gone.',
 	administrator: 'An administrator canceled it.',
 };
 
