@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -26,7 +27,7 @@ type (
 // newRefresher returns a function that calls watchers.Refresh on the leader.
 func newRefresher(node clusterNode, watchers *catalog.Watchers) func(ctx context.Context, alias string) (string, error) {
 	node.Handle(opRefresh, peer.HandlerOf(func(ctx context.Context, _ peer.From, q refreshRequest) (r refreshResponse, err error) {
-		r.Failure, err = watchers.Refresh(ctx, q.Alias)
+		r.Failure, err = refreshLocally(ctx, watchers, q.Alias)
 		return r, err
 	}))
 	return func(ctx context.Context, alias string) (_ string, err error) {
@@ -35,7 +36,7 @@ func newRefresher(node clusterNode, watchers *catalog.Watchers) func(ctx context
 		case !ok:
 			err = fault.New(fault.NoLeader, "cannot refresh upstream %s: the cluster has no leader", alias)
 		case leader == node.Status().Node:
-			r.Failure, err = watchers.Refresh(ctx, alias)
+			r.Failure, err = refreshLocally(ctx, watchers, alias)
 		default:
 			r, err = peer.Ask[refreshResponse](ctx, node.Call, leader, opRefresh, refreshRequest{alias})
 			if fault.Of(err) == fault.Unsupported {
@@ -49,4 +50,18 @@ func newRefresher(node clusterNode, watchers *catalog.Watchers) func(ctx context
 		}
 		return r.Failure, err
 	}
+}
+
+// refreshLocally calls watchers.Refresh. It retries for a second, because a change just before the
+// request, such as a login, replaces the upstream's watcher.
+func refreshLocally(ctx context.Context, watchers *catalog.Watchers, alias string) (failure string, err error) {
+	retry := time.NewTicker(50 * time.Millisecond)
+	defer retry.Stop()
+	for range 20 {
+		if failure, err = watchers.Refresh(ctx, alias); fault.Of(err) != fault.Unavailable || ctx.Err() != nil {
+			break
+		}
+		<-retry.C
+	}
+	return failure, err
 }
