@@ -50,7 +50,7 @@ func decide(t *testing.T, admin *adminapi.Client, decision string) string {
 
 func TestOfficialClientsWaitForApprovals(t *testing.T) {
 	t.Parallel()
-	long, short := startGuarded(t, 1), startGuarded(t, 1, shortHold)
+	long, short := startGuarded(t, 1, longHold), startGuarded(t, 1, shortHold)
 	forOfficialClients(t, func(t *testing.T, connect connector) {
 		long.checkHeldCalls(t, connect)
 		long.checkConfirmations(t, connect)
@@ -60,11 +60,41 @@ func TestOfficialClientsWaitForApprovals(t *testing.T) {
 
 func TestPythonWaitsForApprovals(t *testing.T) {
 	python(t, "sdk1")
-	long, short := startGuarded(t, 1), startGuarded(t, 1, shortHold)
+	long, short := startGuarded(t, 1, longHold), startGuarded(t, 1, shortHold)
 	forPythonClients(t, func(t *testing.T, connect connector) {
 		long.checkHeldCalls(t, connect)
 		short.checkLateApproval(t, connect)
 	})
+}
+
+func TestOfficialClientsRetryAfterTheDefaultHold(t *testing.T) {
+	t.Parallel()
+	forOfficialClients(t, startGuarded(t, 3).checkRetryAtAnotherNode)
+}
+
+func TestPythonWithAShortTimeoutGetsTheApprovedResult(t *testing.T) {
+	connect, c := scriptConnector(t, python(t, "sdk1"), "-B", pythonFile(t, "client.py"), "sdk1-5s"), startGuarded(t, 3)
+	t.Run("slow approver", func(t *testing.T) { c.checkRetryAtAnotherNode(t, connect) })
+	t.Run("slow tool", func(t *testing.T) {
+		call := connect(t, c.url(0, "legacy"), c.agent)
+		call("refund", keyOf(t)).wantToolError(t, "is pending")
+		decide(t, c.Client(), adminapi.DecisionAllow)
+		c.paused.Lock()
+		first := call("refund", keyOf(t))
+		if c.paused.Unlock(); !strings.Contains(first.Error, "Timed out") {
+			t.Fatalf("the call returned %+v, want a timeout", first)
+		}
+		call("refund", keyOf(t)).wantResult(t, "done")
+		c.wantRuns(t, 1)
+	})
+}
+
+// checkRetryAtAnotherNode uses a different node for the call, the decision and the retry.
+func (c *guardedCluster) checkRetryAtAnotherNode(t *testing.T, connect connector) {
+	connect(t, c.url(0, "modern"), c.agent)("refund", keyOf(t)).wantToolError(t, "is pending")
+	decide(t, c.Client(1), adminapi.DecisionAllow)
+	connect(t, c.url(2, "modern"), c.agent)("refund", keyOf(t)).wantResult(t, "done")
+	c.wantRuns(t, 1)
 }
 
 // checkHeldCalls checks approvals that end while the node holds the call.
@@ -130,7 +160,7 @@ func (c *guardedCluster) checkLateApproval(t *testing.T, connect connector) {
 
 func TestApprovalsApplyToCallTool(t *testing.T) {
 	t.Parallel()
-	c := startGuarded(t, 1)
+	c := startGuarded(t, 1, longHold)
 	c.must("upstreams", "rm", "legacy") // or /mcp/find would offer only the legacy era
 	c.Listed(1)
 	for _, era := range []string{legacyEra, modernEra} {
@@ -151,6 +181,7 @@ func TestOfficialFilesystemServerWritesAfterApproval(t *testing.T) {
 	t.Parallel()
 	c, files := NewCluster(t, "e2e", 1), t.TempDir()
 	c.programs(files)
+	c.settings = append(c.settings, longHold)
 	c.StartAll()
 	c.addCommand("files")
 	c.putGuardrails(map[string]record.Guardrail{"writes": {On: []string{"*"}, When: "tool.destructive", Action: record.ActionApprove}})
@@ -173,7 +204,7 @@ func TestOfficialFilesystemServerWritesAfterApproval(t *testing.T) {
 // decision, and the third node sends the call.
 func TestApprovalSurvivesNodeFailure(t *testing.T) {
 	t.Parallel()
-	c := startGuarded(t, 3)
+	c := startGuarded(t, 3, longHold)
 	first, connect := c.Leader(), goConnector(modernEra)
 	second, third := (first+1)%3, (first+2)%3
 	// The test does not wait for this call, because the client can spend 20 s on reconnecting.

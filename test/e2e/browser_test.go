@@ -55,7 +55,7 @@ func TestGuardrailsInABrowser(t *testing.T) {
 	t.Setenv("USER_TOKEN", idp.sign(t, "mcp", "ann", nil))
 	config := filepath.Join(t.TempDir(), "more.yaml")
 	text := fmt.Sprintf(`auth: {issuers: {corp: {issuer: %q, jwks_url: "%[1]s/jwks", audience: [mcp], console: {client_id: mcpraft-console}}}}`, idp.URL)
-	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(config, []byte(text+"\nmcp: {approval_hold: 45s}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	inBrowser(t, "guardrails.mjs", "--config", config)

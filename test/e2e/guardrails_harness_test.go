@@ -24,6 +24,8 @@ type guardedCluster struct {
 	*Cluster
 	agent string // the clients' token; the administrator approves their calls
 
+	paused sync.RWMutex // locked to delay the tools
+
 	mu   sync.Mutex
 	runs map[string]int // executions at the upstreams, by the argument "key"
 }
@@ -32,8 +34,11 @@ type guardedCluster struct {
 var guardedUpstreams = map[string]string{"legacy": legacyEra, "modern": modernEra}
 
 // shortHold makes a node return a pending approval to the client almost at once. Tests that decide
-// during the hold use the default instead, so that no test depends on the speed of the machine.
-const shortHold = "mcp.approval_hold=100ms"
+// during the hold use longHold instead, so that no test depends on the speed of the machine.
+const (
+	shortHold = "mcp.approval_hold=100ms"
+	longHold  = "mcp.approval_hold=45s"
+)
 
 func startGuarded(t *testing.T, nodes int, settings ...string) *guardedCluster {
 	t.Helper()
@@ -100,6 +105,8 @@ func (c *guardedCluster) serve(era string) string {
 		server.AddTool(tool, func(_ context.Context, r *mcp.CallToolRequest) (*mcp.CallToolResult, error) {
 			var arguments struct{ Key string }
 			err := json.Unmarshal(r.Params.Arguments, &arguments)
+			c.paused.RLock()
+			defer c.paused.RUnlock()
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			c.runs[arguments.Key]++

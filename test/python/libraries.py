@@ -6,6 +6,7 @@ mcp 1.x and 2.x cannot be installed in one environment.
 """
 
 from contextlib import asynccontextmanager
+from datetime import timedelta
 from functools import partial
 
 from mcp import types
@@ -23,7 +24,7 @@ async def sample(_context, _params):
 
 
 @asynccontextmanager
-async def sdk1(url, headers, on_log):
+async def sdk1(url, headers, on_log, timeout=None):
     import httpx
     from mcp import ClientSession
     from mcp.client.streamable_http import streamable_http_client
@@ -34,6 +35,7 @@ async def sdk1(url, headers, on_log):
         ClientSession(
             read,
             write,
+            read_timeout_seconds=timeout,
             elicitation_callback=elicit,
             sampling_callback=sample,
             logging_callback=on_log,
@@ -91,6 +93,7 @@ async def openai_agents(url, headers, _on_log):
 
 CONNECT = {
     "sdk1": sdk1,
+    "sdk1-5s": partial(sdk1, timeout=timedelta(seconds=5)),  # as in the OpenAI Agents SDK
     "sdk2-legacy": partial(sdk2, "legacy"),
     "sdk2-auto": partial(sdk2, "auto"),
     "sdk2-modern": partial(sdk2, "2026-07-28"),
