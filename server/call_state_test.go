@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -65,4 +66,33 @@ func TestApprovalOfABlockedApproverIsNotUsed(t *testing.T) {
 	n.propose(&fsm.ChangeAccess{IfRevision: before, PutBlocks: []record.Block{{Subject: "user:https://corp.example#bob"}}})
 	n.eventually("the block applies", func() bool { return n.server.access.Now().Revision > before })
 	expectText(t, c.call("refund", `{}`), "a-2 is pending")
+}
+
+func TestDelegatedTokenCannotUseTheUsersOwnApproval(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, time.Millisecond)
+	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
+	bob, err := adminapi.New(adminapi.Config{Addrs: []string{n.instance.admin}, Token: n.token("bob", adminapi.HeldRole{Role: record.RoleAdmin})})
+	n.must(nil, adminapi.Info{}, err)
+	defer bob.Close()
+	created, info, err := bob.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: "as-ann", User: &adminapi.Principal{Issuer: "https://corp.example", Subject: "ann"}}})
+	n.must(nil, info, err)
+	ann := n.open(modernOverHTTP, n.token("ann"), nil)
+	ann.call("refund", `{}`)
+	n.decide("a-1", "allow")
+	expectText(t, n.open(modernOverHTTP, created.Token, nil).call("refund", `{}`), "a-2 is pending")
+	expectText(t, ann.call("refund", `{}`), `"ran`)
+}
+
+func TestGuardrailThatIsAddedDuringACheckApplies(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, 0)
+	var first sync.Once
+	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		first.Do(func() { n.guardrail("never", `{"on":["*"],"action":"block"}`) })
+		fmt.Fprint(w, `{"decision":"allow"}`)
+	}))
+	defer hook.Close()
+	n.guardrail("slow", `{"on":["*"],"webhook":"`+hook.URL+`","timeout":"30s"}`)
+	expectText(t, n.open(modernOverHTTP, n.token("ann"), nil).call("send", `{}`), "Not executed. The guardrail never")
 }

@@ -15,7 +15,7 @@ import (
 // claim commits the use of the approval for request, which is t's request after the changes of in. It
 // returns nil if the request needs no approval. in can be nil.
 func (d *Door) claim(ctx context.Context, t *Target, in *guardrail.Inspection, request *mcp.Message, needed []*guardrail.Rule) (*approval.Grant, error) {
-	if len(needed) == 0 && (d.approvals == nil || !approval.HasRound(request)) {
+	if len(needed) == 0 && (d.approvals == nil || !approval.HasRound(request)) && !d.mayBeRetry(ctx, t) {
 		return nil, nil //nolint:nilnil // see above
 	}
 	u, err := d.lookup(t.server)
@@ -55,10 +55,15 @@ func (t *Target) approvalCall() *approval.Call {
 	}
 }
 
+// mayBeRetry reports whether t could repeat an approved call whose result its client has missed.
+func (d *Door) mayBeRetry(ctx context.Context, t *Target) bool {
+	return t.kind == record.PatternTool && d.approvals.RecentlyUsed(ctx, t.of.Request.Caller.Principal, t.server, t.item)
+}
+
 // missedDespite returns the error limited, unless t is the retry of an approved call whose result it can
 // get. That call may have used up the rate limit.
 func (d *Door) missedDespite(ctx context.Context, t *Target, limited error) (*mcp.Message, error) {
-	if in, _ := d.inspect(ctx, &t.call.by, t, &t.call.history); in == nil || t.kind != record.PatternTool || !in.MayHold() {
+	if !d.mayBeRetry(ctx, t) {
 		return nil, limited
 	}
 	grant, err := d.approvals.ClaimMissed(ctx, t.approvalCall())

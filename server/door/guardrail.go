@@ -54,6 +54,21 @@ func (d *Door) inspectLater(ctx context.Context, by *upstream.Caller, t *Target,
 	return in, err
 }
 
+// maxChecks limits how often a message is checked because the guardrails keep changing.
+const maxChecks = 3
+
+// untilCurrent calls check, and repeats it if the guardrails have changed in the meantime. An external
+// check can take many seconds.
+func (d *Door) untilCurrent(ctx context.Context, check func() error) error {
+	for n := 1; ; n++ {
+		before, _ := d.guardrails.Now(ctx) // check reports an error
+		err := check()
+		if after, _ := d.guardrails.Now(ctx); err != nil || after == before || n == maxChecks {
+			return err
+		}
+	}
+}
+
 // checkRequest applies the guardrails to t's request, and returns the request to send. If that needs an
 // approval, checkRequest uses it. The error is a *guardrail.Blocked, *approval.Held or *approval.Rejected
 // if they stop the request.
@@ -62,17 +77,22 @@ func (d *Door) checkRequest(ctx context.Context, t *Target) (request *mcp.Messag
 		return request, nil, nil
 	}
 	c := t.call
-	in, err := d.inspect(ctx, &c.by, t, &c.history)
+	var in *guardrail.Inspection
 	var needed []*guardrail.Rule
-	if in != nil {
+	err = d.untilCurrent(ctx, func() (err error) {
+		request, needed = t.request, nil
+		if in, err = d.inspect(ctx, &c.by, t, &c.history); in == nil {
+			return err
+		}
 		if !c.started { // the same request was checked before it was held
 			c.history.Reset()
 		}
 		if request, err = in.ChangeRequest(ctx, request); err != nil {
-			return nil, nil, exchange.Deny(exchange.DeniedGuardrail, err)
+			return exchange.Deny(exchange.DeniedGuardrail, err)
 		}
 		needed, err = d.decide(ctx, t, in, request)
-	}
+		return err
+	})
 	if err == nil && t.kind == record.PatternTool {
 		grant, err = d.claim(ctx, t, in, request, needed)
 	}
@@ -128,19 +148,16 @@ func (d *Door) checkResponse(ctx context.Context, t *Target, method string, answ
 	if t.request != nil && !t.usesUpstream() {
 		return answer, nil
 	}
-	in, err := d.inspectLater(ctx, &t.call.by, t, &t.call.history)
-	if err != nil {
-		return nil, fault.New(fault.OutcomeUnknown, "cannot check the response to the call, which may have been executed: %v", err)
-	}
-	checked := answer
-	if in != nil {
-		checked, err = in.Response(ctx, method, answer)
-	}
+	i := inspector{d, t.call.by, t, &t.call.history}
+	checked, err := i.check(ctx, answer, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Response(ctx, method, answer) })
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
 		return blockedResponse(answer.ID(), method, blocked, guardrail.Executed), nil
 	}
+	if err != nil {
+		return nil, fault.New(fault.OutcomeUnknown, "cannot check the response to the call, which may have been executed: %v", err)
+	}
 	t.call.relayed = true
-	return checked, err
+	return checked, nil
 }
 
 // CheckStored returns what the client receives for m, a message from the upstream that a task has stored.

@@ -18,21 +18,26 @@ type inspector struct {
 	history *guardrail.History
 }
 
+// check returns the result of apply, or m if no guardrail is in scope.
+func (i *inspector) check(ctx context.Context, m *mcp.Message, apply func(*guardrail.Inspection) (*mcp.Message, error)) (checked *mcp.Message, err error) {
+	err = i.door.untilCurrent(ctx, func() error {
+		in, err := i.door.inspectLater(ctx, &i.by, i.target, i.history)
+		if checked = m; in != nil {
+			checked, err = apply(in)
+		}
+		return err
+	})
+	return checked, err
+}
+
 // toClient checks a notification or a request from the upstream.
 func (i *inspector) toClient(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
-	in, err := i.door.inspectLater(ctx, &i.by, i.target, i.history)
-	if in == nil {
-		return m, err
-	}
-	return in.Event(ctx, m)
+	return i.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Event(ctx, m) })
 }
 
 // toUpstream checks the client's reply to a request with the given method, and authorizes it.
 func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Message) (*mcp.Message, error) {
-	in, err := i.door.inspectLater(ctx, &i.by, i.target, i.history)
-	if in != nil {
-		m, err = in.Reply(ctx, method, m)
-	}
+	checked, err := i.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Reply(ctx, method, m) })
 	switch driver := i.target.call.driver; {
 	case err != nil:
 	case driver != nil:
@@ -40,7 +45,7 @@ func (i *inspector) toUpstream(ctx context.Context, method string, m *mcp.Messag
 	case i.by.Request != nil:
 		err = i.door.Recheck(i.by.Request, i.target)
 	}
-	return m, err
+	return checked, err
 }
 
 // ask sends a server-to-client request through client, with checks in both directions.

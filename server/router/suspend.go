@@ -1,6 +1,8 @@
 package router
 
 import (
+	"fmt"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
@@ -22,7 +24,8 @@ type suspendedCall struct {
 // suspensionKey returns the key for the request state in object, which is a result or the params of a retry.
 func (c *modernCall) suspensionKey(object []byte) record.ID {
 	state, _ := mcp.RequestState(object)
-	return handoff.Key([]byte("round"), stateBinding(c.q, c.to), []byte(state))
+	revision := c.r.door.Revision(c.to.Server()) // another server would start the tool
+	return handoff.Key(fmt.Append(nil, "round ", revision), stateBinding(c.q, c.to), []byte(state))
 }
 
 // suspend keeps the call open after its input_required result answer. If that is not possible, the call

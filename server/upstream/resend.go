@@ -33,15 +33,20 @@ func (p *path) handleRejection(ctx context.Context, out *call, r *rejection) (re
 		return false // the tool has started; the next request finds out if the session is lost
 	}
 	if p.state != nil && r.provesSessionLost(p.state.id != "") {
-		if once && !out.rejectedByTransport(r) && !p.probeLike(ctx, out.caller, r).provesSessionLost(p.state.id != "") {
-			return false
+		resend = !once || out.rejectedByTransport(r)
+		if !resend {
+			probe := p.probeLike(ctx, out.caller, r)
+			if !probe.provesSessionLost(p.state.id != "") {
+				return false
+			}
+			resend = r.unprocessedLike(probe)
 		}
 		p.up.metrics.sessionLost()
 		p.session.markLost(ctx, p.state)
 		if p.state.channel != nil {
 			p.state.channel.close()
 		}
-		return true
+		return resend
 	}
 	if r.status == http.StatusUnauthorized && !r.isUnknownSession() && p.up.invalidateCredential(p.sentCredential) {
 		return true
@@ -81,8 +86,8 @@ func (c *call) hadOutdatedHeaders() bool {
 // unprocessedLike reports whether the request of r was not processed, given that a harmless request in
 // the same session got the rejection probe.
 func (r *rejection) unprocessedLike(probe *rejection) bool {
-	if r.status >= 400 && r.status < 500 {
-		return true
+	if r.status >= 400 && r.status < 500 { // the text can have a request ID
+		return r.sameStatusAndCode(probe)
 	}
 	text := func(r *rejection) string { return letters(withoutMethods.Replace(r.lowerMessage())) }
 	return r.sameStatusAndCode(probe) && text(r) == text(probe) && (r.isUnknownSession() || !r.mayBeCrash())

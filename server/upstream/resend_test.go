@@ -31,16 +31,19 @@ func TestErrorOfAToolCausesNoResend(t *testing.T) {
 }
 
 func TestToolThatFailsWhileItsSessionEndsIsNotResent(t *testing.T) {
-	f := legacy()
-	inBubble(t, f, func(b *fixture) {
-		f.script("tools/call", func(h *fakeRequest) {
-			f.forget()
-			h.fail(http.StatusOK, mcp.CodeInternal, "session closed")
-		})
-		_, _ = b.call(user("a"), nil)
-		b.wantSeen("tools/call", 1)
-		b.wantSeen("initialize", 2)
-	})
+	for _, status := range []int{http.StatusOK, http.StatusBadRequest} {
+		for _, text := range []string{"session closed", "receipt failed"} {
+			f := legacy()
+			inBubble(t, f, func(b *fixture) {
+				f.script("tools/call", func(h *fakeRequest) {
+					f.forget()
+					h.fail(status, -32000, text)
+				})
+				_, _ = b.call(user("a"), nil)
+				b.wantSeen("tools/call", 1)
+			})
+		}
+	}
 }
 
 func TestHeaderMismatchOfAToolCausesNoResend(t *testing.T) {

@@ -205,13 +205,15 @@ func TestLostSessionIsOpenedAgainAlone(t *testing.T) {
 			b.ok(user("a"), nil)
 			b.ok(user("other"), nil)
 			f.forget("s1")
-			f.script("tools/call", func(h *fakeRequest) {
-				if id := h.in.Header.Get("Mcp-Session-Id"); !f.knows(id) {
-					refuse(h)
-					return
-				}
-				h.behave()
-			})
+			for _, method := range []string{"tools/call", "ping"} {
+				f.script(method, func(h *fakeRequest) {
+					if id := h.in.Header.Get("Mcp-Session-Id"); !f.knows(id) {
+						refuse(h)
+						return
+					}
+					h.behave()
+				})
+			}
 			b.ok(user("a"), nil)
 			b.ok(user("other"), nil)
 			b.wantSeen("initialize", 3)

@@ -70,6 +70,8 @@ type Approvals struct {
 
 	toAnnounce, toPurge chan struct{} // capacity 1
 
+	recent recentUses
+
 	mu      sync.Mutex
 	waiters map[string]map[chan struct{}]struct{} // by fsm.ApprovalKey
 }
@@ -79,6 +81,7 @@ func New(c Config) *Approvals {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	a := &Approvals{
 		c: c, toAnnounce: make(chan struct{}, 1), toPurge: make(chan struct{}, 1), waiters: make(map[string]map[chan struct{}]struct{}),
+		recent: recentUses{until: make(map[userTool]time.Time)},
 		pending: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "mcpraft_approvals_pending",
 			Help: "Approval requests that wait for a decision. Only the leader reports a value other than 0.",
@@ -107,6 +110,9 @@ func (a *Approvals) Changed(changes []fsm.Change) {
 		}
 		if c.Noun != fsm.ChangedApproval && c.Noun != fsm.ChangedAll {
 			continue
+		}
+		if c.Noun == fsm.ChangedApproval {
+			a.recent.add(c.Key)
 		}
 		wake(a.toAnnounce)
 		wake(a.toPurge)

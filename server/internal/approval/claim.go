@@ -37,6 +37,17 @@ type Call struct {
 	Received time.Time         // when the client's request arrived
 	Awaited  record.ApprovalID // the approval that the request has waited for, or 0
 	Started  bool              // the request is known to continue a call with the same arguments
+
+	byCreators bool // the binding covers the creators of a delegated token
+}
+
+// creatorsSince is the cluster version from which a delegated token has separate approvals.
+const creatorsSince = 4
+
+// mayUse reports whether c is allowed to use an approval of its user. A delegated token can be held by the
+// approver, so it is limited to the requests of tokens with the same creators.
+func (c *Call) mayUse(a *record.Approval) bool {
+	return !c.Caller.Delegated || slices.Equal(a.Requester.Creators, c.Caller.Creators)
 }
 
 // A Requirement is a guardrail that requires the approval.
@@ -78,8 +89,12 @@ func (a *Approvals) Claim(ctx context.Context, c *Call) (*Grant, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	grant, err := a.claimRound(ctx, c)
-	if grant == nil && err == nil && !c.Started && len(c.Guardrails) > 0 {
-		grant, err = a.claim(ctx, c)
+	if grant == nil && err == nil && !c.Started {
+		if len(c.Guardrails) > 0 {
+			grant, err = a.claim(ctx, c)
+		} else { // the first attempt can have needed an approval
+			grant, err = a.ClaimMissed(ctx, c)
+		}
 	}
 	_, held := errors.AsType[*Held](err)
 	_, rejected := errors.AsType[*Rejected](err)
@@ -146,12 +161,17 @@ func (a *Approvals) byBlocked(d record.Decision) bool {
 func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, afterCommand bool) (h *Held, answers bool, err error) {
 	h = new(Held)
 	err = a.read(ctx, raftnode.Linearizable, func(view *fsm.View) (err error) {
-		for _, binding := range a.c.Keys.MACs(bindingPurpose, c.identity(arguments)...) {
+		c.byCreators = false // for the approvals from before creatorsSince
+		bindings := a.c.Keys.MACs(bindingPurpose, c.identity(arguments)...)
+		if c.byCreators = c.Caller.Delegated && view.Meta().ClusterVersion >= creatorsSince; c.byCreators {
+			bindings = append(bindings, a.c.Keys.MACs(bindingPurpose, c.identity(arguments)...)...)
+		}
+		for _, binding := range bindings {
 			switch stored, err := view.ApprovalWith(0, record.ID(binding)); {
 			case fault.Of(err) == fault.NotFound:
 			case err != nil:
 				return err
-			case stored.ID > h.ID:
+			case stored.ID > h.ID && c.mayUse(&stored):
 				h.Approval, h.url = stored, a.urlOf(stored.ID)
 			}
 		}
@@ -183,6 +203,12 @@ func (c *Call) identity(arguments []byte) [][]byte {
 	}
 	for _, r := range guardrails {
 		parts = append(parts, binary.BigEndian.AppendUint64([]byte(r.Name), r.Revision))
+	}
+	if c.byCreators {
+		parts = append(parts, []byte("creators"))
+		for _, creator := range c.Caller.Creators {
+			parts = append(parts, []byte(creator.Issuer), []byte(creator.Subject))
+		}
 	}
 	return parts
 }

@@ -71,11 +71,6 @@ func (in *Inspection) DecideRequest(ctx context.Context, m *mcp.Message) ([]*Rul
 	return in.approvals, err
 }
 
-// MayHold reports whether a guardrail in scope can require an approval.
-func (in *Inspection) MayHold() bool {
-	return slices.ContainsFunc(in.rules, func(r *Rule) bool { return r.Action == record.ActionApprove || r.Webhook != "" })
-}
-
 // ChangedBy returns the guardrails that have changed the arguments of the request.
 func (in *Inspection) ChangedBy() []*Rule { return in.changedBy }
 
