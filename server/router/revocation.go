@@ -164,6 +164,6 @@ func isRevocation(err error) bool {
 // isTaskRevoked checks a task that has no owner. Its roles are checked by its next poll, because they
 // depend on a token.
 func (r *Router) isTaskRevoked(t *task.Task) bool {
-	creator := exchange.Caller{Principal: t.Principal, ClientID: t.Request.Holder.Client}
+	creator := exchange.Caller{Principal: t.Principal, ClientID: t.Request.Holder.Client, Creators: t.Request.Creators}
 	return r.access.Now().Blocked(&creator) != nil || r.door.Removed(t.Server) || r.disconnected(t.Server, t.Principal)
 }

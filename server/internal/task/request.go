@@ -21,7 +21,8 @@ type Request struct {
 	Session string `cbor:"3,keyasint,omitempty"` // the client's session ID; "" for a modern client
 	Holder  Holder `cbor:"4,keyasint,omitzero"`
 
-	Abridged []string `cbor:"5,keyasint,omitempty"` // see Unknown
+	Abridged []string           `cbor:"5,keyasint,omitempty"` // see Unknown
+	Creators []record.Principal `cbor:"6,keyasint,omitempty"` // of the API token; a block of any of them ends the task
 }
 
 // NewRequest returns the Request for a tool call. Arguments that are too large are abridged instead of
@@ -30,7 +31,7 @@ func NewRequest(params []byte, session string, by *exchange.Caller) Request {
 	for _, name := range []string{"task", "requestState", "inputResponses"} {
 		params = mcp.WithoutField(params, name)
 	}
-	r := Request{Params: params, Partial: len(params) > MaxParams, Session: session, Holder: HolderOf(by)}
+	r := Request{Params: params, Partial: len(params) > MaxParams, Session: session, Holder: HolderOf(by), Creators: by.Creators}
 	if r.Partial {
 		if r.Params, r.Abridged = Abridge(params, MaxParams); r.Abridged == nil {
 			r.Abridged = []string{""} // only other members were large; an empty list would mean all arguments
