@@ -48,7 +48,7 @@ type Gateway struct {
 	AllowPrivate   bool                       // allows upstreams at private and loopback addresses
 	Secrets        map[string]upstream.Secret // upstream credentials, by the name used in upstream records
 
-	ApprovalHold time.Duration // how long a call waits for its approval; 0 means router.DefaultApprovalHold
+	ApprovalHold time.Duration // how long a call waits for its approval; 0 means router.ApprovalHoldDefault
 	ConsoleURL   string        // the console in links to approvals; "" means the admin address of this node
 
 	InputTimeout time.Duration // how long a call waits for input; 0 means router.DefaultInputTimeout

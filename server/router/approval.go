@@ -18,9 +18,9 @@ import (
 // gets the normal result if a person decides in time. Afterward the client gets a tool error that
 // asks it to call again. If the requester has to confirm the call, the gateway asks by elicitation.
 
-// DefaultApprovalHold is the default of Config.ApprovalHold. The shortest default timeout of an official
+// ApprovalHoldDefault is the default of Config.ApprovalHold. The shortest default timeout of an official
 // SDK is 5 s, and that SDK does not cancel the call.
-const DefaultApprovalHold = 4 * time.Second
+const ApprovalHoldDefault = 4 * time.Second
 
 const (
 	heldProgressEvery = 10 * time.Second

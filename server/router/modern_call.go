@@ -27,6 +27,10 @@ type modernCall struct {
 	tasks      bool // the call can become a task
 	detachable bool // the upstream can ask for input, and the call is then detached
 
+	// The timer of openAt reads these copies, because q and m can change while it runs.
+	user record.Principal
+	id   mcp.ID
+
 	stream exchange.Stream
 	level  int         // minimum severity of log messages; 0 disables them
 	marked atomic.Bool // the first event was sent
@@ -186,7 +190,7 @@ func (c *modernCall) openAt(at time.Time) {
 // send sends an event. The first event carries the ID that the client sends when it reconnects.
 func (c *modernCall) send(e sse.Event) {
 	if !c.marked.Swap(true) {
-		e.ID = c.r.sessions.Bookmark(c.q.Caller.Principal, c.m.ID())
+		e.ID = c.r.sessions.Bookmark(c.user, c.id)
 		e.HasID = e.ID != ""
 	}
 	_ = c.stream.Send(e) // a disconnect cancels the request's context

@@ -49,7 +49,7 @@ type Config struct {
 	// Zero means DefaultStreamAfter.
 	StreamAfter time.Duration
 
-	// ApprovalHold is how long a call waits for its approval. Zero means DefaultApprovalHold.
+	// ApprovalHold is how long a call waits for its approval. Zero means ApprovalHoldDefault.
 	ApprovalHold time.Duration
 
 	// Tasks configures the storage of tasks. Its Keys also seal request states. If it has no Node, there
@@ -150,7 +150,7 @@ func New(c Config) *Router {
 		inFlight: inFlight{changed: make(chan struct{}, 1), calls: make(map[*watchedCall]struct{})},
 		sessions: c.Sessions, door: c.Door, catalog: c.Catalog, access: c.Access, mark: c.Mark, log: c.Logger,
 		streamAfter:  cmp.Or(c.StreamAfter, DefaultStreamAfter),
-		approvalHold: cmp.Or(c.ApprovalHold, DefaultApprovalHold),
+		approvalHold: cmp.Or(c.ApprovalHold, ApprovalHoldDefault),
 		appNames:     !c.NoAppNames,
 		inputTimeout: cmp.Or(c.InputTimeout, DefaultInputTimeout),
 		promoteAfter: cmp.Or(c.PromoteAfter, DefaultPromoteAfter),

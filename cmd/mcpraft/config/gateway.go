@@ -98,7 +98,7 @@ func defaultMCP() MCP {
 	return MCP{
 		RequestTimeout:      Duration(upstream.DefaultTimeout),
 		StreamAfter:         Duration(router.DefaultStreamAfter),
-		ApprovalHold:        Duration(router.DefaultApprovalHold),
+		ApprovalHold:        Duration(router.ApprovalHoldDefault),
 		InputTimeout:        Duration(router.DefaultInputTimeout),
 		Tasks:               Tasks{PromoteAfter: Duration(router.DefaultPromoteAfter), TTL: Duration(router.DefaultTaskRetention), MaxResult: record.MaxTaskResult},
 		MaxRequests:         front.DefaultRequests,
