@@ -70,7 +70,7 @@ func (d *Door) missedDespite(ctx context.Context, t *Target, limited error) (*mc
 	if grant == nil && err == nil {
 		return nil, limited
 	}
-	if t.of.Limit = (exchange.Limit{}); err != nil {
+	if t.reportLimit(exchange.Limit{}); err != nil {
 		return nil, exchange.Deny(exchange.DeniedApproval, err)
 	}
 	t.of.Approval, t.of.Repeated = grant.ID.String(), true

@@ -20,6 +20,7 @@ func (d *Door) Send(ctx context.Context, by upstream.Caller, t *Target) (*mcp.Me
 	if t.call.started && !t.call.awaitsInput {
 		return nil, fault.New(fault.Internal, "cannot send %s to upstream %q again: it may have run", t.request.Method(), t.server)
 	}
+	t.call.sends++
 	return d.round(ctx, by, t, t.await)
 }
 

@@ -19,6 +19,7 @@ type callState struct {
 	driver   Driver   // nil for the gateway's own requests
 	abridged []string // see exchange.Message
 
+	sends   int          // calls of Door.Send
 	counted bool         // rate limits apply once
 	charge  *limit.Taken // nil if there is nothing to refund
 

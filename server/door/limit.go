@@ -36,17 +36,26 @@ func (d *Door) count(ctx context.Context, t *Target) (*limit.Taken, error) {
 	taken, err := d.limits.Take(ctx, &limit.Call{Caller: &t.of.Request.Caller, On: on, Via: t.via})
 	t.call.charge, t.call.counted = taken, err == nil
 	if refused := limit.RefusedOf(err); refused != nil {
-		t.of.Limit = refused.Limit
-		t.of.Limit.Refused = true
+		exhausted := refused.Limit
+		exhausted.Refused = true
+		t.reportLimit(exhausted)
 		if refused.Why != limit.UsedUp {
 			return nil, fault.New(fault.Quota, "rate limit %s: cannot determine the remaining quota right now, try again in %s: %w", refused.Name, formatRoundedUp(refused.Reset), mcp.ErrRateLimited).After(refused.Reset)
 		}
 		return nil, rateLimited(&refused.Limit)
 	}
 	if taken != nil {
-		t.of.Limit = taken.Nearest()
+		t.reportLimit(taken.Nearest())
 	}
 	return taken, err
+}
+
+// reportLimit sets the limit for the headers of the response. After a wait, the transport may be writing
+// those headers already.
+func (t *Target) reportLimit(l exchange.Limit) {
+	if t.call.sends <= 1 {
+		t.of.Limit = l
+	}
 }
 
 // rateLimited returns the error for an exhausted limit. The message names the limit and the retry

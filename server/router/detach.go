@@ -110,6 +110,7 @@ func (c *modernCall) runInBackground() (*mcp.Message, error) {
 		o = <-b.done
 	}
 	if !o.continues {
+		c.stopTimer() // the transport reads c.m when the stream opens
 		*c.m, c.to = *b.to.Message(), b.to.RecordingOn(c.m)
 		c.m.Request = c.q
 		return o.answer, o.err

@@ -201,6 +201,7 @@ func (c *modernCall) stopTimer() {
 	if c.openTimer != nil && !c.openTimer.Stop() {
 		<-c.opened
 	}
+	c.openTimer = nil
 }
 
 // Notification forwards the notifications that are allowed on a modern request's stream: progress,

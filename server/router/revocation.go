@@ -41,6 +41,7 @@ type inFlight struct {
 type watchedCall struct {
 	q      *exchange.Request
 	to     *door.Target
+	since  time.Time
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 
@@ -49,7 +50,7 @@ type watchedCall struct {
 }
 
 func (f *inFlight) add(ctx context.Context, c *callLoop) *watchedCall {
-	w := &watchedCall{q: c.q, to: c.to, awaitsLogin: &c.awaitsLogin}
+	w := &watchedCall{q: c.q, to: c.to, since: c.to.Received(), awaitsLogin: &c.awaitsLogin}
 	w.ctx, w.cancel = context.WithCancelCause(ctx)
 	f.mu.Lock()
 	f.calls[w] = struct{}{}
@@ -125,6 +126,12 @@ func (r *Router) endRevoked(ctx context.Context) {
 		var checks errgroup.Group
 		checks.SetLimit(checksAtOnce)
 		for _, w := range r.inFlight.list() {
+			if time.Since(w.since) < revokeAfter {
+				if r.inFlight.changedSince(w.since) {
+					r.inFlight.wake()
+				}
+				continue
+			}
 			checks.Go(func() error {
 				err := r.underOneConfiguration(ctx, func() error { return r.checkWaiting(ctx, w) })
 				if !isRevocation(err) {
