@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"strings"
 	"sync"
 	"time"
 
@@ -197,6 +198,8 @@ func (c *Client) probe(in session, p probe) int {
 		err = m.fault()
 	}
 	switch {
+	case strings.HasSuffix(m.text(), "the tool may have partly run"): // the other configuration ended the call
+		err = fault.New(fault.OutcomeUnknown, "%s", m.text())
 	case m.Error == nil:
 	case m.Error.Data.Gateway.Reason == mcp.ErrRateLimited.Error():
 		err = fault.New(fault.Quota, "%s", m.Error.Message)
