@@ -4,16 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/detect"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/internal/condition"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -179,11 +176,6 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 	return nil
 }
 
-// usesSkill reports whether p belongs to a request for a skill's entry or for one of its files.
-func (in *Inspection) usesSkill(p *payload) bool {
-	return p.method == mcp.SkillsGet || in.call.What == record.PatternResource && strings.HasPrefix(in.call.Item, "skill://")
-}
-
 // A publicError is a failure whose text can be shown to the client. Other errors can reveal the
 // address of a service.
 type publicError string
@@ -195,34 +187,6 @@ func publicReason(err error) string {
 		return string(e)
 	}
 	return "its check is unavailable"
-}
-
-// holds evaluates the condition of r. A condition that fails, or lacks a variable, is true.
-func (in *Inspection) holds(ctx context.Context, r *Rule) (bool, error) {
-	c := &in.call
-	if r.when == nil || c.Caller == nil {
-		return true, nil
-	}
-	var taints []string
-	if r.when.ReadsTaints() {
-		var err error
-		if taints, err = in.callerTaints(ctx); err != nil {
-			return false, err
-		}
-	}
-	when := r.when.For(c.Caller, taints...)
-	if c.What == "" {
-		return !when.AlwaysFalse(), nil
-	}
-	on := record.Pattern{What: c.What, Server: c.Server, Name: c.Item}
-	if c.What == record.PatternServer { // could run any tool
-		on.What = record.PatternTool
-	}
-	yes, err := when.Eval(condition.Request{On: on, ReadOnly: c.ReadOnly, Destructive: c.Destructive, Args: c.Arguments, Unknown: c.Unknown, Remote: c.Remote})
-	if err != nil && in.trial != nil { // elsewhere, the error could reveal an argument
-		in.explain(r, fmt.Errorf("the condition counts as true, because it cannot be evaluated: %w", err))
-	}
-	return yes || err != nil, nil
 }
 
 // check runs the check of r, without changing p.
@@ -239,31 +203,6 @@ func (in *Inspection) check(ctx context.Context, r *Rule, p *payload) (finding, 
 	default:
 		return finding{action: r.Action}, nil
 	}
-}
-
-func (in *Inspection) detect(r *Rule, p *payload) (finding, error) {
-	if r.invalid != nil {
-		return finding{}, r.invalid
-	}
-	s := scanner{scan: r.detectors.Scan(in.call.History.knownCredentials()...), rewrite: r.Action == record.ActionRedact && !r.Observe}
-	redacted, err := s.run(p.text, p.place())
-	if errors.Is(err, detect.ErrLimit) {
-		err = publicError("the message has too many possible matches to check")
-	}
-	if err != nil || s.counts == nil {
-		return finding{}, err
-	}
-	f := finding{action: r.Action, counts: s.counts, reason: "found " + strings.Join(slices.Sorted(maps.Keys(s.counts)), ", ")}
-	switch {
-	case r.Action != record.ActionRedact:
-	case in.usesSkill(p):
-		f.action, f.reason = record.ActionBlock, f.reason+" in a skill, which cannot be redacted"
-	case s.fixed:
-		f.action, f.reason = record.ActionBlock, f.reason+" in a number, key or URI, which cannot be redacted"
-	default:
-		f.changed = redacted
-	}
-	return f, nil
 }
 
 // record counts a finding, and adds it to the decisions of the call.
