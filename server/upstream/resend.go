@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -84,14 +85,33 @@ func (c *call) hadOutdatedHeaders() bool {
 }
 
 // unprocessedLike reports whether the request of r was not processed, given that a harmless request in
-// the same session got the rejection probe.
+// the same session got the rejection probe. A tool can fail just before its session ends, so the two
+// rejections must agree in everything that does not identify a request.
 func (r *rejection) unprocessedLike(probe *rejection) bool {
-	if r.status >= 400 && r.status < 500 { // the text can have a request ID
-		return r.sameStatusAndCode(probe)
-	}
-	text := func(r *rejection) string { return letters(withoutMethods.Replace(r.lowerMessage())) }
-	return r.sameStatusAndCode(probe) && text(r) == text(probe) && (r.isUnknownSession() || !r.mayBeCrash())
+	return r.sameStatusAndCode(probe) && r.hasID() == probe.hasID() && r.template() == probe.template() &&
+		(r.isUnknownSession() || !r.mayBeCrash())
 }
+
+// hasID reports whether r is a JSON-RPC response to a specific request.
+func (r *rejection) hasID() bool {
+	return r.failure != nil && r.failure.ID() != "" && r.failure.ID() != "null"
+}
+
+// template returns the message of r without the method, IDs and times.
+func (r *rejection) template() string {
+	explicit := r.isUnknownSession()
+	return word.ReplaceAllStringFunc(withoutMethods.Replace(r.lowerMessage()), func(w string) string {
+		if strings.ContainsAny(w, "0123456789") && (explicit || len(w) >= minIDLength) {
+			return ""
+		}
+		return w
+	})
+}
+
+// minIDLength separates request IDs and times from error numbers.
+const minIDLength = 8
+
+var word = regexp.MustCompile(`[a-z0-9_:./+=-]+`)
 
 // withoutMethods removes the method, which some servers repeat in their error.
 var withoutMethods = strings.NewReplacer(mcp.ToolsCall, "", mcp.ToolsList, "", mcp.Ping, "")

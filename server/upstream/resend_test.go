@@ -46,6 +46,31 @@ func TestToolThatFailsWhileItsSessionEndsIsNotResent(t *testing.T) {
 	}
 }
 
+func TestToolErrorThatResemblesTheRejectionOfItsLostSessionIsNotResent(t *testing.T) {
+	for _, c := range []struct {
+		call, probe string
+		resent      bool
+	}{
+		{"receipt failed", "Bad Request: No valid session ID provided", false},
+		{"payment session expired", "Bad Request: No valid session ID provided", false},
+		{"error 5001", "error 4040", false},
+		{"unknown session in request 7 (tools/call)", "unknown session in request 8 (ping)", true},
+		{"rejected, trace 3f2a9c1e-77b0", "rejected, trace b81d04aa-face", true},
+	} {
+		t.Run(c.call, func(t *testing.T) {
+			f := legacy()
+			inBubble(t, f, func(b *fixture) {
+				f.script("tools/call", func(h *fakeRequest) { h.fail(http.StatusBadRequest, -32000, c.call) })
+				f.script("ping", func(h *fakeRequest) { h.fail(http.StatusBadRequest, -32000, c.probe) })
+				_, _ = b.call(user("a"), nil)
+				if sends := len(f.seen("tools/call")); sends > 1 != c.resent {
+					t.Errorf("the call was sent %d times", sends)
+				}
+			})
+		})
+	}
+}
+
 func TestHeaderMismatchOfAToolCausesNoResend(t *testing.T) {
 	f := modern()
 	inBubble(t, f, func(b *fixture) {
