@@ -96,6 +96,7 @@ func New(c Config) *Approvals {
 			Buckets: []float64{5, 15, 45, 120, 600, 3600, 86400},
 		}),
 	}
+	a.recent.addAll()
 	if c.Registerer != nil {
 		c.Registerer.MustRegister(a.pending, a.outcomes, a.waited)
 	}
@@ -113,6 +114,8 @@ func (a *Approvals) Changed(changes []fsm.Change) {
 		}
 		if c.Noun == fsm.ChangedApproval {
 			a.recent.add(c.Key)
+		} else {
+			a.recent.addAll()
 		}
 		wake(a.toAnnounce)
 		wake(a.toPurge)

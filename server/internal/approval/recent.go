@@ -23,6 +23,7 @@ type recentUses struct {
 
 	mu      sync.Mutex          // never held while blocking
 	changed []record.ApprovalID // not read yet; at most fsm.MaxApprovals
+	all     bool                // the state was replaced, so any approval can be new
 	reading int                 // callers that read such approvals
 	until   map[userTool]time.Time
 	swept   time.Time
@@ -41,6 +42,14 @@ func (r *recentUses) add(key string) {
 	r.active.Store(true)
 }
 
+// addAll records that the node has started or installed a snapshot.
+func (r *recentUses) addAll() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.all = true
+	r.active.Store(true)
+}
+
 // RecentlyUsed reports whether ClaimMissed could find a result for a user's call of a tool. It costs one
 // atomic load in a cluster without recent approvals. a can be nil.
 func (a *Approvals) RecentlyUsed(ctx context.Context, user record.Principal, server, tool string) bool {
@@ -50,11 +59,11 @@ func (a *Approvals) RecentlyUsed(ctx context.Context, user record.Principal, ser
 	r, now := &a.recent, time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if ids := r.changed; len(ids) > 0 {
-		r.changed = nil
+	if ids, all := r.changed, r.all; len(ids) > 0 || all {
+		r.changed, r.all = nil, false
 		r.reading++
 		r.mu.Unlock()
-		used := a.usesOf(ctx, ids)
+		used := a.usesOf(ctx, ids, all)
 		r.mu.Lock()
 		r.reading--
 		maps.Copy(r.until, used)
@@ -63,17 +72,26 @@ func (a *Approvals) RecentlyUsed(ctx context.Context, user record.Principal, ser
 		maps.DeleteFunc(r.until, func(_ userTool, until time.Time) bool { return now.After(until) })
 		r.swept = now
 	}
-	r.active.Store(len(r.changed)+r.reading+len(r.until) > 0)
+	r.active.Store(r.all || len(r.changed)+r.reading+len(r.until) > 0)
 	return r.reading > 0 || now.Before(r.until[userTool{user, server, tool}])
 }
 
-// usesOf returns the entries of recentUses.until for the given approvals.
-func (a *Approvals) usesOf(ctx context.Context, ids []record.ApprovalID) map[userTool]time.Time {
-	used := make(map[userTool]time.Time)
+// usesOf returns the entries of recentUses.until for the given approvals, or for all.
+func (a *Approvals) usesOf(ctx context.Context, ids []record.ApprovalID, all bool) map[userTool]time.Time {
+	used, now := make(map[userTool]time.Time), time.Now()
+	add := func(stored record.Approval, err error) {
+		key, until := userTool{stored.Requester.Principal, stored.Server, stored.Tool}, stored.Updated.Time().Add(recentFor)
+		if err == nil && stored.State == record.ApprovalUsed && until.After(now) && until.After(used[key]) {
+			used[key] = until
+		}
+	}
 	_ = a.read(context.WithoutCancel(ctx), raftnode.Any, func(view *fsm.View) error { // fails only if the node stops
 		for _, id := range ids {
-			if stored, err := view.Approval(0, id); err == nil && stored.State == record.ApprovalUsed {
-				used[userTool{stored.Requester.Principal, stored.Server, stored.Tool}] = stored.Updated.Time().Add(recentFor)
+			add(view.Approval(0, id))
+		}
+		if all {
+			for stored, err := range view.ApprovalsIn(0, record.ApprovalUsed, 0) {
+				add(stored, err)
 			}
 		}
 		return nil
