@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 func TestRoleThatReadsTheEndOfALargeArgumentAllowsItsTask(t *testing.T) {
@@ -72,15 +73,10 @@ func TestDelegatedTokenCannotUseTheUsersOwnApproval(t *testing.T) {
 	t.Parallel()
 	n := startGuardedNode(t, false, time.Millisecond)
 	n.guardrail("refunds", `{"on":["crm__refund"],"action":"approve"}`)
-	bob, err := adminapi.New(adminapi.Config{Addrs: []string{n.instance.admin}, Token: n.token("bob", adminapi.HeldRole{Role: record.RoleAdmin})})
-	n.must(nil, adminapi.Info{}, err)
-	defer bob.Close()
-	created, info, err := bob.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{Name: "as-ann", User: &adminapi.Principal{Issuer: "https://corp.example", Subject: "ann"}}})
-	n.must(nil, info, err)
 	ann := n.open(modernOverHTTP, n.token("ann"), nil)
 	ann.call("refund", `{}`)
 	n.decide("a-1", "allow")
-	expectText(t, n.open(modernOverHTTP, created.Token, nil).call("refund", `{}`), "a-2 is pending")
+	expectText(t, n.open(modernOverHTTP, n.delegatedToken("bob"), nil).call("refund", `{}`), "a-2 is pending")
 	expectText(t, ann.call("refund", `{}`), `"ran`)
 }
 
@@ -95,4 +91,47 @@ func TestGuardrailThatIsAddedDuringACheckApplies(t *testing.T) {
 	defer hook.Close()
 	n.guardrail("slow", `{"on":["*"],"webhook":"`+hook.URL+`","timeout":"30s"}`)
 	expectText(t, n.open(modernOverHTTP, n.token("ann"), nil).call("send", `{}`), "Not executed. The guardrail never")
+}
+
+func TestMessageWhoseGuardrailsKeepChangingIsNotSent(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, 0)
+	var checks atomic.Int32
+	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		n.guardrail(fmt.Sprint("new", checks.Add(1)), `{"on":["crm__refund"],"detect":["card"],"in":"arguments","action":"block"}`)
+		fmt.Fprint(w, `{"decision":"allow"}`)
+	}))
+	defer hook.Close()
+	n.guardrail("slow", `{"on":["*"],"webhook":"`+hook.URL+`","in":"arguments","timeout":"30s"}`)
+	c := n.open(modernOverHTTP, n.token("ann"), nil)
+	expectText(t, c.call("refund", `{}`), "its guardrails changed during each of 3 checks")
+	n.expectCalls(`"refund"`, 0)
+	expectText(t, c.call("send", `{}`), `"ran`) // the new guardrails do not apply to this tool
+}
+
+// delegatedToken returns a token for ann that a new administrator has created.
+func (n *guardedNode) delegatedToken(creator string) string {
+	admin, err := adminapi.New(adminapi.Config{Addrs: []string{n.instance.admin}, Token: n.token(creator, adminapi.HeldRole{Role: record.RoleAdmin})})
+	n.must(nil, adminapi.Info{}, err)
+	defer admin.Close()
+	spec := adminapi.TokenSpec{Name: "by-" + creator, User: &adminapi.Principal{Issuer: "https://corp.example", Subject: "ann"}}
+	created, info, err := admin.CreateToken(n.t.Context(), &adminapi.CreateTokenRequest{TokenSpec: spec})
+	n.must(nil, info, err)
+	return created.Token
+}
+
+func TestDelegatedTokensOfDifferentCreatorsShareNoCall(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, true, time.Millisecond)
+	bob, eve := n.delegatedToken("bob"), n.delegatedToken("eve")
+	creator := n.openWithTasks(overWebSocket, bob)
+	task := creator.startTask("send", `{}`)
+	expectText(t, n.finish(creator, task), "ran")
+	expectText(t, n.openWithTasks(overWebSocket, eve).request(mcp.TasksResult, task), "task not found")
+
+	const state = `"requestState":"own.state"`
+	expectText(t, n.open(modernOverHTTP, bob, acceptAll).call("send", `{"do":"input"}`), state)
+	n.guardrail("sends", `{"on":["crm__send"],"action":"approve"}`)
+	expectText(t, n.open(modernOverHTTP, eve, acceptAll).call("send", `{"do":"input"}`, state), "does not continue an approved call")
+	expectText(t, n.open(modernOverHTTP, bob, acceptAll).call("send", `{"do":"input"}`, state), `"ran`)
 }

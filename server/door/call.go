@@ -79,6 +79,9 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 	} else if err != nil || unknown != nil {
 		return nil, cmp.Or(err, unknown)
 	}
+	if !c.started {
+		c.destination = d.destination(t.server)
+	}
 	request, grant, err := d.checkRequest(ctx, t)
 	if err != nil {
 		return nil, err
@@ -90,6 +93,9 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 	if c.driver != nil {
 		err = c.driver.BeforeSend(ctx)
 	}
+	if err == nil && (c.started || grant != nil) {
+		err = d.checkDestination(t)
+	}
 	ran := false
 	if err != nil {
 		err = cmp.Or(by.Ticket.Check(), err)
@@ -100,6 +106,11 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 		answer = grant.Finish(answer)
 	} else if grant != nil {
 		grant.Return(ctx)
+	}
+	if err == nil && answer.NeedsInput() { // do not ask the user in vain
+		if err := d.checkDestination(t); err != nil {
+			return nil, err
+		}
 	}
 	return answer, err
 }

@@ -27,9 +27,12 @@ type callState struct {
 	awaitsInput bool // the upstream has asked for another round; nothing else permits a resend
 	relayed     bool // the latest response has content from the upstream
 
+	destination destination // of the first round
+
 	awaited  record.ApprovalID // the approval that has held the call
 	grant    atomic.Pointer[approval.Grant]
 	detached atomic.Bool // see Target.Detach
+	stored   atomic.Bool // see Target.TaintOnRead
 
 	sent    atomic.Pointer[mcp.Message] // the latest request that passed the guardrails on this node
 	history guardrail.History
@@ -71,6 +74,11 @@ func (t *Target) Detach() {
 		grant.DropResult()
 	}
 }
+
+// TaintOnRead records that the client receives all further messages through Door.CheckStored, which
+// then sets their taints. Otherwise a result would activate guardrails for its own delivery. It is safe
+// for concurrent use.
+func (t *Target) TaintOnRead() { t.call.stored.Store(true) }
 
 // arguments returns the arguments of a tool call as the upstream has received them. If this node has not
 // sent the call, it returns the client's arguments.

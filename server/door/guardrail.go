@@ -27,7 +27,7 @@ func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target, h *g
 	}
 	c := guardrail.Call{
 		Server: t.server, Via: t.via, ReadOnly: t.hints.ReadOnly, Destructive: t.hints.Destructive,
-		Arguments: t.arguments(), Unknown: t.call.abridged, History: h,
+		Arguments: t.arguments(), Unknown: t.call.abridged, History: h, Stored: t.call.stored.Load(),
 	}
 	switch t.shape {
 	case shapeItem:
@@ -54,18 +54,31 @@ func (d *Door) inspectLater(ctx context.Context, by *upstream.Caller, t *Target,
 	return in, err
 }
 
-// maxChecks limits how often a message is checked because the guardrails keep changing.
+// maxChecks limits how often a message is checked because its guardrails keep changing.
 const maxChecks = 3
 
-// untilCurrent calls check, and repeats it if the guardrails have changed in the meantime. An external
-// check can take many seconds.
-func (d *Door) untilCurrent(ctx context.Context, check func() error) error {
-	for n := 1; ; n++ {
-		before, _ := d.guardrails.Now(ctx) // check reports an error
-		err := check()
-		if after, _ := d.guardrails.Now(ctx); err != nil || after == before || n == maxChecks {
-			return err
+var errGuardrailsChanging = fault.New(fault.Unavailable, "cannot check the message: its guardrails changed during each of %d checks", maxChecks).
+	WithHint("try again").After(time.Second)
+
+// untilCurrent calls check with the result of inspect, and repeats that if the guardrails in scope have
+// changed in the meantime. An external check can take many seconds. check is not called with nil.
+func (d *Door) untilCurrent(ctx context.Context, inspect func() (*guardrail.Inspection, error), check func(*guardrail.Inspection) error) (last *guardrail.Inspection, err error) {
+	for n := 0; ; n++ {
+		before, _ := d.guardrails.Now(ctx) // inspect reports an error
+		in, err := inspect()
+		switch {
+		case in == nil:
+			return nil, err
+		case in.SameRules(last):
+			return last, nil
+		case n == maxChecks:
+			return nil, errGuardrailsChanging
 		}
+		err = check(in)
+		if after, _ := d.guardrails.Now(ctx); err != nil || after == before {
+			return in, err
+		}
+		last = in
 	}
 }
 
@@ -77,22 +90,21 @@ func (d *Door) checkRequest(ctx context.Context, t *Target) (request *mcp.Messag
 		return request, nil, nil
 	}
 	c := t.call
-	var in *guardrail.Inspection
 	var needed []*guardrail.Rule
-	err = d.untilCurrent(ctx, func() (err error) {
-		request, needed = t.request, nil
-		if in, err = d.inspect(ctx, &c.by, t, &c.history); in == nil {
-			return err
-		}
+	inspect := func() (*guardrail.Inspection, error) { return d.inspect(ctx, &c.by, t, &c.history) }
+	in, err := d.untilCurrent(ctx, inspect, func(in *guardrail.Inspection) (err error) {
 		if !c.started { // the same request was checked before it was held
 			c.history.Reset()
 		}
-		if request, err = in.ChangeRequest(ctx, request); err != nil {
+		if request, err = in.ChangeRequest(ctx, t.request); err != nil {
 			return exchange.Deny(exchange.DeniedGuardrail, err)
 		}
 		needed, err = d.decide(ctx, t, in, request)
 		return err
 	})
+	if in == nil {
+		request, needed = t.request, nil
+	}
 	if err == nil && t.kind == record.PatternTool {
 		grant, err = d.claim(ctx, t, in, request, needed)
 	}

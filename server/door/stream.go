@@ -20,14 +20,18 @@ type inspector struct {
 
 // check returns the result of apply, or m if no guardrail is in scope.
 func (i *inspector) check(ctx context.Context, m *mcp.Message, apply func(*guardrail.Inspection) (*mcp.Message, error)) (checked *mcp.Message, err error) {
-	err = i.door.untilCurrent(ctx, func() error {
-		in, err := i.door.inspectLater(ctx, &i.by, i.target, i.history)
-		if checked = m; in != nil {
-			checked, err = apply(in)
-		}
+	inspect := func() (*guardrail.Inspection, error) { return i.door.inspectLater(ctx, &i.by, i.target, i.history) }
+	in, err := i.door.untilCurrent(ctx, inspect, func(in *guardrail.Inspection) (err error) {
+		checked, err = apply(in)
 		return err
 	})
-	return checked, err
+	switch {
+	case err != nil:
+		return nil, err
+	case in == nil:
+		return m, nil
+	}
+	return checked, nil
 }
 
 // toClient checks a notification or a request from the upstream.

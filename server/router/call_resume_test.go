@@ -16,8 +16,8 @@ import (
 
 func FuzzStoredCall(f *testing.F) {
 	stored, _ := record.Marshal(&storedCall{Method: "m", Params: []byte("{}"), Item: "i", Abridged: []string{"a"}})
-	suspended, _ := record.Encode(&suspendedCall{RequestID: "r", Rounds: 1, Guardrails: "[]"})
-	if got := hex.EncodeToString(stored) + " " + hex.EncodeToString(suspended); got != "01a401616d02427b7d03616904816161 a3016172020103625b5d" {
+	suspended, _ := record.Encode(&suspendedCall{RequestID: "r", Rounds: 1, Guardrails: "[]", Destination: record.ID{7}})
+	if got := hex.EncodeToString(stored) + " " + hex.EncodeToString(suspended); got != "01a401616d02427b7d03616904816161 a4016172020103625b5d045007000000000000000000000000000000" {
 		f.Errorf("a stored and a suspended call are encoded as %s", got)
 	}
 	f.Add(`"x"`)

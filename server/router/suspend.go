@@ -1,8 +1,6 @@
 package router
 
 import (
-	"fmt"
-
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
@@ -19,19 +17,20 @@ type suspendedCall struct {
 	RequestID  string `cbor:"1,keyasint"` // of the first round, which identifies the call in the audit log
 	Rounds     int    `cbor:"2,keyasint"`
 	Guardrails string `cbor:"3,keyasint,omitempty"` // see exchange.Message
+
+	Destination record.ID `cbor:"4,keyasint"`
 }
 
 // suspensionKey returns the key for the request state in object, which is a result or the params of a retry.
 func (c *modernCall) suspensionKey(object []byte) record.ID {
 	state, _ := mcp.RequestState(object)
-	revision := c.r.door.Revision(c.to.Server()) // another server would start the tool
-	return handoff.Key(fmt.Append(nil, "round ", revision), stateBinding(c.q, c.to), []byte(state))
+	return handoff.Key(&c.q.Caller, []byte("round"), stateBinding(c.q, c.to), []byte(state))
 }
 
 // suspend keeps the call open after its input_required result answer. If that is not possible, the call
 // ends with this request.
 func (c *modernCall) suspend(answer *mcp.Message, rounds int) {
-	value, err := record.Encode(&suspendedCall{c.q.ID, rounds, c.m.Guardrails})
+	value, err := record.Encode(&suspendedCall{c.q.ID, rounds, c.m.Guardrails, c.to.Destination()})
 	if err != nil || rounds > maxAsks {
 		return
 	}
@@ -60,7 +59,7 @@ func (c *modernCall) rejoin() (rounds int, err error) {
 	if found := c.r.handoffs.Get(c.ctx, handoff.Query{Key: c.suspensionKey(params), Take: true}); record.DecodeMessage(found.Value, &s) == nil {
 		c.q = new(*c.q)
 		c.q.ID, c.m.Request, c.m.Guardrails = s.RequestID, c.q, s.Guardrails
-		c.to = c.to.Continuing()
+		c.to = c.r.door.ContinuingAt(c.to, s.Destination)
 	}
 	return s.Rounds, nil
 }

@@ -33,6 +33,13 @@ func draftOf(q *exchange.Request, m *exchange.Message, to *door.Target, session 
 	return &task.Task{Task: record.Task{Principal: q.Caller.Principal, Endpoint: q.Alias, Server: to.Server(), Tool: to.Item()}, Request: request}
 }
 
+// becameTask records that the client reads all further messages of a call from its task.
+func (r *Router) becameTask(to *door.Target) {
+	if to.Detach(); r.tasks.CheckedOnRead() {
+		to.TaintOnRead()
+	}
+}
+
 // startTask handles a session's tool call that has the task parameter. It creates the task before it
 // sends the call, so that no tool runs without a task that the client can poll.
 func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange.Message, to *door.Target, l *session.Live) (exchange.Answer, error) {
@@ -56,7 +63,7 @@ func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange
 	if err = r.door.Count(ctx, to); err == nil {
 		q, to := outliving(q, to.Without("task"))
 		to.Message().Ticket = configgate.Ticket{} // a task cannot be decided again from the beginning
-		to.Detach()
+		r.becameTask(to)
 		b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, caller)
 		b.followTasks(!path.upstream.Modern())
 		if b.task, err = r.tasks.Start(ctx, draft, b.cancel); err == nil {
@@ -175,9 +182,9 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 	}
 	q, to := outliving(p.q, p.to)
 	if from.Approval == 0 {
-		to = to.Continuing()
+		to = r.door.ContinuingSince(to, p.Created)
 	}
-	to.Detach()
+	r.becameTask(to)
 	b := r.newBackgroundCall(context.WithoutCancel(ctx), q, to, upstream.Caller{})
 	var err error
 	if b.task, err = r.tasks.Adopt(ctx, p.Task, b.cancel); err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -28,11 +27,9 @@ const (
 var errRunning = &Rejected{Retry: true, text: "Your earlier, identical call was approved and is still running. Call again with the same arguments to get its result."}
 
 // resultKey returns the key of the response to an approved call. Unlike the binding, it does not depend on
-// rules, which can change before the retry. A delegated token must not receive its user's own results.
+// rules, which can change before the retry.
 func resultKey(c *Call) record.ID {
-	p := c.Caller.Principal
-	return handoff.Key([]byte("result"), []byte(p.Issuer), []byte(p.Subject), []byte(c.Client), strconv.AppendBool(nil, c.Caller.Delegated),
-		[]byte(c.Server), []byte(c.Tool), strictjson.Sorted(argumentsOf(c.Original)))
+	return handoff.Key(c.Caller, []byte("result"), []byte(c.Server), []byte(c.Tool), strictjson.Sorted(argumentsOf(c.Original)))
 }
 
 // retainIfLate stores the response m, which can be nil, if its client may have stopped waiting.

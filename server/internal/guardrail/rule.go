@@ -121,6 +121,8 @@ type Call struct {
 	Unknown   []string // see condition.Request
 	History   *History // nil for a message that belongs to no call
 
+	Stored bool // the message is stored, and taints its caller when it is read
+
 	// Credentials, if not nil, returns the secrets that the upstream receives from this caller.
 	Credentials func() []string
 }

@@ -68,7 +68,7 @@ func (in *Inspection) taint(ctx context.Context, r *Rule, p *payload) (finding, 
 		return finding{action: record.ActionBlock, reason: "the message belongs to no call"}, nil
 	}
 	f := finding{action: decisionTaint, counts: map[string]uint64{r.Taint: 1}}
-	if r.Observe || in.trial != nil {
+	if r.Observe || in.trial != nil || in.call.Stored {
 		return f, nil
 	}
 	return f, in.g.putTaint(ctx, TaintKeyOf(in.call.Caller), r.Taint, cmp.Or(r.For.Std(), record.DefaultTaintPeriod))

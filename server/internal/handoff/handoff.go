@@ -8,8 +8,6 @@ package handoff
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/binary"
 	"slices"
 	"sync"
 	"time"
@@ -52,16 +50,6 @@ func New(peers Peers, op uint16, others func() []string) *Table {
 	t := &Table{peers: peers, op: op, others: others, entries: make(map[record.ID][]*Entry), byUser: make(map[record.Principal]int)}
 	peers.Handle(op, peer.HandlerOf(func(_ context.Context, _ peer.From, q Query) (Result, error) { return t.local(q), nil }))
 	return t
-}
-
-// Key returns the key for parts, which must include everything that entitles a request to the value.
-func Key(parts ...[]byte) record.ID {
-	h := sha256.New()
-	for _, part := range parts {
-		h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(part))))
-		h.Write(part)
-	}
-	return record.ID(h.Sum(nil))
 }
 
 // An Offer describes an entry.

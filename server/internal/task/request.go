@@ -137,3 +137,9 @@ func HolderOf(c *exchange.Caller) Holder {
 	}
 	return Holder{c.ClientID, c.Delegated}
 }
+
+// HeldBy reports whether c, a caller of the task's user, is allowed to use the task. Delegated tokens
+// must also have the same creators. Those are not stored before cluster version 4.
+func (r *Request) HeldBy(c *exchange.Caller) bool {
+	return r.Holder == HolderOf(c) && (!c.Delegated || r.Creators == nil || slices.Equal(r.Creators, c.Creators))
+}

@@ -65,6 +65,9 @@ func (t *Tasks) Hold(ctx context.Context, draft *Task, within time.Duration) err
 	return t.create(ctx, draft, within)
 }
 
+// CheckedOnRead reports whether every node applies the guardrails when a client reads a task.
+func (t *Tasks) CheckedOnRead() bool { return t.c.Node.Meta().ClusterVersion >= fsm.CallRequestsSince }
+
 // create commits draft, and fills in the fields that a client sees.
 func (t *Tasks) create(ctx context.Context, draft *Task, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
