@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // changingMachine is one whose cluster writes rows of changes.
@@ -92,6 +93,27 @@ func TestChangeEventsRemainUntilTheyAreCopied(t *testing.T) {
 		tx.apply(&AnchorAudit{Moved: step.moved})
 		if first := tx.changeLog().First; first != step.first || tx.get(changeRowKey(0, first)) == nil {
 			t.Errorf("with %d events copied, the oldest event is %d, want %d", step.moved, first, step.first)
+		}
+	}
+}
+
+func TestUncopiedChangeEventsAreLimitedAndTheirLossIsCounted(t *testing.T) {
+	tx := changingMachine(t).begin()
+	defer tx.batch.Close()
+	tx.meta.ClusterVersion, tx.action, tx.actor = retainUncopiedSince, "tools.hide", testActor
+	for tx.changeLog().Next <= 2*MaxChangeRows+9 {
+		tx.auditChange(tableHiddenTools, onCluster, nil, nil)
+	}
+	if o := tx.apply(new(PutConnection)); o.Kind != fault.Quota {
+		t.Errorf("a new connection: %v, want a quota error", o.Err())
+	}
+	if o := tx.apply(&HideTools{Of: []string{"tool/a/b"}}); o.Kind != 0 {
+		t.Errorf("a restriction: %v", o.Err())
+	}
+	for _, step := range []struct{ moved, first, lost uint64 }{{0, 11, 10}, {4, 11, 6}, {20, 21, 0}} {
+		tx.apply(&AnchorAudit{Moved: step.moved})
+		if log := tx.changeLog(); log.First != step.first || log.Lost != step.lost {
+			t.Errorf("%+v: the log is %+v", step, log)
 		}
 	}
 }

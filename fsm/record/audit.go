@@ -64,6 +64,7 @@ type ChangeLog struct {
 	Bytes uint64 `cbor:"3,keyasint,omitempty"`
 	Last  Hash   `cbor:"4,keyasint,omitzero"`  // hash of the latest event
 	Moved uint64 `cbor:"5,keyasint,omitempty"` // number of the latest event copied to a node's chain
+	Lost  uint64 `cbor:"6,keyasint,omitempty"` // events after Moved that were removed; from cluster version 4
 }
 
 // AuditLevel selects the requests that produce audit events.

@@ -113,29 +113,27 @@ func (l *Log) moveBatch(ctx context.Context) (more bool, err error) {
 	if err != nil || len(rows) == 0 {
 		return false, err
 	}
-	saved := make(chan error, 1)
-	for i, row := range rows {
-		n := rawEvent{row: row, required: true}
-		if i == len(rows)-1 {
-			n.saved = saved
-		}
-		if !l.queue.put(&n) {
+	saved := make(chan error, len(rows))
+	for _, row := range rows {
+		if !l.queue.put(&rawEvent{row: row, required: true, saved: saved}) {
 			return false, notRecordedError("%d events are waiting to be written to disk", maxWaiting)
 		}
 	}
-	select {
-	case err = <-saved:
-	case <-ctx.Done():
-		return false, nil
-	}
-	if err != nil {
-		return false, err
+	for range rows { // the events can be in several writes, each of which can fail
+		select {
+		case err = <-saved:
+		case <-ctx.Done():
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
 	}
 	return len(rows) == maxMoved, l.propose(ctx, &fsm.AnchorAudit{Moved: last})
 }
 
 // pendingChanges returns the oldest change events that are not in a chain yet, and the number of
-// the last of them.
+// the last of them. If the state has lost events, an event that reports the loss comes first.
 func (l *Log) pendingChanges(ctx context.Context) (rows []*trail.Row, last uint64, err error) {
 	view, _, err := l.c.Node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
@@ -145,6 +143,10 @@ func (l *Log) pendingChanges(ctx context.Context) (rows []*trail.Row, last uint6
 	log, err := view.ChangeLog(0)
 	if err != nil {
 		return nil, 0, err
+	}
+	if log.Lost > 0 {
+		l.log.Error("change events were removed before they reached the audit log", "events", log.Lost)
+		rows = append(rows, l.missing(log.Lost))
 	}
 	for change, err := range view.Changes(0, log.Moved) {
 		if err != nil {

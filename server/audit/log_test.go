@@ -404,6 +404,37 @@ func TestTheLeaderMovesRowsOfChanges(t *testing.T) {
 	})
 }
 
+func TestTheLeaderReportsLostChangeEvents(t *testing.T) {
+	bubble.Run(t, func(t *testing.T) {
+		w := newWorld(t, &record.AuditSettings{}, "n1")
+		defer w.end()
+		w.Must(t, alice.Principal, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
+		change := new(fsm.ChangeAccess)
+		for i := range 100 { // each event has two versions of a role
+			change.PutRoles = append(change.PutRoles, record.Role{Name: fmt.Sprint("r", i), Permissions: []string{"*"}, Resources: []string{"*"}, When: strings.Repeat("x", 1900)})
+		}
+		for range 2 * fsm.MaxChangeBytes / 3500 / 100 {
+			change.IfRevision = w.Must(t, alice.Principal, change).Revision
+		}
+		n1 := w.nodes["n1"]
+		for range 2 {
+			if _, err := n1.moveBatch(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+		}
+		pause(t.Context(), 3*time.Second)
+		rows := n1.rows("n1")
+		isLoss := func(r trail.Row) bool { return r.Action == "audit.missing" }
+		at := slices.IndexFunc(rows, isLoss)
+		if at < 0 || slices.ContainsFunc(rows[at+1:], isLoss) {
+			t.Fatal("the loss is not reported exactly once")
+		}
+		if lost, next := rows[at].Details.Times, RowOf("n1", &rows[at+1]).ID; next != fmt.Sprint("s-", lost+1) {
+			t.Errorf("%d events are reported as lost, and the next event is %s", lost, next)
+		}
+	})
+}
+
 func TestALongCallHasARowWhenItBegins(t *testing.T) {
 	bubble.Run(t, func(t *testing.T) {
 		w := newWorld(t, &record.AuditSettings{Calls: true, Rules: []record.AuditRule{{On: []string{"tool/crm/delete"}, Before: true, Arguments: record.ArgumentsPlain}}}, "n1")
