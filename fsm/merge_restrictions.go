@@ -42,6 +42,13 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		own.ForwardHeaders = slices.DeleteFunc(own.ForwardHeaders, func(name string) bool { return !slices.Contains(later.ForwardHeaders, name) })
 		m.restrict("receives fewer client headers", put())
 	}
+	if withdrawPublicRules(own.Cache, later.Cache) { // first, because separate sessions rule out public results
+		m.restrict("shares fewer cached results between users", put())
+	}
+	if sharesSession(own) && !sharesSession(later) && own.Transport == later.Transport {
+		own.SessionMode, own.Recovery = later.SessionMode, later.Recovery // takeover requires a shared process
+		m.restrict("no longer shares its session or process between users", put())
+	}
 	if ranksHigher(later.Pin, own.Pin, record.PinChanges, record.PinEverything) {
 		own.Pin = later.Pin
 		m.preserve(Restriction, "was pinned to "+own.Pin, func() error {
@@ -52,6 +59,21 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 			return err
 		}, "upstreams", "set", own.Alias, "--pin", own.Pin)
 	}
+}
+
+func sharesSession(u *record.Upstream) bool {
+	return u.SessionMode == record.ModeShared || u.SessionMode == "" && u.Transport == record.TransportStdio
+}
+
+// withdrawPublicRules makes each rule of own private unless it is public in later. It reports whether
+// a rule has changed.
+func withdrawPublicRules(own, later []record.CacheRule) (changed bool) {
+	for i, rule := range own {
+		if rule.Public && !slices.ContainsFunc(later, func(r record.CacheRule) bool { return r.Public && r.What == rule.What && r.Name == rule.Name }) {
+			own[i].Public, changed = false, true
+		}
+	}
+	return changed
 }
 
 func ranksHigher(a, b string, ascending ...string) bool {

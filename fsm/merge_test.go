@@ -59,6 +59,7 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 	}
 	ring := func(sealed string) Command { return &PutKeyRing{Ring: record.KeyRing{Sealed: []byte(sealed)}} }
 	block := record.Guardrail{Action: record.ActionBlock}
+	public := []record.CacheRule{{What: record.CacheTool, Name: "read", TTL: 1000, Public: true}}
 	refresh := &FinishRefresh{Key: account, Version: login, Tokens: record.Tokens{Sealed: []byte("new")}}
 	approve := commands{
 		&RequestApproval{Arguments: []byte("{}"), Approval: record.Approval{
@@ -86,6 +87,8 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"upstream crm was removed":    {how: Restriction, later: commands{&RemoveUpstream{Alias: "crm"}}},
 		"upstream crm was pinned":     {how: Restriction, later: commands{upstream(record.Upstream{Pin: record.PinChanges})}},
 		"upstream crm was changed":    {how: Undone, later: commands{upstream(record.Upstream{RequestTimeout: 5000})}},
+		"crm no longer shares its":    {how: Restriction, before: commands{upstream(record.Upstream{SessionMode: record.ModeShared, Cache: public})}, later: commands{upstream(record.Upstream{SessionMode: record.ModePerPrincipal})}},
+		"crm shares fewer cached":     {how: Restriction, before: commands{upstream(record.Upstream{Cache: public})}, later: commands{upstream(record.Upstream{})}},
 		"virtual desk was narrowed":   {how: Restriction, later: commands{virtual("tool/crm/read")}},
 		"virtual desk was removed":    {how: Restriction, later: commands{&RemoveVirtual{Name: "desk"}}},
 		"limit calls was tightened":   {how: Restriction, later: commands{limit(5, 60_000)}},
