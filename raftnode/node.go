@@ -151,6 +151,9 @@ func (n *Node) open(ctx context.Context) (err error) {
 	}); err != nil {
 		return err
 	}
+	if err := checkLogFile(c.FS, c.Dir, n.ident.get().ClusterID); err != nil {
+		return err
+	}
 	base, err := n.openLog()
 	if err != nil {
 		return err

@@ -2,7 +2,10 @@ package raftnode
 
 import (
 	"context"
+	"errors"
 	"net"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -82,5 +85,31 @@ func TestNodeOnRealDiskKeepsItsState(t *testing.T) {
 	}
 	if err := o.Close(); err != nil {
 		t.Error(err)
+	}
+}
+
+// A killed node can have an empty state, which does not reveal that its log was lost.
+func TestEmptyLogFileOfAMemberIsAnIntegrityError(t *testing.T) {
+	ca, err := peer.MakeCA("test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir() + "/data"
+	n, err := Start(t.Context(), realConfig(t, ca, dir))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(n.Ready(t.Context()), n.Close(), os.RemoveAll(filepath.Join(dir, stateDir)), os.Truncate(filepath.Join(dir, logDir, logFile), 0)); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the first attempt must not create a new log
+		c := realConfig(t, ca, dir)
+		n, err := Start(t.Context(), c)
+		if err == nil {
+			_ = n.Close()
+		}
+		if _ = c.Listener.Close(); fault.Of(err) != fault.Integrity {
+			t.Fatalf("error = %v, want an integrity error", err)
+		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -60,6 +61,17 @@ func checkStart(fs vfs.FS, dir string, store logAndStable, meta fsm.Meta) error 
 		return nil // the log was already wiped and continues after the snapshot
 	}
 	return wipeLog(store)
+}
+
+// checkLogFile rejects an empty log file, which bbolt would turn into a new log. A node writes the file
+// before it joins a cluster. checkStart does not notice the loss if the state was never flushed.
+func checkLogFile(fs vfs.FS, dir string, cluster record.ID) error {
+	path := fs.PathJoin(dir, logDir, logFile)
+	if info, err := fs.Stat(path); err == nil && info.Size() == 0 && !cluster.IsZero() {
+		return fault.New(fault.Integrity, "raft log (%s): the file is truncated to 0 bytes: the log was lost", path).
+			WithHint("%s. If this is the last node, restore a backup", hintRejoin)
+	}
+	return nil
 }
 
 // logAndStable combines Raft's log store and stable store.
