@@ -70,6 +70,9 @@ func Rejected(err error) bool {
 	return ok && (e.Status == http.StatusBadRequest || e.Status == http.StatusRequestEntityTooLarge || e.Status == http.StatusUnprocessableEntity)
 }
 
+// ErrTooLarge is the error for a 2xx response whose body exceeds the limit.
+var ErrTooLarge = errors.New("the response is too large")
+
 // maxAttempts is more than 2, because a concurrent request can pass its connection to a retry.
 const maxAttempts = 4
 
@@ -113,7 +116,7 @@ func post(ctx context.Context, client *http.Client, address string, header http.
 	}
 	data, err := io.ReadAll(io.LimitReader(response.Body, limit+1))
 	if int64(len(data)) > limit {
-		return nil, fmt.Errorf("the response exceeds %d bytes", limit)
+		return nil, fmt.Errorf("%w: it exceeds %d bytes", ErrTooLarge, limit)
 	}
 	return data, err
 }

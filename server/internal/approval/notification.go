@@ -2,6 +2,7 @@ package approval
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"strings"
@@ -73,7 +74,9 @@ func (a *Approvals) notify(ctx context.Context, to *receiver, stored *record.App
 			return err
 		}
 	}
-	_, err = webhook.Post(ctx, a.c.Transport, to.address, header, body, maxNotifyResponse)
+	if _, err = webhook.Post(ctx, a.c.Transport, to.address, header, body, maxNotifyResponse); errors.Is(err, webhook.ErrTooLarge) {
+		return nil // the status confirms the delivery
+	}
 	return err
 }
 

@@ -34,7 +34,10 @@ func (b *breaker) acquire(user record.Principal) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.total == maxInFlight || b.inFlight[user] == maxUserInFlight {
-		return fmt.Errorf("%d checks are already in flight", b.total)
+		if b.failures < failuresToOpen { // the load is the cause, and a user can produce it
+			return rejection("too many of its checks are in flight; call again when earlier calls have ended")
+		}
+		return fmt.Errorf("%d checks are already in flight: %w", b.total, b.last)
 	}
 	if at, failed := b.retryAt[user]; failed && b.failures >= failuresToOpen {
 		if time.Now().Before(at) {

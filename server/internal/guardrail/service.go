@@ -72,8 +72,10 @@ func (in *Inspection) askService(ctx context.Context, r *Rule, p *payload) (find
 	case err == nil:
 	case webhook.Rejected(err):
 		return f, rejection("its check rejected the message: %v", err)
+	case errors.Is(err, webhook.ErrTooLarge): // a response can repeat the payload with longer escapes
+		return f, rejection("the response of its check exceeds %d bytes", maxResponse)
 	case ctx.Err() != nil:
-		return f, errors.New("the call was canceled")
+		return f, rejection("the call was canceled")
 	case limited.Err() != nil:
 		err = fmt.Errorf("the service did not respond within %v", timeout)
 	case size > largePayload && wasReset(err) && s.failure() == "":

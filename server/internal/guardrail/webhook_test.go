@@ -2,6 +2,7 @@ package guardrail
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"regexp"
@@ -167,6 +168,42 @@ func TestOneUserCannotTakeAllSlots(t *testing.T) {
 	}
 	if err := b.acquire(ann.Principal); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestCallerCannotSkipAWorkingCheck(t *testing.T) {
+	canceled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for name, c := range map[string]struct {
+		ctx      context.Context
+		response string
+		inFlight int
+	}{
+		"canceled call":    {ctx: canceled},
+		"large response":   {ctx: t.Context(), response: strings.Repeat(" ", maxResponse)},
+		"many other calls": {ctx: t.Context(), inFlight: maxUserInFlight},
+	} {
+		s, call := setOf(t, `{"webhook":"https://a.example","on_error":"allow"}`), refund()
+		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) { return c.response + `{"decision":"deny"}`, r.Context().Err() })
+		service := s.rules[0].service
+		for range c.inFlight {
+			_ = service.breaker.acquire(call.Caller.Principal)
+		}
+		if _, err := s.Inspect(call).DecideRequest(c.ctx, toolCall(`{}`)); err == nil || service.failure() != "" {
+			t.Errorf("%s: error = %v, failure of the service = %q", name, err, service.failure())
+		}
+	}
+}
+
+func TestFullServiceIsUnavailableDuringAnOutage(t *testing.T) {
+	var b breaker
+	for b.acquire(ann.Principal) == nil {
+	}
+	for range failuresToOpen {
+		b.record(record.Principal{Subject: "eve"}, io.EOF)
+	}
+	if err := b.acquire(ann.Principal); err == nil || errors.Is(err, errRejected) {
+		t.Errorf("error = %v, want a failure that on_error allow accepts", err)
 	}
 }
 
