@@ -17,7 +17,8 @@ import (
 const ownAgent = "mcpraft"
 
 // clientVersion returns the cluster version whose fields a client is certain to know, or 0 if the
-// client knows every field.
+// client knows every field. Only the released versions of package adminapi are assumed to be older
+// than the header: any other program can have been written for the last release without it.
 func clientVersion(h http.Header) int {
 	declared, _ := strconv.Atoi(h.Get(adminapi.HeaderClientVersion))
 	switch {
@@ -25,19 +26,32 @@ func clientVersion(h http.Header) int {
 		return 0
 	case declared > 0:
 		return declared
+	case h.Get("User-Agent") == ownAgent:
+		return 2
+	case isFirstRelease(h):
+		return 1
 	case h.Get("Authorization") == "": // the console, which the node serves
 		return 0
-	case strings.HasPrefix(h.Get("User-Agent"), "Go-http-client/"): // the first release set no user agent
-		return 1
 	}
-	return 2
+	return 3
 }
+
+// isFirstRelease recognizes package adminapi of cluster version 1, which has Go's user agent but
+// disables compression. A proxy can add Accept-Encoding, so the CLI's idempotency keys also count.
+func isFirstRelease(h http.Header) bool {
+	const keyLength = 26 // of rand.Text
+	return strings.HasPrefix(h.Get("User-Agent"), "Go-http-client/") &&
+		(h.Get("Accept-Encoding") == "" || len(h.Get(adminapi.HeaderIdempotency)) == keyLength)
+}
+
+// isOlderCLI reports whether the client is the CLI or package adminapi of cluster version 2 or 3.
+func (c *call) isOlderCLI() bool { return c.version != 0 && c.agent == ownAgent }
 
 // markForOlderClient sets a field of version 3 to its default explicitly. The CLIs of versions 2 and
 // 3 send the same headers, but only version 3 returns this field in its update. That CLI can
 // therefore still remove a setting by omitting it.
 func markForOlderClient(c *call, spec *adminapi.UpstreamSpec) {
-	if c.version != 0 && spec.RequireSandbox == "" && versionUsed(spec, nil) > c.version {
+	if c.isOlderCLI() && spec.RequireSandbox == "" && versionUsed(spec, nil) > c.version {
 		spec.RequireSandbox = record.SandboxOff
 	}
 }
@@ -140,6 +154,22 @@ func preserve(spec any, old *stored, version int) {
 		if (had.Transport == record.TransportStdio) != (spec.(*adminapi.UpstreamSpec).Transport == record.TransportStdio) {
 			return
 		}
+	case *record.Guardrail:
+		if version < 4 {
+			fitGuardrail(spec.(*record.Guardrail), had)
+		}
 	}
 	copyNewer(reflect.ValueOf(spec), from, version)
+}
+
+// fitGuardrail clears the version 4 fields of had that next rules out. A secret URL retains its format,
+// which an older client cannot send without a URL.
+func fitGuardrail(next, had *record.Guardrail) {
+	had.QualifiedIDs = had.QualifiedIDs && next.AuthZEN != ""
+	address, _ := next.NotifyCredentials()
+	if next.Notify+address != "" || next.Action != record.ActionApprove && next.Webhook == "" {
+		had.NotifyURLCredential = ""
+	} else if had.NotifyURLCredential != "" && next.NotifyFormat+next.NotifyCredential == "" {
+		next.NotifyFormat = had.NotifyFormat
+	}
 }

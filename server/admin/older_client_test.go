@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"net/http"
 	"reflect"
@@ -17,26 +18,65 @@ import (
 
 func TestUpdateRemovesOnlyFieldsThatItsClientKnows(t *testing.T) {
 	const path, base = "/v1/upstreams/a", `{"transport":"http","url":"https://a.example/mcp"`
+	released, goHTTP := []string{"User-Agent", ownAgent}, []string{"User-Agent", "Go-http-client/1.1"}
 	for name, c := range map[string]struct {
-		more, version    string
-		remains, changes bool
+		more    string
+		header  []string
+		remains bool
 	}{
-		"undeclared":     {`,"disabled":true`, "", true, true},
-		"older":          {`,"disabled":true`, "2", true, true},
-		"current":        {"", "4", false, true},
-		"explicit value": {`,"host_header":""`, "", false, true},
-		"marked":         {`,"require_sandbox":"off"`, "", false, true},
-		"unchanged":      {`,"host_header":"b.example"`, "4", true, false},
+		"script":                       {"", []string{"User-Agent", "curl/8.5.0"}, false},
+		"Go program":                   {"", append(goHTTP, "Accept-Encoding", "gzip"), false},
+		"first release":                {"", goHTTP, true},
+		"first release behind a proxy": {"", append(goHTTP, "Accept-Encoding", "gzip", adminapi.HeaderIdempotency, rand.Text()), true},
+		"later release":                {"", released, true},
+		"explicit value":               {`,"host_header":""`, released, false},
+		"marked":                       {`,"require_sandbox":"off"`, released, false},
+		"declared older":               {"", []string{adminapi.HeaderClientVersion, "2"}, true},
+		"current":                      {"", append(released, adminapi.HeaderClientVersion, "4"), false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFixture(t, solo.New(t))
 			etag := f.do(t, http.MethodPut, path, base+`,"host_header":"b.example"}`).Header().Get("ETag")
-			put := f.do(t, http.MethodPut, path, base+c.more+"}", "If-Match", etag, adminapi.HeaderClientVersion, c.version)
-			got := f.do(t, http.MethodGet, path, "")
-			if put.Code != http.StatusOK || strings.Contains(got.Body.String(), "b.example") != c.remains || (got.Header().Get("ETag") != etag) != c.changes {
-				t.Errorf("PUT at %s: %sGET: %s", etag, put.Body, got.Body)
+			put := f.do(t, http.MethodPut, path, base+c.more+`,"disabled":true}`, append(c.header, "If-Match", etag)...)
+			if got := f.do(t, http.MethodGet, path, ""); put.Code != http.StatusOK || strings.Contains(got.Body.String(), "b.example") != c.remains {
+				t.Errorf("PUT: %sGET: %s", put.Body, got.Body)
 			}
 		})
+	}
+}
+
+func TestOnlyReleasedClientsReadTheMark(t *testing.T) {
+	f := newFixture(t, solo.New(t))
+	f.do(t, http.MethodPut, "/v1/upstreams/a", `{"transport":"http","url":"https://a.example/mcp","host_header":"b.example"}`)
+	for _, path := range []string{"/v1/upstreams/a", "/v1/upstreams"} {
+		for _, agent := range []string{ownAgent, "curl/8.5.0"} {
+			if got := f.do(t, http.MethodGet, path, "", "User-Agent", agent).Body.String(); strings.Contains(got, "require_sandbox") != (agent == ownAgent) {
+				t.Errorf("%s reads %s", agent, got)
+			}
+		}
+	}
+}
+
+func TestPreservedGuardrailFieldsFitTheUpdate(t *testing.T) {
+	const teams, qualified = `"action":"approve","notify_format":"teams","notify_url_credential":"url"`, `"authzen":"https://a.example","qualified_ids":true`
+	for _, c := range []struct{ had, update, want string }{
+		{teams, `"action":"approve"`, teams},
+		{teams, `"action":"block"`, `"action":"block"`},
+		{teams, `"action":"approve","notify":"https://b.example"`, `"action":"approve","notify":"https://b.example"`},
+		{teams, `"action":"approve","notify_format":"slack","notify_credential":"s"`, `"action":"approve","notify_format":"slack","notify_credential":"s"`},
+		{qualified, `"authzen":"https://a.example"`, qualified},
+		{qualified, `"action":"block"`, `"action":"block"`},
+	} {
+		spec := func(fields string) (g *record.Guardrail) {
+			if err := json.Unmarshal([]byte("{"+fields+"}"), &g); err != nil {
+				t.Fatal(err)
+			}
+			return g
+		}
+		got := spec(c.update)
+		if preserve(got, newStored("", 1, spec(c.had), nil), 3); !reflect.DeepEqual(got, spec(c.want)) {
+			t.Errorf("%+v: got %+v", c, got)
+		}
 	}
 }
 

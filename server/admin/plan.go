@@ -195,8 +195,8 @@ func (p *planner) prepare(d *document) (old *stored, differs bool, err error) {
 	if old, err = k.get(p.view, d.Name); err != nil || d.isStoredAs(old) {
 		return old, false, err
 	}
-	if c := p.call; c.version != 0 && c.agent == ownAgent { // an older CLI rejects files with newer fields
-		preserve(d.spec, old, max(c.version, fsm.ApplySince, versionUsed(d.spec, d.Spec)))
+	if version := p.call.version; version != 0 {
+		preserve(d.spec, old, max(version, fsm.ApplySince, versionUsed(d.spec, d.Spec)))
 	}
 	return old, true, k.check(d)
 }
