@@ -152,12 +152,17 @@ func (a *args) write() adminapi.WriteOptions {
 		}
 		o.IdempotencyKey = value
 	}
-	if value, ok := a.header(adminapi.HeaderOverride); ok {
-		if o.Override = value == "true"; !o.Override && value != "false" {
-			a.fail(fault.New(fault.Invalid, "invalid %s header %.40q: must be true or false", adminapi.HeaderOverride, value))
-		}
-	}
+	o.Override, o.NewRevision = a.flagHeader(adminapi.HeaderOverride), a.flagHeader(adminapi.HeaderNewRevision)
 	return o
+}
+
+// flagHeader returns a Boolean header, which defaults to false.
+func (a *args) flagHeader(name string) bool {
+	value, ok := a.header(name)
+	if ok && value != "true" && value != "false" {
+		a.fail(fault.New(fault.Invalid, "invalid %s header %.40q: must be true or false", name, value))
+	}
+	return value == "true"
 }
 
 // header returns a header that must not be repeated.

@@ -84,7 +84,7 @@ func (a *API) putObject(ctx context.Context, c *call, r *putObjectRequest) (admi
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err
 	}
-	return a.write(ctx, c, r.WriteOptions, r, &fsm.PutObject{Object: record.Object{Kind: r.kind.ID, Name: r.Name, Spec: spec}, IfRevision: r.IfMatch})
+	return a.writeIfChanged(ctx, c, r.WriteOptions, r, &fsm.PutObject{Object: record.Object{Kind: r.kind.ID, Name: r.Name, Spec: spec}, IfRevision: r.IfMatch})
 }
 
 // checkReferences returns an error if spec names a credential that does not exist. A plan checks its

@@ -175,6 +175,9 @@ func (o *WriteOptions) header(h http.Header) {
 	if o.Override {
 		h.Set(HeaderOverride, "true")
 	}
+	if o.NewRevision {
+		h.Set(HeaderNewRevision, "true")
+	}
 	if o.IdempotencyKey != "" {
 		h.Set(HeaderIdempotency, o.IdempotencyKey)
 	}

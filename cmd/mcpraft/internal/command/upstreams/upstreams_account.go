@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -119,6 +120,8 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 	if err != nil {
 		return false, err
 	}
+	now, _, _ := c.Credential(ctx, &adminapi.CredentialRequest{Name: r.Name}) // an error counts as a change
+	s.newRevision = s.newRevision || s.deferred != nil || r.Secret != "" || !reflect.DeepEqual(now.CredentialSpec, old.CredentialSpec)
 	spec.Credential, spec.SecretRef = r.Name, ""
 	if spec.Transport == record.TransportStdio && spec.SessionMode == "" {
 		spec.SessionMode = "per_principal"

@@ -78,7 +78,11 @@ func variablesOf(a *cli.App, cmd *cobra.Command, files, given []string) (env []s
 // setVariable returns env with variable (NAME=VALUE) added or replaced.
 func setVariable(env []string, variable string) []string {
 	name, _, _ := strings.Cut(variable, "=")
-	return append(withoutVariable(env, name), variable)
+	rest := withoutVariable(env, name)
+	if len(rest) == len(env)-1 && slices.Contains(env, variable) {
+		return env // in the same order, so that the program does not change
+	}
+	return append(rest, variable)
 }
 
 func withoutVariable(env []string, name string) []string {
