@@ -87,8 +87,8 @@ func followsEscape(text []byte, i int) bool {
 		return hex.has(text, i-2, 2)
 	case i >= 6 && text[i-6] == '\\' && text[i-5] == 'u':
 		return hex.has(text, i-4, 4)
-	case i >= 3 && text[i-1] == 'm': // a color, such as ESC[1;32m
-		return bytes.HasSuffix(bytes.TrimRight(text[max(0, i-16):i-1], "0123456789;"), []byte("["))
+	case i >= 3 && letter.at(text, i-1):
+		return followsControl(text, i)
 	}
 	return false
 }

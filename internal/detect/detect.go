@@ -29,7 +29,7 @@ var Names = []string{Secrets, Credentials, Card, IBAN, Email, SSN, Invisible}
 // A Set is a group of detectors. It is safe for concurrent use.
 type Set struct {
 	names    []string // in the order of Names
-	patterns []*regexp.Regexp
+	patterns []*pattern
 }
 
 // New returns a Set of the named built-in detectors and the patterns, which are Go regular
@@ -51,11 +51,12 @@ func New(names, patterns []string) (*Set, error) {
 		if err != nil {
 			return nil, fault.New(fault.Invalid, "invalid pattern %q: %v", pattern, err)
 		}
-		if tree, err := syntax.Parse(pattern, syntax.Perl); err != nil || matchesEmpty(tree) {
+		tree, err := syntax.Parse(pattern, syntax.Perl)
+		if err != nil || matchesEmpty(tree) {
 			return nil, fault.New(fault.Invalid, "invalid pattern %q: must not match the empty string", pattern).
 				WithHint("require at least one character, for example with + instead of *")
 		}
-		s.patterns = append(s.patterns, re)
+		s.patterns = append(s.patterns, newPattern(re, tree))
 	}
 	return s, nil
 }

@@ -2,8 +2,11 @@ package detect
 
 import (
 	"bytes"
+	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/net/publicsuffix"
 )
 
 func (s *Scan) findEmails(text []byte) {
@@ -13,11 +16,16 @@ func (s *Scan) findEmails(text []byte) {
 			return
 		}
 		at += i
-		n := domainLength(text[at+1:])
+		n, known := domainLength(text[at+1:])
 		if n == 0 {
 			continue
 		}
-		if start := mailboxStart(text, at); start < at && !s.add(Span{start, at + 1 + n, Email}) {
+		start, end := mailboxStart(text, at), at+1+n
+		isRemote := string(text[start:at]) == "git" && end+1 < len(text) && (text[end] == ':' || text[end] == '/') && word.at(text, end+1)
+		if start == at || isRemote || !known && !s.near(text, start, end, mailWords) {
+			continue
+		}
+		if !s.add(Span{start, end, Email}) {
 			return
 		}
 	}
@@ -39,13 +47,13 @@ func mailboxStart(text []byte, at int) int {
 }
 
 // domainLength returns the length of the domain name at the start of text, or 0. A name has at
-// least two labels, and the last is alphabetic, which excludes versions such as react@18.2.0.
-func domainLength(text []byte) int {
-	end := 0
+// least two labels, and the last is alphabetic, which excludes versions such as react@18.2.0. known
+// is false if the name is more likely to be code, such as the product x@layer.weight.
+func domainLength(text []byte) (end int, known bool) {
 	for i := 0; ; i++ {
 		label := i
 		if n := letter.run(text[i:]); i > 0 && n >= 2 && !digit.at(text, i+n) {
-			end = i + n
+			end, known = i+n, known || isTopLevel(text[i:i+n])
 		}
 		for i < len(text) {
 			r, size := utf8.DecodeRune(text[i:])
@@ -60,9 +68,24 @@ func domainLength(text []byte) int {
 	}
 	switch string(text[bytes.LastIndexByte(text[:end], '.')+1 : end]) {
 	case "gif", "jpeg", "jpg", "js", "png", "svg", "webp": // a file, such as logo@2x.png
-		return 0
+		return 0, false
+	case "automount", "mount", "path", "scope", "service", "slice", "socket", "swap", "target", "timer": // a systemd unit
+		return 0, false
+	case "com", "net", "org":
+		return end, true
 	}
-	return end
+	return end, known && !bytes.HasPrefix(text, []byte("self."))
+}
+
+// isTopLevel reports whether label is a public top-level domain, or is common in private networks.
+func isTopLevel(label []byte) bool {
+	switch name := strings.ToLower(string(label)); name {
+	case "corp", "example", "home", "internal", "intra", "intranet", "invalid", "lan", "local", "localdomain", "localhost", "private", "test":
+		return true
+	default:
+		_, public := publicsuffix.PublicSuffix("a." + name)
+		return public || len(name) == 2 // the list has only the subdomains of some countries
+	}
 }
 
 // isAccented reports whether r is a Latin letter outside ASCII. Other scripts are excluded because

@@ -76,27 +76,68 @@ var issuers = []issuer{
 	{"6759", "6763", []int{12}},         // Maestro
 }
 
-// matchCard matches a card number, either unbroken or in groups separated by spaces or dashes.
-func matchCard(text []byte, i, n int) (start, end int) {
+// Separators between groups of digits. Formatted text uses no-break and thin variants.
+var (
+	spaces     = []string{" ", "\u00a0", "\u202f", "\u2007", "\u2009", "&nbsp;"}
+	separators = append([]string{"-", "\u2011"}, spaces...)
+)
+
+// prefixLength returns the length of the first of prefixes that text starts with, or 0.
+func prefixLength(text []byte, prefixes []string) int {
+	for _, p := range prefixes {
+		if len(text) >= len(p) && text[0] == p[0] && string(text[:len(p)]) == p {
+			return len(p)
+		}
+	}
+	return 0
+}
+
+// matchCard matches a card number, either unbroken or in groups.
+func (s *Scan) matchCard(text []byte, i, n int) (start, end int) {
 	const maxDigits = 19
 	if n != 4 && n < 12 {
 		return 0, 0
 	}
 	digits := make([]byte, 0, maxDigits)
-	for at := i; len(digits)+n <= maxDigits; at++ {
+	for at := i; len(digits)+n <= maxDigits; {
 		digits = append(digits, text[at:at+n]...)
 		at += n
 		if len(digits) >= 12 && isIssued(digits) && passesLuhn(digits) && isolated(text, i, at) {
-			start, end = i, at
+			// Few cards have 12 or 19 digits, but many IDs do, and a tenth of them pass the Luhn check.
+			if n != 12 && n != maxDigits && !isSeries(digits) {
+				start, end = i, at
+			} else if s.namedCard || s.near(text, i, at, cardWords) {
+				start, end, s.namedCard = i, at, true
+			}
 		}
-		if n > 6 || at == len(text) || text[at] != ' ' && text[at] != '-' {
+		gap := prefixLength(text[at:], separators)
+		if n > 6 || gap == 0 {
 			break
 		}
-		if n = digit.run(text[at+1:]); n < 3 || n > 6 {
+		at += gap
+		if n = digit.run(text[at:]); n < 3 || n > 6 {
 			break
 		}
 	}
 	return start, end
+}
+
+// isSeries reports whether each group of four digits is close to the previous group, as in a list of
+// ports or years.
+func isSeries(digits []byte) bool {
+	const maxStep = 100
+	previous := 0
+	for i := 0; i+4 <= len(digits); i += 4 {
+		group := 0
+		for _, c := range digits[i : i+4] {
+			group = group*10 + int(c-'0')
+		}
+		if step := max(group-previous, previous-group); i > 0 && (step == 0 || step > maxStep) {
+			return false
+		}
+		previous = group
+	}
+	return true
 }
 
 func isIssued(digits []byte) bool {
@@ -142,10 +183,7 @@ func matchIBAN(text []byte, i, n int) (start, end int) {
 	remainder := 0
 	end = i + 2
 	for range length - 4 {
-		if end < len(text) && text[end] == ' ' {
-			end++
-		}
-		if !alnum.at(text, end) {
+		if end += prefixLength(text[end:], spaces); !alnum.at(text, end) {
 			return 0, 0
 		}
 		remainder = mod97(remainder, text[end])

@@ -24,7 +24,6 @@ func (s *Scan) findPrivateKeys(text []byte) {
 		if !bytes.Contains(label, []byte("PRIVATE")) {
 			continue
 		}
-		s.windows++
 		at += len(label)
 		if n := keyBody(text[at:]); n > 0 {
 			s.add(Span{start, at + n, "private-key"})

@@ -4,22 +4,36 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
-	"regexp"
+	"fmt"
 	"slices"
 	"sync"
+	"time"
 	"unicode/utf8"
 
 	"github.com/mcpraft/mcpraft/internal/safetext"
 )
 
+// Timeout is the time that a Scan can take.
+const Timeout = 10 * time.Second
+
 const (
-	maxWindows    = 4096    // possible secrets that one Scan examines
 	maxSpans      = 100_000 // matches that one Scan records
 	minCredential = 8       // bytes; a shorter credential would match ordinary text
+	clockEvery    = 4096    // bytes searched between two checks of the deadline
+
+	// Possible secrets can overlap, so a Scan limits the bytes that it examines in them to
+	// baseCredit plus creditPerByte for each byte of text. A log of JWTs uses two per byte.
+	baseCredit    = 4 << 20
+	creditPerByte = 4
 )
 
-// ErrLimit is returned when a Scan exceeds its work limit.
-var ErrLimit = errors.New("cannot scan the message: it has too many possible matches")
+var (
+	// ErrLimit is returned when a Scan exceeds a limit.
+	ErrLimit = errors.New("cannot scan the message: it exceeds a limit")
+
+	// ErrDeadline is the ErrLimit of a Scan that has reached its deadline.
+	ErrDeadline = fmt.Errorf("%w of time", ErrLimit)
+)
 
 // A Span is a match. Start and End are byte offsets on UTF-8 boundaries. Label is the ID of a
 // secret's format, such as "github-pat", or one of "credential", "card", "iban", "email", "ssn",
@@ -29,13 +43,25 @@ type Span struct {
 	Label      string
 }
 
-// A Scan searches the strings of one message under one work limit. It is not safe for concurrent
+// A Scan searches the strings of one message under one set of limits. It is not safe for concurrent
 // use.
 type Scan struct {
-	set              *Set
-	credentials      []string
-	windows, matches int    // work done in all calls to Find
-	spans            []Span // matches in the current call
+	Deadline time.Time // Timeout after the start
+
+	// Ambiguous reports values that otherwise match only near a word such as "card".
+	Ambiguous bool
+
+	set         *Set
+	credentials []string
+
+	credit, matches int  // work left and done in all calls to Find
+	unclocked       int  // bytes searched since the last check of the deadline
+	late            bool // the deadline has passed
+	namedCard       bool // an ambiguous number was called a card, so the next can be in the same list
+
+	before  []byte // the text before the current string
+	spans   []Span // matches in the current string
+	lowered []byte // see lower
 }
 
 var tablesOnce sync.Once
@@ -52,13 +78,37 @@ func buildTables() {
 // strings, except those shorter than 8 bytes.
 func (s *Set) Scan(credentials ...string) *Scan {
 	buildTables()
-	return &Scan{set: s, credentials: credentials}
+	return &Scan{Deadline: time.Now().Add(Timeout), set: s, credentials: credentials, credit: baseCredit}
 }
 
 // Find returns the matches in text, sorted by offset. Overlapping matches become one span with the
 // label of the first. If nothing matches, Find returns nil and does not allocate. After the Scan
-// exceeds its work limit, every call returns ErrLimit and no spans.
-func (s *Scan) Find(text []byte) ([]Span, error) {
+// exceeds a limit, every call returns ErrLimit and no spans.
+func (s *Scan) Find(text []byte) ([]Span, error) { return s.FindAfter(nil, text) }
+
+// FindAfter is like Find. before is the part of the message that precedes text, such as the name of
+// a member. It is not searched, but it can show that an ambiguous value is a match.
+func (s *Scan) FindAfter(before, text []byte) ([]Span, error) {
+	s.before = before
+	spans := s.search(text)
+	if plain, cuts := withoutColors(text); cuts != nil { // a highlighted part splits a value
+		spans = append(spans, cuts.restore(Merge(s.search(plain)))...)
+	}
+	switch {
+	case s.late:
+		return nil, ErrDeadline
+	case s.exceeded():
+		return nil, ErrLimit
+	}
+	return Merge(spans), nil
+}
+
+// search returns the matches of all detectors, in any order.
+func (s *Scan) search(text []byte) []Span {
+	if !s.spend(len(text)) {
+		return nil
+	}
+	s.credit += creditPerByte * len(text)
 	for _, name := range s.set.names {
 		switch name {
 		case Secrets:
@@ -66,7 +116,7 @@ func (s *Scan) Find(text []byte) ([]Span, error) {
 		case Credentials:
 			s.findCredentials(text)
 		case Card:
-			s.findNumbers(text, Card, matchCard)
+			s.findNumbers(text, Card, s.matchCard)
 		case IBAN:
 			s.findNumbers(text, IBAN, matchIBAN)
 		case Email:
@@ -74,21 +124,31 @@ func (s *Scan) Find(text []byte) ([]Span, error) {
 		case SSN:
 			s.findNumbers(text, SSN, matchSSN)
 		case Invisible:
-			safetext.Invisible(text, false, func(start, end int) bool { return s.add(Span{start, end, Invisible}) })
+			safetext.Invisible(text, false, func(start, end int) bool {
+				return colorLength(text[start:]) > 0 || s.add(Span{start, end, Invisible})
+			})
 		}
 	}
-	for _, re := range s.set.patterns {
-		s.findPattern(text, re)
+	if slices.ContainsFunc(s.set.patterns, func(p *pattern) bool { return p.fold }) {
+		s.lower(text)
+	}
+	for _, p := range s.set.patterns {
+		s.findPattern(text, p)
 	}
 	spans := s.spans
 	s.spans = nil
-	if s.exceeded() {
-		return nil, ErrLimit
-	}
-	return merge(spans), nil
+	return spans
 }
 
-func (s *Scan) exceeded() bool { return s.windows > maxWindows || s.matches > maxSpans }
+func (s *Scan) exceeded() bool { return s.credit < 0 || s.matches > maxSpans || s.late }
+
+// spend accounts for a search of n bytes, and reports whether the search can run.
+func (s *Scan) spend(n int) bool {
+	if s.unclocked += n; s.unclocked >= clockEvery {
+		s.unclocked, s.late = 0, s.late || time.Now().After(s.Deadline)
+	}
+	return !s.exceeded()
+}
 
 // add records a match and reports whether the search can continue.
 func (s *Scan) add(span Span) bool {
@@ -110,8 +170,8 @@ func (a *Span) absorb(b Span) bool {
 	return true
 }
 
-// merge sorts spans and combines the spans that overlap.
-func merge(spans []Span) []Span {
+// Merge sorts spans and combines the spans that overlap.
+func Merge(spans []Span) []Span {
 	if len(spans) < 2 {
 		return spans
 	}
@@ -155,15 +215,4 @@ func runeAround(text []byte, i int) (start, end int) {
 		}
 	}
 	return i, i + 1
-}
-
-func (s *Scan) findPattern(text []byte, re *regexp.Regexp) {
-	if s.exceeded() {
-		return
-	}
-	matches := re.FindAllIndex(text, maxSpans-s.matches+1)
-	s.matches += len(matches)
-	for _, m := range matches {
-		s.spans = append(s.spans, Span{m[0], m[1], "pattern"})
-	}
 }

@@ -64,8 +64,8 @@ func (s *Scan) findSecrets(text []byte) {
 			if !ok {
 				continue
 			}
-			s.windows++
-			if !k.accepts(text[body:min(body+window, len(text))]) {
+			n := k.alphabet.run(text[body:min(body+window, len(text))])
+			if s.credit -= n; !s.spend(n) || !k.accepts(text[body:body+n]) {
 				continue
 			}
 			for k.lead > 0 && start > covered && (k.alphabet&^equals).at(text, start-1) && !followsEscape(text, start) {
@@ -125,9 +125,8 @@ func (k *keyword) locate(text []byte, i int) (start, body int, ok bool) {
 		k.alphabet.has(text, body, k.min) && (k.max == 0 || !k.alphabet.has(text, body, k.max+1))
 }
 
-// accepts reports whether text starts with the body of a token.
-func (k *keyword) accepts(text []byte) bool {
-	body := text[:k.alphabet.run(text)]
+// accepts reports whether body is the body of a token.
+func (k *keyword) accepts(body []byte) bool {
 	return looksRandom(body) && (k.regexp == nil || k.regexp().Match(body))
 }
 
