@@ -308,6 +308,7 @@ func TestPlantedTokenReachesNoClientAuditEventOrLog(t *testing.T) {
 					expectText(t, c.request(mcp.ResourcesRead, `{"uri":"`+uri+`/`+plantedToken+`"}`), "Not executed")
 					skill := strings.Replace(uri, "note://get", "file:///get/SKILL.md", 1)
 					expectText(t, c.request(mcp.SkillsGet, `{"uri":"`+skill+`"}`), "in a skill, which cannot be redacted")
+					expectText(t, c.request(mcp.ResourcesRead, `{"uri":"`+strings.Replace(skill, "SKILL.md", "forms.md", 1)+`"}`), "in a skill, which cannot be redacted")
 					before := len(c.seen)
 					c.call("get", fmt.Sprintf(`{"do":"stream","cell":"%v"}`, c.matrixCell))
 					expectText(t, strings.Join(c.seen[before:len(c.seen)-1], ""), `"a":"`+marker, `"message":"`+marker)

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
@@ -50,6 +51,23 @@ func RenameSkill(entry []byte, rename func(uri string) string) []byte {
 		return object
 	}
 	return mcp.RewriteList(renamed(entry), "resources", renamed)
+}
+
+// InSkill reports whether a resource is a file of a skill that its upstream lists. For an upstream with
+// skills, it also reports every SKILL.md, because a skill does not have to be listed.
+func (e *Edition) InSkill(alias, uri string) bool {
+	s, ok := e.All.Slice(alias)
+	if !ok {
+		return false
+	}
+	return s.skills && strings.HasSuffix(uri, "/SKILL.md") || s.skillDirectory(uri) > 0 || slices.ContainsFunc(s.items[Skill], func(i *Item) bool {
+		for file := range strictjson.Elements(mcp.Field(i.Raw, "resources")) {
+			if listed, _ := mcp.Text(mcp.Field(file, "uri")); listed == uri {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 // skillDirectory returns the length of the URI of the innermost skill directory in s that contains

@@ -31,6 +31,9 @@ type Config struct {
 	ListedName  record.NameLookup // may be nil
 	IssuerNames map[string]string // configured names of the trusted issuers, by URL
 
+	// InSkill, if not nil, reports whether a resource of an upstream is a file of a skill.
+	InSkill func(alias, uri string) bool
+
 	// Transport sends external checks. It must reject addresses that this node is not allowed to
 	// connect to. Credential returns the header that a stored credential holds.
 	Transport  http.RoundTripper

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -147,9 +146,8 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 	if applies && err == nil {
 		f, err = in.check(ctx, r, p)
 	}
-	if f.changed != nil && p.kind == kindResult && in.usesSkill(p) { // clients verify the digests and frontmatter of skills
-		f.action, f.changed = record.ActionBlock, nil
-		f.reason = strings.TrimPrefix(f.reason+", and a skill cannot be changed", ", and ")
+	if file := in.corrupted(p, f.changed); file != "" {
+		f.protect(file)
 	}
 	if f.action == record.ActionApprove && (p.kind != kindRequest || p.method != mcp.ToolsCall) {
 		f.action, f.reason = record.ActionBlock, "it requires an approval, and only tool calls can be approved"

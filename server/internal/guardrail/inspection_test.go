@@ -150,7 +150,7 @@ func TestTruncatedResultFitsItsLimit(t *testing.T) {
 
 func TestRelaxedSchemaAcceptsMarkers(t *testing.T) {
 	const tool = `{"inputSchema":{"pattern":"a"},"outputSchema":{"properties":{"format":{"type":"string","format":"email"},"to":{"enum":["ann@a.example"]},"state":{"const":"open"},"list":{"uniqueItems":true,"items":{"oneOf":[{"pattern":"a"},{"maxLength":3}]}}},"not":{"pattern":"b"}}}`
-	const want = `{"inputSchema":{"pattern":"a"},"outputSchema":{"properties":{"format":{"type":"string"},"to":{},"state":{"const":"open"},"list":{"items":{"anyOf":[{},{}]}}},"not":{"pattern":"b"}}}`
+	const want = `{"inputSchema":{"pattern":"a"},"outputSchema":{"properties":{"format":{"type":"string"},"to":{},"state":{"const":"open"},"list":{"items":{"anyOf":[{},{}]}}}}}`
 	s := newSchemas(setOf(t, `{"on":["server/crm"],"detect":["email"],"action":"redact"}`, `{"detect":["email"],"action":"block"}`), nil)
 	if got := s.Relax("crm", "get", "", []byte(tool)); string(got) != want {
 		t.Errorf("got %s", got)
@@ -203,7 +203,7 @@ func FuzzRedactionRetainsTheShape(f *testing.F) {
 		if (strictjson.Rules{}).Valid([]byte(text)) != nil || json.Unmarshal([]byte(text), &before) != nil {
 			return
 		}
-		for _, at := range []place{inProtocol, inRequest, inData} {
+		for _, at := range []place{inToolResult, inToolCall, inSampling, inData} {
 			s := scanner{scan: set.Scan(), rewrite: true}
 			redacted, _ := s.run([]byte(text), at)
 			if after = nil; json.Unmarshal(redacted, &after) != nil || !reflect.DeepEqual(shapeOf(before), shapeOf(after)) {

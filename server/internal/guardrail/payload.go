@@ -1,6 +1,9 @@
 package guardrail
 
 import (
+	"cmp"
+	"time"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -23,22 +26,30 @@ type payload struct {
 	method   string
 	text     []byte
 	original []byte
+	place    place
+
+	// scanned is the time that each rule has spent on the replies in one request, which share a
+	// deadline. It is nil for other payloads.
+	scanned map[*Rule]time.Duration
 }
 
 func payloadOf(m *mcp.Message, k kind, method string) payload {
 	var text []byte
+	var at place
 	switch {
+	case k == kindRequest:
+		text, at = m.Params(), cmp.Or(methodPlaces[method].params, inExtension)
 	case m.Method() != "":
-		text = m.Params()
+		text, at = m.Params(), paramsFromServer(method)
 	case m.Err() != nil:
-		text = mcp.Field(m.Bytes(), "error")
+		text, at = mcp.Field(m.Bytes(), "error"), inError
 	default:
-		text = m.Result()
+		text, at = m.Result(), cmp.Or(methodPlaces[method].result, inResult)
 	}
 	if text == nil {
 		text = []byte("{}")
 	}
-	return payload{k, method, text, text}
+	return payload{kind: k, method: method, text: text, original: text, place: at}
 }
 
 // message returns m with the current text of p, or m itself if the text is unchanged.
@@ -59,8 +70,13 @@ func (p *payload) message(m *mcp.Message) *mcp.Message {
 // rewriteReplies calls check with each reply in the inputResponses of a request, and applies its
 // changes.
 func (p *payload) rewriteReplies(check func(*payload)) {
+	var scanned map[*Rule]time.Duration
 	rewrite := func(text []byte) []byte {
-		reply := payload{kindReply, methodOfReply(text), text, text}
+		if scanned == nil {
+			scanned = make(map[*Rule]time.Duration)
+		}
+		method := methodOfReply(text)
+		reply := payload{kindReply, method, text, text, methodPlaces[method].result, scanned}
 		check(&reply)
 		return reply.text
 	}
@@ -93,22 +109,18 @@ func (p *payload) phase() string {
 	return record.InResults
 }
 
-func (p *payload) place() place {
-	switch {
-	case p.kind == kindRequest:
-		return inRequest
-	case p.kind == kindReply && p.method == mcp.ElicitationCreate:
-		return inForm
-	default:
-		return inProtocol
-	}
+// offersChoicesTo reports whether p can have a form whose reply r redacts. A reply does not show which
+// values were choices, so r checks the choices before the user sees them.
+func (p *payload) offersChoicesTo(r *Rule) bool {
+	return r.in == record.InArguments && r.Action == record.ActionRedact &&
+		(p.place == inElicitation || p.place == inSampling || p.kind == kindResult && mcp.Field(p.text, "inputRequests") != nil)
 }
 
 // concerns reports whether r has to check p, which belongs to c.
 func (p *payload) concerns(r *Rule, c *Call) bool {
 	switch {
 	case r.in != record.InBoth && r.in != p.phase():
-		return false
+		return p.offersChoicesTo(r)
 	case (p.kind == kindEvent || p.kind == kindReply) && !hasFreeText(p):
 		return r.Detects()
 	case p.kind == kindReply: // approvals and AuthZEN decide on the call as a whole
