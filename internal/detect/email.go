@@ -77,14 +77,17 @@ func domainLength(text []byte) (end int, known bool) {
 	return end, known && !bytes.HasPrefix(text, []byte("self."))
 }
 
-// isTopLevel reports whether label is a public top-level domain, or is common in private networks.
+// isTopLevel reports whether label is a public top-level domain, or is likely to be a private one.
 func isTopLevel(label []byte) bool {
+	if len(label) <= 3 {
+		return true
+	}
 	switch name := strings.ToLower(string(label)); name {
-	case "corp", "example", "home", "internal", "intra", "intranet", "invalid", "lan", "local", "localdomain", "localhost", "private", "test":
+	case "corp", "example", "home", "internal", "intra", "intranet", "invalid", "local", "localdomain", "localhost", "private", "test":
 		return true
 	default:
 		_, public := publicsuffix.PublicSuffix("a." + name)
-		return public || len(name) == 2 // the list has only the subdomains of some countries
+		return public
 	}
 }
 

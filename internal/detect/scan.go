@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 	"unicode/utf8"
@@ -91,7 +92,8 @@ func (s *Scan) Find(text []byte) ([]Span, error) { return s.FindAfter(nil, text)
 func (s *Scan) FindAfter(before, text []byte) ([]Span, error) {
 	s.before = before
 	spans := s.search(text)
-	if plain, cuts := withoutColors(text); cuts != nil { // a highlighted part splits a value
+	if bytes.IndexByte(text, esc) >= 0 { // a highlighted part splits a value
+		plain, cuts := withoutColors(text)
 		spans = append(spans, cuts.restore(Merge(s.search(plain)))...)
 	}
 	switch {
@@ -101,6 +103,13 @@ func (s *Scan) FindAfter(before, text []byte) ([]Span, error) {
 		return nil, ErrLimit
 	}
 	return Merge(spans), nil
+}
+
+// NeedsDecoding reports whether JSON escapes in text can hide a match. The built-in formats contain no
+// quotes, and their detectors understand escapes such as \n.
+func (s *Scan) NeedsDecoding(text []byte) bool {
+	return bytes.IndexByte(text, '\\') >= 0 && (len(s.set.patterns) > 0 || bytes.Contains(text, []byte(`\u`)) || bytes.Contains(text, []byte(`\/`)) ||
+		slices.ContainsFunc(s.credentials, func(c string) bool { return strings.ContainsAny(c, "\"\\\t\r\n") }))
 }
 
 // search returns the matches of all detectors, in any order.

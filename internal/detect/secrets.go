@@ -12,6 +12,7 @@ import (
 const (
 	window        = 1024 // bytes of a body that looksRandom and a shape examine
 	maxAssignment = 16   // bytes between a name and its value
+	minToken      = 16   // bytes; most keys and numbers of a message are shorter than any token
 	minDistinct   = 8    // different characters in a token; placeholders have fewer
 )
 
@@ -55,6 +56,9 @@ func buildIndex() {
 }
 
 func (s *Scan) findSecrets(text []byte) {
+	if len(text) < minToken {
+		return
+	}
 	s.findPrivateKeys(text)
 	s.findTelegramTokens(text)
 	covered := 0 // the end of the previous token

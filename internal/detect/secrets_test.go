@@ -76,7 +76,7 @@ func TestFormatsFitTheIndex(t *testing.T) {
 	}
 	for _, f := range formats {
 		for prefix := range strings.FieldsSeq(f.prefixes) {
-			if len(prefix) < 3 || f.min < 1 || f.max >= window {
+			if len(prefix) < 3 || f.min < 1 || len(prefix)+f.min < minToken || f.max >= window {
 				t.Errorf("%s has an invalid prefix or length", f.id)
 			}
 		}

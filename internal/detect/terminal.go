@@ -58,7 +58,7 @@ type cut struct{ at, removed int }
 
 type cuts []cut
 
-// withoutColors returns text without color codes. It returns no cuts if text has no codes.
+// withoutColors returns text without color codes.
 func withoutColors(text []byte) (plain []byte, list cuts) {
 	done := 0
 	for at := 0; ; {
@@ -76,9 +76,6 @@ func withoutColors(text []byte) (plain []byte, list cuts) {
 			list = append(list, cut{len(plain), done - len(plain)})
 		}
 		at += max(n, 1)
-	}
-	if list == nil {
-		return text, nil
 	}
 	return append(plain, text[done:]...), list
 }

@@ -17,13 +17,13 @@ const maxEmbedding = 4
 // and its value. Strings with escapes in embedded JSON are also searched in their decoded form.
 func (s *scanner) find(before, text []byte, depth int) []detect.Span {
 	spans, err := s.scan.FindAfter(before, text)
-	if s.err = err; err != nil || depth == maxEmbedding || bytes.IndexByte(text, '\\') < 0 {
+	if s.err = err; err != nil || depth == maxEmbedding || !s.scan.NeedsDecoding(text) {
 		return spans
 	}
 	var decoded []byte
 	for from, to := range strictjson.Embedded(text) {
 		for start, token := range tokens(text[:to], from) {
-			if bytes.IndexByte(token, '\\') < 0 {
+			if !s.scan.NeedsDecoding(token) {
 				continue
 			}
 			decoded = strictjson.AppendText(decoded[:0], token)

@@ -180,7 +180,7 @@ func (at place) member(name, object []byte) (_ place, content bool) {
 	switch at {
 	case inSkipped:
 		return inSkipped, false
-	case inFixed, inChoice:
+	case inData, inFixed, inChoice:
 		return at, true
 	case inReplies:
 		return inSkipped, true

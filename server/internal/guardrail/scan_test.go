@@ -214,6 +214,18 @@ func TestEmbeddedJSONStaysValid(t *testing.T) {
 	}
 }
 
+func TestEscapesInEmbeddedJSONHideNothing(t *testing.T) {
+	set, err := detect.New(detect.Names, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, value := range []string{`ann\u0040a.example`, `pass\"word\\1`, `hooks.slack.com\/services\/` + strings.Repeat(`T0aB1cD2eF\/`, 5), `\udb40\udc41`} {
+		if got := redactString(t, set, `["`+value+`"]`); !strings.HasPrefix(got, `["[redacted:`) || !strings.HasSuffix(got, `]"]`) {
+			t.Errorf("%s became %s", value, got)
+		}
+	}
+}
+
 func FuzzEmbeddedJSONStaysValid(f *testing.F) {
 	g := rand.New(rand.NewPCG(1, 2))
 	parts := []string{"a", "7", "é", `\n`, `\\`, `\"`, `\u00e9`, `\u0037`, `\ud83d\ude00`, `\ud83d`, `\u2077`, "[7]", `{\"a\":7}`, " "}
