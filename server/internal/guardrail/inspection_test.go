@@ -69,6 +69,7 @@ func TestScope(t *testing.T) {
 		{`"on":["resource/crm/file:///secret/*"]`, resource("file:///%73ecret/a"), true},
 		{`"except":["resource/crm/file:///public/*"]`, resource("file:///public/a"), false},
 		{`"except":["resource/crm/file:///public/*"]`, resource("file:///public/../secret"), true},
+		{`"except":["resource/*/ui://*"]`, resource("ui://cart/view.html"), false},
 		{`"on":["tool/crm/search"],"who":["user:corp#bob"]`, Call{Server: "crm"}, true}, // unknown item and caller
 		{`"on":["tool/crm/search"]`, Call{Server: "web"}, false},
 		{`"except":["tool/crm/*"]`, Call{Server: "crm"}, true},
