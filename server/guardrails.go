@@ -30,7 +30,7 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 	}
 	s.guardrails = guardrail.New(required(guardrail.Config{
 		Replica: s.node, Actor: self, ListedName: s.listedName, IssuerNames: issuerNames,
-		InSkill: func(alias, uri string) bool { return s.catalog.Now().InSkill(alias, uri) },
+		InSkill:   func(alias, uri string) bool { return s.catalog.Now().InSkill(alias, uri) },
 		Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Watch(s.guardrails.Changed)
