@@ -1,6 +1,7 @@
 package access
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -92,7 +93,7 @@ func (a *Act) permission() string {
 func (a *Act) itemSet() itemSet { return itemSet{a.On.What, a.On.Server, a.Via} }
 
 func (a *Act) request() condition.Request {
-	return condition.Request{Admin: a.Operation != "", On: a.On, ReadOnly: a.ReadOnly, Destructive: a.Destructive, Args: a.Args, Remote: a.Remote, Unknown: a.Abridged}
+	return condition.Request{Admin: a.Operation != "", On: a.On, ReadOnly: a.ReadOnly, Destructive: a.Destructive, Args: a.Args, Tool: a.Tool, Remote: a.Remote, Unknown: a.Abridged}
 }
 
 // CheckCondition returns an error if text is not a valid role condition. The empty string means no
@@ -102,7 +103,8 @@ func CheckCondition(text string) error { return condition.Check(text, false) }
 // Facts are the request attributes that conditions can use in addition to the caller.
 type Facts struct {
 	ReadOnly, Destructive bool   // the tool's annotations
-	Args                  []byte // tool arguments as a JSON object
+	Args                  []byte // arguments of a tool or prompt, as a JSON object
+	Tool                  []byte // the tool's definition, whose inputSchema declares their types; nil if unknown
 	Remote                string // client IP address
 
 	// Abridged names the arguments of an admitted call that Args does not have in full. A condition that
@@ -116,6 +118,15 @@ type Verdict struct {
 	Role   string   // role that allowed the request, or would have but for Scopes or Err
 	Scopes []string // missing scopes with which Role would allow the request
 	Err    error    // error from Role's condition, in which case the role allows nothing
+}
+
+// Reason returns the part of Err that can be shown to a client that sees the item, or "". It names
+// arguments, but quotes no value.
+func (v *Verdict) Reason() string {
+	if e, ok := errors.AsType[*condition.Error](v.Err); ok {
+		return e.Reason
+	}
+	return ""
 }
 
 // An itemSet identifies the items of one kind on one server, as reached through an optional virtual

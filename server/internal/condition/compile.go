@@ -10,6 +10,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/cost"
+	"cel.dev/cel-go/common/decls"
 	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/ext"
@@ -20,8 +21,8 @@ import (
 
 // Limits on conditions.
 const (
-	// maxCost is the CEL cost limit for one evaluation, about 7 ms. A condition is rejected when it
-	// is saved if it could exceed the limit with lists and strings of assumedSize.
+	// maxCost is a CEL cost of about 7 ms. A condition is rejected when it is saved if it could exceed
+	// that cost with lists and strings of assumedSize. See budget.go for the limits of an evaluation.
 	maxCost     = 50_000
 	assumedSize = 50
 )
@@ -52,6 +53,9 @@ var language = sync.OnceValue(func() *cel.Env {
 	return env
 })
 
+// functions returns the declarations of the language's functions, by name.
+var functions = sync.OnceValue(func() map[string]*decls.FunctionDecl { return language().Functions() })
+
 // variables lists the variables that a condition can use, for error hints.
 const variables = "caller.user, .issuer, .client, .groups and .scopes, tool.server, .name, .read_only and .destructive, args, ip and now; guardrails can also use caller.taints"
 
@@ -76,6 +80,7 @@ type program struct {
 	args     []string // names of the arguments that the condition uses
 	anyArg   bool     // the condition can use any argument
 
+	foldedArgs  []string
 	readsTaints bool
 }
 
@@ -98,9 +103,13 @@ func compile(text string) (*program, error) {
 	}
 	p := new(program)
 	p.recordInputs(ast.NavigateAST(a))
+	p.args = slices.Compact(slices.Sorted(slices.Values(p.args)))
+	for _, name := range p.args {
+		p.foldedArgs = append(p.foldedArgs, fold(name))
+	}
 	err := p.extractCallerExprs(a, ast.NavigateAST(a))
 	if err == nil {
-		p.Program, err = plan(a)
+		p.Program, err = planStrictly(a)
 	}
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "invalid condition: %.300v", err)
@@ -122,12 +131,7 @@ func compileError(e *cel.Error) error {
 	return err
 }
 
-func plan(a *ast.AST) (cel.Program, error) {
-	return language().PlanProgram(a, cel.CostLimit(maxCost), cel.EvalOptions(cel.OptOptimize))
-}
-
-// sizes estimates costs on the assumption that inputs are small. Evaluation of larger inputs stops
-// at maxCost.
+// sizes estimates costs on the assumption that inputs are small.
 type sizes struct{}
 
 func (sizes) EstimateSize(cost.AstNode) *cost.SizeEstimate {
@@ -203,7 +207,7 @@ func (p *program) extractCallerExprs(a *ast.AST, e ast.NavigableExpr) error {
 	}
 	make := ast.NewExprFactory()
 	part := ast.NewCheckedAST(ast.NewAST(make.CopyExpr(e), a.SourceInfo()), a.TypeMap(), a.ReferenceMap())
-	compiled, err := plan(part)
+	compiled, err := language().PlanProgram(part, cel.CostLimit(maxCost), cel.EvalOptions(cel.OptOptimize))
 	if err != nil {
 		return err
 	}

@@ -4,9 +4,16 @@
 // [New] returns a condition, [Condition.For] evaluates the parts that depend only on the caller, and
 // [ForCaller.Eval] evaluates the rest for one request. [Includes] and [Covers] match the subjects and
 // resources of rules that restrict.
+//
+// A condition must not read an argument differently than the server will. CEL considers "true" and true
+// unequal, but many servers convert one to the other. The client's values therefore have their own type,
+// argument, and only the operators of this package can read them. These return an [Error] if a value
+// contradicts the tool's inputSchema or the type that the expression expects, or if a name is in
+// another case.
 package condition
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -20,7 +27,6 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
 
@@ -29,7 +35,8 @@ type Request struct {
 	Admin                 bool           // an admin API operation, which has no tool
 	On                    record.Pattern // a single item, by its name at the upstream
 	ReadOnly, Destructive bool           // the tool's annotations
-	Args                  []byte         // tool arguments as a JSON object
+	Args                  []byte         // arguments of a tool or prompt, as a JSON object
+	Tool                  []byte         // the tool's definition, for its inputSchema; nil if unknown
 	Remote                string         // client IP address
 
 	// Unknown names the arguments of an admitted call whose values were not stored, or holds
@@ -130,7 +137,8 @@ func (h *ForCaller) Key() string {
 	return fmt.Sprintf("%q", parts)
 }
 
-// Eval reports whether the condition is true for a.
+// Eval reports whether the condition is true for a. The error is an *Error, unless the condition is
+// invalid.
 func (h *ForCaller) Eval(a Request) (bool, error) {
 	if h == nil || h.alwaysFalse {
 		return h == nil, nil
@@ -142,20 +150,20 @@ func (h *ForCaller) Eval(a Request) (bool, error) {
 	act := a // the copy keeps a off the heap if there is no condition
 	q := conditionInput{of: h, act: &act}
 	if (len(p.args) > 0 || p.anyArg) && !slices.Contains(a.Unknown, AllArguments) {
-		if q.args, err = p.read(a.Args, a.Unknown); err != nil {
+		if q.args, err = p.read(&act, &q.budget); err != nil {
 			return false, err
 		}
 	}
 	v, _, err := p.Eval(&q)
 	if err != nil {
-		return false, fault.New(fault.Forbidden, "%.300v", err)
+		return false, p.explain(cmp.Or(q.budget.exceeded, err))
 	}
 	if len(a.Unknown) > 0 && types.IsUnknown(v) {
 		return true, nil
 	}
 	yes, ok := v.(types.Bool)
 	if !ok {
-		return false, fault.New(fault.Forbidden, "the result has type %s, not true or false", v.Type())
+		return false, p.explain(fmt.Errorf("the result has type %s, not true or false", v.Type()))
 	}
 	return bool(yes), nil
 }
@@ -206,7 +214,8 @@ func (c callerVariables) ResolveName(name string) (any, bool) {
 type conditionInput struct {
 	of     *ForCaller
 	act    *Request // nil if the request is unknown
-	args   map[string]any
+	args   *argument
+	budget budget
 	listed bool // args, ip and now are unknown
 }
 
@@ -215,6 +224,9 @@ func (*conditionInput) Parent() cel.Activation { return nil }
 var unknown = types.NewUnknown(1, nil)
 
 func (q *conditionInput) ResolveName(name string) (any, bool) {
+	if name == budgetVariable {
+		return &q.budget, true
+	}
 	if name[0] == '@' {
 		i, err := strconv.Atoi(name[1:])
 		return q.of.ofCaller[i], err == nil

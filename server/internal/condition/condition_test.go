@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
 	"time"
@@ -27,8 +28,8 @@ func BenchmarkCostliestCondition(b *testing.B) {
 	}
 }
 
-// FuzzCondition holds that a condition with what depends on the caller taken out decides as CEL
-// decides the text itself, and that lists show whatever can be called.
+// FuzzCondition holds that a condition with what depends on the caller taken out fails or decides
+// as CEL decides the text itself, and that lists show whatever can be called.
 func FuzzCondition(f *testing.F) {
 	for _, text := range []string{
 		"caller.user == 'alice' || args.x == 1", "args.list.all(x, x in caller.groups)", "caller.groups.exists(args, args == 'a') && args.x == 1",
@@ -40,6 +41,9 @@ func FuzzCondition(f *testing.F) {
 		f.Add(text, `{"x":1,"list":["alice","a"]}`)
 		f.Add(text, `{"x":"a"}`)
 	}
+	for _, c := range readings {
+		f.Add(c.when, c.args)
+	}
 	caller := person("alice", "a", "b")
 	f.Fuzz(func(t *testing.T, text, args string) {
 		began := time.Now()
@@ -47,7 +51,7 @@ func FuzzCondition(f *testing.F) {
 		if c == nil {
 			return
 		}
-		p, err := c.program()
+		_, err := c.program()
 		if took := time.Since(began); took > 5*time.Second {
 			t.Errorf("%q took %v", text, took)
 		}
@@ -63,21 +67,21 @@ func FuzzCondition(f *testing.F) {
 		if got && !h.MayBeTrue(act) {
 			t.Errorf("%q can be called with %q and is not shown", text, args)
 		}
-		read, err := p.read(act.Args, nil)
-		if err != nil || strings.Contains(text, "now") { // which goes on
+		var read map[string]any
+		if failed != nil || json.Unmarshal(act.Args, &read) != nil || strings.Contains(text, "now") { // which goes on
 			return
 		}
 		whole, issues := language().Compile(text)
 		if issues.Err() != nil {
 			t.Fatal(issues.Err())
 		}
-		plain, err := language().Program(whole, cel.CostLimit(maxCost))
+		plain, err := language().Program(whole)
 		if err != nil {
 			return
 		}
-		v, _, err := plain.Eval(everyVariable{callerVariables{Caller: caller}, conditionInput{of: h, act: &act, args: read}})
+		v, _, err := plain.Eval(everyVariable{callerVariables{Caller: caller}, conditionInput{of: h, act: &act}, read})
 		if want := err == nil && v == types.True; want != got {
-			t.Errorf("%q with %q: %v (%v), CEL says %v (%v)", text, args, got, failed, v, err)
+			t.Errorf("%q with %q: %v, CEL says %v (%v)", text, args, got, v, err)
 		}
 	})
 }
@@ -85,11 +89,15 @@ func FuzzCondition(f *testing.F) {
 type everyVariable struct {
 	callerVariables
 	conditionInput
+	decoded map[string]any
 }
 
 func (everyVariable) Parent() cel.Activation { return nil }
 
 func (v everyVariable) ResolveName(name string) (any, bool) {
+	if name == "args" {
+		return v.decoded, true
+	}
 	if value, ok := v.callerVariables.ResolveName(name); ok {
 		return value, true
 	}

@@ -1,0 +1,156 @@
+package condition
+
+import (
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// maxBranches limits the alternatives and references that are followed for one value.
+const maxBranches = 64
+
+var schemaKinds = map[string]kinds{
+	"boolean": kindBool, "integer": kindNumber, "number": kindNumber, "string": kindString, "array": kindList, "object": kindObject, "null": kindNull,
+}
+
+// A schema holds the types that a tool's inputSchema declares for one value. It parses the schemas of
+// members and elements on first use. A nil schema declares nothing, which is also the result for
+// keywords that it does not understand.
+type schema struct {
+	root           []byte
+	kinds          kinds
+	lists, objects [][]byte // the alternatives that allow an array or an object
+
+	names    map[string]bool // of the properties; nil until first use
+	children map[childKey]*schema
+}
+
+// newSchema returns the schema of a value that satisfies any of the alternatives.
+func newSchema(root []byte, alternatives ...[]byte) *schema {
+	s := &schema{root: root}
+	for n := 0; len(alternatives) > 0; n++ {
+		text := alternatives[0]
+		alternatives = alternatives[1:]
+		if k := declaredKinds(text); k != 0 {
+			s.add(k, text)
+		} else if more := s.alternativesOf(text); more != nil && n < maxBranches {
+			alternatives = append(alternatives[:len(alternatives):len(alternatives)], more...)
+		} else {
+			return nil
+		}
+	}
+	if s.kinds == 0 {
+		return nil
+	}
+	return s
+}
+
+func declaredKinds(text []byte) (k kinds) {
+	names := mcp.Field(text, "type")
+	if name, ok := mcp.Text(names); ok {
+		return schemaKinds[name]
+	}
+	for element := range strictjson.Elements(names) {
+		name, _ := mcp.Text(element)
+		k |= schemaKinds[name]
+	}
+	return k
+}
+
+func (s *schema) add(k kinds, text []byte) {
+	s.kinds |= k
+	if k&kindList != 0 {
+		s.lists = append(s.lists, text)
+	}
+	if k&kindObject != 0 {
+		s.objects = append(s.objects, text)
+	}
+}
+
+// alternativesOf returns the schemas that a schema without a type stands for.
+func (s *schema) alternativesOf(text []byte) (list [][]byte) {
+	if ref, ok := mcp.Text(mcp.Field(text, "$ref")); ok {
+		if pointer, local := strings.CutPrefix(ref, "#/"); local {
+			return [][]byte{mcp.Field(s.root, strings.Split(pointer, "/")...)}
+		}
+	}
+	for _, keyword := range []string{"anyOf", "oneOf", "allOf"} { // a value that satisfies all satisfies any
+		for element := range strictjson.Elements(mcp.Field(text, keyword)) {
+			list = append(list, element)
+		}
+	}
+	return list
+}
+
+// element returns the schema of the elements of an array.
+func (s *schema) element() *schema {
+	if s == nil {
+		return nil
+	}
+	return s.child(childKey{}, s.lists, func(text []byte) []byte {
+		if mcp.Field(text, "prefixItems") != nil {
+			return nil
+		}
+		return mcp.Field(text, "items")
+	})
+}
+
+// member returns the schema of a member of an object, and whether the schema has a property with
+// exactly that name.
+func (s *schema) member(name string) (_ *schema, listed bool) {
+	if s == nil {
+		return nil, false
+	}
+	if s.names == nil {
+		s.names = make(map[string]bool)
+		for _, text := range s.objects {
+			for m := range strictjson.Members(mcp.Field(text, "properties")) {
+				property, _ := mcp.Text(m.Name)
+				s.names[property] = true
+			}
+		}
+	}
+	key := childKey{member: true}
+	if listed = s.names[name]; listed {
+		key.property = "." + name
+	}
+	return s.child(key, s.objects, func(text []byte) []byte {
+		if property := mcp.Field(text, "properties", name); property != nil || mcp.Field(text, "patternProperties") != nil {
+			return property
+		}
+		return mcp.Field(text, "additionalProperties")
+	}), listed
+}
+
+type childKey struct {
+	member   bool
+	property string // empty for additional properties
+}
+
+// child returns the union of the schemas that pick selects in the branches.
+func (s *schema) child(key childKey, branches [][]byte, pick func([]byte) []byte) *schema {
+	child, ok := s.children[key]
+	if !ok {
+		var alternatives [][]byte
+		for _, text := range branches {
+			if picked := pick(text); string(picked) != "false" {
+				alternatives = append(alternatives, picked)
+			}
+		}
+		if s.children == nil {
+			s.children = make(map[childKey]*schema)
+		}
+		child = newSchema(s.root, alternatives...)
+		s.children[key] = child
+	}
+	return child
+}
+
+// encodes reports whether a string holds an array or object that s allows in its place. The Python
+// SDK parses such a string.
+func (s *schema) encodes(text string) bool {
+	text = strings.TrimSpace(text)
+	return s.kinds&kindList != 0 && strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") ||
+		s.kinds&kindObject != 0 && strings.HasPrefix(text, "{") && strings.HasSuffix(text, "}")
+}
