@@ -29,6 +29,9 @@ func (d *Door) claim(ctx context.Context, t *Target, in *guardrail.Inspection, r
 	}
 	grant, err := d.approvals.Claim(ctx, c)
 	if held, ok := HeldOf(err); ok {
+		if held.ID != t.call.awaited && held.State != record.ApprovalDenied {
+			in.CountHeld()
+		}
 		t.of.Approval, t.call.awaited = held.ID.String(), held.ID
 	}
 	if grant == nil {

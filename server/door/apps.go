@@ -33,7 +33,7 @@ func (d *Door) FindForApp(v, visible *catalog.View, m *exchange.Message) (*Targe
 	if len(tools) != 1 || upstreams != 1 {
 		return nil, absent()
 	}
-	return d.admit(resolvedTarget(v, tools[0].Alias, tools[0].Name, m, r), v, tools[0].Hints, absent)
+	return d.admitItem(v, tools[0], m, r, absent)
 }
 
 // ambiguous returns the error for a name that several upstreams have.

@@ -80,10 +80,10 @@ func (t *Target) Detach() {
 // for concurrent use.
 func (t *Target) TaintOnRead() { t.call.stored.Store(true) }
 
-// arguments returns the arguments of a tool call as the upstream has received them. If this node has not
-// sent the call, it returns the client's arguments.
+// arguments returns the arguments of a tool or prompt as the upstream has received them. If this node has
+// not sent the call, it returns the client's arguments.
 func (t *Target) arguments() []byte {
-	if t.kind != record.PatternTool {
+	if !t.hasArguments() {
 		return nil
 	}
 	return mcp.Field(cmp.Or(t.call.sent.Load(), t.request).Params(), "arguments")

@@ -7,6 +7,7 @@ type Blocked struct {
 	Guardrail string
 	Reason    string // never contains a matched value; may be empty
 	Failed    bool   // the check could not run, so a retry may succeed
+	Condition bool   // the condition could not be evaluated, so a retry needs other arguments
 }
 
 func (b *Blocked) Error() string { return "blocked by the guardrail " + b.Guardrail + b.because() }
@@ -31,6 +32,8 @@ const (
 // Text returns the message for the client whose request has the given method.
 func (b *Blocked) Text(method string, at Stage) string {
 	switch {
+	case at == NotSent && b.Condition:
+		return "Not executed. The guardrail " + b.Guardrail + " could not check this call" + b.because() + ". Correct the arguments, or ask an administrator of this gateway."
 	case at == Started:
 		return "The guardrail " + b.Guardrail + " stopped this call when it continued with more input" + b.because() + ". The call may have partly run; check its effect before you repeat it."
 	case at == Executed && method == mcp.ToolsCall:

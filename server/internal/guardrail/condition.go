@@ -1,37 +1,58 @@
 package guardrail
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/internal/condition"
 )
 
-// holds evaluates the condition of r. A condition that fails, or lacks a variable, is true.
-func (in *Inspection) holds(ctx context.Context, r *Rule) (bool, error) {
+// holds evaluates the condition of r. A condition that lacks a variable is true. So is a condition that
+// fails, for the returned reason, because a caller could otherwise skip r by making it fail.
+func (in *Inspection) holds(ctx context.Context, r *Rule) (yes bool, failed *condition.Error, err error) {
 	c := &in.call
 	if r.when == nil || c.Caller == nil {
-		return true, nil
+		return true, nil, nil
 	}
 	var taints []string
 	if r.when.ReadsTaints() {
-		var err error
 		if taints, err = in.callerTaints(ctx); err != nil {
-			return false, err
+			return false, nil, err
 		}
 	}
 	when := r.when.For(c.Caller, taints...)
 	if c.What == "" {
-		return !when.AlwaysFalse(), nil
+		return !when.AlwaysFalse(), nil, nil
 	}
 	on := record.Pattern{What: c.What, Server: c.Server, Name: c.Item}
 	if c.What == record.PatternServer { // could run any tool
 		on.What = record.PatternTool
 	}
-	yes, err := when.Eval(condition.Request{On: on, ReadOnly: c.ReadOnly, Destructive: c.Destructive, Args: c.Arguments, Unknown: c.Unknown, Remote: c.Remote})
-	if err != nil && in.trial != nil { // elsewhere, the error could reveal an argument
+	yes, err = when.Eval(condition.Request{On: on, ReadOnly: c.ReadOnly, Destructive: c.Destructive, Args: c.Arguments, Tool: c.Tool, Unknown: c.Unknown, Remote: c.Remote})
+	if err == nil {
+		return yes, nil, nil
+	}
+	if in.trial != nil { // elsewhere, the error could reveal an argument
 		in.explain(r, fmt.Errorf("the condition counts as true, because it cannot be evaluated: %w", err))
 	}
-	return yes || err != nil, nil
+	failed, _ = errors.AsType[*condition.Error](err)
+	return true, cmp.Or(failed, &condition.Error{Reason: "the condition is invalid"}), nil
+}
+
+// withFailedCondition returns the finding f of r for a message on which the condition of r has failed.
+// An action that delivers the message, or that follows from a check of its content, is retained.
+func withFailedCondition(f finding, r *Rule, failed *condition.Error) finding {
+	f.conditionFailed, f.assumed = true, !r.Detects() && r.MaxSize == 0 && !r.External()
+	switch {
+	case f.action == record.ActionApprove && failed.Mistyped, // the client can correct the call, so it needs no person
+		f.action == record.ActionBlock && f.assumed:
+		return finding{action: record.ActionBlock, reason: failed.Reason, conditionFailed: true, assumed: true}
+	case f.action == record.ActionBlock:
+		f.reason = strings.TrimPrefix(f.reason+"; "+failed.Reason, "; ")
+	}
+	return f
 }

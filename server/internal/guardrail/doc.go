@@ -10,7 +10,7 @@
 //  4. [Inspection.Response].
 //
 // A guardrail fails closed: a check that cannot run blocks the message, and a condition that cannot
-// be evaluated counts as true. No error, decision or metric contains a matched value.
+// be evaluated counts as true and as an error. No error, decision or metric contains a matched value.
 //
 // The package does not send MCP messages (see server/door) or store approvals (see
 // server/internal/approval).

@@ -19,6 +19,7 @@ type History struct {
 	mu          sync.Mutex
 	decisions   []adminapi.GuardrailDecision
 	credentials []string // a token can be refreshed before the call ends
+	matched     []*Rule  // by the request, which is inspected before each send
 }
 
 // Add records decisions, and sums the counts of equal decisions.
@@ -47,6 +48,17 @@ func (h *History) Reset() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.decisions = nil
+}
+
+// firstMatch reports whether r has not matched the call's request before, and records that it has.
+func (h *History) firstMatch(r *Rule) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if slices.Contains(h.matched, r) {
+		return false
+	}
+	h.matched = append(h.matched, r)
+	return true
 }
 
 func (h *History) addCredentials(list []string) {

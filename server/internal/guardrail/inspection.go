@@ -23,6 +23,7 @@ type Inspection struct {
 
 	taints    []string // nil until they are read
 	approvals []*Rule
+	matched   []*Rule // the approvals that CountHeld counts
 	changedBy []*Rule
 }
 
@@ -65,6 +66,16 @@ func (in *Inspection) ChangeRequest(ctx context.Context, m *mcp.Message) (*mcp.M
 func (in *Inspection) DecideRequest(ctx context.Context, m *mcp.Message) ([]*Rule, error) {
 	_, err := in.apply(ctx, m, kindRequest, m.Method(), stageDecide, stageDecide)
 	return in.approvals, err
+}
+
+// CountHeld counts the matches of the guardrails that hold the request. They are not counted earlier,
+// because an approved request is inspected again. in can be nil.
+func (in *Inspection) CountHeld() {
+	if in != nil {
+		for _, r := range in.matched {
+			r.counters.count(record.ActionApprove)
+		}
+	}
 }
 
 // ChangedBy returns the guardrails that have changed the arguments of the request.
@@ -111,7 +122,7 @@ func (in *Inspection) apply(ctx context.Context, m *mcp.Message, k kind, method 
 }
 
 func (in *Inspection) runStages(ctx context.Context, p *payload, first, last stage) error {
-	isCall := p.kind == kindRequest && p.method == mcp.ToolsCall
+	isCall := p.hasArguments()
 	if isCall {
 		in.call.Arguments = mcp.Field(p.text, "arguments")
 	}
@@ -136,13 +147,16 @@ type finding struct {
 	counts  map[string]uint64 // matches by detector
 	reason  string
 	changed []byte // the new text of the payload, if any
+
+	conditionFailed bool
+	assumed         bool // the action follows only from that failure, so it is not a match
 }
 
 // run applies one rule to p.
 func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 	began := time.Now()
 	var f finding
-	applies, err := in.holds(ctx, r)
+	applies, failed, err := in.holds(ctx, r)
 	if applies && err == nil {
 		f, err = in.check(ctx, r, p)
 	}
@@ -150,7 +164,10 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 		f.protect(file)
 	}
 	if f.action == record.ActionApprove && (p.kind != kindRequest || p.method != mcp.ToolsCall) {
-		f.action, f.reason = record.ActionBlock, "it requires an approval, and only tool calls can be approved"
+		f.action, f.reason = record.ActionBlock, unapprovable(p)
+	}
+	if failed != nil {
+		f = withFailedCondition(f, r, failed)
 	}
 	if err != nil {
 		f = finding{action: decisionError}
@@ -162,7 +179,7 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 	case err != nil:
 		return &Blocked{Guardrail: r.Name, Reason: publicReason(err), Failed: true}
 	case f.action == record.ActionBlock:
-		return &Blocked{Guardrail: r.Name, Reason: f.reason}
+		return &Blocked{Guardrail: r.Name, Reason: f.reason, Condition: f.assumed}
 	default:
 		if f.action == record.ActionApprove {
 			in.approvals = append(in.approvals, r)
@@ -172,6 +189,18 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 		}
 	}
 	return nil
+}
+
+// unapprovable returns the reason why p is blocked instead of held.
+func unapprovable(p *payload) string {
+	switch {
+	case p.kind == kindReply:
+		return "the input requires an approval, which is possible only before a call starts"
+	case p.kind != kindRequest:
+		return "it requires an approval, which is not possible for a message from a server"
+	default:
+		return "it requires an approval, and only tool calls can be approved"
+	}
 }
 
 // A publicError is a failure whose text can be shown to the client. Other errors can reveal the
@@ -205,14 +234,13 @@ func (in *Inspection) check(ctx context.Context, r *Rule, p *payload) (finding, 
 
 // record counts a finding, and adds it to the decisions of the call.
 func (in *Inspection) record(r *Rule, p *payload, f *finding, took time.Duration) {
-	decision := cmp.Or(f.action, decisionPass)
-	if r.Observe && decision != decisionPass && decision != decisionError {
-		decision = decisionObserve
-	}
 	if in.trial == nil {
-		r.counters.count(decision, took)
+		in.count(r, p, f, took)
 	}
-	if f.action == "" {
+	if f.conditionFailed {
+		in.call.History.Add(adminapi.GuardrailDecision{Guardrail: r.Name, Action: decisionError, In: p.phase(), Detector: "condition", Observed: r.Observe})
+	}
+	if f.action == "" || f.action == record.ActionBlock && f.assumed {
 		return
 	}
 	if f.counts == nil {
@@ -220,6 +248,30 @@ func (in *Inspection) record(r *Rule, p *payload, f *finding, took time.Duration
 	}
 	for _, detector := range slices.Sorted(maps.Keys(f.counts)) {
 		in.call.History.Add(adminapi.GuardrailDecision{Guardrail: r.Name, Action: f.action, In: p.phase(), Detector: detector, Count: f.counts[detector], Observed: r.Observe})
+	}
+}
+
+// count adds a finding to the counters of r. A failed condition is an error, and a match only if the
+// check has found something.
+func (in *Inspection) count(r *Rule, p *payload, f *finding, took time.Duration) {
+	c := &r.counters
+	if c.checked(took); f.conditionFailed {
+		c.count(decisionError)
+	}
+	switch {
+	case f.conditionFailed && (f.assumed || f.action == ""):
+	case f.action == "":
+		c.passes.Inc()
+	case f.action == decisionError:
+		c.count(decisionError)
+	case p.kind == kindRequest && !in.call.History.firstMatch(r):
+	case r.Observe:
+		c.count(decisionObserve)
+	case f.action != record.ActionApprove:
+		c.count(f.action)
+	}
+	if f.action == record.ActionApprove && !f.assumed && !r.Observe {
+		in.matched = append(in.matched, r)
 	}
 }
 

@@ -98,7 +98,7 @@ func TestOutcomes(t *testing.T) {
 		{[]string{`{"patterns":["ACME"],"action":"block","observe":true}`}, `{}`, fmt.Sprintf(text, "ACME"), "allowed", `"observed":true`},
 		{[]string{`{"when":"args.a == 'ACME-1'","action":"block"}`, redact}, `{"a":"ACME-1"}`, "", "changed", "redacted"},
 		{[]string{`{"when":"args.amount > 500","action":"approve"}`}, `{"amount":500}`, "", "allowed", ""},
-		{[]string{`{"when":"args.amount > 500","action":"approve"}`}, `{"amount":"501"}`, "", "held", "counts as true"},
+		{[]string{`{"when":"args.amount > 500","action":"approve"}`}, `{}`, "", "held", "counts as true"},
 		{[]string{`{"action":"approve"}`, `{"action":"block"}`}, `{}`, "", "blocked", "guardrail b"},
 		{[]string{`{"max_size":"400B","action":"truncate"}`, redact}, `{}`, fmt.Sprintf(text, strings.Repeat("ACME-1234567890 ", 100)), "changed", `"text":"[redacted`},
 		{[]string{`{"max_size":"256B","action":"block","in":"arguments"}`}, `{"a":"` + strings.Repeat("x", 256) + `"}`, "", "blocked", "the limit is 256"},

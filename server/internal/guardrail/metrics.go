@@ -59,17 +59,17 @@ func (c *counters) bind(m *metrics, guardrail string) {
 	c.decisions.WithLabelValues(decisionError) // so that an alert sees the first error
 }
 
-func (c *counters) count(decision string, took time.Duration) {
+func (c *counters) checked(took time.Duration) {
 	c.checks.Add(1)
 	c.nanoseconds.Add(uint64(took))
 	c.seconds.Observe(took.Seconds())
-	switch decision {
-	case decisionPass:
-		c.passes.Inc()
-		return
-	case decisionError:
+}
+
+// count counts a decision other than decisionPass.
+func (c *counters) count(decision string) {
+	if decision == decisionError {
 		c.errors.Add(1)
-	default:
+	} else {
 		c.matches.Add(1)
 	}
 	c.decisions.WithLabelValues(decision).Inc()

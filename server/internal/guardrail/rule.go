@@ -117,7 +117,8 @@ type Call struct {
 
 	ReadOnly, Destructive bool // the tool's annotations
 
-	Arguments []byte   // of a tool call, as the upstream has received them
+	Arguments []byte   // of a tool or prompt, as the upstream has received them
+	Tool      []byte   // see condition.Request
 	Unknown   []string // see condition.Request
 	History   *History // nil for a message that belongs to no call
 

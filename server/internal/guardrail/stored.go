@@ -26,7 +26,7 @@ func (in *Inspection) AssumeChanged(ctx context.Context) {
 			continue
 		}
 		if !r.when.ReadsTaints() { // the taints of that time are unknown
-			if applied, _ := in.holds(ctx, r); !applied {
+			if applied, _, _ := in.holds(ctx, r); !applied {
 				continue
 			}
 		}
