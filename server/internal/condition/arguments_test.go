@@ -92,6 +92,8 @@ var readings = []struct{ when, args, want string }{
 	{"size(args.refs) == 2", `{"refs":[1,"2"]}`, "true"},
 	{"args.refs.exists(r, string(r) == '2')", `{"refs":[1,"02"]}`, "!args.refs[1] must be a number"},
 	{"args.paths == '/etc'", `{"paths":" [\"/etc\"]"}`, "!args.paths must be an array, not a string that contains JSON"},
+	{"args.paths == '/etc'", `{"paths":"[\"/etc\", NaN]"}`, "!args.paths must be an array, not a string that contains JSON"},
+	{"args.paths == '/etc'", `{"paths":"[draft] a [1]"}`, "false"},
 	{"size(args.text) == 2", `{"text":"[]"}`, "true"},
 	{"args.text > 500", `{"text":"501"}`, "args.text must be a number"},
 	{"args.id == 'root'", `{"id":5}`, "false"},

@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"encoding/json"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
@@ -151,6 +152,9 @@ func (s *schema) child(key childKey, branches [][]byte, pick func([]byte) []byte
 // SDK parses such a string.
 func (s *schema) encodes(text string) bool {
 	text = strings.TrimSpace(text)
-	return s.kinds&kindList != 0 && strings.HasPrefix(text, "[") && strings.HasSuffix(text, "]") ||
-		s.kinds&kindObject != 0 && strings.HasPrefix(text, "{") && strings.HasSuffix(text, "}")
+	opens := s.kinds&kindList != 0 && strings.HasPrefix(text, "[") || s.kinds&kindObject != 0 && strings.HasPrefix(text, "{")
+	return opens && json.Valid([]byte(pythonNumbers.Replace(text)))
 }
+
+// pythonNumbers replaces the numbers that Python accepts in addition to those of JSON.
+var pythonNumbers = strings.NewReplacer("NaN", "0", "Infinity", "0")
