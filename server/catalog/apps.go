@@ -86,7 +86,8 @@ func (v *View) HasApps() bool { return len(v.apps) > 0 || v.appOnly }
 
 // AppTools returns the tools in v that a view could mean by an upstream name, and the number of
 // upstreams that have a view in v and such a tool. That number includes tools that are filtered out
-// of v, so that denying or hiding a tool does not send its calls to another upstream.
+// of v and disabled upstreams, so that denying, hiding or disabling a tool does not send its calls to
+// another upstream.
 func (v *View) AppTools(name string) (tools []*Item, upstreams int) {
 	for _, s := range v.apps {
 		if !s.appNames[name] {
@@ -97,7 +98,16 @@ func (v *View) AppTools(name string) (tools []*Item, upstreams int) {
 			tools = append(tools, tool)
 		}
 	}
+	for _, s := range v.disabledApps {
+		if s.appNames[name] {
+			upstreams++
+		}
+	}
 	return tools, upstreams
+}
+
+func filtered(list []*Slice, include func(*Slice) bool) []*Slice {
+	return slices.DeleteFunc(slices.Clone(list), func(s *Slice) bool { return !include(s) })
 }
 
 // AppEntries returns an entry for each tool that views can call by its upstream name. The entry has

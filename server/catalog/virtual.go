@@ -19,6 +19,8 @@ type virtual struct {
 	view     func() *View // built on first use
 	revision uint64
 	from     map[string]*Slice
+
+	disabledApps []*Slice
 }
 
 // A Virtual holds the properties of a virtual server's view other than its lists.
@@ -76,8 +78,23 @@ func sourcesOf(r *record.Virtual, shown *View) map[string]*Slice {
 	return from
 }
 
-func newVirtual(r *record.Virtual, from map[string]*Slice) *virtual {
-	return &virtual{view: sync.OnceValue(func() *View { return choose(r, from) }), revision: r.Revision, from: from}
+// disabledAppsOf returns the disabled upstreams from which a virtual server selects a tool with a view.
+func disabledAppsOf(r *record.Virtual, shown *View) []*Slice {
+	return filtered(shown.disabledApps, func(s *Slice) bool {
+		return slices.ContainsFunc(r.Items, func(item record.VirtualItem) bool {
+			of, err := record.ParsePattern(item.Of)
+			return err == nil && slices.ContainsFunc(s.items[Tool], func(i *Item) bool { return i.HasView() && i.MatchedBy(of) })
+		})
+	})
+}
+
+func newVirtual(r *record.Virtual, from map[string]*Slice, disabledApps []*Slice) *virtual {
+	view := sync.OnceValue(func() *View {
+		v := choose(r, from)
+		v.disabledApps = disabledApps
+		return v
+	})
+	return &virtual{view: view, revision: r.Revision, from: from, disabledApps: disabledApps}
 }
 
 // choose builds a virtual server's view by selecting and renaming upstream items. Names are
