@@ -25,10 +25,10 @@ func (s *dataPlane) buildAudit(self record.Principal) (err error) {
 		Kept:       s.owner.exported,
 		Seeded:     awaited,
 		ListedName: s.listedName,
-		Mask:       func(server string, value []byte) []byte { return s.guardrails.Mask(server, value) },
+		MaskVia:    func(server, via string, value []byte) []byte { return s.guardrails.Mask(server, via, value) },
 		Registerer: s.registry,
 		Logger:     s.log,
-	}, "Disk.Keys", "Seeded"))
+	}, "Disk.Keys", "Seeded", "Mask"))
 	return err
 }
 

@@ -68,7 +68,7 @@ func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	u.received = append(u.received, string(body))
 	u.mu.Unlock()
 	const capabilities = `"capabilities":{"tools":{"listChanged":true},"prompts":{},"resources":{},"completions":{},"logging":{},"extensions":{"io.modelcontextprotocol/skills":{}}}`
-	const schemas = `"inputSchema":{"type":"object"},"outputSchema":{"properties":{"a":{"format":"email"}}}`
+	const schemas = `"inputSchema":{"type":"object","properties":{"count":{"type":"integer"}}},"outputSchema":{"properties":{"a":{"format":"email"}}}`
 	result := map[string]string{
 		mcp.Initialize:    `{"protocolVersion":"2025-11-25",` + capabilities + `,"serverInfo":{"name":"crm","version":"1"}}`,
 		mcp.Discover:      `{"resultType":"complete","supportedVersions":["2026-07-28"],` + capabilities + `}`,

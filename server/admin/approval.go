@@ -128,6 +128,10 @@ func (a *API) decideApproval(ctx context.Context, c *call, r *adminapi.DecideApp
 		return shown, info, fault.New(fault.Invalid, "invalid decision %.40q: must be allow or deny", r.Decision)
 	}
 	command := &fsm.DecideApproval{ID: found.ID, Binding: found.Binding, Decision: record.Decision{By: approval.PartyOf(&c.caller), Allow: r.Decision == adminapi.DecisionAllow, Reason: r.Reason}}
+	if len(r.Reason) <= record.MaxReason { // the audit log cannot be changed later; a longer reason is rejected
+		masked := a.c.Guardrails.MaskComment(r.Reason)
+		command.Decision.Reason = strings.ToValidUTF8(masked[:min(len(masked), record.MaxReason)], "")
+	}
 	if r.Binding != "" {
 		if command.Binding, err = record.ParseID(r.Binding); err != nil {
 			return shown, info, withField("binding", err)

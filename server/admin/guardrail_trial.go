@@ -47,7 +47,8 @@ func (a *API) testGuardrails(ctx context.Context, c *call, r *adminapi.Guardrail
 		return test, info, err
 	}
 	test = set.Try(ctx, guardrail.Call{
-		Caller: &caller, Remote: remote, Server: on.Server, What: on.What, Item: on.Name, ReadOnly: q.act.ReadOnly, Destructive: q.act.Destructive && on.What == record.PatternTool,
+		Caller: &caller, Remote: remote, Server: on.Server, Via: q.act.Via, What: on.What, Item: on.Name,
+		ReadOnly: q.act.ReadOnly, Destructive: q.act.Destructive, Tool: q.act.Tool,
 	}, r.Taints, request, response)
 	test.On, test.Who = on.String(), who
 	return test, info, nil

@@ -23,17 +23,17 @@ type argument struct{ name, value []byte }
 
 // arguments returns what a rule stores of the arguments of a request, as JSON: a list of names, or an
 // object with a hash or a value for each. It returns nil if there are none.
-func (l *Log) arguments(r *record.AuditRule, server string, m *mcp.Message) []byte {
+func (l *Log) arguments(r *record.AuditRule, n *rawEvent) []byte {
 	if r.Arguments == record.ArgumentsNone {
 		return nil
 	}
-	raw := mcp.Field(m.Params(), "arguments")
+	raw := mcp.Field(n.message.Params(), "arguments")
 	if len(raw) == 0 || raw[0] != '{' {
 		return nil
 	}
 	out := argumentWriter{names: r.Arguments == record.ArgumentNames}
 	if r.Arguments == record.ArgumentsPlain {
-		list, _ := plainArguments(l.mask(server, raw), r.Fields)
+		list, _ := plainArguments(l.mask(n, raw), r.Fields)
 		share := shareOf(list)
 		for _, a := range list {
 			out.add(a.name, truncateValue(a.value, share))
@@ -45,17 +45,23 @@ func (l *Log) arguments(r *record.AuditRule, server string, m *mcp.Message) []by
 		if r.Arguments == record.ArgumentsHashed {
 			hash = mcp.Quote(l.Hash(a.Value))
 		}
-		out.add(l.mask(server, a.Name), hash)
+		out.add(l.mask(n, a.Name), hash)
 	}
 	return out.end()
 }
 
-// mask returns a JSON value without the matches of the server's guardrails.
-func (l *Log) mask(server string, value []byte) []byte {
-	if l.c.Mask == nil {
+// mask returns a JSON value without the matches of the guardrails that apply to the target of n.
+func (l *Log) mask(n *rawEvent, value []byte) []byte {
+	switch {
+	case l.c.MaskVia != nil && n.request != nil:
+		return l.c.MaskVia(n.server, n.request.Alias, value)
+	case l.c.MaskVia != nil:
+		return l.c.MaskVia(n.server, "", value)
+	case l.c.Mask != nil:
+		return l.c.Mask(n.server, value)
+	default:
 		return value
 	}
-	return l.c.Mask(server, value)
 }
 
 // An argumentWriter builds a JSON list or object of at most maxArguments bytes. A last entry counts

@@ -65,10 +65,10 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 	if n.large != nil {
 		row.Type, row.Resource, row.Details.Arguments = n.large.kind, n.large.name, n.large.arguments
 	} else if row.Type, row.Resource = n.targetName(); n.message != nil && n.action.kind != "" {
-		row.Details.Arguments = l.arguments(rule, n.server, n.message)
+		row.Details.Arguments = l.arguments(rule, n)
 	}
 	if row.Type == string(record.PatternResource) {
-		row.Resource, _ = mcp.Text(l.mask(n.server, mcp.Quote(row.Resource)))
+		row.Resource, _ = mcp.Text(l.mask(n, mcp.Quote(row.Resource)))
 	}
 	return row
 }

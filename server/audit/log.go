@@ -60,6 +60,10 @@ type Config struct {
 
 	// Mask, if not nil, returns a JSON value without what the guardrails of a server detect.
 	Mask func(server string, value []byte) []byte
+
+	// MaskVia, if not nil, replaces Mask. via is the server in the client's endpoint, which can be a
+	// virtual server, or "".
+	MaskVia func(server, via string, value []byte) []byte
 }
 
 // A Log is one node's audit log. It is safe for concurrent use, and its methods can be called

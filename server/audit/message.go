@@ -193,7 +193,7 @@ type largeMessage struct {
 }
 
 func (n *rawEvent) shrink(l *Log, r *rules) {
-	n.large = &largeMessage{arguments: l.arguments(r.of(&n.request.Caller, n.on()), n.server, n.message)}
+	n.large = &largeMessage{arguments: l.arguments(r.of(&n.request.Caller, n.on()), n)}
 	n.large.kind, n.large.name = n.targetName()
 	n.message = nil
 }

@@ -149,7 +149,7 @@ func (d *Door) conclude(ctx context.Context, t *Target, method string, answer *m
 		d.record(t.of, &c.history)
 	}
 	if err != nil {
-		return nil, d.masked(t.server, err)
+		return nil, d.masked(t, err)
 	}
 	c.awaitsInput = answer.NeedsInput()
 	return answer, nil
@@ -224,7 +224,7 @@ func (d *Door) record(m *exchange.Message, h *guardrail.History) {
 	if decisions := h.Decisions(); len(decisions) > 0 {
 		text, _ := mcp.Marshal(decisions) // strings and numbers always encode
 		if m.Guardrails = string(text); m.What == record.PatternResource {
-			m.Item = d.guardrails.MaskText(m.Server, m.Item) // logs and traces name the URI
+			m.Item = d.guardrails.MaskText(m.Server, m.Request.Alias, m.Item) // logs and traces name the URI
 		}
 	}
 }
@@ -239,13 +239,13 @@ func (d *Door) recordApart(by *upstream.Caller, server, method string, h *guardr
 }
 
 // masked removes what detectors find from an error that quotes the upstream's HTTP response.
-func (d *Door) masked(server string, err error) error {
+func (d *Door) masked(t *Target, err error) error {
 	f, ok := errors.AsType[*fault.Error](err)
 	if !ok || f.Details[mcp.DetailUpstreamStatus] == "" {
 		return err
 	}
 	safe := *f
-	if safe.Message = d.guardrails.MaskText(server, f.Message); safe.Message == f.Message {
+	if safe.Message = d.guardrails.MaskText(t.server, t.via, f.Message); safe.Message == f.Message {
 		return err
 	}
 	return &safe

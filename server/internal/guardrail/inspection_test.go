@@ -63,6 +63,9 @@ func TestScope(t *testing.T) {
 		{`"on":["tool/crm/search"]`, refund(), false},
 		{`"on":["server/desk"]`, refund(), false},
 		{`"on":["server/desk"]`, via, true},
+		{`"except":["server/desk"]`, via, false},
+		{`"except":["server/de*"]`, via, true},
+		{`"on":["server/d*"],"except":["server/de*"]`, via, false},
 		{`"except":["tool/crm/refund"]`, refund(), false},
 		{`"who":["group:corp#sales"]`, refund(), true},
 		{`"who":["user:corp#bob"]`, refund(), false},
@@ -163,11 +166,18 @@ func TestRelaxedSchemaAcceptsMarkers(t *testing.T) {
 
 func TestMaskAlsoReplacesKeysAndNumbers(t *testing.T) {
 	g := setOf(t, `{"on":["tool/crm/other"],"patterns":["42"],"action":"block","observe":true}`).g
-	if got := g.Mask("crm", []byte(`{"k42":[42]}`)); string(got) != `{"k[redacted:pattern]":["[redacted:pattern]"]}` {
+	if got := g.Mask("crm", "", []byte(`{"k42":[42]}`)); string(got) != `{"k[redacted:pattern]":["[redacted:pattern]"]}` {
 		t.Errorf("got %s", got)
 	}
-	if got := g.MaskText("web", "42"); got != "42" {
+	if got := g.MaskText("web", "", "42"); got != "42" {
 		t.Errorf("text of another server became %s", got)
+	}
+}
+
+func TestMaskAppliesTheGuardrailsOfTheVirtualServer(t *testing.T) {
+	g := setOf(t, `{"on":["server/desk"],"patterns":["ACME"],"action":"block"}`).g
+	if via, direct := g.MaskText("crm", "desk", "ACME"), g.MaskText("crm", "", "ACME"); via == "ACME" || direct != "ACME" {
+		t.Errorf("got %s through the virtual server, and %s directly", via, direct)
 	}
 }
 

@@ -3,19 +3,21 @@ package guardrail
 import (
 	"context"
 	"errors"
+	"sync"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/detect"
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 // unscanned replaces a value that Mask cannot check.
 const unscanned = `"[redacted:unscanned]"`
 
-// Mask returns a JSON value without anything that a guardrail for the server would detect, whatever
-// its action, callers and condition. It is for audit events, logs and errors. If server is empty,
-// every guardrail applies. Mask returns value itself if nothing matches.
-func (g *Guardrails) Mask(server string, value []byte) []byte {
+// Mask returns a JSON value without anything that a guardrail for the server, or for the virtual server
+// via, would detect, whatever its action, callers and condition. It is for audit events, logs and errors.
+// If server is empty, every guardrail applies. Mask returns value itself if nothing matches.
+func (g *Guardrails) Mask(server, via string, value []byte) []byte {
 	set, err := g.Now(context.Background()) // reads only the local replica
 	if err != nil {
 		set = g.latest.Load()
@@ -24,22 +26,40 @@ func (g *Guardrails) Mask(server string, value []byte) []byte {
 		return value
 	}
 	for _, r := range set.rules {
-		if r.detectors == nil || server != "" && !r.covers(&Call{Server: server}, record.ToolName{}) {
-			continue
-		}
-		s := scanner{scan: r.detectors.Scan(), mask: true}
-		if value, err = s.run(value, inData); errors.Is(err, detect.ErrLimit) {
-			return []byte(unscanned)
+		covers := func(via string) bool { return r.covers(&Call{Server: server, Via: via}, record.ToolName{}) }
+		if r.detectors != nil && (server == "" || covers("") || covers(via)) {
+			value = maskWith(r.detectors, value)
 		}
 	}
 	return value
 }
 
+func maskWith(detectors *detect.Set, value []byte) []byte {
+	s := scanner{scan: detectors.Scan(), mask: true}
+	value, err := s.run(value, inData)
+	if errors.Is(err, detect.ErrLimit) {
+		return []byte(unscanned)
+	}
+	return value
+}
+
 // MaskText is like Mask for a string.
-func (g *Guardrails) MaskText(server, text string) string {
+func (g *Guardrails) MaskText(server, via, text string) string {
 	if set, err := g.Now(context.Background()); err == nil && !set.masks {
 		return text
 	}
-	masked, _ := mcp.Text(g.Mask(server, mcp.Quote(text)))
+	masked, _ := mcp.Text(g.Mask(server, via, mcp.Quote(text)))
 	return masked
+}
+
+var sensitive = sync.OnceValue(func() *detect.Set {
+	set, _ := detect.New([]string{"secrets", "card", "iban", "ssn"}, nil) // built-in detectors always compile
+	return set
+})
+
+// MaskComment is for text that a person has written about a call, and that can quote the call. It masks
+// secrets and account numbers even without a guardrail, and whatever any guardrail would detect.
+func (g *Guardrails) MaskComment(text string) string {
+	masked, _ := mcp.Text(g.Mask("", "", maskWith(sensitive(), mcp.Quote(text))))
+	return redact.Text(masked)
 }

@@ -144,15 +144,30 @@ func (r *Rule) covers(c *Call, tool record.ToolName) bool {
 	if r.Action == record.ActionApprove && (c.What == record.PatternPrompt || c.What == record.PatternResource) {
 		return false
 	}
-	on, via := c.target(), record.Pattern{What: record.PatternServer, Name: c.Via}
-	included := func(p record.Pattern) bool {
-		return condition.Covers(p, on, tool, c.Via) || c.What == "" && on.Meets(p)
+	on := c.target()
+	includes := func(via string) bool {
+		return slices.ContainsFunc(r.on, func(p record.Pattern) bool {
+			return condition.Covers(p, on, tool, via) || c.What == "" && on.Meets(p)
+		})
 	}
 	excluded := func(p record.Pattern) bool { // strict, so that no other spelling of a name is exempt
 		if p.What == record.PatternTool {
 			return c.What == record.PatternTool && p.MatchTool(tool)
 		}
-		return on.Within(p) && (p.What != record.PatternResource || !record.Disguised(c.Item)) || c.Via != "" && via.Within(p)
+		if on.Within(p) {
+			return p.What != record.PatternResource || !record.Disguised(c.Item)
+		}
+		// A wildcard can match virtual servers that others create, and those can expose any upstream. It
+		// therefore exempts only a call that is in scope because of its virtual server.
+		return c.Via != "" && record.Pattern{What: record.PatternServer, Name: c.Via}.Within(p) && (p.One() || !includes(""))
 	}
-	return slices.ContainsFunc(r.on, included) && !slices.ContainsFunc(r.except, excluded)
+	return includes(c.Via) && !slices.ContainsFunc(r.except, excluded)
+}
+
+// ExemptsVia reports whether spec could apply to some of the items, but does not if a client reaches them
+// through the virtual server via.
+func ExemptsVia(spec *record.Guardrail, items record.Pattern, via string) bool {
+	except := parseAll(spec.Except, record.ParseResource)
+	return slices.Contains(except, record.Pattern{What: record.PatternServer, Name: via}) &&
+		slices.ContainsFunc(parseAll(spec.On, record.ParseResource), items.Meets) && !slices.ContainsFunc(except, items.Within)
 }
