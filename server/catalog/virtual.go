@@ -89,26 +89,24 @@ func disabledAppsOf(r *record.Virtual, shown *View) []*Slice {
 }
 
 func newVirtual(r *record.Virtual, from map[string]*Slice, disabledApps []*Slice) *virtual {
-	view := sync.OnceValue(func() *View {
-		v := choose(r, from)
-		v.disabledApps = disabledApps
-		return v
-	})
+	view := sync.OnceValue(func() *View { return choose(r, from, disabledApps) })
 	return &virtual{view: view, revision: r.Revision, from: from, disabledApps: disabledApps}
 }
 
 // choose builds a virtual server's view by selecting and renaming upstream items. Names are
 // assigned first come, first served: exact entries before patterns, then in record order, then in
 // the order in which the upstreams were registered. A name that a client knows therefore never
-// moves to another tool because a new upstream has a tool with the same name.
-func choose(r *record.Virtual, from map[string]*Slice) *View {
+// moves to another tool because a new upstream has a tool with the same name. The names of
+// disabledApps stay reserved, because their views can still be open.
+func choose(r *record.Virtual, from map[string]*Slice, disabledApps []*Slice) *View {
 	about := &Virtual{Name: r.Name, Title: r.Title, Instructions: r.Instructions, pinned: make(map[string]bool)}
 	for i := range r.Items {
 		if of, err := record.ParsePattern(r.Items[i].Of); err == nil {
 			about.items = append(about.items, selectedItem{VirtualItem: &r.Items[i], of: of, index: i})
 		}
 	}
-	sources := slices.SortedFunc(maps.Values(from), func(a, b *Slice) int {
+	sources := slices.AppendSeq(slices.Clone(disabledApps), maps.Values(from))
+	slices.SortFunc(sources, func(a, b *Slice) int {
 		return cmp.Or(a.Registered.Compare(b.Registered), strings.Compare(a.Alias, b.Alias))
 	})
 	c := selection{virtual: about, taken: make(map[string]*Item), chosen: make(map[*Item]bool), lists: make(map[string]*[kinds][]*Item)}
@@ -121,13 +119,13 @@ func choose(r *record.Virtual, from map[string]*Slice) *View {
 	}
 	var parts []*Slice
 	for _, s := range sources {
-		if items := c.lists[s.Alias]; items != nil {
+		if items := c.lists[s.Alias]; items != nil && !s.disabled {
 			parts = append(parts, s.with(items))
 		}
 	}
 	slices.SortStableFunc(about.Left, func(a, b Left) int { return cmp.Compare(a.Item, b.Item) })
 	view := NewView(parts...)
-	view.Virtual = about
+	view.Virtual, view.disabledApps = about, disabledApps
 	return view
 }
 
@@ -149,7 +147,7 @@ func (c *selection) take(by *selectedItem, sources []*Slice) {
 				if !i.MatchedBy(by.of) {
 					continue
 				}
-				by.matched = true
+				by.matched = by.matched || !s.disabled
 				if !c.chosen[i] || by.of.One() {
 					c.add(by, i)
 				}
