@@ -161,7 +161,7 @@ func (c *selection) take(by *selectedItem, sources []*Slice) {
 
 // missing explains why an entry matches nothing.
 func (c *selection) missing(by *selectedItem, sources []*Slice) string {
-	if by.of.OneServer() && !slices.ContainsFunc(sources, func(s *Slice) bool { return s.Alias == by.of.Server }) {
+	if by.of.OneServer() && !slices.ContainsFunc(sources, func(s *Slice) bool { return s.Alias == by.of.Server && !s.disabled }) {
 		return "upstream " + by.of.Server + " does not exist, is disabled, or has never been listed"
 	}
 	return "no item that is visible to clients matches it"
