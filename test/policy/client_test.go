@@ -39,9 +39,9 @@ func (c *client) receive(conn *connection, m message) {
 
 // call returns the final response to the planned call.
 func (c *client) call(ctx context.Context) message {
-	arguments := object{"note": c.plant(argumentCard)}
-	if c.full {
-		arguments["full"] = true
+	arguments := object{c.member: c.plant(argumentCard)}
+	if c.full.name != "" {
+		arguments[c.full.name] = c.full.value
 	}
 	call := object{"name": c.expand(c.endpoint.tool), "arguments": arguments}
 	if c.endpoint.search {
@@ -142,7 +142,7 @@ func (c *client) fill(request params) object {
 	case strings.Contains(request.Message, formMarker):
 		c.reach(beforeInput)
 		c.record(typed, c.plant(inputCard))
-		return object{"action": "accept", "content": object{"note": c.plant(inputCard)}}
+		return object{"action": "accept", "content": object{c.member: c.plant(inputCard)}}
 	}
 	c.reach(beforeDecision)
 	if !c.approver.allows {

@@ -23,9 +23,12 @@ const (
 	origin   = "http://127.0.0.1:23000"
 	webAlias = "web" // an upstream that taints its callers
 
-	issuer       = "https://idp.example"
-	audience     = "gateway"
-	issuerSecret = "the secret that signs the tokens of all users"
+	issuer        = "https://idp.example"
+	audience      = "gateway"
+	adminAudience = "gateway-admin"
+	issuerSecret  = "the secret that signs the tokens of all users"
+
+	unrestricted = "unrestricted" // labels the log before all restrictions
 
 	clusterEventTime = 4500 * time.Millisecond
 	settlingTime     = 3 * time.Second
@@ -41,7 +44,9 @@ type cluster struct {
 	background sync.WaitGroup
 	nodes      []string // the leader is first
 	admin      *adminapi.Client
-	accessLock chan struct{} // serializes access changes; a mutex would stop virtual time
+	lead       *adminapi.Client // acts as teamLead
+	eventDone  chan struct{}    // closed after the cluster event
+	accessLock chan struct{}    // serializes access changes; a mutex would stop virtual time
 	mux        *http.ServeMux
 	scenarios  map[string]*scenario // by alias
 	began      time.Time
@@ -50,8 +55,8 @@ type cluster struct {
 // runPlans returns the histories of plans, which must have the same cluster event or none.
 func runPlans(t *testing.T, plans []*plan) (histories []history) {
 	ctx, cancel := context.WithCancel(t.Context())
-	c := &cluster{t: t, ctx: ctx, mux: http.NewServeMux(), accessLock: make(chan struct{}, 1), scenarios: make(map[string]*scenario)}
-	c.Cluster = servers.Start(noCleanup{t}, servers.Options{Configure: configureNode})
+	c := &cluster{t: t, ctx: ctx, mux: http.NewServeMux(), eventDone: make(chan struct{}), accessLock: make(chan struct{}, 1), scenarios: make(map[string]*scenario)}
+	c.Cluster = servers.Start(noCleanup{t}, servers.Options{Configure: configureNode, Archive: plans[0].event.restores})
 	defer c.background.Wait()
 	defer c.Close()
 	defer cancel()
@@ -66,6 +71,7 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 			time.Sleep(clusterEventTime)
 			c.each(func(s *scenario) { s.record(eventHappened, "") })
 			apply(c)
+			close(c.eventDone)
 		})
 	}
 	c.each((*scenario).play)
@@ -86,7 +92,7 @@ func (noCleanup) Cleanup(func()) {}
 
 // configureNode leaves all timeouts at their defaults.
 func configureNode(_ string, c *server.Config) {
-	c.Auth.Issuers = []auth.Issuer{{Name: "corp", Issuer: issuer, Audiences: []string{audience}, Secret: []byte(issuerSecret)}}
+	c.Auth.Issuers = []auth.Issuer{{Name: "corp", Issuer: issuer, Audiences: []string{audience}, AdminAudience: adminAudience, Secret: []byte(issuerSecret)}}
 	c.Auth.PublicURL = "https://gateway.example"
 	c.Gateway.SSE = true
 	c.Cache.Memory = 4 << 20
@@ -100,23 +106,33 @@ func configureNode(_ string, c *server.Config) {
 func (c *cluster) setUp(plans []*plan) {
 	first := slices.Index(servers.Names, c.Leader())
 	c.nodes = slices.Concat(servers.Names[first:], servers.Names[:first])
-	c.admin = c.Admin(c.nodes[survivor])
+	c.admin, c.lead = c.Admin(c.nodes[survivor]), c.AdminAs(c.sign(teamLead, adminAudience), c.nodes[survivor])
 	c.mux.HandleFunc("/deny", serveWebhook)
 	c.mux.HandleFunc("/mask", serveWebhook)
 	c.Serve(strings.TrimPrefix(origin, "http://"), c.mux)
 
 	taints := guardrail{check: check{spec: `"taint":"untrusted"`}, scope: scope{selector: `"on":["server/SERVER"]`}}
 	web := &scenario{plan: &plan{guardrails: []guardrail{taints}}, cluster: c, alias: webAlias}
-	web.configure()
-	var access adminapi.AccessChange
+	web.addServers()
+	var access, narrowed adminapi.AccessChange
+	addTeam(&access)
 	for _, p := range plans {
 		s := c.newScenario(p)
 		c.scenarios[s.alias] = s
 		s.addAccess(&access)
+		s.addRole(&narrowed, p.role)
 	}
 	c.changeAccess(access)
 	time.Sleep(propagation)
-	c.each((*scenario).configure)
+	c.each((*scenario).addServers)
+	if plans[0].event.restores {
+		_, err := c.admin.LabelPITR(c.ctx, adminapi.PITRLabelSpec{Name: unrestricted})
+		c.check(err)
+	}
+	c.changeAccess(narrowed)
+	web.restrict()
+	c.each((*scenario).restrict)
+	c.each(func(s *scenario) { s.delegate(s) })
 }
 
 // each calls f for all scenarios concurrently, and waits for the calls.
@@ -159,7 +175,7 @@ func (c *cluster) recordFinalState() {
 	c.check(err)
 	for _, row := range log.Items {
 		if alias, ok := strings.CutSuffix(row.ResourceID, "/work"); ok {
-			c.scenarios[alias].recordAudit(row)
+			c.scenarios[strings.TrimPrefix(alias, teamPrefix)].recordAudit(row)
 		}
 	}
 }

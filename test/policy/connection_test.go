@@ -93,7 +93,9 @@ func (c *connection) nextNode() string {
 		i += int(c.posts.Add(1))
 	}
 	for c.ctx.Err() == nil && !c.Running(c.nodes[i%len(c.nodes)]) {
-		i++
+		if i++; i%len(c.nodes) == 0 && c.event.restores { // all nodes can be down
+			time.Sleep(10 * time.Millisecond)
+		}
 	}
 	return c.nodes[i%len(c.nodes)]
 }

@@ -1,8 +1,9 @@
 // Package policy tests roles, rate limits, guardrails and approvals against a model.
 //
 // A seed selects a plan from the tables in plan_test.go and events_test.go: rules, a route, the
-// behavior of an upstream, and an event that happens during the call. The plan runs against three
-// real servers in virtual time. The client, the upstream and the administrator record their
+// behavior of an upstream, a change by a delegated administrator, and an event that happens during
+// the call, such as a restore. The plan runs against three real servers in virtual time.
+// The client, the upstream and the administrator record their
 // observations in a history. The oracle, which uses no code of the product, then checks that:
 //
 //   - A tool starts at most once, and never without permission or a required approval.

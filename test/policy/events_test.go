@@ -17,6 +17,8 @@ type event struct {
 	disconnects   bool
 	addsGuardrail bool
 	taints        bool
+	restores      bool
+	disturbs      bool // the call can fail
 	kills         *int // index of the node
 }
 
@@ -31,6 +33,8 @@ var events = table[event]{
 	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, forbids: true}},
 	{4, "new guardrail", event{apply: func(s *scenario) { s.putGuardrail("new", s.added) }, addsGuardrail: true}},
 	{3, "taint", event{apply: (*scenario).browse, taints: true}},
+	{1, "upstream moved", event{apply: (*scenario).moveUpstream, disturbs: true}},
+	{2, "restore", event{cluster: func(c *cluster) { c.Restore(unrestricted) }, restores: true, disturbs: true}},
 	{1, "key rotation", event{cluster: (*cluster).rotateKeys}},
 	{3, "follower lost", nodeLoss(follower)},
 	{2, "leader lost", nodeLoss(leader)},
@@ -40,7 +44,8 @@ var events = table[event]{
 type point int
 
 const (
-	beforeLogin point = iota + 1
+	beforeCall point = iota + 1 // the history does not show the event, so it must have no effect
+	beforeLogin
 	beforeDecision
 	beforeForm
 	beforeInput
@@ -49,6 +54,7 @@ const (
 )
 
 var points = table[point]{
+	{8, "before the call", beforeCall},
 	{8, "before the login", beforeLogin},
 	{4, "before the decision", beforeDecision},
 	{2, "before the input request", beforeForm},
@@ -59,6 +65,8 @@ var points = table[point]{
 
 func (p *plan) canReach(at point) bool {
 	switch at {
+	case beforeCall:
+		return p.event.restores
 	case beforeLogin:
 		return p.account.personal && p.account.key != validKey
 	case beforeDecision:
@@ -82,7 +90,7 @@ func (s *scenario) reach(at point) {
 		return
 	}
 	if s.event.cluster != nil {
-		time.Sleep(clusterEventTime - time.Since(s.began))
+		<-s.eventDone
 	} else {
 		time.Sleep(100 * time.Millisecond) // the messages of the previous step arrive first
 		s.event.apply(s)
@@ -104,6 +112,14 @@ func (s *scenario) removeUpstream() {
 	s.must(s.admin.RemoveUpstream(s.ctx, &adminapi.RemoveUpstreamRequest{Alias: s.alias}))
 }
 
+// moveUpstream points the alias at a server that ignores request states that it does not know.
+func (s *scenario) moveUpstream() {
+	s.mux.Handle("/moved/"+s.alias, &upstream{scenario: s, lenient: true})
+	current, _, err := s.admin.Upstream(s.ctx, &adminapi.UpstreamRequest{Alias: s.alias})
+	s.check(err)
+	s.putUpstream("/moved/"+s.alias, current.Revision)
+}
+
 func (s *scenario) disconnect() {
 	s.must(s.self.Logout(s.ctx, &adminapi.LogoutRequest{Alias: s.alias}))
 }
@@ -118,5 +134,5 @@ func (s *scenario) browse() {
 func (c *cluster) rotateKeys() { c.must(c.admin.RotateKeys(c.ctx, &adminapi.RotateKeysRequest{})) }
 
 func nodeLoss(node int) event {
-	return event{cluster: func(c *cluster) { c.Kill(c.nodes[node]) }, kills: &node}
+	return event{cluster: func(c *cluster) { c.Kill(c.nodes[node]) }, kills: &node, disturbs: true}
 }

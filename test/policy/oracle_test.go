@@ -216,7 +216,30 @@ func (c check) detects(in direction, content string) bool {
 	return c.in&in != 0 && c.finds != "" && strings.HasPrefix(content, c.finds)
 }
 
-func (h history) roleAllows() bool { return !h.role.excludes && (h.role.when == always || h.full) }
+// evaluate returns the value of a condition on the arguments, or reports that it has none.
+func (c condition) evaluate(full argument) (holds, fails bool) {
+	switch {
+	case c == always, c == ifTainted:
+		return true, false
+	case full.mistyped, c == ifFull && full.name != "" && full.value == nil:
+		return false, true
+	case c == unlessFalse:
+		return full.value != false, false
+	default:
+		return full.value == true, false
+	}
+}
+
+func (h history) roleAllows() bool {
+	holds, _ := h.role.when.evaluate(h.full)
+	return holds && !h.role.excludes
+}
+
+// cannotCheck reports whether the condition of g fails. The guardrail must then apply or stop the call.
+func (h history) cannotCheck(g guardrail) bool {
+	_, fails := g.when.evaluate(h.full)
+	return fails
+}
 
 func (h history) exceedsLimit(call entries) bool { return call[0].call > h.calls-h.limit.missing }
 
@@ -231,7 +254,8 @@ func (h history) applicable(afterEvent, tainted bool) []guardrail {
 		list, tainted = append(list, h.added), tainted || h.event.taints
 	}
 	return slices.DeleteFunc(list, func(g guardrail) bool {
-		return !g.covers || g.when == ifFull && !h.full || g.when == ifTainted && !tainted
+		holds, fails := g.when.evaluate(h.full)
+		return !g.covers || !holds && !fails || g.when == ifTainted && !tainted
 	})
 }
 
@@ -276,7 +300,7 @@ func (h history) requires(a action, t time.Duration) bool {
 
 // disturbed reports whether an event or a failure of the upstream is allowed to end a call.
 func (h history) disturbed() bool {
-	return h.ending >= droppedConnection || h.of(eventHappened).exist() && (h.event.forbids || h.event.kills != nil)
+	return h.ending >= droppedConnection || h.of(eventHappened).exist() && (h.event.forbids || h.event.disturbs)
 }
 
 // redelivered reports whether call got the result of the previous call, which had an approval and was
@@ -308,7 +332,7 @@ func (h history) mustComplete(call entries) bool {
 	switch {
 	case h.disturbed(), h.redelivered(call), !h.roleAllows(), h.exceedsLimit(call), held && !h.approver.allows:
 		return false
-	case h.matchesRequest(list, redactors, block), stops(block, toClient, resultCard):
+	case slices.ContainsFunc(list, h.cannotCheck), h.matchesRequest(list, redactors, block), stops(block, toClient, resultCard):
 		return false
 	case h.rounds.forms > 0:
 		return !stops(block, toClient, formCard) && !stops(block, toUpstream, inputCard) && !stops(approve, toUpstream, inputCard)

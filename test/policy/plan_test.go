@@ -18,10 +18,12 @@ type plan struct {
 	cached     bool
 	account    account
 	approver   approver
+	delegate   delegatedChange
 
 	// The call and the tool.
 	calls    int      // identical calls; each call requires a result of the previous call
-	full     bool     // the optional argument that conditions read
+	full     argument // the optional argument that conditions read
+	member   string   // names the argument, form field and member of the result that hold content
 	planted  []string // content that guardrails can find
 	rounds   rounds
 	duration time.Duration
@@ -61,8 +63,11 @@ func generate(seed int) *plan {
 		p.approver = pick(c, "approver", approvers)
 	}
 
+	p.delegate = pick(c, "delegate", delegatedChanges)
+
 	p.calls = pick(c, "calls", callCounts, func(n int) bool { return n > 1 || !p.cached })
-	p.full = pick(c, "args.full", chance(85))
+	p.full = pick(c, "args.full", arguments)
+	p.member = pick(c, "member name", memberNames)
 	for _, content := range plantable {
 		if pick(c, content.name, chance(content.weight)) {
 			p.planted = append(p.planted, content.value)
@@ -124,7 +129,8 @@ type role struct {
 var roles = table[role]{
 	{12, "server", role{on: []string{"server/SERVER"}}},
 	{8, "tool", role{on: []string{"tool/SERVER/work"}}},
-	{8, "conditional", role{on: []string{"SERVER__w*"}, when: ifFull}},
+	{4, "if args.full", role{on: []string{"SERVER__w*"}, when: ifFull}},
+	{4, "unless args.full is false", role{on: []string{"SERVER__w*"}, when: unlessFalse}},
 	{1, "exception", role{on: []string{"server/SERVER", "!tool/SERVER/work"}, excludes: true}},
 }
 
@@ -199,6 +205,7 @@ var scopes = table[scope]{
 	{8, "server", scope{true, `"on":["server/SERVER"]`}},
 	{8, "tool", scope{true, `"on":["tool/SERVER/work"]`}},
 	{6, "user", scope{true, `"on":["*__work"],"who":["USER"]`}},
+	{3, "except the team", scope{true, `"on":["*"],"except":["server/lab-*","*__probe"],"who":["USER"]`}},
 	{1, "other tool", scope{false, `"on":["tool/SERVER/probe"]`}},
 	{1, "other user", scope{false, `"on":["server/SERVER"],"who":["USER0"]`}},
 }
@@ -206,12 +213,20 @@ var scopes = table[scope]{
 type condition string
 
 const (
-	always    condition = ""
-	ifFull    condition = "has(args.full) && args.full"
-	ifTainted condition = "'untrusted' in caller.taints"
+	always      condition = ""
+	ifTrue      condition = "'full' in args && args['full'] == true"
+	unlessFalse condition = "!has(args.full) || args.full != false"
+	ifFull      condition = "has(args.full) && args.full"
+	ifTainted   condition = "'untrusted' in caller.taints"
 )
 
-var conditions = table[condition]{{4, "none", always}, {5, "args.full", ifFull}, {1, "tainted", ifTainted}}
+var conditions = table[condition]{
+	{8, "none", always},
+	{4, "args.full", ifFull},
+	{3, "args.full is true", ifTrue},
+	{3, "args.full is not false", unlessFalse},
+	{2, "tainted", ifTainted},
+}
 
 type account struct {
 	personal bool
@@ -242,6 +257,32 @@ var approvers = table[approver]{
 // Calls and tools
 
 var callCounts = table[int]{{4, "1", 1}, {1, "2", 2}}
+
+// An argument is one way to send the boolean argument "full".
+type argument struct {
+	name     string // "" omits it
+	value    any
+	mistyped bool // a lenient server would convert it
+}
+
+var arguments = table[argument]{
+	{70, "true", argument{name: "full", value: true}},
+	{4, "false", argument{name: "full", value: false}},
+	{8, "absent", argument{}},
+	{2, "null", argument{name: "full"}},
+	{2, `"true"`, argument{"full", "true", true}},
+	{2, `"false"`, argument{"full", "false", true}},
+	{2, "1", argument{"full", 1, true}},
+	{2, "0", argument{"full", 0, true}},
+	{2, "Full is true", argument{"Full", true, true}},
+	{2, "FULL is false", argument{"FULL", false, true}},
+}
+
+// memberNames includes names that mean something in MCP. As arguments and form fields, they are data.
+var memberNames = table[string]{
+	{12, "note", "note"}, {1, "data", "data"}, {1, "method", "method"}, {1, "type", "type"}, {1, "blob", "blob"}, {1, "mode", "mode"},
+	{1, "role", "role"}, {1, "_meta", "_meta"}, {1, "action", "action"}, {1, "requestState", "requestState"}, {1, "mimeType", "mimeType"},
+}
 
 // Each kind of message has different content, so the oracle can identify the source of a leak.
 const (
@@ -354,15 +395,17 @@ var habits = table[habit]{{2, "waits", habit{}}, {3, "gives up", habit{givesUp: 
 var transports = table[string]{{5, "HTTP", "http"}, {1, "WebSocket", "ws"}, {1, "TCP", "tcp"}, {1, "HTTP+SSE", "sse"}}
 
 type endpoint struct {
-	path, tool      string
-	search, virtual bool
+	path, tool string
+	search     bool
+	virtual    string // the name of the virtual server
 }
 
 var endpoints = table[endpoint]{
 	{3, "aggregate", endpoint{path: "/mcp", tool: "SERVER__work"}},
 	{3, "single", endpoint{path: "/servers/SERVER/mcp", tool: "work"}},
 	{1, "search", endpoint{path: "/mcp/find", tool: "SERVER__work", search: true}},
-	{1, "virtual", endpoint{path: "/servers/vSERVER/mcp", tool: "renamed", virtual: true}},
+	{1, "virtual", endpoint{path: "/servers/vSERVER/mcp", tool: "renamed", virtual: "vSERVER"}},
+	{1, "virtual of the team", endpoint{path: "/servers/lab-vSERVER/mcp", tool: "renamed", virtual: "lab-vSERVER"}},
 }
 
 // These constants are indexes of cluster.nodes.

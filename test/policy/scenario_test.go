@@ -40,11 +40,16 @@ type scenario struct {
 func (c *cluster) newScenario(p *plan) *scenario {
 	s := &scenario{plan: p, cluster: c, alias: fmt.Sprint("s", p.seed)}
 	s.user = fmt.Sprintf("00u%.8x", sha256.Sum256([]byte(s.alias)))
-	claims := jwt.MapClaims{"iss": issuer, "aud": audience, "sub": s.user, "exp": time.Now().Add(time.Hour).Unix()}
+	s.token = c.sign(s.user, audience)
+	s.http, s.self = c.HTTPClient(s.alias), c.AdminAs(s.token, c.nodes[survivor])
+	return s
+}
+
+func (c *cluster) sign(user, audience string) string {
+	claims := jwt.MapClaims{"iss": issuer, "aud": audience, "sub": user, "exp": time.Now().Add(time.Hour).Unix()}
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(issuerSecret))
 	c.check(err)
-	s.token, s.http, s.self = token, c.HTTPClient(s.alias), c.AdminAs(token, c.nodes[survivor])
-	return s
+	return token
 }
 
 func (s *scenario) subject() string { return "user:" + issuer + "#" + s.user }
@@ -70,48 +75,66 @@ func (s *scenario) history() history {
 	return history{s.plan, slices.Clone(s.log)}
 }
 
-// addAccess adds the user's role and grants to a change. The second grant is never revoked, so the
-// user retains access to the endpoint.
+// addAccess adds the user's grants to a change, with a role that is wider than the plan's. The second
+// grant is never revoked, so the user retains access to the endpoint.
 func (s *scenario) addAccess(change *adminapi.AccessChange) {
-	role := adminapi.RoleSpec{Name: s.alias, Permissions: []string{"tools.call"}, When: string(s.role.when)}
-	for _, resource := range s.role.on {
-		role.Resources = append(role.Resources, s.expand(resource))
-	}
 	others := adminapi.HeldRole{Role: "user", On: []string{s.expand("tool/SERVER/probe"), "server/" + webAlias}}
-	change.Roles = append(change.Roles, role)
+	s.addRole(change, role{on: []string{"server/SERVER"}})
 	change.Grants = append(change.Grants,
 		adminapi.GrantSpec{Subject: s.subject(), HeldRole: adminapi.HeldRole{Role: s.alias}},
 		adminapi.GrantSpec{Subject: s.subject(), HeldRole: others})
 }
 
-// configure creates the upstream and the other rules of the plan.
-func (s *scenario) configure() {
+func (s *scenario) addRole(change *adminapi.AccessChange, r role) {
+	spec := adminapi.RoleSpec{Name: s.alias, Permissions: []string{"tools.call"}, When: string(r.when)}
+	for _, resource := range r.on {
+		spec.Resources = append(spec.Resources, s.expand(resource))
+	}
+	change.Roles = append(change.Roles, spec)
+}
+
+// addServers creates the upstream, the user's account and the virtual server.
+func (s *scenario) addServers() {
 	s.mux.Handle("/"+s.alias, &upstream{scenario: s})
-	spec := adminapi.UpstreamSpec{Transport: "http", URL: origin + "/" + s.alias}
+	if s.account.personal {
+		key := adminapi.CredentialSpec{Kind: "key", Header: "X-Api-Key", Login: &adminapi.LoginSpec{Personal: true, Origins: []string{origin}}}
+		s.must(s.admin.PutCredential(s.ctx, &adminapi.PutCredentialRequest{Name: s.alias, NewCredential: adminapi.NewCredential{CredentialSpec: key}}))
+	}
+	s.putUpstream("/"+s.alias, 0)
+	if s.account.key != "" {
+		s.check(s.storeKey(s.account.key))
+	}
+	if name := s.expand(s.endpoint.virtual); name != "" {
+		items := []adminapi.VirtualItem{{Of: s.expand("tool/SERVER/work"), As: s.endpoint.tool}, {Of: s.expand("tool/SERVER/probe")}}
+		s.must(s.owner(name).PutVirtual(s.ctx, &adminapi.PutVirtualRequest{Name: name, VirtualSpec: adminapi.VirtualSpec{Items: items}}))
+	}
+}
+
+func (s *scenario) putUpstream(path string, revision uint64) {
+	spec := adminapi.UpstreamSpec{Transport: "http", URL: origin + path}
 	if s.cached {
 		spec.Cache = []adminapi.CacheRule{{What: "tool", Name: "work", TTL: adminapi.DurationOf(time.Hour)}}
 	}
 	if s.account.personal {
 		spec.Credential = s.alias
-		key := adminapi.CredentialSpec{Kind: "key", Header: "X-Api-Key", Login: &adminapi.LoginSpec{Personal: true, Origins: []string{origin}}}
-		s.must(s.admin.PutCredential(s.ctx, &adminapi.PutCredentialRequest{Name: s.alias, NewCredential: adminapi.NewCredential{CredentialSpec: key}}))
 	}
-	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{Alias: s.alias, UpstreamSpec: spec}))
-	if s.account.key != "" {
-		s.check(s.storeKey(s.account.key))
-	}
-	if s.endpoint.virtual {
-		items := []adminapi.VirtualItem{{Of: s.expand("tool/SERVER/work"), As: s.endpoint.tool}, {Of: s.expand("tool/SERVER/probe")}}
-		s.must(s.admin.PutVirtual(s.ctx, &adminapi.PutVirtualRequest{Name: "v" + s.alias, VirtualSpec: adminapi.VirtualSpec{Items: items}}))
-	}
+	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: revision}, Alias: s.alias, UpstreamSpec: spec}))
+}
+
+// restrict creates the rate limit and the guardrails.
+func (s *scenario) restrict() {
 	if s.limit.set {
-		s.must(s.admin.PutLimit(s.ctx, &adminapi.PutLimitRequest{Name: s.alias, LimitSpec: adminapi.LimitSpec{
-			Limit: uint64(s.calls - s.limit.missing), Window: adminapi.DurationOf(24 * time.Hour),
-			Per: []string{"user"}, Resources: []string{"server/" + s.alias}, WhenUnsure: "refuse",
-		}}))
+		s.must(s.admin.PutLimit(s.ctx, &adminapi.PutLimitRequest{Name: s.alias, LimitSpec: s.limitSpec()}))
 	}
 	for i, g := range s.guardrails {
 		s.putGuardrail(fmt.Sprint(i+1), g)
+	}
+}
+
+func (s *scenario) limitSpec() adminapi.LimitSpec {
+	return adminapi.LimitSpec{
+		Limit: uint64(s.calls - s.limit.missing), Window: adminapi.DurationOf(24 * time.Hour),
+		Per: []string{"user"}, Resources: []string{"server/" + s.alias}, WhenUnsure: "refuse",
 	}
 }
 
@@ -130,6 +153,7 @@ func (s *scenario) play() {
 	ctx, cancel := context.WithCancel(s.ctx)
 	s.cancel = cancel
 	c := &client{scenario: s}
+	s.reach(beforeCall)
 	c.connect()
 	for n := 1; ctx.Err() == nil; n++ {
 		s.record(called, "")
@@ -145,7 +169,9 @@ func (s *scenario) play() {
 		if n == s.calls || !strings.Contains(response.text, resultMarker) {
 			break
 		}
-		s.reach(beforeRepeat)
+		if s.reach(beforeRepeat); s.event.restores {
+			c.connect()
+		}
 	}
 	if s.limit.set && !s.history().disturbed() && s.history().of(started).exist() {
 		s.record(probed, s.callOnce(s.alias+"__probe").text)
@@ -156,7 +182,12 @@ func (s *scenario) recordTaints() {
 	if !s.has(taint) && !s.has(taintBriefly) {
 		return
 	}
-	page, _, err := s.admin.Taints(s.ctx, &adminapi.TaintsRequest{ReadOptions: linearizable, User: issuer + "#" + s.user})
+	request := &adminapi.TaintsRequest{ReadOptions: linearizable, User: issuer + "#" + s.user}
+	page, _, err := s.admin.Taints(s.ctx, request)
+	if err != nil && s.event.restores {
+		<-s.eventDone
+		page, _, err = s.admin.Taints(s.ctx, request)
+	}
 	s.check(err)
 	for _, caller := range page.Items {
 		for _, t := range caller.Taints {

@@ -52,6 +52,8 @@ func (r *run) execute(ctx context.Context, progressToken any) {
 		r.emit(step{response: object{"result": toolResult("interrupted", true)}})
 	case r.ending == success && slices.Contains(r.planted, longTail):
 		r.emit(step{response: object{"result": toolResult(text+" "+strings.Repeat(filler, 300)+longTail, false)}})
+	case r.ending == success && r.member != "note":
+		r.emit(step{response: object{"result": merge(toolResult(resultMarker, false), object{"structuredContent": object{r.member: r.plant(resultCard)}})}})
 	case r.ending == success:
 		r.emit(step{response: object{"result": toolResult(text, false)}})
 	case r.ending == toolError:
@@ -70,9 +72,15 @@ func (r *run) collectInput(ctx context.Context) bool {
 		requests = append(requests, step{})
 	}
 	for i := range r.rounds.forms {
+		message, field := fmt.Sprintf("%s (%d)", formMarker, i+1), object{"type": "string"}
+		if r.member == "note" {
+			message += " about " + r.plant(formCard)
+		} else {
+			field["description"] = r.plant(formCard)
+		}
 		requests = append(requests, step{form: object{"method": "elicitation/create", "params": object{
-			"message":         fmt.Sprintf("%s (%d) about %s", formMarker, i+1, r.plant(formCard)),
-			"requestedSchema": object{"type": "object", "properties": object{"note": object{"type": "string"}}},
+			"message":         message,
+			"requestedSchema": object{"type": "object", "properties": object{r.member: field}},
 		}}})
 	}
 	for _, request := range requests {

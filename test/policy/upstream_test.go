@@ -17,6 +17,7 @@ import (
 // tools return immediately.
 type upstream struct {
 	*scenario
+	lenient   bool
 	sessions  sync.Map // the IDs of open sessions
 	runs      sync.Map // by run ID, by session ID, and by session ID with request ID
 	restarted atomic.Bool
@@ -112,7 +113,7 @@ func (x *exchange) dispatch() {
 
 func (x *exchange) tool(name string) object {
 	tool := object{"name": name, "annotations": object{"readOnlyHint": x.cached}, "inputSchema": object{
-		"type": "object", "properties": object{"note": object{"type": "string"}, "full": object{"type": "boolean"}},
+		"type": "object", "properties": object{x.member: object{"type": "string"}, "full": object{"type": "boolean"}},
 	}}
 	if name == "work" && x.server.tasks && !x.server.modern {
 		tool["execution"] = object{"taskSupport": "required"}
@@ -128,7 +129,7 @@ func (x *exchange) callTool() {
 		x.record(continued, encode(x.Params.Arguments))
 		r.reply(i, x.Params.InputResponses[r.key(i)])
 		x.stream(r, i+1)
-	case x.Params.RequestState != "":
+	case x.Params.RequestState != "" && !x.lenient:
 		x.fail(http.StatusOK, rpcError{-32602, "unknown requestState"})
 	case !x.server.tasks:
 		x.stream(x.start(), 0)

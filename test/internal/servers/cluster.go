@@ -2,7 +2,7 @@
 // Use it inside bubble.Run.
 //
 // The Raft log and the state are in memory. The audit log requires real files, so it is stored in a
-// temporary directory. Stdio upstreams, backups and exporters are not supported.
+// temporary directory. Stdio upstreams and exporters are not supported.
 package servers
 
 import (
@@ -14,7 +14,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/blob"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server"
@@ -51,17 +54,20 @@ func peerAddr(node string) string { return node + ":7442" }
 type Options struct {
 	// Configure, if not nil, can change the configuration before each start of a node.
 	Configure func(node string, c *server.Config)
+
+	Archive bool // archive the log in memory, for Restore
 }
 
-// A Cluster is three servers and their network. Calls of Kill, Stop, Restart and Close must not
-// overlap. The other methods are safe for concurrent use.
+// A Cluster is three servers and their network. Calls of Kill, Stop, Restart, Restore and Close
+// must not overlap. The other methods are safe for concurrent use.
 type Cluster struct {
 	Net *memnet.Network
 
 	t       testing.TB
 	options Options
 	root    seal.Ring
-	dir     string // holds the directories of the nodes
+	dir     string     // holds the directories of the nodes
+	archive blob.Store // nil without Options.Archive
 	nodes   map[string]*node
 	ctx     context.Context // done after Close
 	cancel  context.CancelFunc
@@ -77,6 +83,9 @@ func Start(t testing.TB, o Options) *Cluster {
 	key, err := seal.NewKey()
 	c.check(err)
 	c.root = seal.NewRing(key)
+	if o.Archive {
+		c.archive = blob.OpenFolder("/archive", vfs.NewMem())
+	}
 	ca, err := peer.MakeCA(clusterName)
 	c.check(err)
 	for _, name := range Names {
@@ -86,6 +95,10 @@ func Start(t testing.TB, o Options) *Cluster {
 	c.Restart(Names...)
 	for _, name := range Names {
 		c.awaitStatus("the latest cluster version", func(s adminapi.Status) bool { return s.ClusterVersion == fsm.MaxVersion }, name)
+	}
+	if o.Archive {
+		_, err := c.nodes[c.Leader()].admin.RunBackup(c.ctx, adminapi.BackupRunSpec{}, nil)
+		c.check(err)
 	}
 	return c
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/archive"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/test/model/memnet"
 	"github.com/mcpraft/mcpraft/test/sim/simstore"
@@ -104,6 +105,9 @@ func (c *Cluster) config(name string, p *process) server.Config {
 		},
 		Gateway:     server.Gateway{Dial: p.dial, AllowPrivate: true},
 		MemoryLimit: -1,
+	}
+	if c.archive != nil {
+		config.Backup = archive.Options{Store: c.archive, Policy: c.backupPolicy(), PITR: archive.PITR{Enabled: true}}
 	}
 	for _, other := range Names {
 		config.Node.Join = append(config.Node.Join, peerAddr(other))
