@@ -79,7 +79,10 @@ func (c *modernCall) respondWithoutLogin(err error) exchange.Answer {
 func (r *Router) withoutLogin(q *exchange.Request, to *door.Target, err error) *mcp.Message {
 	m := to.Request()
 	kind, field, isList := catalog.ListOf(m.Method())
+	_, continued := mcp.RequestState(m.Params())
 	switch {
+	case m.Method() == mcp.ToolsCall && (continued || to.Started()):
+		return noInput(m, "cannot continue the call, and the tool may have partly run; check its effect before you repeat it: %s", loginText(err))
 	case m.Method() == mcp.ToolsCall:
 		return mcp.Answer(m.ID(), mcp.ToolError(loginText(err)))
 	case m.Method() == mcp.SetLevel, m.Method() == mcp.ResourcesUnsub:

@@ -61,6 +61,8 @@ func (c *client) call(ctx context.Context) message {
 			sleep(ctx, retryDelay)
 		case m.Result.ResultType == "input_required":
 			retry = c.fillAll(m)
+		case strings.Contains(m.text, "may have partly run"):
+			return m
 		case retryRequest.MatchString(m.text):
 			sleep(ctx, pollInterval)
 		case strings.Contains(m.text, "/connections") && c.logIn():

@@ -67,7 +67,7 @@ func runsOnlyWithPermission(h history, call entries) string {
 		return "the call ran without permission"
 	case h.redelivered(call):
 		return ""
-	case h.exceedsLimit(call):
+	case h.exceedsLimit(call) && !(h.event.restores && call[0].call > 1): // the latest usage is only in memory
 		return "the call exceeded its rate limit"
 	case h.requires(block, admitted):
 		return "the call ran although a guardrail blocks it"
@@ -314,12 +314,16 @@ func (h history) redelivered(call entries) bool {
 }
 
 // dependsOnOptionalMessage reports whether the decision can depend on progress, a round without
-// input, or a retry after a timeout. Only some routes have these messages.
+// input, a retry after a timeout, or a round that repeats the arguments. Only some routes have these
+// messages.
 func (h history) dependsOnOptionalMessage() bool {
 	if h.rounds.empty && h.at == beforeForm || h.of(gaveUp).exist() && h.of(eventHappened).exist() {
 		return true
 	}
-	list := h.possible(h.entries)
+	list, initial := h.possible(h.entries), h.applicable(false, false)
+	if h.rounds != (rounds{}) && h.matches(list, initial, block, toUpstream, argumentCard) && !h.matches(initial, initial, block, toUpstream, argumentCard) {
+		return true
+	}
 	return (slices.Contains(h.planted, progressCard) || h.rounds.empty) && hasAction(list, taint) &&
 		slices.ContainsFunc(list, func(g guardrail) bool { return g.when == ifTainted })
 }
