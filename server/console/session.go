@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cookie"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -22,8 +23,7 @@ const (
 	purposeSession = "console session" // sealing purposes (docs/format/console.md)
 	purposeCode    = "console code"
 	cookiePrefix   = "mcpraft-"
-	cookieDigits   = 8    // key characters in the cookie name, as nodes can share a host
-	maxCookie      = 4096 // cookie size in bytes that every browser supports
+	cookieDigits   = 8 // key characters in the cookie name, as nodes can share a host
 )
 
 // Keys seals and opens values with the cluster's key ring.
@@ -71,22 +71,40 @@ func (c *Console) SignIn(w http.ResponseWriter, r *http.Request, token string, e
 	if err != nil {
 		return "", err
 	}
-	cookie := c.cookie(r, key, value)
-	cookie.Expires = until
-	if len(cookie.String()) > maxCookie {
+	session := c.cookie(r, key, value)
+	session.Expires = until
+	if !cookie.Set(w, r, session) {
 		return "", fault.New(fault.TooLarge, "the token has %d bytes, which is too large for a browser cookie", len(token)).
 			WithHint("the usual cause is too many groups: configure the issuer to include only the groups that are assigned to this application, or use an API token")
 	}
-	http.SetCookie(w, cookie)
+	c.endLargeSessions(w, r)
 	return key, nil
+}
+
+// endLargeSessions deletes all but the newest of the earlier sessions that need several cookies.
+// Each sign-in adds a session, so they would exceed the size limit of a request's headers.
+func (c *Console) endLargeSessions(w http.ResponseWriter, r *http.Request) {
+	var keys []string // browsers send the oldest first
+	for _, name := range cookie.Split(r) {
+		if key, ok := strings.CutPrefix(name, cookiePrefix); ok && len(key) == cookieDigits {
+			keys = append(keys, key)
+		}
+	}
+	for _, key := range keys[:max(0, len(keys)-1)] {
+		c.deleteCookie(w, r, key)
+	}
+}
+
+func (c *Console) deleteCookie(w http.ResponseWriter, r *http.Request, key string) {
+	expired := c.cookie(r, key, "")
+	expired.MaxAge = -1
+	cookie.Set(w, r, expired)
 }
 
 // SignOut deletes the session cookie of the page that sent r.
 func (c *Console) SignOut(w http.ResponseWriter, r *http.Request) {
 	if key := r.Header.Get(HeaderKey); validKey(key) {
-		cookie := c.cookie(r, key, "")
-		cookie.MaxAge = -1
-		http.SetCookie(w, cookie)
+		c.deleteCookie(w, r, key)
 	}
 }
 
@@ -106,11 +124,7 @@ func (c *Console) Token(r *http.Request) (string, error) {
 	if !validKey(key) {
 		return "", errSignedOut
 	}
-	cookie, err := r.Cookie(cookiePrefix + key[:cookieDigits])
-	if err != nil {
-		return "", errSignedOut
-	}
-	return c.open(purposeSession, key, cookie.Value)
+	return c.open(purposeSession, key, cookie.Get(r, cookiePrefix+key[:cookieDigits]))
 }
 
 // errSignedOut is returned for every invalid session, whether it is missing, forged, from another
@@ -146,7 +160,7 @@ func (c *Console) Redeem(code string) (string, error) {
 // seal encodes a version byte followed by the sealed expiry (Unix milliseconds) and token.
 func (c *Console) seal(purpose, key, token string, until time.Time) (string, error) {
 	plain := binary.BigEndian.AppendUint64(nil, uint64(until.UnixMilli()))
-	sealed, err := c.keys.Seal(purpose, []byte(key), append(plain, token...))
+	sealed, err := c.keys.Seal(purpose, []byte(key), append(plain, cookie.Pack(token)...))
 	if err != nil {
 		return "", err
 	}
@@ -167,7 +181,7 @@ func (c *Console) open(purpose, key, text string) (string, error) {
 	if err != nil || len(plain) < 8 || time.Now().UnixMilli() >= int64(binary.BigEndian.Uint64(plain)) {
 		return "", errSignedOut
 	}
-	return string(plain[8:]), nil
+	return cookie.Unpack(string(plain[8:])), nil
 }
 
 // validKey reports whether key has the format of rand.Text.

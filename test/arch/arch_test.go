@@ -42,6 +42,7 @@ var floors = map[string]int{
 	"internal/savedfile":  0,
 	"internal/shell":      0,
 	"internal/weburl":     0,
+	"internal/cookie":     0,
 	"internal/webhook":    0,
 	"internal/sse":        0,
 	"internal/strictjson": 0,

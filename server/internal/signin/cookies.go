@@ -11,12 +11,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cookie"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 const (
 	cookieVersion = 1
-	maxCookie     = 4096 // bytes that every browser supports
 
 	attemptPrefix = "mcpraft-attempt-"
 	attemptAge    = 10 * time.Minute
@@ -55,28 +55,23 @@ func (c Cookies) Set(w http.ResponseWriter, r *http.Request, purpose, name strin
 		return err
 	}
 	plain := binary.BigEndian.AppendUint64(nil, uint64(time.Now().Add(age).UnixMilli()))
-	sealed, err := c.Keys.Seal(purpose, []byte(name), append(plain, text...))
+	sealed, err := c.Keys.Seal(purpose, []byte(name), append(plain, cookie.Pack(string(text))...))
 	if err != nil {
 		return err
 	}
-	cookie := c.cookie(r, name)
-	cookie.Value, cookie.MaxAge = base64.RawURLEncoding.EncodeToString(append([]byte{cookieVersion}, sealed...)), int(age/time.Second)
-	if len(cookie.String()) > maxCookie {
+	stored := c.cookie(r, name)
+	stored.Value, stored.MaxAge = base64.RawURLEncoding.EncodeToString(append([]byte{cookieVersion}, sealed...)), int(age/time.Second)
+	if !cookie.Set(w, r, stored) {
 		return fault.New(fault.TooLarge, "cannot store %d bytes in a browser cookie", len(text)).
 			WithHint("the usual cause is too many groups: configure the issuer to include only the groups that are assigned to this application")
 	}
-	http.SetCookie(w, cookie)
 	return nil
 }
 
 // Get decodes the named cookie into value. The error is ErrNoCookie, or fault.Unavailable if this
 // node has no keys yet.
 func (c Cookies) Get(r *http.Request, purpose, name string, value any) error {
-	cookie, err := r.Cookie(c.cookie(r, name).Name)
-	if err != nil {
-		return ErrNoCookie
-	}
-	sealed, err := base64.RawURLEncoding.DecodeString(cookie.Value)
+	sealed, err := base64.RawURLEncoding.DecodeString(cookie.Get(r, c.cookie(r, name).Name))
 	if err != nil || len(sealed) < 2 || sealed[0] != cookieVersion {
 		return ErrNoCookie
 	}
@@ -84,7 +79,7 @@ func (c Cookies) Get(r *http.Request, purpose, name string, value any) error {
 	if fault.Of(err) == fault.Unavailable {
 		return err
 	}
-	if err != nil || len(plain) < 8 || time.Now().UnixMilli() >= int64(binary.BigEndian.Uint64(plain)) || json.Unmarshal(plain[8:], value) != nil {
+	if err != nil || len(plain) < 8 || time.Now().UnixMilli() >= int64(binary.BigEndian.Uint64(plain)) || json.Unmarshal([]byte(cookie.Unpack(string(plain[8:]))), value) != nil {
 		return ErrNoCookie
 	}
 	return nil
@@ -92,9 +87,9 @@ func (c Cookies) Get(r *http.Request, purpose, name string, value any) error {
 
 // Delete deletes the named cookie.
 func (c Cookies) Delete(w http.ResponseWriter, r *http.Request, name string) {
-	cookie := c.cookie(r, name)
-	cookie.MaxAge = -1
-	http.SetCookie(w, cookie)
+	expired := c.cookie(r, name)
+	expired.MaxAge = -1
+	cookie.Set(w, r, expired)
 }
 
 // SaveAttempt stores the state of an authorization request. Each attempt has a separate cookie, so
@@ -102,7 +97,7 @@ func (c Cookies) Delete(w http.ResponseWriter, r *http.Request, name string) {
 func (c Cookies) SaveAttempt(w http.ResponseWriter, r *http.Request, purpose, state string, value any) error {
 	var pending []string // browsers send the oldest first
 	for _, cookie := range r.Cookies() {
-		if name := strings.TrimPrefix(cookie.Name, "__Host-"); strings.HasPrefix(name, attemptPrefix) {
+		if name := strings.TrimPrefix(cookie.Name, "__Host-"); strings.HasPrefix(name, attemptPrefix) && !strings.Contains(name, ".") {
 			pending = append(pending, name)
 		}
 	}
