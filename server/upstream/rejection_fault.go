@@ -26,6 +26,8 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 		e = f(fault.Overloaded, "upstream %q is busy (HTTP %d)", alias, r.status)
 	case r.status == http.StatusForbidden && r.retryAfter > 0: // a rate limit, regardless of the credential
 		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
+	case r.challenge.Error == "insufficient_scope" && r.status/100 == 4:
+		e = up.scopeFault(r, f)
 	case r.status == http.StatusUnauthorized || r.status == http.StatusForbidden:
 		e = up.credentialFault(r, f)
 	case r.failure != nil:
@@ -76,6 +78,16 @@ func (up *upstream) loginFault(r *rejection) *fault.Error {
 		return up.account.Unauthorized(up.rec.Alias, up.user == record.Catalogue)
 	}
 	return nil
+}
+
+// scopeFault returns the error for a request that needs a scope that no login can add. Other requests
+// still work, and a retry cannot succeed. The reason of r names the scope.
+func (up *upstream) scopeFault(r *rejection, f func(fault.Kind, string, ...any) *fault.Error) *fault.Error {
+	e := f(fault.Unsupported, "upstream %q requires another scope for this request (HTTP %d)", up.rec.Alias, r.status)
+	if up.account != nil {
+		return e.WithHint("the provider must grant the scope to the account; for a login, an administrator can add it to the scopes of: mcpraft upstreams set %s --scope SCOPE", up.rec.Alias)
+	}
+	return e.WithHint("an administrator can give the gateway a token with that scope")
 }
 
 // credentialFault returns the error for an upstream that rejects the gateway's credential, or
