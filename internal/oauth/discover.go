@@ -39,6 +39,8 @@ type Query struct {
 	Resource string
 	Scopes   []string
 	Params   []string // more parameters of the authorization request, as NAME=VALUE
+
+	HasClient bool // the gateway needs no dynamic registration
 }
 
 // A Provider describes how to get tokens for one MCP server.
@@ -54,7 +56,11 @@ type resourceMetadata struct {
 	Resource string   `json:"resource"`
 	Issuers  []string `json:"authorization_servers"`
 	Scopes   []string `json:"scopes_supported"`
+	Name     any      `json:"resource_name"` // an invalid name must not fail a discovery
 }
+
+// DetailUntrusted is a detail of the errors of Discover that are caused by an unknown CA.
+const DetailUntrusted = "untrusted_certificate"
 
 // Discover finds the authorization server of an MCP server, and checks that the metadata of both is
 // consistent and safe to use. Errors are *fault.Error.
@@ -79,7 +85,7 @@ func Discover(ctx context.Context, client *http.Client, q Query) (*Provider, err
 			p.Scopes = slices.Clone(scopes)
 		}
 	}
-	if p.Server, err = findServer(ctx, client, cmp.Or(q.Issuer, resource.Issuers[0])); err != nil {
+	if p.Server, err = chooseServer(ctx, client, resource.Issuers[0], q); err != nil {
 		return nil, err
 	}
 	p.adapt(q)
@@ -121,10 +127,13 @@ func findResource(ctx context.Context, client *http.Client, server *url.URL, nam
 			continue
 		case errors.Is(err, errNoDocument):
 			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).WithHint("pass the provider's URL with --issuer")
+		case IsUntrusted(err):
+			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).
+				WithHint("pass the server's CA with --server-ca FILE").WithDetail(DetailUntrusted, "true")
 		case err != nil:
 			return nil, fault.New(fault.Unreachable, "cannot read the server's OAuth metadata: %v", err).
 				WithHint("check the server's URL; a private address also needs upstreams.allow_private")
-		case !covers(m.Resource, server) && (m.Resource == "" || m.Resource != q.Resource):
+		case !Covers(m.Resource, server.String()) && (m.Resource == "" || m.Resource != q.Resource):
 			return nil, fault.New(fault.Invalid, "the server's OAuth metadata is for the resource %.200q, not for %s", m.Resource, server).
 				WithHint("the server would receive tokens for that resource; if both belong to the same service, pass it with --resource")
 		case len(m.Issuers) == 0:
@@ -135,30 +144,41 @@ func findResource(ctx context.Context, client *http.Client, server *url.URL, nam
 	return &resourceMetadata{Resource: server.String(), Issuers: []string{origin}}, nil
 }
 
-// IssuerAt returns the first authorization server in the resource metadata at address, or "" if there
-// is no such document.
-func IssuerAt(ctx context.Context, client *http.Client, address string) (string, error) {
+// IssuerAt returns the first authorization server and the name in the resource metadata at address.
+// Both are "" if there is no such document.
+func IssuerAt(ctx context.Context, client *http.Client, address string) (issuer, name string, err error) {
 	var m resourceMetadata
 	switch err := fetchJSON(ctx, client, address, &m); {
 	case errors.Is(err, errNoDocument), err == nil && len(m.Issuers) == 0:
-		return "", nil
+		return "", "", nil
 	case err != nil:
-		return "", err
+		return "", "", err
 	}
-	return m.Issuers[0], CheckURL(m.Issuers[0])
+	name, _ = m.Name.(string)
+	return m.Issuers[0], name, CheckURL(m.Issuers[0])
 }
 
-// covers reports whether resource is the URL of server, or a prefix of it on the same origin.
-func covers(resource string, server *url.URL) bool {
-	u, err := url.Parse(resource)
-	if err != nil || u.Scheme != server.Scheme || !strings.EqualFold(u.Host, server.Host) || u.User != nil {
-		return false
+// chooseServer returns the metadata of the issuer of q, or else of the issuer that the MCP server
+// advertises. Atlassian advertises a tenant's document, which names another issuer. Only that
+// document offers registration, so it replaces the issuer's document if that is insufficient.
+func chooseServer(ctx context.Context, client *http.Client, advertised string, q Query) (*Server, error) {
+	issuer := cmp.Or(q.Issuer, advertised)
+	own, err := findServer(ctx, client, issuer, issuer)
+	sufficient := err == nil && own.check() == nil && (q.HasClient || own.RegisterURL != "")
+	if sufficient || sameIssuer(advertised, issuer) || fault.Of(err) == fault.Unreachable {
+		return own, err
 	}
-	return strings.HasPrefix(server.Path+"/", strings.TrimSuffix(u.Path, "/")+"/")
+	// The MCP server chose the document, so the issuer must control either it or all of its endpoints.
+	s, failed := findServer(ctx, client, advertised, issuer)
+	foreign := func(address string) bool { return address != "" && !SameOrigin(issuer, address) }
+	if failed != nil || foreign(advertised) && slices.ContainsFunc([]string{s.AuthorizeURL, s.TokenURL, s.RegisterURL, s.RevokeURL}, foreign) {
+		return own, err
+	}
+	return s, nil
 }
 
-// findServer returns the metadata of an issuer.
-func findServer(ctx context.Context, client *http.Client, issuer string) (*Server, error) {
+// findServer returns the metadata at the URL of an issuer. The document must name expected.
+func findServer(ctx context.Context, client *http.Client, issuer, expected string) (*Server, error) {
 	if err := CheckURL(issuer); err != nil {
 		return nil, fault.New(fault.Invalid, "invalid issuer: %.300s", err.Error()).WithHint("pass the provider's HTTPS URL with --issuer")
 	}
@@ -168,9 +188,12 @@ func findServer(ctx context.Context, client *http.Client, issuer string) (*Serve
 		switch {
 		case errors.Is(err, errNoDocument):
 			first = cmp.Or(first, err)
+		case IsUntrusted(err):
+			return nil, fault.New(fault.Unreachable, "cannot read the metadata of issuer %s: %v", issuer, err).
+				WithHint("set SSL_CERT_FILE on every node, and restart the nodes; --server-ca applies only to the server's host").WithDetail(DetailUntrusted, "true")
 		case err != nil:
 			return nil, fault.New(fault.Unreachable, "cannot read the metadata of issuer %s: %v", issuer, err).WithHint("try again, or pass another issuer with --issuer")
-		case !sameIssuer(s.Issuer, issuer):
+		case !sameIssuer(s.Issuer, expected):
 			return nil, fault.New(fault.Invalid, "the metadata of issuer %s names another issuer, %.200q", issuer, s.Issuer).
 				WithHint("if that is the server's provider, pass it with --issuer")
 		default:

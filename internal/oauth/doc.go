@@ -3,6 +3,6 @@
 //
 // Call [Discover] to find the provider of an MCP server, and [RequestToken] to get tokens from it.
 //
-// The package stores nothing and never retries. No request follows a redirect, and no error
+// The package stores no tokens and never retries. No request follows a redirect, and no error
 // contains a response body, because a body can repeat the secrets of the request.
 package oauth

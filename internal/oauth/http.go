@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -94,6 +95,14 @@ func fetchJSON(ctx context.Context, client *http.Client, address string, v any) 
 	return nil
 }
 
+var errUntrusted = errors.New("x509: certificate signed by unknown authority (to trust a private CA, name its file in SSL_CERT_FILE)")
+
+// IsUntrusted reports whether err is caused by a certificate from an unknown CA.
+func IsUntrusted(err error) bool {
+	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)
+	return unknown || errors.Is(err, errUntrusted)
+}
+
 // Reason returns the underlying cause of an HTTP client error, without addresses.
 func Reason(err error) error {
 	if refused, ok := errors.AsType[*outbound.RefusedAddressError](err); ok {
@@ -101,6 +110,9 @@ func Reason(err error) error {
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errors.New("it did not respond in time")
+	}
+	if IsUntrusted(err) {
+		return errUntrusted
 	}
 	if at, ok := errors.AsType[*net.OpError](err); ok {
 		return at.Err

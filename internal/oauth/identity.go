@@ -2,6 +2,7 @@ package oauth
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -47,9 +48,7 @@ func HasCompleteIDTokens(issuer string) bool { return IsEntra(issuer) || IsGoogl
 // AdaptSignInRefresh adds what an issuer needs in a refresh request to return an ID token. more is
 // as for SignInProvider.
 func AdaptSignInRefresh(form url.Values, issuer string, more []string) {
-	if IsEntra(issuer) {
-		form.Set("scope", strings.Join(append([]string{"openid", "profile", offlineAccess}, more...), " "))
-	}
+	AdaptRefresh(form, issuer, append([]string{"openid", "profile", offlineAccess}, more...))
 }
 
 // ExchangeGrant returns the form that exchanges a user's access token for another token: Entra ID's
@@ -78,7 +77,7 @@ func ExchangeGrant(issuer, accessToken, resource string, scopes, params []string
 }
 
 // GetAs decodes the JSON response to a request with a user's access token. status is 0 if there is
-// no response.
+// no response. The error matches ErrUserRejected if the status is 4xx, except during an outage.
 func GetAs(ctx context.Context, client *http.Client, address, accessToken string, result any) (status int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
@@ -92,11 +91,13 @@ func GetAs(ctx context.Context, client *http.Client, address, accessToken string
 		return 0, Reason(err)
 	}
 	defer res.Body.Close()
-	if res.StatusCode != http.StatusOK {
-		return res.StatusCode, fmt.Errorf("it responded with HTTP %d", res.StatusCode)
-	}
 	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))
-	if err != nil {
+	switch status = res.StatusCode; {
+	case status/100 == 4 && err == nil && !IsOutageStatus(status) && (json.Valid(body) || !isProxyPage(status, body)) && res.Header.Get("Retry-After") == "":
+		return status, fmt.Errorf("%w (HTTP %d)", ErrUserRejected, status)
+	case status != http.StatusOK:
+		return status, fmt.Errorf("it responded with HTTP %d", status)
+	case err != nil:
 		return 0, Reason(err)
 	}
 	if (strictjson.Rules{Depth: maxMetadataDepth, AllowUnknown: true}).DecodeBytes(body, result) != nil {

@@ -1,8 +1,6 @@
 package oauth
 
 import (
-	"errors"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -12,6 +10,9 @@ import (
 // docs/guides/logins.md lists them.
 
 const offlineAccess = "offline_access"
+
+// GoogleIssuer is the issuer URL of Google.
+const GoogleIssuer = "https://accounts.google.com"
 
 func hostOf(address string) string {
 	u, err := url.Parse(address)
@@ -68,25 +69,23 @@ func (p *Provider) adapt(q Query) {
 	}
 }
 
-// GrantRejected reports whether err means that a refresh token will never work again.
-func GrantRejected(err error) bool {
-	return errors.Is(err, ErrUserRejected) || hasCode(err, "invalid_grant",
-		"bad_refresh_token",                                       // GitHub
-		"invalid_refresh_token", "token_revoked", "token_expired", // Slack
-		"token_inactive",                                             // Hydra
-		"interaction_required", "login_required", "consent_required") // Entra
+// AdaptRefresh adds what an issuer needs in a refresh request. Without the scopes of the login, Entra
+// ID responds with AADSTS90009 if one application is both the client and the API.
+func AdaptRefresh(form url.Values, issuer string, scopes []string) {
+	if IsEntra(issuer) && len(scopes) > 0 {
+		form.Set("scope", strings.Join(scopes, " "))
+	}
 }
 
-// ClientRejected reports whether err means that the provider does not accept the client.
-func ClientRejected(err error) bool {
-	return hasCode(err, "invalid_client",
-		"incorrect_client_credentials",           // GitHub
-		"invalid_client_id", "bad_client_secret") // Slack
-}
-
-// hasCode reports whether err is a definite response with one of codes. An overloaded or failing
-// provider proves nothing, whatever its response contains.
-func hasCode(err error, codes ...string) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && e.Status < 500 && e.Status != http.StatusTooManyRequests && slices.Contains(codes, e.Code)
+// SameGoogleProject reports whether two clients at Google can belong to one project. A revocation
+// there ends the user's grants to all clients of the project, whose number starts their IDs.
+func SameGoogleProject(a, b string) bool {
+	project := func(id string) string {
+		if number, _, ok := strings.Cut(id, "-"); ok && strings.Trim(number, "0123456789") == "" {
+			return number
+		}
+		return ""
+	}
+	a, b = project(a), project(b)
+	return a == b || a == "" || b == ""
 }

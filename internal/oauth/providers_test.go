@@ -94,6 +94,13 @@ func TestDiscover(t *testing.T) {
 			issuerDoc: issuer("https://other.example", pkce), "https://other.example/.well-known/oauth-authorization-server": issuer("https://other.example", pkce),
 		}},
 
+		"Atlassian offers registration only for a tenant": {query: Query{Issuer: "https://id.example"}, want: serverURL + " [read offline_access] [prompt=consent]", web: web{
+			resourceDoc: resource(serverURL, "https://id.example/tenant"), issuerDoc + "/tenant": issuer("https://id.example", pkce+offline),
+		}},
+		"the server's document cannot replace the endpoints of --issuer": {query: Query{Issuer: "https://other.example"}, want: "cannot find an OAuth provider", web: web{
+			issuerDoc: issuer("https://other.example", pkce),
+		}},
+
 		"no PKCE":             {web: web{issuerDoc: issuer("https://id.example", "")}, want: "does not declare support for PKCE"},
 		"a sibling resource":  {web: web{resourceDoc: resource(serverURL+"2", "https://id.example")}, want: "is for the resource"},
 		"huge":                {web: web{issuerDoc: issuer("https://id.example", pkce+`"x":"`+strings.Repeat("x", maxMetadataBytes)+`",`)}, want: "exceeds 262144 bytes"},
@@ -141,7 +148,7 @@ func TestRequestToken(t *testing.T) {
 		"a rate limit proves nothing":    {response: `429||{"error":"invalid_client"}`, fails: true},
 		"a redirect is not followed":     {response: "307|Location: https://id.example/new|", fails: true},
 		"only a refresh token":           {response: `{"refresh_token":"r"}`, want: Token{Refresh: "r"}, fails: true},
-		"an error that repeats a secret": {response: `400||{"error":"bad token secret-1"}`, fails: true},
+		"an error that repeats a secret": {response: `400||{"error":"bad token secret-1"}`, fails: true, grant: true},
 	} {
 		w := web{"https://id.example/t": test.response, "https://id.example/new": `{"access_token":"a"}`}
 		got, err := RequestToken(t.Context(), NewHTTPClient(w), "https://id.example/t", Client{ID: "gateway"}, url.Values{})

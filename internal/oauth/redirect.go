@@ -43,9 +43,10 @@ func IsLoopbackRedirect(uri string) bool {
 
 // SameRedirect reports whether two redirect URIs are equal. The port of a loopback URI is ignored
 // (RFC 8252, section 7.3).
-func SameRedirect(a, b string) bool { return withoutLoopbackPort(a) == withoutLoopbackPort(b) }
+func SameRedirect(a, b string) bool { return WithoutLoopbackPort(a) == WithoutLoopbackPort(b) }
 
-func withoutLoopbackPort(address string) string {
+// WithoutLoopbackPort returns a redirect URI with the port 0 if it is on loopback.
+func WithoutLoopbackPort(address string) string {
 	u, err := url.Parse(address)
 	if err != nil || u.Scheme != "http" || !isLoopback(u.Hostname()) {
 		return address

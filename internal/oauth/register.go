@@ -20,7 +20,7 @@ func ClientMetadata(redirect, authMethod string, scopes []string) *oauthex.Clien
 		ClientName: "mcpraft", RedirectURIs: []string{redirect}, TokenEndpointAuthMethod: authMethod, Scope: strings.Join(scopes, " "),
 		GrantTypes: []string{"authorization_code", "refresh_token"}, ResponseTypes: []string{"code"}, ApplicationType: "web",
 	}
-	if isLoopback(hostOf(redirect)) {
+	if strings.HasPrefix(redirect, "http:") && isLoopback(hostOf(redirect)) { // oidc-provider rejects HTTPS on loopback for a native client
 		m.ApplicationType = "native"
 	}
 	return m

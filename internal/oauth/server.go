@@ -97,3 +97,6 @@ type DeniedError struct{ Code, Description string }
 func (e *DeniedError) Error() string {
 	return strings.TrimSuffix(fmt.Sprintf("the provider responded with %.200s: %.400s", e.Code, e.Description), ": ")
 }
+
+// IsOutage reports whether the provider did not decide the request.
+func (e *DeniedError) IsOutage() bool { return codeCauses[e.Code] == causeOutage }

@@ -59,38 +59,29 @@ func (t *Token) Check() error {
 	return nil
 }
 
-// An Error is a response of a token endpoint that contains no access token.
-type Error struct {
-	Status int
-	Code   string // "" if the response has no error code
-}
-
-func (e *Error) Error() string {
-	if e.Code == "" {
-		return fmt.Sprintf("the token endpoint responded with HTTP %d and no token", e.Status)
-	}
-	return fmt.Sprintf("the token endpoint rejected the request with %q (HTTP %d)", e.Code, e.Status)
-}
-
 // RequestToken sends one request to a token endpoint. If the endpoint responds without an access
 // token, the error is an *Error, and the Token still holds any refresh token of the response.
 //
 // The client of package oauth2 is not used. It can send a refresh token twice, and it fails on
 // responses that providers send, such as an expires_in of 3600.0.
 func RequestToken(ctx context.Context, client *http.Client, endpoint string, as Client, form url.Values) (Token, error) {
-	status, fields, err := post(ctx, client, endpoint, as, form)
+	status, body, err := post(ctx, client, endpoint, as, form)
 	if err != nil {
 		return Token{}, err
 	}
+	fields := responseFields(body)
 	if code := fields.Get("error"); status/100 != 2 || code != "" {
-		return Token{}, &Error{Status: status, Code: errorCode(code)}
+		return Token{}, failureOf(status, code, body)
 	}
 	t := Token{
 		Access: fields.Get("access_token"), Type: fields.Get("token_type"), Refresh: fields.Get("refresh_token"),
 		ID: fields.Get("id_token"), Lifetime: lifetime(fields, time.Now()),
 	}
-	if t.Access == "" {
-		return t, &Error{Status: status}
+	switch {
+	case t.Access == "" && t.Refresh != "": // the grant is valid, so the next request can succeed
+		return t, &Error{Status: status, cause: causeOutage}
+	case t.Access == "":
+		return t, failureOf(status, "", body)
 	}
 	return t, nil
 }
@@ -112,8 +103,8 @@ func Revoke(ctx context.Context, client *http.Client, endpoint string, as Client
 	return err
 }
 
-// post sends a form with client authentication, and returns the fields of the response.
-func post(ctx context.Context, client *http.Client, endpoint string, as Client, form url.Values) (status int, fields url.Values, err error) {
+// post sends a form with client authentication, and returns the response.
+func post(ctx context.Context, client *http.Client, endpoint string, as Client, form url.Values) (status int, body []byte, err error) {
 	form = maps.Clone(form)
 	if as.AuthMethod != AuthBasic {
 		form.Set("client_id", as.ID)
@@ -135,8 +126,8 @@ func post(ctx context.Context, client *http.Client, endpoint string, as Client, 
 		return 0, nil, err
 	}
 	defer res.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))
-	return res.StatusCode, responseFields(body), err
+	body, err = io.ReadAll(io.LimitReader(res.Body, maxResponseBytes))
+	return res.StatusCode, body, err
 }
 
 // expiryLayouts are the date formats of expires_on and expires_at. Azure App Service uses the last two.

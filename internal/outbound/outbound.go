@@ -9,6 +9,8 @@ package outbound
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"net"
 	"net/http"
 	"net/netip"
@@ -86,6 +88,15 @@ func NewTransport(g *Guard) *Transport {
 func (t *Transport) WithIdleConnections(n int) *Transport {
 	for _, one := range []*http.Transport{t.direct, t.proxied} {
 		one.MaxIdleConns, one.MaxIdleConnsPerHost = n, n
+	}
+	return t
+}
+
+// WithRoots makes t trust only roots, and returns t. t then retains no connections, so it need not be
+// closed. Call it before the first request.
+func (t *Transport) WithRoots(roots *x509.CertPool) *Transport {
+	for _, one := range []*http.Transport{t.direct, t.proxied} {
+		one.TLSClientConfig, one.DisableKeepAlives = &tls.Config{RootCAs: roots}, true
 	}
 	return t
 }

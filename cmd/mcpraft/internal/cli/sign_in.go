@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/shell"
 )
 
 const (
@@ -175,4 +176,22 @@ func (t Target) SignInURL() string {
 	t.renewal.mu.Lock()
 	defer t.renewal.mu.Unlock()
 	return t.renewal.context.SignIn.URL
+}
+
+// CheckAdminURLs returns an error unless the cluster that signs users in at server confirms that urls
+// are its admin addresses. known is false if server cannot be asked, because it is an older release.
+func (c *SavedContext) CheckAdminURLs(ctx context.Context, server string, urls []string) (known bool, err error) {
+	var check oauth.AdminCheck
+	err = c.withOAuthClient(ctx, func(ctx context.Context, client *http.Client) (err error) {
+		check, known, err = oauth.CheckAdminURLs(ctx, client, server, urls)
+		return err
+	})
+	switch {
+	case err != nil:
+		return false, fault.New(fault.Unreachable, "cannot check the admin address at %s: %v", server, err).WithHint("try again; add --ca-file if that address has a private CA")
+	case check.Unknown != "":
+		return true, fault.New(fault.Invalid, "cannot use a sign-in at %.200s: it is not an admin address of the cluster at %s", check.Unknown, server).
+			WithHint("use --addr %s; an administrator can add other addresses to auth.sign_in.admin_urls", shell.Quote(check.Use))
+	}
+	return known, nil
 }

@@ -82,6 +82,12 @@ func (a *App) Target() (Target, error) {
 		if t.scheme() == "https" {
 			given = Map(given, t.URL)
 		}
+		if t.renewal != nil && token == "" && !t.has(given) {
+			c, to := &t.renewal.context, Target{Addresses: given, CAFile: t.CAFile}
+			if _, err := c.CheckAdminURLs(context.Background(), c.SignIn.URL, Map(given, to.URL)); err != nil {
+				return Target{}, err
+			}
+		}
 		t.Addresses = given
 	}
 	if token != "" {

@@ -98,7 +98,7 @@ func (m loginMethod) obtainToken(ctx context.Context, a *cli.App, c *cli.SavedCo
 				c.MCP = []string{server}
 			}
 			return signIn(ctx, a, c, server, admin, m.printOnly)
-		case err != nil && required:
+		case err != nil && (required || fault.Of(err) == fault.Invalid):
 			return err
 		case required:
 			return fault.New(fault.Unsupported, "cannot log in with a browser: the cluster at %s has no auth.sign_in", admin).WithHint("use an API token, with --token-file FILE")

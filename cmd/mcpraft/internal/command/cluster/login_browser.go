@@ -20,7 +20,7 @@ import (
 const signInWait = 10 * time.Minute
 
 // findSignIn returns the URL at which users of c's cluster sign in, or "" if it has none, and the admin
-// address that responded.
+// address that responded. It returns an error if the token would go to any other server.
 func findSignIn(ctx context.Context, c cli.SavedContext) (server, admin string, err error) {
 	target := cli.Target{Addresses: c.Addresses, CAFile: c.CAFile}
 	config, err := target.TLS()
@@ -31,9 +31,18 @@ func findSignIn(ctx context.Context, c cli.SavedContext) (server, admin string, 
 	defer transport.CloseIdleConnections()
 	for _, addr := range c.Addresses {
 		admin = target.URL(addr)
-		if server, err = oauth.IssuerAt(ctx, oauth.NewHTTPClient(transport), admin+adminapi.ResourceMetadataPath); err == nil {
-			return server, admin, nil
+		var name string
+		if server, name, err = oauth.IssuerAt(ctx, oauth.NewHTTPClient(transport), admin+adminapi.ResourceMetadataPath); err != nil {
+			continue
 		}
+		if server == "" {
+			return "", admin, nil
+		}
+		known, err := c.CheckAdminURLs(ctx, server, cli.Map(c.Addresses, target.URL))
+		if err == nil && !known && name == "mcpraft" { // only the MCP port names its resource
+			err = fault.New(fault.Invalid, "cannot log in at %s: it is the MCP port", admin).WithHint("use --addr with the address of the admin API, whose default port is 7441")
+		}
+		return server, admin, err
 	}
 	return "", "", fault.New(fault.Unreachable, "cannot log in: %v", err).WithHint("check --addr, and add --ca-file if the cluster has a private CA")
 }
@@ -47,7 +56,7 @@ func signIn(ctx context.Context, a *cli.App, c *cli.SavedContext, server, admin 
 	defer callback.Close()
 	state, verifier := oauth2.GenerateVerifier(), oauth2.GenerateVerifier()
 	flow := oauth2.Config{ClientID: oauth.CLIClientID, RedirectURL: fmt.Sprintf("http://127.0.0.1:%d/callback", callback.Port()), Endpoint: oauth2.Endpoint{AuthURL: server + "/authorize"}}
-	// The consent page shows the admin address, because that server has chosen where the user signs in.
+	// The consent page checks the admin address, because that server has chosen where the user signs in.
 	address := flow.AuthCodeURL(state, oauth2.S256ChallengeOption(verifier), oauth2.SetAuthURLParam("admin_api", admin))
 	waiting, cancel := context.WithTimeout(ctx, signInWait)
 	defer cancel()

@@ -1,0 +1,28 @@
+package oauth
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"net/url"
+)
+
+// AdminCheckPath is where the gateway's MCP port reports whether URLs belong to its admin API. The
+// query has one parameter url for each.
+const AdminCheckPath = "/connections/-/admin-api"
+
+// An AdminCheck is the response at AdminCheckPath.
+type AdminCheck struct {
+	Unknown string `json:"unknown,omitempty"` // the first URL that is not an admin address
+	Use     string `json:"use,omitempty"`     // an admin address; set together with Unknown
+}
+
+// CheckAdminURLs asks the gateway at server whether urls belong to its admin API. known is false if
+// server is not a gateway, or is an older release.
+func CheckAdminURLs(ctx context.Context, client *http.Client, server string, urls []string) (c AdminCheck, known bool, err error) {
+	err = fetchJSON(ctx, client, server+AdminCheckPath+"?"+url.Values{"url": urls}.Encode(), &c)
+	if errors.Is(err, errNoDocument) {
+		return AdminCheck{}, false, nil
+	}
+	return c, err == nil, err
+}

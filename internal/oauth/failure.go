@@ -1,0 +1,127 @@
+package oauth
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+)
+
+// This file classifies the failures of token requests. Outages are listed, and every other failure
+// rejects either the gateway's client or the grant.
+
+// An Error is a response of a token endpoint that contains no access token.
+type Error struct {
+	Status int
+	Code   string // "" if the response has no error code
+
+	cause cause
+}
+
+func (e *Error) Error() string {
+	switch {
+	case e.Code == "" && e.cause == causeClient:
+		return fmt.Sprintf("the token endpoint rejected the client (HTTP %d)", e.Status)
+	case e.Code == "":
+		return fmt.Sprintf("the token endpoint responded with HTTP %d and no token", e.Status)
+	}
+	return fmt.Sprintf("the token endpoint rejected the request with %q (HTTP %d)", e.Code, e.Status)
+}
+
+// A cause is the reason why a token request failed.
+type cause int
+
+const (
+	causeUnclear cause = iota // a rejection that does not name its object; see Prober
+	causeOutage
+	causeClient
+	causeGrant
+)
+
+// codeCauses lists the error codes that have one meaning at every provider. unauthorized_client is
+// absent: Keycloak sends it for a wrong secret, and Atlassian for a dead refresh token.
+var codeCauses = map[string]cause{
+	"temporarily_unavailable": causeOutage, "server_error": causeOutage, "slow_down": causeOutage,
+	"ratelimited": causeOutage, "service_unavailable": causeOutage, "request_timeout": causeOutage, // Slack
+	"internal_error": causeOutage, "fatal_error": causeOutage, // Slack
+
+	"invalid_client":               causeClient,
+	"incorrect_client_credentials": causeClient,                                   // GitHub
+	"invalid_client_id":            causeClient, "bad_client_secret": causeClient, // Slack
+
+	"invalid_grant":     causeGrant,
+	"bad_refresh_token": causeGrant, "bad_verification_code": causeGrant, // GitHub
+	"invalid_refresh_token": causeGrant, "token_revoked": causeGrant, "token_expired": causeGrant, // Slack
+	"token_inactive":       causeGrant,                                                               // Hydra
+	"interaction_required": causeGrant, "login_required": causeGrant, "consent_required": causeGrant, // Entra
+}
+
+// IsOutageStatus reports whether an HTTP status means that the server did not decide the request.
+func IsOutageStatus(status int) bool {
+	return status >= 500 || slices.Contains([]int{
+		http.StatusProxyAuthRequired, http.StatusRequestTimeout, http.StatusMisdirectedRequest, http.StatusTooEarly, http.StatusTooManyRequests,
+	}, status)
+}
+
+// isOAuthStatus reports whether RFC 6749 allows status for an error of a token endpoint.
+func isOAuthStatus(status int) bool {
+	return status == http.StatusBadRequest || status == http.StatusUnauthorized
+}
+
+// isProxyPage reports whether a response without an error code comes from a proxy or a firewall.
+func isProxyPage(status int, body []byte) bool {
+	body = bytes.TrimSpace(body)
+	switch {
+	case status/100 == 3, status == http.StatusNotFound, status == http.StatusMethodNotAllowed, bytes.HasPrefix(body, []byte("<")):
+		return true
+	case len(body) == 0:
+		return status/100 == 2
+	}
+	return !isOAuthStatus(status) && !json.Valid(body)
+}
+
+// failureOf returns the error for a response without an access token.
+func failureOf(status int, code string, body []byte) *Error {
+	e := &Error{Status: status, Code: errorCode(code), cause: codeCauses[code]}
+	if IsOutageStatus(status) || code == "" && isProxyPage(status, body) {
+		e.cause = causeOutage
+	}
+	return e
+}
+
+// likelyCause returns the cause of e, or the most likely cause if the response is unclear.
+func (e *Error) likelyCause() cause {
+	switch {
+	case e.cause != causeUnclear:
+		return e.cause
+	case e.Code == "" && !isOAuthStatus(e.Status): // an API gateway without a route
+		return causeOutage
+	case e.Status == http.StatusUnauthorized, e.Code == "unauthorized_client":
+		return causeClient
+	}
+	return causeGrant
+}
+
+func causeOf(err error) cause {
+	if errors.Is(err, ErrUserRejected) {
+		return causeGrant
+	}
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.likelyCause()
+	}
+	return causeOutage
+}
+
+// GrantRejected reports whether err means that a code or a refresh token will never work again.
+func GrantRejected(err error) bool { return causeOf(err) == causeGrant }
+
+// ClientRejected reports whether err means that the provider does not accept the client.
+func ClientRejected(err error) bool { return causeOf(err) == causeClient }
+
+// ClientAccepted reports whether err is nil, or shows that the provider has rejected only the grant.
+func ClientAccepted(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return err == nil || ok && e.cause == causeGrant
+}

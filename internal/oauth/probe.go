@@ -1,0 +1,123 @@
+package oauth
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+)
+
+const (
+	baselineAge  = time.Minute
+	maxBaselines = 1024 // a full cache is cleared
+)
+
+// An Endpoint is a token endpoint together with the gateway's client there.
+type Endpoint struct {
+	HTTP     *http.Client
+	URL      string
+	Client   Client
+	Redirect string // a redirect URI of the client
+}
+
+// A Prober determines whether a provider rejects the gateway's client or only a grant. Many responses
+// do not say: Glewlwyd sends HTTP 400 without a code for both.
+//
+// It redeems a code that does not exist, once as the client and once with wrong credentials. The
+// provider accepts the client if the responses differ. The zero value is ready for concurrent use.
+type Prober struct {
+	mu        sync.Mutex // never held while blocking
+	baselines map[[3]string]baseline
+}
+
+// A baseline is an endpoint's response to wrong credentials. It is cached, because anyone can submit a
+// code, and a provider can lock a client after repeated failures.
+type baseline struct {
+	response Error
+	at       time.Time
+}
+
+// RequestToken is like the function RequestToken, but probes the client after an unclear rejection.
+func (p *Prober) RequestToken(ctx context.Context, at Endpoint, form url.Values) (Token, error) {
+	token, err := RequestToken(ctx, at.HTTP, at.URL, at.Client, form)
+	if e, ok := errors.AsType[*Error](err); ok && e.cause == causeUnclear {
+		maxAge := baselineAge
+		if form.Has("refresh_token") { // the result can end a login
+			maxAge = 0
+		}
+		e.cause = p.explain(ctx, at, e, at.probe(ctx, at.Client), maxAge)
+	}
+	return token, err
+}
+
+// Check returns the provider's response to a code that does not exist. Pass the result to
+// ClientRejected or ClientAccepted.
+func (p *Prober) Check(ctx context.Context, at Endpoint) error {
+	err := at.probe(ctx, at.Client)
+	if e, ok := errors.AsType[*Error](err); ok && e.cause == causeUnclear {
+		e.cause = p.explain(ctx, at, e, e, baselineAge)
+	}
+	return err
+}
+
+// explain returns the cause of the unclear rejection e. response is the result of the client's probe.
+func (p *Prober) explain(ctx context.Context, at Endpoint, e *Error, response error, maxAge time.Duration) cause {
+	probed, ok := errors.AsType[*Error](response)
+	switch {
+	case !ok:
+		return causeOutage
+	case probed.cause == causeOutage, probed.cause == causeClient:
+		return probed.cause
+	case e.Code == "unsupported_grant_type": // a new login would not help
+		return causeClient
+	}
+	switch wrong, ok := p.baselineOf(ctx, at, maxAge); {
+	case !ok:
+		return causeOutage
+	case wrong != *probed:
+		return causeGrant
+	case probed.cause == causeGrant: // the provider checks the code before the client
+		return e.likelyCause()
+	case probed.likelyCause() == causeOutage:
+		return causeOutage
+	}
+	return causeClient
+}
+
+func (at Endpoint) probe(ctx context.Context, as Client) error {
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	_, err := RequestToken(ctx, at.HTTP, at.URL, as, CodeGrant("mcpraft-probe", rand.Text()+rand.Text(), at.Redirect))
+	return err
+}
+
+// baselineOf returns the response of an endpoint to wrong credentials. ok is false during an outage.
+func (p *Prober) baselineOf(ctx context.Context, at Endpoint, maxAge time.Duration) (response Error, ok bool) {
+	key := [3]string{at.URL, at.Client.ID, at.Client.AuthMethod}
+	p.mu.Lock()
+	known := p.baselines[key]
+	p.mu.Unlock()
+	if time.Since(known.at) < maxAge {
+		return known.response, true
+	}
+	wrong := at.Client
+	if wrong.Secret == "" {
+		wrong.ID = rand.Text()
+	} else {
+		wrong.Secret = rand.Text()
+	}
+	e, ok := errors.AsType[*Error](at.probe(ctx, wrong))
+	if !ok || e.cause == causeOutage {
+		return response, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.baselines == nil || len(p.baselines) >= maxBaselines {
+		p.baselines = make(map[[3]string]baseline)
+	}
+	p.baselines[key] = baseline{*e, time.Now()}
+	return *e, true
+}

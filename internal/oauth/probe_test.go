@@ -1,0 +1,76 @@
+package oauth
+
+import (
+	"net/http"
+	"net/url"
+	"testing"
+)
+
+// A provider responds with the entries of a web: dead to a client that it accepts, and otherwise with
+// wrong.
+type provider struct{ dead, wrong string }
+
+func (p provider) RoundTrip(r *http.Request) (*http.Response, error) {
+	response := p.wrong
+	if _, secret, _ := r.BasicAuth(); secret == "current" {
+		response = p.dead
+	}
+	return web{r.URL.String(): response}.RoundTrip(r)
+}
+
+func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
+	const invalidClient, invalidGrant = `401||{"error":"invalid_client"}`, `400||{"error":"invalid_grant"}`
+	var prober Prober
+	causeWith := func(p provider, secret string) cause {
+		at := Endpoint{HTTP: NewHTTPClient(p), URL: "https://id.example/t", Client: Client{"gateway", secret, AuthBasic}}
+		_, err := prober.RequestToken(t.Context(), at, url.Values{"refresh_token": {"r"}})
+		return causeOf(err)
+	}
+	for _, unclear := range []string{
+		`400||`, `401||`, `400||{"error":"invalid_request"}`, `400||{"error":"unauthorized_client"}`, `401||{"error":"unauthorized_client"}`,
+		`403||{"error":"unauthorized_client"}`, `401||{"error":"access_denied"}`, `400||no such token`, `200||{"error":"something_new"}`,
+	} {
+		if got := causeWith(provider{dead: unclear, wrong: invalidClient}, "current"); got != causeGrant {
+			t.Errorf("%s for a dead token has the cause %d", unclear, got)
+		}
+		if got := causeWith(provider{dead: invalidGrant, wrong: unclear}, "expired"); got != causeClient {
+			t.Errorf("%s for an expired secret has the cause %d", unclear, got)
+		}
+	}
+	for _, outage := range []string{
+		`500||`, `429||`, `408||`, `302||`, `200||`, `404||{"message":"no Route matched"}`, `403||Forbidden`, `403||<html>Blocked</html>`,
+		`400||<html>Bad Request</html>`, `200||<html>Sign in</html>`, `400||{"error":"temporarily_unavailable"}`,
+	} {
+		if got := causeWith(provider{dead: outage, wrong: invalidClient}, "current"); got != causeOutage {
+			t.Errorf("%s has the cause %d", outage, got)
+		}
+	}
+	const firewall = `403||{"message":"Forbidden"}`
+	if got := causeWith(provider{firewall, firewall}, "current"); got != causeOutage {
+		t.Errorf("a firewall's response to every request has the cause %d", got)
+	}
+}
+
+func TestATokenGoesOnlyToItsResource(t *testing.T) {
+	const first = "https://host.example/first/mcp"
+	for _, test := range []struct {
+		resource, url string
+		allowed       bool
+	}{
+		{first, first + "/?key=2", true},
+		{first, "wss://HOST.example:443/first/mcp/v2", true},
+		{first, "https://replica.example/first/mcp", true},
+		{"https://host.example", "https://host.example/second/mcp", true},
+		{first, "https://replica.example/second/mcp", false},
+		{first, "https://host.example/second/mcp", false},
+		{first, first + "2", false},
+		{first, first + "/../../second/mcp", false},
+		{first, first + "/%2e%2e/%2e%2e/second/mcp", false},
+		{first, first + "/%252e%252e/x", false},
+		{"", "https://host.example/second/mcp", false},
+	} {
+		if got := Uncovered(test.resource, []string{first}, []string{test.url}); (len(got) == 0) != test.allowed {
+			t.Errorf("%+v: got %v", test, got)
+		}
+	}
+}
