@@ -37,8 +37,9 @@ const (
 	AlarmCacheRedis = "cache_redis" // the Redis cache is failing or holds tampered values
 	AlarmCacheDisk  = "cache_disk"  // the disk cache is failing or holds tampered values
 
-	AlarmLoginClient  = "login_client"  // a provider rejects the gateway's OAuth client
-	AlarmLoginCatalog = "login_catalog" // the account that lists an upstream needs a new login
+	AlarmLoginClient  = "login_client"   // a provider rejects the gateway's OAuth client
+	AlarmSignInClient = "sign_in_client" // an identity provider rejects the gateway's OAuth client
+	AlarmLoginCatalog = "login_catalog"  // the account that lists an upstream needs a new login
 
 	AlarmState         = "state"          // the state directory is invalid, was rejected, or is paused after a restore
 	AlarmStateMismatch = "state_mismatch" // the voters have had different state directories for five minutes

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/x509"
 	"net/http"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -16,22 +17,24 @@ import (
 // Providers are subject to the same address and proxy rules as upstreams.
 func (s *dataPlane) buildAccounts(self record.Principal) {
 	s.accounts = connection.New(required(connection.Config{
-		Replica:    s.node,
-		Keys:       s.auth.Keys(),
-		Alarms:     s.node,
-		Issuers:    s.auth,
-		Actor:      self,
-		Node:       s.c.Node.Node,
-		Process:    s.node.Status().Process,
-		PublicURL:  s.c.Auth.PublicURL,
-		Transport:  s.c.Gateway.transport(),
-		Registerer: s.registry,
-		Logger:     s.log,
+		Replica:       s.node,
+		Keys:          s.auth.Keys(),
+		Alarms:        s.node,
+		Issuers:       s.auth,
+		Actor:         self,
+		Node:          s.c.Node.Node,
+		Process:       s.node.Status().Process,
+		PublicURL:     s.c.Auth.PublicURL,
+		Transport:     s.c.Gateway.transport(),
+		TransportWith: func(roots *x509.CertPool) http.RoundTripper { return s.c.Gateway.transport().WithRoots(roots) },
+		Registerer:    s.registry,
+		Logger:        s.log,
 	}))
 	s.node.Watch(s.accounts.Changed)
 	s.node.Duty("connections", s.accounts.Maintain)
 	s.signIns = authserver.New(required(authserver.Config{
 		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
+		AdminTLS:      s.c.AdminTLS != nil,
 		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Duty("sign-ins", s.signIns.Purge)

@@ -21,6 +21,7 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 		Blocked:    func(c *exchange.Caller) bool { return s.access.Now().Blocked(c) != nil },
 		Fresh:      s.access.Fresh,
 		Scopes:     func() []string { return s.access.Now().Scopes() },
+		Alarms:     s.node,
 		Openers:    s.owner.rootKeys,
 		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
 	}, "Options"))

@@ -4,7 +4,9 @@ import (
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
+	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"net/http"
 	"net/url"
 	"strings"
@@ -50,6 +52,13 @@ func (p *Provider) serveOpenID(mux *http.ServeMux) {
 	})
 }
 
+// Subject returns the sub claim of a user. Like the subjects of hosted providers, it reveals no name.
+// The name is in the claim preferred_username.
+func Subject(user string) string {
+	sum := sha256.Sum256([]byte(user))
+	return hex.EncodeToString(sum[:12])
+}
+
 // SetGroups replaces the groups of a user.
 func (p *Provider) SetGroups(user string, groups ...string) {
 	p.locked(func() { p.groups[user] = groups })
@@ -69,7 +78,8 @@ func (p *Provider) Sign(claims jwt.MapClaims) string {
 }
 
 func (p *Provider) claims(kind, user string, claims jwt.MapClaims) jwt.MapClaims {
-	if claims["sub"], claims["groups"] = user, append([]string{}, p.groups[user]...); p.edit != nil {
+	claims["sub"], claims["preferred_username"] = Subject(user), user
+	if claims["groups"] = append([]string{}, p.groups[user]...); p.edit != nil {
 		p.edit(kind, claims)
 	}
 	return claims

@@ -113,7 +113,7 @@ func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialReques
 		return none, fault.New(fault.Unsupported, "a login needs cluster version %d, and the cluster has version %d", fsm.LoginsSince, version).WithHint("upgrade all nodes first")
 	}
 	if named.Credential != r.Name {
-		named.URL = "" // the caller may not be allowed to use that upstream's key
+		named.URL, named.ServerCA = "", "" // the caller may not be allowed to use that upstream's key
 	}
 	address, ok := redact.Restore(l.ServerURL, named.URL)
 	if !ok {
@@ -125,9 +125,13 @@ func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialReques
 	if err := checkSecureOrigins(l.Origins); err != nil {
 		return none, err
 	}
+	ca, err := serverCA(l.ServerCA)
+	if err != nil {
+		return none, err
+	}
 	return a.configureLogin(ctx, connection.Setup{
 		Query: oauth.Query{URL: address, Issuer: l.Issuer, Resource: r.Resource, Scopes: r.Scopes, Params: l.Params},
-		Name:  r.Name, Alias: l.Upstream, Registration: l.Registration,
+		Name:  r.Name, Alias: l.Upstream, Registration: l.Registration, ServerCA: cmp.Or(ca, named.ServerCA),
 		Client: oauth.Client{ID: r.ClientID, Secret: r.Secret, AuthMethod: l.AuthMethod},
 	}, &old)
 }
@@ -143,7 +147,7 @@ func checkSecureOrigins(origins []string) error {
 
 // checkAccounts rejects an upstream that could not use the accounts of its credential, or could not
 // tell its server who is calling.
-func (a *API) checkAccounts(ctx context.Context, u *record.Upstream) error {
+func (a *API) checkAccounts(ctx context.Context, caller *call, u *record.Upstream) error {
 	for _, name := range u.ForwardHeaders {
 		if err := upstream.ValidForwardHeader(name); err != nil {
 			return fault.New(fault.Invalid, "invalid forward_headers: %v", err)
@@ -179,5 +183,14 @@ func (a *API) checkAccounts(ctx context.Context, u *record.Upstream) error {
 	if err := connection.CheckPinned(u, &c); err != nil {
 		return err
 	}
-	return nil
+	connected, err := firstConnections(view, &c, nil)
+	if err != nil {
+		return err
+	}
+	unverified, err := connection.CheckPaths(view, u, &c, len(connected) > 0)
+	if unverified && !caller.isAdmin() {
+		return fault.New(fault.Forbidden, "permission denied: the accounts of credential %s may belong to another server on the same host", c.Name).
+			WithHint("ask a full administrator to add the upstream, or use a new credential")
+	}
+	return err
 }

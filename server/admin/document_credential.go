@@ -3,7 +3,6 @@ package admin
 import (
 	"cmp"
 	"context"
-	"path"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -26,7 +25,7 @@ func credentialDocument(c *record.Credential) any {
 		spec.Login.Issuer = ""
 	}
 	if spec.TokenURL = ""; l.RedirectURL != "" {
-		spec.Login.Upstream = path.Base(path.Dir(l.RedirectURL))
+		spec.Login.Upstream = connection.CallbackAlias(c)
 	}
 	if l.Registration == record.RegistrationManual {
 		spec.Login.AuthMethod = l.AuthMethod
@@ -102,7 +101,7 @@ func (p *planner) completeLogin(name string, r *adminapi.PutCredentialRequest) e
 	for _, d := range p.documents {
 		if spec, ok := d.spec.(*adminapi.UpstreamDocument); ok && spec.Credential == name {
 			u := upstreamRequest(d)
-			users = append(users, record.Upstream{Alias: u.Alias, Transport: u.Transport, URL: u.URL, FallbackURLs: u.FallbackURLs, Command: u.Command, HostHeader: u.HostHeader})
+			users = append(users, record.Upstream{Alias: u.Alias, Transport: u.Transport, URL: u.URL, FallbackURLs: u.FallbackURLs, Command: u.Command, HostHeader: u.HostHeader, ServerCA: u.ServerCA})
 		}
 	}
 	if len(users) == 0 && (l.Origins == nil || r.Kind == record.CredentialLogin && (l.Upstream == "" || l.ServerURL == "")) {
@@ -115,7 +114,7 @@ func (p *planner) completeLogin(name string, r *adminapi.PutCredentialRequest) e
 			l.Origins = append(l.Origins, u.Origins()...)
 		}
 		if r.Kind == record.CredentialLogin && cmp.Or(l.Upstream, u.Alias) == u.Alias {
-			l.Upstream, l.ServerURL = u.Alias, cmp.Or(l.ServerURL, u.URL)
+			l.Upstream, l.ServerURL, l.ServerCA = u.Alias, cmp.Or(l.ServerURL, u.URL), cmp.Or(l.ServerCA, u.ServerCA)
 		}
 	}
 	return nil

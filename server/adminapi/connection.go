@@ -36,6 +36,10 @@ type LoginSpec struct {
 	Upstream  string `cbor:"3,keyasint,omitempty" json:"upstream,omitempty"` // the alias in the redirect URI
 	ServerURL string `cbor:"4,keyasint,omitempty" json:"server_url,omitempty"`
 
+	// ServerCA holds PEM certificates that discovery also trusts for the host of ServerURL. It is not
+	// stored. The default is the CA of Upstream, if that upstream uses the credential.
+	ServerCA string `cbor:"20,keyasint,omitempty" json:"server_ca,omitempty" since:"4"`
+
 	Issuer       string   `cbor:"5,keyasint,omitempty" json:"issuer,omitempty"`
 	Registration string   `cbor:"6,keyasint,omitempty" json:"registration,omitempty"` // preregistered, cimd or dynamic
 	AuthMethod   string   `cbor:"7,keyasint,omitempty" json:"auth_method,omitempty"`  // client_secret_basic, client_secret_post or none

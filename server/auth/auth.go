@@ -121,6 +121,8 @@ type Config struct {
 	// Openers is called before a root key loses access to the key ring. It is nil if there are no
 	// other nodes.
 	Openers Openers
+	// Alarms, if not nil, receives the alarm about a client that an identity provider rejects.
+	Alarms Alarms
 }
 
 // An Auth authenticates callers. It is safe for concurrent use. To keep it up to date, call Run and
@@ -189,6 +191,7 @@ func New(c Config) (*Auth, error) {
 			Admin:     true,
 		}.Identified()})
 	}
+	alarm := &clientAlarm{alarms: c.Alarms, problems: make(map[string]string)}
 	for _, i := range c.Issuers {
 		v, err := newVerifier(i, c.PublicURL, c.HTTP, c.Logger)
 		if err != nil {
@@ -197,6 +200,7 @@ func New(c Config) (*Auth, error) {
 		if v.remote != nil {
 			v.remote.changed, v.remote.seen = a.invalidateCache, a.metrics.refreshed(i.Name)
 		}
+		v.idp.report = alarm.report
 		v.signIn = slices.Contains(c.SignIn.Issuers, i.Name)
 		a.verifiers = append(a.verifiers, v)
 	}

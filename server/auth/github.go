@@ -1,11 +1,15 @@
 package auth
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/url"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
@@ -17,6 +21,8 @@ const (
 	gitHubURL      = "https://github.com"
 	gitHubPageSize = 100
 	gitHubPages    = 10 // of organizations, and of teams
+
+	gitHubRevokeWait = 3 * time.Second
 )
 
 // IsGitHub reports whether i is GitHub or GitHub Enterprise Server.
@@ -79,12 +85,47 @@ func (g gitHubGroup) name() string {
 	return strings.ToLower(g.Login)
 }
 
-func (v *verifier) gitHubGet(ctx context.Context, path, accessToken string, result any) error {
-	api := strings.TrimSuffix(v.c.Issuer, "/") + "/api/v3"
-	if api == gitHubURL+"/api/v3" {
-		api = "https://api.github.com"
+func (v *verifier) gitHubAPI() string {
+	if base := strings.TrimSuffix(v.c.Issuer, "/"); base != gitHubURL {
+		return base + "/api/v3"
 	}
-	switch status, err := oauth.GetAs(ctx, v.idp.http, api+path, accessToken, result); {
+	return "https://api.github.com"
+}
+
+// gitHubRevoke revokes one access token. The user's other tokens stay valid.
+func (v *verifier) gitHubRevoke(ctx context.Context, accessToken string) error {
+	ctx, cancel := context.WithTimeout(ctx, gitHubRevokeWait)
+	defer cancel()
+	body, _ := json.Marshal(map[string]string{"access_token": accessToken}) // strings always encode
+	r, err := http.NewRequestWithContext(ctx, http.MethodDelete, v.gitHubAPI()+"/applications/"+url.PathEscape(v.c.Login.ClientID)+"/token", bytes.NewReader(body))
+	if err != nil {
+		return err
+	}
+	r.Header = http.Header{"Content-Type": {"application/json"}, "User-Agent": {"mcpraft"}}
+	r.SetBasicAuth(v.c.Login.ClientID, v.c.Login.Secret)
+	res, err := v.idp.http.Do(r)
+	if err != nil {
+		return oauth.Reason(err)
+	}
+	defer res.Body.Close()
+	if res.StatusCode/100 != 2 {
+		return fmt.Errorf("GitHub responded with HTTP %d", res.StatusCode)
+	}
+	return nil
+}
+
+// DiscardTokens disposes of the tokens of a login at the named issuer that the gateway does not store.
+// GitHub retains ten tokens per user, app and scope, so they would displace the stored token.
+func (a *Auth) DiscardTokens(ctx context.Context, issuer string, id Identity) {
+	if v, err := a.loginAt(issuer); err == nil && v.c.IsGitHub() && id.Tokens.Access != "" {
+		if err := v.gitHubRevoke(ctx, id.Tokens.Access); err != nil {
+			a.log.Warn("cannot revoke an unused token", "issuer", issuer, "error", err)
+		}
+	}
+}
+
+func (v *verifier) gitHubGet(ctx context.Context, path, accessToken string, result any) error {
+	switch status, err := oauth.GetAs(ctx, v.idp.http, v.gitHubAPI()+path, accessToken, result); {
 	case status == http.StatusUnauthorized: // 403 can be a rate limit
 		return fault.New(fault.Unauthenticated, "%s no longer accepts the user's token", v.c.Name)
 	case err != nil:

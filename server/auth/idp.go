@@ -31,6 +31,8 @@ const (
 type loginClient struct {
 	http      *http.Client
 	preferred atomic.Pointer[string] // the authentication method that the provider last accepted
+	prober    oauth.Prober
+	report    func(issuer string, rejection error) // nil, or receives each verdict on the client
 
 	mu     sync.Mutex // held during a fetch, so that other requests wait for it
 	server *oauth.Server
@@ -71,42 +73,6 @@ func (v *verifier) metadata(ctx context.Context) (*oauth.Server, error) {
 		}
 	}
 	return c.server, c.err
-}
-
-// requestToken sends a form to the provider's token endpoint. Providers do not reliably publish a
-// client's authentication method, so it tries another method if the provider rejects the client. A
-// provider checks the client first, so that spends no refresh token.
-func (v *verifier) requestToken(ctx context.Context, form url.Values) (token oauth.Token, err error) {
-	server, err := v.metadata(ctx)
-	if err != nil {
-		return token, err
-	}
-	for _, method := range v.authMethods() {
-		token, err = oauth.RequestToken(ctx, v.idp.http, server.TokenURL, v.clientWith(method), form)
-		if err == nil {
-			v.idp.preferred.Store(&method)
-		}
-		response, responded := errors.AsType[*oauth.Error](err)
-		if !responded || !oauth.ClientRejected(err) && response.Status != http.StatusUnauthorized && !form.Has("code") || oauth.GrantRejected(err) {
-			break
-		}
-	}
-	return token, err
-}
-
-func (v *verifier) authMethods() []string {
-	methods := []string{oauth.AuthBasic, oauth.AuthPost}
-	if v.c.Login.Secret == "" {
-		methods = []string{oauth.AuthNone, oauth.AuthBasic}
-	}
-	if last := v.idp.preferred.Load(); last != nil && *last == methods[1] || last == nil && v.c.IsGitHub() {
-		slices.Reverse(methods)
-	}
-	return methods
-}
-
-func (v *verifier) clientWith(method string) oauth.Client {
-	return oauth.Client{ID: v.c.Login.ClientID, Secret: v.c.Login.Secret, AuthMethod: method}
 }
 
 // identify returns the owner of the provider's tokens. nonce is "" after a refresh, and
@@ -158,6 +124,9 @@ func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string
 // idTokenClaims verifies that an ID token was issued to the gateway's client, and for the attempt with
 // the given nonce, if any.
 func (v *verifier) idTokenClaims(ctx context.Context, text, nonce string) (c claims, err error) {
+	if err := v.checkIDTokenMethod(text, nonce == ""); err != nil {
+		return nil, err
+	}
 	if _, err := v.parser.ParseWithClaims(text, &c, v.key(ctx)); err != nil && nonce == "" {
 		// A key rotation or a wrong clock must not sign users out.
 		return nil, fault.New(fault.Unavailable, "cannot verify the ID token from %s: %s", v.c.Name, fault.As(rejectionError(err)).Message)
@@ -192,7 +161,7 @@ func (v *verifier) addUserInfo(ctx context.Context, c claims, accessToken string
 	switch status, err := oauth.GetAs(ctx, v.idp.http, server.UserInfoURL, accessToken, &info); {
 	case c != nil && (status == http.StatusUnauthorized || status == http.StatusForbidden): // the access token may be for another resource
 		return c, errNoUserInfo
-	case status == http.StatusUnauthorized:
+	case status == http.StatusUnauthorized, c == nil && errors.Is(err, oauth.ErrUserRejected):
 		return nil, fault.New(fault.Unauthenticated, "%s no longer accepts the user's token", v.c.Name)
 	case err != nil || info == nil:
 		return nil, fault.New(fault.Unavailable, "cannot read the user's claims at %s: %v", v.c.Name, err).WithHint("try again")
@@ -304,6 +273,9 @@ func (a *Auth) RevokeAtIssuer(ctx context.Context, user record.Principal, token,
 	if err != nil {
 		return errors.ErrUnsupported
 	}
+	if v.c.IsGitHub() && hint == "access_token" { // it cannot revoke a refresh token
+		return v.gitHubRevoke(ctx, token)
+	}
 	server, err := v.metadata(ctx)
 	switch {
 	case err != nil:
@@ -312,29 +284,4 @@ func (a *Auth) RevokeAtIssuer(ctx context.Context, user record.Principal, token,
 		return errors.ErrUnsupported
 	}
 	return oauth.Revoke(ctx, v.idp.http, server.RevokeURL, v.clientWith(v.authMethods()[0]), token, hint)
-}
-
-// CheckLogin tests the gateway's client at the identity provider i without a user. It returns
-// problems that do not prevent a sign-in as warnings.
-func CheckLogin(ctx context.Context, i Issuer) (warnings []string, err error) {
-	v := &verifier{c: i.withDefaults(), idp: loginClient{http: newClient()}}
-	defer v.idp.http.CloseIdleConnections()
-	server, err := v.metadata(ctx)
-	if err != nil {
-		return nil, err
-	}
-	_, err = v.requestToken(ctx, url.Values{"grant_type": {"refresh_token"}, "refresh_token": {"mcpraft-doctor"}})
-	if _, responded := errors.AsType[*oauth.Error](err); oauth.ClientRejected(err) {
-		return nil, fault.New(fault.Unauthenticated, "issuer %s rejects the client %s", i.Name, i.Login.ClientID).
-			WithHint("check client_id and client_secret_file under auth.issuers.%s.login", i.Name)
-	} else if err != nil && !responded {
-		return nil, fault.New(fault.Unavailable, "cannot reach the token endpoint of issuer %s: %v", i.Name, oauth.Reason(err))
-	}
-	if oauth.IsEntra(i.Issuer) && v.c.Subject == "sub" {
-		warnings = append(warnings, "Entra ID gives a user another sub in each application; set claims.subject to oid")
-	}
-	if !i.IsGitHub() && !oauth.SignInProvider(server, i.LoginScopes).RequestsRefreshToken() {
-		warnings = append(warnings, "it does not list the scope offline_access; if it issues no refresh tokens, users must sign in every 12 hours")
-	}
-	return warnings, nil
 }

@@ -105,6 +105,7 @@ type Identity struct {
 // AuthenticateAdmin accept on every node.
 func (a *Auth) FinishLogin(ctx context.Context, b Begun, code string) (credentials string, err error) {
 	id, err := a.FinishSignIn(ctx, b, code)
+	a.DiscardTokens(ctx, b.Issuer, id)
 	return id.Credentials, err
 }
 

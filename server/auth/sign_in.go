@@ -38,6 +38,21 @@ type SignIn struct {
 
 	TokenLifetime time.Duration // of an access token; 0 means DefaultTokenLifetime
 	CheckInterval time.Duration // between checks of a user at the issuer; 0 means DefaultCheckInterval
+
+	// RefreshGrace is how long a replaced refresh token stays valid. 0 means two minutes, for only the
+	// token that was replaced last.
+	RefreshGrace time.Duration
+	Clients      []SignInClient
+	AdminURLs    []string // at which the CLI reaches the admin API, in addition to the nodes' addresses
+}
+
+// A SignInClient is an OAuth client that the operator has declared.
+type SignInClient struct {
+	ID           string // an HTTPS URL replaces the metadata document at that URL
+	Name         string // for the consent page
+	RedirectURIs []string
+	Secret       string        // "" for a public client
+	RefreshGrace time.Duration // 0 means SignIn.RefreshGrace
 }
 
 // Enabled reports whether the gateway is an authorization server.
@@ -174,7 +189,10 @@ func (a *Auth) SignInURL() string {
 
 // serverMetadata returns the gateway's own authorization server metadata (RFC 8414).
 func (a *Auth) serverMetadata() ([]byte, error) {
-	base, public := a.c.PublicURL, []string{"none"}
+	base, methods := a.c.PublicURL, []string{"none"}
+	if slices.ContainsFunc(a.c.SignIn.Clients, func(c SignInClient) bool { return c.Secret != "" }) {
+		methods = append(methods, "client_secret_basic", "client_secret_post")
+	}
 	metadata := map[string]any{
 		"issuer":                 base,
 		"authorization_endpoint": base + "/authorize",
@@ -186,8 +204,8 @@ func (a *Auth) serverMetadata() ([]byte, error) {
 		"response_modes_supported":                       []string{"query"},
 		"grant_types_supported":                          []string{"authorization_code", "refresh_token"},
 		"code_challenge_methods_supported":               []string{"S256"},
-		"token_endpoint_auth_methods_supported":          public,
-		"revocation_endpoint_auth_methods_supported":     public,
+		"token_endpoint_auth_methods_supported":          methods,
+		"revocation_endpoint_auth_methods_supported":     methods,
 		"authorization_response_iss_parameter_supported": true,
 		"client_id_metadata_document_supported":          a.c.SignIn.CIMD,
 	}

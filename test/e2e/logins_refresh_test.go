@@ -26,7 +26,9 @@ import (
 
 // A tokenWatch is a proxy in front of a provider. It counts the refresh tokens that arrive.
 type tokenWatch struct {
-	proxy httputil.ReverseProxy
+	proxy       httputil.ReverseProxy
+	spoil       atomic.Bool // replace refresh tokens with an unknown token
+	revocations atomic.Int64
 
 	mu                sync.Mutex
 	seen              map[string]bool
@@ -52,6 +54,12 @@ func (w *tokenWatch) ServeHTTP(out http.ResponseWriter, r *http.Request) {
 		}
 		w.seen[form.Get("refresh_token")] = true
 		w.mu.Unlock()
+		if w.spoil.Load() {
+			token := form.Get("refresh_token")
+			r.Body = io.NopCloser(strings.NewReader(strings.Replace(string(body), token, strings.Repeat("x", len(token)), 1)))
+		}
+	} else if form.Has("token_type_hint") {
+		w.revocations.Add(1)
 	}
 	w.proxy.ServeHTTP(out, r)
 }

@@ -22,6 +22,7 @@ import (
 
 	"golang.org/x/oauth2"
 
+	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -78,10 +79,18 @@ func startSignInCluster(t *testing.T, settings ...string) (*signInCluster, provi
 	return newSignInCluster(t).startWith(p.url, settings...), p
 }
 
-func (c *signInCluster) signIns(user string) []adminapi.SignIn {
+// corpID returns the ID of a user of the built-in identity provider or of oidc-provider.
+func corpID(name string) string { return "corp#" + oauthtest.Subject(name) }
+
+func (c *signInCluster) signIns(name string) []adminapi.SignIn {
+	c.t.Helper()
+	return c.signInsOf(corpID(name))
+}
+
+func (c *signInCluster) signInsOf(id string) []adminapi.SignIn {
 	c.t.Helper()
 	var page adminapi.Page[adminapi.SignIn]
-	c.RunJSON(&page, "auth", "sign-ins", "corp#"+user, "--consistency", "linearizable")
+	c.RunJSON(&page, "auth", "sign-ins", id, "--consistency", "linearizable")
 	return page.Items
 }
 

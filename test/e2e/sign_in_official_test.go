@@ -57,7 +57,7 @@ func TestSignInWithOfficialClients(t *testing.T) {
 	for _, idp := range []struct {
 		name, user, subject string
 		start               func(*testing.T, ...string) *signInCluster
-	}{{"oidc-provider", "ann", "ann", withOIDCProvider}, {"zitadel", zitadelUser, "id1", withZitadel}} {
+	}{{"oidc-provider", "ann", oauthtest.Subject("ann"), withOIDCProvider}, {"zitadel", zitadelUser, "id1", withZitadel}} {
 		t.Run(idp.name, func(t *testing.T) {
 			c := idp.start(t, shortTokens...)
 			c.addOpen("wiki")
@@ -69,10 +69,10 @@ func TestSignInWithOfficialClients(t *testing.T) {
 				t.Run(name, func(t *testing.T) {
 					c.must("auth", "sign-out", "corp#"+idp.subject)
 					refreshed := func() bool {
-						return slices.ContainsFunc(c.signIns(idp.subject), func(s adminapi.SignIn) bool { return s.Refreshed > s.Created })
+						return slices.ContainsFunc(c.signInsOf("corp#"+idp.subject), func(s adminapi.SignIn) bool { return s.Refreshed > s.Created })
 					}
 					client(t, c, c.userWith(idp.user, ""), refreshed)
-					if list := c.signIns(idp.subject); len(list) != 1 || !refreshed() {
+					if list := c.signInsOf("corp#" + idp.subject); len(list) != 1 || !refreshed() {
 						t.Errorf("want one sign-in that was refreshed, got %+v", list)
 					}
 				})

@@ -53,11 +53,11 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 	if page, err := c.userWith("eve", "").open(c.url+"/connections/-/signin", url.Values{"token": {ann.token}}); err != nil || page.status != http.StatusForbidden {
 		t.Errorf("a client's token opens the user's page: %v, %s", err, visibleText(page.text))
 	}
-	c.says(0, "auth sign-ins", "corp#ann", "corp#bob", "Editor", "dcr:")
+	c.says(0, "auth sign-ins", corpID("ann"), corpID("bob"), "Editor", "dcr:")
 
-	c.must("auth", "block", "corp#ann")
+	c.must("auth", "block", corpID("ann"))
 	ann.settles(t, "crm", "blocked") // although her account is connected
-	c.must("auth", "unblock", "corp#ann")
+	c.must("auth", "unblock", corpID("ann"))
 	ann.settles(t, "crm", `"text":"ann"`)
 
 	idp.SetGroups("bob", "sales")
@@ -65,18 +65,18 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 	eventually(t, "Bob's new group applies to his older token", func() bool {
 		return bob.refresh() == "ok" && strings.Contains(older.call(t.Context(), "wiki", "whoami"), fromAnyone)
 	})
-	c.must("auth", "block", "corp#bob")
+	c.must("auth", "block", corpID("bob"))
 	bob.settles(t, "wiki", "blocked")
 	if _, err := c.userWith("bob", "").approve(editor.authorizeURL()); err == nil || !strings.Contains(err.Error(), "blocked") {
 		t.Errorf("a blocked user signs in: %v", err)
 	}
-	c.must("auth", "unblock", "corp#bob")
+	c.must("auth", "unblock", corpID("bob"))
 	chat := c.register("Chat")
 	chat.signIn("dan")
 	c.must("auth", "block", "client:corp#"+c.signIns("dan")[0].Client)
 	eventually(t, "a blocked client cannot sign in, and that is audited", func() bool {
 		_, err := c.userWith("eve", "").approve(chat.authorizeURL())
-		return err != nil && strings.Contains(c.must("audit", "ls", "--user", "corp#eve"), "refused")
+		return err != nil && strings.Contains(c.must("audit", "ls", "--user", corpID("eve")), "refused")
 	})
 	for _, mistyped := range []string{"nope#ann", "group:corp#sales", "corp#*", "ann"} {
 		c.says(2, "auth sign-out "+mistyped, "mcpraft auth sign-ins")
@@ -94,7 +94,7 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 			}
 		})
 	}
-	c.says(0, "auth sign-out corp#ann --connections", "ended 1 sign-in", "removed 1 connection")
+	c.says(0, "auth sign-out "+corpID("ann")+" --connections", "ended 1 sign-in", "removed 1 connection")
 	streams.Wait()
 	ann.settles(t, "wiki", "401")
 	if got := ann.refresh(); got != "invalid_grant" || idp.Counts().Revocations != 2 {
@@ -109,7 +109,7 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 	if err != nil || ann.refresh() != "invalid_grant" {
 		t.Errorf("after Ann has revoked the client: %v", err)
 	}
-	c.says(0, "audit ls --limit 1000", "signins.authenticate", "signins.create", "signins.end", "signins.rejected", "corp#ann")
+	c.says(0, "audit ls --limit 1000", "signins.authenticate", "signins.create", "signins.end", "signins.rejected", corpID("ann"))
 	var everything strings.Builder
 	everything.WriteString(c.must("audit", "ls", "--limit", "1000", "-o", "json"))
 	for _, n := range c.nodes {
@@ -210,10 +210,10 @@ func TestSignInNeedsConsentInTheSameBrowser(t *testing.T) {
 	defer private.Close()
 	rejected("a private document", http.StatusServiceUnavailable)(victim.open(c.url+"/authorize?client_id="+url.QueryEscape(private.URL+"/client"), nil))
 
-	for admin, want := range map[string]bool{"https://evil.example:7441": true, "": true, "http://" + c.nodes[0].admin: false} {
+	for admin, want := range map[string]bool{"https://evil.example:7441": true, "": true, c.url: true, "http://127.0.0.1:1": true, "http://" + c.nodes[0].admin: false} {
 		cli := *client
 		cli.ClientID = "mcpraft-cli"
-		if p, err := victim.open(cli.authorizeURL()+"&admin_api="+url.QueryEscape(admin), nil); err != nil || strings.Contains(p.text, "not the address of a node") != want {
+		if p, err := victim.open(cli.authorizeURL()+"&admin_api="+url.QueryEscape(admin), nil); err != nil || strings.Contains(p.text, "not an admin address") != want || strings.Contains(p.text, "Allow access?") == want {
 			t.Errorf("the consent for a CLI that uses %q: %v, %s", admin, err, visibleText(p.text))
 		}
 	}
@@ -314,7 +314,7 @@ func (c *signInCluster) login(name string) cliUser {
 
 func (c *signInCluster) loginAs(u cliUser) cliUser {
 	out := u.runSigningIn(c.t, u.env(), true, binary, "login", "--addr", "http://"+c.nodes[1].admin, "--sso", "--no-browser")
-	if !strings.Contains(out, "logged in as user:corp#"+u.name) {
+	if !strings.Contains(out, "logged in as user:"+corpID(u.name)) {
 		c.t.Fatal(out)
 	}
 	return u
@@ -347,9 +347,13 @@ func TestSignInOfTheCLI(t *testing.T) {
 	c.addOpen("wiki")
 	c.Listed(1)
 	ann := c.login("ann")
+	ann.says(2, "login --sso --no-browser --addr "+c.url, "not an admin address", "use --addr http://"+c.nodes[0].admin)
+	ann.says(2, "login --sso --no-browser --addr http://"+c.nodes[0].admin+",http://127.0.0.1:1", "127.0.0.1:1: it is not an admin address")
+	ann.says(2, "auth whoami --context "+c.nodes[1].admin+" --addr 127.0.0.1:1", "not an admin address")
+	ann.says(0, "auth whoami --context "+c.nodes[1].admin+" --addr "+c.nodes[2].admin)
 	ann.says(4, "upstreams rm wiki", "permission denied")
 	ann.says(0, "tools call wiki__whoami", "anyone")
-	c.must("auth", "grant", "admin", "corp#ann")
+	c.must("auth", "grant", "admin", corpID("ann"))
 	eventually(t, "the role applies", func() bool { return ann.command(t.Context(), "upstreams disable wiki").Run() == nil })
 	ann.says(0, "upstreams enable wiki")
 	c.Listed(1)
@@ -408,13 +412,13 @@ func TestSignInOfTheCLI(t *testing.T) {
 		t.Errorf("after the logout: %+v", list)
 	}
 	ann = c.login("ann")
-	c.says(0, "auth sign-out corp#ann --id "+c.signIns("ann")[0].ID, "ended 1 sign-in")
+	c.says(0, "auth sign-out "+corpID("ann")+" --id "+c.signIns("ann")[0].ID, "ended 1 sign-in")
 	eventually(t, "the CLI asks for a login", func() bool {
 		out, err := ann.command(t.Context(), "auth whoami").CombinedOutput()
 		return err != nil && strings.Contains(string(out), "run: mcpraft login")
 	})
 	bridge = c.loginAs(ann).dial(t, "", legacyEra, nil, &mcp.CommandTransport{Command: ann.command(t.Context(), "stdio")})
-	c.must("auth", "sign-out", "corp#ann")
+	c.must("auth", "sign-out", corpID("ann"))
 	c.loginAs(ann)
 	if got, err := bridge.tool(t.Context(), "wiki__whoami", nil); got != "anyone" {
 		t.Errorf("a running bridge after a new login: %q, %v", got, err)

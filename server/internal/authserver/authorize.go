@@ -30,6 +30,7 @@ type Request struct {
 	Endpoint    string   `cbor:"5,keyasint,omitempty" json:"e,omitempty"` // see record.SignIn
 	Scopes      []string `cbor:"6,keyasint,omitempty" json:"o,omitempty"`
 	State       string   `cbor:"-" json:"s,omitempty"`
+	Former      string   `cbor:"-" json:"d,omitempty"` // see formerID; a block of it also applies
 
 	// Family is random. All codes for one Request share it, so one consent creates at most one sign-in.
 	Family family `cbor:"-" json:"f"`
@@ -54,14 +55,14 @@ func (s *Server) ParseRequest(ctx context.Context, rawQuery string) (*Request, e
 		return nil, err
 	}
 	r := &Request{Client: publicID(q.Get("client_id")), ClientName: c.Name, RedirectURI: q.Get("redirect_uri"), State: q.Get("state"), Challenge: q.Get("code_challenge")}
-	r.Family = family(randomID())
+	r.Family, r.Former = family(randomID()), formerID(q.Get("client_id"))
 	if r.RedirectURI == "" && len(c.RedirectURIs) == 1 {
 		r.RedirectURI = c.RedirectURIs[0]
 	}
 	if !slices.ContainsFunc(c.RedirectURIs, func(uri string) bool { return oauth.SameRedirect(uri, r.RedirectURI) }) {
 		return nil, oauthError(invalidRedirect, "the redirect URI is not one that the client has registered and that this gateway allows; an administrator can add URIs to auth.sign_in.redirect_uris")
 	}
-	if !s.allows(r.RedirectURI) {
+	if !c.declared && !s.allows(r.RedirectURI) {
 		return nil, redirectError(r.RedirectURI)
 	}
 	r.Scopes = s.c.Auth.Approvable(strings.Fields(q.Get("scope"))) // clients also request scopes that were not offered
@@ -138,18 +139,19 @@ type code struct {
 
 // Ready returns an error while the cluster cannot store sign-ins.
 func (s *Server) Ready(ctx context.Context) error {
-	_, err := s.timeline(ctx)
+	_, err := s.timeline(ctx, fsm.SignInsSince, "sign-in")
 	return err
 }
 
-func (s *Server) timeline(ctx context.Context) (record.Timeline, error) {
+// timeline returns the cluster's timeline, and an error if the cluster version is below since.
+func (s *Server) timeline(ctx context.Context, since uint32, feature string) (record.Timeline, error) {
 	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return record.Timeline{}, err
 	}
 	defer view.Close()
-	if version := view.Meta().ClusterVersion; version < fsm.SignInsSince {
-		err = fault.New(fault.Unavailable, "sign-in needs cluster version %d, and the cluster has version %d", fsm.SignInsSince, version).WithHint("an administrator must upgrade all nodes first")
+	if version := view.Meta().ClusterVersion; version < since {
+		err = fault.New(fault.Unavailable, "%s needs cluster version %d, and the cluster has version %d", feature, since, version).WithHint("an administrator must upgrade all nodes first")
 	}
 	return view.Meta().Timeline, err
 }
@@ -157,7 +159,7 @@ func (s *Server) timeline(ctx context.Context) (record.Timeline, error) {
 // Approve returns the URL that gives the client of r an authorization code. The caller must have
 // obtained the consent and the identity of user in the browser that it sends there.
 func (s *Server) Approve(ctx context.Context, r *Request, user record.Principal) (string, error) {
-	timeline, err := s.timeline(ctx)
+	timeline, err := s.timeline(ctx, fsm.SignInsSince, "sign-in")
 	if err != nil {
 		return "", err
 	}

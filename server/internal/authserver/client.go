@@ -21,6 +21,8 @@ import (
 
 const (
 	registeredPrefix = "dcr1."
+	portlessPrefix   = "dcr2." // like registeredPrefix, but the public ID ignores loopback ports
+	publicPrefix     = "dcr:"
 	maxClientID      = 2 << 10 // bytes
 	maxRedirectURIs  = 16      // per client
 )
@@ -29,22 +31,42 @@ const (
 type client struct {
 	Name         string   `cbor:"1,keyasint,omitempty"`
 	RedirectURIs []string `cbor:"2,keyasint"`
+
+	declared bool // the operator has allowed its redirect URIs
 }
 
 var cliClient = client{Name: "mcpraft CLI", RedirectURIs: []string{"http://127.0.0.1/callback"}}
 
 // publicID returns the name of a client in access rules and audit events.
 func publicID(id string) string {
+	if c, ok := decodeClient(id); ok && strings.HasPrefix(id, portlessPrefix) {
+		for i, uri := range c.RedirectURIs {
+			c.RedirectURIs[i] = oauth.WithoutLoopbackPort(uri)
+		}
+		c.RedirectURIs = slices.Compact(slices.Sorted(slices.Values(c.RedirectURIs)))
+		id, _ = encodeClient(c) // strings always encode
+	}
 	if !strings.HasPrefix(id, registeredPrefix) {
 		return id
 	}
 	sum := sha256.Sum256([]byte(id))
-	return "dcr:" + hex.EncodeToString(sum[:12])
+	return publicPrefix + hex.EncodeToString(sum[:12])
+}
+
+// formerID returns the public ID that an older release gave to the same registration, or "".
+func formerID(id string) string {
+	if encoded, ok := strings.CutPrefix(id, portlessPrefix); ok {
+		return publicID(registeredPrefix + encoded)
+	}
+	return ""
 }
 
 // client returns the client with the given ID.
 func (s *Server) client(ctx context.Context, id string) (client, error) {
-	switch {
+	switch d, ok := s.declared(id); {
+	case ok:
+		_, err := s.timeline(ctx, clientsSince, "a declared client")
+		return client{Name: cleanName(d.Name), RedirectURIs: d.RedirectURIs, declared: true}, err
 	case id == oauth.CLIClientID:
 		return cliClient, nil
 	case strings.HasPrefix(id, "https://") && s.c.CIMD:
@@ -64,6 +86,9 @@ func encodeClient(c client) (string, error) {
 // decodeClient is the inverse of encodeClient. Anyone can construct an ID, so it trusts nothing.
 func decodeClient(id string) (c client, ok bool) {
 	encoded, ok := strings.CutPrefix(id, registeredPrefix)
+	if !ok {
+		encoded, ok = strings.CutPrefix(id, portlessPrefix)
+	}
 	if !ok || len(id) > maxClientID {
 		return client{}, false
 	}
@@ -120,6 +145,9 @@ func (c *call) register() (any, error) {
 	id, err := encodeClient(registered)
 	if err != nil || len(id) > maxClientID {
 		return nil, oauthError(invalidMetadata, "the redirect URIs are too long; register fewer")
+	}
+	if _, err := c.timeline(c.ctx, clientsSince, "this client ID"); err == nil && slices.ContainsFunc(registered.RedirectURIs, oauth.IsLoopbackRedirect) {
+		id = portlessPrefix + strings.TrimPrefix(id, registeredPrefix)
 	}
 	return map[string]any{
 		"client_id": id, "client_id_issued_at": time.Now().Unix(), "client_name": registered.Name, "redirect_uris": registered.RedirectURIs,

@@ -2,6 +2,8 @@ package authserver
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 	"path"
@@ -30,6 +32,7 @@ const (
 type documents struct {
 	http    *http.Client
 	fetches *rate.Limiter
+	log     *slog.Logger
 
 	mu    sync.Mutex // never held while blocking
 	byURL map[string]document
@@ -40,8 +43,8 @@ type document struct {
 	fetched, used time.Time
 }
 
-func newDocuments(transport http.RoundTripper) *documents {
-	return &documents{http: oauth.NewHTTPClient(transport), fetches: rate.NewLimiter(fetchesPerSecond, fetchBurst), byURL: make(map[string]document)}
+func newDocuments(transport http.RoundTripper, log *slog.Logger) *documents {
+	return &documents{http: oauth.NewHTTPClient(transport), fetches: rate.NewLimiter(fetchesPerSecond, fetchBurst), log: log, byURL: make(map[string]document)}
 }
 
 // isDocumentURL reports whether id can be the URL of a document.
@@ -69,12 +72,13 @@ func (d *documents) get(ctx context.Context, id string) (client, error) {
 	}
 	err := oauthError(unavailable, "too many clients are signing in; try again in a few seconds")
 	if d.fetches.Allow() {
-		c, definite, ok := d.fetch(ctx, id)
-		if ok {
+		c, definite, cause := d.fetch(ctx, id)
+		if cause == nil {
 			d.store(id, c)
 			return c, nil
 		}
-		err = oauthError(invalidClient, "cannot get a valid metadata document for the client %s; if this gateway has no internet access, an administrator can set auth.sign_in.cimd to false", id)
+		d.log.Warn("cannot get the metadata document of a client", "client", id, "error", cause, "cached", !definite && age < documentMaxAge)
+		err = oauthError(invalidClient, "cannot get a valid metadata document for the client %s; an administrator can declare the client in auth.sign_in.clients, or set auth.sign_in.cimd to false", id)
 		if !definite {
 			err.Code = unavailable
 		} else {
@@ -90,27 +94,33 @@ func (d *documents) get(ctx context.Context, id string) (client, error) {
 	return client{}, err
 }
 
-// fetch requests a document. definite reports that a failure is not an outage.
-func (d *documents) fetch(ctx context.Context, id string) (c client, definite, ok bool) {
+// fetch requests a document. definite reports that a failure is not an outage. HTTP 403 is an outage,
+// because claude.ai sends it to some cloud addresses.
+func (d *documents) fetch(ctx context.Context, id string) (c client, definite bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, documentTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, id, nil)
 	if err != nil {
-		return c, true, false
+		return c, true, err
 	}
 	req.Header = http.Header{"Accept": {"application/json"}, "User-Agent": {"mcpraft"}}
 	res, err := d.http.Do(req)
 	if err != nil {
-		return c, false, false
+		return c, false, oauth.Reason(err)
 	}
 	defer res.Body.Close()
 	if res.StatusCode != http.StatusOK {
-		return c, res.StatusCode < 500 && res.StatusCode != http.StatusTooManyRequests, false
+		return c, !oauth.IsOutageStatus(res.StatusCode) && res.StatusCode != http.StatusForbidden, fmt.Errorf("it responded with HTTP %d", res.StatusCode)
 	}
 	m, ok := readMetadata(res.Body)
 	public := m.AuthMethod == "" || m.AuthMethod == oauth.AuthNone || slices.Contains(m.AuthMethods, oauth.AuthNone) // ChatGPT prefers private_key_jwt
-	ok = ok && m.ID == id && public && len(m.RedirectURIs) <= maxRedirectURIs
-	return client{Name: cleanName(m.Name), RedirectURIs: m.RedirectURIs}, ctx.Err() == nil, ok
+	switch {
+	case !ok: // such as the page of a firewall
+		return c, false, fmt.Errorf("the response is not a JSON object of at most %d bytes", maxBody)
+	case m.ID != id || !public || len(m.RedirectURIs) > maxRedirectURIs:
+		return c, true, fmt.Errorf("it must describe a public client with that ID and at most %d redirect URIs", maxRedirectURIs)
+	}
+	return client{Name: cleanName(m.Name), RedirectURIs: m.RedirectURIs}, true, nil
 }
 
 func (d *documents) store(id string, c client) {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -37,7 +38,7 @@ func TestAnInvalidIDTokenSignsNobodyIn(t *testing.T) {
 					response["id_token"], _ = jwt.NewWithClaims(method, claims).SignedString(key)
 				}
 			})
-			if _, _, err := w.identify("ann"); fault.Of(err) != fault.Unauthenticated {
+			if _, _, err := w.identify("ann"); fault.Of(err) != fault.Unauthenticated || method != nil && !strings.Contains(err.Error(), method.Alg()) {
 				t.Errorf("the algorithm %v: %v", method, err)
 			}
 		}
@@ -166,7 +167,7 @@ func TestGoogle(t *testing.T) {
 		}
 		w.provider.EditClaims(func(_ string, c jwt.MapClaims) {
 			delete(c, "groups")
-			maps.Copy(c, accounts[c["sub"]])
+			maps.Copy(c, accounts[c["preferred_username"]])
 		})
 		for user, want := range map[string]fault.Kind{"ann": 0, "guest": 0, "stranger": fault.Forbidden, "impostor": fault.Forbidden} {
 			_, sent, err := w.identify(user)
@@ -176,7 +177,7 @@ func TestGoogle(t *testing.T) {
 		}
 		tokens := w.signIn("ann")
 		w.provider.Intercept(func(out http.ResponseWriter, r *http.Request, _ http.HandlerFunc) { // a refresh returns no new refresh token
-			claims := jwt.MapClaims{"iss": google.Issuer, "aud": "gateway", "sub": "ann", "hd": accounts["ann"]["hd"], "exp": time.Now().Add(time.Hour).Unix()}
+			claims := jwt.MapClaims{"iss": google.Issuer, "aud": "gateway", "sub": oauthtest.Subject("ann"), "hd": accounts["ann"]["hd"], "exp": time.Now().Add(time.Hour).Unix()}
 			if !strings.HasPrefix(r.PostFormValue("refresh_token"), oauthtest.SecretPrefix) {
 				t.Error("the first refresh token was lost")
 			}
@@ -191,9 +192,14 @@ func TestGoogle(t *testing.T) {
 func TestGitHub(t *testing.T) {
 	inWorld(t, auth.Issuer{Name: "github", Issuer: "https://github.com", Groups: "groups", Require: []string{"Acme"}}, func(t *testing.T, w *world) {
 		organizations, status := `[{"login":"ACME"}]`, http.StatusOK
+		var revocations atomic.Int64
 		w.serveWeb(func(out http.ResponseWriter, r *http.Request) {
 			if r.URL.Host == "github.com" && r.URL.Path == "/login/oauth/access_token" && r.PostFormValue("client_secret") == "secret" {
 				fmt.Fprint(out, "access_token=gho_1&scope=read%3Aorg&token_type=bearer") // it never expires
+				return
+			}
+			if _, secret, _ := r.BasicAuth(); r.Method == http.MethodDelete && r.URL.Path == "/applications/gateway/token" && secret == "secret" {
+				revocations.Add(1)
 				return
 			}
 			if r.URL.Host != "api.github.com" || r.Header.Get("Authorization") != "Bearer gho_1" {
@@ -207,6 +213,11 @@ func TestGitHub(t *testing.T) {
 		})
 		tokens := w.signIn("octo")
 		w.wantCaller(tokens.Access, "583231 acme,acme/sre,other")
+		_, begun, err := w.c.Auth.BeginLogin(t.Context(), "github", gateway)
+		w.check(err)
+		if _, err := w.c.Auth.FinishLogin(t.Context(), begun, "code"); err != nil || revocations.Load() != 1 {
+			t.Errorf("a browser session revoked %d tokens, want its own: %v", revocations.Load(), err)
+		}
 		status = http.StatusForbidden // a rate limit
 		tokens = w.wantOK(w.later(tokens))
 		status = http.StatusOK

@@ -35,6 +35,7 @@ type Config struct {
 	Auth        *auth.Auth
 	Connections *connection.Manager
 	Actor       record.Principal // this node
+	AdminTLS    bool             // the admin port uses TLS
 
 	// LeaderChanged returns when this node last lost or found a leader.
 	LeaderChanged func() time.Time
@@ -59,7 +60,7 @@ type Server struct {
 func New(c Config) *Server {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.TokenLifetime, c.CheckInterval = cmp.Or(c.TokenLifetime, auth.DefaultTokenLifetime), cmp.Or(c.CheckInterval, auth.DefaultCheckInterval)
-	s := &Server{c: c, newest: raftnode.NewPacedReader(c.Replica), documents: newDocuments(c.Documents)}
+	s := &Server{c: c, newest: raftnode.NewPacedReader(c.Replica), documents: newDocuments(c.Documents, c.Logger)}
 	s.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "mcpraft_sign_in_requests_total",
 		Help: "Requests to the gateway's OAuth endpoints, by endpoint (register, token or revoke) and outcome (ok or an OAuth error code).",
@@ -147,6 +148,9 @@ func (s *Server) Serve(w http.ResponseWriter, r *http.Request, path string, q *e
 			s.c.Logger.Warn("cannot serve an OAuth request", "endpoint", endpoint, "request_id", q.ID, "error", err)
 			w.Header().Set("Retry-After", "1")
 			status, e = http.StatusServiceUnavailable, oauthError(unavailable, "%s; try again", fault.As(err).Message)
+		case e.Code == invalidClient:
+			w.Header().Set("WWW-Authenticate", `Basic realm="mcpraft"`)
+			status = http.StatusUnauthorized
 		case status != http.StatusMethodNotAllowed:
 			status = http.StatusBadRequest
 		}
@@ -169,15 +173,10 @@ func (c *call) proposer(user record.Principal, action string) connection.Propose
 	}
 }
 
-// signIn returns a sign-in, or the zero value if it is not live. If confirmed is set, the result
-// reflects every change that was committed before the call.
-func (s *Server) signIn(ctx context.Context, id record.ID, confirmed bool) (none record.SignIn, err error) {
-	var view *fsm.View
-	if confirmed {
-		view, err = s.newest.Read(ctx)
-	} else {
-		view, _, err = s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
-	}
+// signIn returns a sign-in, or the zero value if it is not live. The result reflects every change that
+// was committed before the call. Without a leader, it fails sooner than a proposal.
+func (s *Server) signIn(ctx context.Context, id record.ID) (none record.SignIn, err error) {
+	view, err := s.newest.Read(ctx)
 	if err != nil {
 		return none, err
 	}

@@ -1,6 +1,7 @@
 package authserver
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"errors"
@@ -20,10 +21,6 @@ import (
 )
 
 const (
-	// refreshGrace is how long a replaced refresh token gets the same successor. Clients that run in
-	// several processes send one token many times.
-	refreshGrace = 2 * time.Minute
-
 	checkWait      = 5 * time.Second // how long a request waits for the identity provider
 	outageLimit    = 4 * time.Hour   // how long a check counts while the provider is unavailable
 	uncheckedLimit = 12 * time.Hour  // how long a sign-in lasts if the provider cannot be asked again
@@ -46,9 +43,10 @@ func (c *call) form() (form url.Values, client string, err error) {
 	if name := repeatedParameter(form); name != "" {
 		return nil, "", oauthError(invalidRequest, "the parameter %.40s is repeated", name)
 	}
-	// All clients are public, so these only name the client. Some clients send them anyway.
+	// For a public client, these only name the client. Some clients send them anyway.
 	id := form.Get("client_id")
-	if user, _, ok := c.r.BasicAuth(); ok && id == "" {
+	user, password, ok := c.r.BasicAuth()
+	if ok && id == "" {
 		id, _ = url.QueryUnescape(user) // an invalid ID is reported below
 	}
 	if assertion, _, err := jwt.NewParser().ParseUnverified(form.Get("client_assertion"), jwt.MapClaims{}); err == nil && id == "" {
@@ -57,7 +55,7 @@ func (c *call) form() (form url.Values, client string, err error) {
 	if id == "" {
 		return nil, "", oauthError(invalidRequest, "client_id is missing")
 	}
-	return form, publicID(id), nil
+	return form, publicID(id), c.checkSecret(id, cmp.Or(password, form.Get("client_secret")))
 }
 
 func (c *call) token() (any, error) {
@@ -92,6 +90,9 @@ func (c *call) redeem(form url.Values, client string) (any, error) {
 	case subtle.ConstantTimeCompare([]byte(oauth2.S256ChallengeFromVerifier(verifier)), []byte(r.Challenge)) == 0:
 		return nil, oauthError(invalidGrant, "the code_verifier does not match the code_challenge")
 	}
+	if _, err := c.signIn(c.ctx, code.Family.signInID()); err != nil { // the cluster has no leader
+		return nil, err
+	}
 	first := firstRefreshToken(code.Family)
 	in := record.SignIn{
 		ID: code.Family.signInID(), User: code.User, Client: r.Client, ClientName: r.ClientName, Endpoint: r.Endpoint, Scopes: r.Scopes,
@@ -113,31 +114,32 @@ func (c *call) redeem(form url.Values, client string) (any, error) {
 	}
 }
 
-// refresh rotates a refresh token. It first trusts this replica, and consults the leader before any
-// decision other than a rotation, which the state machine checks.
+// refresh issues an access token, and rotates the refresh token if that is due.
 func (c *call) refresh(form url.Values, client string) (any, error) {
 	presented, ok := parseRefreshToken(form.Get("refresh_token"))
 	if !ok {
 		return nil, oauthError(invalidGrant, "this gateway did not issue the refresh token")
 	}
-	for try := range 3 { // a stale read, a lost race, and a read of the winner's result
-		in, err := c.signIn(c.ctx, presented.family.signInID(), try > 0)
+	for range 2 { // a lost race, and a read of the winner's result
+		in, err := c.signIn(c.ctx, presented.family.signInID())
 		current := in.Current == presented.hash()
 		switch {
 		case err != nil:
 			return nil, err
-		case try == 0 && !current:
-			continue
 		case in.ID.IsZero():
 			return nil, errEnded
 		case in.Client != client:
 			return nil, oauthError(invalidGrant, "the refresh token was issued to another client")
 		case !current && (in.Previous != presented.hash() || !c.withinGrace(&in)):
+			c.c.Logger.Warn("ending a sign-in whose refresh token was replaced; if several processes share it, raise auth.sign_in.refresh_grace", "client", in.Client, "sign_in", in.ID.String())
 			return nil, c.end(&in, actionReuse, oauthError(invalidGrant, "the refresh token was already used, so the sign-in has ended; sign in again"))
 		}
 		access, err := c.accessFor(&in, form["resource"])
 		if err != nil {
 			return nil, err
+		}
+		if current && !c.rotationDue(&in) {
+			return c.tokens(&in, access, presented)
 		}
 		if current {
 			in.Salt = randomID()
@@ -153,12 +155,6 @@ func (c *call) refresh(form url.Values, client string) (any, error) {
 	return nil, fault.New(fault.Unavailable, "the sign-in changed during the refresh")
 }
 
-// withinGrace reports whether the previous refresh token of in still gets its successor. The period
-// starts again with a new leader: an outage can hide a rotation from the client that asked for it.
-func (s *Server) withinGrace(in *record.SignIn) bool {
-	return min(time.Since(in.Refreshed.Time()), time.Since(s.c.LeaderChanged())) <= refreshGrace
-}
-
 // accessFor checks the resource of a token request and the user's standing at the identity provider,
 // and returns the access token to issue.
 func (c *call) accessFor(in *record.SignIn, resources []string) (none auth.AccessToken, err error) {
@@ -172,7 +168,7 @@ func (c *call) accessFor(in *record.SignIn, resources []string) (none auth.Acces
 	default:
 		endpoint = in.Endpoint
 	}
-	if !c.c.Auth.SignsIn(in.User.Issuer) {
+	if !c.c.Auth.SignsIn(in.User.Issuer) || c.wasUndeclared(in.Client) {
 		return none, errEnded
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, checkWait)
@@ -182,6 +178,9 @@ func (c *call) accessFor(in *record.SignIn, resources []string) (none auth.Acces
 		return none, errEnded
 	}
 	expires, unchecked := time.Now().Add(c.c.TokenLifetime), standing.Checked.Add(uncheckedLimit)
+	if in.Created != 0 && in.Created.Time().Before(standing.Checked) { // another client's sign-in does not extend this one
+		unchecked = in.Created.Time().Add(uncheckedLimit)
+	}
 	switch {
 	case err != nil:
 		return none, err
@@ -234,7 +233,7 @@ func (c *call) revoke() error {
 	} else if err != nil || time.Now().UnixMilli() >= access.Expires {
 		return nil //nolint:nilerr // RFC 7009, section 2.2
 	}
-	in, err := c.signIn(c.ctx, id, true)
+	in, err := c.signIn(c.ctx, id)
 	switch {
 	case err != nil || in.ID.IsZero():
 		return err

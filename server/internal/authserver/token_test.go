@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 )
@@ -57,7 +58,7 @@ func TestACodeWorksOnceAndOnlyForItsClient(t *testing.T) {
 }
 
 func (w *world) principal(user string) record.Principal {
-	return record.Principal{Issuer: w.issuer.Issuer, Subject: user}
+	return record.Principal{Issuer: w.issuer.Issuer, Subject: oauthtest.Subject(user)}
 }
 
 func (w *world) propose(ctx context.Context, c fsm.Command) error {
@@ -113,9 +114,9 @@ func TestEachSealedValueHasOnePurpose(t *testing.T) {
 		}
 		accepts := map[string]func(string) bool{
 			"code":    func(v string) bool { return w.redeem(v).Error == "" },
-			"access":  func(v string) bool { return w.caller("mcpraft-access."+v) == "ann" },
+			"access":  func(v string) bool { return w.caller("mcpraft-access."+v) == oauthtest.Subject("ann") },
 			"refresh": func(v string) bool { return w.refresh(refreshPrefix+v).Error == "" },
-			"login":   func(v string) bool { return w.caller("mcpraft-login."+v) == "ann" },
+			"login":   func(v string) bool { return w.caller("mcpraft-login."+v) == oauthtest.Subject("ann") },
 			"attempt": func(v string) bool { _, err := w.c.Connections.OpenAttempt(v); return err == nil },
 		}
 		for place, accept := range accepts {

@@ -48,6 +48,7 @@ type world struct {
 	provider *oauthtest.Provider
 	clientID string
 
+	alarms     sync.Map // messages by name
 	elected    time.Time
 	leaderless atomic.Bool
 	web        atomic.Pointer[http.HandlerFunc] // if set, it gets the requests to all other servers
@@ -89,8 +90,8 @@ func (w *world) serveWeb(f http.HandlerFunc) {
 	}
 }
 
-func (*world) Raise(string, string) {}
-func (*world) Clear(string)         {}
+func (w *world) Raise(name, message string) { w.alarms.Store(name, message) }
+func (w *world) Clear(name string)          { w.alarms.Delete(name) }
 
 func inWorld(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -106,7 +107,7 @@ func inWorld(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
 		w.Must(t, node, &fsm.PutKeyRing{Ring: ring})
 		w.Must(t, node, &fsm.PutMember{Member: record.Member{Node: "n1", Disk: record.ID{1}, Process: record.ID{1}, PeerAddr: "n:1", Supports: fsm.MaxVersion}})
 		settings := auth.SignIn{Issuers: []string{issuer.Name}, Scopes: []string{"write"}, RedirectURIs: []string{"https://chat.example/oauth/*"}, CIMD: true}
-		a, err := auth.New(auth.Config{Replica: w, Actor: node, Options: auth.Options{
+		a, err := auth.New(auth.Config{Replica: w, Actor: node, Alarms: w, Options: auth.Options{
 			Issuers: []auth.Issuer{issuer}, PublicURL: gateway, Root: root, HTTP: &http.Client{Transport: w}, SignIn: settings,
 		}})
 		w.check(err)
@@ -256,9 +257,11 @@ func (w *world) caller(token string) string {
 	return strings.TrimSpace(c.Principal.Subject + " " + strings.Join(c.Groups, ","))
 }
 
+// wantCaller accepts a user's name in place of the subject.
 func (w *world) wantCaller(token, want string) {
 	w.t.Helper()
-	if got := w.caller(token); got != want {
+	name, groups, _ := strings.Cut(want, " ")
+	if got := w.caller(token); got != want && got != strings.TrimSpace(oauthtest.Subject(name)+" "+groups) {
 		w.t.Errorf("the token is %q, want %q", got, want)
 	}
 }

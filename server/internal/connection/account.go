@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
@@ -117,20 +115,6 @@ func (m *Manager) checkPinned(u *record.Upstream, c *record.Credential) error {
 	}
 	m.pinned.Store(u.Alias, checked)
 	return nil
-}
-
-// CheckPinned returns an error if u would send the tokens of c to an origin that c does not list.
-func CheckPinned(u *record.Upstream, c *record.Credential) *fault.Error {
-	origin := c.Login.Unpinned(u)
-	if origin == "" {
-		return nil
-	}
-	flag := "--login " + modeOf(c)
-	if c.Kind == record.CredentialKey {
-		flag = "--personal-key " + cmp.Or(c.Header, "env")
-	}
-	return fault.New(fault.Invalid, "upstream %q cannot use credential %q: its accounts were not connected for %s", u.Alias, c.Name, origin).
-		WithHint("to move the upstream, which disconnects all accounts, run: mcpraft upstreams set %s --url URL %s", u.Alias, flag)
 }
 
 // ErrDelegated returns the error for an API token that someone else created for its user.
@@ -308,30 +292,4 @@ func (a *Account) Unauthorized(alias string, catalog bool) *fault.Error {
 		return fault.As(err)
 	}
 	return a.m.accountError(alias, s, catalog, "was rejected by the server (HTTP 401)")
-}
-
-// LacksScopes records that the upstream asked for scopes, so that the next login requests them. It
-// returns the error for the request, or nil if a login has already requested all of them.
-func (a *Account) LacksScopes(alias string, scopes []string) *fault.Error {
-	s, err := a.current(alias)
-	if err != nil || s.credential.Kind != record.CredentialLogin || len(union(s.rec.Scopes, scopes)) == len(s.rec.Scopes) {
-		return nil
-	}
-	if wanted := union(s.rec.WantedScopes, scopes); len(wanted) > len(s.rec.WantedScopes) {
-		update := fsm.ConnectionUpdate{Key: s.rec.Key, WantedScopes: wanted}
-		if len(union(s.rec.Scopes, wanted)) > record.MaxConnectionScopes || a.m.propose(a.ctx, &fsm.UpdateConnections{Updates: []fsm.ConnectionUpdate{update}}) != nil {
-			return nil
-		}
-	}
-	return a.m.accountError(alias, s, false, "needs more permissions")
-}
-
-// union returns the distinct scopes of lists, in order of first appearance.
-func union(lists ...[]string) (all []string) {
-	for _, scope := range slices.Concat(lists...) {
-		if !slices.Contains(all, scope) {
-			all = append(all, scope)
-		}
-	}
-	return all
 }

@@ -22,6 +22,7 @@ type Setup struct {
 	Alias        string // of the upstream, which the redirect URI names
 	Client       oauth.Client
 	Registration string
+	ServerCA     string // PEM certificates that are also trusted for the server's host
 }
 
 // reservedParams are the parameters of an authorization request that the gateway sets itself.
@@ -55,7 +56,8 @@ func (m *Manager) Configure(ctx context.Context, s Setup, old *record.Credential
 		return c, fault.New(fault.Unsupported, "cannot use %s as a redirect URI: providers require HTTPS", redirect).
 			WithHint("set auth.public_url on every node to the HTTPS URL at which users reach the MCP port")
 	}
-	p, err := oauth.Discover(ctx, m.http, s.Query)
+	s.HasClient = s.Client.ID != "" || s.Registration == record.RegistrationDocument
+	p, err := oauth.Discover(ctx, m.httpTrusting(s.URL, s.ServerCA), s.Query)
 	if err != nil {
 		return c, err
 	}
@@ -131,11 +133,30 @@ func (m *Manager) obtainClient(ctx context.Context, s Setup, server *oauth.Serve
 		return given, fault.New(fault.Unsupported, "issuer %s does not support dynamic client registration", l.Issuer).
 			WithHint("create a client there with the redirect URI %s, and pass it with --client-id and --client-secret-file", l.RedirectURL)
 	}
+	web := m.httpTrusting(s.URL, s.ServerCA)
 	if was.RegisterURL == l.RegisterURL && was.RedirectURL == l.RedirectURL && was.ClientRejected == 0 && sameEndpoints &&
 		len(union(old.Scopes, c.Scopes)) == len(old.Scopes) { // a client is registered for its scopes
-		return m.client(old)
+		stored, err := m.client(old)
+		if err != nil {
+			return stored, err
+		}
+		return m.workingClient(ctx, oauth.Endpoint{HTTP: web, URL: c.TokenURL, Client: stored, Redirect: l.RedirectURL}, old)
 	}
-	return oauth.Register(ctx, m.http, l.RegisterURL, l.RedirectURL, server.RegistrationMethod(), c.Scopes)
+	return oauth.Register(ctx, web, l.RegisterURL, l.RedirectURL, server.RegistrationMethod(), c.Scopes)
+}
+
+// workingClient returns the dynamic client of c, or a new client if the provider has forgotten it. It
+// asks the token endpoint, because a provider does not redirect the browser back for an unknown client.
+func (m *Manager) workingClient(ctx context.Context, at oauth.Endpoint, c *record.Credential) (_ oauth.Client, err error) {
+	stored, l := at.Client, &c.Login
+	if l.ClientRejected == 0 && !oauth.ClientRejected(m.prober.Check(ctx, at)) {
+		return stored, nil
+	}
+	at.Client, err = oauth.Register(ctx, at.HTTP, l.RegisterURL, l.RedirectURL, l.AuthMethod, c.Scopes)
+	if err == nil && l.ClientRejected == 0 && oauth.ClientRejected(m.prober.Check(ctx, at)) {
+		return stored, nil // the provider responds like that to every client
+	}
+	return at.Client, err
 }
 
 func (m *Manager) setClient(c *record.Credential, client oauth.Client) (err error) {

@@ -10,10 +10,12 @@
 //
 // # Guarantees
 //
-//   - A token goes only to the origins that were pinned in its credential.
+//   - A token goes only to the origins that were pinned in its credential, and only to the paths
+//     that [CheckPaths] has allowed.
 //   - At most one process refreshes a connection at a time. A refresh token is sent again only after
 //     a failure or a takeover; see fsm.BeginRefresh.
 //   - The response to a refresh is proposed until it commits, also during a graceful shutdown.
-//   - Only the provider's rejection of a refresh token ends a login. An outage does not.
+//   - Only the provider's rejection of a refresh token ends a login. An outage does not, and
+//     neither does an expired secret of a preregistered client.
 //   - No method returns a token to anything but an upstream request, and no error contains one.
 package connection

@@ -19,6 +19,7 @@ import (
 // Issuers sends requests to users' identity providers. *auth.Auth implements it.
 type Issuers interface {
 	SignsIn(issuer string) bool
+	SignInClient(issuer string) string
 	Reconfirm(ctx context.Context, user record.Principal, old oauth.Token) (oauth.Token, *record.Profile, error)
 	Exchange(ctx context.Context, user record.Principal, accessToken string, c *record.Credential) (oauth.Token, error)
 	RevokeAtIssuer(ctx context.Context, user record.Principal, token, hint string) error
@@ -37,7 +38,11 @@ func (m *Manager) SaveIdentity(ctx context.Context, user record.Principal, group
 		return fault.New(fault.Unreachable, "the identity provider did not return a bearer token of at most %d bytes", oauth.MaxTokenBytes)
 	}
 	key := record.IssuerKey(user)
-	tokens, err := m.tokensOf(key, token, time.Now())
+	var h history
+	if old, err := m.snapshot(key); err == nil { // otherwise the earlier token only stays valid
+		h.Replaced = m.withReplaced(&old.rec)
+	}
+	tokens, err := m.tokensOf(key, token, time.Now(), h)
 	if err != nil {
 		return err
 	}

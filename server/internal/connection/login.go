@@ -1,9 +1,11 @@
 package connection
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/url"
+	"path"
 	"strings"
 	"sync"
 	"time"
@@ -89,6 +91,7 @@ type Attempt struct {
 	Replaces        uint64 // Connection.Login when the attempt began
 	State, Verifier string
 	Scopes          []string
+	Extra           []string `json:",omitempty"` // the Scopes that the credential did not list
 	Expires         time.Time
 }
 
@@ -98,19 +101,20 @@ func (m *Manager) Begin(ctx context.Context, t *Target, to Destination) (address
 	if t.Credential.Kind != record.CredentialLogin {
 		return "", nil, fault.New(fault.Invalid, "upstream %s does not take a login", t.Upstream.Alias)
 	}
-	if pinned := t.Credential.Login.RedirectURL; !strings.HasSuffix(pinned, "/connections/"+t.Upstream.Alias+"/callback") {
-		return "", nil, fault.New(fault.Unsupported, "upstream %s shares its accounts with the upstream that has the redirect URI %s", t.Upstream.Alias, pinned).
-			WithHint("log in at that upstream")
+	callback := CallbackAlias(&t.Credential)
+	if err := m.checkCallback(ctx, t); err != nil {
+		return "", nil, err
 	}
-	if pinned := t.Credential.Login.RedirectURL; !oauth.SameRedirect(pinned, m.CallbackURL(t.Upstream.Alias)) {
+	if pinned := t.Credential.Login.RedirectURL; !oauth.SameRedirect(pinned, m.CallbackURL(callback)) {
 		return "", nil, fault.New(fault.Precondition, "upstream %s has the redirect URI %s, but the gateway's public URL is now %s", t.Upstream.Alias, pinned, m.c.PublicURL).
 			WithHint("an administrator can run: mcpraft upstreams set %s --login %s", t.Upstream.Alias, modeOf(&t.Credential))
 	}
 	if err := m.changes.take(t.User); err != nil {
 		return "", nil, err
 	}
-	if l := &t.Credential.Login; l.ClientRejected != 0 && l.Registration == record.RegistrationDynamic {
-		if err := m.registerAgain(ctx, &t.Credential); err != nil {
+	// The CLI and the console log in right after they save a credential, which has checked its client.
+	if l := &t.Credential.Login; l.ClientRejected != 0 || to == (Destination{}) || time.Since(t.Credential.Updated.Time()) > time.Minute {
+		if err := m.replaceForgottenClient(ctx, t); err != nil {
 			return "", nil, err
 		}
 	}
@@ -121,11 +125,9 @@ func (m *Manager) Begin(ctx context.Context, t *Target, to Destination) (address
 	c := &t.Credential
 	a = &Attempt{
 		Alias: t.Upstream.Alias, User: t.User, Credential: c.Name, Generation: c.Login.Generation, Catalog: t.Catalog, Replaces: old.Login,
-		State: m.newState(t.Upstream.Alias, to), Verifier: oauth2.GenerateVerifier(), Scopes: c.Scopes, Expires: time.Now().Add(attemptAge),
+		State: m.newState(callback, to), Verifier: oauth2.GenerateVerifier(), Scopes: m.scopesFor(c, &old), Expires: time.Now().Add(attemptAge),
 	}
-	if all := union(c.Scopes, old.Scopes, old.WantedScopes); len(all) <= record.MaxConnectionScopes {
-		a.Scopes = all
-	}
+	a.Extra = without(a.Scopes, c.Scopes)
 	options := append(oauth.AuthOptions(c.Login.Params), oauth2.S256ChallengeOption(a.Verifier))
 	if c.Resource != "" {
 		options = append(options, oauth2.SetAuthURLParam("resource", c.Resource))
@@ -134,13 +136,46 @@ func (m *Manager) Begin(ctx context.Context, t *Target, to Destination) (address
 	return flow.AuthCodeURL(a.State, options...), a, nil
 }
 
-// registerAgain replaces a dynamic client that the provider has forgotten, and reloads c. The old
-// client's connections become invalid.
-func (m *Manager) registerAgain(ctx context.Context, c *record.Credential) error {
-	client, err := oauth.Register(ctx, m.http, c.Login.RegisterURL, c.Login.RedirectURL, c.Login.AuthMethod, c.Scopes)
-	if err == nil {
-		err = m.setClient(c, client)
+// CallbackAlias returns the alias in the redirect URI of a login credential. Other upstreams can use
+// the credential, also after that upstream was removed.
+func CallbackAlias(c *record.Credential) string { return path.Base(path.Dir(c.Login.RedirectURL)) }
+
+// checkCallback returns an error if another provider now uses the redirect URI of t. That provider
+// could pass off a code of this provider as its own.
+func (m *Manager) checkCallback(ctx context.Context, t *Target) error {
+	alias := CallbackAlias(&t.Credential)
+	if alias == t.Upstream.Alias {
+		return nil
 	}
+	return m.read(ctx, raftnode.Linearizable, func(view *fsm.View) error {
+		owner, err := TargetOf(view, alias, t.User)
+		if k := fault.Of(err); k == fault.NotFound || k == fault.Unsupported {
+			return nil
+		}
+		if err != nil || owner.Credential.Kind != record.CredentialLogin || owner.Credential.TokenURL == t.Credential.TokenURL {
+			return err
+		}
+		return fault.New(fault.Conflict, "cannot connect to %s: another upstream now uses its redirect URI", t.Upstream.Alias).
+			WithHint("an administrator can run: mcpraft upstreams set %s --login %s", t.Upstream.Alias, modeOf(&t.Credential))
+	})
+}
+
+// replaceForgottenClient registers a dynamic client again if the provider has forgotten it, and
+// reloads the credential of t. The old client's connections become invalid.
+func (m *Manager) replaceForgottenClient(ctx context.Context, t *Target) error {
+	c := &t.Credential
+	if c.Login.Registration != record.RegistrationDynamic {
+		return nil
+	}
+	at, err := m.endpointOf(c, t.Upstream.Alias)
+	if err != nil {
+		return err
+	}
+	client, err := m.workingClient(ctx, at, c)
+	if err != nil || client == at.Client {
+		return err
+	}
+	err = m.setClient(c, client)
 	if err == nil {
 		err = m.propose(ctx, &fsm.PutCredential{Credential: *c, IfRevision: c.Revision})
 	}
@@ -169,24 +204,26 @@ func (m *Manager) Finish(ctx context.Context, t *Target, a *Attempt, response ur
 	case a.Credential != c.Name || a.Generation != c.Login.Generation:
 		return failed(fault.Conflict, "its settings have changed since the login began")
 	case err != nil:
-		return failed(fault.Invalid, err)
+		return cmp.Or(m.forgetDeniedScopes(ctx, t, a, err), failed(fault.Invalid, err))
 	}
 	// A provider that sees a code twice revokes the tokens that it issued the first time.
-	if old, err := m.connectionOf(ctx, t); err != nil {
+	old, err := m.connectionOf(ctx, t)
+	if err != nil {
 		return err
-	} else if old.Login != a.Replaces {
+	}
+	if old.Login != a.Replaces {
 		return failed(fault.Conflict, "this login, or another one, has already finished")
 	}
-	tokens, err := m.redeem(ctx, t, a, code)
+	tokens, err := m.redeem(ctx, t, a, code, history{Replaced: m.withReplaced(&old), Extra: a.Extra})
 	if err != nil {
 		return err
 	}
 	return propose(ctx, &fsm.PutConnection{Catalog: a.Catalog, Connection: record.Connection{Key: t.Key(), Generation: a.Generation, Tokens: tokens, Scopes: a.Scopes, Upstream: a.Alias}})
 }
 
-func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string) (record.Tokens, error) {
+func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string, h history) (record.Tokens, error) {
 	c := &t.Credential
-	client, err := m.client(c)
+	at, err := m.endpointOf(c, t.Upstream.Alias)
 	if err != nil {
 		return record.Tokens{}, err
 	}
@@ -197,20 +234,25 @@ func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string
 	ctx, cancel := context.WithTimeout(ctx, exchangeTimeout)
 	defer cancel()
 	asked := time.Now()
-	token, err := oauth.RequestToken(ctx, m.http, c.TokenURL, client, form)
+	token, err := m.prober.RequestToken(ctx, at, form)
 	if err == nil {
+		m.clearRejectedLogin(c.Name)
 		err = token.Check()
 	}
 	if err == nil && len(token.Refresh) > oauth.MaxTokenBytes {
 		err = errors.New("the refresh token is too large")
 	}
 	if err == nil {
-		return m.tokensOf(t.Key(), token, asked)
+		return m.tokensOf(t.Key(), token, asked, h)
+	}
+	if denied := m.forgetDeniedScopes(ctx, t, a, err); denied != nil {
+		return record.Tokens{}, denied
 	}
 	e := fault.New(fault.Unreachable, "cannot connect to %s: %s", a.Alias, reasonOf(err)).WithHint("start the login again")
 	if token.Access != "" {
 		e.Hint = "the gateway cannot use this provider's tokens; an administrator can set up API keys instead, with --personal-key"
 	} else if oauth.ClientRejected(err) {
+		m.reportRejectedLogin(t)
 		e.Hint = "the provider does not accept the gateway's client; an administrator can correct it: " + clientHint(a.Alias, c)
 	}
 	return record.Tokens{}, e
@@ -219,10 +261,10 @@ func (m *Manager) redeem(ctx context.Context, t *Target, a *Attempt, code string
 // clientHint returns the command that replaces the client of a credential.
 func clientHint(alias string, c *record.Credential) string {
 	command := "mcpraft upstreams set " + alias + " --login " + modeOf(c)
-	switch l := &c.Login; {
-	case l.Registration == record.RegistrationManual:
+	switch c.Login.Registration {
+	case record.RegistrationManual:
 		command += " --client-secret-file FILE"
-	case l.ClientRejected == 0: // Configure would reuse the client
+	case record.RegistrationDocument: // Configure would reuse the client
 		command += " --unset login"
 	}
 	return command
@@ -250,7 +292,7 @@ func (m *Manager) SaveKey(ctx context.Context, t *Target, key string, propose Pr
 	if err := m.changes.take(t.User); err != nil {
 		return err
 	}
-	tokens, err := m.tokensOf(t.Key(), oauth.Token{Access: key}, time.Now())
+	tokens, err := m.tokensOf(t.Key(), oauth.Token{Access: key}, time.Now(), history{})
 	if err != nil {
 		return err
 	}

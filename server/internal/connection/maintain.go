@@ -3,7 +3,6 @@ package connection
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -27,7 +26,7 @@ const (
 // Maintain is the leader task for term (see raftnode.Node.Duty). It raises the alarms about logins,
 // removes invalid and idle connections, and reseals tokens so that the key ring can drop old keys.
 func (m *Manager) Maintain(ctx context.Context, term raftnode.Term) error {
-	defer m.c.Alarms.Clear(raftnode.AlarmLoginClient)
+	defer m.setRejectedRefreshes(nil)
 	defer m.c.Alarms.Clear(raftnode.AlarmLoginCatalog)
 	if m.c.Keys.Ready(ctx) != nil {
 		return nil //nolint:nilerr // ctx is done
@@ -100,21 +99,9 @@ func (m *Manager) checkCredentials(ctx context.Context) (generations map[string]
 		}
 		return nil
 	})
-	m.setAlarm(raftnode.AlarmLoginClient, clients)
+	m.setRejectedRefreshes(clients)
 	m.setAlarm(raftnode.AlarmLoginCatalog, catalogs)
 	return generations, err
-}
-
-func (m *Manager) setAlarm(name string, problems []string) {
-	const most = 3
-	switch {
-	case len(problems) == 0:
-		m.c.Alarms.Clear(name)
-	case len(problems) > most:
-		m.c.Alarms.Raise(name, fmt.Sprintf("%s; and %d more", strings.Join(problems[:most], "; "), len(problems)-most))
-	default:
-		m.c.Alarms.Raise(name, strings.Join(problems, "; "))
-	}
 }
 
 // CatalogState reports whether the upstreams of a credential can be listed with a connection, and

@@ -3,6 +3,7 @@ package connection
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"log/slog"
 	"net/http"
 	"strings"
@@ -54,6 +55,8 @@ type Config struct {
 	// Transport sends requests to providers. It must reject addresses that this node is not allowed
 	// to connect to.
 	Transport http.RoundTripper
+	// TransportWith returns a transport like Transport that trusts only roots.
+	TransportWith func(roots *x509.CertPool) http.RoundTripper
 
 	Registerer prometheus.Registerer // nil disables metrics
 	Logger     *slog.Logger          // nil discards logs
@@ -66,6 +69,8 @@ type Manager struct {
 	newest  *raftnode.PacedReader
 	metrics *metrics
 	changes changeLimiter
+	alarm   clientAlarm
+	prober  oauth.Prober
 	pinned  sync.Map // pins by upstream alias; see checkPinned
 
 	slots      chan struct{} // limits the refreshes in flight
@@ -103,6 +108,7 @@ func New(c Config) *Manager {
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return &Manager{
 		c: c, http: oauth.NewHTTPClient(c.Transport), newest: raftnode.NewPacedReader(c.Replica), metrics: newMetrics(c.Registerer),
+		alarm:    clientAlarm{logins: make(map[string]string)},
 		slots:    make(chan struct{}, maxRefreshes),
 		stopping: make(chan struct{}), wake: make(chan struct{}, 1), sweep: make(chan struct{}, 1),
 		credentials: make(map[string]*record.Credential), entries: make(map[string]*entry), outdated: make(map[*entry]bool),
@@ -118,6 +124,7 @@ func (m *Manager) Changed(list []fsm.Change) {
 			m.invalidate(c.Key)
 		case fsm.ChangedCredential:
 			m.invalidateCredential(c.Key)
+			m.clearRejectedLogin(c.Key)
 		case fsm.ChangedAll:
 			m.invalidateCredential("")
 		}

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -450,7 +451,7 @@ func FuzzSecrets(f *testing.F) {
 			return
 		}
 		encoded, _ := encodeSecrets(s)
-		if again, err := decodeSecrets(encoded); err != nil || again != s {
+		if again, err := decodeSecrets(encoded); err != nil || !reflect.DeepEqual(again, s) {
 			t.Errorf("%+v decodes as %+v, %v", s, again, err)
 		}
 	})

@@ -132,7 +132,7 @@ func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err er
 	if err != nil {
 		return false, err
 	}
-	client, err := m.client(s.credential)
+	at, err := m.endpointOf(s.credential, s.rec.Upstream)
 	if err != nil {
 		return false, err
 	}
@@ -167,7 +167,8 @@ func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err er
 		if s.credential.Resource != "" {
 			form.Set("resource", s.credential.Resource)
 		}
-		token, err = oauth.RequestToken(ctx, m.http, s.credential.TokenURL, client, form)
+		oauth.AdaptRefresh(form, s.credential.Login.Issuer, s.rec.Scopes)
+		token, err = m.prober.RequestToken(ctx, at, form)
 		result, err = m.resultOf(s, old, token, asked, err)
 	}
 	if err != nil {
@@ -180,7 +181,7 @@ func (m *Manager) tryRefresh(s *snapshot, cause refreshCause) (sent bool, err er
 	if err = m.store(result); fault.Of(err) == fault.NotFound && token.Access != "" { // a logout came first
 		ctx, cancel := context.WithTimeout(context.Background(), revokeTimeout)
 		defer cancel()
-		m.revoke(ctx, s.credential, s.rec.Key.User, secrets{Access: token.Access, Refresh: token.Refresh})
+		m.revoke(ctx, s.credential, &s.rec, secrets{Access: token.Access, Refresh: token.Refresh})
 	}
 	if errors.Is(err, errStopping) {
 		return true, err
@@ -197,30 +198,31 @@ func (m *Manager) resultOf(s *snapshot, old secrets, token oauth.Token, asked ti
 	result = &fsm.FinishRefresh{Key: s.rec.Key, Version: s.rec.Version, Process: m.c.Process}
 	if failure == nil {
 		failure = token.Check()
+		result.NeedsLogin = failure != nil // the login explains which tokens the gateway can use
 	}
 	if failure != nil {
 		token.Access = ""
 		result.Failure, result.ClientRejected = reasonOf(failure), oauth.ClientRejected(failure)
 		// A dynamic client is registered again at the next login.
-		result.NeedsLogin = oauth.GrantRejected(failure) || result.ClientRejected && s.credential.Login.Registration == record.RegistrationDynamic
+		result.NeedsLogin = result.NeedsLogin || oauth.GrantRejected(failure) || result.ClientRejected && s.credential.Login.Registration == record.RegistrationDynamic
 	}
 	if len(token.Refresh) > oauth.MaxTokenBytes {
 		token.Refresh = ""
 	}
 	if token.Access != "" || token.Refresh != "" {
 		token.Refresh = cmp.Or(token.Refresh, old.Refresh) // not every provider rotates it
-		result.Tokens, err = m.tokensOf(s.rec.Key, token, asked)
+		result.Tokens, err = m.tokensOf(s.rec.Key, token, asked, old.history)
 	}
 	return result, err
 }
 
 // tokensOf seals a response that was requested at asked.
-func (m *Manager) tokensOf(key record.ConnectionKey, token oauth.Token, asked time.Time) (t record.Tokens, err error) {
+func (m *Manager) tokensOf(key record.ConnectionKey, token oauth.Token, asked time.Time, h history) (t record.Tokens, err error) {
 	t = record.Tokens{Issued: record.LogTimeAt(asked), Refreshable: token.Refresh != ""}
 	if token.Lifetime > 0 {
 		t.Expires = t.Issued.Add(token.Lifetime)
 	}
-	t.Sealed, err = m.seal(key, secrets{Access: token.Access, Refresh: token.Refresh})
+	t.Sealed, err = m.seal(key, secrets{Access: token.Access, Refresh: token.Refresh, history: h})
 	return t, err
 }
 

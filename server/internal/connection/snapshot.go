@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -117,6 +118,14 @@ func (s *snapshot) refreshWindow() (from, until time.Time) {
 type secrets struct {
 	Access  string `cbor:"1,keyasint,omitempty"` // the access token or API key
 	Refresh string `cbor:"2,keyasint,omitempty"`
+	history
+}
+
+// A history is the part of secrets that outlasts a refresh. Older releases ignore it.
+type history struct {
+	Replaced []string `cbor:"20,keyasint,omitempty"` // tokens of earlier logins, oldest first; see withReplaced
+	Extra    []string `cbor:"21,keyasint,omitempty"` // granted scopes that the credential did not list
+	Denied   []string `cbor:"22,keyasint,omitempty"` // scopes that the provider has denied since the login
 }
 
 const secretsVersion = 1
@@ -135,6 +144,9 @@ func decodeSecrets(plain []byte) (s secrets, err error) {
 
 func (m *Manager) seal(key record.ConnectionKey, s secrets) ([]byte, error) {
 	plain, err := encodeSecrets(s)
+	if len(plain) > 2*oauth.MaxTokenBytes { // the current tokens must always fit in the record
+		plain, err = encodeSecrets(secrets{Access: s.Access, Refresh: s.Refresh})
+	}
 	if err != nil {
 		return nil, err
 	}

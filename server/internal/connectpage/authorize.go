@@ -13,8 +13,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/oauth"
-	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
@@ -41,7 +39,6 @@ type consent struct {
 	Loopback  bool
 	CLI       bool
 	AdminAPI  string // the address that the CLI claims to use
-	Foreign   bool   // that address is not known to belong to this cluster
 	Server    string // the only server that the client can use, or ""
 	Resource  string
 	Scopes    []string
@@ -61,6 +58,11 @@ func (v *visit) authorize() error {
 	}
 	if err := cmp.Or(err, server.Ready(v.r.Context())); err != nil {
 		return err
+	}
+	if r.IsCLI() {
+		if err := v.checkAdminAPI(); err != nil {
+			return v.renderError(page{Title: "This client cannot sign in", Final: true}, err)
+		}
 	}
 	var csrf string
 	if err := v.cookies.Get(v.r, consentPurpose, consentCookie, &csrf); err != nil && !errors.Is(err, signin.ErrNoCookie) {
@@ -89,33 +91,9 @@ func (v *visit) askConsent(r *authserver.Request, csrf string) error {
 		c.Publisher = hostOf(r.Client)
 	}
 	if c.CLI {
-		address := v.r.URL.Query().Get("admin_api")
-		c.AdminAPI, c.Foreign = hostOf(address), !v.isOwnHost(address)
+		c.AdminAPI = hostOf(v.r.URL.Query().Get("admin_api"))
 	}
 	return v.render(http.StatusOK, page{Title: "Allow access?", Consent: c})
-}
-
-// isOwnHost reports whether address is on the user's machine, the gateway's public host or a node. Any
-// server can direct the CLI to sign in here, and would then receive the user's token.
-func (v *visit) isOwnHost(address string) bool {
-	u, err := url.Parse(address)
-	if err != nil || u.Hostname() == "" {
-		return false
-	}
-	if public, err := url.Parse(v.c.PublicURL); oauth.IsLoopbackRedirect("http://"+u.Host+"/") || err == nil && strings.EqualFold(public.Hostname(), u.Hostname()) {
-		return true
-	}
-	view, _, err := v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any})
-	if err != nil {
-		return false
-	}
-	defer view.Close()
-	for m, err := range view.Members() {
-		if err == nil && strings.EqualFold(m.AdminAddr, u.Host) {
-			return true
-		}
-	}
-	return false
 }
 
 func clientName(name string) string { return cmp.Or(name, "An unnamed client") }
@@ -168,10 +146,11 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 		return err
 	}
 	id, err := v.c.Auth.FinishSignIn(ctx, a.Begun, code)
-	if err != nil {
-		return err
+	if err == nil {
+		err = v.checkBlocks(id.Caller, r)
 	}
-	if err := v.checkBlocks(id.Caller, r); err != nil {
+	if err != nil {
+		v.c.Auth.DiscardTokens(ctx, a.Issuer, id)
 		return err
 	}
 	v.caller = id.Caller
@@ -197,7 +176,10 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 // checkBlocks denies and audits the sign-in of a blocked user or client. r can be nil.
 func (v *visit) checkBlocks(user exchange.Caller, r *authserver.Request) error {
 	if r != nil {
-		user.ClientID = r.Client
+		user.ClientID = r.Former
+		if former := user.Identified(); r.Former == "" || v.c.Access.Now().Blocked(&former) == nil {
+			user.ClientID = r.Client
+		}
 	}
 	if user = user.Identified(); v.c.Access.Now().Blocked(&user) == nil {
 		return nil

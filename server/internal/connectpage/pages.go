@@ -261,12 +261,15 @@ func (v *visit) callback(alias string) error {
 		v.retry = alias
 		return fault.New(fault.Invalid, "this login was not started in this browser, has expired, or has already finished")
 	}
-	t, err := v.target(alias)
-	if err == nil {
-		err = v.c.Connections.Finish(v.r.Context(), t, &attempt, response, v.propose("connections.connect"))
-	}
+	t, err := v.target(attempt.Alias)
 	if err != nil {
 		return err
 	}
-	return v.showChanged(alias)
+	if connection.CallbackAlias(&t.Credential) != alias {
+		return fault.New(fault.Forbidden, "cannot connect to %s: the login was started by another user, or for another server", alias).WithHint("start the login again")
+	}
+	if err := v.c.Connections.Finish(v.r.Context(), t, &attempt, response, v.propose("connections.connect")); err != nil {
+		return err
+	}
+	return v.showChanged(attempt.Alias)
 }

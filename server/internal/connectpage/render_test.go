@@ -24,7 +24,7 @@ func pagesWith(text string) map[string]page {
 		"consent": {Consent: &consent{
 			Client: text, Publisher: text, Returns: text, Server: text, Resource: text, Scopes: []string{text}, Issuers: []string{text}, CSRF: text,
 		}},
-		"CLI consent": {Consent: &consent{Client: text, CLI: true, Loopback: true, AdminAPI: text, Foreign: true}},
+		"CLI consent": {Consent: &consent{Client: text, CLI: true, Loopback: true, AdminAPI: text}},
 		"sign-in":     {SignIn: true, Server: text, Issuers: []link{{text, text}}, Error: text},
 		"connections": {List: true, Servers: servers, Clients: []signedInClient{{text, text, text, text}}},
 		"one server":  {List: true, Server: text, Servers: servers[:1]},

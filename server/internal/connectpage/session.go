@@ -79,6 +79,8 @@ func (v *visit) routeSignIn(action string) error {
 		return v.showSignIn(next, nil)
 	case "POST signin":
 		return v.startSession(strings.TrimSpace(v.r.PostFormValue("token")), next)
+	case "GET admin-api":
+		return v.serveAdminCheck()
 	case "POST continue":
 		return v.resume()
 	case "POST end":

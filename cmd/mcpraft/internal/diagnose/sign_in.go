@@ -43,7 +43,7 @@ func consoleOrigin(c *config.Config) string {
 }
 
 func checkIssuer(ctx context.Context, e *Section, c *config.Config, i auth.Issuer) {
-	warnings, err := auth.CheckLogin(ctx, i)
+	warnings, err := auth.CheckLoginAt(ctx, i, c.PublicURL())
 	signIn := slices.Contains(c.Auth.SignIn.Issuers, i.Name)
 	switch {
 	case err != nil && signIn:

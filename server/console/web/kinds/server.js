@@ -31,11 +31,18 @@ function originsOf({ transport, command, url, fallback_urls = [], host_header })
 	return [...new Set(origins)].sort();
 }
 
+/** changesPath reports whether spec has a URL that the accounts of old were not connected for. @param {any} spec @param {any} old */
+function changesPath(spec, old) {
+	const base = (/** @type {string} */ address) => address.replace(/\/?([?#].*)?$/, '/');
+	const [url, before, resource] = [spec.url, old.url, old.stored?.resource].map((address) => base(address ?? ''));
+	return spec.auth !== 'exchange' && url !== before && !url.startsWith(resource);
+}
+
 /** credentialOf returns the credential that the server will use. spec is set if the form creates it, and changed is set if it must be written. @param {Draft} draft */
 function credentialOf({ name, spec, old }) {
 	const { server, account } = split(spec);
 	if (spec.auth === 'none' || spec.auth === 'credential') return { name: server.credential, changed: false };
-	const moved = hasAccounts(spec) && !!old && !originsOf(spec).every((origin) => old.object.stored?.login?.origins?.includes(origin));
+	const moved = hasAccounts(spec) && !!old && (changesPath(spec, old.object) || !originsOf(spec).every((origin) => old.object.stored?.login?.origins?.includes(origin)));
 	const changed = !old || moved || !same({ ...account, disconnect: undefined }, split(old.spec).account);
 	const current = old?.object.credential;
 	const names = ownCredentials(spec.auth === 'header' ? 'header' : 'login', name);

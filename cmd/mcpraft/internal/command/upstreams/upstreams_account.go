@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -87,10 +88,10 @@ func managedAccountNames(alias string) []string { return []string{"login-" + ali
 
 // saveAccounts stores the credential for the accounts of spec, and sets spec.Credential.
 //
-// It updates the current credential if the tokens still go to the same origins, so that users stay
+// It updates the current credential if the tokens still go to the same server, so that users stay
 // connected. Otherwise it creates a credential. No account is disconnected before the upstream is
 // saved, so an invalid flag disconnects no account.
-func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spec *adminapi.UpstreamSpec, inUse string) (created bool, err error) {
+func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spec, before *adminapi.UpstreamSpec) (created bool, err error) {
 	to := &record.Upstream{Transport: spec.Transport, Command: spec.Command, URL: spec.URL, FallbackURLs: spec.FallbackURLs, HostHeader: spec.HostHeader}
 	s.deferred = nil
 	var old adminapi.Credential
@@ -99,9 +100,9 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 			return false, err
 		}
 	}
-	created = old.Login == nil || (&record.Login{Origins: old.Login.Origins}).Unpinned(to) != ""
+	created = old.Login == nil || (&record.Login{Origins: old.Login.Origins}).Unpinned(to) != "" || changesPath(&old, before, spec)
 	if created {
-		old = adminapi.Credential{Name: spareName(managedAccountNames(s.alias), inUse)}
+		old = adminapi.Credential{Name: spareName(managedAccountNames(s.alias), before.Credential)}
 		old.Login = &adminapi.LoginSpec{Origins: to.Origins()}
 	}
 	r := &adminapi.PutCredentialRequest{Name: old.Name}
@@ -113,7 +114,12 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 			return false, err
 		}
 	}
-	if _, _, err = c.PutCredential(ctx, r); fault.Of(err) == fault.Conflict && fault.As(err).Details[adminapi.DetailDisconnects] != "" {
+	_, _, err = c.PutCredential(ctx, r)
+	if err != nil && spec.ServerCA != "" && fault.As(err).Details[oauth.DetailUntrusted] != "" { // an older node would reject the field
+		r.Login.ServerCA = spec.ServerCA
+		_, _, err = c.PutCredential(ctx, r)
+	}
+	if fault.Of(err) == fault.Conflict && fault.As(err).Details[adminapi.DetailDisconnects] != "" {
 		err = s.confirmDisconnect("change the " + fault.As(err).Details[adminapi.DetailDisconnects])
 		r.Login.Disconnect, s.deferred = true, r
 	}
@@ -127,6 +133,13 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 		spec.SessionMode = "per_principal"
 	}
 	return created, nil
+}
+
+// changesPath reports whether spec has a URL that the accounts of old were not connected for. A token
+// exchange has no accounts.
+func changesPath(old *adminapi.Credential, before, spec *adminapi.UpstreamSpec) bool {
+	inUse, urls := append([]string{before.URL}, before.FallbackURLs...), append([]string{spec.URL}, spec.FallbackURLs...)
+	return old.Kind != record.CredentialExchange && len(oauth.Uncovered(old.Resource, inUse, urls)) > 0
 }
 
 // finishAccounts runs after the upstream is saved. It makes the change that saveAccounts has deferred,

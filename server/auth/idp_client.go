@@ -1,0 +1,175 @@
+package auth
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/golang-jwt/jwt/v5"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/raftnode"
+)
+
+// This file authenticates the gateway's client at an identity provider, and reports its problems.
+
+// requestToken sends a form to the provider's token endpoint.
+func (v *verifier) requestToken(ctx context.Context, form url.Values) (token oauth.Token, err error) {
+	isExchange := !form.Has("code") && !form.Has("refresh_token")
+	err = v.asClient(ctx, form.Has("code"), func(at oauth.Endpoint) (err error) {
+		if isExchange { // a rejection ends nothing, so it needs no probe
+			token, err = oauth.RequestToken(ctx, at.HTTP, at.URL, at.Client, form)
+		} else {
+			token, err = v.idp.prober.RequestToken(ctx, at, form)
+		}
+		return err
+	})
+	if v.idp.report != nil && (err == nil || oauth.ClientRejected(err) && !isExchange) {
+		v.idp.report(v.c.Name, err)
+	}
+	return token, err
+}
+
+// asClient calls send with the provider's token endpoint. Providers do not reliably publish a client's
+// authentication method, so it tries another method if the provider rejects the client. A provider
+// checks the client first, so that spends no refresh token. If repeatable is set, it also does so
+// after an unclear response.
+func (v *verifier) asClient(ctx context.Context, repeatable bool, send func(oauth.Endpoint) error) error {
+	server, err := v.metadata(ctx)
+	if err != nil {
+		return err
+	}
+	var first error
+	for _, method := range v.authMethods() {
+		err = send(oauth.Endpoint{HTTP: v.idp.http, URL: server.TokenURL, Client: v.clientWith(method), Redirect: v.public + "/connections/-/callback"})
+		if err == nil {
+			v.idp.preferred.Store(&method)
+		}
+		_, responded := errors.AsType[*oauth.Error](err)
+		switch {
+		case !responded || oauth.ClientAccepted(err):
+			return err
+		case first != nil:
+			return first // an unsupported method must not make a rejected client look like a rejected user
+		case !oauth.ClientRejected(err) && !repeatable:
+			return err
+		}
+		first = err
+	}
+	return err
+}
+
+func (v *verifier) authMethods() []string {
+	methods := []string{oauth.AuthBasic, oauth.AuthPost}
+	if v.c.Login.Secret == "" {
+		methods = []string{oauth.AuthNone, oauth.AuthBasic}
+	}
+	if last := v.idp.preferred.Load(); last != nil && *last == methods[1] || last == nil && v.c.IsGitHub() {
+		slices.Reverse(methods)
+	}
+	return methods
+}
+
+func (v *verifier) clientWith(method string) oauth.Client {
+	return oauth.Client{ID: v.c.Login.ClientID, Secret: v.c.Login.Secret, AuthMethod: method}
+}
+
+// SignInClient returns the ID of the gateway's client at the issuer with the given URL, or "" if its
+// users cannot sign in.
+func (a *Auth) SignInClient(issuer string) string {
+	v, err := a.signInIssuer(issuer)
+	if err != nil {
+		return ""
+	}
+	return v.c.Login.ClientID
+}
+
+// checkIDTokenMethod returns an error if the algorithm of an ID token is not allowed. After a
+// refresh, the error signs no user out, because the configuration is at fault.
+func (v *verifier) checkIDTokenMethod(text string, refreshed bool) error {
+	var method string
+	if t, _, _ := v.parser.ParseUnverified(text, jwt.MapClaims{}); t != nil { // the verification reports a malformed token
+		method, _ = t.Header["alg"].(string)
+	}
+	if method == "" || slices.Contains(v.c.Methods, method) {
+		return nil
+	}
+	hint := "an administrator can configure the issuer to sign ID tokens with RS256; auth.issuers." + v.c.Name + ".methods cannot allow this algorithm"
+	if slices.Contains(Methods, method) {
+		hint = "an administrator can add " + method + " to auth.issuers." + v.c.Name + ".methods"
+	}
+	v.log.Warn("ID token rejected", "issuer", v.c.Name, "reason", reasonAlgorithm, "found", bounded(quoted(method)), "expected", quoted(v.c.Methods...), "hint", hint)
+	kind := fault.Unauthenticated
+	if refreshed {
+		kind = fault.Unavailable
+	}
+	return fault.New(kind, "cannot verify the ID token from %s: its algorithm %.20q is not one of the allowed methods (%s)", v.c.Name, method, strings.Join(v.c.Methods, ", ")).WithHint("%s", hint)
+}
+
+// Alarms raises and clears a node's alarms. *raftnode.Node implements it.
+type Alarms interface {
+	Raise(name, message string)
+	Clear(name string)
+}
+
+// A clientAlarm is active while an identity provider rejects this node's client. Each node has its own,
+// because each node reads the secret from its own file.
+type clientAlarm struct {
+	alarms Alarms // nil disables the alarm
+
+	mu       sync.Mutex
+	problems map[string]string // by issuer name
+}
+
+// report records that an issuer has rejected the client, or has accepted it if rejection is nil.
+func (a *clientAlarm) report(issuer string, rejection error) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.alarms == nil || rejection == nil && a.problems[issuer] == "" {
+		return
+	}
+	if delete(a.problems, issuer); rejection != nil {
+		a.problems[issuer] = fmt.Sprintf("issuer %s rejects the gateway's OAuth client, so users cannot sign in: %v; correct auth.issuers.%[1]s.login.client_secret_file, and restart the node", issuer, rejection)
+	}
+	if len(a.problems) == 0 {
+		a.alarms.Clear(raftnode.AlarmSignInClient)
+		return
+	}
+	a.alarms.Raise(raftnode.AlarmSignInClient, strings.Join(slices.Sorted(maps.Values(a.problems)), "; "))
+}
+
+// CheckLogin is like CheckLoginAt, for a gateway on loopback.
+func CheckLogin(ctx context.Context, i Issuer) (warnings []string, err error) {
+	return CheckLoginAt(ctx, i, "http://127.0.0.1")
+}
+
+// CheckLoginAt tests the client of the gateway at publicURL at the identity provider i, without a user.
+// It returns problems that do not prevent a sign-in as warnings.
+func CheckLoginAt(ctx context.Context, i Issuer, publicURL string) (warnings []string, err error) {
+	v := &verifier{c: i.withDefaults(), public: publicURL, idp: loginClient{http: newClient()}}
+	defer v.idp.http.CloseIdleConnections()
+	server, err := v.metadata(ctx)
+	if err != nil {
+		return nil, err
+	}
+	switch err := v.asClient(ctx, false, func(at oauth.Endpoint) error { return v.idp.prober.Check(ctx, at) }); {
+	case oauth.ClientRejected(err):
+		return nil, fault.New(fault.Unauthenticated, "issuer %s rejects the client %s", i.Name, i.Login.ClientID).
+			WithHint("check client_id and client_secret_file under auth.issuers.%s.login, and the client's redirect URIs", i.Name)
+	case !oauth.ClientAccepted(err):
+		return nil, fault.New(fault.Unavailable, "cannot reach the token endpoint of issuer %s: %v", i.Name, oauth.Reason(err))
+	}
+	if oauth.IsEntra(i.Issuer) && v.c.Subject == "sub" {
+		warnings = append(warnings, "Entra ID gives a user another sub in each application; set claims.subject to oid")
+	}
+	if !i.IsGitHub() && !oauth.SignInProvider(server, i.LoginScopes).RequestsRefreshToken() {
+		warnings = append(warnings, "it does not list the scope offline_access; if it issues no refresh tokens, users must sign in every 12 hours")
+	}
+	return warnings, nil
+}

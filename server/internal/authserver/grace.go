@@ -1,0 +1,33 @@
+package authserver
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// refreshGrace is how long a replaced refresh token gets the same successor by default. Clients that
+// run in several processes send one token many times.
+const refreshGrace = 2 * time.Minute
+
+// configuredGrace returns the grace period that the operator has set for a client, or 0.
+func (s *Server) configuredGrace(client string) time.Duration {
+	declared, _ := s.declared(client)
+	return cmp.Or(declared.RefreshGrace, s.c.RefreshGrace)
+}
+
+// withinGrace reports whether the previous refresh token of in still gets its successor. A new leader
+// adds a short period: an outage can hide a rotation from the client that asked for it.
+func (s *Server) withinGrace(in *record.SignIn) bool {
+	grace := cmp.Or(s.configuredGrace(in.Client), refreshGrace)
+	return time.Since(in.Refreshed.Time()) <= grace || time.Since(s.c.LeaderChanged()) <= min(grace, refreshGrace)
+}
+
+// rotationDue reports whether a refresh replaces the current token of in. A record holds only one
+// previous token, so a token is not replaced during a configured grace period. Otherwise a busy process
+// would invalidate the token of an idle process.
+func (s *Server) rotationDue(in *record.SignIn) bool {
+	grace := s.configuredGrace(in.Client)
+	return grace == 0 || in.Previous.IsZero() || time.Since(in.Refreshed.Time()) > grace
+}
