@@ -127,6 +127,16 @@ auth:
     # When a client refreshes its token, ask the issuer about the user if the last check
     # is older than this. From 1s to 15m.
     check_interval: 15m
+    # How long a replaced refresh token stays valid. If several processes of a client
+    # share a sign-in, set it above the longest time for which a process is idle. A
+    # stolen token is detected that much later. 0: two minutes, for only the last
+    # replaced token. From 0s to 168h.
+    refresh_grace: 0s
+    # URLs at which mcpraft login reaches the admin API, such as a load balancer's, in
+    # addition to the nodes' admin addresses. The CLI's token goes to no other address.
+    admin_urls: []
+    # Clients that do not register themselves: one entry per client, at most 256.
+    clients: {}
 
 # Access control. Applied only when the cluster is bootstrapped; use mcpraft auth mode
 # to change it later.

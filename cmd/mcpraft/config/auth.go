@@ -160,6 +160,7 @@ func (l *loader) checkSource(at string, i Issuer, discoverable bool) {
 
 // auth checks the files named in the auth section.
 func (c *fileChecker) auth() {
+	c.signInClients()
 	if name := c.Config.Auth.KeyFile; name != "" {
 		_, err := seal.LoadRing(name)
 		if fault.Of(err) == fault.NotFound && (c.Config.Encryption.Mode != "" || c.Config.Keys.RecoveryFile != "") {

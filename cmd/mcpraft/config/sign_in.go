@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/weburl"
 	"github.com/mcpraft/mcpraft/server/auth"
 )
 
@@ -18,6 +19,10 @@ type SignIn struct {
 	CIMD          bool     `yaml:"cimd" help:"Accept client ID metadata documents. Set it to false if the nodes have no internet access; clients then use dynamic registration."`
 	TokenLifetime Duration `yaml:"token_lifetime" min:"1s" max:"1h" help:"Lifetime of an access token."`
 	CheckInterval Duration `yaml:"check_interval" min:"1s" max:"15m" help:"When a client refreshes its token, ask the issuer about the user if the last check is older than this."`
+	RefreshGrace  Duration `yaml:"refresh_grace" min:"0s" max:"168h" help:"How long a replaced refresh token stays valid. If several processes of a client share a sign-in, set it above the longest time for which a process is idle. A stolen token is detected that much later. 0: two minutes, for only the last replaced token."`
+	AdminURLs     []string `yaml:"admin_urls" help:"URLs at which mcpraft login reaches the admin API, such as a load balancer's, in addition to the nodes' admin addresses. The CLI's token goes to no other address."`
+
+	Clients map[string]SignInClient `yaml:"clients" help:"Clients that do not register themselves: one entry per client, at most 256."`
 }
 
 func defaultSignIn() SignIn {
@@ -99,6 +104,12 @@ func (l *loader) checkSignIn() {
 	if l.checkScopes(at+".scopes", a.SignIn.Scopes); len(a.SignIn.Scopes) > record.MaxSignInScopes {
 		l.addProblem(at+".scopes", "", "%d scopes exceed the limit of %d", len(a.SignIn.Scopes), record.MaxSignInScopes)
 	}
+	for n, address := range a.SignIn.AdminURLs {
+		if _, err := weburl.ParsePublic(address); err != nil {
+			l.addProblem(fmt.Sprintf("%s.admin_urls[%d]", at, n), "use a URL such as https://admin.example.org:7441", "invalid URL: %v", err)
+		}
+	}
+	l.checkSignInClients()
 	const hint = "set it to the HTTPS URL at which users reach the MCP port, the same on every node"
 	switch {
 	case len(a.SignIn.Issuers) == 0:
@@ -109,11 +120,11 @@ func (l *loader) checkSignIn() {
 	}
 }
 
-// AuthSignIn returns the settings of the authorization server.
+// AuthSignIn returns the settings of the authorization server, without its clients.
 func (c *Config) AuthSignIn() auth.SignIn {
 	s := &c.Auth.SignIn
 	return auth.SignIn{
 		Issuers: s.Issuers, RedirectURIs: s.RedirectURIs, Scopes: slices.Compact(slices.Sorted(slices.Values(s.Scopes))), CIMD: s.CIMD,
-		TokenLifetime: s.TokenLifetime.Std(), CheckInterval: s.CheckInterval.Std(),
+		TokenLifetime: s.TokenLifetime.Std(), CheckInterval: s.CheckInterval.Std(), RefreshGrace: s.RefreshGrace.Std(), AdminURLs: s.AdminURLs,
 	}
 }

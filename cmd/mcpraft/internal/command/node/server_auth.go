@@ -26,9 +26,13 @@ func authOptions(c *config.Config, roots rootkey.Set, log *slog.Logger) (auth.Op
 	if err != nil {
 		return auth.Options{}, err
 	}
+	signIn := c.AuthSignIn()
+	if signIn.Clients, err = c.AuthSignInClients(); err != nil {
+		return auth.Options{}, err
+	}
 	root, reread, err := nodeconf.RingKeys(c, roots)
 	rotation := time.Duration(c.Keys.Rotation) * 24 * time.Hour
-	return auth.Options{Static: static, Issuers: issuers, SignIn: c.AuthSignIn(), PublicURL: c.PublicURL(), Root: root, Reread: reread, Rotation: rotation}, err
+	return auth.Options{Static: static, Issuers: issuers, SignIn: signIn, PublicURL: c.PublicURL(), Root: root, Reread: reread, Rotation: rotation}, err
 }
 
 // bootstrapToken returns the administrator token from the configuration, if any.
