@@ -3,6 +3,7 @@ package condition
 import (
 	"bytes"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -187,9 +188,13 @@ func (d *decoder) decode(a *argument, text []byte, s *schema) error {
 	default:
 		n, err := strconv.ParseFloat(string(text), 64)
 		if err != nil || n <= -maxExact || n >= maxExact {
-			return errorf("%s exceeds 2^53, so servers could read a different value", a.path())
+			a.Val = types.WrapErr(errorf("%s exceeds 2^53, so servers could read a different value", a.path()))
+			return nil
 		}
-		a.Val = types.Double(n)
+		if a.Val = types.Double(n); s != nil && s.kinds&kindNumber != 0 && !s.fractions && n != math.Trunc(n) {
+			a.Val = mustBe(a, "an integer")
+			return nil
+		}
 	}
 	if a.declared = s != nil && s.kinds&kindOf(a) != 0; s != nil && !a.declared {
 		a.Val = mustBe(a, s.kinds)

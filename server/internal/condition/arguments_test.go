@@ -101,6 +101,10 @@ var readings = []struct{ when, args, want string }{
 	{"string(args.typed.next.depth) == '1'", `{"typed":{"next":{"depth":"01"}}}`, "!args.typed.next.depth must be a number"},
 	{"args.counts.a == args.counts.b", `{"counts":{"a":"1","b":"01"}}`, "!args.counts.a must be a number"},
 	{"args.exists(k, k.contains('T'))", `{"text":""}`, "false"},
+	{"args.from != 1", `{"from":1.5}`, "!args.from must be an integer"},
+	{"args.from == 1", `{"from":1.0}`, "true"},
+	{"string(args.from) == '1234567'", `{"from":1234567}`, "true"},
+	{"args.o.force != true && !('x' in args)", `{"o":{"force":false,"ns":1798761600000000000}}`, "true"},
 	{"args.loop == 1", `{"loop":1}`, "true"},
 }
 
@@ -122,6 +126,16 @@ func TestConditionReadsArgumentsAsTheServerWill(t *testing.T) {
 	for _, c := range readings {
 		if got := outcome(c.when, Request{Args: []byte(c.args), Tool: []byte(pushTool)}); got != c.want {
 			t.Errorf("%s with %s: got %s, want %s", c.when, c.args, got, c.want)
+		}
+	}
+}
+
+func TestSubschemasNextToATypeApply(t *testing.T) {
+	const both = `{"properties":{"a":{"type":"integer"},"b":{"type":"integer"}}}`
+	for _, keyword := range []string{`"allOf":[` + both + `]`, `"oneOf":[` + both + `]`, `"$ref":"#/$defs/in","$defs":{"in":` + both + `}`} {
+		r := Request{Args: []byte(`{"a":"1","b":"01"}`), Tool: []byte(`{"inputSchema":{"type":"object",` + keyword + `}}`)}
+		if got := outcome("args.a != args.b", r); got != "!args.a must be a number" {
+			t.Errorf("%s: got %s", keyword, got)
 		}
 	}
 }

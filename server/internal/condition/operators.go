@@ -35,6 +35,14 @@ func expect(k kinds, to *types.Type) operator {
 	}
 }
 
+// asText precedes string(x). CEL would write the number 1234567 as 1.234567e+06.
+func asText(b *budget, x, _ ref.Val) ref.Val {
+	if n, ok := plain(x).(types.Double); ok && isArgument(x) {
+		return types.String(strconv.FormatFloat(float64(n), 'f', -1, 64))
+	}
+	return expect(kindBool|kindNumber|kindString, nil)(b, x, nil)
+}
+
 // elements returns what a loop iterates over: the elements of an array, or the names of an object.
 func elements(b *budget, x, _ ref.Val) ref.Val {
 	a, ok := x.(*argument)

@@ -132,6 +132,8 @@ func (r *rewriter) rewriteCall(e ast.Expr) ast.Expr {
 	for i, operand := range operands {
 		if op != nil || name == overloads.TypeConvertDyn || name == operators.Conditional && i > 0 {
 			operands[i] = r.rewrite(operand)
+		} else if name == overloads.TypeConvertString {
+			operands[i] = r.call(asText, r.rewrite(operand))
 		} else {
 			operands[i] = r.operand(operand, r.accepted(e, i), parsed[name])
 		}

@@ -1,6 +1,7 @@
 package condition
 
 import (
+	"bytes"
 	"encoding/json"
 	"strings"
 
@@ -21,6 +22,7 @@ var schemaKinds = map[string]kinds{
 type schema struct {
 	root           []byte
 	kinds          kinds
+	fractions      bool     // a number need not be an integer
 	lists, objects [][]byte // the alternatives that allow an array or an object
 
 	names    map[string]bool // of the properties; nil until first use
@@ -61,6 +63,7 @@ func declaredKinds(text []byte) (k kinds) {
 
 func (s *schema) add(k kinds, text []byte) {
 	s.kinds |= k
+	s.fractions = s.fractions || bytes.Contains(mcp.Field(text, "type"), []byte("number"))
 	if k&kindList != 0 {
 		s.lists = append(s.lists, text)
 	}
@@ -73,13 +76,22 @@ func (s *schema) add(k kinds, text []byte) {
 func (s *schema) alternativesOf(text []byte) (list [][]byte) {
 	if ref, ok := mcp.Text(mcp.Field(text, "$ref")); ok {
 		if pointer, local := strings.CutPrefix(ref, "#/"); local {
-			return [][]byte{mcp.Field(s.root, strings.Split(pointer, "/")...)}
+			list = append(list, mcp.Field(s.root, strings.Split(pointer, "/")...))
 		}
 	}
 	for _, keyword := range []string{"anyOf", "oneOf", "allOf"} { // a value that satisfies all satisfies any
 		for element := range strictjson.Elements(mcp.Field(text, keyword)) {
 			list = append(list, element)
 		}
+	}
+	return list
+}
+
+// parts returns text and the subschemas that apply to the same value, such as those of allOf.
+func (s *schema) parts(text []byte) [][]byte {
+	list := [][]byte{text}
+	for i := 0; i < len(list) && len(list) < maxBranches; i++ {
+		list = append(list, s.alternativesOf(list[i])...)
 	}
 	return list
 }
@@ -106,9 +118,11 @@ func (s *schema) member(name string) (_ *schema, listed bool) {
 	if s.names == nil {
 		s.names = make(map[string]bool)
 		for _, text := range s.objects {
-			for m := range strictjson.Members(mcp.Field(text, "properties")) {
-				property, _ := mcp.Text(m.Name)
-				s.names[property] = true
+			for _, part := range s.parts(text) {
+				for m := range strictjson.Members(mcp.Field(part, "properties")) {
+					property, _ := mcp.Text(m.Name)
+					s.names[property] = true
+				}
 			}
 		}
 	}
@@ -135,9 +149,7 @@ func (s *schema) child(key childKey, branches [][]byte, pick func([]byte) []byte
 	if !ok {
 		var alternatives [][]byte
 		for _, text := range branches {
-			if picked := pick(text); string(picked) != "false" {
-				alternatives = append(alternatives, picked)
-			}
+			alternatives = append(alternatives, s.pickFromParts(text, pick)...)
 		}
 		if s.children == nil {
 			s.children = make(map[childKey]*schema)
@@ -146,6 +158,23 @@ func (s *schema) child(key childKey, branches [][]byte, pick func([]byte) []byte
 		s.children[key] = child
 	}
 	return child
+}
+
+// pickFromParts returns the schemas that pick selects in the parts of text. If there is none, it returns
+// the nil schema, which allows any value.
+func (s *schema) pickFromParts(text []byte, pick func([]byte) []byte) (list [][]byte) {
+	open := true
+	for _, part := range s.parts(text) {
+		if picked := pick(part); string(picked) == "false" {
+			open = false
+		} else if declaredKinds(picked) != 0 || s.alternativesOf(picked) != nil {
+			list = append(list, picked)
+		}
+	}
+	if list == nil && open {
+		return [][]byte{nil}
+	}
+	return list
 }
 
 // encodes reports whether a string holds an array or object that s allows in its place. The Python
