@@ -35,6 +35,9 @@ func objectCovers(a, b *record.Object) bool {
 	}
 	covers := containsAll(g.On, other.On) && containsAll(other.Except, g.Except) && (other.Observe || !g.Observe) &&
 		g.Detects() == other.Detects() && containsAll(g.Detect, other.Detect) && containsAll(g.Patterns, other.Patterns)
+	if g.Action == record.ActionBlock && (other.Action == record.ActionRedact || other.Action == record.ActionTruncate) && g.Inspects() == other.Inspects() {
+		other.Action, other.In = g.Action, g.In // next to the block, a redaction would hide its matches
+	}
 	other.Description, other.On, other.Except, other.Observe, other.Detect, other.Patterns = g.Description, g.On, g.Except, g.Observe, g.Detect, g.Patterns
 	return covers && reflect.DeepEqual(g, other)
 }

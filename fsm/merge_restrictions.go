@@ -26,7 +26,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		return &PutUpstream{Upstream: *own, IfRevision: revision}
 	}
 	disable := "was disabled"
-	if later == nil {
+	if later == nil || later.Created != own.Created && (later.URL != own.URL || later.Command != own.Command) { // the alias was reused
 		later, disable = new(*own), "was removed (preserved by disabling it)"
 		later.Disabled = true
 	}
