@@ -135,3 +135,27 @@ func TestDelegatedTokensOfDifferentCreatorsShareNoCall(t *testing.T) {
 	expectText(t, n.open(modernOverHTTP, eve, acceptAll).call("send", `{"do":"input"}`, state), "does not continue an approved call")
 	expectText(t, n.open(modernOverHTTP, bob, acceptAll).call("send", `{"do":"input"}`, state), `"ran`)
 }
+
+func TestErrorThatQuotesTheUpstreamPassesExternalChecks(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, 0)
+	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"decision":"deny"}`) }))
+	defer hook.Close()
+	c := n.open(modernOverHTTP, n.token("ann"), nil)
+	expectText(t, c.call("send", `{"do":"crash"}`), "failed with")
+	n.guardrail("results", `{"on":["*"],"webhook":"`+hook.URL+`","in":"results"}`)
+	if got := c.call("send", `{"do":"crash"}`); strings.Contains(got, "failed with") || !strings.Contains(got, "withheld") || strings.Contains(got, mcp.DetailQuote) {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestRemovalFromAVirtualServerEndsTheCall(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, 0)
+	cell := matrixCell{transport: "http", endpoint: "/servers/desk/mcp", version: mcp.V20260728}
+	c := n.open(cell, n.token("ann", adminapi.HeldRole{Role: record.RoleUser, On: []string{"server/desk"}}), nil)
+	response := inBackground(func() string { return c.call("get", `{"do":"hang"}`) })
+	n.eventually("the call runs", func() bool { return len(n.upstream.containing(`"hang"`)) > 0 })
+	n.propose(&fsm.RemoveVirtual{Name: "desk"})
+	expectText(t, response(), "no role allows this call anymore")
+}

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // opGuardrailCounts requests a node's guardrail counters (docs/format/peer.md).
@@ -30,6 +31,9 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 	}
 	s.guardrails = guardrail.New(required(guardrail.Config{
 		Replica: s.node, Actor: self, ListedName: s.listedName, IssuerNames: issuerNames,
+		Secrets: func(ctx context.Context, alias string) []string {
+			return s.upstreams.SentSecrets(ctx, alias, upstream.Caller{})
+		},
 		InSkill:   func(alias, uri string) bool { return s.catalog.Now().InSkill(alias, uri) },
 		Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))

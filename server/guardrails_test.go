@@ -89,6 +89,12 @@ func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch do, _ := mcp.Text(mcp.Field(m.Params(), "arguments", "do")); {
 	case m.Method() == mcp.Discover && !u.modern:
 		response = `"error":{"code":-32601,"message":"no"}`
+	case do == "crash":
+		http.Error(w, plant("failed with TOKEN"), http.StatusInternalServerError)
+		return
+	case do == "hang":
+		<-r.Context().Done()
+		return
 	case do == "fail":
 		response = `"error":{"code":-32000,"message":"TOKEN","data":{"a":"ESCAPED"}}`
 	case do == "input" && string(mcp.Field(m.Params(), "requestState")) != `"own.state"`:

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/redact"
@@ -31,8 +32,10 @@ func (l *Log) arguments(r *record.AuditRule, n *rawEvent) []byte {
 	if len(raw) == 0 || raw[0] != '{' {
 		return nil
 	}
-	out := argumentWriter{names: r.Arguments == record.ArgumentNames}
-	if r.Arguments == record.ArgumentsPlain {
+	// Only the dispatcher knows an upstream's credentials, so they cannot be masked here.
+	withheld := r.Arguments == record.ArgumentsPlain && strings.Contains(n.guardrails, `"detector":"credential"`)
+	out := argumentWriter{names: r.Arguments == record.ArgumentNames || withheld}
+	if r.Arguments == record.ArgumentsPlain && !withheld {
 		list, _ := plainArguments(l.mask(n, raw), r.Fields)
 		share := shareOf(list)
 		for _, a := range list {

@@ -76,6 +76,9 @@ func (d *Door) missedDespite(ctx context.Context, t *Target, limited error) (*mc
 	if t.reportLimit(exchange.Limit{}); err != nil {
 		return nil, exchange.Deny(exchange.DeniedApproval, err)
 	}
+	if _, _, err := d.inspectRequest(ctx, t); err != nil {
+		return nil, err
+	}
 	t.of.Approval, t.of.Repeated = grant.ID.String(), true
 	return grant.Missed, nil
 }

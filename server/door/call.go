@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -97,10 +98,15 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 		err = d.checkDestination(t)
 	}
 	ran := false
+	if c.driver != nil && t.usesUpstream() {
+		by.Rechecker, by.Checked = (*rechecker)(t), time.Now()
+	}
 	if err != nil {
 		err = cmp.Or(by.Ticket.Check(), err)
 	} else if answer, err = d.fetch(ctx, by, scope, t.with(request), await); !notRun(err) {
 		ran, c.started, c.awaitsInput = true, true, false
+	} else if c.outdated.Swap(false) {
+		err = ErrOutdated
 	}
 	if grant != nil && ran {
 		answer = grant.Finish(answer)

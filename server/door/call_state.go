@@ -37,6 +37,9 @@ type callState struct {
 	sent    atomic.Pointer[mcp.Message] // the latest request that passed the guardrails on this node
 	history guardrail.History
 
+	inspection *guardrail.Inspection // of the latest request; nil if no guardrail applies
+	outdated   atomic.Bool           // see rechecker
+
 	// The arguments of the current send, for Target.await.
 	door *Door
 	by   upstream.Caller
@@ -52,6 +55,9 @@ type Driver interface {
 	// concurrently.
 	BeforeSend(context.Context) error
 	BeforeReply(context.Context) error
+
+	// Allowed reports whether BeforeSend would still succeed. It can be called concurrently.
+	Allowed(context.Context) bool
 }
 
 // SetDriver sets the Driver of t's call. Call it before Send, Resume or ResumeTask.

@@ -89,10 +89,22 @@ func (d *Door) checkRequest(ctx context.Context, t *Target) (request *mcp.Messag
 	if request = t.request; !t.usesUpstream() {
 		return request, nil, nil
 	}
+	request, needed, err := d.inspectRequest(ctx, t)
+	if err == nil && t.kind == record.PatternTool {
+		grant, err = d.claim(ctx, t, t.call.inspection, request, needed)
+	}
+	if grant != nil {
+		request = cmp.Or(grant.Request, request)
+	}
+	return request, grant, err
+}
+
+// inspectRequest returns t's request after the changes by guardrails, and the guardrails that require an
+// approval.
+func (d *Door) inspectRequest(ctx context.Context, t *Target) (request *mcp.Message, needed []*guardrail.Rule, err error) {
 	c := t.call
-	var needed []*guardrail.Rule
 	inspect := func() (*guardrail.Inspection, error) { return d.inspect(ctx, &c.by, t, &c.history) }
-	in, err := d.untilCurrent(ctx, inspect, func(in *guardrail.Inspection) (err error) {
+	c.inspection, err = d.untilCurrent(ctx, inspect, func(in *guardrail.Inspection) (err error) {
 		if !c.started { // the same request was checked before it was held
 			c.history.Reset()
 		}
@@ -102,16 +114,10 @@ func (d *Door) checkRequest(ctx context.Context, t *Target) (request *mcp.Messag
 		needed, err = d.decide(ctx, t, in, request)
 		return err
 	})
-	if in == nil {
-		request, needed = t.request, nil
+	if c.inspection == nil {
+		return t.request, nil, err
 	}
-	if err == nil && t.kind == record.PatternTool {
-		grant, err = d.claim(ctx, t, in, request, needed)
-	}
-	if grant != nil {
-		request = cmp.Or(grant.Request, request)
-	}
-	return request, grant, err
+	return request, needed, err
 }
 
 // decide checks the request that t's request was changed to, and returns the guardrails that require an
@@ -144,12 +150,14 @@ func (d *Door) conclude(ctx context.Context, t *Target, method string, answer *m
 		answer, err = blockedResponse(t.request.ID(), method, blocked, at), nil
 	} else if rejected, ok := errors.AsType[*approval.Rejected](err); ok {
 		answer, err = mcp.Answer(t.request.ID(), mcp.ToolError(rejected.Error())), nil
+	} else {
+		err = d.checkError(ctx, t, method, err)
 	}
 	if t.of != nil {
 		d.record(t.of, &c.history)
 	}
 	if err != nil {
-		return nil, d.masked(t, err)
+		return nil, err
 	}
 	c.awaitsInput = answer.NeedsInput()
 	return answer, nil
@@ -211,7 +219,7 @@ func (d *Door) notifyInspected(ctx context.Context, by upstream.Caller, t *Targe
 		m, _, err = d.checkRequest(ctx, t) // only tool calls can be approved
 		d.record(t.of, &t.call.history)
 	} else if m.Method() == mcp.Progress {
-		m, err = (&inspector{d, by, t, &t.call.history}).toUpstream(ctx, mcp.Progress, m)
+		m, err = (&inspector{d, by, cmp.Or(t.within, t), &t.call.history}).toUpstream(ctx, mcp.Progress, m)
 	}
 	if err != nil {
 		return err
@@ -236,19 +244,6 @@ func (d *Door) recordApart(by *upstream.Caller, server, method string, h *guardr
 		d.record(m, h)
 		d.audit(m)
 	}
-}
-
-// masked removes what detectors find from an error that quotes the upstream's HTTP response.
-func (d *Door) masked(t *Target, err error) error {
-	f, ok := errors.AsType[*fault.Error](err)
-	if !ok || f.Details[mcp.DetailUpstreamStatus] == "" {
-		return err
-	}
-	safe := *f
-	if safe.Message = d.guardrails.MaskText(t.server, t.via, f.Message); safe.Message == f.Message {
-		return err
-	}
-	return &safe
 }
 
 // blockedResponse returns a tool error for a tool call, so that the model reads it, and a JSON-RPC

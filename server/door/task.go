@@ -20,8 +20,6 @@ import (
 type following struct {
 	request bool                // send the task parameter
 	started func(task.Upstream) // can be nil
-
-	onDemand bool // declare the tasks extension only if the upstream requires it
 }
 
 // taskParameter asks a legacy upstream to retain a task for as long as the gateway follows it.
@@ -39,20 +37,6 @@ func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Targe
 	out := *t
 	out.following = &following{request: request, started: started}
 	return &out
-}
-
-// FollowingRequiredTask is like FollowingTask, for a modern upstream that does not offer tasks. If it
-// rejects the call because it requires the extension nevertheless, Send declares it and sends the call again.
-func (t *Target) FollowingRequiredTask() *Target {
-	out := *t
-	out.following = &following{onDemand: true}
-	return &out
-}
-
-// requiresTasksExtension reports whether answer is the protocol's rejection of a call that needs a task.
-func requiresTasksExtension(answer *mcp.Message) bool {
-	e := answer.Err()
-	return e != nil && e.Code == mcp.CodeMissingCapability && mcp.Field(e.Data, "requiredCapabilities", "extensions", mcp.ExtensionTasks) != nil
 }
 
 // send sends t's request, and returns the response or the result of its task.
@@ -82,14 +66,6 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 	if t.following.request {
 		request = request.WithParams(mcp.WithField(request.Params(), taskParameter, "task"))
 	}
-	if t.following.onDemand {
-		if t.call.grant.Load() == nil { // an approval covers one request, so it must not be rejected
-			if answer, err := d.upstreams.Call(ctx, t.server, by, request, awaitOnce); err != nil || !requiresTasksExtension(answer) {
-				return answer, err
-			}
-		}
-		by.Capabilities = mcp.WithField(by.Capabilities, []byte("{}"), "extensions", mcp.ExtensionTasks)
-	}
 	answer, err := d.upstreams.Call(ctx, t.server, by, request, awaitOnce)
 	if err != nil || answer.Err() != nil {
 		return answer, err
@@ -117,7 +93,7 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 	if s == nil {
 		s = taskSink{}
 	}
-	by.Ticket = configgate.Ticket{} // the call finishes under the configuration that allowed it
+	by.Ticket, by.Rechecker = configgate.Ticket{}, nil // the call finishes under the configuration that allowed it
 	token := mcp.Meta(t.request.Params(), mcp.MetaProgressToken)
 	if token == nil && t.following != nil && t.following.started != nil {
 		token = []byte("0") // the sink shows progress as the status of the gateway's own task

@@ -13,6 +13,10 @@ import (
 // rejected a request. The RetryAfter of such a fault is the delay that the upstream asked for.
 const DetailUpstreamStatus = "upstream_status"
 
+// DetailQuote is the detail of a fault that is set if its message quotes an upstream's response. Clients
+// do not receive the detail.
+const DetailQuote = "quotes_upstream"
+
 // DetailTooLarge is the detail of a fault that is set if an upstream's response exceeds the size limit.
 const DetailTooLarge = "response_too_large"
 

@@ -3,6 +3,7 @@ package router
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -30,8 +31,12 @@ type callLoop struct {
 	awaitsLogin   atomic.Bool
 	askedLogin    bool
 	approvalWaits int
+	outdated      int
 	rounds        *inputRounds // nil until the upstream asks for input
 }
+
+// maxOutdated limits how often a call waits again because its rules have changed.
+const maxOutdated = 3
 
 // A requester connects a call to its client: a session's request (sessionCall), a modern request
 // (modernCall), or a call that can outlive its request (backgroundCall). It makes no policy decisions.
@@ -74,6 +79,9 @@ func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message
 			again = c.awaitLogin(login)
 		} else if held, ok := door.HeldOf(err); ok {
 			again, answer, err = c.awaitApproval(held)
+		} else if errors.Is(err, door.ErrOutdated) {
+			c.outdated++
+			again = c.outdated <= maxOutdated
 		} else if err == nil && to.AwaitsInput() {
 			to, answer, err = c.awaitInput(to, answer)
 			again = to != nil && err == nil
@@ -138,6 +146,11 @@ func (c *callLoop) BeforeReply(ctx context.Context) error {
 		c.watch.deny(err)
 	}
 	return err
+}
+
+// Allowed implements door.Driver.
+func (c *callLoop) Allowed(ctx context.Context) bool {
+	return !c.r.inFlight.changedSince(c.to.Received()) || c.r.reauthorize(ctx, c.q, c.to, true) == nil
 }
 
 // reauthorize checks that the next request of the call is allowed, and records a denial for outcome.

@@ -10,7 +10,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/task"
@@ -154,12 +156,39 @@ var errDisconnected = fault.New(fault.Forbidden, "the account for the server of 
 func (r *Router) checkWaiting(ctx context.Context, w *watchedCall) error {
 	q, err := r.readmitted(ctx, w.q, true)
 	if err == nil {
-		err = r.door.Recheck(q, w.to)
+		err = r.door.Recheck(q, asExposed(r.catalog.Now(), w.to))
 	}
 	if err == nil && !w.awaitsLogin.Load() && r.disconnected(w.to.Server(), q.Caller.Principal) {
 		return errDisconnected
 	}
 	return err
+}
+
+// asExposed returns to without its virtual server if that no longer includes the item. A role on the
+// virtual server then does not allow the call.
+func asExposed(e *catalog.Edition, to *door.Target) *door.Target {
+	via, kind := to.Via()
+	if via == "" {
+		return to
+	}
+	includes := func(v *catalog.View) bool {
+		if kind == record.PatternResource {
+			return v.Reaches(to.Server(), to.Item())
+		}
+		s, ok := v.Slice(to.Server())
+		if !ok {
+			return false
+		}
+		items := s.Items(catalog.Tool)
+		if kind == record.PatternPrompt {
+			items = s.Items(catalog.Prompt)
+		}
+		return slices.ContainsFunc(items, func(i *catalog.Item) bool { return i.Name == to.Item() })
+	}
+	if view, ok := e.Virtual(via); ok && (includes(view) || !includes(e.Shown)) {
+		return to
+	}
+	return to.WithoutVia()
 }
 
 // isRevocation reports whether a check has failed for lack of a permission, and not because of an outage.

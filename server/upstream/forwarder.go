@@ -56,6 +56,7 @@ type forwarder struct {
 
 // A forwardedOp is an operation that this node has forwarded to another node.
 type forwardedOp struct {
+	rechecker      Rechecker // nil except for a call
 	node           string
 	onNotification func(m *mcp.Message)
 	onRequest      func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) // nil rejects all requests
@@ -124,7 +125,7 @@ func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, 
 }
 
 func (r *forwarder) call(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
-	h := &forwardedOp{node: claim.Node, ctx: ctx, onNotification: func(*mcp.Message) {}}
+	h := &forwardedOp{node: claim.Node, ctx: ctx, onNotification: func(*mcp.Message) {}, rechecker: c.Rechecker}
 	if sink != nil {
 		h.onNotification, h.onRequest = sink.Notification, sink.Ask
 	}
@@ -133,7 +134,12 @@ func (r *forwarder) call(ctx context.Context, up *upstream, claim record.Claim, 
 		return nil, err
 	}
 	defer end()
-	data, err := peerproto.Call[[]byte](ctx, r.endpoint, claim.Node, peerproto.OpCall, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes(), ID: number, Span: spanOf(ctx)})
+	if err := c.recheck(ctx); err != nil {
+		return nil, err
+	}
+	data, err := peerproto.Call[[]byte](ctx, r.endpoint, claim.Node, peerproto.OpCall, &peerproto.Operation{
+		Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes(), ID: number, Span: spanOf(ctx), Recheck: c.Rechecker != nil,
+	})
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -195,10 +201,13 @@ func (r *forwarder) lookup(from peer.From, number uint64) (*forwardedOp, error) 
 	return nil, fault.New(fault.NotFound, "that operation has ended")
 }
 
-func (r *forwarder) serveUpdate(_ context.Context, from peer.From, q *peerproto.Update) (peerproto.Empty, error) {
+func (r *forwarder) serveUpdate(ctx context.Context, from peer.From, q *peerproto.Update) (peerproto.Empty, error) {
 	h, err := r.lookup(from, q.ID)
 	if err != nil {
 		return peerproto.Empty{}, err
+	}
+	if q.Kind == peerproto.UpdateRecheck && h.rechecker != nil {
+		return peerproto.Empty{}, h.rechecker.Recheck(ctx)
 	}
 	if q.Kind == peerproto.UpdateStreamOpen {
 		if h.onStreamOpen != nil {

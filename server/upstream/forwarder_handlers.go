@@ -53,7 +53,10 @@ func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.
 	}
 	var sink Sink
 	if q.ID != 0 {
-		sink = &remoteSink{forwarder: r, node: from.Node, operation: q.ID, ctx: ctx}
+		remote := &remoteSink{forwarder: r, node: from.Node, operation: q.ID, ctx: ctx}
+		if sink = remote; q.Recheck {
+			c.Rechecker, c.Checked = remote, time.Now()
+		}
 	}
 	reply, err := up.callHeld(ctx, k, c, m, sink)
 	if err != nil {
@@ -142,6 +145,17 @@ func (s *remoteSink) send(n *peerproto.Update) {
 	if err != nil && s.onError != nil {
 		s.onError(err)
 	}
+}
+
+// Recheck asks the other node whether its call can still be sent.
+func (s *remoteSink) Recheck(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
+	defer cancel()
+	update := &peerproto.Update{ID: s.operation, Kind: peerproto.UpdateRecheck}
+	if _, err := peerproto.Call[peerproto.Empty](ctx, s.forwarder.endpoint, s.node, peerproto.OpUpdate, update); err != nil {
+		return fault.New(fault.Unavailable, "the call was not sent, because node %s did not confirm it after a wait: %v", s.node, err).WithHint("try again")
+	}
+	return nil
 }
 
 // Ask relays a request to the client on the other node. Such requests can wait a long time for a

@@ -54,7 +54,7 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 		e.WithDetail(mcp.DetailUpstreamStatus, strconv.Itoa(r.status))
 	}
 	if reason != "" && !markup.MatchString(reason) {
-		e.Message += ": " + reason
+		e.WithDetail(mcp.DetailQuote, "true").Message += ": " + reason
 	}
 	if r.retryAfter > 0 {
 		e.After(r.retryAfter).Hint = strings.TrimSuffix(tryAgainIn(r.retryAfter)+"; "+e.Hint, "; ")

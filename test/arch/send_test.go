@@ -18,7 +18,7 @@ var senders = map[string][]string{
 	"(*door.Door).admitAndFetch": {"round"},
 	"(*door.Door).fetch":         {"admitAndFetch"},
 	"(*door.Door).send":          {"fetch", "fetch", "fetchWatched"},
-	"(door.Upstreams).Call":      {"follow", "send", "send", "send"},
+	"(door.Upstreams).Call":      {"follow", "send", "send"},
 	"(*door.Target).SetDriver":   {"run"},
 }
 

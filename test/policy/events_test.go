@@ -17,6 +17,7 @@ type event struct {
 	disconnects   bool
 	addsGuardrail bool
 	taints        bool
+	moves         bool // an upstream with accounts cannot move
 	restores      bool
 	disturbs      bool // the call can fail
 	kills         *int // index of the node
@@ -33,7 +34,7 @@ var events = table[event]{
 	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, forbids: true}},
 	{4, "new guardrail", event{apply: func(s *scenario) { s.putGuardrail("new", s.added) }, addsGuardrail: true}},
 	{3, "taint", event{apply: (*scenario).browse, taints: true}},
-	{1, "upstream moved", event{apply: (*scenario).moveUpstream, disturbs: true}},
+	{1, "upstream moved", event{apply: (*scenario).moveUpstream, moves: true, disturbs: true}},
 	{2, "restore", event{cluster: func(c *cluster) { c.Restore(unrestricted) }, restores: true, disturbs: true}},
 	{1, "key rotation", event{cluster: (*cluster).rotateKeys}},
 	{3, "follower lost", nodeLoss(follower)},
@@ -45,6 +46,7 @@ type point int
 
 const (
 	beforeCall point = iota + 1 // the history does not show the event, so it must have no effect
+	inQueue                     // the call waits for the only slot of the upstream's pool
 	beforeLogin
 	beforeDecision
 	beforeForm
@@ -55,6 +57,7 @@ const (
 
 var points = table[point]{
 	{8, "before the call", beforeCall},
+	{2, "in the queue", inQueue},
 	{8, "before the login", beforeLogin},
 	{4, "before the decision", beforeDecision},
 	{2, "before the input request", beforeForm},
@@ -67,6 +70,8 @@ func (p *plan) canReach(at point) bool {
 	switch at {
 	case beforeCall:
 		return p.event.restores
+	case inQueue:
+		return p.event.cluster == nil && !p.account.personal
 	case beforeLogin:
 		return p.account.personal && p.account.key != validKey
 	case beforeDecision:
@@ -97,6 +102,13 @@ func (s *scenario) reach(at point) {
 		s.record(eventHappened, "")
 	}
 	time.Sleep(propagation + 100*time.Millisecond)
+}
+
+// occupyPool starts another user's call, which ends after the event.
+func (s *scenario) occupyPool() {
+	other := &scenario{plan: s.plan, cluster: s.cluster, alias: s.alias, http: s.http, token: s.sign(teamLead, audience)}
+	s.background.Go(func() { other.callOnce(s.alias + "__slow") })
+	time.Sleep(thinkingTime)
 }
 
 func (s *scenario) revoke() {

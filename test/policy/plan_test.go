@@ -58,7 +58,9 @@ func generate(seed int) *plan {
 		p.added = pickGuardrail(c, "new guardrail", false)
 	}
 	p.cached = pick(c, "cache", chance(20))
-	p.account = pick(c, "account", accounts, func(a account) bool { return a.key == validKey || !p.event.disconnects })
+	p.account = pick(c, "account", accounts, func(a account) bool {
+		return (a.key == validKey || !p.event.disconnects) && !(a.personal && p.event.moves)
+	})
 	if p.has(approve) || p.has(confirm) {
 		p.approver = pick(c, "approver", approvers)
 	}

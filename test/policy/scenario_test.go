@@ -112,6 +112,9 @@ func (s *scenario) addServers() {
 
 func (s *scenario) putUpstream(path string, revision uint64) {
 	spec := adminapi.UpstreamSpec{Transport: "http", URL: origin + path}
+	if s.at == inQueue {
+		spec.Pool = adminapi.Pool{Size: 1}
+	}
 	if s.cached {
 		spec.Cache = []adminapi.CacheRule{{What: "tool", Name: "work", TTL: adminapi.DurationOf(time.Hour)}}
 	}
@@ -154,7 +157,9 @@ func (s *scenario) play() {
 	s.cancel = cancel
 	c := &client{scenario: s}
 	s.reach(beforeCall)
-	c.connect()
+	if c.connect(); s.at == inQueue {
+		s.occupyPool()
+	}
 	for n := 1; ctx.Err() == nil; n++ {
 		s.record(called, "")
 		timeout := time.AfterFunc(callTimeout, func() {

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 )
 
-// An upstream is the MCP server of one history. Its tool "work" follows the plan, and its other
-// tools return immediately.
+// An upstream is the MCP server of one history. Its tool "work" follows the plan, "slow" occupies
+// the pool, and "probe" returns immediately.
 type upstream struct {
 	*scenario
 	lenient   bool
@@ -101,7 +101,7 @@ func (x *exchange) dispatch() {
 	case x.Method == "ping":
 		x.respond(object{})
 	case x.Method == "tools/list":
-		x.respond(object{"tools": []object{x.tool("work"), x.tool("probe")}})
+		x.respond(object{"tools": []object{x.tool("work"), x.tool("probe"), x.tool("slow")}})
 	case x.Method == "tools/call":
 		x.callTool()
 	case strings.HasPrefix(x.Method, "tasks/"):
@@ -123,6 +123,10 @@ func (x *exchange) tool(name string) object {
 
 func (x *exchange) callTool() {
 	switch r, i := x.find(x.Params.RequestState); {
+	case x.Params.Name == "slow":
+		sleep(x.ctx, 2*thinkingTime)
+		x.reach(inQueue)
+		x.respond(toolResult("done", false))
 	case x.Params.Name != "work":
 		x.respond(toolResult("done", false))
 	case r != nil:

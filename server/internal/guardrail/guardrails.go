@@ -31,6 +31,9 @@ type Config struct {
 	ListedName  record.NameLookup // may be nil
 	IssuerNames map[string]string // configured names of the trusted issuers, by URL
 
+	// Secrets, if not nil, returns the secrets that an upstream receives from all callers.
+	Secrets func(ctx context.Context, alias string) []string
+
 	// InSkill, if not nil, reports whether a resource of an upstream is a file of a skill.
 	InSkill func(alias, uri string) bool
 

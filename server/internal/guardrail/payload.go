@@ -135,7 +135,12 @@ func (p *payload) concerns(r *Rule, c *Call) bool {
 func hasFreeText(p *payload) bool {
 	switch p.method {
 	case mcp.Progress:
-		return mcp.Field(p.text, "message") != nil
+		for m := range strictjson.Members(p.text) {
+			if name, _ := mcp.Text(m.Name); name != "progressToken" && (m.Value[0] > '9' || m.Value[0] == '"') && string(m.Value) != "null" {
+				return true
+			}
+		}
+		return false
 	case mcp.ResourceUpdated, mcp.ToolsListChanged, mcp.PromptsListChanged, mcp.ResourcesListChanged, mcp.Ping:
 		return false
 	default:

@@ -92,8 +92,12 @@ func (f *Follower) lost(reason error) error {
 	if errors.Is(reason, mcp.ErrNodeLost) {
 		return reason
 	}
-	return fault.New(fault.OutcomeUnknown, "cannot get the result of the task at upstream %q: %v; the tool may have run", f.Alias, reason).
+	e := fault.New(fault.OutcomeUnknown, "cannot get the result of the task at upstream %q: %v; the tool may have run", f.Alias, reason).
 		WithHint("check whether it took effect before you retry").WithDetail("upstream", f.Alias)
+	if _, fromUpstream := errors.AsType[*mcp.Error](reason); fromUpstream || fault.As(reason).Details[mcp.DetailQuote] != "" {
+		return e.WithDetail(mcp.DetailQuote, "true")
+	}
+	return e
 }
 
 func (f *Follower) request(method string) *mcp.Message {
@@ -117,7 +121,7 @@ func (f *Follower) follow(ctx context.Context, stop context.CancelCauseFunc, des
 		case status == "cancelled":
 			err = errors.New("the upstream canceled it")
 		case status != "input_required" && status != "completed" && status != "failed":
-			err = fmt.Errorf("it has the unknown status %.40q", status)
+			err = fault.New(fault.OutcomeUnknown, "it has the unknown status %.40q", status).WithDetail(mcp.DetailQuote, "true")
 		case !f.Modern:
 			return f.legacyResult(ctx)
 		case status == "input_required":

@@ -31,6 +31,7 @@ type (
 		ID      uint64 `cbor:"4,keyasint,omitempty"` // assigned by the sender, for OpUpdate and OpServerRequest; 0 means no callbacks
 		Watch   Watch  `cbor:"5,keyasint,omitzero"`  // for OpListen
 		Span    Span   `cbor:"6,keyasint,omitzero"`  // trace context
+		Recheck bool   `cbor:"7,keyasint,omitempty"` // for OpCall: send UpdateRecheck if the call has to wait
 	}
 
 	// A Caller identifies the client of an operation.
@@ -116,6 +117,7 @@ type (
 const (
 	UpdateMessage    UpdateKind = 1 // a notification
 	UpdateStreamOpen UpdateKind = 2 // for OpListen: the stream is open
+	UpdateRecheck    UpdateKind = 3 // for OpCall: the call has waited; an error prevents its send
 )
 
 // A Span is the trace context of a forwarded operation.
