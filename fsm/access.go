@@ -65,6 +65,9 @@ type ChangeAccess struct {
 	RemoveRoles  []string               `cbor:"6,keyasint,omitempty"`
 	RemoveGrants []GrantID              `cbor:"7,keyasint,omitempty"`
 	RemoveBlocks []string               `cbor:"8,keyasint,omitempty"` // by subject
+
+	// Revoke, if not nil, is a user whose credentials all end, as with SignOutUser.All.
+	Revoke *record.Principal `cbor:"9,keyasint,omitempty"`
 }
 
 func (*ChangeAccess) kind() kind { return kindChangeAccess }
@@ -72,6 +75,11 @@ func (*ChangeAccess) kind() kind { return kindChangeAccess }
 func (c *ChangeAccess) validate() error {
 	if c.Settings != nil {
 		if err := c.Settings.Validate(); err != nil {
+			return err
+		}
+	}
+	if c.Revoke != nil {
+		if err := c.Revoke.Validate(); err != nil {
 			return err
 		}
 	}
@@ -168,6 +176,11 @@ func (c *ChangeAccess) apply(t *tx) Outcome {
 		b := &c.PutBlocks[i]
 		b.By, b.At, b.Revision = t.actor, t.now, t.revision
 		blocks.put(t, nil, b)
+		t.signOutBlocked(b)
+	}
+	if c.Revoke != nil {
+		t.signOut(*c.Revoke, cutoffRevoked)
+		t.auditCutoffs(*c.Revoke)
 	}
 	return accept()
 }

@@ -31,12 +31,14 @@ const (
 	ChangedLog                        // Key is empty; the change event log was updated
 	ChangedErasure                    // Key is the hash of the subject (record.ErasureOf)
 	ChangedConnection                 // Key is the result of record.ConnectionKey.Encode
-	ChangedUser                       // Key is the result of UserKey; the user's groups or sign-ins changed
+	ChangedUser                       // Key is the result of UserKey; the user's record changed
 	ChangedObject                     // Key is the kind's ID as two big-endian bytes, then the name
 	ChangedOwnership                  // Key is the kind, NUL, the name
 	ChangedApproval                   // Key is the result of ApprovalKey
 	ChangedTaint                      // Key is the result of record.TaintKey.Encode
 	ChangedTask                       // Key is the result of TaskKey
+	ChangedAddress                    // Key is the hash of an email address whose owner changed
+	ChangedIssuer                     // Key is the name
 )
 
 // A Change reports that a record was written or removed. A View opened after the Change is
@@ -59,6 +61,8 @@ var followed = [256]Noun{
 	tableCredential:  ChangedCredential,
 	tableConnection:  ChangedConnection,
 	tableUser:        ChangedUser,
+	tableAddress:     ChangedAddress,
+	tableIssuer:      ChangedIssuer,
 	tableVirtual:     ChangedVirtual,
 	tableHiddenTools: ChangedHidden,
 	tableAccess:      ChangedAccess,

@@ -139,7 +139,7 @@ func (c *FinishRefresh) apply(t *tx) Outcome {
 		now.Refresh.At, now.Refresh.Failures, now.Refresh.Reason = t.now, old.Refresh.Failures+1, c.Failure
 	}
 	if c.NeedsLogin && c.Key.Credential == record.IssuerCredential {
-		t.endUserSignIns(c.Key.User) // a later sign-in must not make them valid again
+		t.signOut(c.Key.User, cutoffRejected) // a later sign-in must not make them valid again
 	}
 	t.applyProfile(&now, c.Profile)
 	connections.put(t, old, &now)

@@ -72,6 +72,7 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		a, _ := v.ApprovalWith(0, testID(2))
 		return a.State == record.ApprovalUsed
 	}
+	observe := &ObserveUsers{Observations: []Observation{{User: bob, Identity: record.Identity{Name: "Bob", Email: "bob@example.org", Status: record.EmailVerified, Issued: 1}}}}
 	base := commands{
 		&PutCredential{Credential: record.Credential{Name: "keys", Kind: record.CredentialKey, Login: record.Login{Personal: true, Origins: []string{"https://crm.example"}}}},
 		&PutConnection{Connection: record.Connection{Key: account, Generation: generation, Tokens: record.Tokens{Sealed: []byte("old")}}},
@@ -115,6 +116,10 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"tool/crm/pay was used":       {how: Carried, before: approve, later: use, holds: used},
 		"approval a-1 of user:corp#b": {how: Carried, later: slices.Concat(approve, use), holds: used},
 		"its call may have run":       {how: Unresolved, before: approve},
+		"had all tokens revoked":      {how: Restriction, later: commands{&SignOutUser{User: bob, All: true}}},
+		"address ownership changed":   {how: Restriction, later: commands{observe}},
+		"name and address erased":     {how: Restriction, before: commands{observe}, later: commands{&EraseAudit{User: &bob, Erasure: record.Erasure{Of: record.ErasureOf("user:corp#bob")}}}},
+		"issuer corp had the ID":      {how: Carried, later: commands{&RecordIssuer{Name: "corp", ID: "https://id.example"}}},
 		"has newer tokens": {how: Carried, later: commands{ring("second"), refresh}, holds: func(v *View) bool {
 			c, _ := v.Connection(0, account)
 			return string(c.Tokens.Sealed) == "new from second to first"

@@ -32,6 +32,7 @@ const (
 	nameTaint      = "taint"
 	nameConnection = "connection"
 	nameApproval   = "approval"
+	nameUser       = "user"
 )
 
 // recordKinds returns all record kinds, in the order in which a restore merges them.
@@ -67,6 +68,9 @@ func recordKinds() []recordKind {
 		declare(record.KindGrant, report, allows, compared(&grants, func(g *record.Grant) string { return record.GrantName(g.Role, g.Subject) }, mergeRule), tableGrant).refersTo(record.KindRole),
 		declare(record.KindBlock, report, restricts, compared(&blocks, func(b *record.Block) string { return b.Subject }, mergeRule), tableBlock),
 		declare(record.KindAccess, report, restricts, compared(&accessSettingsOnly, nil, mergeRule), tableAccess),
+		declare(nameUser, rewind, restricts, compared(&users, userName, mergeUser).only(hasLastingCutoff), tableUser, tableUserByName, tableUserCount, tablePresence),
+		declare("email address ownership", rewind, restricts, compared(&addresses, nil, mergeAddress), tableAddress),
+		declare("issuer", carry, none, compared(&issuerHistories, func(h *record.IssuerHistory) string { return h.Name }, mergeIssuer), tableIssuer),
 		declare("erasure", rewind, restricts, compared(&erasures, nil, mergeRule), tableErasure, tableErasureCount),
 
 		declare(nameConnection, carry, allows, compared(&connections, func(c *record.Connection) string { return connectionName(c.Key) }, mergeConnection), tableConnection, tableConnectionCount).refersTo(record.KindCredential),
@@ -75,7 +79,7 @@ func recordKinds() []recordKind {
 		declare("usage", carry, none, compared(&usages, func(u *record.Usage) string { return "of limit " + u.Limit }, mergeUsage), tableUsage, tableUsageCount),
 
 		// A sign-in or a running task is valid only on its timeline, so a restore ends it.
-		declare("sign-in", rewind, none, nil, tableSignIn, tableSignInCount, tableUser),
+		declare("sign-in", rewind, none, nil, tableSignIn, tableSignInCount),
 		declare("task", rewind, none, nil, tableTask, tableTaskPage, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry, tableTaskCount),
 		declare("call", rewind, none, nil, tableCall, tableCallCount),
 		declare("registry entry", rewind, none, nil, tableEntry, tableSessionEntryCount),

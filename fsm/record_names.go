@@ -40,6 +40,10 @@ func RecordsOf(c Command, staged []byte) (ids []record.ObjectID) {
 		for _, at := range c.Connections {
 			add(nameConnection, connectionName(at.Key))
 		}
+	case *SignOutUser:
+		add(nameUser, c.User.String())
+	case *ReleaseAddress:
+		add(nameUser, c.From.String())
 	case *DecideApproval:
 		add(nameApproval, c.ID.String())
 	case *UseApproval:

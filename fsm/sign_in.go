@@ -25,26 +25,13 @@ var (
 			return onUser(s.User)
 		},
 	}
-	users = table[record.User]{
-		key: func(scope record.Scope, u *record.User) []byte { return tableUser.textKey(scope, UserKey(u.Principal)) },
-	}
 )
-
-// onUser returns the resource under which the audit log lists a user's sign-ins.
-func onUser(p record.Principal) string { return "subject/user:" + p.Issuer + "#" + p.Subject }
 
 func signInKey(scope record.Scope, id record.ID) []byte {
 	return append(tableSignIn.key(scope), id[:]...)
 }
 
-// UserKey returns the Change.Key of a user's record.
-func UserKey(p record.Principal) string { return p.Issuer + "\x00" + p.Subject }
-
 func (t *tx) signIn(id record.ID) *record.SignIn { return signIns.get(t, signInKey(t.scope, id)) }
-
-func (t *tx) user(p record.Principal) *record.User {
-	return users.get(t, tableUser.textKey(t.scope, UserKey(p)))
-}
 
 // SignIn returns the sign-in with the given ID. The caller must check SignIn.Live.
 func (v *View) SignIn(scope record.Scope, id record.ID) (record.SignIn, error) {
@@ -56,11 +43,6 @@ func (v *View) SignIns(scope record.Scope, behind record.ID) iter.Seq2[record.Si
 	return viewRecords[record.SignIn](v, after(signInKey(scope, behind)), prefixEnd(tableSignIn.key(scope)))
 }
 
-// User returns the record of a user who has a connection to the identity provider.
-func (v *View) User(scope record.Scope, p record.Principal) (record.User, error) {
-	return viewRecord[record.User](v, "a signed-in user "+quote(p.String()), tableUser.textKey(scope, UserKey(p)))
-}
-
 // applyProfile records that the identity provider has confirmed the user of c. It writes the user's
 // record only if the profile has changed, because nodes then authenticate the user's requests again.
 func (t *tx) applyProfile(c *record.Connection, profile *record.Profile) {
@@ -70,10 +52,15 @@ func (t *tx) applyProfile(c *record.Connection, profile *record.Profile) {
 	c.Checked = t.now
 	switch u := t.user(c.Key.User); {
 	case u == nil:
-		users.put(t, nil, &record.User{Principal: c.Key.User, Profile: *profile})
+		users.put(t, nil, &record.User{Principal: c.Key.User, Profile: record.Profile{Groups: profile.Groups}})
 	case !slices.Equal(u.Profile.Groups, profile.Groups):
-		u.Profile = *profile
+		u.Profile.Groups = profile.Groups
 		users.put(t, nil, u)
+	}
+	if t.hasUsers() {
+		confirmed := Observation{User: c.Key.User, Identity: profile.Identity, Groups: profile.Groups}
+		confirmed.Identity.Issued = t.now
+		t.observe(&confirmed)
 	}
 }
 
@@ -87,10 +74,15 @@ func (t *tx) endUserSignIns(p record.Principal) {
 	}
 }
 
-// removeUser ends all sign-ins of a user, and deletes the user's record.
+// removeUser ends all sign-ins of a user, and deletes the groups that authorized them.
 func (t *tx) removeUser(p record.Principal) {
 	t.endUserSignIns(p)
-	if u := t.user(p); u != nil {
+	switch u := t.user(p); {
+	case u == nil:
+	case t.hasUsers():
+		u.Profile = record.Profile{}
+		users.put(t, nil, u)
+	default:
 		users.remove(t, u)
 	}
 }
@@ -130,7 +122,7 @@ func (c *PutSignIn) apply(t *tx) Outcome {
 	switch {
 	case t.signIn(s.ID) != nil:
 		return reject(fault.Conflict, "sign-in %v already exists", s.ID)
-	case u == nil || s.Timeline != t.meta.Timeline:
+	case u == nil || !t.isSignedIn(u) || s.Timeline != t.meta.Timeline:
 		return reject(fault.Precondition, "the user was signed out, or the cluster was restored")
 	case t.count(tableSignInCount.key(t.scope)) >= MaxSignIns:
 		return reject(fault.Quota, "the limit of %d sign-ins is reached; an administrator can end some with mcpraft auth sign-out", MaxSignIns)
@@ -144,7 +136,17 @@ func (c *PutSignIn) apply(t *tx) Outcome {
 	s.Previous, s.Salt, s.Created, s.Refreshed, s.Ended = record.Hash{}, record.ID{}, t.now, t.now, 0
 	signIns.put(t, nil, &s)
 	t.addCount(tableSignInCount.key(t.scope), 1)
+	t.recordClientName(&s)
 	return accept()
+}
+
+// isSignedIn reports whether u has authenticated at the identity provider since the last sign-out.
+func (t *tx) isSignedIn(u *record.User) bool {
+	if !t.hasUsers() {
+		return true // a sign-out deletes the record
+	}
+	c := t.connection(record.IssuerKey(u.Principal))
+	return c != nil && c.Created >= u.SignedOut
 }
 
 func (*PutSignIn) rejections() []rejection {

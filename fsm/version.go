@@ -137,6 +137,21 @@ var Newers = []Newer{
 		g, ok := spec.(*record.Guardrail)
 		return ok && (g.NotifyURLCredential != "" || g.QualifiedIDs || g.NotifyFormat == record.NotifyTeams)
 	}},
+	{UsersSince, "a rule by email address", hasEmailSubject},
+	{UsersSince, "a change to a user's record", func(p *Proposal) bool {
+		var profile *record.Profile
+		switch c := p.Command.(type) {
+		case *ChangeAccess:
+			return c.Revoke != nil
+		case *EraseAudit:
+			return c.User != nil
+		case *PutConnection:
+			profile = c.Profile
+		case *FinishRefresh:
+			profile = c.Profile
+		}
+		return profile != nil && profile.Identity != record.Identity{}
+	}},
 	{SkillsSince, "an upstream listing with skills", hasSkills},
 	{TasksSince, "a session with tasks", func(p *Proposal) bool {
 		c, ok := p.Command.(*CreateSession)

@@ -35,6 +35,9 @@ const (
 	MayReadResources = "resources.read"
 )
 
+// MayReadUsers is the permission to see users' names and addresses. It does not match *.list or *.show.
+const MayReadUsers = "users.read"
+
 // Names of the built-in roles, which exist in every cluster and cannot be changed.
 const (
 	RoleAdmin   = "admin"
@@ -57,7 +60,7 @@ func BuiltInRoles() []Role {
 	}
 	return []Role{
 		{Name: RoleAdmin, Permissions: []string{"*"}, Resources: everything, Description: "full access"},
-		{Name: RoleAuditor, Permissions: slices.Concat(looks, []string{"access.explain", "access.who", "access.review", "pitr.timeline", "metrics", "audit.read", "audit.row", "audit.verify", "audit.hash", "audit.settings", "audit.sinks", "logs.show", "keys.show"}), Resources: everything, Description: "read-only access to everything, including access rules and the audit log"},
+		{Name: RoleAuditor, Permissions: slices.Concat(looks, []string{"access.explain", "access.who", "access.review", "pitr.timeline", "metrics", "audit.read", "audit.row", "audit.verify", "audit.hash", "audit.settings", "audit.sinks", "logs.show", "keys.show", MayReadUsers}), Resources: everything, Description: "read-only access to everything, including access rules and the audit log"},
 		{Name: RoleViewer, Permissions: slices.Concat(looks, []string{"metrics"}), Resources: everything, Description: "read-only access to the cluster's status"},
 		{Name: RoleMetrics, Permissions: []string{"metrics", "status"}, Resources: everything, Description: "read access to metrics, for example for Prometheus"},
 		{Name: RoleUser, Permissions: []string{MayCallTools, MayGetPrompts, MayReadResources}, Resources: everything, Description: "use of tools, prompts and resources"},
@@ -215,7 +218,7 @@ func IsScope(s string) bool {
 
 // A Block denies all access to a user or client, overriding any other rule.
 type Block struct {
-	Subject  string    `cbor:"1,keyasint"` // a user or client Subject
+	Subject  string    `cbor:"1,keyasint"` // a user, email or client Subject
 	Reason   string    `cbor:"2,keyasint,omitempty"`
 	Until    LogTime   `cbor:"3,keyasint,omitempty"` // 0 means until the block is removed
 	By       Principal `cbor:"4,keyasint"`           // set when applied
@@ -230,7 +233,7 @@ func (b *Block) Validate() error {
 	switch {
 	case err != nil:
 		p.add("subject", "%v", err)
-	case s.Kind != SubjectUser && s.Kind != SubjectClient:
+	case s.Kind != SubjectUser && s.Kind != SubjectEmail && s.Kind != SubjectClient:
 		p.add("subject", "%.80q is not a single user or client: to remove a group's access, revoke its grants", b.Subject)
 	case s.Issuer == NodeIssuer:
 		p.add("subject", "%.80q is a node of this cluster: remove it with mcpraft cluster remove", b.Subject)

@@ -30,7 +30,8 @@ const (
 
 // A Profile holds the attributes that the identity provider reports for a user.
 type Profile struct {
-	Groups []string `cbor:"1,keyasint,omitempty"` // sorted
+	Groups   []string `cbor:"1,keyasint,omitempty"` // sorted
+	Identity Identity `cbor:"2,keyasint,omitzero"`
 }
 
 // Validate reports every error in f. A nil Profile is valid.
@@ -44,23 +45,7 @@ func (f *Profile) Validate() error {
 		size += len(group)
 	}
 	p.bounded("groups", size, MaxProfileBytes)
-	return p.err()
-}
-
-// A User holds everything that a node caches about a signed-in user, so nodes watch only this record.
-// It exists as long as the user's connection to the identity provider.
-type User struct {
-	Principal Principal `cbor:"1,keyasint"`
-	Profile   Profile   `cbor:"2,keyasint,omitzero"`
-	SignIns   []ID      `cbor:"3,keyasint,omitempty"` // that have not been ended, oldest first
-}
-
-// Validate reports every error in u.
-func (u *User) Validate() error {
-	p := problems{noun: "user"}
-	p.principal("principal", u.Principal)
-	p.atMost("sign_ins", len(u.SignIns), MaxUserSignIns)
-	return errors.Join(p.err(), u.Profile.Validate())
+	return errors.Join(p.err(), f.Identity.Validate())
 }
 
 // A SignIn is one client's authorization to act as a user. It contains no secret; see

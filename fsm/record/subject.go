@@ -12,6 +12,7 @@ const TokenIssuer = "mcpraft"
 // A Subject identifies the callers that a rule applies to:
 //
 //	user:ISSUER#NAME     one user or service, as named in its token
+//	email:ISSUER#ADDRESS the user with that verified email address
 //	group:ISSUER#NAME    callers whose token from that issuer lists the group
 //	client:ISSUER#ID     callers that use that OAuth client
 //	issuer:ISSUER        callers authenticated by that issuer
@@ -27,6 +28,7 @@ type SubjectKind string
 
 const (
 	SubjectUser   SubjectKind = "user"
+	SubjectEmail  SubjectKind = "email"
 	SubjectGroup  SubjectKind = "group"
 	SubjectClient SubjectKind = "client"
 	SubjectIssuer SubjectKind = "issuer"
@@ -55,12 +57,16 @@ func ParseSubject(text string) (Subject, error) {
 		if issuer == "" || named {
 			return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: must be issuer:ISSUER", text)
 		}
+	case SubjectEmail:
+		if s.Name = FoldASCII(name); issuer == "" || issuer == TokenIssuer || issuer == NodeIssuer || !IsEmail(name) {
+			return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: must be email:ISSUER#ADDRESS, where ISSUER is an identity provider", text)
+		}
 	case SubjectUser, SubjectGroup, SubjectClient:
 		if issuer == "" || name == "" {
 			return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: a %s must be written as %s:ISSUER#NAME, where ISSUER is the token issuer", text, kind, kind)
 		}
 	default:
-		return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: must be user:ISSUER#NAME, group:ISSUER#NAME, client:ISSUER#ID, issuer:ISSUER or anyone", text)
+		return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: must be user:ISSUER#NAME, email:ISSUER#ADDRESS, group:ISSUER#NAME, client:ISSUER#ID, issuer:ISSUER or anyone", text)
 	}
 	if len(issuer) > MaxPrincipal || len(name) > MaxPrincipal {
 		return Subject{}, fault.New(fault.Invalid, "invalid subject %.80q: the issuer and the name must each have at most %d bytes", text, MaxPrincipal)
@@ -78,6 +84,12 @@ func (s Subject) String() string {
 		return string(s.Kind) + ":" + s.Issuer + "#" + s.Name
 	}
 }
+
+// Principal returns the user of a SubjectUser.
+func (s Subject) Principal() Principal { return Principal{Issuer: s.Issuer, Subject: s.Name} }
+
+// Address returns the hash of the address of a SubjectEmail.
+func (s Subject) Address() Hash { return AddressOf(s.Issuer, s.Name) }
 
 // UserOf returns the Subject that matches only p.
 func UserOf(p Principal) Subject {

@@ -1,0 +1,59 @@
+package fsm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// hasLastingCutoff omits User.SignedOut, because every restore ends what that cutoff ends.
+func hasLastingCutoff(u *record.User) bool { return u.Revoked != 0 || u.Rejected != 0 || u.Erased != 0 }
+
+func userName(u *record.User) string { return u.Principal.String() }
+
+func mergeUser(m *merging, own, later *record.User) {
+	p := later.Principal
+	own = cmp.Or(own, new(record.User))
+	update := func(change func(*record.User)) func() error {
+		return func() error {
+			u := m.t.userOrNew(p)
+			change(u)
+			m.t.saveUser(u)
+			return nil
+		}
+	}
+	if later.Revoked > own.Revoked {
+		m.preserve(Restriction, "had all tokens revoked", update(func(u *record.User) { u.Revoked = later.Revoked }), "auth", "sign-out", "--all", p.String())
+	}
+	if later.Rejected > own.Rejected {
+		m.preserve(Restriction, "was rejected by the identity provider", update(func(u *record.User) { u.Rejected = later.Rejected }))
+	}
+	if later.Erased > own.Erased && own.FirstSeen != 0 {
+		m.preserve(Restriction, "had the name and address erased", func() error {
+			m.t.eraseUser(p, later.Erased)
+			return nil
+		})
+	}
+}
+
+// mergeAddress lists one difference for all addresses, because every new user causes a change.
+func mergeAddress(m *merging, own, later *record.Address) {
+	hash, to := cmp.Or(later, own).Hash, cmp.Or(later, new(record.Address)).Owner
+	if own != nil && own.Owner == to {
+		return
+	}
+	m.preserve(Restriction, "changed for some users", func() error {
+		m.t.moveAddress(hash, to)
+		return nil
+	})
+}
+
+// mergeIssuer carries IDs forward, because the rules that a restore preserves can name them.
+func mergeIssuer(m *merging, own, later *record.IssuerHistory) {
+	for _, id := range cmp.Or(later, new(record.IssuerHistory)).IDs {
+		if own == nil || !slices.Contains(own.IDs, id) {
+			m.preserve(Carried, "had the ID "+id, func() error { return m.t.applyRecovered(&RecordIssuer{Name: later.Name, ID: id}) })
+		}
+	}
+}

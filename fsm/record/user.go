@@ -1,0 +1,177 @@
+package record
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"errors"
+	"slices"
+	"strings"
+)
+
+// Limits on users.
+const (
+	MaxUserName      = 128 // bytes
+	MaxEmail         = 254 // bytes
+	MaxUserAddresses = 32  // that one user owns; further addresses match no grant
+	MaxUserClients   = 16  // whose names are stored; the oldest is dropped
+	MaxIssuerIDs     = 16  // stored for one issuer name; the oldest is dropped
+)
+
+// An EmailStatus is what an issuer reports about an email address.
+type EmailStatus uint8
+
+const (
+	EmailUnknown    EmailStatus = 0 // the token has no claim about the verification
+	EmailVerified   EmailStatus = 1
+	EmailUnverified EmailStatus = 2
+)
+
+// An Identity holds the claims that describe a user to people. Any of them can be absent.
+type Identity struct {
+	Name     string      `cbor:"1,keyasint,omitempty"`
+	Username string      `cbor:"2,keyasint,omitempty"`
+	Email    string      `cbor:"3,keyasint,omitempty"` // see FoldASCII
+	Status   EmailStatus `cbor:"4,keyasint,omitempty"`
+	Issued   LogTime     `cbor:"5,keyasint,omitempty"` // of the token that last changed a claim
+	Account  Account     `cbor:"6,keyasint,omitzero"`  // set only if the user's subject is an address
+}
+
+// An Account identifies the provider's account behind a subject that can be reassigned. A provider
+// can give each client another sub.
+type Account struct {
+	Client Hash `cbor:"1,keyasint"`
+	Sub    Hash `cbor:"2,keyasint"`
+}
+
+// Conflicts reports whether a and b are different accounts.
+func (a Account) Conflicts(b Account) bool { return a.Client == b.Client && a.Sub != b.Sub }
+
+// VerifiedEmail returns the address if it is verified, or "".
+func (i *Identity) VerifiedEmail() string {
+	if i.Status != EmailVerified {
+		return ""
+	}
+	return i.Email
+}
+
+// Validate reports every error in i.
+func (i *Identity) Validate() error {
+	p := problems{noun: "identity"}
+	p.text("name", i.Name, MaxUserName, false)
+	p.text("username", i.Username, MaxUserName, false)
+	if i.Email != "" && (!IsEmail(i.Email) || i.Email != FoldASCII(i.Email)) {
+		p.add("email", "must be an address in lowercase")
+	}
+	if i.Status > EmailUnverified {
+		p.add("status", "unknown value %d", i.Status)
+	}
+	return p.err()
+}
+
+// IsEmail reports whether text can be an email address.
+func IsEmail(text string) bool {
+	local, domain, _ := strings.Cut(text, "@")
+	return local != "" && domain != "" && !strings.ContainsAny(text, " <>") && ValidText("email", text, MaxEmail) == nil
+}
+
+// FoldASCII converts ASCII letters to lowercase. Unicode folding would let a look-alike, such as the
+// Kelvin sign, match another person's address.
+func FoldASCII(text string) string {
+	folded := []byte(text)
+	for i, c := range folded {
+		if 'A' <= c && c <= 'Z' {
+			folded[i] += 'a' - 'A'
+		}
+	}
+	return string(folded)
+}
+
+// AddressOf returns the hash that identifies a folded email address at an issuer.
+func AddressOf(issuer, email string) Hash { return sha256.Sum256([]byte(issuer + "\x00" + email)) }
+
+// A User holds everything that authentication needs to know about a user, so nodes watch only this
+// record. Below cluster version 4, it exists only as long as the user's connection to the identity
+// provider, and has only its first three fields.
+type User struct {
+	Principal Principal `cbor:"1,keyasint"`
+	Profile   Profile   `cbor:"2,keyasint,omitzero"`  // only its groups, which authorize sign-ins
+	SignIns   []ID      `cbor:"3,keyasint,omitempty"` // that have not been ended, oldest first
+
+	Identity  Identity `cbor:"4,keyasint,omitzero"`
+	Addresses []Hash   `cbor:"5,keyasint,omitempty"` // that the user owns; see AddressOf
+	FirstSeen LogTime  `cbor:"6,keyasint,omitempty"` // 0 if only a cutoff created the record
+
+	// Each of these times affects the credentials that were issued at or before it.
+	SignedOut LogTime `cbor:"7,keyasint,omitempty"`  // ends sign-ins and browser sessions
+	Revoked   LogTime `cbor:"8,keyasint,omitempty"`  // also ends the provider's JWTs, and API tokens
+	Rejected  LogTime `cbor:"9,keyasint,omitempty"`  // by the provider; withholds personal accounts
+	Erased    LogTime `cbor:"10,keyasint,omitempty"` // their claims are ignored
+}
+
+// Known reports whether the user has ever authenticated.
+func (u *User) Known() bool { return u.FirstSeen != 0 || len(u.SignIns) > 0 }
+
+// OwnsEmail reports whether the user's current address is verified and belongs to the user.
+func (u *User) OwnsEmail() bool {
+	return u.Identity.Status == EmailVerified && slices.Contains(u.Addresses, AddressOf(u.Principal.Issuer, u.Identity.Email))
+}
+
+// IdentityWith returns the user's identity after a token with the given claims. An older token only
+// adds claims, and an absent claim erases nothing.
+func (u *User) IdentityWith(claimed Identity) Identity {
+	if claimed.Issued <= u.Erased {
+		return u.Identity
+	}
+	newer, older := claimed, u.Identity
+	if claimed.Issued < older.Issued {
+		newer, older = older, newer
+	}
+	merged := newer
+	merged.Name, merged.Username = cmp.Or(newer.Name, older.Name), cmp.Or(newer.Username, older.Username)
+	if newer.Email == "" || newer.Email == older.Email {
+		merged.Email, merged.Status = older.Email, cmp.Or(newer.Status, older.Status)
+	}
+	if merged.Account = cmp.Or(newer.Account, older.Account); claimed.Account.Conflicts(u.Identity.Account) {
+		merged.Account = u.Identity.Account
+	}
+	if merged.Issued = u.Identity.Issued; merged != u.Identity {
+		merged.Issued = newer.Issued
+	}
+	return merged
+}
+
+// Validate reports every error in u.
+func (u *User) Validate() error {
+	p := problems{noun: "user"}
+	p.principal("principal", u.Principal)
+	p.atMost("sign_ins", len(u.SignIns), MaxUserSignIns)
+	p.atMost("addresses", len(u.Addresses), MaxUserAddresses)
+	return errors.Join(p.err(), u.Profile.Validate(), u.Identity.Validate())
+}
+
+// A Presence holds the facts about a user that change often and authorize nothing. Nodes do not
+// watch it.
+type Presence struct {
+	LastSeen LogTime      `cbor:"1,keyasint,omitempty"` // up to an hour behind
+	Groups   []string     `cbor:"2,keyasint,omitempty"` // of the newest token, sorted
+	Issued   LogTime      `cbor:"3,keyasint,omitempty"` // of the token that Groups came from
+	Clients  []ClientName `cbor:"4,keyasint,omitempty"` // that the user has signed in, oldest first
+}
+
+// A ClientName is the name that a client has chosen for itself.
+type ClientName struct {
+	ID   string `cbor:"1,keyasint"`
+	Name string `cbor:"2,keyasint"`
+}
+
+// An Address records the owner of a verified email address.
+type Address struct {
+	Hash  Hash      `cbor:"1,keyasint"` // see AddressOf
+	Owner Principal `cbor:"2,keyasint"`
+}
+
+// An IssuerHistory lists the IDs that nodes have configured under one issuer name, oldest first.
+type IssuerHistory struct {
+	Name string   `cbor:"1,keyasint"`
+	IDs  []string `cbor:"2,keyasint"`
+}
