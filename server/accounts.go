@@ -44,7 +44,7 @@ func (s *dataPlane) buildAccounts(self record.Principal) {
 func (s *dataPlane) connectionPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
 	names := make(map[string]string)
 	for _, i := range s.c.Auth.Issuers {
-		names[i.Issuer] = i.Name
+		names[i.PrincipalIssuer()] = i.Name
 	}
 	c := required(connectpage.Config{Replica: s.node, Auth: s.auth, Access: s.access, Connections: s.accounts, PublicURL: s.c.Auth.PublicURL, IssuerNames: names, Logger: s.log}, "SignIns", "Denied")
 	if s.c.Auth.SignIn.Enabled() {

@@ -11,7 +11,8 @@ import (
 // buildAuth creates authentication and access control, and subscribes both to changes of the
 // replica.
 func (s *dataPlane) buildAuth(self record.Principal) (err error) {
-	s.access = access.New(required(access.Config{Replica: s.node, Staleness: s.node.Staleness, ListedName: s.listedName, Logger: s.log, Registerer: s.registry}))
+	s.buildUsers(self)
+	s.access = access.New(required(access.Config{Replica: s.node, Staleness: s.node.Staleness, Issuers: s.issuerIDs(), ListedName: s.listedName, Logger: s.log, Registerer: s.registry}))
 	s.auth, err = auth.New(required(auth.Config{
 		Options:    s.c.Auth,
 		Replica:    s.node,
@@ -22,6 +23,7 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 		Fresh:      s.access.Fresh,
 		Scopes:     func() []string { return s.access.Now().Scopes() },
 		Alarms:     s.node,
+		Observe:    s.users.Observe,
 		Openers:    s.owner.rootKeys,
 		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
 	}, "Options"))

@@ -32,6 +32,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
+	"github.com/mcpraft/mcpraft/server/internal/users"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
 	"github.com/mcpraft/mcpraft/server/router"
@@ -53,6 +54,7 @@ type dataPlane struct {
 	activity        *session.Activity
 	auth            *auth.Auth
 	access          *access.Access // access rules
+	users           *users.Directory
 	audit           *audit.Log
 	firewall        *firewall.Firewall
 	challenges      *challenges

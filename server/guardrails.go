@@ -27,7 +27,7 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 	credential := required(upstreamCredentials{s.credentials}).Get
 	issuerNames := make(map[string]string)
 	for _, i := range s.c.Auth.Issuers {
-		issuerNames[i.Issuer] = i.Name
+		issuerNames[i.PrincipalIssuer()] = i.Name
 	}
 	s.guardrails = guardrail.New(required(guardrail.Config{
 		Replica: s.node, Actor: self, ListedName: s.listedName, IssuerNames: issuerNames,
@@ -43,7 +43,7 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 		return s.guardrails.Counts(ctx)
 	}))
 	s.approvals = approval.New(required(approval.Config{
-		Handoffs: s.handoffs, Blocked: func(c *exchange.Caller) bool { return s.auth.CheckBlocked(c) != nil },
+		Handoffs: s.handoffs, Names: s.namesOf, Blocked: func(c *exchange.Caller) bool { return s.auth.CheckBlocked(c) != nil },
 		Replica: s.node, Keys: s.auth.Keys(), Actor: self, ConsoleURL: s.consoleURL(), Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Watch(s.approvals.Changed)

@@ -133,10 +133,6 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.buildSinks(self)
 	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: membership{s.node}.Members}
 	s.node.Watch(s.deleteToolMetrics)
-	issuers := make(map[string]string)
-	for _, i := range s.c.Auth.Issuers {
-		issuers[i.Name] = i.Issuer
-	}
 	var standing []record.Principal
 	for _, t := range s.c.Auth.Static {
 		standing = append(standing, record.Principal{Issuer: auth.TokenIssuer, Subject: t.Name})
@@ -186,7 +182,8 @@ func (s *Server) build(ctx context.Context) (err error) {
 		PublicURL:     s.publicURL(),
 		SignInURL:     s.auth.SignInURL(),
 		MCP:           http.HandlerFunc(s.front.ServeKnown),
-		Issuers:       issuers,
+		Issuers:       s.issuerIDs(),
+		FlushUsers:    s.users.Flush,
 		Standing:      standing,
 		Tracer:        s.tracer,
 		Registerer:    s.registry,

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +25,7 @@ type Config struct {
 	Staleness func() time.Duration // upper bound on the age of Replica; nil means never stale
 	Logger    *slog.Logger         // nil discards logs
 
+	Issuers    map[string]string     // IDs of the configured issuers, by name; the blocks of a former ID apply to the current ID
 	ListedName record.NameLookup     // resolves listed tool names for pattern matching
 	Registerer prometheus.Registerer // nil disables metrics
 }
@@ -91,7 +94,9 @@ func (a *Access) Changed(changes []fsm.Change) {
 	ours := false
 	for _, c := range changes {
 		switch c.Noun {
-		case fsm.ChangedAccess, fsm.ChangedRole, fsm.ChangedGrant, fsm.ChangedBlock, fsm.ChangedAll:
+		case fsm.ChangedAddress: // a load in progress may add a block of the address
+			ours = ours || a.read != a.notifications || a.Now().blocksAddress(c.Key)
+		case fsm.ChangedIssuer, fsm.ChangedAccess, fsm.ChangedRole, fsm.ChangedGrant, fsm.ChangedBlock, fsm.ChangedAll:
 			ours = true
 			if a.changed[c] = struct{}{}; len(a.changed) > maxChanged {
 				a.changed = fullReload()
@@ -198,16 +203,17 @@ func (a *Access) load(ctx context.Context, changed map[fsm.Change]struct{}) (*Po
 	}
 	defer view.Close()
 	now := record.LogTimeAt(time.Now())
-	for c := range changed {
-		if c.Noun == fsm.ChangedAll {
-			p, err := PolicyOf(view, now)
-			if err == nil {
-				p.listed = a.c.ListedName
-			}
-			return p, err
-		}
+	var p *Policy
+	if slices.ContainsFunc(slices.Collect(maps.Keys(changed)), func(c fsm.Change) bool { return c.Noun == fsm.ChangedAll }) {
+		p, err = PolicyOf(view, now)
+	} else {
+		p, err = a.Now().with(view, changed, now)
 	}
-	return a.Now().with(view, changed, now)
+	if err != nil {
+		return nil, err
+	}
+	p.listed = a.c.ListedName
+	return p, p.implyBlocks(view, a.c.Issuers)
 }
 
 // Current waits until the Policy includes every change reported before the call, and returns it.

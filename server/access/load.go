@@ -38,12 +38,13 @@ func PolicyOf(view *fsm.View, now record.LogTime) (*Policy, error) {
 		}
 		p.blocks[b.Subject] = &b
 	}
-	return p.from(now), nil
+	err = p.implyBlocks(view, nil)
+	return p.from(now), err
 }
 
 // from returns a copy of p that treats rules as expired as of now.
 func (p *Policy) from(now record.LogTime) *Policy {
-	next := &Policy{Settings: p.Settings, Revision: p.Revision, at: now, roles: p.roles, grants: p.grants, blocks: p.blocks, shared: p.shared, listed: p.listed}
+	next := &Policy{Settings: p.Settings, Revision: p.Revision, at: now, roles: p.roles, grants: p.grants, blocks: p.blocks, implied: p.implied, shared: p.shared, listed: p.listed}
 	note := func(expires record.LogTime) {
 		if expires > now && (next.ends == 0 || expires < next.ends) {
 			next.ends = expires

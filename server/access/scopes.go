@@ -3,13 +3,11 @@ package access
 import (
 	"maps"
 	"slices"
-
-	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
 // BlocksAs reports whether p and q have the same blocks.
 func (p *Policy) BlocksAs(q *Policy) bool {
-	return maps.EqualFunc(p.blocks, q.blocks, func(a, b *record.Block) bool { return a.Revision == b.Revision })
+	return sameBlocks(p.blocks, q.blocks) && sameBlocks(p.implied.subjects, q.implied.subjects) && sameBlocks(p.implied.addresses, q.implied.addresses)
 }
 
 // maxScopes limits the result of Scopes, which is served to unauthenticated clients.

@@ -68,8 +68,13 @@ func (c *call) act(permission string, on record.Pattern) *access.Act {
 // permissionFor returns the permission that an operation requires, which is usually its name. A
 // connection test can send the same credentials to the same addresses as a put.
 func permissionFor(operation string) string {
-	if operation == "upstreams.test" {
+	switch operation {
+	case "upstreams.test":
 		return "upstreams.put"
+	case "users.get":
+		return record.MayReadUsers
+	case "connections.remove_user":
+		return "connections.remove"
 	}
 	return operation
 }

@@ -40,6 +40,7 @@ var allowed = map[string]string{
 	"guardrails.put": "a", "guardrails.list": "rva", "guardrails.show": "rva", "guardrails.remove": "a", "guardrails.test": "a", "guardrails.status": "rva",
 	"taints.list": "rva", "taints.remove": "a", "approvals.list": "rva", "approvals.get": "a", "approvals.decide": "a",
 	"tasks.list": "rva", "tasks.get": "rva", "tasks.cancel": "a",
+	"users.read": "ra", "users.get": "ra", "users.offboard": "a", "users.release": "a", "connections.remove_user": "a",
 	"upstreams.logs": "rva",
 	"pools.list":     "rva",
 	"cache.status":   "rva", "cache.clear": "a",

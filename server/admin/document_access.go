@@ -166,7 +166,7 @@ func (p *planner) planAccess(kinds []*kind) error {
 		return change.locate(err)
 	}
 	for _, note := range response.Notes {
-		p.warn("%s", note)
+		p.warn("%s", strings.TrimPrefix(note, "warning: "))
 	}
 	for _, w := range change.written {
 		if err := p.compare(w.d, w.old); err != nil {

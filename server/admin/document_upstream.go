@@ -147,5 +147,6 @@ func checkLimitDocument(d *document) error {
 }
 
 func putLimitDocument(p *planner, d *document, old *stored) error {
+	p.warnUnknownUsers(d, d.spec.(*adminapi.LimitSpec).Subjects)
 	return p.run(adminapi.OpPutLimit, &adminapi.PutLimitRequest{WriteOptions: old.ifMatch(), Name: d.Name, LimitSpec: *d.spec.(*adminapi.LimitSpec)})
 }

@@ -89,7 +89,7 @@ func (a *API) describeLimit(ctx context.Context, c *call, view *fsm.View, l *rec
 	if err != nil {
 		return err
 	}
-	shown.Notes = terms.limitWarnings(l)
+	shown.Notes = append(terms.limitWarnings(l), terms.unknownUserWarnings(l.Subjects)...)
 	for other, err := range view.Limits(0, "") {
 		if err != nil {
 			return err

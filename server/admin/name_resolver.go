@@ -66,8 +66,11 @@ func (n *nameResolver) read(f func(*fsm.View) error) error {
 }
 
 // subject returns the canonical text of a record.Subject. It replaces a configured issuer name with
-// its URL.
+// its ID. With one issuer, it also accepts a bare email address.
 func (n *nameResolver) subject(field, text string) (string, error) {
+	if len(n.api.c.Issuers) == 1 && isBareAddress(text) {
+		text = fmt.Sprintf("%s:%s#%s", record.SubjectEmail, slices.Collect(maps.Keys(n.api.c.Issuers))[0], text)
+	}
 	s, err := record.ParseSubject(text)
 	if err != nil {
 		e := fault.New(fault.Invalid, "%s: %v", field, err)
@@ -97,10 +100,10 @@ func (n *nameResolver) suggestSubject(text string) string {
 		return fmt.Sprintf("did you mean user:%s?", text)
 	case len(issuers) == 0:
 		return ""
-	case slices.Contains([]record.SubjectKind{record.SubjectUser, record.SubjectGroup, record.SubjectClient}, record.SubjectKind(kind)) && name != "":
+	case slices.Contains([]record.SubjectKind{record.SubjectUser, record.SubjectEmail, record.SubjectGroup, record.SubjectClient}, record.SubjectKind(kind)) && name != "":
 		return fmt.Sprintf("did you mean %s:%s#%s?", kind, issuers[0], name)
 	case strings.Contains(text, "@"): // an email address
-		return fmt.Sprintf("did you mean user:%s#%s?", issuers[0], text)
+		return fmt.Sprintf("did you mean email:%s#%s?", issuers[0], text)
 	default:
 		return fmt.Sprintf("did you mean group:%s#%s?", issuers[0], text)
 	}

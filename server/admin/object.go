@@ -31,9 +31,9 @@ func objectKind(of *record.Kind) *kind {
 		size:     func(o *record.Object) int { return 256 + 4*len(o.Spec) },
 		convert:  adminapi.ObjectOf,
 		document: func(o *record.Object) any { return adminapi.ObjectOf(o).Spec },
-		detail: func(a *API, _ context.Context, _ *call, view *fsm.View, o *record.Object, shown *adminapi.Object) error {
+		detail: func(a *API, ctx context.Context, _ *call, view *fsm.View, o *record.Object, shown *adminapi.Object) error {
 			spec, _ := o.Decode() // an object that cannot be decoded has no warnings
-			shown.Notes = a.specWarnings(view, spec)
+			shown.Notes = append(a.specWarnings(view, spec), a.subjectWarnings(ctx, spec)...)
 			return nil
 		},
 		removal: func(name string, ifRevision uint64) fsm.Command {
@@ -52,6 +52,9 @@ func objectKind(of *record.Kind) *kind {
 		put: func(p *planner, d *document, old *stored) error {
 			for _, warning := range p.api.specWarnings(p.view, d.spec.(record.Spec)) {
 				p.warn("%s: %s", d.id(), warning)
+			}
+			if naming, ok := d.spec.(record.NamingSpec); ok {
+				p.warnUnknownUsers(d, subjectsNamed(naming))
 			}
 			return p.run(ops.Put, &putObjectRequest{WriteOptions: old.ifMatch(), Name: d.Name, Spec: d.spec.(record.Spec), kind: of})
 		},

@@ -88,6 +88,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"Document": adminapi.Document{}, "ApplySpec": adminapi.ApplySpec{}, "Plan": adminapi.Plan{}, "PlannedChange": adminapi.PlannedChange{},
 		"UpstreamTestResult": adminapi.UpstreamTestResult{}, "KindInfo": adminapi.KindInfo{}, "Export": adminapi.Export{}, "Owners": adminapi.Owners{}, "OwnedObject": adminapi.OwnedObject{},
 		"SignIn": adminapi.SignIn{}, "SignedOut": adminapi.SignedOut{}, "Task": adminapi.Task{},
+		"Offboarded": adminapi.Offboarded{}, "OffboardSpec": adminapi.OffboardSpec{}, "ReleasedAddress": adminapi.ReleasedAddress{}, "ReleaseSpec": adminapi.ReleaseSpec{},
 		"GuardrailDecision": adminapi.GuardrailDecision{}, "GuardrailTestSpec": adminapi.GuardrailTestSpec{}, "GuardrailTest": adminapi.GuardrailTest{}, "GuardrailStatus": adminapi.GuardrailStatus{}, "GuardrailCounts": adminapi.GuardrailCounts{},
 		"TaintedCaller": adminapi.TaintedCaller{}, "Taint": adminapi.Taint{}, "RemovedTaints": adminapi.RemovedTaints{}, "Approval": adminapi.Approval{}, "Decision": adminapi.Decision{}, "DecisionSpec": adminapi.DecisionSpec{},
 		"NewCredential": adminapi.NewCredential{}, "Credential": adminapi.Credential{},

@@ -49,7 +49,10 @@ func (a *API) signIns(ctx context.Context, c *call, r *adminapi.SignInsRequest) 
 // have sign-ins, so any other result is a mistyped name.
 func (a *API) signInUser(ctx context.Context, text string) (*record.Principal, error) {
 	user, err := a.userNamed(ctx, text)
-	if fault.Of(err) == fault.Invalid || user != nil && (auth.CheckURL(user.Issuer) != nil || user.Subject == "*") {
+	if fault.Of(err) == fault.Invalid && isUserName(text) && len(a.c.Issuers) > 0 {
+		return nil, err
+	}
+	if fault.Of(err) == fault.Invalid || user != nil && (auth.CheckURL(user.Issuer) != nil && a.issuerName(user.Issuer) == "" || user.Subject == "*") {
 		return nil, fault.New(fault.Invalid, "invalid user %.100q: must be one user of an identity provider, as ISSUER#NAME", text).WithHint("to see the users, run: mcpraft auth sign-ins")
 	}
 	return user, err
@@ -87,6 +90,8 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 	switch {
 	case err != nil:
 		return result, info, err
+	case r.All && r.ID != "":
+		return result, info, fault.New(fault.Invalid, "invalid request: all cannot be used with id")
 	case user == nil:
 		return result, info, fault.New(fault.Invalid, "invalid request: user is missing").WithHint("to see the users, run: mcpraft auth sign-ins")
 	}
@@ -94,13 +99,23 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 	if err != nil {
 		return result, info, err
 	}
+	hasCutoffs := hasUsers(view)
 	live, err := authserver.SignInsOf(view, *user)
 	if view.Close(); err != nil {
 		return result, info, err
 	}
 	if r.ID == "" {
-		err = a.c.Connections.SignOut(ctx, *user, a.proposer(c, &info))
-		return adminapi.SignedOut{Ended: uint64(len(live))}, info, err
+		result.Ended = uint64(len(live))
+		if n, err := a.newNameResolver(ctx); err == nil {
+			result.Note = n.unknownUserWarning(record.UserOf(*user).String(), "sign out", "mcpraft auth sign-out")
+		}
+		if hasCutoffs || r.All {
+			err = a.proposer(c, &info)(ctx, &fsm.SignOutUser{User: *user, All: r.All})
+		}
+		if err == nil {
+			err = a.c.Connections.SignOut(ctx, *user, a.proposer(c, &info))
+		}
+		return result, info, err
 	}
 	i := slices.IndexFunc(live, func(s record.SignIn) bool { return s.ID.String() == r.ID })
 	if i < 0 {

@@ -188,6 +188,8 @@ type Explanation struct {
 	Scopes  []string `cbor:"8,keyasint,omitempty" json:"scopes,omitempty"`  // required scopes that the token lacks
 	Next    []string `cbor:"9,keyasint,omitempty" json:"next,omitempty"`    // commands, any one of which would grant the permission
 	Mode    string   `cbor:"10,keyasint" json:"mode"`                       // the cluster's access mode; unless it is enforce, MCP requests can pass even if Allowed is false
+
+	Warning string `cbor:"11,keyasint,omitempty" json:"warning,omitempty"` // set if the user was never seen
 }
 
 // WhoRequest lists the subjects that have a permission.

@@ -31,6 +31,8 @@ type Approval struct {
 	Updated       Time       `json:"updated,omitzero"`
 	Expires       Time       `json:"expires,omitzero"`           // deadline for the decision, then for the call
 	IdenticalSent Time       `json:"identical_sent_at,omitzero"` // when an identical call was last sent, before this request
+
+	Names Names `json:"names,omitempty"` // absent in a list, which has them for all items
 }
 
 // A Decision is one person's response to an approval request.

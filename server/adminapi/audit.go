@@ -178,7 +178,8 @@ type EraseAuditSpec struct {
 // Each node erases its other events within a minute, or when it returns if it is unavailable.
 type ErasedAudit struct {
 	Receipt
-	Changes uint64 `json:"changes"` // number of configuration change events erased
+	Changes uint64 `json:"changes"`         // number of configuration change events erased
+	Rules   string `json:"rules,omitempty"` // lists the rules that still contain an address of the user
 }
 
 // HashAuditSpec requests the hash that represents a value in events with hashed arguments.

@@ -30,6 +30,9 @@ type Config struct {
 	// CurrentToken, if not nil, replaces Token for HTTP requests. It is called for each request.
 	CurrentToken func() string
 
+	// Named, if not nil, receives the names in each HTTP response that has any.
+	Named func(Names)
+
 	// Dial opens a connection. If nil, the client dials TCP. Tests use it to supply pipes.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 }

@@ -25,12 +25,13 @@ const maxResponseBytes = 16 << 20
 type httpTransport struct {
 	client *http.Client
 	token  func() string
+	named  func(Names)
 	tls    *tls.Config
 	open   func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 func newHTTPTransport(c Config) *httpTransport {
-	h := &httpTransport{token: c.CurrentToken, tls: c.TLS, open: c.Dial}
+	h := &httpTransport{token: c.CurrentToken, named: c.Named, tls: c.TLS, open: c.Dial}
 	if h.token == nil {
 		h.token = func() string { return c.Token }
 	}
@@ -103,6 +104,12 @@ func (h *httpTransport) do(ctx context.Context, t target, r request, into anyRes
 	}
 	if err := json.Unmarshal(body, into.result()); err != nil {
 		return fmt.Errorf("cannot decode the response: %w", err)
+	}
+	var more struct {
+		Names Names `json:"names"`
+	}
+	if h.named != nil && json.Unmarshal(body, &more) == nil && len(more.Names) > 0 {
+		h.named(more.Names)
 	}
 	return nil
 }

@@ -47,11 +47,13 @@ type SignOutRequest struct {
 	WriteOptions
 	User string `cbor:"10,keyasint"` // ISSUER#NAME
 	ID   string `cbor:"11,keyasint,omitempty"`
+	All  bool   `cbor:"12,keyasint,omitempty"` // also end the provider's JWTs, and API tokens that act as the user
 }
 
 // SignedOut is the result of [SignOutRequest].
 type SignedOut struct {
 	Ended uint64 `cbor:"10,keyasint,omitempty" json:"ended"`
+	Note  string `cbor:"11,keyasint,omitempty" json:"note,omitempty"` // a warning if the user is unknown
 }
 
 func (*SignInsRequest) op() Op          { return OpSignIns }
@@ -70,6 +72,9 @@ func (r *SignInsRequest) parameters(q url.Values) {
 func (r *SignOutRequest) parameters(q url.Values) {
 	setIf(q, "user", r.User)
 	setIf(q, "id", r.ID)
+	if r.All {
+		q.Set("all", "true")
+	}
 }
 
 // SignIns lists the clients that users have signed in.

@@ -89,6 +89,8 @@ func isOf(c *exchange.Caller, s record.Subject) bool {
 	switch s.Kind {
 	case record.SubjectUser:
 		return s.Name == c.Principal.Subject
+	case record.SubjectEmail:
+		return s.Name == c.Email
 	case record.SubjectClient:
 		return s.Name == c.ClientID
 	case record.SubjectGroup:

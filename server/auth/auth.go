@@ -92,6 +92,10 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf("auth: issuers %s and %s are both %q", first, i.Name, i.Issuer))
 		}
 		seen[i.Issuer] = i.Name
+		if first, twice := seen[i.ID]; twice && first != i.Name {
+			errs = append(errs, fmt.Errorf("auth: issuers %s and %s both have the ID %q", first, i.Name, i.ID))
+		}
+		seen[i.PrincipalIssuer()] = i.Name
 		if IsForMCP(o.PublicURL, i.AdminAudience) {
 			errs = append(errs, fmt.Errorf("auth: issuer %s: MCP clients request tokens for the admin audience %q; choose a different audience", i.Name, i.AdminAudience))
 		}
@@ -118,6 +122,9 @@ type Config struct {
 	Challenged func(Challenged)
 	// Scopes, if not nil, returns the scopes that grant additional permissions, sorted.
 	Scopes func() []string
+	// Observe, if not nil, is called for a user whose record is missing or out of date. It must not block.
+	Observe func(fsm.Observation)
+
 	// Openers is called before a root key loses access to the key ring. It is nil if there are no
 	// other nodes.
 	Openers Openers
@@ -169,6 +176,9 @@ func New(c Config) (*Auth, error) {
 	}
 	if c.Challenged == nil {
 		c.Challenged = func(Challenged) {}
+	}
+	if c.Observe == nil {
+		c.Observe = func(fsm.Observation) {}
 	}
 	if c.Scopes == nil {
 		c.Scopes = func() []string { return nil }
@@ -307,7 +317,9 @@ func Bearer(h http.Header) (string, error) {
 // caller is blocked, Authenticate returns both the caller and fault.Forbidden.
 func (a *Auth) Authenticate(ctx context.Context, clientID, credentials, endpoint string) (exchange.Caller, error) {
 	g, err := a.find(ctx, credentials)
-	if err != nil {
+	if errors.Is(err, errBlocked) {
+		return g.caller, errBlocked
+	} else if err != nil {
 		return exchange.Caller{}, err
 	}
 	caller := g.caller
@@ -354,8 +366,13 @@ func (a *Auth) find(ctx context.Context, credentials string) (grant, error) {
 	}
 	generation := a.cache.generation.Load()
 	method, g, err := a.check(ctx, credentials, sum)
+	if err == nil {
+		err = a.admitUser(ctx, &g)
+	}
 	if err != nil {
-		a.metrics.rejected(method).Inc()
+		if a.metrics.rejected(method).Inc(); errors.Is(err, errBlocked) {
+			return g, err
+		}
 		return g, a.reject(ctx, err)
 	}
 	a.cache.put(generation, sum, g)
@@ -393,8 +410,7 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 	}
 	switch {
 	case strings.HasPrefix(credentials, tokenPrefix):
-		g.token, _, _ = parseToken(credentials)
-		g.caller, err = a.checkToken(ctx, credentials)
+		g, err = a.checkToken(ctx, credentials)
 		if err != nil {
 			err = rejected(err, reasonAPIToken, err.Error(), "")
 		}
@@ -403,8 +419,7 @@ func (a *Auth) check(ctx context.Context, credentials string, sum tokenSum) (met
 		g, err = a.checkAccessToken(ctx, credentials)
 		return MethodJWT, g, err
 	case strings.HasPrefix(credentials, loginPrefix):
-		g.caller, err = a.checkLogin(credentials)
-		g.login = true
+		g, err = a.checkLogin(credentials)
 		return MethodJWT, g, err
 	case strings.Count(credentials, ".") == 2:
 		g, err = a.checkJWT(ctx, credentials)
@@ -435,52 +450,52 @@ func (a *Auth) checkStatic(sum tokenSum) (caller exchange.Caller, ok bool) {
 // cannot discover token names.
 var errUnknownToken = fault.New(fault.Unauthenticated, "unknown API token: it was revoked or belongs to another cluster")
 
-func (a *Auth) checkToken(ctx context.Context, text string) (exchange.Caller, error) {
+func (a *Auth) checkToken(ctx context.Context, text string) (grant, error) {
 	name, secret, ok := parseToken(text)
 	if !ok {
-		return exchange.Caller{}, fault.New(fault.Unauthenticated, "incomplete API token: must have the form mcpraft_NAME_SECRET with a secret of %d characters", secretBytes)
+		return grant{}, fault.New(fault.Unauthenticated, "incomplete API token: must have the form mcpraft_NAME_SECRET with a secret of %d characters", secretBytes)
 	}
 	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
-		return exchange.Caller{}, err
+		return grant{}, err
 	}
-	if caller, err := a.verifyAPIToken(view, name, secret); !errors.Is(err, errUnknownToken) {
-		return caller, err
+	if g, err := a.verifyAPIToken(view, name, secret); !errors.Is(err, errUnknownToken) {
+		return g, err
 	}
 	// The token can be newer than this replica's state, however fresh that state is. Clients
 	// discard a token that is reported as unknown, so confirm with a linearizable read.
 	if view, err = a.newest.Read(ctx); err != nil {
-		return exchange.Caller{}, fault.New(fault.Unavailable, "cannot verify the API token on this node right now: %w", err).
+		return grant{}, fault.New(fault.Unavailable, "cannot verify the API token on this node right now: %w", err).
 			WithHint("use another node, or try again").After(time.Second)
 	}
 	return a.verifyAPIToken(view, name, secret)
 }
 
-// verifyAPIToken verifies an API token against view and returns its caller. It closes view.
-func (a *Auth) verifyAPIToken(view *fsm.View, name, secret string) (exchange.Caller, error) {
+// verifyAPIToken verifies an API token against view and returns its grant. It closes view.
+func (a *Auth) verifyAPIToken(view *fsm.View, name, secret string) (grant, error) {
 	defer view.Close()
 	t, err := view.Token(0, name)
 	if fault.Of(err) == fault.NotFound {
-		return exchange.Caller{}, errUnknownToken
+		return grant{}, errUnknownToken
 	}
 	if err != nil {
-		return exchange.Caller{}, err
+		return grant{}, err
 	}
 	same, err := a.keys.verifyToken(&t, secret)
 	if err != nil {
-		return exchange.Caller{}, err
+		return grant{}, err
 	}
 	if !same {
-		return exchange.Caller{}, errUnknownToken
+		return grant{}, errUnknownToken
 	}
 	caller := HolderOf(&t).Identified()
 	if t.Expires != 0 {
 		caller.Expires = t.Expires.Time()
 		if !time.Now().Before(caller.Expires) {
-			return exchange.Caller{}, fault.New(fault.Unauthenticated, "the API token %s expired at %s", name, caller.Expires.Format(time.RFC3339))
+			return grant{}, fault.New(fault.Unauthenticated, "the API token %s expired at %s", name, caller.Expires.Format(time.RFC3339))
 		}
 	}
-	return caller, nil
+	return grant{caller: caller, token: name, issued: issuance{at: t.Created}}, nil
 }
 
 func (a *Auth) checkJWT(ctx context.Context, token string) (grant, error) {
@@ -489,8 +504,8 @@ func (a *Auth) checkJWT(ctx context.Context, token string) (grant, error) {
 		// The cause can quote the token, so only the message is logged.
 		return grant{}, rejected(err, reasonFormat, fault.As(err).Message, "")
 	}
-	if v, ok := a.issuerNamed(issuer); ok && !a.keys.signedAssertion(token) {
-		return v.verify(ctx, token)
+	if i := slices.IndexFunc(a.verifiers, func(v *verifier) bool { return v.c.Issuer == issuer }); i >= 0 && !a.keys.signedAssertion(token) {
+		return a.verifiers[i].verify(ctx, token)
 	}
 	return grant{}, a.unknownIssuer(issuer)
 }
@@ -515,6 +530,8 @@ func (a *Auth) AuthenticateAdmin(ctx context.Context, token string) (exchange.Ca
 	g, err := a.find(ctx, token)
 	caller := g.caller
 	switch {
+	case errors.Is(err, errBlocked):
+		return exchange.Caller{}, errBlocked
 	case !g.admin && !g.login && (fault.Of(err) == fault.Forbidden || err == nil && caller.Method == MethodJWT):
 		return exchange.Caller{}, a.errNotAdmin(caller.Principal.Issuer)
 	case err != nil:
@@ -534,7 +551,7 @@ func (a *Auth) errNotAdmin(issuer string) error {
 		return fault.New(fault.Forbidden, "this token is for MCP, and cannot be used for the admin API").WithHint("sign in with mcpraft login")
 	}
 	for _, v := range a.verifiers {
-		if v.c.Issuer == issuer && v.c.AdminAudience != "" {
+		if v.c.PrincipalIssuer() == issuer && v.c.AdminAudience != "" {
 			return fault.New(fault.Forbidden, "this token is for MCP, and cannot be used for the admin API").
 				WithHint("request a token with the audience %s from the issuer", v.c.AdminAudience)
 		}

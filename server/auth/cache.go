@@ -28,18 +28,21 @@ type shard struct {
 	mu     sync.RWMutex
 	grants map[tokenSum]grant
 	tokens map[string]tokenSum   // the API tokens in grants, by name
-	users  map[string][]tokenSum // the tokens of sign-ins in grants, by grant.user
+	users  map[string][]tokenSum // by grant.user
 }
 
 // A grant describes a valid token: its caller and where it can be used.
 type grant struct {
 	caller    exchange.Caller
 	token     string   // name of an API token; "" for other credentials
-	user      string   // fsm.UserKey for a token of a sign-in; "" for other credentials
+	user      string   // fsm.UserKey of a user of an identity provider; otherwise ""
 	endpoints []string // allowed MCP endpoint paths; nil means all
 	admin     bool     // JWT that is valid only for the admin API
 	static    bool     // token from the node's configuration
 	login     bool     // login of the console or the CLI, valid for both MCP and the admin API
+
+	issued  issuance
+	refresh time.Time // when the cache drops it, so that its user is observed again; zero means never
 }
 
 func (g *grant) reaches(endpoint string) bool {
@@ -52,7 +55,7 @@ func (c *cache) get(sum tokenSum, now time.Time) (grant, bool) {
 	s.mu.RLock()
 	g, ok := s.grants[sum]
 	s.mu.RUnlock()
-	return g, ok && (g.caller.Expires.IsZero() || now.Before(g.caller.Expires))
+	return g, ok && (g.caller.Expires.IsZero() || now.Before(g.caller.Expires)) && (g.refresh.IsZero() || now.Before(g.refresh))
 }
 
 // put caches g, unless anything was invalidated after generation was read. In that case g could be
@@ -103,7 +106,7 @@ func (s *shard) evictToken(name string) {
 	}
 }
 
-// evictUsers removes the tokens of all sign-ins of the given users.
+// evictUsers removes all credentials of the given users.
 func (c *cache) evictUsers(users map[string]bool) {
 	c.generation.Add(1)
 	for i := range c.shards {

@@ -42,6 +42,7 @@ func (v *verifier) gitHubClaims(ctx context.Context, accessToken string) (claims
 	var user struct {
 		ID    int64  `json:"id"`
 		Login string `json:"login"`
+		Name  string `json:"name"`
 	}
 	if err := v.gitHubGet(ctx, "/user", accessToken, &user); err != nil {
 		return nil, err
@@ -65,6 +66,7 @@ func (v *verifier) gitHubClaims(ctx context.Context, accessToken string) (claims
 	c := make(claims)
 	c.set("sub", strconv.FormatInt(user.ID, 10))
 	c.set("login", user.Login)
+	c.set("name", user.Name)
 	c.set("groups", groups)
 	return c, nil
 }

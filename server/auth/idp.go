@@ -88,6 +88,7 @@ func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string
 		c, err = v.idTokenClaims(ctx, token.ID, nonce)
 	}
 	denied := false
+	askedUserInfo := v.c.IsGitHub() || v.signIn && (c == nil || v.lacksClaims(c))
 	if err == nil && v.signIn && !v.c.IsGitHub() {
 		c, err = v.addUserInfo(ctx, c, token.Access)
 		if denied = errors.Is(err, errNoUserInfo); denied {
@@ -118,6 +119,10 @@ func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string
 		return none, fault.New(fault.Forbidden, "%s reports too many groups: the limit is %d bytes", v.c.Name, record.MaxProfileBytes).
 			WithHint("configure the issuer to include only the groups that are assigned to this application")
 	}
+	if !askedUserInfo {
+		caller.Identity = v.withNames(ctx, c, token.Access)
+	}
+	caller.Identity.Account = v.accountOf(c)
 	return caller, nil
 }
 
@@ -170,6 +175,7 @@ func (v *verifier) addUserInfo(ctx context.Context, c claims, accessToken string
 	if second, _ := info.text("sub"); second == "" || c != nil && first != second {
 		return nil, fault.New(fault.Unauthenticated, "the userinfo response of %s is for another user", v.c.Name)
 	}
+	separateEmails(c, info)
 	maps.Copy(info, c)
 	return info, nil
 }
@@ -236,9 +242,13 @@ func (a *Auth) Reconfirm(ctx context.Context, user record.Principal, old oauth.T
 		}
 	}
 	caller, err := v.identify(ctx, token, "", a.storedUser(ctx, user))
+	var profile record.Profile
+	if err == nil {
+		profile, _, err = a.admitLogin(ctx, &caller)
+	}
 	switch fault.Of(err) {
 	case 0:
-		return token, &record.Profile{Groups: caller.Groups}, nil
+		return token, &profile, nil
 	case fault.Unauthenticated, fault.Forbidden:
 		return token, nil, fmt.Errorf("%w: %s", oauth.ErrUserRejected, fault.As(err).Message)
 	}

@@ -168,6 +168,9 @@ func CheckLoginAt(ctx context.Context, i Issuer, publicURL string) (warnings []s
 	if oauth.IsEntra(i.Issuer) && v.c.Subject == "sub" {
 		warnings = append(warnings, "Entra ID gives a user another sub in each application; set claims.subject to oid")
 	}
+	if v.subjectIsEmail() {
+		warnings = append(warnings, "claims.subject is an email address, which can pass to another person; use sub, and rules such as email:"+i.Name+"#ADDRESS")
+	}
 	if !i.IsGitHub() && !oauth.SignInProvider(server, i.LoginScopes).RequestsRefreshToken() {
 		warnings = append(warnings, "it does not list the scope offline_access; if it issues no refresh tokens, users must sign in every 12 hours")
 	}

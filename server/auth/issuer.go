@@ -47,6 +47,14 @@ type Issuer struct {
 	Client    string        // claim that names the client; "" means azp, client_id, then vendor claims
 	Scopes    []string      // a token must have all of these scopes
 
+	// ID is the issuer in users' IDs. If empty, it is Issuer.
+	ID string
+
+	// NameClaim and EmailClaim replace the claims name and email. If TrustEmail is set, an address is
+	// verified unless the token denies that.
+	NameClaim, EmailClaim string
+	TrustEmail            bool
+
 	// JWKSAllowHTTP allows a JWKS URL without TLS on any host. The network must then protect the
 	// keys: anyone who can change the response can sign tokens.
 	JWKSAllowHTTP bool
@@ -81,6 +89,8 @@ func (i *Issuer) Validate() error {
 	switch {
 	case i.Issuer == "":
 		wrong("issuer is missing")
+	case i.ID != "" && (Reserved(i.ID) || strings.Contains(i.ID, "#") || record.ValidText("id", i.ID, record.MaxPrincipal) != nil):
+		wrong("invalid id %q: must be a former value of issuer", i.ID)
 	case Reserved(i.Issuer):
 		wrong("issuer %q is reserved for the cluster's own principals", i.Issuer)
 	}

@@ -119,6 +119,9 @@ func (v *verifier) grant(c claims) (g grant, err error) {
 	if err = v.checkScopes(caller, g.admin); err == nil {
 		g.caller = caller
 	}
+	if issued, _ := c.GetIssuedAt(); issued != nil {
+		g.issued.at = record.LogTimeAt(issued.Add(-v.c.Leeway))
+	}
 	return g, err
 }
 
@@ -236,9 +239,12 @@ func (v *verifier) caller(c claims) (exchange.Caller, error) {
 		return none, fault.New(fault.Unauthenticated, "the token has no subject: claim %s is missing or not a string", v.c.Subject).
 			WithHint("configure the issuer to include the claim, or choose another claim in the node's configuration (claims.subject)")
 	}
-	principal := record.Principal{Issuer: v.c.Issuer, Subject: subject}
+	principal := record.Principal{Issuer: v.c.PrincipalIssuer(), Subject: subject}
 	if err := principal.Validate(); err != nil {
 		return none, fault.New(fault.Unauthenticated, "the token's claim %s is not a valid principal: %v", v.c.Subject, err)
+	}
+	if err := v.checkSubject(c, subject); err != nil {
+		return none, err
 	}
 	client, err := v.client(c)
 	if err != nil {
@@ -259,7 +265,7 @@ func (v *verifier) caller(c claims) (exchange.Caller, error) {
 		})
 	}
 	return exchange.Caller{
-		Principal: principal, ClientID: client, Method: MethodJWT,
+		Principal: principal, ClientID: client, Method: MethodJWT, Identity: v.identity(c),
 		Expires: expires.Add(v.c.Leeway), Scopes: scopes, ScopeResources: v.scopeResources(c), Groups: groups, Remarks: append(wrong, absent...),
 	}.Identified(), nil
 }

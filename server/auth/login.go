@@ -2,6 +2,7 @@ package auth
 
 import (
 	"bytes"
+	"cmp"
 	"compress/flate"
 	"context"
 	"encoding/base64"
@@ -88,6 +89,8 @@ func (a *Auth) begin(ctx context.Context, issuer, redirect string, offline bool)
 		p = oauth.SignInProvider(server, v.c.LoginScopes)
 	case v.signIn || len(v.c.Require) > 0: // the user must get the same claims as at a sign-in
 		p.Scopes = slices.DeleteFunc(oauth.SignInProvider(server, v.c.LoginScopes).Scopes, func(scope string) bool { return scope == "offline_access" })
+	case slices.Contains(server.Scopes, "email") && !slices.Contains(p.Scopes, "email"):
+		p.Scopes = append(p.Scopes, "email")
 	}
 	options := append(oauth.AuthOptions(p.Params), oauth2.SetAuthURLParam("nonce", b.Nonce), oauth2.S256ChallengeOption(b.Verifier))
 	flow := oauth2.Config{ClientID: v.c.Login.ClientID, RedirectURL: redirect, Scopes: p.Scopes, Endpoint: oauth2.Endpoint{AuthURL: server.AuthorizeURL}}
@@ -97,8 +100,9 @@ func (a *Auth) begin(ctx context.Context, issuer, redirect string, offline bool)
 // An Identity is the result of a login at an issuer.
 type Identity struct {
 	Caller      exchange.Caller
-	Credentials string      // accepted by Authenticate and AuthenticateAdmin on every node
-	Tokens      oauth.Token // the issuer's
+	Profile     record.Profile // to store with Tokens
+	Credentials string         // accepted by Authenticate and AuthenticateAdmin on every node
+	Tokens      oauth.Token    // the issuer's
 }
 
 // FinishLogin exchanges an authorization code for user credentials that Authenticate and
@@ -125,8 +129,12 @@ func (a *Auth) FinishSignIn(ctx context.Context, b Begun, code string) (id Ident
 		return id, fault.New(kind, "issuer %s did not confirm your identity: %w", v.c.Name, err).
 			WithHint("sign in again; if that fails, check client_id and client_secret_file under auth.issuers.%s.login", v.c.Name)
 	}
+	var issued issuance
 	if id.Caller, err = v.identify(ctx, id.Tokens, b.Nonce, record.User{}); err == nil {
-		id.Credentials, err = a.loginOf(&id.Caller)
+		id.Profile, issued, err = a.admitLogin(ctx, &id.Caller)
+	}
+	if err == nil {
+		id.Credentials, err = a.loginOf(&id.Caller, issued)
 	}
 	return id, err
 }
@@ -146,12 +154,19 @@ type loginRecord struct {
 	Subject string   `cbor:"2,keyasint"`
 	Groups  []string `cbor:"3,keyasint,omitempty"`
 	Expires int64    `cbor:"4,keyasint"` // Unix milliseconds
+
+	Issued   record.LogTime   `cbor:"10,keyasint,omitempty"` // 0 in earlier releases
+	Timeline record.Timeline  `cbor:"11,keyasint,omitzero"`
+	Identity *record.Identity `cbor:"12,keyasint,omitempty"`
 }
 
 // loginOf seals the identity of c into credentials that every node can read and only a node can
 // create.
-func (a *Auth) loginOf(c *exchange.Caller) (string, error) {
-	plain, err := record.Encode(loginRecord{Issuer: c.Principal.Issuer, Subject: c.Principal.Subject, Groups: c.Groups, Expires: time.Now().Add(loginAge).UnixMilli()})
+func (a *Auth) loginOf(c *exchange.Caller, issued issuance) (string, error) {
+	plain, err := record.Encode(loginRecord{
+		Issuer: c.Principal.Issuer, Subject: c.Principal.Subject, Groups: c.Groups, Expires: time.Now().Add(loginAge).UnixMilli(),
+		Issued: issued.at, Timeline: issued.timeline, Identity: c.Identity,
+	})
 	if err != nil {
 		return "", err
 	}
@@ -167,36 +182,37 @@ func (a *Auth) loginOf(c *exchange.Caller) (string, error) {
 }
 
 // checkLogin verifies credentials created by loginOf.
-func (a *Auth) checkLogin(credentials string) (exchange.Caller, error) {
+func (a *Auth) checkLogin(credentials string) (grant, error) {
 	bad := fault.New(fault.Unauthenticated, "you are no longer signed in").WithHint("sign in again")
 	sealed, err := base64.RawURLEncoding.DecodeString(strings.TrimPrefix(credentials, loginPrefix))
 	if err != nil {
-		return exchange.Caller{}, bad
+		return grant{}, bad
 	}
 	packed, err := a.keys.Open(loginPurpose, nil, sealed)
 	if fault.Of(err) == fault.Unavailable {
-		return exchange.Caller{}, err // this node has no keys yet
+		return grant{}, err // this node has no keys yet
 	}
 	if err != nil {
-		return exchange.Caller{}, bad
+		return grant{}, bad
 	}
 	var l loginRecord
 	plain, err := io.ReadAll(io.LimitReader(flate.NewReader(bytes.NewReader(packed)), maxLogin))
 	if err != nil || record.DecodeMessage(plain, &l) != nil || time.Now().UnixMilli() >= l.Expires {
-		return exchange.Caller{}, bad
+		return grant{}, bad
 	}
 	if _, trusted := a.issuerNamed(l.Issuer); !trusted {
-		return exchange.Caller{}, bad
+		return grant{}, bad
 	}
-	return exchange.Caller{
-		Principal: record.Principal{Issuer: l.Issuer, Subject: l.Subject}, Method: MethodJWT, Groups: l.Groups, Expires: time.UnixMilli(l.Expires),
-	}.Identified(), nil
+	issued := issuance{at: cmp.Or(l.Issued, record.LogTimeAt(time.UnixMilli(l.Expires).Add(-loginAge))), session: true, timeline: l.Timeline}
+	return grant{login: true, issued: issued, caller: exchange.Caller{
+		Principal: record.Principal{Issuer: l.Issuer, Subject: l.Subject}, Method: MethodJWT, Groups: l.Groups, Expires: time.UnixMilli(l.Expires), Identity: l.Identity,
+	}.Identified()}, nil
 }
 
-// issuerNamed returns the verifier for the given iss value, if this node trusts that issuer.
+// issuerNamed returns the verifier for the issuer in a user's ID, if this node trusts that issuer.
 func (a *Auth) issuerNamed(issuer string) (*verifier, bool) {
 	for _, v := range a.verifiers {
-		if v.c.Issuer == issuer {
+		if v.c.PrincipalIssuer() == issuer {
 			return v, true
 		}
 	}

@@ -153,8 +153,9 @@ func (a *Auth) signInGrant(view *fsm.View, t AccessToken) (grant, error) {
 	if err != nil {
 		return grant{}, err
 	}
-	g := grant{user: fsm.UserKey(s.User), login: s.Admin, caller: exchange.Caller{
+	g := grant{issued: issuance{at: s.Created, session: true}, login: s.Admin, caller: exchange.Caller{
 		Principal: s.User, ClientID: s.Client, Method: MethodJWT, Groups: u.Profile.Groups, Scopes: a.Approvable(s.Scopes), SignedIn: true, Expires: time.UnixMilli(t.Expires),
+		Identity: &record.Identity{Issued: s.Refreshed},
 	}.Identified()}
 	if t.Endpoint != "" {
 		g.endpoints = []string{t.Endpoint}

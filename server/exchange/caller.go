@@ -34,12 +34,17 @@ type Caller struct {
 	Creators []record.Principal // an API token's creators; blocking any of them blocks the caller
 
 	// Delegated is set for an API token that someone else created for Principal. Such a token never
-	// reaches the user's own accounts at upstreams.
+	// reaches the user's own accounts at upstreams. It is also set for the tokens of a user whom the
+	// identity provider has rejected.
 	Delegated bool
 
 	SignedIn bool // the gateway issued the token; Method is then "jwt", because the same rules apply
 
 	SelfReported bool // ClientID comes from the client, not from its token
+
+	Identity  *record.Identity // the names in the credentials; nil for an API token
+	Email     string           // the verified address that the user currently has and owns; grants match it
+	Addresses []record.Hash    // every address that the user owns or presents; restrictions match them
 
 	key CallerKey
 }
@@ -72,6 +77,12 @@ func (c Caller) Identified() Caller {
 	for _, held := range c.Roles {
 		text(held.Role)
 		text(held.On...)
+	}
+	if len(c.Addresses) > 0 { // other callers have the same key in earlier releases
+		text(c.Email)
+		for _, address := range c.Addresses {
+			h.Write(address[:])
+		}
 	}
 	if c.Admin {
 		text("admin")

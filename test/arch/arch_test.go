@@ -111,6 +111,7 @@ var floors = map[string]int{
 	"server/internal/guardrail":   4,
 	"server/internal/approval":    4,
 	"server/internal/task":        4,
+	"server/internal/users":       4,
 	"server/internal/connection":  4,
 	"server/internal/signin":      5,
 	"server/internal/authserver":  5,

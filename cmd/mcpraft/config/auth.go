@@ -211,6 +211,7 @@ func (c *Config) AuthIssuers() ([]auth.Issuer, error) {
 			Refresh: i.JWKSRefresh.Std(), Leeway: cmp.Or(i.ClockSkew.Std(), -1),
 			Subject: i.Claims.Subject, Client: i.Claims.Client, Scopes: i.Scopes,
 			Groups: i.Claims.Groups, Claims: i.Claims.Other, AdminAudience: i.AdminAudience,
+			ID: i.ID, NameClaim: i.Claims.Name, EmailClaim: i.Claims.Email, TrustEmail: i.TrustEmail,
 			GroupsSeparator: i.Claims.GroupsSeparator, JWKSAllowHTTP: i.JWKSAllowHTTP,
 		}
 		login, _ := i.login()

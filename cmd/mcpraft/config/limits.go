@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -36,7 +37,7 @@ func (c *Config) SeededLimits() (list []record.Limit) {
 			kind, rest, _ := strings.Cut(text, ":")
 			issuer, who, named := strings.Cut(rest, "#")
 			if i, ok := c.Auth.Issuers[issuer]; ok {
-				if text = kind + ":" + i.Issuer; named {
+				if text = kind + ":" + cmp.Or(i.ID, i.Issuer); named {
 					text += "#" + who
 				}
 			}

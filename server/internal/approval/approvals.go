@@ -52,6 +52,9 @@ type Config struct {
 	Transport  http.RoundTripper
 	Credential func(ctx context.Context, name string) (header, value string, err error)
 
+	// Names, if not nil, returns the names of a user and a client for a notification.
+	Names func(view *fsm.View, user record.Principal, client string) map[string]string
+
 	Alarms interface {
 		Raise(name, message string)
 		Clear(name string)

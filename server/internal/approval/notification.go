@@ -1,6 +1,7 @@
 package approval
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,6 +50,9 @@ func (a *Approvals) notify(ctx context.Context, to *receiver, stored *record.App
 	err := a.read(ctx, raftnode.Any, func(view *fsm.View) error {
 		// Receivers drop repeated IDs, and two clusters can be restored from one backup.
 		id = fmt.Sprintf("%s_%v_%v", shown.ID, view.Meta().ClusterID, view.Meta().Timeline)
+		if a.c.Names != nil {
+			shown.Names = a.c.Names(view, stored.Requester.Principal, stored.Client)
+		}
 		if !to.NotifyArguments {
 			return nil
 		}
@@ -90,12 +94,21 @@ func webhookMessage(shown *adminapi.Approval, link string) []byte {
 	return body
 }
 
+// requester returns the name of the user of an approval, and of the client if it has a name.
+func requester(shown *adminapi.Approval) string {
+	name := cmp.Or(shown.Names.User(shown.User), shown.User.Subject)
+	if client := shown.Names.Client(shown.Client); client != shown.Client {
+		name += " with " + client
+	}
+	return name
+}
+
 // slackEscaper keeps untrusted text from becoming a mention, a link or the end of a code span.
 var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;", "`", `\u0060`)
 
 func slackMessage(shown *adminapi.Approval, link string) []byte {
 	code := func(text string) string { return "`" + slackEscaper.Replace(safetext.Escape(text)) + "`" }
-	text := fmt.Sprintf("%s asks to call %s on %s. Review <%s|%s>.", code(shown.User.Subject), code(shown.Tool), code(shown.Server), link, shown.ID)
+	text := fmt.Sprintf("%s asks to call %s on %s. Review <%s|%s>.", code(requester(shown)), code(shown.Tool), code(shown.Server), link, shown.ID)
 	if len(shown.Arguments) > maxChatArguments {
 		text += " The arguments are too long to show here."
 	} else if shown.Arguments != "" {
@@ -112,7 +125,7 @@ func teamsMessage(shown *adminapi.Approval, link string) []byte {
 	paragraph := func(text string) []byte {
 		return fmt.Appendf(nil, `{"type":"RichTextBlock","inlines":[{"type":"TextRun","text":%s}]}`, mcp.Quote(teamsEscaper.Replace(safetext.Escape(text))))
 	}
-	body := [][]byte{paragraph(fmt.Sprintf("%s asks to call %s on %s.", shown.User.Subject, shown.Tool, shown.Server))}
+	body := [][]byte{paragraph(fmt.Sprintf("%s asks to call %s on %s.", requester(shown), shown.Tool, shown.Server))}
 	if len(shown.Arguments) > maxChatArguments {
 		body = append(body, paragraph("The arguments are too long to show here."))
 	} else if shown.Arguments != "" {

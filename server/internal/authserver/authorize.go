@@ -135,6 +135,7 @@ type code struct {
 	Family   family           `cbor:"3,keyasint"` // of the sign-in that it creates
 	Timeline record.Timeline  `cbor:"4,keyasint"`
 	Expires  int64            `cbor:"5,keyasint"` // Unix milliseconds
+	Issued   record.LogTime   `cbor:"10,keyasint,omitempty"`
 }
 
 // Ready returns an error while the cluster cannot store sign-ins.
@@ -163,7 +164,11 @@ func (s *Server) Approve(ctx context.Context, r *Request, user record.Principal)
 	if err != nil {
 		return "", err
 	}
-	plain, err := record.Encode(code{Request: *r, User: user, Family: r.Family, Timeline: timeline, Expires: time.Now().Add(codeAge).UnixMilli()})
+	issued, err := s.c.Auth.IssueTime(ctx)
+	if err != nil {
+		return "", err
+	}
+	plain, err := record.Encode(code{Issued: issued, Request: *r, User: user, Family: r.Family, Timeline: timeline, Expires: time.Now().Add(codeAge).UnixMilli()})
 	if err != nil {
 		return "", err
 	}

@@ -93,6 +93,11 @@ func (c *call) redeem(form url.Values, client string) (any, error) {
 	if _, err := c.signIn(c.ctx, code.Family.signInID()); err != nil { // the cluster has no leader
 		return nil, err
 	}
+	if err := c.c.Auth.CheckSignedIn(c.ctx, code.User, code.Issued); fault.Of(err) == fault.Unauthenticated {
+		return nil, errEnded
+	} else if err != nil {
+		return nil, err
+	}
 	first := firstRefreshToken(code.Family)
 	in := record.SignIn{
 		ID: code.Family.signInID(), User: code.User, Client: r.Client, ClientName: r.ClientName, Endpoint: r.Endpoint, Scopes: r.Scopes,

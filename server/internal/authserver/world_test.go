@@ -202,7 +202,7 @@ func (w *world) identify(user string) (id auth.Identity, request url.Values, err
 	back, err := w.provider.Authorize(address, user)
 	w.check(err)
 	if id, err = w.c.Auth.FinishSignIn(ctx, begun, back.Query().Get("code")); err == nil {
-		err = w.c.Connections.SaveIdentity(ctx, id.Caller.Principal, id.Caller.Groups, id.Tokens, (&call{Server: w.Server, q: new(exchange.Request)}).proposer(node, ""))
+		err = w.c.Connections.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, (&call{Server: w.Server, q: new(exchange.Request)}).proposer(node, ""))
 	}
 	sent, _ := url.Parse(address)
 	return id, sent.Query(), err

@@ -25,6 +25,8 @@ func Includes(s record.Subject, c *exchange.Caller) bool {
 		return true
 	case record.SubjectUser:
 		return s.Name == c.Principal.Subject
+	case record.SubjectEmail:
+		return len(c.Addresses) > 0 && slices.Contains(c.Addresses, s.Address())
 	case record.SubjectClient:
 		return c.Method == methodJWT && s.Name == c.ClientID
 	case record.SubjectGroup:

@@ -120,7 +120,7 @@ func (m *Manager) checkPinned(u *record.Upstream, c *record.Credential) error {
 // ErrDelegated returns the error for an API token that someone else created for its user.
 func ErrDelegated(alias string) *fault.Error {
 	return exchange.Login{}.Required("upstream %q uses each user's own account, which an API token that someone else created for the user cannot reach", alias).
-		WithHint("sign in as the user, or use a token that the user created")
+		WithHint("sign in as the user, or use a token that the user created; if the identity provider has rejected the user, sign in again")
 }
 
 // Link returns the page at which users connect their accounts for an upstream. It contains no

@@ -29,8 +29,8 @@ type Issuers interface {
 // in the node's configuration.
 var issuerCredential = &record.Credential{Name: record.IssuerCredential, Kind: record.CredentialLogin, Login: record.Login{Personal: true}}
 
-// SaveIdentity stores the tokens and groups of a user who has just signed in at the identity provider.
-func (m *Manager) SaveIdentity(ctx context.Context, user record.Principal, groups []string, token oauth.Token, propose Proposer) error {
+// SaveIdentity stores the tokens and profile of a user who has just signed in at the identity provider.
+func (m *Manager) SaveIdentity(ctx context.Context, user record.Principal, profile record.Profile, token oauth.Token, propose Proposer) error {
 	if err := m.changes.take(user); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (m *Manager) SaveIdentity(ctx context.Context, user record.Principal, group
 	if err != nil {
 		return err
 	}
-	return propose(ctx, &fsm.PutConnection{Connection: record.Connection{Key: key, Tokens: tokens}, Profile: &record.Profile{Groups: groups}})
+	return propose(ctx, &fsm.PutConnection{Connection: record.Connection{Key: key, Tokens: tokens}, Profile: &profile})
 }
 
 // reconfirm is the refresh of a connection to an identity provider.

@@ -154,7 +154,7 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 		return err
 	}
 	v.caller = id.Caller
-	if err := v.c.Connections.SaveIdentity(ctx, id.Caller.Principal, id.Caller.Groups, id.Tokens, v.propose("signins.authenticate")); err != nil {
+	if err := v.c.Connections.SaveIdentity(ctx, id.Caller.Principal, id.Profile, id.Tokens, v.propose("signins.authenticate")); err != nil {
 		return err
 	}
 	noSession := v.cookies.Set(v.w, v.r, sessionPurpose, sessionCookie, session{id.Credentials, rand.Text()}, sessionAge)

@@ -1,0 +1,255 @@
+package admin
+
+import (
+	"context"
+	"encoding/base64"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/authserver"
+	"github.com/mcpraft/mcpraft/server/internal/connection"
+)
+
+const (
+	maxProblems = 10
+	problemsAge = 24 * time.Hour
+)
+
+func userRoutes() []*route {
+	return []*route{
+		on(adminapi.OpUsers, func(a *args, r *adminapi.UsersRequest) {
+			r.ReadOptions, r.Query, r.After, r.Limit = a.read(), a.text("q"), a.text("after"), a.number("limit")
+		}, (*API).users),
+		on(adminapi.OpUser, func(a *args, r *adminapi.UserRequest) {
+			r.ReadOptions, r.User = a.read(), a.text("user")
+		}, (*API).user),
+		on(adminapi.OpOffboard, func(a *args, r *adminapi.OffboardRequest) {
+			r.WriteOptions = a.write()
+			a.json(&r.OffboardSpec)
+		}, (*API).offboard),
+		on(adminapi.OpReleaseAddress, func(a *args, r *adminapi.ReleaseAddressRequest) {
+			r.WriteOptions = a.write()
+			a.json(&r.ReleaseSpec)
+		}, (*API).releaseAddress),
+		on(adminapi.OpDisconnectUser, func(a *args, r *adminapi.DisconnectUserRequest) {
+			r.WriteOptions, r.User = a.write(), a.text("user")
+		}, (*API).disconnectUser),
+	}
+}
+
+// hasUsers reports whether the cluster stores users' names and cutoffs.
+func hasUsers(view *fsm.View) bool { return view.Meta().ClusterVersion >= fsm.UsersSince }
+
+func errNoUsers(view *fsm.View) error {
+	return fault.New(fault.Unsupported, "cannot manage users: that needs cluster version %d, and the cluster has version %d", fsm.UsersSince, view.Meta().ClusterVersion).
+		WithHint("upgrade every node; until then, use mcpraft auth block and mcpraft auth sign-out")
+}
+
+// A storedUser holds the records of a user, and the caller that the user's newest token would yield.
+type storedUser struct {
+	record.User
+	seen   record.Presence
+	caller exchange.Caller
+}
+
+func readUser(view *fsm.View, p record.Principal) (u storedUser, err error) {
+	if u.User, err = view.UserOrNew(0, p); err != nil {
+		return u, err
+	}
+	if u.seen, err = view.Presence(0, p); err != nil {
+		return u, err
+	}
+	if u.FirstSeen == 0 { // the record predates fsm.UsersSince
+		u.seen.Groups = u.Profile.Groups
+	}
+	u.caller = exchange.Caller{Principal: p, Method: auth.MethodJWT, Groups: u.seen.Groups}
+	return u, auth.BindUser(view, &u.User, &u.caller)
+}
+
+func (u *storedUser) shown(policy *access.Policy) adminapi.User {
+	state := adminapi.UserActive
+	switch b := policy.Blocked(&u.caller); {
+	case b != nil && u.Revoked >= b.At:
+		state = adminapi.UserOffboarded
+	case b != nil:
+		state = adminapi.UserBlocked
+	case !u.Known():
+		state = adminapi.UserUnknown
+	case u.Rejected != 0:
+		state = adminapi.UserRejected
+	}
+	return adminapi.User{
+		User: adminapi.Principal(u.Principal), Name: u.Identity.Name, Username: u.Identity.Username, Email: u.Identity.Email,
+		EmailVerified: u.Identity.VerifiedEmail() != "", OwnsEmail: u.OwnsEmail(), Groups: u.seen.Groups, State: state,
+		FirstSeen: adminapi.TimeAt(u.FirstSeen), LastSeen: adminapi.TimeAt(u.seen.LastSeen), SignedOut: adminapi.TimeAt(u.SignedOut), Revoked: adminapi.TimeAt(u.Revoked),
+	}
+}
+
+func (a *API) users(ctx context.Context, c *call, r *adminapi.UsersRequest) (none adminapi.Page[adminapi.User], info adminapi.Info, err error) {
+	behind, err := base64.RawURLEncoding.DecodeString(r.After)
+	if err != nil {
+		return none, info, fault.New(fault.Invalid, "invalid after %.40q: must be the next value of a previous page", r.After)
+	}
+	if len(r.Query) > record.MaxPrincipal {
+		return none, info, fault.New(fault.Invalid, "invalid q: must have at most %d bytes", record.MaxPrincipal)
+	}
+	a.flushUsers(ctx)
+	type match struct {
+		storedUser
+		cursor string
+	}
+	policy := a.c.Access.Now()
+	matching := func(view *fsm.View) iter.Seq2[match, error] {
+		return func(yield func(match, error) bool) {
+			if !hasUsers(view) {
+				yield(match{}, errNoUsers(view))
+				return
+			}
+			query := r.Query[strings.Index(r.Query, "#")+1:] // omits the issuer of an ID
+			for found, err := range view.SearchUsers(0, query, string(behind)) {
+				m := match{cursor: found.Cursor}
+				if err == nil {
+					m.storedUser, err = readUser(view, found.User)
+				}
+				if !yield(m, err) {
+					return
+				}
+			}
+		}
+	}
+	return list(ctx, a, c, r.ReadOptions, r.Limit, matching, listing[match, adminapi.User]{
+		size: func(m *match) int { return 256 + 2*len(m.cursor) + len(strings.Join(m.seen.Groups, `","`)) },
+		show: func(m *match) adminapi.User { return m.shown(policy) },
+		on:   func(*match) record.Pattern { return r.About().Pattern() },
+		key:  func(m *match) string { return base64.RawURLEncoding.EncodeToString([]byte(m.cursor)) },
+	})
+}
+
+func (a *API) user(ctx context.Context, c *call, r *adminapi.UserRequest) (shown adminapi.UserProfile, info adminapi.Info, err error) {
+	p, err := a.providerUser(ctx, r.User)
+	if err != nil {
+		return shown, info, err
+	}
+	policy, _, err := a.rules(ctx, r.ReadOptions)
+	if err != nil {
+		return shown, info, err
+	}
+	view, info, err := a.view(ctx, r.ReadOptions, adminapi.Linearizable)
+	if err != nil {
+		return shown, info, err
+	}
+	defer view.Close()
+	u, err := readUser(view, p)
+	if err != nil {
+		return shown, info, err
+	}
+	shown = adminapi.UserProfile{
+		User: u.shown(policy), Issuer: a.issuerName(p.Issuer),
+		Roles: []adminapi.Holder{}, SignIns: []adminapi.SignIn{}, Tokens: []adminapi.Token{}, Connections: []adminapi.Connection{}, Problems: []adminapi.AuditRow{},
+	}
+	if b := policy.Blocked(&u.caller); b != nil && c.canSeeRule(subjectNamed(b.Subject)) {
+		shown.Block = new(adminapi.BlockOf(b))
+	}
+	if shown.EmailVerified && !shown.OwnsEmail {
+		if owner, _ := view.AddressOwner(0, record.AddressOf(p.Issuer, shown.Email)); owner.Subject != "" { // readUser has read it
+			shown.EmailOwner = new(adminapi.Principal(owner))
+		}
+	}
+	for _, h := range policy.Held(&u.caller) {
+		if c.canSeeRule(roleNamed(h.Role)) {
+			shown.Roles = append(shown.Roles, adminapi.Holder{
+				Subject: h.Grant.Subject, HeldRole: adminapi.HeldRole{Role: h.Role, On: h.On}, Scopes: h.Lacking, When: policy.When(h.Role), Expires: adminapi.TimeAt(h.Grant.Expires),
+			})
+		}
+	}
+	if err := addCredentials(c, view, p, &shown); err != nil {
+		return shown, info, err
+	}
+	if !u.Known() && shown.State == adminapi.UserUnknown && len(shown.Tokens)+len(shown.Connections) == 0 {
+		return shown, info, errUnknownUser(r.User)
+	}
+	if c.allowedAny(record.Pattern{What: record.PatternCluster}, adminapi.OpAudit) {
+		err = a.addProblems(ctx, c, p, &shown)
+	}
+	return shown, info, err
+}
+
+// addCredentials adds the sign-ins, API tokens and connections that the caller is allowed to list.
+func addCredentials(c *call, view *fsm.View, p record.Principal, shown *adminapi.UserProfile) error {
+	live, err := authserver.SignInsOf(view, p)
+	if err != nil {
+		return err
+	}
+	for i := 0; i < len(live) && c.allowedAny(record.Pattern{What: record.PatternCluster}, adminapi.OpSignIns); i++ {
+		shown.SignIns = append(shown.SignIns, adminapi.SignInOf(&live[i]))
+	}
+	for t, err := range view.Tokens(0, "") {
+		if err != nil {
+			return err
+		}
+		if (t.Principal == p || slices.Contains(t.Creators, p)) && c.canSeeToken(t.Name) && len(shown.Tokens) < adminapi.MaxListLimit {
+			shown.Tokens = append(shown.Tokens, adminapi.TokenOf(&t))
+		}
+	}
+	for u, err := range view.Upstreams(0, "") {
+		if err != nil {
+			return err
+		}
+		if u.Credential == "" || !c.allowedAny(upstreamNamed(u.Alias), adminapi.OpConnections) {
+			continue
+		}
+		t, err := connection.TargetOf(view, u.Alias, record.Principal{})
+		if err != nil { // it uses no accounts
+			continue
+		}
+		for stored, err := range connectionsAt(view, &t.Credential, &p, nil) {
+			if err != nil {
+				return err
+			}
+			shown.Connections = append(shown.Connections, connectionOf(t, &stored))
+		}
+	}
+	return nil
+}
+
+func (a *API) addProblems(ctx context.Context, c *call, p record.Principal, shown *adminapi.UserProfile) error {
+	for _, outcome := range []string{"failed", "refused", "tool_error", "lost"} {
+		r := &adminapi.AuditRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: maxProblems}
+		r.Since, r.User, r.Action, r.Outcome = adminapi.TimeOf(time.Now().Add(-problemsAge)), record.UserOf(p).String(), record.MayCallTools, outcome
+		page, _, err := a.audit(ctx, c, r)
+		if err != nil {
+			return err
+		}
+		shown.Problems = append(shown.Problems, page.Items...)
+	}
+	slices.SortFunc(shown.Problems, func(a, b adminapi.AuditRow) int { return b.Timestamp.Compare(a.Timestamp) })
+	shown.Problems = shown.Problems[:min(len(shown.Problems), maxProblems)]
+	return nil
+}
+
+func (a *API) disconnectUser(ctx context.Context, c *call, r *adminapi.DisconnectUserRequest) (none adminapi.RemovedConnections, info adminapi.Info, err error) {
+	if err := rejectOptions(r.WriteOptions, true, true, idempotent); err != nil {
+		return none, info, err
+	}
+	if err := c.checkAllowed(c.route.op.Name, r.About().Pattern()); err != nil { // on all upstreams
+		return none, info, err
+	}
+	user, err := a.userNamed(ctx, r.User)
+	if err == nil && user == nil {
+		err = errNoUser
+	}
+	if err != nil {
+		return none, info, err
+	}
+	removal, err := a.c.Connections.RemoveUser(ctx, *user, a.proposer(c, &info))
+	return removedOf(removal), info, err
+}

@@ -1,0 +1,344 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+// This file finds users by name or email address. Its results depend on what is stored only if the
+// caller has record.MayReadUsers.
+
+const (
+	maxUserMatches = 20 // for one name
+	maxRulesListed = 1000
+	flushWait      = time.Second
+)
+
+var errNoUser = fault.New(fault.Invalid, "invalid request: user is missing").WithHint("to see the users, run: mcpraft users ls")
+
+func errUnknownUser(text string) *fault.Error {
+	return fault.New(fault.NotFound, "user %.100q not found", text).WithHint("to search the users, run: mcpraft users ls %s", shell.Quote(text[strings.Index(text, "#")+1:]))
+}
+
+func (c *call) checkReadsUsers() error {
+	return c.checkAllowed(record.MayReadUsers, record.Pattern{What: record.PatternCluster})
+}
+
+// flushUsers lets a lookup find the users that this node has seen in the last seconds.
+func (a *API) flushUsers(ctx context.Context) {
+	if a.c.FlushUsers != nil && a.plan == nil {
+		ctx, cancel := context.WithTimeout(ctx, flushWait)
+		defer cancel()
+		_ = a.c.FlushUsers(ctx) // the stored users are sufficient
+	}
+}
+
+// issuerName returns the configured name of an issuer ID, or "".
+func (a *API) issuerName(id string) string {
+	for name, configured := range a.c.Issuers {
+		if configured == id {
+			return name
+		}
+	}
+	return ""
+}
+
+// isBareAddress reports whether text is an email address without a kind or an issuer.
+func isBareAddress(text string) bool { return record.IsEmail(text) && !strings.ContainsAny(text, ":#") }
+
+// isUserName reports whether text is an address or a name, as opposed to an ID or another subject.
+func isUserName(text string) bool {
+	return strings.HasPrefix(text, string(record.SubjectEmail)+":") || text != "" && !strings.ContainsAny(text, ":#") && !strings.HasPrefix(text, tokenPrefix)
+}
+
+// addressesNamed returns the addresses that text can mean, or nil if it is not an address.
+func (n *nameResolver) addressesNamed(text string) (list []record.Subject, err error) {
+	if strings.HasPrefix(text, string(record.SubjectEmail)+":") {
+		subject, err := n.subject("user", text)
+		s, _ := record.ParseSubject(subject)
+		return []record.Subject{s}, err
+	}
+	for _, id := range slices.Sorted(maps.Values(n.api.c.Issuers)) {
+		if isBareAddress(text) {
+			list = append(list, record.Subject{Kind: record.SubjectEmail, Issuer: id, Name: record.FoldASCII(text)})
+		}
+	}
+	return list, nil
+}
+
+// findUsers returns the known users with the subject text, or else the owners of that address. If there
+// are none and byName is set, it returns the users with that name, username or word in their name.
+func (n *nameResolver) findUsers(text string, byName bool) (found []record.Principal, err error) {
+	addresses, err := n.addressesNamed(text)
+	if err = cmp.Or(err, n.call.checkReadsUsers()); err != nil {
+		return nil, err
+	}
+	n.api.flushUsers(n.ctx)
+	err = n.read(func(view *fsm.View) error {
+		for _, id := range slices.Sorted(maps.Values(n.api.c.Issuers)) {
+			if u, err := view.UserOrNew(0, record.Principal{Issuer: id, Subject: text}); err != nil {
+				return err
+			} else if u.Known() {
+				found = append(found, u.Principal)
+			}
+		}
+		for _, s := range addresses {
+			if owner, err := view.AddressOwner(0, s.Address()); err != nil {
+				return err
+			} else if owner.Subject != "" && !slices.Contains(found, owner) {
+				found = append(found, owner)
+			}
+		}
+		if len(found) == 0 && byName {
+			found, err = usersCalled(view, text)
+		}
+		return err
+	})
+	return found, err
+}
+
+func usersCalled(view *fsm.View, text string) (found []record.Principal, err error) {
+	text = strings.Join(strings.Fields(strings.ToLower(text)), " ")
+	for m, err := range view.SearchUsers(0, text, "") {
+		if err != nil || len(found) > maxUserMatches {
+			return found, err
+		}
+		local, _, _ := strings.Cut(m.Email, "@")
+		if strings.Contains(" "+strings.ToLower(m.Name)+" ", " "+text+" ") || slices.Contains([]string{strings.ToLower(m.Username), m.Email, local}, text) {
+			found = append(found, m.User)
+		}
+	}
+	return found, nil
+}
+
+// findUser returns the only user with a name or address. A change accepts only a verified address,
+// because users choose their own names.
+func (n *nameResolver) findUser(text string) (none record.Principal, err error) {
+	changes := n.call.route.op.Write
+	found, err := n.findUsers(text, !changes)
+	switch {
+	case err != nil:
+		return none, err
+	case len(found) > 1:
+		return none, n.errAmbiguous(text, found)
+	case len(found) == 1:
+		return found[0], nil
+	case !changes:
+		return none, errUnknownUser(text)
+	}
+	e := errUnknownUser(text)
+	e.Message = fmt.Sprintf("no known user has the ID or the verified address %.100q", text)
+	return none, e
+}
+
+func (n *nameResolver) errAmbiguous(text string, found []record.Principal) error {
+	var ids []string
+	for _, p := range found[:min(len(found), maxNamed)] {
+		ids = append(ids, n.shortID(p))
+	}
+	return fault.New(fault.Invalid, "invalid user %.100q: it matches several users, such as %s", text, strings.Join(ids, ", ")).
+		WithHint("use one ID; to see them all, run: mcpraft users ls %s", shell.Quote(text))
+}
+
+// shortID returns a user's ID as people type it.
+func (n *nameResolver) shortID(p record.Principal) string {
+	return cmp.Or(n.api.issuerName(p.Issuer), p.Issuer) + "#" + p.Subject
+}
+
+// findsUser reports whether findUser must resolve text. Other text keeps its literal meaning.
+func (n *nameResolver) findsUser(text string) bool {
+	return isUserName(text) && len(n.api.c.Issuers) > 0 && (strings.Contains(text, "@") || n.call.checkReadsUsers() == nil)
+}
+
+// providerUser returns the user of an identity provider that text names.
+func (a *API) providerUser(ctx context.Context, text string) (none record.Principal, err error) {
+	a.flushUsers(ctx)
+	user, err := a.userNamed(ctx, text)
+	switch {
+	case err != nil:
+		return none, err
+	case user == nil:
+		return none, errNoUser
+	case auth.Reserved(user.Issuer) || user.Validate() != nil || a.issuerName(user.Issuer) == "" && auth.CheckURL(user.Issuer) != nil:
+		return none, fault.New(fault.Invalid, "invalid user %.100q: must be a user of an identity provider", text).
+			WithHint("to see the users, run: mcpraft users ls; to see the API tokens, run: mcpraft token ls")
+	}
+	return *user, nil
+}
+
+// auditUsersCalled returns the users for an audit filter that is a name or an address. literal holds the
+// users that it means as a subject or a token's name, which take precedence if they are known.
+func (n *nameResolver) auditUsersCalled(text string, literal []string) ([]string, error) {
+	if n.call.checkReadsUsers() != nil || n.read(func(view *fsm.View) error { _, err := view.Token(0, text); return err }) == nil {
+		return literal, nil
+	}
+	found, err := n.findUsers(text, true)
+	if len(found) > maxUserMatches {
+		return nil, n.errAmbiguous(text, found)
+	}
+	all := append(literal, subjectsOf(found)...)
+	slices.Sort(all)
+	return slices.Compact(all), err
+}
+
+// ownerOf returns the owner of an email subject as a user subject, and any other subject unchanged.
+func (n *nameResolver) ownerOf(subject string) string {
+	if s, _ := record.ParseSubject(subject); s.Kind == record.SubjectEmail {
+		_ = n.read(func(view *fsm.View) error { // an unreadable owner counts as none
+			owner, err := view.AddressOwner(0, s.Address())
+			if owner.Subject != "" {
+				subject = record.UserOf(owner).String()
+			}
+			return err
+		})
+	}
+	return subject
+}
+
+// visibleOwnerOf is like ownerOf, for a result that the caller sees.
+func (n *nameResolver) visibleOwnerOf(subject string) string {
+	if n.call.checkReadsUsers() != nil {
+		return subject
+	}
+	return n.ownerOf(subject)
+}
+
+// simulate completes the caller for a subject with what the cluster has stored, as authentication
+// would. Groups that the request names replace the stored groups.
+func (n *nameResolver) simulate(s record.Subject, c *exchange.Caller) error {
+	if s.Kind != record.SubjectUser && s.Kind != record.SubjectEmail {
+		return nil
+	}
+	n.api.flushUsers(n.ctx)
+	if s, _ = record.ParseSubject(n.visibleOwnerOf(s.String())); s.Kind == record.SubjectEmail { // the first user to present it
+		c.Email, c.Addresses = s.Name, []record.Hash{s.Address()}
+		return nil
+	}
+	return n.read(func(view *fsm.View) error {
+		u, err := readUser(view, s.Principal())
+		if c.Principal, c.Email, c.Addresses = u.Principal, u.caller.Email, u.caller.Addresses; len(c.Groups) == 0 {
+			c.Groups = u.caller.Groups
+		}
+		return err
+	})
+}
+
+// unknownUserWarning returns a warning if the subject of a rule is a user or an address that was never
+// seen, or "". If command is not empty, the warning suggests it with a better subject.
+func (n *nameResolver) unknownUserWarning(subject, effect, command string) (warning string) {
+	s, _ := record.ParseSubject(subject)
+	if s.Kind != record.SubjectUser && s.Kind != record.SubjectEmail || n.api.issuerName(s.Issuer) == "" {
+		return ""
+	}
+	if n.call.checkReadsUsers() != nil {
+		return ""
+	}
+	n.api.flushUsers(n.ctx)
+	_ = n.read(func(view *fsm.View) error { // a warning is optional
+		if s.Kind == record.SubjectEmail {
+			if hasUsers(view) && n.ownerOf(subject) == subject {
+				warning = fmt.Sprintf("warning: no known user has the verified address %s, so this may %s nobody", s.Name, effect)
+			}
+			return nil
+		}
+		if u, err := view.UserOrNew(0, s.Principal()); err != nil || u.Known() || !hasUsers(view) {
+			return err
+		}
+		warning = fmt.Sprintf("warning: no known user has the ID %s, so this may %s nobody", n.shortID(s.Principal()), effect)
+		if better := n.betterSubject(view, s); better != "" {
+			warning += "; did you mean: " + strings.TrimSpace(command+" "+shell.Quote(n.short(better)))
+		}
+		return nil
+	})
+	return warning
+}
+
+// betterSubject returns the subject that the author of an unknown user subject probably meant, or "".
+func (n *nameResolver) betterSubject(view *fsm.View, s record.Subject) string {
+	found, _ := usersCalled(view, s.Name)
+	found = slices.DeleteFunc(found, func(p record.Principal) bool { return p.Issuer != s.Issuer })
+	if len(found) == 1 {
+		if u, _ := view.UserOrNew(0, found[0]); u.OwnsEmail() {
+			return record.Subject{Kind: record.SubjectEmail, Issuer: s.Issuer, Name: u.Identity.Email}.String()
+		}
+		return record.UserOf(found[0]).String()
+	}
+	if s.Kind = record.SubjectEmail; record.IsEmail(s.Name) {
+		return s.String()
+	}
+	return ""
+}
+
+// unknownUserWarnings returns the warnings for the subjects of a rule other than a grant or a block.
+func (n *nameResolver) unknownUserWarnings(subjects []string) (warnings []string) {
+	for _, subject := range subjects {
+		if text := n.unknownUserWarning(subject, "apply to", ""); text != "" && len(warnings) < maxWarnings {
+			warnings = append(warnings, strings.TrimPrefix(text, "warning: "))
+		}
+	}
+	return warnings
+}
+
+// rulesNaming returns the rules with a subject that matches, if the caller is allowed to read them.
+func rulesNaming(c *call, view *fsm.View, matches func(record.Subject) bool) (rules []string, err error) {
+	rules = []string{}
+	if !c.canSeeRule(record.Pattern{What: record.PatternAll}) {
+		return rules, nil
+	}
+	subjects, err := view.RuleSubjects(0)
+	for _, s := range subjects {
+		if matches(s.Subject) && len(rules) < maxRulesListed {
+			rules = append(rules, s.Rule.String())
+		}
+	}
+	return slices.Compact(rules), err
+}
+
+// ownsAddress reports whether s is an address that u owns.
+func ownsAddress(u *record.User, s record.Subject) bool {
+	return s.Kind == record.SubjectEmail && slices.Contains(u.Addresses, s.Address())
+}
+
+// subjectWarnings is like unknownUserWarnings for the subjects in an object's spec.
+func (a *API) subjectWarnings(ctx context.Context, spec record.Spec) []string {
+	naming, ok := spec.(record.NamingSpec)
+	if !ok {
+		return nil
+	}
+	n, err := a.newNameResolver(ctx)
+	if err != nil {
+		return nil // warnings are optional
+	}
+	return n.unknownUserWarnings(subjectsNamed(naming))
+}
+
+func subjectsNamed(spec record.NamingSpec) (subjects []string) {
+	named, _ := spec.Names()
+	for _, subject := range named {
+		subjects = append(subjects, *subject)
+	}
+	return subjects
+}
+
+// warnUnknownUsers adds the warnings for the subjects of a document, as its file spells them.
+func (p *planner) warnUnknownUsers(d *document, subjects []string) {
+	n, err := p.resolver()
+	for i := 0; err == nil && i < len(subjects); i++ {
+		subject, _ := n.resolveSubject("", subjects[i]) // the operation reports the error
+		for _, warning := range n.unknownUserWarnings([]string{subject}) {
+			p.warn("%s: %s", d.id(), warning)
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/users"
+)
+
+// withNames adds the member names to the JSON object of a result that mentions users. It finds them by
+// reflection, so that every operation shows names in the same way.
+func (a *API) withNames(ctx context.Context, c *call, result any) any {
+	if len(a.c.Issuers) == 0 || strings.HasPrefix(c.route.op.Name, "registry.") {
+		return result
+	}
+	m := mentions{call: c, users: make(map[record.Principal]bool), clients: make(map[string]bool)}
+	m.walk(reflect.ValueOf(result), c.checkReadsUsers() == nil)
+	if len(m.users) == 0 {
+		return result
+	}
+	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return result
+	}
+	defer view.Close()
+	names := users.Names(view, a.c.Issuers, m.users, m.clients)
+	if len(names) == 0 {
+		return result
+	}
+	object, err := json.Marshal(result)
+	if err != nil || len(object) <= len("{}") || object[0] != '{' {
+		return result
+	}
+	member, _ := json.Marshal(names) // strings always encode
+	return json.RawMessage(slices.Concat(object[:len(object)-1], []byte(`,"names":`), member, []byte("}")))
+}
+
+// mentions collects the clients in a result, and the users whose names the caller is allowed to read.
+type mentions struct {
+	*call
+	users   map[record.Principal]bool
+	clients map[string]bool
+}
+
+var (
+	principalType = reflect.TypeFor[adminapi.Principal]()
+	approvalType  = reflect.TypeFor[adminapi.Approval]()
+)
+
+func (m *mentions) walk(v reflect.Value, visible bool) {
+	switch v.Kind() {
+	case reflect.Pointer, reflect.Interface:
+		m.walk(v.Elem(), visible)
+	case reflect.Slice:
+		for i := 0; v.Type().Elem().Kind() != reflect.Uint8 && i < v.Len(); i++ {
+			m.walk(v.Index(i), visible)
+		}
+	case reflect.String:
+		if _, id, ok := strings.Cut(v.String(), string(record.SubjectUser)+":"); ok {
+			issuer, subject, _ := strings.Cut(id, "#")
+			m.add(record.Principal{Issuer: issuer, Subject: subject}, visible)
+		}
+	case reflect.Struct:
+		m.walkStruct(v, visible)
+	default:
+	}
+}
+
+func (m *mentions) walkStruct(v reflect.Value, visible bool) {
+	switch v.Type() {
+	case principalType:
+		m.add(record.Principal(v.Interface().(adminapi.Principal)), visible)
+		return
+	case approvalType: // an approver has to know who is asking
+		shown := v.Interface().(adminapi.Approval)
+		if m.allowedAny(record.Pattern{What: record.PatternTool, Server: shown.Server, Name: shown.Tool}, adminapi.OpDecideApproval) {
+			m.add(record.Principal(shown.User), true)
+			for _, d := range shown.Decisions {
+				m.add(record.Principal(d.By), true)
+			}
+		}
+	}
+	for field, value := range v.Fields() {
+		switch {
+		case !field.IsExported():
+		case value.Kind() == reflect.String && (field.Name == "Client" || field.Name == "ClientID"):
+			m.clients[value.String()] = true
+		default:
+			m.walk(value, visible)
+		}
+	}
+}
+
+func (m *mentions) add(p record.Principal, visible bool) {
+	if p.Subject != "" && p.Issuer != record.TokenIssuer && (visible || p == m.caller.Principal) {
+		m.users[p] = true
+	}
+}

@@ -1,0 +1,256 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/authserver"
+	"github.com/mcpraft/mcpraft/server/session"
+)
+
+// responseReserve is the part of an operation's timeout that a cleanup leaves for the response.
+const responseReserve = 500 * time.Millisecond
+
+// holdings lists what a user holds.
+type holdings struct {
+	adminapi.Offboarded
+	user        record.User
+	grants      []fsm.GrantID
+	approvals   []record.ApprovalID
+	tasks       []record.TaskID
+	sessions    []string
+	connections []record.Connection
+}
+
+func (a *API) offboard(ctx context.Context, c *call, r *adminapi.OffboardRequest) (none adminapi.Offboarded, info adminapi.Info, err error) {
+	if err := rejectOptions(r.WriteOptions, true, true, idempotent); err != nil {
+		return none, info, err
+	}
+	p, err := a.providerUser(ctx, r.User)
+	if err != nil {
+		return none, info, err
+	}
+	var before *holdings
+	for again := 0; ; again++ {
+		var command *fsm.ChangeAccess
+		if before, info, err = a.holdingsOf(ctx, p); err == nil {
+			command, err = a.offboardCommand(ctx, c, r, before)
+		}
+		if err != nil {
+			return none, info, err
+		}
+		if before.DryRun = r.DryRun; r.DryRun {
+			return before.Offboarded, info, nil
+		}
+		if _, info, err = a.propose(ctx, c, r.WriteOptions, r, command); err == nil {
+			break
+		} else if fault.Of(err) != fault.Precondition || again == maxConflictRetries {
+			return none, info, err
+		}
+	}
+	a.awaitIndex(ctx, info.Index)
+	a.awaitRules(ctx, info.Index)
+	before.Unfinished = a.removeHoldings(ctx, c, p, &info)
+	return before.Offboarded, info, nil
+}
+
+// offboardCommand returns the one command that ends all access of a user. It has the checks of a block.
+func (a *API) offboardCommand(ctx context.Context, c *call, r *adminapi.OffboardRequest, h *holdings) (*fsm.ChangeAccess, error) {
+	p := h.user.Principal
+	if !h.user.Known() && h.user.Revoked == 0 && len(h.grants)+len(h.Tokens)+len(h.Stopped)+len(h.connections)+len(h.sessions)+len(h.Managed) == 0 && !r.Force {
+		e := errUnknownUser(r.User)
+		return nil, e.WithHint("%s; to offboard this ID anyway, add --force (force: true)", e.Hint)
+	}
+	block := adminapi.BlockSpec{Subject: record.UserOf(p).String(), Reason: cmp.Or(r.Reason, "offboarded")}
+	d, _, err := a.newProposedChange(ctx, c, &adminapi.ChangeAccessRequest{AccessChange: adminapi.AccessChange{Blocks: []adminapi.BlockSpec{block}, Force: r.Force}})
+	if err != nil {
+		return nil, withoutField("blocks[0]", err)
+	}
+	if at, ok := d.block(block.Subject); ok && d.blocks[at].Until == 0 && r.Reason == "" {
+		d.command.PutBlocks = nil // retain the reason
+	}
+	d.command.Revoke, d.command.RemoveGrants = &p, h.grants
+	return &d.command, a.checkAdminRemains(d)
+}
+
+// holdingsOf finds everything by user, so that it misses nothing whose upstream is gone.
+func (a *API) holdingsOf(ctx context.Context, p record.Principal) (*holdings, adminapi.Info, error) {
+	view, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return nil, info, err
+	}
+	defer view.Close()
+	if !hasUsers(view) {
+		return nil, info, errNoUsers(view)
+	}
+	h := &holdings{Offboarded: adminapi.Offboarded{
+		User: adminapi.Principal(p), Grants: []string{}, Tokens: []string{}, Connections: []string{}, Stopped: []string{}, Managed: []string{}, Unfinished: []string{},
+	}}
+	if h.user, err = view.UserOrNew(0, p); err == nil {
+		err = cmp.Or(h.findGrants(view), h.findTokens(view), h.findCalls(view), h.findConnections(view))
+	}
+	if err != nil {
+		return nil, info, err
+	}
+	sessions, silent := a.c.Sessions.List(ctx, view, session.Query{User: &p})
+	for s, err := range sessions {
+		if err != nil {
+			return nil, info, err
+		}
+		if s.State.Live() {
+			h.sessions = append(h.sessions, s.ID)
+		}
+	}
+	for _, node := range silent() {
+		h.Unfinished = append(h.Unfinished, "cannot list the sessions on node "+node+": it did not respond")
+	}
+	live, err := authserver.SignInsOf(view, p)
+	h.SignIns, h.Sessions, h.Tasks, h.Approvals = uint64(len(live)), uint64(len(h.sessions)), uint64(len(h.tasks)), uint64(len(h.approvals))
+	return h, info, err
+}
+
+// isManaged reports whether files declare an object, and lists it if they do.
+func (h *holdings) isManaged(view *fsm.View, id record.ObjectID) (bool, error) {
+	owned, err := view.Ownership(0, id)
+	if owned.Owner != "" {
+		h.Managed = append(h.Managed, fmt.Sprintf("%v (owner %s)", id, owned.Owner))
+	}
+	return owned.Owner != "", err
+}
+
+func (h *holdings) findGrants(view *fsm.View) error {
+	for g, err := range view.Grants(0) {
+		if err != nil {
+			return err
+		}
+		if s, _ := record.ParseSubject(g.Subject); s != record.UserOf(h.user.Principal) && !ownsAddress(&h.user, s) {
+			continue
+		}
+		name := record.GrantName(g.Role, g.Subject)
+		if managed, err := h.isManaged(view, record.ObjectID{Kind: record.KindGrant, Name: name}); err != nil {
+			return err
+		} else if !managed {
+			h.grants, h.Grants = append(h.grants, fsm.GrantID{Subject: g.Subject, Role: g.Role}), append(h.Grants, name)
+		}
+	}
+	return nil
+}
+
+func (h *holdings) findTokens(view *fsm.View) error {
+	for t, err := range view.Tokens(0, "") {
+		if err != nil {
+			return err
+		}
+		if t.Principal != h.user.Principal {
+			if slices.Contains(t.Creators, h.user.Principal) {
+				h.Stopped = append(h.Stopped, t.Name)
+			}
+		} else if managed, err := h.isManaged(view, record.ObjectID{Kind: record.KindToken, Name: t.Name}); err != nil {
+			return err
+		} else if !managed {
+			h.Tokens = append(h.Tokens, t.Name)
+		}
+	}
+	return nil
+}
+
+func (h *holdings) findCalls(view *fsm.View) error {
+	for _, state := range []record.ApprovalState{record.ApprovalPending, record.ApprovalApproved} {
+		for a, err := range approvalsIn(view, state, 0) {
+			if err != nil {
+				return err
+			}
+			if a.Requester.Principal == h.user.Principal {
+				h.approvals = append(h.approvals, a.ID)
+			}
+		}
+	}
+	var first record.TaskID
+	for t, err := range view.TasksOfUser(0, h.user.Principal, first) {
+		if err != nil {
+			return err
+		}
+		if !failIfRestored(view, &t) && t.Status.Active() {
+			h.tasks = append(h.tasks, t.ID)
+		}
+	}
+	return nil
+}
+
+func (h *holdings) findConnections(view *fsm.View) error {
+	names := []string{record.IssuerCredential}
+	for of, err := range view.Credentials(0, "") {
+		if err != nil {
+			return err
+		}
+		names = append(names, of.Name)
+	}
+	for _, name := range names {
+		c, err := view.Connection(0, record.ConnectionKey{Credential: name, User: h.user.Principal})
+		if fault.Of(err) == fault.NotFound {
+			continue
+		} else if err != nil {
+			return err
+		}
+		if h.connections = append(h.connections, c); name != record.IssuerCredential {
+			h.Connections = append(h.Connections, name)
+		}
+	}
+	return nil
+}
+
+// removeHoldings removes what a user holds, except for grants, and returns the failures. The user must
+// have lost all access, so that nothing is added afterward.
+func (a *API) removeHoldings(ctx context.Context, c *call, p record.Principal, info *adminapi.Info) (unfinished []string) {
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-responseReserve))
+		defer cancel()
+	}
+	h, _, err := a.holdingsOf(ctx, p)
+	if err != nil {
+		return []string{"cannot list what the user holds: " + fault.As(err).Message}
+	}
+	check := func(action string, err error) {
+		if kind := fault.Of(err); err == nil || kind == fault.NotFound || kind == fault.Conflict { // it has ended by itself
+			return
+		}
+		if text := "cannot " + action + ": " + fault.As(err).Message; !slices.Contains(h.Unfinished, text) && len(h.Unfinished) < maxWarnings {
+			h.Unfinished = append(h.Unfinished, text)
+		}
+	}
+	propose := func(ctx context.Context, command fsm.Command) error {
+		_, at, err := a.propose(ctx, c, adminapi.WriteOptions{}, nil, command)
+		if err == nil {
+			*info = at
+		}
+		return err
+	}
+	for _, name := range h.Tokens {
+		check("revoke a token", propose(ctx, &fsm.RevokeToken{Name: name}))
+	}
+	for batch := range slices.Chunk(h.approvals, fsm.MaxPurgeBatch) {
+		check("cancel approvals", propose(ctx, &fsm.PurgeApprovals{Cancel: batch}))
+	}
+	for _, id := range h.tasks {
+		check("cancel a task", propose(ctx, &fsm.EndTask{ID: id, Status: record.TaskCanceled, Reason: record.TaskByAdmin}))
+	}
+	for _, id := range h.sessions {
+		_, _, err := a.moveSession(ctx, c, adminapi.WriteOptions{}, nil, id, record.Dead, record.EndedByAdmin)
+		check("end a session", err)
+	}
+	if len(h.connections) > 0 {
+		_, err = a.c.Connections.Remove(ctx, h.connections, propose)
+		check("remove connections", err)
+	}
+	a.awaitIndex(ctx, info.Index)
+	info.Revision = 0
+	return h.Unfinished
+}

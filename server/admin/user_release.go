@@ -1,0 +1,96 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+func (a *API) releaseAddress(ctx context.Context, c *call, r *adminapi.ReleaseAddressRequest) (result adminapi.ReleasedAddress, info adminapi.Info, err error) {
+	if err := rejectOptions(r.WriteOptions, true, true, "preview it with dry_run instead"); err != nil {
+		return result, info, err
+	}
+	n, err := a.newNameResolver(ctx)
+	if err != nil {
+		return result, info, err
+	}
+	named, err := n.addressesNamed(r.Address)
+	if err == nil && len(named) == 0 {
+		err = fault.New(fault.Invalid, "invalid address %.100q: must be ADDRESS or email:ISSUER#ADDRESS", r.Address).WithHint("to see the addresses, run: mcpraft users ls")
+	}
+	if err != nil {
+		return result, info, err
+	}
+	from, err := n.findUser(r.Address)
+	if err != nil {
+		return result, info, err
+	}
+	command := &fsm.ReleaseAddress{Email: named[0].Name, From: from}
+	isID := record.FoldASCII(from.Subject) == command.Email
+	result = adminapi.ReleasedAddress{Address: command.Email, DryRun: r.DryRun, From: adminapi.Principal(from)}
+	err = n.read(func(view *fsm.View) (err error) {
+		if !isID {
+			if command.To, err = latestClaimant(view, from, command.Email); err != nil {
+				return err
+			}
+		}
+		result.Rules, err = rulesNaming(c, view, func(s record.Subject) bool {
+			return s == record.Subject{Kind: record.SubjectEmail, Issuer: from.Issuer, Name: command.Email} || isID && s == record.UserOf(from)
+		})
+		return err
+	})
+	if command.To.Subject != "" {
+		result.To = new(adminapi.Principal(command.To))
+	}
+	if err == nil && isID {
+		info, result.Removed, err = a.vacateID(ctx, c, from, r.DryRun)
+	}
+	if err != nil || r.DryRun {
+		return result, info, err
+	}
+	err = a.proposer(c, &info)(ctx, command)
+	return result, info, err
+}
+
+// vacateID removes what a user holds before another account gets the same ID.
+func (a *API) vacateID(ctx context.Context, c *call, p record.Principal, dryRun bool) (adminapi.Info, *adminapi.Offboarded, error) {
+	h, info, err := a.holdingsOf(ctx, p)
+	if err != nil {
+		return info, nil, err
+	}
+	if len(h.Stopped) > 0 {
+		return info, nil, fault.New(fault.Conflict, "cannot release the address: its user created the API tokens %s, which would pass to the next user", abbreviateList(h.Stopped)).
+			WithHint("rotate or revoke them first, with mcpraft token rotate or mcpraft token revoke")
+	}
+	if h.Grants = []string{}; dryRun { // the result lists them as rules that remain
+		return info, &h.Offboarded, nil
+	}
+	if err := a.proposer(c, &info)(ctx, &fsm.SignOutUser{User: p, All: true}); err != nil {
+		return info, nil, err
+	}
+	if unfinished := a.removeHoldings(ctx, c, p, &info); len(unfinished) > 0 {
+		return info, nil, fault.New(fault.Unavailable, "cannot release the address: %s", unfinished[0]).WithHint("run the command again")
+	}
+	return info, &h.Offboarded, nil
+}
+
+// latestClaimant returns the user other than owner who last presented a verified address, if any.
+func latestClaimant(view *fsm.View, owner record.Principal, email string) (latest record.Principal, err error) {
+	var issued record.LogTime
+	for m, err := range view.SearchUsers(0, email, "") {
+		if err != nil {
+			return latest, err
+		}
+		u, err := view.User(0, m.User)
+		if err != nil {
+			return latest, err
+		}
+		if m.User != owner && m.User.Issuer == owner.Issuer && u.Identity.VerifiedEmail() == email && u.Identity.Issued >= issued {
+			latest, issued = m.User, u.Identity.Issued
+		}
+	}
+	return latest, nil
+}

@@ -1,0 +1,124 @@
+package admin
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/test/model/solo"
+)
+
+var thisNode = record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
+
+func seenAs(subject, name, email string, groups ...string) fsm.Observation {
+	return fsm.Observation{
+		User: record.Principal{Issuer: "https://id.example.com", Subject: subject}, Groups: groups,
+		Identity: record.Identity{Name: name, Email: email, Status: record.EmailVerified, Issued: record.LogTimeAt(time.Unix(1, 0))},
+	}
+}
+
+// usersFixture returns a function that sends a request, and expects each text in the response. A text
+// that starts with ! must be absent.
+func usersFixture(t *testing.T) func(request string, want ...string) {
+	replica := solo.New(t)
+	f := newFixture(t, replica)
+	replica.Must(t, thisNode, &fsm.SetClusterVersion{Version: fsm.UsersSince})
+	replica.Must(t, thisNode, &fsm.ObserveUsers{Observations: []fsm.Observation{
+		seenAs("u1", "Alice Example", "alice@example.org", "sales"), seenAs("u2", "Alice <alice@example.org>", "alice@example.org"), seenAs("u3", "Bob Ünal", "bob@example.org"),
+	}})
+	return func(request string, want ...string) {
+		t.Helper()
+		got := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(f.send(t, request))
+		for _, text := range want {
+			if text, absent := strings.CutPrefix(text, "!"); strings.Contains(got, text) == absent {
+				t.Errorf("%s\ngot  %s\nwant %s (absent = %t)", request, got, text, absent)
+			}
+		}
+	}
+}
+
+func TestUsersAreFoundAndShownByName(t *testing.T) {
+	expect := usersFixture(t)
+	expect("GET /v1/users?q=ALICE", `"Alice Example <alice@example.org>"`, `"Alice ‹alice@example.org› (corp#u2)"`, "!Bob")
+	expect("GET /v1/users?q=%C3%BCnal", "Bob", "!Alice")
+	expect("GET /v1/users?q=https", `"items":[]`)
+	expect("GET /v1/users?limit=2", `"next"`, "!Bob")
+	expect("GET /v1/users/profile?user=corp%23u2", `"email_owner":{"issuer":"https://id.example.com","subject":"u1"}`)
+	expect("POST /v1/sessions\n\n"+`{"id":"SESSION-ONE","user":{"issuer":"https://id.example.com","subject":"u3"}}`, "201")
+	for _, user := range []string{"bob", "BOB@example.org", "u3", "email:corp%23bob@example.org"} {
+		expect("GET /v1/sessions?user="+user, "Bob Ünal <bob@example.org>")
+	}
+	expect("GET /v1/sessions?user=alice", "400", "several users")
+	expect("DELETE /v1/sign-ins?user=bob", "404", "verified address")
+
+	const viewer = "\n!as v viewer"
+	expect("GET /v1/sessions"+viewer, `"u3"`, "!Bob")
+	expect("GET /v1/users"+viewer, "403")
+	expect("GET /v1/sessions?user=bob@example.org"+viewer, "403")
+	expect("GET /v1/sessions?user=nobody@example.org"+viewer, "403")
+	expect("GET /v1/me\n!as https://id.example.com#u3", "Bob Ünal")
+}
+
+func TestRulesByAddressApplyToItsOwner(t *testing.T) {
+	expect := usersFixture(t)
+	canI := func(user string, want ...string) {
+		t.Helper()
+		expect("POST /v1/access/explain\n\n"+`{"permission":"status","as":{"user":"`+user+`"}}`, want...)
+	}
+	const yes, no = `"allowed":true`, `"allowed":false`
+	expect("POST /v1/access\n\n"+`{"grants":[{"subject":"Alice@example.org","role":"viewer"}]}`, "email:https://id.example.com#alice@example.org", "!warning")
+	canI("corp#u1", yes)
+	canI("corp#u2", no)
+	canI("corp#bob", no, "no known user")
+	expect("POST /v1/users/release\n\n"+`{"address":"alice@example.org"}`, `"to":{"issuer":"https://id.example.com","subject":"u2"}`, "grant viewer")
+	canI("corp#u1", no)
+	canI("corp#u2", yes)
+	expect("POST /v1/access\n\n"+`{"grants":[{"subject":"group:corp#sales","role":"viewer"}]}`, "200")
+	canI("corp#u1", yes)
+
+	expect("POST /v1/access\n\n"+`{"blocks":[{"subject":"corp#bob"}]}`, "may block nobody", "email:corp#bob@example.org")
+	expect("POST /v1/access\n\n"+`{"blocks":[{"subject":"bob@example.org"}]}`, "200", "!warning")
+	expect("POST /v1/audit/erase\n\n"+`{"user":"bob@example.org"}`, "block email:")
+	expect("GET /v1/users?q=u3", `"state":"blocked"`, "!Bob", "!bob@")
+}
+
+func TestOffboardingRemovesWhatAUserHolds(t *testing.T) {
+	expect := usersFixture(t)
+	const asAlice, offboard = "\n!as https://id.example.com#u1", "POST /v1/users/offboard"
+	expect("POST /v1/access\n\n"+`{"grants":[{"subject":"corp#u1","role":"admin"},{"subject":"alice@example.org","role":"user"},{"subject":"corp#u3","role":"user"}]}`, "200")
+	expect("POST /v1/tokens\n\n"+`{"name":"laptop","user":{"issuer":"corp","subject":"u1"}}`, "201")
+	expect("POST /v1/tokens"+asAlice+"\n\n"+`{"name":"ci"}`, "201")
+	expect("POST /v1/sessions"+asAlice+"\n\n"+`{"id":"SESSION-ONE"}`, "201")
+	expect(offboard+asAlice+"\n\n"+`{"user":"alice@example.org"}`, "409", "block yourself")
+	expect(offboard+"\n\n"+`{"user":"corp#alice"}`, "404")
+	expect(offboard+"\n\n"+`{"user":"token/ci"}`, "400")
+	held := []string{`"sessions":1`, `"tokens":["laptop"]`, `"stopped_tokens":["ci"]`, "admin to user:", "user to email:", "!u3", `"unfinished":[]`}
+	expect(offboard+"\n\n"+`{"user":"alice@example.org","dry_run":true}`, held...)
+	expect(offboard+"\n\n"+`{"user":"alice@example.org","reason":"left"}`, held...)
+	expect(offboard+"\n\n"+`{"user":"alice@example.org"}`, `"sessions":0`, `"tokens":[]`, `"grants":[]`)
+	expect("GET /v1/users/profile?user=alice@example.org", `"state":"offboarded"`, `"reason":"left"`)
+	expect("GET /v1/users/profile?user=corp%23u2", `"state":"active"`)
+}
+
+// BenchmarkUserSearch searches 100,000 users for a name that only the last one has.
+func BenchmarkUserSearch(b *testing.B) {
+	replica := solo.New(b)
+	f := newFixture(b, replica)
+	replica.Must(b, thisNode, &fsm.SetClusterVersion{Version: fsm.UsersSince})
+	for n := 0; n < 100_000; {
+		c := new(fsm.ObserveUsers)
+		for ; len(c.Observations) < 250; n++ {
+			c.Observations = append(c.Observations, seenAs(fmt.Sprintf("%036d", n*7919), fmt.Sprintf("Zoë Number%d", n), fmt.Sprintf("user%d@example.org", n), "staff"))
+		}
+		replica.Must(b, thisNode, c)
+	}
+	for b.Loop() {
+		if w := f.do(b, http.MethodGet, "/v1/users?q=number99999", ""); !strings.Contains(w.Body.String(), "user99999@") {
+			b.Fatal(w.Body)
+		}
+	}
+}

@@ -1,0 +1,197 @@
+package adminapi
+
+import (
+	"context"
+	"net/url"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// Names maps the users and clients in a response to the text that people see. Its keys have the forms
+// user:ISSUER#SUBJECT and client:ID. It has only the names that the caller is allowed to read.
+type Names map[string]string
+
+// User returns the name of a user, or "".
+func (n Names) User(p Principal) string { return n["user:"+p.String()] }
+
+// Client returns the name and ID of a client, or only its ID.
+func (n Names) Client(id string) string {
+	if name := n["client:"+id]; name != "" {
+		return name
+	}
+	return id
+}
+
+// Values of User.State.
+const (
+	UserActive     = "active"
+	UserBlocked    = "blocked"
+	UserOffboarded = "offboarded" // blocked, with all tokens revoked
+	UserRejected   = "rejected"   // by the identity provider, and not signed in since
+	UserUnknown    = "unknown"    // never seen
+)
+
+// A User is a person or service that an identity provider has authenticated.
+type User struct {
+	User          Principal `json:"user"`
+	Name          string    `json:"name,omitempty"` // chosen by the user
+	Username      string    `json:"username,omitempty"`
+	Email         string    `json:"email,omitempty"`
+	EmailVerified bool      `json:"email_verified,omitzero"`
+	OwnsEmail     bool      `json:"owns_email,omitzero"` // grants to the address apply to the user
+	Groups        []string  `json:"groups,omitempty"`    // of the newest token
+	State         string    `json:"state"`
+	FirstSeen     Time      `json:"first_seen,omitzero"`
+	LastSeen      Time      `json:"last_seen,omitzero"` // up to an hour behind
+	SignedOut     Time      `json:"signed_out,omitzero"`
+	Revoked       Time      `json:"revoked,omitzero"`
+}
+
+// UserCutoffs is the record in the audit event of a sign-out.
+type UserCutoffs struct {
+	SignedOut Time `json:"signed_out,omitzero"`
+	Revoked   Time `json:"revoked,omitzero"`
+}
+
+// A UserProfile describes what a user holds. It omits what the caller is not allowed to list.
+type UserProfile struct {
+	User
+	Issuer      string       `json:"issuer_name,omitempty"`
+	Block       *Block       `json:"block,omitempty"`
+	EmailOwner  *Principal   `json:"email_owner,omitempty"` // another user, who presented the address first
+	Roles       []Holder     `json:"roles"`                 // with the stored groups, and without a client or scopes
+	SignIns     []SignIn     `json:"sign_ins"`
+	Tokens      []Token      `json:"tokens"` // that act as the user, or that the user created; at most 1000
+	Connections []Connection `json:"connections"`
+	Problems    []AuditRow   `json:"problems"` // the latest 10 tool calls that did not succeed, within 24 hours
+}
+
+// UsersRequest lists users, sorted by name.
+type UsersRequest struct {
+	ReadOptions
+	Query string `cbor:"10,keyasint,omitempty"` // words in the name, username, address or subject
+	After string `cbor:"11,keyasint,omitempty"`
+	Limit uint64 `cbor:"12,keyasint,omitempty"` // 1 to 1000; 0 means 100
+}
+
+// UserRequest reads a UserProfile.
+type UserRequest struct {
+	ReadOptions
+	User string `cbor:"10,keyasint"` // ISSUER#SUBJECT, an address or a name
+}
+
+// An OffboardSpec names the user to offboard.
+type OffboardSpec struct {
+	User   string `cbor:"10,keyasint" json:"user"` // ISSUER#SUBJECT, or a verified address
+	Reason string `cbor:"11,keyasint,omitempty" json:"reason,omitempty"`
+	DryRun bool   `cbor:"12,keyasint,omitempty" json:"dry_run,omitempty"`
+	Force  bool   `cbor:"13,keyasint,omitempty" json:"force,omitempty"` // even an unknown user, yourself or the last administrator
+}
+
+// OffboardRequest blocks a user, ends all of the user's credentials, and removes what the user holds.
+// Repeating it resumes an unfinished cleanup.
+type OffboardRequest struct {
+	WriteOptions
+	OffboardSpec
+}
+
+// Offboarded lists what an [OffboardRequest] removed or, in a dry run, would remove.
+type Offboarded struct {
+	User        Principal `json:"user"`
+	DryRun      bool      `json:"dry_run,omitzero"`
+	SignIns     uint64    `json:"sign_ins"`
+	Sessions    uint64    `json:"sessions"`
+	Tasks       uint64    `json:"tasks"`
+	Approvals   uint64    `json:"approvals"`
+	Grants      []string  `json:"grants"`      // as ROLE to SUBJECT
+	Tokens      []string  `json:"tokens"`      // that act as the user
+	Connections []string  `json:"connections"` // by credential
+
+	Stopped    []string `json:"stopped_tokens"` // that the user created for others; they remain, and the block stops them
+	Managed    []string `json:"managed"`        // objects that remain, because files declare them
+	Unfinished []string `json:"unfinished"`     // why parts of the cleanup failed; the user has no access either way
+}
+
+// A ReleaseSpec names the email address to take from its owner.
+type ReleaseSpec struct {
+	Address string `cbor:"10,keyasint" json:"address"` // ADDRESS or email:ISSUER#ADDRESS
+	DryRun  bool   `cbor:"11,keyasint,omitempty" json:"dry_run,omitempty"`
+}
+
+// ReleaseAddressRequest lets another user own an email address.
+type ReleaseAddressRequest struct {
+	WriteOptions
+	ReleaseSpec
+}
+
+// ReleasedAddress is the result of [ReleaseAddressRequest].
+type ReleasedAddress struct {
+	Address string     `json:"address"`
+	DryRun  bool       `json:"dry_run,omitzero"`
+	From    Principal  `json:"from"`
+	To      *Principal `json:"to,omitempty"` // the latest other user who presented it; if nil, the next user owns it
+	Rules   []string   `json:"rules"`        // that will apply to the new owner
+
+	// Removed is set if the address is also the user's ID. It lists what the former user held.
+	Removed *Offboarded `json:"removed,omitempty"`
+}
+
+// DisconnectUserRequest removes all of a user's connections, also those that no upstream uses.
+type DisconnectUserRequest struct {
+	WriteOptions
+	User string `cbor:"10,keyasint"`
+}
+
+func (*UsersRequest) op() Op          { return OpUsers }
+func (*UserRequest) op() Op           { return OpUser }
+func (*OffboardRequest) op() Op       { return OpOffboard }
+func (*ReleaseAddressRequest) op() Op { return OpReleaseAddress }
+func (*DisconnectUserRequest) op() Op { return OpDisconnectUser }
+
+func (*UsersRequest) About() Resource          { return cluster }
+func (*UserRequest) About() Resource           { return cluster }
+func (*OffboardRequest) About() Resource       { return cluster }
+func (*ReleaseAddressRequest) About() Resource { return cluster }
+func (*DisconnectUserRequest) About() Resource { return some(record.PatternUpstream) }
+
+func (*UsersRequest) body() any            { return nil }
+func (*UserRequest) body() any             { return nil }
+func (r *OffboardRequest) body() any       { return &r.OffboardSpec }
+func (r *ReleaseAddressRequest) body() any { return &r.ReleaseSpec }
+func (*DisconnectUserRequest) body() any   { return nil }
+
+func (r *UsersRequest) parameters(q url.Values) {
+	setIf(q, "q", r.Query)
+	setIf(q, "after", r.After)
+	setNumber(q, "limit", r.Limit)
+}
+
+func (r *UserRequest) parameters(q url.Values)           { setIf(q, "user", r.User) }
+func (*OffboardRequest) parameters(url.Values)           {}
+func (*ReleaseAddressRequest) parameters(url.Values)     {}
+func (r *DisconnectUserRequest) parameters(q url.Values) { setIf(q, "user", r.User) }
+
+// Users lists or searches users.
+func (c *Client) Users(ctx context.Context, r *UsersRequest) (Page[User], Info, error) {
+	return call[Page[User]](ctx, c, r)
+}
+
+// User returns what one user holds.
+func (c *Client) User(ctx context.Context, r *UserRequest) (UserProfile, Info, error) {
+	return call[UserProfile](ctx, c, r)
+}
+
+// Offboard ends a user's access. Check Offboarded.Unfinished in the result.
+func (c *Client) Offboard(ctx context.Context, r *OffboardRequest) (Offboarded, Info, error) {
+	return call[Offboarded](ctx, c, r)
+}
+
+// ReleaseAddress takes an email address from its owner.
+func (c *Client) ReleaseAddress(ctx context.Context, r *ReleaseAddressRequest) (ReleasedAddress, Info, error) {
+	return call[ReleasedAddress](ctx, c, r)
+}
+
+// DisconnectUser removes all connections of a user.
+func (c *Client) DisconnectUser(ctx context.Context, r *DisconnectUserRequest) (RemovedConnections, Info, error) {
+	return call[RemovedConnections](ctx, c, r)
+}

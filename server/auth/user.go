@@ -1,0 +1,164 @@
+package auth
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+// This file compares credentials with the record of their user.
+
+// observationRetry is how long a grant is cached while its user's record is out of date.
+const observationRetry = 10 * time.Second
+
+// An issuance is when a credential was issued.
+type issuance struct {
+	at       record.LogTime  // 0 if unknown
+	session  bool            // a sign-out ends it; otherwise only a revocation does
+	timeline record.Timeline // if not zero, the only timeline on which it is valid
+}
+
+var errAccountChanged = fault.New(fault.Unauthenticated, "cannot sign in: this email address belongs to another account at this gateway").
+	WithHint("if the address was reassigned to you, ask an administrator to run: mcpraft users release ADDRESS")
+
+// check is the only comparison of credentials with a user's cutoffs.
+func (i issuance) check(view *fsm.View, u *record.User) error {
+	switch {
+	case !i.timeline.IsZero() && i.timeline != view.Meta().Timeline, i.session && u.SignedOut != 0 && i.at <= u.SignedOut:
+		return fault.New(fault.Unauthenticated, "you are no longer signed in").WithHint("sign in again")
+	case u.Revoked != 0 && i.at <= u.Revoked && !i.session:
+		return fault.New(fault.Unauthenticated, "invalid token: an administrator revoked the tokens of its user at %s", u.Revoked.Time().Format(time.RFC3339)).
+			WithHint("request a new token with an iat claim from the issuer; for an API token, revoke it and create it again")
+	}
+	return nil
+}
+
+// readUser calls use with this replica's record of a user.
+func (a *Auth) readUser(ctx context.Context, p record.Principal, use func(*fsm.View, *record.User) error) error {
+	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	u, err := view.UserOrNew(0, p)
+	if err != nil {
+		return err
+	}
+	return use(view, &u)
+}
+
+// IssueTime returns the time to store in a new credential for CheckSignedIn. It is later than every
+// sign-out that this replica has applied, whatever the clock says.
+func (a *Auth) IssueTime(ctx context.Context) (at record.LogTime, err error) {
+	view, _, err := a.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return 0, err
+	}
+	defer view.Close()
+	return view.Meta().LogTime + 1, nil
+}
+
+// CheckSignedIn returns fault.Unauthenticated if user was signed out since the given time.
+func (a *Auth) CheckSignedIn(ctx context.Context, user record.Principal, since record.LogTime) error {
+	return a.readUser(ctx, user, issuance{at: since, session: true}.check)
+}
+
+// admitUser checks g against the record of its user, adds the user's addresses to it, and reports the
+// user to Config.Observe. It reads only this replica.
+func (a *Auth) admitUser(ctx context.Context, g *grant) error {
+	c := &g.caller
+	if Reserved(c.Principal.Issuer) {
+		return nil
+	}
+	g.user = fsm.UserKey(c.Principal)
+	return a.readUser(ctx, c.Principal, func(view *fsm.View, u *record.User) error {
+		claimed, hasUsers := *cmp.Or(c.Identity, new(record.Identity)), view.Meta().ClusterVersion >= fsm.UsersSince
+		if hasUsers {
+			if err := BindUser(view, u, c); err != nil {
+				return err
+			}
+		}
+		switch err := g.issued.check(view, u); {
+		case err != nil && a.c.Blocked(c): // signing in again does not help
+			return errBlocked
+		case err != nil || !hasUsers:
+			return err
+		case claimed.Account.Conflicts(u.Identity.Account):
+			return errAccountChanged
+		}
+		if c.Method != MethodJWT { // an API token proves nothing about its user
+			c.Delegated = c.Delegated || u.Rejected != 0
+			return nil
+		}
+		c.Delegated = !g.issued.session && u.Rejected != 0 && g.issued.at <= u.Rejected
+		seen, err := view.Presence(0, c.Principal)
+		g.refresh = seen.LastSeen.Time().Add(fsm.PresenceInterval)
+		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: c.Groups}); isNews(&o, c, u, &seen) {
+			g.refresh = time.Now().Add(observationRetry)
+			a.c.Observe(o)
+		}
+		return err
+	})
+}
+
+// isNews reports whether committing o would change the records of the user of c.
+func isNews(o *fsm.Observation, c *exchange.Caller, u *record.User, seen *record.Presence) bool {
+	issued := o.Identity.Issued
+	return time.Since(seen.LastSeen.Time()) >= fsm.PresenceInterval ||
+		u.IdentityWith(o.Identity) != u.Identity ||
+		c.Email != "" && !u.OwnsEmail() ||
+		u.Rejected != 0 && issued > u.Rejected ||
+		issued >= seen.Issued && issued > u.Erased && !slices.Equal(o.Groups, seen.Groups)
+}
+
+// BindUser sets the addresses by which rules match c, from the claims of c and the record u of its user.
+func BindUser(view *fsm.View, u *record.User, c *exchange.Caller) error {
+	claimed := *cmp.Or(c.Identity, new(record.Identity))
+	current := u.IdentityWith(claimed)
+	c.Email, c.Addresses = "", slices.Clone(u.Addresses)
+	for _, email := range []string{claimed.VerifiedEmail(), current.VerifiedEmail()} {
+		if email != "" {
+			c.Addresses = append(c.Addresses, record.AddressOf(c.Principal.Issuer, email))
+		}
+	}
+	slices.SortFunc(c.Addresses, func(a, b record.Hash) int { return bytes.Compare(a[:], b[:]) })
+	c.Addresses = slices.Compact(c.Addresses)
+	if email := current.VerifiedEmail(); email != "" {
+		owner, err := view.AddressOwner(0, record.AddressOf(c.Principal.Issuer, email))
+		if err != nil {
+			return err
+		}
+		if owner == c.Principal || owner == (record.Principal{}) && len(u.Addresses) < record.MaxUserAddresses {
+			c.Email = email
+		}
+	}
+	*c = c.Identified()
+	return nil
+}
+
+// admitLogin completes the caller of a user who has just authenticated at the identity provider. It
+// returns the user's profile, and the issuance of the new browser session.
+func (a *Auth) admitLogin(ctx context.Context, c *exchange.Caller) (profile record.Profile, issued issuance, err error) {
+	err = a.readUser(ctx, c.Principal, func(view *fsm.View, u *record.User) error {
+		meta := view.Meta()
+		profile, issued = record.Profile{Groups: c.Groups}, issuance{at: meta.LogTime + 1, session: true, timeline: meta.Timeline}
+		if meta.ClusterVersion < fsm.UsersSince {
+			return nil
+		}
+		if c.Identity.Account.Conflicts(u.Identity.Account) {
+			return errAccountChanged
+		}
+		c.Identity.Issued = max(c.Identity.Issued, issued.at) // iat has only seconds
+		profile.Identity = *c.Identity
+		return BindUser(view, u, c)
+	})
+	return profile, issued, err
+}

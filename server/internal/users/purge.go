@@ -1,0 +1,91 @@
+package users
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/raftnode"
+)
+
+const (
+	retention     = 400 * 24 * time.Hour
+	purgeInterval = 6 * time.Hour
+)
+
+// A userSet holds users by ID and by address.
+type userSet struct {
+	ids       map[record.Principal]bool
+	addresses map[record.Hash]bool
+}
+
+func (s userSet) has(u *record.User) bool {
+	return s.ids[u.Principal] || slices.ContainsFunc(u.Addresses, func(h record.Hash) bool { return s.addresses[h] })
+}
+
+func namedInRules(view *fsm.View) (userSet, error) {
+	named := userSet{make(map[record.Principal]bool), make(map[record.Hash]bool)}
+	subjects, err := view.RuleSubjects(0)
+	for _, s := range subjects {
+		switch s.Kind {
+		case record.SubjectUser:
+			named.ids[s.Principal()] = true
+		case record.SubjectEmail:
+			named.addresses[s.Address()] = true
+		}
+	}
+	return named, err
+}
+
+// Purge is the leader task for term (see raftnode.Node.Duty). It deletes users who have been idle for
+// 400 days, unless a rule, a connection or a revocation needs their record.
+func (d *Directory) Purge(ctx context.Context, term raftnode.Term) error {
+	for {
+		select {
+		case <-time.After(purgeInterval):
+		case <-ctx.Done():
+			return nil
+		}
+		var idle []record.Principal
+		before := record.LogTimeAt(time.Now().Add(-retention))
+		if err := d.read(ctx, func(view *fsm.View) (err error) {
+			idle, err = idleUsers(view, before)
+			return err
+		}); err != nil {
+			return err
+		}
+		for batch := range slices.Chunk(idle, fsm.MaxUserBatch) {
+			if _, err := d.c.Replica.Propose(ctx, raftnode.Request{Actor: d.c.Actor, Term: uint64(term), Command: &fsm.PurgeUsers{Users: batch, Before: before}}); err != nil {
+				return err
+			}
+		}
+	}
+}
+
+func idleUsers(view *fsm.View, before record.LogTime) (idle []record.Principal, err error) {
+	needed, err := namedInRules(view)
+	if err != nil || view.Meta().ClusterVersion < fsm.UsersSince {
+		return nil, err
+	}
+	for c, err := range view.Connections(0, "", nil) {
+		if err != nil {
+			return nil, err
+		}
+		needed.ids[c.Key.User] = true
+	}
+	for u, err := range view.Users(0) {
+		if err != nil {
+			return nil, err
+		}
+		seen, err := view.Presence(0, u.Principal)
+		if err != nil {
+			return nil, err
+		}
+		if fsm.UserIsIdle(&u, &seen, before) && !needed.has(&u) {
+			idle = append(idle, u.Principal)
+		}
+	}
+	return idle, nil
+}

@@ -1,0 +1,212 @@
+// Package users maintains the records of users, and formats their names. Call New, pass it what
+// authentication observes, and call Run. Run Purge on the leader.
+package users
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/raftnode"
+)
+
+const (
+	maxQueue       = 10_000 // observations; a later request repeats a dropped observation
+	maxBatchBytes  = 256 << 10
+	commitInterval = 5 * time.Second
+	commitTimeout  = 5 * time.Second
+	checkInterval  = time.Minute // between checks of the alarms
+)
+
+// AlarmFull is raised while new users are not recorded.
+const AlarmFull = "users_full"
+
+// Config holds the dependencies of a Directory.
+type Config struct {
+	Replica raftnode.Replica
+	Actor   record.Principal  // this node
+	Issuers map[string]string // the IDs of the configured issuers, by name
+	Alarms  interface {
+		Raise(name, message string)
+		Clear(name string)
+	}
+	Logger *slog.Logger
+}
+
+// A Directory records the users that a node sees. It is safe for concurrent use.
+type Directory struct {
+	c          Config
+	observed   chan struct{} // capacity 1
+	changed    chan struct{} // capacity 1; the rules or the issuers' IDs have changed
+	committing chan struct{} // semaphore for Flush
+
+	mu    sync.Mutex
+	queue []fsm.Observation        // in the order of arrival, which decides who owns an address
+	index map[record.Principal]int // into queue
+}
+
+// New returns a Directory. It starts no goroutines.
+func New(c Config) *Directory {
+	return &Directory{
+		c: c, index: make(map[record.Principal]int),
+		observed: make(chan struct{}, 1), changed: make(chan struct{}, 1), committing: make(chan struct{}, 1),
+	}
+}
+
+func wake(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// Observe queues an observation. It does not block.
+func (d *Directory) Observe(o fsm.Observation) {
+	if o.Validate() != nil { // too many groups must not hide the user, or fail a batch
+		if o.Groups = nil; o.Validate() != nil {
+			return
+		}
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	at, queued := d.index[o.User]
+	if queued {
+		old := &d.queue[at]
+		issued := max(old.Identity.Issued, o.Identity.Issued)
+		if o.Identity.Issued == issued {
+			old.Groups = o.Groups
+		}
+		old.Identity = (&record.User{Identity: old.Identity}).IdentityWith(o.Identity)
+		old.Identity.Issued = issued
+	} else if len(d.queue) < maxQueue {
+		d.index[o.User], d.queue = len(d.queue), append(d.queue, o)
+		wake(d.observed)
+	}
+}
+
+// Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
+func (d *Directory) Changed(changes []fsm.Change) {
+	if slices.ContainsFunc(changes, func(c fsm.Change) bool { return c.Noun == fsm.ChangedAccess || c.Noun == fsm.ChangedAll }) {
+		wake(d.changed)
+	}
+}
+
+// Run commits observations and maintains the alarms, until ctx is done.
+func (d *Directory) Run(ctx context.Context) error {
+	check := time.NewTimer(0)
+	defer check.Stop()
+	var commit <-chan time.Time
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-d.observed:
+			if commit == nil {
+				commit = time.After(commitInterval)
+			}
+		case <-commit:
+			commit = nil
+			if err := d.Flush(ctx); err != nil {
+				d.c.Logger.Debug("cannot record users; retrying", "err", err)
+			}
+		case <-d.changed:
+			check.Reset(0)
+		case <-check.C:
+			check.Reset(checkInterval)
+			if !d.checkIssuers(ctx) {
+				check.Reset(commitInterval)
+			}
+			_ = d.read(ctx, func(view *fsm.View) error { _, err := d.isFull(view); return err }) // the next check tries again
+		}
+	}
+}
+
+func (d *Directory) read(ctx context.Context, use func(*fsm.View) error) error {
+	view, _, err := d.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	return use(view)
+}
+
+func (d *Directory) propose(ctx context.Context, c fsm.Command) error {
+	ctx, cancel := context.WithTimeout(ctx, commitTimeout)
+	defer cancel()
+	_, err := d.c.Replica.Propose(ctx, raftnode.Request{Actor: d.c.Actor, Command: c})
+	return err
+}
+
+// Flush commits the queued observations now.
+func (d *Directory) Flush(ctx context.Context) error {
+	select {
+	case d.committing <- struct{}{}:
+		defer func() { <-d.committing }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	d.mu.Lock()
+	queue := d.queue
+	d.queue = nil
+	clear(d.index)
+	d.mu.Unlock()
+	if len(queue) == 0 {
+		return nil
+	}
+	err := d.read(ctx, func(view *fsm.View) (err error) {
+		queue, err = d.withinLimit(view, queue)
+		return err
+	})
+	for err == nil && len(queue) > 0 {
+		n := batchLength(queue)
+		if err = d.propose(ctx, &fsm.ObserveUsers{Observations: queue[:n]}); err == nil {
+			queue = queue[n:]
+		}
+	}
+	for _, o := range queue {
+		d.Observe(o)
+	}
+	return err
+}
+
+// batchLength returns how many of the first observations fit in one command.
+func batchLength(queue []fsm.Observation) (n int) {
+	for size := 0; n < min(len(queue), fsm.MaxUserBatch) && size < maxBatchBytes; n++ {
+		size += 2*record.MaxPrincipal + len(strings.Join(queue[n].Groups, "..."))
+	}
+	return n
+}
+
+// isFull reports whether the limit of users is reached, and updates the alarm.
+func (d *Directory) isFull(view *fsm.View) (bool, error) {
+	n, err := view.UserCount(0)
+	if err != nil || n < fsm.MaxUsers {
+		d.c.Alarms.Clear(AlarmFull)
+		return false, err
+	}
+	d.c.Alarms.Raise(AlarmFull, fmt.Sprintf("the limit of %d users is reached: new users can call tools, but have no names; check that claims.subject does not change with each token", fsm.MaxUsers))
+	return true, nil
+}
+
+// withinLimit removes the observations that ObserveUsers would skip, and exempts the addresses in rules.
+func (d *Directory) withinLimit(view *fsm.View, queue []fsm.Observation) ([]fsm.Observation, error) {
+	if full, err := d.isFull(view); !full {
+		return queue, err
+	}
+	named, err := namedInRules(view)
+	if err != nil {
+		return queue, err
+	}
+	for i := range queue {
+		o := &queue[i]
+		_, unknown := view.User(0, o.User)
+		o.Exempt = unknown == nil || named.addresses[record.AddressOf(o.User.Issuer, o.Identity.VerifiedEmail())]
+	}
+	return slices.DeleteFunc(queue, func(o fsm.Observation) bool { return !o.Exempt }), nil
+}

@@ -1,0 +1,28 @@
+package server
+
+import (
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/internal/users"
+)
+
+// issuerIDs returns the issuers in users' IDs, by configured name.
+func (s *dataPlane) issuerIDs() map[string]string {
+	ids := make(map[string]string)
+	for _, i := range s.c.Auth.Issuers {
+		ids[i.Name] = i.PrincipalIssuer()
+	}
+	return ids
+}
+
+// buildUsers creates the directory of users.
+func (s *dataPlane) buildUsers(self record.Principal) {
+	s.users = users.New(required(users.Config{Replica: s.node, Actor: self, Issuers: s.issuerIDs(), Alarms: s.node, Logger: s.log}))
+	s.node.Watch(s.users.Changed)
+	s.node.Duty("users", s.users.Purge)
+}
+
+// namesOf returns the names of a user and the user's client.
+func (s *dataPlane) namesOf(view *fsm.View, user record.Principal, client string) map[string]string {
+	return users.Names(view, s.issuerIDs(), map[record.Principal]bool{user: true}, map[string]bool{client: true})
+}
