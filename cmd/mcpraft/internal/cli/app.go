@@ -28,6 +28,8 @@ type App struct {
 	Flags   GlobalFlags
 	MidLine bool              // standard output does not end in a newline
 	Issuers map[string]string // issuer URLs by name; see askRules
+
+	names nameCache
 }
 
 // GlobalFlags holds the global flags. An empty string means unset, in which case the environment,

@@ -30,6 +30,7 @@ func (a *App) WithClient(cmd *cobra.Command, f func(context.Context, *adminapi.C
 		return err
 	}
 	t.override, _ = cmd.Flags().GetBool("force") // false if cmd has no such flag
+	t.named = a.names.add
 	client, err := t.Client(a.Flags.Timeout, t.Addresses...)
 	if err != nil {
 		return err
@@ -44,7 +45,7 @@ func (t Target) Client(timeout time.Duration, addrs ...string) (*adminapi.Client
 	if err != nil {
 		return nil, err
 	}
-	return adminapi.New(adminapi.Config{Addrs: Map(addrs, t.URL), Token: t.Token, CurrentToken: t.CurrentToken, TLS: config, Timeout: timeout, Override: t.override})
+	return adminapi.New(adminapi.Config{Addrs: Map(addrs, t.URL), Token: t.Token, CurrentToken: t.CurrentToken, TLS: config, Timeout: timeout, Override: t.override, Named: t.named})
 }
 
 // TLS returns a configuration that trusts only t's CA file, so that the token is never sent to a

@@ -20,10 +20,11 @@ type Kind[T any] struct {
 	Get    func(ctx context.Context, c *adminapi.Client, name string, o adminapi.ReadOptions) (T, adminapi.Info, error)
 	Remove func(ctx context.Context, c *adminapi.Client, name string, o adminapi.WriteOptions) (adminapi.Receipt, adminapi.Info, error)
 
-	Name   func(T) string // if nil, show and rm do not complete names
-	Header []string
-	Row    func(T) []string
-	Detail func(ctx context.Context, c *adminapi.Client, p *Page, item T) // table output of show
+	Name     func(T) string // if nil, show and rm do not complete names
+	Header   []string
+	Row      func(T) []string
+	NamedRow func(*Page, T) []string                                        // replaces Row if a column shows users
+	Detail   func(ctx context.Context, c *adminapi.Client, p *Page, item T) // table output of show
 
 	// The remaining fields are optional.
 	Plural string // default: Noun + "s"
@@ -64,7 +65,13 @@ func (k Kind[T]) ListCommand(a *App) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.ShowPage(list.Next, list, func(p *Page) { p.Table(k.Header, Map(list.Items, k.Row)) })
+			return a.ShowPage(list.Next, list, func(p *Page) {
+				row := k.Row
+				if k.NamedRow != nil {
+					row = func(item T) []string { return k.NamedRow(p, item) }
+				}
+				p.Table(k.Header, Map(list.Items, row))
+			})
 		})
 	}
 	pages.Add(cmd, "NAME")

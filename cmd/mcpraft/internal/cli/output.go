@@ -15,10 +15,8 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/safetext"
-	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // A Format is an output format for command results.
@@ -60,7 +58,7 @@ func (a *App) Show(value any, human func(*Page)) error {
 		}
 		b.Write(text)
 	default:
-		p := &Page{W: &b, Color: a.Color(a.Stdout), Exact: !IsTerminal(a.Stdout), layout: &a.Flags.layout, Width: TerminalWidth(a.Stdout), issuers: a.Issuers}
+		p := &Page{W: &b, Color: a.Color(a.Stdout), Exact: !IsTerminal(a.Stdout), layout: &a.Flags.layout, Width: TerminalWidth(a.Stdout), issuers: a.Issuers, names: &a.names}
 		if human(p); p.err != nil {
 			return p.err
 		}
@@ -166,6 +164,7 @@ type Page struct {
 	layout  *layout           // table layout; nil for the default
 	Width   int               // terminal width in characters; 0 if unknown
 	issuers map[string]string // issuer URLs by name; if nil, URLs are shown in full
+	names   *nameCache        // nil shows only IDs
 	err     error             // why the requested layout cannot be produced
 }
 
@@ -267,14 +266,6 @@ func EncodeJSON(value any) ([]byte, error) {
 
 // EscapeJSON escapes the characters in JSON text that are unsafe on a terminal.
 func EscapeJSON(text []byte) []byte { return safetext.JSON(text) }
-
-// User formats a principal as commands accept it.
-func (p *Page) User(user adminapi.Principal) string {
-	if user.Issuer == record.TokenIssuer {
-		return "token/" + user.Subject
-	}
-	return p.WithIssuerName(user.String())
-}
 
 // WithIssuerName replaces the issuer URL in text with the issuer's configured name, which is
 // shorter and is what users type.

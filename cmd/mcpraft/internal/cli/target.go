@@ -39,6 +39,7 @@ type Target struct {
 
 	renewal  *renewal // nil unless Token comes from a sign-in
 	override bool     // see adminapi.Config.Override
+	named    func(adminapi.Names)
 }
 
 // Target resolves the cluster to use. For both address and token, the precedence is flag,

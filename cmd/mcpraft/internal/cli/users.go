@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -17,6 +18,12 @@ func (a *App) LearnIssuerNames(ctx context.Context, c *adminapi.Client) {
 // RemoveConnections removes the connections of user, or of all users if user is empty. Without
 // aliases, it removes them at every upstream.
 func RemoveConnections(ctx context.Context, c *adminapi.Client, aliases []string, user string) (total adminapi.RemovedConnections, err error) {
+	if len(aliases) == 0 && user != "" {
+		total, _, err = c.DisconnectUser(ctx, &adminapi.DisconnectUserRequest{User: user})
+		if kind := fault.Of(err); kind != fault.Forbidden && kind != fault.MethodNotAllowed { // a delegated administrator, or an older node
+			return total, err
+		}
+	}
 	r := &adminapi.ConnectionsRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Linearizable}, User: user, Limit: adminapi.MaxListLimit}
 	for more := len(aliases) == 0; more; more = r.After != "" {
 		page, _, err := c.Connections(ctx, r)

@@ -32,7 +32,7 @@ func (f *auditFlags) add(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.StringVar(&f.since, "since", "", "only events at or after this `TIME`, such as 1h (an hour ago) or 2026-05-12T14:00Z")
 	fl.StringVar(&f.until, "until", "", "only events before this `TIME`")
-	fl.StringVar(&f.User, "user", "", "only events by this `USER`: corp#alice, alice (any issuer), token/ci, node:n1, or nobody (unauthenticated requests)")
+	fl.StringVar(&f.User, "user", "", "only events by this `USER`: corp#alice, an email address, a name, token/ci, node:n1, or nobody (unauthenticated requests)")
 	fl.StringVar(&f.Resource, "on", "", "only events for this `RESOURCE`: upstream/crm, server/crm, tool/crm/delete_*")
 	fl.StringVar(&f.Action, "action", "", "only events with this `ACTION`, a permission such as tools.call; can start or end with a wildcard: upstreams.*")
 	fl.StringVar(&f.Outcome, "outcome", "", "only requests with this outcome: ok, tool_error, failed, refused or lost")
@@ -171,6 +171,9 @@ func drawAuditRows(p *cli.Page, list []adminapi.AuditRow) {
 
 // actorOf returns the user who caused an audit event.
 func actorOf(p *cli.Page, r *adminapi.AuditRow) string {
+	if name := p.Subject(r.User); name != p.WithIssuerName(r.User) {
+		return name
+	}
 	return cli.FirstNonEmpty(strings.TrimPrefix(p.WithIssuerName(r.User), "user:"), "nobody")
 }
 
@@ -242,7 +245,7 @@ func drawAuditRow(p *cli.Page, r *adminapi.AuditRow) {
 		{"allowed by role", d.Role},
 		{"from", r.IPAddress},
 		{"user agent", r.UserAgent},
-		{"client", d.Client},
+		{"client", p.Client(d.Client)},
 		{"endpoint", d.Endpoint},
 		{"session", d.Session},
 		{"request", d.RequestID},
@@ -386,7 +389,9 @@ func newAuditEraseCommand(a *cli.App) *cobra.Command {
 		Long: `Erase a user's existing events from the audit log, to honor a right-to-be-forgotten request. Each node
 erases its events and copies within a minute, or when it is available again. Hashes are retained, so
 mcpraft audit verify still detects other alterations and counts the erased events. A new audit event
-records the erasure and who requested it. Events already delivered to sinks are not erased.`,
+records the erasure and who requested it. Events already delivered to sinks are not erased.
+
+The erasure also clears the user's stored name, email address and groups. It retains the ID and all blocks.`,
 		Example: `  mcpraft audit erase --user corp#alice`,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -407,11 +412,14 @@ records the erasure and who requested it. Events already delivered to sinks are 
 				}
 				return a.Show(erased, func(p *cli.Page) {
 					p.Line("erased %d configuration change events; each node erases the other events of %s within a minute", erased.Changes, user)
+					if erased.Rules != "" {
+						p.Line("these rules still contain the user's address: %s", erased.Rules)
+					}
 				})
 			})
 		},
 	}
-	cmd.Flags().StringVar(&user, "user", "", "`USER` whose events to erase, such as corp#alice")
+	cmd.Flags().StringVar(&user, "user", "", "`USER` whose events to erase, as an ID or a verified email address")
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
 	return cmd
 }
@@ -515,7 +523,7 @@ func drawAuditSettings(p *cli.Page, s *adminapi.AuditState) {
 				more += ": " + strings.Join(r.Fields, ",")
 			}
 			rows = append(rows, []string{
-				strconv.Itoa(i + 1), cli.FirstNonEmpty(strings.Join(cli.Map(r.Subjects, p.WithIssuerName), ","), "everyone"), cli.FirstNonEmpty(strings.Join(r.On, ","), "everything"),
+				strconv.Itoa(i + 1), cli.FirstNonEmpty(strings.Join(cli.Map(r.Subjects, p.Subject), ","), "everyone"), cli.FirstNonEmpty(strings.Join(r.On, ","), "everything"),
 				cmp.Or(r.Level, adminapi.AuditCalls), more, cli.YesNo(r.Before),
 			})
 		}

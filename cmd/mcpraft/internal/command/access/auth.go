@@ -23,9 +23,10 @@ func newAuthCommand(a *cli.App) *cobra.Command {
 groups or clients. All permissions come from roles. Roles are additive: a user with several
 roles has the permissions of all of them.
 
-SUBJECT is who a rule applies to: user:ISSUER#NAME, group:ISSUER#NAME, client:ISSUER#ID,
-issuer:ISSUER, or anyone. ISSUER is an identity provider's URL, or its name in the nodes'
-auth.issuers. API tokens get their roles at creation: mcpraft token create --role.
+SUBJECT is who a rule applies to: user:ISSUER#NAME, email:ISSUER#ADDRESS, group:ISSUER#NAME,
+client:ISSUER#ID, issuer:ISSUER, or anyone. ISSUER is an identity provider's URL, or its name in
+the nodes' auth.issuers. A user's NAME is often an opaque ID; see mcpraft users ls. With one
+issuer, a bare email address also works. API tokens get their roles at creation: mcpraft token create --role.
 
 RESOURCE is what a rule applies to: server/crm for a whole upstream, a tool as tools ls prints it
 (crm__search_*), or KIND/SERVER/NAME with the upstream's original names: tool/crm/search_*,
@@ -47,7 +48,7 @@ metrics and admin. See docs/guides/access.md for details.`,
 // subjectOf normalizes a typed subject: ISSUER#NAME is short for user:ISSUER#NAME.
 func subjectOf(typed string) string {
 	kind, _, _ := strings.Cut(typed, ":")
-	if known := []string{"user", "group", "client", "issuer"}; slices.Contains(known, kind) || !strings.Contains(typed, "#") {
+	if known := []string{"user", "email", "group", "client", "issuer"}; slices.Contains(known, kind) || !strings.Contains(typed, "#") {
 		return typed
 	}
 	return "user:" + typed
@@ -92,8 +93,9 @@ instead, which shows the identity when there are no tools to list.`,
 func showIdentity(p *cli.Page, me adminapi.Identity) {
 	fields := [][2]string{{"subject", p.WithIssuerName(me.Subject)}}
 	for _, f := range [][2]string{
+		{"name", p.UserOr(me.User, "")},
 		{"API token", me.Token},
-		{"client", me.Client},
+		{"client", p.Client(me.Client)},
 		{"groups", strings.Join(me.Groups, ", ")},
 		{"scopes", strings.Join(me.Scopes, " ")},
 	} {
@@ -120,7 +122,7 @@ func showIdentity(p *cli.Page, me adminapi.Identity) {
 func showHolders(p *cli.Page, subject string, list []adminapi.Holder) {
 	var rows [][]string
 	for _, h := range list {
-		rows = append(rows, []string{p.WithIssuerName(h.Subject), h.Role, formatGrantResources(h.On), cli.FormatExpiry(h.Expires), holderRequirements(h)})
+		rows = append(rows, []string{p.Subject(h.Subject), h.Role, formatGrantResources(h.On), cli.FormatExpiry(h.Expires), holderRequirements(h)})
 	}
 	header := []string{subject, "ROLE", "ON", "EXPIRES", "CONDITIONS"}
 	if !slices.ContainsFunc(list, func(h adminapi.Holder) bool { return holderRequirements(h) != "" }) {
@@ -204,12 +206,12 @@ func changeRules(ctx context.Context, a *cli.App, c *adminapi.Client, to adminap
 func showRule(p *cli.Page, rule adminapi.ChangedRule) {
 	switch {
 	case rule.Before == nil:
-		p.Line("%s %s", p.Paint(cli.Green, "+"), p.WithIssuerName(rule.What))
+		p.Line("%s %s", p.Paint(cli.Green, "+"), p.Rule(rule.What))
 	case rule.After == nil:
-		p.Line("%s %s", p.Paint(cli.Red, "-"), p.WithIssuerName(rule.What))
+		p.Line("%s %s", p.Paint(cli.Red, "-"), p.Rule(rule.What))
 		return
 	default:
-		p.Line("%s %s", p.Paint(cli.Yellow, "~"), p.WithIssuerName(rule.What))
+		p.Line("%s %s", p.Paint(cli.Yellow, "~"), p.Rule(rule.What))
 	}
 	before, after := partsOf(rule.Before), partsOf(rule.After)
 	for _, part := range ruleParts {

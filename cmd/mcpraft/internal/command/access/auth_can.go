@@ -50,8 +50,7 @@ RESOURCE is a tool as tools ls prints it, or any form listed in mcpraft auth --h
 is tools.call, prompts.get, resources.read or an admin API operation, such as upstreams.put.
 If you omit PERMISSION, it is inferred from the resource.
 
-To check another user, specify the user and the groups that the issuer would report. The
-cluster only learns a user's groups from the user's token.`,
+For another user, the check uses the groups in that user's newest token. --group replaces them.`,
 		Example: `  mcpraft auth can-i demo__echo
   mcpraft auth can-i crm__delete_account --as corp#alice --group sales
   mcpraft auth can-i tools.call tool/crm/refund --as corp#bob --args '{"amount": 900}'
@@ -87,6 +86,9 @@ cluster only learns a user's groups from the user's token.`,
 				if err := a.Show(answer, func(p *cli.Page) { showExplanation(p, answer) }); err != nil {
 					return err
 				}
+				if answer.Warning != "" {
+					a.Note("warning: %s", answer.Warning)
+				}
 				if !answer.Allowed {
 					return ExitNo
 				}
@@ -95,7 +97,7 @@ cluster only learns a user's groups from the user's token.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&who, "as", "", "`WHO` to check: ISSUER#NAME for a user, token/NAME for an API token (default: you)")
+	f.StringVar(&who, "as", "", "`WHO` to check: ISSUER#NAME, an email address or a name for a user, token/NAME for an API token (default: you)")
 	f.StringArrayVar(&as.Groups, "group", nil, "`GROUP` that the user belongs to (repeatable)")
 	f.StringVar(&as.Client, "client", "", "`ID` of the user's OAuth client")
 	f.StringArrayVar(&as.Scopes, "scope", nil, "`SCOPE` of the user's token (repeatable)")

@@ -144,9 +144,9 @@ func showReview(p *cli.Page, review adminapi.Review) {
 		for _, r := range s.Roles {
 			by := ""
 			if r.By != (adminapi.Principal{}) {
-				by = p.WithIssuerName(r.By.String())
+				by = p.UserOr(r.By, r.By.String())
 			}
-			rows = append(rows, []string{p.WithIssuerName(s.Subject), r.Role, formatGrantResources(r.On), by, cli.FormatAge(r.At), cli.FormatExpiry(r.Expires)})
+			rows = append(rows, []string{p.Subject(s.Subject), r.Role, formatGrantResources(r.On), by, cli.FormatAge(r.At), cli.FormatExpiry(r.Expires)})
 		}
 	}
 	if len(rows) == 0 {
@@ -164,7 +164,7 @@ func showDenials(p *cli.Page, review adminapi.Review) {
 			if r.Passed {
 				result = "allowed"
 			}
-			rows = append(rows, []string{p.WithIssuerName(s.Subject), r.Permission, r.On, strconv.FormatUint(r.Times, 10), cli.FormatAge(r.Last), result})
+			rows = append(rows, []string{p.Subject(s.Subject), r.Permission, r.On, strconv.FormatUint(r.Times, 10), cli.FormatAge(r.Last), result})
 		}
 	}
 	switch {

@@ -263,7 +263,7 @@ func showRole(p *cli.Page, r adminapi.Role, grants []adminapi.Grant) {
 	}
 	var rows [][]string
 	for _, g := range grants {
-		rows = append(rows, []string{p.WithIssuerName(g.Subject), formatGrantResources(g.On), p.WithIssuerName(g.By.String()), cli.FormatAge(g.At), cli.FormatExpiry(g.Expires)})
+		rows = append(rows, []string{p.Subject(g.Subject), formatGrantResources(g.On), p.UserOr(g.By, g.By.String()), cli.FormatAge(g.At), cli.FormatExpiry(g.Expires)})
 	}
 	p.Table([]string{"SUBJECT", "ON", "GRANTED BY", "AGE", "EXPIRES"}, rows)
 }

@@ -35,7 +35,7 @@ nodes' configuration). A client chooses its own name. Rules and audit events use
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					p.Table([]string{"USER", "CLIENT", "CLIENT ID", "VALID FOR", "CREATED", "REFRESHED", "ID"}, cli.Map(list.Items, func(s adminapi.SignIn) []string {
 						valid := cli.FirstNonEmpty(s.Endpoint, "all endpoints") + cli.TextIf(s.Admin, ", admin API")
-						return []string{p.WithIssuerName(s.User.String()), cli.FirstNonEmpty(s.ClientName, "-"), s.Client, valid, cli.FormatAge(s.Created), cli.FormatAge(s.Refreshed), s.ID}
+						return []string{p.User(s.User), cli.FirstNonEmpty(s.ClientName, "-"), s.Client, valid, cli.FormatAge(s.Created), cli.FormatAge(s.Refreshed), s.ID}
 					}))
 				})
 			})
@@ -54,21 +54,22 @@ type signOutResult struct {
 
 func newSignOutCommand(a *cli.App) *cobra.Command {
 	var id string
-	var connections bool
+	var connections, all bool
 	cmd := &cobra.Command{
 		Use:   "sign-out USER",
 		Short: "End a user's sign-ins",
-		Long: `End all sign-ins of a user, and delete the user's tokens from the identity provider. The
-user's clients lose access on all nodes within a second, and their open streams end.
+		Long: `End all sign-ins and browser sessions of a user, and delete the user's tokens from the identity
+provider. The user's clients lose access on all nodes within a second, and their open streams end.
+USER is an ID or a verified email address.
 
-The user can sign in again; to prevent that, use mcpraft auth block. A sign-out does not affect
-API tokens, the identity provider's own JWTs, or browser sessions, which last up to an hour.`,
+The user can sign in again; to prevent that, use mcpraft auth block. Without --all, a sign-out
+does not affect API tokens or the identity provider's own JWTs.`,
 		Example: `  mcpraft auth sign-out corp#alice
   mcpraft auth sign-out corp#alice --connections`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if cmd.Flags().Changed("id") && (id == "" || connections) {
-				return cli.UsageError(cmd, errors.New("--id requires the ID of a sign-in, and cannot be used with --connections"))
+			if cmd.Flags().Changed("id") && (id == "" || connections || all) {
+				return cli.UsageError(cmd, errors.New("--id requires the ID of a sign-in, and cannot be used with --connections or --all"))
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) (err error) {
 				var result signOutResult
@@ -78,18 +79,25 @@ API tokens, the identity provider's own JWTs, or browser sessions, which last up
 						return err
 					}
 				}
-				if result.SignedOut, _, err = c.SignOut(ctx, &adminapi.SignOutRequest{User: args[0], ID: id}); err != nil {
+				if result.SignedOut, _, err = c.SignOut(ctx, &adminapi.SignOutRequest{User: args[0], ID: id, All: all}); err != nil {
 					return err
+				}
+				if result.Note != "" {
+					defer a.Note("%s", result.Note)
 				}
 				return a.Show(result, func(p *cli.Page) {
 					if p.Line("ended %s of %s", cli.Plural(int(result.Ended), "sign-in"), args[0]); connections {
 						p.Line("removed %s", cli.Plural(int(result.Connections.Removed), "connection"))
+					}
+					if all {
+						p.Line("ended the user's existing JWTs and API tokens")
 					}
 				})
 			})
 		},
 	}
 	cmd.Flags().StringVar(&id, "id", "", "end only the sign-in with this `ID`")
+	cmd.Flags().BoolVar(&all, "all", false, "also end the identity provider's existing JWTs, and the API tokens that act as the user")
 	cmd.Flags().BoolVar(&connections, "connections", false, "also disconnect the user's accounts from all MCP servers")
 	return cmd
 }

@@ -1,5 +1,5 @@
-// Package access implements the commands that manage access rules, tokens, the firewall, rate
-// limits and the audit log. Call Commands to add them to the root command.
+// Package access implements the commands that manage access rules, users, tokens, the firewall,
+// rate limits and the audit log. Call Commands to add them to the root command.
 package access
 
 import (
@@ -13,6 +13,7 @@ func Commands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		newTokenCommand(a),
 		newAuthCommand(a),
+		newUsersCommand(a),
 		newFirewallCommand(a),
 		newLimitsCommand(a),
 		newAuditCommand(a),

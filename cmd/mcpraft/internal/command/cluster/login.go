@@ -75,7 +75,7 @@ To choose the name, add --context. If the token is rejected, nothing is saved.`,
 				contextView
 				Subject string `json:"subject"`
 			}{viewContext(saved, name), me.Subject}
-			return a.Show(result, func(p *cli.Page) { p.Line("logged in as %s; using context %s", p.WithIssuerName(me.Subject), name) })
+			return a.Show(result, func(p *cli.Page) { p.Line("logged in as %s; using context %s", p.Subject(me.Subject), name) })
 		},
 	}
 	flags.add(cmd)

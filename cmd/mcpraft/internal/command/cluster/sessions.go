@@ -69,7 +69,7 @@ from the node that holds them. Nodes that do not respond are reported.`,
 				return a.ShowPage(list.Next, list, func(p *cli.Page) {
 					var rows [][]string
 					for _, s := range list.Items {
-						rows = append(rows, []string{shortSessionID(s), s.State, s.User.String(), sessionClient(s), s.Endpoint, s.Protocol, cli.FormatAge(s.LastActive), cli.FormatAge(s.Created), cli.FirstNonEmpty(s.Transport, "-"), sessionBackend(s)})
+						rows = append(rows, []string{shortSessionID(s), s.State, p.UserOr(s.User, s.User.String()), p.Client(sessionClient(s)), s.Endpoint, s.Protocol, cli.FormatAge(s.LastActive), cli.FormatAge(s.Created), cli.FirstNonEmpty(s.Transport, "-"), sessionBackend(s)})
 					}
 					p.Table([]string{"ID", "STATE", "USER", "CLIENT", "UPSTREAM", "PROTOCOL", "ACTIVE", "AGE", "TRANSPORT", "BACKEND"}, rows)
 				})
@@ -77,7 +77,7 @@ from the node that holds them. Nodes that do not respond are reported.`,
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&r.User, "user", "", "list only the sessions of this user, as `ISSUER#SUBJECT`")
+	f.StringVar(&r.User, "user", "", "list only the sessions of this `USER`, as ISSUER#SUBJECT, an email address or a name")
 	f.StringVar(&r.Client, "client", "", "list only the sessions of this client `ID`")
 	f.BoolVar(&all, "all", false, "include ended sessions")
 	f.StringVar(&r.State, "state", "", "list only sessions in this `STATE`: initializing, active, suspended, terminating or dead")
@@ -167,7 +167,7 @@ func newSessionsShowCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return noSession(err)
 				}
-				return a.Show(s, func(p *cli.Page) { p.Fields(sessionFields(s)...) })
+				return a.Show(s, func(p *cli.Page) { p.Fields(sessionFields(p, s)...) })
 			})
 		},
 	}
@@ -183,7 +183,7 @@ func noSession(err error) error {
 	return err
 }
 
-func sessionFields(s adminapi.Session) [][2]string {
+func sessionFields(p *cli.Page, s adminapi.Session) [][2]string {
 	state := s.State
 	if s.ByAdmin {
 		state += " (by an administrator)"
@@ -198,7 +198,7 @@ func sessionFields(s adminapi.Session) [][2]string {
 	return [][2]string{
 		{"id", s.ID},
 		{"state", state},
-		{"user", s.User.String()},
+		{"user", p.UserOr(s.User, s.User.String())},
 		{"client", cli.FirstNonEmpty(sessionClient(s), "-")},
 		{"upstream", cli.FirstNonEmpty(s.Endpoint, "-")},
 		{"node", cli.FirstNonEmpty(s.OwnerNode, "-")},

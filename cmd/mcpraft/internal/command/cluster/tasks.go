@@ -79,7 +79,7 @@ has no owner while it waits for a person or for the client's next poll.`,
 	f.BoolVar(&all, "all", false, "include ended tasks")
 	f.StringVar(&r.Status, "status", adminapi.TasksActive, "list only tasks with this `STATUS`: active, working, input_required, completed, failed or cancelled")
 	f.StringVar(&r.Server, "server", "", "list only the tasks of the upstream with this `NAME`")
-	f.StringVar(&r.User, "user", "", "list only the tasks of this `USER`, as ISSUER#SUBJECT or token/NAME")
+	f.StringVar(&r.User, "user", "", "list only the tasks of this `USER`, as ISSUER#SUBJECT, an email address, a name or token/NAME")
 	pages.Add(cmd, "ID")
 	read.Add(cmd)
 	return cmd

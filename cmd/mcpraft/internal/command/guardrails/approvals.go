@@ -107,7 +107,7 @@ func showApproval(p *cli.Page, r *adminapi.Approval) {
 		[2]string{"id", r.ID},
 		[2]string{"state", r.State},
 		[2]string{"requester", p.User(r.User)},
-		[2]string{"client", r.Client},
+		[2]string{"client", p.Client(r.Client)},
 		[2]string{"tool", toolOf(r)},
 		[2]string{"guardrails", strings.Join(r.Guardrails, ", ")},
 		[2]string{"requested", cli.FormatTime(r.Created)},
@@ -167,7 +167,7 @@ func confirmCall(ctx context.Context, a *cli.App, c *adminapi.Client, id string)
 	case r.State != pending:
 		return "", fault.New(fault.Precondition, "cannot allow %s: its state is %s", id, r.State).WithHint("for details, run: mcpraft approvals show %s", id)
 	}
-	p := &cli.Page{W: a.Stderr, Color: a.Color(a.Stderr)}
+	p := a.NotePage()
 	showApproval(p, &r)
 	p.Line("")
 	return r.Binding, a.Confirm("allow one call of "+toolOf(&r)+" by "+p.User(r.User), id, false)

@@ -29,7 +29,7 @@ func newTaintsCommand(a *cli.App) *cobra.Command {
 					var rows [][]string
 					for _, caller := range list.Items {
 						for _, t := range caller.Taints {
-							rows = append(rows, []string{p.User(caller.User), caller.Client, t.Name, cli.FormatTime(t.Expires)})
+							rows = append(rows, []string{p.User(caller.User), p.Client(caller.Client), t.Name, cli.FormatTime(t.Expires)})
 						}
 					}
 					p.Table([]string{"USER", "CLIENT", "TAINT", "EXPIRES"}, rows)

@@ -28,7 +28,7 @@ func accountName(p *cli.Page, c adminapi.Connection) string {
 	if c.User == nil {
 		return "the shared account"
 	}
-	return "the account of " + p.WithIssuerName(c.User.String())
+	return "the account of " + p.UserOr(*c.User, c.User.String())
 }
 
 func newConnectionsListCommand(a *cli.App) *cobra.Command {
@@ -57,7 +57,7 @@ func newConnectionsListCommand(a *cli.App) *cobra.Command {
 					p.Table([]string{"UPSTREAM", "USER", "STATE", "CATALOG", "CREATED", "LAST USED", "REASON"}, cli.Map(list.Items, func(c adminapi.Connection) []string {
 						user := "shared"
 						if c.User != nil {
-							user = p.WithIssuerName(c.User.String())
+							user = p.UserOr(*c.User, c.User.String())
 						}
 						return []string{c.Upstream, user, c.State, cli.YesNo(c.Catalog), cli.FormatAge(c.Created), c.Used.Time().UTC().Format("2006-01-02"), cli.FirstNonEmpty(c.Reason, "-")}
 					}))
@@ -65,7 +65,7 @@ func newConnectionsListCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&r.User, "user", "", "list only the accounts of this `USER`, such as corp#alice or token/ci")
+	cmd.Flags().StringVar(&r.User, "user", "", "list only the accounts of this `USER`, such as corp#alice, alice@example.org or token/ci")
 	pages.Add(cmd, "CURSOR")
 	read.Add(cmd)
 	return cmd
@@ -109,7 +109,7 @@ you administer. A user can connect again; to prevent that, use mcpraft auth bloc
 			})
 		},
 	}
-	cmd.Flags().StringVar(&user, "user", "", "`USER` to disconnect, such as corp#alice or token/ci")
+	cmd.Flags().StringVar(&user, "user", "", "`USER` to disconnect, such as corp#alice, alice@example.org or token/ci")
 	cmd.Flags().BoolVar(&all, "all", false, "disconnect all accounts from the server")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation of --all")
 	return cmd
