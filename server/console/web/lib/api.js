@@ -1,4 +1,5 @@
 // The admin API client, and the state of the connection to the node that serves the page.
+import { learnNames, names } from './format.js';
 import { store } from './store.js';
 
 const root = new URL('../', document.baseURI); // a proxy can add a path prefix
@@ -87,7 +88,9 @@ export async function call(method, route, options = {}) {
 	}
 	if (!response.ok) throw errorOf(response, text, route);
 	if (!isRead) await waitUntilApplied(response.headers);
-	return type === 'application/x-ndjson' ? resultOfStream(text) : text && JSON.parse(text);
+	const result = type === 'application/x-ndjson' ? resultOfStream(text) : text && JSON.parse(text);
+	learnNames(result?.names);
+	return result;
 }
 
 /** noResponse marks the node as unreachable, unless it has responded to another request since. @param {number} sent @param {boolean} isRead */
@@ -153,6 +156,7 @@ export async function get(route, query, signal) {
 export async function signIn(proof) {
 	const { key } = await call('POST', '/console/signin', { body: proof });
 	localStorage.setItem(keyName, key);
+	names.clear(); // the next user may not be allowed to see them
 	sessionError.set(null);
 	await loadMe();
 }

@@ -67,8 +67,8 @@ export function summary(text) {
 	return plain(short) + (short !== line || more.length ? ' …' : '');
 }
 
-/** sentence capitalizes the first word, unless it is mcpraft or one of names. @param {string} text @param {string[]} [names] */
-export const sentence = (text, names = []) => plain(text).replace(/^[a-z]+(?=[ ,]|$)/, (word) => (word === 'mcpraft' || names.includes(word) ? word : word[0].toUpperCase() + word.slice(1)));
+/** sentence capitalizes the first word, unless it is mcpraft or one of keep. @param {string} text @param {string[]} [keep] */
+export const sentence = (text, keep = []) => plain(text).replace(/^[a-z]+(?=[ ,]|$)/, (word) => (word === 'mcpraft' || keep.includes(word) ? word : word[0].toUpperCase() + word.slice(1)));
 
 /** quote quotes a word for a POSIX shell if necessary. @param {string} word */
 export const quote = (word) => (/^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
@@ -79,5 +79,28 @@ export const command = (...words) => words.flatMap((w) => (w ? [quote(w)] : []))
 /** @param {number} n @param {string} one @param {string} [many] */
 export const plural = (n, one, many = `${one}s`) => `${number(n)} ${n === 1 ? one : many}`;
 
-/** principal formats a user as ISSUER#NAME, or as the bare name for API tokens. @param {API.Principal | undefined} user */
-export const principal = (user) => (user ? plain(user.issuer === 'mcpraft' ? user.subject : `${user.issuer}#${user.subject}`) : '–');
+const maxNames = 50_000;
+
+/** The names of users and clients in the responses so far. @type {Map<string, string>} */
+export const names = new Map();
+
+/** learnNames stores the names of a response. @param {Record<string, string> | undefined} more */
+export function learnNames(more) {
+	if (names.size > maxNames) names.clear();
+	for (const [key, name] of Object.entries(more ?? {})) names.set(key, name);
+}
+
+/** userID returns a user as ISSUER#SUBJECT. @param {API.Principal} user */
+export const userID = (user) => `${user.issuer}#${user.subject}`;
+
+/** subjectName returns the name of the user in a subject, or otherwise. @param {string} subject @param {string} [otherwise] */
+export const subjectName = (subject, otherwise = subject) => plain(names.get(subject) ?? otherwise);
+
+/** principal returns a user's name, or else the ID, which is the bare name for an API token. @param {API.Principal | undefined} user */
+export const principal = (user) => (user ? subjectName(`user:${userID(user)}`, user.issuer === 'mcpraft' ? user.subject : userID(user)) : '–');
+
+/** shortPrincipal is like principal, but omits the issuer of an ID. @param {API.Principal} user */
+export const shortPrincipal = (user) => subjectName(`user:${userID(user)}`, user.subject);
+
+/** clientName returns the name and ID of a client, or only its ID. @param {string | undefined} id */
+export const clientName = (id) => subjectName(`client:${id}`, id ?? '');

@@ -9,7 +9,7 @@ import { Field, Input } from '../ui/inputs.js';
 import { ErrorBanner } from '../ui/page.js';
 
 export function Check() {
-	const [values, setValues] = useState({ subject: '', group: '', permission: 'tools.call', on: useQuery().on ?? '' });
+	const [values, setValues] = useState({ subject: useQuery().as ?? '', group: '', permission: 'tools.call', on: useQuery().on ?? '' });
 	const [result, setResult] = useState(null);
 	const { busy, error, submit } = useSubmit();
 	const [subject, group, permission, on] = Object.values(values).map((value) => value.trim());
@@ -24,13 +24,14 @@ export function Check() {
 		${(a) => html`<${Input} ...${a} ...${attributes} value=${values[key]} onChange=${(value) => setValues({ ...values, [key]: value })} />`}<//>`;
 	return html`<${Card} title="Check access"><form class="stack pad" onSubmit=${onSubmit}>
 		<div class="cols even">
-			${field('subject', 'Subject', { placeholder: 'corp#alice or token/ci; you by default' })}${field('group', 'Group', {})}
+			${field('subject', 'Subject', { placeholder: 'alice@example.org or token/ci; you by default' })}${field('group', 'Group', {})}
 			${field('permission', 'Permission', { required: true, list: 'permissions' })}${field('on', 'Resource', { placeholder: 'crm__search or server/crm' })}
 		</div>
 		<datalist id="permissions">${['tools.call', 'prompts.get', 'resources.read', ...me.get().may].map((p) => html`<option value=${p} />`)}</datalist>
 		<${Code} text=${command('mcpraft', 'auth', 'can-i', permission, on, ...(subject ? ['--as', subject] : []), ...(group ? ['--group', group] : []))} />
 		<div class="row"><button class="btn primary" disabled=${busy}>Check access</button></div>
 		${error && html`<${ErrorBanner} error=${error} />`}
+		${result?.warning && html`<${Banner} tone="warn" title="Warning:">${plain(result.warning)}<//>`}
 		${result && html`<${Banner} role="status" tone=${result.allowed ? 'ok' : 'deny'} title=${result.allowed ? 'Allowed:' : 'Denied:'}>${plain(result.why)}.<//>
 			${result.next?.length > 0 && html`<div class="field"><span>To allow it, run ${result.next.length === 1 ? 'this command' : 'one of these commands'}</span>${result.next.map((text) => html`<${Code} label="fix" text=${text} />`)}</div>`}`}
 	</form><//>`;

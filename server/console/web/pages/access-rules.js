@@ -2,7 +2,7 @@
 import { html, useMemo } from '../lib/html.js';
 import { accessModes, changeAccess, getAccess } from '../lib/access.js';
 import { useLoad } from '../lib/data.js';
-import { command, plain, principal } from '../lib/format.js';
+import { command, plain, principal, subjectName } from '../lib/format.js';
 import { createAction, editAction, exportAction, objectName, ownerColumn, ownerOf, removeAction } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
 import { Banner, Tag, Time } from '../ui/basics.js';
@@ -36,7 +36,7 @@ export const Roles = () => html`<${Rules} kind="role" label="Roles" command="mcp
 
 /** @param {API.Grant} g @returns {import('../ui/actions.js').Action | false} */
 const revokeAction = (g) => !ownerOf('grant', objectName('grant', g)) && { label: 'Revoke', icon: 'trash', danger: true, needs: 'access.change', run: () => confirm({
-	title: `Revoke role ${g.role}?`, text: `${plain(g.subject)} loses the role immediately.`, button: 'Revoke grant', danger: true, done: 'Grant revoked.',
+	title: `Revoke role ${g.role}?`, text: `${subjectName(g.subject)} loses the role immediately.`, button: 'Revoke grant', danger: true, done: 'Grant revoked.',
 	command: command('mcpraft', 'auth', 'revoke', g.role, g.subject), run: () => changeAccess({ remove: { grants: [{ subject: g.subject, role: g.role }] } }),
 }) };
 
@@ -44,7 +44,7 @@ export const Grants = () => html`<${Rules} kind="grant" label="Grants" command="
 	empty=${html`<${Empty} icon="user" tone="info" title="No grants yet" actions=${html`<${Button} action=${createAction('grant')} />`} command="mcpraft auth grant ROLE SUBJECT">A grant assigns a role to a user, group or client.<//>`}
 	actions=${(g) => [editAction('grant', objectName('grant', g)), revokeAction(g)]}
 	columns=${[
-		{ title: 'Subject', style: 'text', cell: (g) => html`<b>${plain(g.subject)}</b>` },
+		{ title: 'Subject', style: 'text', cell: (g) => html`<b>${subjectName(g.subject)}</b>` },
 		{ title: 'Role', style: 'text', cell: (g) => html`${g.role}${g.scopes?.length > 0 && html`<small>Requires scope ${plain(g.scopes.join(', '))}</small>`}` },
 		{ title: 'Resources', style: 'text wide', cell: (g) => codes(g.on, 'All of the role') },
 		{ title: 'Expires', style: 'wide', cell: (g) => expires(g.expires) },
@@ -53,7 +53,7 @@ export const Grants = () => html`<${Rules} kind="grant" label="Grants" command="
 
 /** @param {API.Block} b @returns {import('../ui/actions.js').Action | false} */
 const unblockAction = (b) => !ownerOf('block', b.subject) && { label: 'Unblock', icon: 'ok', needs: 'access.change', run: () => confirm({
-	title: `Unblock ${b.subject}?`, text: 'Its roles apply again.', button: 'Unblock', done: 'Block removed.',
+	title: `Unblock ${subjectName(b.subject)}?`, text: 'Its roles apply again.', button: 'Unblock', done: 'Block removed.',
 	command: command('mcpraft', 'auth', 'unblock', b.subject), run: () => changeAccess({ remove: { blocks: [b.subject] } }),
 }) };
 
@@ -61,7 +61,7 @@ export const Blocks = () => html`<${Rules} kind="block" label="Blocks" command="
 	empty=${html`<${Empty} icon="deny" title="No blocks" actions=${html`<${Button} action=${createAction('block')} />`} command="mcpraft auth block SUBJECT">A block denies all requests of a user or client, regardless of roles.<//>`}
 	actions=${(b) => [editAction('block', b.subject), unblockAction(b)]}
 	columns=${[
-		{ title: 'Subject', style: 'text', cell: (b) => html`<b>${plain(b.subject)}</b>` },
+		{ title: 'Subject', style: 'text', cell: (b) => html`<b>${subjectName(b.subject)}</b>` },
 		{ title: 'Reason', style: 'text', cell: (b) => plain(b.reason ?? '–') },
 		{ title: 'Expires', style: 'wide', cell: (b) => expires(b.until) },
 		{ title: 'Blocked by', style: 'text wide', cell: (b) => principal(b.by) },

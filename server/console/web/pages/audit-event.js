@@ -2,7 +2,7 @@
 import { html } from '../lib/html.js';
 import { path } from '../lib/api.js';
 import { useData } from '../lib/data.js';
-import { bytes, clock, command, latency, plain, relative } from '../lib/format.js';
+import { bytes, clientName, clock, command, latency, plain, relative, subjectName } from '../lib/format.js';
 import { decisionText } from '../lib/guardrails.js';
 import { filterHref, href } from '../lib/route.js';
 import { denialText } from '../lib/traffic.js';
@@ -33,7 +33,7 @@ export function Outcome({ of }) {
 /** @param {{id: string}} props */
 export function AuditEvent({ id }) {
 	const event = useData(path`/v1/audit/rows/${id}`);
-	const link = (/** @type {string} */ filter, /** @type {string} */ value) => value && html`<a class="link" href=${filterHref('audit', { [filter]: value })}>${plain(value)}</a>`;
+	const link = (/** @type {string} */ filter, /** @type {string} */ value) => value && html`<a class="link" href=${filterHref('audit', { [filter]: value })} title=${plain(value)}>${subjectName(value)}</a>`;
 	return html`<${Page} title="Event ${id}"><${Loaded} of=${event} what="the event">${(/** @type {API.AuditRow} */ e) => {
 		const d = e.details;
 		return html`<${Card} title="Details" aside=${html`<code class="muted wide">${command('mcpraft', 'audit', 'show', id)}</code>`}><${Facts} of=${[
@@ -48,7 +48,7 @@ export function AuditEvent({ id }) {
 				['Task', d.task && html`<a class="link" href=${href('tasks', d.task)}>${plain(d.task)}</a>`],
 				['IP address', plain(e.ip_address)],
 				['User agent', plain(e.user_agent)],
-				['Client', plain(d.client)],
+				['Client', clientName(d.client)],
 				['Session', d.session && html`<a class="link" href=${href('sessions', d.session)}><code>${d.session.slice(0, 8)}</code></a>`],
 				['Duration', d.ms !== undefined && latency(d.ms)],
 				['Message size', d.bytes > 0 && bytes(d.bytes)],

@@ -2,7 +2,7 @@
 import { html } from '../lib/html.js';
 import { apiText } from '../lib/cluster.js';
 import { usePages } from '../lib/data.js';
-import { clock, command, plain, plural } from '../lib/format.js';
+import { clock, command, plain, plural, subjectName } from '../lib/format.js';
 import { filterHref, filtersOf, href } from '../lib/route.js';
 import { editAction } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
@@ -31,7 +31,7 @@ export default function Audit({ path }) {
 }
 
 /** userOf returns the name of an event's user without the issuer. @param {API.AuditRow} e */
-const userOf = (e) => (e.user ? plain(e.user.slice(e.user.indexOf('#') + 1)) : 'Unauthenticated');
+const userOf = (e) => (e.user ? subjectName(e.user, e.user.slice(e.user.indexOf('#') + 1)) : 'Unauthenticated');
 
 /** @type {import('../ui/table.js').Column[]} */
 const columns = [

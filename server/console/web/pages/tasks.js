@@ -2,7 +2,7 @@
 import { html } from '../lib/html.js';
 import { call, path as apiPath } from '../lib/api.js';
 import { useData, usePages } from '../lib/data.js';
-import { bytes, command, plain, plural, principal } from '../lib/format.js';
+import { bytes, command, plain, plural, principal, shortPrincipal } from '../lib/format.js';
 import { filterHref, filtersOf, href } from '../lib/route.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Card, Facts, Time } from '../ui/basics.js';
@@ -78,7 +78,7 @@ const columns = [
 	{ title: 'Task', cell: (t) => html`<a href=${href('tasks', t.id)} title=${t.id}><b><code>${shortID(t)}</code></b></a>` },
 	{ title: 'Status', cell: (t) => html`<span title=${reasonOf(t)}><${Status} of=${t} /></span>` },
 	{ title: 'Tool', cell: (t) => html`<code class="cut block" title=${toolOf(t)}>${toolOf(t)}</code>` },
-	{ title: 'User', style: 'wide', cell: (t) => html`<a class="cut block" href=${userHref(t)} title=${principal(t.user)}>${plain(t.user.subject)}</a>` },
+	{ title: 'User', style: 'wide', cell: (t) => html`<a class="cut block" href=${userHref(t)} title=${principal(t.user)}>${shortPrincipal(t.user)}</a>` },
 	{ title: 'Owner', style: 'wide', cell: (t) => t.owner_node ?? (isActive(t) ? 'Waiting' : '–') },
 	{ title: 'Size', style: 'num extra', cell: (t) => bytes(t.bytes) },
 	{ title: 'Created', style: 'num wide', cell: (t) => html`<${Time} at=${t.created} />` },

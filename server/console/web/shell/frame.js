@@ -2,7 +2,7 @@
 import { html, useRef } from '../lib/html.js';
 import { signOut, unreachableSince } from '../lib/api.js';
 import { cluster } from '../lib/cluster.js';
-import { plain, sentence } from '../lib/format.js';
+import { plain, sentence, subjectName } from '../lib/format.js';
 import { docs, href } from '../lib/route.js';
 import { useStore } from '../lib/store.js';
 import { nextTheme, theme } from '../lib/theme.js';
@@ -33,7 +33,7 @@ export function Sidebar({ user, pages, current }) {
 		})}
 		<footer>
 			<a class="item" href=${docs('README.md')} target="_blank" rel="noreferrer"><${Icon} name="docs" />Documentation</a><hr />
-			<${Menu} name="account" actions=${account}><${Icon} name="user" /><span class="sr">Account:</span><span class="grow cut">${plain(user.name)}</span><${Icon} name="more" /><//>
+			<${Menu} name="account" actions=${account}><${Icon} name="user" /><span class="sr">Account:</span><span class="grow cut">${subjectName(user.subject, user.name)}</span><${Icon} name="more" /><//>
 		</footer>
 	</nav>`;
 }

@@ -78,6 +78,7 @@ export function useSubmit() {
  * @typedef {object} Confirmation
  * @property {string} title such as "Remove server wiki?"
  * @property {any} [text] the consequence
+ * @property {any} [details] follows the text
  * @property {string} button such as "Remove server"
  * @property {boolean} [danger]
  * @property {string} [typeName] text that the user must type
@@ -90,8 +91,8 @@ export function useSubmit() {
 /** confirm opens a dialog that makes a change, and then reloads the page's data. @param {Confirmation} change */
 export const confirm = (change) => openDialog(Confirm, change);
 
-/** @param {Confirmation} props */
-function Confirm({ title, text, button, danger, typeName, fields = [], command, run, done }) {
+/** Confirm is the dialog of confirm. @param {Confirmation} props */
+export function Confirm({ title, text, details, button, danger, typeName, fields = [], command, run, done }) {
 	const [values, setValues] = useState(() => Object.fromEntries(fields.map((f) => [f.name, f.value ?? f.options?.[0].value ?? ''])));
 	const [typed, setTyped] = useState('');
 	const { busy, error, submit } = useSubmit();
@@ -107,6 +108,7 @@ function Confirm({ title, text, button, danger, typeName, fields = [], command, 
 	};
 	return html`<${Dialog} title=${title}><form class="stack" onSubmit=${onSubmit}>
 		${text && html`<p>${text}</p>`}
+		${details}
 		${fields.map((f) => html`<${Field} label=${f.label} help=${f.help} optional=${f.optional}>${(attributes) => html`<${f.options ? Select : Input} ...${attributes} options=${f.options}
 			required=${!f.optional} placeholder=${f.placeholder} value=${values[f.name]} onChange=${(value) => setValues({ ...values, [f.name]: value })} />`}<//>`)}
 		${typeName && html`<label class="field"><span>Type <b>${plain(typeName)}</b> to confirm</span><${Input} value=${typed} onChange=${setTyped} /></label>`}

@@ -1,0 +1,100 @@
+// The page of one user.
+import { html } from '../lib/html.js';
+import { can } from '../lib/api.js';
+import { useData } from '../lib/data.js';
+import { clock, command, plain, principal, relative, sentence, userID } from '../lib/format.js';
+import { filterHref, href } from '../lib/route.js';
+import { Button } from '../ui/actions.js';
+import { Badge, Banner, Card, Facts, Icon, Tag, Time } from '../ui/basics.js';
+import { Loaded, Page } from '../ui/page.js';
+import { Table } from '../ui/table.js';
+import { Outcome } from './audit-event.js';
+import { endSignInAction, releaseAction, revokeTokenAction, userActions } from './user-actions.js';
+
+/** @type {Record<string, import('../ui/basics.js').Tone>} */
+const tones = { active: 'ok', blocked: 'deny', offboarded: 'off', rejected: 'warn' };
+
+/** nameOf returns the best name that a user has. @param {API.User} u */
+export const nameOf = (u) => plain(u.name || u.username || (u.owns_email && u.email) || u.user.subject);
+
+/** @param {{of: API.User}} props */
+export const State = ({ of }) => html`<${Badge} tone=${tones[of.state] ?? 'off'} title=${of.state === 'rejected' ? 'The identity provider rejected the last sign-in' : undefined}>${sentence(of.state)}<//>`;
+
+/** Email shows an address, and whether rules by address apply. @param {{of: API.User}} props */
+export const Email = ({ of }) => html`${plain(of.email)} <${Badge} tone=${of.owns_email ? 'ok' : 'warn'}>${of.owns_email ? 'Verified' : of.email_verified ? 'Conflict' : 'Unverified'}<//>`;
+
+/** @param {string} name */
+const initials = (name) => name.split(' ').slice(0, 2).map((word) => /\p{L}|\p{N}/u.exec(word)?.[0] ?? '').join('').toUpperCase();
+
+/** @param {{id: string}} props */
+export function User({ id }) {
+	const profile = useData('/v1/users/profile', { user: id }, 30_000);
+	const u = /** @type {API.UserProfile | undefined} */ (profile.data);
+	return html`<${Page} title=${u ? nameOf(u) : 'User'} avatar=${u && (initials(nameOf(u)) || html`<${Icon} name="user" />`)} badge=${u && html`<${State} of=${u} />`}
+		description=${u && plain(u.owns_email ? u.email : shortID(u))} actions=${u && userActions(u, u.block).map((action) => html`<${Button} action=${action} style=${action && action.danger ? 'bad tone' : ''} />`)}>
+		<${Loaded} of=${profile} what="the user">${() => html`
+			${u.block && html`<${Banner} tone="deny" title="Blocked by ${principal(u.block.by)} ${relative(u.block.at)}.">${plain(u.block.reason)}<//>`}
+			${u.email_owner && html`<div class="row"><div class="grow"><${Banner} tone="warn" title="${plain(u.email)} belongs to another user.">
+				<a href=${href('users', userID(u.email_owner))}>${principal(u.email_owner)}</a> presented it first, so grants to the address do not apply to this user.<//></div><${Button} action=${releaseAction(u)} /></div>`}
+			<div class="cols">
+				<div class="stack"><${Access} of=${u} />${can('audit.read') && html`<${Problems} of=${u} />`}<${Credentials} of=${u} /></div>
+				<div class="stack"><${Identity} of=${u} /><${Accounts} of=${u} /></div>
+			</div>`}<//>
+	<//>`;
+}
+
+/** @param {API.UserProfile} u */
+const shortID = (u) => `${u.issuer_name ?? u.user.issuer}#${u.user.subject}`;
+
+/** @param {string} text */
+const none = (text) => html`<p class="pad muted">${text}</p>`;
+
+/** grantedThrough describes the subject of a grant. @param {string} subject */
+function grantedThrough(subject) {
+	const kind = subject.split(':')[0];
+	return { user: 'Direct grant', issuer: 'All users of the provider', anyone: 'Anyone' }[kind] ?? plain(`${sentence(kind)} ${subject.slice(subject.indexOf('#') + 1)}`);
+}
+
+/** @param {{of: API.UserProfile}} props */
+const Access = ({ of }) => html`<${Card} title="Access" aside=${can('access.explain') && html`<a class="link" href="${href('access', 'check')}?${new URLSearchParams({ as: shortID(of) })}">Check a permission</a>`}>
+	${!of.roles.length ? none('No roles.') : html`<${Table} label="Roles" items=${of.roles} id=${(h) => `${h.role} ${h.subject}`} columns=${[
+		{ title: 'Resources', style: 'text', cell: (h) => html`<b>${plain(h.on?.join(', ') ?? 'All of the role')}</b>${h.when && html`<small>If ${plain(h.when)}</small>`}${h.scopes && html`<small>With scopes ${plain(h.scopes.join(' '))}</small>`}` },
+		{ title: 'Role', cell: (h) => h.role },
+		{ title: 'Granted through', style: 'text', cell: (h) => grantedThrough(h.subject) },
+		{ title: 'Expires', style: 'num', cell: (h) => (h.expires ? html`<${Time} at=${h.expires} />` : 'Never') },
+	]} />`}<//>`;
+
+/** @param {{of: API.UserProfile}} props */
+const Problems = ({ of }) => html`<${Card} title="Problems in the last 24 hours" aside=${html`<a class="link" href=${filterHref('audit', { user: `user:${userID(of.user)}` })}>All events</a>`}>
+	${!of.problems.length ? none('The audit log has no failed calls.') : html`<${Table} label="Problems" items=${of.problems} id=${(e) => e.id} columns=${[
+		{ title: 'Time', cell: (e) => html`<a class="muted" href=${href('audit', e.id)}>${clock(e.timestamp)}</a>` },
+		{ title: 'Tool', style: 'text', cell: (e) => html`<code>${plain(e.resource_id?.replace('/', '__')) || '–'}</code>` },
+		{ title: 'Outcome', style: 'text', cell: (e) => html`<${Outcome} of=${e.details} />` },
+	]} />`}<//>`;
+
+/** @param {{icon: string, name: string, detail: string, children?: any}} props */
+const Item = ({ icon, name, detail, children }) => html`<li><div class="row"><span class="avatar" aria-hidden="true"><${Icon} name=${icon} /></span>
+	<div class="grow"><b>${plain(name)}</b><small>${plain(detail)}</small></div>${children}</div></li>`;
+
+/** @param {{of: API.UserProfile}} props */
+const Credentials = ({ of }) => html`<${Card} title="Clients and tokens">${of.sign_ins.length + of.tokens.length === 0 ? none('No clients or API tokens.') : html`<ul class="list">
+	${of.sign_ins.map((s) => html`<${Item} icon="plug" name=${s.client_name || s.client_id} detail="Signed in ${relative(s.created)} · refreshed ${relative(s.refreshed)}"><${Button} action=${endSignInAction(s)} /><//>`)}
+	${of.tokens.map((t) => html`<${Item} icon="key" name=${t.name} detail="API token ${userID(t.user) === userID(of.user) ? 'that acts as' : 'created by'} this user${t.expires ? ` · expires ${relative(t.expires)}` : ''}"><${Button} action=${revokeTokenAction(t)} /><//>`)}
+</ul>`}<//>`;
+
+/** @param {{of: API.UserProfile}} props */
+const Identity = ({ of }) => html`<${Card} title="Identity" footer=${html`<code class="muted text">${command('mcpraft', 'users', 'show', plain(of.owns_email ? of.email : shortID(of)))}</code>`}><${Facts} of=${[
+	['Email', of.email && html`<${Email} of=${of} />`],
+	['Username', plain(of.username)],
+	['Provider', plain(of.issuer_name ?? of.user.issuer)],
+	['ID', html`<code>${plain(shortID(of))}</code>`],
+	['Groups', of.groups && html`<div class="row wrap">${of.groups.map((group) => html`<${Tag}>${plain(group)}<//>`)}</div>`],
+	['First seen', of.first_seen && clock(of.first_seen)],
+	['Last seen', of.last_seen && (Date.now() - Date.parse(of.last_seen) < 3_600_000 ? 'Within the last hour' : relative(of.last_seen))],
+	['Signed out', of.signed_out && clock(of.signed_out)],
+]} /><//>`;
+
+/** @param {{of: API.UserProfile}} props */
+const Accounts = ({ of }) => html`<${Card} title="Accounts">${!of.connections.length ? none('No accounts at servers.') : html`<ul class="list">
+	${of.connections.map((c) => html`<${Item} icon="server" name=${c.upstream} detail="Connected ${relative(c.created)}"><${Badge} tone=${c.state === 'connected' ? 'ok' : 'warn'}>${sentence(c.state)}<//><//>`)}
+</ul>`}<//>`;

@@ -1,0 +1,45 @@
+// The list of users.
+import { html } from '../lib/html.js';
+import { usePages } from '../lib/data.js';
+import { command, plain, plural, userID } from '../lib/format.js';
+import { href, setQuery, useQuery } from '../lib/route.js';
+import { Card, Time } from '../ui/basics.js';
+import { FilterBox } from '../ui/inputs.js';
+import { Empty, Loaded, Page } from '../ui/page.js';
+import { Pager, Table } from '../ui/table.js';
+import { userActions } from './user-actions.js';
+import { Email, nameOf, State, User } from './user.js';
+
+const maxGroups = 3;
+
+/** @param {{path: string[]}} props */
+export default function Users({ path }) {
+	return path.length ? html`<${User} id=${path[0]} />` : html`<${UserList} />`;
+}
+
+/** @param {string[]} groups */
+const groupsText = (groups) => plain(groups.slice(0, maxGroups).join(', ')) + (groups.length > maxGroups ? ` and ${groups.length - maxGroups} more` : '');
+
+/** @type {import('../ui/table.js').Column[]} */
+const columns = [
+	{ title: 'Name', style: 'text', cell: (u) => html`<a href=${href('users', userID(u.user))}><b><bdi>${nameOf(u)}</bdi></b></a>${!u.owns_email && html`<small>${plain(u.user.subject)}</small>`}` },
+	{ title: 'Email', style: 'text', cell: (u) => (u.owns_email ? plain(u.email) : u.email ? html`<${Email} of=${u} />` : '–') },
+	{ title: 'Groups', style: 'text wide', cell: (u) => groupsText(u.groups ?? []) || '–' },
+	{ title: 'Status', cell: (u) => html`<${State} of=${u} />` },
+	{ title: 'Last seen', style: 'num wide', cell: (u) => html`<${Time} at=${u.last_seen} />` },
+];
+
+function UserList() {
+	const { q = '' } = useQuery();
+	const list = usePages('/v1/users', { q: q.trim() }, { ms: 30_000 });
+	const clear = html`<button type="button" class="btn" onClick=${() => setQuery({ q: '' })}>Clear search</button>`;
+	return html`<${Page} title="Users" description="People and services that have authenticated with an identity provider.">
+		<div class="row wrap"><${FilterBox} label="Search by name, email or ID" value=${q} onChange=${(/** @type {string} */ value) => setQuery({ q: value })} /></div>
+		<${Loaded} of=${list} what="users">${(/** @type {{items: API.User[]}} */ { items }) => {
+			if (!items.length && q) return html`<${Card}><${Empty} icon="search" title="No users match “${plain(q)}”" actions=${clear}>Users appear after their first request.<//><//>`;
+			if (!items.length) return html`<${Card}><${Empty} icon="user" title="No users yet">Users appear after they sign in, or send a token from an issuer in auth.issuers.<//><//>`;
+			const footer = html`<small class="grow">${plural(items.length, 'user')}</small><code class="muted wide">${command('mcpraft', 'users', 'ls', q.trim())}</code><${Pager} of=${list} />`;
+			return html`<${Card} footer=${footer}><${Table} label="Users" items=${items} id=${(/** @type {API.User} */ u) => userID(u.user)} columns=${columns} actions=${userActions} /><//>`;
+		}}<//>
+	<//>`;
+}
