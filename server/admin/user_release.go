@@ -6,6 +6,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -32,13 +33,18 @@ func (a *API) releaseAddress(ctx context.Context, c *call, r *adminapi.ReleaseAd
 	isID := record.FoldASCII(from.Subject) == command.Email
 	result = adminapi.ReleasedAddress{Address: command.Email, DryRun: r.DryRun, From: adminapi.Principal(from)}
 	err = n.read(func(view *fsm.View) (err error) {
+		address := record.Subject{Kind: record.SubjectEmail, Issuer: from.Issuer, Name: command.Email}
+		if b, err := view.Block(0, address.String()); err == nil && !hasPassed(adminapi.TimeAt(b.Until)) {
+			return fault.New(fault.Conflict, "cannot release %s: it is blocked, and the block would pass from its owner to the next user", command.Email).
+				WithHint("block the owner's ID instead: mcpraft auth block %s && mcpraft auth unblock %s", shell.Quote(n.shortID(from)), shell.Quote(n.short(b.Subject)))
+		}
 		if !isID {
 			if command.To, err = latestClaimant(view, from, command.Email); err != nil {
 				return err
 			}
 		}
 		result.Rules, err = rulesNaming(c, view, func(s record.Subject) bool {
-			return s == record.Subject{Kind: record.SubjectEmail, Issuer: from.Issuer, Name: command.Email} || isID && s == record.UserOf(from)
+			return s == address || isID && s == record.UserOf(from)
 		})
 		return err
 	})
@@ -65,7 +71,7 @@ func (a *API) vacateID(ctx context.Context, c *call, p record.Principal, dryRun 
 		return info, nil, fault.New(fault.Conflict, "cannot release the address: its user created the API tokens %s, which would pass to the next user", abbreviateList(h.Stopped)).
 			WithHint("rotate or revoke them first, with mcpraft token rotate or mcpraft token revoke")
 	}
-	if h.Grants = []string{}; dryRun { // the result lists them as rules that remain
+	if h.Grants, h.DryRun = []string{}, dryRun; dryRun { // the result lists them as rules that remain
 		return info, &h.Offboarded, nil
 	}
 	if err := a.proposer(c, &info)(ctx, &fsm.SignOutUser{User: p, All: true}); err != nil {

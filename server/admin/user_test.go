@@ -82,6 +82,7 @@ func TestRulesByAddressApplyToItsOwner(t *testing.T) {
 
 	expect("POST /v1/access\n\n"+`{"blocks":[{"subject":"corp#bob"}]}`, "may block nobody", "email:corp#bob@example.org")
 	expect("POST /v1/access\n\n"+`{"blocks":[{"subject":"bob@example.org"}]}`, "200", "!warning")
+	expect("POST /v1/users/release\n\n"+`{"address":"bob@example.org"}`, "409", "it is blocked")
 	expect("POST /v1/audit/erase\n\n"+`{"user":"bob@example.org"}`, "block email:")
 	expect("GET /v1/users?q=u3", `"state":"blocked"`, "!Bob", "!bob@")
 }

@@ -83,6 +83,7 @@ For another user, the check uses the groups in that user's newest token. --group
 				if err != nil {
 					return err
 				}
+				a.LearnIssuerNames(ctx, c)
 				if err := a.Show(answer, func(p *cli.Page) { showExplanation(p, answer) }); err != nil {
 					return err
 				}
@@ -106,6 +107,7 @@ For another user, the check uses the groups in that user's newest token. --group
 }
 
 func showExplanation(p *cli.Page, e adminapi.Explanation) {
+	e.Why = strings.Replace(e.Why, p.WithIssuerName(e.Who), p.Subject(e.Who), 1)
 	if e.Allowed {
 		p.Line("%s: %s", p.Paint(cli.Green, "yes"), e.Why)
 		return

@@ -93,12 +93,13 @@ func showRemoved(p *cli.Page, o *adminapi.Offboarded) {
 			counts = append(counts, cli.Plural(int(n), []string{"sign-in", "MCP session", "task", "approval"}[i]))
 		}
 	}
-	add("  end", strings.Join(counts, ", "))
-	add("  remove grants", o.Grants...)
-	add("  revoke API tokens", strings.Join(o.Tokens, ", "))
-	add("  disconnect", strings.Join(o.Connections, ", "))
-	add("  stop API tokens", strings.Join(o.Stopped, ", "))
-	add("  remove from files", o.Managed...)
+	tense := func(planned, done string) string { return "  " + cli.FirstNonEmpty(cli.TextIf(o.DryRun, planned), done) }
+	add(tense("end", "ended"), strings.Join(counts, ", "))
+	add(tense("remove grants", "removed grants"), o.Grants...)
+	add(tense("revoke API tokens", "revoked API tokens"), strings.Join(o.Tokens, ", "))
+	add(tense("disconnect", "disconnected"), strings.Join(o.Connections, ", "))
+	add(tense("stop API tokens", "stopped API tokens"), strings.Join(o.Stopped, ", "))
+	add("  still in files", o.Managed...)
 	add("  unfinished", o.Unfinished...)
 	if p.Fields(fields...); len(o.Stopped) > 0 {
 		p.Line("the user created the stopped tokens for others; to keep one working, run: mcpraft token rotate NAME")
