@@ -199,6 +199,13 @@ func goldenCommands() []Command {
 		&StageTaskPage{Page: record.TaskPage{Task: record.TaskID(testID(0x81)), Number: 1, Sealed: []byte("sealed page")}, Owner: testID(0x82)},
 		&EndTask{ID: record.TaskID(testID(0x81)), Owner: testID(0x82), Status: record.TaskCompleted, Reason: record.TaskNodeLost, ToolError: true, Pages: 2, Last: []byte("sealed page")},
 		&PurgeTasks{Read: []record.TaskID{{1}}, Expire: []record.TaskID{{2}}, Evict: []record.TaskID{{3}}, Release: []record.TaskID{{4}}, Lost: testID(0x82)},
+		&ObserveUsers{Observations: []Observation{{User: testActor, Groups: []string{"sales"}, Exempt: true, Identity: record.Identity{
+			Name: "Alice", Username: "alice", Email: "alice@example.org", Status: record.EmailVerified, Issued: 5, Account: record.Account{Client: record.Hash{1}, Sub: record.Hash{2}},
+		}}}},
+		&SignOutUser{User: testActor, All: true},
+		&ReleaseAddress{Email: "alice@example.org", From: testActor, To: record.Principal{Issuer: testActor.Issuer, Subject: "bob"}},
+		&PurgeUsers{Users: []record.Principal{testActor}, Before: 5},
+		&RecordIssuer{Name: "corp", ID: "https://id.example"},
 	}
 }
 
@@ -368,6 +375,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/taints.txt and scripts/approvals.txt
 		case *CreateTask, *UpdateTask, *StageTaskPage, *EndTask, *PurgeTasks:
 			continue // see scripts/tasks.txt
+		case *ObserveUsers, *SignOutUser, *ReleaseAddress, *PurgeUsers, *RecordIssuer:
+			continue // see scripts/users.txt
 		case *PutLimit:
 			c.IfRevision = 0
 		case *PutFirewall:
@@ -441,6 +450,7 @@ func isTable(id tableID) bool {
 		tableProducer, tableIdempotency, tableIdempotencyByExpiry, tableIdempotencyCount, tableIdempotencyCountByUser,
 		tableWindow, tableProducerOfNode, tableArchive, tableLabel, tableLabelCount,
 		tableCredential, tableCredentialCount, tableConnection, tableConnectionCount, tableUser, tableSignIn, tableSignInCount, tableVirtual, tableVirtualCount, tableHiddenTools, tableAccess, tableRole, tableGrant, tableBlock, tableReview, tableSlice, tableSlicePage, tableStaging, tableLocal,
+		tableUserByName, tableUserCount, tablePresence, tableAddress, tableIssuer,
 		tableTaint, tableTaintCount, tableApproval, tableApprovalArguments, tableApprovalByState, tableApprovalByBinding, tableApprovalCount,
 		tableTask, tableTaskPage, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry, tableTaskCount:
 		return true

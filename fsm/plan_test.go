@@ -72,6 +72,7 @@ func TestEveryConfigurationCommandHasAKind(t *testing.T) {
 		"ReviewItems":                     "approves what an upstream has listed",
 		"PutConnection RemoveConnections": "is a user's account",
 		"PutSignIn EndSignIns":            "is a user's sign-in",
+		"SignOutUser ReleaseAddress":      "is a user's record",
 		"DropTaints DecideApproval":       "is runtime state",
 		"ApplyChanges":                    "holds the other commands",
 	}

@@ -729,7 +729,7 @@ func briefValue(v any) string {
 		return v.Subject
 	case []byte:
 		return string(v)
-	case record.Pool:
+	case record.Pool, record.Profile, record.Identity:
 		return "{" + brief(v) + "}"
 	case []record.ListItem:
 		return briefList(v)

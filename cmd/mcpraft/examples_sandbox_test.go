@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/golang-jwt/jwt/v5"
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/interp"
 
@@ -272,6 +273,13 @@ func (s *sandbox) standIn(ctx context.Context, args []string) error {
 		return jq(args, hc.Stdin, hc.Stdout)
 	case "pass", "openssl":
 		fmt.Fprintln(hc.Stdout, clitest.Token)
+	case "alice-jwt":
+		token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
+			"iss": "http://" + hc.Env.Get("SAMPLE").String() + "/idp.example", "aud": "gateway", "sub": "00u8f3", "exp": time.Now().Add(time.Hour).Unix(),
+			"name": "Alice Example", "email": "alice@example.org", "email_verified": true,
+		}).SignedString([]byte(clitest.Token))
+		fmt.Fprintln(hc.Stdout, token)
+		return err
 	case "stop-node":
 		if stop := s.nodes[mainNode]; stop != nil {
 			stop()

@@ -130,6 +130,10 @@ func samples() map[string]any {
 			Refresh: Refresh{Node: "node-1", Process: ID{2}, At: 3 << 40, Failures: 2, Reason: "timeout", Forced: 2 << 40},
 		},
 		"user": &User{Principal: alice, Profile: Profile{Groups: []string{"sales"}}, SignIns: []ID{{1}}},
+		"user-identity": &User{
+			Principal: alice, Profile: Profile{Groups: []string{"sales"}}, SignIns: []ID{{1}}, Addresses: []Hash{AddressOf(alice.Issuer, "alice@example.org")},
+			Identity: Identity{Name: "Alice", Email: "alice@example.org", Status: EmailVerified, Issued: 1}, FirstSeen: 2, SignedOut: 3, Revoked: 4, Rejected: 5, Erased: 6,
+		},
 		"guardrail": &Guardrail{
 			Description: "Checks refunds.", On: []string{"server/crm"}, Except: []string{"tool/crm/search"}, Who: []string{"group:corp#sales"}, When: "args.amount > 500",
 			Webhook: "https://dlp.example/check", Credential: "dlp", MayChange: true, Timeout: 1e9, OnError: OnErrorAllow, In: InArguments, Action: ActionApprove, Observe: true,
@@ -311,6 +315,7 @@ func TestSamplesSetEveryField(t *testing.T) {
 			if name == "call" || name == "call-request" {
 				skip = (name == "call-request") != (field.Name == "Request")
 			}
+			skip = skip || name == "user" && i > 2 // see user-identity
 			skip = skip || name == "settings" && field.Name == "Backend"
 			if value.Field(i).IsZero() && !skip {
 				t.Errorf("golden %s has no %s", name, field.Name)

@@ -155,7 +155,7 @@ func TestAMistakeInARuleIsAnsweredWithWhatWasMeant(t *testing.T) {
 	for _, mistake := range []struct{ subject, on, hint string }{
 		{"group:sales", "", "group:corp#sales?"},
 		{"sales", "", "group:corp#sales?"},
-		{"alice@example.org", "", "user:corp#alice@example.org?"},
+		{"email:alice@example.org", "", "email:corp#alice@example.org?"},
 		{"token/ci", "", "mcpraft token roles NAME --add ROLE"},
 		{"anyone", "server/crm/search", "tool/crm/search?"},
 	} {

@@ -53,7 +53,7 @@ func TestUsersAreFoundAndShownByName(t *testing.T) {
 		expect("GET /v1/sessions?user="+user, "Bob Ünal <bob@example.org>")
 	}
 	expect("GET /v1/sessions?user=alice", "400", "several users")
-	expect("DELETE /v1/sign-ins?user=bob", "404", "verified address")
+	expect("DELETE /v1/sign-ins?user=bob", "400", "verified address")
 
 	const viewer = "\n!as v viewer"
 	expect("GET /v1/sessions"+viewer, `"u3"`, "!Bob")

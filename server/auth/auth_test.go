@@ -250,7 +250,7 @@ func TestANodeThatIsCutOffDoesNotSayThatATokenIsUnknown(t *testing.T) {
 
 func TestANodeWithoutKeysSignsNobodyOut(t *testing.T) {
 	f := newFixture(t)
-	login, err := f.loginOf(&exchange.Caller{Principal: admin})
+	login, err := f.loginOf(&exchange.Caller{Principal: admin}, issuance{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -146,14 +146,14 @@ func (a *Auth) signInGrant(view *fsm.View, t AccessToken) (grant, error) {
 		return grant{}, errUnknownSignIn
 	case err != nil:
 		return grant{}, err
-	case s.Ended != 0 || s.Timeline != view.Meta().Timeline || !a.SignsIn(s.User.Issuer):
+	case s.Timeline != view.Meta().Timeline || !a.SignsIn(s.User.Issuer):
 		return grant{}, errSignedOut
 	}
-	u, err := view.User(0, s.User)
+	u, err := view.UserOrNew(0, s.User)
 	if err != nil {
 		return grant{}, err
 	}
-	g := grant{issued: issuance{at: s.Created, session: true}, login: s.Admin, caller: exchange.Caller{
+	g := grant{issued: issuance{at: s.Created, session: true, ended: s.Ended != 0}, login: s.Admin, caller: exchange.Caller{
 		Principal: s.User, ClientID: s.Client, Method: MethodJWT, Groups: u.Profile.Groups, Scopes: a.Approvable(s.Scopes), SignedIn: true, Expires: time.UnixMilli(t.Expires),
 		Identity: &record.Identity{Issued: s.Refreshed},
 	}.Identified()}

@@ -23,6 +23,7 @@ const observationRetry = 10 * time.Second
 type issuance struct {
 	at       record.LogTime  // 0 if unknown
 	session  bool            // a sign-out ends it; otherwise only a revocation does
+	ended    bool            // its sign-in has ended
 	timeline record.Timeline // if not zero, the only timeline on which it is valid
 }
 
@@ -32,6 +33,8 @@ var errAccountChanged = fault.New(fault.Unauthenticated, "cannot sign in: this e
 // check is the only comparison of credentials with a user's cutoffs.
 func (i issuance) check(view *fsm.View, u *record.User) error {
 	switch {
+	case i.ended:
+		return errSignedOut
 	case !i.timeline.IsZero() && i.timeline != view.Meta().Timeline, i.session && u.SignedOut != 0 && i.at <= u.SignedOut:
 		return fault.New(fault.Unauthenticated, "you are no longer signed in").WithHint("sign in again")
 	case u.Revoked != 0 && i.at <= u.Revoked && !i.session:

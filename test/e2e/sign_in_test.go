@@ -58,6 +58,8 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 	c.must("auth", "block", corpID("ann"))
 	ann.settles(t, "crm", "blocked") // although her account is connected
 	c.must("auth", "unblock", corpID("ann"))
+	ann.settles(t, "crm", "401")
+	ann = editor.signIn("ann")
 	ann.settles(t, "crm", `"text":"ann"`)
 
 	idp.SetGroups("bob", "sales")
@@ -71,6 +73,7 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 		t.Errorf("a blocked user signs in: %v", err)
 	}
 	c.must("auth", "unblock", corpID("bob"))
+	bob = editor.signIn("bob")
 	chat := c.register("Chat")
 	chat.signIn("dan")
 	c.must("auth", "block", "client:corp#"+c.signIns("dan")[0].Client)
@@ -78,7 +81,7 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 		_, err := c.userWith("eve", "").approve(chat.authorizeURL())
 		return err != nil && strings.Contains(c.must("audit", "ls", "--user", corpID("eve")), "refused")
 	})
-	for _, mistyped := range []string{"nope#ann", "group:corp#sales", "corp#*", "ann"} {
+	for _, mistyped := range []string{"nope#ann", "group:corp#sales", "corp#*"} {
 		c.says(2, "auth sign-out "+mistyped, "mcpraft auth sign-ins")
 	}
 	idp.RevokeUser("bob")

@@ -38,7 +38,7 @@ func golden(t *testing.T, name, got string) {
 func TestFormatsOfClientIDsCodesAndAccessTokens(t *testing.T) {
 	id, err := encodeClient(client{Name: "Editor", RedirectURIs: []string{callback}})
 	r := Request{Client: publicID(id), ClientName: "Editor", RedirectURI: callback, Challenge: "c", Endpoint: "/mcp", Scopes: []string{"write"}, State: "omitted"}
-	plainCode, codeErr := record.Encode(code{r, record.Principal{Issuer: "i", Subject: "s"}, family{1}, record.Timeline{Number: 1, Salt: 2}, 3})
+	plainCode, codeErr := record.Encode(code{Request: r, User: record.Principal{Issuer: "i", Subject: "s"}, Family: family{1}, Timeline: record.Timeline{Number: 1, Salt: 2}, Expires: 3})
 	plainAccess, accessErr := record.Encode(auth.AccessToken{SignIn: record.ID{1}, Expires: 2, Endpoint: "/mcp"})
 	if err := errors.Join(err, codeErr, accessErr); err != nil {
 		t.Fatal(err)

@@ -24,8 +24,8 @@ function Previewed({ title, route, body, describe }) {
 	return preview.data ? html`<${Confirm} ...${describe(preview.data)} />` : html`<${Dialog} title=${title}><${Loaded} of=${preview} what="the preview" inCard /><//>`;
 }
 
-/** @param {string[]} list */
-const lines = (list) => list.length > 0 && list.map((text) => html`<div>${plain(text)}</div>`);
+/** lines lists rules of one user, without the issuer that they share. @param {string[]} list */
+const lines = (list) => list.length > 0 && list.map((text) => html`<div>${plain(text.replace(/\b(user|email):[^#]*#/, '$1 '))}</div>`);
 
 /** @param {{of: API.Offboarded}} props */
 const Removed = ({ of }) => html`<${Facts} of=${[
