@@ -17,9 +17,11 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/users"
 )
 
 var (
@@ -181,7 +183,7 @@ func exact(t time.Time) string { return t.UTC().Format("January 2, 2006 at 15:04
 func (v *visit) render(status int, p page) error {
 	p.Style, p.Logo, p.Base = template.CSS(style), template.URL(logoURL), v.base //nolint:gosec // constants
 	if user := v.caller.Principal; user != (record.Principal{}) {
-		p.User, p.CSRF = cmp.Or(v.c.IssuerNames[user.Issuer], user.Issuer)+"#"+user.Subject, v.session.CSRF
+		p.User, p.CSRF = v.userName(), v.session.CSRF
 	}
 	var html bytes.Buffer
 	if err := pageTemplate.Execute(&html, p); err != nil {
@@ -219,4 +221,16 @@ func sentence(text string) string {
 		return text
 	}
 	return strings.ToUpper(text[:1]) + text[1:]
+}
+
+// userName returns the name of the signed-in user, or else the user's ID.
+func (v *visit) userName() string {
+	p := v.caller.Principal
+	issuer, u := cmp.Or(v.c.IssuerNames[p.Issuer], p.Issuer), record.User{Principal: p}
+	if view, _, err := v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
+		u, _ = view.UserOrNew(0, p) // the ID is sufficient
+		view.Close()
+	}
+	u.Identity = u.IdentityWith(*cmp.Or(v.caller.Identity, &u.Identity))
+	return cmp.Or(users.Label(&u, map[string]string{issuer: p.Issuer}), issuer+"#"+p.Subject)
 }

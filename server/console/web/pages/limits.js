@@ -2,7 +2,7 @@
 import { html } from '../lib/html.js';
 import { call, can, path } from '../lib/api.js';
 import { useAll, useData } from '../lib/data.js';
-import { command, duration, number, plain, sentence } from '../lib/format.js';
+import { command, duration, number, plain, sentence, subjectName } from '../lib/format.js';
 import { href } from '../lib/route.js';
 import { createAction, editAction, exportAction, ManagedBanner, ownerColumn, removeAction } from '../kinds/actions.js';
 import { Button, Menu } from '../ui/actions.js';
@@ -46,7 +46,7 @@ function Limit({ name }) {
 				${can('limits.usage') && html`<${Card} title="Usage" aside=${html`<code class="muted wide">${command('mcpraft', 'limits', 'top', name)}</code>`}>
 					<${Loaded} of=${usage} what="usage" inCard>${({ items }) => (!items.length ? html`<p class="pad muted">No calls in the current window.</p>`
 						: html`<${Table} label="Usage" items=${items} id=${(u) => u.of.join()} columns=${[
-							{ title: 'Counter', style: 'text', cell: (u) => plain(u.of.join(', ') || 'All calls') },
+							{ title: 'Counter', style: 'text', cell: (u) => u.of.map((key) => subjectName(key)).join(', ') || 'All calls' },
 							{ title: 'Used', style: 'num', cell: (u) => html`<${Meter} tone=${u.left ? undefined : 'deny'} percent=${(100 * u.used) / (u.used + u.left)} />${number(u.used)}` },
 							{ title: 'Remaining', style: 'num', cell: (u) => number(u.left) },
 							{ title: 'Resets in', style: 'num wide', cell: (u) => u.reset.replace(/(\.\d)\d*/, '$1') },

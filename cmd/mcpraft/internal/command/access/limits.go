@@ -215,7 +215,7 @@ func newLimitTopCommand(a *cli.App) *cobra.Command {
 				return a.Show(uses, func(p *cli.Page) {
 					var rows [][]string
 					for _, u := range uses {
-						rows = append(rows, []string{u.Limit, cli.FirstNonEmpty(strings.Join(u.Of, " "), "all"), strconv.FormatUint(u.Used, 10), strconv.FormatUint(u.Left, 10), cli.FormatDuration(u.Reset.Duration())})
+						rows = append(rows, []string{u.Limit, cli.FirstNonEmpty(strings.Join(cli.Map(u.Of, p.Subject), " "), "all"), strconv.FormatUint(u.Used, 10), strconv.FormatUint(u.Left, 10), cli.FormatDuration(u.Reset.Duration())})
 					}
 					p.Table([]string{"LIMIT", "CONSUMER", "USED", "LEFT", "RESETS IN"}, rows)
 				})

@@ -69,7 +69,7 @@ func newOwnersCommand(a *cli.App) *cobra.Command {
 					p.Table([]string{"KIND", "NAME", "OWNER", "DRIFT"}, cli.Map(all.Objects, func(o adminapi.OwnedObject) []string {
 						drift := ""
 						if o.DriftBy != nil {
-							drift = fmt.Sprintf("forced by %s %s ago", o.DriftBy, cli.FormatAge(o.DriftAt))
+							drift = fmt.Sprintf("forced by %s %s ago", p.UserOr(*o.DriftBy, o.DriftBy.String()), cli.FormatAge(o.DriftAt))
 						}
 						return []string{o.Kind, o.Name, o.Owner, drift}
 					}))

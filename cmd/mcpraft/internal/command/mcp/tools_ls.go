@@ -93,17 +93,17 @@ func listAllTools(ctx context.Context, a *cli.App, c *adminapi.Client, args []st
 	return a.Show(list, func(p *cli.Page) {
 		var rows [][]string
 		for _, t := range list {
-			rows = append(rows, []string{t.Name, hiddenBy(t), mcpconn.FirstLine(cli.FirstNonEmpty(t.Description, t.Title))})
+			rows = append(rows, []string{t.Name, hiddenBy(p, t), mcpconn.FirstLine(cli.FirstNonEmpty(t.Description, t.Title))})
 		}
 		p.Table([]string{"NAME", "HIDDEN BY", "DESCRIPTION"}, rows)
 	})
 }
 
 // hiddenBy describes who hid a tool and when, or that it is held. It returns "" for a visible tool.
-func hiddenBy(t adminapi.Tool) string {
+func hiddenBy(p *cli.Page, t adminapi.Tool) string {
 	switch {
 	case t.Hidden != nil:
-		return fmt.Sprintf("%s, %s ago", t.Hidden.By, cli.FormatAge(t.Hidden.At))
+		return fmt.Sprintf("%s, %s ago", p.UserOr(t.Hidden.By, t.Hidden.By.String()), cli.FormatAge(t.Hidden.At))
 	case t.Held:
 		return "held: see mcpraft tools review"
 	default:
