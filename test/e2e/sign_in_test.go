@@ -100,7 +100,7 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 	c.says(0, "auth sign-out "+corpID("ann")+" --connections", "ended 1 sign-in", "removed 1 connection")
 	streams.Wait()
 	ann.settles(t, "wiki", "401")
-	if got := ann.refresh(); got != "invalid_grant" || idp.Counts().Revocations != 2 {
+	if got := ann.refresh(); got != "invalid_grant" || idp.Counts().Revocations != 4 { // two were replaced after an unblock
 		t.Errorf("after the sign-out: %s, %+v", got, idp.Counts())
 	}
 

@@ -227,10 +227,12 @@ func sentence(text string) string {
 func (v *visit) userName() string {
 	p := v.caller.Principal
 	issuer, u := cmp.Or(v.c.IssuerNames[p.Issuer], p.Issuer), record.User{Principal: p}
-	if view, _, err := v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
-		u, _ = view.UserOrNew(0, p) // the ID is sufficient
-		view.Close()
+	if claimed := v.caller.Identity; claimed != nil {
+		if view, _, err := v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
+			u, _ = view.UserOrNew(0, p) // the claims are sufficient
+			view.Close()
+		}
+		u.Identity = u.IdentityWith(*claimed)
 	}
-	u.Identity = u.IdentityWith(*cmp.Or(v.caller.Identity, &u.Identity))
 	return cmp.Or(users.Label(&u, map[string]string{issuer: p.Issuer}), issuer+"#"+p.Subject)
 }
