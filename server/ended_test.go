@@ -174,8 +174,8 @@ func TestAGrantHasNobodyAuthenticateAgain(t *testing.T) {
 	rules(&fsm.ChangeAccess{PutGrants: []record.Grant{{Subject: "anyone", Role: record.RoleUser}}})
 	rules(&fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "user:https://idp.example#eve"}}})
 	<-blocked
-	if n := told.Load(); n != 1 {
-		t.Errorf("everybody was looked at %d times for a grant and a block, want once", n)
+	if n := told.Load(); n != 2 {
+		t.Errorf("callers were checked %d times for a grant and a block, want once each for the block and its sign-out", n)
 	}
 }
 
