@@ -17,15 +17,13 @@ const (
 	MaxSignInBatch = 256     // in one command
 )
 
-var (
-	signIns = table[record.SignIn]{
-		key: func(scope record.Scope, s *record.SignIn) []byte { return signInKey(scope, s.ID) },
-		redact: func(s *record.SignIn) string {
-			s.Current, s.Previous, s.Salt = record.Hash{}, record.Hash{}, record.ID{}
-			return onUser(s.User)
-		},
-	}
-)
+var signIns = table[record.SignIn]{
+	key: func(scope record.Scope, s *record.SignIn) []byte { return signInKey(scope, s.ID) },
+	redact: func(s *record.SignIn) string {
+		s.Current, s.Previous, s.Salt = record.Hash{}, record.Hash{}, record.ID{}
+		return onUser(s.User)
+	},
+}
 
 func signInKey(scope record.Scope, id record.ID) []byte {
 	return append(tableSignIn.key(scope), id[:]...)

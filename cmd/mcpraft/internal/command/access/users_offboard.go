@@ -93,7 +93,9 @@ func showRemoved(p *cli.Page, o *adminapi.Offboarded) {
 			counts = append(counts, cli.Plural(int(n), []string{"sign-in", "MCP session", "task", "approval"}[i]))
 		}
 	}
-	tense := func(planned, done string) string { return "  " + cli.FirstNonEmpty(cli.TextIf(o.DryRun, planned), done) }
+	tense := func(planned, done string) string {
+		return "  " + cli.FirstNonEmpty(cli.TextIf(o.DryRun, planned), done)
+	}
 	add(tense("end", "ended"), strings.Join(counts, ", "))
 	add(tense("remove grants", "removed grants"), o.Grants...)
 	add(tense("revoke API tokens", "revoked API tokens"), strings.Join(o.Tokens, ", "))
