@@ -29,6 +29,7 @@ var events = table[event]{
 	{8, "none", event{}},
 	{4, "revoke", event{apply: (*scenario).revoke, forbids: true, terminates: true, needsToken: true}},
 	{2, "block", event{apply: (*scenario).block, forbids: true, terminates: true}},
+	{2, "offboard", event{apply: (*scenario).offboard, forbids: true, terminates: true}},
 	{1, "upstream removed", event{apply: (*scenario).removeUpstream, forbids: true, terminates: true}},
 	{1, "account disconnected", event{apply: (*scenario).disconnect, forbids: true, terminates: true, disconnects: true}},
 	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, forbids: true}},
@@ -118,6 +119,16 @@ func (s *scenario) revoke() {
 
 func (s *scenario) block() {
 	s.changeAccess(adminapi.AccessChange{Blocks: []adminapi.BlockSpec{{Subject: s.subject()}}})
+}
+
+func (s *scenario) offboard() {
+	s.accessLock <- struct{}{}
+	defer func() { <-s.accessLock }()
+	spec := adminapi.OffboardSpec{User: issuer + "#" + s.user, Force: true} // the user may not be recorded yet
+	done, _, err := s.admin.Offboard(s.ctx, &adminapi.OffboardRequest{OffboardSpec: spec})
+	if s.check(err); len(done.Unfinished) > 0 {
+		s.t.Errorf("seed %d: the offboarding is unfinished: %v", s.seed, done.Unfinished)
+	}
 }
 
 func (s *scenario) removeUpstream() {

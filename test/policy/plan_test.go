@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// A plan describes one history. In its strings, SERVER and USER stand for the history's names.
+// A plan describes one history. In its strings, SERVER, USER and EMAIL stand for the history's names.
 type plan struct {
 	seed    int
 	choices []choice
@@ -207,6 +207,7 @@ var scopes = table[scope]{
 	{8, "server", scope{true, `"on":["server/SERVER"]`}},
 	{8, "tool", scope{true, `"on":["tool/SERVER/work"]`}},
 	{6, "user", scope{true, `"on":["*__work"],"who":["USER"]`}},
+	{2, "email address", scope{true, `"on":["*__work"],"who":["EMAIL"]`}},
 	{3, "except the team", scope{true, `"on":["*"],"except":["server/lab-*","*__probe"],"who":["USER"]`}},
 	{1, "other tool", scope{false, `"on":["tool/SERVER/probe"]`}},
 	{1, "other user", scope{false, `"on":["server/SERVER"],"who":["USER0"]`}},

@@ -46,7 +46,7 @@ func (c *cluster) newScenario(p *plan) *scenario {
 }
 
 func (c *cluster) sign(user, audience string) string {
-	claims := jwt.MapClaims{"iss": issuer, "aud": audience, "sub": user, "exp": time.Now().Add(time.Hour).Unix()}
+	claims := jwt.MapClaims{"iss": issuer, "aud": audience, "sub": user, "email": user + "@example.org", "email_verified": true, "iat": time.Now().Unix(), "exp": time.Now().Add(time.Hour).Unix()}
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(issuerSecret))
 	c.check(err)
 	return token
@@ -55,7 +55,7 @@ func (c *cluster) sign(user, audience string) string {
 func (s *scenario) subject() string { return "user:" + issuer + "#" + s.user }
 
 func (s *scenario) expand(text string) string {
-	return strings.ReplaceAll(strings.ReplaceAll(text, "SERVER", s.alias), "USER", s.subject())
+	return strings.NewReplacer("SERVER", s.alias, "USER", s.subject(), "EMAIL", "email:"+issuer+"#"+s.user+"@example.org").Replace(text)
 }
 
 func (s *scenario) record(k kind, text string) {
