@@ -102,6 +102,7 @@ var readings = []struct{ when, args, want string }{
 	{"args.counts.a == args.counts.b", `{"counts":{"a":"1","b":"01"}}`, "!args.counts.a must be a number"},
 	{"args.exists(k, k.contains('T'))", `{"text":""}`, "false"},
 	{"args.from != 1", `{"from":1.5}`, "!args.from must be an integer"},
+	{"string(args.from) == '0'", `{"from":-0.0}`, "true"},
 	{"args.from == 1", `{"from":1.0}`, "true"},
 	{"string(args.from) == '1234567'", `{"from":1234567}`, "true"},
 	{"args.o.force != true && !('x' in args)", `{"o":{"force":false,"ns":1798761600000000000}}`, "true"},
@@ -137,6 +138,10 @@ func TestSubschemasNextToATypeApply(t *testing.T) {
 		if got := outcome("args.a != args.b", r); got != "!args.a must be a number" {
 			t.Errorf("%s: got %s", keyword, got)
 		}
+	}
+	open := Request{Args: []byte(`{"a":"x"}`), Tool: []byte(`{"inputSchema":{"type":"object","anyOf":[` + both + `,{"required":["a"]}]}}`)}
+	if got := outcome("args.a == 'x'", open); got != "true" {
+		t.Errorf("a value that one branch allows: got %s", got)
 	}
 }
 

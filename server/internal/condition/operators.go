@@ -38,6 +38,9 @@ func expect(k kinds, to *types.Type) operator {
 // asText precedes string(x). CEL would write the number 1234567 as 1.234567e+06.
 func asText(b *budget, x, _ ref.Val) ref.Val {
 	if n, ok := plain(x).(types.Double); ok && isArgument(x) {
+		if n == 0 { // also -0
+			return types.String("0")
+		}
 		return types.String(strconv.FormatFloat(float64(n), 'f', -1, 64))
 	}
 	return expect(kindBool|kindNumber|kindString, nil)(b, x, nil)

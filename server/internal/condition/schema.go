@@ -3,6 +3,7 @@ package condition
 import (
 	"bytes"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
@@ -63,7 +64,8 @@ func declaredKinds(text []byte) (k kinds) {
 
 func (s *schema) add(k kinds, text []byte) {
 	s.kinds |= k
-	s.fractions = s.fractions || bytes.Contains(mcp.Field(text, "type"), []byte("number"))
+	isInteger := func(part []byte) bool { return string(mcp.Field(part, "type")) == `"integer"` }
+	s.fractions = s.fractions || bytes.Contains(mcp.Field(text, "type"), []byte("number")) && !slices.ContainsFunc(s.conjunctsOf(text), isInteger)
 	if k&kindList != 0 {
 		s.lists = append(s.lists, text)
 	}
@@ -72,19 +74,25 @@ func (s *schema) add(k kinds, text []byte) {
 	}
 }
 
-// alternativesOf returns the schemas that a schema without a type stands for.
-func (s *schema) alternativesOf(text []byte) (list [][]byte) {
-	if ref, ok := mcp.Text(mcp.Field(text, "$ref")); ok {
-		if pointer, local := strings.CutPrefix(ref, "#/"); local {
-			list = append(list, mcp.Field(s.root, strings.Split(pointer, "/")...))
-		}
-	}
-	for _, keyword := range []string{"anyOf", "oneOf", "allOf"} { // a value that satisfies all satisfies any
-		for element := range strictjson.Elements(mcp.Field(text, keyword)) {
-			list = append(list, element)
-		}
+// conjunctsOf returns the subschemas of text that all apply to its value.
+func (s *schema) conjunctsOf(text []byte) [][]byte {
+	list := slices.Collect(strictjson.Elements(mcp.Field(text, "allOf")))
+	ref, _ := mcp.Text(mcp.Field(text, "$ref"))
+	if pointer, local := strings.CutPrefix(ref, "#/"); local {
+		list = append(list, mcp.Field(s.root, strings.Split(pointer, "/")...))
 	}
 	return list
+}
+
+// choicesOf returns the subschemas of text of which at least one applies to its value.
+func choicesOf(text []byte) [][]byte {
+	return slices.AppendSeq(slices.Collect(strictjson.Elements(mcp.Field(text, "anyOf"))), strictjson.Elements(mcp.Field(text, "oneOf")))
+}
+
+// alternativesOf returns the schemas that a schema without a type stands for. A value that satisfies all
+// of them also satisfies any.
+func (s *schema) alternativesOf(text []byte) [][]byte {
+	return append(s.conjunctsOf(text), choicesOf(text)...)
 }
 
 // parts returns text and the subschemas that apply to the same value, such as those of allOf.
@@ -149,7 +157,7 @@ func (s *schema) child(key childKey, branches [][]byte, pick func([]byte) []byte
 	if !ok {
 		var alternatives [][]byte
 		for _, text := range branches {
-			alternatives = append(alternatives, s.pickFromParts(text, pick)...)
+			alternatives = append(alternatives, s.pickOrAny(text, pick)...)
 		}
 		if s.children == nil {
 			s.children = make(map[childKey]*schema)
@@ -160,21 +168,39 @@ func (s *schema) child(key childKey, branches [][]byte, pick func([]byte) []byte
 	return child
 }
 
-// pickFromParts returns the schemas that pick selects in the parts of text. If there is none, it returns
-// the nil schema, which allows any value.
-func (s *schema) pickFromParts(text []byte, pick func([]byte) []byte) (list [][]byte) {
-	open := true
-	for _, part := range s.parts(text) {
-		if picked := pick(part); string(picked) == "false" {
-			open = false
-		} else if declaredKinds(picked) != 0 || s.alternativesOf(picked) != nil {
-			list = append(list, picked)
+// pickOrAny is like pickTyped, but returns the nil schema, which allows any value, instead of nothing.
+func (s *schema) pickOrAny(text []byte, pick func([]byte) []byte) [][]byte {
+	budget := maxBranches
+	if list, restricted := s.pickTyped(text, pick, &budget); restricted {
+		return list
+	}
+	return [][]byte{nil}
+}
+
+// pickTyped returns the schemas with a type that pick selects in text or its subschemas, and whether they
+// restrict every valid value. The list is empty if no value is allowed.
+func (s *schema) pickTyped(text []byte, pick func([]byte) []byte, budget *int) (list [][]byte, restricted bool) {
+	if *budget--; *budget < 0 {
+		return nil, false
+	}
+	picked := pick(text)
+	if declaredKinds(picked) != 0 || s.alternativesOf(picked) != nil {
+		return [][]byte{picked}, true
+	}
+	for _, part := range s.conjunctsOf(text) {
+		if list, ok := s.pickTyped(part, pick, budget); ok && list != nil {
+			return list, true
 		}
 	}
-	if list == nil && open {
-		return [][]byte{nil}
+	choices := choicesOf(text)
+	for _, part := range choices {
+		more, ok := s.pickTyped(part, pick, budget)
+		if !ok {
+			return nil, string(picked) == "false"
+		}
+		list = append(list, more...)
 	}
-	return list
+	return list, choices != nil || string(picked) == "false"
 }
 
 // encodes reports whether a string holds an array or object that s allows in its place. The Python
