@@ -204,10 +204,34 @@ func mergeObject(m *merging, own, later *record.Object) {
 			return m.putWithReferences(later, put(later.Name, cmp.Or(own, new(record.Object)).Revision))
 		})
 	case of.Access == record.EffectRestricts:
+		if blocking := blockingInstead(own, later); blocking != nil {
+			m.restrict("blocks instead of redacting, which would hide matches from its later version", &PutObject{Object: *blocking, IfRevision: own.Revision})
+			own = blocking
+		}
 		keepStricter(m, objectsOfKind(of), own, later, objectCovers, put)
 	case of.Access == record.EffectAllows && own != nil:
 		m.restrict("was removed or changed", &RemoveObject{Kind: of.ID, Name: own.Name}, of.Plural, "rm", own.Name)
 	}
+}
+
+// blockingInstead returns own with the action block, if own is a guardrail that redacts and its later
+// version decides on matches. Otherwise it returns nil. Redaction runs first, so that version would find
+// nothing next to own.
+func blockingInstead(own, later *record.Object) *record.Object {
+	if own == nil || later == nil || objectCovers(later, own) {
+		return nil
+	}
+	x, _ := own.Decode() // a stored object is valid
+	y, _ := later.Decode()
+	g, isGuardrail := x.(*record.Guardrail)
+	next, _ := y.(*record.Guardrail)
+	if !isGuardrail || g.Action != record.ActionRedact || g.Observe || next.Observe || !next.Detects() || next.Action == record.ActionRedact {
+		return nil
+	}
+	g.In, g.Action = g.Inspects(), record.ActionBlock
+	blocking := *own
+	blocking.Spec, _ = record.Encode(g) // it was just decoded
+	return &blocking
 }
 
 // keepStricter preserves a record of a kind whose records all apply together. If neither version

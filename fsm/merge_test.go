@@ -101,6 +101,10 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionRedact}, "*")},
 			later: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionBlock}, "*")},
 		},
+		"r blocks instead of redacting": {
+			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, In: record.InArguments, Action: record.ActionRedact}, "*")},
+			later: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionApprove}, "*")},
+		},
 		"upstream crm was removed (": {how: Restriction, later: commands{
 			&RemoveUpstream{Alias: "crm"}, &PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: "https://other.example/mcp"}},
 		}},
