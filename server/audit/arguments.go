@@ -32,7 +32,7 @@ func (l *Log) arguments(r *record.AuditRule, n *rawEvent) []byte {
 	if len(raw) == 0 || raw[0] != '{' {
 		return nil
 	}
-	// Only the dispatcher knows an upstream's credentials, so they cannot be masked here.
+	// Only the dispatcher knows a user's own credentials, so they cannot be masked here.
 	withheld := r.Arguments == record.ArgumentsPlain && strings.Contains(n.guardrails, `"detector":"credential"`)
 	out := argumentWriter{names: r.Arguments == record.ArgumentNames || withheld}
 	if r.Arguments == record.ArgumentsPlain && !withheld {

@@ -239,3 +239,14 @@ func (s *Slice) producesResource(uri string) bool {
 		return err == nil && t.Match(uri) != nil
 	})) || strings.HasPrefix(uri, viewScheme) && slices.ContainsFunc(s.items[Tool], func(i *Item) bool { return i.hasView(uri) })
 }
+
+// Selects reports whether an entry of v matches an item, given by its upstream's name. The item does not
+// have to be listed.
+func (v *Virtual) Selects(what record.PatternKind, alias, name string) bool {
+	return slices.ContainsFunc(v.items, func(c selectedItem) bool {
+		if what == record.PatternTool && c.of.Listed {
+			return c.of.MatchTool(record.NameLookup(nil).Tool(alias, name))
+		}
+		return c.of.Match(what, alias, name)
+	})
+}

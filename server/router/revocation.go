@@ -171,24 +171,19 @@ func asExposed(e *catalog.Edition, to *door.Target) *door.Target {
 	if via == "" {
 		return to
 	}
-	includes := func(v *catalog.View) bool {
-		if kind == record.PatternResource {
-			return v.Reaches(to.Server(), to.Item())
-		}
-		s, ok := v.Slice(to.Server())
-		if !ok {
-			return false
-		}
-		items := s.Items(catalog.Tool)
-		if kind == record.PatternPrompt {
-			items = s.Items(catalog.Prompt)
-		}
-		return slices.ContainsFunc(items, func(i *catalog.Item) bool { return i.Name == to.Item() })
-	}
-	if view, ok := e.Virtual(via); ok && (includes(view) || !includes(e.Shown)) {
+	if view, ok := e.Virtual(via); ok && (view.Virtual.Selects(kind, to.Server(), to.Item()) || hasItem(view, kind, to)) {
 		return to
 	}
 	return to.WithoutVia()
+}
+
+// hasItem reports whether v has the item of to, also through a template or under a shortened name.
+func hasItem(v *catalog.View, kind record.PatternKind, to *door.Target) bool {
+	if kind == record.PatternResource {
+		return v.Reaches(to.Server(), to.Item())
+	}
+	s, ok := v.Slice(to.Server())
+	return ok && kind == record.PatternTool && s.Tool(to.Item()) != nil
 }
 
 // isRevocation reports whether a check has failed for lack of a permission, and not because of an outage.

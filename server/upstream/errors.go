@@ -36,10 +36,10 @@ func (up *upstream) toFault(err error) error {
 		return up.withConnectionHint(up.rejectionFault(r, f), r)
 	}
 	if wrong, ok := errors.AsType[*wrongIDError](err); ok {
-		return f(fault.OutcomeUnknown, "upstream %q violated the protocol: %v", alias, wrong)
+		return f(fault.OutcomeUnknown, "upstream %q violated the protocol: %v", alias, wrong).WithDetail(mcp.DetailQuote, "true")
 	}
 	if coded, ok := errors.AsType[*httpclient.CodingError](err); ok {
-		return f(fault.OutcomeUnknown, "upstream %q sent a response compressed as %q, which this gateway does not request or support", alias, coded.Name).
+		return f(fault.OutcomeUnknown, "upstream %q sent a response compressed as %q, which this gateway does not request or support", alias, coded.Name).WithDetail(mcp.DetailQuote, "true").
 			WithHint("configure the server, or the proxy in front of it, to honor Accept-Encoding: identity")
 	}
 	if large, ok := errors.AsType[*membudget.TooLargeError](err); ok {
@@ -58,7 +58,7 @@ func (up *upstream) toFault(err error) error {
 		return f(fault.OutcomeUnknown, "the process of upstream %q ended before it responded", alias).
 			WithHint("the call may have been executed; see mcpraft upstreams logs %s", alias)
 	case protocolViolation(err) != nil:
-		return f(fault.OutcomeUnknown, "the connection to upstream %q was closed before it responded: %v", alias, protocolViolation(err)).
+		return f(fault.OutcomeUnknown, "the connection to upstream %q was closed before it responded: %v", alias, protocolViolation(err)).WithDetail(mcp.DetailQuote, "true").
 			WithHint("the call may have been executed; the next call reconnects")
 	case errors.Is(err, errNoResponse):
 		return f(fault.OutcomeUnknown, "upstream %q ended its response without a message", alias)

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// A call can wait for seconds between its checks and its send: for a pool slot, a process, a session or
-// another node. The rules can change meanwhile.
+// A call can wait for seconds between its checks and its send: for a pool slot, a process, a session, a
+// connection or another node. The rules can change meanwhile.
 
 // A Rechecker checks a request again just before it is sent.
 type Rechecker interface {
@@ -25,3 +25,8 @@ func (c *Caller) recheck(ctx context.Context) error {
 	}
 	return c.Rechecker.Recheck(ctx)
 }
+
+// A callerGate is a Caller as an httpclient.Gate.
+type callerGate Caller
+
+func (g *callerGate) Pass(ctx context.Context) error { return (*Caller)(g).recheck(ctx) }

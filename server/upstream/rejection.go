@@ -74,7 +74,7 @@ func (s *site) readErrorEvent(data []byte, sent *credential) (*mcp.Message, *fau
 		m = mcp.Failed(m.ID(), &e)
 	}
 	alias, reason := s.up.rec.Alias, cmp.Or(s.reasonIn(nil, data, sent), noReason)
-	return m, fault.New(fault.OutcomeUnknown, "upstream %q sent an error event: %s", alias, reason).WithDetail("upstream", alias)
+	return m, fault.New(fault.OutcomeUnknown, "upstream %q sent an error event: %s", alias, reason).WithDetail("upstream", alias).WithDetail(mcp.DetailQuote, "true")
 }
 
 // handleErrorEvent ends a call on whose stream an error event arrived.

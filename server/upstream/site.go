@@ -162,7 +162,8 @@ func (s *site) name() string {
 // healthy, except for statuses with which a proxy reports a missing backend, and for ambiguous
 // statuses, which recordRejection handles after the body is read.
 func (s *site) recordOutcome(ctx context.Context, res *response, err error) {
-	switch {
+	switch _, stopped := errors.AsType[*httpclient.StoppedError](err); {
+	case stopped:
 	case err == nil && isBackendDown(res.Status):
 		s.recordFailure(fmt.Sprintf("it responded with HTTP %d", res.Status))
 	case err == nil && !isAmbiguousStatus(res.Status):

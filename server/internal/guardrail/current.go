@@ -3,6 +3,8 @@ package guardrail
 import (
 	"context"
 	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
 // SameRules reports whether in and other apply the same revisions of the same guardrails. Both can be
@@ -14,12 +16,22 @@ func (in *Inspection) SameRules(other *Inspection) bool {
 	return slices.Equal(in.rules, other.rules)
 }
 
-// StillValid reports whether the decision of in would not change under now, a new Inspection of the same
-// call. Both can be nil. Only a new taint counts as a change of the caller.
+// StillValid reports whether the request that in has passed needs no new check under now, a new
+// Inspection of the same call. Both can be nil. It needs one if a guardrail applies that is new, or that
+// can react to a new taint.
 func (in *Inspection) StillValid(ctx context.Context, now *Inspection) bool {
-	if same := in.SameRules(now); !same || in == nil || in.taints == nil {
-		return same
+	if now == nil {
+		return true
 	}
-	taints, err := now.callerTaints(ctx)
-	return err == nil && !slices.ContainsFunc(taints, func(name string) bool { return !slices.Contains(in.taints, name) })
+	for _, r := range now.rules {
+		known := in != nil && slices.Contains(in.rules, r)
+		if r.in == record.InResults || r.Observe || known && !r.when.ReadsTaints() {
+			continue
+		}
+		applies, _, err := now.holds(ctx, r)
+		if err != nil || applies && (!known || slices.ContainsFunc(now.taints, func(name string) bool { return !slices.Contains(in.taints, name) })) {
+			return false
+		}
+	}
+	return true
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/detect"
@@ -28,14 +29,27 @@ func (g *Guardrails) Mask(server, via string, value []byte) []byte {
 	for _, r := range set.rules {
 		covers := func(via string) bool { return r.covers(&Call{Server: server, Via: via}, record.ToolName{}) }
 		if r.detectors != nil && (server == "" || covers("") || covers(via)) {
-			value = maskWith(r.detectors, value)
+			value = maskWith(r.detectors, value, g.secretsFor(r, server)...)
 		}
 	}
 	return value
 }
 
-func maskWith(detectors *detect.Set, value []byte) []byte {
-	s := scanner{scan: detectors.Scan(), mask: true}
+// secretsWait limits the wait for an upstream's token, which must not delay the audit log.
+const secretsWait = 100 * time.Millisecond
+
+// secretsFor returns the credentials of a server if r detects them.
+func (g *Guardrails) secretsFor(r *Rule, server string) []string {
+	if !r.credentials || server == "" || g.c.Secrets == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), secretsWait)
+	defer cancel()
+	return g.c.Secrets(ctx, server)
+}
+
+func maskWith(detectors *detect.Set, value []byte, credentials ...string) []byte {
+	s := scanner{scan: detectors.Scan(credentials...), mask: true}
 	value, err := s.run(value, inData)
 	if errors.Is(err, detect.ErrLimit) {
 		return []byte(unscanned)

@@ -136,7 +136,9 @@ func hasFreeText(p *payload) bool {
 	switch p.method {
 	case mcp.Progress:
 		for m := range strictjson.Members(p.text) {
-			if name, _ := mcp.Text(m.Name); name != "progressToken" && (m.Value[0] > '9' || m.Value[0] == '"') && string(m.Value) != "null" {
+			name, _ := mcp.Text(m.Name)
+			empty := m.Value[0] == 'n' || m.Value[0] <= '9' && m.Value[0] != '"' // null or a number
+			if name != "progressToken" && !(empty && (name == "progress" || name == "total" || name == "message")) {
 				return true
 			}
 		}

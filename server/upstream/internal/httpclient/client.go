@@ -45,6 +45,18 @@ type Config struct {
 	BeforeDial func()
 }
 
+// A Gate decides whether a request is still sent.
+type Gate interface {
+	// Pass returns an error to stop the request. Send then returns a *StoppedError.
+	Pass(context.Context) error
+}
+
+// A StoppedError holds the error of a Gate. No byte of the request has left this node.
+type StoppedError struct{ Err error }
+
+func (e *StoppedError) Error() string { return e.Err.Error() }
+func (e *StoppedError) Unwrap() error { return e.Err }
+
 // A Request is one HTTP request.
 type Request struct {
 	Method     string
@@ -54,6 +66,9 @@ type Request struct {
 	Jar        *cookiejar.Jar // provides and stores cookies; may be nil
 	Idempotent bool           // safe to send twice
 	Conn       *Conn          // connection on which Start already sent it, or nil
+
+	// Gate, if not nil, can stop the request after a wait for its connection.
+	Gate Gate
 }
 
 // headers returns the header of r with the cookies of its jar.

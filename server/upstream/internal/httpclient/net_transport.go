@@ -90,6 +90,17 @@ func (c *netTransport) send(ctx context.Context, r *Request) (Response, error) {
 
 func (c *netTransport) roundTrip(ctx context.Context, r *Request) (Response, error) {
 	body, sending := newNetBody(ctx)
+	var stopped error
+	if r.Gate != nil { // GotConn runs in this goroutine, before the request is written
+		sending = httptrace.WithClientTrace(sending, &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
+			if stopped == nil {
+				stopped = r.Gate.Pass(ctx)
+			}
+			if stopped != nil {
+				_ = info.Conn.Close()
+			}
+		}})
+	}
 	req := requestTemplate.WithContext(sending) // a copy
 	req.Method, req.URL, req.Host, req.Header = r.Method, r.URL, cmp.Or(c.hostHeader, r.URL.Host), r.headers()
 	if c.proxied && c.hostHeader != "" && r.URL.Scheme == "http" {
@@ -105,7 +116,9 @@ func (c *netTransport) roundTrip(ctx context.Context, r *Request) (Response, err
 	}
 	res, err := c.transport.RoundTrip(req)
 	if err != nil {
-		body.release()
+		if body.release(); stopped != nil {
+			err = &StoppedError{stopped}
+		}
 		return Response{}, err
 	}
 	body.source = res.Body
