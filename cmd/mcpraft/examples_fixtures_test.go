@@ -133,7 +133,7 @@ var fixtures = []fixture{
 const fixtureFunctions = `
 upstream() { mcpraft upstreams add "$@" http://$SAMPLE/mcp --wait 1m > /dev/null; }
 hold() {
-	upstream held; mcpraft guardrails put held --on server/held --action approve; mcpraft token revoke caller
+	upstream held; mcpraft guardrails rm held; mcpraft guardrails put held --on server/held --action approve; mcpraft token revoke caller
 	MCPRAFT_MCP_ADDR=http://$MCP mcpraft tools call held__refund --token $(mcpraft token create caller --role user -o json | jq .token)
 }
 newnode() { mcpraft cluster cert issue $1 --dir /etc/mcpraft > /dev/null; start-empty-node $1; }

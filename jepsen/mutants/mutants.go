@@ -151,8 +151,8 @@ func All() []Mutant {
 		},
 		{
 			Name: "revoked-token-lives", About: "a token that was revoked is known for ever",
-			file: "server/auth/auth.go", old: "	if fault.Of(err) == fault.NotFound {\n		return exchange.Caller{}, errUnknownToken\n	}\n",
-			new:       "	if fault.Of(err) == fault.NotFound {\n		return exchange.Caller{Principal: record.Principal{Issuer: TokenIssuer, Subject: name}, Method: MethodToken, Admin: true}, nil\n	}\n",
+			file: "server/auth/auth.go", old: "	if fault.Of(err) == fault.NotFound {\n		return grant{}, errUnknownToken\n	}\n",
+			new:       "	if fault.Of(err) == fault.NotFound {\n		return grant{caller: exchange.Caller{Principal: record.Principal{Issuer: TokenIssuer, Subject: name}, Method: MethodToken, Admin: true}}, nil\n	}\n",
 			Workloads: []string{"tokens"}, Faults: []string{"kill-follower"}, Claim: "token-revoked",
 		},
 		{

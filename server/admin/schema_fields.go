@@ -83,6 +83,7 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"login.origins":              {title: "Allowed origins", help: "The only destinations of tokens, as SCHEME://HOST[:PORT] or command:NAME; in a file, empty means those of the servers that use the credential."},
 		"login.upstream":             {title: "Server", help: "The server name in the redirect URL."},
 		"login.server_url":           {title: "Server URL", help: "The URL from which the gateway discovers the OAuth provider."},
+		"login.server_ca":            {title: "Server CA", help: "PEM certificates that discovery also trusts for the host of the server URL."},
 		"login.issuer":               {title: "Issuer", help: "The URL of the OAuth provider; empty means that the gateway discovers it."},
 		"login.registration":         {title: "Client registration", enum: "preregistered cimd dynamic", help: "How the gateway gets a client ID; empty selects a method that the provider supports."},
 		"login.auth_method":          {title: "Client authentication", enum: "client_secret_basic client_secret_post none", help: "How a preregistered client sends its secret; empty selects a method that the provider supports."},

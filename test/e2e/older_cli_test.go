@@ -37,10 +37,14 @@ type olderUpdate struct {
 const olderUpstream = " https://a.invalid/mcp --disabled --pool-size " // disabled, so it is never contacted
 
 var olderUpdates = []olderUpdate{
-	{kind: "credential", since: 1, create: "credentials add key --header X-Old --value-file FILE", file: "secret",
-		update: "credentials add key --header X-New --value-file FILE --if-revision REVISION", changes: []string{"X-Old", "X-New"}},
-	{kind: "upstream", since: 1, create: "upstreams add a" + olderUpstream + "6 --pin changes --host-header b.invalid --server-name c.invalid --protocol-version 2025-11-25 --forward-header X-Team --identity-header X-Id",
-		update: "upstreams add a" + olderUpstream + "7 --if-revision REVISION", changes: []string{"size: 6", "size: 7"}},
+	{
+		kind: "credential", since: 1, create: "credentials add key --header X-Old --value-file FILE", file: "secret",
+		update: "credentials add key --header X-New --value-file FILE --if-revision REVISION", changes: []string{"X-Old", "X-New"},
+	},
+	{
+		kind: "upstream", since: 1, create: "upstreams add a" + olderUpstream + "6 --pin changes --host-header b.invalid --server-name c.invalid --protocol-version 2025-11-25 --forward-header X-Team --identity-header X-Id",
+		update: "upstreams add a" + olderUpstream + "7 --if-revision REVISION", changes: []string{"size: 6", "size: 7"},
+	},
 	{kind: "upstream", since: 2, update: "upstreams set a --pool-size 8", changes: []string{"size: 7", "size: 8"}},
 	{kind: "upstream", since: 2, update: "upstreams set a --pool-size 8"},
 	{kind: "upstream", since: 3, update: "upstreams set a --unset host-header,server-name,protocol-version,forward-header,identity-header", changes: []string{
@@ -53,17 +57,25 @@ var olderUpdates = []olderUpdate{
 	{kind: "grant", since: 2, create: "auth grant r anyone --scope one --on tool/a/p", update: "auth grant r anyone --scope one --on tool/a/q", changes: []string{"- tool/a/p", "- tool/a/p\n    - tool/a/q"}},
 	{kind: "block", since: 2, create: "auth block token/agent --reason one", update: "auth block token/agent --reason two", changes: []string{"reason: one", "reason: two"}},
 	{kind: "access", since: 2, create: "auth mode observe --max-staleness 1h", update: "auth mode observe --disclose", changes: []string{"disclose: false", "disclose: true"}},
-	{kind: "limit", since: 2, create: "limits put l --limit 5 --window 1h --per user --failure-mode refuse",
-		update: "limits put l --limit 6 --window 1h --per user --when-unsure refuse", changes: []string{"limit: 5", "limit: 6"}},
+	{
+		kind: "limit", since: 2, create: "limits put l --limit 5 --window 1h --per user --failure-mode refuse",
+		update: "limits put l --limit 6 --window 1h --per user --when-unsure refuse", changes: []string{"limit: 5", "limit: 6"},
+	},
 	{kind: "hidden-tools", since: 2, create: "tools hide tool/a/y", update: "tools hide tool/a/z", changes: []string{"of: tool/a/y\n", "of: tool/a/y\n    - of: tool/a/z\n"}},
-	{kind: "firewall", since: 2, update: "firewall put FILE", file: "default: allow\nrules: [{action: deny, protocol: tcp, source: 192.0.2.1}]",
-		changes: []string{"allow\n  rules: []", "allow\n  rules:\n    - protocol: tcp\n      source: \"192.0.2.1\"\n      action: deny"}},
+	{
+		kind: "firewall", since: 2, update: "firewall put FILE", file: "default: allow\nrules: [{action: deny, protocol: tcp, source: 192.0.2.1}]",
+		changes: []string{"allow\n  rules: []", "allow\n  rules:\n    - protocol: tcp\n      source: \"192.0.2.1\"\n      action: deny"},
+	},
 	{kind: "audit", since: 2, create: "audit settings --when-full refuse --keep-for 24h", update: "audit settings --keep-for 48h", changes: []string{"24h0m0s", "48h0m0s"}},
-	{kind: "guardrail", since: 3, create: "guardrails put g --on server/a --authzen https://a.invalid --qualified-ids --description first",
-		update: "guardrails put g --description second", changes: []string{"first", "second"}},
+	{
+		kind: "guardrail", since: 3, create: "guardrails put g --on server/a --authzen https://a.invalid --qualified-ids --description first",
+		update: "guardrails put g --description second", changes: []string{"first", "second"},
+	},
 	{kind: "guardrail", since: 3, update: "apply -f FILE --adopt", file: "{kind: guardrail, name: g, spec: {on: [server/a], authzen: 'https://a.invalid', description: third}}", changes: []string{"second", "third"}},
-	{kind: "guardrail", since: 3, create: "guardrails put h --on server/a --action approve --notify-format teams --notify-url-credential key --description first",
-		update: "guardrails put h --description second", changes: []string{"first", "second"}},
+	{
+		kind: "guardrail", since: 3, create: "guardrails put h --on server/a --action approve --notify-format teams --notify-url-credential key --description first",
+		update: "guardrails put h --description second", changes: []string{"first", "second"},
+	},
 }
 
 func TestOlderUpdatesCoverEveryKind(t *testing.T) {

@@ -283,8 +283,17 @@ var arguments = table[argument]{
 
 // memberNames includes names that mean something in MCP. As arguments and form fields, they are data.
 var memberNames = table[string]{
-	{12, "note", "note"}, {1, "data", "data"}, {1, "method", "method"}, {1, "type", "type"}, {1, "blob", "blob"}, {1, "mode", "mode"},
-	{1, "role", "role"}, {1, "_meta", "_meta"}, {1, "action", "action"}, {1, "requestState", "requestState"}, {1, "mimeType", "mimeType"},
+	{12, "note", "note"},
+	{1, "data", "data"},
+	{1, "method", "method"},
+	{1, "type", "type"},
+	{1, "blob", "blob"},
+	{1, "mode", "mode"},
+	{1, "role", "role"},
+	{1, "_meta", "_meta"},
+	{1, "action", "action"},
+	{1, "requestState", "requestState"},
+	{1, "mimeType", "mimeType"},
 }
 
 // Each kind of message has different content, so the oracle can identify the source of a leak.

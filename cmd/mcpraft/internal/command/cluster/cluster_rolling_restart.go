@@ -199,7 +199,7 @@ func localNode(t cli.Target, answered adminapi.Status) string {
 // runRestartCommand runs the command. With machine-readable output, the command's stdout is
 // redirected to stderr so that stdout holds only the result.
 func runRestartCommand(ctx context.Context, a *cli.App, args []string) error {
-	at := *a
+	at := cli.App{Stdin: a.Stdin, Stdout: a.Stdout, Stderr: a.Stderr, Getenv: a.Getenv, Environ: a.Environ}
 	if a.Flags.Output != cli.FormatTable {
 		at.Stdout = a.Stderr
 	}
