@@ -73,6 +73,7 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 		t.Errorf("a blocked user signs in: %v", err)
 	}
 	c.must("auth", "unblock", corpID("bob"))
+	bob.settles(t, "wiki", "401")
 	bob = editor.signIn("bob")
 	chat := c.register("Chat")
 	chat.signIn("dan")
