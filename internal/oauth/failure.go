@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 )
 
 // This file classifies the failures of token requests. Outages are listed, and every other failure
@@ -17,7 +18,8 @@ type Error struct {
 	Status int
 	Code   string // "" if the response has no error code
 
-	cause cause
+	cause     cause
+	described cause // according to the words of error_description
 }
 
 func (e *Error) Error() string {
@@ -82,9 +84,24 @@ func isProxyPage(status int, body []byte) bool {
 	return !isOAuthStatus(status) && !json.Valid(body)
 }
 
+// describedCause returns the cause that the description in an error response suggests.
+func describedCause(body []byte) cause {
+	var response struct {
+		Description string `json:"error_description"`
+	}
+	_ = json.Unmarshal(body, &response) // a description is optional
+	switch text := strings.ToLower(response.Description); {
+	case strings.Contains(text, "secret"), strings.Contains(text, "client authentication"), strings.Contains(text, "client credential"):
+		return causeClient
+	case strings.Contains(text, "token"), strings.Contains(text, "code"):
+		return causeGrant
+	}
+	return causeUnclear
+}
+
 // failureOf returns the error for a response without an access token.
 func failureOf(status int, code string, body []byte) *Error {
-	e := &Error{Status: status, Code: errorCode(code), cause: codeCauses[code]}
+	e := &Error{Status: status, Code: errorCode(code), cause: codeCauses[code], described: describedCause(body)}
 	if IsOutageStatus(status) || code == "" && isProxyPage(status, body) {
 		e.cause = causeOutage
 	}

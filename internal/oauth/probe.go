@@ -77,7 +77,9 @@ func (p *Prober) explain(ctx context.Context, at Endpoint, e *Error, response er
 	switch wrong, ok := p.baselineOf(ctx, at, maxAge); {
 	case !ok:
 		return causeOutage
-	case wrong != *probed:
+	case e.Code == probed.Code && probed.suggestsClient(): // an expired secret can differ from a wrong secret
+		return causeClient
+	case wrong.Status != probed.Status || wrong.Code != probed.Code:
 		return causeGrant
 	case probed.cause == causeGrant: // the provider checks the code before the client
 		return e.likelyCause()
@@ -85,6 +87,13 @@ func (p *Prober) explain(ctx context.Context, at Endpoint, e *Error, response er
 		return causeOutage
 	}
 	return causeClient
+}
+
+// suggestsClient reports whether an unclear response to a probe points to the client. RFC 6749 defines
+// unauthorized_client that way, but Atlassian sends it with HTTP 403 for a dead refresh token.
+func (e *Error) suggestsClient() bool {
+	return e.cause == causeUnclear &&
+		(e.described == causeClient || e.described == causeUnclear && e.Code == "unauthorized_client" && isOAuthStatus(e.Status))
 }
 
 func (at Endpoint) probe(ctx context.Context, as Client) error {

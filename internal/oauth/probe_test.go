@@ -27,7 +27,7 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 		return causeOf(err)
 	}
 	for _, unclear := range []string{
-		`400||`, `401||`, `400||{"error":"invalid_request"}`, `400||{"error":"unauthorized_client"}`, `401||{"error":"unauthorized_client"}`,
+		`400||`, `401||`, `400||{"error":"invalid_request"}`, `400||{"error":"unauthorized_client","error_description":"invalid refresh token"}`,
 		`403||{"error":"unauthorized_client"}`, `401||{"error":"access_denied"}`, `400||no such token`, `200||{"error":"something_new"}`,
 	} {
 		if got := causeWith(provider{dead: unclear, wrong: invalidClient}, "current"); got != causeGrant {
@@ -35,6 +35,15 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 		}
 		if got := causeWith(provider{dead: invalidGrant, wrong: unclear}, "expired"); got != causeClient {
 			t.Errorf("%s for an expired secret has the cause %d", unclear, got)
+		}
+	}
+	for _, expired := range []string{
+		`400||{"error":"unauthorized_client"}`, `401||{"error":"unauthorized_client"}`, `403||{"error":"unauthorized_client","error_description":"the secret has expired"}`,
+	} {
+		for _, wrong := range []string{invalidClient, expired} {
+			if got := causeWith(provider{dead: expired, wrong: wrong}, "current"); got != causeClient {
+				t.Errorf("%s for an expired secret and %s for a wrong secret have the cause %d", expired, wrong, got)
+			}
 		}
 	}
 	for _, outage := range []string{
