@@ -3,6 +3,7 @@ package oauth
 import (
 	"cmp"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 )
@@ -38,6 +39,22 @@ func Covers(resource, server string) bool {
 	// Servers differ in how they resolve /.., /..; and a second encoding.
 	escapes := r.path != "/" && (strings.Contains(rest, "..") || strings.Contains(rest, "%"))
 	return valid && r.origin == s.origin && below && !escapes
+}
+
+// Follows reports whether a token for resource that was sent to the URL from can follow a redirect.
+func Follows(resource, from, to string) bool { return Covers(resource, to) || Covers(from, to) }
+
+// IsMessageEndpoint reports whether a token for resource that opened an HTTP+SSE stream can go to the
+// endpoint that the stream names. The resource is usually the URL of the stream, and servers put the
+// endpoint next to that URL.
+func IsMessageEndpoint(resource, stream, endpoint string) bool {
+	s, _ := addressOf(stream)
+	e, _ := addressOf(endpoint)
+	dir, name := path.Split(strings.TrimSuffix(s.path, "/"))
+	beside := func(name string) bool { return Covers(s.origin+(&url.URL{Path: dir + name}).EscapedPath(), endpoint) }
+	rest, _ := strings.CutPrefix(e.path, dir)
+	return Follows(resource, stream, endpoint) || name == "sse" && beside("") && strings.Count(rest, "/") == 1 ||
+		slices.ContainsFunc([]string{"message", "messages", "mcp/message", "mcp/messages"}, beside)
 }
 
 // Uncovered returns the URLs that are not allowed to receive a token for resource. inUse lists the

@@ -7,6 +7,7 @@ import (
 	"net/url"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
@@ -84,7 +85,8 @@ func (s *site) roundTrip(ctx context.Context, r *httpclient.Request) (*response,
 var errRedirect = errors.New("redirected elsewhere")
 
 // redirectTarget returns the target of a 307 or 308 response if it has the same origin. Messages
-// never go to a host other than the registered host, because they carry credentials.
+// never go to a host other than the registered host, because they carry credentials. The token
+// of an account also stays within its resource.
 func redirectTarget(from *url.URL, res *response) (*url.URL, error) {
 	location := res.Header.Get("Location")
 	if len(location) > maxLocationLength {
@@ -94,10 +96,23 @@ func redirectTarget(from *url.URL, res *response) (*url.URL, error) {
 	if err != nil || location == "" || to.User != nil {
 		return nil, errRedirect
 	}
-	if res.site.replaceHostOverride(to); !httpclient.SameOrigin(from, to) {
+	if res.site.replaceHostOverride(to); !httpclient.SameOrigin(from, to) || !res.site.accountReaches(oauth.Follows, from, to) {
 		return nil, errRedirect
 	}
 	return to, nil
+}
+
+// accountReaches reports whether the token of the account at s, if any, can go to a URL that the server
+// has named in a response from another URL.
+func (s *site) accountReaches(allowed func(resource, from, to string) bool, from, to *url.URL) bool {
+	if s == nil || s.up.account == nil {
+		return true
+	}
+	var resource string
+	if account, ok := s.up.account.(interface{ Resource() string }); ok {
+		resource = account.Resource()
+	}
+	return allowed(resource, from.String(), to.String())
 }
 
 // post sends a message that expects no response: a notification, or the response to a

@@ -8,6 +8,7 @@ import (
 	"net/url"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -112,6 +113,10 @@ func (s *site) endpoint(uri string) (*url.URL, error) {
 	if s.replaceHostOverride(to); !httpclient.SameOrigin(s.url, to) {
 		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint on another server", s.up.rec.Alias).
 			WithHint("the endpoint must have the scheme, host and port of the registered URL")
+	}
+	if !s.accountReaches(oauth.IsMessageEndpoint, s.url, to) {
+		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint outside the resource of the account's token", s.up.rec.Alias).
+			WithHint("configure the server to name an endpoint next to the registered URL, such as /crm/messages for /crm/sse")
 	}
 	return to, nil
 }

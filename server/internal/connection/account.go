@@ -40,6 +40,7 @@ func newAccount(m *Manager, e *entry, rec *record.Connection) *Account {
 // A Usable is an *Account or an *Exchanged. It has the methods of upstream.Account.
 type Usable interface {
 	Login() uint64
+	Resource() string
 	Context() context.Context
 	Header(ctx context.Context, alias string) (name, value string, err error)
 	Refused(value string) bool
@@ -175,6 +176,15 @@ func (m *Manager) Await(ctx context.Context, credential string, user record.Prin
 
 // Login identifies the login. It is never 0.
 func (a *Account) Login() uint64 { return a.login }
+
+// Resource returns the resource for which the account's tokens are issued, or "" if there is none.
+func (a *Account) Resource() string {
+	s, err := a.current("")
+	if err != nil {
+		return ""
+	}
+	return s.credential.Resource
+}
 
 // Context returns a context that is canceled when the account ends.
 func (a *Account) Context() context.Context { return a.ctx }

@@ -148,3 +148,6 @@ func (m *Manager) UseSignIn(ctx context.Context, t *Target, propose Proposer) er
 	listing.Login.Catalog = t.User
 	return propose(ctx, &fsm.PutCredential{Credential: listing, IfRevision: listing.Revision})
 }
+
+// Resource returns the resource for which the tokens are exchanged, or "" if there is none.
+func (e *Exchanged) Resource() string { return e.credential.Resource }
