@@ -8,7 +8,7 @@ import (
 )
 
 // AdminCheckPath is where the gateway's MCP port reports whether URLs belong to its admin API. The
-// query has one parameter url for each.
+// query has one parameter url for each. With the parameter mcp instead, it checks MCP addresses.
 const AdminCheckPath = "/connections/-/admin-api"
 
 // An AdminCheck is the response at AdminCheckPath.
@@ -20,7 +20,16 @@ type AdminCheck struct {
 // CheckAdminURLs asks the gateway at server whether urls belong to its admin API. known is false if
 // server is not a gateway, or is an older release.
 func CheckAdminURLs(ctx context.Context, client *http.Client, server string, urls []string) (c AdminCheck, known bool, err error) {
-	err = fetchJSON(ctx, client, server+AdminCheckPath+"?"+url.Values{"url": urls}.Encode(), &c)
+	return checkURLs(ctx, client, server, url.Values{"url": urls})
+}
+
+// CheckMCPURLs is like CheckAdminURLs for the gateway's MCP addresses.
+func CheckMCPURLs(ctx context.Context, client *http.Client, server string, urls []string) (c AdminCheck, known bool, err error) {
+	return checkURLs(ctx, client, server, url.Values{"mcp": urls})
+}
+
+func checkURLs(ctx context.Context, client *http.Client, server string, query url.Values) (c AdminCheck, known bool, err error) {
+	err = fetchJSON(ctx, client, server+AdminCheckPath+"?"+query.Encode(), &c)
 	if errors.Is(err, errNoDocument) {
 		return AdminCheck{}, false, nil
 	}

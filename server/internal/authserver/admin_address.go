@@ -69,3 +69,46 @@ func (s *Server) isAdminURL(address string, nodes []string) bool {
 		return port == nodePort && (strings.EqualFold(u.Hostname(), host) || loopback || balancer)
 	})
 }
+
+// CheckMCPURLs reports the first of urls that is not an MCP address of this cluster. The CLI's token is
+// valid for the admin API wherever the CLI sends it.
+func (s *Server) CheckMCPURLs(ctx context.Context, urls ...string) (check oauth.AdminCheck, err error) {
+	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return check, err
+	}
+	defer view.Close()
+	var nodes []string
+	for m, err := range view.Members() {
+		if err != nil {
+			return check, err
+		}
+		nodes = append(nodes, m.MCPAddr)
+	}
+	if i := slices.IndexFunc(urls, func(address string) bool { return !s.isMCPURL(address, nodes) }); i >= 0 {
+		check = oauth.AdminCheck{Unknown: urls[i], Use: s.c.PublicURL}
+	}
+	return check, nil
+}
+
+// isMCPURL reports whether address is configured, or has the MCP port of a node and a host as in
+// isAdminURL. Nodes do not advertise their TCP ports, so only the host of such an address is compared.
+func (s *Server) isMCPURL(address string, nodes []string) bool {
+	if oauth.Covers(s.c.PublicURL, address) || slices.ContainsFunc(s.c.AdminURLs, func(own string) bool { return oauth.Covers(own, address) }) {
+		return true
+	}
+	u, err := url.Parse(address)
+	if err != nil || u.User != nil || u.Host == "" {
+		return false
+	}
+	public, _ := url.Parse(s.c.PublicURL) // the configuration has checked it
+	port := cmp.Or(u.Port(), map[string]string{"http": "80", "ws": "80", "https": "443", "wss": "443"}[u.Scheme])
+	return slices.ContainsFunc(nodes, func(node string) bool {
+		host, nodePort, _ := net.SplitHostPort(node) // an invalid address has no port
+		own := strings.EqualFold(u.Hostname(), host) || strings.EqualFold(u.Hostname(), public.Hostname())
+		if u.Scheme == "tcp" || u.Scheme == "tls" {
+			return own || oauth.IsLoopbackRedirect("http://"+u.Host) && oauth.IsLoopbackRedirect("http://"+node)
+		}
+		return port == nodePort && (own || oauth.IsLoopbackRedirect("http://"+u.Host))
+	})
+}

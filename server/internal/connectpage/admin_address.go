@@ -23,6 +23,9 @@ func (v *visit) serveAdminCheck() error {
 		return errNoPage
 	}
 	check, _, err := v.c.SignIns.CheckAdminURLs(v.r.Context(), v.r.URL.Query()["url"]...)
+	if urls := v.r.URL.Query()["mcp"]; len(urls) > 0 {
+		check, err = v.c.SignIns.CheckMCPURLs(v.r.Context(), urls...)
+	}
 	if err != nil {
 		return err
 	}

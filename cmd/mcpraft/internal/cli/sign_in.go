@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -86,6 +87,8 @@ type renewal struct {
 	context SavedContext
 	retryAt time.Time
 	written time.Time // of the file, when it was last read
+
+	confirmed []string // the MCP addresses from the user that the cluster has confirmed
 }
 
 // token returns the context's token, and renews it first if that is due. It returns an error only if
@@ -176,6 +179,36 @@ func (t Target) SignInURL() string {
 	t.renewal.mu.Lock()
 	defer t.renewal.mu.Unlock()
 	return t.renewal.context.SignIn.URL
+}
+
+// CheckMCPURLs returns an error if t.Token comes from a sign-in, and its cluster reports that one of urls
+// is not an MCP address. It remembers confirmed URLs, so that a failover does not need the public URL.
+func (t Target) CheckMCPURLs(ctx context.Context, urls ...string) error {
+	r := t.renewal
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	server := r.context.SignIn.URL
+	urls = slices.DeleteFunc(Map(urls, t.URL), func(u string) bool { return oauth.Covers(server, u) || slices.Contains(r.confirmed, u) })
+	if len(urls) == 0 {
+		return nil
+	}
+	var check oauth.AdminCheck
+	err := r.context.withOAuthClient(ctx, func(ctx context.Context, client *http.Client) (err error) {
+		check, _, err = oauth.CheckMCPURLs(ctx, client, server, urls)
+		return err
+	})
+	switch {
+	case err != nil:
+		return fault.New(fault.Unreachable, "cannot check the MCP address at %s: %v", server, err).WithHint("try again, or use an API token (--token)")
+	case check.Unknown != "":
+		return fault.New(fault.Invalid, "cannot use a sign-in at %.200s: it is not an MCP address of the cluster at %s", check.Unknown, server).
+			WithHint("set MCPRAFT_MCP_ADDR=%s and omit --via, or use an API token (--token)", shell.Quote(server))
+	}
+	r.confirmed = append(r.confirmed, urls...)
+	return nil
 }
 
 // CheckAdminURLs returns an error unless the cluster that signs users in at server confirms that urls

@@ -106,6 +106,9 @@ func CompareBool(a, b bool) int {
 // Open starts a session with an upstream or virtual server, or with all upstreams if alias is "".
 // The caller must close the client.
 func (g *Gateway) Open(ctx context.Context, alias string, c mcpclient.Config) (*mcpclient.Client, mcpclient.Server, error) {
+	if err := g.Target.CheckMCPURLs(ctx, g.Target.MCP...); err != nil {
+		return nil, mcpclient.Server{}, err
+	}
 	for _, base := range g.Bases {
 		c.URLs = append(c.URLs, base+cli.Endpoint{Server: alias, Find: g.Find}.Path())
 	}
@@ -168,6 +171,9 @@ func (g *Gateway) timeoutError(ctx context.Context, alias string) error {
 
 // Endpoints returns the URLs of an endpoint on all currently known MCP ports.
 func Endpoints(ctx context.Context, a *cli.App, t cli.Target, at cli.Endpoint) ([]string, error) {
+	if err := t.CheckMCPURLs(ctx, t.MCP...); err != nil {
+		return nil, err
+	}
 	admin, err := t.Client(a.Flags.Timeout, t.Addresses...)
 	if err != nil {
 		return nil, err

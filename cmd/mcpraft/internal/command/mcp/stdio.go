@@ -65,6 +65,9 @@ Logs are written to standard error.`,
 			if err != nil {
 				return cli.UsageError(cmd, err)
 			}
+			if err := t.CheckMCPURLs(cmd.Context(), node); err != nil {
+				return err
+			}
 			o.Endpoint = strings.TrimSuffix(node, "/") + e.Path()
 			return bridge.Run(cmd.Context(), a.Stdin, a.Stdout, transport, o)
 		},
