@@ -90,9 +90,22 @@ func (t *tx) saveUser(u *record.User) {
 // observe records a token of a user. It changes the watched record only if the token has news.
 func (t *tx) observe(o *Observation) {
 	u := t.userOrNew(o.User)
+	if u.IsOtherAccount(o.Identity.Account) {
+		return
+	}
+	if u.LacksAccount(o.Identity.Account) && o.Identity.Issued > u.Revoked {
+		u.Accounts = append(u.Accounts, o.Identity.Account)
+	}
+	former := u.Identity.VerifiedEmail()
 	u.Identity, u.FirstSeen = u.IdentityWith(o.Identity), cmp.Or(u.FirstSeen, t.now)
-	if email := u.Identity.VerifiedEmail(); email != "" {
-		t.claimAddress(u, record.AddressOf(o.User.Issuer, email))
+	email := u.Identity.VerifiedEmail()
+	if former != email {
+		t.removeHolder(o.User, former)
+	}
+	if email != "" {
+		h := record.AddressOf(o.User.Issuer, email)
+		t.claimAddress(u, h)
+		t.addHolder(o.User, h)
 	}
 	if o.Identity.Issued > u.Rejected {
 		u.Rejected = 0
@@ -117,10 +130,31 @@ func (t *tx) claimAddress(u *record.User, h record.Hash) {
 	}
 }
 
+// addHolder records that p presents an address, if another user owns it.
+func (t *tx) addHolder(p record.Principal, h record.Hash) {
+	if a := t.address(h); a != nil && a.Owner != p && !slices.Contains(a.Others, p) {
+		a.Others = append(a.Others[max(0, len(a.Others)+1-record.MaxAddressHolders):], p)
+		addresses.put(t, nil, a)
+	}
+}
+
+// removeHolder reverses addHolder. email can be empty.
+func (t *tx) removeHolder(p record.Principal, email string) {
+	if email == "" {
+		return
+	}
+	if a := t.address(record.AddressOf(p.Issuer, email)); a != nil && slices.Contains(a.Others, p) {
+		a.Others = slices.DeleteFunc(a.Others, func(other record.Principal) bool { return other == p })
+		addresses.put(t, nil, a)
+	}
+}
+
 // moveAddress gives an address to another owner, or to nobody if to is the zero Principal. The
 // tokens that the former owner already has do not claim it again.
 func (t *tx) moveAddress(h record.Hash, to record.Principal) {
+	var others []record.Principal
 	if old := t.address(h); old != nil {
+		others = old.Others
 		addresses.remove(t, old)
 		u := t.userOrNew(old.Owner)
 		u.Addresses = slices.DeleteFunc(u.Addresses, func(own record.Hash) bool { return own == h })
@@ -133,6 +167,9 @@ func (t *tx) moveAddress(h record.Hash, to record.Principal) {
 		u := t.userOrNew(to)
 		t.claimAddress(u, h)
 		t.saveUser(u)
+	}
+	for _, p := range others {
+		t.addHolder(p, h)
 	}
 }
 
@@ -179,7 +216,9 @@ func (t *tx) signOutBlocked(b *record.Block) {
 		t.signOut(s.Principal(), cutoffSignedOut)
 	case s.Kind == record.SubjectEmail:
 		if a := t.address(s.Address()); a != nil {
-			t.signOut(a.Owner, cutoffSignedOut)
+			for _, p := range append(a.Others, a.Owner) {
+				t.signOut(p, cutoffSignedOut)
+			}
 		}
 	}
 }
@@ -187,7 +226,7 @@ func (t *tx) signOutBlocked(b *record.Block) {
 // eraseUser removes what describes a person, and retains what restricts access.
 func (t *tx) eraseUser(p record.Principal, at record.LogTime) {
 	if u := t.user(p); u != nil {
-		u.Identity, u.Erased = record.Identity{Account: u.Identity.Account}, at
+		u.Identity, u.Erased = record.Identity{}, at
 		t.saveUser(u)
 		t.put(presenceKey(t.scope, p), t.encode(&record.Presence{LastSeen: t.presence(p).LastSeen}))
 	}
@@ -226,6 +265,15 @@ func (v *View) AddressOwner(scope record.Scope, h record.Hash) (record.Principal
 	var a record.Address
 	_, err := v.read(addressKey(scope, h), &a)
 	return a.Owner, err
+}
+
+// AddressHolders returns the owner of an address, followed by the other users who present it.
+func (v *View) AddressHolders(scope record.Scope, h record.Hash) ([]record.Principal, error) {
+	var a record.Address
+	if _, err := v.read(addressKey(scope, h), &a); err != nil || a.Owner.Subject == "" {
+		return nil, err
+	}
+	return append([]record.Principal{a.Owner}, a.Others...), nil
 }
 
 // A UserMatch is a result of SearchUsers. The case of its names is folded as by record.FoldASCII.

@@ -117,7 +117,7 @@ func (c *ReleaseAddress) apply(t *tx) Outcome {
 	if isSubject {
 		t.eraseUser(c.From, t.now)
 		u = t.userOrNew(c.From)
-		u.Identity.Account = record.Account{}
+		u.Accounts = nil
 		t.saveUser(u)
 		t.signOut(c.From, cutoffRevoked)
 	}
@@ -161,6 +161,7 @@ func (c *PurgeUsers) apply(t *tx) Outcome {
 		for _, h := range u.Addresses {
 			t.remove(addressKey(t.scope, h))
 		}
+		t.removeHolder(p, u.Identity.VerifiedEmail())
 		if u.FirstSeen != 0 {
 			t.removeIndex(userNameKey(t.scope, u))
 			t.addCount(tableUserCount.key(t.scope), -1)
@@ -182,6 +183,30 @@ func (v *View) IssuerIDs(scope record.Scope, name string) ([]string, error) {
 	var h record.IssuerHistory
 	_, err := v.read(tableIssuer.textKey(scope, name), &h)
 	return h.IDs, err
+}
+
+// FormerIssuerIDs returns the other IDs that an issuer has had, sorted. It follows shared IDs from one
+// name to the next, so that the result survives any sequence of new URLs and new names.
+func (v *View) FormerIssuerIDs(scope record.Scope, name, id string) ([]string, error) {
+	var histories []record.IssuerHistory
+	for h, err := range viewRecords[record.IssuerHistory](v, tableIssuer.key(scope), prefixEnd(tableIssuer.key(scope))) {
+		if err != nil {
+			return nil, err
+		}
+		histories = append(histories, h)
+	}
+	ids := []string{id}
+	for before := 0; before < len(ids); {
+		before = len(ids)
+		for _, h := range histories {
+			if h.Name == name || slices.ContainsFunc(h.IDs, func(other string) bool { return slices.Contains(ids, other) }) {
+				ids = append(ids, h.IDs...)
+			}
+		}
+		slices.Sort(ids)
+		ids = slices.Compact(ids)
+	}
+	return slices.DeleteFunc(ids, func(other string) bool { return other == id }), nil
 }
 
 // RecordIssuer adds an ID to the history of an issuer name.

@@ -10,11 +10,13 @@ import (
 
 // Limits on users.
 const (
-	MaxUserName      = 128 // bytes
-	MaxEmail         = 254 // bytes
-	MaxUserAddresses = 32  // that one user owns; further addresses match no grant
-	MaxUserClients   = 16  // whose names are stored; the oldest is dropped
-	MaxIssuerIDs     = 16  // stored for one issuer name; the oldest is dropped
+	MaxUserName       = 128 // bytes
+	MaxEmail          = 254 // bytes
+	MaxUserAddresses  = 32  // that one user owns; further addresses match no grant
+	MaxUserClients    = 16  // whose names are stored; the oldest is dropped
+	MaxUserAccounts   = 32  // clients whose sub is compared; further clients are not compared
+	MaxAddressHolders = 32  // stored besides the owner of an address; the oldest is dropped
+	MaxIssuerIDs      = 16  // stored for one issuer name; the oldest is dropped
 )
 
 // An EmailStatus is what an issuer reports about an email address.
@@ -33,7 +35,7 @@ type Identity struct {
 	Email    string      `cbor:"3,keyasint,omitempty"` // see FoldASCII
 	Status   EmailStatus `cbor:"4,keyasint,omitempty"`
 	Issued   LogTime     `cbor:"5,keyasint,omitempty"` // of the token that last changed a claim
-	Account  Account     `cbor:"6,keyasint,omitzero"`  // set only if the user's subject is an address
+	Account  Account     `cbor:"6,keyasint,omitzero"`  // of a token whose subject is an address; see User.Accounts
 }
 
 // An Account identifies the provider's account behind a subject that can be reassigned. A provider
@@ -43,8 +45,9 @@ type Account struct {
 	Sub    Hash `cbor:"2,keyasint"`
 }
 
-// Conflicts reports whether a and b are different accounts.
-func (a Account) Conflicts(b Account) bool { return a.Client == b.Client && a.Sub != b.Sub }
+// Undated is the Identity.Issued of a token without an iat claim. Such a token can have any age, so it
+// counts as older than every other token and every cutoff.
+const Undated LogTime = 1
 
 // VerifiedEmail returns the address if it is verified, or "".
 func (i *Identity) VerifiedEmail() string {
@@ -106,6 +109,18 @@ type User struct {
 	Revoked   LogTime `cbor:"8,keyasint,omitempty"`  // also ends the provider's JWTs, and API tokens
 	Rejected  LogTime `cbor:"9,keyasint,omitempty"`  // by the provider; withholds personal accounts
 	Erased    LogTime `cbor:"10,keyasint,omitempty"` // their claims are ignored
+
+	Accounts []Account `cbor:"11,keyasint,omitempty"` // the first account that each client presented
+}
+
+// IsOtherAccount reports whether the client of a has presented another account as this user.
+func (u *User) IsOtherAccount(a Account) bool {
+	return slices.ContainsFunc(u.Accounts, func(own Account) bool { return own.Client == a.Client && own.Sub != a.Sub })
+}
+
+// LacksAccount reports whether a must be added to u.Accounts.
+func (u *User) LacksAccount(a Account) bool {
+	return a != Account{} && len(u.Accounts) < MaxUserAccounts && !slices.ContainsFunc(u.Accounts, func(own Account) bool { return own.Client == a.Client })
 }
 
 // Known reports whether the user has ever authenticated.
@@ -131,9 +146,7 @@ func (u *User) IdentityWith(claimed Identity) Identity {
 	if newer.Email == "" || newer.Email == older.Email {
 		merged.Email, merged.Status = older.Email, cmp.Or(newer.Status, older.Status)
 	}
-	if merged.Account = cmp.Or(newer.Account, older.Account); claimed.Account.Conflicts(u.Identity.Account) {
-		merged.Account = u.Identity.Account
-	}
+	merged.Account = u.Identity.Account
 	if merged.Issued = u.Identity.Issued; merged != u.Identity {
 		merged.Issued = newer.Issued
 	}
@@ -146,6 +159,7 @@ func (u *User) Validate() error {
 	p.principal("principal", u.Principal)
 	p.atMost("sign_ins", len(u.SignIns), MaxUserSignIns)
 	p.atMost("addresses", len(u.Addresses), MaxUserAddresses)
+	p.atMost("accounts", len(u.Accounts), MaxUserAccounts)
 	return errors.Join(p.err(), u.Profile.Validate(), u.Identity.Validate())
 }
 
@@ -168,6 +182,8 @@ type ClientName struct {
 type Address struct {
 	Hash  Hash      `cbor:"1,keyasint"` // see AddressOf
 	Owner Principal `cbor:"2,keyasint"`
+
+	Others []Principal `cbor:"3,keyasint,omitempty"` // who currently present the address, oldest first
 }
 
 // An IssuerHistory lists the IDs that nodes have configured under one issuer name, oldest first.

@@ -25,7 +25,7 @@ type Config struct {
 	Staleness func() time.Duration // upper bound on the age of Replica; nil means never stale
 	Logger    *slog.Logger         // nil discards logs
 
-	Issuers    map[string]string     // IDs of the configured issuers, by name; the blocks of a former ID apply to the current ID
+	Issuers    map[string]string     // IDs of the configured issuers, by name; a block applies under all of an issuer's IDs
 	ListedName record.NameLookup     // resolves listed tool names for pattern matching
 	Registerer prometheus.Registerer // nil disables metrics
 }

@@ -10,41 +10,48 @@ import (
 
 // impliedBlocks holds the blocks that apply beyond the subject that they name.
 type impliedBlocks struct {
-	subjects  map[string]*record.Block      // owners of blocked addresses, and subjects under an issuer's current ID
+	subjects  map[string]*record.Block      // holders of blocked addresses, and subjects under an issuer's other IDs
 	addresses map[record.Hash]*record.Block // blocked addresses
 }
 
 // implyBlocks computes p.implied. issuers is as in Config.
 func (p *Policy) implyBlocks(view *fsm.View, issuers map[string]string) error {
-	successors := make(map[string][]string) // current IDs by former ID
+	related := make(map[string][]string) // the other IDs to which the blocks of an ID apply
+	current := slices.Collect(maps.Values(issuers))
 	for name, id := range issuers {
-		ids, err := view.IssuerIDs(0, name)
+		formers, err := view.FormerIssuerIDs(0, name, id)
 		if err != nil {
 			return err
 		}
-		for _, former := range slices.DeleteFunc(ids, func(other string) bool { return other == id }) {
-			successors[former] = append(successors[former], id)
+		// API tokens still act under a former ID. An ID that another issuer now has keeps its own users.
+		retired := slices.DeleteFunc(slices.Clone(formers), func(former string) bool { return slices.Contains(current, former) })
+		related[id] = append(related[id], retired...)
+		for _, former := range formers {
+			if related[former] = append(related[former], id); slices.Contains(retired, former) {
+				related[former] = append(related[former], retired...)
+			}
 		}
 	}
 	implied := impliedBlocks{make(map[string]*record.Block), make(map[record.Hash]*record.Block)}
 	for _, b := range p.blocks {
 		s, _ := record.ParseSubject(b.Subject)
-		var owners []string // the same subjects under each ID
-		ids := append([]string{s.Issuer}, successors[s.Issuer]...)
+		var holders []record.Principal
+		ids := append([]string{s.Issuer}, related[s.Issuer]...)
 		for i, id := range ids {
 			if s.Issuer = id; s.Kind == record.SubjectEmail {
 				addBlock(implied.addresses, s.Address(), b)
-				owner, err := view.AddressOwner(0, s.Address())
+				more, err := view.AddressHolders(0, s.Address())
 				if err != nil {
 					return err
-				} else if owner.Subject != "" {
-					owners = append(owners, owner.Subject)
 				}
+				holders = append(holders, more...)
 			} else if i > 0 {
 				addBlock(implied.subjects, s.String(), b)
 			}
-			for _, owner := range owners {
-				addBlock(implied.subjects, record.UserOf(record.Principal{Issuer: id, Subject: owner}).String(), b)
+		}
+		for _, holder := range holders {
+			for _, holder.Issuer = range ids {
+				addBlock(implied.subjects, record.UserOf(holder).String(), b)
 			}
 		}
 	}

@@ -15,10 +15,13 @@ func TestBlocksFollowAddressesAndIssuers(t *testing.T) {
 	replica.Watch(a.Changed)
 	for _, c := range []fsm.Command{
 		&fsm.SetClusterVersion{Version: fsm.UsersSince},
-		&fsm.RecordIssuer{Name: "corp", ID: "old"},
-		&fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "user:old#1"}, {Subject: "email:old#a@example.org"}}},
+		&fsm.RecordIssuer{Name: "former-name", ID: "old"},
+		&fsm.RecordIssuer{Name: "former-name", ID: "new"},
+		&fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "user:old#1"}, {Subject: "user:new#4"}, {Subject: "email:old#a@example.org"}}},
 		&fsm.ObserveUsers{Observations: []fsm.Observation{{
 			User: record.Principal{Issuer: "old", Subject: "2"}, Identity: record.Identity{Email: "a@example.org", Status: record.EmailVerified, Issued: 1},
+		}, {
+			User: record.Principal{Issuer: "old", Subject: "5"}, Identity: record.Identity{Email: "a@example.org", Status: record.EmailVerified, Issued: 1},
 		}}},
 	} {
 		replica.Must(t, actor, c)
@@ -34,6 +37,8 @@ func TestBlocksFollowAddressesAndIssuers(t *testing.T) {
 		blocked bool
 	}{
 		{exchange.Caller{Principal: user("new", "1")}, true},
+		{exchange.Caller{Principal: user("old", "4")}, true},
+		{exchange.Caller{Principal: user(record.TokenIssuer, "ci"), Creators: []record.Principal{user("old", "5")}}, true},
 		{exchange.Caller{Principal: user("other", "1")}, false},
 		{exchange.Caller{Principal: user("old", "2")}, true},
 		{exchange.Caller{Principal: user("new", "2")}, true},

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -32,13 +31,13 @@ func (v *verifier) identity(c claims) *record.Identity {
 	i := &record.Identity{
 		Name:     cleanName(c.textAt(cmp.Or(v.c.NameClaim, "name"))),
 		Username: cleanName(cmp.Or(c.textAt("preferred_username"), c.textAt("login"))),
-		Issued:   record.LogTimeAt(time.Now()),
+		Issued:   record.Undated,
 	}
-	if issued, _ := c.GetIssuedAt(); issued != nil {
+	if issued, _ := c.GetIssuedAt(); issued != nil && issued.Unix() > 0 {
 		i.Issued = record.LogTimeAt(issued.Time)
 	}
 	email := c.textAt(cmp.Or(v.c.EmailClaim, emailClaim))
-	if !record.IsEmail(email) || safetext.Escape(email) != email {
+	if !record.IsEmail(email) || safetext.Escape(email) != email || strings.ContainsFunc(email, safetext.Blank) {
 		return i
 	}
 	if i.Email = record.FoldASCII(email); i.Email == record.FoldASCII(c.textAt(emailClaim)) {
@@ -74,7 +73,7 @@ func (c claims) emailStatus() (status record.EmailStatus) {
 // cleanName returns a name that a user has chosen as one line of visible characters.
 func cleanName(name string) string {
 	name = strings.Join(strings.Fields(strings.Map(func(r rune) rune {
-		if !unicode.IsSpace(r) && (!unicode.IsGraphic(r) || unicode.Is(unicode.Variation_Selector, r)) {
+		if safetext.Blank(r) {
 			return -1
 		}
 		return r
@@ -88,21 +87,22 @@ func (v *verifier) subjectIsEmail() bool {
 }
 
 // checkSubject rejects a subject that is an unverified address.
-func (v *verifier) checkSubject(c claims, subject string) error {
-	if v.subjectIsEmail() && subject == c.textAt(emailClaim) && c.emailStatus() == record.EmailUnverified {
+func (v *verifier) checkSubject(subject, email string, status record.EmailStatus) error {
+	if v.subjectIsEmail() && record.FoldASCII(subject) == record.FoldASCII(email) && status == record.EmailUnverified {
 		return fault.New(fault.Unauthenticated, "cannot identify the user: %s has not verified the email address", v.c.Name).
 			WithHint("verify the address at %s, and sign in again", v.c.Name)
 	}
 	return nil
 }
 
-// accountOf returns the account of an ID token if the subject does not identify it.
-func (v *verifier) accountOf(c claims) record.Account {
+// accountOf returns the account of a token if the subject does not identify it. An empty client means
+// the gateway's client.
+func (v *verifier) accountOf(c claims, client string) record.Account {
 	sub := c.textAt("sub")
-	if !v.subjectIsEmail() || sub == "" {
+	if !v.subjectIsEmail() || sub == "" || sub == c.textAt(v.c.Subject) {
 		return record.Account{}
 	}
-	return record.Account{Client: sha256.Sum256([]byte(v.c.Login.ClientID)), Sub: sha256.Sum256([]byte(sub))}
+	return record.Account{Client: sha256.Sum256([]byte(cmp.Or(client, v.c.Login.ClientID))), Sub: sha256.Sum256([]byte(sub))}
 }
 
 // separateEmails removes the claims that would verify one document's address once info is merged
@@ -123,7 +123,8 @@ func separateEmails(c, info claims) {
 // userinfo endpoint. It ignores failures, and changes no claim that authorizes the user.
 func (v *verifier) withNames(ctx context.Context, c claims, accessToken string) *record.Identity {
 	own := v.identity(c)
-	if own.Name+own.Username != "" && own.Status != record.EmailUnknown || oauth.HasCompleteIDTokens(v.c.Issuer) {
+	unconfirmed := v.subjectIsEmail() && c.emailStatus() == record.EmailUnknown // whatever trust_email says
+	if own.Name+own.Username != "" && own.Status != record.EmailUnknown && !unconfirmed || oauth.HasCompleteIDTokens(v.c.Issuer) {
 		return own
 	}
 	ctx, cancel := context.WithTimeout(ctx, namesWait)
@@ -140,5 +141,8 @@ func (v *verifier) withNames(ctx context.Context, c claims, accessToken string) 
 	more.Identity.Issued = 0
 	merged := more.IdentityWith(*own)
 	merged.Issued = own.Issued
+	if c.emailStatus() == record.EmailUnknown && merged.Email == more.Identity.Email && more.Identity.Status == record.EmailUnverified {
+		merged.Status = record.EmailUnverified
+	}
 	return &merged
 }

@@ -122,7 +122,10 @@ func (v *verifier) identify(ctx context.Context, token oauth.Token, nonce string
 	if !askedUserInfo {
 		caller.Identity = v.withNames(ctx, c, token.Access)
 	}
-	caller.Identity.Account = v.accountOf(c)
+	if err := v.checkSubject(caller.Principal.Subject, caller.Identity.Email, caller.Identity.Status); err != nil {
+		return none, err
+	}
+	caller.Identity.Account = v.accountOf(c, "")
 	return caller, nil
 }
 

@@ -116,6 +116,7 @@ func (v *verifier) grant(c claims) (g grant, err error) {
 	if err != nil {
 		return g, rejected(err, reasonClaims, err.Error(), "")
 	}
+	caller.Identity.Account = v.accountOf(c, caller.ClientID)
 	if err = v.checkScopes(caller, g.admin); err == nil {
 		g.caller = caller
 	}
@@ -243,7 +244,7 @@ func (v *verifier) caller(c claims) (exchange.Caller, error) {
 	if err := principal.Validate(); err != nil {
 		return none, fault.New(fault.Unauthenticated, "the token's claim %s is not a valid principal: %v", v.c.Subject, err)
 	}
-	if err := v.checkSubject(c, subject); err != nil {
+	if err := v.checkSubject(subject, c.textAt(emailClaim), c.emailStatus()); err != nil {
 		return none, err
 	}
 	client, err := v.client(c)

@@ -81,7 +81,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 	if Reserved(c.Principal.Issuer) {
 		return nil
 	}
-	g.user = fsm.UserKey(c.Principal)
+	g.user, c.Cutoffs = fsm.UserKey(c.Principal), &cutoffs{a, g.issued}
 	return a.readUser(ctx, c.Principal, func(view *fsm.View, u *record.User) error {
 		claimed, hasUsers := *cmp.Or(c.Identity, new(record.Identity)), view.Meta().ClusterVersion >= fsm.UsersSince
 		if hasUsers {
@@ -94,7 +94,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 			return errBlocked
 		case err != nil || !hasUsers:
 			return err
-		case claimed.Account.Conflicts(u.Identity.Account):
+		case u.IsOtherAccount(claimed.Account):
 			return errAccountChanged
 		}
 		if c.Method != MethodJWT { // an API token proves nothing about its user
@@ -102,6 +102,9 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 			return nil
 		}
 		c.Delegated = !g.issued.session && u.Rejected != 0 && g.issued.at <= u.Rejected
+		if c.Delegated { // its iat can be later by the clock skew, but must not lift the rejection
+			claimed.Issued = min(claimed.Issued, u.Rejected)
+		}
 		seen, err := view.Presence(0, c.Principal)
 		g.refresh = seen.LastSeen.Time().Add(fsm.PresenceInterval)
 		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: c.Groups}); isNews(&o, c, u, &seen) {
@@ -112,11 +115,28 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 	})
 }
 
+// cutoffs implements exchange.Cutoffs for one credential.
+type cutoffs struct {
+	auth   *Auth
+	issued issuance
+}
+
+func (k *cutoffs) Check(ctx context.Context, c exchange.Caller) (exchange.Caller, error) {
+	g := grant{caller: c, issued: k.issued}
+	err := k.auth.admitUser(ctx, &g)
+	return g.caller, err
+}
+
+// IsRevoked reports whether a revocation of all of the user's tokens has ended the API token t.
+func IsRevoked(view *fsm.View, u *record.User, t *record.Token) bool {
+	return issuance{at: t.Created}.check(view, u) != nil
+}
+
 // isNews reports whether committing o would change the records of the user of c.
 func isNews(o *fsm.Observation, c *exchange.Caller, u *record.User, seen *record.Presence) bool {
 	issued := o.Identity.Issued
 	return time.Since(seen.LastSeen.Time()) >= fsm.PresenceInterval ||
-		u.IdentityWith(o.Identity) != u.Identity ||
+		u.IdentityWith(o.Identity) != u.Identity || u.LacksAccount(o.Identity.Account) ||
 		c.Email != "" && !u.OwnsEmail() ||
 		u.Rejected != 0 && issued > u.Rejected ||
 		issued >= seen.Issued && issued > u.Erased && !slices.Equal(o.Groups, seen.Groups)
@@ -156,12 +176,18 @@ func (a *Auth) admitLogin(ctx context.Context, c *exchange.Caller) (profile reco
 		if meta.ClusterVersion < fsm.UsersSince {
 			return nil
 		}
-		if c.Identity.Account.Conflicts(u.Identity.Account) {
+		if u.IsOtherAccount(c.Identity.Account) {
 			return errAccountChanged
 		}
 		c.Identity.Issued = max(c.Identity.Issued, issued.at) // iat has only seconds
 		profile.Identity = *c.Identity
-		return BindUser(view, u, c)
+		if err := BindUser(view, u, c); err != nil {
+			return err
+		}
+		if a.c.Blocked(c) { // the login commits nothing, but the block must follow the user through a rename
+			a.c.Observe(fsm.Observation{User: c.Principal, Identity: *c.Identity, Groups: c.Groups})
+		}
+		return nil
 	})
 	return profile, issued, err
 }

@@ -58,6 +58,12 @@ type Request struct {
 	JSONOnly bool
 }
 
+// Cutoffs compares a credential with the sign-outs, revocations and rejections of its user.
+type Cutoffs interface {
+	// Check returns c as it is now, or the reason why its credential was ended. It ignores the expiry.
+	Check(ctx context.Context, c Caller) (Caller, error)
+}
+
 // An Admission holds the token with which a request was admitted.
 type Admission interface {
 	// Authenticate returns the token's current holder, or the reason why it is no longer accepted.

@@ -26,15 +26,21 @@ func (r *Router) reauthorize(ctx context.Context, q *exchange.Request, to *door.
 }
 
 // readmitted repeats the admission of q, and returns q with the current permissions of its token. The
-// expiry of the token does not end a call that has started.
+// expiry of the token does not end a call that has started, but a cutoff of its user does.
 func (r *Router) readmitted(ctx context.Context, q *exchange.Request, started bool) (*exchange.Request, error) {
 	if q.Admission != nil {
 		now, err := q.Admission.Authenticate(ctx)
 		expired := !q.Caller.Expires.IsZero() && !time.Now().Before(q.Caller.Expires)
+		if started && expired && fault.Of(err) == fault.Unauthenticated {
+			if now, err = q.Caller, nil; now.Cutoffs != nil {
+				now, err = now.Cutoffs.Check(ctx, now)
+			}
+		}
 		switch {
-		case started && expired && fault.Of(err) == fault.Unauthenticated:
 		case err != nil:
 			return nil, err
+		case now.Delegated && !q.Caller.Delegated: // the call holds the user's account, approvals and assertion
+			return nil, errUserRejected
 		case now.Key() != q.Caller.Key():
 			changed := *q
 			q, changed.Caller = &changed, now
@@ -42,6 +48,8 @@ func (r *Router) readmitted(ctx context.Context, q *exchange.Request, started bo
 	}
 	return q, r.readmit(q)
 }
+
+var errUserRejected = fault.New(fault.Forbidden, "the identity provider has rejected the user of this call").WithHint("sign in again, and repeat the call")
 
 var errTargetChanged = fault.New(fault.Conflict, "the name in this request now refers to another item or definition").WithHint("list the items again, and repeat the request")
 

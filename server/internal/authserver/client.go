@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/internal/safetext"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 )
 
@@ -103,7 +104,7 @@ func decodeClient(id string) (c client, ok bool) {
 // cleanName shortens a client's name, and removes characters that could disguise it or the page.
 func cleanName(name string) string {
 	name = strings.Map(func(r rune) rune {
-		if !unicode.IsPrint(r) || unicode.Is(unicode.Mn, r) || r == unicode.ReplacementChar {
+		if !unicode.IsPrint(r) || safetext.Blank(r) || unicode.Is(unicode.Mn, r) || r == unicode.ReplacementChar {
 			return -1
 		}
 		return r

@@ -1,6 +1,7 @@
 package authserver
 
 import (
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -161,6 +162,93 @@ func TestAnIssuerIDOutlivesItsURL(t *testing.T) {
 			if got := w.authenticated(token).Principal.Issuer; got != issuer.ID {
 				t.Errorf("the user's issuer is %s", got)
 			}
+		}
+	})
+}
+
+func TestAnOldJWTDoesNotLiftARejection(t *testing.T) {
+	withUsers(t, corp, func(t *testing.T, w *world) {
+		signIn := w.signIn("ann")
+		subject := w.authenticated(signIn.Access).Principal.Subject
+		undated := w.jwtOf(subject, jwt.MapClaims{})
+		w.serveWeb(func(out http.ResponseWriter, _ *http.Request) {
+			http.Error(out, `{"error":"invalid_grant"}`, http.StatusBadRequest)
+		})
+		time.Sleep(20 * time.Minute)
+		w.want("a refresh", w.refresh(signIn.Refresh), invalidGrant)
+		w.serveWeb(nil)
+		for range 2 {
+			time.Sleep(time.Minute)
+			if !w.authenticated(undated).Delegated {
+				t.Error("a JWT without iat reaches the user's accounts")
+			}
+			w.commitObserved()
+		}
+	})
+}
+
+func TestUserInfoCanMarkASubjectAsUnverified(t *testing.T) {
+	for _, trust := range []bool{false, true} {
+		withUsers(t, auth.Issuer{Name: "corp", Issuer: corp.Issuer, Subject: "email", TrustEmail: trust}, func(t *testing.T, w *world) {
+			w.provider.EditClaims(func(kind string, claims jwt.MapClaims) {
+				claims["groups"], claims["email"], claims["email_verified"] = []string{"staff"}, "boss@example.org", false
+				if kind != oauthtest.UserInfo {
+					delete(claims, "email_verified")
+				}
+			})
+			if _, _, err := w.identify("ann"); err == nil {
+				t.Errorf("an unverified address signed in with trust_email = %t", trust)
+			}
+		})
+	}
+}
+
+func TestAnAddressAsSubjectAdmitsOneAccountPerClient(t *testing.T) {
+	withUsers(t, auth.Issuer{Name: "corp", Issuer: corp.Issuer, Subject: "email"}, func(t *testing.T, w *world) {
+		for _, c := range []struct {
+			client, sub string
+			accepted    bool
+		}{{"a", "1", true}, {"b", "2", true}, {"a", "3", false}, {"b", "1", false}, {"a", "1", true}, {"gateway", "4", true}, {"", "5", false}} {
+			token := w.jwtOf(c.sub, jwt.MapClaims{"azp": c.client, "email": "sam@example.org"})
+			if got := w.caller(token); (got != "unauthenticated") != c.accepted {
+				t.Errorf("%+v: got %s", c, got)
+			}
+			w.commitObserved()
+		}
+	})
+}
+
+func TestABlockedLoginClaimsItsAddress(t *testing.T) {
+	withUsers(t, corp, func(t *testing.T, w *world) {
+		w.provider.EditClaims(func(_ string, claims jwt.MapClaims) {
+			claims["email"], claims["email_verified"] = "eve@example.org", true
+		})
+		w.blocked.Store(true)
+		_, _, _ = w.identify("eve")
+		if len(w.observed) != 1 || w.observed[0].Identity.VerifiedEmail() != "eve@example.org" {
+			t.Errorf("observed %+v", w.observed)
+		}
+	})
+}
+
+func TestABlockOfAnAddressSignsOutEveryHolder(t *testing.T) {
+	withUsers(t, corp, func(t *testing.T, w *world) {
+		w.provider.EditClaims(func(_ string, claims jwt.MapClaims) {
+			claims["email"], claims["email_verified"] = "sam@example.org", true
+		})
+		owner, other := w.signIn("old"), w.signIn("new")
+		w.Must(t, node, &fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "email:" + corp.Issuer + "#sam@example.org"}}})
+		w.wantCaller(owner.Access, "unauthenticated")
+		w.wantCaller(other.Access, "unauthenticated")
+	})
+}
+
+func TestNamesLoseBlankCharacters(t *testing.T) {
+	const name = "Al\u3164\u115f\u1160\uffa0\u034f\u17b4\u2800ice"
+	withUsers(t, corp, func(t *testing.T, w *world) {
+		i := w.authenticated(w.jwtOf("1", jwt.MapClaims{"name": name, "email": name + "@example.org"})).Identity
+		if i.Name != "Alice" || i.Email != "" || cleanName(name) != "Alice" {
+			t.Errorf("got %+q, %+q and the client name %+q", i.Name, i.Email, cleanName(name))
 		}
 	})
 }

@@ -48,7 +48,10 @@ type world struct {
 	provider *oauthtest.Provider
 	clientID string
 
-	alarms     sync.Map // messages by name
+	alarms     sync.Map    // messages by name
+	blocked    atomic.Bool // applies to every caller
+	observing  sync.Mutex
+	observed   []fsm.Observation
 	elected    time.Time
 	leaderless atomic.Bool
 	web        atomic.Pointer[http.HandlerFunc] // if set, it gets the requests to all other servers
@@ -90,6 +93,24 @@ func (w *world) serveWeb(f http.HandlerFunc) {
 	}
 }
 
+func (w *world) isBlocked(*exchange.Caller) bool { return w.blocked.Load() }
+
+func (w *world) observe(o fsm.Observation) {
+	w.observing.Lock()
+	defer w.observing.Unlock()
+	w.observed = append(w.observed, o)
+}
+
+// commitObserved commits what authentication has observed.
+func (w *world) commitObserved() {
+	w.observing.Lock()
+	defer w.observing.Unlock()
+	for _, o := range w.observed {
+		w.Must(w.t, node, &fsm.ObserveUsers{Observations: []fsm.Observation{o}})
+	}
+	w.observed = nil
+}
+
 func (w *world) Raise(name, message string) { w.alarms.Store(name, message) }
 func (w *world) Clear(name string)          { w.alarms.Delete(name) }
 
@@ -107,7 +128,7 @@ func inWorld(t *testing.T, issuer auth.Issuer, test func(*testing.T, *world)) {
 		w.Must(t, node, &fsm.PutKeyRing{Ring: ring})
 		w.Must(t, node, &fsm.PutMember{Member: record.Member{Node: "n1", Disk: record.ID{1}, Process: record.ID{1}, PeerAddr: "n:1", Supports: fsm.MaxVersion}})
 		settings := auth.SignIn{Issuers: []string{issuer.Name}, Scopes: []string{"write"}, RedirectURIs: []string{"https://chat.example/oauth/*"}, CIMD: true}
-		a, err := auth.New(auth.Config{Replica: w, Actor: node, Alarms: w, Options: auth.Options{
+		a, err := auth.New(auth.Config{Replica: w, Actor: node, Alarms: w, Blocked: w.isBlocked, Observe: w.observe, Options: auth.Options{
 			Issuers: []auth.Issuer{issuer}, PublicURL: gateway, Root: root, HTTP: &http.Client{Transport: w}, SignIn: settings,
 		}})
 		w.check(err)

@@ -31,6 +31,9 @@ func (d *Directory) checkIssuers(ctx context.Context) (done bool) {
 			if done && !slices.Contains(ids, id) {
 				missing = append(missing, &fsm.RecordIssuer{Name: name, ID: id})
 			}
+			if ids, err = view.FormerIssuerIDs(0, name, id); err != nil {
+				return err
+			}
 			for _, old := range ids {
 				former[old] = name
 			}

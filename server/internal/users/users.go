@@ -3,6 +3,7 @@
 package users
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -83,7 +84,7 @@ func (d *Directory) Observe(o fsm.Observation) {
 			old.Groups = o.Groups
 		}
 		old.Identity = (&record.User{Identity: old.Identity}).IdentityWith(o.Identity)
-		old.Identity.Issued = issued
+		old.Identity.Issued, old.Identity.Account = issued, cmp.Or(old.Identity.Account, o.Identity.Account)
 	} else if len(d.queue) < maxQueue {
 		d.index[o.User], d.queue = len(d.queue), append(d.queue, o)
 		wake(d.observed)
