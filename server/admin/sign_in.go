@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"iter"
 	"net/http"
@@ -101,8 +102,9 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 	}
 	hasCutoffs := hasUsers(view)
 	live, err := authserver.SignInsOf(view, *user)
-	if view.Close(); err != nil {
-		return result, info, err
+	former, formerErr := a.formerIDs(view, *user)
+	if view.Close(); err != nil || formerErr != nil {
+		return result, info, cmp.Or(err, formerErr)
 	}
 	if r.ID == "" {
 		result.Ended = uint64(len(live))
@@ -111,6 +113,9 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 		}
 		if hasCutoffs || r.All {
 			err = a.proposer(c, &info)(ctx, &fsm.SignOutUser{User: *user, All: r.All})
+		}
+		for i := 0; i < len(former) && r.All && err == nil; i++ { // API tokens still act under those IDs
+			err = a.proposer(c, &info)(ctx, &fsm.SignOutUser{User: former[i], All: true})
 		}
 		if err == nil {
 			err = a.c.Connections.SignOut(ctx, *user, a.proposer(c, &info))

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 )
@@ -128,6 +129,9 @@ func usersCalled(view *fsm.View, text string) (found []record.Principal, err err
 func (n *nameResolver) findUser(text string) (none record.Principal, err error) {
 	changes := n.call.route.op.Write
 	found, err := n.findUsers(text, !changes)
+	if err == nil && changes && n.call.route.op.Name != adminapi.OpReleaseAddress.String() {
+		found, err = n.withPresenters(text, found)
+	}
 	switch {
 	case err != nil:
 		return none, err
@@ -141,6 +145,93 @@ func (n *nameResolver) findUser(text string) (none record.Principal, err error) 
 	e := errUnknownUser(text)
 	e.Message = fmt.Sprintf("no known user has the ID or the verified address %.100q", text)
 	return none, e
+}
+
+// withPresenters adds the users who currently present the address text to found.
+func (n *nameResolver) withPresenters(text string, found []record.Principal) ([]record.Principal, error) {
+	addresses, _ := n.addressesNamed(text) // findUsers has checked it
+	err := n.read(func(view *fsm.View) error {
+		for _, s := range addresses {
+			holders, err := view.AddressHolders(0, s.Address())
+			if err != nil {
+				return err
+			}
+			for _, p := range holders {
+				if u, err := view.UserOrNew(0, p); err != nil {
+					return err
+				} else if u.Identity.VerifiedEmail() == s.Name && !slices.Contains(found, p) {
+					found = append(found, p)
+				}
+			}
+		}
+		return nil
+	})
+	return found, err
+}
+
+// formerIDs returns the IDs that a user had before the issuer's URL changed. It omits the IDs that
+// another configured issuer now has.
+func (a *API) formerIDs(view *fsm.View, p record.Principal) (former []record.Principal, err error) {
+	name := a.issuerName(p.Issuer)
+	if name == "" {
+		return nil, nil
+	}
+	ids, err := view.FormerIssuerIDs(0, name, p.Issuer)
+	for _, id := range ids {
+		if a.issuerName(id) == "" {
+			former = append(former, record.Principal{Issuer: id, Subject: p.Subject})
+		}
+	}
+	return former, err
+}
+
+// blockedBy returns a subject, followed by the users whom a block of it stops because they hold its address.
+func (n *nameResolver) blockedBy(subject string) []string {
+	subjects := []string{subject}
+	if s, _ := record.ParseSubject(subject); s.Kind == record.SubjectEmail {
+		_ = n.read(func(view *fsm.View) error { // unreadable holders count as none
+			holders, err := view.AddressHolders(0, s.Address())
+			subjects = append(subjects, subjectsOf(holders)...)
+			return err
+		})
+	}
+	return subjects
+}
+
+// hidesAddress reports whether subject is an email address that the caller must not connect with a user.
+func (c *call) hidesAddress(subject string) bool {
+	return strings.HasPrefix(subject, string(record.SubjectEmail)+":") && c.checkReadsUsers() != nil
+}
+
+// resolveTokenUser replaces an email address in the user of a new token with the ID of its owner. Any
+// other user keeps the literal meaning. The result is a warning, or "".
+func (a *API) resolveTokenUser(ctx context.Context, t *record.Token) (warning string, err error) {
+	n, err := a.newNameResolver(ctx)
+	if err != nil {
+		return "", err
+	}
+	text, retained := t.Principal.String(), false
+	if t.Principal.Issuer == record.TokenIssuer {
+		if text = t.Principal.Subject; !isBareAddress(text) || len(a.c.Issuers) == 0 {
+			return "", nil
+		}
+	} else if !strings.HasPrefix(text, string(record.SubjectEmail)+":") {
+		return n.unknownUserWarning(record.UserOf(t.Principal).String(), "act as", "--for"), nil
+	}
+	_ = n.read(func(view *fsm.View) error { // a new secret must not change the user of an existing token
+		old, err := view.Token(0, t.Name)
+		retained = err == nil && old.Principal == t.Principal
+		return nil
+	})
+	if !retained && n.call.checkReadsUsers() == nil {
+		if owners, err := n.findUsers(text, false); err == nil && len(owners) > 0 {
+			t.Principal, err = n.findUser(text)
+			return "", err
+		} else if err != nil && fault.Of(err) != fault.Invalid {
+			return "", err
+		}
+	}
+	return fmt.Sprintf("warning: the token acts as %s, not as a user of an identity provider, so offboarding the address does not end it; to name a user, pass --for ISSUER#SUBJECT", t.Principal), nil
 }
 
 func (n *nameResolver) errAmbiguous(text string, found []record.Principal) error {

@@ -21,7 +21,9 @@ const responseReserve = 500 * time.Millisecond
 // holdings lists what a user holds.
 type holdings struct {
 	adminapi.Offboarded
+	caller      *call
 	user        record.User
+	former      []record.User // the same user under the former IDs of the issuer
 	grants      []fsm.GrantID
 	approvals   []record.ApprovalID
 	tasks       []record.TaskID
@@ -40,7 +42,7 @@ func (a *API) offboard(ctx context.Context, c *call, r *adminapi.OffboardRequest
 	var before *holdings
 	for again := 0; ; again++ {
 		var command *fsm.ChangeAccess
-		if before, info, err = a.holdingsOf(ctx, p); err == nil {
+		if before, info, err = a.holdingsOf(ctx, c, p); err == nil {
 			command, err = a.offboardCommand(ctx, c, r, before)
 		}
 		if err != nil {
@@ -64,7 +66,7 @@ func (a *API) offboard(ctx context.Context, c *call, r *adminapi.OffboardRequest
 // offboardCommand returns the one command that ends all access of a user. It has the checks of a block.
 func (a *API) offboardCommand(ctx context.Context, c *call, r *adminapi.OffboardRequest, h *holdings) (*fsm.ChangeAccess, error) {
 	p := h.user.Principal
-	if !h.user.Known() && h.user.Revoked == 0 && len(h.grants)+len(h.Tokens)+len(h.Stopped)+len(h.connections)+len(h.sessions)+len(h.Managed) == 0 && !r.Force {
+	if !h.user.Known() && !slices.ContainsFunc(h.former, func(u record.User) bool { return u.Known() }) && h.user.Revoked == 0 && len(h.grants)+len(h.Tokens)+len(h.Stopped)+len(h.connections)+len(h.sessions)+len(h.Managed) == 0 && !r.Force {
 		e := errUnknownUser(r.User)
 		return nil, e.WithHint("%s; to offboard this ID anyway, add --force (force: true)", e.Hint)
 	}
@@ -81,7 +83,7 @@ func (a *API) offboardCommand(ctx context.Context, c *call, r *adminapi.Offboard
 }
 
 // holdingsOf finds everything by user, so that it misses nothing whose upstream is gone.
-func (a *API) holdingsOf(ctx context.Context, p record.Principal) (*holdings, adminapi.Info, error) {
+func (a *API) holdingsOf(ctx context.Context, c *call, p record.Principal) (*holdings, adminapi.Info, error) {
 	view, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {
 		return nil, info, err
@@ -90,36 +92,56 @@ func (a *API) holdingsOf(ctx context.Context, p record.Principal) (*holdings, ad
 	if !hasUsers(view) {
 		return nil, info, errNoUsers(view)
 	}
-	h := &holdings{Offboarded: adminapi.Offboarded{
+	h := &holdings{caller: c, Offboarded: adminapi.Offboarded{
 		User: adminapi.Principal(p), Grants: []string{}, Tokens: []string{}, Connections: []string{}, Stopped: []string{}, Managed: []string{}, Unfinished: []string{},
 	}}
-	if h.user, err = view.UserOrNew(0, p); err == nil {
-		err = cmp.Or(h.findGrants(view), h.findTokens(view), h.findCalls(view), h.findConnections(view))
-	}
+	former, err := a.formerIDs(view, p)
 	if err != nil {
 		return nil, info, err
 	}
+	for _, id := range append(former, p) { // p is last, so that h.user remains its record
+		if h.user, err = view.UserOrNew(0, id); err == nil {
+			err = cmp.Or(h.findGrants(view), h.findTokens(view), h.findCalls(view), h.findConnections(view), a.findSessions(ctx, view, h))
+		}
+		if err != nil {
+			return nil, info, err
+		}
+		if id != p {
+			h.former = append(h.former, h.user)
+		}
+	}
+	h.Stopped = slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(h.Stopped))), func(name string) bool { return slices.Contains(h.Tokens, name) })
+	h.Stopped = append([]string{}, h.Stopped...) // never null in JSON
+	h.Sessions, h.Tasks, h.Approvals = uint64(len(h.sessions)), uint64(len(h.tasks)), uint64(len(h.approvals))
+	return h, info, nil
+}
+
+// findSessions adds the MCP sessions and the sign-ins of h.user.
+func (a *API) findSessions(ctx context.Context, view *fsm.View, h *holdings) error {
+	p := h.user.Principal
 	sessions, silent := a.c.Sessions.List(ctx, view, session.Query{User: &p})
 	for s, err := range sessions {
 		if err != nil {
-			return nil, info, err
+			return err
 		}
 		if s.State.Live() {
 			h.sessions = append(h.sessions, s.ID)
 		}
 	}
 	for _, node := range silent() {
-		h.Unfinished = append(h.Unfinished, "cannot list the sessions on node "+node+": it did not respond")
+		if text := "cannot list the sessions on node " + node + ": it did not respond"; !slices.Contains(h.Unfinished, text) {
+			h.Unfinished = append(h.Unfinished, text)
+		}
 	}
 	live, err := authserver.SignInsOf(view, p)
-	h.SignIns, h.Sessions, h.Tasks, h.Approvals = uint64(len(live)), uint64(len(h.sessions)), uint64(len(h.tasks)), uint64(len(h.approvals))
-	return h, info, err
+	h.SignIns += uint64(len(live))
+	return err
 }
 
 // isManaged reports whether files declare an object, and lists it if they do.
-func (h *holdings) isManaged(view *fsm.View, id record.ObjectID) (bool, error) {
+func (h *holdings) isManaged(view *fsm.View, id record.ObjectID, shownAs string) (bool, error) {
 	owned, err := view.Ownership(0, id)
-	if owned.Owner != "" {
+	if id.Name = shownAs; owned.Owner != "" {
 		h.Managed = append(h.Managed, fmt.Sprintf("%v (owner %s)", id, owned.Owner))
 	}
 	return owned.Owner != "", err
@@ -134,10 +156,14 @@ func (h *holdings) findGrants(view *fsm.View) error {
 			continue
 		}
 		name := record.GrantName(g.Role, g.Subject)
-		if managed, err := h.isManaged(view, record.ObjectID{Kind: record.KindGrant, Name: name}); err != nil {
+		shown := name
+		if h.caller.hidesAddress(g.Subject) {
+			shown = g.Role + " to an email address of the user"
+		}
+		if managed, err := h.isManaged(view, record.ObjectID{Kind: record.KindGrant, Name: name}, shown); err != nil {
 			return err
 		} else if !managed {
-			h.grants, h.Grants = append(h.grants, fsm.GrantID{Subject: g.Subject, Role: g.Role}), append(h.Grants, name)
+			h.grants, h.Grants = append(h.grants, fsm.GrantID{Subject: g.Subject, Role: g.Role}), append(h.Grants, shown)
 		}
 	}
 	return nil
@@ -152,7 +178,7 @@ func (h *holdings) findTokens(view *fsm.View) error {
 			if slices.Contains(t.Creators, h.user.Principal) {
 				h.Stopped = append(h.Stopped, t.Name)
 			}
-		} else if managed, err := h.isManaged(view, record.ObjectID{Kind: record.KindToken, Name: t.Name}); err != nil {
+		} else if managed, err := h.isManaged(view, record.ObjectID{Kind: record.KindToken, Name: t.Name}, t.Name); err != nil {
 			return err
 		} else if !managed {
 			h.Tokens = append(h.Tokens, t.Name)
@@ -214,7 +240,7 @@ func (a *API) removeHoldings(ctx context.Context, c *call, p record.Principal, i
 		ctx, cancel = context.WithDeadline(ctx, deadline.Add(-responseReserve))
 		defer cancel()
 	}
-	h, _, err := a.holdingsOf(ctx, p)
+	h, _, err := a.holdingsOf(ctx, c, p)
 	if err != nil {
 		return []string{"cannot list what the user holds: " + fault.As(err).Message}
 	}
@@ -232,6 +258,9 @@ func (a *API) removeHoldings(ctx context.Context, c *call, p record.Principal, i
 			*info = at
 		}
 		return err
+	}
+	for _, u := range h.former {
+		check("end the credentials of a former ID", propose(ctx, &fsm.SignOutUser{User: u.Principal, All: true}))
 	}
 	for _, name := range h.Tokens {
 		check("revoke a token", propose(ctx, &fsm.RevokeToken{Name: name}))

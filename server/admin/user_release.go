@@ -63,7 +63,7 @@ func (a *API) releaseAddress(ctx context.Context, c *call, r *adminapi.ReleaseAd
 
 // vacateID removes what a user holds before another account gets the same ID.
 func (a *API) vacateID(ctx context.Context, c *call, p record.Principal, dryRun bool) (adminapi.Info, *adminapi.Offboarded, error) {
-	h, info, err := a.holdingsOf(ctx, p)
+	h, info, err := a.holdingsOf(ctx, c, p)
 	if err != nil {
 		return info, nil, err
 	}

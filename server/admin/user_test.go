@@ -23,13 +23,16 @@ func seenAs(subject, name, email string, groups ...string) fsm.Observation {
 
 // usersFixture returns a function that sends a request, and expects each text in the response. A text
 // that starts with ! must be absent.
-func usersFixture(t *testing.T) func(request string, want ...string) {
+func usersFixture(t *testing.T, commands ...fsm.Command) func(request string, want ...string) {
 	replica := solo.New(t)
 	f := newFixture(t, replica)
 	replica.Must(t, thisNode, &fsm.SetClusterVersion{Version: fsm.UsersSince})
 	replica.Must(t, thisNode, &fsm.ObserveUsers{Observations: []fsm.Observation{
 		seenAs("u1", "Alice Example", "alice@example.org", "sales"), seenAs("u2", "Alice <alice@example.org>", "alice@example.org"), seenAs("u3", "Bob Ünal", "bob@example.org"),
 	}})
+	for _, c := range commands {
+		replica.Must(t, thisNode, c)
+	}
 	return func(request string, want ...string) {
 		t.Helper()
 		got := strings.NewReplacer(`\u003c`, "<", `\u003e`, ">").Replace(f.send(t, request))
@@ -88,7 +91,7 @@ func TestRulesByAddressApplyToItsOwner(t *testing.T) {
 }
 
 func TestOffboardingRemovesWhatAUserHolds(t *testing.T) {
-	expect := usersFixture(t)
+	expect := usersFixture(t, renamed("u2", "other@example.org"))
 	const asAlice, offboard = "\n!as https://id.example.com#u1", "POST /v1/users/offboard"
 	expect("POST /v1/access\n\n"+`{"grants":[{"subject":"corp#u1","role":"admin"},{"subject":"alice@example.org","role":"user"},{"subject":"corp#u3","role":"user"}]}`, "200")
 	expect("POST /v1/tokens\n\n"+`{"name":"laptop","user":{"issuer":"corp","subject":"u1"}}`, "201")
@@ -103,6 +106,64 @@ func TestOffboardingRemovesWhatAUserHolds(t *testing.T) {
 	expect(offboard+"\n\n"+`{"user":"alice@example.org"}`, `"sessions":0`, `"tokens":[]`, `"grants":[]`)
 	expect("GET /v1/users/profile?user=alice@example.org", `"state":"offboarded"`, `"reason":"left"`)
 	expect("GET /v1/users/profile?user=corp%23u2", `"state":"active"`)
+}
+
+func renamed(subject, email string) fsm.Command {
+	o := seenAs(subject, "", email)
+	o.Identity.Issued++
+	return &fsm.ObserveUsers{Observations: []fsm.Observation{o}}
+}
+
+func TestAChangeByARecycledAddressIsAmbiguous(t *testing.T) {
+	expect := usersFixture(t, renamed("u1", "new@example.org"))
+	expect("POST /v1/users/offboard\n\n"+`{"user":"alice@example.org"}`, "400", "corp#u1, corp#u2")
+	expect("DELETE /v1/sign-ins?user=alice@example.org", "400", "corp#u1, corp#u2")
+	expect("POST /v1/users/release\n\n"+`{"address":"alice@example.org"}`, "200")
+	expect("POST /v1/users/offboard\n\n"+`{"user":"alice@example.org"}`, "200", `"u2"`)
+}
+
+func TestOffboardingCoversFormerIssuerIDs(t *testing.T) {
+	expect := usersFixture(t, &fsm.RecordIssuer{Name: "corp", ID: "https://old.example"})
+	expect("POST /v1/tokens\n\n"+`{"name":"laptop","user":{"issuer":"https://old.example","subject":"u3"}}`, "201")
+	expect("POST /v1/users/offboard\n\n"+`{"user":"bob@example.org"}`, `"tokens":["laptop"]`)
+	expect("GET /v1/tokens/laptop", "404")
+}
+
+func TestATokenForAnAddressActsAsItsOwner(t *testing.T) {
+	expect := usersFixture(t)
+	create := func(name, issuer, subject string, want ...string) {
+		t.Helper()
+		expect("POST /v1/tokens\n\n"+fmt.Sprintf(`{"name":%q,"user":{"issuer":%q,"subject":%q}}`, name, issuer, subject), want...)
+	}
+	for name, issuer := range map[string]string{"bare": record.TokenIssuer, "full": "email:corp"} {
+		create(name, issuer, "bob@example.org", "201", "!warning")
+		expect("GET /v1/tokens/"+name, `"subject":"u3"`)
+		create(name+"2", issuer, "nobody@example.org", "201", "warning")
+		create(name+"3", issuer, "alice@example.org", "400", "several users")
+	}
+	create("literal", "corp", "bob@example.org", "201", "no known user")
+}
+
+func TestARevokedTokenIsNeitherAllowedNorRenewed(t *testing.T) {
+	const canI = "POST /v1/access/explain\n\n" + `{"permission":"status","as":{"token":"laptop"}}`
+	expect := usersFixture(t,
+		&fsm.PutToken{Token: record.Token{Name: "laptop", Admin: true, Declared: true, Hash: make([]byte, 32), Principal: seenAs("u3", "", "").User}},
+		&fsm.SignOutUser{User: seenAs("u3", "", "").User, All: true})
+	expect(canI, `"allowed":false`, "revoked")
+	expect("POST /v1/tokens/laptop/rotate\n\n"+`{"secret":"`+strings.Repeat("A", 26)+`"}`, "409", "token revoke laptop")
+}
+
+func TestAddressesOfAnIDRequireUsersRead(t *testing.T) {
+	expect := usersFixture(t, &fsm.ChangeAccess{
+		PutRoles:  []record.Role{{Name: "help", Permissions: []string{"access.explain", "users.offboard", "access.change"}, Resources: []string{"*"}}},
+		PutGrants: []record.Grant{{Subject: "email:https://id.example.com#bob@example.org", Role: "viewer"}},
+	})
+	const helper = "\n!as h help\n\n"
+	const canI = "POST /v1/access/explain" + helper + `{"permission":"status","as":{"user":"corp#u3"}}`
+	expect(canI, `"allowed":true`, "!bob@")
+	expect("POST /v1/users/offboard"+helper+`{"user":"corp#u3","dry_run":true}`, "200", "viewer", "!bob@")
+	expect("POST /v1/access\n\n"+`{"blocks":[{"subject":"bob@example.org"}]}`, "200")
+	expect(canI, "blocked", "!bob@")
 }
 
 // BenchmarkUserSearch searches 100,000 users for a name that only the last one has.

@@ -60,6 +60,8 @@ type CreatedToken struct {
 	Token    string `cbor:"2,keyasint" json:"token"` // mcpraft_NAME_SECRET
 	Expires  Time   `cbor:"3,keyasint,omitempty" json:"expires,omitzero"`
 	Revision uint64 `cbor:"4,keyasint,omitempty" json:"revision"`
+
+	Warning string `cbor:"5,keyasint,omitempty" json:"warning,omitempty"` // set if the token may not act as the intended user
 }
 
 // CreateTokenRequest creates an API token. If IfMatch is the current revision of an existing token,
