@@ -11,7 +11,7 @@ func TestOnlyExemptUsersAreObservedBeyondTheLimit(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it stores 200,000 users")
 	}
-	m := stateAfter(t, &SetClusterVersion{Version: UsersSince})
+	m := stateAfter(t)
 	seen := func(n int, exempt bool) Observation {
 		return Observation{User: record.Principal{Issuer: "corp", Subject: fmt.Sprintf("%06d", n)}, Exempt: exempt}
 	}

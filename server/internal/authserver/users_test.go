@@ -171,8 +171,14 @@ func TestAnOldJWTDoesNotLiftARejection(t *testing.T) {
 		signIn := w.signIn("ann")
 		subject := w.authenticated(signIn.Access).Principal.Subject
 		undated := w.jwtOf(subject, jwt.MapClaims{})
-		w.serveWeb(func(out http.ResponseWriter, _ *http.Request) {
-			http.Error(out, `{"error":"invalid_grant"}`, http.StatusBadRequest)
+		w.serveWeb(func(out http.ResponseWriter, r *http.Request) {
+			if r.Method != http.MethodPost {
+				w.serveProvider(out, r)
+				return
+			}
+			out.Header().Set("Content-Type", "application/json")
+			out.WriteHeader(http.StatusBadRequest)
+			_, _ = out.Write([]byte(`{"error":"invalid_grant"}`))
 		})
 		time.Sleep(20 * time.Minute)
 		w.want("a refresh", w.refresh(signIn.Refresh), invalidGrant)
