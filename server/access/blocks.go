@@ -23,7 +23,7 @@ func (p *Policy) implyBlocks(view *fsm.View, issuers map[string]string) error {
 		if err != nil {
 			return err
 		}
-		// API tokens still act under a former ID. An ID that another issuer now has keeps its own users.
+		// API tokens still act under a former ID. An ID that another issuer now has is excluded.
 		retired := slices.DeleteFunc(slices.Clone(formers), func(former string) bool { return slices.Contains(current, former) })
 		related[id] = append(related[id], retired...)
 		for _, former := range formers {

@@ -123,7 +123,7 @@ func separateEmails(c, info claims) {
 // userinfo endpoint. It ignores failures, and changes no claim that authorizes the user.
 func (v *verifier) withNames(ctx context.Context, c claims, accessToken string) *record.Identity {
 	own := v.identity(c)
-	unconfirmed := v.subjectIsEmail() && c.emailStatus() == record.EmailUnknown // whatever trust_email says
+	unconfirmed := v.subjectIsEmail() && c.emailStatus() == record.EmailUnknown // even with trust_email
 	if own.Name+own.Username != "" && own.Status != record.EmailUnknown && !unconfirmed || oauth.HasCompleteIDTokens(v.c.Issuer) {
 		return own
 	}
