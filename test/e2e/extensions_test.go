@@ -147,9 +147,9 @@ func TestOfficialAppsHostAndViewCallTheirTools(t *testing.T) {
 	c, _, url := joinedCluster(t, map[string]string{"bank": startAppServer(t, "bank"), "shop": startAppServer(t, "shop")})
 	c.awaitListed(mcp.ToolsList, `"only_bank"`, `"only_shop"`)
 	host := startProgram(t, "host", t.TempDir(), nodeBinary(t), peerFile(t, "apps.mjs"), url, c.token)
-	host.Says(`{"kind":"disable"}`)
-	c.must("upstreams", "disable", "bank")
-	wantSteps(t, host, []string{"model", "views", "calls", "conflict", "disabled"})
+	host.Says(`{"kind":"remove"}`)
+	c.must("upstreams", "rm", "bank")
+	wantSteps(t, host, []string{"model", "views", "calls", "conflict", "removed"})
 }
 
 func TestAppNamesCanBeDisabled(t *testing.T) {

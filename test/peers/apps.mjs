@@ -1,6 +1,6 @@
 // The official host (AppBridge) and view (App) of MCP Apps, connected in memory, with a client of
 // each era. The upstreams bank and shop each have a view, a tool of their own and the tool refresh.
-// The test disables bank when this program prints {"kind":"disable"}.
+// The test removes bank when this program prints {"kind":"remove"}.
 //
 //   node apps.mjs URL TOKEN
 import assert from "node:assert/strict";
@@ -63,11 +63,11 @@ await step("conflict", async ({ client, shop }) => {
 });
 
 // Each request goes to the next of three nodes, so wait until enough lists in a row have changed.
-console.log(JSON.stringify({ kind: "disable" }));
+console.log(JSON.stringify({ kind: "remove" }));
 for (let changed = 0; changed < 3;) {
   changed = (await tools(hosts[1].client)).some((t) => t.name === "refresh") ? changed + 1 : 0;
 }
-await step("disabled", async ({ bank, shop }) => {
+await step("removed", async ({ bank, shop }) => {
   await assert.rejects(bank("only_bank"), { code: -32602, message: /not found/ });
   assert.equal(await shop("only_shop"), "only_shop at shop");
   assert.equal(await shop("refresh"), "refresh at shop");
