@@ -29,7 +29,7 @@ var events = table[event]{
 	{8, "none", event{}},
 	{4, "revoke", event{apply: (*scenario).revoke, forbids: true, terminates: true, needsToken: true}},
 	{2, "block", event{apply: (*scenario).block, forbids: true, terminates: true}},
-	{2, "offboard", event{apply: (*scenario).offboard, forbids: true, terminates: true}},
+	{2, "offboard", event{apply: (*scenario).offboard, forbids: true, terminates: true, disconnects: true}},
 	{1, "upstream removed", event{apply: (*scenario).removeUpstream, forbids: true, terminates: true}},
 	{1, "account disconnected", event{apply: (*scenario).disconnect, forbids: true, terminates: true, disconnects: true}},
 	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, forbids: true}},

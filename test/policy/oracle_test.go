@@ -36,7 +36,8 @@ func (h history) violation() string {
 
 func startsAtMostOnce(h history, call entries) string {
 	allowed := 1
-	if call.of(gaveUp).exist() && h.disturbed() { // the outcome is unknown, so a retry is a new request
+	abandonedRound := h.rounds.empty && h.at == beforeForm // the client left before it received the state
+	if call.of(gaveUp).exist() && (h.disturbed() || abandonedRound) { // the outcome is unknown, so a retry is a new request
 		allowed = max(1, len(call.of(approved)))
 	}
 	if len(call.of(started)) > allowed {
@@ -125,7 +126,7 @@ func ends(h history, call entries) string {
 		return "a task is still active after the event"
 	case hasResult(call) && h.eventInForce(sentAt(call, toolSent, resultMarker)):
 		return "the call continued after the event and returned its result"
-	case h.at == beforeResult && call.of(eventHappened).exist() && !call.of(toolCanceled).exist() && !h.event.disconnects:
+	case h.at == beforeResult && call.of(eventHappened).exist() && !call.of(toolCanceled).exist() && !(h.event.disconnects && h.account.personal):
 		return "the running tool was not canceled" // a cancellation requires the account
 	}
 	return ""
@@ -169,12 +170,22 @@ func difference(a, b history) string {
 	if a.disturbed() || b.disturbed() || a.dependsOnOptionalMessage() || b.dependsOnOptionalMessage() {
 		return ""
 	}
+	if a.at == inQueue && (a.skippedQueue() || b.skippedQueue()) {
+		return ""
+	}
 	for n := 1; n <= a.calls; n++ {
 		if x, y := a.decision(n), b.decision(n); x != y && !a.redelivered(a.inCall(n)) && !b.redelivered(b.inCall(n)) {
 			return fmt.Sprintf("the decision depends on the route: %s, or %s", x, y)
 		}
 	}
 	return ""
+}
+
+// skippedQueue reports whether the tool started before the event. Some routes do not share the pool
+// that the scenario occupies.
+func (h history) skippedQueue() bool {
+	first := h.of(started, eventHappened)
+	return first.exist() && first[0].kind == started
 }
 
 // decision summarizes how far a call got and which content passed.
