@@ -77,7 +77,7 @@ func (p *Prober) explain(ctx context.Context, at Endpoint, e *Error, response er
 	switch wrong, ok := p.baselineOf(ctx, at, maxAge); {
 	case !ok:
 		return causeOutage
-	case e.Code == probed.Code && probed.suggestsClient(): // an expired secret can differ from a wrong secret
+	case e.Code == probed.Code && probed.suggestsClient() && e.described != causeGrant: // an expired secret can differ from a wrong secret
 		return causeClient
 	case wrong.Status != probed.Status || wrong.Code != probed.Code:
 		return causeGrant

@@ -7,13 +7,15 @@ import (
 )
 
 // A provider responds with the entries of a web: dead to a client that it accepts, and otherwise with
-// wrong.
-type provider struct{ dead, wrong string }
+// wrong. unknownCode, if set, replaces dead for an authorization code.
+type provider struct{ dead, wrong, unknownCode string }
 
 func (p provider) RoundTrip(r *http.Request) (*http.Response, error) {
 	response := p.wrong
 	if _, secret, _ := r.BasicAuth(); secret == "current" {
-		response = p.dead
+		if response = p.dead; p.unknownCode != "" && r.PostFormValue("code") != "" {
+			response = p.unknownCode
+		}
 	}
 	return web{r.URL.String(): response}.RoundTrip(r)
 }
@@ -46,6 +48,10 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 			}
 		}
 	}
+	const revoked = `400||{"error":"unauthorized_client","error_description":"the refresh token was revoked"}`
+	if got := causeWith(provider{dead: revoked, unknownCode: `400||{"error":"unauthorized_client"}`, wrong: invalidClient}, "current"); got != causeGrant {
+		t.Errorf("a revoked token has the cause %d", got)
+	}
 	for _, outage := range []string{
 		`500||`, `429||`, `408||`, `302||`, `200||`, `404||{"message":"no Route matched"}`, `403||Forbidden`, `403||<html>Blocked</html>`,
 		`400||<html>Bad Request</html>`, `200||<html>Sign in</html>`, `400||{"error":"temporarily_unavailable"}`,
@@ -55,7 +61,7 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 		}
 	}
 	const firewall = `403||{"message":"Forbidden"}`
-	if got := causeWith(provider{firewall, firewall}, "current"); got != causeOutage {
+	if got := causeWith(provider{dead: firewall, wrong: firewall}, "current"); got != causeOutage {
 		t.Errorf("a firewall's response to every request has the cause %d", got)
 	}
 }
