@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -181,8 +182,14 @@ func (t Target) SignInURL() string {
 	return t.renewal.context.SignIn.URL
 }
 
-// CheckMCPURLs returns an error if t.Token comes from a sign-in, and its cluster reports that one of urls
-// is not an MCP address. It remembers confirmed URLs, so that a failover does not need the public URL.
+// errUnconfirmed is the error for addresses that a cluster cannot check, because it runs an older
+// release or a proxy hides the route.
+func errUnconfirmed(urls []string, server string) *fault.Error {
+	return fault.New(fault.Invalid, "cannot use a sign-in at %.200s: the cluster does not confirm the address at %s%s", strings.Join(urls, ", "), server, oauth.AdminCheckPath)
+}
+
+// CheckMCPURLs returns an error if t.Token comes from a sign-in, and its cluster does not confirm that
+// urls are its MCP addresses. It remembers confirmed URLs, so that a failover does not need the public URL.
 func (t Target) CheckMCPURLs(ctx context.Context, urls ...string) error {
 	r := t.renewal
 	if r == nil {
@@ -196,13 +203,16 @@ func (t Target) CheckMCPURLs(ctx context.Context, urls ...string) error {
 		return nil
 	}
 	var check oauth.AdminCheck
+	var known bool
 	err := r.context.withOAuthClient(ctx, func(ctx context.Context, client *http.Client) (err error) {
-		check, _, err = oauth.CheckMCPURLs(ctx, client, server, urls)
+		check, known, err = oauth.CheckMCPURLs(ctx, client, server, urls)
 		return err
 	})
 	switch {
 	case err != nil:
 		return fault.New(fault.Unreachable, "cannot check the MCP address at %s: %v", server, err).WithHint("try again, or use an API token (--token)")
+	case !known && slices.ContainsFunc(urls, func(u string) bool { return !slices.Contains(Map(r.context.MCP, t.URL), u) }):
+		return errUnconfirmed(urls, server).WithHint("set MCPRAFT_MCP_ADDR=%s and omit --via, or use an API token (--token)", shell.Quote(server))
 	case check.Unknown != "":
 		return fault.New(fault.Invalid, "cannot use a sign-in at %.200s: it is not an MCP address of the cluster at %s", check.Unknown, server).
 			WithHint("set MCPRAFT_MCP_ADDR=%s and omit --via, or use an API token (--token)", shell.Quote(server))

@@ -85,8 +85,10 @@ func (a *App) Target() (Target, error) {
 		}
 		if t.renewal != nil && token == "" && !t.has(given) {
 			c, to := &t.renewal.context, Target{Addresses: given, CAFile: t.CAFile}
-			if _, err := c.CheckAdminURLs(context.Background(), c.SignIn.URL, Map(given, to.URL)); err != nil {
+			if known, err := c.CheckAdminURLs(context.Background(), c.SignIn.URL, Map(given, to.URL)); err != nil {
 				return Target{}, err
+			} else if !known {
+				return Target{}, errUnconfirmed(given, c.SignIn.URL).WithHint("omit --addr and MCPRAFT_ADDR, or use an API token (--token)")
 			}
 		}
 		t.Addresses = given
