@@ -68,6 +68,9 @@ type ChangeAccess struct {
 
 	// Revoke, if not nil, is a user whose credentials all end, as with SignOutUser.All.
 	Revoke *record.Principal `cbor:"9,keyasint,omitempty"`
+
+	// SignOut lists the subjects of PutBlocks under the other IDs of their issuers.
+	SignOut []string `cbor:"10,keyasint,omitempty"`
 }
 
 func (*ChangeAccess) kind() kind { return kindChangeAccess }
@@ -158,6 +161,7 @@ func (c *ChangeAccess) apply(t *tx) Outcome {
 	}
 	for _, subject := range c.RemoveBlocks {
 		blocks.drop(t, tableBlock.textKey(t.scope, subject))
+		t.removeRenamedHolders(subject)
 	}
 	for i := range c.PutRoles {
 		r := &c.PutRoles[i]
@@ -176,7 +180,10 @@ func (c *ChangeAccess) apply(t *tx) Outcome {
 		b := &c.PutBlocks[i]
 		b.By, b.At, b.Revision = t.actor, t.now, t.revision
 		blocks.put(t, nil, b)
-		t.signOutBlocked(b)
+		t.signOutBlocked(b.Subject)
+	}
+	for _, subject := range c.SignOut {
+		t.signOutBlocked(subject)
 	}
 	if c.Revoke != nil {
 		t.signOut(*c.Revoke, cutoffRevoked)

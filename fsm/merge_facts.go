@@ -16,7 +16,9 @@ func mergeConnection(m *merging, own, later *record.Connection) {
 	switch {
 	case own == nil:
 		m.list(Undone, "was added")
-	case later == nil || later.Generation != own.Generation: // tokens of another generation go to other origins
+	case later == nil,
+		later.Generation != own.Generation, // tokens of another generation go to other origins
+		later.Login != own.Login && m.mayHavePassedOn(own.Key.User, own.Created):
 		m.restrict("was removed", &RemoveConnections{Connections: []ConnectionAt{{own.Key, own.Login}}})
 	default:
 		order := cmp.Or(cmp.Compare(later.Created, own.Created), cmp.Compare(later.Tokens.Issued, own.Tokens.Issued), cmp.Compare(later.Version, own.Version))

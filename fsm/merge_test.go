@@ -73,6 +73,13 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		return a.State == record.ApprovalUsed
 	}
 	observe := &ObserveUsers{Observations: []Observation{{User: bob, Identity: record.Identity{Name: "Bob", Email: "bob@example.org", Status: record.EmailVerified, Issued: 1}}}}
+	// The ID of sam is an address.
+	sam := record.Principal{Issuer: "corp", Subject: "sam@example.org"}
+	samAs := func(sub byte) Command {
+		return &ObserveUsers{Observations: []Observation{{User: sam, Identity: record.Identity{Issued: 1 << 50, Account: record.Account{Sub: record.Hash{sub}}}}}}
+	}
+	samConnects := &PutConnection{Connection: record.Connection{Key: record.ConnectionKey{Credential: "keys", User: sam}, Generation: generation, Tokens: record.Tokens{Sealed: []byte("s")}}}
+	release := &ReleaseAddress{Email: sam.Subject, From: sam}
 	base := commands{
 		&PutCredential{Credential: record.Credential{Name: "keys", Kind: record.CredentialKey, Login: record.Login{Personal: true, Origins: []string{"https://crm.example"}}}},
 		&PutConnection{Connection: record.Connection{Key: account, Generation: generation, Tokens: record.Tokens{Sealed: []byte("old")}}},
@@ -108,22 +115,27 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"upstream crm was removed (": {how: Restriction, later: commands{
 			&RemoveUpstream{Alias: "crm"}, &PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: "https://other.example/mcp"}},
 		}},
-		"as g-kept-1":                 {how: Restriction, later: commands{guardrail("g", block, "server/hr")}},
-		"guardrail g was removed":     {how: Undone, later: commands{&RemoveObject{Kind: record.GuardrailKind.ID, Name: "g"}}},
-		"gained tool/crm/pay":         {how: Restriction, later: commands{&HideTools{Of: []string{"tool/crm/pay"}}}},
-		"firewall denies":             {how: Restriction, later: commands{&PutFirewall{Firewall: record.Firewall{Rules: []record.FirewallRule{{Protocol: "tcp", Source: "10.0.0.1", Deny: true}}}}}},
-		"crm rejects more":            {how: Restriction, later: commands{&ReviewItems{Review: record.Review{Alias: "crm", Rejected: [][]byte{make([]byte, record.SliceDigestBytes)}}}}},
-		"taint web of user:corp#bob":  {how: Restriction, later: commands{&PutTaint{Key: record.TaintKey{User: bob}, Name: "web", For: 60_000}}},
-		"session of user:corp#bob":    {how: Restriction, later: commands{&MoveSession{ID: "S", To: record.Dead, ByAdmin: true, Reason: record.EndedByAdmin}}},
-		"bob to keys was removed":     {how: Restriction, later: commands{&RemoveConnections{Connections: []ConnectionAt{{account, login}}}}},
-		"of token/ci was revoked":     {how: Restriction, later: commands{&PutToken{Token: record.Token{Name: "ci", Hash: hash, Principal: bob, Declared: true}}, &RevokeToken{Name: "ci"}}},
-		"tool/crm/pay was used":       {how: Carried, before: approve, later: use, holds: used},
-		"approval a-1 of user:corp#b": {how: Carried, later: slices.Concat(approve, use), holds: used},
-		"its call may have run":       {how: Unresolved, before: approve},
-		"had all tokens revoked":      {how: Restriction, later: commands{&SignOutUser{User: bob, All: true}}},
-		"address ownership changed":   {how: Restriction, later: commands{observe}},
-		"name and address erased":     {how: Restriction, before: commands{observe}, later: commands{&EraseAudit{User: &bob, Erasure: record.Erasure{Of: record.ErasureOf("user:corp#bob")}}}},
-		"issuer corp had the ID":      {how: Carried, later: commands{&RecordIssuer{Name: "corp", ID: "https://id.example"}}},
+		"as g-kept-1":                     {how: Restriction, later: commands{guardrail("g", block, "server/hr")}},
+		"guardrail g was removed":         {how: Undone, later: commands{&RemoveObject{Kind: record.GuardrailKind.ID, Name: "g"}}},
+		"gained tool/crm/pay":             {how: Restriction, later: commands{&HideTools{Of: []string{"tool/crm/pay"}}}},
+		"firewall denies":                 {how: Restriction, later: commands{&PutFirewall{Firewall: record.Firewall{Rules: []record.FirewallRule{{Protocol: "tcp", Source: "10.0.0.1", Deny: true}}}}}},
+		"crm rejects more":                {how: Restriction, later: commands{&ReviewItems{Review: record.Review{Alias: "crm", Rejected: [][]byte{make([]byte, record.SliceDigestBytes)}}}}},
+		"taint web of user:corp#bob":      {how: Restriction, later: commands{&PutTaint{Key: record.TaintKey{User: bob}, Name: "web", For: 60_000}}},
+		"session of user:corp#bob":        {how: Restriction, later: commands{&MoveSession{ID: "S", To: record.Dead, ByAdmin: true, Reason: record.EndedByAdmin}}},
+		"bob to keys was removed":         {how: Restriction, later: commands{&RemoveConnections{Connections: []ConnectionAt{{account, login}}}}},
+		"of token/ci was revoked":         {how: Restriction, later: commands{&PutToken{Token: record.Token{Name: "ci", Hash: hash, Principal: bob, Declared: true}}, &RevokeToken{Name: "ci"}}},
+		"tool/crm/pay was used":           {how: Carried, before: approve, later: use, holds: used},
+		"approval a-1 of user:corp#b":     {how: Carried, later: slices.Concat(approve, use), holds: used},
+		"its call may have run":           {how: Unresolved, before: approve},
+		"had all tokens revoked":          {how: Restriction, later: commands{&SignOutUser{User: bob, All: true}}},
+		"address ownership changed":       {how: Restriction, later: commands{observe}},
+		"name and address erased":         {how: Restriction, before: commands{observe}, later: commands{&EraseAudit{User: &bob, Erasure: record.Erasure{Of: record.ErasureOf("user:corp#bob")}}}},
+		"released to another account":     {how: Restriction, before: commands{samAs(1)}, later: commands{release, samAs(2)}},
+		"example.org to keys was removed": {how: Restriction, before: commands{samAs(1), samConnects}, later: commands{release, samAs(2), samConnects}},
+		"ownership changed for some": {how: Restriction, before: commands{observe}, later: commands{
+			&ObserveUsers{Observations: []Observation{{User: sam, Identity: observe.Observations[0].Identity}}},
+		}},
+		"issuer corp had the ID": {how: Carried, later: commands{&RecordIssuer{Name: "corp", ID: "https://id.example"}}},
 		"has newer tokens": {how: Carried, later: commands{ring("second"), refresh}, holds: func(v *View) bool {
 			c, _ := v.Connection(0, account)
 			return string(c.Tokens.Sealed) == "new from second to first"

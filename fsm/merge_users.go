@@ -29,6 +29,9 @@ func mergeUser(m *merging, own, later *record.User) {
 	if later.Rejected > own.Rejected {
 		m.preserve(Restriction, "was rejected by the identity provider", update(func(u *record.User) { u.Rejected = later.Rejected }))
 	}
+	if later.Erased > own.Erased && !slices.Equal(later.Accounts, own.Accounts) {
+		m.preserve(Restriction, "was released to another account", update(func(u *record.User) { u.Accounts = later.Accounts }))
+	}
 	if later.Erased > own.Erased && own.FirstSeen != 0 {
 		m.preserve(Restriction, "had the name and address erased", func() error {
 			m.t.eraseUser(p, later.Erased)
@@ -37,14 +40,27 @@ func mergeUser(m *merging, own, later *record.User) {
 	}
 }
 
+// mayHavePassedOn reports whether the ID of a user can belong to another person in the later state,
+// because it was released after the given time.
+func (m *merging) mayHavePassedOn(p record.Principal, since record.LogTime) bool {
+	u := laterRecord[record.User](m, tableUser.textKey(0, UserKey(p)))
+	return u != nil && u.Erased >= since && u.Revoked >= since
+}
+
 // mergeAddress lists one difference for all addresses, because every new user causes a change.
 func mergeAddress(m *merging, own, later *record.Address) {
-	hash, to := cmp.Or(later, own).Hash, cmp.Or(later, new(record.Address)).Owner
-	if own != nil && own.Owner == to {
+	later = cmp.Or(later, &record.Address{Hash: cmp.Or(later, own).Hash})
+	moved := own == nil || own.Owner != later.Owner
+	if !moved && !slices.ContainsFunc(later.Others, func(p record.Principal) bool { return !slices.Contains(own.Others, p) }) {
 		return
 	}
 	m.preserve(Restriction, "changed for some users", func() error {
-		m.t.moveAddress(hash, to)
+		if moved {
+			m.t.moveAddress(later.Hash, later.Owner)
+		}
+		for _, p := range later.Others {
+			m.t.addHolder(p, later.Hash)
+		}
 		return nil
 	})
 }

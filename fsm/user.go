@@ -99,13 +99,15 @@ func (t *tx) observe(o *Observation) {
 	former := u.Identity.VerifiedEmail()
 	u.Identity, u.FirstSeen = u.IdentityWith(o.Identity), cmp.Or(u.FirstSeen, t.now)
 	email := u.Identity.VerifiedEmail()
-	if former != email {
+	if former != email && !o.Blocked {
 		t.removeHolder(o.User, former)
 	}
-	if email != "" {
-		h := record.AddressOf(o.User.Issuer, email)
-		t.claimAddress(u, h)
-		t.addHolder(o.User, h)
+	for _, email := range [...]string{email, u.UndatedEmail(o.Identity)} {
+		if email != "" {
+			h := record.AddressOf(o.User.Issuer, email)
+			t.claimAddress(u, h)
+			t.addHolder(o.User, h)
+		}
 	}
 	if o.Identity.Issued > u.Rejected {
 		u.Rejected = 0
@@ -146,6 +148,19 @@ func (t *tx) removeHolder(p record.Principal, email string) {
 	if a := t.address(record.AddressOf(p.Issuer, email)); a != nil && slices.Contains(a.Others, p) {
 		a.Others = slices.DeleteFunc(a.Others, func(other record.Principal) bool { return other == p })
 		addresses.put(t, nil, a)
+	}
+}
+
+// removeRenamedHolders removes the holders that only the block of subject has retained.
+func (t *tx) removeRenamedHolders(subject string) {
+	s, _ := record.ParseSubject(subject)
+	if s.Kind != record.SubjectEmail {
+		return
+	}
+	for _, p := range cmp.Or(t.address(s.Address()), new(record.Address)).Others {
+		if email := t.userOrNew(p).Identity.Email; email != "" && email != s.Name {
+			t.removeHolder(p, s.Name)
+		}
 	}
 }
 
@@ -209,8 +224,8 @@ func (t *tx) signOut(p record.Principal, how cutoff) {
 }
 
 // signOutBlocked signs out the user of a block, so that no session survives until the block is lifted.
-func (t *tx) signOutBlocked(b *record.Block) {
-	switch s, _ := record.ParseSubject(b.Subject); {
+func (t *tx) signOutBlocked(subject string) {
+	switch s, _ := record.ParseSubject(subject); {
 	case !t.hasUsers() || s.Issuer == record.TokenIssuer:
 	case s.Kind == record.SubjectUser:
 		t.signOut(s.Principal(), cutoffSignedOut)

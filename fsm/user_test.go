@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -31,5 +32,31 @@ func TestOnlyExemptUsersAreObservedBeyondTheLimit(t *testing.T) {
 	_, skipped := v.User(0, seen(MaxUsers, false).User)
 	if n, err := v.UserCount(0); err != nil || n != MaxUsers+1 || skipped == nil {
 		t.Errorf("got %d users (%v); the user beyond the limit has the error %v", n, err, skipped)
+	}
+}
+
+func TestHoldersOfAnAddress(t *testing.T) {
+	const email = "kim@example.org"
+	kim, other := record.Principal{Issuer: "corp", Subject: "1"}, record.Principal{Issuer: "corp", Subject: "2"}
+	seen := func(p record.Principal, email string, issued record.LogTime, blocked bool) Command {
+		return &ObserveUsers{Observations: []Observation{{User: p, Blocked: blocked, Identity: record.Identity{Email: email, Status: record.EmailVerified, Issued: issued}}}}
+	}
+	for name, c := range map[string]struct {
+		commands []Command
+		holds    bool
+	}{
+		"rename":                 {[]Command{seen(other, email, 2, false), seen(other, "new@example.org", 3, false)}, false},
+		"rename during a block":  {[]Command{seen(other, email, 2, false), seen(other, "new@example.org", 3, true)}, true},
+		"token without any date": {[]Command{seen(other, "old@example.org", 2, false), seen(other, email, record.Undated, false)}, true},
+	} {
+		m := stateAfter(t, append([]Command{seen(kim, email, 2, false)}, c.commands...)...)
+		v, err := m.View()
+		if err != nil {
+			t.Fatal(err)
+		}
+		holders, err := v.AddressHolders(0, record.AddressOf("corp", email))
+		if v.Close(); err != nil || slices.Contains(holders, other) != c.holds {
+			t.Errorf("%s: got the holders %v, %v", name, holders, err)
+		}
 	}
 }

@@ -142,7 +142,7 @@ var Newers = []Newer{
 		var profile *record.Profile
 		switch c := p.Command.(type) {
 		case *ChangeAccess:
-			return c.Revoke != nil
+			return c.Revoke != nil || len(c.SignOut) > 0
 		case *EraseAudit:
 			return c.User != nil
 		case *PutConnection:

@@ -153,6 +153,15 @@ func (u *User) IdentityWith(claimed Identity) Identity {
 	return merged
 }
 
+// UndatedEmail returns the verified address of an undated token if it differs from the user's address,
+// or "". Such a token cannot rename the user, but a block of its address must stop the user.
+func (u *User) UndatedEmail(claimed Identity) string {
+	if claimed.Issued != Undated || u.Erased != 0 || claimed.Email == u.Identity.Email {
+		return ""
+	}
+	return claimed.VerifiedEmail()
+}
+
 // Validate reports every error in u.
 func (u *User) Validate() error {
 	p := problems{noun: "user"}

@@ -35,6 +35,14 @@ func (p *Policy) implyBlocks(view *fsm.View, issuers map[string]string) error {
 	implied := impliedBlocks{make(map[string]*record.Block), make(map[record.Hash]*record.Block)}
 	for _, b := range p.blocks {
 		s, _ := record.ParseSubject(b.Subject)
+		if s.Kind == record.SubjectUser && record.IsEmail(s.Name) { // another spelling of such an ID is a new ID
+			address := record.AddressOf(s.Issuer, record.FoldASCII(s.Name))
+			if owner, err := view.AddressOwner(0, address); err != nil {
+				return err
+			} else if owner == s.Principal() {
+				addBlock(implied.addresses, address, b)
+			}
+		}
 		var holders []record.Principal
 		ids := append([]string{s.Issuer}, related[s.Issuer]...)
 		for i, id := range ids {

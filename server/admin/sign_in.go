@@ -102,7 +102,7 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 	}
 	hasCutoffs := hasUsers(view)
 	live, err := authserver.SignInsOf(view, *user)
-	former, formerErr := a.formerIDs(view, *user)
+	former, formerErr := a.otherIDs(view, *user)
 	if view.Close(); err != nil || formerErr != nil {
 		return result, info, cmp.Or(err, formerErr)
 	}

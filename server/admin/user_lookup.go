@@ -169,20 +169,33 @@ func (n *nameResolver) withPresenters(text string, found []record.Principal) ([]
 	return found, err
 }
 
-// formerIDs returns the IDs that a user had before the issuer's URL changed. It omits the IDs that
-// another configured issuer now has.
-func (a *API) formerIDs(view *fsm.View, p record.Principal) (former []record.Principal, err error) {
-	name := a.issuerName(p.Issuer)
-	if name == "" {
+// otherIssuerIDs returns the other IDs, former or current, of the issuer that has or had the given ID.
+// It omits the IDs that another configured issuer now has.
+func (a *API) otherIssuerIDs(view *fsm.View, id string) ([]string, error) {
+	name := a.issuerName(id)
+	ids, err := view.FormerIssuerIDs(0, name, id)
+	return slices.DeleteFunc(ids, func(other string) bool { return name != "" && a.issuerName(other) != "" }), err
+}
+
+// otherIDs returns the IDs that a user has under otherIssuerIDs.
+func (a *API) otherIDs(view *fsm.View, p record.Principal) (others []record.Principal, err error) {
+	ids, err := a.otherIssuerIDs(view, p.Issuer)
+	for _, id := range ids {
+		others = append(others, record.Principal{Issuer: id, Subject: p.Subject})
+	}
+	return others, err
+}
+
+// otherSubjects returns a user or an address under otherIssuerIDs.
+func (a *API) otherSubjects(view *fsm.View, s record.Subject) (others []string, err error) {
+	if s.Kind != record.SubjectUser && s.Kind != record.SubjectEmail {
 		return nil, nil
 	}
-	ids, err := view.FormerIssuerIDs(0, name, p.Issuer)
-	for _, id := range ids {
-		if a.issuerName(id) == "" {
-			former = append(former, record.Principal{Issuer: id, Subject: p.Subject})
-		}
+	ids, err := a.otherIssuerIDs(view, s.Issuer)
+	for _, s.Issuer = range ids {
+		others = append(others, s.String())
 	}
-	return former, err
+	return others, err
 }
 
 // blockedBy returns a subject, followed by the users whom a block of it stops because they hold its address.

@@ -23,7 +23,7 @@ type holdings struct {
 	adminapi.Offboarded
 	caller      *call
 	user        record.User
-	former      []record.User // the same user under the former IDs of the issuer
+	former      []record.User // the same user under the other IDs of the issuer
 	grants      []fsm.GrantID
 	approvals   []record.ApprovalID
 	tasks       []record.TaskID
@@ -95,7 +95,7 @@ func (a *API) holdingsOf(ctx context.Context, c *call, p record.Principal) (*hol
 	h := &holdings{caller: c, Offboarded: adminapi.Offboarded{
 		User: adminapi.Principal(p), Grants: []string{}, Tokens: []string{}, Connections: []string{}, Stopped: []string{}, Managed: []string{}, Unfinished: []string{},
 	}}
-	former, err := a.formerIDs(view, p)
+	former, err := a.otherIDs(view, p)
 	if err != nil {
 		return nil, info, err
 	}
@@ -260,7 +260,7 @@ func (a *API) removeHoldings(ctx context.Context, c *call, p record.Principal, i
 		return err
 	}
 	for _, u := range h.former {
-		check("end the credentials of a former ID", propose(ctx, &fsm.SignOutUser{User: u.Principal, All: true}))
+		check("end the credentials of another ID of the user", propose(ctx, &fsm.SignOutUser{User: u.Principal, All: true}))
 	}
 	for _, name := range h.Tokens {
 		check("revoke a token", propose(ctx, &fsm.RevokeToken{Name: name}))

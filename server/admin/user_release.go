@@ -34,9 +34,15 @@ func (a *API) releaseAddress(ctx context.Context, c *call, r *adminapi.ReleaseAd
 	result = adminapi.ReleasedAddress{Address: command.Email, DryRun: r.DryRun, From: adminapi.Principal(from)}
 	err = n.read(func(view *fsm.View) (err error) {
 		address := record.Subject{Kind: record.SubjectEmail, Issuer: from.Issuer, Name: command.Email}
-		if b, err := view.Block(0, address.String()); err == nil && !hasPassed(adminapi.TimeAt(b.Until)) {
-			return fault.New(fault.Conflict, "cannot release %s: it is blocked, and the block would pass from its owner to the next user", command.Email).
-				WithHint("block the owner's ID instead: mcpraft auth block %s && mcpraft auth unblock %s", shell.Quote(n.shortID(from)), shell.Quote(n.short(b.Subject)))
+		subjects, err := a.otherSubjects(view, address)
+		if err != nil {
+			return err
+		}
+		for _, subject := range append(subjects, address.String()) {
+			if b, err := view.Block(0, subject); err == nil && !hasPassed(adminapi.TimeAt(b.Until)) {
+				return fault.New(fault.Conflict, "cannot release %s: it is blocked, and the block would pass from its owner to the next user", command.Email).
+					WithHint("block the owner's ID instead: mcpraft auth block %s && mcpraft auth unblock %s", shell.Quote(n.shortID(from)), shell.Quote(n.short(b.Subject)))
+			}
 		}
 		if !isID {
 			if command.To, err = latestClaimant(view, from, command.Email); err != nil {

@@ -31,7 +31,7 @@ func usersFixture(t *testing.T, commands ...fsm.Command) func(request string, wa
 		seenAs("u1", "Alice Example", "alice@example.org", "sales"), seenAs("u2", "Alice <alice@example.org>", "alice@example.org"), seenAs("u3", "Bob Ünal", "bob@example.org"),
 	}})
 	for _, c := range commands {
-		replica.Must(t, thisNode, c)
+		f.api.awaitRules(t.Context(), replica.Must(t, thisNode, c).Index)
 	}
 	return func(request string, want ...string) {
 		t.Helper()
@@ -127,6 +127,14 @@ func TestOffboardingCoversFormerIssuerIDs(t *testing.T) {
 	expect("POST /v1/tokens\n\n"+`{"name":"laptop","user":{"issuer":"https://old.example","subject":"u3"}}`, "201")
 	expect("POST /v1/users/offboard\n\n"+`{"user":"bob@example.org"}`, `"tokens":["laptop"]`)
 	expect("GET /v1/tokens/laptop", "404")
+}
+
+func TestAFormerIssuerIDNamesTheCurrentUser(t *testing.T) {
+	expect := usersFixture(t, &fsm.RecordIssuer{Name: "corp", ID: "https://old.example"}, &fsm.RecordIssuer{Name: "corp", ID: "https://id.example.com"},
+		&fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "email:https://old.example#alice@example.org"}}})
+	expect("POST /v1/users/release\n\n"+`{"address":"alice@example.org"}`, "409", "it is blocked")
+	expect("POST /v1/tokens\n\n"+`{"name":"laptop","user":{"issuer":"https://id.example.com","subject":"u3"}}`, "201")
+	expect("POST /v1/users/offboard\n\n"+`{"user":"https://old.example#u3"}`, `"tokens":["laptop"]`)
 }
 
 func TestATokenForAnAddressActsAsItsOwner(t *testing.T) {

@@ -495,7 +495,7 @@ func (a *Auth) verifyAPIToken(view *fsm.View, name, secret string) (grant, error
 			return grant{}, fault.New(fault.Unauthenticated, "the API token %s expired at %s", name, caller.Expires.Format(time.RFC3339))
 		}
 	}
-	return grant{caller: caller, token: name, issued: issuance{at: t.Created}}, nil
+	return grant{caller: caller, token: name, issued: issuance{at: t.Created, token: name, tokenHash: string(t.Hash)}}, nil
 }
 
 func (a *Auth) checkJWT(ctx context.Context, token string) (grant, error) {

@@ -99,7 +99,7 @@ func (v *verifier) checkSubject(subject, email string, status record.EmailStatus
 // the gateway's client.
 func (v *verifier) accountOf(c claims, client string) record.Account {
 	sub := c.textAt("sub")
-	if !v.subjectIsEmail() || sub == "" || sub == c.textAt(v.c.Subject) {
+	if !v.subjectIsEmail() || sub == "" {
 		return record.Account{}
 	}
 	return record.Account{Client: sha256.Sum256([]byte(cmp.Or(client, v.c.Login.ClientID))), Sub: sha256.Sum256([]byte(sub))}

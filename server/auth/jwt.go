@@ -116,7 +116,9 @@ func (v *verifier) grant(c claims) (g grant, err error) {
 	if err != nil {
 		return g, rejected(err, reasonClaims, err.Error(), "")
 	}
-	caller.Identity.Account = v.accountOf(c, caller.ClientID)
+	if c.textAt("sub") != caller.Principal.Subject { // Okta's access tokens have the address there, unlike its ID tokens
+		caller.Identity.Account = v.accountOf(c, caller.ClientID)
+	}
 	if err = v.checkScopes(caller, g.admin); err == nil {
 		g.caller = caller
 	}

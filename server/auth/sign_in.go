@@ -153,7 +153,7 @@ func (a *Auth) signInGrant(view *fsm.View, t AccessToken) (grant, error) {
 	if err != nil {
 		return grant{}, err
 	}
-	g := grant{issued: issuance{at: s.Created, session: true, ended: s.Ended != 0}, login: s.Admin, caller: exchange.Caller{
+	g := grant{issued: issuance{at: s.Created, session: true, ended: s.Ended != 0, signIn: t.SignIn}, login: s.Admin, caller: exchange.Caller{
 		Principal: s.User, ClientID: s.Client, Method: MethodJWT, Groups: u.Profile.Groups, Scopes: a.Approvable(s.Scopes), SignedIn: true, Expires: time.UnixMilli(t.Expires),
 		Identity: &record.Identity{Issued: s.Refreshed},
 	}.Identified()}

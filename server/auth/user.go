@@ -25,6 +25,10 @@ type issuance struct {
 	session  bool            // a sign-out ends it; otherwise only a revocation does
 	ended    bool            // its sign-in has ended
 	timeline record.Timeline // if not zero, the only timeline on which it is valid
+
+	// These fields identify its record, if it has one.
+	signIn           record.ID
+	token, tokenHash string
 }
 
 var errAccountChanged = fault.New(fault.Unauthenticated, "cannot sign in: this email address belongs to another account at this gateway").
@@ -78,10 +82,13 @@ func (a *Auth) CheckSignedIn(ctx context.Context, user record.Principal, since r
 // user to Config.Observe. It reads only this replica.
 func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 	c := &g.caller
+	if !Reserved(c.Principal.Issuer) || g.issued.token != "" && !c.Expires.IsZero() {
+		c.Cutoffs = &cutoffs{a, g.issued}
+	}
 	if Reserved(c.Principal.Issuer) {
 		return nil
 	}
-	g.user, c.Cutoffs = fsm.UserKey(c.Principal), &cutoffs{a, g.issued}
+	g.user = fsm.UserKey(c.Principal)
 	return a.readUser(ctx, c.Principal, func(view *fsm.View, u *record.User) error {
 		claimed, hasUsers := *cmp.Or(c.Identity, new(record.Identity)), view.Meta().ClusterVersion >= fsm.UsersSince
 		if hasUsers {
@@ -107,8 +114,8 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 		}
 		seen, err := view.Presence(0, c.Principal)
 		g.refresh = seen.LastSeen.Time().Add(fsm.PresenceInterval)
-		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: c.Groups}); isNews(&o, c, u, &seen) {
-			g.refresh = time.Now().Add(observationRetry)
+		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: c.Groups}); isNews(&o, c, u, &seen) || lacksUndatedEmail(view, u, claimed) {
+			g.refresh, o.Blocked = time.Now().Add(observationRetry), a.c.Blocked(c)
 			a.c.Observe(o)
 		}
 		return err
@@ -123,8 +130,30 @@ type cutoffs struct {
 
 func (k *cutoffs) Check(ctx context.Context, c exchange.Caller) (exchange.Caller, error) {
 	g := grant{caller: c, issued: k.issued}
-	err := k.auth.admitUser(ctx, &g)
+	err := k.auth.readUser(ctx, c.Principal, func(view *fsm.View, _ *record.User) error { return k.issued.checkRecord(view) })
+	if err == nil {
+		err = k.auth.admitUser(ctx, &g)
+	}
 	return g.caller, err
+}
+
+// checkRecord returns an error if the sign-in has ended, or the API token was revoked or rotated.
+func (i issuance) checkRecord(view *fsm.View) error {
+	switch {
+	case i.token != "":
+		t, err := view.Token(0, i.token)
+		if fault.Of(err) == fault.NotFound || err == nil && string(t.Hash) != i.tokenHash {
+			return fault.New(fault.Unauthenticated, "the API token %s was revoked or rotated", i.token).WithHint("use a current token")
+		}
+		return err
+	case i.signIn != record.ID{}:
+		s, err := view.SignIn(0, i.signIn)
+		if fault.Of(err) == fault.NotFound || err == nil && s.Ended != 0 {
+			return errSignedOut
+		}
+		return err
+	}
+	return nil
 }
 
 // IsRevoked reports whether a revocation of all of the user's tokens has ended the API token t.
@@ -140,6 +169,16 @@ func isNews(o *fsm.Observation, c *exchange.Caller, u *record.User, seen *record
 		c.Email != "" && !u.OwnsEmail() ||
 		u.Rejected != 0 && issued > u.Rejected ||
 		issued >= seen.Issued && issued > u.Erased && !slices.Equal(o.Groups, seen.Groups)
+}
+
+// lacksUndatedEmail reports whether u can be recorded as a holder of its record.User.UndatedEmail.
+func lacksUndatedEmail(view *fsm.View, u *record.User, claimed record.Identity) bool {
+	email := u.UndatedEmail(claimed)
+	if email == "" {
+		return false
+	}
+	holders, err := view.AddressHolders(0, record.AddressOf(u.Principal.Issuer, email))
+	return err == nil && !slices.Contains(holders, u.Principal) && (len(holders) > 0 || len(u.Addresses) < record.MaxUserAddresses)
 }
 
 // BindUser sets the addresses by which rules match c, from the claims of c and the record u of its user.
@@ -185,7 +224,7 @@ func (a *Auth) admitLogin(ctx context.Context, c *exchange.Caller) (profile reco
 			return err
 		}
 		if a.c.Blocked(c) { // the login commits nothing, but the block must follow the user through a rename
-			a.c.Observe(fsm.Observation{User: c.Principal, Identity: *c.Identity, Groups: c.Groups})
+			a.c.Observe(fsm.Observation{User: c.Principal, Identity: *c.Identity, Groups: c.Groups, Blocked: true})
 		}
 		return nil
 	})

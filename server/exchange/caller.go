@@ -46,7 +46,7 @@ type Caller struct {
 	Email     string           // the verified address that the user currently has and owns; grants match it
 	Addresses []record.Hash    // every address that the user owns or presents; restrictions match them
 
-	Cutoffs Cutoffs `json:"-" cbor:"-"` // nil unless the caller is a user of an identity provider
+	Cutoffs Cutoffs `json:"-" cbor:"-"` // nil unless the caller is a user of an identity provider, or its API token expires
 
 	key CallerKey
 }

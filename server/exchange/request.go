@@ -58,7 +58,7 @@ type Request struct {
 	JSONOnly bool
 }
 
-// Cutoffs compares a credential with the sign-outs, revocations and rejections of its user.
+// Cutoffs checks everything that ends a credential, except for its expiry.
 type Cutoffs interface {
 	// Check returns c as it is now, or the reason why its credential was ended. It ignores the expiry.
 	Check(ctx context.Context, c Caller) (Caller, error)

@@ -26,7 +26,7 @@ func (r *Router) reauthorize(ctx context.Context, q *exchange.Request, to *door.
 }
 
 // readmitted repeats the admission of q, and returns q with the current permissions of its token. The
-// expiry of the token does not end a call that has started, but a cutoff of its user does.
+// expiry of the token does not end a call that has started, but a revocation does.
 func (r *Router) readmitted(ctx context.Context, q *exchange.Request, started bool) (*exchange.Request, error) {
 	if q.Admission != nil {
 		now, err := q.Admission.Authenticate(ctx)

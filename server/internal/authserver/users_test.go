@@ -83,6 +83,29 @@ func TestCutoffsEndTheCredentialsThatPrecedeThem(t *testing.T) {
 	}
 }
 
+// The router uses Cutoffs for a running call whose token has expired.
+func TestCutoffsIncludeTheRevocationOfOneCredential(t *testing.T) {
+	withUsers(t, corp, func(t *testing.T, w *world) {
+		secret, err := w.c.Auth.NewToken("ci")
+		w.check(err)
+		w.Must(t, node, &fsm.PutToken{Token: record.Token{
+			Name: "ci", Hash: secret.Hash, KeyID: secret.KeyID, Principal: record.Principal{Issuer: record.TokenIssuer, Subject: "ci"}, Expires: record.LogTimeAt(time.Now().Add(time.Hour)),
+		}})
+		access := w.signIn("ann").Access
+		opened, err := w.c.Auth.OpenAccessToken(access)
+		w.check(err)
+		for token, revoke := range map[string]fsm.Command{secret.Text: &fsm.RevokeToken{Name: "ci"}, access: &fsm.EndSignIns{IDs: []record.ID{opened.SignIn}}} {
+			c := w.authenticated(token)
+			_, err := c.Cutoffs.Check(t.Context(), c)
+			w.check(err)
+			w.Must(t, node, revoke)
+			if _, err := c.Cutoffs.Check(t.Context(), c); err == nil {
+				t.Errorf("the credential survived %T", revoke)
+			}
+		}
+	})
+}
+
 func TestOnlyTheOwnerOfAVerifiedAddressMatchesGrants(t *testing.T) {
 	withUsers(t, corp, func(t *testing.T, w *world) {
 		const address = "kim@example.org"
@@ -144,8 +167,10 @@ func TestAnAddressAsSubjectAdmitsOneAccountUntilItIsReleased(t *testing.T) {
 		verified = true
 		first, _, err := w.identify("first")
 		w.check(err)
-		if _, _, err := w.identify("second"); err == nil {
-			t.Error("a second account signed in")
+		for _, sub := range []string{"second", "sam@example.org"} {
+			if _, _, err := w.identify(sub); err == nil {
+				t.Errorf("the account %s signed in", sub)
+			}
 		}
 		w.Must(t, node, &fsm.ReleaseAddress{Email: "sam@example.org", From: first.Caller.Principal})
 		_, _, err = w.identify("second")
