@@ -219,6 +219,8 @@ func TestFailoverSkipsANodeWithoutLandlock(t *testing.T) {
 	c.prints("status", "off on n1 (the kernel has no Landlock", "enforced on n2, n3")
 	c.prints("doctor", "n1 runs command required without a sandbox", "n1 cannot run command explicit")
 
+	eventually(t, "the weak node can run processes", func() bool { return strings.Contains(weak.output.String(), "acquired a lease") })
+
 	// Without a requirement, the default level falls back. A requirement moves the process.
 	c.addCommand("required", "--failover-timeout", "10s")
 	client := c.sandboxClient(0, "required", c.token)

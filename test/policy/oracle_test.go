@@ -36,7 +36,7 @@ func (h history) violation() string {
 
 func startsAtMostOnce(h history, call entries) string {
 	allowed := 1
-	abandonedRound := h.rounds.empty && h.at == beforeForm // the client left before it received the state
+	abandonedRound := h.rounds.empty && h.at == beforeForm            // the client left before it received the state
 	if call.of(gaveUp).exist() && (h.disturbed() || abandonedRound) { // the outcome is unknown, so a retry is a new request
 		allowed = max(1, len(call.of(approved)))
 	}
