@@ -77,8 +77,8 @@ func (p *Prober) explain(ctx context.Context, at Endpoint, e *Error, response er
 	switch wrong, ok := p.baselineOf(ctx, at, maxAge); {
 	case !ok:
 		return causeOutage
-	case e.Code == probed.Code && probed.suggestsClient() && e.described != causeGrant: // an expired secret can differ from a wrong secret
-		return causeClient
+	case e.Code == probed.Code && probed.suggestsClient() && (e.described != causeGrant || probed.described == causeClient):
+		return causeClient // an expired secret can differ from a wrong secret
 	case wrong.Status != probed.Status || wrong.Code != probed.Code:
 		return causeGrant
 	case probed.cause == causeGrant: // the provider checks the code before the client

@@ -52,6 +52,10 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 	if got := causeWith(provider{dead: revoked, unknownCode: `400||{"error":"unauthorized_client"}`, wrong: invalidClient}, "current"); got != causeGrant {
 		t.Errorf("a revoked token has the cause %d", got)
 	}
+	const expired = `400||{"error":"unauthorized_client","error_description":"the client secret has expired"}`
+	if got := causeWith(provider{dead: revoked, unknownCode: expired, wrong: invalidClient}, "current"); got != causeClient {
+		t.Errorf("an expired secret has the cause %d", got)
+	}
 	for _, outage := range []string{
 		`500||`, `429||`, `408||`, `302||`, `200||`, `404||{"message":"no Route matched"}`, `403||Forbidden`, `403||<html>Blocked</html>`,
 		`400||<html>Bad Request</html>`, `200||<html>Sign in</html>`, `400||{"error":"temporarily_unavailable"}`,
