@@ -92,7 +92,7 @@ type loginMethod struct{ browser, token, printOnly bool }
 func (m loginMethod) obtainToken(ctx context.Context, a *cli.App, c *cli.SavedContext) (err error) {
 	required := m.browser || m.printOnly && !m.token
 	if required || !m.token && cli.IsTerminal(a.Stdin) {
-		switch server, admin, err := findSignIn(ctx, *c); {
+		switch server, admin, err := findSignIn(ctx, c); {
 		case err == nil && server != "":
 			if len(c.MCP) == 0 { // most users are not allowed to list the nodes
 				c.MCP = []string{server}

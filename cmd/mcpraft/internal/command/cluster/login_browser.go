@@ -20,8 +20,9 @@ import (
 const signInWait = 10 * time.Minute
 
 // findSignIn returns the URL at which users of c's cluster sign in, or "" if it has none, and the admin
-// address that responded. It returns an error if the token would go to any other server.
-func findSignIn(ctx context.Context, c cli.SavedContext) (server, admin string, err error) {
+// address that responded. It returns an error if the token would go to any other server. If the
+// cluster cannot confirm the other addresses of c, it removes them.
+func findSignIn(ctx context.Context, c *cli.SavedContext) (server, admin string, err error) {
 	target := cli.Target{Addresses: c.Addresses, CAFile: c.CAFile}
 	config, err := target.TLS()
 	if err != nil {
@@ -41,6 +42,9 @@ func findSignIn(ctx context.Context, c cli.SavedContext) (server, admin string, 
 		known, err := c.CheckAdminURLs(ctx, server, cli.Map(c.Addresses, target.URL))
 		if err == nil && !known && name == "mcpraft" { // only the MCP port names its resource
 			err = fault.New(fault.Invalid, "cannot log in at %s: it is the MCP port", admin).WithHint("use --addr with the address of the admin API, whose default port is 7441")
+		}
+		if err == nil && !known { // the consent page checks only this address
+			c.Addresses = []string{addr}
 		}
 		return server, admin, err
 	}
