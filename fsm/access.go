@@ -161,7 +161,6 @@ func (c *ChangeAccess) apply(t *tx) Outcome {
 	}
 	for _, subject := range c.RemoveBlocks {
 		blocks.drop(t, tableBlock.textKey(t.scope, subject))
-		t.removeRenamedHolders(subject)
 	}
 	for i := range c.PutRoles {
 		r := &c.PutRoles[i]
@@ -179,6 +178,7 @@ func (c *ChangeAccess) apply(t *tx) Outcome {
 	for i := range c.PutBlocks {
 		b := &c.PutBlocks[i]
 		b.By, b.At, b.Revision = t.actor, t.now, t.revision
+		t.removeRenamedHolders(b.Subject, c.SignOut)
 		blocks.put(t, nil, b)
 		t.signOutBlocked(b.Subject)
 	}

@@ -58,9 +58,7 @@ func mergeAddress(m *merging, own, later *record.Address) {
 		if moved {
 			m.t.moveAddress(later.Hash, later.Owner)
 		}
-		for _, p := range later.Others {
-			m.t.addHolder(p, later.Hash)
-		}
+		m.t.copyHolders(later)
 		return nil
 	})
 }

@@ -99,15 +99,20 @@ func (t *tx) observe(o *Observation) {
 	former := u.Identity.VerifiedEmail()
 	u.Identity, u.FirstSeen = u.IdentityWith(o.Identity), cmp.Or(u.FirstSeen, t.now)
 	email := u.Identity.VerifiedEmail()
-	if former != email && !o.Blocked {
-		t.removeHolder(o.User, former)
+	if former != email && former != "" {
+		t.markRenamed(o.User, record.AddressOf(o.User.Issuer, former))
 	}
-	for _, email := range [...]string{email, u.UndatedEmail(o.Identity)} {
-		if email != "" {
-			h := record.AddressOf(o.User.Issuer, email)
+	if email != "" {
+		h := record.AddressOf(o.User.Issuer, email)
+		t.claimAddress(u, h)
+		t.addHolder(o.User, h)
+	}
+	if email := u.UndatedEmail(o.Identity); email != "" {
+		h := record.AddressOf(o.User.Issuer, email)
+		if !u.Released {
 			t.claimAddress(u, h)
-			t.addHolder(o.User, h)
 		}
+		t.addHolder(o.User, h)
 	}
 	if o.Identity.Issued > u.Rejected {
 		u.Rejected = 0
@@ -122,70 +127,6 @@ func (t *tx) observe(o *Observation) {
 		seen.LastSeen = t.now
 	}
 	t.put(presenceKey(t.scope, o.User), t.encode(seen))
-}
-
-// claimAddress makes u the owner of an address that has no owner. The caller must save u.
-func (t *tx) claimAddress(u *record.User, h record.Hash) {
-	if t.address(h) == nil && len(u.Addresses) < record.MaxUserAddresses {
-		u.Addresses = append(u.Addresses, h)
-		addresses.put(t, nil, &record.Address{Hash: h, Owner: u.Principal})
-	}
-}
-
-// addHolder records that p presents an address, if another user owns it.
-func (t *tx) addHolder(p record.Principal, h record.Hash) {
-	if a := t.address(h); a != nil && a.Owner != p && !slices.Contains(a.Others, p) {
-		a.Others = append(a.Others[max(0, len(a.Others)+1-record.MaxAddressHolders):], p)
-		addresses.put(t, nil, a)
-	}
-}
-
-// removeHolder reverses addHolder. email can be empty.
-func (t *tx) removeHolder(p record.Principal, email string) {
-	if email == "" {
-		return
-	}
-	if a := t.address(record.AddressOf(p.Issuer, email)); a != nil && slices.Contains(a.Others, p) {
-		a.Others = slices.DeleteFunc(a.Others, func(other record.Principal) bool { return other == p })
-		addresses.put(t, nil, a)
-	}
-}
-
-// removeRenamedHolders removes the holders that only the block of subject has retained.
-func (t *tx) removeRenamedHolders(subject string) {
-	s, _ := record.ParseSubject(subject)
-	if s.Kind != record.SubjectEmail {
-		return
-	}
-	for _, p := range cmp.Or(t.address(s.Address()), new(record.Address)).Others {
-		if email := t.userOrNew(p).Identity.Email; email != "" && email != s.Name {
-			t.removeHolder(p, s.Name)
-		}
-	}
-}
-
-// moveAddress gives an address to another owner, or to nobody if to is the zero Principal. The
-// tokens that the former owner already has do not claim it again.
-func (t *tx) moveAddress(h record.Hash, to record.Principal) {
-	var others []record.Principal
-	if old := t.address(h); old != nil {
-		others = old.Others
-		addresses.remove(t, old)
-		u := t.userOrNew(old.Owner)
-		u.Addresses = slices.DeleteFunc(u.Addresses, func(own record.Hash) bool { return own == h })
-		if record.AddressOf(u.Principal.Issuer, u.Identity.Email) == h {
-			u.Identity.Status, u.Identity.Issued = record.EmailUnverified, max(u.Identity.Issued, t.now)
-		}
-		t.saveUser(u)
-	}
-	if to != (record.Principal{}) {
-		u := t.userOrNew(to)
-		t.claimAddress(u, h)
-		t.saveUser(u)
-	}
-	for _, p := range others {
-		t.addHolder(p, h)
-	}
 }
 
 // recordClientName stores the name of a client that a user has signed in.

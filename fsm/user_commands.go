@@ -14,7 +14,6 @@ type Observation struct {
 	Identity record.Identity  `cbor:"2,keyasint,omitzero"`
 	Groups   []string         `cbor:"3,keyasint,omitempty"` // sorted
 	Exempt   bool             `cbor:"4,keyasint,omitempty"` // from MaxUsers, because a rule names the address
-	Blocked  bool             `cbor:"5,keyasint,omitempty"` // so the user remains a holder of a former address
 }
 
 // Validate reports the first error in o.

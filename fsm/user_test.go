@@ -38,18 +38,37 @@ func TestOnlyExemptUsersAreObservedBeyondTheLimit(t *testing.T) {
 func TestHoldersOfAnAddress(t *testing.T) {
 	const email = "kim@example.org"
 	kim, other := record.Principal{Issuer: "corp", Subject: "1"}, record.Principal{Issuer: "corp", Subject: "2"}
-	seen := func(p record.Principal, email string, issued record.LogTime, blocked bool) Command {
-		return &ObserveUsers{Observations: []Observation{{User: p, Blocked: blocked, Identity: record.Identity{Email: email, Status: record.EmailVerified, Issued: issued}}}}
+	seen := func(p record.Principal, email string, issued record.LogTime) Command {
+		return &ObserveUsers{Observations: []Observation{{User: p, Identity: record.Identity{Email: email, Status: record.EmailVerified, Issued: issued}}}}
 	}
+	presents, renames, undated := seen(other, email, 2), seen(other, "new@example.org", 3), seen(other, email, record.Undated)
+	block := func(issuer, related string) *ChangeAccess {
+		return &ChangeAccess{PutBlocks: []record.Block{{Subject: "email:" + issuer + "#" + email}}, SignOut: []string{"email:" + related + "#" + email}}
+	}
+	unblock := &ChangeAccess{RemoveBlocks: []string{"email:corp#" + email}}
 	for name, c := range map[string]struct {
 		commands []Command
 		holds    bool
 	}{
-		"rename":                 {[]Command{seen(other, email, 2, false), seen(other, "new@example.org", 3, false)}, false},
-		"rename during a block":  {[]Command{seen(other, email, 2, false), seen(other, "new@example.org", 3, true)}, true},
-		"token without any date": {[]Command{seen(other, "old@example.org", 2, false), seen(other, email, record.Undated, false)}, true},
+		"rename before a block":          {[]Command{presents, renames, block("corp", "old")}, false},
+		"rename during a block":          {[]Command{presents, block("corp", "old"), renames, block("corp", "old")}, true},
+		"rename during an earlier block": {[]Command{presents, block("corp", "old"), renames, unblock, block("corp", "old")}, false},
+		"rename during a related block":  {[]Command{presents, block("old", "corp"), renames, block("corp", "old")}, true},
+		"undated token":                  {[]Command{renames, undated, block("corp", "old"), unblock, block("corp", "old")}, true},
+		"undated token after a release": {[]Command{
+			&ReleaseAddress{Email: email, From: kim}, presents, renames, &ReleaseAddress{Email: email, From: other}, undated,
+		}, false},
 	} {
-		m := stateAfter(t, append([]Command{seen(kim, email, 2, false)}, c.commands...)...)
+		m, revision := stateAfter(t, seen(kim, email, 2)), uint64(0)
+		for _, command := range c.commands {
+			change, changesAccess := command.(*ChangeAccess)
+			if changesAccess {
+				change.IfRevision = revision
+			}
+			if result := accepted(t, m, command); changesAccess {
+				revision = result[0].Revision
+			}
+		}
 		v, err := m.View()
 		if err != nil {
 			t.Fatal(err)

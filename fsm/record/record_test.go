@@ -133,8 +133,9 @@ func samples() map[string]any {
 		"user-identity": &User{
 			Principal: alice, Profile: Profile{Groups: []string{"sales"}}, SignIns: []ID{{1}}, Addresses: []Hash{AddressOf(alice.Issuer, "alice@example.org")},
 			Identity: Identity{Name: "Alice", Email: "alice@example.org", Status: EmailVerified, Issued: 1}, FirstSeen: 2, SignedOut: 3, Revoked: 4, Rejected: 5, Erased: 6,
-			Accounts: []Account{{Client: Hash{7}, Sub: Hash{8}}},
+			Accounts: []Account{{Client: Hash{7}, Sub: Hash{8}}}, Released: true,
 		},
+		"address": &Address{Hash: AddressOf(alice.Issuer, "alice@example.org"), Owner: alice, Others: []Principal{{Issuer: "corp", Subject: "2"}}, Renamed: []Principal{{Issuer: "corp", Subject: "2"}}},
 		"guardrail": &Guardrail{
 			Description: "Checks refunds.", On: []string{"server/crm"}, Except: []string{"tool/crm/search"}, Who: []string{"group:corp#sales"}, When: "args.amount > 500",
 			Webhook: "https://dlp.example/check", Credential: "dlp", MayChange: true, Timeout: 1e9, OnError: OnErrorAllow, In: InArguments, Action: ActionApprove, Observe: true,

@@ -111,6 +111,7 @@ type User struct {
 	Erased    LogTime `cbor:"10,keyasint,omitempty"` // their claims are ignored
 
 	Accounts []Account `cbor:"11,keyasint,omitempty"` // the first account that each client presented
+	Released bool      `cbor:"12,keyasint,omitempty"` // an address was taken from the user, so undated tokens claim no address
 }
 
 // IsOtherAccount reports whether the client of a has presented another account as this user.
@@ -192,7 +193,8 @@ type Address struct {
 	Hash  Hash      `cbor:"1,keyasint"` // see AddressOf
 	Owner Principal `cbor:"2,keyasint"`
 
-	Others []Principal `cbor:"3,keyasint,omitempty"` // who currently present the address, oldest first
+	Others  []Principal `cbor:"3,keyasint,omitempty"` // who have presented the address, oldest first
+	Renamed []Principal `cbor:"4,keyasint,omitempty"` // the Others who now have another address; the next new block removes them
 }
 
 // An IssuerHistory lists the IDs that nodes have configured under one issuer name, oldest first.

@@ -10,7 +10,7 @@ import (
 
 // impliedBlocks holds the blocks that apply beyond the subject that they name.
 type impliedBlocks struct {
-	subjects  map[string]*record.Block      // holders of blocked addresses, and subjects under an issuer's other IDs
+	subjects  map[string]*record.Block      // holders of blocked addresses, and subjects under an issuer's other IDs or in lowercase
 	addresses map[record.Hash]*record.Block // blocked addresses
 }
 
@@ -35,14 +35,6 @@ func (p *Policy) implyBlocks(view *fsm.View, issuers map[string]string) error {
 	implied := impliedBlocks{make(map[string]*record.Block), make(map[record.Hash]*record.Block)}
 	for _, b := range p.blocks {
 		s, _ := record.ParseSubject(b.Subject)
-		if s.Kind == record.SubjectUser && record.IsEmail(s.Name) { // another spelling of such an ID is a new ID
-			address := record.AddressOf(s.Issuer, record.FoldASCII(s.Name))
-			if owner, err := view.AddressOwner(0, address); err != nil {
-				return err
-			} else if owner == s.Principal() {
-				addBlock(implied.addresses, address, b)
-			}
-		}
 		var holders []record.Principal
 		ids := append([]string{s.Issuer}, related[s.Issuer]...)
 		for i, id := range ids {
@@ -53,6 +45,8 @@ func (p *Policy) implyBlocks(view *fsm.View, issuers map[string]string) error {
 					return err
 				}
 				holders = append(holders, more...)
+			} else if isAddressID(s) {
+				addBlock(implied.subjects, folded(s).String(), b)
 			} else if i > 0 {
 				addBlock(implied.subjects, s.String(), b)
 			}
@@ -67,6 +61,16 @@ func (p *Policy) implyBlocks(view *fsm.View, issuers map[string]string) error {
 	return nil
 }
 
+// isAddressID reports whether s is a user whose ID is an email address. Providers ignore its case.
+func isAddressID(s record.Subject) bool {
+	return s.Kind == record.SubjectUser && record.IsEmail(s.Name)
+}
+
+func folded(s record.Subject) record.Subject {
+	s.Name = record.FoldASCII(s.Name)
+	return s
+}
+
 // addBlock stores b, unless the block under key lasts longer.
 func addBlock[K comparable](blocks map[K]*record.Block, key K, b *record.Block) {
 	old := blocks[key]
@@ -78,7 +82,11 @@ func addBlock[K comparable](blocks map[K]*record.Block, key K, b *record.Block) 
 // blockOf returns the unexpired block of a user or client, or nil.
 func (p *Policy) blockOf(s record.Subject) *record.Block {
 	text := s.String()
-	for _, b := range [...]*record.Block{p.blocks[text], p.implied.subjects[text]} {
+	var respelled *record.Block
+	if len(p.implied.subjects) > 0 && isAddressID(s) {
+		respelled = p.implied.subjects[folded(s).String()]
+	}
+	for _, b := range [...]*record.Block{p.blocks[text], p.implied.subjects[text], respelled} {
 		if b != nil && !p.expired(b.Until) {
 			return b
 		}

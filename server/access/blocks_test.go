@@ -17,13 +17,11 @@ func TestBlocksFollowAddressesAndIssuers(t *testing.T) {
 		&fsm.SetClusterVersion{Version: fsm.UsersSince},
 		&fsm.RecordIssuer{Name: "former-name", ID: "old"},
 		&fsm.RecordIssuer{Name: "former-name", ID: "new"},
-		&fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "user:old#1"}, {Subject: "user:new#4"}, {Subject: "user:new#eve@example.org"}, {Subject: "email:old#a@example.org"}}},
+		&fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "user:old#1"}, {Subject: "user:new#4"}, {Subject: "user:old#eVe@example.org"}, {Subject: "email:old#a@example.org"}}},
 		&fsm.ObserveUsers{Observations: []fsm.Observation{{
 			User: record.Principal{Issuer: "old", Subject: "2"}, Identity: record.Identity{Email: "a@example.org", Status: record.EmailVerified, Issued: 1},
 		}, {
 			User: record.Principal{Issuer: "old", Subject: "5"}, Identity: record.Identity{Email: "a@example.org", Status: record.EmailVerified, Issued: 1},
-		}, {
-			User: record.Principal{Issuer: "new", Subject: "eve@example.org"}, Identity: record.Identity{Email: "eve@example.org", Status: record.EmailVerified, Issued: 1},
 		}}},
 	} {
 		replica.Must(t, actor, c)
@@ -45,7 +43,7 @@ func TestBlocksFollowAddressesAndIssuers(t *testing.T) {
 		{exchange.Caller{Principal: user("old", "2")}, true},
 		{exchange.Caller{Principal: user("new", "2")}, true},
 		{exchange.Caller{Principal: user("new", "3")}, false},
-		{exchange.Caller{Principal: user("new", "Eve@example.org"), Addresses: []record.Hash{record.AddressOf("new", "eve@example.org")}}, true},
+		{exchange.Caller{Principal: user("new", "Eve@example.org")}, true},
 		{exchange.Caller{Principal: user("new", "3"), Addresses: []record.Hash{record.AddressOf("new", "a@example.org")}}, true},
 		{exchange.Caller{Principal: user(record.TokenIssuer, "ci"), Creators: []record.Principal{user("old", "2")}}, true},
 	} {

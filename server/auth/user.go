@@ -115,7 +115,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 		seen, err := view.Presence(0, c.Principal)
 		g.refresh = seen.LastSeen.Time().Add(fsm.PresenceInterval)
 		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: c.Groups}); isNews(&o, c, u, &seen) || lacksUndatedEmail(view, u, claimed) {
-			g.refresh, o.Blocked = time.Now().Add(observationRetry), a.c.Blocked(c)
+			g.refresh = time.Now().Add(observationRetry)
 			a.c.Observe(o)
 		}
 		return err
@@ -178,7 +178,7 @@ func lacksUndatedEmail(view *fsm.View, u *record.User, claimed record.Identity) 
 		return false
 	}
 	holders, err := view.AddressHolders(0, record.AddressOf(u.Principal.Issuer, email))
-	return err == nil && !slices.Contains(holders, u.Principal) && (len(holders) > 0 || len(u.Addresses) < record.MaxUserAddresses)
+	return err == nil && !slices.Contains(holders, u.Principal) && (len(holders) > 0 || !u.Released && len(u.Addresses) < record.MaxUserAddresses)
 }
 
 // BindUser sets the addresses by which rules match c, from the claims of c and the record u of its user.
@@ -224,7 +224,7 @@ func (a *Auth) admitLogin(ctx context.Context, c *exchange.Caller) (profile reco
 			return err
 		}
 		if a.c.Blocked(c) { // the login commits nothing, but the block must follow the user through a rename
-			a.c.Observe(fsm.Observation{User: c.Principal, Identity: *c.Identity, Groups: c.Groups, Blocked: true})
+			a.c.Observe(fsm.Observation{User: c.Principal, Identity: *c.Identity, Groups: c.Groups})
 		}
 		return nil
 	})

@@ -83,7 +83,6 @@ func (d *Directory) Observe(o fsm.Observation) {
 		if o.Identity.Issued == issued {
 			old.Groups = o.Groups
 		}
-		old.Blocked = old.Blocked || o.Blocked
 		old.Identity = (&record.User{Identity: old.Identity}).IdentityWith(o.Identity)
 		old.Identity.Issued, old.Identity.Account = issued, cmp.Or(old.Identity.Account, o.Identity.Account)
 	} else if len(d.queue) < maxQueue {
