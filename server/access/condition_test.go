@@ -82,7 +82,7 @@ func TestAConditionIsAskedForEachCall(t *testing.T) {
 		{"!has(args.force)", `{"force":null}`, false, ""},
 		{"args.path.startsWith('/srv/')", `{"path":"/srv/x","content":[` + strings.Repeat("0,", 256<<10) + `0]}`, true, ""},
 		{"args.rows.size() > 0", `{"rows":[` + strings.Repeat("0,", 256<<10) + `0]}`, false, "more than 250000 values"},
-		{"args.rows.all(x, args.rows.all(y, x == y))", `{"rows":[` + strings.Repeat("0,", 5000) + `0]}`, false, "steps"},
+		{"args.rows.all(x, args.rows.all(y, x == y))", `{"rows":[` + strings.Repeat("0,", 5000) + `0]}`, false, "too large for the condition"},
 		{"args.ok", `{"ok":true}`, true, ""},
 		{"args.ok", `{"ok":"true"}`, false, "args.ok must be a boolean"},
 		{"tool.name == 'pay' && tool.server == 'crm' && !tool.read_only", ``, true, ""},
