@@ -77,11 +77,11 @@ func TestAuditLogMasksArgumentsAtAVirtualServer(t *testing.T) {
 	}
 	n.end(t)
 	_, rows := rowsOf(t, n.dir, "n1")
-	var arguments string
+	var logged strings.Builder
 	for _, r := range rows {
-		arguments += string(r.Details.Arguments)
+		logged.Write(r.Details.Arguments)
 	}
-	if strings.Contains(arguments, "EMP-1") || !strings.Contains(arguments, "[redacted:pattern]") {
+	if arguments := logged.String(); strings.Contains(arguments, "EMP-1") || !strings.Contains(arguments, "[redacted:pattern]") {
 		t.Errorf("the audit log has %s", arguments)
 	}
 }
