@@ -164,6 +164,26 @@ func TestTokenThatEndedIsFetchedAgain(t *testing.T) {
 	must(t, c, "Bearer token-1")
 }
 
+func TestACredentialThatChangesDuringAFetchIsFetchedAgain(t *testing.T) {
+	replica, ring, e := solo.New(t), &sealer{key: "k1"}, newEndpoint(t)
+	c := node(replica, ring, "a")
+	changes := make(chan fsm.Command, 1)
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case change := <-changes:
+			if _, err := replica.Propose(r.Context(), request(change)); err != nil {
+				t.Error(err)
+			}
+		default:
+		}
+		e.Config.Handler.ServeHTTP(w, r)
+	}))
+	defer front.Close()
+	rec, revision := putOAuth(t, replica, c, front.URL)
+	changes <- &fsm.PutCredential{Credential: rec, IfRevision: revision}
+	must(t, c, "Bearer token-2")
+}
+
 func TestRefusedTokenIsReplacedOnce(t *testing.T) {
 	replica, ring, e := solo.New(t), &sealer{key: "k1"}, newEndpoint(t)
 	c := node(replica, ring, "a")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
 )
 
@@ -25,7 +26,7 @@ const (
 // fetch returns the credential with a usable access token. It either waits for another node to
 // store a token, or takes the lock and fetches the token itself.
 func (c *Credentials) fetch(ctx context.Context, name string) (decryptedCredential, error) {
-	for {
+	for attempt := 1; ; {
 		k, good, err := c.load(ctx, name, raftnode.Linearizable)
 		if err != nil || good {
 			return k, err
@@ -37,7 +38,12 @@ func (c *Credentials) fetch(ctx context.Context, name string) (decryptedCredenti
 			return decryptedCredential{}, err
 		}
 		if ok {
-			return c.fetchWithLock(ctx, name, claim.Token)
+			k, err := c.fetchWithLock(ctx, name, claim.Token)
+			if fault.Of(err) != fault.Precondition || attempt == maxFetchAttempts {
+				return k, err
+			}
+			attempt++
+			continue
 		}
 		select {
 		case <-time.After(claimPoll):
@@ -46,6 +52,9 @@ func (c *Credentials) fetch(ctx context.Context, name string) (decryptedCredenti
 		}
 	}
 }
+
+// maxFetchAttempts limits the fetches for a credential that changes during each of them.
+const maxFetchAttempts = 3
 
 // fetchWithLock fetches and stores a token while this node holds the lock, and then releases the
 // lock.
