@@ -122,7 +122,7 @@ func (m *machine) applyAll(entries []fsm.Entry) ([]fsm.Result, error) {
 // fail records and reports the first failure, and returns that failure on every call.
 func (m *machine) fail(err error) error {
 	if m.fault.CompareAndSwap(nil, &err) {
-		m.waits.close(err)
+		m.waits.close(fault.New(fault.Unavailable, "this node has stopped: %w", err)) // another node can serve the read
 		m.onFault(err)
 	}
 	return m.failed()
