@@ -178,7 +178,9 @@ func (l *modernLoad) send(method string, params jsonObject) (r rawResponse) {
 		if err != nil && !isDial(err) {
 			r.body = []byte(err.Error())
 		}
-		if !isDial(err) && r.HTTP != http.StatusServiceUnavailable {
+		// Release ae578aa rejects calls with this text just after it starts. This version does not use it.
+		starting := strings.Contains(string(r.body), "was not listed yet")
+		if !isDial(err) && r.HTTP != http.StatusServiceUnavailable && !starting {
 			break
 		}
 	}
