@@ -102,6 +102,36 @@ func TestAModernCallerIsInOneUpstreamSessionWhateverNodeItComesTo(t *testing.T) 
 	})
 }
 
+func TestNoCallUsesASessionThatLosesToAnotherNode(t *testing.T) {
+	for name, caller := range map[string]upstream.Caller{"modern": modernUser("alice"), "legacy": plainUser("a")} {
+		t.Run(name, func(t *testing.T) {
+			f := legacy()
+			inCluster(t, f, func(b *fixture, nodes [2]*upstream.Upstreams) {
+				var calls sync.WaitGroup
+				for _, node := range []int{0, 1, 1} { // the last call arrives while its node records a session
+					calls.Go(func() {
+						if _, err := nodes[node].Call(b.Context(), "up", caller, mcp.Request("1", "tools/call", []byte(`{"name":"t"}`)), nil); err != nil {
+							b.Error(err)
+						}
+					})
+					time.Sleep(100 * time.Millisecond)
+				}
+				calls.Wait()
+				if got := f.called(); len(got) != 3 || len(slices.Compact(slices.Clone(got))) != 1 {
+					b.Errorf("the calls used the sessions %v, want one session", got)
+				}
+			}, func(c *upstream.Config) {
+				store := c.Sessions.(*sessions)
+				attach := store.attach
+				store.attach = func(session string, now record.Attachment, lost []string) *record.Attachment {
+					time.Sleep(time.Second)
+					return attach(session, now, lost)
+				}
+			})
+		})
+	}
+}
+
 func TestASessionThatTwoNodesOpenAtOnceIsKeptOnce(t *testing.T) {
 	f := legacy()
 	f.script("initialize", func(h *fakeRequest) {

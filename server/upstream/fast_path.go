@@ -65,7 +65,7 @@ func (up *upstream) openPath(c *Caller) *path {
 		return nil
 	}
 	s := up.acquireSession(k)
-	st := s.openState(c.Attachment)
+	st := s.settledState(c.Attachment)
 	if st == nil || st.channel != nil || c.LogLevel != "" && !s.logsAt(c.LogLevel) {
 		s.release()
 		return nil

@@ -185,7 +185,7 @@ func (p *path) probeSession(ctx context.Context, c *Caller, method string) *reje
 // is then rejecting the callers and has not lost the session.
 func (s *session) renew(ctx context.Context, c *Caller, st *sessionState) error {
 	_, err := s.opening.do(ctx, func() (*sessionState, error) {
-		if now := s.openState(nil); now != st {
+		if now := s.openState(nil); now != nil && now != st {
 			return now, nil // another caller already replaced it
 		}
 		fresh, err := s.handshake(ctx, c)
