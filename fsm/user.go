@@ -103,6 +103,10 @@ func (t *tx) observe(o *Observation) {
 		t.markRenamed(o.User, record.AddressOf(o.User.Issuer, former))
 	}
 	if email != "" {
+		if u.ErasedAddress != (record.Hash{}) { // addHolder reverses this if the address is the same
+			t.markRenamed(o.User, u.ErasedAddress)
+			u.ErasedAddress = record.Hash{}
+		}
 		h := record.AddressOf(o.User.Issuer, email)
 		t.claimAddress(u, h)
 		t.addHolder(o.User, h)
@@ -182,6 +186,9 @@ func (t *tx) signOutBlocked(subject string) {
 // eraseUser removes what describes a person, and retains what restricts access.
 func (t *tx) eraseUser(p record.Principal, at record.LogTime) {
 	if u := t.user(p); u != nil {
+		if email := u.Identity.VerifiedEmail(); email != "" && !u.OwnsEmail() {
+			u.ErasedAddress = record.AddressOf(p.Issuer, email)
+		}
 		u.Identity, u.Erased = record.Identity{}, at
 		t.saveUser(u)
 		t.put(presenceKey(t.scope, p), t.encode(&record.Presence{LastSeen: t.presence(p).LastSeen}))

@@ -54,7 +54,10 @@ func TestHoldersOfAnAddress(t *testing.T) {
 		"rename during a block":          {[]Command{presents, block("corp", "old"), renames, block("corp", "old")}, true},
 		"rename during an earlier block": {[]Command{presents, block("corp", "old"), renames, unblock, block("corp", "old")}, false},
 		"rename during a related block":  {[]Command{presents, block("old", "corp"), renames, block("corp", "old")}, true},
-		"undated token":                  {[]Command{renames, undated, block("corp", "old"), unblock, block("corp", "old")}, true},
+		"rename after an erasure": {[]Command{
+			presents, &EraseAudit{User: &other, Erasure: record.Erasure{Of: record.ErasureOf("user:corp#2")}}, seen(other, "new@example.org", 1<<50), block("corp", "old"),
+		}, false},
+		"undated token": {[]Command{renames, undated, block("corp", "old"), unblock, block("corp", "old")}, true},
 		"undated token after a release": {[]Command{
 			&ReleaseAddress{Email: email, From: kim}, presents, renames, &ReleaseAddress{Email: email, From: other}, undated,
 		}, false},

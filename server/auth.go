@@ -24,6 +24,7 @@ func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 		Scopes:     func() []string { return s.access.Now().Scopes() },
 		Alarms:     s.node,
 		Observe:    s.users.Observe,
+		FlushUsers: s.users.Flush,
 		Openers:    s.owner.rootKeys,
 		Challenged: func(who auth.Challenged) { s.challenges.share(who) },
 	}, "Options"))

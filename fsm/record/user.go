@@ -112,6 +112,8 @@ type User struct {
 
 	Accounts []Account `cbor:"11,keyasint,omitempty"` // the first account that each client presented
 	Released bool      `cbor:"12,keyasint,omitempty"` // an address was taken from the user, so undated tokens claim no address
+
+	ErasedAddress Hash `cbor:"13,keyasint,omitzero"` // the verified address at the erasure, to detect the next rename
 }
 
 // IsOtherAccount reports whether the client of a has presented another account as this user.

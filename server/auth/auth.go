@@ -124,6 +124,8 @@ type Config struct {
 	Scopes func() []string
 	// Observe, if not nil, is called for a user whose record is missing or out of date. It must not block.
 	Observe func(fsm.Observation)
+	// FlushUsers, if not nil, commits the observations so far.
+	FlushUsers func(context.Context) error
 
 	// Openers is called before a root key loses access to the key ring. It is nil if there are no
 	// other nodes.

@@ -116,10 +116,28 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 		g.refresh = seen.LastSeen.Time().Add(fsm.PresenceInterval)
 		if o := (fsm.Observation{User: c.Principal, Identity: claimed, Groups: c.Groups}); isNews(&o, c, u, &seen) || lacksUndatedEmail(view, u, claimed) {
 			g.refresh = time.Now().Add(observationRetry)
-			a.c.Observe(o)
+			a.observe(ctx, view, o, c)
 		}
 		return err
 	})
+}
+
+// denialWait limits how long the denial of a blocked user waits for the commit of the user's address.
+const denialWait = 500 * time.Millisecond
+
+// observe reports a user. If the user is blocked and the address is new, it waits for the commit. The
+// user could otherwise react to the denial with a rename, before any node can link the two addresses.
+func (a *Auth) observe(ctx context.Context, view *fsm.View, o fsm.Observation, c *exchange.Caller) {
+	a.c.Observe(o)
+	email := o.Identity.VerifiedEmail()
+	if email == "" || a.c.FlushUsers == nil || !a.c.Blocked(c) {
+		return
+	}
+	if holders, _ := view.AddressHolders(0, record.AddressOf(o.User.Issuer, email)); !slices.Contains(holders, o.User) {
+		ctx, cancel := context.WithTimeout(ctx, denialWait)
+		defer cancel()
+		_ = a.c.FlushUsers(ctx) // the observation remains queued
+	}
 }
 
 // cutoffs implements exchange.Cutoffs for one credential.
@@ -224,7 +242,7 @@ func (a *Auth) admitLogin(ctx context.Context, c *exchange.Caller) (profile reco
 			return err
 		}
 		if a.c.Blocked(c) { // the login commits nothing, but the block must follow the user through a rename
-			a.c.Observe(fsm.Observation{User: c.Principal, Identity: *c.Identity, Groups: c.Groups})
+			a.observe(ctx, view, fsm.Observation{User: c.Principal, Identity: *c.Identity, Groups: c.Groups}, c)
 		}
 		return nil
 	})

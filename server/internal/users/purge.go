@@ -21,10 +21,6 @@ type userSet struct {
 	addresses map[record.Hash]bool
 }
 
-func (s userSet) has(u *record.User) bool {
-	return s.ids[u.Principal] || slices.ContainsFunc(u.Addresses, func(h record.Hash) bool { return s.addresses[h] })
-}
-
 func namedInRules(view *fsm.View) (userSet, error) {
 	named := userSet{make(map[record.Principal]bool), make(map[record.Hash]bool)}
 	subjects, err := view.RuleSubjects(0)
@@ -69,6 +65,15 @@ func idleUsers(view *fsm.View, before record.LogTime) (idle []record.Principal, 
 	if err != nil || view.Meta().ClusterVersion < fsm.UsersSince {
 		return nil, err
 	}
+	for h := range needed.addresses {
+		holders, err := view.AddressHolders(0, h)
+		if err != nil {
+			return nil, err
+		}
+		for _, p := range holders {
+			needed.ids[p] = true
+		}
+	}
 	for c, err := range view.Connections(0, "", nil) {
 		if err != nil {
 			return nil, err
@@ -83,7 +88,7 @@ func idleUsers(view *fsm.View, before record.LogTime) (idle []record.Principal, 
 		if err != nil {
 			return nil, err
 		}
-		if fsm.UserIsIdle(&u, &seen, before) && !needed.has(&u) {
+		if fsm.UserIsIdle(&u, &seen, before) && !needed.ids[u.Principal] {
 			idle = append(idle, u.Principal)
 		}
 	}

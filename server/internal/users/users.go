@@ -48,14 +48,20 @@ type Directory struct {
 	committing chan struct{} // semaphore for Flush
 
 	mu    sync.Mutex
-	queue []fsm.Observation        // in the order of arrival, which decides who owns an address
-	index map[record.Principal]int // into queue
+	queue []fsm.Observation // in the order of arrival, which decides who owns an address
+	index map[queueKey]int  // into queue
+}
+
+// A queueKey includes the address, so that a rename does not hide the previous address from its rules.
+type queueKey struct {
+	user  record.Principal
+	email string
 }
 
 // New returns a Directory. It starts no goroutines.
 func New(c Config) *Directory {
 	return &Directory{
-		c: c, index: make(map[record.Principal]int),
+		c: c, index: make(map[queueKey]int),
 		observed: make(chan struct{}, 1), changed: make(chan struct{}, 1), committing: make(chan struct{}, 1),
 	}
 }
@@ -76,7 +82,8 @@ func (d *Directory) Observe(o fsm.Observation) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	at, queued := d.index[o.User]
+	key := queueKey{o.User, o.Identity.Email}
+	at, queued := d.index[key]
 	if queued {
 		old := &d.queue[at]
 		issued := max(old.Identity.Issued, o.Identity.Issued)
@@ -86,7 +93,7 @@ func (d *Directory) Observe(o fsm.Observation) {
 		old.Identity = (&record.User{Identity: old.Identity}).IdentityWith(o.Identity)
 		old.Identity.Issued, old.Identity.Account = issued, cmp.Or(old.Identity.Account, o.Identity.Account)
 	} else if len(d.queue) < maxQueue {
-		d.index[o.User], d.queue = len(d.queue), append(d.queue, o)
+		d.index[key], d.queue = len(d.queue), append(d.queue, o)
 		wake(d.observed)
 	}
 }

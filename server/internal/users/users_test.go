@@ -59,6 +59,19 @@ func TestTheFirstUserOwnsAnAddressAndTheNewestNameWins(t *testing.T) {
 	})
 }
 
+func TestAQuickRenameRetainsThePreviousAddress(t *testing.T) {
+	d, _, _ := newDirectory(t)
+	d.Observe(seen("u", "", "a@example.org", 2))
+	d.Observe(seen("u", "", "b@example.org", 3))
+	flushed(t, d, func(view *fsm.View) error {
+		owner, err := view.AddressOwner(0, record.AddressOf(issuer, "a@example.org"))
+		if owner != user("u") {
+			t.Errorf("the owner is %v", owner)
+		}
+		return err
+	})
+}
+
 func TestTheQueueIsBounded(t *testing.T) {
 	d, _, _ := newDirectory(t)
 	for n := range maxQueue + 1 {
