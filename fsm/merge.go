@@ -126,6 +126,9 @@ func (m *merging) mergeKind(restored *View) {
 		if !bytes.Equal(kv.value, m.later.get(kv.key)) {
 			m.key = bytes.Clone(kv.key)
 			m.kind.records.mergeRecord(m, kv.value)
+		} else if m.kind.tables[0] == tableAddress && !bytes.Equal(kv.value, m.t.get(kv.key)) {
+			// A repeated block has dropped holders whom the original block stopped.
+			m.t.copyHolders(cmp.Or(laterRecord[record.Address](m, kv.key), new(record.Address)))
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(added)) {

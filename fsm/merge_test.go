@@ -130,6 +130,8 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"had all tokens revoked":          {how: Restriction, later: commands{&SignOutUser{User: bob, All: true}}},
 		"address ownership changed":       {how: Restriction, later: commands{observe}},
 		"name and address erased":         {how: Restriction, before: commands{observe}, later: commands{&EraseAudit{User: &bob, Erasure: record.Erasure{Of: record.ErasureOf("user:corp#bob")}}}},
+		"had the name and address":        {how: Restriction, later: commands{observe, &EraseAudit{User: &bob, Erasure: record.Erasure{Of: record.ErasureOf("user:corp#bob")}}}},
+		"had an address released":         {how: Restriction, later: commands{observe, &ReleaseAddress{Email: observe.Observations[0].Identity.Email, From: bob}}},
 		"released to another account":     {how: Restriction, before: commands{samAs(1)}, later: commands{release, samAs(2)}},
 		"example.org to keys was removed": {how: Restriction, before: commands{samAs(1), samConnects}, later: commands{release, samAs(2), samConnects}},
 		"ownership changed for some": {how: Restriction, before: commands{observe}, later: commands{

@@ -8,7 +8,9 @@ import (
 )
 
 // hasLastingCutoff omits User.SignedOut, because every restore ends what that cutoff ends.
-func hasLastingCutoff(u *record.User) bool { return u.Revoked != 0 || u.Rejected != 0 || u.Erased != 0 }
+func hasLastingCutoff(u *record.User) bool {
+	return u.Revoked != 0 || u.Rejected != 0 || u.Erased != 0 || u.Released
+}
 
 func userName(u *record.User) string { return u.Principal.String() }
 
@@ -32,11 +34,19 @@ func mergeUser(m *merging, own, later *record.User) {
 	if later.Erased > own.Erased && !slices.Equal(later.Accounts, own.Accounts) {
 		m.preserve(Restriction, "was released to another account", update(func(u *record.User) { u.Accounts = later.Accounts }))
 	}
-	if later.Erased > own.Erased && own.FirstSeen != 0 {
+	if later.Erased > own.Erased {
 		m.preserve(Restriction, "had the name and address erased", func() error {
+			m.t.saveUser(m.t.userOrNew(p)) // the user's tokens can be older than the user's record
 			m.t.eraseUser(p, later.Erased)
 			return nil
 		})
+	}
+	if newer := later.Identity.Issued > max(own.Identity.Issued, own.Erased); later.Released && (newer || !own.Released) {
+		m.preserve(Restriction, "had an address released", update(func(u *record.User) {
+			if u.Released = true; newer { // so that older tokens do not claim the address again
+				u.Identity = later.Identity
+			}
+		}))
 	}
 }
 
