@@ -207,6 +207,42 @@ func (v *View) UserOrNew(scope record.Scope, p record.Principal) (u record.User,
 	return u, err
 }
 
+// maxSpellings limits the result of UserSpellings.
+const maxSpellings = 32
+
+// UserSpellings returns the stored users whose ID is the same email address as the ID of p, in any case.
+// Its cost depends on the length of the address, and not on the number of users.
+func (v *View) UserSpellings(scope record.Scope, p record.Principal) (found []record.Principal, err error) {
+	if !record.IsEmail(p.Subject) {
+		return nil, nil
+	}
+	found = []record.Principal{{Issuer: p.Issuer}} // the prefixes that some user has
+	for _, c := range []byte(record.FoldASCII(p.Subject)) {
+		cases := []byte{c}
+		if 'a' <= c && c <= 'z' {
+			cases = append(cases, c-'a'+'A')
+		}
+		var longer []record.Principal
+		for _, prefix := range found {
+			for i := range cases {
+				next := record.Principal{Issuer: p.Issuer, Subject: prefix.Subject + string(cases[i:i+1])}
+				key := tableUser.textKey(scope, UserKey(next))
+				for kv, err := range v.scan(key, prefixEnd(key)) {
+					if err != nil {
+						return nil, err
+					}
+					if len(next.Subject) < len(p.Subject) || bytes.Equal(kv.key, key) {
+						longer = append(longer, next)
+					}
+					break
+				}
+			}
+		}
+		found = longer[:min(len(longer), maxSpellings)]
+	}
+	return found, nil
+}
+
 // Users lists the records of all users, including users who were never seen.
 func (v *View) Users(scope record.Scope) iter.Seq2[record.User, error] {
 	return viewRecords[record.User](v, tableUser.key(scope), prefixEnd(tableUser.key(scope)))

@@ -82,3 +82,20 @@ func TestHoldersOfAnAddress(t *testing.T) {
 		}
 	}
 }
+
+func TestUserSpellingsIgnoreOnlyTheCaseOfAnAddress(t *testing.T) {
+	c := new(ObserveUsers)
+	for _, subject := range []string{"sam@x.org", "Sam@X.org", "SAM@x.org.uk", "sam@x.or", "id", "ID"} {
+		c.Observations = append(c.Observations, Observation{User: record.Principal{Issuer: "corp", Subject: subject}})
+	}
+	v, err := stateAfter(t, c).View()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer v.Close()
+	for subject, want := range map[string]string{"SAM@x.org": "[corp#sam@x.org corp#Sam@X.org]", "id": "[]", "kim@x.org": "[]"} {
+		if got, err := v.UserSpellings(0, record.Principal{Issuer: "corp", Subject: subject}); err != nil || fmt.Sprint(got) != want {
+			t.Errorf("%s: got %v, %v; want %s", subject, got, err, want)
+		}
+	}
+}

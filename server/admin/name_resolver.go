@@ -174,6 +174,11 @@ func (n *nameResolver) resource(text string) (record.Pattern, error) {
 		}
 		return p, err
 	}
+	if kind, id, _ := strings.Cut(p.Name, ":"); p.What == record.PatternSubject { // requests name issuers by ID
+		if issuer, name, ok := strings.Cut(id, "#"); ok && n.api.c.Issuers[issuer] != "" {
+			p.Name = kind + ":" + n.api.c.Issuers[issuer] + "#" + name
+		}
+	}
 	if server, tool, deeper := strings.Cut(p.Name, "/"); p.What == record.PatternServer && deeper { // no server has such a name
 		if strings.Contains(server, " ") {
 			return p, fault.New(fault.Invalid, "%.80q names more than one resource", text).WithHint("separate resources with commas")

@@ -114,8 +114,8 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 		if hasCutoffs || r.All {
 			err = a.proposer(c, &info)(ctx, &fsm.SignOutUser{User: *user, All: r.All})
 		}
-		for i := 0; i < len(former) && r.All && err == nil; i++ { // API tokens still act under those IDs
-			err = a.proposer(c, &info)(ctx, &fsm.SignOutUser{User: former[i], All: true})
+		for i := 0; i < len(former) && hasCutoffs && err == nil; i++ {
+			err = a.proposer(c, &info)(ctx, &fsm.SignOutUser{User: former[i], All: r.All})
 		}
 		if err == nil {
 			err = a.c.Connections.SignOut(ctx, *user, a.proposer(c, &info))

@@ -177,18 +177,31 @@ func (a *API) otherIssuerIDs(view *fsm.View, id string) ([]string, error) {
 	return slices.DeleteFunc(ids, func(other string) bool { return name != "" && a.issuerName(other) != "" }), err
 }
 
-// otherIDs returns the IDs that a user has under otherIssuerIDs.
+// otherIDs returns the other IDs that a block of a user stops: the ID under otherIssuerIDs, and the known
+// spellings of an ID that is an email address.
 func (a *API) otherIDs(view *fsm.View, p record.Principal) (others []record.Principal, err error) {
-	ids, err := a.otherIssuerIDs(view, p.Issuer)
-	for _, id := range ids {
-		others = append(others, record.Principal{Issuer: id, Subject: p.Subject})
+	issuers, err := a.otherIssuerIDs(view, p.Issuer)
+	for _, issuer := range append(issuers, p.Issuer) {
+		id := record.Principal{Issuer: issuer, Subject: p.Subject}
+		spellings, err := view.UserSpellings(0, id)
+		if err != nil {
+			return nil, err
+		}
+		for _, other := range append(spellings, id) {
+			if other != p && !slices.Contains(others, other) {
+				others = append(others, other)
+			}
+		}
 	}
 	return others, err
 }
 
-// otherSubjects returns a user or an address under otherIssuerIDs.
+// otherSubjects returns the otherIDs of a user, or an address under otherIssuerIDs.
 func (a *API) otherSubjects(view *fsm.View, s record.Subject) (others []string, err error) {
-	if s.Kind != record.SubjectUser && s.Kind != record.SubjectEmail {
+	if s.Kind == record.SubjectUser {
+		ids, err := a.otherIDs(view, s.Principal())
+		return subjectsOf(ids), err
+	} else if s.Kind != record.SubjectEmail {
 		return nil, nil
 	}
 	ids, err := a.otherIssuerIDs(view, s.Issuer)
@@ -198,9 +211,28 @@ func (a *API) otherSubjects(view *fsm.View, s record.Subject) (others []string, 
 	return others, err
 }
 
-// blockedBy returns a subject, followed by the users whom a block of it stops because they hold its address.
-func (n *nameResolver) blockedBy(subject string) []string {
+// spellings returns a subject. If it is a user whose ID is an email address, the ID in lowercase and the
+// known spellings follow.
+func (n *nameResolver) spellings(subject string) []string {
 	subjects := []string{subject}
+	if s, _ := record.ParseSubject(subject); s.Kind == record.SubjectUser && record.IsEmail(s.Name) {
+		s.Name = record.FoldASCII(s.Name)
+		_ = n.read(func(view *fsm.View) error { // unreadable users count as none
+			known, err := view.UserSpellings(0, s.Principal())
+			for _, other := range append(subjectsOf(known), s.String()) {
+				if !slices.Contains(subjects, other) {
+					subjects = append(subjects, other)
+				}
+			}
+			return err
+		})
+	}
+	return subjects
+}
+
+// blockedBy returns the spellings of a subject, followed by the users whom a block of it stops because they hold its address.
+func (n *nameResolver) blockedBy(subject string) []string {
+	subjects := n.spellings(subject)
 	if s, _ := record.ParseSubject(subject); s.Kind == record.SubjectEmail {
 		_ = n.read(func(view *fsm.View) error { // unreadable holders count as none
 			holders, err := view.AddressHolders(0, s.Address())
@@ -359,6 +391,12 @@ func (n *nameResolver) unknownUserWarning(subject, effect, command string) (warn
 		}
 		if u, err := view.UserOrNew(0, s.Principal()); err != nil || u.Known() || !hasUsers(view) {
 			return err
+		}
+		if others, _ := view.UserSpellings(0, s.Principal()); (effect == "block" || effect == "sign out") && slices.ContainsFunc(others, func(p record.Principal) bool {
+			u, _ := view.UserOrNew(0, p)
+			return u.Known()
+		}) {
+			return nil
 		}
 		warning = fmt.Sprintf("warning: no known user has the ID %s, so this may %s nobody", n.shortID(s.Principal()), effect)
 		if better := n.betterSubject(view, s); better != "" {

@@ -23,7 +23,7 @@ type holdings struct {
 	adminapi.Offboarded
 	caller      *call
 	user        record.User
-	former      []record.User // the same user under the other IDs of the issuer
+	former      []record.User // see otherIDs
 	grants      []fsm.GrantID
 	approvals   []record.ApprovalID
 	tasks       []record.TaskID
