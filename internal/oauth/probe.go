@@ -1,6 +1,7 @@
 package oauth
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -77,12 +78,12 @@ func (p *Prober) explain(ctx context.Context, at Endpoint, e *Error, response er
 	switch wrong, ok := p.baselineOf(ctx, at, maxAge); {
 	case !ok:
 		return causeOutage
-	case e.Code == probed.Code && probed.suggestsClient() && (e.described != causeGrant || probed.described == causeClient):
+	case probed.suggestsClient() && (probed.described == causeClient || e.Code == probed.Code && e.described != causeGrant):
 		return causeClient // an expired secret can differ from a wrong secret
-	case wrong.Status != probed.Status || wrong.Code != probed.Code:
+	case wrong.Status != probed.Status || wrong.Code != probed.Code || wrong.described == causeClient && probed.described == causeGrant:
 		return causeGrant
 	case probed.cause == causeGrant: // the provider checks the code before the client
-		return e.likelyCause()
+		return cmp.Or(e.described, e.likelyCause())
 	case probed.likelyCause() == causeOutage:
 		return causeOutage
 	}

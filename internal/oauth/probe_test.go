@@ -56,6 +56,17 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 	if got := causeWith(provider{dead: revoked, unknownCode: expired, wrong: invalidClient}, "current"); got != causeClient {
 		t.Errorf("an expired secret has the cause %d", got)
 	}
+	described := func(text string) string { return `400||{"error":"invalid_request","error_description":"` + text + `"}` }
+	for p, want := range map[provider]cause{
+		{dead: revoked, unknownCode: invalidGrant, wrong: invalidGrant}:                                              causeGrant,
+		{dead: described("expired secret"), unknownCode: invalidGrant, wrong: invalidGrant}:                          causeClient,
+		{dead: described("revoked token"), unknownCode: described("unknown code"), wrong: described("wrong secret")}: causeGrant,
+		{dead: described("cannot refresh token"), unknownCode: expired, wrong: invalidClient}:                        causeClient,
+	} {
+		if got := causeWith(p, "current"); got != want {
+			t.Errorf("%+v has the cause %d, want %d", p, got, want)
+		}
+	}
 	for _, outage := range []string{
 		`500||`, `429||`, `408||`, `302||`, `200||`, `404||{"message":"no Route matched"}`, `403||Forbidden`, `403||<html>Blocked</html>`,
 		`400||<html>Bad Request</html>`, `200||<html>Sign in</html>`, `400||{"error":"temporarily_unavailable"}`,
