@@ -35,6 +35,7 @@ func (s *dataPlane) buildAccounts(self record.Principal) {
 	s.signIns = authserver.New(required(authserver.Config{
 		SignIn: s.c.Auth.SignIn, PublicURL: s.c.Auth.PublicURL, Replica: s.node, Auth: s.auth, Connections: s.accounts, Actor: self,
 		AdminTLS:      s.c.AdminTLS != nil,
+		MCPTLS:        s.c.MCPTLS != nil,
 		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Duty("sign-ins", s.signIns.Purge)

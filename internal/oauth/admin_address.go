@@ -13,6 +13,7 @@ const AdminCheckPath = "/connections/-/admin-api"
 
 // An AdminCheck is the response at AdminCheckPath.
 type AdminCheck struct {
+	Checked bool   `json:"checked"`           // distinguishes the response from the JSON of a proxy
 	Unknown string `json:"unknown,omitempty"` // the first URL that is not an admin address
 	Use     string `json:"use,omitempty"`     // an admin address; set together with Unknown
 }
@@ -33,5 +34,5 @@ func checkURLs(ctx context.Context, client *http.Client, server string, query ur
 	if errors.Is(err, errNoDocument) {
 		return AdminCheck{}, false, nil
 	}
-	return c, err == nil, err
+	return c, err == nil && c.Checked, err
 }

@@ -103,9 +103,13 @@ func (s *Server) isMCPURL(address string, nodes []string) bool {
 	}
 	public, _ := url.Parse(s.c.PublicURL) // the configuration has checked it
 	port := cmp.Or(u.Port(), map[string]string{"http": "80", "ws": "80", "https": "443", "wss": "443"}[u.Scheme])
+	secure := slices.Contains([]string{"https", "wss", "tls"}, u.Scheme) || oauth.IsLoopbackRedirect("http://"+u.Host)
+	if !secure && s.c.MCPTLS {
+		return false
+	}
 	return slices.ContainsFunc(nodes, func(node string) bool {
 		host, nodePort, _ := net.SplitHostPort(node) // an invalid address has no port
-		own := strings.EqualFold(u.Hostname(), host) || strings.EqualFold(u.Hostname(), public.Hostname())
+		own := strings.EqualFold(u.Hostname(), host) || strings.EqualFold(u.Hostname(), public.Hostname()) && (secure || public.Scheme == "http")
 		if u.Scheme == "tcp" || u.Scheme == "tls" {
 			return own || oauth.IsLoopbackRedirect("http://"+u.Host) && oauth.IsLoopbackRedirect("http://"+node)
 		}

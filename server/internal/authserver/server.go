@@ -36,6 +36,7 @@ type Config struct {
 	Connections *connection.Manager
 	Actor       record.Principal // this node
 	AdminTLS    bool             // the admin port uses TLS
+	MCPTLS      bool             // the MCP port uses TLS
 
 	// LeaderChanged returns when this node last lost or found a leader.
 	LeaderChanged func() time.Time

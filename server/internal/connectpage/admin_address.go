@@ -29,6 +29,7 @@ func (v *visit) serveAdminCheck() error {
 	if err != nil {
 		return err
 	}
+	check.Checked = true
 	v.w.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(v.w).Encode(check) // fails only if the client is gone
 	return nil
