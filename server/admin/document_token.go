@@ -112,6 +112,10 @@ func (a *API) declareToken(ctx context.Context, c *call, r *adminapi.CreateToken
 	if err != nil {
 		return err
 	}
+	// A document must not change its meaning when a user signs in, so its address is not resolved.
+	if warning, _ := a.resolveTokenUser(ctx, &t, false); warning != "" {
+		a.plan.warn("token %s: %s", t.Name, strings.TrimPrefix(warning, "warning: "))
+	}
 	t.Hash, t.Declared, t.Expires = hash, true, logTime(expires)
 	if hash == nil || bytes.Equal(hash, old.Hash) {
 		t.Hash, t.KeyID, t.Declared, t.Creators = old.Hash, old.KeyID, old.Declared, old.Creators

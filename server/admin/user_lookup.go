@@ -248,9 +248,9 @@ func (c *call) hidesAddress(subject string) bool {
 	return strings.HasPrefix(subject, string(record.SubjectEmail)+":") && c.checkReadsUsers() != nil
 }
 
-// resolveTokenUser replaces an email address in the user of a new token with the ID of its owner. Any
-// other user keeps the literal meaning. The result is a warning, or "".
-func (a *API) resolveTokenUser(ctx context.Context, t *record.Token) (warning string, err error) {
+// resolveTokenUser replaces an email address in the user of a new token with the ID of its owner, if
+// byAddress is set. Any other user keeps the literal meaning. The result is a warning, or "".
+func (a *API) resolveTokenUser(ctx context.Context, t *record.Token, byAddress bool) (warning string, err error) {
 	n, err := a.newNameResolver(ctx)
 	if err != nil {
 		return "", err
@@ -268,7 +268,7 @@ func (a *API) resolveTokenUser(ctx context.Context, t *record.Token) (warning st
 		retained = err == nil && old.Principal == t.Principal
 		return nil
 	})
-	if !retained && n.call.checkReadsUsers() == nil {
+	if byAddress && !retained && n.call.checkReadsUsers() == nil {
 		if owners, err := n.findUsers(text, false); err == nil && len(owners) > 0 {
 			t.Principal, err = n.findUser(text)
 			return "", err

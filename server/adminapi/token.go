@@ -44,6 +44,9 @@ type Token struct {
 	// this user presented. Blocking any of them disables the token. It is empty for tokens created
 	// by earlier releases.
 	Creators []Principal `cbor:"11,keyasint,omitempty" json:"creators,omitempty"`
+
+	// Disabled is "revoked" if all tokens of its user were revoked, or "blocked" while a block stops it.
+	Disabled string `cbor:"12,keyasint,omitempty" json:"disabled,omitempty"`
 }
 
 func creatorsOf(t *record.Token) (list []Principal) {

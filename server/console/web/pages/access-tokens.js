@@ -37,7 +37,8 @@ const actionsOf = ({ name, revision }) => [
 const permissionsOf = ({ roles, admin }) => (roles?.length ? plain(roles.map((r) => (r.on?.length ? `${r.role} on ${r.on.join(', ')}` : r.role)).join('; ')) : admin ? 'Administrator' : 'MCP only');
 
 /** @param {API.Token} token */
-function expiryOf({ expires }) {
+function expiryOf({ expires, disabled }) {
+	if (disabled) return html`<${Badge} tone="off">${disabled === 'revoked' ? 'Revoked' : 'Blocked'}<//>`;
 	const left = Date.parse(expires) - Date.now();
 	if (left < 0) return html`<${Badge} tone="off">Expired<//>`;
 	return left < warnBeforeMs ? html`<${Badge} tone="warn"><${Time} at=${expires} /><//>` : html`<${Time} at=${expires} />`;
