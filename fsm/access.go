@@ -69,7 +69,7 @@ type ChangeAccess struct {
 	// Revoke, if not nil, is a user whose credentials all end, as with SignOutUser.All.
 	Revoke *record.Principal `cbor:"9,keyasint,omitempty"`
 
-	// SignOut lists the subjects of PutBlocks under the other IDs of their issuers.
+	// SignOut lists the subjects of PutBlocks under their other issuer IDs and spellings.
 	SignOut []string `cbor:"10,keyasint,omitempty"`
 }
 

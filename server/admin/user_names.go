@@ -16,7 +16,7 @@ import (
 // withNames adds the member names to the JSON object of a result that mentions users. It finds them by
 // reflection, so that every operation shows names in the same way.
 func (a *API) withNames(ctx context.Context, c *call, result any) any {
-	if len(a.c.Issuers) == 0 || strings.HasPrefix(c.route.op.Name, "registry.") {
+	if len(a.c.Issuers) == 0 {
 		return result
 	}
 	m := mentions{call: c, users: make(map[record.Principal]bool), clients: make(map[string]bool)}
@@ -91,6 +91,9 @@ func (m *mentions) walkStruct(v reflect.Value, visible bool) {
 		case !field.IsExported():
 		case value.Kind() == reflect.String && (field.Name == "Client" || field.Name == "ClientID"):
 			m.clients[value.String()] = true
+		case value.Kind() == reflect.String && field.Name == "By":
+			issuer, subject, _ := strings.Cut(value.String(), "#")
+			m.add(record.Principal{Issuer: issuer, Subject: subject}, visible)
 		default:
 			m.walk(value, visible)
 		}

@@ -105,13 +105,18 @@ func (h *httpTransport) do(ctx context.Context, t target, r request, into anyRes
 	if err := json.Unmarshal(body, into.result()); err != nil {
 		return fmt.Errorf("cannot decode the response: %w", err)
 	}
+	h.reportNames(body)
+	return nil
+}
+
+// reportNames passes the names in a JSON result to Config.Named.
+func (h *httpTransport) reportNames(body []byte) {
 	var more struct {
 		Names Names `json:"names"`
 	}
 	if h.named != nil && json.Unmarshal(body, &more) == nil && len(more.Names) > 0 {
 		h.named(more.Names)
 	}
-	return nil
 }
 
 func (h *httpTransport) newRequest(ctx context.Context, t target, r request) (*http.Request, error) {

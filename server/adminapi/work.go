@@ -41,6 +41,7 @@ func work[T any](ctx context.Context, c *Client, op Op, name string, body any, t
 		if line.Error != nil {
 			return line.Error.fault(fault.Parse(line.Error.Code))
 		}
+		c.http.reportNames(line.Result)
 		return json.Unmarshal(line.Result, &result)
 	})
 	return result, err

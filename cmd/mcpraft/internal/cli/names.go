@@ -58,6 +58,9 @@ func (p *Page) UserOr(user adminapi.Principal, id string) string {
 	return FirstNonEmpty(p.name("user:"+user.String()), p.WithIssuerName(id))
 }
 
+// Actor returns the name for the text ISSUER#SUBJECT, or that text.
+func (p *Page) Actor(id string) string { return FirstNonEmpty(p.name("user:"+id), id) }
+
 // Subject returns the name of a user subject, and any other subject as commands accept it.
 func (p *Page) Subject(text string) string {
 	return FirstNonEmpty(p.name(text), p.WithIssuerName(text))

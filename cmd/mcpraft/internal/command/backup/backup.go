@@ -209,7 +209,7 @@ func showBackup(a *cli.App, b adminapi.Backup) error {
 			checked += ", " + b.Checked.At
 		}
 		if b.Hold != nil {
-			hold = fmt.Sprintf("by %s since %s: %s", b.Hold.By, b.Hold.Since, b.Hold.Reason)
+			hold = fmt.Sprintf("by %s since %s: %s", p.Actor(b.Hold.By), b.Hold.Since, b.Hold.Reason)
 		}
 		if keys == "" {
 			keys = "none required"

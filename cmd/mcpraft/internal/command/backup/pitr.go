@@ -207,7 +207,7 @@ func drawPoints(p *cli.Page, points []adminapi.PITRPoint, changes bool) {
 			index += "-" + strconv.FormatUint(x.Last, 10)
 		}
 		if changes {
-			rows = append(rows, []string{x.At, index, x.Name, x.By, x.Timeline})
+			rows = append(rows, []string{x.At, index, x.Name, p.Actor(x.By), x.Timeline})
 			continue
 		}
 		rows = append(rows, []string{x.At, index, x.Kind, x.Name, x.Timeline})
@@ -441,7 +441,7 @@ func newPITRLabelsCommand(a *cli.App) *cobra.Command {
 			return a.Show(list, func(p *cli.Page) {
 				var rows [][]string
 				for _, l := range list.Items {
-					rows = append(rows, []string{l.Name, l.At, strconv.FormatUint(l.Index, 10), l.Timeline, cli.YesNo(l.Archived), l.By})
+					rows = append(rows, []string{l.Name, l.At, strconv.FormatUint(l.Index, 10), l.Timeline, cli.YesNo(l.Archived), p.Actor(l.By)})
 				}
 				p.Table([]string{"NAME", "TIME", "INDEX", "TIMELINE", "ARCHIVED", "BY"}, rows)
 			})

@@ -175,7 +175,7 @@ func newWhereisCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.Show(e, func(p *cli.Page) { p.Fields(entryFields(e)...) })
+				return a.Show(e, func(p *cli.Page) { p.Fields(entryFields(p, e)...) })
 			})
 		},
 	}
@@ -183,7 +183,7 @@ func newWhereisCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func entryFields(e adminapi.Entry) [][2]string {
+func entryFields(p *cli.Page, e adminapi.Entry) [][2]string {
 	return [][2]string{
 		{"type", e.Type},
 		{"key", e.Key},
@@ -193,7 +193,7 @@ func entryFields(e adminapi.Entry) [][2]string {
 		{"revision", strconv.FormatUint(e.Revision, 10)},
 		{"created", cli.FormatTime(e.Created)},
 		{"updated", cli.FormatTime(e.Updated)},
-		{"registered by", e.Principal.String()},
+		{"registered by", p.Actor(e.Principal.String())},
 	}
 }
 
