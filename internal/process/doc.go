@@ -15,8 +15,8 @@
 //     descendants are killed too, if they were detected. The runner scans for groups with a live
 //     parent every second and before it stops a child.
 //   - If this process dies without cleaning up, the kernel kills the child (Linux). A helper
-//     process, which holds only a pipe to this process, kills the rest of each group. The helper
-//     does not kill groups created by descendants.
+//     process, which holds only a pipe to this process, kills the rest of each group, and the
+//     groups of descendants that were detected.
 //   - A child receives only the environment that its Command specifies, never this process's entire
 //     environment.
 //   - A child runs in the sandbox that its Command specifies, or not at all. See package confine.

@@ -56,7 +56,11 @@ type Process struct {
 	runner *Runner
 	cmd    *exec.Cmd
 	log    *Log
-	limit  int64 // resident memory limit in bytes; 0 means no limit
+	began  uint64 // see startTime
+	limit  int64  // resident memory limit in bytes; 0 means no limit
+
+	env      []string // before the sandbox changes it; ends with the variables from envFiles
+	envFiles []string
 
 	level confine.Level // of its sandbox
 	proxy *egress.Proxy // nil unless its sandbox has a proxy
@@ -194,6 +198,19 @@ func (p *Process) follow(c *processTable) usage {
 	return u
 }
 
+// groups returns the child's process group and those of its descendants, with their leaders' start
+// times.
+func (p *Process) groups() map[int]uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.over {
+		return nil
+	}
+	groups := map[int]uint64{p.PID(): p.began}
+	maps.Copy(groups, p.descendantGroups)
+	return groups
+}
+
 // signal sends s to the process group unless the child has exited.
 func (p *Process) signal(s syscall.Signal) {
 	p.mu.Lock()
@@ -241,6 +258,7 @@ func (p *Process) live(c *Command, theirs []*os.File) {
 		p.begun <- err
 		return
 	}
+	p.began = startTime(p.PID())
 	p.runner.started(p)
 	p.begun <- nil
 	var readers sync.WaitGroup

@@ -220,15 +220,16 @@ func TestProgramThatIsMissingIsAnError(t *testing.T) {
 	}
 }
 
-// parent starts a child with a fork that ignores the end of its input, says their
-// numbers, and waits to be killed.
+// parent starts a child with a fork that ignores the end of its input and a fork in a new
+// session, prints their PIDs, and waits to be killed.
 func parent() {
 	self, err := os.Executable()
 	if err != nil {
 		panic(err)
 	}
 	runner := process.NewRunner(process.Config{Reaper: []string{self, "reap-children"}})
-	p, err := runner.Start(shell(`(trap '' TERM HUP; exec sleep 600) & echo $!; exec sleep 600`), new(process.Log), nil)
+	const detached = `command -v setsid >/dev/null && detach=setsid; $detach sh -c "echo $! \$\$; exec sleep 600"`
+	p, err := runner.Start(shell(`(trap '' TERM HUP; exec sleep 600) & `+detached+` & exec sleep 600`), new(process.Log), nil)
 	if err != nil {
 		panic(err)
 	}
@@ -236,6 +237,7 @@ func parent() {
 	if err != nil {
 		panic(err)
 	}
+	runner.Sample()
 	fmt.Printf("%d %s\n", p.PID(), fork)
 	select {}
 }

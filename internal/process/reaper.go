@@ -14,8 +14,9 @@ import (
 // notified over a pipe when each process group starts and exits. EOF on the pipe means that this
 // process is gone.
 type reaper struct {
-	cmd *exec.Cmd
-	to  io.WriteCloser
+	cmd    *exec.Cmd
+	to     io.WriteCloser
+	groups map[int]uint64 // registered groups, with their leaders' start times
 }
 
 func startReaper(argv []string) (*reaper, error) {
@@ -34,14 +35,21 @@ func startReaper(argv []string) (*reaper, error) {
 	return &reaper{cmd: cmd, to: to}, nil
 }
 
-func (r *reaper) add(group int) error {
-	_, err := fmt.Fprintf(r.to, "+ %d %d\n", group, startTime(group))
-	return err
-}
-
-func (r *reaper) remove(group int) error {
-	_, err := fmt.Fprintf(r.to, "- %d 0\n", group)
-	return err
+// set replaces the registered groups.
+func (r *reaper) set(groups map[int]uint64) error {
+	w := bufio.NewWriter(r.to)
+	for group, began := range groups {
+		if known, ok := r.groups[group]; !ok || known != began {
+			fmt.Fprintf(w, "+ %d %d\n", group, began)
+		}
+	}
+	for group := range r.groups {
+		if _, ok := groups[group]; !ok {
+			fmt.Fprintf(w, "- %d 0\n", group)
+		}
+	}
+	r.groups = groups
+	return w.Flush()
 }
 
 // close stops the helper, which kills every group that is still registered.

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 	"time"
 
@@ -141,7 +143,7 @@ func (r *Runner) prepare(c Command, log *Log) (_ *Process, theirs []*os.File, er
 		return nil, nil, err
 	}
 	p := &Process{
-		runner: r, log: log, limit: c.MemoryLimit,
+		runner: r, log: log, limit: c.MemoryLimit, env: slices.Clone(env), envFiles: c.EnvFiles,
 		turn: make(chan struct{}, 1), begun: make(chan error, 1), done: make(chan struct{}),
 	}
 	p.turn <- struct{}{}
@@ -176,42 +178,38 @@ func (r *Runner) started(p *Process) {
 	if r.closed {
 		defer p.Kill("the node is stopping")
 	}
-	if len(r.c.Reaper) == 0 {
-		return
-	}
-	if r.reaper == nil || r.reaper.add(p.PID()) != nil {
-		if err := r.newReaper(); err != nil {
-			r.log.Error("cannot start the helper that kills child processes if this process is killed", "error", err)
-		}
+	if err := r.updateReaper(); err != nil {
+		r.log.Error("cannot start the helper that kills child processes if this process is killed", "error", err)
 	}
 }
 
-// newReaper starts a helper and registers all children with it. The caller must hold r.mu.
-func (r *Runner) newReaper() error {
-	if r.reaper != nil {
-		r.reaper.close()
-		r.reaper = nil
+// updateReaper registers the current process groups with the helper. It starts a helper if there is
+// none or if it has failed. The caller must hold r.mu.
+func (r *Runner) updateReaper() (err error) {
+	if len(r.c.Reaper) == 0 {
+		return nil
 	}
-	fresh, err := startReaper(r.c.Reaper)
-	if err != nil {
+	groups := make(map[int]uint64)
+	for p := range r.live {
+		maps.Copy(groups, p.groups())
+	}
+	if r.reaper != nil {
+		if r.reaper.set(groups) == nil {
+			return nil
+		}
+		r.reaper.close()
+	}
+	if r.reaper, err = startReaper(r.c.Reaper); err != nil {
 		return err
 	}
-	r.reaper = fresh
-	for p := range r.live {
-		if err := fresh.add(p.PID()); err != nil {
-			return err
-		}
-	}
-	return nil
+	return r.reaper.set(groups)
 }
 
 func (r *Runner) ended(p *Process) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	delete(r.live, p)
-	if r.reaper != nil {
-		_ = r.reaper.remove(p.PID()) // a dead helper is detected at the next start
-	}
-	r.mu.Unlock()
+	_ = r.updateReaper() // the next start reports a failure
 }
 
 // sample measures all children and their descendants, and kills any that exceed a limit.
@@ -226,6 +224,9 @@ func (r *Runner) sample() {
 	for _, p := range list {
 		p.hold(p.follow(now))
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_ = r.updateReaper() // as in ended
 }
 
 // hold kills the child and its descendants if u exceeds a limit.
@@ -233,7 +234,7 @@ func (p *Process) hold(u usage) {
 	switch {
 	case p.limit > 0 && u.resident > p.limit:
 		p.onTrouble(OverMemory)
-		p.Kill(fmt.Sprintf("its process group used %d MiB of memory, exceeding the limit of %d MiB", u.resident>>20, p.limit>>20))
+		p.Kill(fmt.Sprintf("its process group used %d MiB of memory, exceeding the limit of %d MiB (memory_limit)", u.resident>>20, p.limit>>20))
 	case u.processes > MaxProcesses:
 		p.onTrouble(OverProcesses)
 		p.Kill(fmt.Sprintf("it ran %d processes, including children, exceeding the limit of %d", u.processes, MaxProcesses))

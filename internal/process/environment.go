@@ -1,0 +1,57 @@
+package process
+
+import (
+	"os"
+	"slices"
+	"strings"
+)
+
+// networkVariables lists, in lower case, the variables that programs need in a corporate network. A
+// child does not inherit them by default, because their URLs can contain passwords.
+var networkVariables = strings.Fields(`
+	http_proxy https_proxy all_proxy no_proxy node_use_env_proxy
+	ssl_cert_file ssl_cert_dir node_extra_ca_certs requests_ca_bundle curl_ca_bundle
+	npm_config_registry pip_index_url uv_index_url uv_default_index`)
+
+// WithheldVariables returns the sorted names of this process's variables for proxies, CAs and package
+// registries that the child did not receive.
+func (p *Process) WithheldVariables() (names []string) {
+	for _, variable := range os.Environ() {
+		name, value, _ := strings.Cut(variable, "=")
+		lower := strings.ToLower(name)
+		if value == "" || !slices.Contains(networkVariables, lower) || p.proxy != nil && strings.HasSuffix(lower, "_proxy") {
+			continue // a sandbox with a proxy sets the proxy variables itself
+		}
+		if !slices.ContainsFunc(p.env, func(v string) bool { return strings.HasPrefix(strings.ToLower(v), lower+"=") }) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// WatchEnvFiles returns a function to poll, which reports whether the command's EnvFiles hold other
+// values than the child received. It compares contents, so it does not matter how a file is replaced.
+//
+// An update can be incomplete. New values therefore count only if two consecutive polls agree, and not
+// while a file is unreadable or has become empty.
+func (p *Process) WatchEnvFiles() (changed func() bool) {
+	received := p.env[len(p.env)-len(p.envFiles):]
+	var last []string
+	return func() bool {
+		before, now := last, slices.Clone(received)
+		last = nil
+		for i, pair := range p.envFiles {
+			key, name, _ := strings.Cut(pair, "=")
+			if info, err := os.Stat(name); err == nil && !info.Mode().IsRegular() {
+				continue // reading a named pipe would block
+			}
+			value, err := readValue(name)
+			if now[i] = key + "=" + value; err != nil || value == "" && now[i] != received[i] {
+				return false
+			}
+		}
+		last = now
+		return !slices.Equal(now, received) && slices.Equal(now, before)
+	}
+}
