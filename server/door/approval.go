@@ -15,6 +15,7 @@ import (
 // claim commits the use of the approval for request, which is t's request after the changes of in. It
 // returns nil if the request needs no approval. in can be nil.
 func (d *Door) claim(ctx context.Context, t *Target, in *guardrail.Inspection, request *mcp.Message, needed []*guardrail.Rule) (*approval.Grant, error) {
+	t.call.approvedRevision.Store(0)
 	if len(needed) == 0 && (d.approvals == nil || !approval.HasRound(request)) && !d.mayBeRetry(ctx, t) {
 		return nil, nil //nolint:nilnil // see above
 	}
@@ -38,6 +39,9 @@ func (d *Door) claim(ctx context.Context, t *Target, in *guardrail.Inspection, r
 		return nil, exchange.Deny(exchange.DeniedApproval, err)
 	}
 	t.of.Approval = grant.ID.String()
+	if !t.call.started {
+		t.call.approvedRevision.Store(u.Revision)
+	}
 	if t.call.grant.Store(grant); t.call.detached.Load() {
 		grant.DropResult()
 	}

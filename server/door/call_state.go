@@ -34,6 +34,8 @@ type callState struct {
 	detached atomic.Bool // see Target.Detach
 	stored   atomic.Bool // see Target.TaintOnRead
 
+	approvedRevision atomic.Uint64 // of the upstream, if the latest request starts the tool with an approval
+
 	sent    atomic.Pointer[mcp.Message] // the latest request that passed the guardrails on this node
 	history guardrail.History
 

@@ -19,9 +19,18 @@ type rechecker Target
 func (r *rechecker) Recheck(ctx context.Context) error {
 	t, c := (*Target)(r), r.call
 	now, err := c.door.inspect(ctx, &c.by, t, nil)
-	if err == nil && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) {
+	if err == nil && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() {
 		return nil
 	}
 	c.outdated.Store(true)
 	return ErrOutdated
+}
+
+// sameUpstream reports whether the request was decided for the upstream's current record. A request that
+// waits for a process is sent to whichever process the latest record starts.
+func (r *rechecker) sameUpstream() bool {
+	c := r.call
+	u, err := c.door.lookup(r.server)
+	approved := c.approvedRevision.Load()
+	return err == nil && destinationOf(&u) == c.destination && (approved == 0 || approved == u.Revision)
 }
