@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -236,7 +237,7 @@ func (p *Placement) placed(ctx context.Context, q placeRequest) (placeResponse, 
 	claim, err := view.Claim(q.Name)
 	switch {
 	case fault.Of(err) == fault.NotFound && q.Token == 0:
-		if err := within(view, alias, record.SlotOwner(slot), q.Limit); err != nil {
+		if err := within(view, alias, slot, q.Limit); err != nil {
 			return placeResponse{}, err
 		}
 		return t.give(ctx, view, q, record.Claim{Name: q.Name})
@@ -252,9 +253,12 @@ func (p *Placement) placed(ctx context.Context, q placeRequest) (placeResponse, 
 // within returns an error if another child would exceed the upstream's limit or the principal's
 // share. A principal gets at most half of the pool, so that it cannot lock others out. The
 // catalog's child is not counted, because it always exists and would fill a pool of size one.
-func within(view *fsm.View, alias, owner string, limit int) error {
-	catalogue := record.OwnerOf(record.Catalogue)
-	if owner == catalogue {
+//
+// Children from before a change of the pool or the isolation can still be draining. They do not keep a
+// shared child from starting, and shared children do not count against isolated children.
+func within(view *fsm.View, alias, wanted string, limit int) error {
+	owner, catalogue := record.SlotOwner(wanted), record.OwnerOf(record.Catalogue)
+	if index, err := strconv.Atoi(wanted); owner == catalogue || err == nil && index < limit {
 		return nil
 	}
 	n, owned := 0, 0
@@ -264,7 +268,7 @@ func within(view *fsm.View, alias, owner string, limit int) error {
 		}
 		_, slot, _ := record.ParseChildClaim(claim.Name)
 		of := record.SlotOwner(slot)
-		if of == catalogue {
+		if of == catalogue || record.SharedSlot(slot) != record.SharedSlot(wanted) {
 			continue
 		}
 		n++

@@ -49,33 +49,56 @@ const defaultExtraConnections = 8192
 // responses to the upstream's requests, bypass the limiter: the call would otherwise wait for
 // itself.
 type callLimiter struct {
-	size      int // idle connections
-	overflow  int
-	keepAlive time.Duration
-	maxCalls  int    // running and waiting together
-	hint      string // for a rejected call; "" suggests a larger pool
+	extra *httpclient.ConnLimit // nil unless each call needs a connection
 
-	// Calls and idle connections beyond these numbers are charged to extra.
-	guaranteedCalls, guaranteedIdle int
-	extra                           *httpclient.ConnLimit
-
-	mu          sync.Mutex
-	waitTimeout time.Duration
-	running     int
-	waiters     list.List // of chan struct{}, closed on admission
+	mu sync.Mutex
+	poolLimits
+	running int
+	charged int       // running calls that are charged to extra
+	waiters list.List // of chan struct{}, closed on admission
 
 	rejected atomic.Uint64
 	yielded  atomic.Int64 // calls that have given up their slots; see callSlot
 }
 
+// poolLimits holds the limits that follow from the pool settings of an upstream.
+type poolLimits struct {
+	size        int // idle connections
+	overflow    int
+	keepAlive   time.Duration
+	waitTimeout time.Duration
+	maxCalls    int    // running and waiting together
+	hint        string // for a rejected call; "" suggests a larger pool
+
+	// Calls and idle connections beyond these numbers are charged to callLimiter.extra.
+	guaranteedCalls, guaranteedIdle int
+}
+
+// newLimiter returns the limiter for the transport and the pool of rec.
+func (u *Upstreams) newLimiter(rec *record.Upstream) (g *callLimiter) {
+	switch {
+	case rec.Transport == record.TransportStdio: // the pool size limits processes, which calls share
+		g = newCallLimiter(record.Pool{Timeout: rec.Pool.Timeout})
+		g.hint = "try again: the upstream's processes are slow or unresponsive"
+	case !record.Piped(rec.Transport):
+		g = newHTTPCallLimiter(rec.Pool, u.extra)
+	case rec.Pool.Size != 0:
+		g = newCallLimiter(rec.Pool)
+	default:
+		g = newCallLimiter(record.Pool{Size: DefaultPipedCalls, Timeout: rec.Pool.Timeout})
+		g.hint = "try again: the server is slow or unresponsive"
+	}
+	return g
+}
+
 // newCallLimiter returns a limiter for calls that share a process or a connection.
 func newCallLimiter(p record.Pool) *callLimiter {
-	g := &callLimiter{
+	g := &callLimiter{poolLimits: poolLimits{
 		size:        cmp.Or(int(p.Size), DefaultPoolSize),
 		overflow:    int(p.MaxOverflow),
 		keepAlive:   cmp.Or(milliseconds(p.KeepAlive), DefaultKeepAlive),
 		waitTimeout: poolWait(p),
-	}
+	}}
 	if p.Size == 0 && p.MaxOverflow == 0 {
 		g.overflow = DefaultPoolOverflow
 	}
@@ -98,7 +121,23 @@ func newHTTPCallLimiter(p record.Pool, extra *httpclient.ConnLimit) *callLimiter
 
 // httpPool returns the limits on idle connections for one URL of the upstream.
 func (g *callLimiter) httpPool() httpclient.PoolConfig {
-	return httpclient.PoolConfig{Size: g.size, Guaranteed: g.guaranteedIdle, Limit: g.extra, KeepAlive: g.keepAlive}
+	l := g.limits()
+	return httpclient.PoolConfig{Size: l.size, Guaranteed: l.guaranteedIdle, Limit: g.extra, KeepAlive: l.keepAlive}
+}
+
+// limits returns the current limits.
+func (g *callLimiter) limits() poolLimits {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.poolLimits
+}
+
+// resize replaces the limits, also for waiting calls. Running calls finish, even beyond a lower limit.
+func (g *callLimiter) resize(to poolLimits) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.poolLimits = to
+	g.admitWaiters()
 }
 
 // poolWait returns how long a call waits for a slot.
@@ -107,7 +146,7 @@ func poolWait(p record.Pool) time.Duration { return cmp.Or(milliseconds(p.Timeou
 func milliseconds(n uint64) time.Duration { return time.Duration(n) * time.Millisecond }
 
 // slots returns how many calls may run at once.
-func (g *callLimiter) slots() int { return g.size + g.overflow }
+func (l poolLimits) slots() int { return l.size + l.overflow }
 
 // counts returns the numbers of running and waiting calls.
 func (g *callLimiter) counts() (running, waiting int) {
@@ -138,7 +177,7 @@ func (g *callLimiter) acquire(ctx context.Context, alias string) error {
 		return nil
 	}
 	if running, waiting := g.running, g.waiters.Len(); waiting >= maxWaiting || running+waiting >= g.maxCalls {
-		g.mu.Unlock()
+		defer g.mu.Unlock()
 		return g.overloadedError(alias, running, 0)
 	}
 	admitted := make(chan struct{})
@@ -146,12 +185,16 @@ func (g *callLimiter) acquire(ctx context.Context, alias string) error {
 	g.mu.Unlock()
 
 	defer trace.Wait(ctx, "a place in the pool").End(trace.Upstream, alias)
-	timeout := time.NewTimer(wait)
-	defer timeout.Stop()
-	select {
-	case <-admitted:
-	case <-timeout.C:
-	case <-ctx.Done():
+	for left := wait; left > 0; {
+		select {
+		case <-admitted:
+			left = 0
+		case <-ctx.Done():
+			left = 0
+		case <-time.After(left):
+			left = max(g.limits().waitTimeout-wait, 0) // the timeout may have been raised
+			wait += left
+		}
 	}
 
 	g.mu.Lock()
@@ -179,8 +222,14 @@ func (g *callLimiter) release() {
 
 // takeSlot counts one more running call if there is room. g.mu must be held.
 func (g *callLimiter) takeSlot() bool {
-	if g.running >= g.slots() || g.running >= g.guaranteedCalls && !g.extra.TryAcquire() {
+	if g.running >= g.slots() {
 		return false
+	}
+	if g.running >= g.guaranteedCalls {
+		if !g.extra.TryAcquire() {
+			return false
+		}
+		g.charged++
 	}
 	g.running++
 	return true
@@ -188,12 +237,12 @@ func (g *callLimiter) takeSlot() bool {
 
 // freeSlot gives a slot to the first waiting call, or releases it. g.mu must be held.
 func (g *callLimiter) freeSlot() {
-	if first := g.waiters.Front(); first != nil {
+	if first := g.waiters.Front(); first != nil && g.running <= g.slots() {
 		close(g.waiters.Remove(first).(chan struct{}))
 		g.admitWaiters() // another upstream may have returned part of the connection limit
 		return
 	}
-	if g.running--; g.running >= g.guaranteedCalls {
+	for g.running--; g.charged > max(g.running-g.guaranteedCalls, 0); g.charged-- {
 		g.extra.Release()
 	}
 }
@@ -208,6 +257,7 @@ func (g *callLimiter) admitWaiters() bool {
 }
 
 // overloadedError returns the error for a call that got no slot while running calls were in flight.
+// g.mu must be held.
 func (g *callLimiter) overloadedError(alias string, running int, waited time.Duration) error {
 	g.rejected.Add(1)
 	var hint string

@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"reflect"
 	"sync"
@@ -115,15 +114,18 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	}
 	cs := up.ups.children
 	sl := cs.table.Slot(up.claimName(k))
-	sl.SetOwner(up)
-	if err := sl.Prepare(ctx); errors.Is(err, stdio.ErrBlocked) {
+	if ctx.Err() == nil { // a retired upstream must not reset the backoff of its successor
+		sl.SetOwner(up)
+	}
+	if sl.Prepare(ctx) != nil {
 		return nil, nil, errNotHeld(sl.Name)
-	} else if err != nil {
-		return nil, nil, err
 	}
 	command, ok := up.ups.config.Children.Command(up.rec.Command)
 	if !ok {
-		return nil, nil, up.startFailed(sl, fmt.Errorf("the node has no command %q", up.rec.Command))
+		if claim == sl.Name && cs.moveToCommand(ctx, up, claim) {
+			return nil, nil, errNotHeld(claim)
+		}
+		return nil, nil, up.startFailed(sl, fmt.Errorf("the node has no command %q in upstreams.commands", up.rec.Command))
 	}
 	if !reflect.DeepEqual(command, up.command) {
 		up.startedOther.Store(true)
@@ -152,16 +154,20 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	ch.startupTimeout = up.startupTimeout(ran)
 	st, err := up.initializeProcess(ctx, c, ch, started)
 	if err != nil {
-		return nil, nil, up.handshakeFailed(ctx, ch, started, claim, err)
+		return nil, nil, up.handshakeFailed(ctx, k, ch, started, claim, err)
 	}
 	responded = true
+	if advice := passEnvAdvice(started.Proc); advice != "" { // its tools can still fail
+		sl.Log.Say("mcpraft: " + advice)
+	}
+	up.ups.spawn(ch.stopWhenOutdated)
 	up.ups.spawn(func() { ch.probeWhenIdle(started, st) })
 	return st, started, nil
 }
 
 // handshakeFailed stops a process whose handshake failed and returns the error to report. A process
 // that was stopped on purpose does not count as failed.
-func (up *upstream) handshakeFailed(ctx context.Context, ch *channel, c *stdio.Child, claim string, err error) error {
+func (up *upstream) handshakeFailed(ctx context.Context, k sessionKey, ch *channel, c *stdio.Child, claim string, err error) error {
 	unwanted := ctx.Err() != nil || c.Stopping()
 	ended := ch.ended()
 	ch.close()
@@ -170,8 +176,10 @@ func (up *upstream) handshakeFailed(ctx context.Context, ch *channel, c *stdio.C
 	}
 	sl := c.Slot
 	up.lastFailedSlot.Store(sl)
+	advice := up.startAdvice(k, c.Proc)
+	defer sl.ExplainFailure(advice)
 	if ended {
-		return up.childFault("exited before it was ready: " + sl.LastExit())
+		return up.childFault("exited before it was ready: " + sl.LastExit() + advice)
 	}
 	if fault.Of(err) != fault.Timeout {
 		sl.RecordFailure("it cannot be used: " + fault.As(up.toFault(err)).Message)
@@ -182,7 +190,7 @@ func (up *upstream) handshakeFailed(ctx context.Context, ch *channel, c *stdio.C
 		what += ": " + text
 	}
 	sl.RecordFailure("it " + what)
-	f := up.childFault(what)
+	f := up.childFault(what + advice)
 	f.Hint += fmt.Sprintf("; to allow more time, run: mcpraft upstreams set %s --request-timeout 30m", up.rec.Alias)
 	return f
 }
@@ -227,7 +235,7 @@ func (up *upstream) startChild(k sessionKey, name string, sl *stdio.Slot, comman
 	if restarted {
 		up.metrics.restarted()
 	}
-	ch := newChannel(up.sites.all[0], &childLink{up.ups.children, c}, k.mode == modeShared)
+	ch := newChannel(up.sites.all[0], &childLink{manager: up.ups.children, child: c}, k.mode == modeShared)
 	lifetime, stop := context.WithCancel(context.Background())
 	ch.stop = func() { c.MarkStopping(); stop() }
 	context.AfterFunc(lifetime, proc.Stop)

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -95,12 +96,14 @@ func (cs *childManager) reconcileClaim(ctx context.Context, claim record.Claim) 
 	up, err := cs.ups.find(alias)
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
-	case err != nil || !up.stdio() || !up.wantsSlot(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
+	case err != nil:
 		cs.stopAndRelease(ctx, claim.Name)
+	case !up.stdio() || !up.wantsSlot(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
+		cs.releaseWhenDrained(ctx, claim)
 	case record.SharedSlot(slot):
 		cs.startSupervisor(ctx, up, claim)
 	case up.claimUnused(claim):
-		cs.stopAndRelease(ctx, claim.Name)
+		cs.releaseWhenDrained(ctx, claim)
 	}
 }
 
@@ -111,7 +114,7 @@ func (up *upstream) wantsSlot(slot string) bool {
 		return false
 	}
 	if !shared {
-		return true
+		return up.rec.SessionMode == modePerSession || !strings.HasPrefix(slot, sessionSlotPrefix)
 	}
 	for n := range up.maxChildren() {
 		if (sessionKey{mode: modeShared, slot: uint32(n)}).childSlot() == slot {
@@ -226,7 +229,8 @@ func (cs *childManager) superviseOnce(ctx context.Context, alias, slot string, c
 	}
 	select {
 	case <-st.channel.mux.Done():
-		return cs.applyRecovery(ctx, up, claim)
+		planned := up.ctx.Err() != nil || st.channel.childLink().child.IsDraining()
+		return planned || cs.applyRecovery(ctx, up, claim)
 	case <-up.ctx.Done():
 		return true
 	case <-ctx.Done():
@@ -265,6 +269,15 @@ func (cs *childManager) move(ctx context.Context, up *upstream, claim record.Cla
 	}
 	cs.table.Remove(sl)
 	return nil
+}
+
+// moveToCommand transfers a claim whose command this node lacks, and reports whether another node has
+// taken it.
+func (cs *childManager) moveToCommand(ctx context.Context, up *upstream, name string) bool {
+	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
+	defer cancel()
+	token, held := cs.ups.config.Children.Claims.Held(name)
+	return !held || cs.move(ctx, up, record.Claim{Name: name, Token: token}) == nil
 }
 
 // handOffTime is the time that Leave reserves for handing off claims.
@@ -309,7 +322,10 @@ func (cs *childManager) handOff(ctx, calls context.Context, claim record.Claim) 
 		cs.handOffConnections(ctx, calls, alias, claim)
 		return
 	}
-	cs.table.Slot(claim.Name).Drain(calls)
+	select {
+	case <-cs.table.Slot(claim.Name).Drain():
+	case <-calls.Done():
+	}
 	up, err := cs.ups.find(alias)
 	if err == nil && record.SharedSlot(slot) && up.wantsSlot(slot) {
 		if err := cs.move(ctx, up, claim); err == nil {

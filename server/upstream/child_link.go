@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/process"
@@ -22,6 +23,9 @@ const (
 type childLink struct {
 	manager *childManager
 	child   *stdio.Child
+
+	drainExpired atomic.Pointer[time.Duration] // the timeout of a drain that has ended with running calls
+	abandonedAt  atomic.Int64                  // in Unix nanoseconds; see recordSilence
 }
 
 // send writes one message to the process. It writes nothing unless this node holds the claim.

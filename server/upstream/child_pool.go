@@ -85,6 +85,9 @@ func (up *upstream) claimName(k sessionKey) string {
 	return record.ChildClaim(up.rec.Alias, k.childSlot())
 }
 
+// sessionSlotPrefix begins the slot name of a process that belongs to one session.
+const sessionSlotPrefix = "s"
+
 // childSlot returns the slot name for k. For an isolated process, the name ends with the owner, so
 // that the leader can count processes per owner.
 func (k sessionKey) childSlot() string {
@@ -101,7 +104,7 @@ func (k sessionKey) childSlot() string {
 	owner := func() string { return "-" + record.OwnerOf(k.principal) }
 	switch k.mode {
 	case modePerSession:
-		return "s" + digest(k.session) + owner()
+		return sessionSlotPrefix + digest(k.session) + owner()
 	case modePerPrincipal:
 		return "p" + digest(k.principal.Issuer, k.principal.Subject, string(k.capabilities[:])) + owner()
 	default:

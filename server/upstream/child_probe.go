@@ -11,8 +11,8 @@ import (
 
 // probeWhenIdle probes a process whenever it has been silent for the check interval, and kills it
 // when consecutive failures reach the threshold. The supervisor then handles the failure as the
-// upstream record specifies. probeWhenIdle sends nothing while the record has no health check, and
-// returns when the process ends.
+// upstream record specifies. While the record has no health check, probeWhenIdle only reports a process
+// that hangs. It returns when the process ends.
 func (ch *channel) probeWhenIdle(c *stdio.Child, st *sessionState) {
 	h := &c.Slot.Health
 	knowsPing, method := false, mcp.Ping
@@ -20,22 +20,23 @@ func (ch *channel) probeWhenIdle(c *stdio.Child, st *sessionState) {
 		method = mcp.Discover // the modern era has no ping
 	}
 	var took time.Duration
+	hang := hangDetector{link: ch.childLink()}
 	for {
 		now := ch.up.settings()
 		k := now.checks
 		h.SetThreshold(k.threshold)
-		var due <-chan time.Time
+		pause := hangCheckInterval
 		if k.probes {
-			due = time.After(max(0, k.interval-took))
+			pause = max(0, k.interval-took)
 		}
 		select {
-		case <-due:
+		case <-time.After(pause):
 		case <-now.outdated:
 			continue
 		case <-ch.mux.Done():
 			return
 		}
-		if took = 0; h.RespondedWithin(k.interval) {
+		if took = 0; k.probes && h.RespondedWithin(k.interval) || !k.probes && !hang.shouldProbe() {
 			continue
 		}
 		before, started := h.LastResponse(), time.Now()
@@ -46,6 +47,10 @@ func (ch *channel) probeWhenIdle(c *stdio.Child, st *sessionState) {
 		}
 		took = time.Since(started)
 		if h.LastResponse() != before || ch.ended() || c.Stopping() {
+			continue
+		}
+		if !k.probes {
+			ch.recordHang()
 			continue
 		}
 		if h.RecordFailure("it does not respond to pings") {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -46,11 +48,11 @@ var errStillStarting = errors.New("the process is still starting")
 func (up *upstream) awaitChild(ctx context.Context, k sessionKey, c *Caller, m *mcp.Message, sink Sink) error {
 	s := up.acquireSession(k)
 	defer s.release()
-	if s.openState(c.Attachment) != nil {
+	if s.acceptsCalls() {
 		return nil
 	}
 	defer trace.Wait(ctx, "the program to start").End(trace.Upstream, up.rec.Alias)
-	for started := time.Now(); s.openState(c.Attachment) == nil; {
+	for started := time.Now(); !s.acceptsCalls(); {
 		waiting, cancel := context.WithTimeoutCause(ctx, startProgressInterval, errStillStarting)
 		_, err := s.ensureOpen(waiting, c, true)
 		cancel()
@@ -114,4 +116,31 @@ func (up *upstream) startTimeoutError(ctx context.Context, claim record.Claim) e
 		}
 	}
 	return nil
+}
+
+// startAdvice returns a suffix for the reason why the process for k did not start. It names the settings
+// under which a server can fail here although it works in a client.
+func (up *upstream) startAdvice(k sessionKey, proc *process.Process) (advice string) {
+	const single = "; if the server allows only one instance, set "
+	switch {
+	case k.mode != modeShared && k.principal != record.Catalogue:
+		advice = single + "--isolation shared: " + up.rec.SessionMode + " runs another process to list tools"
+	case k.mode == modeShared && up.maxChildren() > 1:
+		advice = single + "--pool-size 1"
+	case up.settings().Recovery == record.RecoverTakeover:
+		advice = single + "--recovery restart"
+	}
+	if text := passEnvAdvice(proc); text != "" {
+		advice += "; " + text
+	}
+	return advice
+}
+
+// passEnvAdvice names the node's network variables that proc lacks, or returns "".
+func passEnvAdvice(proc *process.Process) string {
+	names := proc.WithheldVariables()
+	if len(names) == 0 {
+		return ""
+	}
+	return "if the server needs the node's network settings, add to its command: pass_env: [" + strings.Join(names, ", ") + "]"
 }

@@ -152,3 +152,13 @@ func TestAStartEndsWithWhatItIsFor(t *testing.T) {
 }
 
 func alive(pid int) bool { return syscall.Kill(pid, 0) == nil }
+
+func TestFailedStartNamesTheSettingsThatCanCauseIt(t *testing.T) {
+	t.Setenv("PIP_INDEX_URL", "https://ann:hunter2@packages.example")
+	t.Setenv("NODE_EXTRA_CA_CERTS", "/node.pem")
+	_, n2, _ := stdioNodes(t, record.Upstream{SessionMode: record.ModePerPrincipal}, childVariable+"=no folder", "NODE_EXTRA_CA_CERTS=/own.pem")
+	_, err := n2.Open(t.Context(), "kid", ann)
+	if text := fault.As(err).Message; !strings.Contains(text, "--isolation shared") || !strings.HasSuffix(text, "pass_env: [PIP_INDEX_URL]") {
+		t.Errorf("got %s", text)
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -32,6 +33,11 @@ func TestMain(m *testing.M) {
 	case role != "":
 		serveStdio()
 		return
+	}
+	for _, variable := range os.Environ() { // errors and logs name the network settings that a process lacks
+		if name, _, _ := strings.Cut(variable, "="); regexp.MustCompile(`(?i)_proxy$|cert|_ca_|registry|index`).MatchString(name) {
+			os.Unsetenv(name)
+		}
 	}
 	os.Exit(m.Run())
 }
@@ -96,6 +102,19 @@ func serveStdio() {
 					_, _ = os.ReadFile(os.Getenv("HOLD"))
 					say(mcp.Answer(m.ID(), []byte(`{"held":true}`)))
 				}()
+				continue
+			case "work": // reports progress, and responds once the file in DONE exists
+				say(mcp.Notification(mcp.Progress, mcp.WithField([]byte(`{"progress":1}`), mcp.Meta(m.Params(), mcp.MetaProgressToken), mcp.MetaProgressToken)))
+				go func() {
+					for range time.Tick(10 * time.Millisecond) {
+						if _, err := os.Stat(os.Getenv("DONE")); err == nil {
+							say(mcp.Answer(m.ID(), []byte(result)))
+							return
+						}
+					}
+				}()
+				continue
+			case "ignore":
 				continue
 			case "crash":
 				os.Exit(3)

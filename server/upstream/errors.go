@@ -82,13 +82,16 @@ func (up *upstream) budgetFault(err error) error {
 		WithHint("the call may have been executed").WithDetail("upstream", up.rec.Alias)
 }
 
-// connectFailureReason briefly explains why a connection failed. It omits addresses, because
-// callers do not need to know where an upstream is.
+// connectFailureReason briefly explains why a connection failed. It omits the upstream's address,
+// which callers do not need to know.
 func connectFailureReason(err error) string {
 	if rejected, ok := errors.AsType[*outbound.RefusedAddressError](err); ok {
 		return "its address is not allowed: " + rejected.Reason()
 	}
 	if proxy, ok := errors.AsType[*httpclient.ProxyError](err); ok {
+		if proxy.Err != nil {
+			return "cannot connect through " + proxy.Proxy + ": " + dialReason(proxy.Err)
+		}
 		return proxy.Error()
 	}
 	if rejected, ok := errors.AsType[*connRejectedError](err); ok {
@@ -114,6 +117,8 @@ func dialReason(err error) string {
 	switch {
 	case errors.Is(err, errNoHandshake):
 		return errNoHandshake.Error()
+	case errors.Is(err, errTimeout):
+		return "connection timed out"
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):
@@ -133,8 +138,8 @@ func connectFailureHint(err error, alias string) string {
 		}
 		return fmt.Sprintf("register another URL: mcpraft upstreams set %s --url URL", alias)
 	}
-	if _, ok := errors.AsType[*httpclient.ProxyError](err); ok {
-		return "correct HTTPS_PROXY in the node's environment, or add the server's host to NO_PROXY"
+	if proxy, ok := errors.AsType[*httpclient.ProxyError](err); ok {
+		return "check the proxy, correct " + proxy.Variable + " in the node's environment, or add the server's host to NO_PROXY"
 	}
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return untrustedHint(err, alias)

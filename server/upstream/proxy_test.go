@@ -114,3 +114,41 @@ func TestUpstreamsAreReachedByTheProxy(t *testing.T) {
 		server.Close()
 	}
 }
+
+func TestProxyFailureNamesTheProxy(t *testing.T) {
+	untrusted := httptest.NewTLSServer(legacy())
+	defer untrusted.Close()
+	for name, test := range map[string]struct {
+		scheme    string
+		proxy     http.Handler // nil if it is down
+		blameless bool
+	}{
+		"down":             {scheme: "https"},
+		"down, no tunnel":  {scheme: "http"},
+		"407, no tunnel":   {scheme: "http", proxy: &fakeProxy{refuse: http.StatusProxyAuthRequired}},
+		"502, no tunnel":   {scheme: "http", proxy: &fakeProxy{refuse: http.StatusBadGateway}},
+		"disconnects":      {scheme: "https", proxy: http.HandlerFunc(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })},
+		"silent":           {scheme: "https", proxy: http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })},
+		"untrusted server": {scheme: "https", proxy: &fakeProxy{to: untrusted.Listener.Addr().String()}, blameless: true},
+	} {
+		proxy := httptest.NewServer(test.proxy)
+		if test.proxy == nil {
+			proxy.Close()
+		}
+		addr := proxy.Listener.Addr().String()
+		rec := record.Upstream{Alias: "up", Transport: "http", URL: test.scheme + "://up.example/mcp"}
+		if name == "silent" {
+			rec.RequestTimeout = 200
+		}
+		ups := upstream.New(upstream.Config{
+			Lookup: func(string) (record.Upstream, error) { return rec, nil },
+			Proxy:  func(*url.URL) (*url.URL, error) { return url.Parse("http://ann:hunter2@" + addr) },
+		})
+		_, err := ups.Open(t.Context(), "up", user("a"))
+		want := strings.ToUpper(test.scheme) + "_PROXY (" + addr + ")"
+		if f := fault.As(err); strings.Contains(f.Message, want) == test.blameless || strings.Contains(f.Message+f.Hint, "hunter2") {
+			t.Errorf("%s: %s", name, f.Message)
+		}
+		_ = proxy.Config.Close()
+	}
+}

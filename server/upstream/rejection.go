@@ -118,6 +118,7 @@ func (up *upstream) backOff(ctx context.Context, err error, usual time.Duration)
 // A rejection is an upstream's negative response to a request, normally an HTTP status of 300 or
 // above.
 type rejection struct {
+	proxy      string // see httpclient.Response
 	status     int
 	failure    *mcp.Message // the JSON-RPC error in the body, or nil
 	text       string       // sanitized start of a non-JSON-RPC body, for logs and errors
@@ -142,7 +143,7 @@ func (r *rejection) Error() string {
 // ignores read errors, because the status is what matters.
 func readRejection(ctx context.Context, b *body) *rejection {
 	r := &rejection{status: b.response.Status, location: sanitize(b.response.Header.Get("Location")), retryAfter: outbound.RetryAfter(b.response.Header, maxRetryAfter)}
-	r.challenge = oauth.ChallengeOf(b.response.Header)
+	r.challenge, r.proxy = oauth.ChallengeOf(b.response.Header), b.response.Proxy
 	data := b.prefix
 	switch b.format {
 	case formatStream:

@@ -44,6 +44,9 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	default:
 		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
 	}
+	if r.proxy != "" && r.failure == nil && (r.status == http.StatusForbidden || r.status == http.StatusProxyAuthRequired || r.status >= 500) {
+		e.Message += "; the response may come from " + r.proxy
+	}
 	reason := r.reason
 	if r.status < 300 { // readRejection did not create r
 		reason = r.text

@@ -113,7 +113,7 @@ func (up *upstream) routingError(ctx context.Context, err, last error) error {
 	}
 	if notExecuted(err) || fault.Of(err) == fault.Timeout {
 		f := fault.New(fault.Unavailable, "the process of upstream %q did not restart on any node within %v", up.rec.Alias, up.failoverTimeout()).
-			WithHint("to see its last output, run: mcpraft upstreams logs %s", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
+			WithHint("to see its last output, run: mcpraft upstreams logs %s; to make calls wait longer, set --failover-timeout", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
 		if !up.stdio() {
 			f.Message = fmt.Sprintf("no node that holds the connections to upstream %q could be reached within %v", up.rec.Alias, up.failoverTimeout())
 			f.Hint = "to see which nodes are unavailable, run: mcpraft status"
@@ -180,11 +180,6 @@ func (up *upstream) callChild(ctx context.Context, k sessionKey, c *Caller, m *m
 		reply, err := rejectionToResponse(err, m.ID())
 		return reply, up.recordOutcome(err)
 	}
-	sl := up.ups.children.table.Slot(up.claimName(k))
-	if !sl.Enter() {
-		return nil, errNotHeld(sl.Name)
-	}
-	defer sl.Exit()
 	if k.mode == modeShared && sink != nil {
 		sink = noRequestsSink{sink, up}
 	}

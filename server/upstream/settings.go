@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 // settings holds the latest record of an upstream and the values derived from it. It is immutable.
@@ -32,10 +33,9 @@ func (up *upstream) settings() *settings { return up.latest.Load() }
 func fixedFields(rec record.Upstream) record.Upstream {
 	rec.Revision, rec.Updated = 0, 0
 	rec.Metadata, rec.Pin, rec.Cache = nil, "", nil
-	rec.RequestTimeout, rec.FailoverTimeout, rec.Pool.Timeout = 0, 0, 0
+	rec.RequestTimeout, rec.FailoverTimeout, rec.Pool = 0, 0, record.Pool{}
 	if rec.Transport == record.TransportStdio {
 		rec.HealthCheck, rec.Recovery = record.HealthCheck{}, ""
-		rec.Pool.KeepAlive, rec.Pool.Size, rec.Pool.MaxOverflow = 0, 0, 0 // see canUpdate
 	}
 	return rec
 }
@@ -43,16 +43,7 @@ func fixedFields(rec record.Upstream) record.Upstream {
 // canUpdate reports whether an upstream can change from the record old to rec without closing its
 // processes, sessions and connections.
 func canUpdate(old, rec *record.Upstream) bool {
-	if !reflect.DeepEqual(fixedFields(*old), fixedFields(*rec)) {
-		return false
-	}
-	if rec.Transport != record.TransportStdio {
-		return true
-	}
-	// The size of a shared pool determines which process serves a caller. A smaller isolated pool
-	// may have too many processes.
-	before, after := maxChildrenOf(old), maxChildrenOf(rec)
-	return after == before || after > before && !sharesChildren(rec)
+	return reflect.DeepEqual(fixedFields(*old), fixedFields(*rec))
 }
 
 // commandChanged reports whether a process may run an outdated definition of its command. The
@@ -68,13 +59,30 @@ func (up *upstream) commandChanged() bool {
 // update applies rec to the running upstream. It returns false if old is no longer current.
 func (up *upstream) update(old *settings, rec *record.Upstream) bool {
 	next := up.ups.newSettings(rec)
-	up.limiter.mu.Lock() // so that the limiter ends up with the timeout of the last update
-	defer up.limiter.mu.Unlock()
+	up.updating.Lock() // so that the pool ends up with the limits of the last update
+	defer up.updating.Unlock()
 	if !up.latest.CompareAndSwap(old, next) {
 		return false
 	}
-	up.limiter.waitTimeout = poolWait(rec.Pool)
+	if rec.Pool != old.Pool {
+		up.resizePool(&old.Upstream, rec)
+	}
 	close(old.outdated)
-	up.ups.children.requestReconcile() // a standby may no longer be needed
+	up.ups.children.requestReconcile() // a process or a standby may no longer be needed
 	return true
+}
+
+// resizePool applies the pool settings of rec. Isolated processes beyond a lower limit keep running,
+// because they hold their callers' state.
+func (up *upstream) resizePool(old, rec *record.Upstream) {
+	wanted := up.ups.newLimiter(rec)
+	for _, s := range up.sites.all {
+		if c, ok := s.transport.(*httpclient.Client); ok {
+			c.SetPool(wanted.httpPool())
+		}
+	}
+	up.limiter.resize(wanted.limits())
+	if up.stdio() && sharesChildren(rec) && maxChildrenOf(old) != maxChildrenOf(rec) {
+		up.reconnectListeners() // the size determines which process serves a caller
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -12,14 +13,15 @@ import (
 // The test changes each field of the record in turn, so it also covers fields that are added later.
 func TestOnlyListedFieldsChangeWithoutReplacement(t *testing.T) {
 	always := []string{"Revision", "Updated", "Metadata", "Pin", "Cache", "RequestTimeout", "FailoverTimeout", "Pool.Timeout"}
-	stdio := append([]string{"HealthCheck.Interval", "HealthCheck.Timeout", "HealthCheck.Threshold", "Recovery", "Pool.KeepAlive", "Pool.MaxOverflow"}, always...)
+	always = append(always, "Pool.Size", "Pool.MaxOverflow", "Pool.KeepAlive")
+	stdio := append([]string{"HealthCheck.Interval", "HealthCheck.Timeout", "HealthCheck.Threshold", "Recovery"}, always...)
 	for _, test := range []struct {
 		rec  record.Upstream
 		want []string
 	}{
 		{record.Upstream{Transport: record.TransportHTTP}, always},
 		{record.Upstream{Transport: record.TransportStdio, Pool: record.Pool{Size: 2}}, stdio},
-		{record.Upstream{Transport: record.TransportStdio, Pool: record.Pool{Size: 2}, SessionMode: modePerSession}, append(stdio, "Pool.Size")},
+		{record.Upstream{Transport: record.TransportStdio, Pool: record.Pool{Size: 2}, SessionMode: modePerSession}, stdio},
 	} {
 		var got []string
 		edited := test.rec
@@ -74,7 +76,40 @@ func TestUpdatedValuesTakeEffect(t *testing.T) {
 		t.Errorf("settings = %v, want %v", got, want)
 	}
 	rec.Revision, rec.Pool.Size = 3, 99
-	if up, _ = u.find("kid"); up == before || before.ctx.Err() == nil {
-		t.Error("a smaller pool did not retire the upstream")
+	if up, _ = u.find("kid"); up != before || up.maxChildren() != 100 {
+		t.Error("a smaller pool was not applied in place")
 	}
+}
+
+func TestPoolChangeAppliesToWaitingCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rec := record.Upstream{Alias: "up", Transport: record.TransportHTTP, URL: "http://up.example", Pool: record.Pool{Size: 1}}
+		u := New(Config{Lookup: func(string) (record.Upstream, error) { return rec, nil }})
+		up, _ := u.find("up")
+		set := func(p record.Pool) {
+			rec.Revision, rec.Pool = rec.Revision+1, p
+			u.Refresh("up")
+		}
+		g, admitted := up.limiter, make(chan error, 1)
+		fill(g)
+		go func() { admitted <- g.acquire(t.Context(), "up") }()
+		synctest.Wait()
+		set(record.Pool{Size: 1, Timeout: 60_000})
+		time.Sleep(2 * DefaultPoolWait)
+		set(record.Pool{})
+		if err := <-admitted; err != nil {
+			t.Fatal(err)
+		}
+
+		others := fill(g)
+		set(record.Pool{Size: 2})
+		go func() { admitted <- g.acquire(t.Context(), "up") }()
+		synctest.Wait()
+		for range others {
+			g.release()
+		}
+		if err := <-admitted; err == nil || u.extra.InUse() != 0 {
+			t.Errorf("in a smaller pool that is full: %v, %d extra connections", err, u.extra.InUse())
+		}
+	})
 }

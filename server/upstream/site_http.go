@@ -37,7 +37,7 @@ func (s *site) newClient() (*httpclient.Client, error) {
 	return httpclient.New(httpclient.Config{
 		URL: s.url, Host: up.rec.HostHeader, Dial: o.Dial, TLS: s.tlsConfig(), Pool: up.limiter.httpPool(),
 		Proxy: proxy, DialProxy: o.dialProxy, ProxyTLS: o.TLS,
-		BeforeDial: func() { up.drainer.MakeRoom(up.limiter.slots() - up.limiter.inUse()) },
+		BeforeDial: func() { up.drainer.MakeRoom(up.limiter.limits().slots() - up.limiter.inUse()) },
 	}), nil
 }
 

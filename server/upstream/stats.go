@@ -93,9 +93,10 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 }
 
 func (up *upstream) stats() Stats {
+	limits := up.limiter.limits()
 	s := Stats{
-		Alias: up.rec.Alias, Transport: up.rec.Transport, Size: up.limiter.size, MaxOverflow: up.limiter.overflow,
-		KeepAlive: up.limiter.keepAlive, Timeout: poolWait(up.settings().Pool),
+		Alias: up.rec.Alias, Transport: up.rec.Transport, Size: limits.size, MaxOverflow: limits.overflow,
+		KeepAlive: limits.keepAlive, Timeout: poolWait(up.settings().Pool),
 		Refused: up.limiter.rejected.Load(),
 	}
 	s.InUse, s.Waiting = up.limiter.counts()

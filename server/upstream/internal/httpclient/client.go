@@ -80,6 +80,7 @@ type Response struct {
 	Header http.Header
 	Length int64 // Content-Length; -1 if unknown
 	Body   io.ReadCloser
+	Proxy  string // describes the proxy if it may have generated this error response
 
 	raw detachable // body before decompression; nil if it cannot be drained
 }
@@ -167,7 +168,15 @@ func (c *Client) OpenConns() int { return int(c.std.open.Load()) }
 // CloseIdle closes the idle connections. Requests in flight are allowed to finish.
 func (c *Client) CloseIdle() {
 	c.fast.idle.close()
-	c.std.transport.CloseIdleConnections()
+	c.std.transport.Load().CloseIdleConnections()
+}
+
+// SetPool replaces the limits on idle connections. It does not affect requests in flight.
+func (c *Client) SetPool(pool PoolConfig) {
+	c.fast.idle.configure(pool)
+	old := c.std.transport.Load()
+	c.std.install(old.Clone(), pool) // net/http cannot change the limits of a transport that is in use
+	old.CloseIdleConnections()
 }
 
 // SameOrigin reports whether a and b have the same scheme, host and port.

@@ -284,7 +284,7 @@ func (w *fastClient) newResponse(ctx context.Context, c *Conn, stop func() bool,
 func (w *fastClient) recordResponse(c *Conn, keepAlive string) bool {
 	c.idleSince = time.Now()
 	c.responses++
-	idle := w.closes.idleLimit(c.idleSince, w.idle.config.KeepAlive)
+	idle := w.closes.idleLimit(c.idleSince, time.Duration(w.idle.keepAlive.Load()))
 	if announced, ok := parseKeepAlive(keepAlive); ok {
 		idle = min(idle, announced-time.Second)
 	}

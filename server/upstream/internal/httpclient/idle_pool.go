@@ -3,6 +3,7 @@ package httpclient
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,9 +17,10 @@ type PoolConfig struct {
 
 // An idlePool holds the idle connections of a fastClient.
 type idlePool struct {
-	config PoolConfig
+	keepAlive atomic.Int64 // config.KeepAlive, for readers that do not hold mu
 
 	mu     sync.Mutex // never held while blocking
+	config PoolConfig
 	conns  []*Conn
 	sweep  *time.Timer // runs while conns is not empty
 	closed bool
@@ -28,7 +30,27 @@ func newIdlePool(config PoolConfig) *idlePool {
 	p := &idlePool{config: config}
 	p.sweep = time.AfterFunc(time.Hour, p.expire)
 	p.sweep.Stop()
+	p.keepAlive.Store(int64(config.KeepAlive))
 	return p
+}
+
+// configure replaces the limits. It retains the newest connections that both configurations guarantee,
+// unless they would expire too late.
+func (p *idlePool) configure(config PoolConfig) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	before := len(p.conns)
+	surplus := max(before-min(p.config.Guaranteed, config.Guaranteed), 0)
+	if config.KeepAlive < p.config.KeepAlive {
+		surplus = before
+	}
+	for _, c := range p.conns[:surplus] {
+		c.Close()
+	}
+	p.conns = slices.Delete(p.conns, 0, surplus)
+	p.releaseRemoved(before)
+	p.config = config
+	p.keepAlive.Store(int64(config.KeepAlive))
 }
 
 // pop returns the most recently used connection that has not expired, or nil. Surplus connections

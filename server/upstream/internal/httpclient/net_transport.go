@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptrace"
@@ -17,9 +16,9 @@ import (
 // A netTransport sends HTTP/1.1 requests through net/http. It also limits and counts the
 // connections that the fastClient opens.
 type netTransport struct {
-	transport  kept.Transport
-	proxied    bool
-	hostHeader string // the Host header; "" means the host of the URL
+	transport  atomic.Pointer[kept.Transport]
+	proxy      *url.URL // nil for direct connections
+	hostHeader string   // the Host header; "" means the host of the URL
 	open       atomic.Int64
 	beforeDial func()        // may be nil
 	dials      chan struct{} // one element for each dial in progress
@@ -27,65 +26,44 @@ type netTransport struct {
 
 // newNetTransport returns the transport for config.
 func newNetTransport(config *Config) *netTransport {
-	c := &netTransport{hostHeader: config.Host, beforeDial: config.BeforeDial, dials: make(chan struct{}, maxDials)}
+	c := &netTransport{proxy: config.Proxy, hostHeader: config.Host, beforeDial: config.BeforeDial, dials: make(chan struct{}, maxDials)}
 	protocols := new(http.Protocols)
 	protocols.SetHTTP1(true)
 	dial := kept.Dial(c.countConns(config.Dial))
-	c.transport = kept.Transport{Transport: &http.Transport{
+	t := &http.Transport{
 		DialContext:            dial,
 		DialTLSContext:         c.withTLS(dial, config.TLS),
 		Protocols:              protocols,
 		DisableCompression:     true, // no hidden decompression: count the bytes as received
-		MaxIdleConns:           config.Pool.Guaranteed,
-		MaxIdleConnsPerHost:    config.Pool.Guaranteed,
-		IdleConnTimeout:        config.Pool.KeepAlive,
 		MaxResponseHeaderBytes: maxHeaderBytes,
 		WriteBufferSize:        writeBufferBytes,
 		ReadBufferSize:         readBufferBytes,
-	}}
+	}
 	if config.Proxy != nil {
 		dial = kept.Dial(c.countConns(config.DialProxy))
-		c.transport.DialContext, c.transport.DialTLSContext = dial, c.withTLS(dial, config.ProxyTLS) // the upstream's settings are not for the proxy
-		c.transport.Proxy, c.transport.OnProxyConnectResponse = http.ProxyURL(config.Proxy), checkConnectResponse
-		c.transport.TLSClientConfig, c.transport.TLSHandshakeTimeout = config.TLS, HandshakeTimeout
-		c.proxied = true
+		t.DialContext, t.DialTLSContext = dial, c.withTLS(dial, config.ProxyTLS) // the upstream's settings are not for the proxy
+		t.Proxy, t.OnProxyConnectResponse = http.ProxyURL(config.Proxy), checkConnectResponse
+		t.TLSClientConfig, t.TLSHandshakeTimeout = config.TLS, HandshakeTimeout
 	}
-	c.transport.DialContext, c.transport.DialTLSContext = c.limitDials(c.transport.DialContext), c.limitDials(c.transport.DialTLSContext)
+	t.DialContext, t.DialTLSContext = c.limitDials(t.DialContext), c.limitDials(t.DialTLSContext)
+	c.install(t, config.Pool)
 	return c
 }
 
-// checkConnectResponse returns an error if a proxy rejects a CONNECT request.
-func checkConnectResponse(_ context.Context, _ *url.URL, _ *http.Request, res *http.Response) error {
-	if res.StatusCode == http.StatusOK {
-		return nil
-	}
-	return &ProxyError{res.StatusCode}
-}
-
-// A ProxyError is a rejection by the proxy configured in the environment.
-type ProxyError struct{ status int }
-
-func (e *ProxyError) Error() string {
-	if e.status == http.StatusProxyAuthRequired {
-		return "the proxy in HTTPS_PROXY requires a username and password (HTTP 407)"
-	}
-	return fmt.Sprintf("the proxy in HTTPS_PROXY responded with HTTP %d", e.status)
+// install makes new requests use t, with the limits of pool.
+func (c *netTransport) install(t *http.Transport, pool PoolConfig) {
+	t.MaxIdleConns, t.MaxIdleConnsPerHost, t.IdleConnTimeout = pool.Guaranteed, pool.Guaranteed, pool.KeepAlive
+	c.transport.Store(&kept.Transport{Transport: t})
 }
 
 // requestTemplate is the template for requests.
 var requestTemplate = &http.Request{Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1}
 
 func (c *netTransport) send(ctx context.Context, r *Request) (Response, error) {
-	if !c.proxied {
+	if c.proxy == nil {
 		return c.roundTrip(ctx, r)
 	}
-	connected := false // to the upstream, through a tunnel if needed
-	trace := httptrace.ClientTrace{GetConn: func(string) { connected = false }, GotConn: func(httptrace.GotConnInfo) { connected = true }}
-	res, err := c.roundTrip(httptrace.WithClientTrace(ctx, &trace), r)
-	if err != nil && !connected {
-		return Response{}, &NotSentError{Err: err}
-	}
-	return res, err
+	return c.sendThroughProxy(ctx, r)
 }
 
 func (c *netTransport) roundTrip(ctx context.Context, r *Request) (Response, error) {
@@ -103,7 +81,7 @@ func (c *netTransport) roundTrip(ctx context.Context, r *Request) (Response, err
 	}
 	req := requestTemplate.WithContext(sending) // a copy
 	req.Method, req.URL, req.Host, req.Header = r.Method, r.URL, cmp.Or(c.hostHeader, r.URL.Host), r.headers()
-	if c.proxied && c.hostHeader != "" && r.URL.Scheme == "http" {
+	if c.proxy != nil && c.hostHeader != "" && r.URL.Scheme == "http" {
 		// net/http would ask the proxy to connect to the override.
 		req.URL = &url.URL{Scheme: "http", Host: r.URL.Host, Opaque: "//" + r.URL.Host + r.URL.RequestURI()}
 	}
@@ -114,7 +92,7 @@ func (c *netTransport) roundTrip(ctx context.Context, r *Request) (Response, err
 		// GetBody is set.
 		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(r.Body)), nil }
 	}
-	res, err := c.transport.RoundTrip(req)
+	res, err := c.transport.Load().RoundTrip(req)
 	if err != nil {
 		if body.release(); stopped != nil {
 			err = &StoppedError{stopped}

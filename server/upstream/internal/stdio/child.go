@@ -8,6 +8,7 @@ import (
 
 // A Child is one running process.
 type Child struct {
+	Gate
 	Slot *Slot
 	Proc *process.Process
 
@@ -19,6 +20,7 @@ type Child struct {
 // Table.Add.
 func NewChild(sl *Slot, proc *process.Process, claim string, token uint64) *Child {
 	c := &Child{Slot: sl, Proc: proc}
+	c.draining, c.drained = make(chan struct{}), make(chan struct{})
 	c.claim.Store(&claimRef{claim, token})
 	return c
 }

@@ -6,7 +6,7 @@
 //
 //  1. Call [Slot.BeginStart], [Slot.SetOwner] and [Slot.Prepare].
 //  2. Call [Table.AwaitInstall], start the process, and pass [NewChild] to [Table.Add].
-//  3. Enclose each call in [Slot.Enter] and [Slot.Exit].
+//  3. Enclose each call in [Gate.Enter] and [Gate.Exit] of the child.
 //  4. Call [Table.Exited] after the process has exited.
 //
 // Call [Slot.BlockAndStop] before the claim is released or moved, and [Table.Remove] afterward.

@@ -18,7 +18,7 @@ const (
 )
 
 // ErrBlocked reports that no process may start in a slot, because its claim is moving to another
-// node.
+// node or the start was canceled.
 var ErrBlocked = errors.New("the slot does not allow a process to start")
 
 // A Slot is this node's state for the process of one claim. It persists across process restarts,
@@ -39,49 +39,7 @@ type Slot struct {
 	start       *startAttempt // pending start; nil if there is none or the process has responded
 	blocked     bool          // no process may start, because the claim is moving to another node
 	owner       any           // the configuration that failures are counted for
-	calls       int           // client calls in flight
-	draining    bool          // no call may enter, because the claim is about to move
-	drained     chan struct{} // closed when the slot is closed and empty; nil if there is no waiter
 	standby     *Standby      // set while child is a usable standby
-}
-
-// Enter admits a call, and returns false if the claim is about to move. On success, the caller must
-// call Exit.
-func (sl *Slot) Enter() bool {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.draining {
-		return false
-	}
-	sl.calls++
-	return true
-}
-
-// Exit ends a call that was admitted.
-func (sl *Slot) Exit() {
-	sl.mu.Lock()
-	defer sl.mu.Unlock()
-	if sl.calls--; sl.calls == 0 && sl.drained != nil {
-		close(sl.drained)
-		sl.drained = nil
-	}
-}
-
-// Drain stops admitting calls and waits until the running calls finish or ctx ends.
-func (sl *Slot) Drain(ctx context.Context) {
-	emptied := make(chan struct{})
-	sl.mu.Lock()
-	sl.draining = true
-	if sl.calls == 0 {
-		close(emptied)
-	} else {
-		sl.drained = emptied
-	}
-	sl.mu.Unlock()
-	select {
-	case <-emptied:
-	case <-ctx.Done():
-	}
 }
 
 // SetOwner assigns the slot to owner, a comparable value that identifies the configuration of the
@@ -95,23 +53,29 @@ func (sl *Slot) SetOwner(owner any) {
 	sl.owner = owner
 }
 
-// Prepare stops the slot's previous process, which belongs to an older record, and waits for it to
-// exit. It then waits for the failure backoff. It returns ErrBlocked if no process may start.
+// Prepare drains and stops the slot's previous process, and then waits for the failure backoff. The
+// starter of that process limits the drain. Prepare returns ErrBlocked if no process may start, or if
+// ctx ends: a start under an outdated record must not stop its successor's process.
 func (sl *Slot) Prepare(ctx context.Context) error {
 	for {
 		sl.mu.Lock()
 		c, pause, barred := sl.child, time.Until(sl.restartAt), sl.blocked
 		sl.mu.Unlock()
 		switch {
-		case barred:
+		case barred || ctx.Err() != nil:
 			return ErrBlocked
 		case c != nil:
-			c.stop()
+			select {
+			case <-c.Drain():
+				c.stop()
+			case <-c.Proc.Done():
+				sl.recordExit(c)
+			case <-ctx.Done():
+			}
 		case pause > 0:
 			select {
 			case <-time.After(pause):
 			case <-ctx.Done():
-				return context.Cause(ctx)
 			}
 		default:
 			return nil
@@ -148,6 +112,13 @@ func (sl *Slot) recordFailureLocked(reason string) {
 	sl.lastFailure = reason
 	sl.failures++
 	sl.restartAt = time.Now().Add(min(minRestartDelay<<min(sl.failures-1, 10), maxRestartDelay))
+}
+
+// ExplainFailure appends text to the reason for the last failure.
+func (sl *Slot) ExplainFailure(text string) {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	sl.lastFailure += text
 }
 
 // LastExit returns how the last process ended.
@@ -229,6 +200,9 @@ func (sl *Slot) Status() Status {
 	}
 	if sl.start != nil && (sl.child != nil || sl.failures == 0) { // otherwise it is waiting to restart
 		s.Starting, s.LastOutput = sl.start.startedAt.UnixMilli(), sl.Log.Newest()
+		if sl.child != nil && sl.child.IsDraining() && sl.child.Calls() > 0 {
+			s.LastOutput = "the previous process is finishing its calls"
+		}
 	}
 	return s
 }

@@ -1,0 +1,75 @@
+package stdio
+
+import "sync"
+
+// A Gate counts the running calls of a process, and rejects new calls once the process is draining.
+type Gate struct {
+	mu       sync.Mutex
+	calls    int
+	draining chan struct{}
+	drained  chan struct{}
+}
+
+// Enter admits a call, unless the process is draining. On success, the caller must call Exit.
+func (g *Gate) Enter() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.IsDraining() {
+		return false
+	}
+	g.calls++
+	return true
+}
+
+// Exit ends a call that was admitted.
+func (g *Gate) Exit() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.calls--; g.calls == 0 && g.IsDraining() {
+		close(g.drained)
+	}
+}
+
+// Calls returns the number of running calls.
+func (g *Gate) Calls() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.calls
+}
+
+// Drain permanently stops admitting calls. It returns a channel that is closed when no call is running.
+func (g *Gate) Drain() <-chan struct{} {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !g.IsDraining() {
+		if close(g.draining); g.calls == 0 {
+			close(g.drained)
+		}
+	}
+	return g.drained
+}
+
+// Draining returns a channel that the first call of Drain closes.
+func (g *Gate) Draining() <-chan struct{} { return g.draining }
+
+// IsDraining reports whether Drain was called.
+func (g *Gate) IsDraining() bool {
+	select {
+	case <-g.draining:
+		return true
+	default:
+		return false
+	}
+}
+
+// Drain calls [Gate.Drain] for the slot's process. The channel is already closed if there is none.
+func (sl *Slot) Drain() <-chan struct{} {
+	sl.mu.Lock()
+	defer sl.mu.Unlock()
+	if sl.child != nil {
+		return sl.child.Drain()
+	}
+	empty := make(chan struct{})
+	close(empty)
+	return empty
+}
