@@ -86,7 +86,7 @@ func (c Merge) Plan(view *View, now record.LogTime) ([]Difference, error) {
 }
 
 func (c Merge) run(t *tx, restored *View) ([]Difference, error) {
-	m := &merging{Merge: c, t: t, listed: make(map[string]bool)}
+	m := &merging{Merge: c, t: t, restored: restored, listed: make(map[string]bool)}
 	for _, m.kind = range recordKinds() {
 		if m.kind.records == nil {
 			continue
@@ -102,9 +102,10 @@ func (c Merge) run(t *tx, restored *View) ([]Difference, error) {
 // A merging is the state of a running Merge. Read errors are recorded in t.
 type merging struct {
 	Merge
-	t      *tx
-	found  []Difference
-	listed map[string]bool // the text of each element of found
+	t        *tx
+	restored *View // the state before the merge
+	found    []Difference
+	listed   map[string]bool // the text of each element of found
 
 	// These fields describe the current record.
 	later *LaterState

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -26,7 +27,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		return &PutUpstream{Upstream: *own, IfRevision: revision}
 	}
 	disable := "was disabled"
-	if later == nil || later.Created != own.Created && (later.URL != own.URL || later.Command != own.Command) { // the alias was reused
+	if later == nil || later.Created != own.Created && !sameServer(own, later) { // the alias was reused
 		later, disable = new(*own), "was removed (preserved by disabling it)"
 		later.Disabled = true
 	}
@@ -59,6 +60,14 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 			return err
 		}, "upstreams", "set", own.Alias, "--pin", own.Pin)
 	}
+}
+
+// sameServer reports whether two upstreams reach the same server with the same identity.
+func sameServer(a, b *record.Upstream) bool {
+	route := func(u *record.Upstream) []string {
+		return append([]string{u.URL, u.Command, u.HostHeader, u.ServerName, u.Credential, u.ClientCredential, u.SecretRef}, u.FallbackURLs...)
+	}
+	return slices.Equal(route(a), route(b))
 }
 
 func sharesSession(u *record.Upstream) bool {
@@ -204,8 +213,8 @@ func mergeObject(m *merging, own, later *record.Object) {
 			return m.putWithReferences(later, put(later.Name, cmp.Or(own, new(record.Object)).Revision))
 		})
 	case of.Access == record.EffectRestricts:
-		if blocking := blockingInstead(own, later); blocking != nil {
-			m.restrict("blocks instead of redacting, which would hide matches from its later version", &PutObject{Object: *blocking, IfRevision: own.Revision})
+		if blocking := m.blockingInstead(own, later); blocking != nil {
+			m.restrict("blocks instead of redacting, which would hide matches from a later guardrail", &PutObject{Object: *blocking, IfRevision: own.Revision})
 			own = blocking
 		}
 		keepStricter(m, objectsOfKind(of), own, later, objectCovers, put)
@@ -214,24 +223,58 @@ func mergeObject(m *merging, own, later *record.Object) {
 	}
 }
 
-// blockingInstead returns own with the action block, if own is a guardrail that redacts and its later
-// version decides on matches. Otherwise it returns nil. Redaction runs first, so that version would find
-// nothing next to own.
-func blockingInstead(own, later *record.Object) *record.Object {
-	if own == nil || later == nil || objectCovers(later, own) {
+// blockingInstead returns a version of own that blocks what own would change, or nil if none is needed.
+// Changes run first. If own was removed or narrowed, it would thus hide content from the guardrails that
+// have replaced it.
+func (m *merging) blockingInstead(own, later *record.Object) *record.Object {
+	g := guardrailOf(own)
+	if g == nil || g.Observe || g.Action != record.ActionRedact && !g.MayChange || later != nil && objectCovers(later, own) || !m.hidesContent(g) {
 		return nil
 	}
-	x, _ := own.Decode() // a stored object is valid
-	y, _ := later.Decode()
-	g, isGuardrail := x.(*record.Guardrail)
-	next, _ := y.(*record.Guardrail)
-	if !isGuardrail || g.Action != record.ActionRedact || g.Observe || next.Observe || !next.Detects() || next.Action == record.ActionRedact {
-		return nil
+	if g.In, g.MayChange = g.Inspects(), false; g.Action == record.ActionRedact {
+		g.Action = record.ActionBlock
 	}
-	g.In, g.Action = g.Inspects(), record.ActionBlock
 	blocking := *own
 	blocking.Spec, _ = record.Encode(g) // it was just decoded
 	return &blocking
+}
+
+// hidesContent reports whether a guardrail that was written after the restored point decides on content
+// that g can change.
+func (m *merging) hidesContent(g *record.Guardrail) bool {
+	overlaps := func(a, b string) bool {
+		x, errA := record.ParseResource(a)
+		y, errB := record.ParseResource(b)
+		return errA != nil || errB != nil || x.Meets(y)
+	}
+	for _, key := range slices.Sorted(maps.Keys(m.later.tables[m.kind.tables[0]])) {
+		var before record.Object
+		_, _ = m.restored.read([]byte(key), &before) // mergeKind reports an unreadable record
+		later := laterRecord[record.Object](m, []byte(key))
+		next := guardrailOf(later)
+		if next == nil || bytes.Equal(before.Spec, later.Spec) || next.Observe || next.Action == record.ActionRedact {
+			continue
+		}
+		in := []string{g.Inspects(), next.Inspects()}
+		opposite := slices.Contains(in, record.InArguments) && slices.Contains(in, record.InResults)
+		reads := (next.Detects() || next.External()) && !opposite || strings.Contains(next.When, "args") && in[0] != record.InResults
+		if reads && slices.ContainsFunc(g.On, func(a string) bool {
+			return slices.ContainsFunc(next.On, func(b string) bool { return overlaps(a, b) })
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
+// guardrailOf returns the spec of o, or nil if o is not a guardrail.
+func guardrailOf(o *record.Object) *record.Guardrail {
+	if o == nil {
+		return nil
+	}
+	spec, _ := o.Decode() // a stored object is valid
+	g, _ := spec.(*record.Guardrail)
+	return g
 }
 
 // keepStricter preserves a record of a kind whose records all apply together. If neither version

@@ -108,6 +108,11 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionRedact}, "*")},
 			later: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionBlock}, "*")},
 		},
+		"hide matches from a later": {
+			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, In: record.InArguments, Action: record.ActionRedact}, "*")},
+			later: commands{&RemoveObject{Kind: record.GuardrailKind.ID, Name: "r"}, guardrail("s", record.Guardrail{Webhook: "https://check.example"}, "server/crm")},
+		},
+		"preserved by disabling it": {how: Restriction, later: commands{&RemoveUpstream{Alias: "crm"}, upstream(record.Upstream{HostHeader: "test.example"})}},
 		"r blocks instead of redacting": {
 			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, In: record.InArguments, Action: record.ActionRedact}, "*")},
 			later: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionApprove}, "*")},
