@@ -214,7 +214,11 @@ func mergeObject(m *merging, own, later *record.Object) {
 		})
 	case of.Access == record.EffectRestricts:
 		if blocking := m.blockingInstead(own, later); blocking != nil {
-			m.restrict("blocks instead of redacting, which would hide matches from a later guardrail", &PutObject{Object: *blocking, IfRevision: own.Revision})
+			change := "blocks instead of redacting"
+			if guardrailOf(own).MayChange {
+				change = "no longer changes content"
+			}
+			m.restrict(change+", which would hide matches from a later guardrail", &PutObject{Object: *blocking, IfRevision: own.Revision})
 			own = blocking
 		}
 		keepStricter(m, objectsOfKind(of), own, later, objectCovers, put)
@@ -223,7 +227,7 @@ func mergeObject(m *merging, own, later *record.Object) {
 	}
 }
 
-// blockingInstead returns a version of own that blocks what own would change, or nil if none is needed.
+// blockingInstead returns a version of own that decides without changing content, or nil if none is needed.
 // Changes run first. If own was removed or narrowed, it would thus hide content from the guardrails that
 // have replaced it.
 func (m *merging) blockingInstead(own, later *record.Object) *record.Object {
