@@ -180,6 +180,10 @@ func (d *decoder) decode(a *argument, text []byte, s *schema) error {
 			a.Val = mustBe(a, (s.kinds&(kindList|kindObject)).String()+", not a string that contains JSON")
 			return nil
 		}
+		if s != nil && s.kinds&kindNull != 0 && strings.TrimSpace(value) == "null" { // the Python SDK parses this too
+			a.Val = mustBe(a, `null, not the string "null"`)
+			return nil
+		}
 	case 't', 'f':
 		a.Val = types.Bool(text[0] == 't')
 	case 'n':

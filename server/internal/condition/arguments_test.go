@@ -145,6 +145,22 @@ func TestSubschemasNextToATypeApply(t *testing.T) {
 	}
 }
 
+func TestCombinedAndReferencedTypesApply(t *testing.T) {
+	const integer = `{"type":"integer"}`
+	for _, c := range []struct{ schema, value, want string }{
+		{`{"allOf":[` + integer + `,{"minimum":0}]}`, `"01"`, "args.a must be a number"},
+		{`{"allOf":[{"type":"number"},` + integer + `]}`, `1.5`, "args.a must be an integer"},
+		{`{"$ref":"#/properties/b~1c/anyOf/0"}`, `"01"`, "args.a must be a number"},
+		{`{"$ref":"#"}`, `"01"`, "args.a must be an object"},
+		{`{"type":["string","null"]}`, `" null"`, `args.a must be null, not the string "null"`},
+	} {
+		tool := `{"inputSchema":{"type":"object","properties":{"a":` + c.schema + `,"b/c":{"anyOf":[` + integer + `]}}}}`
+		if got := outcome("string(args.a) == '1'", Request{Args: []byte(`{"a":` + c.value + `}`), Tool: []byte(tool)}); got != "!"+c.want {
+			t.Errorf("%s with %s: got %s", c.schema, c.value, got)
+		}
+	}
+}
+
 func TestUnknownArgumentCountsAsTrue(t *testing.T) {
 	for when, want := range map[string]string{
 		"args.s == 'a'": "true", "args.s.x[0] > 1": "true", "!has(args.s.x)": "true", "args == {'s': 1, 'n': 1}": "true", "args.s == 'a' && args.n == 2": "false",

@@ -37,7 +37,7 @@ func expect(k kinds, to *types.Type) operator {
 
 // asText precedes string(x). CEL would write the number 1234567 as 1.234567e+06.
 func asText(b *budget, x, _ ref.Val) ref.Val {
-	if n, ok := plain(x).(types.Double); ok && isArgument(x) {
+	if n, ok := plain(x).(types.Double); ok {
 		if n == 0 { // also -0
 			return types.String("0")
 		}

@@ -1,57 +1,170 @@
 package condition
 
 import (
-	"bytes"
+	"cmp"
 	"encoding/json"
+	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// maxBranches limits the alternatives and references that are followed for one value.
-const maxBranches = 64
+// maxBranches limits the subschemas and references that are followed for one value.
+const maxBranches = 256
+
+// These values extend kinds within this file.
+const (
+	kindFraction = kindOther << 1 // a number that is not an integer
+	unrestricted = ^kinds(0)
+)
 
 var schemaKinds = map[string]kinds{
-	"boolean": kindBool, "integer": kindNumber, "number": kindNumber, "string": kindString, "array": kindList, "object": kindObject, "null": kindNull,
+	"boolean": kindBool, "integer": kindNumber, "number": kindNumber | kindFraction, "string": kindString, "array": kindList, "object": kindObject, "null": kindNull,
 }
 
 // A schema holds the types that a tool's inputSchema declares for one value. It parses the schemas of
 // members and elements on first use. A nil schema declares nothing, which is also the result for
 // keywords that it does not understand.
 type schema struct {
-	root           []byte
-	kinds          kinds
-	fractions      bool     // a number need not be an integer
-	lists, objects [][]byte // the alternatives that allow an array or an object
+	root      []byte
+	term      *term
+	kinds     kinds
+	fractions bool // a number need not be an integer
 
 	names    map[string]bool // of the properties; nil until first use
 	children map[childKey]*schema
 }
 
-// newSchema returns the schema of a value that satisfies any of the alternatives.
-func newSchema(root []byte, alternatives ...[]byte) *schema {
-	s := &schema{root: root}
-	for n := 0; len(alternatives) > 0; n++ {
-		text := alternatives[0]
-		alternatives = alternatives[1:]
-		if k := declaredKinds(text); k != 0 {
-			s.add(k, text)
-		} else if more := s.alternativesOf(text); more != nil && n < maxBranches {
-			alternatives = append(alternatives[:len(alternatives):len(alternatives)], more...)
-		} else {
-			return nil
-		}
-	}
-	if s.kinds == 0 {
-		return nil
-	}
-	return s
+// A term is a subschema or a combination of terms. A nil term allows any value.
+type term struct {
+	text  []byte  // nil for a combination
+	parts []*term // of a combination
+	union bool    // a value satisfies at least one part, instead of all parts
+	kinds kinds
 }
 
-func declaredKinds(text []byte) (k kinds) {
-	names := mcp.Field(text, "type")
+// newSchema returns the schema for text, which is a part of root.
+func newSchema(root, text []byte) *schema {
+	return schemaOf(root, (&termParser{root, maxBranches}).parse(text))
+}
+
+func schemaOf(root []byte, t *term) *schema {
+	if t == nil || t.kinds == 0 || t.kinds == unrestricted {
+		return nil
+	}
+	return &schema{root: root, term: t, kinds: t.kinds &^ kindFraction, fractions: t.kinds&kindFraction != 0}
+}
+
+func allOf(parts ...*term) *term {
+	switch parts = slices.DeleteFunc(parts, func(t *term) bool { return t == nil }); len(parts) {
+	case 0:
+		return nil
+	case 1:
+		return parts[0]
+	}
+	t := &term{parts: parts, kinds: unrestricted}
+	for _, part := range parts {
+		if t.kinds&part.kinds != 0 || t.kinds == unrestricted || part.kinds == unrestricted {
+			t.kinds &= part.kinds
+		} else { // servers do not enforce a contradiction
+			t.kinds |= part.kinds
+		}
+	}
+	return t
+}
+
+func anyOf(parts []*term) *term {
+	if len(parts) == 0 || slices.Contains(parts, nil) {
+		return nil
+	}
+	t := &term{parts: parts, union: true}
+	for _, part := range parts {
+		t.kinds |= part.kinds
+	}
+	return t
+}
+
+// A termParser builds the term of one value.
+type termParser struct {
+	root   []byte
+	budget int
+}
+
+func (p *termParser) parse(text []byte) *term {
+	if text == nil || p.budget == 0 {
+		return nil
+	}
+	if p.budget--; string(text) == "false" {
+		return &term{text: text}
+	}
+	parts := []*term{{text: text, kinds: unrestricted}}
+	for m := range strictjson.Members(text) {
+		switch name, _ := mcp.Text(m.Name); name {
+		case "type":
+			parts[0].kinds = cmp.Or(declaredKinds(m.Value), unrestricted)
+		case "$ref":
+			parts = append(parts, p.parse(p.resolve(m.Value)))
+		case "allOf":
+			parts = append(parts, p.parseList(m.Value)...)
+		case "anyOf", "oneOf":
+			parts = append(parts, anyOf(p.parseList(m.Value)))
+		}
+	}
+	return allOf(parts...)
+}
+
+func (p *termParser) parseList(list []byte) (terms []*term) {
+	for text := range strictjson.Elements(list) {
+		terms = append(terms, p.parse(text))
+	}
+	return terms
+}
+
+var pointerEscapes = strings.NewReplacer("~1", "/", "~0", "~")
+
+// resolve returns the target of a reference that is a JSON pointer into the root, or nil.
+func (p *termParser) resolve(ref []byte) []byte {
+	pointer, _ := mcp.Text(ref)
+	if decoded, err := url.PathUnescape(pointer); err == nil {
+		pointer = decoded
+	}
+	steps, text := strings.Split(pointer, "/"), p.root
+	if steps[0] != "#" {
+		return nil
+	}
+	for _, step := range steps[1:] {
+		elements := slices.Collect(strictjson.Elements(text))
+		if i, err := strconv.Atoi(step); err == nil && 0 <= i && i < len(elements) {
+			text = elements[i]
+		} else {
+			text = mcp.Field(text, pointerEscapes.Replace(step))
+		}
+	}
+	return text
+}
+
+// inner returns the term of a member or an element, for a container that satisfies t. pick selects its
+// schema in a subschema.
+func (p *termParser) inner(t *term, container kinds, pick func([]byte) []byte) *term {
+	if t.text != nil {
+		return p.parse(pick(t.text))
+	}
+	var parts []*term
+	for _, part := range t.parts {
+		if part.kinds&container != 0 {
+			parts = append(parts, p.inner(part, container, pick))
+		}
+	}
+	if t.union {
+		return anyOf(parts)
+	}
+	return allOf(parts...)
+}
+
+func declaredKinds(names []byte) (k kinds) {
 	if name, ok := mcp.Text(names); ok {
 		return schemaKinds[name]
 	}
@@ -62,46 +175,15 @@ func declaredKinds(text []byte) (k kinds) {
 	return k
 }
 
-func (s *schema) add(k kinds, text []byte) {
-	s.kinds |= k
-	isInteger := func(part []byte) bool { return string(mcp.Field(part, "type")) == `"integer"` }
-	s.fractions = s.fractions || bytes.Contains(mcp.Field(text, "type"), []byte("number")) && !slices.ContainsFunc(s.conjunctsOf(text), isInteger)
-	if k&kindList != 0 {
-		s.lists = append(s.lists, text)
+// addProperties adds the names of the properties that any part of t lists.
+func (t *term) addProperties(names map[string]bool) {
+	for m := range strictjson.Members(mcp.Field(t.text, "properties")) {
+		name, _ := mcp.Text(m.Name)
+		names[name] = true
 	}
-	if k&kindObject != 0 {
-		s.objects = append(s.objects, text)
+	for _, part := range t.parts {
+		part.addProperties(names)
 	}
-}
-
-// conjunctsOf returns the subschemas of text that all apply to its value.
-func (s *schema) conjunctsOf(text []byte) [][]byte {
-	list := slices.Collect(strictjson.Elements(mcp.Field(text, "allOf")))
-	ref, _ := mcp.Text(mcp.Field(text, "$ref"))
-	if pointer, local := strings.CutPrefix(ref, "#/"); local {
-		list = append(list, mcp.Field(s.root, strings.Split(pointer, "/")...))
-	}
-	return list
-}
-
-// choicesOf returns the subschemas of text of which at least one applies to its value.
-func choicesOf(text []byte) [][]byte {
-	return slices.AppendSeq(slices.Collect(strictjson.Elements(mcp.Field(text, "anyOf"))), strictjson.Elements(mcp.Field(text, "oneOf")))
-}
-
-// alternativesOf returns the schemas that a schema without a type stands for. A value that satisfies all
-// of them also satisfies any.
-func (s *schema) alternativesOf(text []byte) [][]byte {
-	return append(s.conjunctsOf(text), choicesOf(text)...)
-}
-
-// parts returns text and the subschemas that apply to the same value, such as those of allOf.
-func (s *schema) parts(text []byte) [][]byte {
-	list := [][]byte{text}
-	for i := 0; i < len(list) && len(list) < maxBranches; i++ {
-		list = append(list, s.alternativesOf(list[i])...)
-	}
-	return list
 }
 
 // element returns the schema of the elements of an array.
@@ -109,7 +191,7 @@ func (s *schema) element() *schema {
 	if s == nil {
 		return nil
 	}
-	return s.child(childKey{}, s.lists, func(text []byte) []byte {
+	return s.child(childKey{}, kindList, func(text []byte) []byte {
 		if mcp.Field(text, "prefixItems") != nil {
 			return nil
 		}
@@ -125,20 +207,13 @@ func (s *schema) member(name string) (_ *schema, listed bool) {
 	}
 	if s.names == nil {
 		s.names = make(map[string]bool)
-		for _, text := range s.objects {
-			for _, part := range s.parts(text) {
-				for m := range strictjson.Members(mcp.Field(part, "properties")) {
-					property, _ := mcp.Text(m.Name)
-					s.names[property] = true
-				}
-			}
-		}
+		s.term.addProperties(s.names)
 	}
 	key := childKey{member: true}
 	if listed = s.names[name]; listed {
 		key.property = "." + name
 	}
-	return s.child(key, s.objects, func(text []byte) []byte {
+	return s.child(key, kindObject, func(text []byte) []byte {
 		if property := mcp.Field(text, "properties", name); property != nil || mcp.Field(text, "patternProperties") != nil {
 			return property
 		}
@@ -151,56 +226,17 @@ type childKey struct {
 	property string // empty for additional properties
 }
 
-// child returns the union of the schemas that pick selects in the branches.
-func (s *schema) child(key childKey, branches [][]byte, pick func([]byte) []byte) *schema {
+// child returns the schema of a member or an element; see termParser.inner.
+func (s *schema) child(key childKey, container kinds, pick func([]byte) []byte) *schema {
 	child, ok := s.children[key]
 	if !ok {
-		var alternatives [][]byte
-		for _, text := range branches {
-			alternatives = append(alternatives, s.pickOrAny(text, pick)...)
-		}
 		if s.children == nil {
 			s.children = make(map[childKey]*schema)
 		}
-		child = newSchema(s.root, alternatives...)
+		child = schemaOf(s.root, (&termParser{s.root, maxBranches}).inner(s.term, container, pick))
 		s.children[key] = child
 	}
 	return child
-}
-
-// pickOrAny is like pickTyped, but returns the nil schema, which allows any value, instead of nothing.
-func (s *schema) pickOrAny(text []byte, pick func([]byte) []byte) [][]byte {
-	budget := maxBranches
-	if list, restricted := s.pickTyped(text, pick, &budget); restricted {
-		return list
-	}
-	return [][]byte{nil}
-}
-
-// pickTyped returns the schemas with a type that pick selects in text or its subschemas, and whether they
-// restrict every valid value. The list is empty if no value is allowed.
-func (s *schema) pickTyped(text []byte, pick func([]byte) []byte, budget *int) (list [][]byte, restricted bool) {
-	if *budget--; *budget < 0 {
-		return nil, false
-	}
-	picked := pick(text)
-	if declaredKinds(picked) != 0 || s.alternativesOf(picked) != nil {
-		return [][]byte{picked}, true
-	}
-	for _, part := range s.conjunctsOf(text) {
-		if list, ok := s.pickTyped(part, pick, budget); ok && list != nil {
-			return list, true
-		}
-	}
-	choices := choicesOf(text)
-	for _, part := range choices {
-		more, ok := s.pickTyped(part, pick, budget)
-		if !ok {
-			return nil, string(picked) == "false"
-		}
-		list = append(list, more...)
-	}
-	return list, choices != nil || string(picked) == "false"
 }
 
 // encodes reports whether a string holds an array or object that s allows in its place. The Python
