@@ -109,6 +109,12 @@ func (p *Process) Read(b []byte) (int, error) {
 // the next. Send returns ErrEnded if the child exited before anything was written; see also
 // NotSent.
 func (p *Process) Send(ctx context.Context, line []byte) error {
+	return p.SendIf(ctx, line, func() error { return nil })
+}
+
+// SendIf is like Send, but calls check after waiting for earlier lines. If check fails, SendIf writes nothing
+// and returns its error.
+func (p *Process) SendIf(ctx context.Context, line []byte, check func() error) error {
 	select {
 	case <-p.turn:
 	case <-p.done:
@@ -117,6 +123,9 @@ func (p *Process) Send(ctx context.Context, line []byte) error {
 		return fmt.Errorf("%w: %w", errNotBegun, context.Cause(ctx))
 	}
 	defer func() { p.turn <- struct{}{} }()
+	if err := check(); err != nil {
+		return err
+	}
 	framed := append(append(make([]byte, 0, len(line)+1), line...), '\n')
 	for begun := false; len(framed) > 0; begun = true {
 		_ = p.in.SetWriteDeadline(time.Now().Add(StallLimit))

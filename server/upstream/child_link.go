@@ -29,13 +29,13 @@ type childLink struct {
 }
 
 // send writes one message to the process. It writes nothing unless this node holds the claim.
-func (l *childLink) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
+func (l *childLink) send(ctx context.Context, m *mcp.Message, _ http.Header, gate httpclient.Gate) error {
 	c := l.child
 	if !l.manager.holdsClaim(c) {
 		c.Proc.Kill("this node lost the lock on the process")
 		return &httpclient.NotSentError{Err: errNotHeld(c.Slot.Name)}
 	}
-	err := c.Proc.Send(ctx, m.Bytes())
+	err := c.Proc.SendIf(ctx, m.Bytes(), func() error { return pass(ctx, gate) })
 	if process.NotSent(err) {
 		return &httpclient.NotSentError{Err: err}
 	}

@@ -175,7 +175,19 @@ func (s *site) connectError(ctx context.Context, cred *credential, err error) er
 }
 
 // send queues m. Messages from concurrent calls are combined into one write.
-func (l *pipeLink) send(ctx context.Context, m *mcp.Message, _ http.Header) error {
+func (l *pipeLink) send(ctx context.Context, m *mcp.Message, _ http.Header, gate httpclient.Gate) error {
+	for gate != nil { // the queue can be full
+		if err := pass(ctx, gate); err != nil {
+			return err
+		}
+		attempt, cancel := context.WithTimeout(ctx, recheckAfter)
+		err := l.pipe.Send(attempt, m)
+		if cancel(); err == nil {
+			return nil
+		} else if attempt.Err() != context.DeadlineExceeded || ctx.Err() != nil {
+			return &httpclient.NotSentError{Err: err}
+		}
+	}
 	if err := l.pipe.Send(ctx, m); err != nil {
 		return &httpclient.NotSentError{Err: err}
 	}

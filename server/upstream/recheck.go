@@ -3,10 +3,12 @@ package upstream
 import (
 	"context"
 	"time"
+
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
 // A call can wait for seconds between its checks and its send: for a pool slot, a process, a session, a
-// connection or another node. The rules can change meanwhile.
+// token, a connection or another node. The rules can change meanwhile.
 
 // A Rechecker checks a request again just before it is sent.
 type Rechecker interface {
@@ -23,10 +25,26 @@ func (c *Caller) recheck(ctx context.Context) error {
 	if c.Rechecker == nil || time.Since(c.Checked) < recheckAfter {
 		return nil
 	}
-	return c.Rechecker.Recheck(ctx)
+	began := time.Now()
+	err := c.Rechecker.Recheck(ctx)
+	if err == nil {
+		c.Checked = began
+	}
+	return err
 }
 
 // A callerGate is a Caller as an httpclient.Gate.
 type callerGate Caller
 
 func (g *callerGate) Pass(ctx context.Context) error { return (*Caller)(g).recheck(ctx) }
+
+// pass returns a *httpclient.StoppedError if gate, which can be nil, stops a request.
+func pass(ctx context.Context, gate httpclient.Gate) error {
+	if gate == nil {
+		return nil
+	}
+	if err := gate.Pass(ctx); err != nil {
+		return &httpclient.StoppedError{Err: err}
+	}
+	return nil
+}

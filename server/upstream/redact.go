@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -61,6 +62,9 @@ const maxExcerpt = 160
 // removes recognizable secrets.
 func sanitize(text string) string { return excerpt(text, maxExcerpt) }
 
+// partialValue matches the start of a number, key or address that a cut would hide from the guardrails.
+var partialValue = regexp.MustCompile(`([\w.+/=@-]*[0-9@][\w.+/=@-]* ?)+$`)
+
 // excerpt is like clean, but returns up to limit characters.
 func excerpt(text string, limit int) string {
 	const maxInput = 4 << 10 // far longer than the excerpt, so that secrets are matched in full
@@ -73,8 +77,7 @@ func excerpt(text string, limit int) string {
 			continue
 		}
 		if length++; length > limit {
-			out.WriteString("…")
-			break
+			return partialValue.ReplaceAllString(out.String(), "") + "…"
 		}
 		if blank {
 			out.WriteByte(' ')

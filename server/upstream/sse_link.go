@@ -164,12 +164,12 @@ func (l *sseLink) handleErrorEvent(data []byte) error {
 
 // send posts m. Some servers return the response in the POST body. The channel receives such a
 // response as if it had arrived on the stream.
-func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header) error {
+func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header, gate httpclient.Gate) error {
 	up := l.ch.up
 	if m.Kind() != mcp.KindRequest {
 		return up.post(ctx, l.ch.site, l.endpoint, header, m.Bytes())
 	}
-	res, err := l.ch.site.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: l.endpoint, Header: header, Body: m.Bytes()})
+	res, err := l.ch.site.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: l.endpoint, Header: header, Body: m.Bytes(), Gate: gate})
 	if err != nil {
 		return err
 	}

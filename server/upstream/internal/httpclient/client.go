@@ -67,7 +67,7 @@ type Request struct {
 	Idempotent bool           // safe to send twice
 	Conn       *Conn          // connection on which Start already sent it, or nil
 
-	// Gate, if not nil, can stop the request after a wait for its connection.
+	// Gate, if not nil, can stop the request once it has a connection.
 	Gate Gate
 }
 

@@ -144,7 +144,7 @@ func (w *fastClient) send(ctx context.Context, r *Request) (Response, error) {
 		if err != nil {
 			return Response{}, err
 		}
-		if !used && r.Gate != nil {
+		if r.Gate != nil {
 			if err := r.Gate.Pass(ctx); err != nil {
 				c.Close()
 				return Response{}, &StoppedError{err}

@@ -34,6 +34,9 @@ func TestGateStopsARequestAfterItsConnectionOpens(t *testing.T) {
 			t.Fatal(err)
 		}
 		res.Body.Close()
+		if _, err := send(gateWith{denied}); !errors.Is(err, denied) {
+			t.Errorf("%d bytes on an idle connection: got %v", size, err)
+		}
 		c.CloseIdle()
 		if server.Close(); received.Load() != 1 {
 			t.Errorf("%d bytes: the server received %d requests, want 1", size, received.Load())
