@@ -159,3 +159,44 @@ func TestRemovalFromAVirtualServerEndsTheCall(t *testing.T) {
 	n.propose(&fsm.RemoveVirtual{Name: "desk"})
 	expectText(t, response(), "no role allows this call anymore")
 }
+
+func TestErrorOfATaskTaintsItsReader(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, 0)
+	n.eventually("tasks are checked when they are read", func() bool { return n.server.node.ClusterVersion() == fsm.MaxVersion })
+	n.guardrail("outside", `{"on":["crm__refund"],"taint":"untrusted"}`)
+	n.guardrail("held", `{"on":["crm__refund"],"action":"approve"}`)
+	n.guardrail("no-send", `{"on":["crm__send"],"when":"'untrusted' in caller.taints","action":"block"}`)
+	c := n.openWithTasks(modernOverHTTP, n.token("ann"))
+	task := c.startTask("refund", `{"do":"crash"}`)
+	n.decide("a-1", "allow")
+	expectText(t, n.finish(c, task), "failed with")
+	expectText(t, c.call("send", `{}`), "guardrail no-send blocked")
+}
+
+func TestChangeDuringASlowCheckStopsTheCall(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, false, 0)
+	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		n.propose(&fsm.PutTaint{Key: record.TaintKey{User: record.Principal{Issuer: "https://corp.example", Subject: "ann"}}, Name: "untrusted", For: 600_000})
+		<-time.After(150 * time.Millisecond) // the service is slow
+		fmt.Fprint(w, `{"decision":"allow"}`)
+	}))
+	defer hook.Close()
+	n.guardrail("no-send", `{"on":["*"],"when":"'untrusted' in caller.taints","action":"block"}`)
+	n.guardrail("slow", `{"on":["*"],"webhook":"`+hook.URL+`","timeout":"30s"}`)
+	expectText(t, n.open(modernOverHTTP, n.token("ann"), nil).call("send", `{}`), "Not executed. The guardrail no-send")
+}
+
+func TestTaskDoesNotFollowItsUpstreamToAnotherServer(t *testing.T) {
+	t.Parallel()
+	n, other := startGuardedNode(t, true, 0), &leakyUpstream{modern: true}
+	server := httptest.NewServer(other)
+	defer server.Close()
+	c := n.openWithTasks(modernOverHTTP, n.token("ann"))
+	task := c.startTask("send", `{"do":"task"}`)
+	old, _, err := n.admin.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "crm"})
+	n.must(nil, adminapi.Info{}, err)
+	n.propose(&fsm.PutUpstream{IfRevision: old.Revision, Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: server.URL}})
+	n.eventually("the task fails", func() bool { return strings.Contains(c.request(mcp.TasksGet, task), "its address was changed") })
+}

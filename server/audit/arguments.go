@@ -34,9 +34,14 @@ func (l *Log) arguments(r *record.AuditRule, n *rawEvent) []byte {
 	}
 	// Only the dispatcher knows a user's own credentials, so they cannot be masked here.
 	withheld := r.Arguments == record.ArgumentsPlain && strings.Contains(n.guardrails, `"detector":"credential"`)
+	var masked []byte
+	if r.Arguments == record.ArgumentsPlain && !withheld {
+		masked = l.mask(n, raw)
+		withheld = masked[0] != '{' // the values could not be checked
+	}
 	out := argumentWriter{names: r.Arguments == record.ArgumentNames || withheld}
 	if r.Arguments == record.ArgumentsPlain && !withheld {
-		list, _ := plainArguments(l.mask(n, raw), r.Fields)
+		list, _ := plainArguments(masked, r.Fields)
 		share := shareOf(list)
 		for _, a := range list {
 			out.add(a.name, truncateValue(a.value, share))

@@ -83,6 +83,7 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 	if !c.started {
 		c.destination = d.destination(t.server)
 	}
+	checked := time.Now() // an external check is a wait too
 	request, grant, err := d.checkRequest(ctx, t)
 	if err != nil {
 		return nil, err
@@ -99,7 +100,7 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 	}
 	ran := false
 	if c.driver != nil && t.usesUpstream() {
-		by.Rechecker, by.Checked = (*rechecker)(t), time.Now()
+		by.Rechecker, by.Checked = (*rechecker)(t), checked
 	}
 	if err != nil {
 		err = cmp.Or(by.Ticket.Check(), err)

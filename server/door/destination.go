@@ -15,6 +15,9 @@ import (
 // A destination identifies the server behind an alias.
 type destination struct{ transport, url, host, command string }
 
+// elsewhere stands for a former server, of which only the ID is known.
+var elsewhere = destination{transport: "unknown"}
+
 func destinationOf(u *record.Upstream) destination {
 	return destination{u.Transport, u.URL, u.HostHeader, u.Command}
 }
@@ -27,6 +30,16 @@ func (d *Door) destination(server string) destination {
 // Destination returns a value that identifies the server that has received t's call.
 func (t *Target) Destination() record.ID { return t.call.destination.id() }
 
+// DestinationOf returns the Destination of a new call to server.
+func (d *Door) DestinationOf(server string) record.ID { return d.destination(server).id() }
+
+// moved reports whether t's alias is known to refer to another server than at the start of its call.
+func (d *Door) moved(t *Target) bool {
+	var none destination
+	now := d.destination(t.server)
+	return now != none && t.call.destination != none && now != t.call.destination
+}
+
 func (d destination) id() record.ID {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", d))
 	return record.ID(sum[:])
@@ -36,8 +49,8 @@ func (d destination) id() record.ID {
 // Destination.
 func (d *Door) ContinuingAt(t *Target, id record.ID) *Target {
 	t = t.Continuing()
-	if now := d.destination(t.server); now.id() == id {
-		t.call.destination = now
+	if t.call.destination = d.destination(t.server); t.call.destination.id() != id {
+		t.call.destination = elsewhere
 	}
 	return t
 }

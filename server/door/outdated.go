@@ -19,7 +19,7 @@ type rechecker Target
 func (r *rechecker) Recheck(ctx context.Context) error {
 	t, c := (*Target)(r), r.call
 	now, err := c.door.inspect(ctx, &c.by, t, nil)
-	if err == nil && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() {
+	if err == nil && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() && r.stillApproved() {
 		return nil
 	}
 	c.outdated.Store(true)
@@ -32,5 +32,9 @@ func (r *rechecker) sameUpstream() bool {
 	c := r.call
 	u, err := c.door.lookup(r.server)
 	approved := c.approvedRevision.Load()
-	return err == nil && destinationOf(&u) == c.destination && (approved == 0 || approved == u.Revision)
+	return err == nil && !u.Disabled && destinationOf(&u) == c.destination && (approved == 0 || approved == u.Revision)
+}
+
+func (r *rechecker) stillApproved() bool {
+	return r.call.approvedRevision.Load() == 0 || !r.call.grant.Load().ApproverBlocked()
 }

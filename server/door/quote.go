@@ -24,7 +24,7 @@ func (d *Door) checkError(ctx context.Context, t *Target, method string, err err
 		if checked, err := i.check(ctx, quote, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Response(ctx, method, quote) }); err != nil {
 			safe.Message = "the request to upstream " + t.server + " failed, and may have been executed; the reason is withheld: " + err.Error()
 		} else {
-			safe.Message = checked.Err().Message
+			safe.Message, t.call.relayed = checked.Err().Message, true
 		}
 	}
 	if safe.Message = d.guardrails.MaskText(t.server, t.via, safe.Message); safe.Message == f.Message {

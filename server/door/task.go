@@ -102,6 +102,9 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 	f := task.Follower{
 		Upstream: u, Alias: t.server, Ask: s.Ask,
 		Send: func(ctx context.Context, m *mcp.Message, ask func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
+			if d.moved(t) { // the ID can name another user's task there
+				return nil, fault.New(fault.Conflict, "its address was changed")
+			}
 			return d.upstreams.Call(ctx, t.server, by, m, upstream.Awaiting(ctx, taskSink{ask}))
 		},
 		Report: func(message string) {

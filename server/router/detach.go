@@ -97,7 +97,7 @@ func (c *modernCall) runInBackground() (*mcp.Message, error) {
 	b := c.r.newBackgroundCall(context.WithoutCancel(ctx), q, to, c.caller)
 	b.waiting, b.done, b.askedLogin = c, make(chan outcome, 1), c.askedLogin
 	if c.tasks {
-		b.draft = draftOf(c.q, c.m, c.to, "")
+		b.draft = c.r.draftOf(c.q, c.m, c.to, "")
 		b.followTasks(!c.profile.modern())
 		defer context.AfterFunc(c.r.draining, b.promoteIfSilent)()
 	}

@@ -28,8 +28,9 @@ import (
 const DefaultTaskRetention = task.DefaultRetention
 
 // draftOf returns the task for the tool call m. session is "" for a modern client.
-func draftOf(q *exchange.Request, m *exchange.Message, to *door.Target, session string) *task.Task {
+func (r *Router) draftOf(q *exchange.Request, m *exchange.Message, to *door.Target, session string) *task.Task {
 	request := task.NewRequest(m.Params(), session, &q.Caller)
+	request.Destination = r.door.DestinationOf(to.Server())
 	return &task.Task{Task: record.Task{Principal: q.Caller.Principal, Endpoint: q.Alias, Server: to.Server(), Tool: to.Item()}, Request: request}
 }
 
@@ -43,7 +44,7 @@ func (r *Router) becameTask(to *door.Target) {
 // startTask handles a session's tool call that has the task parameter. It creates the task before it
 // sends the call, so that no tool runs without a task that the client can poll.
 func (r *Router) startTask(ctx context.Context, q *exchange.Request, m *exchange.Message, to *door.Target, l *session.Live) (exchange.Answer, error) {
-	draft := draftOf(q, m, to, l.ID)
+	draft := r.draftOf(q, m, to, l.ID)
 	if ttl := mcp.Field(m.Params(), "task", "ttl"); ttl != nil && string(ttl) != "null" {
 		ms, err := strconv.ParseFloat(string(ttl), 64)
 		if err != nil || ms < 0 {
@@ -109,7 +110,7 @@ func (r *Router) taskCaller(q *exchange.Request, alias string, l *session.Live) 
 // holdAsTask returns a task for a modern client's call that waits for the approval h, or nil if it
 // cannot be created.
 func (c *modernCall) holdAsTask(ctx context.Context, h *approval.Held) *mcp.Message {
-	draft := draftOf(c.q, c.m, c.to, "")
+	draft := c.r.draftOf(c.q, c.m, c.to, "")
 	draft.State = task.State{Message: h.Status(), Checkpoint: task.Checkpoint{Approval: h.ID}}
 	if draft.Request.Partial || c.r.tasks.Hold(ctx, draft, h.UsableFor()) != nil {
 		return nil
@@ -181,7 +182,9 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 		}
 	}
 	q, to := outliving(p.q, p.to)
-	if from.Approval == 0 {
+	if from.Approval == 0 && !p.Request.Destination.IsZero() {
+		to = r.door.ContinuingAt(to, p.Request.Destination)
+	} else if from.Approval == 0 {
 		to = r.door.ContinuingSince(to, p.Created)
 	}
 	r.becameTask(to)

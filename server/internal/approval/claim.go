@@ -141,6 +141,9 @@ func (a *Approvals) claim(ctx context.Context, c *Call) (*Grant, error) {
 			// The approvers saw neither of these members.
 			params := mcp.WithoutField(mcp.WithoutField(c.Request.Params(), "requestState"), "inputResponses")
 			grant, err := a.use(ctx, c, fsm.UseApproval{ID: latest.ID, Binding: latest.Binding}, params, latest.Arguments)
+			if grant != nil {
+				grant.decisions = latest.Decisions
+			}
 			if fault.Of(err) != fault.Precondition {
 				return grant, err
 			}

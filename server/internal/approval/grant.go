@@ -3,6 +3,7 @@ package approval
 import (
 	"context"
 	"crypto/rand"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -24,6 +25,7 @@ type Grant struct {
 
 	approvals *Approvals
 	use       fsm.UseApproval
+	decisions []record.Decision // nil for a later round
 	received  time.Time
 	result    *handoff.Entry // for a retry; see missed.go
 }
@@ -46,6 +48,11 @@ func (a *Approvals) use(ctx context.Context, c *Call, command fsm.UseApproval, p
 		a.outcomes.WithLabelValues(record.ApprovalUsed.String()).Inc()
 	}
 	return grant, nil
+}
+
+// ApproverBlocked reports whether a user who approved the call has been blocked since.
+func (g *Grant) ApproverBlocked() bool {
+	return slices.ContainsFunc(g.decisions, g.approvals.byBlocked)
 }
 
 // Finish returns the upstream's response m for the client. m is nil if the call has failed. If the

@@ -28,6 +28,9 @@ func (g *Guardrails) Mask(server, via string, value []byte) []byte {
 	}
 	for _, r := range set.rules {
 		covers := func(via string) bool { return r.covers(&Call{Server: server, Via: via}, record.ToolName{}) }
+		if r.credentials && server == "" && len(value) > len("{}") && value[0] == '{' {
+			return []byte(unscanned) // arguments for an unknown tool can hold the credential of any server
+		}
 		if r.detectors != nil && (server == "" || covers("") || covers(via)) {
 			value = maskWith(r.detectors, value, g.secretsFor(r, server)...)
 		}

@@ -144,6 +144,14 @@ func hasFreeText(p *payload) bool {
 		}
 		return false
 	case mcp.ResourceUpdated, mcp.ToolsListChanged, mcp.PromptsListChanged, mcp.ResourcesListChanged, mcp.Ping:
+		for m := range strictjson.Members(p.text) {
+			switch name, _ := mcp.Text(m.Name); {
+			case name == "uri" && p.method == mcp.ResourceUpdated:
+			case name == "_meta" && string(strictjson.Compact(mcp.WithoutField(m.Value, mcp.MetaSubscriptionID))) == "{}":
+			default:
+				return true
+			}
+		}
 		return false
 	default:
 		return true
