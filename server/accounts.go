@@ -25,8 +25,8 @@ func (s *dataPlane) buildAccounts(self record.Principal) {
 		Node:          s.c.Node.Node,
 		Process:       s.node.Status().Process,
 		PublicURL:     s.c.Auth.PublicURL,
-		Transport:     s.c.Gateway.transport(),
-		TransportWith: func(roots *x509.CertPool) http.RoundTripper { return s.c.Gateway.transport().WithRoots(roots) },
+		Transport:     s.transport(),
+		TransportWith: func(roots *x509.CertPool) http.RoundTripper { return s.transport().WithRoots(roots) },
 		Registerer:    s.registry,
 		Logger:        s.log,
 	}))

@@ -25,6 +25,8 @@ type commands struct {
 	plan func(*process.Command) (confine.Plan, error)
 	log  *slog.Logger
 
+	polling sync.Mutex // orders the polls of watch and of a reload
+
 	mu     sync.Mutex // guards source
 	source func() map[string]process.Command
 	last   atomic.Pointer[commandOffer]
@@ -54,6 +56,8 @@ func (c *commands) all() map[string]process.Command {
 
 // poll updates the offer and reports whether it changed.
 func (c *commands) poll() (changed bool) {
+	c.polling.Lock()
+	defer c.polling.Unlock()
 	all, before, now := c.all(), c.last.Load(), new(commandOffer)
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		s := c.sandboxOf(name, all[name])

@@ -51,6 +51,7 @@ type Config struct {
 	Condition   func(string)    // receives a one-line node status on each change; may be nil
 	Log         *recent.Lines   // recent output of Logger; nil makes it unavailable
 	Waiting     func(why error) // called during New with the reason for a delay, then with nil; may be nil
+	Source      ConfigSource    // enables reloads and comparisons between nodes; may be nil
 }
 
 // Validate reports all errors in c, except for errors in c.Node.

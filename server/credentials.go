@@ -17,7 +17,7 @@ func (s *dataPlane) buildCredentials(self record.Principal) {
 		Actor:      self,
 		Node:       s.c.Node.Node,
 		Process:    s.node.Status().Process,
-		Transport:  s.c.Gateway.transport(),
+		Transport:  s.transport(),
 		Registerer: s.registry,
 		Logger:     s.log,
 	}))

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/seal"
 	"github.com/mcpraft/mcpraft/internal/trace"
@@ -83,6 +84,10 @@ type dataPlane struct {
 	clients         []*port       // MCP ports: HTTP and, if enabled, TCP
 	posted          atomic.Int32  // see takePosted
 
+	// A reload changes these fields, and not c.
+	private outbound.PrivateAccess
+	proxied atomic.Bool // there are trusted proxies
+
 	policyLoaded chan struct{} // closed by loadPolicy
 	hasPolicy    atomic.Bool   // set when policyLoaded is closed; cheaper to read for each MCP message
 }
@@ -120,7 +125,9 @@ type clusterNode interface {
 // newDataPlane creates the components that must exist before the node starts.
 func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	s := &dataPlane{c: c, log: c.Logger, registry: prometheus.NewRegistry(), owner: owner, policyLoaded: make(chan struct{})}
-	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, AllowPrivate: c.Gateway.AllowPrivate, Logger: s.log})
+	s.private.Set(c.Gateway.AllowPrivate)
+	s.proxied.Store(len(c.Gateway.Proxies) > 0)
+	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, Logger: s.log})
 	s.commands = newCommands(c.Gateway.Commands, s.processes, s.log)
 	return s
 }

@@ -67,8 +67,8 @@ type Gateway struct {
 }
 
 // transport returns a new HTTP transport with the same address and proxy rules as upstreams.
-func (g *Gateway) transport() *outbound.Transport {
-	return outbound.NewTransport(&outbound.Guard{AllowPrivate: g.AllowPrivate}).WithDial(g.Dial)
+func (s *dataPlane) transport() *outbound.Transport {
+	return outbound.NewTransport(&outbound.Guard{Private: &s.private}).WithDial(s.c.Gateway.Dial)
 }
 
 // Validate reports all errors in g.
@@ -140,23 +140,23 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 
 			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.HeldConnectionsSince },
 		},
-		Lookup:       upstreamRecords.get,
-		Sessions:     s.sessions,
-		ListChanged:  func(alias, method string) { s.changeForwarder.enqueue(alias, method) },
-		Mark:         s.mark,
-		Secrets:      secrets,
-		Credentials:  upstreamCredentials{s.credentials},
-		Certificate:  s.credentials.Certificate,
-		Accounts:     upstreamAccounts{s.accounts},
-		Assert:       s.auth.Assert,
-		AllowPrivate: g.AllowPrivate,
-		Dial:         g.Dial,
-		Budget:       budget,
-		Timeout:      g.RequestTimeout,
-		Version:      s.c.Node.Binary,
-		Metrics:      upstream.NewMetrics(s.registry),
-		Tracer:       s.tracer,
-		Logger:       s.log,
+		Lookup:      upstreamRecords.get,
+		Sessions:    s.sessions,
+		ListChanged: func(alias, method string) { s.changeForwarder.enqueue(alias, method) },
+		Mark:        s.mark,
+		Secrets:     secrets,
+		Credentials: upstreamCredentials{s.credentials},
+		Certificate: s.credentials.Certificate,
+		Accounts:    upstreamAccounts{s.accounts},
+		Assert:      s.auth.Assert,
+		Private:     &s.private,
+		Dial:        g.Dial,
+		Budget:      budget,
+		Timeout:     g.RequestTimeout,
+		Version:     s.c.Node.Binary,
+		Metrics:     upstream.NewMetrics(s.registry),
+		Tracer:      s.tracer,
+		Logger:      s.log,
 
 		ExtraConnections: extraConnections(descriptors(os.ReadFile), debug.SetMemoryLimit(-1)),
 	}, "TLS", "Dial", "Proxy", "Tracer"))

@@ -23,7 +23,7 @@ const idleWebhookConnections = 256
 // buildGuardrails creates the guardrails and approvals. Their webhooks are subject to the same address
 // and proxy rules as upstreams.
 func (s *dataPlane) buildGuardrails(self record.Principal) {
-	transport := s.c.Gateway.transport().WithIdleConnections(idleWebhookConnections)
+	transport := s.transport().WithIdleConnections(idleWebhookConnections)
 	credential := required(upstreamCredentials{s.credentials}).Get
 	issuerNames := make(map[string]string)
 	for _, i := range s.c.Auth.Issuers {

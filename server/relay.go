@@ -12,6 +12,9 @@ import (
 // Operation numbers are permanent.
 const opOperation = raftnode.FirstOp + 86
 
+// opFailing returns the upstreams that are failing on a node.
+const opFailing = raftnode.FirstOp + 130
+
 // An operationRequest holds an operation's name and its request, encoded as on an admin API stream.
 type operationRequest struct {
 	Operation string `cbor:"1,keyasint"`
@@ -38,4 +41,18 @@ func (n nodes) Ask(ctx context.Context, node, operation string, request []byte) 
 			WithHint("connect to that node's admin port directly, or upgrade the node")
 	}
 	return told.Answer, err
+}
+
+// A nodeQuery runs an operation without arguments on any node, including this node.
+type nodeQuery[T any] = func(ctx context.Context, node string) (T, error)
+
+// serveQuery makes local available to the other nodes as op.
+func serveQuery[T any](s *Server, op uint16, local func(context.Context) T) nodeQuery[T] {
+	s.node.Handle(op, peer.HandlerOf(func(ctx context.Context, _ peer.From, _ struct{}) (T, error) { return local(ctx), nil }))
+	return func(ctx context.Context, node string) (T, error) {
+		if node == s.c.Node.Node {
+			return local(ctx), nil
+		}
+		return peer.Ask[T](ctx, s.node.Call, node, op, struct{}{})
+	}
 }

@@ -52,6 +52,8 @@ type Server struct {
 	tree         *supervise.Supervisor
 	admin        *port
 
+	reloading sync.Mutex // held during a reload, and until the server is built
+
 	draining atomic.Bool
 	wasReady atomic.Bool // has been ready at least once, so startup is complete
 	once     sync.Once   // guards failure
@@ -118,6 +120,8 @@ func (c *Config) close() error {
 // node runs.
 func (s *Server) build(ctx context.Context) (err error) {
 	defer recoverMissing(&err)
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
 	self := s.principal()
 	if s.c.Seed != nil {
 		seedTask := &seeder{node: s.node, actor: self, name: s.c.Node.Node, process: s.node.Status().Process, seeds: s.c.Seed.seeds()}
@@ -176,7 +180,6 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Sessions:      s.sessions,
 		Streams:       s.sessions.Streams,
 		Log:           s.c.Log,
-		Settings:      s.c.Settings,
 		Console:       console.New(s.auth.Keys(), s.secure),
 		Logins:        s.auth,
 		PublicURL:     s.publicURL(),
@@ -194,6 +197,10 @@ func (s *Server) build(ctx context.Context) (err error) {
 		GuardrailCounts: s.guardrailCounts,
 		Approvals:       s.approvals,
 		HasConsoleURL:   s.c.Gateway.ConsoleURL != "",
+
+		NodeConfigs:      s.nodeConfigs(),
+		CurrentSettings:  s.settingsText,
+		FailingUpstreams: serveQuery(s, opFailing, s.upstreams.Failing),
 	}, "Directory", "Log", "Tracer"))
 	if err != nil {
 		return err
@@ -201,6 +208,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 	if directory != nil {
 		s.node.Duty("state directory", directory.Lead)
 	}
+	s.node.Duty("settings", s.watchSettings)
 	s.node.Handle(opOperation, peer.HandlerOf(s.executeOperation))
 	s.buildAdminPort()
 	s.tree = s.supervision()

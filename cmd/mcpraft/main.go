@@ -28,7 +28,7 @@ func main() {
 
 // untilSignal returns a context that is canceled on SIGINT, SIGTERM or, unless it is ignored
 // (nohup), SIGHUP. A second signal kills the process. Repeated SIGHUPs are ignored, because a
-// closing terminal may send several.
+// closing terminal may send several. The server command replaces the handler of SIGHUP.
 func untilSignal() context.Context {
 	signals := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {

@@ -16,6 +16,7 @@ import (
 // that embeds an IPv4 address (mapped, NAT64, 6to4) is checked as that IPv4 address.
 type Guard struct {
 	AllowPrivate bool
+	Private      *PrivateAccess // if not nil, it can also allow private addresses
 }
 
 // alwaysDenied lists the ranges that are always denied: addresses of the machine or its cloud
@@ -96,7 +97,7 @@ func (g Guard) Permit(addr netip.Addr) error {
 			return &RefusedAddressError{Addr: addr}
 		}
 	}
-	if g.AllowPrivate {
+	if g.AllowPrivate || g.Private != nil && g.Private.allowed.Load() {
 		return nil
 	}
 	for _, p := range private {

@@ -73,10 +73,10 @@ func NewPublicTransport() *Transport {
 // NewTransport returns a transport that uses the proxies from the environment and otherwise dials
 // only addresses that g permits. A nil g permits all addresses.
 func NewTransport(g *Guard) *Transport {
-	free := &net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}
+	free := (&net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}).DialContext
 	guarded := free
 	if g != nil {
-		guarded = g.Dialer(dialTimeout)
+		guarded = g.DialFunc(dialTimeout)
 	}
 	t := &Transport{direct: newTransport(guarded), proxied: newTransport(free), proxy: Proxy}
 	t.proxied.Proxy = func(r *http.Request) (*url.URL, error) { return t.proxy(r.URL) }
@@ -111,9 +111,9 @@ func (t *Transport) WithDial(dial func(ctx context.Context, network, addr string
 	return t
 }
 
-func newTransport(d *net.Dialer) *http.Transport {
+func newTransport(dial DialFunc) *http.Transport {
 	return &http.Transport{
-		DialContext:         d.DialContext,
+		DialContext:         dial,
 		ForceAttemptHTTP2:   true,
 		TLSHandshakeTimeout: dialTimeout,
 		MaxIdleConns:        maxIdle,

@@ -28,7 +28,7 @@ func (g Guard) Dial(ctx context.Context, destination string) (net.Conn, error) {
 		return nil, err
 	}
 	if via == nil {
-		return g.Dialer(dialTimeout).DialContext(ctx, "tcp", destination)
+		return g.DialFunc(dialTimeout)(ctx, "tcp", destination)
 	}
 	return dialTunnel(ctx, via, destination)
 }

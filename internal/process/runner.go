@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/internal/outbound"
 )
 
 // sampleEvery is the interval between measurements of the children's resource usage.
@@ -24,6 +25,8 @@ type Config struct {
 
 	SandboxDir   string // holds the private directories of sandboxes
 	AllowPrivate bool   // the proxies of sandboxes can connect to private and loopback addresses
+
+	Private *outbound.PrivateAccess // like AllowPrivate, but it can change; may be nil
 
 	Logger *slog.Logger // nil means discard
 }

@@ -46,7 +46,7 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 	p.proxy = egress.New(egress.Config{
 		Hosts:   hosts,
 		Observe: c.Sandbox.Network == confine.Observed,
-		Dial:    outbound.Guard{AllowPrivate: p.runner.c.AllowPrivate}.Dial,
+		Dial:    outbound.Guard{AllowPrivate: p.runner.c.AllowPrivate, Private: p.runner.c.Private}.Dial,
 		Report: func(e egress.Event) {
 			p.log.Say("mcpraft: " + describeConnections(e))
 			if c.OnConnections != nil {

@@ -58,8 +58,9 @@ type Keys interface {
 // Backups takes, verifies and deletes the cluster's backups. It is safe for concurrent use. Only
 // one backup or prune runs at a time across the cluster, and a second returns Conflict.
 type Backups struct {
-	c       Config
-	working atomic.Bool // this process is running a backup or prune
+	c        Config
+	working  atomic.Bool           // this process is running a backup or prune
+	reloaded atomic.Pointer[Rules] // overrides c; see current
 
 	// queryWorking queries another node's working flag. NewArchiver sets it. If it is nil, no node
 	// is queried.

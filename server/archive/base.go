@@ -65,7 +65,7 @@ func (a *Archiver) baseBackupReason(ctx context.Context, looked *time.Time) (rea
 		return "gap", nil
 	case !at.Based():
 		return "first", nil
-	case a.Backups.c.Schedule.Backup.None() && at.aged(time.Now()):
+	case a.current().Schedule.Backup.None() && at.aged(time.Now()):
 		return "daily", nil
 	case time.Since(*looked) < baseCheck, time.Since(at.backedUp(time.Now())) < baseCheck:
 		return "", nil

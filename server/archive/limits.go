@@ -36,6 +36,7 @@ func (a *Archiver) Watch(ctx context.Context, _ raftnode.Term) error {
 			return err
 		}
 		limits, now := a.Backups.c.Limits, time.Now()
+		limits.BackupAge = a.current().BackupAge
 		a.alarm(raftnode.AlarmAge, limits.tooOld(at.backedUp(now), began, now))
 		a.alarm(raftnode.AlarmKey, limits.keysDue(a.Backups.c.Policy, now))
 	}

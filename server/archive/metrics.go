@@ -98,7 +98,7 @@ func (a *Archiver) Collect(out chan<- prometheus.Metric) {
 		return // without a destination, nothing can be overdue
 	}
 	send(descBackup, seconds(at.backedUp(time.Now())))
-	schedule := a.Backups.c.Schedule
+	schedule := a.current().Schedule
 	send(descInterval, cmp.Or(schedule.Backup.interval(time.Now()), baseAge).Seconds())
 	send(descVerifyEach, schedule.Verify.interval(time.Now()).Seconds())
 	for level := range depths {
@@ -114,7 +114,7 @@ func (a *Archiver) Collect(out chan<- prometheus.Metric) {
 	}
 	send(descFlush, a.pitr.Flush.Seconds())
 	send(descConfirmed, float64(at.Last))
-	send(descGaps, float64(at.recentGaps(a.pitr.Retention, time.Now())))
+	send(descGaps, float64(at.recentGaps(a.current().History, time.Now())))
 	send(descSpoolMax, float64(a.pitr.SpoolBytes))
 	if at.Sequence > 0 {
 		send(descSuccess, seconds(at.Advanced.Time()))

@@ -1,13 +1,37 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/snapshot"
 )
+
+// Rules holds the Options that can change while a node runs.
+type Rules struct {
+	Schedule  Schedule
+	Retention snapshot.Retention
+	History   time.Duration // see PITR.Retention
+	BackupAge time.Duration // see Limits
+}
+
+// SetRules replaces the rules. Scheduled work follows them within a minute.
+func (b *Backups) SetRules(r Rules) {
+	r.History = cmp.Or(r.History, DefaultRetention)
+	b.reloaded.Store(&r)
+}
+
+func (b *Backups) current() *Rules {
+	if r := b.reloaded.Load(); r != nil {
+		return r
+	}
+	return &Rules{b.c.Schedule, b.c.Retention, b.c.PITR.withDefaults().Retention, b.c.Limits.BackupAge}
+}
 
 // rules describes this node's retention settings for display, or returns "" if it has no
 // destination. Nodes compare their settings by comparing these strings.
@@ -15,9 +39,9 @@ func (b *Backups) rules() string {
 	if b.c.Store == nil {
 		return ""
 	}
-	r := b.c.Retention
+	r := b.current().Retention
 	return fmt.Sprintf("days %d, keep_last %d, hourly %d, daily %d, weekly %d, monthly %d, min_keep %d and pitr.retention %v",
-		r.Days, r.Last, r.Hourly, r.Daily, r.Weekly, r.Monthly, r.MinKeep, b.c.PITR.withDefaults().Retention)
+		r.Days, r.Last, r.Hourly, r.Daily, r.Weekly, r.Monthly, r.MinKeep, b.current().History)
 }
 
 func (a *Archiver) serveRules(context.Context, peer.From, empty) (rulesResponse, error) {
@@ -46,5 +70,5 @@ func (a *Archiver) checkPeerRules(ctx context.Context) error {
 		return nil
 	}
 	return fault.New(fault.Precondition, "cannot prune while the nodes have different retention settings: node %s has %s; %s", a.Backups.c.Node, a.rules(), strings.Join(others, "; ")).
-		WithHint("set backup.retention and pitr.retention to the same values on every node, and restart the nodes that you change")
+		WithHint("set backup.retention and pitr.retention to the same values on every node, and run: mcpraft config reload")
 }

@@ -57,7 +57,7 @@ func (s Schedule) wants(l snapshot.Level) bool {
 func (a *Archiver) BackUp(ctx context.Context, _ raftnode.Term) error {
 	encrypted := "" // ID of the latest backup known to be encrypted
 	first := true
-	return a.runScheduled(ctx, scheduledJob{name: "backup", alarm: raftnode.AlarmBackup, times: a.Backups.c.Schedule.Backup, do: func(ctx context.Context) error {
+	return a.runScheduled(ctx, scheduledJob{name: "backup", alarm: raftnode.AlarmBackup, times: func() Times { return a.current().Schedule.Backup }, do: func(ctx context.Context) error {
 		if err := a.backUpIfDue(ctx); err != nil || first {
 			first = false
 			return err
@@ -71,7 +71,7 @@ func (a *Archiver) BackUp(ctx context.Context, _ raftnode.Term) error {
 func (a *Archiver) backUpIfPlain(ctx context.Context, encrypted *string) error {
 	c := &a.Backups.c
 	at, err := a.position(ctx)
-	if err != nil || c.Policy.Cipher == seal.None || c.Schedule.Backup.None() && !a.pitr.Enabled || at.Backup == nil || at.Backup.ID == *encrypted {
+	if err != nil || c.Policy.Cipher == seal.None || a.current().Schedule.Backup.None() && !a.pitr.Enabled || at.Backup == nil || at.Backup.ID == *encrypted {
 		return err
 	}
 	newest, err := a.Show(ctx, at.Backup.ID)
@@ -94,7 +94,7 @@ func (a *Archiver) Check(ctx context.Context, _ raftnode.Term) error {
 	defer a.c.Alarms.Clear(raftnode.AlarmHistory)
 	var listed, verified time.Time // last listing of the archived log, and last scheduled verification
 	damaged := false               // the last listing found damage, so list again on every check
-	return a.runScheduled(ctx, scheduledJob{name: "verify", alarm: raftnode.AlarmVerify, times: a.Backups.c.Schedule.Verify, do: func(ctx context.Context) error {
+	return a.runScheduled(ctx, scheduledJob{name: "verify", alarm: raftnode.AlarmVerify, times: func() Times { return a.current().Schedule.Verify }, do: func(ctx context.Context) error {
 		if a.pitr.Enabled && (damaged || time.Since(listed) >= baseCheck) {
 			listed = time.Now()
 			damaged = a.updateHistoryAlarm(ctx)
@@ -108,7 +108,7 @@ func (a *Archiver) Check(ctx context.Context, _ raftnode.Term) error {
 // verification.
 func (a *Archiver) Retain(ctx context.Context, _ raftnode.Term) error {
 	pruned := "" // ID of the latest backup at the last prune
-	return a.runScheduled(ctx, scheduledJob{name: "prune", alarm: raftnode.AlarmPrune, do: func(ctx context.Context) error { return a.pruneIfDue(ctx, &pruned) }})
+	return a.runScheduled(ctx, scheduledJob{name: "prune", alarm: raftnode.AlarmPrune, times: func() Times { return Times{} }, do: func(ctx context.Context) error { return a.pruneIfDue(ctx, &pruned) }})
 }
 
 // A scheduledJob is periodic work of the archiver. Its do function returns nil once no more work is
@@ -116,7 +116,7 @@ func (a *Archiver) Retain(ctx context.Context, _ raftnode.Term) error {
 type scheduledJob struct {
 	name  string
 	alarm string
-	times Times // additional times to wake up
+	times func() Times // additional times to wake up
 	do    func(context.Context) error
 }
 
@@ -135,7 +135,7 @@ func (a *Archiver) runScheduled(ctx context.Context, c scheduledJob) error {
 		case err == nil:
 			pause = minSchedulePause
 			a.c.Alarms.Clear(c.alarm)
-			sleep(ctx, c.times.wait(schedulePollInterval))
+			sleep(ctx, c.times().wait(schedulePollInterval))
 		case fault.Of(err) == fault.Conflict:
 			a.log.Info("scheduled backup task postponed", "work", c.name, "reason", fault.As(err).Message)
 			sleep(ctx, minSchedulePause)
@@ -192,7 +192,7 @@ func (a *Archiver) jobFailed(c scheduledJob, err error, pause time.Duration) {
 
 func (a *Archiver) backUpIfDue(ctx context.Context) error {
 	at, err := a.position(ctx)
-	if err != nil || !at.backupDue(a.Backups.c.Schedule, time.Now()) {
+	if err != nil || !at.backupDue(a.current().Schedule, time.Now()) {
 		return err
 	}
 	m, err := a.Backups.Run(ctx, "schedule", nil)
@@ -247,7 +247,7 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 	if err != nil {
 		return err
 	}
-	level, audit := at.verifyDue(a.Backups.c.Schedule, *last, time.Now())
+	level, audit := at.verifyDue(a.current().Schedule, *last, time.Now())
 	if level == "" {
 		return nil
 	}
@@ -263,7 +263,7 @@ func (a *Archiver) verifyIfDue(ctx context.Context, last *time.Time) error {
 	switch k := fault.Of(err); {
 	case err == nil:
 		a.log.Info("scheduled backup verification passed", "id", at.Backup.ID, "depth", string(level), "took", check.Took().String())
-		if level == snapshot.LevelDrill && a.Backups.c.Schedule.Verify.None() { // no audit is scheduled to clear the alarm
+		if level == snapshot.LevelDrill && a.current().Schedule.Verify.None() { // no audit is scheduled to clear the alarm
 			if err := a.reportVerification(ctx, nil); err != nil {
 				return err
 			}
@@ -308,7 +308,7 @@ func (p archivePosition) verifyDue(s Schedule, last, now time.Time) (level snaps
 
 func (a *Archiver) pruneIfDue(ctx context.Context, pruned *string) error {
 	at, err := a.position(ctx)
-	if err != nil || !at.pruneDue(a.Backups.c.Schedule, *pruned) {
+	if err != nil || !at.pruneDue(a.current().Schedule, *pruned) {
 		return err
 	}
 	p, err := a.Prune(ctx, false)

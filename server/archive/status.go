@@ -44,7 +44,8 @@ func (a *Archiver) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	s := Status{PITR: a.pitr, Destination: a.Backups.c.Store.String(), Archive: at.Archive, Schedule: a.Backups.c.Schedule}
+	s := Status{PITR: a.pitr, Destination: a.Backups.c.Store.String(), Archive: at.Archive, Schedule: a.current().Schedule}
+	s.PITR.Retention = a.current().History
 	if s.Lag, err = a.lag(at); err != nil {
 		return Status{}, err
 	}

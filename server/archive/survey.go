@@ -35,7 +35,7 @@ func (b *Backups) Survey(ctx context.Context) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Survey{Cluster: backups.Cluster, Promise: record.LogTimeAt(time.Now().Add(-b.c.PITR.withDefaults().Retention))}
+	s := &Survey{Cluster: backups.Cluster, Promise: record.LogTimeAt(time.Now().Add(-b.current().History))}
 	if s.Archive, err = b.archive(ctx, s); err != nil { // must precede the listings
 		return nil, err
 	}

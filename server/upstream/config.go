@@ -44,6 +44,8 @@ type Config struct {
 	AllowPrivate bool        // allows dialing private and loopback addresses
 	TLS          *tls.Config // for https, tls and wss; nil means the system roots and TLS 1.2 or newer
 
+	Private *outbound.PrivateAccess // like AllowPrivate, but it can change; may be nil
+
 	Accounts Accounts // users' own accounts; nil if there are none
 
 	// Assert returns a signed statement of a caller's identity. It is required for upstreams with an
@@ -111,7 +113,7 @@ func (c Config) withDefaults() Config {
 	}
 	c.dialProxy = c.Dial
 	if c.Dial == nil {
-		c.Dial = outbound.Guard{AllowPrivate: c.AllowPrivate}.Dialer(httpclient.DialTimeout).DialContext
+		c.Dial = outbound.Guard{AllowPrivate: c.AllowPrivate, Private: c.Private}.DialFunc(httpclient.DialTimeout)
 		c.dialProxy = new(net.Dialer).DialContext
 	}
 	if c.Budget == nil {

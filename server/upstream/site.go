@@ -45,6 +45,7 @@ type siteState struct {
 	responded            atomic.Bool // the server has accepted a connection and responded
 
 	probeSession *sessionState // session for probes; used only by the probing goroutine
+	recovering   atomic.Bool   // see probeForRecovery
 }
 
 // forSession returns s with an empty cookie jar.
@@ -172,7 +173,7 @@ func (s *site) recordOutcome(ctx context.Context, res *response, err error) {
 	case ctx.Err() == nil:
 		s.recordFailure(connectFailureReason(err))
 	case errors.Is(context.Cause(ctx), errTimeout):
-		s.recordFailure("it did not respond in time")
+		s.recordFailure(reasonTimeout)
 	}
 }
 

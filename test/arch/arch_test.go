@@ -40,6 +40,7 @@ var floors = map[string]int{
 	"internal/redact":     0,
 	"internal/requestid":  0,
 	"internal/savedfile":  0,
+	"internal/settings":   0,
 	"internal/shell":      0,
 	"internal/weburl":     0,
 	"internal/cookie":     0,

@@ -218,6 +218,7 @@ func (l *loader) checkProfiles() {
 }
 
 func (l *loader) checkCluster() {
+	l.checkMayDiffer()
 	c := l.config.Cluster
 	if err := record.ValidNode(c.Name); err != nil {
 		l.addProblem("cluster.name", "use a-z, 0-9 and -, at most 63, not starting with -", "%q is not a valid cluster name", c.Name)

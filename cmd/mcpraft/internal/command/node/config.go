@@ -14,8 +14,8 @@ import (
 func newConfigCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Validate and show a node's configuration",
-		Long: `Validate and show a node's configuration.
+		Short: "Validate, show, reload and compare node configurations",
+		Long: `Validate, show, reload and compare node configurations.
 
 Configuration files are YAML. Each of these sources overrides the ones before it:
 defaults, each --config FILE in order, MCPRAFT_SECTION__KEY environment variables
@@ -24,7 +24,7 @@ defaults, each --config FILE in order, MCPRAFT_SECTION__KEY environment variable
   mcpraft config validate mcpraft.yaml
   mcpraft config show --config mcpraft.yaml --origin`,
 	}
-	cmd.AddCommand(newConfigValidateCommand(a), newConfigShowCommand(a), newConfigSchemaCommand(a), newConfigExampleCommand(a))
+	cmd.AddCommand(newConfigValidateCommand(a), newConfigShowCommand(a), newConfigReloadCommand(a), newConfigDiffCommand(a), newConfigSchemaCommand(a), newConfigExampleCommand(a))
 	return cmd
 }
 

@@ -39,7 +39,7 @@ bootstraps its cluster, and logs to standard error.
 
 SIGTERM or Ctrl-C starts a graceful shutdown: the node stops accepting requests,
 finishes in-flight calls within shutdown.drain, and transfers leadership. A second
-signal stops it immediately.`,
+signal stops it immediately. SIGHUP reloads the configuration, like "config reload".`,
 		Example: `  mcpraft server --config /etc/mcpraft/mcpraft.yaml
   mcpraft server -c mcpraft.yaml --set log.level=debug
   MCPRAFT_LISTEN__PEER__ADVERTISE=node-2:7442 mcpraft server -c mcpraft.yaml`,
@@ -64,6 +64,8 @@ signal stops it immediately.`,
 // It signals readiness to systemd once the ports are open, without waiting for a cluster. Otherwise
 // starting the first of three nodes would block until the second starts.
 func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bool, manager systemd.Socket) error {
+	ctx, reloads, stopHangups := watchHangups(ctx)
+	defer stopHangups()
 	loaded, err := flags.Load(a)
 	if err != nil {
 		return err
@@ -75,20 +77,24 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 		return err
 	}
 	lines := recent.New(adminapi.MaxNodeLogLines, maxLogBytes)
-	log := logger(a, &loaded.Config, lines)
+	level := new(slog.LevelVar)
+	level.Set(logLevel(&loaded.Config))
+	log := logger(a, &loaded.Config, level, lines)
 	if loaded.Config.Encryption.Mode != "" {
 		if err := nodeconf.ForbidCoreDumps(); err != nil {
 			log.Warn("cannot disable core dumps; a core dump would contain the data keys", "err", err)
 		}
 	}
-	for _, warning := range loaded.Warnings() {
-		log.Warn("check the configuration", "problem", warning)
-	}
+	logWarnings(log, loaded)
 	c, err := serverConfig(a, loaded, log)
 	if err != nil {
 		return err
 	}
-	c.Log, c.Settings = lines, settingsText(loaded)
+	live := &liveConfig{
+		load:  func() (*config.Loaded, error) { return flags.Load(a) },
+		level: level, log: log, commands: newCommandSet(a, loaded, log), text: settingsText(loaded),
+	}
+	c.Log, c.Source, c.Gateway.Commands = lines, live, live.currentCommands
 	if anew {
 		c.Node.MayFound = nil
 	}
@@ -114,6 +120,16 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 			manager.Stopping("stopping: finishing in-flight calls")
 		}
 	})
+	wg.Go(func() {
+		for {
+			select {
+			case <-reloads:
+				_ = s.Reload() // the log and the status report a failure
+			case <-waiting.Done():
+				return
+			}
+		}
+	})
 	err = s.Run(ctx)
 	stop()
 	wg.Wait()
@@ -127,17 +143,24 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 const maxLogBytes = 1 << 20
 
 // logger returns a logger that writes to standard error in the configured format, and to lines.
-func logger(a *cli.App, c *config.Config, lines *recent.Lines) *slog.Logger {
-	var level slog.Level
-	if err := level.UnmarshalText([]byte(c.Log.Level)); err != nil {
-		level = slog.LevelInfo // unreachable: the configuration was validated
-	}
+func logger(a *cli.App, c *config.Config, level slog.Leveler, lines *recent.Lines) *slog.Logger {
 	options := &slog.HandlerOptions{Level: level}
 	var handler slog.Handler = slog.NewJSONHandler(safetext.JSONWriter{To: a.Stderr}, options)
 	if c.Log.Format == "text" || c.Log.Format == "auto" && cli.IsTerminal(a.Stderr) {
 		handler = slog.NewTextHandler(a.Stderr, options)
 	}
 	return slog.New(redact.Handler(trace.Handler(lines.Handler(handler)))).With("self", c.Node.Name) // log lines use "node" for the peer
+}
+
+func logLevel(c *config.Config) (level slog.Level) {
+	_ = level.UnmarshalText([]byte(c.Log.Level)) // the configuration was validated
+	return level
+}
+
+func logWarnings(log *slog.Logger, loaded *config.Loaded) {
+	for _, warning := range loaded.Warnings() {
+		log.Warn("check the configuration", "problem", warning)
+	}
 }
 
 // serverConfig opens the ports and reads the secrets named in loaded. On error, no port is left
@@ -203,7 +226,7 @@ func serverConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) (_ server
 		TCPTLS:   tcpTLS,
 		Auth:     options,
 		Keys:     nodeconf.KeyManagerOptions(c, roots, log),
-		Gateway:  gatewayConfig(a, loaded, log),
+		Gateway:  gatewayConfig(loaded, log),
 		Cache:    levels,
 		Backup:   backup,
 		Seed:     &server.Seed{Sessions: c.Sessions.Settings(), Access: c.Access.Settings(), Audit: c.AuditSettings(), Limits: c.SeededLimits(), Firewall: c.FirewallRules()},
@@ -261,10 +284,9 @@ func nodeConfig(c *config.Config, credentials *peer.Credentials) raftnode.Config
 	}
 }
 
-func gatewayConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) server.Gateway {
+func gatewayConfig(loaded *config.Loaded, log *slog.Logger) server.Gateway {
 	c := &loaded.Config
 	return server.Gateway{
-		Commands:            newCommandSet(a, loaded, log).current,
 		SandboxDir:          c.SandboxDir(),
 		Reaper:              reaper(log),
 		Origins:             c.BrowserOrigins(),

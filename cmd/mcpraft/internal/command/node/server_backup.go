@@ -17,12 +17,10 @@ import (
 
 // backupOptions opens the backup destination, without contacting it, and reads the keys.
 func backupOptions(c *config.Backup, roots rootkey.Set) (o archive.Options, err error) {
-	r := c.Retention
-	o.Retention = snapshot.Retention{
-		Days: r.Days, Last: r.Last, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, MinKeep: r.MinKeep,
-	}
-	o.Limits = archive.Limits{BackupAge: c.AlertIfOlder.Std(), KeyDays: c.Encryption.RotateDays, KeyFiles: c.Encryption.KeyFiles}
-	if o.Schedule, err = c.Times(); err != nil || c.Destination.Type == "none" {
+	rules, err := backupRules(c)
+	o.Schedule, o.Retention = rules.Schedule, rules.Retention
+	o.Limits = archive.Limits{BackupAge: rules.BackupAge, KeyDays: c.Encryption.RotateDays, KeyFiles: c.Encryption.KeyFiles}
+	if err != nil || c.Destination.Type == "none" {
 		return o, err
 	}
 	if o.Policy, err = backupPolicy(c, roots); err != nil {
@@ -32,6 +30,14 @@ func backupOptions(c *config.Backup, roots rootkey.Set) (o archive.Options, err 
 		return o, fmt.Errorf("backup.destination: %w", err)
 	}
 	return o, nil
+}
+
+func backupRules(c *config.Backup) (archive.Rules, error) {
+	r := c.Retention
+	schedule, err := c.Times()
+	return archive.Rules{Schedule: schedule, BackupAge: c.AlertIfOlder.Std(), Retention: snapshot.Retention{
+		Days: r.Days, Last: r.Last, Hourly: r.Hourly, Daily: r.Daily, Weekly: r.Weekly, Monthly: r.Monthly, MinKeep: r.MinKeep,
+	}}, err
 }
 
 // bootstrapCheck returns a check that blocks bootstrapping if the destination has backups of a

@@ -53,9 +53,10 @@ type commandSet struct {
 	protected confine.Protected // paths that the configuration does not name
 	log       *slog.Logger
 
-	read time.Time // modification time of the file when it was read; zero if there is no file
-	size int64
-	all  map[string]process.Command
+	read     time.Time // modification time of the file when it was read; zero if there is no file
+	size     int64
+	fromFile map[string]config.Command
+	all      map[string]process.Command
 }
 
 func newCommandSet(a *cli.App, loaded *config.Loaded, log *slog.Logger) *commandSet {
@@ -85,7 +86,7 @@ func protectedPaths(a *cli.App) (p confine.Protected) {
 }
 
 func (b *commandSet) load(fromFile map[string]config.Command) {
-	b.all = b.loaded.Processes(fromFile, b.protected)
+	b.fromFile, b.all = fromFile, b.loaded.Processes(fromFile, b.protected)
 	for name, c := range b.all {
 		c.Pass = slices.Concat(b.pass, c.Pass)
 		b.all[name] = c

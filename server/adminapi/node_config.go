@@ -1,0 +1,64 @@
+package adminapi
+
+import (
+	"context"
+	"net/url"
+)
+
+// ReloadConfigRequest makes nodes read their configuration files again. It carries no settings.
+type ReloadConfigRequest struct {
+	noParams
+	WriteOptions
+	Node string `cbor:"10,keyasint,omitempty"` // empty means every member
+}
+
+// A ConfigReload has the outcome of a reload on each node.
+type ConfigReload struct {
+	Nodes []NodeReload `cbor:"1,keyasint" json:"nodes"`
+}
+
+// A NodeReload is the outcome of a reload on one node.
+type NodeReload struct {
+	Node          string   `cbor:"1,keyasint" json:"node"`
+	Changed       []string `cbor:"2,keyasint,omitempty" json:"changed,omitempty"`        // keys that took effect
+	RestartNeeded []string `cbor:"3,keyasint,omitempty" json:"restart_needed,omitempty"` // keys that did not
+	Error         string   `cbor:"4,keyasint,omitempty" json:"error,omitempty"`
+	Invalid       bool     `cbor:"5,keyasint,omitempty" json:"invalid,omitempty"` // the error is in the node's files, and nothing changed
+}
+
+// ConfigDiffRequest compares the settings with which the members are running. It needs no leader.
+type ConfigDiffRequest struct {
+	noParams
+	ReadOptions
+}
+
+// A ConfigDiff lists the settings that differ between nodes.
+type ConfigDiff struct {
+	Nodes       []string           `cbor:"1,keyasint" json:"nodes"` // the compared nodes
+	Differences []ConfigDifference `cbor:"2,keyasint" json:"differences"`
+	NotCompared map[string]string  `cbor:"3,keyasint,omitempty" json:"not_compared,omitempty"` // the reason, by node
+}
+
+// A ConfigDifference is a key with its value on each node that has the key. Secrets are redacted.
+type ConfigDifference struct {
+	Key    string            `cbor:"1,keyasint" json:"key"`
+	Values map[string]string `cbor:"2,keyasint" json:"values"`
+}
+
+func (*ReloadConfigRequest) op() Op { return OpReloadConfig }
+func (*ConfigDiffRequest) op() Op   { return OpConfigDiff }
+
+func (*ReloadConfigRequest) About() Resource { return cluster }
+func (*ConfigDiffRequest) About() Resource   { return cluster }
+
+func (r *ReloadConfigRequest) parameters(q url.Values) { setIf(q, "node", r.Node) }
+
+// ReloadConfig makes nodes read their configuration files again. It succeeds even if some nodes fail.
+func (c *Client) ReloadConfig(ctx context.Context, r *ReloadConfigRequest) (ConfigReload, Info, error) {
+	return call[ConfigReload](ctx, c, r)
+}
+
+// ConfigDiff returns the settings that differ between nodes.
+func (c *Client) ConfigDiff(ctx context.Context, r *ConfigDiffRequest) (ConfigDiff, Info, error) {
+	return call[ConfigDiff](ctx, c, r)
+}

@@ -1,0 +1,152 @@
+package server
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/settings"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/archive"
+	"github.com/mcpraft/mcpraft/server/audit"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+// Peer operations (docs/format/peer.md). Their numbers are permanent.
+const (
+	opSettings = raftnode.FirstOp + 128
+	opReload   = raftnode.FirstOp + 129
+)
+
+const (
+	// The alarm for differing settings waits for longer than a rolling restart takes.
+	mismatchAlarmAfter = 10 * time.Minute
+	mismatchInterval   = time.Minute
+)
+
+// A ConfigSource is the origin of a Config, such as a set of files. It must be safe for concurrent use.
+type ConfigSource interface {
+	// Reload reads the source again. After an error, nothing has changed.
+	Reload() (Reloaded, error)
+	// Report returns the settings in effect that should be the same on all nodes.
+	Report() settings.Report
+	// Text returns the replacement for Config.Settings.
+	Text() string
+}
+
+// Reloaded holds the parts of a Config that can change while the server runs.
+type Reloaded struct {
+	Changed, RestartNeeded []string // configuration keys
+
+	AllowPrivate bool
+	Origins      []string
+	Proxies      auth.Proxies
+	Backup       archive.Rules
+}
+
+// Reload applies the current content of Config.Source, as after a signal. The audit log names this node
+// as the actor.
+func (s *Server) Reload() error {
+	began := time.Now()
+	_, err := s.reload()
+	s.audit.Operation(&audit.Operation{
+		Caller: &exchange.Caller{Principal: s.principal()}, Name: adminapi.OpReloadConfig.String(),
+		On: record.Pattern{What: record.PatternCluster}, Began: began, Err: err,
+	})
+	return err
+}
+
+func (s *Server) reload() (Reloaded, error) {
+	if s.c.Source == nil {
+		return Reloaded{}, fault.New(fault.Invalid, "this node has no configuration files")
+	}
+	s.reloading.Lock()
+	defer s.reloading.Unlock()
+	r, err := s.c.Source.Reload()
+	if err != nil {
+		// The error can quote a secret, and auditors can read the log.
+		s.log.Error("cannot reload an invalid configuration; nothing has changed; to see the errors, run: mcpraft config validate FILE")
+		return r, err
+	}
+	s.private.Set(r.AllowPrivate)
+	s.proxied.Store(len(r.Proxies) > 0)
+	s.front.SetTrust(r.Origins, r.Proxies)
+	s.api.SetProxies(r.Proxies)
+	s.archiver.SetRules(r.Backup)
+	if s.commands.poll() {
+		s.node.Announce()
+	}
+	s.log.Info("configuration reloaded", "changed", strings.Join(r.Changed, " "))
+	if len(r.RestartNeeded) > 0 {
+		s.log.Warn("restart needed", "keys", strings.Join(r.RestartNeeded, " "))
+	}
+	return r, nil
+}
+
+// nodeConfigs implements admin.NodeConfigs.
+type nodeConfigs struct {
+	reload   nodeQuery[adminapi.NodeReload]
+	settings nodeQuery[settings.Report]
+}
+
+func (n nodeConfigs) Reload(ctx context.Context, node string) (adminapi.NodeReload, error) {
+	return n.reload(ctx, node)
+}
+
+func (n nodeConfigs) Settings(ctx context.Context, node string) (settings.Report, error) {
+	return n.settings(ctx, node)
+}
+
+func (s *Server) nodeConfigs() nodeConfigs {
+	return nodeConfigs{
+		reload: serveQuery(s, opReload, func(context.Context) adminapi.NodeReload {
+			r, err := s.reload()
+			if err != nil {
+				return adminapi.NodeReload{Node: s.c.Node.Node, Error: strings.ToValidUTF8(err.Error(), "?"), Invalid: true}
+			}
+			return adminapi.NodeReload{Node: s.c.Node.Node, Changed: r.Changed, RestartNeeded: r.RestartNeeded}
+		}),
+		settings: serveQuery(s, opSettings, func(context.Context) (r settings.Report) {
+			if s.c.Source != nil {
+				r = s.c.Source.Report()
+			}
+			return r
+		}),
+	}
+}
+
+func (s *Server) settingsText() string {
+	if s.c.Source == nil {
+		return s.c.Settings
+	}
+	return s.c.Source.Text()
+}
+
+// watchSettings is the leader task that raises an alarm if settings keep differing between nodes.
+func (s *Server) watchSettings(ctx context.Context, _ raftnode.Term) error {
+	watchMismatch(ctx, s.node, s.api.SettingsMismatch)
+	return nil
+}
+
+func watchMismatch(ctx context.Context, alarms archive.Alarms, mismatch func(context.Context) string) {
+	defer alarms.Clear(raftnode.AlarmSettings)
+	tick := time.NewTicker(mismatchInterval)
+	defer tick.Stop()
+	for agreed := time.Now(); ; {
+		select {
+		case <-tick.C:
+		case <-ctx.Done():
+			return
+		}
+		if message := mismatch(ctx); message == "" {
+			agreed = time.Now()
+			alarms.Clear(raftnode.AlarmSettings)
+		} else if time.Since(agreed) >= mismatchAlarmAfter {
+			alarms.Raise(raftnode.AlarmSettings, message)
+		}
+	}
+}

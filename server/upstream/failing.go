@@ -1,0 +1,61 @@
+package upstream
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// A failing URL without a health check is probed on demand, at most once per recoveryProbeInterval.
+	// Failing waits for those probes for recoveryProbeWait.
+	recoveryProbeInterval = time.Second
+	recoveryProbeWait     = 250 * time.Millisecond
+
+	maxFailing = 256 // upstreams in the result of Failing
+
+	reasonTimeout = "it did not respond in time"
+)
+
+// Failing returns the upstreams whose active URL is failing on this node, with the reasons. It first probes
+// them, because a node that receives no calls would not notice a recovery. A successful probe would not
+// disprove that calls time out, so those URLs are not probed.
+func (u *Upstreams) Failing(ctx context.Context) map[string]string {
+	ctx, cancel := context.WithTimeout(ctx, recoveryProbeWait)
+	defer cancel()
+	probes := make(map[*site]<-chan struct{})
+	for _, up := range u.all() {
+		if up.stdio() || up.heldElsewhere() || len(probes) == maxFailing {
+			continue
+		}
+		if s := up.sites.active(); s.health.Status().Failing {
+			probes[s] = s.probeForRecovery()
+		}
+	}
+	reasons := make(map[string]string)
+	for s, done := range probes {
+		select {
+		case <-done:
+		case <-ctx.Done():
+		}
+		if status := s.health.Status(); status.Failing {
+			reasons[s.up.rec.Alias] = status.Reason
+		}
+	}
+	return reasons
+}
+
+// probeForRecovery starts a probe if one is due. The channel is closed when there is nothing to wait for.
+func (s *site) probeForRecovery() <-chan struct{} {
+	done := make(chan struct{})
+	due := !s.up.settings().checks.probes && s.health.Status().Reason != reasonTimeout && s.recovering.CompareAndSwap(false, true)
+	if !due || !s.up.ups.spawn(func() {
+		defer s.recovering.Store(false)
+		s.probe(s.up.ctx)
+		close(done)
+		s.endProbeSession()
+		_ = sleep(s.up.ctx, recoveryProbeInterval)
+	}) {
+		close(done)
+	}
+	return done
+}
