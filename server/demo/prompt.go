@@ -21,7 +21,7 @@ func (s *Server) addPrompts() {
 	s.mcp.AddPrompt(&mcp.Prompt{
 		Name: "review", Title: "Review code", Description: "Asks for a review of some code.",
 		Arguments: []*mcp.PromptArgument{
-			{Name: "language", Description: "what it is written in; completed", Required: true},
+			{Name: "language", Description: "the programming language; supports completion", Required: true},
 			{Name: "code", Description: "the code"},
 		},
 	}, review)

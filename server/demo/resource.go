@@ -31,11 +31,11 @@ func (s *Server) addResources() {
 	}, s.read)
 	s.mcp.AddResourceTemplate(&mcp.ResourceTemplate{
 		URITemplate: notePrefix + "{name}", Name: "note", Title: "A note", MIMEType: plainText,
-		Description: "What write_note wrote.",
+		Description: "A note that write_note stored.",
 	}, s.read)
 	s.mcp.AddResourceTemplate(&mcp.ResourceTemplate{
 		URITemplate: countPrefix + "{key}", Name: "count", Title: "A count", MIMEType: plainText,
-		Description: "How often the tool count was called with a key; reading it counts nothing.",
+		Description: "The number of calls to the tool count with a key.",
 	}, s.read)
 	_ = s.putNote("welcome", "Change me with the tool write_note.") // the first note cannot hit the limit
 }

@@ -25,12 +25,12 @@ func (s *Server) addTools() {
 		OutputSchema: json.RawMessage(`{"type":"object","properties":{"sum":{"type":"number"}},"required":["sum"]}`),
 	}, add)
 	mcp.AddTool(s.mcp, &mcp.Tool{
-		Name: "echo", Title: "Echo", Description: "Gives back what it is given.", Annotations: readOnly,
+		Name: "echo", Title: "Echo", Description: "Returns its input.", Annotations: readOnly,
 		InputSchema: json.RawMessage(`{"type":"object","properties":{"text":{"type":"string"}},"required":["text"]}`),
 	}, echo)
 	mcp.AddTool(s.mcp, &mcp.Tool{
 		Name: "slow", Title: "Take a while", Annotations: readOnly,
-		Description: "Takes some steps with a pause before each, and reports its progress. It can be cancelled.",
+		Description: "Runs a number of slow steps and reports progress. It can be canceled.",
 		InputSchema: json.RawMessage(`{"type":"object","properties":{
 			"steps":{"type":"integer","minimum":1,"maximum":100,"default":5},
 			"delay_ms":{"type":"integer","minimum":0,"maximum":60000,"default":200,"description":"milliseconds before each step"}}}`),
@@ -45,13 +45,13 @@ func (s *Server) addTools() {
 	}, s.summarize)
 	mcp.AddTool(s.mcp, &mcp.Tool{
 		Name: "count", Title: "Count", Annotations: &mcp.ToolAnnotations{DestructiveHint: no, OpenWorldHint: no},
-		Description:  "Counts its calls, in all and for a key. It is not idempotent: every call that is executed shows.",
+		Description:  "Counts its calls, in total and per key. It is not idempotent.",
 		InputSchema:  json.RawMessage(`{"type":"object","properties":{"key":{"type":"string","maxLength":64,"x-mcp-header":"Key"}}}`),
 		OutputSchema: json.RawMessage(`{"type":"object","properties":{"calls":{"type":"integer"},"key":{"type":"string"},"key_calls":{"type":"integer"}},"required":["calls","key","key_calls"]}`),
 	}, s.count)
 	mcp.AddTool(s.mcp, &mcp.Tool{
 		Name: "write_note", Title: "Write a note", Annotations: &mcp.ToolAnnotations{IdempotentHint: true, OpenWorldHint: no},
-		Description: "Writes the resource demo://note/{name}. Who is subscribed to it is told.",
+		Description: "Writes the resource demo://note/{name} and notifies its subscribers.",
 		InputSchema: json.RawMessage(`{"type":"object","properties":{"name":{"type":"string","pattern":"^[a-z0-9-]{1,32}$","default":"welcome"},"text":{"type":"string","maxLength":4096}},"required":["text"]}`),
 	}, s.writeNote)
 }
