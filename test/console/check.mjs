@@ -31,4 +31,17 @@ for (const [file, want] of Object.entries({
 })) {
 	if (fs.readFileSync(path.join(vendor, file), 'utf8') !== want) fail(`server/console/web/vendor/${file} is not what its package has`);
 }
+
+/** @type {Set<string>} */
+const visited = new Set();
+/** checkCycles follows static, dynamic and type imports. @param {string} file @param {string[]} importers */
+function checkCycles(file, importers) {
+	if (importers.includes(file)) fail(`import cycle: ${[...importers.slice(importers.indexOf(file)), file].map((f) => path.relative(web, f)).join(' -> ')}`);
+	if (visited.has(file)) return;
+	visited.add(file);
+	for (const [, name] of fs.readFileSync(file, 'utf8').matchAll(/(?:from |import\()'(\.[^']+\.js)'/g)) checkCycles(path.join(file, '..', name), [...importers, file]);
+}
+const web = path.dirname(vendor);
+for (const name of fs.readdirSync(web, { recursive: true })) if (name.endsWith('.js')) checkCycles(path.join(web, name), []);
+
 process.exit(failed ? 1 : 0);

@@ -1,14 +1,13 @@
 // The forms of roles, grants, blocks and the access mode.
-import { accessModes, changeAccess, getAccess } from '../lib/access.js';
+import { accessModes, changeAccess, getAccess, objectName } from '../lib/access.js';
 import { APIError, get } from '../lib/api.js';
-import { objectName } from './actions.js';
 import { cli, flag, remaining, sequence } from './cli.js';
 
 /**
  * rule returns the load and save functions of a kind of rule. The API replaces a rule unconditionally, so
  * save compares the rule's revision, and then requires that no rule has changed since the comparison.
  * @param {'role' | 'grant' | 'block'} kind
- * @returns {Pick<import('./kinds.js').Definition, 'load' | 'save'>}
+ * @returns {Pick<import('./spec.js').Definition, 'load' | 'save'>}
  */
 function rule(kind) {
 	const find = (/** @type {API.Access} */ all, /** @type {string} */ name) => all[`${kind}s`].find((r) => objectName(kind, r) === name);
@@ -38,7 +37,7 @@ export async function roleProperty(current) {
 	return { enum: all, labels: Object.fromEntries(all.map((name) => [name, name])), widget: 'select' };
 }
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const role = {
 	...rule('role'),
 	initial: { permissions: ['tools.call', 'prompts.get', 'resources.read'] },
@@ -51,7 +50,7 @@ export const role = {
 	},
 };
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const grant = {
 	...rule('grant'),
 	fields: async (old) => ({ subject: { locked: true, placeholder: 'group:corp#sales' }, role: { ...(await roleProperty(old?.role)), locked: true } }),
@@ -60,14 +59,14 @@ export const grant = {
 		cli(['auth', 'grant', role, subject], flag('on', spec.on), flag('scope', spec.scopes), flag('for', remaining(spec.expires)))),
 };
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const block = {
 	...rule('block'),
 	fields: () => ({ subject: { locked: true, placeholder: 'user:corp#bob' } }),
 	command: ({ spec }) => cli(['auth', 'block', spec.subject ?? 'SUBJECT'], flag('reason', spec.reason), flag('for', remaining(spec.until))),
 };
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const access = {
 	fields: () => ({ mode: { labels: accessModes, description: '' } }),
 	load: () => get('/v1/access'),

@@ -1,5 +1,6 @@
 // The actions that create, edit, export and remove objects, and the marks of objects that a file manages.
 import { html, useEffect } from '../lib/html.js';
+import { objectName } from '../lib/access.js';
 import { can } from '../lib/api.js';
 import { useData } from '../lib/data.js';
 import { plain, plural, principal, relative, sentence } from '../lib/format.js';
@@ -93,9 +94,6 @@ export function removeAction(kind, name, change) {
 	const run = () => confirm({ title: `Remove ${noun} ${name}?`, button: `Remove ${noun}`, danger: true, typeName: name, done: `${sentence(noun)} ${name} removed.`, ...change });
 	return !ownerOf(kind, name) && { label: 'Remove', icon: 'trash', danger: true, needs: remove, run };
 }
-
-/** objectName returns the name by which owners and forms identify a document's object. @param {string} kind @param {any} object a spec, with its name if it has one @returns {string} */
-export const objectName = (kind, object) => (kind === 'grant' ? `${object.role} to ${object.subject}` : kind === 'block' ? object.subject : object.name ?? '');
 
 /** @param {{kind?: string, name?: string}} props */
 function Export({ kind, name }) {

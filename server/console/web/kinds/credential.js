@@ -4,7 +4,7 @@ import { cli, flag, secretVariable } from './cli.js';
 
 const isOAuth = (/** @type {any} */ values) => values.kind === 'oauth';
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const credential = {
 	initial: { kind: 'header' },
 	fields: () => ({

@@ -99,7 +99,7 @@ function errorsOfResponse(error, keys) {
 	return key ? { [key]: sentence(message) } : {};
 }
 
-/** @param {{kind: string, definition: import('./kinds.js').Definition, named: boolean, draft: import('./kinds.js').Draft}} props */
+/** @param {{kind: string, definition: import('./spec.js').Definition, named: boolean, draft: import('./spec.js').Draft}} props */
 function Equivalent({ kind, definition, named, draft }) {
 	const documents = definition.documents?.(draft) ?? [{ kind, name: named ? draft.name : undefined, spec: draft.spec }];
 	const command = definition.command(draft);

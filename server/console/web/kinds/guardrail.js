@@ -52,10 +52,10 @@ const fields = {
 	notify_arguments: { when: notifies },
 };
 
-/** @param {import('./kinds.js').Draft} draft */
+/** @param {import('./spec.js').Draft} draft */
 const withoutCheck = ({ spec: { check, ...spec }, ...draft }) => ({ ...draft, spec });
 
-/** guardrail extends the generic definition of the kind. @param {import('./kinds.js').Definition} generic @returns {import('./kinds.js').Definition} */
+/** guardrail extends the generic definition of the kind. @param {import('./spec.js').Definition} generic @returns {import('./spec.js').Definition} */
 export const guardrail = (generic) => ({
 	initial: { check: 'detect' },
 	fields: () => fields,

@@ -2,7 +2,7 @@
 import { call, get, path } from '../lib/api.js';
 import { cli, flag, sequence, withInput } from './cli.js';
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const limit = {
 	initial: { window: '1m', per: ['user'] },
 	fields: () => ({ limit: {}, window: {}, per: {}, resources: {}, subjects: {}, burst: { description: 'If set, a token bucket of this capacity replaces the fixed window.' }, when_unsure: { labels: { allow: 'Allow', refuse: 'Reject' }, widget: 'segments' } }),
@@ -21,14 +21,14 @@ export const limit = {
 	},
 };
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const firewall = {
 	load: () => get('/v1/firewall'),
 	save: ({ spec, old }) => call('PUT', '/v1/firewall', { body: spec, revision: old.revision }),
 	command: ({ spec }) => withInput('mcpraft firewall put -', spec),
 };
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const audit = {
 	fields: () => ({ calls: {}, keep_for: { mandatory: true }, keep_bytes: { mandatory: true }, when_full: { labels: { refuse: 'Reject requests', drop: 'Drop events' }, widget: 'segments' } }),
 	load: () => get('/v1/settings/audit'),
@@ -36,7 +36,7 @@ export const audit = {
 	command: ({ spec }) => withInput(cli(['audit', 'settings'], flag('calls', spec.calls), flag('max-age', spec.keep_for), flag('max-size', spec.keep_bytes && `${spec.keep_bytes}B`), flag('when-full', spec.when_full), flag('rules', '-')), spec.rules ?? []),
 };
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const sessions = {
 	fields: () => Object.fromEntries(['ttl', 'max_total', 'max_per_principal', 'cleanup_interval', 'tombstone_ttl'].map((key) => [key, { mandatory: true }])),
 	load: () => get('/v1/settings/sessions'),

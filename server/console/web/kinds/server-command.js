@@ -33,7 +33,7 @@ function cacheCommands(name, rules, old) {
 	];
 }
 
-/** serverCommand returns `upstreams add` for a new server, and otherwise `upstreams set` with the changes. @param {import('./kinds.js').Draft} draft @param {boolean} credentialChanged */
+/** serverCommand returns `upstreams add` for a new server, and otherwise `upstreams set` with the changes. @param {import('./spec.js').Draft} draft @param {boolean} credentialChanged */
 export function serverCommand({ name, spec, old }, credentialChanged) {
 	const values = flagValues(spec);
 	const before = old ? flagValues(old.spec) : { transport: spec.transport === 'sse' ? '' : spec.transport, url: spec.url, 'fallback-url': spec.fallback_urls };

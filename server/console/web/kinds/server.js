@@ -11,7 +11,7 @@ import { Login } from './server-login.js';
 import { TestResult } from './server-test.js';
 import { same } from './spec.js';
 
-/** @typedef {import('./kinds.js').Draft} Draft */
+/** @typedef {import('./spec.js').Draft} Draft */
 
 const isRemote = (/** @type {any} */ values) => values.transport !== 'stdio';
 const isOAuth = (/** @type {any} */ values) => ['personal', 'shared'].includes(values.auth);
@@ -87,7 +87,7 @@ async function save(draft) {
 /** @param {Draft} draft */
 const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth === 'key' && { session_mode: 'per_principal' }), ...split(draft.spec).server, credential: credentialOf(draft).name });
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const server = {
 	nameHelp: 'Clients see tools as NAME__TOOL. Use up to 16 lowercase letters, digits and hyphens. You cannot change the name later.',
 	initial: { transport: 'http', auth: 'none' },

@@ -106,3 +106,28 @@ export function toSpec(schema, values) {
 
 /** same reports whether two JSON values are equal, including the order of their keys. @param {unknown} a @param {unknown} b */
 export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
+
+/**
+ * A Draft is the content of a form.
+ * @typedef {object} Draft
+ * @property {string} name
+ * @property {any} spec
+ * @property {{spec: any, revision: number, object: any} | null} old the stored object, or null for a new object
+ */
+
+/**
+ * A Definition connects a kind's schema to its routes and commands.
+ * @typedef {object} Definition
+ * @property {string} [nameHelp]
+ * @property {any} [initial] the values for a new object
+ * @property {(old: any) => Record<string, Property> | Promise<Record<string, Property>>} [fields] orders, extends and adds properties
+ * @property {string} [advanced] if set, describes a collapsed section with the other properties
+ * @property {(old: any) => string[]} [omit] properties that the form does not show
+ * @property {(name: string) => Promise<any>} load returns the object's properties and its revision
+ * @property {(draft: Draft) => Promise<unknown>} save
+ * @property {(draft: Draft) => string} command
+ * @property {(draft: Draft) => API.Document[] | string} [documents] returns text if a file cannot declare the draft
+ * @property {(draft: Draft) => string | false} [warning]
+ * @property {(draft: Draft) => (() => Promise<any>) | false} [test] returns a function that resolves to a banner
+ * @property {(draft: Draft, result: any) => void} [saved] runs after the form has closed
+ */

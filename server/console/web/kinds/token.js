@@ -14,7 +14,7 @@ function userOf(text) {
 	return text && (at < 0 ? { issuer: 'mcpraft', subject: text } : { issuer: text.slice(0, at), subject: text.slice(at + 1) });
 }
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const token = {
 	initial: { ttl: '2160h', roles: [{ role: 'user' }] },
 	advanced: 'Administrator, scopes, client ID, session storage',

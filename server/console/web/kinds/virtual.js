@@ -3,7 +3,7 @@ import { call, get, path } from '../lib/api.js';
 import { href } from '../lib/route.js';
 import { withInput } from './cli.js';
 
-/** @type {import('./kinds.js').Definition} */
+/** @type {import('./spec.js').Definition} */
 export const virtual = {
 	nameHelp: 'Clients connect to /servers/NAME/mcp. Use up to 16 lowercase letters, digits and hyphens.',
 	initial: { items: [{}] },

@@ -22,3 +22,6 @@ export async function getAccess() {
 
 /** changeAccess applies one atomic change. @param {API.AccessChange} body @param {number} [revision] of all rules */
 export const changeAccess = (body, revision) => call('POST', '/v1/access', { body, revision });
+
+/** objectName returns the name by which owners and forms identify a document's object. @param {string} kind @param {any} object a spec, with its name if it has one @returns {string} */
+export const objectName = (kind, object) => (kind === 'grant' ? `${object.role} to ${object.subject}` : kind === 'block' ? object.subject : object.name ?? '');

@@ -1,6 +1,6 @@
 // Tool calls in a session of protocol version 2025-11-25. A legacy server needs a session to send requests to the client.
 import { sessionHeaders } from './api.js';
-import { readReply, capabilities, post, serverURL } from './mcp.js';
+import { readReply, capabilities, post, serverURL } from './mcp-http.js';
 
 const protocolVersion = '2025-11-25';
 
@@ -9,8 +9,8 @@ const protocolVersion = '2025-11-25';
  * @param {string} server
  * @param {any} tool
  * @param {any} args
- * @param {import('./mcp.js').CallOptions & {traceHeaders?: Record<string, string>}} options traceHeaders applies only to the call
- * @returns {Promise<import('./mcp.js').Reply & {elapsed: number}>}
+ * @param {import('./mcp-http.js').CallOptions & {traceHeaders?: Record<string, string>}} options traceHeaders applies only to the call
+ * @returns {Promise<import('./mcp-http.js').Reply & {elapsed: number}>}
  */
 export async function callInSession(server, tool, args, { signal, onNotification, prompt, traceHeaders }) {
 	const opened = await post(server, { jsonrpc: '2.0', id: 1, method: 'initialize', params: {

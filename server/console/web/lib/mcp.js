@@ -1,20 +1,16 @@
 // An MCP client for protocol version 2026-07-28. Requests use the node's MCP frontend, so roles, rate
 // limits and the audit log apply as they do to any client.
-import { APIError, endSession, nodeURL, path, sessionHeaders } from './api.js';
+import { APIError } from './api.js';
+import { capabilities, post, readReply } from './mcp-http.js';
 import { callInSession } from './mcp-session.js';
 
 const protocolVersion = '2026-07-28';
-/** The client capabilities. The user responds to sampling requests in place of a model. */
-export const capabilities = { elicitation: { form: {}, url: {} }, sampling: {} };
-
 const maxRounds = 20; // of server-to-client requests in one call
 const maxPages = 100; // of a list
 
-/**
- * @typedef {{result: any, requestID: string}} Reply
- * @typedef {{signal?: AbortSignal, onNotification?: (method: string, params: any) => void, onRequest?: (message: any) => void, headers?: Record<string, string>, token?: string}} Options
- * @typedef {{signal: AbortSignal, onNotification: (method: string, params: any) => void, prompt: (method: string, params: any) => Promise<any>}} CallOptions prompt returns the user's response to a request from the server
- */
+/** @typedef {import('./mcp-http.js').Reply} Reply */
+/** @typedef {import('./mcp-http.js').Options} Options */
+/** @typedef {import('./mcp-http.js').CallOptions} CallOptions */
 
 /**
  * request sends a request to a server. Aborting the signal closes the connection, which cancels the request.
@@ -42,83 +38,6 @@ const messageHeaders = (method, name) => ({ 'MCP-Protocol-Version': protocolVers
 
 /** callHeaders returns the MCP headers of a tool call. @param {any} tool @param {any} args */
 export const callHeaders = (tool, args) => ({ ...messageHeaders('tools/call', tool.name), ...argumentHeaders(tool.inputSchema, args) });
-
-/** serverURL returns the console's MCP endpoint for a server. @param {string} server */
-export const serverURL = (server) => nodeURL(path`/console/servers/${server}/mcp`);
-
-/** post sends a message. @param {string} server @param {any} message @param {Options} options */
-export async function post(server, message, options) {
-	const headers = { ...sessionHeaders(), ...options.headers, 'Content-Type': 'application/json', Accept: 'application/json, text/event-stream' };
-	try {
-		return await fetch(serverURL(server), { method: 'POST', headers, signal: options.signal, body: JSON.stringify(message) });
-	} catch (error) {
-		if (options.signal?.aborted) throw error;
-		throw new APIError('Cannot reach this node.', { hint: `The node or your network is down.${message.method === 'tools/call' ? ' The tool may have run.' : ''}` });
-	}
-}
-
-/** readReply returns the result in a response, or throws an APIError. @param {Response} response @param {Options} options @returns {Promise<Reply>} */
-export async function readReply(response, options) {
-	const requestID = response.headers.get('X-Request-Id') ?? '';
-	const message = await readMessages(response, options);
-	if (message?.result) return { result: message.result, requestID };
-	const error = message?.error ?? { message: `The node responded with ${response.status} ${response.statusText}.` };
-	const failure = new APIError(error.message, { code: response.status === 404 ? 'not_found' : String(error.code ?? ''), hint: error.data?.hint ?? error.hint, request_id: error.data?.request_id ?? error.request_id ?? requestID });
-	if (response.status === 401) endSession(failure);
-	throw failure;
-}
-
-/** readMessages dispatches notifications and requests, and returns the JSON-RPC response. @param {Response} response @param {Options} options */
-async function readMessages(response, { onNotification, onRequest, signal }) {
-	try {
-		if (!response.headers.get('Content-Type')?.startsWith('text/event-stream')) return parseJSON(await response.text());
-		for await (const data of events(response.body)) {
-			const message = parseJSON(data);
-			if (message?.method && message.id !== undefined) onRequest?.(message);
-			else if (message?.method) onNotification?.(message.method, message.params ?? {});
-			else if (message) return message;
-		}
-	} catch (error) {
-		if (signal?.aborted) throw error;
-	}
-	throw new APIError('The connection closed before the response arrived.', { hint: 'Check whether the request took effect before you repeat it.' });
-}
-
-/** parseJSON returns null for invalid JSON. @param {string} text */
-function parseJSON(text) {
-	try {
-		return JSON.parse(text);
-	} catch {
-		return null;
-	}
-}
-
-/**
- * events yields the data of each server-sent event. It joins the pieces of a line only once, because
- * a line of 20 MB arrives in hundreds of pieces.
- * @param {ReadableStream<Uint8Array>} body
- */
-async function* events(body) {
-	const reader = body.pipeThrough(/** @type {ReadableWritablePair<string, any>} */ (new TextDecoderStream())).getReader();
-	let pieces = [];
-	let data = [];
-	for (;;) {
-		const { value, done } = await reader.read();
-		if (done) return;
-		const lines = value.split('\n');
-		for (const [i, piece] of lines.entries()) {
-			pieces.push(piece);
-			if (i === lines.length - 1) break;
-			const line = pieces.join('').replace(/\r$/, '');
-			pieces = [];
-			if (line.startsWith('data:')) data.push(line.slice(line[5] === ' ' ? 6 : 5));
-			if (line === '' && data.length) {
-				yield data.join('\n');
-				data = [];
-			}
-		}
-	}
-}
 
 /** headerValue encodes text for an MCP header, in base64 unless it is printable ASCII. @param {string} text */
 function headerValue(text) {

@@ -1,9 +1,9 @@
 // The lists of roles, grants and blocks.
 import { html, useMemo } from '../lib/html.js';
-import { accessModes, changeAccess, getAccess } from '../lib/access.js';
+import { accessModes, changeAccess, getAccess, objectName } from '../lib/access.js';
 import { useLoad } from '../lib/data.js';
 import { command, plain, principal, subjectName } from '../lib/format.js';
-import { createAction, editAction, exportAction, objectName, ownerColumn, ownerOf, removeAction } from '../kinds/actions.js';
+import { createAction, editAction, exportAction, ownerColumn, ownerOf, removeAction } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
 import { Banner, Tag, Time } from '../ui/basics.js';
 import { confirm } from '../ui/dialog.js';
