@@ -21,21 +21,33 @@ RACE    := ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/mode
 # time waiting. The steps of the second only compute, so they run at the lowest priority and use the
 # processor time that the tests leave.
 FOREGROUND := test policy e2e redis observe conformance console s3 race jepsen-smoke
-BACKGROUND := test-tools format vet staticcheck apidiff crash sim-short
+BACKGROUND := test-tools format vet staticcheck apidiff actionlint crash sim-short
 
 # All checks build as a release does, so that they share one set of compiled packages. Only the race
 # detector needs cgo. The vet target replaces the checks of go test. Less frequent garbage collection
 # saves a quarter of the compiler's time.
-CHECKS := check fips quick policy-proof $(FOREGROUND) $(BACKGROUND)
+CHECKS := check fips golden quick policy-proof $(FOREGROUND) $(BACKGROUND)
 $(CHECKS): export CGO_ENABLED := 0
 $(CHECKS): export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -vet=off -ldflags=-w
 $(CHECKS): export GOGC := 400
 race: export CGO_ENABLED := 1
 
+# make help lists each documented target in the first of these groups that has it.
+TARGETS    = $(shell sed -n 's/^\([a-z0-9-]*\):.*\#\# .*/\1/p' Makefile)
+EVERYDAY  := build run quick test check
+UTILITIES := golden demo build-fips dist console-screenshots tools peers clean help
+STAGES    := $(filter-out test-tools,$(FOREGROUND) $(BACKGROUND))
+BENCHES    = $(filter bench-% outage,$(TARGETS))
+describe   = printf '\n%s:\n' '$(1)'; for t in $(2); do awk -F':.*\#\# ' -v t=$$t '$$1 == t {printf "  %-20s %s\n", t, $$2}' Makefile; done
+
 .DEFAULT_GOAL := help
 .PHONY: help
 help: ## print this list
-	@awk -F':.*## ' '/^[a-z0-9-]+:.*## /{printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@$(call describe,Every day,$(EVERYDAY))
+	@$(call describe,Other tasks,$(UTILITIES))
+	@$(call describe,Stages of make check,$(filter-out $(EVERYDAY),$(STAGES)))
+	@$(call describe,Checks on demand,$(filter-out $(EVERYDAY) $(UTILITIES) $(STAGES) $(BENCHES),$(TARGETS)))
+	@$(call describe,Benchmarks,$(BENCHES))
 
 .PHONY: build
 build: ## build mcpraft and its PKCS#11 helper into bin/
@@ -91,7 +103,7 @@ crash: ## use failpoints to crash at every step of save, archive, prune, restore
 	$(GO) test -tags failpoint -run 'Crash|Die|Dies|Failpoint' ./snapshot/... ./server/archive ./raftnode
 	$(GO) test -tags failpoint ./internal/failpoint
 
-.PHONY: check check-build check-install check-foreground check-background
+.PHONY: check check-build check-install check-foreground check-background check-stages
 check: ## run everything that CI runs
 	$(MAKE) -j2 check-build check-install
 	$(MAKE) -j2 check-foreground check-background
@@ -103,6 +115,8 @@ check-foreground:
 	$(MAKE) -j1 $(FOREGROUND)
 check-background:
 	nice -n 19 $(MAKE) -j1 $(BACKGROUND)
+check-stages:
+	@echo $(STAGES)
 
 # Compile what the last tests of make check need, before they need it.
 .PHONY: test-tools
@@ -128,6 +142,10 @@ staticcheck: ## run staticcheck on all packages
 .PHONY: apidiff
 apidiff: ## check that the exported Go API is compatible with the latest release; needs the Git history
 	GO=$(GO) test/apidiff.sh $(RELEASE)
+
+.PHONY: actionlint
+actionlint: ## check the GitHub workflows
+	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 
 .PHONY: lint
 lint: ## run golangci-lint; the first build takes eleven minutes
@@ -391,11 +409,13 @@ bench-apply: build ## measure diff and apply of 1,000 upstreams and 5,000 grants
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench config-apply $(ARGS)
 
+# The packages whose tests accept -rewrite. The names in test/e2e change only with a release.
+GOLDEN = $(filter-out ./test/e2e/ ./test/chart/,$(sort $(dir $(addprefix ./,$(shell git grep -lE --untracked 'flag.Bool."rewrite"|/datadriven"' -- '*_test.go')))))
+
 .PHONY: golden
-golden: ## rewrite golden files and the generated references; read the diff before you commit it
-	$(GO) test ./fsm ./cmd/mcpraft/config ./raftnode/logstore ./internal/seal ./wal ./snapshot ./server/cache ./test/observe ./test/transcripts -rewrite
-	$(GO) test ./fsm/record -rewrite
-	$(GO) test ./cmd/mcpraft ./test/docs -run ReferenceIsCurrent -rewrite
+golden: ## rewrite golden files and the generated references, or only those in PKG; read the diff before you commit it
+	$(GO) test $(or $(PKG),$(GOLDEN)) -rewrite
+	cd test/chart && $(GO) test -run Copies -rewrite
 
 .PHONY: tools
 tools: strace prometheus redis-server chromium softhsm2 ## install system packages for the tests: strace (jepsen disk faults), Prometheus (observe), Redis (redis), Chromium (console), SoftHSM2 (e2e); needs apt and root

@@ -1,0 +1,21 @@
+version: 2
+updates:
+  - package-ecosystem: gomod
+    directories: [/, /test/bench, /test/chart, /test/observe/schema]
+    schedule: {interval: weekly}
+    groups:
+      go:
+        update-types: [minor, patch]
+        # These modules define stored data, so review them separately (docs/adr/0007-library-versions.md).
+        exclude-patterns: ["*/raft*", "*/pebble*", "*/bbolt", "*/cbor*"]
+  - package-ecosystem: npm
+    directories: [/test/console, /test/peers, /test/signin]
+    schedule: {interval: monthly}
+    groups:
+      npm: {update-types: [minor, patch]}
+  - package-ecosystem: github-actions
+    directory: /
+    schedule: {interval: monthly}
+  - package-ecosystem: docker
+    directory: /
+    schedule: {interval: monthly}

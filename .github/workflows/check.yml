@@ -1,0 +1,50 @@
+# Runs the stages of `make check` as parallel jobs.
+name: check
+on:
+  push: {branches: [main]}
+  pull_request:
+  workflow_call:
+permissions: {contents: read}
+concurrency:
+  group: check-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+jobs:
+  stages:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    outputs:
+      list: ${{ steps.list.outputs.list }}
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - id: list
+        run: echo "list=$(make -s check-stages | jq -Rc 'split(" ")')" >> "$GITHUB_OUTPUT"
+
+  stage:
+    name: ${{ matrix.stage }}
+    needs: stages
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    # The stages install Debian packages. Fault injection needs network namespaces and FUSE, and
+    # the tests of stdio servers need an init process that reaps orphans.
+    container: {image: "golang:1.26-bookworm", options: --privileged --init}
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: ${{ fromJSON(needs.stages.outputs.list) }}
+    steps:
+      - uses: actions/checkout@v5
+        with: {fetch-depth: 0, persist-credentials: false} # the upgrade tests build earlier releases
+      - uses: actions/setup-node@v5
+        with: {node-version: 20}
+      - uses: actions/cache@v4
+        with:
+          path: |
+            /go/pkg/mod
+            ~/.cache/go-build
+          key: go-${{ matrix.stage }}-${{ hashFiles('go.sum', 'test/tools/*.sum') }}
+      - run: git config --system --add safe.directory "$PWD"
+      - run: make "$STAGE"
+        env:
+          STAGE: ${{ matrix.stage }}
