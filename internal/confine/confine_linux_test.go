@@ -151,8 +151,8 @@ func checkProcesses(p *program, abi int) {
 	p.expect(off || abi < abiScopes, "signal", parent)
 	p.expect(true, "signal", strconv.Itoa(p.cmd.Process.Pid))
 	p.expect(off, "prlimit", parent)
-	if complete := p.Plan.Enforced != Off; !off && complete != (abi >= abiScopes) {
-		p.t.Errorf("the plan enforces %s, with the gaps %q", p.Plan.Enforced, p.Plan.Gaps)
+	if !off && (p.Plan.Enforced == Off || (p.Plan.SignalGap == "") != (abi >= abiScopes)) {
+		p.t.Errorf("the plan enforces %s, with the gaps %q", p.Plan.Enforced, p.Plan.Detail())
 	}
 	if p.Plan.Level == Strict {
 		p.expect(false, "io_uring")

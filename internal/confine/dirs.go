@@ -23,9 +23,15 @@ type privateDirs struct {
 
 // prepare creates the private directories that s needs, and points cmd at them.
 func (d *privateDirs) prepare(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) {
+	tmpDenied := true
 	switch s.Plan.Level {
+	case Off:
+		tmpDenied = false
 	case Shield:
-		err = d.replaceUnusable(s, cmd.Env, p)
+		fixed := newExclusion(p.Protected.Secret, p.Protected.modifiable())
+		tmp, _ := resolve("/tmp")
+		tmpDenied = fixed.covers(tmp) || fixed.leadsThrough(tmp)
+		err = d.replaceUnusable(s, cmd.Env, p, fixed)
 	case Strict:
 		if s.temp, err = d.temporary(s); err == nil {
 			s.home, err = d.home(s, p.Home)
@@ -35,8 +41,12 @@ func (d *privateDirs) prepare(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) 
 	if s.temp != "" {
 		cmd.Env = append(cmd.Env, "TMPDIR="+s.temp)
 	}
+	if tmpDenied {
+		cmd.Env = withJavaProperty(cmd.Env, "java.io.tmpdir", variable(cmd.Env, "TMPDIR"))
+	}
 	if s.home != "" {
 		cmd.Env = append(slices.DeleteFunc(cmd.Env, namesHomeDir), "HOME="+s.home)
+		cmd.Env = withJavaProperty(cmd.Env, "user.home", s.home)
 	}
 	cmd.Dir = cmp.Or(cmd.Dir, "/")
 	return err
@@ -44,8 +54,7 @@ func (d *privateDirs) prepare(s *Sandbox, cmd *exec.Cmd, p *Policy) (err error) 
 
 // replaceUnusable creates a private directory for each directory in env that a program could not
 // work in under Shield.
-func (d *privateDirs) replaceUnusable(s *Sandbox, env []string, p *Policy) (err error) {
-	fixed := newExclusion(p.Protected.Secret, p.Protected.modifiable())
+func (d *privateDirs) replaceUnusable(s *Sandbox, env []string, p *Policy, fixed *exclusion) (err error) {
 	if temp, _ := resolve(cmp.Or(variable(env, "TMPDIR"), "/tmp")); fixed.covers(temp) {
 		s.temp, err = d.temporary(s)
 	} else if fixed.parents[temp] {

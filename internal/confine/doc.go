@@ -11,9 +11,10 @@
 // # Guarantees
 //
 //   - The program runs only after every restriction in its [Plan] has taken effect.
-//   - A policy is weakened only if it sets Optional or AllowPartial, and the Plan lists what is
-//     missing.
-//   - No rule covers a protected path, regardless of the policy's grants and of symbolic links.
+//   - A policy's file and network restrictions are weakened only if it sets Optional or
+//     AllowPartial. Signals are blocked if the kernel can block them. The Plan lists what is missing.
+//   - No rule covers a protected path, regardless of the policy's grants, of symbolic links and of
+//     concurrent updates to a Kubernetes volume.
 //   - Every process has a separate Landlock domain, so it cannot trace any other process, or read
 //     its memory, environment or file descriptors.
 //

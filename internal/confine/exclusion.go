@@ -14,7 +14,9 @@ import (
 // maxLinks is the number of symbolic links that the kernel follows in one path.
 const maxLinks = 40
 
-// An exclusion is a set of paths that a ruleset must not cover. Its paths contain no symbolic links.
+// An exclusion is a set of paths that a ruleset must not cover. It holds each path without symbolic
+// links, and also in its unversioned form. A file in a Kubernetes volume is thus excluded from every
+// version, including the versions that exist only during an update.
 type exclusion struct {
 	paths map[string]bool
 
@@ -31,9 +33,9 @@ func newExclusion(lists ...[]string) *exclusion {
 		if target == "" {
 			continue
 		}
-		e.paths[target] = true
+		e.paths[target], e.paths[unversioned(target)] = true, true
 		for _, dir := range parents {
-			e.parents[dir] = true
+			e.parents[dir], e.parents[unversioned(dir)] = true, true
 		}
 	}
 	return e
@@ -96,7 +98,7 @@ func (p *Protected) modifiable() (paths []string) {
 
 // covers reports whether path, which must be resolved, is excluded or is below an excluded path.
 func (e *exclusion) covers(path string) bool {
-	for ; !e.paths[path]; path = filepath.Dir(path) {
+	for path = unversioned(path); !e.paths[path]; path = filepath.Dir(path) {
 		if path == filepath.Dir(path) {
 			return false
 		}
@@ -104,10 +106,19 @@ func (e *exclusion) covers(path string) bool {
 	return true
 }
 
+// leadsThrough reports whether dir, which must be resolved, is any version of a parent.
+func (e *exclusion) leadsThrough(dir string) bool { return e.parents[unversioned(dir)] }
+
+// Hides reports whether an absolute path is secret or is below a secret path.
+func (p *Protected) Hides(path string) bool {
+	target, _ := resolve(path)
+	return newExclusion(p.Secret).covers(target)
+}
+
 // writableParents returns the parents that are not excluded themselves and that this process can
 // write to.
 func (e *exclusion) writableParents() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(e.parents)), func(dir string) bool {
-		return e.covers(dir) || unix.Access(dir, unix.W_OK) != nil
+		return e.covers(dir) || dir != unversioned(dir) || unix.Access(dir, unix.W_OK) != nil
 	})
 }

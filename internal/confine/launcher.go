@@ -44,6 +44,7 @@ func (l *Launcher) Plan(p *Policy) (Plan, error) {
 		return plan, nil
 	}
 	writable := newExclusion(p.Write)
+	plan.sharesMemory = writable.covers(sharedMemory)
 	plan.FixedDirs = slices.DeleteFunc(plan.FixedDirs, func(dir string) bool { return !writable.covers(dir) })
 	if err := p.checkGrants(newExclusion(p.Protected.Secret)); err != nil {
 		return Plan{}, err

@@ -1,6 +1,7 @@
 package confine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -24,11 +25,21 @@ type Support struct {
 	NamespaceProblem string // why network namespaces are unavailable; "" if they are available
 }
 
+// SignalGap returns why a sandboxed program can signal the node, or "" if it cannot.
+func (s Support) SignalGap() string {
+	if s.ABI >= abiScopes {
+		return ""
+	}
+	return fmt.Sprintf("the program can signal the node, because the kernel has Landlock ABI %d and blocking signals needs ABI 6 (Linux 6.12)", s.ABI)
+}
+
 // A Plan describes how a machine runs a policy.
 type Plan struct {
 	Level    Level    // the level that is applied
-	Enforced Level    // the highest level whose restrictions all hold
+	Enforced Level    // the highest level whose file and network restrictions all hold
 	Gaps     []string // why Enforced is lower than the policy's level
+
+	SignalGap string // why the program can signal other processes; it does not lower Enforced
 
 	// FixedDirs lists the directories in which the program cannot create files only because they
 	// contain protected paths.
@@ -37,45 +48,44 @@ type Plan struct {
 	abi       int
 	network   Network
 	namespace bool // the program gets a new network namespace
+
+	sharesMemory bool // a strict policy grants sharedMemory
 }
 
 // plan returns the plan for p, or an error if p must not run on this machine.
 func (s Support) plan(p *Policy) (Plan, error) {
 	switch {
+	case s.ABI < abiScopes && p.RequireSignalScoping:
+		return Plan{}, fmt.Errorf("cannot block signals: %s; to accept that, remove sandbox.require_signal_scoping", cmp.Or(s.Problem, s.SignalGap()))
 	case s.ABI < abiMin && p.Optional:
 		return Plan{Level: Off, Enforced: Off, Gaps: []string{s.Problem}}, nil
 	case s.ABI < abiMin:
 		return Plan{}, fmt.Errorf("cannot enforce sandbox level %s: %s; to run without a sandbox, set sandbox.level: off", p.Level, s.Problem)
 	}
-	plan := Plan{Level: p.Level, Enforced: p.Level, abi: s.ABI, network: AnyNetwork}
+	plan := Plan{Level: p.Level, Enforced: p.Level, SignalGap: s.SignalGap(), abi: s.ABI, network: AnyNetwork}
 	if p.Level == Strict {
 		plan.network = p.Network
 		plan.namespace = plan.proxied() && s.NamespaceProblem == ""
 	}
 	if plan.proxied() && !plan.namespace && s.ABI < abiTCP {
-		return Plan{}, fmt.Errorf("cannot restrict network hosts: that needs network namespaces (%s) or Linux 6.7; set sandbox.network to none or any", s.NamespaceProblem)
+		return Plan{}, fmt.Errorf("cannot restrict network hosts: that needs network namespaces (%s) or Linux 6.7; allow namespaces (see docs/guides/sandbox.md), or set sandbox.network to none or any", s.NamespaceProblem)
 	}
 	if plan.network == Proxied && !plan.namespace {
-		plan.weaken(Shield, "the program can reach the proxy's port number on any host, because "+s.NamespaceProblem)
-	}
-	if s.ABI < abiScopes {
-		plan.weaken(Off, fmt.Sprintf("the program can signal the node, because the kernel has Landlock ABI %d and blocking signals needs ABI 6 (Linux 6.12)", s.ABI))
+		plan.weaken("the program can reach the proxy's port number on any host, because " + s.NamespaceProblem)
 	}
 	if len(plan.Gaps) > 0 && !p.Optional && !p.AllowPartial {
 		return Plan{}, errors.New("cannot fully enforce sandbox level " + string(p.Level) + ": " + strings.Join(plan.Gaps, "; ") + "; to accept that, set sandbox.allow_partial: true")
 	}
 	if plan.network == Observed {
-		plan.weaken(Shield, "network_mode is observe, which allows all hosts")
+		plan.weaken("network_mode is observe, which allows all hosts")
 	}
 	return plan, nil
 }
 
-// weaken records a gap that leaves at most the given level intact.
-func (p *Plan) weaken(to Level, gap string) {
+// weaken records a gap in the network restrictions of Strict.
+func (p *Plan) weaken(gap string) {
 	p.Gaps = append(p.Gaps, gap)
-	if p.Enforced != Off {
-		p.Enforced = to
-	}
+	p.Enforced = Shield
 }
 
 func (p *Plan) proxied() bool { return p.network == Proxied || p.network == Observed }
@@ -83,6 +93,12 @@ func (p *Plan) proxied() bool { return p.network == Proxied || p.network == Obse
 // Detail describes the plan's gaps and side effects in one line. It returns "" if there are none.
 func (p *Plan) Detail() string {
 	parts := p.Gaps[:len(p.Gaps):len(p.Gaps)]
+	if p.SignalGap != "" {
+		parts = append(parts, p.SignalGap)
+	}
+	if p.sharesMemory {
+		parts = append(parts, "shares "+sharedMemory+" with other programs")
+	}
 	if len(p.FixedDirs) > 0 {
 		parts = append(parts, "cannot create files directly in "+strings.Join(p.FixedDirs, ", "))
 	}

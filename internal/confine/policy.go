@@ -33,8 +33,12 @@ const (
 type Policy struct {
 	Level        Level
 	Optional     bool // run with whatever the machine can enforce, even nothing
-	AllowPartial bool // run even if the machine cannot enforce every restriction
+	AllowPartial bool // run even if the machine cannot fully enforce a list of hosts
 	Protected    Protected
+
+	// RequireSignalScoping rejects a machine on which the program could signal other processes,
+	// regardless of Optional and AllowPartial.
+	RequireSignalScoping bool
 
 	// The remaining fields apply only to Strict.
 	Read, Write []string // files and directories; Write implies Read
@@ -54,6 +58,9 @@ func (p *Policy) Validate() error {
 	if !slices.Contains([]Level{"", Off, Shield, Strict}, p.Level) {
 		errs = append(errs, fmt.Errorf("invalid sandbox level %q: must be off, shield or strict", p.Level))
 	}
+	if p.Level == Off && p.RequireSignalScoping {
+		errs = append(errs, errors.New("invalid sandbox: require_signal_scoping requires level shield or strict"))
+	}
 	for _, path := range slices.Concat(p.Read, p.Write) {
 		switch clean := filepath.Clean(path); {
 		case !filepath.IsAbs(path):
@@ -69,15 +76,16 @@ func (p *Policy) Validate() error {
 
 // checkGrants returns an error if a granted path is unusable on this machine. It rejects symbolic
 // links, because a program that can replace a link would choose its own grants at the next start.
+// The links of a Kubernetes volume are accepted, because they lead only to a version of the same path.
 func (p *Policy) checkGrants(secret *exclusion) error {
 	for _, path := range slices.Concat(p.Read, p.Write) {
-		target, err := filepath.EvalSymlinks(path)
+		target, err := GrantPath(path)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 			return fmt.Errorf("cannot grant %s: it does not exist; create it, or remove it from the policy", path)
 		case err != nil:
 			return fmt.Errorf("cannot grant %s: %w", path, err)
-		case target != filepath.Clean(path):
+		case unversioned(target) != unversioned(filepath.Clean(path)):
 			return fmt.Errorf("cannot grant %s: it is a symbolic link, or is below one; list its target, %s", path, target)
 		case secret.covers(target):
 			return fmt.Errorf("cannot grant %s: it holds the node's data or secrets; move the program's files elsewhere", path)

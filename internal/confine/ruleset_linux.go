@@ -73,8 +73,8 @@ func (r *ruleset) grantPolicy(s *Sandbox, cmd *exec.Cmd, p *Policy) error {
 	var readable, writable []string
 	secrets := p.Protected.Secret
 	if s.Plan.Level == Strict {
-		writable = slices.Concat(resolveAll(systemWritable), p.Write)
-		readable = slices.Concat(resolveAll(systemReadable), installation(programPath(cmd), variable(cmd.Env, "PATH")), p.Read, writable)
+		writable = slices.Concat(resolveAll(systemWritable), grantTargets(p.Write))
+		readable = slices.Concat(resolveAll(systemReadable), installation(programPath(cmd), variable(cmd.Env, "PATH")), grantTargets(p.Read), writable)
 		secrets = slices.Concat(secrets, systemSecrets)
 	} else {
 		// The root covers the other two, unless they are below a directory that cannot be listed.
@@ -110,6 +110,18 @@ func resolveAll(paths []string) (resolved []string) {
 	return resolved
 }
 
+// grantTargets returns the current targets of a policy's paths. It omits a path that has become a link
+// to another place since checkGrants.
+func grantTargets(paths []string) (targets []string) {
+	for _, path := range paths {
+		lasting, _ := GrantPath(path) // for VOLUME/..data, this is the volume
+		if target, err := currentTarget(lasting); err == nil && unversioned(target) == unversioned(filepath.Clean(path)) {
+			targets = append(targets, target)
+		}
+	}
+	return targets
+}
+
 // An inode identifies a file. Landlock rules apply to inodes, so a rule for a hard link or a bind
 // mount would also cover the original.
 type inode struct {
@@ -141,7 +153,7 @@ func (r *ruleset) grant(path string, rights uint64, except *exclusion, inodes ma
 	if except.covers(path) {
 		return nil
 	}
-	if !except.parents[path] {
+	if !except.leadsThrough(path) {
 		r.add(path, rights, inodes)
 		return nil
 	}

@@ -78,6 +78,10 @@ func withProxy(env []string, port int) []string {
 	for _, name := range []string{"HTTPS_PROXY", "HTTP_PROXY", "https_proxy", "http_proxy", "npm_config_proxy", "npm_config_https_proxy"} {
 		env = append(env, name+"=http://127.0.0.1:"+strconv.Itoa(port))
 	}
+	for _, scheme := range []string{"http", "https"} {
+		env = withJavaProperty(env, scheme+".proxyHost", "127.0.0.1")
+		env = withJavaProperty(env, scheme+".proxyPort", strconv.Itoa(port))
+	}
 	return append(env, "NODE_USE_ENV_PROXY=1")
 }
 

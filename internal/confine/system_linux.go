@@ -32,6 +32,12 @@ var systemSecrets = []string{
 // is not granted as a whole, because it can be a directory such as ~/.local.
 var installationParts = []string{"bin", "lib", "lib64", "libexec", "ssl", "pyvenv.cfg"}
 
+// companions lists what some programs need in addition, relative to the program's directory.
+var companions = map[string][]string{
+	"uvx":  {"uv"},
+	"java": {"../conf/security", "../conf/logging.properties", "../conf/net.properties", "../conf/jaxp.properties", "../jre"},
+}
+
 // installation returns the paths that a program needs in order to start: the files of the program
 // and of its interpreter. searchPath is the value of PATH.
 func installation(program, searchPath string) (paths []string) {
@@ -41,6 +47,9 @@ func installation(program, searchPath string) (paths []string) {
 			continue
 		}
 		paths = append(paths, target)
+		for _, name := range companions[filepath.Base(target)] {
+			paths = append(paths, filepath.Join(filepath.Dir(target), name))
+		}
 		if before, _, ok := strings.Cut(target, "/node_modules/"); ok {
 			paths = append(paths, before+"/node_modules")
 		}

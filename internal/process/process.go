@@ -58,8 +58,10 @@ type Process struct {
 	log    *Log
 	limit  int64 // resident memory limit in bytes; 0 means no limit
 
-	level confine.Level // of its sandbox
+	plan  confine.Plan  // of its sandbox
 	proxy *egress.Proxy // nil unless its sandbox has a proxy
+
+	volumesChanged func() bool // see SandboxOutdated
 
 	in, out, errs *os.File // the parent's ends of the pipes
 

@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"io/fs"
+	"os"
 	"regexp"
+	"slices"
+	"strings"
 	"sync"
 
 	"github.com/mcpraft/mcpraft/internal/confine"
@@ -21,11 +24,35 @@ func (c *Command) SandboxWarnings(l *confine.Launcher) []string {
 	return l.Warnings(c.Path, env, &c.Sandbox)
 }
 
+// absolutePath matches an absolute path within an argument or a variable.
+var absolutePath = regexp.MustCompile(`/[^\s"',:;&=()]*`)
+
+// SandboxOutdated reports whether an update to a Kubernetes volume has replaced files that the child's
+// sandbox granted individually. Only a new process can read the new files.
+func (p *Process) SandboxOutdated() bool { return p.volumesChanged() }
+
+// namedPaths returns everything in c that looks like an absolute path.
+func (c *Command) namedPaths() (used []string) {
+	for _, text := range slices.Concat([]string{c.Path, c.Dir}, c.Args, c.Env, c.EnvFiles) {
+		used = append(used, absolutePath.FindAllString(text, -1)...)
+		if i := strings.Index(text, "/"); i >= 0 {
+			used = append(used, text[i:]) // a path can also contain the separators
+		}
+	}
+	for _, name := range c.Pass {
+		used = append(used, absolutePath.FindAllString(os.Getenv(name), -1)...)
+	}
+	return used
+}
+
 // start starts the child in its sandbox, and serves the sandbox's proxy until stop is called.
 func (p *Process) start(c *Command) (stop func(), err error) {
 	for _, warning := range c.SandboxWarnings(p.runner.launcher) {
 		p.log.Say("mcpraft: " + warning)
 	}
+	used := c.namedPaths()
+	versions := c.Sandbox.VolumeVersions(used)
+	p.volumesChanged = func() bool { return !slices.Equal(versions, c.Sandbox.VolumeVersions(used)) }
 	sandbox, err := p.runner.launcher.Start(p.cmd, &c.Sandbox)
 	if _, ok := err.(*fs.PathError); ok { //nolint:errorlint // errors that wrap one are already explained
 		err = explain(p.cmd, err)
@@ -33,11 +60,14 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	p.level = sandbox.Plan.Level
+	p.plan = sandbox.Plan
 	if detail := sandbox.Plan.Detail(); detail != "" {
-		p.log.Say(fmt.Sprintf("mcpraft: sandbox level %s: %s", p.level, detail))
-	} else if p.level != confine.Off {
-		p.log.Say(fmt.Sprintf("mcpraft: sandbox level %s", p.level))
+		p.log.Say(fmt.Sprintf("mcpraft: sandbox level %s: %s", p.plan.Level, detail))
+	} else if p.plan.Level != confine.Off {
+		p.log.Say(fmt.Sprintf("mcpraft: sandbox level %s", p.plan.Level))
+	}
+	if limits := p.plan.Limits(); limits != "" {
+		p.log.Say("mcpraft: in this sandbox, " + limits)
 	}
 	if sandbox.Proxy == nil {
 		return sandbox.Close, nil
@@ -83,18 +113,20 @@ func (p *Process) Connections() []egress.Event {
 	return p.proxy.Totals()
 }
 
-// denial matches the errors that programs print when a sandbox denies them a file or a socket.
-var denial = regexp.MustCompile(`(?i)EACCES|EPERM|EAI_AGAIN|permission denied|not permitted|no new privileges|name resolution`)
+// denialLines is the number of last lines of output in which a denial is likely to explain an exit.
+// It is enough for the end of a stack trace and for the errors that follow from the denial.
+const denialLines = 24
 
 // sandboxNote returns a suffix for the reason why the child exited, if the sandbox may be the cause.
 func (p *Process) sandboxNote(reason string) string {
 	for _, e := range p.Connections() {
 		if e.Reason != "" {
-			return fmt.Sprintf(" (the sandbox denied a connection to %s)", e.Destination)
+			return fmt.Sprintf(" (the sandbox denied a connection to %s; check sandbox.network and upstreams.allow_private)", e.Destination)
 		}
 	}
-	if p.level != confine.Off && denial.MatchString(reason) {
-		return fmt.Sprintf(" (the sandbox may be the cause: its level is %s)", p.level)
+	lines := p.log.words()
+	if advice := p.plan.Advice(strings.Join(append(lines[max(len(lines)-denialLines, 0):], reason), "\n")); advice != "" {
+		return fmt.Sprintf(" (the sandbox may be the cause: its level is %s; %s)", p.plan.Level, advice)
 	}
 	return ""
 }

@@ -20,7 +20,7 @@ var (
 	failure = regexp.MustCompile(`(?i)\b(\w*(error|exception)|err!|panic(ked)?|fatal|failed|failure|cannot|can't|could not|unable|denied|not found|no such|not set|missing|invalid|required|refused|unauthorized)\b|×|^npm info run .*\{ code: [1-9]`)
 
 	// noise matches the lines that surround an error: stack traces and irrelevant advice.
-	noise = regexp.MustCompile(`^\s*(at |File "|throw |\^+$|[{}\[\]();,|]*$|node:|Node\.js v|goroutine \d|note: run with|See '|Run '|For more information|npm (warn|notice)|npm (error|ERR!)( \w+)?( A complete log of this run| Note that you can also| tarball, folder|\s*$))`)
+	noise = regexp.MustCompile(`^\s*(at |File "|throw |\^+$|[{}\[\]();,|]*$|node:|Node\.js v|goroutine \d|Picked up JAVA_TOOL_OPTIONS|note: run with|See '|Run '|For more information|npm (warn|notice)|npm (error|ERR!)( \w+)?( A complete log of this run| Note that you can also| tarball, folder|\s*$))`)
 
 	// colorCodes matches a terminal escape sequence in the escaped form that the log stores.
 	colorCodes = regexp.MustCompile(`\\x1b\[[0-9;?]*[A-Za-z]`)

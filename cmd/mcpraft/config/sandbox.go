@@ -28,17 +28,19 @@ type Sandboxes struct {
 
 // A Sandbox is the sandbox policy of one command.
 type Sandbox struct {
-	Level        string   `yaml:"level,omitempty" enum:"off,shield,strict" help:"shield: the program cannot access the node's files or signal the node. strict: it can access only system directories, a private home directory, and what read, write and network list. off: no sandbox. Empty: upstreams.sandbox.default."`
+	Level        string   `yaml:"level,omitempty" enum:"off,shield,strict" help:"shield: the program cannot access the node's files or memory. strict: it can access only system directories, a private home directory, and what read, write and network list. off: no sandbox. Empty: upstreams.sandbox.default."`
 	Read         []string `yaml:"read,omitempty" path:"program" help:"strict: files and directories that the program can read and execute, as absolute paths without symbolic links."`
 	Write        []string `yaml:"write,omitempty" path:"program" help:"strict: files and directories that the program can also write."`
 	Network      []string `yaml:"network,omitempty" words:"none,any" help:"strict: hosts that the program can reach through the node's HTTP proxy, as HOST, HOST:PORT or *.DOMAIN; the default port is 443. Instead of a list, none or any. Empty: none."`
 	NetworkMode  string   `yaml:"network_mode,omitempty" enum:"enforce,observe" help:"strict: how the proxy treats hosts. observe: allow all hosts, and list them in mcpraft upstreams show. Empty: enforce."`
-	AllowPartial bool     `yaml:"allow_partial,omitempty" help:"Start the program even on a node that cannot enforce every restriction of the level."`
+	AllowPartial bool     `yaml:"allow_partial,omitempty" help:"Start the program even on a node that can enforce a list of hosts only partly, because it cannot create network namespaces."`
+
+	RequireSignalScoping bool `yaml:"require_signal_scoping,omitempty" help:"Run the program only on nodes that keep it from signaling the node and other processes, which needs Linux 6.12. Otherwise, older kernels run it and report the gap."`
 }
 
 // policy converts s, and returns the hosts that it allows.
 func (s *Sandbox) policy() (p confine.Policy, hosts []string) {
-	p = confine.Policy{Level: confine.Level(s.Level), AllowPartial: s.AllowPartial, Read: s.Read, Write: s.Write}
+	p = confine.Policy{Level: confine.Level(s.Level), AllowPartial: s.AllowPartial, RequireSignalScoping: s.RequireSignalScoping, Read: s.Read, Write: s.Write}
 	hosts = slices.DeleteFunc(slices.Clone(s.Network), func(host string) bool { return host == networkNone || host == networkAny })
 	switch {
 	case s.NetworkMode == networkObserve:

@@ -70,6 +70,8 @@ func (e *Section) sandbox(subject string, s *adminapi.SandboxStatus) {
 			e.warn(sandboxAdvice, "%s runs command %s without a sandbox: %s", subject, c.Command, c.Detail)
 		case !c.Complete():
 			e.warn(sandboxAdvice, "%s enforces level %s only partly for command %s: %s", subject, c.Level, c.Command, c.Detail)
+		case c.Level != record.SandboxOff && signalGap(s) != "":
+			e.OK("%s enforces level %s for command %s, but %s", subject, c.Level, c.Command, signalGap(s))
 		case c.Level != record.SandboxOff:
 			e.OK("%s enforces level %s for command %s", subject, c.Level, c.Command)
 		}
@@ -102,6 +104,12 @@ func sandboxState(s *adminapi.SandboxStatus) string {
 		return "a command cannot run on %s (see mcpraft doctor)"
 	case slices.ContainsFunc(s.Commands, func(c adminapi.Sandbox) bool { return !c.Complete() }):
 		return "incomplete on %s (see mcpraft doctor)"
+	case signalGap(s) != "":
+		return "enforced on %s (without signal scoping, which needs Linux 6.12)"
 	}
 	return "enforced on %s"
+}
+
+func signalGap(s *adminapi.SandboxStatus) string {
+	return confine.Support{ABI: s.LandlockABI}.SignalGap()
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -77,7 +78,7 @@ func (c *sandboxChange) apply(command *config.Command) (err error) {
 		s.Level = values.Level
 	}
 	if s.Level != record.SandboxStrict { // the previous grants no longer apply
-		*s = config.Sandbox{Level: s.Level, AllowPartial: s.AllowPartial}
+		*s = config.Sandbox{Level: s.Level, AllowPartial: s.AllowPartial, RequireSignalScoping: s.RequireSignalScoping}
 	}
 	for _, flag := range c.given {
 		if s.Level != record.SandboxStrict && flag != "sandbox" && flag != "allow-partial" {
@@ -95,12 +96,12 @@ func (c *sandboxChange) apply(command *config.Command) (err error) {
 	return nil
 }
 
-// realPaths returns the absolute form of paths, without symbolic links.
+// realPaths returns paths in the form that a policy can list.
 func realPaths(flag string, paths []string) (resolved []string, err error) {
 	for _, path := range paths {
 		target, err := filepath.Abs(path)
 		if err == nil {
-			target, err = filepath.EvalSymlinks(target)
+			target, err = confine.GrantPath(target)
 		}
 		if err != nil || path == "" {
 			return nil, fault.New(fault.Invalid, "invalid --%s %q: it does not exist, or you cannot access it", flag, path).WithHint("create it first, or correct the path")
@@ -112,7 +113,7 @@ func realPaths(flag string, paths []string) (resolved []string, err error) {
 
 // grants reports whether s lets the program read dir.
 func grants(s *config.Sandbox, dir string) bool {
-	dir, _ = filepath.EvalSymlinks(dir)
+	dir, _ = confine.GrantPath(dir)
 	return slices.ContainsFunc(slices.Concat(s.Read, s.Write), func(path string) bool { return strings.HasPrefix(dir+"/", path+"/") })
 }
 
