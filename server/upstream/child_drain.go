@@ -35,7 +35,8 @@ func (ch *channel) childLink() *childLink {
 }
 
 // stopWhenOutdated drains and stops the process of ch when its upstream is retired or a drain is
-// requested. It retires the upstream after a change to env_files. It returns when the process ends.
+// requested. It retires the upstream after a change to env_files or to a volume that the sandbox grants
+// in part. It returns when the process ends.
 func (ch *channel) stopWhenOutdated() {
 	up, c := ch.up, ch.childLink().child
 	filesChanged := c.Proc.WatchEnvFiles()
@@ -44,9 +45,15 @@ func (ch *channel) stopWhenOutdated() {
 	for !c.IsDraining() {
 		select {
 		case <-tick.C:
-			if filesChanged() && !up.envFilesChanged.Swap(true) {
-				up.log.Info("restarting processes, because a file in env_files has changed")
-				c.Slot.Log.Say("mcpraft: restarting, because a file in env_files has changed")
+			var reason string
+			if filesChanged() {
+				reason = "a file in env_files has changed"
+			} else if c.Proc.SandboxOutdated() {
+				reason = "a Kubernetes volume was updated, and the sandbox denies its new files"
+			}
+			if reason != "" && !up.envFilesChanged.Swap(true) {
+				up.log.Info("restarting processes", "reason", reason)
+				c.Slot.Log.Say("mcpraft: restarting, because " + reason)
 				up.ups.Changed(up.rec.Alias)
 			}
 		case <-up.ctx.Done():

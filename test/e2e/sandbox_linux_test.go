@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -184,6 +185,47 @@ func TestAStrictSandboxReportsHostsAndSeparatesUsers(t *testing.T) {
 	c.prints("upstreams show observed", host, "allowed")
 	c.prints("upstreams set observed --require-sandbox strict", "no node can run", "network_mode is observe")
 	c.prints("upstreams add broken --command broken", "no node can run", "cannot grant /does/not/exist")
+}
+
+func TestSandboxedServersReadAnUpdatedSecretVolume(t *testing.T) {
+	t.Parallel()
+	c, volume := NewCluster(t, "e2e", 1), t.TempDir()
+	update := func(version string) { // the key stays the same, so env_files causes no restart
+		dir := filepath.Join(volume, version)
+		if err := errors.Join(
+			os.Mkdir(dir, 0o700), os.WriteFile(dir+"/key", []byte("secret"), 0o600), os.WriteFile(dir+"/ca", []byte(version), 0o600),
+			os.Symlink(version, volume+"/..data_tmp"), os.Rename(volume+"/..data_tmp", volume+"/..data"),
+		); err != nil {
+			t.Fatal(err)
+		}
+	}
+	update("..1")
+	if err := errors.Join(os.Symlink("..data/key", volume+"/key"), os.Symlink("..data/ca", volume+"/ca")); err != nil {
+		t.Fatal(err)
+	}
+	c.commands(sandboxCommand(t, "owner", "env_files: [KEY="+volume+"/key]") +
+		sandboxCommand(t, "variable", "env: ['DSN=db?ca="+volume+"/ca&tls=1']") +
+		sandboxCommand(t, "strict", "sandbox: {level: strict, read: ["+volume+"/ca]}") + sandboxCommand(t, "unrelated", ""))
+	c.StartAll()
+	clients := make(map[string]sandboxClient)
+	for _, alias := range []string{"owner", "variable", "strict", "unrelated"} {
+		c.addCommand(alias)
+		clients[alias] = c.sandboxClient(0, alias, c.token)
+		clients[alias].ok("read", volume+"/ca")
+	}
+	pid := c.Process("unrelated").PID
+	update("..2")
+	for alias, client := range clients {
+		eventually(t, alias+" reads the new file", func() bool {
+			text, _ := client.tool(t.Context(), "read", map[string]any{"target": volume + "/ca"})
+			client.denied("read", volume+"/key", "permission denied")
+			client.denied("read", volume+"/..1/key", "permission denied")
+			return text == "..2" || alias == "unrelated"
+		})
+	}
+	if c.Process("unrelated").PID != pid {
+		t.Error("a server that does not use the volume was restarted")
+	}
 }
 
 func TestDevRunsProgramsInASandboxOnlyOnRequest(t *testing.T) {
