@@ -62,8 +62,10 @@ type Process struct {
 	env      []string // before the sandbox changes it; ends with the variables from envFiles
 	envFiles []string
 
-	level confine.Level // of its sandbox
+	plan  confine.Plan  // of its sandbox
 	proxy *egress.Proxy // nil unless its sandbox has a proxy
+
+	volumesChanged func() bool // see SandboxOutdated
 
 	in, out, errs *os.File // the parent's ends of the pipes
 
