@@ -7,6 +7,7 @@
 // other. [Rules.Decode] also checks the file against a Go type and rejects unknown keys, keys and
 // items without a value, and empty values.
 //
+// Decode accepts what Helm, PyYAML and yq make of a valid file if the type leaves one meaning.
 // Byte order marks and any style of line ending are accepted. Errors quote keys but never the value
 // of a string field, which may be a secret.
 package strictyaml

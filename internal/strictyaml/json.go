@@ -3,6 +3,7 @@ package strictyaml
 import (
 	"encoding/json"
 	"errors"
+	"io"
 	"strings"
 
 	"go.yaml.in/yaml/v4"
@@ -20,9 +21,42 @@ func CheckJSON(data []byte) error {
 	return err
 }
 
-// readJSON parses JSON into the equivalent YAML syntax tree.
-func readJSON(text string) (*yaml.Node, error) {
-	if err := CheckJSON([]byte(text)); err != nil {
+// splitJSON returns the offset at which each JSON value in text ends, or nil if text has anything
+// else. Several values must include an object or a list, because YAML reads 1 2 as one string.
+func splitJSON(text string) (ends []int) {
+	for decoder := json.NewDecoder(strings.NewReader(text)); ; {
+		var value json.RawMessage
+		switch err := decoder.Decode(&value); {
+		case errors.Is(err, io.EOF) && (len(ends) == 1 || strings.ContainsAny(text, "{[")):
+			return ends
+		case err != nil:
+			return nil
+		}
+		ends = append(ends, int(decoder.InputOffset()))
+	}
+}
+
+// checkJSONValues applies CheckJSON to each value of text. Unless stream is set, it allows one value.
+func checkJSONValues(text string, ends []int, stream bool) error {
+	source := cursor{text: text, at: start}
+	for i, end := range ends {
+		if i > 0 && !stream {
+			return source.at.errorf("give each document its own file", "the file has more than one document")
+		}
+		if err := CheckJSON([]byte(text[source.offset:end])); err != nil {
+			if e, ok := errors.AsType[*Error](err); ok {
+				e.Line += source.at.Line - 1
+			}
+			return err
+		}
+		source.advanceTo(end)
+	}
+	return nil
+}
+
+// readJSON parses the values that splitJSON has found into the equivalent YAML syntax trees.
+func readJSON(text string, ends []int, stream bool) ([]*yaml.Node, error) {
+	if err := checkJSONValues(text, ends, stream); err != nil {
 		return nil, err
 	}
 	decoder, source := json.NewDecoder(strings.NewReader(text)), cursor{text: text, at: start}
@@ -31,7 +65,7 @@ func readJSON(text string) (*yaml.Node, error) {
 	for {
 		rest := strings.TrimLeft(text[decoder.InputOffset():], " \t\n,:")
 		if rest == "" {
-			return open[0].Content[0], nil
+			return open[0].Content, nil
 		}
 		at := source.advanceTo(len(text) - len(rest))
 		token, err := decoder.Token()

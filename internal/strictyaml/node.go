@@ -28,9 +28,10 @@ type Node struct {
 	Entries []Entry // Map only: in file order, including any merge key
 	Shared  bool    // the value has an anchor or is an alias
 
-	comment string // text after " #" following an unquoted scalar, unless it starts with a space
-	merge   bool   // the node is the key <<
-	size    int    // node count plus text bytes, with aliases expanded
+	comment  string // text after " #" following an unquoted scalar, unless it starts with a space
+	unquoted bool   // the node is a plain scalar
+	merge    bool   // the node is the key <<
+	size     int    // node count plus text bytes, with aliases expanded
 }
 
 // An Entry is a key-value pair in a Map. The key is a scalar.

@@ -1,7 +1,6 @@
 package strictyaml
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -41,7 +40,8 @@ func Parse(data []byte) (*Node, error) {
 	return documents[0], nil
 }
 
-// ParseAll is like Parse, but returns every document of a stream. It omits empty documents.
+// ParseAll is like Parse, but returns every document of a stream. JSON values need no separator.
+// It omits empty documents, which PyYAML and yq write as null.
 func ParseAll(data []byte) ([]*Node, error) { return parse(data, true) }
 
 func parse(data []byte, stream bool) (documents []*Node, err error) {
@@ -51,9 +51,10 @@ func parse(data []byte, stream bool) (documents []*Node, err error) {
 	if err := CheckEncoding(data); err != nil {
 		return nil, err
 	}
-	text, roots := lineEndings.Replace(string(data)), make([]*yaml.Node, 1)
-	if json.Valid(data) { // YAML parsers reject some JSON, such as surrogate pairs
-		roots[0], err = readJSON(text)
+	var roots []*yaml.Node
+	text := lineEndings.Replace(string(data))
+	if ends := splitJSON(text); ends != nil { // YAML parsers reject some JSON, such as surrogate pairs
+		roots, err = readJSON(text, ends, stream)
 	} else {
 		roots, err = readYAML(text, stream)
 	}
@@ -66,7 +67,9 @@ func parse(data []byte, stream bool) (documents []*Node, err error) {
 		if err != nil {
 			return nil, err
 		}
-		documents = append(documents, n)
+		if !stream || n.Kind != Null {
+			documents = append(documents, n)
+		}
 	}
 	for _, y := range p.anchoredScalars {
 		if !p.used[y] {
@@ -142,6 +145,9 @@ func syntaxError(err error, text string) *Error {
 	case strings.Contains(e.ContextMsg, "flow"):
 		message += fmt.Sprintf(" after the bracket in line %d", e.ContextMark.Line)
 	}
+	if cause := pasteError(text, mark.Line); cause != nil {
+		return cause
+	}
 	return Position{max(mark.Line, 1), max(mark.Column, 1)}.errorf(hint, "invalid YAML: %s", message)
 }
 
@@ -161,6 +167,8 @@ func (p *parser) node(y *yaml.Node, path string, depth int) (n *Node, err error)
 	switch {
 	case depth > maxDepth:
 		return nil, n.errorf("", "the file is nested more than %d levels deep", maxDepth)
+	case y.Tag == "!!merge" && y.Value == "<<" && y.Style == yaml.TaggedStyle: // as yq writes a merge key
+		n.Kind, n.Text, n.merge = String, y.Value, true
 	case y.Style&yaml.TaggedStyle != 0 || y.Tag == "!":
 		return nil, n.errorf("put text that starts with ! in quotes, as in '!text'", "%s starts with !, which YAML reads as a tag and drops", n.name())
 	case y.Kind == yaml.AliasNode:
@@ -269,7 +277,7 @@ func (p *parser) scalar(y *yaml.Node, n *Node) {
 	if y.Style != 0 {
 		return
 	}
-	n.Kind, n.merge = kindOf(y.Value), y.Value == "<<"
+	n.Kind, n.merge, n.unquoted = kindOf(y.Value), y.Value == "<<", true
 	if rest, ok := strings.CutPrefix(p.source.seek(n.Position), n.Text); ok && strings.HasPrefix(rest, " #") {
 		comment, _, _ := strings.Cut(rest[len(" #"):], "\n")
 		if first, _ := utf8.DecodeRuneInString(comment); first != '#' && !unicode.IsSpace(first) {

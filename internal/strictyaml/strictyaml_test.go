@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 	"unicode/utf8"
 )
 
@@ -16,12 +17,15 @@ type sample struct {
 	Title string      `json:"title,omitempty"`
 	On    []string    `json:"on,omitempty"`
 	Rules []sample    `json:"rules,omitzero"`
+	Pin   string      `json:"pin,omitempty"`
+	Until time.Time   `json:"until,omitzero"`
+	Big   int64       `json:"big,omitempty"`
 	Count uint8       `json:"count,omitempty"`
 	Open  *bool       `json:"open,omitempty"`
 	Addr  *netip.Addr `json:"addr,omitempty"`
 }
 
-var sampleRules = Rules{EmptyLists: []string{"rules"}, Prose: []string{"title"}}
+var sampleRules = Rules{EmptyLists: []string{"rules"}, Prose: []string{"title"}, Switches: []string{"pin"}}
 
 // rejected maps a file to the start of its error.
 var rejected = map[string]string{
@@ -56,6 +60,15 @@ var rejected = map[string]string{
 	"count: 256":                           "line 1: invalid count",
 	"count: -1":                            "line 1: invalid count",
 	"count: 1e1":                           "line 1: count must be an integer",
+	"big: 1.000":                           "line 1: big must be an integer",
+	"big: 1.25e+01":                        "line 1: big must be an integer",
+	"big: 9.007199254740992e+15":           "line 1: big must be an integer",
+	"on: [a]\ntrue: [b]":                   "line 2: the file has both of the keys",
+	"true: []":                             "line 1: on is an empty list",
+	"{}\n{}":                               "line 1: the file has more than one document",
+	"```yaml\nname: a\n```":                "line 1: the file has a Markdown code fence",
+	"name:\u00a0a\ntitle: b":               "line 1: invalid YAML: only U+0020",
+	"name: a\ntitle:\u00a0b\ncount: 1":     "line 2: invalid YAML: only U+0020",
 	"open: yes":                            "line 1: open must be true or false",
 	"name: a\naddr: nowhere":               "line 2: invalid addr",
 	"title: ask in #sales":                 "line 1: title is cut off",
@@ -90,6 +103,11 @@ var accepted = map[string]string{
 	"{\n\t\"name\"\n:\t\"\\ud83d\\ude00\\/\"}":                     `{"name":"😀/"}`,
 	"\ufeff%YAML 1.2\r\n---\r\ntitle: |\r\n  é\r\n  b\r\n...\r\n":  `{"title":"é\nb\n"}`,
 	"open: TRUE\ncount: 10 #10\naddr: ::1\n---\n":                  `{"count":10,"open":true,"addr":"::1"}`,
+	"true: [a]\nrules: [{'true': [b]}]":                            `{"on":["a"],"rules":[{"on":["b"]}]}`,
+	"name: 1e+06\ncount: 100.0\nbig: 1.234567e+06":                 `{"name":"1e+06","big":1234567,"count":100}`,
+	"name: false\npin: false":                                      `{"name":"false","pin":"off"}`,
+	"until: 2027-03-04 10:00:00+00:00":                             `{"until":"2027-03-04T10:00:00Z"}`,
+	"!!merge <<: {name: a}":                                        `{"name":"a"}`,
 	"title: ''\nrules: []":                                         `{"rules":[]}`,
 	"title: a # b\nname: c#d #e":                                   `{"name":"c#d","title":"a"}`,
 	"title: '!a #b' #c":                                            `{"title":"!a #b"}`,
@@ -139,9 +157,9 @@ func FuzzParse(f *testing.F) {
 		}
 		n, _ := Parse(data)
 		text := n.AppendJSON(nil)
-		if err := sampleRules.Unmarshal(text, &second); err != nil && first.Open == nil && first.Count == 0 && first.Rules == nil {
+		if err := sampleRules.Unmarshal(text, &second); err != nil && first.Open == nil && first.Count == 0 && first.Big == 0 && first.Rules == nil {
 			t.Fatalf("%s: %v", text, err) // TRUE and +1 become strings, so only files of text are compared
-		} else if err == nil && !reflect.DeepEqual(first, second) {
+		} else if err == nil && first.Pin == "" && !reflect.DeepEqual(first, second) {
 			t.Fatalf("%s is %+v, want %+v", text, second, first)
 		}
 	})

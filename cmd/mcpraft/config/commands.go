@@ -40,7 +40,7 @@ func ReadCommands(name string) (map[string]Command, error) {
 		return nil, fileFault(err)
 	}
 	var commands map[string]Command
-	if err := (strictyaml.Rules{AllowEmpty: true, ListWords: []string{networkNone, networkAny}}).Unmarshal(text, &commands); err != nil {
+	if err := (strictyaml.Rules{AllowEmpty: true, Switches: []string{"level"}, ListWords: []string{networkNone, networkAny}}).Unmarshal(text, &commands); err != nil {
 		return nil, strictyaml.Fault(name, err)
 	}
 	if len(commands) > record.MaxCommands {

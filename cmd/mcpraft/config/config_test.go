@@ -324,3 +324,13 @@ func TestFlagsRepeatTheFilesInOrder(t *testing.T) {
 		t.Errorf("flags = %s, want %s", got, want)
 	}
 }
+
+func TestValuesThatHelmRewritesKeepTheirMeaning(t *testing.T) {
+	l, err := loadBytes([]byte("upstreams: {sandbox: {default: false}}\nsessions: {max_total: 1e+06}"), nil)
+	if err != nil || l.Config.Upstreams.Sandbox.Default != "off" || l.Config.Sessions.MaxTotal != 1_000_000 {
+		t.Errorf("loaded %+v, %v", l, err)
+	}
+	if _, err := loadBytes([]byte("listen: {mcp: {tls: false}}"), nil); err == nil {
+		t.Error("tls: false was accepted")
+	}
+}

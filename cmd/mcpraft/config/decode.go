@@ -187,6 +187,11 @@ var scalarKinds = map[shape][]strictyaml.Kind{
 // scalar decodes a single value.
 func (d *decoder) scalar(n *strictyaml.Node, f field, v reflect.Value, path string) {
 	want := shapeOf(f.typ)
+	if want != text {
+		n = n.AsInt()
+	} else if word := n.AsSwitch(); slices.Contains(f.enum, word.Text) {
+		n = word
+	}
 	if !is(n, scalarKinds[want]...) {
 		d.mismatch(n, want, path)
 		return
@@ -216,6 +221,8 @@ func (d *decoder) mismatch(n *strictyaml.Node, want shape, path string) {
 		found = "a list"
 	case n.Kind == strictyaml.String:
 		found = fmt.Sprintf("the string %q", n.Text)
+	case want == text && n.Kind == strictyaml.Bool:
+		hint = "put the text in quotes; " + strictyaml.BooleanHint
 	case want == text:
 		hint = fmt.Sprintf("put it in quotes: %q", found)
 	}

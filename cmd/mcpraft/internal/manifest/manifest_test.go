@@ -151,3 +151,44 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestRewrittenDocumentsReadTheSame(t *testing.T) {
+	specs := func(files ...File) (list []string) {
+		set, err := Parse(files)
+		if err != nil {
+			t.Fatalf("%s: %v", files, err)
+		}
+		for _, d := range set.Documents {
+			list = append(list, string(d.Spec))
+		}
+		return list
+	}
+	original := File{Data: []byte("kind: grant\nspec: {role: user, subject: anyone, on: [a]}\n---\nkind: upstream\nspec: {pin: off, require_sandbox: off}")}
+	const (
+		grant    = `{"kind": "grant", "spec": {"role": "user", "subject": "anyone", "true": ["a"]}}`
+		upstream = `{"kind": "upstream", "spec": {"pin": false, "require_sandbox": false}}`
+	)
+	for _, files := range [][]File{
+		{{Data: []byte("null\n" + grant + "\n" + upstream)}},
+		{{Data: []byte("[" + grant + "][" + upstream + "]")}},
+		{{Data: []byte(grant + "\n---\n" + upstream + "\n--- null\n...\n")}},
+		{original, {Name: "state/kustomization.yaml", Data: []byte("configMapGenerator: []")}},
+		{{Data: []byte(grant)}, {Name: "kustomization.yaml", Data: []byte(upstream)}},
+	} {
+		if got, want := specs(files...), specs(original); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s reads as %q, want %q", files, got, want)
+		}
+	}
+	for text, want := range map[string]string{
+		"null": "has no documents",
+		grant + "\n" + `{"kind": "a", "kind": "b"}`:   "line 2",
+		strings.Replace(grant, `"a"`, `"a "`, 1):      "invalid spec.on[0]",
+		"apiVersion: v1\nkind: ConfigMap":             "for Kubernetes",
+		"kind: access\nspec:\n  mode:\u00a0open":      "U+00A0",
+		"kind: access\nspec:\n\u00a0\u00a0mode: open": "U+00A0",
+	} {
+		if _, err := parse(text); err == nil || !strings.Contains(err.Error()+fault.As(err).Hint, want) {
+			t.Errorf("%q: error = %v, want %q", text, err, want)
+		}
+	}
+}

@@ -5,8 +5,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -19,6 +21,7 @@ import (
 // of a map, such as metadata.
 var rules = strictyaml.Rules{
 	EmptyLists: []string{"rules", "items", "cache"},
+	Switches:   []string{"pin", "require_sandbox"},
 	Prose:      []string{"description", "reason", "title", "instructions", "comment", ""},
 }
 
@@ -40,10 +43,10 @@ func Parse(files []File) (*Set, error) {
 		if len(nodes) == 0 {
 			return nil, fault.New(fault.Invalid, "%s has no documents", f.Name).WithHint("add a document, or remove the file; to remove all objects of an owner, apply a file with []")
 		}
-		if len(nodes) == 1 && nodes[0].Kind == strictyaml.List { // as export -o json writes
-			nodes = nodes[0].Items
+		if len(files) > 1 && isKustomization(&f, nodes) {
+			continue
 		}
-		for _, n := range nodes {
+		for _, n := range flatten(nodes) {
 			if err := s.add(kinds, &f, n); err != nil {
 				return nil, strictyaml.Fault(f.Name, err)
 			}
@@ -52,7 +55,28 @@ func Parse(files []File) (*Set, error) {
 	return s, nil
 }
 
+// isKustomization reports whether f is the file with which Kustomize packs the other files. It
+// checks the content too, because ignoring a document could prune its object.
+func isKustomization(f *File, nodes []*strictyaml.Node) bool {
+	return strings.HasPrefix(filepath.Base(f.Name), "kustomization.") && len(nodes) == 1 && nodes[0].Get("configMapGenerator") != nil
+}
+
+// flatten replaces each list of documents, as export -o json writes, with its items.
+func flatten(nodes []*strictyaml.Node) (documents []*strictyaml.Node) {
+	for _, n := range nodes {
+		if n.Kind == strictyaml.List {
+			documents = append(documents, n.Items...)
+		} else {
+			documents = append(documents, n)
+		}
+	}
+	return documents
+}
+
 func (s *Set) add(kinds []adminapi.DocumentKind, f *File, n *strictyaml.Node) error {
+	if n.Get("spec") == nil && (n.Get("apiVersion") != nil || strings.HasPrefix(filepath.Base(f.Name), "kustomization.")) {
+		return errorAt(n, "move it out of the directory, or name the files to apply with -f", "the document is for Kubernetes, Kustomize or Helm, not for mcpraft")
+	}
 	var head struct {
 		Kind, Name string
 		Spec       any
