@@ -169,6 +169,8 @@ func (p *parser) node(y *yaml.Node, path string, depth int) (n *Node, err error)
 		return nil, n.errorf("", "the file is nested more than %d levels deep", maxDepth)
 	case y.Tag == "!!merge" && y.Value == "<<" && y.Style == yaml.TaggedStyle: // as yq writes a merge key
 		n.Kind, n.Text, n.merge = String, y.Value, true
+	case y.Tag == "!!timestamp" && printedTime.MatchString(y.Value): // as PyYAML writes a time inside { }
+		p.scalar(y, n)
 	case y.Style&yaml.TaggedStyle != 0 || y.Tag == "!":
 		return nil, n.errorf("put text that starts with ! in quotes, as in '!text'", "%s starts with !, which YAML reads as a tag and drops", n.name())
 	case y.Kind == yaml.AliasNode:

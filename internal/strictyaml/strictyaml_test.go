@@ -107,6 +107,7 @@ var accepted = map[string]string{
 	"name: 1e+06\ncount: 100.0\nbig: 1.234567e+06":                 `{"name":"1e+06","big":1234567,"count":100}`,
 	"name: false\npin: false":                                      `{"name":"false","pin":"off"}`,
 	"until: 2027-03-04 10:00:00+00:00":                             `{"until":"2027-03-04T10:00:00Z"}`,
+	"{until: !!timestamp '2027-03-04 10:00:00Z'}":                  `{"until":"2027-03-04T10:00:00Z"}`,
 	"!!merge <<: {name: a}":                                        `{"name":"a"}`,
 	"title: ''\nrules: []":                                         `{"rules":[]}`,
 	"title: a # b\nname: c#d #e":                                   `{"name":"c#d","title":"a"}`,
