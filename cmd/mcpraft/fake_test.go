@@ -187,6 +187,7 @@ func (f *fakeCluster) handler(node string) http.Handler {
 		return adminapi.Credential{Name: r.PathValue("name"), CredentialSpec: adminapi.CredentialSpec{Kind: record.CredentialHeader, Header: header}}, nil
 	})
 	handle("DELETE /v1/credentials/{name}", true, f.removeCredential)
+	handle("POST /v1/apply", false, planImport)
 	f.fakeTokens(handle)
 	f.fakeVirtuals(handle)
 	f.fakeLimits(handle)

@@ -182,10 +182,11 @@ await page.keyboard.press('Escape');
 step('import servers');
 await go(page, '#/servers');
 await click(page, 'Import');
-await dialog.getByLabel('Client configuration').fill(JSON.stringify({ mcpServers: { 'My Wiki': { url: demoURL, headers: { A: '1', B: '2' } }, files: { command: 'npx' } } }));
+await dialog.getByLabel('Client configuration').fill(JSON.stringify({ mcpServers: { 'My Wiki': { url: demoURL, headers: { A: '1', B: '2' } }, files: { command: 'npx' },
+	off: { url: demoURL, disabled: true }, key: { url: demoURL, headers: { A: 'Bearer $KEY' } }, some: { url: demoURL, excludeTools: ['add'] } } }));
 await click(dialog, 'Import 1 server');
 await dialog.getByText('Imported').waitFor();
-await dialog.getByText('Skipped').waitFor();
+await dialog.getByText('Skipped').nth(3).waitFor();
 assert.equal((await api('GET', '/v1/upstreams/my-wiki')).credential, 'header-my-wiki');
 await page.keyboard.press('Escape');
 

@@ -64,6 +64,7 @@ type Entry struct {
 	Env       map[string]string
 	EnvFile   string     // file with more variables, see [Variables]; read-only
 	Unset     []string   // variables to omit from EnvFile; read-only
+	Optional  []string   // keys of Env and Headers that are omitted if their ${NAME} is not set; read-only
 	Dir       string     // working directory, "" for the client's; read-only
 	Disabled  bool       // read-only
 	Tools     ToolFilter // read-only

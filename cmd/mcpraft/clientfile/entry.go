@@ -3,6 +3,7 @@ package clientfile
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,9 @@ type members struct {
 	remaining map[string]any
 	err       error
 }
+
+// shellSyntax matches a command line that splitting at spaces would change.
+var shellSyntax = regexp.MustCompile(`["'|<>]|&&|; |\{[^}]* `)
 
 // readEntry parses an entry from any client's file.
 func readEntry(value any) (Entry, error) {
@@ -36,7 +40,7 @@ func readEntry(value any) (Entry, error) {
 	}
 	command := m.texts("command", "cmd", "path")
 	if args := m.texts("args"); len(command) > 0 {
-		if words := strings.Fields(command[0]); len(command)+len(args) == 1 && len(words) > 1 && !strings.ContainsAny(words[0], `/\"'`) {
+		if words := strings.Fields(command[0]); len(command)+len(args) == 1 && len(words) > 1 && !strings.ContainsAny(words[0], `/\`) && !shellSyntax.MatchString(command[0]) {
 			command = words // a whole command line, such as "npx -y server"
 		}
 		e.Command, e.Args = command[0], append(command[1:], args...)
@@ -71,15 +75,23 @@ func (m *members) variables(e *Entry) {
 		e.Headers = with(e.Headers, "Authorization", "Bearer ${"+name+"}")
 	}
 	headers, _ := m.pairs("env_http_headers")
-	for header, name := range headers {
-		e.Headers = with(e.Headers, header, "${"+name+"}")
+	for _, header := range slices.Sorted(maps.Keys(headers)) {
+		if fixed, ok := e.Headers[header]; ok {
+			e.Headers[header] = "${" + headers[header] + ":-" + fixed + "}"
+		} else {
+			e.Headers, e.Optional = with(e.Headers, header, "${"+headers[header]+"}"), append(e.Optional, header)
+		}
 	}
+	optional := m.peek("env_vars") != nil // Goose requires its env_keys
 	list, _ := m.take("env_vars", "env_keys").([]any)
 	for _, v := range list {
 		if table, ok := v.(map[string]any); ok {
 			v = table["name"]
 		}
 		if name, ok := v.(string); ok {
+			if _, fixed := e.Env[name]; optional && !fixed {
+				e.Optional = append(e.Optional, name)
+			}
 			e.Env = with(e.Env, name, "${"+name+"}")
 		}
 	}

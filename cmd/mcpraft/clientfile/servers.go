@@ -3,6 +3,7 @@ package clientfile
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/tailscale/hujson"
@@ -35,6 +36,9 @@ func Servers(doc []byte) ([]Named, error) {
 // lists holds the keys under which clients store their servers.
 var lists = []string{"mcpServers", "servers", "context_servers", "mcp", "mcp.servers", "amp.mcpServers", "extensions"}
 
+// geminiSettings are the keys that Gemini CLI stores under "mcp".
+var geminiSettings = []string{"allowed", "excluded", "serverCommand"}
+
 // serversIn parses every server list in object and reports whether it found any.
 func serversIn(object *hujson.Object) (all []Named, found bool) {
 	for _, key := range lists {
@@ -47,6 +51,7 @@ func serversIn(object *hujson.Object) (all []Named, found bool) {
 			if inner, isObject := object.Members[i].Value.Value.(*hujson.Object); isObject && member(inner, "servers") >= 0 {
 				list, ok = listed(&inner.Members[member(inner, "servers")].Value)
 			}
+			list = slices.DeleteFunc(list, func(s Named) bool { return s.Odd != "" && slices.Contains(geminiSettings, s.Name) })
 		}
 		all, found = append(all, list...), found || ok
 	}

@@ -8,8 +8,16 @@ import { Field } from '../ui/inputs.js';
 import { server } from './server.js';
 
 const maxEntries = 100;
+const placeholder = /\$\{|\{(env|file):|[" =:/](\$[A-Z_][A-Z0-9_]*|%[A-Z_][A-Z0-9_]{2,}%)[" :/&@]|<(YOUR|[Yy]our)[\w -]+>/;
 
 /** @typedef {{name: string, spec?: any, problem?: string}} Entry */
+
+/** isDisabled reports whether a file disables a server. @param {any} file @param {string} key @param {any} entry @returns {boolean} */
+function isDisabled(file, key, entry) {
+	const allowed = [file.mcp?.allowed ?? file.allowMCPServers ?? []].flat();
+	const excluded = [file.mcp?.excluded ?? file.excludeMCPServers ?? []].flat();
+	return entry?.disabled === true || entry?.enabled === false || excluded.includes(key) || (allowed.length > 0 && !allowed.includes(key));
+}
 
 /** parse returns the servers in a configuration file. @param {string} text @returns {{entries: Entry[], error?: string}} */
 function parse(text) {
@@ -23,10 +31,12 @@ function parse(text) {
 	if (!servers.length || servers.length > maxEntries) return { entries: [], error: `The file must have 1 to ${maxEntries} entries under mcpServers or servers.` };
 	return { entries: servers.map(([key, entry]) => {
 		const name = key.toLowerCase().replace(/[^a-z0-9]+/g, '-').slice(0, 16).replace(/^-|-$/g, '');
-		const url = entry?.url ?? entry?.serverUrl;
+		const url = entry?.httpUrl ?? entry?.url ?? entry?.serverUrl;
 		const headers = Object.entries(entry?.headers ?? {});
+		if (isDisabled(file, key, entry)) return { name, problem: 'Disabled in the file' };
 		if (typeof url !== 'string') return { name, problem: 'Import stdio servers with the CLI' };
-		if (JSON.stringify([url, headers]).includes('${')) return { name, problem: 'Replace the variables with their values' };
+		if (placeholder.test(JSON.stringify([url, headers]))) return { name, problem: 'Replace the variables with their values' };
+		if (Object.keys(entry).some((setting) => /tools$/i.test(setting))) return { name, problem: 'Import servers with tool filters with the CLI' };
 		const auth = headers.length ? { auth: 'header', header: headers.map(([header]) => header).join(), secret: headers.map(([, value]) => value).join('\n') } : { auth: 'none' };
 		return { name, spec: { transport: entry.type === 'sse' ? 'sse' : 'http', url, ...auth } };
 	}) };

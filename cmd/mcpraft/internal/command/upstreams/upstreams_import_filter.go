@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/workspace"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -43,7 +44,7 @@ func filterCommands(alias string, f clientfile.ToolFilter) []string {
 
 // addFiltered hides the tools that the file disables and then adds the server. Every node applies
 // the changes in this order, so the tools are never callable.
-func (r *importRun) addFiltered(ctx context.Context, from cli.Workspace, s clientfile.Named, i *imported) error {
+func (r *importRun) addFiltered(ctx context.Context, from workspace.Workspace, s clientfile.Named, i *imported) error {
 	alias, hidden := i.Alias, false
 	defer func() {
 		if hidden && i.Alias == "" {

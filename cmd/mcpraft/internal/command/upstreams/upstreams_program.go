@@ -32,16 +32,22 @@ func checkProgram(cmd *cobra.Command, program []string) error {
 	if len(program) == 0 {
 		return nil
 	}
-	name, _, assigned := strings.Cut(program[0], "=")
+	name, _, _ := strings.Cut(program[0], "=")
 	_, err := exec.LookPath(program[0])
 	switch {
 	case err == nil:
-	case assigned && !strings.Contains(name, "/"):
+	case isAssignment(program[0]):
 		return cli.UsageError(cmd, fmt.Errorf("%s is an environment variable, not a program: pass it before -- as --env %s", name, shell.Quote(name+"=VALUE")))
 	case len(program) == 1 && strings.Contains(program[0], " "):
 		return cli.UsageError(cmd, fmt.Errorf("program %q not found: after --, do not quote the program and its arguments as one string", program[0]))
 	}
 	return nil
+}
+
+// isAssignment reports whether a shell would read word as NAME=VALUE instead of as a program.
+func isAssignment(word string) bool {
+	name, _, assigned := strings.Cut(word, "=")
+	return assigned && !strings.Contains(name, "/")
 }
 
 // maxVariables limits the size of an --env-file, in bytes.

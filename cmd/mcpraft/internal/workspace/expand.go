@@ -1,0 +1,197 @@
+package workspace
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+)
+
+// A Placeholder is a reference that has no value and was left in place.
+type Placeholder struct {
+	Text     string // as in the file
+	Problem  string // completes "Text, which"
+	Variable string // the environment variable that would provide the value, or ""
+	Prompted bool   // the client gets the value from the user or from its own settings
+}
+
+// An Expansion is a server with its variables substituted.
+type Expansion struct {
+	clientfile.Named
+	Unresolved []Placeholder // without duplicates; the server must not be stored if there are any
+	Files      []string      // files whose content was substituted
+	Omitted    []string      // optional headers and variables that have no value
+}
+
+var (
+	// reference matches the syntax of every client, so that a reference is reported even in the file
+	// of a client that does not expand it.
+	reference = regexp.MustCompile(`\$\{\{[^{}]*\}\}|(?:\$\{|\{(?:env|file):)(?:[^{}]|\{[^{}]*\})+\}|\$[A-Za-z_]\w*|` +
+		`%[A-Z_][A-Z0-9_]{2,}%|<(?i:your)[\w -]+>`)
+
+	variable = regexp.MustCompile(`^\$?\{\s*(?:env:\s*)?(/|[A-Za-z_]\w*)\s*(:-(.*))?\}$`)
+	prompt   = regexp.MustCompile(`^\$\{[A-Za-z_]\w*:[A-Za-z_][^{}]*?(:-(.*))?\}$`)
+	secret   = regexp.MustCompile(`^\$\{\{\s*secrets\.(\w+)\s*\}\}$`)
+)
+
+const notSet = "is not set in the environment"
+
+// A field is a kind of value. Clients expand different references in each.
+type field int
+
+const (
+	request field = iota // a URL or a header
+	process              // a variable, a path or an argument of one word
+	script               // a longer argument, in which a shell may expand the remaining references
+)
+
+type expander struct {
+	*Workspace
+	Expansion
+	own map[string]string // the server's environment, once it is expanded
+}
+
+// Expand substitutes variables as the client does, from the server's environment first and then
+// from ours. It never expands a substituted value again.
+func (w *Workspace) Expand(s clientfile.Named) Expansion {
+	x := expander{Workspace: w, Expansion: Expansion{Named: s}}
+	x.Env = x.values(s.Env, process)
+	x.own, x.Args = x.Env, slices.Clone(s.Args)
+	x.URL, x.Headers = x.text(s.URL, request), x.values(s.Headers, request)
+	for _, path := range []*string{&x.Command, &x.Dir, &x.EnvFile} {
+		*path = w.expandHome(x.text(*path, process))
+	}
+	for i, arg := range s.Args {
+		in := process
+		if strings.ContainsAny(arg, " \n") || i > 0 && strings.HasSuffix(s.Command, "sh") {
+			in = script
+		}
+		if i > 0 && s.Args[i-1] == "--header" { // of a bridge such as mcp-remote
+			in = process
+		}
+		x.Args[i] = w.expandHome(x.text(arg, in))
+	}
+	return x.Expansion
+}
+
+func (x *expander) values(from map[string]string, in field) map[string]string {
+	out := make(map[string]string, len(from))
+	for _, name := range slices.Sorted(maps.Keys(from)) {
+		if !x.Literal && slices.Contains(x.Optional, name) && x.value(strings.Trim(from[name], "${}")) == "" {
+			x.Omitted = append(x.Omitted, name)
+		} else {
+			out[name] = x.text(from[name], in)
+		}
+	}
+	return out
+}
+
+func (x *expander) text(from string, in field) string {
+	var out strings.Builder
+	end := 0
+	for _, at := range reference.FindAllStringIndex(from, -1) {
+		found := from[at[0]:at[1]]
+		out.WriteString(from[end:at[0]])
+		if end = at[1]; strings.HasSuffix(found, "}") {
+			out.WriteString(x.braced(found, in))
+		} else {
+			alone := (at[0] == 0 || strings.ContainsAny(from[at[0]-1:at[0]], " =:/")) && (end == len(from) || strings.ContainsAny(from[end:end+1], ` :/\&@`))
+			out.WriteString(x.bare(found, alone, in))
+		}
+	}
+	return out.String() + from[end:]
+}
+
+// braced returns the value of a reference with braces.
+func (x *expander) braced(found string, in field) string {
+	if in == script && found[0] == '{' && x.client != opencode { // such as an object in JavaScript
+		return found
+	}
+	if path, ok := strings.CutPrefix(strings.TrimPrefix(found, "$"), "{file:"); ok && !variable.MatchString(found) {
+		return x.file(found, strings.TrimSuffix(path, "}"))
+	}
+	if part := variable.FindStringSubmatch(found); part != nil {
+		if value, ok := x.lookup(found, part[1]); ok {
+			return value
+		}
+		if part[2] != "" {
+			return x.text(part[3], in)
+		}
+		return x.unset(found, part[1])
+	}
+	if part := secret.FindStringSubmatch(found); part != nil {
+		if value := x.continueSecret(part[1]); value != "" && !x.Literal {
+			return value
+		}
+		return x.unset(found, part[1])
+	}
+	switch part := prompt.FindStringSubmatch(found); {
+	case part != nil && part[1] != "":
+		return x.text(part[2], in)
+	case part != nil && !strings.HasPrefix(found, "${workspaceFolder"):
+		return x.report(Placeholder{Text: found, Problem: notSet, Prompted: true})
+	case part == nil && in == script && !strings.HasPrefix(found, "${{"): // such as ${NAME%%.*}
+		return found
+	}
+	return x.report(Placeholder{Text: found, Problem: "mcpraft cannot expand"})
+}
+
+// bare returns the value of a reference without braces. The same characters occur in passwords and
+// URLs, so it reports only an evident placeholder. alone is set if found is a whole word.
+func (x *expander) bare(found string, alone bool, in field) string {
+	upper := found == strings.ToUpper(found)
+	if found[0] == '$' && (x.client == gemini || x.client == goose && in == request) {
+		if value, ok := x.lookup(found, found[1:]); ok {
+			return value
+		}
+		if in != script && (alone || upper) {
+			return x.unset(found, found[1:])
+		}
+	}
+	if in != script && (found[0] == '<' || alone && upper) {
+		return x.report(Placeholder{Text: found, Problem: "looks like a placeholder, but has no value in this kind of file"})
+	}
+	return found
+}
+
+func (x *expander) lookup(found, name string) (string, bool) {
+	value, ok := x.own[name]
+	switch {
+	case ok && x.Literal && found[0] == '$':
+		return found, true
+	case ok:
+		return value, !x.Literal
+	}
+	value = x.value(name)
+	return value, value != ""
+}
+
+// file returns the content of a file, but only for a client that would also read the file.
+func (x *expander) file(found, path string) string {
+	if x.Literal || x.client != opencode && x.client != windsurf {
+		return x.report(Placeholder{Text: found, Problem: "only opencode.json and Windsurf's mcp_config.json can use"})
+	}
+	value, err := x.fileValue(x.text(path, script))
+	if err != nil {
+		return x.report(Placeholder{Text: found, Problem: "cannot be read: " + err.Error()})
+	}
+	x.Files = append(x.Files, path)
+	return value
+}
+
+func (x *expander) unset(found, name string) string {
+	if strings.HasPrefix(name, "workspace") {
+		name = ""
+	}
+	return x.report(Placeholder{Text: found, Problem: notSet, Variable: name})
+}
+
+// report records p and returns the text that stays in place.
+func (x *expander) report(p Placeholder) string {
+	if !slices.Contains(x.Unresolved, p) {
+		x.Unresolved = append(x.Unresolved, p)
+	}
+	return p.Text
+}

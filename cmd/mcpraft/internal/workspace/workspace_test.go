@@ -1,0 +1,87 @@
+package workspace
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+)
+
+// open returns the workspace of a file in a new home directory that has the given files.
+func open(t *testing.T, file string, files map[string]string) Workspace {
+	t.Helper()
+	home := t.TempDir()
+	for name, text := range files {
+		path := filepath.Join(home, name)
+		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.WriteFile(path, []byte(strings.ReplaceAll(text, "HOME", home)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	env := map[string]string{"KEY": "k", "NAME": "key", "ODD": "${KEY}$KEY"}
+	return Open(filepath.Join(home, file), []byte(files[file]), home, func(name string) string { return env[name] })
+}
+
+func TestHeadersExpandAsInTheClient(t *testing.T) {
+	const unresolved = ""
+	files := map[string]string{
+		"p/key": "from file\n", "p/.env": "DOT=project", ".continue/.env": "KEY=secret",
+		"goose.yaml": "extensions: {}", "p/copy.json": `{"mcp": {"a": {"type": "remote"}}}`,
+	}
+	for file, values := range map[string]map[string]string{
+		"p/opencode.json":         {"{env:KEY}": "k", "{file:key}": "from file", "{file:~/p/{env:NAME}}": "from file", "{env:NO}": unresolved, "{file:no}": unresolved, "{file:.}": unresolved},
+		"p/copy.json":             {"{file:key}": "from file"},
+		"mcp_config.json":         {"${file:~/p/key}": "from file", "${env:KEY}": "k"},
+		"p/.gemini/settings.json": {"Bearer $KEY": "Bearer k", "$DOT": "project", "$ODD": "${KEY}$KEY", "pa$word": "pa$word", "a-$NO": unresolved, "$no": unresolved},
+		"goose.yaml":              {"$OWN ${ OWN }": "own own", "$NO": unresolved},
+		"p/.continue/config.yaml": {"${{ secrets.KEY }}": "secret", "${{secrets.DOT}}": "project", "${{ secrets.NO }}": unresolved, "${{ inputs.a }}": unresolved},
+		"p/.mcp.json": {
+			"${NO:-${KEY}}": "k", "a$KEY": "a$KEY", "%C3%A9A%20": "%C3%A9A%20", `{"a":1}`: `{"a":1}`, "${NO:-${NONE}}": unresolved, "Bearer $KEY": unresolved,
+			"%KEY%": unresolved, "{file:key}": unresolved, "${user_config.key}": unresolved, "${input:1}": unresolved, "<YOUR_TOKEN>": unresolved,
+		},
+	} {
+		w := open(t, file, files)
+		for text, want := range values {
+			x := w.Expand(clientfile.Named{Entry: clientfile.Entry{Headers: map[string]string{"H": text}, Env: map[string]string{"OWN": "own"}}})
+			if (len(x.Unresolved) > 0) != (want == unresolved) || want != unresolved && x.Headers["H"] != want {
+				t.Errorf("%s: %q is %q with %v, want %q", file, text, x.Headers["H"], x.Unresolved, want)
+			}
+		}
+	}
+}
+
+func TestLiteralExpansionRevealsNoSecret(t *testing.T) {
+	w := open(t, "opencode.json", map[string]string{"key": "hidden", ".continue/.env": "A=hidden"})
+	w.Literal = true
+	x := w.Expand(clientfile.Named{Entry: clientfile.Entry{Args: []string{"{file:key}", "${{ secrets.A }}", "{env:OWN}"}, Env: map[string]string{"OWN": "hidden"}}})
+	if args, _ := json.Marshal(x.Args); strings.Contains(string(args), "hidden") || len(x.Unresolved) != 3 {
+		t.Errorf("args = %s with %v", args, x.Unresolved)
+	}
+}
+
+func TestSwitchesOutsideAnEntryDisableItsServer(t *testing.T) {
+	const settings = "p/.gemini/settings.json"
+	for _, c := range []struct{ file, in, text string }{
+		{settings, settings, `{"mcp": {"allowed": ["a"]}} // comment` + "\n"},
+		{settings, settings, `{"mcp": {"allowed": [], "excluded": ["B"]}}`},
+		{settings, settings, `{"allowMCPServers": ["a", "B"], "excludeMCPServers": ["B"]}`},
+		{settings, ".gemini/settings.json", `{"mcp": {"excluded": ["B"]}}`},
+		{settings, ".gemini/" + geminiEnablement, `{"b": {"enabled": false}}`},
+		{"p/.mcp.json", "p/.claude/settings.local.json", `{"disabledMcpjsonServers": ["B"]}`},
+		{"p/.mcp.json", ".claude.json", `{"projects": {"HOME/p": {"disabledMcpServers": ["B"]}, "HOME": {"disabledMcpServers": ["a"]}}}`},
+	} {
+		w, servers := open(t, c.file, map[string]string{c.in: c.text}), []clientfile.Named{{Name: "a"}, {Name: "B"}}
+		if _, err := w.Disable(servers); err != nil || servers[0].Disabled || !servers[1].Disabled {
+			t.Errorf("%v: %+v, %v", c, servers, err)
+		}
+	}
+	w := open(t, ".mcp.json", map[string]string{".claude/settings.json": "{"})
+	if _, err := w.Disable(nil); err == nil {
+		t.Error("an invalid settings file was ignored")
+	}
+}
