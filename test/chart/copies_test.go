@@ -5,6 +5,7 @@ import (
 	"flag"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -37,6 +38,7 @@ func TestCopiesOfSamplesAreTheSamples(t *testing.T) {
 	var config map[string]any
 	check(t, json.Unmarshal([]byte(read(t, root+"/docs/samples/mcpraft.schema.json")), &config))
 	dropProse(config)
+	allowBooleans(config)
 	line := `  "$defs": {"config": ` + string(must(json.Marshal(config))) + "}"
 	file := chartDir + "/values.schema.json"
 	hold(t, file, regexp.MustCompile(`(?m)^  "\$defs": .*$`).ReplaceAllLiteralString(read(t, file), line))
@@ -53,6 +55,24 @@ func dropProse(schema map[string]any) {
 				delete(schema, key)
 			}
 		}
+	}
+}
+
+// allowBooleans admits the Booleans into which Helm turns on and off, because a schema error cannot
+// name that cause. A node accepts them in an enum, and templates/checks.yaml explains them for tls.
+func allowBooleans(schema map[string]any) {
+	for key, value := range schema {
+		inner, _ := value.(map[string]any)
+		if enum, _ := inner["enum"].([]any); slices.Contains(enum, "off") {
+			if slices.Contains(enum, "on") {
+				enum = append(enum, true)
+			}
+			inner["enum"] = append(enum, false)
+			delete(inner, "type")
+		} else if key == "tls" && inner["type"] == "string" {
+			inner["type"] = []string{"string", "boolean"}
+		}
+		allowBooleans(inner)
 	}
 }
 

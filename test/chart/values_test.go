@@ -144,6 +144,10 @@ func TestWhatCannotWorkGetsASentence(t *testing.T) {
 		{values: "storage: {size: 0Gi}", want: `invalid storage.size "0Gi"`},
 		{values: "storage: {size: 10}", want: `invalid storage.size "10"`},
 		{values: "storage: {size: 10GB}", want: `invalid storage.size "10GB"`},
+		{values: "config: {listen: {admin: {tls: off}}}", want: `write "off" in quotes`},
+		{values: "extraContainers: [{name: mcpraft, image: a}]", want: "already has a container named mcpraft"},
+		{values: "{extraContainers: [{name: a, image: a}], extraInitContainers: [{name: a, image: a}]}", want: "already has a container named a"},
+		{values: "extraInitContainers: [{name: a}]", want: "'image'"},
 		{values: "storage: {enabled: false}", want: "'enabled' not allowed"},
 		{values: "image: {repository: 'example.org/mcpraft:v1'}", want: "Set the tag in image.tag"},
 		{values: "image: {tag: 1.10}", want: "'/image/tag': got number, want string"},
@@ -192,4 +196,20 @@ func equal[T any](t *testing.T, what string, got, want T) {
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("%s: got %v, want %v", what, got, want)
 	}
+}
+
+func TestPodsGetExtraContainersAndTheRuntimesImage(t *testing.T) {
+	objects := decode(t, render(t, `
+image: {tag: v1, runtimes: true}
+extraInitContainers: [{name: fetch, image: a}]
+extraContainers: [{name: sync, image: b, securityContext: {runAsUser: 1000000}}]
+repair: {stop: true, args: [offline, status]}
+`).manifest())
+	pod, repair := find[*apps.StatefulSet](t, objects, "mcpraft").Spec.Template.Spec, find[*core.Pod](t, objects, "mcpraft-repair").Spec
+	node := pod.Containers[0]
+	equal(t, "tag", strings.Split(node.Image, ":")[1], "v1-runtimes")
+	equal(t, "init containers", pod.InitContainers, []core.Container{{Name: "fetch", Image: "a", SecurityContext: node.SecurityContext}})
+	equal(t, "sidecars", pod.Containers[1:], []core.Container{{Name: "sync", Image: "b", SecurityContext: &core.SecurityContext{RunAsUser: new(int64(1000000))}}})
+	equal(t, "init containers of the repair pod", repair.InitContainers, pod.InitContainers)
+	equal(t, "containers of the repair pod", len(repair.Containers), 1)
 }

@@ -12,7 +12,8 @@ fullnameOverride: ""
 image:
   repository: ghcr.io/mcpraft/mcpraft
   tag: "" # defaults to the chart's appVersion
-  digest: "" # sha256:...; overrides the tag
+  runtimes: false # use TAG-runtimes, which has Node.js, Python, uv and git for stdio servers
+  digest: "" # sha256:...; overrides tag and runtimes
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
@@ -31,6 +32,7 @@ config:
 # A list of documents with kind, name and spec, or a string of YAML documents, as from
 # --set-file state=cluster.yaml. false mounts no state directory, and [] mounts an empty one.
 # A change from or to false causes a rolling restart, but a change to the documents does not.
+# In a list, quote text that Helm would read as a Boolean or a number, such as "no" or "1.10".
 state: false
 # Existing Secrets that documents can refer to, as value_file: /etc/mcpraft-state/secrets/NAME/KEY.
 # A change to this list causes a rolling restart, but a change to the data of a Secret does not.
@@ -93,6 +95,10 @@ podAnnotations: {}
 extraEnv: []
 extraVolumes: []
 extraVolumeMounts: []
+# Containers that run next to the node, and before it. The repair pod has only the init containers.
+# A container without a securityContext gets the node's, which has a read-only root file system.
+extraContainers: []
+extraInitContainers: []
 
 # Use cert-manager to issue and renew the certificates.
 # The Secret then needs only the key file and the token.

@@ -58,7 +58,7 @@ state:
 
 {{/* Returns http or https. Takes (list $ "mcp") or (list $ "admin"). */}}
 {{- define "mcpraft.scheme" -}}
-{{ dig "listen" (last .) "tls" "" (include "mcpraft.config" (first .) | fromYaml) | eq "off" | ternary "http" "https" }}
+{{ dig "listen" (last .) "tls" "" (include "mcpraft.config" (first .) | fromYaml) | toString | eq "off" | ternary "http" "https" }}
 {{- end }}
 
 {{/* The port for MCP over TCP, or empty if that listener is disabled. */}}

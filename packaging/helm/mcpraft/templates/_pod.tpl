@@ -9,6 +9,24 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 {{ dict $key . | toYaml }}
 {{- end }}
 {{- end }}
+{{- with .Values.extraInitContainers }}
+initContainers: {{- include "mcpraft.extraContainers" . | nindent 2 }}
+{{- end }}
+{{- end }}
+
+{{- define "mcpraft.securityContext" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* Takes a list of containers. The default keeps the pod within the restricted Pod Security Standard. */}}
+{{- define "mcpraft.extraContainers" -}}
+{{- $containers := deepCopy . }}
+{{- range $containers }}
+{{- $_ := set . "securityContext" (.securityContext | default (include "mcpraft.securityContext" . | fromYaml)) }}
+{{- end }}
+{{- toYaml $containers }}
 {{- end }}
 
 {{- define "mcpraft.container" -}}
@@ -16,15 +34,14 @@ securityContext: {{- toYaml .Values.podSecurityContext | nindent 2 }}
 name: mcpraft
 {{- if $image.digest }}
 image: {{ $image.repository }}@{{ $image.digest }}
+{{- else if $image.runtimes }}
+image: {{ $image.repository }}:{{ $image.tag | default .Chart.AppVersion | trimSuffix "-runtimes" }}-runtimes
 {{- else }}
 image: {{ $image.repository }}:{{ $image.tag | default .Chart.AppVersion }}
 {{- end }}
 imagePullPolicy: {{ $image.pullPolicy }}
 terminationMessagePolicy: FallbackToLogsOnError
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+securityContext: {{- include "mcpraft.securityContext" . | nindent 2 }}
 resources: {{- toYaml .Values.resources | nindent 2 }}
 volumeMounts:
   - {name: data, mountPath: /var/lib/mcpraft}

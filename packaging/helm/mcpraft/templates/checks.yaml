@@ -43,6 +43,9 @@
 {{- $config := include "mcpraft.config" . | fromYaml }}
 {{- $profiles := dig "tls" "profiles" dict $config | default dict | keys | concat (list "node" "off") }}
 {{- range $port, $listener := omit $config.listen "peer" }}
+  {{- if and $listener (kindIs "bool" $listener.tls) }}
+    {{- fail (printf "invalid config.listen.%s.tls: must be a string, but Helm reads an unquoted off as false. For plaintext, write \"off\" in quotes." $port) }}
+  {{- end }}
   {{- if and $listener $listener.addr (not (has $listener.tls $profiles)) }}
     {{- fail (printf "invalid config.listen.%s.tls %q: must be node (the pod's certificate), \"off\" (plaintext) or a profile in config.tls.profiles." $port ($listener.tls | default "")) }}
   {{- end }}
@@ -70,6 +73,14 @@
   {{- if hasKey ($.Values.podLabels | default dict) $label }}
     {{- fail (printf "invalid podLabels: must not include %s, which the chart uses to select its pods." $label) }}
   {{- end }}
+{{- end }}
+
+{{- $containers := list "mcpraft" }}
+{{- range concat (.Values.extraInitContainers | default list) (.Values.extraContainers | default list) }}
+  {{- if has .name $containers }}
+    {{- fail (printf "invalid extraContainers or extraInitContainers: the pod already has a container named %s. Choose another name." .name) }}
+  {{- end }}
+  {{- $containers = append $containers .name }}
 {{- end }}
 
 {{- range .Values.extraVolumeMounts }}

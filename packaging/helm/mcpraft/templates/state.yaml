@@ -7,6 +7,8 @@
   {{- range .Values.state }}
     {{- $text = print $text "---\n" (toYaml .) "\n" }}
   {{- end }}
+  {{- /* Helm has read the key on as a Boolean. No other key with a list can have become "true". */}}
+  {{- $text = regexReplaceAll "(?m)^([ -]+)\"true\":(\n +- )" $text "${1}\"on\":${2}" }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

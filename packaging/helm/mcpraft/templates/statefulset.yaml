@@ -91,6 +91,9 @@ spec:
           lifecycle:
             preStop: # new connections arrive until every machine learns that the pod is terminating
               sleep: {seconds: 5}
+        {{- with .Values.extraContainers }}
+        {{- include "mcpraft.extraContainers" . | nindent 8 }}
+        {{- end }}
       volumes: {{- include "mcpraft.volumes" . | nindent 8 }}
   volumeClaimTemplates:
     - apiVersion: v1
