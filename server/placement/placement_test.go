@@ -439,3 +439,17 @@ func TestCommandThatNoNodeHasIsRefusedAtOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestDrainingChildrenLeaveRoomForTheirSuccessors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "n1", "n2", "n3")
+		c.newUpstream()
+		settle()
+		alias, _, _ := record.ParseChildClaim(child)
+		for _, slot := range []string{"1", "sab-cd", "0"} { // a larger shared pool, per_session, shared
+			if _, err := c.nodes[0].find(record.ChildClaim(alias, slot), 1); err != nil {
+				t.Errorf("slot %s: %v", slot, err)
+			}
+		}
+	})
+}

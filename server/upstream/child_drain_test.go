@@ -24,6 +24,7 @@ type changingCluster struct {
 	t      *testing.T
 	dir    string
 	rec    atomic.Pointer[record.Upstream]
+	stale  atomic.Pointer[record.Upstream] // if set, the record that n1 sees
 	claims *clusterClaims
 	n1, n2 *upstream.Upstreams
 	tasks  sync.WaitGroup
@@ -62,7 +63,12 @@ func newChangingCluster(t *testing.T, rec record.Upstream) *changingCluster {
 		c.claims.changes[name] = make(chan struct{}, 1)
 		runner := process.NewRunner(process.Config{})
 		u := upstream.New(upstream.Config{
-			Lookup: func(string) (record.Upstream, error) { return *c.rec.Load(), nil },
+			Lookup: func(string) (record.Upstream, error) {
+				if stale := c.stale.Load(); stale != nil && name == "n1" {
+					return *stale, nil
+				}
+				return *c.rec.Load(), nil
+			},
 			Children: upstream.Children{
 				Self: name, Claims: placingClaims{nodeClaims{c.claims, name}}, Changes: c.claims.changes[name], Peers: peers[name], Runner: runner,
 				Command: func(wanted string) (process.Command, bool) { return command, wanted != "other" || name == "n2" },
@@ -164,6 +170,10 @@ func TestSurplusProcessFinishesItsCalls(t *testing.T) {
 			if c.change(edit); pidOf(t, c.n2, ann) == before {
 				t.Error("a new call reached the surplus process")
 			}
+			for range 2 { // so that one reconciliation has seen every claim
+				c.claims.give("stdio/kid/9", "n1")
+				waitUntil(t, "a reconciliation", func() bool { return c.claims.holder("stdio/kid/9") == "" })
+			}
 			c.write("done", "")
 			if err := running(); err != nil {
 				t.Error(err)
@@ -179,6 +189,15 @@ func TestPoolChangeRetainsTheOtherProcesses(t *testing.T) {
 	c.change(func(u *record.Upstream) { u.Pool.Size = 2 })
 	if c.change(func(u *record.Upstream) { u.Pool.Size = 1 }); pidOf(t, c.n2, ann) != before {
 		t.Error("the process was restarted")
+	}
+}
+
+func TestCallDoesNotReachTheOutdatedProcessOfALaggingNode(t *testing.T) {
+	c := newChangingCluster(t, record.Upstream{})
+	c.stale.Store(c.rec.Load())
+	c.change(func(u *record.Upstream) { pinVersion(u); u.FailoverTimeout = 50 })
+	if _, err := do(t, c.n2, ann, "pid", nil); !upstream.NeverHad(err) {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -116,7 +116,7 @@ func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, 
 		return Opened{}, err
 	}
 	defer end()
-	a, err := peerproto.Call[peerproto.OpenResponse](ctx, r.endpoint, claim.Node, peerproto.OpOpen, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Span: spanOf(ctx)})
+	a, err := peerproto.Call[peerproto.OpenResponse](ctx, r.endpoint, claim.Node, peerproto.OpOpen, &peerproto.Operation{Alias: up.rec.Alias, Caller: c.toWire(up), Span: spanOf(ctx), Revision: up.settings().Revision})
 	if err != nil {
 		return Opened{}, err
 	}
@@ -139,6 +139,7 @@ func (r *forwarder) call(ctx context.Context, up *upstream, claim record.Claim, 
 	}
 	data, err := peerproto.Call[[]byte](ctx, r.endpoint, claim.Node, peerproto.OpCall, &peerproto.Operation{
 		Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes(), ID: number, Span: spanOf(ctx), Recheck: c.Rechecker != nil,
+		Revision: up.settings().Revision,
 	})
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)

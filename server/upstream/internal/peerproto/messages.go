@@ -32,6 +32,9 @@ type (
 		Watch   Watch  `cbor:"5,keyasint,omitzero"`  // for OpListen
 		Span    Span   `cbor:"6,keyasint,omitzero"`  // trace context
 		Recheck bool   `cbor:"7,keyasint,omitempty"` // for OpCall: send UpdateRecheck if the call has to wait
+
+		// Revision is the revision of the upstream's record at the sender, for OpOpen and OpCall.
+		Revision uint64 `cbor:"8,keyasint,omitempty"`
 	}
 
 	// A Caller identifies the client of an operation.
