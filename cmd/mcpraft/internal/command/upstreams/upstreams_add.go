@@ -228,7 +228,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.StringVar(&spec.SecretRef, "secret", spec.SecretRef, "`NAME` of a credential in the nodes' configuration to send to the server")
 	f.StringVar(&spec.Recovery, "recovery", spec.Recovery, "stdio: how to recover a failed process: restart (on the same node, the default), relocate (to another node) or takeover (by a standby process on another node)")
 	f.StringVar(&spec.RequireSandbox, "require-sandbox", spec.RequireSandbox, "stdio: run the server only on nodes that fully enforce this sandbox `LEVEL`: shield, strict or off (the default)")
-	duration(&spec.Failover, "failover-timeout", "how long a call waits for a lost or moving process or connection, or tries fallback URLs (default 15s)")
+	duration(&spec.Failover, "failover-timeout", "how long a call waits for a lost or moving process or connection, or tries fallback URLs (default 15s); also how long a restart waits for running calls (default 30s)")
 	duration(&spec.HealthCheck.Interval, "health-interval", "probe the server after this long without a message from it (default 10s if another --health flag or several URLs are given, otherwise no probes)")
 	duration(&spec.HealthCheck.Timeout, "health-timeout", "timeout for each probe (default 5s)")
 	f.Uint32Var(&spec.HealthCheck.Threshold, "health-threshold", spec.HealthCheck.Threshold, "mark the server as failing after this many consecutive probes or calls get no response (default 3)")

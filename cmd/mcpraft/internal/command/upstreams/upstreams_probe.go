@@ -57,6 +57,9 @@ minute, or longer while a stdio server is being installed.`,
 				if err != nil {
 					return cli.WithVirtualHint(ctx, g.Admin, args[0], err)
 				}
+				if u, _, err := g.Admin.Upstream(ctx, &adminapi.UpstreamRequest{Alias: args[0]}); err == nil && isolationNote(u) != "" {
+					defer a.Note("the process is %s", isolationNote(u))
+				}
 				return a.Show(probe, func(p *cli.Page) {
 					tools := strconv.Itoa(len(probe.Tools))
 					if len(probe.Tools) > 0 {

@@ -18,6 +18,9 @@ func newUpstreamsRestartCommand(a *cli.App) *cobra.Command {
 		Long: `Restart the processes of a stdio server on every node. For other transports, reconnect.
 The cluster then lists the server's tools, prompts and resources again.
 
+A process first finishes its running calls, for up to 30 seconds or the server's
+--failover-timeout. New calls wait for the new process.
+
 The command reports the server's first response on standard error. That response does not
 affect the exit code; to check the server in a script, run mcpraft upstreams test.`,
 		Example:           `  mcpraft upstreams restart files`,
