@@ -35,6 +35,9 @@ func (r *devRun) banner(status adminapi.Status) error {
 			p.Line("  %s", line)
 		}
 		p.Line("")
+		if r.noDemo {
+			return
+		}
 		p.Line("Over TCP, using only bash:")
 		for _, line := range overTCP(r.dataDir.plan.Nodes[0].TCP, r.command("token show")) {
 			p.Line("  %s", line)
@@ -88,6 +91,9 @@ func (r *devRun) history() string {
 // next returns at most four suggested commands, each ready to paste.
 func (r *devRun) next(status adminapi.Status) []string {
 	lines := []string{r.command("tools call demo__add a=2 b=3"), r.command("tools ls")}
+	if r.noDemo {
+		lines[0] = r.command("upstreams add demo "+r.demoURL()) + "   # add the demo server again"
+	}
 	if pid := r.pidOf(status.Leader); pid != 0 && len(r.nodes) > 1 {
 		lines = append(lines, fmt.Sprintf("kill -9 %d   # kill the leader, %s: another node takes over, and it restarts after %v", pid, status.Leader, r.restart))
 	} else {

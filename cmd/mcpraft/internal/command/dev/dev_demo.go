@@ -5,7 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"strconv"
+	"os"
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
@@ -16,7 +16,8 @@ import (
 )
 
 const (
-	demoAlias = "demo"
+	demoAlias   = "demo"
+	demoPending = "demo.pending" // see devDir
 
 	demoMark   = "made_by" // metadata key that marks the upstream registered by dev
 	demoMarker = "mcpraft dev"
@@ -41,17 +42,30 @@ func serveDemo(ctx context.Context, l net.Listener, handler *demo.Server) error 
 	return nil
 }
 
-// registerDemo registers the demo upstream or updates its port. It does not touch an upstream of
-// the same name that a user created. If a user removed the demo upstream, the next start adds it
-// again.
+func (r *devRun) demoURL() string { return "http://" + loopback(r.dataDir.plan.Demo) + "/mcp" }
+
+// registerDemo registers the demo upstream in a new cluster, and otherwise only updates its port.
 func (r *devRun) registerDemo(ctx context.Context, client *adminapi.Client) error {
-	address := "http://" + net.JoinHostPort("127.0.0.1", strconv.Itoa(r.dataDir.plan.Demo)) + "/mcp"
+	_, err := os.Stat(r.dataDir.path(demoPending))
+	pending := err == nil
+	if err := r.putDemo(ctx, client, pending); err != nil || !pending {
+		return err
+	}
+	return os.Remove(r.dataDir.path(demoPending))
+}
+
+// putDemo saves the demo upstream. It does not touch an upstream of the same name that a user created.
+func (r *devRun) putDemo(ctx context.Context, client *adminapi.Client, create bool) error {
+	address := r.demoURL()
 	put := &adminapi.PutUpstreamRequest{
 		WriteOptions: cli.IdempotentWrite(), Alias: demoAlias,
 		UpstreamSpec: adminapi.UpstreamSpec{Transport: record.TransportHTTP, URL: address, Metadata: map[string]string{demoMark: demoMarker}},
 	}
 	have, _, err := client.Upstream(ctx, &adminapi.UpstreamRequest{Alias: demoAlias})
 	switch {
+	case fault.Of(err) == fault.NotFound && !create:
+		r.noDemo = true
+		return nil
 	case fault.Of(err) == fault.NotFound:
 	case err != nil:
 		return err

@@ -143,6 +143,7 @@ func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.It
 // A devDir is the data directory of a dev cluster, locked by this process:
 //
 //	dev.yaml         the devPlan
+//	demo.pending     exists until the demo upstream has been registered once
 //	token            the administrator's token
 //	keys             the key file shared by all nodes
 //	commands.yaml    commands allowed as stdio upstreams, if any
@@ -189,7 +190,7 @@ func (h *devDir) loadPlan(n int) error {
 	text, err := cli.ReadPrivate(h.path("dev.yaml"), maxPlanBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		h.plan = newDevPlan(max(n, 1))
-		return nil
+		return cli.WritePrivate(h.path(demoPending), nil)
 	}
 	if err != nil {
 		return err
@@ -257,11 +258,33 @@ func (h *devDir) prepare() (own devPorts, err error) {
 	if h.reopened {
 		return own, nil
 	}
+	return own, h.savePlan()
+}
+
+func (h *devDir) savePlan() error {
 	text, err := strictyaml.Marshal(h.plan)
 	if err != nil {
-		return devPorts{}, err
+		return err
 	}
-	return own, cli.WritePrivate(h.path("dev.yaml"), text)
+	return cli.WritePrivate(h.path("dev.yaml"), text)
+}
+
+// maxDevPort is the highest --port that leaves room for the ports of five nodes.
+const maxDevPort = 65535 - 53
+
+// moveTo permanently shifts the default ports so that clients connect to port, which must be free.
+func (h *devDir) moveTo(port int) error {
+	l, err := net.Listen("tcp", loopback(port))
+	if err != nil {
+		return fault.New(fault.Conflict, "cannot use --port %d: %v", port, err).WithHint("choose another port, or omit --port")
+	}
+	l.Close()
+	h.plan, h.defaultPort = newDevPlan(len(h.plan.Nodes)), port
+	shift := port - h.plan.front()
+	for _, p := range h.plan.ports() {
+		*p += shift
+	}
+	return h.savePlan()
 }
 
 // portNotice returns a notice if the cluster is not on its usual port, or "".
