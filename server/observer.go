@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"slices"
+	"strings"
 
-	"github.com/mcpraft/mcpraft/internal/weburl"
 	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -34,7 +34,7 @@ func (s *Server) Status() adminapi.Status {
 		OwnSessions: s.sessions.Own(),
 		Messages:    s.front.RecentMessages(),
 	}
-	if weburl.Prefix(s.c.Auth.PublicURL) != "" {
+	if !strings.EqualFold(s.c.Auth.PublicURL, s.listenerURL()) { // the default leads only to this node
 		status.PublicURL = s.c.Auth.PublicURL
 	}
 	if !node.ClusterID.IsZero() {
@@ -104,10 +104,13 @@ func check(name string, err error) adminapi.Check {
 }
 
 // publicURL returns the URL at which clients reach the MCP listener.
-func (s *Server) publicURL() string {
+func (s *Server) publicURL() string { return cmp.Or(s.c.Auth.PublicURL, s.listenerURL()) }
+
+// listenerURL returns the advertised URL of this node's MCP listener.
+func (s *Server) listenerURL() string {
 	scheme := "http://"
 	if s.c.MCPTLS != nil {
 		scheme = "https://"
 	}
-	return cmp.Or(s.c.Auth.PublicURL, scheme+cmp.Or(s.c.Node.MCPAddr, s.c.MCP.Addr().String()))
+	return scheme + cmp.Or(s.c.Node.MCPAddr, s.c.MCP.Addr().String())
 }

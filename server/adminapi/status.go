@@ -40,7 +40,7 @@ type Status struct {
 
 	OwnSessions uint64 `cbor:"29,keyasint,omitempty" json:"own_sessions,omitempty"` // live sessions stored only on this node
 
-	PublicURL string `cbor:"30,keyasint,omitempty" json:"public_url,omitempty"` // auth.public_url, if it has a path prefix
+	PublicURL string `cbor:"30,keyasint,omitempty" json:"public_url,omitempty"` // auth.public_url, unless it is the node's own MCP address
 
 	Sandbox *SandboxStatus `cbor:"31,keyasint,omitempty" json:"sandbox,omitempty"` // nil on a node of an older release
 }

@@ -222,3 +222,16 @@ func WritePrivate(path string, text []byte) error {
 
 // Path returns the path of the file that stores the contexts.
 func (c *Contexts) Path() string { return c.path }
+
+// EditContexts loads the contexts, and saves them if edit reports a change. It deselects a context
+// that edit has removed.
+func (a *App) EditContexts(edit func(*Contexts) (changed bool)) error {
+	c, err := a.LoadContexts()
+	if err != nil || !edit(c) {
+		return err
+	}
+	if _, ok := c.Saved[c.Current]; !ok {
+		c.Current = ""
+	}
+	return c.Save()
+}

@@ -23,7 +23,7 @@ type Gateway struct {
 	Limit  time.Duration // timeout per session; 0 means none
 	Find   bool          // use tool search instead of a tool list
 
-	Public string // the cluster's public URL, if it has a path prefix and the user named no MCP address
+	Public string // the cluster's public URL, if it is configured and the user named no MCP address
 }
 
 // ProbeTimeout is the default timeout for probing an upstream. It exceeds the time that the gateway

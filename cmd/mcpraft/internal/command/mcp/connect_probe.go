@@ -4,12 +4,14 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os/exec"
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/mcpconn"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -17,6 +19,14 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/mcpclient"
 )
+
+// Probe opens a session with exactly the settings in e, as client would, and counts the tools.
+// server is the upstream that e leads to, or "" for all upstreams.
+func Probe(ctx context.Context, g *mcpconn.Gateway, client clientfile.Client, server string, e clientfile.Entry) (tools int, err error) {
+	c := &connection{app: g.App, client: client}
+	c.flags.Server = server
+	return c.probe(ctx, g, e)
+}
 
 // countTools returns the number of tools listed in an open session.
 func countTools(ctx context.Context, c *mcpclient.Client) (n int, err error) {
@@ -75,6 +85,9 @@ func listOverStdio(in io.Writer, out io.Reader) (int, error) {
 		return 0, err
 	}
 	answer, err := callOverStdio(in, lines, mcp.Request(mcp.NumberID(2), mcp.ToolsList, []byte("{}")))
+	if e, ok := errors.AsType[*mcp.Error](err); ok && e.Code == mcp.CodeMethodNotFound { // only resources or prompts
+		return 0, nil
+	}
 	if err != nil {
 		return 0, err
 	}
