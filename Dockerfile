@@ -1,7 +1,7 @@
 # For who builds an image of their own; that of a release is made by `make dist`, without Docker.
 #
 #   docker build -t mcpraft .                        the binary alone, as in a release
-#   docker build -t mcpraft --target runtimes .      with Node.js and uv, for servers that are programs
+#   docker build -t mcpraft --target runtimes .      with Node.js, Python, uv and git, for stdio servers
 
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 ARG TARGETOS TARGETARCH
@@ -12,9 +12,12 @@ RUN CGO_ENABLED=0 GOOS=$TARGETOS GOARCH=$TARGETARCH go build -trimpath -ldflags=
  && install -d -m 1777 /out/tmp \
  && install -d -o 65532 -g 65532 -m 0770 /out/var/lib/mcpraft /out/var/cache/mcpraft
 
-FROM node:22-slim AS runtimes
+FROM node:24-slim AS runtimes
 COPY --from=ghcr.io/astral-sh/uv:0.9 /uv /uvx /usr/bin/
-COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates git python3 python-is-python3 \
+ && rm -r /var/lib/apt/lists/* \
+ && groupadd --gid 65532 mcpraft \
+ && useradd --no-log-init --uid 65532 --gid 65532 --home-dir /var/cache/mcpraft --shell /usr/sbin/nologin mcpraft
 COPY --from=build /out/ /
 USER 65532:65532
 ENV HOME=/var/cache/mcpraft MCPRAFT_TOKEN_FILE=/var/lib/mcpraft/token

@@ -47,11 +47,11 @@ build-fips: ## build bin/mcpraft-fips with the Go Cryptographic Module v1.0.0, w
 	GOFIPS140=v1.0.0 CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN)-fips ./cmd/mcpraft
 
 .PHONY: dist
-dist: ## build a release of TAG=HEAD in dist/: archives, deb, rpm, apk, image, chart, SBOMs, checksums; PLATFORMS='linux/amd64 …'
-	$(GO) run ./packaging/release -ref $(or $(TAG),HEAD) $(if $(PLATFORMS),-platforms '$(PLATFORMS)')
+dist: ## build a release of TAG=HEAD in dist/: archives, deb, rpm, apk, images, chart, SBOMs, checksums; PLATFORMS='linux/amd64 …' RUNTIMES='amd64 …'|none
+	$(GO) run ./packaging/release -ref $(or $(TAG),HEAD) $(if $(PLATFORMS),-platforms '$(PLATFORMS)') $(if $(RUNTIMES),-runtimes '$(RUNTIMES)')
 
 .PHONY: dist-check
-dist-check: dist-tools peers ## test the release artifacts of HEAD: go install, packages under systemd, upgrades under load, image, chart; needs root and apt
+dist-check: dist-tools peers ## test the release artifacts of HEAD: go install, packages under systemd, upgrades under load, images, chart; needs root, apt and micromamba
 	DIST_CHECK=1 $(GO) test -count=1 -timeout 1h ./test/dist
 	cd test/chart && $(GO) vet ./... && $(GO) test -count=1 -timeout 20m ./...
 

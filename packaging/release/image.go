@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"golang.org/x/crypto/x509roots/fallback/bundle"
@@ -21,13 +22,19 @@ const (
 
 type object = map[string]any
 
-// image writes one archive for all Linux architectures. It is an OCI layout plus the manifest.json
-// that older versions of docker load require.
+// image writes the image that has only the binary.
 func (r *release) image() error {
+	return r.writeImage("image.tar", r.version, r.platforms, func(platform, files) ([][]byte, error) { return nil, nil })
+}
+
+// writeImage writes one archive for all Linux architectures. It is an OCI layout plus the
+// manifest.json that older versions of docker load require. base returns the layers below root, as
+// tar files, and removes from root the files that they provide.
+func (r *release) writeImage(name, tag string, platforms []platform, base func(p platform, root files) ([][]byte, error)) error {
 	layout := files{"oci-layout": {content: []byte(`{"imageLayoutVersion":"1.0.0"}`)}}
 	var manifests, forDocker []object
-	reference := imageName + ":" + r.version
-	for _, p := range r.platforms {
+	reference := imageName + ":" + tag
+	for _, p := range platforms {
 		if p.os != "linux" {
 			continue
 		}
@@ -35,20 +42,29 @@ func (r *release) image() error {
 		if err != nil {
 			return err
 		}
-		plain, err := root.withFolders().tar(r.time)
+		below, err := base(p, root)
 		if err != nil {
 			return err
 		}
-		layer := layout.blob("layer.v1.tar+gzip", gzipped(plain, gzip.DefaultCompression))
-		config := layout.blob("config.v1+json", encode(r.imageConfig(p, digest(plain))))
-		manifest := layout.blob("manifest.v1+json", encode(object{"schemaVersion": 2, "mediaType": mediaType + "manifest.v1+json", "config": config, "layers": []object{layer}}))
+		top, err := root.withFolders().tar(r.time)
+		if err != nil {
+			return err
+		}
+		var layers []object
+		var names, digests []string
+		for _, plain := range append(below, top) {
+			layer := layout.blob("layer.v1.tar+gzip", gzipped(plain, gzip.DefaultCompression))
+			layers, names, digests = append(layers, layer), append(names, blobName(layer)), append(digests, digest(plain))
+		}
+		config := layout.blob("config.v1+json", encode(r.imageConfig(p, digests)))
+		manifest := layout.blob("manifest.v1+json", encode(object{"schemaVersion": 2, "mediaType": mediaType + "manifest.v1+json", "config": config, "layers": layers}))
 		manifest["platform"] = object{"os": p.os, "architecture": p.arch}
 		tags := []string{reference + "-" + p.arch}
 		if len(manifests) == 0 {
 			tags = append(tags, reference)
 		}
 		manifests = append(manifests, manifest)
-		forDocker = append(forDocker, object{"Config": blobName(config), "Layers": []string{blobName(layer)}, "RepoTags": tags})
+		forDocker = append(forDocker, object{"Config": blobName(config), "Layers": names, "RepoTags": tags})
 	}
 	if len(manifests) == 0 {
 		return nil
@@ -60,7 +76,7 @@ func (r *release) image() error {
 	if err != nil {
 		return err
 	}
-	return r.write(r.name("image.tar"), archive)
+	return r.write(r.name(name), archive)
 }
 
 func (r *release) imageRoot(p platform) (files, error) {
@@ -92,11 +108,11 @@ func authorities() (text []byte) {
 }
 
 // imageConfig returns the image configuration. A test checks that it matches the Dockerfile.
-func (r *release) imageConfig(p platform, layer string) object {
+func (r *release) imageConfig(p platform, layers []string) object {
 	return object{
 		"created": r.time, "os": p.os, "architecture": p.arch,
-		"rootfs":  object{"type": "layers", "diff_ids": []string{layer}},
-		"history": []object{{"created": r.time, "created_by": "make dist"}},
+		"rootfs":  object{"type": "layers", "diff_ids": layers},
+		"history": slices.Repeat([]object{{"created": r.time, "created_by": "make dist"}}, len(layers)),
 		"config": object{
 			"User":         fmt.Sprintf("%d:%[1]d", imageUser),
 			"Env":          []string{"PATH=/usr/local/bin:/usr/bin", "HOME=/var/cache/mcpraft", "MCPRAFT_TOKEN_FILE=/var/lib/mcpraft/token"},

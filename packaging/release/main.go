@@ -3,7 +3,7 @@
 //
 // Everything is built from one commit, as `go install` would fetch it, and nothing comes from the
 // working tree. The build is reproducible: the same commit and Go version produce the same bytes on
-// any machine.
+// any machine. The exception is the runtimes image, which has the current packages of its sources.
 package main
 
 import (
@@ -32,6 +32,7 @@ var releaseFile = regexp.MustCompile(`^(mcpraft(-pkcs11)?[-_]\d.*|mcpraft\.rb|` 
 type release struct {
 	out, work string // output and scratch directories
 	platforms []platform
+	runtimes  []platform // of the runtimes image
 
 	version    string    // the Go module version: a tag or a pseudo-version
 	commit     string    // full commit hash
@@ -49,13 +50,14 @@ func main() {
 	out := flag.String("out", "dist", "folder to fill; a former release in it is removed")
 	ref := flag.String("ref", "HEAD", "tag or commit")
 	platforms := flag.String("platforms", "linux/amd64 linux/arm64 darwin/amd64 darwin/arm64", "OS/ARCH to build for, with spaces between")
+	runtimes := flag.String("runtimes", "", "architectures of the runtimes image, with spaces between, or none (default: the host's)")
 	flag.Parse()
-	if err := run(*out, *ref, strings.Fields(*platforms)); err != nil {
+	if err := run(*out, *ref, *runtimes, strings.Fields(*platforms)); err != nil {
 		log.Fatal("release: ", err)
 	}
 }
 
-func run(out, ref string, platforms []string) (err error) {
+func run(out, ref, runtimes string, platforms []string) (err error) {
 	r := new(release)
 	for _, name := range platforms {
 		system, arch, _ := strings.Cut(name, "/")
@@ -63,6 +65,9 @@ func run(out, ref string, platforms []string) (err error) {
 			return fmt.Errorf("the platform %q is not linux or darwin, a slash, and amd64 or arm64", name)
 		}
 		r.platforms = append(r.platforms, platform{system, arch})
+	}
+	if err := r.selectRuntimes(runtimes); err != nil {
+		return err
 	}
 	if r.work, err = os.MkdirTemp("", "mcpraft-release-"); err != nil {
 		return err
@@ -77,7 +82,7 @@ func run(out, ref string, platforms []string) (err error) {
 	if err := r.clear(); err != nil {
 		return err
 	}
-	for _, step := range []func() error{r.build, r.archives, r.packages, r.bills, r.image, r.chart, r.formula, r.checksums} {
+	for _, step := range []func() error{r.build, r.archives, r.packages, r.bills, r.image, r.runtimesImage, r.chart, r.formula, r.checksums} {
 		if err := step(); err != nil {
 			return err
 		}

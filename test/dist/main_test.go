@@ -53,7 +53,7 @@ func prepare() (err error) {
 		return err
 	}
 	clone, dist = filepath.Join(scratch, "clone"), filepath.Join(scratch, "clone", "dist")
-	_, err = shell(scratch, `git clone -q "$1" clone; cd clone; git tag -f $2; make dist TAG=$2 PLATFORMS=linux/$3`, repository, version, arch)
+	_, err = shell(scratch, `git clone -q "$1" clone; cd clone; git tag -f $2; make dist TAG=$2 PLATFORMS=linux/$3 RUNTIMES=$3`, repository, version, arch)
 	return err
 }
 

@@ -45,8 +45,8 @@ func TestWhatGoInstallGivesDoesItsJob(t *testing.T) {
 
 func TestTwoPlacesMakeTheSameRelease(t *testing.T) {
 	dir := t.TempDir()
-	must(t, dir, `umask 077; git clone -q "$1" "other place"; cd "other place"; TZ=Asia/Tokyo GOAMD64=v3 make dist PLATFORMS=linux/$2
-		diff dist/SHA256SUMS "$3/SHA256SUMS"; cd dist; sha256sum -c SHA256SUMS; test "$(ls | wc -l)" = "$(($(wc -l <SHA256SUMS) + 1))"`, clone, arch, dist)
+	must(t, dir, `umask 077; git clone -q "$1" "other place"; cd "other place"; TZ=Asia/Tokyo GOAMD64=v3 make dist PLATFORMS=linux/$2 RUNTIMES=none
+		grep -v _runtimes "$3/SHA256SUMS" | diff dist/SHA256SUMS -; cd dist; sha256sum -c SHA256SUMS; test "$(ls | wc -l)" = "$(($(wc -l <SHA256SUMS) + 1))"`, clone, arch, dist)
 }
 
 func TestTheBillsOfMaterialsSayWhatTheBinariesSay(t *testing.T) {
@@ -117,5 +117,5 @@ func TestTheChartIsThatOfTheRelease(t *testing.T) {
 func TestTheLintersFindNothing(t *testing.T) {
 	must(t, "", `lintian --fail-on error,warning "$1"`, released(t, "*.deb"))
 	must(t, "", `rpmlint --strict --rpmlintrc "$1" "$2"`, filepath.Join(clone, "test/dist/testdata/rpmlintrc"), released(t, "*.rpm"))
-	must(t, clone, `shellcheck packaging/linux/*.sh`)
+	must(t, clone, `shellcheck packaging/linux/*.sh packaging/image/*.sh`)
 }

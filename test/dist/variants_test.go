@@ -43,5 +43,5 @@ func brokenPackage(t *testing.T) string {
 
 // nextRPM is the same commit as a later release.
 func nextRPM(t *testing.T) string {
-	return made(t, "next.rpm", `git clone -q "$2" .; git tag v0.9.1; make dist TAG=v0.9.1 PLATFORMS=linux/$3; cp dist/*.rpm "$1"`, clone, arch)
+	return made(t, "next.rpm", `git clone -q "$2" .; git tag v0.9.1; make dist TAG=v0.9.1 PLATFORMS=linux/$3 RUNTIMES=none; cp dist/*.rpm "$1"`, clone, arch)
 }
