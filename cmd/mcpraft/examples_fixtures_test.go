@@ -12,6 +12,7 @@ import (
 // run. All other examples are run. Keep each rule narrow.
 var parseOnly = []struct{ match, reason string }{
 	{`mcpraft (dev|demo|exec)\b`, "starts a cluster of processes on fixed ports; test/e2e runs these commands"},
+	{`mcpraft setup\b`, "installs a service; test/e2e and test/dist run this command"},
 	{`mcpraft server\b`, "is the node itself; each sandbox and the guide tests start one"},
 	{`mcpraft cluster in-turn .*-- `, "restarts a machine or a service"},
 	{`mcpraft resources watch .*--events`, "prints nothing until a file is created"},

@@ -135,6 +135,7 @@ var floors = map[string]int{
 	"cmd/mcpraft-pkcs11":       8,
 
 	"cmd/mcpraft/internal/devnode":    9,
+	"cmd/mcpraft/internal/service":    9,
 	"cmd/mcpraft/internal/nodeconf":   9,
 	"cmd/mcpraft/internal/toolschema": 9,
 
@@ -153,6 +154,7 @@ var floors = map[string]int{
 	"cmd/mcpraft/internal/command/keys":       11,
 	"cmd/mcpraft/internal/command/mcp":        11,
 	"cmd/mcpraft/internal/command/node":       11,
+	"cmd/mcpraft/internal/command/setup":      11,
 	"cmd/mcpraft/internal/command/upstreams":  11,
 
 	"cmd/mcpraft": 12,

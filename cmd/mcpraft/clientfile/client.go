@@ -50,6 +50,10 @@ type format interface {
 	read(doc []byte) ([]Named, error)
 	put(doc []byte, name string, e Entry) ([]byte, error)
 	remove(doc []byte, name string) ([]byte, error)
+
+	value(doc []byte, name string) (any, error) // the decoded entry, or nil
+	copy(doc, from []byte, name string) ([]byte, error)
+	putWith(doc []byte, name string, e Entry, more map[string]any) ([]byte, error)
 }
 
 // An Entry is one MCP server in a client's configuration: a URL with headers, or a command. ${NAME}

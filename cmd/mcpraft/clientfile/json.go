@@ -134,6 +134,51 @@ func plain(value *hujson.Value) (out any) {
 }
 
 func (f jsonFormat) put(doc []byte, name string, e Entry) ([]byte, error) {
+	return f.putWith(doc, name, e, nil)
+}
+
+func (f jsonFormat) putWith(doc []byte, name string, e Entry, more map[string]any) ([]byte, error) {
+	return f.putText(doc, name, func(step string) ([]byte, error) {
+		text, err := indented(f.entry(e), step+step, step)
+		if err != nil || len(more) == 0 {
+			return text, err
+		}
+		rest, err := indented(more, step+step, step)
+		return slices.Concat(bytes.TrimSpace(text[:len(text)-1]), []byte(","), bytes.TrimPrefix(rest, []byte("{"))), err
+	})
+}
+
+// find returns the syntax tree of the named entry, or nil.
+func (f jsonFormat) find(doc []byte, name string) (*hujson.Value, error) {
+	_, object, err := parse(doc)
+	if err != nil {
+		return nil, err
+	}
+	list, err := f.listOf(object)
+	if list == nil || member(list, name) < 0 {
+		return nil, err
+	}
+	return &hujson.Value{Value: list.Members[member(list, name)].Value.Value}, nil
+}
+
+func (f jsonFormat) value(doc []byte, name string) (any, error) {
+	entry, err := f.find(doc, name)
+	if entry == nil {
+		return nil, err
+	}
+	return plain(entry), nil
+}
+
+func (f jsonFormat) copy(doc, from []byte, name string) ([]byte, error) {
+	entry, err := f.find(from, name)
+	if entry == nil {
+		return doc, err
+	}
+	return f.putText(doc, name, func(string) ([]byte, error) { return entry.Pack(), nil })
+}
+
+// putText stores the entry that encode returns for the file's indentation step.
+func (f jsonFormat) putText(doc []byte, name string, encode func(step string) ([]byte, error)) ([]byte, error) {
 	tree, object, err := parse(doc)
 	if err != nil {
 		return nil, err
@@ -151,7 +196,7 @@ func (f jsonFormat) put(doc []byte, name string, e Entry) ([]byte, error) {
 			insert(object, f.list, list, step, "")
 		}
 	}
-	text, err := indented(f.entry(e), strings.Repeat(step, 2), step)
+	text, err := encode(step)
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,38 @@ func notTOML(err error) error {
 }
 
 func (f tomlFormat) put(doc []byte, name string, e Entry) ([]byte, error) {
-	block := tomlBlock(name, e)
+	return f.putText(doc, name, tomlBlock(name, e))
+}
+
+func (f tomlFormat) putWith(doc []byte, name string, e Entry, more map[string]any) ([]byte, error) {
+	block := bytes.NewBuffer(tomlBlock(name, e))
+	for _, key := range slices.Sorted(maps.Keys(more)) {
+		if err := toml.NewEncoder(block).SetTablesInline(true).Encode(map[string]any{key: more[key]}); err != nil {
+			return nil, err
+		}
+	}
+	return f.putText(doc, name, block.Bytes())
+}
+
+func (tomlFormat) value(doc []byte, name string) (any, error) {
+	var file map[string]any
+	if err := toml.Unmarshal(doc, &file); err != nil {
+		return nil, notTOML(err)
+	}
+	servers, _ := file[tomlList].(map[string]any)
+	return servers[name], nil
+}
+
+func (f tomlFormat) copy(doc, from []byte, name string) ([]byte, error) {
+	start, end, err := f.tables(from, name)
+	if start == end {
+		return doc, err
+	}
+	return f.putText(doc, name, slices.Concat(bytes.TrimSuffix(from[start:end], []byte("\n")), []byte("\n")))
+}
+
+// putText replaces the tables of a server with block, or appends block.
+func (f tomlFormat) putText(doc []byte, name string, block []byte) ([]byte, error) {
 	from, to, err := f.tables(doc, name)
 	if err != nil {
 		return nil, err

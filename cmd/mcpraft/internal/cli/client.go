@@ -121,6 +121,8 @@ func (t Target) Explain(err error) error {
 		e.Hint = "use --consistency any to accept stale data, or check the cluster with mcpraft status"
 	case e.Kind == fault.OutcomeUnknown && strings.Contains(e.Hint, "Idempotency-Key"):
 		e.Hint = "check whether the change was applied before you retry"
+	case nobody && t.Data != "" && t.Context == LaptopContext:
+		e.Hint = "to start the node, run: mcpraft setup"
 	case nobody && t.Data != "":
 		e.Hint = fmt.Sprintf("run mcpraft dev --data %s to restart the cluster of context %q, or switch contexts with mcpraft context use", shell.Quote(t.Data), t.Context)
 	case nobody && slices.Equal(t.Addresses, []string{DefaultAddr}):

@@ -35,7 +35,7 @@ type Target struct {
 	CAFile    string
 	MCP       []string // base URLs of MCP ports; if empty, query the cluster
 	Context   string   // name of the context used; "" if none
-	Data      string   // data directory if the context is a local dev cluster
+	Data      string   // data directory if the context was saved by dev or setup
 
 	renewal  *renewal // nil unless Token comes from a sign-in
 	override bool     // see adminapi.Config.Override
@@ -133,6 +133,9 @@ func (t Target) has(addrs []string) bool {
 
 // DevContext is the name of the context that dev saves.
 const DevContext = "dev"
+
+// LaptopContext is the name of the context that setup saves.
+const LaptopContext = "laptop"
 
 const (
 	DevTempPrefix   = "mcpraft-dev-"   // name prefix of data directories that are removed on exit

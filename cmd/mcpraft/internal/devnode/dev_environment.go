@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// NodeVariable is set in the environment of nodes started by mcpraft dev.
+// NodeVariable is set in the environment of nodes started by mcpraft dev or mcpraft setup.
 const NodeVariable = "MCPRAFT_DEV_NODE"
 
 // PassedVariables returns the names of the environment variables that this node passes to all stdio
-// servers. It returns nil unless mcpraft dev started the node.
+// servers. It returns nil unless NodeVariable is set.
 func PassedVariables() []string {
 	if os.Getenv(NodeVariable) == "" {
 		return nil
 	}
-	return passedInDev(os.Environ())
+	return PassedFrom(os.Environ())
 }
 
 // devPassed lists, in lower case, the variables that stdio servers inherit from mcpraft dev so that
@@ -37,9 +37,9 @@ var devPassedPrefixes = []string{"npm_config_", "uv_", "pip_", "corepack_", "pup
 // secretParts are substrings that mark a variable as a secret, which only --env may pass on.
 var secretParts = []string{"token", "auth", "password", "username", "secret", "_key", "_otp"}
 
-// passedInDev returns the names of the variables in environ that stdio servers of a dev cluster
+// PassedFrom returns the names of the variables in environ that stdio servers of a dev cluster
 // inherit.
-func passedInDev(environ []string) []string {
+func PassedFrom(environ []string) []string {
 	var names []string
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")

@@ -6,7 +6,7 @@ import (
 )
 
 func TestProgramsOfDevGetWhatReachesTheNetworkAndNoToken(t *testing.T) {
-	got := passedInDev([]string{
+	got := PassedFrom([]string{
 		"HTTPS_PROXY=http://proxy.example:8080", "no_proxy=localhost", "NODE_EXTRA_CA_CERTS=/ca.pem", "npm_config_registry=https://r.example",
 		"NPM_CONFIG_CAFILE=/ca.pem", "UV_INDEX_URL=https://r.example", "PIP_INDEX_URL=https://r.example", "DOCKER_HOST=unix:///run/d.sock",
 		"PUPPETEER_SKIP_DOWNLOAD=1", "PYENV_ROOT=/opt/pyenv",
@@ -24,7 +24,7 @@ func TestProgramsOfDevGetWhatReachesTheNetworkAndNoToken(t *testing.T) {
 
 func TestProgramsOfDevGetNoDebuggerOfAnEditor(t *testing.T) {
 	for _, options := range []string{"--require /editor/bootloader.js", "--inspect=0", "--inspect-brk", "-r ./x.js", "--import=tsx"} {
-		if got := passedInDev([]string{"NODE_OPTIONS=" + options}); len(got) > 0 {
+		if got := PassedFrom([]string{"NODE_OPTIONS=" + options}); len(got) > 0 {
 			t.Errorf("NODE_OPTIONS=%s is passed", options)
 		}
 	}

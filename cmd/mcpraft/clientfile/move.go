@@ -1,0 +1,61 @@
+package clientfile
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/savedfile"
+)
+
+// connectionKeys are the keys of an entry that describe how to reach the server, in lower case.
+var connectionKeys = strings.Fields(`
+	type transport url httpurl serverurl uri requestoptions
+	headers http_headers env_http_headers bearer_token_env_var
+	command cmd path args cwd workingdirectory env environment envs env_vars env_keys envfile`)
+
+// Redirect is like [Client.Put], but it retains the settings of an existing entry that the client
+// applies itself, such as timeouts, tool filters and approval rules.
+func (c Client) Redirect(doc []byte, name string, e Entry) ([]byte, error) {
+	return editPreservingEncoding(doc, func(text []byte) ([]byte, error) {
+		old, err := c.format.value(text, name)
+		if err != nil {
+			return nil, err
+		}
+		settings, _ := old.(map[string]any)
+		maps.DeleteFunc(settings, func(key string, _ any) bool { return slices.Contains(connectionKeys, strings.ToLower(key)) })
+		return c.format.putWith(text, name, e, settings)
+	})
+}
+
+// Copy returns doc with the named entry of the document from, including its comments and unknown
+// keys. If doc is nil, the result is a document with only that entry.
+func (c Client) Copy(doc, from []byte, name string) ([]byte, error) {
+	source, err := savedfile.Text(from)
+	if err != nil {
+		return nil, unread(err)
+	}
+	after, err := editPreservingEncoding(doc, func(text []byte) ([]byte, error) { return c.format.copy(text, source, name) })
+	if err == nil && !c.Same(after, from, name) {
+		return nil, fault.New(fault.Unsupported, "cannot edit server %q: it is not one contiguous table", name)
+	}
+	return after, err
+}
+
+// Same reports whether two valid documents have the same entry under name, or both have none. It
+// ignores formatting and the order of keys, which clients change when they save the file.
+func (c Client) Same(a, b []byte, name string) bool {
+	var values [2]any
+	for i, doc := range [][]byte{a, b} {
+		text, err := savedfile.Text(doc)
+		if err == nil {
+			values[i], err = c.format.value(text, name)
+		}
+		if err != nil {
+			return false
+		}
+	}
+	return reflect.DeepEqual(values[0], values[1])
+}
