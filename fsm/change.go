@@ -10,35 +10,36 @@ import (
 type Noun uint8
 
 const (
-	ChangedAll        Noun = iota + 1 // the whole state was replaced; anything read earlier may be stale
-	ChangedSession                    // Key is the session ID
-	ChangedUpstream                   // Key is the alias
-	ChangedToken                      // Key is the name
-	ChangedKeyRing                    // Key is empty
-	ChangedCredential                 // Key is the name
-	ChangedSlice                      // Key is the alias, NUL, the slice key
-	ChangedClaim                      // Key is the name
-	ChangedVirtual                    // Key is the name
-	ChangedHidden                     // Key is empty
-	ChangedAccess                     // Key is empty; reported for every rule change, before the individual rules
-	ChangedRole                       // Key is the name
-	ChangedGrant                      // Key is the subject, NUL, the role
-	ChangedBlock                      // Key is the subject
-	ChangedReview                     // Key is the upstream's alias
-	ChangedLimit                      // Key is the name
-	ChangedFirewall                   // Key is empty
-	ChangedAudit                      // Key is empty; the audit log settings changed
-	ChangedLog                        // Key is empty; the change event log was updated
-	ChangedErasure                    // Key is the hash of the subject (record.ErasureOf)
-	ChangedConnection                 // Key is the result of record.ConnectionKey.Encode
-	ChangedUser                       // Key is the result of UserKey; the user's record changed
-	ChangedObject                     // Key is the kind's ID as two big-endian bytes, then the name
-	ChangedOwnership                  // Key is the kind, NUL, the name
-	ChangedApproval                   // Key is the result of ApprovalKey
-	ChangedTaint                      // Key is the result of record.TaintKey.Encode
-	ChangedTask                       // Key is the result of TaskKey
-	ChangedAddress                    // Key is the hash of an email address whose owner changed
-	ChangedIssuer                     // Key is the name
+	ChangedAll         Noun = iota + 1 // the whole state was replaced; anything read earlier may be stale
+	ChangedSession                     // Key is the session ID
+	ChangedUpstream                    // Key is the alias
+	ChangedToken                       // Key is the name
+	ChangedKeyRing                     // Key is empty
+	ChangedCredential                  // Key is the name
+	ChangedSlice                       // Key is the alias, NUL, the slice key
+	ChangedClaim                       // Key is the name
+	ChangedVirtual                     // Key is the name
+	ChangedHidden                      // Key is empty
+	ChangedAccess                      // Key is empty; reported for every rule change, before the individual rules
+	ChangedRole                        // Key is the name
+	ChangedGrant                       // Key is the subject, NUL, the role
+	ChangedBlock                       // Key is the subject
+	ChangedReview                      // Key is the upstream's alias
+	ChangedLimit                       // Key is the name
+	ChangedFirewall                    // Key is empty
+	ChangedAudit                       // Key is empty; the audit log settings changed
+	ChangedLog                         // Key is empty; the change event log was updated
+	ChangedErasure                     // Key is the hash of the subject (record.ErasureOf)
+	ChangedConnection                  // Key is the result of record.ConnectionKey.Encode
+	ChangedUser                        // Key is the result of UserKey; the user's record changed
+	ChangedObject                      // Key is the kind's ID as two big-endian bytes, then the name
+	ChangedOwnership                   // Key is the kind, NUL, the name
+	ChangedApproval                    // Key is the result of ApprovalKey
+	ChangedTaint                       // Key is the result of record.TaintKey.Encode
+	ChangedTask                        // Key is the result of TaskKey
+	ChangedAddress                     // Key is the hash of an email address whose owner changed
+	ChangedIssuer                      // Key is the name
+	ChangedRevokedNode                 // Key is the name
 )
 
 // A Change reports that a record was written or removed. A View opened after the Change is
@@ -63,6 +64,7 @@ var followed = [256]Noun{
 	tableUser:        ChangedUser,
 	tableAddress:     ChangedAddress,
 	tableIssuer:      ChangedIssuer,
+	tableRevokedNode: ChangedRevokedNode,
 	tableVirtual:     ChangedVirtual,
 	tableHiddenTools: ChangedHidden,
 	tableAccess:      ChangedAccess,

@@ -206,6 +206,7 @@ func goldenCommands() []Command {
 		&ReleaseAddress{Email: "alice@example.org", From: testActor, To: record.Principal{Issuer: testActor.Issuer, Subject: "bob"}},
 		&PurgeUsers{Users: []record.Principal{testActor}, Before: 5},
 		&RecordIssuer{Name: "corp", ID: "https://id.example"},
+		&RevokeNode{Node: "n3", Cutoff: 5},
 	}
 }
 
@@ -377,6 +378,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/tasks.txt
 		case *ObserveUsers, *SignOutUser, *ReleaseAddress, *PurgeUsers, *RecordIssuer:
 			continue // see scripts/users.txt
+		case *RevokeNode:
+			continue // see scripts/revoked_nodes.txt
 		case *PutLimit:
 			c.IfRevision = 0
 		case *PutFirewall:
@@ -450,7 +453,7 @@ func isTable(id tableID) bool {
 		tableProducer, tableIdempotency, tableIdempotencyByExpiry, tableIdempotencyCount, tableIdempotencyCountByUser,
 		tableWindow, tableProducerOfNode, tableArchive, tableLabel, tableLabelCount,
 		tableCredential, tableCredentialCount, tableConnection, tableConnectionCount, tableUser, tableSignIn, tableSignInCount, tableVirtual, tableVirtualCount, tableHiddenTools, tableAccess, tableRole, tableGrant, tableBlock, tableReview, tableSlice, tableSlicePage, tableStaging, tableLocal,
-		tableUserByName, tableUserCount, tablePresence, tableAddress, tableIssuer,
+		tableUserByName, tableUserCount, tablePresence, tableAddress, tableIssuer, tableRevokedNode, tableRevokedNodeCount,
 		tableTaint, tableTaintCount, tableApproval, tableApprovalArguments, tableApprovalByState, tableApprovalByBinding, tableApprovalCount,
 		tableTask, tableTaskPage, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry, tableTaskCount:
 		return true

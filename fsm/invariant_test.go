@@ -53,6 +53,8 @@ func checkCounters(t testing.TB, m *Machine) {
 			want[string(tableTokenCount.key(scope))]++
 		case tableLabel:
 			want[string(tableLabelCount.key(scope))]++
+		case tableRevokedNode:
+			want[string(tableRevokedNodeCount.key(scope))]++
 		case tableCredential:
 			want[string(tableCredentialCount.key(scope))]++
 		case tableConnection:
@@ -132,7 +134,7 @@ func checkCounters(t testing.TB, m *Machine) {
 				t.Errorf("the rules of scope %d are counted as %+v, a recount gives %+v", scope, a, rules[scope])
 			}
 			delete(rules, scope)
-		case tableSessionEntryCount, tableSessionCount, tableSessionCountByUser, tableIdempotencyCount, tableIdempotencyCountByUser, tableCallCount, tableTokenCount, tableLabelCount, tableCredentialCount, tableVirtualCount,
+		case tableSessionEntryCount, tableSessionCount, tableSessionCountByUser, tableIdempotencyCount, tableIdempotencyCountByUser, tableCallCount, tableTokenCount, tableLabelCount, tableRevokedNodeCount, tableCredentialCount, tableVirtualCount,
 			tableLimitCount, tableUsageCount, tableErasureCount, tableConnectionCount, tableSignInCount, tableObjectCount, tableRevokedHashCount, tableTaintCount, tableApprovalCount, tableTaskCount:
 			if tableID(p.key[0]) == tableApprovalCount && (string(p.key[6:]) == countIssued || string(p.key[6:]) == countTimeline) {
 				continue // these do not count stored approvals

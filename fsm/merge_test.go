@@ -136,6 +136,10 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			&ObserveUsers{Observations: []Observation{{User: sam, Identity: observe.Observations[0].Identity}}},
 		}},
 		"issuer corp had the ID": {how: Carried, later: commands{&RecordIssuer{Name: "corp", ID: "https://id.example"}}},
+		"node n3 had its certificates revoked": {how: Restriction, later: commands{&RevokeNode{"n3", 9}, &RevokeNode{"n3", 5}}, holds: func(v *View) bool {
+			r, _ := viewRecord[record.RevokedNode](v, "n3", tableRevokedNode.textKey(0, "n3"))
+			return r.Cutoff == 9
+		}},
 		"has newer tokens": {how: Carried, later: commands{ring("second"), refresh}, holds: func(v *View) bool {
 			c, _ := v.Connection(0, account)
 			return string(c.Tokens.Sealed) == "new from second to first"

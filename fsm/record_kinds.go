@@ -72,6 +72,7 @@ func recordKinds() []recordKind {
 		declare("email address ownership", rewind, restricts, compared(&addresses, nil, mergeAddress), tableAddress),
 		declare("issuer", carry, none, compared(&issuerHistories, func(h *record.IssuerHistory) string { return h.Name }, mergeIssuer), tableIssuer),
 		declare("erasure", rewind, restricts, compared(&erasures, nil, mergeRule), tableErasure, tableErasureCount),
+		declare(nameRevokedNode, rewind, restricts, compared(&revokedNodes, func(r *record.RevokedNode) string { return r.Node }, mergeRevokedNode), tableRevokedNode, tableRevokedNodeCount),
 
 		declare(nameConnection, carry, allows, compared(&connections, func(c *record.Connection) string { return connectionName(c.Key) }, mergeConnection), tableConnection, tableConnectionCount).refersTo(record.KindCredential),
 		declare(nameApproval, carry, none, compared(&approvals, approvalName, mergeApproval), tableApproval,

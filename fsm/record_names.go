@@ -40,6 +40,8 @@ func RecordsOf(c Command, staged []byte) (ids []record.ObjectID) {
 		for _, at := range c.Connections {
 			add(nameConnection, connectionName(at.Key))
 		}
+	case *RevokeNode:
+		add(nameRevokedNode, c.Node)
 	case *SignOutUser:
 		add(nameUser, c.User.String())
 	case *ReleaseAddress:

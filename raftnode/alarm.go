@@ -34,6 +34,8 @@ const (
 	AlarmSealing  = "sealing"    // files cannot be encrypted, decrypted or rekeyed
 	AlarmTurn     = "turn"       // a node has not returned from a restart, or timed out waiting for the restart lock
 
+	AlarmCertificate = "certificate" // the peer certificate expires soon
+
 	AlarmCacheRedis = "cache_redis" // the Redis cache is failing or holds tampered values
 	AlarmCacheDisk  = "cache_disk"  // the disk cache is failing or holds tampered values
 

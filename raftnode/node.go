@@ -212,6 +212,9 @@ func (n *Node) startLinks() (err error) {
 	if err != nil {
 		return err
 	}
+	if err := n.loadRevocations(); err != nil { // before the first connection
+		return errors.Join(err, n.dropPort())
+	}
 	n.serve()
 	if err := n.startRaft(); err != nil {
 		return errors.Join(err, n.dropPort())
@@ -323,7 +326,7 @@ func (n *Node) startLoops() {
 	}()
 	for _, loop := range []func(context.Context){
 		n.leadership, n.observe, n.superviseRaft, n.endStartupTiming, n.dispatch, n.confirm.run, n.maintainFreshness,
-		n.announce, n.findCluster, n.watchDisk, n.watchClock, n.compact,
+		n.announce, n.findCluster, n.watchDisk, n.watchClock, n.watchCertificates, n.compact,
 	} {
 		n.tasks.Go(func() { loop(n.closing) })
 	}

@@ -155,6 +155,13 @@ func InCluster(dir string) bool {
 	return readJSON(vfs.Default, filepath.Join(dir, identityFile), &rec) == nil && !rec.ClusterID.IsZero()
 }
 
+// Owner returns the names of the node and cluster that own a data directory, which can be in use.
+func Owner(dir string) (node, cluster string, err error) {
+	var rec identityRecord
+	err = readJSON(vfs.Default, filepath.Join(dir, identityFile), &rec)
+	return rec.Node, rec.Cluster, err
+}
+
 // OfflineIdentity identifies the node and cluster that own a data directory.
 type OfflineIdentity struct {
 	Node, Cluster string

@@ -76,6 +76,13 @@ func (c *Credentials) Name() Name { return c.current().name }
 // Expiry returns when the certificate expires.
 func (c *Credentials) Expiry() time.Time { return c.current().cert.Leaf.NotAfter }
 
+// NeedsRenewal reports whether the certificate file expires within 30 days, or within a third of its
+// lifetime if that is shorter. It returns false for in-memory credentials, which cannot be renewed.
+func (c *Credentials) NeedsRenewal(now time.Time) bool {
+	leaf := c.current().cert.Leaf
+	return c.files != nil && leaf.NotAfter.Sub(now) < min(30*24*time.Hour, leaf.NotAfter.Sub(leaf.NotBefore)/3)
+}
+
 // Err returns why the current files could not be loaded, or nil if they are in use.
 func (c *Credentials) Err() error {
 	c.current()

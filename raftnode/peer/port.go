@@ -94,6 +94,7 @@ type Port struct {
 	links    map[string]*link         // outgoing RPC connections by node
 	serving  map[*session]struct{}    // incoming RPC connections
 	layer    *RaftLayer               // nil if Raft is not running
+	revoked  map[string]time.Time     // see SetRevoked
 }
 
 var errStopped error = reject(ReasonStopped, fault.Unavailable, "this node is shutting down")

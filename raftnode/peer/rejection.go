@@ -16,6 +16,7 @@ const (
 	ReasonCertExpired   Reason = "cert_expired"   // a certificate or its CA is outside its validity period
 	ReasonCertUntrusted Reason = "cert_untrusted" // not signed by a trusted CA
 	ReasonCertName      Reason = "cert_name"      // the certificate names no node, or not the expected or claimed node
+	ReasonCertRevoked   Reason = "cert_revoked"   // the cluster has revoked the certificate
 	ReasonCluster       Reason = "cluster"        // different cluster name
 	ReasonClusterID     Reason = "cluster_id"     // different cluster with the same name
 	ReasonNoClusterID   Reason = "no_cluster_id"  // one side has no cluster yet
@@ -35,7 +36,7 @@ const (
 )
 
 var reasons = map[Reason]bool{
-	ReasonTLS: true, ReasonCertExpired: true, ReasonCertUntrusted: true, ReasonCertName: true, ReasonCluster: true,
+	ReasonTLS: true, ReasonCertExpired: true, ReasonCertUntrusted: true, ReasonCertName: true, ReasonCertRevoked: true, ReasonCluster: true,
 	ReasonClusterID: true, ReasonNoClusterID: true, ReasonTimeline: true, ReasonDisk: true, ReasonOwnName: true,
 	ReasonDuplicate: true, ReasonHello: true, ReasonFormat: true, ReasonProtocol: true, ReasonLimit: true,
 	ReasonNoRaft: true, ReasonStopped: true, ReasonUnknownNode: true, ReasonNetwork: true, ReasonOther: true,

@@ -120,6 +120,9 @@ func (p *Port) registerLocked(s *stream) (dead []*stream, err error) {
 	if p.stopped {
 		return nil, errStopped
 	}
+	if err := p.checkRevokedLocked(s); err != nil {
+		return nil, err
+	}
 	if s.layer != p.layer && s.layer != nil {
 		return nil, reject(ReasonNoRaft, fault.Unavailable, "Raft has just stopped on this node")
 	}

@@ -79,7 +79,14 @@ type DemoteMemberRequest struct {
 type RemoveMemberRequest struct {
 	noParams
 	WriteOptions
-	Node string `cbor:"10,keyasint"`
+	Node   string `cbor:"10,keyasint"`
+	Revoke bool   `cbor:"11,keyasint,omitempty"` // also revoke its certificates, even if it is not a member
+}
+
+func (r *RemoveMemberRequest) parameters(q url.Values) {
+	if r.Revoke {
+		q.Set("revoke", "true")
+	}
 }
 
 // A MemberChange is the response to a membership change. Membership is managed by Raft itself.

@@ -151,15 +151,17 @@ func newMemberDemoteCommand(a *cli.App) *cobra.Command {
 
 func newMemberRemoveCommand(a *cli.App) *cobra.Command {
 	var guard quorumGuard
-	var yes bool
+	var yes, revoke bool
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a member permanently",
 		Long: `Remove a member. The node can rejoin only as a new member, with an empty data directory. The
 removal is rejected unless a majority of the remaining voters is serving.
 
-The node's certificate remains valid. If it may be compromised, follow the steps for a
-compromised node in docs/guides/access.md.`,
+The node's certificate remains valid unless you add --revoke. The other nodes then close
+its connections and reject its certificates, except those issued over five minutes later.
+The node still has the cluster's secrets. If it may be compromised, also follow the steps
+for a compromised node in docs/guides/access.md.`,
 		Example:           `  mcpraft cluster remove node-3`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.Completer(completeMembers),
@@ -169,6 +171,9 @@ compromised node in docs/guides/access.md.`,
 					return err
 				}
 			}
+			if revoke {
+				return revokeMember(a, cmd, args[0], yes, guard.dryRun)
+			}
 			return guard.change(a, cmd, args[0], "remove", "removed",
 				func(ctx context.Context, c *adminapi.Client) (adminapi.MemberChange, adminapi.Info, error) {
 					return c.RemoveMember(ctx, &adminapi.RemoveMemberRequest{Node: args[0]})
@@ -177,6 +182,7 @@ compromised node in docs/guides/access.md.`,
 	}
 	guard.add(cmd)
 	cmd.Flags().BoolVar(&yes, "yes", false, "skip the confirmation prompt")
+	cmd.Flags().BoolVar(&revoke, "revoke", false, "also revoke the node's certificates")
 	return cmd
 }
 
