@@ -16,7 +16,7 @@ var helpGroups = []struct {
 	title    string
 	commands []string
 }{
-	{"Run nodes:", []string{"config", "demo", "dev", "exec", "server"}},
+	{"Run nodes:", []string{"config", "demo", "dev", "exec", "init", "server"}},
 	{"Add MCP servers:", []string{"cache", "connections", "credentials", "pool", "upstreams", "virtual"}},
 	{"Use MCP servers:", []string{"connect", "prompts", "resources", "stdio", "tools"}},
 	{"Control access:", []string{"approvals", "audit", "auth", "firewall", "guardrails", "limits", "token", "users"}},

@@ -134,6 +134,7 @@ var floors = map[string]int{
 	"cmd/mcpraft/internal/cli": 8,
 	"cmd/mcpraft-pkcs11":       8,
 
+	"cmd/mcpraft/internal/bundle":     9,
 	"cmd/mcpraft/internal/devnode":    9,
 	"cmd/mcpraft/internal/nodeconf":   9,
 	"cmd/mcpraft/internal/toolschema": 9,
@@ -152,6 +153,7 @@ var floors = map[string]int{
 	"cmd/mcpraft/internal/command/keys":       11,
 	"cmd/mcpraft/internal/command/mcp":        11,
 	"cmd/mcpraft/internal/command/node":       11,
+	"cmd/mcpraft/internal/command/provision":  11,
 	"cmd/mcpraft/internal/command/upstreams":  11,
 
 	"cmd/mcpraft": 12,
