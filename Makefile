@@ -56,7 +56,7 @@ dist-check: dist-tools peers ## test the release artifacts of HEAD: go install, 
 	cd test/chart && $(GO) vet ./... && $(GO) test -count=1 -timeout 20m ./...
 
 .PHONY: dist-tools
-dist-tools: DIST_TOOLS := curl iproute2 lintian mmdebstrap procps rpm rpmlint shellcheck skopeo systemd-container umoci
+dist-tools: DIST_TOOLS := curl iproute2 lintian mmdebstrap openssh-client openssl procps rpm rpmlint shellcheck skopeo systemd-container umoci
 dist-tools:
 	@test "$$(id -u)" = 0 && command -v apt-get >/dev/null || { echo "make dist-check needs root and apt: it boots Debian in containers"; exit 1; }
 	@dpkg -s $(DIST_TOOLS) >/dev/null 2>&1 || { apt-get update && apt-get install -y --no-install-recommends $(DIST_TOOLS); }

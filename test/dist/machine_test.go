@@ -5,7 +5,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -18,16 +17,17 @@ const (
 	here   = subnet + "1"
 )
 
-// debianRoot is kept in bin between runs. It comes from the mirrors of this machine, if that is a Debian.
-var debianRoot = sync.OnceValues(func() (string, error) {
-	root := filepath.Join(repository, "bin", "debian")
+// debianRoot returns a root file system with additional packages, and caches it in bin under name. It
+// uses the mirrors of this machine, if this machine runs Debian.
+func debianRoot(name, packages string) (string, error) {
+	root := filepath.Join(repository, "bin", name)
 	_, err := shell(scratch, `[ ! -d "$1" ] || exit 0; mkdir -p "$(dirname "$1")"; rm -rf "$1.new"; . /etc/os-release
 		[ "$ID" = debian ] && sources=$(ls /etc/apt/sources.list /etc/apt/sources.list.d/debian.sources 2>/dev/null) || true
 		[ "$ID" = debian ] || VERSION_CODENAME=stable
-		mmdebstrap --quiet --variant=apt --include=systemd-sysv,dbus,rpm,man-db,curl,npm,bash-completion "$VERSION_CODENAME" "$1.new" $sources
-		mv "$1.new" "$1"`, root)
+		mmdebstrap --quiet --variant=apt --include=systemd-sysv,dbus,curl,$2 "$VERSION_CODENAME" "$1.new" $sources
+		mv "$1.new" "$1"`, root, packages)
 	return root, err
-})
+}
 
 // A machine is a Debian that systemd has booted, with the folder of all tests at /srv/test.
 type machine struct {
@@ -41,7 +41,13 @@ var machines atomic.Int32
 // boot boots machines that know each other by their names.
 func boot(t *testing.T, names ...string) []*machine {
 	t.Helper()
-	root, err := debianRoot()
+	return bootImage(t, "debian", "rpm,man-db,npm,bash-completion", "--bind-ro="+repository+"/test/peers/node_modules:/srv/node_modules", names...)
+}
+
+// bootImage is like boot, with the arguments of debianRoot and a mount option of systemd-nspawn.
+func bootImage(t *testing.T, image, packages, mount string, names ...string) []*machine {
+	t.Helper()
+	root, err := debianRoot(image, packages)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +60,7 @@ func boot(t *testing.T, names ...string) []*machine {
 		all, hosts = append(all, m), hosts+m.addr+" "+name+"\n"
 	}
 	for _, m := range all {
-		m.start(root, hosts)
+		m.start(root, hosts, mount)
 	}
 	for _, m := range all {
 		m.says("systemctl is-system-running", "running")
@@ -70,9 +76,9 @@ for group in /sys/fs/cgroup /sys/fs/cgroup/systemd /sys/fs/cgroup/unified; do
 done
 exec systemd-nspawn --quiet --boot --directory root --machine $1 --register=no --keep-unit --console=passive --link-journal=no \
 	--system-call-filter='landlock_create_ruleset landlock_add_rule landlock_restrict_self' \
-	--resolv-conf=off --network-namespace-path=/run/netns/$1 --bind-ro="$2:/srv/test" --bind-ro="$3/test/peers/node_modules:/srv/node_modules"`
+	--resolv-conf=off --network-namespace-path=/run/netns/$1 --bind-ro="$2:/srv/test" "$3"`
 
-func (m *machine) start(root, hosts string) {
+func (m *machine) start(root, hosts, mount string) {
 	t, dir := m.t, m.t.TempDir()
 	id := "mcpraft-dist" + strings.TrimPrefix(m.addr, subnet)
 	t.Cleanup(func() {
@@ -82,7 +88,7 @@ func (m *machine) start(root, hosts string) {
 		echo $2 >root/etc/hostname; printf "$3" >root/etc/hosts; : >root/etc/resolv.conf; : >root/etc/machine-id
 		ip netns del $4 2>/dev/null || true; ip netns add $4; ip link add $4 type veth peer name eth0 netns $4; ip link set $4 master $5 up
 		ip -n $4 addr add $6/24 dev eth0; ip -n $4 link set eth0 up; ip -n $4 link set lo up`, root, m.name, hosts, id, bridge, m.addr)
-	cmd := exec.Command("sh", "-ec", nspawn, "sh", id, scratch, repository)
+	cmd := exec.Command("sh", "-ec", nspawn, "sh", id, scratch, mount)
 	var console strings.Builder
 	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &console, &console
 	if err := cmd.Start(); err != nil {
