@@ -75,6 +75,7 @@ type dataPlane struct {
 	door            *door.Door       // dispatcher to the upstreams
 	cache           *cache.Cache
 	catalog         *catalog.Catalog
+	largeCalls      *largeCalls
 	changeForwarder *changeForwarder
 	refreshUpstream func(ctx context.Context, alias string) (failure string, err error)
 	router          *router.Router

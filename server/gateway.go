@@ -43,6 +43,9 @@ type Gateway struct {
 	SSE                 bool         // enables HTTP+SSE
 	NoAppNames          bool         // disables the unprefixed tool names that MCP Apps call
 
+	MaxRequestSize int           // bytes per client message; 0 means front.MaxBody
+	IdleTimeout    time.Duration // of HTTP connections to the MCP and admin ports; 0 means front.DefaultIdleTimeout
+
 	StreamAfter    time.Duration              // delay before a response becomes an event stream; 0 means router.DefaultStreamAfter
 	RequestTimeout time.Duration              // per upstream request; 0 means upstream.DefaultTimeout
 	AllowPrivate   bool                       // allows upstreams at private and loopback addresses
@@ -97,9 +100,10 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		return err
 	}
 	budget := newMessageBudget(s.registry)
+	s.largeCalls = newLargeCalls(s.node, budget)
 	upstreamRecords := newUpstreamCache(s.node)
 	s.sessions = session.New(required(session.Config{
-		Node:   s.node,
+		Node:   s.largeCalls,
 		Self:   s.c.Node.Node,
 		Actor:  self,
 		Keys:   s.auth.Keys(),
@@ -230,6 +234,8 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		OAuth:               s.oauthEndpoints(),
 		Requests:            g.Requests,
 		StreamsPerPrincipal: g.StreamsPerPrincipal,
+		MaxRequestSize:      g.MaxRequestSize,
+		IdleTimeout:         g.IdleTimeout,
 		Refuses:             s.mcpRejection,
 		Ended:               s.audit.Message,
 		Notes:               s.audit.NotesEach,
@@ -241,7 +247,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	if err != nil {
 		return err
 	}
-	s.node.Handle(opPosted, peer.HandlerOf(s.takePosted))
+	s.largeCalls.Handle(opPosted, peer.HandlerOf(s.takePosted))
 	s.node.Watch(s.renewCertificates)
 	s.auth.Watch(s.front.Recheck)
 	s.firewall.Watch(s.front.Recheck)

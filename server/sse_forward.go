@@ -16,8 +16,7 @@ import (
 const opPosted = raftnode.FirstOp + 100
 
 const (
-	maxPosted     = 4<<20 - 4<<10 // bytes per forwarded message, so that it fits in a frame
-	postedAtOnce  = 64            // forwarded messages that can wait on a node
+	postedAtOnce  = 64 // forwarded messages that can wait on a node
 	postedTimeout = 5 * time.Second
 )
 
@@ -25,13 +24,9 @@ func (s *dataPlane) forwardPosted(ctx context.Context, node string, p front.Post
 	if status := s.node.Status(); !slices.Contains(status.Voters, node) && !slices.Contains(status.Replicas, node) {
 		return front.ErrNoStream()
 	}
-	if len(p.Message) > maxPosted {
-		return fault.New(fault.TooLarge, "cannot forward the message to the node that holds its stream: it has %d bytes, the limit is %d", len(p.Message), maxPosted).
-			WithHint("send a smaller message; put large content into a resource")
-	}
-	_, err := peer.Ask[struct{}](ctx, s.node.Call, node, opPosted, p)
+	_, err := peer.Ask[struct{}](ctx, s.largeCalls.Call, node, opPosted, p)
 	switch fault.Of(err) {
-	case 0, fault.NotFound, fault.Overloaded:
+	case 0, fault.NotFound, fault.Overloaded, fault.TooLarge:
 		return err
 	case fault.Unsupported: // the node's release does not support HTTP+SSE
 		return front.ErrNoStream()

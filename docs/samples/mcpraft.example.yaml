@@ -184,6 +184,13 @@ mcp:
   # How long a call waits for the user's input before it is canceled, if the call is a
   # task or its client and server are of different protocol eras. From 100ms to 1h.
   input_timeout: 15m
+  # How long an HTTP connection to this listener or listen.admin stays open between
+  # requests. Keep it above the time for which your load balancer reuses idle
+  # connections, or some requests fail with status 502. From 1s to 24h.
+  idle_timeout: 10m20s
+  # Maximum size of a client's message, on every transport. Set the same value on every
+  # node. From 64KiB to 64MiB.
+  max_request_size: 4MiB
   # Maximum number of concurrent requests on this node; one caller can use half of them.
   # Further requests are rejected. From 1 to 1000000.
   max_requests: 8192

@@ -167,6 +167,7 @@ func samples() map[string]any {
 		"upstream-identity": &Upstream{
 			Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", IdentityHeader: "Authorization", ForwardHeaders: []string{"X-Tenant"},
 		},
+		"upstream-withhold": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", WithholdIncompatible: true},
 		"virtual": &Virtual{
 			Name: "support", Title: "Support desk", Instructions: "Look for the customer first.", Items: []VirtualItem{
 				{Of: "tool/github/search", As: "find", Title: "Find", Description: "Finds issues.", Pinned: true},
@@ -306,6 +307,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if identity := field.Name == "IdentityHeader" || field.Name == "ForwardHeaders"; identity || name == "upstream-identity" {
 				skip = (name == "upstream-identity") != identity
+			}
+			if withhold := field.Name == "WithholdIncompatible"; withhold || name == "upstream-withhold" {
+				skip = (name == "upstream-withhold") != withhold
 			}
 			if strings.HasPrefix(name, "guardrail") { // its checks exclude each other, so the goldens share the fields
 				of := map[string]string{"Detect": "-detect", "Patterns": "-detect", "MaxSize": "-size", "AuthZEN": "-authzen", "Taint": "-taint", "For": "-taint", "QualifiedIDs": "-teams", "NotifyURLCredential": "-teams"}

@@ -76,7 +76,10 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"Entry": adminapi.Entry{}, "EntrySpec": adminapi.EntrySpec{}, "Session": adminapi.Session{}, "SessionSpec": adminapi.SessionSpec{},
 		"CreatedSession": adminapi.CreatedSession{}, "SessionSettings": adminapi.SessionSettings{}, "Upstream": adminapi.Upstream{}, "Catalogue": adminapi.Catalogue{}, "TokenRotation": adminapi.TokenRotation{},
 		"Sandbox": adminapi.Sandbox{}, "SandboxStatus": adminapi.SandboxStatus{}, "ProcessNetwork": adminapi.ProcessNetwork{}, "HostUse": adminapi.HostUse{},
-		"Quarantined":  adminapi.Quarantined{},
+		"Quarantined": adminapi.Quarantined{},
+
+		"IncompatibleTool": adminapi.IncompatibleTool{},
+
 		"UpstreamSpec": adminapi.UpstreamSpec{}, "Process": adminapi.Process{}, "UpstreamLog": adminapi.UpstreamLog{}, "LogLine": adminapi.LogLine{}, "MissingLog": adminapi.MissingLog{}, "Pools": adminapi.Pools{}, "PoolState": adminapi.PoolState{}, "Pool": adminapi.Pool{}, "Member": adminapi.Member{}, "Leader": adminapi.Leader{}, "Cluster": adminapi.Cluster{},
 		"Status": adminapi.Status{}, "ClusterStatus": adminapi.ClusterStatus{}, "MemberStatus": adminapi.MemberStatus{}, "Me": adminapi.Me{}, "Digest": adminapi.Digest{}, "DigestCheck": adminapi.DigestCheck{}, "Worker": adminapi.Worker{}, "Check": adminapi.Check{},
 		"AuditRow": adminapi.AuditRow{}, "AuditDetails": adminapi.AuditDetails{}, "AuditSettings": adminapi.AuditSettings{}, "AuditRule": adminapi.AuditRule{}, "AuditState": adminapi.AuditState{},

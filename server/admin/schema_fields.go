@@ -150,6 +150,8 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"url_file":          {title: "URL file", help: "The file from which mcpraft apply reads a URL that contains a key."},
 		"url_env":           {title: "URL variable", help: "The environment variable from which mcpraft apply reads a URL that contains a key."},
 		"disabled":          {title: "Disabled", help: "Clients cannot use a disabled server."},
+
+		"withhold_incompatible": {title: "Withhold incompatible tools", help: "Hide tools whose input schema would make a model provider reject the whole request."},
 	},
 	record.KindVirtual: {
 		"title":             {title: "Title", help: "The display name that clients see."},

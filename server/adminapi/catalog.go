@@ -25,6 +25,9 @@ type Catalogue struct {
 
 	Unapproved uint32 `cbor:"16,keyasint,omitempty" json:"unapproved,omitempty"` // new or changed definitions that await review; in upstream lists only with States
 	Held       uint32 `cbor:"17,keyasint,omitempty" json:"held,omitempty"`       // items withheld from clients because of their definitions; in upstream lists only with States
+
+	IncompatibleTools uint32             `cbor:"18,keyasint,omitempty" json:"incompatible_tools,omitempty"` // tools whose input schema a model provider rejects, except HiddenTools
+	Incompatible      []IncompatibleTool `cbor:"19,keyasint,omitempty" json:"incompatible,omitempty"`       // the problems of the first 64 such tools; omitted in upstream lists
 }
 
 // Quarantined describes an item that an upstream lists but no client can see.
@@ -32,4 +35,12 @@ type Quarantined struct {
 	Kind   string `cbor:"1,keyasint" json:"kind"` // tools, resources, templates, prompts or skills
 	Name   string `cbor:"2,keyasint,omitempty" json:"name"`
 	Reason string `cbor:"3,keyasint" json:"reason"`
+}
+
+// An IncompatibleTool describes one reason why model providers reject a tool's input schema.
+type IncompatibleTool struct {
+	Name      string   `cbor:"1,keyasint" json:"name"` // name at /mcp
+	Providers []string `cbor:"2,keyasint" json:"providers"`
+	Reason    string   `cbor:"3,keyasint" json:"reason"` // what the schema has, and where
+	Fix       string   `cbor:"4,keyasint" json:"fix"`    // for the server's author
 }

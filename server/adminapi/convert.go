@@ -51,6 +51,8 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			RequireSandbox:   u.RequireSandbox,
 			IdentityHeader:   u.IdentityHeader,
 			ForwardHeaders:   u.ForwardHeaders,
+
+			WithholdIncompatible: u.WithholdIncompatible,
 		},
 		Created:  TimeOf(u.Created.Time()),
 		Updated:  TimeOf(u.Updated.Time()),

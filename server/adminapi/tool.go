@@ -15,9 +15,10 @@ type Tool struct {
 	Own         string  `cbor:"3,keyasint" json:"own"`    // name at the upstream
 	Title       string  `cbor:"4,keyasint,omitempty" json:"title,omitempty"`
 	Description string  `cbor:"5,keyasint,omitempty" json:"description,omitempty"`
-	Tokens      int     `cbor:"6,keyasint,omitempty" json:"tokens"`           // estimated model tokens: the bytes of name, description and inputSchema, divided by 4
-	Hidden      *Hidden `cbor:"7,keyasint,omitempty" json:"hidden,omitempty"` // nil if not hidden
-	Held        bool    `cbor:"8,keyasint,omitempty" json:"held,omitempty"`   // withheld from clients until its definition is approved
+	Tokens      int     `cbor:"6,keyasint,omitempty" json:"tokens"`             // estimated model tokens: the bytes of name, description and inputSchema, divided by 4
+	Hidden      *Hidden `cbor:"7,keyasint,omitempty" json:"hidden,omitempty"`   // nil if not hidden
+	Held        bool    `cbor:"8,keyasint,omitempty" json:"held,omitempty"`     // withheld from clients until its definition is approved
+	Withheld    bool    `cbor:"9,keyasint,omitempty" json:"withheld,omitempty"` // hidden by the upstream's WithholdIncompatible
 }
 
 // Hidden explains why clients can neither see nor call a tool.

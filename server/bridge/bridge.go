@@ -50,7 +50,7 @@ func Run(ctx context.Context, in io.Reader, out io.Writer, t pipe.Transport, o p
 		return err
 	}
 	stdio := pipe.Stdio{In: closable(in), Out: struct{ io.Writer }{out}, SkipLong: true}
-	b.client, _ = stdio.Open(ctx, pipe.Options{Limits: pipe.Limits{MaxMessage: mcp.Inbound.Bytes}, Deliver: b.fromClient}) // cannot fail
+	b.client, _ = stdio.Open(ctx, pipe.Options{Limits: pipe.Limits{MaxMessage: mcp.Inbound.Relayed().Bytes}, Deliver: b.fromClient}) // cannot fail
 	close(b.joined)
 
 	err = b.serve()
@@ -99,7 +99,7 @@ func (b *bridge) serve() error {
 func (b *bridge) fromClient(block [][]byte) {
 	<-b.joined
 	for _, line := range block {
-		m, err := mcp.Parse(line, mcp.Inbound)
+		m, err := mcp.Parse(line, mcp.Inbound.Relayed())
 		if e, ok := errors.AsType[*mcp.Error](err); ok {
 			_ = b.client.Send(b.ctx, mcp.Failed(e.ID, e)) // serve notices when either pipe ends
 			continue

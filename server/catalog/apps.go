@@ -106,8 +106,8 @@ func (v *View) AppTools(name string) (tools []*Item, upstreams int) {
 	return tools, upstreams
 }
 
-func filtered(list []*Slice, include func(*Slice) bool) []*Slice {
-	return slices.DeleteFunc(slices.Clone(list), func(s *Slice) bool { return !include(s) })
+func filtered[T any](list []T, include func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(s T) bool { return !include(s) })
 }
 
 // AppEntries returns an entry for each tool that views can call by its upstream name. The entry has

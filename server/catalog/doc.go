@@ -57,7 +57,8 @@
 // So are optional parts that clients would reject (shape.go, schema.go, validator.go), and those
 // parts are reported as quarantined. An item is hidden from all clients if it cannot be repaired,
 // contains invisible text, or would fail on every call. All other items are preserved byte for
-// byte.
+// byte. Input schemas are also checked against the restrictions of model providers (restriction.go)
+// when a node loads them.
 //
 // An upstream that is this cluster itself is not listed, and items that loop back through another
 // gateway are omitted (loop.go). Otherwise the lists would grow without bound.

@@ -41,6 +41,8 @@ var (
 		"New or changed tools, prompts, resources and templates of a server that await review with mcpraft tools review.", []string{"server"}, nil)
 	descHeld = prometheus.NewDesc("mcpraft_tools_held",
 		"Tools, prompts, resources and templates of a server that are hidden from clients until they are approved.", []string{"server"}, nil)
+	descIncompatible = prometheus.NewDesc("mcpraft_catalog_incompatible_tools",
+		"Tools of an upstream that clients see, and whose input schema a model provider rejects. Run mcpraft upstreams show to list them.", []string{"upstream"}, nil)
 	descFailing = prometheus.NewDesc("mcpraft_catalog_failing",
 		"1 if the latest listing of the upstream failed. The previous listing remains in use.", []string{"upstream"}, nil)
 )
@@ -69,6 +71,7 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 			send(descItems, len(s.Items(k)), s.Alias, k.String())
 		}
 		send(descQuarantined, s.Hidden, s.Alias)
+		send(descIncompatible, len(filtered(s.Items(Tool), func(i *Item) bool { return len(i.Incompatible) > 0 })), s.Alias)
 		send(descTruncated, one(s.Truncated), s.Alias)
 		send(descFailing, one(s.Err != ""), s.Alias)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
@@ -20,6 +19,7 @@ const firstRead = 32 << 10
 // principal's quota.
 type body struct {
 	data     []byte
+	limit    int // for read, in bytes
 	budget   Budget
 	owner    *principalUsage
 	reserved int64
@@ -32,21 +32,6 @@ func (b *body) release() {
 		b.owner.bytes.Add(-b.reserved)
 		b.reserved = 0
 	}
-}
-
-// checkSize rejects a body whose declared length exceeds MaxBody.
-func checkSize(r *http.Request) error {
-	if r.ContentLength > MaxBody {
-		return tooLarge().WithDetail("found", "declared")
-	}
-	return nil
-}
-
-const tooLargeHint = "no configuration key raises this limit; send a smaller message, or pass large content by URL or as a resource"
-
-func tooLarge() *fault.Error {
-	return fault.New(fault.TooLarge, "the body has more than %d bytes, the gateway's request size limit", MaxBody).
-		WithHint(tooLargeHint).WithDetail("limit", strconv.Itoa(MaxBody))
 }
 
 // limitBody sets a deadline of bodyTimeout for the body of r. This is needed even if the request is
@@ -79,8 +64,8 @@ func (b *body) read(r *http.Request, rc *http.ResponseController) error {
 func (b *body) fill(r *http.Request) error {
 	for {
 		if len(b.data) == cap(b.data) {
-			if len(b.data) > MaxBody {
-				return tooLarge()
+			if len(b.data) > b.limit {
+				return tooLarge(b.limit)
 			}
 			if int64(len(b.data)) == r.ContentLength {
 				break
@@ -99,16 +84,16 @@ func (b *body) fill(r *http.Request) error {
 				WithHint("send the complete body within %v", bodyTimeout)
 		}
 	}
-	if len(b.data) > MaxBody {
-		return tooLarge()
+	if len(b.data) > b.limit {
+		return tooLarge(b.limit)
 	}
 	return nil
 }
 
 // next returns the next buffer capacity: double the current one, capped at the declared length and
-// at MaxBody+1. The extra byte detects an oversized body.
+// at b.limit+1. The extra byte detects an oversized body.
 func (b *body) next(declared int64) int {
-	size := min(2*cap(b.data), MaxBody+1)
+	size := min(2*cap(b.data), b.limit+1)
 	if declared > 0 {
 		size = min(size, int(declared))
 	}

@@ -1,6 +1,7 @@
 package front
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,11 +15,12 @@ import (
 	"github.com/mcpraft/mcpraft/internal/weburl"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 // Limits. Only the defaults can be overridden in a Config.
 const (
-	MaxBody   = 4 << 20  // bytes per request
+	MaxBody   = 4 << 20  // the default of Config.MaxRequestSize
 	MaxHeader = 32 << 10 // bytes of headers per request; for http.Server.MaxHeaderBytes
 
 	maxSubscription = 64 << 10 // bytes per subscriptions/listen, which stays in memory while it lasts
@@ -26,6 +28,9 @@ const (
 	DefaultRequests            = 8192    // concurrent POST and DELETE requests
 	DefaultStreams             = 120_000 // concurrent GET streams, subscriptions and connections
 	DefaultStreamsPerPrincipal = 1024    // the same, per principal
+
+	// DefaultIdleTimeout exceeds the 600 s for which Google Cloud's load balancers reuse a connection.
+	DefaultIdleTimeout = 620 * time.Second
 
 	bytesPerPrincipal = 256 << 20 // request bodies per principal; half of the node's message budget
 
@@ -103,6 +108,9 @@ type Config struct {
 	Streams             int // concurrent GET streams and subscriptions; 0 means DefaultStreams
 	StreamsPerPrincipal int // the same, per principal; 0 means DefaultStreamsPerPrincipal
 
+	MaxRequestSize int           // bytes per message, up to mcp.MaxInbound; 0 means MaxBody
+	IdleTimeout    time.Duration // between two requests of an HTTP connection; 0 means DefaultIdleTimeout
+
 	// Refuses returns the reason why no messages are accepted now, or nil. Ended is called for each
 	// completed message with its HTTP method and path. Both can be nil.
 	Refuses func() error
@@ -138,6 +146,12 @@ func (c *Config) Validate() error {
 			errs = append(errs, fmt.Errorf("%s: %d is negative", name, n))
 		}
 	}
+	if c.MaxRequestSize < 0 || c.MaxRequestSize > mcp.MaxInbound {
+		errs = append(errs, fmt.Errorf("invalid max_request_size: must be from 0 to %d", mcp.MaxInbound))
+	}
+	if c.IdleTimeout < 0 {
+		errs = append(errs, errors.New("invalid idle_timeout: must not be negative"))
+	}
 	for _, origin := range c.Origins {
 		if _, err := ParseOrigin(origin); err != nil {
 			errs = append(errs, err)
@@ -155,6 +169,8 @@ func (c Config) withDefaults() Config {
 			*n = value
 		}
 	}
+	c.IdleTimeout = cmp.Or(c.IdleTimeout, DefaultIdleTimeout)
+	orElse(&c.MaxRequestSize, MaxBody)
 	orElse(&c.Requests, DefaultRequests)
 	orElse(&c.Streams, DefaultStreams)
 	orElse(&c.StreamsPerPrincipal, DefaultStreamsPerPrincipal)

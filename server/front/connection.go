@@ -102,7 +102,7 @@ func (c *connection) release() {
 // bodies.
 func (c *connection) limits() pipe.Limits {
 	long := body{budget: c.f.c.Budget, owner: c.usage}
-	return pipe.Limits{MaxMessage: MaxBody, ReadTimeout: bodyTimeout, WriteTimeout: eventTimeout, Hold: func(bytes int) error {
+	return pipe.Limits{MaxMessage: c.f.c.MaxRequestSize, ReadTimeout: bodyTimeout, WriteTimeout: eventTimeout, Hold: func(bytes int) error {
 		if bytes < 0 {
 			long.release()
 			return nil
@@ -127,7 +127,7 @@ func (c *connection) serve(w pipe.Wire) {
 		c.cancelStreams(io.EOF)
 		defer time.AfterFunc(drainTimeout, func() { c.end(errNoTimeLeft()) }).Stop()
 	default:
-		c.end(unreadable(err))
+		c.end(c.readError(err))
 	}
 	<-closed
 	c.endSession()
@@ -183,11 +183,11 @@ func (c *connection) abortedResponses(why *fault.Error) (list []*mcp.Message) {
 	return list
 }
 
-// unreadable converts a read error to a fault for the client if the client can fix the cause.
-func unreadable(err error) error {
+// readError converts a read error to a fault for the client if the client can fix the cause.
+func (c *connection) readError(err error) error {
 	switch {
 	case errors.Is(err, pipe.ErrTooLarge):
-		return fault.New(fault.TooLarge, "a message is larger than the limit of %d bytes: %w", MaxBody, err).WithHint(tooLargeHint)
+		return fault.New(fault.TooLarge, "a message is larger than the limit of %d bytes (mcp.max_request_size): %w", c.f.c.MaxRequestSize, err).WithHint(tooLargeHint)
 	case errors.Is(err, pipe.ErrStalled):
 		return fault.New(fault.Invalid, "%v", err).WithHint("send each complete message within %v; over TCP, end it with a line feed", bodyTimeout)
 	case errors.Is(err, pipe.ErrBinary):

@@ -173,7 +173,7 @@ func TestALineWithoutEndIsCutAtTheLimit(t *testing.T) {
 			n, _ := io.CopyN(c, endless{}, 1<<30)
 			sent <- n
 		}()
-		c.ends("larger than the limit of 4194304 bytes")
+		c.ends("larger than the limit of 4194304 bytes (mcp.max_request_size)")
 		if n := <-sent; n > 2*MaxBody {
 			t.Errorf("%d bytes were taken", n)
 		}

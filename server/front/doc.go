@@ -16,7 +16,7 @@
 //
 // The first step that rejects a request ends it, so later steps cost nothing.
 //
-//  1. A declared body above MaxBody: 413. A body of undeclared length is limited while it is read.
+//  1. A declared body over the limit: 413. A body of undeclared length is limited while it is read.
 //  2. Host, on a loopback listener (DNS rebinding), and Origin: 403. Health checks (health.go) are
 //     exempt, and end here.
 //  3. OPTIONS: the preflight response.

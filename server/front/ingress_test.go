@@ -201,7 +201,7 @@ func TestTooLargeNamesTheLimit(t *testing.T) {
 	w, r := httptest.NewRecorder(), httptest.NewRequest("POST", "http://localhost/mcp", nil)
 	r.ContentLength = MaxBody + 1
 	newFront(t, &fakeHandler{}).ServeHTTP(w, r)
-	if body := w.Body.String(); !strings.Contains(body, `"limit":"4194304"`) || !strings.Contains(body, "no configuration key") {
+	if body := w.Body.String(); !strings.Contains(body, `"limit":"4194304"`) || !strings.Contains(body, "mcp.max_request_size") {
 		t.Errorf("%d %s", w.Code, body)
 	}
 }

@@ -127,7 +127,7 @@ func (b *readBatch) respond(g *mcp.Glance) bool {
 
 // parse handles a line that the fast parser did not accept.
 func (b *readBatch) parse(line []byte) {
-	list, batch, err := mcp.ParseAny(bytes.Clone(line), mcp.Inbound)
+	list, batch, err := mcp.ParseAny(bytes.Clone(line), mcp.Inbound.Relayed())
 	if e, ok := errors.AsType[*mcp.Error](err); ok {
 		id := b.report(nil, trace.Span{}, e)
 		*b.responses = append(append(*b.responses, mcp.Failed(e.ID, e.Traced(id)).Bytes()...), '\n')

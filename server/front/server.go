@@ -12,9 +12,8 @@ import (
 
 // Connection limits. Requests have separate deadlines.
 const (
-	headerTimeout = 5 * time.Second  // from the first byte of a request to the end of its headers
-	idleTimeout   = 90 * time.Second // between two requests
-	maxH2Streams  = 250              // concurrent requests per HTTP/2 connection
+	headerTimeout = 5 * time.Second // from the first byte of a request to the end of its headers
+	maxH2Streams  = 250             // concurrent requests per HTTP/2 connection
 )
 
 // Server returns a new server for f that accepts plain connections and *tls.Conn, with HTTP/2 if
@@ -27,7 +26,7 @@ func (f *Front) netServer() *http.Server {
 	return &http.Server{
 		Handler:           f,
 		ReadHeaderTimeout: headerTimeout,
-		IdleTimeout:       idleTimeout,
+		IdleTimeout:       f.c.IdleTimeout,
 		MaxHeaderBytes:    MaxHeader,
 		ConnContext:       withConnection,
 		ConnState:         f.unauthenticated.onConnState,

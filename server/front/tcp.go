@@ -176,7 +176,7 @@ func (f *Front) opened() []byte {
 	result, _ := mcp.Marshal(struct { // strings and numbers always encode
 		Node   string `json:"node"`
 		Limits limits `json:"limits"`
-	}{f.c.Node, limits{MaxBody, MaxInFlight}})
+	}{f.c.Node, limits{f.c.MaxRequestSize, MaxInFlight}})
 	return result
 }
 

@@ -26,7 +26,7 @@ import (
 
 // inBubble runs a test in virtual time against a Front on a network in memory.
 // dial opens connections to it; config is nil for plain text.
-func inBubble(t *testing.T, h *fakeHandler, config *tls.Config, test func(t *testing.T, dial func(context.Context) (net.Conn, error))) {
+func inBubble(t *testing.T, h *fakeHandler, config *tls.Config, test func(t *testing.T, dial func(context.Context) (net.Conn, error)), change ...func(*Config)) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New()
 		l, err := network.Host("gw").Listen("gw:7440")
@@ -36,7 +36,7 @@ func inBubble(t *testing.T, h *fakeHandler, config *tls.Config, test func(t *tes
 		if config != nil {
 			l = tls.NewListener(l, config)
 		}
-		server := newFront(t, h, func(c *Config) { c.Loopback = false }).Server()
+		server := newFront(t, h, append(change, func(c *Config) { c.Loopback = false })...).Server()
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -169,7 +169,7 @@ func TestASlowAnswerIsNotCut(t *testing.T) {
 				t.Fatalf("answer %d = %v, %v", i, resp, err)
 			}
 			_, _ = io.Copy(io.Discard, resp.Body)
-			time.Sleep(idleTimeout - time.Second)
+			time.Sleep(DefaultIdleTimeout - time.Second)
 		}
 	})
 }
@@ -269,7 +269,7 @@ func TestStrangersKeepNoIdleConnectionOfHTTP2(t *testing.T) {
 		if _, err := io.WriteString(silent, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00"); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := io.Copy(io.Discard, silent); err != nil || time.Since(begun) >= idleTimeout {
+		if _, err := io.Copy(io.Discard, silent); err != nil || time.Since(begun) >= DefaultIdleTimeout {
 			t.Errorf("a connection without a request is kept for %v: %v", time.Since(begun), err)
 		}
 	})
@@ -361,4 +361,56 @@ func TestKeepAliveStopsWithTheStream(t *testing.T) {
 			t.Errorf("stream = %q, %d open", w.Body, f.streams.count())
 		}
 	})
+}
+
+func TestIdleConnectionsCloseAfterTheConfiguredTimeout(t *testing.T) {
+	for setting, want := range map[time.Duration]time.Duration{0: 620 * time.Second, time.Minute: time.Minute} {
+		for method, text := range map[string]string{"POST": ping, "DELETE": ""} { // the fast path and net/http
+			h := &fakeHandler{end: func(context.Context, *exchange.Request) error { return nil }}
+			inBubble(t, h, nil, func(t *testing.T, dial func(context.Context) (net.Conn, error)) {
+				nc, err := dial(t.Context())
+				if err != nil {
+					t.Fatal(err)
+				}
+				defer nc.Close()
+				begun := time.Now()
+				writeRequest(t, nc, method, text)
+				if _, _ = io.Copy(io.Discard, nc); time.Since(begun) != want {
+					t.Errorf("%s: closed after %v, want %v", method, time.Since(begun), want)
+				}
+			}, func(c *Config) { c.IdleTimeout = setting })
+		}
+	}
+}
+
+func TestAClientThatSendsBeforeItReadsSeesTheSizeError(t *testing.T) {
+	const part = 256 << 10
+	for _, test := range []struct {
+		header string
+		parts  int
+	}{
+		{fmt.Sprintf("Content-Length: %d\r\n", 8*part), 8}, // the fast path
+		{fmt.Sprintf("Content-Length: %d\r\n", 24*part), 24},
+		{fmt.Sprintf("Transfer-Encoding: chunked\r\n\r\n%x", 24*part), 24},
+		{fmt.Sprintf("Content-Length: %d\r\n", 24*part), 0}, // a stalled client must not hold the connection
+	} {
+		inBubble(t, &fakeHandler{}, nil, func(t *testing.T, dial func(context.Context) (net.Conn, error)) {
+			nc, err := dial(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer nc.Close()
+			fmt.Fprintf(nc, "POST /mcp HTTP/1.1\r\nHost: gw\r\nAuthorization: Bearer %s\r\n%s\r\n", goodToken, test.header)
+			for range test.parts {
+				time.Sleep(time.Second / 2)
+				if _, err := nc.Write(make([]byte, part)); err != nil {
+					t.Fatalf("%q: %v", test.header, err)
+				}
+			}
+			sent := time.Now()
+			if got, _ := io.ReadAll(nc); !strings.Contains(string(got), "mcp.max_request_size") || time.Since(sent) > headerTimeout {
+				t.Errorf("%q: after %v: %s", test.header, time.Since(sent), got)
+			}
+		}, func(c *Config) { c.MaxRequestSize = part })
+	}
 }

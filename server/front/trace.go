@@ -58,7 +58,7 @@ func (f *Front) withTraceContext(body []byte, h http.Header) []byte {
 	if header == (trace.Context{}) {
 		return body
 	}
-	list, batch, err := mcp.ParseAny(body, mcp.Inbound)
+	list, batch, err := mcp.ParseAny(body, mcp.Inbound.Relayed())
 	if err != nil {
 		return body // the connection reports the error
 	}

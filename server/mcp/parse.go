@@ -28,11 +28,21 @@ type Limits struct {
 	Lenient bool
 }
 
-// The limits for messages from clients and from upstreams.
+// MaxInbound is the highest size limit that a node can have for messages from clients, in bytes.
+const MaxInbound = 64 << 20
+
+// The default limits for messages from clients, and the limits for messages from upstreams.
 var (
 	Inbound      = Limits{Bytes: 4 << 20, Depth: 64}
 	FromUpstream = Limits{Bytes: 16 << 20, Depth: 256, Lenient: true}
 )
+
+// Relayed returns l for a client's message whose size is checked where it enters the cluster. It
+// leaves room for the members that the gateway adds.
+func (l Limits) Relayed() Limits {
+	l.Bytes = MaxInbound + 1<<20
+	return l
+}
 
 // Parse parses one message. The message retains data, which must not be modified afterward.
 //

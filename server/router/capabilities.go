@@ -77,12 +77,6 @@ func (r *Router) offersTasks(e endpoint, d *session.Draft) bool {
 	return mcp.Field(d.Capabilities, "tasks") != nil
 }
 
-// listsTaskSupport reports whether the tool lists of a session show which tools can run as tasks. Other
-// clients would not call a tool that requires a task.
-func listsTaskSupport(l *session.Live) bool {
-	return l.Record.Tasks && mcp.Field(l.Record.Capabilities, "tasks") != nil
-}
-
 // offered returns an upstream's capabilities without tasks, which the gateway offers itself.
 func offered(raw []byte) []byte {
 	raw = mcp.WithoutField(raw, "tasks")

@@ -12,6 +12,8 @@ type claim struct {
 	meta    []byte // params._meta; nil if absent
 	version []byte // JSON of the protocol version in meta; nil if absent
 	modern  bool   // the rules of 2026-07-28 and later apply
+
+	tasks taskListing // from the session, for tools/list
 }
 
 // classify determines the era of a message. It uses only the request, because connections have no

@@ -98,8 +98,11 @@ func (b *fastBatch) localResult(g *mcp.Glance, v mcp.Version) ([]byte, bool) {
 		m.SessionCapabilities = &b.live.Record.Capabilities
 	}
 	c := classify(b.q, m.Message)
+	if m.Method() == mcp.ToolsList && !v.Modern() {
+		c.tasks = taskListingOf(b.live)
+	}
 	a, ok := b.e.list(b.q, m, &c, v)
-	if !ok || m.Method() == mcp.ToolsList && !v.Modern() && listsTaskSupport(b.live) || exchange.OutcomeOf(a.Message, nil).Result != exchange.OK {
+	if !ok || exchange.OutcomeOf(a.Message, nil).Result != exchange.OK {
 		return nil, false
 	}
 	return a.Message.Result(), true

@@ -24,7 +24,7 @@ func (r *Router) list(q *exchange.Request, m *exchange.Message, c *claim, view *
 	if e != nil {
 		return reject(q, m, e)
 	}
-	result, err := r.page(pageKey{view, m.Method(), v.Modern(), r.door.Schemas()}, cursor)
+	result, err := r.page(pageKey{view, m.Method(), v.Modern(), r.door.Schemas(), c.tasks}, cursor)
 	if err != nil {
 		return reject(q, m, mcp.InvalidParams("unknown params.cursor of %s: %v", m.Method(), err))
 	}
@@ -57,6 +57,7 @@ type pageKey struct {
 	method  string
 	modern  bool // era of the encoding
 	schemas *guardrail.Schemas
+	tasks   taskListing
 }
 
 // page returns one page of a list, encoded for an era.
@@ -87,6 +88,7 @@ func render(k pageKey, cursor string) ([]byte, error) {
 		list[i] = item.Aggregate
 		if kind == catalog.Tool {
 			list[i] = relaxed(k.schemas, item, virtualOf(k.view), item.Worded(k.modern, toolForEra))
+			list[i] = k.tasks.restore(list[i], item.Hints)
 		}
 	}
 	return encodeList(field, k.modern, list, next), nil

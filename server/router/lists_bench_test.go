@@ -18,7 +18,7 @@ func BenchmarkRender(b *testing.B) {
 	for _, version := range []mcp.Version{mcp.V20251125, mcp.V20260728} {
 		b.Run(string(version), func(b *testing.B) {
 			for b.Loop() {
-				if _, err := render(pageKey{v, mcp.ToolsList, version.Modern(), nil}, ""); err != nil {
+				if _, err := render(pageKey{v, mcp.ToolsList, version.Modern(), nil, tasksOmitted}, ""); err != nil {
 					b.Fatal(err)
 				}
 			}

@@ -20,7 +20,7 @@ func forModern(q *exchange.Request, m *mcp.Message, p *profile, caps mcp.ClientC
 	result := withoutNulls(m.Method(), answer.ResultSummary(), true)
 	result = sanitizedList(m.Method(), result, p.modern())
 	if m.Method() == mcp.ToolsList {
-		result = withoutBadHeaders(withoutTasks(result))
+		result = withoutBadHeaders(tasksOmitted.convert(result))
 	}
 	return answer.WithResultSummary(completed(m.Method(), result, p.serverInfo))
 }

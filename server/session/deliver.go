@@ -13,8 +13,8 @@ import (
 const (
 	deliverWait       = 3 * time.Second // timeout for reaching the node that sent the request
 	deliverRetry      = 100 * time.Millisecond
-	maxDeliverBytes   = 4<<20 - 4<<10 // bytes in a forwarded response; fits in one frame
-	cancelPeerTimeout = time.Second   // how long a cancellation waits for other nodes
+	deliverPace       = 2 << 20     // bytes of a response that extend deliverWait by a second
+	cancelPeerTimeout = time.Second // how long a cancellation waits for other nodes
 )
 
 // Deliver handles a client message that is not a request: a response to a server-to-client request,
@@ -75,17 +75,14 @@ func (s *Sessions) routeClientMessage(ctx context.Context, l *Live, text string,
 		s.deliverLocal(l.Record.ID, t.stream, t.sequence, m)
 		return nil
 	}
-	if len(m.Bytes()) > maxDeliverBytes {
-		return fault.New(fault.TooLarge, "the response has %d bytes, the limit is %d", len(m.Bytes()), maxDeliverBytes)
-	}
 	q := &deliverRequest{Session: l.Record.ID, Stream: t.stream, Number: t.sequence, Message: m.Bytes()}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deliverWait)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deliverWait+time.Duration(len(q.Message)/deliverPace)*time.Second)
 	defer cancel()
 	for {
 		// Retrying is safe, because only the first response counts.
 		_, err := peer.Ask[deliverResponse](ctx, s.node.Call, t.node, opDeliver, q)
-		if err == nil {
-			return nil
+		if err == nil || fault.Of(err) == fault.TooLarge {
+			return err
 		}
 		select {
 		case <-time.After(deliverRetry):
@@ -120,7 +117,7 @@ func (h *hub) requestsOf(stream record.ID) *pendingRequests {
 }
 
 func (s *Sessions) serveDeliver(_ context.Context, _ peer.From, q deliverRequest) (deliverResponse, error) {
-	m, err := mcp.Parse(append([]byte(nil), q.Message...), mcp.Inbound)
+	m, err := mcp.Parse(append([]byte(nil), q.Message...), mcp.Inbound.Relayed())
 	if err != nil {
 		return deliverResponse{}, fault.New(fault.Invalid, "cannot parse a client's response: %w", err)
 	}

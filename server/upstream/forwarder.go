@@ -33,7 +33,7 @@ const (
 
 	// maxPeerBody limits a request or response between nodes, in bytes: one message and its
 	// envelope.
-	maxPeerBody = MaxMessage + 1<<20
+	maxPeerBody = max(MaxMessage, mcp.MaxInbound) + 2<<20
 
 	// updateTimeout is the timeout for relaying one message to the originating node.
 	updateTimeout = 30 * time.Second

@@ -47,7 +47,7 @@ func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.
 	if err != nil {
 		return nil, err
 	}
-	m, err := mcp.Parse(clone(q.Message), mcp.FromUpstream)
+	m, err := mcp.Parse(clone(q.Message), mcp.FromUpstream.Relayed())
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "node %s sent an invalid message: %w", from.Node, err)
 	}
@@ -70,7 +70,7 @@ func (r *forwarder) serveNotify(ctx context.Context, from peer.From, q *peerprot
 	if err != nil {
 		return peerproto.Empty{}, err
 	}
-	m, err := mcp.Parse(clone(q.Message), mcp.FromUpstream)
+	m, err := mcp.Parse(clone(q.Message), mcp.FromUpstream.Relayed())
 	if err != nil {
 		return peerproto.Empty{}, fault.New(fault.Invalid, "node %s sent an invalid message: %w", from.Node, err)
 	}
@@ -170,7 +170,7 @@ func (s *remoteSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, err
 	if err != nil {
 		return nil, err
 	}
-	return mcp.Parse(data, mcp.Inbound)
+	return mcp.Parse(data, mcp.Inbound.Relayed())
 }
 
 // Progressed does nothing, because messages from a process have no event IDs.

@@ -31,6 +31,7 @@ func (up *upstream) settings() *settings { return up.latest.Load() }
 // to the record later, replaces the upstream.
 func fixedFields(rec record.Upstream) record.Upstream {
 	rec.Revision, rec.Updated = 0, 0
+	rec.WithholdIncompatible = false
 	rec.Metadata, rec.Pin, rec.Cache = nil, "", nil
 	rec.RequestTimeout, rec.FailoverTimeout, rec.Pool.Timeout = 0, 0, 0
 	if rec.Transport == record.TransportStdio {

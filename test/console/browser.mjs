@@ -148,6 +148,18 @@ await delegate.getByText('Permission required').waitFor();
 assert.equal(await delegate.getByRole('navigation', { name: 'Main' }).getByRole('link', { name: /Audit log|Cluster|Rate limits|Settings/ }).count(), 0);
 await delegate.close();
 
+step('withhold a tool that model providers reject');
+const risky = [tool('get'), tool('either', 'either', { type: 'object', anyOf: [{ required: ['id'] }] })];
+await mcpraft('upstreams', 'add', 'risky', `${await listen((request) => mcp(request, { tools: risky }))}/mcp`);
+await go(page, '#/servers/risky?tab=tools');
+await page.getByText('A top-level anyOf is rejected by Anthropic').waitFor();
+await inspect(page, 'incompatible-tools');
+await click(page, 'Withhold these tools');
+await click(page.getByRole('dialog'), 'Withhold tools');
+await page.getByTitle('Model providers reject its input schema').waitFor();
+await go(page, '#/servers');
+await api('DELETE', '/v1/upstreams/risky');
+
 step('show markup as text on every page');
 await mcpraft('upstreams', 'add', 'hostile', await hostileServer(), '--meta', `note=${markup}`);
 await api('PUT', '/v1/virtuals/support', { title: markup, instructions: markup, items: [{ of: 'tool/hostile/markup', description: markup }] });

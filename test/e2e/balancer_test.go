@@ -73,7 +73,7 @@ var silently = log.New(io.Discard, "", 0)
 
 // maxForwarded bounds a request's body: it is kept until a node has taken the
 // connection.
-const maxForwarded = 8 << 20
+const maxForwarded = 32 << 20
 
 func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 	var body []byte

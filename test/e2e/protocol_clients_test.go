@@ -382,6 +382,8 @@ func TestEveryOfficialToolIsCallable(t *testing.T) {
 		add(client, "official", names...)
 		add(client, "everything", names...)
 	}
+	add("sdk1-default", "official", "simulate-research-query")
+	add("sdk1-default", "everything", "simulate-research-query")
 	add("client-tasks", "percall", "get-roots-list")
 
 	reports := typeScriptJobs(t, jobs)()
@@ -400,7 +402,11 @@ func TestEveryOfficialToolIsCallable(t *testing.T) {
 			}
 			name := tool[strings.LastIndex(tool, "_")+1:]
 			wantTask := name == "simulate-research-query" && job.Client != "sdk1"
-			if got.Error != "" || got.IsError || !strings.Contains(got.Text, referenceCalls[name].want) || wantTask && !got.Task {
+			want := referenceCalls[name].want
+			if job.Client == "sdk1-default" { // the server cannot elicit an interpretation
+				want = strings.TrimSuffix(want, " (snake)")
+			}
+			if got.Error != "" || got.IsError || !strings.Contains(got.Text, want) || wantTask && !got.Task {
 				t.Errorf("%s: %s returned %.300v", job.key, tool, got)
 			}
 		}

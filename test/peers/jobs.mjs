@@ -4,6 +4,7 @@
 // output is a JSON list of reports. The clients are:
 //
 //   sdk1, sdk1-tasks                    SDK 1, without and with its experimental task API
+//   sdk1-default                        SDK 1 with that API, and without declaring any capability
 //   legacy, auto                        SDK 2 in the legacy era, and in the newest era on offer
 //   client-tasks                        SDK 2 with @modelcontextprotocol/client/ext/tasks
 //   ext-tasks-legacy, ext-tasks-modern  SDK 2 with @modelcontextprotocol/ext-tasks
@@ -104,13 +105,14 @@ async function connect(job) {
   if (name === "ext-tasks-modern") capabilities.extensions = { [TASKS_EXTENSION_ID]: {} };
   const extensions = name === "client-tasks" ? [new TasksClientExtension()] : [];
   const mode = name.endsWith("legacy") ? "legacy" : "auto";
-  const client = first ? new Client1(info, { capabilities }) : new Client2(info, { capabilities, extensions, versionNegotiation: { mode } });
-  for (const [method, handler] of Object.entries(handlers(job))) client.setRequestHandler(first ? schemas[method] : method, handler);
+  const bare = name === "sdk1-default";
+  const client = bare ? new Client1(info) : first ? new Client1(info, { capabilities }) : new Client2(info, { capabilities, extensions, versionNegotiation: { mode } });
+  for (const [method, handler] of Object.entries(bare ? {} : handlers(job))) client.setRequestHandler(first ? schemas[method] : method, handler);
   const transport = new (first ? Transport1 : Transport2)(new URL(job.url), { requestInit: { headers: { Authorization: `Bearer ${job.token}` } } });
   await client.connect(transport);
 
   let call = (params) => client.callTool(params);
-  if (name === "sdk1-tasks") call = (...args) => callSDK1Task(client, job, ...args);
+  if (name === "sdk1-tasks" || bare) call = (...args) => callSDK1Task(client, job, ...args);
   if (name === "client-tasks") call = (...args) => callClientTask(extensions[0], job, ...args);
   if (name.startsWith("ext-tasks")) {
     const session = createTaskSessionFromClient(client, {

@@ -26,6 +26,8 @@ type MCP struct {
 	ApprovalHold        Duration `yaml:"approval_hold" min:"100ms" max:"10m" help:"How long a call waits for its approval before the client is asked to call again. Keep it below the request timeout of your clients, which is 60s in the TypeScript SDK."`
 	ApprovalConsole     string   `yaml:"approval_console" help:"URL of the console in links to approvals, such as https://mcpraft.example.org/console/. If empty, links use the admin address of this node."`
 	InputTimeout        Duration `yaml:"input_timeout" min:"100ms" max:"1h" help:"How long a call waits for the user's input before it is canceled, if the call is a task or its client and server are of different protocol eras."`
+	IdleTimeout         Duration `yaml:"idle_timeout" min:"1s" max:"24h" help:"How long an HTTP connection to this listener or listen.admin stays open between requests. Keep it above the time for which your load balancer reuses idle connections, or some requests fail with status 502."`
+	MaxRequestSize      Size     `yaml:"max_request_size" min:"64KiB" max:"64MiB" help:"Maximum size of a client's message, on every transport. Set the same value on every node."`
 	MaxRequests         int      `yaml:"max_requests" min:"1" max:"1000000" help:"Maximum number of concurrent requests on this node; one caller can use half of them. Further requests are rejected."`
 	StreamsPerPrincipal int      `yaml:"streams_per_principal" min:"1" max:"1000000" help:"Maximum number of open streams, subscriptions, and TCP or WebSocket connections per caller on this node."`
 
@@ -100,6 +102,8 @@ func defaultMCP() MCP {
 		StreamAfter:         Duration(router.DefaultStreamAfter),
 		ApprovalHold:        Duration(router.ApprovalHoldDefault),
 		InputTimeout:        Duration(router.DefaultInputTimeout),
+		IdleTimeout:         Duration(front.DefaultIdleTimeout),
+		MaxRequestSize:      front.MaxBody,
 		Tasks:               Tasks{PromoteAfter: Duration(router.DefaultPromoteAfter), TTL: Duration(router.DefaultTaskRetention), MaxResult: record.MaxTaskResult},
 		MaxRequests:         front.DefaultRequests,
 		StreamsPerPrincipal: front.DefaultStreamsPerPrincipal,

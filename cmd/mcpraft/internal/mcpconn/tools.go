@@ -84,6 +84,10 @@ func hiddenTool(ctx context.Context, c *adminapi.Client, name string) error {
 		return omittedToolError(ctx, c, server, own)
 	}
 	for _, t := range list {
+		if t.Withheld && (t.Name == name || t.Own == own) {
+			return fault.New(fault.NotFound, "%s is withheld, because model providers reject its input schema", name).
+				WithHint("to allow such tools, run: mcpraft upstreams set %s --unset withhold-incompatible", t.Server)
+		}
 		if t.Held && (t.Name == name || t.Own == own) {
 			return fault.New(fault.NotFound, "%s is held until its definition is approved", name).
 				WithHint("to review it, run: mcpraft tools review %s", t.Server)

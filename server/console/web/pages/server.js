@@ -19,6 +19,7 @@ import { loginAction, otherActions, ServerBadge, testAction } from './server-act
 import { Cache } from './server-cache.js';
 import { Prompts, Resources, Tools, TopTools } from './server-catalog.js';
 import { Events } from './server-events.js';
+import { Incompatible } from './server-incompatible.js';
 import { Processes } from './server-processes.js';
 
 /** @typedef {{server: API.Upstream}} Props */
@@ -55,6 +56,7 @@ export function Server({ name }) {
 		<${Tabs} tabs=${tabs} current=${tab.name} />
 		<${Loaded} of=${server} what="the server" /><${StatusBanner} server=${u} />
 		<${ManagedBanner} kind="upstream" name=${name}>You can still disable the server or hide tools here.<//>
+		${(tab.name === 'tools' || (tab.name === 'overview' && !u.withhold_incompatible)) && html`<${Incompatible} server=${u} />`}
 		<${tab.View} server=${u} />
 	<//>`;
 }
@@ -130,6 +132,7 @@ function Settings({ server: u }) {
 		['Pool', sentence(list(u.pool)) || 'Default'],
 		['Recovery', u.transport === 'stdio' && sentence(u.recovery || 'restart')],
 		['Required sandbox', u.transport === 'stdio' && sentence(u.require_sandbox || 'off')],
+		['Incompatible tools', u.withhold_incompatible ? 'Withheld' : 'Listed'],
 		['Client certificate', u.client_credential],
 		['Identity header', plain(u.identity_header)],
 		['Forwarded headers', plain(u.forward_headers?.join(', '))],

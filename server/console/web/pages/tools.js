@@ -33,14 +33,14 @@ export const toolTable = (traffic, nameField) => ({
 	label: 'Tools',
 	id: (/** @type {API.Tool} */ t) => t[nameField],
 	actions: (/** @type {API.Tool} */ t) => [
-		!t.hidden && !t.held && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
+		!t.hidden && !t.held && !t.withheld && { label: 'Run tool', icon: 'play', href: href('servers', t.server, t.own) },
 		{ label: 'Check access', icon: 'user', needs: 'access.explain', href: `#/access/check?on=${encodeURIComponent(t.name)}` },
 		toggleAction(t.name, !!t.hidden),
 	],
 	columns: [
 		{ title: 'Tool', sort: (t) => t[nameField], cell: (/** @type {API.Tool} */ t) => html`<div class="cut">
-				${t.hidden || t.held ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
-			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${t.held && html`<${Badge} tone="warn">Needs review<//>`}
+				${t.hidden || t.held || t.withheld ? html`<code>${plain(t[nameField])}</code>` : html`<a href=${href('servers', t.server, t.own)}><code>${plain(t[nameField])}</code></a>`}</div>
+			${t.hidden && html`<${Badge} tone="off" title="Hidden by ${principal(t.hidden.by)} ${relative(t.hidden.at)}">Hidden<//>`}${t.held && html`<${Badge} tone="warn">Needs review<//>`}${t.withheld && html`<${Badge} tone="off" title="Model providers reject its input schema">Withheld<//>`}
 			<small class="cut" title=${summary(t.description)}>${summary(t.description || t.title)}</small>` },
 		nameField === 'name' && { title: 'Server', style: 'wide', sort: (t) => t.server, cell: (t) => html`<a href=${href('servers', t.server)}>${t.server}</a>` },
 		...(traffic ? trafficColumns((t) => traffic.get(`${t.server}__${t.own}`)) : []),
@@ -49,8 +49,8 @@ export const toolTable = (traffic, nameField) => ({
 });
 
 const groups = [
-	{ value: 'visible', label: 'Visible', has: (t) => !t.hidden && !t.held },
-	{ value: 'hidden', label: 'Hidden', has: (t) => !!t.hidden },
+	{ value: 'visible', label: 'Visible', has: (t) => !t.hidden && !t.held && !t.withheld },
+	{ value: 'hidden', label: 'Hidden', has: (t) => !!(t.hidden || t.withheld) },
 	{ value: 'review', label: 'Needs review', has: (t) => !!t.held },
 ];
 

@@ -104,6 +104,8 @@ func hiddenBy(p *cli.Page, t adminapi.Tool) string {
 	switch {
 	case t.Hidden != nil:
 		return fmt.Sprintf("%s, %s ago", p.UserOr(t.Hidden.By, t.Hidden.By.String()), cli.FormatAge(t.Hidden.At))
+	case t.Withheld:
+		return "incompatible: see mcpraft upstreams show " + t.Server
 	case t.Held:
 		return "held: see mcpraft tools review"
 	default:

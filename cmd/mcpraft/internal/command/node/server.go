@@ -270,6 +270,8 @@ func gatewayConfig(a *cli.App, loaded *config.Loaded, log *slog.Logger) server.G
 		Origins:             c.BrowserOrigins(),
 		Proxies:             c.MCP.Proxies(),
 		Requests:            c.MCP.MaxRequests,
+		MaxRequestSize:      int(c.MCP.MaxRequestSize),
+		IdleTimeout:         c.MCP.IdleTimeout.Std(),
 		StreamsPerPrincipal: c.MCP.StreamsPerPrincipal,
 		SSE:                 c.MCP.SSE,
 		NoAppNames:          !c.MCP.Apps.Names,

@@ -237,6 +237,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	duration(&spec.Pool.Timeout, "pool-timeout", "how long a call waits for a pool slot (default 5s)")
 	duration(&spec.Pool.KeepAlive, "pool-keep-alive", "how long to keep an idle connection or process (default 90s for connections, 2h for processes)")
 	f.StringVar(&spec.Pin, "pin", spec.Pin, "how to handle new or changed tools: report (allow them and list them in mcpraft tools review, the default), changes (hold them for approval), everything (also hold the initial tools) or off (do not track them)")
+	f.BoolVar(&spec.WithholdIncompatible, "withhold-incompatible", spec.WithholdIncompatible, "hide tools whose input schema would make a model provider reject the whole request (default: list them, with a warning)")
 	f.BoolVar(&spec.Disabled, "disabled", spec.Disabled, "save the upstream as disabled, so that it receives no requests")
 }
 

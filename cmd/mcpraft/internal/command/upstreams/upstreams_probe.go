@@ -26,6 +26,10 @@ type upstreamProbe struct {
 	Tools        []string `json:"tools"`
 	OpenMS       float64  `json:"open_ms"` // to open a session
 	ListMS       float64  `json:"list_ms"` // to list the tools
+
+	Incompatible []adminapi.IncompatibleTool `json:"incompatible,omitempty"`
+
+	upstream adminapi.Upstream
 }
 
 func newUpstreamsTestCommand(a *cli.App) *cobra.Command {
@@ -71,6 +75,7 @@ minute, or longer while a stdio server is being installed.`,
 						[2]string{"opened in", ms(probe.OpenMS)},
 						[2]string{"listed in", ms(probe.ListMS)},
 					)
+					showIncompatible(p, probe.upstream)
 				})
 			})
 		},
@@ -140,28 +145,31 @@ func probeUpstream(ctx context.Context, g *mcpconn.Gateway, alias string) (upstr
 	}
 	probe.ListMS = since(begun)
 	if err == nil {
-		probe.Protocol, err = probeProtocol(ctx, g, alias)
+		probe.upstream, err = listedUpstream(ctx, g, alias)
+	}
+	if c := probe.upstream.Catalogue; c != nil {
+		probe.Protocol, probe.Incompatible = c.Protocol, c.Incompatible
 	}
 	return probe, err
 }
 
-// probeProtocol returns the protocol version that nodes use with an upstream. The CLI's session
-// does not reveal it, because the gateway translates to the client's version.
-func probeProtocol(ctx context.Context, g *mcpconn.Gateway, alias string) (string, error) {
+// listedUpstream returns an upstream with its listing. The CLI's session does not reveal the
+// server's protocol version, because the gateway translates to the client's version.
+func listedUpstream(ctx context.Context, g *mcpconn.Gateway, alias string) (adminapi.Upstream, error) {
 	for begun := time.Now(); ; {
 		u, _, err := g.Admin.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
 		if err != nil {
-			return "", err
+			return u, err
 		}
 		if u.Catalogue != nil && u.Catalogue.Protocol != "" {
-			return u.Catalogue.Protocol, nil
+			return u, nil
 		}
 		if time.Since(begun) > catalogWait { // the upstream responds but is not in the catalog yet
-			return "", nil
+			return u, nil
 		}
 		select {
 		case <-ctx.Done():
-			return "", ctx.Err()
+			return u, ctx.Err()
 		case <-time.After(tryEvery):
 		}
 	}

@@ -1,0 +1,3 @@
+mcp:
+  max_request_size: 1GiB
+  idle_timeout: 0s

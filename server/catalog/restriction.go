@@ -1,0 +1,163 @@
+package catalog
+
+import (
+	"bytes"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// A restriction is a form of input schema for which a model provider rejects the whole request,
+// including all other tools.
+type restriction struct {
+	providers []string
+	fix       string // for the server's author
+
+	// find describes how s violates the restriction, or returns "".
+	find func(s *subschema) string
+
+	// repair, if not nil, returns a schema without the violation that accepts exactly the same values
+	// as s. It returns nil if it cannot guarantee that.
+	repair func(s *subschema) []byte
+}
+
+const (
+	anthropic = "Anthropic"
+	bedrock   = "Bedrock"
+	openAI    = "OpenAI"
+)
+
+// restrictions has one entry for each row of the table in docs/reference/tool-schemas.md, which cites
+// the sources.
+var restrictions = []restriction{
+	{[]string{anthropic, bedrock, openAI}, "move it into a property", atTopLevel("anyOf", "oneOf", "allOf"), nil},
+	{[]string{openAI}, "move it into a property", atTopLevel("enum", "not"), nil},
+	{[]string{anthropic, bedrock}, "use 1 to 64 of A-Z a-z 0-9 _ . -", findPropertyName, nil},
+	{[]string{openAI}, "add items", findMissingItems, addItems},
+	{[]string{anthropic}, "use prefixItems", findTuple, collapseTuple},
+	{[]string{anthropic}, "follow JSON Schema 2020-12", findInvalidValue, convertBounds},
+}
+
+func atTopLevel(keywords ...string) func(*subschema) string {
+	return func(s *subschema) string {
+		for _, keyword := range keywords {
+			if len(s.path) == 0 && s.get(keyword) != nil {
+				return "a top-level " + keyword
+			}
+		}
+		return ""
+	}
+}
+
+var propertyName = regexp.MustCompile(`^[a-zA-Z0-9_.-]{1,64}$`)
+
+// findPropertyName includes nested objects as a precaution. The sources show only the top level.
+func findPropertyName(s *subschema) string {
+	for property := range strictjson.Members(s.get("properties")) {
+		if name, _ := mcp.Text(property.Name); !propertyName.MatchString(name) {
+			return "the property name " + strconv.Quote(printable(name, 80))
+		}
+	}
+	return ""
+}
+
+func findMissingItems(s *subschema) string {
+	isArray := func(value []byte) bool {
+		name, _ := mcp.Text(value)
+		return name == "array"
+	}
+	if s.get("items") == nil && (isArray(s.get("type")) || slices.ContainsFunc(elementsOf(s.get("type")), isArray)) {
+		return "an array without items"
+	}
+	return ""
+}
+
+func addItems(s *subschema) []byte {
+	if s.unevaluatedItems { // items would exempt every element from that keyword
+		return nil
+	}
+	return mcp.WithField(s.raw, []byte("{}"), "items")
+}
+
+func findTuple(s *subschema) string {
+	if isList(s.get("items")) {
+		return "a list as items"
+	}
+	return ""
+}
+
+// collapseTuple repairs a closed tuple of identical elements, such as a pair of numbers. Other tuples
+// would need prefixItems, which validators of older drafts ignore.
+func collapseTuple(s *subschema) []byte {
+	items := elementsOf(s.get("items"))
+	if len(items) == 0 && s.get("additionalItems") == nil {
+		return addItems(s)
+	}
+	most, err := strconv.Atoi(string(s.get("maxItems")))
+	if err != nil || most > len(items) || s.refersToItems || s.get("prefixItems") != nil || len(slices.CompactFunc(items, bytes.Equal)) != 1 {
+		return nil
+	}
+	return mcp.WithField(s.raw, items[0], "items")
+}
+
+func findInvalidValue(s *subschema) string {
+	for _, k := range s.keywords {
+		if !isValidValue(k.name, k.value) {
+			return "an invalid value of " + k.name
+		}
+	}
+	return ""
+}
+
+// isValidValue reports whether the meta-schema of JSON Schema 2020-12 allows a keyword's value. It
+// omits the checks that the sanitizer has made.
+func isValidValue(keyword string, value []byte) bool {
+	switch keyword {
+	case "type":
+		return isType(value) && (!isList(value) || len(elementsOf(value)) > 0 && isSet(value))
+	case "required":
+		return isSet(value)
+	case "minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum":
+		return number.accepts(value)
+	case "multipleOf", "minLength", "maxLength", "minItems", "maxItems", "minContains", "maxContains", "minProperties", "maxProperties":
+		return number.accepts(value) && value[0] != '-'
+	case "title", "description", "format", "pattern", "$ref", "$id", "$schema", "$comment":
+		return text.accepts(value)
+	case "uniqueItems", "deprecated", "readOnly", "writeOnly":
+		return boolean.accepts(value)
+	case "enum", "examples":
+		return isList(value)
+	case "anyOf", "oneOf", "allOf", "prefixItems":
+		return len(elementsOf(value)) > 0
+	}
+	return true
+}
+
+// convertBounds replaces the boolean exclusive bounds of draft 4 and OpenAPI 3.0 with numbers.
+func convertBounds(s *subschema) []byte {
+	if s.draft4 { // its validators reject the numbers
+		return nil
+	}
+	out := s.raw
+	for _, pair := range [][2]string{{"exclusiveMinimum", "minimum"}, {"exclusiveMaximum", "maximum"}} {
+		switch exclusive, bound := string(s.get(pair[0])), s.get(pair[1]); {
+		case exclusive == "false":
+			out = mcp.WithoutField(out, pair[0])
+		case exclusive == "true" && bound != nil && number.accepts(bound):
+			out = mcp.WithoutField(mcp.WithField(out, bound, pair[0]), pair[1])
+		}
+	}
+	return out
+}
+
+func isList(value []byte) bool { return len(value) > 0 && value[0] == '[' }
+
+func elementsOf(list []byte) [][]byte { return slices.Collect(strictjson.Elements(list)) }
+
+func isSet(list []byte) bool {
+	elements := slices.SortedFunc(strictjson.Elements(list), bytes.Compare)
+	return len(slices.CompactFunc(elements, bytes.Equal)) == len(elements)
+}

@@ -1,0 +1,116 @@
+package server
+
+import (
+	"context"
+	"crypto/rand"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/session"
+)
+
+// Operation numbers and CBOR keys are permanent (docs/format/peer.md).
+const (
+	opLargeCall = raftnode.FirstOp + 101
+	opLargePart = raftnode.FirstOp + 102
+)
+
+const (
+	maxFrameBody     = 4 << 20 // see peer.Limits
+	largePartBytes   = 1 << 20
+	largeCallsAtOnce = 16
+)
+
+// largeCalls is a node whose requests to other nodes can exceed a frame, as clients' messages can.
+// The receiver fetches such a body in parts during the call, so no state outlives the call.
+type largeCalls struct {
+	session.Node
+	budget front.Budget
+
+	handlers sync.Map // peer.Handler by operation
+	bodies   sync.Map // []byte by ID, for the calls in flight
+	serving  atomic.Int32
+}
+
+// A largeBody refers to the request body of a call in flight.
+type largeBody struct {
+	ID     string `cbor:"1,keyasint"`
+	Op     uint16 `cbor:"2,keyasint"`
+	Size   int    `cbor:"3,keyasint"`
+	Offset int    `cbor:"4,keyasint,omitempty"` // of the requested part
+}
+
+func newLargeCalls(node session.Node, budget front.Budget) *largeCalls {
+	l := &largeCalls{Node: node, budget: budget}
+	node.Handle(opLargeCall, l.serveCall)
+	node.Handle(opLargePart, peer.HandlerOf(l.servePart))
+	return l
+}
+
+// Handle registers h for both ordinary and large calls.
+func (l *largeCalls) Handle(op uint16, h peer.Handler) {
+	l.handlers.Store(op, h)
+	l.Node.Handle(op, h)
+}
+
+// Call runs op on node. A body that fits in a frame is sent as usual, which older releases understand.
+func (l *largeCalls) Call(ctx context.Context, node string, op uint16, body []byte) ([]byte, error) {
+	if len(body) <= maxFrameBody {
+		return l.Node.Call(ctx, node, op, body)
+	}
+	q := largeBody{ID: rand.Text(), Op: op, Size: len(body)}
+	reference, err := record.Encode(q)
+	if err != nil {
+		return nil, err
+	}
+	l.bodies.Store(q.ID, body)
+	defer l.bodies.Delete(q.ID)
+	response, err := l.Node.Call(ctx, node, opLargeCall, reference)
+	if fault.Of(err) == fault.Unsupported {
+		return nil, fault.New(fault.TooLarge, "cannot forward %d bytes to node %s: its release accepts at most %d", len(body), node, maxFrameBody).
+			WithHint("send a smaller message, or upgrade that node")
+	}
+	return response, err
+}
+
+func (l *largeCalls) serveCall(ctx context.Context, from peer.From, reference []byte) ([]byte, error) {
+	var q largeBody
+	if err := record.DecodeMessage(reference, &q); err != nil {
+		return nil, fault.New(fault.Invalid, "cannot decode a large call from node %s: %w", from.Node, err)
+	}
+	handler, ok := l.handlers.Load(q.Op)
+	if !ok || q.Size <= 0 || q.Size > mcp.Inbound.Relayed().Bytes {
+		return nil, fault.New(fault.TooLarge, "operation %d does not accept %d bytes", q.Op, q.Size)
+	}
+	defer l.serving.Add(-1)
+	if l.serving.Add(1) > largeCallsAtOnce || !l.budget.TryAcquire(int64(q.Size)) {
+		return nil, fault.New(fault.Overloaded, "cannot forward the message: the other node is receiving too many large messages").
+			WithHint("send the message again in a moment").After(time.Second)
+	}
+	defer l.budget.Release(int64(q.Size))
+	body := make([]byte, 0, q.Size)
+	for q.Offset = 0; q.Offset < q.Size; q.Offset += largePartBytes {
+		part, err := peer.Ask[[]byte](ctx, l.Node.Call, from.Node, opLargePart, q)
+		if err != nil {
+			return nil, err
+		}
+		body = append(body, part...)
+	}
+	return handler.(peer.Handler)(ctx, from, body)
+}
+
+func (l *largeCalls) servePart(_ context.Context, _ peer.From, q largeBody) ([]byte, error) {
+	stored, _ := l.bodies.Load(q.ID)
+	body, _ := stored.([]byte)
+	if q.Offset < 0 || q.Offset >= len(body) {
+		return nil, fault.New(fault.Invalid, "cannot read a large call at offset %d: the call has ended", q.Offset)
+	}
+	return body[q.Offset:min(q.Offset+largePartBytes, len(body))], nil
+}
