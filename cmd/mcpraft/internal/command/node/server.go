@@ -292,6 +292,8 @@ func gatewayConfig(loaded *config.Loaded, log *slog.Logger) server.Gateway {
 		Origins:             c.BrowserOrigins(),
 		Proxies:             c.MCP.Proxies(),
 		Requests:            c.MCP.MaxRequests,
+		MaxRequestSize:      int(c.MCP.MaxRequestSize),
+		IdleTimeout:         c.MCP.IdleTimeout.Std(),
 		StreamsPerPrincipal: c.MCP.StreamsPerPrincipal,
 		SSE:                 c.MCP.SSE,
 		NoAppNames:          !c.MCP.Apps.Names,
