@@ -80,6 +80,11 @@ func (s *Server) reload() (Reloaded, error) {
 	if s.commands.poll() {
 		s.node.Announce()
 	}
+	for _, key := range r.Changed {
+		if name, ok := strings.CutPrefix(key, settings.Commands+"."); ok {
+			s.upstreams.RestartCommand(name)
+		}
+	}
 	s.log.Info("configuration reloaded", "changed", strings.Join(r.Changed, " "))
 	if len(r.RestartNeeded) > 0 {
 		s.log.Warn("restart needed", "keys", strings.Join(r.RestartNeeded, " "))

@@ -29,6 +29,9 @@ type Value struct {
 	Named bool `cbor:"3,keyasint,omitempty"`
 }
 
+// Commands is the section that defines stdio servers.
+const Commands = "upstreams.commands"
+
 // Texts for an entry of a named section.
 const (
 	Defined = "(defined)"
@@ -43,7 +46,7 @@ type Difference struct {
 
 // Placement reports whether d only determines which nodes can run a command. The other nodes forward
 // their calls, so no call fails.
-func (d Difference) Placement() bool { return parent(d.Key) == "upstreams.commands" }
+func (d Difference) Placement() bool { return parent(d.Key) == Commands }
 
 // String names the key and the groups of nodes that agree. It reveals no value.
 func (d Difference) String() string {

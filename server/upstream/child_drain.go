@@ -51,7 +51,7 @@ func (ch *channel) stopWhenOutdated() {
 			} else if c.Proc.SandboxOutdated() {
 				reason = "a Kubernetes volume was updated, and the sandbox denies its new files"
 			}
-			if reason != "" && !up.envFilesChanged.Swap(true) {
+			if reason != "" && !up.outdated.Swap(true) {
 				up.log.Info("restarting processes", "reason", reason)
 				c.Slot.Log.Say("mcpraft: restarting, because " + reason)
 				up.ups.Changed(up.rec.Alias)
@@ -65,6 +65,16 @@ func (ch *channel) stopWhenOutdated() {
 	}
 	if !up.ups.children.leaving.Load() { // otherwise the deadline of Leave applies
 		ch.finishDrain()
+	}
+}
+
+// RestartCommand drains and replaces this node's processes of a command whose definition has changed.
+func (u *Upstreams) RestartCommand(name string) {
+	for _, up := range u.all() {
+		if up.rec.Command == name && up.commandChanged() {
+			up.outdated.Store(true)
+			u.Changed(up.rec.Alias)
+		}
 	}
 }
 

@@ -20,7 +20,7 @@ var reloadable = []struct{ keys, dependsOn []string }{
 		keys:      []string{"backup.schedule", "backup.timezone", "backup.verify", "backup.prune", "backup.retention", "backup.alert_if_older", "pitr.retention"},
 		dependsOn: []string{"backup.destination", "pitr.enabled"},
 	},
-	{keys: []string{commandsKey}, dependsOn: []string{"upstreams.sandbox"}},
+	{keys: []string{settings.Commands}, dependsOn: []string{"upstreams.sandbox"}},
 }
 
 // Reload returns the configuration of a node that runs with l and has read next. It also returns the keys

@@ -24,8 +24,6 @@ var nodeKeys = []string{
 	"keys.root",
 }
 
-const commandsKey = "upstreams.commands"
-
 // Report returns the settings that should be the same on all nodes. fromFile holds the commands of the
 // command file.
 func (l *Loaded) Report(fromFile map[string]Command) settings.Report {
@@ -46,7 +44,7 @@ func addShared(values map[string]settings.Value, at string, v, shown reflect.Val
 	switch shapeOf(v.Type()) {
 	case section:
 		for _, f := range fieldsOf(v.Type()) {
-			if v.Type().Field(f.index).Tag.Get("path") == "" || settings.Within(at, commandsKey) {
+			if v.Type().Field(f.index).Tag.Get("path") == "" || settings.Within(at, settings.Commands) {
 				addShared(values, under(at, f.key), v.Field(f.index), shown.Field(f.index))
 			}
 		}
