@@ -36,6 +36,7 @@ var events = table[event]{
 	{4, "new guardrail", event{apply: func(s *scenario) { s.putGuardrail("new", s.added) }, addsGuardrail: true}},
 	{3, "taint", event{apply: (*scenario).browse, taints: true}},
 	{1, "upstream moved", event{apply: (*scenario).moveUpstream, moves: true, disturbs: true}},
+	{1, "pool enlarged", event{apply: (*scenario).enlargePool, disturbs: true}}, // a new revision cancels approvals
 	{2, "restore", event{cluster: func(c *cluster) { c.Restore(unrestricted) }, restores: true, disturbs: true}},
 	{1, "key rotation", event{cluster: (*cluster).rotateKeys}},
 	{3, "follower lost", nodeLoss(follower)},
@@ -141,6 +142,13 @@ func (s *scenario) moveUpstream() {
 	current, _, err := s.admin.Upstream(s.ctx, &adminapi.UpstreamRequest{Alias: s.alias})
 	s.check(err)
 	s.putUpstream("/moved/"+s.alias, current.Revision)
+}
+
+func (s *scenario) enlargePool() {
+	u, _, err := s.admin.Upstream(s.ctx, &adminapi.UpstreamRequest{Alias: s.alias})
+	s.check(err)
+	u.Pool.Size += 8
+	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: u.Revision}, Alias: s.alias, UpstreamSpec: u.UpstreamSpec}))
 }
 
 func (s *scenario) disconnect() {
