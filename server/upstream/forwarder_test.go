@@ -120,6 +120,7 @@ func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		u := New(Config{Children: Children{Self: "n1", Peers: blockingPeers{make(handlerMap)}}})
 		up, there := &upstream{common: &common{rec: record.Upstream{Alias: "files"}}}, record.Claim{Node: "n2"}
+		up.latest.Store(new(settings))
 		ctx, cancel := context.WithCancel(t.Context())
 		var listening sync.WaitGroup
 		for range maxForwardedCalls + 1 {
@@ -136,6 +137,7 @@ func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
 
 func TestSessionsAndNotificationsElsewhereLeaveRoom(t *testing.T) {
 	up, there := &upstream{common: &common{rec: record.Upstream{Alias: "files"}}}, record.Claim{Node: "n2"}
+	up.latest.Store(new(settings))
 	for name, send := range map[string]func(context.Context, *forwarder) error{
 		"a session": func(ctx context.Context, r *forwarder) error {
 			_, err := r.open(ctx, up, there, new(Caller))
