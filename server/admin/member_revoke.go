@@ -13,16 +13,22 @@ import (
 // removeAndRevoke removes a node, if it is a member, and then revokes its certificates. In the other
 // order, a rejected removal would leave a voter disconnected. A failed request can be repeated.
 func (a *API) removeAndRevoke(ctx context.Context, c *call, r *adminapi.RemoveMemberRequest) error {
-	switch status := a.c.Observer.Status(); {
-	case status.ClusterVersion < fsm.RevokedNodesSince:
-		return fault.New(fault.Unsupported, "cannot revoke certificates: the cluster is at version %d, and needs version %d", status.ClusterVersion, fsm.RevokedNodesSince).
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return err
+	}
+	version := view.Meta().ClusterVersion
+	view.Close()
+	switch {
+	case version < fsm.RevokedNodesSince:
+		return fault.New(fault.Unsupported, "cannot revoke certificates: the cluster is at version %d, and needs version %d", version, fsm.RevokedNodesSince).
 			WithHint("remove the node without revoking it, upgrade the other nodes, and then revoke it")
-	case status.Node == r.Node: // it could not commit after its removal; clients try their next address
+	case a.c.Observer.Status().Node == r.Node: // it could not commit after its removal; clients try their next address
 		return fault.New(fault.Unavailable, "node %s cannot revoke itself", r.Node).WithHint("send the request to another node, with --addr")
 	}
 	if err := a.c.Membership.Remove(ctx, r.Node); err != nil && fault.Of(err) != fault.NotFound {
 		return err
 	}
-	_, _, err := a.propose(ctx, c, r.WriteOptions, r, &fsm.RevokeNode{Node: r.Node, Cutoff: record.LogTimeAt(time.Now())})
+	_, _, err = a.propose(ctx, c, r.WriteOptions, r, &fsm.RevokeNode{Node: r.Node, Cutoff: record.LogTimeAt(time.Now())})
 	return err
 }
