@@ -137,13 +137,15 @@ var floors = map[string]int{
 
 	"cmd/mcpraft/internal/bundle":     9,
 	"cmd/mcpraft/internal/devnode":    9,
+	"cmd/mcpraft/internal/service":    9,
 	"cmd/mcpraft/internal/nodeconf":   9,
 	"cmd/mcpraft/internal/toolschema": 9,
 
-	"cmd/mcpraft/internal/diagnose": 10,
-	"cmd/mcpraft/internal/kindcmd":  10,
-	"cmd/mcpraft/internal/mcpconn":  10,
-	"cmd/mcpraft/internal/manifest": 9,
+	"cmd/mcpraft/internal/diagnose":  10,
+	"cmd/mcpraft/internal/kindcmd":   10,
+	"cmd/mcpraft/internal/mcpconn":   10,
+	"cmd/mcpraft/internal/manifest":  9,
+	"cmd/mcpraft/internal/workspace": 9,
 
 	"cmd/mcpraft/internal/command/access":     11,
 	"cmd/mcpraft/internal/command/apply":      11,
@@ -155,6 +157,7 @@ var floors = map[string]int{
 	"cmd/mcpraft/internal/command/mcp":        11,
 	"cmd/mcpraft/internal/command/node":       11,
 	"cmd/mcpraft/internal/command/provision":  11,
+	"cmd/mcpraft/internal/command/setup":      11,
 	"cmd/mcpraft/internal/command/upstreams":  11,
 
 	"cmd/mcpraft": 12,
@@ -173,7 +176,7 @@ var homes = []struct {
 	{"go.etcd.io/bbolt", nil, []string{"raftnode/logstore"}},
 	{"github.com/cockroachdb/pebble", []string{"github.com/cockroachdb/pebble/v2/vfs"}, []string{"fsm"}},
 	{"github.com/go-json-experiment/json", nil, []string{"internal/strictjson"}},
-	{"github.com/tailscale/hujson", nil, []string{"cmd/mcpraft/clientfile"}},
+	{"github.com/tailscale/hujson", nil, []string{"cmd/mcpraft/clientfile", "cmd/mcpraft/internal/workspace"}},
 	{"github.com/pelletier/go-toml", nil, []string{"cmd/mcpraft/clientfile"}},
 	{"github.com/thejerf/suture", nil, []string{"internal/supervise"}},
 	{"github.com/coder/websocket", nil, []string{"server/pipe"}},

@@ -50,6 +50,10 @@ type format interface {
 	read(doc []byte) ([]Named, error)
 	put(doc []byte, name string, e Entry) ([]byte, error)
 	remove(doc []byte, name string) ([]byte, error)
+
+	value(doc []byte, name string) (any, error) // the decoded entry, or nil
+	copy(doc, from []byte, name string) ([]byte, error)
+	putWith(doc []byte, name string, e Entry, more map[string]any) ([]byte, error)
 }
 
 // An Entry is one MCP server in a client's configuration: a URL with headers, or a command. ${NAME}
@@ -64,6 +68,7 @@ type Entry struct {
 	Env       map[string]string
 	EnvFile   string     // file with more variables, see [Variables]; read-only
 	Unset     []string   // variables to omit from EnvFile; read-only
+	Optional  []string   // keys of Env and Headers that are omitted if their ${NAME} is not set; read-only
 	Dir       string     // working directory, "" for the client's; read-only
 	Disabled  bool       // read-only
 	Tools     ToolFilter // read-only
