@@ -17,7 +17,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`mcpraft cluster in-turn .*-- `, "restarts a machine or a service"},
 	{`mcpraft resources watch .*--events`, "prints nothing until a file is created"},
 	{`mcpraft cluster remove mcpraft-\d`, "names a Kubernetes pod"},
-	{`setup --bundle|^ssh \S+ sudo mcpraft`, "needs the package and systemd; test/dist runs these commands"},
+	{`^ssh \S+ sudo mcpraft`, "needs the package and systemd; test/dist runs these commands"},
 	{`mcpraft (apply|diff) --resume`, "needs a state directory; test/e2e runs these commands"},
 	{`mcpraft upstreams add .*--server-ca`, "needs a TLS server, and the sandbox has none"},
 	{`mcpraft upstreams (add|set) .*--login|upstreams login (notion|crm)|login-notion|login --sso`, "needs an OAuth provider and a browser; test/e2e runs these commands"},

@@ -114,6 +114,7 @@ func TestProductionPageWorksAsWritten(t *testing.T) {
 	p.startProxy("nginx", "nginx.conf")
 	p.awaitThreeVoters()
 	p.follow("4.")
+	t.Log(desk.must("ssh node-1 sudo -u mcpraft mcpraft doctor --config /etc/mcpraft/mcpraft.yaml || [ $? = 8 ]"))
 	p.follow("5.")
 	wantWords(t, desk.must("mcpraft auth whoami"), oauthtest.Subject("operator"))
 	p.callThrough("nginx", "nginx.conf")

@@ -66,15 +66,23 @@ the client. A server that fails the test also stays, and the exit code is 8.
 
 Run the command again to resume after an interruption, move new entries, renew the tokens,
 or restart the node after an upgrade. --undo restores the original entries and removes the
-service. If you name clients, it restores only their entries.`,
+service. If you name clients, it restores only their entries.
+
+With --bundle, the command instead installs a production node from the output of mcpraft
+init. It needs root and the deb or rpm. It validates the files, installs them in
+/etc/mcpraft, and starts the node. A running node reloads, or restarts while the others serve.`,
 		Example: `  mcpraft setup --dry-run
   mcpraft setup
   mcpraft setup cursor --yes
-  mcpraft setup --undo`,
+  mcpraft setup --undo
+  mcpraft setup --bundle node-1.tar`,
 		Args:      cobra.ArbitraryArgs,
 		ValidArgs: clientfile.Names(),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			r.clients = args
+			if flag := cmd.Flags().Lookup("bundle"); flag.Changed {
+				return r.installBundle(cmd, flag.Value.String())
+			}
 			if err := r.checkFlags(); err != nil {
 				return cli.UsageError(cmd, err)
 			}
@@ -99,6 +107,7 @@ service. If you name clients, it restores only their entries.`,
 	flags.BoolVar(&r.foreground, "foreground", false, "run the node in this terminal instead of installing a service")
 	flags.BoolVar(&r.undo, "undo", false, "restore the original entries and remove the service")
 	flags.BoolVar(&r.purge, "purge", false, "with --undo, also delete the node's data")
+	flags.String("bundle", "", "install a production node from this `FILE` of mcpraft init; - is standard input")
 	return cmd
 }
 
