@@ -90,7 +90,7 @@ func TestRootKeysReplaceTheKeyFile(t *testing.T) {
 		equal(t, set+" has auth.key_file", strings.Contains(config, "key_file"), want)
 	}
 	values := read(t, "testdata/values/vault.yaml")
-	equal(t, "the manual shows these values", strings.Contains(read(t, root+"/docs/operations/kubernetes.md"), values), true)
+	equal(t, "the manual shows these values", strings.Contains(read(t, root+"/docs/reference/helm-chart.md"), values), true)
 
 	repair := find[*core.Pod](t, decode(t, render(t, values+"repair: {stop: true, args: [offline, status]}").manifest()), "mcpraft-repair")
 	equal(t, "Vault role of the repair pod", repair.Annotations["vault.hashicorp.com/role"], "mcpraft")
