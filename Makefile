@@ -255,7 +255,7 @@ conformance: peers ## run the official MCP conformance suite, clients and server
 protocol-proof: peers ## run 1,000 tasks while a node is killed every 10 s, and check the fake MCP server against the conformance suite; needs npm
 	PROTOCOL_PROOF=1 $(GO) test -v -count=1 -timeout 20m -run 'AThousandTasks|OfTheFakeServer' ./test/e2e
 
-# docs/guides/clients.md lists these versions, and explains PYTHON_SDK2 and PYTHON_LANGCHAIN.
+# docs/reference/compatibility.md lists these versions, and explains PYTHON_SDK2 and PYTHON_LANGCHAIN.
 PYTHON_PACKAGES := python=3.12 mcp=1.28.1 fastmcp=3.1.0 openai-agents=0.10.5
 
 .PHONY: python-clients

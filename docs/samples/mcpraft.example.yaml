@@ -82,6 +82,9 @@ cluster:
   # Raft timing. fast: detect a failed leader after 300 ms. relaxed: after 500 ms, for
   # slow disks or networks.
   profile: fast
+  # Keys or sections that are meant to differ between nodes, such as upstreams.commands.
+  # mcpraft status and mcpraft config diff ignore them.
+  may_differ: []
 
 # Authentication of clients and administrators.
 auth:

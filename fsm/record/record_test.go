@@ -133,7 +133,7 @@ func samples() map[string]any {
 		"user-identity": &User{
 			Principal: alice, Profile: Profile{Groups: []string{"sales"}}, SignIns: []ID{{1}}, Addresses: []Hash{AddressOf(alice.Issuer, "alice@example.org")},
 			Identity: Identity{Name: "Alice", Email: "alice@example.org", Status: EmailVerified, Issued: 1}, FirstSeen: 2, SignedOut: 3, Revoked: 4, Rejected: 5, Erased: 6,
-			Accounts: []Account{{Client: Hash{7}, Sub: Hash{8}}}, Released: true,
+			Accounts: []Account{{Client: Hash{7}, Sub: Hash{8}}}, Released: true, ErasedAddress: Hash{9},
 		},
 		"address": &Address{Hash: AddressOf(alice.Issuer, "alice@example.org"), Owner: alice, Others: []Principal{{Issuer: "corp", Subject: "2"}}, Renamed: []Principal{{Issuer: "corp", Subject: "2"}}},
 		"guardrail": &Guardrail{

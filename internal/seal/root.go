@@ -207,5 +207,5 @@ func (r *Root) call(ctx context.Context, request func(context.Context, []byte) (
 
 func (r *Root) protocolError(format string, args ...any) error {
 	return fault.New(fault.Forbidden, "cannot use root key %s: "+format, append([]any{r.name}, args...)...).
-		WithHint("fix the program or its server; see docs/operations/encryption.md for the required responses")
+		WithHint("fix the program or its server; see docs/format/root-program.md for the required responses")
 }

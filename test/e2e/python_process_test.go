@@ -33,7 +33,7 @@ func python(t *testing.T, library string) string {
 	t.Helper()
 	path := os.Getenv(pythonVariable(library))
 	if path == "" {
-		t.Skipf("%s is not set: see make python-clients in docs/guides/clients.md", pythonVariable(library))
+		t.Skipf("%s is not set: see make python-clients in docs/reference/compatibility.md", pythonVariable(library))
 	}
 	return path
 }

@@ -25,7 +25,7 @@ import (
 type realServer struct {
 	name    string
 	command string // settings of the command
-	strict  string // settings of its strict sandbox, as in docs/guides/sandbox.md; "" if it has none
+	strict  string // settings of its strict sandbox, as in docs/reference/compatibility.md; "" if it has none
 	calls   []realCall
 }
 

@@ -79,7 +79,7 @@ func TestExampleEqualsDefaults(t *testing.T) {
 	want.Backup.Encryption.KeyFiles, want.Upstreams.Sandbox.Protect = []string{}, []string{}
 	want.TLS.Profiles, want.Auth.Issuers, want.Upstreams.Secrets = nil, nil, nil
 	want.Audit.Sinks = nil
-	want.Auth.SignIn.AdminURLs = []string{}
+	want.Auth.SignIn.AdminURLs, want.Cluster.MayDiffer = []string{}, []string{}
 	want.Auth.SignIn.Issuers, want.Auth.SignIn.RedirectURIs, want.Auth.SignIn.Scopes = []string{}, []string{}, []string{}
 	if got := loaded.Config; !reflect.DeepEqual(got, want) {
 		t.Errorf("the example gives\n%+v\nwant the defaults\n%+v", got, want)

@@ -1,6 +1,6 @@
 // Package workspace interprets an MCP client's configuration as the client does: its variables, its
 // relative paths and the switches that disable servers. Call [Open], then [Workspace.Disable] and
-// [Workspace.Expand]. docs/guides/cli.md names the source of each client's rules.
+// [Workspace.Expand]. docs/reference/cli-conventions.md names the source of each client's rules.
 package workspace
 
 import (

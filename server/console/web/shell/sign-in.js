@@ -46,7 +46,8 @@ export function SignIn({ error: first }) {
 
 /** @param {{user: API.Me}} props */
 export const NoRole = ({ user }) => html`<${Solo} title="Permission required">
-	<p>You are signed in as <code>${plain(user.subject)}</code>, but none of your roles allows a console page. An administrator can give you read access:</p>
+	<p>You are signed in as <code>${plain(user.subject)}</code>, but none of your roles allows a console page. You do not need the console to use MCP servers.</p>
+	<p>If you operate this gateway, an administrator can let you read its configuration, sessions and server logs:</p>
 	<${Code} text=${user.subject.startsWith('token/') ? command('mcpraft', 'token', 'roles', user.subject.slice(6), '--add', 'viewer') : command('mcpraft', 'auth', 'grant', 'viewer', user.subject)} />
 	<button type="button" class="btn" onClick=${signOut}>Sign out</button>
 <//>`;

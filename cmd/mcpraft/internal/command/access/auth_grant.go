@@ -48,7 +48,7 @@ Existing grants of the role are retained. The grant takes effect immediately on 
 including in open sessions. For SUBJECT and RESOURCE, see mcpraft auth --help.`,
 		Example: `  mcpraft auth grant user group:corp#sales --on server/crm
   mcpraft auth grant user corp#alice --on 'crm__delete_*' --for 8h
-  mcpraft auth grant viewer group:corp#support`,
+  mcpraft auth grant viewer group:corp#on-call`,
 		Args:              cobra.MinimumNArgs(2),
 		ValidArgsFunction: a.Completer(completeRoles),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -82,7 +82,7 @@ func newRevokeCommand(a *cli.App) *cobra.Command {
 		Long: `Revoke a role entirely or, with --on, on some resources. A subject keeps any permission that it
 has through another role or group. To check, run mcpraft auth can-i.`,
 		Example: `  mcpraft auth revoke user group:corp#sales --on server/crm
-  mcpraft auth revoke viewer group:corp#support`,
+  mcpraft auth revoke viewer group:corp#on-call`,
 		Args:              cobra.MinimumNArgs(2),
 		ValidArgsFunction: a.Completer(completeRoles),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -161,7 +161,7 @@ removal is rejected unless a majority of the remaining voters is serving.
 The node's certificate remains valid unless you add --revoke. The other nodes then close
 its connections and reject its certificates, except those issued over five minutes later.
 The node still has the cluster's secrets. If it may be compromised, also follow the steps
-for a compromised node in docs/guides/access.md.`,
+for a compromised node in docs/operations/security.md.`,
 		Example:           `  mcpraft cluster remove node-3`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: a.Completer(completeMembers),
