@@ -38,7 +38,7 @@ import (
 //	virtual name=N   virtuals [after=N]   hidden   review alias=A   owners
 //	limit name=N   limits [after=N]   usages   firewall
 //	audit   changelog   changes [after=N]   heads   erasures   sinks
-//	fill [limits=N] [erasures=N] [losses=N] [tokens=N] [labels=N] [credentials=N] [virtuals=N] [hidden=N]
+//	fill [limits=N] [erasures=N] [losses=N] [tokens=N] [labels=N] [credentials=N] [virtuals=N] [hidden=N] [revoked=N]
 //	connections [credential=N]   fill connections=N credential=N generation=G
 //	signins   user issuer=I subject=S   fill signins=N users=N
 //	approvals   taints   tasks   fill tasks=N user=S [pages=N]
@@ -177,7 +177,8 @@ func (s *script) id(d *datadriven.TestData, arg string) (id record.ID) {
 }
 
 func (s *script) fill(d *datadriven.TestData) string {
-	var tokens, labels, credentials, virtuals, hidden, blocks, limits, erasures, losses uint64
+	var tokens, labels, credentials, virtuals, hidden, blocks, limits, erasures, losses, revoked uint64
+	scanArg(d, "revoked", &revoked)
 	scanArg(d, "losses", &losses)
 	scanArg(d, "limits", &limits)
 	scanArg(d, "erasures", &erasures)
@@ -188,6 +189,9 @@ func (s *script) fill(d *datadriven.TestData) string {
 	scanArg(d, "hidden", &hidden)
 	scanArg(d, "blocks", &blocks)
 	var proposals []Proposal
+	for i := range revoked {
+		proposals = append(proposals, propose(&RevokeNode{Node: fmt.Sprint("zz-fill-", i), Cutoff: 1}))
+	}
 	if losses > 0 {
 		loss := record.AuditLoss{Chain: "zz-fill", Blocks: record.Range{First: 1, Last: 1}, Reason: "fill"}
 		proposals = append(proposals, propose(&AcknowledgeLoss{Losses: slices.Repeat([]record.AuditLoss{loss}, int(losses))}))
