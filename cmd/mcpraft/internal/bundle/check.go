@@ -50,7 +50,7 @@ func (m *machine) validate(ctx context.Context, files Files, progress io.Writer)
 	if err := m.stageFile(copyName, []byte(text)); err != nil {
 		return err
 	}
-	output := cli.TailBuffer{Limit: 64 << 10}
+	output := cli.TailBuffer{Limit: maxOutputBytes}
 	if err := m.run(ctx, true, &output, program, "config", "validate", m.path(stagingDir, copyName)); err != nil {
 		fmt.Fprint(progress, strings.NewReplacer(m.path(stagingDir, copyName), Config, m.path(stagingDir), Dir).Replace(output.String()))
 		return fault.New(fault.Invalid, "cannot install the bundle: validation as user %s failed (%v); nothing was changed", serviceUser, err).

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -168,7 +169,9 @@ func (m *machine) activate(ctx context.Context, dataDir string, progress io.Writ
 		return "started", run("systemctl", "start", unit)
 	}
 	if _, err := os.Stat(m.path(restartMarker)); err != nil {
-		if err := run(program, "config", "reload", "--config", m.path(Config)); !errors.Is(err, cli.ExitDegraded) {
+		output := cli.TailBuffer{Limit: maxOutputBytes} // hidden if it asks for the restart that follows
+		if err := m.run(ctx, false, &output, program, "config", "reload", "--config", m.path(Config)); !errors.Is(err, cli.ExitDegraded) {
+			fmt.Fprint(progress, output.String())
 			return "reloaded", err
 		}
 	}

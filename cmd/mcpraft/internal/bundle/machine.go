@@ -24,6 +24,9 @@ const (
 	environmentFile = "/etc/default/mcpraft"
 )
 
+// maxOutputBytes limits the captured output of a program.
+const maxOutputBytes = 64 << 10
+
 // A machine is a node with the package installed.
 type machine struct {
 	dir     string   // Dir, except in tests
