@@ -41,7 +41,7 @@ func TestRowsAndTheFirewallSeeTheSameClient(t *testing.T) {
 	} {
 		f.api.c.Proxies, seen = nil, ""
 		if c.trusted {
-			f.api.SetProxies(auth.Proxies{netip.MustParsePrefix("192.0.2.1/32")} // where requests of tests come from)
+			f.api.SetProxies(auth.Proxies{netip.MustParsePrefix("192.0.2.1/32")}) // where requests of tests come from
 		}
 		if err := f.api.c.Firewall.Load(t.Context()); err != nil {
 			t.Fatal(err)
