@@ -90,10 +90,16 @@ func describedCause(body []byte) cause {
 		Description string `json:"error_description"`
 	}
 	_ = json.Unmarshal(body, &response) // a description is optional
-	switch text := strings.ToLower(response.Description); {
-	case strings.Contains(text, "secret"), strings.Contains(text, "client authentication"), strings.Contains(text, "client credential"):
+	text := strings.ToLower(response.Description)
+	has := func(words ...string) bool {
+		return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(text, word) })
+	}
+	switch client, grant := has("secret", "client authentication", "client credential"), has("token", "code"); {
+	case client && grant && has(" or "): // it lists both causes
+	case client:
 		return causeClient
-	case strings.Contains(text, "token"), strings.Contains(text, "code"):
+	case has("grant type", "grant_type", "token grant", "not authorized", "not allowed", "not enabled"): // "token" can name a disabled flow
+	case grant:
 		return causeGrant
 	}
 	return causeUnclear

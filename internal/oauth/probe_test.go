@@ -57,7 +57,10 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 		t.Errorf("an expired secret has the cause %d", got)
 	}
 	described := func(text string) string { return `400||{"error":"invalid_request","error_description":"` + text + `"}` }
+	const disabled = `400||{"error":"unauthorized_client","error_description":"not authorized to use the refresh_token grant"}`
 	for p, want := range map[provider]cause{
+		{dead: disabled, unknownCode: invalidGrant, wrong: invalidGrant}:                                             causeClient,
+		{dead: described("bad token or secret"), unknownCode: invalidGrant, wrong: invalidGrant}:                     causeGrant,
 		{dead: revoked, unknownCode: invalidGrant, wrong: invalidGrant}:                                              causeGrant,
 		{dead: described("expired secret"), unknownCode: invalidGrant, wrong: invalidGrant}:                          causeClient,
 		{dead: described("revoked token"), unknownCode: described("unknown code"), wrong: described("wrong secret")}: causeGrant,
