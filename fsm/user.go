@@ -40,6 +40,15 @@ func onUser(p record.Principal) string { return "subject/user:" + p.Issuer + "#"
 // UserKey returns the Change.Key of a user's record.
 func UserKey(p record.Principal) string { return p.Issuer + "\x00" + p.Subject }
 
+// FoldedID returns p, in lowercase if its subject is an email address. The record of that ID holds the
+// User.Revoked of all spellings, including those that were never seen.
+func FoldedID(p record.Principal) record.Principal {
+	if record.IsEmail(p.Subject) {
+		p.Subject = record.FoldASCII(p.Subject)
+	}
+	return p
+}
+
 func addressKey(scope record.Scope, h record.Hash) []byte {
 	return append(tableAddress.key(scope), h[:]...)
 }
@@ -92,6 +101,11 @@ func (t *tx) observe(o *Observation) {
 	u := t.userOrNew(o.User)
 	if u.IsOtherAccount(o.Identity.Account) {
 		return
+	}
+	if u.FirstSeen == 0 { // the erasure can precede the record
+		if e := erasures.get(t, erasureKey(t.scope, record.ErasureOf(record.UserOf(o.User).String()))); e != nil {
+			u.Erased = max(u.Erased, e.At)
+		}
 	}
 	if u.LacksAccount(o.Identity.Account) && o.Identity.Issued > u.Revoked {
 		u.Accounts = append(u.Accounts, o.Identity.Account)
@@ -166,6 +180,11 @@ func (t *tx) signOut(p record.Principal, how cutoff) {
 		u.Revoked = t.now
 	}
 	t.saveUser(u)
+	if id := FoldedID(p); how == cutoffRevoked && id != p {
+		u = t.userOrNew(id)
+		u.Revoked = t.now
+		t.saveUser(u)
+	}
 }
 
 // signOutBlocked signs out the user of a block, so that no session survives until the block is lifted.

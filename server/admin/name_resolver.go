@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -174,9 +175,12 @@ func (n *nameResolver) resource(text string) (record.Pattern, error) {
 		}
 		return p, err
 	}
-	if kind, id, _ := strings.Cut(p.Name, ":"); p.What == record.PatternSubject { // requests name issuers by ID
-		if issuer, name, ok := strings.Cut(id, "#"); ok && n.api.c.Issuers[issuer] != "" {
-			p.Name = kind + ":" + n.api.c.Issuers[issuer] + "#" + name
+	if kind, id, _ := strings.Cut(withKind(p.Name), ":"); p.What == record.PatternSubject { // as requests name it
+		if issuer, name, ok := strings.Cut(id, "#"); ok {
+			if kind == string(record.SubjectEmail) {
+				name = record.FoldASCII(name)
+			}
+			p.Name = kind + ":" + cmp.Or(n.api.c.Issuers[issuer], issuer) + "#" + name
 		}
 	}
 	if server, tool, deeper := strings.Cut(p.Name, "/"); p.What == record.PatternServer && deeper { // no server has such a name

@@ -103,6 +103,11 @@ func (a *API) signOut(ctx context.Context, c *call, r *adminapi.SignOutRequest) 
 	hasCutoffs := hasUsers(view)
 	live, err := authserver.SignInsOf(view, *user)
 	former, formerErr := a.otherIDs(view, *user)
+	for i := 0; i < len(former) && hasCutoffs && r.ID == "" && err == nil; i++ {
+		var more []record.SignIn
+		more, err = authserver.SignInsOf(view, former[i])
+		live = append(live, more...)
+	}
 	if view.Close(); err != nil || formerErr != nil {
 		return result, info, cmp.Or(err, formerErr)
 	}

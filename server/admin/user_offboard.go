@@ -96,6 +96,12 @@ func (a *API) holdingsOf(ctx context.Context, c *call, p record.Principal) (*hol
 		User: adminapi.Principal(p), Grants: []string{}, Tokens: []string{}, Connections: []string{}, Stopped: []string{}, Managed: []string{}, Unfinished: []string{},
 	}}
 	former, err := a.otherIDs(view, p)
+	if err == nil {
+		former, err = withGrantedSpellings(view, p, former)
+	}
+	if err == nil && c.route.op.Name == adminapi.OpReleaseAddress.String() { // the next user can have another spelling
+		former, err = withoutOtherAccounts(view, p, former)
+	}
 	if err != nil {
 		return nil, info, err
 	}

@@ -86,6 +86,13 @@ func (a *API) vacateID(ctx context.Context, c *call, p record.Principal, dryRun 
 	if unfinished := a.removeHoldings(ctx, c, p, &info); len(unfinished) > 0 {
 		return info, nil, fault.New(fault.Unavailable, "cannot release the address: %s", unfinished[0]).WithHint("run the command again")
 	}
+	for _, u := range h.former {
+		if u.Principal.Issuer == p.Issuer && u.Known() {
+			if err := a.proposer(c, &info)(ctx, &fsm.ReleaseAddress{Email: record.FoldASCII(p.Subject), From: u.Principal}); err != nil {
+				return info, nil, err
+			}
+		}
+	}
 	return info, &h.Offboarded, nil
 }
 

@@ -129,6 +129,30 @@ func TestOffboardingCoversFormerIssuerIDs(t *testing.T) {
 	expect("GET /v1/tokens/laptop", "404")
 }
 
+func TestRevocationsCoverSpellingsThatWereNeverSeen(t *testing.T) {
+	expect := usersFixture(t, renamed("Sam@example.org", "sam@example.org"),
+		&fsm.PutToken{Token: record.Token{Name: "laptop", Admin: true, Declared: true, Hash: make([]byte, 32), Principal: seenAs("SAM@example.org", "", "").User}},
+		&fsm.SignOutUser{User: seenAs("Sam@example.org", "", "").User, All: true})
+	expect("POST /v1/access/explain\n\n"+`{"permission":"status","as":{"token":"laptop"}}`, `"allowed":false`, "revoked")
+	expect("POST /v1/access\n\n"+`{"grants":[{"subject":"corp#sam@EXAMPLE.org","role":"viewer"}]}`, "200")
+	expect("POST /v1/users/offboard\n\n"+`{"user":"corp#Sam@example.org"}`, `"tokens":["laptop"]`, "viewer to user:")
+}
+
+func TestAnExceptedUserCannotBeBlockedByAnotherName(t *testing.T) {
+	expect := usersFixture(t)
+	expect("POST /v1/access\n\n"+`{"roles":[{"name":"desk","permissions":["access.*"],"resources":["subject/*","!subject/corp#u3","!subject/corp#Sam@example.org"]}]}`, "200")
+	for subject, status := range map[string]string{"corp#u1": "200", "corp#u3": "403", "email:corp#bob@example.org": "403", "corp#sam@example.org": "403"} {
+		expect("POST /v1/access\n!as d desk\n\n"+`{"blocks":[{"subject":"`+subject+`"}]}`, status)
+	}
+}
+
+func TestAnErasureCoversAQueuedObservation(t *testing.T) {
+	late := seenAs("u4", "Zelda", "z@example.org")
+	expect := usersFixture(t, &fsm.EraseAudit{Erasure: record.Erasure{Of: record.ErasureOf(record.UserOf(late.User).String())}},
+		&fsm.ObserveUsers{Observations: []fsm.Observation{late}})
+	expect("GET /v1/users?q=u4", `"u4"`, "!Zelda")
+}
+
 func TestAFormerIssuerIDNamesTheCurrentUser(t *testing.T) {
 	expect := usersFixture(t, &fsm.RecordIssuer{Name: "corp", ID: "https://old.example"}, &fsm.RecordIssuer{Name: "corp", ID: "https://id.example.com"},
 		&fsm.ChangeAccess{PutBlocks: []record.Block{{Subject: "email:https://old.example#alice@example.org"}}})

@@ -265,7 +265,7 @@ func (a *Auth) Changed(changes []fsm.Change) {
 			if users == nil {
 				users = make(map[string]bool)
 			}
-			users[c.Key] = true
+			users[record.FoldASCII(c.Key)] = true
 		case fsm.ChangedToken:
 			a.cache.evictToken(c.Key)
 			a.Recheck()

@@ -45,6 +45,10 @@ func (i issuance) check(view *fsm.View, u *record.User) error {
 		return fault.New(fault.Unauthenticated, "invalid token: an administrator revoked the tokens of its user at %s", u.Revoked.Time().Format(time.RFC3339)).
 			WithHint("request a new token with an iat claim from the issuer; for an API token, revoke it and create it again")
 	}
+	if id := fsm.FoldedID(u.Principal); id != u.Principal && !i.session {
+		folded, err := view.UserOrNew(0, id)
+		return cmp.Or(err, i.check(view, &folded))
+	}
 	return nil
 }
 
@@ -88,7 +92,7 @@ func (a *Auth) admitUser(ctx context.Context, g *grant) error {
 	if Reserved(c.Principal.Issuer) {
 		return nil
 	}
-	g.user = fsm.UserKey(c.Principal)
+	g.user = record.FoldASCII(fsm.UserKey(c.Principal)) // it also depends on the record of its fsm.FoldedID
 	return a.readUser(ctx, c.Principal, func(view *fsm.View, u *record.User) error {
 		claimed, hasUsers := *cmp.Or(c.Identity, new(record.Identity)), view.Meta().ClusterVersion >= fsm.UsersSince
 		if hasUsers {

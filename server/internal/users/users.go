@@ -124,6 +124,9 @@ func (d *Directory) Run(ctx context.Context) error {
 				d.c.Logger.Debug("cannot record users; retrying", "err", err)
 			}
 		case <-d.changed:
+			if commit != nil { // a new block of an address must find the users who presented it here
+				commit = time.After(0)
+			}
 			check.Reset(0)
 		case <-check.C:
 			check.Reset(checkInterval)
