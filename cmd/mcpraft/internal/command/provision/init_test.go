@@ -137,6 +137,15 @@ func TestAddAndRenewRetainEditsAndTheValidity(t *testing.T) {
 	w.fails("", "the CA belongs to cluster prod")
 }
 
+func TestOnlyOneNodeCanBootstrapAlone(t *testing.T) {
+	w := newWorkstation(t)
+	w.must(w.run("--nodes a"))
+	w.must(w.run("--add b"))
+	if a, b := w.unpack("a").Cluster, w.unpack("b").Cluster; a.BootstrapExpect != 1 || b.BootstrapExpect != 0 {
+		t.Errorf("a has %+v, and b has %+v", a, b)
+	}
+}
+
 func TestInvalidFlagsWriteNothing(t *testing.T) {
 	w := newWorkstation(t)
 	for flags, want := range map[string]string{
