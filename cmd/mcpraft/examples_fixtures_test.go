@@ -18,6 +18,7 @@ var parseOnly = []struct{ match, reason string }{
 	{`mcpraft resources watch .*--events`, "prints nothing until a file is created"},
 	{`mcpraft cluster remove mcpraft-\d`, "names a Kubernetes pod"},
 	{`^ssh \S+ sudo mcpraft`, "needs the package and systemd; test/dist runs these commands"},
+	{`mcpraft init .*--issuer`, "needs HTTPS URLs, which the sandbox replaces; test/dist runs this command"},
 	{`mcpraft (apply|diff) --resume`, "needs a state directory; test/e2e runs these commands"},
 	{`mcpraft upstreams add .*--server-ca`, "needs a TLS server, and the sandbox has none"},
 	{`mcpraft upstreams (add|set) .*--login|upstreams login (notion|crm)|login-notion|login --sso`, "needs an OAuth provider and a browser; test/e2e runs these commands"},
@@ -80,7 +81,7 @@ var fixtures = []fixture{
 
 	// Files. An apply gets a new node afterward, because other examples would need --force.
 	{match: `mcpraft (?:apply|diff) -f`, last: true, script: `mcpraft export > cluster.yaml; mcpraft apply -f cluster.yaml --owner platform --adopt`},
-	{match: `mcpraft init prod`, last: true, script: `mcpraft context rm prod; echo example > corp.secret`},
+	{match: `mcpraft init prod`, last: true, script: `mcpraft context rm prod`},
 	{match: `mcpraft init prod(?:$| --add| --renew)`, script: `mcpraft init prod --nodes node-1,node-2,node-3`},
 	{match: `cert init.*--dir (\S+)`, script: `rm $1`},
 	{match: `cert issue (\S+)$`, script: `mcpraft cluster cert init --cluster prod`},

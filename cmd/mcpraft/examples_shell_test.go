@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -86,6 +87,8 @@ func unwrap(_ context.Context, args []string) ([]string, error) {
 		return args[1:], nil
 	case len(args) > 3 && args[0] == "docker" && args[1] == "exec":
 		return args[3:], nil
+	case args[0] == "ssh" && slices.Contains(args, "sudo"):
+		return args[slices.Index(args, "sudo")+1:], nil
 	case args[0] == "umask":
 		return []string{"true"}, nil
 	}
