@@ -151,6 +151,8 @@ func TestCombinedAndReferencedTypesApply(t *testing.T) {
 		{`{"allOf":[` + integer + `,{"minimum":0}]}`, `"01"`, "args.a must be a number"},
 		{`{"allOf":[{"type":"number"},` + integer + `]}`, `1.5`, "args.a must be an integer"},
 		{`{"$ref":"#/properties/b~1c/anyOf/0"}`, `"01"`, "args.a must be a number"},
+		{`{"type":"integer","allOf":[{"type":"string"}]}`, `"01"`, "args.a must be a number"},
+		{`{"anyOf":[{"not":{}},` + strings.Repeat(integer+",", 300) + integer + `]}`, `"01"`, "args.a must be a number"},
 		{`{"$ref":"#"}`, `"01"`, "args.a must be an object"},
 		{`{"type":["string","null"]}`, `" null"`, `args.a must be null, not the string "null"`},
 	} {
@@ -200,5 +202,12 @@ func TestDeadlineInterruptsAMatch(t *testing.T) {
 	b := budget{deadline: time.Now().Add(-time.Second)}
 	if b.match(regexp.MustCompile("b"), strings.Repeat("a", 2*maxUninterrupted)+"b") || b.exceeded == nil {
 		t.Error("the match has continued after the deadline")
+	}
+}
+
+func TestStringAcceptsComputedValues(t *testing.T) {
+	const when = "string(double(args.a) + 1.0) == '1234568' && string(1.5) == '1.5' && string(int(args.a)) == '1234567'"
+	if got := outcome(when, Request{Args: []byte(`{"a":1234567}`)}); got != "true" {
+		t.Errorf("got %s", got)
 	}
 }

@@ -141,6 +141,8 @@ func (r *rewriter) rewriteCall(e ast.Expr) ast.Expr {
 	switch {
 	case op != nil:
 		return r.call(op, operands...)
+	case name == overloads.TypeConvertString: // asText can change the type, so the checked overload does not apply
+		return r.NewCall(r.newID(), name, operands...)
 	case call.IsMemberFunction():
 		return r.NewMemberCall(e.ID(), name, operands[0], operands[1:]...)
 	default:

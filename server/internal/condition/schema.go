@@ -12,8 +12,12 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// maxBranches limits the subschemas and references that are followed for one value.
-const maxBranches = 256
+// maxBranches limits the subschemas and references that are followed for one value. A reference counts
+// as referenceCost subschemas, because resolving it reads the root.
+const (
+	maxBranches   = 4096
+	referenceCost = 16
+)
 
 // These values extend kinds within this file.
 const (
@@ -69,8 +73,8 @@ func allOf(parts ...*term) *term {
 	for _, part := range parts {
 		if t.kinds&part.kinds != 0 || t.kinds == unrestricted || part.kinds == unrestricted {
 			t.kinds &= part.kinds
-		} else { // servers do not enforce a contradiction
-			t.kinds |= part.kinds
+		} else { // servers do not enforce a contradiction, so the first type counts
+			t.kinds = cmp.Or(t.kinds, part.kinds)
 		}
 	}
 	return t
@@ -94,7 +98,7 @@ type termParser struct {
 }
 
 func (p *termParser) parse(text []byte) *term {
-	if text == nil || p.budget == 0 {
+	if text == nil || p.budget <= 0 {
 		return nil
 	}
 	if p.budget--; string(text) == "false" {
@@ -105,7 +109,16 @@ func (p *termParser) parse(text []byte) *term {
 		switch name, _ := mcp.Text(m.Name); name {
 		case "type":
 			parts[0].kinds = cmp.Or(declaredKinds(m.Value), unrestricted)
+		case "const":
+			if string(m.Value) == "null" {
+				parts = append(parts, &term{text: m.Value, kinds: kindNull})
+			}
+		case "not":
+			if string(strictjson.Compact(m.Value)) == "{}" { // Zod's form of an absent value
+				return &term{text: text}
+			}
 		case "$ref":
+			p.budget -= referenceCost
 			parts = append(parts, p.parse(p.resolve(m.Value)))
 		case "allOf":
 			parts = append(parts, p.parseList(m.Value)...)
