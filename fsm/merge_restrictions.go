@@ -243,29 +243,45 @@ func (m *merging) blockingInstead(own, later *record.Object) *record.Object {
 	return &blocking
 }
 
-// hidesContent reports whether a guardrail that was written after the restored point decides on content
-// that g can change.
+// hidesContent reports whether a guardrail of the later state decides on content that g can change.
 func (m *merging) hidesContent(g *record.Guardrail) bool {
-	overlaps := func(a, b string) bool {
-		x, errA := record.ParseResource(a)
-		y, errB := record.ParseResource(b)
-		return errA != nil || errB != nil || x.Meets(y)
-	}
 	for _, key := range slices.Sorted(maps.Keys(m.later.tables[m.kind.tables[0]])) {
-		var before record.Object
-		_, _ = m.restored.read([]byte(key), &before) // mergeKind reports an unreadable record
-		later := laterRecord[record.Object](m, []byte(key))
-		next := guardrailOf(later)
-		if next == nil || bytes.Equal(before.Spec, later.Spec) || next.Observe || next.Action == record.ActionRedact {
+		next := guardrailOf(laterRecord[record.Object](m, []byte(key)))
+		if next == nil || next.Observe {
 			continue
 		}
 		in := []string{g.Inspects(), next.Inspects()}
 		opposite := slices.Contains(in, record.InArguments) && slices.Contains(in, record.InResults)
-		reads := (next.Detects() || next.External()) && !opposite || strings.Contains(next.When, "args") && in[0] != record.InResults
-		if reads && slices.ContainsFunc(g.On, func(a string) bool {
-			return slices.ContainsFunc(next.On, func(b string) bool { return overlaps(a, b) })
-		}) {
+		decides := next.Action != record.ActionRedact && next.Action != record.ActionTruncate && (next.Detects() || next.External() || next.MaxSize != 0)
+		reads := decides && !opposite || strings.Contains(next.When, "args") && in[0] != record.InResults
+		if reads && (overlap(g.On, m.withVirtualItems(next.On)) || overlap(m.withVirtualItems(g.On), next.On)) {
 			return true
+		}
+	}
+	return false
+}
+
+// withVirtualItems adds to resources the items of the later virtual servers that they name.
+func (m *merging) withVirtualItems(resources []string) []string {
+	all := slices.Clone(resources)
+	for _, key := range slices.Sorted(maps.Keys(m.later.tables[tableVirtual])) {
+		if v := laterRecord[record.Virtual](m, []byte(key)); v != nil && overlap(resources, []string{"server/" + v.Name}) {
+			for _, item := range v.Items {
+				all = append(all, item.Of)
+			}
+		}
+	}
+	return all
+}
+
+// overlap reports whether two lists of resources can match the same item.
+func overlap(first, second []string) bool {
+	for _, a := range first {
+		x, errA := record.ParseResource(a)
+		for _, b := range second {
+			if y, errB := record.ParseResource(b); errA != nil || errB != nil || x.Meets(y) {
+				return true
+			}
 		}
 	}
 	return false
