@@ -27,11 +27,14 @@ func (d *Door) destination(server string) destination {
 	return destinationOf(&u)
 }
 
-// Destination returns a value that identifies the server that has received t's call.
-func (t *Target) Destination() record.ID { return t.call.destination.id() }
-
-// DestinationOf returns the Destination of a new call to server.
-func (d *Door) DestinationOf(server string) record.ID { return d.destination(server).id() }
+// Destination returns a value that identifies the server that has received t's call, or zero if
+// that server is unknown.
+func (t *Target) Destination() record.ID {
+	if t.call.destination == (destination{}) {
+		return record.ID{}
+	}
+	return t.call.destination.id()
+}
 
 // moved reports whether t's alias is known to refer to another server than at the start of its call.
 func (d *Door) moved(t *Target) bool {

@@ -127,7 +127,7 @@ func (b *backgroundCall) followTasks(legacy bool) {
 	b.to = b.to.FollowingTask(legacy && b.to.AcceptsTask(), func(u task.Upstream) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.checkpoint = (task.Checkpoint{UpstreamTask: u.ID, Modern: u.Modern}); b.task == nil {
+		if b.checkpoint = (task.Checkpoint{UpstreamTask: u.ID, Modern: u.Modern, Destination: b.destination()}); b.task == nil {
 			b.promote()
 		} else if err := b.task.Save(b.ctx, b.checkpoint); err != nil {
 			b.r.log.DebugContext(b.ctx, "cannot record an upstream's task", "request_id", b.q.ID, "error", err)
@@ -186,7 +186,7 @@ func (b *backgroundCall) inputAsker(result []byte) (asker, bool) {
 		return nil, false
 	}
 	if len(result) <= task.MaxInputBytes {
-		b.task.Reached(task.Checkpoint{Round: string(result)})
+		b.task.Reached(task.Checkpoint{Round: string(result), Destination: b.destination()})
 	}
 	return b.Ask, true
 }
@@ -299,11 +299,11 @@ func (b *backgroundCall) Notification(m *mcp.Message) {
 func (b *backgroundCall) Progressed(eventID, upstreamSession string, request mcp.ID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	protocol := b.checkpoint.Protocol
+	protocol, destination := b.checkpoint.Protocol, b.checkpoint.Destination
 	if protocol == "" {
-		protocol = string(b.r.legacyVersion(b.to.Server(), b.caller))
+		protocol, destination = string(b.r.legacyVersion(b.to.Server(), b.caller)), b.destination()
 	}
-	b.checkpoint = task.Checkpoint{LastEventID: eventID, Protocol: protocol, Session: upstreamSession, RequestID: string(request)}
+	b.checkpoint = task.Checkpoint{LastEventID: eventID, Protocol: protocol, Session: upstreamSession, RequestID: string(request), Destination: destination}
 	if b.task != nil {
 		b.task.Reached(b.checkpoint)
 	} else if b.detached != nil {

@@ -30,7 +30,6 @@ const DefaultTaskRetention = task.DefaultRetention
 // draftOf returns the task for the tool call m. session is "" for a modern client.
 func (r *Router) draftOf(q *exchange.Request, m *exchange.Message, to *door.Target, session string) *task.Task {
 	request := task.NewRequest(m.Params(), session, &q.Caller)
-	request.Destination = r.door.DestinationOf(to.Server())
 	return &task.Task{Task: record.Task{Principal: q.Caller.Principal, Endpoint: q.Alias, Server: to.Server(), Tool: to.Item()}, Request: request}
 }
 
@@ -182,8 +181,8 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 		}
 	}
 	q, to := outliving(p.q, p.to)
-	if from.Approval == 0 && !p.Request.Destination.IsZero() {
-		to = r.door.ContinuingAt(to, p.Request.Destination)
+	if !from.Destination.IsZero() {
+		to = r.door.ContinuingAt(to, from.Destination)
 	} else if from.Approval == 0 {
 		to = r.door.ContinuingSince(to, p.Created)
 	}
@@ -202,6 +201,14 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 		return b.continueFrom(request, from)
 	})
 	return true
+}
+
+// destination returns the Destination for a checkpoint of a call that was sent.
+func (b *backgroundCall) destination() (id record.ID) {
+	if b.r.tasks != nil && b.r.tasks.StoresDestinations() {
+		id = b.to.Destination()
+	}
+	return id
 }
 
 // restoreFor is how long a new owner waits for a leader or for the upstream before the task fails.

@@ -75,7 +75,7 @@ func (t *Tasks) create(ctx context.Context, draft *Task, within time.Duration) e
 	draft.Retention, draft.Resumable = cmp.Or(draft.Retention, uint64(t.c.Retention.Milliseconds())), draft.resumable()
 	command := &fsm.CreateTask{Task: draft.Task, Within: uint64(min(within, record.MaxTaskPeriod).Milliseconds())}
 	if t.c.Node.Meta().ClusterVersion < fsm.CallRequestsSince {
-		draft.Request.Abridged, draft.Request.Creators, draft.Request.Destination = nil, nil, record.ID{}
+		draft.Request.Abridged, draft.Request.Creators = nil, nil
 	}
 	request, err := record.Marshal(&draft.Request)
 	if err == nil {
@@ -374,4 +374,9 @@ func persist(ctx context.Context, commit func() error) error {
 			return err
 		}
 	}
+}
+
+// StoresDestinations reports whether every node can read Checkpoint.Destination.
+func (t *Tasks) StoresDestinations() bool {
+	return t.c.Node.Meta().ClusterVersion >= fsm.CallRequestsSince
 }

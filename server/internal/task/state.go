@@ -51,6 +51,8 @@ type Checkpoint struct {
 	Protocol    string `cbor:"6,keyasint,omitempty"`
 	Session     string `cbor:"7,keyasint,omitempty"`
 	RequestID   string `cbor:"8,keyasint,omitempty"`
+
+	Destination record.ID `cbor:"9,keyasint,omitzero"` // see door.Target.Destination and Tasks.StoresDestinations
 }
 
 // IsZero reports whether c is no checkpoint.
