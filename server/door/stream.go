@@ -1,6 +1,7 @@
 package door
 
 import (
+	"bytes"
 	"context"
 	"errors"
 
@@ -59,7 +60,9 @@ func (i *inspector) ask(ctx context.Context, m *mcp.Message, client func(context
 		answer, err = client(ctx, answer)
 	}
 	if err == nil && answer != nil {
-		answer, err = i.toUpstream(ctx, m.Method(), answer)
+		if answer, err = i.toUpstream(ctx, m.Method(), answer); err == nil {
+			i.recheckBeforeSend(ctx, m.Method(), answer)
+		}
 	}
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
 		err = &mcp.Error{Code: fault.Forbidden.RPC(), Message: blocked.Error()}
@@ -68,6 +71,22 @@ func (i *inspector) ask(ctx context.Context, m *mcp.Message, client func(context
 		return nil, err
 	}
 	return answer, nil
+}
+
+// recheckBeforeSend stops a checked reply if the guardrails change before it is sent, unless they still
+// pass it unchanged.
+func (i *inspector) recheckBeforeSend(ctx context.Context, method string, reply *mcp.Message) {
+	before, _ := i.door.guardrails.Now(ctx) // check reports an error
+	upstream.ReplyGateOf(ctx).Set(func(ctx context.Context) error {
+		if now, _ := i.door.guardrails.Now(ctx); now == before {
+			return nil
+		}
+		again, err := i.check(ctx, reply, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Reply(ctx, method, reply) })
+		if err != nil || !bytes.Equal(again.Bytes(), reply.Bytes()) {
+			return fault.New(fault.Forbidden, "the client's reply was not sent, because a new guardrail applies to it")
+		}
+		return nil
+	})
 }
 
 // inspected takes the results of an upstream.Await, and wraps the sink so that its messages are checked

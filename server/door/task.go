@@ -100,10 +100,14 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 	}
 	reports := 0
 	f := task.Follower{
-		Upstream: u, Alias: t.server, Ask: s.Ask,
+		Upstream: u, Alias: t.server, Ask: s.Ask, InputContext: upstream.WithReplyGate,
 		Send: func(ctx context.Context, m *mcp.Message, ask func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
 			if d.moved(t) { // the ID can name another user's task there
 				return nil, fault.New(fault.Conflict, "its address was changed")
+			}
+			by := by
+			if m.Method() == mcp.TasksUpdate {
+				by.Rechecker = upstream.ReplyGateOf(ctx)
 			}
 			return d.upstreams.Call(ctx, t.server, by, m, upstream.Awaiting(ctx, taskSink{ask}))
 		},

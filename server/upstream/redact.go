@@ -68,7 +68,10 @@ var partialValue = regexp.MustCompile(`([\w.+/=@-]*[0-9@][\w.+/=@-]* ?)+$`)
 // excerpt is like clean, but returns up to limit characters.
 func excerpt(text string, limit int) string {
 	const maxInput = 4 << 10 // far longer than the excerpt, so that secrets are matched in full
-	text = redact.Message(text[:min(len(text), maxInput)])
+	if len(text) > maxInput {
+		text = partialValue.ReplaceAllString(text[:maxInput], "") + "…"
+	}
+	text = redact.Message(text)
 	var out strings.Builder
 	length, blank := 0, false
 	for _, r := range text {

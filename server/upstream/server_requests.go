@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
@@ -74,7 +75,7 @@ func (a *serverRequests) start(stream context.Context, m *mcp.Message) {
 	a.running.Go(func() {
 		defer release()
 		defer a.remove(life, m.ID())
-		a.run(ctx, handler, m)
+		a.run(WithReplyGate(ctx), handler, m)
 	})
 }
 
@@ -154,7 +155,11 @@ func (a *serverRequests) sendReply(ctx context.Context, reply *mcp.Message) {
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(replyGrace, cancel) })
 	defer stop()
-	if err := a.send(sending, reply); err != nil && ctx.Err() == nil {
+	err := a.send(sending, reply)
+	if stopped, ok := errors.AsType[*httpclient.StoppedError](err); ok { // the upstream must not keep waiting
+		err = a.send(WithReplyGate(sending), mcp.Failed(reply.ID(), mcp.FromFault(stopped.Err, "")))
+	}
+	if err != nil && ctx.Err() == nil {
 		a.up.log.WarnContext(ctx, "cannot deliver a response to the upstream", "error", err)
 	}
 }

@@ -120,7 +120,11 @@ func (s *site) accountReaches(allowed func(resource, from, to string) bool, from
 func (up *upstream) post(ctx context.Context, at *site, to *url.URL, header http.Header, message []byte) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, min(up.settings().timeout, gatewayRequestTimeout), errTimeout)
 	defer cancel()
-	res, err := at.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: to, Header: header, Body: message, Idempotent: true})
+	request := &httpclient.Request{Method: http.MethodPost, URL: to, Header: header, Body: message, Idempotent: true}
+	if gate := ReplyGateOf(ctx); gate != nil {
+		request.Gate = &callerGate{Rechecker: gate}
+	}
+	res, err := at.send(ctx, request)
 	if err != nil {
 		return err
 	}

@@ -148,6 +148,9 @@ func hasFreeText(p *payload) bool {
 			switch name, _ := mcp.Text(m.Name); {
 			case name == "uri" && p.method == mcp.ResourceUpdated:
 			case name == "_meta" && string(strictjson.Compact(mcp.WithoutField(m.Value, mcp.MetaSubscriptionID))) == "{}":
+				if id := mcp.Field(m.Value, mcp.MetaSubscriptionID); len(id) > 64 || len(id) > 0 && (id[0] == '{' || id[0] == '[') {
+					return true
+				}
 			default:
 				return true
 			}

@@ -54,6 +54,9 @@ type Follower struct {
 	Ask    func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) // sends a request to the client
 	Report func(message string)                                            // receives each new status message
 
+	// InputContext, if not nil, derives the context for one input request and the Send of its response.
+	InputContext func(context.Context) context.Context
+
 	inputs map[string]context.CancelFunc // every key that the upstream has used; at most maxAsked
 	asking supervise.Crew
 	poll   chan struct{} // capacity 1; ends the pause before the next poll
@@ -121,7 +124,7 @@ func (f *Follower) follow(ctx context.Context, stop context.CancelCauseFunc, des
 		case status == "cancelled":
 			err = errors.New("the upstream canceled it")
 		case status != "input_required" && status != "completed" && status != "failed":
-			err = fault.New(fault.OutcomeUnknown, "it has the unknown status %.40q", status).WithDetail(mcp.DetailQuote, "true")
+			err = fault.New(fault.OutcomeUnknown, "it has the unknown status %q", unlessLong(status)).WithDetail(mcp.DetailQuote, "true")
 		case !f.Modern:
 			return f.legacyResult(ctx)
 		case status == "input_required":
@@ -146,6 +149,14 @@ func (f *Follower) follow(ctx context.Context, stop context.CancelCauseFunc, des
 		}
 		description = answer.Result()
 	}
+}
+
+// unlessLong returns an upstream's text for an error. A cut could hide a match from the guardrails.
+func unlessLong(text string) string {
+	if len(text) > 40 {
+		return "…"
+	}
+	return text
 }
 
 func pollInterval(description []byte) time.Duration {
@@ -233,7 +244,7 @@ func (f *Follower) askNew(ctx context.Context, stop context.CancelCauseFunc, des
 		f.inputs[in.Key] = withdraw
 		f.asking.Go(func() {
 			if err := f.answer(asking, in); err != nil && asking.Err() == nil {
-				stop(fmt.Errorf("it requested %.40q: %v", in.Method, err)) //nolint:errorlint // the kind of err must not become the kind of the call
+				stop(fmt.Errorf("it requested %q: %v", unlessLong(in.Method), err)) //nolint:errorlint // the kind of err must not become the kind of the call
 			}
 		})
 	}
@@ -246,6 +257,9 @@ func (f *Follower) askNew(ctx context.Context, stop context.CancelCauseFunc, des
 }
 
 func (f *Follower) answer(ctx context.Context, in mcp.InputRequest) error {
+	if f.InputContext != nil {
+		ctx = f.InputContext(ctx)
+	}
 	reply, err := f.Ask(ctx, mcp.Request(mcp.NumberID(0), in.Method, in.Params))
 	if err != nil {
 		return err
