@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"net/http"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -61,7 +62,23 @@ func (up *upstream) storedCredential(ctx context.Context) (*credential, error) {
 	if up.ups.config.Credentials == nil {
 		return nil, fault.New(fault.Unavailable, "upstream %q requires credential %q, but this node has no cluster credentials", up.rec.Alias, up.rec.Credential)
 	}
-	return credentialOf(up.ups.config.Credentials.Get(ctx, up.rec.Credential))
+	cred, err := credentialOf(up.ups.config.Credentials.Get(ctx, up.rec.Credential))
+	last := up.lastCredential.Load()
+	if err != nil || cred.equal(last) {
+		return cred, err
+	}
+	if last != nil && up.moved() { // the new value can be meant for the new server
+		return last, nil
+	}
+	up.lastCredential.Store(cred)
+	return cred, nil
+}
+
+// moved reports whether the alias now refers to another server than that of up.
+func (up *upstream) moved() bool {
+	now, err := up.ups.config.Lookup(up.rec.Alias)
+	removed := func(url string) bool { return !slices.Contains(now.FallbackURLs, url) && url != now.URL }
+	return err == nil && (removed(up.rec.URL) || slices.ContainsFunc(up.rec.FallbackURLs, removed) || now.HostHeader != up.rec.HostHeader)
 }
 
 func credentialOf(header, value string, err error) (*credential, error) {
