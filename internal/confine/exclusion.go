@@ -115,6 +115,12 @@ func (p *Protected) Hides(path string) bool {
 	return newExclusion(p.Secret).covers(target)
 }
 
+// Includes reports whether p lists every path of other.
+func (p *Protected) Includes(other *Protected) bool {
+	return !slices.ContainsFunc(other.Secret, func(path string) bool { return !slices.Contains(p.Secret, path) }) &&
+		!slices.ContainsFunc(other.ReadOnly, func(path string) bool { return !slices.Contains(p.ReadOnly, path) })
+}
+
 // writableParents returns the parents that are not excluded themselves and that this process can
 // write to.
 func (e *exclusion) writableParents() []string {

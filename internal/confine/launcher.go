@@ -62,7 +62,13 @@ type Sandbox struct {
 
 	home, temp string   // private directories; "" if the program uses the node's
 	remove     []string // directories that Close removes
+
+	exposesSecret func() bool // nil without rules
 }
+
+// ExposesSecret reports whether a secret path has come to lead to a file that the program can read. Rules
+// apply to inodes, so a rename or a changed link can cause that. Only a new process loses the access.
+func (s *Sandbox) ExposesSecret() bool { return s.exposesSecret != nil && s.exposesSecret() }
 
 // Start starts cmd under p. cmd.Env must be the program's complete environment, to which Start adds
 // the variables for the private directories and the proxy. If cmd.Dir is empty, the program runs in

@@ -36,6 +36,8 @@ type ruleset struct {
 	file    *os.File
 	handled uint64 // the rights that are denied unless a rule grants them
 	entries int    // directory entries examined so far
+
+	readable map[inode]bool // the files and directory trees that a rule allows to be read
 }
 
 // newRuleset returns a ruleset without rules for files. If proxyPort is not 0, it is the only TCP
@@ -65,7 +67,7 @@ func newRuleset(plan *Plan, proxyPort int) (*ruleset, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ruleset{file: os.NewFile(uintptr(fd), "landlock ruleset"), handled: uint64(c.HandledAccessFS)}, nil
+	return &ruleset{file: os.NewFile(uintptr(fd), "landlock ruleset"), handled: uint64(c.HandledAccessFS), readable: make(map[inode]bool)}, nil
 }
 
 // grantPolicy adds the rules that allow cmd to run in s under p.
@@ -201,5 +203,22 @@ func (r *ruleset) add(path string, rights uint64, skip map[inode]bool) {
 	}
 	if rights &= r.handled; err == nil && rights != 0 && !skip[id] {
 		_ = ll.LandlockAddPathBeneathRule(int(r.file.Fd()), &ll.PathBeneathAttr{ParentFd: fd, AllowedAccess: rights}, 0)
+		if rights&ll.AccessFSReadFile != 0 {
+			r.readable[id] = true
+		}
 	}
+}
+
+// allowsReading reports whether a rule covers the file to which any of paths now leads.
+func (r *ruleset) allowsReading(paths []string) bool {
+	checked := map[string]bool{"": true}
+	for _, path := range paths {
+		for at, _ := resolve(path); !checked[at]; at = filepath.Dir(at) {
+			checked[at] = true
+			if id, _, err := statInode(unix.AT_FDCWD, at); err == nil && r.readable[id] {
+				return true
+			}
+		}
+	}
+	return false
 }

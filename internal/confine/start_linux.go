@@ -55,6 +55,7 @@ func (s *Sandbox) launch(cmd *exec.Cmd, p *Policy) (err error) {
 	if err != nil {
 		return fmt.Errorf("cannot build the sandbox: %w", err)
 	}
+	s.exposesSecret = func() bool { return rules.allowsReading(p.Protected.Secret) }
 	proxy, result, err := runLauncher(cmd, q, rules.file)
 	if proxy != nil {
 		s.Proxy = proxy

@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // networkVariables lists, in lower case, the variables that programs need in a corporate network. A
@@ -34,10 +35,11 @@ func (p *Process) WithheldVariables() (names []string) {
 // values than the child received. It compares contents, so it does not matter how a file is replaced.
 //
 // An update can be incomplete. New values therefore count only if two consecutive polls agree, and not
-// while a file is unreadable or has become empty.
+// while a file is unreadable. A file that has become empty is not a change.
 func (p *Process) WatchEnvFiles() (changed func() bool) {
 	received := p.env[len(p.env)-len(p.envFiles):]
 	var last []string
+	var warn sync.Once
 	return func() bool {
 		before, now := last, slices.Clone(received)
 		last = nil
@@ -47,8 +49,12 @@ func (p *Process) WatchEnvFiles() (changed func() bool) {
 				continue // reading a named pipe would block
 			}
 			value, err := readValue(name)
-			if now[i] = key + "=" + value; err != nil || value == "" && now[i] != received[i] {
+			if err != nil {
+				warn.Do(func() { p.log.Say("mcpraft: changes to env_files wait until the file of " + key + " is readable") })
 				return false
+			}
+			if value != "" {
+				now[i] = key + "=" + value
 			}
 		}
 		last = now

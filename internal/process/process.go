@@ -66,6 +66,8 @@ type Process struct {
 	proxy *egress.Proxy // nil unless its sandbox has a proxy
 
 	volumesChanged func() bool // see SandboxOutdated
+	exposesSecret  func() bool
+	overMemory     atomic.Bool
 
 	in, out, errs *os.File // the parent's ends of the pipes
 
@@ -286,6 +288,9 @@ func (p *Process) live(c *Command, theirs []*os.File) {
 	_ = p.in.Close()
 	close(p.done)
 }
+
+// ExceededMemory reports whether the child was killed for exceeding its memory limit.
+func (p *Process) ExceededMemory() bool { return p.overMemory.Load() }
 
 // How describes how the process exited, including its last relevant output. The text is safe to
 // show to unauthenticated clients. It is valid after Done is closed.

@@ -237,6 +237,7 @@ func (p *Process) hold(u usage) {
 	switch {
 	case p.limit > 0 && u.resident > p.limit:
 		p.onTrouble(OverMemory)
+		p.overMemory.Store(true)
 		p.Kill(fmt.Sprintf("its process group used %d MiB of memory, exceeding the limit of %d MiB (memory_limit)", u.resident>>20, p.limit>>20))
 	case u.processes > MaxProcesses:
 		p.onTrouble(OverProcesses)

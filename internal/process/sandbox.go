@@ -31,6 +31,9 @@ var absolutePath = regexp.MustCompile(`/[^\s"',:;&=()]*`)
 // sandbox granted individually. Only a new process can read the new files.
 func (p *Process) SandboxOutdated() bool { return p.volumesChanged() }
 
+// CanReadSecret reports whether a protected file was replaced with a file that the child can read.
+func (p *Process) CanReadSecret() bool { return p.exposesSecret() }
+
 // namedPaths returns everything in c that looks like an absolute path.
 func (c *Command) namedPaths() (used []string) {
 	for _, text := range slices.Concat([]string{c.Path, c.Dir}, c.Args, c.Env, c.EnvFiles) {
@@ -60,7 +63,7 @@ func (p *Process) start(c *Command) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	p.plan = sandbox.Plan
+	p.plan, p.exposesSecret = sandbox.Plan, sandbox.ExposesSecret
 	if detail := sandbox.Plan.Detail(); detail != "" {
 		p.log.Say(fmt.Sprintf("mcpraft: sandbox level %s: %s", p.plan.Level, detail))
 	} else if p.plan.Level != confine.Off {

@@ -35,8 +35,8 @@ func (ch *channel) childLink() *childLink {
 }
 
 // stopWhenOutdated drains and stops the process of ch when its upstream is retired or a drain is
-// requested. It retires the upstream after a change to env_files or to a volume that the sandbox grants
-// in part. It returns when the process ends.
+// requested. It retires the upstream after a change to env_files or to the files for which the
+// sandbox was built. It returns when the process ends.
 func (ch *channel) stopWhenOutdated() {
 	up, c := ch.up, ch.childLink().child
 	filesChanged := c.Proc.WatchEnvFiles()
@@ -50,6 +50,8 @@ func (ch *channel) stopWhenOutdated() {
 				reason = "a file in env_files has changed"
 			} else if c.Proc.SandboxOutdated() {
 				reason = "a Kubernetes volume was updated, and the sandbox denies its new files"
+			} else if c.Proc.CanReadSecret() {
+				reason = "a protected file was replaced with a file that the sandbox does not hide"
 			}
 			if reason != "" && !up.outdated.Swap(true) {
 				up.log.Info("restarting processes", "reason", reason)
@@ -81,14 +83,19 @@ func (u *Upstreams) RestartCommand(name string) {
 // finishDrain stops a draining process after its last call, or at the timeout in the latest record.
 func (ch *channel) finishDrain() {
 	up, l := ch.up, ch.childLink()
-	latest := cmp.Or(up.ups.cached(up.rec.Alias), up)
-	timeout := cmp.Or(milliseconds(latest.settings().FailoverTimeout), defaultDrainTimeout)
-	select {
-	case <-l.child.Drain():
-	case <-ch.mux.Done():
-	case <-time.After(timeout):
-		l.drainExpired.Store(&timeout)
-		up.log.Warn("stopping a process whose calls did not finish in time", "claim", l.child.Slot.Name, "calls", l.child.Calls(), "timeout", timeout.String())
+	for began := time.Now(); ; {
+		latest := cmp.Or(up.ups.cached(up.rec.Alias), up).settings()
+		timeout := cmp.Or(milliseconds(latest.FailoverTimeout), defaultDrainTimeout)
+		select {
+		case <-latest.outdated:
+			continue
+		case <-l.child.Drain():
+		case <-ch.mux.Done():
+		case <-time.After(timeout - time.Since(began)):
+			l.drainExpired.Store(&timeout)
+			up.log.Warn("stopping a process whose calls did not finish in time", "claim", l.child.Slot.Name, "calls", l.child.Calls(), "timeout", timeout.String())
+		}
+		break
 	}
 	ch.close()
 	<-ch.mux.Done()
@@ -131,6 +138,10 @@ func (l *childLink) run(ctx context.Context, out *call) (*mcp.Message, error) {
 	if timeout := l.drainExpired.Load(); timeout != nil && errors.Is(err, demux.ErrStreamEnded) {
 		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q was replaced, and the call did not finish within %v of the change", alias, *timeout).
 			WithHint("the call may have been executed; to give calls more time, run: mcpraft upstreams set %s --failover-timeout 5m", alias).WithDetail("upstream", alias)
+	}
+	if errors.Is(err, demux.ErrStreamEnded) && c.Proc.ExceededMemory() {
+		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q ended before it responded: it exceeded its memory_limit", alias).
+			WithHint("the call may have been executed; raise memory_limit in upstreams.commands").WithDetail("upstream", alias)
 	}
 	if err != nil && c.Slot.Health.LastResponse() == before {
 		out.path.channel().recordSilence(ctx, err)

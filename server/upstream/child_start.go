@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -52,12 +53,15 @@ func (up *upstream) awaitChild(ctx context.Context, k sessionKey, c *Caller, m *
 		return nil
 	}
 	defer trace.Wait(ctx, "the program to start").End(trace.Upstream, up.rec.Alias)
-	for started := time.Now(); !s.acceptsCalls(); {
+	for started, size := time.Now(), up.maxChildren(); !s.acceptsCalls(); {
 		waiting, cancel := context.WithTimeoutCause(ctx, startProgressInterval, errStillStarting)
 		_, err := s.ensureOpen(waiting, c, true)
 		cancel()
 		if !errors.Is(err, errStillStarting) {
 			return err
+		}
+		if k.mode == modeShared && cmp.Or(up.ups.cached(up.rec.Alias), up).maxChildren() != size {
+			return errNotHeld(up.claimName(k)) // route selects a process again
 		}
 		if sink != nil {
 			p := processOf(up.ups.children.table.Slot(up.claimName(k)))

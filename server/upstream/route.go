@@ -68,6 +68,9 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, local func(up *u
 			return none, up.routingError(ctx, err, last)
 		}
 		if up, err = up.current(c); err != nil {
+			if errors.Is(err, errRetired) && c.Rechecker != nil { // lets the caller decide on the new server
+				err = cmp.Or(c.Rechecker.Recheck(ctx), err)
+			}
 			return none, err
 		}
 	}

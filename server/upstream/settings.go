@@ -54,6 +54,9 @@ func (up *upstream) commandChanged() bool {
 		return false
 	}
 	now, _ := up.ups.config.Children.Command(up.rec.Command)
+	if up.command.Sandbox.Protected.Includes(&now.Sandbox.Protected) { // another command was removed
+		now.Sandbox.Protected = up.command.Sandbox.Protected
+	}
 	return up.startedOther.Load() || !reflect.DeepEqual(now, up.command)
 }
 
