@@ -1,12 +1,15 @@
 package bridge
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -27,6 +30,14 @@ type bridge struct {
 	awaited  map[mcp.ID]pendingRequest // bounded by what the cluster and the outbox accept
 	calls    int                       // awaited requests other than subscriptions/listen
 	finished chan struct{}             // capacity 1; signals that a request has finished
+
+	largest  atomic.Pointer[sizedMessage] // that the client has sent
+	tooLarge atomic.Pointer[mcp.Error]    // the node's reason for closing, if a message exceeded its limit
+}
+
+type sizedMessage struct {
+	request mcp.ID // empty for other messages
+	size    int
 }
 
 // A pendingRequest is a client request that has no response yet.
@@ -104,11 +115,16 @@ func (b *bridge) fromClient(block [][]byte) {
 			_ = b.client.Send(b.ctx, mcp.Failed(e.ID, e)) // serve notices when either pipe ends
 			continue
 		}
+		var request mcp.ID
 		if m.Kind() == mcp.KindRequest {
+			request = m.ID()
 			b.await(m)
 		} else if m.Method() == mcp.Cancelled {
 			id, _ := mcp.ParseID(mcp.Field(m.Params(), "requestId"))
 			b.finish(id)
+		}
+		if largest := b.largest.Load(); largest == nil || len(line) > largest.size {
+			b.largest.Store(&sizedMessage{request, len(line)})
 		}
 		_ = b.cluster.Send(b.ctx, m)
 	}
@@ -122,6 +138,9 @@ func (b *bridge) fromCluster(block [][]byte) {
 			continue // no client could parse it
 		}
 		_ = b.client.Send(b.ctx, m)
+		if e := m.Err(); e != nil && (m.ID() == "" || m.ID() == "null") && strings.Contains(e.Message, "mcp.max_request_size") {
+			b.tooLarge.Store(&mcp.Error{Code: e.Code, Message: e.Message, Data: bytes.Clone(e.Data)})
+		}
 		if m.Method() == "" {
 			b.finish(m.ID())
 		}
@@ -169,7 +188,11 @@ func (b *bridge) failPending() error {
 	b.mu.Lock()
 	var answers []*mcp.Message
 	for id, a := range b.awaited {
-		answers = append(answers, mcp.Failed(id, mcp.FromFault(unknown(a.method), "")))
+		reason := b.tooLarge.Load()
+		if largest := b.largest.Load(); reason == nil || largest == nil || id != largest.request {
+			reason = mcp.FromFault(unknown(a.method), "")
+		}
+		answers = append(answers, mcp.Failed(id, reason))
 	}
 	b.mu.Unlock()
 	_ = b.client.Send(b.ctx, answers...)

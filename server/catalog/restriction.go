@@ -2,9 +2,11 @@ package catalog
 
 import (
 	"bytes"
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -112,6 +114,8 @@ func findInvalidValue(s *subschema) string {
 	return ""
 }
 
+var anchorName = regexp.MustCompile(`^[A-Za-z_][-A-Za-z0-9._]*$`)
+
 // isValidValue reports whether the meta-schema of JSON Schema 2020-12 allows a keyword's value. It
 // omits the checks that the sanitizer has made.
 func isValidValue(keyword string, value []byte) bool {
@@ -122,9 +126,26 @@ func isValidValue(keyword string, value []byte) bool {
 		return isSet(value)
 	case "minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum":
 		return number.accepts(value)
-	case "multipleOf", "minLength", "maxLength", "minItems", "maxItems", "minContains", "maxContains", "minProperties", "maxProperties":
-		return number.accepts(value) && value[0] != '-'
-	case "title", "description", "format", "pattern", "$ref", "$id", "$schema", "$comment":
+	case "multipleOf":
+		n, _ := strconv.ParseFloat(string(value), 64)
+		return n > 0
+	case "$id":
+		id, ok := mcp.Text(value)
+		return ok && !strings.Contains(strings.TrimSuffix(id, "#"), "#")
+	case "$anchor", "$dynamicAnchor":
+		name, _ := mcp.Text(value)
+		return anchorName.MatchString(name)
+	case "dependentRequired":
+		for m := range strictjson.Members(value) {
+			if !isList(m.Value) || !isSet(m.Value) {
+				return false
+			}
+		}
+		return value[0] == '{'
+	case "minLength", "maxLength", "minItems", "maxItems", "minContains", "maxContains", "minProperties", "maxProperties":
+		n, _ := strconv.ParseFloat(string(value), 64)
+		return number.accepts(value) && n >= 0 && n == math.Trunc(n)
+	case "title", "description", "format", "pattern", "$ref", "$schema", "$comment":
 		return text.accepts(value)
 	case "uniqueItems", "deprecated", "readOnly", "writeOnly":
 		return boolean.accepts(value)
