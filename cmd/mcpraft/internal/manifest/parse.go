@@ -63,9 +63,10 @@ func isKustomization(f *File, nodes []*strictyaml.Node) bool {
 
 // flatten replaces each list of documents, as export -o json writes, with its items.
 func flatten(nodes []*strictyaml.Node) (documents []*strictyaml.Node) {
+	isEmpty := func(n *strictyaml.Node) bool { return n.Kind == strictyaml.Null } // a converted trailing ---
 	for _, n := range nodes {
 		if n.Kind == strictyaml.List {
-			documents = append(documents, n.Items...)
+			documents = append(documents, slices.DeleteFunc(n.Items, isEmpty)...)
 		} else {
 			documents = append(documents, n)
 		}

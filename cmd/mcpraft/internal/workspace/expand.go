@@ -28,8 +28,8 @@ type Expansion struct {
 var (
 	// reference matches the syntax of every client, so that a reference is reported even in the file
 	// of a client that does not expand it.
-	reference = regexp.MustCompile(`\$\{\{[^{}]*\}\}|(?:\$\{|\{(?:env|file):)(?:[^{}]|\{[^{}]*\})+\}|\$[A-Za-z_]\w*|` +
-		`%[A-Z_][A-Z0-9_]{2,}%|<(?i:your)[\w -]+>`)
+	reference = regexp.MustCompile(`\$\{\{[^{}]*\}\}|(?:\$\{|\{(?:env|file):)(?:[^{}]|\{[^{}]*\})+\}|\$(?:env:)?[A-Za-z_]\w*|` +
+		`%[A-Z_][A-Z0-9_]{2,}%|<(?i:your)[\w -]+>|<[A-Z][A-Z0-9_]{4,}>|\bYOUR_[A-Z0-9_]+|\{\{\s*[A-Z][A-Z0-9_]{2,}\s*\}\}`)
 
 	variable = regexp.MustCompile(`^\$?\{\s*(?:env:\s*)?(/|[A-Za-z_]\w*)\s*(:-(.*))?\}$`)
 	prompt   = regexp.MustCompile(`^\$\{[A-Za-z_]\w*:[A-Za-z_][^{}]*?(:-(.*))?\}$`)
@@ -97,7 +97,7 @@ func (x *expander) text(from string, in field) string {
 		if end = at[1]; strings.HasSuffix(found, "}") {
 			out.WriteString(x.braced(found, in))
 		} else {
-			alone := (at[0] == 0 || strings.ContainsAny(from[at[0]-1:at[0]], " =:/")) && (end == len(from) || strings.ContainsAny(from[end:end+1], ` :/\&@`))
+			alone := (at[0] == 0 || strings.ContainsAny(from[at[0]-1:at[0]], " =:/")) && (end == len(from) || strings.ContainsAny(from[end:end+1], ` :;,/\&@`))
 			out.WriteString(x.bare(found, alone, in))
 		}
 	}
@@ -141,7 +141,7 @@ func (x *expander) braced(found string, in field) string {
 // bare returns the value of a reference without braces. The same characters occur in passwords and
 // URLs, so it reports only an evident placeholder. alone is set if found is a whole word.
 func (x *expander) bare(found string, alone bool, in field) string {
-	upper := found == strings.ToUpper(found)
+	upper := found == strings.ToUpper(found) || strings.HasPrefix(found, "$env:") // PowerShell
 	if found[0] == '$' && (x.client == gemini || x.client == goose && in == request) {
 		if value, ok := x.lookup(found, found[1:]); ok {
 			return value

@@ -66,10 +66,16 @@ func (w *Workspace) switchFiles() []string {
 // disables reports whether a list in the settings of Gemini CLI or Claude Code disables a server.
 func (w *Workspace) disables(settings any, server string) bool {
 	project := at(settings, "projects", w.Folder)
+	if resolved, err := filepath.EvalSymlinks(w.Folder); err == nil && project == nil {
+		project = at(settings, "projects", resolved)
+	}
+	matches := func(name string) bool {
+		return name == server || w.client == gemini && strings.EqualFold(strings.TrimSpace(name), server)
+	}
 	allowed := names(at(settings, "mcp", "allowed"), at(settings, "allowMCPServers")) // an empty list allows all
 	excluded := names(at(settings, "mcp", "excluded"), at(settings, "excludeMCPServers"),
 		at(settings, "disabledMcpjsonServers"), at(project, "disabledMcpjsonServers"), at(project, "disabledMcpServers"))
-	return slices.Contains(excluded, server) || len(allowed) > 0 && !slices.Contains(allowed, server)
+	return slices.ContainsFunc(excluded, matches) || len(allowed) > 0 && !slices.ContainsFunc(allowed, matches)
 }
 
 // names returns the strings in values, each of which is a string or a list.
