@@ -108,6 +108,13 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionRedact}, "*")},
 			later: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionBlock}, "*")},
 		},
+		"blocks instead of redacting, which": {
+			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionRedact}, "server/crm")},
+			later: commands{
+				&RemoveObject{Kind: record.GuardrailKind.ID, Name: "r"}, &PutVirtual{Virtual: record.Virtual{Name: "front-desk", Items: []record.VirtualItem{{Of: "tool/crm/*"}}}},
+				guardrail("s", record.Guardrail{Webhook: "https://check.example"}, "server/front-desk"),
+			},
+		},
 		"hide matches from a later": {
 			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, In: record.InArguments, Action: record.ActionRedact}, "*")},
 			later: commands{&RemoveObject{Kind: record.GuardrailKind.ID, Name: "r"}, guardrail("s", record.Guardrail{Webhook: "https://check.example"}, "server/crm")},

@@ -120,3 +120,20 @@ func TestGrantPathOutlastsAnUpdate(t *testing.T) {
 		}
 	}
 }
+
+func TestAStagedReplacementOfASecretIsDetected(t *testing.T) {
+	requireLandlock(t)
+	tr := newTree(t)
+	key := tr.path("docs") + "/key"
+	tr.protected.Secret = append(tr.protected.Secret, key)
+	must(t, os.WriteFile(key+".staged", nil, 0o600))
+	p := start(t, tr.launcher(), tr.shield())
+	must(t, os.WriteFile(key+".new", nil, 0o600))
+	for _, suffix := range []string{".new", ".staged"} {
+		must(t, os.Rename(key+suffix, key))
+		p.expect(p.ExposesSecret(), "read", key)
+	}
+	if !p.ExposesSecret() {
+		t.Error("the staged key was not detected")
+	}
+}

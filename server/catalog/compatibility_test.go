@@ -21,6 +21,8 @@ func TestSchemasAreRepairedOrReported(t *testing.T) {
 		{`"properties":{"created<":{},"b[]":{}}`, "", `the property name "created<"`},
 		{a(`{"anyOf":[true,{"properties":{"":{}}}]}`), "", `the property name "" at properties.a.anyOf.1`},
 		{a(`{"type":"int"}`), "", "an invalid value of type at properties.a"},
+		{a(`{"$id":"#/properties/a"}`), "", "an invalid value of $id at properties.a"},
+		{a(`{"maxLength":1.5}`), "", "an invalid value of maxLength at properties.a"},
 		{`"required":["a","a"]`, "", "an invalid value of required"},
 
 		{a(`{"type":["null","array"]}`), a(`{"type":["null","array"],"items":{}}`), ""},

@@ -43,6 +43,7 @@ func TestHeadersExpandAsInTheClient(t *testing.T) {
 		"p/.mcp.json": {
 			"${NO:-${KEY}}": "k", "a$KEY": "a$KEY", "%C3%A9A%20": "%C3%A9A%20", `{"a":1}`: `{"a":1}`, "${NO:-${NONE}}": unresolved, "Bearer $KEY": unresolved,
 			"%KEY%": unresolved, "{file:key}": unresolved, "${user_config.key}": unresolved, "${input:1}": unresolved, "<YOUR_TOKEN>": unresolved,
+			"<API_KEY>": unresolved, "YOUR_API_KEY": unresolved, "{{API_KEY}}": unresolved, "$env:KEY": unresolved, "sid=$KEY; a=b": unresolved,
 		},
 	} {
 		w := open(t, file, files)
