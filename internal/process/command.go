@@ -59,6 +59,9 @@ func (c *Command) Validate() error {
 	}
 	for _, pair := range slices.Concat(c.Env, c.EnvFiles) {
 		if key, _, ok := strings.Cut(pair, "="); !ok || !validKey(key) {
+			if i := strings.IndexAny(key, ": "); i >= 0 && !ok { // a secret can follow the wrong separator
+				key = key[:i+1] + "…"
+			}
 			errs = append(errs, fmt.Errorf("%q is not KEY=VALUE", key))
 		}
 	}

@@ -39,7 +39,7 @@ func find(name string, env []string) (string, error) {
 	if found := findIn(dirs, name); found != "" {
 		return "", fmt.Errorf("not found in PATH: %s; it is installed at %s, so use that path", name, found)
 	}
-	if _, err := find("python3", env); name == "python" && err == nil {
+	if name == "python" && findIn(filepath.SplitList(variable(env, "PATH")), "python3") != "" {
 		return "", errors.New("not found in PATH: python; use python3, which is installed")
 	}
 	what := "the program"
