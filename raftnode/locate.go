@@ -29,8 +29,10 @@ func (n *Node) locateMembers(ctx context.Context) {
 	_, led := n.leaderName()
 	switch {
 	case len(n.servers()) > 0 && !n.isMember(), !led && n.wasRemoved(ctx):
+		n.servingState.removed.Store(true)
 		n.alarms.raise(AlarmRemoved, "this node was removed from the cluster; to rejoin, move its data directory aside and restart it")
 	case led:
+		n.servingState.removed.Store(false)
 		n.alarms.clear(AlarmRemoved)
 		n.discovery.clearRejection()
 	}
@@ -49,6 +51,10 @@ func (n *Node) wasRemoved(ctx context.Context) bool {
 		if len(h.Servers) > 0 && !slices.Contains(h.Servers, self) {
 			without, members = without+1, max(members, len(h.Servers))
 		}
+	}
+	revoked := func(s peer.Status) bool { return !s.Connected && peer.ReasonOf(s.Err) == peer.ReasonCertRevoked }
+	if peers := n.port.Peers(); len(peers)-len(slices.DeleteFunc(peers, revoked)) > n.otherVoters()/2 {
+		return true // those nodes reject the request itself
 	}
 	return without > min(members, n.otherVoters())/2 // the cluster may have shrunk or grown since
 }

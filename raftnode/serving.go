@@ -15,6 +15,7 @@ const maxLagRounds = 2
 // servingState records what CanServe needs to know about the past.
 type servingState struct {
 	wasReady  atomic.Bool  // the replica has been current at some time since this process started
+	removed   atomic.Bool  // AlarmRemoved is raised
 	lagRounds atomic.Int32 // consecutive rounds in which the node was not ready although a leader existed
 }
 
@@ -31,8 +32,11 @@ func (n *Node) CanServe() bool {
 	if kind := fault.Of(err); kind != fault.NoLeader && kind != fault.Stale {
 		return false
 	}
-	return n.servingState.wasReady.Load() && n.servingState.lagRounds.Load() < maxLagRounds && !raised(n.alarms.list(), AlarmRemoved)
+	return n.servingState.wasReady.Load() && n.servingState.lagRounds.Load() < maxLagRounds && !n.servingState.removed.Load()
 }
+
+// Removed reports whether this node has learned that it is no longer a member. It does not block.
+func (n *Node) Removed() bool { return n.servingState.removed.Load() && n.ready() != nil }
 
 // checkLag updates lagRounds. It contacts other nodes only while this node is not ready.
 func (n *Node) checkLag(ctx context.Context) {

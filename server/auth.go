@@ -12,7 +12,7 @@ import (
 // replica.
 func (s *dataPlane) buildAuth(self record.Principal) (err error) {
 	s.buildUsers(self)
-	s.access = access.New(required(access.Config{Replica: s.node, Staleness: s.node.Staleness, Issuers: s.issuerIDs(), ListedName: s.listedName, Logger: s.log, Registerer: s.registry}))
+	s.access = access.New(required(access.Config{Replica: s.node, Staleness: s.node.Staleness, Removed: s.node.Removed, Issuers: s.issuerIDs(), ListedName: s.listedName, Logger: s.log, Registerer: s.registry}))
 	s.auth, err = auth.New(required(auth.Config{
 		Options:    s.c.Auth,
 		Replica:    s.node,

@@ -23,6 +23,7 @@ import (
 type Config struct {
 	Replica   raftnode.Replica
 	Staleness func() time.Duration // upper bound on the age of Replica; nil means never stale
+	Removed   func() bool          // reports that Replica receives no more changes; can be nil
 	Logger    *slog.Logger         // nil discards logs
 
 	Issuers    map[string]string     // IDs of the configured issuers, by name; a block applies under all of an issuer's IDs
@@ -252,9 +253,12 @@ func (a *Access) Ready(ctx context.Context) error {
 }
 
 // Fresh returns fault.Stale if this node has been out of contact with the leader for longer than
-// max_staleness, because its rules could have been revoked. It is cheap enough to call for every
-// request.
+// max_staleness, or was removed, because its rules could have been revoked. It is cheap enough to call
+// for every request.
 func (a *Access) Fresh() error {
+	if a.c.Removed != nil && a.c.Removed() {
+		return fault.New(fault.Stale, "this node was removed from the cluster").WithHint("use another node, and remove this node from the load balancer")
+	}
 	limit := time.Duration(a.Now().Settings.MaxStaleness) * time.Millisecond
 	if limit == 0 || a.c.Staleness == nil {
 		return nil
