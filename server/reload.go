@@ -40,7 +40,7 @@ type ConfigSource interface {
 
 // Reloaded holds the parts of a Config that can change while the server runs.
 type Reloaded struct {
-	Changed, RestartNeeded []string // configuration keys
+	Changed, RestartNeeded, Ignored []string // configuration keys
 
 	AllowPrivate bool
 	Origins      []string
@@ -53,11 +53,15 @@ type Reloaded struct {
 func (s *Server) Reload() error {
 	began := time.Now()
 	_, err := s.reload()
+	s.auditReload(began, err)
+	return err
+}
+
+func (s *Server) auditReload(began time.Time, err error) {
 	s.audit.Operation(&audit.Operation{
 		Caller: &exchange.Caller{Principal: s.principal()}, Name: adminapi.OpReloadConfig.String(),
 		On: record.Pattern{What: record.PatternCluster}, Began: began, Err: err,
 	})
-	return err
 }
 
 func (s *Server) reload() (Reloaded, error) {
@@ -80,14 +84,13 @@ func (s *Server) reload() (Reloaded, error) {
 	if s.commands.poll() {
 		s.node.Announce()
 	}
-	for _, key := range r.Changed {
-		if name, ok := strings.CutPrefix(key, settings.Commands+"."); ok {
-			s.upstreams.RestartCommand(name)
-		}
-	}
+	s.upstreams.RestartChanged()
 	s.log.Info("configuration reloaded", "changed", strings.Join(r.Changed, " "))
 	if len(r.RestartNeeded) > 0 {
 		s.log.Warn("restart needed", "keys", strings.Join(r.RestartNeeded, " "))
+	}
+	if len(r.Ignored) > 0 {
+		s.log.Warn("ignoring keys that apply only to a new cluster", "keys", strings.Join(r.Ignored, " "))
 	}
 	return r, nil
 }
@@ -111,9 +114,10 @@ func (s *Server) nodeConfigs() nodeConfigs {
 		reload: serveQuery(s, opReload, func(context.Context) adminapi.NodeReload {
 			r, err := s.reload()
 			if err != nil {
+				s.auditReload(time.Now(), err) // the administrator's request as a whole succeeds
 				return adminapi.NodeReload{Node: s.c.Node.Node, Error: strings.ToValidUTF8(err.Error(), "?"), Invalid: true}
 			}
-			return adminapi.NodeReload{Node: s.c.Node.Node, Changed: r.Changed, RestartNeeded: r.RestartNeeded}
+			return adminapi.NodeReload{Node: s.c.Node.Node, Changed: r.Changed, RestartNeeded: r.RestartNeeded, Ignored: r.Ignored}
 		}),
 		settings: serveQuery(s, opSettings, func(context.Context) (r settings.Report) {
 			if s.c.Source != nil {

@@ -24,6 +24,7 @@ type NodeReload struct {
 	RestartNeeded []string `cbor:"3,keyasint,omitempty" json:"restart_needed,omitempty"` // keys that did not
 	Error         string   `cbor:"4,keyasint,omitempty" json:"error,omitempty"`
 	Invalid       bool     `cbor:"5,keyasint,omitempty" json:"invalid,omitempty"` // the error is in the node's files, and nothing changed
+	Ignored       []string `cbor:"6,keyasint,omitempty" json:"ignored,omitempty"` // changed keys that apply only to a new cluster
 }
 
 // ConfigDiffRequest compares the settings with which the members are running. It needs no leader.

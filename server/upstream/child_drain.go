@@ -70,10 +70,10 @@ func (ch *channel) stopWhenOutdated() {
 	}
 }
 
-// RestartCommand drains and replaces this node's processes of a command whose definition has changed.
-func (u *Upstreams) RestartCommand(name string) {
+// RestartChanged drains and replaces this node's processes of each command whose definition has changed.
+func (u *Upstreams) RestartChanged() {
 	for _, up := range u.all() {
-		if up.rec.Command == name && up.commandChanged() {
+		if up.commandChanged() {
 			up.outdated.Store(true)
 			u.Changed(up.rec.Alias)
 		}

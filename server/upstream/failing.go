@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,16 +23,17 @@ const (
 func (u *Upstreams) Failing(ctx context.Context) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, recoveryProbeWait)
 	defer cancel()
-	probes := make(map[*site]<-chan struct{})
+	probes, reasons := make(map[*site]<-chan struct{}), make(map[string]string)
 	for _, up := range u.all() {
-		if up.stdio() || up.heldElsewhere() || len(probes) == maxFailing {
+		if up.stdio() || up.heldElsewhere() || len(probes)+len(reasons) == maxFailing {
 			continue
 		}
 		if s := up.sites.active(); s.health.Status().Failing {
 			probes[s] = s.probeForRecovery()
+		} else if up.secretRejections.persist() {
+			reasons[up.rec.Alias] = "it rejects the node's upstreams.secrets." + up.rec.SecretRef + " (HTTP 401)"
 		}
 	}
-	reasons := make(map[string]string)
 	for s, done := range probes {
 		select {
 		case <-done:
@@ -58,4 +60,24 @@ func (s *site) probeForRecovery() <-chan struct{} {
 		close(done)
 	}
 	return done
+}
+
+// secretRejections counts consecutive rejections of a secret from this node's files. They do not affect the
+// health of a URL, because another URL would not help.
+type secretRejections struct{ count, lastUnix atomic.Int64 }
+
+func (r *secretRejections) add() {
+	r.lastUnix.Store(time.Now().Unix())
+	r.count.Add(1)
+}
+
+func (r *secretRejections) reset() {
+	if r.count.Load() != 0 { // every response calls reset
+		r.count.Store(0)
+	}
+}
+
+// persist reports whether there were several rejections, of which the last is recent.
+func (r *secretRejections) persist() bool {
+	return r.count.Load() >= 3 && time.Since(time.Unix(r.lastUnix.Load(), 0)) < 10*time.Minute
 }

@@ -198,3 +198,28 @@ func TestStreamsAreOpenedWithTheCurrentCredential(t *testing.T) {
 		b.ok(user("a"), new(sink)) // resumes the broken stream
 	}, withKeys)
 }
+
+func TestARejectedSecretIsReportedUntilItIsAccepted(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(file, []byte("stale"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	secrets, err := upstream.NewSecrets(map[string]upstream.Secret{"s": {File: file}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := modern()
+	f.script("tools/call", func(h *fakeRequest) { h.WriteHeader(http.StatusUnauthorized) })
+	inBubble(t, f, func(b *fixture) {
+		b.change(func(r *record.Upstream) { r.SecretRef = "s" })
+		for range 3 {
+			_, _ = b.call(user("a"), nil)
+		}
+		rejected := b.ups.Failing(b.Context())
+		f.script("tools/call", nil)
+		b.ok(user("a"), nil)
+		if accepted := b.ups.Failing(b.Context()); len(rejected) != 1 || len(accepted) != 0 {
+			b.Errorf("failing were %v, and then %v", rejected, accepted)
+		}
+	}, func(c *upstream.Config) { c.Secrets = secrets })
+}

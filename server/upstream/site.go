@@ -167,7 +167,10 @@ func (s *site) recordOutcome(ctx context.Context, res *response, err error) {
 	case stopped:
 	case err == nil && isBackendDown(res.Status):
 		s.recordFailure(fmt.Sprintf("it responded with HTTP %d", res.Status))
+	case err == nil && res.Status == http.StatusUnauthorized && s.up.rec.SecretRef != "":
+		s.up.secretRejections.add()
 	case err == nil && !isAmbiguousStatus(res.Status):
+		s.up.secretRejections.reset()
 		s.recordSuccess()
 	case err == nil:
 	case ctx.Err() == nil:

@@ -1,11 +1,14 @@
 package config
 
 import (
+	"bytes"
 	"maps"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/crypto/sha256"
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/settings"
@@ -53,6 +56,24 @@ func (l *Loaded) Reload(next *Loaded, fromFile map[string]Command) (now *Loaded,
 		}
 	}
 	return now, changed, now.changedKeys(next), nil
+}
+
+// StartupSecrets returns digests of the readable secret files that a node reads only at startup, by key.
+func (l *Loaded) StartupSecrets() map[string][sha256.Size]byte {
+	digests := make(map[string][sha256.Size]byte)
+	add := func(key, path string) {
+		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() { // reading a pipe would block
+			if text, err := os.ReadFile(path); err == nil {
+				digests[key] = sha256.Sum256(bytes.TrimSpace(text))
+			}
+		}
+	}
+	for _, s := range l.Settings() {
+		if s.Path == "auth.bootstrap_token_file" || strings.HasPrefix(s.Path, "auth.") && strings.HasSuffix(s.Path, "secret_file") {
+			add(s.Path, s.Value)
+		}
+	}
+	return digests
 }
 
 func (l *Loaded) isBlank(file string) bool {

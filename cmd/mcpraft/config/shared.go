@@ -13,16 +13,22 @@ import (
 
 // nodeKeys lists the keys and sections that are not compared between nodes. File paths are not compared
 // either, except in commands. Any other key must be the same on all nodes.
-var nodeKeys = []string{
+var nodeKeys = append([]string{
 	// Identity and addresses.
 	"node", "listen", "tls", "cluster.bootstrap_expect", "cluster.join", "cluster.non_voter", "cluster.may_differ",
 	// Capacity and diagnostics.
 	"storage", "cache.memory", "cache.disk", "mcp.max_requests", "mcp.streams_per_principal", "telemetry", "log", "shutdown",
-	// Seeds of the replicated state.
-	"access", "firewall", "limits", "sessions", "audit.calls", "audit.arguments", "audit.keep_for", "audit.keep_bytes", "audit.when_full",
 	// The key manager compares the root keys themselves.
 	"keys.root",
+}, seedKeys...)
+
+// seedKeys lists the keys that only initialize the replicated state of a new cluster.
+var seedKeys = []string{
+	"access", "firewall.default", "firewall.rules", "limits", "sessions", "audit.calls", "audit.arguments", "audit.keep_for", "audit.keep_bytes", "audit.when_full",
 }
+
+// IsSeed reports whether a key applies only to a new cluster.
+func IsSeed(key string) bool { return settings.Within(key, seedKeys...) }
 
 // Report returns the settings that should be the same on all nodes. fromFile holds the commands of the
 // command file.

@@ -27,7 +27,7 @@ mcp.allowed_origins, mcp.trusted_proxies, cluster.may_differ, and the schedules 
 of backups. Other changes need a restart.
 
 The exit code is 2 if a node's files are invalid, which changes nothing on that node. It is 8
-if a node needs a restart or did not respond.`,
+if a change did not take effect, or a node did not respond.`,
 		Example: `  mcpraft config reload`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			reload := func(ctx context.Context, c *adminapi.Client) error { return reloadNodes(ctx, a, c, &request) }
@@ -79,6 +79,9 @@ func reloadNodes(ctx context.Context, a *cli.App, c *adminapi.Client, request *a
 	case slices.ContainsFunc(result.Nodes, func(n adminapi.NodeReload) bool { return n.Error != "" || len(n.RestartNeeded) > 0 }):
 		a.Note("a node reads all settings when it starts; with systemd, run on that node: mcpraft cluster in-turn -- systemctl restart mcpraft")
 		return cli.ExitDegraded
+	case slices.ContainsFunc(result.Nodes, func(n adminapi.NodeReload) bool { return len(n.Ignored) > 0 }):
+		a.Note("change these settings with mcpraft apply, or with a command such as: mcpraft auth mode enforce")
+		return cli.ExitDegraded
 	}
 	return nil
 }
@@ -94,8 +97,11 @@ func drawReload(p *cli.Page, n *adminapi.NodeReload) {
 		p.Line("%s: cannot reload: %s", n.Node, n.Error)
 	case len(n.Changed) > 0:
 		p.Line("%s: reloaded %s", n.Node, strings.Join(n.Changed, ", "))
-	case len(n.RestartNeeded) == 0:
+	case len(n.RestartNeeded)+len(n.Ignored) == 0:
 		p.Line("%s: no changes", n.Node)
+	}
+	if len(n.Ignored) > 0 {
+		p.Line("%s: only a new cluster uses %s", n.Node, strings.Join(n.Ignored, ", "))
 	}
 	if len(n.RestartNeeded) > 0 {
 		p.Line("%s: restart needed for %s", n.Node, strings.Join(n.RestartNeeded, ", "))

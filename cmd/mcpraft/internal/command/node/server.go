@@ -92,7 +92,7 @@ func serve(ctx context.Context, a *cli.App, flags *nodeconf.ConfigFlags, anew bo
 	}
 	live := &liveConfig{
 		load:  func() (*config.Loaded, error) { return flags.Load(a) },
-		level: level, log: log, commands: newCommandSet(a, loaded, log), text: settingsText(loaded),
+		level: level, log: log, commands: newCommandSet(a, loaded, log), text: settingsText(loaded), secrets: loaded.StartupSecrets(),
 	}
 	c.Log, c.Source, c.Gateway.Commands = lines, live, live.currentCommands
 	if anew {

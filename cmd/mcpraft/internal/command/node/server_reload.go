@@ -7,10 +7,12 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"slices"
 	"sync"
 	"syscall"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/crypto/sha256"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/settings"
 	"github.com/mcpraft/mcpraft/server"
@@ -21,6 +23,8 @@ type liveConfig struct {
 	load  func() (*config.Loaded, error)
 	level *slog.LevelVar
 	log   *slog.Logger
+
+	secrets map[string][sha256.Size]byte // see config.Loaded.StartupSecrets
 
 	mu            sync.Mutex
 	commands      *commandSet // holds the configuration in effect
@@ -62,6 +66,14 @@ func (l *liveConfig) Reload() (r server.Reloaded, err error) {
 	if now, r.Changed, r.RestartNeeded, err = l.commands.loaded.Reload(next, l.commands.fromFile); err != nil {
 		return r, err
 	}
+	for key, digest := range now.StartupSecrets() {
+		if old, ok := l.secrets[key]; ok && old != digest {
+			r.RestartNeeded = append(r.RestartNeeded, key)
+		}
+	}
+	slices.Sort(r.RestartNeeded)
+	r.Ignored = slices.DeleteFunc(slices.Clone(r.RestartNeeded), func(key string) bool { return !config.IsSeed(key) })
+	r.RestartNeeded = slices.DeleteFunc(slices.Compact(r.RestartNeeded), config.IsSeed)
 	c := &now.Config
 	if r.Backup, err = backupRules(&c.Backup); err != nil {
 		return r, err
