@@ -47,7 +47,8 @@ func parse(doc []byte) (*hujson.Value, *hujson.Object, error) {
 	}
 	tree, err := hujson.Parse(doc)
 	if err != nil {
-		return nil, nil, fault.New(fault.Invalid, "the file is not valid JSON: %s", strings.TrimPrefix(err.Error(), "hujson: ")).WithHint("fix the file and try again; it was not modified")
+		reason := strings.SplitAfter(strings.TrimPrefix(err.Error(), "hujson: "), "invalid literal")[0] // which can be an unquoted secret
+		return nil, nil, fault.New(fault.Invalid, "the file is not valid JSON: %s", reason).WithHint("fix the file and try again; it was not modified")
 	}
 	object, ok := tree.Value.(*hujson.Object)
 	if !ok {

@@ -94,6 +94,9 @@ func runInit(ctx context.Context, a *cli.App, d directory, f *initFlags) error {
 	if err != nil {
 		return err
 	}
+	if len(f.add) > 0 && len(next.nodes) == len(c.nodes) && !f.renew {
+		a.Note("the node is already listed, and retains its certificate; if that was revoked, add --renew at least five minutes after the revocation")
+	}
 	// An added node can have the name, and the revoked certificate, of a removed node.
 	renew := func(n node) bool { return f.renew || !c.hasNode(n.Name) }
 	if err := d.issueCertificates(next, renew, f.validity.Std()); err != nil {

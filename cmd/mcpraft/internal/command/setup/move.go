@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
@@ -51,6 +52,9 @@ func (r *run) moveAll(ctx context.Context, moves []*move) error {
 	if len(r.journal.Changes) == 0 {
 		lines = append(lines, "Add a server with mcpraft upstreams add, and a client with mcpraft connect.")
 	}
+	if slices.ContainsFunc(moves, func(m *move) bool { return m.server.URL == "" && m.outcome.Upstream != "" }) {
+		lines = append(lines, "Moved servers do not inherit your shell's environment. To add a variable, run: mcpraft upstreams set NAME --env KEY")
+	}
 	if r.report.Expires != 0 {
 		lines = append(lines, "To renew the clients' tokens, run mcpraft setup again before "+r.report.Expires.Time().Format(time.DateOnly)+".")
 	}
@@ -73,6 +77,10 @@ func (r *run) move(ctx context.Context, g *mcpconn.Gateway, m *move) error {
 	if err != nil {
 		return err
 	}
+	former := cmp.Or(r.journal.find(c.File, c.Name), c).Upstream
+	if former == c.Upstream && !strings.HasSuffix(c.Name, "2") {
+		former = strings.TrimSuffix(former, "-2") // the name was taken, for example before an undo
+	}
 	if m.merge {
 		err = r.mergeEntry(c, r.node.entry(m.client, "", token))
 	} else {
@@ -80,6 +88,9 @@ func (r *run) move(ctx context.Context, g *mcpconn.Gateway, m *move) error {
 	}
 	if err != nil {
 		return err
+	}
+	if former != "" && !slices.ContainsFunc(r.journal.Changes, func(c *change) bool { return c.Upstream == former }) {
+		r.app.Note("upstream %s has another definition of %s, and no moved entry uses it; to remove it, run: mcpraft upstreams rm %[1]s", former, c.Name)
 	}
 	m.outcome.Result, m.outcome.Upstream, m.outcome.Detail = "moved", c.Upstream, cli.Plural(tools, "tool")
 	r.edited(ctx, c)

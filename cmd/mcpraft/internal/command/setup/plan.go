@@ -70,6 +70,8 @@ func (r *run) planClient(client clientfile.Client, path string) (moves []*move, 
 			o.leave("it is not in the client's list of servers")
 		case err != nil:
 			o.leave(err.Error())
+		case isDuplicate(client, file.Text, s.Name):
+			o.leave("the file has two entries with this name")
 		case file.Writable() != nil:
 			o.fail(file.Writable())
 		default:
@@ -79,6 +81,13 @@ func (r *run) planClient(client clientfile.Client, path string) (moves []*move, 
 		}
 	}
 	return moves, nil
+}
+
+// isDuplicate reports whether removing an entry would uncover another entry with its name.
+func isDuplicate(client clientfile.Client, doc []byte, name string) bool {
+	rest, _ := client.Remove(doc, name) // the move reports an error
+	_, listed, _ := client.Get(rest, name)
+	return listed
 }
 
 // merges reports whether a client gets one entry for all servers. A client retains its first choice,
@@ -138,7 +147,10 @@ func reasonToStay(s clientfile.Named, merge bool) string {
 
 // relativePath matches a value or a --flag=value that starts with . or .., or that names a script or
 // a data file without a root.
-var relativePath = regexp.MustCompile(`^(-[\w-]+=)?(\.\.?(/.*)?|(\.?\w[\w./-]*)?\.([cm]?[jt]s|py|sh|jar|db|sqlite3?|jsonl?|ya?ml|toml|env))$`)
+var relativePath = regexp.MustCompile(`^(-[\w-]+=)?(sqlite:///[^/:].*|\.\.?(/.*)?|(\.?\w[\w./-]*)?\.([cm]?[jt]s|py|sh|jar|db|sqlite3?|jsonl?|ya?ml|toml|env))$`)
+
+// relativeOption matches a flag that takes a path, followed by a value without a root.
+var relativeOption = regexp.MustCompile(`(^| )--(\w+-)*(dir|directory|folder|path|root|file)[= ]\w[\w./-]*( |$)`)
 
 // usesRelativePath reports whether a stdio server depends on the directory in which the client starts it.
 func usesRelativePath(e clientfile.Entry) bool {
@@ -147,5 +159,6 @@ func usesRelativePath(e clientfile.Entry) bool {
 		return true
 	}
 	values := slices.AppendSeq(slices.Clone(e.Args), maps.Values(e.Env))
-	return e.Dir == "" && (strings.Contains(e.Command, "/") && relative(e.Command) || slices.ContainsFunc(values, relativePath.MatchString))
+	return e.Dir == "" && (strings.Contains(e.Command, "/") && relative(e.Command) || slices.ContainsFunc(values, relativePath.MatchString) ||
+		relativeOption.MatchString(strings.Join(e.Args, " ")))
 }

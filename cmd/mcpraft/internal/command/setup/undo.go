@@ -104,6 +104,8 @@ func (r *run) removeAccess(ctx context.Context) error {
 		if err := r.revokeTokens(ctx); err != nil {
 			r.app.Note("cannot revoke the clients' tokens: %s", err)
 		}
+	} else if len(r.clients) > 0 {
+		r.app.Note("the node is not running, so the tokens remain valid; to revoke them, repeat this command when it is running")
 	}
 	return r.app.EditContexts(func(contexts *cli.Contexts) bool {
 		maps.DeleteFunc(contexts.Saved, func(name string, saved cli.SavedContext) bool {
