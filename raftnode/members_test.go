@@ -114,7 +114,7 @@ func TestNodeThatWasRemovedWhileItWasAwaySaysSo(t *testing.T) {
 			c.ready(name)
 		}
 		f.start(3, three...)
-		removed := func() bool { return raised(f.node.Status().Alarms, AlarmRemoved) }
+		removed := func() bool { return f.node.Removed() && raised(f.node.Status().Alarms, AlarmRemoved) }
 		c.eventually("it says so", removed)
 		time.Sleep(10 * memberSearchInterval)
 		if !removed() {

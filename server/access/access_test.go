@@ -65,3 +65,9 @@ func operate(t testing.TB, operation, on string) *Act {
 	}
 	return &Act{Operation: operation, On: p}
 }
+
+func TestTheRulesOfARemovedNodeAreStale(t *testing.T) {
+	if New(Config{Removed: func() bool { return true }}).Fresh() == nil {
+		t.Error("a removed node can serve")
+	}
+}

@@ -92,6 +92,8 @@ func TestReloadRepairsANodeThatDiffers(t *testing.T) {
 	}
 	c.awaitOutput("status", 0, "n1: restart needed for shutdown.drain")
 	c.awaitOutput("audit ls --text nodes.reload", 0, "nodes.reload")
+	c.editConfig(0, "{drain: 3s}", "{drain: 3s}\nfirewall: {rules: [deny tcp from 192.0.2.1]}")
+	c.awaitOutput("config reload", 8, "n1: only a new cluster uses firewall.rules")
 	c.nodes[1].Kill()
 	c.awaitOutput("config diff", 1, "mcp.allowed_origins", "n2: not compared")
 }

@@ -23,6 +23,7 @@ func TestRevokedLeaderCannotRejoin(t *testing.T) {
 	c.says(0, revoke+other.admin+" --yes", "which is not a member")
 	c.says(0, "audit ls --action members.remove -o json --addr "+other.admin, "certificates_revoked")
 
+	eventually(t, "the node learns of its removal", func() bool { return strings.Contains(gone.output.String(), "was removed") })
 	gone.Kill()
 	c.Wipe(i)
 	c.launch(gone)

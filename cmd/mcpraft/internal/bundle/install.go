@@ -174,6 +174,11 @@ func (m *machine) activate(ctx context.Context, dataDir string, progress io.Writ
 			fmt.Fprint(progress, output.String())
 			return "reloaded", err
 		}
+		for line := range strings.Lines(output.String()) {
+			if strings.Contains(line, "only a new cluster uses") { // the restart does not apply these keys either
+				fmt.Fprint(progress, line)
+			}
+		}
 	}
 	return "restarted", run(program, "cluster", "in-turn", "--config", m.path(Config), "--", "systemctl", "restart", unit)
 }
