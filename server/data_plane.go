@@ -117,6 +117,7 @@ type clusterNode interface {
 	Meta() fsm.Meta
 	ClusterVersion() uint32
 	Staleness() time.Duration
+	Removed() bool
 	LeaderChanged() time.Time
 	Unannounced() []string
 	Files() vfs.FS

@@ -1,14 +1,11 @@
 package config
 
 import (
-	"bytes"
 	"maps"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
 
-	"github.com/mcpraft/mcpraft/crypto/sha256"
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/settings"
@@ -58,22 +55,18 @@ func (l *Loaded) Reload(next *Loaded, fromFile map[string]Command) (now *Loaded,
 	return now, changed, now.changedKeys(next), nil
 }
 
-// StartupSecrets returns digests of the readable secret files that a node reads only at startup, by key.
-func (l *Loaded) StartupSecrets() map[string][sha256.Size]byte {
-	digests := make(map[string][sha256.Size]byte)
-	add := func(key, path string) {
-		if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() { // reading a pipe would block
-			if text, err := os.ReadFile(path); err == nil {
-				digests[key] = sha256.Sum256(bytes.TrimSpace(text))
-			}
-		}
-	}
+// StartupSecrets returns the fingerprints of the readable secret files that a node reads only at startup, by key.
+func (l *Loaded) StartupSecrets() map[string]string {
+	fingerprints := make(map[string]string)
 	for _, s := range l.Settings() {
-		if s.Path == "auth.bootstrap_token_file" || strings.HasPrefix(s.Path, "auth.") && strings.HasSuffix(s.Path, "secret_file") {
-			add(s.Path, s.Value)
+		if strings.HasSuffix(s.Path, ".client_secret_file") && s.Value != "" {
+			s.Fingerprint = Fingerprint(s.Value)
+		}
+		if settings.Within(s.Path, "auth") && s.Path != "auth.key_file" && strings.HasPrefix(s.Fingerprint, "sha256:") {
+			fingerprints[s.Path] = s.Fingerprint
 		}
 	}
-	return digests
+	return fingerprints
 }
 
 func (l *Loaded) isBlank(file string) bool {

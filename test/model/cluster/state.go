@@ -16,6 +16,9 @@ func (n *Node) ClusterVersion() uint32 { return n.Meta().ClusterVersion }
 // Staleness returns 0, even if n is held back or isolated.
 func (n *Node) Staleness() time.Duration { return 0 }
 
+// Removed returns false, because the model has fixed members.
+func (n *Node) Removed() bool { return false }
+
 // Members returns nothing, because the nodes have no addresses.
 func (n *Node) Members(context.Context) ([]raftnode.MemberStatus, error) { return nil, nil }
 

@@ -12,7 +12,6 @@ import (
 	"syscall"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/crypto/sha256"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/settings"
 	"github.com/mcpraft/mcpraft/server"
@@ -24,7 +23,7 @@ type liveConfig struct {
 	level *slog.LevelVar
 	log   *slog.Logger
 
-	secrets map[string][sha256.Size]byte // see config.Loaded.StartupSecrets
+	secrets map[string]string // see config.Loaded.StartupSecrets
 
 	mu            sync.Mutex
 	commands      *commandSet // holds the configuration in effect
@@ -66,8 +65,8 @@ func (l *liveConfig) Reload() (r server.Reloaded, err error) {
 	if now, r.Changed, r.RestartNeeded, err = l.commands.loaded.Reload(next, l.commands.fromFile); err != nil {
 		return r, err
 	}
-	for key, digest := range now.StartupSecrets() {
-		if old, ok := l.secrets[key]; ok && old != digest {
+	for key, fingerprint := range now.StartupSecrets() {
+		if old, ok := l.secrets[key]; ok && old != fingerprint {
 			r.RestartNeeded = append(r.RestartNeeded, key)
 		}
 	}
