@@ -65,13 +65,18 @@ func sanitize(text string) string { return excerpt(text, maxExcerpt) }
 // partialValue matches the start of a number, key or address that a cut would hide from the guardrails.
 var partialValue = regexp.MustCompile(`([\w.+/=@-]*[0-9@][\w.+/=@-]* ?)+$`)
 
+// cutBetweenValues returns at most limit bytes of text, without a partial value at the end.
+func cutBetweenValues(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	return partialValue.ReplaceAllString(text[:limit], "")
+}
+
 // excerpt is like clean, but returns up to limit characters.
 func excerpt(text string, limit int) string {
 	const maxInput = 4 << 10 // far longer than the excerpt, so that secrets are matched in full
-	if len(text) > maxInput {
-		text = partialValue.ReplaceAllString(text[:maxInput], "") + "…"
-	}
-	text = redact.Message(text)
+	text = redact.Message(cutBetweenValues(text, maxInput))
 	var out strings.Builder
 	length, blank := 0, false
 	for _, r := range text {

@@ -161,7 +161,7 @@ func readRejection(ctx context.Context, b *body) *rejection {
 	if m := failureIn(data); m != nil {
 		r.failure = r.withDelay(m)
 	} else {
-		r.text = sanitize(string(data[:min(len(data), 4*maxExcerpt)]))
+		r.text = sanitize(cutBetweenValues(string(data), 4*maxExcerpt))
 	}
 	b.response.site.recordRejection(r)
 	return r

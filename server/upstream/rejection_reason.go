@@ -57,7 +57,7 @@ func (s *site) reasonIn(header http.Header, body []byte, sent ...*credential) st
 	for _, c := range sent {
 		reason = s.secrets(c).Replace(reason)
 	}
-	return excerpt(credentialPieces(sent).Replace(reason[:min(len(reason), maxReasonInput)]), maxReason)
+	return excerpt(credentialPieces(sent).Replace(cutBetweenValues(reason, maxReasonInput)), maxReason)
 }
 
 // credentialPieces returns values that also match parts of the credentials. Servers often quote
