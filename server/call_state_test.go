@@ -190,9 +190,9 @@ func TestChangeDuringASlowCheckStopsTheCall(t *testing.T) {
 
 func TestTaskDoesNotFollowItsUpstreamToAnotherServer(t *testing.T) {
 	t.Parallel()
-	n, other := startGuardedNode(t, true, 0), &leakyUpstream{modern: true}
-	server := httptest.NewServer(other)
-	defer server.Close()
+	server := httptest.NewServer(&leakyUpstream{modern: true})
+	t.Cleanup(server.Close) // after the node, which holds a stream open
+	n := startGuardedNode(t, true, 0)
 	c := n.openWithTasks(modernOverHTTP, n.token("ann"))
 	task := c.startTask("send", `{"do":"task"}`)
 	old, _, err := n.admin.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "crm"})
