@@ -95,9 +95,11 @@ func describedCause(body []byte) cause {
 		return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(text, word) })
 	}
 	switch client, grant := has("secret", "client authentication", "client credential"), has("token", "code"); {
-	case client && grant && has(" or "): // it lists both causes
+	case client && grant && has("token or ", "code or ", " or token", " or refresh", " or code"): // it lists both causes
 	case client:
 		return causeClient
+	case grant && has("revoked", "expired"):
+		return causeGrant
 	case has("grant type", "grant_type", "token grant", "not authorized", "not allowed", "not enabled"): // "token" can name a disabled flow
 	case grant:
 		return causeGrant

@@ -59,6 +59,7 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 	described := func(text string) string { return `400||{"error":"invalid_request","error_description":"` + text + `"}` }
 	const disabled = `400||{"error":"unauthorized_client","error_description":"not authorized to use the refresh_token grant"}`
 	for p, want := range map[provider]cause{
+		{dead: described("no token: secret is invalid or expired"), unknownCode: invalidGrant, wrong: invalidGrant}:  causeClient,
 		{dead: disabled, unknownCode: invalidGrant, wrong: invalidGrant}:                                             causeClient,
 		{dead: described("bad token or secret"), unknownCode: invalidGrant, wrong: invalidGrant}:                     causeGrant,
 		{dead: revoked, unknownCode: invalidGrant, wrong: invalidGrant}:                                              causeGrant,
