@@ -29,7 +29,7 @@ var (
 	// reference matches the syntax of every client, so that a reference is reported even in the file
 	// of a client that does not expand it.
 	reference = regexp.MustCompile(`\$\{\{[^{}]*\}\}|(?:\$\{|\{(?:env|file):)(?:[^{}]|\{[^{}]*\})+\}|\$(?:env:)?[A-Za-z_]\w*|` +
-		`%[A-Z_][A-Z0-9_]{2,}%|<(?i:your)[\w -]+>|<[A-Z][A-Z0-9_]{4,}>|\bYOUR_[A-Z0-9_]+|\{\{\s*[A-Z][A-Z0-9_]{2,}\s*\}\}`)
+		`%[A-Z_][A-Z0-9_]{2,}%|<(?i:your)[\w -]+>|\bYOUR_[A-Z0-9_]+|(?:<|\{\{\s*)[A-Z0-9_]*(?:KEY|TOKEN|SECRET|PASSWORD)[A-Z0-9_]*(?:>|\s*\}\})`)
 
 	variable = regexp.MustCompile(`^\$?\{\s*(?:env:\s*)?(/|[A-Za-z_]\w*)\s*(:-(.*))?\}$`)
 	prompt   = regexp.MustCompile(`^\$\{[A-Za-z_]\w*:[A-Za-z_][^{}]*?(:-(.*))?\}$`)
@@ -97,7 +97,7 @@ func (x *expander) text(from string, in field) string {
 		if end = at[1]; strings.HasSuffix(found, "}") {
 			out.WriteString(x.braced(found, in))
 		} else {
-			alone := (at[0] == 0 || strings.ContainsAny(from[at[0]-1:at[0]], " =:/")) && (end == len(from) || strings.ContainsAny(from[end:end+1], ` :;,/\&@`))
+			alone := (at[0] == 0 || strings.ContainsAny(from[at[0]-1:at[0]], " =:/")) && (end == len(from) || strings.ContainsAny(from[end:end+1], ` :/\&@`) || strings.HasPrefix(from[end:], "; "))
 			out.WriteString(x.bare(found, alone, in))
 		}
 	}

@@ -150,7 +150,7 @@ func reasonToStay(s clientfile.Named, merge bool) string {
 var relativePath = regexp.MustCompile(`^(-[\w-]+=)?(sqlite:///[^/:].*|\.\.?(/.*)?|(\.?\w[\w./-]*)?\.([cm]?[jt]s|py|sh|jar|db|sqlite3?|jsonl?|ya?ml|toml|env))$`)
 
 // relativeOption matches a flag that takes a path, followed by a value without a root.
-var relativeOption = regexp.MustCompile(`(^| )--(\w+-)*(dir|directory|folder|path|root|file)[= ]\w[\w./-]*( |$)`)
+var relativeOption = regexp.MustCompile(`(^| )--((dir|directory|path)[= ]\w|(\w+-)*(dir|directory|path|file)[= ]\w[\w.-]*/)[\w./-]*( |$)`)
 
 // usesRelativePath reports whether a stdio server depends on the directory in which the client starts it.
 func usesRelativePath(e clientfile.Entry) bool {
