@@ -39,6 +39,30 @@ func TestRevokedNodeNeedsANewCertificate(t *testing.T) {
 	})
 }
 
+func TestOnlyTheRevokedNodeConsidersItselfRemoved(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := form(t, nil)
+		defer c.closeAll()
+		leader, gone := c.leader(), c.follower()
+		c.eventually("the version allows it", func() bool { return leader.node.ClusterVersion() >= fsm.RevokedNodesSince })
+		gone.sever()
+		err := leader.node.Remove(t.Context(), gone.name)
+		if err == nil {
+			err = leader.node.proposeInternal(t.Context(), 0, &fsm.RevokeNode{Node: gone.name, Cutoff: record.LogTimeAt(time.Now())})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second) // the other member applies the revocation
+		gone.heal()
+		c.eventually("the revoked node learns of it", gone.node.Removed)
+		_, _ = peer.Ask[report](t.Context(), leader.node.port.Call, gone.name, opReport, empty{})
+		if leader.node.wasRevoked() {
+			t.Error("a member takes its own rejection for a revocation")
+		}
+	})
+}
+
 func TestExpiringCertificateRaisesAnAlarmUntilItIsRenewed(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name string) string { return filepath.Join(dir, name) }

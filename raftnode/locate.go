@@ -52,11 +52,22 @@ func (n *Node) wasRemoved(ctx context.Context) bool {
 			without, members = without+1, max(members, len(h.Servers))
 		}
 	}
-	revoked := func(s peer.Status) bool { return !s.Connected && peer.ReasonOf(s.Err) == peer.ReasonCertRevoked }
-	if peers := n.port.Peers(); len(peers)-len(slices.DeleteFunc(peers, revoked)) > n.otherVoters()/2 {
-		return true // those nodes reject the request itself
+	return without > min(members, n.otherVoters())/2 || n.wasRevoked() // the cluster may have shrunk or grown since
+}
+
+// wasRevoked reports whether a majority of the other voters reject this node's certificate as revoked.
+// Links to former members do not count: they have the same reason if this node rejects them.
+func (n *Node) wasRevoked() bool {
+	peers, rejecting := n.port.Peers(), 0
+	for _, id := range votersOf(n.raft()) {
+		node, _, _ := splitServerID(string(id))
+		if slices.ContainsFunc(peers, func(s peer.Status) bool {
+			return s.Node == node && !s.Connected && peer.ReasonOf(s.Err) == peer.ReasonCertRevoked
+		}) {
+			rejecting++
+		}
 	}
-	return without > min(members, n.otherVoters())/2 // the cluster may have shrunk or grown since
+	return rejecting > n.otherVoters()/2
 }
 
 // unconnectedAddresses returns the addresses to try for members that this node needs but is not
