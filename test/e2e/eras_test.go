@@ -36,6 +36,7 @@ func (c *Cluster) servesBothEras(owner int) {
 	clients := c.ofBothEras("kid")
 	work(t, clients, 1)
 	c.nodes[owner].Kill()
+	c.missed(owner)
 	var left []*eraClient
 	for _, k := range clients {
 		if k.node != owner {

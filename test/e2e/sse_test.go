@@ -47,7 +47,9 @@ func TestAServerOverHTTPAndSSEIsReachedThroughAnyNode(t *testing.T) {
 		}
 	}
 	ask()
-	c.nodes[c.holder("old")].Kill()
+	holder := c.holder("old")
+	c.nodes[holder].Kill()
+	c.missed(holder)
 	ask()
 	if now := g.ID(); now != session {
 		t.Errorf("the session was %s, and is %s", session, now)
