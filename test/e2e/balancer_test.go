@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"bytes"
+	"encoding/json"
 	"errors"
 	"io"
 	"log"
@@ -20,7 +21,7 @@ import (
 // its least helpful: every request goes to the next node, whatever session it
 // belongs to. It adds the token, which the conformance suite does not send, and
 // keeps Host and Origin. A node that takes no connection is passed over; a
-// request that was sent is never sent again.
+// request that was sent is never sent again, unless it is a GET or a reply (see isReply).
 type balancer struct {
 	*httptest.Server
 	nodes []string // host:port of the MCP ports
@@ -103,7 +104,7 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 			b.silentSince.Store(time.Now().UnixNano())
 			b.silent.Store(&node)
 		}
-		if err == nil || !isDial(err) && r.Method != http.MethodGet { // a GET may be repeated, and every balancer does
+		if err == nil || !isDial(err) && r.Method != http.MethodGet && !isReply(body) { // a GET may be repeated, and every balancer does
 			return answer, err
 		}
 		refused = err
@@ -114,6 +115,14 @@ func (b *balancer) RoundTrip(r *http.Request) (*http.Response, error) {
 // direct makes a new connection for each request, so that none is sent on one
 // that a killed node has left behind.
 var direct = &http.Transport{DisableKeepAlives: true}
+
+// isReply reports whether body is a client's response to a server's request. The TypeScript SDK neither
+// repeats a reply that a dying node has accepted, nor fails the call. No other node can detect that loss,
+// and it would look like a call that the gateway has abandoned.
+func isReply(body []byte) bool {
+	var m struct{ Result json.RawMessage }
+	return json.Unmarshal(body, &m) == nil && m.Result != nil
+}
 
 func isDial(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
