@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -40,6 +41,7 @@ const (
 	causeOutage
 	causeClient
 	causeGrant
+	causeEither // only of a description
 )
 
 // codeCauses lists the error codes that have one meaning at every provider. unauthorized_client is
@@ -84,23 +86,25 @@ func isProxyPage(status int, body []byte) bool {
 	return !isOAuthStatus(status) && !json.Valid(body)
 }
 
-// describedCause returns the cause that the description in an error response suggests.
+var (
+	flowName    = regexp.MustCompile(`(refresh.token|authorization.code).? (grant|flow)|grant.type\W*\w*`)
+	clientWords = regexp.MustCompile(`secret|client (authentication|credential)`)
+	grantWords  = regexp.MustCompile(`token|code`)
+)
+
+// describedCause returns the party that the description in an error response names. It does not
+// interpret the sentence, so a description that names both parties is causeEither.
 func describedCause(body []byte) cause {
 	var response struct {
 		Description string `json:"error_description"`
 	}
 	_ = json.Unmarshal(body, &response) // a description is optional
-	text := strings.ToLower(response.Description)
-	has := func(words ...string) bool {
-		return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(text, word) })
-	}
-	switch client, grant := has("secret", "client authentication", "client credential"), has("token", "code"); {
-	case client && grant && has("token or ", "code or ", " or token", " or refresh", " or code"): // it lists both causes
+	text := flowName.ReplaceAllString(strings.ToLower(response.Description), "")
+	switch client, grant := clientWords.MatchString(text), grantWords.MatchString(text); {
+	case client && grant:
+		return causeEither
 	case client:
 		return causeClient
-	case grant && has("revoked", "expired"):
-		return causeGrant
-	case has("grant type", "grant_type", "token grant", "not authorized", "not allowed", "not enabled"): // "token" can name a disabled flow
 	case grant:
 		return causeGrant
 	}

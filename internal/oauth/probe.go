@@ -30,6 +30,8 @@ type Endpoint struct {
 // It redeems a code that does not exist, once as the client and once with wrong credentials. The
 // provider accepts the client if the responses differ. The zero value is ready for concurrent use.
 type Prober struct {
+	history refreshHistory
+
 	mu        sync.Mutex // never held while blocking
 	baselines map[[3]string]baseline
 }
@@ -43,13 +45,19 @@ type baseline struct {
 
 // RequestToken is like the function RequestToken, but probes the client after an unclear rejection.
 func (p *Prober) RequestToken(ctx context.Context, at Endpoint, form url.Values) (Token, error) {
+	sent, refreshToken := time.Now(), form.Get("refresh_token")
 	token, err := RequestToken(ctx, at.HTTP, at.URL, at.Client, form)
-	if e, ok := errors.AsType[*Error](err); ok && e.cause == causeUnclear {
-		maxAge := baselineAge
-		if form.Has("refresh_token") { // the result can end a login
-			maxAge = 0
+	switch e, ok := errors.AsType[*Error](err); {
+	case err == nil && refreshToken != "":
+		p.history.accept(at, refreshToken, sent)
+	case !ok || e.cause != causeUnclear:
+	case refreshToken == "":
+		e.cause = p.explain(ctx, at, e, at.probe(ctx, at.Client), baselineAge)
+	default: // the result can end a login, so it uses no cached baseline
+		e.cause = p.explain(ctx, at, e, at.probe(ctx, at.Client), 0)
+		if e.cause == causeClient && p.history.reject(at, refreshToken) {
+			e.cause = causeGrant
 		}
-		e.cause = p.explain(ctx, at, e, at.probe(ctx, at.Client), maxAge)
 	}
 	return token, err
 }
@@ -78,10 +86,13 @@ func (p *Prober) explain(ctx context.Context, at Endpoint, e *Error, response er
 	switch wrong, ok := p.baselineOf(ctx, at, maxAge); {
 	case !ok:
 		return causeOutage
-	case probed.suggestsClient() && (probed.described == causeClient || e.Code == probed.Code && e.described != causeGrant):
+	case probed.suggestsClient() && (probed.described == causeClient || e.Code == probed.Code && e.described != causeGrant),
+		probed.cause == causeUnclear && probed.described == causeEither && e.described != causeGrant:
 		return causeClient // an expired secret can differ from a wrong secret
 	case wrong.Status != probed.Status || wrong.Code != probed.Code || wrong.described == causeClient && probed.described == causeGrant:
 		return causeGrant
+	case e.described == causeEither: // ending a login cannot be undone, so refreshHistory decides
+		return causeClient
 	case probed.cause == causeGrant: // the provider checks the code before the client
 		return cmp.Or(e.described, e.likelyCause())
 	case probed.likelyCause() == causeOutage:
@@ -94,7 +105,7 @@ func (p *Prober) explain(ctx context.Context, at Endpoint, e *Error, response er
 // unauthorized_client that way, but Atlassian sends it with HTTP 403 for a dead refresh token.
 func (e *Error) suggestsClient() bool {
 	return e.cause == causeUnclear &&
-		(e.described == causeClient || e.described == causeUnclear && e.Code == "unauthorized_client" && isOAuthStatus(e.Status))
+		(e.described == causeClient || e.described != causeGrant && e.Code == "unauthorized_client" && isOAuthStatus(e.Status))
 }
 
 func (at Endpoint) probe(ctx context.Context, as Client) error {

@@ -3,6 +3,7 @@ package oauth
 import (
 	"net/http"
 	"net/url"
+	"strings"
 	"testing"
 )
 
@@ -11,6 +12,9 @@ import (
 type provider struct{ dead, wrong, unknownCode string }
 
 func (p provider) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.PostFormValue("refresh_token") == "live" {
+		return web{r.URL.String(): `200||{"access_token":"a","token_type":"Bearer"}`}.RoundTrip(r)
+	}
 	response := p.wrong
 	if _, secret, _ := r.BasicAuth(); secret == "current" {
 		if response = p.dead; p.unknownCode != "" && r.PostFormValue("code") != "" {
@@ -59,13 +63,14 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 	described := func(text string) string { return `400||{"error":"invalid_request","error_description":"` + text + `"}` }
 	const disabled = `400||{"error":"unauthorized_client","error_description":"not authorized to use the refresh_token grant"}`
 	for p, want := range map[provider]cause{
-		{dead: described("no token: secret is invalid or expired"), unknownCode: invalidGrant, wrong: invalidGrant}:  causeClient,
-		{dead: disabled, unknownCode: invalidGrant, wrong: invalidGrant}:                                             causeClient,
-		{dead: described("bad token or secret"), unknownCode: invalidGrant, wrong: invalidGrant}:                     causeGrant,
-		{dead: revoked, unknownCode: invalidGrant, wrong: invalidGrant}:                                              causeGrant,
-		{dead: described("expired secret"), unknownCode: invalidGrant, wrong: invalidGrant}:                          causeClient,
-		{dead: described("revoked token"), unknownCode: described("unknown code"), wrong: described("wrong secret")}: causeGrant,
-		{dead: described("cannot refresh token"), unknownCode: expired, wrong: invalidClient}:                        causeClient,
+		{dead: described("no token: secret is invalid or expired"), unknownCode: invalidGrant, wrong: invalidGrant}:                 causeClient,
+		{dead: disabled, unknownCode: invalidGrant, wrong: invalidGrant}:                                                            causeClient,
+		{dead: described("token revoked or client secret wrong"), unknownCode: invalidGrant, wrong: invalidClient}:                  causeGrant,
+		{dead: strings.Replace(disabled, "grant", "grant: application expired", 1), unknownCode: invalidGrant, wrong: invalidGrant}: causeClient,
+		{dead: revoked, unknownCode: invalidGrant, wrong: invalidGrant}:                                                             causeGrant,
+		{dead: described("expired secret"), unknownCode: invalidGrant, wrong: invalidGrant}:                                         causeClient,
+		{dead: described("revoked token"), unknownCode: described("unknown code"), wrong: described("wrong secret")}:                causeGrant,
+		{dead: described("cannot refresh token"), unknownCode: expired, wrong: invalidClient}:                                       causeClient,
 	} {
 		if got := causeWith(p, "current"); got != want {
 			t.Errorf("%+v has the cause %d, want %d", p, got, want)
@@ -82,6 +87,27 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 	const firewall = `403||{"message":"Forbidden"}`
 	if got := causeWith(provider{dead: firewall, wrong: firewall}, "current"); got != causeOutage {
 		t.Errorf("a firewall's response to every request has the cause %d", got)
+	}
+}
+
+func TestAnotherRefreshSettlesAnAmbiguousRejection(t *testing.T) {
+	for _, response := range []string{
+		`400||`,
+		`400||{"error":"invalid_request","error_description":"refresh token revoked or client secret wrong"}`,
+		`401||{"error":"unauthorized_client","error_description":"Zugriff verweigert"}`,
+	} {
+		var prober Prober
+		at := Endpoint{HTTP: NewHTTPClient(provider{dead: response, wrong: response}), URL: "https://id.example/t", Client: Client{"gateway", "current", AuthBasic}}
+		refresh := func(token string) error {
+			_, err := prober.RequestToken(t.Context(), at, url.Values{"refresh_token": {token}})
+			return err
+		}
+		if refresh("live") != nil || !ClientRejected(refresh("dead")) || !ClientRejected(refresh("dead")) {
+			t.Errorf("%s ended a login, although the secret may have just expired", response)
+		}
+		if refresh("live") != nil || !GrantRejected(refresh("dead")) {
+			t.Errorf("%s is attributed to a client that the provider accepts", response)
+		}
 	}
 }
 
