@@ -29,21 +29,28 @@ var (
 	// reference matches the syntax of every client, so that a reference is reported even in the file
 	// of a client that does not expand it.
 	reference = regexp.MustCompile(`\$\{\{[^{}]*\}\}|(?:\$\{|\{(?:env|file):)(?:[^{}]|\{[^{}]*\})+\}|\$(?:env:)?[A-Za-z_]\w*|` +
-		`%[A-Z_][A-Z0-9_]{2,}%|<(?i:your)[\w -]+>|\bYOUR_[A-Z0-9_]+|(?:<|\{\{\s*)[A-Z0-9_]*(?:KEY|TOKEN|SECRET|PASSWORD)[A-Z0-9_]*(?:>|\s*\}\})`)
+		`%[A-Z_][A-Z0-9_]{2,}%|\bYOUR_[A-Z0-9_]+|<[A-Za-z][\w /-]*\w>|\{\{\s*[\w.-]+\s*\}\}`)
+
+	// settingName matches the name of a value that users supply, as opposed to a tag or a template field.
+	settingName = regexp.MustCompile(`(?i)(?:\b|_)(?:your\w*|\w*(?:key|token|secret|password)|pat|url|uri|dsn|connection|host|path|dir|directory|id)(?:\b|_)`)
 
 	variable = regexp.MustCompile(`^\$?\{\s*(?:env:\s*)?(/|[A-Za-z_]\w*)\s*(:-(.*))?\}$`)
 	prompt   = regexp.MustCompile(`^\$\{[A-Za-z_]\w*:[A-Za-z_][^{}]*?(:-(.*))?\}$`)
 	secret   = regexp.MustCompile(`^\$\{\{\s*secrets\.(\w+)\s*\}\}$`)
 )
 
-const notSet = "is not set in the environment"
+const (
+	notSet  = "is not set in the environment"
+	noValue = "looks like a placeholder, but has no value in this kind of file"
+)
 
 // A field is a kind of value. Clients expand different references in each.
 type field int
 
 const (
 	request field = iota // a URL or a header
-	process              // a variable, a path or an argument of one word
+	process              // a variable or a path
+	word                 // an argument of one word
 	script               // a longer argument, in which a shell may expand the remaining references
 )
 
@@ -64,7 +71,7 @@ func (w *Workspace) Expand(s clientfile.Named) Expansion {
 		*path = w.expandHome(x.text(*path, process))
 	}
 	for i, arg := range s.Args {
-		in := process
+		in := word
 		if strings.ContainsAny(arg, " \n") || i > 0 && strings.HasSuffix(s.Command, "sh") {
 			in = script
 		}
@@ -94,14 +101,37 @@ func (x *expander) text(from string, in field) string {
 	for _, at := range reference.FindAllStringIndex(from, -1) {
 		found := from[at[0]:at[1]]
 		out.WriteString(from[end:at[0]])
-		if end = at[1]; strings.HasSuffix(found, "}") {
+		switch end = at[1]; {
+		case found[0] == '<' || strings.HasPrefix(found, "{{"):
+			out.WriteString(x.bracketed(found, from, in))
+		case strings.HasSuffix(found, "}"):
 			out.WriteString(x.braced(found, in))
-		} else {
-			alone := (at[0] == 0 || strings.ContainsAny(from[at[0]-1:at[0]], " =:/")) && (end == len(from) || strings.ContainsAny(from[end:end+1], ` :/\&@`) || strings.HasPrefix(from[end:], "; "))
-			out.WriteString(x.bare(found, alone, in))
+		default:
+			out.WriteString(x.bare(found, isWord(from, at[0], end), in))
 		}
 	}
 	return out.String() + from[end:]
+}
+
+// isWord reports whether separators surround text[start:end]. A semicolon needs a space after it,
+// because a password in a connection string can start with $.
+func isWord(text string, start, end int) bool {
+	before := start == 0 || strings.ContainsAny(text[start-1:start], ` =:/,@"`)
+	after := end == len(text) || strings.ContainsAny(text[end:end+1], ` :/\&@,?"`) || strings.HasPrefix(text[end:], "; ")
+	return before && after
+}
+
+// bracketed handles <NAME> and {{NAME}} in value. No client expands them, but instructions use them
+// for text that the user must replace. A program can also take them as a tag or a template, so their
+// name decides unless they are part of a request or a URL, or a variable's whole value.
+func (x *expander) bracketed(found, value string, in field) string {
+	if in == script && found != value {
+		return found
+	}
+	if in == request || strings.Contains(value, "://") || in == process && found == value || settingName.MatchString(found) {
+		return x.report(Placeholder{Text: found, Problem: noValue})
+	}
+	return found
 }
 
 // braced returns the value of a reference with braces.
@@ -150,8 +180,8 @@ func (x *expander) bare(found string, alone bool, in field) string {
 			return x.unset(found, found[1:])
 		}
 	}
-	if in != script && (found[0] == '<' || alone && upper) {
-		return x.report(Placeholder{Text: found, Problem: "looks like a placeholder, but has no value in this kind of file"})
+	if in != script && alone && upper {
+		return x.report(Placeholder{Text: found, Problem: noValue})
 	}
 	return found
 }

@@ -56,6 +56,29 @@ func TestHeadersExpandAsInTheClient(t *testing.T) {
 	}
 }
 
+func TestPlaceholdersAreToldFromLiteralText(t *testing.T) {
+	w := open(t, ".mcp.json", nil)
+	for text, reportedIn := range map[string]string{
+		"<DATABASE_URL>":          "header env arg",
+		"{{GITHUB_PAT}}":          "header env arg",
+		"<your api key>":          "header env arg",
+		"$VAR,x":                  "header env arg",
+		"postgres://<user>@db":    "header env arg",
+		"{{DATE}}":                "header env",
+		"<ANSWER>":                "header env",
+		"<b>{{title}}</b>":        "header",
+		"Password=$ECRET1;User=a": "",
+		"Ops <ops@example.org>":   "",
+	} {
+		value := map[string]string{"A": text}
+		for in, entry := range map[string]clientfile.Entry{"header": {Headers: value}, "env": {Env: value}, "arg": {Args: []string{text}}} {
+			if x := w.Expand(clientfile.Named{Entry: entry}); (len(x.Unresolved) > 0) != strings.Contains(reportedIn, in) {
+				t.Errorf("%q in %s has the placeholders %v", text, in, x.Unresolved)
+			}
+		}
+	}
+}
+
 func TestLiteralExpansionRevealsNoSecret(t *testing.T) {
 	w := open(t, "opencode.json", map[string]string{"key": "hidden", ".continue/.env": "A=hidden"})
 	w.Literal = true
