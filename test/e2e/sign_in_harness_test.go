@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -236,7 +237,11 @@ func (u *user) runSigningIn(t *testing.T, env []string, paste bool, args ...stri
 		case paste:
 			_, _ = io.WriteString(stdin, back.String()+"\n") // Wait reports a program that has ended
 		default:
-			_, _ = u.open(back.String(), nil) // some programs end without a response
+			// A program can print the request before it listens, and can end without a response.
+			eventually(t, "the program listens at its redirect URI", func() bool {
+				_, err := u.open(back.String(), nil)
+				return !errors.Is(err, syscall.ECONNREFUSED)
+			})
 		}
 	}
 	if err := cmd.Wait(); err != nil {
