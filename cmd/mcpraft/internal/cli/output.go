@@ -26,10 +26,11 @@ const (
 	FormatTable Format = "table" // human-readable columns or aligned fields
 	FormatJSON  Format = "json"  // one JSON value, snake_case, times in RFC 3339
 	FormatYAML  Format = "yaml"  // the same value as YAML
+	FormatCSV   Format = "csv"   // the table of a command that calls AllowCSV
 )
 
 // Formats lists the values of --output.
-var Formats = []string{string(FormatTable), string(FormatJSON), string(FormatYAML)}
+var Formats = []string{string(FormatTable), string(FormatJSON), string(FormatYAML), string(FormatCSV)}
 
 func (f *Format) String() string { return string(*f) }
 
@@ -44,7 +45,7 @@ func (f *Format) Set(s string) error {
 }
 
 // Show writes a command's result to standard output. For JSON and YAML it encodes value, a struct
-// with json tags or a slice of them. For table output it calls human. It writes nothing on error.
+// with json tags or a slice of them. For tables and CSV it calls human. It writes nothing on error.
 func (a *App) Show(value any, human func(*Page)) error {
 	if err := a.Flags.layout.check(a.Flags.Output); err != nil {
 		return err
@@ -59,6 +60,9 @@ func (a *App) Show(value any, human func(*Page)) error {
 		b.Write(text)
 	default:
 		p := &Page{W: &b, Color: a.Color(a.Stdout), Exact: !IsTerminal(a.Stdout), layout: &a.Flags.layout, Width: TerminalWidth(a.Stdout), issuers: a.Issuers, names: &a.names}
+		if a.Flags.Output == FormatCSV {
+			p.csv, p.W, p.Color = &b, a.Stderr, a.Color(a.Stderr)
+		}
 		if human(p); p.err != nil {
 			return p.err
 		}
@@ -165,6 +169,7 @@ type Page struct {
 	Width   int               // terminal width in characters; 0 if unknown
 	issuers map[string]string // issuer URLs by name; if nil, URLs are shown in full
 	names   *nameCache        // nil shows only IDs
+	csv     io.Writer         // if not nil, receives the table
 	err     error             // why the requested layout cannot be produced
 }
 

@@ -63,9 +63,9 @@ func (l *layout) pad(header []string, rows [][]string) {
 	}
 }
 
-// check rejects layout flags for formats other than table.
+// check rejects layout flags for formats other than table and CSV.
 func (l *layout) check(f Format) error {
-	if f == FormatTable || l.columns == nil && l.sort == "" && !l.noHeaders && !l.quiet {
+	if f == FormatTable || f == FormatCSV || l.columns == nil && l.sort == "" && !l.noHeaders && !l.quiet {
 		return nil
 	}
 	return fault.New(fault.Invalid, "--columns, --sort, --no-headers and --quiet apply only to tables, not to %s", f).
@@ -191,9 +191,15 @@ func (p *Page) Table(header []string, rows [][]string) {
 			width = len(rows[0])
 		}
 		if p.layout.widths != nil {
-			p.layout.pad(header, rows)
+			if !p.CSV() {
+				p.layout.pad(header, rows)
+			}
 			p.layout.noHeaders = true
 		}
+	}
+	if p.CSV() {
+		p.err = writeCSV(p.csv, header, rows, width)
+		return
 	}
 	if p.Width > 0 {
 		rows = fit(header, rows, p.Width)
