@@ -41,6 +41,11 @@ type Details struct {
 	Guardrails string // a JSON list of their decisions
 	Approval   string // ID of the approval that the request needed
 	Task       string // ID of the task that the request created or addressed
+
+	Cause          string // why the request failed, as a stable code
+	UpstreamStatus string // the upstream's HTTP status, in decimal
+	Rule           string // name of the rate limit that denied the request
+	ErrorText      string // the upstream's message, if an audit rule asks for it
 }
 
 // Size limits for a Row, in bytes.
@@ -80,7 +85,7 @@ func (r *Row) append(b []byte) []byte {
 	for _, s := range [...][]byte{d.Arguments, d.Change} {
 		b = append(binary.AppendUvarint(b, uint64(len(s))), s...)
 	}
-	optional := []string{d.Denial, d.Guardrails, d.Approval, d.Task}
+	optional := []string{d.Denial, d.Guardrails, d.Approval, d.Task, d.Cause, d.UpstreamStatus, d.Rule, d.ErrorText}
 	for len(optional) > 0 && optional[len(optional)-1] == "" {
 		optional = optional[:len(optional)-1]
 	}
@@ -145,7 +150,9 @@ func parseRow(data []byte) (Row, error) {
 	if f.bad {
 		return Row{}, errRow
 	}
-	d.Denial, d.Guardrails, d.Approval, d.Task = string(f.bytes()), string(f.bytes()), string(f.bytes()), string(f.bytes()) // optional
+	for _, optional := range [...]*string{&d.Denial, &d.Guardrails, &d.Approval, &d.Task, &d.Cause, &d.UpstreamStatus, &d.Rule, &d.ErrorText} {
+		*optional = string(f.bytes())
+	}
 	return r, nil
 }
 

@@ -91,6 +91,9 @@ var (
 	auditArguments = []AuditArguments{ArgumentNames, ArgumentsNone, ArgumentsHashed, ArgumentsPlain}
 )
 
+// ErrorsText is the value of AuditRule.Errors that also records an upstream's error message.
+const ErrorsText = "text"
+
 // Limits on AuditSettings.
 const (
 	MaxAuditRules    = 100
@@ -108,6 +111,7 @@ type AuditRule struct {
 	Arguments AuditArguments `cbor:"4,keyasint,omitempty"`
 	Fields    []string       `cbor:"5,keyasint,omitempty"` // with ArgumentsPlain, record only these arguments
 	Before    bool           `cbor:"6,keyasint,omitempty"` // persist the event before sending the call
+	Errors    string         `cbor:"7,keyasint,omitempty"` // ErrorsText, or "" to record only the cause of a failure
 }
 
 // AuditSettings controls what the audit log records in addition to changes, and for how long.
@@ -162,6 +166,9 @@ func (r *AuditRule) validate(p *problems, at string) {
 	}
 	for _, field := range r.Fields {
 		p.text(at+"fields", field, MaxName, true)
+	}
+	if r.Errors != "" && r.Errors != ErrorsText {
+		p.add(at+"errors", "unknown value %.40q: use text, or omit it to record only the cause", r.Errors)
 	}
 	if r.Before && r.Level == AuditNone {
 		p.add(at+"before", "cannot be used with level none, which records no audit event to wait for")

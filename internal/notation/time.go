@@ -17,6 +17,9 @@ var layouts = []string{
 	"2006-01-02T15:04Z07",
 }
 
+// zonelessLayouts are like layouts, without a zone.
+var zonelessLayouts = []string{"2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly}
+
 // textLayouts are the formats printed by date, date -R, git log and web server logs.
 var textLayouts = []string{
 	time.RFC1123Z, "Mon, _2 Jan 2006 15:04:05 -0700", "Mon Jan _2 15:04:05 2006 -0700",
@@ -60,7 +63,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	for _, layout := range []string{"2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
+	for _, layout := range zonelessLayouts {
 		if t, err := time.ParseInLocation(layout, one, now.Location()); err == nil {
 			return time.Time{}, fmt.Errorf("%q has no time zone: use %s for UTC or %s for local time", text,
 				t.Format("2006-01-02T15:04:05")+"Z", t.Format("2006-01-02T15:04:05-07:00"))

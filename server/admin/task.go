@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/task"
 )
 
 func taskRoutes() []*route {
@@ -64,10 +65,20 @@ func (a *API) tasks(ctx context.Context, c *call, r *adminapi.TasksRequest) (non
 	}
 	return list(ctx, a, c, r.ReadOptions, r.Limit, matching, listing[record.Task, adminapi.Task]{
 		size: func(t *record.Task) int { return 2048 + 2*len(t.Tool) },
-		show: adminapi.TaskOf,
+		show: a.describeTask,
 		on:   (*record.Task).Resource,
 		key:  func(t *record.Task) string { return t.ID.String() },
 	})
+}
+
+func (a *API) describeTask(t *record.Task) adminapi.Task {
+	shown := adminapi.TaskOf(t)
+	if a.c.Keys != nil {
+		if id := task.AwaitedApproval(t, a.c.Keys.Open); id != 0 {
+			shown.Approval = id.String()
+		}
+	}
+	return shown
 }
 
 // taskStatuses returns the statuses that a filter selects.
@@ -116,7 +127,7 @@ func (a *API) taskFor(ctx context.Context, c *call, text string, o adminapi.Read
 
 func (a *API) task(ctx context.Context, c *call, r *adminapi.TaskRequest) (adminapi.Task, adminapi.Info, error) {
 	t, _, info, err := a.taskFor(ctx, c, r.ID, r.ReadOptions)
-	return adminapi.TaskOf(&t), info, err
+	return a.describeTask(&t), info, err
 }
 
 // cancelTask leaves the rejection of an ended task to the state machine, so that a retry with an

@@ -222,18 +222,12 @@ func addCredentials(c *call, view *fsm.View, p record.Principal, shown *adminapi
 }
 
 func (a *API) addProblems(ctx context.Context, c *call, p record.Principal, shown *adminapi.UserProfile) error {
-	for _, outcome := range []string{"failed", "refused", "tool_error", "lost"} {
-		r := &adminapi.AuditRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: maxProblems}
-		r.Since, r.User, r.Action, r.Outcome = adminapi.TimeOf(time.Now().Add(-problemsAge)), record.UserOf(p).String(), record.MayCallTools, outcome
-		page, _, err := a.audit(ctx, c, r)
-		if err != nil {
-			return err
-		}
-		shown.Problems = append(shown.Problems, page.Items...)
-	}
-	slices.SortFunc(shown.Problems, func(a, b adminapi.AuditRow) int { return b.Timestamp.Compare(a.Timestamp) })
-	shown.Problems = shown.Problems[:min(len(shown.Problems), maxProblems)]
-	return nil
+	r := &adminapi.AuditRequest{ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}, Limit: maxProblems}
+	r.Since, r.User = adminapi.TimeOf(time.Now().Add(-problemsAge)), record.UserOf(p).String()
+	r.Calls, r.Action, r.Outcome = true, record.MayCallTools, "failed,refused,tool_error,lost"
+	page, _, err := a.audit(ctx, c, r)
+	shown.Problems = append(shown.Problems, page.Items...)
+	return err
 }
 
 func (a *API) disconnectUser(ctx context.Context, c *call, r *adminapi.DisconnectUserRequest) (none adminapi.RemovedConnections, info adminapi.Info, err error) {

@@ -21,6 +21,8 @@ type AuditRow struct {
 	Details      AuditDetails `cbor:"7,keyasint" json:"details"`
 	IPAddress    string       `cbor:"8,keyasint,omitempty" json:"ip_address,omitempty"` // the client's address, also behind trusted proxies
 	UserAgent    string       `cbor:"9,keyasint,omitempty" json:"user_agent,omitempty"` // as reported by the client
+
+	Call *CallSummary `cbor:"10,keyasint,omitempty" json:"call,omitempty"` // only with AuditFilter.Calls, and in a single event
 }
 
 // AuditDetails holds the additional fields of an [AuditRow].
@@ -47,6 +49,11 @@ type AuditDetails struct {
 	Guardrails []GuardrailDecision `cbor:"19,keyasint,omitempty" json:"guardrails,omitempty"` // what guardrails did with the request and its response
 	Approval   string              `cbor:"20,keyasint,omitempty" json:"approval,omitempty"`   // ID of the approval that the call requested or used
 	Task       string              `cbor:"21,keyasint,omitempty" json:"task,omitempty"`       // ID of the task that the request created or addressed
+
+	Cause          string `cbor:"22,keyasint,omitempty" json:"cause,omitempty"`           // why an MCP request failed, as a stable code such as http_status
+	UpstreamStatus int    `cbor:"23,keyasint,omitempty" json:"upstream_status,omitempty"` // the HTTP status with which the upstream rejected it
+	Rule           string `cbor:"24,keyasint,omitempty" json:"rule,omitempty"`            // name of the rate limit that denied it
+	ErrorText      string `cbor:"25,keyasint,omitempty" json:"error_text,omitempty"`      // the upstream's message; see AuditRule.Errors
 }
 
 // AuditSettings control which requests are audited and how long events are retained. Configuration
@@ -67,6 +74,8 @@ type AuditRule struct {
 	Arguments string   `cbor:"4,keyasint,omitempty" json:"arguments,omitempty"` // names, none, hashed or plain; "" means names
 	Fields    []string `cbor:"5,keyasint,omitempty" json:"fields,omitempty"`    // with plain, record only these arguments; at most 32
 	Before    bool     `cbor:"6,keyasint,omitempty" json:"before,omitempty"`    // write the event to disk before sending the call
+
+	Errors string `cbor:"7,keyasint,omitempty" json:"errors,omitempty" since:"4"` // text also records the upstream's error message; "" records only the cause
 }
 
 // Values of AuditSettings.WhenFull, which applies when a node cannot write audit events.
@@ -91,8 +100,15 @@ type AuditFilter struct {
 	User     string // user:ISSUER#NAME, issuer:ISSUER, client:ISSUER#ID, token/NAME, node:NAME, or "nobody" (no valid credentials); a bare NAME matches everyone with that name
 	Action   string // a permission, optionally with * at one end: tools.*, *.remove
 	Resource string // in the notation of rules: tool/crm/delete_*, server/crm, upstream/crm
-	Outcome  string // as in AuditDetails
+	Outcome  string // as in AuditDetails; separate alternatives with commas
 	Text     string // a substring of the event as it was written
+
+	Cause     string // like Outcome; "errors" selects the causes that count as errors
+	Denial    string // as in AuditDetails
+	Guardrail string // name of a guardrail that matched or failed
+	RequestID string // or the ID of a task
+	Calls     bool   // only tool calls, prompt requests and resource reads, with one event for each
+	HideReads bool   // omit successful reads of the admin API
 }
 
 func (f *AuditFilter) parameters(q url.Values) {
@@ -109,6 +125,16 @@ func (f *AuditFilter) parameters(q url.Values) {
 	setIf(q, "resource", f.Resource)
 	setIf(q, "outcome", f.Outcome)
 	setIf(q, "text", f.Text)
+	setIf(q, "cause", f.Cause)
+	setIf(q, "denial", f.Denial)
+	setIf(q, "guardrail", f.Guardrail)
+	setIf(q, "request_id", f.RequestID)
+	if f.Calls {
+		q.Set("calls", "true")
+	}
+	if f.HideReads {
+		q.Set("hide_reads", "true")
+	}
 }
 
 // AuditRequest lists the audit events of all nodes, newest first by default.
@@ -126,6 +152,7 @@ type AuditPage struct {
 	Page[AuditRow]
 	Searched Time     `json:"searched,omitzero"` // if Next is set, the time that the search reached
 	Missing  []string `json:"missing,omitempty"` // descriptions of events that may exist but could not be retrieved
+	Omitted  []string `json:"omitted,omitempty"` // with Calls, descriptions of the calls that the audit settings do not record
 }
 
 // AuditRowRequest reads one audit event.

@@ -181,7 +181,7 @@ func AuditSettingsOf(s *record.AuditSettings) AuditSettings {
 	for _, r := range s.Rules {
 		shown.Rules = append(shown.Rules, AuditRule{
 			Subjects: r.Subjects, On: r.On, Level: cmp.Or(string(r.Level), AuditCalls),
-			Arguments: cmp.Or(string(r.Arguments), AuditNames), Fields: r.Fields, Before: r.Before,
+			Arguments: cmp.Or(string(r.Arguments), AuditNames), Fields: r.Fields, Before: r.Before, Errors: r.Errors,
 		})
 	}
 	return shown

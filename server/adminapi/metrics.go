@@ -39,6 +39,14 @@ type UseNumbers struct {
 	Rate   float64  `cbor:"11,keyasint,omitempty" json:"rate"`   // calls per second in the latest sample
 	P50    *float64 `cbor:"13,keyasint,omitempty" json:"p50_ms,omitempty"`
 	P99    *float64 `cbor:"14,keyasint,omitempty" json:"p99_ms,omitempty"`
+
+	CallerErrors uint64 `cbor:"18,keyasint,omitempty" json:"caller_errors,omitempty"` // invalid, canceled or without a login; included in Errors
+	HasErrors    bool   `cbor:"19,keyasint,omitempty" json:"has_errors,omitempty"`    // at least a tenth of the other calls that were not denied have failed
+}
+
+// UpstreamErrors returns the number of calls that failed because of a server or the gateway.
+func (u *UseNumbers) UpstreamErrors() uint64 {
+	return u.Errors - min(u.Denied+u.CallerErrors, u.Errors)
 }
 
 // A Sample holds a node's metrics at one point in time. Absent values are unknown.
@@ -82,12 +90,14 @@ type AppSample struct {
 
 	DenialRate *float64      `cbor:"21,keyasint,omitempty" json:"denial_rate,omitempty"` // denials per second; included in ErrorRate
 	Server     *ServerSample `cbor:"22,keyasint,omitempty" json:"server,omitempty"`      // see NumbersRequest.Server; nil if unknown
+
+	UpstreamErrorRate *float64 `cbor:"23,keyasint,omitempty" json:"upstream_error_rate,omitempty"` // the sum of ServerSample.ErrorRate over all upstreams
 }
 
 // A ServerSample holds the requests to one upstream. Rates are per second.
 type ServerSample struct {
 	Rate       float64  `cbor:"10,keyasint,omitempty" json:"rate"`
-	ErrorRate  float64  `cbor:"11,keyasint,omitempty" json:"error_rate"` // includes tool errors, but not denials
+	ErrorRate  float64  `cbor:"11,keyasint,omitempty" json:"error_rate"` // see UseNumbers.UpstreamErrors
 	DenialRate float64  `cbor:"12,keyasint,omitempty" json:"denial_rate"`
 	P50        *float64 `cbor:"13,keyasint,omitempty" json:"p50_ms,omitempty"`
 	P99        *float64 `cbor:"14,keyasint,omitempty" json:"p99_ms,omitempty"`

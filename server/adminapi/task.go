@@ -19,6 +19,7 @@ type Task struct {
 	Server    string    `json:"server"`
 	Tool      string    `json:"tool"`                 // name at the upstream
 	OwnerNode string    `json:"owner_node,omitempty"` // "" while it waits for a person or a poll, and after it has ended
+	Approval  string    `json:"approval,omitempty"`   // ID of the approval that the call needs before it is sent
 	Bytes     uint64    `json:"bytes"`                // stored size of the request and the result
 	Created   Time      `json:"created,omitzero"`
 	Updated   Time      `json:"updated,omitzero"`

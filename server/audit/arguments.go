@@ -19,6 +19,9 @@ const (
 	maxOmitted = 32 // bytes reserved for the entry that counts omitted arguments
 )
 
+// credentialMatch is part of the decisions of a guardrail that found an upstream's credential.
+const credentialMatch = `"detector":"credential"`
+
 // An argument is a name and a value, both as JSON. The value is nil in a list of names.
 type argument struct{ name, value []byte }
 
@@ -33,7 +36,7 @@ func (l *Log) arguments(r *record.AuditRule, n *rawEvent) []byte {
 		return nil
 	}
 	// Only the dispatcher knows a user's own credentials, so they cannot be masked here.
-	withheld := r.Arguments == record.ArgumentsPlain && strings.Contains(n.guardrails, `"detector":"credential"`)
+	withheld := r.Arguments == record.ArgumentsPlain && strings.Contains(n.guardrails, credentialMatch)
 	var masked []byte
 	if r.Arguments == record.ArgumentsPlain && !withheld {
 		masked = l.mask(n, raw)

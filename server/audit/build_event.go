@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -41,7 +42,7 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 		rule = r.of(&q.Caller, n.on())
 	}
 	refused := n.outcome.Result == exchange.Refused
-	if !refused && !n.running && n.guardrails == "" && (rule.Level == record.AuditNone || !n.action.recordedByDefault && rule.Level != record.AuditEverything) {
+	if !refused && !n.required && n.guardrails == "" && (rule.Level == record.AuditNone || !n.action.recordedByDefault && rule.Level != record.AuditEverything) {
 		return nil
 	}
 	l.rowBuf = append(l.rowBuf, trail.Row{
@@ -55,6 +56,12 @@ func (l *Log) rowOf(n *rawEvent, r *rules) *trail.Row {
 	if r.denials {
 		row.Details.Denial, row.Details.Guardrails, row.Details.Approval = n.outcome.Denial.String(), n.guardrails, n.approval
 		row.Details.Task = n.task
+	}
+	if r.causes {
+		row.Details.Cause, row.Details.Rule, row.Details.ErrorText = n.outcome.Cause, n.outcome.Rule, n.errorText
+		if status := n.outcome.UpstreamStatus; status != 0 {
+			row.Details.UpstreamStatus = strconv.Itoa(status)
+		}
 	}
 	if n.running {
 		row.Details.Outcome = Began

@@ -118,6 +118,7 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 	}
 	n := rawEventOf(m, act)
 	n.endpoint, n.outcome, n.duration = endpoint, m.Outcome, m.Took
+	n.errorText = l.errorText(r, m, &n)
 	if r == nil {
 		n.wanted = func(r *rules) bool { return r.calls }
 	} else if n.bytes > maxQueuedBody && n.message != nil {

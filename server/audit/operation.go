@@ -9,6 +9,9 @@ import (
 	"github.com/mcpraft/mcpraft/trail"
 )
 
+// adminEndpoint is the endpoint in the event of an Operation.
+const adminEndpoint = "/v1"
+
 // An Operation describes a completed admin API operation.
 type Operation struct {
 	Caller    *exchange.Caller // empty if the caller is unknown
@@ -40,7 +43,7 @@ func (l *Log) Operation(o *Operation) {
 	n := rawEvent{ended: now, row: &trail.Row{
 		Time: now.UnixMicro(), User: UserOf(o.Caller.Principal), Action: o.Name, Address: truncate(o.Address, record.MaxAddress), Agent: truncate(o.Agent, record.MaxAgent),
 		Details: trail.Details{
-			Outcome: outcome.Result.String(), Error: outcome.Error, Role: o.Role, Endpoint: "/v1", RequestID: truncate(o.RequestID, maxWord),
+			Outcome: outcome.Result.String(), Error: outcome.Error, Role: o.Role, Endpoint: adminEndpoint, RequestID: truncate(o.RequestID, maxWord),
 			Client: truncate(o.Caller.ClientID, maxWord), Took: uint64(now.Sub(o.Began).Microseconds()),
 			Arguments: rejectionArguments(exchange.RejectionOf(o.Err)),
 		},

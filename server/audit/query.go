@@ -93,12 +93,15 @@ type Reader struct {
 	flush    func() error
 	checking chan struct{} // allows one verification at a time
 
+	ownSearches chan struct{} // limits CallsOf
+
 	Hash func(value []byte) string
 }
 
 // NewReader returns a Reader and registers its handlers for requests from other nodes.
 func NewReader(c ReaderConfig) *Reader {
 	r := &Reader{node: c.Node, self: c.Self, dir: c.Dir, disk: c.Disk, flush: c.Flush, Hash: c.Hash, checking: make(chan struct{}, 1)}
+	r.ownSearches = make(chan struct{}, maxOwnSearches)
 	if r.flush == nil {
 		r.flush = func() error { return nil }
 	}
@@ -199,6 +202,7 @@ func (r *Reader) Find(ctx context.Context, view *fsm.View, q *Query) (*Answer, e
 		return nil, err
 	}
 	answer := mergePages(all, q)
+	answer.Rows = slices.DeleteFunc(answer.Rows, func(f Found) bool { return !s.matchDetails(&f.Row) })
 	answer.Missing = append(answer.Missing, known.missing(all, q)...)
 	return answer, nil
 }
@@ -262,12 +266,16 @@ func mergePages(all []nodeResponse, q *Query) *Answer {
 			a.Rows = a.Rows[:beyond]
 		}
 	}
-	if len(a.Rows) > q.Limit {
-		a.Rows = a.Rows[:q.Limit]
-		last := positionOf(&a.Rows[q.Limit-1].Row)
-		a.Reached = &last
-	}
+	a.truncate(q.Limit)
 	return a
+}
+
+// truncate ends the page after limit events.
+func (a *Answer) truncate(limit int) {
+	if len(a.Rows) > limit {
+		a.Rows = a.Rows[:limit]
+		a.Reached = new(positionOf(&a.Rows[limit-1].Row))
+	}
 }
 
 // Row returns the event with the given ID. An erased event is reported as not found.

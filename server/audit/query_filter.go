@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/trail"
@@ -24,6 +25,15 @@ type Filter struct {
 	// Chain and Number select a single event by ID.
 	Chain  string `cbor:"8,keyasint,omitempty"`
 	Number uint64 `cbor:"9,keyasint,omitempty"`
+
+	// Older nodes ignore the following fields, so Find applies them again. A list matches any of its values.
+	Outcomes    []string `cbor:"10,keyasint,omitempty"`
+	Causes      []string `cbor:"11,keyasint,omitempty"` // can include "errors"
+	Denials     []string `cbor:"12,keyasint,omitempty"`
+	IDs         []string `cbor:"13,keyasint,omitempty"` // of requests or tasks
+	Guardrail   string   `cbor:"14,keyasint,omitempty"`
+	Calls       bool     `cbor:"15,keyasint,omitempty"` // only the events of calls
+	HiddenReads []string `cbor:"16,keyasint,omitempty"` // admin operations to omit if they succeeded
 }
 
 // Outcomes lists the possible outcomes of an event.
@@ -45,6 +55,7 @@ type matcher struct {
 	client  string          // required OAuth client; "" matches all
 	users   []record.Hash   // hashes of Users, for skipping blocks
 	needles [][]byte        // substrings of every matching event's encoding
+	ids     map[string]bool // the set of IDs
 }
 
 func (f *Filter) matcher() (*matcher, error) {
@@ -68,6 +79,14 @@ func (f *Filter) matcher() (*matcher, error) {
 		m.need(f.Outcome)
 	}
 	m.need(f.Text)
+	m.need(f.Guardrail)
+	if len(f.IDs) == 1 {
+		m.need(f.IDs[0])
+	}
+	m.ids = make(map[string]bool, len(f.IDs))
+	for _, id := range f.IDs {
+		m.ids[id] = true
+	}
 	if f.Chain == trail.Changes { // the event was moved to a node's chain
 		number, err := record.Encode(f.Number)
 		if err != nil {
@@ -133,9 +152,15 @@ func (m *matcher) mayMatchBlock(h *trail.Head) bool {
 	return m.Chain == "" || m.Chain == trail.Changes || m.Number >= h.First && m.Number <= h.Last()
 }
 
-// mayMatch reports whether the encoding of one or more events could contain a match. It is much
+// mayMatch reports whether an encoded event could match. It is much
 // faster than decoding.
 func (m *matcher) mayMatch(encoded []byte) bool {
+	if len(m.Users) > 0 {
+		_, user := trail.Peek(encoded)
+		if !slices.ContainsFunc(m.Users, func(wanted string) bool { return wanted == string(user) }) {
+			return false
+		}
+	}
 	for _, needle := range m.needles {
 		if !bytes.Contains(encoded, needle) {
 			return false
@@ -156,7 +181,27 @@ func (m *matcher) match(row *adminapi.AuditRow) bool {
 		(m.client == "" || row.Details.Client == m.client) &&
 		(m.Action == "" || record.Permits(m.Action, row.Action)) &&
 		(m.Outcome == "" || row.Details.Outcome == m.Outcome) &&
-		(m.on == nil || covers(*m.on, patternOf(row)))
+		(m.on == nil || covers(*m.on, patternOf(row))) &&
+		m.matchDetails(row)
+}
+
+// matchDetails applies the filters that older nodes ignore.
+func (m *matcher) matchDetails(row *adminapi.AuditRow) bool {
+	d := &row.Details
+	if d.Endpoint == adminEndpoint && d.Outcome == "ok" && slices.Contains(m.HiddenReads, row.Action) {
+		return false
+	}
+	byGuardrail := func(g adminapi.GuardrailDecision) bool { return g.Guardrail == m.Guardrail }
+	return (!m.Calls || isCall(row.Action)) &&
+		(len(m.Outcomes) == 0 || slices.Contains(m.Outcomes, d.Outcome)) &&
+		(len(m.Denials) == 0 || slices.Contains(m.Denials, d.Denial)) &&
+		(len(m.IDs) == 0 || m.ids[d.RequestID] || m.ids[d.Task]) &&
+		(m.Guardrail == "" || slices.ContainsFunc(d.Guardrails, byGuardrail)) &&
+		(len(m.Causes) == 0 || d.Endpoint != adminEndpoint && m.matchCause(outcomeOf(d).Code()))
+}
+
+func (m *matcher) matchCause(code string) bool {
+	return slices.Contains(m.Causes, code) || cause.IsError(code) && slices.Contains(m.Causes, cause.Errors)
 }
 
 // covers reports whether p selects the resource of an event. The current catalog says

@@ -119,7 +119,7 @@ func (s *search) run(ctx context.Context) (rows []adminapi.AuditRow, reached *Po
 
 func rowSize(r *adminapi.AuditRow) int {
 	d := &r.Details
-	return 512 + len(r.User) + len(r.ResourceID) + len(r.UserAgent) + len(d.Endpoint) + len(d.Client) + len(d.Arguments) + len(d.Before) + len(d.After)
+	return 512 + len(r.User) + len(r.ResourceID) + len(r.UserAgent) + len(d.Endpoint) + len(d.Client) + len(d.Arguments) + len(d.Before) + len(d.After) + len(d.ErrorText)
 }
 
 // expand replaces the top part with its contents. It opens up to GOMAXPROCS consecutive blocks in

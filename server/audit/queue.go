@@ -37,6 +37,7 @@ type rawEvent struct {
 	times    uint64
 
 	guardrails, approval, task string // as in exchange.Message
+	errorText                  string // ready to store
 
 	// wanted is set if the rawEvent was created before the settings were known. It reports whether
 	// the settings call for the event.

@@ -3,6 +3,7 @@ package audit
 import (
 	"bytes"
 	"encoding/json"
+	"strconv"
 	"strings"
 	"time"
 
@@ -26,6 +27,10 @@ func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
 	var decisions []adminapi.GuardrailDecision
 	if d.Guardrails != "" {
 		_ = json.Unmarshal([]byte(d.Guardrails), &decisions) // the event is still useful without them
+	}
+	var status int
+	if d.UpstreamStatus != "" {
+		status, _ = strconv.Atoi(d.UpstreamStatus)
 	}
 	return adminapi.AuditRow{
 		ID:           trail.ID(chain, r.Number),
@@ -53,6 +58,11 @@ func RowOf(chain string, r *trail.Row) adminapi.AuditRow {
 			Guardrails: decisions,
 			Approval:   d.Approval,
 			Task:       d.Task,
+
+			Cause:          d.Cause,
+			UpstreamStatus: status,
+			Rule:           d.Rule,
+			ErrorText:      d.ErrorText,
 		},
 	}
 }

@@ -18,6 +18,7 @@ type rules struct {
 	everything bool // some rule has the level record.AuditEverything
 	before     bool // some rule requires the event to be written before the call
 	denials    bool // the cluster version allows trail.Details.Denial
+	causes     bool // and trail.Details.Cause
 	list       []rule
 	listed     record.NameLookup
 }
@@ -111,7 +112,7 @@ func (l *Log) handleChanges(changes []fsm.Change) {
 		}
 		if c.Noun == fsm.ChangedLog {
 			wake(l.changes)
-			if r := l.rules.Load(); r == nil || !r.denials { // the cluster version may have increased
+			if r := l.rules.Load(); r == nil || !r.causes { // the cluster version may have increased
 				wake(l.reread)
 			}
 		}
@@ -124,6 +125,9 @@ func (l *Log) handleChanges(changes []fsm.Change) {
 
 // denialsSince is the cluster version from which events have the reason for a denial.
 const denialsSince = 3
+
+// causesSince is the cluster version from which events have the cause of a failure.
+const causesSince = 4
 
 // follow keeps the rules in sync with the replicated state.
 func (l *Log) follow(ctx context.Context) {
@@ -165,6 +169,7 @@ func (l *Log) Load(ctx context.Context) error {
 	}
 	compiled := newRules(&s)
 	compiled.listed, compiled.denials = l.c.ListedName, view.Meta().ClusterVersion >= denialsSince
+	compiled.causes = view.Meta().ClusterVersion >= causesSince
 	if known && l.rules.Swap(compiled) == nil {
 		close(l.settled)
 	}

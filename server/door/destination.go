@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -75,6 +76,7 @@ func (d *Door) checkDestination(t *Target) error {
 		return nil
 	case t.call.started:
 		return fault.New(fault.OutcomeUnknown, "cannot continue the call: upstream %q was changed after the call began; the tool may have partly run", t.server).
+			WithDetail(cause.Detail, cause.Unavailable).
 			WithHint("check whether it took effect before you call it again")
 	default:
 		return fault.New(fault.Unavailable, "cannot send the call: upstream %q was changed while the call was checked", t.server).WithHint("try again")

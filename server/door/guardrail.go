@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
@@ -155,6 +156,7 @@ func (d *Door) conclude(ctx context.Context, t *Target, method string, answer *m
 	}
 	if t.of != nil {
 		d.record(t.of, &c.history)
+		d.recordFailure(t, answer, err)
 	}
 	if err != nil {
 		return nil, err
@@ -171,10 +173,11 @@ func (d *Door) checkResponse(ctx context.Context, t *Target, method string, answ
 	i := inspector{d, t.call.by, t, &t.call.history}
 	checked, err := i.check(ctx, answer, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Response(ctx, method, answer) })
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
-		return blockedResponse(answer.ID(), method, blocked, guardrail.Executed), nil
+		return t.withhold(blockedResponse(answer.ID(), method, blocked, guardrail.Executed)), nil
 	}
 	if err != nil {
-		return nil, fault.New(fault.OutcomeUnknown, "cannot check the response to the call, which may have been executed: %v", err)
+		return nil, fault.New(fault.OutcomeUnknown, "cannot check the response to the call, which may have been executed: %v", err).
+			WithDetail(cause.Detail, cause.Unavailable)
 	}
 	t.call.relayed = true
 	return checked, nil

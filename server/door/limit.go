@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/limit"
@@ -40,9 +41,10 @@ func (d *Door) count(ctx context.Context, t *Target) (*limit.Taken, error) {
 		exhausted.Refused = true
 		t.reportLimit(exhausted)
 		if refused.Why != limit.UsedUp {
-			return nil, fault.New(fault.Quota, "rate limit %s: cannot determine the remaining quota right now, try again in %s: %w", refused.Name, formatRoundedUp(refused.Reset), mcp.ErrRateLimited).After(refused.Reset)
+			return nil, fault.New(fault.Quota, "rate limit %s: cannot determine the remaining quota right now, try again in %s: %w", refused.Name, formatRoundedUp(refused.Reset), mcp.ErrRateLimited).
+				After(refused.Reset).WithDetail(cause.DetailRule, refused.Name)
 		}
-		return nil, rateLimited(&refused.Limit)
+		return nil, rateLimited(&refused.Limit).WithDetail(cause.DetailRule, refused.Name)
 	}
 	if taken != nil {
 		t.reportLimit(taken.Nearest())

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/task"
@@ -76,6 +77,7 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 	}
 	if _, _, err := awaitOnce(); err != nil {
 		return nil, fault.New(fault.OutcomeUnknown, "upstream %q started a task, but the gateway cannot wait for it: %v", t.server, err).
+			WithDetail(cause.Detail, cause.Of(err)).
 			WithHint("the call may have been executed")
 	}
 	if t.following.started != nil && u.ID != "" {

@@ -3,6 +3,7 @@ package exchange
 import (
 	"strconv"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -22,6 +23,7 @@ type Login struct {
 // fault.Unauthenticated, because clients would blame their token for the gateway.
 func (l Login) Required(format string, args ...any) *fault.Error {
 	e := fault.New(fault.Precondition, format, args...).WithDetail(detailLogin, strconv.FormatUint(l.Rejected, 10))
+	e.WithDetail(cause.Detail, cause.LoginRequired)
 	if l.URL != "" {
 		e.WithDetail(detailLoginURL, l.URL)
 	}

@@ -79,8 +79,8 @@ func (o *operations) observe(method string, m *exchange.Message) {
 	default:
 		o.errors.Add(1)
 	}
-	denied := m.Outcome.Denial != exchange.NotDenied
-	if denied {
+	denied := m.Outcome.IsDenial()
+	if m.Outcome.Denial != exchange.NotDenied {
 		o.denials[m.Outcome.Denial].NoteDenied()
 	}
 	if m.Message == nil || m.Kind() != mcp.KindRequest || method == mcp.SubscriptionsListen {
@@ -98,10 +98,13 @@ func (o *operations) observe(method string, m *exchange.Message) {
 		s.seconds.Observe(m.Took.Seconds())
 	}
 	note := func(u *pulse.Use) {
-		if denied {
+		switch {
+		case denied:
 			u.NoteDenied()
-		} else {
-			u.Note(m.Took, m.Outcome.Result != exchange.OK)
+		case m.Outcome.Result == exchange.OK || m.Outcome.IsError():
+			u.Note(m.Took, m.Outcome.IsError())
+		default:
+			u.NoteCallerError(m.Took)
 		}
 	}
 	for _, u := range s.of {

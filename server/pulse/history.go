@@ -22,7 +22,7 @@ type serverTraffic struct {
 func trafficOf(servers []Used, passed time.Duration) traffic {
 	t := traffic{passed, make([]serverTraffic, len(servers))}
 	for i, u := range servers {
-		t.servers[i] = serverTraffic{name: u.Name, calls: uint32(u.Calls), errors: uint32(u.Errors - min(u.Denied, u.Errors)), denied: uint32(u.Denied)}
+		t.servers[i] = serverTraffic{name: u.Name, calls: uint32(u.Calls), errors: uint32(u.upstreamErrors()), denied: uint32(u.Denied)}
 		if u.Took != nil {
 			t.servers[i].p50, t.servers[i].p99 = u.Took.Quantile(0.5), u.Took.Quantile(0.99)
 		}

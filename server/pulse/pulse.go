@@ -197,6 +197,11 @@ func (r *reading) since(former *reading) adminapi.Sample {
 		denied += reason.Calls
 	}
 	s.App.DenialRate = new(float64(denied) / passed)
+	failed := uint64(0)
+	for _, server := range a.Servers {
+		failed += server.upstreamErrors()
+	}
+	s.App.UpstreamErrorRate = new(float64(failed) / passed)
 	if a.Took != nil {
 		s.App.P50, s.App.P99 = a.Took.Quantile(0.5), a.Took.Quantile(0.99)
 	}
@@ -231,6 +236,7 @@ func mergeSamples(list []adminapi.Sample) adminapi.Sample {
 	s.App.Messages.Rate = mean(func(s *adminapi.Sample) *float64 { return s.App.Messages.Rate })
 	s.App.ErrorRate = mean(func(s *adminapi.Sample) *float64 { return s.App.ErrorRate })
 	s.App.DenialRate = mean(func(s *adminapi.Sample) *float64 { return s.App.DenialRate })
+	s.App.UpstreamErrorRate = mean(func(s *adminapi.Sample) *float64 { return s.App.UpstreamErrorRate })
 	s.App.Server = meanServer(list)
 	for i := range list {
 		s.App.P50, s.App.P99 = maxKnown(s.App.P50, list[i].App.P50), maxKnown(s.App.P99, list[i].App.P99)
@@ -280,6 +286,7 @@ func add(all, s *adminapi.AppSample) {
 	all.Messages.Rate = sum(all.Messages.Rate, s.Messages.Rate)
 	all.Errors += s.Errors
 	all.ErrorRate = sum(all.ErrorRate, s.ErrorRate)
+	all.UpstreamErrorRate = sum(all.UpstreamErrorRate, s.UpstreamErrorRate)
 	all.DenialRate, all.Server = sum(all.DenialRate, s.DenialRate), addServer(all.Server, s.Server, 1)
 	all.ToolErrors += s.ToolErrors
 	all.Streams += s.Streams

@@ -24,7 +24,7 @@ const (
 type Use struct {
 	Took *Latency // nil if latency is not tracked
 
-	calls, errors, denied atomic.Uint64
+	calls, errors, denied, callerErrors atomic.Uint64
 }
 
 // Note records one request.
@@ -46,6 +46,12 @@ func (u *Use) NoteDenied() {
 	u.calls.Add(1)
 }
 
+// NoteCallerError records a request that was invalid, was canceled or needed a login.
+func (u *Use) NoteCallerError(took time.Duration) {
+	u.Note(took, true)
+	u.callerErrors.Add(1)
+}
+
 // NoteMany records n successful requests without their latency.
 func (u *Use) NoteMany(n int) { u.calls.Add(uint64(n)) }
 
@@ -57,6 +63,7 @@ func (u *Use) Take(name string) (Used, bool) {
 		return used, false
 	}
 	used.Denied = u.denied.Swap(0) // before the errors, so that they include every denial
+	used.CallerErrors = u.callerErrors.Swap(0)
 	if used.Errors = u.errors.Swap(0); u.Took != nil {
 		used.Took = u.Took.Take()
 	}
@@ -68,8 +75,11 @@ type Used struct {
 	Name          string
 	Calls, Errors uint64
 	Denied        uint64 // included in Errors
+	CallerErrors  uint64 // likewise
 	Took          *Tally // nil if latency is not tracked
 }
+
+func (u *Used) upstreamErrors() uint64 { return u.Errors - min(u.Denied+u.CallerErrors, u.Errors) }
 
 // A window holds the usage in each Interval of the last Window.
 type window struct {
@@ -96,6 +106,7 @@ func (w *window) busy() []adminapi.UseNumbers {
 			list[at].Calls += u.Calls
 			list[at].Errors += u.Errors
 			list[at].Denied += u.Denied
+			list[at].CallerErrors += u.CallerErrors
 			if age == 0 && w.passed > 0 {
 				list[at].Rate = float64(u.Calls) / w.passed.Seconds()
 			}
@@ -120,11 +131,22 @@ func Busiest(list []adminapi.UseNumbers) []adminapi.UseNumbers {
 			all := &joined[n-1]
 			all.Calls, all.Errors, all.Rate = all.Calls+u.Calls, all.Errors+u.Errors, all.Rate+u.Rate
 			all.Denied += u.Denied
+			all.CallerErrors += u.CallerErrors
 			all.P50, all.P99 = maxKnown(all.P50, u.P50), maxKnown(all.P99, u.P99)
 			continue
 		}
 		joined = append(joined, u)
 	}
+	for i := range joined {
+		joined[i].HasErrors = hasErrors(&joined[i])
+	}
 	slices.SortStableFunc(joined, func(a, b adminapi.UseNumbers) int { return cmp.Compare(b.Calls, a.Calls) })
 	return joined[:min(len(joined), maxBusy)]
+}
+
+// hasErrors defines the status "has errors" for the CLI and the console. Every busy server has a few tool
+// errors, so it takes a tenth of the calls that succeeded or were errors.
+func hasErrors(u *adminapi.UseNumbers) bool {
+	failed, succeeded := u.UpstreamErrors(), u.Calls-min(u.Errors, u.Calls)
+	return failed > 0 && 10*failed >= failed+succeeded
 }

@@ -19,6 +19,8 @@ type storedCall struct {
 	Params   []byte   `cbor:"2,keyasint,omitempty"` // in the client's names
 	Item     string   `cbor:"3,keyasint,omitempty"` // as the upstream names it
 	Abridged []string `cbor:"4,keyasint,omitempty"`
+
+	RequestID string `cbor:"5,keyasint,omitempty"` // identifies the call in the audit log
 }
 
 // maxStoredParams leaves room for the other fields of a storedCall.
@@ -30,7 +32,7 @@ func storeCall(to *door.Target) string {
 	if m == nil {
 		return ""
 	}
-	c := storedCall{Method: m.Method(), Params: m.Params(), Item: to.Item()}
+	c := storedCall{Method: m.Method(), Params: m.Params(), Item: to.Item(), RequestID: m.Request.ID}
 	if len(c.Params) > maxStoredParams {
 		if c.Method != mcp.ToolsCall && c.Method != mcp.PromptsGet {
 			return ""
@@ -59,8 +61,10 @@ func (r *Router) restoreCall(q *exchange.Request, l *session.Live, call *session
 		if err := record.Unmarshal([]byte(u.Call), &c); err != nil {
 			return err
 		}
+		original := *q
+		original.ID = cmp.Or(c.RequestID, q.ID)
 		to, err = e.target(&exchange.Message{
-			Message: mcp.Request(call.Request(), c.Method, c.Params), Request: q, Began: time.Now(),
+			Message: mcp.Request(call.Request(), c.Method, c.Params), Request: &original, Began: time.Now(),
 			SessionCapabilities: &l.Record.Capabilities, Abridged: &c.Abridged,
 		})
 		if err == nil && (to.Server() != u.Alias || to.Item() != c.Item) {
@@ -91,12 +95,13 @@ func (r *Router) resume(q *exchange.Request, l *session.Live, call *session.Call
 	answer, err := w.run(func() (*mcp.Message, error) { return w.resumeStream(u, call.Request()) })
 	if to.Message() != nil {
 		r.report(to, answer, err)
+		q = to.Message().Request
 	}
 	if err != nil {
 		return nil, err
 	}
 	request := cmp.Or(to.Request(), mcp.Request(call.Request(), mcp.MethodOf(answer.Result()), nil))
-	return forLegacy(q, request, path, answer), nil
+	return forLegacy(q, request, path, traceToolError(q, answer)), nil
 }
 
 // resumeStream reads the rest of a call from the stream of its upstream. The response has the given ID.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/door"
@@ -195,7 +196,8 @@ func (b *backgroundCall) inputAsker(result []byte) (asker, bool) {
 func (b *backgroundCall) beforeResend() error {
 	if _, run := b.recipient(); run != nil {
 		if err := run.Save(b.ctx, task.Checkpoint{}); err != nil {
-			return fault.New(fault.OutcomeUnknown, "cannot continue the task: %v; the tool may have partly run", err)
+			return fault.New(fault.OutcomeUnknown, "cannot continue the task: %v; the tool may have partly run", err).
+				WithDetail(cause.Detail, cause.Unavailable)
 		}
 	}
 	return nil
@@ -246,7 +248,7 @@ func (b *backgroundCall) respond(o outcome) {
 		o.answer = mcp.Failed(b.detached.Request(), mcp.FromFault(o.err, b.q.ID))
 	}
 	b.unlink()
-	b.detached.Finish(o.answer)
+	b.detached.Finish(traceToolError(b.q, o.answer))
 	b.detached = nil
 }
 
@@ -331,7 +333,8 @@ func (b *backgroundCall) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message,
 		b.heard()
 	}()
 	defer time.AfterFunc(b.r.inputTimeout, func() {
-		b.cancel(fault.New(fault.OutcomeUnknown, "the call was canceled, because the client did not respond to %s within %v; the tool may have partly run", m.Method(), b.r.inputTimeout))
+		b.cancel(fault.New(fault.OutcomeUnknown, "the call was canceled, because the client did not respond to %s within %v; the tool may have partly run", m.Method(), b.r.inputTimeout).
+			WithDetail(cause.Detail, cause.Canceled))
 	}).Stop()
 	return ask(ctx, m)
 }
@@ -341,7 +344,8 @@ func (b *backgroundCall) beginAsk() (asker, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.asked++; b.asked > maxAsks {
-		err := fault.New(fault.OutcomeUnknown, "the call was canceled, because upstream %q sent more than %d requests; the tool may have partly run", b.to.Server(), maxAsks)
+		err := fault.New(fault.OutcomeUnknown, "the call was canceled, because upstream %q sent more than %d requests; the tool may have partly run", b.to.Server(), maxAsks).
+			WithDetail(cause.Detail, cause.BadResponse)
 		b.cancel(err)
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -19,6 +20,7 @@ func mismatch(format string, args ...any) *mcp.Error {
 func translationError(reason, format string, args ...any) *mcp.Error {
 	return &mcp.Error{
 		Code:    mcp.CodeInternal,
+		Cause:   cause.BadResponse,
 		Message: fmt.Sprintf(format, args...),
 		Data:    mcp.WithField([]byte(`{"gateway":{"retryable":false}}`), mcp.Quote(reason), "gateway", "reason"),
 	}
@@ -27,7 +29,9 @@ func translationError(reason, format string, args ...any) *mcp.Error {
 // reject responds to m with a gateway error that includes the request ID used in logs. The HTTP
 // status is the one that the modern era defines for the code.
 func reject(q *exchange.Request, m *exchange.Message, e *mcp.Error) exchange.Answer {
-	return exchange.Answer{Message: mcp.Failed(m.ID(), withRequestID(q, e)), Status: statusOf(e.Code)}
+	own := *withRequestID(q, e)
+	own.Cause = mcp.CauseOf(e)
+	return exchange.Answer{Message: mcp.Failed(m.ID(), &own), Status: statusOf(e.Code)}
 }
 
 // noTarget responds to a request that the dispatcher rejected. Errors other than *mcp.Error are
@@ -41,6 +45,17 @@ func noTarget(q *exchange.Request, m *exchange.Message, err error) (exchange.Ans
 
 // withRequestID returns e with the request ID used in logs.
 func withRequestID(q *exchange.Request, e *mcp.Error) *mcp.Error { return e.Traced(q.ID) }
+
+// metaRequestID is the member of a tool error's _meta with which an operator can find the call.
+const metaRequestID = "io.github.mcpraft/request_id"
+
+// traceToolError adds the request ID of q to answer if it is a tool error. answer can be nil.
+func traceToolError(q *exchange.Request, answer *mcp.Message) *mcp.Message {
+	if exchange.OutcomeOf(answer, nil).Result != exchange.ToolError {
+		return answer
+	}
+	return answer.WithResultSummary(mcp.WithField(answer.ResultSummary(), mcp.Quote(q.ID), "_meta", metaRequestID))
+}
 
 // statusOf returns the HTTP status of an error code in the modern era, or 200 if the specification
 // defines no status.

@@ -64,7 +64,7 @@ func (c *callLoop) awaitLogin(login exchange.Login) bool {
 func (c *modernCall) respondWithoutLogin(err error) exchange.Answer {
 	login, _ := exchange.LoginOf(err)
 	m, can := c.to.Request(), c.canElicit()
-	answer := c.r.withoutLogin(c.q, c.to, err)
+	answer := traceToolError(c.q, c.r.withoutLogin(c.q, c.to, err))
 	_, continued := mcp.RequestState(m.Params()) // a retry would lose the input that the upstream asked for
 	if login.URL != "" && can.ElicitationURL && mcp.InputResponse(c.m.Params(), loginInput) == nil && !continued && mcp.TakesInput(m.Method()) {
 		ask := mcp.InputRequest{Key: loginInput, Method: mcp.ElicitationCreate, Params: loginElicitation(c.to.Server(), login, rand.Text())}

@@ -43,7 +43,7 @@ type modernCall struct {
 func (c *modernCall) relay() (_ exchange.Answer, err error) {
 	ctx, r, q, m := c.ctx, c.r, c.q, c.m
 	if err := c.loadProfile(); err != nil {
-		return exchange.Answer{}, err
+		return exchange.Answer{}, c.to.Reject(err)
 	}
 	c.prepare()
 	if m.Method() == mcp.ToolsCall && !m.Found && q.Connection == nil { // search results omit a tool's headers
@@ -61,6 +61,7 @@ func (c *modernCall) relay() (_ exchange.Answer, err error) {
 		answer, err = c.retry(ctx, state)
 	} else {
 		answer, err = c.call()
+		answer = traceToolError(c.q, answer)
 	}
 	switch {
 	case err != nil:

@@ -2,6 +2,7 @@ package router
 
 import (
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -37,7 +38,8 @@ func (c *modernCall) suspend(answer *mcp.Message, rounds int) {
 	r, m := c.r, new(*c.m)
 	entry := r.handoffs.Add(handoff.Offer{Key: c.suspensionKey(answer.Result()), User: c.q.Caller.Principal, Bytes: len(m.Bytes()), Ended: func(taken bool) {
 		if m.Continued = taken; !taken {
-			m.Ended(nil, fault.New(fault.OutcomeUnknown, "the client did not send the input for the call"))
+			m.Ended(nil, fault.New(fault.OutcomeUnknown, "the client did not send the input for the call").
+				WithDetail(cause.Detail, cause.Canceled))
 		}
 		r.ended(m)
 	}})

@@ -30,6 +30,7 @@ const DefaultTaskRetention = task.DefaultRetention
 // draftOf returns the task for the tool call m. session is "" for a modern client.
 func (r *Router) draftOf(q *exchange.Request, m *exchange.Message, to *door.Target, session string) *task.Task {
 	request := task.NewRequest(m.Params(), session, &q.Caller)
+	request.ID = q.ID
 	return &task.Task{Task: record.Task{Principal: q.Caller.Principal, Endpoint: q.Alias, Server: to.Server(), Tool: to.Item()}, Request: request}
 }
 
@@ -151,7 +152,7 @@ func (b *backgroundCall) finishTask(lifetime context.Context, answer *mcp.Messag
 	} else if answer != nil {
 		answer = answer.WithID(ownResponse)
 	}
-	b.task.End(lifetime, b.q.Caller.Principal, answer)
+	b.task.End(lifetime, b.q.Caller.Principal, traceToolError(b.q, answer))
 }
 
 // statusOfProgress returns the status message for the params of a progress notification.
@@ -181,6 +182,7 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 		}
 	}
 	q, to := outliving(p.q, p.to)
+	q.ID = cmp.Or(p.Request.ID, q.ID)
 	if !from.Destination.IsZero() {
 		to = r.door.ContinuingAt(to, from.Destination)
 	} else if from.Approval == 0 {

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -129,5 +130,6 @@ func (up *upstream) resumeCall(ctx context.Context, c *Caller, lastEventID strin
 
 func errNotResumable(alias string) error {
 	return fault.New(fault.OutcomeUnknown, "cannot resume the call to upstream %q on another node", alias).
+		WithDetail(cause.Detail, cause.NodeLost).
 		WithHint("the call may have been executed").WithDetail("upstream", alias)
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/stdio"
@@ -198,6 +199,7 @@ func (up *upstream) handshakeFailed(ctx context.Context, k sessionKey, ch *chann
 // childFault returns an error that describes a problem with a process.
 func (up *upstream) childFault(what string) *fault.Error {
 	return fault.New(fault.Unavailable, "the process of upstream %q on node %s %s", up.rec.Alias, up.ups.config.Children.Self, what).
+		WithDetail(cause.Detail, cause.ProcessExited).
 		WithHint("mcpraft upstreams logs %s", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
 }
 

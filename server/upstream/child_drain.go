@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
@@ -137,10 +138,12 @@ func (l *childLink) run(ctx context.Context, out *call) (*mcp.Message, error) {
 	reply, err := out.do(ctx)
 	if timeout := l.drainExpired.Load(); timeout != nil && errors.Is(err, demux.ErrStreamEnded) {
 		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q was replaced, and the call did not finish within %v of the change", alias, *timeout).
+			WithDetail(cause.Detail, cause.ProcessExited).
 			WithHint("the call may have been executed; to give calls more time, run: mcpraft upstreams set %s --failover-timeout 5m", alias).WithDetail("upstream", alias)
 	}
 	if errors.Is(err, demux.ErrStreamEnded) && c.Proc.ExceededMemory() {
 		return nil, fault.New(fault.OutcomeUnknown, "the process of upstream %q ended before it responded: it exceeded its memory_limit", alias).
+			WithDetail(cause.Detail, cause.ProcessExited).
 			WithHint("the call may have been executed; raise memory_limit in upstreams.commands").WithDetail("upstream", alias)
 	}
 	if err != nil && c.Slot.Health.LastResponse() == before {

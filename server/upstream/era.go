@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -220,7 +221,8 @@ func (up *upstream) negotiate(discover func(version mcp.Version) ([]byte, error)
 		}
 		version = other
 	}
-	return nil, fault.New(fault.Unsupported, "upstream %q rejects every protocol version that it advertises", up.rec.Alias)
+	return nil, fault.New(fault.Unsupported, "upstream %q rejects every protocol version that it advertises", up.rec.Alias).
+		WithDetail(cause.Detail, cause.BadResponse)
 }
 
 // eraFromDiscover derives the era from a server/discover result.

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/sse"
@@ -36,38 +37,49 @@ func (up *upstream) toFault(err error) error {
 		return up.withConnectionHint(up.rejectionFault(r, f), r)
 	}
 	if wrong, ok := errors.AsType[*wrongIDError](err); ok {
-		return f(fault.OutcomeUnknown, "upstream %q violated the protocol: %v", alias, wrong).WithDetail(mcp.DetailQuote, "true")
+		return f(fault.OutcomeUnknown, "upstream %q violated the protocol: %v", alias, wrong).
+			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailQuote, "true")
 	}
 	if coded, ok := errors.AsType[*httpclient.CodingError](err); ok {
-		return f(fault.OutcomeUnknown, "upstream %q sent a response compressed as %q, which this gateway does not request or support", alias, coded.Name).WithDetail(mcp.DetailQuote, "true").
+		return f(fault.OutcomeUnknown, "upstream %q sent a response compressed as %q, which this gateway does not request or support", alias, coded.Name).
+			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailQuote, "true").
 			WithHint("configure the server, or the proxy in front of it, to honor Accept-Encoding: identity")
 	}
 	if large, ok := errors.AsType[*membudget.TooLargeError](err); ok {
-		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, large.Limit).WithDetail(mcp.DetailTooLarge, "true")
+		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, large.Limit).
+			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailTooLarge, "true")
 	}
 	if unsent, ok := errors.AsType[*httpclient.NotSentError](err); ok && !errors.Is(err, context.Canceled) {
 		return f(fault.Unreachable, "upstream %q cannot be reached: %s", alias, connectFailureReason(unsent)).
+			WithDetail(cause.Detail, connectCause(unsent)).
 			WithHint("%s", connectFailureHint(unsent, alias)).After(time.Second)
 	}
 	switch {
 	case errors.Is(err, errTimeout):
 		return f(fault.Timeout, "upstream %q did not respond in time", alias)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return f(fault.Timeout, "the call to upstream %q was canceled", alias)
+		return f(fault.Timeout, "the call to upstream %q was canceled", alias).
+			WithDetail(cause.Detail, interruptionCause(err))
 	case errors.Is(err, demux.ErrStreamEnded) && up.stdio():
 		return f(fault.OutcomeUnknown, "the process of upstream %q ended before it responded", alias).
+			WithDetail(cause.Detail, cause.ProcessExited).
 			WithHint("the call may have been executed; see mcpraft upstreams logs %s", alias)
 	case protocolViolation(err) != nil:
-		return f(fault.OutcomeUnknown, "the connection to upstream %q was closed before it responded: %v", alias, protocolViolation(err)).WithDetail(mcp.DetailQuote, "true").
+		return f(fault.OutcomeUnknown, "the connection to upstream %q was closed before it responded: %v", alias, protocolViolation(err)).
+			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailQuote, "true").
 			WithHint("the call may have been executed; the next call reconnects")
 	case errors.Is(err, errNoResponse):
-		return f(fault.OutcomeUnknown, "upstream %q ended its response without a message", alias)
+		return f(fault.OutcomeUnknown, "upstream %q ended its response without a message", alias).
+			WithDetail(cause.Detail, cause.BadResponse)
 	case errors.Is(err, errNotJSONRPC):
-		return f(fault.OutcomeUnknown, "upstream %q did not respond with an MCP message", alias)
+		return f(fault.OutcomeUnknown, "upstream %q did not respond with an MCP message", alias).
+			WithDetail(cause.Detail, cause.BadResponse)
 	case errors.Is(err, sse.ErrTooLarge):
-		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, MaxMessage).WithDetail(mcp.DetailTooLarge, "true")
+		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, MaxMessage).
+			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailTooLarge, "true")
 	default:
 		return f(fault.OutcomeUnknown, "the connection to upstream %q was lost before it responded", alias).
+			WithDetail(cause.Detail, interruptionCause(err)).
 			WithHint("the call may have been executed")
 	}
 }
@@ -79,6 +91,7 @@ func (up *upstream) budgetFault(err error) error {
 		return err
 	}
 	return fault.New(fault.OutcomeUnknown, "not enough memory for the response from upstream %q: %w", up.rec.Alias, err).
+		WithDetail(cause.Detail, cause.Overloaded).
 		WithHint("the call may have been executed").WithDetail("upstream", up.rec.Alias)
 }
 
@@ -178,6 +191,7 @@ func (e *interruptedError) Unwrap() error { return e.error }
 // markInterrupted wraps err if it could otherwise be mistaken for proof that the call was never
 // sent.
 func markInterrupted(ctx context.Context, err error) error {
+	err = attributeCancellation(ctx, err)
 	if err == nil || ctx.Err() == nil || !NeverHad(err) {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -146,5 +147,6 @@ func (c *call) abort(err error) error {
 	c.path.release(context.Background())
 	c.up.limiter.release()
 	return c.up.recordOutcome(fault.New(fault.OutcomeUnknown, "the call was sent to upstream %q, but the gateway cannot wait for the response: %v", c.up.rec.Alias, err).
+		WithDetail(cause.Detail, cause.Overloaded).
 		WithHint("the call may have been executed").WithDetail("upstream", c.up.rec.Alias))
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/outbound"
@@ -74,7 +75,8 @@ func (s *site) readErrorEvent(data []byte, sent *credential) (*mcp.Message, *fau
 		m = mcp.Failed(m.ID(), &e)
 	}
 	alias, reason := s.up.rec.Alias, cmp.Or(s.reasonIn(nil, data, sent), noReason)
-	return m, fault.New(fault.OutcomeUnknown, "upstream %q sent an error event: %s", alias, reason).WithDetail("upstream", alias).WithDetail(mcp.DetailQuote, "true")
+	return m, fault.New(fault.OutcomeUnknown, "upstream %q sent an error event: %s", alias, reason).
+		WithDetail(cause.Detail, cause.BadResponse).WithDetail("upstream", alias).WithDetail(mcp.DetailQuote, "true")
 }
 
 // handleErrorEvent ends a call on whose stream an error event arrived.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -35,6 +36,7 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	case r.status >= 300 && r.status < 400:
 		// The body of a redirect repeats an address that callers need not know.
 		return f(fault.Unreachable, "upstream %q redirects to another URL (HTTP %d)", alias, r.status).
+			WithDetail(cause.Detail, cause.BadResponse).
 			WithHint("an administrator can register the final URL: mcpraft upstreams set %s --url URL", alias)
 	case r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed || r.status == http.StatusGone:
 		e = f(fault.Unreachable, "no MCP server found at the URL of upstream %q (HTTP %d)", alias, r.status).
@@ -49,6 +51,7 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	}
 	reason := r.reason
 	if r.status < 300 { // readRejection did not create r
+		e.WithDetail(cause.Detail, cause.BadResponse)
 		reason = r.text
 		if r.failure != nil {
 			reason = sanitize(r.failure.Err().Message)
@@ -119,6 +122,9 @@ func (up *upstream) credentialFault(r *rejection, f func(fault.Kind, string, ...
 	case r.challenge.Metadata != "":
 		return f(fault.Unreachable, "upstream %q requires an OAuth login, but none is configured (HTTP %d)", alias, r.status).
 			WithHint("an administrator can run: mcpraft upstreams set %s --login personal (an account for each user) or --login shared (one account)", alias)
+	case r.status == http.StatusForbidden && up.era.Load() != nil: // it has accepted other requests
+		return f(fault.Unreachable, "upstream %q denied this request (HTTP %d)", alias, r.status).
+			WithHint("an administrator can check what the server allows; the gateway sends it no credentials")
 	default:
 		return f(fault.Unreachable, "upstream %q requires credentials, but none are configured (HTTP %d)", alias, r.status).
 			WithHint("an administrator can add credentials: mcpraft upstreams set %s --header 'Authorization: Bearer TOKEN'", alias)

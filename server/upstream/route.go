@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -116,6 +117,7 @@ func (up *upstream) routingError(ctx context.Context, err, last error) error {
 	}
 	if notExecuted(err) || fault.Of(err) == fault.Timeout {
 		f := fault.New(fault.Unavailable, "the process of upstream %q did not restart on any node within %v", up.rec.Alias, up.failoverTimeout()).
+			WithDetail(cause.Detail, cause.ProcessExited).
 			WithHint("to see its last output, run: mcpraft upstreams logs %s; to make calls wait longer, set --failover-timeout", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
 		if !up.stdio() {
 			f.Message = fmt.Sprintf("no node that holds the connections to upstream %q could be reached within %v", up.rec.Alias, up.failoverTimeout())

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -61,6 +62,7 @@ func (s *site) send(ctx context.Context, r *httpclient.Request) (*response, erro
 		r = &moved
 	}
 	return nil, fault.New(fault.Unreachable, "upstream %q has a redirect loop", s.up.rec.Alias).
+		WithDetail(cause.Detail, cause.BadResponse).
 		WithHint("register the server's final URL")
 }
 

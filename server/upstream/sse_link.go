@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/sse"
@@ -88,6 +89,7 @@ func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, er
 			l.endpoint, err = s.endpoint(string(e.Data))
 		} else if err == nil && e.Name == errorEvent && len(e.Data) > 0 {
 			err = fault.New(fault.Unreachable, "upstream %q rejected the connection: %s", s.up.rec.Alias, cmp.Or(s.reasonIn(nil, e.Data, l.sent), noReason)).
+				WithDetail(cause.Detail, cause.Connect).
 				WithDetail("upstream", s.up.rec.Alias)
 		}
 		l.metered.Release()
@@ -104,18 +106,22 @@ func (s *site) connectSSE(ctx context.Context, headers *headerSet) (*sseLink, er
 // credentials.
 func (s *site) endpoint(uri string) (*url.URL, error) {
 	if len(uri) > maxEndpoint {
-		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint of more than %d bytes", s.up.rec.Alias, maxEndpoint)
+		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint of more than %d bytes", s.up.rec.Alias, maxEndpoint).
+			WithDetail(cause.Detail, cause.BadResponse)
 	}
 	to, err := s.url.Parse(uri)
 	if err != nil || to.User != nil || to.Host == "" {
-		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint that is not a URL", s.up.rec.Alias)
+		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint that is not a URL", s.up.rec.Alias).
+			WithDetail(cause.Detail, cause.BadResponse)
 	}
 	if s.replaceHostOverride(to); !httpclient.SameOrigin(s.url, to) {
 		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint on another server", s.up.rec.Alias).
+			WithDetail(cause.Detail, cause.BadResponse).
 			WithHint("the endpoint must have the scheme, host and port of the registered URL")
 	}
 	if !s.accountReaches(oauth.IsMessageEndpoint, s.url, to) {
 		return nil, fault.New(fault.Unreachable, "upstream %q sent an endpoint outside the resource of the account's token", s.up.rec.Alias).
+			WithDetail(cause.Detail, cause.BadResponse).
 			WithHint("configure the server to name an endpoint next to the registered URL, such as /crm/messages for /crm/sse")
 	}
 	return to, nil

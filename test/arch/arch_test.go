@@ -26,6 +26,7 @@ var floors = map[string]int{
 	"internal/fault":    -1,
 	"internal/safetext": -1,
 
+	"internal/cause":      0,
 	"internal/confine":    0,
 	"internal/detect":     0,
 	"internal/egress":     0,

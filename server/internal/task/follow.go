@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -91,11 +92,26 @@ func (f *Follower) Follow(ctx context.Context, description []byte) (response *mc
 	return nil, f.lost(err)
 }
 
+// lostCause returns the cause of a call whose task could not be followed.
+func lostCause(reason error) string {
+	if _, fromUpstream := errors.AsType[*mcp.Error](reason); fromUpstream {
+		return cause.BadResponse
+	}
+	if errors.Is(reason, Released{}) {
+		return cause.NodeLost
+	}
+	if code := cause.Of(reason); code != cause.InvalidRequest && code != cause.Internal {
+		return code
+	}
+	return cause.Canceled // its session or the gateway's task has ended
+}
+
 func (f *Follower) lost(reason error) error {
 	if errors.Is(reason, mcp.ErrNodeLost) {
 		return reason
 	}
 	e := fault.New(fault.OutcomeUnknown, "cannot get the result of the task at upstream %q: %v; the tool may have run", f.Alias, reason).
+		WithDetail(cause.Detail, lostCause(reason)).
 		WithHint("check whether it took effect before you retry").WithDetail("upstream", f.Alias)
 	if _, fromUpstream := errors.AsType[*mcp.Error](reason); fromUpstream || fault.As(reason).Details[mcp.DetailQuote] != "" {
 		return e.WithDetail(mcp.DetailQuote, "true")
@@ -124,7 +140,8 @@ func (f *Follower) follow(ctx context.Context, stop context.CancelCauseFunc, des
 		case status == "cancelled":
 			err = errors.New("the upstream canceled it")
 		case status != "input_required" && status != "completed" && status != "failed":
-			err = fault.New(fault.OutcomeUnknown, "it has the unknown status %q", unlessLong(status)).WithDetail(mcp.DetailQuote, "true")
+			err = fault.New(fault.OutcomeUnknown, "it has the unknown status %q", unlessLong(status)).
+				WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailQuote, "true")
 		case !f.Modern:
 			return f.legacyResult(ctx)
 		case status == "input_required":

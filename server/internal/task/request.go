@@ -23,6 +23,8 @@ type Request struct {
 
 	Abridged []string           `cbor:"5,keyasint,omitempty"` // see Unknown
 	Creators []record.Principal `cbor:"6,keyasint,omitempty"` // of the API token; a block of any of them ends the task
+
+	ID string `cbor:"7,keyasint,omitempty"` // the request ID, which identifies the call in the audit log
 }
 
 // NewRequest returns the Request for a tool call. Arguments that are too large are abridged instead of

@@ -92,6 +92,18 @@ func (t *Tasks) openState(id record.TaskID, sealed []byte) (s State, err error) 
 	return s, err
 }
 
+// AwaitedApproval returns the approval that a stored task waits for, or 0. open is Keys.Open.
+func AwaitedApproval(t *record.Task, open func(purpose string, aad, sealed []byte) ([]byte, error)) record.ApprovalID {
+	if !t.Status.Active() || t.State == nil {
+		return 0
+	}
+	var s State
+	if plain, err := open(record.PurposeTask, []byte(t.ID.String()), t.State); err != nil || record.Unmarshal(plain, &s) != nil {
+		return 0 // the client's poll reports the error
+	}
+	return s.Checkpoint.Approval
+}
+
 // errUnchanged ends an update without a commit.
 var errUnchanged = errors.New("the task is unchanged")
 

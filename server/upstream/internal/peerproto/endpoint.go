@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
@@ -60,6 +61,7 @@ func Handle[Q, A any](e *Endpoint, op uint16, h func(context.Context, peer.From,
 		reply, err := e.encodeBody(ctx, from.Node, a)
 		if err != nil { // the operation has run, regardless of the kind of error
 			return nil, fault.New(fault.OutcomeUnknown, "no response from node %s, which holds the upstream: %w", e.self, err).
+				WithDetail(cause.Detail, cause.NodeLost).
 				WithHint("the call may have been executed").WithDetail(DetailNode, e.self)
 		}
 		return reply, nil
@@ -95,11 +97,13 @@ func forwardingError(node string, err error) error {
 	}
 	switch fault.Of(err) {
 	case fault.Unreachable:
-		f := fault.New(fault.Unreachable, "node %s, which holds the upstream, cannot be reached", node).WithDetail(DetailNode, node).After(time.Second)
+		f := fault.New(fault.Unreachable, "node %s, which holds the upstream, cannot be reached", node).
+			WithDetail(cause.Detail, cause.NodeLost).WithDetail(DetailNode, node).After(time.Second)
 		f.Cause = err
 		return f
 	case fault.OutcomeUnknown:
 		f := fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, was lost during the call", node).
+			WithDetail(cause.Detail, cause.NodeLost).
 			WithHint("the call may have been executed").WithDetail(DetailNode, node)
 		f.Cause = err
 		return f

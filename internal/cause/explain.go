@@ -1,0 +1,130 @@
+package cause
+
+import (
+	"cmp"
+	"strconv"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// A Call holds what an audit event records about a call. Any field can be empty.
+type Call struct {
+	Outcome, Reason, Denial, Cause string
+	UpstreamStatus                 int
+
+	Action, Kind, Server, Node string
+	User, Resource             string // quoted for a shell
+	Limit, Guardrail, Approval string // what stopped the call
+}
+
+// Code returns the cause of c. For an event without a cause, it returns the closest match for the reason.
+func (c *Call) Code() string {
+	_, err := strconv.Atoi(c.Reason)
+	isRPC := err == nil
+	switch {
+	case c.Cause != "", c.Outcome == "ok", c.Outcome == "began":
+		return c.Cause
+	case c.Denial != "":
+		return Denied
+	case c.Outcome == "tool_error":
+		return ToolError
+	case c.Outcome == "failed" && isRPC:
+		return RPCError
+	case c.Outcome == "failed":
+		return HTTPStatus
+	case isRPC:
+		return InvalidRequest
+	default:
+		return ofKind(fault.Parse(c.Reason))
+	}
+}
+
+// Status returns the words with which the CLI and the console label c.
+func (c *Call) Status() string {
+	switch code := c.Code(); {
+	case code == Denied, code == Canceled:
+		return code
+	case c.Outcome == "began":
+		return "no result"
+	case c.Outcome == "lost":
+		return "may have run"
+	case c.Outcome == "refused":
+		return "not sent"
+	case c.Outcome == "tool_error":
+		return "tool error"
+	default:
+		return c.Outcome
+	}
+}
+
+// Explain returns why c failed, and what an operator can do. Both are empty if c succeeded.
+func (c *Call) Explain() (sentence, next string) {
+	t := c.text()
+	return c.fill(t.sentence, cmp.Or(statusSteps[c.httpFailure()], t.next))
+}
+
+// ExplainToCaller is like Explain, but returns what the caller can do.
+func (c *Call) ExplainToCaller() (sentence, next string) {
+	t := c.text()
+	return c.fill(t.sentence, t.own)
+}
+
+// httpFailure returns the upstream's HTTP status if that is why c failed, and otherwise 0.
+func (c *Call) httpFailure() int {
+	if c.Cause != HTTPStatus {
+		return 0
+	}
+	return c.UpstreamStatus
+}
+
+func (c *Call) text() text {
+	switch code := c.Code(); {
+	case c.Outcome == "ok":
+		return text{}
+	case c.Outcome == "began":
+		return noResult
+	case code == Denied && c.Denial == "" && c.Guardrail != "":
+		return withheld
+	case code == Denied:
+		return cmp.Or(denials[c.Denial], table[Denied])
+	case c.Cause == "" && code != ToolError && code != RPCError: // the code is only a guess
+		return unrecorded
+	default:
+		return cmp.Or(table[code], unrecorded)
+	}
+}
+
+func (c *Call) fill(sentence, next string) (string, string) {
+	if sentence == "" {
+		return "", ""
+	}
+	if c.Outcome == "lost" {
+		next = mayHaveRun + next
+	}
+	if rest, ok := strings.CutPrefix(sentence, "{server}"); ok && c.Server == "" {
+		sentence = "The server" + rest
+	}
+	r := strings.NewReplacer(
+		"{server}", cmp.Or(c.Server, "the server"),
+		"{alias}", cmp.Or(c.Server, "SERVER"),
+		"{node}", c.Node,
+		"{kind}", cmp.Or(c.Kind, "item"),
+		"{status}", strconv.Itoa(c.UpstreamStatus),
+		"{reason}", c.Reason,
+		"{action}", c.Action,
+		"{resource}", c.Resource,
+		"{user}", c.User,
+		"{limit}", named("Rate limit ", c.Limit, "A rate limit"),
+		"{guardrail}", named("Guardrail ", c.Guardrail, "A guardrail"),
+		"{approval}", named("show ", c.Approval, "ls"),
+	)
+	return r.Replace(sentence), r.Replace(next)
+}
+
+func named(prefix, name, otherwise string) string {
+	if name == "" {
+		return otherwise
+	}
+	return prefix + name
+}

@@ -1,0 +1,13 @@
+package adminapi
+
+// A CallSummary explains the audit event of a tool call, prompt request or resource read. It is derived
+// from the event when the event is read.
+type CallSummary struct {
+	Name     string `json:"name"`                // SERVER__NAME, the URI of a resource, or an unknown name as it was sent
+	Server   string `json:"server,omitempty"`    // empty if the name was not resolved
+	Node     string `json:"node,omitempty"`      // the node that recorded the event
+	Status   string `json:"status"`              // ok, denied, not sent, failed, tool error, may have run, canceled or no result
+	Cause    string `json:"cause,omitempty"`     // AuditDetails.Cause, or the closest match for an older event
+	Summary  string `json:"summary,omitempty"`   // why the call failed
+	NextStep string `json:"next_step,omitempty"` // can end with a command, after "run: "
+}

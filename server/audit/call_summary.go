@@ -1,0 +1,51 @@
+package audit
+
+import (
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/shell"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+func isCall(action string) bool {
+	return action == record.MayCallTools || action == record.MayGetPrompts || action == record.MayReadResources
+}
+
+// Summarize sets row.Call if row is the event of a call.
+func Summarize(row *adminapi.AuditRow) {
+	if !isCall(row.Action) {
+		return
+	}
+	c, name := callOf(row)
+	row.Call = &adminapi.CallSummary{Name: name, Server: c.Server, Node: c.Node, Status: c.Status(), Cause: c.Code()}
+	row.Call.Summary, row.Call.NextStep = c.Explain()
+}
+
+func outcomeOf(d *adminapi.AuditDetails) *cause.Call {
+	return &cause.Call{Outcome: d.Outcome, Reason: d.Reason, Denial: d.Denial, Cause: d.Cause, UpstreamStatus: d.UpstreamStatus}
+}
+
+// callOf returns the facts that explain a call, and the name of its tool, prompt or resource.
+func callOf(row *adminapi.AuditRow) (c *cause.Call, name string) {
+	d := &row.Details
+	c = outcomeOf(d)
+	c.Action, c.Kind, c.Node = row.Action, row.ResourceType, nodeOf(positionOf(row).Chain)
+	c.User, c.Resource = shell.Quote(row.User), shell.Quote(row.ResourceType+"/"+row.ResourceID)
+	c.Limit, c.Approval = d.Rule, d.Approval
+	for _, g := range d.Guardrails {
+		if !g.Observed && (g.Action == record.ActionBlock || g.Action == "error") {
+			c.Guardrail = g.Guardrail // the last one ended the inspection
+		}
+	}
+	server, item, resolved := strings.Cut(row.ResourceID, "/")
+	if !resolved || record.ValidAlias(server) != nil {
+		return c, row.ResourceID
+	}
+	c.Server = server
+	if row.ResourceType == string(record.PatternResource) {
+		return c, item
+	}
+	return c, server + "__" + item
+}

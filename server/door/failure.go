@@ -1,0 +1,77 @@
+package door
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// A failure is an upstream's response, or an error that quotes it, after the guardrails. Its text is
+// extracted only if an audit rule asks for it.
+type failure struct {
+	door   *Door
+	server string
+	by     upstream.Caller
+	answer *mcp.Message
+	err    error
+}
+
+// recordFailure offers the checked outcome of t's request to the audit log.
+func (d *Door) recordFailure(t *Target, answer *mcp.Message, err error) {
+	t.of.Failure = nil
+	if t.call.relayed && t.of.Outcome.Result != exchange.OK {
+		t.of.Failure = &failure{d, t.server, t.call.by, answer, err}
+	}
+}
+
+// secretsWait limits the wait for an upstream's token, which may have to be refreshed.
+const secretsWait = time.Second
+
+// Text implements exchange.Failure. Servers often repeat the credential that they reject.
+func (f *failure) Text() string {
+	if f.door.secrets == nil {
+		return f.message()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), secretsWait)
+	defer cancel()
+	secrets := f.door.secrets(ctx, f.server, f.by)
+	if ctx.Err() != nil {
+		return ""
+	}
+	return redact.Sent("", secrets...).Replace(f.message())
+}
+
+func (f *failure) message() string {
+	if f.err != nil {
+		_, quote, _ := strings.Cut(fault.As(f.err).Message, ": ")
+		return quote
+	}
+	if e := f.answer.Err(); e != nil {
+		return e.Message
+	}
+	for block := range strictjson.Elements(mcp.Field(f.answer.Result(), "content")) {
+		if text, _ := mcp.Text(mcp.Field(block, "text")); text != "" {
+			return text
+		}
+	}
+	return ""
+}
+
+// withhold records that the client receives replacement, because a guardrail blocked the response.
+func (t *Target) withhold(replacement *mcp.Message) *mcp.Message {
+	if t.of != nil {
+		if t.of.Outcome.Result == exchange.OK {
+			t.of.Outcome = exchange.OutcomeOf(replacement, nil)
+		}
+		t.of.Outcome.Cause = cause.Denied
+	}
+	return replacement
+}

@@ -1,0 +1,48 @@
+package exchange
+
+import (
+	"cmp"
+	"errors"
+	"strconv"
+
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// A Failure is what an upstream said about a request that failed.
+type Failure interface {
+	// Text returns the message after the guardrails, and without the upstream's credentials.
+	Text() string
+}
+
+// IsDenial reports whether a policy stopped the request or withheld its result.
+func (o Outcome) IsDenial() bool { return o.Denial != NotDenied || o.Cause == cause.Denied }
+
+// IsError reports whether the request failed because of a server or the gateway. Denials, invalid
+// requests, missing logins and cancellations are not errors. Every count of errors uses this definition.
+func (o Outcome) IsError() bool {
+	return o.Result != OK && !o.IsDenial() && (o.Cause == "" || cause.IsError(o.Cause))
+}
+
+// explain adds the cause to the outcome of a request that failed with answer or err.
+func (o *Outcome) explain(answer *mcp.Message, err error) {
+	var status string
+	if f, ok := errors.AsType[*fault.Error](err); ok {
+		status, o.Rule = f.Details[mcp.DetailUpstreamStatus], f.Details[cause.DetailRule]
+	}
+	switch {
+	case o.Denial != NotDenied:
+		o.Cause = cause.Denied
+	case err != nil:
+		o.Cause = mcp.CauseOf(err)
+	case o.Result == ToolError:
+		o.Cause = cause.ToolError
+	default:
+		o.Cause = cmp.Or(answer.Err().Cause, cause.RPCError)
+		status, _ = mcp.Text(mcp.Field(answer.Err().Data, "details", mcp.DetailUpstreamStatus))
+	}
+	if code, _ := strconv.Atoi(status); code >= 100 && code <= 999 {
+		o.UpstreamStatus = code
+	}
+}

@@ -1,0 +1,67 @@
+package upstream
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"maps"
+	"net"
+
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/outbound"
+	"github.com/mcpraft/mcpraft/server/mcp"
+)
+
+// connectCause returns the cause of a failure to connect.
+func connectCause(err error) string {
+	if _, ok := errors.AsType[*outbound.RefusedAddressError](err); ok {
+		return cause.AddressBlocked
+	}
+	if _, ok := errors.AsType[*net.DNSError](err); ok {
+		return cause.DNS
+	}
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, plaintext := errors.AsType[tls.RecordHeaderError](err)
+	if untrusted || plaintext || isTLSAlert(err) {
+		return cause.TLS
+	}
+	return cause.Connect
+}
+
+// isTLSAlert reports whether the server ended the connection with an alert. With TLS 1.3, the rejection
+// of a client certificate arrives only after the request was written.
+func isTLSAlert(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error"
+}
+
+// interruptionCause returns the cause of a call that ended after it was sent, without a response.
+func interruptionCause(err error) string {
+	switch {
+	case errors.Is(err, context.Canceled):
+		return cause.Canceled
+	case errors.Is(err, context.DeadlineExceeded):
+		return cause.Timeout
+	case isTLSAlert(err):
+		return cause.TLS
+	default:
+		return cause.ConnectionLost
+	}
+}
+
+// attributeCancellation corrects the cause of a call that failed because ctx was canceled. The transports
+// see only a connection that closes.
+func attributeCancellation(ctx context.Context, err error) error {
+	f, ok := errors.AsType[*fault.Error](err)
+	if !ok || !errors.Is(ctx.Err(), context.Canceled) || NeverHad(err) || errors.Is(context.Cause(ctx), f) {
+		return err
+	}
+	code := cause.Canceled
+	if handedOver(ctx) || errors.Is(context.Cause(ctx), mcp.ErrNodeLost) {
+		code = cause.NodeLost
+	}
+	own := *f // f can be shared with other calls
+	own.Details = maps.Clone(f.Details)
+	return own.WithDetail(cause.Detail, code)
+}
