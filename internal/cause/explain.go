@@ -72,7 +72,7 @@ func (c *Call) ExplainToCaller() (sentence, next string) {
 
 // httpFailure returns the upstream's HTTP status if that is why c failed, and otherwise 0.
 func (c *Call) httpFailure() int {
-	if c.Cause != HTTPStatus {
+	if c.Cause != HTTPStatus && c.Cause != ToolError {
 		return 0
 	}
 	return c.UpstreamStatus
@@ -88,6 +88,8 @@ func (c *Call) text() text {
 		return withheld
 	case code == Denied:
 		return cmp.Or(denials[c.Denial], table[Denied])
+	case c.httpFailure() != 0:
+		return table[HTTPStatus]
 	case c.Cause == "" && code != ToolError && code != RPCError: // the code is only a guess
 		return unrecorded
 	default:

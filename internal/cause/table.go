@@ -53,7 +53,7 @@ var table = map[string]text{
 	},
 	TLS: {
 		"The TLS handshake with {server} failed",
-		"Check the server's certificate, and that its port uses TLS. For the reason, " + showServer,
+		"Check the server's certificate, and that its port uses TLS. For the reason, run: mcpraft upstreams test {alias}",
 		askAdministrator,
 	},
 	Unavailable: {
@@ -116,7 +116,7 @@ var denials = map[string]text{
 	"scope":      {"The token lacks a required scope", "The user must sign in again, and grant the scope that the client requests.", "Sign in again from your client."},
 	"hidden":     {"The {kind} is hidden, or its definition is not approved", "To see what the server withholds, " + showServer, askAdministrator},
 	"rate_limit": {"{limit} was exceeded", "Wait, or raise the limit. To see the limits, run: mcpraft limits ls", "Wait before you try again."},
-	"block":      {"The user or client is blocked", "To see the blocks, run: mcpraft auth blocks", askAdministrator},
+	"block":      {"The user or client is blocked", "To see the blocks, run: mcpraft auth export", askAdministrator},
 	"token":      {"The token was rejected", "The user must sign in again, or use a new API token.", "Sign in again from your client."},
 	"guardrail":  {"{guardrail} blocked the call", "To review the guardrails, run: mcpraft guardrails ls", "Change the request, or ask an administrator."},
 	"approval":   {"The call was not approved", "The approval was pending, denied or expired. For its state, run: mcpraft approvals {approval}", "Repeat the call after it is approved."},

@@ -234,6 +234,7 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"rules.level":     {title: "Level", enum: "calls everything none", def: "calls", help: "Record calls (the default), also lists and notifications, or only denials."},
 		"rules.arguments": {title: "Arguments", enum: "names none hashed plain", def: "names", help: "Record the argument names (the default), nothing, hashed values, or plain values."},
 		"rules.fields":    {title: "Recorded arguments", help: "With plain values, the arguments to record; empty means all."},
+		"rules.errors":    {title: "Error messages", enum: "text", help: "With text, record the server's message when a call fails. It can contain arguments and personal data."},
 		"rules.before":    {title: "Record before the call", help: "Write the event to disk before sending the call."},
 		"keep_for":        {title: "Retention", def: "90d", help: "From 1h to ten years; the default is 90 days."},
 		"keep_bytes":      {title: "Size limit in bytes", def: int64(10 << 30), help: "For each node, at least 64 MiB; the default is 10 GiB."},

@@ -51,6 +51,7 @@ type mentions struct {
 var (
 	principalType = reflect.TypeFor[adminapi.Principal]()
 	approvalType  = reflect.TypeFor[adminapi.Approval]()
+	useType       = reflect.TypeFor[adminapi.UseNumbers]()
 )
 
 func (m *mentions) walk(v reflect.Value, visible bool) {
@@ -91,7 +92,7 @@ func (m *mentions) walkStruct(v reflect.Value, visible bool) {
 		case !field.IsExported():
 		case value.Kind() == reflect.String && (field.Name == "Client" || field.Name == "ClientID"):
 			m.clients[value.String()] = true
-		case value.Kind() == reflect.String && field.Name == "By":
+		case value.Kind() == reflect.String && (field.Name == "By" || v.Type() == useType):
 			issuer, subject, _ := strings.Cut(value.String(), "#")
 			m.add(record.Principal{Issuer: issuer, Subject: subject}, visible)
 		default:

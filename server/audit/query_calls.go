@@ -103,21 +103,20 @@ func (o openCalls) supersede(later *adminapi.AuditRow, replaced map[string]bool)
 // node, and need not match the filter of the page.
 func (r *Reader) dropSuperseded(ctx context.Context, view *fsm.View, users []string, page *Answer) error {
 	open, replaced := openCallsIn(page), make(map[string]bool)
+	defer func() { page.Rows = slices.DeleteFunc(page.Rows, func(f Found) bool { return replaced[f.Row.ID] }) }()
 	start, searched := time.Now(), int64(0)
-	for _, window := range resultWindows {
+	for i, window := range resultWindows {
 		if len(open) == 0 || searched > time.Now().UnixMicro() {
 			break
 		}
 		ids, first, last := open.span()
-		q := Query{Oldest: true, Limit: MaxFound, Filter: Filter{Users: users, IDs: ids, Since: max(first, searched), Until: last + window.Microseconds()}}
-		if q.Filter.Until <= searched {
-			continue
-		}
-		if searched != 0 && time.Since(start) > extraSearchTime {
-			page.Missing = append(page.Missing, "calls without a result may have ended after "+time.UnixMicro(searched).UTC().Format(time.RFC3339))
-			break
-		}
-		for more := true; more && len(open) > 0; more = q.After != nil {
+		searched = max(searched, first)
+		q := Query{Oldest: true, Limit: MaxFound, Filter: Filter{Users: users, IDs: ids, Since: searched, Until: last + window.Microseconds()}}
+		for len(open) > 0 && searched < q.Filter.Until {
+			if nearDeadline(ctx) || i > 0 && time.Since(start) > extraSearchTime {
+				page.Missing = append(page.Missing, "calls without a result may have ended after "+time.UnixMicro(searched).UTC().Format(time.RFC3339))
+				return nil
+			}
 			later, err := r.Find(ctx, view, &q)
 			if err != nil {
 				return err
@@ -125,12 +124,19 @@ func (r *Reader) dropSuperseded(ctx context.Context, view *fsm.View, users []str
 			for i := range later.Rows {
 				open.supersede(&later.Rows[i].Row, replaced)
 			}
-			q.After, page.Missing = later.Reached, append(page.Missing, later.Missing...)
+			page.Missing = append(page.Missing, later.Missing...)
+			if q.After, searched = later.Reached, q.Filter.Until; q.After != nil {
+				searched = q.After.Time
+			}
 		}
-		searched = q.Filter.Until
 	}
-	page.Rows = slices.DeleteFunc(page.Rows, func(f Found) bool { return replaced[f.Row.ID] })
 	return nil
+}
+
+// nearDeadline reports whether other nodes would have too little time for another search.
+func nearDeadline(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ok && time.Until(deadline) < extraSearchTime/2
 }
 
 // OmittedCalls describes the calls that the current audit settings do not record.

@@ -145,6 +145,7 @@ test('summary returns the first paragraph and marks omitted text', () => {
 
 test('formats distinguish zero from no data', () => {
 	assert.deepEqual([number(0), number(undefined), number(1234.5), bytes(1536), bytes(null), latency(1500), span(90_000), duration('1h0m0s')], ['0', '–', '1,235', '1.5 KiB', '–', '1.5 s', '1 min', '1h']);
+	assert.deepEqual(['2160h0m0s', '24h0m0s', '49h0m0s'].map(duration), ['90d', '24h', '49h']);
 });
 
 test('command quotes words and omits empty words', () => {

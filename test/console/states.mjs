@@ -6,7 +6,7 @@ const { token } = ready();
 const { others: [here] } = await roles();
 const rest = ready().nodes.filter((n) => n.id !== here.id);
 const emptyLists = ['overview', 'servers', 'virtual', 'tools', 'sessions', 'access/grants', 'access/tokens', 'access/blocks', 'access/firewall', 'credentials', 'credentials/connections', 'limits', 'guardrails', 'approvals', 'tasks'];
-const pages = [...emptyLists, 'audit', 'access/roles', 'cluster', 'backups', 'settings', 'servers/demo', 'servers/demo/add', 'approvals/a-1', `cluster/${here.id}`];
+const pages = [...emptyLists, 'audit', 'calls', 'access/roles', 'cluster', 'backups', 'settings', 'servers/demo', 'servers/demo/add', 'approvals/a-1', `cluster/${here.id}`];
 const dataRoutes = /\/v1\/(?!me\b|kinds\b)|\/mcp$/;
 
 /** everywhere opens each page, waits for the state, and inspects the page. @param {import('./harness.mjs').Page} page @param {string} state @param {(name: string) => import('playwright-core').Locator} expected */
@@ -54,7 +54,7 @@ await page.getByText('none of your roles').waitFor();
 await inspect(page, 'no-role');
 await shell(await code(page));
 await page.getByRole('navigation', { name: 'Main' }).waitFor();
-await everywhere(page, 'viewer', (name) => (name === 'audit' ? page.getByText('Permission required') : page.locator('main h1')));
+await everywhere(page, 'viewer', (name) => (['audit', 'calls'].includes(name) ? page.getByText('Permission required') : page.locator('main h1')));
 for (const name of pages) {
 	await go(page, `#/${name}`);
 	await loaded(page);

@@ -20,7 +20,6 @@ await signIn(page, token);
 await row(second).filter({ hasText: new RegExp(`Working.*demo__slow.*agent.*${node.id}`) }).waitFor();
 await inspect(page, 'tasks');
 await page.getByLabel('Server', { exact: true }).fill('crm');
-await click(page, 'Apply filters');
 await page.getByText('No tasks match').waitFor();
 
 step('cancel a task on its page');

@@ -61,6 +61,11 @@ func TestGuardrailsInABrowser(t *testing.T) {
 	inBrowser(t, "guardrails.mjs", "--config", config)
 }
 
+// TestCallsInABrowser follows each count to its calls, and runs the commands that the next steps name.
+func TestCallsInABrowser(t *testing.T) {
+	inBrowser(t, "calls.mjs")
+}
+
 // TestTasksInABrowser lists, filters and cancels tasks.
 func TestTasksInABrowser(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "more.yaml")

@@ -18,6 +18,9 @@ var taskTimes = regexp.MustCompile(`,"createdAt":"[^"]+","lastUpdatedAt":"[^"]+"
 // requestID matches the request ID in the error of a failed task.
 var requestID = regexp.MustCompile(`"request_id":"[^"]+",`)
 
+// toolErrorID matches the request ID in a tool error, and its _meta if that has no other member.
+var toolErrorID = regexp.MustCompile(strings.ReplaceAll(`,"_meta":\{ID\}|"_meta":\{ID\},|,ID|ID,`, "ID", `"io.github.mcpraft/request_id":"[^"]*"`))
+
 // withPlaceholders returns text as a transcript shows it. s.mu must be held.
 func (s *stage) withPlaceholders(text string) string {
 	if s.issued == nil {
@@ -30,6 +33,7 @@ func (s *stage) withPlaceholders(text string) string {
 		})
 	}
 	text = requestID.ReplaceAllString(text, "")
+	text = toolErrorID.ReplaceAllString(text, "")
 	if s.shows["whole messages"] {
 		return text
 	}

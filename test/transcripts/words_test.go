@@ -150,6 +150,7 @@ func inTenths(data []byte) []byte {
 }
 
 func writeResult(result []byte) string {
+	result = toolErrorID.ReplaceAll(result, nil)
 	text := mcp.Field(mcp.WithoutField(result, "isError"), "content")
 	quoted := bytes.TrimSuffix(bytes.TrimPrefix(text, []byte(`[{"type":"text","text":`)), []byte(`}]`))
 	if !json.Valid(quoted) {

@@ -46,7 +46,7 @@ function Console({ user }) {
 	useEffect(() => { // keyboard users continue in the new page
 		if (location === first.current) return;
 		first.current = '';
-		if (!document.querySelector('dialog[open]')) main.current?.focus({ preventScroll: true });
+		if (!document.querySelector('dialog[open], .filters :is(input, select):focus')) main.current?.focus({ preventScroll: true });
 		scrollTo(0, 0);
 	}, [location]);
 	if (!readable.length && !allowed) return complete ? html`<${NoRole} user=${user} />` : html`<${Solo} title="Loading"><${Loading} /><//>`;
@@ -55,7 +55,7 @@ function Console({ user }) {
 		<${Sidebar} user=${user} pages=${readable} current=${page} />
 		<div class="sheet"><${TopBar} user=${user} current=${page} />
 			<main id="content" tabindex="-1" ref=${main} class=${stale ? 'stale' : ''}><${OutageBanner} />
-				${allowed ? html`<${ErrorBoundary} key=${name + (path.length ? '/' : '')}><${LazyPage} page=${page} path=${path} /><//>`
+				${allowed ? html`<${ErrorBoundary} key=${name + (path.length % 2 ? '/' : '')}><${LazyPage} page=${page} path=${path} /><//>`
 					: page ? html`<${Page} title=${page.title}><${Card}><${PermissionRequired} operation=${page.needs[0]} /><//><//>`
 					: complete && html`<${Page} title="Page not found"><${Card}><${Empty} icon="search" title="This page does not exist">Check the URL, or select a page in the navigation.<//><//><//>`}
 			</main>

@@ -75,7 +75,7 @@ func (t *Tasks) create(ctx context.Context, draft *Task, within time.Duration) e
 	draft.Retention, draft.Resumable = cmp.Or(draft.Retention, uint64(t.c.Retention.Milliseconds())), draft.resumable()
 	command := &fsm.CreateTask{Task: draft.Task, Within: uint64(min(within, record.MaxTaskPeriod).Milliseconds())}
 	if t.c.Node.Meta().ClusterVersion < fsm.CallRequestsSince {
-		draft.Request.Abridged, draft.Request.Creators = nil, nil
+		draft.Request.Abridged, draft.Request.Creators, draft.Request.ID = nil, nil, ""
 	}
 	request, err := record.Marshal(&draft.Request)
 	if err == nil {

@@ -67,6 +67,10 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 		});
 	};
 	const fields = (/** @type {boolean} */ advanced) => html`<${Fields} schema=${schema} values=${values} form=${{ errors, editing: !!old }} only=${(key) => isAdvanced(key) === advanced} onChange=${setValues} />`;
+	const applyPreset = (/** @type {{name: string, values: any}} */ preset) => {
+		if (!name || definition.presets.some((p) => p.name === name)) setName(preset.name);
+		setValues(preset.values);
+	};
 	const cannotSave = `Cannot save the ${noun}.`;
 	return html`<${Dialog} style="drawer" title=${old ? `Edit ${noun} ${oldName}`.trim() : `${verb} ${noun}`}>
 		<div class="panes">
@@ -74,6 +78,8 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 				${invalidCount ? html`<${Banner} tone="bad" role="alert" title=${cannotSave}>Fix ${plural(invalidCount, 'field')}.<//>`
 					: saving.error && html`<${ErrorBanner} title=${cannotSave} error=${saving.error}>
 						${old && saving.error.code === 'precondition_failed' && html`<button type="button" class="link" onClick=${reload}>Reload</button>`}<//>`}
+				${!old && definition.presets && html`<fieldset class="field"><legend>Start from a preset</legend><div class="row wrap">
+					${definition.presets.map((preset) => html`<button type="button" class="btn" onClick=${() => applyPreset(preset)}>${preset.label}</button>`)}</div></fieldset>`}
 				${named && !old && html`<${Field} label="Name" error=${errors.name} help=${definition.nameHelp ?? 'Use lowercase letters, digits and hyphens. You cannot change the name later.'}>
 					${(attributes) => html`<${Input} ...${attributes} name="name" value=${name} onChange=${setName} />`}<//>`}
 				${fields(false)}

@@ -10,13 +10,7 @@ const actionsOf = (/** @type {any} */ v) => ['block', ...({ detect: ['redact'], 
 
 /** @type {Record<string, import('./spec.js').Property>} */
 const fields = {
-	description: {},
-
-	on: { section: 'Scope', mandatory: true },
-	except: {},
-	who: {},
-	when: {},
-
+	on: { mandatory: true },
 	check: {
 		section: 'Check', title: 'Type', type: 'string', mandatory: true, enum: ['none', 'detect', 'size', 'webhook', 'authzen', 'taint'],
 		labels: { none: 'None: act on every call in scope', detect: 'Detect secrets, personal data or patterns', size: 'Limit the size', webhook: 'Call a webhook', authzen: 'Call an AuthZEN endpoint', taint: 'None: taint the caller' },
@@ -30,9 +24,6 @@ const fields = {
 	qualified_ids: { when: uses('authzen') },
 	may_change: { when: uses('webhook') },
 	timeout: { when: external },
-	in: { when: (v) => uses('detect', 'size', 'webhook')(v) && v.action !== 'approve' && !(v.check === 'size' && v.action === 'truncate'), description: 'The default is both for a webhook, and results otherwise.' },
-	on_error: { when: uses('detect', 'webhook', 'authzen'), default: 'block', description: '' },
-
 	action: {
 		section: 'Action', title: 'On a match', description: '', when: (v) => v.check !== 'taint', vary: (v) => ({ enum: actionsOf(v), mandatory: !external(v), default: external(v) ? 'block' : undefined }),
 		labels: { block: ['Block', 'Deny the call or withhold its result.'], redact: ['Redact', 'Replace each match.'], truncate: ['Truncate', 'Shorten the result.'], approve: ['Require approval', 'Hold the call until a person decides.'] },
@@ -40,6 +31,9 @@ const fields = {
 	taint: { section: 'Action', when: uses('taint'), mandatory: true, placeholder: 'untrusted' },
 	for: { when: uses('taint') },
 	observe: {},
+	in: { when: (v) => uses('detect', 'size', 'webhook')(v) && v.action !== 'approve' && !(v.check === 'size' && v.action === 'truncate'), description: 'The default is both for a webhook, and results otherwise.' },
+	on_error: { when: uses('detect', 'webhook', 'authzen'), default: 'block', description: '' },
+
 
 	by: { section: 'Approval', when: approves, default: 'others', description: '', widget: 'segments', labels: { others: 'Other people', self: 'The requester' } },
 	approvals: { when: (v) => approves(v) && v.by !== 'self' },
@@ -50,7 +44,18 @@ const fields = {
 	notify_credential: { when: approves },
 	notify_format: { when: notifies, default: 'webhook', description: '' },
 	notify_arguments: { when: notifies },
+	except: { section: 'Exceptions and conditions' },
+	who: {},
+	when: {},
+	description: {},
 };
+
+const presets = [
+	{ label: 'Redact secrets', name: 'redact-secrets', values: { on: ['*'], check: 'detect', detect: ['secrets'], action: 'redact' } },
+	{ label: 'Block card numbers', name: 'block-cards', values: { on: ['*'], check: 'detect', detect: ['card'], in: 'arguments', action: 'block' } },
+	{ label: 'Confirm destructive tools', name: 'confirm-destructive', values: { on: ['*'], check: 'none', when: 'tool.destructive', action: 'approve', by: 'self' } },
+	{ label: 'Truncate large results', name: 'truncate-results', values: { on: ['*'], check: 'size', max_size: '64KiB', action: 'truncate' } },
+];
 
 /** @param {import('./spec.js').Draft} draft */
 const withoutCheck = ({ spec: { check, ...spec }, ...draft }) => ({ ...draft, spec });
@@ -58,6 +63,7 @@ const withoutCheck = ({ spec: { check, ...spec }, ...draft }) => ({ ...draft, sp
 /** guardrail extends the generic definition of the kind. @param {import('./spec.js').Definition} generic @returns {import('./spec.js').Definition} */
 export const guardrail = (generic) => ({
 	initial: { check: 'detect' },
+	presets,
 	fields: () => fields,
 	load: (name) => generic.load(name).then((stored) => ({ ...stored, check: checkOf(stored) })),
 	save: (draft) => generic.save(withoutCheck(draft)),

@@ -120,6 +120,7 @@ export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
  * @typedef {object} Definition
  * @property {string} [nameHelp]
  * @property {any} [initial] the values for a new object
+ * @property {{label: string, name: string, values: any}[]} [presets] complete values that a new object can start from
  * @property {(old: any) => Record<string, Property> | Promise<Record<string, Property>>} [fields] orders, extends and adds properties
  * @property {string} [advanced] if set, describes a collapsed section with the other properties
  * @property {(old: any) => string[]} [omit] properties that the form does not show

@@ -33,8 +33,12 @@ export function span(ms) {
 	return `${Math.round(s / 86400)} d`;
 }
 
-/** duration removes the zero units from a duration of the API: 1h0m0s becomes 1h. @param {string} text */
-export const duration = (text) => text.replace(/(?<=[hm])0[ms](0s)?$/, '');
+/** duration removes the zero units from a duration of the API: 1h0m0s becomes 1h, and 2160h0m0s becomes 90d. @param {string} text */
+export function duration(text) {
+	const short = text.replace(/(?<=[hm])0[ms](0s)?$/, '');
+	const days = Number(/^(\d+)h$/.exec(short)?.[1]) / 24;
+	return days > 1 && Number.isInteger(days) ? `${days}d` : short;
+}
 
 /** relative formats a time as "5 min ago" or "in 5 min". @param {string | number | undefined} time */
 export function relative(time) {
@@ -50,6 +54,9 @@ export function clock(time) {
 	const today = new Date().toDateString() === t.toDateString();
 	return t.toLocaleString('sv', today ? { timeStyle: 'medium' } : { dateStyle: 'short', timeStyle: 'medium' });
 }
+
+/** The abbreviation of the user's time zone. */
+export const timeZone = new Intl.DateTimeFormat('en', { timeZoneName: 'short' }).formatToParts().find((part) => part.type === 'timeZoneName').value;
 
 /** localTime formats a time for a datetime-local input. @param {string | number} time */
 export const localTime = (time) => new Date(time).toLocaleString('sv').replace(' ', 'T');
@@ -96,11 +103,14 @@ export const userID = (user) => `${user.issuer}#${user.subject}`;
 /** subjectName returns the name of the user in a subject, or otherwise. @param {string} subject @param {string} [otherwise] */
 export const subjectName = (subject, otherwise = subject) => plain(names.get(subject) ?? otherwise);
 
-/** principal returns a user's name, or else the ID, which is the bare name for an API token. @param {API.Principal | undefined} user */
-export const principal = (user) => (user ? subjectName(`user:${userID(user)}`, user.issuer === 'mcpraft' ? user.subject : userID(user)) : '–');
+/** userName returns a user's name, or else the ID, which is the bare name for an API token. @param {string | undefined} user ISSUER#SUBJECT, with or without user: */
+export function userName(user) {
+	const id = user?.replace(/^user:/, '');
+	return id ? subjectName(`user:${id}`, id.replace(/^mcpraft#/, '')) : '';
+}
 
-/** shortPrincipal is like principal, but omits the issuer of an ID. @param {API.Principal} user */
-export const shortPrincipal = (user) => subjectName(`user:${userID(user)}`, user.subject);
+/** principal is like userName. @param {API.Principal | undefined} user */
+export const principal = (user) => (user ? userName(userID(user)) : '–');
 
 /** clientName returns the name and ID of a client, or only its ID. @param {string | undefined} id */
 export const clientName = (id) => subjectName(`client:${id}`, id ?? '');

@@ -47,6 +47,7 @@ export function statusOf(u) {
 		case 'listed in part':
 			return { tone: 'warn', label: 'Degraded', since: c?.failed, reason: c?.error };
 	}
+	if (u.recent_errors) return { tone: 'warn', label: 'Has errors', reason: `${plural(u.recent_errors, 'failed call')} in the last minute` };
 	if (c?.unapproved || c?.held) return { tone: 'warn', label: 'Needs review', reason: `${plural(c.unapproved || c.held, 'definition')} to review` };
 	if (c?.truncated) return { tone: 'warn', label: 'Degraded', reason: 'The server lists more items than the gateway accepts' };
 	return { tone: 'ok', label: 'Healthy' };
@@ -56,7 +57,7 @@ export function statusOf(u) {
 export const needsAttention = (u) => ['bad', 'warn'].includes(statusOf(u).tone);
 
 /** specOf removes the read-only fields from a server. @param {API.Upstream} u @returns {API.UpstreamSpec} */
-export const specOf = ({ alias, created, updated, revision, catalogue, processes, holder, health, state, sandboxes, restart_requests, login, ...spec }) => spec;
+export const specOf = ({ alias, created, updated, revision, catalogue, processes, holder, health, recent_errors, state, sandboxes, restart_requests, login, ...spec }) => spec;
 
 /** setDisabled disables or enables a server. A list omits some fields, so it reads the server first. @param {string} name @param {boolean} disabled */
 export async function setDisabled(name, disabled) {

@@ -1,14 +1,24 @@
 // Traffic of tools, servers and users. A denial is a policy decision, so it never counts as an error.
 import { useMemo } from './html.js';
 import { can } from './api.js';
+import { linkToCalls } from './calls.js';
 import { useData } from './data.js';
 import { latency, number } from './format.js';
 
-/** errorsOf returns the calls that failed. The API's `errors` also includes denials. @param {API.UseNumbers | undefined} use */
-export const errorsOf = (use) => Math.max(0, (use?.errors ?? 0) - (use?.denied ?? 0));
+/** errorsOf returns the calls that failed. The API's `errors` also includes denials and the callers' own errors. @param {API.UseNumbers | undefined} use */
+export const errorsOf = (use) => Math.max(0, (use?.errors ?? 0) - (use?.denied ?? 0) - (use?.caller_errors ?? 0));
 
-/** errorShare returns the percentage of failures among the calls that were not denied. @param {API.UseNumbers | undefined} use */
-export const errorShare = (use) => (use && use.calls > use.denied ? (100 * errorsOf(use)) / (use.calls - use.denied) : undefined);
+/** attemptsOf returns the calls that either succeeded or are errors. @param {API.UseNumbers} use */
+export const attemptsOf = (use) => use.calls - use.errors + errorsOf(use);
+
+/** errorShare returns the percentage of attempts that failed. @param {API.UseNumbers | undefined} use */
+export const errorShare = (use) => (use && attemptsOf(use) > 0 ? (100 * errorsOf(use)) / attemptsOf(use) : undefined);
+
+/** linkedCount links a number other than 0 to the calls of a server or tool. @param {API.UseNumbers | undefined} use @param {number | undefined} n @param {string} show @param {string} [unit] */
+function linkedCount(use, n, show, unit) {
+	const [server, ...tool] = use?.name.split('__') ?? [];
+	return linkToCalls(number(n, unit), n > 0 && server !== '_other' && { show, server, tool: tool.join('__') });
+}
 
 /** useTraffic returns the traffic of the last minute by name, if the user is allowed to read it. @param {'servers' | 'tools'} list @returns {Map<string, API.UseNumbers> | undefined} */
 export function useTraffic(list) {
@@ -22,9 +32,9 @@ export function useTraffic(list) {
  * @returns {import('../ui/table.js').Column[]}
  */
 export const trafficColumns = (of) => [
-	{ title: 'Calls/min', style: 'num wide', sort: (item) => of(item)?.calls ?? 0, cell: (item) => number(of(item)?.calls ?? 0) },
-	{ title: 'Errors', style: 'num wide', sort: (item) => errorShare(of(item)) ?? -1, cell: (item) => number(errorShare(of(item)), '%') },
-	{ title: 'Denied/min', style: 'num wide', sort: (item) => of(item)?.denied ?? 0, cell: (item) => number(of(item)?.denied ?? 0) },
+	{ title: 'Calls/min', style: 'num wide', sort: (item) => of(item)?.calls ?? 0, cell: (item) => linkedCount(of(item), of(item)?.calls ?? 0, '') },
+	{ title: 'Errors', style: 'num wide', sort: (item) => errorShare(of(item)) ?? -1, cell: (item) => linkedCount(of(item), errorShare(of(item)), 'errors', '%') },
+	{ title: 'Denied/min', style: 'num wide', sort: (item) => of(item)?.denied ?? 0, cell: (item) => linkedCount(of(item), of(item)?.denied ?? 0, 'denied') },
 	{ title: 'p99', style: 'num wide', sort: (item) => of(item)?.p99_ms ?? -1, cell: (item) => latency(of(item)?.p99_ms) },
 ];
 

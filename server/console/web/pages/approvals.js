@@ -1,6 +1,7 @@
 // The queue and the history of approval requests. Only the URL selects a request, so a refresh never changes the selection.
 import { html, useState } from '../lib/html.js';
 import { can } from '../lib/api.js';
+import { usePendingApprovals } from '../lib/approvals.js';
 import { useAll } from '../lib/data.js';
 import { number, plain, principal, span } from '../lib/format.js';
 import { href, setQuery, useQuery } from '../lib/route.js';
@@ -16,7 +17,7 @@ const urgentMs = 10 * 60_000;
 /** @param {{path: string[]}} props */
 export default function Approvals({ path: [id] }) {
 	const history = useQuery().tab === 'history';
-	const pending = useAll(can('approvals.list') && '/v1/approvals', { state: 'pending' }, 3000);
+	const pending = usePendingApprovals(3000);
 	const all = useAll(can('approvals.list') && history && '/v1/approvals', undefined, 10_000);
 	const detail = id && html`<${Approval} key=${id} id=${id} />`;
 	const queue = (/** @type {{items: any[]}} */ { items }) => {

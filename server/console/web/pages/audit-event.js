@@ -1,8 +1,9 @@
 // The details of one audit event.
 import { html } from '../lib/html.js';
 import { path } from '../lib/api.js';
+import { callsHref } from '../lib/calls.js';
 import { useData } from '../lib/data.js';
-import { bytes, clientName, clock, command, latency, plain, relative, subjectName } from '../lib/format.js';
+import { bytes, clientName, clock, command, latency, plain, relative, userName } from '../lib/format.js';
 import { decisionText } from '../lib/guardrails.js';
 import { filterHref, href } from '../lib/route.js';
 import { denialText } from '../lib/traffic.js';
@@ -12,28 +13,36 @@ import { Differences } from './audit-differences.js';
 
 /** @type {Record<string, {tone: import('../ui/basics.js').Tone, icon?: string, label: string}>} */
 export const outcomes = {
-	ok: { tone: 'ok', label: 'Succeeded' },
-	refused: { tone: 'warn', label: 'Rejected' },
+	ok: { tone: 'ok', label: 'OK' },
+	refused: { tone: 'off', label: 'Not sent' },
 	failed: { tone: 'bad', label: 'Failed' },
-	tool_error: { tone: 'warn', label: 'Tool error' },
-	lost: { tone: 'bad', label: 'Outcome unknown' },
+	tool_error: { tone: 'bad', label: 'Tool error' },
+	lost: { tone: 'warn', label: 'May have run' },
 	began: { tone: 'info', icon: 'clock', label: 'Started' },
 };
 
 /** resourceOf returns an event's resource in the syntax of filters and roles. @param {API.AuditRow} event */
 export const resourceOf = (event) => [event.resource_type, event.resource_id].filter(Boolean).join('/');
 
+/** statusOf labels an event like the Calls page. @param {API.AuditDetails} of @returns {typeof outcomes.ok} */
+function statusOf(of) {
+	if (of.denial) return { tone: 'deny', label: `Denied: ${plain(denialText(of.denial))}` };
+	if (of.cause === 'denied' || ['forbidden', 'unauthenticated'].includes(of.reason)) return { tone: 'deny', label: 'Denied' };
+	if (of.cause === 'canceled') return { tone: 'off', label: 'Canceled' };
+	return outcomes[of.outcome] ?? { tone: 'off', label: plain(of.outcome) };
+}
+
 /** Outcome shows the result of a request, with the reason for a denial or failure. @param {{of: API.AuditDetails}} props */
 export function Outcome({ of }) {
-	const { tone, icon, label } = of.denial ? { tone: 'deny', icon: 'deny', label: `Denied: ${plain(denialText(of.denial))}` } : outcomes[of.outcome] ?? { tone: 'off', icon: 'off', label: plain(of.outcome) };
-	const detail = [!of.denial && plain(of.reason), of.times > 1 && `${of.times} times`].filter(Boolean).join(' · ');
+	const { tone, icon, label } = statusOf(of);
+	const detail = [!of.denial && plain(of.cause && of.cause !== 'denied' ? of.cause : of.reason), of.times > 1 && `${of.times} times`].filter(Boolean).join(' · ');
 	return html`<span class="outcome"><${Badge} tone=${tone} icon=${icon}>${label}<//></span>${detail && html`<small class="block">${detail}</small>`}`;
 }
 
 /** @param {{id: string}} props */
 export function AuditEvent({ id }) {
 	const event = useData(path`/v1/audit/rows/${id}`);
-	const link = (/** @type {string} */ filter, /** @type {string} */ value) => value && html`<a class="link" href=${filterHref('audit', { [filter]: value })} title=${plain(value)}>${subjectName(value)}</a>`;
+	const link = (/** @type {string} */ filter, /** @type {string} */ value) => value && html`<a class="link" href=${filterHref('audit', { [filter]: value })} title=${plain(value)}>${filter === 'user' ? userName(value) : plain(value)}</a>`;
 	return html`<${Page} title="Event ${id}"><${Loaded} of=${event} what="the event">${(/** @type {API.AuditRow} */ e) => {
 		const d = e.details;
 		return html`<${Card} title="Details" aside=${html`<code class="muted wide">${command('mcpraft', 'audit', 'show', id)}</code>`}><${Facts} of=${[
@@ -42,6 +51,7 @@ export function AuditEvent({ id }) {
 				['Action', link('action', e.action)],
 				['Resource', link('resource', resourceOf(e))],
 				['Outcome', html`<${Outcome} of=${d} />`],
+			['Cause', e.call?.summary && html`<a class="link" href=${callsHref({ id })}>${plain(e.call.summary)}</a>`],
 				['Allowed by role', plain(d.role)],
 				['Guardrails', d.guardrails?.map((decision) => html`<div>${decisionText(decision)}</div>`)],
 				['Approval', d.approval && html`<a class="link" href=${href('approvals', d.approval)}>${plain(d.approval)}</a>`],

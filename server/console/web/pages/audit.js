@@ -2,11 +2,11 @@
 import { html } from '../lib/html.js';
 import { apiText } from '../lib/cluster.js';
 import { usePages } from '../lib/data.js';
-import { clock, command, plain, plural, subjectName } from '../lib/format.js';
+import { clock, command, plain, plural, timeZone, userName } from '../lib/format.js';
 import { filterHref, filtersOf, href } from '../lib/route.js';
 import { editAction } from '../kinds/actions.js';
 import { Button } from '../ui/actions.js';
-import { Banner, Card, Code, Time } from '../ui/basics.js';
+import { Banner, Card, Code } from '../ui/basics.js';
 import { FilterForm, filterText } from '../ui/filter-form.js';
 import { Empty, Loaded, Page } from '../ui/page.js';
 import { Pager, Table } from '../ui/table.js';
@@ -14,10 +14,9 @@ import { AuditEvent, Outcome, outcomes, resourceOf } from './audit-event.js';
 import { verifyAction } from './audit-verify.js';
 
 const fields = [
+	{ name: 'show', label: 'Events', options: [{ value: '', label: 'Calls and changes' }, { value: 'all', label: 'Also admin reads' }] },
 	{ name: 'text', label: 'Text', example: 'Search all fields' },
-	{ name: 'outcome', label: 'Outcome', options: [{ value: '', label: 'Any' }, ...Object.entries(outcomes).map(([value, { label }]) => ({ value, label: value === 'refused' ? 'Denied or rejected' : label }))] },
-];
-const moreFields = [
+	{ name: 'outcome', label: 'Outcome', options: [{ value: '', label: 'Any' }, ...Object.entries(outcomes).map(([value, { label }]) => ({ value, label: value === 'refused' ? 'Denied or not sent' : label }))] },
 	{ name: 'user', label: 'User', example: 'alice, token/ci' },
 	{ name: 'action', label: 'Action', example: 'tools.call, *.remove' },
 	{ name: 'resource', label: 'Resource', example: 'server/crm, tool/crm/*' },
@@ -30,27 +29,28 @@ export default function Audit({ path }) {
 	return path.length === 1 ? html`<${AuditEvent} id=${path[0]} />` : html`<${EventList} filters=${filtersOf(path)} />`;
 }
 
-/** userOf returns the name of an event's user without the issuer. @param {API.AuditRow} e */
-const userOf = (e) => (e.user ? subjectName(e.user, e.user.slice(e.user.indexOf('#') + 1)) : 'Unauthenticated');
+/** @param {API.AuditRow} e */
+const userOf = (e) => userName(e.user) || 'Unauthenticated';
 
 /** @type {import('../ui/table.js').Column[]} */
 const columns = [
 	{ title: 'Action', style: 'text', cell: (e) => html`<a href=${href('audit', e.id)}><b>${plain(e.action)}</b></a>
-		<small class="narrow">${plain(resourceOf(e))}</small><small class="narrow">${userOf(e)} · <${Time} at=${e.timestamp} /></small>` },
+		<small class="narrow">${plain(resourceOf(e))}</small><small class="narrow">${userOf(e)} · ${clock(e.timestamp)}</small>` },
 	{ title: 'Resource', style: 'wide', cell: (e) => html`<div class="cut" title=${plain(resourceOf(e))}>${plain(resourceOf(e)) || '–'}</div>` },
 	{ title: 'User', style: 'wide', cell: (e) => (e.user ? html`<a class="cut block" href=${filterHref('audit', { user: e.user })} title=${plain(e.user)}>${userOf(e)}</a>` : html`<span class="muted">${userOf(e)}</span>`) },
 	{ title: 'Outcome', style: 'text', cell: (e) => html`<${Outcome} of=${e.details} />` },
+	{ title: `Time (${timeZone})`, style: 'wide', cell: (e) => clock(e.timestamp) },
 	{ title: 'IP address', style: 'extra', cell: (e) => plain(e.ip_address) || '–' },
-	{ title: 'Time', style: 'num wide', cell: (e) => html`<${Time} at=${e.timestamp} />` },
 ];
 
 /** @param {{filters: Record<string, string>}} props */
 function EventList({ filters }) {
-	const list = usePages('/v1/audit', filters, { cursor: 'cursor' });
-	const flags = Object.entries(filters).flatMap(([name, value]) => [name === 'resource' ? '--on' : `--${name}`, value]);
+	const { show, ...query } = filters;
+	const list = usePages('/v1/audit', { ...query, hide_reads: !show && !query.action && !query.text }, { cursor: 'cursor' });
+	const flags = Object.entries(query).flatMap(([name, value]) => [name === 'resource' ? '--on' : `--${name}`, value]);
 	const actions = [{ label: 'Refresh', readOnly: true, run: list.reload }, verifyAction, editAction('audit', '', 'Edit audit rules')];
 	return html`<${Page} title="Audit log" description="A tamper-evident record of requests and configuration changes." actions=${actions.map((action) => html`<${Button} action=${action} />`)}>
-		<${FilterForm} page="audit" values=${filters} fields=${fields} more=${moreFields} />
+		<${FilterForm} page="audit" values=${filters} fields=${fields} />
 		<${Loaded} of=${list} what="the audit log">${({ items, next, searched, missing }) => html`
 			${missing?.map((text) => html`<${Banner} tone="warn" title="Some events are unavailable.">${apiText(text)}<//>`)}
 			<${Card} footer=${html`<small class="grow">${plural(items.length, 'event')}${next && searched && items.length < 100 && `, searched back to ${clock(searched)}`}</small><${Pager} of=${list} previous="Newer" next="Older" />`}>

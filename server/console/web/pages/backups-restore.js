@@ -2,7 +2,7 @@
 import { html, useEffect, useState } from '../lib/html.js';
 import { call, can } from '../lib/api.js';
 import { every, useLoad } from '../lib/data.js';
-import { clock, command, localTime, plain, sentence } from '../lib/format.js';
+import { clock, command, localTime, plain, sentence, userName } from '../lib/format.js';
 import { filterHref } from '../lib/route.js';
 import { Banner, Card, Code } from '../ui/basics.js';
 import { Field, Segments, Select } from '../ui/inputs.js';
@@ -81,7 +81,7 @@ function Changes({ point, pitr, onSelect }) {
 		<${Loaded} of=${changes} what="changes" inCard>${() => (!items.length ? html`<${Empty} title="No archived changes">Widen the time window, or select another point.<//>`
 			: html`<${Table} label="Changes" limit=${10} items=${items} id=${(c) => `${c.timeline} ${c.index} ${c.name}`} columns=${[
 				{ title: 'Time', cell: (c) => html`<time datetime=${c.at}>${clock(c.at)}</time>` },
-				{ title: 'Change', style: 'text', cell: (c) => html`${sentence(changeName(c.name))}<small>${plain(c.by?.replace(/^mcpraft#/, ''))}</small>` },
+				{ title: 'Change', style: 'text', cell: (c) => html`${sentence(changeName(c.name))}<small>${userName(c.by)}</small>` },
 				{ title: 'Restore point', style: 'num', cell: (c) => html`<button type="button" class="link" aria-label="Select before change ${c.index}"
 					onClick=${() => onSelect({ at: Date.parse(c.at), index: c.index - 1, timeline: c.timeline, around, before: changeName(c.name) })}>Select before</button>` },
 			]} />`)}<//>

@@ -3,7 +3,7 @@ import { html } from '../lib/html.js';
 import { call, can, path } from '../lib/api.js';
 import { apiText } from '../lib/cluster.js';
 import { useData } from '../lib/data.js';
-import { bytes, clock, command, plain, relative, span } from '../lib/format.js';
+import { bytes, clock, command, plain, relative, span, userName } from '../lib/format.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Banner, Card, Code, Tile, Time } from '../ui/basics.js';
 import { confirm } from '../ui/dialog.js';
@@ -83,7 +83,7 @@ function Health({ status: { pitr, drilled, verified, next_backup: nextBackup, ne
 		${pitr.problem && html`<${Banner} tone="bad" title="Backups need attention.">${apiText(pitr.problem)}<//>`}
 		${pitr.gaps?.map((gap) => html`<${Banner} tone="bad" title="The archive has a gap.">${apiText(gap.text)}<//>`)}
 		<div class="tiles">
-			<${Tile} title="Potential data loss" value=${lag > 0 ? span(Math.max(1000, lag * 1000)) : pitr.enabled ? 'None' : '–'}>If all nodes were lost now<//>
+			<${Tile} title="Changes at risk" value=${lag > 0 ? span(Math.max(1000, lag * 1000)) : pitr.enabled ? 'None' : '–'}>If all nodes were lost now. Backups omit the audit events of calls.<//>
 			<${Tile} title="Last backup" value=${exact(pitr.backup_at)}>${nextBackup ? html`Next ${exact(nextBackup)}` : 'None scheduled'}<//>
 			<${Tile} title="Last verification" value=${exact(verified?.at)}>${verified ? levels[verified.level] : 'Not verified yet'}${nextVerify && html`, next ${exact(nextVerify)}`}<//>
 			<${Tile} title="Restore time" value=${!drilled ? '–' : drilled.took_ms < 1000 ? '< 1 s' : span(drilled.took_ms)}>${drilled ? `Excludes downloads, tested ${relative(drilled.at)}` : 'No test restore yet'}<//>
@@ -114,6 +114,6 @@ const LabelList = ({ of }) => html`<${Card} title="Labels">
 		: html`<${Table} label="Labels" items=${items} id=${(l) => l.name} actions=${(l) => [removeLabel(l)]} columns=${[
 			{ title: 'Name', style: 'text', cell: (l) => html`<b>${plain(l.name)}</b>` },
 			{ title: 'Status', cell: (l) => (l.archived ? html`<${Badge} tone="ok">Archived<//>` : html`<${Badge} tone="info" icon="clock">Pending<//>`) },
-			{ title: 'Created by', style: 'wide', cell: (l) => plain(l.by?.replace(/^mcpraft#/, '') ?? '–') },
+			{ title: 'Created by', style: 'wide', cell: (l) => userName(l.by) || '–' },
 			{ title: 'Created', style: 'num wide', cell: (l) => html`<${Time} at=${l.at} />` },
 		]} />`)}<//><//>`;

@@ -2,7 +2,7 @@
 import { html } from '../lib/html.js';
 import { can } from '../lib/api.js';
 import { useData } from '../lib/data.js';
-import { plain, subjectName } from '../lib/format.js';
+import { plain, userName } from '../lib/format.js';
 import { filterHref, href } from '../lib/route.js';
 import { Card, Icon, Time } from '../ui/basics.js';
 import { Empty, Loaded } from '../ui/page.js';
@@ -16,7 +16,7 @@ const changes = { 'members.add': ['plus', 'added or updated'], 'members.remove':
 /** @param {API.AuditRow} event */
 function describe(event) {
 	const [icon, verb] = changes[event.action];
-	const user = subjectName(event.user, event.user?.replace(/^(user:(mcpraft#)?|node:)/, '')) || 'The cluster';
+	const user = userName(event.user?.replace(/^node:/, '')) || 'The cluster';
 	const { before, after } = /** @type {{before?: {node?: string}, after?: {node?: string}}} */ (event.details);
 	const node = after?.node ?? before?.node ?? event.resource_id ?? 'a node';
 	const action = event.action === 'members.add' && after ? (before ? 'updated' : 'added') : verb;

@@ -1,6 +1,7 @@
 // The list of guardrails with their counters, and the tainted callers.
 import { html } from '../lib/html.js';
 import { call, can, path } from '../lib/api.js';
+import { linkToCalls } from '../lib/calls.js';
 import { useAll, useData, usePages } from '../lib/data.js';
 import { clientName, command, latency, number, plain, plural, principal, sentence } from '../lib/format.js';
 import { actionText, checkOf } from '../lib/guardrails.js';
@@ -25,6 +26,9 @@ const checks = {
 /** @param {{spec: any}} guardrail */
 const scope = ({ spec: g }) => html`<code>${plain(g.on.join(', '))}</code>
 	${[['Except', g.except?.join(', ')], ['For', g.who?.join(', ')], ['When', g.when]].map(([label, text]) => text && html`<small>${label} <code>${plain(text)}</code></small>`)}`;
+
+/** @param {string} guardrail @param {number | undefined} n */
+const linkedCount = (guardrail, n) => linkToCalls(number(n), n > 0 && { guardrail, since: '7d' });
 
 /** @param {number} ms */
 const meanTime = (ms) => (ms < 1 ? number(ms * 1000, ' µs') : latency(ms));
@@ -51,8 +55,8 @@ export default function Guardrails() {
 				{ title: 'Check', style: 'text wide', cell: ({ spec }) => plain(checks[checkOf(spec)](spec)) },
 				{ title: 'Action', style: 'text', cell: ({ spec }) => html`${spec.taint ? `Taint as ${spec.taint}` : actionText(spec.action ?? 'block')} ${spec.observe && html`<${Tag}>Observe only<//>`}` },
 				...(!can('guardrails.status') ? [] : [
-					{ title: 'Matches', style: 'num wide', sort: (g) => counts(g).matches ?? 0, cell: (g) => number(counts(g).matches) },
-					{ title: 'Errors', style: 'num wide', sort: (g) => counts(g).errors ?? 0, cell: (g) => number(counts(g).errors) },
+					{ title: 'Matches', style: 'num wide', sort: (g) => counts(g).matches ?? 0, cell: (g) => linkedCount(g.name, counts(g).matches) },
+					{ title: 'Errors', style: 'num wide', sort: (g) => counts(g).errors ?? 0, cell: (g) => linkedCount(g.name, counts(g).errors) },
 					{ title: 'Mean time', style: 'num wide', cell: (g) => meanTime((1000 * counts(g).seconds) / counts(g).checks) },
 				]),
 				ownerColumn('guardrail', (g) => g.name),

@@ -1,9 +1,11 @@
 // The Overview page: the endpoint, cluster health, traffic, and everything that needs attention.
-import { html } from '../lib/html.js';
+import { html, useEffect } from '../lib/html.js';
 import { can } from '../lib/api.js';
+import { pendingApprovals } from '../lib/approvals.js';
+import { callsHref, linkToCalls } from '../lib/calls.js';
 import { apiText, cluster, clusterProblems } from '../lib/cluster.js';
 import { useAll } from '../lib/data.js';
-import { number, plain, plural, sentence } from '../lib/format.js';
+import { number, plain, plural, sentence, userName } from '../lib/format.js';
 import { useMetrics } from '../lib/metrics.js';
 import { docs, filterHref, href } from '../lib/route.js';
 import { needsAttention, statusOf } from '../lib/servers.js';
@@ -27,7 +29,9 @@ export default function Overview() {
 	const metrics = useMetrics(range);
 	const servers = useAll(can('upstreams.list') && '/v1/upstreams', { states: true }, 30_000);
 	const items = servers.data?.items;
-	const attention = html`<${Attention} status=${status.data} servers=${servers} traffic=${metrics.data?.servers} />`;
+	const withErrors = metrics.data?.servers.filter((use) => use.has_errors).map((use) => use.name).sort().join() ?? '';
+	useEffect(() => void (items && servers.reload()), [withErrors]); // the list must not lag behind the tiles
+	const attention = html`<${Attention} status=${status.data} servers=${servers} />`;
 	const description = items && `${plural(items.length, 'server')} and ${plural(items.reduce((sum, u) => sum + (u.catalogue?.tools ?? 0), 0), 'tool')}.`;
 	return html`<${Page} title="Overview" description=${description ?? 'The state of the gateway.'} actions=${html`${can('metrics.show') && html`<${RangePicker} />`}<${Button} style="primary" action=${createAction('upstream')} />`}>
 		${items?.length === 0 && html`<${Card}><${Empty} icon="server" tone="info" title="No servers yet" actions=${html`<${Button} action=${createAction('upstream')} />`}>
@@ -57,18 +61,18 @@ const Nodes = ({ status }) => html`<${Card} title="Cluster" aside=${status.data 
 	})}</ul>`}<//>
 <//>`;
 
-/** @param {{status?: API.ClusterStatus, servers: import('../lib/data.js').Data<{items: API.Upstream[]}>, traffic?: API.UseNumbers[]}} props */
-function Attention({ status, servers, traffic = [] }) {
+/** @param {{status?: API.ClusterStatus, servers: import('../lib/data.js').Data<{items: API.Upstream[]}>}} props */
+function Attention({ status, servers }) {
 	const failing = (servers.data?.items ?? []).filter(needsAttention).map((u) => ({ name: u.alias, ...statusOf(u) })).sort((a, b) => a.tone.localeCompare(b.tone));
-	const withErrors = traffic.filter((use) => errorsOf(use) && use.name !== '_other' && !failing.some((s) => s.name === use.name)); // before a health check fails
+	const pending = useStore(pendingApprovals);
 	const problems = status ? clusterProblems(status) : [];
 	const row = (link, tone, icon, content) => html`<li><a class="row" href=${link}><span class="avatar ${tone}"><${Icon} name=${icon} /></span><div class="grow">${content}</div><${Icon} name="right" style="muted" /></a></li>`;
 	return html`<${Card} title="Needs attention" aside=${failing.length > maxRows && html`<a class="link" href="#/servers?show=attention">All ${number(failing.length)} servers</a>`}>
 		<ul class="list">${problems.map((p) => row('#/cluster', 'warn', 'cluster', apiText(p)))}
 			${failing.slice(0, maxRows).map((s) => row(href('servers', s.name), s.tone, s.icon ?? s.tone,
-				html`<b>${s.name}</b> ${s.label.startsWith('Needs') ? '' : 'is '}${s.label.toLowerCase()}<small class="cut">${sentence(s.reason)}</small>`))}
-			${withErrors.slice(0, maxRows).map((use) => row(href('servers', use.name), 'bad', 'bad', html`<b>${plain(use.name)}</b> has errors<small>${plural(errorsOf(use), 'failed call')} in the last minute</small>`))}</ul>
-		${can('upstreams.list') && html`<${Loaded} of=${servers} what="servers" inCard>${() => !problems.length && !failing.length && !withErrors.length && html`<${Empty} icon="check" title="No open problems">No node or server reports a problem.<//>`}<//>`}
+				html`<b>${s.name}</b> ${/^(Needs|Has) /.test(s.label) ? '' : 'is '}${s.label.toLowerCase()}<small class="cut">${sentence(s.reason)}</small>`))}
+			${pending > 0 && row(href('approvals'), 'warn', 'approval', html`<b>${plural(pending, 'call')}</b> ${pending === 1 ? 'needs' : 'need'} approval`)}</ul>
+		${can('upstreams.list') && html`<${Loaded} of=${servers} what="servers" inCard>${() => !problems.length && !failing.length && !pending && html`<${Empty} icon="check" title="No open problems">No node or server reports a problem.<//>`}<//>`}
 	<//>`;
 }
 
@@ -85,15 +89,17 @@ const TopTools = ({ tools }) => html`<${Card} title="Top tools" aside=${can('too
 const Denials = ({ denials }) => html`<${Card} title="Denials by reason" aside=${can('audit.read') && html`<a class="link" href=${filterHref('audit', { outcome: 'refused' })}>Audit log</a>`}>${!denials.length ? none('denials')
 	: html`<${Table} label="Denials by reason" items=${denials} id=${(d) => d.name} columns=${[
 		{ title: 'Reason', style: 'text', cell: (d) => sentence(denialText(d.name)) },
-		{ title: 'Per minute', style: 'num', cell: (d) => html`<${Meter} tone="deny" percent=${(100 * d.calls) / total(denials, (o) => o.calls)} />${number(d.calls)}` },
+		{ title: 'Per minute', style: 'num', cell: (d) => html`<${Meter} tone="deny" percent=${(100 * d.calls) / total(denials, (o) => o.calls)} />${linkToCalls(number(d.calls), d.name !== 'token' && { show: 'denied', denial: d.name })}` },
 	]} />`}<//>`;
 
 /** @param {{users: API.UseNumbers[]}} props */
 function TopUsers({ users }) {
-	const link = (/** @type {string} */ user) => (can('audit.read') ? filterHref('audit', { user: `user:${user}` }) : filterHref('sessions', { user }));
-	const count = (/** @type {string} */ title, /** @type {(use: API.UseNumbers) => number} */ of, style = 'num wide') => ({ title, style, sort: of, cell: (u) => number(of(u)) });
+	const link = (/** @type {string} */ user) => (can('audit.read') ? callsHref({ user: `user:${user}` }) : filterHref('sessions', { user }));
+	const count = (/** @type {string} */ title, /** @type {(use: API.UseNumbers) => number} */ of, show = '') => ({
+		title, style: show ? 'num wide' : 'num', sort: of, cell: (u) => linkToCalls(number(of(u)), of(u) > 0 && u.name !== '_other' && { show, user: `user:${u.name}` }),
+	});
 	return html`<${Card} title="Top users"><${Table} label="Top users" items=${users} id=${(u) => u.name} sortBy="Requests/min" limit=${maxRows} columns=${[
-		{ title: 'User', cell: ({ name }) => (name === '_other' ? 'Other users' : html`<a class="cut block" href=${link(name)}>${plain(name.replace(/^mcpraft#/, ''))}</a>`) },
-		count('Requests/min', (u) => u.calls, 'num'), count('Errors/min', errorsOf), count('Denied/min', (u) => u.denied),
+		{ title: 'User', cell: ({ name }) => (name === '_other' ? 'Other users' : html`<a class="cut block" href=${link(name)}>${userName(name)}</a>`) },
+		count('Requests/min', (u) => u.calls), count('Errors/min', errorsOf, 'errors'), count('Denied/min', (u) => u.denied, 'denied'),
 	]} /><//>`;
 }

@@ -1,6 +1,7 @@
 // The status badge and the actions of a server.
 import { html } from '../lib/html.js';
 import { call, path } from '../lib/api.js';
+import { callsHref } from '../lib/calls.js';
 import { command, plain, plural } from '../lib/format.js';
 import { filterHref, route } from '../lib/route.js';
 import { removeOwnCredential, setDisabled, statusOf } from '../lib/servers.js';
@@ -33,6 +34,7 @@ export function otherActions(u) {
 	const verb = u.disabled ? 'Enable' : 'Disable';
 	return [
 		endpointOf(name) && copyAction('endpoint', endpointOf(name)),
+		{ label: 'View calls', icon: 'calls', needs: 'audit.read', href: callsHref({ server: name }) },
 		{ label: 'View audit events', icon: 'audit', needs: 'audit.read', href: filterHref('audit', { resource: `server/${name}` }) },
 		u.transport === 'stdio' && !u.disabled && { label: 'Restart', icon: 'session', needs: 'upstreams.restart', run: () => confirm({
 			title: `Restart server ${name}?`, text: 'Its processes are replaced.', button: 'Restart server', done: `Server ${name} is restarting.`,

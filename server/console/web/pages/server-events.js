@@ -3,7 +3,7 @@ import { html } from '../lib/html.js';
 import { can, get } from '../lib/api.js';
 import { cluster } from '../lib/cluster.js';
 import { useLoad } from '../lib/data.js';
-import { plain, plural, sentence, subjectName } from '../lib/format.js';
+import { plain, plural, sentence, userName } from '../lib/format.js';
 import { href } from '../lib/route.js';
 import { Card, Icon, Time } from '../ui/basics.js';
 
@@ -52,7 +52,7 @@ async function auditEvents(name) {
 		const { items } = await get('/v1/audit', { resource: `server/${name}`, action, limit: 50 }).catch(() => ({ items: [] }));
 		for (const row of items.filter((r) => !wasRetried(r, items))) {
 			const ok = row.details.outcome === 'ok';
-			events.push({ at: row.timestamp, tone: ok ? 'off' : 'bad', text: ok ? done : failed, detail: `By ${subjectName(row.user, row.user?.replace(/^(user:)?mcpraft#/, ''))}` });
+			events.push({ at: row.timestamp, tone: ok ? 'off' : 'bad', text: ok ? done : failed, detail: `By ${userName(row.user)}` });
 		}
 	}
 	return /** @type {Event[]} */ (events);

@@ -1,6 +1,7 @@
 // The page of one server.
 import { html, useEffect, useState } from '../lib/html.js';
 import { can, get, path } from '../lib/api.js';
+import { callsHref } from '../lib/calls.js';
 import { apiText } from '../lib/cluster.js';
 import { useAll, useData } from '../lib/data.js';
 import { duration, number, plain, plural, relative, sentence } from '../lib/format.js';
@@ -69,6 +70,7 @@ function StatusBanner({ server: u }) {
 	const link = (/** @type {string} */ tab, /** @type {string} */ text) => html`<a href="${href('servers', u.alias)}?tab=${tab}">${text}</a>`;
 	const next = {
 		Failing: u.transport === 'stdio' ? link('processes', 'View its logs') : atRoot ? 'Most servers use the path /mcp. Check the URL.' : 'Check that the server is running and that the nodes can reach it. The gateway retries automatically.',
+		'Has errors': can('audit.read') && html`<a href=${callsHref({ show: 'errors', server: u.alias })}>View the calls</a>`,
 		'Needs review': link('tools', 'Review definitions'),
 		'Needs sign-in': html`<${Button} action=${loginAction(u)} />`,
 	}[label];

@@ -2,7 +2,7 @@
 import { html } from '../lib/html.js';
 import { call, path as apiPath } from '../lib/api.js';
 import { useData, usePages } from '../lib/data.js';
-import { clientName, command, number, plain, plural, principal, shortPrincipal } from '../lib/format.js';
+import { clientName, command, number, plain, plural, principal } from '../lib/format.js';
 import { filterHref, filtersOf, href } from '../lib/route.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Banner, Card, Facts, Time } from '../ui/basics.js';
@@ -50,7 +50,7 @@ function Status({ of }) {
 }
 
 /** @param {{of: API.Session}} props */
-const User = ({ of }) => html`<a class="cut block" href=${filterHref('sessions', { user: `${of.user.issuer}#${of.user.subject}` })} title=${principal(of.user)}>${shortPrincipal(of.user)}</a>`;
+const User = ({ of }) => html`<a class="cut block" href=${filterHref('sessions', { user: `${of.user.issuer}#${of.user.subject}` })} title=${principal(of.user)}>${principal(of.user)}</a>`;
 
 /** @param {API.Session} s @returns {(import('../ui/actions.js').Action | false)[]} */
 function actionsOf(s) {

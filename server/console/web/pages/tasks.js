@@ -2,7 +2,7 @@
 import { html } from '../lib/html.js';
 import { call, path as apiPath } from '../lib/api.js';
 import { useData, usePages } from '../lib/data.js';
-import { bytes, command, plain, plural, principal, shortPrincipal } from '../lib/format.js';
+import { bytes, command, plain, plural, principal } from '../lib/format.js';
 import { filterHref, filtersOf, href } from '../lib/route.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Card, Facts, Time } from '../ui/basics.js';
@@ -59,8 +59,9 @@ const reasonOf = (t) => (t.reason ? reasons[t.reason] ?? plain(t.reason) : t.too
 
 /** @param {{of: API.Task}} props */
 function Status({ of }) {
+	if (of.approval) return html`<a href=${href('approvals', of.approval)}><${Badge} tone="warn" icon="approval">Needs approval<//></a>`;
 	const { tone, icon, label } = statuses[of.status] ?? { tone: 'off', label: plain(of.status) };
-	return html`<${Badge} tone=${of.tool_error ? 'warn' : tone} icon=${icon}>${of.tool_error ? 'Tool error' : label}<//>`;
+	return html`<${Badge} tone=${of.tool_error ? 'bad' : tone} icon=${icon}>${of.tool_error ? 'Tool error' : label}<//>`;
 }
 
 /** @param {API.Task} t @returns {(import('../ui/actions.js').Action | false)[]} */
@@ -78,8 +79,8 @@ const columns = [
 	{ title: 'Task', cell: (t) => html`<a href=${href('tasks', t.id)} title=${t.id}><b><code>${shortID(t)}</code></b></a>` },
 	{ title: 'Status', cell: (t) => html`<span title=${reasonOf(t)}><${Status} of=${t} /></span>` },
 	{ title: 'Tool', cell: (t) => html`<code class="cut block" title=${toolOf(t)}>${toolOf(t)}</code>` },
-	{ title: 'User', style: 'wide', cell: (t) => html`<a class="cut block" href=${userHref(t)} title=${principal(t.user)}>${shortPrincipal(t.user)}</a>` },
-	{ title: 'Owner', style: 'wide', cell: (t) => t.owner_node ?? (isActive(t) ? 'Waiting' : '–') },
+	{ title: 'User', style: 'wide', cell: (t) => html`<a class="cut block" href=${userHref(t)} title=${principal(t.user)}>${principal(t.user)}</a>` },
+	{ title: 'Owner node', style: 'wide', cell: (t) => t.owner_node ?? '–' },
 	{ title: 'Size', style: 'num extra', cell: (t) => bytes(t.bytes) },
 	{ title: 'Created', style: 'num wide', cell: (t) => html`<${Time} at=${t.created} />` },
 ];
@@ -112,6 +113,7 @@ function Task({ id }) {
 				['Tool', html`<a class="link" href=${href('servers', t.server, t.tool)}><code>${toolOf(t)}</code></a>`],
 				['User', html`<a class="link" href=${userHref(t)}>${principal(t.user)}</a>`],
 				['Endpoint', html`<code>${t.endpoint ? `/servers/${plain(t.endpoint)}/mcp` : '/mcp'}</code>`],
+				['Approval', t.approval && html`<a class="link" href=${href('approvals', t.approval)}>${t.approval}</a>`],
 				['Owner', isActive(t) && (t.owner_node ?? "None. The task waits for a person or for the client's next poll.")],
 				['Size', bytes(t.bytes)],
 				['Created', html`<${Time} at=${t.created} />`],

@@ -1,14 +1,15 @@
 // The page of one user.
 import { html } from '../lib/html.js';
 import { can } from '../lib/api.js';
+import { callsHref } from '../lib/calls.js';
 import { useData } from '../lib/data.js';
 import { clock, command, plain, principal, relative, sentence, userID } from '../lib/format.js';
-import { filterHref, href } from '../lib/route.js';
+import { href } from '../lib/route.js';
 import { Button } from '../ui/actions.js';
 import { Badge, Banner, Card, Facts, Icon, Tag, Time } from '../ui/basics.js';
 import { Loaded, Page } from '../ui/page.js';
 import { Table } from '../ui/table.js';
-import { Outcome } from './audit-event.js';
+import { CallStatus } from './call.js';
 import { endSignInAction, releaseAction, revokeTokenAction, userActions } from './user-actions.js';
 
 /** @type {Record<string, import('../ui/basics.js').Tone>} */
@@ -65,11 +66,11 @@ const Access = ({ of }) => html`<${Card} title="Access" aside=${can('access.expl
 	]} />`}<//>`;
 
 /** @param {{of: API.UserProfile}} props */
-const Problems = ({ of }) => html`<${Card} title="Problems in the last 24 hours" aside=${html`<a class="link" href=${filterHref('audit', { user: `user:${userID(of.user)}` })}>All events</a>`}>
+const Problems = ({ of }) => html`<${Card} title="Problems in the last 24 hours" aside=${html`<a class="link" href=${callsHref({ user: `user:${userID(of.user)}`, since: '24h' })}>All calls</a>`}>
 	${!of.problems.length ? none('The audit log has no failed calls.') : html`<${Table} label="Problems" items=${of.problems} id=${(e) => e.id} columns=${[
-		{ title: 'Time', cell: (e) => html`<a class="muted" href=${href('audit', e.id)}>${clock(e.timestamp)}</a>` },
-		{ title: 'Tool', style: 'text', cell: (e) => html`<code>${plain(e.resource_id?.replace('/', '__')) || '–'}</code>` },
-		{ title: 'Outcome', style: 'text', cell: (e) => html`<${Outcome} of=${e.details} />` },
+		{ title: 'Time', cell: (e) => html`<a class="muted" href=${callsHref({ user: e.user, since: '24h', id: e.id })}>${clock(e.timestamp)}</a>` },
+		{ title: 'Tool', style: 'text', cell: (e) => html`<code>${plain(e.call.name) || '–'}</code><small>${plain(e.call.summary)}</small>` },
+		{ title: 'Status', cell: (e) => html`<${CallStatus} of=${e.call} />` },
 	]} />`}<//>`;
 
 /** @param {{icon: string, name: string, detail: string, children?: any}} props */

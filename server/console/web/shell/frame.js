@@ -1,6 +1,7 @@
 // The sidebar and the top bar.
 import { html, useRef } from '../lib/html.js';
 import { signOut, unreachableSince } from '../lib/api.js';
+import { pendingApprovals, usePendingApprovals } from '../lib/approvals.js';
 import { cluster } from '../lib/cluster.js';
 import { plain, sentence, subjectName } from '../lib/format.js';
 import { docs, href } from '../lib/route.js';
@@ -17,6 +18,9 @@ import { Search, Shortcuts } from './search.js';
 /** @param {{user: API.Me, pages: import('./pages.js').PageEntry[], current?: import('./pages.js').PageEntry}} props */
 export function Sidebar({ user, pages, current }) {
 	const ref = useRef(null);
+	usePendingApprovals(30_000);
+	const pending = useStore(pendingApprovals);
+	const badge = pending > 0 && html`<span class="badge warn end">${pending}<span class="sr"> pending</span></span>`;
 	const closeOnPhone = (/** @type {Event} */ e) => /** @type {Element} */ (e.target).closest('a') && ref.current.hidePopover();
 	const account = [
 		{ label: `Theme: ${sentence(useStore(theme).choice)}`, icon: 'settings', readOnly: true, run: nextTheme },
@@ -29,7 +33,7 @@ export function Sidebar({ user, pages, current }) {
 		${groups.map((group) => {
 			const members = pages.filter((p) => p.group === group);
 			return html`${group && members.length > 0 && html`<small>${group}</small>`}
-				${members.map((p) => html`<a class="item" href=${href(p.name)} aria-current=${p === current ? 'page' : undefined}><${Icon} name=${p.icon} />${p.title}</a>`)}`;
+				${members.map((p) => html`<a class="item" href=${href(p.name)} aria-current=${p === current ? 'page' : undefined}><${Icon} name=${p.icon} />${p.title}${p.name === 'approvals' && badge}</a>`)}`;
 		})}
 		<footer>
 			<a class="item" href=${docs('README.md')} target="_blank" rel="noreferrer"><${Icon} name="docs" />Documentation</a><hr />

@@ -21,6 +21,7 @@ const builtIn = [
 	{ name: 'servers', title: 'Servers', icon: 'server', group: 'Catalog', key: 's', needs: ['upstreams.list'] },
 	{ name: 'virtual', title: 'Virtual servers', icon: 'virtual', group: 'Catalog', key: 'v', needs: ['virtuals.list'] },
 	{ name: 'tools', title: 'Tools', icon: 'tool', group: 'Catalog', key: 't', needs: ['tools.list'] },
+	{ name: 'calls', title: 'Calls', icon: 'calls', group: 'Activity', key: 'l', needs: ['audit.read'] },
 	{ name: 'approvals', title: 'Approvals', icon: 'approval', group: 'Activity', key: 'p', needs: ['approvals.list'], openDetails: true },
 	{ name: 'tasks', title: 'Tasks', icon: 'clock', group: 'Activity', needs: ['tasks.list'] },
 	{ name: 'sessions', title: 'Sessions', icon: 'session', group: 'Activity', key: 'e', needs: ['sessions.list'] },

@@ -1,8 +1,9 @@
 // The tiles and plots of traffic, for the whole gateway or for one server.
 import { html } from '../lib/html.js';
+import { linkToCalls } from '../lib/calls.js';
 import { clock, latency, number, plain } from '../lib/format.js';
 import { timeSeries } from '../lib/samples.js';
-import { errorsOf } from '../lib/traffic.js';
+import { attemptsOf, errorsOf } from '../lib/traffic.js';
 import { Tile } from './basics.js';
 import { Plot } from './plot.js';
 
@@ -15,7 +16,7 @@ export const total = (list, count) => list.reduce((sum, use) => sum + count(use)
 function historyOf({ metrics, range, server }) {
 	const { times, values } = timeSeries(metrics.cluster, (s) => s.timestamp, range.step);
 	const of = (/** @type {API.AppSample} */ s) => (server ? s.server
-		: { rate: s.messages.rate, error_rate: Math.max(0, (s.error_rate ?? 0) - (s.denial_rate ?? 0)), denial_rate: s.denial_rate, p50_ms: s.p50_ms, p99_ms: s.p99_ms });
+		: { rate: s.messages.rate, error_rate: s.upstream_error_rate, denial_rate: s.denial_rate, p50_ms: s.p50_ms, p99_ms: s.p99_ms });
 	const perMinute = (/** @type {string} */ key) => values((s) => of(s) && 60 * (of(s)[key] ?? 0));
 	return { times, requests: perMinute('rate'), errors: perMinute('error_rate'), denials: perMinute('denial_rate'), p50: values((s) => of(s)?.p50_ms), p99: values((s) => of(s)?.p99_ms), sessions: values((s) => s.sessions) };
 }
@@ -31,12 +32,13 @@ export function TrafficTiles(props) {
 	const worst = servers.toSorted((a, b) => errorsOf(b) - errorsOf(a))[0];
 	const [p50, p99] = [history.p50, history.p99].map((values) => values.findLast((v) => v !== null));
 	const users = !server && metrics.users;
+	const linked = (/** @type {number} */ n, /** @type {string} */ show) => linkToCalls(number(n), n > 0 && { show, server });
 	return html`<div class="tiles">
-		<${Tile} title="Requests" value=${number(sent + denied)} unit="/min" history=${history.requests}>${users ? `From ${number(users.length)} ${users.length === 1 ? 'user' : 'users'}` : 'In the last minute'}<//>
+		<${Tile} title="Requests" value=${linked(sent + denied, '')} unit="/min" history=${history.requests}>${users ? `From ${number(users.length)} ${users.length === 1 ? 'user' : 'users'}` : 'In the last minute'}<//>
 		<${Tile} title="Latency p99" value=${number(p99)} unit="ms" history=${history.p99}>${p99 === undefined ? 'No calls in this time range' : `p50 is ${latency(p50)}`}<//>
-		<${Tile} title="Upstream errors" value=${number(errors)} unit="/min" tone="bad" history=${history.errors}>
-			${!sent ? 'No calls in the last minute' : errors && !server ? `${number(errorsOf(worst))} from ${worst.name === '_other' ? 'other servers' : plain(worst.name)}` : `${number((100 * errors) / sent, '%')} of calls`}<//>
-		<${Tile} title="Denied by policy" value=${number(denied)} unit="/min" tone="deny" history=${history.denials}>Not counted as errors<//>
+		<${Tile} title="Upstream errors" value=${linked(errors, 'errors')} unit="/min" tone="bad" history=${history.errors}>
+			${!sent ? 'No calls in the last minute' : errors && !server ? `${number(errorsOf(worst))} from ${worst.name === '_other' ? 'other servers' : plain(worst.name)}` : `${number((100 * errors) / (total(servers, attemptsOf) || 1), '%')} of calls`}<//>
+		<${Tile} title="Denied by policy" value=${linked(denied, 'denied')} unit="/min" tone="deny" history=${history.denials}>Not counted as errors<//>
 		${!server && html`<${Tile} title="Active sessions" value=${number(history.sessions.at(-1))} history=${history.sessions}>On all nodes<//>`}
 	</div>`;
 }

@@ -1,10 +1,12 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -40,15 +42,18 @@ type auditFollower struct {
 	warnings  []string                 // from the last rescan
 }
 
-// followAudit implements audit ls --follow.
+// followAudit implements --follow for audit ls and calls ls.
 func followAudit(a *cli.App, cmd *cobra.Command, filter adminapi.AuditFilter) error {
-	for _, name := range []string{"until", "after", "limit", "sort"} {
+	for _, name := range []string{"until", "around", "after", "limit", "sort"} {
 		if cmd.Flags().Changed(name) {
 			return fault.New(fault.Invalid, "--%s cannot be used with --follow", name).WithHint("omit --%s; to include earlier events, use --since", name)
 		}
 	}
-	if a.Flags.Output == cli.FormatYAML {
-		return fault.New(fault.Invalid, "--follow does not support -o yaml").WithHint("use -o json for one event per line")
+	if a.Flags.Output == cli.FormatYAML || a.Flags.Output == cli.FormatCSV {
+		return fault.New(fault.Invalid, "--follow does not support -o %s", a.Flags.Output).WithHint("use -o json for one event per line")
+	}
+	if filter.Calls { // print each call once, when it ends
+		filter.Outcome = strings.TrimSuffix(cmp.Or(filter.Outcome, "ok,"+failedOutcomes), ",began")
 	}
 	a.ContinueTables()
 	target, err := a.Target()
@@ -207,5 +212,5 @@ func (f *auditFollower) print(events []adminapi.AuditRow) error {
 	if len(events) == 0 {
 		return nil
 	}
-	return f.app.Show(events, func(p *cli.Page) { drawAuditRows(p, events) })
+	return f.app.Show(events, func(p *cli.Page) { drawEvents(p, events, f.filter.Calls) })
 }

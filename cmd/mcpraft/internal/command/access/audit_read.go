@@ -22,79 +22,8 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// auditFlags select audit events.
-type auditFlags struct {
-	adminapi.AuditFilter
-	since, until string
-}
-
-func (f *auditFlags) add(cmd *cobra.Command) {
-	fl := cmd.Flags()
-	fl.StringVar(&f.since, "since", "", "only events at or after this `TIME`, such as 1h (an hour ago) or 2026-05-12T14:00Z")
-	fl.StringVar(&f.until, "until", "", "only events before this `TIME`")
-	fl.StringVar(&f.User, "user", "", "only events by this `USER`: corp#alice, an email address, a name, token/ci, node:n1, or nobody (unauthenticated requests)")
-	fl.StringVar(&f.Resource, "on", "", "only events for this `RESOURCE`: upstream/crm, server/crm, tool/crm/delete_*")
-	fl.StringVar(&f.Action, "action", "", "only events with this `ACTION`, a permission such as tools.call; can start or end with a wildcard: upstreams.*")
-	fl.StringVar(&f.Outcome, "outcome", "", "only requests with this outcome: ok, tool_error, failed, refused or lost")
-	fl.StringVar(&f.Text, "text", "", "only events that contain this `TEXT`")
-}
-
-// filter returns the audit filter, with --since and --until parsed.
-func (f *auditFlags) filter() (adminapi.AuditFilter, error) {
-	for _, t := range []struct {
-		flag, text string
-		into       *adminapi.Time
-	}{{"--since", f.since, &f.Since}, {"--until", f.until, &f.Until}} {
-		if t.text == "" {
-			continue
-		}
-		at, err := parseTimeOrAgo(t.text, time.Now())
-		if err != nil {
-			return f.AuditFilter, fault.New(fault.Invalid, "%s: %v", t.flag, err)
-		}
-		*t.into = adminapi.TimeOf(at)
-	}
-	return f.AuditFilter, nil
-}
-
-// parseTimeOrAgo parses a time, or a duration that is subtracted from now.
-func parseTimeOrAgo(text string, now time.Time) (time.Time, error) {
-	if d, err := notation.ParseDuration(text); err == nil && d >= 0 {
-		return now.Add(-d), nil
-	}
-	return notation.ParseTime(text, now)
-}
-
-// rowsOf calls each for every audit event until none remain or each returns false for the last
-// event of a page. A node searches for a few seconds per request and returns a cursor.
-func rowsOf(ctx context.Context, c *adminapi.Client, r *adminapi.AuditRequest, each func(*adminapi.AuditRow) (bool, error)) (next string, missing []string, err error) {
-	for {
-		page, _, err := c.Audit(ctx, r)
-		if err != nil {
-			return r.Cursor, missing, err
-		}
-		for _, text := range page.Missing {
-			if !slices.Contains(missing, text) {
-				missing = append(missing, text)
-			}
-		}
-		for i := range page.Items {
-			if more, err := each(&page.Items[i]); err != nil || !more && i == len(page.Items)-1 {
-				return page.Next, missing, err
-			}
-		}
-		if r.Cursor = page.Next; r.Cursor == "" {
-			return "", missing, nil
-		}
-	}
-}
-
 func newAuditListCommand(a *cli.App) *cobra.Command {
-	var flags auditFlags
-	var limit uint64
-	var after string
-	var oldest, follow bool
-	cmd := &cobra.Command{
+	return asEventList(a, &cobra.Command{
 		Use:   "ls",
 		Short: "List audit events, latest first",
 		Long: `List audit events, latest first. Events whose IDs start with s- are configuration changes. To see
@@ -104,60 +33,9 @@ With --follow, print new events as they arrive, oldest first, until interrupted.
 include earlier events. With -o json, each event is one line.`,
 		Example: `  mcpraft audit ls --since 1h --user corp#alice
   mcpraft audit ls --on upstream/crm --action '*.remove'
-  mcpraft audit ls --outcome refused
+  mcpraft audit ls --outcome failed,lost --since 12:50
   mcpraft audit ls --follow --since 1h -o json`,
-		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			filter, err := flags.filter()
-			if err != nil {
-				return err
-			}
-			if follow {
-				return followAudit(a, cmd, filter)
-			}
-			if limit == 0 || limit > adminapi.MaxAuditRows {
-				return fault.New(fault.Invalid, "invalid --limit %d: must be between 1 and %d", limit, adminapi.MaxAuditRows).WithHint("to get all events, run mcpraft audit export")
-			}
-			return askRules(a, cmd, func(ctx context.Context, c *adminapi.Client) error {
-				list := struct {
-					Items   []adminapi.AuditRow `json:"items"`
-					Next    string              `json:"next,omitempty"`
-					Missing []string            `json:"missing,omitempty"`
-				}{Items: []adminapi.AuditRow{}}
-				r := &adminapi.AuditRequest{AuditFilter: filter, Oldest: oldest, Cursor: after, Limit: limit}
-				var err error
-				list.Next, list.Missing, err = rowsOf(ctx, c, r, func(row *adminapi.AuditRow) (bool, error) {
-					list.Items = append(list.Items, *row)
-					r.Limit = max(limit-uint64(len(list.Items)), 1)
-					return uint64(len(list.Items)) < limit, nil
-				})
-				if err != nil {
-					return err
-				}
-				if err := a.ShowPage(list.Next, list, func(p *cli.Page) { drawAuditRows(p, list.Items) }); err != nil {
-					return err
-				}
-				missing(a, list.Missing)
-				return nil
-			})
-		},
-	}
-	flags.add(cmd)
-	cmd.Flags().Uint64Var(&limit, "limit", 100, "maximum number of events to list")
-	cmd.Flags().StringVar(&after, "after", "", "continue after this `CURSOR` from the previous page")
-	cmd.Flags().BoolVar(&oldest, "oldest", false, "list the oldest events first")
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "print new events as they arrive")
-	return cmd
-}
-
-// missing warns about audit events that no node could provide.
-func missing(a *cli.App, list []string) {
-	if a.Flags.Output != cli.FormatTable {
-		return
-	}
-	for _, text := range list {
-		a.Note("results are incomplete: %s", text)
-	}
+	}, false)
 }
 
 func drawAuditRows(p *cli.Page, list []adminapi.AuditRow) {
@@ -242,6 +120,10 @@ func drawAuditRow(p *cli.Page, r *adminapi.AuditRow) {
 	}
 	for _, f := range [][2]string{
 		{"reason", d.Reason},
+		{"cause", d.Cause},
+		{"upstream status", cli.NumberIf(uint64(d.UpstreamStatus))},
+		{"rate limit", d.Rule},
+		{"server's message", d.ErrorText},
 		{"allowed by role", d.Role},
 		{"from", r.IPAddress},
 		{"user agent", r.UserAgent},
@@ -323,10 +205,10 @@ func newAuditExportCommand(a *cli.App) *cobra.Command {
 		Long: `Export all matching audit events as JSON, one per line, oldest first. If a node is unavailable and no
 other node has its events, the command reports the gap on standard error and exits with code 8.`,
 		Example: `  mcpraft audit export --since 2026-05-01T00:00Z --until 2026-06-01T00:00Z > may.jsonl
-  mcpraft audit export --user corp#alice | jq -r .action | sort | uniq -c`,
+  mcpraft audit export --user corp#alice | jq -r .action | sort -u`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			filter, err := flags.filter()
+			filter, err := flags.filter(a)
 			if err != nil {
 				return err
 			}
@@ -334,10 +216,7 @@ other node has its events, the command reports the gap on standard error and exi
 				filter.Until = adminapi.TimeOf(time.Now())
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
-				r := &adminapi.AuditRequest{AuditFilter: filter, Oldest: true, Limit: adminapi.MaxAuditRows}
-				out := json.NewEncoder(safetext.JSONWriter{To: a.Stdout})
-				out.SetEscapeHTML(false)
-				_, missing, err := rowsOf(ctx, c, r, func(row *adminapi.AuditRow) (bool, error) { return true, out.Encode(row) })
+				missing, err := exportEvents(ctx, a, c, filter)
 				if err != nil {
 					return err
 				}
@@ -353,6 +232,23 @@ other node has its events, the command reports the gap on standard error and exi
 	}
 	flags.add(cmd)
 	return cmd
+}
+
+// exportEvents writes each matching event as a line, and returns the reasons why events may be missing.
+func exportEvents(ctx context.Context, a *cli.App, c *adminapi.Client, filter adminapi.AuditFilter) (missing []string, err error) {
+	r := &adminapi.AuditRequest{AuditFilter: filter, Oldest: true, Limit: adminapi.MaxAuditRows}
+	out := json.NewEncoder(safetext.JSONWriter{To: a.Stdout})
+	out.SetEscapeHTML(false)
+	for {
+		page, _, err := c.Audit(ctx, r)
+		for i := 0; err == nil && i < len(page.Items); i++ {
+			err = out.Encode(&page.Items[i])
+		}
+		missing = appendNew(missing, page.Missing)
+		if r.Cursor = page.Next; err != nil || r.Cursor == "" {
+			return missing, err
+		}
+	}
 }
 
 func newAuditHashCommand(a *cli.App) *cobra.Command {
@@ -442,6 +338,7 @@ matching rule applies. Define rules in a YAML or JSON file:
   - on: [tool/bank/*]         # also subjects: [group:corp#sales]
     arguments: hashed         # names (default), none, hashed or plain
     before: true              # write the event to disk before sending the call
+    errors: text              # record the server's message when a call fails
   - subjects: [token/health]
     level: none               # only denials; "everything" adds lists and pings`,
 		Example: `  mcpraft audit settings
@@ -453,7 +350,9 @@ matching rule applies. Define rules in a YAML or JSON file:
 			var d *cli.Document
 			if changed("rules") {
 				d = &cli.Document{Help: "mcpraft audit settings --help", Item: "- on: [server/crm]", Star: "on: ['crm__*']"}
-				d.Harmless = func(key string, _ func(string) string) bool { return key == "level" || key == "arguments" }
+				d.Harmless = func(key string, _ func(string) string) bool {
+					return key == "level" || key == "arguments" || key == "errors"
+				}
 				if err := d.Read(a, rules, MaxAccessFile, &to.Rules); err != nil {
 					return err
 				}
@@ -524,11 +423,11 @@ func drawAuditSettings(p *cli.Page, s *adminapi.AuditState) {
 			}
 			rows = append(rows, []string{
 				strconv.Itoa(i + 1), cli.FirstNonEmpty(strings.Join(cli.Map(r.Subjects, p.Subject), ","), "everyone"), cli.FirstNonEmpty(strings.Join(r.On, ","), "everything"),
-				cmp.Or(r.Level, adminapi.AuditCalls), more, cli.YesNo(r.Before),
+				cmp.Or(r.Level, adminapi.AuditCalls), more, cli.YesNo(r.Before), cmp.Or(r.Errors, "cause"),
 			})
 		}
 		p.Line("")
-		p.Table([]string{"RULE", "SUBJECTS", "RESOURCE", "LEVEL", "ARGUMENTS", "BEFORE THE CALL"}, rows)
+		p.Table([]string{"RULE", "SUBJECTS", "RESOURCE", "LEVEL", "ARGUMENTS", "BEFORE THE CALL", "ERRORS"}, rows)
 	}
 	var rows [][]string
 	for _, n := range s.Nodes {

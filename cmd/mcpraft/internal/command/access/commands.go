@@ -17,5 +17,6 @@ func Commands(a *cli.App) []*cobra.Command {
 		newFirewallCommand(a),
 		newLimitsCommand(a),
 		newAuditCommand(a),
+		newCallsCommand(a),
 	}
 }

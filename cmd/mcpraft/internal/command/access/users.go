@@ -147,8 +147,9 @@ func showUser(p *cli.Page, u *adminapi.UserProfile) {
 		}))
 	}
 	if section("Problems in the last 24 hours", len(u.Problems)) {
-		p.Table([]string{"EVENT", "AGE", "RESOURCE", "OUTCOME", "REASON"}, cli.Map(u.Problems, func(r adminapi.AuditRow) []string {
-			return []string{r.ID, cli.FormatAge(adminapi.TimeOf(r.Timestamp)), onOf(&r), endOf(&r), r.Details.Reason}
+		p.Table([]string{"EVENT", "AGE", "TOOL", "STATUS", "CAUSE"}, cli.Map(u.Problems, func(r adminapi.AuditRow) []string {
+			c := summaryOf(&r)
+			return []string{r.ID, cli.FormatAge(adminapi.TimeOf(r.Timestamp)), c.Name, c.Status, c.Summary}
 		}))
 	}
 }

@@ -90,6 +90,7 @@ func drawPITR(p *cli.Page, s adminapi.PITR) {
 // drawRecoverability prints what would be lost if all nodes failed now, and what can be restored.
 func drawRecoverability(p *cli.Page, s adminapi.PITR) {
 	p.Line("%s", lossOf(s))
+	p.Line("Backups omit the audit events of calls. Only an audit sink preserves those.")
 	switch {
 	case s.Problem != "":
 		p.Line("Cannot determine the restorable points: %s", s.Problem)

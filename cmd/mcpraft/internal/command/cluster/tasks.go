@@ -87,6 +87,9 @@ has no owner while it waits for a person or for the client's next poll.`,
 
 // taskStatus returns the status with its reason, as in "failed (restored)".
 func taskStatus(t *adminapi.Task) string {
+	if t.Approval != "" {
+		return "needs approval (" + t.Approval + ")"
+	}
 	reason := cli.FirstNonEmpty(t.Reason, cli.TextIf(t.ToolError, "tool error"))
 	return t.Status + cli.TextIf(reason != "", " ("+reason+")")
 }

@@ -32,7 +32,7 @@ var orders = []struct {
 	of   func(*adminapi.UseNumbers) float64
 }{
 	{"calls", func(u *adminapi.UseNumbers) float64 { return float64(u.Calls) }},
-	{"errors", func(u *adminapi.UseNumbers) float64 { return float64(u.Errors) }},
+	{"errors", func(u *adminapi.UseNumbers) float64 { return float64(u.UpstreamErrors()) }},
 	{"p99", func(u *adminapi.UseNumbers) float64 { return *cmp.Or(u.P99, new(float64)) }},
 }
 
@@ -120,7 +120,7 @@ func (c *TopView) summary(p *cli.Page) {
 		who += fmt.Sprintf(", %d of %s ready", ready, cli.Plural(len(s.Members), "node"))
 	}
 	p.Line("%s   sessions %d   streams %d", p.Paint(cli.Bold, who), now.Sessions, now.Streams)
-	p.Line("%s messages/s   %s errors/s   p50 %s   p99 %s", rateText(now.Messages.Rate), rateText(now.ErrorRate), cli.FormatMillis(now.P50), cli.FormatMillis(now.P99))
+	p.Line("%s messages/s   %s errors/s   p50 %s   p99 %s", rateText(now.Messages.Rate), rateText(cmp.Or(now.UpstreamErrorRate, now.ErrorRate)), cli.FormatMillis(now.P50), cli.FormatMillis(now.P99))
 }
 
 // problems returns the cluster's problems, and the reasons for missing metrics that those do not
@@ -167,7 +167,7 @@ func (c *TopView) nodes() topTable {
 		}
 		m := c.member(n.Node)
 		t.rows = append(t.rows, []string{
-			n.Node, cli.FirstNonEmpty(m.Role, v.Raft.Role, "?"), cli.FirstNonEmpty(m.State, "?"), rateText(v.App.Messages.Rate), rateText(v.App.ErrorRate), p99,
+			n.Node, cli.FirstNonEmpty(m.Role, v.Raft.Role, "?"), cli.FirstNonEmpty(m.State, "?"), rateText(v.App.Messages.Rate), rateText(cmp.Or(v.App.UpstreamErrorRate, v.App.ErrorRate)), p99,
 			percentText(v.System.CPU), percentText(memory), percentText(v.System.Disk), cli.FormatLag(m.Lag),
 		})
 	}
@@ -192,6 +192,8 @@ func (c *TopView) servers(f framing) topTable {
 			failing = append(failing, append(row, "failing"))
 		case slices.Contains(s.Disabled, u.Name):
 			others = append(others, append(row, "disabled"))
+		case u.HasErrors:
+			others = append(others, append(row, "has errors"))
 		default:
 			others = append(others, append(row, ""))
 		}
@@ -226,7 +228,7 @@ func useRow(u *adminapi.UseNumbers) []string {
 	if name == "_other" {
 		name = "(others)"
 	}
-	return []string{name, diagnose.PerSecond(u.Rate), strconv.FormatUint(u.Calls, 10), strconv.FormatUint(u.Errors, 10), cli.FormatMillis(u.P50), cli.FormatMillis(u.P99)}
+	return []string{name, diagnose.PerSecond(u.Rate), strconv.FormatUint(u.Calls, 10), strconv.FormatUint(u.UpstreamErrors(), 10), cli.FormatMillis(u.P50), cli.FormatMillis(u.P99)}
 }
 
 // rateText, FormatMillis and percentText format a value that is nil if unknown.

@@ -1,0 +1,41 @@
+// Links to the Calls page, and the audit query for its filters.
+import { html } from './html.js';
+import { can } from './api.js';
+
+/**
+ * The parameters of the Calls page. tool is the name at server, and id selects a call.
+ * @typedef {Partial<Record<'show' | 'q' | 'user' | 'server' | 'tool' | 'guardrail' | 'denial' | 'since' | 'until' | 'id', string>>} CallFilters
+ */
+
+/** callsHref returns a link to the Calls page. @param {CallFilters} filters */
+export const callsHref = (filters) => `#/calls?${new URLSearchParams(Object.entries(filters).filter(([, value]) => value))}`;
+
+/** linkToCalls links text to its calls, unless filters is false or the user cannot read calls. @param {string} text @param {CallFilters | false} filters */
+export const linkToCalls = (text, filters) => (filters && can('audit.read') ? html`<a class="link" href=${callsHref(filters)}>${text}</a>` : text);
+
+/** The values of show, with their audit filters. */
+export const callGroups = [
+	{ value: '', label: 'All', query: {} },
+	{ value: 'problems', label: 'Problems', query: { outcome: 'tool_error,failed,refused,lost,began' } },
+	{ value: 'errors', label: 'Errors', query: { cause: 'errors' } },
+	{ value: 'denied', label: 'Denied', query: { cause: 'denied' } },
+];
+
+/** searchQuery decides what the text of the search field names. @param {string} text @returns {Record<string, string>} */
+function searchQuery(text) {
+	if (!text) return {};
+	if (/^(t-)?[0-9a-f]{8}[\w.-]*$/.test(text)) return { request_id: text };
+	return /^[a-z0-9-]+__[^@]+$/.test(text) ? { resource: text } : { user: text };
+}
+
+/** callQuery returns the parameters of /v1/audit. @param {CallFilters} filters @returns {Record<string, string>} */
+export function callQuery({ show, q = '', user, server, tool, guardrail, denial, since, until }) {
+	const search = searchQuery(q.trim());
+	return {
+		calls: 'true', user, guardrail, denial, until,
+		since: since ?? (search.request_id ? '24h' : '1h'),
+		resource: server && (tool ? `tool/${server}/${tool}` : `server/${server}`),
+		...callGroups.find((group) => group.value === show)?.query,
+		...search,
+	};
+}

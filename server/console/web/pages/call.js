@@ -1,0 +1,90 @@
+// The status and the details of one call. The node supplies the words, so that the CLI shows the same ones.
+import { html, useEffect, useRef } from '../lib/html.js';
+import { can } from '../lib/api.js';
+import { callsHref } from '../lib/calls.js';
+import { clientName, clock, command, latency, plain, sentence, userName } from '../lib/format.js';
+import { decisionText } from '../lib/guardrails.js';
+import { href } from '../lib/route.js';
+import { denialText } from '../lib/traffic.js';
+import { Badge, Banner, Code, Facts, Icon } from '../ui/basics.js';
+
+/** @typedef {import('../ui/basics.js').Tone} Tone */
+/** @typedef {{name: any, tone: Tone, text: any}} Step */
+
+/** @type {Record<string, Tone>} */
+const tones = { ok: 'ok', denied: 'deny', failed: 'bad', 'tool error': 'bad', 'may have run': 'warn', 'no result': 'info' };
+
+/** @param {API.CallSummary} call */
+const toneOf = (call) => tones[call.status] ?? 'off';
+
+/** @param {{of: API.CallSummary}} props */
+export const CallStatus = ({ of }) => html`<${Badge} tone=${toneOf(of)}>${of.status === 'ok' ? 'OK' : sentence(of.status)}<//>`;
+
+/** clientOf names the program that made a call. @param {API.AuditRow} event */
+export const clientOf = (event) => clientName(event.details.client) || (event.user.startsWith('user:mcpraft#') ? 'API token' : plain(event.user_agent));
+
+/** @param {string} to @param {string} text */
+const link = (to, text) => html`<a class="link" href=${to}>${plain(text)}</a>`;
+
+/** stepsOf returns the checks that a call has passed, up to the one that stopped it. @param {API.AuditRow} event @returns {Step[]} */
+function stepsOf({ call, details: d }) {
+	if (['role', 'scope', 'hidden', 'block', 'token'].includes(d.denial)) return [{ name: 'Access', tone: 'deny', text: sentence(denialText(d.denial)) }];
+	if (!call.server) return [];
+	/** @type {Step[]} */
+	const steps = [{ name: 'Access', tone: 'ok', text: d.role ? html`Role ${link(href('access', 'roles'), d.role)}` : 'Allowed' }];
+	if (d.denial === 'rate_limit') return [...steps, { name: 'Rate limit', tone: 'deny', text: d.rule ? link(href('limits', d.rule), d.rule) : 'Exceeded' }];
+	const withheld = call.status === 'denied' && !d.denial;
+	if (d.guardrails || !['refused', 'began'].includes(d.outcome)) {
+		const text = d.guardrails?.map((decision) => html`<div>${decisionText(decision)}</div>`) ?? 'No matches';
+		steps.push({ name: 'Guardrails', tone: d.guardrails && (withheld || d.denial === 'guardrail') ? 'deny' : 'ok', text });
+	}
+	if (d.approval) steps.push({ name: 'Approval', tone: d.denial === 'approval' ? 'deny' : 'ok', text: link(href('approvals', d.approval), d.approval) });
+	if (call.status === 'denied') return steps;
+	const result = d.upstream_status ? `HTTP ${d.upstream_status}` : { ok: 'Responded', 'may have run': 'No result' }[call.status] ?? sentence(call.status);
+	const name = html`Server ${link(href('servers', call.server), call.server)}`;
+	return [...steps, { name, tone: call.status === 'may have run' ? 'bad' : toneOf(call), text: d.ms ? `${result} after ${latency(d.ms)}` : result }];
+}
+
+/** @param {{of: API.AuditRow}} props */
+function Explanation({ of: { call, details } }) {
+	const [, text, run] = /^(.*?run:) (.*)$/s.exec(call.next_step) ?? ['', call.next_step];
+	return html`<div class="pad stack">
+		<${Banner} tone=${toneOf(call)} title="${plain(call.summary)}.">${plain(text)}<//>
+		${run && html`<${Code} label="next step" text=${run} />`}
+		${details.error_text && html`<div class="field"><span>Message from the server</span><${Code} label="message" text=${details.error_text} />
+			<small>Recorded because an audit rule sets <code>errors: text</code>.</small></div>`}
+	</div>`;
+}
+
+/** @param {API.AuditRow} event @returns {[string, any][]} */
+function factsOf(event) {
+	const { user, details: d } = event;
+	const hasPage = can('users.read') && !user.startsWith('user:mcpraft#');
+	const names = Array.isArray(d.arguments) && d.arguments.join(', ');
+	return [
+		['User', link(hasPage ? href('users', user.slice('user:'.length)) : callsHref({ user }), userName(user))],
+		['Client', [clientOf(event), plain(event.ip_address)].filter(Boolean).join(' · ')],
+		['Time', clock(event.timestamp)],
+		['Endpoint', html`${d.endpoint && html`<code>${plain(d.endpoint)}</code> on `}${event.call.node}`],
+		[names ? 'Argument names' : 'Arguments', d.arguments && html`<code>${plain(names || d.arguments)}</code>`],
+		['Task', d.task && link(href('tasks', d.task), d.task)],
+		['Request ID', html`<code>${plain(d.request_id)}</code>`],
+	];
+}
+
+/** Call shows one call next to the list, or above it on a narrow screen. @param {{of: API.AuditRow}} props */
+export function Call({ of }) {
+	const { call, id } = of;
+	const card = useRef(null);
+	useEffect(() => card.current.focus(), [id]);
+	const steps = stepsOf(of).map(({ name, tone, text }) => html`<li class="row start">
+		<${Icon} name=${tone} style="tone ${tone}" /><span>${name}</span><div class="grow muted text">${text}</div></li>`);
+	return html`<section class="card call" aria-label="Call" tabindex="-1" ref=${card}>
+		<header><h2 class="grow text"><b><code>${plain(call.name) || '–'}</code></b></h2><${CallStatus} of=${call} /></header>
+		${call.summary && html`<${Explanation} of=${of} />`}
+		${steps.length > 0 && html`<ul class="pad">${steps}</ul>`}
+		<${Facts} of=${factsOf(of)} />
+		<${Code} text=${command('mcpraft', 'calls', 'show', id)} />
+		<footer>${call.server && link(callsHref({ show: 'problems', server: call.server }), `Problems at ${call.server}`)}<span class="end"></span>${link(href('audit', id), 'Audit event')}</footer>
+	</section>`;
+}
