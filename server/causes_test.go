@@ -111,7 +111,7 @@ func (n *failingNode) send(ctx context.Context, server, tool string) string {
 	params := fmt.Appendf(nil, `{"name":%q,"_meta":{%q:"2026-07-28",%q:{}}}`, tool, mcp.MetaProtocolVersion, mcp.MetaClientCapabilities)
 	r, _ := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+n.mcp+path, bytes.NewReader(mcp.Request(mcp.NumberID(1), mcp.ToolsCall, params).Bytes()))
 	r.Header = http.Header{
-		"Authorization": {"Bearer " + secret}, "Content-Type": {"application/json"}, "Accept": {"application/json"}, "X-Request-Id": {server + "." + tool},
+		"Authorization": {"Bearer " + secret}, "Content-Type": {"application/json"}, "Accept": {"application/json"}, "Mcpraft-Request-Id": {server + "." + tool},
 		"Mcp-Protocol-Version": {"2026-07-28"}, "Mcp-Method": {mcp.ToolsCall}, "Mcp-Name": {strings.TrimPrefix(tool, "mismatched-")},
 	}
 	r.Close = true
@@ -155,7 +155,7 @@ func TestEachCauseComesFromARealFailure(t *testing.T) {
 		}
 		return dialWithoutDNS(ctx, network, addr)
 	})
-	n.must(n.admin.PutCredential(t.Context(), &adminapi.PutCredentialRequest{Name: "own", NewCredential: adminapi.NewCredential{CredentialSpec: adminapi.CredentialSpec{Kind: record.CredentialKey}}}))
+	n.propose(&fsm.PutCredential{Credential: record.Credential{Name: "own", Kind: record.CredentialKey, Login: record.Login{Personal: true, Origins: []string{n.url}}}})
 	for _, u := range []record.Upstream{
 		{Alias: "typo", URL: "http://typo.test/mcp"},
 		{Alias: "stopped", URL: "http://stopped.test/mcp"},

@@ -79,7 +79,6 @@ func (o *operations) observe(method string, m *exchange.Message) {
 	default:
 		o.errors.Add(1)
 	}
-	denied := m.Outcome.IsDenial()
 	if m.Outcome.Denial != exchange.NotDenied {
 		o.denials[m.Outcome.Denial].NoteDenied()
 	}
@@ -87,19 +86,44 @@ func (o *operations) observe(method string, m *exchange.Message) {
 		return
 	}
 	o.all.Observe(m.Took)
-	key := operation{method: method, server: m.Server, err: m.Outcome.Error}
-	if method == mcp.ToolsCall && m.Server != "" {
-		key.tool = m.Item
-	}
-	s := o.seriesOf(key)
+	s := o.seriesOf(operationOf(method, m))
 	if m.Span.Records() {
 		s.seconds.(prometheus.ExemplarObserver).ObserveWithExemplar(m.Took.Seconds(), prometheus.Labels{"trace_id": m.Span.TraceID()})
 	} else {
 		s.seconds.Observe(m.Took.Seconds())
 	}
+	if !m.Continued { // see Outlived
+		o.countUse(s, m)
+	}
+}
+
+// Outlived adds a call that has ended after its client's request to the usage statistics.
+func (f *Front) Outlived(m *exchange.Message) {
+	if m.Continued {
+		return
+	}
+	o := f.operations
+	if m.Outcome.Denial != exchange.NotDenied {
+		o.denials[m.Outcome.Denial].NoteDenied()
+	}
+	o.countUse(o.seriesOf(operationOf(labelOf("", m.Message), m)), m)
+}
+
+func operationOf(method string, m *exchange.Message) operation {
+	key := operation{method: method, server: m.Server, err: m.Outcome.Error}
+	if method == mcp.ToolsCall && m.Server != "" {
+		key.tool = m.Item
+	}
+	return key
+}
+
+// countUse counts a request for its server, tool and user.
+func (o *operations) countUse(s *measured, m *exchange.Message) {
 	note := func(u *pulse.Use) {
 		switch {
-		case denied:
+		case m.TaskResult: // its call has been counted with that outcome
+			u.Note(m.Took, false)
+		case m.Outcome.IsDenial():
 			u.NoteDenied()
 		case m.Outcome.Result == exchange.OK || m.Outcome.IsError():
 			u.Note(m.Took, m.Outcome.IsError())

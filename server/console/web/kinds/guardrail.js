@@ -12,7 +12,7 @@ const actionsOf = (/** @type {any} */ v) => ['block', ...({ detect: ['redact'], 
 const fields = {
 	on: { mandatory: true },
 	check: {
-		section: 'Check', title: 'Type', type: 'string', mandatory: true, enum: ['none', 'detect', 'size', 'webhook', 'authzen', 'taint'],
+		title: 'Check', type: 'string', mandatory: true, enum: ['none', 'detect', 'size', 'webhook', 'authzen', 'taint'],
 		labels: { none: 'None: act on every call in scope', detect: 'Detect secrets, personal data or patterns', size: 'Limit the size', webhook: 'Call a webhook', authzen: 'Call an AuthZEN endpoint', taint: 'None: taint the caller' },
 	},
 	detect: { when: uses('detect'), vary: (v) => ({ mandatory: !v.patterns?.some((line) => line.trim()) }), labels: { card: 'Card number', iban: 'IBAN', ssn: 'SSN', invisible: 'Invisible characters' } },
@@ -25,10 +25,10 @@ const fields = {
 	may_change: { when: uses('webhook') },
 	timeout: { when: external },
 	action: {
-		section: 'Action', title: 'On a match', description: '', when: (v) => v.check !== 'taint', vary: (v) => ({ enum: actionsOf(v), mandatory: !external(v), default: external(v) ? 'block' : undefined }),
+		title: 'On a match', description: '', when: (v) => v.check !== 'taint', vary: (v) => ({ enum: actionsOf(v), mandatory: !external(v), default: external(v) ? 'block' : undefined }),
 		labels: { block: ['Block', 'Deny the call or withhold its result.'], redact: ['Redact', 'Replace each match.'], truncate: ['Truncate', 'Shorten the result.'], approve: ['Require approval', 'Hold the call until a person decides.'] },
 	},
-	taint: { section: 'Action', when: uses('taint'), mandatory: true, placeholder: 'untrusted' },
+	taint: { when: uses('taint'), mandatory: true, placeholder: 'untrusted' },
 	for: { when: uses('taint') },
 	observe: {},
 	in: { when: (v) => uses('detect', 'size', 'webhook')(v) && v.action !== 'approve' && !(v.check === 'size' && v.action === 'truncate'), description: 'The default is both for a webhook, and results otherwise.' },

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -49,6 +50,14 @@ func summaryOf(r *adminapi.AuditRow) *adminapi.CallSummary {
 	return cmp.Or(r.Call, &adminapi.CallSummary{Name: r.ResourceID, Status: endOf(r), Summary: r.Details.Reason})
 }
 
+// callerOf names the user of a call as the lists of tasks and approvals do.
+func callerOf(p *cli.Page, r *adminapi.AuditRow) string {
+	if s, err := record.ParseSubject(r.User); err == nil {
+		return p.User(adminapi.Principal(s.Principal()))
+	}
+	return actorOf(p, r)
+}
+
 func drawCalls(p *cli.Page, list []adminapi.AuditRow) {
 	layout, today := time.TimeOnly, time.Now().Format(time.DateOnly)
 	if slices.ContainsFunc(list, func(r adminapi.AuditRow) bool { return r.Timestamp.Local().Format(time.DateOnly) != today }) {
@@ -56,7 +65,7 @@ func drawCalls(p *cli.Page, list []adminapi.AuditRow) {
 	}
 	p.Table([]string{"ID", "TIME", "USER", "TOOL", "STATUS", "CAUSE"}, cli.Map(list, func(r adminapi.AuditRow) []string {
 		c := summaryOf(&r)
-		return []string{r.ID, r.Timestamp.Local().Format(layout), actorOf(p, &r), c.Name, c.Status, c.Summary}
+		return []string{r.ID, r.Timestamp.Local().Format(layout), callerOf(p, &r), c.Name, c.Status, c.Summary}
 	}))
 }
 
@@ -68,7 +77,7 @@ func drawCallsCSV(p *cli.Page, list []adminapi.AuditRow) {
 	p.Table(header, cli.Map(list, func(r adminapi.AuditRow) []string {
 		c, d := summaryOf(&r), &r.Details
 		return []string{
-			r.ID, r.Timestamp.Format(time.RFC3339Nano), r.User, actorOf(p, &r), d.Client, r.Action, c.Server, c.Name, c.Status, d.Outcome, c.Cause,
+			r.ID, r.Timestamp.Format(time.RFC3339Nano), r.User, callerOf(p, &r), d.Client, r.Action, c.Server, c.Name, c.Status, d.Outcome, c.Cause,
 			cli.NumberIf(uint64(d.UpstreamStatus)), c.Summary, d.ErrorText, strconv.FormatFloat(d.Took, 'f', -1, 64), c.Node, d.RequestID,
 		}
 	}))
@@ -139,7 +148,7 @@ func drawCall(p *cli.Page, r *adminapi.AuditRow) {
 		{"server's message", d.ErrorText},
 		{"time", r.Timestamp.Local().Format(time.DateTime + " MST")},
 		{"duration", cli.TextIf(d.Took > 0, cli.FormatMillis(&d.Took))},
-		{"user", actorOf(p, r)},
+		{"user", callerOf(p, r)},
 		{"client", cmp.Or(p.Client(d.Client), r.UserAgent)},
 		{"from", r.IPAddress},
 		{"allowed by role", d.Role},
