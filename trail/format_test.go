@@ -255,3 +255,12 @@ func TestADenialIsAppendedToAnEvent(t *testing.T) {
 		t.Errorf("%q is read as %+v, %v", row.encode(), got, err)
 	}
 }
+
+func TestACauseIsAppendedToAnEvent(t *testing.T) {
+	row := Row{Number: 1, Action: "tools.call", Details: Details{Outcome: "lost"}}
+	want := string(row.encode()) + "\x00\x00\x00\x00\x0bhttp_status\x03500\x01r\x04text"
+	row.Details = Details{Outcome: "lost", Cause: "http_status", UpstreamStatus: "500", Rule: "r", ErrorText: "text"}
+	if got, err := parseRow(row.encode()); string(row.encode()) != want || err != nil || !reflect.DeepEqual(got, row) {
+		t.Errorf("%q is read as %+v, %v", row.encode(), got, err)
+	}
+}

@@ -40,7 +40,8 @@ func callOf(row *adminapi.AuditRow) (c *cause.Call, name string) {
 		}
 	}
 	server, item, resolved := strings.Cut(row.ResourceID, "/")
-	if !resolved || record.ValidAlias(server) != nil {
+	asSent := d.Cause == cause.UnknownName && atAggregate(d)
+	if !resolved || asSent || record.ValidAlias(server) != nil {
 		return c, row.ResourceID
 	}
 	c.Server = server
@@ -49,3 +50,5 @@ func callOf(row *adminapi.AuditRow) (c *cause.Call, name string) {
 	}
 	return c, server + "__" + item
 }
+
+func atAggregate(d *adminapi.AuditDetails) bool { return !strings.HasPrefix(d.Endpoint, "/servers/") }

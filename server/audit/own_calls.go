@@ -2,6 +2,7 @@ package audit
 
 import (
 	"context"
+	"regexp"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -22,7 +23,7 @@ const (
 // An OwnCall is a call as its caller is allowed to see it.
 type OwnCall struct {
 	Time      time.Time
-	Name      string // of the tool or prompt; empty for a resource that is unknown or denied
+	Name      string // can be empty if the item is unknown or denied
 	Client    string // OAuth client ID, or ""
 	RequestID string
 
@@ -36,8 +37,8 @@ type OwnCalls struct {
 	Incomplete bool      // a node did not respond, or the audit settings omit calls
 }
 
-// CallsOf returns the latest 50 calls of a user in the last 24 hours. It reveals nothing that the
-// user's client was not told. The error is fault.Overloaded if two such searches are already running.
+// CallsOf returns the latest 50 calls of a user in the last 24 hours. A denied name looks unknown,
+// as it did to the client. The error is fault.Overloaded if two such searches are already running.
 func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (own OwnCalls, err error) {
 	select {
 	case r.ownSearches <- struct{}{}:
@@ -63,13 +64,22 @@ func ownCallOf(row *adminapi.AuditRow) OwnCall {
 	c.Limit = ""
 	if looksUnknown(c) {
 		c = &cause.Call{Outcome: c.Outcome, Cause: cause.UnknownName, Kind: c.Kind}
-		if c.Kind == string(record.PatternResource) {
-			name = "" // only the URI of an existing server is stored unwrapped
-		}
+		name = concealedName(row, name)
 	}
 	own := OwnCall{Time: row.Timestamp, Name: name, Client: row.Details.Client, RequestID: row.Details.RequestID, Status: c.Status()}
 	own.Summary, own.NextStep = c.ExplainToCaller()
 	return own
+}
+
+var unlistedCharacter = regexp.MustCompile(`[^\w-]`)
+
+// concealedName returns a name that does not show whether the item exists. The event of an existing
+// item has its name at the upstream, which can differ from the name that the client sent.
+func concealedName(row *adminapi.AuditRow, name string) string {
+	if row.ResourceType == string(record.PatternResource) || !atAggregate(&row.Details) {
+		return ""
+	}
+	return unlistedCharacter.ReplaceAllString(name, "_")
 }
 
 // looksUnknown reports whether the client may have been told that the name does not exist.

@@ -33,7 +33,7 @@ type Filter struct {
 	IDs         []string `cbor:"13,keyasint,omitempty"` // of requests or tasks
 	Guardrail   string   `cbor:"14,keyasint,omitempty"`
 	Calls       bool     `cbor:"15,keyasint,omitempty"` // only the events of calls
-	HiddenReads []string `cbor:"16,keyasint,omitempty"` // admin operations to omit if they succeeded
+	HiddenReads []string `cbor:"16,keyasint,omitempty"` // admin operations to omit unless they were denied
 }
 
 // Outcomes lists the possible outcomes of an event.
@@ -188,7 +188,7 @@ func (m *matcher) match(row *adminapi.AuditRow) bool {
 // matchDetails applies the filters that older nodes ignore.
 func (m *matcher) matchDetails(row *adminapi.AuditRow) bool {
 	d := &row.Details
-	if d.Endpoint == adminEndpoint && d.Outcome == "ok" && slices.Contains(m.HiddenReads, row.Action) {
+	if d.Endpoint == adminEndpoint && d.Outcome != "refused" && slices.Contains(m.HiddenReads, row.Action) {
 		return false
 	}
 	byGuardrail := func(g adminapi.GuardrailDecision) bool { return g.Guardrail == m.Guardrail }

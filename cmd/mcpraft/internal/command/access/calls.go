@@ -22,7 +22,7 @@ func newCallsCommand(a *cli.App) *cobra.Command {
 		Use:   "calls",
 		Short: "Find recent calls, and see why they failed",
 		Long: `Find tool calls, prompt requests and resource reads on all nodes, and see why they failed.
-Calls are read from the audit log, which requires the permission audit.read.`,
+Calls are read from the audit log, which requires the role auditor or admin.`,
 		Example: `  mcpraft calls ls --failed --since 1h`,
 	}
 	cmd.AddCommand(newCallsListCommand(a), newCallsShowCommand(a))
@@ -125,6 +125,11 @@ func findCalls(ctx context.Context, c *adminapi.Client, id string) (*eventList, 
 	row, _, err := c.AuditRow(ctx, &adminapi.AuditRowRequest{ID: id})
 	switch kind := fault.Of(err); {
 	case id != "" && (kind == fault.NotFound || kind == fault.Unavailable):
+	case kind == fault.Forbidden: // a search needs another permission than a single event
+		if list, _ := listEvents(ctx, c, r); list != nil && len(list.Items) > 0 {
+			return list, nil
+		}
+		return nil, err
 	case err != nil:
 		return nil, err
 	case row.Call == nil:
