@@ -81,7 +81,7 @@ step('show the same counts on the page and in top');
 await page.getByRole('table', { name: 'Top tools' }).getByRole('row', { name: /^demo__add 7 0% 0 / }).waitFor();
 assert.equal(JSON.parse(await mcpraft('top', '--once', '-o', 'json')).tools.find((t) => t.name === 'demo__add').calls, 7);
 await page.getByRole('table', { name: 'Top users' }).getByRole('link', { name: 'laptop' }).click();
-await page.getByRole('table', { name: 'Audit log' }).getByRole('row', { name: /tools\.call.*demo.add/ }).first().waitFor();
+await page.getByRole('table', { name: 'Calls' }).getByRole('row', { name: /demo__add/ }).first().waitFor();
 
 step('separate cluster health, upstream errors and denials');
 let broken = false;
