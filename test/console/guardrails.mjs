@@ -46,7 +46,6 @@ const allowed = call('demo__echo', { text: `${markup}\u202e` });
 await go(page, '#/approvals');
 await page.getByRole('link', { name: /demo__echo a-1/ }).click();
 assert.equal(await code(request('a-1'), 'arguments'), `{\n  "text": ${JSON.stringify(markup).slice(0, -1)}\\u202e"\n}`);
-await inspect(page, 'approval');
 await click(page, 'Allow');
 assert.match(await allowed, /globalThis\.broken/);
 await request('a-1').getByText('Sent', { exact: true }).waitFor();
@@ -55,6 +54,7 @@ step('deny an identical call with a reason');
 const denied = call('demo__echo', { text: `${markup}\u202e` });
 await page.getByRole('link', { name: /demo__echo a-2/ }).click();
 await page.getByText('An identical call was sent at').waitFor();
+await inspect(page, 'approval'); // during the first call, this delay would make the second call a retry
 const viewer = await open(node);
 await viewer.evaluate(() => (location.hash = '#/approvals/a-2'));
 await signIn(viewer, (await mcpraft('token', 'create', 'viewer', '--role', 'viewer')).trim());
