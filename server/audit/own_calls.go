@@ -1,0 +1,90 @@
+package audit
+
+import (
+	"context"
+	"regexp"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+// Limits on CallsOf. Any user can request it, and it may have to decrypt every event in its period.
+const (
+	ownCallsAge    = 24 * time.Hour
+	maxOwnCalls    = 50
+	maxOwnSearches = 2
+)
+
+// An OwnCall is a call as its caller is allowed to see it.
+type OwnCall struct {
+	Time      time.Time
+	Name      string // can be empty if the item is unknown or denied
+	Client    string // OAuth client ID, or ""
+	RequestID string
+
+	Status, Summary, NextStep string // see adminapi.CallSummary
+}
+
+// OwnCalls is the result of CallsOf.
+type OwnCalls struct {
+	Calls      []OwnCall // latest first
+	More       bool      // the period can have earlier calls
+	Incomplete bool      // a node did not respond, or the audit settings omit calls
+}
+
+// CallsOf returns the latest 50 calls of a user in the last 24 hours. A denied name looks unknown,
+// as it did to the client. The error is fault.Overloaded if two such searches are already running.
+func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (own OwnCalls, err error) {
+	select {
+	case r.ownSearches <- struct{}{}:
+		defer func() { <-r.ownSearches }()
+	default:
+		return own, fault.New(fault.Overloaded, "cannot search your calls: other searches are running").WithHint("try again in a few seconds").After(time.Second)
+	}
+	filter := Filter{Users: []string{UserOf(user)}, Since: time.Now().Add(-ownCallsAge).UnixMicro()}
+	found, err := r.Calls(ctx, view, &Query{Filter: filter, Limit: maxOwnCalls})
+	if err != nil {
+		return own, err
+	}
+	for i := range found.Rows {
+		own.Calls = append(own.Calls, ownCallOf(&found.Rows[i].Row))
+	}
+	omitted, err := OmittedCalls(view)
+	own.More, own.Incomplete = found.Reached != nil, len(found.Missing)+len(omitted) > 0
+	return own, err
+}
+
+func ownCallOf(row *adminapi.AuditRow) OwnCall {
+	c, name := callOf(row)
+	c.Limit = ""
+	if looksUnknown(c) {
+		c = &cause.Call{Outcome: c.Outcome, Cause: cause.UnknownName, Kind: c.Kind}
+		name = concealedName(row, name)
+	}
+	own := OwnCall{Time: row.Timestamp, Name: name, Client: row.Details.Client, RequestID: row.Details.RequestID, Status: c.Status()}
+	own.Summary, own.NextStep = c.ExplainToCaller()
+	return own
+}
+
+var unlistedCharacter = regexp.MustCompile(`[^\w-]`)
+
+// concealedName returns a name that does not show whether the item exists. The event of an existing
+// item has its name at the upstream, which can differ from the name that the client sent.
+func concealedName(row *adminapi.AuditRow, name string) string {
+	if row.ResourceType == string(record.PatternResource) || !atAggregate(&row.Details) {
+		return ""
+	}
+	return unlistedCharacter.ReplaceAllString(name, "_")
+}
+
+// looksUnknown reports whether the client may have been told that the name does not exist.
+func looksUnknown(c *cause.Call) bool {
+	concealed := c.Denial == exchange.DeniedRole.String() || c.Denial == exchange.DeniedHidden.String()
+	unknown := c.Cause == cause.UnknownName || c.Cause == "" && c.Code() == cause.InvalidRequest
+	return c.Outcome == exchange.Refused.String() && (concealed || unknown)
+}
