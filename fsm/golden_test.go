@@ -207,6 +207,11 @@ func goldenCommands() []Command {
 		&PurgeUsers{Users: []record.Principal{testActor}, Before: 5},
 		&RecordIssuer{Name: "corp", ID: "https://id.example"},
 		&RevokeNode{Node: "n3", Cutoff: 5},
+		&AddUsage{
+			Since: 5, From: 6, Day: 20_000, Tokens: []string{"ci"}, Gaps: []record.UsageGap{{From: 1, To: 2, Reason: record.GapStopped, Node: "n1"}},
+			Users: []record.UserUsage{{User: p, Groups: []string{"sales"}, ScopeResources: []string{"api://app"}, Rows: usageRows(2)}},
+		},
+		&MaintainUsage{Before: 19_997, Keys: [][]byte{{0x91}}, More: true, Tools: &record.ToolAges{Server: "crm", Listed: map[uint32]record.Day{7: 20_000}}},
 	}
 }
 
@@ -378,6 +383,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/tasks.txt
 		case *ObserveUsers, *SignOutUser, *ReleaseAddress, *PurgeUsers, *RecordIssuer:
 			continue // see scripts/users.txt
+		case *AddUsage, *MaintainUsage:
+			continue // see scripts/usage_history.txt
 		case *RevokeNode:
 			continue // see scripts/revoked_nodes.txt
 		case *PutLimit:
@@ -446,6 +453,7 @@ func isTable(id tableID) bool {
 	case tableObject, tableObjectCount, tableOwnership, tableApplied, tableStagedPlans, tablePlanPage, tableRevokedHash, tableRevokedHashCount,
 		tableChangeLog, tableChangeRow, tableAuditSettings, tableAuditHead, tableErasure, tableErasureCount,
 		tableLimit, tableLimitCount, tableUsage, tableUsageCount, tableFirewall, tableSinkCursors, tableAuditNumbering, tableAuditLosses,
+		tableUserUsage, tableServerUsage, tableUsageHistory, tableTokenUsage, tableToolAges,
 		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream,
 		tableSession, tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner,
 		tableSessionSettings, tableSessionCount, tableSessionCountByUser,

@@ -87,6 +87,7 @@ func recordKinds() []recordKind {
 		declare("listing", rewind, none, nil, tableSlice, tableSlicePage, tableStaging),
 		declare("apply", rewind, none, nil, tableApplied, tableOwnership, tableStagedPlans, tablePlanPage),
 		declare("audit log", rewind, none, nil, tableChangeLog, tableChangeRow, tableAuditHead, tableAuditNumbering, tableAuditLosses, tableSinkCursors),
+		declare("usage history", rewind, none, nil, tableUserUsage, tableServerUsage, tableUsageHistory, tableTokenUsage, tableToolAges),
 		declare("archive", rewind, none, nil, tableArchive, tableLabel, tableLabelCount),
 		declare("member", rewind, none, nil, tableMember, tableEpoch, tableClaim),
 		declare("producer", rewind, none, nil, tableProducer, tableWindow, tableProducerOfNode),

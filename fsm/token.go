@@ -61,6 +61,7 @@ func (c *RevokeToken) apply(t *tx) Outcome {
 	o := tokens.delete(t, c.Name, c.IfRevision)
 	if o.Kind == 0 {
 		t.rememberRevoked(old)
+		t.remove(tableTokenUsage.textKey(t.scope, c.Name))
 	}
 	return o
 }

@@ -146,6 +146,10 @@ var Newers = []Newer{
 		return ok && c.Upstream.WithholdIncompatible
 	}},
 	{UsersSince, "a rule by email address", hasEmailSubject},
+	{UsageSince, "a setting for usage history", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutAuditSettings)
+		return ok && c.Settings.Usage != record.UsageDefault
+	}},
 	{UsersSince, "a change to a user's record", func(p *Proposal) bool {
 		var profile *record.Profile
 		switch c := p.Command.(type) {

@@ -122,6 +122,8 @@ type AuditSettings struct {
 	MaxBytes uint64      `cbor:"4,keyasint,omitempty"` // per node; 0 means DefaultAuditBytes
 	Drop     bool        `cbor:"5,keyasint,omitempty"` // drop and count unwritable events instead of rejecting requests
 	Revision uint64      `cbor:"6,keyasint,omitempty"` // set when applied
+
+	Usage UsageMode `cbor:"7,keyasint,omitempty"`
 }
 
 // Default retention of audit events. The limit that is reached first applies.
@@ -144,6 +146,9 @@ func (s *AuditSettings) Validate() error {
 	}
 	if s.MaxBytes != 0 && s.MaxBytes < MinAuditBytes {
 		p.add("keep_bytes", "%d is below the minimum of %d, which a busy node can write in minutes", s.MaxBytes, MinAuditBytes)
+	}
+	if !slices.Contains([]UsageMode{UsageDefault, UsageUsers, UsageTotals, UsageOff}, s.Usage) {
+		p.add("usage", "unknown value %.40q: use users, totals or off", s.Usage)
 	}
 	p.size("rules", s)
 	return p.err()
