@@ -61,6 +61,9 @@ func TestGuardrailsInABrowser(t *testing.T) {
 	inBrowser(t, "guardrails.mjs", "--config", config)
 }
 
+// TestUsageInABrowser reports and exports the calls of three nodes.
+func TestUsageInABrowser(t *testing.T) { inBrowser(t, "usage.mjs") }
+
 // TestTasksInABrowser lists, filters and cancels tasks.
 func TestTasksInABrowser(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "more.yaml")

@@ -33,7 +33,7 @@ export const audit = {
 	fields: () => ({ calls: {}, keep_for: { mandatory: true }, keep_bytes: { mandatory: true }, when_full: { labels: { refuse: 'Reject requests', drop: 'Drop events' }, widget: 'segments' } }),
 	load: () => get('/v1/settings/audit'),
 	save: ({ spec, old }) => call('PUT', '/v1/settings/audit', { body: spec, revision: old.revision }),
-	command: ({ spec }) => withInput(cli(['audit', 'settings'], flag('calls', spec.calls), flag('max-age', spec.keep_for), flag('max-size', spec.keep_bytes && `${spec.keep_bytes}B`), flag('when-full', spec.when_full), flag('rules', '-')), spec.rules ?? []),
+	command: ({ spec }) => withInput(cli(['audit', 'settings'], flag('calls', spec.calls), flag('max-age', spec.keep_for), flag('max-size', spec.keep_bytes && `${spec.keep_bytes}B`), flag('when-full', spec.when_full), flag('usage', spec.usage || 'default'), flag('rules', '-')), spec.rules ?? []),
 };
 
 /** @type {import('./spec.js').Definition} */

@@ -20,6 +20,7 @@ export default function Settings() {
 			${can('audit.settings') && html`<${Singleton} kind="audit" title="Audit log" edit="Edit audit settings" facts=${(/** @type {API.AuditState} */ s) => [
 				['Records', s.calls ? 'Requests and changes' : 'Only changes'], ['Rules', number(s.rules?.length ?? 0)], ['Retention', duration(s.keep_for)],
 				['Size limit', `${bytes(s.keep_bytes)} per node`], ['When full', s.when_full === 'drop' ? 'Drops events' : 'Rejects requests'],
+				['Usage history', sentence(s.usage ?? (s.calls ? 'users' : 'totals'))],
 			]} />`}
 		</div>
 		${can('cache.status') && html`<${CacheStatistics} />`}${can('config.owners') && html`<${ManagedObjects} />`}

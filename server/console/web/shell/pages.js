@@ -21,6 +21,7 @@ const builtIn = [
 	{ name: 'servers', title: 'Servers', icon: 'server', group: 'Catalog', key: 's', needs: ['upstreams.list'] },
 	{ name: 'virtual', title: 'Virtual servers', icon: 'virtual', group: 'Catalog', key: 'v', needs: ['virtuals.list'] },
 	{ name: 'tools', title: 'Tools', icon: 'tool', group: 'Catalog', key: 't', needs: ['tools.list'] },
+	{ name: 'usage', title: 'Usage', icon: 'usage', group: 'Activity', needs: ['usage.read'] },
 	{ name: 'approvals', title: 'Approvals', icon: 'approval', group: 'Activity', key: 'p', needs: ['approvals.list'], openDetails: true },
 	{ name: 'tasks', title: 'Tasks', icon: 'clock', group: 'Activity', needs: ['tasks.list'] },
 	{ name: 'sessions', title: 'Sessions', icon: 'session', group: 'Activity', key: 'e', needs: ['sessions.list'] },
