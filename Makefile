@@ -399,6 +399,10 @@ bench-guardrails: build ## measure the cost of guardrails and the delay after an
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench guardrails -before '$(BEFORE)' -rounds 5 -duration 4s
 
+.PHONY: bench-usage
+bench-usage: ## measure the counting of calls, and usage reports and storage with 10,000 users
+	$(GO) test -run '^$$' -bench . ./server/internal/usage
+
 .PHONY: bench-tasks
 bench-tasks: build ## measure elicitation across protocol eras, detached calls and tasks; prints JSON lines; BEFORE=a binary without tasks
 	cd test/bench && $(GO) build -o ../../bin/bench .

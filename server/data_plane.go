@@ -33,6 +33,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
+	"github.com/mcpraft/mcpraft/server/internal/usage"
 	"github.com/mcpraft/mcpraft/server/internal/users"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
@@ -57,6 +58,7 @@ type dataPlane struct {
 	access          *access.Access // access rules
 	users           *users.Directory
 	audit           *audit.Log
+	usage           *usage.Recorder
 	firewall        *firewall.Firewall
 	challenges      *challenges
 	limits          *limit.Limits
@@ -149,6 +151,7 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 	if err := s.buildAudit(self); err != nil {
 		return err
 	}
+	s.buildUsage(self)
 	s.buildCredentials(self)
 	s.buildAccounts(self)
 	s.buildLimits(self)

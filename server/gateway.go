@@ -181,7 +181,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Limits: s.limits,
 		Cache:  s.cache,
 		Before: s.audit.Before,
-		Audit:  s.audit.Part,
+		Audit:  s.partEnded,
 
 		Guardrails: s.guardrails,
 		Approvals:  s.approvals,
@@ -237,7 +237,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		MaxRequestSize:      g.MaxRequestSize,
 		IdleTimeout:         g.IdleTimeout,
 		Refuses:             s.mcpRejection,
-		Ended:               s.audit.Message,
+		Ended:               s.messageEnded,
 		Notes:               s.audit.NotesEach,
 		Lists:               s.lists,
 		Tracer:              s.tracer,

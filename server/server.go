@@ -187,6 +187,8 @@ func (s *Server) build(ctx context.Context) (err error) {
 		MCP:           http.HandlerFunc(s.front.ServeKnown),
 		Issuers:       s.issuerIDs(),
 		FlushUsers:    s.users.Flush,
+		FlushUsage:    serveQuery(s, opFlushUsage, s.flushUsage),
+		CountToken:    s.usage.CountToken,
 		Standing:      standing,
 		Tracer:        s.tracer,
 		Registerer:    s.registry,

@@ -33,5 +33,5 @@ func (s *dataPlane) auditOutlived(m *exchange.Message) {
 	if m.Request.Find {
 		path += "/find"
 	}
-	s.audit.Message(m, http.MethodPost, path)
+	s.messageEnded(m, http.MethodPost, path)
 }

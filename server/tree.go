@@ -73,6 +73,7 @@ func (s *dataPlane) superviseDataPlane() branches {
 
 	observability := one("observability")
 	observability.Add("audit", s.audit.Run, supervise.Permanent)
+	observability.Add("usage", s.usage.Run, supervise.Permanent)
 
 	transport := one("transport")
 	transport.AddSupervisor(children)

@@ -130,6 +130,7 @@ var fixtures = []fixture{
 
 	// Results.
 	{match: `auth can-i`, exit: access.ExitNo},
+	{match: `usage --unused`, exit: cli.ExitDegraded},                                // the history is shorter than the window
 	{match: `mcpraft (?:--context \w+ )?doctor|--exit-code`, exit: cli.ExitDegraded}, // the node has no TLS, and the machine can be slow
 	{match: `--follow|resources watch|mcpraft top`, endless: true},
 }

@@ -19,7 +19,7 @@ var helpGroups = []struct {
 	{"Run nodes:", []string{"config", "demo", "dev", "exec", "init", "server", "setup"}},
 	{"Add MCP servers:", []string{"cache", "connections", "credentials", "pool", "upstreams", "virtual"}},
 	{"Use MCP servers:", []string{"connect", "prompts", "resources", "stdio", "tools"}},
-	{"Control access:", []string{"approvals", "audit", "auth", "firewall", "guardrails", "limits", "token", "users"}},
+	{"Control access:", []string{"approvals", "audit", "auth", "firewall", "guardrails", "limits", "token", "usage", "users"}},
 	{configureGroup, []string{"apply", "diff", "export", "owners"}},
 	{"Operate the cluster:", []string{"cluster", "keys", "registry", "sessions", "tasks"}},
 	{"Monitor and troubleshoot:", []string{"console", "debug", "doctor", "logs", "status", "top", "workers"}},

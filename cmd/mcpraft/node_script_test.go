@@ -49,8 +49,8 @@ func TestNodeScripts(t *testing.T) {
 				return ""
 			default:
 				d.Input = strings.ReplaceAll(d.Input, "$TASK", s.env["TASK"])
-				out := taskID.ReplaceAllString(waiting.ReplaceAllString(s.step(t, d), ""), "t-N")
-				return varying.ReplaceAllString(out, "${1}${2}N")
+				out := taskID.ReplaceAllString(waiting.ReplaceAllString(strings.ReplaceAll(s.step(t, d), "\r\n", "\n"), ""), "t-N")
+				return usageTimes.ReplaceAllString(varying.ReplaceAllString(out, "${1}${2}N"), "DATE")
 			}
 		})
 	})
@@ -60,4 +60,6 @@ var (
 	waiting = regexp.MustCompile(`! Waiting for approval .*\n`) // a slow node can exceed the hold first
 	taskID  = regexp.MustCompile(`t-[\da-f]{32}`)
 	varying = regexp.MustCompile(`(revision |index |plan |(?:pending|denied|blocked)  )[\da-f][\w.]*|((?:until|created|updated|deadline) +)[\d :-]+ UTC`)
+
+	usageTimes = regexp.MustCompile(`(?:[\d.]+,)?\d{4}-\d\d-\d\d(?: \d\d:\d\d)?`) // in CSV, with the mean before it
 )

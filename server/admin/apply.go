@@ -112,6 +112,10 @@ type lostRace struct {
 }
 
 func (a *API) applyOnce(ctx context.Context, c *call, spec adminapi.ApplySpec, term uint64) (none adminapi.Plan, info adminapi.Info, err error) {
+	missing, err := a.prepareImpact(ctx, c, &spec)
+	if err != nil {
+		return none, info, err
+	}
 	// The view comes first. If another leader applies newer files afterward, this plan is rejected.
 	base, info, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
 	if err != nil {
@@ -141,6 +145,10 @@ func (a *API) applyOnce(ctx context.Context, c *call, spec adminapi.ApplySpec, t
 	if spec.Plan != "" && spec.Plan != result.Digest {
 		return none, info, fault.New(fault.Precondition, "the plan has changed since it was reviewed: its digest is not %.64s", spec.Plan).
 			WithHint("nothing was changed; run mcpraft diff with the same files and flags, and review the new plan")
+	}
+	if spec.Impact != 0 {
+		result.Impact, err = p.impact(missing)
+		return result, info, err
 	}
 	last, err := base.Applied(0)
 	if err != nil {

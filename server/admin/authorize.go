@@ -73,6 +73,8 @@ func permissionFor(operation string) string {
 		return "upstreams.put"
 	case "users.get":
 		return record.MayReadUsers
+	case "usage.unused":
+		return record.MayReadUsage
 	case "connections.remove_user":
 		return "connections.remove"
 	}

@@ -92,6 +92,8 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"UpstreamTestResult": adminapi.UpstreamTestResult{}, "KindInfo": adminapi.KindInfo{}, "Export": adminapi.Export{}, "Owners": adminapi.Owners{}, "OwnedObject": adminapi.OwnedObject{},
 		"SignIn": adminapi.SignIn{}, "SignedOut": adminapi.SignedOut{}, "Task": adminapi.Task{},
 		"Offboarded": adminapi.Offboarded{}, "OffboardSpec": adminapi.OffboardSpec{}, "ReleasedAddress": adminapi.ReleasedAddress{}, "ReleaseSpec": adminapi.ReleaseSpec{},
+		"UsageCounts": adminapi.UsageCounts{}, "UsageRow": adminapi.UsageRow{}, "UsageReport": adminapi.UsageReport{}, "UsageCoverage": adminapi.UsageCoverage{}, "UsageGap": adminapi.UsageGap{},
+		"UnusedReport": adminapi.UnusedReport{}, "UnusedKind": adminapi.UnusedKind{}, "UnusedItem": adminapi.UnusedItem{}, "Impact": adminapi.Impact{}, "ImpactItem": adminapi.ImpactItem{},
 		"GuardrailDecision": adminapi.GuardrailDecision{}, "GuardrailTestSpec": adminapi.GuardrailTestSpec{}, "GuardrailTest": adminapi.GuardrailTest{}, "GuardrailStatus": adminapi.GuardrailStatus{}, "GuardrailCounts": adminapi.GuardrailCounts{},
 		"TaintedCaller": adminapi.TaintedCaller{}, "Taint": adminapi.Taint{}, "RemovedTaints": adminapi.RemovedTaints{}, "Approval": adminapi.Approval{}, "Decision": adminapi.Decision{}, "DecisionSpec": adminapi.DecisionSpec{},
 		"NewCredential": adminapi.NewCredential{}, "Credential": adminapi.Credential{},

@@ -238,6 +238,7 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"keep_for":        {title: "Retention", def: "90d", help: "From 1h to ten years; the default is 90 days."},
 		"keep_bytes":      {title: "Size limit in bytes", def: int64(10 << 30), help: "For each node, at least 64 MiB; the default is 10 GiB."},
 		"when_full":       {title: "When the log is full", enum: "refuse drop", def: "refuse", help: "Whether a node that cannot write events rejects requests (the default) or drops the events."},
+		"usage":           {title: "Usage history", enum: "users totals off", help: "Whether calls are counted by user, only in total, or not at all. By default, users are recorded if requests are audited."},
 	},
 	record.KindSessions: {
 		"ttl":               {title: "Time to live", def: "30m", help: "The default TTL of a session, from 1s to 720h; empty means 30m."},

@@ -37,6 +37,9 @@ type ApplySpec struct {
 	// Resume applies the nodes' state directory in place of Documents. It reverts drift, and ends
 	// the pause that follows a restore.
 	Resume bool `json:"resume,omitempty"`
+
+	// Impact, in a dry run, requests Plan.Impact for the uses in a window of this length that ends now.
+	Impact Duration `json:"impact,omitzero"`
 }
 
 // ApplyRequest makes the configuration match documents, atomically. It needs no permission of its
@@ -55,6 +58,8 @@ type Plan struct {
 	Conflicts []string        `json:"conflicts,omitempty"` // in a dry run, the reasons for which an apply needs Adopt
 	Warnings  []string        `json:"warnings,omitempty"`
 	Applied   bool            `json:"applied"` // false for a dry run, and if there was nothing to write
+
+	Impact *Impact `json:"impact,omitempty"` // does not affect Digest
 }
 
 // Values of [PlannedChange.Action].

@@ -64,6 +64,9 @@ type AuditSettings struct {
 	KeepFor   Duration    `cbor:"12,keyasint,omitempty" json:"keep_for,omitzero"` // retention, 1h to ten years; 0 means 90 days
 	KeepBytes uint64      `cbor:"13,keyasint,omitempty" json:"keep_bytes"`        // size limit per node, at least 64 MiB; 0 means 10 GiB
 	WhenFull  string      `cbor:"14,keyasint,omitempty" json:"when_full"`         // refuse or drop: behavior of a node that cannot write events; "" means refuse
+
+	// Usage is what usage history records: users, totals or off. "" means users with Calls, and totals without.
+	Usage string `cbor:"15,keyasint,omitempty" json:"usage,omitempty" since:"4"`
 }
 
 // An AuditRule sets what is recorded for matching requests.

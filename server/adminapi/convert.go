@@ -171,7 +171,7 @@ func VirtualSpecOf(v *record.Virtual) VirtualSpec {
 // AuditSettingsOf converts stored audit settings to their API form and fills in the defaults.
 func AuditSettingsOf(s *record.AuditSettings) AuditSettings {
 	shown := AuditSettings{
-		Calls: s.Calls, Rules: make([]AuditRule, 0, len(s.Rules)), WhenFull: AuditRefuse,
+		Calls: s.Calls, Rules: make([]AuditRule, 0, len(s.Rules)), WhenFull: AuditRefuse, Usage: string(s.Usage),
 		KeepFor:   cmp.Or(Duration(s.MaxAge), DurationOf(record.DefaultAuditAge)),
 		KeepBytes: cmp.Or(s.MaxBytes, record.DefaultAuditBytes),
 	}

@@ -193,3 +193,11 @@ func (l *Log) Notes() bool {
 	r := l.rules.Load()
 	return r != nil && r.calls
 }
+
+// UsageMode returns what usage history records. It records no users until the settings are known.
+func (l *Log) UsageMode() record.UsageMode {
+	if r := l.rules.Load(); r != nil {
+		return r.UsageMode()
+	}
+	return record.UsageTotals
+}

@@ -88,7 +88,7 @@ func base32Text(s string) bool {
 func HolderOf(t *record.Token) exchange.Caller {
 	return exchange.Caller{
 		Principal: t.Principal, ClientID: t.ClientID, Method: MethodToken, Scopes: t.Scopes, Admin: t.Admin, Roles: t.Roles,
-		Sessions: t.Sessions, Creators: t.Creators, Delegated: isDelegated(t),
+		Sessions: t.Sessions, Creators: t.Creators, Delegated: isDelegated(t), Token: t.Name,
 	}
 }
 

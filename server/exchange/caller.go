@@ -31,6 +31,8 @@ type Caller struct {
 
 	Sessions record.Backend // an API token's session backend; zero means the cluster default
 
+	Token string `json:"-" cbor:"-"` // the name of a stored API token, or ""
+
 	Creators []record.Principal // an API token's creators; blocking any of them blocks the caller
 
 	// Delegated is set for an API token that someone else created for Principal. Such a token never

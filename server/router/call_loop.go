@@ -101,6 +101,9 @@ func (c *callLoop) outcome(answer *mcp.Message, err error) (*mcp.Message, error)
 	m := c.to.Message()
 	switch c.denial = cmp.Or(c.denial, c.watch.denial()); {
 	case c.denial == nil:
+		if m != nil && err != nil {
+			m.Unfinished = c.continuesLater(err)
+		}
 		return answer, err
 	case m == nil:
 		return nil, c.denial
@@ -110,6 +113,19 @@ func (c *callLoop) outcome(answer *mcp.Message, err error) (*mcp.Message, error)
 	m.Outcome = exchange.OutcomeOf(nil, c.denial)
 	m.Outcome.Result = exchange.Lost
 	return noInput(c.to.Request(), "cannot continue the call: %v; the tool may have partly run", c.denial), nil
+}
+
+// continuesLater reports whether a call that has stopped with err waits for an approval, or has moved
+// to another node.
+func (c *callLoop) continuesLater(err error) bool {
+	if held, ok := door.HeldOf(err); ok {
+		return held.State.Active()
+	}
+	if c.watch == nil {
+		return false
+	}
+	cause, ok := context.Cause(c.watch.ctx).(interface{ HandedOver() bool })
+	return ok && cause.HandedOver()
 }
 
 // Await implements door.Driver. Every wait of the call starts here, so that a revocation can end it.

@@ -116,6 +116,7 @@ func (c *modernCall) call() (answer *mcp.Message, err error) {
 // as a success.
 func (c *modernCall) reportNotSent(err error) {
 	m := *c.m
+	m.Unfinished = true
 	m.Ended(nil, err)
 	c.r.ended(&m)
 	c.m.Continued = true

@@ -114,6 +114,7 @@ var floors = map[string]int{
 	"server/internal/approval":    4,
 	"server/internal/task":        4,
 	"server/internal/users":       4,
+	"server/internal/usage":       5,
 	"server/internal/connection":  4,
 	"server/internal/signin":      5,
 	"server/internal/authserver":  5,

@@ -78,6 +78,7 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 	event.Wait()
 	time.Sleep(settlingTime)
 	c.recordFinalState()
+	c.recordUsage()
 	for _, s := range c.scenarios {
 		histories = append(histories, s.history())
 	}
@@ -90,11 +91,12 @@ type noCleanup struct{ testing.TB }
 
 func (noCleanup) Cleanup(func()) {}
 
-// configureNode leaves all timeouts at their defaults.
+// configureNode leaves all timeouts at their defaults, except that restarts must fit in callTimeout.
 func configureNode(_ string, c *server.Config) {
 	c.Auth.Issuers = []auth.Issuer{{Name: "corp", Issuer: issuer, Audiences: []string{audience}, AdminAudience: adminAudience, Secret: []byte(issuerSecret)}}
 	c.Auth.PublicURL = "https://gateway.example"
 	c.Gateway.SSE = true
+	c.Drain = 3 * time.Second
 	c.Cache.Memory = 4 << 20
 	c.Seed = &server.Seed{
 		Sessions: record.DefaultSessionSettings(),
@@ -176,6 +178,23 @@ func (c *cluster) recordFinalState() {
 	for _, row := range log.Items {
 		if alias, ok := strings.CutSuffix(row.ResourceID, "/work"); ok {
 			c.scenarios[strings.TrimPrefix(alias, teamPrefix)].recordAudit(row)
+		}
+	}
+}
+
+// recordUsage adds an observation for each call in the usage history.
+func (c *cluster) recordUsage() {
+	report, _, err := c.admin.UsageReport(c.ctx, &adminapi.UsageRequest{Since: "1d", By: "tool"})
+	c.check(err)
+	for _, row := range report.Items {
+		if row.Tool != "work" {
+			continue
+		}
+		succeeded := row.Calls - row.Errors - row.Denied - row.Other
+		for outcome, n := range map[string]uint64{"success": succeeded, "error": row.Errors, "denial": row.Denied, "other": row.Other} {
+			for range n {
+				c.scenarios[strings.TrimPrefix(row.Server, teamPrefix)].record(counted, outcome)
+			}
 		}
 	}
 }

@@ -39,6 +39,7 @@ var events = table[event]{
 	{1, "pool enlarged", event{apply: (*scenario).enlargePool, disturbs: true}}, // a new revision cancels approvals
 	{2, "restore", event{cluster: func(c *cluster) { c.Restore(unrestricted) }, restores: true, disturbs: true}},
 	{1, "key rotation", event{cluster: (*cluster).rotateKeys}},
+	{2, "rolling restart", event{cluster: (*cluster).restartNodes, disturbs: true}},
 	{3, "follower lost", nodeLoss(follower)},
 	{2, "leader lost", nodeLoss(leader)},
 }
@@ -163,6 +164,14 @@ func (s *scenario) browse() {
 }
 
 func (c *cluster) rotateKeys() { c.must(c.admin.RotateKeys(c.ctx, &adminapi.RotateKeysRequest{})) }
+
+// restartNodes restarts the nodes that no administrator uses, one at a time.
+func (c *cluster) restartNodes() {
+	for _, node := range c.nodes[:survivor] {
+		c.Stop(node)
+		c.Restart(node)
+	}
+}
 
 func nodeLoss(node int) event {
 	return event{cluster: func(c *cluster) { c.Kill(c.nodes[node]) }, kills: &node, disturbs: true}

@@ -37,6 +37,7 @@ const (
 	taskActive    kind = "task is active"
 	probed        kind = "extra call returns"
 	audited       kind = "audit log has"
+	counted       kind = "usage history has"
 )
 
 // An entry is one observation.

@@ -20,6 +20,7 @@ var properties = []func(h history, call entries) string{
 	completes,
 	isCountedOnce,
 	isAuditedOnce,
+	usageMatchesUpstream,
 }
 
 // violation returns the first property that h violates, or "".
@@ -161,6 +162,24 @@ func isAuditedOnce(h history, call entries) string {
 	completions := call.of(audited).where(func(e entry) bool { return e.text != "began" && !strings.HasPrefix(e.text, "refused") })
 	if h.mustComplete(call) && len(completions) != 1 {
 		return fmt.Sprintf("the call has %d completion events", len(completions))
+	}
+	return ""
+}
+
+// usageMatchesUpstream compares the usage history with the upstream's own count, plus cached results.
+// They must be equal if every call got its result, unless counts were lost with a node or a restore.
+func usageMatchesUpstream(h history, _ entries) string {
+	served, exact := len(h.of(started)), h.event.kills == nil && !h.event.restores && !h.event.forbids
+	for _, e := range h.of(called) {
+		call := h.inCall(e.call)
+		exact = exact && hasResult(call) && len(call.of(started)) <= 1
+		if h.cached && !call.of(started).exist() && !h.redelivered(call) {
+			served++
+		}
+	}
+	usage := h.of(counted)
+	if n := len(usage) - len(usage.with("other")); exact && n != served || len(usage.with("success")) > served {
+		return fmt.Sprintf("the usage history has %d calls, but %d were served", n, served)
 	}
 	return ""
 }

@@ -183,6 +183,19 @@ func (h *ForCaller) MayBeTrue(a Request) bool {
 	return err == nil && v != types.False
 }
 
+// MustBeTrue reports whether the condition is true for a regardless of arguments, client address and time.
+func (h *ForCaller) MustBeTrue(a Request) bool {
+	if h == nil {
+		return true
+	}
+	p, err := h.condition.program()
+	if err != nil {
+		return false
+	}
+	v, _, _ := p.Eval(&conditionInput{of: h, act: &a, listed: true})
+	return v == types.True
+}
+
 // callerVariables resolves the caller.* variables.
 type callerVariables struct {
 	*exchange.Caller

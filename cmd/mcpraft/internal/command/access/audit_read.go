@@ -470,6 +470,7 @@ matching rule applies. Define rules in a YAML or JSON file:
 					"max-age":   func() { r.KeepFor = adminapi.DurationOf(keepFor) },
 					"max-size":  func() { r.KeepBytes = uint64(keep) },
 					"when-full": func() { r.WhenFull = to.WhenFull },
+					"usage":     func() { r.Usage = cli.TextIf(to.Usage != "default", to.Usage) },
 					"rules":     func() { r.Rules = to.Rules },
 				} {
 					if changed(flag) {
@@ -496,6 +497,7 @@ matching rule applies. Define rules in a YAML or JSON file:
 	f.TextVar(&keep, "max-size", notation.Size(0), "remove the oldest events when a node stores more than this `SIZE`")
 	f.Lookup("max-size").DefValue = ""
 	f.StringVar(&to.WhenFull, "when-full", "", "action when a node cannot write events: refuse (reject requests) or drop (discard and count events)")
+	f.StringVar(&to.Usage, "usage", "", "`MODE` of usage history: users, totals (no users), off, or default (users with --calls, otherwise totals)")
 	f.StringVar(&rules, "rules", "", "`FILE` that contains all rules, or - for standard input")
 	return cmd
 }
@@ -514,6 +516,7 @@ func drawAuditSettings(p *cli.Page, s *adminapi.AuditState) {
 		[2]string{"retention", notation.Duration(s.KeepFor.Duration()).String()},
 		[2]string{"storage per node", "up to " + cli.FormatSize(int64(s.KeepBytes)) + " of local events, plus the same amount for another node's copy"},
 		[2]string{"on write failure", full},
+		[2]string{"usage history", cmp.Or(s.Usage, cli.TextIf(s.Calls, "users"), "totals")},
 	)
 	if len(s.Rules) > 0 {
 		var rows [][]string

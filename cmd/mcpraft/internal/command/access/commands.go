@@ -14,6 +14,7 @@ func Commands(a *cli.App) []*cobra.Command {
 		newTokenCommand(a),
 		newAuthCommand(a),
 		newUsersCommand(a),
+		newUsageCommand(a),
 		newFirewallCommand(a),
 		newLimitsCommand(a),
 		newAuditCommand(a),

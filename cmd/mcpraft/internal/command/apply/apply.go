@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -146,6 +147,7 @@ func checkFiles(a *cli.App, cmd *cobra.Command, p *planFlags) error {
 
 func newDiffCommand(a *cli.App) *cobra.Command {
 	p := planFlags{ApplySpec: adminapi.ApplySpec{DryRun: true}}
+	var window time.Duration
 	cmd := &cobra.Command{
 		Use:   "diff -f FILE",
 		Short: "Show what apply would change",
@@ -153,11 +155,21 @@ func newDiffCommand(a *cli.App) *cobra.Command {
 To apply exactly this plan, pass the digest to mcpraft apply --plan. Secrets are never shown.
 
 The exit code is 0 if there are no changes and 1 if there are. It is 5 if apply would fail because
-objects belong to another owner. The viewer role is sufficient, except for audit settings.`,
+objects belong to another owner. The viewer role is sufficient, except for audit settings.
+
+With --impact, also show who would lose access that they have used recently. This requires the
+permissions usage.read and users.read, and changes neither the digest nor the exit code.`,
 		Example: `  mcpraft export --owner platform | mcpraft diff -f - --owner platform
-  mcpraft diff -f cluster.yaml --owner platform --prune`,
+  mcpraft diff -f cluster.yaml --owner platform --prune
+  mcpraft diff -f cluster.yaml --owner platform --impact 30d`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return p.send(a, cmd, func(_ context.Context, _ *adminapi.Client, r result) error {
+			if p.Impact = adminapi.DurationOf(window); p.Impact <= 0 && cmd.Flags().Changed("impact") {
+				return cli.UsageError(cmd, errors.New("--impact must be a positive duration, such as 30d"))
+			}
+			return p.send(a, cmd, func(ctx context.Context, c *adminapi.Client, r result) error {
+				if r.Impact != nil {
+					a.LearnIssuerNames(ctx, c)
+				}
 				if err := r.show(a, true); err != nil || len(r.Changes) == 0 {
 					return err
 				}
@@ -166,6 +178,7 @@ objects belong to another owner. The viewer role is sufficient, except for audit
 		},
 	}
 	p.add(cmd)
+	cli.DurationVar(cmd.Flags(), &window, "impact", 0, "show who would lose access that they used in this `DURATION`")
 	return cmd
 }
 

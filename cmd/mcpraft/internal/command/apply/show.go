@@ -60,7 +60,13 @@ func (r *result) show(a *cli.App, dryRun bool) error {
 		default:
 			p.Line("%s  plan %s  index %d", totals, r.Digest, r.Index)
 		}
+		if r.Impact != nil {
+			showImpact(p, r.Impact)
+		}
 	})
+	if r.Impact != nil {
+		a.NoteCoverage(&r.Impact.Coverage)
+	}
 	if a.Flags.Output != cli.FormatJSON && a.Flags.Output != cli.FormatYAML {
 		for _, warning := range r.Warnings {
 			a.Note("warning: %s", warning)

@@ -1,0 +1,187 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/usage"
+)
+
+const (
+	maxUsageReports = 2                // computed concurrently on a node; others wait
+	impactTimeout   = 10 * time.Second // after which the result is partial
+)
+
+func usageRoutes() []*route {
+	return []*route{
+		on(adminapi.OpUsageReport, func(a *args, r *adminapi.UsageRequest) {
+			r.ReadOptions, r.Month, r.Since, r.Until = a.read(), a.text("month"), a.text("since"), a.text("until")
+			r.By, r.Server, r.User, r.Limit = a.text("by"), a.text("server"), a.text("user"), a.number("limit")
+		}, (*API).usageReport),
+		on(adminapi.OpUnused, func(a *args, r *adminapi.UnusedRequest) {
+			r.ReadOptions, r.Window = a.read(), a.duration("window")
+		}, (*API).unused),
+	}
+}
+
+func (a *API) usageReport(ctx context.Context, c *call, r *adminapi.UsageRequest) (report adminapi.UsageReport, info adminapi.Info, err error) {
+	q, err := usage.ParseQuery(r, time.Now())
+	if err == nil && q.NamesUsers() {
+		err = c.checkReadsUsers()
+	}
+	if err == nil && r.Server != "" {
+		err = c.checkAllowed(record.MayReadUsage, upstreamNamed(r.Server))
+	}
+	if err != nil {
+		return report, info, err
+	}
+	info, err = a.withUsage(ctx, c, r.ReadOptions, func(h *usage.History) (err error) {
+		if q.User, err = a.usageUser(ctx, r.User); err == nil {
+			report, err = h.Report(ctx, q)
+		}
+		return err
+	})
+	return report, info, err
+}
+
+// usageUser resolves the user of a report. It returns the zero Principal for "".
+func (a *API) usageUser(ctx context.Context, text string) (user record.Principal, err error) {
+	if text == "" {
+		return user, nil
+	}
+	n, err := a.newNameResolver(ctx)
+	if err != nil {
+		return user, err
+	}
+	if n.findsUser(text) {
+		return n.findUser(text)
+	}
+	if text, err = n.auditSubject("user", text); err != nil {
+		return user, err
+	}
+	subject, _ := record.ParseSubject(text)
+	if subject.Kind != record.SubjectUser {
+		return user, fault.New(fault.Invalid, "invalid user %.80q: must be a single user", text).WithHint("to find a user, run: mcpraft users ls")
+	}
+	return subject.Principal(), nil
+}
+
+func (a *API) unused(ctx context.Context, c *call, r *adminapi.UnusedRequest) (report adminapi.UnusedReport, info adminapi.Info, err error) {
+	if err := usage.CheckWindow(r.Window.Duration()); err != nil {
+		return report, info, err
+	}
+	info, err = a.withUsage(ctx, c, r.ReadOptions, func(h *usage.History) (err error) {
+		report, err = h.Unused(ctx, r.Window.Duration())
+		return err
+	})
+	return report, info, err
+}
+
+// withUsage calls use with a history that includes the calls that have ended by now.
+func (a *API) withUsage(ctx context.Context, c *call, o adminapi.ReadOptions, use func(*usage.History) error) (info adminapi.Info, err error) {
+	missing, err := a.flushUsage(ctx)
+	if err != nil {
+		return info, err
+	}
+	select {
+	case a.usageReports <- struct{}{}:
+		defer func() { <-a.usageReports }()
+	case <-ctx.Done():
+		return info, fault.New(fault.Overloaded, "this node is busy with other usage reports").After(time.Second)
+	}
+	if len(missing) == 0 { // a weaker read could lack what the nodes have just committed
+		o.Consistency, o.MaxStaleness = adminapi.Linearizable, 0
+	}
+	view, info, err := a.view(ctx, o, adminapi.Linearizable)
+	if err != nil {
+		return info, err
+	}
+	defer view.Close()
+	return info, use(a.usageHistory(ctx, c, view, missing))
+}
+
+// flushUsage makes all nodes commit their counts, and returns the nodes that did not.
+func (a *API) flushUsage(ctx context.Context) (missing []string, err error) {
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Any)
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	if version := view.Meta().ClusterVersion; version < fsm.UsageSince {
+		return nil, fault.New(fault.Unsupported, "usage history needs cluster version %d, but the cluster has version %d", fsm.UsageSince, version).
+			WithHint("upgrade all nodes; to see their versions, run: mcpraft status")
+	}
+	nodes, err := nodeNames(view)
+	if err != nil || a.c.FlushUsage == nil {
+		return nil, err
+	}
+	for _, flushed := range queryNodes(ctx, nodes, a.c.FlushUsage) {
+		if !flushed.value {
+			missing = append(missing, flushed.node)
+		}
+	}
+	return missing, nil
+}
+
+func (a *API) usageHistory(ctx context.Context, c *call, view *fsm.View, missing []string) *usage.History {
+	listings, _ := a.c.Catalogue.Current(ctx) // a stale catalog is sufficient
+	return &usage.History{
+		View: view, Now: time.Now(), Missing: missing, Catalog: listings, Issuers: a.c.Issuers,
+		Sees: c.seesUsage, SeesUsers: c.checkReadsUsers() == nil,
+	}
+}
+
+// seesUsage implements usage.History.Sees.
+func (c *call) seesUsage(kind record.PatternKind, name string) bool {
+	switch kind {
+	case record.PatternToken:
+		return c.canSeeToken(name)
+	case record.PatternRole:
+		return c.canSeeRule(roleNamed(name))
+	}
+	return c.allowedAny(record.Pattern{What: kind, Name: name}, adminapi.OpUsageReport)
+}
+
+// prepareImpact authorizes a request for the impact of a plan, and then calls flushUsage. The impact
+// requires users.read, because even the counts for a planned block reveal what one user does.
+func (a *API) prepareImpact(ctx context.Context, c *call, spec *adminapi.ApplySpec) (missing []string, err error) {
+	if spec.Impact == 0 {
+		return nil, nil
+	}
+	if !spec.DryRun {
+		return nil, fault.New(fault.Invalid, "impact requires dry_run")
+	}
+	if err := usage.CheckWindow(spec.Impact.Duration()); err != nil {
+		return nil, err
+	}
+	if c.rights.MaySome(c.act(record.MayReadUsage, allUpstreams)) == "" {
+		return nil, c.checkAllowed(record.MayReadUsage, allUpstreams)
+	}
+	if err := c.checkReadsUsers(); err != nil {
+		return nil, err
+	}
+	return a.flushUsage(ctx)
+}
+
+var allUpstreams = record.Pattern{What: record.PatternUpstream, Prefix: true}
+
+// impact evaluates the recorded uses against the plan.
+func (p *planner) impact(missing []string) (*adminapi.Impact, error) {
+	timeout := impactTimeout
+	if deadline, ok := p.ctx.Deadline(); ok {
+		timeout = min(timeout, time.Until(deadline)*3/4) // leaves time for the response
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, timeout)
+	defer cancel()
+	draft := p.draft.View()
+	defer draft.Close()
+	impact, err := p.real.usageHistory(ctx, p.call, p.base, missing).Impact(ctx, p.spec.Impact.Duration(), draft, p.result.Changes)
+	if err == nil && !p.call.allowedAny(allUpstreams, adminapi.OpUsageReport) {
+		impact.NotEvaluated = append(impact.NotEvaluated, "servers on which you lack "+record.MayReadUsage)
+	}
+	return impact, err
+}

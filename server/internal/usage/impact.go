@@ -1,0 +1,237 @@
+package usage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/catalog"
+)
+
+// Limits on the size of an adminapi.Impact.
+const (
+	maxImpactItems    = 10_000
+	maxItemSubjects   = 100
+	maxImpactSubjects = 50_000
+)
+
+// A loss is the effect of a plan on a use. The zero value means that the use is not affected.
+type loss struct {
+	reason  string
+	certain bool
+}
+
+// A target holds what is the same for all uses of a record.UsageTarget.
+type target struct {
+	name     string
+	acts     []access.Act // nil if the target cannot be used now, or the reader cannot see it
+	loss     loss
+	findings map[loss]*finding
+}
+
+type finding struct {
+	adminapi.ImpactItem
+	lastUser record.Principal
+	lastUsed record.Day
+}
+
+// An impactSearch decides each recorded use before and after a plan.
+type impactSearch struct {
+	*History
+	before, after   configuration
+	first           record.Day
+	changesAccess   bool
+	targets         map[record.UsageTarget]*target
+	items, subjects int
+	partial         bool
+}
+
+// Impact returns the uses in a window that are allowed now, but not in draft, which is the state after
+// changes. The result is partial if ctx reaches its deadline.
+func (h *History) Impact(ctx context.Context, window time.Duration, draft *fsm.View, changes []adminapi.PlannedChange) (_ *adminapi.Impact, err error) {
+	from := h.Now.Add(-window)
+	s := &impactSearch{History: h, first: record.DayOf(from), targets: make(map[record.UsageTarget]*target)}
+	impact := &adminapi.Impact{NotEvaluated: s.classify(changes)}
+	if impact.Coverage, err = h.coverage(from, h.Now); err != nil {
+		return nil, err
+	}
+	if s.before, err = h.configuration(h.View); err != nil {
+		return nil, err
+	}
+	if s.after, err = h.configuration(draft); err != nil {
+		return nil, err
+	}
+	if err = h.eachRecord(ctx, s.first, math.MaxUint16, s.addRecord); errors.Is(err, context.DeadlineExceeded) {
+		s.partial, err = true, nil
+	}
+	impact.Lost, impact.Undetermined, impact.Partial = s.list(true), s.list(false), s.partial
+	return impact, err
+}
+
+// classify sets s.changesAccess, and returns the changes that can stop calls in other ways.
+func (s *impactSearch) classify(changes []adminapi.PlannedChange) (notEvaluated []string) {
+	for _, c := range changes {
+		if c.Action == adminapi.PlanAdopt || c.Action == adminapi.PlanRelease {
+			continue
+		}
+		switch c.Kind {
+		case record.KindRole, record.KindGrant, record.KindToken:
+			s.changesAccess = s.changesAccess || c.Action != adminapi.PlanCreate
+		case record.KindBlock, record.KindAccess:
+			s.changesAccess = s.changesAccess || c.Action != adminapi.PlanRemove
+		case record.GuardrailKind.Name, record.KindLimit, record.KindFirewall, record.KindCredential:
+			notEvaluated = append(notEvaluated, record.ObjectID{Kind: c.Kind, Name: c.Name}.String())
+		}
+	}
+	return notEvaluated
+}
+
+func (s *impactSearch) addRecord(u *record.UserUsage) error {
+	var admitted *record.UsageClient
+	var before, after admission
+	for i := range u.Rows {
+		r := &u.Rows[i]
+		if r.Counts.LastUsed < s.first {
+			continue
+		}
+		t, err := s.target(r.UsageTarget)
+		if err != nil {
+			return err
+		}
+		if t.acts == nil || t.loss == (loss{}) && !s.changesAccess {
+			continue
+		}
+		if !u.Attributed() {
+			s.add(t, cmp.Or(t.loss, loss{reason: doubtUsers}), u, r)
+			continue
+		}
+		if admitted == nil || *admitted != r.UsageClient {
+			admitted = &r.UsageClient
+			if before, err = s.before.admit(u, *admitted); err != nil {
+				return err
+			}
+			if after, err = s.after.admit(u, *admitted); err != nil {
+				return err
+			}
+		}
+		if l := t.compare(&before, &after); l != (loss{}) {
+			s.add(t, l, u, r)
+		}
+	}
+	return nil
+}
+
+func (s *impactSearch) target(key record.UsageTarget) (*target, error) {
+	if t := s.targets[key]; t != nil {
+		return t, nil
+	}
+	t := &target{name: key.Server + " " + key.Item, findings: make(map[loss]*finding)}
+	s.targets[key] = t
+	before, err := s.before.offer(key)
+	if err != nil || before.withdrawn != "" || !s.seesServer(key.Server) {
+		return t, err
+	}
+	hints, isTool := catalog.HintsOf(nil), !record.IsUsagePlaceholder(key.Item)
+	if listing, ok := s.before.catalog.All.Slice(key.Server); ok && isTool {
+		tool := listing.Tool(key.Item)
+		if tool == nil {
+			return t, nil
+		}
+		t.name, hints = tool.Public, tool.Hints
+	}
+	t.acts = actsOf(key, hints)
+	after, err := s.after.offer(key)
+	gone := slices.DeleteFunc(slices.Clone(before.entries), func(entry string) bool { return slices.Contains(after.entries, entry) })
+	switch {
+	case after.withdrawn != "":
+		t.loss = loss{after.withdrawn, true}
+	case len(gone) > 0 && isTool:
+		t.loss = loss{"the virtual server renames it", len(gone) == len(before.entries)}
+	case len(gone) > 0:
+		t.loss = loss{reason: "the virtual server selects other items"}
+	}
+	return t, err
+}
+
+// compare returns the effect of the plan on one client's use of t.
+func (t *target) compare(before, after *admission) loss {
+	if before.rejected != "" {
+		return loss{}
+	}
+	result := t.loss
+	for i := range t.acts {
+		act := &t.acts[i]
+		was := before.rights.Predict(act)
+		switch {
+		case was.Denied():
+			return loss{}
+		case result.certain:
+		case after.rejected != "":
+			result = loss{after.rejected, true}
+		case after.secret != before.secret:
+			result = loss{"the API token gets another secret", true}
+		default:
+			result = cmp.Or(compareRoles(act, was, after.rights.Predict(act)), result)
+		}
+	}
+	return result
+}
+
+func compareRoles(act *access.Act, before, after access.Prediction) loss {
+	switch {
+	case before.Within(after):
+		return loss{}
+	case after.Denied():
+		return loss{"no role allows it", true}
+	case act.On.Prefix:
+		return loss{reason: "a pattern or condition selects some items"}
+	}
+	return loss{reason: "a condition reads arguments, the address or the time"}
+}
+
+func (s *impactSearch) add(t *target, l loss, u *record.UserUsage, r *record.UsageRow) {
+	f := t.findings[l]
+	if f == nil {
+		if s.items++; s.items > maxImpactItems {
+			s.partial = true
+			return
+		}
+		f = &finding{ImpactItem: adminapi.ImpactItem{Name: t.name, Server: r.Server, Tool: r.Item, Via: r.Via, Reason: l.reason, Subjects: []string{}}}
+		t.findings[l] = f
+	}
+	f.Calls += r.Counts.Calls - r.Counts.Denied
+	f.lastUsed = max(f.lastUsed, r.Counts.LastUsed)
+	if !u.Attributed() || f.lastUser == u.User {
+		return
+	}
+	f.Users, f.lastUser = f.Users+1, u.User
+	if len(f.Subjects) < maxItemSubjects && s.subjects < maxImpactSubjects {
+		f.Subjects = append(f.Subjects, subjectOf(u))
+		s.subjects++
+	}
+}
+
+// list returns the certain or the other findings, with the most users first.
+func (s *impactSearch) list(certain bool) []adminapi.ImpactItem {
+	items := []adminapi.ImpactItem{}
+	for _, t := range s.targets {
+		for l, f := range t.findings {
+			if l.certain == certain {
+				f.LastUsed = f.lastUsed.String()
+				slices.Sort(f.Subjects)
+				items = append(items, f.ImpactItem)
+			}
+		}
+	}
+	slices.SortFunc(items, func(a, b adminapi.ImpactItem) int {
+		return cmp.Or(cmp.Compare(b.Users, a.Users), slices.Compare([]string{a.Name, a.Via, a.Reason}, []string{b.Name, b.Via, b.Reason}))
+	})
+	return items
+}

@@ -1,0 +1,91 @@
+package usage
+
+import (
+	"iter"
+	"math/big"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// uses summarizes the allowed uses in a history.
+type uses struct {
+	first   record.Day // of the window
+	ids     map[record.UsageTarget]int
+	targets []record.UsageTarget // by ID
+	last    []record.Day         // by ID, also before the window
+
+	// bySubject holds a bit for each target that a subject of a grant has used in the window. The zero
+	// Subject has the uses whose user is not known.
+	bySubject map[record.Subject]*big.Int
+}
+
+func (s *uses) addRecord(u *record.UserUsage) error {
+	var all big.Int
+	for i := range u.Rows {
+		r := &u.Rows[i]
+		id, known := s.ids[r.UsageTarget]
+		if !known {
+			id = len(s.targets)
+			s.ids[r.UsageTarget], s.targets, s.last = id, append(s.targets, r.UsageTarget), append(s.last, 0)
+		}
+		s.last[id] = max(s.last[id], r.Counts.LastUsed)
+		if r.Counts.LastUsed < s.first || r.Token != "" { // grants do not apply to API tokens
+			continue
+		}
+		if all.SetBit(&all, id, 1); r.Client != "" {
+			set := s.setOf(record.Subject{Kind: record.SubjectClient, Issuer: u.User.Issuer, Name: r.Client})
+			set.SetBit(set, id, 1)
+		}
+	}
+	if all.Sign() != 0 {
+		for _, subject := range subjectsOf(u) {
+			set := s.setOf(subject)
+			set.Or(set, &all)
+		}
+	}
+	return nil
+}
+
+func subjectsOf(u *record.UserUsage) []record.Subject {
+	if !u.Attributed() {
+		return []record.Subject{{}}
+	}
+	subjects := []record.Subject{record.Anyone, record.UserOf(u.User), {Kind: record.SubjectIssuer, Issuer: u.User.Issuer}}
+	for _, name := range u.Groups {
+		subjects = append(subjects, record.Subject{Kind: record.SubjectGroup, Issuer: u.User.Issuer, Name: name})
+	}
+	return subjects
+}
+
+func (s *uses) setOf(subject record.Subject) *big.Int {
+	set := s.bySubject[subject]
+	if set == nil {
+		set = new(big.Int)
+		s.bySubject[subject] = set
+	}
+	return set
+}
+
+// of lists the targets that a subject has used in the window.
+func (s *uses) of(subject record.Subject) iter.Seq[record.UsageTarget] {
+	return func(yield func(record.UsageTarget) bool) {
+		set := s.setOf(subject)
+		for id := range set.BitLen() {
+			if set.Bit(id) == 1 && !yield(s.targets[id]) {
+				return
+			}
+		}
+	}
+}
+
+// lastUsed returns the last use of each virtual server, each server, and each item with and without its
+// server. The other fields of the keys are empty.
+func (s *uses) lastUsed() map[record.UsageTarget]record.Day {
+	last := make(map[record.UsageTarget]record.Day)
+	for id, t := range s.targets {
+		for _, key := range []record.UsageTarget{{Via: t.Via}, {Server: t.Server}, {Item: t.Item}, {Server: t.Server, Item: t.Item}} {
+			last[key] = max(last[key], s.last[id])
+		}
+	}
+	return last
+}
