@@ -151,6 +151,9 @@ func (d *Door) conclude(ctx context.Context, t *Target, method string, answer *m
 		answer, err = blockedResponse(t.request.ID(), method, blocked, at), nil
 	} else if rejected, ok := errors.AsType[*approval.Rejected](err); ok {
 		answer, err = mcp.Answer(t.request.ID(), mcp.ToolError(rejected.Error())), nil
+		if t.of != nil {
+			t.of.Unfinished = rejected.Retry
+		}
 	} else {
 		err = d.checkError(ctx, t, method, err)
 	}

@@ -93,7 +93,7 @@ func (noCleanup) Cleanup(func()) {}
 
 // configureNode leaves all timeouts at their defaults, except that restarts must fit in callTimeout.
 func configureNode(_ string, c *server.Config) {
-	c.Auth.Issuers = []auth.Issuer{{Name: "corp", Issuer: issuer, Audiences: []string{audience}, AdminAudience: adminAudience, Secret: []byte(issuerSecret)}}
+	c.Auth.Issuers = []auth.Issuer{{Name: "corp", Issuer: issuer, Audiences: []string{audience}, AdminAudience: adminAudience, Groups: "groups", Secret: []byte(issuerSecret)}}
 	c.Auth.PublicURL = "https://gateway.example"
 	c.Gateway.SSE = true
 	c.Drain = 3 * time.Second

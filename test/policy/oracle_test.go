@@ -178,7 +178,11 @@ func usageMatchesUpstream(h history, _ entries) string {
 		}
 	}
 	usage := h.of(counted)
-	if n := len(usage) - len(usage.with("other")); exact && n != served || len(usage.with("success")) > served {
+	n := len(usage) - len(usage.with("other"))
+	if h.event.disturbs && h.event.cluster == nil { // a canceled approval ends a call, which the client repeats
+		n -= len(usage.with("denial"))
+	}
+	if exact && n != served || len(usage.with("success")) > served {
 		return fmt.Sprintf("the usage history has %d calls, but %d were served", n, served)
 	}
 	return ""

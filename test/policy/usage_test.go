@@ -30,7 +30,7 @@ grant - {"role":"staff","subject":"group:corp#sales"}
 grant - {"role":"user","subject":"email:corp#b@example.org","on":["tool/crm/echo"]}
 grant - {"role":"user","subject":"user:corp#c","on":["server/desk"]}
 grant - {"role":"user","subject":"issuer:corp","on":["server/wiki"],"scopes":["basic"]}
-token ci {"hash":"sha256:HASH"}`
+token ci {"expires":"TOMORROW","hash":"sha256:HASH"}`
 
 // A company is a cluster with fixed servers and users.
 type company struct {
@@ -49,7 +49,7 @@ func withCompany(t *testing.T, test func(*testing.T, *company)) {
 		secret, err := auth.NewDeclaredToken("ci")
 		c.check(err)
 		c.admin, c.tokens = c.Admin(), map[string]string{"ci": secret.Text}
-		c.expand = strings.NewReplacer("ORIGIN", origin, "HASH", fmt.Sprintf("%x", secret.Hash))
+		c.expand = strings.NewReplacer("ORIGIN", origin, "TOMORROW", time.Now().Add(24*time.Hour).Format(time.RFC3339), "HASH", fmt.Sprintf("%x", secret.Hash))
 		for user, group := range map[string]string{"a": "sales", "b": "sales", "c": "support"} {
 			c.tokens[user], err = jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
 				"iss": issuer, "aud": audience, "sub": user, "email": user + "@example.org", "email_verified": true, "groups": []string{group},
