@@ -13,7 +13,7 @@ func TestCSVHoldsOnlyTheTableAndNoFormula(t *testing.T) {
 		p.Line("a note")
 		p.Table([]string{"name", "calls"}, [][]string{{`a,"b"`, "1"}, {"=1+1"}, {" @x", "-2"}, {"a;+b", "\t=\x1b"}})
 	})
-	want := strings.Join([]string{"name,calls", `"a,""b""",1`, "'=1+1,", "' @x,'-2", `a;'+b,\t=\x1b`, ""}, "\r\n")
+	want := strings.Join([]string{"name,calls", `"a,""b""",1`, "'=1+1,", "' @x,'-2", `a;'+b,\x09=\x1b`, ""}, "\r\n")
 	if err != nil || stdout.String() != want || stderr.String() != "a note\n" {
 		t.Errorf("stdout %q, stderr %q, error %v; want %q", stdout.String(), stderr.String(), err, want)
 	}
