@@ -1,4 +1,4 @@
-// CSV as specified by RFC 4180, with the same escapes as the CLI.
+// CSV as specified by RFC 4180.
 import { plain } from './format.js';
 
 /** A spreadsheet evaluates text that starts like this. In many locales, a semicolon starts a cell. */
