@@ -66,6 +66,9 @@ func TestCallsInABrowser(t *testing.T) {
 	inBrowser(t, "calls.mjs")
 }
 
+// TestUsageInABrowser reports and exports the calls of three nodes.
+func TestUsageInABrowser(t *testing.T) { inBrowser(t, "usage.mjs") }
+
 // TestTasksInABrowser lists, filters and cancels tasks.
 func TestTasksInABrowser(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "more.yaml")
