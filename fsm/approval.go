@@ -261,6 +261,12 @@ func (c *DecideApproval) apply(t *tx) Outcome {
 	return accept()
 }
 
+// AwaitsConsent reports whether the pending approval a would accept the consent of a party.
+func AwaitsConsent(a *record.Approval, by record.Party) bool {
+	_, ok := mayAllow(a, by)
+	return ok
+}
+
 // mayAllow checks that a is waiting for the consent of a party.
 func mayAllow(a *record.Approval, by record.Party) (Outcome, bool) {
 	approvers, confirmation := a.Missing()

@@ -222,9 +222,18 @@ func mergeObject(m *merging, own, later *record.Object) {
 			own = blocking
 		}
 		keepStricter(m, objectsOfKind(of), own, later, objectCovers, put)
+	case of == record.ListingKind && own != nil && later != nil:
+		if listingNarrows(later, own) { // removing it would make editors disable the server
+			m.restrict("was hidden from some users", put(own.Name, own.Revision))
+		}
 	case of.Access == record.EffectAllows && own != nil:
 		m.restrict("was removed or changed", &RemoveObject{Kind: of.ID, Name: own.Name}, of.Plural, "rm", own.Name)
 	}
+}
+
+func listingNarrows(later, own *record.Object) bool {
+	var now, earlier record.Listing
+	return record.Decode(later.Spec, &now) != nil || record.Decode(own.Spec, &earlier) != nil || now.Narrows(&earlier)
 }
 
 // blockingInstead returns a version of own that decides without changing content, or nil if none is needed.

@@ -58,6 +58,12 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		return &PutVirtual{Virtual: record.Virtual{Name: "desk", Items: []record.VirtualItem{{Of: of}}}}
 	}
 	ring := func(sealed string) Command { return &PutKeyRing{Ring: record.KeyRing{Sealed: []byte(sealed)}} }
+	listing := func(l record.Listing) Command {
+		l.Server, l.Description = "crm", "Deals"
+		spec, _ := record.Encode(&l)
+		return &PutObject{Object: record.Object{Kind: record.ListingKind.ID, Name: "l", Spec: spec}}
+	}
+	publicListing, salesListing := listing(record.Listing{Public: true}), listing(record.Listing{VisibleTo: []string{"group:corp#sales"}})
 	block := record.Guardrail{Action: record.ActionBlock}
 	public := []record.CacheRule{{What: record.CacheTool, Name: "read", TTL: 1000, Public: true}}
 	refresh := &FinishRefresh{Key: account, Version: login, Tokens: record.Tokens{Sealed: []byte("new")}}
@@ -104,6 +110,13 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"as calls-kept-1":           {how: Restriction, later: commands{limit(50, 3_600_000)}},
 		"usage of limit calls":      {how: Carried, later: commands{&NoteUsage{Put: []record.Usage{{Limit: "calls", Window: 1, Used: 3}}}}},
 		"guardrail g was tightened": {how: Restriction, later: commands{guardrail("g", block, "server/crm", "server/hr")}},
+		"listing l was changed":     {how: Undone, before: commands{salesListing}, later: commands{listing(record.Listing{Public: true})}},
+		"listing l was removed":     {how: Restriction, before: commands{listing(record.Listing{})}, later: commands{&RemoveObject{Kind: record.ListingKind.ID, Name: "l"}}},
+		"listing l was hidden": {how: Restriction, before: commands{publicListing}, later: commands{listing(record.Listing{})}, holds: func(v *View) bool {
+			o, _ := v.Object(0, record.ListingKind, "l")
+			spec, err := o.Decode()
+			return err == nil && !spec.(*record.Listing).Public
+		}},
 		"guardrail r was tightened": {
 			how: Restriction, before: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionRedact}, "*")},
 			later: commands{guardrail("r", record.Guardrail{Detect: []string{"card"}, Action: record.ActionBlock}, "*")},
