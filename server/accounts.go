@@ -9,7 +9,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
-	"github.com/mcpraft/mcpraft/server/internal/connectpage"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
@@ -39,19 +38,6 @@ func (s *dataPlane) buildAccounts(self record.Principal) {
 		LeaderChanged: s.node.LeaderChanged, Documents: outbound.NewPublicTransport().WithDial(s.c.Gateway.Dial), Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Duty("sign-ins", s.signIns.Purge)
-}
-
-// connectionPages returns the handler for /connections on the MCP port.
-func (s *dataPlane) connectionPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
-	names := make(map[string]string)
-	for _, i := range s.c.Auth.Issuers {
-		names[i.PrincipalIssuer()] = i.Name
-	}
-	c := required(connectpage.Config{Replica: s.node, Auth: s.auth, Access: s.access, Connections: s.accounts, PublicURL: s.c.Auth.PublicURL, IssuerNames: names, Logger: s.log}, "SignIns", "Denied")
-	if s.c.Auth.SignIn.Enabled() {
-		c.SignIns, c.Denied = s.signIns, s.audit.Operation
-	}
-	return connectpage.New(c).Serve
 }
 
 // oauthEndpoints returns the handler of the authorization server, or nil if it is disabled.

@@ -140,7 +140,7 @@ func TestRequesterConfirmsByElicitation(t *testing.T) {
 		{accept, "ran"},
 		{`{"action":"decline"}`, "was denied"},
 		{`{"action":"accept","content":{"allow":false}}`, "was denied"},
-		{`{"action":"accept"}`, "/console/#/approvals/a-"},
+		{`{"action":"accept"}`, "/connections/-/approvals/a-"},
 		{`{"action":"cancel"}`, "is pending"},
 	} {
 		respond := func(*mcp.Message) string { return c.reply }
@@ -218,7 +218,7 @@ func TestNotificationIsRepeatedUntilItIsDelivered(t *testing.T) {
 	for i, want := range []string{" v1,", "/slack   {"} {
 		response := inBackground(func() string { return c.call([]string{"refund", "send"}[i], `{"customer":7}`) })
 		got := <-received
-		if expectText(t, got, want, fmt.Sprint("/console/#/approvals/a-", i+1)); strings.Contains(got, "customer") != (i == 1) {
+		if expectText(t, got, want, fmt.Sprint("/connections/-/approvals/a-", i+1)); strings.Contains(got, "customer") != (i == 1) {
 			t.Errorf("the notification is %s", got)
 		}
 		n.decide(fmt.Sprint("a-", i+1), "deny")

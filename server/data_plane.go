@@ -31,8 +31,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/connectpage"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
+	"github.com/mcpraft/mcpraft/server/internal/listings"
 	"github.com/mcpraft/mcpraft/server/internal/users"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
@@ -66,6 +68,7 @@ type dataPlane struct {
 	credentials     *credential.Credentials
 	accounts        *connection.Manager // users' accounts at upstreams
 	signIns         *authserver.Server
+	listings        *listings.Index
 	sessionMetrics  *session.Metrics
 	sessions        *session.Sessions
 	commands        *commands
@@ -105,6 +108,8 @@ type dataPlaneOwner interface {
 	rootKeys(context.Context) (map[string][]seal.KeyID, error)
 	// exported returns the last event of an audit chain that all required sinks have.
 	exported(chain string) uint64
+	// portalNode returns the rest of the node for the portal, or nil if there is no portal.
+	portalNode() connectpage.Node
 }
 
 // A clusterNode is the part of a raftnode.Node that the data plane uses.
@@ -151,6 +156,7 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 	}
 	s.buildCredentials(self)
 	s.buildAccounts(self)
+	s.buildListings()
 	s.buildLimits(self)
 	s.handoffs = handoff.New(s.node, opHandoff, func() []string { return s.sessions.OtherNodes() })
 	s.buildGuardrails(self)

@@ -52,7 +52,9 @@ type Gateway struct {
 	Secrets        map[string]upstream.Secret // upstream credentials, by the name used in upstream records
 
 	ApprovalHold time.Duration // how long a call waits for its approval; 0 means router.ApprovalHoldDefault
-	ConsoleURL   string        // the console in links to approvals; "" means the admin address of this node
+	ConsoleURL   string        // the console in links to approvals; "" means the portal
+
+	RegistryNamespace string // precedes the names of listings; "" means the reversed host name of the public URL
 
 	InputTimeout time.Duration // how long a call waits for input; 0 means router.DefaultInputTimeout
 	Tasks        Tasks
@@ -202,6 +204,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		StreamAfter:  g.StreamAfter,
 		ApprovalHold: g.ApprovalHold,
 		NoAppNames:   g.NoAppNames,
+		PortalURL:    s.publicURL() + "/portal",
 		Tasks:        s.taskStorage(self),
 		InputTimeout: g.InputTimeout,
 		PromoteAfter: g.Tasks.PromoteAfter,
@@ -230,7 +233,8 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Firewall:            s.firewall.Request,
 		Challenge:           s.auth.Challenge,
 		Metadata:            s.auth.Metadata(),
-		Pages:               s.connectionPages(),
+		Pages:               s.portalPages(),
+		Registry:            s.listings.Serve,
 		OAuth:               s.oauthEndpoints(),
 		Requests:            g.Requests,
 		StreamsPerPrincipal: g.StreamsPerPrincipal,

@@ -44,7 +44,7 @@ func (s *dataPlane) buildGuardrails(self record.Principal) {
 	}))
 	s.approvals = approval.New(required(approval.Config{
 		Handoffs: s.handoffs, Names: s.namesOf, Blocked: func(c *exchange.Caller) bool { return s.auth.CheckBlocked(c) != nil },
-		Replica: s.node, Keys: s.auth.Keys(), Actor: self, ConsoleURL: s.consoleURL(), Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
+		Replica: s.node, Keys: s.auth.Keys(), Actor: self, Link: s.approvalLink, Transport: transport, Credential: credential, Alarms: s.node, Registerer: s.registry, Logger: s.log,
 	}))
 	s.node.Watch(s.approvals.Changed)
 	s.node.Duty("approvals", s.approvals.Purge)

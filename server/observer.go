@@ -104,10 +104,10 @@ func check(name string, err error) adminapi.Check {
 }
 
 // publicURL returns the URL at which clients reach the MCP listener.
-func (s *Server) publicURL() string { return cmp.Or(s.c.Auth.PublicURL, s.listenerURL()) }
+func (s *dataPlane) publicURL() string { return cmp.Or(s.c.Auth.PublicURL, s.listenerURL()) }
 
 // listenerURL returns the advertised URL of this node's MCP listener.
-func (s *Server) listenerURL() string {
+func (s *dataPlane) listenerURL() string {
 	scheme := "http://"
 	if s.c.MCPTLS != nil {
 		scheme = "https://"

@@ -20,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/admin"
 	"github.com/mcpraft/mcpraft/server/archive"
+	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/console"
 	"github.com/mcpraft/mcpraft/server/custody"
@@ -45,6 +46,7 @@ type Server struct {
 	custody      *custody.Custody // key manager
 	archiver     *archive.Archiver
 	sinks        *sink.Sinks // audit log sinks
+	auditReader  *audit.Reader
 	restartLocks *turn.Watcher
 	pulse        *pulse.Pulse
 	commits      pulse.Latency // Raft commit latency since the last sample
@@ -135,6 +137,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 	s.buildArchive(self)
 	s.buildKeyManager()
 	s.buildSinks(self)
+	s.auditReader = s.newReader()
 	s.restartLocks = &turn.Watcher{Node: s.node, Self: self, Members: membership{s.node}.Members}
 	s.node.Watch(s.deleteToolMetrics)
 	var standing []record.Principal
@@ -173,7 +176,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Limits:        s.limits,
 		Ended:         s.audit.Operation,
 		Sinks:         s.sinks.List,
-		Audit:         s.newReader(),
+		Audit:         s.auditReader,
 		Numbers:       newNodeMetrics(s.node, s.pulse),
 		Cache:         s.cache,
 		Nodes:         nodes{s.node},
@@ -196,7 +199,9 @@ func (s *Server) build(ctx context.Context) (err error) {
 		Guardrails:      s.guardrails,
 		GuardrailCounts: s.guardrailCounts,
 		Approvals:       s.approvals,
-		HasConsoleURL:   s.c.Gateway.ConsoleURL != "",
+		HasConsoleURL:   s.c.Gateway.ConsoleURL != "" || s.publicURL() != s.listenerURL(),
+
+		RegistryNamespace: s.registryNamespace(),
 
 		NodeConfigs:      s.nodeConfigs(),
 		CurrentSettings:  s.settingsText,

@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/front"
+	"github.com/mcpraft/mcpraft/server/internal/connectpage"
 )
 
 // A Simulation is the MCP data plane of a Server on a simulated cluster node. It exists for this
@@ -76,6 +77,8 @@ func (s *Simulation) storeOptions() fsm.Options {
 }
 
 func (*Simulation) passes(string) bool { return true }
+
+func (*Simulation) portalNode() connectpage.Node { return nil }
 
 func (*Simulation) rootKeys(context.Context) (map[string][]seal.KeyID, error) { return nil, nil }
 

@@ -35,6 +35,11 @@ func (c *call) mayConfirm() bool {
 	return (op == adminapi.OpApproval || op == adminapi.OpDecideApproval) && c.caller.Method == auth.MethodJWT
 }
 
+// confirms reports whether a is the caller's own request, and asks for the caller's confirmation.
+func (c *call) confirms(a *record.Approval) bool {
+	return c.mayConfirm() && a.Self && a.Requester.Principal == c.caller.Principal
+}
+
 func (a *API) approvals(ctx context.Context, c *call, r *adminapi.ApprovalsRequest) (none adminapi.Page[adminapi.Approval], info adminapi.Info, err error) {
 	var state record.ApprovalState
 	var behind record.ApprovalID
@@ -86,7 +91,7 @@ func approvalFor(c *call, view *fsm.View, text string) (record.Approval, error) 
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound:
 		return found, err
-	case err == nil && (c.canSee(found.Resource()) || c.mayConfirm() && found.Self && found.Requester.Principal == c.caller.Principal):
+	case err == nil && (c.canSee(found.Resource()) || c.confirms(&found)):
 		found.State = found.StateAt(view.Meta().Timeline, approval.Now(view))
 		return found, nil
 	case c.role == "": // admitted only by mayConfirm

@@ -39,6 +39,7 @@ var allowed = map[string]string{
 	"kinds.list":   "rvmua",
 	"signins.list": "rva", "signins.end": "a",
 	"guardrails.put": "a", "guardrails.list": "rva", "guardrails.show": "rva", "guardrails.remove": "a", "guardrails.test": "a", "guardrails.status": "rva",
+	"listings.put": "a", "listings.list": "rva", "listings.show": "rva", "listings.remove": "a",
 	"taints.list": "rva", "taints.remove": "a", "approvals.list": "rva", "approvals.get": "a", "approvals.decide": "a",
 	"tasks.list": "rva", "tasks.get": "rva", "tasks.cancel": "a",
 	"users.read": "ra", "users.get": "ra", "users.offboard": "a", "users.release": "a", "connections.remove_user": "a",

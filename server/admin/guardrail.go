@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/internal/listings"
 )
 
 // guardrailRoutes returns the routes that do not follow from record.GuardrailKind.
@@ -37,6 +38,9 @@ func guardrailRoutes() []*route {
 func checkSpec(spec record.Spec) error {
 	if g, ok := spec.(*record.Guardrail); ok {
 		return guardrail.Check(g)
+	}
+	if l, ok := spec.(*record.Listing); ok {
+		return listings.CheckDocument(l.Document)
 	}
 	return nil
 }

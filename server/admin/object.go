@@ -31,9 +31,10 @@ func objectKind(of *record.Kind) *kind {
 		size:     func(o *record.Object) int { return 256 + 4*len(o.Spec) },
 		convert:  adminapi.ObjectOf,
 		document: func(o *record.Object) any { return adminapi.ObjectOf(o).Spec },
-		detail: func(a *API, ctx context.Context, _ *call, view *fsm.View, o *record.Object, shown *adminapi.Object) error {
+		detail: func(a *API, ctx context.Context, c *call, view *fsm.View, o *record.Object, shown *adminapi.Object) error {
 			spec, _ := o.Decode() // an object that cannot be decoded has no warnings
 			shown.Notes = append(a.specWarnings(view, spec), a.subjectWarnings(ctx, spec)...)
+			shown.Notes = append(shown.Notes, listingWarnings(c, view, spec)...)
 			return nil
 		},
 		removal: func(name string, ifRevision uint64) fsm.Command {
@@ -78,7 +79,7 @@ func (a *API) putObject(ctx context.Context, c *call, r *putObjectRequest) (admi
 		err = resolveNames(r.Spec, n.resolveSubject, n.pattern)
 	}
 	if err == nil {
-		err = cmp.Or(r.Spec.Validate(), checkSpec(r.Spec), a.checkReferences(n, r.Spec))
+		err = cmp.Or(r.Spec.Validate(), checkSpec(r.Spec), a.checkReferences(n, r.Spec), a.checkListing(ctx, r.Name, r.Spec))
 	}
 	if err != nil {
 		return adminapi.Receipt{}, adminapi.Info{}, err

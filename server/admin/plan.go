@@ -88,7 +88,7 @@ func (p *planner) build() (err error) {
 			p.declared[d.id()] = d
 		}
 	}
-	for _, step := range []func() error{p.loadOwners, p.planKinds, p.checkReferences, p.planOwners, p.checkLockout} {
+	for _, step := range []func() error{p.loadOwners, p.planKinds, p.checkReferences, p.checkListings, p.planOwners, p.checkLockout} {
 		if err := step(); err != nil {
 			return err
 		}

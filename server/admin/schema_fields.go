@@ -37,6 +37,7 @@ func protocolVersionNames() string {
 // fieldInfos holds the annotations of the built-in kinds, by kind and property path. A path joins
 // the names of nested properties with dots, also through lists.
 var fieldInfos = map[string]map[string]fieldInfo{
+	record.ListingKind.Name: listingFields,
 	record.GuardrailKind.Name: {
 		"description": {title: "Description", help: "Why the guardrail exists."},
 		"on":          {title: "Applies to", help: "Patterns such as server/crm, crm__search_* or *."},

@@ -93,11 +93,14 @@ type Config struct {
 	Challenge func(r *http.Request, err error) string
 	// Metadata, if not nil, serves /.well-known/* (RFC 9728).
 	Metadata http.Handler
-	// Pages, if not nil, serves /connections and the paths below it to browsers. It must reject
-	// cross-origin requests itself. path has no prefix, and q has no caller.
+	// Pages, if not nil, serves /, /portal, and /connections with the paths below it to browsers. It
+	// must reject cross-origin requests itself. path has no prefix, and q has no caller.
 	Pages func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
 	// OAuth, if not nil, serves /register, /token and /revoke. Pages then also serves /authorize.
 	OAuth func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
+	// Registry, if not nil, serves GET requests for /v0.1/servers and the paths below it, from any origin.
+	// q has a caller only if the request has a token.
+	Registry func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
 
 	// SSE enables HTTP+SSE. Forward, if not nil, passes an HTTP+SSE message to Deliver on another
 	// node.

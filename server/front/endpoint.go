@@ -21,7 +21,10 @@ const (
 	liveness                   // health check: the process needs no restart
 	pages                      // where users connect their accounts, and sign clients in
 	oauthEndpoint              // where clients register and get tokens
+	registry                   // the MCP Registry API
 )
+
+const portalPath = "/portal"
 
 // oauthPaths are the fallback paths that OAuth clients of earlier protocol versions try if they
 // find no metadata.
@@ -43,6 +46,9 @@ func (f *Front) resourceKindOf(path string) (p resourceKind, alias string, find 
 
 // route returns path without the prefix of the public URL, whether or not an ingress removed it.
 func (f *Front) route(path string) string {
+	if f.prefix == portalPath && strings.TrimSuffix(path, "/") == portalPath { // the root, which is a health check
+		return "/"
+	}
 	return weburl.Strip(path, f.prefix, func(path string) bool {
 		p, _, _ := f.resourceKindOf(path)
 		return p != resourceNone
@@ -62,7 +68,10 @@ func resourceKindOf(path string) (p resourceKind, alias string, find bool) {
 	if strings.HasPrefix(path, "/.well-known/") || oauthPaths[path] {
 		return discovery, "", false
 	}
-	if path == "/connections" || strings.HasPrefix(path, "/connections/") {
+	if path == "/v0.1/servers" || strings.HasPrefix(path, "/v0.1/servers/") {
+		return registry, "", false
+	}
+	if path == portalPath || path == "/connections" || strings.HasPrefix(path, "/connections/") {
 		return pages, "", false
 	}
 	path, find = strings.CutSuffix(path, "/find")

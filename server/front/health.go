@@ -1,6 +1,9 @@
 package front
 
-import "net/http"
+import (
+	"net/http"
+	"strings"
+)
 
 // isProbe reports whether the request is a health check. An MCP client that was given the base URL
 // by mistake is not one: it gets the 404 that names the endpoints.
@@ -8,6 +11,17 @@ func (v *requestState) isProbe() bool {
 	return (v.resource == readiness || v.resource == liveness) &&
 		(v.r.Method == http.MethodGet || v.r.Method == http.MethodHead) &&
 		!acceptsEvents(v.r.Header["Accept"]) && !wantsWebSocket(v.r)
+}
+
+// isNavigation reports whether a person opened the URL in a browser. Accepting HTML among other types
+// is not enough, because HTTP libraries and uptime monitors do so too. Browsers send Sec-Fetch-Mode only
+// to secure origins, and Upgrade-Insecure-Requests also to others.
+func isNavigation(r *http.Request) bool {
+	accept := r.Header.Get("Accept")
+	if r.Method != http.MethodGet || !strings.Contains(accept, "text/html") {
+		return false
+	}
+	return accept == "text/html" || r.Header.Get("Sec-Fetch-Mode") == "navigate" || r.Header.Get("Upgrade-Insecure-Requests") == "1"
 }
 
 // probe responds to a health check. The response has no details, so it needs no token and is safe

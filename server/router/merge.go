@@ -81,9 +81,12 @@ func (e aggregate) joinedResult() []byte {
 		if groups := e.q.Caller.Groups; len(groups) > 0 { // shows an administrator which groups a rule must name
 			said += "The token has the groups " + strings.Trim(fmt.Sprintf("%q", groups[:min(len(groups), maxGroups)]), "[]") + ". "
 		}
+		if e.r.portalURL != "" {
+			said += "To see the servers and their contacts, open " + e.r.portalURL + " in a browser. "
+		}
 		said += "Ask an administrator of this gateway for "
 		if e.q.Caller.Roles == nil {
-			said += fmt.Sprintf("a role; one is given by: mcpraft auth grant user %s", shell.Quote(who.String()))
+			said += fmt.Sprintf("a role; one is given by: mcpraft auth grant user %s --on server/NAME", shell.Quote(who.String()))
 		} else {
 			said += "an API token with other roles; one is made by: mcpraft token create NAME --role user"
 		}

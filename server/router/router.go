@@ -70,6 +70,9 @@ type Config struct {
 	// NoAppNames disables the unprefixed tool names that the views of MCP Apps call.
 	NoAppNames bool
 
+	// PortalURL, if set, is recommended to users who are not allowed to use anything.
+	PortalURL string
+
 	Version string       // gateway version reported to clients of an aggregate
 	Logger  *slog.Logger // nil discards logs
 }
@@ -96,6 +99,7 @@ type Router struct {
 	streamAfter  time.Duration
 	approvalHold time.Duration
 	appNames     bool
+	portalURL    string
 	inputTimeout time.Duration
 	promoteAfter time.Duration
 
@@ -152,6 +156,7 @@ func New(c Config) *Router {
 		streamAfter:  cmp.Or(c.StreamAfter, DefaultStreamAfter),
 		approvalHold: cmp.Or(c.ApprovalHold, ApprovalHoldDefault),
 		appNames:     !c.NoAppNames,
+		portalURL:    c.PortalURL,
 		inputTimeout: cmp.Or(c.InputTimeout, DefaultInputTimeout),
 		promoteAfter: cmp.Or(c.PromoteAfter, DefaultPromoteAfter),
 		keys:         c.Tasks.Keys, ended: c.Ended, background: background{log: c.Logger},

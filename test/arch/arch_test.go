@@ -112,6 +112,7 @@ var floors = map[string]int{
 	"server/internal/condition":   3,
 	"server/internal/guardrail":   4,
 	"server/internal/approval":    4,
+	"server/internal/listings":    4,
 	"server/internal/task":        4,
 	"server/internal/users":       4,
 	"server/internal/connection":  4,
@@ -128,7 +129,7 @@ var floors = map[string]int{
 	"server/front":  6,
 	"server/router": 6,
 
-	"cmd/mcpraft/clientfile": 7,
+	"cmd/mcpraft/clientfile": 1, // the portal shares it
 	"cmd/mcpraft/config":     7,
 	"cmd/mcpraft/trial":      7,
 	"server":                 7,
@@ -154,6 +155,7 @@ var floors = map[string]int{
 	"cmd/mcpraft/internal/command/cluster":    11,
 	"cmd/mcpraft/internal/command/dev":        11,
 	"cmd/mcpraft/internal/command/guardrails": 11,
+	"cmd/mcpraft/internal/command/listings":   11,
 	"cmd/mcpraft/internal/command/keys":       11,
 	"cmd/mcpraft/internal/command/mcp":        11,
 	"cmd/mcpraft/internal/command/node":       11,

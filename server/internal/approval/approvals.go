@@ -39,10 +39,10 @@ type Keys interface {
 
 // Config holds the dependencies of Approvals.
 type Config struct {
-	Replica    raftnode.Replica
-	Keys       Keys
-	Actor      record.Principal // this node
-	ConsoleURL string           // ends in /console/
+	Replica raftnode.Replica
+	Keys    Keys
+	Actor   record.Principal               // this node
+	Link    func(record.ApprovalID) string // returns the URL at which a person decides
 
 	Handoffs *handoff.Table // holds the results that a client may have missed
 	Blocked  func(*exchange.Caller) bool
@@ -190,7 +190,7 @@ func (a *Approvals) Await(ctx context.Context, h *Held) *Held {
 // Find returns the latest state of an approval that this node knows of, without its arguments. An
 // approval that has been removed counts as expired.
 func (a *Approvals) Find(ctx context.Context, id record.ApprovalID) (*Held, error) {
-	h := &Held{url: a.urlOf(id)}
+	h := &Held{url: a.c.Link(id)}
 	err := a.read(ctx, raftnode.Any, func(view *fsm.View) (err error) {
 		if h.Approval, err = view.Approval(0, id); fault.Of(err) == fault.NotFound {
 			h.Approval = record.Approval{ID: id, State: record.ApprovalExpired}
@@ -273,8 +273,4 @@ func (a *Approvals) read(ctx context.Context, mode raftnode.ReadMode, f func(*fs
 // Now returns the current time for approvals in view. Log time stands still in an idle cluster.
 func Now(view *fsm.View) record.LogTime {
 	return max(view.Meta().LogTime, record.LogTimeAt(time.Now()))
-}
-
-func (a *Approvals) urlOf(id record.ApprovalID) string {
-	return a.c.ConsoleURL + "#/approvals/" + id.String()
 }

@@ -175,7 +175,7 @@ func (a *Approvals) latest(ctx context.Context, c *Call, arguments []byte, after
 			case err != nil:
 				return err
 			case stored.ID > h.ID && c.mayUse(&stored):
-				h.Approval, h.url = stored, a.urlOf(stored.ID)
+				h.Approval, h.url = stored, a.c.Link(stored.ID)
 			}
 		}
 		now := Now(view)

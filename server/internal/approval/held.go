@@ -21,7 +21,7 @@ type Held struct {
 	record.Approval
 	Arguments []byte
 
-	url string // of the approval in the console
+	url string // of the approval in the portal or the console
 }
 
 // AwaitsRequester reports whether the requester has yet to confirm the call.

@@ -45,7 +45,7 @@ func (a *Approvals) notify(ctx context.Context, to *receiver, stored *record.App
 	}
 	ctx, cancel := context.WithTimeout(ctx, notifyTimeout)
 	defer cancel()
-	shown, link := adminapi.ApprovalOf(stored), a.urlOf(stored.ID)
+	shown, link := adminapi.ApprovalOf(stored), a.c.Link(stored.ID)
 	var id, secret string
 	err := a.read(ctx, raftnode.Any, func(view *fsm.View) error {
 		// Receivers drop repeated IDs, and two clusters can be restored from one backup.

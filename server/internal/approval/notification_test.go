@@ -16,7 +16,7 @@ func TestLargeResponseConfirmsANotification(t *testing.T) {
 		_, _ = io.WriteString(w, strings.Repeat("x", maxNotifyResponse+1))
 	}))
 	defer server.Close()
-	a := New(Config{Replica: solo.New(t), Transport: server.Client().Transport})
+	a := New(Config{Replica: solo.New(t), Link: record.ApprovalID.String, Transport: server.Client().Transport})
 	if err := a.notify(t.Context(), &receiver{Guardrail: new(record.Guardrail), address: server.URL}, new(record.Approval)); err != nil {
 		t.Error(err)
 	}

@@ -166,7 +166,8 @@ func (v *visit) finishIdentity(a signin.Attempt[identityAttempt]) error {
 	}
 	// The offer is optional, so the sign-in continues if it cannot be made.
 	servers, err := v.servers("", r)
-	if err == nil && noSession == nil && !r.IsCLI() && slices.ContainsFunc(servers, func(s server) bool { return !s.Connected }) &&
+	unconnected := slices.ContainsFunc(servers, func(s server) bool { return !s.Connected })
+	if err == nil && noSession == nil && !r.IsCLI() && (unconnected || v.lacksRole()) &&
 		v.cookies.Set(v.w, v.r, pendingPurpose, pendingCookie, pending{r, id.Caller.Principal}, stepAge) == nil {
 		return v.redirect(v.base)
 	}
@@ -187,7 +188,7 @@ func (v *visit) checkBlocks(user exchange.Caller, r *authserver.Request) error {
 	err := fault.New(fault.Forbidden, "you or this client are blocked at this gateway").WithHint("ask an administrator")
 	v.c.Denied(&audit.Operation{
 		Caller: &user, Name: "signins.authenticate", On: record.Pattern{What: record.PatternCluster},
-		Address: v.origin.Address, Agent: v.origin.Agent, RequestID: v.id, Began: time.Now(), Err: err,
+		Address: v.request.Remote, Agent: v.request.Agent, RequestID: v.request.ID, Began: time.Now(), Err: err,
 	})
 	return err
 }

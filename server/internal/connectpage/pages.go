@@ -1,5 +1,6 @@
-// Package connectpage serves /connections on the MCP port, where users connect their own accounts to
-// upstreams, and /authorize, where they sign MCP clients in. Create the pages with [New], and pass requests to [Pages.Serve].
+// Package connectpage serves the pages on the MCP port. In the portal, at /connections, users find and
+// install servers, connect their accounts, review their calls and decide approvals. At /authorize, they
+// sign MCP clients in. Create the pages with [New], and pass requests to [Pages.Serve].
 //
 // The pages have no scripts. All state of a sign-in or login is in sealed cookies, so each step can
 // reach another node. A link to a page contains no identity: a connection always belongs to the user
@@ -22,10 +23,12 @@ import (
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/audit"
 	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/server/catalog"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/authserver"
 	"github.com/mcpraft/mcpraft/server/internal/connection"
+	"github.com/mcpraft/mcpraft/server/internal/listings"
 	"github.com/mcpraft/mcpraft/server/internal/signin"
 )
 
@@ -43,6 +46,10 @@ type Config struct {
 	Auth        *auth.Auth
 	Access      *access.Access
 	Connections *connection.Manager
+	Catalog     *catalog.Catalog
+	Listings    *listings.Index
+	Node        Node                   // nil in a simulation, which has only the pages for accounts and sign-ins
+	Ready       func() error           // returns an error until Access has the cluster's rules
 	SignIns     *authserver.Server     // nil if the gateway is not an authorization server
 	Denied      func(*audit.Operation) // records a denied sign-in
 	PublicURL   string
@@ -69,15 +76,15 @@ func New(c Config) *Pages {
 // A visit is one request to the pages.
 type visit struct {
 	*Pages
-	w      http.ResponseWriter
-	r      *http.Request
-	origin record.Origin
-	id     string
+	w       http.ResponseWriter
+	r       *http.Request
+	request *exchange.Request
 
 	session session
 	caller  exchange.Caller // zero until signedIn succeeds
-	retry   string          // the upstream whose page an error links to, or ""
+	retry   string          // the page that an error links to, relative to root, or ""
 	cancel  string          // the URL with which an error page returns to the MCP client, or ""
+	synced  bool            // see read
 }
 
 // Serve serves a request. path is its path without the prefix of the public URL, and q has its ID and
@@ -86,7 +93,7 @@ func (p *Pages) Serve(w http.ResponseWriter, r *http.Request, path string, q *ex
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
 	r.Body = http.MaxBytesReader(w, r.Body, maxForm)
-	v := &visit{Pages: p, w: w, r: r.WithContext(ctx), origin: record.Origin{Address: q.Remote, Agent: q.Agent}, id: q.ID}
+	v := &visit{Pages: p, w: w, r: r.WithContext(ctx), request: q}
 	setSecurityHeaders(w.Header())
 	if err := v.route(strings.TrimSuffix(path, "/")); err != nil {
 		v.fail(err)
@@ -98,13 +105,19 @@ func (v *visit) route(path string) error {
 		return fault.New(fault.Forbidden, "this request came from another site").WithHint("open %s and try again", v.c.PublicURL+root)
 	}
 	get, post := v.r.Method == http.MethodGet, v.r.Method == http.MethodPost
-	alias, action, _ := strings.Cut(strings.Trim(strings.TrimPrefix(path, root), "/"), "/")
+	if path == "" || path == "/portal" {
+		return v.redirect(v.base)
+	}
+	relative := strings.Trim(strings.TrimPrefix(path, root), "/")
+	alias, action, _ := strings.Cut(relative, "/")
 	if alias != "" && alias != "-" && record.ValidAlias(alias) != nil {
 		return errNoPage
 	}
 	switch {
 	case path == "/authorize" && (get || post) && v.c.SignIns != nil:
 		return v.authorize()
+	case portalPath.MatchString(relative):
+		return v.servePortal(relative)
 	case alias == "-":
 		return v.routeSignIn(action)
 	case get && action == "":
@@ -130,23 +143,38 @@ func (v *visit) redirect(address string) error {
 	return nil
 }
 
-// pageOf returns the path of an upstream's page, or of the list if alias is empty.
-func (v *visit) pageOf(alias string) string { return strings.TrimSuffix(v.base+"/"+alias, "/") }
+// pageOf returns the path of a page: an alias, a match of portalPath, or "" for the start page.
+func (v *visit) pageOf(page string) string { return strings.TrimSuffix(v.base+"/"+page, "/") }
 
-// read calls f with a view that includes every finished login. Without a leader, the view can be
-// older, so that the list still loads.
+// read calls f with a view that includes every write that finished before the visit's first read.
+// Without a leader, the view can be older, so that the pages still load.
 func (v *visit) read(f func(*fsm.View) error) error {
-	ctx, cancel := context.WithTimeout(v.r.Context(), 3*time.Second)
-	defer cancel()
-	view, _, err := v.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
-	if err != nil {
-		view, _, err = v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any})
+	if !v.synced {
+		if err := v.sync(); err != nil {
+			return err
+		}
+		v.synced = true
 	}
+	view, _, err := v.c.Replica.Read(v.r.Context(), raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
 	}
 	defer view.Close()
 	return f(view)
+}
+
+// sync brings the replica and the access rules up to date, if a leader responds in time.
+func (v *visit) sync() error {
+	if err := v.c.Ready(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(v.r.Context(), 3*time.Second)
+	defer cancel()
+	if view, _, err := v.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable}); err == nil {
+		view.Close()
+	}
+	_, err := v.c.Access.Current(v.r.Context())
+	return err
 }
 
 // targetIn returns the user's target at an upstream, or nil if the user cannot connect to it.
@@ -187,9 +215,8 @@ func errNoServer(alias string) error {
 
 func (v *visit) propose(action string) connection.Proposer {
 	return func(ctx context.Context, c fsm.Command) error {
-		origin := v.origin
-		origin.Action = action
-		_, err := v.c.Replica.Propose(ctx, raftnode.Request{Actor: v.caller.Principal, RequestID: v.id, Origin: origin, Command: c})
+		origin := record.Origin{Address: v.request.Remote, Agent: v.request.Agent, Action: action}
+		_, err := v.c.Replica.Propose(ctx, raftnode.Request{Actor: v.caller.Principal, RequestID: v.request.ID, Origin: origin, Command: c})
 		return err
 	}
 }

@@ -4,15 +4,13 @@ import (
 	"bytes"
 	"cmp"
 	"crypto/sha256"
-	_ "embed"
+	"embed"
 	"encoding/base64"
-	"fmt"
 	"html/template"
 	"net/http"
 	"net/url"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -25,14 +23,14 @@ import (
 )
 
 var (
-	//go:embed page.html
-	pageText string
+	//go:embed *.html
+	templates embed.FS
 	//go:embed style.css
 	style string
 	//go:embed logo.svg
 	logo []byte
 
-	pageTemplate = template.Must(template.New("page").Parse(pageText))
+	pageTemplate = template.Must(template.New("page.html").Funcs(template.FuncMap{"count": count}).ParseFS(templates, "*.html"))
 	styleHash    = sha256.Sum256([]byte(style))
 	logoURL      = "data:image/svg+xml;base64," + base64.StdEncoding.EncodeToString(logo)
 )
@@ -51,20 +49,24 @@ type page struct {
 	Logo        template.URL
 	Base, Title string
 	User, CSRF  string
+	UserID      string
 	Error, Hint string
 	Cancel      template.URL // with an error: returns to the MCP client
 	Final       bool         // with an error: there is nowhere to go
 
 	Consent *consent
+	Portal  *portal
 
 	SignIn  bool
 	Issuers []link
+	Next    string // the page that follows the sign-in
 
 	List    bool
 	Server  string // the alias that the link names, or ""
 	Servers []server
 	Clients []signedInClient
 	Pending string // the name of the client that waits for the user to continue, or ""
+	NoRole  bool   // with Pending: the client will have no tools
 }
 
 type link struct{ Name, URL string }
@@ -75,9 +77,11 @@ type server struct {
 	Exact                 string // the time that Detail refers to, or ""
 	TakesKey, Exchanges   bool
 	Connected, NeedsLogin bool
+	disabled              bool
 }
 
-// list shows the servers that the user can connect to, or only the one with the given alias.
+// list shows the user's account at an upstream. Without an alias, it shows the portal, or the accounts
+// for a client that is signing in.
 func (v *visit) list(alias string) error {
 	if ok, err := v.signedIn(); err != nil {
 		return err
@@ -86,15 +90,18 @@ func (v *visit) list(alias string) error {
 	}
 	p := page{Title: "Your connections", List: true, Server: alias}
 	r := v.pendingRequest()
-	if r != nil {
+	switch {
+	case r != nil:
 		p.Title, p.Pending = "Connect your accounts", clientName(r.ClientName)
+	case alias == "" && v.c.Node != nil:
+		return v.showTab(serversTab, "")
 	}
 	var err error
 	if p.Servers, err = v.servers(alias, r); err == nil && alias != "" && len(p.Servers) == 0 {
 		err = errNoServer(alias)
 	}
-	if err == nil && alias == "" && r == nil {
-		p.Clients, err = v.clients()
+	if r != nil && len(p.Servers) == 0 && v.lacksRole() {
+		p.Title, p.List, p.NoRole = "You are signed in", false, true
 	}
 	if err != nil {
 		return err
@@ -139,7 +146,7 @@ func (v *visit) servers(alias string, r *authserver.Request) (rows []server, err
 func serverOf(t *connection.Target, c *record.Connection) server {
 	name := t.Upstream.Alias
 	s := server{Name: name, Initial: strings.ToUpper(name[:1]), TakesKey: t.Credential.Kind == record.CredentialKey}
-	s.Exchanges = t.Credential.Kind == record.CredentialExchange
+	s.Exchanges, s.disabled = t.Credential.Kind == record.CredentialExchange, t.Upstream.Disabled
 	switch days := int(time.Since(c.Used.Time()) / (24 * time.Hour)); {
 	case s.Exchanges:
 		s.Connected, s.Detail = c.Login != 0 && !connection.Unusable(c), "Uses your sign-in"
@@ -161,29 +168,10 @@ func serverOf(t *connection.Target, c *record.Connection) server {
 	return s
 }
 
-// ago returns the age of t in words, such as "3 days ago".
-func ago(t time.Time) string {
-	age, unit, name := time.Since(t), time.Minute, "minute"
-	switch {
-	case age < time.Minute:
-		return "just now"
-	case age >= 24*time.Hour:
-		unit, name = 24*time.Hour, "day"
-	case age >= time.Hour:
-		unit, name = time.Hour, "hour"
-	}
-	if age >= 2*unit {
-		name += "s"
-	}
-	return fmt.Sprintf("%d %s ago", age/unit, name)
-}
-
-func exact(t time.Time) string { return t.UTC().Format("January 2, 2006 at 15:04 UTC") }
-
 func (v *visit) render(status int, p page) error {
 	p.Style, p.Logo, p.Base = template.CSS(style), template.URL(logoURL), v.base //nolint:gosec // constants
 	if user := v.caller.Principal; user != (record.Principal{}) {
-		p.User, p.CSRF = v.userName(), v.session.CSRF
+		p.User, p.UserID, p.CSRF = v.userName(), v.userID(user), v.session.CSRF
 	}
 	var html bytes.Buffer
 	if err := pageTemplate.Execute(&html, p); err != nil {
@@ -206,21 +194,13 @@ func (v *visit) fail(err error) {
 func (v *visit) renderError(p page, err error) error {
 	e := fault.As(err)
 	if e.Kind.Status() >= 500 {
-		v.c.Logger.Warn("cannot serve the connections page", "request_id", v.id, "error", err)
+		v.c.Logger.Warn("cannot serve the connections page", "request_id", v.request.ID, "error", err)
 	}
 	p.Error, p.Hint = sentence(e.Message), sentence(e.Hint)
 	if e.Kind == fault.Unauthenticated {
 		return v.render(http.StatusForbidden, p)
 	}
 	return v.render(e.Kind.Status(), p)
-}
-
-// sentence capitalizes the text of an error.
-func sentence(text string) string {
-	if text == "" || text[0] > unicode.MaxASCII {
-		return text
-	}
-	return strings.ToUpper(text[:1]) + text[1:]
 }
 
 // userName returns the name of the signed-in user, or else the user's ID.
@@ -234,5 +214,10 @@ func (v *visit) userName() string {
 		}
 		u.Identity = u.IdentityWith(*claimed)
 	}
-	return cmp.Or(users.Label(&u, map[string]string{issuer: p.Issuer}), issuer+"#"+p.Subject)
+	return cmp.Or(users.Label(&u, map[string]string{issuer: p.Issuer}), v.userID(p))
+}
+
+// userID returns the ID of a user as commands accept it.
+func (v *visit) userID(p record.Principal) string {
+	return cmp.Or(v.c.IssuerNames[p.Issuer], p.Issuer) + "#" + p.Subject
 }

@@ -20,13 +20,25 @@ func pagesWith(text string) map[string]page {
 		{Name: text, Detail: text, NeedsLogin: true},
 		{Name: text, TakesKey: true},
 	}
+	to, status := link{text, text}, badge{text, "ok", "clock"}
+	shown := card{Title: text, Initial: text, Description: text, Contact: to, Step: to, Badges: []badge{status}, Note: text, Tools: []string{text}, ToolCount: 2}
+	held := []heldCall{{ID: text, Tool: text, Note: text, Status: status, From: text, Client: text, Guardrails: text, Arguments: text, Decisions: []string{text}, Binding: text}}
 	return map[string]page{
+		"servers": {Portal: &portal{Directory: &directory{
+			All: shown, NoAccess: true, Sections: []section{{text, []card{shown}}}, Pager: pager{Pages: 2, Next: 2, Query: text},
+		}}},
+		"install": {Title: text, Servers: servers, Clients: []signedInClient{{text, text, text, text}}, Portal: &portal{Install: &installation{
+			Clients: []clientSetup{{Text: text}}, Document: text,
+		}}},
+		"activity":  {Portal: &portal{Activity: &activity{Incomplete: true, Calls: []pastCall{{text, text, text, text, text, status}}}}},
+		"approvals": {Portal: &portal{Awaited: []string{text}, Approvals: &approvals{Calls: held, Own: held}}},
+		"no role":   {NoRole: true, Pending: text},
 		"consent": {Consent: &consent{
 			Client: text, Publisher: text, Returns: text, Server: text, Resource: text, Scopes: []string{text}, Issuers: []string{text}, CSRF: text,
 		}},
 		"CLI consent": {Consent: &consent{Client: text, CLI: true, Loopback: true, AdminAPI: text}},
 		"sign-in":     {SignIn: true, Server: text, Issuers: []link{{text, text}}, Error: text},
-		"connections": {List: true, Servers: servers, Clients: []signedInClient{{text, text, text, text}}},
+		"connections": {List: true, Servers: servers},
 		"one server":  {List: true, Server: text, Servers: servers[:1]},
 		"offer":       {List: true, Servers: servers, Pending: text},
 		"no servers":  {List: true},
@@ -79,6 +91,27 @@ func TestAgesUseTheLargestUnit(t *testing.T) {
 	} {
 		if got := ago(time.Now().Add(-age)); got != want {
 			t.Errorf("%v: got %q, want %q", age, got, want)
+		}
+	}
+}
+
+func TestArgumentsAreShownExactly(t *testing.T) {
+	got := readableJSON("{\"n\":12345678901234567890.10,\"to\":\"a\u202eb\"}")
+	if want := "{\n  \"n\": 12345678901234567890.10,\n  \"to\": \"a\\u202eb\"\n}"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestOnlyAddressesAndHTTPSContactsAreLinks(t *testing.T) {
+	for contact, want := range map[string]link{
+		"Finance <finance@example.org>": {"Finance", "mailto:finance@example.org"},
+		"a?cc=b@example.org":            {"a?cc=b@example.org", "mailto:a%3Fcc=b@example.org"},
+		"https://chat.example/it":       {"chat.example", "https://chat.example/it"},
+		"javascript:alert(1)":           {Name: "javascript:alert(1)"},
+		"#it-help":                      {Name: "#it-help"},
+	} {
+		if got := contactLink(contact); got != want {
+			t.Errorf("%s: got %q, want %q", contact, got, want)
 		}
 	}
 }

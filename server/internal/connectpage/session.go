@@ -67,8 +67,8 @@ func (v *visit) flow() signin.Flow { return signin.Flow{Cookies: v.cookies, Issu
 
 // routeSignIn serves the paths below /connections/-/.
 func (v *visit) routeSignIn(action string) error {
-	next := v.r.FormValue("server") // an alias, never a URL
-	if record.ValidAlias(next) != nil {
+	next := v.r.FormValue("server") // an alias or a page of the portal, never a URL
+	if record.ValidAlias(next) != nil && !portalPath.MatchString(next) {
 		next = ""
 	}
 	switch v.r.Method + " " + action {
@@ -136,7 +136,10 @@ func (v *visit) startSession(credentials, next string) error {
 
 // showSignIn shows the ways to sign in, and why the last attempt failed.
 func (v *visit) showSignIn(next string, failure error) error {
-	p := page{Title: "Sign in", SignIn: true, Server: next}
+	p := page{Title: "Sign in", SignIn: true, Next: next}
+	if record.ValidAlias(next) == nil {
+		p.Server = next
+	}
 	for _, name := range v.c.Auth.Logins() {
 		p.Issuers = append(p.Issuers, link{name, v.base + "/-/signin?" + url.Values{"issuer": {name}, "server": {next}}.Encode()})
 	}

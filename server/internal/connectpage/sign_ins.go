@@ -49,5 +49,5 @@ func (v *visit) endSignIn() error {
 	if err != nil {
 		return err
 	}
-	return v.redirect(v.base)
+	return v.redirect(v.pageOf("-/" + connectTab))
 }

@@ -12,7 +12,7 @@ import (
 // An Environment holds the settings outside a guardrail that its receivers depend on.
 type Environment struct {
 	Issuers       int  // number of trusted issuers
-	HasConsoleURL bool // mcp.approval_console is set
+	HasConsoleURL bool // auth.public_url or mcp.approval_console is set
 
 	// Secret returns the value of a credential, or "" if it is unknown.
 	Secret func(name string) string
@@ -44,7 +44,7 @@ func (e Environment) Warnings(spec *record.Guardrail) (list []string) {
 		}
 	}
 	if spec.Notifies() && !e.HasConsoleURL {
-		warn("notifications link to the leader's admin address; if approvers cannot reach it, set mcp.approval_console on every node")
+		warn("notifications link to the leader's own address; if approvers cannot reach it, set auth.public_url on every node")
 	}
 	return list
 }

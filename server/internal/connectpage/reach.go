@@ -1,0 +1,130 @@
+package connectpage
+
+import (
+	"slices"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/access"
+	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
+)
+
+// A usable describes what a user can do at one upstream or virtual server.
+type usable struct {
+	title     string   // of a virtual server
+	tools     []string // as the server's own endpoint lists them
+	upstreams []string // that provide the user's items
+	connect   string   // an upstream that lacks the user's account, or ""
+	failing   bool
+	expires   record.LogTime // 0 if never
+}
+
+// A reach holds the servers that a user can use. It applies the same filter as the user's tool lists,
+// so the portal names nothing that those lists hide.
+type reach struct {
+	servers map[string]*usable
+
+	caller   *exchange.Caller
+	rules    *access.Policy
+	catalog  *catalog.Edition
+	expiries access.Expiries
+	accounts map[string]server // by the alias of each enabled upstream that needs the user's account
+}
+
+func (v *visit) reach() (*reach, error) {
+	accounts, err := v.servers("", nil)
+	if err != nil {
+		return nil, err
+	}
+	r := &reach{servers: make(map[string]*usable), caller: &v.caller, rules: v.c.Access.Now(), accounts: make(map[string]server)}
+	if r.catalog, err = v.c.Catalog.Current(v.r.Context()); err != nil {
+		return nil, err
+	}
+	r.expiries = r.rules.Expiries(r.caller)
+	for _, account := range accounts {
+		if !account.disabled {
+			r.accounts[account.Name] = account
+		}
+	}
+	r.addUpstreams()
+	return r, v.read(r.addVirtuals)
+}
+
+func (r *reach) addUpstreams() {
+	sight := door.SightOf(r.rules, r.caller, "")
+	for alias := range r.accounts { // such an upstream may list nothing without an account
+		if sight.Reaches(alias) {
+			r.add(alias, "", &usable{upstreams: []string{alias}})
+		}
+	}
+	for listed := range r.catalog.Shown.Only(sight).Slices() {
+		if !listed.Empty() {
+			tools := toolNames(listed.Items(catalog.Tool), func(i *catalog.Item) string { return i.Name })
+			r.add(listed.Alias, "", &usable{tools: tools, upstreams: []string{listed.Alias}, failing: listed.Err != ""})
+		}
+	}
+}
+
+func (r *reach) addVirtuals(view *fsm.View) error {
+	for virtual, err := range view.Virtuals(0, "") {
+		if err != nil {
+			return err
+		}
+		whole, ok := r.catalog.Virtual(virtual.Name)
+		if !ok {
+			continue
+		}
+		seen := whole.Only(door.SightOf(r.rules, r.caller, virtual.Name))
+		u := &usable{title: virtual.Title, tools: toolNames(seen.Items(catalog.Tool), func(i *catalog.Item) string { return i.Public })}
+		for listed := range seen.Slices() {
+			if !listed.Empty() {
+				u.upstreams = append(u.upstreams, listed.Alias)
+			}
+		}
+		if len(u.upstreams) > 0 {
+			r.add(virtual.Name, virtual.Name, u)
+		}
+	}
+	return nil
+}
+
+// add completes and stores u, which has at least one upstream.
+func (r *reach) add(name, via string, u *usable) {
+	var ends []record.LogTime
+	for _, alias := range u.upstreams {
+		if account, needed := r.accounts[alias]; needed && !account.Connected {
+			u.connect = alias
+		}
+		ends = append(ends, r.expiries.Of(alias, via))
+	}
+	if !slices.Contains(ends, 0) {
+		u.expires = slices.Max(ends)
+	}
+	r.servers[name] = u
+}
+
+// unavailable reports whether the user has a role for a server that offers nothing to anybody.
+func (r *reach) unavailable(name string) bool {
+	if virtual, ok := r.catalog.Virtual(name); ok && !virtual.Empty() {
+		return false
+	}
+	listed, ok := r.catalog.Shown.Slice(name)
+	return (!ok || listed.Empty()) && door.SightOf(r.rules, r.caller, "").Reaches(name)
+}
+
+// lacksRole reports whether the access rules leave the user without any server.
+func (v *visit) lacksRole() bool {
+	r, err := v.reach()
+	return err == nil && len(r.servers) == 0 && !door.SightOf(r.rules, r.caller, "").Reaches("")
+}
+
+func toolNames(tools []*catalog.Item, name func(*catalog.Item) string) (names []string) {
+	for _, tool := range tools {
+		if !tool.AppOnly() {
+			names = append(names, name(tool))
+		}
+	}
+	return names
+}

@@ -1,0 +1,78 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/audit"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/connectpage"
+	"github.com/mcpraft/mcpraft/server/internal/listings"
+)
+
+// portalSince is the cluster version from which every node serves the portal.
+const portalSince = 4
+
+// buildListings creates the index behind the Registry API and the portal.
+func (s *dataPlane) buildListings() {
+	s.listings = listings.New(required(listings.Config{
+		Replica: s.node,
+		Gateway: listings.Gateway{PublicURL: s.publicURL(), Namespace: s.registryNamespace(), SignIn: s.c.Auth.SignIn.Enabled()},
+		Ready:   func() error { return cmp.Or(s.policyErr(), s.access.Fresh()) },
+	}))
+	s.node.Watch(s.listings.Changed)
+}
+
+func (s *dataPlane) registryNamespace() string {
+	return cmp.Or(s.c.Gateway.RegistryNamespace, listings.DefaultNamespace(s.publicURL()))
+}
+
+// portalPages returns the handler of the pages on the MCP port.
+func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, string, *exchange.Request) {
+	names := make(map[string]string)
+	for _, i := range s.c.Auth.Issuers {
+		names[i.PrincipalIssuer()] = i.Name
+	}
+	c := required(connectpage.Config{
+		Replica:     s.node,
+		Auth:        s.auth,
+		Access:      s.access,
+		Connections: s.accounts,
+		Catalog:     s.catalog,
+		Listings:    s.listings,
+		Node:        s.owner.portalNode(),
+		Ready:       s.policyErr,
+		PublicURL:   s.publicURL(),
+		IssuerNames: names,
+		Logger:      s.log,
+	}, "SignIns", "Denied", "Node")
+	if s.c.Auth.SignIn.Enabled() {
+		c.SignIns, c.Denied = s.signIns, s.audit.Operation
+	}
+	return connectpage.New(c).Serve
+}
+
+// approvalLink returns the page on which a person decides an approval. During an upgrade it is in the
+// console, because the load balancer can choose a node that has no portal.
+func (s *dataPlane) approvalLink(id record.ApprovalID) string {
+	if s.c.Gateway.ConsoleURL != "" || s.node.ClusterVersion() < portalSince {
+		return s.consoleURL() + "#/approvals/" + id.String()
+	}
+	return s.publicURL() + connectpage.ApprovalPath(id)
+}
+
+func (s *Server) portalNode() connectpage.Node { return portalNode{s} }
+
+// portalNode gives the portal the parts of a Server that are built after the data plane.
+type portalNode struct{ s *Server }
+
+func (n portalNode) Approver(credentials string, q *exchange.Request) connectpage.Approver {
+	return n.s.api.Approver(credentials, q)
+}
+
+func (n portalNode) CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (audit.OwnCalls, error) {
+	return n.s.auditReader.CallsOf(ctx, view, user)
+}
