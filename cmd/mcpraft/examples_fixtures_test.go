@@ -60,6 +60,7 @@ var fixtures = []fixture{
 	{match: `auth unblock (\S+)`, script: `mcpraft auth block $1`},
 	{match: `limits (?:show|rm|top) (\w\S*)`, script: `mcpraft limits put $1 --limit 1 --window 1m`},
 	{match: `guardrails (?:show|rm) (\S+)`, script: `mcpraft guardrails put $1 --on '*' --detect secrets --action redact`},
+	{match: `listings (?:show|rm) (\S+)`, script: `mcpraft listings put $1 --server '*' --description Tools`},
 	{match: `tools unhide (.*)`, script: `eval "mcpraft tools hide $1"`},
 	{match: `tools (?:approve|reject) (\w+)`, script: `mcpraft upstreams rm $1; upstream $1 --pin everything`},
 	{match: `upstreams cache (.*) --remove`, script: `eval "mcpraft upstreams cache $1 --ttl 1m"`},

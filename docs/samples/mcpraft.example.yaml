@@ -181,9 +181,12 @@ mcp:
   # SDK. From 100ms to 10m.
   approval_hold: 4s
   # URL of the console in links to approvals, such as
-  # https://mcpraft.example.org/console/. If empty, links use the admin address of this
-  # node.
+  # https://mcpraft.example.org/console/. If empty, links lead to the portal at
+  # auth.public_url.
   approval_console: ""
+  # Namespace of listings in the Registry API, such as org.example. If empty, it is the
+  # reversed host name of auth.public_url, or local.mcpraft for an IP address.
+  registry_namespace: ""
   # How long a call waits for the user's input before it is canceled, if the call is a
   # task or its client and server are of different protocol eras. From 100ms to 1h.
   input_timeout: 15m

@@ -24,7 +24,8 @@ type MCP struct {
 	RequestTimeout      Duration `yaml:"request_timeout" min:"100ms" max:"1h" help:"Default time to wait for an upstream's response, unless the upstream sets a timeout. Progress notifications extend it."`
 	StreamAfter         Duration `yaml:"stream_after" min:"50ms" max:"5s" help:"How long a request may run before its response becomes an event stream, if the client accepts one. Python clients survive a node failure only after the stream has begun."`
 	ApprovalHold        Duration `yaml:"approval_hold" min:"100ms" max:"10m" help:"How long a call waits for its approval before the client is asked to call again. Keep it below the request timeout of your clients, which is 60s in the TypeScript SDK."`
-	ApprovalConsole     string   `yaml:"approval_console" help:"URL of the console in links to approvals, such as https://mcpraft.example.org/console/. If empty, links use the admin address of this node."`
+	ApprovalConsole     string   `yaml:"approval_console" help:"URL of the console in links to approvals, such as https://mcpraft.example.org/console/. If empty, links lead to the portal at auth.public_url."`
+	RegistryNamespace   string   `yaml:"registry_namespace" help:"Namespace of listings in the Registry API, such as org.example. If empty, it is the reversed host name of auth.public_url, or local.mcpraft for an IP address."`
 	InputTimeout        Duration `yaml:"input_timeout" min:"100ms" max:"1h" help:"How long a call waits for the user's input before it is canceled, if the call is a task or its client and server are of different protocol eras."`
 	IdleTimeout         Duration `yaml:"idle_timeout" min:"1s" max:"24h" help:"How long an HTTP connection to this listener or listen.admin stays open between requests. Keep it above the time for which your load balancer reuses idle connections, or some requests fail with status 502."`
 	MaxRequestSize      Size     `yaml:"max_request_size" min:"64KiB" max:"64MiB" help:"Maximum size of a client's message, on every transport. Set the same value on every node."`
@@ -145,6 +146,11 @@ func (l *loader) checkGateway() {
 	if console := l.config.MCP.ApprovalConsole; console != "" {
 		if u, err := url.Parse(console); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || !strings.HasSuffix(console, "/console/") {
 			l.addProblem("mcp.approval_console", "use the address at which approvers open the console, such as https://mcpraft.example.org/console/", "must be an HTTP or HTTPS URL that ends in /console/")
+		}
+	}
+	if namespace := l.config.MCP.RegistryNamespace; namespace != "" {
+		if err := record.ValidNamespace(namespace); err != nil {
+			l.addProblem("mcp.registry_namespace", "use your reversed domain name, such as org.example", "%v", err)
 		}
 	}
 	secrets := l.config.UpstreamSecrets()

@@ -85,7 +85,7 @@ func (d *Document) omit(a *App, parent *strictyaml.Node, e strictyaml.Entry) boo
 }
 
 // namePath matches the paths of values that a rule compares exactly.
-var namePath = regexp.MustCompile(`\.(subject|(subjects|on|resources|scopes|fields)\[\d+\])$`)
+var namePath = regexp.MustCompile(`\.(subject|(subjects|on|resources|scopes|fields|visible_to)\[\d+\])$`)
 
 // IsNamePath reports whether the value at a strictyaml path is a name that a rule compares exactly.
 func IsNamePath(path string) bool { return namePath.MatchString(path) }

@@ -22,7 +22,7 @@ import (
 var rules = strictyaml.Rules{
 	EmptyLists: []string{"rules", "items", "cache"},
 	Switches:   []string{"pin", "require_sandbox"},
-	Prose:      []string{"description", "reason", "title", "instructions", "comment", ""},
+	Prose:      []string{"description", "reason", "title", "instructions", "comment", "contact", ""},
 }
 
 // A Set holds parsed documents without their secrets.

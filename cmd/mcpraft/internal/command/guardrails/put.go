@@ -1,7 +1,6 @@
 package guardrails
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -17,7 +16,6 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/kindcmd"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/detect"
-	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/notation"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -123,46 +121,16 @@ func changedFields(settings *pflag.FlagSet, g *record.Guardrail) (map[string]jso
 	for _, list := range []*[]string{&g.Except, &g.Patterns} {
 		*list = slices.DeleteFunc(*list, func(item string) bool { return item == "" })
 	}
-	var all map[string]json.RawMessage
-	text, err := json.Marshal(g)
-	if err == nil {
-		err = json.Unmarshal(text, &all)
-	}
-	changes := make(map[string]json.RawMessage)
-	settings.VisitAll(func(f *pflag.Flag) {
-		if field := cmp.Or(renamedFields[f.Name], strings.ReplaceAll(f.Name, "-", "_")); f.Changed {
-			changes[field] = all[field]
-		}
-	})
-	return changes, err
+	return kindcmd.ChangedFields(settings, g, renamedFields)
 }
 
 // put creates a guardrail, or applies changes to it. It retains fields that this CLI does not know.
 func put(ctx context.Context, a *cli.App, c *adminapi.Client, cmd *cobra.Command, name string, ifRevision uint64, changes map[string]json.RawMessage) error {
-	old, info, err := c.Object(ctx, record.GuardrailKind, name, adminapi.ReadOptions{})
-	if ifRevision != 0 {
-		_, err = cli.DryRunChange("guardrail "+name, old.Revision, ifRevision, info, err)
+	var incomplete error
+	if changes["on"] == nil {
+		incomplete = cli.UsageError(cmd, fmt.Errorf("--on is required to create guardrail %s", name))
 	}
-	spec := make(map[string]json.RawMessage)
-	switch {
-	case err == nil:
-		if err := json.Unmarshal(old.Spec, &spec); err != nil || spec == nil {
-			return fault.New(fault.Unsupported, "cannot update guardrail %s: the node cannot read its settings", name).WithHint("replace it with --file")
-		}
-	case fault.Of(err) != fault.NotFound || ifRevision != 0:
-		return err
-	case changes["on"] == nil:
-		return cli.UsageError(cmd, fmt.Errorf("--on is required to create guardrail %s", name))
-	}
-	for field, value := range changes {
-		if spec[field] = value; value == nil {
-			delete(spec, field)
-		}
-	}
-	if err := kindcmd.Put(ctx, a, c, record.GuardrailKind, name, spec, old.Revision); err != nil {
-		if fault.Of(err) == fault.Invalid && old.Revision != 0 && fault.As(err).Hint == "" {
-			err = fault.As(err).WithHint("settings that you omit are unchanged; to see them, run: mcpraft guardrails show %s", name)
-		}
+	if err := kindcmd.PutFields(ctx, a, c, record.GuardrailKind, name, ifRevision, changes, incomplete); err != nil {
 		return err
 	}
 	explain(ctx, a, c, name)

@@ -302,6 +302,7 @@ func gatewayConfig(loaded *config.Loaded, log *slog.Logger) server.Gateway {
 		InputTimeout:        c.MCP.InputTimeout.Std(),
 		Tasks:               server.Tasks{PromoteAfter: cmp.Or(c.MCP.Tasks.PromoteAfter.Std(), -1), Retention: c.MCP.Tasks.TTL.Std(), MaxResult: int(c.MCP.Tasks.MaxResult)},
 		ConsoleURL:          c.MCP.ApprovalConsole,
+		RegistryNamespace:   c.MCP.RegistryNamespace,
 		RequestTimeout:      c.MCP.RequestTimeout.Std(),
 		AllowPrivate:        c.Upstreams.AllowPrivate,
 		Secrets:             c.UpstreamSecrets(),
