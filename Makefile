@@ -268,6 +268,21 @@ sign-in: peers chromium bin/python/installed test/console/node_modules/.package-
 	  PYTHON_SDK1=$(abspath bin/python/bin/python) SIGN_IN_PICTURES=$(abspath bin/pictures) \
 	  $(GO) test -v -count=1 -timeout 1h -run 'Logins|PersonalKeys|InHouse|AsAnOAuthClient|SignIn' ./test/e2e
 
+.PHONY: portal-proof
+portal-proof: chromium bin/vscode/installed test/console/node_modules/.package-lock.json test/signin/node_modules/.package-lock.json ## test the portal with Chromium, and the Registry API with VS Code; needs npm and micromamba
+	SIGN_IN=1 VSCODE=$(abspath bin/vscode) SIGN_IN_PICTURES=$(abspath bin/pictures) $(GO) test -v -count=1 -run ThePortal ./test/e2e
+
+VSCODE_DIR = bin/vscode/lib/node_modules/code-server/lib/vscode
+VSCODE_INSTALL = PATH="$(abspath bin/vscode/bin):$$PATH" npm install --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error
+
+# The removed extensions would contact online services.
+bin/vscode/installed:
+	micromamba create -q -y -p $(abspath bin/vscode) -c conda-forge nodejs=24
+	$(VSCODE_INSTALL) --global --prefix $(abspath bin/vscode) code-server@4.139.1
+	$(VSCODE_INSTALL) --prefix $(VSCODE_DIR)
+	rm -rf $(addprefix $(VSCODE_DIR)/extensions/,copilot github* microsoft-authentication)
+	@touch $@
+
 test/signin/node_modules/.package-lock.json: test/signin/package-lock.json
 	@command -v npm >/dev/null || { echo "make sign-in needs npm: install Node.js 20 or newer"; exit 1; }
 	npm --prefix test/signin ci --no-audit --no-fund --loglevel=error

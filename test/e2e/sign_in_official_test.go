@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -188,12 +187,7 @@ func TestSignInAtTheOfficialProviderWithChromium(t *testing.T) {
 	c.addWithLogin("crm", address)
 	c.must("upstreams", "add", "tickets", address, "--personal-key", "X-Api-Key", "--wait", "0")
 	c.Listed(1)
-	script := signInFile(t, "..", "console", "sign-in.mjs")
-	cmd := exec.CommandContext(t.Context(), nodeBinary(t), script, c.url, p.url)
-	cmd.Env = append(cliUser{c.userWith("", ""), t.TempDir()}.env(), "SIGN_IN_PICTURES="+os.Getenv("SIGN_IN_PICTURES"))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
+	c.runBrowserScript("sign-in.mjs", p.url)
 }
 
 // TestSignInsAtTheOfficialProviderSurviveKills has 100 clients with short-lived tokens call and refresh.

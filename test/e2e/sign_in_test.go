@@ -106,7 +106,7 @@ func TestSignInGivesTheSameRightsAsAJWT(t *testing.T) {
 	}
 
 	ann = editor.signIn("ann")
-	page, err := ann.open(c.url+"/connections", nil)
+	page, err := ann.open(c.url+"/connections/-/connect", nil)
 	if err == nil {
 		_, err = ann.submit(page) // the last form revokes the client
 	}
