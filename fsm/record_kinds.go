@@ -84,7 +84,7 @@ func recordKinds() []recordKind {
 		declare("task", rewind, none, nil, tableTask, tableTaskPage, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry, tableTaskCount),
 		declare("call", rewind, none, nil, tableCall, tableCallCount),
 		declare("registry entry", rewind, none, nil, tableEntry, tableSessionEntryCount),
-		declare("listing", rewind, none, nil, tableSlice, tableSlicePage, tableStaging),
+		declare("catalog", rewind, none, nil, tableSlice, tableSlicePage, tableStaging),
 		declare("apply", rewind, none, nil, tableApplied, tableOwnership, tableStagedPlans, tablePlanPage),
 		declare("audit log", rewind, none, nil, tableChangeLog, tableChangeRow, tableAuditHead, tableAuditNumbering, tableAuditLosses, tableSinkCursors),
 		declare("archive", rewind, none, nil, tableArchive, tableLabel, tableLabelCount),
