@@ -277,6 +277,7 @@ VSCODE_INSTALL = PATH="$(abspath bin/vscode/bin):$$PATH" npm install --omit=dev 
 
 # The removed extensions would contact online services.
 bin/vscode/installed:
+	@command -v micromamba >/dev/null || { echo "make portal-proof needs micromamba to install Node.js 24 from conda-forge"; exit 1; }
 	micromamba create -q -y -p $(abspath bin/vscode) -c conda-forge nodejs=24
 	$(VSCODE_INSTALL) --global --prefix $(abspath bin/vscode) code-server@4.139.1
 	$(VSCODE_INSTALL) --prefix $(VSCODE_DIR)

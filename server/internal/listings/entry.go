@@ -46,11 +46,21 @@ type Entry struct {
 	response         []byte // an apiv0.ServerResponse
 }
 
-func (g Gateway) entryOf(o *record.Object) (*Entry, error) {
-	e := &Entry{Name: o.Name, revision: o.Revision, created: o.Created, updated: o.Updated}
-	if err := record.Decode(o.Spec, &e.Listing); err != nil {
+// specOf decodes an object of record.ListingKind.
+func specOf(o *record.Object) (*record.Listing, error) {
+	spec, err := o.Decode()
+	if err != nil {
 		return nil, err
 	}
+	return spec.(*record.Listing), nil
+}
+
+func (g Gateway) entryOf(o *record.Object) (*Entry, error) {
+	l, err := specOf(o)
+	if err != nil {
+		return nil, err
+	}
+	e := &Entry{Listing: *l, Name: o.Name, revision: o.Revision, created: o.Created, updated: o.Updated}
 	for _, text := range e.VisibleTo {
 		if s, err := record.ParseSubject(text); err == nil {
 			e.subjects = append(e.subjects, s)

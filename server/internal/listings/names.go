@@ -50,8 +50,8 @@ func CheckVersion(view *fsm.View, name string, l *record.Listing) error {
 	} else if err != nil {
 		return err
 	}
-	var old record.Listing
-	if err := record.Decode(o.Spec, &old); err != nil {
+	old, err := specOf(&o)
+	if err != nil {
 		return err
 	}
 	if id := identityOf(l.Document); old.Document != l.Document && identityOf(old.Document) == id {
@@ -69,14 +69,14 @@ func CheckNames(view *fsm.View, namespace string, changed map[string]*record.Lis
 		owners[RegistryName(namespace, name, l)] = name
 	}
 	for o, err := range view.Objects(0, record.ListingKind, "") {
-		var l record.Listing
-		if err == nil {
-			err = record.Decode(o.Spec, &l)
-		}
 		if err != nil {
 			return err
 		}
-		name := RegistryName(namespace, o.Name, &l)
+		l, err := specOf(&o)
+		if err != nil {
+			return err
+		}
+		name := RegistryName(namespace, o.Name, l)
 		if owner := owners[name]; owner != "" && owner != o.Name {
 			return fault.New(fault.Conflict, "the listings %s and %s cannot both have the registry name %s", min(owner, o.Name), max(owner, o.Name), name).
 				WithHint("remove one of the listings, or change the name in its document")

@@ -20,6 +20,7 @@ const builtIn = [
 	{ name: 'overview', title: 'Overview', icon: 'overview', key: 'o', needs: ['cluster.status', 'upstreams.list'] },
 	{ name: 'servers', title: 'Servers', icon: 'server', group: 'Catalog', key: 's', needs: ['upstreams.list'] },
 	{ name: 'virtual', title: 'Virtual servers', icon: 'virtual', group: 'Catalog', key: 'v', needs: ['virtuals.list'] },
+	{ name: 'listings', title: 'Listings', icon: 'search', group: 'Catalog', needs: ['listings.list'], kind: 'listing' },
 	{ name: 'tools', title: 'Tools', icon: 'tool', group: 'Catalog', key: 't', needs: ['tools.list'] },
 	{ name: 'approvals', title: 'Approvals', icon: 'approval', group: 'Activity', key: 'p', needs: ['approvals.list'], openDetails: true },
 	{ name: 'tasks', title: 'Tasks', icon: 'clock', group: 'Activity', needs: ['tasks.list'] },

@@ -38,7 +38,7 @@ Editors send no token to a registry, so they see only listings with --public. An
 the MCP port can read the name, title and description of such a listing, or its whole document.`,
 		Example: `  mcpraft listings put tracker --server tracker --description 'Issues and sprints' --public
   mcpraft listings put billing --server billing --description Invoices --contact finance@example.org
-  mcpraft listings put all --server '*' --description 'All company tools' --request-url https://desk.example/new`,
+  mcpraft listings put all --server '*' --description 'All company tools' --contact it@example.org`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: p.run,
 	}
