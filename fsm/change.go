@@ -40,6 +40,7 @@ const (
 	ChangedAddress                     // Key is the hash of an email address whose owner changed
 	ChangedIssuer                      // Key is the name
 	ChangedRevokedNode                 // Key is the name
+	ChangedOriginCheck                 // Key is the alias
 )
 
 // A Change reports that a record was written or removed. A View opened after the Change is
@@ -65,6 +66,7 @@ var followed = [256]Noun{
 	tableAddress:     ChangedAddress,
 	tableIssuer:      ChangedIssuer,
 	tableRevokedNode: ChangedRevokedNode,
+	tableOriginCheck: ChangedOriginCheck,
 	tableVirtual:     ChangedVirtual,
 	tableHiddenTools: ChangedHidden,
 	tableAccess:      ChangedAccess,

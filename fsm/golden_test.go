@@ -207,6 +207,9 @@ func goldenCommands() []Command {
 		&PurgeUsers{Users: []record.Principal{testActor}, Before: 5},
 		&RecordIssuer{Name: "corp", ID: "https://id.example"},
 		&RevokeNode{Node: "n3", Cutoff: 5},
+		&PutOriginCheck{Check: record.OriginCheck{
+			Alias: "wiki", Pinned: "corp com.example/wiki@1 d", Status: record.OriginDeprecated, Message: "use 2", Latest: "2", Checked: 5, Attempted: 6, Error: "HTTP 503",
+		}},
 	}
 }
 
@@ -378,6 +381,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/tasks.txt
 		case *ObserveUsers, *SignOutUser, *ReleaseAddress, *PurgeUsers, *RecordIssuer:
 			continue // see scripts/users.txt
+		case *PutOriginCheck:
+			continue // see scripts/origin_checks.txt
 		case *RevokeNode:
 			continue // see scripts/revoked_nodes.txt
 		case *PutLimit:
@@ -446,7 +451,7 @@ func isTable(id tableID) bool {
 	case tableObject, tableObjectCount, tableOwnership, tableApplied, tableStagedPlans, tablePlanPage, tableRevokedHash, tableRevokedHashCount,
 		tableChangeLog, tableChangeRow, tableAuditSettings, tableAuditHead, tableErasure, tableErasureCount,
 		tableLimit, tableLimitCount, tableUsage, tableUsageCount, tableFirewall, tableSinkCursors, tableAuditNumbering, tableAuditLosses,
-		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream,
+		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream, tableOriginCheck,
 		tableSession, tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner,
 		tableSessionSettings, tableSessionCount, tableSessionCountByUser,
 		tableCall, tableCallCount, tableToken, tableTokenCount, tableKeyRing,

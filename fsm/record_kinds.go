@@ -88,6 +88,7 @@ func recordKinds() []recordKind {
 		declare("apply", rewind, none, nil, tableApplied, tableOwnership, tableStagedPlans, tablePlanPage),
 		declare("audit log", rewind, none, nil, tableChangeLog, tableChangeRow, tableAuditHead, tableAuditNumbering, tableAuditLosses, tableSinkCursors),
 		declare("archive", rewind, none, nil, tableArchive, tableLabel, tableLabelCount),
+		declare("origin check", rewind, none, nil, tableOriginCheck),
 		declare("member", rewind, none, nil, tableMember, tableEpoch, tableClaim),
 		declare("producer", rewind, none, nil, tableProducer, tableWindow, tableProducerOfNode),
 		declare("idempotency key", rewind, none, nil, tableIdempotency, tableIdempotencyByExpiry, tableIdempotencyCount, tableIdempotencyCountByUser),

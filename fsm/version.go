@@ -137,6 +137,10 @@ var Newers = []Newer{
 		g, ok := spec.(*record.Guardrail)
 		return ok && (g.NotifyURLCredential != "" || g.QualifiedIDs || g.NotifyFormat == record.NotifyTeams)
 	}},
+	{4, "an upstream from a registry entry", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && c.Upstream.Origin != nil
+	}},
 	{4, "an upstream that withholds incompatible tools", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.WithholdIncompatible

@@ -8,7 +8,7 @@ import (
 
 // Kinds lists the kinds that are stored as Objects, in the order in which an apply creates them. To
 // add a kind, see CONTRIBUTING.md. Only tests modify Kinds.
-var Kinds = []*Kind{GuardrailKind}
+var Kinds = []*Kind{GuardrailKind, SourceKind}
 
 // A Kind declares a type of configuration object. Its storage, routes, permissions, audit events,
 // commands and schema are derived from the declaration.

@@ -167,6 +167,10 @@ func samples() map[string]any {
 		"upstream-identity": &Upstream{
 			Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", IdentityHeader: "Authorization", ForwardHeaders: []string{"X-Tenant"},
 		},
+		"source": &Source{URL: "https://catalog.example", Credential: "corp", Disabled: true},
+		"upstream-origin": &Upstream{Alias: "wiki", Transport: TransportStdio, Command: "wiki", Origin: &UpstreamOrigin{
+			Source: "corp", Name: "com.example/wiki", Version: "1.0.0", Digest: "sha256:00", Variant: "npm:wiki", Inputs: map[string]string{"region": "eu"},
+		}},
 		"upstream-withhold": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", WithholdIncompatible: true},
 		"virtual": &Virtual{
 			Name: "support", Title: "Support desk", Instructions: "Look for the customer first.", Items: []VirtualItem{
@@ -310,6 +314,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if withhold := field.Name == "WithholdIncompatible"; withhold || name == "upstream-withhold" {
 				skip = (name == "upstream-withhold") != withhold
+			}
+			if origin := field.Type == reflect.TypeFor[*UpstreamOrigin](); origin || name == "upstream-origin" {
+				skip = (name == "upstream-origin") != origin
 			}
 			if strings.HasPrefix(name, "guardrail") { // its checks exclude each other, so the goldens share the fields
 				of := map[string]string{"Detect": "-detect", "Patterns": "-detect", "MaxSize": "-size", "AuthZEN": "-authzen", "Taint": "-taint", "For": "-taint", "QualifiedIDs": "-teams", "NotifyURLCredential": "-teams"}

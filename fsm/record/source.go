@@ -1,0 +1,42 @@
+package record
+
+// SourceKind declares Source.
+var SourceKind = &Kind{
+	ID: 3, Name: "source", Plural: "sources", Max: 16, Since: 4,
+	Summary: "An MCP registry in which administrators can search for servers.",
+	Example: `{"url":"https://catalog.example"}`,
+	New:     func() Spec { return new(Source) },
+
+	Traits:     Traits{Restore: RestoreReport, Access: EffectNone},
+	References: []string{KindCredential},
+}
+
+// The predefined source. An object with its name redirects or disables it.
+const (
+	OfficialSource    = "official"
+	OfficialSourceURL = "https://registry.modelcontextprotocol.io"
+)
+
+// A Source is a server that implements the MCP Registry API v0.1.
+type Source struct {
+	URL        string `cbor:"1,keyasint,omitempty" json:"url,omitempty"`
+	Credential string `cbor:"2,keyasint,omitempty" json:"credential,omitempty"`
+	Disabled   bool   `cbor:"3,keyasint,omitempty" json:"disabled,omitempty"`
+}
+
+// Validate implements Spec.
+func (s *Source) Validate() error {
+	p := problems{noun: "source"}
+	if s.URL != "" || !s.Disabled {
+		if u := p.url("url", s.URL, schemes[TransportHTTP]); u != nil && (u.RawQuery != "" || u.ForceQuery) {
+			p.add("url", "must not have a query; put a key in a credential")
+		}
+	}
+	if s.Credential != "" {
+		p.name("credential", s.Credential, MaxName)
+	}
+	return p.err()
+}
+
+// References implements ReferringSpec.
+func (s *Source) References() []ObjectID { return credentialsNamed(s.Credential) }
