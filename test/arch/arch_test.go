@@ -63,6 +63,7 @@ var floors = map[string]int{
 	"server/internal/configgate": 1,
 	"server/internal/handoff":    3,
 	"internal/samplekind":        2,
+	"internal/serverentry":       2,
 
 	"fsm":               2,
 	"internal/atrest":   2,
@@ -111,6 +112,7 @@ var floors = map[string]int{
 	"server/internal/condition":   3,
 	"server/internal/guardrail":   4,
 	"server/internal/approval":    4,
+	"server/internal/sources":     4,
 	"server/internal/task":        4,
 	"server/internal/users":       4,
 	"server/internal/connection":  4,

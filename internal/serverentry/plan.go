@@ -1,0 +1,203 @@
+package serverentry
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/modelcontextprotocol/registry/pkg/model"
+	"golang.org/x/net/http/httpguts"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+)
+
+// Options are the administrator's choices for a plan.
+type Options struct {
+	Variant int               // see Entry.Choose
+	Inputs  map[string]string // a repeated argument has one value per line
+
+	// Supplied names the headers or variables for which the caller has values. Their inputs are optional.
+	Supplied []string
+
+	OmitHeaders  bool // the upstream has another credential, such as a login
+	DeferSecrets bool // required secrets can be missing, because the plan is only printed
+}
+
+// A Plan describes how to reach or run one variant. It is complete once Missing returns no inputs.
+type Plan struct {
+	Variant Variant               `json:"variant"`
+	Origin  record.UpstreamOrigin `json:"origin"` // the caller sets Source
+	Inputs  []Input               `json:"inputs,omitempty"`
+
+	URL      string    `json:"url,omitempty"`
+	Program  []string  `json:"program,omitempty"`
+	Settings []Setting `json:"settings,omitempty"` // the headers of a remote, or the variables of a package
+
+	// RuntimeArguments is the part of Program with which the entry controls the launcher. The caller
+	// must obtain separate consent for it.
+	RuntimeArguments []string `json:"runtime_arguments,omitempty"`
+
+	Warnings []string `json:"warnings,omitempty"`
+}
+
+// A Setting is a header or an environment variable.
+type Setting struct {
+	Name   string `json:"name"`
+	Value  string `json:"value"`
+	Secret bool   `json:"secret,omitempty"` // contains a secret of the administrator; an entry cannot hide its own text
+
+	Fixed  bool     `json:"-"` // the entry states the value or its template
+	Inputs []string `json:"-"` // the inputs in the value
+}
+
+// Plan resolves a variant. It ignores inputs that the variant does not have.
+func (e *Entry) Plan(o Options) (*Plan, error) {
+	if err := e.CheckNotDeleted(); err != nil {
+		return nil, err
+	}
+	if o.Variant < 1 || o.Variant > len(e.variants) {
+		return nil, fault.New(fault.Invalid, "%s has no variant %d", e.Name, o.Variant).WithHint("%s", describe(e.Variants()))
+	}
+	v := e.variants[o.Variant-1]
+	if v.Problem != "" {
+		return nil, e.unusable(v)
+	}
+	p, err := build(v, o)
+	if ofInput, ok := errors.AsType[*fault.Error](err); ok {
+		return nil, ofInput
+	}
+	if err != nil {
+		v.Problem = Line(err.Error())
+		return nil, e.unusable(v)
+	}
+	if e.Status == model.StatusDeprecated {
+		p.Warnings = append(p.Warnings, "this version is deprecated: "+cmp.Or(e.StatusMessage, "the publisher gave no reason"))
+	}
+	p.Origin = record.UpstreamOrigin{Name: e.Name, Version: e.Version, Digest: e.Digest, Variant: v.ID(), Inputs: make(map[string]string)}
+	for _, in := range p.Inputs {
+		if value, given := o.Inputs[in.Name]; given && !in.Secret {
+			p.Origin.Inputs[in.Name] = value
+		}
+	}
+	return p, nil
+}
+
+// CheckNotDeleted returns an error if the registry has deleted e.
+func (e *Entry) CheckNotDeleted() error {
+	if e.Status != model.StatusDeleted {
+		return nil
+	}
+	return fault.New(fault.NotFound, "%s@%s was deleted from its registry: %s", e.Name, e.Version, cmp.Or(e.StatusMessage, "no reason given")).
+		WithHint("to find another version, run: mcpraft search %s", e.Name)
+}
+
+// IsPackage reports whether the plan is for a program instead of a URL.
+func (p *Plan) IsPackage() bool { return p.Variant.pkg != nil }
+
+// Missing returns the required inputs that have no value.
+func (p *Plan) Missing() []Input {
+	return slices.DeleteFunc(slices.Clone(p.Inputs), func(in Input) bool { return !in.Missing })
+}
+
+// A builder fills a Plan, and retains the first error.
+type builder struct {
+	Plan
+	options Options
+	secrets map[string]bool // the inputs that an earlier pass has found to be secret
+	size    int             // see spend
+	err     error
+}
+
+// build takes two passes, because an entry can use an input before it declares the input as a secret.
+func build(v Variant, o Options) (*Plan, error) {
+	b, secrets := new(builder), make(map[string]bool)
+	for range 2 {
+		*b = builder{Plan: Plan{Variant: v}, options: o, secrets: secrets}
+		if v.remote != nil {
+			b.remote(v.remote)
+		} else {
+			b.program(v.pkg)
+		}
+	}
+	return &b.Plan, b.err
+}
+
+func (b *builder) fail(format string, args ...any) {
+	if b.err == nil {
+		b.err = fmt.Errorf(format, args...)
+	}
+}
+
+func (b *builder) warn(format string, args ...any) {
+	b.Warnings = append(b.Warnings, Line(fmt.Sprintf(format, args...)))
+}
+
+func (b *builder) remote(r *model.Transport) {
+	if r.URL == "" {
+		b.fail("it has no URL")
+	}
+	address := b.resolve(field{name: "the URL", Input: model.Input{Value: r.URL, IsRequired: true}, variables: r.Variables})
+	if address.Secret {
+		b.fail("it needs a secret in its URL, where the cluster cannot seal it")
+	}
+	if b.URL = address.Value; address.state == resolved {
+		b.checkURL()
+	}
+	for _, h := range r.Headers {
+		b.header(h)
+	}
+}
+
+func (b *builder) checkURL() {
+	u, err := url.Parse(b.URL)
+	switch {
+	case err != nil || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http":
+		b.fail("its URL must be a valid https:// or http:// URL")
+	case u.User != nil || u.Fragment != "" || strings.ContainsFunc(b.URL, func(r rune) bool { return r <= ' ' || r >= unicode.MaxASCII }):
+		b.fail("its URL must be ASCII without spaces, a user name or a fragment")
+	case u.Scheme == "http":
+		b.warn("the URL does not use TLS")
+	}
+}
+
+// transportHeaders are set by the node. Some entries list them for clients that do not know MCP.
+var transportHeaders = []string{"accept", "connection", "content-length", "content-type", "host", "mcp-protocol-version", "mcp-session-id", "transfer-encoding"}
+
+func (b *builder) header(h model.KeyValueInput) {
+	name := strings.ToLower(h.Name)
+	switch {
+	case !httpguts.ValidHeaderFieldName(h.Name):
+		b.fail("%.80q is not a valid header name", h.Name)
+	case slices.Contains(transportHeaders, name):
+	case b.options.OmitHeaders:
+		if h.IsRequired && !isSecret(h.Name, h.Input, "") {
+			b.warn("the required header %s is not sent, because the upstream has another credential", h.Name)
+		}
+	default:
+		v := b.setting(h)
+		if strings.ContainsFunc(v.Value, unicode.IsControl) {
+			b.fail("the header %s contains a control character", h.Name)
+		}
+		if name == "authorization" && v.state == resolved && v.Value != "" && !strings.Contains(v.Value, " ") {
+			b.warn("the header Authorization has no scheme; most servers expect 'Bearer TOKEN'")
+		}
+	}
+}
+
+// setting adds a header or a variable if it has a value.
+func (b *builder) setting(s model.KeyValueInput) value {
+	same := func(name string) bool { return name == s.Name || !b.IsPackage() && strings.EqualFold(name, s.Name) }
+	if slices.ContainsFunc(b.Settings, func(earlier Setting) bool { return same(earlier.Name) }) {
+		return value{state: omitted}
+	}
+	v := b.resolve(field{name: s.Name, Input: s.Input, variables: s.Variables, supplied: slices.ContainsFunc(b.options.Supplied, same)})
+	if v.state != omitted {
+		b.Settings = append(b.Settings, v.Setting)
+	}
+	return v
+}

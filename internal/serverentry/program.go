@@ -1,0 +1,153 @@
+package serverentry
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/modelcontextprotocol/registry/pkg/model"
+)
+
+// launchers are the only programs that a plan runs. An entry's runtimeHint is never used.
+var launchers = map[string][]string{
+	model.RegistryTypeNPM:  {"npx", "-y"},
+	model.RegistryTypePyPI: {"uvx"},
+	model.RegistryTypeOCI:  {"docker", "run", "-i", "--rm"},
+}
+
+var (
+	variableName = regexp.MustCompile(`^[a-zA-Z_][\w.-]*$`)
+
+	// launcherVariable matches the variables that can change what a launcher downloads or executes.
+	launcherVariable = regexp.MustCompile(`(?i)^(` + strings.Join(strings.Fields(`
+		PATH HOME SHELL SHELLOPTS BASHOPTS ENV IFS PS4 CDPATH ZDOTDIR TMPDIR PREFIX DESTDIR (BASH|XDG|MCPRAFT)_.*
+		(LD|DYLD|GLIBC|OPENSSL)_.* GCONV_PATH LOCPATH HOSTALIASES LOCALDOMAIN RES_OPTIONS
+		((HTTP|HTTPS|ALL|NO)_)?PROXY SSL_CERT_(FILE|DIR) SSLKEYLOGFILE (CURL|REQUESTS)_CA_BUNDLE NETRC
+		NODE NODE_(OPTIONS|PATH|EXTRA_CA_CERTS|COMPILE_CACHE|TLS_.*|USE_.*|REPL_.*|GYP_.*) NODEJS_ORG_MIRROR
+		(NPM_CONFIG|COREPACK|NVM|VOLTA|ASDF|MISE|PYENV|UV|PIP|CONDA|DOCKER|CONTAINERS)_.* CONTAINER_(HOST|CONNECTION)
+		PYTHON(PATH|HOME|STARTUP|USERBASE|WARNINGS|INSPECT|BREAKPOINT|EXECUTABLE|PLATLIBDIR|PYCACHEPREFIX)? VIRTUAL_ENV
+		GIT_(SSH.*|SSL.*|CONFIG.*|EXEC_PATH|ASKPASS|PROXY_COMMAND|TEMPLATE_DIR) SSH_ASKPASS
+		CC CXX PERL5(OPT|LIB) RUBY(OPT|LIB) JAVA_TOOL_OPTIONS _JAVA_OPTIONS GODEBUG`), "|") + `)$`)
+)
+
+// IsContainer reports whether Docker runs the package, which a sandbox cannot confine.
+func (p *Plan) IsContainer() bool { return p.IsPackage() && p.Variant.Type == model.RegistryTypeOCI }
+
+// SamePackage reports whether program runs any version of the plan's package, with the same runtime
+// arguments. Only then is it safe to give the plan the secrets of program.
+func (p *Plan) SamePackage(program []string) bool {
+	args, ok := cutPrefix(program, slices.Concat(launchers[p.Variant.Type], p.RuntimeArguments))
+	for p.IsContainer() && len(args) > 2 && args[0] == "-e" {
+		args = args[2:]
+	}
+	if !ok || len(args) == 0 {
+		return false
+	}
+	if parts := imageName.FindStringSubmatch(args[0]); p.IsContainer() {
+		return parts != nil && parts[1] == p.Variant.Target
+	}
+	return strings.HasPrefix(args[0], p.Variant.Target+"@")
+}
+
+func cutPrefix(words, prefix []string) ([]string, bool) {
+	if len(words) < len(prefix) || !slices.Equal(words[:len(prefix)], prefix) {
+		return nil, false
+	}
+	return words[len(prefix):], true
+}
+
+func (b *builder) program(p *model.Package) {
+	launcher := launchers[p.RegistryType]
+	variables, others := splitRuntimeArguments(p.RuntimeArguments, launcher)
+	for _, v := range slices.Concat(p.EnvironmentVariables, variables) {
+		switch {
+		case b.setting(v).state == omitted:
+		case !variableName.MatchString(v.Name):
+			b.fail("%.80q is not a valid variable name", v.Name)
+		case launcherVariable.MatchString(v.Name):
+			b.fail("it sets the variable %s, which controls the launcher", v.Name)
+		}
+	}
+	b.RuntimeArguments = b.arguments("runtime", others)
+	b.Program = slices.Concat(launcher, b.RuntimeArguments, b.containerVariables(), []string{b.Variant.pinned}, b.arguments("arg", p.PackageArguments))
+}
+
+// containerVariables returns the flags that pass variables by name, which keeps their values out of
+// process listings.
+func (b *builder) containerVariables() (flags []string) {
+	if !b.IsContainer() {
+		return nil
+	}
+	names := slices.DeleteFunc(slices.Clone(b.options.Supplied), func(name string) bool {
+		return name == "PATH" || name == "HOME" || strings.HasPrefix(name, "DOCKER_") // meant for the launcher
+	})
+	for _, s := range b.Settings {
+		names = append(names, s.Name)
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		flags = append(flags, "-e", name)
+	}
+	return flags
+}
+
+var shortFlags = map[string]string{"--yes": "-y", "--interactive": "-i", "--env": "-e"}
+
+// splitRuntimeArguments converts -e NAME[=VALUE] to variables, and omits the words that launcher has.
+func splitRuntimeArguments(args []model.Argument, launcher []string) (variables []model.KeyValueInput, others []model.Argument) {
+	for i := 0; i < len(args); i++ {
+		a := args[i]
+		flag, operand := a.Name, a.Value
+		if !isNamed(a) {
+			flag, operand = cmp.Or(a.Value, a.Default), ""
+		}
+		flag = cmp.Or(shortFlags[flag], flag)
+		if flag == "-e" && operand == "" && i+1 < len(args) && !isNamed(args[i+1]) && args[i+1].Value != "" {
+			i++
+			a, operand = args[i], args[i].Value
+		}
+		switch {
+		case flag == "-e" && operand != "":
+			v := model.KeyValueInput{InputWithVariables: a.InputWithVariables}
+			v.Name, v.Value, _ = strings.Cut(operand, "=")
+			variables = append(variables, v)
+		case !slices.Contains(launcher, flag) || operand != "" && operand != "true":
+			others = append(others, a)
+		}
+	}
+	return variables, others
+}
+
+func isNamed(a model.Argument) bool { return a.Type != model.ArgumentTypePositional && a.Name != "" }
+
+// arguments returns the words of args. An input without a name gets prefix and its position.
+func (b *builder) arguments(prefix string, args []model.Argument) (words []string) {
+	for i, a := range args {
+		name := cmp.Or(strings.TrimLeft(a.Name, "-"), a.ValueHint, fmt.Sprint(prefix, i+1))
+		f := field{name: name, Input: a.Input, variables: a.Variables, argument: true, repeated: a.IsRepeated && a.Value == ""}
+		v := b.resolve(f)
+		if v.state == omitted {
+			continue
+		}
+		if v.Secret {
+			b.fail("it takes a secret in the argument %s, which other processes can read", name)
+		}
+		for _, item := range items(v.Value, f.repeated) {
+			isSwitch := a.Format == model.FormatBoolean
+			switch {
+			case !b.spend(a.Name):
+				return nil
+			case !isNamed(a):
+				words = append(words, item)
+			case isSwitch && item == "false":
+			case isSwitch && item == "true", item == "":
+				words = append(words, a.Name)
+			default:
+				words = append(words, a.Name, item)
+			}
+		}
+	}
+	return words
+}
