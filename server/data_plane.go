@@ -33,6 +33,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/internal/connection"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
+	"github.com/mcpraft/mcpraft/server/internal/sources"
 	"github.com/mcpraft/mcpraft/server/internal/users"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/placement"
@@ -62,6 +63,7 @@ type dataPlane struct {
 	limits          *limit.Limits
 	guardrails      *guardrail.Guardrails
 	approvals       *approval.Approvals
+	sources         *sources.Sources
 	handoffs        *handoff.Table
 	credentials     *credential.Credentials
 	accounts        *connection.Manager // users' accounts at upstreams
@@ -153,6 +155,7 @@ func (s *dataPlane) buildDataPlane(ctx context.Context, node clusterNode) (err e
 	s.buildAccounts(self)
 	s.buildLimits(self)
 	s.handoffs = handoff.New(s.node, opHandoff, func() []string { return s.sessions.OtherNodes() })
+	s.buildSources(self)
 	s.buildGuardrails(self)
 	if err := s.buildGateway(self); err != nil {
 		return err

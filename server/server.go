@@ -159,6 +159,7 @@ func (s *Server) build(ctx context.Context) (err error) {
 		HashToken:     s.auth.Keys().HashToken,
 		Refresh:       s.refreshUpstream,
 		TryUpstream:   s.upstreams.Try,
+		Sources:       s.sources,
 		Custody:       s.custody,
 		Sealer:        s.credentials,
 		Connections:   s.accounts,

@@ -71,6 +71,12 @@ func permissionFor(operation string) string {
 	switch operation {
 	case "upstreams.test":
 		return "upstreams.put"
+	case "sources.entry", "sources.plan":
+		return "sources.search"
+	case "updates.list":
+		return "upstreams.list"
+	case "updates.check":
+		return "upstreams.refresh"
 	case "users.get":
 		return record.MayReadUsers
 	case "connections.remove_user":

@@ -80,6 +80,8 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 
 		"IncompatibleTool": adminapi.IncompatibleTool{},
 
+		"UpstreamOrigin": record.UpstreamOrigin{}, "SearchResult": adminapi.SearchResult{}, "Update": adminapi.Update{}, "EntryReference": adminapi.EntryReference{},
+
 		"UpstreamSpec": adminapi.UpstreamSpec{}, "Process": adminapi.Process{}, "UpstreamLog": adminapi.UpstreamLog{}, "LogLine": adminapi.LogLine{}, "MissingLog": adminapi.MissingLog{}, "Pools": adminapi.Pools{}, "PoolState": adminapi.PoolState{}, "Pool": adminapi.Pool{}, "Member": adminapi.Member{}, "Leader": adminapi.Leader{}, "Cluster": adminapi.Cluster{},
 		"Status": adminapi.Status{}, "ClusterStatus": adminapi.ClusterStatus{}, "MemberStatus": adminapi.MemberStatus{}, "Me": adminapi.Me{}, "Digest": adminapi.Digest{}, "DigestCheck": adminapi.DigestCheck{}, "Worker": adminapi.Worker{}, "Check": adminapi.Check{},
 		"AuditRow": adminapi.AuditRow{}, "AuditDetails": adminapi.AuditDetails{}, "AuditSettings": adminapi.AuditSettings{}, "AuditRule": adminapi.AuditRule{}, "AuditState": adminapi.AuditState{},

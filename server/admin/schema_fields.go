@@ -151,7 +151,20 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"url_env":           {title: "URL variable", help: "The environment variable from which mcpraft apply reads a URL that contains a key."},
 		"disabled":          {title: "Disabled", help: "Clients cannot use a disabled server."},
 
+		"origin":         {title: "Origin", help: "The registry entry from which the server was added."},
+		"origin.source":  {title: "Source", help: "The source that is checked for updates; empty for a file."},
+		"origin.name":    {title: "Entry", help: "The full name, such as com.example/tracker."},
+		"origin.version": {title: "Version", help: "The pinned version of the entry."},
+		"origin.digest":  {title: "Digest", help: "Detects a change to the remotes or packages of that version."},
+		"origin.variant": {title: "Variant", help: "The remote or package that an upgrade prefers."},
+		"origin.inputs":  {title: "Inputs", help: "The values that an upgrade reuses, without secrets."},
+
 		"withhold_incompatible": {title: "Withhold incompatible tools", help: "Hide tools whose input schema would make a model provider reject the whole request."},
+	},
+	record.SourceKind.Name: {
+		"url":        {title: "URL", help: "The base URL of a registry with the MCP Registry API v0.1."},
+		"credential": {title: "Credential", help: "The name of a stored credential to send to the registry."},
+		"disabled":   {title: "Disabled", help: "Send no requests. To disable the predefined source, use the name official."},
 	},
 	record.KindVirtual: {
 		"title":             {title: "Title", help: "The display name that clients see."},

@@ -51,6 +51,7 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			RequireSandbox:   u.RequireSandbox,
 			IdentityHeader:   u.IdentityHeader,
 			ForwardHeaders:   u.ForwardHeaders,
+			Origin:           u.Origin,
 
 			WithholdIncompatible: u.WithholdIncompatible,
 		},

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -142,7 +143,7 @@ var records = map[string]any{
 	"changed access": ChangedAccess{}, "changed rule": ChangedRule{}, "somebody": Somebody{}, "explanation": Explanation{}, "holder": Holder{}, "identity": Identity{},
 	"sandbox": Sandbox{}, "sandbox status": SandboxStatus{}, "process network": ProcessNetwork{}, "host use": HostUse{},
 	"review": Review{}, "reviewed": Reviewed{}, "reason": Reason{}, "refusal": Refusal{},
-	"upstream login": UpstreamLogin{}, "credential login": LoginSpec{},
+	"origin": record.UpstreamOrigin{}, "upstream login": UpstreamLogin{}, "credential login": LoginSpec{},
 	"limit": Limit{}, "limit use": LimitUse{},
 	"cache rule": CacheRule{}, "node cache": NodeCache{}, "cache level": CacheLevel{}, "cache use": CacheUse{},
 	"firewall": Firewall{}, "firewall rule": FirewallRule{},

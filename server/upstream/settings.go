@@ -33,7 +33,7 @@ func (up *upstream) settings() *settings { return up.latest.Load() }
 func fixedFields(rec record.Upstream) record.Upstream {
 	rec.Revision, rec.Updated = 0, 0
 	rec.WithholdIncompatible = false
-	rec.Metadata, rec.Pin, rec.Cache = nil, "", nil
+	rec.Metadata, rec.Pin, rec.Cache, rec.Origin = nil, "", nil, nil
 	rec.RequestTimeout, rec.FailoverTimeout, rec.Pool = 0, 0, record.Pool{}
 	if rec.Transport == record.TransportStdio {
 		rec.HealthCheck, rec.Recovery = record.HealthCheck{}, ""

@@ -12,7 +12,7 @@ import (
 
 // The test changes each field of the record in turn, so it also covers fields that are added later.
 func TestOnlyListedFieldsChangeWithoutReplacement(t *testing.T) {
-	always := []string{"Revision", "Updated", "Metadata", "Pin", "Cache", "WithholdIncompatible", "RequestTimeout", "FailoverTimeout", "Pool.Timeout"}
+	always := []string{"Revision", "Updated", "Metadata", "Origin", "Pin", "Cache", "WithholdIncompatible", "RequestTimeout", "FailoverTimeout", "Pool.Timeout"}
 	always = append(always, "Pool.Size", "Pool.MaxOverflow", "Pool.KeepAlive")
 	stdio := append([]string{"HealthCheck.Interval", "HealthCheck.Timeout", "HealthCheck.Threshold", "Recovery"}, always...)
 	for _, test := range []struct {
@@ -51,6 +51,8 @@ func changeEachField(v reflect.Value, prefix string, changed func(name string)) 
 			f.Set(reflect.MakeSlice(f.Type(), 1, 1))
 		case reflect.Map:
 			f.Set(reflect.MakeMap(f.Type()))
+		case reflect.Pointer:
+			f.Set(reflect.New(f.Type().Elem()))
 		case reflect.Int64:
 			f.SetInt(f.Int() + 1)
 		default:

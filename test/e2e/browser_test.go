@@ -40,6 +40,10 @@ func TestEachFormInABrowser(t *testing.T) {
 	inBrowser(t, "forms.mjs")
 }
 
+func TestAddingFromARegistryInABrowser(t *testing.T) {
+	inBrowser(t, "registry.mjs")
+}
+
 // TestEachChangeInABrowser checks that each confirmation dialog and its command give the same result.
 func TestEachChangeInABrowser(t *testing.T) {
 	config := filepath.Join(t.TempDir(), "more.yaml")

@@ -74,6 +74,7 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 				${invalidCount ? html`<${Banner} tone="bad" role="alert" title=${cannotSave}>Fix ${plural(invalidCount, 'field')}.<//>`
 					: saving.error && html`<${ErrorBanner} title=${cannotSave} error=${saving.error}>
 						${old && saving.error.code === 'precondition_failed' && html`<button type="button" class="link" onClick=${reload}>Reload</button>`}<//>`}
+				${!old && definition.intro?.()}
 				${named && !old && html`<${Field} label="Name" error=${errors.name} help=${definition.nameHelp ?? 'Use lowercase letters, digits and hyphens. You cannot change the name later.'}>
 					${(attributes) => html`<${Input} ...${attributes} name="name" value=${name} onChange=${setName} />`}<//>`}
 				${fields(false)}

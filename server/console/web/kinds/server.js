@@ -85,7 +85,7 @@ async function save(draft) {
 }
 
 /** @param {Draft} draft */
-const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth === 'key' && { session_mode: 'per_principal' }), ...split(draft.spec).server, credential: credentialOf(draft).name });
+const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth === 'key' && { session_mode: 'per_principal' }), ...(draft.old?.object.origin && { origin: draft.old.object.origin }), ...split(draft.spec).server, credential: credentialOf(draft).name });
 
 /** @type {import('./spec.js').Definition} */
 export const server = {
@@ -118,7 +118,7 @@ export const server = {
 			request_timeout: {},
 		};
 	},
-	omit: () => ['url_file', 'url_env'],
+	omit: () => ['origin', 'url_file', 'url_env'],
 	async load(name) {
 		const u = await get(path`/v1/upstreams/${name}`);
 		const stored = u.credential && (await get(path`/v1/credentials/${u.credential}`).catch(() => null)); // needs another permission

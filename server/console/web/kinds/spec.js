@@ -118,6 +118,7 @@ export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
 /**
  * A Definition connects a kind's schema to its routes and commands.
  * @typedef {object} Definition
+ * @property {() => any} [intro] precedes the fields of a new object
  * @property {string} [nameHelp]
  * @property {any} [initial] the values for a new object
  * @property {(old: any) => Record<string, Property> | Promise<Record<string, Property>>} [fields] orders, extends and adds properties

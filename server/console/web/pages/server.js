@@ -21,6 +21,7 @@ import { Prompts, Resources, Tools, TopTools } from './server-catalog.js';
 import { Events } from './server-events.js';
 import { Incompatible } from './server-incompatible.js';
 import { Processes } from './server-processes.js';
+import { UpdateBanner } from './server-updates.js';
 
 /** @typedef {{server: API.Upstream}} Props */
 
@@ -54,7 +55,7 @@ export function Server({ name }) {
 		<${Menu} name=${name} actions=${[loginAction(u), ...otherActions(u)]} />`;
 	return html`<${Page} title=${name} avatar=${name[0].toUpperCase()} badge=${html`<${ServerBadge} server=${u} />`} description=${plain(addressOf(u))} actions=${actions}>
 		<${Tabs} tabs=${tabs} current=${tab.name} />
-		<${Loaded} of=${server} what="the server" /><${StatusBanner} server=${u} />
+		<${Loaded} of=${server} what="the server" /><${StatusBanner} server=${u} /><${UpdateBanner} server=${u} />
 		<${ManagedBanner} kind="upstream" name=${name}>You can still disable the server or hide tools here.<//>
 		${(tab.name === 'tools' || (tab.name === 'overview' && !u.withhold_incompatible)) && html`<${Incompatible} server=${u} />`}
 		<${tab.View} server=${u} />
@@ -125,6 +126,7 @@ function Settings({ server: u }) {
 	return html`<${Card} title="Settings" aside=${html`<${Button} action=${yamlAction('upstream', u.alias)} />`}><${Facts} of=${[
 		['Address', plain(addressOf(u))],
 		['Fallback URLs', plain(u.fallback_urls?.join(', '))],
+		['Origin', u.origin && `${u.origin.name}@${u.origin.version} from ${u.origin.source ?? 'a file'}`],
 		['Request timeout', orDefault(u.request_timeout)],
 		['Failover timeout', orDefault(u.failover_timeout)],
 		['Protocol version', u.protocol_version || 'Detected'],

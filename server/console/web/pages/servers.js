@@ -11,6 +11,7 @@ import { openDialog } from '../ui/dialog.js';
 import { Empty, Page } from '../ui/page.js';
 import { List } from '../ui/table.js';
 import { loginAction, otherActions, ServerBadge, testAction } from './server-actions.js';
+import { UpdateBadge, useUpdates } from './server-updates.js';
 import { Server } from './server.js';
 import { ToolRunner } from './tool.js';
 
@@ -31,6 +32,7 @@ const importAction = { label: 'Import', needs: 'upstreams.put', run: async () =>
 function ServerList() {
 	const servers = useAll('/v1/upstreams', { states: true }, 5000);
 	const traffic = useTraffic('servers');
+	const updates = useUpdates(servers.data?.items ?? []);
 	const buttons = html`<${Button} action=${importAction} /><${Button} style="primary" action=${createAction('upstream')} />`;
 	return html`<${Page} title="Servers" description="Upstream MCP servers that clients reach through the gateway." actions=${buttons}>
 		<${List} of=${servers} label="Servers" noun="server" command="mcpraft upstreams ls" id=${(u) => u.alias} sortBy="Server" groups=${groups}
@@ -40,7 +42,7 @@ function ServerList() {
 			columns=${[
 				{ title: 'Server', sort: (u) => u.alias, cell: (u) => html`<div class="row"><span class="avatar wide" aria-hidden="true">${u.alias[0].toUpperCase()}</span>
 					<div><a href=${href('servers', u.alias)}><b>${u.alias}</b></a><small class="cut">${plain(addressOf(u))}</small></div></div>` },
-				{ title: 'Status', sort: (u) => statusOf(u).label, cell: (u) => html`<${ServerBadge} server=${u} />` },
+				{ title: 'Status', sort: (u) => statusOf(u).label, cell: (u) => html`<${ServerBadge} server=${u} /><${UpdateBadge} update=${updates.get(u.alias)} />` },
 				{ title: 'Authentication', style: 'extra', cell: (u) => (u.secret_ref ? 'Node credential' : authMethods[authOf(u)][0]) },
 				{ title: 'Tools', style: 'num wide', sort: (u) => u.catalogue?.tools ?? 0, cell: (u) => number(u.catalogue?.tools) },
 				...(traffic ? trafficColumns((u) => traffic.get(u.alias)) : []),

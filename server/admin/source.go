@@ -1,0 +1,165 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/serverentry"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/internal/sources"
+)
+
+// sourceTimeout leaves time to return partial results.
+const sourceTimeout = adminapi.SourceTimeout - 3*time.Second
+
+// sourceRoutes returns the routes that do not follow from record.SourceKind.
+func sourceRoutes() []*route {
+	return []*route{
+		withTimeout(sourceTimeout, on(adminapi.OpSearch, func(a *args, r *adminapi.SearchRequest) {
+			r.ReadOptions = a.read()
+			a.json(&r.SearchSpec)
+		}, (*API).searchSources)),
+		withTimeout(sourceTimeout, on(adminapi.OpSourceEntry, func(a *args, r *adminapi.SourceEntryRequest) {
+			r.ReadOptions = a.read()
+			a.json(&r.EntryReference)
+		}, (*API).sourceEntry)),
+		withTimeout(sourceTimeout, on(adminapi.OpPlanEntry, func(a *args, r *planEntryRequest) {
+			a.json(r)
+		}, (*API).planEntry)),
+		on(adminapi.OpUpdates, func(a *args, r *adminapi.UpdatesRequest) {
+			r.ReadOptions, r.After, r.Limit = a.read(), a.text("after"), a.number("limit")
+		}, (*API).updates),
+		withTimeout(sourceTimeout, on(adminapi.OpCheckUpdates, func(a *args, r *adminapi.CheckUpdatesRequest) {
+			r.WriteOptions = a.write()
+		}, (*API).checkUpdates)),
+	}
+}
+
+func sourceNamed(name string) record.Pattern {
+	return record.Pattern{What: record.PatternKind(record.SourceKind.Name), Name: name}
+}
+
+// enabledSources reads linearizably by default, so that no request goes to a source that was just disabled.
+func (a *API) enabledSources(ctx context.Context, o adminapi.ReadOptions) ([]sources.Source, adminapi.Info, error) {
+	if a.c.Sources == nil {
+		return nil, adminapi.Info{}, fault.New(fault.Unsupported, "this node does not support sources")
+	}
+	ctx, cancel := context.WithTimeout(ctx, operationTimeout)
+	defer cancel()
+	view, info, err := a.view(ctx, o, adminapi.Linearizable)
+	if err != nil {
+		return nil, info, err
+	}
+	defer view.Close()
+	enabled, err := sources.Enabled(view)
+	return enabled, info, err
+}
+
+// selectSources returns the named source, or for "" all sources that the caller is allowed to search. The
+// result is never empty.
+func (c *call) selectSources(enabled []sources.Source, name string) ([]sources.Source, error) {
+	if name != "" {
+		from, err := sources.Find(enabled, name)
+		return []sources.Source{from}, cmp.Or(record.SourceKind.ValidName(name), c.checkAllowed(c.route.op.Name, sourceNamed(name)), err)
+	}
+	visible := slices.DeleteFunc(slices.Clone(enabled), func(s sources.Source) bool { return !c.canSee(sourceNamed(s.Name)) })
+	if len(visible) == 0 {
+		return nil, fault.New(fault.NotFound, "no source that you can search is enabled").WithHint("to add a source, run: mcpraft sources put NAME --url URL")
+	}
+	return visible, nil
+}
+
+func (a *API) searchSources(ctx context.Context, c *call, r *adminapi.SearchRequest) (results adminapi.SearchResults, info adminapi.Info, err error) {
+	if len(r.Query) > record.MaxEntryText {
+		return results, info, fault.New(fault.Invalid, "invalid query: must be at most %d bytes", record.MaxEntryText)
+	}
+	enabled, info, err := a.enabledSources(ctx, r.ReadOptions)
+	if err != nil {
+		return results, info, err
+	}
+	selected, err := c.selectSources(enabled, r.Source)
+	if err == nil {
+		results, err = a.c.Sources.Search(ctx, selected, r.Query)
+	}
+	return results, info, err
+}
+
+func (a *API) sourceEntry(ctx context.Context, c *call, r *adminapi.SourceEntryRequest) (none adminapi.SourceEntry, info adminapi.Info, err error) {
+	version := cmp.Or(r.Version, sources.Latest)
+	switch {
+	case !record.IsEntryName(r.Name):
+		return none, info, fault.New(fault.Invalid, "invalid entry name %.80q: must be a full name, such as com.example/tracker", r.Name).
+			WithHint("to find the name, run: mcpraft search WORD")
+	case version != sources.Latest && !record.IsEntryVersion(version):
+		return none, info, fault.New(fault.Invalid, "invalid version %.80q: must be an exact version, such as 1.4.2", version)
+	}
+	enabled, info, err := a.enabledSources(ctx, r.ReadOptions)
+	if err != nil {
+		return none, info, err
+	}
+	selected, err := c.selectSources(enabled, r.Source)
+	if err != nil {
+		return none, info, err
+	}
+	if r.Source == "" && len(enabled) > 1 { // a public entry must not replace a private entry of the same name
+		var flags []string
+		for _, s := range selected {
+			flags = append(flags, "--source "+s.Name)
+		}
+		return none, info, fault.New(fault.Invalid, "a source is required, because several are enabled").WithHint("add %s", strings.Join(flags, " or "))
+	}
+	e, body, err := a.c.Sources.Entry(ctx, selected[0], r.Name, version)
+	if err != nil {
+		return none, info, err
+	}
+	return adminapi.SourceEntry{Source: selected[0].Name, Entry: body}, info, e.CheckNotDeleted()
+}
+
+// planEntryRequest serves the console. The CLI plans locally, so that the secrets of a package never
+// reach the API.
+type planEntryRequest struct {
+	adminapi.EntryReference
+	Variant     int               `json:"variant,omitempty"`
+	Inputs      map[string]string `json:"inputs,omitempty"`
+	OmitHeaders bool              `json:"omit_headers,omitempty"`
+}
+
+type entryPlan struct {
+	Variants []serverentry.Variant `json:"variants,omitempty"`
+	Plan     *serverentry.Plan     `json:"plan,omitempty"` // nil after a tie, or if no variant is usable
+}
+
+func (a *API) planEntry(ctx context.Context, c *call, r *planEntryRequest) (result entryPlan, info adminapi.Info, err error) {
+	found, info, err := a.sourceEntry(ctx, c, &adminapi.SourceEntryRequest{EntryReference: r.EntryReference})
+	if err != nil {
+		return result, info, err
+	}
+	e, err := serverentry.Parse(found.Entry)
+	if err != nil {
+		return result, info, err
+	}
+	result.Variants = e.Variants()
+	if r.Variant == 0 {
+		if r.Variant, _ = e.Choose(""); r.Variant == 0 { // the variants show the reason
+			return result, info, nil
+		}
+	}
+	if result.Plan, err = e.Plan(serverentry.Options{Variant: r.Variant, Inputs: r.Inputs, OmitHeaders: r.OmitHeaders}); err == nil {
+		result.Plan.Origin.Source = found.Source
+	}
+	return result, info, err
+}
+
+// checkOrigin requires the permission to search the source of a new origin, because update checks query
+// that source with its credential and show the result.
+func (d *delegate) checkOrigin(origin, old *record.UpstreamOrigin) error {
+	if origin == nil || origin.Source == "" || old != nil && old.Pinned() == origin.Pinned() {
+		return nil
+	}
+	return d.require(d.backing, adminapi.OpSearch.String(), sourceNamed(origin.Source))
+}

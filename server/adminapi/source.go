@@ -1,0 +1,151 @@
+package adminapi
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+// Sources are objects of record.SourceKind; see [Client.PutObject]. This file has the operations
+// that query them.
+
+// SourceTimeout is how long an operation that queries sources can take.
+const SourceTimeout = 25 * time.Second
+
+var someSources = some(record.PatternKind(record.SourceKind.Name))
+
+// SearchRequest searches the latest versions of the entries in sources.
+type SearchRequest struct {
+	ReadOptions
+	SearchSpec
+}
+
+// A SearchSpec is the body of [SearchRequest].
+type SearchSpec struct {
+	Query  string `json:"query,omitempty"`  // words that must all match
+	Source string `json:"source,omitempty"` // "" means all sources that the caller is allowed to search
+}
+
+// SearchResults is the response to [SearchRequest].
+type SearchResults struct {
+	Items    []SearchResult `json:"items"`
+	Warnings []string       `json:"warnings,omitempty"` // why the results can be incomplete
+}
+
+// A SearchResult summarizes a registry entry. Its publisher chooses the text.
+type SearchResult struct {
+	Source      string   `json:"source"`
+	Name        string   `json:"name"`
+	Version     string   `json:"version"`
+	Types       []string `json:"types,omitempty"` // of its remotes and packages, such as http or npm
+	Description string   `json:"description,omitempty"`
+	Deprecated  bool     `json:"deprecated,omitempty"`
+}
+
+// SourceEntryRequest reads one entry from a source.
+type SourceEntryRequest struct {
+	ReadOptions
+	EntryReference
+}
+
+// An EntryReference is the body of [SourceEntryRequest].
+type EntryReference struct {
+	Source  string `json:"source,omitempty"` // required if several sources are enabled
+	Name    string `json:"name"`
+	Version string `json:"version,omitempty"` // "" means the latest
+}
+
+// A SourceEntry is the response to [SourceEntryRequest].
+type SourceEntry struct {
+	Source string          `json:"source"`
+	Entry  json.RawMessage `json:"entry"` // the source's response
+}
+
+// UpdatesRequest lists the upstreams that have an origin, with the results of their last checks.
+type UpdatesRequest struct {
+	ReadOptions
+	After string
+	Limit uint64 // 1 to 1000; 0 means 100
+}
+
+// CheckUpdatesRequest checks the origins of upstreams now.
+type CheckUpdatesRequest struct {
+	noParams
+	WriteOptions
+}
+
+// CheckedUpdates is the response to [CheckUpdatesRequest].
+type CheckedUpdates struct {
+	Remaining int `json:"remaining"` // upstreams that were not checked in time; the next request starts with them
+}
+
+// An Update compares the origin of an upstream with its source.
+type Update struct {
+	Alias   string `json:"alias"`
+	Source  string `json:"source,omitempty"` // "" for a file, which is never checked
+	Name    string `json:"name"`
+	Version string `json:"version"`
+	Latest  string `json:"latest,omitempty"`
+	Status  string `json:"status,omitempty"`  // current, outdated, deprecated, deleted or altered; "" until a check succeeds
+	Message string `json:"message,omitempty"` // the publisher's reason for the status
+	Checked Time   `json:"checked,omitzero"`  // the last successful check
+	Error   string `json:"error,omitempty"`   // why the last attempt failed
+}
+
+// Notice returns a message about u, or "" if there is nothing to report.
+func (u *Update) Notice() string {
+	switch {
+	case u.Status == record.OriginOutdated:
+		return fmt.Sprintf("upstream %s has version %s, and %s is available; to review it, run: mcpraft upstreams upgrade %[1]s", u.Alias, u.Version, u.Latest)
+	case u.Status != "" && u.Status != record.OriginCurrent:
+		return fmt.Sprintf("upstream %s has version %s, which was %s in source %s", u.Alias, u.Version, u.Status, u.Source)
+	case u.Error != "":
+		return fmt.Sprintf("upstream %s was not checked for updates: %s", u.Alias, u.Error)
+	}
+	return ""
+}
+
+func (*SearchRequest) op() Op       { return OpSearch }
+func (*SourceEntryRequest) op() Op  { return OpSourceEntry }
+func (*UpdatesRequest) op() Op      { return OpUpdates }
+func (*CheckUpdatesRequest) op() Op { return OpCheckUpdates }
+
+func (*SearchRequest) About() Resource       { return someSources }
+func (*EntryReference) About() Resource      { return someSources }
+func (*UpdatesRequest) About() Resource      { return some(record.PatternUpstream) }
+func (*CheckUpdatesRequest) About() Resource { return some(record.PatternUpstream) }
+
+func (*SearchRequest) parameters(url.Values)      {}
+func (*SourceEntryRequest) parameters(url.Values) {}
+func (r *UpdatesRequest) parameters(q url.Values) {
+	setIf(q, "after", r.After)
+	setNumber(q, "limit", r.Limit)
+}
+
+func (r *SearchRequest) body() any      { return &r.SearchSpec }
+func (r *SourceEntryRequest) body() any { return &r.EntryReference }
+func (*UpdatesRequest) body() any       { return nil }
+
+// Search searches sources.
+func (c *Client) Search(ctx context.Context, r *SearchRequest) (SearchResults, Info, error) {
+	return call[SearchResults](ctx, c, r)
+}
+
+// SourceEntry returns an entry that has the requested name and version, and is not deleted.
+func (c *Client) SourceEntry(ctx context.Context, r *SourceEntryRequest) (SourceEntry, Info, error) {
+	return call[SourceEntry](ctx, c, r)
+}
+
+// Updates lists stored results, and contacts no source.
+func (c *Client) Updates(ctx context.Context, r *UpdatesRequest) (Page[Update], Info, error) {
+	return call[Page[Update]](ctx, c, r)
+}
+
+// CheckUpdates checks the upstreams that the caller is allowed to refresh, and stores the results.
+func (c *Client) CheckUpdates(ctx context.Context, r *CheckUpdatesRequest) (CheckedUpdates, Info, error) {
+	return call[CheckedUpdates](ctx, c, r)
+}
