@@ -280,6 +280,18 @@ cerbos: ## run the AuthZEN examples of the docs against Cerbos; needs npm
 	npm install --prefix bin/cerbos --ignore-scripts --no-audit --no-fund --loglevel=error @cerbos/$(CERBOS_PACKAGE)@0.55.0
 	CERBOS=$(abspath bin/cerbos/node_modules/@cerbos/$(CERBOS_PACKAGE)/$(CERBOS_PACKAGE)) $(GO) test -v -count=1 -run Cerbos ./server/internal/guardrail
 
+REGISTRY_MODULE := github.com/modelcontextprotocol/registry/cmd/registry@v1.8.21
+REAL_ENTRIES    := github.com/stacklok/toolhive-catalog@v0.20260824.0
+
+.PHONY: registry-proof
+registry-proof: ## test against the official registry server and 110 real entries; needs npm, Landlock and PostgreSQL, which it installs with apt
+	test -x "$$(pg_config --bindir)/initdb" || { apt-get update -qq && apt-get install -y -qq postgresql libpq-dev; }
+	GOBIN=$(abspath bin) $(GO) install $(REGISTRY_MODULE)
+	$(GO) mod download $(REAL_ENTRIES)
+	REGISTRY_SERVER=$(abspath bin/registry) POSTGRES_BIN=$$(pg_config --bindir) \
+		REGISTRY_CATALOG=$$($(GO) env GOMODCACHE)/$(REAL_ENTRIES)/pkg/catalog/toolhive/data/registry-upstream.json \
+		$(GO) test -v -count=1 -timeout 20m -run RegistryProof ./test/e2e
+
 .PHONY: sandbox-servers
 sandbox-servers: bin/python/installed chromium ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba
 	SANDBOX_PYTHON=$(abspath bin/python/bin/python) $(GO) test -v -count=1 -timeout 30m -run PublishedServers ./test/e2e

@@ -45,6 +45,11 @@ var fixtures = []fixture{
 	// A backup exists, and none is in progress.
 	{match: `(?:backup|pitr) \w|-backup|keys (?:uses|kit verify)`, script: `retry mcpraft backup run`},
 
+	// No example reaches the public registry: the loop ends only after the redirect, or with the example.
+	{match: `mcpraft (?:search|sources)|upstreams (?:outdated|upgrade|add .*--from)`, script: `until mcpraft sources put official --url http://$SAMPLE/official --disabled=false; do :; done; mcpraft sources rm corp`},
+	{match: `sources (?:show|rm) (corp)`, script: `mcpraft sources put $1 --url http://$SAMPLE/corp`},
+	{match: `upstreams upgrade (\S+)`, script: `mcpraft upstreams rm $1; mcpraft upstreams add $1 --from com.example/tracker@1.4.2 --input region=eu --yes`},
+
 	// Names that examples use.
 	{match: `[ /',](demo)(?:\b|__)`, script: `mcpraft upstreams add demo http://$DEMO/mcp --wait 1m`},
 	{match: `( add)?[ /',](browser|crm|docs|files|legacy|search|tracker|wiki)(?:[ /',]|__|$)`, script: `[ "$1" ] || upstream $2`},

@@ -10,6 +10,7 @@ import (
 
 	sdk "github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/mcpraft/mcpraft/internal/registrytest"
 	"github.com/mcpraft/mcpraft/server/demo"
 )
 
@@ -41,7 +42,7 @@ func serveSample() {
 	_ = newSampleServer().Run(context.Background(), &sdk.StdioTransport{}) // ends with its input
 }
 
-// startSampleServer serves the sample server and an OAuth token endpoint, and returns the address.
+// startSampleServer serves the sample server, a registry and an OAuth token endpoint, and returns the address.
 func startSampleServer(t *testing.T) string {
 	sample := newSampleServer()
 	get := func(*http.Request) *sdk.Server { return sample }
@@ -53,6 +54,11 @@ func startSampleServer(t *testing.T) string {
 		fmt.Fprint(w, `{"access_token":"sample","token_type":"Bearer","expires_in":3600}`)
 	})
 	server := httptest.NewServer(mux)
+	registry := new(registrytest.Registry)
+	mux.Handle("/{host}/v0.1/", registry)
+	for _, version := range []string{"1.4.2", "1.5.0"} {
+		registry.Publish(t, "active", fmt.Sprintf(`{"name": "com.example/tracker", "version": %q, "remotes": [{"type": "streamable-http", "url": "%s/{region}/mcp"}]}`, version, server.URL))
+	}
 	t.Cleanup(server.Close)
 	return server.Listener.Addr().String()
 }

@@ -14,7 +14,7 @@ var overridingCommands = []string{
 	"audit settings", "auth apply", "auth grant", "auth mode", "auth revoke", "auth roles put", "auth roles rm", "auth unblock",
 	"credentials add", "credentials rm", "firewall put", "limits put", "limits rm", "sessions settings set",
 	"token create", "token roles", "token rotate", "tools unhide",
-	"upstreams add", "upstreams cache", "upstreams enable", "upstreams import", "upstreams rm", "upstreams set", "virtual put", "virtual rm",
+	"upstreams add", "upstreams cache", "upstreams enable", "upstreams import", "upstreams rm", "upstreams set", "upstreams upgrade", "virtual put", "virtual rm",
 }
 
 // addForce gives these commands the --force flag, which cli.App.WithClient passes to the cluster.

@@ -17,7 +17,7 @@ var helpGroups = []struct {
 	commands []string
 }{
 	{"Run nodes:", []string{"config", "demo", "dev", "exec", "init", "server", "setup"}},
-	{"Add MCP servers:", []string{"cache", "connections", "credentials", "pool", "upstreams", "virtual"}},
+	{"Add MCP servers:", []string{"cache", "connections", "credentials", "pool", "search", "sources", "upstreams", "virtual"}},
 	{"Use MCP servers:", []string{"connect", "prompts", "resources", "stdio", "tools"}},
 	{"Control access:", []string{"approvals", "audit", "auth", "firewall", "guardrails", "limits", "token", "users"}},
 	{configureGroup, []string{"apply", "diff", "export", "owners"}},

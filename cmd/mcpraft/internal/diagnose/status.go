@@ -95,6 +95,9 @@ func (view ClusterView) Draw(p *cli.Page) {
 	}
 	p.Table([]string{"NODE", "ROLE", "VOTER", "STATE", "APPLIED", "LAG", "MSG/S", "ADMIN", "VERSION"}, rows)
 	p.Line("")
+	for _, notice := range view.Notices {
+		p.Line("notice: %s", notice)
+	}
 	for _, start := range view.Starting {
 		p.Line("%s", start)
 	}

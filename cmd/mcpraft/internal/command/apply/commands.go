@@ -14,7 +14,7 @@ import (
 func Commands(a *cli.App) []*cobra.Command {
 	commands := []*cobra.Command{newApplyCommand(a), newDiffCommand(a), newExportCommand(a), newOwnersCommand(a)}
 	for _, k := range record.Kinds {
-		if k != record.GuardrailKind { // package guardrails extends its commands
+		if k != record.GuardrailKind && k != record.SourceKind { // other packages extend their commands
 			commands = append(commands, kindcmd.Command(a, k))
 		}
 	}

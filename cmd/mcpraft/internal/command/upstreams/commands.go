@@ -12,6 +12,8 @@ import (
 func Commands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		newUpstreamsCommand(a),
+		newSearchCommand(a),
+		newSourcesCommand(a),
 		newPoolCommand(a),
 		newCacheCommand(a),
 		newCredentialsCommand(a),

@@ -23,6 +23,7 @@ import (
 func newUpstreamsAddCommand(a *cli.App) *cobra.Command {
 	spec := adminapi.UpstreamSpec{Transport: record.TransportHTTP}
 	var more upstreamFlags
+	var entry entryFlags
 	cmd := &cobra.Command{
 		Use:   "add NAME [URL… | -- PROGRAM [ARGUMENT…]]",
 		Short: "Add or replace an MCP server",
@@ -33,6 +34,10 @@ current revision with --if-revision. To change individual fields, use set.
 The URL scheme selects the transport: https:// and http:// for streamable HTTP, wss://
 and ws:// for WebSocket, tls:// and tcp:// for newline-delimited messages. tcp:// beyond
 loopback requires --plain.
+
+--from adds a server from a registry (mcpraft search) or a server.json file. The command pins
+the version, prompts for required inputs, shows the URL or program, and asks for confirmation.
+A package defaults to --pin changes and a strict sandbox that allows any host.
 
 --header values are sealed in the cluster, as with credentials add, and removed with the
 server. Prefer a header to a key in the URL, which is hidden in listings but stored
@@ -60,6 +65,7 @@ a private home directory, unless --read or --write covers the current directory.
 After saving, the cluster fetches the server's catalog and the result is reported on
 standard error. A server that does not respond stays registered and is retried.`,
 		Example: `  mcpraft upstreams add search https://search.example/mcp
+  mcpraft upstreams add tracker --from com.example/tracker@1.4.2 --input region=eu
   mcpraft upstreams add tracker https://tracker.example/mcp --header "Authorization: Bearer $API_KEY"
   mcpraft upstreams add notion https://mcp.notion.example/mcp --login personal
   mcpraft upstreams add files -- npx -y @modelcontextprotocol/server-filesystem /srv
@@ -72,6 +78,9 @@ standard error. A server that does not respond stays registered and is retried.`
   mcpraft upstreams add notes --command mcp_notes --recovery takeover --health-threshold 3`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if entry.given(cmd) != "" {
+				return addFromEntry(a, cmd, args, &entry, &more, spec)
+			}
 			args, program := splitProgram(cmd, args)
 			if spec.Command != "" || len(program) > 0 {
 				if t := cmd.Flags().Lookup("transport"); t.Changed && spec.Transport != record.TransportStdio {
@@ -130,6 +139,7 @@ standard error. A server that does not respond stays registered and is retried.`
 	}
 	f := cmd.Flags()
 	specFlags(f, &spec)
+	entry.add(cmd)
 	more.add(a, cmd)
 	f.BoolVar(&more.print, "print", false, "print the upstream as documents for mcpraft apply, instead of saving it")
 	f.Uint64Var(&more.ifRevision, "if-revision", 0, "replace the upstream if it is at this `REVISION`")

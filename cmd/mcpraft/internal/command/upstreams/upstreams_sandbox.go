@@ -48,6 +48,8 @@ type sandboxChange struct {
 	values config.Sandbox
 	given  []string // names of flags
 	unset  []string
+
+	elsewhere bool // the command runs on another machine, so paths are not resolved
 }
 
 func newSandboxChange(cmd *cobra.Command, values config.Sandbox) sandboxChange {
@@ -62,13 +64,13 @@ func newSandboxChange(cmd *cobra.Command, values config.Sandbox) sandboxChange {
 
 func (c *sandboxChange) empty() bool { return len(c.given)+len(c.unset) == 0 }
 
-// apply changes the sandbox of a command that runs on this machine.
+// apply changes the sandbox of a command.
 func (c *sandboxChange) apply(command *config.Command) (err error) {
 	values, s := c.values, &command.Sandbox
-	if values.Read, err = realPaths("read", values.Read); err != nil {
+	if values.Read, err = c.realPaths("read", values.Read); err != nil {
 		return err
 	}
-	if values.Write, err = realPaths("write", values.Write); err != nil {
+	if values.Write, err = c.realPaths("write", values.Write); err != nil {
 		return err
 	}
 	for _, flag := range c.unset {
@@ -97,7 +99,10 @@ func (c *sandboxChange) apply(command *config.Command) (err error) {
 }
 
 // realPaths returns paths in the form that a policy can list.
-func realPaths(flag string, paths []string) (resolved []string, err error) {
+func (c *sandboxChange) realPaths(flag string, paths []string) (resolved []string, err error) {
+	if c.elsewhere {
+		return paths, nil
+	}
 	for _, path := range paths {
 		target, err := filepath.Abs(path)
 		if err == nil {

@@ -137,6 +137,8 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 			cli.SetIf(&u.Credential, "", flag == "header" != slices.Contains(managedAccountNames(save.alias), u.Credential))
 		case slices.Contains(providerFlags, flag):
 			return cli.UsageError(cmd, fmt.Errorf("cannot unset --%s alone; to discover all settings again, which disconnects all accounts, use --unset login with --login MODE", flag))
+		case flag == "from":
+			u.Origin = nil
 		case flag == "server-ca":
 			u.ServerCA = ""
 		case flag == "client-cert" || flag == "client-key":
