@@ -212,6 +212,9 @@ func goldenCommands() []Command {
 			Users: []record.UserUsage{{User: p, Groups: []string{"sales"}, ScopeResources: []string{"api://app"}, Rows: usageRows(2)}},
 		},
 		&MaintainUsage{Before: 19_997, Keys: [][]byte{{0x91}}, More: true, Tools: &record.ToolAges{Server: "crm", Listed: map[uint32]record.Day{7: 20_000}}},
+		&PutOriginCheck{Check: record.OriginCheck{
+			Alias: "wiki", Pinned: "corp com.example/wiki@1 d", Status: record.OriginDeprecated, Message: "use 2", Latest: "2", Checked: 5, Attempted: 6, Error: "HTTP 503",
+		}},
 	}
 }
 
@@ -385,6 +388,8 @@ func TestGoldenState(t *testing.T) {
 			continue // see scripts/users.txt
 		case *AddUsage, *MaintainUsage:
 			continue // see scripts/usage_history.txt
+		case *PutOriginCheck:
+			continue // see scripts/origin_checks.txt
 		case *RevokeNode:
 			continue // see scripts/revoked_nodes.txt
 		case *PutLimit:
@@ -454,7 +459,7 @@ func isTable(id tableID) bool {
 		tableChangeLog, tableChangeRow, tableAuditSettings, tableAuditHead, tableErasure, tableErasureCount,
 		tableLimit, tableLimitCount, tableUsage, tableUsageCount, tableFirewall, tableSinkCursors, tableAuditNumbering, tableAuditLosses,
 		tableUserUsage, tableServerUsage, tableUsageHistory, tableTokenUsage, tableToolAges,
-		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream,
+		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream, tableOriginCheck,
 		tableSession, tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner,
 		tableSessionSettings, tableSessionCount, tableSessionCountByUser,
 		tableCall, tableCallCount, tableToken, tableTokenCount, tableKeyRing,

@@ -141,6 +141,10 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutAuditSettings)
 		return ok && slices.ContainsFunc(c.Settings.Rules, func(r record.AuditRule) bool { return r.Errors != "" })
 	}},
+	{4, "an upstream from a registry entry", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && c.Upstream.Origin != nil
+	}},
 	{4, "an upstream that withholds incompatible tools", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.WithholdIncompatible

@@ -64,6 +64,7 @@ var floors = map[string]int{
 	"server/internal/configgate": 1,
 	"server/internal/handoff":    3,
 	"internal/samplekind":        2,
+	"internal/serverentry":       2,
 
 	"fsm":               2,
 	"internal/atrest":   2,
@@ -113,6 +114,7 @@ var floors = map[string]int{
 	"server/internal/guardrail":   4,
 	"server/internal/approval":    4,
 	"server/internal/listings":    4,
+	"server/internal/sources":     4,
 	"server/internal/task":        4,
 	"server/internal/users":       4,
 	"server/internal/usage":       5,

@@ -80,6 +80,7 @@ export function Editor({ kind, noun, verb, name: oldName, form: { definition, sc
 						${old && saving.error.code === 'precondition_failed' && html`<button type="button" class="link" onClick=${reload}>Reload</button>`}<//>`}
 				${!old && definition.presets && html`<fieldset class="field"><legend>Start from a preset</legend><div class="row wrap">
 					${definition.presets.map((preset) => html`<button type="button" class="btn" onClick=${() => applyPreset(preset)}>${preset.label}</button>`)}</div></fieldset>`}
+				${!old && definition.intro?.()}
 				${named && !old && html`<${Field} label="Name" error=${errors.name} help=${definition.nameHelp ?? 'Use lowercase letters, digits and hyphens. You cannot change the name later.'}>
 					${(attributes) => html`<${Input} ...${attributes} name="name" value=${name} onChange=${setName} />`}<//>`}
 				${fields(false)}

@@ -118,6 +118,7 @@ export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
 /**
  * A Definition connects a kind's schema to its routes and commands.
  * @typedef {object} Definition
+ * @property {() => any} [intro] precedes the fields of a new object
  * @property {string} [nameHelp]
  * @property {any} [initial] the values for a new object
  * @property {{label: string, name: string, values: any}[]} [presets] complete values that a new object can start from
