@@ -54,6 +54,7 @@ var floors = map[string]int{
 	"internal/blob":       1,
 	"internal/oauth":      1,
 	"internal/process":    1,
+	"internal/rest":       1,
 	"internal/seal":       1,
 	"internal/strictyaml": 1,
 	"internal/supervise":  1,

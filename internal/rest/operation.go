@@ -1,0 +1,88 @@
+// Package rest maps tool calls to the requests of a REST API, and responses to tool results. It
+// does no I/O. Start with [Compile], which validates an [Operation].
+//
+// A request means what access rules and guardrails saw. No argument can change the structure of the
+// path, the host, another parameter or a credential. Values are never coerced, defaulted or rounded.
+package rest
+
+import (
+	"encoding/json"
+	"strings"
+)
+
+// Limits of operations and calls.
+const (
+	MaxOperations = 2000     // per upstream
+	MaxBytes      = 2 << 20  // of an upstream's operations, as JSON
+	MaxOperation  = 60 << 10 // bytes of one operation, as JSON
+	MaxName       = 64       // bytes of the name of an operation or an argument
+	MaxURL        = 8 << 10
+	MaxHeader     = 8 << 10  // bytes of one header value
+	MaxResponse   = 16 << 20 // after decompression
+)
+
+// Locations of an argument.
+const (
+	InPath   = "path"
+	InQuery  = "query"
+	InHeader = "header"
+	InBody   = "body"
+)
+
+// Styles of serialization, as defined by OpenAPI. TabDelimited is the tsv format of Swagger 2.0.
+const (
+	Simple         = "simple"
+	Label          = "label"
+	Matrix         = "matrix"
+	Form           = "form"
+	SpaceDelimited = "spaceDelimited"
+	PipeDelimited  = "pipeDelimited"
+	TabDelimited   = "tabDelimited"
+	DeepObject     = "deepObject"
+)
+
+// An Operation is one request of an API, which clients see as a tool.
+type Operation struct {
+	Name        string              `json:"name"`
+	Request     string              `json:"request"` // the method and the path below the base URL: GET /orders/{id}
+	Description string              `json:"description,omitempty"`
+	ReadOnly    *bool               `json:"read_only,omitempty"` // overrides the hint that follows from the method
+	Accept      string              `json:"accept,omitempty"`    // the Accept header; the default prefers JSON
+	Arguments   map[string]Argument `json:"arguments,omitempty"`
+}
+
+// An Argument is a parameter or the body of a request.
+type Argument struct {
+	In          string           `json:"in"`
+	Name        string           `json:"name,omitempty"`    // in the request, if it differs from the argument's name
+	Required    bool             `json:"required,omitzero"` // implied in the path
+	Style       string           `json:"style,omitempty"`   // default: Form in the query, otherwise Simple
+	Explode     *bool            `json:"explode,omitempty"` // default: true only for Form
+	Slashes     bool             `json:"slashes,omitzero"`  // a path value can span segments
+	ContentType string           `json:"content_type,omitempty"`
+	Encoding    map[string]Field `json:"encoding,omitempty"` // of the fields of a form or multipart body
+	Value       json.RawMessage  `json:"value,omitzero"`     // a constant, which clients neither see nor set
+	Schema      json.RawMessage  `json:"schema,omitzero"`
+}
+
+// A Field describes the serialization of one field of a form.
+type Field struct {
+	Style       string `json:"style,omitempty"`
+	Explode     *bool  `json:"explode,omitempty"`
+	ContentType string `json:"content_type,omitempty"`
+}
+
+// Method returns the HTTP method.
+func (o *Operation) Method() string {
+	method, _, _ := strings.Cut(o.Request, " ")
+	return method
+}
+
+// IsReadOnly reports whether the tool is annotated as read-only. All other tools are destructive.
+func (o *Operation) IsReadOnly() bool {
+	if o.ReadOnly != nil {
+		return *o.ReadOnly
+	}
+	method := o.Method()
+	return method == "GET" || method == "HEAD" || method == "QUERY"
+}

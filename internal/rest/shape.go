@@ -1,0 +1,125 @@
+package rest
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+)
+
+// shapeDepth is the number of levels of a schema whose types are checked.
+const shapeDepth = 3
+
+// A shape holds the types of a schema. Outside JSON, 5 and "5" are sent alike, but a rule on one does
+// not match the other, so the gateway has to check types. A nil shape allows every value.
+type shape struct {
+	types      []string // empty allows all
+	items      *shape
+	properties map[string]*shape
+}
+
+func shapeOf(schema []byte, depth int) *shape {
+	if len(schema) == 0 || depth == 0 {
+		return nil
+	}
+	s := &shape{properties: map[string]*shape{}}
+	var alternatives []string
+	for m := range strictjson.Members(schema) {
+		switch text(m.Name) {
+		case "type":
+			if name, ok := strictjson.Text(m.Value); ok {
+				s.types = []string{name}
+			}
+			for name := range strictjson.Elements(m.Value) {
+				s.types = append(s.types, text(name))
+			}
+		case "anyOf", "oneOf":
+			alternatives = typesOfAlternatives(m.Value)
+		case "items":
+			s.items = shapeOf(m.Value, depth-1)
+		case "properties":
+			for property := range strictjson.Members(m.Value) {
+				s.properties[text(property.Name)] = shapeOf(property.Value, depth-1)
+			}
+		}
+	}
+	if s.types == nil {
+		s.types = alternatives
+	}
+	return s
+}
+
+func typesOfAlternatives(list []byte) (types []string) {
+	for schema := range strictjson.Elements(list) {
+		alternative := shapeOf(schema, 1)
+		if alternative.types == nil {
+			return nil
+		}
+		types = append(types, alternative.types...)
+	}
+	slices.Sort(types)
+	return slices.Compact(types)
+}
+
+// checkType checks the type of a value, but not of its contents.
+func (s *shape) checkType(value []byte) error {
+	found := typeOf(value)
+	if s == nil || s.types == nil || slices.Contains(s.types, found) || found == "integer" && slices.Contains(s.types, "number") {
+		return nil
+	}
+	return fmt.Errorf("must be of type %s, found %s", strings.Join(s.types, " or "), found)
+}
+
+// check checks the types of a value and its contents.
+func (s *shape) check(value []byte) error {
+	if err := s.checkType(value); s == nil || err != nil {
+		return err
+	}
+	for element := range strictjson.Elements(value) {
+		if err := s.items.check(element); err != nil {
+			return fmt.Errorf("each element %w", err)
+		}
+	}
+	for m := range strictjson.Members(value) {
+		if err := s.properties[text(m.Name)].check(m.Value); err != nil {
+			return fmt.Errorf("%q %w", text(m.Name), err)
+		}
+	}
+	return nil
+}
+
+func (s *shape) declares(property string) bool { return s != nil && s.properties[property] != nil }
+
+// typeOf returns the type of a JSON value. 1e3 is not an integer, because many servers read it as 1.
+func typeOf(value []byte) string {
+	switch value[0] {
+	case '"':
+		return "string"
+	case '{':
+		return "object"
+	case '[':
+		return "array"
+	case 't', 'f':
+		return "boolean"
+	case 'n':
+		return "null"
+	}
+	if bytes.ContainsAny(value, ".eE") {
+		return "number"
+	}
+	return "integer"
+}
+
+func isNull(value []byte) bool { return value[0] == 'n' }
+
+func isContainer(value []byte) bool { return value[0] == '{' || value[0] == '[' }
+
+// text returns the contents of a JSON string, or any other value as it is written.
+func text(value []byte) string {
+	if s, ok := strictjson.Text(value); ok {
+		return s
+	}
+	return string(value)
+}
