@@ -25,7 +25,6 @@ type accountFlags struct {
 	mode       string // of --login
 	key        string // header or variable of --personal-key
 	secretFile string
-	yes        bool // disconnect accounts without asking
 
 	// The remaining fields replace what the cluster discovers.
 	clientID, secret, authMethod, registration, issuer, resource, audience string
@@ -50,7 +49,6 @@ func (l *accountFlags) add(cmd *cobra.Command) {
 	f.StringVar(&l.audience, "audience", "", "login: `AUDIENCE` of the tokens; the same as --auth-param audience=AUDIENCE")
 	f.StringArrayVar(&l.scopes, "scope", nil, "login: `SCOPE` to request (default: the scopes that the server names); repeatable")
 	f.StringArrayVar(&l.params, "auth-param", nil, "login: additional `NAME=VALUE` parameter of the authorization request; repeatable")
-	f.BoolVar(&l.yes, "yes", false, "do not ask for confirmation of a change that disconnects users' accounts")
 	for name, values := range map[string][]string{
 		"login":              loginModes,
 		"registration":       {record.RegistrationManual, record.RegistrationDocument, record.RegistrationDynamic},

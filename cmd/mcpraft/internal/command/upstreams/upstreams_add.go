@@ -109,6 +109,9 @@ standard error. A server that does not respond stays registered and is retried.`
 			if err := save.check(cmd, &spec); err != nil {
 				return err
 			}
+			if more.print {
+				return save.print(cmd, spec)
+			}
 			err = a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				var old adminapi.Upstream
 				if len(program)+len(save.headers)+len(save.keyPair) > 0 || save.accounts != nil || more.ifRevision != 0 {
@@ -128,6 +131,7 @@ standard error. A server that does not respond stays registered and is retried.`
 	f := cmd.Flags()
 	specFlags(f, &spec)
 	more.add(a, cmd)
+	f.BoolVar(&more.print, "print", false, "print the upstream as documents for mcpraft apply, instead of saving it")
 	f.Uint64Var(&more.ifRevision, "if-revision", 0, "replace the upstream if it is at this `REVISION`")
 	cmd.SetFlagErrorFunc(programFlagError)
 	return cmd
@@ -186,6 +190,8 @@ type upstreamFlags struct {
 	keyPair    keyPairFlags
 	sandbox    config.Sandbox
 	ifRevision uint64
+	print      bool          // print documents instead of saving
+	yes        bool          // do not ask for confirmation
 	wait       time.Duration // for the first response
 }
 
@@ -200,6 +206,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	u.accounts.add(cmd)
 	addSandboxFlags(cmd, &u.sandbox)
 	f.StringArrayVar(&u.metadata, "meta", nil, "`KEY=VALUE` metadata to store with the upstream; repeatable")
+	f.BoolVar(&u.yes, "yes", false, "do not ask for confirmation, even of a change that disconnects users' accounts")
 	addWaitFlag(a, cmd, &u.wait)
 	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(
 		[]string{record.TransportHTTP, record.TransportSSE, record.TransportTCP, record.TransportWebSocket, record.TransportStdio}, cobra.ShellCompDirectiveNoFileComp))
