@@ -3,6 +3,7 @@ package rest
 import (
 	"bytes"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -43,12 +44,25 @@ func shapeOf(schema []byte, depth int) *shape {
 			for property := range strictjson.Members(m.Value) {
 				s.properties[text(property.Name)] = shapeOf(property.Value, depth-1)
 			}
+		case "patternProperties":
+			for property := range strictjson.Members(m.Value) {
+				if name, ok := literalOf(text(property.Name)); ok {
+					s.properties[name] = shapeOf(property.Value, depth-1)
+				}
+			}
 		}
 	}
 	if s.types == nil {
 		s.types = alternatives
 	}
 	return s
+}
+
+// literalOf returns the only name that a pattern matches. Schemas use such patterns for the property
+// names that model providers reject.
+func literalOf(pattern string) (string, bool) {
+	name := strings.ReplaceAll(strings.TrimSuffix(strings.TrimPrefix(pattern, "^"), "$"), `\`, "")
+	return name, pattern == "^"+regexp.QuoteMeta(name)+"$"
 }
 
 func typesOfAlternatives(list []byte) (types []string) {

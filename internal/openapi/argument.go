@@ -1,0 +1,128 @@
+package openapi
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+)
+
+const (
+	maxSchemaBytes = 8 << 10  // of an operation's schemas, unless their first level needs more
+	maxFlatBytes   = 32 << 10 // of the first level
+	maxLevels      = 12
+)
+
+// arguments names the inputs, and gives each a constant or a schema.
+func (c *conversion) arguments() (map[string]rest.Argument, error) {
+	names := c.argumentNames()
+	for _, in := range c.inputs {
+		c.setConstant(in, names[in])
+	}
+	if err := c.fitSchemas(); err != nil {
+		return nil, err
+	}
+	arguments := map[string]rest.Argument{}
+	for _, in := range c.inputs {
+		if redact.IsSecret(in.Name, "") {
+			c.warn("the parameter %q looks like a secret; if it is one, supply it with a credential", label(in.Name))
+		}
+		a := in.Argument
+		a.Required = a.Required && a.In != rest.InPath && a.Value == nil
+		if a.Name == names[in] {
+			a.Name = ""
+		}
+		if a.In == rest.InBody && a.ContentType == "application/json" {
+			a.ContentType = ""
+		}
+		arguments[names[in]] = a
+	}
+	return arguments, nil
+}
+
+// argumentNames returns a unique, valid name for each input. In a collision, the plain name goes to
+// the body, then to the path, and then to a parameter whose name needs no change.
+func (c *conversion) argumentNames() map[*input]string {
+	rank := func(in *input) int {
+		return slices.Index([]bool{in.In == rest.InBody, in.In == rest.InPath, rest.IsName(in.Name), true}, true)
+	}
+	slices.SortStableFunc(c.inputs, func(a, b *input) int { return rank(a) - rank(b) })
+	names, taken := map[*input]string{}, map[string]bool{}
+	for _, in := range c.inputs {
+		name := cmp.Or(sanitize(in.Name, notInArgumentName), in.In)
+		if taken[name] {
+			name += "_" + in.In
+			in.description = fmt.Sprintf("The %s parameter %s. %s", in.In, in.Name, in.description)
+		}
+		for taken[name] || len(name) > rest.MaxName {
+			name = withHash(name, name+in.Name)
+		}
+		names[in], taken[name] = name, true
+	}
+	return names
+}
+
+// setConstant applies Options.Set. The value is text, unless the input needs JSON.
+func (c *conversion) setConstant(in *input, name string) {
+	for _, key := range []string{in.Name, name} {
+		value, ok := c.Set[key]
+		if !ok {
+			continue
+		}
+		delete(c.unused, key)
+		in.Value = strictjson.AppendQuote(nil, value)
+		merged, _ := c.document.merge(in.schema) // already checked
+		if !merged.isScalar() && json.Valid([]byte(value)) {
+			in.Value = strictjson.Sorted([]byte(value))
+		}
+	}
+}
+
+// fitSchemas writes the schemas in as much detail as fits. It first shortens descriptions, and then
+// removes levels.
+func (c *conversion) fitSchemas() error {
+	err := c.writeSchemas(maxLevels, false, maxSchemaBytes)
+	if !errors.Is(err, errSchemaSize) {
+		return err
+	}
+	levels := maxLevels + 1
+	for errors.Is(err, errSchemaSize) && levels > 0 {
+		limit := maxSchemaBytes
+		if levels--; levels <= 1 {
+			limit = maxFlatBytes
+		}
+		err = c.writeSchemas(levels, true, limit)
+	}
+	if levels == maxLevels {
+		c.warn("its schema exceeds %d KiB, so it is simplified: descriptions are shortened and long enums are omitted", maxSchemaBytes>>10)
+	} else {
+		c.warn("its schema exceeds %d KiB, so it is simplified: values below level %d have only a type", maxSchemaBytes>>10, levels)
+	}
+	return err
+}
+
+func (c *conversion) writeSchemas(levels int, brief bool, limit int) error {
+	w := schemaWriter{document: c.document, brief: brief, budget: limit, active: map[node]bool{}}
+	for _, in := range c.inputs {
+		if in.Value != nil {
+			continue
+		}
+		s := w.input(in, levels)
+		if w.err != nil {
+			return w.err
+		}
+		var err error
+		if in.Schema, err = strictjson.Marshal(s); err != nil {
+			return err
+		}
+		if limit -= len(in.Schema); limit < 0 {
+			return errSchemaSize
+		}
+	}
+	return nil
+}

@@ -1,0 +1,110 @@
+package openapi
+
+import (
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/notation"
+)
+
+// MaxUnselected is the number of operations above which a description needs a selection.
+const MaxUnselected = 40
+
+// A Selection chooses the operations that match each of its lists. An empty list matches all.
+type Selection struct {
+	Tags, Methods []string
+	Only, Except  []string // names or operation IDs, with wildcards
+	All           bool     // allows an empty selection above MaxUnselected
+}
+
+// IsZero reports whether nothing was selected explicitly.
+func (s *Selection) IsZero() bool {
+	return !s.All && len(s.Tags)+len(s.Methods)+len(s.Only)+len(s.Except) == 0
+}
+
+func (e *endpoint) hasTag(tag string) bool {
+	return slices.ContainsFunc(e.tags(), func(own string) bool { return strings.EqualFold(own, tag) })
+}
+
+func (e *endpoint) hasMethod(method string) bool { return strings.EqualFold(e.method, method) }
+
+func (e *endpoint) hasName(name string) bool { return name == e.name || name != "" && name == e.id() }
+
+func (e *endpoint) matches(pattern string) bool {
+	byName, _ := path.Match(pattern, e.name) // an invalid pattern matches nothing, which is an error
+	byID, _ := path.Match(pattern, e.id())
+	return byName || byID && pattern != "" || e.hasName(pattern)
+}
+
+func (d *Document) selected(s *Selection) ([]*endpoint, error) {
+	if s.IsZero() && len(d.endpoints) > MaxUnselected {
+		return nil, fault.New(fault.Invalid, "the description has %d operations, and each tool uses model context; above %d, a selection is required", len(d.endpoints), MaxUnselected).
+			WithHint("add --tag, --method, --only or --except, or --all; %s", d.describeTags())
+	}
+	selected := slices.Clone(d.endpoints)
+	for _, selector := range []struct {
+		flag    string
+		values  []string
+		matches func(*endpoint, string) bool
+	}{
+		{"tag", s.Tags, (*endpoint).hasTag},
+		{"method", s.Methods, (*endpoint).hasMethod},
+		{"only", s.Only, (*endpoint).matches},
+		{"except", s.Except, (*endpoint).matches},
+	} {
+		for _, value := range selector.values {
+			if !slices.ContainsFunc(d.endpoints, func(e *endpoint) bool { return selector.matches(e, value) }) {
+				return nil, d.unmatched(selector.flag, value)
+			}
+		}
+		selected = slices.DeleteFunc(selected, func(e *endpoint) bool {
+			matched := slices.ContainsFunc(selector.values, func(value string) bool { return selector.matches(e, value) })
+			return e.err == nil && len(selector.values) > 0 && matched == (selector.flag == "except")
+		})
+	}
+	if len(selected) == 0 {
+		return nil, fault.New(fault.Invalid, "no operation matches all parts of the selection").WithHint("remove one of --tag, --method, --only and --except")
+	}
+	return selected, nil
+}
+
+func (d *Document) unmatched(flag, value string) error {
+	err := fault.New(fault.Invalid, "--%s %q matches no operation", flag, value)
+	if flag == "tag" {
+		return err.WithHint("%s", d.describeTags())
+	}
+	var names []string
+	for _, e := range d.endpoints {
+		names = append(names, e.name)
+	}
+	if nearest := notation.Nearest(value, names); nearest != "" {
+		return err.WithHint("did you mean %s?", nearest)
+	}
+	return err.WithHint("the first operation is %s (%s)", names[0], label(d.endpoints[0].request()))
+}
+
+// describeTags lists the tags with the number of their operations.
+func (d *Document) describeTags() string {
+	const maxListed = 100
+	counts := map[string]int{}
+	for _, e := range d.endpoints {
+		for _, tag := range e.tags() {
+			counts[tag]++
+		}
+	}
+	if len(counts) == 0 {
+		return "the description has no tags"
+	}
+	var list []string
+	for _, tag := range slices.Sorted(maps.Keys(counts)) {
+		list = append(list, fmt.Sprintf("%s (%d)", tag, counts[tag]))
+	}
+	if len(list) > maxListed {
+		list = append(list[:maxListed], fmt.Sprintf("and %d more", len(list)-maxListed))
+	}
+	return "the tags are " + strings.Join(list, ", ")
+}

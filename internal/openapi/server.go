@@ -1,0 +1,96 @@
+package openapi
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+)
+
+func (d *Document) findServers() {
+	if d.swagger {
+		d.servers = []string{swaggerServer(d.root)}
+		return
+	}
+	d.servers = serversOf(d.root)
+	inherits := func(e *endpoint) bool { return e.servers() == nil }
+	switch {
+	case d.servers != nil:
+	case slices.ContainsFunc(d.endpoints, inherits):
+		d.servers = []string{"/"}
+	default:
+		d.servers = d.endpoints[0].servers()
+	}
+}
+
+// serversOf returns the URLs of an object's servers, with the defaults of their variables.
+func serversOf(owner node) (addresses []string) {
+	for server := range owner.get("servers").elements() {
+		var defaults []string
+		for name, variable := range server.get("variables").members() {
+			if variable.has("default") {
+				defaults = append(defaults, "{"+name+"}", label(variable.get("default").text()))
+			}
+		}
+		address := strings.NewReplacer(defaults...).Replace(prose(server.get("url").text(), maxDescription))
+		addresses = append(addresses, cmp.Or(strings.TrimSuffix(address, "/"), "/"))
+	}
+	return addresses
+}
+
+func (e *endpoint) servers() []string {
+	if own := serversOf(e.node); own != nil {
+		return own
+	}
+	return serversOf(e.item)
+}
+
+// checkServer rejects an endpoint that the upstream's base URL does not serve.
+func (d *Document) checkServer(e *endpoint, baseURL string) error {
+	isBase := func(address string) bool {
+		return address == strings.TrimSuffix(baseURL, "/") || address == d.preferredServer()
+	}
+	if own := e.servers(); own != nil && !slices.ContainsFunc(own, isBase) {
+		return fmt.Errorf("it uses another server, %s", label(own[0]))
+	}
+	return nil
+}
+
+// preferredServer returns the first server with HTTPS, or else the first usable server.
+func (d *Document) preferredServer() string {
+	for _, prefix := range []string{"https:", "http:"} {
+		for _, address := range d.servers {
+			if strings.HasPrefix(absolute(d.root.file.location, address), prefix) {
+				return address
+			}
+		}
+	}
+	return d.servers[0]
+}
+
+// absolute resolves an address against base. It returns "" unless the result is an HTTP URL.
+func absolute(base *url.URL, address string) string {
+	if base.Host == "" {
+		base = &url.URL{Scheme: "https"}
+	}
+	u, err := base.Parse(address)
+	if err != nil || address == "" || strings.ContainsAny(address, "{}") || u.Hostname() == "" || u.Scheme != "https" && u.Scheme != "http" {
+		return ""
+	}
+	u.User, u.Fragment = nil, ""
+	if !strings.Contains(address, "?") { // the description's URL can contain a key
+		u.RawQuery = ""
+	}
+	return u.String()
+}
+
+// basePathWarning reports a base URL that lacks the path of the description's server.
+func (d *Document) basePathWarning(baseURL string) []string {
+	given, givenErr := url.Parse(baseURL)
+	declared, err := url.Parse(d.preferredServer())
+	if cmp.Or(givenErr, err) != nil || baseURL == "" || strings.Trim(given.Path, "/") != "" || strings.Trim(declared.Path, "/.") == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("the base URL has no path, but the description's server has the path %s", label(declared.Path))}
+}
