@@ -109,7 +109,7 @@ func serving(root *upstream, c *Caller) (*upstream, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.account = id.account; root.stdio() || id == (identity{}) {
+	if c.account = id.account; root.processes || id == (identity{}) {
 		return root, nil
 	}
 	up, err := root.derived(id)
@@ -264,7 +264,7 @@ func (u *Upstreams) Scope(alias string, c Caller) (Scope, error) {
 	switch {
 	case err != nil:
 		return Scope{}, err
-	case up.stdio() && c.account != nil:
+	case up.processes && c.account != nil:
 		return Scope{Key: scopeOf(identity{c.Principal, c.account}), Personal: true}, nil
 	case up.rec.IdentifiesCallers():
 		return Scope{Key: up.scope + senderKey(up.senderOf(&c)), Personal: true}, nil

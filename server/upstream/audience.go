@@ -61,7 +61,7 @@ func (up *upstream) sessionAudience(c *Caller) (Audience, Caller) {
 	alone := Audience{key: sessionKey{mode: modePerSession, session: c.Session}}
 	as := Caller{Principal: c.Principal, Capabilities: c.Capabilities, Modern: true, account: c.account}
 	e := up.era.Load()
-	if spoken := e.forCaller(c); !up.stdio() && spoken != nil && spoken.modern {
+	if spoken := e.forCaller(c); !up.processes && spoken != nil && spoken.modern {
 		// The upstream sees the same credential for all callers, but a session mode in its record
 		// still separates them.
 		var of record.Principal

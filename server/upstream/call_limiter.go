@@ -75,20 +75,8 @@ type poolLimits struct {
 }
 
 // newLimiter returns the limiter for the transport and the pool of rec.
-func (u *Upstreams) newLimiter(rec *record.Upstream) (g *callLimiter) {
-	switch {
-	case rec.Transport == record.TransportStdio: // the pool size limits processes, which calls share
-		g = newCallLimiter(record.Pool{Timeout: rec.Pool.Timeout})
-		g.hint = "try again: the upstream's processes are slow or unresponsive"
-	case !record.Piped(rec.Transport):
-		g = newHTTPCallLimiter(rec.Pool, u.extra)
-	case rec.Pool.Size != 0:
-		g = newCallLimiter(rec.Pool)
-	default:
-		g = newCallLimiter(record.Pool{Size: DefaultPipedCalls, Timeout: rec.Pool.Timeout})
-		g.hint = "try again: the server is slow or unresponsive"
-	}
-	return g
+func (u *Upstreams) newLimiter(rec *record.Upstream) *callLimiter {
+	return traitsOf(rec).transport.newLimiter(u, rec.Pool)
 }
 
 // newCallLimiter returns a limiter for calls that share a process or a connection.

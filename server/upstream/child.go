@@ -45,8 +45,6 @@ type Children struct {
 	HoldConnections func() bool
 }
 
-func (up *upstream) stdio() bool { return up.rec.Transport == record.TransportStdio }
-
 // errNotHeld returns the error for a claim that this node does not hold. The error means that
 // nothing was executed.
 func errNotHeld(name string) *fault.Error {

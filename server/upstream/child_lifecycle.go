@@ -98,7 +98,7 @@ func (cs *childManager) reconcileClaim(ctx context.Context, claim record.Claim) 
 	case err != nil && fault.Of(err) != fault.NotFound && fault.Of(err) != fault.Unavailable:
 	case err != nil:
 		cs.stopAndRelease(ctx, claim.Name)
-	case !up.stdio() || !up.wantsSlot(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
+	case !up.processes || !up.wantsSlot(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
 		cs.releaseWhenDrained(ctx, claim)
 	case record.SharedSlot(slot):
 		cs.startSupervisor(ctx, up, claim)
@@ -210,7 +210,7 @@ func (cs *childManager) superviseOnce(ctx context.Context, alias, slot string, c
 		return false
 	}
 	up, err := cs.ups.find(alias)
-	if err != nil || !up.stdio() || !up.wantsSlot(slot) {
+	if err != nil || !up.processes || !up.wantsSlot(slot) {
 		return false // reconcileLoop releases the claim
 	}
 	k, ok := sharedKey(slot)

@@ -79,7 +79,7 @@ func sharesChildren(rec *record.Upstream) bool {
 
 // claimName returns the name of the claim on the process for k, or on the upstream's connections.
 func (up *upstream) claimName(k sessionKey) string {
-	if !up.stdio() {
+	if !up.processes {
 		return up.connectionsClaim
 	}
 	return record.ChildClaim(up.rec.Alias, k.childSlot())

@@ -11,7 +11,7 @@ import (
 
 // wantsStandby reports whether the current upstream record calls for a standby for the slot.
 func (up *upstream) wantsStandby(slot string) bool {
-	return up.stdio() && up.settings().Recovery == record.RecoverTakeover && up.wantsSlot(slot)
+	return up.processes && up.settings().Recovery == record.RecoverTakeover && up.wantsSlot(slot)
 }
 
 // hasCommand reports whether this node's configuration defines the upstream's command.

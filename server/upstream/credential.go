@@ -110,7 +110,7 @@ func (up *upstream) invalidateCredential(cred *credential) bool {
 // It retries if the credential is rejected and another is available. It is for messages that follow a
 // request, whose credential may have expired in the meantime.
 func (up *upstream) withCurrentCredential(ctx context.Context, c *Caller, header http.Header, send func(http.Header) error) error {
-	if !up.overHTTP() {
+	if !up.overHTTP {
 		return send(header)
 	}
 	for try := 1; ; try++ {

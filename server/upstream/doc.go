@@ -15,6 +15,11 @@
 // All client calls arrive through server/door. Responses to server-to-client requests and
 // cancellations do not, nor do the requests that this node sends to open, probe and end sessions.
 //
+// # Transports
+//
+// transport.go has the interface that each transport implements, and the table of traits that the shared
+// code reads. No other file tests the transport of a record.
+//
 // # Held connections
 //
 // With Streamable HTTP, each request is a separate exchange that any node can send. With every

@@ -115,7 +115,7 @@ func (up *upstream) eraChanged(ctx context.Context, old *era) bool {
 // server/discover proves nothing and the upstream may still accept initialize. If known is not
 // nil, probe only refreshes the result of server/discover where it can.
 func (up *upstream) probe(ctx context.Context, known *era) (*era, error) {
-	e, err := up.probeOnce(ctx, known)
+	e, err := up.transport.detectEra(ctx, up, known)
 	switch {
 	case err != nil:
 		up.metrics.countProbe("failed")
@@ -129,10 +129,7 @@ func (up *upstream) probe(ctx context.Context, known *era) (*era, error) {
 	return e, err
 }
 
-func (up *upstream) probeOnce(ctx context.Context, known *era) (*era, error) {
-	if up.rec.Transport == transportSSE {
-		return &era{connectionBased: true, detectedAt: time.Now()}, nil
-	}
+func (mcpTransport) detectEra(ctx context.Context, up *upstream, known *era) (*era, error) {
 	e, err := up.negotiate(func(version mcp.Version) ([]byte, error) {
 		return up.discoverAt(ctx, up.sites.active(), version)
 	})

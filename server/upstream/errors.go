@@ -54,7 +54,7 @@ func (up *upstream) toFault(err error) error {
 		return f(fault.Timeout, "upstream %q did not respond in time", alias)
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return f(fault.Timeout, "the call to upstream %q was canceled", alias)
-	case errors.Is(err, demux.ErrStreamEnded) && up.stdio():
+	case errors.Is(err, demux.ErrStreamEnded) && up.processes:
 		return f(fault.OutcomeUnknown, "the process of upstream %q ended before it responded", alias).
 			WithHint("the call may have been executed; see mcpraft upstreams logs %s", alias)
 	case protocolViolation(err) != nil:

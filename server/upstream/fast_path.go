@@ -26,13 +26,8 @@ var canceledContext = func() context.Context {
 	return ctx
 }()
 
-// tryFast sends m on an open connection and returns the result if it arrives within fastWait.
-// Otherwise callLocal continues with sent, which is nil if nothing was sent.
-func (up *upstream) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (result *mcp.Message, sent *call) {
-	if ctx.Err() != nil {
-		return nil, nil
-	}
-	p := up.openPath(c)
+// tryFast implements transport.tryFast over p, which is nil if no path is open.
+func (p *path) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (result *mcp.Message, sent *call) {
 	if p == nil {
 		return nil, nil
 	}
@@ -43,22 +38,21 @@ func (up *upstream) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (res
 	if result = sent.fastResult(); result == nil {
 		return nil, sent
 	}
-	sent.endSpan(result, nil)
-	p.release(ctx)
-	up.limiter.release()
-	up.metrics.observeDuration(sent.sentAt)
-	up.metrics.countOutcome(nil)
+	sent.finishFast(ctx, result)
 	return p.applyResult(c, m, result).WithID(m.ID()), nil
 }
 
-// openPath returns the path that acquirePath would return without waiting, or nil if there is none.
-func (up *upstream) openPath(c *Caller) *path {
-	if up.piped() {
-		return up.openPipePath(c)
-	}
-	if up.stdio() {
-		return nil
-	}
+// finishFast records a call whose result has arrived on the fast path, and releases its slot.
+func (c *call) finishFast(ctx context.Context, result *mcp.Message) {
+	c.endSpan(result, nil)
+	c.path.release(ctx)
+	c.up.limiter.release()
+	c.up.metrics.observeDuration(c.sentAt)
+	c.up.metrics.countOutcome(nil)
+}
+
+// openHTTPPath returns the path that acquirePath would return without waiting, or nil if there is none.
+func (up *upstream) openHTTPPath(c *Caller) *path {
 	e := up.era.Load().forCaller(c)
 	k, _ := up.keyFor(c)
 	if !k.exclusive() || e != nil && e.modern {
@@ -73,7 +67,7 @@ func (up *upstream) openPath(c *Caller) *path {
 	return &path{up: up, era: e, session: s, state: st, reopener: c}
 }
 
-// openPipePath is openPath for a TCP or WebSocket upstream.
+// openPipePath is openHTTPPath for a TCP or WebSocket upstream.
 func (up *upstream) openPipePath(c *Caller) *path {
 	k, ok := up.keyFor(c)
 	if !ok || up.heldElsewhere() {
@@ -92,7 +86,7 @@ func (up *upstream) openPipePath(c *Caller) *path {
 // shared connection. It returns nil if m was not sent. It never waits, because ctx has already
 // ended.
 func (p *path) sendFast(ctx context.Context, c *Caller, m *mcp.Message) *call {
-	client, _ := p.site().transport.(*httpclient.Client)
+	client, _ := p.site().client.(*httpclient.Client)
 	if client == nil && p.channel() == nil || p.localResponse(c, m) != nil || !p.up.limiter.tryAcquire() {
 		return nil
 	}

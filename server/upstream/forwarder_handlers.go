@@ -26,7 +26,7 @@ func (r *forwarder) resolveFor(q *peerproto.Operation, c *Caller) (*upstream, *C
 		return nil, nil, sessionKey{}, err
 	}
 	k, _ := up.keyFor(c)
-	if up.stdio() && up.settings().Revision < q.Revision { // this node's replica is behind, so the process may be outdated
+	if up.processes && up.settings().Revision < q.Revision { // this node's replica is behind, so the process may be outdated
 		return nil, nil, sessionKey{}, errNotHeld(up.claimName(k))
 	}
 	return up, c, k, up.checkHeld(k)

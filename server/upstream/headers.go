@@ -36,7 +36,7 @@ func (up *upstream) headers(ctx context.Context, st *sessionState) (*headerSet, 
 
 // headersFor is like headers, for a request of c.
 func (up *upstream) headersFor(ctx context.Context, st *sessionState, c *Caller) (*headerSet, error) {
-	if !up.overHTTP() {
+	if !up.overHTTP {
 		return noHeaders, nil
 	}
 	cred, err := up.credentialFor(ctx, c)

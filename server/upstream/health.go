@@ -76,7 +76,7 @@ func (u *Upstreams) health(alias string) []Health {
 }
 
 func (up *upstream) health() []Health {
-	if up.stdio() {
+	if up.processes {
 		return up.ups.children.health(up.rec.Alias)
 	}
 	list := make([]Health, 0, len(up.sites.all))

@@ -17,16 +17,10 @@ import (
 // the old holder finishes its running calls and closes its connections, and the new holder opens
 // new sessions.
 
-// piped reports whether the upstream is reached over TCP or WebSocket.
-func (up *upstream) piped() bool { return record.Piped(up.rec.Transport) }
-
-// overHTTP reports whether each message to the upstream is an HTTP request.
-func (up *upstream) overHTTP() bool { return !up.stdio() && !up.piped() }
-
 // connectionBased reports whether each upstream session is a network connection.
 func (up *upstream) connectionBased() bool {
-	if up.rec.Transport != record.TransportHTTP {
-		return !up.stdio()
+	if !up.detectsSSE {
+		return up.connections
 	}
 	if e := up.era.Load(); e != nil {
 		return e.connectionBased
@@ -38,13 +32,13 @@ func (up *upstream) connectionBased() bool {
 // stdio upstreams, and to dialed upstreams once all nodes support holders.
 func (up *upstream) needsHolder() bool {
 	hold := up.ups.config.Children.HoldConnections
-	return up.stdio() || up.connectionBased() && hold != nil && hold()
+	return up.processes || up.connectionBased() && hold != nil && hold()
 }
 
 // heldElsewhere reports whether the upstream's connections need a holder and this node is not the
 // holder.
 func (up *upstream) heldElsewhere() bool {
-	return !up.stdio() && up.needsHolder() && up.checkHeld(sessionKey{}) != nil
+	return !up.processes && up.needsHolder() && up.checkHeld(sessionKey{}) != nil
 }
 
 // holdsConnections reports whether the local replica assigns the claim on the connections to this
@@ -87,7 +81,7 @@ func (cs *childManager) disconnectLost() {
 func (cs *childManager) reconcileConnections(ctx context.Context, alias string, claim record.Claim) {
 	up, err := cs.ups.find(alias)
 	gone := fault.Of(err) == fault.NotFound || fault.Of(err) == fault.Unavailable
-	if gone || err == nil && !up.connectionBased() && (up.stdio() || time.Since(claim.Acquired.Time()) > unusedClaimTimeout) {
+	if gone || err == nil && !up.connectionBased() && (up.processes || time.Since(claim.Acquired.Time()) > unusedClaimTimeout) {
 		cs.release(ctx, claim)
 	}
 }

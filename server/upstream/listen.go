@@ -78,7 +78,7 @@ func (l *listener) run(ctx context.Context) error {
 		started := time.Now()
 		l.publishState(false, false)
 		l.watch.URIs = l.watchedURIs()
-		err = l.listen(attemptCtx, up)
+		err = up.transport.listen(attemptCtx, up, l)
 		l.publishState(false, errors.Is(err, errNoStream))
 		if errors.Is(err, errNoStream) {
 			l.rejectedURIs = l.watch.URIs

@@ -33,7 +33,7 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 	}
 	opened := Opened{Initialize: st.initializeResult, Discover: st.discover, Version: st.version, Modern: st.version.Modern()}
 	e := up.era.Load()
-	opened.Dual = !opened.Modern && !up.stdio() && e != nil && e.modern
+	opened.Dual = !opened.Modern && !up.processes && e != nil && e.modern
 	if p.session.key.belongsTo(c) {
 		opened.Session, opened.Site, opened.Cookies, opened.Login = st.id, st.site.index, st.cookies(), up.login()
 	}

@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
@@ -83,7 +82,7 @@ func (s *site) openPipe(ctx context.Context, shared bool) (*channel, error) {
 // pipeCredential returns the upstream's credential, or an error if the transport cannot carry it.
 func (up *upstream) pipeCredential(ctx context.Context) (*credential, error) {
 	cred, err := up.credential(ctx)
-	if err != nil || cred == nil || up.rec.Transport != record.TransportTCP {
+	if err != nil || cred == nil || !up.bearerOnly {
 		return cred, err
 	}
 	if !strings.EqualFold(cred.header, "Authorization") || !strings.HasPrefix(cred.value, "Bearer ") {
@@ -95,10 +94,6 @@ func (up *upstream) pipeCredential(ctx context.Context) (*credential, error) {
 
 func (l *pipeLink) dial(ctx context.Context, cred *credential) (*pipe.Pipe, error) {
 	up := l.ch.up
-	var transport pipe.Transport = pipe.TCP{}
-	if up.rec.Transport == record.TransportWebSocket {
-		transport = pipe.WebSocket{}
-	}
 	ctx, cancel := context.WithTimeout(ctx, httpclient.DialTimeout+httpclient.HandshakeTimeout)
 	defer cancel()
 	header := up.identityHeaders(cred)
@@ -106,7 +101,7 @@ func (l *pipeLink) dial(ctx context.Context, cred *credential) (*pipe.Pipe, erro
 		header.Set("Host", up.rec.HostHeader)
 	}
 	var connected atomic.Bool
-	p, err := transport.Open(ctx, pipe.Options{
+	p, err := up.pipe.Open(ctx, pipe.Options{
 		Endpoint: l.ch.site.url.String(), TLS: l.ch.site.tlsConfig(), Header: header, Deliver: l.deliver,
 		Limits: pipe.Limits{MaxMessage: MaxMessage, ReadTimeout: stallTimeout, WriteTimeout: stallTimeout, Hold: l.chargeBudget},
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {

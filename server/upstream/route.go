@@ -51,7 +51,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, local func(up *u
 			lastNode = claim.Node
 			done, err = forward(up, claim)
 		}
-		if err != nil && ctx.Err() != nil && up.stdio() {
+		if err != nil && ctx.Err() != nil && up.processes {
 			err = cmp.Or(up.startTimeoutError(ctx, claim), err)
 		}
 		if !notExecuted(err) {
@@ -77,7 +77,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, local func(up *u
 }
 
 func (up *upstream) forwardEvent() string {
-	if up.stdio() {
+	if up.processes {
 		return "goes to the node that runs the program"
 	}
 	return "goes to the node that holds the connection"
@@ -117,7 +117,7 @@ func (up *upstream) routingError(ctx context.Context, err, last error) error {
 	if notExecuted(err) || fault.Of(err) == fault.Timeout {
 		f := fault.New(fault.Unavailable, "the process of upstream %q did not restart on any node within %v", up.rec.Alias, up.failoverTimeout()).
 			WithHint("to see its last output, run: mcpraft upstreams logs %s; to make calls wait longer, set --failover-timeout", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
-		if !up.stdio() {
+		if !up.processes {
 			f.Message = fmt.Sprintf("no node that holds the connections to upstream %q could be reached within %v", up.rec.Alias, up.failoverTimeout())
 			f.Hint = "to see which nodes are unavailable, run: mcpraft status"
 		}
@@ -130,7 +130,7 @@ func (up *upstream) routingError(ctx context.Context, err, last error) error {
 // checkHeld returns an error if this node does not hold the claim for k.
 func (up *upstream) checkHeld(k sessionKey) error {
 	name, ok := up.claimName(k), false
-	if up.stdio() {
+	if up.processes {
 		_, ok = up.ups.config.Children.Claims.Held(name)
 	} else {
 		ok = up.holdsConnections()
@@ -152,7 +152,7 @@ func (up *upstream) openHeld(ctx context.Context, k sessionKey, c *Caller) (Open
 	if err := up.checkHeld(k); err != nil {
 		return Opened{}, err
 	}
-	if up.stdio() {
+	if up.processes {
 		if err := up.awaitChild(ctx, k, c, mcp.Request("", mcp.Initialize, nil), nil); err != nil {
 			return Opened{}, up.recordOutcome(err)
 		}
@@ -171,7 +171,7 @@ func (up *upstream) callHeld(ctx context.Context, k sessionKey, c *Caller, m *mc
 	if err := up.checkHeld(k); err != nil {
 		return nil, err
 	}
-	if up.stdio() {
+	if up.processes {
 		return up.callChild(ctx, k, c, m, sink)
 	}
 	return up.callLocal(ctx, c, m, sink, nil)
@@ -201,7 +201,7 @@ func (s noRequestsSink) Ask(_ context.Context, m *mcp.Message) (*mcp.Message, er
 }
 
 func (up *upstream) notifyRouted(ctx context.Context, c *Caller, m *mcp.Message) error {
-	if up.stdio() && up.childKey(c).mode == modeShared {
+	if up.processes && up.childKey(c).mode == modeShared {
 		return nil // it would affect the other callers
 	}
 	_, err := route(ctx, up, c, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, up.notifyHeld(ctx, k, c, m) },
@@ -236,7 +236,7 @@ func (up *upstream) endRouted(ctx context.Context, c *Caller) {
 
 // endHeld closes the connection for k, or stops its process and releases the claim.
 func (up *upstream) endHeld(ctx context.Context, k sessionKey, c *Caller) {
-	if !up.stdio() {
+	if !up.processes {
 		up.endSession(ctx, c)
 		return
 	}

@@ -17,7 +17,7 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 	if err != nil {
 		return nil
 	}
-	if up.stdio() {
+	if up.processes {
 		command, _ := u.config.Children.Command(up.rec.Command)
 		_ = up.addPersonalKey(ctx, &command, &c)
 		return command.Secrets()

@@ -16,8 +16,6 @@ const (
 	modePerPrincipal = record.ModePerPrincipal
 	modePerSession   = record.ModePerSession
 	modePerCall      = record.ModePerCall
-
-	transportSSE = record.TransportSSE
 )
 
 // A sessionKey identifies the callers that share an upstream session. Capabilities declared in
@@ -38,7 +36,7 @@ type sessionKey struct {
 // two chats must not share a browser. A modern caller has no session, so it is keyed by its
 // principal.
 func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
-	if up.stdio() {
+	if up.processes {
 		return up.childKey(c), true
 	}
 	mode := up.rec.SessionMode
@@ -81,7 +79,7 @@ const localSessionsPeriod = 10 * time.Second
 func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) (*Caller, sessionKey, error) {
 	fromGateway := c.Session == "" && !c.Modern // the gateway's own request
 	switch {
-	case up.stdio(), k.exclusive(), k.slot != 0, fromGateway:
+	case up.processes, k.exclusive(), k.slot != 0, fromGateway:
 		return c, k, nil
 	case up.noSessions.Load(), up.connectionBased(), time.Now().Unix() < up.localSessionsUntil.Load():
 		return c, k, nil

@@ -125,7 +125,7 @@ func (p *path) renewIfLost(ctx context.Context, once bool, r *rejection) (renewe
 	explicit := r.uninitialized() || rejected && r.isUnknownSession() && r.code() != mcp.CodeInvalidParams
 	d := &p.up.sessionChecks
 	switch {
-	case p.state == nil || p.session == nil || p.singleCall || !p.up.overHTTP() || p.state.id == "" && p.state.channel == nil:
+	case p.state == nil || p.session == nil || p.singleCall || !p.up.overHTTP || p.state.id == "" && p.state.channel == nil:
 		return false, false // there is no session to lose
 	case !r.mayConcernSession() || withinCheckPause(&d.lastFailedRenewal) || !explicit && withinCheckPause(&d.lastAlive):
 		return false, false

@@ -35,7 +35,7 @@ func fixedFields(rec record.Upstream) record.Upstream {
 	rec.WithholdIncompatible = false
 	rec.Metadata, rec.Pin, rec.Cache = nil, "", nil
 	rec.RequestTimeout, rec.FailoverTimeout, rec.Pool = 0, 0, record.Pool{}
-	if rec.Transport == record.TransportStdio {
+	if traitsOf(&rec).processes {
 		rec.HealthCheck, rec.Recovery = record.HealthCheck{}, ""
 	}
 	return rec
@@ -50,7 +50,7 @@ func canUpdate(old, rec *record.Upstream) bool {
 // commandChanged reports whether a process may run an outdated definition of its command. The
 // definition is not part of the record, so a client that changes it then writes the record again.
 func (up *upstream) commandChanged() bool {
-	if !up.stdio() {
+	if !up.processes {
 		return false
 	}
 	now, _ := up.ups.config.Children.Command(up.rec.Command)
@@ -81,12 +81,12 @@ func (up *upstream) update(old *settings, rec *record.Upstream) bool {
 func (up *upstream) resizePool(old, rec *record.Upstream) {
 	wanted := up.ups.newLimiter(rec)
 	for _, s := range up.sites.all {
-		if c, ok := s.transport.(*httpclient.Client); ok {
+		if c, ok := s.client.(*httpclient.Client); ok {
 			c.SetPool(wanted.httpPool())
 		}
 	}
 	up.limiter.resize(wanted.limits())
-	if up.stdio() && sharesChildren(rec) && maxChildrenOf(old) != maxChildrenOf(rec) {
+	if up.processes && sharesChildren(rec) && maxChildrenOf(old) != maxChildrenOf(rec) {
 		up.reconnectListeners() // the size determines which process serves a caller
 	}
 }

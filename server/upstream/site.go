@@ -34,12 +34,12 @@ type site struct {
 
 // siteState is the part of a site that all sessions and users share.
 type siteState struct {
-	index     uint8     // index among the record's URLs
-	url       *url.URL  // nil for stdio
-	transport transport // nil unless the transport is HTTP
-	health    health.Tracker
-	pipes     atomic.Int64 // open TCP or WebSocket connections
-	origin    string       // identifies the server that cookies belong to
+	index  uint8      // index among the record's URLs
+	url    *url.URL   // nil for stdio
+	client httpSender // nil unless the transport is HTTP
+	health health.Tracker
+	pipes  atomic.Int64 // open TCP or WebSocket connections
+	origin string       // identifies the server that cookies belong to
 
 	certificateRequested atomic.Bool // the server has asked for a client certificate
 	responded            atomic.Bool // the server has accepted a connection and responded
@@ -81,8 +81,8 @@ func newSites(up *upstream) (*sites, error) {
 		at := &site{siteState: &siteState{index: uint8(i), url: target}, up: up}
 		at.health.SetThreshold(up.settings().checks.threshold)
 		at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
-		if up.overHTTP() {
-			if at.transport, err = at.newClient(); err != nil {
+		if up.overHTTP {
+			if at.client, err = at.newClient(); err != nil {
 				return nil, fault.New(fault.Invalid, "upstream %q cannot be reached: the proxy in the environment is not a valid URL: %w", up.rec.Alias, err).
 					WithHint("correct HTTPS_PROXY and HTTP_PROXY in the environment of the node")
 			}

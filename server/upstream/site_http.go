@@ -16,8 +16,8 @@ const (
 	maxLocationLength = 2048
 )
 
-// A transport sends HTTP requests. Tests replace the HTTP client with their own implementation.
-type transport interface {
+// An httpSender sends HTTP requests. Tests replace the HTTP client with their own implementation.
+type httpSender interface {
 	Send(ctx context.Context, r *httpclient.Request) (httpclient.Response, error)
 }
 
@@ -66,7 +66,7 @@ func (s *site) send(ctx context.Context, r *httpclient.Request) (*response, erro
 
 // roundTrip sends r without following redirects, and returns the decompressed response.
 func (s *site) roundTrip(ctx context.Context, r *httpclient.Request) (*response, error) {
-	res, err := s.transport.Send(ctx, r)
+	res, err := s.client.Send(ctx, r)
 	if err == nil {
 		s.markResponded()
 		res.Decompress(sanitize)

@@ -15,7 +15,7 @@ import (
 
 // startProbes starts the upstream's background probes once it is in use.
 func (up *upstream) startProbes() {
-	if up.stdio() || !up.settings().checks.probes {
+	if up.processes || !up.settings().checks.probes {
 		return // initializeChild starts the probes of a process
 	}
 	for _, s := range up.sites.all {
@@ -41,11 +41,16 @@ func (s *site) probeLoop() {
 	}
 }
 
-// probe sends a cheap request; recordOutcome, recordRejection and recordProbe record the outcome.
-// Any response from an MCP server counts as healthy, because many servers do not implement ping.
+// probe checks the health of the site once.
 func (s *site) probe(ctx context.Context) {
 	ctx, cancel := context.WithTimeoutCause(ctx, s.up.settings().checks.timeout, errTimeout)
 	defer cancel()
+	s.up.transport.checkHealth(ctx, s)
+}
+
+// checkHealth leaves the outcome to recordOutcome, recordRejection and recordProbe. Any response from
+// an MCP server counts as healthy, because many servers do not implement ping.
+func (mcpTransport) checkHealth(ctx context.Context, s *site) {
 	e := s.up.era.Load()
 	if e == nil || e.modern {
 		_, err := s.up.discoverAt(ctx, s, mcp.ModernVersions()[0])

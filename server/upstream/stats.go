@@ -105,18 +105,18 @@ func (up *upstream) stats() Stats {
 	case e == nil:
 	case e.modern:
 		s.Era = "modern"
-	case e.connectionBased && up.overHTTP():
+	case e.connectionBased && up.overHTTP:
 		s.Era = "legacy sse"
 	default:
 		s.Era = "legacy"
 	}
 	for _, at := range up.sites.all {
 		s.Connections += int(at.pipes.Load())
-		if c, ok := at.transport.(*httpclient.Client); ok {
+		if c, ok := at.client.(*httpclient.Client); ok {
 			s.Connections += c.OpenConns()
 		}
 	}
-	if up.stdio() {
+	if up.processes {
 		s.Size, s.MaxOverflow = childPool(&up.settings().Upstream)
 		s.KeepAlive = 0
 		if !sharesChildren(&up.rec) {

@@ -52,7 +52,7 @@ func (up *upstream) rejectUnattributed(_ context.Context, m *mcp.Message) (*mcp.
 // noClientError returns the error for a server-to-client request that no client can receive.
 func (up *upstream) noClientError(m *mcp.Message) *mcp.Error {
 	text := "no client is available to respond to " + m.Method()
-	if up.stdio() && up.childKey(new(Caller)).mode == modeShared {
+	if up.processes && up.childKey(new(Caller)).mode == modeShared {
 		text += ": clients share this process; to give each session a separate process, run: mcpraft upstreams set " + up.rec.Alias + " --isolation per_session"
 	}
 	return &mcp.Error{Code: mcp.CodeMethodNotFound, Message: text}

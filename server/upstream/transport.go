@@ -1,0 +1,63 @@
+package upstream
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/pipe"
+)
+
+// A transport implements the operations that depend on how an upstream is reached. Accounts, pool
+// slots, fallback URLs, timeouts and metrics are the same for all transports.
+type transport interface {
+	// newLimiter returns the limiter for the calls in a pool.
+	newLimiter(u *Upstreams, pool record.Pool) *callLimiter
+
+	// detectEra implements upstream.probe.
+	detectEra(ctx context.Context, up *upstream, known *era) (*era, error)
+
+	// tryFast sends m if that needs no wait, and returns the result if it arrives within fastWait.
+	// Otherwise call continues with sent, which holds a pool slot, or is nil if nothing was sent.
+	tryFast(ctx context.Context, up *upstream, c *Caller, m *mcp.Message) (result *mcp.Message, sent *call)
+
+	// call returns the response to m, with the ID of m. It decides whether a request is resent.
+	call(ctx context.Context, up *upstream, c *Caller, m *mcp.Message, sink Sink, sent *call) (*mcp.Message, error)
+
+	// exchange sends c once, unless tryFast has sent it, and waits for the response.
+	exchange(ctx context.Context, c *call) (*mcp.Message, error)
+
+	// checkHealth sends a cheap request, and records its outcome in the health of s.
+	checkHealth(ctx context.Context, s *site)
+
+	// listen reads the messages outside calls until their stream ends, or returns errNoStream.
+	listen(ctx context.Context, up *upstream, l *listener) error
+}
+
+// traits describes a transport to the code that all transports share. Each trait enables a mechanism,
+// so a new transport gets only those that it declares.
+type traits struct {
+	transport transport
+
+	processes   bool // a session is a child process, which one node runs under a claim
+	connections bool // a session is a network connection, which one node holds under a claim
+	detectsSSE  bool // like connections, but only if the server turns out to use HTTP+SSE
+
+	overHTTP   bool           // each message is an HTTP request that carries the credential
+	pipe       pipe.Transport // if not nil, opens a connection that carries messages in both directions
+	bearerOnly bool           // the credential must be a bearer token
+}
+
+// transportTraits is the only place in this package that names the transport of a record.
+var transportTraits = map[string]traits{
+	record.TransportHTTP:      {transport: streamableTransport{}, overHTTP: true, detectsSSE: true},
+	record.TransportSSE:       {transport: sseTransport{}, overHTTP: true, connections: true},
+	record.TransportTCP:       {transport: pipeTransport{}, pipe: pipe.TCP{}, connections: true, bearerOnly: true},
+	record.TransportWebSocket: {transport: pipeTransport{}, pipe: pipe.WebSocket{}, connections: true},
+	record.TransportStdio:     {transport: stdioTransport{}, processes: true},
+}
+
+func traitsOf(rec *record.Upstream) traits { return transportTraits[rec.Transport] }
+
+// piped reports whether one connection carries the messages in both directions.
+func (t *traits) piped() bool { return t.pipe != nil }
