@@ -21,7 +21,7 @@ type LaterState struct {
 // LaterState copies the records that a Merge needs into memory.
 func (v *View) LaterState() (*LaterState, error) {
 	s := &LaterState{v.meta.ClusterVersion, make(map[tableID]map[string][]byte), make(map[record.LogTime][]string)}
-	filters := map[tableID]merger{tableApprovalArguments: nil, tableOwnership: nil}
+	filters := map[tableID]merger{tableApprovalArguments: nil, tableOwnership: nil, tableOperationPage: nil}
 	for _, k := range recordKinds() {
 		if k.records != nil {
 			filters[k.tables[0]] = k.records

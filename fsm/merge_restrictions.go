@@ -60,6 +60,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 			return err
 		}, "upstreams", "set", own.Alias, "--pin", own.Pin)
 	}
+	mergeOperations(m, own, later, put)
 }
 
 // sameServer reports whether two upstreams reach the same server with the same identity.

@@ -96,10 +96,11 @@ func (c *ApplyChanges) apply(t *tx) Outcome {
 }
 
 func (c *ApplyChanges) applyPlan(t *tx) Outcome {
-	data, ok := t.takeStaged(c.Staged, c.Pages)
+	data, ok := t.readStaged(c.Staged, c.Pages)
 	if !ok {
 		return reject(fault.Precondition, "the staged pages of the plan have expired")
 	}
+	t.dropStaged(c.Staged)
 	var plan Plan
 	if err := record.Decode(append(data, c.Tail...), &plan); err != nil {
 		return reject(fault.Invalid, "cannot decode the plan: %v", err)

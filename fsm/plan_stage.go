@@ -32,9 +32,9 @@ func planPageKey(scope record.Scope, id record.ID, number uint32) []byte {
 	return binary.BigEndian.AppendUint32(append(tablePlanPage.key(scope), id[:]...), number)
 }
 
-// StageChanges stores the next page of a Plan that is too large for one proposal. Without Data, it
-// discards the pages instead. Pages that are abandoned for a minute are removed by the next
-// StageChanges or ApplyChanges.
+// StageChanges stores the next page of a Plan, or of an upstream's operations, that is too large for one
+// proposal. Without Data, it discards the pages instead. Pages that are abandoned for a minute are removed
+// by the next StageChanges or ApplyChanges.
 type StageChanges struct {
 	ID     record.ID `cbor:"1,keyasint"`
 	Number uint32    `cbor:"2,keyasint,omitempty"` // starts at 0
@@ -107,8 +107,8 @@ func (t *tx) dropStaged(id record.ID) {
 	}
 }
 
-// takeStaged removes the pages of a plan and returns the first n. ok is false if one is missing.
-func (t *tx) takeStaged(id record.ID, n uint32) (data []byte, ok bool) {
+// readStaged returns the first n pages with an ID. ok is false if one is missing.
+func (t *tx) readStaged(id record.ID, n uint32) (data []byte, ok bool) {
 	for number := range n {
 		var page []byte
 		if record.Unmarshal(t.get(planPageKey(t.scope, id, number)), &page) != nil {
@@ -116,6 +116,5 @@ func (t *tx) takeStaged(id record.ID, n uint32) (data []byte, ok bool) {
 		}
 		data = append(data, page...)
 	}
-	t.dropStaged(id)
 	return data, true
 }

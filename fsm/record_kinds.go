@@ -49,7 +49,7 @@ func recordKinds() []recordKind {
 	}
 	return append(all,
 		declare(record.KindCredential, report, none, named(credentials, mergeCredential), tableCredential, tableCredentialCount),
-		declare(record.KindUpstream, report, allows, named(upstreams, mergeUpstream), tableUpstream).refersTo(record.KindCredential),
+		declare(record.KindUpstream, report, allows, named(upstreams, mergeUpstream), tableUpstream, tableOperationPage, tableOperationBytes).refersTo(record.KindCredential),
 		declare(record.KindVirtual, report, allows, named(virtuals, mergeVirtual), tableVirtual, tableVirtualCount).refersTo(record.KindUpstream),
 		declare(record.KindLimit, report, restricts, named(limits, mergeLimit), tableLimit, tableLimitCount).refersTo(record.KindServer),
 		declare(record.KindHiddenTools, report, restricts, compared(&hiddenTools, nil, mergeHiddenTools), tableHiddenTools),

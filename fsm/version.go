@@ -128,6 +128,19 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutUpstream)
 		return ok && (c.Upstream.IdentifiesCallers() || c.Upstream.Transport == record.TransportStdio && c.Upstream.Credential != "")
 	}},
+	{RESTSince, "a REST upstream", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		if !ok {
+			return false
+		}
+		u := &c.Upstream
+		return u.Transport == record.TransportREST || u.Operations != record.OperationSet{} || u.OpenAPI != "" || u.MaxResult != 0 ||
+			len(c.Operations) > 0 || !c.Staged.IsZero() || c.Pages != 0
+	}},
+	{RESTSince, "a query key, basic authentication or a login with explicit endpoints", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutCredential)
+		return ok && (c.Credential.NeedsREST() || c.Credential.Kind == record.CredentialBasic || c.Credential.User != "" || c.Credential.Basic)
+	}},
 	{4, "a guardrail with notify_url_credential, qualified_ids or the format teams", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutObject)
 		if !ok {

@@ -9,6 +9,8 @@ import (
 const (
 	CredentialHeader = "header" // one or more headers with static values
 	CredentialOAuth  = "oauth"  // access tokens from the client credentials grant (RFC 6749, section 4.4)
+	CredentialQuery  = "query"  // one or more query parameters with static values
+	CredentialBasic  = "basic"  // HTTP basic authentication; see Credential.BasicValue
 
 	CredentialCertificate = "certificate" // a TLS client certificate; the secret is its chain and private key in PEM
 
@@ -48,6 +50,10 @@ type Credential struct {
 	CertificateExpires LogTime `cbor:"15,keyasint,omitempty"` // certificate only
 
 	Login Login `cbor:"16,keyasint,omitzero"` // login, key and exchange only
+
+	Query []string `cbor:"17,keyasint,omitempty"` // query and key: the parameters that replace Header
+	User  string   `cbor:"18,keyasint,omitempty"` // basic only
+	Basic bool     `cbor:"19,keyasint,omitempty"` // key only: each key is sent with basic authentication
 }
 
 // Validate reports every error in c.
@@ -67,10 +73,11 @@ func (c *Credential) Validate() error {
 	if len(names) > MaxHeaders {
 		p.add("header", "%d headers exceed the limit of %d", len(names), MaxHeaders)
 	}
+	c.validateQueryAndBasic(&p)
 	switch c.Kind {
-	case CredentialHeader:
+	case CredentialHeader, CredentialQuery, CredentialBasic:
 		if c.TokenURL != "" || c.ClientID != "" || len(c.Scopes) > 0 || c.Resource != "" || len(c.Token) > 0 {
-			p.add("kind", "header cannot be used with token_url, client_id, scopes, resource or token")
+			p.add("kind", "%s cannot be used with token_url, client_id, scopes, resource or token", c.Kind)
 		}
 	case CredentialCertificate:
 		if c.Header != "" || c.TokenURL != "" || c.ClientID != "" || len(c.Scopes) > 0 || c.Resource != "" || len(c.Token) > 0 {
@@ -86,7 +93,7 @@ func (c *Credential) Validate() error {
 	case CredentialLogin, CredentialKey, CredentialExchange:
 		c.validateLogin(&p)
 	default:
-		p.add("kind", "%q is not one of header, oauth, certificate, login, key, exchange", c.Kind)
+		p.add("kind", "%q is not one of header, oauth, certificate, login, key, exchange, query, basic", c.Kind)
 	}
 	if !c.HasConnections() && !c.Login.IsZero() {
 		p.add("kind", "%s cannot have login settings", c.Kind)

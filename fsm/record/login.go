@@ -37,6 +37,7 @@ type Login struct {
 	AuthMethod   string   `cbor:"9,keyasint,omitempty"`  // token_endpoint_auth_method of RFC 7591
 	Params       []string `cbor:"10,keyasint,omitempty"` // more parameters of the authorization request, as NAME=VALUE
 	NamesIssuer  bool     `cbor:"11,keyasint,omitempty"` // authorization responses must have iss (RFC 9207)
+	Explicit     bool     `cbor:"15,keyasint,omitempty"` // an administrator gave the endpoints, so Issuer is optional
 
 	// These fields are set when a command is applied.
 	Generation     uint64    `cbor:"12,keyasint,omitempty"` // only connections of this generation are valid
@@ -51,7 +52,7 @@ func (l Login) IsZero() bool {
 }
 
 func (l *Login) hasProvider() bool {
-	return l.Issuer+l.AuthorizeURL+l.RevokeURL+l.RegisterURL+l.RedirectURL+l.Registration+l.AuthMethod != "" || l.NamesIssuer
+	return l.Issuer+l.AuthorizeURL+l.RevokeURL+l.RegisterURL+l.RedirectURL+l.Registration+l.AuthMethod != "" || l.NamesIssuer || l.Explicit
 }
 
 // HasConnections reports whether c needs a Connection for each call.
@@ -82,6 +83,8 @@ func (c *Credential) ChangedDestination(old *Credential) string {
 		return "kind of account"
 	case c.Header != old.Header:
 		return "header"
+	case !slices.Equal(c.Query, old.Query) || c.Basic != old.Basic:
+		return "kind of key"
 	case !slices.Equal(a.Origins, b.Origins):
 		return "origin"
 	case c.TokenURL != old.TokenURL || a.Issuer != b.Issuer || a.AuthorizeURL != b.AuthorizeURL || a.RevokeURL != b.RevokeURL:
@@ -155,7 +158,9 @@ func (c *Credential) validateLogin(p *problems) {
 		return
 	}
 	p.httpURL("token_url", c.TokenURL)
-	p.httpURL("login.issuer", l.Issuer)
+	if !l.Explicit || l.Issuer != "" {
+		p.httpURL("login.issuer", l.Issuer)
+	}
 	p.httpURL("login.authorize_url", l.AuthorizeURL)
 	p.httpURL("login.redirect_url", l.RedirectURL)
 	p.text("login.revoke_url", l.RevokeURL, MaxURL, false)
