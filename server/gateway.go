@@ -145,6 +145,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 			HoldConnections: func() bool { return s.node.ClusterVersion() >= fsm.HeldConnectionsSince },
 		},
 		Lookup:      upstreamRecords.get,
+		Operations:  upstreamRecords.operations,
 		Sessions:    s.sessions,
 		ListChanged: func(alias, method string) { s.changeForwarder.enqueue(alias, method) },
 		Mark:        s.mark,

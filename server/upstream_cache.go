@@ -100,3 +100,20 @@ func (r *upstreamCache) read(view *fsm.View, alias string, generation uint64) (r
 	}
 	return u, nil
 }
+
+// operations returns the operations of u from this node's replica, unless they have changed since.
+func (r *upstreamCache) operations(ctx context.Context, u *record.Upstream) ([]record.Operation, error) {
+	view, _, err := r.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	now, err := view.Upstream(0, u.Alias)
+	if err != nil {
+		return nil, err
+	}
+	if now.Operations != u.Operations {
+		return nil, fault.New(fault.Unavailable, "the operations of upstream %q have just changed", u.Alias).WithHint("try again").After(time.Second)
+	}
+	return view.Operations(0, &now)
+}

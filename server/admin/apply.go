@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
@@ -194,20 +193,19 @@ func (p *planner) commit(last *record.Applied, digest string, term uint64) (info
 			Origin: record.Origin{Address: c.remote, Agent: c.agent, Plan: digest},
 		})
 	}
+	staged := staging{propose: func(command fsm.Command) error {
+		_, err := propose(ctx, command)
+		return err
+	}}
 	defer func() {
-		if err != nil && command.Pages > 0 && fault.Of(err) != fault.OutcomeUnknown {
-			_, _ = propose(ctx, &fsm.StageChanges{ID: command.Staged}) // otherwise the pages expire
+		if err != nil && fault.Of(err) != fault.OutcomeUnknown {
+			staged.discard()
 		}
 	}()
-	for ; len(command.Tail) > fsm.PlanPageBytes; command.Pages++ {
-		if command.Pages == 0 {
-			rand.Read(command.Staged[:])
-		}
-		if _, err := propose(ctx, &fsm.StageChanges{ID: command.Staged, Number: command.Pages, Data: command.Tail[:fsm.PlanPageBytes]}); err != nil {
-			return info, err
-		}
-		command.Tail = command.Tail[fsm.PlanPageBytes:]
+	if command.Tail, err = staged.store(command.Tail); err != nil {
+		return info, err
 	}
+	command.Staged, command.Pages = staged.id, staged.pages
 	if p.base.Meta().ClusterVersion >= max(fsm.ApplySince, command.Version) { // otherwise the proposal is rejected
 		for _, do := range p.beforeApply {
 			if err := do(ctx); err != nil {

@@ -44,6 +44,7 @@ func (a *API) upstreamLogin(view *fsm.View, u *adminapi.Upstream) (*adminapi.Ups
 		login.URL = a.c.Connections.Link(u.Alias)
 	}
 	login.Connected, _, err = connection.CatalogState(view, &c)
+	login.Connected = login.Connected || c.Login.Personal && u.Transport == record.TransportREST // it is listed without an account
 	return login, err
 }
 

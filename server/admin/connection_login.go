@@ -87,6 +87,7 @@ func (a *API) beginUpstreamLogin(ctx context.Context, c *call, r *adminapi.Begin
 		return result, info, err
 	}
 	if result.Mode = loginMode(&t.Credential); result.Mode == adminapi.LoginKey {
+		result.Basic = t.Credential.Basic
 		return result, info, nil
 	}
 	if result.Mode == adminapi.LoginExchange { // no browser is needed

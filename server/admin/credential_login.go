@@ -25,7 +25,7 @@ func (a *API) loginCredential(ctx context.Context, r *adminapi.PutCredentialRequ
 		return c, fault.New(fault.Unsupported, "this node does not support kind %s", r.Kind)
 	case l == nil:
 		return c, fault.New(fault.Invalid, "invalid credential: kind %s requires login", r.Kind).WithHint("use mcpraft upstreams add with --login or --personal-key")
-	case r.TokenURL != "":
+	case r.TokenURL != "" && r.Kind != record.CredentialLogin:
 		return c, fault.New(fault.Invalid, "invalid token_url: kind %s does not take one", r.Kind).WithHint("to choose the provider, set login.issuer")
 	case r.Kind == record.CredentialKey && (r.Secret+r.ClientID+r.Resource+l.Issuer != "" || len(r.Scopes) > 0):
 		return c, fault.New(fault.Invalid, "invalid credential: kind key cannot be used with a secret or with OAuth settings")
@@ -55,6 +55,7 @@ func (a *API) loginCredential(ctx context.Context, r *adminapi.PutCredentialRequ
 		}
 	}
 	c.Header, c.Login.Personal = r.Header, l.Personal || r.Kind != record.CredentialLogin
+	c.Query, c.User, c.Basic = r.Query, r.User, r.Basic
 	c.Login.Origins = slices.Compact(slices.Sorted(slices.Values(l.Origins)))
 	return c, nil
 }
@@ -129,10 +130,15 @@ func (a *API) discoverLogin(ctx context.Context, r *adminapi.PutCredentialReques
 	if err != nil {
 		return none, err
 	}
+	tokenURL, ok := redact.Restore(r.TokenURL, old.TokenURL)
+	if !ok {
+		return none, redactedURLError("token_url", r.IfMatch, old.Revision)
+	}
 	return a.configureLogin(ctx, connection.Setup{
 		Query: oauth.Query{URL: address, Issuer: l.Issuer, Resource: r.Resource, Scopes: r.Scopes, Params: l.Params},
 		Name:  r.Name, Alias: l.Upstream, Registration: l.Registration, ServerCA: cmp.Or(ca, named.ServerCA),
-		Client: oauth.Client{ID: r.ClientID, Secret: r.Secret, AuthMethod: l.AuthMethod},
+		Client:       oauth.Client{ID: r.ClientID, Secret: r.Secret, AuthMethod: l.AuthMethod},
+		AuthorizeURL: l.AuthorizeURL, TokenURL: tokenURL,
 	}, &old)
 }
 
@@ -171,11 +177,14 @@ func (a *API) checkAccounts(ctx context.Context, caller *call, u *record.Upstrea
 	switch {
 	case err != nil:
 		return err
+	case c.NeedsREST() && u.Transport != record.TransportREST && !u.Disabled:
+		return fault.New(fault.Invalid, "invalid credential: %s has a query key or explicit OAuth endpoints, which require transport rest", c.Name).
+			WithHint("give an MCP server a key in a header, or a login whose provider publishes metadata")
 	case u.Transport == record.TransportStdio && c.Kind != record.CredentialKey:
 		return fault.New(fault.Invalid, "invalid credential: a stdio server takes only personal API keys").WithHint("use --personal-key")
-	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.Header), func(name string) bool { return strings.EqualFold(name, u.IdentityHeader) }):
+	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.SentIn()), func(name string) bool { return strings.EqualFold(name, u.IdentityHeader) }):
 		return fault.New(fault.Invalid, "invalid identity_header: credential %s is sent in the header %s", c.Name, u.IdentityHeader).WithHint("use another header, such as X-Mcpraft-Identity")
-	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.Header), forwarded):
+	case c.Name != "" && slices.ContainsFunc(record.HeaderNames(c.SentIn()), forwarded):
 		return fault.New(fault.Invalid, "invalid forward_headers: credential %s is sent in one of these headers", c.Name).WithHint("do not forward %s", c.Header)
 	case !c.HasConnections():
 		return nil

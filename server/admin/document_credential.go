@@ -24,7 +24,12 @@ func credentialDocument(c *record.Credential) any {
 	if l.Issuer == connection.Undiscovered { // in a plan
 		spec.Login.Issuer = ""
 	}
-	if spec.TokenURL = ""; l.RedirectURL != "" {
+	if l.Explicit {
+		spec.Login.AuthorizeURL = l.AuthorizeURL
+	} else {
+		spec.TokenURL = ""
+	}
+	if l.RedirectURL != "" {
 		spec.Login.Upstream = connection.CallbackAlias(c)
 	}
 	if l.Registration == record.RegistrationManual {
@@ -57,6 +62,7 @@ func checkCredentialDocument(d *document) error {
 	c := record.Credential{
 		Name: d.Name, Kind: spec.Kind, Header: spec.Header, TokenURL: strings.TrimSuffix(spec.TokenURL, redactedSuffix),
 		ClientID: spec.ClientID, Scopes: spec.Scopes, Resource: spec.Resource, Secret: []byte("unread"),
+		Query: spec.Query, User: spec.User, Basic: spec.Basic,
 	}
 	given := spec.ValueFile+spec.ValueEnv+d.Secret != ""
 	switch {
@@ -123,7 +129,7 @@ func (p *planner) completeLogin(name string, r *adminapi.PutCredentialRequest) e
 // configureLogin is Manager.Configure, except in a plan that has not been accepted yet, which must
 // not contact a provider or register a client.
 func (a *API) configureLogin(ctx context.Context, s connection.Setup, old *record.Credential) (record.Credential, error) {
-	if a.plan == nil || a.plan.discover[s.Name] {
+	if a.plan == nil || a.plan.discover[s.Name] || s.TokenURL != "" { // explicit endpoints need no request
 		return a.c.Connections.Configure(ctx, s, old)
 	}
 	return a.c.Connections.Predict(s, old)

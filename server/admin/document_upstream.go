@@ -11,13 +11,14 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/redact"
+	"github.com/mcpraft/mcpraft/internal/rest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // upstreamDocument returns the spec with which an export declares u.
 func upstreamDocument(u *record.Upstream) any {
 	spec := adminapi.UpstreamDocument{UpstreamSpec: adminapi.UpstreamOf(u).UpstreamSpec}
-	spec.Metadata = redact.Metadata(u.Metadata)
+	spec.Metadata, spec.OperationsDigest = redact.Metadata(u.Metadata), ""
 	if u.Disabled {
 		spec.Disabled = new(true)
 	}
@@ -50,6 +51,8 @@ func upstreamRequest(d *document) *adminapi.PutUpstreamRequest {
 	r.URL, r.FallbackURLs, r.Metadata = cmp.Or(d.Secret, r.URL), slices.Clone(r.FallbackURLs), maps.Clone(r.Metadata)
 	if r.Transport == "" && r.Command != "" {
 		r.Transport = record.TransportStdio
+	} else if r.Transport == "" && len(r.Operations) > 0 {
+		r.Transport = record.TransportREST
 	}
 	r.Transport, r.Pin = cmp.Or(r.Transport, record.TransportOf(r.URL)), cmp.Or(r.Pin, "report")
 	r.RequireSandbox = cmp.Or(r.RequireSandbox, record.SandboxOff)
@@ -63,12 +66,19 @@ func checkUpstreamDocument(d *document) error {
 	if given := slices.DeleteFunc([]string{spec.URL, spec.URLFile, spec.URLEnv}, func(s string) bool { return s == "" }); len(given) > 1 {
 		return fault.New(fault.Invalid, "only one of url, url_file and url_env can be set")
 	}
+	operations, err := encodeOperations(r.Operations, rest.Reserved{})
+	if err != nil {
+		return err
+	}
 	if spec.URLFile+spec.URLEnv != "" && d.Secret == "" {
 		return record.ValidAlias(d.Name) // the other rules depend on the URL
 	}
 	u, err := upstreamRecord(r)
 	if err != nil {
 		return err
+	}
+	if u.Operations = record.OperationSetOf(operations); operations == nil {
+		u.Operations.Digest = r.OperationsDigest
 	}
 	u.URL = strings.TrimSuffix(u.URL, redactedSuffix)
 	u.FallbackURLs = slices.Clone(u.FallbackURLs)

@@ -10,7 +10,7 @@ import (
 )
 
 // maxExportBytes keeps an export below the size of response that clients read.
-const maxExportBytes = 15 << 20
+const maxExportBytes = 60 << 20
 
 func (a *API) export(ctx context.Context, c *call, r *adminapi.ExportRequest) (all adminapi.Export, info adminapi.Info, err error) {
 	kinds := a.kinds

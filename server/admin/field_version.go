@@ -62,6 +62,9 @@ func copyNewer(to, from reflect.Value, version int) {
 			}
 		}
 	case reflect.Slice:
+		if to.Type().Elem() == reflect.TypeFor[json.RawMessage]() { // has no fields
+			return
+		}
 		unused := make(map[string][]reflect.Value)
 		for _, item := range from.Seq2() {
 			key := olderFields(item, version)

@@ -22,6 +22,9 @@ type kind struct {
 	get func(view *fsm.View, name string) (*stored, error) // returns nil if the object does not exist
 	all func(view *fsm.View) iter.Seq2[*stored, error]
 
+	// complete, if not nil, adds the parts of an object that are stored outside its record.
+	complete func(view *fsm.View, o *stored) (*stored, error)
+
 	// check reports the errors that do not depend on the cluster. The other functions can rely on it.
 	check func(d *document) error
 	// resolve, if not nil, makes the name or the spec of d canonical before it is compared.
@@ -86,17 +89,23 @@ func allKinds() (list []*kind) {
 
 // storedAs sets the functions that read the objects of k from records of type R.
 func storedAs[R any](k *kind, get func(*fsm.View, string) (R, error), all func(*fsm.View) iter.Seq2[R, error], convert func(*R) *stored) *kind {
+	load := func(view *fsm.View, r *R, err error) (*stored, error) {
+		if err != nil || k.complete == nil {
+			return convert(r), err
+		}
+		return k.complete(view, convert(r))
+	}
 	k.get = func(view *fsm.View, name string) (*stored, error) {
 		r, err := get(view, name)
 		if err != nil {
 			return optional[*stored](nil, err)
 		}
-		return convert(&r), nil
+		return load(view, &r, nil)
 	}
 	k.all = func(view *fsm.View) iter.Seq2[*stored, error] {
 		return func(yield func(*stored, error) bool) {
 			for r, err := range all(view) {
-				if !yield(convert(&r), err) {
+				if !yield(load(view, &r, err)) {
 					return
 				}
 			}

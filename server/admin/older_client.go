@@ -154,6 +154,13 @@ func preserve(spec any, old *stored, version int) {
 		if (had.Transport == record.TransportStdio) != (spec.(*adminapi.UpstreamSpec).Transport == record.TransportStdio) {
 			return
 		}
+		if spec.(*adminapi.UpstreamSpec).Transport != record.TransportREST {
+			had.Operations, had.OpenAPI, had.MaxResult = nil, nil, 0
+		}
+	case *adminapi.CredentialSpec:
+		if next := spec.(*adminapi.CredentialSpec); next.Kind != had.Kind || next.Header != "" {
+			had.Query, had.User, had.Basic = nil, "", false
+		}
 	case *record.Guardrail:
 		if version < 4 {
 			fitGuardrail(spec.(*record.Guardrail), had)

@@ -57,6 +57,7 @@ func specSchema(k adminapi.DocumentKind) (*jsonschema.Schema, error) {
 		reflect.TypeFor[adminapi.Time]():     {Type: "string", Format: "date-time"},
 		reflect.TypeFor[notation.Duration](): {Type: "string", Format: "duration"},
 		reflect.TypeFor[notation.Size]():     {Type: "string"},
+		reflect.TypeFor[json.RawMessage]():   {Type: "object"},
 	}})
 	if err != nil {
 		return nil, err

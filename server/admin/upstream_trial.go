@@ -76,9 +76,11 @@ func (a *API) trialOf(ctx context.Context, c *call, r *adminapi.TestUpstreamRequ
 		return t, unsupported("it is a stdio server")
 	}
 	t.Header, t.Secret = r.Header, r.Secret
-	if t.Upstream, err = a.checkedUpstream(ctx, c, asPut(r)); err != nil {
+	put, err := a.checkedUpstream(ctx, c, asPut(r))
+	if err != nil {
 		return t, err
 	}
+	t.Upstream, t.Operations = put.Upstream, put.Operations
 	if err := t.Upstream.Validate(); err != nil {
 		return t, err
 	}

@@ -49,8 +49,12 @@ type LoginSpec struct {
 	// fails with a conflict that has the detail DetailDisconnects.
 	Disconnect bool `cbor:"15,keyasint,omitempty" json:"disconnect,omitempty"`
 
+	// AuthorizeURL and the credential's TokenURL replace discovery, for a REST API without metadata. It is
+	// ignored in a request without TokenURL.
+	AuthorizeURL string `cbor:"9,keyasint,omitempty" json:"authorize_url,omitempty"`
+
 	// These fields are ignored in a request.
-	AuthorizeURL   string     `cbor:"9,keyasint,omitempty" json:"authorize_url,omitempty"`
+	Explicit       bool       `cbor:"21,keyasint,omitempty" json:"explicit,omitempty"` // an administrator gave the endpoints
 	RevokeURL      string     `cbor:"10,keyasint,omitempty" json:"revoke_url,omitempty"`
 	RedirectURL    string     `cbor:"11,keyasint,omitempty" json:"redirect_url,omitempty"`
 	Generation     uint64     `cbor:"12,keyasint,omitempty" json:"generation,omitempty"` // changes when all connections become invalid
@@ -101,7 +105,7 @@ func loginSpecOf(c *record.Credential) *LoginSpec {
 	l := &c.Login
 	return &LoginSpec{
 		Personal: l.Personal, Origins: l.Origins, Issuer: l.Issuer, Registration: l.Registration, AuthMethod: l.AuthMethod, Params: l.Params,
-		AuthorizeURL: l.AuthorizeURL, RevokeURL: l.RevokeURL, RedirectURL: l.RedirectURL,
+		Explicit: l.Explicit, AuthorizeURL: l.AuthorizeURL, RevokeURL: l.RevokeURL, RedirectURL: l.RedirectURL,
 		Generation: l.Generation, CatalogUser: optionalUser(l.Catalog), ClientRejected: TimeAt(l.ClientRejected),
 	}
 }
@@ -130,6 +134,7 @@ type LoginAttempt struct {
 	Mode    string `cbor:"10,keyasint" json:"mode"`
 	URL     string `cbor:"11,keyasint,omitempty" json:"url,omitempty"`     // for the user's browser
 	Attempt string `cbor:"12,keyasint,omitempty" json:"attempt,omitempty"` // valid for 10 minutes, on any node
+	Basic   bool   `cbor:"13,keyasint,omitempty" json:"basic,omitempty"`   // the key has the form USER:PASSWORD
 }
 
 // ConnectRequest finishes a login, or stores an API key.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/notation"
 	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
@@ -51,6 +52,9 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			RequireSandbox:   u.RequireSandbox,
 			IdentityHeader:   u.IdentityHeader,
 			ForwardHeaders:   u.ForwardHeaders,
+			MaxResult:        notation.Size(u.MaxResult),
+			OpenAPI:          openAPISourceOf(u.OpenAPI),
+			OperationsDigest: u.Operations.Digest,
 
 			WithholdIncompatible: u.WithholdIncompatible,
 		},
@@ -81,6 +85,9 @@ func CredentialOf(c *record.Credential) Credential {
 			Scopes:   c.Scopes,
 			Resource: redact.Text(c.Resource),
 			Login:    loginSpecOf(c),
+			Query:    c.Query,
+			User:     c.User,
+			Basic:    c.Basic,
 		},
 		TokenExpires: TimeAt(c.TokenExpires),
 		Created:      TimeOf(c.Created.Time()),

@@ -9,14 +9,18 @@ import (
 
 // A CredentialSpec holds the settings of a credential that is sent to upstreams.
 type CredentialSpec struct {
-	Kind     string   `cbor:"11,keyasint" json:"kind"`                          // header, oauth, certificate, login, key or exchange
+	Kind     string   `cbor:"11,keyasint" json:"kind"`                          // header, query, basic, oauth, certificate, login, key or exchange
 	Header   string   `cbor:"12,keyasint,omitempty" json:"header,omitempty"`    // header name, or several separated by commas; "" means Authorization
-	TokenURL string   `cbor:"13,keyasint,omitempty" json:"token_url,omitempty"` // oauth: the token endpoint
+	TokenURL string   `cbor:"13,keyasint,omitempty" json:"token_url,omitempty"` // oauth, or login with Login.AuthorizeURL: the token endpoint
 	ClientID string   `cbor:"14,keyasint,omitempty" json:"client_id,omitempty"` // oauth and login
 	Scopes   []string `cbor:"15,keyasint,omitempty" json:"scopes,omitempty"`    // oauth and login; at most 32
 	Resource string   `cbor:"16,keyasint,omitempty" json:"resource,omitempty"`  // oauth and login: the resource indicator of the tokens (RFC 8707)
 
 	Login *LoginSpec `cbor:"18,keyasint,omitempty" json:"login,omitempty"` // login, key and exchange only
+
+	Query []string `cbor:"30,keyasint,omitempty" json:"query,omitempty" since:"4"` // query and key: names of query parameters
+	User  string   `cbor:"31,keyasint,omitempty" json:"user,omitempty" since:"4"`  // basic; "" means that the secret is USER:PASSWORD
+	Basic bool     `cbor:"32,keyasint,omitempty" json:"basic,omitempty" since:"4"` // key: each user enters USER:PASSWORD
 }
 
 // A Credential is a stored credential without its secret, which cannot be read back.

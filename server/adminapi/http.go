@@ -19,7 +19,7 @@ import (
 
 // maxResponseBytes limits the size of a response that the client reads. The server keeps list pages
 // well below this limit.
-const maxResponseBytes = 16 << 20
+const maxResponseBytes = 64 << 20
 
 // httpTransport sends each request over HTTP/1.1, reusing connections.
 type httpTransport struct {

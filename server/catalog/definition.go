@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/mcpraft/mcpraft/internal/rest"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -32,8 +33,8 @@ var read = [kinds][]string{
 }
 
 // Definition returns the parts of a listed item that a model reads, as canonical JSON: its kind and
-// the members in read, and for a tool also its effective hints and its UI resources. Changes to
-// other parts of the item do not affect the definition.
+// the members in read, and for a tool also its effective hints, its UI resources and its REST request.
+// Changes to other parts of the item do not affect the definition.
 func Definition(k Kind, raw []byte) []byte {
 	out := make([]byte, 0, len(raw)+256)
 	out = append(append(append(out, `{"kind":"`...), k.String()...), '"')
@@ -55,6 +56,9 @@ func Definition(k Kind, raw []byte) []byte {
 	if k == Tool {
 		out = addHints(append(out, `,"annotations":`...), annotations)
 		out = addViews(out, meta)
+		if request := mcp.Field(meta, rest.MetaRequest); request != nil {
+			out = append(append(out, `,"request":`...), request...)
+		}
 	}
 	out = strictjson.Canonical(append(out, '}'))
 	sortSets(out)

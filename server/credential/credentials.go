@@ -1,7 +1,6 @@
 package credential
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -60,7 +59,7 @@ type Config struct {
 }
 
 // A Header holds the headers to add to an upstream request. If there are several, Name is
-// comma-separated and Value has one line per header.
+// comma-separated and Value has one line per header. record.QueryPrefix marks a query parameter.
 type Header struct{ Name, Value string }
 
 // Credentials gives one node access to the cluster's upstream credentials. It is safe for
@@ -244,9 +243,12 @@ func (c *Credentials) open(rec *record.Credential) (decryptedCredential, error) 
 	if rec.HasConnections() {
 		return decryptedCredential{}, fault.New(fault.Invalid, "it needs a user's connection")
 	}
-	name := http.CanonicalHeaderKey(cmp.Or(rec.Header, "Authorization"))
-	if rec.Kind == record.CredentialHeader {
+	name := rec.SentIn()
+	if rec.Kind != record.CredentialOAuth {
 		value, err := c.c.Sealer.Open(secretPurpose, []byte(rec.Name), rec.Secret)
+		if rec.Kind == record.CredentialBasic {
+			value = []byte(rec.BasicValue(string(value)))
+		}
 		return decryptedCredential{header: Header{name, string(value)}}, err
 	}
 	k := decryptedCredential{header: Header{Name: name}, ends: rec.TokenExpires.Time()}

@@ -177,7 +177,20 @@ func (d *Door) checkResponse(ctx context.Context, t *Target, method string, answ
 		return nil, fault.New(fault.OutcomeUnknown, "cannot check the response to the call, which may have been executed: %v", err)
 	}
 	t.call.relayed = true
-	return checked, nil
+	return d.withinResultLimit(t, checked), nil
+}
+
+// withinResultLimit truncates a tool's result at the limit of its upstream. It runs after the guardrails,
+// because a detector could miss a value that was cut.
+func (d *Door) withinResultLimit(t *Target, answer *mcp.Message) *mcp.Message {
+	if t.kind != record.PatternTool || len(answer.Result()) <= record.MinResultLimit {
+		return answer
+	}
+	u, _ := d.lookup(t.server) // a removed upstream has no limit
+	if limit := u.ResultLimit(); limit != 0 && len(answer.Result()) > limit {
+		return answer.WithResult(guardrail.TruncateResult(answer.Result(), limit))
+	}
+	return answer
 }
 
 // CheckStored returns what the client receives for m, a message from the upstream that a task has stored.

@@ -32,6 +32,10 @@ type Config struct {
 	// It is called for every operation, from any goroutine, and should be as cheap as a map lookup.
 	Lookup func(alias string) (record.Upstream, error)
 
+	// Operations returns the operations of a REST upstream, or an error if they are no longer those of u.
+	// Nil rejects REST upstreams.
+	Operations func(ctx context.Context, u *record.Upstream) ([]record.Operation, error)
+
 	Sessions Sessions // nil if there are no gateway sessions
 
 	// ListChanged, if not nil, is called when an upstream reports a list change in the response to
@@ -68,6 +72,7 @@ type Config struct {
 	dialProxy httpclient.DialFunc // allows any address, because the operator chose the proxy
 
 	initialized func(*upstream, *sessionState) // if not nil, called with each response to initialize; see Try
+	trial       bool                           // see Try
 
 	// ExtraConnections limits the connections that all HTTP upstreams together hold beyond the
 	// guaranteed part of their pools. That part is DefaultPoolSize plus DefaultPoolOverflow calls

@@ -6,7 +6,9 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"strings"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -41,6 +43,10 @@ func (up *upstream) credential(ctx context.Context) (*credential, error) {
 // credentialFor returns the credential to send with a request of c, which may be nil.
 func (up *upstream) credentialFor(ctx context.Context, c *Caller) (*credential, error) {
 	cred, err := up.storedCredential(ctx)
+	if cred != nil && !up.queryKeys && strings.HasPrefix(cred.header, record.QueryPrefix) { // it was replaced after the upstream was saved
+		return nil, fault.New(fault.Unavailable, "upstream %q cannot use credential %q: only a REST upstream sends a query key", up.rec.Alias, up.rec.Credential).
+			WithHint("an administrator can replace it with a header: mcpraft credentials add --help")
+	}
 	if err != nil || !up.rec.IdentifiesCallers() {
 		return cred, err
 	}

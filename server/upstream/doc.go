@@ -18,7 +18,8 @@
 // # Transports
 //
 // transport.go has the interface that each transport implements, and the table of traits that the shared
-// code reads. No other file tests the transport of a record.
+// code reads. No other file tests the transport of a record. A REST API (rest.go) appears as a stateless
+// server of the modern era.
 //
 // # Held connections
 //

@@ -29,7 +29,12 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 	if err != nil || sent == nil {
 		return secrets
 	}
-	for line := range strings.Lines(sent.value) {
+	return append(secrets, secretsIn(sent.value)...)
+}
+
+// secretsIn returns the tokens and passwords in the value of a credential.
+func secretsIn(value string) (secrets []string) {
+	for line := range strings.Lines(value) {
 		words := strings.Fields(line)
 		if len(words) == 0 {
 			continue

@@ -34,6 +34,7 @@ func fixedFields(rec record.Upstream) record.Upstream {
 	rec.Revision, rec.Updated = 0, 0
 	rec.WithholdIncompatible = false
 	rec.Metadata, rec.Pin, rec.Cache = nil, "", nil
+	rec.OpenAPI, rec.MaxResult = "", 0
 	rec.RequestTimeout, rec.FailoverTimeout, rec.Pool = 0, 0, record.Pool{}
 	if traitsOf(&rec).processes {
 		rec.HealthCheck, rec.Recovery = record.HealthCheck{}, ""

@@ -75,7 +75,7 @@ func (s *site) roundTrip(ctx context.Context, r *httpclient.Request) (*response,
 	if errors.Is(err, httpclient.ErrUpgrade) {
 		err = errNotJSONRPC
 	}
-	if rejected := s.certificateRejection(err, r.Idempotent || r.Method == http.MethodGet); rejected != nil && ctx.Err() == nil {
+	if rejected := s.certificateRejection(err, r.Idempotent || r.Method == http.MethodGet && !r.Once); rejected != nil && ctx.Err() == nil {
 		err = &httpclient.NotSentError{Err: rejected}
 	}
 	return nil, err

@@ -19,6 +19,7 @@ const maxTrialPages = 1000
 type Trial struct {
 	Upstream       record.Upstream // must not be a stdio server, or need a connected account
 	Header, Secret string          // if Secret is set, they replace the record's credential; see Credentials
+	Operations     []byte          // of a REST upstream; see record.EncodeOperations
 }
 
 // A TrialResult holds what a trial learned before it finished or failed.
@@ -37,6 +38,10 @@ func (u *Upstreams) Try(ctx context.Context, t Trial) (TrialResult, error) {
 	rec, config := t.Upstream, u.config
 	rec.Disabled, rec.HealthCheck = false, record.HealthCheck{}
 	config.Lookup = func(string) (record.Upstream, error) { return rec, nil }
+	config.trial = true
+	config.Operations = func(context.Context, *record.Upstream) ([]record.Operation, error) {
+		return record.DecodeOperations(t.Operations)
+	}
 	config.Sessions, config.Accounts, config.ListChanged, config.Metrics, config.Logger, config.Children = nil, nil, nil, nil, nil, Children{}
 	if t.Secret != "" {
 		rec.Credential, config.Credentials = "unsaved", &t

@@ -1,9 +1,7 @@
 package connection
 
 import (
-	"cmp"
 	"context"
-	"net/http"
 	"sync"
 	"time"
 
@@ -235,7 +233,7 @@ func (a *Account) Header(ctx context.Context, alias string) (name, value string,
 		case !from.IsZero() && now.After(from):
 			a.m.startRefresh(a.entry, s.rec.Version, refreshEarly)
 		}
-		return http.CanonicalHeaderKey(cmp.Or(s.credential.Header, "Authorization")), s.value, nil
+		return s.credential.SentIn(), s.value, nil
 	}
 }
 

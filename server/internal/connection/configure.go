@@ -23,6 +23,8 @@ type Setup struct {
 	Client       oauth.Client
 	Registration string
 	ServerCA     string // PEM certificates that are also trusted for the server's host
+
+	AuthorizeURL, TokenURL string // if TokenURL is set, nothing is discovered
 }
 
 // reservedParams are the parameters of an authorization request that the gateway sets itself.
@@ -55,6 +57,9 @@ func (m *Manager) Configure(ctx context.Context, s Setup, old *record.Credential
 	if oauth.CheckURL(redirect) != nil {
 		return c, fault.New(fault.Unsupported, "cannot use %s as a redirect URI: providers require HTTPS", redirect).
 			WithHint("set auth.public_url on every node to the HTTPS URL at which users reach the MCP port")
+	}
+	if s.TokenURL != "" {
+		return m.explicitLogin(ctx, s, old)
 	}
 	s.HasClient = s.Client.ID != "" || s.Registration == record.RegistrationDocument
 	p, err := oauth.Discover(ctx, m.httpTrusting(s.URL, s.ServerCA), s.Query)

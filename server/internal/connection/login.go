@@ -195,7 +195,8 @@ func (m *Manager) Finish(ctx context.Context, t *Target, a *Attempt, response ur
 		return fault.New(kind, "cannot connect to %s: %v", a.Alias, reason).WithHint("start the login again")
 	}
 	c := &t.Credential
-	code, err := oauth.Callback{State: a.State, Issuer: c.Login.Issuer, NamesIssuer: c.Login.NamesIssuer}.Code(response)
+	issuer := cmp.Or(c.Login.Issuer, response.Get("iss")) // without metadata, only the redirect URI identifies the provider
+	code, err := oauth.Callback{State: a.State, Issuer: issuer, NamesIssuer: c.Login.NamesIssuer}.Code(response)
 	switch {
 	case a.User != t.User || a.Alias != t.Upstream.Alias:
 		return failed(fault.Forbidden, "the login was started by another user, or for another server")

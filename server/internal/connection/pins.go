@@ -21,7 +21,12 @@ func CheckPinned(u *record.Upstream, c *record.Credential) *fault.Error {
 
 func errMoved(u *record.Upstream, c *record.Credential, to string) *fault.Error {
 	flag := "--login " + modeOf(c)
-	if c.Kind == record.CredentialKey {
+	switch {
+	case c.Basic:
+		flag = "--personal-key basic"
+	case len(c.Query) > 0:
+		flag = "--personal-key " + c.SentIn()
+	case c.Kind == record.CredentialKey:
 		flag = "--personal-key " + cmp.Or(c.Header, "env")
 	}
 	return fault.New(fault.Invalid, "upstream %q cannot use credential %q: its accounts were not connected for %s", u.Alias, c.Name, to).

@@ -17,7 +17,7 @@ func (m *Manager) Predict(s Setup, old *record.Credential) (record.Credential, e
 	c := record.Credential{Name: s.Name, Kind: record.CredentialLogin, TokenURL: Undiscovered, ClientID: Undiscovered, Login: record.Login{
 		Issuer: Undiscovered, AuthorizeURL: Undiscovered, RegisterURL: Undiscovered, Registration: record.RegistrationDynamic, AuthMethod: oauth.AuthNone,
 	}}
-	if old.Kind == record.CredentialLogin && (s.Client.ID != "") == (old.Login.Registration == record.RegistrationManual) {
+	if old.Kind == record.CredentialLogin && !old.Login.Explicit && (s.Client.ID != "") == (old.Login.Registration == record.RegistrationManual) {
 		c = *old
 	}
 	l := &c.Login

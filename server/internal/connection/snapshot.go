@@ -95,6 +95,9 @@ func (m *Manager) install(e *entry, s *snapshot, signal <-chan struct{}) (next <
 
 // headerValue returns what the upstream receives for an access token or API key.
 func headerValue(c *record.Credential, secret string) string {
+	if c.Basic && secret != "" {
+		return c.BasicValue(secret)
+	}
 	bare := c.Kind == record.CredentialKey && (!strings.EqualFold(c.Header, "Authorization") || strings.Contains(secret, " "))
 	if bare || secret == "" {
 		return secret

@@ -74,6 +74,7 @@ type server struct {
 	Name, Initial, Detail string
 	Exact                 string // the time that Detail refers to, or ""
 	TakesKey, Exchanges   bool
+	Basic                 bool // the key is USER:PASSWORD
 	Connected, NeedsLogin bool
 }
 
@@ -138,7 +139,7 @@ func (v *visit) servers(alias string, r *authserver.Request) (rows []server, err
 
 func serverOf(t *connection.Target, c *record.Connection) server {
 	name := t.Upstream.Alias
-	s := server{Name: name, Initial: strings.ToUpper(name[:1]), TakesKey: t.Credential.Kind == record.CredentialKey}
+	s := server{Name: name, Initial: strings.ToUpper(name[:1]), TakesKey: t.Credential.Kind == record.CredentialKey, Basic: t.Credential.Basic}
 	s.Exchanges = t.Credential.Kind == record.CredentialExchange
 	switch days := int(time.Since(c.Used.Time()) / (24 * time.Hour)); {
 	case s.Exchanges:

@@ -2,6 +2,7 @@ package guardrail
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -25,6 +26,22 @@ func checkSize(r *Rule, p *payload) finding {
 		f.action = record.ActionBlock
 	}
 	return f
+}
+
+// TruncateResult cuts the result of a tool call to limit bytes. It retains a short last block, which can
+// hold the link to the next page.
+func TruncateResult(result []byte, limit int) []byte {
+	notice := fmt.Sprintf("[Truncated: the result has %d bytes, and the server's max_result is %d. Send a narrower request.]", len(result), limit)
+	end := mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text")
+	blocks := slices.Collect(strictjson.Elements(mcp.Field(result, "content")))
+	if last := len(blocks) - 1; last > 0 && len(blocks[last]) < limit/2 {
+		end = slices.Concat(blocks[last], []byte(","), end)
+		result = mcp.WithField(result, mcp.Array(blocks[:last]), "content")
+	}
+	if cut := truncateList(result, "content", end, limit); cut != nil {
+		return cut
+	}
+	return mcp.ToolError(notice)
 }
 
 // truncate returns the text of p in at most limit bytes, or nil if its content cannot be cut.

@@ -65,6 +65,7 @@ type Request struct {
 	Body       []byte         // complete body; never modified or reused
 	Jar        *cookiejar.Jar // provides and stores cookies; may be nil
 	Idempotent bool           // safe to send twice
+	Once       bool           // never sent twice, even if its method is safe
 	Conn       *Conn          // connection on which Start already sent it, or nil
 
 	// Gate, if not nil, can stop the request once it has a connection.

@@ -205,6 +205,7 @@ func (w *fastClient) connFor(ctx context.Context, r *Request, first bool) (c *Co
 var methods = map[string]*http.Request{
 	http.MethodPost:   {Method: http.MethodPost},
 	http.MethodGet:    {Method: http.MethodGet},
+	http.MethodHead:   {Method: http.MethodHead},
 	http.MethodDelete: {Method: http.MethodDelete},
 }
 
@@ -259,7 +260,7 @@ func (c *Conn) queueRequest(r *Request) error {
 			out = append(out, "\r\n"...)
 		}
 	}
-	if r.Method == http.MethodPost || len(r.Body) > 0 {
+	if expectsBody(r.Method) || len(r.Body) > 0 {
 		out = append(out, "Content-Length: "...)
 		out = append(strconv.AppendInt(out, int64(len(r.Body)), 10), "\r\n"...)
 	}
@@ -421,6 +422,19 @@ func (w *fastClient) start(r *Request, until time.Time) *Conn {
 type PeekedResponse struct {
 	Body []byte // valid until the connection is used again
 	head simpleHead
+	raw  []byte // the status line and the headers
+}
+
+// Header returns the headers of res. It must be called before Consume.
+func (res *PeekedResponse) Header() http.Header {
+	header := make(http.Header)
+	_, lines, _ := strings.Cut(string(res.raw), "\n")
+	for line := range strings.Lines(lines) {
+		if name, value, ok := strings.Cut(line, ":"); ok {
+			header.Add(name, strings.TrimSpace(value))
+		}
+	}
+	return header
 }
 
 // Peek returns the response to a request that Start sent, without consuming it. ok is false unless
@@ -439,7 +453,7 @@ func (c *Conn) Peek() (res PeekedResponse, ok bool) {
 	if err != nil {
 		return res, false
 	}
-	return PeekedResponse{Body: whole[head.size:], head: head}, true
+	return PeekedResponse{Body: whole[head.size:], head: head, raw: whole[:head.size]}, true
 }
 
 // Consume completes the exchange whose response Peek returned. It stores the cookies that the URL

@@ -92,7 +92,11 @@ func (c *netTransport) roundTrip(ctx context.Context, r *Request) (Response, err
 		// GetBody is set.
 		req.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(r.Body)), nil }
 	}
-	res, err := c.transport.Load().RoundTrip(req)
+	send := http.RoundTripper.RoundTrip
+	if r.Once {
+		send = roundTripOnce
+	}
+	res, err := send(c.transport.Load(), req)
 	if err != nil {
 		if body.release(); stopped != nil {
 			err = &StoppedError{stopped}

@@ -1,0 +1,156 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// encodeOperations validates specs and returns their stored form, which does not depend on their order
+// or layout.
+func encodeOperations(specs []json.RawMessage, reserved rest.Reserved) ([]byte, error) {
+	if len(specs) > record.MaxOperations {
+		return nil, fault.New(fault.TooLarge, "invalid operations: found %d, the limit is %d", len(specs), record.MaxOperations).
+			WithHint("divide them among several upstreams")
+	}
+	operations, stored := make([]rest.Operation, len(specs)), make([]record.Operation, len(specs))
+	for i, spec := range specs {
+		o := &operations[i]
+		if err := strictjson.DecodeBytes(spec, o); err != nil {
+			return nil, operationError(i, err)
+		}
+		for name, argument := range o.Arguments {
+			argument.Schema, argument.Value = strictjson.Sorted(argument.Schema), strictjson.Sorted(argument.Value)
+			o.Arguments[name] = argument
+		}
+		canonical, _ := strictjson.Marshal(o) // it was just decoded
+		stored[i] = record.Operation{Name: o.Name, Spec: canonical}
+	}
+	return record.EncodeOperations(stored), rest.Validate(operations, reserved)
+}
+
+// operationError omits the position in err, which refers to no text that the user has written.
+func operationError(index int, err error) error {
+	field, problem := fmt.Sprintf("operations[%d]", index), err.Error()
+	if e, ok := errors.AsType[*strictjson.Error](err); ok {
+		field, problem = field+strings.ReplaceAll(e.Path, "/", "."), e.Problem
+	}
+	return fault.New(fault.Invalid, "invalid %s: %s", field, problem)
+}
+
+// storedOperations returns the operations of u in their API form.
+func storedOperations(view *fsm.View, u *record.Upstream) (specs []json.RawMessage, err error) {
+	list, err := view.Operations(0, u)
+	for _, o := range list {
+		specs = append(specs, o.Spec)
+	}
+	return specs, err
+}
+
+// requestedOperations returns the encoded operations that r gives to u. It also checks retained
+// operations, because they can collide with a new credential.
+func (a *API) requestedOperations(ctx context.Context, r *adminapi.PutUpstreamRequest, u *record.Upstream) ([]byte, error) {
+	specs := r.Operations
+	if len(specs) == 0 && r.OperationsDigest == "" {
+		return nil, nil
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return nil, err
+	}
+	defer view.Close()
+	if specs == nil {
+		if specs, err = retainedOperations(view, r); err != nil {
+			return nil, err
+		}
+	}
+	if u.Disabled { // a credential that has changed must not prevent an emergency action
+		return encodeOperations(specs, rest.Reserved{})
+	}
+	credential, err := optional(view.Credential(0, u.Credential))
+	if err != nil {
+		return nil, err
+	}
+	return encodeOperations(specs, upstream.ReservedParameters(u, credential.SentIn()))
+}
+
+func retainedOperations(view *fsm.View, r *adminapi.PutUpstreamRequest) ([]json.RawMessage, error) {
+	old, err := optional(view.Upstream(0, r.Alias))
+	if err != nil {
+		return nil, err
+	}
+	if old.Operations.Digest != r.OperationsDigest {
+		return nil, fault.New(fault.Precondition, "operations_digest does not match the operations of upstream %s", r.Alias).
+			WithHint("read the upstream again, or send its operations")
+	}
+	return storedOperations(view, &old)
+}
+
+// retainsOperations reports whether r leaves the operations of old as they are.
+func retainsOperations(r *adminapi.PutUpstreamRequest, old *record.Upstream) bool {
+	if r.Operations == nil {
+		return r.OperationsDigest == old.Operations.Digest
+	}
+	encoded, err := encodeOperations(r.Operations, rest.Reserved{})
+	return err == nil && record.OperationSetOf(encoded) == old.Operations
+}
+
+// writeUpstream proposes put with its operations, unless the upstream already has them.
+func (a *API) writeUpstream(ctx context.Context, c *call, o adminapi.WriteOptions, r any, put *fsm.PutUpstream) (receipt adminapi.Receipt, info adminapi.Info, err error) {
+	if err := a.omitStoredOperations(ctx, put); err != nil {
+		return receipt, info, err
+	}
+	staged := staging{propose: func(command fsm.Command) error {
+		_, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: c.caller.Principal, RequestID: c.requestID, Command: command})
+		return err
+	}}
+	if a.plan == nil { // a plan is staged as a whole
+		put.Operations, err = staged.store(put.Operations)
+		put.Staged, put.Pages = staged.id, staged.pages
+	}
+	if err == nil {
+		receipt, info, err = a.writeIfChanged(ctx, c, o, r, put)
+	}
+	if info.Replayed || err != nil && fault.Of(err) != fault.OutcomeUnknown {
+		staged.discard()
+	}
+	return receipt, info, err
+}
+
+func (a *API) omitStoredOperations(ctx context.Context, put *fsm.PutUpstream) error {
+	if put.Operations == nil {
+		return nil
+	}
+	view, _, err := a.view(ctx, adminapi.ReadOptions{}, adminapi.Linearizable)
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	old, err := optional(view.Upstream(0, put.Upstream.Alias))
+	if old.Operations == put.Upstream.Operations {
+		put.Operations = nil
+	}
+	return err
+}
+
+// withOperations adds the operations to the document of a stored upstream.
+func withOperations(view *fsm.View, o *stored) (_ *stored, err error) {
+	u := recordOf[record.Upstream](o)
+	if u.Operations.Digest == "" {
+		return o, nil
+	}
+	spec := upstreamDocument(u).(adminapi.UpstreamDocument)
+	spec.Operations, err = storedOperations(view, u)
+	return newStored(o.name, o.revision, spec, u), err
+}

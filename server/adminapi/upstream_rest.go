@@ -1,0 +1,29 @@
+package adminapi
+
+import "encoding/json"
+
+// An OpenAPISource records how the operations of a REST upstream were selected from a description, so
+// that the CLI can repeat the selection. It has no effect on calls.
+type OpenAPISource struct {
+	Version string            `cbor:"1,keyasint,omitempty" json:"version,omitempty"` // of the API
+	Tags    []string          `cbor:"2,keyasint,omitempty" json:"tags,omitempty"`
+	Methods []string          `cbor:"3,keyasint,omitempty" json:"methods,omitempty"`
+	Only    []string          `cbor:"4,keyasint,omitempty" json:"only,omitempty"`
+	Except  []string          `cbor:"5,keyasint,omitempty" json:"except,omitempty"`
+	All     bool              `cbor:"6,keyasint,omitempty" json:"all,omitempty"`
+	Set     map[string]string `cbor:"7,keyasint,omitempty" json:"set,omitempty"` // constant arguments
+}
+
+// Record returns the stored form of s, which can be nil.
+func (s *OpenAPISource) Record() string {
+	if s == nil {
+		return ""
+	}
+	data, _ := json.Marshal(s) // strings always encode
+	return string(data)
+}
+
+func openAPISourceOf(stored string) (s *OpenAPISource) {
+	_ = json.Unmarshal([]byte(stored), &s) // "" leaves s nil
+	return s
+}

@@ -1,0 +1,211 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
+)
+
+// metaStatus is the member of a result's _meta that holds an HTTP status of 300 or above.
+const metaStatus = "io.github.mcpraft/upstream_status"
+
+// A restCall is the part of a call that only a REST upstream has.
+type restCall struct {
+	*rest.Request
+	keys *restKeys
+}
+
+// newRESTCall returns the call that sends m, or else the response to m if it is invalid.
+func (up *upstream) newRESTCall(ctx context.Context, tools *restTools, c *Caller, m *mcp.Message) (out *call, invalid *mcp.Message, err error) {
+	name, _ := mcp.Text(mcp.Field(m.Params(), "name"))
+	tool, ok := tools.byName[name]
+	if !ok {
+		return nil, mcp.Failed(m.ID(), mcp.InvalidParams("tool %.80q not found", name)), nil
+	}
+	if !tool.matches(c.Tool) {
+		return nil, nil, fault.New(fault.Unavailable, "the call was not sent, because operation %q of upstream %q has just changed", name, up.rec.Alias).
+			WithHint("try again").WithDetail("upstream", up.rec.Alias).After(time.Second)
+	}
+	cred, err := up.credentialFor(ctx, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	keys := up.restKeysOf(cred)
+	request, err := tool.Request(mcp.Field(m.Params(), "arguments"), keys.reserved)
+	if err != nil {
+		return nil, restResponse(m.ID(), rest.ErrorResult(err)), nil //nolint:nilerr // the model reads the error
+	}
+	maps.Copy(request.Header, keys.header)
+	at := up.sites.active()
+	out = &call{
+		up: up, path: &path{up: up, directSite: at, sentCredential: cred}, caller: c, method: m.Method(), id: m.ID(), timeout: up.settings().timeout,
+		site: at, url: request.URL(at.url), header: request.Header, rest: restCall{request, keys},
+	}
+	out.startSpan(ctx, m.Params())
+	return out, nil, nil
+}
+
+// restResponse returns a result of package rest as a response of the modern era.
+func restResponse(id mcp.ID, result []byte) *mcp.Message {
+	return mcp.Answer(id, append(result[:len(result)-len("}")], `,"resultType":"complete"}`...))
+}
+
+// restRequest returns the request of c for a URL. No other value holds a URL with the query keys.
+func (c *call) restRequest(to *url.URL) *httpclient.Request {
+	return &httpclient.Request{
+		Method: c.rest.Method, URL: c.rest.keys.addTo(to), Header: c.header, Body: c.rest.Body,
+		Once: true, Conn: c.conn, Gate: c.gate,
+	}
+}
+
+func (restTransport) tryFast(ctx context.Context, up *upstream, c *Caller, m *mcp.Message) (*mcp.Message, *call) {
+	tools := up.rest.tools.Load()
+	if tools == nil || m.Method() != mcp.ToolsCall || !up.limiter.tryAcquire() {
+		return nil, nil
+	}
+	out, _, _ := up.newRESTCall(trace.Of(ctx).In(canceledContext), tools, c, m) // callOperation reports errors
+	if out == nil || !out.startREST() {
+		up.limiter.release()
+		return nil, nil
+	}
+	res, ok := out.conn.Peek()
+	if !ok {
+		return nil, out
+	}
+	result := restResponse(out.id, rest.Result(http.StatusOK, res.Header(), res.Body, out.rest.keys.mask))
+	out.conn.Consume(res, nil, nil)
+	up.secretRejections.reset()
+	out.site.recordSuccess()
+	out.finishFast(ctx, result)
+	return result, nil
+}
+
+// startREST reports whether it has sent c on an idle connection.
+func (c *call) startREST() bool {
+	if client, ok := c.site.client.(*httpclient.Client); ok && c.rest.Method != http.MethodHead { // Peek expects a body
+		c.sentAt = time.Now()
+		c.conn = client.Start(c.restRequest(c.url), c.sentAt.Add(fastWait))
+	}
+	return c.conn != nil
+}
+
+// callOperation sends m, or continues with out if that is not nil. It sends m a second time only after
+// HTTP 401, and only if the credential has another token.
+func (up *upstream) callOperation(ctx context.Context, tools *restTools, c *Caller, m *mcp.Message, out *call) (reply *mcp.Message, err error) {
+	for first := true; ; first, out = false, nil {
+		if out == nil {
+			if out, reply, err = up.newRESTCall(ctx, tools, c, m); out == nil {
+				return reply, err
+			}
+			out.gate = (*callerGate)(c)
+		}
+		reply, err = out.do(ctx)
+		denied, ok := errors.AsType[*unauthorizedError](err)
+		switch {
+		case !ok:
+			return reply, up.budgetFault(err)
+		case first && up.invalidateCredential(out.path.sentCredential):
+		case up.account != nil: // the user has to connect the account again
+			return nil, err
+		default:
+			return denied.reply, nil
+		}
+	}
+}
+
+// An unauthorizedError holds the result for a response with HTTP 401.
+type unauthorizedError struct{ reply *mcp.Message }
+
+func (e *unauthorizedError) Error() string { return e.Unwrap().Error() }
+func (e *unauthorizedError) Unwrap() error { return &rejection{status: http.StatusUnauthorized} }
+
+func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error) {
+	res, err := c.sendREST(ctx, c.url)
+	if err != nil {
+		return nil, err
+	}
+	unauthorized := res.Status == http.StatusUnauthorized // after a redirect, the API has processed the request
+	if res, err = c.followRedirects(ctx, res); err != nil {
+		return nil, err
+	}
+	defer res.Body.Close()
+	meter := membudget.Meter{Budget: c.up.ups.config.Budget}
+	defer meter.Release()
+	var body []byte
+	if c.rest.Method != http.MethodHead && res.Status != http.StatusNotModified { // their length describes another response
+		if body, err = membudget.ReadAll(ctx, &meter, nil, res.Body, res.Length, rest.MaxResponse); err != nil {
+			return nil, err
+		}
+	}
+	result := rest.Result(res.Status, res.Header, body, c.rest.keys.mask)
+	if res.Status >= http.StatusMultipleChoices {
+		result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", metaStatus)
+	}
+	reply := restResponse(c.id, result)
+	if unauthorized {
+		return nil, &unauthorizedError{reply}
+	}
+	return reply, nil
+}
+
+// sendREST sends one request, and records its outcome in the health of the site.
+func (c *call) sendREST(ctx context.Context, to *url.URL) (*response, error) {
+	res, err := c.site.roundTrip(ctx, c.restRequest(to))
+	c.conn, c.gate = nil, nil
+	if c.site.recordOutcome(ctx, res, err); err == nil && isAmbiguousStatus(res.Status) {
+		c.site.recordSuccess() // an ordinary response for a REST API
+	}
+	return res, err
+}
+
+// followRedirects returns the first response that is not a redirect to follow.
+func (c *call) followRedirects(ctx context.Context, res *response) (_ *response, err error) {
+	for visited := []*url.URL{c.url}; len(visited) <= maxRedirects; {
+		to := c.redirectOf(visited[len(visited)-1], res)
+		if to == nil || slices.ContainsFunc(visited, func(u *url.URL) bool { return u.RequestURI() == to.RequestURI() }) {
+			break
+		}
+		res.Body.Close()
+		if res, err = c.sendREST(ctx, to); err != nil {
+			return nil, fmt.Errorf("cannot follow a redirect: %v", err) //nolint:errorlint // a NotSentError would let a fallback URL repeat the call
+		}
+		visited = append(visited, to)
+	}
+	return res, nil
+}
+
+var redirectStatuses = []int{http.StatusMovedPermanently, http.StatusFound, http.StatusSeeOther, http.StatusTemporaryRedirect, http.StatusPermanentRedirect}
+
+// redirectOf returns the URL below the base URL to which res redirects a GET request, or nil.
+func (c *call) redirectOf(from *url.URL, res *response) *url.URL {
+	if c.rest.Method != http.MethodGet || !slices.Contains(redirectStatuses, res.Status) {
+		return nil
+	}
+	location, base := res.Header.Get("Location"), c.site.url
+	to, err := from.Parse(location)
+	if err != nil || location == "" || len(location) > rest.MaxURL || to.User != nil || strings.Contains(to.RawQuery, " ") {
+		return nil
+	}
+	c.site.replaceHostOverride(to)
+	below := strings.HasPrefix(to.EscapedPath()+"/", strings.TrimSuffix(base.EscapedPath(), "/")+"/")
+	if !httpclient.SameOrigin(base, to) || !below || record.Climbs(to.Path) {
+		return nil
+	}
+	c.rest.keys.removeFrom(to)
+	return to
+}
