@@ -78,6 +78,9 @@ func (s *Set) add(kinds []adminapi.DocumentKind, f *File, n *strictyaml.Node) er
 	if n.Get("spec") == nil && (n.Get("apiVersion") != nil || strings.HasPrefix(filepath.Base(f.Name), "kustomization.")) {
 		return errorAt(n, "move it out of the directory, or name the files to apply with -f", "the document is for Kubernetes, Kustomize or Helm, not for mcpraft")
 	}
+	if n.Get("openapi") != nil || n.Get("swagger") != nil {
+		return errorAt(n, "replace it with the output of: mcpraft upstreams add NAME --openapi FILE --print", "the document is an OpenAPI description, not a configuration document")
+	}
 	var head struct {
 		Kind, Name string
 		Spec       any
@@ -132,6 +135,9 @@ func errorAt(n *strictyaml.Node, hint, format string, args ...any) error {
 // checkNames rejects stray white space in a name that a rule compares exactly.
 func checkNames(spec *strictyaml.Node) error {
 	for n := range spec.All() {
+		if strings.HasPrefix(n.Path, spec.Path+".operations[") { // an API chooses these keys
+			continue
+		}
 		if err := notation.CheckName(n.Text); err != nil && cli.IsNamePath(n.Path) {
 			return errorAt(n, cli.RetypeHint, "invalid %s: %v", n.Path, err)
 		}

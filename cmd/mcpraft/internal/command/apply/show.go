@@ -88,16 +88,26 @@ func showChange(p *cli.Page, c *adminapi.PlannedChange, dryRun bool) {
 	if !dryRun || c.After == nil {
 		return
 	}
-	var before, after map[string]json.RawMessage
-	_, _ = json.Unmarshal(c.Before, &before), json.Unmarshal(c.After, &after) // Before is nil for a new object
-	keys := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
-	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
-		if key != "keep_secret" && !bytes.Equal(before[key], after[key]) { // that placeholder is meaningful only in an export
-			showLines(p, linesOf(key, before[key]), linesOf(key, after[key]))
-		}
-	}
+	showFields(p, "", c.Before, c.After)
 	if c.SecretChanged {
 		p.Line("    (the secret changes)")
+	}
+}
+
+// showFields prints the fields that differ between two JSON objects. old is nil for a new object.
+func showFields(p *cli.Page, indent string, old, now []byte) {
+	var before, after map[string]json.RawMessage
+	_, _ = json.Unmarshal(old, &before), json.Unmarshal(now, &after)
+	indented := func(line string) string { return indent + line }
+	keys := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(keys))) {
+		switch {
+		case key == "keep_secret", bytes.Equal(before[key], after[key]): // that placeholder is meaningful only in an export
+		case key == "operations":
+			showOperations(p, before[key], after[key])
+		default:
+			showLines(p, cli.Map(linesOf(key, before[key]), indented), cli.Map(linesOf(key, after[key]), indented))
+		}
 	}
 }
 

@@ -57,9 +57,13 @@ so for Authorization the file must include "Bearer …". For several headers, re
 the gateway requests access tokens using --client-id and --client-secret-file. Use "-"
 as a file name for standard input. Whitespace around a secret is removed.
 
+With --query, the file holds a key that a REST API takes in the query. With --basic, it
+holds the password for basic authentication.
+
 With --client-cert, it is a TLS client certificate for upstreams add --client-credential.`,
 		Example: `  mcpraft credentials add tracker --header X-Api-Key --value-file key.txt
   mcpraft credentials add shop --header X-Api-Key --header X-Tenant --value-file two-lines.txt
+  mcpraft credentials add maps --query api_key --value-file key.txt
   mcpraft credentials add crm --token-url https://id.example/token --client-id gateway \
       --client-secret-file secret.txt --scope crm.read --resource https://crm.example/
   pass show crm | mcpraft credentials add crm --value-file -`,
@@ -102,7 +106,9 @@ With --client-cert, it is a TLS client certificate for upstreams add --client-cr
 	}
 	f := cmd.Flags()
 	f.StringArrayVar(&headers, "header", nil, "`NAME` of the header to send (default Authorization; repeatable)")
-	f.StringVar(&valueFile, "value-file", "", "`FILE` that contains the header value")
+	f.StringArrayVar(&spec.Query, "query", nil, "`NAME` of the query parameter to send to a REST API (repeatable)")
+	f.StringVar(&spec.User, "basic", "", "`USER` for basic authentication; if it is empty, the file holds USER:PASSWORD")
+	f.StringVar(&valueFile, "value-file", "", "`FILE` that contains the header value, key or password")
 	f.StringVar(&spec.TokenURL, "token-url", "", "OAuth: token endpoint `URL`")
 	f.StringVar(&spec.ClientID, "client-id", "", "OAuth: the gateway's client `ID`")
 	f.StringVar(&secretFile, "client-secret-file", "", "OAuth: `FILE` that contains the client secret")
@@ -119,6 +125,12 @@ func selectSecretFile(cmd *cobra.Command, spec *adminapi.CredentialSpec, valueFi
 	switch {
 	case valueFile != "" && (spec.TokenURL != "" || secretFile != ""):
 		return "", cli.UsageError(cmd, fmt.Errorf("--value-file cannot be used with --token-url or --client-secret-file"))
+	case valueFile != "" && cmd.Flags().Changed("basic"):
+		spec.Kind = record.CredentialBasic
+		return valueFile, nil
+	case valueFile != "" && len(spec.Query) > 0:
+		spec.Kind = record.CredentialQuery
+		return valueFile, nil
 	case valueFile != "":
 		spec.Kind = record.CredentialHeader
 		return valueFile, nil
@@ -172,9 +184,12 @@ var credentialKind = cli.Kind[adminapi.Credential]{
 	},
 }
 
-// credentialHeaders returns the names of the headers that carry a credential.
+// credentialHeaders returns the names of the headers or query parameters that carry a credential.
 func credentialHeaders(c adminapi.Credential) string {
-	if c.Kind == record.CredentialCertificate || c.Kind == record.CredentialKey && c.Header == "" {
+	if len(c.Query) > 0 {
+		return record.QueryPrefix + strings.Join(c.Query, ", "+record.QueryPrefix)
+	}
+	if c.Kind == record.CredentialCertificate || c.Kind == record.CredentialKey && c.Header == "" && !c.Basic {
 		return "-"
 	}
 	return strings.Join(record.HeaderNames(c.Header), ", ")
@@ -195,6 +210,9 @@ func credentialFields(c adminapi.Credential) [][2]string {
 	fields := [][2]string{{"name", c.Name}, {"kind", c.Kind}, {"header", credentialHeaders(c)}}
 	if c.Kind == record.CredentialCertificate {
 		fields = append(fields[:2], [][2]string{{"subject", cli.FirstNonEmpty(c.CertificateSubject, "-")}, {"expires", cli.FormatTime(c.CertificateExpires)}}...)
+	}
+	if c.User != "" {
+		fields = append(fields, [2]string{"user", c.User})
 	}
 	if c.Login != nil {
 		fields = append(append(fields, [2]string{"origins", strings.Join(c.Login.Origins, ", ")}), loginFields(c)...)

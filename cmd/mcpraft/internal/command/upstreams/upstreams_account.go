@@ -20,6 +20,9 @@ import (
 // keyInEnv is the value of --personal-key for a command whose personal_env names the variable.
 const keyInEnv = "env"
 
+// keyAsBasic is the value of --personal-key for basic authentication.
+const keyAsBasic = "basic"
+
 // accountFlags are the flags of add and set that make an upstream use connected accounts.
 type accountFlags struct {
 	mode       string // of --login
@@ -29,22 +32,25 @@ type accountFlags struct {
 	// The remaining fields replace what the cluster discovers.
 	clientID, secret, authMethod, registration, issuer, resource, audience string
 	scopes, params                                                         []string
+	authorizeURL, tokenURL                                                 string
 }
 
 var loginModes = []string{adminapi.LoginPersonal, adminapi.LoginShared, adminapi.LoginExchange}
 
 // providerFlags are the flags that describe the provider and the client of a login.
-var providerFlags = []string{"client-id", "client-secret-file", "client-auth-method", "registration", "issuer", "resource", "audience", "scope", "auth-param"}
+var providerFlags = []string{"client-id", "client-secret-file", "client-auth-method", "registration", "issuer", "resource", "audience", "scope", "auth-param", "authorize-url", "token-url"}
 
 func (l *accountFlags) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&l.mode, "login", "", "call the server with OAuth logins; `MODE` is personal (an account for each user), shared (one account for all) or exchange (tokens for signed-in users from their identity provider)")
-	f.StringVar(&l.key, "personal-key", "", "send each user's own API key in the header `NAME`; for a program after --, in the variable NAME; for --command, specify env")
+	f.StringVar(&l.key, "personal-key", "", "send each user's own API key in the header `NAME`, with basic authentication (basic), or in the query of a REST API (query:NAME); for a program after --, in the variable NAME; for --command, specify env")
 	f.StringVar(&l.clientID, "client-id", "", "login: `ID` of a client that you registered with the provider")
 	f.StringVar(&l.secretFile, "client-secret-file", "", "login: `FILE` that contains the secret of that client")
 	f.StringVar(&l.authMethod, "client-auth-method", "", "login: `METHOD` for sending the secret: client_secret_basic, client_secret_post or none (default: from the provider's metadata)")
 	f.StringVar(&l.registration, "registration", "", "login: `METHOD` for obtaining a client: preregistered, cimd or dynamic (default: the first that is possible)")
 	f.StringVar(&l.issuer, "issuer", "", "login: `URL` of the provider (default: from the server's metadata)")
+	f.StringVar(&l.authorizeURL, "authorize-url", "", "login: authorization endpoint `URL` of a REST API without OAuth metadata; requires a client secret")
+	f.StringVar(&l.tokenURL, "token-url", "", "login: token endpoint `URL` of that API")
 	f.StringVar(&l.resource, "resource", "", "login: resource indicator `URL` of the tokens (default: from the server's metadata)")
 	f.StringVar(&l.audience, "audience", "", "login: `AUDIENCE` of the tokens; the same as --auth-param audience=AUDIENCE")
 	f.StringArrayVar(&l.scopes, "scope", nil, "login: `SCOPE` to request (default: the scopes that the server names); repeatable")
@@ -63,12 +69,13 @@ func (l *accountFlags) read(a *cli.App, cmd *cobra.Command) (_ *accountFlags, er
 	given := cmd.Flags().Changed
 	provider := slices.IndexFunc(providerFlags, given)
 	other := slices.IndexFunc([]string{"header", "credential", "secret"}, given)
+	keyName := strings.TrimPrefix(l.key, record.QueryPrefix)
 	switch {
 	case !given("login") && !given("personal-key") && provider < 0:
 		return nil, nil //nolint:nilnil // no accounts
 	case given("login") && !slices.Contains(loginModes, l.mode):
 		err = fmt.Errorf("invalid --login %q: must be personal, shared or exchange", l.mode)
-	case given("personal-key") && (l.key == "" || strings.ContainsAny(l.key, ":= ")):
+	case given("personal-key") && (keyName == "" || strings.ContainsAny(keyName, ":= ")):
 		err = fmt.Errorf("invalid --personal-key: must be only the name of a header or variable; each user enters the key later")
 	case given("personal-key") && (given("login") || provider >= 0):
 		err = fmt.Errorf("--personal-key cannot be used with --login or its flags")
@@ -183,9 +190,21 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 	if l.key == keyInEnv && !stdio {
 		return c, fault.New(fault.Invalid, "--personal-key %s applies only to stdio servers", keyInEnv).WithHint("pass the header that the server expects, such as --personal-key X-Api-Key")
 	}
+	if spec.Transport != record.TransportREST && (strings.HasPrefix(l.key, record.QueryPrefix) || l.authorizeURL+l.tokenURL != "") {
+		return c, fault.New(fault.Invalid, "--personal-key query:NAME, --authorize-url and --token-url apply only to REST APIs").
+			WithHint("give an MCP server a key in a header, or choose its provider with --issuer")
+	}
 	if l.key != "" {
 		c.Kind, c.Login = record.CredentialKey, &adminapi.LoginSpec{Personal: true, Origins: was.Origins}
-		cli.SetIf(&c.Header, l.key, !stdio)
+		switch name, inQuery := strings.CutPrefix(l.key, record.QueryPrefix); {
+		case inQuery:
+			c.Query = []string{name}
+		case stdio:
+		case l.key == keyAsBasic:
+			c.Basic = true
+		default:
+			c.Header = l.key
+		}
 		return c, nil
 	}
 	switch {
@@ -218,7 +237,21 @@ func (l *accountFlags) credential(alias string, spec *adminapi.UpstreamSpec, old
 		c.ClientID = old.ClientID
 		cli.SetIf(&c.Login.AuthMethod, was.AuthMethod, l.authMethod == "" && (l.secret == "" || was.AuthMethod != "none"))
 	}
-	return c, nil
+	return c, l.setEndpoints(&c, old)
+}
+
+// setEndpoints sets the explicit endpoints of the flags, or else those of old.
+func (l *accountFlags) setEndpoints(c *adminapi.NewCredential, old *adminapi.Credential) error {
+	c.TokenURL, c.Login.AuthorizeURL = l.tokenURL, l.authorizeURL
+	if old.Login.Explicit {
+		c.TokenURL, c.Login.AuthorizeURL = cmp.Or(l.tokenURL, old.TokenURL), cmp.Or(l.authorizeURL, old.Login.AuthorizeURL)
+	} else if l.tokenURL != "" { // the discovered settings describe another provider
+		c.Resource, c.Login.Issuer = l.resource, l.issuer
+	}
+	if (c.TokenURL == "") != (c.Login.AuthorizeURL == "") {
+		return fault.New(fault.Invalid, "--authorize-url and --token-url must be used together").WithHint("add the other flag; only the authorization code flow is supported")
+	}
+	return nil
 }
 
 // paramsOr returns the parameters of --auth-param, or else old, with those of --audience.
@@ -247,7 +280,7 @@ func loginFields(c adminapi.Credential) [][2]string {
 	}
 	l := c.Login
 	fields := [][2]string{
-		{"issuer", l.Issuer},
+		{"issuer", cmp.Or(l.Issuer, "-")},
 		{"authorization url", l.AuthorizeURL},
 		{"token url", c.TokenURL},
 		{"revocation url", cmp.Or(l.RevokeURL, "-")},

@@ -231,6 +231,8 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.StringVar(&spec.SessionMode, "session-mode", spec.SessionMode, "how upstream sessions are shared: shared, per_principal, per_session or per_call")
 	f.StringVar(&spec.SessionMode, "isolation", spec.SessionMode, "stdio: how processes are shared: shared (the default), per_principal or per_session")
 	duration(&spec.RequestTimeout, "request-timeout", "timeout for each request to the server (default: the node's setting)")
+	f.Var(specSize{&spec.MaxResult}, "max-result", "REST: `SIZE` at which results are truncated, from 1KiB to 16MiB (default 64KiB)")
+	f.Lookup("max-result").DefValue = ""
 	f.StringVar(&spec.Credential, "credential", spec.Credential, "`NAME` of a cluster credential (mcpraft credentials) to send to the server")
 	f.StringVar(&spec.SecretRef, "secret", spec.SecretRef, "`NAME` of a credential in the nodes' configuration to send to the server")
 	f.StringVar(&spec.Recovery, "recovery", spec.Recovery, "stdio: how to recover a failed process: restart (on the same node, the default), relocate (to another node) or takeover (by a standby process on another node)")

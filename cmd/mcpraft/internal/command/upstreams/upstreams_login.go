@@ -97,7 +97,7 @@ func (l *loginFlags) run(ctx context.Context, a *cli.App, c *adminapi.Client, al
 		return adminapi.Connection{Upstream: alias, User: &me.User, State: adminapi.ConnectionOK, Catalog: l.catalog}, err
 	}
 	if attempt.Mode == adminapi.LoginKey {
-		key, err := a.PromptSecret(ctx, "Your API key for "+alias)
+		key, err := a.PromptSecret(ctx, "Your API key for "+alias+cli.TextIf(attempt.Basic, ", as USER:PASSWORD"))
 		if err == nil && key == "" {
 			err = fault.New(fault.Invalid, "cannot connect to %s: the API key is empty", alias).WithHint("enter your API key, or use --key-file FILE")
 		}
