@@ -43,6 +43,10 @@ client, and pins both. With --personal-key, each user enters an API key instead.
 connect their accounts in a browser or with mcpraft upstreams login. With a local mcpraft
 dev cluster, a server that requires OAuth gets a shared login without the flag.
 
+--openapi turns the operations of a REST API into tools. The URL is then the API's base
+URL, and defaults to the description's server. Above 40 operations, select some with --tag,
+--method, --only and --except, or use --all.
+
 Multiple URLs are addresses of the same server, in priority order. Each node uses the
 first that responds, and fails back to an earlier URL after it has responded for 30s.
 Sessions move when their URL fails. A call that may have reached one URL is not
@@ -66,6 +70,7 @@ standard error. A server that does not respond stays registered and is retried.`
   mcpraft upstreams add docs --sandbox strict --read /srv -- mcp-server-filesystem /srv
   mcpraft upstreams add github --env GITHUB_TOKEN --env LOG_LEVEL=debug -- docker run -i --rm -e GITHUB_TOKEN -e LOG_LEVEL ghcr.io/github/github-mcp-server
   mcpraft upstreams add crm https://a.example/mcp https://b.example/mcp --health-interval 5s
+  mcpraft upstreams add shop https://shop.example/v2 --openapi shop.yaml --tag orders
   mcpraft upstreams add old https://old.example/sse --transport sse
   mcpraft upstreams add ticker tls://ticker.example:7443
   mcpraft upstreams add files --command mcp_files --isolation per_session
@@ -98,7 +103,11 @@ standard error. A server that does not respond stays registered and is retried.`
 			case len(save.env) > 0:
 				return cli.UsageError(cmd, fmt.Errorf("--env requires a program after --; for a URL, use --header"))
 			}
-			if spec.URL, spec.FallbackURLs, err = upstreamURLs(cmd, spec, args[1:]); err != nil {
+			urls, err := save.addOperations(cmd, &more, &spec, args[1:])
+			if err != nil {
+				return err
+			}
+			if spec.URL, spec.FallbackURLs, err = upstreamURLs(cmd, spec, urls); err != nil {
 				return err
 			}
 			followURL(cmd, &spec)
@@ -186,6 +195,7 @@ type upstreamFlags struct {
 	headers    []string
 	forward    []string
 	accounts   accountFlags
+	openAPI    openAPIFlags
 	serverCA   string // file path
 	keyPair    keyPairFlags
 	sandbox    config.Sandbox
@@ -204,6 +214,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	f.StringSliceVar(&u.forward, "forward-header", nil, "`NAME` of a client's header to pass to the server; repeatable")
 	u.keyPair.add(cmd)
 	u.accounts.add(cmd)
+	u.openAPI.add(cmd)
 	addSandboxFlags(cmd, &u.sandbox)
 	f.StringArrayVar(&u.metadata, "meta", nil, "`KEY=VALUE` metadata to store with the upstream; repeatable")
 	f.BoolVar(&u.yes, "yes", false, "do not ask for confirmation, even of a change that disconnects users' accounts")

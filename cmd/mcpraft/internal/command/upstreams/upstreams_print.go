@@ -18,8 +18,8 @@ func (s *upstreamSave) print(cmd *cobra.Command, spec adminapi.UpstreamSpec) err
 	switch {
 	case len(s.program) > 0:
 		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with a program after --: define it in the nodes' configuration, and pass its name with --command"))
-	case s.accounts != nil:
-		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with --login or --personal-key: declare the credential, and pass its name with --credential"))
+	case s.accounts != nil && spec.Transport == record.TransportStdio:
+		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with the accounts of a stdio server: declare the credential, and pass its name with --credential"))
 	case s.keyPair != "":
 		return cli.UsageError(cmd, fmt.Errorf("--print cannot be used with --client-cert: declare the credential, and pass its name with --client-credential"))
 	}
@@ -29,6 +29,19 @@ func (s *upstreamSave) print(cmd *cobra.Command, spec adminapi.UpstreamSpec) err
 		credential := adminapi.CredentialDocument{CredentialSpec: headerCredential(s.headers).CredentialSpec, ValueFile: spec.Credential + ".secret"}
 		documents = append(documents, documentOf(record.KindCredential, spec.Credential, credential))
 		s.app.Note("write the values of these headers, one per line, to %s next to the document: %s", credential.ValueFile, credential.Header)
+	}
+	if s.accounts != nil {
+		spec.Credential = managedAccountNames(s.alias)[0]
+		login, err := s.accounts.credential(s.alias, &spec, &adminapi.Credential{CredentialSpec: adminapi.CredentialSpec{Login: new(adminapi.LoginSpec)}})
+		if err != nil {
+			return err
+		}
+		credential := adminapi.CredentialDocument{CredentialSpec: login.CredentialSpec}
+		if login.Secret != "" {
+			credential.ValueFile = spec.Credential + ".secret"
+			s.app.Note("write the client secret to %s next to the document", credential.ValueFile)
+		}
+		documents = append(documents, documentOf(record.KindCredential, spec.Credential, credential))
 	}
 	spec.HostHeader, spec.ServerCA = cli.FirstNonEmpty(s.host, spec.HostHeader), cli.FirstNonEmpty(s.ca, spec.ServerCA)
 	documents = append(documents, documentOf(record.KindUpstream, s.alias, spec))

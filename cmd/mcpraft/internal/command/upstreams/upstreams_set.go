@@ -36,6 +36,9 @@ variable or metadata key.
 OAuth client, resource, origin or kind of account disconnects all accounts, so the command
 asks for confirmation first.
 
+--openapi replaces the operations of a REST API, and lists the changes. It retains the URLs,
+the constants and, unless you give another, the selection. --unset set=NAME removes a constant.
+
 With a local mcpraft dev cluster, a program after "--" replaces the program of a stdio
 server, and --env sets its individual environment variables. --read, --write and
 --allow-host replace the whole list in its sandbox.`,
@@ -62,6 +65,10 @@ server, and --env sets its individual environment variables. --read, --write and
 				return err
 			}
 			save.keep = true
+			api, err := newAPIImport(cmd, save, &more)
+			if err != nil {
+				return err
+			}
 			fields := func(u *adminapi.UpstreamSpec) error {
 				if err := setFields(cmd, u, unset, save); err != nil {
 					return err
@@ -80,7 +87,10 @@ server, and --env sets its individual environment variables. --read, --write and
 					u.Metadata = make(map[string]string)
 				}
 				maps.Copy(u.Metadata, metadata)
-				return save.check(cmd, u)
+				if err := save.check(cmd, u); err != nil || api == nil {
+					return err
+				}
+				return api.replaceOperations(u)
 			}
 			return a.WithClient(cmd, func(ctx context.Context, c *adminapi.Client) error {
 				done, spec, err := save.edit(ctx, c, more.ifRevision, fields)
@@ -125,6 +135,10 @@ func setFields(cmd *cobra.Command, u *adminapi.UpstreamSpec, unset []string, sav
 			save.unsetEnv = append(save.unsetEnv, key)
 		case sandboxFields[flag] != nil && !single:
 			save.sandbox.unset = append(save.sandbox.unset, flag)
+		case flag == "set" && single: // see apiImport.unsets
+			if !cmd.Flags().Changed("openapi") {
+				return cli.UsageError(cmd, fmt.Errorf("--unset %s requires --openapi", name))
+			}
 		case flag == "meta" && single:
 			delete(u.Metadata, key)
 		case flag == "meta":
