@@ -69,7 +69,7 @@ func (c *call) act(permission string, on record.Pattern) *access.Act {
 // connection test can send the same credentials to the same addresses as a put.
 func permissionFor(operation string) string {
 	switch operation {
-	case "upstreams.test":
+	case "upstreams.test", "upstreams.convert":
 		return "upstreams.put"
 	case "users.get":
 		return record.MayReadUsers

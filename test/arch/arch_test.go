@@ -67,6 +67,7 @@ var floors = map[string]int{
 
 	"fsm":               2,
 	"internal/atrest":   2,
+	"internal/openapi":  2,
 	"internal/rootkey":  2,
 	"raftnode/logstore": 2,
 	"raftnode/peer":     2,
@@ -183,6 +184,7 @@ var homes = []struct {
 	{"github.com/coder/websocket", nil, []string{"server/pipe"}},
 	{"github.com/redis/go-redis", nil, []string{"server/cache"}},
 	{"github.com/maypok86/otter", nil, []string{"server/cache"}},
+	{"github.com/pb33f", nil, []string{"internal/openapi"}},
 	{"cel.dev/cel-go", nil, []string{"server/internal/condition"}},
 	{"crypto/cipher", nil, []string{"internal/seal"}},
 	{"golang.org/x/crypto/chacha20poly1305", nil, []string{"internal/seal"}},

@@ -1,0 +1,54 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/openapi"
+	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+func conversionRoute() *route {
+	return withTimeout(openapi.MaxIsolatedTime+5*time.Second, on(adminapi.OpConvertOpenAPI, func(a *args, r *adminapi.ConvertOpenAPIRequest) {
+		r.ReadOptions = a.read()
+		a.jsonUpTo(2*openapi.MaxIsolatedBytes, &r.ConversionSpec) // quoting enlarges the document
+	}, (*API).convertOpenAPI))
+}
+
+func (a *API) convertOpenAPI(ctx context.Context, _ *call, r *adminapi.ConvertOpenAPIRequest) (none adminapi.Conversion, info adminapi.Info, err error) {
+	if r.Document == "" {
+		return none, info, fault.New(fault.Invalid, "invalid document: must be the text of an OpenAPI description")
+	}
+	select {
+	case a.conversions <- struct{}{}:
+		defer func() { <-a.conversions }()
+	default:
+		return none, info, fault.New(fault.Overloaded, "this node is already converting a description").WithHint("try again in a few seconds").After(time.Second)
+	}
+	result, err := openapi.ConvertIsolated(ctx, []byte(r.Document), openapi.Options{
+		Selection: openapi.Selection{Only: r.Only, All: true},
+		BaseURL:   r.URL, Set: r.Set, Reserved: rest.Reserved{Headers: r.Headers, Query: r.Query},
+	})
+	if err != nil {
+		return none, info, err
+	}
+	return conversionOf(result), info, nil
+}
+
+func conversionOf(r *openapi.Result) adminapi.Conversion {
+	c := adminapi.Conversion{Title: r.Title, Version: r.Version, URL: r.BaseURL, Warnings: r.Warnings}
+	for _, tool := range r.Tools {
+		operation, _ := strictjson.Marshal(tool.Operation) // it was decoded from JSON
+		c.Tools = append(c.Tools, adminapi.ConvertedTool{Operation: operation, Tags: tool.Tags, Tokens: tool.Tokens, Warnings: tool.Warnings})
+	}
+	for _, skipped := range r.Skipped {
+		c.Skipped = append(c.Skipped, adminapi.SkippedOperation(skipped))
+	}
+	for _, scheme := range r.Schemes {
+		c.Schemes = append(c.Schemes, adminapi.SecurityScheme(scheme))
+	}
+	return c
+}
