@@ -10,17 +10,18 @@ const flagNames = {
 };
 
 /** flagValues returns the value of each flag that a spec sets. @param {any} spec @returns {Record<string, any>} */
-function flagValues({ auth, header, secret, client_id, client_secret, scopes, disconnect, cache, health_check = {}, pool = {}, metadata, ...rest }) {
+function flagValues({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, cache, health_check = {}, pool = {}, metadata, ...rest }) {
 	const nested = (/** @type {string} */ prefix, /** @type {object} */ object) => Object.entries(object).map(([key, value]) => [`${prefix}.${key}`, value]);
 	const entries = [...Object.entries(rest), ...nested('health_check', health_check), ...nested('pool', pool), ...(metadata ? [['metadata', Object.entries(metadata).map((e) => e.join('='))]] : [])];
 	return Object.fromEntries(entries.map(([key, value]) => [flagNames[key] ?? key.replaceAll('_', '-'), value]));
 }
 
 /** @param {any} spec */
-function authFlags({ auth, transport, header = 'Authorization', client_id, client_secret, scopes }) {
+function authFlags({ auth, transport, header = 'Authorization', client_id, client_secret, authorize_url, token_url, scopes }) {
 	if (auth === 'header') return [`--header "${header.replace(/["$`\\!]/g, '')}: $${secretVariable}"`];
 	if (auth === 'key') return flag('personal-key', transport === 'stdio' ? 'env' : header);
-	return [...flag('login', auth), ...flag('client-id', client_id), ...flag('client-secret-file', client_secret && 'secret.txt'), ...flag('scope', scopes)];
+	const endpoints = [...flag('authorize-url', authorize_url), ...flag('token-url', token_url)];
+	return [...flag('login', auth), ...endpoints, ...flag('client-id', client_id), ...flag('client-secret-file', client_secret && 'secret.txt'), ...flag('scope', scopes)];
 }
 
 /** cacheCommands returns the commands that turn the old cache rules into the new rules. @param {string} name @param {API.CacheRule[]} rules @param {API.CacheRule[]} old */

@@ -14,12 +14,13 @@ import { same } from './spec.js';
 /** @typedef {import('./spec.js').Draft} Draft */
 
 const isRemote = (/** @type {any} */ values) => values.transport !== 'stdio';
+const isREST = (/** @type {any} */ values) => values?.transport === 'rest';
 const isOAuth = (/** @type {any} */ values) => ['personal', 'shared'].includes(values.auth);
 const hasAccounts = (/** @type {any} */ values) => isOAuth(values) || ['key', 'exchange'].includes(values.auth);
 const identity = (/** @type {string[]} */ names) => ({ enum: names, labels: Object.fromEntries(names.map((name) => [name, name])), widget: /** @type {const} */ ('select') });
 
 /** split separates the fields of the server from those of its credential. @param {any} spec */
-const split = ({ auth, header, secret, client_id, client_secret, scopes, disconnect, ...server }) => ({ server, account: { auth, header, secret, client_id, client_secret, scopes, disconnect } });
+const split = ({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, ...server }) => ({ server, account: { auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect } });
 
 /** originsOf returns the only destinations to which a login's tokens can be sent. @param {any} spec */
 function originsOf({ transport, command, url, fallback_urls = [], host_header }) {
@@ -48,13 +49,14 @@ function credentialOf({ name, spec, old }) {
 	const names = ownCredentials(spec.auth === 'header' ? 'header' : 'login', name);
 	const inPlace = !changed || (hasAccounts(spec) && names.includes(current) && !moved);
 	const { issuer, params } = (inPlace && old.object.stored?.login) || {};
-	const login = { personal: spec.auth !== 'shared', issuer, params };
+	const stored = old?.object.stored;
+	const login = { personal: spec.auth !== 'shared', issuer, params, authorize_url: account.authorize_url };
 	const specs = {
 		header: { kind: 'header', header: account.header },
-		key: { kind: 'key', header: account.header, login: { personal: true } },
+		key: { kind: 'key', header: account.header, ...(!account.header && { query: stored?.query, basic: stored?.basic }), login: { personal: true } },
 		exchange: { kind: 'exchange', scopes: account.scopes },
 	};
-	const credential = specs[spec.auth] ?? { kind: 'login', client_id: account.client_id, scopes: account.scopes, resource: inPlace ? old.object.stored?.resource : undefined, login };
+	const credential = specs[spec.auth] ?? { kind: 'login', token_url: account.token_url, client_id: account.client_id, scopes: account.scopes, resource: inPlace ? old.object.stored?.resource : undefined, login };
 	return { name: inPlace ? current : names.find((n) => n !== current), spec: credential, secret: account.secret ?? account.client_secret, changed, inPlace };
 }
 
@@ -84,8 +86,11 @@ async function save(draft) {
 	return created;
 }
 
+/** retained returns the fields that leave the operations of a REST API unchanged. @param {Draft} draft */
+const retained = ({ old }) => ({ openapi: old?.object.openapi, operations_digest: old?.object.operations_digest });
+
 /** @param {Draft} draft */
-const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth === 'key' && { session_mode: 'per_principal' }), ...split(draft.spec).server, credential: credentialOf(draft).name });
+const serverSpec = (draft) => ({ ...(!isRemote(draft.spec) && draft.spec.auth === 'key' && { session_mode: 'per_principal' }), ...retained(draft), ...split(draft.spec).server, credential: credentialOf(draft).name });
 
 /** @type {import('./spec.js').Definition} */
 export const server = {
@@ -96,10 +101,10 @@ export const server = {
 		const list = (/** @type {string} */ operation, /** @type {() => Promise<any>} */ load) => (can(operation) ? load().then((page) => page.items, () => null) : null);
 		const [members, credentials] = await Promise.all([list('members.list', () => get('/v1/cluster/members')), list('credentials.list', () => getAll('/v1/credentials'))]);
 		const commands = members && [...new Set([...members.flatMap((m) => m.commands ?? []), old?.command].filter(Boolean))].sort();
-		const stored = credentials && [...new Set([...credentials.filter((c) => ['header', 'oauth'].includes(c.kind)).map((c) => c.name), old?.credential].filter(Boolean))];
+		const stored = credentials && [...new Set([...credentials.filter((c) => ['header', 'oauth', 'basic', 'query'].includes(c.kind)).map((c) => c.name), old?.credential].filter(Boolean))];
 		const offered = { none: true, credential: stored?.length !== 0, exchange: can('credentials.put') && me.get().sign_in };
 		return {
-			transport: { enum: Object.keys(transports), labels: transports, widget: 'segments', mandatory: true, description: '' },
+			transport: { enum: Object.keys(transports).filter((transport) => isREST({ transport }) === isREST(old)), labels: transports, widget: 'segments', mandatory: true, description: '' },
 			url: { when: isRemote, mandatory: true, placeholder: 'https://example.com/mcp', description: '' },
 			plain: { when: (v) => v.transport === 'tcp' },
 			command: {
@@ -112,19 +117,23 @@ export const server = {
 			secret: { type: 'string', title: 'Secret', writeOnly: true, mandatory: old?.auth !== 'header', when: (v) => v.auth === 'header', description: `The complete header value, such as "Bearer KEY".${old?.auth === 'header' ? ' Leave it empty to keep the stored secret.' : ''}` },
 			client_id: { type: 'string', title: 'Client ID', when: isOAuth, description: 'Only if the provider requires a client that you have registered.' },
 			client_secret: { type: 'string', title: 'Client secret', writeOnly: true, when: (v) => isOAuth(v) && !!v.client_id },
+			authorize_url: { type: 'string', title: 'Authorization URL', when: (v) => isOAuth(v) && isREST(v), description: 'Only if the API publishes no OAuth metadata. It requires a client ID and a secret.' },
+			token_url: { type: 'string', title: 'Token URL', mandatory: true, when: (v) => isOAuth(v) && isREST(v) && !!v.authorize_url },
 			scopes: { type: 'array', items: { type: 'string' }, title: 'Scopes', when: (v) => isOAuth(v) || v.auth === 'exchange', description: 'By default, the scopes that the server requests.' },
 			disconnect: { type: 'boolean', title: 'Allow disconnecting accounts', when: () => !!old && hasAccounts(old), description: 'A new provider, client or host requires all users to connect again.' },
 			pin: { title: 'Tool definition changes', widget: 'select', description: '', labels: { report: 'Accept and report', changes: 'Require review of changes', everything: 'Require review of all definitions', off: 'Accept without a report' } },
 			request_timeout: {},
+			max_result: { when: isREST },
 		};
 	},
-	omit: () => ['url_file', 'url_env'],
+	omit: (old) => ['url_file', 'url_env', 'operations', 'openapi', ...(isREST(old) ? ['session_mode', 'protocol_version'] : [])],
 	async load(name) {
 		const u = await get(path`/v1/upstreams/${name}`);
 		const stored = u.credential && (await get(path`/v1/credentials/${u.credential}`).catch(() => null)); // needs another permission
 		const own = stored && (authOf(u) === 'header' || ownCredentials('login', name).includes(u.credential));
 		if (!own) return { ...u, auth: u.credential ? 'credential' : 'none' };
-		return { ...u, auth: authOf(u), stored, header: stored.header, scopes: stored.scopes, client_id: stored.login?.registration === 'preregistered' ? stored.client_id : undefined };
+		const endpoints = stored.login?.explicit && { authorize_url: stored.login.authorize_url, token_url: stored.token_url };
+		return { ...u, ...endpoints, auth: authOf(u), stored, header: stored.header, scopes: stored.scopes, client_id: stored.login?.registration === 'preregistered' ? stored.client_id : undefined };
 	},
 	save,
 	command: (draft) => serverCommand(draft, credentialOf(draft).changed),
@@ -140,6 +149,6 @@ export const server = {
 	}),
 	saved({ name, spec, old }, createdCredential) {
 		if (!old) location.hash = href('servers', name);
-		if (createdCredential && hasAccounts(spec)) openDialog(Login, { server: name, mode: spec.auth });
+		if (createdCredential && (isREST(spec) ? spec.auth === 'shared' : hasAccounts(spec))) openDialog(Login, { server: name, mode: spec.auth });
 	},
 };

@@ -3,7 +3,7 @@ import { call, can, get, path } from './api.js';
 import { plural } from './format.js';
 
 /** The names of the transports. */
-export const transports = { http: 'Streamable HTTP', stdio: 'stdio', sse: 'SSE', websocket: 'WebSocket', tcp: 'TCP' };
+export const transports = { http: 'Streamable HTTP', stdio: 'stdio', sse: 'SSE', websocket: 'WebSocket', tcp: 'TCP', rest: 'REST API' };
 
 /** The label and description of each way to authenticate to a server. @type {Record<string, [string, string]>} */
 export const authMethods = {
@@ -55,8 +55,8 @@ export function statusOf(u) {
 /** needsAttention reports whether a server needs an administrator. @param {API.Upstream} u */
 export const needsAttention = (u) => ['bad', 'warn'].includes(statusOf(u).tone);
 
-/** specOf removes the read-only fields from a server. @param {API.Upstream} u @returns {API.UpstreamSpec} */
-export const specOf = ({ alias, created, updated, revision, catalogue, processes, holder, health, state, sandboxes, restart_requests, login, ...spec }) => spec;
+/** specOf removes the read-only fields from a server, and its operations, which their digest retains. @param {API.Upstream} u @returns {API.UpstreamSpec} */
+export const specOf = ({ alias, created, updated, revision, catalogue, processes, holder, health, state, sandboxes, restart_requests, login, operations, ...spec }) => spec;
 
 /** setDisabled disables or enables a server. A list omits some fields, so it reads the server first. @param {string} name @param {boolean} disabled */
 export async function setDisabled(name, disabled) {
