@@ -152,6 +152,8 @@ func (b *builder) addVariable(in *input, value []byte) error {
 	switch {
 	case strings.Trim(decoded, `/\ `) == "" || slices.Contains([]string{`""`, "[]", "{}"}, string(value)):
 		return errors.New("must not be empty")
+	case len(encoded) > MaxURL:
+		return fmt.Errorf("it has %d bytes in the URL, the limit is %d", len(encoded), MaxURL)
 	case strings.Contains("/"+encoded+"/", "//"):
 		return errors.New("must not have an empty path segment")
 	case hasControl(decoded):
@@ -224,7 +226,7 @@ func (b *builder) claimKey(in *input, key string) error {
 		switch {
 		case other == nil || other == in:
 			return false
-		case declared: // the API itself distinguishes the locations
+		case declared && other.Value == nil: // the API itself distinguishes the locations
 			return other.In == in.In
 		}
 		return other.In != InHeader

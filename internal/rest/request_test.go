@@ -155,6 +155,9 @@ func TestArgumentsAreSentExactlyOrRejected(t *testing.T) {
 			`{"to":{"sum":9}}`:             "another parameter",
 			`{"body":{"api_key":1}}`:       "credential",
 		}},
+		{"POST /", `{"tenant":{"in":"query","value":"own"},"body":{"in":"body","content_type":"multipart/form-data","schema":{"properties":{"tenant":{}}}}}`, map[string]string{
+			`{"body":{"tenant":"other"}}`: "another parameter",
+		}},
 		{"PUT /", `{"body":{"in":"body","content_type":"text/plain"}}`, map[string]string{
 			`{"body":"a\nb"}`: "/ a\nb",
 			`{"body":{}}`:     "must be of type string",

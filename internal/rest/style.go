@@ -12,8 +12,8 @@ import (
 
 // maxFields and maxKey bound a query or form, in which nested values repeat their parents' keys.
 const (
-	maxFields = 10000
-	maxKey    = 1024
+	maxFields = 2000
+	maxKey    = 256
 )
 
 var (
