@@ -14,7 +14,7 @@ const maxRadioButtons = 4;
 /** Fields shows the controls for an object. @param {{schema: import('./spec.js').Property, values: any, onChange: (values: any) => void, form: FormState, only?: (key: string) => boolean, prefix?: string}} props */
 export const Fields = ({ schema, values, onChange, form, only = () => true, prefix = '' }) => fieldsOf(schema, values).filter((f) => only(f.key)).flatMap(({ key, property, required }) => [
 	property.section && html`<h3 class="section" key="${key}.section">${property.section}</h3>`,
-	html`<${controls[controlOf(property)]} key=${key} property=${property} required=${required} path=${prefix + key} form=${form} value=${values[key]} onChange=${(value) => onChange({ ...values, [key]: value })} />`,
+	html`<${property.control ?? controls[controlOf(property)]} key=${key} values=${values} setValues=${onChange} property=${property} required=${required} path=${prefix + key} form=${form} value=${values[key]} onChange=${(value) => onChange({ ...values, [key]: value })} />`,
 ]);
 
 /** @param {import('./spec.js').Property} p @returns {import('../ui/inputs.js').Option[]} */

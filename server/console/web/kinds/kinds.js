@@ -7,6 +7,7 @@ import { credential } from './credential.js';
 import { guardrail } from './guardrail.js';
 import { audit, firewall, limit, sessions } from './policy.js';
 import { server } from './server.js';
+import { withOpenAPI } from './server-openapi.js';
 import { token } from './token.js';
 import { virtual } from './virtual.js';
 
@@ -23,7 +24,7 @@ const declared = (kind, plural) => ({
 });
 
 /** @type {Record<string, Definition>} */
-const builtIn = { upstream: server, virtual, credential, token, access, role, grant, block, limit, firewall, audit, sessions, guardrail: guardrail(declared('guardrail', 'guardrails')) };
+const builtIn = { upstream: withOpenAPI(server), virtual, credential, token, access, role, grant, block, limit, firewall, audit, sessions, guardrail: guardrail(declared('guardrail', 'guardrails')) };
 
 /** loadForm returns everything that the form of an object needs. @param {string} kind @param {string | undefined} name is undefined for a new object */
 export async function loadForm(kind, name) {

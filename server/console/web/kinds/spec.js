@@ -18,6 +18,7 @@ import { duration } from '../lib/format.js';
  * @property {string[]} [required]
  * @property {Record<string, string | [string, string]>} [labels] the label, or the label and help text, of each enum value
  * @property {'segments' | 'choices' | 'select' | 'multiline'} [widget]
+ * @property {(props: any) => any} [control] replaces the generated control
  * @property {string} [placeholder]
  * @property {boolean} [mandatory] like an entry in the parent's required
  * @property {boolean} [locked] identifies the object, so an edit cannot change it
