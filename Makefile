@@ -21,7 +21,7 @@ RACE    := ./internal/... ./raftnode/... ./server/... ./snapshot/... ./test/mode
 # time waiting. The steps of the second only compute, so they run at the lowest priority and use the
 # processor time that the tests leave.
 FOREGROUND := test policy e2e redis observe conformance console s3 race jepsen-smoke
-BACKGROUND := test-tools format vet staticcheck apidiff actionlint crash sim-short
+BACKGROUND := test-tools format vet staticcheck apidiff actionlint crash sim-short openapi
 
 # All checks build as a release does, so that they share one set of compiled packages. Only the race
 # detector needs cgo. The vet target replaces the checks of go test. Less frequent garbage collection
@@ -272,6 +272,29 @@ test/signin/node_modules/.package-lock.json: test/signin/package-lock.json
 	@command -v npm >/dev/null || { echo "make sign-in needs npm: install Node.js 20 or newer"; exit 1; }
 	npm --prefix test/signin ci --no-audit --no-fund --loglevel=error
 	@touch $@
+
+.PHONY: openapi
+openapi: test/openapi/node_modules/.package-lock.json ## convert public example descriptions and check their tools; needs npm
+	$(GO) test -count=1 ./test/openapi
+
+test/openapi/node_modules/.package-lock.json: test/openapi/package-lock.json
+	npm --prefix test/openapi ci --omit=dev --ignore-scripts --loglevel=error
+	@touch $@
+
+test/openapi/node_modules/.complete: test/openapi/package-lock.json
+	npm --prefix test/openapi ci --include=dev --ignore-scripts --loglevel=error
+	@touch $@
+
+bin/gitea/bin/gitea:
+	micromamba create -y -q -p $(abspath bin/gitea) -c conda-forge gitea=1.25.5
+
+.PHONY: openapi-proof
+openapi-proof: peers test/openapi/node_modules/.complete bin/gitea/bin/gitea ## convert 2,639 public descriptions, and call Prism and Gitea as tools; needs npm and micromamba
+	OPENAPI_PROOF=1 GITEA=$(abspath bin/gitea/bin/gitea) $(GO) test -count=1 -timeout 1h -run '^Test(Corpus|OpenAPI)' ./test/openapi ./test/e2e
+
+.PHONY: bench-openapi
+bench-openapi: test/openapi/node_modules/.complete ## measure the time and memory for converting GitHub's description
+	$(GO) test -run '^$$' -bench GitHub -benchtime 1x ./test/openapi
 
 CERBOS_PACKAGE = cerbos-$(shell node -p 'process.platform + "-" + process.arch')
 

@@ -50,6 +50,7 @@ var fixtures = []fixture{
 	{match: `( add)?[ /',](browser|crm|docs|files|legacy|search|tracker|wiki)(?:[ /',]|__|$)`, script: `[ "$1" ] || upstream $2`},
 	{match: `upstreams (?:set github|(?:logs|restart|show) files)`, script: `mcpraft upstreams rm files; mcpraft upstreams add files -- npx; mcpraft upstreams add github --env LOG_LEVEL=info -- npx`},
 	{match: `(?:upstreams log(?:in|out)|connections rm) (notion|desk)`, script: `upstream $1 --personal-key X-Api-Key`},
+	{match: `upstreams set shop --openapi`, script: `mcpraft upstreams add shop http://$SAMPLE/v2 --openapi shop.yaml`},
 	{match: `virtual (?:put|show|rm)|[ /]support\b`, script: `upstream crm; upstream tracker; upstream wiki; mcpraft virtual put support --tools 'crm__*'`},
 	{match: `(?:credentials (?:show|rm)|--credential) (\w+)`, script: `mcpraft upstreams rm $1; mcpraft credentials add $1 --value-file key.txt`},
 	{match: `(?:token/|token (?:revoke|roles|rotate) )([\w-]+)`, script: `mcpraft token create $1 --role viewer`},
@@ -182,6 +183,7 @@ const homeSetup = `
 echo "{current: dev, contexts: {dev: {addresses: ['$ADMIN'], mcp: ['http://$MCP'], token: '$TOKEN', command_file: $ROOT/etc/mcpraft/commands.yaml}}}" > .config/mcpraft/contexts.yaml
 for f in token alice.token key.txt secret.txt main.go notes.md; do echo $TOKEN > $f; done
 echo '{"content": []}' > sample.json
+echo '{openapi: 3.1.0, paths: {/orders: {get: {tags: [orders], parameters: [{name: tenant, in: query}]}}}}' > shop.yaml
 echo http://$SAMPLE/slack > slack-url.txt
 printf 'one\ntwo\n' > two-lines.txt
 for f in .mcp.json .claude.json claude_desktop_config.json; do

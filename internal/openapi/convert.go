@@ -61,7 +61,7 @@ func (d *Document) Convert(options Options) (*Result, error) {
 	info := d.root.get("info").resolved()
 	r := &Result{
 		Title: label(info.get("title").text()), Version: label(info.get("version").text()),
-		BaseURL:  cmp.Or(options.BaseURL, strings.TrimSuffix(absolute(d.root.file.location, d.preferredServer()), "/")),
+		BaseURL:  cmp.Or(options.BaseURL, strings.TrimSuffix(absolute(d.root.file.location, d.server), "/")),
 		Warnings: d.basePathWarning(options.BaseURL),
 	}
 	slices.SortFunc(selected, func(a, b *endpoint) int { return strings.Compare(a.name, b.name) })

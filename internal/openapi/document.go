@@ -32,7 +32,7 @@ type Document struct {
 	swagger   bool // version 2.0
 	modern    bool // version 3.1 or later, in which keywords next to $ref apply
 	endpoints []*endpoint
-	servers   []string // in order of preference; they can be relative
+	server    string // can be relative
 }
 
 var supportedVersion = regexp.MustCompile(`^3(\.[012](\..*)?)?$`)
@@ -61,7 +61,7 @@ func (l *loader) document(location *url.URL, data []byte) (*Document, error) {
 	if err := d.findEndpoints(); err != nil {
 		return nil, err
 	}
-	d.findServers()
+	d.findServer()
 	return d, nil
 }
 

@@ -8,19 +8,14 @@ import (
 	"strings"
 )
 
-func (d *Document) findServers() {
+func (d *Document) findServer() {
 	if d.swagger {
-		d.servers = []string{swaggerServer(d.root)}
+		d.server = swaggerServer(d.root)
 		return
 	}
-	d.servers = serversOf(d.root)
-	inherits := func(e *endpoint) bool { return e.servers() == nil }
-	switch {
-	case d.servers != nil:
-	case slices.ContainsFunc(d.endpoints, inherits):
-		d.servers = []string{"/"}
-	default:
-		d.servers = d.endpoints[0].servers()
+	d.server = d.preferred(serversOf(d.root))
+	if !slices.ContainsFunc(d.endpoints, func(e *endpoint) bool { return d.checkServer(e, "") == nil }) {
+		d.server = d.preferred(d.endpoints[0].servers()) // every operation replaces the default
 	}
 }
 
@@ -49,7 +44,7 @@ func (e *endpoint) servers() []string {
 // checkServer rejects an endpoint that the upstream's base URL does not serve.
 func (d *Document) checkServer(e *endpoint, baseURL string) error {
 	isBase := func(address string) bool {
-		return address == strings.TrimSuffix(baseURL, "/") || address == d.preferredServer()
+		return address == strings.TrimSuffix(baseURL, "/") || address == d.server
 	}
 	if own := e.servers(); own != nil && !slices.ContainsFunc(own, isBase) {
 		return fmt.Errorf("it uses another server, %s", label(own[0]))
@@ -57,16 +52,16 @@ func (d *Document) checkServer(e *endpoint, baseURL string) error {
 	return nil
 }
 
-// preferredServer returns the first server with HTTPS, or else the first usable server.
-func (d *Document) preferredServer() string {
+// preferred returns the first server with HTTPS, or else the first usable server.
+func (d *Document) preferred(servers []string) string {
 	for _, prefix := range []string{"https:", "http:"} {
-		for _, address := range d.servers {
+		for _, address := range servers {
 			if strings.HasPrefix(absolute(d.root.file.location, address), prefix) {
 				return address
 			}
 		}
 	}
-	return d.servers[0]
+	return cmp.Or(cmp.Or(servers...), "/")
 }
 
 // absolute resolves an address against base. It returns "" unless the result is an HTTP URL.
@@ -88,7 +83,7 @@ func absolute(base *url.URL, address string) string {
 // basePathWarning reports a base URL that lacks the path of the description's server.
 func (d *Document) basePathWarning(baseURL string) []string {
 	given, givenErr := url.Parse(baseURL)
-	declared, err := url.Parse(d.preferredServer())
+	declared, err := url.Parse(d.server)
 	if cmp.Or(givenErr, err) != nil || baseURL == "" || strings.Trim(given.Path, "/") != "" || strings.Trim(declared.Path, "/.") == "" {
 		return nil
 	}

@@ -89,6 +89,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 		"LoginSpec": adminapi.LoginSpec{}, "UpstreamLogin": adminapi.UpstreamLogin{}, "LoginOptions": adminapi.LoginOptions{}, "LoginAttempt": adminapi.LoginAttempt{},
 		"ConnectSpec": adminapi.ConnectSpec{}, "Connection": adminapi.Connection{}, "RemovedConnections": adminapi.RemovedConnections{},
 		"Document": adminapi.Document{}, "ApplySpec": adminapi.ApplySpec{}, "Plan": adminapi.Plan{}, "PlannedChange": adminapi.PlannedChange{},
+		"ConversionSpec": adminapi.ConversionSpec{}, "Conversion": adminapi.Conversion{}, "ConvertedTool": adminapi.ConvertedTool{}, "SkippedOperation": adminapi.SkippedOperation{}, "SecurityScheme": adminapi.SecurityScheme{},
 		"UpstreamTestResult": adminapi.UpstreamTestResult{}, "KindInfo": adminapi.KindInfo{}, "Export": adminapi.Export{}, "Owners": adminapi.Owners{}, "OwnedObject": adminapi.OwnedObject{},
 		"SignIn": adminapi.SignIn{}, "SignedOut": adminapi.SignedOut{}, "Task": adminapi.Task{},
 		"Offboarded": adminapi.Offboarded{}, "OffboardSpec": adminapi.OffboardSpec{}, "ReleasedAddress": adminapi.ReleasedAddress{}, "ReleaseSpec": adminapi.ReleaseSpec{},

@@ -1,0 +1,126 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+const giteaPassword = "the-password-of-all-users"
+
+// giteaConfig takes the port. Gitea contacts no other host with it.
+const giteaConfig = `I_AM_BEING_UNSAFE_RUNNING_AS_ROOT = true
+[server]
+HTTP_ADDR = 127.0.0.1
+HTTP_PORT = %s
+DOMAIN = 127.0.0.1
+DISABLE_SSH = true
+OFFLINE_MODE = true
+[database]
+DB_TYPE = sqlite3
+[security]
+INSTALL_LOCK = true
+DISABLE_QUERY_AUTH_TOKEN = false
+[cron.update_checker]
+ENABLED = false
+`
+
+// startGitea returns the URL of a new Gitea, and an access token for each user.
+func startGitea(c *Cluster, users ...string) (string, map[string]string) {
+	t, program, dir := c.t, os.Getenv("GITEA"), filepath.Join(c.dir, "gitea")
+	addr := freePorts(t, 1)[0]
+	_, port, _ := net.SplitHostPort(addr)
+	c.write("gitea/app.ini", fmt.Sprintf(giteaConfig, port))
+	arguments := func(command string) []string {
+		return append(strings.Fields(command), "--work-path", dir, "--config", filepath.Join(dir, "app.ini"))
+	}
+	run := func(command string) string {
+		cmd := exec.CommandContext(t.Context(), program, arguments(command)...)
+		cmd.Env = environment(dir)
+		out, err := cmd.CombinedOutput()
+		if err != nil {
+			t.Fatalf("gitea %s: %v\n%s", command, err, out)
+		}
+		return string(out)
+	}
+	run("migrate")
+	tokens := map[string]string{}
+	for _, name := range users {
+		out := run(fmt.Sprintf("admin user create --username %s --email %[1]s@example.com --password %s --must-change-password=false --access-token", name, giteaPassword))
+		tokens[name] = regexp.MustCompile(`[\da-f]{40}`).FindString(out)
+	}
+	startProgram(t, "gitea", dir, program, arguments("web")...)
+	awaitListener(t, addr)
+	return "http://" + addr, tokens
+}
+
+// workAtGitea creates a repository, a nested file and an issue, and checks the issue's author.
+func (u *user) workAtGitea(alias, author string) {
+	t := u.c.t
+	t.Helper()
+	repo := fmt.Sprintf(`"owner":%q,"repo":%q`, author, alias)
+	results := callWithSDK(t, u.c.url+"/mcp/"+alias, u.token,
+		sdkCall{"createCurrentUserRepo", fmt.Appendf(nil, `{"body":{"name":%q,"private":true,"auto_init":true}}`, alias)},
+		sdkCall{"repoCreateFile", []byte(`{` + repo + `,"filepath":"docs/a b#1.txt","body":{"content":"aGVsbG8="}}`)},
+		sdkCall{"repoGetContents", []byte(`{` + repo + `,"filepath":"docs"}`)},
+		sdkCall{"issueCreateIssue", []byte(`{` + repo + `,"body":{"title":"First"}}`)})
+	var issue struct{ User struct{ Login string } }
+	err := json.Unmarshal([]byte(results[3].Text), &issue)
+	if err != nil || issue.User.Login != author || !strings.Contains(results[2].Text, `"path":"docs/a b#1.txt"`) {
+		t.Errorf("%s as %s: %+v", alias, author, results)
+	}
+}
+
+// connectToGitea signs in to Gitea and grants access in the user's browser.
+func (u *user) connectToGitea(alias string) {
+	page, err := u.signIn(u.c.url + "/connections/" + alias)
+	for _, form := range [][]string{{"action", "connect"}, {"user_name", u.name, "password", giteaPassword}, {"granted", "true"}} {
+		if err == nil {
+			page, err = u.submit(page, form...)
+		}
+	}
+	if err != nil || !strings.Contains(page.text, " is connected</b>") {
+		u.c.t.Fatalf("%s is not connected: %v: %s %s", u.name, err, page.url, visibleText(page.text))
+	}
+}
+
+func TestOpenAPIOfGiteaWorksWithEachCredential(t *testing.T) {
+	openAPIFile(t, "")
+	c := newLoginCluster(t).start()
+	gitea, tokens := startGitea(c.Cluster, "first", "second")
+	first, second := c.user("first"), c.user("second")
+	add := func(alias, flags string) {
+		c.says(0, fmt.Sprintf("upstreams add %s %s/api/v1 --openapi %[2]s/swagger.v1.json --wait 1m %s", alias, gitea, flags))
+	}
+	const selection = " --only createCurrentUserRepo,repo*File,repoGetContents,issue* --except *Delete*"
+	for _, test := range []struct{ alias, credential, secret, selection, author string }{
+		{"header", "", "token " + tokens["first"], " --all", "first"},
+		{"basic", "--basic second", giteaPassword, selection, "second"},
+		{"query", "--query access_token", tokens["second"], selection, "second"},
+	} {
+		c.write("secret.txt", test.secret)
+		c.must("credentials add " + test.alias + " --value-file secret.txt " + test.credential)
+		add(test.alias, "--credential "+test.alias+test.selection)
+		first.workAtGitea(test.alias, test.author)
+	}
+
+	application := fmt.Appendf(nil, `{"body":{"name":"gateway","confidential_client":true,"redirect_uris":["%s/connections/oauth/callback"]}}`, c.url)
+	created := callWithSDK(t, c.url+"/mcp/header", first.token, sdkCall{"userCreateOAuth2Application", application})[0]
+	var client map[string]any
+	if err := json.Unmarshal([]byte(created.Text), &client); err != nil {
+		t.Fatal(created.Text)
+	}
+	c.write("secret.txt", fmt.Sprint(client["client_secret"]))
+	add("oauth", fmt.Sprintf("--login personal --client-id %s --client-secret-file secret.txt --authorize-url %s/authorize --token-url %[2]s/access_token",
+		client["client_id"], gitea+"/login/oauth")+selection)
+	first.connectToGitea("oauth")
+	second.connectToGitea("oauth")
+	first.workAtGitea("oauth", "first")
+	second.workAtGitea("oauth", "second")
+}

@@ -1,0 +1,124 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+)
+
+// prismLacks lists the requests that Prism cannot validate. TestStyles in internal/rest covers them.
+var prismLacks = []string{}
+
+// A prism is a mock server that validates requests against one of ReadMe's example descriptions.
+type prism struct {
+	*Cluster
+	description, url string
+}
+
+func startPrism(c *Cluster, name string) prism {
+	t := c.t
+	description := openAPIFile(t, "node_modules/@readme/oas-examples/3.0/json/"+name+".json")
+	if text, err := os.ReadFile(description); err != nil || regexp.MustCompile(`"\$ref":\s*"[^#]`).Match(text) {
+		t.Fatalf("%s is unreadable, or has a reference that Prism would download: %v", name, err)
+	}
+	addr := freePorts(t, 1)[0]
+	_, port, _ := net.SplitHostPort(addr)
+	startProgram(t, "prism", t.TempDir(), nodeBinary(t), openAPIFile(t, "node_modules/.bin/prism"), "mock", "--host", "127.0.0.1", "--port", port, description)
+	awaitListener(t, addr)
+	return prism{c, description, "http://" + addr}
+}
+
+// callAll adds the API, and calls each tool with all of its arguments. It returns the errors by request.
+func (p prism) callAll(flags string) map[string]string {
+	p.must(fmt.Sprintf("upstreams add mock %s --openapi %s --wait 1m %s", p.url, p.description, flags))
+	defer p.must("upstreams rm mock")
+	u, _, err := p.Client().Upstream(p.t.Context(), &adminapi.UpstreamRequest{Alias: "mock"})
+	if err != nil {
+		p.t.Fatal(err)
+	}
+	operations, calls := make([]rest.Operation, len(u.Operations)), make([]sdkCall, len(u.Operations))
+	for i, encoded := range u.Operations {
+		if err := json.Unmarshal(encoded, &operations[i]); err != nil {
+			p.t.Fatal(err)
+		}
+		arguments := map[string]any{}
+		for name, a := range operations[i].Arguments {
+			arguments[name] = sampleFor(a.Schema)
+		}
+		calls[i].Name = operations[i].Name
+		calls[i].Arguments, _ = json.Marshal(arguments)
+	}
+	failed := map[string]string{}
+	for i, result := range callWithSDK(p.t, "http://"+p.nodes[0].mcp+"/mcp/mock", p.token, calls...) {
+		// Prism looks for a response only after the request has passed.
+		if result.IsError && !strings.Contains(result.Text, "NO_RESPONSE_DEFINED") {
+			failed[operations[i].Request] = result.Text
+		}
+	}
+	p.t.Logf("Prism accepted %d of %d requests", len(calls)-len(failed), len(calls))
+	return failed
+}
+
+// sampleFor returns a value with all properties of a schema.
+func sampleFor(schema json.RawMessage) any {
+	var s struct {
+		Type       string
+		Enum       []any
+		Items      json.RawMessage
+		Properties map[string]json.RawMessage
+	}
+	_ = json.Unmarshal(schema, &s) // a missing schema allows a string
+	switch {
+	case s.Enum != nil:
+		return s.Enum[0]
+	case s.Type == "array":
+		return []any{sampleFor(s.Items), sampleFor(s.Items)}
+	case s.Type == "integer" || s.Type == "number":
+		return 7
+	case s.Type == "boolean":
+		return true
+	case s.Type != "object":
+		return "blue"
+	}
+	object := map[string]any{}
+	for name, property := range s.Properties {
+		object[name] = sampleFor(property)
+	}
+	return object
+}
+
+func TestOpenAPIRequestsPassPrism(t *testing.T) {
+	openAPIFile(t, "")
+	c := StartCluster(t, 1)
+	for _, name := range []string{"parameters-style", "schema-encoding-style", "form-data"} {
+		for request, text := range startPrism(c, name).callAll("--all") {
+			if !slices.Contains(prismLacks, request) || !strings.HasPrefix(text, "HTTP ") {
+				t.Errorf("%s: %s: %s", name, request, text)
+			}
+		}
+	}
+	secured := startPrism(c, "security")
+	c.write("key.txt", "Bearer the-key-of-the-mock")
+	for i, test := range []struct{ operation, credential string }{
+		{"get_anything_apiKey", "--query apiKey"},
+		{"put_anything_apiKey", "--header X-API-KEY"},
+		{"post_anything_basic", "--basic user"},
+		{"post_anything_bearer", ""},
+	} {
+		if failed := secured.callAll("--only " + test.operation); !strings.Contains(fmt.Sprint(failed), "HTTP 401") {
+			t.Errorf("%s without a credential: %v", test.operation, failed)
+		}
+		c.must(fmt.Sprintf("credentials add key%d --value-file key.txt %s", i, test.credential))
+		if failed := secured.callAll(fmt.Sprintf("--only %s --credential key%d", test.operation, i)); len(failed) > 0 {
+			t.Errorf("%s: %v", test.operation, failed)
+		}
+	}
+}
