@@ -2,12 +2,14 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -15,7 +17,8 @@ import (
 const giteaPassword = "the-password-of-all-users"
 
 // giteaConfig takes the port. Gitea contacts no other host with it.
-const giteaConfig = `I_AM_BEING_UNSAFE_RUNNING_AS_ROOT = true
+const giteaConfig = `[log]
+LEVEL = Warn
 [server]
 HTTP_ADDR = 127.0.0.1
 HTTP_PORT = %s
@@ -32,17 +35,31 @@ ENABLED = false
 `
 
 // startGitea returns the URL of a new Gitea, and an access token for each user.
-func startGitea(c *Cluster, users ...string) (string, map[string]string) {
-	t, program, dir := c.t, os.Getenv("GITEA"), filepath.Join(c.dir, "gitea")
+func startGitea(t *testing.T, users ...string) (string, map[string]string) {
 	addr := freePorts(t, 1)[0]
 	_, port, _ := net.SplitHostPort(addr)
-	c.write("gitea/app.ini", fmt.Sprintf(giteaConfig, port))
+	dir, err := os.MkdirTemp("", "gitea-") // another user cannot enter t.TempDir
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	config := filepath.Join(dir, "app.ini")
+	err = os.WriteFile(config, fmt.Appendf(nil, giteaConfig, port), 0o600)
+	program, prefix := os.Getenv("GITEA"), []string{}
+	if os.Getuid() == 0 { // Gitea does not run as root
+		const nobody = 65534
+		err = errors.Join(err, os.Chown(dir, nobody, nobody), os.Chown(config, nobody, nobody))
+		program, prefix = "setpriv", []string{fmt.Sprint("--reuid=", nobody), fmt.Sprint("--regid=", nobody), "--clear-groups", "--pdeathsig=keep", program}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
 	arguments := func(command string) []string {
-		return append(strings.Fields(command), "--work-path", dir, "--config", filepath.Join(dir, "app.ini"))
+		return slices.Concat(prefix, strings.Fields(command), []string{"--work-path", dir, "--config", config})
 	}
 	run := func(command string) string {
 		cmd := exec.CommandContext(t.Context(), program, arguments(command)...)
-		cmd.Env = environment(dir)
+		cmd.Dir, cmd.Env = dir, environment(dir)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("gitea %s: %v\n%s", command, err, out)
@@ -90,10 +107,10 @@ func (u *user) connectToGitea(alias string) {
 	}
 }
 
-func TestOpenAPIOfGiteaWorksWithEachCredential(t *testing.T) {
+func TestOpenAPIOfGiteaServesTheSDKClientWithEachCredential(t *testing.T) {
 	openAPIFile(t, "")
 	c := newLoginCluster(t).start()
-	gitea, tokens := startGitea(c.Cluster, "first", "second")
+	gitea, tokens := startGitea(t, "first", "second")
 	first, second := c.user("first"), c.user("second")
 	add := func(alias, flags string) {
 		c.says(0, fmt.Sprintf("upstreams add %s %s/api/v1 --openapi %[2]s/swagger.v1.json --wait 1m %s", alias, gitea, flags))
@@ -105,7 +122,7 @@ func TestOpenAPIOfGiteaWorksWithEachCredential(t *testing.T) {
 		{"query", "--query access_token", tokens["second"], selection, "second"},
 	} {
 		c.write("secret.txt", test.secret)
-		c.must("credentials add " + test.alias + " --value-file secret.txt " + test.credential)
+		c.says(0, "credentials add " + test.alias + " --value-file secret.txt " + test.credential)
 		add(test.alias, "--credential "+test.alias+test.selection)
 		first.workAtGitea(test.alias, test.author)
 	}

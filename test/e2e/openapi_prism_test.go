@@ -38,8 +38,8 @@ func startPrism(c *Cluster, name string) prism {
 
 // callAll adds the API, and calls each tool with all of its arguments. It returns the errors by request.
 func (p prism) callAll(flags string) map[string]string {
-	p.must(fmt.Sprintf("upstreams add mock %s --openapi %s --wait 1m %s", p.url, p.description, flags))
-	defer p.must("upstreams rm mock")
+	p.says(0, fmt.Sprintf("upstreams add mock %s --openapi %s --wait 1m %s", p.url, p.description, flags))
+	defer p.says(0, "upstreams rm mock")
 	u, _, err := p.Client().Upstream(p.t.Context(), &adminapi.UpstreamRequest{Alias: "mock"})
 	if err != nil {
 		p.t.Fatal(err)
@@ -95,7 +95,7 @@ func sampleFor(schema json.RawMessage) any {
 	return object
 }
 
-func TestOpenAPIRequestsPassPrism(t *testing.T) {
+func TestOpenAPIRequestsOfTheSDKClientPassPrism(t *testing.T) {
 	openAPIFile(t, "")
 	c := StartCluster(t, 1)
 	for _, name := range []string{"parameters-style", "schema-encoding-style", "form-data"} {
@@ -116,7 +116,7 @@ func TestOpenAPIRequestsPassPrism(t *testing.T) {
 		if failed := secured.callAll("--only " + test.operation); !strings.Contains(fmt.Sprint(failed), "HTTP 401") {
 			t.Errorf("%s without a credential: %v", test.operation, failed)
 		}
-		c.must(fmt.Sprintf("credentials add key%d --value-file key.txt %s", i, test.credential))
+		c.says(0, fmt.Sprintf("credentials add key%d --value-file key.txt %s", i, test.credential))
 		if failed := secured.callAll(fmt.Sprintf("--only %s --credential key%d", test.operation, i)); len(failed) > 0 {
 			t.Errorf("%s: %v", test.operation, failed)
 		}

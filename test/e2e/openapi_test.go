@@ -56,8 +56,8 @@ func TestOpenAPIOfGitHubFitsOneUpstream(t *testing.T) {
 	description := openAPIFile(t, "node_modules/@octokit/openapi/generated/api.github.com.json")
 	c := startStateCluster(t, 3)
 	command := fmt.Sprintf("upstreams add github %s --openapi %s --all --print", serveTools(t), description)
-	printed := c.must(command)
-	if c.must(command) != printed {
+	printed := c.says(0, command)
+	if c.says(0, command) != printed {
 		t.Error("--print is not deterministic")
 	}
 	count, client := strings.Count(printed, "\n    - name: "), c.Client()
@@ -71,14 +71,14 @@ func TestOpenAPIOfGitHubFitsOneUpstream(t *testing.T) {
 		})
 	}
 	c.write("github.yaml", printed)
-	c.must("apply -f github.yaml")
+	c.says(0, "apply -f github.yaml")
 	awaitTools()
 	c.checkUnchangedBy("github.yaml")
-	export := c.must("export")
+	export := c.says(0, "export")
 	c.write("export.yaml", export)
 	c.checkUnchangedBy("export.yaml")
 
-	c.must("upstreams rm github --force")
+	c.says(0, "upstreams rm github --force")
 	leader := c.Leader()
 	for _, n := range c.nodes {
 		replaceFile(t, filepath.Join(n.dir, "state.d", "github.yaml"), printed)
