@@ -394,6 +394,11 @@ bench-logins: build ## measure calls and refreshes with users' own accounts and 
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench logins -rounds 5
 
+.PHONY: bench-rest
+bench-rest: build ## compare a call to a REST API with a call to an MCP server; prints JSON lines
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench rest-call -rounds 5 -duration 4s
+
 .PHONY: bench-guardrails
 bench-guardrails: build ## measure the cost of guardrails and the delay after an approval; prints JSON lines; BEFORE=a binary without guardrails
 	cd test/bench && $(GO) build -o ../../bin/bench .

@@ -29,6 +29,13 @@ func samples() map[string]any {
 			Type: TypeTool, Key: "search", Metadata: map[string]string{"b": "2", "a": "1"}, OwnerNode: "node-1",
 			Location: "https://tools.example/search", Created: 1 << 40, Updated: 2 << 40, Revision: 5, Principal: alice,
 		},
+		"upstream-rest": &Upstream{
+			Alias: "shop", Transport: TransportREST, URL: "https://shop.example/v2", OpenAPI: `{"tags":["orders"]}`, MaxResult: 4096,
+			Operations: OperationSetOf(EncodeOperations([]Operation{{"a", []byte("{}")}})),
+		},
+		"credential-query": &Credential{Name: "maps", Kind: CredentialQuery, Query: []string{"api_key"}, Secret: []byte("sealed")},
+		"credential-user":  &Credential{Name: "wiki", Kind: CredentialBasic, User: "gateway", Secret: []byte("sealed")},
+		"credential-basic": &Credential{Name: "wiki", Kind: CredentialKey, Basic: true, Login: Login{Personal: true, Origins: []string{"https://wiki.example"}}},
 		"session": &Session{
 			ID: "session-1", Principal: alice, ClientID: "client-1", State: Suspended, Created: 1 << 40, LastActive: 2 << 40,
 			TTL: 60_000, Protocol: "2025-06-18", Capabilities: []byte(`{}`), Metadata: map[string]string{"tier": "gold"},
@@ -320,6 +327,14 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if name == "call" || name == "call-request" {
 				skip = (name == "call-request") != (field.Name == "Request")
+			}
+			if rest := slices.Contains([]string{"Operations", "OpenAPI", "MaxResult"}, field.Name); rest || name == "upstream-rest" {
+				skip = (name == "upstream-rest") != rest
+			}
+			if own := []string{"credential-query", "credential-user", "credential-basic"}; strings.HasPrefix(name, "credential") {
+				if of := "credential-" + strings.ToLower(field.Name); slices.Contains(own, name) || slices.Contains(own, of) {
+					skip = name != of
+				}
 			}
 			skip = skip || name == "user" && i > 2 // see user-identity
 			skip = skip || name == "settings" && field.Name == "Backend"

@@ -93,7 +93,7 @@ func (a *API) trialOf(ctx context.Context, c *call, r *adminapi.TestUpstreamRequ
 		return t, fault.New(fault.Conflict, "a virtual server named %s already exists", r.Alias)
 	}
 	credential, err := optional(view.Credential(0, r.Credential))
-	if err == nil && credential.HasConnections() {
+	if err == nil && credential.HasConnections() && r.Transport != record.TransportREST { // its test sends no credential
 		err = unsupported("its credential needs a connected account")
 	}
 	return t, err

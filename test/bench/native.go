@@ -98,8 +98,12 @@ type native struct {
 
 func (n *native) serve(nc net.Conn) error {
 	var out []byte
-	return readRequests(nc, func(method, _ string, body []byte) error {
-		out = n.answer(out[:0], method, body)
+	return readRequests(nc, func(method, target string, body []byte) error {
+		if strings.HasPrefix(target, "/echo?") { // see echoOperation
+			out = fmt.Appendf(out[:0], "HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(n.call), n.call)
+		} else {
+			out = n.answer(out[:0], method, body)
+		}
 		_, err := nc.Write(out)
 		return err
 	})

@@ -138,7 +138,7 @@ func (s *scenario) removeUpstream() {
 
 // moveUpstream points the alias at a server that ignores request states that it does not know.
 func (s *scenario) moveUpstream() {
-	s.mux.Handle("/moved/"+s.alias, &upstream{scenario: s, lenient: true})
+	(&upstream{scenario: s, lenient: true}).serveAt("/moved/" + s.alias)
 	current, _, err := s.admin.Upstream(s.ctx, &adminapi.UpstreamRequest{Alias: s.alias})
 	s.check(err)
 	s.putUpstream("/moved/"+s.alias, current.Revision)

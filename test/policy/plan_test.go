@@ -42,6 +42,7 @@ type plan struct {
 	endpoint    endpoint
 	home        int  // index of the client's first node
 	balanced    bool // each HTTP request goes to the next node
+	rest        bool // the upstream is a REST API
 	server      serverKind
 	sessionLoss rejection
 }
@@ -91,8 +92,10 @@ func generate(seed int) *plan {
 	p.endpoint = pick(c, "endpoint", endpoints)
 	p.home = pick(c, "node", homes, func(n int) bool { return p.event.kills == nil || n == *p.event.kills })
 	p.balanced = pick(c, "balancer", chance(30), func(yes bool) bool { return !yes || p.transport == "http" })
-	p.server = pick(c, "server", serverKinds, p.client.supports)
-	if !p.server.modern {
+	if p.rest = p.fitsREST() && pick(c, "REST API", chance(35)); !p.rest {
+		p.server = pick(c, "server", serverKinds, p.client.supports)
+	}
+	if !p.rest && !p.server.modern {
 		p.sessionLoss = pick(c, "lost session", sessionLosses)
 	}
 	p.choices = c.choices

@@ -95,9 +95,12 @@ func (s *scenario) addRole(change *adminapi.AccessChange, r role) {
 
 // addServers creates the upstream, the user's account and the virtual server.
 func (s *scenario) addServers() {
-	s.mux.Handle("/"+s.alias, &upstream{scenario: s})
+	(&upstream{scenario: s}).serveAt("/" + s.alias)
 	if s.account.personal {
 		key := adminapi.CredentialSpec{Kind: "key", Header: "X-Api-Key", Login: &adminapi.LoginSpec{Personal: true, Origins: []string{origin}}}
+		if s.rest {
+			key.Header, key.Query = "", []string{"key"}
+		}
 		s.must(s.admin.PutCredential(s.ctx, &adminapi.PutCredentialRequest{Name: s.alias, NewCredential: adminapi.NewCredential{CredentialSpec: key}}))
 	}
 	s.putUpstream("/"+s.alias, 0)
@@ -112,6 +115,9 @@ func (s *scenario) addServers() {
 
 func (s *scenario) putUpstream(path string, revision uint64) {
 	spec := adminapi.UpstreamSpec{Transport: "http", URL: origin + path}
+	if s.rest {
+		spec.Transport, spec.Operations = record.TransportREST, s.operations()
+	}
 	if s.at == inQueue {
 		spec.Pool = adminapi.Pool{Size: 1}
 	}

@@ -33,10 +33,18 @@ type exchange struct {
 	session string
 }
 
+// serveAt serves path and the operations below it.
+func (u *upstream) serveAt(path string) {
+	u.mux.Handle(path, u)
+	u.mux.Handle(path+"/", u)
+}
+
 func (u *upstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	x := &exchange{u, parse(body), w, r, r.Header.Get("Mcp-Session-Id")}
-	if x.Method == "tools/call" && u.account.personal && r.Header.Get("X-Api-Key") != validKey {
+	if u.rest {
+		x.serveREST()
+	} else if x.Method == "tools/call" && u.account.personal && r.Header.Get("X-Api-Key") != validKey {
 		x.fail(http.StatusUnauthorized, rpcError{-32000, "invalid API key"})
 	} else if u.server.modern || x.checkSession() {
 		x.dispatch()

@@ -19,7 +19,7 @@ export function TestResult({ result, usesOAuth }) {
 /** testServer tests a stored server. For a stdio server or a connected account, it refreshes the catalog instead. @param {string} name */
 async function testServer(name) {
 	const u = await get(path`/v1/upstreams/${name}`);
-	if (u.transport !== 'stdio' && !u.login) return call('POST', path`/v1/upstreams/${name}/test`, { body: specOf(u) });
+	if (u.transport === 'rest' || (u.transport !== 'stdio' && !u.login)) return call('POST', path`/v1/upstreams/${name}/test`, { body: specOf(u) });
 	const catalog = await call('POST', path`/v1/upstreams/${name}/refresh`);
 	return { ok: !catalog.error, error: catalog.error, tools: catalog.tools, protocol_version: catalog.protocol };
 }

@@ -61,6 +61,9 @@ minute, or longer while a stdio server is being installed.`,
 				if err != nil {
 					return cli.WithVirtualHint(ctx, g.Admin, args[0], err)
 				}
+				if err := reachREST(ctx, a, g.Admin, probe.upstream); err != nil {
+					return err
+				}
 				if u, _, err := g.Admin.Upstream(ctx, &adminapi.UpstreamRequest{Alias: args[0]}); err == nil && isolationNote(u) != "" {
 					defer a.Note("the process is %s", isolationNote(u))
 				}

@@ -2,11 +2,13 @@ package upstreams
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"strconv"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/notation"
 	"github.com/mcpraft/mcpraft/internal/rest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -39,6 +41,23 @@ func showStoredOperations(p *cli.Page, u adminapi.Upstream) {
 		p.Line("")
 		p.Table([]string{"TOOL", "REQUEST", "READ-ONLY"}, rows)
 	}
+}
+
+// reachREST makes a node connect to the API if u is a REST upstream, whose tools are listed without it.
+func reachREST(ctx context.Context, a *cli.App, c *adminapi.Client, u adminapi.Upstream) error {
+	if u.Transport != record.TransportREST {
+		return nil
+	}
+	r := &adminapi.TestUpstreamRequest{Alias: u.Alias}
+	r.UpstreamSpec, r.IfMatch = u.UpstreamSpec, u.Revision
+	switch result, _, err := c.TestUpstream(ctx, r); {
+	case err != nil:
+		return err
+	case !result.OK:
+		return fault.New(fault.Unreachable, "%s", result.Error).WithHint("%s", result.Hint)
+	}
+	a.Note("the API is reachable; only a tool call tests its credential")
+	return nil
 }
 
 // A specSize adapts a notation.Size to pflag.Value.

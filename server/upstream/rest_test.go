@@ -1,0 +1,200 @@
+package upstream_test
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"html"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+var restMethods = []string{"GET", "HEAD", "OPTIONS", "POST", "PUT", "DELETE"}
+
+// A restAPI has one operation for each of restMethods. It uses sockets, so that connections are reused.
+type restAPI struct {
+	*fixture
+	url      string
+	seenMu   sync.Mutex
+	requests []string // except for probes
+}
+
+// startREST returns an API below /v1. If proxied is set, it is also its own proxy, which makes the
+// gateway use net/http.
+func startREST(t *testing.T, proxied bool, credentials upstream.Credentials, handle http.HandlerFunc) *restAPI {
+	api := new(restAPI)
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1" {
+			return
+		}
+		api.seenMu.Lock()
+		api.requests = append(api.requests, r.Method+" "+r.URL.RequestURI())
+		api.seenMu.Unlock()
+		handle(w, r)
+	}))
+	t.Cleanup(server.Close)
+	config := upstream.Config{Credentials: credentials, Operations: func(context.Context, *record.Upstream) (list []record.Operation, _ error) {
+		const spec = `{"name":%q,"request":"%[1]s /{id}","arguments":{"id":{"in":"path"},"q":{"in":"query"},"Idempotency-Key":{"in":"header","value":"1"}}}`
+		for _, method := range restMethods {
+			list = append(list, record.Operation{Name: method, Spec: fmt.Appendf(nil, spec, method)})
+		}
+		return list, nil
+	}}
+	if proxied {
+		config.Proxy = func(*url.URL) (*url.URL, error) { return url.Parse(server.URL) }
+	}
+	api.url = server.URL + "/v1"
+	api.fixture = overSockets(t, nil, record.Upstream{URL: api.url}, config)
+	api.change(func(u *record.Upstream) {
+		if u.Transport = record.TransportREST; credentials != nil {
+			u.Credential = "key"
+		}
+	})
+	return api
+}
+
+func (api *restAPI) try(method, arguments string) (*mcp.Message, error) {
+	return api.request(user("a"), mcp.ToolsCall, fmt.Sprintf(`{"name":%q,"arguments":%s}`, method, arguments), nil)
+}
+
+func (api *restAPI) result(method, arguments string) string {
+	api.Helper()
+	reply, err := api.try(method, arguments)
+	if err != nil || reply.ID() != `"client-1"` {
+		api.Fatalf("%s %s: got %v, %v", method, arguments, reply, err)
+	}
+	return string(reply.Result())
+}
+
+// wantRequests checks the requests since its last call.
+func (api *restAPI) wantRequests(want ...string) {
+	api.Helper()
+	api.seenMu.Lock()
+	defer api.seenMu.Unlock()
+	if !slices.Equal(api.requests, want) {
+		api.Errorf("the API received %q, want %q", api.requests, want)
+	}
+	api.requests = nil
+}
+
+func TestRESTRequestsAreNeverRepeated(t *testing.T) {
+	for _, proxied := range []bool{false, true} {
+		for _, method := range restMethods {
+			api := startREST(t, proxied, nil, func(w http.ResponseWriter, r *http.Request) {
+				if len(r.TransferEncoding) > 0 || r.Header.Get("Idempotency-Key") != "1" || (r.Header["Content-Length"] != nil) != (method[0] == 'P') {
+					t.Errorf("%s has the headers %v and the encoding %v", method, r.Header, r.TransferEncoding)
+				}
+				if r.URL.Path == "/v1/drop" {
+					panic(http.ErrAbortHandler)
+				}
+				io.WriteString(w, "ok")
+			})
+			api.change(func(u *record.Upstream) { u.FallbackURLs = []string{api.url + "?fallback=1"} })
+			api.result(method, `{"id":"open"}`)
+			_, err := api.try(method, `{"id":"drop"}`)
+			api.wantFault(err, fault.OutcomeUnknown)
+			api.wantRequests(method+" /v1/open", method+" /v1/drop")
+		}
+	}
+}
+
+// endlessTokens has another token after every rejection.
+type endlessTokens struct{ issued atomic.Int32 }
+
+func (e *endlessTokens) Get(context.Context, string) (header, value string, err error) {
+	return "Authorization", fmt.Sprint("Bearer token-", e.issued.Load()), nil
+}
+
+func (e *endlessTokens) Refused(_, _, _ string) bool { return e.issued.Add(1) > 0 }
+
+func TestRESTRequestsAreResentOnlyOnceAfter401(t *testing.T) {
+	for status, sends := range map[int]int{401: 2, 400: 1, 403: 1, 404: 1, 429: 1, 503: 1} {
+		api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, r *http.Request) {
+			http.Error(w, "not for "+r.Header.Get("Authorization"), status)
+		})
+		if got := api.result("POST", `{"id":"a"}`); !strings.Contains(got, `"isError":true`) || !strings.Contains(got, "not for Bearer HIDDEN") {
+			t.Errorf("HTTP %d: got %s", status, got)
+		}
+		api.wantRequests(slices.Repeat([]string{"POST /v1/a"}, sends)...)
+	}
+}
+
+func TestRESTRedirectsStayBelowTheBaseURL(t *testing.T) {
+	other := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("a redirect left the origin") }))
+	defer other.Close()
+	for _, c := range []struct{ method, location, followed string }{
+		{"GET", "/v1/new?key=the-key&page=2", "GET /v1/new?page=2&key=the-key"},
+		{"GET", "new", "GET /v1/new?key=the-key"},
+		{"GET", "/v1/old?key=the-key", ""},
+		{"GET", "/v10/new", ""},
+		{"GET", "/v1/%2e%2e/admin", ""},
+		{"GET", other.URL + "/v1/new?key=the-key", ""},
+		{"POST", "/v1/new", ""},
+	} {
+		api := startREST(t, false, &upstream.Trial{Header: "query:key", Secret: "the-key"}, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/v1/old" {
+				w.Header().Set("Location", c.location)
+				w.WriteHeader(http.StatusTemporaryRedirect)
+			}
+		})
+		if got := api.result(c.method, `{"id":"old"}`); strings.Contains(got, "Location") != (c.followed == "") || strings.Contains(got, "the-key") {
+			t.Errorf("%v: got %s", c, got)
+		}
+		api.wantRequests(slices.DeleteFunc([]string{c.method + " /v1/old?key=the-key", c.followed}, func(s string) bool { return s == "" })...)
+	}
+}
+
+func TestRESTQueryKeysAreSentLastAndMasked(t *testing.T) {
+	for _, key := range []string{"zq7plainkey", `zq7/a+b "c"&d==`, "zq7"} {
+		api := startREST(t, false, &upstream.Trial{Header: "query:api_key", Secret: key}, func(w http.ResponseWriter, r *http.Request) {
+			if r.FormValue("api_key") != key || !strings.HasPrefix(r.URL.RawQuery, "q=1&api_key=") {
+				t.Errorf("the query is %s", r.URL.RawQuery)
+			}
+			link := r.URL.String()
+			w.Header().Set("Link", "<"+link+">")
+			json.NewEncoder(w).Encode([]string{strings.ToLower(link), url.QueryEscape(link), html.EscapeString("api_key=" + key), "api_key=" + key})
+		})
+		for range 2 { // the second call takes the fast path
+			if got := api.result("GET", `{"id":"a","q":1}`); strings.Contains(got, "zq7") || strings.Count(got, "HIDDEN") != 5 {
+				t.Errorf("key %s: got %s", key, got)
+			}
+		}
+		if got := api.result("GET", `{"id":"a","q":{"api_key":"mine"}}`); !strings.Contains(got, "would overwrite the credential") {
+			t.Errorf("got %s", got)
+		}
+	}
+}
+
+func TestRESTCallsNeedTheDefinitionThatWasAuthorized(t *testing.T) {
+	api := startREST(t, false, nil, func(http.ResponseWriter, *http.Request) {})
+	list, err := api.request(user("a"), mcp.ToolsList, "{}", nil)
+	var listed struct{ Tools []json.RawMessage }
+	if err != nil || json.Unmarshal(list.Result(), &listed) != nil {
+		t.Fatal(list, err)
+	}
+	caller := user("a")
+	caller.Tool = listed.Tools[0]
+	for method, want := range map[string]fault.Kind{"GET": 0, "DELETE": fault.Unavailable} {
+		_, err := api.request(caller, mcp.ToolsCall, fmt.Sprintf(`{"name":%q,"arguments":{"id":"a"}}`, method), nil)
+		api.wantFault(err, want)
+	}
+	api.wantRequests("GET /v1/a")
+}
+
+func TestRESTResponsesAreBounded(t *testing.T) {
+	api := startREST(t, false, nil, func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, upstream.MaxMessage+1)) })
+	_, err := api.try("GET", `{"id":"a"}`)
+	api.wantFault(err, fault.OutcomeUnknown, "exceeds the limit")
+}
