@@ -29,7 +29,7 @@ func (c *conversion) arguments() (map[string]rest.Argument, error) {
 	}
 	arguments := map[string]rest.Argument{}
 	for _, in := range c.inputs {
-		if redact.IsSecret(in.Name, "") {
+		if c.looksSecret(in) {
 			c.warn("the parameter %q looks like a secret; if it is one, supply it with a credential", label(in.Name))
 		}
 		a := in.Argument
@@ -43,6 +43,14 @@ func (c *conversion) arguments() (map[string]rest.Argument, error) {
 		arguments[names[in]] = a
 	}
 	return arguments, nil
+}
+
+func (c *conversion) looksSecret(in *input) bool {
+	if !redact.IsSecret(in.Name, "") {
+		return false
+	}
+	merged, _ := c.document.merge(in.schema) // already checked
+	return merged.types() == nil || slices.Contains(merged.types(), "string")
 }
 
 // argumentNames returns a unique, valid name for each input. In a collision, the plain name goes to

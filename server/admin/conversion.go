@@ -39,7 +39,10 @@ func (a *API) convertOpenAPI(ctx context.Context, _ *call, r *adminapi.ConvertOp
 }
 
 func conversionOf(r *openapi.Result) adminapi.Conversion {
-	c := adminapi.Conversion{Title: r.Title, Version: r.Version, URL: r.BaseURL, Warnings: r.Warnings}
+	c := adminapi.Conversion{
+		Title: r.Title, Version: r.Version, URL: r.BaseURL, Warnings: r.Warnings,
+		Skipped: []adminapi.SkippedOperation{}, Schemes: []adminapi.SecurityScheme{},
+	}
 	for _, tool := range r.Tools {
 		operation, _ := strictjson.Marshal(tool.Operation) // it was decoded from JSON
 		c.Tools = append(c.Tools, adminapi.ConvertedTool{Operation: operation, Tags: tool.Tags, Tokens: tool.Tokens, Warnings: tool.Warnings})

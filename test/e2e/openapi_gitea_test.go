@@ -73,7 +73,7 @@ func startGitea(t *testing.T, users ...string) (string, map[string]string) {
 		tokens[name] = regexp.MustCompile(`[\da-f]{40}`).FindString(out)
 	}
 	startProgram(t, "gitea", dir, program, arguments("web")...)
-	awaitListener(t, addr)
+	awaitSlowStart(t, addr)
 	return "http://" + addr, tokens
 }
 
@@ -82,7 +82,7 @@ func (u *user) workAtGitea(alias, author string) {
 	t := u.c.t
 	t.Helper()
 	repo := fmt.Sprintf(`"owner":%q,"repo":%q`, author, alias)
-	results := callWithSDK(t, u.c.url+"/mcp/"+alias, u.token,
+	results := callWithSDK(t, u.c.url+"/servers/"+alias+"/mcp", u.token,
 		sdkCall{"createCurrentUserRepo", fmt.Appendf(nil, `{"body":{"name":%q,"private":true,"auto_init":true}}`, alias)},
 		sdkCall{"repoCreateFile", []byte(`{` + repo + `,"filepath":"docs/a b#1.txt","body":{"content":"aGVsbG8="}}`)},
 		sdkCall{"repoGetContents", []byte(`{` + repo + `,"filepath":"docs"}`)},
@@ -128,7 +128,7 @@ func TestOpenAPIOfGiteaServesTheSDKClientWithEachCredential(t *testing.T) {
 	}
 
 	application := fmt.Appendf(nil, `{"body":{"name":"gateway","confidential_client":true,"redirect_uris":["%s/connections/oauth/callback"]}}`, c.url)
-	created := callWithSDK(t, c.url+"/mcp/header", first.token, sdkCall{"userCreateOAuth2Application", application})[0]
+	created := callWithSDK(t, c.url+"/servers/header/mcp", first.token, sdkCall{"userCreateOAuth2Application", application})[0]
 	var client map[string]any
 	if err := json.Unmarshal([]byte(created.Text), &client); err != nil {
 		t.Fatal(created.Text)

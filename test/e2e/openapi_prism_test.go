@@ -20,7 +20,7 @@ var prismLacks = []string{}
 // A prism is a mock server that validates requests against one of ReadMe's example descriptions.
 type prism struct {
 	*Cluster
-	description, url string
+	description, addr string
 }
 
 func startPrism(c *Cluster, name string) prism {
@@ -32,13 +32,13 @@ func startPrism(c *Cluster, name string) prism {
 	addr := freePorts(t, 1)[0]
 	_, port, _ := net.SplitHostPort(addr)
 	startProgram(t, "prism", t.TempDir(), nodeBinary(t), openAPIFile(t, "node_modules/.bin/prism"), "mock", "--host", "127.0.0.1", "--port", port, description)
-	awaitListener(t, addr)
-	return prism{c, description, "http://" + addr}
+	return prism{c, description, addr}
 }
 
 // callAll adds the API, and calls each tool with all of its arguments. It returns the errors by request.
 func (p prism) callAll(flags string) map[string]string {
-	p.says(0, fmt.Sprintf("upstreams add mock %s --openapi %s --wait 1m %s", p.url, p.description, flags))
+	awaitSlowStart(p.t, p.addr)
+	p.says(0, fmt.Sprintf("upstreams add mock http://%s --openapi %s --wait 1m %s", p.addr, p.description, flags))
 	defer p.says(0, "upstreams rm mock")
 	u, _, err := p.Client().Upstream(p.t.Context(), &adminapi.UpstreamRequest{Alias: "mock"})
 	if err != nil {
@@ -57,7 +57,7 @@ func (p prism) callAll(flags string) map[string]string {
 		calls[i].Arguments, _ = json.Marshal(arguments)
 	}
 	failed := map[string]string{}
-	for i, result := range callWithSDK(p.t, "http://"+p.nodes[0].mcp+"/mcp/mock", p.token, calls...) {
+	for i, result := range callWithSDK(p.t, "http://"+p.nodes[0].mcp+"/servers/mock/mcp", p.token, calls...) {
 		// Prism looks for a response only after the request has passed.
 		if result.IsError && !strings.Contains(result.Text, "NO_RESPONSE_DEFINED") {
 			failed[operations[i].Request] = result.Text
@@ -98,14 +98,14 @@ func sampleFor(schema json.RawMessage) any {
 func TestOpenAPIRequestsOfTheSDKClientPassPrism(t *testing.T) {
 	openAPIFile(t, "")
 	c := StartCluster(t, 1)
-	for _, name := range []string{"parameters-style", "schema-encoding-style", "form-data"} {
-		for request, text := range startPrism(c, name).callAll("--all") {
+	secured := startPrism(c, "security")
+	for _, p := range []prism{startPrism(c, "parameters-style"), startPrism(c, "schema-encoding-style"), startPrism(c, "form-data")} {
+		for request, text := range p.callAll("--all") {
 			if !slices.Contains(prismLacks, request) || !strings.HasPrefix(text, "HTTP ") {
-				t.Errorf("%s: %s: %s", name, request, text)
+				t.Errorf("%s: %s", request, text)
 			}
 		}
 	}
-	secured := startPrism(c, "security")
 	c.write("key.txt", "Bearer the-key-of-the-mock")
 	for i, test := range []struct{ operation, credential string }{
 		{"get_anything_apiKey", "--query apiKey"},

@@ -3,10 +3,12 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -22,6 +24,22 @@ func openAPIFile(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+// awaitSlowStart is like awaitListener, for a program that can need minutes on a busy machine.
+func awaitSlowStart(t *testing.T, addr string) {
+	t.Helper()
+	deadline := time.Now().Add(5 * time.Minute)
+	for now := range time.Tick(200 * time.Millisecond) {
+		conn, err := net.Dial("tcp", addr)
+		if err == nil {
+			conn.Close()
+			return
+		}
+		if now.After(deadline) {
+			t.Fatal(err)
+		}
+	}
 }
 
 type sdkCall struct {
@@ -70,13 +88,22 @@ func TestOpenAPIOfGitHubFitsOneUpstream(t *testing.T) {
 			return err == nil && u.Catalogue != nil && int(u.Catalogue.Tools) == count
 		})
 	}
+	checkEmptyDiff := func(file string) {
+		if p := c.plan("diff --timeout 2m -f " + file); len(p.Changes) > 0 || p.Unchanged == 0 {
+			t.Errorf("%s has %d changes", file, len(p.Changes))
+		}
+	}
 	c.write("github.yaml", printed)
-	c.says(0, "apply -f github.yaml")
+	c.says(0, "apply -f github.yaml --timeout 2m")
 	awaitTools()
-	c.checkUnchangedBy("github.yaml")
+	checkEmptyDiff("github.yaml")
 	export := c.says(0, "export")
-	c.write("export.yaml", export)
-	c.checkUnchangedBy("export.yaml")
+	for document := range strings.SplitSeq(export, "\n---\n") {
+		if strings.Contains(document, "kind: upstream\n") { // the state directory owns other objects
+			c.write("export.yaml", document)
+		}
+	}
+	checkEmptyDiff("export.yaml")
 
 	c.says(0, "upstreams rm github --force")
 	leader := c.Leader()
