@@ -20,6 +20,7 @@ type Options struct {
 	BaseURL  string            // replaces the description's server
 	Set      map[string]string // constants, by the name of the argument or parameter
 	Reserved rest.Reserved     // parameters that the gateway supplies
+	MaxTools int               // if not 0, the conversion fails as soon as it has more tools
 }
 
 // A Result is the outcome of a conversion. Equal input yields an equal Result.
@@ -105,6 +106,9 @@ func (run *run) convertAll(endpoints []*endpoint, r *Result) (converted []*endpo
 		}
 		if tokens += tool.Tokens; tokens*tokenBytes > maxOutput {
 			return nil, tooLarge("its tools have more than %d MiB", maxOutput>>20)
+		}
+		if run.MaxTools > 0 && len(converted) == run.MaxTools {
+			return nil, tooLarge("%d operations are selected, the limit is %d", len(endpoints), run.MaxTools)
 		}
 		r.Tools, converted = append(r.Tools, tool), append(converted, e)
 	}

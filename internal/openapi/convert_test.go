@@ -89,10 +89,11 @@ func TestLimits(t *testing.T) {
 		{"&a {<<: *a, openapi: 3.0.0}", "aliases"},
 		{withBody("#/a/b") + `a: {$ref: "#/a/b"}`, "cannot follow"},
 		{strings.Repeat(`{"a":`, 1e5) + "1" + strings.Repeat("}", 1e5), "not valid JSON or YAML"},
+		{"openapi: 3.0.0\npaths:\n" + lines(3, "  /%d/%d: {get: {}}"), "3 operations are selected"},
 		{strings.Repeat("a", MaxBytes+1), "64 MiB"},
 		{"openapi: 3.0.0\npaths:\n" + lines(41, "  /%d/%d: {get: {tags: [a]}}"), "the tags are a (41)"},
 	} {
-		if got := report(convert(t.Context(), c[0], Options{})); !strings.Contains(got, c[1]) {
+		if got := report(convert(t.Context(), c[0], Options{MaxTools: 2})); !strings.Contains(got, c[1]) {
 			t.Errorf("%.60q: got %.300s, want %q", c[0], got, c[1])
 		}
 	}

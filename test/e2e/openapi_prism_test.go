@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,8 +13,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// prismLacks lists the requests that Prism cannot validate. TestStyles in internal/rest covers them.
-var prismLacks = []string{}
+// prismLacks selects the operations that Prism cannot validate. It crashes on a delimited object,
+// rejects commas in a form, and parses neither JSON nor repeated fields in a multipart body without an
+// encoding. The tests of internal/rest cover these styles.
+const prismLacks = "*Delimited*,formData_form_nonExploded,formData_standard"
 
 // A prism is a mock server that validates requests against one of ReadMe's example descriptions.
 type prism struct {
@@ -99,11 +100,13 @@ func TestOpenAPIRequestsOfTheSDKClientPassPrism(t *testing.T) {
 	openAPIFile(t, "")
 	c := StartCluster(t, 1)
 	secured := startPrism(c, "security")
-	for _, p := range []prism{startPrism(c, "parameters-style"), startPrism(c, "schema-encoding-style"), startPrism(c, "form-data")} {
-		for request, text := range p.callAll("--all") {
-			if !slices.Contains(prismLacks, request) || !strings.HasPrefix(text, "HTTP ") {
-				t.Errorf("%s: %s", request, text)
-			}
+	for p, selection := range map[prism]string{
+		startPrism(c, "parameters-style"):      "--except " + prismLacks,
+		startPrism(c, "schema-encoding-style"): "--all",
+		startPrism(c, "form-data"):             "--all",
+	} {
+		for request, text := range p.callAll(selection) {
+			t.Errorf("%s: %s", request, text)
 		}
 	}
 	c.write("key.txt", "Bearer the-key-of-the-mock")

@@ -164,7 +164,10 @@ func (i *apiImport) load(ctx context.Context, ca string) (*openapi.Document, err
 
 // options combines the flags with the selection and the constants that spec has recorded.
 func (i *apiImport) options(spec *adminapi.UpstreamSpec) openapi.Options {
-	o := openapi.Options{Selection: i.flags.openAPI.selection, BaseURL: spec.URL, Set: map[string]string{}, Reserved: i.reserved(spec)}
+	o := openapi.Options{
+		Selection: i.flags.openAPI.selection, MaxTools: rest.MaxOperations,
+		BaseURL: spec.URL, Set: map[string]string{}, Reserved: i.reserved(spec),
+	}
 	if stored := spec.OpenAPI; stored != nil {
 		if o.IsZero() {
 			o.Selection = openapi.Selection{Tags: stored.Tags, Methods: stored.Methods, Only: stored.Only, Except: stored.Except, All: stored.All}
