@@ -78,13 +78,30 @@ func bodyText(contentType string, body []byte) string {
 	decoded := bytes.TrimPrefix(toUTF8(contentType, body), []byte("\ufeff"))
 	switch {
 	case media == JSON && (strictjson.Rules{}.Valid(decoded) == nil || json.Valid(decoded)):
-		return string(decodeEscapes(strictjson.Compact(decoded)))
+		return compactText(decodeEscapes(decoded))
 	case json.Valid(decoded): // possibly a file, so its layout stays
 		return string(decodeEscapes(decoded))
 	case media != Binary, utf8.Valid(decoded) && strings.HasPrefix(http.DetectContentType(decoded), "text/"):
 		return string(decoded)
 	}
 	return fmt.Sprintf("Binary response: %s, %d bytes", cmp.Or(contentType, "unknown type"), len(body))
+}
+
+// compactText is like strictjson.Compact, but does not parse the JSON again, and copies it only once.
+func compactText(valid []byte) string {
+	var out strings.Builder
+	out.Grow(len(valid))
+	start := 0
+	for i := 0; i < len(valid); i++ {
+		if valid[i] == '"' {
+			i += len(strictjson.NewScanner(valid[i:]).Value()) - 1
+		} else if valid[i] <= ' ' {
+			out.Write(valid[start:i])
+			start = i + 1
+		}
+	}
+	out.Write(valid[start:])
+	return out.String()
 }
 
 // toUTF8 decodes the declared character set. Valid UTF-8 stays, because the label is often a default.

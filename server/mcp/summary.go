@@ -2,6 +2,7 @@ package mcp
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 )
@@ -32,8 +33,8 @@ type payload struct{ content, structured span }
 //   - content by [{}], if it holds only text and image blocks without null members or _meta. Such
 //     blocks name no resource and are valid in every protocol version.
 //
-// All other bytes are unchanged. The summary is recorded by [Parse] and is only an optimization:
-// for any message, ResultSummary may return the complete result.
+// All other bytes are unchanged. The summary is recorded by [Parse] and [ContentAnswer], and is only an
+// optimization: for any message, ResultSummary may return the complete result.
 func (m *Message) ResultSummary() []byte {
 	if m.summary != nil {
 		return m.summary.text
@@ -71,6 +72,19 @@ func (m *Message) WithResultSummary(edited []byte) *Message {
 	out := m.withEncoded(partResult, bytes.Join(append(pieces, edited[done:], m.wire[at.to:]), nil))
 	out.summary = s
 	return out
+}
+
+// ContentAnswer is like [Answer], but records a summary without scanning result. The first member of
+// result must be content, with blocks that a summary can omit, and no other member can contain a "]".
+func ContentAnswer(id ID, result []byte) *Message {
+	w := builder{}
+	w.member(partID, string(id))
+	w.member(partResult, "{")
+	from := w.parts[partResult].from
+	w.wire = append(slices.Grow(w.wire[:from], len(result)+len("}")), result...)
+	w.parts[partResult].to = len(w.wire)
+	content := span{bytes.IndexByte(result, '['), bytes.LastIndexByte(result, ']') + 1}
+	return w.message(Message{kind: KindResult, id: id, summary: summarize(result, payload{content: content})})
 }
 
 // summarize returns the summary of a valid result, or nil if it would be useless or too large.

@@ -48,7 +48,7 @@ func (up *upstream) newRESTCall(ctx context.Context, tools *restTools, c *Caller
 	keys := up.restKeysOf(cred)
 	request, err := tool.Request(mcp.Field(m.Params(), "arguments"), keys.reserved)
 	if err != nil {
-		return nil, restResponse(m.ID(), rest.ErrorResult(err)), nil //nolint:nilerr // the model reads the error
+		return nil, mcp.ContentAnswer(m.ID(), rest.ErrorResult(err)), nil //nolint:nilerr // the model reads the error
 	}
 	maps.Copy(request.Header, keys.header)
 	at := up.sites.active()
@@ -58,11 +58,6 @@ func (up *upstream) newRESTCall(ctx context.Context, tools *restTools, c *Caller
 	}
 	out.startSpan(ctx, m.Params())
 	return out, nil, nil
-}
-
-// restResponse returns a result of package rest as a response of the modern era.
-func restResponse(id mcp.ID, result []byte) *mcp.Message {
-	return mcp.Answer(id, append(result[:len(result)-len("}")], `,"resultType":"complete"}`...))
 }
 
 // restRequest returns the request of c for a URL. No other value holds a URL with the query keys.
@@ -87,7 +82,7 @@ func (restTransport) tryFast(ctx context.Context, up *upstream, c *Caller, m *mc
 	if !ok {
 		return nil, out
 	}
-	result := restResponse(out.id, rest.Result(http.StatusOK, res.Header(), res.Body, out.rest.keys.mask))
+	result := mcp.ContentAnswer(out.id, rest.Result(http.StatusOK, res.Header(), res.Body, out.rest.keys.mask))
 	out.conn.Consume(res, nil, nil)
 	up.secretRejections.reset()
 	out.site.recordSuccess()
@@ -156,7 +151,7 @@ func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error
 	if res.Status >= http.StatusMultipleChoices {
 		result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", metaStatus)
 	}
-	reply := restResponse(c.id, result)
+	reply := mcp.ContentAnswer(c.id, result)
 	if unauthorized {
 		return nil, &unauthorizedError{reply}
 	}

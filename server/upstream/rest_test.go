@@ -75,6 +75,9 @@ func (api *restAPI) result(method, arguments string) string {
 	if err != nil || reply.ID() != `"client-1"` {
 		api.Fatalf("%s %s: got %v, %v", method, arguments, reply, err)
 	}
+	if parsed, err := mcp.Parse(reply.Bytes(), mcp.FromUpstream); err != nil || string(parsed.ResultSummary()) != string(reply.ResultSummary()) {
+		api.Errorf("%s has the summary %s: %v", reply.Bytes(), reply.ResultSummary(), err)
+	}
 	return string(reply.Result())
 }
 

@@ -45,7 +45,7 @@ func TestAPinCoversTheRequest(t *testing.T) {
 	run(t, echoRequest, func(t *testing.T, g *gateway) {
 		pinned := shop + `,"pin":"changes"`
 		g.apply(document("upstream", "shop", pinned))
-		g.expect(servers.AdminToken, "get", "GET /v1/orders")
+		g.expect(servers.AdminToken, "get", `"resultType":"complete","content":[{"type":"text","text":"GET /v1/orders"}]`)
 		g.apply(document("upstream", "shop", strings.Replace(pinned, "/orders", "/salaries", 1)))
 		g.expect(servers.AdminToken, "get", "not found")
 		g.expect(servers.AdminToken, "pay", "POST /v1/payments")
