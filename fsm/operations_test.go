@@ -5,8 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/cockroachdb/datadriven"
+
 	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
 // putREST returns the command for a REST upstream whose operations have specs of the given size.
@@ -51,23 +52,18 @@ func TestOperationsLeaveNoPagesBehind(t *testing.T) {
 	}
 }
 
-func TestOperationsMustMatchTheirDigestAndQuota(t *testing.T) {
-	draft := NewDraft(viewAfter(t), testActor, 0)
-	expect := func(c Command, want fault.Kind) {
-		t.Helper()
-		if o, err := draft.Apply(c, ""); err != nil || o.Kind != want {
-			t.Fatalf("got %v, %v; want %v", o, err, want)
+// fillOperations adds upstreams whose operations have exactly MaxStoredOperations bytes.
+func (s *script) fillOperations(d *datadriven.TestData) string {
+	const size = 128 << 10
+	overhead := len(putREST("a", size, "a").Operations) - size
+	for i := range MaxStoredOperations / size {
+		s.index++
+		put := putREST(fmt.Sprint("zz-fill-", i), size-overhead, "a")
+		if _, err := s.m.Apply([]Entry{envelopeEntry(s.t, s.index, 0, propose(put))}); err != nil {
+			d.Fatalf(s.t, "%v", err)
 		}
 	}
-	incomplete := putREST("shop", 1, "a")
-	incomplete.Operations = nil
-	expect(incomplete, fault.Precondition)
-	for i := range MaxStoredOperations / record.MaxOperationBytes {
-		expect(putREST(fmt.Sprint("shop", i), record.MaxOperationBytes-100, "a"), 0)
-	}
-	expect(putREST("more", 2000, "a"), fault.Quota)
-	expect(&RemoveUpstream{Alias: "shop0"}, 0)
-	expect(putREST("more", 2000, "a"), 0)
+	return "ok\n"
 }
 
 func TestChangeEventsNameEveryOperation(t *testing.T) {

@@ -40,7 +40,7 @@ import (
 //	audit   changelog   changes [after=N]   heads   erasures   sinks
 //	fill [limits=N] [erasures=N] [losses=N] [tokens=N] [labels=N] [credentials=N] [virtuals=N] [hidden=N] [revoked=N]
 //	connections [credential=N]   fill connections=N credential=N generation=G
-//	signins   user issuer=I subject=S   fill signins=N users=N
+//	signins   user issuer=I subject=S   fill signins=N users=N   fill operations
 //	approvals   taints   tasks   fill tasks=N user=S [pages=N]
 //
 // fill makes records with names that no script uses.
@@ -109,6 +109,9 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 	}
 	if d.Cmd == "reopen" {
 		return s.reopen()
+	}
+	if d.Cmd == "fill" && d.HasArg("operations") {
+		return s.fillOperations(d)
 	}
 	if d.Cmd == "fill" && d.HasArg("tasks") {
 		return s.fillTasks(d)
