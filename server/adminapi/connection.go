@@ -54,7 +54,7 @@ type LoginSpec struct {
 	AuthorizeURL string `cbor:"9,keyasint,omitempty" json:"authorize_url,omitempty"`
 
 	// These fields are ignored in a request.
-	Explicit       bool       `cbor:"21,keyasint,omitempty" json:"explicit,omitempty"` // an administrator gave the endpoints
+	Explicit       bool       `cbor:"21,keyasint,omitempty" json:"explicit,omitempty" since:"4"` // an administrator gave the endpoints
 	RevokeURL      string     `cbor:"10,keyasint,omitempty" json:"revoke_url,omitempty"`
 	RedirectURL    string     `cbor:"11,keyasint,omitempty" json:"redirect_url,omitempty"`
 	Generation     uint64     `cbor:"12,keyasint,omitempty" json:"generation,omitempty"` // changes when all connections become invalid

@@ -142,7 +142,7 @@ var records = map[string]any{
 	"changed access": ChangedAccess{}, "changed rule": ChangedRule{}, "somebody": Somebody{}, "explanation": Explanation{}, "holder": Holder{}, "identity": Identity{},
 	"sandbox": Sandbox{}, "sandbox status": SandboxStatus{}, "process network": ProcessNetwork{}, "host use": HostUse{},
 	"review": Review{}, "reviewed": Reviewed{}, "reason": Reason{}, "refusal": Refusal{},
-	"upstream login": UpstreamLogin{}, "credential login": LoginSpec{},
+	"upstream login": UpstreamLogin{}, "credential login": LoginSpec{}, "upstream openapi": OpenAPISource{},
 	"limit": Limit{}, "limit use": LimitUse{},
 	"cache rule": CacheRule{}, "node cache": NodeCache{}, "cache level": CacheLevel{}, "cache use": CacheUse{},
 	"firewall": Firewall{}, "firewall rule": FirewallRule{},
