@@ -13,10 +13,10 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// prismLacks selects the operations that Prism cannot validate. It crashes on a delimited object,
-// rejects commas in a form, and parses neither JSON nor repeated fields in a multipart body without an
-// encoding. The tests of internal/rest cover these styles.
-const prismLacks = "*Delimited*,formData_form_nonExploded,formData_standard"
+// prismLacks selects the operations that Prism cannot validate. It crashes on a delimited object and
+// on commas in a path, and rejects commas in a form. It also parses neither JSON nor repeated fields in
+// a multipart body without an encoding. The tests of internal/rest cover these styles.
+const prismLacks = "*Delimited*,paths_*nonExploded,paths_simple*,paths_standard,formData_form_nonExploded,formData_standard"
 
 // A prism is a mock server that validates requests against one of ReadMe's example descriptions.
 type prism struct {
