@@ -122,7 +122,7 @@ func TestOpenAPIOfGiteaServesTheSDKClientWithEachCredential(t *testing.T) {
 		{"query", "--query access_token", tokens["second"], selection, "second"},
 	} {
 		c.write("secret.txt", test.secret)
-		c.says(0, "credentials add " + test.alias + " --value-file secret.txt " + test.credential)
+		c.says(0, "credentials add "+test.alias+" --value-file secret.txt "+test.credential)
 		add(test.alias, "--credential "+test.alias+test.selection)
 		first.workAtGitea(test.alias, test.author)
 	}

@@ -72,47 +72,44 @@ func TestARESTAPIInABrowser(t *testing.T) {
 
 func TestOpenAPIOfGitHubFitsOneUpstream(t *testing.T) {
 	description := openAPIFile(t, "node_modules/@octokit/openapi/generated/api.github.com.json")
-	c := startStateCluster(t, 3)
+	c := StartCluster(t, 1)
 	command := fmt.Sprintf("upstreams add github %s --openapi %s --all --print", serveTools(t), description)
 	printed := c.says(0, command)
 	if c.says(0, command) != printed {
 		t.Error("--print is not deterministic")
 	}
-	count, client := strings.Count(printed, "\n    - name: "), c.Client()
-	awaitTools := func() {
-		eventually(t, fmt.Sprint("the catalog lists ", count, " tools"), func() bool {
-			u, _, err := client.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "github"})
-			if err == nil && len(u.Operations) != count {
-				t.Fatalf("the upstream has %d of %d operations", len(u.Operations), count)
-			}
-			return err == nil && u.Catalogue != nil && int(u.Catalogue.Tools) == count
-		})
-	}
-	checkEmptyDiff := func(file string) {
-		if p := c.plan("diff --timeout 2m -f " + file); len(p.Changes) > 0 || p.Unchanged == 0 {
-			t.Errorf("%s has %d changes", file, len(p.Changes))
-		}
-	}
+	count := strings.Count(printed, "\n    - name: ")
 	c.write("github.yaml", printed)
-	c.says(0, "apply -f github.yaml --timeout 2m")
-	awaitTools()
-	checkEmptyDiff("github.yaml")
-	export := c.says(0, "export")
-	for document := range strings.SplitSeq(export, "\n---\n") {
-		if strings.Contains(document, "kind: upstream\n") { // the state directory owns other objects
-			c.write("export.yaml", document)
-		}
-	}
-	checkEmptyDiff("export.yaml")
+	c.says(0, "apply -f github.yaml")
+	digest := c.awaitOperations("github", count)
+	c.checkUnchangedBy("github.yaml")
+	c.write("export.yaml", c.must("export"))
+	c.checkUnchangedBy("export.yaml")
 
-	c.says(0, "upstreams rm github --force")
-	leader := c.Leader()
-	for _, n := range c.nodes {
+	declared := startStateCluster(t, 3)
+	leader := declared.Leader()
+	for _, n := range declared.nodes {
 		replaceFile(t, filepath.Join(n.dir, "state.d", "github.yaml"), printed)
 	}
-	c.Restart(leader)
-	c.Ready(leader)
-	awaitTools()
-	c.checkExport("from the state directory", export)
-	c.SameDigest(0, 1, 2)
+	declared.Restart(leader)
+	declared.Ready(leader)
+	if declared.awaitOperations("github", count) != digest {
+		t.Error("the state directory stored other operations than apply")
+	}
+	declared.SameDigest(0, 1, 2)
+}
+
+// awaitOperations waits until the catalog lists count tools of an upstream, and returns the digest of
+// its operations. The upstream must never have only some of them.
+func (c *Cluster) awaitOperations(alias string, count int) (digest string) {
+	client := c.Client()
+	eventually(c.t, fmt.Sprint("the catalog lists ", count, " tools"), func() bool {
+		u, _, err := client.Upstream(c.t.Context(), &adminapi.UpstreamRequest{Alias: alias})
+		if err == nil && len(u.Operations) != count {
+			c.t.Fatalf("the upstream has %d of %d operations", len(u.Operations), count)
+		}
+		digest = u.OperationsDigest
+		return err == nil && u.Catalogue != nil && int(u.Catalogue.Tools) == count
+	})
+	return digest
 }
