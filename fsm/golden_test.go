@@ -459,7 +459,7 @@ func isTable(id tableID) bool {
 		tableChangeLog, tableChangeRow, tableAuditSettings, tableAuditHead, tableErasure, tableErasureCount,
 		tableLimit, tableLimitCount, tableUsage, tableUsageCount, tableFirewall, tableSinkCursors, tableAuditNumbering, tableAuditLosses,
 		tableUserUsage, tableServerUsage, tableUsageHistory, tableTokenUsage, tableToolAges,
-		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream, tableOriginCheck,
+		tableMeta, tableEpoch, tableMember, tableClaim, tableEntry, tableSessionEntryCount, tableUpstream, tableOriginCheck, tableOperationPage, tableOperationBytes,
 		tableSession, tableSessionByUser, tableSessionByClient, tableSessionByState, tableSessionByOwner,
 		tableSessionSettings, tableSessionCount, tableSessionCountByUser,
 		tableCall, tableCallCount, tableToken, tableTokenCount, tableKeyRing,

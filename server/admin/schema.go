@@ -59,6 +59,7 @@ func specSchema(k adminapi.DocumentKind) (*jsonschema.Schema, error) {
 		reflect.TypeFor[notation.Size]():     {Type: "string"},
 
 		reflect.TypeFor[record.ServerDocument](): {Type: "object"},
+		reflect.TypeFor[json.RawMessage]():       {Type: "object"},
 	}})
 	if err != nil {
 		return nil, err

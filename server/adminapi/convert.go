@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/notation"
 	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
@@ -52,6 +53,9 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			IdentityHeader:   u.IdentityHeader,
 			ForwardHeaders:   u.ForwardHeaders,
 			Origin:           u.Origin,
+			MaxResult:        notation.Size(u.MaxResult),
+			OpenAPI:          openAPISourceOf(u.OpenAPI),
+			OperationsDigest: u.Operations.Digest,
 
 			WithholdIncompatible: u.WithholdIncompatible,
 		},
@@ -82,6 +86,9 @@ func CredentialOf(c *record.Credential) Credential {
 			Scopes:   c.Scopes,
 			Resource: redact.Text(c.Resource),
 			Login:    loginSpecOf(c),
+			Query:    c.Query,
+			User:     c.User,
+			Basic:    c.Basic,
 		},
 		TokenExpires: TimeAt(c.TokenExpires),
 		Created:      TimeOf(c.Created.Time()),

@@ -60,7 +60,7 @@ func (up *upstream) toFault(err error) error {
 	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
 		return f(fault.Timeout, "the call to upstream %q was canceled", alias).
 			WithDetail(cause.Detail, interruptionCause(err))
-	case errors.Is(err, demux.ErrStreamEnded) && up.stdio():
+	case errors.Is(err, demux.ErrStreamEnded) && up.processes:
 		return f(fault.OutcomeUnknown, "the process of upstream %q ended before it responded", alias).
 			WithDetail(cause.Detail, cause.ProcessExited).
 			WithHint("the call may have been executed; see mcpraft upstreams logs %s", alias)

@@ -17,8 +17,8 @@ const (
 	maxLocationLength = 2048
 )
 
-// A transport sends HTTP requests. Tests replace the HTTP client with their own implementation.
-type transport interface {
+// An httpSender sends HTTP requests. Tests replace the HTTP client with their own implementation.
+type httpSender interface {
 	Send(ctx context.Context, r *httpclient.Request) (httpclient.Response, error)
 }
 
@@ -68,7 +68,7 @@ func (s *site) send(ctx context.Context, r *httpclient.Request) (*response, erro
 
 // roundTrip sends r without following redirects, and returns the decompressed response.
 func (s *site) roundTrip(ctx context.Context, r *httpclient.Request) (*response, error) {
-	res, err := s.transport.Send(ctx, r)
+	res, err := s.client.Send(ctx, r)
 	if err == nil {
 		s.markResponded()
 		res.Decompress(sanitize)
@@ -77,7 +77,7 @@ func (s *site) roundTrip(ctx context.Context, r *httpclient.Request) (*response,
 	if errors.Is(err, httpclient.ErrUpgrade) {
 		err = errNotJSONRPC
 	}
-	if rejected := s.certificateRejection(err, r.Idempotent || r.Method == http.MethodGet); rejected != nil && ctx.Err() == nil {
+	if rejected := s.certificateRejection(err, r.Idempotent || r.Method == http.MethodGet && !r.Once); rejected != nil && ctx.Err() == nil {
 		err = &httpclient.NotSentError{Err: rejected}
 	}
 	return nil, err
