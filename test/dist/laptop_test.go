@@ -60,7 +60,7 @@ func TestSetupInstallsAUserService(t *testing.T) {
 	user("systemctl --user stop mcpraft-laptop; ! mcpraft tools ls", "mcpraft setup")
 	user("mcpraft setup --undo; cmp original .cursor/mcp.json", "Removed the user service")
 	for _, delay := range []string{"0.1", "0.3", "1", "2", "4"} { // any point is valid, so the timing does not matter
-		killed := "timeout -s KILL " + delay + " mcpraft setup --yes"
+		killed := "timeout --foreground -s KILL " + delay + " mcpraft setup --yes"
 		user(killed + " || true; " + killed + " --undo || true; mcpraft setup --undo; cmp original .cursor/mcp.json")
 	}
 	user("mcpraft setup --yes; mcpraft setup --undo --purge --yes; cmp original .cursor/mcp.json")
