@@ -26,7 +26,7 @@ func (s *upstreamSave) print(cmd *cobra.Command, spec adminapi.UpstreamSpec) err
 	var documents []adminapi.Document
 	if len(s.headers) > 0 {
 		spec.Credential = managedCredentialNames(s.alias)[0]
-		credential := adminapi.CredentialDocument{CredentialSpec: headerCredential(s.headers).CredentialSpec, ValueFile: spec.Credential + ".secret"}
+		credential := adminapi.CredentialDocument{CredentialSpec: headerCredential(s.headers).CredentialSpec, ValueFile: cli.FirstNonEmpty(s.secretFile, spec.Credential+".secret")}
 		documents = append(documents, documentOf(record.KindCredential, spec.Credential, credential))
 		s.app.Note("write the values of these headers, one per line, to %s next to the document: %s", credential.ValueFile, credential.Header)
 	}
