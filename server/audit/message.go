@@ -217,6 +217,7 @@ func (l *Log) Before(ctx context.Context, m *exchange.Message) error {
 	running := &runningCall{rawEvent: rawEventOf(m, act)}
 	running.ended, running.running = m.Began, true
 	running.ahead = r.before && r.of(&m.Request.Caller, running.on()).Before
+	m.AuditsFailure = r.errorText && r.of(&m.Request.Caller, running.on()).Errors == record.ErrorsText
 	if earlier, ok := m.Noted.(*runningCall); ok { // a retry, possibly under a new configuration
 		if earlier.server == m.Server && earlier.item == m.Item && (earlier.ahead || !running.ahead) {
 			return nil

@@ -17,6 +17,7 @@ type rules struct {
 	calls      bool // requests are audited
 	everything bool // some rule has the level record.AuditEverything
 	before     bool // some rule requires the event to be written before the call
+	errorText  bool // some rule has record.ErrorsText
 	denials    bool // the cluster version allows trail.Details.Denial
 	causes     bool // and trail.Details.Cause
 	list       []rule
@@ -45,6 +46,7 @@ func newRules(s *record.AuditSettings) *rules {
 		}
 		r.everything = r.everything || one.Level == record.AuditEverything
 		r.before = r.before || one.Before
+		r.errorText = r.errorText || one.Errors == record.ErrorsText
 		r.list = append(r.list, one)
 	}
 	return r

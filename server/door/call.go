@@ -92,6 +92,7 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 		t.of.Repeated = true
 		return grant.Missed, nil
 	}
+	d.retainSecrets(ctx, by, t)
 	if c.driver != nil {
 		err = c.driver.BeforeSend(ctx)
 	}

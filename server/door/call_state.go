@@ -28,6 +28,7 @@ type callState struct {
 	relayed     bool // the latest response has content from the upstream
 
 	destination destination // of the first round
+	secrets     []string    // see Door.retainSecrets
 
 	awaited  record.ApprovalID // the approval that has held the call
 	grant    atomic.Pointer[approval.Grant]

@@ -2,6 +2,7 @@ package door
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,6 +21,7 @@ type failure struct {
 	door   *Door
 	server string
 	by     upstream.Caller
+	sent   []string // see Door.retainSecrets
 	answer *mcp.Message
 	err    error
 }
@@ -28,12 +30,27 @@ type failure struct {
 func (d *Door) recordFailure(t *Target, answer *mcp.Message, err error) {
 	t.of.Failure = nil
 	if t.call.relayed && t.of.Outcome.Result != exchange.OK {
-		t.of.Failure = &failure{d, t.server, t.call.by, answer, err}
+		t.of.Failure = &failure{d, t.server, t.call.by, t.call.secrets, answer, err}
 	}
 }
 
 // secretsWait limits the wait for an upstream's token, which may have to be refreshed.
 const secretsWait = time.Second
+
+// retainSecrets stores the secrets that the upstream is about to receive, if the audit log would store
+// its error. The credential can be replaced or removed before the call ends.
+func (d *Door) retainSecrets(ctx context.Context, by upstream.Caller, t *Target) {
+	if t.of == nil || !t.of.AuditsFailure || d.secrets == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, secretsWait)
+	defer cancel()
+	for _, secret := range d.secrets(ctx, t.server, by) {
+		if !slices.Contains(t.call.secrets, secret) {
+			t.call.secrets = append(t.call.secrets, secret)
+		}
+	}
+}
 
 // Text implements exchange.Failure. Servers often repeat the credential that they reject.
 func (f *failure) Text() string {
@@ -42,11 +59,15 @@ func (f *failure) Text() string {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), secretsWait)
 	defer cancel()
-	secrets := f.door.secrets(ctx, f.server, f.by)
+	secrets := slices.Concat(f.sent, f.door.secrets(ctx, f.server, f.by))
 	if ctx.Err() != nil {
 		return ""
 	}
-	return redact.Sent("", secrets...).Replace(f.message())
+	values := redact.Sent("", secrets...)
+	for _, secret := range secrets {
+		values.Add(secret) // Sent omits short words
+	}
+	return values.Replace(f.message())
 }
 
 func (f *failure) message() string {
