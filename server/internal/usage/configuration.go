@@ -19,10 +19,12 @@ type configuration struct {
 	view    *fsm.View
 	catalog *catalog.Edition
 	policy  *access.Policy
+
+	operations map[string][]record.Operation // caches those of REST upstreams
 }
 
 func (h *History) configuration(view *fsm.View) (c configuration, err error) {
-	c = configuration{history: h, view: view}
+	c = configuration{history: h, view: view, operations: make(map[string][]record.Operation)}
 	if c.catalog, err = h.Catalog.At(view); err != nil {
 		return c, err
 	}
@@ -62,13 +64,19 @@ type offer struct {
 }
 
 func (c *configuration) offer(t record.UsageTarget) (offer, error) {
-	switch u, err := c.view.Upstream(0, t.Server); {
-	case fault.Of(err) == fault.NotFound:
+	u, err := c.view.Upstream(0, t.Server)
+	if fault.Of(err) == fault.NotFound {
 		return offer{withdrawn: "the server is removed"}, nil
+	} else if err != nil {
+		return offer{}, err
+	}
+	switch removed, err := c.lacksOperation(&u, t.Item); {
 	case err != nil:
 		return offer{}, err
 	case u.Disabled:
 		return offer{withdrawn: "the server is disabled"}, nil
+	case removed:
+		return offer{withdrawn: "the operation is removed"}, nil
 	case !record.IsUsagePlaceholder(t.Item) && c.catalog.Hides(record.PatternTool, t.Server, t.Item, nil):
 		return offer{withdrawn: "the tool is hidden"}, nil
 	case t.Via == "":
@@ -83,6 +91,18 @@ func (c *configuration) offer(t record.UsageTarget) (offer, error) {
 		o.withdrawn = "the virtual server omits it"
 	}
 	return o, err
+}
+
+// lacksOperation reports whether u is a REST upstream without the tool item. The catalog of a draft
+// still lists the current operations.
+func (c *configuration) lacksOperation(u *record.Upstream, item string) (_ bool, err error) {
+	if u.Transport != record.TransportREST || record.IsUsagePlaceholder(item) {
+		return false, nil
+	}
+	if c.operations[u.Alias] == nil {
+		c.operations[u.Alias], err = c.view.Operations(0, u)
+	}
+	return !slices.ContainsFunc(c.operations[u.Alias], func(o record.Operation) bool { return o.Name == item }), err
 }
 
 func (c *configuration) entries(v *record.Virtual, t record.UsageTarget) (entries []string) {
