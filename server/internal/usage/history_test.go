@@ -32,6 +32,18 @@ func TestUsersCountOnceAcrossMonthsAndInEachGroup(t *testing.T) {
 	}
 }
 
+func TestReportOnOneUserMentionsCallsWithoutUsers(t *testing.T) {
+	f := newFixture(t)
+	f.mode = record.UsageTotals
+	f.Count(f.call("a", "crm", "read"))
+	for server, want := range map[string]bool{"": true, "crm": true, "wiki": false} {
+		summary := f.report(adminapi.UsageRequest{User: "corp#a", Server: server}).Coverage.Summary
+		if strings.Contains(summary, "without their user") != want {
+			t.Errorf("server %q: %s", server, summary)
+		}
+	}
+}
+
 func TestInvalidQueriesAreRejected(t *testing.T) {
 	for _, r := range []adminapi.UsageRequest{
 		{By: "team"},

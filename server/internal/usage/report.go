@@ -50,6 +50,8 @@ type table struct {
 	size    int
 	total   cell
 
+	unattributed bool // calls without a user could belong to the selected user
+
 	user        record.Principal
 	userNumber  int
 	clientUsers map[record.Principal]bool // users who know the names of the clients
@@ -71,6 +73,9 @@ func (h *History) Report(ctx context.Context, q *Query) (report adminapi.UsageRe
 		report.Items, report.Omitted = report.Items[:limit], len(report.Items)-limit
 	}
 	report.Coverage, err = h.coverage(q.first.Time(), q.end.Time())
+	if t.unattributed {
+		report.Coverage.Summary += " Some calls were recorded without their user, and are not included."
+	}
 	return report, err
 }
 
@@ -89,6 +94,7 @@ func (t *table) addDays() error {
 
 func (t *table) addRecord(u *record.UserUsage) error {
 	if t.request.User != "" && u.User != t.User {
+		t.unattributed = t.unattributed || !u.Attributed() && t.includesServer(u.User.Subject)
 		return nil
 	}
 	if u.User != t.user {
@@ -104,7 +110,7 @@ func (t *table) addRecord(u *record.UserUsage) error {
 		for rows = rows[1:]; len(rows) > 0 && !t.by.tool && rows[0].Server == first.Server && rows[0].UsageClient == first.UsageClient; rows = rows[1:] {
 			sum.Add(&rows[0].Counts)
 		}
-		if sum.Calls > 0 && cmp.Or(t.request.Server, first.Server) == first.Server && t.seesServer(first.Server) {
+		if sum.Calls > 0 && t.includesServer(first.Server) {
 			t.add(targets, t.keyOf(u, first), &sum, user)
 		}
 	}
@@ -112,6 +118,10 @@ func (t *table) addRecord(u *record.UserUsage) error {
 		return fault.New(fault.TooLarge, "cannot report more than %d rows", adminapi.MaxUsageRows).WithHint("select one server or one user, or group by fewer fields")
 	}
 	return nil
+}
+
+func (t *table) includesServer(name string) bool {
+	return cmp.Or(t.request.Server, name) == name && t.seesServer(name)
 }
 
 func (t *table) add(targets []map[*rowKey]*cell, key *rowKey, counts *record.UsageCounts, user int) {
