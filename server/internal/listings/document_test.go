@@ -1,0 +1,30 @@
+package listings
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+)
+
+func TestDocumentsMustBeUsableAndFreeOfSecrets(t *testing.T) {
+	const (
+		npm    = `"packages":[{"registryType":"npm","identifier":"p","transport":{"type":"stdio"},`
+		remote = `"remotes":[{"type":"sse",`
+	)
+	for _, c := range []struct{ members, want string }{
+		{npm + `"version":"1.0.0","environmentVariables":[{"name":"KEY","isSecret":true},{"name":"AUTH","value":"none"}]`, ""},
+		{remote + `"url":"https://x.example","headers":[{"name":"Authorization","isSecret":true,"value":"Bearer {token}"}]`, ""},
+		{npm + `"version":"latest"`, "one exact version"},
+		{npm + `"packageArguments":[{"value":"x"}]`, "each argument"},
+		{remote + `"url":"x.example"`, "each remote"},
+		{npm + `"environmentVariables":[{"name":"KEY","isSecret":true,"default":"hunter2"}]`, "a secret"},
+		{remote + `"url":"https://u:hunter2@x.example/sse"`, "a secret"},
+		{remote + `"url":"https://x.example/{k}","variables":{"k":{"isSecret":true,"value":"hunter2"}}`, "a secret"},
+	} {
+		err := CheckDocument(record.ServerDocument(`{"name":"a/b","version":"1","description":"d",` + c.members + `}]}`))
+		if (err == nil) != (c.want == "") || err != nil && (!strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2")) {
+			t.Errorf("%s: got %v, want %q", c.members, err, c.want)
+		}
+	}
+}
