@@ -25,6 +25,7 @@ type usable struct {
 // so the portal names nothing that those lists hide.
 type reach struct {
 	servers map[string]*usable
+	idle    map[string]bool // empty virtual servers for whose upstreams the user has a role
 
 	caller   *exchange.Caller
 	rules    *access.Policy
@@ -68,6 +69,7 @@ func (r *reach) addUpstreams() {
 }
 
 func (r *reach) addVirtuals(view *fsm.View) error {
+	r.idle = make(map[string]bool)
 	for virtual, err := range view.Virtuals(0, "") {
 		if err != nil {
 			return err
@@ -76,18 +78,47 @@ func (r *reach) addVirtuals(view *fsm.View) error {
 		if !ok {
 			continue
 		}
-		seen := whole.Only(door.SightOf(r.rules, r.caller, virtual.Name))
+		sight := door.SightOf(r.rules, r.caller, virtual.Name)
+		r.idle[virtual.Name] = whole.Empty() && reachesAny(sight, &virtual)
+		seen := whole.Only(sight)
 		u := &usable{title: virtual.Title, tools: toolNames(seen.Items(catalog.Tool), func(i *catalog.Item) string { return i.Public })}
 		for listed := range seen.Slices() {
 			if !listed.Empty() {
 				u.upstreams = append(u.upstreams, listed.Alias)
 			}
 		}
+		if sight.Reaches("") { // a narrower role might not match any item of this virtual server
+			u.upstreams = append(u.upstreams, r.awaitingAccount(sight, &virtual)...)
+		}
 		if len(u.upstreams) > 0 {
 			r.add(virtual.Name, virtual.Name, u)
 		}
 	}
 	return nil
+}
+
+// reachesAny reports whether sight includes an upstream that an item of virtual names.
+func reachesAny(sight door.Sight, virtual *record.Virtual) bool {
+	return slices.ContainsFunc(virtual.Items, func(item record.VirtualItem) bool {
+		of, err := record.ParsePattern(item.Of)
+		return err == nil && sight.Reaches(of.Server)
+	})
+}
+
+// awaitingAccount returns the upstreams of virtual that need the user's account and list nothing yet.
+func (r *reach) awaitingAccount(sight door.Sight, virtual *record.Virtual) (aliases []string) {
+	for alias := range r.accounts {
+		if r.listsNothing(alias) && door.Includes(virtual, alias) && sight.Reaches(alias) {
+			aliases = append(aliases, alias)
+		}
+	}
+	slices.Sort(aliases)
+	return aliases
+}
+
+func (r *reach) listsNothing(alias string) bool {
+	listed, ok := r.catalog.Shown.Slice(alias)
+	return !ok || listed.Empty()
 }
 
 // add completes and stores u, which has at least one upstream.
@@ -110,8 +141,7 @@ func (r *reach) unavailable(name string) bool {
 	if virtual, ok := r.catalog.Virtual(name); ok && !virtual.Empty() {
 		return false
 	}
-	listed, ok := r.catalog.Shown.Slice(name)
-	return (!ok || listed.Empty()) && door.SightOf(r.rules, r.caller, "").Reaches(name)
+	return r.idle[name] || r.listsNothing(name) && door.SightOf(r.rules, r.caller, "").Reaches(name)
 }
 
 // lacksRole reports whether the access rules leave the user without any server.
