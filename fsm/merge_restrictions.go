@@ -223,6 +223,8 @@ func mergeObject(m *merging, own, later *record.Object) {
 			own = blocking
 		}
 		keepStricter(m, objectsOfKind(of), own, later, objectCovers, put)
+	case of == record.SourceKind:
+		mergeSource(m, own, later)
 	case of == record.ListingKind && own != nil && later != nil:
 		if listingNarrows(later, own) { // removing it would make editors disable the server
 			m.restrict("was hidden from some users", put(own.Name, own.Revision))
@@ -230,6 +232,31 @@ func mergeObject(m *merging, own, later *record.Object) {
 	case of.Access == record.EffectAllows && own != nil:
 		m.restrict("was removed or changed", &RemoveObject{Kind: of.ID, Name: own.Name}, of.Plural, "rm", own.Name)
 	}
+}
+
+// mergeSource disables a source that was disabled or removed. The predefined source is enabled if it
+// has no object.
+func mergeSource(m *merging, own, later *record.Object) {
+	enabled := func(o *record.Object) (s record.Source, ok bool) {
+		if o == nil {
+			return record.Source{URL: record.OfficialSourceURL}, m.id.Name == record.OfficialSource
+		}
+		_ = record.Decode(o.Spec, &s) // a stored object is valid
+		return s, !s.Disabled
+	}
+	s, wasEnabled := enabled(own)
+	if _, isEnabled := enabled(later); isEnabled || !wasEnabled {
+		return
+	}
+	change := "was disabled"
+	if later == nil {
+		change = "was removed (preserved by disabling it)"
+	}
+	s.Disabled = true
+	disabled := record.Object{Kind: record.SourceKind.ID, Name: m.id.Name}
+	disabled.Spec, _ = record.Encode(&s) // it is plain data
+	put := &PutObject{Object: disabled, IfRevision: cmp.Or(own, new(record.Object)).Revision}
+	m.restrict(change, put, "sources", "put", m.id.Name, "--disabled")
 }
 
 func listingNarrows(later, own *record.Object) bool {

@@ -63,6 +63,10 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		spec, _ := record.Encode(&l)
 		return &PutObject{Object: record.Object{Kind: record.ListingKind.ID, Name: "l", Spec: spec}}
 	}
+	source := func(name string, disabled bool) Command {
+		spec, _ := record.Encode(&record.Source{URL: "https://catalog.example", Disabled: disabled})
+		return &PutObject{Object: record.Object{Kind: record.SourceKind.ID, Name: name, Spec: spec}}
+	}
 	publicListing, salesListing := listing(record.Listing{Public: true}), listing(record.Listing{VisibleTo: []string{"group:corp#sales"}})
 	block := record.Guardrail{Action: record.ActionBlock}
 	public := []record.CacheRule{{What: record.CacheTool, Name: "read", TTL: 1000, Public: true}}
@@ -113,6 +117,10 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"as calls-kept-1":           {how: Restriction, later: commands{limit(50, 3_600_000)}},
 		"usage of limit calls":      {how: Carried, later: commands{&NoteUsage{Put: []record.Usage{{Limit: "calls", Window: 1, Used: 3}}}}},
 		"guardrail g was tightened": {how: Restriction, later: commands{guardrail("g", block, "server/crm", "server/hr")}},
+		"official was disabled":     {how: Restriction, later: commands{source("official", true)}},
+		"source s was disabled":     {how: Restriction, before: commands{source("s", false)}, later: commands{source("s", true)}},
+		"source s was removed":      {how: Restriction, before: commands{source("s", false)}, later: commands{&RemoveObject{Kind: record.SourceKind.ID, Name: "s"}}},
+		"source s was changed":      {how: Undone, before: commands{source("s", true)}, later: commands{source("s", false)}},
 		"listing l was changed":     {how: Undone, before: commands{salesListing}, later: commands{listing(record.Listing{Public: true})}},
 		"listing l was removed":     {how: Restriction, before: commands{listing(record.Listing{})}, later: commands{&RemoveObject{Kind: record.ListingKind.ID, Name: "l"}}},
 		"listing l was hidden": {how: Restriction, before: commands{publicListing}, later: commands{listing(record.Listing{})}, holds: func(v *View) bool {
