@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -156,9 +157,20 @@ func (a *API) planEntry(ctx context.Context, c *call, r *planEntryRequest) (resu
 }
 
 // checkOrigin requires the permission to search the source of a new origin, because update checks query
-// that source with its credential and show the result.
-func (d *delegate) checkOrigin(origin, old *record.UpstreamOrigin) error {
-	if origin == nil || origin.Source == "" || old != nil && old.Pinned() == origin.Pinned() {
+// that source with its credential and show the result. The origin of a command selects the package and
+// the arguments of its next upgrade, so it changes only together with the command.
+func (d *delegate) checkOrigin(r *adminapi.PutUpstreamRequest, stored *record.Upstream) error {
+	origin, old := r.Origin, stored.Origin
+	if origin == nil {
+		return nil
+	}
+	sameEntry := old != nil && old.Pinned() == origin.Pinned()
+	unchanged := sameEntry && old.Variant == origin.Variant && maps.Equal(old.Inputs, origin.Inputs)
+	if !unchanged && r.Command != "" && r.Command == stored.Command {
+		return fault.New(fault.Forbidden, "permission denied: only a full administrator can change the origin of the command that %s runs", r.Alias).
+			WithHint("ask an administrator to make the change")
+	}
+	if sameEntry || origin.Source == "" {
 		return nil
 	}
 	return d.require(d.backing, adminapi.OpSearch.String(), sourceNamed(origin.Source))
