@@ -32,6 +32,7 @@ type field struct {
 	model.Input
 	variables map[string]model.Input
 
+	setting  bool // a header or a variable
 	supplied bool // see Options.Supplied
 	argument bool // braces are literal unless they name one of variables
 	repeated bool
@@ -96,7 +97,7 @@ func (b *builder) substitute(v *value, f field, match string) string {
 // input returns the text of an input of f, and records its use in v and in the plan.
 func (b *builder) input(v *value, f field, name string, in model.Input) string {
 	text, given := b.options.Inputs[name]
-	secret := b.secrets[name] || isSecret(name, in, text)
+	secret := b.secrets[name] || isSecret(name, in, text) || f.setting && slices.Contains(b.options.Sensitive, name)
 	b.secrets[name] = secret
 	missing := false
 	switch {

@@ -24,6 +24,9 @@ type Options struct {
 	// Supplied names the headers or variables for which the caller has values. Their inputs are optional.
 	Supplied []string
 
+	// Sensitive names the inputs that are secrets in a header or a variable, whatever the entry declares.
+	Sensitive []string
+
 	OmitHeaders  bool // the upstream has another credential, such as a login
 	DeferSecrets bool // required secrets can be missing, because the plan is only printed
 }
@@ -195,7 +198,7 @@ func (b *builder) setting(s model.KeyValueInput) value {
 	if slices.ContainsFunc(b.Settings, func(earlier Setting) bool { return same(earlier.Name) }) {
 		return value{state: omitted}
 	}
-	v := b.resolve(field{name: s.Name, Input: s.Input, variables: s.Variables, supplied: slices.ContainsFunc(b.options.Supplied, same)})
+	v := b.resolve(field{name: s.Name, Input: s.Input, variables: s.Variables, setting: true, supplied: slices.ContainsFunc(b.options.Supplied, same)})
 	if v.state != omitted {
 		b.Settings = append(b.Settings, v.Setting)
 	}

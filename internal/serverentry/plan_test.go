@@ -79,6 +79,17 @@ func TestEntriesBecomePlans(t *testing.T) {
 	}
 }
 
+func TestASensitiveInputIsNotStored(t *testing.T) {
+	e, err := Parse([]byte(npm(`"environmentVariables":[{"name":"ZONE"}]`)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, err := e.Plan(Options{Variant: 1, Inputs: map[string]string{"ZONE": "z"}, Sensitive: []string{"ZONE"}})
+	if err != nil || len(p.Origin.Inputs) > 0 || !p.Settings[0].Secret {
+		t.Errorf("%+v, %v", p, err)
+	}
+}
+
 func TestUnsafeEntriesAreRejected(t *testing.T) {
 	reject := func(entry, inputs, reason string) {
 		t.Helper()

@@ -46,6 +46,7 @@ func (in *installation) readInput(pair string, fromFile bool) (err error) {
 			WithHint("its inputs: %s", cmp.Or(strings.Join(names, ", "), "none"))
 	}
 	if fromFile {
+		in.options.Sensitive = append(in.options.Sensitive, name)
 		if value, err = in.app.ReadValue(value, maxVariables); err != nil {
 			return fault.New(fault.Invalid, "cannot read --input-file %s: %v", name, err)
 		}
