@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	v0 "github.com/modelcontextprotocol/registry/pkg/api/v0"
 	"github.com/modelcontextprotocol/registry/pkg/model"
 	"golang.org/x/mod/semver"
 
@@ -51,7 +50,12 @@ func Parse(data []byte) (*Entry, error) {
 	var response struct {
 		document
 		Server *document
-		Meta   v0.ResponseMeta `json:"_meta"`
+		Meta   struct { // unlike v0.ResponseMeta, it accepts timestamps in any format
+			Official *struct {
+				Status        model.Status
+				StatusMessage *string
+			} `json:"io.modelcontextprotocol.registry/official"`
+		} `json:"_meta"`
 	}
 	if err := json.Unmarshal(data, &response); err != nil {
 		return nil, invalid("%s", Line(err.Error()))

@@ -56,6 +56,7 @@ func summary(p *Plan) string {
 
 var accepted = []struct{ entry, inputs, want string }{
 	{npm(`"runtimeHint":"sh","runtimeArguments":[{"type":"positional","value":"-y"}]`), "", "npx -y x@1.2.3"},
+	{`{"_meta":{"io.modelcontextprotocol.registry/official":{"updatedAt":""}},"server":` + npm(`"x":1`) + "}", "", "npx -y x@1.2.3"},
 	{pkg("pypi", "x", "1.0rc1", ""), "", "uvx x@1.0rc1"},
 	{pkg("oci", "a/x", "1.0", `,"registryBaseUrl":"https://images.example"`), "", "docker run -i --rm images.example/a/x:1.0"},
 	{pkg("oci", "x:1", "", `,"runtimeArguments":[{"name":"-e","value":"A_TOKEN={t}"},{"value":"-e"},{"value":"B=1"}]`), "t=s", "docker run -i --rm -e A_TOKEN -e B x:1; A_TOKEN=s; B=1"},
