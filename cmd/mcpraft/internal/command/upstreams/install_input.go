@@ -113,7 +113,7 @@ func (in *installation) prompt(ctx context.Context) (err error) {
 			in.entered[input.Name], err = in.app.ReadLine(ctx)
 		}
 		if err != nil {
-			return cmp.Or[error](ctx.Err(), fault.New(fault.Invalid, "cannot read input %s: %v", input.Name, err))
+			return cmp.Or[error](ctx.Err(), fault.New(fault.Invalid, "cannot read input %s: %v", serverentry.Line(input.Name), err))
 		}
 	}
 	return in.replan()
@@ -122,9 +122,9 @@ func (in *installation) prompt(ctx context.Context) (err error) {
 func describeInput(i serverentry.Input) string {
 	details := []string{i.Description, serverentry.Line(strings.Join(i.Choices, " or ")), cli.TextIf(i.Secret, "secret")}
 	if details = slices.DeleteFunc(details, func(s string) bool { return s == "" }); len(details) == 0 {
-		return i.Name
+		return serverentry.Line(i.Name)
 	}
-	return i.Name + " (" + strings.Join(details, ", ") + ")"
+	return serverentry.Line(i.Name) + " (" + strings.Join(details, ", ") + ")"
 }
 
 // overrides reports whether a setting of the plan replaces the value that the upstream has. A default or
