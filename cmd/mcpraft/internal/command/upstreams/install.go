@@ -169,8 +169,12 @@ func (in *installation) installRemote(ctx context.Context, c *adminapi.Client) e
 	in.options.OmitHeaders = s.accounts != nil || in.spec.Credential+in.spec.SecretRef != "" && in.sealed == nil
 	in.options.DeferSecrets = in.more.print
 	in.options.Supplied = append(namesOf(s.headers), in.sealed...)
+	checked := originOf(in.plan.URL) // see upgradeRemote
 	if err := in.complete(ctx); err != nil {
 		return err
+	}
+	if in.before != nil && originOf(in.plan.URL) != checked {
+		return in.needsReplacement("an input of a header moves it to " + originOf(in.plan.URL))
 	}
 	for _, h := range in.plan.Settings {
 		if !containsFold(in.options.Supplied, h.Name) {
