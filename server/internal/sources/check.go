@@ -63,28 +63,41 @@ func trackedOf(view *fsm.View, u *record.Upstream) (Tracked, error) {
 }
 
 // load returns the selected upstreams that have a source, in the order of their last checks.
-func (s *Sources) load(ctx context.Context, selected func(*Tracked) bool) (all []Tracked, enabled []Source, err error) {
+func (s *Sources) load(ctx context.Context, selected func(*Tracked) bool) (all []Tracked, err error) {
 	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	defer view.Close()
 	for t, err := range AllTracked(view, "") {
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		if t.Origin.Source != "" && selected(&t) {
 			all = append(all, t)
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Tracked) int { return cmp.Compare(a.Attempted, b.Attempted) })
-	enabled, err = Enabled(view)
-	return all, enabled, err
+	return all, nil
+}
+
+// current reads a source for each check, so that disabling the source also stops a long round.
+func (s *Sources) current(ctx context.Context, name string) (Source, error) {
+	view, _, err := s.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return Source{}, err
+	}
+	defer view.Close()
+	enabled, err := Enabled(view)
+	if err != nil {
+		return Source{}, err
+	}
+	return Find(enabled, name)
 }
 
 // Check checks the selected upstreams until ctx ends, and returns how many remain. It works on any node.
 func (s *Sources) Check(ctx context.Context, selected func(*Tracked) bool) (remaining int, err error) {
-	all, enabled, err := s.load(ctx, selected)
+	all, err := s.load(ctx, selected)
 	if err != nil {
 		return 0, err
 	}
@@ -93,7 +106,7 @@ func (s *Sources) Check(ctx context.Context, selected func(*Tracked) bool) (rema
 	checks.SetLimit(concurrentChecks)
 	for _, t := range all {
 		checks.Go(func() error {
-			err := s.checkOne(running, enabled, &t)
+			err := s.checkOne(running, &t)
 			if err == nil {
 				done.Add(1)
 			}
@@ -106,8 +119,8 @@ func (s *Sources) Check(ctx context.Context, selected func(*Tracked) bool) (rema
 	return len(all) - int(done.Load()), nil
 }
 
-func (s *Sources) checkOne(ctx context.Context, enabled []Source, t *Tracked) error {
-	check, err := s.compare(ctx, enabled, t.Origin)
+func (s *Sources) checkOne(ctx context.Context, t *Tracked) error {
+	check, err := s.compare(ctx, t.Origin)
 	if ctx.Err() != nil { // not a failure of the source
 		return ctx.Err()
 	}
@@ -124,8 +137,8 @@ func (s *Sources) checkOne(ctx context.Context, enabled []Source, t *Tracked) er
 }
 
 // compare returns the findings for an origin.
-func (s *Sources) compare(ctx context.Context, enabled []Source, o *record.UpstreamOrigin) (c record.OriginCheck, err error) {
-	from, err := Find(enabled, o.Source)
+func (s *Sources) compare(ctx context.Context, o *record.UpstreamOrigin) (c record.OriginCheck, err error) {
+	from, err := s.current(ctx, o.Source)
 	if err != nil {
 		return c, err
 	}

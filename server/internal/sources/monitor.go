@@ -20,7 +20,7 @@ const Alarm = "upstream_origin"
 const (
 	checkInterval = 24 * time.Hour
 	scanInterval  = 10 * time.Minute // a timer for the next check would be late after a laptop has slept
-	roundTimeout  = time.Minute      // Monitor then reports its findings and reads the sources again
+	roundTimeout  = time.Minute      // Monitor then reports its findings
 	unchecked     = "unchecked"
 )
 
@@ -57,7 +57,7 @@ func (s *Sources) Monitor(ctx context.Context, _ raftnode.Term) error {
 func (s *Sources) round(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
-	active, _, err := s.load(ctx, func(t *Tracked) bool { return !t.Disabled })
+	active, err := s.load(ctx, func(t *Tracked) bool { return !t.Disabled })
 	if err != nil {
 		return err
 	}
