@@ -79,12 +79,22 @@ func bodyText(contentType string, body []byte) string {
 	switch {
 	case media == JSON && (strictjson.Rules{}.Valid(decoded) == nil || json.Valid(decoded)):
 		return compactText(decodeEscapes(decoded))
-	case json.Valid(decoded): // possibly a file, so its layout stays
+	case json.Valid(decoded), isJSONLines(decoded): // possibly a file, so its layout stays
 		return string(decodeEscapes(decoded))
 	case media != Binary, utf8.Valid(decoded) && strings.HasPrefix(http.DetectContentType(decoded), "text/"):
 		return string(decoded)
 	}
 	return fmt.Sprintf("Binary response: %s, %d bytes", cmp.Or(contentType, "unknown type"), len(body))
+}
+
+// isJSONLines reports whether every line of body is JSON or blank.
+func isJSONLines(body []byte) bool {
+	for line := range bytes.Lines(body) {
+		if len(bytes.TrimSpace(line)) > 0 && !json.Valid(line) {
+			return false
+		}
+	}
+	return true
 }
 
 // compactText is like strictjson.Compact, but does not parse the JSON again, and copies it only once.
