@@ -187,13 +187,12 @@ func (i *apiImport) unsets(constant string) bool {
 
 // retainEdits copies the settings that no description has from the previous version of an operation.
 func (i *apiImport) retainEdits(o *rest.Operation, old rest.Operation) {
-	if o.Method() != old.Method() {
-		return
+	if o.Request == old.Request || old.ReadOnly != nil && !*old.ReadOnly { // another request might write
+		o.ReadOnly = old.ReadOnly
 	}
-	o.ReadOnly = old.ReadOnly
 	for name, a := range o.Arguments {
 		was := old.Arguments[name]
-		a.Slashes = was.Slashes && a.In == rest.InPath
+		a.Slashes = was.Slashes && a.In == rest.InPath && o.Method() == old.Method()
 		if was.Value != nil && a.Value == nil && !i.unsets(name) && !i.unsets(a.Name) {
 			a.Value, a.Schema, a.Required = was.Value, nil, false
 		}
