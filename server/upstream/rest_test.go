@@ -196,6 +196,16 @@ func TestRESTCallsNeedTheDefinitionThatWasAuthorized(t *testing.T) {
 	api.wantRequests("GET /v1/a")
 }
 
+func TestRESTKeysInTheUserNameAreMasked(t *testing.T) {
+	for _, secret := range []string{"zq7plainkey", "zq7plainkey:X", "zq7plainkey:api_token"} {
+		key := &upstream.Trial{Header: "Authorization", Secret: new(record.Credential).BasicValue(secret)}
+		api := startREST(t, false, key, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "for zq7plainkey") })
+		if got := api.result("GET", `{"id":"a"}`); !strings.Contains(got, "for HIDDEN") {
+			t.Errorf("%s: got %s", secret, got)
+		}
+	}
+}
+
 func TestRESTResponsesAreBounded(t *testing.T) {
 	api := startREST(t, false, nil, func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, upstream.MaxMessage+1)) })
 	_, err := api.try("GET", `{"id":"a"}`)

@@ -32,6 +32,9 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 	return append(secrets, secretsIn(sent.value)...)
 }
 
+// placeholderPasswords are the passwords of APIs that take a key as the user name.
+var placeholderPasswords = []string{"", "x", "x-oauth-basic", "api_token"}
+
 // secretsIn returns the tokens and passwords in the value of a credential.
 func secretsIn(value string) (secrets []string) {
 	for line := range strings.Lines(value) {
@@ -43,8 +46,8 @@ func secretsIn(value string) (secrets []string) {
 		secrets = append(secrets, secret)
 		if pair, err := base64.StdEncoding.DecodeString(secret); err == nil && strings.EqualFold(words[0], "Basic") {
 			user, password, _ := strings.Cut(string(pair), ":")
-			if password == "" {
-				password = user // some APIs take a key as the user name
+			if slices.Contains(placeholderPasswords, strings.ToLower(password)) {
+				password = user
 			}
 			secrets = append(secrets, password)
 		}
