@@ -202,5 +202,16 @@ func (c *call) redirectOf(from *url.URL, res *response) *url.URL {
 		return nil
 	}
 	c.rest.keys.removeFrom(to)
+	addBaseQuery(to, base)
 	return to
+}
+
+// addBaseQuery adds the parameters of the base URL that the target of a redirect lacks. They can hold
+// a key, a tenant or a version.
+func addBaseQuery(to, base *url.URL) {
+	missing := base.Query()
+	for name := range to.Query() {
+		missing.Del(name)
+	}
+	to.RawQuery = strings.Trim(missing.Encode()+"&"+to.RawQuery, "&")
 }

@@ -159,6 +159,17 @@ func TestRESTRedirectsStayBelowTheBaseURL(t *testing.T) {
 	}
 }
 
+func TestRESTRedirectsRetainTheQueryOfTheBaseURL(t *testing.T) {
+	api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/old" {
+			http.Redirect(w, r, "/v1/new?v=1", http.StatusFound)
+		}
+	})
+	api.change(func(u *record.Upstream) { u.URL += "?tenant=a&v=1" })
+	api.result("GET", `{"id":"old"}`)
+	api.wantRequests("GET /v1/old?tenant=a&v=1", "GET /v1/new?tenant=a&v=1")
+}
+
 func TestRESTQueryKeysAreSentLastAndMasked(t *testing.T) {
 	for _, key := range []string{"zq7plainkey", `zq7/a+b "c"&d==`, "zq7"} {
 		api := startREST(t, false, &upstream.Trial{Header: "query:api_key", Secret: key}, func(w http.ResponseWriter, r *http.Request) {
