@@ -159,6 +159,17 @@ func TestRESTRedirectsStayBelowTheBaseURL(t *testing.T) {
 	}
 }
 
+func TestRESTRedirectsRetainTheQueryOfTheBaseURL(t *testing.T) {
+	api := startREST(t, false, nil, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/old" {
+			http.Redirect(w, r, "/v1/new?v=1", http.StatusFound)
+		}
+	})
+	api.change(func(u *record.Upstream) { u.URL += "?tenant=a&v=1" })
+	api.result("GET", `{"id":"old"}`)
+	api.wantRequests("GET /v1/old?tenant=a&v=1", "GET /v1/new?tenant=a&v=1")
+}
+
 func TestRESTQueryKeysAreSentLastAndMasked(t *testing.T) {
 	for _, key := range []string{"zq7plainkey", `zq7/a+b "c"&d==`, "zq7"} {
 		api := startREST(t, false, &upstream.Trial{Header: "query:api_key", Secret: key}, func(w http.ResponseWriter, r *http.Request) {
@@ -194,6 +205,16 @@ func TestRESTCallsNeedTheDefinitionThatWasAuthorized(t *testing.T) {
 		api.wantFault(err, want)
 	}
 	api.wantRequests("GET /v1/a")
+}
+
+func TestRESTKeysInTheUserNameAreMasked(t *testing.T) {
+	for _, secret := range []string{"zq7plainkey", "zq7plainkey:X", "zq7plainkey:api_token"} {
+		key := &upstream.Trial{Header: "Authorization", Secret: new(record.Credential).BasicValue(secret)}
+		api := startREST(t, false, key, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "for zq7plainkey") })
+		if got := api.result("GET", `{"id":"a"}`); !strings.Contains(got, "for HIDDEN") {
+			t.Errorf("%s: got %s", secret, got)
+		}
+	}
 }
 
 func TestRESTResponsesAreBounded(t *testing.T) {
