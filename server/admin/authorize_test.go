@@ -128,6 +128,7 @@ func TestListsLeaveOutWhatTheCallerHasNoRightOn(t *testing.T) {
 		{http.MethodPut, "/v1/credentials/keys", `{"kind":"key","login":{"origins":["https://a.example"]}}`},
 		{http.MethodPut, "/v1/upstreams/keys", `{"transport":"http","url":"https://a.example","credential":"keys"}`},
 		{http.MethodPost, "/v1/upstreams/keys/connection", `{"key":"k"}`},
+		{http.MethodPut, "/v1/listings/crm", `{"server":"crm","description":"Customers"}`},
 		{http.MethodPut, "/v1/sources/official", `{"disabled":true}`},
 		{http.MethodPut, "/v1/upstreams/wiki", `{"transport":"http","url":"https://wiki.example","origin":{"name":"com.example/wiki","version":"1"}}`},
 		{http.MethodPut, "/v1/registry/tool/x", `{"location":"y"}`},
