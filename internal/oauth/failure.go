@@ -87,8 +87,9 @@ func isProxyPage(status int, body []byte) bool {
 }
 
 var (
-	flowName    = regexp.MustCompile(`(refresh.token|authorization.code).? (grant|flow)|grant.type\W*\w*`)
-	clientWords = regexp.MustCompile(`secret|client (authentication|credential)`)
+	// incidental matches the name of a flow, and the owner of a grant, as in "issued to another client".
+	incidental  = regexp.MustCompile(`(refresh.token|authorization.code).? (grant|flow)|grant.type\W*\w*|\b(to|for) (\w+ ){0,2}(client|application)`)
+	clientWords = regexp.MustCompile(`secret|client|application`)
 	grantWords  = regexp.MustCompile(`token|code`)
 )
 
@@ -99,7 +100,7 @@ func describedCause(body []byte) cause {
 		Description string `json:"error_description"`
 	}
 	_ = json.Unmarshal(body, &response) // a description is optional
-	text := flowName.ReplaceAllString(strings.ToLower(response.Description), "")
+	text := incidental.ReplaceAllString(strings.ToLower(response.Description), "")
 	switch client, grant := clientWords.MatchString(text), grantWords.MatchString(text); {
 	case client && grant:
 		return causeEither

@@ -80,14 +80,14 @@ func (p *Prober) explain(ctx context.Context, at Endpoint, e *Error, response er
 		return causeOutage
 	case probed.cause == causeOutage, probed.cause == causeClient:
 		return probed.cause
-	case e.Code == "unsupported_grant_type": // a new login would not help
+	case e.Code == "unsupported_grant_type", e.Code == "unauthorized_client" && e.described == causeClient: // a new login would not help
 		return causeClient
 	}
 	switch wrong, ok := p.baselineOf(ctx, at, maxAge); {
 	case !ok:
 		return causeOutage
 	case probed.suggestsClient() && (probed.described == causeClient || e.Code == probed.Code && e.described != causeGrant),
-		probed.cause == causeUnclear && probed.described == causeEither && e.described != causeGrant:
+		probed.cause == causeUnclear && probed.described == causeEither:
 		return causeClient // an expired secret can differ from a wrong secret
 	case wrong.Status != probed.Status || wrong.Code != probed.Code || wrong.described == causeClient && probed.described == causeGrant:
 		return causeGrant

@@ -63,6 +63,9 @@ func TestEveryFailureIsAnOutageOrARejection(t *testing.T) {
 	described := func(text string) string { return `400||{"error":"invalid_request","error_description":"` + text + `"}` }
 	const disabled = `400||{"error":"unauthorized_client","error_description":"not authorized to use the refresh_token grant"}`
 	for p, want := range map[provider]cause{
+		{dead: described("no token"), unknownCode: described("no token: the secret expired"), wrong: invalidClient}:                 causeClient,
+		{dead: described("client cannot use refresh tokens"), unknownCode: invalidGrant, wrong: invalidGrant}:                       causeClient,
+		{dead: described("token was issued to another client"), wrong: invalidClient}:                                               causeGrant,
 		{dead: described("no token: secret is invalid or expired"), unknownCode: invalidGrant, wrong: invalidGrant}:                 causeClient,
 		{dead: disabled, unknownCode: invalidGrant, wrong: invalidGrant}:                                                            causeClient,
 		{dead: described("token revoked or client secret wrong"), unknownCode: invalidGrant, wrong: invalidClient}:                  causeGrant,
