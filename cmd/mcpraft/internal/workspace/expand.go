@@ -29,10 +29,11 @@ var (
 	// reference matches the syntax of every client, so that a reference is reported even in the file
 	// of a client that does not expand it.
 	reference = regexp.MustCompile(`\$\{\{[^{}]*\}\}|(?:\$\{|\{(?:env|file):)(?:[^{}]|\{[^{}]*\})+\}|\$(?:env:)?[A-Za-z_]\w*|` +
-		`%[A-Z_][A-Z0-9_]{2,}%|\bYOUR_[A-Z0-9_]+|<[A-Za-z][\w /-]*\w>|\{\{\s*[\w.-]+\s*\}\}`)
+		`%[A-Z_][A-Z0-9_]{2,}%|\bYOUR_[A-Z0-9_]+|<\w[\w /-]*\w>|\{\{\s*\w[\w.-]*\s*\}\}`)
 
-	// settingName matches the name of a value that users supply, as opposed to a tag or a template field.
-	settingName = regexp.MustCompile(`(?i)(?:\b|_)(?:your\w*|\w*(?:key|token|secret|password)|pat|url|uri|dsn|connection|host|path|dir|directory|id)(?:\b|_)`)
+	// These match the names of values that users supply, as opposed to tags and template fields.
+	secretName  = regexp.MustCompile(`(?i)your|key|token|secret|password|(\b|_)pat(\b|_)`)
+	settingName = regexp.MustCompile(`(?i)connection|host|user.?name|project|path|directory|value|url|(\b|_)(uri|dsn|dir|id)(\b|_)`)
 
 	variable = regexp.MustCompile(`^\$?\{\s*(?:env:\s*)?(/|[A-Za-z_]\w*)\s*(:-(.*))?\}$`)
 	prompt   = regexp.MustCompile(`^\$\{[A-Za-z_]\w*:[A-Za-z_][^{}]*?(:-(.*))?\}$`)
@@ -116,7 +117,7 @@ func (x *expander) text(from string, in field) string {
 // isWord reports whether separators surround text[start:end]. A semicolon needs a space after it,
 // because a password in a connection string can start with $.
 func isWord(text string, start, end int) bool {
-	before := start == 0 || strings.ContainsAny(text[start-1:start], ` =:/,@"`)
+	before := start == 0 || strings.ContainsAny(text[start-1:start], ` =:/,"`)
 	after := end == len(text) || strings.ContainsAny(text[end:end+1], ` :/\&@,?"`) || strings.HasPrefix(text[end:], "; ")
 	return before && after
 }
@@ -125,10 +126,13 @@ func isWord(text string, start, end int) bool {
 // for text that the user must replace. A program can also take them as a tag or a template, so their
 // name decides unless they are part of a request or a URL, or a variable's whole value.
 func (x *expander) bracketed(found, value string, in field) string {
-	if in == script && found != value {
+	isGroup := strings.Contains(value, "(?"+found) || strings.Contains(value, "(?P"+found) // of a regular expression
+	if isGroup || in == script && !strings.HasSuffix(value, found) {
 		return found
 	}
-	if in == request || strings.Contains(value, "://") || in == process && found == value || settingName.MatchString(found) {
+	isField := found[0] == '{' && found == strings.ToLower(found)
+	byName := secretName.MatchString(found) || !isField && settingName.MatchString(found)
+	if byName || in == request || strings.Contains(value, "://") || in == process && found == value {
 		return x.report(Placeholder{Text: found, Problem: noValue})
 	}
 	return found

@@ -59,6 +59,13 @@ func TestHeadersExpandAsInTheClient(t *testing.T) {
 func TestPlaceholdersAreToldFromLiteralText(t *testing.T) {
 	w := open(t, ".mcp.json", nil)
 	for text, reportedIn := range map[string]string{
+		"/etc/<KEYFILE>":          "header env arg",
+		"--key=<your api key>":    "header env arg",
+		"/Users/<username>":       "header env arg",
+		"out/{{id}}.json":         "header",
+		"{{.ID}}":                 "",
+		"(?P<id>[0-9]+)":          "",
+		"P@$SW0RD":                "",
 		"<DATABASE_URL>":          "header env arg",
 		"{{GITHUB_PAT}}":          "header env arg",
 		"<your api key>":          "header env arg",
