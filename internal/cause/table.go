@@ -126,7 +126,7 @@ var denials = map[string]text{
 var statusSteps = map[int]string{
 	401: "The server rejected the gateway's credential, or needs one. To check it, " + showServer,
 	403: "Check what the server allows for the account or credential that the gateway uses. To see which one that is, " + showServer,
-	404: "To check the URL, " + showServer,
+	404: "At a REST API, the requested object may not exist. To check the URL, " + showServer,
 	429: "The server limits its request rate. Wait, or raise the quota at the server.",
 }
 

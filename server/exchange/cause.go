@@ -16,9 +16,6 @@ type Failure interface {
 	Text() string
 }
 
-// metaUpstreamStatus is the member of a tool error's _meta with the HTTP status that caused it.
-const metaUpstreamStatus = "io.github.mcpraft/upstream_status"
-
 // IsDenial reports whether a policy stopped the request or withheld its result.
 func (o Outcome) IsDenial() bool { return o.Denial != NotDenied || o.Cause == cause.Denied }
 
@@ -39,9 +36,11 @@ func (o *Outcome) explain(answer *mcp.Message, err error) {
 		o.Cause = cause.Denied
 	case err != nil:
 		o.Cause = mcp.CauseOf(err)
+	case o.Result == ToolError && mcp.Meta(answer.ResultSummary(), mcp.MetaInvalidArguments) != nil:
+		o.Cause = cause.InvalidRequest
 	case o.Result == ToolError:
 		o.Cause = cause.ToolError
-		status = string(mcp.Meta(answer.ResultSummary(), metaUpstreamStatus))
+		status = string(mcp.Meta(answer.ResultSummary(), mcp.MetaUpstreamStatus))
 	default:
 		o.Cause = cmp.Or(answer.Err().Cause, cause.RPCError)
 		status, _ = mcp.Text(mcp.Field(answer.Err().Data, "details", mcp.DetailUpstreamStatus))

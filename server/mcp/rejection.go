@@ -13,6 +13,12 @@ import (
 // rejected a request. The RetryAfter of such a fault is the delay that the upstream asked for.
 const DetailUpstreamStatus = "upstream_status"
 
+// Members of the _meta of a tool error that the gateway creates for an upstream.
+const (
+	MetaUpstreamStatus   = "io.github.mcpraft/upstream_status"   // the HTTP status, from 300
+	MetaInvalidArguments = "io.github.mcpraft/invalid_arguments" // true if nothing was sent
+)
+
 // DetailQuote is the detail of a fault that is set if its message quotes an upstream's response. Clients
 // do not receive the detail.
 const DetailQuote = "quotes_upstream"

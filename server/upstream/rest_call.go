@@ -21,9 +21,6 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream/internal/membudget"
 )
 
-// metaStatus is the member of a result's _meta that holds an HTTP status of 300 or above.
-const metaStatus = "io.github.mcpraft/upstream_status"
-
 // A restCall is the part of a call that only a REST upstream has.
 type restCall struct {
 	*rest.Request
@@ -48,7 +45,8 @@ func (up *upstream) newRESTCall(ctx context.Context, tools *restTools, c *Caller
 	keys := up.restKeysOf(cred)
 	request, err := tool.Request(mcp.Field(m.Params(), "arguments"), keys.reserved)
 	if err != nil {
-		return nil, mcp.ContentAnswer(m.ID(), rest.ErrorResult(err)), nil //nolint:nilerr // the model reads the error
+		result := mcp.WithField(rest.ErrorResult(err), []byte("true"), "_meta", mcp.MetaInvalidArguments)
+		return nil, mcp.ContentAnswer(m.ID(), result), nil //nolint:nilerr // the model reads the error
 	}
 	maps.Copy(request.Header, keys.header)
 	at := up.sites.active()
@@ -149,7 +147,7 @@ func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error
 	}
 	result := rest.Result(res.Status, res.Header, body, c.rest.keys.mask)
 	if res.Status >= http.StatusMultipleChoices {
-		result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", metaStatus)
+		result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", mcp.MetaUpstreamStatus)
 	}
 	reply := mcp.ContentAnswer(c.id, result)
 	if unauthorized {
