@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"mime/multipart"
 	"net/textproto"
+	"slices"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
@@ -21,6 +22,9 @@ func (b *builder) addBody(in *input, value []byte) error {
 		for m := range strictjson.Members(value) {
 			if text(m.Name) == "_method" {
 				return errors.New(`the key "_method" would override the method`)
+			}
+			if name := text(m.Name); !in.shape.declares(name) && b.tool.hasConstant(name) {
+				return fmt.Errorf("the key %.80q would overwrite a constant parameter", name)
 			}
 		}
 		b.Body = value
@@ -130,4 +134,12 @@ func (b *builder) addMultipart(in *input, form []byte) error {
 	b.Header.Set("Content-Type", w.FormDataContentType())
 	b.Body = body.Bytes()
 	return err
+}
+
+// hasConstant reports whether key names a constant in the path or the query. Some frameworks merge those
+// with a JSON body, and prefer the body.
+func (t *Tool) hasConstant(key string) bool {
+	return slices.ContainsFunc(t.inputs, func(in *input) bool {
+		return in.Value != nil && (in.In == InPath || in.In == InQuery) && overlaps(in.Name, key)
+	})
 }
