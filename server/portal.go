@@ -42,6 +42,7 @@ func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, strin
 		Access:      s.access,
 		Connections: s.accounts,
 		Catalog:     s.catalog,
+		CountToken:  s.usage.CountToken,
 		Listings:    s.listings,
 		Node:        s.owner.portalNode(),
 		Ready:       s.policyErr,

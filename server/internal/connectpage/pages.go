@@ -47,6 +47,7 @@ type Config struct {
 	Access      *access.Access
 	Connections *connection.Manager
 	Catalog     *catalog.Catalog
+	CountToken  func(name string) // if not nil, records the use of an API token
 	Listings    *listings.Index
 	Node        Node                   // nil in a simulation, which has only the pages for accounts and sign-ins
 	Ready       func() error           // returns an error until Access has the cluster's rules

@@ -51,6 +51,9 @@ func (v *visit) authenticate(credentials string) error {
 	}
 	if err == nil {
 		v.caller = caller
+		if v.c.CountToken != nil {
+			v.c.CountToken(caller.Token)
+		}
 	}
 	return err
 }
