@@ -36,7 +36,7 @@ func (o *Outcome) explain(answer *mcp.Message, err error) {
 		o.Cause = cause.Denied
 	case err != nil:
 		o.Cause = mcp.CauseOf(err)
-	case o.Result == ToolError && mcp.Meta(answer.ResultSummary(), mcp.MetaInvalidArguments) != nil:
+	case o.Result == ToolError && answer.RejectsArguments():
 		o.Cause = cause.InvalidRequest
 	case o.Result == ToolError:
 		o.Cause = cause.ToolError

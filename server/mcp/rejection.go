@@ -13,11 +13,19 @@ import (
 // rejected a request. The RetryAfter of such a fault is the delay that the upstream asked for.
 const DetailUpstreamStatus = "upstream_status"
 
-// Members of the _meta of a tool error that the gateway creates for an upstream.
-const (
-	MetaUpstreamStatus   = "io.github.mcpraft/upstream_status"   // the HTTP status, from 300
-	MetaInvalidArguments = "io.github.mcpraft/invalid_arguments" // true if nothing was sent
-)
+// MetaUpstreamStatus is the member of a tool error's _meta with the HTTP status that caused it.
+const MetaUpstreamStatus = "io.github.mcpraft/upstream_status"
+
+// RejectArguments returns the response for a tool error with which the gateway rejects a call.
+func RejectArguments(id ID, result []byte) *Message {
+	m := Answer(id, result)
+	m.rejects = true
+	return m
+}
+
+// RejectsArguments reports whether m comes from RejectArguments. No upstream can claim that, because it
+// is not part of the wire form.
+func (m *Message) RejectsArguments() bool { return m.rejects }
 
 // DetailQuote is the detail of a fault that is set if its message quotes an upstream's response. Clients
 // do not receive the detail.

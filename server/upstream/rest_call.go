@@ -45,8 +45,7 @@ func (up *upstream) newRESTCall(ctx context.Context, tools *restTools, c *Caller
 	keys := up.restKeysOf(cred)
 	request, err := tool.Request(mcp.Field(m.Params(), "arguments"), keys.reserved)
 	if err != nil {
-		result := mcp.WithField(rest.ErrorResult(err), []byte("true"), "_meta", mcp.MetaInvalidArguments)
-		return nil, mcp.ContentAnswer(m.ID(), result), nil //nolint:nilerr // the model reads the error
+		return nil, mcp.RejectArguments(m.ID(), rest.ErrorResult(err)), nil //nolint:nilerr // the model reads the error
 	}
 	maps.Copy(request.Header, keys.header)
 	at := up.sites.active()
