@@ -19,6 +19,8 @@ func TestDocumentsMustBeUsableAndFreeOfSecrets(t *testing.T) {
 		{npm + `"packageArguments":[{"value":"x"}]`, "each argument"},
 		{remote + `"url":"x.example"`, "each remote"},
 		{npm + `"environmentVariables":[{"name":"KEY","isSecret":true,"default":"hunter2"}]`, "a secret"},
+		{remote + `"url":"https://u:hunter2@x.example/{tenant}/sse"`, "a secret"},
+		{remote + `"url":"https://u:{password}@{host}/sse?key={key}"`, ""},
 		{remote + `"url":"https://u:hunter2@x.example/sse"`, "a secret"},
 		{remote + `"url":"https://x.example/{k}","variables":{"k":{"isSecret":true,"value":"hunter2"}}`, "a secret"},
 	} {

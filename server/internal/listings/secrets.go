@@ -58,8 +58,14 @@ func inputsOf(s *apiv0.ServerJSON) (inputs []model.KeyValueInput) {
 func hasSecret(name string, in model.Input) bool {
 	return slices.ContainsFunc([]string{in.Value, in.Default}, func(text string) bool {
 		if text == "" || placeholder.MatchString(text) {
-			return false
+			return redact.Text(literalPart(text)) != literalPart(text)
 		}
 		return in.IsSecret || redact.Text(text) != text || redact.IsSecret(name, text) && redact.LooksRandom(text)
 	})
 }
+
+// withPlaceholder matches the user, path segment, parameter or word that contains a placeholder.
+var withPlaceholder = regexp.MustCompile(`[^/@?&]*` + placeholder.String() + `[^/@?&]*@?`)
+
+// literalPart returns the parts of text that no client fills in.
+func literalPart(text string) string { return withPlaceholder.ReplaceAllString(text, "") }
