@@ -1,6 +1,7 @@
 // The export of calls as CSV, with the same columns as mcpraft calls ls -o csv.
 import { get } from '../lib/api.js';
-import { plain, plural, userName } from '../lib/format.js';
+import { csv } from '../lib/csv.js';
+import { plural, userName } from '../lib/format.js';
 import { download } from '../ui/basics.js';
 import { toast } from '../ui/dialog.js';
 
@@ -12,12 +13,6 @@ const header = ['id', 'time', 'user', 'user_name', 'client', 'action', 'server',
 /** @param {API.AuditRow} event */
 const cellsOf = ({ id, timestamp, user, action, call: c, details: d }) =>
 	[id, timestamp, user, userName(user), d.client, action, c.server, c.name, c.status, d.outcome, c.cause, d.upstream_status, c.summary, d.error_text, d.ms ?? 0, c.node, d.request_id];
-
-/** csvCell quotes a value, and marks formulas as text. In many locales, a semicolon also starts a cell. @param {unknown} value */
-function csvCell(value) {
-	const text = plain(value).replace(/[\t\n]/g, ' ').replace(/(^|;)(?=[ "]*[=+\-@＝＋－＠])/g, "$1'");
-	return /[",]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
-}
 
 /** exportCalls downloads the latest calls that match a query. @param {Record<string, string>} query */
 export async function exportCalls(query) {
@@ -31,6 +26,6 @@ export async function exportCalls(query) {
 		missing ||= !!page.missing;
 		cursor = page.next;
 	} while (cursor && rows.length < maxCalls && ++requests < maxRequests);
-	download('calls.csv', [header, ...rows].map((cells) => `${cells.map(csvCell).join()}\r\n`).join(''), 'text/csv');
+	download('calls.csv', csv([header, ...rows]), 'text/csv');
 	toast([`Exported ${plural(rows.length, 'call')}.`, cursor && 'Earlier calls are omitted; narrow the period.', missing && 'Some calls were unavailable.'].filter(Boolean).join(' '));
 }
