@@ -31,7 +31,8 @@ import (
 type failingNode struct {
 	*guardedNode
 	url     string
-	hanging chan struct{} // receives a value when a call of the tool hang arrives
+	hanging chan struct{} // receives a value when a call of the tool hang or rotate arrives
+	rotated chan struct{} // closed to let the tool rotate fail
 }
 
 func (n *failingNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -47,6 +48,10 @@ func (n *failingNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "database pool exhausted", status)
 	case "rpc":
 		respond(`"error":{"code":-32000,"message":"database pool exhausted"}`)
+	case "rotate":
+		n.hanging <- struct{}{}
+		<-n.rotated
+		fallthrough
 	case "reject":
 		text := fmt.Sprintf("bad key %s or %s of ann@example.com %s", strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "), plantedToken, strings.Repeat("é", 600))
 		respond(`"result":` + string(mcp.ToolError(text)))
@@ -71,7 +76,7 @@ var dialWithoutDNS = (&net.Dialer{Resolver: &net.Resolver{PreferGo: true, Dial: 
 }}}).DialContext
 
 func startFailingNode(t *testing.T, dial func(context.Context, string, string) (net.Conn, error)) *failingNode {
-	n := &failingNode{guardedNode: &guardedNode{t: t, dir: t.TempDir(), upstream: new(leakyUpstream)}, hanging: make(chan struct{}, 1)}
+	n := &failingNode{guardedNode: &guardedNode{t: t, dir: t.TempDir(), upstream: new(leakyUpstream)}, hanging: make(chan struct{}, 1), rotated: make(chan struct{})}
 	web := httptest.NewServer(n)
 	t.Cleanup(web.Close)
 	c := testConfig(t, n.dir)
@@ -262,6 +267,27 @@ func TestErrorTextIsRedactedAndTruncated(t *testing.T) {
 	leaked := slices.ContainsFunc([]string{"upstream-credential", leakOf, "ann@"}, func(s string) bool { return strings.Contains(text, s) })
 	if leaked || !strings.HasPrefix(text, "bad key ") || len(text) > 512 {
 		t.Errorf("the text has %d bytes: %s", len(text), text)
+	}
+}
+
+func TestErrorTextOmitsACredentialThatIsReplacedDuringTheCall(t *testing.T) {
+	t.Parallel()
+	n := startFailingNode(t, dialWithoutDNS)
+	n.credential("key", "Bearer former-credential")
+	n.add(record.Upstream{Alias: "verbose", Credential: "key"})
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	calls.Go(func() { n.send(t.Context(), "verbose", "rotate") })
+	<-n.hanging
+	old, _, readErr := n.admin.Credential(t.Context(), &adminapi.CredentialRequest{Name: "key"})
+	r := &adminapi.PutCredentialRequest{Name: "key"}
+	r.Kind, r.Secret, r.IfMatch = record.CredentialHeader, "Bearer current-credential", old.Revision
+	_, info, err := n.admin.PutCredential(t.Context(), r)
+	close(n.rotated)
+	n.must(nil, info, errors.Join(readErr, err))
+	text := n.awaitCall(adminapi.AuditFilter{RequestID: "verbose.rotate"}).Details.ErrorText
+	if !strings.HasPrefix(text, "bad key ") || strings.Contains(text, "former-credential") {
+		t.Errorf("the text is %s", text)
 	}
 }
 
