@@ -17,7 +17,7 @@ func runJSON(t *testing.T, v any, args ...string) {
 	t.Helper()
 	a, stdout, stderr := clitest.NewApp()
 	if code := execute(t.Context(), a, append(args, "-o", "json")); code != 0 {
-		t.Fatalf("%s: exit %d, %s", strings.Join(args, " "), code, stderr)
+		t.Fatalf("%s: exit %d, %s%s", strings.Join(args, " "), code, stderr, stdout)
 	}
 	if err := json.Unmarshal(stdout.Bytes(), v); err != nil {
 		t.Fatalf("%s: %v in %s", strings.Join(args, " "), err, stdout)
