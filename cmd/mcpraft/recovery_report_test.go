@@ -222,7 +222,12 @@ func TestAuditLogIsImportedBeforeTheFirstStart(t *testing.T) {
 	if n.offline(&done, "offline import-audit", n.path("former")); len(done.Copied) != 1 || n.holdsWord("data") {
 		t.Errorf("import-audit = %+v; plain on the disk: %t", done, n.holdsWord("data"))
 	}
-	startServer(t, n.file, slices.Concat(n.flags, sets("backup.destination.type=none"))...)()
+	stop = startServer(t, n.file, slices.Concat(n.flags, sets("backup.destination.type=none"))...)
+	n.until("the node has dropped the imported key", func() bool {
+		_, status := n.exitOf("status", "-o", "json")
+		return strings.Contains(status, `"percent": 100`)
+	})
+	stop()
 	var v adminapi.AuditVerification
 	if n.offline(&v, "audit verify", n.path("data/audit/"+done.Copied[0])); v.Chains[0].Rows == 0 {
 		t.Errorf("the imported chain: %+v", v)

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"errors"
 	"path/filepath"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -24,7 +25,7 @@ func (l *Log) Reseal(did func(examined, written int64) error) error {
 		return err
 	}
 	for _, name := range names {
-		if err := l.resealChain(name, did); err != nil && fault.Of(err) != fault.Conflict { // skip chains of another cluster
+		if err := l.resealChain(name, did); err != nil && fault.Of(err) != fault.Conflict { // its segments belong to several chains
 			return err
 		}
 	}
@@ -36,6 +37,16 @@ func (l *Log) resealChain(name string, did func(examined, written int64) error) 
 	if node, _ := ParseChain(name); node == l.c.Self {
 		use = l.withLocalChain
 	}
+	if found, _ := trail.Find(filepath.Join(l.dir, name)); len(found) == 1 { // use reports errors
+		switch own, of := l.c.Node.Status().ClusterID, found[0].Chain.Cluster; {
+		case own.IsZero():
+			return errNoCluster
+		case of != own && !of.IsZero():
+			use = func(_ string, f func(*trail.Writer) error) error {
+				return l.withForeignChain(found[0].Dir, found[0].Chain, f)
+			}
+		}
+	}
 	for after := ""; ; {
 		var step trail.Resealed
 		if err := use(name, func(w *trail.Writer) (err error) { step, err = w.Reseal(after); return err }); err != nil {
@@ -46,4 +57,20 @@ func (l *Log) resealChain(name string, did func(examined, written int64) error) 
 		}
 		after = step.Segment
 	}
+}
+
+// withForeignChain calls f with a chain of another cluster. Such a chain can be sealed with a data key
+// that this node is about to drop. It can also need keys that this node never had, so only I/O errors
+// are returned.
+func (l *Log) withForeignChain(dir string, chain trail.Chain, f func(*trail.Writer) error) error {
+	l.oldChainsMu.Lock()
+	defer l.oldChainsMu.Unlock()
+	w, err := l.c.Disk.Open(dir, chain)
+	if err == nil {
+		err = errors.Join(f(w), w.Close())
+	}
+	if _, unreadable := errors.AsType[*fault.Error](err); unreadable {
+		return nil
+	}
+	return err
 }
