@@ -80,7 +80,7 @@ func TestACallHasOneResultAtEveryAddress(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				got := answer.Status + " " + body(t, answer)
+				got := answer.Status + " " + requestID.ReplaceAllString(body(t, answer), "")
 				if address == joined {
 					want = got
 				}

@@ -210,7 +210,9 @@ func (s *randomState) addPolicy(upstreams []string) {
 	s.run("sessions settings set --ttl "+s.pick("90m", "48h"), "--backend node", "--max-total 5000", "--max-per-principal 50", "--tombstone-ttl 1m")
 	s.run("auth mode "+s.pick("open", "observe", "enforce", "enforce --keep-existing"), "--disclose=false", "--max-staleness 1m")
 	s.run("guardrails put cards --on kid__echo --detect card,iban --action "+s.pick("block", "redact"), "--in arguments", "--observe")
-	s.shows = append(s.shows, "credentials ls", "auth export", "auth mode", "token ls", "limits ls", "firewall show", "audit settings", "sessions settings show")
+	s.run("listings put kid --server kid --description Demo", "--contact it@example.org", s.pick("--public", "--visible-to group:corp#sales"))
+	s.run("sources put corp --url https://catalog.invalid", "--disabled")
+	s.shows = append(s.shows, "listings ls", "sources ls", "credentials ls", "auth export", "auth mode", "token ls", "limits ls", "firewall show", "audit settings", "sessions settings show")
 }
 
 // supplySecrets replaces the placeholders in the documents of the given kinds.

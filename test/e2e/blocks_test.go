@@ -70,7 +70,7 @@ func modernHeader(method, name string) http.Header {
 	return http.Header{"Mcp-Protocol-Version": {modernEra}, "Mcp-Method": {method}, "Mcp-Name": {name}}
 }
 
-var requestID = regexp.MustCompile(`"request_id":"[^"]*"`)
+var requestID = regexp.MustCompile(`request_id":"[^"]*"`)
 
 // TestWhatIsAnsweredByTheBlockIsAnsweredAsOverHTTP asks everything twice, so that what is remembered is compared too.
 func TestWhatIsAnsweredByTheBlockIsAnsweredAsOverHTTP(t *testing.T) {

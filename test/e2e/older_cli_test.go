@@ -76,6 +76,8 @@ var olderUpdates = []olderUpdate{
 		kind: "guardrail", since: 3, create: "guardrails put h --on server/a --action approve --notify-format teams --notify-url-credential key --description first",
 		update: "guardrails put h --description second", changes: []string{"first", "second"},
 	},
+	{kind: "listing", since: 4, create: "listings put a --server a --public --description before", update: "listings put a --description after", changes: []string{"description: before", "description: after"}},
+	{kind: "source", since: 4, create: "sources put s --url https://s.invalid --disabled", update: "sources put s --url https://t.invalid", changes: []string{"//s.invalid", "//t.invalid"}},
 }
 
 func TestOlderUpdatesCoverEveryKind(t *testing.T) {

@@ -74,7 +74,7 @@ func TestThePortalShowsOnlyWhatAUserMaySee(t *testing.T) {
 
 	ann.settles(t, "wiki", fromAnyone)
 	ann.call(t.Context(), "wiki", "<img>")
-	ann.sees(t, "activity", "wiki__whoami Succeeded", "&lt;img&gt;", "Request ")
+	ann.sees(t, "activity", "wiki__whoami Succeeded", "No tool has this name", "!<img>", "Request ")
 	bob.sees(t, "activity", "No recorded calls")
 
 	c.mustAll("upstreams disable wiki", "auth block "+corpID("bob"))

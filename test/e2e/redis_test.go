@@ -157,9 +157,12 @@ func TestValuesInRedisCannotBeCutExchangedOrReplayed(t *testing.T) {
 	var names, values []string
 	fill := func() {
 		t.Helper()
-		r.do("flushall")
-		c.cachedAt(l, 0, "redis", "a")
-		c.cachedAt(l, 0, "redis", "b")
+		eventually(t, "Redis has two values", func() bool { // an invalidation in between leaves a third
+			r.do("flushall")
+			c.cachedAt(l, 0, "redis", "a")
+			c.cachedAt(l, 0, "redis", "b")
+			return len(r.values()) == 2
+		})
 		names, values = nil, nil
 		for name, value := range r.values() {
 			names, values = append(names, name), append(values, value)

@@ -69,14 +69,15 @@ func TestAQueryKeyAppearsNowhere(t *testing.T) {
 	}
 	run(t, api, func(t *testing.T, g *gateway) {
 		plan := g.apply(credential(`"kind":"query","query":["k"]`, key), document("upstream", "shop", shop+`,"credential":"key"`), document("audit", "", `"calls":true`))
-		results := g.expect(servers.AdminToken, "get", "was lost")
+		var results strings.Builder
+		results.WriteString(g.expect(servers.AdminToken, "get", "was lost"))
 		for _, code := range []int32{200, 302, 401, 500, 503, 503, 503} {
 			status.Store(code)
-			results += g.expect(servers.AdminToken, "get", "/v1/orders?k=HIDDEN")
+			results.WriteString(g.expect(servers.AdminToken, "get", "/v1/orders?k=HIDDEN"))
 		}
 		time.Sleep(time.Minute)
 		for place, text := range map[string]string{
-			"results": results, "logs": g.logs.String(), "traces": g.traces.String(), "plan": encode(plan), "export": encode(g.export("")),
+			"results": results.String(), "logs": g.logs.String(), "traces": g.traces.String(), "plan": encode(plan), "export": encode(g.export("")),
 			"status":    encode(must(g.admin.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "shop"}))),
 			"audit log": encode(must(g.admin.Audit(t.Context(), new(adminapi.AuditRequest)))),
 		} {
