@@ -16,9 +16,9 @@ const DetailUpstreamStatus = "upstream_status"
 // MetaUpstreamStatus is the member of a tool error's _meta with the HTTP status that caused it.
 const MetaUpstreamStatus = "io.github.mcpraft/upstream_status"
 
-// RejectArguments returns the response for a tool error with which the gateway rejects a call.
+// RejectArguments is like ContentAnswer, for a tool error with which the gateway rejects a call.
 func RejectArguments(id ID, result []byte) *Message {
-	m := Answer(id, result)
+	m := ContentAnswer(id, result)
 	m.rejects = true
 	return m
 }

@@ -98,7 +98,7 @@ func TestOtherErrorsBecomeClearFaults(t *testing.T) {
 		says   string
 	}{
 		{401, fault.Unreachable, "credentials"},
-		{403, fault.Unreachable, "credentials"},
+		{403, fault.Unreachable, "denied this request"},
 		{405, fault.Unreachable, "405"},
 		{429, fault.Overloaded, "busy"},
 		{500, fault.OutcomeUnknown, "500"},

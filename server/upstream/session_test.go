@@ -366,7 +366,7 @@ func TestAnUpstreamThatRefusesAllButInitializeIsNotGreetedWithoutEnd(t *testing.
 		_, stop := b.hearing(user("a"), upstream.Watch{})
 		for range 20 {
 			_, err := b.call(user("a"), nil)
-			b.wantFault(err, fault.Unreachable, "credentials")
+			b.wantFault(err, fault.Unreachable, "denied this request")
 		}
 		time.Sleep(time.Hour)
 		stop()
