@@ -326,7 +326,7 @@ func (n *Node) startLoops() {
 	}()
 	for _, loop := range []func(context.Context){
 		n.leadership, n.observe, n.superviseRaft, n.endStartupTiming, n.dispatch, n.confirm.run, n.maintainFreshness,
-		n.announce, n.findCluster, n.watchDisk, n.watchClock, n.watchCertificates, n.compact,
+		n.announce, n.findCluster, n.watchLeader, n.watchDisk, n.watchClock, n.watchCertificates, n.compact,
 	} {
 		n.tasks.Go(func() { loop(n.closing) })
 	}
@@ -357,9 +357,7 @@ func (n *Node) endStartupTiming(ctx context.Context) {
 			return
 		}
 	}
-	if err := applyTiming(n.raft(), n.cfg.Timing); err != nil {
-		n.log.Error("raft's timing", "error", err)
-	}
+	n.setTiming(n.raft(), n.cfg.Timing)
 }
 
 // installed is called on Raft's goroutine after a snapshot has replaced the state.

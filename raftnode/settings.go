@@ -44,9 +44,11 @@ func raftConfig(c *Config, id raft.ServerID, notify chan<- bool, logger hclog.Lo
 	return rc
 }
 
-// applyTiming replaces the longer startup timeouts with those in t.
-func applyTiming(r *raft.Raft, t Timing) error {
+// setTiming replaces the heartbeat and election timeouts of r with those in t.
+func (n *Node) setTiming(r *raft.Raft, t Timing) {
 	rc := r.ReloadableConfig() // ReloadConfig sets every field, so start from the current values
 	rc.HeartbeatTimeout, rc.ElectionTimeout = t.Heartbeat, t.Election
-	return r.ReloadConfig(rc)
+	if err := r.ReloadConfig(rc); err != nil {
+		n.log.Error("cannot change Raft's timeouts", "error", err)
+	}
 }
