@@ -25,7 +25,7 @@ func failureText(text string, err error, limit int) string {
 
 // inheritedDelay returns what remains of a delay that an earlier leader recorded.
 func (w *watcher) inheritedDelay(ctx context.Context) time.Duration {
-	old, _, err := w.storedListing(ctx)
+	old, err := w.storedListing(ctx)
 	if err != nil || old == nil || old.Upstream != w.record.Revision {
 		return 0
 	}
