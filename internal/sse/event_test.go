@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"reflect"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -301,4 +302,26 @@ func BenchmarkReader(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+}
+
+func FuzzSingleAgreesWithTheReader(f *testing.F) {
+	for _, seed := range []string{
+		"event: message\r\nid: 1\r\ndata: a\r\ndata: b\r\n\r\n", "data: a\r\r", "\xef\xbb\xbfdata: a\n\n",
+		"data: a\n\ndata: b\n\n", "data: a\n", ": a\ndata: a\n\n", "event: a\n\n", "",
+	} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, stream []byte) {
+		got, ok := Single(stream)
+		if !ok {
+			return
+		}
+		r := NewReader(bytes.NewReader(stream), len(stream))
+		if want, err := r.Next(); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("Single returns %+v; the reader returns %+v, %v", got, want, err)
+		}
+		if e, err := r.Next(); err != io.EOF {
+			t.Errorf("the reader continues with %+v, %v", e, err)
+		}
+	})
 }

@@ -73,6 +73,20 @@ func (r *Reader) Next() (Event, error) {
 	}
 }
 
+// Single parses a whole stream that consists of one event with data. ok is false for any other stream.
+// The caller owns the event's data.
+func Single(stream []byte) (e Event, ok bool) {
+	stream = bytes.TrimPrefix(stream, byteOrderMark)
+	for {
+		end, next := lineEnd(stream)
+		if end <= 0 || stream[0] == ':' {
+			return e, end == 0 && next == len(stream) && e.Data != nil
+		}
+		e.set(stream[:end])
+		stream = stream[next:]
+	}
+}
+
 // unexpectedEOF converts io.EOF inside an event to io.ErrUnexpectedEOF.
 func (r *Reader) unexpectedEOF(err error, inside bool) error {
 	if err == io.EOF && inside {

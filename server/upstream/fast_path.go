@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -116,7 +117,7 @@ func (c *call) fastResult() *mcp.Message {
 	if !ok {
 		return nil
 	}
-	result, err := mcp.Parse(bytes.Clone(res.Body), mcp.FromUpstream)
+	result, err := mcp.Parse(soleMessage(res.Body), mcp.FromUpstream)
 	if err != nil || result.Kind() != mcp.KindResult || !isResponseTo(result, c.id) {
 		return nil
 	}
@@ -124,6 +125,18 @@ func (c *call) fastResult() *mcp.Message {
 	c.site.markResponded()
 	c.conn.Consume(res, c.site.jar, c.url)
 	return result
+}
+
+// soleMessage returns a copy of the message in body, which is JSON or an event stream. It returns nil if
+// the stream contains anything else.
+func soleMessage(body []byte) []byte {
+	if !startsField(body) {
+		return bytes.Clone(body)
+	}
+	if e, ok := sse.Single(body); ok && (e.Name == "" || e.Name == "message") {
+		return e.Data
+	}
+	return nil
 }
 
 // abort abandons a call that was sent but cannot be awaited because of err.

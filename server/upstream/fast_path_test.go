@@ -97,6 +97,10 @@ var answers = map[string]struct {
 		text := fmt.Sprintf("data: {\"jsonrpc\":\"2.0\",\"method\":\"notifications/message\",\"params\":{\"level\":\"info\",\"data\":1}}\n\ndata: {\"jsonrpc\":\"2.0\",\"id\":%s,\"result\":{}}\n\n", id)
 		return fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", len(text), text)
 	}},
+	"one event": {say: func(id string) string {
+		text := fmt.Sprintf("event: message\ndata: {\"jsonrpc\":\"2.0\",\"id\":%s,\"result\":{}}\n\n", id)
+		return fmt.Sprintf("HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n%s\r\n0\r\n\r\n", len(text), text)
+	}},
 	"interim":      {say: func(id string) string { return "HTTP/1.1 103 Early Hints\r\n\r\n" + jsonAnswer("", id, "{}") }},
 	"lost session": {refuses: true, say: func(string) string { return jsonText("404 Not Found", "session not found") }},
 	"redirect": {refuses: true, say: func(string) string {
@@ -160,7 +164,7 @@ func TestAnAnswerMayPauseAtAnyByte(t *testing.T) {
 
 func TestACallIsSentOnceWhereverItsConnectionBreaks(t *testing.T) {
 	withAndWithoutTLS(t, func(t *testing.T) {
-		for _, name := range []string{"JSON", "batch", "stream"} {
+		for _, name := range []string{"JSON", "batch", "stream", "one event"} {
 			t.Run(name, func(t *testing.T) {
 				at := -1
 				answer := func(_ int, id string) (string, func(net.Conn)) {

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"slices"
 	"strconv"
@@ -19,7 +18,6 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/kept"
-	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
 )
 
 const (
@@ -416,50 +414,4 @@ func (w *fastClient) start(r *Request, until time.Time) *Conn {
 	}
 	c.Close()
 	return nil
-}
-
-// A PeekedResponse is a complete response that is still in the buffer of its connection.
-type PeekedResponse struct {
-	Body []byte // valid until the connection is used again
-	head simpleHead
-	raw  []byte // the status line and the headers
-}
-
-// Header returns the headers of res. It must be called before Consume.
-func (res *PeekedResponse) Header() http.Header {
-	header := make(http.Header)
-	_, lines, _ := strings.Cut(string(res.raw), "\n")
-	for line := range strings.Lines(lines) {
-		if name, value, ok := strings.Cut(line, ":"); ok {
-			header.Add(name, strings.TrimSpace(value))
-		}
-	}
-	return header
-}
-
-// Peek returns the response to a request that Start sent, without consuming it. ok is false unless
-// the response has status 200 and a Content-Length, is not compressed, fits in the read buffer and
-// arrives before the deadline.
-func (c *Conn) Peek() (res PeekedResponse, ok bool) {
-	if c.r == nil {
-		return res, false
-	}
-	buffered, _ := c.r.Peek(c.r.Buffered())
-	head, ok := parseSimpleHead(buffered)
-	if !ok {
-		return res, false
-	}
-	whole, err := c.r.Peek(head.size + head.length)
-	if err != nil {
-		return res, false
-	}
-	return PeekedResponse{Body: whole[head.size:], head: head, raw: whole[:head.size]}, true
-}
-
-// Consume completes the exchange whose response Peek returned. It stores the cookies that the URL
-// has set in jar, which may be nil, and returns c to the pool.
-func (c *Conn) Consume(res PeekedResponse, jar *cookiejar.Jar, from *url.URL) {
-	jar.Store(from, res.head.cookies)
-	_, _ = c.r.Discard(res.head.size + res.head.length)
-	c.finishExchange(c.client.recordResponse(c, res.head.keepAlive))
 }

@@ -6,9 +6,10 @@ import (
 )
 
 // A simpleHead is the header section of a typical response: HTTP 200 on a persistent connection,
-// with a Content-Length and no other framing or encoding headers.
+// with a Content-Length or chunks, and no other framing or encoding headers.
 type simpleHead struct {
-	size, length int // size of the headers and of the body, in bytes
+	size, length int  // size of the headers and of the body, in bytes
+	chunked      bool // length is unknown
 	keepAlive    string
 	cookies      []string // values of Set-Cookie
 }
@@ -37,7 +38,7 @@ func parseSimpleHead(b []byte) (h simpleHead, ok bool) {
 			return h, false
 		}
 	}
-	return h, h.length >= 0
+	return h, h.chunked != (h.length >= 0)
 }
 
 // parseHeader parses one header and reports whether a simple response may contain it.
@@ -63,7 +64,12 @@ func (h *simpleHead) parseHeader(line []byte) bool {
 		h.cookies = append(h.cookies, string(value))
 	case headerNameIs(name, "Connection"):
 		return bytes.EqualFold(value, []byte("keep-alive"))
-	case headerNameIs(name, "Transfer-Encoding"), headerNameIs(name, "Trailer"), headerNameIs(name, "Upgrade"), headerNameIs(name, "Content-Encoding"):
+	case headerNameIs(name, "Transfer-Encoding"):
+		if h.chunked || string(value) != "chunked" {
+			return false
+		}
+		h.chunked = true
+	case headerNameIs(name, "Trailer"), headerNameIs(name, "Upgrade"), headerNameIs(name, "Content-Encoding"):
 		return false
 	}
 	return true

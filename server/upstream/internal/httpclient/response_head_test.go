@@ -22,14 +22,22 @@ func FuzzAPlainAnswerIsWhatNetHTTPReads(f *testing.F) {
 		"HTTP/1.1 200 OK\r\nA: b\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab",
 		"HTTP/1.1 200 OK\r\nContent-Length : 1\r\nContent-Length: +2\r\n\r\nab",
 		"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 1\r\n\r\nab",
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n0\r\n\r\nHTTP/1.1",
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n1\r\nb\r\n0\r\n\r\n",
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\n0\r\n\r\n",
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nA: b\r\n\r\n",
+		"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\n\r\n",
 	} {
 		f.Add([]byte(seed))
 	}
 	f.Fuzz(func(t *testing.T, wire []byte) {
-		got, ok := parseSimpleHead(wire)
-		if !ok || len(wire) < got.size+got.length {
+		c := &Conn{socket: new(socket), r: bufio.NewReaderSize(bytes.NewReader(wire), readBufferBytes)}
+		_, _ = c.r.Peek(1)
+		res, ok := c.Peek()
+		if !ok {
 			return
 		}
+		got, text := res.head, res.Body
 		theirs := bufio.NewReaderSize(bytes.NewReader(wire), readBufferBytes)
 		want, err := http.ReadResponse(theirs, methods[http.MethodPost])
 		if err != nil {
@@ -41,9 +49,11 @@ func FuzzAPlainAnswerIsWhatNetHTTPReads(f *testing.F) {
 		if got.keepAlive != want.Header.Get("Keep-Alive") {
 			t.Errorf("Keep-Alive: %q here, %q in net/http", got.keepAlive, want.Header.Get("Keep-Alive"))
 		}
-		text := wire[got.size : got.size+got.length]
 		if wanted, err := io.ReadAll(want.Body); !bytes.Equal(text, wanted) || err != nil {
 			t.Errorf("body %q; net/http: %q, %v", text, wanted, err)
+		}
+		if rest, _ := io.ReadAll(theirs); len(res.raw) != len(wire)-len(rest) {
+			t.Errorf("the response has %d bytes; net/http: %d", len(res.raw), len(wire)-len(rest))
 		}
 	})
 }
