@@ -72,7 +72,7 @@ func (t *Tool) parseArguments(arguments []byte) (map[string][]byte, error) {
 	if err := (strictjson.Rules{}).Valid(arguments); err != nil {
 		return nil, fmt.Errorf("invalid arguments: %w", err)
 	}
-	arguments = strictjson.Compact(arguments)
+	arguments = []byte(compactText(arguments))
 	if arguments[0] != '{' && !isNull(arguments) {
 		return nil, errors.New("invalid arguments: must be an object")
 	}

@@ -72,10 +72,10 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 	if err != nil || answer.Err() != nil {
 		return answer, err
 	}
-	u, description := task.UpstreamOf(answer.Result(), t.following.request)
-	if description == nil {
+	if _, description := task.UpstreamOf(answer.ResultSummary(), t.following.request); description == nil {
 		return answer, nil
 	}
+	u, description := task.UpstreamOf(answer.Result(), t.following.request)
 	if _, _, err := awaitOnce(); err != nil {
 		return nil, fault.New(fault.OutcomeUnknown, "upstream %q started a task, but the gateway cannot wait for it: %v", t.server, err).
 			WithDetail(cause.Detail, cause.Of(err)).
