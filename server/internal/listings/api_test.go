@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	apiv0 "github.com/modelcontextprotocol/registry/pkg/api/v0"
 
@@ -127,6 +128,20 @@ func TestQueriesFilterAndPage(t *testing.T) {
 	for _, query := range []string{"limit=0", "cursor=nonsense", "updated_since=today", "include_deleted=maybe"} {
 		f.get("?"+query, http.StatusBadRequest)
 	}
+}
+
+func TestMirrorsReceiveAllEntriesAfterAnyNodeStarts(t *testing.T) {
+	f := newFixture(t)
+	f.put("a", record.Listing{Public: true}, 0)
+	sinceUpdate := func(list apiv0.ServerListResponse) string {
+		return "?updated_since=" + list.Servers[0].Meta.Official.UpdatedAt.Format(time.RFC3339Nano)
+	}
+	since := sinceUpdate(f.wantList("", "a"))
+	f.wantList(since, "")
+	f.Behind = -time.Minute
+	f.Must(t, node, &fsm.PutMember{Member: record.Member{Node: "n2", Disk: record.ID{2}, Process: record.ID{2}, PeerAddr: "n2:1", Supports: fsm.MaxVersion}})
+	since = sinceUpdate(f.wantList(since, "a"))
+	f.wantList(since, "")
 }
 
 func TestANameIsUnknownOnlyAfterTheLeaderConfirmsIt(t *testing.T) {

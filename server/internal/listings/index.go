@@ -35,7 +35,8 @@ type Index struct {
 	fresh  atomic.Bool // entries reflects every reported change
 
 	mu      sync.Mutex
-	entries []*Entry // sorted by registry name; replaced, but never modified
+	entries []*Entry       // sorted by registry name; replaced, but never modified
+	started record.LogTime // see lastStart
 }
 
 // New returns the Index for c.
@@ -68,25 +69,45 @@ func (x *Index) Visible(ctx context.Context, c *exchange.Caller) ([]*Entry, erro
 func (x *Index) current(ctx context.Context) ([]*Entry, error) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.fresh.Swap(true) { // before the read, so that a concurrent change causes another load
-		return x.entries, nil
-	}
-	entries, err := x.load(ctx)
-	if err != nil {
+	fresh := x.fresh.Swap(true) // before the read, so that a concurrent change causes another load
+	if err := x.refresh(ctx, fresh); err != nil {
 		x.fresh.Store(false)
 		return nil, err
 	}
-	x.entries = entries
-	return entries, nil
+	return x.entries, nil
+}
+
+// refresh loads the entries, unless they are fresh and no node has started since the last load.
+func (x *Index) refresh(ctx context.Context, fresh bool) error {
+	view, _, err := x.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
+	if err != nil {
+		return err
+	}
+	defer view.Close()
+	started, err := lastStart(view)
+	if err != nil || fresh && started == x.started {
+		return err
+	}
+	x.started = started
+	x.entries, err = x.load(view)
+	return err
+}
+
+// lastStart returns when a node last started. Every entry counts as updated then, because a restore or
+// new settings change entries without a write, and both need a restart. This node's start is not enough:
+// during a rolling restart, a mirror can still read the old entries from another node.
+func lastStart(view *fsm.View) (last record.LogTime, err error) {
+	for m, err := range view.Members() {
+		if err != nil {
+			return 0, err
+		}
+		last = max(last, m.Started)
+	}
+	return last, nil
 }
 
 // load reads all listings, and reuses the entries that have not changed.
-func (x *Index) load(ctx context.Context) (entries []*Entry, err error) {
-	view, _, err := x.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
-	if err != nil {
-		return nil, err
-	}
-	defer view.Close()
+func (x *Index) load(view *fsm.View) (entries []*Entry, err error) {
 	known := make(map[string]*Entry, len(x.entries))
 	for _, e := range x.entries {
 		known[e.Name] = e
@@ -95,6 +116,7 @@ func (x *Index) load(ctx context.Context) (entries []*Entry, err error) {
 		if err != nil {
 			return nil, err
 		}
+		o.Updated = max(o.Updated, x.started)
 		e := known[o.Name]
 		if e == nil || e.revision != o.Revision || e.updated != o.Updated { // a restore can reuse a revision
 			if e, err = x.c.Gateway.entryOf(&o); err != nil {
