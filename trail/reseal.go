@@ -57,6 +57,16 @@ func (w *Writer) Reseal(after string) (r Resealed, err error) {
 	return r, errors.Join(err, syncDir(w.dir))
 }
 
+// Reseal is like Writer.Reseal, for a chain that is not open. Unlike Open, it accepts the segments of
+// any cluster, and does not remove journals that it cannot decrypt.
+func (d Disk) Reseal(dir, after string) (Resealed, error) {
+	w := &Writer{disk: d, dir: dir}
+	if err := w.removeUnfinished(); err != nil {
+		return Resealed{}, err
+	}
+	return w.Reseal(after)
+}
+
 func (w *Writer) resealSegment(path string, newest bool) (examined, written int64, err error) {
 	w.retentionMu.Lock()
 	defer w.retentionMu.Unlock()
@@ -123,7 +133,7 @@ func (w *Writer) resealJournals() error {
 
 func (w *Writer) resealJournal(path string) error {
 	frames, stale, err := w.disk.reframe(path)
-	if err != nil || !stale {
+	if err != nil || !stale || len(frames) == 0 { // an unreadable journal can need the keys of another node
 		return err
 	}
 	f, err := os.OpenFile(path+newSuffix, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)

@@ -1,7 +1,6 @@
 package audit
 
 import (
-	"errors"
 	"path/filepath"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -25,7 +24,7 @@ func (l *Log) Reseal(did func(examined, written int64) error) error {
 		return err
 	}
 	for _, name := range names {
-		if err := l.resealChain(name, did); err != nil && fault.Of(err) != fault.Conflict { // its segments belong to several chains
+		if err := l.resealChain(name, did); err != nil {
 			return err
 		}
 	}
@@ -33,23 +32,9 @@ func (l *Log) Reseal(did func(examined, written int64) error) error {
 }
 
 func (l *Log) resealChain(name string, did func(examined, written int64) error) error {
-	use := l.withWaiting
-	if node, _ := ParseChain(name); node == l.c.Self {
-		use = l.withLocalChain
-	}
-	if found, _ := trail.Find(filepath.Join(l.dir, name)); len(found) == 1 { // use reports errors
-		switch own, of := l.c.Node.Status().ClusterID, found[0].Chain.Cluster; {
-		case own.IsZero():
-			return errNoCluster
-		case of != own && !of.IsZero():
-			use = func(_ string, f func(*trail.Writer) error) error {
-				return l.withForeignChain(found[0].Dir, found[0].Chain, f)
-			}
-		}
-	}
 	for after := ""; ; {
-		var step trail.Resealed
-		if err := use(name, func(w *trail.Writer) (err error) { step, err = w.Reseal(after); return err }); err != nil {
+		step, err := l.resealStep(name, after)
+		if err != nil {
 			return err
 		}
 		if err := did(step.Examined, step.Written); err != nil || step.Segment == "" {
@@ -59,18 +44,26 @@ func (l *Log) resealChain(name string, did func(examined, written int64) error) 
 	}
 }
 
-// withForeignChain calls f with a chain of another cluster. Such a chain can be sealed with a data key
-// that this node is about to drop. It can also need keys that this node never had, so only I/O errors
-// are returned.
-func (l *Log) withForeignChain(dir string, chain trail.Chain, f func(*trail.Writer) error) error {
-	l.oldChainsMu.Lock()
-	defer l.oldChainsMu.Unlock()
-	w, err := l.c.Disk.Open(dir, chain)
-	if err == nil {
-		err = errors.Join(f(w), w.Close())
+// resealStep reseals the next segment of a chain. That includes a chain of another cluster, which this
+// node cannot open, but which can be sealed with a data key that this node is about to drop.
+func (l *Log) resealStep(name, after string) (step trail.Resealed, err error) {
+	if l.c.Node.Status().ClusterID.IsZero() { // every chain would seem to be of another cluster
+		return step, errNoCluster
 	}
-	if _, unreadable := errors.AsType[*fault.Error](err); unreadable {
-		return nil
+	use, lock := l.withLocalChain, &l.oldChainsMu
+	if node, _ := ParseChain(name); node != l.c.Self {
+		use, lock = l.withWaiting, &l.copies.of(name).mu
 	}
-	return err
+	opened := false
+	err = use(name, func(w *trail.Writer) (err error) {
+		opened = true
+		step, err = w.Reseal(after)
+		return err
+	})
+	if opened || err != nil && fault.Of(err) != fault.Conflict {
+		return step, err
+	}
+	lock.Lock()
+	defer lock.Unlock()
+	return l.c.Disk.Reseal(filepath.Join(l.dir, name), after)
 }
