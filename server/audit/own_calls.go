@@ -23,6 +23,7 @@ const (
 // An OwnCall is a call as its caller is allowed to see it.
 type OwnCall struct {
 	Time      time.Time
+	Kind      string // tool, prompt or resource
 	Name      string // can be empty if the item is unknown or denied
 	Client    string // OAuth client ID, or ""
 	RequestID string
@@ -37,14 +38,22 @@ type OwnCalls struct {
 	Incomplete bool      // a node did not respond, or the audit settings omit calls
 }
 
+var errSearchesRunning = fault.New(fault.Overloaded, "cannot search your calls: other searches are running").
+	WithHint("try again in a few seconds").After(time.Second)
+
 // CallsOf returns the latest 50 calls of a user in the last 24 hours. A denied name looks unknown,
-// as it did to the client. The error is fault.Overloaded if two such searches are already running.
+// as it did to the client. The error is fault.Overloaded if this user, or two other users, are already
+// searching.
 func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (own OwnCalls, err error) {
+	if _, running := r.searchingUsers.LoadOrStore(user, nil); running {
+		return own, errSearchesRunning
+	}
+	defer r.searchingUsers.Delete(user)
 	select {
 	case r.ownSearches <- struct{}{}:
 		defer func() { <-r.ownSearches }()
 	default:
-		return own, fault.New(fault.Overloaded, "cannot search your calls: other searches are running").WithHint("try again in a few seconds").After(time.Second)
+		return own, errSearchesRunning
 	}
 	filter := Filter{Users: []string{UserOf(user)}, Since: time.Now().Add(-ownCallsAge).UnixMicro()}
 	found, err := r.Calls(ctx, view, &Query{Filter: filter, Limit: maxOwnCalls})
@@ -66,7 +75,7 @@ func ownCallOf(row *adminapi.AuditRow) OwnCall {
 		c = &cause.Call{Outcome: c.Outcome, Cause: cause.UnknownName, Kind: c.Kind}
 		name = concealedName(row, name)
 	}
-	own := OwnCall{Time: row.Timestamp, Name: name, Client: row.Details.Client, RequestID: row.Details.RequestID, Status: c.Status()}
+	own := OwnCall{Time: row.Timestamp, Kind: c.Kind, Name: name, Client: row.Details.Client, RequestID: row.Details.RequestID, Status: c.Status()}
 	own.Summary, own.NextStep = c.ExplainToCaller()
 	return own
 }

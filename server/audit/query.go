@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm"
@@ -93,7 +94,8 @@ type Reader struct {
 	flush    func() error
 	checking chan struct{} // allows one verification at a time
 
-	ownSearches chan struct{} // limits CallsOf
+	ownSearches    chan struct{} // limits CallsOf
+	searchingUsers sync.Map      // has a record.Principal key for each running CallsOf
 
 	Hash func(value []byte) string
 }

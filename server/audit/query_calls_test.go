@@ -1,12 +1,15 @@
 package audit
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -96,7 +99,7 @@ func TestOwnCallsDoNotRevealDeniedNames(t *testing.T) {
 		callEvent(now, "r", trail.Details{Outcome: "refused", Cause: cause.Denied, Denial: "rate_limit", Rule: "private", ErrorText: "private"}))
 	r, view := b.readers["n1"], viewOf(t, b.replica)
 	own, err := r.CallsOf(t.Context(), view, caller)
-	if err != nil || len(own.Calls) != 3 || own.Calls[1] != own.Calls[2] || strings.Contains(fmt.Sprint(own), "private") {
+	if err != nil || len(own.Calls) != 3 || own.Calls[1] != own.Calls[2] || own.Calls[1].Kind != "tool" || strings.Contains(fmt.Sprint(own), "private") {
 		t.Errorf("got %+v, %v", own, err)
 	}
 	for range maxOwnSearches {
@@ -105,6 +108,33 @@ func TestOwnCallsDoNotRevealDeniedNames(t *testing.T) {
 	if _, err := r.CallsOf(t.Context(), view, caller); fault.Of(err) != fault.Overloaded {
 		t.Errorf("a third search returned %v", err)
 	}
+}
+
+func TestAUserHoldsOneSearchSlot(t *testing.T) {
+	b := newBench(t)
+	r, view := b.readers["n1"], viewOf(t, b.replica)
+	paused, resume := make(chan struct{}), make(chan struct{})
+	var once atomic.Bool
+	r.flush = func() error {
+		if !once.Swap(true) {
+			close(paused)
+			<-resume
+		}
+		return nil
+	}
+	search := func(user record.Principal, want error) {
+		if _, err := r.CallsOf(t.Context(), view, user); !errors.Is(err, want) {
+			t.Errorf("%v: got %v, want %v", user, err, want)
+		}
+	}
+	var first sync.WaitGroup
+	first.Go(func() { search(caller, nil) })
+	<-paused
+	search(caller, errSearchesRunning)
+	search(record.Principal{Issuer: caller.Issuer, Subject: "other"}, nil)
+	close(resume)
+	first.Wait()
+	search(caller, nil)
 }
 
 var benchEvents = flag.Int("events", 100_000, "number of events in BenchmarkCallsAround")

@@ -55,7 +55,8 @@ func (v *visit) clientNames(view *fsm.View) map[string]string {
 }
 
 func pastCallOf(c *audit.OwnCall, client string) pastCall {
-	row := pastCall{Name: safetext.Escape(cmp.Or(c.Name, "An unknown resource")), Exact: exact(c.Time), Status: callBadge(c.Status)}
+	name := cmp.Or(c.Name, "An unknown "+cmp.Or(c.Kind, "item"))
+	row := pastCall{Name: safetext.Escape(name), Exact: exact(c.Time), Status: callBadge(c.Status)}
 	details := []string{c.Time.UTC().Format("Jan 2, 15:04"), client}
 	if c.Status != "ok" {
 		row.Cause, row.NextStep = safetext.Escape(c.Summary), sentence(c.NextStep)
