@@ -158,7 +158,7 @@ func (a *API) planEntry(ctx context.Context, c *call, r *planEntryRequest) (resu
 
 // checkOrigin requires the permission to search the source of a new origin, because update checks query
 // that source with its credential and show the result. The origin of a command selects the package and
-// the arguments of its next upgrade, so it changes only together with the command.
+// the arguments of its next upgrade, so a delegate can only retain it with that command, or remove it.
 func (d *delegate) checkOrigin(r *adminapi.PutUpstreamRequest, stored *record.Upstream) error {
 	origin, old := r.Origin, stored.Origin
 	if origin == nil {
@@ -166,8 +166,8 @@ func (d *delegate) checkOrigin(r *adminapi.PutUpstreamRequest, stored *record.Up
 	}
 	sameEntry := old != nil && old.Pinned() == origin.Pinned()
 	unchanged := sameEntry && old.Variant == origin.Variant && maps.Equal(old.Inputs, origin.Inputs)
-	if !unchanged && r.Command != "" && r.Command == stored.Command {
-		return fault.New(fault.Forbidden, "permission denied: only a full administrator can change the origin of the command that %s runs", r.Alias).
+	if r.Command != "" && (!unchanged || r.Command != stored.Command) {
+		return fault.New(fault.Forbidden, "permission denied: only a full administrator can set the origin of the command that %s runs", r.Alias).
 			WithHint("ask an administrator to make the change")
 	}
 	if sameEntry || origin.Source == "" {
