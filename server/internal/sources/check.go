@@ -143,6 +143,9 @@ func (s *Sources) compare(ctx context.Context, o *record.UpstreamOrigin) (c reco
 		return c, err
 	}
 	pinned, _, err := s.Entry(ctx, from, o.Name, o.Version)
+	if fault.Of(err) == fault.Invalid { // it was valid when it was added
+		return record.OriginCheck{Status: record.OriginAltered, Message: serverentry.Line(err.Error())}, nil
+	}
 	if err != nil && fault.Of(err) != fault.NotFound {
 		return c, err
 	}

@@ -117,7 +117,8 @@ func Find(enabled []Source, name string) (Source, error) {
 // Latest stands for the latest version of an entry.
 const Latest = "latest"
 
-// Entry returns one version of an entry, even if it is deleted, with the source's response.
+// Entry returns one version of an entry, even if it is deleted, with the source's response. The error
+// is fault.Invalid if the source responds with anything but that entry.
 func (s *Sources) Entry(ctx context.Context, from Source, name, version string) (*serverentry.Entry, []byte, error) {
 	path := "/" + url.PathEscape(name) + "/versions/" + strings.ReplaceAll(url.PathEscape(version), "+", "%2B")
 	if version != Latest {
@@ -127,6 +128,9 @@ func (s *Sources) Entry(ctx context.Context, from Source, name, version string) 
 	if errors.Is(err, errNotFound) {
 		return nil, nil, fault.New(fault.NotFound, "source %s has no entry %s@%s", from.Name, name, version).
 			WithHint("to see its names and latest versions, run: mcpraft search --source %s WORD", from.Name)
+	}
+	if errors.Is(err, errTooLarge) {
+		return nil, nil, fault.New(fault.Invalid, "invalid entry %s@%s: %v", name, version, err).WithHint("report this to the operator of source %s", from.Name)
 	}
 	if err != nil {
 		return nil, nil, failure(from, err)
@@ -144,7 +148,10 @@ func failure(from Source, err error) error {
 		WithHint("the nodes send this request; to check the URL and the credential, run: mcpraft sources show %s", from.Name)
 }
 
-var errNotFound = errors.New("HTTP 404")
+var (
+	errNotFound = errors.New("HTTP 404")
+	errTooLarge = errors.New("the response exceeds the limit")
+)
 
 // get requests a path below /v0.1/servers. Its errors quote no body, which could repeat the credential.
 func (s *Sources) get(ctx context.Context, from Source, path string, limit int) ([]byte, error) {
@@ -174,7 +181,7 @@ func (s *Sources) get(ctx context.Context, from Source, path string, limit int) 
 	}
 	body, err := io.ReadAll(io.LimitReader(response.Body, int64(limit)+1))
 	if len(body) > limit {
-		return nil, fmt.Errorf("the response exceeds %d MiB", limit>>20)
+		return nil, fmt.Errorf("%w of %d MiB", errTooLarge, limit>>20)
 	}
 	return body, err
 }

@@ -153,6 +153,12 @@ func TestTheLeaderChecksOncePerDay(t *testing.T) {
 		lead(day, 2, record.OriginDeleted, true)
 		registry.Publish(t, "active", entry("1.9.0", "a"))
 		lead(day, 2, record.OriginCurrent, false)
+		for _, invalid := range []string{`"remotes":5`, `"title":"` + strings.Repeat("x", serverentry.MaxBytes) + `"`} {
+			registry.Publish(t, "active", `{"name":"com.example/wiki","version":"1.9.0",`+invalid+`}`)
+			lead(day, 1, record.OriginAltered, true)
+			registry.Publish(t, "active", entry("1.9.0", "a"))
+			lead(day, 2, record.OriginCurrent, false)
+		}
 		registry.Publish(t, "active", entry("1.10.0", "a"))
 		lead(day, 2, record.OriginOutdated, false)
 		registry.Publish(t, "deprecated", entry("1.9.0", "a"))
