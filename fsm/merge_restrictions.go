@@ -235,7 +235,9 @@ func mergeObject(m *merging, own, later *record.Object) {
 }
 
 // mergeSource disables a source that was disabled or removed. The predefined source is enabled if it
-// has no object.
+// has no object. If a source has stopped using the public registry, every restore disables it, because
+// update checks start before an administrator can repeat the change. The later URL is never stored,
+// since an intruder may have set it.
 func mergeSource(m *merging, own, later *record.Object) {
 	enabled := func(o *record.Object) (s record.Source, ok bool) {
 		if o == nil {
@@ -245,18 +247,30 @@ func mergeSource(m *merging, own, later *record.Object) {
 		return s, !s.Disabled
 	}
 	s, wasEnabled := enabled(own)
-	if _, isEnabled := enabled(later); isEnabled || !wasEnabled {
-		return
+	next, isEnabled := enabled(later)
+	how, change := Restriction, "was disabled"
+	if isPublicRegistry(s) {
+		how = Carried
 	}
-	change := "was disabled"
-	if later == nil {
+	switch {
+	case !wasEnabled:
+		return
+	case isEnabled && isPublicRegistry(s) && !isPublicRegistry(next):
+		change = "was redirected (preserved by disabling it)"
+	case isEnabled:
+		return
+	case later == nil:
 		change = "was removed (preserved by disabling it)"
 	}
 	s.Disabled = true
 	disabled := record.Object{Kind: record.SourceKind.ID, Name: m.id.Name}
 	disabled.Spec, _ = record.Encode(&s) // it is plain data
 	put := &PutObject{Object: disabled, IfRevision: cmp.Or(own, new(record.Object)).Revision}
-	m.restrict(change, put, "sources", "put", m.id.Name, "--disabled")
+	m.preserve(how, change, func() error { return m.putOwned(put) }, "sources", "put", m.id.Name, "--disabled")
+}
+
+func isPublicRegistry(s record.Source) bool {
+	return strings.HasPrefix(s.URL+"/", record.OfficialSourceURL+"/")
 }
 
 func listingNarrows(later, own *record.Object) bool {

@@ -67,6 +67,11 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		spec, _ := record.Encode(&record.Source{URL: "https://catalog.example", Disabled: disabled})
 		return &PutObject{Object: record.Object{Kind: record.SourceKind.ID, Name: name, Spec: spec}}
 	}
+	officialDisabled := func(v *View) bool {
+		var s record.Source
+		o, err := v.Object(0, record.SourceKind, record.OfficialSource)
+		return err == nil && record.Decode(o.Spec, &s) == nil && s.Disabled
+	}
 	publicListing, salesListing := listing(record.Listing{Public: true}), listing(record.Listing{VisibleTo: []string{"group:corp#sales"}})
 	block := record.Guardrail{Action: record.ActionBlock}
 	public := []record.CacheRule{{What: record.CacheTool, Name: "read", TTL: 1000, Public: true}}
@@ -117,7 +122,8 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 		"as calls-kept-1":           {how: Restriction, later: commands{limit(50, 3_600_000)}},
 		"usage of limit calls":      {how: Carried, later: commands{&NoteUsage{Put: []record.Usage{{Limit: "calls", Window: 1, Used: 3}}}}},
 		"guardrail g was tightened": {how: Restriction, later: commands{guardrail("g", block, "server/crm", "server/hr")}},
-		"official was disabled":     {how: Restriction, later: commands{source("official", true)}},
+		"official was disabled":     {how: Carried, later: commands{source("official", true)}, holds: officialDisabled},
+		"official was redirected":   {how: Carried, later: commands{source("official", false)}, holds: officialDisabled},
 		"source s was disabled":     {how: Restriction, before: commands{source("s", false)}, later: commands{source("s", true)}},
 		"source s was removed":      {how: Restriction, before: commands{source("s", false)}, later: commands{&RemoveObject{Kind: record.SourceKind.ID, Name: "s"}}},
 		"source s was changed":      {how: Undone, before: commands{source("s", true)}, later: commands{source("s", false)}},
