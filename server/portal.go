@@ -60,10 +60,12 @@ func (s *dataPlane) portalPages() func(http.ResponseWriter, *http.Request, strin
 // console, because the load balancer can choose a node that has no portal.
 func (s *dataPlane) approvalLink(id record.ApprovalID) string {
 	if s.c.Gateway.ConsoleURL != "" || s.node.ClusterVersion() < portalSince {
-		return s.consoleURL() + "#/approvals/" + id.String()
+		return s.consoleLink(id.String())
 	}
 	return s.publicURL() + connectpage.ApprovalPath(id)
 }
+
+func (s *dataPlane) consoleLink(id string) string { return s.consoleURL() + "#/approvals/" + id }
 
 func (s *Server) portalNode() connectpage.Node { return portalNode{s} }
 
@@ -73,6 +75,8 @@ type portalNode struct{ s *Server }
 func (n portalNode) Approver(credentials string, q *exchange.Request) connectpage.Approver {
 	return n.s.api.Approver(credentials, q)
 }
+
+func (n portalNode) ConsoleLink(id string) string { return n.s.consoleLink(id) }
 
 func (n portalNode) CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (audit.OwnCalls, error) {
 	return n.s.auditReader.CallsOf(ctx, view, user)

@@ -47,6 +47,7 @@ assert.match(await client.call('whoami', args), /Approval a-1 is pending/);
 const approval = `${gateway}/connections/-/approvals/a-1`;
 const phone = await browser.newPage({ ignoreHTTPSErrors: true, javaScriptEnabled: false, viewport: { width: 320, height: 640 }, isMobile: true });
 await phone.goto(approval);
+await phone.getByRole('link', { name: 'Sign in with' }).click();
 await logIn(phone, 'bob');
 assert.deepEqual(JSON.parse(await phone.locator('pre').innerText()), args);
 

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"html"
 	"net/http"
 	"net/url"
 	"strings"
@@ -134,7 +135,21 @@ func TestThePortalDecidesApprovalsLikeTheAdminAPI(t *testing.T) {
 	c.says(0, "audit ls --user "+corpID("eve"), "approvals.decide")
 
 	phone := c.userWith("ann", "") // signs in on the way to the link
-	p, err = phone.submit(phone.sees(t, "approvals/a-2", "files__whoami"), "decision", "deny", "reason", "wrong file")
+	const signIn = "signin?issuer=corp&server=-%2Fapprovals%2Fa-2"
+	phone.sees(t, "approvals/a-2", html.EscapeString(signIn), "API token")
+	p, err = phone.submit(phone.sees(t, signIn, "files__whoami"), "decision", "deny", "reason", "wrong file")
 	wantPage(t, p, err, "Denied", "wrong file")
 	ann.wants(t, "files", "wrong file")
+}
+
+func TestApproversWhomThePortalRejectsContinueInTheConsole(t *testing.T) {
+	t.Parallel()
+	c, _ := startSignInCluster(t)
+	delegated := c.must("token", "create", "deputy", "--admin", "--for", corpID("bob"))
+	const console = "/console/#/approvals/a-1"
+	for token, want := range map[string]string{delegated: console, "wrong": "!" + console} {
+		u := c.userWith("bob", "")
+		p, err := u.submit(u.sees(t, "approvals/a-1", "API token", "!"+console), "token", token)
+		wantPage(t, p, err, want, "!Sign out")
+	}
 }

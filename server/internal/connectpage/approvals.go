@@ -30,6 +30,25 @@ type Approver interface {
 // ApprovalPath returns the path of an approval's page, below the public URL.
 func ApprovalPath(id record.ApprovalID) string { return root + "/-/approvals/" + id.String() }
 
+// approvalAt returns the ID of the approval that a page shows, or "".
+func approvalAt(page string) string {
+	_, id, _ := strings.Cut(page, "-/approvals/")
+	return id
+}
+
+// consoleLink returns the console's URL for the approval on a page, or "". It reveals the admin address
+// only if the admin API recognizes the credentials.
+func (v *visit) consoleLink(credentials, page string) string {
+	id := approvalAt(page)
+	if id == "" || v.c.Node == nil {
+		return ""
+	}
+	if _, err := v.c.Auth.AuthenticateAdmin(v.r.Context(), credentials); err != nil {
+		return ""
+	}
+	return v.c.Node.ConsoleLink(id)
+}
+
 func (v *visit) approver() Approver { return v.c.Node.Approver(v.session.Credentials, v.request) }
 
 // approvals is the data of the Approvals tab.

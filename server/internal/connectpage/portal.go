@@ -18,6 +18,8 @@ import (
 type Node interface {
 	// Approver returns the approval operations of the holder of credentials.
 	Approver(credentials string, q *exchange.Request) Approver
+	// ConsoleLink returns the URL of an approval in the console.
+	ConsoleLink(id string) string
 	// CallsOf returns the recent calls of a user. See audit.Reader.CallsOf.
 	CallsOf(ctx context.Context, view *fsm.View, user record.Principal) (audit.OwnCalls, error)
 }

@@ -61,6 +61,9 @@ type page struct {
 	Issuers []link
 	Next    string // the page that follows the sign-in
 
+	Approval string // the ID of the approval that the user is signing in for, or ""
+	Console  string // its URL in the console, if the user has to continue there
+
 	List    bool
 	Server  string // the alias that the link names, or ""
 	Servers []server

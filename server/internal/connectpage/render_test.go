@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/audit"
 )
 
 // pagesWith returns every variant of the page, with text in each field that a user, a client or a
@@ -32,6 +33,7 @@ func pagesWith(text string) map[string]page {
 		}}},
 		"activity":  {Portal: &portal{Activity: &activity{Incomplete: true, Calls: []pastCall{{text, text, text, text, text, status}}}}},
 		"approvals": {Portal: &portal{Awaited: []string{text}, Approvals: &approvals{Calls: held, Own: held}}},
+		"console":   {Approval: text, Console: text},
 		"no role":   {NoRole: true, Pending: text},
 		"consent": {Consent: &consent{
 			Client: text, Publisher: text, Returns: text, Server: text, Resource: text, Scopes: []string{text}, Issuers: []string{text}, CSRF: text,
@@ -81,6 +83,14 @@ func TestEveryIconIsInTheSprite(t *testing.T) {
 			if !strings.Contains(got, `<symbol id="`+icon[1]+`"`) {
 				t.Errorf("%s: the sprite lacks %s", name, icon[1])
 			}
+		}
+	}
+}
+
+func TestAConcealedCallShowsItsKind(t *testing.T) {
+	for _, kind := range []string{"tool", "prompt", "resource"} {
+		if got := pastCallOf(&audit.OwnCall{Kind: kind}, "").Name; got != "An unknown "+kind {
+			t.Errorf("%s: got %q", kind, got)
 		}
 	}
 }

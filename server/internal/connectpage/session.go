@@ -106,9 +106,10 @@ func (v *visit) routeSignIn(action string) error {
 	return errNoPage
 }
 
-// requireSignIn sends the browser to the only identity provider, or else to the sign-in page.
+// requireSignIn sends the browser to the only identity provider, or else to the sign-in page. An
+// approver always gets the page, because the approver might have only a token.
 func (v *visit) requireSignIn(next string) error {
-	if issuers := v.c.Auth.Logins(); len(issuers) == 1 {
+	if issuers := v.c.Auth.Logins(); len(issuers) == 1 && approvalAt(next) == "" {
 		return v.signInAt(issuers[0], next)
 	}
 	return v.showSignIn(next, nil)
@@ -132,6 +133,9 @@ func (v *visit) startSession(credentials, next string) error {
 	}
 	if err != nil {
 		v.caller.Principal = record.Principal{}
+		if address := v.consoleLink(credentials, next); address != "" {
+			return v.render(http.StatusOK, page{Title: "Continue in the console", Approval: approvalAt(next), Console: address})
+		}
 		return v.showSignIn(next, err)
 	}
 	return v.redirect(v.pageOf(next))
@@ -139,7 +143,7 @@ func (v *visit) startSession(credentials, next string) error {
 
 // showSignIn shows the ways to sign in, and why the last attempt failed.
 func (v *visit) showSignIn(next string, failure error) error {
-	p := page{Title: "Sign in", SignIn: true, Next: next}
+	p := page{Title: "Sign in", SignIn: true, Next: next, Approval: approvalAt(next)}
 	if record.ValidAlias(next) == nil {
 		p.Server = next
 	}
