@@ -19,9 +19,6 @@ func (l *Log) errorText(r *rules, m *exchange.Message, n *rawEvent) string {
 	if r == nil || m.Failure == nil || m.Outcome.Result == exchange.OK || r.of(&m.Request.Caller, n.on()).Errors != record.ErrorsText {
 		return ""
 	}
-	if !m.AuditsFailure { // the rule is newer than the call, so the credential that was sent is unknown
-		return ""
-	}
 	if strings.Contains(n.guardrails, credentialMatch) { // possibly in an encoding that only the guardrail finds
 		return ""
 	}

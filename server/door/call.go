@@ -92,7 +92,7 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 		t.of.Repeated = true
 		return grant.Missed, nil
 	}
-	d.retainSecrets(ctx, by, t)
+	c.secretsKnown = d.retainSecrets(ctx, by, t) && (c.secretsKnown || !c.started && !mcp.IsRetry(request.Params()))
 	if c.driver != nil {
 		err = c.driver.BeforeSend(ctx)
 	}

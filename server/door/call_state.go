@@ -27,8 +27,9 @@ type callState struct {
 	awaitsInput bool // the upstream has asked for another round; nothing else permits a resend
 	relayed     bool // the latest response has content from the upstream
 
-	destination destination // of the first round
-	secrets     []string    // see Door.retainSecrets
+	destination  destination // of the first round
+	secrets      []string    // see Door.retainSecrets
+	secretsKnown bool        // secrets covers every round of the call
 
 	awaited  record.ApprovalID // the approval that has held the call
 	grant    atomic.Pointer[approval.Grant]

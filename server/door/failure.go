@@ -26,10 +26,11 @@ type failure struct {
 	err    error
 }
 
-// recordFailure offers the checked outcome of t's request to the audit log.
+// recordFailure offers the checked outcome of t's request to the audit log, unless it can quote a
+// secret that was sent by another node or for an earlier message.
 func (d *Door) recordFailure(t *Target, answer *mcp.Message, err error) {
 	t.of.Failure = nil
-	if t.call.relayed && t.of.Outcome.Result != exchange.OK {
+	if t.call.relayed && t.call.secretsKnown && t.of.Outcome.Result != exchange.OK {
 		t.of.Failure = &failure{d, t.server, t.call.by, t.call.secrets, answer, err}
 	}
 }
@@ -38,10 +39,14 @@ func (d *Door) recordFailure(t *Target, answer *mcp.Message, err error) {
 const secretsWait = time.Second
 
 // retainSecrets stores the secrets that the upstream is about to receive, if the audit log would store
-// its error. The credential can be replaced or removed before the call ends.
-func (d *Door) retainSecrets(ctx context.Context, by upstream.Caller, t *Target) {
-	if t.of == nil || !t.of.AuditsFailure || d.secrets == nil {
-		return
+// its error. The credential can be replaced or removed before the call ends. It reports whether it has
+// stored them.
+func (d *Door) retainSecrets(ctx context.Context, by upstream.Caller, t *Target) bool {
+	if t.of == nil || !t.of.AuditsFailure {
+		return false
+	}
+	if d.secrets == nil {
+		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, secretsWait)
 	defer cancel()
@@ -50,6 +55,7 @@ func (d *Door) retainSecrets(ctx context.Context, by upstream.Caller, t *Target)
 			t.call.secrets = append(t.call.secrets, secret)
 		}
 	}
+	return ctx.Err() == nil
 }
 
 // Text implements exchange.Failure. Servers often repeat the credential that they reject.

@@ -111,6 +111,8 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 			by := by
 			if m.Method() == mcp.TasksUpdate {
 				by.Rechecker = upstream.ReplyGateOf(ctx)
+			} else if t.call.secretsKnown { // only updates are sent by other goroutines
+				t.call.secretsKnown = d.retainSecrets(ctx, by, t)
 			}
 			return d.upstreams.Call(ctx, t.server, by, m, upstream.Awaiting(ctx, taskSink{ask}))
 		},

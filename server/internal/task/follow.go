@@ -68,10 +68,10 @@ type Follower struct {
 // error is of kind OutcomeUnknown, because the tool has started.
 func (f *Follower) Follow(ctx context.Context, description []byte) (response *mcp.Message, err error) {
 	if f.ID == "" || len(f.ID) > maxUpstreamID {
-		return nil, f.lost(fmt.Errorf("its ID is missing or longer than %d bytes", maxUpstreamID))
+		return nil, f.lost(unusable("its ID is missing or longer than %d bytes", maxUpstreamID))
 	}
 	ctx, stop := context.WithCancelCause(ctx)
-	timer := time.AfterFunc(MaxFollow, func() { stop(fmt.Errorf("it did not finish within %v", MaxFollow)) })
+	timer := time.AfterFunc(MaxFollow, func() { stop(fault.New(fault.Timeout, "it did not finish within %v", MaxFollow)) })
 	f.inputs, f.poll = make(map[string]context.CancelFunc), make(chan struct{}, 1)
 	response, err = f.follow(ctx, stop, description)
 	timer.Stop()
@@ -90,6 +90,11 @@ func (f *Follower) Follow(ctx context.Context, description []byte) (response *mc
 		_, _ = f.Send(ctx, f.request(mcp.TasksCancel), nil) // otherwise the task expires
 	}
 	return nil, f.lost(err)
+}
+
+// unusable returns the reason why a task has no result, if the upstream is responsible.
+func unusable(format string, args ...any) *fault.Error {
+	return fault.New(fault.OutcomeUnknown, format, args...).WithDetail(cause.Detail, cause.BadResponse)
 }
 
 // lostCause returns the cause of a call whose task could not be followed.
@@ -138,10 +143,9 @@ func (f *Follower) follow(ctx context.Context, stop context.CancelCauseFunc, des
 		case status == "working":
 			err = f.askNew(ctx, stop, nil)
 		case status == "cancelled":
-			err = errors.New("the upstream canceled it")
+			err = unusable("the upstream canceled it")
 		case status != "input_required" && status != "completed" && status != "failed":
-			err = fault.New(fault.OutcomeUnknown, "it has the unknown status %q", unlessLong(status)).
-				WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailQuote, "true")
+			err = unusable("it has the unknown status %q", unlessLong(status)).WithDetail(mcp.DetailQuote, "true")
 		case !f.Modern:
 			return f.legacyResult(ctx)
 		case status == "input_required":
@@ -159,7 +163,7 @@ func (f *Follower) follow(ctx context.Context, stop context.CancelCauseFunc, des
 		}
 		answer, err := f.retry(ctx, f.request(mcp.TasksGet), nil)
 		if err == nil && answer.Err() != nil {
-			err = fmt.Errorf("tasks/get failed with error %d", answer.Err().Code) // guardrails have not seen its text
+			err = unusable("tasks/get failed with error %d", answer.Err().Code) // guardrails have not seen its text
 		}
 		if err != nil {
 			return nil, err
@@ -211,7 +215,7 @@ func (f *Follower) retry(ctx context.Context, m *mcp.Message, ask func(context.C
 	}
 }
 
-var errNoResult = errors.New("it completed without a result")
+var errNoResult = unusable("it completed without a result")
 
 // legacyResult waits for the result, and relays the requests that the upstream sends until then.
 func (f *Follower) legacyResult(ctx context.Context) (*mcp.Message, error) {
@@ -235,7 +239,7 @@ func modernResult(status string, description []byte) (*mcp.Message, error) {
 	if status == "failed" {
 		m, err := mcp.Parse(fmt.Appendf(nil, `{"jsonrpc":"2.0","id":0,"error":%s}`, mcp.Field(description, "error")), mcp.FromUpstream)
 		if err != nil || m.Err() == nil {
-			return nil, errors.New("it failed without a valid error")
+			return nil, unusable("it failed without a valid error")
 		}
 		return m, nil
 	}
@@ -255,13 +259,13 @@ func (f *Follower) askNew(ctx context.Context, stop context.CancelCauseFunc, des
 			continue
 		}
 		if len(open) > MaxInputs || len(f.inputs) == maxAsked {
-			return fmt.Errorf("it has more than %d open input requests, or more than %d in total", MaxInputs, maxAsked)
+			return unusable("it has more than %d open input requests, or more than %d in total", MaxInputs, maxAsked)
 		}
 		asking, withdraw := context.WithCancel(ctx)
 		f.inputs[in.Key] = withdraw
 		f.asking.Go(func() {
 			if err := f.answer(asking, in); err != nil && asking.Err() == nil {
-				stop(fmt.Errorf("it requested %q: %v", unlessLong(in.Method), err)) //nolint:errorlint // the kind of err must not become the kind of the call
+				stop(fault.New(fault.OutcomeUnknown, "it requested %q: %v", unlessLong(in.Method), err).WithDetail(cause.Detail, cause.Of(err)))
 			}
 		})
 	}
@@ -287,7 +291,7 @@ func (f *Follower) answer(ctx context.Context, in mcp.InputRequest) error {
 	update := f.request(mcp.TasksUpdate)
 	ack, err := f.retry(ctx, update.WithParams(mcp.WithField(update.Params(), reply.Result(), "inputResponses", in.Key)), nil)
 	if err == nil && ack.Err() != nil {
-		err = fmt.Errorf("tasks/update failed with error %d", ack.Err().Code)
+		err = unusable("tasks/update failed with error %d", ack.Err().Code)
 	}
 	wake(f.poll)
 	return err
