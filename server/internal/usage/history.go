@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -60,6 +61,23 @@ func (h *History) eachRecord(ctx context.Context, first, end record.Day, use fun
 		}
 	}
 	return nil
+}
+
+// runsOf splits rows into runs that differ only in their item. A report reads millions of rows, so it
+// looks up their other names once for each run.
+func runsOf(rows record.UsageRows) iter.Seq[record.UsageRows] {
+	return func(yield func(record.UsageRows) bool) {
+		for rest := rows; len(rest) > 0; {
+			first, n := &rest[0], 1
+			for n < len(rest) && rest[n].Server == first.Server && rest[n].Via == first.Via && rest[n].UsageClient == first.UsageClient {
+				n++
+			}
+			if !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
 }
 
 // coverage describes the history of a period.

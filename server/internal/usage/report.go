@@ -26,6 +26,22 @@ type (
 	rowKey struct{ server, tool, token, client string }
 )
 
+// runKeys holds the key that the rows of a run share, and that key with each tool.
+type runKeys struct {
+	shared rowKey
+	tools  map[string]*rowKey
+}
+
+func (k *runKeys) withTool(name string) *rowKey {
+	key := k.tools[name]
+	if key == nil {
+		key = new(k.shared)
+		key.tool = strings.Clone(name) // name points into a whole record
+		k.tools[key.tool] = key
+	}
+	return key
+}
+
 // A cell accumulates one row of a report.
 type cell struct {
 	record.UsageCounts
@@ -46,7 +62,7 @@ type table struct {
 	*History
 	*Query
 	cells   map[recordKey]map[*rowKey]*cell
-	rowKeys map[rowKey]*rowKey
+	rowKeys map[rowKey]*runKeys
 	size    int
 	total   cell
 
@@ -59,7 +75,7 @@ type table struct {
 
 // Report returns the totals that q selects.
 func (h *History) Report(ctx context.Context, q *Query) (report adminapi.UsageReport, err error) {
-	t := &table{History: h, Query: q, cells: make(map[recordKey]map[*rowKey]*cell), rowKeys: make(map[rowKey]*rowKey), clientUsers: make(map[record.Principal]bool)}
+	t := &table{History: h, Query: q, cells: make(map[recordKey]map[*rowKey]*cell), rowKeys: make(map[rowKey]*runKeys), clientUsers: make(map[record.Principal]bool)}
 	if !q.by.day && q.first == q.first.Month(0) && q.end == q.end.Month(0) {
 		err = h.eachRecord(ctx, q.first, q.end, t.addRecord)
 	} else {
@@ -105,13 +121,9 @@ func (t *table) addRecord(u *record.UserUsage) error {
 		user = t.userNumber
 	}
 	targets := t.cellsOf(u)
-	for rows := u.Rows; len(rows) > 0; {
-		first, sum := &rows[0], rows[0].Counts
-		for rows = rows[1:]; len(rows) > 0 && !t.by.tool && rows[0].Server == first.Server && rows[0].UsageClient == first.UsageClient; rows = rows[1:] {
-			sum.Add(&rows[0].Counts)
-		}
-		if sum.Calls > 0 && t.includesServer(first.Server) {
-			t.add(targets, t.keyOf(u, first), &sum, user)
+	for run := range runsOf(u.Rows) {
+		if t.includesServer(run[0].Server) {
+			t.addRun(targets, t.keysOf(u, &run[0]), run, user)
 		}
 	}
 	if t.size > maxCells || t.size > adminapi.MaxUsageRows && t.request.Limit == 0 {
@@ -122,6 +134,20 @@ func (t *table) addRecord(u *record.UserUsage) error {
 
 func (t *table) includesServer(name string) bool {
 	return cmp.Or(t.request.Server, name) == name && t.seesServer(name)
+}
+
+func (t *table) addRun(targets []map[*rowKey]*cell, keys *runKeys, run record.UsageRows, user int) {
+	var sum record.UsageCounts
+	for i := range run {
+		if r := &run[i]; !t.by.tool {
+			sum.Add(&r.Counts)
+		} else if r.Counts.Calls > 0 {
+			t.add(targets, keys.withTool(r.Item), &r.Counts, user)
+		}
+	}
+	if sum.Calls > 0 {
+		t.add(targets, &keys.shared, &sum, user)
+	}
 }
 
 func (t *table) add(targets []map[*rowKey]*cell, key *rowKey, counts *record.UsageCounts, user int) {
@@ -181,14 +207,11 @@ func groupsOf(u *record.UserUsage) (groups []string) {
 	return groups
 }
 
-// keyOf returns the same pointer for all rows that the query does not distinguish.
-func (t *table) keyOf(u *record.UserUsage, r *record.UsageRow) *rowKey {
+// keysOf returns the same pointer for all runs that the query does not distinguish.
+func (t *table) keysOf(u *record.UserUsage, r *record.UsageRow) *runKeys {
 	var key rowKey
 	if t.by.server {
 		key.server = r.Server
-	}
-	if t.by.tool {
-		key.tool = r.Item
 	}
 	switch {
 	case !t.by.client:
@@ -201,7 +224,7 @@ func (t *table) keyOf(u *record.UserUsage, r *record.UsageRow) *rowKey {
 	}
 	known := t.rowKeys[key]
 	if known == nil {
-		known = new(key)
+		known = &runKeys{shared: key, tools: make(map[string]*rowKey)}
 		if t.rowKeys[key] = known; t.by.client {
 			t.clientUsers[u.User] = true
 		}

@@ -41,7 +41,7 @@ type candidate struct {
 // first day counts, whatever its time.
 func (h *History) Unused(ctx context.Context, window time.Duration) (_ adminapi.UnusedReport, err error) {
 	s := &unusedSearch{History: h, from: h.Now.Add(-window)}
-	s.uses = uses{first: record.DayOf(s.from), ids: make(map[record.UsageTarget]int), bySubject: make(map[record.Subject]*big.Int)}
+	s.uses = uses{first: record.DayOf(s.from), ids: make(map[record.UsageTarget]map[string]int), bySubject: make(map[record.Subject]*big.Int)}
 	if s.report.Coverage, err = h.coverage(s.from, h.Now); err != nil {
 		return s.report, err
 	}

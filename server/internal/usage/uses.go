@@ -9,41 +9,59 @@ import (
 
 // uses summarizes the allowed uses in a history.
 type uses struct {
-	first   record.Day // of the window
-	ids     map[record.UsageTarget]int
-	targets []record.UsageTarget // by ID
-	last    []record.Day         // by ID, also before the window
+	first   record.Day                            // of the window
+	ids     map[record.UsageTarget]map[string]int // by the target without its item, and then by the item
+	targets []record.UsageTarget                  // by ID
+	last    []record.Day                          // by ID, also before the window
 
 	// bySubject holds a bit for each target that a subject of a grant has used in the window. The zero
 	// Subject has the uses whose user is not known.
 	bySubject map[record.Subject]*big.Int
+
+	inRecord, inRun big.Int // buffers of addRecord
 }
 
 func (s *uses) addRecord(u *record.UserUsage) error {
-	var all big.Int
-	for i := range u.Rows {
-		r := &u.Rows[i]
-		id, known := s.ids[r.UsageTarget]
-		if !known {
-			id = len(s.targets)
-			s.ids[r.UsageTarget], s.targets, s.last = id, append(s.targets, r.UsageTarget), append(s.last, 0)
-		}
-		s.last[id] = max(s.last[id], r.Counts.LastUsed)
-		if r.Counts.LastUsed < s.first || r.Token != "" { // grants do not apply to API tokens
+	all, used := s.inRecord.SetUint64(0), &s.inRun
+	for run := range runsOf(u.Rows) {
+		s.addRun(run, used.SetUint64(0))
+		if run[0].Token != "" || used.Sign() == 0 { // grants do not apply to API tokens
 			continue
 		}
-		if all.SetBit(&all, id, 1); r.Client != "" {
-			set := s.setOf(record.Subject{Kind: record.SubjectClient, Issuer: u.User.Issuer, Name: r.Client})
-			set.SetBit(set, id, 1)
+		if all.Or(all, used); run[0].Client != "" {
+			set := s.setOf(record.Subject{Kind: record.SubjectClient, Issuer: u.User.Issuer, Name: run[0].Client})
+			set.Or(set, used)
 		}
 	}
 	if all.Sign() != 0 {
 		for _, subject := range subjectsOf(u) {
 			set := s.setOf(subject)
-			set.Or(set, &all)
+			set.Or(set, all)
 		}
 	}
 	return nil
+}
+
+// addRun records the last uses of a run, and sets a bit in used for each use in the window.
+func (s *uses) addRun(run record.UsageRows, used *big.Int) {
+	server := record.UsageTarget{Via: run[0].Via, Server: run[0].Server}
+	ids := s.ids[server]
+	if ids == nil {
+		ids = make(map[string]int)
+		s.ids[server] = ids
+	}
+	for i := range run {
+		r := &run[i]
+		id, known := ids[r.Item]
+		if !known {
+			id = len(s.targets)
+			ids[r.Item], s.targets, s.last = id, append(s.targets, r.UsageTarget), append(s.last, 0)
+		}
+		s.last[id] = max(s.last[id], r.Counts.LastUsed)
+		if r.Counts.LastUsed >= s.first {
+			used.SetBit(used, id, 1)
+		}
+	}
 }
 
 func subjectsOf(u *record.UserUsage) []record.Subject {
