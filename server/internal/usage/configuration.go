@@ -7,6 +7,8 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/rest"
+	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/catalog"
@@ -61,6 +63,15 @@ func actsOf(t record.UsageTarget, hints catalog.Hints) (acts []access.Act) {
 type offer struct {
 	withdrawn string   // the reason why it does not, or ""
 	entries   []string // at a virtual server: the names of a tool, or the patterns for other items
+	operation []byte   // the definition of a REST upstream's tool
+}
+
+// hints returns the annotations of the operation, or listed if the target is not an operation.
+func (o *offer) hints(listed catalog.Hints) catalog.Hints {
+	if o.operation == nil {
+		return listed
+	}
+	return catalog.HintsOf(o.operation)
 }
 
 func (c *configuration) offer(t record.UsageTarget) (offer, error) {
@@ -70,7 +81,8 @@ func (c *configuration) offer(t record.UsageTarget) (offer, error) {
 	} else if err != nil {
 		return offer{}, err
 	}
-	switch removed, err := c.lacksOperation(&u, t.Item); {
+	operation, removed, err := c.operation(&u, t.Item)
+	switch {
 	case err != nil:
 		return offer{}, err
 	case u.Disabled:
@@ -79,30 +91,41 @@ func (c *configuration) offer(t record.UsageTarget) (offer, error) {
 		return offer{withdrawn: "the operation is removed"}, nil
 	case !record.IsUsagePlaceholder(t.Item) && c.catalog.Hides(record.PatternTool, t.Server, t.Item, nil):
 		return offer{withdrawn: "the tool is hidden"}, nil
+	case operation != nil && c.catalog.Hides(record.PatternTool, t.Server, t.Item, operation):
+		return offer{withdrawn: "the changed operation is withheld"}, nil
 	case t.Via == "":
-		return offer{}, nil
+		return offer{operation: operation}, nil
 	}
 	v, err := c.view.Virtual(0, t.Via)
 	if fault.Of(err) == fault.NotFound {
 		return offer{withdrawn: "the virtual server is removed"}, nil
 	}
-	o := offer{entries: c.entries(&v, t)}
+	o := offer{entries: c.entries(&v, t), operation: operation}
 	if len(o.entries) == 0 {
 		o.withdrawn = "the virtual server omits it"
 	}
 	return o, err
 }
 
-// lacksOperation reports whether u is a REST upstream without the tool item. The catalog of a draft
+// operation returns the definition of the tool item if u is a REST upstream. The catalog of a draft
 // still lists the current operations.
-func (c *configuration) lacksOperation(u *record.Upstream, item string) (_ bool, err error) {
+func (c *configuration) operation(u *record.Upstream, item string) (definition []byte, removed bool, err error) {
 	if u.Transport != record.TransportREST || record.IsUsagePlaceholder(item) {
-		return false, nil
+		return nil, false, nil
 	}
 	if c.operations[u.Alias] == nil {
 		c.operations[u.Alias], err = c.view.Operations(0, u)
 	}
-	return !slices.ContainsFunc(c.operations[u.Alias], func(o record.Operation) bool { return o.Name == item }), err
+	for _, stored := range c.operations[u.Alias] {
+		var o rest.Operation
+		if stored.Name != item || strictjson.DecodeBytes(stored.Spec, &o) != nil {
+			continue
+		}
+		if tool, err := rest.Compile(o); err == nil { // nodes also omit an operation that they cannot use
+			return tool.Definition(), false, nil
+		}
+	}
+	return nil, true, err
 }
 
 func (c *configuration) entries(v *record.Virtual, t record.UsageTarget) (entries []string) {

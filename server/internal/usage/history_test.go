@@ -150,3 +150,43 @@ func TestImpactIsPartialAfterItsDeadline(t *testing.T) {
 		t.Errorf("impact %+v, error %v", impact, err)
 	}
 }
+
+func TestImpactCoversChangesWithinAnOperation(t *testing.T) {
+	for members, want := range map[string]string{
+		`"request":"GET /a","description":"new"`:                              "",
+		`"request":"POST /a"`:                                                 "lost: no role allows it",
+		`"request":"GET /a","read_only":false`:                                "lost: no role allows it",
+		`"request":"GET /b"`:                                                  "undetermined: the operation changes",
+		`"request":"GET /a","arguments":{"q":{"in":"query","required":true}}`: "undetermined: the operation changes",
+	} {
+		f := newFixture(t)
+		put := func(members string) {
+			u, err := f.history().View.Upstream(0, "crm")
+			f.must(err)
+			encoded := record.EncodeOperations([]record.Operation{{Name: "read", Spec: []byte(`{"name":"read",` + members + `}`)}})
+			f.apply(&fsm.PutUpstream{IfRevision: u.Revision, Operations: encoded, Upstream: record.Upstream{
+				Alias: u.Alias, URL: u.URL, Transport: record.TransportREST, Operations: record.OperationSetOf(encoded),
+			}})
+		}
+		put(`"request":"GET /a"`)
+		f.apply(&fsm.ChangeAccess{
+			Settings:  &record.AccessSettings{Mode: record.AccessEnforce},
+			PutRoles:  []record.Role{{Name: "reader", Permissions: []string{"tools.call"}, Resources: []string{"server/crm"}, When: "tool.read_only"}},
+			PutGrants: []record.Grant{{Subject: "user:corp#a", Role: "reader"}},
+		})
+		f.Count(f.call("a", "crm", "read"))
+		before := f.history()
+		put(members)
+		impact, err := before.Impact(t.Context(), day, f.history().View, nil)
+		f.must(err)
+		var got []string
+		for kind, items := range map[string][]adminapi.ImpactItem{"lost": impact.Lost, "undetermined": impact.Undetermined} {
+			for _, item := range items {
+				got = append(got, kind+": "+item.Reason)
+			}
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("%s: %q, want %q", members, got, want)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package usage
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/access"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 // Limits on the size of an adminapi.Impact.
@@ -32,6 +34,7 @@ type loss struct {
 type target struct {
 	name     string
 	acts     []access.Act // nil if the target cannot be used now, or the reader cannot see it
+	planned  []access.Act // acts, with the annotations after the plan
 	loss     loss
 	findings map[loss]*finding
 }
@@ -146,8 +149,8 @@ func (s *impactSearch) target(key record.UsageTarget) (*target, error) {
 		}
 		t.name, hints = tool.Public, tool.Hints
 	}
-	t.acts = actsOf(key, hints)
 	after, err := s.after.offer(key)
+	t.acts, t.planned = actsOf(key, before.hints(hints)), actsOf(key, after.hints(hints))
 	gone := slices.DeleteFunc(slices.Clone(before.entries), func(entry string) bool { return slices.Contains(after.entries, entry) })
 	switch {
 	case after.withdrawn != "":
@@ -156,8 +159,17 @@ func (s *impactSearch) target(key record.UsageTarget) (*target, error) {
 		t.loss = loss{"the virtual server renames it", len(gone) == len(before.entries)}
 	case len(gone) > 0:
 		t.loss = loss{reason: "the virtual server selects other items"}
+	case changesCalls(before.operation, after.operation):
+		t.loss = loss{reason: "the operation changes"}
 	}
 	return t, err
+}
+
+// changesCalls reports whether two definitions of an operation differ in more than their description.
+func changesCalls(before, after []byte) bool {
+	return slices.ContainsFunc([]string{"inputSchema", "annotations", "_meta"}, func(member string) bool {
+		return !bytes.Equal(mcp.Field(before, member), mcp.Field(after, member))
+	})
 }
 
 // compare returns the effect of the plan on one client's use of t.
@@ -178,7 +190,7 @@ func (t *target) compare(before, after *admission) loss {
 		case after.secret != before.secret:
 			result = loss{"the API token gets another secret", true}
 		default:
-			result = cmp.Or(compareRoles(act, was, after.rights.Predict(act)), result)
+			result = cmp.Or(compareRoles(act, was, after.rights.Predict(&t.planned[i])), result)
 		}
 	}
 	return result
