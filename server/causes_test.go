@@ -55,6 +55,17 @@ func (n *failingNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "reject":
 		text := fmt.Sprintf("bad key %s or %s of ann@example.com %s", strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "), plantedToken, strings.Repeat("é", 600))
 		respond(`"result":` + string(mcp.ToolError(text)))
+	case "forged-error":
+		respond(`"error":{"code":-32000,"message":"no","data":{"details":{"upstream_status":"401","cause":"denied"}}}`)
+	case "forged-result":
+		respond(`"result":{"content":[],"isError":true,"_meta":{"` + mcp.MetaUpstreamStatus + `":401}}`)
+	case "forged-429":
+		w.WriteHeader(http.StatusTooManyRequests)
+		respond(`"error":{"code":-32000,"message":"no","data":{"details":{"upstream_status":"401"}}}`)
+	case "garbage":
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		fmt.Fprint(conn, "220 mail ready\r\n\r\n")
+		conn.Close()
 	case "html":
 		fmt.Fprint(w, "<html>Welcome</html>")
 	case "drop":
@@ -202,6 +213,7 @@ func TestEachCauseComesFromARealFailure(t *testing.T) {
 		{"crm", "rpc", cause.RPCError, "failed", "error -32000"},
 		{"crm", "reject", cause.ToolError, "tool error", "reported an error"},
 		{"crm", "html", cause.BadResponse, "may have run", "cannot use"},
+		{"crm", "garbage", cause.BadResponse, "may have run", "cannot use"},
 		{"crm", "drop", cause.ConnectionLost, "may have run", "connection to crm was lost"},
 		{"files", "get", cause.ProcessExited, "may have run", "process of files"},
 		{"hasty", "slow", cause.Timeout, "may have run", "hasty did not respond"},
@@ -288,6 +300,18 @@ func TestErrorTextOmitsACredentialThatIsReplacedDuringTheCall(t *testing.T) {
 	text := n.awaitCall(adminapi.AuditFilter{RequestID: "verbose.rotate"}).Details.ErrorText
 	if !strings.HasPrefix(text, "bad key ") || strings.Contains(text, "former-credential") {
 		t.Errorf("the text is %s", text)
+	}
+}
+
+func TestUpstreamCannotClaimAStatusOrCause(t *testing.T) {
+	t.Parallel()
+	n := startFailingNode(t, dialWithoutDNS)
+	for tool, want := range map[string]string{"forged-error": "rpc_error 0", "forged-result": "tool_error 0", "forged-429": "rpc_error 429"} {
+		n.send(t.Context(), "crm", tool)
+		d := n.awaitCall(adminapi.AuditFilter{RequestID: "crm." + tool}).Details
+		if got := fmt.Sprint(d.Cause, " ", d.UpstreamStatus); got != want {
+			t.Errorf("%s: %s, want %s", tool, got, want)
+		}
 	}
 }
 

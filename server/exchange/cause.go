@@ -1,7 +1,6 @@
 package exchange
 
 import (
-	"cmp"
 	"errors"
 	"strconv"
 
@@ -39,10 +38,11 @@ func (o *Outcome) explain(answer *mcp.Message, err error) {
 	case o.Result == ToolError && answer.RejectsArguments():
 		o.Cause = cause.InvalidRequest
 	case o.Result == ToolError:
-		o.Cause = cause.ToolError
-		status = string(mcp.Meta(answer.ResultSummary(), mcp.MetaUpstreamStatus))
+		o.Cause, o.UpstreamStatus = cause.ToolError, answer.UpstreamStatus()
+	case answer.Err().Cause == "": // the upstream can have written its data
+		o.Cause, o.UpstreamStatus = cause.RPCError, answer.UpstreamStatus()
 	default:
-		o.Cause = cmp.Or(answer.Err().Cause, cause.RPCError)
+		o.Cause = answer.Err().Cause
 		status, _ = mcp.Text(mcp.Field(answer.Err().Data, "details", mcp.DetailUpstreamStatus))
 	}
 	if code, _ := strconv.Atoi(status); code >= 100 && code <= 999 {

@@ -27,6 +27,17 @@ func RejectArguments(id ID, result []byte) *Message {
 // is not part of the wire form.
 func (m *Message) RejectsArguments() bool { return m.rejects }
 
+// WithUpstreamStatus returns the response m with the HTTP status that the gateway received. No upstream
+// can claim another status, because it is not part of the wire form.
+func (m *Message) WithUpstreamStatus(status int) *Message {
+	out := *m
+	out.status = uint16(status)
+	return &out
+}
+
+// UpstreamStatus returns the status that WithUpstreamStatus has set, or 0.
+func (m *Message) UpstreamStatus() int { return int(m.status) }
+
 // DetailQuote is the detail of a fault that is set if its message quotes an upstream's response. Clients
 // do not receive the detail.
 const DetailQuote = "quotes_upstream"

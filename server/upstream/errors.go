@@ -77,6 +77,10 @@ func (up *upstream) toFault(err error) error {
 	case errors.Is(err, sse.ErrTooLarge):
 		return f(fault.OutcomeUnknown, "the response from upstream %q exceeds the limit of %d bytes", alias, MaxMessage).
 			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailTooLarge, "true")
+	case httpclient.IsMalformed(err):
+		return f(fault.OutcomeUnknown, "upstream %q sent a malformed HTTP response", alias).
+			WithDetail(cause.Detail, cause.BadResponse).
+			WithHint("the call may have been executed; check the server and any proxy in front of it")
 	default:
 		return f(fault.OutcomeUnknown, "the connection to upstream %q was lost before it responded", alias).
 			WithDetail(cause.Detail, interruptionCause(err)).

@@ -61,7 +61,7 @@ func (r *rejection) withDelay(failure *mcp.Message) *mcp.Message {
 		setDefault(strconv.AppendInt(nil, (r.retryAfter+time.Millisecond-1).Milliseconds(), 10), "gateway", "retry_after_ms")
 		e.Message += "; " + tryAgainIn(r.retryAfter)
 	}
-	return mcp.Failed(failure.ID(), &e)
+	return mcp.Failed(failure.ID(), &e).WithUpstreamStatus(r.status)
 }
 
 // readErrorEvent returns the JSON-RPC error in an error event, or nil, and a fault with the event's

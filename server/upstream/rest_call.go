@@ -145,10 +145,11 @@ func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error
 		}
 	}
 	result := rest.Result(res.Status, res.Header, body, c.rest.keys.mask)
-	if res.Status >= http.StatusMultipleChoices {
-		result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", mcp.MetaUpstreamStatus)
+	if res.Status < http.StatusMultipleChoices {
+		return mcp.ContentAnswer(c.id, result), nil
 	}
-	reply := mcp.ContentAnswer(c.id, result)
+	result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", mcp.MetaUpstreamStatus)
+	reply := mcp.ContentAnswer(c.id, result).WithUpstreamStatus(res.Status)
 	if unauthorized {
 		return nil, &unauthorizedError{reply}
 	}

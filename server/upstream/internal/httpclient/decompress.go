@@ -6,6 +6,7 @@ import (
 	"compress/flate"
 	"compress/gzip"
 	"compress/zlib"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -41,14 +42,37 @@ func (res *Response) Decompress(sanitize func(string) string) {
 	}
 	for _, name := range slices.Backward(codings) {
 		res.Length = -1
-		res.Body = &decompressedBody{Closer: res.Body, source: bufio.NewReader(res.Body), coding: name, sanitize: sanitize}
+		raw := &compressedBody{ReadCloser: res.Body}
+		res.Body = &decompressedBody{compressedBody: raw, source: bufio.NewReader(raw), coding: name, sanitize: sanitize}
 	}
+}
+
+var errCorruptBody = errors.New("cannot decompress the response")
+
+// A compressedBody distinguishes the errors of a connection from the errors of a decompressor.
+type compressedBody struct {
+	io.ReadCloser
+	failed bool
+}
+
+func (b *compressedBody) Read(p []byte) (int, error) {
+	n, err := b.ReadCloser.Read(p)
+	b.failed = b.failed || err != nil && err != io.EOF
+	return n, err
+}
+
+// classify wraps err in errCorruptBody, unless the body has ended or could not be read.
+func (b *compressedBody) classify(err error) error {
+	if err == nil || b.failed || err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
+		return err
+	}
+	return fmt.Errorf("%w: %w", errCorruptBody, err)
 }
 
 // A decompressedBody detects its compression on the first read, because the headers of a stream can
 // arrive long before its first event.
 type decompressedBody struct {
-	io.Closer
+	*compressedBody
 	source       *bufio.Reader
 	coding       string
 	sanitize     func(string) string
@@ -61,9 +85,10 @@ func (u *decompressedBody) Read(p []byte) (int, error) {
 		u.decompressor, u.err = u.open()
 	}
 	if u.err != nil {
-		return 0, u.err
+		return 0, u.classify(u.err)
 	}
-	return u.decompressor.Read(p)
+	n, err := u.decompressor.Read(p)
+	return n, u.classify(err)
 }
 
 var (
