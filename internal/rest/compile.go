@@ -139,11 +139,16 @@ func (t *Tool) addInput(name string, a Argument) error {
 // inputAt returns the input that sets a part of the request, or nil.
 func (t *Tool) inputAt(location, name string) *input {
 	for _, in := range t.inputs {
-		if in.In == location && (in.Name == name || location == InBody || location == InHeader && foldHeader(in.Name) == foldHeader(name)) {
+		if in.In == location && SameParameter(location, in.Name, name) {
 			return in
 		}
 	}
 	return nil
+}
+
+// SameParameter reports whether two names in one location set the same part of a request.
+func SameParameter(location, a, b string) bool {
+	return a == b || location == InBody || location == InHeader && foldHeader(a) == foldHeader(b)
 }
 
 // Check returns the reason why no operation can have the argument, whose Name must be set.

@@ -139,7 +139,9 @@ func (i *apiImport) convert(spec *adminapi.UpstreamSpec, before map[string]rest.
 	spec.Operations, spec.OperationsDigest = nil, ""
 	for at := range i.result.Tools {
 		operation := &i.result.Tools[at].Operation
-		i.retainEdits(operation, before[operation.Name])
+		if err := i.retainEdits(operation, before[operation.Name]); err != nil {
+			return err
+		}
 		spec.Operations = append(spec.Operations, encodeOperation(*operation))
 	}
 	return cmp.Or(rest.Validate(i.result.Operations(), o.Reserved), i.completeLogin())
@@ -186,18 +188,49 @@ func (i *apiImport) unsets(constant string) bool {
 }
 
 // retainEdits copies the settings that no description has from the previous version of an operation.
-func (i *apiImport) retainEdits(o *rest.Operation, old rest.Operation) {
+func (i *apiImport) retainEdits(o *rest.Operation, old rest.Operation) error {
 	if o.Request == old.Request || old.ReadOnly != nil && !*old.ReadOnly { // another request might write
 		o.ReadOnly = old.ReadOnly
 	}
 	for name, a := range o.Arguments {
-		was := old.Arguments[name]
-		a.Slashes = was.Slashes && a.In == rest.InPath && o.Method() == old.Method()
-		if was.Value != nil && a.Value == nil && !i.unsets(name) && !i.unsets(a.Name) {
-			a.Value, a.Schema, a.Required = was.Value, nil, false
-		}
+		a.Slashes = old.Arguments[name].Slashes && a.In == rest.InPath && o.Method() == old.Method()
 		o.Arguments[name] = a
 	}
+	for _, name := range slices.Sorted(maps.Keys(old.Arguments)) {
+		was := old.Arguments[name]
+		if was.Value == nil || i.unsets(name) || i.unsets(was.Name) {
+			continue
+		}
+		if value, ok := i.constants[cmp.Or(was.Name, name)]; ok {
+			was.Value = strictjson.AppendQuote(nil, value)
+		}
+		retainConstant(o, name, was)
+		if _, err := rest.Compile(*o); err != nil { // the constant can be what restricts clients to one tenant
+			return fault.New(fault.Invalid, "cannot retain a constant of operation %s: %v", o.Name, err).
+				WithHint("to remove the constant, add --unset set=%s", name)
+		}
+	}
+	return nil
+}
+
+// retainConstant gives a constant's value to the argument for the same parameter, or else adds the constant.
+func retainConstant(o *rest.Operation, name string, constant rest.Argument) {
+	parameter, key := cmp.Or(constant.Name, name), name
+	if a, taken := o.Arguments[name]; taken && cmp.Or(a.Name, name) != parameter {
+		key, constant.Name = name+"_"+constant.In, parameter
+	}
+	for other, a := range o.Arguments {
+		if a.In == constant.In && rest.SameParameter(a.In, cmp.Or(a.Name, other), parameter) {
+			key = other
+		}
+	}
+	a, described := o.Arguments[key]
+	if !described {
+		a = constant
+	} else if a.Value == nil {
+		a.Value, a.Schema, a.Required = constant.Value, nil, false
+	}
+	o.Arguments[key] = a
 }
 
 // confirm asks before credentials go to URLs that the user has not typed. --print sends nothing.
