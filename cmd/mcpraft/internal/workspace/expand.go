@@ -35,6 +35,11 @@ var (
 	secretName  = regexp.MustCompile(`(?i)your|key|token|secret|password|(\b|_)pat(\b|_)`)
 	settingName = regexp.MustCompile(`(?i)connection|host|user.?name|project|path|directory|value|url|(\b|_)(uri|dsn|dir|id)(\b|_)`)
 
+	// literal matches text that has the form of a placeholder and a well-known meaning: the system topics
+	// of MQTT, the tags and stop sequences of models and HTML, and the fields of log and prompt templates.
+	literal = regexp.MustCompile(`^(\$SYS|<(think|thinking|thought|reasoning|answer|tool_call|eos|bos|pad|unk|(start|end)_of_turn|br|hr)>|` +
+		`\{\{\s*(message|prompt)\s*\}\})$`)
+
 	variable = regexp.MustCompile(`^\$?\{\s*(?:env:\s*)?(/|[A-Za-z_]\w*)\s*(:-(.*))?\}$`)
 	prompt   = regexp.MustCompile(`^\$\{[A-Za-z_]\w*:[A-Za-z_][^{}]*?(:-(.*))?\}$`)
 	secret   = regexp.MustCompile(`^\$\{\{\s*secrets\.(\w+)\s*\}\}$`)
@@ -222,9 +227,9 @@ func (x *expander) unset(found, name string) string {
 	return x.report(Placeholder{Text: found, Problem: notSet, Variable: name})
 }
 
-// report records p and returns the text that stays in place.
+// report records p, unless it is literal text, and returns the text that stays in place.
 func (x *expander) report(p Placeholder) string {
-	if !slices.Contains(x.Unresolved, p) {
+	if !literal.MatchString(p.Text) && !slices.Contains(x.Unresolved, p) {
 		x.Unresolved = append(x.Unresolved, p)
 	}
 	return p.Text
