@@ -208,7 +208,7 @@ func goldenCommands() []Command {
 		&RecordIssuer{Name: "corp", ID: "https://id.example"},
 		&RevokeNode{Node: "n3", Cutoff: 5},
 		&AddUsage{
-			Since: 5, From: 6, Day: 20_000, Tokens: []string{"ci"}, Gaps: []record.UsageGap{{From: 1, To: 2, Reason: record.GapStopped, Node: "n1"}},
+			Since: 5, From: 6, Applied: 4, Day: 20_000, Tokens: []string{"ci"}, Gaps: []record.UsageGap{{From: 1, To: 2, Reason: record.GapStopped, Node: "n1"}},
 			Users: []record.UserUsage{{User: p, Groups: []string{"sales"}, ScopeResources: []string{"api://app"}, Rows: usageRows(2)}},
 		},
 		&MaintainUsage{Before: 19_997, Keys: [][]byte{{0x91}}, More: true, Tools: &record.ToolAges{Server: "crm", Listed: map[uint32]record.Day{7: 20_000}}},

@@ -18,6 +18,8 @@ type AddUsage struct {
 	Users  []record.UserUsage `cbor:"4,keyasint,omitempty"`
 	Tokens []string           `cbor:"5,keyasint,omitempty"` // the API tokens that were presented
 	Gaps   []record.UsageGap  `cbor:"6,keyasint,omitempty"`
+
+	Applied record.LogTime `cbor:"7,keyasint,omitempty"` // of the node's state, before it counted any call in Users
 }
 
 func (*AddUsage) kind() kind { return kindAddUsage }
@@ -60,6 +62,16 @@ func (c *AddUsage) apply(t *tx) Outcome {
 // erasureMargin allows for a node's clock that is ahead of log time.
 const erasureMargin = time.Minute
 
+// precedesErasure reports whether the node can have counted calls before it knew that a user was erased
+// or released. A partitioned node can do so long after the erasure.
+func (c *AddUsage) precedesErasure(t *tx, user record.Principal) bool {
+	at := t.userOrNew(user).Erased
+	if e := erasures.get(t, erasureKey(t.scope, erasureOf(user))); e != nil {
+		at = max(at, e.At)
+	}
+	return at != 0 && (c.Applied < at || c.From <= at.Add(erasureMargin))
+}
+
 func (c *AddUsage) addCalls(t *usageTx) {
 	month := c.Day.Month(0)
 	if at, found := slices.BinarySearch(t.Months, month); !found {
@@ -69,10 +81,10 @@ func (c *AddUsage) addCalls(t *usageTx) {
 	for i := range c.Users {
 		u := &c.Users[i]
 		all = append(all, u.Rows...)
-		switch erasure := erasures.get(t.tx, erasureKey(t.scope, erasureOf(u.User))); {
+		switch {
 		case !u.Attributed():
 			t.addToPlaceholder(month, u.User.Issuer, u.Rows)
-		case erasure != nil && c.From <= erasure.At.Add(erasureMargin):
+		case c.precedesErasure(t.tx, u.User):
 			t.addToPlaceholder(month, record.UsageErased, u.Rows)
 		default:
 			t.addToUser(month, u)

@@ -75,7 +75,7 @@ func TestErasureCoversUsageAndLateBatches(t *testing.T) {
 		}
 	}
 	later := addUsage(70, 1)
-	later.From = m.Meta().LogTime.Add(time.Hour)
+	later.From, later.Applied = m.Meta().LogTime.Add(time.Hour), m.Meta().LogTime
 	accepted(t, m, later)
 	checkUsage(t, m, map[string]uint64{record.UsageErased: 9, "corp": 1})
 }

@@ -204,6 +204,7 @@ func (t *tx) signOutBlocked(subject string) {
 
 // eraseUser removes what describes a person, and retains what restricts access.
 func (t *tx) eraseUser(p record.Principal, at record.LogTime) {
+	t.eraseUsage(erasureOf(p))
 	if u := t.user(p); u != nil {
 		if email := u.Identity.VerifiedEmail(); email != "" && !u.OwnsEmail() {
 			u.ErasedAddress = record.AddressOf(p.Issuer, email)

@@ -116,7 +116,6 @@ func (c *ReleaseAddress) apply(t *tx) Outcome {
 	}
 	if isSubject {
 		t.eraseUser(c.From, t.now)
-		t.eraseUsage(erasureOf(c.From))
 		u = t.userOrNew(c.From)
 		u.Accounts = nil
 		t.saveUser(u)

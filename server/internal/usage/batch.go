@@ -20,25 +20,25 @@ const maxClientBytes = 4 << 10
 
 // A batcher distributes counts over commands.
 type batcher struct {
-	from     record.LogTime
-	commands []*fsm.AddUsage
-	open     map[record.Day]*fsm.AddUsage
-	bytes    map[record.Day]int
+	from, applied record.LogTime
+	commands      []*fsm.AddUsage
+	open          map[record.Day]*fsm.AddUsage
+	bytes         map[record.Day]int
 }
 
 // withRoom returns a command for day with room for an item of the given size.
 func (b *batcher) withRoom(day record.Day, size int) *fsm.AddUsage {
 	c := b.open[day]
 	if c == nil || b.bytes[day]+size > maxBatchBytes || len(c.Users)+len(c.Tokens) == maxBatchItems {
-		c = &fsm.AddUsage{From: b.from, Day: day}
+		c = &fsm.AddUsage{From: b.from, Applied: b.applied, Day: day}
 		b.commands, b.open[day], b.bytes[day] = append(b.commands, c), c, 0
 	}
 	b.bytes[day] += size
 	return c
 }
 
-// commands returns the commands that add t to the state.
-func (t *tally) commands(view *fsm.View) []*fsm.AddUsage {
+// commands returns the commands that add t to the state. For applied, see fsm.AddUsage.
+func (t *tally) commands(view *fsm.View, applied record.LogTime) []*fsm.AddUsage {
 	for key, c := range t.callers {
 		c.shrink(view, key.day)
 	}
@@ -46,7 +46,7 @@ func (t *tally) commands(view *fsm.View) []*fsm.AddUsage {
 		c := t.callers[key.callerKey]
 		c.Rows = append(c.Rows, record.UsageRow{UsageClient: c.client, UsageTarget: key.UsageTarget, Counts: *counts})
 	}
-	b := batcher{from: record.LogTimeAt(t.from), open: make(map[record.Day]*fsm.AddUsage), bytes: make(map[record.Day]int)}
+	b := batcher{from: record.LogTimeAt(t.from), applied: applied, open: make(map[record.Day]*fsm.AddUsage), bytes: make(map[record.Day]int)}
 	for key, c := range t.callers {
 		for rest := c.Rows; len(rest) > 0; {
 			part := c.UserUsage

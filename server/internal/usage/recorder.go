@@ -45,9 +45,10 @@ type Recorder struct {
 	tokenDays map[string]record.Day // the latest day that was counted for each token
 
 	// Only Run uses these fields.
-	since  time.Time
-	unsent []*fsm.AddUsage // from one tally
-	gaps   []record.UsageGap
+	since   time.Time
+	applied record.LogTime  // of the replica, when the tally was empty
+	unsent  []*fsm.AddUsage // from one tally
+	gaps    []record.UsageGap
 }
 
 // New returns a Recorder. It starts no goroutines.
@@ -115,6 +116,10 @@ func (r *Recorder) Run(ctx context.Context) error {
 		case <-commits.Done():
 		}
 	})
+	if view, _, err := r.c.Replica.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any}); err == nil {
+		r.applied = view.Meta().LogTime
+		view.Close()
+	}
 	tick := time.NewTicker(fsm.UsageInterval)
 	defer tick.Stop()
 	for stopped := false; !stopped; {
@@ -185,11 +190,13 @@ func (r *Recorder) prepare(ctx context.Context, forReport bool) error {
 		clear(r.tokenDays)
 	}
 	r.mu.Unlock()
+	applied := r.applied
+	r.applied = view.Meta().LogTime
 	if !supported { // other nodes count nothing yet
 		r.since, r.gaps = time.Now(), nil
 		return nil
 	}
-	if r.unsent = t.commands(view); len(r.unsent) == 0 && (len(r.gaps) > 0 || forReport && history.Since == 0) {
+	if r.unsent = t.commands(view, applied); len(r.unsent) == 0 && (len(r.gaps) > 0 || forReport && history.Since == 0) {
 		r.unsent = []*fsm.AddUsage{{}}
 	}
 	return nil

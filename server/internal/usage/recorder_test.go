@@ -182,3 +182,20 @@ func TestOldMonthsAreRemoved(t *testing.T) {
 		}
 	}
 }
+
+func TestReleaseErasesUncommittedCounts(t *testing.T) {
+	f := newFixture(t)
+	user := record.Principal{Issuer: "corp", Subject: "a@example.org"}
+	countAfter := func(delay time.Duration) {
+		f.Count(f.call(user.Subject, "crm", "read"))
+		f.tally.from = f.now.Add(delay)
+	}
+	f.apply(&fsm.ObserveUsers{Observations: []fsm.Observation{{User: user}}})
+	countAfter(time.Hour) // as on a partitioned node, which applies the release late
+	f.apply(&fsm.ReleaseAddress{Email: user.Subject, From: user})
+	f.expect("user", "(erased) 1 0")
+	countAfter(0) // a call that was in flight
+	f.expect("user", "(erased) 2 0")
+	countAfter(time.Hour) // the next owner of the address
+	f.expect("user", "(erased) 2 0, user:corp#a@example.org 1 1")
+}
