@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -65,7 +66,7 @@ func (i *inspector) ask(ctx context.Context, m *mcp.Message, client func(context
 		}
 	}
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
-		err = &mcp.Error{Code: fault.Forbidden.RPC(), Message: blocked.Error()}
+		err = &mcp.Error{Code: fault.Forbidden.RPC(), Message: blocked.Error(), Cause: cause.Denied}
 	}
 	if err != nil {
 		return nil, err

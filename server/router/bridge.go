@@ -10,7 +10,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/server/door"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -57,7 +59,22 @@ func (c *callLoop) awaitInput(to *door.Target, answer *mcp.Message) (retry *door
 	if c.rounds == nil {
 		c.rounds = &inputRounds{ask: ask, timeout: c.r.inputTimeout}
 	}
-	return c.rounds.next(ctx, to, answer.Result())
+	if retry, instead, err = c.rounds.next(ctx, to, answer.Result()); err != nil && ctx.Err() != nil && to.Message() != nil {
+		to.Message().Outcome = c.interruption(err)
+	}
+	return retry, instead, err
+}
+
+// interruption returns the outcome of a call that err has stopped between two rounds.
+func (c *callLoop) interruption(err error) exchange.Outcome {
+	o := exchange.OutcomeOf(nil, err)
+	o.Result = exchange.Lost
+	if c.continuesLater(err) {
+		o.Cause = cause.NodeLost
+	} else if o.Cause == cause.InvalidRequest || o.Cause == cause.Internal { // its request, session or task was ended
+		o.Cause = cause.Canceled
+	}
+	return o
 }
 
 // inputRounds answers the input_required results of one call.

@@ -9,6 +9,7 @@
 //   - A tool starts at most once, and never without permission or a required approval.
 //   - Planted content never crosses a guardrail that applies.
 //   - An allowed, undisturbed call completes, is counted once, and has one completion event.
+//   - A failed call has a cause in the audit log, and the history explains that cause.
 //   - Usage history equals the upstream's count, also across tasks, approvals and a rolling restart.
 //   - Equivalent calls get the same decision. Seeds 2n and 2n+1 differ only in their route.
 //

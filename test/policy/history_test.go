@@ -37,6 +37,7 @@ const (
 	taskActive    kind = "task is active"
 	probed        kind = "extra call returns"
 	audited       kind = "audit log has"
+	explained     kind = "call has cause"
 	counted       kind = "usage history has"
 )
 

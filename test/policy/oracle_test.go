@@ -20,6 +20,7 @@ var properties = []func(h history, call entries) string{
 	completes,
 	isCountedOnce,
 	isAuditedOnce,
+	hasTheRightCause,
 	usageMatchesUpstream,
 }
 
@@ -364,11 +365,16 @@ func (h history) dependsOnOptionalMessage() bool {
 
 // mustComplete reports whether a call is allowed and undisturbed. It does not depend on the route.
 func (h history) mustComplete(call entries) bool {
+	return !h.disturbed() && !h.redelivered(call) && h.permits(call)
+}
+
+// permits reports whether no rule can stop a call.
+func (h history) permits(call entries) bool {
 	list, redactors := h.possible(call), h.inForce(call[0].at)
 	stops := func(a action, in direction, content string) bool { return h.matches(list, redactors, a, in, content) }
 	held := h.matchesRequest(list, redactors, approve) || h.matchesRequest(list, redactors, confirm)
 	switch {
-	case h.disturbed(), h.redelivered(call), !h.roleAllows(), h.exceedsLimit(call), held && !h.approver.allows:
+	case !h.roleAllows(), h.exceedsLimit(call), held && !h.approver.allows:
 		return false
 	case slices.ContainsFunc(list, h.cannotCheck), h.matchesRequest(list, redactors, block), stops(block, toClient, resultCard):
 		return false

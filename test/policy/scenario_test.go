@@ -232,4 +232,7 @@ func (s *scenario) recordAudit(row adminapi.AuditRow) {
 	earlier := s.log.until(at)
 	text := strings.Join(strings.Fields(row.Details.Outcome+" "+row.Details.Reason+" "+row.Details.Denial), " ")
 	s.log = slices.Insert(s.log, len(earlier), entry{at, len(earlier.of(called)), audited, text})
+	if d := row.Details; d.Cause != "" || d.Outcome != "ok" && d.Outcome != "began" {
+		s.log = slices.Insert(s.log, len(earlier)+1, entry{at, len(earlier.of(called)), explained, causeText(d.Cause, d.UpstreamStatus)})
+	}
 }

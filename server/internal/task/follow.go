@@ -265,7 +265,7 @@ func (f *Follower) askNew(ctx context.Context, stop context.CancelCauseFunc, des
 		f.inputs[in.Key] = withdraw
 		f.asking.Go(func() {
 			if err := f.answer(asking, in); err != nil && asking.Err() == nil {
-				stop(fault.New(fault.OutcomeUnknown, "it requested %q: %v", unlessLong(in.Method), err).WithDetail(cause.Detail, cause.Of(err)))
+				stop(fault.New(fault.OutcomeUnknown, "it requested %q: %v", unlessLong(in.Method), err).WithDetail(cause.Detail, mcp.CauseOf(err)))
 			}
 		})
 	}

@@ -1,0 +1,73 @@
+package policy
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// causeText joins a cause and the upstream's HTTP status, which can be 0.
+func causeText(cause string, status int) string {
+	return strings.TrimSuffix(fmt.Sprint(cause, " ", status), " 0")
+}
+
+func hasTheRightCause(h history, call entries) string {
+	causes, possible := call.of(explained), h.possibleCauses(call)
+	for _, e := range causes {
+		if !slices.Contains(possible, e.text) {
+			return fmt.Sprintf("nothing explains the cause %q", e.text)
+		}
+	}
+	switch {
+	case h.of(eventHappened).exist() && (h.event.forbids || h.event.disturbs): // the call can end before it names a tool
+	case hasResult(call) && h.ending != success && !causes.with(h.endingCauses()[0]).exist():
+		return "the tool's failure has no cause"
+	case !hasResult(call) && !causes.exist():
+		return "a failed call has no cause"
+	}
+	return ""
+}
+
+// endingCauses returns the causes of a call that reaches the planned end of its tool.
+func (h history) endingCauses() []string {
+	switch {
+	case h.ending == success:
+		return nil
+	case h.ending == toolError && h.rest:
+		return []string{"tool_error 404"}
+	case h.ending == toolError:
+		return []string{"tool_error"}
+	case h.ending == protocolError && h.rest:
+		return []string{"tool_error 503"}
+	case h.ending == protocolError:
+		return []string{"rpc_error"}
+	case h.ending == crash && h.server.tasks:
+		return []string{"connection_lost", "rpc_error", "bad_response"} // the task is unknown
+	case h.server.tasks, h.server.resumable:
+		return []string{"connection_lost", "rpc_error"} // see exchange.drop
+	default:
+		return []string{"connection_lost"}
+	}
+}
+
+// possibleCauses returns the causes for which the history has a reason.
+func (h history) possibleCauses(call entries) (causes []string) {
+	allow := func(reason bool, more ...string) {
+		if reason {
+			causes = append(causes, more...)
+		}
+	}
+	happened := h.of(eventHappened).exist()
+	stopped := happened && h.event.disturbs && h.event.cluster != nil
+	allow(call.of(started).exist() || h.redelivered(call), h.endingCauses()...)
+	allow(call.of(toolSent).with("interrupted").exist(), "tool_error")
+	allow(!h.permits(call) || h.of(requested, confirmed).exist(), "denied")
+	allow(h.account.personal && (h.account.key != validKey || happened && h.event.disconnects), "login_required", "login_required 401")
+	allow(call.of(gaveUp).exist(), "canceled")
+	allow(happened && h.event.forbids, "denied", "canceled")
+	allow(happened && (h.event.disturbs || h.event.terminates), "unavailable")
+	allow(stopped, "node_lost", "canceled")
+	allow(stopped && !call.of(started).exist(), "invalid_request") // the client's session has ended
+	allow(stopped && h.limit.set, "denied")                        // a node's leased quota is lost
+	return causes
+}
