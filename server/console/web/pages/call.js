@@ -2,13 +2,15 @@
 import { html, useEffect, useRef } from '../lib/html.js';
 import { can } from '../lib/api.js';
 import { callsHref } from '../lib/calls.js';
-import { clientName, clock, command, latency, plain, sentence, userName } from '../lib/format.js';
+import { clientName, command, latency, plain, sentence, userName } from '../lib/format.js';
 import { decisionText } from '../lib/guardrails.js';
 import { href } from '../lib/route.js';
 import { denialText } from '../lib/traffic.js';
 import { Badge, Banner, Code, Facts, Icon } from '../ui/basics.js';
 
 /** @typedef {import('../ui/basics.js').Tone} Tone */
+
+const dateAndTime = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeStyle: 'long', hourCycle: 'h23' });
 /** @typedef {{name: any, tone: Tone, text: any}} Step */
 
 /** @type {Record<string, Tone>} */
@@ -64,7 +66,7 @@ function factsOf(event) {
 	return [
 		['User', link(hasPage ? href('users', user.slice('user:'.length)) : callsHref({ user }), userName(user))],
 		['Client', [clientOf(event), plain(event.ip_address)].filter(Boolean).join(' · ')],
-		['Time', clock(event.timestamp)],
+		['Time', dateAndTime.format(new Date(event.timestamp))],
 		['Endpoint', html`${d.endpoint && html`<code>${plain(d.endpoint)}</code> on `}${event.call.node}`],
 		[names ? 'Argument names' : 'Arguments', d.arguments && html`<code>${plain(names || d.arguments)}</code>`],
 		['Task', d.task && link(href('tasks', d.task), d.task)],

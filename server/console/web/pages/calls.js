@@ -28,7 +28,7 @@ export default function Calls() {
 	const selected = listed ?? (other.data?.call && other.data);
 	const actions = [
 		{ label: following ? 'Stop following' : 'Follow', icon: following ? 'off' : 'play', run: () => setFollowing(!following) },
-		{ label: exporting.busy ? 'Exporting…' : 'Export CSV', icon: 'file', run: () => exporting.busy || exporting.submit(() => exportCalls(query)) },
+		{ label: exporting.busy ? 'Exporting…' : 'Export CSV', icon: 'download', run: () => exporting.busy || exporting.submit(() => exportCalls(query)) },
 	].map((action) => html`<${Button} action=${{ ...action, readOnly: true }} />`);
 	return html`<${Page} title="Calls" description="Recent calls on all nodes, and why they failed." actions=${actions}>
 		<${Filters} filters=${filters} since=${query.since} />
@@ -40,6 +40,13 @@ export default function Calls() {
 	<//>`;
 }
 
+/** summaryOf emphasizes the name of a rule, which could be read as part of the sentence. @param {{summary?: string}} call */
+function summaryOf(call) {
+	const text = plain(call.summary);
+	const [, kind, name, rest] = /^(Rate limit|Guardrail) (\S+)(.*)/.exec(text) ?? [];
+	return name ? html`${kind} <b>${name}</b>${rest}` : text;
+}
+
 /** @param {CallFilters} filters @returns {import('../ui/table.js').Column[]} */
 const columnsOf = (filters) => [
 	{ title: `Time (${timeZone})`, style: 'muted wide', cell: (e) => clock(e.timestamp) },
@@ -48,7 +55,7 @@ const columnsOf = (filters) => [
 		<small class="cut">${clientOf(e)}</small>` },
 	{ title: 'Tool and cause', style: 'text', cell: (e) => html`
 		<a class="block" href=${callsHref({ ...filters, id: e.id })} aria-current=${e.id === filters.id ? 'true' : undefined}>
-			<code>${plain(e.call.name) || '–'}</code><small>${plain(e.call.summary)}</small></a>
+			<code>${plain(e.call.name) || '–'}</code><small>${summaryOf(e.call)}</small></a>
 		<small class="narrow">${clock(e.timestamp)} · ${userName(e.user)}</small>` },
 	{ title: 'Status', cell: (e) => html`<${CallStatus} of=${e.call} />` },
 ];

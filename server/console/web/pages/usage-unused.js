@@ -39,7 +39,7 @@ function detailOf(report, { kind, used, unused, unknown }) {
 export function UnusedSummary() {
 	return html`<${Card} title="Unused in the last ${defaultDays} days">
 		<${Loaded} of=${useUnused(defaultDays)} what="unused objects" inCard>${(/** @type {API.UnusedReport} */ report) => html`
-			<ul class="list">${report.kinds.map((k) => html`<li><a class="row" href="${href('usage', 'unused')}?show=${k.kind}">
+			<ul class="list">${report.kinds.filter((k) => k.total).map((k) => html`<li><a class="row" href="${href('usage', 'unused')}?show=${k.kind}">
 				<span class="avatar" aria-hidden="true"><${Icon} name=${kinds[k.kind].icon} /></span>
 				<span class="grow"><b>${number(k.unused)} of ${plural(k.total, kinds[k.kind].noun)}</b><small class="cut">${detailOf(report, k)}</small></span>
 				<${Icon} name="right" style="muted" />

@@ -42,7 +42,7 @@ function Month() {
 	const grouped = useData(by !== 'server' && '/v1/usage', { month, by, limit: maxRows });
 	const options = choices.map((value) => ({ value, label: dateFormat({ month: 'long', year: 'numeric' }).format(Date.parse(value)) }));
 	const actions = html`<${Select} aria-label="Month" options=${options} value=${month} onChange=${(/** @type {string} */ value) => setQuery({ month: value })} />
-		<button type="button" class="btn" onClick=${() => exportCSV(month, by)}><${Icon} name="file" />Export CSV</button>`;
+		<button type="button" class="btn" onClick=${() => exportCSV(month, by)}><${Icon} name="download" />Export CSV</button>`;
 	const picker = html`<${Segments} label="Group by" options=${fields.map((value) => ({ value, label: sentence(value) }))} value=${by}
 		onChange=${(/** @type {string} */ value) => setQuery({ by: value })} />`;
 	return html`<${Page} title="Usage" description=${report.data ? describe(report.data.coverage) : 'Calls by server, tool and user.'} actions=${actions}>
