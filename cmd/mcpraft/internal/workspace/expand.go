@@ -29,7 +29,7 @@ var (
 	// reference matches the syntax of every client, so that a reference is reported even in the file
 	// of a client that does not expand it.
 	reference = regexp.MustCompile(`\$\{\{[^{}]*\}\}|(?:\$\{|\{(?:env|file):)(?:[^{}]|\{[^{}]*\})+\}|\$(?:env:)?[A-Za-z_]\w*|` +
-		`%[A-Z_][A-Z0-9_]{2,}%|\bYOUR_[A-Z0-9_]+|<\w[\w /-]*\w>|\{\{\s*\w[\w.-]*\s*\}\}`)
+		`%[A-Z_][A-Z0-9_]{2,}%|\bYOUR_[A-Z0-9_]+|<\w[\w /-]*\w ?>|\{\{\s*\w[\w.-]*\s*\}\}`)
 
 	// These match the names of values that users supply, as opposed to tags and template fields.
 	secretName  = regexp.MustCompile(`(?i)your|key|token|secret|password|(\b|_)pat(\b|_)`)
@@ -38,7 +38,7 @@ var (
 	// literal matches text that has the form of a placeholder and a well-known meaning: the system topics
 	// of MQTT, the tags and stop sequences of models and HTML, and the fields of log and prompt templates.
 	literal = regexp.MustCompile(`^(\$SYS|<(think|thinking|thought|reasoning|answer|tool_call|eos|bos|pad|unk|(start|end)_of_turn|br|hr)>|` +
-		`\{\{\s*(message|prompt)\s*\}\})$`)
+		`\{\{\s*(message|prompt|query)\s*\}\})$`)
 
 	variable = regexp.MustCompile(`^\$?\{\s*(?:env:\s*)?(/|[A-Za-z_]\w*)\s*(:-(.*))?\}$`)
 	prompt   = regexp.MustCompile(`^\$\{[A-Za-z_]\w*:[A-Za-z_][^{}]*?(:-(.*))?\}$`)

@@ -67,6 +67,8 @@ func TestPlaceholdersAreToldFromLiteralText(t *testing.T) {
 		"$SYS/broker/$TOPIC":      "header env arg",
 		"$SYSROOT/lib":            "header env arg",
 		"${SYS}/lib":              "header env arg",
+		"<YOUR_API_KEY >":         "header env arg",
+		"https://a/?q={{query}}":  "",
 		"<think>":                 "",
 		"{{message}}":             "",
 		"<email>":                 "header env",
