@@ -392,6 +392,11 @@ outage: build ## measure the outage after kill -9 and SIGSTOP of the leader, aga
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench outage -kills $(or $(KILLS),20)
 
+.PHONY: soak
+soak: build ## run a mixed load on three nodes for TIME=30m; fails unless memory, goroutines and file descriptors level off; ARGS='-profile DIR'
+	cd test/bench && $(GO) test . && $(GO) build -o ../../bin/bench .
+	bin/bench soak -duration $(or $(TIME),30m) $(ARGS)
+
 .PHONY: bench-search
 bench-search: ## benchmark tool search; DATA=directory with tools.jsonl and queries; prints JSON lines
 	cd test/bench && $(GO) build -o ../../bin/bench .

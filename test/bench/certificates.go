@@ -64,6 +64,16 @@ func newCertificates() (certificates, error) {
 	return c, nil
 }
 
+// environment returns the variables with which a node serves MCP over TLS and trusts the CA.
+func (c certificates) environment() map[string]string {
+	return map[string]string{
+		"MCPRAFT_LISTEN__MCP__TLS":              "mcp",
+		"MCPRAFT_TLS__PROFILES__MCP__CERT_FILE": c.cert(),
+		"MCPRAFT_TLS__PROFILES__MCP__KEY_FILE":  c.key(),
+		"SSL_CERT_FILE":                         c.ca(), // released binaries have no --server-ca
+	}
+}
+
 func (c certificates) serverConfig() (*tls.Config, error) {
 	pair, err := tls.LoadX509KeyPair(c.cert(), c.key())
 	return &tls.Config{Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS13}, err

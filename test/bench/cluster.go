@@ -25,6 +25,7 @@ type cluster struct {
 	dir    string
 	addrs  []string // where clients connect
 	admins []string // startFront: where administrators do
+	tcp    []string // startFront: the TCP listeners, if any
 	token  string
 	procs  []*exec.Cmd
 	nodes  []int // process ids, when the nodes are not procs

@@ -493,6 +493,8 @@ func (c *cluster) logs() string {
 	return logs.String()
 }
 
+func nodeName(i int) string { return fmt.Sprint("n", i+1) }
+
 func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n int) (*way, error) {
 	command := func(args ...string) error {
 		out, err := exec.CommandContext(ctx, o.binary, args...).CombinedOutput()
@@ -522,21 +524,25 @@ func (c *cluster) startNodes(ctx context.Context, o options, upstream string, n 
 		if err != nil {
 			return nil, err
 		}
-		peer, _, err := twoPorts()
+		peer, tcp, err := twoPorts()
 		if err != nil {
 			return nil, err
 		}
-		node := fmt.Sprintf("n%d", i+1)
+		node := nodeName(i)
 		if err := command("cluster", "cert", "issue", node, "--dir", c.dir, "--host", "127.0.0.1"); err != nil {
 			return nil, err
 		}
 		c.addrs, admins, peersOf = append(c.addrs, mcp), append(admins, adminAddr), append(peersOf, peer)
 		configs[i] = fmt.Sprintf(benchConfig, node, file(node), mcp, adminAddr, peer, file(node+".crt"), file(node+".key"), file("ca.crt"), n, file("token"), file("cluster.key"), benchIssuer, benchAudience, file("jwt.key"), self)
+		if o.tcp {
+			c.tcp = append(c.tcp, tcp)
+			configs[i] = strings.Replace(configs[i], "listen:\n", fmt.Sprintf("listen:\n  tcp: {addr: %q}\n", tcp), 1)
+		}
 	}
 	for i, config := range configs {
 		config = strings.ReplaceAll(config, "JOIN", strings.Join(peersOf, ", ")) + o.config
 		if o.signInAt != "" {
-			config = strings.Replace(config, "  issuers: {", fmt.Sprintf(signInConfig, c.addrs[0], o.signInAt, file("jwt.key")), 1)
+			config = strings.Replace(config, "  issuers: {", fmt.Sprintf(signInConfig, o.origin(c.addrs[0]), o.signInAt, file("jwt.key")), 1)
 		}
 		name := file(fmt.Sprintf("n%d.yaml", i+1))
 		if err := os.WriteFile(name, []byte(config), 0o600); err != nil {

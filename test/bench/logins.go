@@ -31,6 +31,15 @@ type loginBench struct {
 	client   *http.Client
 }
 
+// startProvider starts an OAuth provider whose tokens last for an hour.
+func startProvider() (*oauthtest.Provider, *httptest.Server) {
+	web := httptest.NewUnstartedServer(nil)
+	provider := oauthtest.NewProvider("http://"+web.Listener.Addr().String(), time.Hour)
+	web.Config.Handler = provider
+	web.Start()
+	return provider, web
+}
+
 // withLogins runs f with a cluster of n nodes.
 func withLogins(ctx context.Context, o options, n int, f func(*loginBench) error) error {
 	upstream, stop, err := startNative(ctx)
@@ -38,12 +47,10 @@ func withLogins(ctx context.Context, o options, n int, f func(*loginBench) error
 		return err
 	}
 	defer stop()
-	web := httptest.NewUnstartedServer(nil)
-	b := &loginBench{o: o, provider: oauthtest.NewProvider("http://"+web.Listener.Addr().String(), time.Hour)}
-	b.client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}, Timeout: time.Minute}
-	web.Config.Handler = b.provider
-	web.Start()
+	provider, web := startProvider()
 	defer web.Close()
+	b := &loginBench{o: o, provider: provider}
+	b.client = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}, Timeout: time.Minute}
 	if b.way, err = startFront(ctx, o, upstream, n); err != nil {
 		return err
 	}

@@ -29,6 +29,8 @@ type options struct {
 	vmcp     string // path of ToolHive's vmcp
 	signInAt string // URL of an identity provider for auth.sign_in, or ""
 	config   string // more top-level keys for the nodes of startFront
+	https    bool   // the MCP listeners of those nodes use TLS
+	tcp      bool   // those nodes also have TCP listeners
 	detached int    // detached-memory: calls
 	before   string // numbers, traces: another binary
 	pipes    int    // connections of the benchmarks of pipes
@@ -36,7 +38,15 @@ type options struct {
 	cases    string // production: names, separated by commas
 	peers    string // production: names, separated by commas
 	python   string // production: an interpreter that has the mcp package
-	profile  string // production, config-apply: directory for profiles of the nodes
+	profile  string // production, config-apply, soak: directory for profiles of the nodes
+}
+
+// origin returns the URL of the MCP listener at addr.
+func (o options) origin(addr string) string {
+	if o.https {
+		return "https://" + addr
+	}
+	return "http://" + addr
 }
 
 // A benchmark is one thing that `bench NAME` measures.
@@ -57,8 +67,8 @@ var core = []benchmark{
 	{"sessions", benchSessions},
 }
 
-// alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
-var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"config-apply", benchConfigApply}}
+// alone are those of no group: `make outage`, `make bench-search`, `make bench-apply`, `make soak`, `bin/bench firewall` as root, `bin/bench numbers -before BINARY`, `bin/bench console`.
+var alone = []benchmark{{"outage", benchOutage}, {"search", benchSearch}, {"rest-call", benchRESTCall}, {"firewall", benchFirewall}, {"numbers", benchNumbers}, {"console", benchConsole}, {"sandbox", benchSandbox}, {"config-apply", benchConfigApply}, {"soak", benchSoak}}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -114,7 +124,7 @@ func run(ctx context.Context, args []string) error {
 	flags.StringVar(&o.cases, "cases", productionCaseNames(), "production: the cases to measure")
 	flags.StringVar(&o.peers, "peers", "nginx,haproxy", "production: the proxies to compare with; empty: none")
 	flags.StringVar(&o.python, "python", "", "production: a Python interpreter that has the mcp package; empty: python-sdk is skipped")
-	flags.StringVar(&o.profile, "profile", "", "production, config-apply: save profiles of the nodes in this directory")
+	flags.StringVar(&o.profile, "profile", "", "production, config-apply, soak: save profiles of the nodes in this directory")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

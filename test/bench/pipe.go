@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"time"
@@ -179,28 +176,4 @@ func (n *pipeNode) counted(ctx context.Context, l pipeLoad) (sample, error) {
 // count is how many messages of a method the node has dealt with well.
 func (n *pipeNode) count(method string) (int, error) {
 	return n.metric(`mcpraft_mcp_messages_total{method="` + method + `",result="ok"}`)
-}
-
-// metric is the value of a series of the first node.
-func (c *cluster) metric(series string) (int, error) {
-	r, err := http.NewRequest(http.MethodGet, "http://"+c.admins[0]+"/metrics", nil)
-	if err != nil {
-		return 0, err
-	}
-	r.Header.Set("Authorization", "Bearer "+benchAdmin)
-	answer, err := http.DefaultClient.Do(r)
-	if err != nil {
-		return 0, err
-	}
-	defer answer.Body.Close()
-	text, err := io.ReadAll(answer.Body)
-	if err != nil {
-		return 0, err
-	}
-	found := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(series) + ` (\S+)$`).FindSubmatch(text)
-	if found == nil {
-		return 0, fmt.Errorf("the node has no metric %s", series)
-	}
-	value, err := strconv.ParseFloat(string(found[1]), 64)
-	return int(value), err
 }

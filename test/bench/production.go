@@ -13,7 +13,7 @@ import (
 )
 
 // productionCase describes one workload of `bench production`. In every case the node serves /mcp with
-// JWTs, sessions, enforced roles and the audit log, and its limits have their default values.
+// tokens, sessions, enforced roles and the audit log, and its limits have their default values.
 type productionCase struct {
 	name     string
 	response string // responseJSON, responseTS, responsePy or responseSDK
@@ -22,6 +22,7 @@ type productionCase struct {
 	plain    bool   // no TLS on either side
 	http2    bool   // between the client and the proxy
 	memory   bool   // report the growth of resident memory
+	company  bool   // mcpraft is the cluster of withCompany instead of one node with JWTs
 
 	// The upstream takes a uniformly distributed time in this range for each call.
 	minDelay, maxDelay time.Duration
@@ -49,6 +50,7 @@ var productionCases = []productionCase{
 		name: "in-flight", response: responseTS, size: 4 << 10, callers: 5000, memory: true,
 		minDelay: time.Second, maxDelay: 1900 * time.Millisecond,
 	},
+	{name: "company", response: responsePy, size: 4 << 10, callers: 32, company: true},
 	{name: "python-sdk", response: responseSDK, size: 4 << 10, callers: 32},
 }
 
@@ -83,7 +85,7 @@ func productionCaseNamed(name string) (productionCase, error) {
 	return productionCase{}, fmt.Errorf("invalid case %q: must be one of %s", name, productionCaseNames())
 }
 
-// benchProduction compares tool calls through one node with calls through nginx and HAProxy, in the
+// benchProduction compares tool calls through mcpraft with calls through nginx and HAProxy, in the
 // configurations that deployments use. It prints one line for each case and proxy.
 func benchProduction(ctx context.Context, o options) error {
 	var cases []productionCase
@@ -143,7 +145,7 @@ func (r productionRun) compare(ctx context.Context, proxies []proxy) error {
 		}
 	}
 	for _, p := range proxies {
-		r.line(p.name, samples[p.name], samples["nginx"]).print()
+		r.line(p, samples[p.name], samples["nginx"]).print()
 	}
 	return nil
 }
@@ -156,18 +158,25 @@ func (r productionRun) measure(ctx context.Context, p proxy, round int) (sample,
 		return sample{}, err
 	}
 	defer stop()
+	r.o.binary = p.binary
+	l := productionLoad{Case: r.name, Upstream: r.url(upstream), Certs: r.certs, Duration: r.o.duration}
+	if r.o.profile != "" {
+		l.Profile = filepath.Join(r.o.profile, fmt.Sprintf("%s-%s-%d", r.name, p.name, round))
+	}
+	if r.company && p.binary != "" {
+		return r.measureCompany(ctx, l)
+	}
 	w, err := p.start(r, ctx, upstream)
 	if err != nil {
 		return sample{}, err
 	}
 	defer w.close()
-	l := productionLoad{
-		Case: r.name, Addr: w.addrs[0], Tool: w.tool, Upstream: r.url(upstream), Certs: r.certs,
-		Duration: r.o.duration, PIDs: w.pids(),
-	}
-	if r.o.profile != "" && len(w.admins) > 0 {
-		l.Admin, l.Profile = w.admins[0], filepath.Join(r.o.profile, fmt.Sprintf("%s-%s-%d", r.name, p.name, round))
-	}
+	return r.load(ctx, w, l)
+}
+
+// load runs l against a running proxy.
+func (r productionRun) load(ctx context.Context, w *way, l productionLoad) (sample, error) {
+	l.Addrs, l.Admins, l.Tool, l.PIDs = w.addrs, w.admins, w.tool, w.pids()
 	idle, idleErr := w.residentKiB("VmRSS")
 	s, err := l.measure(ctx)
 	peak, peakErr := w.residentKiB("VmHWM") // fails if the proxy has exited
@@ -210,7 +219,7 @@ type ProductionFigures struct {
 }
 
 // line summarizes the rounds of one proxy. nginx is empty if nginx was not measured.
-func (r productionRun) line(name string, samples, nginx []sample) line {
+func (r productionRun) line(p proxy, samples, nginx []sample) line {
 	figures := &ProductionFigures{
 		Connections: math.Round(median(samples, connectionsPerCall)*1e4) / 1e4,
 		Peak:        median(samples, func(s sample) float64 { return float64(s.Upstream.Peak) }),
@@ -220,12 +229,19 @@ func (r productionRun) line(name string, samples, nginx []sample) line {
 		figures.Errors += s.Failed
 		figures.Rejected += s.Rejected
 	}
+	features, count := "JWT, sessions, roles and audit", 1
+	if r.company {
+		features = companyFeatures
+		if p.binary != "" {
+			count = nodes
+		}
+	}
 	l := line{
-		Bench: fmt.Sprintf("production/%s/%s", r.name, name), Ours: median(samples, rates), Unit: "calls/s",
+		Bench: fmt.Sprintf("production/%s/%s", r.name, p.name), Ours: median(samples, rates), Unit: "calls/s",
 		P50: median(samples, p50s), P99: median(samples, p99s), CPU: median(samples, nodesCPU), LoadCPU: median(samples, loadCPU),
-		ProductionFigures: figures, Conns: r.callers, Nodes: 1,
-		Conditions: fmt.Sprintf("%s against nginx with two workers; %s; /mcp, JWT, sessions, roles and audit on mcpraft; interleaved medians of %d rounds of %v; %s",
-			name, r.productionCase, r.o.rounds, r.o.duration, machine()),
+		ProductionFigures: figures, Conns: r.callers, Nodes: count,
+		Conditions: fmt.Sprintf("%s against nginx with two workers; %s; /mcp, %s on mcpraft; interleaved medians of %d rounds of %v; %s",
+			p.name, r.productionCase, features, r.o.rounds, r.o.duration, machine()),
 	}
 	if len(nginx) > 0 {
 		var ratios []float64

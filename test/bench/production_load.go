@@ -36,14 +36,15 @@ var errRejected = errors.New("rejected")
 // productionLoad describes one run of a case against one proxy.
 type productionLoad struct {
 	Case     string
-	Addr     string // of the proxy
+	Addrs    []string // of the proxy; the callers are spread over them
+	Tokens   []string // one for each caller; nil: JWTs
 	Tool     string
 	Upstream string // origin, for /stats
 	Certs    certificates
 	Duration time.Duration
 	PIDs     string
-	Admin    string // address of the node to profile
-	Profile  string // prefix of the profiles' file names; empty: no profiles
+	Admins   []string // addresses of the nodes to profile
+	Profile  string   // prefix of the profiles' file names; empty: no profiles
 }
 
 // measure runs l in a separate process.
@@ -93,8 +94,11 @@ func (l productionLoad) connect(c productionCase, config *tls.Config) ([]*produc
 	var setups errgroup.Group
 	setups.SetLimit(setupsAtOnce)
 	for i := range callers {
-		token := signed(benchKey, fmt.Sprintf("user-%d", i))
-		callers[i] = &productionCaller{tool: l.Tool, want: want, dial: func() (clientConn, error) { return dialProxy(c, l.Addr, token, config) }}
+		addr, token := l.Addrs[i%len(l.Addrs)], signed(benchKey, fmt.Sprintf("user-%d", i))
+		if l.Tokens != nil {
+			token = l.Tokens[i]
+		}
+		callers[i] = &productionCaller{tool: l.Tool, want: want, dial: func() (clientConn, error) { return dialProxy(c, addr, token, config) }}
 		setups.Go(callers[i].initialize)
 	}
 	return callers, setups.Wait()
@@ -148,7 +152,9 @@ func (l productionLoad) run(ctx context.Context, callers []*productionCaller, wa
 		return err
 	})
 	if l.Profile != "" {
-		observers.Go(func() error { return l.profile(ctx, from) })
+		for node := range l.Admins {
+			observers.Go(func() error { return l.profile(ctx, node, from) })
+		}
 	}
 	sleepUntil(ctx, from)
 	from = time.Now()
@@ -185,19 +191,33 @@ func (l productionLoad) upstreamStats(ctx context.Context, config *tls.Config, f
 	return stats[1], nil
 }
 
-// profile saves a CPU profile of the node for the measured time, and a heap profile from its end.
-func (l productionLoad) profile(ctx context.Context, from time.Time) error {
-	admin, err := adminapi.New(adminapi.Config{Addrs: []string{"http://" + l.Admin}, Token: benchAdmin, Timeout: l.Duration + callTimeout})
+// profile saves a CPU profile of a node for the measured time, and a heap profile from its end.
+func (l productionLoad) profile(ctx context.Context, node int, from time.Time) error {
+	prefix := l.Profile
+	if len(l.Admins) > 1 {
+		prefix += "-" + nodeName(node)
+	}
+	sleepUntil(ctx, from)
+	seconds := min(max(uint64(l.Duration.Seconds()), 1), adminapi.MaxProfileSeconds)
+	return saveProfiles(ctx, l.Admins[node], prefix, []adminapi.DebugRequest{{Part: "cpu", Seconds: seconds}, {Part: "heap"}})
+}
+
+// saveProfiles saves profiles of the node at addr in files whose names start with prefix.
+func saveProfiles(ctx context.Context, addr, prefix string, requests []adminapi.DebugRequest) error {
+	const timeout = adminapi.MaxProfileSeconds*time.Second + callTimeout
+	admin, err := adminapi.New(adminapi.Config{Addrs: []string{"http://" + addr}, Token: benchAdmin, Timeout: timeout})
 	if err != nil {
 		return err
 	}
 	defer admin.Close()
-	sleepUntil(ctx, from)
-	seconds := min(max(uint64(l.Duration.Seconds()), 1), adminapi.MaxProfileSeconds)
-	for _, r := range []adminapi.DebugRequest{{Part: "cpu", Seconds: seconds}, {Part: "heap"}} {
+	for _, r := range requests {
+		extension := ".pb.gz"
+		if r.Part == "goroutines" {
+			extension = ".txt"
+		}
 		data, err := admin.Debug(ctx, &r)
 		if err == nil {
-			err = os.WriteFile(l.Profile+"."+r.Part+".pb.gz", data, 0o644)
+			err = os.WriteFile(prefix+"."+r.Part+extension, data, 0o644)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot save the %s profile: %w", r.Part, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,13 +17,14 @@ import (
 
 // proxy describes a system under test in `bench production`.
 type proxy struct {
-	name  string
-	start func(r productionRun, ctx context.Context, upstream string) (*way, error)
+	name   string
+	start  func(r productionRun, ctx context.Context, upstream string) (*way, error)
+	binary string // of mcpraft; empty for a peer
 }
 
 // productionProxies returns the peers that are selected and installed, and the binaries to measure.
 func productionProxies(o options) ([]proxy, error) {
-	peers := []proxy{{"nginx", productionRun.startNginx}, {"haproxy", productionRun.startHAProxy}}
+	peers := []proxy{{name: "nginx", start: productionRun.startNginx}, {name: "haproxy", start: productionRun.startHAProxy}}
 	var proxies []proxy
 	for _, name := range strings.FieldsFunc(o.peers, func(r rune) bool { return r == ',' }) {
 		i := slices.IndexFunc(peers, func(p proxy) bool { return p.name == name })
@@ -35,29 +37,32 @@ func productionProxies(o options) ([]proxy, error) {
 		}
 		proxies = append(proxies, peers[i])
 	}
-	proxies = append(proxies, proxy{"mcpraft", productionRun.startNode})
+	proxies = append(proxies, proxy{"mcpraft", productionRun.startNode, o.binary})
 	if o.before != "" {
-		proxies = append(proxies, proxy{"before", func(r productionRun, ctx context.Context, upstream string) (*way, error) {
-			r.o.binary = r.o.before
-			return r.startNode(ctx, upstream)
-		}})
+		proxies = append(proxies, proxy{"before", productionRun.startNode, o.before})
 	}
 	return proxies, nil
+}
+
+// setEnvironment sets variables for the processes that start before unset is called.
+func setEnvironment(variables map[string]string) (unset func()) {
+	for key, value := range variables {
+		_ = os.Setenv(key, value) // fails only for invalid names
+	}
+	return func() {
+		for key := range variables {
+			_ = os.Unsetenv(key)
+		}
+	}
 }
 
 // startNode starts one node and grants each caller a role that allows the tool.
 func (r productionRun) startNode(ctx context.Context, upstream string) (*way, error) {
 	environment := map[string]string{"MCPRAFT_ACCESS__MODE": "enforce", "MCPRAFT_AUDIT__CALLS": "true"}
 	if !r.plain {
-		environment["MCPRAFT_LISTEN__MCP__TLS"] = "mcp"
-		environment["MCPRAFT_TLS__PROFILES__MCP__CERT_FILE"] = r.certs.cert()
-		environment["MCPRAFT_TLS__PROFILES__MCP__KEY_FILE"] = r.certs.key()
-		environment["SSL_CERT_FILE"] = r.certs.ca() // released binaries have no --server-ca
+		maps.Copy(environment, r.certs.environment())
 	}
-	for key, value := range environment {
-		_ = os.Setenv(key, value)
-		defer os.Unsetenv(key)
-	}
+	defer setEnvironment(environment)()
 	w, err := startFront(ctx, r.o, r.url(upstream), 1)
 	if err != nil {
 		return nil, err

@@ -108,6 +108,9 @@ func (u *productionUpstream) serve(nc net.Conn) error {
 		case target == "/stats":
 			text, _ := json.Marshal(u.count(-1, 0)) // numbers always marshal
 			out = fmt.Appendf(out[:0], "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: %d\r\n\r\n%s", len(text), text)
+		case u.company && bytes.Contains(body, []byte(leakArguments)):
+			leaking := native{call: logResult(u.size, true)}
+			out = leaking.answer(out[:0], method, body)
 		case bytes.Contains(body, []byte(`"tools/call"`)):
 			u.count(0, 1)
 			defer u.count(0, -1)

@@ -39,7 +39,12 @@ func (l line) print() {
 	l.Ours, l.Least, l.Most, l.Theirs = round(l.Ours), round(l.Least), round(l.Most), round(l.Theirs)
 	l.P50, l.P99, l.TheirsP50, l.TheirsP99 = round(l.P50), round(l.P99), round(l.TheirsP50), round(l.TheirsP99)
 	l.CPU, l.TheirsCPU, l.LoadCPU = round(l.CPU), round(l.TheirsCPU), round(l.LoadCPU)
-	out, err := json.Marshal(l)
+	printJSON(l)
+}
+
+// printJSON prints v as one line.
+func printJSON(v any) {
+	out, err := json.Marshal(v)
 	if err != nil {
 		panic(err) // a struct of numbers and strings always marshals
 	}

@@ -8,7 +8,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/cookiejar"
-	"net/http/httptest"
 	"net/url"
 	"regexp"
 	"strings"
@@ -27,7 +26,7 @@ const (
 )
 
 // signInConfig replaces the start of auth.issuers in benchConfig.
-const signInConfig = `  public_url: http://%s
+const signInConfig = `  public_url: %s
   sign_in: {issuers: [corp]}
   issuers: {corp: {issuer: "%s", login: {client_id: gateway, client_secret_file: %s}}, `
 
@@ -41,11 +40,8 @@ type signInBench struct {
 
 // benchSignIns measures calls with the gateway's own tokens, refreshes, and anonymous requests.
 func benchSignIns(ctx context.Context, o options) error {
-	web := httptest.NewUnstartedServer(nil)
-	provider := oauthtest.NewProvider("http://"+web.Listener.Addr().String(), time.Hour)
+	provider, web := startProvider()
 	provider.SetClient("gateway", benchKey)
-	web.Config.Handler = provider
-	web.Start()
 	defer web.Close()
 	o.signInAt = web.URL
 	return withLogins(ctx, o, nodes, func(l *loginBench) (err error) {
@@ -71,7 +67,7 @@ func benchSignIns(ctx context.Context, o options) error {
 // send sends a request to a node, and returns the body of a successful response.
 func (b *signInBench) send(ctx context.Context, client *http.Client, node int, path, contentType, body string) (*http.Response, []byte, error) {
 	method := map[bool]string{true: http.MethodGet, false: http.MethodPost}[contentType == ""]
-	r, err := http.NewRequestWithContext(ctx, method, "http://"+b.addrs[node%len(b.addrs)]+path, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, method, b.o.origin(b.addrs[node%len(b.addrs)])+path, strings.NewReader(body))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -118,7 +114,7 @@ func (b *signInBench) signIn(ctx context.Context, provider *oauthtest.Provider, 
 	jar, _ := cookiejar.New(nil) // never fails
 	browser := &http.Client{Jar: jar, Transport: b.client.Transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	verifier := oauth2.GenerateVerifier()
-	path := authorizePath(b.clientID, verifier) + "&resource=" + url.QueryEscape("http://"+b.addrs[0]+b.url)
+	path := authorizePath(b.clientID, verifier) + "&resource=" + url.QueryEscape(b.o.origin(b.addrs[0])+b.url)
 	_, page, err := b.send(ctx, browser, 0, path, "", "")
 	if err != nil {
 		return none, err
