@@ -210,7 +210,7 @@ func drawCommand(rt *rapid.T) Command {
 	case kindCreateTask:
 		return &CreateTask{Request: []byte(key()), Within: 100_000, Task: record.Task{
 			ID: record.TaskID(testID(1 + number("id", 1))), Principal: drawPrincipal(rt), Server: "crm", Tool: key(), Retention: 100_000,
-			Owner: record.TaskOwner{Node: "n1", Process: testID(1)}, Resumable: number("resumable", 1) > 0,
+			Owner: record.TaskOwner{Node: "n1", Process: testID(1)}, Resumable: number("resumable", 1) > 0, Bindings: [][]record.ID{nil, {testID(1)}, {testID(1), testID(2)}}[number("bindings", 2)],
 		}}
 	case kindUpdateTask:
 		return &UpdateTask{ID: record.TaskID(testID(1 + number("id", 1))), IfRevision: revision(), Status: record.TaskInputRequired, State: []byte(key())}
@@ -220,7 +220,7 @@ func drawCommand(rt *rapid.T) Command {
 		return &EndTask{ID: record.TaskID(testID(1 + number("id", 1))), Status: record.TaskCompleted, Pages: uint32(1 + number("page", 1)), Last: []byte(key())}
 	case kindPurgeTasks:
 		ids := []record.TaskID{record.TaskID(testID(1)), record.TaskID(testID(2))}
-		return &PurgeTasks{Read: ids[:1], Expire: ids, Evict: ids[number("evict", 2):], Release: ids[1:], Lost: testID(1)}
+		return &PurgeTasks{Read: ids[:1], Expire: ids, Evict: ids[number("evict", 2):], Release: ids[1:], Lost: testID(1), Unsent: ids[number("unsent", 1):]}
 	case kindPutObject, kindRemoveObject:
 		return drawStep(rt)
 	case kindStageChanges:

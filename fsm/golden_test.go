@@ -468,7 +468,7 @@ func isTable(id tableID) bool {
 		tableCredential, tableCredentialCount, tableConnection, tableConnectionCount, tableUser, tableSignIn, tableSignInCount, tableVirtual, tableVirtualCount, tableHiddenTools, tableAccess, tableRole, tableGrant, tableBlock, tableReview, tableSlice, tableSlicePage, tableStaging, tableLocal,
 		tableUserByName, tableUserCount, tablePresence, tableAddress, tableIssuer, tableRevokedNode, tableRevokedNodeCount,
 		tableTaint, tableTaintCount, tableApproval, tableApprovalArguments, tableApprovalByState, tableApprovalByBinding, tableApprovalCount,
-		tableTask, tableTaskPage, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry, tableTaskCount:
+		tableTask, tableTaskPage, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry, tableTaskCount, tableTaskByBinding:
 		return true
 	}
 	return false

@@ -96,6 +96,12 @@ func checkCounters(t testing.TB, m *Machine) {
 				_, bytes := taskCountKeys(scope, user)
 				want[string(bytes)] += uint64(len(page.Sealed))
 			}
+		case tableTaskByBinding: // sorts after its task
+			var b record.TaskBinding
+			decodeTest(t, p, &b)
+			if _, ok := taskUsers[string(taskKey(scope, b.Task)[2:])]; !ok {
+				t.Errorf("binding %q belongs to no task", p.key)
+			}
 		case tableVirtual:
 			want[string(tableVirtualCount.key(scope))]++
 		case tableLimit:

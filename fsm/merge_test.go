@@ -178,6 +178,11 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			r, _ := viewRecord[record.RevokedNode](v, "n3", tableRevokedNode.textKey(0, "n3"))
 			return r.Cutoff == 9
 		}},
+		"calls of tool/crm/export were sent": {how: Carried, later: commands{createClaim(1, testID(7))}, holds: func(v *View) bool {
+			id, _ := v.TaskWith(0, testID(7))
+			claim, _ := v.Task(0, id)
+			return claim.Reason == record.TaskRestored && claim.HoldsAt(v.Meta().LogTime)
+		}},
 		"has newer tokens": {how: Carried, later: commands{ring("second"), refresh}, holds: func(v *View) bool {
 			c, _ := v.Connection(0, account)
 			return string(c.Tokens.Sealed) == "new from second to first"

@@ -79,9 +79,11 @@ func recordKinds() []recordKind {
 			tableApprovalArguments, tableApprovalByState, tableApprovalByBinding, tableApprovalCount),
 		declare("usage", carry, none, compared(&usages, func(u *record.Usage) string { return "of limit " + u.Limit }, mergeUsage), tableUsage, tableUsageCount),
 
-		// A sign-in or a running task is valid only on its timeline, so a restore ends it.
+		// A sign-in or a running task is valid only on its timeline, so a restore ends it. Of the later
+		// tasks, only claims are carried forward.
 		declare("sign-in", rewind, none, nil, tableSignIn, tableSignInCount),
-		declare("task", rewind, none, nil, tableTask, tableTaskPage, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry, tableTaskCount),
+		declare("task", carry, none, compared(&tasks, nil, mergeClaim).only((*record.Task).IsClaim), tableTask,
+			tableTaskPage, tableTaskByUser, tableTaskByOwner, tableTaskByExpiry, tableTaskCount, tableTaskByBinding),
 		declare("call", rewind, none, nil, tableCall, tableCallCount),
 		declare("registry entry", rewind, none, nil, tableEntry, tableSessionEntryCount),
 		declare("catalog", rewind, none, nil, tableSlice, tableSlicePage, tableStaging),

@@ -27,23 +27,27 @@ func (c *CreateTask) apply(t *tx) Outcome {
 	given := &c.Task
 	task := record.Task{
 		ID: given.ID, Principal: given.Principal, Endpoint: given.Endpoint, Server: given.Server, Tool: given.Tool, Retention: given.Retention,
-		Status: record.TaskWorking, Owner: given.Owner, Resumable: given.Resumable, State: given.State,
+		Status: record.TaskWorking, Owner: given.Owner, Resumable: given.Resumable, State: given.State, Bindings: given.Bindings,
 		Timeline: t.meta.Timeline, Created: t.now, Updated: t.now, Expires: t.now.Add(milliseconds(c.Within)), Revision: t.revision, Bytes: uint64(len(c.Request)),
 	}
 	if t.task(task.ID) != nil {
 		return reject(fault.Conflict, "task %v already exists", task.ID)
 	}
+	if o, ok := t.checkUnclaimed(&task); !ok {
+		return o
+	}
 	if o, ok := taskQuota(t.scope, task.Principal, usageOfTask(&task), t.count); !ok {
 		return o
 	}
 	t.saveTask(nil, &task)
+	t.bindTask(&task)
 	taskPages.put(t, nil, &record.TaskPage{Task: task.ID, Sealed: c.Request})
 	return accept()
 }
 
 func (*CreateTask) rejections() []rejection {
 	return []rejection{
-		{fault.Conflict, "it exists"},
+		{fault.Conflict, "it exists, or an identical call has a claim"},
 		{fault.Quota, "the limit on active tasks is reached"},
 		{fault.TooLarge, "the storage limit is reached"},
 	}
@@ -154,6 +158,9 @@ func (t *tx) ownedTask(id record.TaskID, owner record.ID) (*record.Task, Outcome
 // putTaskPage stores p and adds it to the size of task, which the caller must save.
 func (t *tx) putTaskPage(task *record.Task, p *record.TaskPage) (Outcome, bool) {
 	size, earlier := uint64(len(p.Sealed)), t.taskPageSize(task.ID, p.Number)
+	if task.IsClaim() && !t.hasRoomForClaimResult(task.Principal, size-min(size, earlier)) {
+		return reject(fault.TooLarge, "the results of claims have reached their storage limit"), false
+	}
 	if o, ok := taskQuota(t.scope, task.Principal, taskUsage{bytes: size - min(size, earlier)}, t.count); !ok {
 		return o, false
 	}
@@ -245,12 +252,14 @@ type PurgeTasks struct {
 	// retention period without an owner. The others fail.
 	Release []record.TaskID `cbor:"4,keyasint,omitempty"`
 	Lost    record.ID       `cbor:"5,keyasint,omitzero"`
+
+	Unsent []record.TaskID `cbor:"6,keyasint,omitempty"` // claims that are removed, because their calls were never sent
 }
 
 func (*PurgeTasks) kind() kind { return kindPurgeTasks }
 
 func (c *PurgeTasks) validate() error {
-	if max(len(c.Read), len(c.Expire), len(c.Evict), len(c.Release)) > MaxPurgeBatch {
+	if max(len(c.Read), len(c.Expire), len(c.Evict), len(c.Release), len(c.Unsent)) > MaxPurgeBatch {
 		return fault.New(fault.Invalid, "invalid batch of tasks: each list must have at most %d", MaxPurgeBatch)
 	}
 	return nil
@@ -268,7 +277,7 @@ func (c *PurgeTasks) apply(t *tx) Outcome {
 			}
 		}
 	}
-	each(c.Read, func(old *record.Task) bool { return !old.Status.Active() && !old.Read }, func(old *record.Task, task record.Task) {
+	each(c.Read, func(old *record.Task) bool { return !old.Status.Active() && !old.Read && !old.IsClaim() }, func(old *record.Task, task record.Task) {
 		task.Read = true
 		t.saveTask(old, &task)
 	})
@@ -280,6 +289,7 @@ func (c *PurgeTasks) apply(t *tx) Outcome {
 		}
 	})
 	each(c.Evict, func(old *record.Task) bool { return old.Read }, func(old *record.Task, _ record.Task) { t.removeTask(old) })
+	each(c.Unsent, (*record.Task).IsClaim, func(old *record.Task, _ record.Task) { t.removeTask(old) })
 	each(c.Release, func(old *record.Task) bool { return !old.Owner.IsZero() && old.Owner.Process == c.Lost }, func(old *record.Task, task record.Task) {
 		if !old.Resumable || old.Timeline != t.meta.Timeline {
 			t.endTask(old, task, record.TaskFailed, record.TaskNodeLost)
@@ -297,5 +307,6 @@ func (t *tx) removeTask(old *record.Task) {
 	for number := range old.Staged + 1 {
 		taskPages.drop(t, taskPageKey(t.scope, old.ID, number))
 	}
+	t.unbindTask(old)
 	t.saveTask(old, nil)
 }

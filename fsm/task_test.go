@@ -24,6 +24,12 @@ func createTask(id record.TaskID, user string, process record.ID, within uint64)
 	return c
 }
 
+func createClaim(id byte, binding record.ID) *CreateTask {
+	c := createTask(record.TaskID{id}, "ann", testID(1), 60_000)
+	c.Task.Bindings = []record.ID{binding}
+	return c
+}
+
 // fillTasks creates tasks that the process #a owns. Their IDs start with the user's first letter. With
 // pages=N, each task counts exactly N full pages against the storage limit.
 func (s *script) fillTasks(d *datadriven.TestData) string {

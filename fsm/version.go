@@ -150,6 +150,7 @@ var Newers = []Newer{
 		g, ok := spec.(*record.Guardrail)
 		return ok && (g.NotifyURLCredential != "" || g.QualifiedIDs || g.NotifyFormat == record.NotifyTeams)
 	}},
+	{OnceSince, "the guardrail action once", usesOnce},
 	{4, "an audit rule that records error messages", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutAuditSettings)
 		return ok && slices.ContainsFunc(c.Settings.Rules, func(r record.AuditRule) bool { return r.Errors != "" })

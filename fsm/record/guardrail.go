@@ -25,6 +25,7 @@ const (
 	ActionRedact   = "redact"
 	ActionTruncate = "truncate"
 	ActionApprove  = "approve"
+	ActionOnce     = "once"
 )
 
 // Values of Guardrail.In.
@@ -56,6 +57,8 @@ const (
 	DefaultDecideWithin = time.Hour
 	DefaultUseWithin    = 15 * time.Minute
 	MaxApprovalPeriod   = 7 * 24 * time.Hour
+	DefaultOnceWindow   = 10 * time.Minute
+	MaxOnceWindow       = 24 * time.Hour
 )
 
 // A Guardrail restricts the calls in its scope. It has at most one check. Without a check, its
@@ -107,6 +110,9 @@ func (g *Guardrail) Detects() bool { return len(g.Detect)+len(g.Patterns) > 0 }
 
 // External reports whether another service performs the check of g.
 func (g *Guardrail) External() bool { return g.Webhook != "" || g.AuthZEN != "" }
+
+// Window returns how long the action once stops identical calls after the first call has ended.
+func (g *Guardrail) Window() time.Duration { return cmp.Or(g.For.Std(), DefaultOnceWindow) }
 
 // Notifies reports whether g announces approval requests.
 func (g *Guardrail) Notifies() bool {
@@ -183,6 +189,8 @@ func (g *Guardrail) validateScope(p *problems) {
 				p.add(field, "%.80q is an admin resource: use server/NAME, tool/SERVER/NAME, prompt/SERVER/NAME, resource/SERVER/URI, or *", text)
 			case g.Action == ActionApprove && (of.What == PatternPrompt || of.What == PatternResource):
 				p.add(field, "%.80q is not a tool, and only tool calls can be approved: use the action block", text)
+			case g.Action == ActionOnce && (of.What == PatternPrompt || of.What == PatternResource):
+				p.add(field, "%.80q is not a tool, and the action once applies only to tool calls", text)
 			}
 		}
 	}
@@ -224,11 +232,15 @@ func (g *Guardrail) validateCheck(p *problems) {
 }
 
 func (g *Guardrail) validateEffect(p *problems) {
-	p.oneOf("action", g.Action, ActionBlock, ActionRedact, ActionTruncate, ActionApprove)
+	p.oneOf("action", g.Action, ActionBlock, ActionRedact, ActionTruncate, ActionApprove, ActionOnce)
 	p.requires("action redact", g.Action == ActionRedact, g.Detects(), "detect or patterns; a webhook redacts with may_change")
 	p.requires("action truncate", g.Action == ActionTruncate, g.MaxSize != 0, "max_size")
-	p.requires("for", g.For != 0, g.Taint != "", "taint")
-	p.period("for", g.For, time.Second, MaxTaintPeriod)
+	p.requires("for", g.For != 0, g.Taint != "" || g.Action == ActionOnce, "taint, or the action once")
+	if g.Action == ActionOnce {
+		p.period("for", g.For, time.Second, MaxOnceWindow)
+	} else {
+		p.period("for", g.For, time.Second, MaxTaintPeriod)
+	}
 	if g.Taint != "" {
 		p.name("taint", g.Taint, MaxName)
 	}
@@ -236,7 +248,9 @@ func (g *Guardrail) validateEffect(p *problems) {
 	case g.Taint != "" && g.Action != "":
 		p.add("action", "cannot be used with taint: put the action in a second guardrail whose condition reads caller.taints")
 	case g.Taint == "" && g.Action == "" && !g.External():
-		p.add("action", "is missing: use block, redact, truncate or approve")
+		p.add("action", "is missing: use block, redact, truncate, approve or once")
+	case g.Action == ActionOnce && (g.Detects() || g.MaxSize != 0 || g.External()):
+		p.add("action", "once cannot be used with a check: select the calls with on and when")
 	case in != InResults && (g.Taint != "" || g.Action == ActionTruncate):
 		p.add("in", "must be results for %s", cmp.Or(g.Action, "taint"))
 	case in != InArguments && (g.Action == ActionApprove || g.AuthZEN != "" || !g.Detects() && g.MaxSize == 0 && g.Webhook == "" && g.Taint == ""):

@@ -29,6 +29,8 @@ func TestGuardrailErrorsNameTheField(t *testing.T) {
 		`{"action":"block","detect":["card"],"max_size":"1KiB"}`: "use only one of",
 		`{"action":"block","taint":"web"}`:                       "cannot be used with taint",
 		`{"action":"block","for":"1h"}`:                          "for: requires taint",
+		`{"action":"once","for":"25h"}`:                          "for: must be from 1s to 1d",
+		`{"action":"once","detect":["card"]}`:                    "once cannot be used with a check",
 		`{"action":"block","approvals":2}`:                       "requires the action approve",
 		`{"action":"approve","by":"self","approvals":2}`:         "1 if by is self",
 		`{"action":"approve","decide_within":"8d"}`:              "must be from 1s to 7d",

@@ -161,6 +161,8 @@ func samples() map[string]any {
 			Decisions: []Decision{{By: Party{Principal: alice}, Allow: true, Reason: "checked", At: 2 << 40}}, Round: 1, UsedBy: ID{2}, Created: 1 << 40, Updated: 3 << 40, Expires: 4 << 40, SentAt: 1 << 39,
 		},
 		"session-tasks": &Session{ID: "s", Principal: alice, State: Active, TTL: 1000, Tasks: true},
+		"task-claim":    &Task{ID: TaskID{1}, Principal: Principal{Issuer: "corp", Subject: "ann"}, Server: "crm", Tool: "refund", Retention: 1000, Status: TaskWorking, Bindings: []ID{{2}, {3}}},
+		"task-binding":  &TaskBinding{Binding: ID{2}, Task: TaskID{1}},
 		"task-page":     &TaskPage{Task: TaskID{1}, Number: 2, Sealed: []byte("sealed")},
 		"task": &Task{
 			ID: TaskID{1}, Principal: alice, Endpoint: "desk", Server: "crm", Tool: "export", Retention: 3_600_000, Status: TaskCompleted, Owner: TaskOwner{Node: "n1", Process: ID{2}},
@@ -331,6 +333,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if field.Name == "Tasks" || name == "session-tasks" {
 				skip = (name == "session-tasks") != (field.Name == "Tasks")
+			}
+			if name == "task" || name == "task-claim" {
+				skip = (name == "task-claim") != (field.Name == "Bindings")
 			}
 			if name == "call" || name == "call-request" {
 				skip = (name == "call-request") != (field.Name == "Request")

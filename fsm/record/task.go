@@ -19,6 +19,8 @@ const (
 	// the longest wait for an approval and its use.
 	MaxTaskPeriod = 2*MaxApprovalPeriod + time.Hour
 
+	maxTaskBindings = 32 // one for each key of the ring
+
 	sealBytes = 1024 // leaves room for the seal
 )
 
@@ -132,7 +134,23 @@ type Task struct {
 	ToolError bool     `cbor:"19,keyasint,omitempty"` // the result has isError
 	Reason    string   `cbor:"20,keyasint,omitempty"` // such as TaskNodeLost
 	Read      bool     `cbor:"21,keyasint,omitempty"` // a client has received the result
+
+	// Bindings are keyed hashes of a call under the guardrail action once. The task is then the claim of
+	// that call, and identical calls read its result.
+	Bindings []ID `cbor:"22,keyasint,omitempty"`
 }
+
+// A TaskBinding leads from a binding to the latest task that has it.
+type TaskBinding struct {
+	Binding ID     `cbor:"1,keyasint"`
+	Task    TaskID `cbor:"2,keyasint"`
+}
+
+// IsClaim reports whether t is the claim of a call, which no client polls.
+func (t *Task) IsClaim() bool { return len(t.Bindings) > 0 }
+
+// HoldsAt reports whether the claim t stops identical calls at the given time.
+func (t *Task) HoldsAt(now LogTime) bool { return t.Status.Active() || now < t.Expires }
 
 // Resource returns the pattern on which administrators need their permissions.
 func (t *Task) Resource() Pattern { return Pattern{What: PatternTool, Server: t.Server, Name: t.Tool} }
@@ -147,6 +165,7 @@ func (t *Task) Validate() error {
 	p.text("endpoint", t.Endpoint, MaxAlias, false)
 	p.text("server", t.Server, MaxAlias, true)
 	p.text("tool", t.Tool, MaxItemName, true)
+	p.atMost("bindings", len(t.Bindings), maxTaskBindings)
 	if err := p.err(); err != nil {
 		return err
 	}
