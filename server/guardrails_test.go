@@ -36,7 +36,7 @@ type leakyUpstream struct {
 	recordingUpstream
 	modern  bool
 	replies chan string   // to its requests
-	outside chan struct{} // closed to send a log message on every GET stream
+	outside chan struct{} // closed to send a log message on every GET stream, and to end the calls that wait
 }
 
 func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -95,6 +95,14 @@ func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case do == "hang":
 		<-r.Context().Done()
 		return
+	case do == "wait":
+		select {
+		case <-u.outside:
+		case <-r.Context().Done():
+			return
+		}
+	case do == "large":
+		response = `"result":{"content":[{"type":"text","text":"` + strings.Repeat("x", 1<<20) + `"}]}`
 	case do == "fail":
 		response = `"error":{"code":-32000,"message":"TOKEN","data":{"a":"ESCAPED"}}`
 	case do == "input" && string(mcp.Field(m.Params(), "requestState")) != `"own.state"`:

@@ -19,7 +19,7 @@ type Tasks struct {
 func (s *dataPlane) taskStorage(self record.Principal) router.TaskStorage {
 	c := s.c.Gateway.Tasks
 	return router.TaskStorage{
-		Node: s.node, Keys: s.auth.Keys(), Self: record.TaskOwner{Node: s.c.Node.Node, Process: s.node.Status().Process}, Actor: self,
+		Node: s.node, Keys: s.auth.Keys(), MACs: s.auth.Keys().MACs, Self: record.TaskOwner{Node: s.c.Node.Node, Process: s.node.Status().Process}, Actor: self,
 		Retention: c.Retention, MaxResult: c.MaxResult, Registerer: s.registry, Logger: s.log,
 	}
 }

@@ -16,6 +16,8 @@ type Call struct {
 	Action, Kind, Server, Node string
 	User, Resource             string // quoted for a shell
 	Limit, Guardrail, Approval string // what stopped the call
+
+	Repeat bool // the call was not sent, and has the outcome of an identical call
 }
 
 // Code returns the cause of c. For an event without a cause, it returns the closest match for the reason.
@@ -45,6 +47,8 @@ func (c *Call) Status() string {
 	switch code := c.Code(); {
 	case code == Denied, code == Canceled:
 		return code
+	case c.Repeat:
+		return "repeat"
 	case c.Outcome == "began":
 		return "no result"
 	case c.Outcome == "lost":
@@ -84,6 +88,8 @@ func (c *Call) text() text {
 		return text{}
 	case c.Outcome == "began":
 		return noResult
+	case c.Repeat && c.Outcome == "lost":
+		return unknownRepeat
 	case code == Denied && c.Denial == "" && c.Guardrail != "":
 		return withheld
 	case code == Denied:

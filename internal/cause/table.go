@@ -141,6 +141,11 @@ var (
 		"The call is still running, or node {node} stopped before it ended. To check the node, run: mcpraft status",
 		"The call is still running, or it was interrupted. Check its effect before you repeat it.",
 	}
+	unknownRepeat = text{
+		"Not sent, because the outcome of an identical call is unknown",
+		"To find the first call, run: mcpraft calls ls --user {user}",
+		"The gateway sends an identical call again only after a waiting period.",
+	}
 	unrecorded = text{
 		"The call ended with {reason}",
 		"The event is from another release, and has no cause that this node knows. The client received the reason.",

@@ -54,10 +54,10 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"timeout":     {title: "Timeout", help: "For an external check; empty means 2s."},
 		"on_error":    {title: "If the check fails", enum: "block allow", help: "Empty means block."},
 		"in":          {title: "Inspect", enum: "arguments results both", help: "Empty means results for detectors and size limits, both for a webhook, and arguments otherwise."},
-		"action":      {title: "Action", enum: "block redact truncate approve", help: "Applies to each match, or to every call in scope if there is no check."},
+		"action":      {title: "Action", enum: "block redact truncate approve once", help: "Applies to each match, or to every call in scope if there is no check."},
 		"observe":     {title: "Observe only", help: "Record what would happen, and change nothing."},
 		"taint":       {title: "Taint", help: "Marks callers that receive a response, for conditions that read caller.taints."},
-		"for":         {title: "Taint duration", help: "The minimum time that the taint lasts; empty means 1h."},
+		"for":         {title: "Duration", help: "The minimum time that a taint lasts (empty means 1h), or the window of the action once (empty means 10m)."},
 
 		"by":                {title: "Approved by", enum: "others self", help: "Empty means others; self asks the requester to confirm."},
 		"approvals":         {title: "Approvers", help: "How many different people must allow a call; empty means 1."},

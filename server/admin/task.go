@@ -57,7 +57,7 @@ func (a *API) tasks(ctx context.Context, c *call, r *adminapi.TasksRequest) (non
 				if err == nil {
 					err = ctx.Err()
 				}
-				if (err != nil || slices.Contains(statuses, t.Status) && (r.Server == "" || t.Server == r.Server)) && !yield(t, err) {
+				if (err != nil || !t.IsClaim() && slices.Contains(statuses, t.Status) && (r.Server == "" || t.Server == r.Server)) && !yield(t, err) {
 					return
 				}
 			}
@@ -118,7 +118,7 @@ func (a *API) taskFor(ctx context.Context, c *call, text string, o adminapi.Read
 		return t, false, info, err
 	}
 	defer view.Close()
-	if t, err = view.Task(0, id); fault.Of(err) == fault.NotFound || err == nil && !c.canSee(t.Resource()) {
+	if t, err = view.Task(0, id); fault.Of(err) == fault.NotFound || err == nil && (t.IsClaim() || !c.canSee(t.Resource())) {
 		return record.Task{}, false, info, fault.New(fault.NotFound, "task %v not found", id).WithHint("to see the tasks of your tools, run: mcpraft tasks ls --all")
 	}
 	restored = failIfRestored(view, &t)

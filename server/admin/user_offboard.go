@@ -209,7 +209,7 @@ func (h *holdings) findCalls(view *fsm.View) error {
 		if err != nil {
 			return err
 		}
-		if !failIfRestored(view, &t) && t.Status.Active() {
+		if !failIfRestored(view, &t) && t.Status.Active() && !t.IsClaim() {
 			h.tasks = append(h.tasks, t.ID)
 		}
 	}

@@ -11,10 +11,14 @@ import (
 // Guardrails are objects of record.GuardrailKind; see [Client.PutObject]. This file has the
 // operations that do not follow from the kind.
 
+// DecisionRepeat is the GuardrailDecision.Action of a call that was not sent, because it repeats an earlier
+// call under the guardrail action once.
+const DecisionRepeat = "repeat"
+
 // A GuardrailDecision describes what one guardrail did with a call. It never holds a matched value.
 type GuardrailDecision struct {
 	Guardrail string `cbor:"1,keyasint" json:"guardrail"`
-	Action    string `cbor:"2,keyasint" json:"action"`                       // block, redact, truncate, approve, change, taint or error
+	Action    string `cbor:"2,keyasint" json:"action"`                       // block, redact, truncate, approve, once, repeat, change, taint or error
 	In        string `cbor:"3,keyasint" json:"in"`                           // arguments or results
 	Detector  string `cbor:"4,keyasint,omitempty" json:"detector,omitempty"` // such as github-pat, card, size or webhook; for a taint, its name
 	Count     uint64 `cbor:"5,keyasint,omitempty" json:"count,omitzero"`     // number of matches

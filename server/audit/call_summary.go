@@ -35,6 +35,7 @@ func callOf(row *adminapi.AuditRow) (c *cause.Call, name string) {
 	c.User, c.Resource = shell.Quote(row.User), shell.Quote(row.ResourceType+"/"+row.ResourceID)
 	c.Limit, c.Approval = d.Rule, d.Approval
 	for _, g := range d.Guardrails {
+		c.Repeat = c.Repeat || g.Action == adminapi.DecisionRepeat
 		if !g.Observed && (g.Action == record.ActionBlock || g.Action == "error") {
 			c.Guardrail = g.Guardrail // the last one ended the inspection
 		}

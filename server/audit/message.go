@@ -110,7 +110,7 @@ func (l *Log) Message(m *exchange.Message, method, endpoint string) {
 	act := actionOf(method, m.Message)
 	if m.TaskResult {
 		act = actions[mcp.TasksResult]
-	} else if m.Repeated {
+	} else if m.Repeated && m.Approval != "" {
 		act.name = repeatedResult
 	}
 	if r != nil && !act.recordedByDefault && !r.everything && m.Outcome.Result != exchange.Refused && m.Guardrails == "" {

@@ -12,10 +12,14 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// claim commits the use of the approval for request, which is t's request after the changes of in. It
-// returns nil if the request needs no approval. in can be nil.
-func (d *Door) claim(ctx context.Context, t *Target, in *guardrail.Inspection, request *mcp.Message, needed []*guardrail.Rule) (*approval.Grant, error) {
+// useApproval commits the use of the approval for request, which is t's request after the changes of in.
+// It returns nil if the request needs no approval. in can be nil. The error is an *approval.Held or
+// *approval.Rejected if the request has no approval.
+func (d *Door) useApproval(ctx context.Context, t *Target, in *guardrail.Inspection, request *mcp.Message, needed []*guardrail.Rule) (*approval.Grant, error) {
 	t.call.approvedRevision.Store(0)
+	if t.kind != record.PatternTool || !t.usesUpstream() {
+		return nil, nil //nolint:nilnil // see above
+	}
 	if len(needed) == 0 && (d.approvals == nil || !approval.HasRound(request)) && !d.mayBeRetry(ctx, t) {
 		return nil, nil //nolint:nilnil // see above
 	}
@@ -42,7 +46,7 @@ func (d *Door) claim(ctx context.Context, t *Target, in *guardrail.Inspection, r
 	if !t.call.started {
 		t.call.approvedRevision.Store(u.Revision)
 	}
-	if t.call.grant.Store(grant); t.call.detached.Load() {
+	if t.call.grant.Store(grant); t.call.detached.Load() || in.Once() != nil {
 		grant.DropResult()
 	}
 	if c.ChangedBy != nil && grant.Missed == nil { // the approved arguments can differ from those just checked

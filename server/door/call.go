@@ -40,11 +40,20 @@ func (t *Target) await() (context.Context, upstream.Sink, error) {
 func (d *Door) round(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, error) {
 	c := t.call
 	c.door, c.by, c.relayed = d, by, false
+	if c.repeats != nil { // the input of a repeat continues the first call
+		c.repeats, t.of.Repeated = nil, false
+	}
 	answer, err := d.pass(ctx, &by, t, func() (*mcp.Message, error) { return d.admitAndFetch(ctx, by, t, await) })
 	if !c.started && isFree(err) {
 		c.refund()
 	}
+	if c.claim.Load() != nil { // the client may have left, and the audit log needs the true outcome
+		ctx = context.WithoutCancel(ctx)
+	}
 	answer, err = d.conclude(ctx, t, t.request.Method(), answer, err)
+	if err == nil && c.repeats != nil {
+		answer = markRepeat(answer, c.repeats)
+	}
 	if err == nil {
 		answer, err = d.filterList(ctx, t, answer)
 	}
@@ -67,8 +76,8 @@ func isFree(err error) bool {
 	return exchange.DenialOf(err) == exchange.NotDenied
 }
 
-// admitAndFetch passes t's request through the rate limits, the guardrails and the approval, in this
-// order, and returns the unchecked response.
+// admitAndFetch passes t's request through the rate limits, the guardrails, the claim and the approval, in
+// this order, and returns the unchecked response.
 func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (answer *mcp.Message, err error) {
 	c := t.call
 	scope, unknown := d.Scope(t.server, by)
@@ -76,7 +85,7 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 		return nil, cmp.Or(by.Ticket.Check(), unknown)
 	}
 	if _, err := d.take(ctx, t); errors.Is(err, mcp.ErrRateLimited) {
-		return d.missedDespite(ctx, t, err)
+		return d.repeatDespite(ctx, t, err, await)
 	} else if err != nil || unknown != nil {
 		return nil, cmp.Or(err, unknown)
 	}
@@ -84,9 +93,29 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 		c.destination = d.destination(t.server)
 	}
 	checked := time.Now() // an external check is a wait too
-	request, grant, err := d.checkRequest(ctx, t)
+	request, needed, err := d.inspectRequest(ctx, t)
 	if err != nil {
 		return nil, err
+	}
+	ran := false
+	claim, first, err := d.claimOnce(ctx, t)
+	switch {
+	case err != nil:
+		return nil, err
+	case first != nil:
+		c.sent.Store(request)
+		return d.repeat(ctx, t, first, await)
+	case claim != nil:
+		var cancel context.CancelFunc
+		ctx, await, cancel = t.outlastClient(ctx, claim, await)
+		defer cancel()
+		defer func() { t.settleClaim(claim, ran, answer, err) }()
+	}
+	grant, err := d.useApproval(ctx, t, c.inspection, request, needed)
+	if err != nil {
+		return nil, err
+	} else if grant != nil {
+		request = cmp.Or(grant.Request, request)
 	}
 	if c.sent.Store(request); grant != nil && grant.Missed != nil {
 		t.of.Repeated = true
@@ -99,15 +128,14 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 	if err == nil && (c.started || grant != nil) {
 		err = d.checkDestination(t)
 	}
-	ran := false
 	if c.driver != nil && t.usesUpstream() {
 		by.Rechecker, by.Checked = (*rechecker)(t), checked
 	}
-	if err != nil {
+	if ran = err == nil; !ran { // set before the send, so that a panic does not release the claim
 		err = cmp.Or(by.Ticket.Check(), err)
 	} else if answer, err = d.fetch(ctx, by, scope, t.with(request), await); !notRun(err) {
-		ran, c.started, c.awaitsInput = true, true, false
-	} else if c.outdated.Swap(false) {
+		c.started, c.awaitsInput = true, false
+	} else if ran = false; c.outdated.Swap(false) {
 		err = ErrOutdated
 	}
 	if grant != nil && ran {

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
@@ -34,6 +35,10 @@ type callState struct {
 	grant    atomic.Pointer[approval.Grant]
 	detached atomic.Bool // see Target.Detach
 	stored   atomic.Bool // see Target.TaintOnRead
+
+	claim     atomic.Pointer[task.Claim] // of the latest request under the guardrail action once
+	abandoned atomic.Bool                // its client has left, so it must not be sent anymore
+	repeats   *task.Task                 // the claim that the latest response comes from, or nil
 
 	approvedRevision atomic.Uint64 // of the upstream, if the latest request starts the tool with an approval
 

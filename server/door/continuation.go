@@ -54,7 +54,10 @@ func (t *Target) WithInput(state, responses []byte) *Target {
 // Count counts t against its rate limits, ahead of Send.
 func (d *Door) Count(ctx context.Context, t *Target) error {
 	if _, err := d.take(ctx, t); err != nil {
-		return t.Reject(err)
+		if d.firstDespite(ctx, t, err) == nil {
+			return t.Reject(err)
+		}
+		t.reportLimit(exchange.Limit{}) // Send decides again
 	}
 	return nil
 }

@@ -83,26 +83,12 @@ func (d *Door) untilCurrent(ctx context.Context, inspect func() (*guardrail.Insp
 	}
 }
 
-// checkRequest applies the guardrails to t's request, and returns the request to send. If that needs an
-// approval, checkRequest uses it. The error is a *guardrail.Blocked, *approval.Held or *approval.Rejected
-// if they stop the request.
-func (d *Door) checkRequest(ctx context.Context, t *Target) (request *mcp.Message, grant *approval.Grant, err error) {
-	if request = t.request; !t.usesUpstream() {
-		return request, nil, nil
-	}
-	request, needed, err := d.inspectRequest(ctx, t)
-	if err == nil && t.kind == record.PatternTool {
-		grant, err = d.claim(ctx, t, t.call.inspection, request, needed)
-	}
-	if grant != nil {
-		request = cmp.Or(grant.Request, request)
-	}
-	return request, grant, err
-}
-
 // inspectRequest returns t's request after the changes by guardrails, and the guardrails that require an
-// approval.
+// approval. The error is a *guardrail.Blocked if a guardrail stops the request.
 func (d *Door) inspectRequest(ctx context.Context, t *Target) (request *mcp.Message, needed []*guardrail.Rule, err error) {
+	if !t.usesUpstream() {
+		return t.request, nil, nil
+	}
 	c := t.call
 	inspect := func() (*guardrail.Inspection, error) { return d.inspect(ctx, &c.by, t, &c.history) }
 	c.inspection, err = d.untilCurrent(ctx, inspect, func(in *guardrail.Inspection) (err error) {
@@ -235,7 +221,7 @@ func (d *Door) CheckStored(ctx context.Context, t *Target, since record.LogTime,
 func (d *Door) notifyInspected(ctx context.Context, by upstream.Caller, t *Target) (err error) {
 	m := t.request
 	if t.call.by = by; t.usesUpstream() {
-		m, _, err = d.checkRequest(ctx, t) // only tool calls can be approved
+		m, _, err = d.inspectRequest(ctx, t) // only tool calls can be approved
 		d.record(t.of, &t.call.history)
 	} else if m.Method() == mcp.Progress {
 		m, err = (&inspector{d, by, cmp.Or(t.within, t), &t.call.history}).toUpstream(ctx, mcp.Progress, m)

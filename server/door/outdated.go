@@ -19,7 +19,7 @@ type rechecker Target
 func (r *rechecker) Recheck(ctx context.Context) error {
 	t, c := (*Target)(r), r.call
 	now, err := c.door.inspect(ctx, &c.by, t, nil)
-	if err == nil && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() && r.stillApproved() {
+	if err == nil && !c.abandoned.Load() && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() && r.stillApproved() {
 		return nil
 	}
 	c.outdated.Store(true)

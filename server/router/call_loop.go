@@ -32,11 +32,15 @@ type callLoop struct {
 	askedLogin    bool
 	approvalWaits int
 	outdated      int
+	claimWaits    int
 	rounds        *inputRounds // nil until the upstream asks for input
 }
 
 // maxOutdated limits how often a call waits again because its rules have changed.
 const maxOutdated = 3
+
+// maxClaimWaits limits how often a call waits for an identical call that is then not sent.
+const maxClaimWaits = 16
 
 // A requester connects a call to its client: a session's request (sessionCall), a modern request
 // (modernCall), or a call that can outlive its request (backgroundCall). It makes no policy decisions.
@@ -82,6 +86,9 @@ func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message
 		} else if errors.Is(err, door.ErrOutdated) {
 			c.outdated++
 			again = c.outdated <= maxOutdated
+		} else if errors.Is(err, door.ErrClaimReleased) {
+			c.claimWaits++
+			again = c.claimWaits <= maxClaimWaits
 		} else if err == nil && to.AwaitsInput() {
 			to, answer, err = c.awaitInput(to, answer)
 			again = to != nil && err == nil

@@ -94,6 +94,7 @@ var errRevoked = fault.New(fault.OutcomeUnknown, "the call is no longer allowed"
 func (w *watchedCall) deny(err error) {
 	w.denied.CompareAndSwap(nil, &err)
 	w.cancel(errRevoked)
+	w.to.Revoke(errRevoked)
 }
 
 // denial returns the error from deny, or nil. w can be nil.

@@ -167,6 +167,7 @@ func New(c Config) *Router {
 	if c.Tasks.Node != nil {
 		r.tasks = task.New(c.Tasks)
 		r.tasks.RevokeUnowned(r.isTaskRevoked)
+		r.door.SetClaims(&task.Claims{Tasks: r.tasks, InputTimeout: r.inputTimeout, Lifetime: r.background.context, Go: r.background.run})
 	}
 	r.background.lifetime, r.background.cancel = context.WithCancel(context.Background())
 	r.draining, r.startDraining = context.WithCancel(context.Background())

@@ -36,6 +36,16 @@ await click(page, 'Run test');
 assert.match(await code(page, 'result'), /Write to \[redacted:email\]/);
 await inspect(page, 'guardrails');
 
+step('make retries safe with a preset');
+await click(page, 'Create guardrail');
+await click(dialog, 'Make retries safe');
+await dialog.getByLabel('Applies to').fill('demo__count');
+await dialog.getByLabel('Window').fill('5m');
+await inspect(page, 'guardrail-once');
+await click(dialog, 'Create guardrail');
+await page.getByRole('row', { name: /^safe-retries .*Run once/ }).waitFor();
+assert.match(await mcpraft('guardrails', 'show', 'safe-retries'), /5m/);
+
 step('remove taints');
 await choose(page, 'agent', 'Remove taints');
 await click(dialog, 'Remove taints');

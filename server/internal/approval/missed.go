@@ -72,11 +72,15 @@ func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
 // markRepeated adds a notice to a response, because its model may have meant to run the tool again.
 func markRepeated(m *mcp.Message, id record.ApprovalID) *mcp.Message {
 	notice := fmt.Sprintf("This is the result of your earlier, identical call (approval %v). The tool did not run again. Calling again requests a new approval.", id)
+	return WithNotice(m, notice, MetaKey, fmt.Appendf(nil, `{"id":"%v","state":"used","repeated":true}`, id))
+}
+
+// WithNotice appends notice to the response to a tool call. A result also gets meta under key in _meta.
+func WithNotice(m *mcp.Message, notice, key string, meta []byte) *mcp.Message {
 	if e := m.Err(); e != nil {
 		return mcp.Failed(m.ID(), &mcp.Error{Code: e.Code, Message: e.Message + " (" + notice + ")", Data: e.Data})
 	}
 	content := slices.Collect(strictjson.Elements(mcp.Field(m.Result(), "content")))
 	content = append(content, mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text"))
-	meta := fmt.Appendf(nil, `{"id":"%v","state":"used","repeated":true}`, id)
-	return m.WithResult(mcp.WithField(mcp.WithField(m.Result(), mcp.Array(content), "content"), meta, "_meta", MetaKey))
+	return m.WithResult(mcp.WithField(mcp.WithField(m.Result(), mcp.Array(content), "content"), meta, "_meta", key))
 }

@@ -70,7 +70,7 @@ func callBadge(status string) badge {
 	switch status {
 	case "ok":
 		return badge{"Succeeded", "ok", "ok"}
-	case "not sent", "canceled":
+	case "not sent", "canceled", "repeat":
 		return badge{sentence(status), "", "off"}
 	case "may have run", "no result":
 		return badge{sentence(status), "warn", "warn"}

@@ -25,6 +25,7 @@ type Inspection struct {
 	approvals []*Rule
 	matched   []*Rule // the approvals that CountHeld counts
 	changedBy []*Rule
+	once      *Rule // see Once
 }
 
 // Empty reports whether s has no guardrails.
@@ -183,6 +184,9 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 	default:
 		if f.action == record.ActionApprove {
 			in.approvals = append(in.approvals, r)
+		}
+		if f.action == record.ActionOnce && (in.once == nil || r.Window() > in.once.Window()) {
+			in.once = r
 		}
 		if f.changed != nil {
 			p.text = f.changed

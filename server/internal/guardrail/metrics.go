@@ -25,7 +25,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	m := &metrics{
 		decisions: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "mcpraft_guardrail_decisions_total",
-			Help: "Messages that a guardrail evaluated, by guardrail and decision: pass, block, redact, truncate, approve, change, taint, observe or error.",
+			Help: "Messages that a guardrail evaluated, by guardrail and decision: pass, block, redact, truncate, approve, once, repeat, change, taint, observe or error.",
 		}, []string{"guardrail", "decision"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "mcpraft_guardrail_seconds",

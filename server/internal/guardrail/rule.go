@@ -144,6 +144,9 @@ func (r *Rule) covers(c *Call, tool record.ToolName) bool {
 	if r.Action == record.ActionApprove && (c.What == record.PatternPrompt || c.What == record.PatternResource) {
 		return false
 	}
+	if r.Action == record.ActionOnce && c.What != record.PatternTool {
+		return false
+	}
 	on := c.target()
 	includes := func(via string) bool {
 		return slices.ContainsFunc(r.on, func(p record.Pattern) bool {

@@ -41,7 +41,7 @@ func (r *Run) End(ctx context.Context, user record.Principal, response *mcp.Mess
 	}
 	kind := fault.Of(err)
 	lost := err != nil && kind != fault.Conflict && kind != fault.Fenced && kind != fault.NotFound
-	if err == nil {
+	if err == nil && !r.claim {
 		t.events.WithLabelValues(end.Status.String()).Inc()
 	} else if lost {
 		t.c.Logger.Warn("cannot store the result of a task", "task", r.id.String(), "err", err)
@@ -151,7 +151,7 @@ func (t *Tasks) Response(ctx context.Context, task *Task, requestID string) (*mc
 	if err != nil {
 		return nil, err
 	}
-	if !task.Read {
+	if !task.Read && !task.IsClaim() {
 		t.mu.Lock()
 		if len(t.read) < maxQueued {
 			t.read[task.ID] = true

@@ -37,6 +37,7 @@ type Run struct {
 	tasks *Tasks
 	id    record.TaskID
 	stop  context.CancelCauseFunc // cancels the call
+	claim bool                    // see Claims
 
 	watcher *supervise.Crew
 	unsaved chan struct{} // capacity 1
@@ -72,6 +73,21 @@ func (t *Tasks) CheckedOnRead() bool { return t.c.Node.Meta().ClusterVersion >= 
 func (t *Tasks) create(ctx context.Context, draft *Task, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
+	err := t.commitDraft(ctx, draft, within)
+	var stored *Task
+	if err == nil {
+		stored, err = t.load(ctx, draft.ID, raftnode.ReadOptions{Mode: raftnode.Any})
+	}
+	if err != nil {
+		t.events.WithLabelValues("rejected").Inc()
+		return err
+	}
+	*draft = *stored
+	t.events.WithLabelValues("created").Inc()
+	return nil
+}
+
+func (t *Tasks) commitDraft(ctx context.Context, draft *Task, within time.Duration) error {
 	draft.Retention, draft.Resumable = cmp.Or(draft.Retention, uint64(t.c.Retention.Milliseconds())), draft.resumable()
 	command := &fsm.CreateTask{Task: draft.Task, Within: uint64(min(within, record.MaxTaskPeriod).Milliseconds())}
 	if t.c.Node.Meta().ClusterVersion < fsm.CallRequestsSince {
@@ -87,24 +103,14 @@ func (t *Tasks) create(ctx context.Context, draft *Task, within time.Duration) e
 	if err == nil {
 		err = t.commitWithRoom(ctx, draft.Principal, command, len(request))
 	}
-	var stored *Task
-	if err == nil {
-		stored, err = t.load(ctx, draft.ID, raftnode.ReadOptions{Mode: raftnode.Any})
-	}
-	if err != nil {
-		t.events.WithLabelValues("rejected").Inc()
-		return err
-	}
-	*draft = *stored
-	t.events.WithLabelValues("created").Inc()
-	return nil
+	return err
 }
 
 // Adopt makes this process the owner of a task that has no owner, unless the task has changed since it
-// was read. It removes an approval from the checkpoint, because the caller will send the call.
+// was read. It removes the checkpoint of an approval or a claim, because the caller will send the call.
 func (t *Tasks) Adopt(ctx context.Context, task *Task, stop context.CancelCauseFunc) (*Run, error) {
 	next := *task
-	if next.State.Checkpoint.Approval != 0 {
+	if next.State.Checkpoint.Approval != 0 || next.IsClaim() {
 		next.State = State{Asked: next.State.Asked}
 	}
 	run, err := t.own(&next, stop, func() error {
@@ -116,7 +122,7 @@ func (t *Tasks) Adopt(ctx context.Context, task *Task, stop context.CancelCauseF
 			return nil
 		})
 	})
-	if err == nil {
+	if err == nil && !run.claim {
 		t.events.WithLabelValues("adopted").Inc()
 	}
 	return run, err
@@ -127,7 +133,7 @@ var errOwned = fault.New(fault.Fenced, "the task has another owner")
 // own returns the Run of a task, after acquire has committed the ownership.
 func (t *Tasks) own(task *Task, stop context.CancelCauseFunc, acquire func() error) (*Run, error) {
 	r := &Run{
-		tasks: t, id: task.ID, stop: stop, unsaved: make(chan struct{}, 1), saving: make(chan struct{}, 1), claimed: make(map[string]bool),
+		tasks: t, id: task.ID, stop: stop, claim: task.IsClaim(), unsaved: make(chan struct{}, 1), saving: make(chan struct{}, 1), claimed: make(map[string]bool),
 		message: task.State.Message, checkpoint: task.State.Checkpoint,
 	}
 	var ctx context.Context
@@ -340,7 +346,13 @@ func (r *Run) withdraw(ctx context.Context, key string) error {
 func (r *Run) AwaitApproval(ctx context.Context, id record.ApprovalID, message string, within time.Duration) {
 	r.watcher.Stop()
 	r.Report(message)
-	r.Reached(Checkpoint{Approval: id})
+	r.disown(ctx, Checkpoint{Approval: id}, within)
+}
+
+// disown leaves the task at a checkpoint without an owner, and ends the Run.
+func (r *Run) disown(ctx context.Context, at Checkpoint, within time.Duration) {
+	r.watcher.Stop()
+	r.Reached(at)
 	err := persist(ctx, func() error {
 		return r.update(ctx, min(within, record.MaxTaskPeriod), func(task *Task) error {
 			task.Owner = record.TaskOwner{}

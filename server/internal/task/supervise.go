@@ -37,6 +37,7 @@ func (t *Tasks) Run(ctx context.Context) {
 		select {
 		case <-tick.C:
 			t.releaseOrphans(ctx)
+			t.removeUnsent(ctx)
 			t.markRead(ctx)
 		case <-ctx.Done():
 			return
@@ -97,6 +98,7 @@ func (t *Tasks) Drain(calls context.Context) {
 	}
 	crew.Wait()
 	t.awaitRuns(ctx)
+	t.removeUnsent(ctx)
 	t.releaseOrphans(ctx)
 }
 

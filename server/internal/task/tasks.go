@@ -8,6 +8,8 @@
 // because only a client's request has the credentials to continue. Any other task fails. A tool is
 // never started twice.
 //
+// [Claims] builds the guardrail action once on the same records and owners.
+//
 // The package does not send requests to upstreams or authorize callers (see server/router). The
 // stored formats are specified in docs/format/tasks.md.
 package task
@@ -67,6 +69,8 @@ type Config struct {
 	Self  record.TaskOwner // this process
 	Actor record.Principal // this node
 
+	MACs func(purpose string, parts ...[]byte) [][]byte // under every key of the ring; required for Claims
+
 	Retention time.Duration // 0 means DefaultRetention
 	MaxResult int           // in bytes; 0 means record.MaxTaskResult
 
@@ -86,6 +90,7 @@ type Tasks struct {
 	watchers map[string]map[chan struct{}]struct{} // by fsm.TaskKey
 	read     map[record.TaskID]bool                // results to mark as read; at most maxQueued
 	orphans  map[record.TaskID]bool                // tasks that this process may own without a Run; at most maxQueued
+	unsent   map[record.TaskID]time.Time           // see queueUnsent; at most maxQueued
 	draining bool
 
 	evicting sync.Mutex
@@ -99,10 +104,10 @@ func New(c Config) *Tasks {
 	c.Retention, c.MaxResult = cmp.Or(c.Retention, DefaultRetention), cmp.Or(c.MaxResult, record.MaxTaskResult)
 	t := &Tasks{
 		c: c, runs: make(map[record.TaskID]*Run), watchers: make(map[string]map[chan struct{}]struct{}),
-		read: make(map[record.TaskID]bool), orphans: make(map[record.TaskID]bool), recheck: make(chan struct{}, 1),
+		read: make(map[record.TaskID]bool), orphans: make(map[record.TaskID]bool), unsent: make(map[record.TaskID]time.Time), recheck: make(chan struct{}, 1),
 		active: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "mcpraft_tasks_active",
-			Help: "Tasks that have not ended. Only the leader reports a value other than 0.",
+			Help: "Tasks that have not ended, including calls under the guardrail action once. Only the leader reports a value other than 0.",
 		}),
 		stored: prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "mcpraft_tasks_stored_bytes",
@@ -170,12 +175,19 @@ func (t *Tasks) load(ctx context.Context, id record.TaskID, o raftnode.ReadOptio
 		return nil, err
 	}
 	defer view.Close()
+	return t.open(view, id)
+}
+
+func (t *Tasks) open(view *fsm.View, id record.TaskID) (_ *Task, err error) {
 	task := new(Task)
 	if task.Task, err = view.Task(0, id); err != nil {
 		return nil, err
 	}
 	if task.Status.Active() && task.Timeline != view.Meta().Timeline { // the call may have continued after the backup
 		task.Status, task.Reason, task.Task.State = record.TaskFailed, record.TaskRestored, nil
+	}
+	if task.IsClaim() && task.Bytes == 0 { // a restore has carried it forward
+		return task, nil
 	}
 	request, err := t.page(view, id, 0)
 	if err == nil {

@@ -6,7 +6,7 @@ const uses = (...checks) => (/** @type {any} */ v) => checks.includes(v.check);
 const external = uses('webhook', 'authzen');
 const approves = (/** @type {any} */ v) => v.check === 'webhook' || (v.check !== 'taint' && v.action === 'approve');
 const notifies = (/** @type {any} */ v) => approves(v) && !!(v.notify || v.notify_url_credential || v.notify_credential);
-const actionsOf = (/** @type {any} */ v) => ['block', ...({ detect: ['redact'], size: ['truncate'] }[v.check] ?? []), 'approve'];
+const actionsOf = (/** @type {any} */ v) => ['block', ...({ detect: ['redact'], size: ['truncate'] }[v.check] ?? []), 'approve', ...(v.check === 'none' ? ['once'] : [])];
 
 /** @type {Record<string, import('./spec.js').Property>} */
 const fields = {
@@ -26,10 +26,15 @@ const fields = {
 	timeout: { when: external },
 	action: {
 		title: 'On a match', description: '', when: (v) => v.check !== 'taint', vary: (v) => ({ enum: actionsOf(v), mandatory: !external(v), default: external(v) ? 'block' : undefined }),
-		labels: { block: ['Block', 'Deny the call or withhold its result.'], redact: ['Redact', 'Replace each match.'], truncate: ['Truncate', 'Shorten the result.'], approve: ['Require approval', 'Hold the call until a person decides.'] },
+		labels: { block: ['Block', 'Deny the call or withhold its result.'], redact: ['Redact', 'Replace each match.'], truncate: ['Truncate', 'Shorten the result.'], approve: ['Require approval', 'Hold the call until a person decides.'], once: ['Run once', 'Return the first result to identical calls.'] },
 	},
 	taint: { when: uses('taint'), mandatory: true, placeholder: 'untrusted' },
-	for: { when: uses('taint') },
+	for: {
+		when: (v) => v.check === 'taint' || (v.check === 'none' && v.action === 'once'),
+		vary: (v) => (v.check === 'taint'
+			? { title: 'Taint duration', description: 'The minimum time that the taint lasts; empty means 1h.' }
+			: { title: 'Window', description: 'How long after the first call an identical call is a repeat. At most 24h; empty means 10m.' }),
+	},
 	observe: {},
 	in: { when: (v) => uses('detect', 'size', 'webhook')(v) && v.action !== 'approve' && !(v.check === 'size' && v.action === 'truncate'), description: 'The default is both for a webhook, and results otherwise.' },
 	on_error: { when: uses('detect', 'webhook', 'authzen'), default: 'block', description: '' },
@@ -54,6 +59,7 @@ const presets = [
 	{ label: 'Redact secrets', name: 'redact-secrets', values: { on: ['*'], check: 'detect', detect: ['secrets'], action: 'redact' } },
 	{ label: 'Block card numbers', name: 'block-cards', values: { on: ['*'], check: 'detect', detect: ['card'], in: 'arguments', action: 'block' } },
 	{ label: 'Confirm destructive tools', name: 'confirm-destructive', values: { on: ['*'], check: 'none', when: 'tool.destructive', action: 'approve', by: 'self' } },
+	{ label: 'Make retries safe', name: 'safe-retries', values: { on: [], check: 'none', action: 'once', for: '10m' } },
 	{ label: 'Truncate large results', name: 'truncate-results', values: { on: ['*'], check: 'size', max_size: '64KiB', action: 'truncate' } },
 ];
 

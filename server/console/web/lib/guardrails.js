@@ -5,7 +5,7 @@ import { plain } from './format.js';
 export const checkOf = (spec) => (spec.detect || spec.patterns ? 'detect' : spec.max_size ? 'size' : ['webhook', 'authzen', 'taint'].find((key) => spec[key]) ?? 'none');
 
 /** @type {Record<string, string>} */
-const actions = { block: 'Block', redact: 'Redact', truncate: 'Truncate', approve: 'Require approval', change: 'Change', taint: 'Taint', error: 'Check failed' };
+const actions = { block: 'Block', redact: 'Redact', truncate: 'Truncate', approve: 'Require approval', once: 'Run once', repeat: 'Repeat, not sent', change: 'Change', taint: 'Taint', error: 'Check failed' };
 
 /** actionText returns the label of an action. @param {string} action */
 export const actionText = (action) => actions[action] ?? plain(action);

@@ -39,7 +39,7 @@ function stepsOf({ call, details: d }) {
 		steps.push({ name: 'Guardrails', tone: d.guardrails && (withheld || d.denial === 'guardrail') ? 'deny' : 'ok', text });
 	}
 	if (d.approval) steps.push({ name: 'Approval', tone: d.denial === 'approval' ? 'deny' : 'ok', text: link(href('approvals', d.approval), d.approval) });
-	if (call.status === 'denied') return steps;
+	if (call.status === 'denied' || call.status === 'repeat') return steps;
 	const result = d.upstream_status ? `HTTP ${d.upstream_status}` : { ok: 'Responded', 'may have run': 'No result' }[call.status] ?? sentence(call.status);
 	const name = html`Server ${link(href('servers', call.server), call.server)}`;
 	return [...steps, { name, tone: call.status === 'may have run' ? 'bad' : toneOf(call), text: d.ms ? `${result} after ${latency(d.ms)}` : result }];

@@ -21,7 +21,7 @@ func newGuardrailsCommand(a *cli.App) *cobra.Command {
 		Use:   "guardrails",
 		Short: "Check arguments and results, and require approvals",
 		Long: `Manage guardrails, which check the arguments and results of calls. A guardrail has a scope,
-at most one check, and an action: block, redact, truncate or approve. Guardrails only
+at most one check, and an action: block, redact, truncate, approve or once. Guardrails only
 restrict. They apply in every access mode, and also to administrators.`,
 		Example: `  mcpraft guardrails put secrets --on '*' --detect secrets --action redact
   mcpraft guardrails ls`,

@@ -37,13 +37,17 @@ true, so test optional arguments with has(args.NAME).
 
 The check is one of --detect and --pattern, --max-size, --webhook or --authzen. Without a
 check, the action applies to every call in scope. --taint takes the place of both check and
-action: it marks the caller, and other guardrails read the mark in caller.taints.`,
+action: it marks the caller, and other guardrails read the mark in caller.taints.
+
+With --action once, an identical tool call by the same user and client is not sent. It waits
+for the first call and receives its result, until --for has passed since that call ended.`,
 		Example: `  mcpraft guardrails put cards --on server/crm --detect card,iban --in arguments --action block
   mcpraft guardrails put size --on 'search__*' --max-size 64KiB --action truncate
   mcpraft guardrails put dlp --on '*' --webhook https://dlp.example/check --credential dlp
   mcpraft guardrails put outside --on 'browser__*' --taint untrusted --for 1h
   mcpraft guardrails put no-export --on crm__export --when "'untrusted' in caller.taints" --action block
-  mcpraft guardrails put refunds --on crm__refund --when 'args.amount > 500' --action approve`,
+  mcpraft guardrails put refunds --on crm__refund --when 'args.amount > 500' --action approve
+  mcpraft guardrails put safe-retries --on crm__refund --action once --for 10m`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			changes, err := changedFields(settings, &given)
@@ -94,10 +98,10 @@ func settingFlags(g *record.Guardrail) *pflag.FlagSet {
 	f.StringVar(&g.OnError, "on-error", "", "`ACTION` if the check fails: block or allow (empty: block)")
 	f.StringVar(&g.In, "in", "", "`PART` to check: arguments, results or both (empty: results for detectors and sizes, both for a webhook, arguments for approvals)")
 
-	f.StringVar(&g.Action, "action", "", "`ACTION` on a match: block, redact, truncate or approve (empty: block for an external check)")
+	f.StringVar(&g.Action, "action", "", "`ACTION` on a match: block, redact, truncate, approve or once (empty: block for an external check)")
 	f.BoolVar(&g.Observe, "observe", false, "only record what would happen")
 	f.StringVar(&g.Taint, "taint", "", "mark callers that receive a response with this `NAME` (empty: none)")
-	duration(&g.For, "for", "minimum `DURATION` of the taint (default 1h)")
+	duration(&g.For, "for", "minimum `DURATION` of the taint (default 1h), or window of the action once (default 10m, up to 24h)")
 
 	f.StringVar(&g.By, "by", "", "`WHO` approves: others, or self for the caller (empty: others)")
 	f.Uint32Var(&g.Approvals, "approvals", 0, "`NUMBER` of different people who must allow a call, up to 5 (default 1)")

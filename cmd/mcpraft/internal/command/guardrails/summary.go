@@ -48,6 +48,8 @@ func summaryOf(g *record.Guardrail) string {
 	switch {
 	case g.Taint != "":
 		effect = fmt.Sprintf("marks callers as %s for at least %v after a response", g.Taint, cmp.Or(g.For, notation.Duration(record.DefaultTaintPeriod)))
+	case g.Action == record.ActionOnce:
+		effect = fmt.Sprintf("sends identical tool calls only once, and returns the first result for %v", notation.Duration(g.Window()))
 	case g.Action == record.ActionRedact:
 		effect = "redacts matches of " + detected + " in " + what
 	case g.Action == record.ActionTruncate:

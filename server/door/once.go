@@ -1,0 +1,148 @@
+package door
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/task"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// Under the guardrail action once, a request commits a claim before it uses an approval or is sent. This
+// file handles the call that gets the claim, and repeat.go handles the identical calls.
+
+// SetClaims sets the storage for the guardrail action once. Without it, such calls are rejected. Call it
+// before the first Send.
+func (d *Door) SetClaims(claims *task.Claims) { d.claims = claims }
+
+func (d *Door) onceCall(t *Target) *task.Call {
+	return &task.Call{
+		From: t.of.Request, Server: t.server, Tool: t.item, Params: t.request.Params(),
+		Destination: d.destination(t.server).id(), Started: t.call.awaitsInput,
+	}
+}
+
+// claimOnce returns the claim for t's inspected request, or the claim of an identical call that came
+// first. Both are nil if no guardrail requires a claim.
+func (d *Door) claimOnce(ctx context.Context, t *Target) (own *task.Claim, first *task.Task, err error) {
+	rule := t.call.inspection.Once()
+	if rule == nil {
+		return nil, nil, nil
+	}
+	if err := context.Cause(ctx); err != nil {
+		return nil, nil, notClaimed(ctx, t, err)
+	}
+	if t.call.started {
+		if err := d.checkDestination(t); err != nil {
+			return nil, nil, err
+		}
+	}
+	call := d.onceCall(t)
+	call.Window = rule.Window()
+	if own, first, err = d.claims.Claim(ctx, call); err != nil {
+		return nil, nil, notClaimed(ctx, t, err)
+	}
+	t.call.claim.Store(own)
+	return own, first, nil
+}
+
+// notClaimed returns the error for a request that was not sent, because its claim is unknown.
+func notClaimed(ctx context.Context, t *Target, err error) error {
+	kind, hint := fault.Unavailable, "call again with the same arguments"
+	switch {
+	case t.call.started:
+		kind = fault.OutcomeUnknown
+	case fault.Of(err) == fault.Quota, fault.Of(err) == fault.TooLarge:
+		kind, hint = fault.Quota, "such calls count as tasks; call again when earlier calls have ended or expired"
+	}
+	f := fault.New(kind, "cannot ensure that the call runs only once, so this request was not sent: %v", err).WithHint("%s", hint).After(time.Second)
+	if ctx.Err() != nil {
+		return f.WithDetail(cause.Detail, cause.Canceled)
+	}
+	return f
+}
+
+// settleClaim records the outcome of the request that holds claim. ran is false if the upstream certainly
+// did not process the request.
+func (t *Target) settleClaim(claim *task.Claim, ran bool, answer *mcp.Message, err error) {
+	switch {
+	case !ran, answer != nil && answer.Err() != nil && answer.Err().Code == mcp.CodeURLElicitation: // MCP requires an identical retry
+		claim.Release()
+	case answer == nil:
+		claim.Fail(mcp.CauseOf(err))
+	default: // a stored response needs no ID, so that member holds the credentials; see docs/format/tasks.md
+		credentials := t.call.history.CredentialsIn(answer.Bytes())
+		claim.Finish(answer.WithID(mcp.TextID(strings.Join(credentials, "\n"))))
+	}
+}
+
+// Revoke ends a call that continues only for its repeats. The Driver must also end the context of Await.
+// Revoke is safe for concurrent use.
+func (t *Target) Revoke(cause error) {
+	if claim := t.call.claim.Load(); claim != nil {
+		claim.Stop(cause)
+	}
+}
+
+// outlastClient returns replacements for ctx and await under which a request continues after its client
+// has canceled it or disconnected. Otherwise the client's retry would find no result.
+func (t *Target) outlastClient(ctx context.Context, claim *task.Claim, await upstream.Await) (context.Context, upstream.Await, context.CancelFunc) {
+	call, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	follow := func(client context.Context) {
+		stop := context.AfterFunc(client, func() {
+			t.call.abandoned.Store(true)
+			if cause := context.Cause(client); t.call.stored.Load() || leavesNode(cause) {
+				cancel(cause) // a task ends only on purpose
+				return
+			}
+			context.AfterFunc(claim.Context(), func() { cancel(context.Cause(claim.Context())) })
+		})
+		context.AfterFunc(call, func() { stop() })
+	}
+	follow(ctx)
+	if await == nil {
+		return call, nil, func() { cancel(nil) }
+	}
+	return call, func() (context.Context, upstream.Sink, error) {
+		client, sink, err := await()
+		if err != nil {
+			return nil, nil, err
+		}
+		if follow(client); sink != nil {
+			sink = &outlastingSink{sink, client, cancel}
+		}
+		return call, sink, nil
+	}, func() { cancel(nil) }
+}
+
+// leavesNode reports whether a call ends with cause because its node stops.
+func leavesNode(cause error) bool {
+	h, ok := cause.(interface{ HandedOver() bool })
+	return ok && h.HandedOver() || errors.Is(cause, mcp.ErrNodeLost)
+}
+
+// An outlastingSink cancels a call whose upstream needs a reply from a client that has left.
+type outlastingSink struct {
+	upstream.Sink
+	client context.Context
+	cancel context.CancelCauseFunc
+}
+
+func (s *outlastingSink) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message, error) {
+	cancelIfLeft := func() {
+		if cause := context.Cause(s.client); cause != nil {
+			s.cancel(cause)
+		}
+	}
+	defer cancelIfLeft() // before the upstream receives an error, because another node may continue the call
+	defer context.AfterFunc(s.client, cancelIfLeft)()
+	if err := context.Cause(s.client); err != nil {
+		return nil, err
+	}
+	return s.Sink.Ask(ctx, m)
+}
