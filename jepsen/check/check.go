@@ -42,6 +42,7 @@ func Claims() []Claim {
 		{"apply", "An apply is atomic: while two configurations alternate, no call passes that both forbid, some calls pass that only one allows, and every export at any node shows exactly one of the two."},
 		{"approval", "Every call that needs an approval and reaches the upstream has a separate approval with equal arguments, which an approver allowed earlier. An acknowledged request or decision is not lost."},
 		{"taint", "After a caller has received content from a tool that taints it, no forbidden call that the caller starts later reaches the upstream through any node."},
+		{"repeat", "Under the guardrail action once, identical calls reach the upstream at most once, although clients retry every failure at any node. Every result is that of the call that arrived."},
 		{"task", "A returned task ID can be found on every node until it expires. The task's final status and its result never change, and no tool starts twice."},
 		{"recovery", "Every point in time that was archived is restored, from a backup and the archived log, with the digest that the nodes had then; nodes at one index have one digest."},
 		{"errors", "No node answers a well-formed request with an internal error, or an error that does not belong to it."},
@@ -88,6 +89,7 @@ func All(run *history.Run, ops []history.Operation, faults []history.Fault) []Fi
 	c.applies()
 	c.approvals()
 	c.storedApprovals()
+	c.retries()
 	c.taints()
 	c.tasks()
 	c.recovery()

@@ -369,7 +369,7 @@ func TestEveryClaimHasAMutant(t *testing.T) {
 	if !cites(findings, "alive") {
 		t.Error("a node that ended by itself is no finding")
 	}
-	if len(Claims()) != 28 {
+	if len(Claims()) != 29 {
 		t.Errorf("%d claims: give each new one a mutant above", len(Claims()))
 	}
 }

@@ -73,3 +73,15 @@ func TestATaintedCallerCannotSend(t *testing.T) {
 		"no content was received":      {fetch, blocked, ended(op(history.Fetch, "f", "r2"), history.Unknown, "outcome_unknown"), op(history.Send, "after", "r2"), leaked},
 	})
 }
+
+func TestIdenticalCallsArriveOnce(t *testing.T) {
+	paid, sent := history.Operation{Workload: history.Retries, Do: history.Pay, Key: "k", Result: "k"}, arrived(history.Pay, "k")
+	lost := ended(paid, history.Unknown, "outcome_unknown")
+	expect(t, "repeat", map[string][]history.Operation{
+		"a retry arrives":       {sent, lost, sent, paid, paid},
+		"a result without call": {paid, paid},
+		"another call's result": {sent, paid, paid, {Do: history.Pay, Key: "k", Result: "other"}},
+		"no repeat succeeds":    {sent, paid, lost},
+	})
+	expect(t, "", map[string][]history.Operation{"retried": {sent, lost, paid, paid}})
+}

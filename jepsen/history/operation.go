@@ -59,6 +59,8 @@ const (
 	Deny         = "deny"          // approvals: like Allow
 	ShowApproval = "show-approval" // approvals: a linearizable read of Approval; Key is its argument, and Result is its decision
 
+	Pay = "pay" // retries: a call with the argument Key, which must run only once
+
 	Fetch   = "fetch"   // taints: a call that taints the caller of the round Value
 	Send    = "send"    // taints: the call Key in the round Value, which a tainted caller is not allowed to make
 	Untaint = "untaint" // taints: a removal of the taints of the principal Key
@@ -79,6 +81,7 @@ const (
 // Workloads whose checkers require that a run has checked something.
 const (
 	Approvals = "approvals"
+	Retries   = "retries"
 	Taints    = "taints"
 	Tasks     = "tasks"
 )

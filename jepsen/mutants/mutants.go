@@ -87,6 +87,11 @@ func All() []Mutant {
 			Workloads: []string{"approvals"}, Faults: []string{"kill-leader"}, Claim: "approval",
 		},
 		{
+			Name: "released-after-failure", About: "a call that may have run releases its claim under the guardrail action once",
+			file: "server/door/once.go", old: "claim.Fail(mcp.CauseOf(err))", new: "claim.Release()",
+			Workloads: []string{"retries"}, Faults: []string{"upstream-garbage"}, Claim: "repeat",
+		},
+		{
 			Name: "stale-taints", About: "a node reads a caller's taints from its local replica",
 			file: "server/internal/guardrail/taint.go", old: "Mode: raftnode.Linearizable", new: "Mode: raftnode.Any",
 			Workloads: []string{"taints"}, Faults: []string{"slow-links", "split"}, Claim: "taint",

@@ -57,7 +57,7 @@ var judges = map[string]string{
 	"token-kept": workload.Tokens, "token-revoked": workload.Tokens,
 	"child": workload.Children, "call-once": workload.Tools, "call-answer": workload.Tools, "stream": workload.Tools, "news": workload.News, "subscription": workload.News, "grant": workload.Guarded,
 	"refresh-once": workload.Logins, "login-kept": workload.Logins, "login-own": workload.Logins,
-	"approval": workload.Approvals, "taint": workload.Taints, "task": workload.Tasks,
+	"approval": workload.Approvals, "taint": workload.Taints, "task": workload.Tasks, "repeat": workload.Retries,
 	"recovery": workload.Recovery,
 }
 

@@ -31,6 +31,7 @@ const (
 	Logins    = "logins"
 	Apply     = "apply"
 	Approvals = history.Approvals
+	Retries   = history.Retries
 	Taints    = history.Taints
 	Tasks     = history.Tasks
 	Recovery  = "recovery" // needs a cluster with an archive
@@ -38,7 +39,7 @@ const (
 
 // All are the workloads in the order in which clients are given to them.
 func All() []string {
-	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins, Apply, Approvals, Taints, Tasks}
+	return []string{Registry, Sessions, Tools, Once, Claims, Tokens, Children, News, Guarded, Logins, Apply, Approvals, Taints, Tasks, Retries}
 }
 
 // A Setup is what the clients of a run share.
@@ -87,7 +88,7 @@ func New(ctx context.Context, s *Setup, workload string, i int) (*Client, error)
 		c.server = guardedAlias
 	case Logins:
 		c.server = loginsAlias
-	case Approvals, Taints:
+	case Approvals, Taints, Retries:
 		c.server = guardrailsAlias
 	case Tasks:
 		c.server = tasksAlias
@@ -139,7 +140,7 @@ func newToken(ctx context.Context, l *cluster.Cluster, name string) (string, err
 func (c *Client) Run(ctx context.Context) {
 	step := map[string]func(context.Context){
 		Registry: c.registry, Once: c.once, Claims: c.claims, Sessions: c.sessions(), Tokens: c.tokens(), Tools: c.inSession(c.tools), Children: c.inSession(c.call), Guarded: c.inSession(c.call), News: c.listen, Logins: c.logins(), Apply: c.apply(), Recovery: c.recovery,
-		Approvals: c.approvals(), Taints: c.asCaller(c.taints), Tasks: c.tasks(),
+		Approvals: c.approvals(), Taints: c.asCaller(c.taints), Tasks: c.tasks(), Retries: c.asCaller(c.retries),
 	}[c.workload]
 	for ctx.Err() == nil {
 		step(ctx)

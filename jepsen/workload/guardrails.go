@@ -27,6 +27,7 @@ func (u *Upstream) RegisterGuardrails(ctx context.Context, l *cluster.Cluster) e
 	const short = notation.Duration(5 * time.Second)
 	for name, g := range map[string]*record.Guardrail{
 		"approve": {On: on(history.Refund), Action: record.ActionApprove, DecideWithin: short, UseWithin: short},
+		"once":    {On: on(history.Pay), Action: record.ActionOnce, For: notation.Duration(2 * time.Hour)},
 		"taint":   {On: on(history.Fetch), Taint: "web", For: notation.Duration(record.MaxTaintPeriod)}, // longer than any clock jump
 		"block":   {On: on(history.Send), When: "'web' in caller.taints", Action: record.ActionBlock},
 	} {

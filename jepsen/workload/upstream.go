@@ -129,8 +129,8 @@ func (in *incoming) formality() string {
 	case "initialize":
 		result = fmt.Sprintf(`{"protocolVersion":%q,"capabilities":{"tools":{},"resources":{"subscribe":true}},"serverInfo":{"name":"jepsen","version":"1"}}`, protocol)
 	case "tools/list":
-		result = fmt.Sprintf(`{"tools":[{"name":"mark",%[1]s},{"name":%[2]q,%[1]s},{"name":%[3]q,%[1]s},{"name":%[4]q,%[1]s}]}`,
-			`"inputSchema":{"type":"object"}`, history.Refund, history.Fetch, history.Send)
+		result = fmt.Sprintf(`{"tools":[{"name":"mark",%[1]s},{"name":%[2]q,%[1]s},{"name":%[3]q,%[1]s},{"name":%[4]q,%[1]s},{"name":%[5]q,%[1]s}]}`,
+			`"inputSchema":{"type":"object"}`, history.Refund, history.Fetch, history.Send, history.Pay)
 	case "resources/list":
 		result = `{"resources":[]}`
 	case "resources/templates/list":
@@ -191,6 +191,8 @@ func (u *Upstream) call(w http.ResponseWriter, r *http.Request, in *incoming) {
 	switch tool := in.Params.Name; tool {
 	case history.Refund:
 		o.Workload, o.Do, o.Value = Approvals, history.Arrived, tool
+	case history.Pay:
+		o.Workload, o.Do, o.Value = Retries, history.Arrived, tool
 	case history.Fetch, history.Send:
 		o.Workload, o.Do, o.Value = Taints, history.Arrived, tool
 	}

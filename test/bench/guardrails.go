@@ -21,6 +21,7 @@ var guardrails = []benchmark{
 	{"guardrail-secrets", benchSecrets},
 	{"guardrail-large", benchLargeResult},
 	{"approval-delay", benchApprovalDelay},
+	{"once-latency", benchOnce},
 }
 
 const (

@@ -7,6 +7,7 @@
 // observations in a history. The oracle, which uses no code of the product, then checks that:
 //
 //   - A tool starts at most once, and never without permission or a required approval.
+//   - Under the action once, no retry starts the tool again, and a repeat gets the first result.
 //   - Planted content never crosses a guardrail that applies.
 //   - An allowed, undisturbed call completes, is counted once, and has one completion event.
 //   - Usage history equals the upstream's count, also across tasks, approvals and a rolling restart.

@@ -13,6 +13,7 @@ const propagation = time.Second
 // properties lists the checks for one call. Each check returns a violation, or "".
 var properties = []func(h history, call entries) string{
 	startsAtMostOnce,
+	runsOnce,
 	runsOnlyWithPermission,
 	contentStaysBehindGuardrails,
 	resultsTaint,
@@ -159,7 +160,9 @@ func isCountedOnce(h history, call entries) string {
 }
 
 func isAuditedOnce(h history, call entries) string {
-	completions := call.of(audited).where(func(e entry) bool { return e.text != "began" && !strings.HasPrefix(e.text, "refused") })
+	completions := call.of(audited).where(func(e entry) bool {
+		return e.text != "began" && e.text != "repeat" && !strings.HasPrefix(e.text, "refused")
+	})
 	if h.mustComplete(call) && len(completions) != 1 {
 		return fmt.Sprintf("the call has %d completion events", len(completions))
 	}
@@ -338,13 +341,14 @@ func (h history) disturbed() bool {
 }
 
 // redelivered reports whether call got the result of the previous call, which had an approval and was
-// slow. The gateway cannot distinguish such a call from the retry of a client that gave up.
+// slow. The gateway cannot distinguish such a call from the retry of a client that gave up. It also reports a
+// repeat under the action once.
 func (h history) redelivered(call entries) bool {
 	if !hasResult(call) || call.of(started, approved, confirmed).exist() {
 		return false
 	}
 	previous := h.inCall(call[0].call - 1)
-	return previous.of(approved, confirmed).exist() && previous.of(returned)[0].at-previous[0].at >= sdkTimeout*9/10
+	return h.repeats(call) || previous.of(approved, confirmed).exist() && previous.of(returned)[0].at-previous[0].at >= sdkTimeout*9/10
 }
 
 // dependsOnOptionalMessage reports whether the decision can depend on progress, a round without
@@ -368,7 +372,7 @@ func (h history) mustComplete(call entries) bool {
 	stops := func(a action, in direction, content string) bool { return h.matches(list, redactors, a, in, content) }
 	held := h.matchesRequest(list, redactors, approve) || h.matchesRequest(list, redactors, confirm)
 	switch {
-	case h.disturbed(), h.redelivered(call), !h.roleAllows(), h.exceedsLimit(call), held && !h.approver.allows:
+	case h.disturbed(), h.redelivered(call), h.repeats(call), !h.roleAllows(), h.exceedsLimit(call), held && !h.approver.allows:
 		return false
 	case slices.ContainsFunc(list, h.cannotCheck), h.matchesRequest(list, redactors, block), stops(block, toClient, resultCard):
 		return false

@@ -16,6 +16,7 @@ type plan struct {
 	limit      limit
 	guardrails []guardrail
 	cached     bool
+	once       bool // a guardrail has the action once
 	account    account
 	approver   approver
 	delegate   delegatedChange
@@ -68,7 +69,8 @@ func generate(seed int) *plan {
 
 	p.delegate = pick(c, "delegate", delegatedChanges)
 
-	p.calls = pick(c, "calls", callCounts, func(n int) bool { return n > 1 || !p.cached })
+	p.once = pick(c, "once", chance(15))
+	p.calls = pick(c, "calls", callCounts, func(n int) bool { return n > 1 || !p.cached && !p.once })
 	p.full = pick(c, "args.full", arguments)
 	p.member = pick(c, "member name", memberNames)
 	for _, content := range plantable {

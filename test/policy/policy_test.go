@@ -103,6 +103,7 @@ func (r *report) add(a, b history) {
 			r.count("observed", string(k), h.of(k).exist())
 		}
 		r.count("observed", "cache hit", h.of(returned).with("io.github.mcpraft/cache").exist())
+		r.count("observed", "repeat", h.of(returned).with(repeatMarker).exist())
 		r.count("observed", "had to complete", h.mustComplete(h.inCall(1)))
 	}
 	if violation := difference(a, b); valid && violation != "" {

@@ -135,6 +135,9 @@ func (s *scenario) restrict() {
 	if s.limit.set {
 		s.must(s.admin.PutLimit(s.ctx, &adminapi.PutLimitRequest{Name: s.alias, LimitSpec: s.limitSpec()}))
 	}
+	if s.once {
+		s.putGuardrail("once", onceGuardrail)
+	}
 	for i, g := range s.guardrails {
 		s.putGuardrail(fmt.Sprint(i+1), g)
 	}
@@ -177,7 +180,7 @@ func (s *scenario) play() {
 		s.record(returned, response.text)
 		s.recordTaints()
 		time.Sleep(thinkingTime)
-		if n == s.calls || !strings.Contains(response.text, resultMarker) {
+		if n == s.calls || !strings.Contains(response.text, resultMarker) && !(s.once && s.history().of(started).exist()) {
 			break
 		}
 		if s.reach(beforeRepeat); s.event.restores {
@@ -231,5 +234,8 @@ func (s *scenario) recordAudit(row adminapi.AuditRow) {
 	at := row.Timestamp.Sub(s.began) + time.Microsecond // timestamps are truncated
 	earlier := s.log.until(at)
 	text := strings.Join(strings.Fields(row.Details.Outcome+" "+row.Details.Reason+" "+row.Details.Denial), " ")
+	if slices.ContainsFunc(row.Details.Guardrails, func(d adminapi.GuardrailDecision) bool { return d.Action == "repeat" }) {
+		text = "repeat"
+	}
 	s.log = slices.Insert(s.log, len(earlier), entry{at, len(earlier.of(called)), audited, text})
 }

@@ -49,7 +49,7 @@ type options struct {
 func (o *options) add(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.IntVar(&o.nodes, "nodes", 3, "nodes of the cluster, 3 or 5")
-	f.IntVar(&o.count, "clients", 19, "clients, given to the workloads in turn")
+	f.IntVar(&o.count, "clients", 20, "clients, given to the workloads in turn")
 	f.Uint64Var(&o.seed, "seed", 0, "decides faults and requests; 0: any, which is printed")
 	f.StringSliceVar(&o.faults, "faults", []string{"all"}, "faults to draw from, see jepsen faults")
 	f.StringSliceVar(&o.workloads, "workloads", workload.All(), "what the clients do")

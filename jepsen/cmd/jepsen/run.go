@@ -160,7 +160,7 @@ func (r *run) register(ctx context.Context) error {
 	if slices.Contains(r.workloads, workload.Apply) {
 		err = errors.Join(err, r.upstream.RegisterApply(ctx, r.cluster))
 	}
-	if slices.Contains(r.workloads, workload.Approvals) || slices.Contains(r.workloads, workload.Taints) {
+	if slices.Contains(r.workloads, workload.Approvals) || slices.Contains(r.workloads, workload.Taints) || slices.Contains(r.workloads, workload.Retries) {
 		err = errors.Join(err, r.upstream.RegisterGuardrails(ctx, r.cluster))
 	}
 	if slices.Contains(r.workloads, workload.Tasks) {

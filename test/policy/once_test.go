@@ -1,0 +1,30 @@
+package policy
+
+// repeatMarker occurs in the response to a call that the guardrail action once did not send.
+const repeatMarker = "your identical call"
+
+var onceGuardrail = guardrail{check: check{spec: `"action":"once","for":"1h"`}, scope: scope{true, `"on":["tool/SERVER/work"]`}}
+
+// repeats reports whether call is identical to an earlier call that has started under the action once.
+func (h history) repeats(call entries) bool {
+	return h.once && call.exist() && h.inCall(call[0].call-1).of(started).exist()
+}
+
+// runsOnce checks that no retry starts the tool again, whatever happened to the first call.
+func runsOnce(h history, call entries) string {
+	switch {
+	case h.once && len(h.of(started)) > 1:
+		return "the tool started again although it must run once"
+	case !h.repeats(call):
+		return ""
+	case hasResult(call) && h.requires(block, call[0].at):
+		return "a repeat got its result although a guardrail blocks the call"
+	case !hasResult(h.inCall(1)):
+		return ""
+	case call.of(requested, confirmed).exist():
+		return "a repeat needed another approval"
+	case h.mustComplete(h.entries) && !(hasResult(call) && call.of(returned).with(repeatMarker).exist()):
+		return "an allowed repeat did not return the marked result of the first call"
+	}
+	return ""
+}
