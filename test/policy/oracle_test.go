@@ -13,6 +13,7 @@ const propagation = time.Second
 // properties lists the checks for one call. Each check returns a violation, or "".
 var properties = []func(h history, call entries) string{
 	startsAtMostOnce,
+	runsOnce,
 	runsOnlyWithPermission,
 	contentStaysBehindGuardrails,
 	resultsTaint,
@@ -160,7 +161,9 @@ func isCountedOnce(h history, call entries) string {
 }
 
 func isAuditedOnce(h history, call entries) string {
-	completions := call.of(audited).where(func(e entry) bool { return e.text != "began" && !strings.HasPrefix(e.text, "refused") })
+	completions := call.of(audited).where(func(e entry) bool {
+		return e.text != "began" && e.text != "repeat" && !strings.HasPrefix(e.text, "refused")
+	})
 	if h.mustComplete(call) && len(completions) != 1 {
 		return fmt.Sprintf("the call has %d completion events", len(completions))
 	}
@@ -339,13 +342,14 @@ func (h history) disturbed() bool {
 }
 
 // redelivered reports whether call got the result of the previous call, which had an approval and was
-// slow. The gateway cannot distinguish such a call from the retry of a client that gave up.
+// slow. The gateway cannot distinguish such a call from the retry of a client that gave up. It also reports a
+// repeat under the action once.
 func (h history) redelivered(call entries) bool {
 	if !hasResult(call) || call.of(started, approved, confirmed).exist() {
 		return false
 	}
 	previous := h.inCall(call[0].call - 1)
-	return previous.of(approved, confirmed).exist() && previous.of(returned)[0].at-previous[0].at >= sdkTimeout*9/10
+	return h.repeats(call) || previous.of(approved, confirmed).exist() && previous.of(returned)[0].at-previous[0].at >= sdkTimeout*9/10
 }
 
 // dependsOnOptionalMessage reports whether the decision can depend on progress, a round without
