@@ -445,6 +445,11 @@ bench-logins: build ## measure calls and refreshes with users' own accounts and 
 	cd test/bench && $(GO) build -o ../../bin/bench .
 	bin/bench logins -rounds 5
 
+.PHONY: bench-balance
+bench-balance: build ## compare calls with and without balancing over replicas; prints JSON lines
+	cd test/bench && $(GO) build -o ../../bin/bench .
+	bin/bench balance -rounds 5 -duration 4s
+
 .PHONY: bench-rest
 bench-rest: build ## compare a call to a REST API with a call to an MCP server; prints JSON lines
 	cd test/bench && $(GO) build -o ../../bin/bench .

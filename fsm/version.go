@@ -158,6 +158,11 @@ var Newers = []Newer{
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.Origin != nil
 	}},
+	{4, "an upstream with balanced replicas", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && (c.Upstream.Balance != "" || len(c.Upstream.Weights) > 0)
+	}},
+	{4, "an upstream session at a replica", anyAttachment(func(a record.Attachment) bool { return a.Replica != 0 })},
 	{4, "an upstream that withholds incompatible tools", func(p *Proposal) bool {
 		c, ok := p.Command.(*PutUpstream)
 		return ok && c.Upstream.WithholdIncompatible

@@ -49,6 +49,7 @@ type Gateway struct {
 	StreamAfter    time.Duration              // delay before a response becomes an event stream; 0 means router.DefaultStreamAfter
 	RequestTimeout time.Duration              // per upstream request; 0 means upstream.DefaultTimeout
 	AllowPrivate   bool                       // allows upstreams at private and loopback addresses
+	DNSServer      string                     // IP:PORT that resolves the replicas of upstreams; "" means the system's servers
 	Secrets        map[string]upstream.Secret // upstream credentials, by the name used in upstream records
 
 	ApprovalHold time.Duration // how long a call waits for its approval; 0 means router.ApprovalHoldDefault
@@ -158,12 +159,17 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Assert:      s.auth.Assert,
 		Private:     &s.private,
 		Dial:        g.Dial,
-		Budget:      budget,
-		Timeout:     g.RequestTimeout,
-		Version:     s.c.Node.Binary,
-		Metrics:     upstream.NewMetrics(s.registry),
-		Tracer:      s.tracer,
-		Logger:      s.log,
+		Resolve:     upstream.Resolver(g.DNSServer),
+		Keys:        s.auth.Keys(),
+		Compare: func(alias, method string, item []byte) ([32]byte, bool) {
+			return s.catalog.Compare(alias, method, item)
+		},
+		Budget:  budget,
+		Timeout: g.RequestTimeout,
+		Version: s.c.Node.Binary,
+		Metrics: upstream.NewMetrics(s.registry),
+		Tracer:  s.tracer,
+		Logger:  s.log,
 
 		ExtraConnections: extraConnections(descriptors(os.ReadFile), debug.SetMemoryLimit(-1)),
 	}, "TLS", "Dial", "Proxy", "Tracer"))

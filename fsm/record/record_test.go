@@ -179,6 +179,7 @@ func samples() map[string]any {
 			Source: "corp", Name: "com.example/wiki", Version: "1.0.0", Digest: "sha256:00", Variant: "npm:wiki", Inputs: map[string]string{"region": "eu"},
 		}},
 		"upstream-withhold": &Upstream{Alias: "wiki", Transport: TransportHTTP, URL: "https://wiki.example/mcp", WithholdIncompatible: true},
+		"upstream-balance":  &Upstream{Alias: "crm", Transport: TransportHTTP, URL: "https://a.example/mcp", FallbackURLs: []string{"https://b.example/mcp"}, Balance: BalanceURLs, Weights: []uint32{95, 5}},
 		"virtual": &Virtual{
 			Name: "support", Title: "Support desk", Instructions: "Look for the customer first.", Items: []VirtualItem{
 				{Of: "tool/github/search", As: "find", Title: "Find", Description: "Finds issues.", Pinned: true},
@@ -318,6 +319,9 @@ func TestSamplesSetEveryField(t *testing.T) {
 			}
 			if identity := field.Name == "IdentityHeader" || field.Name == "ForwardHeaders"; identity || name == "upstream-identity" {
 				skip = (name == "upstream-identity") != identity
+			}
+			if balance := field.Name == "Balance" || field.Name == "Weights"; balance || name == "upstream-balance" {
+				skip = (name == "upstream-balance") != balance
 			}
 			if withhold := field.Name == "WithholdIncompatible"; withhold || name == "upstream-withhold" {
 				skip = (name == "upstream-withhold") != withhold

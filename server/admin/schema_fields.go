@@ -118,6 +118,8 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"recovery":         {title: "Recovery", enum: "restart relocate takeover", help: "For stdio, whether a failed process restarts on the same node (the default), restarts on another node, or is replaced by a standby."},
 		"failover_timeout": {title: "Failover timeout", def: "15s", help: "How long a call waits for a lost process or tries the fallback URLs; the default is 15s."},
 		"fallback_urls":    {title: "Fallback URLs", help: "Up to 7 other URLs of the same server, tried in order while the main URL is failing."},
+		"balance":          {title: "Load balancing", enum: "urls dns", help: "Spread sessions and calls over all URLs, or over all their addresses in DNS; empty means failover."},
+		"weights":          {title: "Weights", help: "With load balancing, the share of users for each URL, such as [95, 5]; 0 drains a URL."},
 
 		"health_check":           {title: "Health check", help: "Setting any field enables the check."},
 		"health_check.interval":  {title: "Interval", def: "10s", help: "The idle time before a probe, from 100ms to 1h; the default is 10s."},

@@ -27,6 +27,8 @@ func UpstreamOf(u *record.Upstream) Upstream {
 			Recovery:       u.Recovery,
 			Failover:       Duration(u.FailoverTimeout),
 			FallbackURLs:   listedURLs(u.FallbackURLs),
+			Balance:        u.Balance,
+			Weights:        u.Weights,
 			HealthCheck: HealthCheck{
 				Interval:  Duration(u.HealthCheck.Interval),
 				Timeout:   Duration(u.HealthCheck.Timeout),

@@ -15,6 +15,7 @@ const (
 	UpstreamStarting = "starting" // its process has not responded yet
 	UpstreamFailing  = "failing"
 	UpstreamFallback = "on a fallback" // one URL is failing and another is in use
+	UpstreamDegraded = "degraded"      // a replica is failing and others are in use
 	UpstreamPartly   = "listed in part"
 	UpstreamListed   = "listed" // healthy
 	UpstreamUnknown  = "not listed yet"
@@ -34,8 +35,10 @@ func (u *Upstream) StateOf() (state string, since Time) {
 		return UpstreamNeedsLogin, 0
 	case u.Start() != "":
 		return UpstreamStarting, u.starting().Starting
-	case failing && (part.InUse || len(u.FallbackURLs) == 0):
+	case failing && (part.InUse || !u.hasAlternatives()):
 		return UpstreamFailing, part.Since
+	case failing && u.Balance != "":
+		return UpstreamDegraded, 0
 	case failing:
 		return UpstreamFallback, 0
 	case c == nil:
@@ -112,7 +115,7 @@ func (u *Upstream) Down() (reason string, down bool) {
 	if u.Start() != "" || u.NeedsLogin() {
 		return "", false
 	}
-	if part, failing := u.FailingPart(); failing && (part.InUse || len(u.FallbackURLs) == 0) {
+	if part, failing := u.FailingPart(); failing && (part.InUse || !u.hasAlternatives()) {
 		return part.Reason, true
 	}
 	if c := u.Catalogue; c != nil && c.Error != "" && !c.Partly() {
@@ -146,6 +149,7 @@ func (s *ClusterStatus) AddUpstreams(list []Upstream) {
 			continue
 		}
 		s.Upstreams = append(s.Upstreams, u.Alias)
+		s.Notices = append(s.Notices, u.replicaNotices()...)
 		if start := u.Start(); start != "" && !u.NeedsLogin() {
 			s.Starting = append(s.Starting, fmt.Sprintf("upstream %s is %s", u.Alias, start))
 		}

@@ -9,10 +9,9 @@ import (
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
-// listedFor holds the client capabilities that are declared when listing upstreams. Some upstreams
-// list only the tools that the client's capabilities support. A client that lacks a capability
-// finds out when it calls the tool.
-var listedFor = []byte(`{"elicitation":{"form":{},"url":{}},"roots":{},"sampling":{}}`)
+// listedFor holds the capabilities for listing upstreams. A client that lacks a capability finds out
+// when it calls the tool.
+var listedFor = []byte(upstream.CatalogCapabilities)
 
 // listedForApps adds the MCP Apps extension to listedFor.
 var listedForApps = mcp.WithField(listedFor, []byte(`{"mimeTypes":["text/html;profile=mcp-app"]}`), "extensions", mcp.ExtensionUI)

@@ -14,13 +14,30 @@ import (
 // therefore go to one destination.
 
 // A destination identifies the server behind an alias.
-type destination struct{ transport, url, host, command string }
+type destination struct {
+	transport, url, host, command string
+	balanced                      bool
+}
+
+// ofStartedCall returns the part of d that must not change after a call has started. The URLs of a balanced
+// upstream can change, because the call continues only at its replica.
+func (d destination) ofStartedCall() destination {
+	if d.balanced {
+		d.url = ""
+	}
+	return d
+}
+
+// canGoTo reports whether the next round of the call can be sent to now.
+func (c *callState) canGoTo(now destination) bool {
+	return now == c.destination || c.started && now.ofStartedCall() == c.destination.ofStartedCall()
+}
 
 // elsewhere stands for a former server, of which only the ID is known.
 var elsewhere = destination{transport: "unknown"}
 
 func destinationOf(u *record.Upstream) destination {
-	return destination{u.Transport, u.URL, u.HostHeader, u.Command}
+	return destination{u.Transport, u.URL, u.HostHeader, u.Command, u.Balance != ""}
 }
 
 func (d *Door) destination(server string) destination {
@@ -41,11 +58,11 @@ func (t *Target) Destination() record.ID {
 func (d *Door) moved(t *Target) bool {
 	var none destination
 	now := d.destination(t.server)
-	return now != none && t.call.destination != none && now != t.call.destination
+	return now != none && t.call.destination != none && now.ofStartedCall() != t.call.destination.ofStartedCall()
 }
 
 func (d destination) id() record.ID {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q", d))
+	sum := sha256.Sum256(fmt.Appendf(nil, "{%q %q %q %q}", d.transport, d.ofStartedCall().url, d.host, d.command))
 	return record.ID(sum[:])
 }
 
@@ -72,7 +89,7 @@ func (d *Door) ContinuingSince(t *Target, since record.LogTime) *Target {
 // checkDestination returns an error if t's alias no longer refers to the server of its call.
 func (d *Door) checkDestination(t *Target) error {
 	switch {
-	case d.destination(t.server) == t.call.destination:
+	case t.call.canGoTo(d.destination(t.server)):
 		return nil
 	case t.call.started:
 		return fault.New(fault.OutcomeUnknown, "cannot continue the call: upstream %q was changed after the call began; the tool may have partly run", t.server).

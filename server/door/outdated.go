@@ -32,7 +32,7 @@ func (r *rechecker) sameUpstream() bool {
 	c := r.call
 	u, err := c.door.lookup(r.server)
 	approved := c.approvedRevision.Load()
-	return err == nil && !u.Disabled && destinationOf(&u) == c.destination && (approved == 0 || approved == u.Revision)
+	return err == nil && !u.Disabled && c.canGoTo(destinationOf(&u)) && (approved == 0 || approved == u.Revision)
 }
 
 func (r *rechecker) stillApproved() bool {

@@ -81,6 +81,9 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 			WithDetail(cause.Detail, cause.Of(err)).
 			WithHint("the call may have been executed")
 	}
+	if t.call.destination.balanced {
+		u.Replica, _ = mcp.Text(mcp.Meta(answer.Result(), upstream.MetaReplica))
+	}
 	if t.following.started != nil && u.ID != "" {
 		t.following.started(u)
 	}
@@ -107,6 +110,9 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 		Send: func(ctx context.Context, m *mcp.Message, ask func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
 			if d.moved(t) { // the ID can name another user's task there
 				return nil, fault.New(fault.Conflict, "its address was changed")
+			}
+			if u.Replica != "" {
+				m = m.WithParams(mcp.WithField(m.Params(), mcp.Quote(u.Replica), "_meta", upstream.MetaReplica))
 			}
 			by := by
 			if m.Method() == mcp.TasksUpdate {

@@ -140,7 +140,7 @@ func (up *upstream) identify(c *Caller) (id identity, err error) {
 	if err != nil || !connected {
 		return id, err
 	}
-	id.account, err = up.ups.config.Accounts.Account(&up.rec, c.Principal, c.delegated())
+	id.account, err = up.ups.config.Accounts.Account(&up.settings().Upstream, c.Principal, c.delegated())
 	if _, needsLogin := exchange.LoginOf(err); needsLogin && c.Principal == record.Catalogue {
 		return identity{user: id.user}, nil
 	}

@@ -125,7 +125,7 @@ func (l *listener) watchedURIs() []string {
 
 // audienceChanged reports whether the audience of l no longer matches how up groups its callers.
 func (l *listener) audienceChanged(up *upstream) bool {
-	if l.watch.Hold == nil {
+	if l.watch.Hold == nil || l.stateChanged != nil { // a fanIn checks for its branches
 		return false
 	}
 	a, _ := up.audience(l.caller)
@@ -137,5 +137,8 @@ func (l *listener) publishState(stands, deaf bool) {
 	if h := l.watch.Hold; h != nil {
 		h.streamOpen.Store(stands)
 		h.noStream.Store(deaf)
+	}
+	if l.stateChanged != nil {
+		l.stateChanged()
 	}
 }

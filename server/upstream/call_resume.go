@@ -1,7 +1,6 @@
 package upstream
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -51,7 +50,7 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 		}
 		v.stop()
 		// A conflict means that the upstream has not yet noticed the end of the previous stream.
-		if r, rejected := errors.AsType[*rejection](err); rejected && !r.inconclusive() && r.status != http.StatusConflict {
+		if r, rejected := errors.AsType[*rejection](err); rejected && !r.inconclusive() && r.status != http.StatusConflict || c.site.replica.isRemoved() {
 			return nil, fmt.Errorf("the stream cannot be resumed: %w", io.ErrUnexpectedEOF)
 		}
 		last = err
@@ -95,10 +94,9 @@ func (up *upstream) resumeCall(ctx context.Context, c *Caller, lastEventID strin
 	if !ok || c.Attachment == nil || lastEventID == "" || request == "" {
 		return nil, errNotResumable(up.rec.Alias)
 	}
-	held := c.Attachment
-	// For a shared session, the session's own record also has the protocol version and the site.
-	if stands, _, err := up.commonSession(ctx, c, k); err == nil && stands.Attachment != nil && bytes.Equal(stands.Attachment.Session, held.Session) {
-		held = stands.Attachment
+	held := up.attachmentOfCall(ctx, c, k)
+	if err := up.locateSession(ctx, held); err != nil {
+		return nil, err
 	}
 	// Use the call's upstream session, which may no longer be the caller's current session.
 	st := newSession(up, sessionKey{mode: modePerSession, session: c.Session}).openState(held)

@@ -65,6 +65,13 @@ type Config struct {
 	// outbound.Guard would deny. Nil means TCP through an outbound.Guard.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 
+	Resolve ResolveFunc // finds the replicas for record.BalanceDNS; nil means the system's resolver
+	Keys    Sealer      // required for input_required results of balanced upstreams
+
+	// Compare returns the hash of the definition of an item in a replica's response to method, and whether
+	// the catalog has another definition of that item. If it is nil, replicas are not compared.
+	Compare func(alias, method string, item []byte) (hash [32]byte, conflicts bool)
+
 	// Proxy returns the proxy for a URL, or nil for none. If Proxy and Dial are both nil, the
 	// proxies come from the environment.
 	Proxy func(*url.URL) (*url.URL, error)
@@ -115,6 +122,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Proxy == nil {
 		c.Proxy = func(*url.URL) (*url.URL, error) { return nil, nil }
+	}
+	if c.Resolve == nil {
+		c.Resolve = Resolver("")
 	}
 	c.dialProxy = c.Dial
 	if c.Dial == nil {

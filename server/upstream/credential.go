@@ -84,7 +84,7 @@ func (up *upstream) storedCredential(ctx context.Context) (*credential, error) {
 func (up *upstream) moved() bool {
 	now, err := up.ups.config.Lookup(up.rec.Alias)
 	removed := func(url string) bool { return !slices.Contains(now.FallbackURLs, url) && url != now.URL }
-	return err == nil && (removed(up.rec.URL) || slices.ContainsFunc(up.rec.FallbackURLs, removed) || now.HostHeader != up.rec.HostHeader)
+	return err == nil && (slices.ContainsFunc(up.settings().URLs(), removed) || now.HostHeader != up.rec.HostHeader)
 }
 
 func credentialOf(header, value string, err error) (*credential, error) {

@@ -21,6 +21,12 @@
 // code reads. No other file tests the transport of a record. A REST API (rest.go) appears as a stateless
 // server of the modern era.
 //
+// # Replicas
+//
+// A balanced upstream has a site for each replica, in a snapshot that follows the record and DNS
+// (replica_set.go). siteFor selects a replica for new work. Sessions (replica_session.go), and calls that
+// span several requests (replica_call.go), carry the ID of their replica, so any node can continue them.
+//
 // # Held connections
 //
 // With Streamable HTTP, each request is a separate exchange that any node can send. With every

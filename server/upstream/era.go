@@ -132,7 +132,11 @@ func (up *upstream) probe(ctx context.Context, known *era) (*era, error) {
 
 func (mcpTransport) detectEra(ctx context.Context, up *upstream, known *era) (*era, error) {
 	e, err := up.negotiate(func(version mcp.Version) ([]byte, error) {
-		return up.discoverAt(ctx, up.sites.active(), version)
+		at, err := up.siteFor(ctx, nil)
+		if err != nil {
+			return nil, err
+		}
+		return up.discoverAt(ctx, at, version)
 	})
 	if e != nil && e.modern && e.legacy == nil && up.pinned() == "" {
 		accepts, certain := known != nil && known.legacy != nil, known != nil && !known.legacyUnknown
@@ -157,10 +161,13 @@ func (mcpTransport) detectEra(ctx context.Context, up *upstream, known *era) (*e
 func (up *upstream) acceptsInitialize(ctx context.Context) (accepts, certain bool) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	at := up.sites.active().forSession()
+	at, err := up.siteFor(ctx, nil)
+	if err != nil {
+		return false, false
+	}
+	at = at.forSession()
 	var ch *channel
 	if up.piped() {
-		var err error
 		if ch, err = at.openPipe(ctx, true); err != nil {
 			return false, false
 		}

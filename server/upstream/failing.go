@@ -28,10 +28,11 @@ func (u *Upstreams) Failing(ctx context.Context) map[string]string {
 		if up.processes || up.heldElsewhere() || len(probes)+len(reasons) == maxFailing {
 			continue
 		}
-		if s := up.sites.active(); s.health.Status().Failing {
+		if up.balancer == nil && up.sites.active().failing() {
+			s := up.sites.active()
 			probes[s] = s.probeForRecovery()
-		} else if up.secretRejections.persist() {
-			reasons[up.rec.Alias] = "it rejects the node's upstreams.secrets." + up.rec.SecretRef + " (HTTP 401)"
+		} else if reason := up.failure(); reason != "" {
+			reasons[up.rec.Alias] = reason
 		}
 	}
 	for s, done := range probes {
@@ -44,6 +45,19 @@ func (u *Upstreams) Failing(ctx context.Context) map[string]string {
 		}
 	}
 	return reasons
+}
+
+// failure describes a problem that the health of a single URL does not show, or returns "".
+func (up *upstream) failure() string {
+	switch {
+	case up.secretRejections.persist():
+		return "it rejects the node's upstreams.secrets." + up.rec.SecretRef + " (HTTP 401)"
+	case up.sessionLosses.persist():
+		return "it " + up.lossDiagnosis()
+	case up.balancer != nil:
+		return up.balancer.failure()
+	}
+	return ""
 }
 
 // probeForRecovery starts a probe if one is due. The channel is closed when there is nothing to wait for.

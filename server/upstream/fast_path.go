@@ -36,7 +36,10 @@ func (p *path) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (result *
 		p.release(ctx)
 		return nil, nil
 	}
-	if result = sent.fastResult(); result == nil {
+	sent.site.replica.addLoad(1)
+	result = sent.fastResult()
+	sent.site.replica.addLoad(-1)
+	if result == nil {
 		return nil, sent
 	}
 	sent.finishFast(ctx, result)
@@ -46,6 +49,7 @@ func (p *path) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (result *
 // finishFast records a call whose result has arrived on the fast path, and releases its slot.
 func (c *call) finishFast(ctx context.Context, result *mcp.Message) {
 	c.endSpan(result, nil)
+	c.countAtReplica(result)
 	c.path.release(ctx)
 	c.up.limiter.release()
 	c.up.metrics.observeDuration(c.sentAt)
@@ -88,7 +92,7 @@ func (up *upstream) openPipePath(c *Caller) *path {
 // ended.
 func (p *path) sendFast(ctx context.Context, c *Caller, m *mcp.Message) *call {
 	client, _ := p.site().client.(*httpclient.Client)
-	if client == nil && p.channel() == nil || p.localResponse(c, m) != nil || !p.up.limiter.tryAcquire() {
+	if client == nil && p.channel() == nil || p.localResponse(c, m) != nil || p.mayNameReplica(m) || !p.up.limiter.tryAcquire() {
 		return nil
 	}
 	if out, err := p.newCall(ctx, c, m); err == nil && !out.needsGET() {

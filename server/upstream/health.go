@@ -27,7 +27,7 @@ type healthCheckConfig struct {
 func newHealthCheckConfig(rec *record.Upstream) healthCheckConfig {
 	h := rec.HealthCheck
 	c := healthCheckConfig{
-		probes:   h != record.HealthCheck{} || len(rec.FallbackURLs) > 0,
+		probes:   h != record.HealthCheck{} || len(rec.FallbackURLs) > 0 || rec.Balance != "",
 		interval: milliseconds(h.Interval), timeout: milliseconds(h.Timeout), threshold: int(h.Threshold),
 	}
 	if c.interval == 0 {
@@ -53,6 +53,8 @@ type Health struct {
 	Reason   string `cbor:"7,keyasint,omitempty"` // reason for the last failure, if any
 	Starting int64  `cbor:"8,keyasint,omitempty"` // for a process; see Process
 	Said     string `cbor:"9,keyasint,omitempty"` // for a process; see Process
+
+	Replica *ReplicaHealth `cbor:"10,keyasint,omitempty"`
 }
 
 func healthOf(target string, s health.Status) Health {
@@ -69,7 +71,7 @@ func (u *Upstreams) Health(ctx context.Context, node, alias string) ([]Health, e
 }
 
 func (u *Upstreams) health(alias string) []Health {
-	if up := u.cached(alias); up != nil {
+	if up := u.watched(alias); up != nil {
 		return up.health()
 	}
 	return []Health{}
@@ -82,6 +84,9 @@ func (up *upstream) health() []Health {
 	list := make([]Health, 0, len(up.sites.all))
 	if up.heldElsewhere() {
 		return list
+	}
+	if up.balancer != nil {
+		return up.balancer.health()
 	}
 	active := up.sites.active()
 	for _, s := range up.sites.all {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -58,6 +59,9 @@ type listener struct {
 	takenSince time.Time // when errStreamTaken began; zero if the last attempt ended otherwise
 
 	renewed bool // the session was replaced and no stream has opened since; see renewIfLost
+
+	replica      atomic.Pointer[replica] // of the current stream; see moveListeners
+	stateChanged func()                  // not nil for a branch of a fanIn
 }
 
 func (l *listener) run(ctx context.Context) error {
@@ -177,13 +181,22 @@ func (l *listener) listen(ctx context.Context, up *upstream) error {
 	}
 	err := l.listenLocal(ctx, up)
 	if e := up.era.Load(); l.watch.AnyEra && errors.Is(err, errNoStream) && e.sessionless() && e.legacy != nil {
-		return l.listenModern(ctx, &path{up: up, era: e, directSite: up.sites.active()})
+		p, err := up.directPath(ctx, l.caller, e)
+		if err != nil {
+			return err
+		}
+		return l.listenModern(ctx, p)
 	}
 	return err
 }
 
 // listenLocal implements listen for an upstream that this node reaches directly.
 func (l *listener) listenLocal(ctx context.Context, up *upstream) error {
+	if spreads, err := up.spreads(ctx, l.caller); err != nil {
+		return err
+	} else if spreads {
+		return l.listenAtReplicas(ctx, up)
+	}
 	c, err := l.callerAt(ctx, up)
 	if err != nil {
 		return err
@@ -193,11 +206,15 @@ func (l *listener) listenLocal(ctx context.Context, up *upstream) error {
 		return err
 	}
 	defer p.release(ctx)
+	l.replica.Store(p.site().replica)
 	if c != l.caller {
 		defer p.session.discard(p.state)
 	}
 	if l.audienceChanged(up) { // the era may have just been detected
 		return ErrOtherAudience
+	}
+	if spreads, _ := up.spreads(ctx, l.caller); spreads { // the handshake has shown that there are no sessions
+		return l.listenAtReplicas(ctx, up)
 	}
 	if p.session == nil {
 		return l.listenModern(ctx, p)

@@ -35,7 +35,8 @@ func (up *upstream) openFor(ctx context.Context, c *Caller) (Opened, error) {
 	e := up.era.Load()
 	opened.Dual = !opened.Modern && !up.processes && e != nil && e.modern
 	if p.session.key.belongsTo(c) {
-		opened.Session, opened.Site, opened.Cookies, opened.Login = st.id, st.site.index, st.cookies(), up.login()
+		opened.Session, opened.Cookies, opened.Login = st.id, st.cookies(), up.login()
+		opened.Site, opened.Replica = uint8(st.site.urlIndex()), uint64(st.site.replicaID())
 	}
 	return opened, nil
 }

@@ -105,7 +105,7 @@ func (l *pipeLink) dial(ctx context.Context, cred *credential) (*pipe.Pipe, erro
 		Endpoint: l.ch.site.url.String(), TLS: l.ch.site.tlsConfig(), Header: header, Deliver: l.deliver,
 		Limits: pipe.Limits{MaxMessage: MaxMessage, ReadTimeout: stallTimeout, WriteTimeout: stallTimeout, Hold: l.chargeBudget},
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
-			nc, err := up.ups.config.Dial(ctx, network, addr)
+			nc, err := l.ch.site.dial(ctx, network, addr)
 			connected.Store(err == nil)
 			return nc, err
 		},

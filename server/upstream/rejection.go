@@ -128,6 +128,8 @@ type rejection struct {
 	location   string       // redirect target
 	retryAfter time.Duration
 	challenge  oauth.Challenge
+
+	repeatedLoss bool // the request was not processed, because yet another session is lost; see sessionLosses
 }
 
 func (r *rejection) Error() string {

@@ -23,6 +23,9 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	}
 	var e *fault.Error
 	switch {
+	case r.repeatedLoss:
+		return f(fault.Unreachable, "upstream %q %s", alias, up.lossDiagnosis()).WithDetail(cause.Detail, cause.BadResponse).
+			WithHint("an administrator can use a name that resolves to all replicas: mcpraft upstreams set %s --url URL --balance dns", alias)
 	case r.status == http.StatusTooManyRequests || r.status == http.StatusServiceUnavailable:
 		e = f(fault.Overloaded, "upstream %q is busy (HTTP %d)", alias, r.status)
 	case r.status == http.StatusForbidden && r.retryAfter > 0: // a rate limit, regardless of the credential

@@ -43,6 +43,7 @@ func (p *path) handleRejection(ctx context.Context, out *call, r *rejection) (re
 			resend = r.unprocessedLike(probe)
 		}
 		p.up.metrics.sessionLost()
+		r.repeatedLoss = p.up.sessionLosses.add(p.state) && resend
 		p.session.markLost(ctx, p.state)
 		if p.state.channel != nil {
 			p.state.channel.close()

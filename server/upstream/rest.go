@@ -44,7 +44,11 @@ func (restTransport) newLimiter(u *Upstreams, pool record.Pool) *callLimiter {
 
 func (restTransport) detectEra(ctx context.Context, up *upstream, _ *era) (*era, error) {
 	if up.ups.config.trial { // listing the tools would prove nothing
-		if err := up.sites.active().head(ctx); err != nil {
+		at, err := up.siteFor(ctx, nil)
+		if err == nil {
+			err = at.head(ctx)
+		}
+		if err != nil {
 			return nil, err
 		}
 	}

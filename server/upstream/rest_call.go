@@ -42,13 +42,16 @@ func (up *upstream) newRESTCall(ctx context.Context, tools *restTools, c *Caller
 	if err != nil {
 		return nil, nil, err
 	}
+	at, err := up.siteFor(ctx, c) // first, so that keys covers its URL
+	if err != nil {
+		return nil, nil, err
+	}
 	keys := up.restKeysOf(cred)
 	request, err := tool.Request(mcp.Field(m.Params(), "arguments"), keys.reserved)
 	if err != nil {
 		return nil, mcp.RejectArguments(m.ID(), rest.ErrorResult(err)), nil //nolint:nilerr // the model reads the error
 	}
 	maps.Copy(request.Header, keys.header)
-	at := up.sites.active()
 	out = &call{
 		up: up, path: &path{up: up, directSite: at, sentCredential: cred}, caller: c, method: m.Method(), id: m.ID(), timeout: up.settings().timeout,
 		site: at, url: request.URL(at.url), header: request.Header, rest: restCall{request, keys},
@@ -75,7 +78,9 @@ func (restTransport) tryFast(ctx context.Context, up *upstream, c *Caller, m *mc
 		up.limiter.release()
 		return nil, nil
 	}
+	out.site.replica.addLoad(1)
 	res, ok := out.conn.Peek()
+	out.site.replica.addLoad(-1)
 	if !ok {
 		return nil, out
 	}

@@ -21,6 +21,7 @@ const minMasked = 6
 // pagination links, and any key in errors. It is immutable.
 type restKeys struct {
 	of       *credential // nil if there is none
+	settings *settings   // have the URLs
 	header   http.Header
 	query    url.Values
 	encoded  string // of query
@@ -50,22 +51,22 @@ func ReservedParameters(u *record.Upstream, sentIn string) rest.Reserved {
 
 // restKeysOf returns the keys for cred, which can be nil. It caches those of the latest credential.
 func (up *upstream) restKeysOf(cred *credential) *restKeys {
-	if k := up.restKeys.Load(); k != nil && k.of.equal(cred) {
+	if k := up.restKeys.Load(); k != nil && k.of.equal(cred) && k.settings == up.settings() {
 		return k
 	}
-	k := &restKeys{of: cred, header: up.identityHeaders(nil), query: make(url.Values)}
+	k := &restKeys{of: cred, settings: up.settings(), header: up.identityHeaders(nil), query: make(url.Values)}
 	k.header["Accept-Encoding"] = identityEncoding
 	var sentIn string
 	if cred != nil {
 		sentIn = cred.header
 		k.addCredential(cred, up.rec.ForwardHeaders)
 	}
-	for _, address := range append([]string{up.rec.URL}, up.rec.FallbackURLs...) {
+	for _, address := range k.settings.URLs() {
 		for _, secret := range redact.URLSecrets(address) {
 			k.addSecret(secret)
 		}
 	}
-	k.reserved = ReservedParameters(&up.rec, sentIn)
+	k.reserved = ReservedParameters(&k.settings.Upstream, sentIn)
 	k.encoded = strings.ReplaceAll(k.query.Encode(), "+", "%20")
 	up.restKeys.Store(k)
 	return k

@@ -127,7 +127,7 @@ func (up *upstream) assertionFor(c *exchange.Caller) (string, error) {
 	if a := up.assertion.Load(); a != nil && a.caller == key && time.Now().Before(a.until) {
 		return a.token, nil
 	}
-	audience, _, _ := strings.Cut(up.rec.URL, "?") // the query can hold a key
+	audience, _, _ := strings.Cut(up.settings().URL, "?") // the query can hold a key
 	token, err := up.ups.config.Assert(audience, c)
 	if err == nil {
 		up.assertion.Store(&assertion{caller: key, token: token, until: time.Now().Add(assertionReuse)})

@@ -22,7 +22,7 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 		_ = up.addPersonalKey(ctx, &command, &c)
 		return command.Secrets()
 	}
-	for _, address := range slices.Concat([]string{up.rec.URL}, up.rec.FallbackURLs) {
+	for _, address := range up.settings().URLs() {
 		secrets = append(secrets, redact.URLSecrets(address)...)
 	}
 	sent, err := up.storedCredential(ctx)

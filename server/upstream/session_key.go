@@ -29,6 +29,7 @@ type sessionKey struct {
 	modern       bool             // for TCP and WebSocket, where each era has separate connections
 	slot         uint32           // index of a shared stdio process; otherwise Caller.isolationID
 	login        uint64           // for a process that holds a personal API key
+	replica      replicaID        // see perReplica
 }
 
 // keyFor returns the key of the session that c uses. ok is false if each call gets its own session.
@@ -85,7 +86,7 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 		return c, k, nil
 	}
 	declared := SharedCapabilities(c.Capabilities)
-	session, held, err := up.ups.config.Sessions.Common(ctx, c.Principal, k.principal, up.rec.Alias, declared)
+	session, held, err := up.ups.config.Sessions.Common(ctx, c.Principal, k.principal, up.rec.Alias, k.groupCapabilities(declared))
 	switch {
 	case err == nil && session == "":
 		return c, k, nil
@@ -101,8 +102,8 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 		up.localSessionsUntil.Store(time.Now().Add(localSessionsPeriod).Unix())
 		return c, k, nil
 	}
-	stands := &Caller{Principal: c.Principal, Session: session, Attachment: held, Capabilities: declared, LogLevel: c.LogLevel, Request: c.Request}
-	return stands, sessionKey{mode: modePerSession, session: session}, nil
+	stands := &Caller{Principal: c.Principal, Session: session, Attachment: held, Capabilities: declared, LogLevel: c.LogLevel, Request: c.Request, replica: c.replica}
+	return stands, sessionKey{mode: modePerSession, session: session, replica: k.replica}, nil
 }
 
 // deniedToCaller reports whether a common session was denied because of the caller, rather than a

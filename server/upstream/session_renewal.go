@@ -148,6 +148,7 @@ func (p *path) renewIfLost(ctx context.Context, once bool, r *rejection) (renewe
 		return false, false
 	}
 	p.up.metrics.sessionLost()
+	r.repeatedLoss = p.up.sessionLosses.add(p.state) && unprocessed
 	return true, unprocessed
 }
 

@@ -3,6 +3,7 @@ package upstream
 import (
 	"cmp"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -36,6 +37,9 @@ func fixedFields(rec record.Upstream) record.Upstream {
 	rec.Metadata, rec.Pin, rec.Cache, rec.Origin = nil, "", nil, nil
 	rec.OpenAPI, rec.MaxResult = "", 0
 	rec.RequestTimeout, rec.FailoverTimeout, rec.Pool = 0, 0, record.Pool{}
+	if rec.Balance != "" {
+		rec.URL, rec.FallbackURLs, rec.Weights = "", nil, nil
+	}
 	if traitsOf(&rec).processes {
 		rec.HealthCheck, rec.Recovery = record.HealthCheck{}, ""
 	}
@@ -45,7 +49,8 @@ func fixedFields(rec record.Upstream) record.Upstream {
 // canUpdate reports whether an upstream can change from the record old to rec without closing its
 // processes, sessions and connections.
 func canUpdate(old, rec *record.Upstream) bool {
-	return reflect.DeepEqual(fixedFields(*old), fixedFields(*rec))
+	sameServer := slices.ContainsFunc(old.URLs(), func(url string) bool { return slices.Contains(rec.URLs(), url) })
+	return sameServer && reflect.DeepEqual(fixedFields(*old), fixedFields(*rec))
 }
 
 // commandChanged reports whether a process may run an outdated definition of its command. The
@@ -72,6 +77,10 @@ func (up *upstream) update(old *settings, rec *record.Upstream) bool {
 	if rec.Pool != old.Pool {
 		up.resizePool(&old.Upstream, rec)
 	}
+	if up.balancer != nil {
+		up.balancer.rebuild(nil)
+		up.balancer.requestComparison()
+	}
 	close(old.outdated)
 	up.ups.children.requestReconcile() // a process or a standby may no longer be needed
 	return true
@@ -81,7 +90,7 @@ func (up *upstream) update(old *settings, rec *record.Upstream) bool {
 // because they hold their callers' state.
 func (up *upstream) resizePool(old, rec *record.Upstream) {
 	wanted := up.ups.newLimiter(rec)
-	for _, s := range up.sites.all {
+	for _, s := range up.allSites() {
 		if c, ok := s.client.(*httpclient.Client); ok {
 			c.SetPool(wanted.httpPool())
 		}

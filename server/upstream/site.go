@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,8 +22,8 @@ import (
 // it from a working fallback URL.
 const ReturnAfter = 30 * time.Second
 
-// A site is this node's view of one URL of an upstream. The processes of a stdio upstream share a
-// placeholder site.
+// A site is this node's view of one URL or replica of an upstream. The processes of a stdio upstream
+// share a placeholder site.
 //
 // Each upstream session has a copy of its site with a separate jar, so every request and response
 // of the session uses the cookies of that session and no others.
@@ -34,12 +35,14 @@ type site struct {
 
 // siteState is the part of a site that all sessions and users share.
 type siteState struct {
-	index  uint8      // index among the record's URLs
+	index  uint8      // index among the record's URLs; unused for a replica
 	url    *url.URL   // nil for stdio
 	client httpSender // nil unless the transport is HTTP
 	health health.Tracker
 	pipes  atomic.Int64 // open TCP or WebSocket connections
 	origin string       // identifies the server that cookies belong to
+
+	replica *replica // nil unless the upstream is balanced
 
 	certificateRequested atomic.Bool // the server has asked for a client certificate
 	responded            atomic.Bool // the server has accepted a connection and responded
@@ -62,7 +65,8 @@ func (s *site) replaceHostOverride(to *url.URL) {
 }
 
 // sites holds the URLs of an upstream. New sessions and calls go to the first URL that is not
-// failing. Each node decides independently, from its own observations.
+// failing. Each node decides independently, from its own observations. It is empty for an upstream that
+// has a balancer.
 type sites struct {
 	all  []*site
 	root *sites // chooses the active site for a derived upstream; nil for the root
@@ -73,23 +77,38 @@ type sites struct {
 
 func newSites(up *upstream) (*sites, error) {
 	s := new(sites)
-	for i, text := range append([]string{up.rec.URL}, up.rec.FallbackURLs...) {
-		target, err := url.Parse(text)
+	for i, text := range up.rec.URLs() {
+		at, err := newSite(up, text)
 		if err != nil {
-			return nil, fault.New(fault.Invalid, "upstream %q: cannot parse URL %d: %w", up.rec.Alias, i+1, err)
+			return nil, err
 		}
-		at := &site{siteState: &siteState{index: uint8(i), url: target}, up: up}
-		at.health.SetThreshold(up.settings().checks.threshold)
-		at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
-		if up.overHTTP {
-			if at.client, err = at.newClient(); err != nil {
-				return nil, fault.New(fault.Invalid, "upstream %q cannot be reached: the proxy in the environment is not a valid URL: %w", up.rec.Alias, err).
-					WithHint("correct HTTPS_PROXY and HTTP_PROXY in the environment of the node")
-			}
-		}
+		at.index = uint8(i)
 		s.all = append(s.all, at)
 	}
 	return s, nil
+}
+
+func newSite(up *upstream, address string) (*site, error) {
+	target, err := url.Parse(address)
+	if err != nil {
+		return nil, fault.New(fault.Invalid, "upstream %q: cannot parse a URL: %w", up.rec.Alias, err)
+	}
+	at := &site{siteState: &siteState{url: target}, up: up}
+	at.health.SetThreshold(up.settings().checks.threshold)
+	at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
+	if up.overHTTP {
+		if at.client, err = at.newClient(); err != nil {
+			return nil, fault.New(fault.Invalid, "upstream %q cannot be reached: the proxy in the environment is not a valid URL: %w", up.rec.Alias, err).
+				WithHint("correct HTTPS_PROXY and HTTP_PROXY in the environment of the node")
+		}
+	}
+	return at, nil
+}
+
+func (s *site) closeIdle() {
+	if c, ok := s.client.(*httpclient.Client); ok {
+		c.CloseIdle()
+	}
 }
 
 // forUser returns the sites of a derived upstream.
@@ -148,15 +167,28 @@ func (s *sites) byIndex(n uint8) *site {
 
 // name returns a label for logs and metrics, with the site's number if there are several. It omits
 // the path and query, which some servers use for API keys.
-func (s *site) name() string {
+func (s *site) name() string { return s.nameAt(s.urlIndex()) }
+
+func (s *site) nameAt(urlIndex int) string {
 	if s.url == nil {
 		return s.up.rec.Command
 	}
-	origin := s.url.Scheme + "://" + s.url.Host
-	if len(s.up.rec.FallbackURLs) == 0 {
-		return origin
+	name := s.url.Scheme + "://" + s.url.Host
+	if urlIndex > 0 || urlIndex == 0 && len(s.up.settings().FallbackURLs) > 0 {
+		name = fmt.Sprintf("%s (URL %d)", name, urlIndex+1)
 	}
-	return fmt.Sprintf("%s (URL %d)", origin, s.index+1)
+	if s.replica != nil && s.replica.addr.IsValid() {
+		name += " at " + s.replica.addr.String()
+	}
+	return name
+}
+
+// urlIndex returns the index of the site's URL in the latest record, or -1 if the URL was removed.
+func (s *site) urlIndex() int {
+	if s.replica == nil {
+		return int(s.index)
+	}
+	return slices.Index(s.up.settings().URLs(), s.replica.url)
 }
 
 // recordOutcome updates the site's health from the outcome of a request. Any response counts as
@@ -207,6 +239,9 @@ func (s *site) recordRejection(r *rejection) {
 func (s *site) recordSuccess() {
 	if changed, after := s.health.RecordResponse(); changed {
 		s.up.log.Info("upstream has recovered", "url", s.name(), "after", after.Round(time.Millisecond).String())
+		if s.replica != nil {
+			s.up.balancer.requestComparison() // it may run another version now
+		}
 	}
 }
 
@@ -215,10 +250,8 @@ func (s *site) recordFailure(reason string) {
 		return
 	}
 	s.up.log.Warn("upstream is failing", "url", s.name(), "failures", s.up.settings().checks.threshold, "reason", reason)
-	if len(s.up.sites.all) > 1 {
-		for _, up := range append(s.up.root.allUsers(), s.up.root) {
-			up.reconnectListeners()
-		}
+	if len(s.up.sites.all) > 1 || s.replica != nil {
+		s.moveListeners()
 	}
 }
 
@@ -234,7 +267,10 @@ func (up *upstream) reconnectListeners() {
 
 // canStayAtSite reports whether a session can remain at its site. A session without an ID or a
 // connection always moves to the active site.
-func (st *sessionState) canStayAtSite() bool {
+func (st *sessionState) canStayAtSite(k sessionKey) bool {
+	if st.site.replica != nil {
+		return st.canStayAtReplica(k)
+	}
 	if st.site.url == nil || len(st.site.up.sites.all) == 1 || st.site.index == st.site.up.sites.active().index {
 		return true
 	}
@@ -248,6 +284,9 @@ func (st *sessionState) canStayAtSite() bool {
 func withFailover[T any](ctx context.Context, up *upstream, do func() (T, error)) (T, error) {
 	if len(up.sites.all) == 1 {
 		return do()
+	}
+	if up.balancer != nil {
+		return withOtherReplicas(ctx, up, do)
 	}
 	for started := time.Now(); ; {
 		at := up.sites.active()

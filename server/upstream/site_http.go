@@ -36,7 +36,7 @@ func (s *site) newClient() (*httpclient.Client, error) {
 		return nil, err
 	}
 	return httpclient.New(httpclient.Config{
-		URL: s.url, Host: up.rec.HostHeader, Dial: o.Dial, TLS: s.tlsConfig(), Pool: up.limiter.httpPool(),
+		URL: s.url, Host: up.rec.HostHeader, Dial: s.dial, TLS: s.tlsConfig(), Pool: up.limiter.httpPool(),
 		Proxy: proxy, DialProxy: o.dialProxy, ProxyTLS: o.TLS,
 		BeforeDial: func() { up.drainer.MakeRoom(up.limiter.limits().slots() - up.limiter.inUse()) },
 	}), nil
@@ -68,6 +68,9 @@ func (s *site) send(ctx context.Context, r *httpclient.Request) (*response, erro
 
 // roundTrip sends r without following redirects, and returns the decompressed response.
 func (s *site) roundTrip(ctx context.Context, r *httpclient.Request) (*response, error) {
+	if s.replica.isRemoved() && r.Conn == nil { // with Conn, r is already sent
+		return nil, &httpclient.NotSentError{Err: errReplicaRemoved}
+	}
 	res, err := s.client.Send(ctx, r)
 	if err == nil {
 		s.markResponded()

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
-	"github.com/mcpraft/mcpraft/internal/supervise"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
 )
@@ -18,24 +17,24 @@ func (up *upstream) startProbes() {
 	if up.processes || !up.settings().checks.probes {
 		return // initializeChild starts the probes of a process
 	}
+	if up.balancer != nil {
+		up.balancer.start()
+	}
 	for _, s := range up.sites.all {
-		up.ups.spawn(func() {
-			supervise.Repeat(up.ctx, up.ups.reportPanic, func(context.Context) error { s.probeLoop(); return nil })
-		})
+		up.ups.spawnLoop(up.ctx, s.probeLoop)
 	}
 }
 
-// probeLoop probes the site whenever it has been silent for the check interval, until the upstream
-// is retired.
-func (s *site) probeLoop() {
+// probeLoop probes the site whenever it has been silent for the check interval, until ctx ends.
+func (s *site) probeLoop(ctx context.Context) {
 	defer s.endProbeSession()
 	pause := rand.N(s.up.settings().checks.interval) // spread out the probes of different nodes
-	for sleep(s.up.ctx, pause) == nil {
+	for sleep(ctx, pause) == nil {
 		started := time.Now()
 		if s.up.heldElsewhere() {
 			s.endProbeSession()
 		} else if !s.health.RespondedWithin(s.up.settings().checks.interval) {
-			s.probe(s.up.ctx)
+			s.probe(ctx)
 		}
 		pause = max(0, s.up.settings().checks.interval-time.Since(started))
 	}

@@ -110,7 +110,7 @@ func (up *upstream) stats() Stats {
 	default:
 		s.Era = "legacy"
 	}
-	for _, at := range up.sites.all {
+	for _, at := range up.allSites() {
 		s.Connections += int(at.pipes.Load())
 		if c, ok := at.client.(*httpclient.Client); ok {
 			s.Connections += c.OpenConns()

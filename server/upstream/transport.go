@@ -47,6 +47,7 @@ type traits struct {
 	pipe       pipe.Transport // if not nil, opens a connection that carries messages in both directions
 	bearerOnly bool           // the credential must be a bearer token
 	queryKeys  bool           // the credential can consist of query parameters
+	localLists bool           // the node lists the tools itself, so replicas cannot differ
 }
 
 // transportTraits is the only place in this package that names the transport of a record.
@@ -56,7 +57,7 @@ var transportTraits = map[string]traits{
 	record.TransportTCP:       {transport: pipeTransport{}, pipe: pipe.TCP{}, connections: true, bearerOnly: true},
 	record.TransportWebSocket: {transport: pipeTransport{}, pipe: pipe.WebSocket{}, connections: true},
 	record.TransportStdio:     {transport: stdioTransport{}, processes: true},
-	record.TransportREST:      {transport: restTransport{}, overHTTP: true, queryKeys: true},
+	record.TransportREST:      {transport: restTransport{}, overHTTP: true, queryKeys: true, localLists: true},
 }
 
 func traitsOf(rec *record.Upstream) traits { return transportTraits[rec.Transport] }

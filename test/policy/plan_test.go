@@ -43,6 +43,7 @@ type plan struct {
 	home        int  // index of the client's first node
 	balanced    bool // each HTTP request goes to the next node
 	rest        bool // the upstream is a REST API
+	balancing   balancing
 	server      serverKind
 	sessionLoss rejection
 }
@@ -92,6 +93,7 @@ func generate(seed int) *plan {
 	p.endpoint = pick(c, "endpoint", endpoints)
 	p.home = pick(c, "node", homes, func(n int) bool { return p.event.kills == nil || n == *p.event.kills })
 	p.balanced = pick(c, "balancer", chance(30), func(yes bool) bool { return !yes || p.transport == "http" })
+	p.balancing = pick(c, "balancing", balancings)
 	if p.rest = p.fitsREST() && pick(c, "REST API", chance(35)); !p.rest {
 		p.server = pick(c, "server", serverKinds, p.client.supports)
 	}

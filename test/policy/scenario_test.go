@@ -115,6 +115,7 @@ func (s *scenario) addServers() {
 
 func (s *scenario) putUpstream(path string, revision uint64) {
 	spec := adminapi.UpstreamSpec{Transport: "http", URL: origin + path}
+	s.addReplicas(&spec, path)
 	if s.rest {
 		spec.Transport, spec.Operations = record.TransportREST, s.operations()
 	}

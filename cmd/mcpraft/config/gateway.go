@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -52,6 +53,7 @@ type Apps struct {
 // replicated state, managed with mcpraft upstreams.
 type Upstreams struct {
 	AllowPrivate bool                      `yaml:"allow_private" help:"Allow upstreams at loopback and private addresses, and at the fake IP addresses of Clash, mihomo and sing-box. Link-local addresses, where cloud metadata services expose credentials, are always blocked."`
+	DNSServer    string                    `yaml:"dns_server" help:"DNS server that resolves the replicas of upstreams with --balance dns, as IP:PORT. Empty: the servers of the operating system."`
 	Secrets      map[string]UpstreamSecret `yaml:"secrets" help:"Upstream credentials, which mcpraft upstreams add --secret refers to by name. Must be the same on every node. Files are reloaded when they change."`
 	Commands     map[string]Command        `yaml:"commands" help:"Commands that this node can run as stdio servers, which mcpraft upstreams add --command refers to by name. The API cannot make the node run any other program."`
 	CommandFile  string                    `yaml:"command_file" path:"secret" help:"File with additional commands, in the same format as commands. It is reloaded when it changes and does not have to exist. Must not be writable by other users."`
@@ -176,6 +178,11 @@ func (l *loader) checkGateway() {
 	}
 	if file := l.config.Upstreams.CommandFile; file != "" {
 		l.checkPath("upstreams.command_file", file)
+	}
+	if server := l.config.Upstreams.DNSServer; server != "" {
+		if address, err := netip.ParseAddrPort(server); err != nil || address.Port() == 0 {
+			l.addProblem("upstreams.dns_server", "use an IP address and a port, such as 127.0.0.1:8600", "%q is not a valid address", server)
+		}
 	}
 	l.checkSandboxes()
 }

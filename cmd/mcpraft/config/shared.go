@@ -15,7 +15,7 @@ import (
 // either, except in commands. Any other key must be the same on all nodes.
 var nodeKeys = append([]string{
 	// Identity and addresses.
-	"node", "listen", "tls", "cluster.bootstrap_expect", "cluster.join", "cluster.non_voter", "cluster.may_differ",
+	"node", "listen", "tls", "cluster.bootstrap_expect", "cluster.join", "cluster.non_voter", "cluster.may_differ", "upstreams.dns_server",
 	// Capacity and diagnostics.
 	"storage", "cache.memory", "cache.disk", "mcp.max_requests", "mcp.streams_per_principal", "telemetry", "log", "shutdown",
 	// The key manager compares the root keys themselves.

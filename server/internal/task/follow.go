@@ -29,6 +29,8 @@ const (
 type Upstream struct {
 	ID     string
 	Modern bool // it belongs to the tasks extension, not to protocol version 2025-11-25
+
+	Replica string // has the task; "" unless the upstream is balanced
 }
 
 // UpstreamOf returns the task that the result of a tool call announces, and its description. requested

@@ -52,7 +52,8 @@ type Checkpoint struct {
 	Session     string `cbor:"7,keyasint,omitempty"`
 	RequestID   string `cbor:"8,keyasint,omitempty"`
 
-	Destination record.ID `cbor:"9,keyasint,omitzero"` // see door.Target.Destination and Tasks.StoresDestinations
+	Destination record.ID `cbor:"9,keyasint,omitzero"`   // see door.Target.Destination and Tasks.StoresDestinations
+	Replica     string    `cbor:"10,keyasint,omitempty"` // see Upstream.Replica
 }
 
 // IsZero reports whether c is no checkpoint.

@@ -13,7 +13,7 @@ const flagNames = {
 function flagValues({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, cache, health_check = {}, pool = {}, metadata, ...rest }) {
 	const nested = (/** @type {string} */ prefix, /** @type {object} */ object) => Object.entries(object).map(([key, value]) => [`${prefix}.${key}`, value]);
 	const entries = [...Object.entries(rest), ...nested('health_check', health_check), ...nested('pool', pool), ...(metadata ? [['metadata', Object.entries(metadata).map((e) => e.join('='))]] : [])];
-	return Object.fromEntries(entries.map(([key, value]) => [flagNames[key] ?? key.replaceAll('_', '-'), value]));
+	return Object.fromEntries(entries.map(([key, value]) => [flagNames[key] ?? key.replaceAll('_', '-'), key === 'weights' ? String(value) : value]));
 }
 
 /** @param {any} spec */

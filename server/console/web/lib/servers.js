@@ -44,6 +44,8 @@ export function statusOf(u) {
 			return { tone: 'info', icon: 'clock', label: 'Starting', since: starting?.starting, reason: starting?.said };
 		case 'on a fallback':
 			return { tone: 'warn', label: 'Degraded', since: failing?.since, reason: `Using a fallback URL: ${failing?.reason ?? 'the primary URL is failing'}` };
+		case 'degraded':
+			return { tone: 'warn', label: 'Degraded', since: failing?.since, reason: `A replica is failing: ${failing?.reason}` };
 		case 'listed in part':
 			return { tone: 'warn', label: 'Degraded', since: c?.failed, reason: c?.error };
 	}

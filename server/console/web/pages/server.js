@@ -22,6 +22,7 @@ import { Prompts, Resources, Tools, TopTools } from './server-catalog.js';
 import { Events } from './server-events.js';
 import { Incompatible } from './server-incompatible.js';
 import { Processes } from './server-processes.js';
+import { Replicas } from './server-replicas.js';
 import { UpdateBanner } from './server-updates.js';
 
 /** @typedef {{server: API.Upstream}} Props */
@@ -85,6 +86,7 @@ function Summary({ server }) {
 	const props = metrics.data && { metrics: metrics.data, range, server: server.alias };
 	const endpoint = endpointOf(server.alias);
 	return html`${can('metrics.show') && html`<${Loaded} of=${metrics} what="metrics">${() => html`<${TrafficTiles} ...${props} />`}<//>`}
+		<${Replicas} server=${server} />
 		<div class="cols">
 			<div class="stack">${can('tools.list') && html`<${TopTools} server=${server} />`}${props && html`<${ErrorPlot} ...${props} />`}<${Events} server=${server} brief /></div>
 			<div class="stack">
@@ -127,7 +129,9 @@ function Settings({ server: u }) {
 	const orDefault = (/** @type {string | undefined} */ text) => (text && text !== '0s' ? sentence(duration(text)) : 'Default');
 	return html`<${Card} title="Settings" aside=${html`<${Button} action=${yamlAction('upstream', u.alias)} />`}><${Facts} of=${[
 		['Address', plain(addressOf(u))],
-		['Fallback URLs', plain(u.fallback_urls?.join(', '))],
+		[u.balance ? 'Other URLs' : 'Fallback URLs', plain(u.fallback_urls?.join(', '))],
+		['Load balancing', { urls: 'Over the URLs', dns: 'Over the addresses in DNS' }[u.balance]],
+		['Weights', u.weights?.join(', ')],
 		['Origin', u.origin && `${u.origin.name}@${u.origin.version} from ${u.origin.source ?? 'a file'}`],
 		['Request timeout', orDefault(u.request_timeout)],
 		['Failover timeout', orDefault(u.failover_timeout)],

@@ -64,6 +64,9 @@ func (h *Tracker) RecordFailure(reason string) (changed bool) {
 	return true
 }
 
+// HasFailures reports whether the latest attempt has failed. It takes no lock.
+func (h *Tracker) HasFailures() bool { return h.hasFailures.Load() }
+
 // Failures returns the number of consecutive failures.
 func (h *Tracker) Failures() int {
 	h.mu.Lock()

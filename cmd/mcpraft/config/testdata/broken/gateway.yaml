@@ -9,3 +9,4 @@ upstreams:
     maps: {file: token, header: X-Key}
     mail: {file: /etc/mail.token, header: Mcp-Session-Id}
   pool: {}
+  dns_server: consul.example

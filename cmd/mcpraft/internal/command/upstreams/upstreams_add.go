@@ -57,6 +57,9 @@ first that responds, and fails back to an earlier URL after it has responded for
 Sessions move when their URL fails. A call that may have reached one URL is not
 retried on another.
 
+--balance spreads new sessions and stateless calls over replicas instead: the URLs, or all
+their addresses in DNS. A session or task stays with its replica, through any node.
+
 A stdio server has no URL. It refers to a command in the nodes' configuration, because
 each node controls what it runs, and the API never accepts a program. With a local
 mcpraft dev cluster, the program after "--" and the --env variables are written to the
@@ -231,6 +234,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	addWaitFlag(a, cmd, &u.wait)
 	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(
 		[]string{record.TransportHTTP, record.TransportSSE, record.TransportTCP, record.TransportWebSocket, record.TransportStdio}, cobra.ShellCompDirectiveNoFileComp))
+	_ = cmd.RegisterFlagCompletionFunc("balance", cobra.FixedCompletions([]string{record.BalanceURLs, record.BalanceDNS}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("protocol-version", cobra.FixedCompletions(
 		append(cli.Map(mcp.Versions(), func(v mcp.Version) string { return string(v) }), "auto"), cobra.ShellCompDirectiveNoFileComp))
 }
@@ -243,6 +247,8 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	}
 	f.StringVar(&spec.Transport, "transport", spec.Transport, "http (streamable HTTP), sse (HTTP+SSE of 2024-11-05), tcp, websocket or stdio; all except sse are inferred from the URL or program")
 	f.StringVar(&spec.ProtocolVersion, "protocol-version", spec.ProtocolVersion, "MCP `VERSION` to use with the server, such as 2025-11-25 (default: auto, which detects it)")
+	f.StringVar(&spec.Balance, "balance", spec.Balance, "spread sessions and calls over replicas; `MODE` is urls (each URL) or dns (each address of each URL's host) (default: fail over in order)")
+	f.Var((*specWeights)(&spec.Weights), "weights", "with --balance: `LIST` with the share of users for each URL, such as 95,5; 0 drains a URL")
 	f.StringVar(&spec.HostHeader, "host-header", spec.HostHeader, "`HOST[:PORT]` to send in the Host header (default: the host of the URL)")
 	f.StringVar(&spec.ServerName, "server-name", spec.ServerName, "`NAME` to request with TLS and to verify in the MCP server's certificate (default: the host of the URL)")
 	f.StringVar(&spec.ClientCredential, "client-credential", spec.ClientCredential, "`NAME` of a credential with the TLS client certificate, instead of --client-cert")
@@ -259,7 +265,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.StringVar(&spec.Recovery, "recovery", spec.Recovery, "stdio: how to recover a failed process: restart (on the same node, the default), relocate (to another node) or takeover (by a standby process on another node)")
 	f.StringVar(&spec.RequireSandbox, "require-sandbox", spec.RequireSandbox, "stdio: run the server only on nodes that fully enforce this sandbox `LEVEL`: shield, strict or off (the default)")
 	duration(&spec.Failover, "failover-timeout", "how long a call waits for a lost or moving process or connection, or tries fallback URLs (default 15s); also how long a restart waits for running calls (default 30s)")
-	duration(&spec.HealthCheck.Interval, "health-interval", "probe the server after this long without a message from it (default 10s if another --health flag or several URLs are given, otherwise no probes)")
+	duration(&spec.HealthCheck.Interval, "health-interval", "probe the server after this long without a message from it (default 10s if another --health flag, --balance or several URLs are given, otherwise no probes)")
 	duration(&spec.HealthCheck.Timeout, "health-timeout", "timeout for each probe (default 5s)")
 	f.Uint32Var(&spec.HealthCheck.Threshold, "health-threshold", spec.HealthCheck.Threshold, "mark the server as failing after this many consecutive probes or calls get no response (default 3)")
 	f.Uint32Var(&spec.Pool.Size, "pool-size", spec.Pool.Size, "number of pooled connections, concurrent calls over TCP and WebSocket, or stdio server processes in the cluster (the default depends on the transport; mcpraft pool ls shows it)")

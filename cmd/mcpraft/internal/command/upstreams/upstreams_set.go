@@ -70,6 +70,7 @@ server, and --env sets its individual environment variables. --read, --write and
 				return err
 			}
 			fields := func(u *adminapi.UpstreamSpec) error {
+				before := urlsOf(u)
 				if err := setFields(cmd, u, unset, save); err != nil {
 					return err
 				}
@@ -79,6 +80,9 @@ server, and --env sets its individual environment variables. --read, --write and
 				followURL(cmd, u)
 				if cmd.Flags().Changed("fallback-url") {
 					u.FallbackURLs = fallbacks
+				}
+				if err := retainWeights(cmd, u, before); err != nil {
+					return err
 				}
 				if cmd.Flags().Changed("forward-header") {
 					u.ForwardHeaders = more.forward
@@ -104,7 +108,7 @@ server, and --env sets its individual environment variables. --read, --write and
 	f := cmd.Flags()
 	specFlags(f, &given)
 	f.StringVar(&url, "url", "", "primary `URL` of the server")
-	f.StringArrayVar(&fallbacks, "fallback-url", nil, "fallback `URL`, replacing all existing fallback URLs; repeatable")
+	f.StringArrayVar(&fallbacks, "fallback-url", nil, "`URL` of a fallback or another replica, replacing all URLs except the first; repeatable")
 	f.StringSliceVar(&unset, "unset", nil, "reset the field of this `FLAG` to its default, such as request-timeout, env=NAME or meta=KEY; repeatable")
 	more.add(a, cmd)
 	f.Uint64Var(&more.ifRevision, "if-revision", 0, "update only if the upstream is at this `REVISION`")
