@@ -242,6 +242,9 @@ upstreams:
   # Clash, mihomo and sing-box. Link-local addresses, where cloud metadata services
   # expose credentials, are always blocked.
   allow_private: false
+  # DNS server that resolves the replicas of upstreams with --balance dns, as IP:PORT.
+  # Empty: the servers of the operating system.
+  dns_server: ""
   # Upstream credentials, which mcpraft upstreams add --secret refers to by name. Must
   # be the same on every node. Files are reloaded when they change.
   secrets: {}

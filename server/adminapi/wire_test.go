@@ -134,7 +134,7 @@ func TestEveryOperationIsDescribed(t *testing.T) {
 // records are what stands under "Records" in docs/format/stream.md.
 var records = map[string]any{
 	"principal": Principal{}, "entry": Entry{}, "session": Session{}, "binding": Binding{}, "settings": SessionSettings{},
-	"upstream": Upstream{}, "health check": HealthCheck{}, "health": UpstreamHealth{}, "catalogue": Catalogue{}, "quarantined": Quarantined{}, "incompatible tool": IncompatibleTool{},
+	"upstream": Upstream{}, "health check": HealthCheck{}, "health": UpstreamHealth{}, "replica": Replica{}, "catalogue": Catalogue{}, "quarantined": Quarantined{}, "incompatible tool": IncompatibleTool{},
 	"process": Process{}, "upstream log": UpstreamLog{}, "log line": LogLine{}, "missing log": MissingLog{},
 	"pools": Pools{}, "pool state": PoolState{}, "pool": Pool{}, "credential": Credential{}, "token": Token{},
 	"virtual server": Virtual{}, "virtual item": VirtualItem{}, "shown item": ShownItem{}, "left item": LeftItem{}, "tool": Tool{}, "hidden": Hidden{}, "definition": Definition{},

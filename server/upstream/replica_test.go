@@ -241,6 +241,46 @@ func TestEachReplicaHasOneSharedSession(t *testing.T) {
 	})
 }
 
+func TestStreamOfASharedSessionResumesAtItsReplica(t *testing.T) {
+	withFleet(t, record.BalanceURLs, legacy, func(f *fleet) {
+		f.change(func(u *record.Upstream) { u.SessionMode = record.ModeShared })
+		c := f.userAt(2)
+		c.Attachment = bound("", f.sessionOf(c)).Attachment
+		f.replicas[2].script("GET", func(h *fakeRequest) { h.stream(numbered("2", `{"jsonrpc":"2.0","id":7,"result":{}}`)) })
+		f.weigh(1, 1, 0)
+		if _, err := f.nodes[1].Resume(f.Context(), "up", c, "1", mcp.NumberID(7), mcp.NumberID(1), nil); err != nil {
+			f.Error(err)
+		}
+	})
+}
+
+func TestConnectionsSurviveAChangeOfReplicas(t *testing.T) {
+	withFleet(t, record.BalanceURLs, legacy, func(f *fleet) {
+		var urls []string
+		for i := range 2 {
+			ln, err := f.net.Host(replicaIP(i)).Listen(replicaIP(i) + ":7")
+			if err != nil {
+				f.Fatal(err)
+			}
+			defer ln.Close()
+			go func() {
+				for nc, err := ln.Accept(); err == nil; nc, err = ln.Accept() {
+					go answerLines(nc)
+				}
+			}()
+			urls = append(urls, "tcp://"+replicaIP(i)+":7")
+		}
+		f.change(func(u *record.Upstream) { u.Transport, u.URL, u.FallbackURLs = record.TransportTCP, urls[0], nil })
+		f.ok(user("old"), nil)
+		f.change(func(u *record.Upstream) { u.URL, u.FallbackURLs, u.Weights = urls[1], urls[:1], []uint32{1, 0} })
+		f.ok(user("old"), nil)
+		f.ok(user("new"), nil)
+		if h, _ := f.ups.Health(f.Context(), "", "up"); h[0].Replica.Calls != 1 || h[1].Replica.Calls != 2 || h[1].Replica.Sessions != 1 {
+			f.Errorf("the new replica is %+v, and the drained replica is %+v", h[0].Replica, h[1].Replica)
+		}
+	})
+}
+
 func TestRetryWithInputReturnsToItsReplica(t *testing.T) {
 	withFleet(t, record.BalanceURLs, modern, func(f *fleet) {
 		f.replicas[1].script("tools/call", func(h *fakeRequest) { h.result(`{"resultType":"input_required","requestState":"a.b"}`) })

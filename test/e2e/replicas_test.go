@@ -19,17 +19,17 @@ func TestCallsContinueAtTheirReplica(t *testing.T) {
 		alias, sessions, tool string
 		mode                  fakeserver.Mode
 	}{
-		{"input", "", "ask", fakeserver.Modern},
-		{"task", "", "confirm_delete", fakeserver.Modern},
-		{"old-task", "", "confirm_delete", fakeserver.Legacy},
-		{"shared", "shared", "confirm_delete", fakeserver.Legacy},
+		{"input", "per_session", "ask", fakeserver.Modern},
+		{"task", "per_session", "confirm_delete", fakeserver.Modern},
+		{"old-task", "per_session", "slow_compute", fakeserver.Legacy},
+		{"shared", "shared", "slow_compute", fakeserver.Legacy},
 	} {
 		own, ownURL := startFake(t, u.mode)
 		other, otherURL := startFake(t, u.mode)
 		c.must("upstreams", "add", u.alias, otherURL, ownURL, "--balance", "urls", "--weights", "0,1", "--session-mode", u.sessions)
 		c.Listed(i + 1)
 		client := &rawClient{upstreamPath: pathsOf(u.alias)[0], token: c.token, era: modernEra, tasks: u.tool != "ask"}
-		params := client.toolCall(u.tool, jsonObject{"key": "k"})
+		params := client.toolCall(u.tool, jsonObject{"key": "k", "seconds": 12})
 		began := client.must(t, c.nodes[0].mcp, "tools/call", params)
 		if (began.Result.TaskID != "") != client.tasks {
 			t.Fatalf("%s: the call returned %v", u.alias, began)

@@ -32,6 +32,8 @@ type scenario struct {
 	cancel  context.CancelFunc // cancels the client's call
 	reached atomic.Bool        // a participant has reached the point of the event
 
+	restarted atomic.Bool // a replica has lost its sessions; see sessionLosses
+
 	mu         sync.Mutex
 	log        entries
 	callNumber int

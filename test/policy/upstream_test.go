@@ -17,11 +17,10 @@ import (
 // the pool, and "probe" returns immediately.
 type upstream struct {
 	*scenario
-	lenient   bool
-	sessions  sync.Map // the IDs of open sessions
-	runs      sync.Map // by run ID, by session ID, and by session ID with request ID
-	restarted atomic.Bool
-	dropped   atomic.Bool
+	lenient  bool
+	sessions sync.Map // the IDs of open sessions
+	runs     sync.Map // by run ID, by session ID, and by session ID with request ID
+	dropped  atomic.Bool
 }
 
 // An exchange is one HTTP request to the upstream.

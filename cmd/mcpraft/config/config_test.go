@@ -153,7 +153,7 @@ func TestEveryFieldIsDescribed(t *testing.T) {
 	}
 	for _, s := range (&Loaded{Config: defaults.Interface().(Config)}).Settings() {
 		if s.Value == "" && s.Path != "node.name" && s.Path != "encryption.mode" && s.Path != "listen.tcp.addr" && !strings.HasSuffix(s.Path, ".tls") && !strings.HasSuffix(s.Path, ".advertise") && !strings.HasSuffix(s.Path, "_file") && !strings.HasSuffix(s.Path, "_url") && !strings.HasSuffix(s.Path, ".schedule") && !strings.HasSuffix(s.Path, ".endpoint") &&
-			!strings.HasPrefix(s.Path, "backup.destination.") && s.Path != "cache.redis.addr" && s.Path != "cache.redis.user" && s.Path != "upstreams.sandbox.dir" &&
+			!strings.HasPrefix(s.Path, "backup.destination.") && s.Path != "cache.redis.addr" && s.Path != "cache.redis.user" && s.Path != "upstreams.sandbox.dir" && s.Path != "upstreams.dns_server" &&
 			s.Path != "mcp.approval_console" && s.Path != "mcp.registry_namespace" && s.Path != "state.dir" && s.Path != "state.secrets_dir" {
 			t.Errorf("%s has no default", s.Path)
 		}
