@@ -59,7 +59,7 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	}
 	happened := h.of(eventHappened).exist()
 	stopped := happened && h.event.disturbs && h.event.cluster != nil
-	allow(call.of(started).exist() || h.redelivered(call), h.endingCauses()...)
+	allow(call.of(started).exist() || h.redelivered(call) || h.repeats(call), h.endingCauses()...)
 	allow(call.of(toolSent).with("interrupted").exist(), "tool_error")
 	allow(!h.permits(call) || h.of(requested, confirmed).exist(), "denied")
 	allow(h.account.personal && (h.account.key != validKey || happened && h.event.disconnects), "login_required", "login_required 401")

@@ -369,7 +369,7 @@ func (h history) dependsOnOptionalMessage() bool {
 
 // mustComplete reports whether a call is allowed and undisturbed. It does not depend on the route.
 func (h history) mustComplete(call entries) bool {
-	return !h.disturbed() && !h.redelivered(call) && h.permits(call)
+	return !h.disturbed() && !h.redelivered(call) && !h.repeats(call) && h.permits(call)
 }
 
 // permits reports whether no rule can stop a call.

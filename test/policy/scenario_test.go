@@ -32,6 +32,8 @@ type scenario struct {
 	cancel  context.CancelFunc // cancels the client's call
 	reached atomic.Bool        // a participant has reached the point of the event
 
+	restarted atomic.Bool // a replica has lost its sessions; see sessionLosses
+
 	mu         sync.Mutex
 	log        entries
 	callNumber int
@@ -115,6 +117,7 @@ func (s *scenario) addServers() {
 
 func (s *scenario) putUpstream(path string, revision uint64) {
 	spec := adminapi.UpstreamSpec{Transport: "http", URL: origin + path}
+	s.addReplicas(&spec, path)
 	if s.rest {
 		spec.Transport, spec.Operations = record.TransportREST, s.operations()
 	}
