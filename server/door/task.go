@@ -66,6 +66,7 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 		return ctx, unresumable{sink}, nil
 	}
 	if t.following.request {
+		by.StayInSession()
 		request = request.WithParams(mcp.WithField(request.Params(), taskParameter, "task"))
 	}
 	answer, err := d.upstreams.Call(ctx, t.server, by, request, awaitOnce)

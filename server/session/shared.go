@@ -29,6 +29,10 @@ const (
 	maxRejected  = 1 << 12
 )
 
+// everyKey is rejected after the cluster has failed to create a session, so that not every caller waits
+// for a leader. Existing sessions stay in use.
+const everyKey = ""
+
 // maxSharedSessions limits the shared session IDs that a node caches. Others are looked up in the
 // replica on use.
 const maxSharedSessions = 1 << 16
@@ -148,6 +152,9 @@ func (s *Sessions) findOrCreate(ctx context.Context, caller record.Principal, li
 	if id != "" || err != nil {
 		return id, err
 	}
+	if s.shared.recentlyRejected(everyKey) {
+		return "", fault.New(fault.Unavailable, "cannot create a shared session: the last attempt failed").After(rejectionTTL)
+	}
 	if err := s.Admit(caller); err != nil {
 		return "", err
 	}
@@ -160,6 +167,9 @@ func (s *Sessions) findOrCreate(ctx context.Context, caller record.Principal, li
 		return "", fault.New(fault.Overloaded, "%s has reached its session limit, and all sessions are in use", like.Principal.Subject).After(findRetry)
 	}
 	if err != nil {
+		if ctx.Err() != nil {
+			s.shared.recordRejection(everyKey)
+		}
 		return "", err
 	}
 	made, _ := parseSessionID(id)

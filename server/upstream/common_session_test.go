@@ -214,6 +214,31 @@ func TestARefusedCallerCostsNobodyTheCommonSession(t *testing.T) {
 	})
 }
 
+func TestAFailedCommitMovesNoCallerToAnotherSession(t *testing.T) {
+	f, failing := legacy(), "bob"
+	inCluster(t, f, func(b *fixture, _ [2]*upstream.Upstreams) {
+		alice, bob := modernUser("alice"), modernUser("bob")
+		bob.StayInSession()
+		for range 2 {
+			b.ok(alice, nil)
+			b.ok(bob, nil)
+			failing = ""
+		}
+		if got := f.called(); len(got) != 4 || got[0] != got[2] || got[1] != got[3] {
+			b.Errorf("alice and bob alternately used the sessions %v", got)
+		}
+	}, func(c *upstream.Config) {
+		known := c.Sessions.(*sessions)
+		find := known.common
+		known.common = func(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (string, *record.Attachment, error) {
+			if caller.Subject == failing {
+				return "", nil, fault.New(fault.NoLeader, "no leader is known")
+			}
+			return find(ctx, caller, principal, alias, capabilities)
+		}
+	})
+}
+
 func TestWhatAClientMakesUpOpensNoOtherSessionForEverybody(t *testing.T) {
 	f := legacy()
 	inCluster(t, f, func(b *fixture, _ [2]*upstream.Upstreams) {

@@ -3,7 +3,7 @@ package upstream
 import (
 	"context"
 	"crypto/sha256"
-	"time"
+	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -69,9 +69,17 @@ func (up *upstream) sharedWith(c *Caller) bool {
 	return k.mode == modeShared
 }
 
-// localSessionsPeriod is how long this node uses local sessions after the cluster fails to provide
-// a common session, so that not every call waits for the cluster.
-const localSessionsPeriod = 10 * time.Second
+// StayInSession makes all copies of c continue in a local session after one of them has had to use it.
+// An upstream knows a task only in the session that created it.
+func (c *Caller) StayInSession() { c.local = new(atomic.Bool) }
+
+// localSession is the result of commonSession if the cluster cannot provide a session.
+func (c *Caller) localSession(k sessionKey) (*Caller, sessionKey, error) {
+	if c.local != nil {
+		c.local.Store(true)
+	}
+	return c, k, nil
+}
 
 // commonSession returns the caller and key that represent all users of k's session across the
 // cluster. It returns c and k if the session is local to this node, as when the upstream assigns no
@@ -82,7 +90,7 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 	switch {
 	case up.processes, k.exclusive(), k.slot != 0, fromGateway:
 		return c, k, nil
-	case up.noSessions.Load(), up.connectionBased(), time.Now().Unix() < up.localSessionsUntil.Load():
+	case up.noSessions.Load(), up.connectionBased(), c.local != nil && c.local.Load():
 		return c, k, nil
 	}
 	declared := SharedCapabilities(c.Capabilities)
@@ -96,11 +104,10 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 	case deniedToCaller(err):
 		return nil, sessionKey{}, err
 	case fault.Of(err) == fault.Overloaded: // affects only the capabilities that this caller declares
-		return c, k, nil
+		return c.localSession(k)
 	default:
-		up.log.WarnContext(ctx, "cannot share an upstream session with other nodes", "error", err)
-		up.localSessionsUntil.Store(time.Now().Add(localSessionsPeriod).Unix())
-		return c, k, nil
+		up.warnLimited("cannot share an upstream session with other nodes", "error", err)
+		return c.localSession(k)
 	}
 	stands := &Caller{Principal: c.Principal, Session: session, Attachment: held, Capabilities: declared, LogLevel: c.LogLevel, Request: c.Request, replica: c.replica}
 	return stands, sessionKey{mode: modePerSession, session: session, replica: k.replica}, nil
