@@ -119,7 +119,7 @@ var denials = map[string]text{
 	"block":      {"The user or client is blocked", "To see the blocks, run: mcpraft auth export", askAdministrator},
 	"token":      {"The token was rejected", "The user must sign in again, or use a new API token.", "Sign in again from your client."},
 	"guardrail":  {"{guardrail} blocked the call", "To review the guardrails, run: mcpraft guardrails ls", "Change the request, or ask an administrator."},
-	"approval":   {"The call was not approved", "The approval was pending, denied or expired. For its state, run: mcpraft approvals {approval}", "Repeat the call after it is approved."},
+	"approval":   {"The call had no approval", "The approval was pending, denied or expired. For its state, run: mcpraft approvals {approval}", "Repeat the call after it is approved."},
 }
 
 // statusSteps refines the next step of HTTPStatus.

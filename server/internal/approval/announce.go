@@ -56,7 +56,7 @@ func (a *Approvals) Announce(ctx context.Context, term raftnode.Term) error {
 				wake(a.toAnnounce)
 			})
 		}
-		if failure == nil {
+		if failure == nil || ctx.Err() != nil { // the end of the term cancels deliveries
 			a.c.Alarms.Clear(Alarm)
 		} else {
 			a.c.Alarms.Raise(Alarm, fmt.Sprintf("%s; to see what is waiting, run: mcpraft approvals ls", redact.Message(failure.Error())))
