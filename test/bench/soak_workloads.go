@@ -61,6 +61,14 @@ var soakWorkloads = []soakWorkload{
 		name: "virtual-server", every: time.Second, run: steps(at("/servers/view/mcp"), operation.list, calls("echo", redactedToken)),
 		setup: []string{"virtual put view --tools native__echo"},
 	},
+	{
+		name: "replicas", every: time.Second, run: inSession(repeat(nodes, calls("balanced__echo", redactedToken))),
+		setup: []string{"upstreams add balanced $native/a/mcp $native/b/mcp --balance urls"},
+	},
+	{
+		name: "once", every: time.Second, run: steps(calls("single__echo", redactedToken), calls("single__echo", "your identical call")),
+		setup: []string{"upstreams add single $native/mcp", "guardrails put once --on tool/single/echo --action once --for 30s"},
+	},
 	{name: "tool-search", every: time.Second, run: operation.search},
 
 	{name: "get-streams", every: 3 * time.Second, clients: 4, run: steps(at("/servers/personal/mcp"), inSession(operation.subscribe))},
