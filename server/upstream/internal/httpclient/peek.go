@@ -1,6 +1,7 @@
 package httpclient
 
 import (
+	"bufio"
 	"bytes"
 	"net/http"
 	"net/url"
@@ -44,11 +45,20 @@ func (c *Conn) Peek() (res PeekedResponse, ok bool) {
 	if head.chunked {
 		return c.peekChunk(head)
 	}
-	raw, err := c.r.Peek(head.size + head.length)
+	raw, err := c.peek(head.size + head.length)
 	if err != nil {
 		return res, false
 	}
 	return PeekedResponse{Body: raw[head.size:], head: head, raw: raw}, true
+}
+
+// peek returns the next n bytes. It does not read if they cannot fit in the buffer, because bufio would
+// retain a timeout of that read, and return it in the middle of the body.
+func (c *Conn) peek(n int) ([]byte, error) {
+	if n > c.r.Size() {
+		return nil, bufio.ErrBufferFull
+	}
+	return c.r.Peek(n)
 }
 
 // maxChunkSizeLine is the length of the line before any chunk that fits in the read buffer.
@@ -57,12 +67,15 @@ const maxChunkSizeLine = len("ffff\r\n")
 // peekChunk waits only for the start of the first chunk. A stream can stay open for a long time, and
 // the events that have arrived must not wait for its end.
 func (c *Conn) peekChunk(head simpleHead) (res PeekedResponse, ok bool) {
-	if _, err := c.r.Peek(head.size + 1); err != nil {
+	if _, err := c.peek(head.size + 1); err != nil {
 		return res, false
 	}
 	c.socket.mode = nonblocking
 	defer func() { c.socket.mode = blocking }()
-	raw, _ := c.r.Peek(head.size + maxChunkSizeLine)
+	raw, err := c.peek(head.size + maxChunkSizeLine)
+	if err != nil {
+		return res, false
+	}
 	digits, _, found := bytes.Cut(raw[head.size:], crlf)
 	size, err := strconv.ParseUint(string(digits), 16, 16)
 	if !found || err != nil || size == 0 {
@@ -71,7 +84,7 @@ func (c *Conn) peekChunk(head simpleHead) (res PeekedResponse, ok bool) {
 	const end = "\r\n" + lastChunk
 	from := head.size + len(digits) + len(crlf)
 	to := from + int(size)
-	if raw, err = c.r.Peek(to + len(end)); err != nil || string(raw[to:]) != end {
+	if raw, err = c.peek(to + len(end)); err != nil || string(raw[to:]) != end {
 		return res, false
 	}
 	return PeekedResponse{Body: raw[from:to], head: head, raw: raw}, true
