@@ -4,6 +4,7 @@ package sources
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -118,7 +119,7 @@ func Find(enabled []Source, name string) (Source, error) {
 const Latest = "latest"
 
 // Entry returns one version of an entry, even if it is deleted, with the source's response. The error
-// is fault.Invalid if the source responds with anything but that entry.
+// is fault.Invalid if the source responds with an invalid entry or another entry.
 func (s *Sources) Entry(ctx context.Context, from Source, name, version string) (*serverentry.Entry, []byte, error) {
 	path := "/" + url.PathEscape(name) + "/versions/" + strings.ReplaceAll(url.PathEscape(version), "+", "%2B")
 	if version != Latest {
@@ -135,12 +136,21 @@ func (s *Sources) Entry(ctx context.Context, from Source, name, version string) 
 	if err != nil {
 		return nil, nil, failure(from, err)
 	}
+	if !resemblesEntry(body) {
+		return nil, nil, failure(from, errors.New("the response is not a registry entry"))
+	}
 	e, err := serverentry.Parse(body)
 	if err == nil && (e.Name != name || version != Latest && e.Version != version) {
 		err = fault.New(fault.Invalid, "source %s returned %s@%s instead of %s@%s", from.Name, e.Name, e.Version, name, version).
 			WithHint("check the spelling, or report this to the operator of the source")
 	}
 	return e, body, err
+}
+
+// resemblesEntry distinguishes an entry, valid or not, from an error page that has status 200.
+func resemblesEntry(body []byte) bool {
+	var members struct{ Server, Name json.RawMessage }
+	return json.Unmarshal(body, &members) == nil && (members.Server != nil || members.Name != nil)
 }
 
 func failure(from Source, err error) error {

@@ -105,6 +105,16 @@ func TestAnotherEntryThanRequestedIsRejected(t *testing.T) {
 	}
 }
 
+func TestAnErrorPageIsAFailureOfTheSource(t *testing.T) {
+	for _, page := range []string{"", "<p>Down for maintenance</p>", `{"error":"try later"}`} {
+		s := New(Config{Transport: inMemory(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, page) })})
+		_, _, err := s.Entry(t.Context(), Source{"down", record.Source{URL: "https://down"}}, "com.example/wiki", "1")
+		if err == nil || !strings.Contains(err.Error(), "cannot query source") {
+			t.Errorf("%q: %v", page, err)
+		}
+	}
+}
+
 type alarm struct{ atomic.Bool }
 
 func (a *alarm) Raise(string, string) { a.Store(true) }
