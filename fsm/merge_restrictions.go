@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -270,7 +271,8 @@ func mergeSource(m *merging, own, later *record.Object) {
 }
 
 func isPublicRegistry(s record.Source) bool {
-	return strings.HasPrefix(s.URL+"/", record.OfficialSourceURL+"/")
+	u, err := url.Parse(s.URL)
+	return err == nil && strings.EqualFold("https://"+strings.TrimSuffix(u.Hostname(), "."), record.OfficialSourceURL)
 }
 
 func listingNarrows(later, own *record.Object) bool {
