@@ -61,6 +61,7 @@ type Conn struct {
 	idleSince       time.Time // when the last response arrived
 	expires         time.Time // when it expires if it is idle
 	responseStarted bool      // a byte of the current response has arrived
+	headCut         bool      // the connection ended within the response head
 	headBytesLeft   int       // bytes that the response head may still have; negative while a body is read
 }
 
@@ -84,6 +85,7 @@ func (c *Conn) Read(p []byte) (int, error) {
 		n, err := c.nc.Read(p[:min(len(p), c.headBytesLeft)])
 		c.headBytesLeft -= n
 		c.responseStarted = c.responseStarted || n > 0
+		c.headCut = n == 0 && err != nil && !errors.Is(err, os.ErrDeadlineExceeded)
 		if err != nil && !c.socket.sent && errors.Is(err, kept.ErrLeft) {
 			c.recordClose(false)
 		}
@@ -222,6 +224,9 @@ func (c *Conn) exchange(r *Request) (*http.Response, error) {
 	}
 	for range maxInformational {
 		res, err := http.ReadResponse(c.r, methods[r.Method])
+		if err != nil && c.headCut { // net/http would report the partial line as malformed
+			return nil, io.ErrUnexpectedEOF
+		}
 		if err == nil && res.StatusCode == http.StatusSwitchingProtocols {
 			return nil, ErrUpgrade
 		}

@@ -64,3 +64,11 @@ func receiveRaw(t *testing.T, size int, response string) error {
 	_, err = io.ReadAll(res.Body)
 	return err
 }
+
+func TestAHeadThatEndsWithinALineIsALostConnection(t *testing.T) {
+	for _, response := range []string{"HTTP/1.", "HTTP/1.1 200 OK\r\nConten"} {
+		if err := receiveRaw(t, 1, response); err == nil || IsMalformed(err) {
+			t.Errorf("%q: %v", response, err)
+		}
+	}
+}
