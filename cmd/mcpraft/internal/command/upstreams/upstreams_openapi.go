@@ -231,6 +231,10 @@ func retainConstant(o *rest.Operation, name string, constant rest.Argument) {
 		a.Value, a.Schema, a.Required = constant.Value, nil, false
 	}
 	o.Arguments[key] = a
+	if constant.In == rest.InHeader && a.In != rest.InHeader { // descriptions omit headers that a proxy needs
+		constant.Name = parameter
+		o.Arguments[name+"_"+constant.In] = constant
+	}
 }
 
 // confirm asks before credentials go to URLs that the user has not typed. --print sends nothing.
