@@ -12,9 +12,20 @@ import (
 // A session that holds the state of a client or a user is at one replica, which its Attachment names.
 // Every other session exists once per replica, and its key names the replica.
 
+// stateless reports whether callers can share sessions because the server has no state for them. During
+// a rollout, that can be true of only some replicas.
+func (up *upstream) stateless() bool { return up.noSessions.Load() && !up.statefulReplica.Load() }
+
+// markStateful records that the server has assigned a session ID.
+func (up *upstream) markStateful() {
+	if up.balancer != nil && !up.statefulReplica.Load() {
+		up.statefulReplica.Store(true)
+	}
+}
+
 // perReplica reports whether each replica has a separate session for the key k of c.
 func (up *upstream) perReplica(c *Caller, k sessionKey) bool {
-	return k.mode == modeShared || c.Principal == record.Catalogue || up.noSessions.Load() && (!k.exclusive() || c.replica != 0)
+	return k.mode == modeShared || c.Principal == record.Catalogue || up.stateless() && (!k.exclusive() || c.replica != 0)
 }
 
 // withReplica adds a replica to k if k needs one.
@@ -22,7 +33,7 @@ func (up *upstream) withReplica(ctx context.Context, c *Caller, k sessionKey) (s
 	if up.balancer == nil || !up.perReplica(c, k) {
 		return k, nil
 	}
-	m, err := up.balancer.choose(ctx, c, !up.noSessions.Load())
+	m, err := up.balancer.choose(ctx, c, !up.stateless())
 	if err != nil {
 		return k, err
 	}

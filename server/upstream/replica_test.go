@@ -170,6 +170,20 @@ func TestSessionsStayWithTheirReplicas(t *testing.T) {
 	})
 }
 
+func TestStatelessReplicaDoesNotMergeSessions(t *testing.T) {
+	withFleet(t, record.BalanceURLs, legacy, func(f *fleet) {
+		f.replicas[0].sessions = false
+		f.list(0)
+		alice, bob := modernUser("alice"), modernUser("bob")
+		f.ok(modernUser("early"), nil)
+		f.list(0, 1)
+		f.weigh(0, 1)
+		if session := f.sessionOf(alice); session == f.sessionOf(bob) || session != f.sessionOf(alice) {
+			f.Errorf("the calls used the sessions %v", f.replicas[1].called())
+		}
+	})
+}
+
 func TestReplicasFollowDNS(t *testing.T) {
 	withFleet(t, record.BalanceDNS, legacy, func(f *fleet) {
 		f.publish()

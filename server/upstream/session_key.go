@@ -43,7 +43,7 @@ func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
 	mode := up.rec.SessionMode
 	if mode == "" {
 		mode = modePerSession
-		if up.noSessions.Load() {
+		if up.stateless() {
 			mode = modeShared
 		}
 	}
@@ -90,7 +90,7 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 	switch {
 	case up.processes, k.exclusive(), k.slot != 0, fromGateway:
 		return c, k, nil
-	case up.noSessions.Load(), up.connectionBased(), c.local != nil && c.local.Load():
+	case up.stateless(), up.connectionBased(), c.local != nil && c.local.Load():
 		return c, k, nil
 	}
 	declared := SharedCapabilities(c.Capabilities)
