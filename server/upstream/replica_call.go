@@ -38,7 +38,15 @@ var (
 	errReplicaState = mcp.InvalidParams("invalid params.requestState: it was not issued for this call; the tool may have run; to start again, send the call without requestState")
 )
 
-func concernsTask(m *mcp.Message) bool { return strings.HasPrefix(m.Method(), "tasks/") }
+// concernsTask reports whether m is a request of the gateway about a task. Other methods with the same
+// prefix come from clients, which must not select a replica.
+func concernsTask(m *mcp.Message) bool {
+	switch m.Method() {
+	case mcp.TasksGet, mcp.TasksUpdate, mcp.TasksResult, mcp.TasksCancel:
+		return true
+	}
+	return false
+}
 
 // mayNameReplica reports whether m must pass through callBalanced.
 func (p *path) mayNameReplica(m *mcp.Message) bool {
@@ -51,7 +59,7 @@ func (p *path) nameReplica(c *Caller, m, reply *mcp.Message) *mcp.Message {
 	switch {
 	case id == 0 || !mcp.TakesInput(m.Method()):
 	case p.modern() && reply.NeedsInput():
-		state, err := p.up.wrapState(c, id, reply.Result())
+		state, err := p.up.wrapState(c, m, id, reply.Result())
 		if err != nil {
 			return mcp.Failed(m.ID(), mcp.FromFault(p.up.cannotContinue(err), ""))
 		}
@@ -63,14 +71,14 @@ func (p *path) nameReplica(c *Caller, m, reply *mcp.Message) *mcp.Message {
 	return reply
 }
 
-// wrapState returns the request state for an input_required result. The ID is sealed, so that a client
-// cannot select a replica that is held or drained.
-func (up *upstream) wrapState(c *Caller, id replicaID, result []byte) (string, error) {
+// wrapState returns the request state for an input_required result of m. The ID is sealed, so that a
+// client cannot call another tool at a replica that is held or drained.
+func (up *upstream) wrapState(c *Caller, m *mcp.Message, id replicaID, result []byte) (string, error) {
 	if up.ups.config.Keys == nil {
 		return "", errors.New("this node has no keys")
 	}
 	state, hasState := mcp.RequestState(result)
-	sealed, err := up.ups.config.Keys.Seal(replicaStatePurpose, up.stateBinding(c, state), []byte(id.String()))
+	sealed, err := up.ups.config.Keys.Seal(replicaStatePurpose, up.stateBinding(c, m, state), []byte(id.String()))
 	wrapped := replicaStatePrefix + base64.RawURLEncoding.EncodeToString(sealed)
 	if hasState {
 		wrapped += "." + state
@@ -78,8 +86,10 @@ func (up *upstream) wrapState(c *Caller, id replicaID, result []byte) (string, e
 	return wrapped, err
 }
 
-func (up *upstream) stateBinding(c *Caller, state string) []byte {
-	return appendTexts(nil, up.rec.Alias, c.Principal.Issuer, c.Principal.Subject, state)
+func (up *upstream) stateBinding(c *Caller, m *mcp.Message, state string) []byte {
+	name, _ := mcp.Text(mcp.Field(m.Params(), "name"))
+	uri, _ := mcp.Text(mcp.Field(m.Params(), "uri"))
+	return appendTexts(nil, up.rec.Alias, c.Principal.Issuer, c.Principal.Subject, m.Method(), name, uri, state)
 }
 
 // namedReplica returns the replica that m names, if any, and m without that name. It returns a nil
@@ -99,7 +109,7 @@ func (up *upstream) namedReplica(c *Caller, m *mcp.Message) (replicaID, *mcp.Mes
 	if err != nil || up.ups.config.Keys == nil {
 		return 0, nil
 	}
-	id, err := up.ups.config.Keys.Open(replicaStatePurpose, up.stateBinding(c, state), sealed)
+	id, err := up.ups.config.Keys.Open(replicaStatePurpose, up.stateBinding(c, m, state), sealed)
 	if err != nil {
 		return 0, nil
 	}

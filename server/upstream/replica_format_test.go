@@ -37,7 +37,7 @@ func FuzzReplicaState(f *testing.F) {
 		if id, _ := up.namedReplica(c, retry(state)); id != 0 {
 			t.Errorf("a forged state names replica %v", id)
 		}
-		wrapped, err := up.wrapState(c, 7, retry(state).Params())
+		wrapped, err := up.wrapState(c, retry(""), 7, retry(state).Params())
 		id, m := up.namedReplica(c, retry(wrapped))
 		if err != nil || id != 7 {
 			t.Fatalf("the state names replica %v: %v", id, err)

@@ -312,6 +312,10 @@ func TestRetryWithInputReturnsToItsReplica(t *testing.T) {
 		if reply, err := f.request(modernUser("bob"), "tools/call", retry, nil); err != nil || reply.Err() == nil {
 			f.Errorf("another user's retry returned %v, %v", reply, err)
 		}
+		other := strings.Replace(retry, `"t"`, `"other"`, 1)
+		if reply, err := f.request(alice, "tools/call", other, nil); err != nil || reply.Err() == nil {
+			f.Errorf("the retry of another tool returned %v, %v", reply, err)
+		}
 		f.list(0, 2)
 		_, err := f.request(alice, "tools/call", retry, nil)
 		f.wantFault(err, fault.OutcomeUnknown, "no longer in use")
