@@ -13,13 +13,13 @@ import (
 // Every other session exists once per replica, and its key names the replica.
 
 // stateless reports whether callers can share sessions because the server has no state for them. During
-// a rollout, that can be true of only some replicas.
-func (up *upstream) stateless() bool { return up.noSessions.Load() && !up.statefulReplica.Load() }
+// a rollout, that can be true of only some versions or replicas.
+func (up *upstream) stateless() bool { return up.noSessions.Load() && !up.hadSessions.Load() }
 
 // markStateful records that the server has assigned a session ID.
 func (up *upstream) markStateful() {
-	if up.balancer != nil && !up.statefulReplica.Load() {
-		up.statefulReplica.Store(true)
+	if !up.hadSessions.Load() {
+		up.hadSessions.Store(true)
 	}
 }
 
