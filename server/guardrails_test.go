@@ -107,6 +107,8 @@ func (u *leakyUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		response = `"error":{"code":-32000,"message":"TOKEN","data":{"a":"ESCAPED"}}`
 	case do == "input" && string(mcp.Field(m.Params(), "requestState")) != `"own.state"`:
 		response = `"result":{"resultType":"input_required","requestState":"own.state","inputRequests":{"k":{"method":"elicitation/create","params":{"message":"TOKEN"}}}}`
+	case do == "confirm-key":
+		response = `"result":{"resultType":"input_required","requestState":"own.state","inputRequests":{"k":{"method":"elicitation/create","params":{"message":"HEADER"}}}}`
 	case do == "task":
 		response = `"result":{"resultType":"task","taskId":"u","status":"working","statusMessage":"TOKEN","pollIntervalMs":1}`
 	case m.Method() == mcp.TasksGet && len(u.containing(mcp.TasksUpdate)) == 0:

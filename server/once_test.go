@@ -158,16 +158,30 @@ func TestOnceSendsEachRoundOnce(t *testing.T) {
 	n.expectCalls(`"input"`, 2)
 }
 
+func TestOnceRedactsAReplacedCredentialInAnInputRequest(t *testing.T) {
+	n := startOnceNode(t, true)
+	n.guardrail("keys", `{"on":["*"],"detect":["credentials"],"action":"redact"}`)
+	c := n.open(modernOverHTTP, n.token("ann"), acceptAll)
+	c.call("send", `{"do":"confirm-key"}`)
+	n.detachCredential()
+	expectText(t, c.call("send", `{"do":"confirm-key"}`), "[redacted:")
+	n.expectCalls(`"confirm-key"`, 1)
+}
+
 func TestOnceRedactsAReplacedCredential(t *testing.T) {
 	n := startOnceNode(t, false)
 	n.guardrail("keys", `{"on":["*"],"detect":["credentials"],"action":"redact"}`)
 	c := n.open(modernOverHTTP, n.token("ann"), nil)
 	c.call("refund", `{}`)
-	old, info, err := n.admin.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "crm"})
-	n.must(nil, info, err)
-	n.propose(&fsm.PutUpstream{IfRevision: old.Revision, Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: old.URL}})
+	n.detachCredential()
 	got := n.open(overWebSocket, n.token("ann"), nil).call("refund", `{}`)
 	if expectText(t, got, repeatMark); strings.Contains(got, "upstream-credential") {
 		t.Errorf("got %s", got)
 	}
+}
+
+func (n *guardedNode) detachCredential() {
+	old, info, err := n.admin.Upstream(n.t.Context(), &adminapi.UpstreamRequest{Alias: "crm"})
+	n.must(nil, info, err)
+	n.propose(&fsm.PutUpstream{IfRevision: old.Revision, Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: old.URL}})
 }

@@ -48,13 +48,13 @@ func (d *Door) repeat(ctx context.Context, t *Target, first *task.Task, await up
 	if errors.Is(err, ErrClaimReleased) {
 		return nil, err
 	}
-	var credentials string
 	if answer != nil {
-		credentials, _ = answer.ID().Text() // see settleClaim
+		credentials, _ := answer.ID().Text() // see settleClaim
+		c.history.AddCredentials(strings.FieldsFunc(credentials, func(r rune) bool { return r == '\n' }))
 		answer, c.repeats = answer.WithID(t.request.ID()), first
 	}
 	if answer == nil || !answer.NeedsInput() { // otherwise its next request may be sent
-		c.history.AddRepeat(rule, strings.FieldsFunc(credentials, func(r rune) bool { return r == '\n' }))
+		c.history.AddRepeat(rule)
 	}
 	t.of.Repeated, t.of.Approval = true, ""
 	return answer, err
@@ -89,7 +89,7 @@ func (d *Door) responseOf(ctx context.Context, t *Target, first *task.Task) (*mc
 	case erased:
 		return nil, outcomeUnknown(first, "erased")
 	case from.Round != "" && from.Destination == d.destination(t.server).id():
-		return mcp.Answer(mcp.NumberID(0), []byte(from.Round)), nil // the first reply continues the call
+		return mcp.Answer(mcp.TextID(from.Credentials), []byte(from.Round)), nil // the first reply continues the call
 	case first.Reason == record.TaskTooLarge, first.Reason == record.TaskOutOfSpace:
 		return mcp.Answer(mcp.NumberID(0), mcp.ToolError("The tool ran, but the gateway had no space to store its result. Check its effect with another tool.")), nil
 	case first.Pages == 0:

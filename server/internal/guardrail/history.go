@@ -61,7 +61,8 @@ func (h *History) firstMatch(r *Rule) bool {
 	return true
 }
 
-func (h *History) addCredentials(list []string) {
+// AddCredentials makes the detector credentials recognize the given secrets for the rest of the call.
+func (h *History) AddCredentials(list []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, secret := range list {

@@ -51,7 +51,7 @@ func (s *Set) Inspect(c Call) *Inspection {
 		c.History = new(History)
 	}
 	if c.Credentials != nil && slices.ContainsFunc(rules, func(r *Rule) bool { return r.credentials }) {
-		c.History.addCredentials(c.Credentials())
+		c.History.AddCredentials(c.Credentials())
 	}
 	return &Inspection{g: s.g, call: c, rules: rules}
 }

@@ -27,11 +27,9 @@ func (s *Set) HasOnce() bool { return slices.ContainsFunc(s.rules, enforcesOnce)
 
 func enforcesOnce(r *Rule) bool { return r.Action == record.ActionOnce && !r.Observe }
 
-// AddRepeat records that r has recognized the call as a repeat. credentials is the result of
-// CredentialsIn for the first call.
-func (h *History) AddRepeat(r *Rule, credentials []string) {
+// AddRepeat records that r has recognized the call as a repeat.
+func (h *History) AddRepeat(r *Rule) {
 	r.counters.decisions.WithLabelValues(adminapi.DecisionRepeat).Inc()
-	h.addCredentials(credentials)
 	h.mu.Lock()
 	h.decisions = slices.DeleteFunc(h.decisions, func(d adminapi.GuardrailDecision) bool { return d.Guardrail == r.Name && d.Action == record.ActionOnce })
 	h.mu.Unlock()

@@ -29,7 +29,7 @@ type Claim struct {
 	ctx         context.Context
 	user        record.Principal
 	destination record.ID
-	round       string // the input_required result that the request continues, or ""
+	from        Checkpoint // the round that the request continues, or zero
 }
 
 // Context ends when no repeat can receive the response anymore, for example because the node stops.
@@ -43,7 +43,8 @@ func (c *Claim) Finish(response *mcp.Message) {
 		if len(round) > MaxInputBytes { // the upstream asks a repeat again
 			round = mcp.WithoutField(round, "inputRequests")
 		}
-		c.suspend(string(round))
+		credentials, _ := response.ID().Text() // see docs/format/tasks.md
+		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Credentials: credentials})
 	case len(response.Bytes()) > MaxClaimResult:
 		c.Fail(record.TaskTooLarge)
 	default:
@@ -64,8 +65,8 @@ func (c *Claim) Fail(reason string) {
 // Release lets an identical call send the request. Call it only if the upstream certainly did not
 // process the request.
 func (c *Claim) Release() {
-	if c.round != "" {
-		c.suspend(c.round)
+	if !c.from.IsZero() {
+		c.suspend(c.from)
 		return
 	}
 	t := c.claims.Tasks
@@ -79,11 +80,11 @@ func (c *Claim) Release() {
 }
 
 // suspend gives up the claim until a request has the input for round. Exactly one such request adopts it.
-func (c *Claim) suspend(round string) {
+func (c *Claim) suspend(round Checkpoint) {
 	done := make(chan struct{})
 	c.settle(func(ctx context.Context) {
 		defer close(done)
-		c.run.disown(ctx, Checkpoint{Round: round, Destination: c.destination}, c.claims.InputTimeout)
+		c.run.disown(ctx, round, c.claims.InputTimeout)
 	})
 	select {
 	case <-done:
