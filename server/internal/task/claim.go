@@ -30,6 +30,7 @@ type Claim struct {
 	user        record.Principal
 	destination record.ID
 	from        Checkpoint // the round that the request continues, or zero
+	inputBy     time.Time  // the deadline of that round
 }
 
 // Context ends when no repeat can receive the response anymore, for example because the node stops.
@@ -44,7 +45,7 @@ func (c *Claim) Finish(response *mcp.Message) {
 			round = mcp.WithoutField(round, "inputRequests")
 		}
 		credentials, _ := response.ID().Text() // see docs/format/tasks.md
-		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Credentials: credentials})
+		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Credentials: credentials}, c.claims.InputTimeout)
 	case len(response.Bytes()) > MaxClaimResult:
 		c.Fail(record.TaskTooLarge)
 	default:
@@ -66,7 +67,7 @@ func (c *Claim) Fail(reason string) {
 // process the request.
 func (c *Claim) Release() {
 	if !c.from.IsZero() {
-		c.suspend(c.from)
+		c.suspend(c.from, max(time.Until(c.inputBy), time.Millisecond)) // rejected replies must not extend the wait
 		return
 	}
 	t := c.claims.Tasks
@@ -80,11 +81,11 @@ func (c *Claim) Release() {
 }
 
 // suspend gives up the claim until a request has the input for round. Exactly one such request adopts it.
-func (c *Claim) suspend(round Checkpoint) {
+func (c *Claim) suspend(round Checkpoint, within time.Duration) {
 	done := make(chan struct{})
 	c.settle(func(ctx context.Context) {
 		defer close(done)
-		c.run.disown(ctx, round, c.claims.InputTimeout)
+		c.run.disown(ctx, round, within)
 	})
 	select {
 	case <-done:

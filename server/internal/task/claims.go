@@ -143,7 +143,7 @@ func (s *Claims) acquire(ctx context.Context, c *Call, bindings []record.ID, sus
 	claim := &Claim{claims: s, user: caller.Principal, destination: c.Destination}
 	claim.ctx, claim.Stop = context.WithCancelCause(s.Lifetime())
 	if suspended != nil {
-		claim.from = suspended.State.Checkpoint
+		claim.from, claim.inputBy = suspended.State.Checkpoint, suspended.Expires.Time()
 		claim.run, err = s.Tasks.Adopt(ctx, suspended, claim.Stop)
 	} else {
 		draft := &Task{

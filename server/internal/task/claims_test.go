@@ -132,3 +132,20 @@ func TestErasureCoversEarlierClaims(t *testing.T) {
 		}
 	})
 }
+
+func TestUnsentReplyDoesNotExtendTheWaitForInput(t *testing.T) {
+	withClaims(t, func(t *testing.T, g *claimRig) {
+		g.claims.InputTimeout = time.Minute
+		own, _ := g.expect(true)
+		own.Finish(mcp.Answer("0", []byte(`{"resultType":"input_required","requestState":"s"}`)))
+		_, before := g.expect(false)
+		time.Sleep(30 * time.Second)
+		g.call.Params = []byte(`{"requestState":"s"}`)
+		own, _ = g.expect(true)
+		own.Release()
+		after := g.claims.Find(t.Context(), g.call)
+		if moved := after.Expires.Time().Sub(before.Expires.Time()); moved.Abs() > time.Second {
+			t.Errorf("the deadline moved by %v", moved)
+		}
+	})
+}
