@@ -2,10 +2,13 @@ package door
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/task"
@@ -27,6 +30,24 @@ func (d *Door) onceCall(t *Target) *task.Call {
 	}
 }
 
+// forwardedHeaders returns a hash of the client's headers that t's upstream receives, or zero if there are
+// none. They can select a tenant, so a result is valid only for equal headers. They can also change with
+// each retry, so other headers do not make a new call.
+func (d *Door) forwardedHeaders(t *Target) record.ID {
+	u, _ := d.lookup(t.server) // the send reports the error
+	var text []byte
+	for _, name := range u.ForwardHeaders {
+		if values := t.of.Request.Header.Values(name); len(values) > 0 {
+			text = fmt.Appendf(text, "%q%q", name, values)
+		}
+	}
+	if text == nil {
+		return record.ID{}
+	}
+	sum := sha256.Sum256(text)
+	return record.ID(sum[:])
+}
+
 // claimOnce returns the claim for t's inspected request, or the claim of an identical call that came
 // first. Both are nil if no guardrail requires a claim.
 func (d *Door) claimOnce(ctx context.Context, t *Target) (own *task.Claim, first *task.Task, err error) {
@@ -43,7 +64,7 @@ func (d *Door) claimOnce(ctx context.Context, t *Target) (own *task.Claim, first
 		}
 	}
 	call := d.onceCall(t)
-	call.Window = rule.Window()
+	call.Window, call.Headers = rule.Window(), d.forwardedHeaders(t)
 	if own, first, err = d.claims.Claim(ctx, call); err != nil {
 		return nil, nil, notClaimed(ctx, t, err)
 	}

@@ -25,6 +25,8 @@ type Request struct {
 	Creators []record.Principal `cbor:"6,keyasint,omitempty"` // of the API token; a block of any of them ends the task
 
 	ID string `cbor:"7,keyasint,omitempty"` // the request ID, which identifies the call in the audit log
+
+	Headers record.ID `cbor:"8,keyasint,omitzero"` // of a claim; see Call.Headers
 }
 
 // NewRequest returns the Request for a tool call. Arguments that are too large are abridged instead of
