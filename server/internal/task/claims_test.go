@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -148,4 +149,11 @@ func TestUnsentReplyDoesNotExtendTheWaitForInput(t *testing.T) {
 			t.Errorf("the deadline moved by %v", moved)
 		}
 	})
+}
+
+func TestClaimResponseListsALongCredential(t *testing.T) {
+	id := mcp.TextID(strings.Repeat("k", 2*mcp.MaxID))
+	if m, err := parseClaimResponse(mcp.Answer(id, nil).Bytes()); err != nil || m.ID() != id {
+		t.Errorf("got %v, %v", m, err)
+	}
 }

@@ -161,7 +161,20 @@ func (t *Tasks) Response(ctx context.Context, task *Task, requestID string) (*mc
 	if text == nil {
 		return mcp.Failed(mcp.NumberID(0), mcp.FromFault(task.failure(), requestID)), nil
 	}
+	if task.IsClaim() {
+		return parseClaimResponse(text)
+	}
 	return mcp.Parse(text, mcp.FromUpstream)
+}
+
+// parseClaimResponse parses a response whose ID lists credentials, and so can exceed mcp.MaxID.
+func parseClaimResponse(text []byte) (*mcp.Message, error) {
+	id := mcp.ID(mcp.Field(text, "id"))
+	m, err := mcp.Parse(mcp.WithField(text, []byte("0"), "id"), mcp.FromUpstream)
+	if err != nil {
+		return nil, err
+	}
+	return m.WithID(id), nil
 }
 
 // failure returns the error of a task that has ended without a response.
