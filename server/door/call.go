@@ -81,6 +81,7 @@ func isFree(err error) bool {
 func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (answer *mcp.Message, err error) {
 	c := t.call
 	scope, unknown := d.Scope(t.server, by)
+	c.login = scope.Login()
 	if _, needsLogin := exchange.LoginOf(unknown); needsLogin {
 		return nil, cmp.Or(by.Ticket.Check(), unknown)
 	}

@@ -39,6 +39,7 @@ type callState struct {
 
 	claim     atomic.Pointer[task.Claim] // of the latest request under the guardrail action once
 	abandoned atomic.Bool                // its client has left, so it must not be sent anymore
+	login     uint64                     // of the latest request; see Door.sender
 	repeats   *task.Task                 // the claim that the latest response comes from, or nil
 
 	approvedRevision atomic.Uint64 // of the upstream, if the latest request starts the tool with an approval

@@ -30,12 +30,15 @@ func (d *Door) onceCall(t *Target) *task.Call {
 	}
 }
 
-// forwardedHeaders returns a hash of the client's headers that t's upstream receives, or zero if there are
-// none. They can select a tenant, so a result is valid only for equal headers. They can also change with
-// each retry, so other headers do not make a new call.
-func (d *Door) forwardedHeaders(t *Target) record.ID {
+// sender returns a hash of the personal login and the forwarded headers of t, or zero if it has neither.
+// They can select an account or a tenant, so a result is valid only for the same sender. They can also
+// change before a retry, so another sender does not make a new call.
+func (d *Door) sender(t *Target) record.ID {
 	u, _ := d.lookup(t.server) // the send reports the error
 	var text []byte
+	if t.call.login != 0 {
+		text = fmt.Append(text, t.call.login)
+	}
 	for _, name := range u.ForwardHeaders {
 		if values := t.of.Request.Header.Values(name); len(values) > 0 {
 			text = fmt.Appendf(text, "%q%q", name, values)
@@ -64,7 +67,7 @@ func (d *Door) claimOnce(ctx context.Context, t *Target) (own *task.Claim, first
 		}
 	}
 	call := d.onceCall(t)
-	call.Window, call.Headers = rule.Window(), d.forwardedHeaders(t)
+	call.Window, call.Sender = rule.Window(), d.sender(t)
 	if own, first, err = d.claims.Claim(ctx, call); err != nil {
 		return nil, nil, notClaimed(ctx, t, err)
 	}

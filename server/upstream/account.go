@@ -272,6 +272,14 @@ func (u *Upstreams) Scope(alias string, c Caller) (Scope, error) {
 	return Scope{Key: up.scope, Personal: up.perUser()}, nil
 }
 
+// Login identifies the login of a personal account. It is 0 if s has no such account.
+func (s Scope) Login() uint64 {
+	if !s.Personal || len(s.Key) < 8 {
+		return 0
+	}
+	return binary.BigEndian.Uint64([]byte(s.Key[:8])) // see scopeOf
+}
+
 // AwaitLogin waits until user has an account at an upstream whose login is not rejected.
 func (u *Upstreams) AwaitLogin(ctx context.Context, alias string, user record.Principal, rejected uint64) error {
 	up, err := u.find(alias)

@@ -43,7 +43,7 @@ type Call struct {
 	Server, Tool string
 	Params       []byte // before changes by guardrails, which could make different calls equal
 	Destination  record.ID
-	Headers      record.ID // a hash of the client's headers that the upstream receives, or zero
+	Sender       record.ID // a hash of the personal login and the forwarded headers, or zero
 	Window       time.Duration
 	Started      bool // the request is known to follow an input_required result
 }
@@ -149,7 +149,7 @@ func (s *Claims) acquire(ctx context.Context, c *Call, bindings []record.ID, sus
 	} else {
 		draft := &Task{
 			Task:    record.Task{ID: newID(), Owner: s.Tasks.c.Self, Principal: caller.Principal, Server: c.Server, Tool: c.Tool, Retention: uint64(c.Window.Milliseconds()), Bindings: bindings},
-			Request: Request{Params: []byte("{}"), Holder: HolderOf(caller), Creators: caller.Creators, ID: c.From.ID, Headers: c.Headers},
+			Request: Request{Params: []byte("{}"), Holder: HolderOf(caller), Creators: caller.Creators, ID: c.From.ID, Sender: c.Sender},
 		}
 		claim.run, err = s.Tasks.own(draft, claim.Stop, func() error { return s.create(ctx, draft) })
 	}
