@@ -185,3 +185,64 @@ func (n *guardedNode) detachCredential() {
 	n.must(nil, info, err)
 	n.propose(&fsm.PutUpstream{IfRevision: old.Revision, Upstream: record.Upstream{Alias: "crm", Transport: record.TransportHTTP, URL: old.URL}})
 }
+
+const otherSender = "another login or other forwarded headers"
+
+// openCopy adds u with the URL of crm, and returns an administrator's client for it.
+func (n *guardedNode) openCopy(u record.Upstream) *guardedClient {
+	u.Transport, u.URL = record.TransportHTTP, n.upstreamURL()
+	n.propose(&fsm.PutUpstream{Upstream: u})
+	return n.open(matrixCell{transport: "http", endpoint: "/servers/" + u.Alias + "/mcp", version: mcp.V20260728}, secret, acceptAll)
+}
+
+func (n *guardedNode) upstreamURL() string {
+	u, info, err := n.admin.Upstream(n.t.Context(), &adminapi.UpstreamRequest{Alias: "crm"})
+	n.must(nil, info, err)
+	return u.URL
+}
+
+func (n *guardedNode) awaitResponse(c *guardedClient, params, want string) {
+	n.eventually("a response contains "+want, func() bool { return strings.Contains(c.request(mcp.ToolsCall, params), want) })
+}
+
+func TestOnceWithholdsAResultFromAnotherTenant(t *testing.T) {
+	n := startOnceNode(t, true)
+	c := n.openCopy(record.Upstream{Alias: "shop", ForwardHeaders: []string{"X-Tenant"}})
+	n.awaitResponse(c, `{"name":"get"}`, `"ran`)
+	const (
+		refund = `{"name":"refund"}`
+		send   = `{"name":"send","arguments":{"do":"input"}}`
+		reply  = `{"name":"send","arguments":{"do":"input"},"requestState":"own.state"}`
+	)
+	for _, step := range []struct{ tenant, params, want string }{
+		{"a", refund, `"ran`},
+		{"b", refund, otherSender},
+		{"", refund, otherSender},
+		{"a", refund, repeatMark},
+		{"a", send, "own.state"},
+		{"b", send, otherSender},
+		{"b", reply, `"ran`},
+		{"a", send, otherSender},
+		{"b", send, otherSender},
+	} {
+		c.tenant = step.tenant
+		expectText(t, c.request(mcp.ToolsCall, step.params), step.want)
+	}
+	n.expectCalls(`"refund"`, 1)
+	n.expectCalls(`"input"`, 2)
+}
+
+func TestOnceWithholdsAResultFromAnotherLogin(t *testing.T) {
+	n := startOnceNode(t, true)
+	n.propose(&fsm.PutCredential{Credential: record.Credential{Name: "own", Kind: record.CredentialKey, Header: "Authorization", Login: record.Login{Personal: true, Origins: []string{n.upstreamURL()}}}})
+	c := n.openCopy(record.Upstream{Alias: "shop", Credential: "own"})
+	connect := func(key string) {
+		n.must(n.admin.Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", ConnectSpec: adminapi.ConnectSpec{Key: key}}))
+	}
+	const refund = `{"name":"refund"}`
+	connect("key-of-the-first-account")
+	n.awaitResponse(c, refund, repeatMark)
+	connect("key-of-the-second-account")
+	n.awaitResponse(c, refund, otherSender)
+	n.expectCalls(`"refund"`, 1)
+}

@@ -299,6 +299,7 @@ type matrixClient struct {
 	write    func(m *mcp.Message, body []byte)
 	received chan *mcp.Message
 	lastID   int64
+	tenant   string // sent in X-Tenant over Streamable HTTP
 }
 
 func openMatrixClient(t *testing.T, p *instance, tcp string, cell matrixCell, token string) *matrixClient {
@@ -357,6 +358,9 @@ func (c *matrixClient) poster(url, token string) func(*mcp.Message, []byte) {
 		r.Header = pipe.Bearer(token)
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Accept", "application/json, text/event-stream")
+		if c.tenant != "" {
+			r.Header.Set("X-Tenant", c.tenant)
+		}
 		if session != "" {
 			r.Header.Set(mcp.HeaderSession, session)
 		}

@@ -88,7 +88,7 @@ func (d *Door) responseOf(ctx context.Context, t *Target, first *task.Task) (*mc
 		return nil, notClaimed(ctx, t, err)
 	case erased:
 		return nil, outcomeUnknown(first, "erased")
-	case first.Reason != record.TaskRestored && first.Request.Sender != d.sender(t):
+	case from.Mixed, first.Reason == task.SenderChanged, first.Reason != record.TaskRestored && first.Request.Sender != d.sender(t):
 		return nil, outcomeUnknown(first, "it had another login or other forwarded headers")
 	case from.Round != "" && from.Destination == d.destination(t.server).id():
 		return mcp.Answer(mcp.TextID(from.Credentials), []byte(from.Round)), nil // the first reply continues the call

@@ -16,6 +16,9 @@ import (
 // MaxClaimResult limits the response that a claim stores, in bytes.
 const MaxClaimResult = 1 << 20
 
+// SenderChanged is the stored reason of a claim that has no result because its requests had different senders.
+const SenderChanged = "sender_changed"
+
 // unsentFor is how long a node watches for a claim whose commit may still be in flight.
 const unsentFor = time.Minute
 
@@ -31,6 +34,7 @@ type Claim struct {
 	destination record.ID
 	from        Checkpoint // the round that the request continues, or zero
 	inputBy     time.Time  // the deadline of that round
+	mixed       bool       // see Checkpoint.Mixed
 }
 
 // Context ends when no repeat can receive the response anymore, for example because the node stops.
@@ -45,7 +49,9 @@ func (c *Claim) Finish(response *mcp.Message) {
 			round = mcp.WithoutField(round, "inputRequests")
 		}
 		credentials, _ := response.ID().Text() // see docs/format/tasks.md
-		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Credentials: credentials}, c.claims.InputTimeout)
+		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Credentials: credentials, Mixed: c.mixed}, c.claims.InputTimeout)
+	case c.mixed: // the result can belong to either sender
+		c.Fail(SenderChanged)
 	case len(response.Bytes()) > MaxClaimResult:
 		c.Fail(record.TaskTooLarge)
 	default:

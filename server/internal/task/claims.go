@@ -145,6 +145,7 @@ func (s *Claims) acquire(ctx context.Context, c *Call, bindings []record.ID, sus
 	claim.ctx, claim.Stop = context.WithCancelCause(s.Lifetime())
 	if suspended != nil {
 		claim.from, claim.inputBy = suspended.State.Checkpoint, suspended.Expires.Time()
+		claim.mixed = claim.from.Mixed || c.Sender != suspended.Request.Sender
 		claim.run, err = s.Tasks.Adopt(ctx, suspended, claim.Stop)
 	} else {
 		draft := &Task{

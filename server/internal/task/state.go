@@ -55,6 +55,7 @@ type Checkpoint struct {
 	Destination record.ID `cbor:"9,keyasint,omitzero"`   // see door.Target.Destination and Tasks.StoresDestinations
 	Replica     string    `cbor:"10,keyasint,omitempty"` // see Upstream.Replica
 	Credentials string    `cbor:"11,keyasint,omitempty"` // in the Round of a claim, one per line
+	Mixed       bool      `cbor:"12,keyasint,omitempty"` // the requests of a claim had different senders; see Call.Sender
 }
 
 // IsZero reports whether c is no checkpoint.
