@@ -104,6 +104,22 @@ func (s *Sessions) Common(ctx context.Context, caller, principal record.Principa
 	return l.Record.ID, held, err
 }
 
+// FindCommon is like Common for one principal, but creates no session. It returns nil if the upstream
+// state does not exist or cannot be read.
+func (s *Sessions) FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment {
+	like := record.Session{Principal: principal, Endpoint: alias, Capabilities: capabilities, Transport: transportShared}
+	id, err := s.oldest(ctx, &like, raftnode.ReadOptions{Mode: raftnode.Any})
+	if id == "" || err != nil {
+		return nil
+	}
+	l, err := s.Get(ctx, id, principal)
+	if err != nil {
+		return nil
+	}
+	held, _ := l.Attachment(alias) // nil after an error
+	return held
+}
+
 func (s *Sessions) sharedSession(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (*Live, error) {
 	if principal == (record.Principal{}) {
 		principal = record.Principal{Issuer: record.NodeIssuer, Subject: alias}

@@ -415,6 +415,11 @@ func (s *sessions) Common(ctx context.Context, caller, principal record.Principa
 	return s.common(ctx, caller, principal, alias, capabilities)
 }
 
+func (s *sessions) FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment {
+	_, held, _ := s.Common(ctx, principal, principal, alias, capabilities)
+	return held
+}
+
 func (s *sessions) Subscribed(session, alias string) ([]string, bool) {
 	if s.subscribed == nil {
 		return nil, false

@@ -31,6 +31,13 @@ type Sessions interface {
 	Follow(session string) (changed <-chan struct{}, stop func())
 }
 
+// commonFinder is an optional extension of Sessions.
+type commonFinder interface {
+	// FindCommon is like Common for one principal, but creates no session. It returns the upstream
+	// state, or nil.
+	FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment
+}
+
 // noSessions implements Sessions for a node without gateway sessions.
 type noSessions struct{}
 

@@ -46,6 +46,8 @@ type replica struct {
 	cancel  context.CancelFunc
 	removed atomic.Bool
 
+	noSessions atomic.Bool // it has opened a session without an ID
+
 	inFlight      atomic.Int64
 	calls, errors atomic.Uint64
 	latency       atomic.Int64 // moving average, in nanoseconds

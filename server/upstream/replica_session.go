@@ -23,6 +23,34 @@ func (up *upstream) markStateful() {
 	}
 }
 
+// markStateless records that a site has opened a session without an ID.
+func (up *upstream) markStateless(at *site) {
+	up.noSessions.Store(true)
+	if at.replica != nil {
+		at.replica.noSessions.Store(true)
+	}
+}
+
+// observeSession calls markStateful if a has a session ID, which another node may have received.
+func (up *upstream) observeSession(a *record.Attachment) {
+	if a != nil && len(a.Session) > 0 {
+		up.markStateful()
+	}
+}
+
+// detectCommonSession looks for a session of c's user at a replica that this node has not used. The
+// lookup reads storage, so it stops when all working replicas are known to be stateless.
+func (up *upstream) detectCommonSession(ctx context.Context, c *Caller) {
+	if up.balancer == nil || !up.stateless() || !c.Modern && up.rec.SessionMode != modePerPrincipal {
+		return
+	}
+	unknown := func(m member) bool { return !m.replica.noSessions.Load() && !m.failing() }
+	finder, ok := up.ups.config.Sessions.(commonFinder)
+	if ok && slices.ContainsFunc(up.balancer.current.Load().members, unknown) {
+		up.observeSession(finder.FindCommon(ctx, c.Principal, up.rec.Alias, SharedCapabilities(c.Capabilities)))
+	}
+}
+
 // perReplica reports whether each replica has a separate session for the key k of c.
 func (up *upstream) perReplica(c *Caller, k sessionKey) bool {
 	return k.mode == modeShared || c.Principal == record.Catalogue || up.stateless() && (!k.exclusive() || c.replica != 0)

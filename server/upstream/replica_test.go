@@ -184,6 +184,22 @@ func TestStatelessReplicaDoesNotMergeSessions(t *testing.T) {
 	})
 }
 
+func TestNodeFindsASessionAtAReplicaThatItHasNotUsed(t *testing.T) {
+	withFleet(t, record.BalanceURLs, legacy, func(f *fleet) {
+		f.replicas[0].sessions = false
+		f.change(func(u *record.Upstream) { u.Pin = record.PinOff })
+		f.weigh(0, 1, 0)
+		alice := modernUser("alice")
+		session := f.sessionOf(alice)
+		f.weigh(1, 0, 0)
+		f.ups = f.nodes[1]
+		f.ok(modernUser("bob"), nil)
+		if got := f.sessionOf(alice); got != session {
+			f.Errorf("session %q became %q", session, got)
+		}
+	})
+}
+
 func TestReplicasFollowDNS(t *testing.T) {
 	withFleet(t, record.BalanceDNS, legacy, func(f *fleet) {
 		f.publish()

@@ -40,6 +40,7 @@ func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
 	if up.processes {
 		return up.childKey(c), true
 	}
+	up.observeSession(c.Attachment)
 	mode := up.rec.SessionMode
 	if mode == "" {
 		mode = modePerSession
