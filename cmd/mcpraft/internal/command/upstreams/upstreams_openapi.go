@@ -217,7 +217,7 @@ func (i *apiImport) retainEdits(o *rest.Operation, old rest.Operation) error {
 func retainConstant(o *rest.Operation, name string, constant rest.Argument) {
 	parameter, key := cmp.Or(constant.Name, name), name
 	if a, taken := o.Arguments[name]; taken && cmp.Or(a.Name, name) != parameter {
-		key, constant.Name = name+"_"+constant.In, parameter
+		key, constant.Name = unusedName(o, name+"_"+constant.In), parameter
 	}
 	for other, a := range o.Arguments {
 		if a.In == constant.In && rest.SameParameter(a.In, cmp.Or(a.Name, other), parameter) {
@@ -233,8 +233,16 @@ func retainConstant(o *rest.Operation, name string, constant rest.Argument) {
 	o.Arguments[key] = a
 	if constant.In == rest.InHeader && a.In != rest.InHeader { // descriptions omit headers that a proxy needs
 		constant.Name = parameter
-		o.Arguments[name+"_"+constant.In] = constant
+		o.Arguments[unusedName(o, name+"_"+constant.In)] = constant
 	}
+}
+
+// unusedName appends underscores to name until no argument of o has that name.
+func unusedName(o *rest.Operation, name string) string {
+	for o.Arguments[name].In != "" {
+		name += "_"
+	}
+	return name
 }
 
 // confirm asks before credentials go to URLs that the user has not typed. --print sends nothing.

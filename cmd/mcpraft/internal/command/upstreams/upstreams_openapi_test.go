@@ -32,6 +32,7 @@ func TestNewDescriptionRetainsEdits(t *testing.T) {
 		"other name":     {tenant, `"x-tenant":{"in":"header"}`, `"x-tenant":{"in":"header","value":"a"}`},
 		"name is taken":  {tenant, query, query + `,"t_header":{"in":"header","name":"X-Tenant","value":"a"}`},
 		"moved":          {`"t":{"in":"header","value":"a"}`, query, fixed + `,"t_header":{"in":"header","name":"t","value":"a"}`},
+		"both are taken": {tenant, query + `,"t_header":{"in":"query"}`, query + `,"t_header":{"in":"query"},"t_header_":{"in":"header","name":"X-Tenant","value":"a"}`},
 		"set again":      {`"v":{"in":"query","value":"1"}`, ``, `"v":{"in":"query","value":"2"}`},
 		"unset":          {`"gone":{"in":"query","value":"a"}`, ``, ``},
 		"not a constant": {query, ``, ``},
