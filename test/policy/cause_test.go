@@ -61,6 +61,8 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	stopped := happened && h.event.disturbs && h.event.cluster != nil
 	allow(call.of(started).exist() || h.redelivered(call) || h.repeats(call), h.endingCauses()...)
 	allow(call.of(toolSent).with("interrupted").exist(), "tool_error")
+	allow(h.repeats(call) && h.of(toolSent).with("interrupted").exist(), "tool_error")
+	allow(h.repeats(call) && !hasResult(h.inCall(1)), "unavailable") // the outcome is unknown
 	allow(!h.permits(call) || h.of(requested, confirmed).exist(), "denied")
 	allow(h.account.personal && (h.account.key != validKey || happened && h.event.disconnects), "login_required", "login_required 401")
 	allow(call.of(gaveUp).exist(), "canceled")
