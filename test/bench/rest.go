@@ -13,9 +13,11 @@ import (
 const echoOperation = `{"name":"echo","request":"GET /echo","arguments":{"text":{"in":"query","schema":{"type":"string"}}}}`
 
 // throughREST is one node that calls the native upstream as a REST API.
-var throughREST = throughUpstream("rest", func(url string) adminapi.UpstreamSpec {
+var throughREST = throughUpstream("rest", restSpec)
+
+func restSpec(url string) adminapi.UpstreamSpec {
 	return adminapi.UpstreamSpec{Transport: record.TransportREST, URL: url, Operations: []json.RawMessage{[]byte(echoOperation)}}
-})
+}
 
 // throughUpstream returns one node that calls the native upstream with the settings from specOf.
 func throughUpstream(alias string, specOf func(url string) adminapi.UpstreamSpec) path {

@@ -93,7 +93,7 @@ func (s *soak) prepare(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := (&way{cluster: s.cluster}).addREST(ctx, s.servers.native); err != nil {
+	if err := (&way{cluster: s.cluster}).useUpstream(ctx, "rest", restSpec("http://"+s.servers.native)); err != nil {
 		return err
 	}
 	s.provider.SetLifetime(20 * time.Second) // so that the nodes refresh the accounts' tokens
