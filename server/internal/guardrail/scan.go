@@ -102,14 +102,8 @@ func (s *scanner) token() []byte {
 		}
 		return s.text[from:s.at]
 	}
-	for s.at++; ; s.at++ {
-		s.at += bytes.IndexByte(s.text[s.at:], '"')
-		escapes := s.at - len(bytes.TrimRight(s.text[:s.at], `\`))
-		if escapes%2 == 0 {
-			s.at++
-			return s.text[from:s.at]
-		}
-	}
+	s.at += len(strictjson.NewScanner(s.text[from:]).Value())
+	return s.text[from:s.at]
 }
 
 // decode returns the value of a string. The result is valid until the next call.
