@@ -8,6 +8,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash"
 	"log/slog"
 	"slices"
 	"sync"
@@ -58,6 +59,7 @@ type keys struct {
 	revision uint64
 	byID     map[uint32]*ringKey
 	current  *ringKey
+	hashes   sync.Pool      // of the current key, because every event of a stream needs a MAC
 	sealing  seal.Ring      // current key only; other nodes may not have the upcoming key
 	opening  seal.Ring      // all keys
 	signers  []assertionKey // the current key first
@@ -239,7 +241,13 @@ func (k *KeyRing) MAC(purpose string, parts ...[]byte) []byte {
 	if known == nil {
 		return nil
 	}
-	return known.current.mac(purpose, parts)
+	h, ok := known.hashes.Get().(hash.Hash)
+	if !ok {
+		h = known.current.newHash()
+	}
+	defer known.hashes.Put(h)
+	h.Reset()
+	return known.current.macWith(h, purpose, parts)
 }
 
 // MACs returns the result of MAC under every key of the ring, in no particular order. It finds records
@@ -310,13 +318,22 @@ func (k *keys) sealedByExpiredKey(sealed []byte) bool {
 func (k *ringKey) expired() bool { return k.Retired != 0 && time.Since(k.Retired.Time()) > Grace }
 
 func (k *ringKey) mac(purpose string, parts [][]byte) []byte {
+	return k.macWith(k.newHash(), purpose, parts)
+}
+
+func (k *ringKey) newHash() hash.Hash { return hmac.New(sha256.New, k.MAC) }
+
+func (k *ringKey) macWith(h hash.Hash, purpose string, parts [][]byte) []byte {
 	mac := binary.BigEndian.AppendUint16(make([]byte, 0, macIDBytes+sha256.Size), uint16(k.ID))
-	return k.hmac(mac, purpose, parts)[:MACBytes]
+	return sumParts(h, mac, purpose, parts)[:MACBytes]
 }
 
 // hmac appends to dst the HMAC of purpose and parts, each prefixed with its length.
 func (k *ringKey) hmac(dst []byte, purpose string, parts [][]byte) []byte {
-	h := hmac.New(sha256.New, k.MAC)
+	return sumParts(k.newHash(), dst, purpose, parts)
+}
+
+func sumParts(h hash.Hash, dst []byte, purpose string, parts [][]byte) []byte {
 	var length [8]byte
 	write := func(part []byte) {
 		binary.BigEndian.PutUint64(length[:], uint64(len(part)))
