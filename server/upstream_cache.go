@@ -22,12 +22,12 @@ type upstreamCache struct {
 
 	mu         sync.Mutex
 	renewed    func(alias string)
-	known      map[string]record.Upstream
-	generation uint64 // incremented on each change; older reads are not cached
+	known      map[string]*record.Upstream // immutable
+	generation uint64                      // incremented on each change; older reads are not cached
 }
 
 func newUpstreamCache(node raftnode.Replica) *upstreamCache {
-	return &upstreamCache{node: node, newest: raftnode.NewPacedReader(node), known: make(map[string]record.Upstream)}
+	return &upstreamCache{node: node, newest: raftnode.NewPacedReader(node), known: make(map[string]*record.Upstream)}
 }
 
 // follow calls renewed, which must not block, for each upstream that changes from now on. It clears
@@ -66,8 +66,12 @@ func (r *upstreamCache) get(alias string) (record.Upstream, error) {
 	generation := r.generation
 	r.mu.Unlock()
 	if ok {
-		return u, nil
+		return *u, nil
 	}
+	return r.load(alias, generation)
+}
+
+func (r *upstreamCache) load(alias string, generation uint64) (u record.Upstream, err error) {
 	view, _, err := r.node.Read(context.Background(), raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return u, err
@@ -96,7 +100,7 @@ func (r *upstreamCache) read(view *fsm.View, alias string, generation uint64) (r
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.generation == generation && len(r.known) < maxCachedUpstreams {
-		r.known[alias] = u
+		r.known[alias] = &u
 	}
 	return u, nil
 }

@@ -16,7 +16,7 @@ import (
 func TestUpstreamCacheDropsRecordsReadBeforeItFollows(t *testing.T) {
 	t.Parallel()
 	r := newUpstreamCache(nil)
-	r.known["crm"] = record.Upstream{Alias: "crm"}
+	r.known["crm"] = &record.Upstream{Alias: "crm"}
 	var tell func([]fsm.Change)
 	var renewed []string
 	r.follow(func(f func([]fsm.Change)) { tell = f }, func(alias string) { renewed = append(renewed, alias) })
