@@ -1,15 +1,19 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -132,16 +136,18 @@ func (a *API) preserveUnknownFields(ctx context.Context, c *call, r request) err
 		if err != nil {
 			return err
 		}
-		preserve(next.spec, old, max(c.version, versionUsed(next.spec, body)))
+		if err := preserve(next.spec, old, max(c.version, versionUsed(next.spec, body))); err != nil {
+			return err
+		}
 	}
 	return nil
 }
 
 // preserve copies the fields that are newer than version from old, which can be nil, to spec. It
 // skips the fields that spec rules out.
-func preserve(spec any, old *stored, version int) {
+func preserve(spec any, old *stored, version int) error {
 	if old == nil {
-		return
+		return nil
 	}
 	from := reflect.New(reflect.TypeOf(spec).Elem())
 	_ = json.Unmarshal(old.spec, from.Interface()) // a document has the same fields as a request
@@ -152,7 +158,7 @@ func preserve(spec any, old *stored, version int) {
 		}
 	case *adminapi.UpstreamSpec:
 		if (had.Transport == record.TransportStdio) != (spec.(*adminapi.UpstreamSpec).Transport == record.TransportStdio) {
-			return
+			return nil
 		}
 		if spec.(*adminapi.UpstreamSpec).Transport != record.TransportREST {
 			had.Operations, had.OpenAPI, had.MaxResult = nil, nil, 0
@@ -167,6 +173,31 @@ func preserve(spec any, old *stored, version int) {
 		}
 	}
 	copyNewer(reflect.ValueOf(spec), from, version)
+	if d, ok := spec.(*adminapi.UpstreamDocument); ok {
+		spec = &d.UpstreamSpec
+	}
+	if next, ok := spec.(*adminapi.UpstreamSpec); ok && version < 4 && len(next.Weights) > 0 {
+		return fitWeights(next, recordOf[record.Upstream](old))
+	}
+	return nil
+}
+
+// fitWeights gives each URL of next the weight that it has in old. Otherwise a new order would drain
+// the wrong replica.
+func fitWeights(next *adminapi.UpstreamSpec, old *record.Upstream) error {
+	urls, weights := old.URLs(), slices.Clone(old.Weights)
+	next.Weights = nil
+	for _, given := range append([]string{cmp.Or(next.URL, old.URL)}, next.FallbackURLs...) { // url_file leaves URL empty
+		address, _ := redact.Restore(given, urls...)
+		i := slices.Index(urls, address)
+		if i < 0 {
+			return fault.New(fault.Invalid, "invalid upstream: a new URL of %s needs a weight", old.Alias).
+				WithHint("upgrade the client, or send balance and weights")
+		}
+		next.Weights = append(next.Weights, weights[i])
+		urls, weights = slices.Delete(urls, i, i+1), slices.Delete(weights, i, i+1)
+	}
+	return nil
 }
 
 // fitGuardrail clears the version 4 fields of had that next rules out. A secret URL retains its format,

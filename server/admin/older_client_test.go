@@ -74,8 +74,31 @@ func TestPreservedGuardrailFieldsFitTheUpdate(t *testing.T) {
 			return g
 		}
 		got := spec(c.update)
-		if preserve(got, newStored("", 1, spec(c.had), nil), 3); !reflect.DeepEqual(got, spec(c.want)) {
+		if err := preserve(got, newStored("", 1, spec(c.had), nil), 3); err != nil || !reflect.DeepEqual(got, spec(c.want)) {
 			t.Errorf("%+v: got %+v", c, got)
+		}
+	}
+}
+
+func TestPreservedWeightsFollowTheirURLs(t *testing.T) {
+	const a, b = "https://a.example/mcp", "https://b.example/mcp"
+	had := &record.Upstream{Transport: record.TransportHTTP, URL: a, FallbackURLs: []string{b}, Balance: record.BalanceURLs, Weights: []uint32{0, 5}}
+	for _, c := range []struct {
+		urls []string
+		want []uint32 // nil if the update is rejected
+	}{
+		{[]string{a, b}, []uint32{0, 5}},
+		{[]string{b, a}, []uint32{5, 0}},
+		{[]string{b}, []uint32{5}},
+		{[]string{b, "https://c.example/mcp"}, nil},
+	} {
+		request := adminapi.UpstreamSpec{Transport: record.TransportHTTP, URL: c.urls[0], FallbackURLs: c.urls[1:]}
+		declared := adminapi.UpstreamDocument{UpstreamSpec: request}
+		for spec, got := range map[any]*[]uint32{&request: &request.Weights, &declared: &declared.Weights} {
+			err := preserve(spec, newStored("", 1, upstreamDocument(had), had), 3)
+			if (err != nil) != (c.want == nil) || err == nil && !slices.Equal(*got, c.want) {
+				t.Errorf("%T with %v: got %v, %v", spec, c.urls, *got, err)
+			}
 		}
 	}
 }
@@ -107,7 +130,7 @@ func TestNestedFieldsArePreserved(t *testing.T) {
 	had := spec{"a", "1", &spec{Old: "b", New: "2"}, []spec{{Old: "c", New: "3"}, {Old: "d", New: "4"}}}
 	got := spec{"x", "", &spec{Old: "y"}, []spec{{Old: "d"}, {Old: "z"}}}
 	want := spec{"x", "1", &spec{Old: "y", New: "2"}, []spec{{Old: "d", New: "4"}, {Old: "z"}}}
-	if preserve(&got, newStored("", 1, had, nil), 4); !reflect.DeepEqual(got, want) {
+	if err := preserve(&got, newStored("", 1, had, nil), 4); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
 	if version := versionUsed(&got, json.RawMessage(`{"inner":{"items":[{"new":""}]}}`)); version != 5 {

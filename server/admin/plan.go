@@ -196,7 +196,9 @@ func (p *planner) prepare(d *document) (old *stored, differs bool, err error) {
 		return old, false, err
 	}
 	if version := p.call.version; version != 0 {
-		preserve(d.spec, old, max(version, fsm.ApplySince, versionUsed(d.spec, d.Spec)))
+		if err := preserve(d.spec, old, max(version, fsm.ApplySince, versionUsed(d.spec, d.Spec))); err != nil {
+			return nil, false, err
+		}
 	}
 	return old, true, k.check(d)
 }
