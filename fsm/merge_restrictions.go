@@ -62,6 +62,9 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		}, "upstreams", "set", own.Alias, "--pin", own.Pin)
 	}
 	mergeOperations(m, own, later, put)
+	if own.Balance != "" && (own.Balance != later.Balance || !slices.Equal(own.URLs(), later.URLs()) || !slices.Equal(own.Weights, later.Weights)) {
+		m.list(Undone, "was changed, including its replicas or weights") // a drained replica gets traffic again
+	}
 }
 
 // sameServer reports whether two upstreams reach the same server with the same identity.
