@@ -227,6 +227,13 @@ func (v *View) UserOrNew(scope record.Scope, p record.Principal) (u record.User,
 	return u, err
 }
 
+// PredatesUser reports whether a record of p that was created at the given time may belong to an earlier
+// holder of the ID. It returns true if the user cannot be read.
+func (v *View) PredatesUser(scope record.Scope, p record.Principal, created record.LogTime) bool {
+	u, err := v.UserOrNew(scope, p)
+	return err != nil || created < u.HeldSince()
+}
+
 // maxSpellings limits the result of UserSpellings.
 const maxSpellings = 32
 

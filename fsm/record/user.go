@@ -116,6 +116,10 @@ type User struct {
 	ErasedAddress Hash `cbor:"13,keyasint,omitzero"` // the verified address at the erasure, to detect the next rename
 }
 
+// HeldSince returns the time up to which the ID of u may have belonged to another person, or 0. The
+// release of an ID both erases the user and revokes the user's tokens.
+func (u *User) HeldSince() LogTime { return min(u.Erased, u.Revoked) }
+
 // IsOtherAccount reports whether the client of a has presented another account as this user.
 func (u *User) IsOtherAccount(a Account) bool {
 	return slices.ContainsFunc(u.Accounts, func(own Account) bool { return own.Client == a.Client && own.Sub != a.Sub })

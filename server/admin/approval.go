@@ -36,8 +36,8 @@ func (c *call) mayConfirm() bool {
 }
 
 // confirms reports whether a is the caller's own request, and asks for the caller's confirmation.
-func (c *call) confirms(a *record.Approval) bool {
-	return c.mayConfirm() && a.Self && a.Requester.Principal == c.caller.Principal
+func (c *call) confirms(view *fsm.View, a *record.Approval) bool {
+	return c.mayConfirm() && a.Self && a.Requester.Principal == c.caller.Principal && !view.PredatesUser(0, c.caller.Principal, a.Created)
 }
 
 func (a *API) approvals(ctx context.Context, c *call, r *adminapi.ApprovalsRequest) (none adminapi.Page[adminapi.Approval], info adminapi.Info, err error) {
@@ -91,7 +91,7 @@ func approvalFor(c *call, view *fsm.View, text string) (record.Approval, error) 
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound:
 		return found, err
-	case err == nil && (c.canSee(found.Resource()) || c.confirms(&found)):
+	case err == nil && (c.canSee(found.Resource()) || c.confirms(view, &found)):
 		found.State = found.StateAt(view.Meta().Timeline, approval.Now(view))
 		return found, nil
 	case c.role == "": // admitted only by mayConfirm

@@ -41,7 +41,7 @@ func (p *Approver) Awaited(ctx context.Context, view *fsm.View) (ids []string, e
 			return nil, err
 		}
 		on := found.Resource()
-		permitted := c.confirms(&found) || c.canSee(on) && c.allowedAny(on, adminapi.OpApproval)
+		permitted := c.confirms(view, &found) || c.canSee(on) && c.allowedAny(on, adminapi.OpApproval)
 		if permitted && fsm.AwaitsConsent(&found, approval.PartyOf(&c.caller)) {
 			ids = append(ids, found.ID.String())
 		}

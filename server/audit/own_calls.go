@@ -55,7 +55,12 @@ func (r *Reader) CallsOf(ctx context.Context, view *fsm.View, user record.Princi
 	default:
 		return own, errSearchesRunning
 	}
-	filter := Filter{Users: []string{UserOf(user)}, Since: time.Now().Add(-ownCallsAge).UnixMicro()}
+	stored, err := view.UserOrNew(0, user)
+	if err != nil {
+		return own, err
+	}
+	since := max(record.LogTimeAt(time.Now().Add(-ownCallsAge)), stored.HeldSince())
+	filter := Filter{Users: []string{UserOf(user)}, Since: since.Time().UnixMicro()}
 	found, err := r.Calls(ctx, view, &Query{Filter: filter, Limit: maxOwnCalls})
 	if err != nil {
 		return own, err

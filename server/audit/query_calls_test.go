@@ -110,6 +110,21 @@ func TestOwnCallsDoNotRevealDeniedNames(t *testing.T) {
 	}
 }
 
+func TestOwnCallsOmitTheFormerHolderOfAnID(t *testing.T) {
+	b, user := newBench(t), record.Principal{Issuer: caller.Issuer, Subject: "pat@example.org"}
+	b.replica.Must(t, caller, &fsm.SetClusterVersion{Version: fsm.MaxVersion})
+	b.replica.Must(t, caller, &fsm.SignOutUser{User: user, All: true})
+	b.replica.Must(t, caller, &fsm.ReleaseAddress{Email: user.Subject, From: user})
+	ok := trail.Details{Outcome: "ok"}
+	former, next := callEvent(time.Now().Add(-time.Hour), "former", ok), callEvent(time.Now(), "next", ok)
+	former.User, next.User = UserOf(user), UserOf(user)
+	b.write(t, "n1", nil, former, next)
+	own, err := b.readers["n1"].CallsOf(t.Context(), viewOf(t, b.replica), user)
+	if err != nil || len(own.Calls) != 1 || own.Calls[0].RequestID != "next" {
+		t.Errorf("got %+v, %v", own, err)
+	}
+}
+
 func TestAUserHoldsOneSearchSlot(t *testing.T) {
 	b := newBench(t)
 	r, view := b.readers["n1"], viewOf(t, b.replica)

@@ -107,7 +107,7 @@ func (v *visit) ownApprovals() (own []heldCall, err error) {
 			if err != nil {
 				return err
 			}
-			if a.Requester.Principal == v.caller.Principal {
+			if a.Requester.Principal == v.caller.Principal && !view.PredatesUser(0, v.caller.Principal, a.Created) {
 				a.State = a.StateAt(view.Meta().Timeline, approval.Now(view))
 				own = append(own, summaryOf(new(adminapi.ApprovalOf(&a))))
 			}

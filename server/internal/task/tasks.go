@@ -146,15 +146,18 @@ func newID() (id record.TaskID) {
 }
 
 // Get returns a task. It reflects every earlier change, unless no leader responds. The error is
-// fault.NotFound only if the leader has confirmed that the task does not exist.
+// fault.NotFound only if the leader has confirmed that the task does not exist, or if the ID of its user
+// was released.
 func (t *Tasks) Get(ctx context.Context, id record.TaskID) (*Task, error) {
 	local, err := t.load(ctx, id, raftnode.ReadOptions{Mode: raftnode.Any})
 	wait := confirmWait
 	switch {
 	case fault.Of(err) == fault.NotFound:
 		wait = leaderWait
-	case err != nil || !local.Status.Active():
-		return local, err
+	case err != nil:
+		return nil, err
+	case !local.Status.Active(): // the release of a user's ID ends the user's tasks first
+		return local, t.checkSameUser(ctx, local)
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
@@ -167,6 +170,16 @@ func (t *Tasks) Get(ctx context.Context, id record.TaskID) (*Task, error) {
 	default:
 		return nil, fault.New(fault.Unavailable, "cannot look up the task: %v", err).WithHint("try again, or try another node").After(time.Second)
 	}
+}
+
+// checkSameUser returns fault.NotFound if another person can now have the ID of the task's user.
+func (t *Tasks) checkSameUser(ctx context.Context, task *Task) error {
+	return t.view(ctx, func(view *fsm.View) error {
+		if view.PredatesUser(0, task.Principal, task.Created) {
+			return fault.New(fault.NotFound, "task %v not found", task.ID)
+		}
+		return nil
+	})
 }
 
 func (t *Tasks) load(ctx context.Context, id record.TaskID, o raftnode.ReadOptions) (*Task, error) {
