@@ -84,12 +84,13 @@ func (a *Approvals) claimRound(ctx context.Context, c *Call) (grant *Grant, err 
 		}
 		return err
 	})
+	atReplica := c.Started && u.Balance != "" // no other server can receive the round, so it survives a drain
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound:
 		return nil, err
 	case !issued:
 		return nil, nil //nolint:nilnil // see above
-	case err != nil, u.Updated > h.Created, !a.continues(c, &h):
+	case err != nil, u.Updated > h.Created && !atReplica, !a.continues(c, &h):
 		return nil, errNoRound
 	}
 	params := mcp.WithoutField(c.Request.Params(), "requestState")
