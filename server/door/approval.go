@@ -27,7 +27,7 @@ func (d *Door) useApproval(ctx context.Context, t *Target, in *guardrail.Inspect
 	if err != nil {
 		return nil, err
 	}
-	c := t.approvalCall()
+	c := d.approvalCall(t)
 	c.Revision, c.Definition, c.Guardrails, c.Request = u.Revision, d.definition(t.server, t.item), requirements(needed), request
 	if in != nil && slices.ContainsFunc(in.ChangedBy(), func(r *guardrail.Rule) bool { return r.External() }) {
 		c.ChangedBy = requirements(in.ChangedBy())
@@ -58,11 +58,11 @@ func (d *Door) useApproval(ctx context.Context, t *Target, in *guardrail.Inspect
 	return grant, nil
 }
 
-func (t *Target) approvalCall() *approval.Call {
+func (d *Door) approvalCall(t *Target) *approval.Call {
 	caller := &t.of.Request.Caller
 	return &approval.Call{
 		Caller: caller, Client: guardrail.TaintKeyOf(caller).Client, Server: t.server, Tool: t.item, Original: t.request,
-		Received: t.Received(), Awaited: t.call.awaited, Started: t.call.awaitsInput,
+		Sender: d.sender(t), Received: t.Received(), Awaited: t.call.awaited, Started: t.call.awaitsInput,
 	}
 }
 
@@ -77,7 +77,7 @@ func (d *Door) missedDespite(ctx context.Context, t *Target, limited error) (*mc
 	if !d.mayBeRetry(ctx, t) {
 		return nil, limited
 	}
-	grant, err := d.approvals.ClaimMissed(ctx, t.approvalCall())
+	grant, err := d.approvals.ClaimMissed(ctx, d.approvalCall(t))
 	if grant == nil && err == nil {
 		return nil, limited
 	}

@@ -34,6 +34,7 @@ type Call struct {
 	// ChangedBy lists every guardrail that has changed it, and the approval is bound to Original.
 	ChangedBy []Requirement
 
+	Sender   record.ID         // a hash of the personal login and the forwarded headers, or zero
 	Received time.Time         // when the client's request arrived
 	Awaited  record.ApprovalID // the approval that the request has waited for, or 0
 	Started  bool              // the request is known to continue a call with the same arguments

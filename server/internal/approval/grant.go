@@ -27,13 +27,14 @@ type Grant struct {
 	use       fsm.UseApproval
 	decisions []record.Decision // nil for a later round
 	received  time.Time
+	sender    record.ID
 	result    *handoff.Entry // for a retry; see missed.go
 }
 
 // use commits a UseApproval, and returns the right to send the request of c with params and arguments.
 func (a *Approvals) use(ctx context.Context, c *Call, command fsm.UseApproval, params, arguments []byte) (*Grant, error) {
 	rand.Read(command.Attempt[:])
-	grant := &Grant{ID: command.ID, Request: c.Request.WithParams(mcp.WithField(params, arguments, "arguments")), approvals: a, use: command, received: c.Received}
+	grant := &Grant{ID: command.ID, Request: c.Request.WithParams(mcp.WithField(params, arguments, "arguments")), approvals: a, use: command, received: c.Received, sender: c.Sender}
 	// The entry precedes the commit, so that a retry that sees the use also finds the entry.
 	grant.result = a.c.Handoffs.Add(handoff.Offer{Key: resultKey(c), User: c.Caller.Principal, Since: c.Received})
 	_, err := a.c.Replica.Propose(ctx, raftnode.Request{Actor: a.c.Actor, Command: &command})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -26,6 +27,9 @@ const (
 // errRunning is the error for the retry of an approved call that has not finished.
 var errRunning = &Rejected{Retry: true, text: "Your earlier, identical call was approved and is still running. Call again with the same arguments to get its result."}
 
+// otherSender replaces a response that can belong to another account or tenant.
+const otherSender = "The response is withheld, because the earlier call had another login or other forwarded headers. Check whether it took effect."
+
 // resultKey returns the key of the response to an approved call. Unlike the binding, it does not depend on
 // rules, which can change before the retry.
 func resultKey(c *Call) record.ID {
@@ -38,7 +42,7 @@ func (g *Grant) retainIfLate(m *mcp.Message) {
 		g.DropResult()
 		return
 	}
-	g.result.Fill(m.WithID(mcp.TextID(g.ID.String())).Bytes(), retainFor)
+	g.result.Fill(m.WithID(mcp.TextID(g.ID.String()+" "+g.sender.String())).Bytes(), retainFor)
 }
 
 // DropResult ensures that no other call receives the response. It is safe for concurrent use.
@@ -59,7 +63,11 @@ func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
 				return nil, err
 			}
 			text, _ := m.ID().Text()
-			id, _ := record.ParseApprovalID(text) // see retainIfLate
+			text, sender, _ := strings.Cut(text, " ") // see retainIfLate
+			id, _ := record.ParseApprovalID(text)
+			if sender != c.Sender.String() {
+				m = mcp.Answer(m.ID(), mcp.ToolError(otherSender))
+			}
 			return &Grant{ID: id, Missed: markRepeated(m.WithID(c.Original.ID()), id)}, nil
 		case !r.Found:
 			return nil, ctx.Err()
