@@ -95,7 +95,9 @@ func notClaimed(ctx context.Context, t *Target, err error) error {
 // did not process the request.
 func (t *Target) settleClaim(claim *task.Claim, ran bool, answer *mcp.Message, err error) {
 	switch {
-	case !ran, answer != nil && answer.Err() != nil && answer.Err().Code == mcp.CodeURLElicitation: // MCP requires an identical retry
+	case !ran, answer != nil && answer.RejectsArguments():
+		claim.Release()
+	case answer != nil && answer.Err() != nil && answer.Err().Code == mcp.CodeURLElicitation: // MCP requires an identical retry
 		claim.Release()
 	case answer == nil:
 		claim.Fail(mcp.CauseOf(err))
