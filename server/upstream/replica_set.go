@@ -70,6 +70,15 @@ func (s *replicaSet) find(id replicaID) *member {
 	return nil
 }
 
+// holds reports whether a pin holds the replica after a comparison. b can be nil.
+func (b *balancer) holds(id replicaID) bool {
+	if b == nil {
+		return false
+	}
+	m := b.current.Load().find(id)
+	return m != nil && m.held && m.listing.attempted
+}
+
 func newBalancer(up *upstream) *balancer {
 	b := &balancer{up: up, compareSoon: make(chan struct{}, 1), unknown: make(map[replicaID]bool)}
 	b.current.Store(&replicaSet{pending: true, outdated: make(chan struct{})})

@@ -55,9 +55,16 @@ func (t *toolHeaderCache) invalidate() {
 	clear(t.byName)
 }
 
-// refresh lists all tools.
-func (t *toolHeaderCache) refresh(ctx context.Context, p *path, c *Caller) error {
-	_, err := t.listing.do(ctx, func() (struct{}, error) {
+// refresh lists all tools. The headers apply to every replica, so a held replica must not supply them.
+func (t *toolHeaderCache) refresh(ctx context.Context, p *path, c *Caller) (err error) {
+	if p.up.balancer.holds(c.replica) {
+		unbound := *c
+		unbound.replica = 0
+		if p, err = p.up.directPath(ctx, &unbound, p.era); err != nil {
+			return err
+		}
+	}
+	_, err = t.listing.do(ctx, func() (struct{}, error) {
 		return struct{}{}, t.list(ctx, p, c)
 	})
 	return err
