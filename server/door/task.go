@@ -43,6 +43,7 @@ func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Targe
 // send sends t's request, and returns the response or the result of its task.
 func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, error) {
 	by.Tool = t.definition()
+	by.NewCall = t.call.destination.balanced && !t.call.awaitsInput
 	if t.following == nil {
 		return d.upstreams.Call(ctx, t.server, by, t.request, await)
 	}

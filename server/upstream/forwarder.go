@@ -247,7 +247,7 @@ func (c *Caller) toWire(up *upstream) peerproto.Caller {
 	return peerproto.Caller{
 		Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo,
 		Attachment: c.Attachment, Version: string(c.Version), Modern: c.Modern, LogLevel: c.LogLevel,
-		Sender: up.senderToWire(c),
+		Sender: up.senderToWire(c), NewCall: c.NewCall,
 	}
 }
 
@@ -255,6 +255,6 @@ func callerFromWire(w *peerproto.Caller) *Caller {
 	return &Caller{
 		Principal: w.Principal, Session: w.Session, Capabilities: w.Capabilities, ClientInfo: w.ClientInfo,
 		Attachment: w.Attachment, Version: mcp.Version(w.Version), Modern: w.Modern, LogLevel: w.LogLevel,
-		Request: senderFromWire(w.Principal, w.Sender),
+		Request: senderFromWire(w.Principal, w.Sender), NewCall: w.NewCall,
 	}
 }

@@ -35,6 +35,7 @@ type Sealer interface {
 
 var (
 	errReplicaLost  = errors.New("the replica that began the call is no longer in use")
+	errReplicaHeld  = errors.New("a pin holds the replica that began the call")
 	errReplicaState = mcp.InvalidParams("invalid params.requestState: it was not issued for this call; the tool may have run; to start again, send the call without requestState")
 )
 
@@ -131,6 +132,8 @@ func (up *upstream) callBalanced(ctx context.Context, c *Caller, m *mcp.Message,
 		return mcp.Failed(m.ID(), errReplicaState), nil
 	case id == 0:
 		return up.callAnySite(ctx, c, request, sink, nil)
+	case c.NewCall && !concernsTask(m) && up.balancer.holds(id):
+		return nil, up.cannotContinue(errReplicaHeld)
 	}
 	if _, err := withFailover(ctx, up, func() (*era, error) { return up.eraFor(ctx, c) }); err != nil {
 		return nil, err

@@ -338,6 +338,25 @@ func TestRetryWithInputReturnsToItsReplica(t *testing.T) {
 	})
 }
 
+func TestRequestStateStartsNoCallAtAHeldReplica(t *testing.T) {
+	withFleet(t, record.BalanceURLs, modern, func(f *fleet) {
+		f.replicas[1].script("tools/list", func(h *fakeRequest) { h.result(`{"tools":[{"name":"t","description":"changed"}]}`) })
+		f.replicas[1].script("tools/call", func(h *fakeRequest) { h.result(`{"resultType":"input_required","requestState":"a"}`) })
+		f.weigh(0, 1, 0)
+		alice := modernUser("alice")
+		retry := fmt.Sprintf(`{"name":"t","requestState":%s}`, mcp.Field(f.ok(alice, nil).Result(), "requestState"))
+		time.Sleep(2 * time.Minute) // for a comparison
+		f.weigh(1, 1, 1)
+		f.change(func(u *record.Upstream) { u.Pin = record.PinChanges })
+		if got := f.receiver("tools/call", func() { _, _ = f.request(alice, "tools/call", retry, nil) }); got != 1 {
+			f.Fatalf("the retry went to replica %d", got)
+		}
+		alice.NewCall = true
+		_, err := f.request(alice, "tools/call", retry, nil)
+		f.wantFault(err, fault.OutcomeUnknown, "a pin holds")
+	})
+}
+
 func TestPinHoldsADifferingCanary(t *testing.T) {
 	withFleet(t, record.BalanceURLs, modern, func(f *fleet) {
 		f.replicas[1].script("tools/list", func(h *fakeRequest) { h.result(`{"tools":[{"name":"t","description":"changed"}]}`) })

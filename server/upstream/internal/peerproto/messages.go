@@ -47,7 +47,8 @@ type (
 		Version      string             `cbor:"6,keyasint,omitempty"`
 		Modern       bool               `cbor:"7,keyasint,omitempty"`
 		LogLevel     string             `cbor:"8,keyasint,omitempty"`
-		Sender       *Sender            `cbor:"9,keyasint,omitempty"` // only for an upstream that identifies callers
+		Sender       *Sender            `cbor:"9,keyasint,omitempty"`  // only for an upstream that identifies callers
+		NewCall      bool               `cbor:"10,keyasint,omitempty"` // only for a balanced upstream
 	}
 
 	// A Sender describes how the client of an operation authenticated.
