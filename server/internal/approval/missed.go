@@ -7,8 +7,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/raftnode"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -45,6 +47,16 @@ func (g *Grant) retainIfLate(m *mcp.Message) {
 	g.result.Fill(m.WithID(mcp.TextID(g.ID.String()+" "+g.sender.String())).Bytes(), retainFor)
 }
 
+// ofFormerUser reports whether the approval can belong to an earlier holder of the caller's ID.
+func (a *Approvals) ofFormerUser(ctx context.Context, c *Call, id record.ApprovalID) (former bool, err error) {
+	err = a.read(ctx, raftnode.Any, func(view *fsm.View) error {
+		used, _ := view.Approval(0, id) // a missing approval predates every release
+		former = view.PredatesUser(0, c.Caller.Principal, used.Created)
+		return nil
+	})
+	return former, err
+}
+
 // DropResult ensures that no other call receives the response. It is safe for concurrent use.
 func (g *Grant) DropResult() { g.result.Remove() }
 
@@ -65,6 +77,9 @@ func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
 			text, _ := m.ID().Text()
 			text, sender, _ := strings.Cut(text, " ") // see retainIfLate
 			id, _ := record.ParseApprovalID(text)
+			if former, err := a.ofFormerUser(ctx, c, id); former || err != nil {
+				return nil, err
+			}
 			if sender != c.Sender.String() {
 				m = mcp.Answer(m.ID(), mcp.ToolError(otherSender))
 			}
