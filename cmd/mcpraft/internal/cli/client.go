@@ -135,12 +135,15 @@ func (t Target) Explain(err error) error {
 			e.Hint += fmt.Sprintf(", or remove it to use the token of context %q", t.Context)
 		}
 	case e.Kind == fault.Unauthenticated && t.renewal != nil:
-		e.Hint = fmt.Sprintf("the token comes from the sign-in of context %q; run: mcpraft login", t.Context)
+		e.Hint = fmt.Sprintf("the token comes from the sign-in of context %q; run: %s", t.Context, loginCommand(t.Context))
 	case e.Kind == fault.Unauthenticated && t.Context != "":
-		e.Hint = fmt.Sprintf("the token comes from context %q; save a valid token with mcpraft login", t.Context)
+		e.Hint = fmt.Sprintf("the token comes from context %q; save a valid token with %s", t.Context, loginCommand(t.Context))
 	}
 	return err
 }
+
+// loginCommand returns the command that logs in to the named context, which need not be current.
+func loginCommand(name string) string { return "mcpraft login --context " + shell.Quote(name) }
 
 // Reaches reports whether an address advertised by a node is usable from here. A loopback address
 // works only on the node's machine.

@@ -107,7 +107,7 @@ func (r *renewal) token() (string, error) {
 	r.retryAt = time.Now().Add(renewalRetry)
 	switch _, isFault := errors.AsType[*fault.Error](err); {
 	case oauth.GrantRejected(err):
-		err = fault.New(fault.Unauthenticated, "the sign-in of context %q has ended", r.name).WithHint("run: mcpraft login")
+		err = fault.New(fault.Unauthenticated, "the sign-in of context %q has ended", r.name).WithHint("run: %s", loginCommand(r.name))
 	case time.Now().UnixMilli() < r.context.SignIn.Expires:
 		err = nil
 	case !isFault:
