@@ -120,9 +120,13 @@ func newRemoteCommandError(cmd *cobra.Command, save *upstreamSave) error {
 	if save.accounts != nil && save.accounts.key != "" {
 		lines, with = lines+"\n      personal_env: "+save.accounts.key, with+" --personal-key "+keyInEnv
 	}
+	apply := "run mcpraft config reload"
+	if len(s.Env) > 0 { // a new path in env_files does not reload
+		apply = "restart those nodes"
+	}
 	return &remoteCommandError{
 		fault.New(fault.Unsupported, "cannot add a program directly: this is not a local mcpraft dev cluster; add these lines to the nodes' configuration").
-			WithHint("add the lines to each node that should run the server, restart those nodes, then run: %s", rebuildCommandLine(cmd, alias, with)).
+			WithHint("add the lines to each node that should run the server, %s, then run: %s", apply, rebuildCommandLine(cmd, alias, with)).
 			WithDetail("config", lines),
 		lines,
 	}
