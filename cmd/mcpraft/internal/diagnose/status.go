@@ -137,7 +137,7 @@ func (view ClusterView) upstreams() string {
 // access describes the access mode. It omits the hint about open mode for dev clusters, where that
 // mode is expected.
 func (view ClusterView) access() string {
-	if view.Access == "" {
+	if view.Access == "" || view.Cluster == "" { // a node without a cluster reports the default mode
 		return "unknown"
 	}
 	text := view.Access + ": " + cli.DescribeMode(view.Access)
