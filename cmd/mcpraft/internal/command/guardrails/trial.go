@@ -57,6 +57,7 @@ result. Any other content becomes the text of a result.`,
 				if err != nil {
 					return err
 				}
+				a.LearnIssuerNames(ctx, c)
 				return a.Show(test, func(p *cli.Page) { showTest(p, &test) })
 			})
 		},
@@ -104,7 +105,7 @@ func showTest(p *cli.Page, t *adminapi.GuardrailTest) {
 		[2]string{"outcome", t.Outcome},
 		[2]string{"message", t.Message},
 		[2]string{"on", t.On},
-		[2]string{"caller", t.Who},
+		[2]string{"caller", p.WithIssuerName(t.Who)},
 		[2]string{"in scope", cli.FirstNonEmpty(strings.Join(t.InScope, ", "), "no guardrails")},
 	)...)
 	for _, text := range t.Errors {
