@@ -134,6 +134,7 @@ format: ## check that gofumpt and go fix would change nothing
 vet: ## run go vet, with and without failpoints
 	$(GO) vet ./...
 	$(GO) vet -tags failpoint ./internal/failpoint ./snapshot/... ./server/archive ./raftnode
+	cd test/bench && $(GO) vet .
 
 .PHONY: staticcheck
 staticcheck: ## run staticcheck on all packages
