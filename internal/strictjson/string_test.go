@@ -33,12 +33,6 @@ func checkString(t *testing.T, rest string) {
 	if got := u.text(1); got != want || got && u.at != end+1 {
 		t.Fatalf("%q: valid is %t up to %d, want %t up to %d", data, got, u.at, want, end+1)
 	}
-	if quoted := data[:min(end+1, len(data))]; isValidString(quoted) {
-		text, _ := jsontext.AppendUnquote([]byte("x"), quoted)
-		if got := AppendText([]byte("x"), quoted); string(got) != string(text) {
-			t.Fatalf("%q is decoded as %q, want %q", quoted, got, text)
-		}
-	}
 }
 
 // stringPieces includes bytes that differ from a quote, a backslash or an n only in the high bit.

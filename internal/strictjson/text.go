@@ -2,8 +2,6 @@ package strictjson
 
 import (
 	"bytes"
-	"slices"
-	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -64,35 +62,8 @@ func Sorted(valid []byte) []byte {
 
 // AppendText appends the value of a valid JSON string to dst. It replaces a lone surrogate.
 func AppendText(dst, quoted []byte) []byte {
-	if len(quoted) >= 2 && utf8.Valid(quoted) {
-		if text, ok := appendUnescaped(dst, quoted[1:len(quoted)-1]); ok {
-			return text
-		}
-	}
 	dst, _ = jsontext.AppendUnquote(dst, quoted) // continues after reporting a replacement
 	return dst
-}
-
-// shortEscapes maps the second byte of each two-byte escape to its value.
-var shortEscapes = [256]byte{'"': '"', '\\': '\\', '/': '/', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\r', 't': '\t'}
-
-// appendUnescaped decodes s if all its escapes have two bytes. JSON inside a string has an escape every
-// few bytes, and jsontext appends twice for each.
-func appendUnescaped(dst, s []byte) (_ []byte, ok bool) {
-	n := len(dst)
-	dst = slices.Grow(dst, len(s))[:n+len(s)]
-	for i := 0; i < len(s); i++ {
-		c := s[i]
-		if c == '\\' {
-			if i++; i == len(s) || shortEscapes[s[i]] == 0 {
-				return nil, false
-			}
-			c = shortEscapes[s[i]]
-		}
-		dst[n] = c
-		n++
-	}
-	return dst[:n], true
 }
 
 // isPlain reports whether the contents of a JSON string are ASCII and need no unescaping.
