@@ -47,6 +47,7 @@ type world struct {
 	issuer   auth.Issuer
 	provider *oauthtest.Provider
 	clientID string
+	restored atomic.Pointer[solo.Replica] // if set, it serves all reads
 
 	alarms     sync.Map    // messages by name
 	blocked    atomic.Bool // applies to every caller
@@ -67,6 +68,9 @@ func (w *world) Propose(ctx context.Context, r raftnode.Request) (raftnode.Recei
 func (w *world) Read(ctx context.Context, o raftnode.ReadOptions) (*fsm.View, raftnode.ReadInfo, error) {
 	if w.leaderless.Load() && o.Mode == raftnode.Linearizable {
 		return nil, raftnode.ReadInfo{}, fault.New(fault.NoLeader, "no leader is known")
+	}
+	if restored := w.restored.Load(); restored != nil {
+		return restored.Read(ctx, o)
 	}
 	return w.Replica.Read(ctx, o)
 }
