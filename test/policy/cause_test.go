@@ -20,7 +20,7 @@ func hasTheRightCause(h history, call entries) string {
 	}
 	switch {
 	case h.of(eventHappened).exist() && (h.event.forbids || h.event.disturbs): // the call can end before it names a tool
-	case hasResult(call) && h.ending != success && !causes.with(h.endingCauses()[0]).exist():
+	case hasResult(call) && h.ending != success && !causes.with(h.endingCauses(call)[0]).exist():
 		return "the tool's failure has no cause"
 	case !hasResult(call) && !causes.exist():
 		return "a failed call has no cause"
@@ -29,10 +29,12 @@ func hasTheRightCause(h history, call entries) string {
 }
 
 // endingCauses returns the causes of a call that reaches the planned end of its tool.
-func (h history) endingCauses() []string {
+func (h history) endingCauses(call entries) []string {
 	switch {
 	case h.ending == success:
 		return nil
+	case h.rest && !call.of(started).exist() && (h.ending == toolError || h.ending == protocolError):
+		return []string{"tool_error"} // a repeat has no HTTP response
 	case h.ending == toolError && h.rest:
 		return []string{"tool_error 404"}
 	case h.ending == toolError:
@@ -59,7 +61,7 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	}
 	happened := h.of(eventHappened).exist()
 	stopped := happened && h.event.disturbs && h.event.cluster != nil
-	allow(call.of(started).exist() || h.redelivered(call) || h.repeats(call), h.endingCauses()...)
+	allow(call.of(started).exist() || h.redelivered(call) || h.repeats(call), h.endingCauses(call)...)
 	allow(call.of(toolSent).with("interrupted").exist(), "tool_error")
 	allow(h.repeats(call) && h.of(toolSent).with("interrupted").exist(), "tool_error")
 	allow(h.repeats(call) && !hasResult(h.inCall(1)), "unavailable") // the outcome is unknown
