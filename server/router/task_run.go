@@ -136,7 +136,8 @@ func (b *backgroundCall) finishTask(lifetime context.Context, answer *mcp.Messag
 		b.task.Revoke(lifetime)
 		return
 	case held && h.State.Active():
-		b.task.AwaitApproval(lifetime, h.ID, h.Status(), h.UsableFor())
+		at := task.Checkpoint{Approval: h.ID, AskAgain: h.AwaitsRequester() && b.r.draining.Err() != nil}
+		b.task.AwaitApproval(lifetime, at, h.Status(), h.UsableFor())
 		return
 	case held:
 		answer, _ = heldResponse(b.to, nil, h)
@@ -174,8 +175,9 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 	}
 	var denial error
 	if from.Approval != 0 {
+		wasAsking := from.AskAgain || len(p.State.Inputs) > 0
 		switch h, err := r.door.Approval(ctx, from.Approval); {
-		case err != nil, h.State == record.ApprovalPending && len(p.State.Inputs) == 0: // or its owner was asking the requester
+		case err != nil, h.State == record.ApprovalPending && !wasAsking:
 			return false
 		case !h.State.Active() && h.State != record.ApprovalUsed:
 			denial = h

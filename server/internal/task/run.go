@@ -343,10 +343,11 @@ func (r *Run) withdraw(ctx context.Context, key string) error {
 
 // AwaitApproval gives up the task until an approval is decided. The call must not have been sent. The
 // task fails after within.
-func (r *Run) AwaitApproval(ctx context.Context, id record.ApprovalID, message string, within time.Duration) {
+func (r *Run) AwaitApproval(ctx context.Context, at Checkpoint, message string, within time.Duration) {
 	r.watcher.Stop()
 	r.Report(message)
-	r.disown(ctx, Checkpoint{Approval: id}, within)
+	at.AskAgain = at.AskAgain && r.tasks.StoresDestinations() // both fields need the same cluster version
+	r.disown(ctx, at, within)
 }
 
 // disown leaves the task at a checkpoint without an owner, and ends the Run.

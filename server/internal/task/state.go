@@ -56,6 +56,7 @@ type Checkpoint struct {
 	Replica     string    `cbor:"10,keyasint,omitempty"` // see Upstream.Replica
 	Credentials string    `cbor:"11,keyasint,omitempty"` // in the Round of a claim, one per line
 	Mixed       bool      `cbor:"12,keyasint,omitempty"` // the requests of a claim had different senders; see Call.Sender
+	AskAgain    bool      `cbor:"13,keyasint,omitempty"` // the owner stopped before the requester confirmed Approval
 }
 
 // IsZero reports whether c is no checkpoint.
