@@ -111,7 +111,7 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 		Upstream: u, Alias: t.server, Ask: s.Ask, InputContext: upstream.WithReplyGate,
 		Send: func(ctx context.Context, m *mcp.Message, ask func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
 			if d.moved(t) { // the ID can name another user's task there
-				return nil, fault.New(fault.Conflict, "its address was changed")
+				return nil, fault.New(fault.Conflict, "its address was changed").WithDetail(cause.Detail, cause.Unavailable)
 			}
 			if u.Replica != "" {
 				m = m.WithParams(mcp.WithField(m.Params(), mcp.Quote(u.Replica), "_meta", upstream.MetaReplica))
