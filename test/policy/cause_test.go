@@ -20,6 +20,7 @@ func hasTheRightCause(h history, call entries) string {
 	}
 	switch {
 	case h.of(eventHappened).exist() && (h.event.forbids || h.event.disturbs): // the call can end before it names a tool
+	case !h.once && !call.of(audited).exist() && h.inCall(call[0].call-1).of(approved, confirmed).exist(): // a missed result is not a call
 	case hasResult(call) && h.ending != success && !causes.with(h.endingCauses(call)[0]).exist():
 		return "the tool's failure has no cause"
 	case !hasResult(call) && !causes.exist():
@@ -66,10 +67,14 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(h.repeats(call) && h.of(toolSent).with("interrupted").exist(), "tool_error")
 	allow(h.repeats(call) && !hasResult(h.inCall(1)), "unavailable") // the outcome is unknown
 	allow(!h.permits(call) || h.of(requested, confirmed).exist(), "denied")
+	allow(h.rest && !h.permits(call) && call.of(started).exist(), "denied 404", "denied 503") // a blocked result
+	allow(h.rest && h.once && h.ending != success, "tool_error")                              // a retry has no HTTP response
 	allow(h.account.personal && (h.account.key != validKey || happened && h.event.disconnects), "login_required", "login_required 401")
 	allow(call.of(gaveUp).exist(), "canceled")
 	allow(happened && h.event.forbids, "denied", "canceled")
 	allow(happened && (h.event.disturbs || h.event.terminates), "unavailable")
+	allow(happened && h.event.removes, "unknown_name")
+	allow(happened && h.event.restores, "invalid_request") // the request state has ended
 	allow(stopped, "node_lost", "canceled")
 	allow(stopped && !call.of(started).exist(), "invalid_request") // the client's session has ended
 	allow(stopped && h.limit.set, "denied")                        // a node's leased quota is lost

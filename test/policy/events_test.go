@@ -18,6 +18,7 @@ type event struct {
 	addsGuardrail bool
 	taints        bool
 	moves         bool // an upstream with accounts cannot move
+	removes       bool
 	restores      bool
 	disturbs      bool // the call can fail
 	kills         *int // index of the node
@@ -30,7 +31,7 @@ var events = table[event]{
 	{4, "revoke", event{apply: (*scenario).revoke, forbids: true, terminates: true, needsToken: true}},
 	{2, "block", event{apply: (*scenario).block, forbids: true, terminates: true}},
 	{2, "offboard", event{apply: (*scenario).offboard, forbids: true, terminates: true, disconnects: true}},
-	{1, "upstream removed", event{apply: (*scenario).removeUpstream, forbids: true, terminates: true}},
+	{1, "upstream removed", event{apply: (*scenario).removeUpstream, removes: true, forbids: true, terminates: true}},
 	{1, "account disconnected", event{apply: (*scenario).disconnect, forbids: true, terminates: true, disconnects: true}},
 	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, forbids: true}},
 	{4, "new guardrail", event{apply: func(s *scenario) { s.putGuardrail("new", s.added) }, addsGuardrail: true}},

@@ -19,6 +19,10 @@ const (
 	plansPerCluster  = 48 // even, and low enough for the limit of 200 guardrails
 )
 
+// rareSeeds start pairs with combinations that the default range lacks: a restart during the confirmation
+// of a task, and a moved upstream with a task.
+var rareSeeds = []int{4240, 1868}
+
 // Virtual time advances fastest on one thread, so two processes each run half of the batches.
 func TestEvenBatchesObeyPolicy(t *testing.T) { testBatches(t, 0) }
 func TestOddBatchesObeyPolicy(t *testing.T)  { testBatches(t, 1) }
@@ -66,11 +70,24 @@ func seedRange(t *testing.T) (first, count int) {
 	return first - first%2, count + count%2
 }
 
+// seeds lists a range, and adds rareSeeds to the default range.
+func seeds(first, count int) (list []int) {
+	for i := range count {
+		list = append(list, first+i)
+	}
+	if first == 0 && count == defaultHistories {
+		for _, seed := range rareSeeds {
+			list = append(list, seed, seed+1)
+		}
+	}
+	return list
+}
+
 // batches groups the plans that can share a cluster.
 func batches(first, count int) (list [][]*plan) {
 	groups := make(map[string][]*plan)
-	for i := range count {
-		p, group := generate(first+i), ""
+	for _, seed := range seeds(first, count) {
+		p, group := generate(seed), ""
 		if p.event.cluster != nil {
 			group = p.choices[0].name // of the event
 		}
