@@ -20,7 +20,7 @@ func hasTheRightCause(h history, call entries) string {
 	}
 	switch {
 	case h.of(eventHappened).exist() && (h.event.forbids || h.event.disturbs): // the call can end before it names a tool
-	case !h.once && !call.of(audited).exist() && h.inCall(call[0].call-1).of(approved, confirmed).exist(): // a missed result is not a call
+	case !h.once && h.followsLateCall(call): // a missed result is not a call
 	case hasResult(call) && h.ending != success && !causes.with(h.endingCauses(call)[0]).exist():
 		return "the tool's failure has no cause"
 	case !hasResult(call) && !causes.exist():

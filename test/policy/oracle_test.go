@@ -201,7 +201,7 @@ func difference(a, b history) string {
 		return ""
 	}
 	for n := 1; n <= a.calls; n++ {
-		if x, y := a.decision(n), b.decision(n); x != y && !a.redelivered(a.inCall(n)) && !b.redelivered(b.inCall(n)) {
+		if x, y := a.decision(n), b.decision(n); x != y && !a.followsLateCall(a.inCall(n)) && !b.followsLateCall(b.inCall(n)) {
 			return fmt.Sprintf("the decision depends on the route: %s, or %s", x, y)
 		}
 	}
@@ -344,8 +344,11 @@ func (h history) disturbed() bool {
 // redelivered reports whether call got the result of the previous call, which had an approval and was
 // slow. The gateway cannot distinguish such a call from the retry of a client that gave up. It also reports a
 // repeat under the action once.
-func (h history) redelivered(call entries) bool {
-	if !hasResult(call) || call.of(started, approved, confirmed).exist() {
+func (h history) redelivered(call entries) bool { return hasResult(call) && h.followsLateCall(call) }
+
+// followsLateCall is like redelivered, but also holds if a guardrail blocks that result.
+func (h history) followsLateCall(call entries) bool {
+	if !hasResult(call) && !call.of(returned).with("blocked its result").exist() || call.of(started, approved, confirmed).exist() {
 		return false
 	}
 	previous := h.inCall(call[0].call - 1)
