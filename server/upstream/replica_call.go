@@ -143,7 +143,7 @@ func (up *upstream) callBalanced(ctx context.Context, c *Caller, m *mcp.Message,
 	case !errors.Is(err, errReplicaLost):
 		return reply, err
 	case concernsTask(m):
-		return nil, fault.New(fault.Conflict, "%v", err) // ends the polling
+		return nil, fault.New(fault.Conflict, "%v", err).WithDetail(cause.Detail, cause.Unavailable) // ends the polling
 	}
 	return nil, up.cannotContinue(err)
 }

@@ -30,6 +30,9 @@ const (
 // errCanceledByUpstream is the cancellation cause for a request that the upstream has canceled.
 var errCanceledByUpstream = errors.New("the upstream has withdrawn its request")
 
+// errReplyNotSent is the cancellation cause for a call whose server would wait until the timeout.
+var errReplyNotSent = errors.New("the client's reply cannot be sent, because the server is unreachable or the login has changed")
+
 // serverRequests handles the server-to-client requests on one stream. Each request runs in its own
 // goroutine, so that it does not block the stream.
 type serverRequests struct {
@@ -159,8 +162,12 @@ func (a *serverRequests) sendReply(ctx context.Context, reply *mcp.Message) {
 	if stopped, ok := errors.AsType[*httpclient.StoppedError](err); ok { // the upstream must not keep waiting
 		err = a.send(WithReplyGate(sending), mcp.Failed(reply.ID(), mcp.FromFault(stopped.Err, "")))
 	}
-	if err != nil && ctx.Err() == nil {
-		a.up.log.WarnContext(ctx, "cannot deliver a response to the upstream", "error", err)
+	if err == nil || ctx.Err() != nil {
+		return
+	}
+	a.up.log.WarnContext(ctx, "cannot deliver a response to the upstream", "error", err)
+	if _, unsent := errors.AsType[*httpclient.NotSentError](err); unsent && a.clock != nil {
+		a.clock.cancel(errReplyNotSent)
 	}
 }
 
