@@ -52,6 +52,10 @@ func TestOfficialServersRaiseNoFalseAlarm(t *testing.T) {
 						t.Fatal(err)
 					}
 					u.Revision = put.Revision
+					eventually(t, alias+" stops if it is disabled", func() bool {
+						now, _, err := client.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: alias})
+						return !u.Disabled || err == nil && len(now.Processes) == 0
+					})
 				}
 			}
 			if len(pids) != starts {

@@ -29,7 +29,8 @@ async function newSession() {
   return transport;
 }
 
-createServer(async (request, response) => {
+// On a loaded machine, the default idle timeout of 5 s can close a connection that has an unread call.
+createServer({ keepAliveTimeout: 600_000 }, async (request, response) => {
   const id = request.headers["mcp-session-id"];
   const transport = id ? sessions.get(String(id)) : await newSession();
   if (transport) await transport.handleRequest(request, response);
