@@ -170,6 +170,9 @@ func (c *connection) roundTrip(ctx context.Context, method, body, lastEvent stri
 	}
 	response, err := c.http.Do(r)
 	if err != nil {
+		if isReply := method == http.MethodPost && sent.Method == ""; isReply && sleep(ctx, time.Second) { // the node is down
+			return c.roundTrip(ctx, method, body, lastEvent)
+		}
 		return lastEvent
 	}
 	defer response.Body.Close()

@@ -39,7 +39,7 @@ func (h history) violation() string {
 
 func startsAtMostOnce(h history, call entries) string {
 	allowed := 1
-	abandonedRound := h.rounds.empty && h.at == beforeForm            // the client left before it received the state
+	abandonedRound := h.at == beforeForm                              // the client left before it received the state or the form
 	if call.of(gaveUp).exist() && (h.disturbed() || abandonedRound) { // the outcome is unknown, so a retry is a new request
 		allowed = max(1, len(call.of(approved)))
 	}
@@ -129,7 +129,7 @@ func ends(h history, call entries) string {
 		return "a task is still active after the event"
 	case hasResult(call) && h.eventInForce(sentAt(call, toolSent, resultMarker)):
 		return "the call continued after the event and returned its result"
-	case h.at == beforeResult && call.of(eventHappened).exist() && !call.of(toolCanceled).exist() && !(h.event.disconnects && h.account.personal):
+	case h.at == beforeResult && call.of(eventHappened).exist() && !h.of(toolCanceled).exist() && !(h.event.disconnects && h.account.personal):
 		return "the running tool was not canceled" // a cancellation requires the account
 	}
 	return ""
