@@ -194,8 +194,13 @@ func (l *modernLoad) call(tool string, arguments jsonObject, want string) {
 	if r.Result.ResultType == "input_required" {
 		r = l.send("tools/call", accepting(params, r.Result, "Ada"))
 	}
-	for id := r.Result.TaskID; r.Result.Status == "working" && pause(l.c.t.Context(), 20*time.Millisecond); {
-		r = l.send("tasks/get", jsonObject{"taskId": id})
+	// A stopping node turns any call into a task, which can then ask for the input.
+	task := jsonObject{"taskId": r.Result.TaskID}
+	for r.Result.Status != "" && !r.Result.ended() && pause(l.c.t.Context(), 20*time.Millisecond) {
+		if r.Result.Status == "input_required" {
+			l.send("tasks/update", accepting(task, r.Result, "Ada"))
+		}
+		r = l.send("tasks/get", task)
 	}
 	if !r.Result.has(want) && !r.Result.Result.has(want) {
 		l.c.t.Errorf("the modern client's call of %s returned %v, want %q", tool, r, want)
