@@ -13,6 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
+	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
@@ -119,7 +120,7 @@ func markRepeat(answer *mcp.Message, first *task.Task) *mcp.Message {
 		return answer
 	}
 	sent, until := timestamp(first.Created), timestamp(first.Expires)
-	notice := fmt.Sprintf("This is the result of your identical call at %s. The tool did not run again, and does not run with these arguments before %s.", sent, until)
+	notice := guardrail.RepeatNotice + fmt.Sprintf("identical call at %s. The tool did not run again, and does not run with these arguments before %s.", sent, until)
 	meta := fmt.Appendf(nil, `{"requestId":%s,"sent":%q,"until":%q}`, mcp.Quote(first.Request.ID), sent, until)
 	return approval.WithNotice(answer, notice, metaRepeat, meta)
 }

@@ -32,16 +32,29 @@ func checkSize(r *Rule, p *payload) finding {
 // hold the link to the next page.
 func TruncateResult(result []byte, limit int) []byte {
 	notice := fmt.Sprintf("[Truncated: the result has %d bytes, and the server's max_result is %d. Send a narrower request.]", len(result), limit)
-	end := mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text")
-	blocks := slices.Collect(strictjson.Elements(mcp.Field(result, "content")))
-	if last := len(blocks) - 1; last > 0 && len(blocks[last]) < limit/2 {
-		end = slices.Concat(blocks[last], []byte(","), end)
-		result = mcp.WithField(result, mcp.Array(blocks[:last]), "content")
-	}
+	result, end := retainLast(result, mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text"), limit, "")
 	if cut := truncateList(result, "content", end, limit); cut != nil {
 		return cut
 	}
 	return mcp.ToolError(notice)
+}
+
+// RepeatNotice starts the block that marks the result of an earlier call. Truncation retains it, or the
+// model would assume that the tool ran again.
+const RepeatNotice = "This is the result of your "
+
+// retainLast moves the last block of a tool's result in front of notice, if it is short and its text
+// starts with prefix.
+func retainLast(result, notice []byte, limit int, prefix string) (rest, end []byte) {
+	blocks := slices.Collect(strictjson.Elements(mcp.Field(result, "content")))
+	last := len(blocks) - 1
+	if last < 1 || len(blocks[last]) >= limit/2 {
+		return result, notice
+	}
+	if text, _ := mcp.Text(mcp.Field(blocks[last], "text")); !strings.HasPrefix(text, prefix) {
+		return result, notice
+	}
+	return mcp.WithField(result, mcp.Array(blocks[:last]), "content"), slices.Concat(blocks[last], []byte(","), notice)
 }
 
 // truncate returns the text of p in at most limit bytes, or nil if its content cannot be cut.
@@ -52,15 +65,16 @@ func truncate(p *payload, limit int, notice string) []byte {
 	block := mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text")
 	switch p.method {
 	case mcp.ToolsCall:
-		if cut := truncateList(p.text, "content", block, limit); cut != nil {
+		result, end := retainLast(p.text, block, limit, RepeatNotice)
+		if cut := truncateList(result, "content", end, limit); cut != nil {
 			return cut
 		}
 		// Clients accept a result without the structuredContent of its outputSchema only as an error.
-		result := mcp.WithField(mcp.WithoutField(p.text, "structuredContent"), []byte("true"), "isError")
+		result = mcp.WithField(mcp.WithoutField(result, "structuredContent"), []byte("true"), "isError")
 		if structured := mcp.Field(p.text, "structuredContent"); structured != nil && len(mcp.Field(result, "content")) <= len("[]") {
 			result = mcp.WithField(result, mcp.Array([][]byte{mcp.WithField(block, mcp.Quote(string(structured)), "text")}), "content")
 		}
-		return truncateList(result, "content", block, limit)
+		return truncateList(result, "content", end, limit)
 	case mcp.PromptsGet:
 		return truncateList(p.text, "messages", mcp.WithField([]byte(`{"role":"user"}`), block, "content"), limit)
 	case mcp.ResourcesRead:
