@@ -228,6 +228,20 @@ func (l *lessor) open() {
 	}
 }
 
+// votersChanged brings promoted voters up to date. They count toward the majority for held messages, and
+// the next leader can depend on their copies.
+func (l *lessor) votersChanged(previous []string) {
+	if !l.ready {
+		return
+	}
+	for _, node := range l.m.voters {
+		if !slices.Contains(previous, node) {
+			l.syncVoter(node)
+		}
+	}
+	l.release()
+}
+
 // syncVoter sends copies of all counts to node if it is a voter.
 func (l *lessor) syncVoter(node string) {
 	p := l.peers[node]

@@ -226,9 +226,11 @@ func (m *machine) streamReset(node string) {
 
 // configure sets the current limits and cluster membership.
 func (m *machine) configure(rules map[string]*rule, voters, members []string) {
+	previous := m.voters
 	m.rules, m.voters, m.members = rules, voters, members
-	if m.lead != nil {
-		m.lead.announce()
+	if l := m.lead; l != nil {
+		l.votersChanged(previous)
+		l.announce()
 	}
 }
 

@@ -34,3 +34,20 @@ func TestASlowLeaderDeniesCallsOnlyIfTheLimitSaysSo(t *testing.T) {
 		}
 	}
 }
+
+func TestAPromotedVoterReceivesTheCounts(t *testing.T) {
+	r, nodes := newRule(window("a", 10)), []string{"n1", "n2"}
+	rules := map[string]*rule{"a": r}
+	var sent []message
+	m := &machine{self: "n1", now: time.Hour, send: func(_ string, msg message) { sent = append(sent, msg) }}
+	m.configure(rules, nodes[:1], nodes)
+	m.becomeLeader(1)
+	m.receive("n2", []message{{Kind: msgJoined, Term: 1, Round: sent[0].Round}})
+	if !m.take(&acquisition{from: []*lease{m.leaseFor(r, "a")}}) {
+		t.Fatal("the only voter did not decide the call")
+	}
+	m.configure(rules, nodes, nodes)
+	if last := sent[len(sent)-1]; last.Kind != msgCount || last.Number != m.lead.number {
+		t.Errorf("the last message to the new voter is %+v, want the latest copy of the count", last)
+	}
+}
