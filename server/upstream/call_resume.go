@@ -49,6 +49,9 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 			return b, nil
 		}
 		v.stop()
+		if a := c.up.account; a != nil && a.Context().Err() != nil {
+			return nil, c.up.cannotContinue(errors.New("its stream was interrupted, and its login has ended"))
+		}
 		// A conflict means that the upstream has not yet noticed the end of the previous stream.
 		if r, rejected := errors.AsType[*rejection](err); rejected && !r.inconclusive() && r.status != http.StatusConflict || c.site.replica.isRemoved() {
 			return nil, fmt.Errorf("the stream cannot be resumed: %w", io.ErrUnexpectedEOF)

@@ -20,8 +20,9 @@ const (
 )
 
 // rareSeeds start pairs with combinations that the default range lacks: a restart during the confirmation
-// of a task, a moved upstream with a task, a new login during a form, and a truncated repeat in a task.
-var rareSeeds = []int{4240, 1868, 18058, 8860}
+// of a task, a moved upstream with a task, a new login during a form or a resumption, and a truncated
+// repeat in a task.
+var rareSeeds = []int{4240, 1868, 18058, 8860, 26164}
 
 // Virtual time advances fastest on one thread, so two processes each run half of the batches.
 func TestEvenBatchesObeyPolicy(t *testing.T) { testBatches(t, 0) }
