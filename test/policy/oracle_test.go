@@ -39,14 +39,18 @@ func (h history) violation() string {
 
 func startsAtMostOnce(h history, call entries) string {
 	allowed := 1
-	abandonedRound := h.at == beforeForm                              // the client left before it received the state or the form
-	if call.of(gaveUp).exist() && (h.disturbed() || abandonedRound) { // the outcome is unknown, so a retry is a new request
+	if call.of(gaveUp).exist() && h.disturbed() || h.abandonedRound(call) { // the outcome is unknown, so a retry is a new request
 		allowed = max(1, len(call.of(approved)))
 	}
 	if len(call.of(started)) > allowed {
 		return "the tool started more than once"
 	}
 	return ""
+}
+
+// abandonedRound reports whether the client left before it received the state or the form.
+func (h history) abandonedRound(call entries) bool {
+	return h.at == beforeForm && call.of(gaveUp).exist()
 }
 
 func runsOnlyWithPermission(h history, call entries) string {
@@ -382,6 +386,8 @@ func (h history) permits(call entries) bool {
 	held := h.matchesRequest(list, redactors, approve) || h.matchesRequest(list, redactors, confirm)
 	switch {
 	case !h.roleAllows(), h.exceedsLimit(call), held && !h.approver.allows:
+		return false
+	case h.limit.set && h.abandonedRound(h.entries): // the retry counts as another call
 		return false
 	case slices.ContainsFunc(list, h.cannotCheck), h.matchesRequest(list, redactors, block), stops(block, toClient, resultCard):
 		return false

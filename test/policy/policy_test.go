@@ -19,10 +19,15 @@ const (
 	plansPerCluster  = 48 // even, and low enough for the limit of 200 guardrails
 )
 
-// rareSeeds start pairs with combinations that the default range lacks: a restart during the confirmation
-// of a task, a moved upstream with a task, a new login during a form or a resumption, and a truncated
-// repeat in a task.
-var rareSeeds = []int{4240, 1868, 18058, 8860, 26164}
+// rareSeeds start pairs with combinations that the default range lacks.
+var rareSeeds = []int{
+	1868,  // a moved upstream with a task
+	4240,  // a restart during the confirmation of a task
+	8860,  // a truncated repeat in a task
+	18058, // a new login during a form
+	26164, // a new login while a stream is resumed
+	38244, // a cancellation during the wait for a rate limit
+}
 
 // Virtual time advances fastest on one thread, so two processes each run half of the batches.
 func TestEvenBatchesObeyPolicy(t *testing.T) { testBatches(t, 0) }
