@@ -91,6 +91,13 @@ func (t *Target) Detach() {
 	}
 }
 
+// ApprovedAndLate reports whether the call uses an approval, and its client may have stopped waiting. It
+// is safe for concurrent use.
+func (t *Target) ApprovedAndLate() bool {
+	grant := t.call.grant.Load()
+	return grant != nil && grant.Late()
+}
+
 // TaintOnRead records that the client receives all further messages through Door.CheckStored, which
 // then sets their taints. Otherwise a result would activate guardrails for its own delivery. It is safe
 // for concurrent use.

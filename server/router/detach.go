@@ -326,6 +326,7 @@ func (b *backgroundCall) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message,
 	if err != nil {
 		return nil, err
 	}
+	b.to.Detach() // only a client that is still there can complete the call
 	defer func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -378,7 +379,6 @@ func (b *backgroundCall) detach() error {
 	call.Reached(resumePoint(b.to.Server(), b.checkpoint))
 	b.respond(outcome{round: &round{modernCall: b.waiting, live: live, state: requestState{Session: live.ID, Request: id, Last: start}}, continues: true})
 	b.detached = call
-	b.to.Detach()
 	b.unlink = context.AfterFunc(call.Context(), func() { b.cancel(context.Cause(call.Context())) })
 	return nil
 }

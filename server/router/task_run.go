@@ -36,7 +36,10 @@ func (r *Router) draftOf(q *exchange.Request, m *exchange.Message, to *door.Targ
 
 // becameTask records that the client reads all further messages of a call from its task.
 func (r *Router) becameTask(to *door.Target) {
-	if to.Detach(); r.tasks.CheckedOnRead() {
+	if !to.ApprovedAndLate() { // otherwise the client can miss the task's ID, and its retry needs the result
+		to.Detach()
+	}
+	if r.tasks.CheckedOnRead() {
 		to.TaintOnRead()
 	}
 }

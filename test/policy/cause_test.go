@@ -67,10 +67,10 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(h.repeats(call) && h.of(toolSent).with("interrupted").exist(), "tool_error")
 	allow(h.repeats(call) && !hasResult(h.inCall(1)), "unavailable") // the outcome is unknown
 	allow(!h.permits(call) || h.of(requested, confirmed).exist(), "denied")
-	allow(h.rest && !h.permits(call) && call.of(started).exist(), "denied 404", "denied 503")              // a blocked result
-	allow(h.once && call.of(gaveUp).exist() && !hasResult(call), "unavailable")                            // also for a retry
-	allow(len(h.of(started)) > 1 && h.of(clientReceived).with("the result was lost").exist(), "rpc_error") // see exchange.drop
-	allow(h.rest && h.once && h.ending != success, "tool_error")                                           // a retry has no HTTP response
+	allow(h.rest && !h.permits(call) && call.of(started).exist(), "denied 404", "denied 503")                                // a blocked result
+	allow(h.once && call.of(gaveUp).exist() && !hasResult(call), "unavailable")                                              // also for a retry
+	allow(len(h.of(started)) > 1 && h.of(clientReceived).with("the result was lost").exist(), "rpc_error", "tool_error 500") // see exchange.drop
+	allow(h.rest && h.once && h.ending != success, "tool_error")                                                             // a retry has no HTTP response
 	allow(h.account.personal && (h.account.key != validKey || happened && h.event.disconnects), "login_required", "login_required 401")
 	allow(call.of(gaveUp).exist(), "canceled")
 	allow(happened && h.event.forbids, "denied", "canceled")

@@ -370,6 +370,9 @@ func (h history) dependsOnOptionalMessage() bool {
 	if h.rounds != (rounds{}) && h.matches(list, initial, block, toUpstream, argumentCard) && !h.matches(initial, initial, block, toUpstream, argumentCard) {
 		return true
 	}
+	if h.rounds != (rounds{}) && slices.ContainsFunc(list, h.cannotCheck) && !slices.ContainsFunc(initial, h.cannotCheck) {
+		return true
+	}
 	return (slices.Contains(h.planted, progressCard) || h.rounds.empty) && hasAction(list, taint) &&
 		slices.ContainsFunc(list, func(g guardrail) bool { return g.when == ifTainted })
 }

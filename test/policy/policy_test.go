@@ -27,6 +27,7 @@ var rareSeeds = []int{
 	18058, // a new login during a form
 	26164, // a new login while a stream is resumed
 	38244, // a cancellation during the wait for a rate limit
+	68436, // an approved call that becomes a task after its client has left
 }
 
 // Virtual time advances fastest on one thread, so two processes each run half of the batches.

@@ -39,9 +39,12 @@ func resultKey(c *Call) record.ID {
 	return handoff.Key(c.Caller, []byte("result"), []byte(c.Server), []byte(c.Tool), strictjson.Sorted(argumentsOf(c.Original)))
 }
 
+// Late reports whether the client may have stopped waiting for the response.
+func (g *Grant) Late() bool { return time.Since(g.received) >= lateAfter }
+
 // retainIfLate stores the response m, which can be nil, if its client may have stopped waiting.
 func (g *Grant) retainIfLate(m *mcp.Message) {
-	if m == nil || time.Since(g.received) < lateAfter {
+	if m == nil || !g.Late() {
 		g.DropResult()
 		return
 	}
