@@ -4,7 +4,9 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -14,6 +16,7 @@ var commonStories = []clusterStory{
 	{"callers who share a session find the same on every node", commonIsTheSameEverywhere},
 	{"what another node has bound first stays", firstBindingStays},
 	{"who makes common sessions too fast is refused, and only who does", commonIsMadeInTurn},
+	{"an overdue session does not expire during a request", overdueSessionIsRenewed},
 }
 
 func (n *testNode) common(p record.Principal, alias, capabilities string) *Live {
@@ -110,5 +113,20 @@ func commonIsMadeInTurn(t *testing.T, w *world) {
 	} {
 		_, err := n.Sessions.sharedSession(n.ctx, step.caller, everybody, "up", []byte(step.capabilities))
 		wantKind(t, err, step.want, step.caller.Subject+" with "+step.capabilities)
+	}
+}
+
+func overdueSessionIsRenewed(t *testing.T, w *world) {
+	a := w.node("a")
+	l := a.common(alice, "up", "{}")
+	time.Sleep(l.TTL() + Grace)
+	scanned, err := a.Newest(a.ctx, l)
+	if err != nil {
+		t.Fatal(err)
+	}
+	used := a.common(alice, "up", "{}")
+	w.Append(alice, &fsm.ExpireSessions{Candidates: []fsm.Expiry{{ID: l.Record.ID, SeenLastActive: scanned.Record.LastActive}}})
+	if _, err := a.Newest(a.ctx, used); err != nil {
+		t.Errorf("the session ended just after its use: %v", err)
 	}
 }
