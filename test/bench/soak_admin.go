@@ -80,5 +80,6 @@ func (op operation) reconfigure(ctx context.Context) error {
 	if err := os.WriteFile(file, fmt.Appendf(nil, op.servers.expand(temporaryObjects), name), 0o600); err != nil {
 		return err
 	}
-	return steps(commands("apply --owner soak --prune --allow-empty --wait -f "+file), repeat(nodes, calls(name+"__greet", "Hello")))(op, ctx)
+	greet := retryOn("has not been listed yet", calls(name+"__greet", "Hello")) // --wait asks one node
+	return steps(commands("apply --owner soak --prune --allow-empty --wait -f "+file), repeat(nodes, greet))(op, ctx)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -34,6 +35,18 @@ func steps(list ...step) step {
 }
 
 func repeat(n int, s step) step { return steps(slices.Repeat([]step{s}, n)...) }
+
+// retryOn repeats s while its error contains text, until the operation times out.
+func retryOn(text string, s step) step {
+	return func(op operation, ctx context.Context) error {
+		for {
+			err := s(op, ctx)
+			if err == nil || !strings.Contains(err.Error(), text) || !sleepUntil(ctx, time.Now().Add(100*time.Millisecond)) {
+				return err
+			}
+		}
+	}
+}
 
 // inSession runs steps as a legacy client, and then ends the session.
 func inSession(list ...step) step {
@@ -182,10 +195,15 @@ func (op operation) elicitLegacy(ctx context.Context) error {
 // approve makes a call while an administrator allows every pending request.
 func (op operation) approve(ctx context.Context) error {
 	deciding, stop := context.WithCancel(ctx)
+	allow := func(op operation, ctx context.Context) error {
+		_, err := allowNext(ctx, op.company.admin)
+		return err
+	}
 	var approver errgroup.Group
 	approver.Go(func() error {
 		for deciding.Err() == nil {
-			if _, err := allowNext(deciding, op.company.admin); err != nil && deciding.Err() == nil {
+			// A replica can still list a request that has been decided.
+			if err := retryOn("its state is", allow)(op, deciding); err != nil && deciding.Err() == nil {
 				return err
 			}
 		}

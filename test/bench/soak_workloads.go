@@ -109,5 +109,5 @@ var soakWorkloads = []soakWorkload{
 	{name: "registry-api", every: 500 * time.Millisecond, run: operation.readRegistry},
 	{name: "queries", every: 5 * time.Second, run: operation.query},
 	{name: "configuration", every: 10 * time.Second, run: operation.reconfigure},
-	{name: "backups", every: 30 * time.Second, run: commands("backup run")},
+	{name: "backups", every: 30 * time.Second, run: retryOn("has been running a backup", commands("backup run"))},
 }
