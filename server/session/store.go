@@ -19,8 +19,10 @@ import (
 )
 
 const (
-	storeCache    = 8 << 20 // block cache size in bytes
-	storeMemTable = 8 << 20
+	// The buffers are small, because even a few short-lived sessions fill them in time. A store in memory
+	// also holds several write-ahead logs of the memtable's size.
+	storeCache    = 2 << 20 // block cache size in bytes
+	storeMemTable = 1 << 20
 
 	// DamagedSuffix is appended to the name of a damaged session directory when it is moved aside.
 	// Only the latest such directory is retained.
