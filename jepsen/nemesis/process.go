@@ -2,6 +2,7 @@ package nemesis
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -110,7 +111,7 @@ func (n *Nemesis) pause() (*active, error) {
 		},
 		end: func() error {
 			for _, node := range nodes {
-				if err := node.Resume(); err != nil {
+				if err := node.Resume(); err != nil && !errors.Is(err, os.ErrProcessDone) { // a second fault can kill it
 					return err
 				}
 			}
