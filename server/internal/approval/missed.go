@@ -11,7 +11,6 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
 	"github.com/mcpraft/mcpraft/raftnode"
-	"github.com/mcpraft/mcpraft/server/internal/guardrail"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -98,7 +97,8 @@ func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
 
 // markRepeated adds a notice to a response, because its model may have meant to run the tool again.
 func markRepeated(m *mcp.Message, id record.ApprovalID) *mcp.Message {
-	notice := guardrail.RepeatNotice + fmt.Sprintf("earlier, identical call (approval %v). The tool did not run again. Calling again requests a new approval.", id)
+	// The notice must start with guardrail.RepeatNotice to survive truncation.
+	notice := fmt.Sprintf("This is the result of your earlier, identical call (approval %v). The tool did not run again. Calling again requests a new approval.", id)
 	return WithNotice(m, notice, MetaKey, fmt.Appendf(nil, `{"id":"%v","state":"used","repeated":true}`, id))
 }
 
