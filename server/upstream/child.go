@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"sync"
@@ -167,6 +168,12 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 // handshakeFailed stops a process whose handshake failed and returns the error to report. A process
 // that was stopped on purpose does not count as failed.
 func (up *upstream) handshakeFailed(ctx context.Context, k sessionKey, ch *channel, c *stdio.Child, claim string, err error) error {
+	if errors.Is(err, process.ErrEnded) { // a write can notice the exit before the reader has recorded it
+		select {
+		case <-ch.mux.Done():
+		case <-time.After(exitGrace):
+		}
+	}
 	unwanted := ctx.Err() != nil || c.Stopping()
 	ended := ch.ended()
 	ch.close()

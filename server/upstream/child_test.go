@@ -441,8 +441,7 @@ func TestProcessesAndTheirLogAreToldToOtherNodes(t *testing.T) {
 func TestTheLogOfAProcessThatDidNotStartOutlivesItsClaim(t *testing.T) {
 	n1, n2, _ := stdioNodes(t, record.Upstream{SessionMode: record.ModePerSession}, childVariable+"=no folder")
 	c := upstream.Caller{Session: "a"}
-	// The kind depends on whether the process exits before the handshake is written.
-	if _, err := n2.Open(t.Context(), "kid", c); fault.Of(err) != fault.Unavailable && fault.Of(err) != fault.Unreachable {
+	if _, err := n2.Open(t.Context(), "kid", c); fault.Of(err) != fault.Unavailable {
 		t.Errorf("opened: %v", err)
 	}
 	n2.Close(t.Context(), "kid", c)
