@@ -128,7 +128,11 @@ func (b *backgroundCall) followTasks(legacy bool) {
 	b.to = b.to.FollowingTask(legacy && b.to.AcceptsTask(), func(u task.Upstream) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		if b.checkpoint = (task.Checkpoint{UpstreamTask: u.ID, Modern: u.Modern, Replica: u.Replica, Destination: b.destination()}); b.task == nil {
+		b.checkpoint = task.Checkpoint{UpstreamTask: u.ID, Modern: u.Modern, Replica: u.Replica, Destination: b.destination()}
+		if !b.checkpoint.Destination.IsZero() { // both fields need the same cluster version
+			b.checkpoint.Created = u.Created
+		}
+		if b.task == nil {
 			b.promote()
 		} else if err := b.task.Save(b.ctx, b.checkpoint); err != nil {
 			b.r.log.DebugContext(b.ctx, "cannot record an upstream's task", "request_id", b.q.ID, "error", err)

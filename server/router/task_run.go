@@ -241,7 +241,7 @@ func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint
 	case from.UpstreamTask != "":
 		return b.run(func() (*mcp.Message, error) {
 			ctx, sink, _ := b.Await() // open cannot fail
-			return b.r.door.ResumeTask(ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern, Replica: from.Replica}, sink)
+			return b.r.door.ResumeTask(ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern, Replica: from.Replica, Created: from.Created}, sink)
 		})
 	default:
 		if answer, err = b.resume(resumePoint(b.to.Server(), from)); err == nil || b.ctx.Err() != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
@@ -31,6 +32,7 @@ type Upstream struct {
 	Modern bool // it belongs to the tasks extension, not to protocol version 2025-11-25
 
 	Replica string // has the task; "" unless the upstream is balanced
+	Created int64  // in Unix milliseconds on the upstream's clock; 0 if unknown
 }
 
 // UpstreamOf returns the task that the result of a tool call announces, and its description. requested
@@ -43,6 +45,7 @@ func UpstreamOf(result []byte, requested bool) (u Upstream, description []byte) 
 		description = mcp.Field(result, "task")
 	}
 	u.ID, _ = mcp.Text(mcp.Field(description, "taskId"))
+	u.Created = createdAt(description)
 	return u, description
 }
 
@@ -63,6 +66,8 @@ type Follower struct {
 	inputs map[string]context.CancelFunc // every key that the upstream has used; at most maxAsked
 	asking supervise.Crew
 	poll   chan struct{} // capacity 1; ends the pause before the next poll
+
+	createdVaries atomic.Bool // the upstream's createdAt does not identify a task
 }
 
 // Follow returns the response to the call that created the task. description is the task's latest
@@ -86,7 +91,7 @@ func (f *Follower) Follow(ctx context.Context, description []byte) (response *mc
 	if _, handedOver := errors.AsType[interface {
 		error
 		HandedOver() bool
-	}](err); !handedOver {
+	}](err); !handedOver && !errors.Is(err, errReused) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelWait)
 		defer cancel()
 		_, _ = f.Send(ctx, f.request(mcp.TasksCancel), nil) // otherwise the task expires
@@ -163,14 +168,9 @@ func (f *Follower) follow(ctx context.Context, stop context.CancelCauseFunc, des
 		case <-f.poll:
 		case <-ctx.Done():
 		}
-		answer, err := f.retry(ctx, f.request(mcp.TasksGet), nil)
-		if err == nil && answer.Err() != nil {
-			err = unusable("tasks/get failed with error %d", answer.Err().Code) // guardrails have not seen its text
-		}
-		if err != nil {
+		if description, err = f.describe(ctx); err != nil {
 			return nil, err
 		}
-		description = answer.Result()
 	}
 }
 
@@ -213,6 +213,11 @@ func (f *Follower) retry(ctx context.Context, m *mcp.Message, ask func(context.C
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():
+		}
+		if m.Method() != mcp.TasksGet && f.identifiable() { // the upstream may have restarted
+			if _, err := f.describe(ctx); err != nil {
+				return nil, err
+			}
 		}
 	}
 }
@@ -266,7 +271,9 @@ func (f *Follower) askNew(ctx context.Context, stop context.CancelCauseFunc, des
 		asking, withdraw := context.WithCancel(ctx)
 		f.inputs[in.Key] = withdraw
 		f.asking.Go(func() {
-			if err := f.answer(asking, in); err != nil && asking.Err() == nil {
+			if err := f.answer(asking, in); errors.Is(err, errReused) {
+				stop(err)
+			} else if err != nil && asking.Err() == nil {
 				stop(fault.New(fault.OutcomeUnknown, "it requested %q: %v", unlessLong(in.Method), err).WithDetail(cause.Detail, mcp.CauseOf(err)))
 			}
 		})

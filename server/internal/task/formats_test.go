@@ -30,6 +30,7 @@ func FuzzStoredTask(f *testing.F) {
 		Message: "m", Asked: 1, Inputs: []Input{{"input-1", "roots/list", []byte("{}"), []byte("{}")}},
 		Checkpoint: Checkpoint{Approval: 17, Round: "{}", UpstreamTask: "u", Modern: true, LastEventID: "e", Protocol: "p", Session: "s", RequestID: "1"},
 	}, "01a401616d0281a40167696e7075742d31026a726f6f74732f6c69737403427b7d04427b7d030104a8011102627b7d03617504f5056165066170076173086131"))
+	f.Add(checkGolden(f, &State{Checkpoint: Checkpoint{UpstreamTask: "u", Created: 1000}}, "01a104a20361750e1903e8"))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		task := Task{Task: record.Task{Status: record.TaskWorking}}
 		_ = record.Unmarshal(data, &task.Request)

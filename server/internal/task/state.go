@@ -57,6 +57,7 @@ type Checkpoint struct {
 	Credentials string    `cbor:"11,keyasint,omitempty"` // in the Round of a claim, one per line
 	Mixed       bool      `cbor:"12,keyasint,omitempty"` // the requests of a claim had different senders; see Call.Sender
 	AskAgain    bool      `cbor:"13,keyasint,omitempty"` // the owner stopped before the requester confirmed Approval
+	Created     int64     `cbor:"14,keyasint,omitempty"` // see Upstream.Created
 }
 
 // IsZero reports whether c is no checkpoint.
