@@ -135,11 +135,14 @@ func TestSkillIsBlockedInsteadOfChanged(t *testing.T) {
 }
 
 func TestTruncatedResultFitsItsLimit(t *testing.T) {
+	const repeat = `{"type":"text","text":"` + RepeatNotice + `call"}`
 	lines := string(mcp.Quote(strings.Repeat("a \"line\" of é\n", 200)))
 	for _, c := range []struct{ method, result, want string }{
 		{mcp.ToolsCall, `{"content":[{"type":"text","text":` + lines + `},{"type":"text","text":"more"}],"structuredContent":{"a":1}}`, `é\n"},{"type":"text","text":"[Truncated`},
 		{mcp.ToolsCall, `{"content":[{"type":"image","data":` + lines + `},{"type":"text","text":"caption"}]}`, `{"content":[{"type":"text","text":"caption"}`},
 		{mcp.ToolsCall, `{"content":[],"structuredContent":{"a":` + lines + `}}`, `"isError":true`},
+		{mcp.ToolsCall, `{"content":[{"type":"text","text":` + lines + `},` + repeat + `,{"type":"text","text":"[Truncated]"}]}`, repeat},
+		{mcp.ToolsCall, `{"content":[` + repeat + `],"structuredContent":{"a":` + lines + `}}`, `"text":"{\"a\":`},
 		{mcp.PromptsGet, `{"messages":[{"role":"user","content":{"type":"text","text":` + lines + `}}]}`, `é\n"}},{"role":"user"`},
 		{mcp.ResourcesRead, `{"contents":[{"uri":"a://b","text":` + lines + `}]}`, `é\n"},{"uri":"a://b","text":"[Truncated`},
 	} {

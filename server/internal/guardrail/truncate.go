@@ -32,7 +32,11 @@ func checkSize(r *Rule, p *payload) finding {
 // hold the link to the next page.
 func TruncateResult(result []byte, limit int) []byte {
 	notice := fmt.Sprintf("[Truncated: the result has %d bytes, and the server's max_result is %d. Send a narrower request.]", len(result), limit)
-	result, end := retainLast(result, mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text"), limit, "")
+	blocks := slices.Collect(strictjson.Elements(mcp.Field(result, "content")))
+	end := mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text")
+	if last := len(blocks) - 1; last > 0 && len(blocks[last]) < limit/2 {
+		result, end = retainBlock(result, blocks, last, end)
+	}
 	if cut := truncateList(result, "content", end, limit); cut != nil {
 		return cut
 	}
@@ -43,18 +47,25 @@ func TruncateResult(result []byte, limit int) []byte {
 // model would assume that the tool ran again.
 const RepeatNotice = "This is the result of your "
 
-// retainLast moves the last block of a tool's result in front of notice, if it is short and its text
-// starts with prefix.
-func retainLast(result, notice []byte, limit int, prefix string) (rest, end []byte) {
+// retainBlock moves block i of a tool's result in front of notice.
+func retainBlock(result []byte, blocks [][]byte, i int, notice []byte) (rest, end []byte) {
+	others := mcp.Array(slices.Concat(blocks[:i], blocks[i+1:]))
+	return mcp.WithField(result, others, "content"), slices.Concat(blocks[i], []byte(","), notice)
+}
+
+// retainRepeatNotice moves the block that marks a repeat, if any, in front of notice. The notices of
+// earlier truncations can follow that block.
+func retainRepeatNotice(result, notice []byte, limit int) (rest, end []byte) {
 	blocks := slices.Collect(strictjson.Elements(mcp.Field(result, "content")))
-	last := len(blocks) - 1
-	if last < 1 || len(blocks[last]) >= limit/2 {
-		return result, notice
+	for i, block := range slices.Backward(blocks) {
+		if len(block) >= limit/2 {
+			break
+		}
+		if text, _ := mcp.Text(mcp.Field(block, "text")); strings.HasPrefix(text, RepeatNotice) {
+			return retainBlock(result, blocks, i, notice)
+		}
 	}
-	if text, _ := mcp.Text(mcp.Field(blocks[last], "text")); !strings.HasPrefix(text, prefix) {
-		return result, notice
-	}
-	return mcp.WithField(result, mcp.Array(blocks[:last]), "content"), slices.Concat(blocks[last], []byte(","), notice)
+	return result, notice
 }
 
 // truncate returns the text of p in at most limit bytes, or nil if its content cannot be cut.
@@ -65,7 +76,7 @@ func truncate(p *payload, limit int, notice string) []byte {
 	block := mcp.WithField([]byte(`{"type":"text"}`), mcp.Quote(notice), "text")
 	switch p.method {
 	case mcp.ToolsCall:
-		result, end := retainLast(p.text, block, limit, RepeatNotice)
+		result, end := retainRepeatNotice(p.text, block, limit)
 		if cut := truncateList(result, "content", end, limit); cut != nil {
 			return cut
 		}
