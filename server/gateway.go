@@ -178,10 +178,11 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	s.buildCache(upstreamRecords.get)
 	s.gate = &configgate.Gate{Source: s.node, Load: s.readConfiguration}
 	s.door = door.New(required(door.Config{
-		Gate:      s.gate,
-		Upstreams: s.upstreams,
-		Accounts:  s.upstreams,
-		Lookup:    upstreamRecords.get,
+		Gate:         s.gate,
+		Upstreams:    s.upstreams,
+		Accounts:     s.upstreams,
+		HoldsReplica: s.upstreams.HoldsReplica,
+		Lookup:       upstreamRecords.get,
 		Hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
 			return s.catalog.Now().Hides(what, alias, name, raw)
 		},

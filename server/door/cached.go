@@ -35,7 +35,13 @@ func (d *Door) fetchWatched(ctx context.Context, by upstream.Caller, t *Target, 
 		await = upstream.Awaiting(ctx, nil)
 	}
 	if q := use.Question; q != nil {
-		defer func() { q.Done(ctx, answer) }()
+		defer func() {
+			cacheable := answer
+			if by.Session != "" && d.holds != nil && d.holds(t.server) {
+				cacheable = nil // the session can be at the held replica, whose results must not reach others
+			}
+			q.Done(ctx, cacheable)
+		}()
 		if err := by.Ticket.Check(); err != nil { // q comes from the latest cache rules
 			return nil, err
 		}

@@ -87,3 +87,13 @@ func (u *Upstreams) watched(alias string) *upstream {
 	}
 	return u.cached(alias)
 }
+
+// HoldsReplica reports whether a pin holds a replica of an upstream because its definitions differ.
+// Existing sessions continue at such a replica.
+func (u *Upstreams) HoldsReplica(alias string) bool {
+	up := u.cached(alias)
+	if up == nil || up.balancer == nil {
+		return false
+	}
+	return slices.ContainsFunc(up.balancer.current.Load().members, func(m member) bool { return m.held && m.differs })
+}

@@ -1,8 +1,13 @@
 package e2e
 
 import (
+	"context"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"testing"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -69,4 +74,50 @@ func (c *rawClient) complete(t *testing.T, node string, params jsonObject, began
 		return r.Result.ended()
 	})
 	return r
+}
+
+func TestHeldReplicaFillsNoCache(t *testing.T) {
+	t.Parallel()
+	replica := func(name string) string {
+		server := mcp.NewServer(&mcp.Implementation{Name: "crm", Version: "1"}, nil)
+		mcp.AddTool(server, &mcp.Tool{Name: "read", Description: name}, func(context.Context, *mcp.CallToolRequest, struct{}) (*mcp.CallToolResult, any, error) {
+			return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: name}}}, nil, nil
+		})
+		listener := httptest.NewServer(mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, nil))
+		t.Cleanup(listener.Close)
+		return listener.URL
+	}
+	stable, canary := replica("stable"), replica("canary")
+	c := StartCluster(t, 1)
+	c.awaitClusterVersion(fsm.MaxVersion)
+	c.must("upstreams", "add", "crm", stable, canary, "--balance", "urls")
+	c.Listed(1)
+	open := func() *rawClient {
+		client := &rawClient{upstreamPath: pathsOf("crm")[0], token: c.token, era: legacyEra}
+		client.initialize(t, c.nodes[0].mcp)
+		return client
+	}
+	receives := func(client *rawClient, name string) bool {
+		r := client.must(t, c.nodes[0].mcp, "tools/call", client.toolCall("read", jsonObject{}))
+		return r.Result.has(name)
+	}
+	var early *rawClient
+	eventually(t, "a session at the canary", func() bool {
+		early = open()
+		return receives(early, "canary")
+	})
+
+	c.must("upstreams", "set", "crm", "--pin", "changes")
+	c.must("upstreams", "cache", "crm", "--tool", "read", "--ttl", "5m", "--public", "--allow-mutating")
+	admin := c.Client(0)
+	eventually(t, "the held canary", func() bool {
+		u, _, _ := admin.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "crm"})
+		return len(u.Health) == 2 && u.Health[1].Replica.Held && u.Health[1].Replica.Differs
+	})
+	if !receives(early, "canary") {
+		t.Fatal("the session has left its replica")
+	}
+	if !receives(open(), "stable") {
+		t.Error("a new session did not receive the result of the stable replica")
+	}
 }
