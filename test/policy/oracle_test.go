@@ -370,7 +370,8 @@ func (h history) dependsOnOptionalMessage() bool {
 	if h.rounds != (rounds{}) && h.matches(list, initial, block, toUpstream, argumentCard) && !h.matches(initial, initial, block, toUpstream, argumentCard) {
 		return true
 	}
-	if h.rounds != (rounds{}) && slices.ContainsFunc(list, h.cannotCheck) && !slices.ContainsFunc(initial, h.cannotCheck) {
+	failsLater := func(g guardrail) bool { return h.cannotCheck(g) && !slices.Contains(initial, g) }
+	if h.rounds != (rounds{}) && slices.ContainsFunc(list, failsLater) {
 		return true
 	}
 	return (slices.Contains(h.planted, progressCard) || h.rounds.empty) && hasAction(list, taint) &&
