@@ -37,6 +37,7 @@ func TruncateResult(result []byte, limit int) []byte {
 	if last := len(blocks) - 1; last > 0 && len(blocks[last]) < limit/2 {
 		result, end = retainBlock(result, blocks, last, end)
 	}
+	result, end = retainRepeatNotice(result, end, limit-len(end))
 	if cut := truncateList(result, "content", end, limit); cut != nil {
 		return cut
 	}
