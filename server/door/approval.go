@@ -87,8 +87,14 @@ func (d *Door) missedDespite(ctx context.Context, t *Target, limited error) (*mc
 	if _, _, err := d.inspectRequest(ctx, t); err != nil {
 		return nil, err
 	}
+	return t.missedResponse(grant), nil
+}
+
+// missedResponse returns the unchecked response to the approved call that t retries.
+func (t *Target) missedResponse(grant *approval.Grant) *mcp.Message {
 	t.of.Approval, t.of.Repeated = grant.ID.String(), true
-	return grant.Missed, nil
+	t.call.history.AddCredentials(grant.Credentials)
+	return grant.Missed
 }
 
 func requirements(rules []*guardrail.Rule) (list []approval.Requirement) {

@@ -119,8 +119,7 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 		request = cmp.Or(grant.Request, request)
 	}
 	if c.sent.Store(request); grant != nil && grant.Missed != nil {
-		t.of.Repeated = true
-		return grant.Missed, nil
+		return t.missedResponse(grant), nil
 	}
 	c.secretsKnown = d.retainSecrets(ctx, by, t) && (c.secretsKnown || !c.started && !mcp.IsRetry(request.Params()))
 	if c.driver != nil {
@@ -140,7 +139,7 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 		err = ErrOutdated
 	}
 	if grant != nil && ran {
-		answer = grant.Finish(answer)
+		answer = grant.Finish(answer, c.history.CredentialsIn)
 	} else if grant != nil {
 		grant.Return(ctx)
 	}

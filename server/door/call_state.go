@@ -3,6 +3,7 @@ package door
 import (
 	"cmp"
 	"context"
+	"strings"
 	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -89,6 +90,24 @@ func (t *Target) Detach() {
 	if grant := t.call.grant.Load(); grant != nil {
 		grant.DropResult()
 	}
+}
+
+// AwaitClient records that the call waits for a client that may have left, so a retry must not wait for
+// the call. It is safe for concurrent use.
+func (t *Target) AwaitClient() {
+	if grant := t.call.grant.Load(); grant != nil {
+		grant.ReleaseRetries()
+	}
+}
+
+// Credentials returns the latest of the upstream's credentials that guardrails look for in this call, one
+// per line and in at most limit bytes. It is safe for concurrent use.
+func (t *Target) Credentials(limit int) string { return t.call.history.LatestCredentials(limit) }
+
+// AddCredentials passes on the Credentials of an earlier part of the call, which may have been replaced
+// since.
+func (t *Target) AddCredentials(lines string) {
+	t.call.history.AddCredentials(strings.FieldsFunc(lines, func(r rune) bool { return r == '\n' }))
 }
 
 // ApprovedAndLate reports whether the call uses an approval, and its client may have stopped waiting. It

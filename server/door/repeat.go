@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -51,7 +50,7 @@ func (d *Door) repeat(ctx context.Context, t *Target, first *task.Task, await up
 	}
 	if answer != nil {
 		credentials, _ := answer.ID().Text() // see settleClaim
-		c.history.AddCredentials(strings.FieldsFunc(credentials, func(r rune) bool { return r == '\n' }))
+		t.AddCredentials(credentials)
 		answer, c.repeats = answer.WithID(t.request.ID()), first
 	}
 	if answer == nil || !answer.NeedsInput() { // otherwise its next request may be sent

@@ -20,11 +20,14 @@ type storedCall struct {
 	Item     string   `cbor:"3,keyasint,omitempty"` // as the upstream names it
 	Abridged []string `cbor:"4,keyasint,omitempty"`
 
-	RequestID string `cbor:"5,keyasint,omitempty"` // identifies the call in the audit log
+	RequestID   string `cbor:"5,keyasint,omitempty"` // identifies the call in the audit log
+	Credentials string `cbor:"6,keyasint,omitempty"` // see door.Target.Credentials
 }
 
-// maxStoredParams leaves room for the other fields of a storedCall.
-const maxStoredParams = record.MaxCallRequest - 2<<10
+const (
+	maxStoredParams = record.MaxCallRequest - 2<<10 // leaves room for the other fields of a storedCall
+	fieldOverhead   = 4                             // bytes of a CBOR key and a length
+)
 
 // storeCall returns the encoded storedCall for to, or "" if it is unknown or too large.
 func storeCall(to *door.Target) string {
@@ -39,10 +42,14 @@ func storeCall(to *door.Target) string {
 		}
 		c.Params, c.Abridged = task.Abridge(c.Params, maxStoredParams)
 	}
-	if encoded, err := record.Marshal(&c); err == nil && len(encoded) <= record.MaxCallRequest {
-		return string(encoded)
+	encoded, err := record.Marshal(&c)
+	if c.Credentials = to.Credentials(record.MaxCallRequest - len(encoded) - fieldOverhead); c.Credentials != "" {
+		encoded, err = record.Marshal(&c)
 	}
-	return ""
+	if err != nil || len(encoded) > record.MaxCallRequest {
+		return ""
+	}
+	return string(encoded)
 }
 
 // restoreCall authorizes the call of u for the sender of q. If its request was not stored, the target is
@@ -67,10 +74,14 @@ func (r *Router) restoreCall(q *exchange.Request, l *session.Live, call *session
 			Message: mcp.Request(call.Request(), c.Method, c.Params), Request: &original, Began: time.Now(),
 			SessionCapabilities: &l.Record.Capabilities, Abridged: &c.Abridged,
 		})
-		if err == nil && (to.Server() != u.Alias || to.Item() != c.Item) {
+		if err != nil {
+			return err
+		}
+		if to.Server() != u.Alias || to.Item() != c.Item {
 			return errTargetChanged
 		}
-		return err
+		to.AddCredentials(c.Credentials)
+		return nil
 	})
 	return to, err
 }

@@ -128,10 +128,7 @@ func (b *backgroundCall) followTasks(legacy bool) {
 	b.to = b.to.FollowingTask(legacy && b.to.AcceptsTask(), func(u task.Upstream) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.checkpoint = task.Checkpoint{UpstreamTask: u.ID, Modern: u.Modern, Replica: u.Replica, Destination: b.destination()}
-		if !b.checkpoint.Destination.IsZero() { // both fields need the same cluster version
-			b.checkpoint.Created = u.Created
-		}
+		b.checkpoint = b.afterSend(task.Checkpoint{UpstreamTask: u.ID, Modern: u.Modern, Replica: u.Replica, Created: u.Created})
 		if b.task == nil {
 			b.promote()
 		} else if err := b.task.Save(b.ctx, b.checkpoint); err != nil {
@@ -191,7 +188,7 @@ func (b *backgroundCall) inputAsker(result []byte) (asker, bool) {
 		return nil, false
 	}
 	if len(result) <= task.MaxInputBytes {
-		b.task.Reached(task.Checkpoint{Round: string(result), Destination: b.destination()})
+		b.task.Reached(b.afterSend(task.Checkpoint{Round: string(result)}))
 	}
 	return b.Ask, true
 }
@@ -279,7 +276,11 @@ func (b *backgroundCall) finish(lifetime context.Context, answer *mcp.Message, e
 
 // resume returns the response to a call whose node has failed.
 func (b *backgroundCall) resume(u session.ResumePoint) (*mcp.Message, error) {
-	b.checkpoint.Protocol = u.Protocol
+	var stored storedCall
+	if u.Call != "" && record.Unmarshal([]byte(u.Call), &stored) == nil {
+		b.to.AddCredentials(stored.Credentials)
+	}
+	b.checkpoint = b.afterSend(task.Checkpoint{Protocol: u.Protocol})
 	return b.run(func() (*mcp.Message, error) { return b.resumeStream(u, b.to.Request().ID()) })
 }
 
@@ -305,16 +306,24 @@ func (b *backgroundCall) Notification(m *mcp.Message) {
 func (b *backgroundCall) Progressed(eventID, upstreamSession string, request mcp.ID) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	protocol, destination := b.checkpoint.Protocol, b.checkpoint.Destination
-	if protocol == "" {
-		protocol, destination = string(b.r.legacyVersion(b.to.Server(), b.caller)), b.destination()
+	if b.checkpoint.Protocol == "" {
+		b.checkpoint = b.afterSend(task.Checkpoint{Protocol: string(b.r.legacyVersion(b.to.Server(), b.caller))})
 	}
-	b.checkpoint = task.Checkpoint{LastEventID: eventID, Protocol: protocol, Session: upstreamSession, RequestID: string(request), Destination: destination}
+	b.checkpoint.LastEventID, b.checkpoint.Session, b.checkpoint.RequestID = eventID, upstreamSession, string(request)
 	if b.task != nil {
 		b.task.Reached(b.checkpoint)
 	} else if b.detached != nil {
-		b.detached.Reached(resumePoint(b.to.Server(), b.checkpoint))
+		b.detached.Reached(b.position())
 	}
+}
+
+// position returns the point from which another node continues a detached call. b.mu must be held.
+func (b *backgroundCall) position() session.ResumePoint {
+	u := resumePoint(b.to.Server(), b.checkpoint)
+	if b.checkpoint.Credentials != "" { // the client's retry has the rest of the call
+		u.Call = storeCall(b.to)
+	}
+	return u
 }
 
 func resumePoint(alias string, c task.Checkpoint) session.ResumePoint {
@@ -330,7 +339,7 @@ func (b *backgroundCall) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message,
 	if err != nil {
 		return nil, err
 	}
-	b.to.Detach() // only a client that is still there can complete the call
+	b.to.AwaitClient()
 	defer func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
@@ -341,7 +350,11 @@ func (b *backgroundCall) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message,
 		b.cancel(fault.New(fault.OutcomeUnknown, "the call was canceled, because the client did not respond to %s within %v; the tool may have partly run", m.Method(), b.r.inputTimeout).
 			WithDetail(cause.Detail, cause.Canceled))
 	}).Stop()
-	return ask(ctx, m)
+	reply, err := ask(ctx, m)
+	if err == nil {
+		b.to.Detach() // the client is still there
+	}
+	return reply, err
 }
 
 // beginAsk returns the function that reaches the client. It detaches the call if necessary.
@@ -380,9 +393,10 @@ func (b *backgroundCall) detach() error {
 	if err != nil {
 		return err
 	}
-	call.Reached(resumePoint(b.to.Server(), b.checkpoint))
+	call.Reached(b.position())
 	b.respond(outcome{round: &round{modernCall: b.waiting, live: live, state: requestState{Session: live.ID, Request: id, Last: start}}, continues: true})
 	b.detached = call
+	b.to.Detach()
 	b.unlink = context.AfterFunc(call.Context(), func() { b.cancel(context.Cause(call.Context())) })
 	return nil
 }

@@ -210,12 +210,17 @@ func (p *polledTask) adopt(ctx context.Context) bool {
 	return true
 }
 
-// destination returns the Destination for a checkpoint of a call that was sent.
-func (b *backgroundCall) destination() (id record.ID) {
-	if b.r.tasks != nil && b.r.tasks.StoresDestinations() {
-		id = b.to.Destination()
+// maxStoredCredentials limits the bytes of task.Checkpoint.Credentials.
+const maxStoredCredentials = 16 << 10
+
+// afterSend completes a checkpoint of a call that was sent, with only the fields that every node can read.
+func (b *backgroundCall) afterSend(c task.Checkpoint) task.Checkpoint {
+	if b.r.tasks == nil || !b.r.tasks.StoresDestinations() {
+		c.Created = 0
+		return c
 	}
-	return id
+	c.Destination, c.Credentials = b.to.Destination(), b.to.Credentials(maxStoredCredentials)
+	return c
 }
 
 // restoreFor is how long a new owner waits for a leader or for the upstream before the task fails.
@@ -223,6 +228,7 @@ const restoreFor = 30 * time.Second
 
 // continueFrom runs the call of an adopted task from its checkpoint.
 func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint) (answer *mcp.Message, err error) {
+	b.to.AddCredentials(from.Credentials)
 	legacy, err := b.restoreCaller(request)
 	for until := time.Now().Add(restoreFor); err != nil && fault.Of(err).Retryable() && time.Now().Before(until) && pause(b.ctx, reopenPause) == nil; {
 		legacy, err = b.restoreCaller(request)

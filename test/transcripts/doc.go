@@ -74,6 +74,7 @@
 //	limit files-user is 3 in 1s with a burst of 5, is removed
 //	tool search of crm is cached for 1m       so can a resource, or lists: for everybody
 //	guardrail cards is {"on":["tool/crm/*"],"patterns":["[0-9]{16}"],"action":"redact"}
+//	crm has a credential, has no credential   its value is key-0123456789
 //	new sessions are node                     or memory; a node that starts has an empty disk
 //	a caller may have 2 sessions
 //	self leads to n2/mcp                      a server that is the cluster

@@ -7,7 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 )
 
-// aboutGuardrails are the sentences that create guardrails.
+// aboutGuardrails are the sentences that create guardrails, and credentials for them to detect.
 var aboutGuardrails = []sentence{
 	form(`guardrail (\S+) is (\{.*)`, func(s *stage, part []string) error {
 		var g record.Guardrail
@@ -21,4 +21,13 @@ var aboutGuardrails = []sentence{
 		s.cluster.Upgrade()
 		return s.order(&fsm.PutObject{Object: record.Object{Kind: record.GuardrailKind.ID, Name: part[1], Spec: spec}})
 	}),
+	form(`(\S+) has (a|no) credential`, func(s *stage, part []string) error {
+		u := record.Upstream{Alias: part[1], URL: "http://" + part[1] + "/mcp"}
+		if part[2] == "a" {
+			u.SecretRef = upstreamCredential
+		}
+		return s.register(u)
+	}),
 }
+
+const upstreamCredential = "key-0123456789"

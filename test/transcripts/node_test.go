@@ -49,9 +49,12 @@ func (n *node) config() gateway.Config {
 		n.s.t.Fatal(err)
 	}
 	dir := bubble.TempDir(n.s.t)
-	secret := filepath.Join(dir, loopCredential)
-	if err := os.WriteFile(secret, []byte(loopCredential), 0o600); err != nil {
-		n.s.t.Fatal(err)
+	secrets := make(map[string]upstream.Secret)
+	for _, name := range []string{loopCredential, upstreamCredential} {
+		secrets[name] = upstream.Secret{File: filepath.Join(dir, name)}
+		if err := os.WriteFile(secrets[name].File, []byte(name), 0o600); err != nil {
+			n.s.t.Fatal(err)
+		}
 	}
 	return gateway.Config{
 		Node:  raftnode.Config{Node: n.Name, Dir: dir, FS: n.Files(), Binary: "1.0", Fatal: func(err error) { n.s.t.Error(err) }},
@@ -63,7 +66,7 @@ func (n *node) config() gateway.Config {
 		},
 		Gateway: gateway.Gateway{
 			Dial: n.dial, ConsoleURL: "https://gateway.example/console/", Tasks: gateway.Tasks{MaxResult: 320},
-			Secrets: map[string]upstream.Secret{loopCredential: {File: secret}},
+			Secrets: secrets,
 		},
 	}
 }

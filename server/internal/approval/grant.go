@@ -23,6 +23,9 @@ type Grant struct {
 	// then no Request, and nothing to finish.
 	Missed *mcp.Message
 
+	// Credentials are the upstream's credentials in Missed. They may have been replaced since that call.
+	Credentials []string
+
 	approvals *Approvals
 	use       fsm.UseApproval
 	decisions []record.Decision // nil for a later round
@@ -57,10 +60,11 @@ func (g *Grant) ApproverBlocked() bool {
 }
 
 // Finish returns the upstream's response m for the client. m is nil if the call has failed. If the
-// upstream asks for input, the response carries the request state for the next round.
-func (g *Grant) Finish(m *mcp.Message) *mcp.Message {
+// upstream asks for input, the response carries the request state for the next round. credentialsIn
+// returns the upstream's credentials that a message contains.
+func (g *Grant) Finish(m *mcp.Message, credentialsIn func([]byte) []string) *mcp.Message {
 	if m == nil || !m.NeedsInput() {
-		g.retainIfLate(m)
+		g.retainIfLate(m, credentialsIn)
 		return m
 	}
 	g.DropResult()

@@ -42,12 +42,13 @@ func resultKey(c *Call) record.ID {
 func (g *Grant) Late() bool { return time.Since(g.received) >= lateAfter }
 
 // retainIfLate stores the response m, which can be nil, if its client may have stopped waiting.
-func (g *Grant) retainIfLate(m *mcp.Message) {
+func (g *Grant) retainIfLate(m *mcp.Message, credentialsIn func([]byte) []string) {
 	if m == nil || !g.Late() {
 		g.DropResult()
 		return
 	}
-	g.result.Fill(m.WithID(mcp.TextID(g.ID.String()+" "+g.sender.String())).Bytes(), retainFor)
+	lines := append([]string{g.ID.String() + " " + g.sender.String()}, credentialsIn(m.Bytes())...)
+	g.result.Fill(m.WithID(mcp.TextID(strings.Join(lines, "\n"))).Bytes(), retainFor)
 }
 
 // ofFormerUser reports whether the approval can belong to an earlier holder of the caller's ID.
@@ -62,6 +63,9 @@ func (a *Approvals) ofFormerUser(ctx context.Context, c *Call, id record.Approva
 
 // DropResult ensures that no other call receives the response. It is safe for concurrent use.
 func (g *Grant) DropResult() { g.result.Remove() }
+
+// ReleaseRetries lets identical calls proceed until the response exists. It is safe for concurrent use.
+func (g *Grant) ReleaseRetries() { g.result.Hide() }
 
 // ClaimMissed returns the response to an approved call if c may be a retry of that call. Otherwise it
 // returns nil and no error.
@@ -78,7 +82,8 @@ func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
 				return nil, err
 			}
 			text, _ := m.ID().Text()
-			text, sender, _ := strings.Cut(text, " ") // see retainIfLate
+			lines := strings.Split(text, "\n") // see retainIfLate
+			text, sender, _ := strings.Cut(lines[0], " ")
 			id, _ := record.ParseApprovalID(text)
 			if former, err := a.ofFormerUser(ctx, c, id); former || err != nil {
 				return nil, err
@@ -86,7 +91,7 @@ func (a *Approvals) ClaimMissed(ctx context.Context, c *Call) (*Grant, error) {
 			if sender != c.Sender.String() {
 				m = mcp.Answer(m.ID(), mcp.ToolError(otherSender))
 			}
-			return &Grant{ID: id, Missed: markRepeated(m.WithID(c.Original.ID()), id)}, nil
+			return &Grant{ID: id, Missed: markRepeated(m.WithID(c.Original.ID()), id), Credentials: lines[1:]}, nil
 		case !r.Found:
 			return nil, ctx.Err()
 		case ctx.Err() != nil || time.Now().After(until):

@@ -73,6 +73,16 @@ func (h *History) AddCredentials(list []string) {
 	h.credentials = h.credentials[max(0, len(h.credentials)-maxCredentials):]
 }
 
+// LatestCredentials returns the newest credentials that fit in limit bytes, one per line.
+func (h *History) LatestCredentials(limit int) (lines string) {
+	for _, secret := range slices.Backward(h.knownCredentials()) {
+		if len(lines)+len(secret) < limit {
+			lines = secret + "\n" + lines
+		}
+	}
+	return lines
+}
+
 func (h *History) knownCredentials() []string {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -72,6 +72,7 @@ type Entry struct {
 	value  []byte
 	bytes  int // 0 after the removal
 	expiry *time.Timer
+	hidden bool
 }
 
 // Add adds an entry that has no value yet. It returns nil if there is no room. The caller must call
@@ -110,13 +111,23 @@ func (e *Entry) Fill(value []byte, ttl time.Duration) bool {
 	e.table.mu.Lock()
 	stored := e.bytes > 0 && len(value) <= maxValue && e.reserve(len(value))
 	if stored {
-		e.value, e.expiry = value, time.AfterFunc(ttl, e.Remove)
+		e.value, e.expiry, e.hidden = value, time.AfterFunc(ttl, e.Remove), false
 	}
 	e.table.mu.Unlock()
 	if !stored {
 		e.Remove()
 	}
 	return stored
+}
+
+// Hide makes queries ignore e until it has a value.
+func (e *Entry) Hide() {
+	if e == nil {
+		return
+	}
+	e.table.mu.Lock()
+	defer e.table.mu.Unlock()
+	e.hidden = e.value == nil
 }
 
 // Remove discards e.
@@ -200,7 +211,7 @@ func (t *Table) Get(ctx context.Context, q Query) Result {
 
 func (t *Table) local(q Query) Result {
 	t.mu.Lock()
-	i := slices.IndexFunc(t.entries[q.Key], func(e *Entry) bool { return time.Since(e.offer.Since) >= q.MinAge })
+	i := slices.IndexFunc(t.entries[q.Key], func(e *Entry) bool { return !e.hidden && time.Since(e.offer.Since) >= q.MinAge })
 	if i < 0 {
 		t.mu.Unlock()
 		return Result{}

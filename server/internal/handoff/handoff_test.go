@@ -1,0 +1,24 @@
+package handoff
+
+import (
+	"testing"
+	"time"
+
+	"github.com/mcpraft/mcpraft/raftnode/peer"
+)
+
+type noPeers struct{ Peers }
+
+func (noPeers) Handle(uint16, peer.Handler) {}
+
+func TestHiddenEntryIsFoundOnlyWithAValue(t *testing.T) {
+	table := New(noPeers{}, 1, func() []string { return nil })
+	defer table.Close()
+	e := table.Add(Offer{})
+	if e.Hide(); table.Get(t.Context(), Query{}).Found {
+		t.Error("a hidden entry was found")
+	}
+	if e.Fill([]byte("result"), time.Hour); string(table.Get(t.Context(), Query{}).Value) != "result" {
+		t.Error("the value was not found")
+	}
+}
