@@ -67,7 +67,8 @@ type Follower struct {
 	asking supervise.Crew
 	poll   chan struct{} // capacity 1; ends the pause before the next poll
 
-	createdVaries atomic.Bool // the upstream's createdAt does not identify a task
+	createdChanged atomic.Bool // a poll has returned a later createdAt
+	createdVaries  atomic.Bool // the upstream's createdAt does not identify a task
 }
 
 // Follow returns the response to the call that created the task. description is the task's latest
@@ -91,7 +92,7 @@ func (f *Follower) Follow(ctx context.Context, description []byte) (response *mc
 	if _, handedOver := errors.AsType[interface {
 		error
 		HandedOver() bool
-	}](err); !handedOver && !errors.Is(err, errReused) {
+	}](err); !handedOver && !f.mayBeReused() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelWait)
 		defer cancel()
 		_, _ = f.Send(ctx, f.request(mcp.TasksCancel), nil) // otherwise the task expires
@@ -271,9 +272,7 @@ func (f *Follower) askNew(ctx context.Context, stop context.CancelCauseFunc, des
 		asking, withdraw := context.WithCancel(ctx)
 		f.inputs[in.Key] = withdraw
 		f.asking.Go(func() {
-			if err := f.answer(asking, in); errors.Is(err, errReused) {
-				stop(err)
-			} else if err != nil && asking.Err() == nil {
+			if err := f.answer(asking, in); err != nil && asking.Err() == nil {
 				stop(fault.New(fault.OutcomeUnknown, "it requested %q: %v", unlessLong(in.Method), err).WithDetail(cause.Detail, mcp.CauseOf(err)))
 			}
 		})

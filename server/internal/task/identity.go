@@ -19,16 +19,17 @@ var errReused = unusable("its ID now names a later task, so the upstream has pro
 // createdAt returns the creation time of a described task in Unix milliseconds, or 0 if it has none.
 func createdAt(description []byte) int64 {
 	text, _ := mcp.Text(mcp.Field(description, "createdAt"))
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05"} {
-		if t, err := time.Parse(layout, text); err == nil {
-			return t.UnixMilli()
-		}
+	if t, err := time.Parse(time.RFC3339, text); err == nil { // a time without a zone is ambiguous
+		return t.UnixMilli()
 	}
 	return 0
 }
 
 // identifiable reports whether describe can recognize another task.
 func (f *Follower) identifiable() bool { return f.Created != 0 && !f.createdVaries.Load() }
+
+// mayBeReused reports whether a request with the ID could affect another task.
+func (f *Follower) mayBeReused() bool { return f.createdChanged.Load() && f.identifiable() }
 
 // describe returns the task's current description, or errReused.
 func (f *Follower) describe(ctx context.Context) ([]byte, error) {
@@ -37,6 +38,7 @@ func (f *Follower) describe(ctx context.Context) ([]byte, error) {
 	if err != nil || !f.identifiable() || created <= f.Created+createdPrecision.Milliseconds() {
 		return description, err
 	}
+	f.createdChanged.Store(true)
 	// Some servers state the current time in every response. Another task's time stays the same.
 	select {
 	case <-time.After(createdPrecision):

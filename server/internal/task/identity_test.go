@@ -18,13 +18,13 @@ func TestFollowerRecognizesAReusedID(t *testing.T) {
 		createdAt string // of later descriptions; "now" is the time of each response
 		reused    bool
 	}{
-		"the same task":        {createdAt: first},
-		"a rounded time":       {createdAt: "1999-01-01T00:00:01Z"},
-		"another zone":         {createdAt: "1999-01-01T02:00:00+02:00"},
-		"no time":              {},
-		"the current time":     {createdAt: "now"},
-		"a later task":         {createdAt: "1999-01-01T00:00:05Z", reused: true},
-		"later without a zone": {createdAt: "1999-01-01T00:00:05.123456", reused: true},
+		"the same task":    {createdAt: first},
+		"a rounded time":   {createdAt: "1999-01-01T00:00:01Z"},
+		"another zone":     {createdAt: "1999-01-01T02:00:00+02:00"},
+		"no time":          {},
+		"the current time": {createdAt: "now"},
+		"a later task":     {createdAt: "1999-01-01T00:00:05Z", reused: true},
+		"local time":       {createdAt: "1999-01-01T01:00:00"},
 	} {
 		// The legacy server restarts during tasks/result, whose response has no creation time.
 		for era, handle := range map[string]string{
