@@ -92,11 +92,11 @@ func (t *Target) Detach() {
 	}
 }
 
-// AwaitClient records that the call waits for a client that may have left, so a retry must not wait for
-// the call. It is safe for concurrent use.
-func (t *Target) AwaitClient() {
+// SetAwaitsClient records whether the call waits for its client. That client may have left, so a retry
+// does not wait for the call meanwhile. It is safe for concurrent use.
+func (t *Target) SetAwaitsClient(awaits bool) {
 	if grant := t.call.grant.Load(); grant != nil {
-		grant.ReleaseRetries()
+		grant.HoldRetries(!awaits)
 	}
 }
 

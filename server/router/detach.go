@@ -46,7 +46,8 @@ type backgroundCall struct {
 	task     *task.Run
 
 	checkpoint  task.Checkpoint
-	asks, asked int // open and total requests
+	stored      string // see storeCall
+	asks, asked int    // open and total requests
 	silence     *time.Timer
 	ended       bool
 }
@@ -319,10 +320,11 @@ func (b *backgroundCall) Progressed(eventID, upstreamSession string, request mcp
 
 // position returns the point from which another node continues a detached call. b.mu must be held.
 func (b *backgroundCall) position() session.ResumePoint {
-	u := resumePoint(b.to.Server(), b.checkpoint)
-	if b.checkpoint.Credentials != "" { // the client's retry has the rest of the call
-		u.Call = storeCall(b.to)
+	if b.stored == "" && b.checkpoint.Credentials != "" { // the client's retry has the rest of the call
+		b.stored = storeCall(b.to)
 	}
+	u := resumePoint(b.to.Server(), b.checkpoint)
+	u.Call = b.stored
 	return u
 }
 
@@ -339,11 +341,11 @@ func (b *backgroundCall) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message,
 	if err != nil {
 		return nil, err
 	}
-	b.to.AwaitClient()
 	defer func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.asks--
+		b.to.SetAwaitsClient(b.asks > 0)
 		b.heard()
 	}()
 	defer time.AfterFunc(b.r.inputTimeout, func() {
@@ -373,6 +375,7 @@ func (b *backgroundCall) beginAsk() (asker, error) {
 		}
 	}
 	b.asks++
+	b.to.SetAwaitsClient(true)
 	if b.task != nil {
 		return b.task.Ask, nil
 	}

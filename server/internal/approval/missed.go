@@ -64,8 +64,9 @@ func (a *Approvals) ofFormerUser(ctx context.Context, c *Call, id record.Approva
 // DropResult ensures that no other call receives the response. It is safe for concurrent use.
 func (g *Grant) DropResult() { g.result.Remove() }
 
-// ReleaseRetries lets identical calls proceed until the response exists. It is safe for concurrent use.
-func (g *Grant) ReleaseRetries() { g.result.Hide() }
+// HoldRetries sets whether identical calls wait for the response, as they do at first. It is safe for
+// concurrent use.
+func (g *Grant) HoldRetries(hold bool) { g.result.SetHidden(!hold) }
 
 // ClaimMissed returns the response to an approved call if c may be a retry of that call. Otherwise it
 // returns nil and no error.

@@ -120,14 +120,14 @@ func (e *Entry) Fill(value []byte, ttl time.Duration) bool {
 	return stored
 }
 
-// Hide makes queries ignore e until it has a value.
-func (e *Entry) Hide() {
+// SetHidden sets whether queries ignore e while it has no value.
+func (e *Entry) SetHidden(hidden bool) {
 	if e == nil {
 		return
 	}
 	e.table.mu.Lock()
 	defer e.table.mu.Unlock()
-	e.hidden = e.value == nil
+	e.hidden = hidden && e.value == nil
 }
 
 // Remove discards e.

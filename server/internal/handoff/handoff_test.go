@@ -15,9 +15,13 @@ func TestHiddenEntryIsFoundOnlyWithAValue(t *testing.T) {
 	table := New(noPeers{}, 1, func() []string { return nil })
 	defer table.Close()
 	e := table.Add(Offer{})
-	if e.Hide(); table.Get(t.Context(), Query{}).Found {
+	if e.SetHidden(true); table.Get(t.Context(), Query{}).Found {
 		t.Error("a hidden entry was found")
 	}
+	if e.SetHidden(false); !table.Get(t.Context(), Query{}).Found {
+		t.Error("the entry remains hidden")
+	}
+	e.SetHidden(true)
 	if e.Fill([]byte("result"), time.Hour); string(table.Get(t.Context(), Query{}).Value) != "result" {
 		t.Error("the value was not found")
 	}
