@@ -25,7 +25,7 @@ type workstation struct {
 func newWorkstation(t *testing.T) *workstation {
 	home := t.TempDir()
 	w := &workstation{directory(filepath.Join(home, "prod")), t, home}
-	w.must(os.WriteFile(filepath.Join(home, "secret"), []byte("example\r\n"), 0o600))
+	w.must(os.WriteFile(filepath.Join(home, "secret"), []byte("example-of-a-secret\r\n"), 0o600))
 	return w
 }
 
