@@ -5,6 +5,7 @@ package webhook
 import (
 	"bytes"
 	"context"
+	"crypto/fips140"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -23,15 +24,19 @@ import (
 // SecretPrefix starts a secret that holds its key in base64.
 const SecretPrefix = "whsec_"
 
+// minFIPSKey is the length in bytes of the shortest HMAC key that FIPS 140 allows.
+const minFIPSKey = 14
+
 // Key returns the signing key in secret. A secret without SecretPrefix is the key itself.
-func Key(secret string) ([]byte, error) {
-	encoded, ok := strings.CutPrefix(secret, SecretPrefix)
-	if !ok {
-		return []byte(secret), nil
+func Key(secret string) (key []byte, err error) {
+	key = []byte(secret)
+	if encoded, ok := strings.CutPrefix(secret, SecretPrefix); ok {
+		if key, err = base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "=\r\n")); err != nil {
+			return nil, errors.New("invalid signing secret: must be base64 after " + SecretPrefix)
+		}
 	}
-	key, err := base64.RawStdEncoding.DecodeString(strings.TrimRight(encoded, "=\r\n"))
-	if err != nil {
-		return nil, errors.New("invalid signing secret: must be base64 after " + SecretPrefix)
+	if secret != "" && len(key) < minFIPSKey && fips140.Enforced() { // the FIPS module would panic
+		return nil, fmt.Errorf("invalid signing secret: must have at least %d bytes in FIPS 140 mode", minFIPSKey)
 	}
 	return key, nil
 }

@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"crypto/fips140"
 	"encoding/base64"
 	"fmt"
 	"net/http"
@@ -23,6 +24,14 @@ func TestReferenceLibraryVerifiesSignatures(t *testing.T) {
 		header, err := Sign(secret, "a-17", time.Now(), body)
 		if err != nil || verifier.Verify(body, header) != nil || verifier.Verify([]byte(`{"a":2}`), header) == nil {
 			t.Errorf("secret %s: %v, %v", secret, header, err)
+		}
+	}
+}
+
+func TestShortSecretIsAnErrorOnlyInFIPSMode(t *testing.T) {
+	for secret, short := range map[string]bool{strings.Repeat("k", 13): true, "whsec_a2tra2tra2tr": true, strings.Repeat("k", 14): false} {
+		if _, err := Sign(secret, "a-17", time.Now(), nil); (err != nil) != (short && fips140.Enforced()) {
+			t.Errorf("secret %s: %v", secret, err)
 		}
 	}
 }

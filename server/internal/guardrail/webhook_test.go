@@ -75,9 +75,9 @@ func TestServiceRequests(t *testing.T) {
 	} {
 		s, got := setOf(t, `{"`+field+`":"https://a.example","credential":"key"}`), ""
 		s.g.c.IssuerNames = issuerNames
-		s.g.c.Credential = func(context.Context, string) (string, string, error) { return "X-Key", "value", nil }
+		s.g.c.Credential = func(context.Context, string) (string, string, error) { return "X-Key", "a-signing-secret", nil }
 		s.g.c.Transport = fakeService(func(r *http.Request) (string, error) {
-			if signed, sent := r.Header.Get("Webhook-Signature") != "", r.Header.Get("X-Key") == "value"; signed != (field == "webhook") || sent == signed {
+			if signed, sent := r.Header.Get("Webhook-Signature") != "", r.Header.Get("X-Key") == "a-signing-secret"; signed != (field == "webhook") || sent == signed {
 				t.Errorf("%s: headers %v", field, r.Header)
 			}
 			body, err := io.ReadAll(r.Body)
