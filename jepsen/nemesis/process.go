@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -90,11 +91,12 @@ func (n *Nemesis) pause() (*active, error) {
 	if l := n.cluster.Leader(n.ctx); l != nil && n.rng.IntN(2) == 0 {
 		nodes = []*cluster.Node{l}
 	}
+	// Another fault can have killed a node. The fault must still resume the nodes that it has stopped.
+	if nodes = slices.DeleteFunc(nodes, func(node *cluster.Node) bool { return node.Pause() != nil }); len(nodes) == 0 {
+		return nil, errNotNow
+	}
 	var names []string
 	for _, node := range nodes {
-		if err := node.Pause(); err != nil {
-			return nil, errNotNow
-		}
 		names = append(names, node.Name)
 	}
 	return &active{
