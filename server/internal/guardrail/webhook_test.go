@@ -222,7 +222,7 @@ func TestSubjectIDs(t *testing.T) {
 }
 
 func TestWarnings(t *testing.T) {
-	secrets := map[string]string{"good": "whsec_a2V5", "raw": "key", "bad": "whsec_!", "url": "https://a.example?sig=1"}
+	secrets := map[string]string{"good": "whsec_" + strings.Repeat("a2V5", 8), "raw": "a-signing-secret", "bad": "whsec_!", "url": "https://a.example?sig=1"}
 	e := Environment{Issuers: 2, HasConsoleURL: true, Secret: func(name string) string { return secrets[name] }}
 	for _, c := range []struct{ spec, want string }{
 		{`{"webhook":"https://a.example","credential":"good"}`, ""},
