@@ -102,6 +102,7 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 		s = taskSink{}
 	}
 	by.Ticket, by.Rechecker = configgate.Ticket{}, nil // the call finishes under the configuration that allowed it
+	by.FollowTask()
 	token := mcp.Meta(t.request.Params(), mcp.MetaProgressToken)
 	if token == nil && t.following != nil && t.following.started != nil {
 		token = []byte("0") // the sink shows progress as the status of the gateway's own task

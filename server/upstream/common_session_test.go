@@ -227,6 +227,10 @@ func TestAFailedCommitMovesNoCallerToAnotherSession(t *testing.T) {
 		if got := f.called(); len(got) != 4 || got[0] != got[2] || got[1] != got[3] {
 			b.Errorf("alice and bob alternately used the sessions %v", got)
 		}
+		alice.FollowTask()
+		failing = "alice"
+		_, err := b.request(alice, "tasks/get", `{"taskId":"1"}`, nil)
+		b.wantFault(err, fault.Unavailable, "the session that has the task")
 	}, func(c *upstream.Config) {
 		known := c.Sessions.(*sessions)
 		find := known.common

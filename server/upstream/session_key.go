@@ -74,6 +74,10 @@ func (up *upstream) sharedWith(c *Caller) bool {
 // An upstream knows a task only in the session that created it.
 func (c *Caller) StayInSession() { c.local = new(atomic.Bool) }
 
+// FollowTask marks the requests of c as being about an existing task. If the task's common session is
+// temporarily unavailable, they fail with a retryable error instead of using a local session.
+func (c *Caller) FollowTask() { c.followsTask = true }
+
 // localSession is the result of commonSession if the cluster cannot provide a session.
 func (c *Caller) localSession(k sessionKey) (*Caller, sessionKey, error) {
 	if c.local != nil {
@@ -106,6 +110,8 @@ func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) 
 		return nil, sessionKey{}, err
 	case fault.Of(err) == fault.Overloaded: // affects only the capabilities that this caller declares
 		return c.localSession(k)
+	case c.followsTask:
+		return nil, sessionKey{}, fault.New(fault.Unavailable, "cannot read the session that has the task: %v", err)
 	default:
 		up.warnLimited("cannot share an upstream session with other nodes", "error", err)
 		return c.localSession(k)
