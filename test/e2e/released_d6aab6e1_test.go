@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"crypto/ed25519"
+	"crypto/fips140"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -22,6 +23,9 @@ var storedIssuerKey = ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 // TestStoredDataOfD6aab6e1Opens opens a data directory, the backups and a snapshot of that release,
 // and uses the records of cluster version 3.
 func TestStoredDataOfD6aab6e1Opens(t *testing.T) {
+	if fips140.Enforced() {
+		t.Skip("the stored guardrails have a signing secret that is too short for FIPS 140")
+	}
 	t.Parallel()
 	serveStored(t, storedOrigin, http.HandlerFunc(storedUpstream))
 	standIn(t, "127.0.0.1:25451") // the HTTPS upstream
