@@ -234,6 +234,9 @@ func (n *Node) startRaft() (err error) {
 	defer func() {
 		if r := recover(); r != nil { // Raft panics if it cannot read its log
 			err = fault.New(fault.Integrity, "cannot start Raft: %v", r).WithHint(hintRejoin)
+			if failure := n.store.Err(); failure != nil {
+				err = fmt.Errorf("cannot start Raft: %w", failure) // its hint fits the cause
+			}
 		}
 	}()
 	in := &instance{log: &sealable{Store: n.store, snaps: n.snaps}, logger: newRaftLogger(n.log)}

@@ -72,6 +72,21 @@ func TestDamagedLogStopsTheNode(t *testing.T) {
 	c.SameDigest(0, 1, 2)
 }
 
+// Raft reads the last entry of the log first, and the earlier entries in a step that panics. A node
+// without peers must not be told only to discard its data.
+func TestDamageBeforeTheLastEntryHasTheSameHint(t *testing.T) {
+	t.Parallel()
+	c := StartCluster(t, 1)
+	fill(c)
+	c.Register("last", "intact")
+	c.nodes[0].Kill()
+	if n := flip(t, c.nodes[0].data(), "raft.db"); n == 0 {
+		t.Fatal("nothing in the log to damage")
+	}
+	c.Start(0)
+	c.nodes[0].Says("is damaged on disk", "If this is the last node")
+}
+
 // A flipped bit in the state machine's files stops the node when it is read, and
 // is never served.
 func TestDamagedStateStopsTheNode(t *testing.T) {
