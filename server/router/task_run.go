@@ -226,12 +226,20 @@ func (b *backgroundCall) afterSend(c task.Checkpoint) task.Checkpoint {
 // restoreFor is how long a new owner waits for a leader or for the upstream before the task fails.
 const restoreFor = 30 * time.Second
 
+// restoreCanceledFor is the same limit for a task that has been canceled.
+const restoreCanceledFor = 2 * time.Second
+
 // continueFrom runs the call of an adopted task from its checkpoint.
 func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint) (answer *mcp.Message, err error) {
 	b.to.AddCredentials(from.Credentials)
-	legacy, err := b.restoreCaller(request)
+	legacy, err := b.restoreCaller(b.ctx, request)
 	for until := time.Now().Add(restoreFor); err != nil && fault.Of(err).Retryable() && time.Now().Before(until) && pause(b.ctx, reopenPause) == nil; {
-		legacy, err = b.restoreCaller(request)
+		legacy, err = b.restoreCaller(b.ctx, request)
+	}
+	if err != nil && b.ctx.Err() != nil && from.UpstreamTask != "" { // the upstream still needs the cancellation
+		ctx, stop := context.WithTimeout(context.WithoutCancel(b.ctx), restoreCanceledFor)
+		defer stop()
+		legacy, err = b.restoreCaller(ctx, request)
 	}
 	if err == nil {
 		b.followTasks(legacy)
@@ -260,10 +268,10 @@ func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint
 
 // restoreCaller gives b the identity with which the task's client reaches the upstream, and reports
 // whether the upstream is of the legacy era.
-func (b *backgroundCall) restoreCaller(request task.Request) (legacy bool, err error) {
+func (b *backgroundCall) restoreCaller(ctx context.Context, request task.Request) (legacy bool, err error) {
 	var path eras
 	if request.Session != "" {
-		l, err := b.r.sessions.Get(b.ctx, request.Session, b.q.Caller.Principal)
+		l, err := b.r.sessions.Get(ctx, request.Session, b.q.Caller.Principal)
 		if err != nil {
 			return false, fault.New(fault.Of(err), "cannot use the session that created the task: %v", fault.As(err).Message)
 		}
@@ -272,7 +280,7 @@ func (b *backgroundCall) restoreCaller(request task.Request) (legacy bool, err e
 		}
 	} else {
 		b.caller = modernCaller(b.q, &claim{meta: mcp.Field(request.Params, "_meta")})
-		p, err := b.r.profile(b.ctx, b.to.Server(), b.caller)
+		p, err := b.r.profile(ctx, b.to.Server(), b.caller)
 		if err != nil {
 			return false, err
 		}

@@ -67,6 +67,7 @@ type Follower struct {
 	asking supervise.Crew
 	poll   chan struct{} // capacity 1; ends the pause before the next poll
 
+	polled         atomic.Bool // the upstream has responded to a poll
 	createdChanged atomic.Bool // a poll has returned a later createdAt
 	createdVaries  atomic.Bool // the upstream's createdAt does not identify a task
 }
@@ -92,12 +93,25 @@ func (f *Follower) Follow(ctx context.Context, description []byte) (response *mc
 	if _, handedOver := errors.AsType[interface {
 		error
 		HandedOver() bool
-	}](err); !handedOver && !f.mayBeReused() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelWait)
-		defer cancel()
-		_, _ = f.Send(ctx, f.request(mcp.TasksCancel), nil) // otherwise the task expires
+	}](err); !handedOver && !errors.Is(err, errReused) {
+		f.cancel(context.WithoutCancel(ctx), description == nil)
 	}
 	return nil, f.lost(err)
+}
+
+// cancel asks the upstream to end the task, unless the ID may name another task. adopted is set if
+// another node has followed the task before.
+func (f *Follower) cancel(ctx context.Context, adopted bool) {
+	if f.mayBeReused() || adopted && f.identifiable() && !f.polled.Load() {
+		ctx, stop := context.WithTimeout(ctx, cancelWait)
+		defer stop()
+		if _, _ = f.describe(ctx); f.mayBeReused() {
+			return
+		}
+	}
+	ctx, stop := context.WithTimeout(ctx, cancelWait)
+	defer stop()
+	_, _ = f.Send(ctx, f.request(mcp.TasksCancel), nil) // otherwise the task expires
 }
 
 // unusable returns the reason why a task has no result, if the upstream is responsible.

@@ -59,7 +59,7 @@ func (f *Follower) get(ctx context.Context) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if answer.Err() != nil {
+	if f.polled.Store(true); answer.Err() != nil {
 		return nil, unusable("tasks/get failed with error %d", answer.Err().Code) // guardrails have not seen its text
 	}
 	return answer.Result(), nil

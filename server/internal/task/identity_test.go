@@ -54,3 +54,26 @@ func TestFollowerRecognizesAReusedID(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowerIdentifiesATaskBeforeItCancels(t *testing.T) {
+	const first = "1999-01-01T00:00:00Z"
+	for created, want := range map[string]bool{first: true, "now": true, "1999-01-01T00:00:05Z": false} {
+		// The cancellation precedes a new owner's first poll, or interrupts the second one.
+		for _, after := range []time.Duration{0, createdPrecision / 2} {
+			synctest.Test(t, func(t *testing.T) {
+				u, _ := UpstreamOf(fmt.Appendf(nil, `{"resultType":"task","taskId":"1","createdAt":%q}`, first), true)
+				follower, canceled := Follower{Upstream: u}, false
+				follower.Send = func(_ context.Context, m *mcp.Message, _ func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
+					canceled = canceled || m.Method() == mcp.TasksCancel
+					stated := strings.Replace(created, "now", time.Now().Format(time.RFC3339), 1)
+					return mcp.Answer("0", fmt.Appendf(nil, `{"status":"working","createdAt":%q}`, stated)), nil
+				}
+				ctx, stop := context.WithTimeout(t.Context(), after)
+				defer stop()
+				if _, err := follower.Follow(ctx, nil); err == nil || canceled != want {
+					t.Errorf("createdAt %s, after %v: canceled is %t, error %v", created, after, canceled, err)
+				}
+			})
+		}
+	}
+}
