@@ -51,16 +51,26 @@ func flip(t *testing.T, dir, pattern string) (n int) {
 	return n
 }
 
+// damageLog kills n and damages the entries of fill. It also removes the state, because a node that
+// starts reads only the entries that its state lacks.
+func damageLog(t *testing.T, n *Node) {
+	t.Helper()
+	n.Kill()
+	if flip(t, n.data(), "raft.db") == 0 {
+		t.Fatal("nothing in the log to damage")
+	}
+	if err := os.RemoveAll(filepath.Join(n.data(), "fsm")); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // A flipped bit in the log stops the node before it takes part, and an empty
 // data directory brings it back.
 func TestDamagedLogStopsTheNode(t *testing.T) {
 	t.Parallel()
 	c := StartCluster(t, 3)
 	fill(c)
-	c.nodes[2].Kill()
-	if n := flip(t, c.nodes[2].data(), "raft.db"); n == 0 {
-		t.Fatal("nothing in the log to damage")
-	}
+	damageLog(t, c.nodes[2])
 	c.Start(2)
 	if code := c.nodes[2].Wait(); code == 0 {
 		t.Error("a node with a damaged log ended with code 0")
@@ -79,10 +89,7 @@ func TestDamageBeforeTheLastEntryHasTheSameHint(t *testing.T) {
 	c := StartCluster(t, 1)
 	fill(c)
 	c.Register("last", "intact")
-	c.nodes[0].Kill()
-	if n := flip(t, c.nodes[0].data(), "raft.db"); n == 0 {
-		t.Fatal("nothing in the log to damage")
-	}
+	damageLog(t, c.nodes[0])
 	c.Start(0)
 	c.nodes[0].Says("is damaged on disk", "If this is the last node")
 }
