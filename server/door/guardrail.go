@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -44,6 +45,14 @@ func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target, h *g
 		c.Credentials = func() []string { return d.secrets(ctx, t.server, caller) }
 	}
 	return set.Inspect(c), nil
+}
+
+// RecordCredentials makes the guardrails of t look for the credentials that the upstream is about to
+// receive with a poll or a resumed stream. It reports whether any is new, and so missing from checkpoints.
+func (d *Door) RecordCredentials(ctx context.Context, by upstream.Caller, t *Target) bool {
+	before := t.Credentials(math.MaxInt)
+	_, _ = d.inspect(ctx, &by, t, &t.call.history) // the check of the response reports an error
+	return t.Credentials(math.MaxInt) != before
 }
 
 // inspectLater is like inspect, for a message that follows the request.

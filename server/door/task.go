@@ -33,7 +33,8 @@ func (t *Target) AcceptsTask() bool { return t.hints.AcceptsTask }
 func (t *Target) RequiresTask() bool { return t.hints.RequiresTask }
 
 // FollowingTask returns a copy of t whose Send waits for the result if the upstream returns a task. If
-// request is set, Send asks a legacy upstream for a task. started, if not nil, receives the task.
+// request is set, Send asks a legacy upstream for a task. started, if not nil, receives the task, and
+// receives it again when t has new Credentials.
 func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Target {
 	out := *t
 	out.following = &following{request: request, started: started}
@@ -116,6 +117,9 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 			}
 			if u.Replica != "" {
 				m = m.WithParams(mcp.WithField(m.Params(), mcp.Quote(u.Replica), "_meta", upstream.MetaReplica))
+			}
+			if m.Method() != mcp.TasksCancel && d.RecordCredentials(ctx, by, t) && t.following != nil && t.following.started != nil {
+				t.following.started(u)
 			}
 			by := by
 			if m.Method() == mcp.TasksUpdate {

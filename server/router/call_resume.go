@@ -36,7 +36,9 @@ func storeCall(to *door.Target) string {
 		return ""
 	}
 	c := storedCall{Method: m.Method(), Params: m.Params(), Item: to.Item(), RequestID: m.Request.ID}
-	if len(c.Params) > maxStoredParams {
+	if m.Abridged != nil { // restoreCall has read the call from a record
+		c.Abridged = *m.Abridged
+	} else if len(c.Params) > maxStoredParams {
 		if c.Method != mcp.ToolsCall && c.Method != mcp.PromptsGet {
 			return ""
 		}
@@ -101,7 +103,7 @@ func (r *Router) resume(q *exchange.Request, l *session.Live, call *session.Call
 		return nil, err
 	}
 	path.upstream = mcp.Version(u.Protocol)
-	w := &sessionCall{live: l, path: path, call: call, request: call.Context(), stored: u.Call}
+	w := &sessionCall{live: l, path: path, call: call, request: call.Context()}
 	w.callLoop = callLoop{r: r, q: q, to: to, caller: caller, client: w, ctx: call.Context()}
 	answer, err := w.run(func() (*mcp.Message, error) { return w.resumeStream(u, call.Request()) })
 	if to.Message() != nil {
@@ -122,6 +124,9 @@ func (c *callLoop) resumeStream(u session.ResumePoint, id mcp.ID) (*mcp.Message,
 	ctx, sink, err := c.Await()
 	if err != nil {
 		return nil, err
+	}
+	if c.r.door.RecordCredentials(ctx, c.caller, c.to) {
+		sink.Progressed(u.LastEventID, u.Session, u.Request) // stores them for the next takeover
 	}
 	return c.r.door.Resume(ctx, c.caller, c.to, u.LastEventID, u.Request, id, sink)
 }

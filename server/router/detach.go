@@ -309,6 +309,8 @@ func (b *backgroundCall) Progressed(eventID, upstreamSession string, request mcp
 	defer b.mu.Unlock()
 	if b.checkpoint.Protocol == "" {
 		b.checkpoint = b.afterSend(task.Checkpoint{Protocol: string(b.r.legacyVersion(b.to.Server(), b.caller))})
+	} else if b.checkpoint.LastEventID == "" { // a resumed stream can add credentials
+		b.checkpoint = b.afterSend(b.checkpoint)
 	}
 	b.checkpoint.LastEventID, b.checkpoint.Session, b.checkpoint.RequestID = eventID, upstreamSession, string(request)
 	if b.task != nil {
@@ -399,7 +401,9 @@ func (b *backgroundCall) detach() error {
 	call.Reached(b.position())
 	b.respond(outcome{round: &round{modernCall: b.waiting, live: live, state: requestState{Session: live.ID, Request: id, Last: start}}, continues: true})
 	b.detached = call
-	b.to.Detach()
+	if !b.to.ApprovedAndLate() { // otherwise the client can miss the form, and its retry needs the result
+		b.to.Detach()
+	}
 	b.unlink = context.AfterFunc(call.Context(), func() { b.cancel(context.Cause(call.Context())) })
 	return nil
 }
