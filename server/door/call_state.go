@@ -54,6 +54,8 @@ type callState struct {
 	// The arguments of the current send, for Target.await.
 	door *Door
 	by   upstream.Caller
+
+	reportedCredentials atomic.Value // a string; see Door.RecordCredentials
 }
 
 // A Driver runs a client's call, and authorizes it again when time has passed.

@@ -48,11 +48,13 @@ func (d *Door) inspect(ctx context.Context, by *upstream.Caller, t *Target, h *g
 }
 
 // RecordCredentials makes the guardrails of t look for the credentials that the upstream is about to
-// receive with a poll or a resumed stream. It reports whether any is new, and so missing from checkpoints.
+// receive with a poll or a resumed stream. It reports whether the call has learned a credential
+// since the previous report, so that its checkpoint needs an update.
 func (d *Door) RecordCredentials(ctx context.Context, by upstream.Caller, t *Target) bool {
-	before := t.Credentials(math.MaxInt)
 	_, _ = d.inspect(ctx, &by, t, &t.call.history) // the check of the response reports an error
-	return t.Credentials(math.MaxInt) != before
+	known := t.Credentials(math.MaxInt)
+	reported, _ := t.call.reportedCredentials.Swap(known).(string)
+	return known != reported
 }
 
 // inspectLater is like inspect, for a message that follows the request.

@@ -15,9 +15,9 @@ import (
 )
 
 func FuzzStoredCall(f *testing.F) {
-	stored, _ := record.Marshal(&storedCall{Method: "m", Params: []byte("{}"), Item: "i", Abridged: []string{"a"}})
+	stored, _ := record.Marshal(&storedCall{Method: "m", Params: []byte("{}"), Item: "i", Abridged: []string{"a"}, RequestID: "r", Credentials: "k\n"})
 	suspended, _ := record.Encode(&suspendedCall{RequestID: "r", Rounds: 1, Guardrails: "[]", Destination: record.ID{7}})
-	if got := hex.EncodeToString(stored) + " " + hex.EncodeToString(suspended); got != "01a401616d02427b7d03616904816161 a4016172020103625b5d045007000000000000000000000000000000" {
+	if got := hex.EncodeToString(stored) + " " + hex.EncodeToString(suspended); got != "01a601616d02427b7d0361690481616105617206626b0a a4016172020103625b5d045007000000000000000000000000000000" {
 		f.Errorf("a stored and a suspended call are encoded as %s", got)
 	}
 	f.Add(`"x"`)

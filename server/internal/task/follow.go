@@ -103,7 +103,7 @@ func (f *Follower) Follow(ctx context.Context, description []byte) (response *mc
 // another node has followed the task before.
 func (f *Follower) cancel(ctx context.Context, adopted bool) {
 	if f.mayBeReused() || adopted && f.identifiable() && !f.polled.Load() {
-		ctx, stop := context.WithTimeout(ctx, cancelWait)
+		ctx, stop := context.WithTimeout(ctx, 2*cancelWait+createdPrecision) // two polls and their pause
 		defer stop()
 		if _, _ = f.describe(ctx); f.mayBeReused() {
 			return
