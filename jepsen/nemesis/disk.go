@@ -167,7 +167,8 @@ func (n *Nemesis) failSync() (*active, error) {
 		if node.Ended(limited) {
 			return "the node ended"
 		}
-		if attached() != "" {
+		// A second fault can withhold all log entries from the node, or restart the node.
+		if attached() != "" && !n.paired {
 			n.problem("%s lives on although every fsync fails", node.Name)
 		}
 		return ""

@@ -70,6 +70,7 @@ type Nemesis struct {
 	problems []string
 	broken   map[string]bool // nodes whose disk or membership was touched since the cluster was whole
 	whole    bool            // when it was last waited for
+	paired   bool            // the current batch has two faults
 	Hold     time.Duration   // mean length of a fault
 	Quiet    time.Duration   // mean length of the quiet after one
 }
@@ -172,6 +173,7 @@ func (n *Nemesis) Do(ctx context.Context, batch []Fault) (proven bool) {
 		record history.Fault
 	}
 	var all []done
+	n.paired = len(batch) > 1
 	for _, f := range batch {
 		r := history.Fault{Name: f.Name, Began: n.clock.Now()}
 		a, err := f.begin(n)
