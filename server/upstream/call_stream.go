@@ -23,7 +23,7 @@ const (
 type callStreams struct {
 	mu        sync.Mutex // never held while blocking
 	streams   map[streamKey]*callStream
-	listeners map[streamKey]int // number of listeners that have the stream open
+	listeners map[streamKey]int // number of listeners that have received an event
 }
 
 type streamKey struct {
@@ -86,7 +86,7 @@ func (all *callStreams) leave(s *callStream, in *demux.Inbox) {
 	}
 }
 
-// addListener records that a listener holds the GET stream of p, until done is called.
+// addListener records that a listener receives the GET stream of p, until done is called.
 func (all *callStreams) addListener(p *path) (done func()) {
 	k := p.streamKey()
 	all.mu.Lock()

@@ -55,6 +55,27 @@ func TestRequestOnGETStreamReachesCall(t *testing.T) {
 	}
 }
 
+// The Python SDK can accept a GET stream to which it never writes.
+func TestCallsRelyOnAListenerAfterItsFirstEvent(t *testing.T) {
+	for events, streams := range []int{2, 1} {
+		f := legacy()
+		f.script("GET", func(h *fakeRequest) {
+			h.stream()
+			for range events {
+				h.send(event(`{"jsonrpc":"2.0","method":"notifications/tools/list_changed"}`))
+			}
+			h.gone()
+		})
+		inBubble(t, f, func(b *fixture) {
+			_, stop := b.hearing(user("a"), upstream.Watch{})
+			defer stop()
+			synctest.Wait()
+			b.ok(user("a"), nil)
+			b.wantSeen("GET", streams)
+		})
+	}
+}
+
 func TestCallsStopOpeningGETStream(t *testing.T) {
 	open := func(h *fakeRequest) {
 		h.stream()

@@ -295,7 +295,6 @@ func (l *listener) listenLegacy(ctx context.Context, p *path) error {
 		return l.handleRejection(ctx, p, err)
 	}
 	defer b.close()
-	defer p.up.streams.addListener(p)()
 	l.streamOpened(last == "")
 	l.eventSession = p.state
 	return l.readStream(ctx, p, b)
@@ -353,15 +352,19 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 	}
 }
 
-// readStream reads an open GET stream.
+// readStream reads an open GET stream. Calls rely on the stream only after its first event, because the
+// Python SDK accepts two simultaneous GET requests and never writes to the first.
 func (l *listener) readStream(ctx context.Context, p *path, b *body) error {
 	asks := l.newServerRequests(p)
 	defer asks.close()
 	events, metered := b.events(ctx)
-	for {
+	for first := true; ; first = false {
 		e, err := events.Next()
 		if err != nil {
 			return err
+		}
+		if first {
+			defer p.up.streams.addListener(p)()
 		}
 		if e.Retry > 0 {
 			l.retry = e.Retry
