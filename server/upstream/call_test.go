@@ -21,8 +21,10 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/sse"
+	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
@@ -757,6 +759,32 @@ func TestQuestionOfACallThatIsHandedOverComesAgain(t *testing.T) {
 		b.wantFault(err, fault.Timeout)
 		if !slices.Equal(s.progress, []string{"e1@s1"}) {
 			b.Errorf("the sink was told of %v", s.progress)
+		}
+	})
+}
+
+func TestInterruptedCallHasTheSameCauseAfterATakeover(t *testing.T) {
+	f := legacy()
+	f.live["s-old"] = true
+	for _, method := range []string{"tools/call", "GET"} {
+		f.script(method, func(h *fakeRequest) {
+			h.stream(numbered("e8", ""))
+			h.gone()
+		})
+	}
+	inBubble(t, f, func(b *fixture) {
+		for want, reason := range map[string]error{cause.NodeLost: task.Released{}, cause.Canceled: errors.New("the client canceled the call")} {
+			interrupted := func() context.Context {
+				ctx, cancel := context.WithCancelCause(b.Context())
+				time.AfterFunc(time.Second, func() { cancel(reason) })
+				return ctx
+			}
+			ctx := interrupted()
+			_, sent := b.ups.Call(ctx, "up", bound("a", "s-old"), mcp.Request("1", "tools/call", []byte(`{"name":"t"}`)), upstream.Awaiting(ctx, &sink{}))
+			_, resumed := b.ups.Resume(interrupted(), "up", bound("a", "s-old"), "e7", "12345", `1`, nil)
+			if mcp.CauseOf(sent) != want || mcp.CauseOf(resumed) != want {
+				b.Errorf("%v: the cause is %s, and %s after a takeover; want %s", reason, mcp.CauseOf(sent), mcp.CauseOf(resumed), want)
+			}
 		}
 	})
 }
