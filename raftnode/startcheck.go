@@ -13,7 +13,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
-const hintRejoin = "move the data directory aside and restart the node; it rejoins with no data under a new disk ID and replaces its old membership"
+const hintRejoin = "move the data directory aside and restart the node; it rejoins with no data under a new disk ID and replaces its old membership. If this is the last node, restore a backup"
 
 // checkStart checks that the log and the state are consistent before Raft starts. The log must hold
 // the state's last applied entry, with the same term.
@@ -69,7 +69,7 @@ func checkLogFile(fs vfs.FS, dir string, cluster record.ID) error {
 	path := fs.PathJoin(dir, logDir, logFile)
 	if info, err := fs.Stat(path); err == nil && info.Size() == 0 && !cluster.IsZero() {
 		return fault.New(fault.Integrity, "raft log (%s): the file is truncated to 0 bytes: the log was lost", path).
-			WithHint("%s. If this is the last node, restore a backup", hintRejoin)
+			WithHint(hintRejoin)
 	}
 	return nil
 }
