@@ -54,6 +54,16 @@ func storeCall(to *door.Target) string {
 	return string(encoded)
 }
 
+// A storedCallCache keeps the result of storeCall until the call uses another credential.
+type storedCallCache struct{ encoded, credentials string }
+
+func (c *storedCallCache) get(to *door.Target) string {
+	if credentials := to.Credentials(record.MaxCallRequest); c.encoded == "" || credentials != c.credentials {
+		c.encoded, c.credentials = storeCall(to), credentials
+	}
+	return c.encoded
+}
+
 // restoreCall authorizes the call of u for the sender of q. If its request was not stored, the target is
 // the upstream as a whole.
 func (r *Router) restoreCall(q *exchange.Request, l *session.Live, call *session.Call, u session.ResumePoint) (to *door.Target, err error) {

@@ -46,8 +46,8 @@ type backgroundCall struct {
 	task     *task.Run
 
 	checkpoint  task.Checkpoint
-	stored      string // see storeCall
-	asks, asked int    // open and total requests
+	stored      storedCallCache
+	asks, asked int // open and total requests
 	silence     *time.Timer
 	ended       bool
 }
@@ -308,10 +308,9 @@ func (b *backgroundCall) Progressed(eventID, upstreamSession string, request mcp
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.checkpoint.Protocol == "" {
-		b.checkpoint = b.afterSend(task.Checkpoint{Protocol: string(b.r.legacyVersion(b.to.Server(), b.caller))})
-	} else if b.checkpoint.LastEventID == "" { // a resumed stream can add credentials
-		b.checkpoint = b.afterSend(b.checkpoint)
+		b.checkpoint = task.Checkpoint{Protocol: string(b.r.legacyVersion(b.to.Server(), b.caller))}
 	}
+	b.checkpoint = b.afterSend(b.checkpoint) // a reply or a resumed stream can add credentials
 	b.checkpoint.LastEventID, b.checkpoint.Session, b.checkpoint.RequestID = eventID, upstreamSession, string(request)
 	if b.task != nil {
 		b.task.Reached(b.checkpoint)
@@ -322,11 +321,10 @@ func (b *backgroundCall) Progressed(eventID, upstreamSession string, request mcp
 
 // position returns the point from which another node continues a detached call. b.mu must be held.
 func (b *backgroundCall) position() session.ResumePoint {
-	if b.stored == "" && b.checkpoint.Credentials != "" { // the client's retry has the rest of the call
-		b.stored = storeCall(b.to)
-	}
 	u := resumePoint(b.to.Server(), b.checkpoint)
-	u.Call = b.stored
+	if b.checkpoint.Credentials != "" { // the client's retry has the rest of the call
+		u.Call = b.stored.get(b.to)
+	}
 	return u
 }
 
