@@ -55,9 +55,9 @@ func TestRequestOnGETStreamReachesCall(t *testing.T) {
 	}
 }
 
-// The Python SDK can accept a GET stream to which it never writes.
-func TestCallsRelyOnAListenerAfterItsFirstEvent(t *testing.T) {
-	for events, streams := range []int{2, 1} {
+// A server that accepts a call's GET stream may never write to the listener's older stream.
+func TestSilentListenerReopensOnceAfterACall(t *testing.T) {
+	for events, streams := range []int{3, 1} {
 		f := legacy()
 		f.script("GET", func(h *fakeRequest) {
 			h.stream()
@@ -70,8 +70,11 @@ func TestCallsRelyOnAListenerAfterItsFirstEvent(t *testing.T) {
 			_, stop := b.hearing(user("a"), upstream.Watch{})
 			defer stop()
 			synctest.Wait()
-			b.ok(user("a"), nil)
-			b.wantSeen("GET", streams)
+			for range 3 {
+				b.ok(user("a"), nil)
+				synctest.Wait()
+				b.wantSeen("GET", streams)
+			}
 		})
 	}
 }

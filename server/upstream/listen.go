@@ -284,20 +284,32 @@ func (l *listener) notifyBegun() {
 
 // listenLegacy opens and reads the GET stream of a session.
 func (l *listener) listenLegacy(ctx context.Context, p *path) error {
+	for reopened := false; ; reopened = true {
+		attempt, cancel := context.WithCancel(ctx)
+		s := &listenerStream{reopen: cancel, reopened: reopened}
+		err := l.holdStream(attempt, p, s)
+		reopen := attempt.Err() != nil && ctx.Err() == nil
+		if cancel(); !reopen {
+			return err
+		}
+	}
+}
+
+// holdStream opens the GET stream once, and reads it until it ends.
+func (l *listener) holdStream(ctx context.Context, p *path, s *listenerStream) error {
 	last := ""
 	if l.eventSession == p.state {
 		last = l.lastEventID
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	b, err := p.getStream(ctx, last)
 	if err != nil {
 		return l.handleRejection(ctx, p, err)
 	}
 	defer b.close()
+	defer p.up.streams.addListener(p, s)()
 	l.streamOpened(last == "")
 	l.eventSession = p.state
-	return l.readStream(ctx, p, b)
+	return l.readStream(ctx, p, b, s)
 }
 
 // getStream opens the GET stream of p's session, after lastEventID if that is not empty.
@@ -352,20 +364,17 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 	}
 }
 
-// readStream reads an open GET stream. Calls rely on the stream only after its first event, because the
-// Python SDK accepts two simultaneous GET requests and never writes to the first.
-func (l *listener) readStream(ctx context.Context, p *path, b *body) error {
+// readStream reads an open GET stream.
+func (l *listener) readStream(ctx context.Context, p *path, b *body, s *listenerStream) error {
 	asks := l.newServerRequests(p)
 	defer asks.close()
 	events, metered := b.events(ctx)
-	for first := true; ; first = false {
+	for {
 		e, err := events.Next()
 		if err != nil {
 			return err
 		}
-		if first {
-			defer p.up.streams.addListener(p)()
-		}
+		s.hadEvent.Store(true)
 		if e.Retry > 0 {
 			l.retry = e.Retry
 		}
