@@ -31,6 +31,12 @@ type Stream interface {
 	Send(e sse.Event) error
 }
 
+// A ResumingStream is a Stream that can continue the response to an earlier request.
+type ResumingStream interface {
+	// Resumes names that request, so that it gets an error if the transport ends the stream.
+	Resumes(request mcp.ID)
+}
+
 // An Answer is the final response to a POST request.
 type Answer struct {
 	Message *mcp.Message // nil means 202 Accepted without a body

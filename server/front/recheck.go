@@ -1,6 +1,7 @@
 package front
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -101,6 +102,13 @@ func (v *requestState) abort(why error) {
 	time.AfterFunc(forceCloseAfter, v.forceClose)
 }
 
+// Resumes implements exchange.ResumingStream.
+func (v *requestState) Resumes(request mcp.ID) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.resumed = request
+}
+
 // sendAbortError sends an error response on a stream that was cut. Without it, clients wait until
 // they time out, even after the stream has ended.
 func (v *requestState) sendAbortError() {
@@ -108,13 +116,14 @@ func (v *requestState) sendAbortError() {
 		return
 	}
 	v.failed = errRevoked
-	if v.rpc == "" || !v.streamed {
+	request := cmp.Or(v.rpc, v.resumed)
+	if request == "" || !v.streamed {
 		return
 	}
 	why := *v.revoked.Load()
 	why.Message += "; this request was interrupted, and may have been executed"
 	v.deadline(forceCloseAfter)
-	if _, err := v.w.Write(sse.Append(nil, sse.Event{Data: mcp.Failed(v.rpc, mcp.FromFault(&why, v.request.ID)).Bytes()})); err == nil {
+	if _, err := v.w.Write(sse.Append(nil, sse.Event{Data: mcp.Failed(request, mcp.FromFault(&why, v.request.ID)).Bytes()})); err == nil {
 		_ = v.rc.Flush()
 	}
 }

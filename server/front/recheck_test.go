@@ -208,6 +208,29 @@ func TestARevokedTokenHearsOfACallThatGoesOnOnlyThatItIsCutOff(t *testing.T) {
 	running.Wait()
 }
 
+func TestRevocationFailsAResumedRequest(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		auth := new(revocableAuth)
+		f := newFront(t, &fakeHandler{listen: func(ctx context.Context, _ *exchange.Request, stream exchange.Stream) error {
+			stream.(exchange.ResumingStream).Resumes("9")
+			_ = stream.Send(sse.Event{Comment: "resuming"})
+			<-ctx.Done()
+			return nil
+		}}, func(c *Config) { c.Authenticator = auth })
+		r, w := httptest.NewRequest("GET", "http://localhost/mcp", nil), httptest.NewRecorder()
+		dress(r, "Mcp-Session-Id", "abc")
+		var serving sync.WaitGroup
+		serving.Go(func() { f.ServeHTTP(w, r) })
+		synctest.Wait()
+		auth.change(func() { auth.revoked = goodToken })
+		f.closeRevoked(t.Context())
+		serving.Wait()
+		if got := w.Body.String(); !strings.Contains(got, `"id":9`) || !strings.Contains(got, "the token was revoked") {
+			t.Errorf("the stream is %q, want an error for request 9", got)
+		}
+	})
+}
+
 // Who only listens can do so at another node; a call that was admitted in time is finished.
 func TestOnlyStreamsThatLastEndWhenNobodyCanTellAnyMore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

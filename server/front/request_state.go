@@ -29,6 +29,7 @@ type requestState struct {
 	blockedErr error               // why an authenticated caller is blocked; sent as the message's response
 	messages   []*exchange.Message // nil until the body is parsed
 	rpc        mcp.ID              // ID of the request that awaits a response, or ""
+	resumed    mcp.ID              // ID of the request whose stream a GET resumes, or ""; guarded by mu
 	label      string              // metric label: the message's method, or else the HTTP method
 
 	ticket
@@ -81,11 +82,13 @@ func (v *requestState) Send(e sse.Event) error {
 }
 
 // open turns the response into an event stream, unless it already is one or can no longer be
-// written.
+// written. It sends the error of a stream that was aborted.
 func (v *requestState) open() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	_ = v.openLocked()
+	if v.openLocked() == nil && v.revoked.Load() != nil {
+		v.sendAbortError()
+	}
 }
 
 func (v *requestState) openLocked() error {
