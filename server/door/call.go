@@ -128,6 +128,7 @@ func (d *Door) admitAndFetch(ctx context.Context, by upstream.Caller, t *Target,
 	if err == nil && (c.started || grant != nil) {
 		err = d.checkDestination(t)
 	}
+	by.CredentialObserver = (*credentialRecorder)(t)
 	if c.driver != nil && t.usesUpstream() {
 		by.Rechecker, by.Checked = (*rechecker)(t), checked
 	}
@@ -169,6 +170,7 @@ func (t *Target) with(request *mcp.Message) *Target {
 
 // Resume returns the response to a call that another node started.
 func (d *Door) Resume(ctx context.Context, by upstream.Caller, t *Target, lastEventID string, request, id mcp.ID, s upstream.Sink) (*mcp.Message, error) {
+	by.CredentialObserver = (*credentialRecorder)(t)
 	return d.resume(ctx, by, t, s, func(s upstream.Sink) (*mcp.Message, error) {
 		return d.upstreams.Resume(ctx, t.server, by, lastEventID, request, id, s)
 	})
@@ -184,6 +186,9 @@ func (d *Door) resume(ctx context.Context, by upstream.Caller, t *Target, s upst
 		_, s, _ := t.inspected(ctx, s, nil)
 		return rest(d.observed(t.server, nil, s))
 	})
+	if m := t.of; m != nil && m.Outcome.Result == exchange.Refused { // another node has sent the call
+		m.Outcome.Result = exchange.Lost
+	}
 	method := mcp.ToolsCall
 	if t.request != nil {
 		method = t.request.Method()

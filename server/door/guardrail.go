@@ -57,6 +57,16 @@ func (d *Door) RecordCredentials(ctx context.Context, by upstream.Caller, t *Tar
 	return known != reported
 }
 
+// A credentialRecorder makes the guardrails of a Target look for a credential that is first sent in the
+// middle of a request.
+type credentialRecorder Target
+
+// CredentialChanged implements upstream.CredentialObserver.
+func (r *credentialRecorder) CredentialChanged(ctx context.Context) {
+	c := r.call
+	_, _ = c.door.inspect(ctx, &c.by, (*Target)(r), &c.history) // the check of the response reports an error
+}
+
 // inspectLater is like inspect, for a message that follows the request.
 func (d *Door) inspectLater(ctx context.Context, by *upstream.Caller, t *Target, h *guardrail.History) (*guardrail.Inspection, error) {
 	in, err := d.inspect(ctx, by, t, h)

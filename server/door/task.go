@@ -95,6 +95,7 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 
 // ResumeTask returns the result of a task that another node started at the upstream for t.
 func (d *Door) ResumeTask(ctx context.Context, by upstream.Caller, t *Target, u task.Upstream, s upstream.Sink) (*mcp.Message, error) {
+	by.CredentialObserver = (*credentialRecorder)(t)
 	return d.resume(ctx, by, t, s, func(s upstream.Sink) (*mcp.Message, error) { return d.follow(ctx, by, t, u, nil, s) })
 }
 

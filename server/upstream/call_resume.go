@@ -42,7 +42,7 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 			return nil, err
 		}
 		watched, v := newIdleWatchdog(ctx, max(c.idleTimeout, resumeIdleTimeout))
-		b, err := c.up.requestStream(watched, c.caller, c.site, header)
+		b, err := c.up.requestStream(watched, c, c.site, header)
 		if err == nil {
 			b.watchdog = v
 			v.start()
@@ -63,7 +63,7 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 }
 
 // requestStream opens an event stream with a GET request. c can be nil.
-func (up *upstream) requestStream(ctx context.Context, c *Caller, at *site, header http.Header) (b *body, err error) {
+func (up *upstream) requestStream(ctx context.Context, c *call, at *site, header http.Header) (b *body, err error) {
 	err = up.withCurrentCredential(ctx, c, header, func(header http.Header) error {
 		res, err := at.send(ctx, &httpclient.Request{Method: http.MethodGet, URL: at.url, Header: header, Idempotent: true})
 		if err == nil {
@@ -113,7 +113,8 @@ func (up *upstream) resumeCall(ctx context.Context, c *Caller, lastEventID strin
 	}
 	out := &call{
 		up: up, path: p, caller: c, method: "the rest of a call", id: request, sink: sink, timeout: up.settings().timeout,
-		site: st.site, url: st.site.url, header: headers.post, getHeader: headers.get, lastEventID: lastEventID, retry: minRetry,
+		site: st.site, url: st.site.url, header: headers.post, getHeader: headers.get,
+		lastEventID: lastEventID, reportedEventID: lastEventID, retry: minRetry,
 	}
 	reply, err := out.withTimeout(ctx, func(ctx context.Context) (*mcp.Message, error) {
 		b, err := out.resume(ctx)

@@ -786,6 +786,12 @@ func TestInterruptedCallHasTheSameCauseAfterATakeover(t *testing.T) {
 				b.Errorf("%v: the cause is %s, and %s after a takeover; want %s", reason, mcp.CauseOf(sent), mcp.CauseOf(resumed), want)
 			}
 		}
+
+		ctx, cancel := context.WithCancelCause(b.Context())
+		time.AfterFunc(time.Second, func() { cancel(fault.New(fault.NotFound, "the session has ended")) })
+		if _, err := b.ups.Resume(ctx, "up", bound("a", "s-old"), "e7", "12345", `1`, nil); !upstream.Interrupted(err) {
+			b.Errorf("a resumed call that ends with %q counts as not sent", err)
+		}
 	})
 }
 

@@ -115,20 +115,48 @@ func (up *upstream) invalidateCredential(cred *credential) bool {
 // withCurrentCredential calls send with header and the current credential for c, which may be nil.
 // It retries if the credential is rejected and another is available. It is for messages that follow a
 // request, whose credential may have expired in the meantime.
-func (up *upstream) withCurrentCredential(ctx context.Context, c *Caller, header http.Header, send func(http.Header) error) error {
+func (up *upstream) withCurrentCredential(ctx context.Context, c *call, header http.Header, send func(http.Header) error) error {
 	if !up.overHTTP {
 		return send(header)
 	}
+	var caller *Caller
+	if c != nil {
+		caller = c.caller
+	}
 	for try := 1; ; try++ {
-		cred, err := up.credentialFor(ctx, c)
+		cred, err := up.credentialFor(ctx, caller)
 		if err != nil {
 			return err
 		}
+		previous := header
 		header = maps.Clone(header)
 		maps.Copy(header, up.identityHeaders(cred))
+		if c != nil && !maps.EqualFunc(header, previous, slices.Equal) {
+			c.reportCredential(ctx)
+		}
 		err = send(header)
 		if r, ok := errors.AsType[*rejection](err); !ok || r.status != http.StatusUnauthorized || try == maxAttempts || !up.invalidateCredential(cred) {
 			return err
 		}
+	}
+}
+
+// A CredentialObserver is told before a call sends another credential than that of its request. It must be
+// safe for concurrent use.
+type CredentialObserver interface {
+	CredentialChanged(context.Context)
+}
+
+// reportCredential notifies the caller's observer. It then repeats the stream position, so that the sink
+// can store the new credential for a takeover.
+func (c *call) reportCredential(ctx context.Context) {
+	if c.caller == nil || c.caller.CredentialObserver == nil {
+		return
+	}
+	c.caller.CredentialObserver.CredentialChanged(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.sink != nil && c.reportedEventID != "" {
+		c.sink.Progressed(c.reportedEventID, c.path.state.id, c.id)
 	}
 }
