@@ -24,7 +24,9 @@ const (
 type callStreams struct {
 	mu        sync.Mutex // never held while blocking
 	streams   map[streamKey]*callStream
-	listeners map[streamKey][]*listenerStream
+	listeners map[streamKey]int // number of listeners that calls can rely on
+
+	rejectsSecond atomic.Bool // the upstream has rejected a session's second stream with HTTP 409
 }
 
 type streamKey struct {
@@ -87,49 +89,28 @@ func (all *callStreams) leave(s *callStream, in *demux.Inbox) {
 	}
 }
 
-// A listenerStream is a GET stream that a listener has opened. It may stay silent, because a server that
-// accepts a second stream can write only to the newer one. The Python SDK accepts two simultaneous requests.
-type listenerStream struct {
-	hadEvent atomic.Bool
-	reopened bool
-	reopen   func() // does not block
-}
-
-// addListener records that a listener holds the GET stream of p, until done is called.
-func (all *callStreams) addListener(p *path, s *listenerStream) (done func()) {
+// addListener records that a listener receives the GET stream of p, until done is called.
+func (all *callStreams) addListener(p *path) (done func()) {
 	k := p.streamKey()
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if all.listeners == nil {
-		all.listeners = make(map[streamKey][]*listenerStream)
+		all.listeners = make(map[streamKey]int)
 	}
-	all.listeners[k] = append(all.listeners[k], s)
+	all.listeners[k]++
 	return func() {
 		all.mu.Lock()
 		defer all.mu.Unlock()
-		all.listeners[k] = slices.DeleteFunc(all.listeners[k], func(other *listenerStream) bool { return other == s })
-		if len(all.listeners[k]) == 0 {
+		if all.listeners[k]--; all.listeners[k] == 0 {
 			delete(all.listeners, k)
 		}
 	}
 }
 
-// hasListener reports whether the calls of p can rely on a listener's stream.
 func (all *callStreams) hasListener(p *path) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	return slices.ContainsFunc(all.listeners[p.streamKey()], func(s *listenerStream) bool { return s.reopened || s.hadEvent.Load() })
-}
-
-// reopenListeners renews the silent streams of p's listeners, which a callStream may have replaced.
-func (all *callStreams) reopenListeners(p *path) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	for _, s := range all.listeners[p.streamKey()] {
-		if !s.hadEvent.Load() {
-			s.reopen()
-		}
-	}
+	return all.listeners[p.streamKey()] > 0
 }
 
 // deliverToOwner queues m for the oldest call of the session's only client, if there is one.
@@ -162,19 +143,10 @@ func (s *callStream) run(ctx context.Context) {
 	up := s.path.up
 	ready := sync.OnceFunc(func() { close(s.ready) })
 	defer ready()
-	accepted := false
-	defer func() {
-		if accepted {
-			up.streams.reopenListeners(s.path)
-		}
-	}()
 	for pause := firstStreamRetry; ; pause = min(2*pause, longestStreamRetry) {
 		var err error
 		if !up.streams.hasListener(s.path) {
-			err = s.read(ctx, func() {
-				accepted = true
-				ready()
-			})
+			err = s.read(ctx, ready)
 		}
 		r, rejected := errors.AsType[*rejection](err)
 		conflict := rejected && r.status == http.StatusConflict

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,13 +56,18 @@ func TestRequestOnGETStreamReachesCall(t *testing.T) {
 	}
 }
 
-// A server that accepts a call's GET stream may never write to the listener's older stream.
-func TestSilentListenerReopensOnceAfterACall(t *testing.T) {
-	for events, streams := range []int{3, 1} {
+// The Python SDK can accept a GET stream to which it never writes. Other servers write only to the newest.
+func TestWhenCallsRelyOnAListener(t *testing.T) {
+	for _, c := range []struct{ conflicts, events, callStreams int }{{0, 0, 0}, {1, 0, 1}, {1, 1, 0}} {
 		f := legacy()
+		var requests atomic.Int32
 		f.script("GET", func(h *fakeRequest) {
+			if int(requests.Add(1)) <= c.conflicts {
+				h.WriteHeader(http.StatusConflict)
+				return
+			}
 			h.stream()
-			for range events {
+			for range c.events {
 				h.send(event(`{"jsonrpc":"2.0","method":"notifications/tools/list_changed"}`))
 			}
 			h.gone()
@@ -69,12 +75,9 @@ func TestSilentListenerReopensOnceAfterACall(t *testing.T) {
 		inBubble(t, f, func(b *fixture) {
 			_, stop := b.hearing(user("a"), upstream.Watch{})
 			defer stop()
-			synctest.Wait()
-			for range 3 {
-				b.ok(user("a"), nil)
-				synctest.Wait()
-				b.wantSeen("GET", streams)
-			}
+			time.Sleep(time.Second) // the listener retries
+			b.ok(user("a"), nil)
+			b.wantSeen("GET", c.conflicts+1+c.callStreams)
 		})
 	}
 }

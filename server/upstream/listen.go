@@ -284,32 +284,20 @@ func (l *listener) notifyBegun() {
 
 // listenLegacy opens and reads the GET stream of a session.
 func (l *listener) listenLegacy(ctx context.Context, p *path) error {
-	for reopened := false; ; reopened = true {
-		attempt, cancel := context.WithCancel(ctx)
-		s := &listenerStream{reopen: cancel, reopened: reopened}
-		err := l.holdStream(attempt, p, s)
-		reopen := attempt.Err() != nil && ctx.Err() == nil
-		if cancel(); !reopen {
-			return err
-		}
-	}
-}
-
-// holdStream opens the GET stream once, and reads it until it ends.
-func (l *listener) holdStream(ctx context.Context, p *path, s *listenerStream) error {
 	last := ""
 	if l.eventSession == p.state {
 		last = l.lastEventID
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	b, err := p.getStream(ctx, last)
 	if err != nil {
 		return l.handleRejection(ctx, p, err)
 	}
 	defer b.close()
-	defer p.up.streams.addListener(p, s)()
 	l.streamOpened(last == "")
 	l.eventSession = p.state
-	return l.readStream(ctx, p, b, s)
+	return l.readStream(ctx, p, b)
 }
 
 // getStream opens the GET stream of p's session, after lastEventID if that is not empty.
@@ -323,7 +311,11 @@ func (p *path) getStream(ctx context.Context, lastEventID string) (*body, error)
 		header = maps.Clone(header)
 		header[mcp.HeaderLastEventID] = []string{lastEventID}
 	}
-	return p.up.requestStream(ctx, nil, p.state.site, header)
+	b, err := p.up.requestStream(ctx, nil, p.state.site, header)
+	if r, ok := errors.AsType[*rejection](err); ok && r.status == http.StatusConflict {
+		p.up.streams.rejectsSecond.Store(true)
+	}
+	return b, err
 }
 
 // handleRejection handles the upstream's rejection of a GET stream.
@@ -365,16 +357,26 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 }
 
 // readStream reads an open GET stream.
-func (l *listener) readStream(ctx context.Context, p *path, b *body, s *listenerStream) error {
+//
+// The Python SDK accepts two simultaneous GET requests and never writes to the first. Calls therefore
+// try to open their own stream until this one has an event. That is safe only at a server that normally
+// rejects a second stream, because another server could replace this one.
+func (l *listener) readStream(ctx context.Context, p *path, b *body) error {
 	asks := l.newServerRequests(p)
 	defer asks.close()
 	events, metered := b.events(ctx)
-	for {
+	unconfirmed := p.up.streams.rejectsSecond.Load()
+	if !unconfirmed {
+		defer p.up.streams.addListener(p)()
+	}
+	for ; ; unconfirmed = false {
 		e, err := events.Next()
 		if err != nil {
 			return err
 		}
-		s.hadEvent.Store(true)
+		if unconfirmed {
+			defer p.up.streams.addListener(p)()
+		}
 		if e.Retry > 0 {
 			l.retry = e.Retry
 		}
