@@ -184,12 +184,21 @@ func (n *Node) Ended(ctx context.Context) bool {
 	}
 }
 
-// Wipe takes the data of a node that does not run.
+// Wipe removes the data of a stopped node. The removal is durable, so that a power failure cannot
+// restore some of the files.
 func (n *Node) Wipe() error {
 	if n.Running() {
 		return fmt.Errorf("%s runs: its disk cannot be taken", n.Name)
 	}
-	return os.RemoveAll(n.Data())
+	if err := os.RemoveAll(n.Data()); err != nil {
+		return err
+	}
+	dir, err := os.Open(n.Disk())
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return dir.Sync()
 }
 
 // mount gives the node a disk of its own, if it has a size.

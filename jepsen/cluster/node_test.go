@@ -1,9 +1,13 @@
 package cluster
 
 import (
+	"errors"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/jepsen/cachefs"
 )
 
 // What a node says in the end decides whether an operator would give it an empty
@@ -28,5 +32,26 @@ func TestOnlyANodeWhoseDataIsDamagedNeedsAnEmptyDisk(t *testing.T) {
 		if got := n.needsEmptyDisk() != ""; got != want {
 			t.Errorf("%q: %v, want %v", text, got, want)
 		}
+	}
+}
+
+func TestWipeSurvivesAPowerFailure(t *testing.T) {
+	if err := cachefs.Usable(); err != nil || os.Geteuid() != 0 {
+		t.Skip("needs root and /dev/fuse:", err)
+	}
+	n := &Node{dir: t.TempDir()}
+	if err := errors.Join(os.Mkdir(n.Disk(), 0o700), n.mount(1<<20, true)); err != nil {
+		t.Skip("cannot mount here:", err)
+	}
+	defer func() { _ = n.unmount() }()
+	dir, err := os.Open(n.Disk())
+	if err = errors.Join(err, os.Mkdir(n.Data(), 0o700), dir.Sync(), dir.Close(), n.Wipe()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.cache.Fail(rand.New(rand.NewPCG(1, 1)), 0); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(n.Data()); !os.IsNotExist(err) {
+		t.Errorf("the data directory is back: %v", err)
 	}
 }
