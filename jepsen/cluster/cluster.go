@@ -6,6 +6,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -227,14 +228,21 @@ func (l *Cluster) Leader(ctx context.Context) *Node {
 	return nil
 }
 
-// Whole waits until every node runs, is ready and has a vote, and does what an
+// Whole waits until every node runs, is ready, has a vote and has caught up. It does what an
 // operator would do on the way: a node that says its data is damaged or that it was
 // removed gets an empty disk, one without a vote is given it. The error says what
 // is still missing when ctx ends.
 func (l *Cluster) Whole(ctx context.Context) error {
 	reason := "nobody was asked"
+	var index uint64 // the highest applied index when all nodes were first ready
 	for {
 		missing := l.missing(ctx)
+		if missing == "" { // a ready node can be several seconds behind
+			applied := l.appliedIndexes(ctx)
+			if index = cmp.Or(index, slices.Max(applied)); slices.Min(applied) < max(index, 1) {
+				missing = fmt.Sprintf("the nodes have applied the entries up to %v, want %d", applied, index)
+			}
+		}
 		if missing == "" {
 			return nil
 		}
@@ -247,6 +255,19 @@ func (l *Cluster) Whole(ctx context.Context) error {
 		case <-time.After(200 * time.Millisecond):
 		}
 	}
+}
+
+// appliedIndexes returns the applied index of each node, or 0 for a node that does not respond.
+func (l *Cluster) appliedIndexes(ctx context.Context) []uint64 {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	applied := make([]uint64, len(l.nodes))
+	for i, n := range l.nodes {
+		if s, _, err := n.client.Status(ctx, &adminapi.StatusRequest{}); err == nil {
+			applied[i] = s.Applied
+		}
+	}
+	return applied
 }
 
 // missing is what is wrong now, and mends what an operator would; "" when all is
