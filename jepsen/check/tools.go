@@ -1,6 +1,8 @@
 package check
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/mcpraft/mcpraft/jepsen/history"
@@ -35,7 +37,7 @@ func (c *checker) calls() {
 		if o.End != history.OK && o.Error == "" {
 			c.find("call-answer", "%s; nobody says why", brief(o))
 		}
-		if o.End != history.OK && !o.GaveUp && o.Do != history.Probe && c.calm(o.Call, o.Ended) {
+		if o.End != history.OK && !o.GaveUp && o.Do != history.Probe && c.calm(o.Call, o.Ended) && !c.usedMisdatedToken(o) {
 			c.find("call-answer", "%s; no fault was at work", brief(o))
 		}
 	}
@@ -44,6 +46,17 @@ func (c *checker) calls() {
 			c.find("call-once", "the upstream carried out %s (%d times), which nobody asked for", key, n)
 		}
 	}
+}
+
+// renewalPause is the minimum time between a node's renewals of rejected access tokens.
+const renewalPause = 10 * time.Second
+
+// usedMisdatedToken reports whether the upstream rejected an access token whose expiry a shifted clock may
+// have computed. Such a token outlasts the fault.
+func (c *checker) usedMisdatedToken(o *history.Operation) bool {
+	return strings.Contains(o.Text, history.BadAccessToken) && slices.ContainsFunc(c.faults, func(f history.Fault) bool {
+		return strings.HasPrefix(f.Name, "clock-") && f.Began < o.Call && o.Call < f.Ended+int64(history.AccessLife+renewalPause)
+	})
 }
 
 // grants: nodes share an access token. It is replaced when a fifth of its life is left;

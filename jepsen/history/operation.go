@@ -95,6 +95,9 @@ const (
 // AccessLife is how long an access token of the harness is good.
 const AccessLife = 5 * time.Second
 
+// BadAccessToken is the upstream's response to an expired or unknown access token.
+const BadAccessToken = "no good access token"
+
 // TaskRetention is how long the nodes retain a task after its end.
 const TaskRetention = time.Hour
 

@@ -44,7 +44,7 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ends := g.ends[strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")]
 	g.mu.Unlock()
 	if time.Now().After(ends) {
-		http.Error(w, "no good access token", http.StatusUnauthorized)
+		http.Error(w, history.BadAccessToken, http.StatusUnauthorized)
 		return
 	}
 	g.Upstream.ServeHTTP(w, r)
