@@ -60,6 +60,24 @@ func (c *callLoop) awaitLogin(login exchange.Login) bool {
 	return true
 }
 
+// replicatedLoginWait is how long a login on another node can take to reach this node.
+const replicatedLoginWait = 500 * time.Millisecond
+
+// awaitReplicatedLogin reports whether this node learns of a new login in time for a retry with request
+// state. Another node may have started the call with that login a moment ago. It waits once for each request.
+func (c *callLoop) awaitReplicatedLogin(login exchange.Login) bool {
+	if c.askedLogin || c.waitedForLog {
+		return false
+	}
+	if _, continued := mcp.RequestState(c.to.Request().Params()); !continued {
+		return false
+	}
+	c.waitedForLog = true
+	ctx, cancel := context.WithTimeout(c.ctx, replicatedLoginWait)
+	defer cancel()
+	return c.r.door.AwaitLogin(ctx, c.to, c.q.Caller.Principal, login.Rejected) == nil
+}
+
 // respondWithoutLogin responds to a modern request that failed with the login error err.
 func (c *modernCall) respondWithoutLogin(err error) exchange.Answer {
 	login, _ := exchange.LoginOf(err)

@@ -26,6 +26,7 @@ var rareSeeds = []int{
 	8860,  // a truncated repeat in a task
 	18058, // a new login during a form
 	26164, // a new login while a stream is resumed
+	35376, // the next round at a node that has not applied the login
 	38244, // a cancellation during the wait for a rate limit
 	68436, // an approved call that becomes a task after its client has left
 }
