@@ -8,8 +8,8 @@ import (
 )
 
 // A singleFlight runs one operation on behalf of concurrent callers. The operation uses the
-// goroutine and context of the first caller. If it fails because that context ended, the next
-// caller runs it again.
+// goroutine and context of the first caller. If it panics, or fails because that context ended, the
+// next caller runs it again.
 type singleFlight[T any] struct {
 	mu      sync.Mutex
 	running *flightAttempt[T]
@@ -71,9 +71,10 @@ func (f *singleFlight[T]) doDetached(ctx context.Context, run func(func()) bool,
 var errUnfinished = fault.New(fault.Unavailable, "this node is stopping, or encountered an internal error")
 
 func (f *singleFlight[T]) run(ctx context.Context, a *flightAttempt[T], work func() (T, error)) (T, error) {
+	defer f.end(a)
+	a.abandoned = true // in case work panics
 	a.value, a.err = work()
 	a.abandoned = a.err != nil && ctx.Err() != nil
-	f.end(a)
 	return a.value, a.err
 }
 
