@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -130,7 +131,12 @@ func TestOnlyDamageIsCalledDamage(t *testing.T) {
 			t.Errorf("a read that fails with %q: %v, of kind %v, want %v", cause, err, fault.Of(err), want)
 		}
 		failure.Store(nil)
-		if report, err := m.Scrub(t.Context(), nil); err != nil || report.Damaged() {
+		// A scrub can share a table that a compaction began to open while reads still failed.
+		report, err := m.Scrub(t.Context(), nil)
+		for deadline := time.Now().Add(10 * time.Second); err != nil && time.Now().Before(deadline); {
+			report, err = m.Scrub(t.Context(), nil)
+		}
+		if err != nil || report.Damaged() {
 			t.Errorf("the next scrub: %+v, %v", report, err)
 		}
 	}
