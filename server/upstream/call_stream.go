@@ -26,7 +26,13 @@ type callStreams struct {
 	streams   map[streamKey]*callStream
 	listeners map[streamKey]int // number of listeners that calls can rely on
 
-	rejectsSecond atomic.Bool // the upstream has rejected a session's second stream with HTTP 409
+	lastConflict atomic.Int64 // Unix time of the last HTTP 409 for a stream
+}
+
+// rejectsSecond reports whether the upstream has rejected a session's second stream in the last hour. An
+// older rejection may have come from an earlier version of the server.
+func (all *callStreams) rejectsSecond() bool {
+	return time.Since(time.Unix(all.lastConflict.Load(), 0)) < time.Hour
 }
 
 type streamKey struct {

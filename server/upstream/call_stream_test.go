@@ -78,6 +78,14 @@ func TestWhenCallsRelyOnAListener(t *testing.T) {
 			time.Sleep(time.Second) // the listener retries
 			b.ok(user("a"), nil)
 			b.wantSeen("GET", c.conflicts+1+c.callStreams)
+
+			time.Sleep(time.Hour) // the conflict expires
+			_, stop = b.hearing(user("b"), upstream.Watch{})
+			defer stop()
+			synctest.Wait()
+			before := int(requests.Load())
+			b.ok(user("b"), nil)
+			b.wantSeen("GET", before)
 		})
 	}
 }

@@ -54,8 +54,16 @@ func (up *upstream) credentialFor(ctx context.Context, c *Caller) (*credential, 
 }
 
 // storedCredential returns the token of the upstream's account, or else the credential that its
-// record names.
+// record names. It retains the value for SentSecrets.
 func (up *upstream) storedCredential(ctx context.Context) (*credential, error) {
+	cred, err := up.loadCredential(ctx)
+	if cred != nil {
+		up.recent.add(cred.value)
+	}
+	return cred, err
+}
+
+func (up *upstream) loadCredential(ctx context.Context) (*credential, error) {
 	if up.rec.Credential == "" {
 		return up.ups.config.Secrets.get(up.rec.SecretRef)
 	}

@@ -177,6 +177,7 @@ func (up *upstream) removeListener(l *listener) {
 // listen opens one stream and reads it until it ends.
 func (l *listener) listen(ctx context.Context, up *upstream) error {
 	if up.needsHolder() {
+		_, _ = up.storedCredential(ctx) // for SentSecrets; the holder sends it, and reports an error
 		return l.listenRouted(ctx, up)
 	}
 	err := l.listenLocal(ctx, up)
@@ -313,7 +314,7 @@ func (p *path) getStream(ctx context.Context, lastEventID string) (*body, error)
 	}
 	b, err := p.up.requestStream(ctx, nil, p.state.site, header)
 	if r, ok := errors.AsType[*rejection](err); ok && r.status == http.StatusConflict {
-		p.up.streams.rejectsSecond.Store(true)
+		p.up.streams.lastConflict.Store(time.Now().Unix())
 	}
 	return b, err
 }
@@ -365,7 +366,7 @@ func (l *listener) readStream(ctx context.Context, p *path, b *body) error {
 	asks := l.newServerRequests(p)
 	defer asks.close()
 	events, metered := b.events(ctx)
-	unconfirmed := p.up.streams.rejectsSecond.Load()
+	unconfirmed := p.up.streams.rejectsSecond()
 	if !unconfirmed {
 		defer p.up.streams.addListener(p)()
 	}

@@ -5,13 +5,14 @@ import (
 	"encoding/base64"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
 // SentSecrets returns the secrets that an upstream receives with a request of c: its credential, the
 // keys in its URLs, and the secret variables of its command. It omits any that are unavailable,
-// because the request then fails as well.
+// because the request then fails as well. Recently replaced credentials come first.
 func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (secrets []string) {
 	up, err := u.findFor(alias, &c)
 	if err != nil {
@@ -22,14 +23,45 @@ func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (se
 		_ = up.addPersonalKey(ctx, &command, &c)
 		return command.Secrets()
 	}
+	sent, _ := up.storedCredential(ctx)
+	for _, value := range up.recent.values() {
+		if sent == nil || value != sent.value {
+			secrets = append(secrets, secretsIn(value)...)
+		}
+	}
 	for _, address := range up.settings().URLs() {
 		secrets = append(secrets, redact.URLSecrets(address)...)
 	}
-	sent, err := up.storedCredential(ctx)
-	if err != nil || sent == nil {
+	if sent == nil {
 		return secrets
 	}
 	return append(secrets, secretsIn(sent.value)...)
+}
+
+// maxRecentCredentials is small because each credential adds to the cost of a scan.
+const maxRecentCredentials = 4
+
+// recentCredentials holds the latest values of an upstream's credential. A stream or a connection outlives
+// the value that opened it, and the upstream can still echo that value. It is safe for concurrent use.
+type recentCredentials struct {
+	mu   sync.Mutex
+	list []string // oldest first; never modified in place
+}
+
+func (r *recentCredentials) add(value string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if n := len(r.list); n > 0 && r.list[n-1] == value {
+		return
+	}
+	others := slices.DeleteFunc(slices.Clone(r.list), func(v string) bool { return v == value })
+	r.list = append(others[max(0, len(others)+1-maxRecentCredentials):], value)
+}
+
+func (r *recentCredentials) values() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.list
 }
 
 // placeholderPasswords are the passwords of APIs that take a key as the user name.
