@@ -40,6 +40,9 @@ func accepts(result []byte) bool {
 
 // awaitLogin asks the user to log in, at most once for each call, and reports whether the user did.
 func (c *callLoop) awaitLogin(login exchange.Login) bool {
+	if c.awaitReplicatedLogin(login) {
+		return true
+	}
 	if c.askedLogin || login.URL == "" || !mcp.TakesInput(c.to.Request().Method()) || !c.client.canElicit().ElicitationURL {
 		return false
 	}
