@@ -190,7 +190,34 @@ func (n *Node) Wipe() error {
 	if n.Running() {
 		return fmt.Errorf("%s runs: its disk cannot be taken", n.Name)
 	}
-	if err := os.RemoveAll(n.Data()); err != nil {
+	return n.removeDurably(n.Data())
+}
+
+// Fill uses up the free space of the node's disk until free is called, and returns its size in bytes. It
+// leaves no file open, because a power failure unmounts the disk.
+func (n *Node) Fill() (written int, free func() error, err error) {
+	path := filepath.Join(n.Disk(), "filler")
+	file, err := os.Create(path)
+	if err != nil {
+		return 0, nil, err
+	}
+	defer file.Close()
+	free = func() error { return n.removeDurably(path) }
+	for block := make([]byte, 64<<10); ; {
+		count, err := file.Write(block)
+		written += count
+		if errors.Is(err, syscall.ENOSPC) {
+			return written, free, nil
+		}
+		if err != nil {
+			return 0, nil, errors.Join(err, free())
+		}
+	}
+}
+
+// removeDurably removes an entry of the disk's root directory, if it exists.
+func (n *Node) removeDurably(path string) error {
+	if err := os.RemoveAll(path); err != nil {
 		return err
 	}
 	dir, err := os.Open(n.Disk())

@@ -35,7 +35,7 @@ func TestOnlyANodeWhoseDataIsDamagedNeedsAnEmptyDisk(t *testing.T) {
 	}
 }
 
-func TestWipeSurvivesAPowerFailure(t *testing.T) {
+func nodeWithCachedDisk(t *testing.T) *Node {
 	if err := cachefs.Usable(); err != nil || os.Geteuid() != 0 {
 		t.Skip("needs root and /dev/fuse:", err)
 	}
@@ -43,7 +43,33 @@ func TestWipeSurvivesAPowerFailure(t *testing.T) {
 	if err := errors.Join(os.Mkdir(n.Disk(), 0o700), n.mount(1<<20, true)); err != nil {
 		t.Skip("cannot mount here:", err)
 	}
-	defer func() { _ = n.unmount() }()
+	t.Cleanup(func() { _ = n.unmount() })
+	return n
+}
+
+func TestAFullDiskCanLosePower(t *testing.T) {
+	n := nodeWithCachedDisk(t)
+	_, free, err := n.Fill()
+	if err != nil {
+		t.Fatal(err)
+	}
+	rng := rand.New(rand.NewPCG(1, 1))
+	if _, err := n.cache.Fail(rng, 1); err != nil {
+		t.Fatal(err)
+	}
+	if err := free(); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.cache.Fail(rng, 0); err != nil {
+		t.Fatal(err)
+	}
+	if left, err := os.ReadDir(n.Disk()); len(left) > 0 || err != nil {
+		t.Errorf("the disk has %v: %v", left, err)
+	}
+}
+
+func TestWipeSurvivesAPowerFailure(t *testing.T) {
+	n := nodeWithCachedDisk(t)
 	dir, err := os.Open(n.Disk())
 	if err = errors.Join(err, os.Mkdir(n.Data(), 0o700), dir.Sync(), dir.Close(), n.Wipe()); err != nil {
 		t.Fatal(err)

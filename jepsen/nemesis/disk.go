@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/mcpraft/mcpraft/jepsen/cluster"
@@ -94,25 +93,15 @@ func (n *Nemesis) fill() (*active, error) {
 		return nil, err
 	}
 	node.Excuse(true)
-	path := filepath.Join(node.Disk(), "filler")
-	file, err := os.Create(path)
+	written, free, err := node.Fill()
 	if err != nil {
 		return nil, err
-	}
-	written, full := 0, false
-	for block := make([]byte, 64<<10); !full; {
-		count, err := file.Write(block)
-		written += count
-		full = errors.Is(err, syscall.ENOSPC)
-		if err != nil && !full {
-			return nil, errors.Join(err, file.Close(), os.Remove(path))
-		}
 	}
 	return &active{
 		detail: node.Name,
 		down:   []string{node.Name},
 		proof:  func() string { return fmt.Sprintf("no space left after %d KiB more", written>>10) },
-		end:    func() error { return errors.Join(file.Close(), os.Remove(path)) },
+		end:    free,
 	}, nil
 }
 
