@@ -29,7 +29,9 @@ func (r renaming) start(t *testing.T, front string) string {
 	if r.front, err = url.Parse(front); err != nil {
 		t.Fatal(err)
 	}
-	s := httptest.NewServer(&httputil.ReverseProxy{Rewrite: r.request, ModifyResponse: r.response, FlushInterval: -1, ErrorLog: silently})
+	// The proxy cannot retry a POST, so it must not reuse a connection that is being closed. A node closes
+	// unused connections, and any httptest.Server closes those of the default transport.
+	s := httptest.NewServer(&httputil.ReverseProxy{Transport: direct, Rewrite: r.request, ModifyResponse: r.response, FlushInterval: -1, ErrorLog: silently})
 	t.Cleanup(s.Close)
 	return s.URL
 }
