@@ -229,7 +229,7 @@ func (p pkg) name() string { return strings.TrimPrefix(p.ImportPath, module+"/")
 // isTest reports whether p serves only tests and may import anything.
 func (p pkg) isTest() bool {
 	name := p.name()
-	return strings.HasPrefix(name, "test/") || strings.HasPrefix(name, "jepsen") || strings.HasSuffix(name, "test")
+	return strings.HasPrefix(name, "test/") || strings.HasPrefix(name, "jepsen") || strings.HasSuffix(name, "test") || name == "internal/prereq"
 }
 
 func packages(t *testing.T) []pkg {
