@@ -15,8 +15,9 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/access"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/command/access"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 )
 
 // crmTools are those of the server in the guide.
@@ -80,7 +81,7 @@ func TestTheGuideToAccessWorksAsItIsWritten(t *testing.T) {
 		a.Getenv = func(name string) string {
 			return map[string]string{"MCPRAFT_ADDR": addr, "MCPRAFT_MCP_ADDR": mcpAddr, "MCPRAFT_TOKEN": token, "XDG_CONFIG_HOME": filepath.Dir(file)}[name]
 		}
-		code = execute(t.Context(), a, splitWords(line)[1:])
+		code = rootcmd.Execute(t.Context(), a, clitest.SplitWords(line)[1:])
 		return code, stdout.String() + stderr.String()
 	}
 

@@ -5,7 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/samplekind"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -30,7 +31,7 @@ func (n applyNode) write(name, text string) { must(n.t, os.WriteFile(name, []byt
 func (n applyNode) run(code int, line string, texts ...string) (stdout, stderr string) {
 	n.t.Helper()
 	a, out, errs := clitest.NewApp()
-	got := execute(n.t.Context(), a, append([]string{"--addr", n.addr, "--token", clitest.Token}, strings.Fields(line)...))
+	got := rootcmd.Execute(n.t.Context(), a, append([]string{"--addr", n.addr, "--token", clitest.Token}, strings.Fields(line)...))
 	stdout, stderr = out.String(), errs.String()
 	if got != code {
 		n.t.Fatalf("%s: exit %d, want %d\n%s%s", line, got, code, stdout, stderr)

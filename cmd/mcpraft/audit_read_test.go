@@ -5,7 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 )
 
 // TestAuditSaysWhoChangedWhat changes a limit at a real node, and asks as an auditor does.
@@ -19,7 +20,7 @@ func TestAuditSaysWhoChangedWhat(t *testing.T) {
 		a.Getenv = func(name string) string {
 			return map[string]string{"MCPRAFT_ADDR": addr, "MCPRAFT_TOKEN": clitest.Token, "XDG_CONFIG_HOME": t.TempDir()}[name]
 		}
-		if code := execute(t.Context(), a, splitWords(line)[1:]); code != 0 {
+		if code := rootcmd.Execute(t.Context(), a, clitest.SplitWords(line)[1:]); code != 0 {
 			t.Fatalf("%s: exit %d\n%s%s", line, code, stdout, stderr)
 		}
 		return stdout.String()

@@ -10,16 +10,17 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/cluster"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/nodeconf"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/command/cluster"
+	"github.com/mcpraft/mcpraft/internal/cmd/nodeconf"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/seal"
 )
 
 func secretFrom(t *testing.T, dir string, flags ...string) cluster.KubeSecret {
 	t.Helper()
 	a, stdout, stderr := clitest.NewApp()
-	if code := execute(t.Context(), a, append([]string{"cluster", "cert", "secret", "-o", "json", "--dir", dir}, flags...)); code != 0 {
+	if code := rootcmd.Execute(t.Context(), a, append([]string{"cluster", "cert", "secret", "-o", "json", "--dir", dir}, flags...)); code != 0 {
 		t.Fatalf("exit code %d: %s", code, stderr)
 	}
 	var s cluster.KubeSecret

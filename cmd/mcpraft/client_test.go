@@ -11,8 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
@@ -52,7 +53,7 @@ func TestTokenGoesToEveryNodeOverTLSIfItDoesToOne(t *testing.T) {
 		t.Helper()
 		a, _, stderr := clitest.NewApp()
 		a.Getenv = func(name string) string { return env[name] }
-		if code := execute(t.Context(), a, strings.Fields(line)); code != 0 {
+		if code := rootcmd.Execute(t.Context(), a, strings.Fields(line)); code != 0 {
 			t.Errorf("%s: exit %d, %s", line, code, stderr)
 		}
 	}
@@ -75,7 +76,7 @@ func TestConnectTrustsWhatTheClientWill(t *testing.T) {
 	run := func(line string) (int, string) {
 		a, _, stderr := clitest.NewApp()
 		a.Getenv = func(name string) string { return env[name] }
-		return execute(t.Context(), a, strings.Fields(line)), stderr.String()
+		return rootcmd.Execute(t.Context(), a, strings.Fields(line)), stderr.String()
 	}
 	addr := "https://" + f.addrs()[0]
 	if code, said := run("context add prod --addr " + addr + " --ca-file " + ca + " --token " + fakeToken); code != 0 {
@@ -133,34 +134,9 @@ func TestTheHintStartsTheClusterThatTheContextMeans(t *testing.T) {
 	if err := saved.Save(); err != nil {
 		t.Fatal(err)
 	}
-	execute(t.Context(), a, []string{"status"})
+	rootcmd.Execute(t.Context(), a, []string{"status"})
 	if want := "mcpraft dev --data '/my data/dev-3' to restart"; !strings.Contains(stderr.String(), want) {
 		t.Errorf("nobody answers, and the hint is not %q: %s", want, stderr)
-	}
-}
-
-func TestHintsAreOfUseToWhoReadsThem(t *testing.T) {
-	a, _, _ := clitest.NewApp()
-	root := newRootCommand(a)
-	for _, c := range []struct{ command, hint, want string }{
-		{"upstreams test", "mcpraft upstreams test mine", ""},
-		{"upstreams show", "mcpraft upstreams test mine", "mcpraft upstreams test mine"},
-		{"status", "try again; see mcpraft status", "try again"},
-		{"pitr label", "to update the current revision, add --if-revision 13", ""},
-		{"registry register", "to update the current revision, add --if-revision 13", "to update the current revision, add --if-revision 13"},
-		{"tools call", "for flags and examples, run: mcpraft tools call --help", "for flags and examples, run: mcpraft tools call --help"},
-	} {
-		cmd, _, err := root.Find(strings.Fields(c.command))
-		if got := hintFor(cmd, c.hint); err != nil || got != c.want {
-			t.Errorf("%s says %q, want %q (%v)", c.command, got, c.want, err)
-		}
-	}
-	revoked := func() error { return fault.New(fault.Unauthenticated, "the token is revoked") }
-	for from, want := range map[string]string{"": `comes from context "prod"`, "MCPRAFT_TOKEN": "comes from MCPRAFT_TOKEN", "--token": "comes from --token"} {
-		t1 := cli.Target{Addresses: []string{"n:1"}, Token: "x", TokenFrom: from, Context: "prod"}
-		if err := fault.As(t1.Explain(revoked())); !strings.Contains(err.Hint, want) {
-			t.Errorf("a token of %q: %s, want %s", from, err.Hint, want)
-		}
 	}
 }
 
@@ -173,7 +149,7 @@ func TestWhoIsToldEverythingNeedsNoHome(t *testing.T) {
 	if got, err := a.Target(); err != nil || got.Token != "x" || !slices.Equal(got.Addresses, []string{"n:1"}) {
 		t.Errorf("target %+v, %v", got, err)
 	}
-	if code := execute(t.Context(), a, []string{"context", "add", "prod", "--addr", "n:1"}); code != fault.Invalid.Exit() {
+	if code := rootcmd.Execute(t.Context(), a, []string{"context", "add", "prod", "--addr", "n:1"}); code != fault.Invalid.Exit() {
 		t.Errorf("a context without a place ends with %d", code)
 	}
 	dir := t.TempDir() // a home whose file cannot be read

@@ -9,8 +9,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 )
 
 func TestANodeIsNotRestartedWithABinaryThatItsClusterIsPast(t *testing.T) {
@@ -25,7 +26,7 @@ func TestANodeIsNotRestartedWithABinaryThatItsClusterIsPast(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, _, stderr := clitest.NewApp()
-	code := execute(t.Context(), a, []string{
+	code := rootcmd.Execute(t.Context(), a, []string{
 		"cluster", "in-turn", "--config", os.DevNull, "--set", "node.name=n1", "--set", "auth.bootstrap_token_file=" + token,
 		"--set", "listen.admin.addr=" + node.Listener.Addr().String(), "--", "touch", ran,
 	})

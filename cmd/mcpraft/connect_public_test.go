@@ -4,7 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 )
 
 func TestConnectWritesThePublicURL(t *testing.T) {
@@ -13,7 +14,7 @@ func TestConnectWritesThePublicURL(t *testing.T) {
 	stop := startServer(t, file, sets("auth.public_url=https://mcp.example.org")...)
 	defer stop()
 	a, stdout, stderr := clitest.NewApp()
-	execute(t.Context(), a, []string{"--addr", addr, "--token", clitest.Token, "connect", "cursor", "--print", "--file", t.TempDir() + "/mcp.json"})
+	rootcmd.Execute(t.Context(), a, []string{"--addr", addr, "--token", clitest.Token, "connect", "cursor", "--print", "--file", t.TempDir() + "/mcp.json"})
 	if !strings.Contains(stdout.String(), `"https://mcp.example.org/mcp"`) {
 		t.Errorf("the public URL is missing in:\n%s%s", stdout, stderr)
 	}

@@ -6,8 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/backup"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/command/backup"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -117,7 +118,7 @@ func TestADamagedDestinationEndsWithSeven(t *testing.T) {
 func endsWithSeven(t *testing.T, name string, args ...string) {
 	t.Helper()
 	a, stdout, stderr := clitest.NewApp()
-	if code := execute(t.Context(), a, args); code != 7 || !strings.Contains(stdout.String()+stderr.String(), name) {
+	if code := rootcmd.Execute(t.Context(), a, args); code != 7 || !strings.Contains(stdout.String()+stderr.String(), name) {
 		t.Errorf("%s: exit %d, stdout %q, stderr %q; want 7 and %s", strings.Join(args, " "), code, stdout, stderr, name)
 	}
 }

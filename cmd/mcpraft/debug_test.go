@@ -20,8 +20,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/demo"
 )
 
@@ -187,7 +188,7 @@ cache:
 		a.Getenv = func(name string) string {
 			return map[string]string{"MCPRAFT_ADDR": addr, "MCPRAFT_TOKEN": token, "XDG_CONFIG_HOME": dir}[name]
 		}
-		code := execute(t.Context(), a, args)
+		code := rootcmd.Execute(t.Context(), a, args)
 		return stdout.String() + stderr.String(), code
 	}
 	must := func(args ...string) string {

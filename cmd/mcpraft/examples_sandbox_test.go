@@ -20,8 +20,9 @@ import (
 	"mvdan.cc/sh/v3/expand"
 	"mvdan.cc/sh/v3/interp"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
@@ -240,7 +241,7 @@ func runInShell(ctx context.Context, args []string, stdout io.Writer) error {
 	})
 	a.Environ = func() []string { return slices.Clone(env) }
 	a.Getenv = func(name string) string { return hc.Env.Get(name).String() }
-	if code := execute(ctx, a, args); code != 0 {
+	if code := rootcmd.Execute(ctx, a, args); code != 0 {
 		return fmt.Errorf("mcpraft %s: %w\n%.2000s%s", strings.Join(args, " "), cli.ExitCode(code), &printed, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return nil
@@ -317,7 +318,7 @@ func (s *sandbox) startNode(ctx context.Context, name, admin string, settings ..
 	go func() {
 		defer close(ended)
 		defer failed()
-		execute(running, a, append([]string{"server", "-c", filepath.Join(s.root, "etc/mcpraft/mcpraft.yaml")}, sets(settings...)...))
+		rootcmd.Execute(running, a, append([]string{"server", "-c", filepath.Join(s.root, "etc/mcpraft/mcpraft.yaml")}, sets(settings...)...))
 	}()
 	s.nodes[name] = func() { stop(); <-ended }
 	err := poll(starting, func() error { return send(starting, http.MethodGet, "http://"+admin+"/livez", "") })

@@ -21,7 +21,8 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 )
 
 // An example is a shell command line from the documentation or from a help page.
@@ -67,7 +68,7 @@ func TestExamples(t *testing.T) {
 	root := exampleCommandTree()
 	groups := map[string][]example{"mcpraft": helpExamples(t, root)}
 	for _, top := range root.Commands() {
-		walkCommands(top, func(cmd *cobra.Command) {
+		clitest.WalkCommands(top, func(cmd *cobra.Command) {
 			if !cmd.Hidden {
 				groups[top.Name()] = append(groups[top.Name()], helpExamples(t, cmd)...)
 			}
@@ -166,9 +167,9 @@ func must(t *testing.T, err error) {
 // exampleCommandTree returns the real command tree with commands that do nothing.
 func exampleCommandTree() *cobra.Command {
 	a, stdout, _ := clitest.NewApp()
-	root := newRootCommand(a)
+	root := rootcmd.New(a)
 	root.SetOut(stdout)
-	walkCommands(root, func(cmd *cobra.Command) {
+	clitest.WalkCommands(root, func(cmd *cobra.Command) {
 		cmd.RunE = func(*cobra.Command, []string) error { return nil }
 	})
 	return root

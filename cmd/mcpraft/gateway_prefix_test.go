@@ -7,7 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -22,7 +23,7 @@ func TestConnectWritesThePathPrefix(t *testing.T) {
 		"--url=https://other.example/mcp/": "https://other.example/mcp/mcp",
 	} {
 		a, stdout, stderr := clitest.NewApp()
-		execute(t.Context(), a, []string{"--addr", admin.URL, "--token", "t", "connect", "cursor", "--print", "--tools", "all", "--file", t.TempDir() + "/mcp.json", flag})
+		rootcmd.Execute(t.Context(), a, []string{"--addr", admin.URL, "--token", "t", "connect", "cursor", "--print", "--tools", "all", "--file", t.TempDir() + "/mcp.json", flag})
 		if !strings.Contains(stdout.String(), `"`+want+`"`) {
 			t.Errorf("%s: want %s in:\n%s%s", flag, want, stdout, stderr)
 		}

@@ -10,8 +10,9 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -55,7 +56,7 @@ func TestTheGuideToAClusterWorksAsItIsWritten(t *testing.T) {
 		t.Helper()
 		a, stdout, stderr := clitest.NewApp()
 		a.Getenv = func(name string) string { return map[string]string{"XDG_CONFIG_HOME": dir}[name] }
-		if code := execute(t.Context(), a, strings.Fields(line)[1:]); code != 0 {
+		if code := rootcmd.Execute(t.Context(), a, strings.Fields(line)[1:]); code != 0 {
 			t.Fatalf("%s: exit %d, %s", line, code, stderr)
 		}
 		said.WriteString(stdout.String())
@@ -114,7 +115,7 @@ func TestTheGuideToOneNodeWorksAsItIsWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, _, stderr := clitest.NewApp()
-	if code := execute(t.Context(), a, append([]string{"server", "-c", file, "--set", "node.data_dir=" + nowhere}, set...)); code != 2 || !strings.Contains(stderr.String(), "node.data_dir") {
+	if code := rootcmd.Execute(t.Context(), a, append([]string{"server", "-c", file, "--set", "node.data_dir=" + nowhere}, set...)); code != 2 || !strings.Contains(stderr.String(), "node.data_dir") {
 		t.Errorf("without a place for its data: exit %d, %s", code, stderr)
 	}
 	defer startServer(t, file, append(set, "--set", "node.data_dir="+filepath.Join(dir, "data"))...)()
@@ -179,7 +180,7 @@ func TestTheGuideToAPointInTimeWorksAsItIsWritten(t *testing.T) {
 			words = append(words, "--yes") // where the reader types the name of the cluster
 		}
 		a, stdout, stderr := clitest.NewApp()
-		if code := execute(t.Context(), a, words[1:]); code != 0 {
+		if code := rootcmd.Execute(t.Context(), a, words[1:]); code != 0 {
 			t.Fatalf("%s: exit %d, %s", strings.Join(words, " "), code, stderr)
 		}
 		said.WriteString(stdout.String())

@@ -5,7 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -29,13 +30,13 @@ func TestRefusalsForALostKeySayWhatIsLeft(t *testing.T) {
 	fails(t, 2, "`mcpraft keys recover`, which needs only the recovery kit", with("server")...)
 	n.keyFile("keys")
 	fails(t, 4, "storage.keys: cannot decrypt with the available keys", with("server")...)
-	if a, stdout, _ := clitest.NewApp(); execute(t.Context(), a, with("doctor")) == 0 || !strings.Contains(stdout.String(), "storage.keys: cannot decrypt with the available keys") {
+	if a, stdout, _ := clitest.NewApp(); rootcmd.Execute(t.Context(), a, with("doctor")) == 0 || !strings.Contains(stdout.String(), "storage.keys: cannot decrypt with the available keys") {
 		t.Errorf("doctor says\n%s", stdout)
 	}
 	into := " --dry-run --new-keys --into " + n.path("restored")
 	fails(t, 4, "the latest backup that can be decrypted is", with("snapshot restore --latest-backup"+into)...)
 	fails(t, 4, "the latest backup that can be decrypted is", with("pitr restore --latest"+into)...)
-	if a, stdout, _ := clitest.NewApp(); execute(t.Context(), a, with("pitr verify")) != 4 || !strings.Contains(stdout.String(), "not verified: ") {
+	if a, stdout, _ := clitest.NewApp(); rootcmd.Execute(t.Context(), a, with("pitr verify")) != 4 || !strings.Contains(stdout.String(), "not verified: ") {
 		t.Errorf("pitr verify prints\n%s", stdout)
 	}
 
@@ -46,7 +47,7 @@ func TestRefusalsForALostKeySayWhatIsLeft(t *testing.T) {
 		t.Errorf("keys show lacks the key of backups: %+v", keys.Nodes[0])
 	}
 	a, stdout, _ := clitest.NewApp()
-	execute(t.Context(), a, []string{"--addr", n.addr, "--token", clitest.Token, "keys", "uses", keys.Nodes[0].Protection.Kit})
+	rootcmd.Execute(t.Context(), a, []string{"--addr", n.addr, "--token", clitest.Token, "keys", "uses", keys.Nodes[0].Protection.Kit})
 	if !strings.Contains(stdout.String(), "(not on any node)") || strings.Contains(stdout.String(), "nothing depends") {
 		t.Errorf("of the kit, which alone is left for a backup:\n%s", stdout)
 	}

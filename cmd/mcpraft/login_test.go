@@ -4,7 +4,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 )
 
 // A cliUser runs command lines with a private configuration directory.
@@ -18,7 +19,7 @@ func (u cliUser) run(code int, stdin, line string) (stdout, stderr string) {
 	u.t.Helper()
 	a, out, errOut := clitest.NewApp()
 	a.Stdin, a.Getenv = strings.NewReader(stdin), u.getenv
-	if got := execute(u.t.Context(), a, strings.Fields(line)); got != code {
+	if got := rootcmd.Execute(u.t.Context(), a, strings.Fields(line)); got != code {
 		u.t.Fatalf("%s: exit %d, want %d\n%s%s", line, got, code, out, errOut)
 	}
 	return strings.TrimSpace(out.String()), errOut.String()

@@ -6,8 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/cluster"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/command/cluster"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 )
 
 func TestLogsShowsWhatANodeHasWritten(t *testing.T) {
@@ -19,7 +20,7 @@ func TestLogsShowsWhatANodeHasWritten(t *testing.T) {
 		a.Getenv = func(name string) string {
 			return map[string]string{"MCPRAFT_ADDR": addr, "MCPRAFT_TOKEN": clitest.Token, "XDG_CONFIG_HOME": t.TempDir()}[name]
 		}
-		if code := execute(ctx, a, append([]string{"logs"}, more...)); code != 0 {
+		if code := rootcmd.Execute(ctx, a, append([]string{"logs"}, more...)); code != 0 {
 			t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 		}
 		return stdout.String()

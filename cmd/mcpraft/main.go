@@ -1,9 +1,9 @@
 // Command mcpraft runs a cluster node, and provides the tools to set up and repair nodes and the
 // client to operate a cluster.
 //
-// Each subcommand has one file with its flags, help, example and implementation. Results go to
-// standard output and everything else to standard error. Each kind of failure has an exit code (see
-// package internal/fault), so scripts do not need to parse messages.
+// The commands are in internal/cmd. Results go to standard output and everything else to standard
+// error. Each kind of failure has an exit code (see package internal/fault), so scripts do not need
+// to parse messages.
 package main
 
 import (
@@ -12,7 +12,8 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/failpoint"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
@@ -21,9 +22,9 @@ func main() {
 	ctx := untilSignal()
 	a := &cli.App{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Getenv: os.Getenv, Environ: os.Environ}
 	if err := failpoint.FromEnvironment(); err != nil {
-		os.Exit(exit(ctx, a, fault.New(fault.Invalid, "%v", err)))
+		os.Exit(rootcmd.Exit(ctx, a, fault.New(fault.Invalid, "%v", err)))
 	}
-	os.Exit(execute(ctx, a, os.Args[1:]))
+	os.Exit(rootcmd.Execute(ctx, a, os.Args[1:]))
 }
 
 // untilSignal returns a context that is canceled on SIGINT, SIGTERM or, unless it is ignored

@@ -7,8 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/backup"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/command/backup"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -16,7 +17,7 @@ import (
 func runJSON(t *testing.T, v any, args ...string) {
 	t.Helper()
 	a, stdout, stderr := clitest.NewApp()
-	if code := execute(t.Context(), a, append(args, "-o", "json")); code != 0 {
+	if code := rootcmd.Execute(t.Context(), a, append(args, "-o", "json")); code != 0 {
 		t.Fatalf("%s: exit %d, %s%s", strings.Join(args, " "), code, stderr, stdout)
 	}
 	if err := json.Unmarshal(stdout.Bytes(), v); err != nil {
@@ -28,7 +29,7 @@ func runJSON(t *testing.T, v any, args ...string) {
 func fails(t *testing.T, code int, words string, args ...string) {
 	t.Helper()
 	a, stdout, stderr := clitest.NewApp()
-	if got := execute(t.Context(), a, args); got != code || stdout.Len() > 0 || !strings.Contains(stderr.String(), words) {
+	if got := rootcmd.Execute(t.Context(), a, args); got != code || stdout.Len() > 0 || !strings.Contains(stderr.String(), words) {
 		t.Errorf("%s: exit %d, stdout %q, stderr %q; want %d and %q", strings.Join(args, " "), got, stdout, stderr, code, words)
 	}
 }

@@ -9,8 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/backup"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/command/backup"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -43,7 +44,7 @@ func (n *recoveringNode) offline(v any, line string, more ...string) {
 
 func (n *recoveringNode) exitOf(args ...string) (int, string) {
 	a, stdout, stderr := clitest.NewApp()
-	code := execute(n.t.Context(), a, append([]string{"--addr", n.addr, "--token", clitest.Token}, args...))
+	code := rootcmd.Execute(n.t.Context(), a, append([]string{"--addr", n.addr, "--token", clitest.Token}, args...))
 	return code, stdout.String() + stderr.String()
 }
 
@@ -170,7 +171,7 @@ func TestEveryRecoveryNamesRevocationsAndIsAudited(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, _, stderr := clitest.NewApp()
-	if code := execute(t.Context(), a, append([]string{"server", "--config", n.file}, n.flags...)); code == 0 || !strings.Contains(stderr.String(), "offline import-audit") {
+	if code := rootcmd.Execute(t.Context(), a, append([]string{"server", "--config", n.file}, n.flags...)); code == 0 || !strings.Contains(stderr.String(), "offline import-audit") {
 		t.Errorf("a node with a foreign audit log: exit %d, %s", code, stderr)
 	}
 	n.offline(new(any), "offline import-audit", n.path("former"))
@@ -259,7 +260,7 @@ func TestArchiveSaysWhatNeedsTheKitOrIsPlain(t *testing.T) {
 
 	a, stdout, _ := clitest.NewApp()
 	var partly, whole adminapi.PITRVerification
-	code := execute(t.Context(), a, slices.Concat([]string{"pitr", "verify", "-o", "json", "--config", n.file}, n.flags))
+	code := rootcmd.Execute(t.Context(), a, slices.Concat([]string{"pitr", "verify", "-o", "json", "--config", n.file}, n.flags))
 	if err := json.Unmarshal(stdout.Bytes(), &partly); err != nil || code != 4 || len(partly.Unopened) != 1 {
 		t.Fatalf("pitr verify without the kit: exit %d, %s", code, stdout)
 	}

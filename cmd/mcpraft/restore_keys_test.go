@@ -10,7 +10,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -109,7 +110,7 @@ func (n *keyedNode) restore(command []string, kit bool) {
 	n.remove("data")
 	if kit {
 		a, _, stderr := clitest.NewApp()
-		if code := execute(n.t.Context(), a, command); code == 0 || !strings.Contains(stderr.String(), "--kit") {
+		if code := rootcmd.Execute(n.t.Context(), a, command); code == 0 || !strings.Contains(stderr.String(), "--kit") {
 			n.t.Errorf("%s without the kit: exit %d, %s", command[0], code, stderr)
 		}
 		command = append(command, "--kit", n.path("kit"))

@@ -12,7 +12,9 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 )
 
 // TestScripts runs the scripts in testdata/script: command lines and what they
@@ -83,13 +85,13 @@ func (s *script) expand(line string) string {
 }
 
 func (s *script) run(t *testing.T, out *strings.Builder, line string) {
-	words := splitWords(line)
+	words := clitest.SplitWords(line)
 	if len(words) == 0 || words[0] != "mcpraft" {
 		t.Fatalf("%q does not begin with mcpraft", line)
 	}
 	var stdout, stderr bytes.Buffer
 	a := &cli.App{
-		Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr,
+		Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr, Dial: clitest.Dial,
 		Getenv: func(name string) string { return s.env[name] },
 		Environ: func() (list []string) {
 			for _, name := range slices.Sorted(maps.Keys(s.env)) {
@@ -98,7 +100,7 @@ func (s *script) run(t *testing.T, out *strings.Builder, line string) {
 			return list
 		},
 	}
-	code := execute(t.Context(), a, words[1:])
+	code := rootcmd.Execute(t.Context(), a, words[1:])
 	out.WriteString(s.normal(stdout.String()))
 	for text := range strings.Lines(stderr.String()) {
 		if strings.TrimSpace(text) == "" {
@@ -128,16 +130,3 @@ func (s *script) normal(text string) string {
 	return strings.Join(lines, "")
 }
 
-// splitWords splits a command line as a shell would that knows only single
-// quotes.
-func splitWords(line string) []string {
-	var words []string
-	for i, part := range strings.Split(line, "'") {
-		if i%2 == 1 {
-			words = append(words, part)
-			continue
-		}
-		words = append(words, strings.Fields(part)...)
-	}
-	return words
-}

@@ -11,8 +11,9 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/diagnose"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/diagnose"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -26,7 +27,7 @@ func startServer(t *testing.T, file string, flags ...string) (stop func() int) {
 	ctx, cancel := context.WithCancel(t.Context())
 	exit := make(chan int, 1)
 	go func() {
-		exit <- execute(ctx, a, append([]string{"server", "--config", file}, flags...))
+		exit <- rootcmd.Execute(ctx, a, append([]string{"server", "--config", file}, flags...))
 		stderr.Close()
 	}()
 	log := bufio.NewScanner(lines)
@@ -72,7 +73,7 @@ func TestServerServesAndStopsInOrder(t *testing.T) {
 			client.Close()
 
 			a, _, stderr := clitest.NewApp()
-			if code := execute(t.Context(), a, []string{"server", "-c", file}); code != 5 || !strings.Contains(stderr.String(), "listen.peer.addr: the port cannot be opened") {
+			if code := rootcmd.Execute(t.Context(), a, []string{"server", "-c", file}); code != 5 || !strings.Contains(stderr.String(), "listen.peer.addr: the port cannot be opened") {
 				t.Errorf("a second server on the same ports: exit %d, %s", code, stderr)
 			}
 			if code := stop(); code != 0 {
@@ -93,7 +94,7 @@ func TestServerRefusesWhatValidateRefuses(t *testing.T) {
 		t.Fatal(err)
 	}
 	a, _, stderr := clitest.NewApp()
-	if code := execute(t.Context(), a, []string{"server", "-c", file}); code != 2 || !strings.Contains(stderr.String(), "is readable by all users") {
+	if code := rootcmd.Execute(t.Context(), a, []string{"server", "-c", file}); code != 2 || !strings.Contains(stderr.String(), "is readable by all users") {
 		t.Errorf("exit %d, %s", code, stderr)
 	}
 	if _, err := os.Stat(filepath.Join(filepath.Dir(file), "data")); err == nil {

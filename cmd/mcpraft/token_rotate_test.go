@@ -13,7 +13,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -83,7 +84,7 @@ func TestTokenRotate(t *testing.T) {
 		admin.ok("token create job")
 		a, _, stderr := clitest.NewApp()
 		a.Stdout, a.Getenv = (*os.File)(nil), admin.getenv
-		if execute(t.Context(), a, []string{"token", "rotate", "job"}) == 0 {
+		if rootcmd.Execute(t.Context(), a, []string{"token", "rotate", "job"}) == 0 {
 			t.Fatal("the command succeeded")
 		}
 		token, err := os.ReadFile(regexp.MustCompile(`/\S+\.token`).FindString(stderr.String()))

@@ -5,8 +5,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/clitest"
-	"github.com/mcpraft/mcpraft/cmd/mcpraft/internal/command/cluster"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
+	"github.com/mcpraft/mcpraft/internal/cmd/command/cluster"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 )
 
 // TestTopShowsTheNodeAtWork looks at a real node, as a person and as a program.
@@ -20,7 +21,7 @@ func TestTopShowsTheNodeAtWork(t *testing.T) {
 		a.Getenv = func(name string) string {
 			return map[string]string{"MCPRAFT_ADDR": addr, "MCPRAFT_TOKEN": clitest.Token, "XDG_CONFIG_HOME": t.TempDir()}[name]
 		}
-		if code := execute(t.Context(), a, append([]string{"top", "--once"}, more...)); code != 0 {
+		if code := rootcmd.Execute(t.Context(), a, append([]string{"top", "--once"}, more...)); code != 0 {
 			t.Fatalf("exit %d\n%s%s", code, stdout, stderr)
 		}
 		return stdout.String()

@@ -1,0 +1,72 @@
+package provision
+
+import (
+	"cmp"
+	"errors"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/mcpraft/mcpraft/internal/cmd/bundle"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+)
+
+// A writtenBundle describes one node's bundle.
+type writtenBundle struct {
+	Node    string    `json:"node"`
+	Host    string    `json:"host"`
+	Bundle  string    `json:"bundle"`
+	Expires time.Time `json:"certificate_expires"`
+}
+
+func (n node) bundleFile() string { return n.Name + ".tar" }
+
+func (d directory) writeBundles(a *cli.App, c *cluster) (written []writtenBundle, err error) {
+	for _, name := range bundle.References(c.root.AppendJSON(nil)) {
+		if !bundle.Allows(name) {
+			a.Note("%s/%s must exist on every node; bundles include only files named *.secret or *.pem, from %s", bundle.Dir, name, d.path(secretsDir))
+		}
+	}
+	for _, n := range c.nodes {
+		content, err := d.bundleOf(c, n)
+		if err != nil {
+			return nil, err
+		}
+		if err := d.write(n.bundleFile(), content, private); err != nil {
+			return nil, err
+		}
+		written = append(written, writtenBundle{n.Name, n.Host, d.path(n.bundleFile()), d.certificate(n).NotAfter})
+	}
+	return written, d.removeFormerNodes(c)
+}
+
+// bundleOf returns a bundle with the configuration of n and the files that it names. The format has
+// no name for the CA's key or the kit's secret half.
+func (d directory) bundleOf(c *cluster, n node) ([]byte, error) {
+	text, err := c.configOf(n)
+	if err != nil {
+		return nil, err
+	}
+	files := bundle.Files{bundle.Config: text}
+	sources := map[string]string{bundle.CACert: bundle.CACert, bundle.Kit: bundle.Kit, bundle.NodeCert: n.certFile(), bundle.NodeKey: n.keyFile()}
+	for _, name := range bundle.References(text) {
+		if bundle.Allows(name) && name != bundle.Config {
+			if files[name], err = d.read(cmp.Or(sources[name], secretsDir+name)); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return files.Encode()
+}
+
+// removeFormerNodes deletes the bundles and certificates of nodes that are no longer listed.
+func (d directory) removeFormerNodes(c *cluster) error {
+	entries, err := os.ReadDir(d.path(nodesDir))
+	for _, e := range entries {
+		if name, ok := strings.CutSuffix(e.Name(), ".crt"); ok && !c.hasNode(name) {
+			n := node{Name: name}
+			err = errors.Join(err, os.RemoveAll(d.path(n.bundleFile())), os.RemoveAll(d.path(n.keyFile())), os.Remove(d.path(n.certFile())))
+		}
+	}
+	return err
+}
