@@ -28,6 +28,7 @@ func TestOlderCLIsPreserveUnknownFields(t *testing.T) {
 type olderUpdate struct {
 	kind    string
 	since   int // the first cluster version whose CLI has the command
+	until   int // if not 0, the last version whose CLI preserves the settings that the update omits
 	create  string
 	update  string
 	file    string
@@ -36,14 +37,20 @@ type olderUpdate struct {
 
 const olderUpstream = " https://a.invalid/mcp --disabled --pool-size " // disabled, so it is never contacted
 
+const version3Flags = " --host-header b.invalid --server-name c.invalid --protocol-version 2025-11-25 --forward-header X-Team --identity-header X-Id"
+
 var olderUpdates = []olderUpdate{
 	{
 		kind: "credential", since: 1, create: "credentials add key --header X-Old --value-file FILE", file: "secret",
 		update: "credentials add key --header X-New --value-file FILE --if-revision REVISION", changes: []string{"X-Old", "X-New"},
 	},
 	{
-		kind: "upstream", since: 1, create: "upstreams add a" + olderUpstream + "6 --pin changes --host-header b.invalid --server-name c.invalid --protocol-version 2025-11-25 --forward-header X-Team --identity-header X-Id",
+		kind: "upstream", since: 1, until: 3, create: "upstreams add a" + olderUpstream + "6 --pin changes" + version3Flags,
 		update: "upstreams add a" + olderUpstream + "7 --if-revision REVISION", changes: []string{"size: 6", "size: 7"},
+	},
+	{
+		kind: "upstream", since: 4, create: "upstreams add a" + olderUpstream + "6 --pin changes" + version3Flags,
+		update: "upstreams add a" + olderUpstream + "7 --if-revision REVISION" + version3Flags, changes: []string{"size: 6", "size: 7"},
 	},
 	{kind: "upstream", since: 2, update: "upstreams set a --pool-size 8", changes: []string{"size: 7", "size: 8"}},
 	{kind: "upstream", since: 2, update: "upstreams set a --pool-size 8"},
@@ -71,7 +78,11 @@ var olderUpdates = []olderUpdate{
 		kind: "guardrail", since: 3, create: "guardrails put g --on server/a --authzen https://a.invalid --qualified-ids --description first",
 		update: "guardrails put g --description second", changes: []string{"first", "second"},
 	},
-	{kind: "guardrail", since: 3, update: "apply -f FILE --adopt", file: "{kind: guardrail, name: g, spec: {on: [server/a], authzen: 'https://a.invalid', description: third}}", changes: []string{"second", "third"}},
+	{kind: "guardrail", since: 3, until: 3, update: "apply -f FILE --adopt", file: "{kind: guardrail, name: g, spec: {on: [server/a], authzen: 'https://a.invalid', description: third}}", changes: []string{"second", "third"}},
+	{
+		kind: "guardrail", since: 4, update: "apply -f FILE --adopt", file: "{kind: guardrail, name: g, spec: {on: [server/a], authzen: 'https://a.invalid', description: third}}",
+		changes: []string{"second", "third", "\n  qualified_ids: true", ""}, // the CLI knows the field, so omitting it removes it
+	},
 	{
 		kind: "guardrail", since: 3, create: "guardrails put h --on server/a --action approve --notify-format teams --notify-url-credential key --description first",
 		update: "guardrails put h --description second", changes: []string{"first", "second"},
@@ -101,9 +112,9 @@ func checkOlderCLI(t *testing.T, commit, program string) {
 			t.Errorf("%q: %v\n%s", args, err, out)
 		}
 	}
-	version := map[string]int{firstRelease: 1, secondRelease: 2, thirdRelease: 3}[commit]
+	version := map[string]int{firstRelease: 1, secondRelease: 2, thirdRelease: 3, fourthRelease: 4}[commit]
 	for _, u := range olderUpdates {
-		if u.since > version {
+		if u.since > version || u.until != 0 && u.until < version {
 			continue
 		}
 		file := filepath.Join(t.TempDir(), "input.yaml")

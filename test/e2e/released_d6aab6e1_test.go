@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -116,19 +117,28 @@ func storedUpstream(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(response) // fails only if the node has stopped
 }
 
-// checkConfiguration compares the listings in DIR/expected.json, and checks that a stored credential
-// and stored guardrails take effect.
-func (s storedNode) checkConfiguration(dir string) {
+// compareListings runs each command in a file, except the ignored commands, and compares its output.
+func (s storedNode) compareListings(file string, ignored ...string) {
 	s.t.Helper()
 	var listings jsonObject
-	s.decode(s.read(dir+"/expected.json"), &listings)
+	s.decode(s.read(file), &listings)
 	for command, want := range listings {
+		if slices.Contains(ignored, strings.Fields(command)[0]) {
+			continue
+		}
 		var got any
 		s.decode(s.must(append(strings.Fields(command), "-o", "json")...), &got)
 		for _, difference := range lost(command, want, got, nil) {
 			s.t.Error(difference)
 		}
 	}
+}
+
+// checkConfiguration compares the listings in DIR/expected.json, and checks that a stored credential
+// and stored guardrails take effect.
+func (s storedNode) checkConfiguration(dir string) {
+	s.t.Helper()
+	s.compareListings(dir + "/expected.json")
 	alice := s.connect(s.jwt("alice", "gateway"))
 	s.wantCall(alice, "crm__echo", jsonObject{"card": "4111 1111 1111 1111"}, `"name":"cards"`)
 	if got := s.wantCall(alice, "crm__echo", jsonObject{"who": "EMP-1234"}, "key-of-crm"); strings.Contains(got, "EMP-1234") {

@@ -29,6 +29,7 @@ const (
 	firstRelease  = "ae578aa"  // cluster version 1
 	secondRelease = "8e31d79c" // cluster version 2
 	thirdRelease  = "d6aab6e1" // cluster version 3
+	fourthRelease = "1514de36" // cluster version 4
 )
 
 // releaseBuilds builds each release at most once for all tests.
@@ -36,6 +37,7 @@ var releaseBuilds = map[string]func() (string, error){
 	firstRelease:  buildOnce(firstRelease),
 	secondRelease: buildOnce(secondRelease),
 	thirdRelease:  buildOnce(thirdRelease),
+	fourthRelease: buildOnce(fourthRelease),
 }
 
 func buildOnce(commit string) func() (string, error) {
@@ -294,6 +296,50 @@ func (c *guardedCluster) checkAcrossNodes(t *testing.T, first, second *Node) {
 	send(second, "tasks/result", jsonObject{"taskId": task}, `"done"`)
 	send(second, "tools/call", client.toolCall("send", keyOf(t)), `"no-send"`)
 	c.wantRuns(t, 2)
+}
+
+// TestMixedClusterKeepsTheFeaturesOfTheFourthRelease uses features of cluster version 4 through an
+// old and a new node, under an old and a new leader. It fails if a new node adds a field of a later
+// version to one of these changes, or applies a change differently.
+func TestMixedClusterKeepsTheFeaturesOfTheFourthRelease(t *testing.T) {
+	t.Parallel()
+	old := buildRelease(t, fourthRelease)
+	c := NewCluster(t, "e2e", 3)
+	c.nodes[0].program, c.nodes[1].program = old, old
+	c.trustCorp()
+	c.StartAll()
+	c.awaitClusterVersion(4)
+	url := startCounted(t).URL + "/mcp"
+	commands := []string{
+		"upstreams add NAME " + url + " --balance dns --withhold-incompatible",
+		"guardrails put NAME --on tool/NAME/echo --action once",
+		"listings put NAME --server NAME --public --description listed",
+		"sources put NAME --url https://s.invalid --disabled",
+		"auth grant viewer email:corp#NAME@example.org",
+		"users offboard corp#NAME --force --yes",
+		"users ls",
+		"usage",
+	}
+	for _, leader := range []int{0, 2} {
+		c.lead(leader)
+		for first, second := range map[int]int{1: 2, 2: 1} {
+			name := fmt.Sprintf("l%d-at%d", leader, first)
+			for _, command := range commands {
+				c.must(append(strings.Fields(strings.ReplaceAll(command, "NAME", name)), "--addr", c.nodes[first].admin)...)
+			}
+			c.SameDigest(0, 1, 2)
+			client := &rawClient{upstreamPath: pathsOf(name)[0], token: c.token, era: legacyEra}
+			client.initialize(t, c.nodes[first].mcp)
+			call := client.toolCall("echo", jsonObject{"text": name})
+			if r := client.must(t, c.nodes[first].mcp, "tools/call", call); !r.Result.has(name) {
+				t.Errorf("%s: the call returned %v", name, r)
+			}
+			if r := client.must(t, c.nodes[second].mcp, "tools/call", call); !r.Result.has(name) || !strings.Contains(r.String(), "io.github.mcpraft/repeat") {
+				t.Errorf("%s: the repeated call returned %v, want the stored result", name, r)
+			}
+		}
+		c.SameDigest(0, 1, 2)
+	}
 }
 
 // TestWhatTheReleaseCannotReadWaitsForItsNodes has a node of this binary beside two of the
