@@ -9,7 +9,7 @@ BIN     := bin/mcpraft
 LDFLAGS := -s -w
 
 # The commit of the latest release.
-RELEASE := d6aab6e1
+RELEASE := 1514de36
 
 # Packages whose tests start processes or take measurements have separate targets.
 SLOW    := /test/dist|/test/e2e|/test/policy|/test/s3$$|/test/sim$$
