@@ -4,8 +4,11 @@
 package bubble
 
 import (
+	"flag"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,6 +33,11 @@ func Run(t *testing.T, f func(t *testing.T)) {
 	if testing.Verbose() {
 		args = append(args, "-test.v")
 	}
+	if flag.Lookup("test.testlogfile").Value.String() != "" { // go test will cache the result
+		log := filepath.Join(t.TempDir(), "testlog")
+		args = append(args, "-test.testlogfile="+log)
+		defer adoptInputs(t, log)
+	}
 	c := exec.CommandContext(t.Context(), os.Args[0], args...)
 	c.Env = append(os.Environ(), env+"="+t.Name())
 	out, err := c.CombinedOutput()
@@ -38,6 +46,32 @@ func Run(t *testing.T, f func(t *testing.T)) {
 	}
 	if testing.Verbose() {
 		t.Logf("%s", out)
+	}
+}
+
+// adoptInputs looks at each file and variable in the test log of a child process. The go command
+// records only what this process uses, and would otherwise reuse the result after an input changed.
+func adoptInputs(t *testing.T, log string) {
+	text, err := os.ReadFile(log)
+	if err != nil {
+		t.Errorf("cannot read the inputs of the test: %v; run it with -count=1", err)
+	}
+	dir := "."
+	for line := range strings.Lines(string(text)) {
+		op, name, _ := strings.Cut(strings.TrimSuffix(line, "\n"), " ")
+		if op != "getenv" && !filepath.IsAbs(name) {
+			name = filepath.Join(dir, name)
+		}
+		switch op {
+		case "getenv":
+			_ = os.Getenv(name)
+		case "chdir":
+			dir = name
+		case "open", "stat":
+			if info, err := os.Stat(name); err == nil && info.IsDir() {
+				_, _ = os.ReadDir(name) // makes its entries an input
+			}
+		}
 	}
 }
 
