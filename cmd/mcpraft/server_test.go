@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
 	"github.com/mcpraft/mcpraft/internal/cmd/diagnose"
 	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
@@ -62,7 +63,7 @@ func TestServerServesAndStopsInOrder(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			client, err := diagnose.AdminClient(&loaded.Config, "")
+			client, err := diagnose.AdminClient(&cli.App{Dial: clitest.Dial}, &loaded.Config, "")
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -27,7 +27,19 @@ func (t Target) WithMembers(members []adminapi.Member) []string {
 
 // DefaultAddr is the admin API address of a local node. It is a variable only so that the linker can
 // replace it in the binary of the tests, which must never reach a developer's own node.
-var DefaultAddr = "127.0.0.1:7441"
+var DefaultAddr = localAdminAddr
+
+// localAdminAddr is the default of listen.admin.addr.
+const localAdminAddr = "127.0.0.1:7441"
+
+// NodeAddr returns the address to dial for the admin address in a node's configuration. It returns
+// addr, except that a replaced DefaultAddr also replaces the default of the configuration.
+func NodeAddr(addr string) string {
+	if addr == localAdminAddr {
+		return DefaultAddr
+	}
+	return addr
+}
 
 // A Target is the cluster that a command talks to.
 type Target struct {

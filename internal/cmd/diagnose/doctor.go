@@ -124,7 +124,7 @@ func Node(ctx context.Context, a *cli.App, flags nodeconf.ConfigFlags, files []s
 	if !running {
 		report = append(report, checkPorts(c))
 	}
-	report = append(report, Clock(), checkSandbox(ctx, loaded, running && !offline))
+	report = append(report, Clock(), checkSandbox(ctx, a, loaded, running && !offline))
 	report = append(report, checkSignIn(ctx, c, offline, running)...)
 	if !offline {
 		report = append(report, checkPeers(ctx, a, c))

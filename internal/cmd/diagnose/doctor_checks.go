@@ -231,7 +231,7 @@ func reach(ctx context.Context, addr string) error {
 // checkNode queries the node's health, which needs no token, and its access mode.
 func checkNode(ctx context.Context, a *cli.App, c *config.Config, running bool) *Section {
 	e := &Section{Name: "running node"}
-	client, err := AdminClient(c, "")
+	client, err := AdminClient(a, c, "")
 	if err != nil {
 		e.fail("", "%s", err)
 		return e
@@ -259,7 +259,7 @@ func checkNode(ctx context.Context, a *cli.App, c *config.Config, running bool) 
 		e.OK("health: %s", health.Status)
 	}
 	if running { // never send the token to an unknown process
-		if mode, err := accessMode(ctx, c); err == nil {
+		if mode, err := accessMode(ctx, a, c); err == nil {
 			e.access(mode, c.Access.Settings().Mode)
 		}
 	}
@@ -267,8 +267,8 @@ func checkNode(ctx context.Context, a *cli.App, c *config.Config, running bool) 
 }
 
 // accessMode queries the node configured by c for its access mode, using the bootstrap token.
-func accessMode(ctx context.Context, c *config.Config) (string, error) {
-	client, err := bootstrapClient(c)
+func accessMode(ctx context.Context, a *cli.App, c *config.Config) (string, error) {
+	client, err := bootstrapClient(a, c)
 	if err != nil {
 		return "", err
 	}
@@ -278,17 +278,17 @@ func accessMode(ctx context.Context, c *config.Config) (string, error) {
 }
 
 // bootstrapClient returns a client for the node configured by c that uses the bootstrap token.
-func bootstrapClient(c *config.Config) (*adminapi.Client, error) {
+func bootstrapClient(a *cli.App, c *config.Config) (*adminapi.Client, error) {
 	token, err := config.ReadSecret(c.Auth.BootstrapTokenFile)
 	if err != nil {
 		return nil, err
 	}
-	return AdminClient(c, token)
+	return AdminClient(a, c, token)
 }
 
 // AdminClient returns a client for the node configured by c. Health checks work with an empty
 // token.
-func AdminClient(c *config.Config, token string) (*adminapi.Client, error) {
+func AdminClient(a *cli.App, c *config.Config, token string) (*adminapi.Client, error) {
 	host, port, err := net.SplitHostPort(c.Listen.Admin.Addr)
 	if err != nil {
 		return nil, err
@@ -296,8 +296,8 @@ func AdminClient(c *config.Config, token string) (*adminapi.Client, error) {
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
 		host = "localhost"
 	}
-	addr := net.JoinHostPort(host, port)
-	settings := adminapi.Config{Addrs: []string{"http://" + addr}, Token: token, Timeout: doctorTimeout}
+	addr := cli.NodeAddr(net.JoinHostPort(host, port))
+	settings := adminapi.Config{Addrs: []string{"http://" + addr}, Token: token, Timeout: doctorTimeout, Dial: a.Dial}
 	if profile, ok := c.TLS.Profiles[c.Listen.Admin.TLS]; ok {
 		settings.Addrs = []string{"https://" + addr}
 		if settings.TLS, err = trust(profile.CertFile); err != nil {

@@ -17,10 +17,10 @@ const sandboxAdvice = "see docs/guides/sandbox.md"
 
 // checkSandbox reports what the node enforces. It asks a running node if it can, because a service
 // manager can restrict the node more than this process.
-func checkSandbox(ctx context.Context, loaded *config.Loaded, ask bool) *Section {
+func checkSandbox(ctx context.Context, a *cli.App, loaded *config.Loaded, ask bool) *Section {
 	e := &Section{Name: "sandbox"}
 	if ask {
-		if status := runningSandbox(ctx, &loaded.Config); status != nil {
+		if status := runningSandbox(ctx, a, &loaded.Config); status != nil {
 			e.sandbox("the running node", status)
 			return e
 		}
@@ -42,8 +42,8 @@ func checkSandbox(ctx context.Context, loaded *config.Loaded, ask bool) *Section
 }
 
 // runningSandbox queries the node configured by c. It returns nil if that fails.
-func runningSandbox(ctx context.Context, c *config.Config) *adminapi.SandboxStatus {
-	client, err := bootstrapClient(c)
+func runningSandbox(ctx context.Context, a *cli.App, c *config.Config) *adminapi.SandboxStatus {
+	client, err := bootstrapClient(a, c)
 	if err != nil {
 		return nil
 	}

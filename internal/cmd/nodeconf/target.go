@@ -8,9 +8,10 @@ import (
 
 // NodeTarget returns the target for reaching the node configured by c from its own machine.
 func NodeTarget(a *cli.App, c *config.Config) (t cli.Target, err error) {
-	t.Addresses = []string{c.AdminAddr()}
+	addr := cli.NodeAddr(c.AdminAddr())
+	t.Addresses, t.Dial = []string{addr}, a.Dial
 	if profile, ok := c.TLS.Profiles[c.Listen.Admin.TLS]; ok {
-		t.Addresses[0], t.CAFile = "https://"+c.AdminAddr(), cli.FirstNonEmpty(profile.CAFile, profile.CertFile)
+		t.Addresses[0], t.CAFile = "https://"+addr, cli.FirstNonEmpty(profile.CAFile, profile.CertFile)
 	}
 	if t.Token, t.TokenFrom, err = a.GivenToken(); t.Token != "" || err != nil {
 		return t, err

@@ -160,7 +160,7 @@ func promptForToken(ctx context.Context, a *cli.App, addr string) (string, error
 
 // verifyToken returns the identity that the cluster of c assigns to the token of c.
 func verifyToken(ctx context.Context, a *cli.App, c cli.SavedContext) (adminapi.Identity, error) {
-	target := cli.Target{Addresses: c.Addresses, Token: c.Token, CAFile: c.CAFile}
+	target := cli.Target{Addresses: c.Addresses, Token: c.Token, CAFile: c.CAFile, Dial: a.Dial}
 	client, err := target.Client(a.Flags.Timeout, c.Addresses...)
 	if err != nil {
 		return adminapi.Identity{}, err

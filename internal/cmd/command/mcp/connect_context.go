@@ -32,7 +32,7 @@ func (c *connection) contextFor(ctx context.Context, g *mcpconn.Gateway) (string
 	if saved.SignedIn() {
 		return name, nil
 	}
-	t := cli.Target{Addresses: g.Target.Addresses, CAFile: saved.CAFile, Token: saved.Token}
+	t := cli.Target{Addresses: g.Target.Addresses, CAFile: saved.CAFile, Token: saved.Token, Dial: g.Target.Dial}
 	admin, err := t.Client(c.app.Flags.Timeout, t.Addresses...)
 	if err != nil {
 		return "", err
