@@ -1,0 +1,143 @@
+package clustertest
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
+	"github.com/mcpraft/mcpraft/test/model/bubble"
+	"github.com/mcpraft/mcpraft/test/model/memnet"
+)
+
+// testHost is the host of the test itself, of its commands and of its fakes.
+const testHost = "127.0.0.1"
+
+// Run runs f in virtual time, in a separate process and in parallel with other tests. Call it first, in
+// a top-level test. f can have subtests, but no parallel subtests.
+//
+// Time advances only while all goroutines are blocked, so f must not loop without waiting, hold a mutex
+// while it waits, or use the real network or another process. Fakes use NewServer or Listen, and clients
+// use http.DefaultTransport or DialContext.
+//
+// A node that ends with an error fails the test, unless the test reads its exit code with Wait.
+//
+// The nodes store their state and log in memory, and do not check whether an address is private. They
+// cannot run stdio servers or reach S3, Redis and audit sinks. The commands that use no admin client or
+// MCP session of the cluster, such as dev, doctor, login and stdio, do not work either.
+func Run(t *testing.T, f func(t *testing.T)) {
+	t.Helper()
+	cli.CatchSIGPIPE()() // starts the runtime's signal goroutines, which must not belong to the bubble
+	bubble.Run(t, func(*testing.T) {
+		t.Setenv("TMPDIR", bubble.TempDir(t))
+		v := &virtual{net: memnet.New(), disks: make(map[*Node]*disk), lastPort: 20_000}
+		Use(v)
+		transport := http.DefaultTransport.(*http.Transport)
+		transport.Proxy, transport.DialContext = nil, DialContext
+		defer v.net.Host(testHost).Kill() // ends the goroutines of idle connections
+		// The T of a bubble rejects subtests. A subtest of the outer T runs in the bubble and allows them.
+		t.Run("virtual", f)
+	})
+}
+
+// Virtual reports whether the caller runs inside Run.
+func Virtual() bool {
+	_, ok := current.(*virtual)
+	return ok
+}
+
+// DialFrom is like Dial for a client on another host, which can have any name. It requires virtual
+// time.
+func DialFrom(ctx context.Context, host, addr string) (net.Conn, error) {
+	return current.(*virtual).dial(ctx, host, addr)
+}
+
+// virtual is the Runtime of Run. Each node has a separate loopback address on an in-memory network.
+type virtual struct {
+	net *memnet.Network
+
+	mu              sync.Mutex
+	hosts, lastPort int
+	disks           map[*Node]*disk
+}
+
+func (v *virtual) FreeAddrs(_ *testing.T, n int) (addrs []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for range n {
+		v.lastPort++
+		addrs = append(addrs, fmt.Sprint(testHost, ":", v.lastPort))
+	}
+	return addrs
+}
+
+// NodeAddrs avoids the default ports, so that a connection that misses the in-memory network cannot
+// reach a real node.
+func (v *virtual) NodeAddrs(_ *testing.T, n int) (addrs []string) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	host := fmt.Sprintf("127.1.%d.%d", v.hosts/250, v.hosts%250+1)
+	v.hosts++
+	for i := range n {
+		addrs = append(addrs, fmt.Sprint(host, ":", 12_000+i))
+	}
+	return addrs
+}
+
+func (v *virtual) Listen(addr string) (net.Listener, error) { return v.net.Host(testHost).Listen(addr) }
+
+func (v *virtual) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	return v.dial(ctx, testHost, addr)
+}
+
+func (v *virtual) dial(ctx context.Context, from, addr string) (net.Conn, error) {
+	if port, ok := strings.CutPrefix(addr, "localhost:"); ok {
+		addr = net.JoinHostPort(testHost, port)
+	}
+	return v.net.Host(from).Dial(ctx, addr)
+}
+
+func (v *virtual) Separate(c *Cluster) func(*Node) func() {
+	set := func(n *Node, mode memnet.Mode) {
+		for _, other := range c.Nodes {
+			v.net.Cut(n.host(), other.host(), mode)
+		}
+	}
+	return func(n *Node) func() {
+		set(n, memnet.Drop)
+		return func() { set(n, memnet.Pass) }
+	}
+}
+
+func (v *virtual) RunCLI(ctx context.Context, cmd Command) (int, error) {
+	if err := os.Chdir(cmd.Home); err != nil {
+		return 0, err
+	}
+	a := newApp(slices.Concat(Environment(cmd.Home), cmd.Env), cmd.Stdout, cmd.Stderr)
+	a.Dial, a.Listen = v.Dial, v.Listen
+	if cmd.Stdin != nil {
+		a.Stdin = cmd.Stdin
+	}
+	return rootcmd.Execute(ctx, a, cmd.Args), nil
+}
+
+// newApp returns an App without input. The last value of a variable in env applies.
+func newApp(env []string, stdout, stderr io.Writer) *cli.App {
+	values := make(map[string]string)
+	for _, variable := range env {
+		name, value, _ := strings.Cut(variable, "=")
+		values[name] = value
+	}
+	return &cli.App{
+		Stdin: strings.NewReader(""), Stdout: stdout, Stderr: stderr,
+		Getenv: func(name string) string { return values[name] }, Environ: func() []string { return env },
+	}
+}

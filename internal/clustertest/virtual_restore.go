@@ -1,0 +1,68 @@
+package clustertest
+
+import (
+	"path/filepath"
+	"time"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/blob"
+	"github.com/mcpraft/mcpraft/internal/seal"
+	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/auth"
+	"github.com/mcpraft/mcpraft/snapshot"
+	"github.com/mcpraft/mcpraft/snapshot/recovery"
+)
+
+func (c *Cluster) archiveDir() string { return filepath.Join(c.Dir, "archive") }
+
+// EnableArchive makes the nodes archive their log for RestoreInMemory. Call it before any node starts.
+func (c *Cluster) EnableArchive() {
+	c.Settings = append(c.Settings, "backup.destination.type=local", "backup.destination.path="+c.archiveDir(), "pitr.enabled=true")
+}
+
+// AwaitBackup waits for the first backup, before which no point can be restored.
+func (c *Cluster) AwaitBackup() {
+	c.T.Helper()
+	Eventually(c.T, "the first backup", func() bool {
+		var status struct{ Backup string }
+		c.RunJSON(&status, "pitr", "status")
+		return status.Backup != ""
+	})
+}
+
+// RestoreInMemory archives the log, discards the disks of all nodes, and starts the cluster from a label.
+// It does in virtual time what pitr restore --keep-revocations does on a real disk.
+func (c *Cluster) RestoreInMemory(label string) {
+	c.T.Helper()
+	_, err := c.Client(c.Leader()).FlushPITR(c.T.Context())
+	c.check(err)
+	c.LoseAll()
+	c.recover(c.Nodes[0], label)
+	c.StartAll()
+}
+
+// recover builds the data directory of a node from the archive.
+func (c *Cluster) recover(n *Node, label string) {
+	ctx, d := c.T.Context(), current.(*virtual).diskOf(n)
+	root, err := seal.LoadRing(filepath.Join(c.Dir, "keys"))
+	c.check(err)
+	histories, _, err := recovery.Find(ctx, snapshot.Backups{Store: blob.OpenFolder(c.archiveDir(), nil), Policy: seal.Policy{Ring: root}}, c.Name)
+	c.check(err)
+	plan, err := histories[0].Plan(ctx, recovery.Until{Label: label})
+	c.check(err)
+	diskID, now := raftnode.NewDisk(), record.LogTimeAt(time.Now())
+	reached, err := plan.Run(ctx, recovery.Target{Dir: "/recovered", Configuration: raftnode.SoleVoter(n.ID, diskID)}, now, recovery.ReplayOptions{FS: d.fs})
+	c.check(err)
+	later := histories[0].ReadLater(ctx, recovery.Point{Timeline: plan.From, Index: plan.Index, LogTime: reached.LogTime}, d.fs, "/scratch")
+	c.check(recovery.Finish(d.fs, reached.Dir, func(view *fsm.View) (fsm.Recovery, error) {
+		revocations, err := later.Revocations(view, now)
+		return fsm.Recovery{
+			Actor: record.Principal{Issuer: record.TokenIssuer, Subject: "restore"}, Now: now, Newest: later.Newest, Commands: revocations.Commands,
+			Merge: fsm.Merge{Later: later.Records, KeepRestrictions: true, Reseal: auth.ValueResealer(root)},
+			Event: record.Recovery{Command: "pitr restore", From: plan.From, To: plan.To, Index: plan.Index, LogTime: reached.LogTime, Kept: true},
+		}, err
+	}))
+	_, err = raftnode.Found(raftnode.OfflineConfig{Dir: d.dir, FS: d.fs, OpenLog: d.openLog}, raftnode.Founding{State: reached.Dir, Node: n.ID, Disk: diskID})
+	c.check(err)
+}
