@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 // write appends so many rows, in blocks of as many, and gives them back.
@@ -113,7 +114,7 @@ func full(t *testing.T) *os.File {
 	t.Helper()
 	f, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
-		t.Skip("there is no /dev/full here")
+		prereq.Missing(t, "this test needs /dev/full: %v", err)
 	}
 	return f
 }

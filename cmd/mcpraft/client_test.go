@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
 	"github.com/mcpraft/mcpraft/internal/cmd/rootcmd"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
 
@@ -107,7 +108,7 @@ func TestWhatStandsInFrontOfNodesMayHaveAPublicCertificate(t *testing.T) {
 	}
 	public, err := x509.SystemCertPool()
 	if err != nil {
-		t.Skipf("cannot load the system certificate pool: %v", err)
+		prereq.Missing(t, "cannot load the system certificate pool: %v; install ca-certificates", err)
 	}
 	alone := x509.NewCertPool()
 	public.AppendCertsFromPEM(text)

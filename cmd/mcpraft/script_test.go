@@ -129,4 +129,3 @@ func (s *script) normal(text string) string {
 	}
 	return strings.Join(lines, "")
 }
-

@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 // A tree is a temporary directory with the files of a node and of its user.
@@ -93,7 +95,7 @@ func TestEnforcement(t *testing.T) {
 				}[mode]
 				if mode == "namespace" {
 					if support.NamespaceProblem = machine.NamespaceProblem; support.NamespaceProblem != "" {
-						t.Skip(support.NamespaceProblem)
+						prereq.Missing(t, "%s; run the test as root, or enable unprivileged user namespaces", support.NamespaceProblem)
 					}
 				}
 				l := launcherWith(tr.path("data/sandbox"), support)

@@ -19,6 +19,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 // probeArg makes the test binary a program that tries the operations on its standard input.
@@ -195,12 +197,12 @@ func launcherWith(dir string, s Support) *Launcher {
 	return l
 }
 
-// requireLandlock returns what this machine supports, and skips the test if it has no Landlock.
+// requireLandlock returns what this machine supports. Landlock is a prerequisite of the test.
 func requireLandlock(t *testing.T) Support {
 	t.Helper()
 	s := Detect()
 	if s.ABI == 0 {
-		t.Skip(s.Problem)
+		prereq.Missing(t, "%s; run the test on a kernel with Landlock", s.Problem)
 	}
 	return s
 }

@@ -7,15 +7,17 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
-// runAtOldestABI runs a program to its end, and returns its plan and output. It skips the test if the
-// program is not installed.
+// runAtOldestABI runs a program to its end, and returns its plan and output. The program is a
+// prerequisite of the test.
 func (tr *tree) runAtOldestABI(t *testing.T, p Policy, env []string, program string, args ...string) (*Plan, string) {
 	t.Helper()
 	requireLandlock(t)
 	if _, err := os.Stat(program); err != nil {
-		t.Skip(err)
+		prereq.Missing(t, "%v; install it, or run make tools", err)
 	}
 	var out strings.Builder
 	cmd := exec.Command(program, args...)
@@ -61,7 +63,7 @@ func TestAdviceNamesTheSettingThatPythonNeeds(t *testing.T) {
 
 func TestJavaUsesThePrivateDirectories(t *testing.T) {
 	if _, err := os.Stat("/usr/bin/javac"); err != nil {
-		t.Skip("this test needs a JDK")
+		prereq.Missing(t, "%v; install a JDK, or run make tools", err)
 	}
 	tr := newTree(t)
 	must(t, os.WriteFile(tr.path("docs/Main.java"), []byte(`import java.io.File;

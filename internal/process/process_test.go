@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/internal/process"
 )
 
@@ -134,7 +135,7 @@ func TestHelpersWithASessionOfTheirOwnEndWithTheChild(t *testing.T) {
 	c := shell(`setsid sh -c 'trap "" TERM HUP; echo $$; exec sleep 600' & exec cat`)
 	c.MemoryLimit = 1 << 40
 	if err := c.Validate(); err != nil {
-		t.Skip(err) // this system does not tell who has started whom
+		prereq.Missing(t, "this test needs the parents of processes, as in /proc: %v", err)
 	}
 	p, _ := start(t, c)
 	helper := next(t, process.NewLines(p, 1<<10))
@@ -201,7 +202,7 @@ func TestGroupAboveItsMemoryLimitIsKilled(t *testing.T) {
 	c := shell(`head -c 200000000 /dev/zero | tail -c 200000000 | (sleep 600) & exec cat`)
 	c.MemoryLimit = 64 << 20
 	if err := c.Validate(); err != nil {
-		t.Skip(err) // this system does not tell what a process group uses, and says so at start
+		prereq.Missing(t, "this test needs the resource usage of a process group, as in /proc: %v", err)
 	}
 	p, _ := start(t, c)
 	<-p.Done()

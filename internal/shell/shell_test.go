@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 var (
@@ -21,7 +23,7 @@ var (
 func readBy(t *testing.T, shell, line string) []string {
 	t.Helper()
 	if _, err := exec.LookPath(shell); err != nil {
-		t.Skip(err)
+		prereq.Missing(t, "%v; install %s", err, shell)
 	}
 	out, err := exec.Command(shell, "-c", `printf '%s\0' `+line).Output()
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/jepsen/cachefs"
 )
 
@@ -19,11 +20,11 @@ func mount(t *testing.T) (*cachefs.Disk, string) {
 	t.Helper()
 	dir := t.TempDir()
 	if err := cachefs.Usable(); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and /dev/fuse:", err)
+		prereq.Missing(t, "cannot use /dev/fuse (user %d, error %v); run the test as root on a machine with FUSE", os.Geteuid(), err)
 	}
 	d, err := cachefs.Mount(dir, 1<<20)
 	if err != nil {
-		t.Skip("cannot mount here:", err)
+		prereq.Missing(t, "cannot mount a FUSE disk: %v; run the test with the capability CAP_SYS_ADMIN", err)
 	}
 	t.Cleanup(func() {
 		if err := d.Close(); err != nil {

@@ -5,8 +5,10 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/jepsen/cachefs"
 )
 
@@ -36,12 +38,15 @@ func TestOnlyANodeWhoseDataIsDamagedNeedsAnEmptyDisk(t *testing.T) {
 }
 
 func nodeWithCachedDisk(t *testing.T) *Node {
+	if runtime.GOOS != "linux" {
+		t.Skip("cached disks require Linux")
+	}
 	if err := cachefs.Usable(); err != nil || os.Geteuid() != 0 {
-		t.Skip("needs root and /dev/fuse:", err)
+		prereq.Missing(t, "cannot use /dev/fuse (user %d, error %v); run the test as root on a machine with FUSE", os.Geteuid(), err)
 	}
 	n := &Node{dir: t.TempDir()}
 	if err := errors.Join(os.Mkdir(n.Disk(), 0o700), n.mount(1<<20, true)); err != nil {
-		t.Skip("cannot mount here:", err)
+		prereq.Missing(t, "cannot mount a FUSE disk: %v; run the test with the capability CAP_SYS_ADMIN", err)
 	}
 	t.Cleanup(func() { _ = n.unmount() })
 	return n

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 // A space is a thread in a network namespace of its own, which ends with it.
@@ -26,7 +27,7 @@ type space struct {
 	thread int
 }
 
-// newSpace skips the test where it may make none.
+// newSpace creates a network namespace, which requires root.
 func newSpace(t *testing.T) *space {
 	t.Helper()
 	s, ready, ended := &space{run: make(chan func())}, make(chan error), make(chan struct{})
@@ -44,7 +45,7 @@ func newSpace(t *testing.T) *space {
 		}
 	}()
 	if err := <-ready; err != nil {
-		t.Skipf("no network namespace can be made here: %v (root can)", err)
+		prereq.Missing(t, "cannot create a network namespace: %v; run the test as root", err)
 	}
 	t.Cleanup(func() { close(s.run); <-ended })
 	return s
@@ -72,12 +73,12 @@ func (s *space) command(t *testing.T, input []byte, name string, args ...string)
 	}
 }
 
-// needs skips the test where a program is missing.
+// needs ends the test if a program is missing.
 func needs(t *testing.T, programs ...string) {
 	t.Helper()
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err != nil {
-			t.Skipf("%s is not here; it comes with: apt-get install nftables iproute2", name)
+			prereq.Missing(t, "%s is not installed; install nftables and iproute2, or run make tools", name)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/openapi"
+	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/internal/rest"
 	"github.com/mcpraft/mcpraft/server/catalog"
 )
@@ -34,7 +35,7 @@ func convert(t testing.TB, path string) (*openapi.Result, error) {
 func descriptions(t testing.TB, name, pattern string) (paths []string) {
 	dir := filepath.Join("node_modules", name)
 	if _, err := os.Stat(dir); err != nil {
-		t.Skip("run make openapi or make openapi-proof")
+		prereq.Missing(t, "%s is not installed; run make openapi or make openapi-proof", name)
 	}
 	matches := regexp.MustCompile(pattern).MatchString
 	err := filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {

@@ -1,3 +1,3 @@
 // Package openapi tests the converter with public API descriptions from npm. make openapi runs a small
-// set. make openapi-proof runs all of them, and the tests with Prism and Gitea in test/e2e.
+// set. make openapi-proof runs all of them, and the tests with Prism and Gitea in test/proof/openapi.
 package openapi

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 func TestOriginsThatNoBrowserSendsAreIgnored(t *testing.T) {
@@ -21,7 +22,7 @@ func TestOriginsThatNoBrowserSendsAreIgnored(t *testing.T) {
 
 func TestCommandsThatTheSandboxChangesAreNamed(t *testing.T) {
 	if support := confine.Detect(); support.ABI == 0 {
-		t.Skip(support.Problem)
+		prereq.Missing(t, "this test needs Landlock. %s", support.Problem)
 	}
 	l := &Loaded{Config: Default()}
 	l.Config.Node.DataDir = t.TempDir()

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 const clean = `kind: upstream
@@ -99,7 +100,7 @@ func write(t *testing.T, path, text string) {
 func link(t *testing.T, target, path string) {
 	t.Helper()
 	if err := os.Symlink(target, path); err != nil {
-		t.Skipf("the test needs symbolic links: %v", err)
+		prereq.Missing(t, "this test needs symbolic links: %v", err)
 	}
 }
 
