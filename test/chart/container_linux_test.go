@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 
@@ -23,7 +24,9 @@ const (
 
 func TestMain(m *testing.M) {
 	if os.Getenv(containerVariable) == "" {
-		os.Exit(m.Run())
+		code := m.Run()
+		_ = os.RemoveAll(builtPrograms) // does nothing if the name is empty
+		os.Exit(code)
 	}
 	var c container
 	err := json.NewDecoder(os.Stdin).Decode(&c)
@@ -33,6 +36,25 @@ func TestMain(m *testing.M) {
 	fmt.Fprintln(os.Stderr, "the container did not start:", err)
 	os.Exit(1)
 }
+
+// builtPrograms is the directory that buildPrograms creates.
+var builtPrograms string
+
+// buildPrograms builds mcpraft and the stdio server home, once for all tests. It ignores MCPRAFT_BINARY,
+// because commands in a pod need the default address of a release.
+var buildPrograms = sync.OnceValue(func() (err error) {
+	if builtPrograms, err = os.MkdirTemp("", "chart-programs"); err != nil {
+		return err
+	}
+	for dir, program := range map[string]string{root: "./cmd/mcpraft", ".": "./testdata/home"} {
+		build := exec.Command("go", "build", "-o", builtPrograms, program)
+		build.Dir, build.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
+		if out, err := build.CombinedOutput(); err != nil {
+			return fmt.Errorf("go build %s: %w\n%s", program, err, out)
+		}
+	}
+	return nil
+})
 
 // isolated runs story in a process with a network and process ids of its own: nothing that it starts reaches
 // this machine's network, or outlives it. programs is a directory with mcpraft and the stdio server home.
@@ -45,17 +67,18 @@ func isolated(t *testing.T, story func(programs string)) {
 	try := exec.Command("ip", "link", "add", "type", "veth")
 	try.SysProcAttr = &syscall.SysProcAttr{Cloneflags: own}
 	if out, err := try.CombinedOutput(); err != nil {
-		t.Skipf("pods need root, namespaces and the program ip, which cannot be had here: %v %s", err, out)
+		end := t.Skipf
+		if os.Getenv("CI") != "" { // the rule of internal/prereq, which is in another module
+			end = t.Fatalf
+		}
+		end("missing prerequisite: cannot create a network for pods: %v %s; install iproute2, and run the test as root", err, out)
 	}
 	t.Parallel()
 
+	check(t, buildPrograms())
 	programs := t.TempDir()
-	for dir, program := range map[string]string{root: "./cmd/mcpraft", ".": "./testdata/home"} {
-		build := exec.Command("go", "build", "-o", programs, program)
-		build.Dir, build.Env = dir, append(os.Environ(), "CGO_ENABLED=0")
-		if out, err := build.CombinedOutput(); err != nil {
-			t.Fatalf("go build %s: %v\n%s", program, err, out)
-		}
+	for _, name := range []string{"mcpraft", "home"} {
+		check(t, os.Link(filepath.Join(builtPrograms, name), filepath.Join(programs, name)))
 	}
 	again := exec.CommandContext(t.Context(), must(os.Executable()), "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=8m")
 	again.Env = append(os.Environ(), programsVariable+"="+programs)
