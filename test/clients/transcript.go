@@ -1,6 +1,6 @@
 // Package clients holds transcripts of how MCP clients open, list, call and come back,
 // and reads them: README.md tells where they are from. test/clients/record writes
-// them, test/e2e replays them.
+// them, test/cluster replays them.
 package clients
 
 import (

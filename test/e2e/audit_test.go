@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 	"github.com/mcpraft/mcpraft/trail"
 )
 
@@ -30,7 +33,7 @@ type witnessed struct {
 	answered time.Time // zero: never
 }
 
-func (w *witness) work(t *testing.T, k *caller, name string, done <-chan struct{}) {
+func (w *witness) work(t *testing.T, k *goclient.Caller, name string, done <-chan struct{}) {
 	pace := time.NewTicker(10 * time.Millisecond) // the counter knows 10,000 keys
 	defer pace.Stop()
 	for n := 0; ; n++ {
@@ -40,8 +43,8 @@ func (w *witness) work(t *testing.T, k *caller, name string, done <-chan struct{
 		case <-pace.C:
 		}
 		key := fmt.Sprintf("%s-%d", name, n)
-		_, err := k.call(t.Context(), "", "count", `{"key":"`+key+`"}`)
-		call := witnessed{node: k.at}
+		_, err := k.Call(t.Context(), "", "count", `{"key":"`+key+`"}`)
+		call := witnessed{node: k.At}
 		if err == nil {
 			call.answered = time.Now()
 		}
@@ -52,22 +55,22 @@ func (w *witness) work(t *testing.T, k *caller, name string, done <-chan struct{
 }
 
 // rowsOfCalls are the keys of the calls that any chain or copy of the cluster has a row of.
-func (c *Cluster) rowsOfCalls() map[string]bool {
+func rowsOfCalls(c *clustertest.Cluster) map[string]bool {
 	keys := make(map[string]bool)
-	for _, n := range c.nodes {
-		dir := filepath.Join(n.data(), "audit")
+	for _, n := range c.Nodes {
+		dir := filepath.Join(n.DataDir(), "audit")
 		chains, err := trail.Chains(dir)
 		if err != nil {
-			c.t.Fatal(err)
+			c.T.Fatal(err)
 		}
 		for _, chain := range chains {
 			for b, err := range trail.Plain.Blocks(filepath.Join(dir, chain), nil) {
 				if err != nil {
-					c.t.Fatal(err)
+					c.T.Fatal(err)
 				}
 				for row, err := range b.Read(nil) {
 					if err != nil {
-						c.t.Fatal(err)
+						c.T.Fatal(err)
 					}
 					var arguments struct{ Key string }
 					if json.Unmarshal(row.Details.Arguments, &arguments) == nil && row.Action == "tools.call" {
@@ -85,36 +88,36 @@ func (c *Cluster) rowsOfCalls() map[string]bool {
 // answered within the loss that is stated.
 func TestRowsAndStatedLossAddUpToTheCalls(t *testing.T) {
 	t.Parallel()
-	c := NewCluster(t, "e2e", 3)
-	c.settings = []string{"audit.arguments=plain"}
+	c := clustertest.New(t, "e2e", 3)
+	c.Settings = []string{"audit.arguments=plain"}
 	c.StartAll()
-	upstream := startCounted(t)
+	upstream := fakes.StartCounted(t)
 	if out, talk, code := c.Run("upstreams", "add", "demo", upstream.URL+"/mcp"); code != 0 {
 		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
 	}
 	w := &witness{calls: make(map[string]witnessed)}
 	done := make(chan struct{})
 	var group sync.WaitGroup
-	for i := range c.nodes {
+	for i := range c.Nodes {
 		c.Ready(i)
 	}
 	for i := range 6 {
-		k := newCaller(t, c, "demo", i%len(c.nodes))
+		k := newCaller(t, c, "demo", i%len(c.Nodes))
 		group.Go(func() { w.work(t, k, fmt.Sprintf("w%d", i), done) })
 	}
 	calls := func() int {
-		upstream.mu.Lock()
-		defer upstream.mu.Unlock()
-		return len(upstream.calls)
+		upstream.Mu.Lock()
+		defer upstream.Mu.Unlock()
+		return len(upstream.Calls)
 	}
-	killed := make([]time.Time, len(c.nodes))
-	for i, n := range c.nodes {
+	killed := make([]time.Time, len(c.Nodes))
+	for i, n := range c.Nodes {
 		before := calls()
-		eventually(t, "load", func() bool { return calls() > before+600 })
+		clustertest.Eventually(t, "load", func() bool { return calls() > before+600 })
 		killed[i] = time.Now()
-		n.Kill()
-		if i == len(c.nodes)-1 {
-			if err := os.RemoveAll(filepath.Join(n.data(), "audit")); err != nil {
+		n.KillNow()
+		if i == len(c.Nodes)-1 {
+			if err := os.RemoveAll(filepath.Join(n.DataDir(), "audit")); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -123,11 +126,11 @@ func TestRowsAndStatedLossAddUpToTheCalls(t *testing.T) {
 	}
 	close(done)
 	group.Wait()
-	for _, n := range c.nodes {
+	for _, n := range c.Nodes {
 		n.Stop()
 	}
-	rows, lost, running := c.rowsOfCalls(), 0, 0
-	for key := range upstream.calls {
+	rows, lost, running := rowsOfCalls(c), 0, 0
+	for key := range upstream.Calls {
 		if rows[key] {
 			continue
 		}
@@ -138,12 +141,12 @@ func TestRowsAndStatedLossAddUpToTheCalls(t *testing.T) {
 		}
 		lost++
 		may := lostWithProcess
-		if call.node == len(c.nodes)-1 {
+		if call.node == len(c.Nodes)-1 {
 			may = lostWithDisk
 		}
 		if before := killed[call.node].Sub(call.answered); before > may+busyMachine || before < -busyMachine {
-			t.Errorf("call %s has no row: it was answered %v before %s was killed", key, before, c.nodes[call.node].id)
+			t.Errorf("call %s has no row: it was answered %v before %s was killed", key, before, c.Nodes[call.node].ID)
 		}
 	}
-	t.Logf("%d calls, %d with a row, %d answered within the stated loss, %d on their way", len(upstream.calls), len(rows), lost, running)
+	t.Logf("%d calls, %d with a row, %d answered within the stated loss, %d on their way", len(upstream.Calls), len(rows), lost, running)
 }

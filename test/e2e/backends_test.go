@@ -19,30 +19,34 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/fixture"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 var backends = []string{"memory", "node", "replicated"}
 
 // startWithDemo is three nodes with the demo server, in a cluster whose version has backends.
-func startWithDemo(t *testing.T) (*Cluster, *countedUpstream) {
+func startWithDemo(t *testing.T) (*clustertest.Cluster, *fakes.Counted) {
 	t.Helper()
-	c, upstream := StartCluster(t, 3), startCounted(t)
-	c.must("upstreams", "add", "demo", upstream.URL+"/mcp")
-	c.Listed(1)
-	for i := range c.nodes {
+	c, upstream := clustertest.Start(t, 3), fakes.StartCounted(t)
+	c.Must("upstreams", "add", "demo", upstream.URL+"/mcp")
+	fixture.AwaitListed(c, 1)
+	for i := range c.Nodes {
 		c.Ready(i)
-		eventually(t, "the cluster's version has risen", func() bool { return c.Status(i).ClusterVersion >= 2 })
+		clustertest.Eventually(t, "the cluster's version has risen", func() bool { return c.Status(i).ClusterVersion >= 2 })
 	}
 	return c, upstream
 }
 
 // wishing opens a session at a node for a client that asks for a backend, and gives the one that it is told.
-func wishing(t *testing.T, c *Cluster, at int, token, wish string) (k *caller, got string) {
+func wishing(t *testing.T, c *clustertest.Cluster, at int, token, wish string) (k *goclient.Caller, got string) {
 	t.Helper()
-	k = &caller{c: c, alias: "demo", http: &http.Client{Transport: direct}, at: at, headers: map[string]string{"Authorization": "Bearer " + token}}
-	said, err := k.post(t.Context(), "", `{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"_meta":{"io.github.mcpraft/sessions":`+wish+
+	k = &goclient.Caller{C: c, Alias: "demo", HTTP: &http.Client{Transport: goclient.Direct}, At: at, Headers: map[string]string{"Authorization": "Bearer " + token}}
+	said, err := k.Post(t.Context(), "", `{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"_meta":{"io.github.mcpraft/sessions":`+wish+
 		`},"protocolVersion":"2025-06-18","capabilities":{},"clientInfo":{"name":"caller","version":"1"}}}`)
 	if told := regexp.MustCompile(`"io.github.mcpraft/sessions":"(\w+)"`).FindStringSubmatch(said); err == nil && told != nil {
 		return k, told[1]
@@ -50,40 +54,40 @@ func wishing(t *testing.T, c *Cluster, at int, token, wish string) (k *caller, g
 	return k, fmt.Sprint(said, err)
 }
 
-// gets is what a call of the session gets at a node: "ok", or what is wrong.
-func (k *caller) gets(at int) string {
-	k.at = at
-	said, err := k.call(k.c.t.Context(), "", "add", `{"a":20,"b":22}`)
+// tryCall is what a call of the session gets at a node: "ok", or what is wrong.
+func tryCall(k *goclient.Caller, at int) string {
+	k.At = at
+	said, err := k.Call(k.C.T.Context(), "", "add", `{"a":20,"b":22}`)
 	if err == nil && strings.Contains(said, "42") && !strings.Contains(said, `"error"`) {
 		return "ok"
 	}
 	return fmt.Sprint(err, said)
 }
 
-func (k *caller) wants(at int, want string) {
-	k.c.t.Helper()
-	if got := k.gets(at); got != want && (want == "ok" || !strings.Contains(got, want)) {
-		k.c.t.Errorf("session %s at node %d: %s, want %s", k.shown(), at, got, want)
+func wantCallAt(k *goclient.Caller, at int, want string) {
+	k.C.T.Helper()
+	if got := tryCall(k, at); got != want && (want == "ok" || !strings.Contains(got, want)) {
+		k.C.T.Errorf("session %s at node %d: %s, want %s", shownID(k), at, got, want)
 	}
 }
 
-// shown is the session as lists show it.
-func (k *caller) shown() string {
-	id, _ := session.RecordID(k.session)
+// shownID is the session as lists show it.
+func shownID(k *goclient.Caller) string {
+	id, _ := session.RecordID(k.Session)
 	return session.Hash(id)[:8]
 }
 
 func TestBackendsAreChosenAndAdministeredThroughAnyNode(t *testing.T) {
 	t.Parallel()
 	c, _ := startWithDemo(t)
-	c.must("sessions", "settings", "set", "--backend", "node")
-	c.must("sessions", "settings", "set", "--ttl", "1h")
-	durable := c.must("token", "create", "durable", "--sessions", "replicated")
-	for i := range c.nodes { // each has the settings when it has the token, which is younger
-		eventually(t, "the token is known", func() bool { _, got := wishing(t, c, i, durable, `"replicated"`); return got == "replicated" })
+	c.Must("sessions", "settings", "set", "--backend", "node")
+	c.Must("sessions", "settings", "set", "--ttl", "1h")
+	durable := c.Must("token", "create", "durable", "--sessions", "replicated")
+	for i := range c.Nodes { // each has the settings when it has the token, which is younger
+		clustertest.Eventually(t, "the token is known", func() bool { _, got := wishing(t, c, i, durable, `"replicated"`); return got == "replicated" })
 	}
 	for wish, want := range map[string]string{`"replicated"`: "node", `"memory"`: "memory", `"ets"`: `must be \"memory\"`, `7`: "status 400"} {
-		if _, got := wishing(t, c, 0, c.token, wish); !strings.Contains(got, want) {
+		if _, got := wishing(t, c, 0, c.Token, wish); !strings.Contains(got, want) {
 			t.Errorf("a client that asks for %s gets %s, want %s", wish, got, want)
 		}
 	}
@@ -94,18 +98,18 @@ func TestBackendsAreChosenAndAdministeredThroughAnyNode(t *testing.T) {
 	// The command line speaks to the first node, and the sessions are the third's.
 	for _, backend := range backends {
 		k, _ := wishing(t, c, 2, durable, strconv.Quote(backend))
-		k.wants(0, "ok")
-		k.wants(1, "ok")
-		if listed := c.must("sessions", "ls"); !regexp.MustCompile(`(?m)^` + k.shown() + ` .* ` + backend + `(@n3)?$`).MatchString(listed) {
-			t.Errorf("%s is not listed as %s:\n%s", k.shown(), backend, listed)
+		wantCallAt(k, 0, "ok")
+		wantCallAt(k, 1, "ok")
+		if listed := c.Must("sessions", "ls"); !regexp.MustCompile(`(?m)^` + shownID(k) + ` .* ` + backend + `(@n3)?$`).MatchString(listed) {
+			t.Errorf("%s is not listed as %s:\n%s", shownID(k), backend, listed)
 		}
-		if shown := c.must("sessions", "show", k.session); !strings.Contains(shown, backend) {
+		if shown := c.Must("sessions", "show", k.Session); !strings.Contains(shown, backend) {
 			t.Errorf("sessions show:\n%s", shown)
 		}
 		for _, step := range [][2]string{{"suspend", "suspended by an administrator"}, {"resume", "ok"}, {"kill", "status 404"}} {
-			eventually(t, "it is active", func() bool { return !strings.Contains(c.must("sessions", "show", k.shown()), "initializing") })
-			c.must("sessions", step[0], k.shown())
-			eventually(t, step[0]+" is noticed", func() bool { return strings.Contains(k.gets(1), step[1]) })
+			clustertest.Eventually(t, "it is active", func() bool { return !strings.Contains(c.Must("sessions", "show", shownID(k)), "initializing") })
+			c.Must("sessions", step[0], shownID(k))
+			clustertest.Eventually(t, step[0]+" is noticed", func() bool { return strings.Contains(tryCall(k, 1), step[1]) })
 		}
 	}
 
@@ -125,43 +129,43 @@ func TestBackendsAreChosenAndAdministeredThroughAnyNode(t *testing.T) {
 	if !slices.EqualFunc(paged, page.Items, func(a, b adminapi.Session) bool { return a.ID == b.ID }) {
 		t.Errorf("page by page, each of another node: %d sessions; at once: %d", len(paged), len(page.Items))
 	}
-	if status, want := c.must("status"), fmt.Sprint(len(page.Items), " live"); !strings.Contains(status, want) {
+	if status, want := c.Must("status"), fmt.Sprint(len(page.Items), " live"); !strings.Contains(status, want) {
 		t.Errorf("want %s:\n%s", want, status)
 	}
 
-	c.nodes[2].Kill()
-	inMemory.wants(0, "status 404")
-	onDisk.wants(0, "status 503")
+	c.Nodes[2].KillNow()
+	wantCallAt(inMemory, 0, "status 404")
+	wantCallAt(onDisk, 0, "status 503")
 	c.Leader()
-	if out, talk, code := c.Run("sessions", "ls"); code != 0 || strings.Contains(out, onDisk.shown()) || !strings.Contains(talk, "no response from n3") {
+	if out, talk, code := c.Run("sessions", "ls"); code != 0 || strings.Contains(out, shownID(onDisk)) || !strings.Contains(talk, "no response from n3") {
 		t.Errorf("the list without n3: %d\n%s%s", code, out, talk)
 	}
-	if _, talk, code := c.Run("sessions", "kill", "--timeout", "3s", onDisk.shown()); code == 0 || !strings.Contains(talk, "did not respond: n3") {
+	if _, talk, code := c.Run("sessions", "kill", "--timeout", "3s", shownID(onDisk)); code == 0 || !strings.Contains(talk, "did not respond: n3") {
 		t.Errorf("ending a session of n3: %d\n%s", code, talk)
 	}
 	c.Start(2)
 	c.Ready(2)
-	eventually(t, "the session on the disk goes on", func() bool { return onDisk.gets(1) == "ok" })
-	inMemory.wants(1, "status 404")
+	clustertest.Eventually(t, "the session on the disk goes on", func() bool { return tryCall(onDisk, 1) == "ok" })
+	wantCallAt(inMemory, 1, "status 404")
 
-	c.nodes[2].Stop()
-	folder := filepath.Join(c.nodes[2].data(), "sessions")
+	c.Nodes[2].Stop()
+	folder := filepath.Join(c.Nodes[2].DataDir(), "sessions")
 	if err := os.WriteFile(filepath.Join(folder, "CURRENT"), []byte("damaged"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c.Start(2)
 	c.Ready(2)
-	onDisk.wants(2, "status 404")
-	eventually(t, "an alarm", func() bool {
+	wantCallAt(onDisk, 2, "status 404")
+	clustertest.Eventually(t, "an alarm", func() bool {
 		return strings.Contains(strings.Join(c.Status(2).Alarms, "\n"), "remove "+folder+".damaged")
 	})
 
 	onDisk, _ = wishing(t, c, 2, durable, `"node"`)
-	onDisk.wants(2, "ok")
-	c.nodes[2].Stop()
-	onDisk.wants(0, "status 503")
-	c.must("cluster", "remove", "n3", "--yes")
-	eventually(t, "the session of a node that was removed is gone", func() bool { return strings.Contains(onDisk.gets(0), "status 404") })
+	wantCallAt(onDisk, 2, "ok")
+	c.Nodes[2].Stop()
+	wantCallAt(onDisk, 0, "status 503")
+	c.Must("cluster", "remove", "n3", "--yes")
+	clustertest.Eventually(t, "the session of a node that was removed is gone", func() bool { return strings.Contains(tryCall(onDisk, 0), "status 404") })
 }
 
 // A stayer is a client of the official SDK that calls again and again, and opens another session only after a
@@ -177,8 +181,8 @@ func (s *stayer) run(ctx context.Context, name, url, token string, pause time.Du
 	defer tick.Stop()
 	var failing time.Time // since; zero: the last call was answered
 	for n := 0; ctx.Err() == nil; {
-		transport := &mcp.StreamableClientTransport{Endpoint: url, MaxRetries: 10, HTTPClient: bearerClient(token)}
-		open, err := client.Connect(ctx, transport, &mcp.ClientSessionOptions{ProtocolVersion: legacyEra})
+		transport := &mcp.StreamableClientTransport{Endpoint: url, MaxRetries: 10, HTTPClient: goclient.BearerClient(token)}
+		open, err := client.Connect(ctx, transport, &mcp.ClientSessionOptions{ProtocolVersion: goclient.LegacyEra})
 		if err != nil {
 			<-tick.C
 			continue
@@ -214,7 +218,7 @@ func TestBackendsKeepTheirPromisesUnderKills(t *testing.T) {
 	t.Parallel()
 	each, _ := strconv.Atoi(cmp.Or(os.Getenv("BACKEND_CLIENTS"), "12"))
 	c, upstream := startWithDemo(t)
-	url := startBalancer(t, "", c.mcp()...).URL + "/servers/demo/mcp"
+	url := fakes.StartBalancer(t, "", c.MCPAddrs()...).URL + "/servers/demo/mcp"
 	ctx, stop := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer func() { stop(); running.Wait() }()
@@ -223,7 +227,7 @@ func TestBackendsKeepTheirPromisesUnderKills(t *testing.T) {
 	tokens := make(map[string][]string)
 	for _, backend := range backends {
 		for i := 0; i < each; i += perToken {
-			tokens[backend] = append(tokens[backend], c.must("token", "create", fmt.Sprint(backend, "-", i), "--sessions", backend))
+			tokens[backend] = append(tokens[backend], c.Must("token", "create", fmt.Sprint(backend, "-", i), "--sessions", backend))
 		}
 	}
 	for _, backend := range backends {
@@ -252,28 +256,28 @@ func TestBackendsKeepTheirPromisesUnderKills(t *testing.T) {
 		}
 		t.Log("waiting until all work", when)
 		for _, backend := range of {
-			eventually(t, "all clients of "+backend+" work "+when, func() bool {
+			clustertest.Eventually(t, "all clients of "+backend+" work "+when, func() bool {
 				return !slices.ContainsFunc(clients[backend], func(s *stayer) bool { return s.answered.Load() < before[s]+2 })
 			})
 		}
 	}
 	allWork("at first", backends...)
-	for i, n := range c.nodes {
+	for i, n := range c.Nodes {
 		has, before := 0, sum("node", waited)
 		page, _, err := c.Client().Sessions(t.Context(), &adminapi.SessionsRequest{State: "active", Limit: 1000})
 		for _, s := range page.Items {
-			if s.Backend == "node" && s.OwnerNode == n.id {
+			if s.Backend == "node" && s.OwnerNode == n.ID {
 				has++
 			}
 		}
 		n.Kill()
-		allWork("without "+n.id, "memory", "replicated")
+		allWork("without "+n.ID, "memory", "replicated")
 		if err == nil && has > 0 {
-			eventually(t, "clients of node are told to wait", func() bool { return sum("node", waited) > before })
+			clustertest.Eventually(t, "clients of node are told to wait", func() bool { return sum("node", waited) > before })
 		}
 		c.Start(i)
 		c.Ready(i)
-		allWork("with "+n.id+" again", backends...)
+		allWork("with "+n.ID+" again", backends...)
 	}
 	for _, backend := range backends {
 		longest := slices.MaxFunc(clients[backend], func(a, b *stayer) int { return cmp.Compare(a.longest.Load(), b.longest.Load()) }).longest.Load()
@@ -283,19 +287,19 @@ func TestBackendsKeepTheirPromisesUnderKills(t *testing.T) {
 			t.Errorf("%d clients of %s have opened %d sessions", each, backend, opened)
 		}
 	}
-	upstream.onceEach(t)
+	upstream.CheckOnceEach(t)
 }
 
 func TestSessionsOnADiskAreEncryptedWithIt(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 1)
-	c.must("upstreams", "add", "demo", startCounted(t).URL+"/mcp")
-	c.must("sessions", "settings", "set", "--backend", "node")
+	c := clustertest.Start(t, 1)
+	c.Must("upstreams", "add", "demo", fakes.StartCounted(t).URL+"/mcp")
+	c.Must("sessions", "settings", "set", "--backend", "node")
 	k := newCaller(t, c, "demo", 0)
-	k.http = &http.Client{Transport: direct}
+	k.HTTP = &http.Client{Transport: goclient.Direct}
 	readable := func() bool {
-		id, _ := session.RecordID(k.session)
-		files, _ := filepath.Glob(filepath.Join(c.nodes[0].data(), "sessions*", "*", "*"))
+		id, _ := session.RecordID(k.Session)
+		files, _ := filepath.Glob(filepath.Join(c.Nodes[0].DataDir(), "sessions*", "*", "*"))
 		return slices.ContainsFunc(files, func(name string) bool {
 			text, _ := os.ReadFile(name) // one that has gone meanwhile has nothing
 			return bytes.Contains(text, []byte(id))
@@ -304,14 +308,14 @@ func TestSessionsOnADiskAreEncryptedWithIt(t *testing.T) {
 	if !readable() {
 		t.Fatal("the session is not found on a plain disk")
 	}
-	if err := os.CopyFS(filepath.Join(c.nodes[0].data(), "sessions.damaged"), os.DirFS(filepath.Join(c.nodes[0].data(), "sessions"))); err != nil {
+	if err := os.CopyFS(filepath.Join(c.Nodes[0].DataDir(), "sessions.damaged"), os.DirFS(filepath.Join(c.Nodes[0].DataDir(), "sessions"))); err != nil {
 		t.Fatal(err)
 	}
-	c.settings = []string{encrypt}
-	c.again(0)
-	before := c.encryptedFor(1)
-	c.must("keys", "rotate")
-	c.keysAre("the node has one data key, a new one", func(_ adminapi.Keys, k adminapi.NodeKeys) bool {
+	c.Settings = []string{fixture.Encrypt}
+	c.StopAndStart(0)
+	before := encryptedFor(c, 1)
+	c.Must("keys", "rotate")
+	fixture.AwaitKeys(c, "the node has one data key, a new one", func(_ adminapi.Keys, k adminapi.NodeKeys) bool {
 		return len(k.DataKeys) == 1 && k.DataKeys[0].ID != before.Nodes[0].DataKeys[0].ID
 	})
 	if readable() {
@@ -319,5 +323,5 @@ func TestSessionsOnADiskAreEncryptedWithIt(t *testing.T) {
 	}
 	c.Restart(0)
 	c.Ready(0)
-	k.wants(0, "ok")
+	wantCallAt(k, 0, "ok")
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -16,8 +17,8 @@ import (
 const mark = "mark-qzxjvkwp"
 
 // fill registers some names whose bytes are easy to find on the disk.
-func fill(c *Cluster) {
-	c.t.Helper()
+func fill(c *clustertest.Cluster) {
+	c.T.Helper()
 	for i := range 50 {
 		c.Register(fmt.Sprintf("%s-%02d", mark, i), mark)
 	}
@@ -53,13 +54,13 @@ func flip(t *testing.T, dir, pattern string) (n int) {
 
 // damageLog kills n and damages the entries of fill. It also removes the state, because a node that
 // starts reads only the entries that its state lacks.
-func damageLog(t *testing.T, n *Node) {
+func damageLog(t *testing.T, n *clustertest.Node) {
 	t.Helper()
 	n.Kill()
-	if flip(t, n.data(), "raft.db") == 0 {
+	if flip(t, n.DataDir(), "raft.db") == 0 {
 		t.Fatal("nothing in the log to damage")
 	}
-	if err := os.RemoveAll(filepath.Join(n.data(), "fsm")); err != nil {
+	if err := os.RemoveAll(filepath.Join(n.DataDir(), "fsm")); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -68,14 +69,14 @@ func damageLog(t *testing.T, n *Node) {
 // data directory brings it back.
 func TestDamagedLogStopsTheNode(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 3)
+	c := clustertest.Start(t, 3)
 	fill(c)
-	damageLog(t, c.nodes[2])
+	damageLog(t, c.Nodes[2])
 	c.Start(2)
-	if code := c.nodes[2].Wait(); code == 0 {
+	if code := c.Nodes[2].Wait(); code == 0 {
 		t.Error("a node with a damaged log ended with code 0")
 	}
-	c.nodes[2].Says("is damaged on disk", "empty its data directory and let it rejoin")
+	c.Nodes[2].Says("is damaged on disk", "empty its data directory and let it rejoin")
 	c.Wipe(2)
 	c.Start(2)
 	c.Ready(2)
@@ -86,32 +87,32 @@ func TestDamagedLogStopsTheNode(t *testing.T) {
 // without peers must not be told only to discard its data.
 func TestDamageBeforeTheLastEntryHasTheSameHint(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 1)
+	c := clustertest.Start(t, 1)
 	fill(c)
 	c.Register("last", "intact")
-	damageLog(t, c.nodes[0])
+	damageLog(t, c.Nodes[0])
 	c.Start(0)
-	c.nodes[0].Says("is damaged on disk", "If this is the last node")
+	c.Nodes[0].Says("is damaged on disk", "If this is the last node")
 }
 
 // A flipped bit in the state machine's files stops the node when it is read, and
 // is never served.
 func TestDamagedStateStopsTheNode(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 3)
+	c := clustertest.Start(t, 3)
 	fill(c)
 	c.Ready(2)
-	c.nodes[2].Stop()
+	c.Nodes[2].Stop()
 	c.Start(2) // what was in Pebble's log becomes a table
 	c.Ready(2)
-	c.nodes[2].Stop()
-	if n := flip(t, c.nodes[2].data(), "*.sst"); n == 0 {
+	c.Nodes[2].Stop()
+	if n := flip(t, c.Nodes[2].DataDir(), "*.sst"); n == 0 {
 		t.Fatal("nothing in the tables to damage")
 	}
 	c.Start(2)
 	client := c.Client(2)
 	r := &adminapi.EntriesRequest{Type: record.TypeTool.String(), Prefix: "mark", ReadOptions: adminapi.ReadOptions{Consistency: adminapi.Any}}
-	eventually(t, "the node ends", func() bool {
+	clustertest.Eventually(t, "the node ends", func() bool {
 		page, _, err := client.Entries(t.Context(), r)
 		for _, e := range page.Items {
 			if err == nil && e.Location != mark {
@@ -119,16 +120,16 @@ func TestDamagedStateStopsTheNode(t *testing.T) {
 			}
 		}
 		select {
-		case <-c.nodes[2].ended:
+		case <-c.Nodes[2].Done():
 			return true
 		default:
 			return false
 		}
 	})
-	if code := c.nodes[2].Wait(); code == 0 {
+	if code := c.Nodes[2].Wait(); code == 0 {
 		t.Error("a node with a damaged state ended with code 0")
 	}
-	c.nodes[2].Says("checksum mismatch", "re-seed this node from its peers")
+	c.Nodes[2].Says("checksum mismatch", "re-seed this node from its peers")
 	c.Wipe(2)
 	c.Start(2)
 	c.Ready(2)

@@ -4,14 +4,17 @@ import (
 	"encoding/json"
 	"os/exec"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
 // TestTheDemoLosesNothing runs the demo as a person does, for a shorter time.
 func TestTheDemoLosesNothing(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	cmd := exec.CommandContext(t.Context(), binary, "demo", "--duration", "14s", "-o", "json")
-	cmd.Env = environment(dir)
+	cmd := exec.CommandContext(t.Context(), procs.Binary, "demo", "--duration", "14s", "-o", "json")
+	cmd.Env = clustertest.Environment(dir)
 	cmd.Stderr = t.Output()
 	out, err := cmd.Output()
 	if err != nil {

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"encoding/json"
 	"fmt"
 	"io/fs"
 	"net"
@@ -15,49 +14,24 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
-
-// A ready is the ready file of mcpraft dev.
-type ready struct {
-	Token string      `json:"token"`
-	Front string      `json:"front"`
-	Nodes []readyNode `json:"nodes"`
-}
-
-type readyNode struct {
-	ID    string `json:"id"`
-	PID   int    `json:"pid"`
-	MCP   string `json:"mcp"`
-	Admin string `json:"admin"`
-	Peer  string `json:"peer"`
-}
-
-func readReady(t *testing.T, path string) (r ready, ok bool) {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return r, false
-	}
-	if err := json.Unmarshal(text, &r); err != nil {
-		t.Fatalf("the ready file is not whole: %v\n%s", err, text)
-	}
-	return r, true
-}
 
 func TestDevRunsNodesThatCanBeKilled(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()
 	path := filepath.Join(home, "ready.json")
-	dev := start(t, "dev", home, "dev", "--nodes", "3", "--ephemeral", "--ready-file", path)
-	var r ready
-	eventually(t, "the ready file", func() (ok bool) {
+	dev := procs.Start(t, "dev", home, "dev", "--nodes", "3", "--ephemeral", "--ready-file", path)
+	var r procs.ReadyFile
+	clustertest.Eventually(t, "the ready file", func() (ok bool) {
 		select {
-		case <-dev.ended:
+		case <-dev.Done():
 			t.Fatal("dev ended")
 		default:
 		}
-		r, ok = readReady(t, path)
+		r, ok = procs.ReadReadyFile(t, path)
 		return ok
 	})
 	if len(r.Nodes) != 3 || len(r.Token) < 32 {
@@ -67,12 +41,12 @@ func TestDevRunsNodesThatCanBeKilled(t *testing.T) {
 		t.Errorf("the ready file has mode %v, %v, want 0600: it holds the token", info.Mode(), err)
 	}
 	dev.Says("Next:", "status:", "new cluster")
-	if strings.Contains(dev.output.String(), r.Token) {
+	if strings.Contains(dev.Output.String(), r.Token) {
 		t.Error("the token was printed to what is no terminal")
 	}
 
 	for _, args := range [][]string{{"registry", "register", "tool", "search", "--location", "http://10.0.0.5/mcp"}, {"status", "--exit-code"}, {"sessions", "ls"}, {"token", "show"}} {
-		if out, talk, code := mcpraft(t, home, args...); code != 0 {
+		if out, talk, code := clustertest.RunCLI(t, home, args...); code != 0 {
 			t.Errorf("mcpraft %s = %d\n%s%s", strings.Join(args, " "), code, out, talk)
 		}
 	}
@@ -87,11 +61,11 @@ func TestDevRunsNodesThatCanBeKilled(t *testing.T) {
 	}
 	defer client.Close()
 	old := runNextLines(t, dev, home)
-	victim := slices.IndexFunc(r.Nodes, func(n readyNode) bool { return n.PID == old })
+	victim := slices.IndexFunc(r.Nodes, func(n procs.ReadyNode) bool { return n.PID == old })
 	if victim < 0 {
 		t.Fatalf("the banner has process %d killed, the nodes are %+v", old, r.Nodes)
 	}
-	eventually(t, "the others read what was written", func() bool {
+	clustertest.Eventually(t, "the others read what was written", func() bool {
 		e, _, err := client.WhereIs(t.Context(), &adminapi.WhereIsRequest{Type: "tool", Key: "search"})
 		return err == nil && e.Location == "http://10.0.0.5/mcp"
 	})
@@ -100,12 +74,12 @@ func TestDevRunsNodesThatCanBeKilled(t *testing.T) {
 	} else {
 		resp.Body.Close()
 	}
-	eventually(t, "a new process in the ready file", func() bool {
-		r, _ = readReady(t, path)
+	clustertest.Eventually(t, "a new process in the ready file", func() bool {
+		r, _ = procs.ReadReadyFile(t, path)
 		return r.Nodes[victim].PID != old
 	})
-	eventually(t, "the cluster is healthy again", func() bool {
-		_, _, code := mcpraft(t, home, "status", "--exit-code")
+	clustertest.Eventually(t, "the cluster is healthy again", func() bool {
+		_, _, code := clustertest.RunCLI(t, home, "status", "--exit-code")
 		return code == 0
 	})
 
@@ -125,9 +99,9 @@ func TestDevRunsNodesThatCanBeKilled(t *testing.T) {
 
 // runNextLines runs what the banner says to do next, each line as it stands, and
 // gives the process that one of them killed.
-func runNextLines(t *testing.T, dev *Process, home string) (killed int) {
+func runNextLines(t *testing.T, dev *clustertest.Process, home string) (killed int) {
 	t.Helper()
-	_, rest, _ := strings.Cut(dev.output.String(), "Next:\n")
+	_, rest, _ := strings.Cut(dev.Output.String(), "Next:\n")
 	next, _, whole := strings.Cut(rest, "\n\n")
 	lines := strings.Split(next, "\n")
 	if !whole || len(lines) != 4 {
@@ -135,7 +109,7 @@ func runNextLines(t *testing.T, dev *Process, home string) (killed int) {
 	}
 	for _, line := range lines {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
-		cmd.Dir, cmd.Env = home, environment(home)
+		cmd.Dir, cmd.Env = home, clustertest.Environment(home)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", line, err, out)
 		}
@@ -150,7 +124,7 @@ func TestDevGoesOnWhenAPortIsTakenBehindItsBack(t *testing.T) {
 	t.Parallel()
 	for range 10 { // the node may be faster
 		home := t.TempDir()
-		dev := start(t, "dev", home, "dev")
+		dev := procs.Start(t, "dev", home, "dev")
 		if l := takeAdminPort(t, filepath.Join(home, "mcpraft", "dev", "dev-1", "node.yaml")); l != nil {
 			dev.Says("Next:", "retrying with different ports")
 			l.Close()
@@ -167,7 +141,7 @@ func takeAdminPort(t *testing.T, path string) net.Listener {
 	t.Helper()
 	tick := time.NewTicker(time.Millisecond) // the node takes some ten of them to start
 	defer tick.Stop()
-	for begun := time.Now(); time.Since(begun) < patience; <-tick.C {
+	for begun := time.Now(); time.Since(begun) < clustertest.Timeout; <-tick.C {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			continue
@@ -198,18 +172,18 @@ func TestNodesOfDevDieWithIt(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()
 	path := filepath.Join(home, "ready.json")
-	dev := start(t, "dev", home, "dev", "--ready-file", path)
-	var r ready
-	eventually(t, "the ready file", func() (ok bool) {
-		r, ok = readReady(t, path)
+	dev := procs.Start(t, "dev", home, "dev", "--ready-file", path)
+	var r procs.ReadyFile
+	clustertest.Eventually(t, "the ready file", func() (ok bool) {
+		r, ok = procs.ReadReadyFile(t, path)
 		return ok
 	})
 	pid := r.Nodes[0].PID
 	dev.Kill()
-	eventually(t, "the node is gone", func() bool { return syscall.Kill(pid, 0) != nil || zombie(pid) })
+	clustertest.Eventually(t, "the node is gone", func() bool { return syscall.Kill(pid, 0) != nil || zombie(pid) })
 
 	// The data is still there, and nothing of it in the working directory.
-	again := start(t, "dev", home, "dev", "--ready-file", path)
+	again := procs.Start(t, "dev", home, "dev", "--ready-file", path)
 	again.Says("existing cluster")
 	err := filepath.WalkDir(home, func(path string, _ fs.DirEntry, err error) error {
 		rel, _ := filepath.Rel(home, path)

@@ -1,3 +1,3 @@
-// Package e2e tests mcpraft as its users run it: the real binary, real processes
-// on loopback, real disks, and kill -9. It has tests only; `make e2e` runs them.
+// Package e2e tests what needs real processes: signals, disks, stdio servers, sandboxes and upgrades. It
+// needs the Git history, SoftHSM2 and Landlock. make e2e runs it.
 package e2e

@@ -11,28 +11,32 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/fixture"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
-// command is mcpraft as a program that the test starts, beside a home directory of its
+// clusterCommand is mcpraft as a program that the test starts, beside a home directory of its
 // own, with the cluster in its environment.
-func (c *Cluster) command(args ...string) *exec.Cmd {
-	c.t.Helper()
+func clusterCommand(c *clustertest.Cluster, args ...string) *exec.Cmd {
+	c.T.Helper()
 	var addrs []string
-	for _, n := range c.nodes {
-		addrs = append(addrs, n.admin)
+	for _, n := range c.Nodes {
+		addrs = append(addrs, n.Admin)
 	}
-	dir := c.t.TempDir()
-	cmd := exec.CommandContext(c.t.Context(), binary, args...)
+	dir := c.T.TempDir()
+	cmd := exec.CommandContext(c.T.Context(), procs.Binary, args...)
 	cmd.Dir = dir
-	cmd.Env = append(environment(dir), "MCPRAFT_ADDR="+strings.Join(addrs, ","), "MCPRAFT_TOKEN="+c.token)
-	cmd.SysProcAttr = dieWithParent()
+	cmd.Env = append(clustertest.Environment(dir), "MCPRAFT_ADDR="+strings.Join(addrs, ","), "MCPRAFT_TOKEN="+c.Token)
+	cmd.SysProcAttr = procs.DieWithParent()
 	return cmd
 }
 
 // startEditor connects the go-sdk's client to mcpraft stdio, as an editor does that
 // starts its servers as commands, in one revision of the protocol.
-func startEditor(t *testing.T, c *Cluster, revision string) (*mcp.ClientSession, chan string) {
+func startEditor(t *testing.T, c *clustertest.Cluster, revision string) (*mcp.ClientSession, chan string) {
 	t.Helper()
 	updated := make(chan string, 64)
 	client := mcp.NewClient(&mcp.Implementation{Name: "editor", Version: "1"}, &mcp.ClientOptions{
@@ -43,7 +47,7 @@ func startEditor(t *testing.T, c *Cluster, revision string) (*mcp.ClientSession,
 			}
 		},
 	})
-	cmd := c.command("stdio")
+	cmd := clusterCommand(c, "stdio")
 	cmd.Stderr = t.Output()
 	session, err := client.Connect(t.Context(), &mcp.CommandTransport{Command: cmd}, &mcp.ClientSessionOptions{ProtocolVersion: revision})
 	if err != nil {
@@ -58,11 +62,11 @@ func startEditor(t *testing.T, c *Cluster, revision string) (*mcp.ClientSession,
 // answered, and what it is subscribed to it still hears of.
 func TestAnEditorsServerGoesOnWhileItsNodesAreKilled(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 3)
-	if out, talk, code := c.Run("upstreams", "add", "left", startTwin(t, "left")); code != 0 {
+	c := clustertest.Start(t, 3)
+	if out, talk, code := c.Run("upstreams", "add", "left", fakes.StartTwin(t, "left")); code != 0 {
 		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
 	}
-	c.Listed(1)
+	fixture.AwaitListed(c, 1)
 	legacy := startWorkingEditor(t, c, "2025-11-25")
 	modern := startWorkingEditor(t, c, "2026-07-28")
 	works := func(when string) {
@@ -71,9 +75,9 @@ func TestAnEditorsServerGoesOnWhileItsNodesAreKilled(t *testing.T) {
 		modern("2026-07-28, " + when)
 	}
 	works("before")
-	for i := range c.nodes {
-		c.nodes[i].Kill()
-		works(c.nodes[i].id + " is dead")
+	for i := range c.Nodes {
+		c.Nodes[i].KillNow()
+		works(c.Nodes[i].ID + " is dead")
 		c.Start(i)
 		c.Ready(i)
 	}
@@ -83,7 +87,7 @@ func TestAnEditorsServerGoesOnWhileItsNodesAreKilled(t *testing.T) {
 	for _, s := range sessions.Items {
 		if strings.Contains(string(s.ClientInfo), `"editor"`) {
 			c.Run("sessions", "kill", s.ID)
-			c.knowEnd(s.ID)
+			knowEnd(c, s.ID)
 			ended++
 		}
 	}
@@ -95,13 +99,13 @@ func TestAnEditorsServerGoesOnWhileItsNodesAreKilled(t *testing.T) {
 
 // knowEnd waits until every node knows that a session has ended: a call that is on its
 // way at that moment fails.
-func (c *Cluster) knowEnd(id string) {
-	c.t.Helper()
-	for i := range c.nodes {
-		eventually(c.t, c.nodes[i].id+" knows that the session has ended", func() bool {
+func knowEnd(c *clustertest.Cluster, id string) {
+	c.T.Helper()
+	for i := range c.Nodes {
+		clustertest.Eventually(c.T, c.Nodes[i].ID+" knows that the session has ended", func() bool {
 			q := &adminapi.SessionRequest{ID: id}
 			q.Consistency = adminapi.Any
-			s, _, err := c.Client(i).Session(c.t.Context(), q)
+			s, _, err := c.Client(i).Session(c.T.Context(), q)
 			return err == nil && s.Ended != 0
 		})
 	}
@@ -109,10 +113,10 @@ func (c *Cluster) knowEnd(id string) {
 
 // startWorkingEditor is an editor that is subscribed to a resource, and what proves
 // that it works: a call is answered, and an update heard of.
-func startWorkingEditor(t *testing.T, c *Cluster, revision string) (works func(when string)) {
+func startWorkingEditor(t *testing.T, c *clustertest.Cluster, revision string) (works func(when string)) {
 	t.Helper()
 	editor, updated := startEditor(t, c, revision)
-	const uri = "gw://left/" + noteURI
+	const uri = "gw://left/" + fakes.NoteURI
 	if err := editor.Subscribe(t.Context(), &mcp.SubscribeParams{URI: uri}); err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +129,7 @@ func startWorkingEditor(t *testing.T, c *Cluster, revision string) (works func(w
 		for len(updated) > 0 { // what it was told because it may have missed it
 			<-updated
 		}
-		eventually(t, when+": an update is heard of", func() bool {
+		clustertest.Eventually(t, when+": an update is heard of", func() bool {
 			if _, err := editor.CallTool(t.Context(), &mcp.CallToolParams{Name: "left__touch", Arguments: map[string]any{}}); err != nil {
 				t.Errorf("%s: touching: %v", when, err)
 			}
@@ -143,12 +147,12 @@ func startWorkingEditor(t *testing.T, c *Cluster, revision string) (works func(w
 // node.
 func TestAWatchGoesOnWhileItsNodesAreKilled(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 3)
-	if out, talk, code := c.Run("upstreams", "add", "left", startTwin(t, "left")); code != 0 {
+	c := clustertest.Start(t, 3)
+	if out, talk, code := c.Run("upstreams", "add", "left", fakes.StartTwin(t, "left")); code != 0 {
 		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
 	}
-	c.Listed(1)
-	cmd := c.command("resources", "watch", "gw://left/"+noteURI, "-o", "json")
+	fixture.AwaitListed(c, 1)
+	cmd := clusterCommand(c, "resources", "watch", "gw://left/"+fakes.NoteURI, "-o", "json")
 	cmd.Stderr = t.Output()
 	out, err := cmd.StdoutPipe()
 	if err != nil {
@@ -179,20 +183,20 @@ func TestAWatchGoesOnWhileItsNodesAreKilled(t *testing.T) {
 		for len(changes) > 0 {
 			<-changes
 		}
-		eventually(t, when+": a change is printed", func() bool {
+		clustertest.Eventually(t, when+": a change is printed", func() bool {
 			c.Run("tools", "call", "left__touch")
 			select {
 			case got := <-changes:
-				return got == "update gw://left/"+noteURI
+				return got == "update gw://left/"+fakes.NoteURI
 			case <-time.After(500 * time.Millisecond):
 				return false
 			}
 		})
 	}
 	hears("before")
-	for i := range c.nodes {
-		c.nodes[i].Kill()
-		hears(c.nodes[i].id + " is dead")
+	for i := range c.Nodes {
+		c.Nodes[i].Kill()
+		hears(c.Nodes[i].ID + " is dead")
 		c.Start(i)
 		c.Ready(i)
 	}

@@ -9,6 +9,11 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/fixture"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 // TestTheGoSDKSurvivesKills lets the go-sdk's client work in both eras through a
@@ -16,28 +21,28 @@ import (
 // call is done twice, and a session keeps its id.
 func TestTheGoSDKSurvivesKills(t *testing.T) {
 	t.Parallel()
-	c, upstream := StartCluster(t, 3), startCounted(t)
+	c, upstream := clustertest.Start(t, 3), fakes.StartCounted(t)
 	if out, talk, code := c.Run("upstreams", "add", "demo", upstream.URL+"/mcp"); code != 0 {
 		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
 	}
-	for i := range c.nodes {
+	for i := range c.Nodes {
 		c.Ready(i)
 	}
-	url := startBalancer(t, "", c.mcp()...).URL + "/servers/demo/mcp"
+	url := fakes.StartBalancer(t, "", c.MCPAddrs()...).URL + "/servers/demo/mcp"
 	revisions := []string{"2025-11-25", "2026-07-28"}
 	outputs, done := make([]string, len(revisions)), make(chan struct{})
 	var running sync.WaitGroup
 	for i, revision := range revisions {
-		load := &goLoad{client: startGoClient(t, "go "+revision, url, c.token, revision)}
+		load := &goLoad{client: goclient.Connect(t, "go "+revision, url, c.Token, revision)}
 		running.Go(func() { outputs[i] = load.run(t.Context(), 25*time.Second) })
 	}
 	go func() {
 		running.Wait()
 		close(done)
 	}()
-	kills := c.killInTurn(done, 2*time.Second)
+	kills := fixture.KillInTurn(c, done, 2*time.Second)
 	for i, revision := range revisions {
-		judge(t, "go-sdk, "+revision, outputs[i], upstream)
+		fixture.CheckSteps(t, "go-sdk, "+revision, outputs[i], upstream)
 	}
 	t.Logf("%d kills", kills)
 }
@@ -48,13 +53,13 @@ const stepLimit = 15 * time.Second
 // A goLoad does with a client of the go-sdk what test/peers/load.mjs does with those
 // in TypeScript, and writes the same lines.
 type goLoad struct {
-	client *goClient
+	client *goclient.Session
 
 	mu    sync.Mutex
 	lines strings.Builder
 }
 
-func (l *goLoad) say(o outcome) {
+func (l *goLoad) say(o fixture.Step) {
 	line, err := json.Marshal(o)
 	if err != nil {
 		panic(err) // it is made of texts and numbers
@@ -69,7 +74,7 @@ func (l *goLoad) step(ctx context.Context, kind, key string, work func(context.C
 	begun := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, stepLimit)
 	defer cancel()
-	o := outcome{Kind: kind, Key: key, Outcome: "ok"}
+	o := fixture.Step{Kind: kind, Key: key, Outcome: "ok"}
 	if err := work(ctx); err != nil {
 		o.Outcome, o.Why = "failed", err.Error()
 	}
@@ -80,7 +85,7 @@ func (l *goLoad) step(ctx context.Context, kind, key string, work func(context.C
 
 func (l *goLoad) tool(ctx context.Context, kind, key, name string, arguments map[string]any) (ok bool) {
 	return l.step(ctx, kind, key, func(ctx context.Context) error {
-		_, err := l.client.tool(ctx, name, arguments)
+		_, err := l.client.Call(ctx, name, arguments)
 		return err
 	})
 }
@@ -88,7 +93,7 @@ func (l *goLoad) tool(ctx context.Context, kind, key, name string, arguments map
 // run works for that long: one quick step after the other, and beside them one long
 // call after the other. It gives what it wrote.
 func (l *goLoad) run(ctx context.Context, last time.Duration) string {
-	l.say(outcome{Kind: "session", Key: l.client.ID(), Outcome: "ok"})
+	l.say(fixture.Step{Kind: "session", Key: l.client.ID(), Outcome: "ok"})
 	end, name := time.Now().Add(last), rand.Text()[:10]
 	var both sync.WaitGroup
 	both.Go(func() {
@@ -115,7 +120,7 @@ func (l *goLoad) run(ctx context.Context, last time.Duration) string {
 		}
 	})
 	both.Wait()
-	l.say(outcome{Kind: "session", Key: l.client.ID(), Outcome: "ok"})
+	l.say(fixture.Step{Kind: "session", Key: l.client.ID(), Outcome: "ok"})
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lines.String()

@@ -10,6 +10,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/fixture"
 )
 
 var rewrite = flag.Bool("rewrite", false, "add the names of this binary to those that may not go")
@@ -25,16 +29,16 @@ func TestReleasedNamesAreThere(t *testing.T) {
 		t.Fatal(err)
 	}
 	released := strings.Split(strings.TrimSpace(string(text)), "\n")
-	c := StartCluster(t, 1)
-	if out, talk, code := c.Run("upstreams", "add", "demo", startCounted(t).URL+"/mcp"); code != 0 { // some metrics are about one
+	c := clustertest.Start(t, 1)
+	if out, talk, code := c.Run("upstreams", "add", "demo", fakes.StartCounted(t).URL+"/mcp"); code != 0 { // some metrics are about one
 		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
 	}
-	c.Listed(1)
+	fixture.AwaitListed(c, 1)
 	// The CPU ratio appears last, because it is computed from two samples.
-	eventually(t, "the node reports its CPU use", func() bool {
-		return slices.Contains(c.metricNames(), "metric mcpraft_system_cpu_ratio")
+	clustertest.Eventually(t, "the node reports its CPU use", func() bool {
+		return slices.Contains(metricNames(c), "metric mcpraft_system_cpu_ratio")
 	})
-	names := slices.Concat(c.commandNames(nil), c.keyNames(), c.metricNames())
+	names := slices.Concat(commandNames(c, nil), keyNames(c), metricNames(c))
 	slices.Sort(names)
 	names = slices.Compact(names)
 	for _, name := range released {
@@ -57,11 +61,11 @@ var (
 )
 
 // commandNames are those of a command, its flags, and all below it, as its help has them.
-func (c *Cluster) commandNames(path []string) []string {
-	c.t.Helper()
-	help, talk, code := mcpraft(c.t, c.dir, append(slices.Clone(path), "--help")...)
+func commandNames(c *clustertest.Cluster, path []string) []string {
+	c.T.Helper()
+	help, talk, code := clustertest.RunCLI(c.T, c.Dir, append(slices.Clone(path), "--help")...)
 	if code != 0 {
-		c.t.Fatalf("help of %q: exit %d\n%s", path, code, talk)
+		c.T.Fatalf("help of %q: exit %d\n%s", path, code, talk)
 	}
 	command := strings.Join(path, " ")
 	names := []string{strings.TrimSpace("command " + command)}
@@ -75,15 +79,15 @@ func (c *Cluster) commandNames(path []string) []string {
 			names = append(names, "flag "+strings.TrimSpace(command+" "+m[1]))
 		}
 		if m := helpCommand.FindStringSubmatch(line); m != nil && !noCommands.MatchString(section) && m[1] != "help" && m[1] != "completion" {
-			names = append(names, c.commandNames(append(slices.Clone(path), m[1]))...)
+			names = append(names, commandNames(c, append(slices.Clone(path), m[1]))...)
 		}
 	}
 	return names
 }
 
 // keyNames are the keys of the configuration, as its schema has them.
-func (c *Cluster) keyNames() (names []string) {
-	c.t.Helper()
+func keyNames(c *clustertest.Cluster) (names []string) {
+	c.T.Helper()
 	type schema struct {
 		Properties           map[string]*schema
 		AdditionalProperties json.RawMessage // a schema, or false
@@ -103,30 +107,30 @@ func (c *Cluster) keyNames() (names []string) {
 		}
 	}
 	var all schema
-	out, talk, _ := mcpraft(c.t, c.dir, "config", "schema")
+	out, talk, _ := clustertest.RunCLI(c.T, c.Dir, "config", "schema")
 	if err := json.Unmarshal([]byte(out), &all); err != nil {
-		c.t.Fatalf("%v\n%s%s", err, out, talk)
+		c.T.Fatalf("%v\n%s%s", err, out, talk)
 	}
 	walk(&all, "")
 	return names
 }
 
 // metricNames are the metrics of a node that nobody uses.
-func (c *Cluster) metricNames() (names []string) {
-	c.t.Helper()
-	r, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "http://"+c.nodes[0].admin+"/metrics", http.NoBody)
+func metricNames(c *clustertest.Cluster) (names []string) {
+	c.T.Helper()
+	r, err := http.NewRequestWithContext(c.T.Context(), http.MethodGet, "http://"+c.Nodes[0].Admin+"/metrics", http.NoBody)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
-	r.Header.Set("Authorization", "Bearer "+c.token)
+	r.Header.Set("Authorization", "Bearer "+c.Token)
 	a, err := http.DefaultClient.Do(r)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	defer a.Body.Close()
 	text, err := io.ReadAll(a.Body)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	for _, m := range regexp.MustCompile(`(?m)^# TYPE (mcpraft_\S+)`).FindAllSubmatch(text, -1) {
 		names = append(names, "metric "+string(m[1]))

@@ -7,7 +7,6 @@ import (
 	"io"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"regexp"
 	"strconv"
 	"strings"
@@ -15,15 +14,18 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/fixture"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 // A callKind is a way to call that is counted in one way.
 type callKind struct {
 	name  string
 	times int
-	send  func(c *Cluster, n int, legacy string) (*http.Response, error) // n: of the node; legacy: a session
+	send  func(c *clustertest.Cluster, n int, legacy string) (*http.Response, error) // n: of the node; legacy: a session
 
 	messages, errors, toolErrors uint64            // of one
 	seconds                      map[string]uint64 // that the histogram has of one, by method, tool and kind of error
@@ -34,19 +36,19 @@ func callKinds() []callKind {
 	call := func(tool string) string {
 		return `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"` + tool + `","arguments":{}}}`
 	}
-	old := func(texts ...string) func(*Cluster, int, string) (*http.Response, error) {
-		return func(c *Cluster, n int, session string) (*http.Response, error) {
+	old := func(texts ...string) func(*clustertest.Cluster, int, string) (*http.Response, error) {
+		return func(c *clustertest.Cluster, n int, session string) (*http.Response, error) {
 			text := texts[0]
 			if len(texts) > 1 {
 				text = "[" + strings.Join(texts, ",") + "]"
 			}
-			return c.post("http://"+c.nodes[n].mcp+"/mcp", map[string]string{"Mcp-Session-Id": session, "Mcp-Protocol-Version": "2025-03-26"}, text)
+			return goclient.Post(c, "http://"+c.Nodes[n].MCP+"/mcp", map[string]string{"Mcp-Session-Id": session, "Mcp-Protocol-Version": "2025-03-26"}, text)
 		}
 	}
-	modern := func(path, tool string) func(*Cluster, int, string) (*http.Response, error) {
+	modern := func(path, tool string) func(*clustertest.Cluster, int, string) (*http.Response, error) {
 		text := strings.Replace(call(tool), `"arguments":{}`, `"arguments":{},"_meta":{"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{}}`, 1)
-		return func(c *Cluster, n int, _ string) (*http.Response, error) {
-			return c.post("http://"+c.nodes[n].mcp+path, map[string]string{"Mcp-Protocol-Version": "2026-07-28", "Mcp-Method": "tools/call", "Mcp-Name": tool}, text)
+		return func(c *clustertest.Cluster, n int, _ string) (*http.Response, error) {
+			return goclient.Post(c, "http://"+c.Nodes[n].MCP+path, map[string]string{"Mcp-Protocol-Version": "2026-07-28", "Mcp-Method": "tools/call", "Mcp-Name": tool}, text)
 		}
 	}
 	one := func(method, tool, err string) map[string]uint64 {
@@ -64,8 +66,8 @@ func callKinds() []callKind {
 		{"an unknown tool that the server is asked for", 300, modern("/servers/web/mcp", "none"), 1, 1, 0, one("tools/call", "_other", "-32602")},
 		{"a ping", 300, old(ping), 1, 0, 0, one("ping", "", "")},
 		{"a notification", 600, old(told), 1, 0, 0, nil},
-		{"a foreign token", 150, func(c *Cluster, n int, _ string) (*http.Response, error) {
-			return c.post("http://"+c.nodes[n].mcp+"/mcp", map[string]string{"Authorization": "Bearer nobody's"}, good)
+		{"a foreign token", 150, func(c *clustertest.Cluster, n int, _ string) (*http.Response, error) {
+			return goclient.Post(c, "http://"+c.Nodes[n].MCP+"/mcp", map[string]string{"Authorization": "Bearer nobody's"}, good)
 		}, 1, 1, 0, nil},
 		{"no JSON", 150, old(`{"jsonrpc":`), 1, 1, 0, nil},
 		{"a batch", 310, old(good, good, good, good, bad, call("web__none"), ping, told, good, good), 10, 1, 1, map[string]uint64{
@@ -74,51 +76,17 @@ func callKinds() []callKind {
 	}
 }
 
-// startCounting is an MCP server with the tools good and bad, which answer at once.
-func startCounting(t *testing.T) string {
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body)
-		m, err := mcp.Parse(body, mcp.Inbound)
-		if err != nil || m.Kind() != mcp.KindRequest {
-			w.WriteHeader(http.StatusAccepted)
-			return
-		}
-		answer := `{}`
-		switch {
-		case m.Method() == mcp.Initialize:
-			answer = `{"protocolVersion":"2025-11-25","capabilities":{"tools":{}},"serverInfo":{"name":"counts","version":"1"}}`
-		case m.Method() == mcp.ToolsList:
-			answer = `{"tools":[{"name":"good","inputSchema":{"type":"object"}},{"name":"bad","inputSchema":{"type":"object"}},{"name":"said","inputSchema":{"type":"object"}}]}`
-		case strings.Contains(string(body), `"name":"bad"`):
-			answer = `{"content":[],"isError":true}`
-		case m.Method() == mcp.ToolsCall && strings.Contains(string(body), `"name":"none"`):
-			w.Header().Set("Content-Type", "application/json")
-			_, _ = w.Write(mcp.Failed(m.ID(), mcp.InvalidParams("there is no such tool")).Bytes())
-			return
-		case m.Method() == mcp.ToolsCall:
-			answer = `{"content":[]}`
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_, _ = w.Write(mcp.Answer(m.ID(), []byte(answer)).Bytes())
-	}))
-	t.Cleanup(func() {
-		server.CloseClientConnections()
-		server.Close()
-	})
-	return server.URL
-}
-
 // TestEveryMessageIsCountedOnce sends 10,000 messages of known kinds to three nodes, and some by way of mcpraft
 // stdio: all views of the cluster have exactly these.
 func TestEveryMessageIsCountedOnce(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 3)
-	if out, talk, code := c.Run("upstreams", "add", "web", startCounting(t)); code != 0 {
+	c := clustertest.Start(t, 3)
+	if out, talk, code := c.Run("upstreams", "add", "web", fakes.StartInstant(t)); code != 0 {
 		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
 	}
-	c.Listed(1)
-	legacy := c.openSession()
-	messages, errors, toolErrors, seconds := c.messages(), uint64(0), uint64(0), c.operations() // what it took until here
+	fixture.AwaitListed(c, 1)
+	legacy := openSession(c)
+	messages, errors, toolErrors, seconds := messageCount(c), uint64(0), uint64(0), operationCounts(c) // what it took until here
 	began := time.Now()
 	var all sync.WaitGroup
 	work := make(chan func())
@@ -150,7 +118,7 @@ func TestEveryMessageIsCountedOnce(t *testing.T) {
 	close(work)
 	all.Wait()
 	want := adminapi.AppSample{Messages: adminapi.MessageCount{Total: messages}, Errors: errors, ToolErrors: toolErrors}
-	c.agrees(want, seconds)
+	awaitMetrics(c, want, seconds)
 	var top adminapi.Numbers
 	c.RunJSON(&top, "top", "--once")
 	if took := time.Since(began); took > 50*time.Second {
@@ -158,25 +126,25 @@ func TestEveryMessageIsCountedOnce(t *testing.T) {
 	} else if got, want := fmt.Sprint(top.Tools[0].Name, " ", top.Tools[0].Calls, ", ", len(top.Users), " user"), fmt.Sprint("web__good ", seconds["tools/call web__good "], ", 1 user"); got != want {
 		t.Errorf("the busiest of all nodes are %s, want %s", got, want)
 	}
-	for _, n := range c.nodes {
-		if strings.Contains(n.output.String(), "level=ERROR") {
-			t.Errorf("%s takes mistakes of clients for its own", n.id)
+	for _, n := range c.Nodes {
+		if strings.Contains(n.Output.String(), "level=ERROR") {
+			t.Errorf("%s takes mistakes of clients for its own", n.ID)
 		}
 	}
 
 	const said = 200
-	c.sayByStdio(said, `{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":"web__said","arguments":{}}}`)
-	if got := c.operations()["tools/call web__said "]; got != said {
+	sayByStdio(c, said, `{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":"web__said","arguments":{}}}`)
+	if got := operationCounts(c)["tools/call web__said "]; got != said {
 		t.Errorf("%d calls by mcpraft stdio are counted, want %d", got, said)
 	}
-	want.Messages.Total = c.messages()
-	c.agrees(want, nil)
+	want.Messages.Total = messageCount(c)
+	awaitMetrics(c, want, nil)
 }
 
-// agrees waits until the numbers of the cluster are as wanted, and checks that all views have the same.
+// awaitMetrics waits until the numbers of the cluster are as wanted, and checks that all views have the same.
 // seconds is what the histogram has; nil: it is not asked.
-func (c *Cluster) agrees(want adminapi.AppSample, seconds map[string]uint64) {
-	c.t.Helper()
+func awaitMetrics(c *clustertest.Cluster, want adminapi.AppSample, seconds map[string]uint64) {
+	c.T.Helper()
 	count := func(s adminapi.AppSample) string {
 		return fmt.Sprintf("%d messages, %d errors, %d of tools", s.Messages.Total, s.Errors, s.ToolErrors)
 	}
@@ -196,59 +164,59 @@ func (c *Cluster) agrees(want adminapi.AppSample, seconds map[string]uint64) {
 	got := ""
 	defer func() {
 		if got != count(want) {
-			c.t.Logf("%s, want %s", got, count(want))
+			c.T.Logf("%s, want %s", got, count(want))
 		}
 	}()
-	eventually(c.t, "the numbers have "+count(want), func() bool {
-		all, _, err := c.Client(0).Numbers(c.t.Context(), &adminapi.NumbersRequest{})
+	clustertest.Eventually(c.T, "the numbers have "+count(want), func() bool {
+		all, _, err := c.Client(0).Numbers(c.T.Context(), &adminapi.NumbersRequest{})
 		got = views(all)
 		return err == nil && got == count(want)
 	})
 	var top adminapi.Numbers
 	c.RunJSON(&top, "top", "--once")
 	if shown := views(top); shown != got {
-		c.t.Errorf("top has %s, want %s", shown, got)
+		c.T.Errorf("top has %s, want %s", shown, got)
 	}
-	if n := c.messages(); n != want.Messages.Total {
-		c.t.Errorf("mcpraft_mcp_messages_total is %d, want %d", n, want.Messages.Total)
+	if n := messageCount(c); n != want.Messages.Total {
+		c.T.Errorf("mcpraft_mcp_messages_total is %d, want %d", n, want.Messages.Total)
 	}
-	if now := c.operations(); seconds != nil && !maps.Equal(now, seconds) {
-		c.t.Errorf("the histogram has\n%v, want\n%v", now, seconds)
+	if now := operationCounts(c); seconds != nil && !maps.Equal(now, seconds) {
+		c.T.Errorf("the histogram has\n%v, want\n%v", now, seconds)
 	}
 }
 
 // openSession opens one of the newest revision with batches.
-func (c *Cluster) openSession() string {
-	c.t.Helper()
-	answer, err := c.post("http://"+c.nodes[0].mcp+"/mcp", nil, `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-03-26","capabilities":{},"clientInfo":{"name":"counts","version":"1"}}}`)
+func openSession(c *clustertest.Cluster) string {
+	c.T.Helper()
+	answer, err := goclient.Post(c, "http://"+c.Nodes[0].MCP+"/mcp", nil, `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-03-26","capabilities":{},"clientInfo":{"name":"counts","version":"1"}}}`)
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
-	if text := body(c.t, answer); answer.StatusCode != http.StatusOK {
-		c.t.Fatalf("initialize: %s\n%s", answer.Status, text)
+	if text := goclient.ReadBody(c.T, answer); answer.StatusCode != http.StatusOK {
+		c.T.Fatalf("initialize: %s\n%s", answer.Status, text)
 	}
 	return answer.Header.Get("Mcp-Session-Id")
 }
 
 // sayByStdio sends n messages to mcpraft stdio, each with its id, and waits for the answers.
-func (c *Cluster) sayByStdio(n int, message string) {
-	c.t.Helper()
-	cmd := c.command("stdio")
-	cmd.Stderr = c.t.Output()
+func sayByStdio(c *clustertest.Cluster, n int, message string) {
+	c.T.Helper()
+	cmd := clusterCommand(c, "stdio")
+	cmd.Stderr = c.T.Output()
 	in, err := cmd.StdinPipe()
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	out, err := cmd.StdoutPipe()
 	if err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	if err := cmd.Start(); err != nil {
-		c.t.Fatal(err)
+		c.T.Fatal(err)
 	}
 	lines := bufio.NewScanner(out)
 	answered := func(id int) {
-		c.t.Helper()
+		c.T.Helper()
 		for lines.Scan() {
 			var m struct {
 				ID     int
@@ -258,7 +226,7 @@ func (c *Cluster) sayByStdio(n int, message string) {
 				return
 			}
 		}
-		c.t.Fatalf("message %d has no answer: %v", id, lines.Err())
+		c.T.Fatalf("message %d has no answer: %v", id, lines.Err())
 	}
 	fmt.Fprintln(in, `{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"counts","version":"1"}}}`)
 	answered(0)
@@ -269,25 +237,25 @@ func (c *Cluster) sayByStdio(n int, message string) {
 	}
 	in.Close()
 	if err := cmd.Wait(); err != nil {
-		c.t.Errorf("mcpraft stdio: %v", err)
+		c.T.Errorf("mcpraft stdio: %v", err)
 	}
 }
 
-// operations are the counts of mcp_server_operation_duration_seconds on all nodes, by method, tool and error.
-func (c *Cluster) operations() map[string]uint64 {
-	c.t.Helper()
+// operationCounts are the counts of mcp_server_operation_duration_seconds on all nodes, by method, tool and error.
+func operationCounts(c *clustertest.Cluster) map[string]uint64 {
+	c.T.Helper()
 	counts := make(map[string]uint64)
-	for _, m := range c.metric("mcp_server_operation_duration_seconds_count") {
+	for _, m := range metricSeries(c, "mcp_server_operation_duration_seconds_count") {
 		counts[m.labels["mcp_method_name"]+" "+m.labels["gen_ai_tool_name"]+" "+m.labels["error_type"]] += m.value
 	}
 	return counts
 }
 
-// messages are all that nodes have taken.
-func (c *Cluster) messages() uint64 {
-	c.t.Helper()
+// messageCount are all that nodes have taken.
+func messageCount(c *clustertest.Cluster) uint64 {
+	c.T.Helper()
 	sum := uint64(0)
-	for _, m := range c.metric("mcpraft_mcp_messages_total") {
+	for _, m := range metricSeries(c, "mcpraft_mcp_messages_total") {
 		sum += m.value
 	}
 	return sum
@@ -301,27 +269,27 @@ type counted struct {
 
 var label = regexp.MustCompile(`(\w+)="([^"]*)"`)
 
-// metric are the series of a metric that counts, on all nodes.
-func (c *Cluster) metric(name string) (all []counted) {
-	c.t.Helper()
-	for _, n := range c.nodes {
-		r, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, "http://"+n.admin+"/metrics", http.NoBody)
+// metricSeries are the series of a metric that counts, on all nodes.
+func metricSeries(c *clustertest.Cluster, name string) (all []counted) {
+	c.T.Helper()
+	for _, n := range c.Nodes {
+		r, err := http.NewRequestWithContext(c.T.Context(), http.MethodGet, "http://"+n.Admin+"/metrics", http.NoBody)
 		if err != nil {
-			c.t.Fatal(err)
+			c.T.Fatal(err)
 		}
-		r.Header.Set("Authorization", "Bearer "+c.token)
-		answer, err := direct.RoundTrip(r)
+		r.Header.Set("Authorization", "Bearer "+c.Token)
+		answer, err := goclient.Direct.RoundTrip(r)
 		if err != nil {
-			c.t.Fatal(err)
+			c.T.Fatal(err)
 		}
-		for line := range strings.Lines(body(c.t, answer)) {
+		for line := range strings.Lines(goclient.ReadBody(c.T, answer)) {
 			labels, value, ok := strings.Cut(strings.TrimSpace(line), "} ")
 			if !ok || !strings.HasPrefix(labels, name+"{") {
 				continue
 			}
 			number, err := strconv.ParseFloat(value, 64)
 			if err != nil {
-				c.t.Fatalf("%s: %v", line, err)
+				c.T.Fatalf("%s: %v", line, err)
 			}
 			m := counted{make(map[string]string), uint64(number)}
 			for _, l := range label.FindAllStringSubmatch(labels, -1) {
@@ -336,11 +304,11 @@ func (c *Cluster) metric(name string) (all []counted) {
 // TestEveryNodeReturnsTheCommitLatencyOfTheLeader covers the path from Raft to the peer protocol.
 func TestEveryNodeReturnsTheCommitLatencyOfTheLeader(t *testing.T) {
 	t.Parallel()
-	c := NewCluster(t, "e2e", 3)
+	c := clustertest.New(t, "e2e", 3)
 	c.StartAll()
-	for i := range c.nodes {
-		eventually(t, "a sample has a commit latency", func() bool {
-			c.must("limits", "put", "any", "--limit", fmt.Sprint(time.Now().UnixMilli()%1000+1), "--window", "1m")
+	for i := range c.Nodes {
+		clustertest.Eventually(t, "a sample has a commit latency", func() bool {
+			c.Must("limits", "put", "any", "--limit", fmt.Sprint(time.Now().UnixMilli()%1000+1), "--window", "1m")
 			all, _, _ := c.Client(i).Numbers(t.Context(), &adminapi.NumbersRequest{})
 			for _, n := range all.Nodes {
 				for _, s := range n.Samples {

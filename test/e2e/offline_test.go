@@ -4,29 +4,28 @@ import (
 	"encoding/json"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 func TestLostQuorumIsRecoveredFromASurvivor(t *testing.T) {
 	t.Parallel()
-	c := StartCluster(t, 3)
+	c := clustertest.Start(t, 3)
 	c.Register("search", "http://10.0.0.5/mcp")
 	c.Location(0, "search")
 	before, _, err := c.Client(0).Status(t.Context(), &adminapi.StatusRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, n := range c.nodes {
-		n.Kill()
-	}
+	c.KillAll()
 	c.Wipe(1)
 	c.Wipe(2)
-	config := []string{"--config", c.nodes[0].config()}
+	config := []string{"--config", c.Nodes[0].ConfigFile()}
 
 	// A plan first, which changes nothing.
 	run := func(into any, args ...string) {
 		t.Helper()
-		out, talk, code := mcpraft(t, c.dir, append(append(args, config...), "-o", "json")...)
+		out, talk, code := clustertest.RunCLI(t, c.Dir, append(append(args, config...), "-o", "json")...)
 		if code != 0 {
 			t.Fatalf("mcpraft %v = %d\n%s%s", args, code, out, talk)
 		}
@@ -55,7 +54,7 @@ func TestLostQuorumIsRecoveredFromASurvivor(t *testing.T) {
 	if !plan.DryRun || plan.Last != status.Last {
 		t.Errorf("the plan is %+v, the node's last entry is %+v", plan, status.Last)
 	}
-	if _, _, code := mcpraft(t, c.dir, append([]string{"offline", "force-new-cluster"}, config...)...); code != 2 {
+	if _, _, code := clustertest.RunCLI(t, c.Dir, append([]string{"offline", "force-new-cluster"}, config...)...); code != 2 {
 		t.Errorf("without --yes and without a terminal the exit code is %d, want 2", code)
 	}
 	run(&done, "offline", "force-new-cluster", "--yes")

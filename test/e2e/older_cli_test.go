@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
@@ -100,14 +101,14 @@ func TestOlderUpdatesCoverEveryKind(t *testing.T) {
 }
 
 func checkOlderCLI(t *testing.T, commit, program string) {
-	c := NewCluster(t, "e2e", 1)
+	c := clustertest.New(t, "e2e", 1)
 	c.Start(0)
 	c.Ready(0)
-	c.awaitClusterVersion(fsm.MaxVersion)
+	c.AwaitClusterVersion(fsm.MaxVersion)
 	old := func(args ...string) {
 		t.Helper()
-		cmd := exec.CommandContext(t.Context(), program, append([]string{"--addr", c.nodes[0].admin, "--token", c.token}, args...)...)
-		cmd.Env = environment(c.dir)
+		cmd := exec.CommandContext(t.Context(), program, append([]string{"--addr", c.Nodes[0].Admin, "--token", c.Token}, args...)...)
+		cmd.Env = clustertest.Environment(c.Dir)
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%q: %v\n%s", args, err, out)
 		}
@@ -128,14 +129,14 @@ func checkOlderCLI(t *testing.T, commit, program string) {
 		if u.create != "" {
 			c.RunJSON(&created, args(u.create)...)
 		}
-		want := strings.NewReplacer(u.changes...).Replace(c.must("export"))
+		want := strings.NewReplacer(u.changes...).Replace(c.Must("export"))
 		old(args(u.update)...)
-		if got := c.must("export"); got != want {
+		if got := c.Must("export"); got != want {
 			t.Errorf("after %s, the export is:\n%s\nwant:\n%s", u.update, got, want)
 		}
 	}
 	if commit == firstRelease { // it can only replace a token, which changes the secret and the expiry
-		c.must("token", "create", "robot", "--role", "viewer", "--sessions", "memory")
+		c.Must("token", "create", "robot", "--role", "viewer", "--sessions", "memory")
 		before, _, _ := c.Client().Token(t.Context(), &adminapi.TokenRequest{Name: "robot"})
 		old("token", "create", "robot", "--if-revision", fmt.Sprint(before.Revision))
 		if after, _, err := c.Client().Token(t.Context(), &adminapi.TokenRequest{Name: "robot"}); len(after.Roles) != 1 || after.Sessions != "memory" {

@@ -15,9 +15,13 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/bridge"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/fixture"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 // programVariable makes this binary an MCP server on its standard input: it carries
@@ -57,10 +61,10 @@ func onlyModern(from io.Reader, to io.Writer) io.Reader {
 	return passed
 }
 
-// startWithProgram is startWithCommand for this binary.
-func (c *Cluster) startWithProgram(url string, env ...string) (owner int) {
-	c.t.Helper()
-	return c.startWithCommand(programFor(c.t, url, env...))
+// startWithProgram is StartWithCommand for this binary.
+func startWithProgram(c *clustertest.Cluster, url string, env ...string) (owner int) {
+	c.T.Helper()
+	return fixture.StartWithCommand(c, programFor(c.T, url, env...))
 }
 
 // programFor is the command, as a configuration has it, of a stdio server that passes all on to url.
@@ -73,71 +77,55 @@ func programFor(t *testing.T, url string, env ...string) string {
 	return fmt.Sprintf("{command: %s, env: ['%s']}", self, strings.Join(append(env, programVariable+"="+url), "', '"))
 }
 
-// startWithCommand starts the cluster with the stdio upstream "kid", and gives the
-// index of the node that runs it.
-func (c *Cluster) startWithCommand(command string) (owner int) {
-	c.t.Helper()
-	c.commands("kid: " + command + "\n")
-	c.StartAll()
-	c.addCommand("kid")
-	c.Listed(1)
-	for i := range c.nodes {
-		c.Ready(i)
-	}
-	return c.index(c.Process("kid").Node)
-}
-
 // TestStoppingANodeFailsNoCallInsideItsProcess stops the node that runs a stdio server
 // with SIGTERM while clients of other nodes work with it: no call fails, and none is
 // done twice.
 func TestStoppingANodeFailsNoCallInsideItsProcess(t *testing.T) {
 	t.Parallel()
-	c := NewCluster(t, "e2e", 3)
-	c.settings = []string{"shutdown.drain=12s"}
-	upstream := startCounted(t)
-	owner := c.startWithProgram(upstream.URL + "/mcp")
+	c := clustertest.New(t, "e2e", 3)
+	c.Settings = []string{"shutdown.drain=12s"}
+	upstream := fakes.StartCounted(t)
+	owner := startWithProgram(c, upstream.URL+"/mcp")
 	var begun atomic.Int64
 	done := make(chan struct{})
 	var group sync.WaitGroup
 	for w := range 4 {
-		k := newCaller(t, c, "kid", (owner+1+w%2)%len(c.nodes))
-		group.Go(func() { k.work(t, fmt.Sprintf("w%d", w), &begun, done) })
+		k := newCaller(t, c, "kid", (owner+1+w%2)%len(c.Nodes))
+		group.Go(func() { callUntilDone(k, t, fmt.Sprintf("w%d", w), &begun, done) })
 	}
-	slow := newCaller(t, c, "kid", (owner+1)%len(c.nodes))
+	slow := newCaller(t, c, "kid", (owner+1)%len(c.Nodes))
 	group.Go(func() {
-		said, err := slow.call(t.Context(), "", "slow", `{"steps":5,"delay_ms":1000}`)
+		said, err := slow.Call(t.Context(), "", "slow", `{"steps":5,"delay_ms":1000}`)
 		if err != nil || !strings.Contains(said, "took 5 steps") {
 			t.Errorf("a call of 5 s: %q, %v", said, err)
 		}
 	})
-	eventually(t, "load", func() bool { return begun.Load() > 100 })
-	if err := syscall.Kill(c.nodes[owner].pid, syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	if code := c.nodes[owner].Wait(); code != 0 {
+	clustertest.Eventually(t, "load", func() bool { return begun.Load() > 100 })
+	c.Nodes[owner].Signal(syscall.SIGTERM)
+	if code := c.Nodes[owner].Wait(); code != 0 {
 		t.Errorf("the node ends with %d", code)
 	}
 	before := begun.Load()
-	eventually(t, "calls at the process on another node", func() bool { return begun.Load() > before+100 })
+	clustertest.Eventually(t, "calls at the process on another node", func() bool { return begun.Load() > before+100 })
 	close(done)
 	group.Wait()
-	upstream.onceEach(t)
+	upstream.CheckOnceEach(t)
 }
 
 // TestSubscriptionsGoOnWhenTheNodeOfTheProcessDies kills the node that runs a stdio
 // server: a client of another node hears of changes as before, of each again.
 func TestSubscriptionsGoOnWhenTheNodeOfTheProcessDies(t *testing.T) {
 	t.Parallel()
-	c := NewCluster(t, "e2e", 3)
-	owner := c.startWithProgram(startCounted(t).URL + "/mcp")
-	k := newCaller(t, c, "kid", (owner+1)%len(c.nodes))
-	updates := k.updates(t)
-	if said, err := k.post(t.Context(), "", `{"jsonrpc":"2.0","id":1,"method":"resources/subscribe","params":{"uri":"demo://note/welcome"}}`); err != nil || strings.Contains(said, "error") {
+	c := clustertest.New(t, "e2e", 3)
+	owner := startWithProgram(c, fakes.StartCounted(t).URL+"/mcp")
+	k := newCaller(t, c, "kid", (owner+1)%len(c.Nodes))
+	updates := listenForUpdates(k, t)
+	if said, err := k.Post(t.Context(), "", `{"jsonrpc":"2.0","id":1,"method":"resources/subscribe","params":{"uri":"demo://note/welcome"}}`); err != nil || strings.Contains(said, "error") {
 		t.Fatalf("subscribe: %s, %v", said, err)
 	}
 	heard := 0
 	hears := func() bool {
-		if _, err := k.call(t.Context(), "", "write_note", `{"name":"welcome","text":"changed"}`); err != nil {
+		if _, err := k.Call(t.Context(), "", "write_note", `{"name":"welcome","text":"changed"}`); err != nil {
 			return false
 		}
 		select {
@@ -147,27 +135,27 @@ func TestSubscriptionsGoOnWhenTheNodeOfTheProcessDies(t *testing.T) {
 		}
 		return heard >= 3 // one may say no more than that something was missed
 	}
-	eventually(t, "updates", hears)
-	c.nodes[owner].Kill()
+	clustertest.Eventually(t, "updates", hears)
+	c.Nodes[owner].Kill()
 	for len(updates) > 0 {
 		<-updates
 	}
 	heard = 0
-	eventually(t, "updates of the process on another node", hears)
+	clustertest.Eventually(t, "updates of the process on another node", hears)
 }
 
-// updates opens the stream of the session, and gives something for each update of a
+// listenForUpdates opens the stream of the session, and gives something for each update of a
 // resource that comes on it.
-func (k *caller) updates(t *testing.T) <-chan struct{} {
+func listenForUpdates(k *goclient.Caller, t *testing.T) <-chan struct{} {
 	t.Helper()
-	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+k.c.nodes[k.at].mcp+"/servers/"+k.alias+"/mcp", nil)
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+k.C.Nodes[k.At].MCP+"/servers/"+k.Alias+"/mcp", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r.Header.Set("Authorization", "Bearer "+k.c.token)
+	r.Header.Set("Authorization", "Bearer "+k.C.Token)
 	r.Header.Set("Accept", "text/event-stream")
-	r.Header.Set("Mcp-Session-Id", k.session)
-	a, err := k.http.Do(r)
+	r.Header.Set("Mcp-Session-Id", k.Session)
+	a, err := k.HTTP.Do(r)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,6 +31,9 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
 // These are the addresses of the upstreams and the registry in testdata/1514de36.
@@ -55,9 +58,9 @@ func TestStoredDataOf1514de36Opens(t *testing.T) {
 		s.start("data")
 		s.checkRecords()
 		alice := s.connect(s.tokenOf("alice", nil))
-		alice.session = s.held.Session
-		s.wantSent(alice, "pool__echo", jsonObject{}, "ran echo", storedDrainedReplica+"/pool/mcp")
-		s.must("audit", "verify")
+		alice.Session = s.held.Session
+		s.wantSent(alice, "pool__echo", goclient.Object{}, "ran echo", storedDrainedReplica+"/pool/mcp")
+		s.Must("audit", "verify")
 	})
 	t.Run("backup", func(t *testing.T) {
 		s := open(t, "backup.tar.gz")
@@ -94,8 +97,8 @@ func startStoredServices(t *testing.T) *storedServices {
 	t.Helper()
 	services := new(storedServices)
 	for _, addr := range []string{storedServers, storedDrainedReplica} {
-		server := &httptest.Server{Config: &http.Server{Handler: services, ReadHeaderTimeout: patience}}
-		eventually(t, "listening at "+addr, func() bool {
+		server := &httptest.Server{Config: &http.Server{Handler: services, ReadHeaderTimeout: clustertest.Timeout}}
+		clustertest.Eventually(t, "listening at "+addr, func() bool {
 			var err error
 			server.Listener, err = net.Listen("tcp", addr)
 			return err == nil
@@ -179,51 +182,51 @@ type fourthReleaseNode struct {
 
 // manifests returns the manifest files of the three backups, oldest first.
 func (s fourthReleaseNode) manifests() []string {
-	s.t.Helper()
-	files, err := filepath.Glob(filepath.Join(s.dir, "backup/v1/*/manifest/*.json"))
+	s.T.Helper()
+	files, err := filepath.Glob(filepath.Join(s.Dir, "backup/v1/*/manifest/*.json"))
 	if err != nil || len(files) != 3 {
-		s.t.Fatalf("the manifests are %v, %v", files, err)
+		s.T.Fatalf("the manifests are %v, %v", files, err)
 	}
 	return files
 }
 
 // tokenOf returns a JWT of the issuer corp. Without claims, it has no email address or groups.
-func (s fourthReleaseNode) tokenOf(user string, claims jsonObject) string {
-	s.t.Helper()
+func (s fourthReleaseNode) tokenOf(user string, claims goclient.Object) string {
+	s.T.Helper()
 	now := time.Now()
 	all := jwt.MapClaims{"iss": "https://id.example.org", "aud": "gateway", "sub": user, "iat": now.Unix(), "exp": now.Add(time.Hour).Unix()}
 	maps.Copy(all, claims)
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, all).SignedString([]byte(s.read("etc/corp.secret")))
 	if err != nil {
-		s.t.Fatal(err)
+		s.T.Fatal(err)
 	}
 	return token
 }
 
 // wantSent is like wantCall, and checks that the services receive one request that contains request.
 // If request is empty, they must receive none.
-func (s fourthReleaseNode) wantSent(client *rawClient, tool string, arguments jsonObject, want, request string) string {
-	s.t.Helper()
+func (s fourthReleaseNode) wantSent(client *goclient.Raw, tool string, arguments goclient.Object, want, request string) string {
+	s.T.Helper()
 	s.services.takeCalls()
 	got := s.wantCall(client, tool, arguments, want)
 	calls := s.services.takeCalls()
 	if request == "" && len(calls) > 0 || request != "" && (len(calls) != 1 || !strings.Contains(calls[0], request)) {
-		s.t.Errorf("%s %v sent %q, want %q", tool, arguments, calls, request)
+		s.T.Errorf("%s %v sent %q, want %q", tool, arguments, calls, request)
 	}
 	return got
 }
 
 // checkRecords checks the state that the data directory and both restores must have.
 func (s fourthReleaseNode) checkRecords(ignoredListings ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	s.compareListings("expected.json", ignoredListings...)
 	type gap struct{ Reason string }
 	var usage struct{ Coverage struct{ Gaps []gap } }
-	s.decode(s.must("usage", "--month", "2026-12", "-o", "json"), &usage)
+	s.decode(s.Must("usage", "--month", "2026-12", "-o", "json"), &usage)
 	if !slices.Contains(usage.Coverage.Gaps, gap{"stopped"}) {
-		s.t.Errorf("the usage gaps are %v, want the gap of a crash", usage.Coverage.Gaps)
+		s.T.Errorf("the usage gaps are %v, want the gap of a crash", usage.Coverage.Gaps)
 	}
-	s.must("diff", "-f", "export.yaml", "--owner", "platform") // exits with 0 only if nothing would change
+	s.Must("diff", "-f", "export.yaml", "--owner", "platform") // exits with 0 only if nothing would change
 	s.checkUsers()
 	s.checkUpstreams()
 	s.checkRegistryAPI()
@@ -231,61 +234,61 @@ func (s fourthReleaseNode) checkRecords(ignoredListings ...string) {
 
 // checkUsers checks the rules by email address, an offboarding and a sign-out.
 func (s fourthReleaseNode) checkUsers() {
-	s.t.Helper()
-	staff := jsonObject{"groups": []string{"staff"}}
+	s.T.Helper()
+	staff := goclient.Object{"groups": []string{"staff"}}
 	// The tokens of bob, grace and frank have no address, so the stored owners of the addresses apply.
 	for _, token := range []string{s.tokenOf("bob", nil), s.tokenOf("grace", nil), s.tokenOf("erin", staff), s.held.Agent} {
-		s.wantSent(s.connect(token), "crm__echo", jsonObject{}, "ran echo", "/crm/mcp")
+		s.wantSent(s.connect(token), "crm__echo", goclient.Object{}, "ran echo", "/crm/mcp")
 	}
 	for who, c := range map[string]struct{ token, want string }{
 		"the former owner of an address": {s.tokenOf("frank", nil), `"code":-32602`},
 		"an offboarded user":             {s.tokenOf("carol", staff), `"reason":"forbidden"`},
 		"an offboarded user's API token": {s.held.Carol, "HTTP 401"},
 		"a user who was signed out":      {s.tokenOf("dave", staff), "HTTP 401"},
-		"a blocked address":              {s.tokenOf("other", jsonObject{"groups": staff["groups"], "email": "mallory@example.org", "email_verified": true}), `"reason":"forbidden"`},
+		"a blocked address":              {s.tokenOf("other", goclient.Object{"groups": staff["groups"], "email": "mallory@example.org", "email_verified": true}), `"reason":"forbidden"`},
 	} {
-		client := &rawClient{upstreamPath: upstreamPath{path: "/mcp"}, token: c.token, era: modernEra}
-		r, err := client.send(s.t.Context(), s.nodes[0].mcp, "tools/call", client.toolCall("crm__echo", jsonObject{}))
+		client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: "/mcp"}, Token: c.token, Era: goclient.ModernEra}
+		r, err := client.Send(s.T.Context(), s.Nodes[0].MCP, "tools/call", client.ToolCall("crm__echo", goclient.Object{}))
 		if calls := s.services.takeCalls(); !strings.Contains(r.String(), c.want) || len(calls) > 0 {
-			s.t.Errorf("the call of %s returned %v, %v and sent %q, want %s", who, r, err, calls, c.want)
+			s.T.Errorf("the call of %s returned %v, %v and sent %q, want %s", who, r, err, calls, c.want)
 		}
 	}
 }
 
 // checkUpstreams uses balanced and REST upstreams, the claims of the action once, and an origin.
 func (s fourthReleaseNode) checkUpstreams() {
-	s.t.Helper()
+	s.T.Helper()
 	alice := s.connect(s.tokenOf("alice", nil))
-	s.wantSent(alice, "pool__echo", jsonObject{}, "ran echo", storedServers+"/pool/mcp")
-	s.wantSent(alice, "fleet__echo", jsonObject{}, "ran echo", "/fleet/mcp")
-	s.wantSent(alice, "tracker__echo", jsonObject{}, "ran echo", "/tracker-eu/mcp")
+	s.wantSent(alice, "pool__echo", goclient.Object{}, "ran echo", storedServers+"/pool/mcp")
+	s.wantSent(alice, "fleet__echo", goclient.Object{}, "ran echo", "/fleet/mcp")
+	s.wantSent(alice, "tracker__echo", goclient.Object{}, "ran echo", "/tracker-eu/mcp")
 	order := "GET " + storedServers + "/api/shop/orders/large?api_key=key-of-shop auth= tenant=north"
-	if got := s.wantSent(alice, "shop__getOrder", jsonObject{"id": "large"}, "xxx", order); len(got) > 3000 {
-		s.t.Errorf("the REST result has %d bytes, and max_result is 2 KiB", len(got))
+	if got := s.wantSent(alice, "shop__getOrder", goclient.Object{"id": "large"}, "xxx", order); len(got) > 3000 {
+		s.T.Errorf("the REST result has %d bytes, and max_result is 2 KiB", len(got))
 	}
-	s.wantSent(alice, "stock__admin", jsonObject{}, "xxx", "auth=Basic "+base64.StdEncoding.EncodeToString([]byte("gateway:password-of-stock")))
+	s.wantSent(alice, "stock__admin", goclient.Object{}, "xxx", "auth=Basic "+base64.StdEncoding.EncodeToString([]byte("gateway:password-of-stock")))
 
-	s.wantSent(alice, "crm__refund", jsonObject{"amount": 10}, "io.github.mcpraft/repeat", "")
-	s.wantSent(alice, "crm__refund", jsonObject{"status": 500}, "outcome_unknown", "")
-	s.wantSent(alice, "crm__refund", jsonObject{"amount": 11}, "ran refund", "/crm/mcp")
+	s.wantSent(alice, "crm__refund", goclient.Object{"amount": 10}, "io.github.mcpraft/repeat", "")
+	s.wantSent(alice, "crm__refund", goclient.Object{"status": 500}, "outcome_unknown", "")
+	s.wantSent(alice, "crm__refund", goclient.Object{"amount": 11}, "ran refund", "/crm/mcp")
 
 	s.services.registryUp.Store(true)
 	defer s.services.registryUp.Store(false)
-	s.must("upstreams", "upgrade", "tracker", "--to", "1.1.0", "--yes") // needs the source's credential and the stored input
-	s.wantSent(alice, "tracker__echo", jsonObject{}, "ran echo", "/tracker-eu/mcp")
+	s.Must("upstreams", "upgrade", "tracker", "--to", "1.1.0", "--yes") // needs the source's credential and the stored input
+	s.wantSent(alice, "tracker__echo", goclient.Object{}, "ran echo", "/tracker-eu/mcp")
 }
 
 // checkRegistryAPI checks which of the stored listings each caller can see.
 func (s fourthReleaseNode) checkRegistryAPI() {
-	s.t.Helper()
+	s.T.Helper()
 	for user, want := range map[string]string{"": "crm", "bob": "crm notes-package", "alice": "crm notes-package shop"} {
 		header := http.Header{}
 		if user != "" {
 			header.Set("Authorization", "Bearer "+s.tokenOf(user, nil))
 		}
-		_, body, err := s.get(direct, "http://"+s.nodes[0].mcp+"/v0.1/servers", header)
+		_, body, err := s.get(goclient.Direct, "http://"+s.Nodes[0].MCP+"/v0.1/servers", header)
 		if err != nil {
-			s.t.Fatal(err)
+			s.T.Fatal(err)
 		}
 		var list struct {
 			Servers []struct{ Server struct{ Name string } }
@@ -296,18 +299,18 @@ func (s fourthReleaseNode) checkRegistryAPI() {
 			names = append(names, strings.TrimPrefix(entry.Server.Name, "org.example/"))
 		}
 		if slices.Sort(names); strings.Join(names, " ") != want {
-			s.t.Errorf("the Registry API lists %v for %q, want %s", names, user, want)
+			s.T.Errorf("the Registry API lists %v for %q, want %s", names, user, want)
 		}
 	}
 }
 
 func (s fourthReleaseNode) get(transport http.RoundTripper, url string, header http.Header) (status int, body string, err error) {
-	request, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, url, http.NoBody)
+	request, err := http.NewRequestWithContext(s.T.Context(), http.MethodGet, url, http.NoBody)
 	if err != nil {
 		return 0, "", err
 	}
 	request.Header = header
-	response, err := (&http.Client{Transport: transport, Timeout: patience}).Do(request)
+	response, err := (&http.Client{Transport: transport, Timeout: clustertest.Timeout}).Do(request)
 	if err != nil {
 		return 0, "", err
 	}
@@ -318,22 +321,22 @@ func (s fourthReleaseNode) get(transport http.RoundTripper, url string, header h
 
 // checkLaptop starts the node that setup created, uses the entries of both clients, and undoes them.
 func (s fourthReleaseNode) checkLaptop() {
-	s.t.Helper()
+	s.T.Helper()
 	const state, cursor, desktop = "laptop/.local/state/mcpraft/laptop/", "laptop/.cursor/mcp.json", "laptop/.config/Claude/claude_desktop_config.json"
-	n := s.nodes[0]
-	relocate := strings.NewReplacer("/srv/mcpraft/bin/mcpraft", binary, "/srv/mcpraft", s.dir, "127.0.0.1:25502", n.mcp, "127.0.0.1:25503", n.admin, "127.0.0.1:25504", n.peer)
+	n := s.Nodes[0]
+	relocate := strings.NewReplacer("/srv/mcpraft/bin/mcpraft", procs.Binary, "/srv/mcpraft", s.Dir, "127.0.0.1:25502", n.MCP, "127.0.0.1:25503", n.Admin, "127.0.0.1:25504", n.Peer)
 	for _, file := range []string{cursor, desktop, "laptop/.config/mcpraft/contexts.yaml", state + "commands.yaml", state + "journal.json", state + "mcpraft.yaml"} {
-		s.write(file, relocate.Replace(s.read(file))+"\n")
+		s.WriteFile(file, relocate.Replace(s.read(file))+"\n")
 	}
-	home := filepath.Join(s.dir, "laptop")
-	s.env = []string{"HOME=" + home, "XDG_CONFIG_HOME=" + home + "/.config", "XDG_STATE_HOME=" + home + "/.local/state"}
+	home := filepath.Join(s.Dir, "laptop")
+	s.Env = []string{"HOME=" + home, "XDG_CONFIG_HOME=" + home + "/.config", "XDG_STATE_HOME=" + home + "/.local/state"}
 	run := func(input string, args ...string) string {
-		s.t.Helper()
-		cmd := exec.CommandContext(s.t.Context(), binary, args...)
-		cmd.Dir, cmd.Env, cmd.Stdin = home, append(environment(s.dir), s.env...), strings.NewReader(input)
+		s.T.Helper()
+		cmd := exec.CommandContext(s.T.Context(), procs.Binary, args...)
+		cmd.Dir, cmd.Env, cmd.Stdin = home, append(clustertest.Environment(s.Dir), s.Env...), strings.NewReader(input)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
-			s.t.Fatalf("%q: %v\n%s", args, err, out)
+			s.T.Fatalf("%q: %v\n%s", args, err, out)
 		}
 		return string(out)
 	}
@@ -343,25 +346,25 @@ func (s fourthReleaseNode) checkLaptop() {
 		Headers, Env map[string]string
 	}
 	entries := func(file string) map[string]entry {
-		s.t.Helper()
+		s.T.Helper()
 		var config struct{ MCPServers map[string]entry }
 		s.decode(s.read(file), &config)
 		return config.MCPServers
 	}
 
-	s.write("node.yaml", s.read(state+"mcpraft.yaml"))
-	s.token = s.read(state + "token")
+	s.WriteFile("node.yaml", s.read(state+"mcpraft.yaml"))
+	s.Token = s.read(state + "token")
 	s.StartAll()
-	s.awaitClusterVersion(fsm.MaxVersion)
+	s.AwaitClusterVersion(fsm.MaxVersion)
 	for name, want := range map[string]string{"crm": "ran echo", "files": "key-of-files"} {
 		e := entries(cursor)[name]
-		client := &rawClient{upstreamPath: upstreamPath{path: strings.TrimPrefix(e.URL, "http://"+n.mcp)}, token: strings.TrimPrefix(e.Headers["Authorization"], "Bearer "), era: legacyEra}
-		client.initialize(s.t, n.mcp)
-		s.wantCall(client, "echo", jsonObject{}, want)
+		client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: strings.TrimPrefix(e.URL, "http://"+n.MCP)}, Token: strings.TrimPrefix(e.Headers["Authorization"], "Bearer "), Era: goclient.LegacyEra}
+		client.Initialize(s.T, n.MCP)
+		s.wantCall(client, "echo", goclient.Object{}, want)
 	}
 	const initialize = `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"test","version":"1"}}}`
 	if got := run(initialize+"\n", entries(desktop)["files"].Args...); !strings.Contains(got, "serverInfo") {
-		s.t.Errorf("the stdio entry returned %s", got)
+		s.T.Errorf("the stdio entry returned %s", got)
 	}
 	n.Kill()
 
@@ -369,88 +372,88 @@ func (s fourthReleaseNode) checkLaptop() {
 		return
 	}
 	run("", "setup", "--undo")
-	files := entry{Command: "/bin/sh", Args: []string{s.dir + "/etc/stdio.sh"}, Env: map[string]string{"KEY": "key-of-files"}}
+	files := entry{Command: "/bin/sh", Args: []string{s.Dir + "/etc/stdio.sh"}, Env: map[string]string{"KEY": "key-of-files"}}
 	for file, want := range map[string]map[string]entry{
 		cursor:  {"files": files, "crm": {URL: "http://" + storedServers + "/crm/mcp"}},
 		desktop: {"files": files},
 	} {
 		if got := entries(file); !reflect.DeepEqual(got, want) {
-			s.t.Errorf("after setup --undo, %s has %+v, want %+v", file, got, want)
+			s.T.Errorf("after setup --undo, %s has %+v, want %+v", file, got, want)
 		}
 	}
 }
 
 // checkInitDirectory starts a node from the stored bundle, and adds a node to the directory.
 func (s fourthReleaseNode) checkInitDirectory() {
-	s.t.Helper()
-	unpack := exec.CommandContext(s.t.Context(), "sh", "-ec", "mkdir bundle; tar -xf prod/node-127-0-0-1.tar -C bundle")
-	unpack.Dir = s.dir
+	s.T.Helper()
+	unpack := exec.CommandContext(s.T.Context(), "sh", "-ec", "mkdir bundle; tar -xf prod/node-127-0-0-1.tar -C bundle")
+	unpack.Dir = s.Dir
 	if out, err := unpack.CombinedOutput(); err != nil {
-		s.t.Fatalf("%v\n%s", err, out)
+		s.T.Fatalf("%v\n%s", err, out)
 	}
 	s.renewCertificates("prod/ca.crt", "prod/secrets/nodes/node-127-0-0-1.crt", "bundle/ca.crt", "bundle/node.crt")
 
-	n := s.nodes[0]
-	s.write("node.yaml", strings.NewReplacer(
-		"/etc/mcpraft", s.dir+"/bundle", "/srv/mcpraft", s.dir,
-		"0.0.0.0:7440", n.mcp, "0.0.0.0:7441", n.admin, "0.0.0.0:7442", n.peer, "127.0.0.1:7442", n.peer,
+	n := s.Nodes[0]
+	s.WriteFile("node.yaml", strings.NewReplacer(
+		"/etc/mcpraft", s.Dir+"/bundle", "/srv/mcpraft", s.Dir,
+		"0.0.0.0:7440", n.MCP, "0.0.0.0:7441", n.Admin, "0.0.0.0:7442", n.Peer, "127.0.0.1:7442", n.Peer,
 	).Replace(s.read("bundle/mcpraft.yaml")))
-	s.settings = []string{"node.data_dir=" + n.data(), "storage.ballast=0B"}
+	s.Settings = []string{"node.data_dir=" + n.DataDir(), "storage.ballast=0B"}
 	s.Start(0)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(s.read("bundle/ca.crt")))
 	transport := &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}, DisableKeepAlives: true}
-	eventually(s.t, "the bundle's node is a voter", func() bool {
-		status, _, _ := s.get(transport, "https://"+n.admin+"/readyz?voter=true", http.Header{})
+	clustertest.Eventually(s.T, "the bundle's node is a voter", func() bool {
+		status, _, _ := s.get(transport, "https://"+n.Admin+"/readyz?voter=true", http.Header{})
 		return status == http.StatusOK
 	})
 	n.Kill()
 
 	secrets := map[string]string{}
-	if err := fs.WalkDir(os.DirFS(s.dir), "prod/secrets", func(file string, d fs.DirEntry, err error) error {
+	if err := fs.WalkDir(os.DirFS(s.Dir), "prod/secrets", func(file string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			secrets[file] = s.read(file)
 		}
 		return err
 	}); err != nil {
-		s.t.Fatal(err)
+		s.T.Fatal(err)
 	}
-	s.Cluster.offline("init", "prod", "--add", "127.0.0.2") // only writes files
+	s.Cluster.Offline("init", "prod", "--add", "127.0.0.2") // only writes files
 	for file, want := range secrets {
 		if s.read(file) != want {
-			s.t.Errorf("init replaced %s", file)
+			s.T.Errorf("init replaced %s", file)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(s.dir, "prod/node-127-0-0-2.tar")); err != nil {
-		s.t.Error(err)
+	if _, err := os.Stat(filepath.Join(s.Dir, "prod/node-127-0-0-2.tar")); err != nil {
+		s.T.Error(err)
 	}
 }
 
 // renewCertificates moves the validity of certificates to the current date, and signs them again with
 // the stored CA. Their keys, names and extensions do not change.
 func (s fourthReleaseNode) renewCertificates(files ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	ca, err := tls.X509KeyPair([]byte(s.read("prod/ca.crt")), []byte(s.read("prod/secrets/ca.key")))
 	if err != nil {
-		s.t.Fatal(err)
+		s.T.Fatal(err)
 	}
 	start := time.Now().Add(-time.Hour)
 	for _, file := range files {
 		block, _ := pem.Decode([]byte(s.read(file)))
 		if block == nil {
-			s.t.Fatalf("%s has no certificate", file)
+			s.T.Fatalf("%s has no certificate", file)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err == nil {
 			err = cert.CheckSignatureFrom(ca.Leaf)
 		}
 		if err != nil {
-			s.t.Fatalf("%s: %v", file, err)
+			s.T.Fatalf("%s: %v", file, err)
 		}
 		cert.NotBefore, cert.NotAfter, cert.ExtraExtensions = start, start.Add(cert.NotAfter.Sub(cert.NotBefore)), cert.Extensions
 		if block.Bytes, err = x509.CreateCertificate(rand.Reader, cert, ca.Leaf, cert.PublicKey, ca.PrivateKey); err != nil {
-			s.t.Fatalf("%s: %v", file, err)
+			s.T.Fatalf("%s: %v", file, err)
 		}
-		s.write(file, string(pem.EncodeToMemory(block)))
+		s.WriteFile(file, string(pem.EncodeToMemory(block)))
 	}
 }

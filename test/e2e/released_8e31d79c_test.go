@@ -16,6 +16,8 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 // TestStoredDataOf8e31d79cOpens opens the encrypted data directory, the audit log, the backups and
@@ -31,20 +33,20 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 	t.Run("data", func(t *testing.T) {
 		t.Parallel()
 		s := newStoredNode(t, secondRelease, archives...)
-		s.matches("audit-chains", s.offline("audit", "verify", s.dir+"/mcpraft", "-o", "json"))
+		s.matches("audit-chains", s.offline("audit", "verify", s.Dir+"/mcpraft", "-o", "json"))
 		s.offline("offline", "force-new-cluster", "--yes")
 		s.start("mcpraft")
 		s.checkListings()
 		s.checkAccessAndCredentials()
-		s.matches("labels", s.must("pitr", "labels", "-o", "json"))
-		s.must("keys", "kit", "verify", s.dir+"/etc/recovery.kit", "--passphrase-file", s.dir+"/etc/kit.passphrase")
+		s.matches("labels", s.Must("pitr", "labels", "-o", "json"))
+		s.Must("keys", "kit", "verify", s.Dir+"/etc/recovery.kit", "--passphrase-file", s.Dir+"/etc/kit.passphrase")
 	})
 	t.Run("export", func(t *testing.T) {
 		t.Parallel()
 		s := newStoredNode(t, secondRelease, archives...)
 		s.offline("offline", "force-new-cluster", "--yes")
 		s.start("mcpraft")
-		s.checkExportApplies()
+		checkExportApplies(s.Cluster)
 		s.checkListings()
 	})
 	t.Run("backups", func(t *testing.T) {
@@ -52,8 +54,8 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 		s := newStoredNode(t, secondRelease, archives...)
 		s.offline("pitr", "verify")
 		s.matches("backups", s.offline("backup", "ls", "-o", "json"), "checked")
-		s.offline("pitr", "restore", "--to-label", "before-rotation", "--into", s.dir+"/label", "--yes")
-		s.offline("pitr", "restore", "--latest", "--into", s.dir+"/latest", "--yes")
+		s.offline("pitr", "restore", "--to-label", "before-rotation", "--into", s.Dir+"/label", "--yes")
+		s.offline("pitr", "restore", "--latest", "--into", s.Dir+"/latest", "--yes")
 		s.start("latest")
 		s.checkListings()
 		s.checkAccessAndCredentials()
@@ -61,67 +63,67 @@ func TestStoredDataOf8e31d79cOpens(t *testing.T) {
 	t.Run("snapshot", func(t *testing.T) {
 		t.Parallel()
 		s := newStoredNode(t, secondRelease, archives...)
-		s.offline("snapshot", "restore", s.dir+"/sealed.snapshot", "--key-file", s.dir+"/etc/snapshot.keys", "--into", s.dir+"/restored", "--yes")
+		s.offline("snapshot", "restore", s.Dir+"/sealed.snapshot", "--key-file", s.Dir+"/etc/snapshot.keys", "--into", s.Dir+"/restored", "--yes")
 		s.start("restored")
 		// The snapshot predates the last changes to grants and the registry.
-		s.matches("credentials", s.must("credentials", "ls", "-o", "json"))
+		s.matches("credentials", s.Must("credentials", "ls", "-o", "json"))
 		s.checkAccessAndCredentials()
 	})
 }
 
 // A storedNode is a copy of a release's stored data, configured as a single node that is not running.
-type storedNode struct{ *Cluster }
+type storedNode struct{ *clustertest.Cluster }
 
 func newStoredNode(t *testing.T, release string, archives ...string) storedNode {
 	t.Helper()
-	s := storedNode{&Cluster{t: t, name: "released", dir: t.TempDir()}}
-	if err := os.CopyFS(s.dir, os.DirFS("testdata/"+release)); err != nil {
+	s := storedNode{&clustertest.Cluster{T: t, Name: "released", Dir: t.TempDir()}}
+	if err := os.CopyFS(s.Dir, os.DirFS("testdata/"+release)); err != nil {
 		t.Fatal(err)
 	}
 	unpack := exec.CommandContext(t.Context(), "sh", "-ec", `for f in $0; do tar -xzf "$f"; done; chmod 600 etc/*`, strings.Join(archives, " "))
-	unpack.Dir = s.dir
+	unpack.Dir = s.Dir
 	if out, err := unpack.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	n := s.prepare("released-1", freePorts(t, 3))
-	n.dir = s.dir
-	s.nodes, s.token = []*Node{n}, s.read("etc/token")
-	s.write("node.yaml", strings.NewReplacer("@HERE@", s.dir, "@MCP@", n.mcp, "@ADMIN@", n.admin, "@PEER@", n.peer).Replace(s.read("mcpraft.yaml")))
+	n := s.NewNode("released-1")
+	n.Dir = s.Dir
+	s.Nodes, s.Token = []*clustertest.Node{n}, s.read("etc/token")
+	s.WriteFile("node.yaml", strings.NewReplacer("@HERE@", s.Dir, "@MCP@", n.MCP, "@ADMIN@", n.Admin, "@PEER@", n.Peer).Replace(s.read("mcpraft.yaml")))
 	return s
 }
 
 func (s storedNode) read(name string) string {
-	s.t.Helper()
-	text, err := os.ReadFile(filepath.Join(s.dir, name))
+	s.T.Helper()
+	text, err := os.ReadFile(filepath.Join(s.Dir, name))
 	if err != nil {
-		s.t.Fatal(err)
+		s.T.Fatal(err)
 	}
 	return strings.TrimSpace(string(text))
 }
 
 func (s storedNode) decode(text string, v any) {
-	s.t.Helper()
+	s.T.Helper()
 	if err := json.Unmarshal([]byte(text), v); err != nil {
-		s.t.Fatalf("%v\n%s", err, text)
+		s.T.Fatalf("%v\n%s", err, text)
 	}
 }
 
 // offline runs a command with the node's configuration and returns its output.
 func (s storedNode) offline(args ...string) string {
-	s.t.Helper()
-	return s.Cluster.offline(append(args, "--config", s.nodes[0].config())...)
+	s.T.Helper()
+	return s.Cluster.Offline(append(args, "--config", s.Nodes[0].ConfigFile())...)
 }
 
 // start starts the node on a data directory and waits until it has raised the cluster version.
 func (s storedNode) start(data string) {
-	s.t.Helper()
-	s.settings = []string{"node.data_dir=" + filepath.Join(s.dir, data)}
+	s.T.Helper()
+	s.Settings = []string{"node.data_dir=" + filepath.Join(s.Dir, data)}
 	s.StartAll()
-	s.awaitClusterVersion(fsm.MaxVersion)
+	s.AwaitClusterVersion(fsm.MaxVersion)
 }
 
 func (s storedNode) checkListings() {
-	s.t.Helper()
+	s.T.Helper()
 	for name, command := range map[string]string{
 		"access": "auth export", "mode": "auth mode", "tokens": "token ls", "limits": "limits ls",
 		"virtuals": "virtual ls", "virtual-support": "virtual show support", "firewall": "firewall show",
@@ -129,25 +131,25 @@ func (s storedNode) checkListings() {
 		"registry-tool": "registry ls tool", "session-settings": "sessions settings show",
 	} {
 		// These fields are measured at run time or estimated.
-		s.matches(name, s.must(append(strings.Fields(command), "-o", "json")...), "health", "listed", "bytes", "tokens", "nodes")
+		s.matches(name, s.Must(append(strings.Fields(command), "-o", "json")...), "health", "listed", "bytes", "tokens", "nodes")
 	}
 }
 
 // checkAccessAndCredentials checks that a stored grant, block and credential take effect.
 func (s storedNode) checkAccessAndCredentials() {
-	s.t.Helper()
+	s.T.Helper()
 	for user, want := range map[string]string{"alice": `"result"`, "bob": `"forbidden"`} { // bob is blocked
 		token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
 			"iss": "https://idp.example.org/realms/corp", "aud": "https://mcp.example.org", "sub": user,
 			"groups": []string{"support"}, "exp": time.Now().Add(time.Hour).Unix(),
 		}).SignedString([]byte(s.read("etc/corp.secret")))
 		if err != nil {
-			s.t.Fatal(err)
+			s.T.Fatal(err)
 		}
-		k := &caller{c: s.Cluster, alias: "support", http: &http.Client{Transport: direct}, headers: map[string]string{"Authorization": "Bearer " + token}}
-		got, err := k.post(s.t.Context(), "", `{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"test","version":"1"}}}`)
+		k := &goclient.Caller{C: s.Cluster, Alias: "support", HTTP: &http.Client{Transport: goclient.Direct}, Headers: map[string]string{"Authorization": "Bearer " + token}}
+		got, err := k.Post(s.T.Context(), "", `{"jsonrpc":"2.0","id":0,"method":"initialize","params":{"protocolVersion":"2025-11-25","capabilities":{},"clientInfo":{"name":"test","version":"1"}}}`)
 		if !strings.Contains(got, want) {
-			s.t.Errorf("initialize as %s = %s, %v, want %s", user, got, err, want)
+			s.T.Errorf("initialize as %s = %s, %v, want %s", user, got, err, want)
 		}
 	}
 
@@ -158,22 +160,22 @@ func (s storedNode) checkAccessAndCredentials() {
 		}
 		http.NotFound(w, r)
 	}))
-	s.t.Cleanup(tracker.Close)
+	s.T.Cleanup(tracker.Close)
 	s.Run("upstreams", "set", "tracker", "--url", tracker.URL) // it reports the 404
-	eventually(s.t, "the upstream receives its stored credential", unsealed.Load)
+	clustertest.Eventually(s.T, "the upstream receives its stored credential", unsealed.Load)
 }
 
 // matches checks that output has every field of expected/NAME.json, except the ignored fields.
 func (s storedNode) matches(name, output string, ignored ...string) {
-	s.t.Helper()
+	s.T.Helper()
 	cutoff := time.Now().Add(time.Hour)
 	decode := func(text string) (v any) {
-		s.t.Helper()
+		s.T.Helper()
 		s.decode(text, &v)
 		return withoutExpired(v, cutoff)
 	}
 	for _, difference := range lost(name, decode(s.read("expected/"+name+".json")), decode(output), ignored) {
-		s.t.Error(difference)
+		s.T.Error(difference)
 	}
 }
 

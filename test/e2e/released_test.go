@@ -17,35 +17,38 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 const left = "testdata/ae578aa" // what a node of that release left
 
 // leftNode is the node of the release that left its data: its configuration with other
 // addresses and without the nodes that are lost. It does not run.
-func leftNode(t *testing.T) *Cluster {
+func leftNode(t *testing.T) *clustertest.Cluster {
 	t.Helper()
-	c := &Cluster{t: t, name: "released", dir: t.TempDir(), settings: []string{"backup.prune=false"}}
-	if err := os.CopyFS(c.dir, os.DirFS(left)); err != nil {
+	c := &clustertest.Cluster{T: t, Name: "released", Dir: t.TempDir(), Settings: []string{"backup.prune=false"}}
+	if err := os.CopyFS(c.Dir, os.DirFS(left)); err != nil {
 		t.Fatal(err)
 	}
 	for _, archive := range []string{"data-released-1.tar.gz", "destination.tar.gz"} {
-		if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", filepath.Join(left, archive), "-C", c.dir).CombinedOutput(); err != nil {
+		if out, err := exec.CommandContext(t.Context(), "tar", "-xzf", filepath.Join(left, archive), "-C", c.Dir).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v\n%s", archive, err, out)
 		}
 	}
-	c.token = strings.TrimSpace(remains(t, "keys/token"))
-	n := c.prepare("released-1", freePorts(t, 3))
-	n.dir = c.dir
-	c.nodes = []*Node{n}
+	c.Token = strings.TrimSpace(remains(t, "keys/token"))
+	n := c.NewNode("released-1")
+	n.Dir = c.Dir
+	c.Nodes = []*clustertest.Node{n}
 	config := regexp.MustCompile(`bootstrap_expect: 3, join: .*}`).ReplaceAllString(remains(t, "mcpraft.yaml"), "bootstrap_expect: 0}")
-	c.write("node.yaml", strings.NewReplacer(
-		"@HERE@", c.dir, "@SCRATCH@", c.dir, "/usr/bin/node", "/bin/false",
-		"127.0.0.1:27440", n.mcp, "127.0.0.1:27441", n.admin, "127.0.0.1:27442", n.peer,
+	c.WriteFile("node.yaml", strings.NewReplacer(
+		"@HERE@", c.Dir, "@SCRATCH@", c.Dir, "/usr/bin/node", "/bin/false",
+		"127.0.0.1:27440", n.MCP, "127.0.0.1:27441", n.Admin, "127.0.0.1:27442", n.Peer,
 	).Replace(config))
 	for _, secret := range []string{"keys/token", "keys/keys", "keys/backup.keys", "keys/backup-chacha.keys", "keys/tracker.secret", "certs/released-1.key"} {
-		c.write(secret, remains(t, secret))
-		if err := os.Chmod(filepath.Join(c.dir, secret), 0o600); err != nil {
+		c.WriteFile(secret, remains(t, secret))
+		if err := os.Chmod(filepath.Join(c.Dir, secret), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -96,7 +99,7 @@ func serveStored(t *testing.T, addr string, h http.Handler) {
 	t.Helper()
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
-		t.Skipf("the state says that somebody is at %s, where this test cannot listen: %v", addr, err)
+		prereq.Missing(t, "cannot listen at %s, which the stored data names: %v", addr, err)
 	}
 	server := httptest.NewUnstartedServer(h)
 	server.Listener.Close()
@@ -105,21 +108,11 @@ func serveStored(t *testing.T, addr string, h http.Handler) {
 	t.Cleanup(server.Close)
 }
 
-// offline runs a command that needs no node, and gives what it says.
-func (c *Cluster) offline(args ...string) string {
-	c.t.Helper()
-	out, talk, code := mcpraft(c.t, c.dir, args...)
-	if code != 0 {
-		c.t.Fatalf("mcpraft %s: exit %d\n%s%s", strings.Join(args, " "), code, out, talk)
-	}
-	return out
-}
-
-// serves starts the node with that data, and compares what it lists with what the release
+// checkServes starts the node with that data, and compares what it lists with what the release
 // listed.
-func (c *Cluster) serves(data string) {
-	c.t.Helper()
-	c.settings = append(c.settings, "node.data_dir="+filepath.Join(c.dir, data))
+func checkServes(c *clustertest.Cluster, data string) {
+	c.T.Helper()
+	c.Settings = append(c.Settings, "node.data_dir="+filepath.Join(c.Dir, data))
 	c.Start(0)
 	c.Ready(0)
 	for name, command := range map[string]string{
@@ -129,30 +122,30 @@ func (c *Cluster) serves(data string) {
 	} {
 		out, talk, code := c.Run(append(strings.Fields(command), "-o", "json")...)
 		if code != 0 {
-			c.t.Errorf("%s: exit %d\n%s", command, code, talk)
+			c.T.Errorf("%s: exit %d\n%s", command, code, talk)
 			continue
 		}
-		c.same(name, out, "health", "catalogue") // which are new
+		checkListing(c, name, out, "health", "catalogue") // which are new
 	}
 	live := regexp.MustCompile(`"state": "(initializing|active|suspended)"`)
 	out, _, _ := c.Run("sessions", "ls", "-o", "json")
-	if now, then := len(live.FindAllString(out, -1)), len(live.FindAllString(remains(c.t, "expected/sessions.json"), -1)); now != then {
-		c.t.Errorf("%d sessions live, %d did", now, then)
+	if now, then := len(live.FindAllString(out, -1)), len(live.FindAllString(remains(c.T, "expected/sessions.json"), -1)); now != then {
+		c.T.Errorf("%d sessions live, %d did", now, then)
 	}
 	c.Register("new", "here")
 }
 
-// same compares what a command says with what the release said. Fields may have come, none
+// checkListing compares what a command says with what the release said. Fields may have come, none
 // may have gone; those of these names may differ.
-func (c *Cluster) same(name, now string, but ...string) {
-	c.t.Helper()
+func checkListing(c *clustertest.Cluster, name, now string, but ...string) {
+	c.T.Helper()
 	var was, is any
-	if err := errors.Join(json.Unmarshal([]byte(remains(c.t, "expected/"+name+".json")), &was), json.Unmarshal([]byte(now), &is)); err != nil {
-		c.t.Errorf("%s: %v\n%s", name, err, now)
+	if err := errors.Join(json.Unmarshal([]byte(remains(c.T, "expected/"+name+".json")), &was), json.Unmarshal([]byte(now), &is)); err != nil {
+		c.T.Errorf("%s: %v\n%s", name, err, now)
 		return
 	}
 	for _, difference := range lost(name, was, is, but) {
-		c.t.Error(difference)
+		c.T.Error(difference)
 	}
 }
 
@@ -190,17 +183,17 @@ func TestWhatAReleaseLeftIsOpened(t *testing.T) {
 	t.Run("data", func(t *testing.T) {
 		t.Parallel()
 		c := leftNode(t)
-		c.offline("offline", "force-new-cluster", "--config", c.nodes[0].config(), "--set", "node.data_dir="+c.dir+"/mcpraft", "--yes")
-		c.serves("mcpraft")
+		c.Offline("offline", "force-new-cluster", "--config", c.Nodes[0].ConfigFile(), "--set", "node.data_dir="+c.Dir+"/mcpraft", "--yes")
+		checkServes(c, "mcpraft")
 		labels, _, _ := c.Run("pitr", "labels", "-o", "json")
-		c.same("labels", labels)
+		checkListing(c, "labels", labels)
 		// Its client goes on in the session that it had.
-		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+c.nodes[0].mcp+"/mcp", strings.NewReader(`{"jsonrpc":"2.0","id":7,"method":"ping"}`))
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+c.Nodes[0].MCP+"/mcp", strings.NewReader(`{"jsonrpc":"2.0","id":7,"method":"ping"}`))
 		if err != nil {
 			t.Fatal(err)
 		}
 		for name, value := range map[string]string{
-			"Authorization": "Bearer " + c.token, "Mcp-Session-Id": strings.TrimSpace(remains(t, "session-id")), "Mcp-Protocol-Version": "2025-11-25",
+			"Authorization": "Bearer " + c.Token, "Mcp-Session-Id": strings.TrimSpace(remains(t, "session-id")), "Mcp-Protocol-Version": "2025-11-25",
 			"Content-Type": "application/json", "Accept": "application/json, text/event-stream",
 		} {
 			r.Header.Set(name, value)
@@ -218,24 +211,24 @@ func TestWhatAReleaseLeftIsOpened(t *testing.T) {
 		t.Parallel()
 		needsChaCha(t)
 		c := leftNode(t)
-		config := []string{"--config", c.nodes[0].config()}
-		c.offline(append(config, "pitr", "verify")...)
-		c.same("backups", c.offline(append(config, "backup", "ls", "-o", "json")...), "verified")
-		c.offline(append(config, "pitr", "restore", "--to-label", "end-of-aes", "--into", c.dir+"/aes", "--yes")...)
-		c.offline(append(config, "pitr", "restore", "--latest", "--into", c.dir+"/latest", "--yes")...)
-		c.serves("latest")
+		config := []string{"--config", c.Nodes[0].ConfigFile()}
+		c.Offline(append(config, "pitr", "verify")...)
+		checkListing(c, "backups", c.Offline(append(config, "backup", "ls", "-o", "json")...), "verified")
+		c.Offline(append(config, "pitr", "restore", "--to-label", "end-of-aes", "--into", c.Dir+"/aes", "--yes")...)
+		c.Offline(append(config, "pitr", "restore", "--latest", "--into", c.Dir+"/latest", "--yes")...)
+		checkServes(c, "latest")
 	})
 	t.Run("snapshots", func(t *testing.T) {
 		t.Parallel()
 		c := leftNode(t)
-		sealed := c.dir + "/snapshots/sealed.snapshot"
-		c.offline("snapshot", "verify", c.dir+"/snapshots/plain.snapshot", "--level", "drill")
-		c.offline("snapshot", "verify", sealed, "--key-file", c.dir+"/keys/backup.keys", "--level", "drill")
+		sealed := c.Dir + "/snapshots/sealed.snapshot"
+		c.Offline("snapshot", "verify", c.Dir+"/snapshots/plain.snapshot", "--level", "drill")
+		c.Offline("snapshot", "verify", sealed, "--key-file", c.Dir+"/keys/backup.keys", "--level", "drill")
 		if !fips140.Enforced() {
-			c.offline("snapshot", "verify", sealed, "--key-file", c.dir+"/keys/backup-chacha.keys", "--level", "drill")
+			c.Offline("snapshot", "verify", sealed, "--key-file", c.Dir+"/keys/backup-chacha.keys", "--level", "drill")
 		}
-		c.offline("snapshot", "restore", sealed, "--key-file", c.dir+"/keys/backup.keys", "--config", c.nodes[0].config(), "--into", c.dir+"/restored", "--yes")
-		c.settings = append(c.settings, "node.data_dir="+c.dir+"/restored")
+		c.Offline("snapshot", "restore", sealed, "--key-file", c.Dir+"/keys/backup.keys", "--config", c.Nodes[0].ConfigFile(), "--into", c.Dir+"/restored", "--yes")
+		c.Settings = append(c.Settings, "node.data_dir="+c.Dir+"/restored")
 		c.Start(0)
 		c.Ready(0)
 		if where := c.Location(0, "plain-tool"); where == "" {
@@ -244,9 +237,9 @@ func TestWhatAReleaseLeftIsOpened(t *testing.T) {
 	})
 	t.Run("contexts", func(t *testing.T) {
 		t.Parallel()
-		c := &Cluster{t: t, dir: t.TempDir()}
-		c.write("mcpraft/contexts.yaml", strings.ReplaceAll(remains(t, "contexts.yaml"), "@HERE@", c.dir))
-		if names := c.offline("context", "ls", "--quiet"); names != "released\nsecure\n" {
+		c := &clustertest.Cluster{T: t, Dir: t.TempDir()}
+		c.WriteFile("mcpraft/contexts.yaml", strings.ReplaceAll(remains(t, "contexts.yaml"), "@HERE@", c.Dir))
+		if names := c.Offline("context", "ls", "--quiet"); names != "released\nsecure\n" {
 			t.Errorf("contexts: %q", names)
 		}
 	})

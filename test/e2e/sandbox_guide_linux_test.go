@@ -15,7 +15,10 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/internal/prereq"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
 // kernelVariable makes a copy of the test binary run the guide on a kernel: "ABI NAMESPACES".
@@ -31,7 +34,7 @@ func TestSandboxGuideWorksWithoutRoot(t *testing.T) {
 		if s := confine.Detect(); s.ABI != abi || os.Geteuid() == 0 {
 			t.Fatalf("user %d has %+v", os.Geteuid(), s)
 		} else if namespaces && s.NamespaceProblem != "" {
-			t.Skip(s.NamespaceProblem)
+			prereq.Missing(t, "%s", s.NamespaceProblem)
 		}
 		runSandboxGuide(t, abi, namespaces)
 		return
@@ -39,7 +42,7 @@ func TestSandboxGuideWorksWithoutRoot(t *testing.T) {
 	t.Parallel()
 	machine := confine.Detect()
 	if machine.ABI == 0 {
-		t.Skip(machine.Problem)
+		prereq.Missing(t, "%s", machine.Problem)
 	}
 	dir, name := installSandboxGuide(t), t.Name()
 	for _, abi := range slices.Compact([]int{2, min(4, machine.ABI), machine.ABI}) {
@@ -54,7 +57,7 @@ func TestSandboxGuideWorksWithoutRoot(t *testing.T) {
 				if out, err := cmd.CombinedOutput(); err != nil {
 					t.Errorf("%v\n%s", err, out)
 				} else if strings.Contains(string(out), "--- SKIP") {
-					t.Skip(string(out))
+					prereq.Missing(t, "%s", out)
 				}
 			})
 		}
@@ -76,7 +79,7 @@ func installSandboxGuide(t *testing.T) string {
 		cp ../../docs/guides/sandbox.md "$1"; cp "$2" "$1/bin/e2e"; cp "$3" "$1/bin/mcpraft"
 		printf '#!/bin/sh\nexec %s/bin/e2e %s\n' "$1" "$4" | tee "$1/bin/npx" >"$1/bin/mcp-server-filesystem"
 		chmod -R a+rx "$1"`
-	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", dir, self, binary, sandboxServerArg).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script, "sh", dir, self, procs.Binary, sandboxServerArg).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return dir
@@ -105,18 +108,18 @@ func runSandboxGuide(t *testing.T, abi int, namespaces bool) {
 	guide := strings.NewReplacer("/srv", srv, "api.tracker.example", listed.Listener.Addr().String()).Replace(string(text))
 	commands := guideBlocks(t, guide, "sh", 2)
 
-	stdout, stderr, _ := mcpraft(t, t.TempDir(), "exec", "--", "sh", "-ec", commands[0]+"mcpraft tools call docs__read target="+srv+"/docs/page")
+	stdout, stderr, _ := clustertest.RunCLI(t, t.TempDir(), "exec", "--", "sh", "-ec", commands[0]+"mcpraft tools call docs__read target="+srv+"/docs/page")
 	if !strings.Contains(stdout, "granted") {
 		t.Errorf("%s%s%s", commands[0], stdout, stderr)
 	}
 
-	c := NewCluster(t, "e2e", 1)
-	c.commands(strings.Join(guideBlocks(t, guide, "yaml", 3), "") + "    default: {command: npx}\n")
+	c := clustertest.New(t, "e2e", 1)
+	c.WriteCommands(strings.Join(guideBlocks(t, guide, "yaml", 3), "") + "    default: {command: npx}\n")
 	c.StartAll()
 	add := func(alias string, flags ...string) sandboxClient {
-		c.addCommand(alias, flags...)
-		client := c.sandboxClient(0, alias, c.token)
-		client.denied("read", filepath.Join(c.dir, "token"), "permission denied")
+		c.AddCommand(alias, flags...)
+		client := connectSandboxed(c, 0, alias, c.Token)
+		client.denied("read", filepath.Join(c.Dir, "token"), "permission denied")
 		return client
 	}
 	add("default", "--require-sandbox", "shield")
@@ -124,24 +127,24 @@ func runSandboxGuide(t *testing.T, abi int, namespaces bool) {
 	files.ok("read", srv+"/docs/page")
 	files.ok("write", srv+"/out/file")
 	files.denied("write", srv+"/docs/page", "permission denied")
-	c.prints(strings.TrimPrefix(commands[1], "mcpraft"), "revision")
-	c.prints("upstreams logs files", "/dev/shm in sandbox.write")
+	awaitPrinted(c, strings.TrimPrefix(commands[1], "mcpraft"), "revision")
+	awaitPrinted(c, "upstreams logs files", "/dev/shm in sandbox.write")
 
 	if namespaces || abi >= 4 {
 		tracker := add("tracker")
 		tracker.ok("fetch", listed.URL)
 		tracker.denied("fetch", unlisted.URL, "not in sandbox.network")
 	} else {
-		c.prints("upstreams add tracker --command tracker", "set sandbox.network to none or any")
+		awaitPrinted(c, "upstreams add tracker --command tracker", "set sandbox.network to none or any")
 	}
 
 	if abi >= 6 {
-		add("scoped").denied("signal", strconv.Itoa(c.nodes[0].pid), "not permitted")
+		add("scoped").denied("signal", strconv.Itoa(c.Nodes[0].PID()), "not permitted")
 		return
 	}
-	c.prints("upstreams add scoped --command scoped", "remove sandbox.require_signal_scoping")
-	c.prints("upstreams show files", "can signal the node")
-	c.prints("doctor", "enforces level strict for command files, but the program can signal the node")
-	c.write("commands.yaml", "default: {command: npx}\n")
-	c.prints("status", "enforced on n1 (without signal scoping")
+	awaitPrinted(c, "upstreams add scoped --command scoped", "remove sandbox.require_signal_scoping")
+	awaitPrinted(c, "upstreams show files", "can signal the node")
+	awaitPrinted(c, "doctor", "enforces level strict for command files, but the program can signal the node")
+	c.WriteFile("commands.yaml", "default: {command: npx}\n")
+	awaitPrinted(c, "status", "enforced on n1 (without signal scoping")
 }

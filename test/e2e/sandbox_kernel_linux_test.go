@@ -7,6 +7,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/mcpraft/mcpraft/internal/prereq"
 )
 
 // simulateKernel makes the kernel report a Landlock ABI to this process and its descendants, and
@@ -40,7 +42,7 @@ func simulateKernel(t *testing.T, abi int, namespaces bool) {
 	const flags = unix.SECCOMP_FILTER_FLAG_NEW_LISTENER | unix.SECCOMP_FILTER_FLAG_TSYNC | unix.SECCOMP_FILTER_FLAG_TSYNC_ESRCH
 	listener, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, flags, uintptr(unsafe.Pointer(&program)))
 	if errno == unix.EBUSY {
-		t.Skip("a container runtime already intercepts the system calls of this process")
+		prereq.Missing(t, "a container runtime already intercepts the system calls of this process")
 	} else if errno != 0 {
 		t.Fatal(errno)
 	}

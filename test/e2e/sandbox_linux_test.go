@@ -19,8 +19,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
 // withoutLandlockArg makes the test binary execute the rest of its command line as if the kernel
@@ -51,7 +55,7 @@ func init() {
 func sandboxCommand(t *testing.T, name, settings string) string {
 	t.Helper()
 	if s := confine.Detect(); s.ABI < 6 {
-		t.Skipf("this test needs Landlock ABI 6, and the kernel has %d. %s", s.ABI, s.Problem)
+		prereq.Missing(t, "this test needs Landlock ABI 6, and the kernel has %d. %s", s.ABI, s.Problem)
 	}
 	self, err := os.Executable()
 	if err != nil {
@@ -63,16 +67,16 @@ func sandboxCommand(t *testing.T, name, settings string) string {
 // A sandboxClient calls the tools of one upstream as one user.
 type sandboxClient struct {
 	t *testing.T
-	*goClient
+	*goclient.Session
 }
 
-func (c *Cluster) sandboxClient(node int, alias, token string) sandboxClient {
-	return sandboxClient{c.t, startGoClient(c.t, alias, "http://"+c.mcp()[node]+"/servers/"+alias+"/mcp", token, "2025-11-25")}
+func connectSandboxed(c *clustertest.Cluster, node int, alias, token string) sandboxClient {
+	return sandboxClient{c.T, goclient.Connect(c.T, alias, "http://"+c.MCPAddrs()[node]+"/servers/"+alias+"/mcp", token, "2025-11-25")}
 }
 
 func (s sandboxClient) ok(tool, target string) string {
 	s.t.Helper()
-	text, err := s.tool(s.t.Context(), tool, map[string]any{"target": target})
+	text, err := s.Call(s.t.Context(), tool, map[string]any{"target": target})
 	if err != nil {
 		s.t.Fatalf("%s %s: %v", tool, target, err)
 	}
@@ -81,21 +85,21 @@ func (s sandboxClient) ok(tool, target string) string {
 
 func (s sandboxClient) denied(tool, target, reason string) {
 	s.t.Helper()
-	if _, err := s.tool(s.t.Context(), tool, map[string]any{"target": target}); err == nil || !strings.Contains(err.Error(), reason) {
+	if _, err := s.Call(s.t.Context(), tool, map[string]any{"target": target}); err == nil || !strings.Contains(err.Error(), reason) {
 		s.t.Errorf("%s %s: got %v, want %q", tool, target, err, reason)
 	}
 }
 
-// prints waits until the output of a command contains all of want.
-func (c *Cluster) prints(line string, want ...string) {
-	c.t.Helper()
+// awaitPrinted waits until the output of a command contains all of want.
+func awaitPrinted(c *clustertest.Cluster, line string, want ...string) {
+	c.T.Helper()
 	var output string
 	defer func() {
-		if c.t.Failed() {
-			c.t.Logf("mcpraft %s:\n%s", line, output)
+		if c.T.Failed() {
+			c.T.Logf("mcpraft %s:\n%s", line, output)
 		}
 	}()
-	eventually(c.t, fmt.Sprintf("mcpraft %s prints %q", line, want), func() bool {
+	clustertest.Eventually(c.T, fmt.Sprintf("mcpraft %s prints %q", line, want), func() bool {
 		stdout, stderr, _ := c.Run(strings.Fields(line)...)
 		output = stdout + stderr
 		for _, text := range want {
@@ -109,16 +113,16 @@ func (c *Cluster) prints(line string, want ...string) {
 
 func TestTheDefaultSandboxHidesTheNode(t *testing.T) {
 	t.Parallel()
-	c, work := NewCluster(t, "e2e", 1), t.TempDir()
-	c.write("secret", "of another command")
-	c.commands(sandboxCommand(t, "shielded", "") + sandboxCommand(t, "open", "sandbox: {level: off}, env_files: [KEY="+filepath.Join(c.dir, "secret")+"]"))
+	c, work := clustertest.New(t, "e2e", 1), t.TempDir()
+	c.WriteFile("secret", "of another command")
+	c.WriteCommands(sandboxCommand(t, "shielded", "") + sandboxCommand(t, "open", "sandbox: {level: off}, env_files: [KEY="+filepath.Join(c.Dir, "secret")+"]"))
 	c.StartAll()
-	c.addCommand("shielded")
-	c.addCommand("open")
-	shielded, open, n := c.sandboxClient(0, "shielded", c.token), c.sandboxClient(0, "open", c.token), c.nodes[0]
+	c.AddCommand("shielded")
+	c.AddCommand("open")
+	shielded, open, n := connectSandboxed(c, 0, "shielded", c.Token), connectSandboxed(c, 0, "open", c.Token), c.Nodes[0]
 
 	files := 0
-	err := filepath.WalkDir(c.dir, func(path string, entry fs.DirEntry, err error) error {
+	err := filepath.WalkDir(c.Dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return nil //nolint:nilerr // the node removes files while it runs
 		}
@@ -131,21 +135,21 @@ func TestTheDefaultSandboxHidesTheNode(t *testing.T) {
 	if err != nil || files < 10 {
 		t.Fatalf("found %d files: %v", files, err)
 	}
-	shielded.denied("write", filepath.Join(c.dir, "x"), "permission denied")
-	shielded.denied("read", fmt.Sprintf("/proc/%d/environ", n.pid), "permission denied")
-	shielded.denied("signal", strconv.Itoa(n.pid), "not permitted")
+	shielded.denied("write", filepath.Join(c.Dir, "x"), "permission denied")
+	shielded.denied("read", fmt.Sprintf("/proc/%d/environ", n.PID()), "permission denied")
+	shielded.denied("signal", strconv.Itoa(n.PID()), "not permitted")
 	shielded.ok("write", filepath.Join(work, "file"))
 	shielded.ok("write", shielded.ok("getenv", "TMPDIR")+"/file")
-	if token := open.ok("read", filepath.Join(c.dir, "token")); token != c.token {
+	if token := open.ok("read", filepath.Join(c.Dir, "token")); token != c.Token {
 		t.Errorf("without a sandbox, the server read %q", token)
 	}
-	c.prints("upstreams show shielded", "shield", "cannot create files directly in", c.dir)
-	c.prints("status", "enforced on n1")
-	c.prints("doctor --config "+n.config(), "the running node enforces level shield for command shielded")
+	awaitPrinted(c, "upstreams show shielded", "shield", "cannot create files directly in", c.Dir)
+	awaitPrinted(c, "status", "enforced on n1")
+	awaitPrinted(c, "doctor --config "+n.ConfigFile(), "the running node enforces level shield for command shielded")
 
-	pid := c.Process("shielded").PID
+	pid := c.UpstreamProcess("shielded").PID
 	n.Kill()
-	eventually(t, "the sandboxed process exits with its node", func() bool {
+	clustertest.Eventually(t, "the sandboxed process exits with its node", func() bool {
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		return err != nil || strings.Contains(string(stat), ") Z ")
 	})
@@ -155,16 +159,16 @@ func TestAStrictSandboxReportsHostsAndSeparatesUsers(t *testing.T) {
 	t.Parallel()
 	site := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "page") }))
 	defer site.Close()
-	host, c := site.Listener.Addr().String(), NewCluster(t, "e2e", 1)
-	c.commands(sandboxCommand(t, "listed", "sandbox: {level: strict, allow_partial: true, network: ['"+host+"']}") +
+	host, c := site.Listener.Addr().String(), clustertest.New(t, "e2e", 1)
+	c.WriteCommands(sandboxCommand(t, "listed", "sandbox: {level: strict, allow_partial: true, network: ['"+host+"']}") +
 		sandboxCommand(t, "observed", "sandbox: {level: strict, network_mode: observe}") +
 		sandboxCommand(t, "broken", "sandbox: {level: strict, read: [/does/not/exist]}"))
 	c.StartAll()
-	c.addCommand("listed", "--isolation", "per_principal")
-	c.addCommand("observed")
+	c.AddCommand("listed", "--isolation", "per_principal")
+	c.AddCommand("observed")
 	var created adminapi.CreatedToken
 	c.RunJSON(&created, "token", "create", "bob")
-	alice, bob := c.sandboxClient(0, "listed", c.token), c.sandboxClient(0, "listed", created.Token)
+	alice, bob := connectSandboxed(c, 0, "listed", c.Token), connectSandboxed(c, 0, "listed", created.Token)
 
 	file := alice.ok("getenv", "HOME") + "/notes"
 	alice.ok("write", file)
@@ -174,22 +178,22 @@ func TestAStrictSandboxReportsHostsAndSeparatesUsers(t *testing.T) {
 		t.Errorf("the allowed host responded with %q", page)
 	}
 	bob.denied("fetch", "http://denied.example/", "not in sandbox.network")
-	c.prints("upstreams logs listed", "the sandbox denied a connection to denied.example:80")
-	c.prints("upstreams show listed", "denied.example:80")
-	c.prints("audit ls --action sandbox.connect --on upstream/listed -o json", "denied.example:80", "bob")
-	if got := c.metric("mcpraft_upstream_sandbox_denied_connections_total"); len(got) != 1 {
+	awaitPrinted(c, "upstreams logs listed", "the sandbox denied a connection to denied.example:80")
+	awaitPrinted(c, "upstreams show listed", "denied.example:80")
+	awaitPrinted(c, "audit ls --action sandbox.connect --on upstream/listed -o json", "denied.example:80", "bob")
+	if got := metricSeries(c, "mcpraft_upstream_sandbox_denied_connections_total"); len(got) != 1 {
 		t.Errorf("the metric has the series %v", got)
 	}
 
-	c.sandboxClient(0, "observed", c.token).ok("fetch", site.URL)
-	c.prints("upstreams show observed", host, "allowed")
-	c.prints("upstreams set observed --require-sandbox strict", "no node can run", "network_mode is observe")
-	c.prints("upstreams add broken --command broken", "no node can run", "cannot grant /does/not/exist")
+	connectSandboxed(c, 0, "observed", c.Token).ok("fetch", site.URL)
+	awaitPrinted(c, "upstreams show observed", host, "allowed")
+	awaitPrinted(c, "upstreams set observed --require-sandbox strict", "no node can run", "network_mode is observe")
+	awaitPrinted(c, "upstreams add broken --command broken", "no node can run", "cannot grant /does/not/exist")
 }
 
 func TestSandboxedServersReadAnUpdatedSecretVolume(t *testing.T) {
 	t.Parallel()
-	c, volume := NewCluster(t, "e2e", 1), t.TempDir()
+	c, volume := clustertest.New(t, "e2e", 1), t.TempDir()
 	update := func(version string) { // the key stays the same, so env_files causes no restart
 		dir := filepath.Join(volume, version)
 		if err := errors.Join(
@@ -203,27 +207,27 @@ func TestSandboxedServersReadAnUpdatedSecretVolume(t *testing.T) {
 	if err := errors.Join(os.Symlink("..data/key", volume+"/key"), os.Symlink("..data/ca", volume+"/ca")); err != nil {
 		t.Fatal(err)
 	}
-	c.commands(sandboxCommand(t, "owner", "env_files: [KEY="+volume+"/key]") +
+	c.WriteCommands(sandboxCommand(t, "owner", "env_files: [KEY="+volume+"/key]") +
 		sandboxCommand(t, "variable", "env: ['DSN=db?ca="+volume+"/ca&tls=1']") +
 		sandboxCommand(t, "strict", "sandbox: {level: strict, read: ["+volume+"/ca]}") + sandboxCommand(t, "unrelated", ""))
 	c.StartAll()
 	clients := make(map[string]sandboxClient)
 	for _, alias := range []string{"owner", "variable", "strict", "unrelated"} {
-		c.addCommand(alias)
-		clients[alias] = c.sandboxClient(0, alias, c.token)
+		c.AddCommand(alias)
+		clients[alias] = connectSandboxed(c, 0, alias, c.Token)
 		clients[alias].ok("read", volume+"/ca")
 	}
-	pid := c.Process("unrelated").PID
+	pid := c.UpstreamProcess("unrelated").PID
 	update("..2")
 	for alias, client := range clients {
-		eventually(t, alias+" reads the new file", func() bool {
-			text, _ := client.tool(t.Context(), "read", map[string]any{"target": volume + "/ca"})
+		clustertest.Eventually(t, alias+" reads the new file", func() bool {
+			text, _ := client.Call(t.Context(), "read", map[string]any{"target": volume + "/ca"})
 			client.denied("read", volume+"/key", "permission denied")
 			client.denied("read", volume+"/..1/key", "permission denied")
 			return text == "..2" || alias == "unrelated"
 		})
 	}
-	if c.Process("unrelated").PID != pid {
+	if c.UpstreamProcess("unrelated").PID != pid {
 		t.Error("a server that does not use the volume was restarted")
 	}
 }
@@ -239,7 +243,7 @@ func TestDevRunsProgramsInASandboxOnlyOnRequest(t *testing.T) {
 		$mcpraft upstreams set s --wait 1m --unset read; try docs/file
 		$mcpraft upstreams set s --read missing || $mcpraft upstreams set s --sandbox shield --read docs || echo rejected
 		$mcpraft upstreams set s --wait 1m --sandbox shield; try file`
-	stdout, stderr, _ := mcpraft(t, t.TempDir(), "exec", "--", "sh", "-ec", script, "sh", binary, self, sandboxServerArg)
+	stdout, stderr, _ := clustertest.RunCLI(t, t.TempDir(), "exec", "--", "sh", "-ec", script, "sh", procs.Binary, self, sandboxServerArg)
 	got := slices.DeleteFunc(strings.Split(stdout, "\n"), func(line string) bool { return line == "" || strings.Contains(line, "revision") })
 	if want := []string{"private", "denied", "granted", "denied", "rejected", "private"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q\n%s", got, want, stderr)
@@ -248,42 +252,41 @@ func TestDevRunsProgramsInASandboxOnlyOnRequest(t *testing.T) {
 
 func TestFailoverSkipsANodeWithoutLandlock(t *testing.T) {
 	t.Parallel()
-	c := NewCluster(t, "e2e", 3)
-	c.commands(sandboxCommand(t, "required", "") + sandboxCommand(t, "explicit", "sandbox: {level: strict}"))
+	c := clustertest.New(t, "e2e", 3)
+	c.WriteCommands(sandboxCommand(t, "required", "") + sandboxCommand(t, "explicit", "sandbox: {level: strict}"))
 	self, _ := os.Executable()
-	c.write("without-landlock", fmt.Sprintf("#!/bin/sh\nexec %s %s %s \"$@\"\n", self, withoutLandlockArg, binary))
-	weak := c.nodes[0] // placement prefers the first name
-	weak.program = filepath.Join(c.dir, "without-landlock")
-	if err := os.Chmod(weak.program, 0o700); err != nil {
+	c.WriteFile("without-landlock", fmt.Sprintf("#!/bin/sh\nexec %s %s %s \"$@\"\n", self, withoutLandlockArg, procs.Binary))
+	weak := c.Nodes[0] // placement prefers the first name
+	weak.Program = filepath.Join(c.Dir, "without-landlock")
+	if err := os.Chmod(weak.Program, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	c.StartAll()
-	c.prints("status", "off on n1 (the kernel has no Landlock", "enforced on n2, n3")
-	c.prints("doctor", "n1 runs command required without a sandbox", "n1 cannot run command explicit")
+	awaitPrinted(c, "status", "off on n1 (the kernel has no Landlock", "enforced on n2, n3")
+	awaitPrinted(c, "doctor", "n1 runs command required without a sandbox", "n1 cannot run command explicit")
 
-	eventually(t, "the weak node can run processes", func() bool { return strings.Contains(weak.output.String(), "acquired a lease") })
+	clustertest.Eventually(t, "the weak node can run processes", func() bool { return strings.Contains(weak.Output.String(), "acquired a lease") })
 
 	// Without a requirement, the default level falls back. A requirement moves the process.
-	c.addCommand("required", "--failover-timeout", "10s")
-	client := c.sandboxClient(0, "required", c.token)
-	client.ok("signal", strconv.Itoa(weak.pid))
-	c.prints("upstreams set required --require-sandbox shield --wait 0", "revision")
-	eventually(t, "the process moves to a node with a sandbox", func() bool {
-		_, err := client.tool(t.Context(), "signal", map[string]any{"target": strconv.Itoa(weak.pid)})
+	c.AddCommand("required", "--failover-timeout", "10s")
+	client := connectSandboxed(c, 0, "required", c.Token)
+	client.ok("signal", strconv.Itoa(weak.PID()))
+	awaitPrinted(c, "upstreams set required --require-sandbox shield --wait 0", "revision")
+	clustertest.Eventually(t, "the process moves to a node with a sandbox", func() bool {
+		_, err := client.Call(t.Context(), "signal", map[string]any{"target": strconv.Itoa(weak.PID())})
 		return err != nil && strings.Contains(err.Error(), "not permitted")
 	})
-	starts := strings.Count(weak.output.String(), "process started")
-	c.addCommand("explicit", "--recovery", "takeover")
-	c.prints("upstreams set required --meta owner=team --wait 0", "revision") // retains the requirement
+	starts := strings.Count(weak.Output.String(), "process started")
+	c.AddCommand("explicit", "--recovery", "takeover")
+	awaitPrinted(c, "upstreams set required --meta owner=team --wait 0", "revision") // retains the requirement
 	client.ok("getenv", "HOME")
 
-	owner := c.index(c.Process("required").Node)
-	c.nodes[owner].Kill()
-	c.missed(owner)
+	owner := c.Index(c.UpstreamProcess("required").Node)
+	c.Nodes[owner].Kill()
 	for _, alias := range []string{"required", "explicit"} {
-		c.sandboxClient(0, alias, c.token).denied("read", filepath.Join(c.dir, "token"), "permission denied")
+		connectSandboxed(c, 0, alias, c.Token).denied("read", filepath.Join(c.Dir, "token"), "permission denied")
 	}
-	if now := strings.Count(weak.output.String(), "process started"); now != starts {
+	if now := strings.Count(weak.Output.String(), "process started"); now != starts {
 		t.Errorf("the node without Landlock started %d more processes", now-starts)
 	}
 }

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"crypto/fips140"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -18,8 +17,12 @@ import (
 	"github.com/coder/websocket"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/internal/trace/tracetest"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/fixture"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 // A spanCollector takes the spans of a cluster, and has an MCP server that notes how it was told of them.
@@ -63,19 +66,19 @@ func (s *spanCollector) server(t *testing.T) *mcp.Server {
 // held waits until a call is inside the tool "hold".
 func (s *spanCollector) held(t *testing.T) {
 	t.Helper()
-	eventually(t, "a call is inside the server", func() bool {
+	clustertest.Eventually(t, "a call is inside the server", func() bool {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		return s.told["hold"] != ""
 	})
 }
 
-// traced calls a tool in a trace of its own. Its number makes the ids.
-func (g *goClient) traced(t *testing.T, n int, tool string) error {
-	return g.tracedIn(t.Context(), n, tool)
+// callTraced calls a tool in a trace of its own. Its number makes the ids.
+func callTraced(g *goclient.Session, t *testing.T, n int, tool string) error {
+	return callTracedIn(g, t.Context(), n, tool)
 }
 
-func (g *goClient) tracedIn(ctx context.Context, n int, tool string) error {
+func callTracedIn(g *goclient.Session, ctx context.Context, n int, tool string) error {
 	params := &mcp.CallToolParams{Name: tool, Arguments: map[string]any{"secret": "hunter2"}}
 	params.Meta = mcp.Meta{"traceparent": "00-" + traceID(n) + "-" + spanID(n) + "-01"}
 	_, err := g.CallTool(ctx, params)
@@ -83,7 +86,8 @@ func (g *goClient) tracedIn(ctx context.Context, n int, tool string) error {
 }
 
 func traceID(n int) string { return fmt.Sprintf("%032x", 0xabc000+n) }
-func spanID(n int) string  { return fmt.Sprintf("%016x", 0xdef000+n) }
+
+func spanID(n int) string { return fmt.Sprintf("%016x", 0xdef000+n) }
 
 // waits are events that depend on how busy the machine is.
 var waits = regexp.MustCompile(`(?m)^ *- waits for .*\n`)
@@ -97,7 +101,7 @@ func (s *spanCollector) shows(t *testing.T, n int, want string) {
 			t.Logf("the trace is\n%s", got)
 		}
 	}()
-	eventually(t, "a trace of\n"+want, func() bool {
+	clustertest.Eventually(t, "a trace of\n"+want, func() bool {
 		got = waits.ReplaceAllString(s.Tree(spanID(n), func(id string) string {
 			s.mu.Lock()
 			defer s.mu.Unlock()
@@ -110,14 +114,14 @@ func (s *spanCollector) shows(t *testing.T, n int, want string) {
 // A tracedCluster is three nodes that record what clients have sampled, with the program "kid" and a server of
 // every other transport. All of them are the server of its collector.
 type tracedCluster struct {
-	*Cluster
+	*clustertest.Cluster
 	*spanCollector
 	tcp   []string // addresses for clients
 	calls int      // that were traced
 }
 
 func startTraced(t *testing.T) *tracedCluster {
-	c := &tracedCluster{spanCollector: &spanCollector{told: make(map[string]string)}, tcp: freePorts(t, 3)}
+	c := &tracedCluster{spanCollector: &spanCollector{told: make(map[string]string)}, tcp: clustertest.FreeAddrs(t, 3)}
 	server := c.server(t)
 	serve := func(h http.Handler) string {
 		web := httptest.NewServer(h)
@@ -137,22 +141,22 @@ func startTraced(t *testing.T) *tracedCluster {
 		{"ws", "ws" + strings.TrimPrefix(serve(webSocketsOf(server)), "http")},
 	}
 	collector := serve(c.spanCollector)
-	c.Cluster = NewCluster(t, "e2e", 3)
-	c.settings = []string{"telemetry.otlp.endpoint=" + collector, "telemetry.traces.sample=0%", "log.level=debug", "mcp.sse=true"}
-	c.commands("kid: " + programFor(t, streamable) + "\n")
-	common := c.settings
+	c.Cluster = clustertest.New(t, "e2e", 3)
+	c.Settings = []string{"telemetry.otlp.endpoint=" + collector, "telemetry.traces.sample=0%", "log.level=debug", "mcp.sse=true"}
+	c.WriteCommands("kid: " + programFor(t, streamable) + "\n")
+	common := c.Settings
 	for i, addr := range c.tcp {
-		c.settings = append(slices.Clip(common), "listen.tcp.addr="+addr)
+		c.Settings = append(slices.Clip(common), "listen.tcp.addr="+addr)
 		c.Start(i)
 	}
-	for i := range c.nodes {
+	for i := range c.Nodes {
 		c.Ready(i)
 	}
-	c.addCommand("kid")
+	c.AddCommand("kid")
 	for _, add := range servers {
-		c.must(append([]string{"upstreams", "add"}, add...)...)
+		c.Must(append([]string{"upstreams", "add"}, add...)...)
 	}
-	c.Listed(1 + len(servers))
+	fixture.AwaitListed(c.Cluster, 1+len(servers))
 	return c
 }
 
@@ -172,19 +176,10 @@ func serveLines(t *testing.T, server *mcp.Server) string {
 	return ln.Addr().String()
 }
 
-// acceptWebSocket accepts a WebSocket connection. It suspends FIPS 140-only mode, which would reject
-// the SHA-1 hash in the handshake.
-func acceptWebSocket(w http.ResponseWriter, r *http.Request) (ws *websocket.Conn, err error) {
-	fips140.WithoutEnforcement(func() {
-		ws, err = websocket.Accept(w, r, &websocket.AcceptOptions{Subprotocols: []string{"mcp"}})
-	})
-	return ws, err
-}
-
 // webSocketsOf has a server answer over WebSocket. The SDK reads one JSON value after the other, with or without lines.
 func webSocketsOf(server *mcp.Server) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if ws, err := acceptWebSocket(w, r); err == nil {
+		if ws, err := fakes.AcceptWebSocket(w, r); err == nil {
 			nc := websocket.NetConn(r.Context(), ws, websocket.MessageText)
 			_ = server.Run(r.Context(), &mcp.IOTransport{Reader: nc, Writer: nc})
 		}
@@ -192,13 +187,13 @@ func webSocketsOf(server *mcp.Server) http.HandlerFunc {
 }
 
 // call calls a tool once so that sessions are open, then in a trace of its own, and gives the number of that.
-func (c *tracedCluster) call(t *testing.T, g *goClient, tool string) int {
+func (c *tracedCluster) call(t *testing.T, g *goclient.Session, tool string) int {
 	t.Helper()
-	if _, err := g.tool(t.Context(), tool, nil); err != nil {
+	if _, err := g.Call(t.Context(), tool, nil); err != nil {
 		t.Fatal(err)
 	}
 	c.calls++
-	if err := g.traced(t, c.calls, tool); err != nil {
+	if err := callTraced(g, t, c.calls, tool); err != nil {
 		t.Fatal(err)
 	}
 	return c.calls
@@ -221,80 +216,80 @@ func directTree(node, server string) string {
 func TestACallIsFollowedThroughAllNodesIntoTheServer(t *testing.T) {
 	t.Parallel()
 	c := startTraced(t)
-	id := func(n int) string { return c.nodes[n].id }
-	at := func(n int, era string) *goClient {
-		return startGoClient(t, "client", "http://"+c.mcp()[n]+"/mcp", c.token, era)
+	id := func(n int) string { return c.Nodes[n].ID }
+	at := func(n int, era string) *goclient.Session {
+		return goclient.Connect(t, "client", "http://"+c.MCPAddrs()[n]+"/mcp", c.Token, era)
 	}
 	const runs, holds = "runs the program", "holds the connection"
-	owner := c.index(c.Process("kid").Node)
+	owner := c.Index(c.UpstreamProcess("kid").Node)
 	want := make(map[int]string) // all at the end: nodes gather spans for a second
-	for _, era := range []string{legacyEra, modernEra} {
+	for _, era := range []string{goclient.LegacyEra, goclient.ModernEra} {
 		g := at(0, era)
 		want[c.call(t, g, "web__hello")] = directTree(id(0), "web")
 		want[c.call(t, g, "modern__hello")] = directTree(id(0), "modern")
-		for server, has := range map[string]int{"kid": owner, "sse": c.holder("sse"), "tcp": c.holder("tcp"), "ws": c.holder("ws")} {
+		for server, has := range map[string]int{"kid": owner, "sse": c.Holder("sse"), "tcp": c.Holder("tcp"), "ws": c.Holder("ws")} {
 			entry := (has + 1) % 3
 			want[c.call(t, at(entry, era), server+"__hello")] = hopTree(id(entry), id(has), server, map[bool]string{true: runs, false: holds}[server == "kid"])
 		}
 		for by, entry := range map[string]int{"sse": 0, "websocket": 1, "tcp": 2} {
 			client := mcp.NewClient(&mcp.Implementation{Name: by, Version: "1"}, nil)
-			session, err := client.Connect(t.Context(), c.transportTo(t, by, c.tcp[2], "http://"+c.mcp()[0], "web"), &mcp.ClientSessionOptions{ProtocolVersion: era})
+			session, err := client.Connect(t.Context(), transportTo(c.Cluster, t, by, c.tcp[2], "http://"+c.MCPAddrs()[0], "web"), &mcp.ClientSessionOptions{ProtocolVersion: era})
 			if err != nil {
 				t.Fatal(by, err)
 			}
-			want[c.call(t, &goClient{ClientSession: session}, "hello")] = directTree(id(entry), "web")
+			want[c.call(t, &goclient.Session{ClientSession: session}, "hello")] = directTree(id(entry), "web")
 			_ = session.Close()
 		}
 	}
 	for n, tree := range want {
 		c.shows(t, n, tree)
 	}
-	c.nodes[0].Says("trace_id=" + traceID(1)) // a line of the log leads to its trace
+	c.Nodes[0].Says("trace_id=" + traceID(1)) // a line of the log leads to its trace
 	for _, span := range c.Spans() {
-		if text := span.String(); strings.Contains(text, "hunter2") || strings.Contains(text, c.token) {
+		if text := span.String(); strings.Contains(text, "hunter2") || strings.Contains(text, c.Token) {
 			t.Errorf("a span has a secret: %s", text)
 		}
 	}
 
 	entry := (owner + 1) % 3
-	g := at(entry, legacyEra)
-	if _, err := g.tool(t.Context(), "kid__hello", nil); err != nil {
+	g := at(entry, goclient.LegacyEra)
+	if _, err := g.Call(t.Context(), "kid__hello", nil); err != nil {
 		t.Fatal(err)
 	}
 	held := make(chan error, 1)
-	go func() { held <- g.traced(t, 100, "kid__hold") }()
+	go func() { held <- callTraced(g, t, 100, "kid__hold") }()
 	c.held(t)
-	c.nodes[owner].Kill()
+	c.Nodes[owner].KillNow()
 	if err := <-held; err == nil {
 		t.Error("the call whose program was killed has an answer")
 	}
 	c.shows(t, 100, id(entry)+" SERVER: tools/call kid__hold (outcome_unknown)\n  - goes to the node that runs the program "+id(owner)+"\n")
-	c.missed(owner)
-	if _, err := g.tool(t.Context(), "kid__hello", nil); err != nil {
+	c.AwaitUnreachable(owner)
+	if _, err := g.Call(t.Context(), "kid__hello", nil); err != nil {
 		t.Fatal(err)
 	}
-	next := c.index(c.Process("kid").Node)
+	next := c.Index(c.UpstreamProcess("kid").Node)
 	entry = 3 - owner - next
-	c.shows(t, c.call(t, at(entry, legacyEra), "kid__hello"), hopTree(id(entry), id(next), "kid", runs))
+	c.shows(t, c.call(t, at(entry, goclient.LegacyEra), "kid__hello"), hopTree(id(entry), id(next), "kid", runs))
 }
 
 // TestEventsSayWhatACallWaitedFor, and for how long; or that it needed no server.
 func TestEventsSayWhatACallWaitedFor(t *testing.T) {
 	t.Parallel()
 	c := startTraced(t)
-	c.must("upstreams", "cache", "web", "--tool", "hello", "--ttl", "1h", "--even-if-it-writes")
-	c.must("limits", "put", "few", "--limit", "5", "--window", "1h", "--on", "server/modern")
-	c.must("upstreams", "cache", "web", "--tool", "hold", "--ttl", "1h", "--even-if-it-writes")
+	c.Must("upstreams", "cache", "web", "--tool", "hello", "--ttl", "1h", "--even-if-it-writes")
+	c.Must("limits", "put", "few", "--limit", "5", "--window", "1h", "--on", "server/modern")
+	c.Must("upstreams", "cache", "web", "--tool", "hold", "--ttl", "1h", "--even-if-it-writes")
 	follower := (c.Leader() + 1) % 3
-	g := startGoClient(t, "client", "http://"+c.mcp()[follower]+"/mcp", c.token, modernEra)
+	g := goclient.Connect(t, "client", "http://"+c.MCPAddrs()[follower]+"/mcp", c.Token, goclient.ModernEra)
 	patience := time.Minute
 	has := func(tool, event, attribute string) {
 		t.Helper()
-		eventually(t, fmt.Sprintf("a call of %s with the event %q", tool, event), func() bool {
+		clustertest.Eventually(t, fmt.Sprintf("a call of %s with the event %q", tool, event), func() bool {
 			c.calls++
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
-			_ = g.tracedIn(ctx, c.calls, tool) // some are more than the limit
+			_ = callTracedIn(g, ctx, c.calls, tool) // some are more than the limit
 			for _, span := range c.Spans() {
 				for _, e := range span.GetEvents() {
 					if span.GetName() == "tools/call "+tool && e.GetName() == event && tracetest.Attribute(e.GetAttributes(), attribute) != "" {
@@ -308,13 +303,13 @@ func TestEventsSayWhatACallWaitedFor(t *testing.T) {
 	has("web__hello", "is answered from the cache", trace.Cache)
 	has("modern__hello", "waits for the leader's count of a limit", trace.Waited)
 
-	c.write("rules.yaml", "- {on: [tool/tcp/*], before: true}\n")
-	c.must("audit", "settings", "--calls", "--rules", "rules.yaml")
+	c.WriteFile("rules.yaml", "- {on: [tool/tcp/*], before: true}\n")
+	c.Must("audit", "settings", "--calls", "--rules", "rules.yaml")
 	has("tcp__hello", "waits for its row in the audit log", trace.Waited)
 
 	var first sync.WaitGroup
 	holding, letGo := context.WithCancel(t.Context())
-	first.Go(func() { _, _ = g.tool(holding, "web__hold", map[string]any{"secret": "hunter2"}) })
+	first.Go(func() { _, _ = g.Call(holding, "web__hold", map[string]any{"secret": "hunter2"}) })
 	c.held(t)
 	patience = 200 * time.Millisecond // who waits with it gives up
 	has("web__hold", "waits for the same request of another client", trace.Waited)
@@ -322,14 +317,14 @@ func TestEventsSayWhatACallWaitedFor(t *testing.T) {
 	letGo()
 	first.Wait()
 
-	_ = g.traced(t, 0, "web__none")
-	eventually(t, "the span of a call that was refused says what was asked for", func() bool {
+	_ = callTraced(g, t, 0, "web__none")
+	clustertest.Eventually(t, "the span of a call that was refused says what was asked for", func() bool {
 		return slices.ContainsFunc(c.Spans(), func(s tracetest.Span) bool {
 			return s.GetName() == "tools/call" && s.Attribute(trace.Tool) == "web__none"
 		})
 	})
 
-	token := c.must("token", "create", "wanderer", "--sessions", "memory")
-	g = startGoClient(t, "wanderer", startBalancer(t, "", c.mcp()...).URL+"/mcp", token, legacyEra)
+	token := c.Must("token", "create", "wanderer", "--sessions", "memory")
+	g = goclient.Connect(t, "wanderer", fakes.StartBalancer(t, "", c.MCPAddrs()...).URL+"/mcp", token, goclient.LegacyEra)
 	has("web__hello", "waits for the node that has the session", trace.Node)
 }

@@ -19,65 +19,39 @@ import (
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/fixture"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
-
-const legacyEra, modernEra = "2025-11-25", "2026-07-28"
-
-// startWithTransports starts n nodes that take every transport, and gives their TCP addresses.
-func startWithTransports(t *testing.T, n int) (*Cluster, []string) {
-	t.Helper()
-	c, addrs := NewCluster(t, "e2e", n), freePorts(t, n)
-	for i, addr := range addrs {
-		c.settings = []string{"mcp.sse=true", "listen.tcp.addr=" + addr}
-		c.Start(i)
-	}
-	for i := range addrs {
-		c.Ready(i)
-	}
-	return c, addrs
-}
-
-// must runs a command of the cluster that has to succeed.
-func (c *Cluster) must(args ...string) string {
-	c.t.Helper()
-	out, talk, code := c.Run(args...)
-	if code != 0 {
-		c.t.Fatalf("mcpraft %s: %d\n%s%s", strings.Join(args, " "), code, out, talk)
-	}
-	return strings.TrimSpace(out)
-}
-
-// stdio is mcpraft stdio for a server of the cluster.
-func (c *Cluster) stdio(server string, more ...string) []string {
-	return append([]string{"stdio", "--addr", c.nodes[0].admin, "--token", c.token, "--server", server}, more...)
-}
 
 // transportTo is how the official Go client reaches a server: by itself where it has the transport, with its own
 // framing of stdio over TCP, and through mcpraft stdio over WebSocket.
-func (c *Cluster) transportTo(t *testing.T, by, tcp, anyNode, server string) mcp.Transport {
+func transportTo(c *clustertest.Cluster, t *testing.T, by, tcp, anyNode, server string) mcp.Transport {
 	t.Helper()
 	command := func(more ...string) mcp.Transport {
-		cmd := exec.Command(binary, c.stdio(server, more...)...)
-		cmd.Env = environment(c.dir)
+		cmd := exec.Command(procs.Binary, fixture.StdioArgs(c, server, more...)...)
+		cmd.Env = clustertest.Environment(c.Dir)
 		return &mcp.CommandTransport{Command: cmd}
 	}
 	switch by {
 	case "streamable-http":
-		return &mcp.StreamableClientTransport{Endpoint: anyNode + "/servers/" + server + "/mcp", HTTPClient: bearerClient(c.token)}
+		return &mcp.StreamableClientTransport{Endpoint: anyNode + "/servers/" + server + "/mcp", HTTPClient: goclient.BearerClient(c.Token)}
 	case "sse":
-		return &mcp.SSEClientTransport{Endpoint: anyNode + "/servers/" + server + "/sse", HTTPClient: bearerClient(c.token)}
+		return &mcp.SSEClientTransport{Endpoint: anyNode + "/servers/" + server + "/sse", HTTPClient: goclient.BearerClient(c.Token)}
 	case "stdio":
 		return command()
 	case "websocket":
-		return command("--via", "ws://"+c.nodes[1].mcp)
+		return command("--via", "ws://"+c.Nodes[1].MCP)
 	}
 	nc, err := net.Dial("tcp", tcp)
 	if err != nil {
 		t.Fatal(err)
 	}
-	fmt.Fprintf(nc, "%s\n", pipe.Opening{ID: "0", Token: c.token, Endpoint: "/servers/" + server + "/mcp"}.Message().Bytes())
+	fmt.Fprintf(nc, "%s\n", pipe.Opening{ID: "0", Token: c.Token, Endpoint: "/servers/" + server + "/mcp"}.Message().Bytes())
 	for b := []byte{0}; b[0] != '\n'; { // nothing behind the answer may be read
 		if _, err := io.ReadFull(nc, b); err != nil {
 			t.Fatal(err)
@@ -133,7 +107,7 @@ func startShowcase(t *testing.T, era string) *showcase {
 		add(fmt.Sprint("new-", grown.Add(1)), echo)
 		return said("grown")
 	})
-	options := &mcp.StreamableHTTPOptions{Stateless: era == modernEra, PropagateRequestCancellation: true}
+	options := &mcp.StreamableHTTPOptions{Stateless: era == goclient.ModernEra, PropagateRequestCancellation: true}
 	web := httptest.NewServer(mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, options))
 	t.Cleanup(func() {
 		web.CloseClientConnections()
@@ -147,27 +121,27 @@ func startShowcase(t *testing.T, era string) *showcase {
 // message. Over HTTP and HTTP+SSE each request goes to the next node.
 func TestEveryTransportCarriesEverything(t *testing.T) {
 	t.Parallel()
-	servers := map[string]*showcase{"old": startShowcase(t, legacyEra), "new": startShowcase(t, modernEra)}
-	c, tcp := startWithTransports(t, 3)
+	servers := map[string]*showcase{"old": startShowcase(t, goclient.LegacyEra), "new": startShowcase(t, goclient.ModernEra)}
+	c, tcp := fixture.StartWithTransports(t, 3)
 	for alias, s := range servers {
-		c.must("upstreams", "add", alias, s.url)
+		c.Must("upstreams", "add", alias, s.url)
 	}
-	c.Listed(2)
-	anyNode := startBalancer(t, "", c.mcp()...).URL
+	fixture.AwaitListed(c, 2)
+	anyNode := fakes.StartBalancer(t, "", c.MCPAddrs()...).URL
 	for _, by := range []string{"streamable-http", "stdio", "tcp", "websocket", "sse"} {
-		for _, era := range []string{legacyEra, modernEra} {
+		for _, era := range []string{goclient.LegacyEra, goclient.ModernEra} {
 			for alias, s := range servers {
 				t.Run(by+"/"+era+"/"+alias, func(t *testing.T) {
-					carriesEverything(t, c.transportTo(t, by, tcp[2], anyNode, alias), era, s, alias == "new")
+					carriesEverything(t, transportTo(c, t, by, tcp[2], anyNode, alias), era, s, alias == "new")
 				})
 			}
 			want, ok := map[string]string{"streamable-http": "replicated", "tcp": "memory@n3", "websocket": "memory@n2", "sse": "memory"}[by]
-			if listed := c.must("sessions", "ls", "--all"); ok && era == legacyEra && !regexp.MustCompile(" "+by+" +"+want).MatchString(listed) {
+			if listed := c.Must("sessions", "ls", "--all"); ok && era == goclient.LegacyEra && !regexp.MustCompile(" "+by+" +"+want).MatchString(listed) {
 				t.Errorf("no session of %s came by %s:\n%s", want, by, listed)
 			}
 		}
 	}
-	eventually(t, "sessions end with their connections", func() bool {
+	clustertest.Eventually(t, "sessions end with their connections", func() bool {
 		var live adminapi.Page[adminapi.Session]
 		c.RunJSON(&live, "sessions", "ls")
 		return !slices.ContainsFunc(live.Items, func(s adminapi.Session) bool { return s.Endpoint != "" && s.Transport != "shared" })
@@ -188,10 +162,10 @@ func carriesEverything(t *testing.T, transport mcp.Transport, era string, s *sho
 		t.Fatal(err)
 	}
 	defer session.Close()
-	g := &goClient{ClientSession: session}
+	g := &goclient.Session{ClientSession: session}
 	key := fmt.Sprintf(`{"key":%q}`, t.Name())
 	call := func(ctx context.Context, tool string) (string, error) {
-		return g.tool(ctx, tool, map[string]any{"key": t.Name()})
+		return g.Call(ctx, tool, map[string]any{"key": t.Name()})
 	}
 	wants := func(tool, want string) {
 		t.Helper()
@@ -201,10 +175,10 @@ func carriesEverything(t *testing.T, transport mcp.Transport, era string, s *sho
 	}
 	wants("echo", key)
 	wants("progress", "done")
-	eventually(t, "progress is heard", func() bool { return progress.Load() == 1 })
+	clustertest.Eventually(t, "progress is heard", func() bool { return progress.Load() == 1 })
 
 	// A modern client opens a session at a legacy server.
-	if modern := session.InitializeResult().ProtocolVersion == modernEra; modern != (era == modernEra && modernServer) {
+	if modern := session.InitializeResult().ProtocolVersion == goclient.ModernEra; modern != (era == goclient.ModernEra && modernServer) {
 		t.Errorf("the revision is %s", session.InitializeResult().ProtocolVersion)
 	}
 	wants("ask", "accept")
@@ -216,73 +190,31 @@ func carriesEverything(t *testing.T, transport mcp.Transport, era string, s *sho
 		ended <- err
 	}()
 	runs := func() bool { _, ok := s.waiting.Load(key); return ok }
-	eventually(t, "the call runs", runs)
+	clustertest.Eventually(t, "the call runs", runs)
 	if cancel(); !errors.Is(<-ended, context.Canceled) {
 		t.Error("the call was not cancelled")
 	}
-	eventually(t, "the server hears of the cancellation", func() bool { return !runs() })
+	clustertest.Eventually(t, "the server hears of the cancellation", func() bool { return !runs() })
 
 	changes.Store(0)
-	eventually(t, "a changed list is heard of", func() bool {
+	clustertest.Eventually(t, "a changed list is heard of", func() bool {
 		wants("grow", "grown")
 		return changes.Load() > 0
 	})
-}
-
-// TestTheOfficialTypeScriptClientSpeaksWebSocketAndSSE has the only client in the field that knows both.
-func TestTheOfficialTypeScriptClientSpeaksWebSocketAndSSE(t *testing.T) {
-	t.Parallel()
-	c, _ := startWithTransports(t, 3)
-	c.must("upstreams", "add", "demo", startCounted(t).URL+"/mcp")
-	c.Listed(1)
-	for _, url := range []string{"ws://" + c.nodes[1].mcp + "/mcp", startBalancer(t, "", c.mcp()...).URL + "/sse"} {
-		output, code := node(t, t.TempDir(), nil, peerFile(t, "transports.mjs"), url, c.token)
-		if want := "call 5\nprogress 2\nquestion the user said yes\ncancelled\nlist changed\n"; code != 0 || output != want {
-			t.Errorf("%s: exit %d\n%s", url, code, output)
-		}
-	}
-}
-
-// TestConformanceThroughTheBridge runs the cells of the legacy era through mcpraft stdio, over HTTP and over TCP.
-// The suite speaks HTTP only: a node of another cluster starts a bridge for each of its sessions.
-func TestConformanceThroughTheBridge(t *testing.T) {
-	t.Parallel()
-	c, tcp := startWithTransports(t, 1)
-	c.must("upstreams", "add", "everything", startEverything(t, false))
-	c.Listed(1)
-	outer, ways := NewCluster(t, "outer", 1), map[string][]string{"http": nil, "tcp": {"--via", "tcp://" + tcp[0]}}
-	var commands strings.Builder
-	for way, flags := range ways {
-		args, _ := json.Marshal(c.stdio("everything", flags...))
-		fmt.Fprintf(&commands, "%s: {command: %s, args: %s}\n", way, binary, args)
-	}
-	outer.commands(commands.String())
-	outer.StartAll()
-	front := startBalancer(t, outer.token, outer.mcp()...)
-	for way := range ways {
-		outer.addCommand(way, "--isolation", "per_session", "--pool-size", "128")
-		for _, cell := range stdioCells {
-			cell.upstream = way
-			if output, code := cell.run(t, front.URL); code != 0 {
-				t.Errorf("%s over %s: the suite ends with %d\n%s", cell.name, way, code, summary(output))
-			}
-		}
-		outer.must("upstreams", "disable", way) // the suite leaves its sessions open
-	}
 }
 
 // TestDevSaysHowToCallOverTCP runs the lines of its banner, and a WebSocket through the port that stays when nodes die.
 func TestDevSaysHowToCallOverTCP(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()
-	dev := start(t, "dev", home, "dev", "--nodes", "3", "--ephemeral")
+	dev := procs.Start(t, "dev", home, "dev", "--nodes", "3", "--ephemeral")
 	dev.Says("Over TCP", "exec 3>&-")
-	_, lines, _ := strings.Cut(dev.output.String(), "using only bash:\n")
+	_, lines, _ := strings.Cut(dev.Output.String(), "using only bash:\n")
 	lines, _, _ = strings.Cut(lines, "\n\n")
-	via := "ws" + strings.TrimPrefix(front.FindStringSubmatch(dev.output.String())[1], "http")
-	for _, script := range []string{lines, fmt.Sprintf("echo '%s' | %s stdio --via %s", `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"demo__add","arguments":{"a":2,"b":3},`+modernParams+`}}`, binary, via)} {
+	via := "ws" + strings.TrimPrefix(procs.FrontLine.FindStringSubmatch(dev.Output.String())[1], "http")
+	for _, script := range []string{lines, fmt.Sprintf("echo '%s' | %s stdio --via %s", `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"demo__add","arguments":{"a":2,"b":3},`+goclient.ModernParams+`}}`, procs.Binary, via)} {
 		cmd := exec.CommandContext(t.Context(), "bash", "-c", script)
-		cmd.Dir, cmd.Env = home, environment(home)
+		cmd.Dir, cmd.Env = home, clustertest.Environment(home)
 		if out, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(out), `"structuredContent":{"sum":5}`) {
 			t.Errorf("%s\n%s(%v)", script, out, err)
 		}

@@ -18,10 +18,16 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/trial"
 	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/demo"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
 	"github.com/mcpraft/mcpraft/test/internal/fakeserver"
+	"github.com/mcpraft/mcpraft/test/internal/fixture"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
 )
 
 // These are the commits of the releases from which clusters can be upgraded.
@@ -42,7 +48,7 @@ var releaseBuilds = map[string]func() (string, error){
 
 func buildOnce(commit string) func() (string, error) {
 	return sync.OnceValues(func() (string, error) {
-		dir := filepath.Join(scratch, commit)
+		dir := filepath.Join(procs.Scratch, commit)
 		said, err := exec.Command("sh", "-ec", `mkdir "$1"; git -C ../.. archive "$0" | tar -x -C "$1"; cd "$1"; go build -o mcpraft ./cmd/mcpraft`, commit, dir).CombinedOutput()
 		if err != nil {
 			return "", fmt.Errorf("%w\n%s", err, said)
@@ -55,7 +61,7 @@ func buildOnce(commit string) func() (string, error) {
 func buildRelease(t *testing.T, commit string) string {
 	t.Helper()
 	if exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		t.Skipf("the release to upgrade from, commit %s, is not in this clone: git fetch --unshallow", commit)
+		prereq.Missing(t, "the release to upgrade from, commit %s, is not in this clone: git fetch --unshallow", commit)
 	}
 	program, err := releaseBuilds[commit]()
 	if err != nil {
@@ -79,11 +85,11 @@ func TestUpgradeOfARunningClusterLosesNoCall(t *testing.T) {
 }
 
 func upgradeUnderLoad(t *testing.T, old string) {
-	c := NewCluster(t, "e2e", 3)
-	c.settings = []string{"shutdown.drain=12s"}
-	secret := c.trustCorp()
-	for i, n := range c.nodes {
-		n.program = old
+	c := clustertest.New(t, "e2e", 3)
+	c.Settings = []string{"shutdown.drain=12s"}
+	secret := trustCorp(c)
+	for i, n := range c.Nodes {
+		n.Program = old
 		c.Start(i)
 	}
 	upstream := demo.New()
@@ -94,11 +100,11 @@ func upgradeUnderLoad(t *testing.T, old string) {
 	if out, talk, code := c.Run("upstreams", "add", "trial", server.URL); code != 0 {
 		t.Fatalf("adding the upstream: %d\n%s%s", code, out, talk)
 	}
-	fake, url := startFake(t, fakeserver.Legacy)
-	c.must("upstreams", "add", "fake", url)
-	c.Listed(2)
+	fake, url := fakes.StartServer(t, fakeserver.Legacy)
+	c.Must("upstreams", "add", "fake", url)
+	fixture.AwaitListed(c, 2)
 	var urls []string
-	for _, addr := range c.mcp() {
+	for _, addr := range c.MCPAddrs() {
 		urls = append(urls, "http://"+addr+"/mcp")
 	}
 	api, talk, code := c.Run("token", "create", "robot")
@@ -115,19 +121,19 @@ func upgradeUnderLoad(t *testing.T, old string) {
 	runs := make(map[string]*trial.Trial)
 	var over sync.WaitGroup
 	defer func() { stop(); over.Wait() }()
-	for kind, token := range map[string]string{"bootstrap token": c.token, "API token": strings.TrimSpace(api), "JWT": person} {
+	for kind, token := range map[string]string{"bootstrap token": c.Token, "API token": strings.TrimSpace(api), "JWT": person} {
 		run := trial.New(trial.Config{URLs: urls, Token: token, Prefix: "trial__", Clients: 4, Upstream: upstream})
 		runs[kind] = run
 		over.Go(func() { run.Run(load) })
 	}
-	modern := &modernLoad{c: c, fake: fake, client: &rawClient{upstreamPath: upstreamPath{path: "/mcp"}, token: c.token, era: modernEra, tasks: true}}
+	modern := &modernLoad{c: c, fake: fake, client: &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: "/mcp"}, Token: c.Token, Era: goclient.ModernEra, Tasks: true}}
 	over.Go(func() { modern.run(load) })
 	answered := func() { // by whichever nodes there are now
 		before := modern.calls.Load()
-		eventually(t, "calls of the modern client", func() bool { return modern.calls.Load() > before+9 })
+		clustertest.Eventually(t, "calls of the modern client", func() bool { return modern.calls.Load() > before+9 })
 		for kind, run := range runs {
 			before := run.Report().Sum().OK
-			eventually(t, "calls with the "+kind, func() bool { return run.Report().Sum().OK > before+150 })
+			clustertest.Eventually(t, "calls with the "+kind, func() bool { return run.Report().Sum().OK > before+150 })
 		}
 	}
 	for step, next := range []struct {
@@ -135,21 +141,21 @@ func upgradeUnderLoad(t *testing.T, old string) {
 		program string
 	}{{0, ""}, {1, ""}, {1, old}, {1, ""}, {2, ""}} {
 		i := next.node
-		n := c.nodes[i]
+		n := c.Nodes[i]
 		answered()
 		n.Stop()
 		answered()
-		n.program = next.program
+		n.Program = next.program
 		c.Start(i)
 		c.Ready(i)
-		c.Member(n.id, "a voter again", func(m adminapi.Member) bool { return m.Voter && m.Reachable && m.Serving })
+		c.Member(n.ID, "a voter again", func(m adminapi.Member) bool { return m.Voter && m.Reachable && m.Serving })
 		c.Register(fmt.Sprint("after-", step), "here")
 	}
-	c.awaitClusterVersion(fsm.MaxVersion)
+	c.AwaitClusterVersion(fsm.MaxVersion)
 	answered()
 	stop()
 	over.Wait()
-	modern.call("fake__ask", jsonObject{"key": "ask"}, "Ada") // needs the upgrade
+	modern.call("fake__ask", goclient.Object{"key": "ask"}, "Ada") // needs the upgrade
 	t.Logf("modern client: %d calls", modern.calls.Load())
 	for kind, run := range runs {
 		report := run.Report()
@@ -162,19 +168,12 @@ func upgradeUnderLoad(t *testing.T, old string) {
 }
 
 // trustCorp configures the JWT issuer corp on every node and returns its secret.
-func (c *Cluster) trustCorp() (secret string) {
+func trustCorp(c *clustertest.Cluster) (secret string) {
 	secret = rand.Text() + rand.Text()
-	c.write("issuer", secret)
-	c.settings = append(c.settings, "auth.issuers.corp.issuer=https://id.example", "auth.issuers.corp.audience=mcp",
-		"auth.issuers.corp.secret_file="+filepath.Join(c.dir, "issuer"))
+	c.WriteFile("issuer", secret)
+	c.Settings = append(c.Settings, "auth.issuers.corp.issuer=https://id.example", "auth.issuers.corp.audience=mcp",
+		"auth.issuers.corp.secret_file="+filepath.Join(c.Dir, "issuer"))
 	return secret
-}
-
-func (c *Cluster) awaitClusterVersion(version uint32) {
-	c.t.Helper()
-	for i, n := range c.nodes {
-		eventually(c.t, fmt.Sprint(n.id, " is at cluster version ", version), func() bool { return c.Status(i).ClusterVersion == version })
-	}
 }
 
 // TestMixedClusterKeepsTheFeaturesOfTheSecondRelease uses each feature of cluster version 2
@@ -183,15 +182,15 @@ func (c *Cluster) awaitClusterVersion(version uint32) {
 func TestMixedClusterKeepsTheFeaturesOfTheSecondRelease(t *testing.T) {
 	t.Parallel()
 	old := buildRelease(t, secondRelease)
-	c := NewCluster(t, "e2e", 3)
-	c.nodes[0].program, c.nodes[1].program = old, old
-	c.trustCorp()
+	c := clustertest.New(t, "e2e", 3)
+	c.Nodes[0].Program, c.Nodes[1].Program = old, old
+	trustCorp(c)
 	c.StartAll()
-	c.awaitClusterVersion(2)
-	url := startCounted(t).URL + "/mcp"
-	c.must("upstreams", "add", "demo", url)
-	c.Listed(1)
-	c.write("firewall.yaml", "default: allow\nrules: [{action: deny, protocol: tcp, source: 192.0.2.0/24, port: mcp}]\n")
+	c.AwaitClusterVersion(2)
+	url := fakes.StartCounted(t).URL + "/mcp"
+	c.Must("upstreams", "add", "demo", url)
+	fixture.AwaitListed(c, 1)
+	c.WriteFile("firewall.yaml", "default: allow\nrules: [{action: deny, protocol: tcp, source: 192.0.2.0/24, port: mcp}]\n")
 	commands := []string{
 		"upstreams add NAME " + url + " --pin changes",
 		"upstreams cache NAME --tool echo --ttl 5m",
@@ -204,49 +203,49 @@ func TestMixedClusterKeepsTheFeaturesOfTheSecondRelease(t *testing.T) {
 		"limits put NAME --limit 100 --window 1m --per user --on server/demo",
 		"virtual put v-NAME --tools demo__a*",
 		"tools hide demo__count",
-		"firewall put " + filepath.Join(c.dir, "firewall.yaml"),
+		"firewall put " + filepath.Join(c.Dir, "firewall.yaml"),
 		"audit settings --calls",
 		"token revoke NAME",
 		"audit ls --limit 5",
 	}
 	for _, leader := range []int{0, 2} {
-		c.lead(leader)
+		c.Lead(leader)
 		for _, at := range []int{1, 2} {
 			name := fmt.Sprintf("l%d-at%d", leader, at)
 			for _, command := range commands {
-				c.must(append(strings.Fields(strings.ReplaceAll(command, "NAME", name)), "--addr", c.nodes[at].admin)...)
+				c.Must(append(strings.Fields(strings.ReplaceAll(command, "NAME", name)), "--addr", c.Nodes[at].Admin)...)
 			}
-			session, backend := wishing(t, c, at, c.token, `"memory"`)
+			session, backend := wishing(t, c, at, c.Token, `"memory"`)
 			if backend != "memory" {
 				t.Errorf("%s: the session backend is %s", name, backend)
 			}
-			session.wants(0, "ok")
-			session.wants(2, "ok")
+			wantCallAt(session, 0, "ok")
+			wantCallAt(session, 2, "ok")
 		}
-		c.checkApplyNeedsAnUpgrade()
+		checkApplyNeedsAnUpgrade(c)
 		c.SameDigest(0, 1, 2)
 	}
-	c.must("keys", "rotate", "--addr", c.nodes[2].admin) // once, because a rotation takes a minute
+	c.Must("keys", "rotate", "--addr", c.Nodes[2].Admin) // once, because a rotation takes a minute
 	c.SameDigest(0, 1, 2)
 
 	for i := range 2 {
-		c.awaitClusterVersion(2)
-		c.nodes[i].Stop()
-		c.nodes[i].program = ""
+		c.AwaitClusterVersion(2)
+		c.Nodes[i].Stop()
+		c.Nodes[i].Program = ""
 		c.Start(i)
 		c.Ready(i)
 	}
-	c.awaitClusterVersion(fsm.MaxVersion)
-	c.checkExportApplies()
+	c.AwaitClusterVersion(fsm.MaxVersion)
+	checkExportApplies(c)
 	c.SameDigest(0, 1, 2)
 	if fsm.MaxVersion > 2 {
-		c.nodes[0].Stop()
-		c.nodes[0].program = old
+		c.Nodes[0].Stop()
+		c.Nodes[0].Program = old
 		c.Start(0)
-		if code := c.nodes[0].Wait(); code == 0 {
+		if code := c.Nodes[0].Wait(); code == 0 {
 			t.Error("the release exits with 0 in a cluster of a later version")
 		}
-		c.nodes[0].Says("this binary supports up to 2")
+		c.Nodes[0].Says("this binary supports up to 2")
 	}
 }
 
@@ -255,47 +254,47 @@ func TestMixedClusterKeepsTheFeaturesOfTheSecondRelease(t *testing.T) {
 func TestMixedClusterKeepsTheFeaturesOfTheThirdRelease(t *testing.T) {
 	t.Parallel()
 	old := buildRelease(t, thirdRelease)
-	c := &guardedCluster{Cluster: NewCluster(t, "e2e", 3), runs: make(map[string]int)}
-	c.nodes[0].program, c.nodes[1].program = old, old
-	c.start(shortHold)
-	c.awaitClusterVersion(3)
+	c := &fixture.GuardedCluster{Cluster: clustertest.New(t, "e2e", 3), Runs: make(map[string]int)}
+	c.Nodes[0].Program, c.Nodes[1].Program = old, old
+	c.SetUp(fixture.ShortHold)
+	c.AwaitClusterVersion(3)
 	for _, leader := range []int{0, 2} {
-		c.lead(leader)
+		c.Lead(leader)
 		for first, second := range map[int]int{1: 2, 2: 1} {
-			t.Run(fmt.Sprintf("l%d-at%d", leader, first), func(t *testing.T) { c.checkAcrossNodes(t, c.nodes[first], c.nodes[second]) })
+			t.Run(fmt.Sprintf("l%d-at%d", leader, first), func(t *testing.T) { checkAcrossNodes(c, t, c.Nodes[first], c.Nodes[second]) })
 		}
 		c.SameDigest(0, 1, 2)
 	}
 }
 
-func (c *guardedCluster) checkAcrossNodes(t *testing.T, first, second *Node) {
+func checkAcrossNodes(c *fixture.GuardedCluster, t *testing.T, first, second *clustertest.Node) {
 	name := filepath.Base(t.Name())
-	c.write("limit.yaml", "{kind: limit, name: "+name+", spec: {limit: 1000, window: 1m}}")
-	c.must("apply", "-f", "limit.yaml", "--owner", name, "--addr", first.admin)
-	client := &rawClient{upstreamPath: upstreamPath{"/mcp", "legacy__"}, token: c.must("token", "create", name, "--addr", first.admin), era: legacyEra, tasks: true}
+	c.WriteFile("limit.yaml", "{kind: limit, name: "+name+", spec: {limit: 1000, window: 1m}}")
+	c.Must("apply", "-f", "limit.yaml", "--owner", name, "--addr", first.Admin)
+	client := &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: "/mcp", Prefix: "legacy__"}, Token: c.Must("token", "create", name, "--addr", first.Admin), Era: goclient.LegacyEra, Tasks: true}
 	c.SameDigest(0, 1, 2)
-	client.initialize(t, first.mcp)
-	send := func(n *Node, method string, params jsonObject, pattern string) string {
+	client.Initialize(t, first.MCP)
+	send := func(n *clustertest.Node, method string, params goclient.Object, pattern string) string {
 		t.Helper()
-		r := client.must(t, n.mcp, method, params)
-		match := regexp.MustCompile(pattern).Find(r.body)
+		r := client.Must(t, n.MCP, method, params)
+		match := regexp.MustCompile(pattern).Find(r.Body)
 		if match == nil {
-			t.Fatalf("%s %v on %s returned %v, want %s", method, params, n.id, r, pattern)
+			t.Fatalf("%s %v on %s returned %v, want %s", method, params, n.ID, r, pattern)
 		}
 		return string(match)
 	}
 
-	approval := send(first, "tools/call", client.toolCall("refund", keyOf(t)), `\ba-\d+`)
-	c.must("approvals", "allow", approval, "--yes", "--addr", second.admin)
+	approval := send(first, "tools/call", client.ToolCall("refund", fixture.KeyOf(t)), `\ba-\d+`)
+	c.Must("approvals", "allow", approval, "--yes", "--addr", second.Admin)
 	c.SameDigest(0, 1, 2)
-	send(second, "tools/call", client.toolCall("refund", keyOf(t)), `"done"`)
+	send(second, "tools/call", client.ToolCall("refund", fixture.KeyOf(t)), `"done"`)
 
-	browse := client.toolCall("browse", keyOf(t))
-	browse["task"] = jsonObject{}
+	browse := client.ToolCall("browse", fixture.KeyOf(t))
+	browse["task"] = goclient.Object{}
 	task := send(first, "tools/call", browse, `t-[\da-f]{32}`)
-	send(second, "tasks/result", jsonObject{"taskId": task}, `"done"`)
-	send(second, "tools/call", client.toolCall("send", keyOf(t)), `"no-send"`)
-	c.wantRuns(t, 2)
+	send(second, "tasks/result", goclient.Object{"taskId": task}, `"done"`)
+	send(second, "tools/call", client.ToolCall("send", fixture.KeyOf(t)), `"no-send"`)
+	c.WantRuns(t, 2)
 }
 
 // TestMixedClusterKeepsTheFeaturesOfTheFourthRelease uses features of cluster version 4 through an
@@ -304,12 +303,12 @@ func (c *guardedCluster) checkAcrossNodes(t *testing.T, first, second *Node) {
 func TestMixedClusterKeepsTheFeaturesOfTheFourthRelease(t *testing.T) {
 	t.Parallel()
 	old := buildRelease(t, fourthRelease)
-	c := NewCluster(t, "e2e", 3)
-	c.nodes[0].program, c.nodes[1].program = old, old
-	c.trustCorp()
+	c := clustertest.New(t, "e2e", 3)
+	c.Nodes[0].Program, c.Nodes[1].Program = old, old
+	trustCorp(c)
 	c.StartAll()
-	c.awaitClusterVersion(4)
-	url := startCounted(t).URL + "/mcp"
+	c.AwaitClusterVersion(4)
+	url := fakes.StartCounted(t).URL + "/mcp"
 	commands := []string{
 		"upstreams add NAME " + url + " --balance dns --withhold-incompatible",
 		"guardrails put NAME --on tool/NAME/echo --action once",
@@ -321,20 +320,20 @@ func TestMixedClusterKeepsTheFeaturesOfTheFourthRelease(t *testing.T) {
 		"usage",
 	}
 	for _, leader := range []int{0, 2} {
-		c.lead(leader)
+		c.Lead(leader)
 		for first, second := range map[int]int{1: 2, 2: 1} {
 			name := fmt.Sprintf("l%d-at%d", leader, first)
 			for _, command := range commands {
-				c.must(append(strings.Fields(strings.ReplaceAll(command, "NAME", name)), "--addr", c.nodes[first].admin)...)
+				c.Must(append(strings.Fields(strings.ReplaceAll(command, "NAME", name)), "--addr", c.Nodes[first].Admin)...)
 			}
 			c.SameDigest(0, 1, 2)
-			client := &rawClient{upstreamPath: pathsOf(name)[0], token: c.token, era: legacyEra}
-			client.initialize(t, c.nodes[first].mcp)
-			call := client.toolCall("echo", jsonObject{"text": name})
-			if r := client.must(t, c.nodes[first].mcp, "tools/call", call); !r.Result.has(name) {
+			client := &goclient.Raw{UpstreamPath: goclient.PathsOf(name)[0], Token: c.Token, Era: goclient.LegacyEra}
+			client.Initialize(t, c.Nodes[first].MCP)
+			call := client.ToolCall("echo", goclient.Object{"text": name})
+			if r := client.Must(t, c.Nodes[first].MCP, "tools/call", call); !r.Result.Has(name) {
 				t.Errorf("%s: the call returned %v", name, r)
 			}
-			if r := client.must(t, c.nodes[second].mcp, "tools/call", call); !r.Result.has(name) || !strings.Contains(r.String(), "io.github.mcpraft/repeat") {
+			if r := client.Must(t, c.Nodes[second].MCP, "tools/call", call); !r.Result.Has(name) || !strings.Contains(r.String(), "io.github.mcpraft/repeat") {
 				t.Errorf("%s: the repeated call returned %v, want the stored result", name, r)
 			}
 		}
@@ -348,9 +347,9 @@ func TestMixedClusterKeepsTheFeaturesOfTheFourthRelease(t *testing.T) {
 func TestWhatTheReleaseCannotReadWaitsForItsNodes(t *testing.T) {
 	t.Parallel()
 	old := buildRelease(t, firstRelease)
-	c := NewCluster(t, "e2e", 3)
+	c := clustertest.New(t, "e2e", 3)
 	for i, program := range []string{old, old, ""} {
-		c.nodes[i].program = program
+		c.Nodes[i].Program = program
 		c.Start(i)
 	}
 	hide := func(i int) error {
@@ -359,24 +358,24 @@ func TestWhatTheReleaseCannotReadWaitsForItsNodes(t *testing.T) {
 		})
 		return err
 	}
-	for i := range c.nodes {
+	for i := range c.Nodes {
 		c.Ready(i)
 	}
-	c.tellsOfTheRelease()
-	c.must("upstreams", "add", "demo", startCounted(t).URL+"/mcp")
-	c.Listed(1)
-	early, backend := wishing(t, c, 2, c.token, `"memory"`)
+	tellsOfTheRelease(c)
+	c.Must("upstreams", "add", "demo", fakes.StartCounted(t).URL+"/mcp")
+	fixture.AwaitListed(c, 1)
+	early, backend := wishing(t, c, 2, c.Token, `"memory"`)
 	if backend != "replicated" {
 		t.Errorf("a session that older nodes must serve: %s", backend)
 	}
-	early.wants(0, "ok")
+	wantCallAt(early, 0, "ok")
 	for _, args := range [][]string{{"sessions", "settings", "set", "--backend", "memory"}, {"token", "create", "brief", "--sessions", "node"}} {
-		_, talk, code := mcpraft(t, c.dir, append(args, "--addr", c.nodes[2].admin, "--token", c.token, "--timeout", "2s")...)
+		_, talk, code := clustertest.RunCLI(t, c.Dir, append(args, "--addr", c.Nodes[2].Admin, "--token", c.Token, "--timeout", "2s")...)
 		if code == 0 || !strings.Contains(talk, "requires cluster version 2") || !strings.Contains(talk, "upgrade n1, n2") {
 			t.Errorf("%v beside older nodes: %d\n%s", args, code, talk)
 		}
 	}
-	c.must("sessions", "settings", "set", "--ttl", "1h")
+	c.Must("sessions", "settings", "set", "--ttl", "1h")
 	for i, names := range []string{"n1, n2", "n2"} {
 		err := hide(2)
 		if f := fault.As(err); fault.Of(err) != fault.Unavailable || !strings.Contains(f.Message, "HideTools requires cluster version 2") || !strings.Contains(f.Hint, "upgrade "+names+";") {
@@ -384,36 +383,36 @@ func TestWhatTheReleaseCannotReadWaitsForItsNodes(t *testing.T) {
 		}
 		c.Register("old-"+names, "here")
 		c.SameDigest(0, 1, 2)
-		c.nodes[i].Stop()
-		c.nodes[i].program = ""
+		c.Nodes[i].Stop()
+		c.Nodes[i].Program = ""
 		c.Start(i)
 		c.Ready(i)
 	}
-	eventually(t, "hiding a tool", func() bool { return hide(0) == nil })
+	clustertest.Eventually(t, "hiding a tool", func() bool { return hide(0) == nil })
 	c.SameDigest(0, 1, 2)
-	early.wants(1, "ok")
-	if _, backend := wishing(t, c, 0, c.token, `"memory"`); backend != "memory" {
+	wantCallAt(early, 1, "ok")
+	if _, backend := wishing(t, c, 0, c.Token, `"memory"`); backend != "memory" {
 		t.Errorf("a session after the upgrade: %s", backend)
 	}
-	c.nodes[1].Stop() // there is no way back
-	c.nodes[1].program = old
+	c.Nodes[1].Stop() // there is no way back
+	c.Nodes[1].Program = old
 	c.Start(1)
 	if err := hide(0); err != nil { // it may have met another one before: changes have rows since the version was raised
 		t.Error(err)
 	}
-	if code := c.nodes[1].Wait(); code == 0 {
+	if code := c.Nodes[1].Wait(); code == 0 {
 		t.Error("a binary that cannot apply a command ends as if all were well")
 	}
-	c.nodes[1].Says("is unknown to this binary")
+	c.Nodes[1].Says("is unknown to this binary")
 }
 
 // tellsOfTheRelease has people look at a cluster whose third node is the only one of this binary: there are no
 // numbers of the others, but a sentence, and the status has them as they are heard of.
-func (c *Cluster) tellsOfTheRelease() {
-	c.t.Helper()
+func tellsOfTheRelease(c *clustertest.Cluster) {
+	c.T.Helper()
 	var problems []string
-	eventually(c.t, "the newer node has numbers", func() bool {
-		told, _, err := c.Client(2).Numbers(c.t.Context(), &adminapi.NumbersRequest{})
+	clustertest.Eventually(c.T, "the newer node has numbers", func() bool {
+		told, _, err := c.Client(2).Numbers(c.T.Context(), &adminapi.NumbersRequest{})
 		problems = nil
 		for _, n := range told.Nodes {
 			problems = append(problems, n.Problem)
@@ -421,27 +420,27 @@ func (c *Cluster) tellsOfTheRelease() {
 		return err == nil && len(told.Nodes) == 3 && len(told.Nodes[2].Samples) > 0
 	})
 	if want := []string{"n1 runs an older release that does not report statistics", "n2 runs an older release that does not report statistics", ""}; !slices.Equal(problems, want) {
-		c.t.Errorf("numbers: %q, want %q", problems, want)
+		c.T.Errorf("numbers: %q, want %q", problems, want)
 	}
 	for _, command := range []string{"top --once", "limits show x", "audit ls"} {
 		if _, talk, code := c.Run(strings.Fields(command)...); code == 0 || !strings.Contains(talk, "runs an older release") || !strings.Contains(talk, "upgrade that node") {
-			c.t.Errorf("%s at a node of the release: %d\n%s", command, code, talk)
+			c.T.Errorf("%s at a node of the release: %d\n%s", command, code, talk)
 		}
 	}
-	if _, _, err := c.Client(0).Limit(c.t.Context(), &adminapi.LimitRequest{Name: "x"}); !strings.Contains(fmt.Sprint(err), "runs an older release") {
-		c.t.Errorf("the Go client at a node of the release: %v", err)
+	if _, _, err := c.Client(0).Limit(c.T.Context(), &adminapi.LimitRequest{Name: "x"}); !strings.Contains(fmt.Sprint(err), "runs an older release") {
+		c.T.Errorf("the Go client at a node of the release: %v", err)
 	}
-	if top := c.must("top", "--once", "--addr", c.nodes[2].admin); !strings.Contains(top, "n1 runs an older release that does not report statistics") {
-		c.t.Errorf("top at the newer node:\n%s", top)
+	if top := c.Must("top", "--once", "--addr", c.Nodes[2].Admin); !strings.Contains(top, "n1 runs an older release that does not report statistics") {
+		c.T.Errorf("top at the newer node:\n%s", top)
 	}
-	if _, talk, code := c.Run("logs", "n1", "--addr", c.nodes[2].admin); code == 0 || !strings.Contains(talk, "release") {
-		c.t.Errorf("the log of a node of the release: %d\n%s", code, talk)
+	if _, talk, code := c.Run("logs", "n1", "--addr", c.Nodes[2].Admin); code == 0 || !strings.Contains(talk, "release") {
+		c.T.Errorf("the log of a node of the release: %d\n%s", code, talk)
 	}
-	if nodes, missing := c.debug(); len(nodes) != 3 || strings.Contains(missing, "nodes/n3") {
-		c.t.Errorf("the bundle has %v; missing:\n%s", nodes, missing)
+	if nodes, missing := debugBundle(c); len(nodes) != 3 || strings.Contains(missing, "nodes/n3") {
+		c.T.Errorf("the bundle has %v; missing:\n%s", nodes, missing)
 	}
-	eventually(c.t, "the status has all members as ready", func() bool {
-		status, _, err := c.Client(2).ClusterStatus(c.t.Context(), &adminapi.ClusterStatusRequest{})
+	clustertest.Eventually(c.T, "the status has all members as ready", func() bool {
+		status, _, err := c.Client(2).ClusterStatus(c.T.Context(), &adminapi.ClusterStatusRequest{})
 		return err == nil && !slices.ContainsFunc(status.Members, func(m adminapi.MemberStatus) bool { return m.State != adminapi.MemberReady || m.Lag == nil })
 	})
 }

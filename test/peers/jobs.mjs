@@ -1,4 +1,4 @@
-// Runs jobs with the official clients. See clientJob in test/e2e/protocol_clients_test.go.
+// Runs jobs with the official clients. See Job in test/internal/fixture/jobs.go.
 //
 // The first line of input is a JSON list of jobs, and the second line releases late responses. The
 // output is a JSON list of reports. The clients are:

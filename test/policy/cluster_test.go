@@ -3,18 +3,18 @@ package policy
 import (
 	"context"
 	"encoding/json"
+	"net"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
-	"github.com/mcpraft/mcpraft/server"
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/server/auth"
-	"github.com/mcpraft/mcpraft/test/internal/servers"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 	issuer        = "https://idp.example"
 	audience      = "gateway"
 	adminAudience = "gateway-admin"
-	issuerSecret  = "the secret that signs the tokens of all users"
+	issuerSecret  = "the-secret-that-signs-the-tokens-of-all-users"
 
 	unrestricted = "unrestricted" // labels the log before all restrictions
 
@@ -38,11 +38,11 @@ var linearizable = adminapi.ReadOptions{Consistency: adminapi.Linearizable}
 
 // A cluster runs many scenarios concurrently.
 type cluster struct {
-	*servers.Cluster
+	*clustertest.Cluster
 	t          *testing.T
 	ctx        context.Context // done after the last observation
 	background sync.WaitGroup
-	nodes      []string // the leader is first
+	nodes      []int // indexes in Nodes; the leader is first
 	admin      *adminapi.Client
 	lead       *adminapi.Client // acts as teamLead
 	eventDone  chan struct{}    // closed after the cluster event
@@ -54,12 +54,9 @@ type cluster struct {
 
 // runPlans returns the histories of plans, which must have the same cluster event or none.
 func runPlans(t *testing.T, plans []*plan) (histories []history) {
-	ctx, cancel := context.WithCancel(t.Context())
-	c := &cluster{t: t, ctx: ctx, mux: http.NewServeMux(), eventDone: make(chan struct{}), accessLock: make(chan struct{}, 1), scenarios: make(map[string]*scenario)}
-	c.Cluster = servers.Start(noCleanup{t}, servers.Options{Configure: configureNode, Archive: plans[0].event.restores})
-	defer c.background.Wait()
-	defer c.Close()
-	defer cancel()
+	c := &cluster{t: t, ctx: t.Context(), mux: http.NewServeMux(), eventDone: make(chan struct{}), accessLock: make(chan struct{}, 1), scenarios: make(map[string]*scenario)}
+	t.Cleanup(c.background.Wait) // after the nodes are gone
+	c.start(plans[0].event.restores)
 	c.setUp(plans)
 	time.Sleep(settlingTime)
 
@@ -86,32 +83,59 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 	return histories
 }
 
-// noCleanup prevents the test from retaining the memory of every closed cluster.
-type noCleanup struct{ testing.TB }
-
-func (noCleanup) Cleanup(func()) {}
-
-// configureNode leaves all timeouts at their defaults, except that restarts must fit in callTimeout.
-func configureNode(_ string, c *server.Config) {
-	c.Auth.Issuers = []auth.Issuer{{Name: "corp", Issuer: issuer, Audiences: []string{audience}, AdminAudience: adminAudience, Groups: "groups", Secret: []byte(issuerSecret)}}
-	c.Auth.PublicURL = "https://gateway.example"
-	c.Gateway.SSE = true
-	c.Drain = 3 * time.Second
-	c.Cache.Memory = 4 << 20
-	c.Seed = &server.Seed{
-		Sessions: record.DefaultSessionSettings(),
-		Access:   record.AccessSettings{Mode: record.AccessEnforce},
-		Audit:    record.AuditSettings{Calls: true},
+// start starts three nodes. It leaves all timeouts of calls at their defaults, except that restarts must
+// fit in callTimeout. The relaxed profile has fewer heartbeats, which saves processor time.
+func (c *cluster) start(archive bool) {
+	c.Cluster = clustertest.New(c.t, "test", 3)
+	c.WriteFile("issuer", issuerSecret)
+	c.Settings = []string{
+		"auth.issuers.corp.issuer=" + issuer, "auth.issuers.corp.audience=" + audience, "auth.issuers.corp.admin_audience=" + adminAudience,
+		"auth.issuers.corp.secret_file=" + filepath.Join(c.Dir, "issuer"), "auth.public_url=https://gateway.example",
+		"access.mode=enforce", "mcp.sse=true", "cache.memory=4MiB", "shutdown.drain=3s", "cluster.profile=relaxed", "log.level=error",
+	}
+	for _, n := range c.Nodes {
+		n.Settings = []string{"listen.tcp.addr=" + n.TCP}
+	}
+	if archive {
+		c.EnableArchive()
+	}
+	c.StartAll()
+	c.AwaitClusterVersion(fsm.MaxVersion)
+	if archive {
+		c.AwaitBackup()
 	}
 }
 
+// adminAs returns a client with a token for the given nodes, or for all nodes.
+func (c *cluster) adminAs(token string, nodes ...int) *adminapi.Client {
+	return c.ClientWith(adminapi.Config{Token: token}, nodes...)
+}
+
+// httpClient returns a client that connects from the given host.
+func httpClient(host string) *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: dialFrom(host)}}
+}
+
+func dialFrom(host string) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, addr string) (net.Conn, error) {
+		return clustertest.DialFrom(ctx, host, addr)
+	}
+}
+
+// restart stops a node gracefully, and starts it again.
+func (c *cluster) restart(node int) {
+	c.Nodes[node].Stop()
+	c.Start(node)
+	c.Ready(node)
+}
+
 func (c *cluster) setUp(plans []*plan) {
-	first := slices.Index(servers.Names, c.Leader())
-	c.nodes = slices.Concat(servers.Names[first:], servers.Names[:first])
-	c.admin, c.lead = c.Admin(c.nodes[survivor]), c.AdminAs(c.sign(teamLead, adminAudience), c.nodes[survivor])
+	first := c.Leader()
+	c.nodes = []int{first, (first + 1) % 3, (first + 2) % 3}
+	c.admin, c.lead = c.adminAs(c.Token, c.nodes[survivor]), c.adminAs(c.sign(teamLead, adminAudience), c.nodes[survivor])
 	c.mux.HandleFunc("/deny", serveWebhook)
 	c.mux.HandleFunc("/mask", serveWebhook)
-	c.Serve(strings.TrimPrefix(origin, "http://"), c.mux)
+	clustertest.Serve(c.t, strings.TrimPrefix(origin, "http://"), c.mux)
 
 	taints := guardrail{check: check{spec: `"taint":"untrusted"`}, scope: scope{selector: `"on":["server/SERVER"]`}}
 	web := &scenario{plan: &plan{guardrails: []guardrail{taints}}, cluster: c, alias: webAlias}

@@ -6,15 +6,14 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/pipe"
-	"github.com/mcpraft/mcpraft/test/internal/servers"
 )
 
 // A connection exchanges JSON-RPC messages with the gateway, over any transport. It never repeats a
@@ -39,9 +38,7 @@ var disconnected = message{Error: &rpcError{}, text: "no response"}
 func (c *connection) open() {
 	options := pipe.Options{
 		Header: pipe.Bearer(c.token),
-		Dial: func(ctx context.Context, _, addr string) (net.Conn, error) {
-			return c.Net.Host(c.alias).Dial(ctx, addr)
-		},
+		Dial:   dialFrom(c.alias),
 		Deliver: func(batch [][]byte) {
 			for _, data := range batch {
 				c.deliver(parse(data))
@@ -50,13 +47,13 @@ func (c *connection) open() {
 	}
 	switch node := c.nextNode(); c.transport {
 	case "ws":
-		options.Endpoint = strings.Replace(servers.MCPURL(node), "http", "ws", 1) + c.path
+		options.Endpoint = "ws://" + node.MCP + c.path
 		c.pipe, _ = pipe.WebSocket{}.Open(c.ctx, options)
 	case "tcp":
-		options.Endpoint = "tcp://" + servers.TCPAddr(node) + c.path
+		options.Endpoint = "tcp://" + node.TCP + c.path
 		c.pipe, _ = pipe.TCP{}.Open(c.ctx, options)
 	case "sse":
-		options.Endpoint = servers.MCPURL(node) + strings.Replace(c.path, "/mcp", "/sse", 1)
+		options.Endpoint = "http://" + node.MCP + strings.Replace(c.path, "/mcp", "/sse", 1)
 		c.pipe, _ = pipe.SSE{}.Open(c.ctx, options)
 	}
 	if c.pipe != nil {
@@ -87,17 +84,17 @@ func (k clientKind) capabilities() object {
 }
 
 // nextNode returns a running node, as a load balancer does.
-func (c *connection) nextNode() string {
+func (c *connection) nextNode() *clustertest.Node {
 	i := c.home
 	if c.balanced {
 		i += int(c.posts.Add(1))
 	}
-	for c.ctx.Err() == nil && !c.Running(c.nodes[i%len(c.nodes)]) {
+	for c.ctx.Err() == nil && !c.Nodes[c.nodes[i%len(c.nodes)]].Running() {
 		if i++; i%len(c.nodes) == 0 && c.event.restores { // all nodes can be down
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
-	return c.nodes[i%len(c.nodes)]
+	return c.Nodes[c.nodes[i%len(c.nodes)]]
 }
 
 // request returns the response to a request. It cancels the request if ctx is done first.
@@ -158,7 +155,7 @@ func (c *connection) send(ctx context.Context, id any, members object) {
 // roundTrip delivers the messages of one HTTP response, and returns the latest event ID.
 func (c *connection) roundTrip(ctx context.Context, method, body, lastEvent string) string {
 	sent := parse([]byte(body))
-	r, _ := http.NewRequestWithContext(ctx, method, servers.MCPURL(c.nextNode())+c.path, strings.NewReader(body))
+	r, _ := http.NewRequestWithContext(ctx, method, "http://"+c.nextNode().MCP+c.path, strings.NewReader(body))
 	for name, value := range map[string]string{
 		"Authorization": "Bearer " + c.token, "Content-Type": "application/json", "Accept": "application/json, text/event-stream",
 		"Mcp-Protocol-Version": c.kind.version, "Mcp-Session-Id": c.session, "Last-Event-Id": lastEvent,

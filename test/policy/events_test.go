@@ -38,7 +38,7 @@ var events = table[event]{
 	{3, "taint", event{apply: (*scenario).browse, taints: true}},
 	{1, "upstream moved", event{apply: (*scenario).moveUpstream, moves: true, disturbs: true}},
 	{1, "pool enlarged", event{apply: (*scenario).enlargePool, disturbs: true}}, // a new revision cancels approvals
-	{2, "restore", event{cluster: func(c *cluster) { c.Restore(unrestricted) }, restores: true, disturbs: true}},
+	{2, "restore", event{cluster: func(c *cluster) { c.RestoreInMemory(unrestricted) }, restores: true, disturbs: true}},
 	{1, "key rotation", event{cluster: (*cluster).rotateKeys}},
 	{2, "rolling restart", event{cluster: (*cluster).restartNodes, disturbs: true}},
 	{3, "follower lost", nodeLoss(follower)},
@@ -169,11 +169,10 @@ func (c *cluster) rotateKeys() { c.must(c.admin.RotateKeys(c.ctx, &adminapi.Rota
 // restartNodes restarts the nodes that no administrator uses, one at a time.
 func (c *cluster) restartNodes() {
 	for _, node := range c.nodes[:survivor] {
-		c.Stop(node)
-		c.Restart(node)
+		c.restart(node)
 	}
 }
 
 func nodeLoss(node int) event {
-	return event{cluster: func(c *cluster) { c.Kill(c.nodes[node]) }, kills: &node, disturbs: true}
+	return event{cluster: func(c *cluster) { c.Nodes[c.nodes[node]].KillNow() }, kills: &node, disturbs: true}
 }

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/test/model/bubble"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 )
 
 const (
@@ -36,7 +36,7 @@ func TestEvenBatchesObeyPolicy(t *testing.T) { testBatches(t, 0) }
 func TestOddBatchesObeyPolicy(t *testing.T)  { testBatches(t, 1) }
 
 func testBatches(t *testing.T, parity int) {
-	bubble.Run(t, func(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
 		runtime.GOMAXPROCS(1)
 		debug.SetGCPercent(400)
 		first, count := seedRange(t)
@@ -45,7 +45,9 @@ func testBatches(t *testing.T, parity int) {
 			if i%2 != parity {
 				continue
 			}
-			for pair := range slices.Chunk(runPlans(t, plans), 2) {
+			var histories []history
+			t.Run(fmt.Sprint("batch ", i), func(t *testing.T) { histories = runPlans(t, plans) })
+			for pair := range slices.Chunk(histories, 2) {
 				r.add(pair[0], pair[1])
 				if count == 2 {
 					t.Logf("\n%v\n\n%v", pair[0], pair[1])

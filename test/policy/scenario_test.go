@@ -43,7 +43,7 @@ func (c *cluster) newScenario(p *plan) *scenario {
 	s := &scenario{plan: p, cluster: c, alias: fmt.Sprint("s", p.seed)}
 	s.user = fmt.Sprintf("00u%.8x", sha256.Sum256([]byte(s.alias)))
 	s.token = c.sign(s.user, audience)
-	s.http, s.self = c.HTTPClient(s.alias), c.AdminAs(s.token, c.nodes[survivor])
+	s.http, s.self = httpClient(s.alias), c.adminAs(s.token, c.nodes[survivor])
 	return s
 }
 

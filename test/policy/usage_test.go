@@ -9,12 +9,11 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/demo"
-	"github.com/mcpraft/mcpraft/test/internal/servers"
-	"github.com/mcpraft/mcpraft/test/model/bubble"
 )
 
 // companyFile has one document on each line: a kind, a name or "-", and a spec.
@@ -40,15 +39,15 @@ type company struct {
 }
 
 func withCompany(t *testing.T, test func(*testing.T, *company)) {
-	bubble.Run(t, func(t *testing.T) {
+	clustertest.Run(t, func(t *testing.T) {
 		upstream := demo.New()
-		defer upstream.Close()
-		c := &company{cluster: &cluster{t: t, ctx: t.Context(), nodes: servers.Names, Cluster: servers.Start(t, servers.Options{Configure: configureNode})}}
-		defer c.Close()
-		c.Serve(strings.TrimPrefix(origin, "http://"), upstream)
+		t.Cleanup(upstream.Close)
+		c := &company{cluster: &cluster{t: t, ctx: t.Context(), nodes: []int{0, 1, 2}}}
+		c.start(false)
+		clustertest.Serve(t, strings.TrimPrefix(origin, "http://"), upstream)
 		secret, err := auth.NewDeclaredToken("ci")
 		c.check(err)
-		c.admin, c.tokens = c.Admin(), map[string]string{"ci": secret.Text}
+		c.admin, c.tokens = c.adminAs(c.Token), map[string]string{"ci": secret.Text}
 		c.expand = strings.NewReplacer("ORIGIN", origin, "TOMORROW", time.Now().Add(24*time.Hour).Format(time.RFC3339), "HASH", fmt.Sprintf("%x", secret.Hash))
 		for user, group := range map[string]string{"a": "sales", "b": "sales", "c": "support"} {
 			c.tokens[user], err = jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{
@@ -90,7 +89,7 @@ func (c *company) diff(as *adminapi.Client, file string) (adminapi.Plan, error) 
 func (c *company) callAll() (allowed []string) {
 	arguments := map[string]object{"echo": {"text": "hi"}, "count": {}}
 	for user, token := range c.tokens {
-		s := &scenario{plan: &plan{}, cluster: c.cluster, token: token, http: c.HTTPClient(user)}
+		s := &scenario{plan: &plan{}, cluster: c.cluster, token: token, http: httpClient(user)}
 		call := func(label, path, method string, params object) {
 			s.home++
 			conn := connection{scenario: s, kind: clientKind{version: modernVersion}, path: path, receive: func(*connection, message) {}}
@@ -179,22 +178,22 @@ func TestUsageSurvivesRestartsAndReportsCrashes(t *testing.T) {
 		want := 0
 		for _, node := range c.nodes {
 			want += len(c.callAll())
-			c.Stop(node)
-			c.Restart(node)
+			c.restart(node)
 		}
 		if got, coverage := c.report(); got != want || want == 0 || len(coverage.Gaps)+len(coverage.Missing) > 0 {
 			t.Errorf("after a rolling restart: %d calls, want %d; %+v", got, want, coverage)
 		}
 		c.callAll()
 		time.Sleep(time.Second)
-		c.Kill(c.nodes[1])
+		c.Nodes[1].Kill()
 		time.Sleep(settlingTime)
-		if _, coverage := c.report(); !slices.Equal(coverage.Missing, c.nodes[1:2]) {
+		if _, coverage := c.report(); !slices.Equal(coverage.Missing, []string{"n2"}) {
 			t.Errorf("without a node: %+v", coverage)
 		}
-		c.Restart(c.nodes[1])
+		c.Start(1)
+		c.Ready(1)
 		time.Sleep(settlingTime)
-		if _, coverage := c.report(); len(coverage.Gaps) != 1 || coverage.Gaps[0].Node != c.nodes[1] || coverage.Missing != nil {
+		if _, coverage := c.report(); len(coverage.Gaps) != 1 || coverage.Gaps[0].Node != "n2" || coverage.Missing != nil {
 			t.Errorf("after a crash: %+v", coverage)
 		}
 	})
@@ -203,7 +202,7 @@ func TestUsageSurvivesRestartsAndReportsCrashes(t *testing.T) {
 func TestUsageReadRevealsNoUsersAndNoOtherServers(t *testing.T) {
 	withCompany(t, func(t *testing.T, c *company) {
 		c.callAll()
-		reporter := c.AdminAs(c.sign("reporter", adminAudience))
+		reporter := c.adminAs(c.sign("reporter", adminAudience))
 		r, _, err := reporter.UsageReport(c.ctx, &adminapi.UsageRequest{})
 		if err != nil || len(r.Items) != 1 || r.Items[0].Server != "crm" || r.Total != r.Items[0].UsageCounts || r.Total.Users != 0 {
 			t.Errorf("report %+v, error %v", r, err)

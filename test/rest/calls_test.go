@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/internal/oauthtest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/test/internal/servers"
 )
 
 func TestAnApprovedPOSTArrivesOnceDespiteAKilledNode(t *testing.T) {
@@ -24,13 +24,14 @@ func TestAnApprovedPOSTArrivesOnceDespiteAKilledNode(t *testing.T) {
 		ann, node := g.token("ann"), g.Leader()
 		g.expect(ann, "pay", "approval")
 		pending := must(g.admin.Approvals(t.Context(), &adminapi.ApprovalsRequest{State: "pending"})).Items
-		approver := g.AdminAs(g.token("boss", adminapi.HeldRole{Role: "admin"}))
+		approver := g.adminAs(g.token("boss", adminapi.HeldRole{Role: "admin"}))
 		must(approver.DecideApproval(t.Context(), &adminapi.DecideApprovalRequest{ID: pending[0].ID, DecisionSpec: adminapi.DecisionSpec{Decision: "allow"}}))
 		go g.call(node, ann, "pay")
 		time.Sleep(3 * time.Second)
-		g.Kill(node)
+		g.Nodes[node].KillNow()
 		g.expect(ann, "pay", `"isError":true`)
-		g.Restart(node)
+		g.Start(node)
+		g.Ready(node)
 		g.call(node, ann, "pay")
 		if time.Sleep(time.Minute); payments.Load() != 1 {
 			t.Errorf("the API received %d payments", payments.Load())
@@ -49,7 +50,7 @@ func TestUsersShareNoCachedResult(t *testing.T) {
 		for i, name := range []string{"ann", "bob"} {
 			token := g.token(name)
 			g.expect(token, "get", "is not connected")
-			must(g.AdminAs(token).Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", ConnectSpec: adminapi.ConnectSpec{Key: name + ":open sesame"}}))
+			must(g.adminAs(token).Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", ConnectSpec: adminapi.ConnectSpec{Key: name + ":open sesame"}}))
 			for range 2 {
 				g.expect(token, "get", fmt.Sprintf("orders of %s with HIDDEN, request %d", name, i+1))
 			}
@@ -70,14 +71,14 @@ func TestAQueryKeyAppearsNowhere(t *testing.T) {
 	run(t, api, func(t *testing.T, g *gateway) {
 		plan := g.apply(credential(`"kind":"query","query":["k"]`, key), document("upstream", "shop", shop+`,"credential":"key"`), document("audit", "", `"calls":true`))
 		var results strings.Builder
-		results.WriteString(g.expect(servers.AdminToken, "get", "was lost"))
+		results.WriteString(g.expect(g.Token, "get", "was lost"))
 		for _, code := range []int32{200, 302, 401, 500, 503, 503, 503} {
 			status.Store(code)
-			results.WriteString(g.expect(servers.AdminToken, "get", "/v1/orders?k=HIDDEN"))
+			results.WriteString(g.expect(g.Token, "get", "/v1/orders?k=HIDDEN"))
 		}
 		time.Sleep(time.Minute)
 		for place, text := range map[string]string{
-			"results": results.String(), "logs": g.logs.String(), "traces": g.traces.String(), "plan": encode(plan), "export": encode(g.export("")),
+			"results": results.String(), "logs": g.logs(), "traces": g.traces.String(), "plan": encode(plan), "export": encode(g.export("")),
 			"status":    encode(must(g.admin.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "shop"}))),
 			"audit log": encode(must(g.admin.Audit(t.Context(), new(adminapi.AuditRequest)))),
 		} {
@@ -97,7 +98,7 @@ func TestResultsAreTruncatedAfterRedaction(t *testing.T) {
 		g.apply(document("guardrail", "cards", `"on":["*"],"detect":["card"],"action":"redact"`))
 		for setting, limit := range map[string]int{"": 64 << 10, `,"max_result":"1024B"`: 1024, `,"max_result":"1036B"`: 1036} {
 			g.apply(document("upstream", "shop", shop+setting))
-			got := g.expect(servers.AdminToken, "get", fmt.Sprint("max_result is ", limit))
+			got := g.expect(g.Token, "get", fmt.Sprint("max_result is ", limit))
 			if len(got) > limit+256 || strings.Contains(got, "card 4") || !strings.Contains(got, "page=2") {
 				t.Errorf("limit %d: got %d bytes that end in %s", limit, len(got), got[len(got)/2:])
 			}
@@ -118,16 +119,16 @@ func TestUsersLogInWithoutMetadata(t *testing.T) {
 	run(t, api, func(t *testing.T, g *gateway) {
 		onlyTokens := http.NewServeMux()
 		onlyTokens.Handle("/token", provider)
-		g.Serve(providerAddr, onlyTokens)
+		clustertest.Serve(t, providerAddr, onlyTokens)
 		files := []adminapi.Document{credential(explicitLogin, "client-secret"), document("upstream", "shop", shop+`,"credential":"key"`)}
 		g.apply(files...)
 		token := g.token("ann")
-		attempt := must(g.AdminAs(token).BeginLogin(t.Context(), &adminapi.BeginLoginRequest{Alias: "shop", LoginOptions: adminapi.LoginOptions{Port: 25002}}))
+		attempt := must(g.adminAs(token).BeginLogin(t.Context(), &adminapi.BeginLoginRequest{Alias: "shop", LoginOptions: adminapi.LoginOptions{Port: 25002}}))
 		callback, err := provider.Authorize(attempt.URL, "ann")
 		if err != nil || strings.Contains(attempt.URL, "resource=") {
 			t.Fatal(attempt.URL, err)
 		}
-		must(g.AdminAs(token).Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", ConnectSpec: adminapi.ConnectSpec{Attempt: attempt.Attempt, Response: callback.RawQuery}}))
+		must(g.adminAs(token).Connect(t.Context(), &adminapi.ConnectRequest{Alias: "shop", ConnectSpec: adminapi.ConnectSpec{Attempt: attempt.Attempt, Response: callback.RawQuery}}))
 		for _, again := range [][]adminapi.Document{files, g.export("credential")} {
 			if changes := g.apply(again...).Changes; len(changes) > 0 {
 				t.Errorf("the same documents change %s", encode(changes))

@@ -10,7 +10,6 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/test/internal/servers"
 )
 
 func echoRequest(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, r.Method, " ", r.URL.Path) }
@@ -32,9 +31,9 @@ func TestOperationsExceedTheSizeOfARecord(t *testing.T) {
 		exported := g.export("upstream")
 		must(g.admin.RemoveUpstream(t.Context(), &adminapi.RemoveUpstreamRequest{Alias: "shop"}))
 		g.apply(exported...)
-		g.Kill(g.Leader())
+		g.Nodes[g.Leader()].Kill()
 		time.Sleep(30 * time.Second)
-		g.expect(servers.AdminToken, "op1499", "GET /1499")
+		g.expect(g.Token, "op1499", "GET /1499")
 		if encode(g.export("upstream")) != encode(exported) {
 			t.Error("the export has changed")
 		}
@@ -45,10 +44,10 @@ func TestAPinCoversTheRequest(t *testing.T) {
 	run(t, echoRequest, func(t *testing.T, g *gateway) {
 		pinned := shop + `,"pin":"changes"`
 		g.apply(document("upstream", "shop", pinned))
-		g.expect(servers.AdminToken, "get", `"resultType":"complete","content":[{"type":"text","text":"GET /v1/orders"}]`)
+		g.expect(g.Token, "get", `"resultType":"complete","content":[{"type":"text","text":"GET /v1/orders"}]`)
 		g.apply(document("upstream", "shop", strings.Replace(pinned, "/orders", "/salaries", 1)))
-		g.expect(servers.AdminToken, "get", "not found")
-		g.expect(servers.AdminToken, "pay", "POST /v1/payments")
+		g.expect(g.Token, "get", "not found")
+		g.expect(g.Token, "pay", "POST /v1/payments")
 		if log := encode(must(g.admin.Audit(t.Context(), new(adminapi.AuditRequest)))); !strings.Contains(log, `{"changed_operations":["get"]}`) {
 			t.Errorf("the audit log does not name the operation: %s", log)
 		}
@@ -59,7 +58,7 @@ func TestOperationsAndEndpointsNeedMoreThanTheUpstream(t *testing.T) {
 	run(t, echoRequest, func(t *testing.T, g *gateway) {
 		g.apply(credential(`"kind":"basic","user":"gateway"`, "password"), document("upstream", "shop", shop+`,"credential":"key"`),
 			document("role", "team", `"permissions":["upstreams.*","credentials.*"],"resources":["server/shop","credential/own"]`))
-		lead := g.AdminAs(g.token("lead", adminapi.HeldRole{Role: "team"}))
+		lead := g.adminAs(g.token("lead", adminapi.HeldRole{Role: "team"}))
 		u := must(lead.Upstream(t.Context(), &adminapi.UpstreamRequest{Alias: "shop"}))
 		put := &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: u.Revision, Override: true}, Alias: "shop", UpstreamSpec: u.UpstreamSpec}
 		put.MaxResult = 1 << 20

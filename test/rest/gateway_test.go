@@ -4,18 +4,16 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/mcpraft/mcpraft/internal/trace"
-	"github.com/mcpraft/mcpraft/server"
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/server/adminapi"
-	"github.com/mcpraft/mcpraft/test/internal/servers"
-	"github.com/mcpraft/mcpraft/test/model/bubble"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
 
 const (
@@ -29,47 +27,39 @@ const (
 
 // A gateway is a cluster in front of one API.
 type gateway struct {
-	*servers.Cluster
-	t            *testing.T
-	admin        *adminapi.Client
-	logs, traces recorder
+	*clustertest.Cluster
+	t      *testing.T
+	admin  *adminapi.Client
+	traces fakes.BodyRecorder
 }
 
 func run(t *testing.T, api http.HandlerFunc, test func(*testing.T, *gateway)) {
-	bubble.Run(t, func(t *testing.T) {
-		g := &gateway{t: t}
-		g.Cluster = servers.Start(t, servers.Options{Configure: func(_ string, c *server.Config) {
-			c.Logger = slog.New(slog.NewTextHandler(&g.logs, &slog.HandlerOptions{Level: slog.LevelDebug}))
-			c.Traces = trace.Options{URL: "http://collector/v1/traces", Transport: &g.traces, Sample: 1, PerSecond: 1000}
-			c.Auth.PublicURL, c.Cache.Memory = "https://gateway.example", 4<<20
-		}})
-		g.admin = g.Admin()
-		g.Serve(apiAddr, api)
+	clustertest.Run(t, func(t *testing.T) {
+		g := &gateway{Cluster: clustertest.New(t, "test", 3), t: t}
+		collector := clustertest.NewServer(&g.traces)
+		t.Cleanup(collector.Close)
+		g.Settings = []string{
+			"auth.public_url=https://gateway.example", "cache.memory=4MiB", "cluster.profile=relaxed", "log.level=debug",
+			"telemetry.otlp.endpoint=" + collector.URL, "telemetry.traces.sample=100%",
+		}
+		g.StartAll()
+		g.AwaitClusterVersion(fsm.MaxVersion)
+		g.admin = g.adminAs(g.Token)
+		clustertest.Serve(t, apiAddr, api)
 		test(t, g)
 	})
 }
 
-// A recorder stores log lines or exported spans.
-type recorder struct {
-	mu   sync.Mutex
-	text strings.Builder
+func (g *gateway) adminAs(token string) *adminapi.Client {
+	return g.ClientWith(adminapi.Config{Token: token})
 }
 
-func (r *recorder) Write(p []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.text.Write(p)
-}
-
-func (r *recorder) RoundTrip(request *http.Request) (*http.Response, error) {
-	_, err := io.Copy(r, request.Body)
-	return &http.Response{StatusCode: http.StatusOK, Body: http.NoBody}, err
-}
-
-func (r *recorder) String() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.text.String()
+// logs returns the output of all nodes.
+func (g *gateway) logs() (text string) {
+	for _, n := range g.Nodes {
+		text += n.Output.String()
+	}
+	return text
 }
 
 // must returns the result of an admin request that prepares a test.
@@ -111,15 +101,15 @@ func (g *gateway) token(name string, roles ...adminapi.HeldRole) string {
 }
 
 // call returns the response to a call of a tool of the upstream shop, or the error of the connection.
-func (g *gateway) call(node, token, tool string) string {
+func (g *gateway) call(node int, token, tool string) string {
 	const call = `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"shop__%s","_meta":{
 		"io.modelcontextprotocol/protocolVersion":"2026-07-28","io.modelcontextprotocol/clientCapabilities":{}}}}`
-	r, _ := http.NewRequestWithContext(g.t.Context(), http.MethodPost, servers.MCPURL(node)+"/mcp", strings.NewReader(fmt.Sprintf(call, tool)))
+	r, _ := http.NewRequestWithContext(g.t.Context(), http.MethodPost, "http://"+g.Nodes[node].MCP+"/mcp", strings.NewReader(fmt.Sprintf(call, tool)))
 	r.Header = http.Header{
 		"Authorization": {"Bearer " + token}, "Content-Type": {"application/json"}, "Accept": {"application/json, text/event-stream"},
 		"Mcp-Protocol-Version": {"2026-07-28"}, "Mcp-Method": {"tools/call"}, "Mcp-Name": {"shop__" + tool},
 	}
-	response, err := g.HTTPClient("client").Do(r)
+	response, err := goclient.Direct.RoundTrip(r)
 	if err != nil {
 		return err.Error()
 	}

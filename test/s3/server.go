@@ -25,6 +25,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/mcpraft/mcpraft/internal/blob"
+	"github.com/mcpraft/mcpraft/internal/cmd/clitest"
 )
 
 const (
@@ -49,9 +50,9 @@ type Server struct {
 func Start(t *testing.T, useTLS bool) *Server {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("this test needs a real S3 server, which is built from test/tools/s3.mod: run it without -short, as `make s3` does")
+		t.Skip("this test needs a real S3 server, which is built from test/tools/s3.mod: run it without -short, as `make services` does")
 	}
-	s := &Server{t: t, binary: build(t), dir: t.TempDir(), address: freeAddress(t), tls: useTLS}
+	s := &Server{t: t, binary: build(t), dir: t.TempDir(), address: clitest.FreeAddrs(t, 1)[0], tls: useTLS}
 	for _, name := range []string{"data", "meta", "users"} {
 		if err := os.Mkdir(filepath.Join(s.dir, name), 0o700); err != nil {
 			t.Fatal(err)
@@ -81,16 +82,6 @@ func build(t *testing.T) string {
 		t.Fatalf("building versitygw: %v", err)
 	}
 	return strings.TrimSpace(string(out))
-}
-
-func freeAddress(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
 
 // Run starts the process, also again after Kill, with what it stored before.

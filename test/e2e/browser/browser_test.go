@@ -1,0 +1,84 @@
+package browser
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/internal/trace/tracetest"
+	"github.com/mcpraft/mcpraft/test/internal/fakes"
+	"github.com/mcpraft/mcpraft/test/internal/nodejs"
+)
+
+// TestTheConsoleInABrowser follows a new user from an empty cluster to a working client, and then
+// kills nodes while a page is open.
+func TestTheConsoleInABrowser(t *testing.T) {
+	idp, traces := fakes.StartIDP(t, ""), new(tracetest.Collector)
+	collector := httptest.NewServer(traces)
+	t.Cleanup(collector.Close)
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	text := fmt.Sprintf(`backup: {destination: {type: local, path: %q}}
+telemetry: {otlp: {endpoint: %q}, traces: {sample: 0%%}}
+auth: {issuers: {corp: {issuer: %[3]q, jwks_url: "%[3]s/jwks", audience: [mcp], console: {client_id: mcpraft-console}}}}
+`, t.TempDir(), collector.URL, idp.URL)
+	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	said := nodejs.InBrowser(t, "browser.mjs", "--restart-after", "12s", "--config", config)
+	if !slices.ContainsFunc(traces.Spans(), func(s tracetest.Span) bool {
+		return s.GetName() == "tools/call demo__slow" && strings.Contains(said, fmt.Sprintf("trace %x\n", s.GetTraceId()))
+	}) {
+		t.Errorf("the trace that the page names is not among\n%v", traces.Spans())
+	}
+}
+
+// TestEachFormInABrowser checks that each kind's form, command and YAML give the same result.
+func TestEachFormInABrowser(t *testing.T) {
+	nodejs.InBrowser(t, "forms.mjs")
+}
+
+func TestAddingFromARegistryInABrowser(t *testing.T) {
+	nodejs.InBrowser(t, "registry.mjs")
+}
+
+// TestEachChangeInABrowser checks that each confirmation dialog and its command give the same result.
+func TestEachChangeInABrowser(t *testing.T) {
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	if err := os.WriteFile(config, fmt.Appendf(nil, "backup: {destination: {type: local, path: %q}}\n", t.TempDir()), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	nodejs.InBrowser(t, "changes.mjs", "--restart-after", "1h", "--config", config)
+}
+
+// TestGuardrailsInABrowser creates a guardrail, and allows and denies held calls.
+func TestGuardrailsInABrowser(t *testing.T) {
+	idp := fakes.StartIDP(t, "")
+	t.Setenv("USER_TOKEN", idp.Sign(t, "mcp", "ann", nil))
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	text := fmt.Sprintf(`auth: {issuers: {corp: {issuer: %q, jwks_url: "%[1]s/jwks", audience: [mcp], console: {client_id: mcpraft-console}}}}`, idp.URL)
+	if err := os.WriteFile(config, []byte(text+"\nmcp: {approval_hold: 45s}"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	nodejs.InBrowser(t, "guardrails.mjs", "--config", config)
+}
+
+// TestCallsInABrowser follows each count to its calls, and runs the commands that the next steps name.
+func TestCallsInABrowser(t *testing.T) {
+	nodejs.InBrowser(t, "calls.mjs")
+}
+
+// TestUsageInABrowser reports and exports the calls of three nodes.
+func TestUsageInABrowser(t *testing.T) { nodejs.InBrowser(t, "usage.mjs") }
+
+// TestTasksInABrowser lists, filters and cancels tasks.
+func TestTasksInABrowser(t *testing.T) {
+	config := filepath.Join(t.TempDir(), "more.yaml")
+	if err := os.WriteFile(config, []byte("mcp: {tasks: {promote_after: 100ms}}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	nodejs.InBrowser(t, "tasks.mjs", "--config", config)
+}

@@ -1,0 +1,3 @@
+// Package openapi calls Prism and Gitea as tools, and converts GitHub's description. make
+// openapi-proof runs it.
+package openapi

@@ -1,0 +1,2 @@
+// Package vault tests a root key in Vault. make keys runs it.
+package vault
