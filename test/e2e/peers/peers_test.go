@@ -28,7 +28,8 @@ func startEverything(t *testing.T, stateless bool) string {
 func startReference(t *testing.T, port string) string {
 	t.Helper()
 	script := nodejs.PeerFile(t, "node_modules", "@modelcontextprotocol", "server-everything", "dist", "index.js")
-	procs.StartProgram(t, "server-everything", t.TempDir(), "/usr/bin/env", "PORT="+port, nodejs.Binary(t), script, "streamableHttp")
+	procs.StartProgram(t, "server-everything", t.TempDir(), "/usr/bin/env", "PORT="+port, nodejs.Binary(t),
+		"--import", nodejs.PeerFile(t, "keep-alive.mjs"), script, "streamableHttp")
 	procs.AwaitListener(t, net.JoinHostPort("127.0.0.1", port))
 	return "http://127.0.0.1:" + port + "/mcp"
 }
