@@ -1,0 +1,100 @@
+# Rules that install the prerequisites of tests.
+
+on_linux = $(if $(filter Linux,$(shell uname -s)),$(1))
+
+# Without these programs, a few unit tests of the firewall and the sandbox skip themselves. Under CI
+# they fail instead.
+UNIT_PROGRAMS := $(call on_linux,nftables iproute2 python3 default-jdk-headless)
+CI_PROGRAMS   := $(if $(CI),$(UNIT_PROGRAMS))
+
+##@ Installation
+
+.PHONY: tools
+tools: strace prometheus redis-server chromium softhsm2 $(UNIT_PROGRAMS) ## install strace, Prometheus, Redis, Chromium, SoftHSM2, nftables, iproute2, Python and a JDK for the tests; needs apt and root
+
+# Each target is a Debian package. PROGRAM shows that the package is installed.
+APT_PACKAGES := strace prometheus redis-server chromium softhsm2 nftables iproute2 python3 default-jdk-headless
+softhsm2: PROGRAM := softhsm2-util
+nftables: PROGRAM := nft
+iproute2: PROGRAM := ip
+python3: PROGRAM := /usr/bin/python3
+default-jdk-headless: PROGRAM := /usr/bin/javac
+
+# Debian starts Prometheus and Redis as services, which the tests do not need, so disable them.
+.PHONY: $(APT_PACKAGES)
+$(APT_PACKAGES):
+	@command -v $(or $(PROGRAM),$@) >/dev/null && exit 0; test "$$(id -u)" = 0 && command -v apt-get >/dev/null || { echo "$@ is not installed: install it, or run make tools as root on a system with apt"; exit 1; }; \
+	  apt-get install -y --no-install-recommends $@ || { apt-get update && apt-get install -y --no-install-recommends $@; } || exit 1; \
+	  case $@ in prometheus|redis-server) systemctl disable --now $@ 2>/dev/null || true;; esac
+
+.PHONY: dist-tools
+dist-tools: DIST_TOOLS := curl iproute2 lintian mmdebstrap openssh-client openssl procps rpm rpmlint shellcheck skopeo systemd-container umoci
+dist-tools:
+	@test "$$(id -u)" = 0 && command -v apt-get >/dev/null || { echo "make dist-check needs root and apt: it boots Debian in containers"; exit 1; }
+	@dpkg -s $(DIST_TOOLS) >/dev/null 2>&1 || { apt-get update && apt-get install -y --no-install-recommends $(DIST_TOOLS); }
+
+.PHONY: peers
+peers: test/peers/node_modules/.package-lock.json test/peers/bin/everything-server ## install the official clients, servers and conformance suite for the tests; needs npm
+
+test/peers/node_modules/.package-lock.json: test/peers/package-lock.json
+	@command -v npm >/dev/null || { echo "make peers needs npm: install Node.js 20 or newer"; exit 1; }
+	npm --prefix test/peers ci --no-audit --no-fund --loglevel=error
+	@touch $@
+
+test/peers/bin/everything-server: test/tools/peers.mod test/tools/peers.sum
+	$(GO) build -modfile=test/tools/peers.mod -o $@ github.com/modelcontextprotocol/go-sdk/conformance/everything-server
+	@touch $@
+
+.PHONY: versitygw
+versitygw:
+	$(GO) tool -modfile=test/tools/s3.mod -n versitygw >/dev/null
+
+.PHONY: browser
+browser: test/console/node_modules/.package-lock.json chromium
+
+test/console/node_modules/.package-lock.json: test/console/package-lock.json
+	@command -v npm >/dev/null || { echo "make console needs npm: install Node.js 20 or newer"; exit 1; }
+	npm --prefix test/console ci --no-audit --no-fund --loglevel=error
+	@touch $@
+
+test/signin/node_modules/.package-lock.json: test/signin/package-lock.json
+	@command -v npm >/dev/null || { echo "make sign-in needs npm: install Node.js 20 or newer"; exit 1; }
+	npm --prefix test/signin ci --no-audit --no-fund --loglevel=error
+	@touch $@
+
+test/openapi/node_modules/.package-lock.json: test/openapi/package-lock.json
+	@command -v npm >/dev/null || { echo "make openapi needs npm: install Node.js 20 or newer"; exit 1; }
+	npm --prefix test/openapi ci --omit=dev --ignore-scripts --loglevel=error
+	@touch $@
+
+test/openapi/node_modules/.complete: test/openapi/package-lock.json
+	npm --prefix test/openapi ci --include=dev --ignore-scripts --loglevel=error
+	@touch $@
+
+# docs/reference/compatibility.md lists these versions, and explains PYTHON_SDK2 and PYTHON_LANGCHAIN.
+PYTHON_PACKAGES := python=3.12 mcp=1.28.1 fastmcp=3.1.0 openai-agents=0.10.5
+
+bin/python/installed: test/make/install.mk
+	@command -v micromamba >/dev/null || { echo "make python-clients needs micromamba to install Python packages from conda-forge"; exit 1; }
+	rm -rf bin/python
+	micromamba create -y -q -p $(abspath bin/python) -c conda-forge $(PYTHON_PACKAGES)
+	@touch $@
+
+VSCODE_DIR = bin/vscode/lib/node_modules/code-server/lib/vscode
+VSCODE_INSTALL = PATH="$(abspath bin/vscode/bin):$$PATH" npm install --omit=dev --ignore-scripts --no-audit --no-fund --loglevel=error
+
+# The removed extensions would contact online services.
+bin/vscode/installed:
+	@command -v micromamba >/dev/null || { echo "make portal-proof needs micromamba to install Node.js 24 from conda-forge"; exit 1; }
+	micromamba create -q -y -p $(abspath bin/vscode) -c conda-forge nodejs=24
+	$(VSCODE_INSTALL) --global --prefix $(abspath bin/vscode) code-server@4.139.1
+	$(VSCODE_INSTALL) --prefix $(VSCODE_DIR)
+	rm -rf $(addprefix $(VSCODE_DIR)/extensions/,copilot github* microsoft-authentication)
+	@touch $@
+
+bin/vault/bin/vault:
+	@command -v micromamba >/dev/null || { echo "make keys needs micromamba, to install Vault"; exit 1; }
+	micromamba create -y -q -p $(abspath bin/vault) -c conda-forge vault
+
+bin/gitea/bin/gitea:
+	micromamba create -y -q -p $(abspath bin/gitea) -c conda-forge gitea=1.25.5

@@ -1,0 +1,125 @@
+##@ Checks on demand
+# Unlike a stage, these targets can select a test by name, to repeat it with more load.
+
+.PHONY: policy-proof
+policy-proof: ## run the policy model for HISTORIES=20000 histories
+	POLICY_HISTORIES=$(or $(HISTORIES),20000) $(GO) test -v -count=1 -timeout 4h ./test/policy
+
+.PHONY: cache-proof
+cache-proof: ## check random rules, calls and changes on three nodes against a model of cache isolation; STEPS=1000000
+	CACHE_STEPS=$(or $(STEPS),1000000) $(GO) test -count=1 -timeout 1h -run TestNobodyGets ./server/cache
+
+.PHONY: pitr-proof
+pitr-proof: ## restore random histories to a thousand random points and compare each with the state at that point
+	PITR_POINTS=$(or $(POINTS),1000) $(GO) test -count=1 -timeout 1h -run TestAnyPointIsRestoredAsItWas ./snapshot/recovery
+
+.PHONY: sim
+sim: ## simulate clusters in virtual time for SEEDS=2000 rounds, one process each
+	SIM_SEEDS=$(or $(SEEDS),2000) $(GO) test -count=1 -timeout 2h ./test/sim
+
+.PHONY: power-loss
+power-loss: ## simulate more than 500 cluster-wide power losses that drop unsynced writes; SEEDS=80
+	SIM_ATTACKS=crash-all,transfer SIM_SEEDS=$(or $(SEEDS),80) $(GO) test -v -count=1 -timeout 2h -run '^TestSeed$$' ./test/sim
+
+.PHONY: fuzz
+fuzz: ## run every fuzz target for FUZZTIME=60s each
+	test/fuzz.sh $(or $(FUZZTIME),60s)
+
+.PHONY: lint
+lint: ## run golangci-lint; the first build takes eleven minutes
+	$(GO) tool -modfile=test/tools/lint.mod golangci-lint run ./...
+
+# Use the same module as build-fips. Later modules gather entropy from the clock, which yields none
+# in the virtual time of tests.
+FIPS_TEST := GOFIPS140=v1.0.0 $(GO) test -exec 'env GODEBUG=fips140=only'
+
+# The end-to-end tests build their own binary here, with that module.
+.PHONY: fips
+fips: softhsm2 $(CI_PROGRAMS) ## run the tests of make test and make e2e with the module of build-fips and GODEBUG=fips140=only
+	$(FIPS_TEST) $(UNIT) $(if $(wildcard test/openapi/node_modules),./test/openapi)
+	$(FIPS_TEST) -count=1 -timeout 25m ./test/e2e
+
+.PHONY: keys
+keys: softhsm2 bin/vault/bin/vault test-binary ## test encryption with SoftHSM2 and Vault; as root, also search raw disk images for plaintext; needs micromamba
+	DISK_IMAGES=$(if $(filter 0,$(shell id -u)),1) $(PROCESS_TEST) -timeout 15m -run 'Encrypt|Kit|RootKey|FIPS' ./test/e2e
+	VAULT_PROGRAM=$(abspath bin/vault/bin/vault) DISK_IMAGES=$(if $(filter 0,$(shell id -u)),1) $(PROCESS_TEST) -timeout 15m ./test/proof/vault
+
+.PHONY: backends
+backends: test-binary ## run 256 official clients per session backend while each node is killed and restarted
+	BACKEND_CLIENTS=256 $(PROCESS_TEST) -v -timeout 15m -run BackendsKeepTheirPromises ./test/e2e
+
+.PHONY: disaster
+disaster: test-binary ## run TIME=5m of load with a destination outage and a leader kill, lose all data directories, and restore from a directory and from S3
+	LOAD_TIME=$(or $(TIME),5m) $(PROCESS_TEST) -v -timeout 2h -run 'TestALostClusterComesBack' ./test/e2e ./test/e2e/services
+
+.PHONY: protocol-proof
+protocol-proof: peers test-binary ## run 1,000 tasks while a node is killed every 10 s, and check the fake MCP server against the conformance suite; needs npm
+	PROTOCOL_PROOF=1 $(PROCESS_TEST) -v -timeout 20m ./test/proof/protocol
+
+.PHONY: python-clients
+python-clients: bin/python/installed test-binary ## run Python clients and servers through three nodes, with and without node failures; needs micromamba
+	PYTHON_SDK1=$(abspath bin/python/bin/python) $(PROCESS_TEST) -v -timeout 30m ./test/proof/python
+
+.PHONY: sign-in
+sign-in: peers browser bin/python/installed test/signin/node_modules/.package-lock.json test-binary ## test logins and sign-ins with third-party providers and clients; TIME=5m per phase of load; needs npm and micromamba
+	SIGN_IN=1 SIGN_IN_TIME=$(or $(TIME),5m) HYDRA=$(HYDRA) ZITADEL=$$($(GO) tool -modfile=test/tools/zitadel.mod -n server) \
+	  PYTHON_SDK1=$(abspath bin/python/bin/python) SIGN_IN_PICTURES=$(abspath bin/pictures) \
+	  $(PROCESS_TEST) -v -timeout 1h ./test/proof/signin
+
+.PHONY: portal-proof
+portal-proof: browser bin/vscode/installed test/signin/node_modules/.package-lock.json test-binary ## test the portal with Chromium, and the Registry API with VS Code; needs npm and micromamba
+	SIGN_IN=1 VSCODE=$(abspath bin/vscode) SIGN_IN_PICTURES=$(abspath bin/pictures) $(PROCESS_TEST) -v ./test/proof/portal
+
+RUN_SCRIPT := $(PROCESS_TEST) -v -timeout 20m ./test/proof/console
+
+.PHONY: console-states
+console-states: browser test-binary ## check every console page in every state, and save screenshots in bin/pictures; needs npm
+	CONSOLE_SCRIPT=states.mjs CONSOLE_PICTURES=$(abspath bin/pictures) $(RUN_SCRIPT)
+
+.PHONY: console-screenshots
+console-screenshots: browser test-binary ## retake the screenshots in docs/images after five minutes of traffic; needs npm and the Inter font
+	CONSOLE_SCRIPT=screenshots.mjs CONSOLE_SCREENSHOTS=$(abspath docs/images) $(RUN_SCRIPT)
+
+.PHONY: openapi-proof
+openapi-proof: peers test/openapi/node_modules/.complete bin/gitea/bin/gitea test-binary ## convert 2,639 public descriptions, and call Prism and Gitea as tools; needs npm and micromamba
+	OPENAPI_PROOF=1 GITEA=$(abspath bin/gitea/bin/gitea) $(PROCESS_TEST) -timeout 1h ./test/openapi ./test/proof/openapi
+
+CERBOS_PACKAGE = cerbos-$(shell node -p 'process.platform + "-" + process.arch')
+
+.PHONY: cerbos
+cerbos: ## run the AuthZEN examples of the docs against Cerbos; needs npm
+	npm install --prefix bin/cerbos --ignore-scripts --no-audit --no-fund --loglevel=error @cerbos/$(CERBOS_PACKAGE)@0.55.0
+	CERBOS=$(abspath bin/cerbos/node_modules/@cerbos/$(CERBOS_PACKAGE)/$(CERBOS_PACKAGE)) $(GO) test -v -count=1 -run Cerbos ./server/internal/guardrail
+
+REGISTRY_MODULE := github.com/modelcontextprotocol/registry/cmd/registry@v1.8.21
+REAL_ENTRIES    := github.com/stacklok/toolhive-catalog@v0.20260824.0
+
+.PHONY: registry-proof
+registry-proof: test-binary ## test against the official registry server and 110 real entries; needs npm, Landlock and PostgreSQL, which it installs with apt
+	test -x "$$(pg_config --bindir)/initdb" || { apt-get update -qq && apt-get install -y -qq postgresql libpq-dev; }
+	GOBIN=$(abspath bin) $(GO) install $(REGISTRY_MODULE)
+	$(GO) mod download $(REAL_ENTRIES)
+	REGISTRY_SERVER=$(abspath bin/registry) POSTGRES_BIN=$$(pg_config --bindir) \
+		REGISTRY_CATALOG=$$($(GO) env GOMODCACHE)/$(REAL_ENTRIES)/pkg/catalog/toolhive/data/registry-upstream.json \
+		$(PROCESS_TEST) -v -timeout 20m ./test/proof/registry
+
+.PHONY: sandbox-servers
+sandbox-servers: bin/python/installed chromium test-binary ## install published stdio servers into empty caches and compare them across sandbox levels; needs npm and micromamba
+	SANDBOX_PYTHON=$(abspath bin/python/bin/python) $(PROCESS_TEST) -v -timeout 30m ./test/proof/sandbox
+
+.PHONY: jepsen
+jepsen: ## inject faults into real processes for TIME=10m and write to jepsen/results; root and strace enable more faults
+	$(JEPSEN) run --time $(or $(TIME),10m) --pairs --archive $(JEPSEN_ROOT)
+
+.PHONY: jepsen-night
+jepsen-night: ## run all faults, then leader kills, on three and five nodes for TIME=4h each; summarize all results so far
+	-$(MAKE) jepsen TIME=$(or $(TIME),4h)
+	-$(JEPSEN) run --time $(or $(TIME),4h) --pairs --archive --nodes 5 $(JEPSEN_ROOT)
+	-$(JEPSEN) run --time $(or $(TIME),4h) --faults kill-leader --hold 2s --quiet 4s
+	-$(JEPSEN) run --time $(or $(TIME),4h) --faults kill-leader --hold 2s --quiet 4s --nodes 5
+	$(JEPSEN) bars $$(dirname jepsen/results/*/report.json)
+
+.PHONY: dist-check
+dist-check: dist-tools peers ## test the release artifacts of HEAD: go install, packages under systemd, upgrades under load, images, chart; needs root, apt and micromamba
+	DIST_CHECK=1 $(GO) test -count=1 -timeout 1h ./test/dist
+	cd test/chart && $(GO) vet ./... && $(GO) test -count=1 -timeout 20m ./...
