@@ -98,20 +98,21 @@ func (c *Credential) ChangedDestination(old *Credential) string {
 }
 
 // Origins returns the sorted destinations of the credential of u: the origin of each URL and of the
-// Host header, or "command:NAME" for a stdio server.
+// Host header, or "command:NAME" for a stdio server. Credentials store these values, so they
+// omit the TLS name.
 func (u *Upstream) Origins() []string {
 	if u.Transport == TransportStdio {
 		return []string{"command:" + u.Command}
 	}
 	var origins []string
-	for _, address := range append([]string{u.URL}, u.FallbackURLs...) {
-		to, err := url.Parse(address)
+	for _, address := range u.Addresses() {
+		to, err := url.Parse(address.URL)
 		if err != nil {
 			to = new(url.URL)
 		}
 		origins = append(origins, strings.ToLower(to.Scheme+"://"+to.Host))
-		if u.HostHeader != "" {
-			origins = append(origins, strings.ToLower(to.Scheme+"://"+u.HostHeader))
+		if address.Host != "" {
+			origins = append(origins, strings.ToLower(to.Scheme+"://"+address.Host))
 		}
 	}
 	slices.Sort(origins)

@@ -1,0 +1,117 @@
+package record
+
+import (
+	"reflect"
+	"slices"
+)
+
+// An UpstreamAddress identifies one server of an upstream. Two addresses that differ in any field can
+// reach different servers.
+type UpstreamAddress struct{ Transport, URL, Host, TLSName, Command string }
+
+// Addresses returns the address of URL, followed by the addresses of FallbackURLs. A stdio upstream
+// has one address.
+func (u *Upstream) Addresses() []UpstreamAddress {
+	all := make([]UpstreamAddress, 1+len(u.FallbackURLs))
+	for i, url := range u.URLs() {
+		all[i] = UpstreamAddress{u.Transport, url, u.HostHeader, u.ServerName, u.Command}
+	}
+	return all
+}
+
+// A FieldClass is a set of classes of an upstream's fields.
+type FieldClass uint8
+
+// Each field of an Upstream has one class.
+const (
+	ClassAddress     FieldClass = 1 << iota // a part of the addresses, or their order
+	ClassRoute                              // decides which hosts and paths an address can reach
+	ClassIdentity                           // names a credential that the server receives
+	ClassRestriction                        // limits access; a restore preserves a stricter value
+	ClassTuning                             // any other setting
+	ClassBookkeeping                        // identifies the record or its version
+)
+
+func always(*Upstream) bool       { return true }
+func never(*Upstream) bool        { return false }
+func ifBalanced(u *Upstream) bool { return u.Balance != "" }
+func ifStdio(u *Upstream) bool    { return u.Transport == TransportStdio }
+
+// upstreamFields classifies every field of an Upstream.
+var upstreamFields = map[string]struct {
+	class   FieldClass
+	inPlace func(*Upstream) bool // whether the field can change while the upstream runs
+}{
+	"Transport":    {ClassAddress, never},
+	"URL":          {ClassAddress, ifBalanced},
+	"FallbackURLs": {ClassAddress, ifBalanced},
+	"HostHeader":   {ClassAddress, never},
+	"ServerName":   {ClassAddress, never},
+	"Command":      {ClassAddress, never},
+
+	"ServerCA":   {ClassRoute, never}, // another CA can let a host impersonate the server
+	"Balance":    {ClassRoute, never},
+	"Operations": {ClassRoute, never},
+
+	"Credential":       {ClassIdentity, never},
+	"ClientCredential": {ClassIdentity, never},
+	"SecretRef":        {ClassIdentity, never},
+
+	"Disabled":       {ClassRestriction, never},
+	"SessionMode":    {ClassRestriction, never},
+	"RequireSandbox": {ClassRestriction, never},
+	"ForwardHeaders": {ClassRestriction, never},
+	"Pin":            {ClassRestriction, always},
+	"Cache":          {ClassRestriction, always},
+
+	"IdentityHeader":       {ClassTuning, never},
+	"Plain":                {ClassTuning, never},
+	"ProtocolVersion":      {ClassTuning, never},
+	"Weights":              {ClassTuning, ifBalanced},
+	"HealthCheck":          {ClassTuning, ifStdio},
+	"Recovery":             {ClassTuning, ifStdio},
+	"RequestTimeout":       {ClassTuning, always},
+	"FailoverTimeout":      {ClassTuning, always},
+	"Pool":                 {ClassTuning, always},
+	"MaxResult":            {ClassTuning, always},
+	"WithholdIncompatible": {ClassTuning, always},
+	"Metadata":             {ClassTuning, always},
+	"Origin":               {ClassTuning, always},
+	"OpenAPI":              {ClassTuning, always},
+
+	"Alias":           {ClassBookkeeping, never},
+	"Created":         {ClassBookkeeping, never},
+	"RestartRequests": {ClassBookkeeping, never},
+	"Updated":         {ClassBookkeeping, always},
+	"Revision":        {ClassBookkeeping, always},
+}
+
+// An UpstreamChange is the difference between two records of an upstream.
+type UpstreamChange struct {
+	Added, Removed []UpstreamAddress
+	Classes        FieldClass // of the fields that differ
+	InPlace        bool       // the upstream's processes, sessions and connections can stay open
+}
+
+// Has reports whether a field of any of the classes differs.
+func (c UpstreamChange) Has(classes FieldClass) bool { return c.Classes&classes != 0 }
+
+// Compare returns the change from u to next. An empty list or map equals nil, as it does in storage.
+func (u *Upstream) Compare(next *Upstream) UpstreamChange {
+	before, after := u.Addresses(), next.Addresses()
+	c := UpstreamChange{Added: addressesNotIn(after, before), Removed: addressesNotIn(before, after)}
+	c.InPlace = len(c.Removed) < len(before)
+	for field, a := range reflect.ValueOf(u).Elem().Fields() {
+		b := reflect.ValueOf(next).Elem().FieldByIndex(field.Index)
+		empty := (a.Kind() == reflect.Slice || a.Kind() == reflect.Map) && a.Len()+b.Len() == 0
+		if f := upstreamFields[field.Name]; !empty && !reflect.DeepEqual(a.Interface(), b.Interface()) {
+			c.Classes |= f.class
+			c.InPlace = c.InPlace && f.inPlace(u)
+		}
+	}
+	return c
+}
+
+func addressesNotIn(list, other []UpstreamAddress) []UpstreamAddress {
+	return slices.DeleteFunc(slices.Clone(list), func(a UpstreamAddress) bool { return slices.Contains(other, a) })
+}

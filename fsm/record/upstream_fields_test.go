@@ -1,0 +1,56 @@
+package record
+
+import (
+	"math/bits"
+	"reflect"
+	"slices"
+	"testing"
+)
+
+func TestEveryUpstreamFieldHasOneClass(t *testing.T) {
+	fields := reflect.TypeFor[Upstream]()
+	for field := range fields.Fields() {
+		if f := upstreamFields[field.Name]; bits.OnesCount8(uint8(f.class)) != 1 || f.inPlace == nil {
+			t.Errorf("%s is not classified: add it to upstreamFields", field.Name)
+		}
+	}
+	if len(upstreamFields) != fields.NumField() {
+		t.Errorf("upstreamFields has %d rows for %d fields", len(upstreamFields), fields.NumField())
+	}
+}
+
+func TestCompareReportsAddedAndRemovedAddresses(t *testing.T) {
+	at := func(balance string, urls ...string) *Upstream {
+		return &Upstream{Transport: TransportHTTP, Balance: balance, URL: urls[0], FallbackURLs: urls[1:]}
+	}
+	renamed := at("", "a", "b")
+	renamed.ServerName = "other"
+	for name, test := range map[string]struct {
+		old, next      *Upstream
+		added, removed []string
+		classes        FieldClass
+		inPlace        bool
+	}{
+		"empty and nil":     {at("", "a"), &Upstream{Transport: TransportHTTP, URL: "a", Metadata: map[string]string{}}, nil, nil, 0, true},
+		"added fallback":    {at("", "a"), at("", "a", "b"), []string{"b"}, nil, ClassAddress, false},
+		"replaced fallback": {at("", "a", "b"), at("", "a", "c"), []string{"c"}, []string{"b"}, ClassAddress, false},
+		"reordered":         {at("", "a", "b"), at("", "b", "a"), nil, nil, ClassAddress, false},
+		"TLS name":          {at("", "a", "b"), renamed, []string{"a", "b"}, []string{"a", "b"}, ClassAddress, false},
+		"balanced":          {at("", "a", "b"), at(BalanceURLs, "a", "b"), nil, nil, ClassRoute, false},
+		"one replica":       {at(BalanceURLs, "a", "b"), at(BalanceURLs, "c", "b"), []string{"c"}, []string{"a"}, ClassAddress, true},
+		"all replicas":      {at(BalanceURLs, "a"), at(BalanceURLs, "b"), []string{"b"}, []string{"a"}, ClassAddress, false},
+	} {
+		hasURL := func(a UpstreamAddress, url string) bool { return a.URL == url }
+		got := test.old.Compare(test.next)
+		if !slices.EqualFunc(got.Added, test.added, hasURL) || !slices.EqualFunc(got.Removed, test.removed, hasURL) || got.Classes != test.classes || got.InPlace != test.inPlace {
+			t.Errorf("%s: got %+v", name, got)
+		}
+	}
+}
+
+func TestStdioUpstreamHasOneAddress(t *testing.T) {
+	u := Upstream{Transport: TransportStdio, Command: "files"}
+	if got := u.Addresses(); !slices.Equal(got, []UpstreamAddress{{Transport: TransportStdio, Command: "files"}}) {
+		t.Errorf("got %+v", got)
+	}
+}
