@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/atrest"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/raftnode/logstore"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 )
@@ -170,8 +171,7 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Dial == nil {
 		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			var d net.Dialer
-			return d.DialContext(ctx, "tcp", addr)
+			return netdial.Dialer{}.DialContext(ctx, "tcp", addr)
 		}
 	}
 	if c.Timing == (Timing{}) {

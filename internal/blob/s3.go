@@ -20,6 +20,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 )
 
@@ -176,7 +177,7 @@ func newTransport(caFile string) (*http.Transport, error) {
 			return nil, fault.New(fault.Invalid, "ca_file: %v", err)
 		}
 	}
-	dialer := &net.Dialer{Timeout: dialTimeout}
+	dialer := netdial.Dialer{Timeout: dialTimeout}
 	return &http.Transport{
 		Proxy: http.ProxyFromEnvironment,
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 // keysTimeout limits one request for temporary credentials.
@@ -84,7 +85,7 @@ func complete(v credentials.Value) error {
 // awsClient returns an HTTP client for fetching credentials. Pass a nil proxy for link-local
 // services.
 func awsClient(proxy func(*http.Request) (*url.URL, error)) *http.Client {
-	return &http.Client{Timeout: keysTimeout, Transport: &http.Transport{Proxy: proxy, DisableKeepAlives: true}}
+	return &http.Client{Timeout: keysTimeout, Transport: &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: proxy, DisableKeepAlives: true}}
 }
 
 // hasSharedFile reports whether the user has an AWS credentials or config file.

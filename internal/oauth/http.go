@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/redact"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
@@ -113,6 +114,9 @@ func Reason(err error) error {
 	}
 	if IsUntrusted(err) {
 		return errUntrusted
+	}
+	if errors.Is(err, netdial.ErrDeadPath) {
+		return netdial.ErrDeadPath
 	}
 	if at, ok := errors.AsType[*net.OpError](err); ok {
 		return at.Err

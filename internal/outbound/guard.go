@@ -2,10 +2,8 @@ package outbound
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"syscall"
-	"time"
 )
 
 // A Guard decides which addresses may be dialed. It checks the address after name resolution, just
@@ -124,11 +122,6 @@ func effective(addr netip.Addr) netip.Addr {
 		return netip.AddrFrom4([4]byte(b[2:6]))
 	}
 	return addr
-}
-
-// Dialer returns a dialer that connects only to addresses that g permits.
-func (g Guard) Dialer(timeout time.Duration) *net.Dialer {
-	return &net.Dialer{Timeout: timeout, KeepAlive: keepAlive, Control: g.Control}
 }
 
 // Control checks an address after the socket is created and before it connects. Use it as

@@ -18,12 +18,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 const (
 	dialTimeout   = 5 * time.Second
 	lookupTimeout = 2 * time.Second
-	keepAlive     = 30 * time.Second
 	idleTimeout   = 30 * time.Second
 	maxIdle       = 4 // connections
 )
@@ -73,7 +74,7 @@ func NewPublicTransport() *Transport {
 // NewTransport returns a transport that uses the proxies from the environment and otherwise dials
 // only addresses that g permits. A nil g permits all addresses.
 func NewTransport(g *Guard) *Transport {
-	free := (&net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}).DialContext
+	free := netdial.Dialer{Timeout: dialTimeout}.DialContext
 	guarded := free
 	if g != nil {
 		guarded = g.DialFunc(dialTimeout)

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 	"weak"
+
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 // A PrivateAccess allows or denies private addresses for several guards, and can change while they are in
@@ -15,9 +17,9 @@ import (
 type PrivateAccess struct {
 	allowed atomic.Bool
 
-	// The pointers are weak so that callers get an unwrapped connection, whose Close cannot be observed.
+	// The pointers are weak because the Close of a connection cannot be observed.
 	mu    sync.Mutex
-	conns map[weak.Pointer[net.TCPConn]]struct{}
+	conns map[weak.Pointer[netdial.Conn]]struct{}
 }
 
 // Set changes the access. A denial closes the open connections to private addresses.
@@ -36,7 +38,7 @@ func (p *PrivateAccess) Set(allowed bool) {
 }
 
 // add registers a new connection. It fails if a private address was denied during the dial.
-func (p *PrivateAccess) add(conn *net.TCPConn) error {
+func (p *PrivateAccess) add(conn *netdial.Conn) error {
 	denial := Guard{}.Permit(conn.RemoteAddr().(*net.TCPAddr).AddrPort().Addr())
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -44,7 +46,7 @@ func (p *PrivateAccess) add(conn *net.TCPConn) error {
 		return denial
 	}
 	if p.conns == nil {
-		p.conns = make(map[weak.Pointer[net.TCPConn]]struct{})
+		p.conns = make(map[weak.Pointer[netdial.Conn]]struct{})
 	}
 	ref := weak.Make(conn)
 	p.conns[ref] = struct{}{}
@@ -52,7 +54,7 @@ func (p *PrivateAccess) add(conn *net.TCPConn) error {
 	return nil
 }
 
-func (p *PrivateAccess) remove(ref weak.Pointer[net.TCPConn]) {
+func (p *PrivateAccess) remove(ref weak.Pointer[netdial.Conn]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	delete(p.conns, ref)
@@ -61,15 +63,16 @@ func (p *PrivateAccess) remove(ref weak.Pointer[net.TCPConn]) {
 // A DialFunc opens a connection, like [net.Dialer.DialContext].
 type DialFunc = func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// DialFunc is like Dialer, but g.Private can also close its connections.
+// DialFunc returns a function that connects only to addresses that g permits. g.Private can close its
+// connections.
 func (g Guard) DialFunc(timeout time.Duration) DialFunc {
-	dial := g.Dialer(timeout).DialContext
+	dial := netdial.Dialer{Timeout: timeout, Control: g.Control}.DialContext
 	if g.Private == nil || g.AllowPrivate {
 		return dial
 	}
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)
-		if tcp, ok := conn.(*net.TCPConn); ok {
+		if tcp, ok := conn.(*netdial.Conn); ok {
 			if err := g.Private.add(tcp); err != nil {
 				conn.Close()
 				return nil, err

@@ -12,6 +12,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 // tunnelTimeout limits the wait for a proxy's response to CONNECT.
@@ -37,12 +39,13 @@ func (g Guard) Dial(ctx context.Context, destination string) (net.Conn, error) {
 func dialTunnel(ctx context.Context, via *url.URL, destination string) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, tunnelTimeout)
 	defer cancel()
-	dialer := &net.Dialer{Timeout: dialTimeout, KeepAlive: keepAlive}
+	dialer := netdial.Dialer{Timeout: dialTimeout}
 	switch via.Scheme {
 	case "http":
 		conn, err = dialer.DialContext(ctx, "tcp", net.JoinHostPort(via.Hostname(), cmp.Or(via.Port(), "80")))
 	case "https":
-		conn, err = (&tls.Dialer{NetDialer: dialer}).DialContext(ctx, "tcp", net.JoinHostPort(via.Hostname(), cmp.Or(via.Port(), "443")))
+		dialer.TLS = new(tls.Config)
+		conn, err = dialer.DialContext(ctx, "tcp", net.JoinHostPort(via.Hostname(), cmp.Or(via.Port(), "443")))
 	default:
 		err = fmt.Errorf("the scheme %s is not supported; use an http or https proxy", via.Scheme)
 	}

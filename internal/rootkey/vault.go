@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 // Vault is a seal.Wrapper that uses a key in the Transit engine of HashiCorp Vault or a compatible
@@ -101,7 +102,7 @@ func (v *Vault) exchange(ctx context.Context, path string, q transit) (status in
 	}
 	// A few requests a day do not need keep-alives. Using the transport directly avoids following
 	// redirects.
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: v.CAs, MinVersion: tls.VersionTLS12}}
+	transport := &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: v.CAs, MinVersion: tls.VersionTLS12}}
 	response, err := transport.RoundTrip(request)
 	if err == nil {
 		defer response.Body.Close()

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/otlp"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/redact"
@@ -191,7 +192,7 @@ type sender struct {
 func newSender(o *Options) *sender {
 	transport := o.Transport
 	if transport == nil {
-		transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS, IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true}
+		transport = &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: http.ProxyFromEnvironment, TLSClientConfig: o.TLS, IdleConnTimeout: time.Minute, ForceAttemptHTTP2: true}
 	}
 	s := &sender{o: o, client: &http.Client{
 		Transport:     transport,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 // Config configures a Port. Its functions must be safe for concurrent use and must not block.
@@ -116,7 +117,7 @@ func New(c Config) (*Port, error) {
 	}
 	if c.Dial == nil {
 		c.Dial = func(ctx context.Context, addr string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "tcp", addr)
+			return netdial.Dialer{}.DialContext(ctx, "tcp", addr)
 		}
 	}
 	if c.Logger == nil {

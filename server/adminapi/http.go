@@ -15,6 +15,8 @@ import (
 	"strconv"
 	"sync/atomic"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 // maxResponseBytes limits the size of a response that the client reads. The server keeps list pages
@@ -37,7 +39,7 @@ func newHTTPTransport(c Config) *httpTransport {
 	}
 	if h.open == nil {
 		h.open = func(ctx context.Context, addr string) (net.Conn, error) {
-			return (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", addr)
+			return netdial.Dialer{Timeout: 5 * time.Second}.DialContext(ctx, "tcp", addr)
 		}
 	}
 	h.client = &http.Client{

@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 )
 
@@ -69,7 +70,7 @@ func newRedis(o RedisOptions, keys Keys) *redisStore {
 	o.Timeout = cmp.Or(o.Timeout, DefaultRedisTimeout)
 	slowest := max(redisCommandTime, o.Timeout)
 	options := &redis.Options{
-		Addr: o.Addr, TLSConfig: o.TLS, Protocol: 2, PoolSize: redisConnections, DisableIdentity: true,
+		Addr: o.Addr, Dialer: netdial.Dialer{Timeout: slowest, TLS: o.TLS}.DialContext, Protocol: 2, PoolSize: redisConnections, DisableIdentity: true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 
 		// By default the library ignores deadlines and retries commands, so a hung Redis would

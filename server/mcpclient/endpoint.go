@@ -17,6 +17,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/kept"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -46,7 +47,7 @@ func NewEndpoint(urls []string, token string, roots *tls.Config) *Endpoint {
 
 // newEndpoint is like NewEndpoint, but opens connections with dial unless dial is nil.
 func newEndpoint(urls []string, token string, roots *tls.Config, dial func(context.Context, string) (net.Conn, error)) *Endpoint {
-	open := (&net.Dialer{Timeout: dialTimeout}).DialContext
+	open := netdial.Dialer{Timeout: dialTimeout}.DialContext
 	if dial != nil {
 		open = func(ctx context.Context, _, addr string) (net.Conn, error) { return dial(ctx, addr) }
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -58,7 +59,7 @@ func (o *Options) url(schemes ...string) (*url.URL, error) {
 func (o *Options) dial(ctx context.Context, addr string, secure bool, protocols ...string) (net.Conn, error) {
 	dial := o.Dial
 	if dial == nil {
-		dial = new(net.Dialer).DialContext
+		dial = netdial.Dialer{}.DialContext
 	}
 	nc, err := dial(ctx, "tcp", addr)
 	if err != nil || !secure {

@@ -19,6 +19,7 @@ import (
 	"github.com/coder/websocket"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 // Subprotocol is the WebSocket subprotocol for MCP.
@@ -188,7 +189,7 @@ func (s *socket) message() (b []byte, err error) {
 			return nil, ErrTooLarge
 		}
 	}
-	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
+	if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() && !errors.Is(err, netdial.ErrDeadPath) {
 		return nil, ErrStalled
 	}
 	if err != io.EOF {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/safetext"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -41,11 +42,8 @@ type Syslog struct {
 }
 
 const (
-	confirmDelay = 30 * time.Second
-	// unacknowledged is how long the kernel waits for TCP acknowledgments before it drops the
-	// connection. It must be less than confirmDelay.
-	unacknowledged = 20 * time.Second
-	closeTimeout   = time.Second // how long Close waits for the receiver to close its side
+	confirmDelay = 30 * time.Second // by then, netdial has ended a connection with undelivered data
+	closeTimeout = time.Second      // how long Close waits for the receiver to close its side
 )
 
 // NewSyslog returns a Syslog that sends to the receiver in o.
@@ -105,8 +103,7 @@ func (s *Syslog) Send(ctx context.Context, b *Batch) error {
 }
 
 func (s *Syslog) connect(ctx context.Context) (err error) {
-	dialer := &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: unacknowledged / 2, Interval: unacknowledged / 4, Count: 2}, Control: setUserTimeout}
-	conn, err := dialer.DialContext(ctx, "tcp", s.o.Address)
+	conn, err := netdial.Dialer{MustRead: true}.DialContext(ctx, "tcp", s.o.Address)
 	if err != nil {
 		return fault.New(fault.Unreachable, "%v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/process"
 	"github.com/mcpraft/mcpraft/internal/trace"
@@ -129,7 +130,7 @@ func (c Config) withDefaults() Config {
 	c.dialProxy = c.Dial
 	if c.Dial == nil {
 		c.Dial = outbound.Guard{AllowPrivate: c.AllowPrivate, Private: c.Private}.DialFunc(httpclient.DialTimeout)
-		c.dialProxy = new(net.Dialer).DialContext
+		c.dialProxy = netdial.Dialer{}.DialContext
 	}
 	if c.Budget == nil {
 		c.Budget = semaphore.NewWeighted(DefaultBudget)

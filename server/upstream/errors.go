@@ -11,6 +11,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/outbound"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -64,6 +65,10 @@ func (up *upstream) toFault(err error) error {
 		return f(fault.OutcomeUnknown, "the process of upstream %q ended before it responded", alias).
 			WithDetail(cause.Detail, cause.ProcessExited).
 			WithHint("the call may have been executed; see mcpraft upstreams logs %s", alias)
+	case errors.Is(err, netdial.ErrDeadPath):
+		return f(fault.OutcomeUnknown, "the connection to upstream %q was lost before it responded: %v", alias, netdial.ErrDeadPath).
+			WithDetail(cause.Detail, cause.ConnectionLost).
+			WithHint("the call may have been executed; if the next call fails too, check the network between this node and the server")
 	case protocolViolation(err) != nil:
 		return f(fault.OutcomeUnknown, "the connection to upstream %q was closed before it responded: %v", alias, protocolViolation(err)).
 			WithDetail(cause.Detail, cause.BadResponse).WithDetail(mcp.DetailQuote, "true").
@@ -136,6 +141,8 @@ func dialReason(err error) string {
 		return errNoHandshake.Error()
 	case errors.Is(err, errTimeout):
 		return "connection timed out"
+	case errors.Is(err, netdial.ErrDeadPath):
+		return netdial.ErrDeadPath.Error()
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
 	case errors.Is(err, syscall.ENETUNREACH), errors.Is(err, syscall.EHOSTUNREACH):

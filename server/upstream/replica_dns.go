@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/supervise"
 )
 
@@ -29,7 +30,7 @@ func Resolver(server string) ResolveFunc {
 		return net.DefaultResolver.LookupNetIP
 	}
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, server)
+		return netdial.Dialer{}.DialContext(ctx, network, server)
 	}
 	return (&net.Resolver{PreferGo: true, Dial: dial}).LookupNetIP
 }

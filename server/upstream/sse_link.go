@@ -9,6 +9,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/sse"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -138,6 +139,9 @@ func (l *sseLink) run() {
 		e, err := l.events.Next()
 		if err != nil {
 			ch.up.log.Debug("stream of an HTTP+SSE session ended", "error", err)
+			if errors.Is(err, netdial.ErrDeadPath) {
+				cause = err
+			}
 			return
 		}
 		if len(e.Data) > 0 && e.Name == errorEvent {

@@ -24,6 +24,7 @@ const module = "github.com/mcpraft/mcpraft"
 // from lower layers. Direct imports count.
 var floors = map[string]int{
 	"internal/fault":    -1,
+	"internal/netdial":  -1,
 	"internal/safetext": -1,
 
 	"internal/cause":      0,

@@ -1,11 +1,11 @@
 package cli
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"maps"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/internal/strictyaml"
@@ -50,7 +51,7 @@ func (c *SavedContext) Answers() bool {
 	if _, rest, ok := strings.Cut(addr, "://"); ok {
 		addr = rest
 	}
-	nc, err := net.DialTimeout("tcp", addr, time.Second)
+	nc, err := netdial.Dialer{Timeout: time.Second}.DialContext(context.Background(), "tcp", addr)
 	if err != nil {
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
@@ -48,7 +49,7 @@ func (c *SavedContext) withOAuthClient(ctx context.Context, f func(context.Conte
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment}
+	transport := &http.Transport{DialContext: netdial.Dialer{}.DialContext, TLSClientConfig: config, Proxy: http.ProxyFromEnvironment}
 	defer transport.CloseIdleConnections()
 	ctx, cancel := context.WithTimeout(ctx, signInTimeout)
 	defer cancel()

@@ -21,6 +21,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/internal/shell"
 	"github.com/mcpraft/mcpraft/raftnode"
@@ -220,7 +221,7 @@ func checkPeers(ctx context.Context, a *cli.App, c *config.Config) *Section {
 }
 
 func reach(ctx context.Context, addr string) error {
-	d := net.Dialer{Timeout: doctorTimeout}
+	d := netdial.Dialer{Timeout: doctorTimeout}
 	conn, err := d.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/server/auth"
 )
@@ -67,7 +68,7 @@ func adviceFor(err error) string {
 
 // checkPublicURL requests the metadata as a client does. An ingress often routes only the prefix.
 func checkPublicURL(ctx context.Context, e *Section, public string) {
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment}
+	transport := &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: http.ProxyFromEnvironment}
 	defer transport.CloseIdleConnections()
 	address := oauth.ServerMetadataURLs(public)[0]
 	switch server, err := oauth.FetchServer(ctx, oauth.NewHTTPClient(transport), address); {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -28,7 +29,7 @@ func findSignIn(ctx context.Context, c *cli.SavedContext) (server, admin string,
 	if err != nil {
 		return "", "", err
 	}
-	transport := &http.Transport{TLSClientConfig: config, Proxy: http.ProxyFromEnvironment}
+	transport := &http.Transport{DialContext: netdial.Dialer{}.DialContext, TLSClientConfig: config, Proxy: http.ProxyFromEnvironment}
 	defer transport.CloseIdleConnections()
 	for _, addr := range c.Addresses {
 		admin = target.URL(addr)

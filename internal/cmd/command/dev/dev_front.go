@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 // Limits of a dev cluster's front port.
@@ -50,7 +52,7 @@ func newDevFront(l net.Listener, nodes []devTarget) *devFront {
 	return &devFront{
 		listener: l,
 		nodes:    nodes,
-		client:   &http.Client{Timeout: frontProbeLimit},
+		client:   &http.Client{Timeout: frontProbeLimit, Transport: &http.Transport{DialContext: netdial.Dialer{}.DialContext, IdleConnTimeout: time.Minute}},
 		ready:    make([]atomic.Bool, len(nodes)),
 	}
 }

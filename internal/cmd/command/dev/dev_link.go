@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/mcpraft/mcpraft/internal/netdial"
 )
 
 // A devLink is a private connection between mcpraft dev and one process of a node. The process
@@ -41,7 +43,7 @@ func (l *devLink) dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err := l.ping(); err != nil {
 		return nil, err
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+	conn, err := netdial.Dialer{}.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, err
 	}

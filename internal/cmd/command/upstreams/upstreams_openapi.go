@@ -11,12 +11,14 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/openapi"
 	"github.com/mcpraft/mcpraft/internal/rest"
 	"github.com/mcpraft/mcpraft/internal/strictjson"
@@ -153,7 +155,7 @@ func (i *apiImport) load(ctx context.Context, ca string) (*openapi.Document, err
 	if source.Location == "-" {
 		return openapi.Parse(ctx, i.stdin)
 	}
-	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport := &http.Transport{DialContext: netdial.Dialer{}.DialContext, Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, TLSHandshakeTimeout: 10 * time.Second}
 	context.AfterFunc(ctx, transport.CloseIdleConnections)
 	if source.Transport = transport; ca != "" {
 		roots, _ := x509.SystemCertPool() // nil on a system without roots
