@@ -80,7 +80,7 @@ func (c *call) streamWait() (timeout time.Duration, pausedUntil *atomic.Int64) {
 // endStreamTrials stops the calls of a session from opening its GET stream for requests.
 func (st *sessionState) endStreamTrials() { st.streamTrials.Store(trialCalls) }
 
-// awaitStream joins the callStream and waits until it is open, or is held by another connection.
+// awaitStream joins the sessionStream and waits until it is open, or is held by another connection.
 func (r *progressRelay) awaitStream(ctx context.Context) {
 	c, mode := r.call, &r.call.up.progress
 	if c.progressToken != nil && !mode.onGET.Load() {

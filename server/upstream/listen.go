@@ -34,7 +34,7 @@ const (
 var errNoStream = errors.New("the upstream offers no stream")
 
 // errStreamTaken reports that another connection holds the only GET stream of a session. That is
-// usually a callStream, which closes with its last call.
+// usually another node, which closes the stream with its last call.
 var errStreamTaken = errors.New("another connection holds the stream of the session")
 
 // errSessionRenewed reports that a rejected session was replaced. It does not wrap the rejection,
@@ -259,11 +259,8 @@ func (l *listener) requestHandler(up *upstream) demux.RequestHandler {
 }
 
 // newServerRequests returns the handler for requests on a GET stream of p's session.
-func (l *listener) newServerRequests(p *path) *serverRequests {
-	a := newServerRequests(p.up, l.requestHandler(p.up), func(ctx context.Context, m *mcp.Message) error { return p.up.notifyIn(ctx, p.state, m) }, nil)
-	a.session = p.session
-	p.session.addServerRequests(a)
-	return a
+func (p *path) newServerRequests(handler demux.RequestHandler) *serverRequests {
+	return newServerRequests(p.up, handler, func(ctx context.Context, m *mcp.Message) error { return p.up.notifyIn(ctx, p.state, m) }, nil)
 }
 
 // streamOpened is called when a stream has opened. gap is set if messages may have been missed.
@@ -283,22 +280,34 @@ func (l *listener) notifyBegun() {
 	l.begunCalled = true
 }
 
-// listenLegacy opens and reads the GET stream of a session.
+// listenLegacy joins the GET stream of a session, and handles its messages until it ends.
 func (l *listener) listenLegacy(ctx context.Context, p *path) error {
-	last := ""
+	asks := p.newServerRequests(l.requestHandler(p.up))
+	asks.session = p.session
+	p.session.addServerRequests(asks)
+	defer asks.close()
+	take := func(m *mcp.Message) {
+		switch {
+		case m.Kind() == mcp.KindRequest:
+			asks.start(ctx, m)
+		case m.Method() == mcp.Cancelled:
+			p.session.handleCancellation(m)
+		default:
+			l.deliverNotification(p, m)
+		}
+	}
+	stream, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	member := &streamListener{
+		inbox: demux.NewInbox(), opened: make(chan bool, 1), drain: make(chan struct{}),
+		ended: stream.Done(), end: end, asks: asks.handler != nil, retry: l.retry,
+	}
 	if l.eventSession == p.state {
-		last = l.lastEventID
+		member.lastEventID = l.lastEventID
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	b, err := p.getStream(ctx, last)
-	if err != nil {
-		return l.handleRejection(ctx, p, err)
-	}
-	defer b.close()
-	l.streamOpened(last == "")
-	l.eventSession = p.state
-	return l.readStream(ctx, p, b)
+	member.receive(p, func(resumed bool) { l.streamOpened(!resumed) }, take)
+	l.eventSession, l.lastEventID, l.retry = p.state, member.lastEventID, member.retry
+	return l.handleRejection(ctx, p, context.Cause(stream))
 }
 
 // getStream opens the GET stream of p's session, after lastEventID if that is not empty.
@@ -354,49 +363,6 @@ func (l *listener) handleRejection(ctx context.Context, p *path, err error) erro
 		return errStreamTaken
 	default:
 		return fmt.Errorf("%w: %v", errNoStream, err) //nolint:errorlint // callers must match only errNoStream
-	}
-}
-
-// readStream reads an open GET stream.
-//
-// The Python SDK accepts two simultaneous GET requests and never writes to the first. Calls therefore
-// try to open their own stream until this one has an event. That is safe only at a server that normally
-// rejects a second stream, because another server could replace this one.
-func (l *listener) readStream(ctx context.Context, p *path, b *body) error {
-	asks := l.newServerRequests(p)
-	defer asks.close()
-	events, metered := b.events(ctx)
-	unconfirmed := p.up.streams.rejectsSecond()
-	if !unconfirmed {
-		defer p.up.streams.addListener(p)()
-	}
-	for ; ; unconfirmed = false {
-		e, err := events.Next()
-		if err != nil {
-			return err
-		}
-		if unconfirmed {
-			defer p.up.streams.addListener(p)()
-		}
-		if e.Retry > 0 {
-			l.retry = e.Retry
-		}
-		for _, m := range p.up.messagesOf(e) {
-			switch {
-			case m.Kind() == mcp.KindRequest:
-				asks.start(ctx, m)
-			case m.Method() == mcp.Cancelled:
-				p.session.handleCancellation(m)
-			case m.Method() == mcp.Progress:
-				p.routeProgress(ctx, m)
-			default:
-				l.deliverNotification(p, m)
-			}
-		}
-		if e.HasID && len(e.ID) <= maxEventID {
-			l.lastEventID = e.ID
-		}
-		metered.Release()
 	}
 }
 

@@ -16,8 +16,8 @@ import (
 
 // Some legacy servers, including the Python SDK before 1.29, send progress notifications on the
 // session's GET stream instead of the response stream of the call. This file routes those
-// notifications to their calls by progress token, across nodes. If no listener holds the GET
-// stream, a callStream holds it during the call.
+// notifications to their calls by progress token, across nodes. The call joins the
+// sessionStream, so that the stream is open.
 
 const (
 	// trialCalls is how many calls with a progress token treat a new upstream as one that sends
@@ -161,8 +161,8 @@ func (c *call) exchangeWithGET(ctx context.Context) (*mcp.Message, error) {
 type progressRelay struct {
 	call     *call
 	inbox    *demux.Inbox
-	callDone chan struct{} // closed when the call has its response or has failed
-	stream   *callStream   // nil until joinStream
+	callDone chan struct{}  // closed when the call has its response or has failed
+	stream   *sessionStream // nil until joinStream
 
 	started, complete bool // state of the progress that was relayed
 }
