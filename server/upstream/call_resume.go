@@ -65,6 +65,7 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 // requestStream opens an event stream with a GET request. c can be nil.
 func (up *upstream) requestStream(ctx context.Context, c *call, at *site, header http.Header) (b *body, err error) {
 	err = up.withCurrentCredential(ctx, c, header, func(header http.Header) error {
+		up.recent.hold(ctx)
 		res, err := at.send(ctx, &httpclient.Request{Method: http.MethodGet, URL: at.url, Header: header, Idempotent: true})
 		if err == nil {
 			b, err = openStream(ctx, up.ups.config.Budget, res)

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/upstream"
@@ -74,4 +75,43 @@ func TestSentSecretsIncludeRecentCredentials(t *testing.T) {
 			}
 		}
 	}, func(c *upstream.Config) { c.Credentials = key })
+}
+
+func TestOpenStreamRetainsItsCredential(t *testing.T) {
+	key := new(rotatingKey)
+	withKey := func(c *upstream.Config) { c.Credentials = key }
+	check := func(b *fixture, name string, listens bool) {
+		key.Store(0)
+		b.change(func(r *record.Upstream) { r.Credential = "c" })
+		stop := func() error { b.ups.Release("a"); return nil }
+		if listens {
+			_, stop = b.hearing(user("a"), upstream.Watch{Tools: true})
+		} else {
+			b.ok(user("a"), nil)
+		}
+		known := func() bool {
+			time.Sleep(time.Minute / 2)
+			key.Add(1)
+			return slices.Contains(b.ups.SentSecrets(b.Context(), "up", user("a")), "key-0")
+		}
+		for i := range 10 {
+			if !known() {
+				b.Errorf("%s: the credential is unknown after %d rotations", name, i+1)
+			}
+		}
+		if stop(); !known() {
+			b.Errorf("%s: the credential is unknown while messages can be queued", name)
+		}
+		if time.Sleep(time.Minute); known() {
+			b.Errorf("%s: the credential is never released", name)
+		}
+	}
+	for request, f := range map[string]*fake{"GET": legacy(), "subscriptions/listen": modern()} {
+		f.script(request, func(h *fakeRequest) {
+			h.stream(event(toolsChangedEvent))
+			h.gone()
+		})
+		inBubble(t, f, func(b *fixture) { check(b, request, true) }, withKey)
+	}
+	overSSE(t, "sse", nil, func(b *fixture, _ *sseServer) { check(b, "HTTP+SSE", false) }, withKey)
 }

@@ -178,6 +178,7 @@ func (up *upstream) removeListener(l *listener) {
 func (l *listener) listen(ctx context.Context, up *upstream) error {
 	if up.needsHolder() {
 		_, _ = up.storedCredential(ctx) // for SentSecrets; the holder sends it, and reports an error
+		up.recent.hold(ctx)
 		return l.listenRouted(ctx, up)
 	}
 	err := l.listenLocal(ctx, up)

@@ -20,6 +20,7 @@ func (l *listener) listenModern(ctx context.Context, p *path) error {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	p.up.recent.hold(ctx)
 	res, err := c.site.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: c.url, Header: c.header, Body: c.message.Bytes(), Idempotent: true})
 	if err != nil {
 		return err

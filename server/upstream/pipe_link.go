@@ -69,6 +69,7 @@ func (s *site) openPipe(ctx context.Context, shared bool) (*channel, error) {
 			return nil, s.connectError(ctx, cred, err)
 		}
 	}
+	s.up.recent.hold(l.ctx)
 	close(l.opened)
 	s.pipes.Add(1)
 	if !s.up.ups.spawn(l.run) {

@@ -6,13 +6,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/redact"
 )
 
 // SentSecrets returns the secrets that an upstream receives with a request of c: its credential, the
 // keys in its URLs, and the secret variables of its command. It omits any that are unavailable,
-// because the request then fails as well. Recently replaced credentials come first.
+// because the request then fails as well. Replaced credentials come first.
 func (u *Upstreams) SentSecrets(ctx context.Context, alias string, c Caller) (secrets []string) {
 	up, err := u.findFor(alias, &c)
 	if err != nil {
@@ -45,7 +46,8 @@ const maxRecentCredentials = 4
 // the value that opened it, and the upstream can still echo that value. It is safe for concurrent use.
 type recentCredentials struct {
 	mu   sync.Mutex
-	list []string // oldest first; never modified in place
+	list []string       // oldest first; never modified in place
+	held map[string]int // number of streams that retain each value
 }
 
 func (r *recentCredentials) add(value string) {
@@ -61,7 +63,39 @@ func (r *recentCredentials) add(value string) {
 func (r *recentCredentials) values() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.list
+	var older []string
+	for value := range r.held {
+		if !slices.Contains(r.list, value) {
+			older = append(older, value)
+		}
+	}
+	slices.Sort(older)
+	return append(older, r.list...)
+}
+
+// hold retains the latest values, which include the credential of a stream that is opening, until the
+// stream ends. They remain for another minute, because its last messages can still be queued.
+func (r *recentCredentials) hold(stream context.Context) {
+	r.mu.Lock()
+	values := r.list
+	r.mu.Unlock()
+	if len(values) > 0 {
+		r.count(values, 1)
+		context.AfterFunc(stream, func() { time.AfterFunc(time.Minute, func() { r.count(values, -1) }) })
+	}
+}
+
+func (r *recentCredentials) count(values []string, streams int) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.held == nil {
+		r.held = make(map[string]int)
+	}
+	for _, value := range values {
+		if r.held[value] += streams; r.held[value] == 0 {
+			delete(r.held, value)
+		}
+	}
 }
 
 // placeholderPasswords are the passwords of APIs that take a key as the user name.

@@ -49,6 +49,7 @@ func (s *site) openSSEWith(ctx context.Context, headers *headerSet, shared bool)
 	// The stream is bound to ctx only until it is open, and then outlives the call.
 	lifetime, stop := context.WithCancel(context.WithoutCancel(ctx))
 	unhook := context.AfterFunc(ctx, stop)
+	s.up.recent.hold(lifetime)
 	l, err := s.connectSSE(lifetime, headers)
 	if !unhook() && err == nil {
 		l.body.close()
