@@ -147,9 +147,9 @@ func TestSessionModesDecideWhoShares(t *testing.T) {
 	}
 }
 
-func TestCallersOfDifferentCapabilitiesNeverShare(t *testing.T) {
+func TestCallersOfDifferentCapabilitiesDoNotShareAUsersSession(t *testing.T) {
 	inBubble(t, legacy(), func(b *fixture) {
-		b.change(func(r *record.Upstream) { r.SessionMode = "shared" })
+		b.change(func(r *record.Upstream) { r.SessionMode = "per_principal" })
 		other := user("b")
 		other.Capabilities = []byte(`{}`)
 		b.ok(user("a"), nil)
