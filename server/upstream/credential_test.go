@@ -114,4 +114,5 @@ func TestOpenStreamRetainsItsCredential(t *testing.T) {
 		inBubble(t, f, func(b *fixture) { check(b, request, true) }, withKey)
 	}
 	overSSE(t, "sse", nil, func(b *fixture, _ *sseServer) { check(b, "HTTP+SSE", false) }, withKey)
+	overPipe(t, "ws", func(b *fixture, _ *lineServer) { check(b, "WebSocket", false) }, withKey)
 }
