@@ -151,6 +151,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Operations:  upstreamRecords.operations,
 		Sessions:    s.sessions,
 		ListChanged: func(alias, method string) { s.changeForwarder.enqueue(alias, method) },
+		Listed:      func(alias string) []byte { return s.catalog.InitializeResult(alias) },
 		Mark:        s.mark,
 		Secrets:     secrets,
 		Credentials: upstreamCredentials{s.credentials},

@@ -372,3 +372,16 @@ func pagesOf(items []record.ListItem) [][]record.ListItem {
 	}
 	return pages
 }
+
+// InitializeResult rebuilds an upstream's initialize result from its listing. It returns nil without one.
+func (c *Catalog) InitializeResult(alias string) []byte {
+	s, ok := c.Now().All.Slice(alias)
+	if !ok || s.Capabilities == nil {
+		return nil
+	}
+	result := mcp.WithField(mcp.WithField(nil, mcp.Quote(s.Protocol), "protocolVersion"), s.Capabilities, "capabilities")
+	if s.ServerInfo != nil {
+		result = mcp.WithField(result, s.ServerInfo, "serverInfo")
+	}
+	return mcp.WithField(result, mcp.Quote(s.Instructions), "instructions")
+}

@@ -16,8 +16,8 @@ var listedFor = []byte(upstream.CatalogCapabilities)
 // listedForApps adds the MCP Apps extension to listedFor.
 var listedForApps = mcp.WithField(listedFor, []byte(`{"mimeTypes":["text/html;profile=mcp-app"]}`), "extensions", mcp.ExtensionUI)
 
-// Catalogue returns the catalog's client for upstreams. It uses a dedicated principal and dedicated
-// upstream sessions, and rejects server-to-client requests.
+// Catalogue returns the catalog's client for upstreams. It uses a dedicated principal, and
+// rejects server-to-client requests.
 func (d *Door) Catalogue() catalog.Upstreams {
 	return lister{d, upstream.Caller{Principal: record.Catalogue, Capabilities: listedFor}}
 }

@@ -104,9 +104,10 @@ func (s *Sessions) Common(ctx context.Context, caller, principal record.Principa
 	return l.Record.ID, held, err
 }
 
-// FindCommon is like Common for one principal, but creates no session. It returns nil if the upstream
+// FindCommon is like Common, but creates no session. It returns nil if the upstream
 // state does not exist or cannot be read.
 func (s *Sessions) FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment {
+	principal = sharedOwner(principal, alias)
 	like := record.Session{Principal: principal, Endpoint: alias, Capabilities: capabilities, Transport: transportShared}
 	id, err := s.oldest(ctx, &like, raftnode.ReadOptions{Mode: raftnode.Any})
 	if id == "" || err != nil {
@@ -120,10 +121,13 @@ func (s *Sessions) FindCommon(ctx context.Context, principal record.Principal, a
 	return held
 }
 
+// sharedOwner returns the owner of the session that the callers of principal share; see Common.
+func sharedOwner(principal record.Principal, alias string) record.Principal {
+	return cmp.Or(principal, record.Principal{Issuer: record.NodeIssuer, Subject: alias})
+}
+
 func (s *Sessions) sharedSession(ctx context.Context, caller, principal record.Principal, alias string, capabilities []byte) (*Live, error) {
-	if principal == (record.Principal{}) {
-		principal = record.Principal{Issuer: record.NodeIssuer, Subject: alias}
-	}
+	principal = sharedOwner(principal, alias)
 	like := record.Session{Principal: principal, Endpoint: alias, Capabilities: capabilities, Transport: transportShared}
 	key := principal.Issuer + "\x00" + principal.Subject + "\x00" + alias + "\x00" + string(capabilities)
 	if id := s.shared.get(key); id != "" {

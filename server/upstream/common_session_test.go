@@ -255,7 +255,7 @@ func TestWhatAClientMakesUpOpensNoOtherSessionForEverybody(t *testing.T) {
 			b.ok(c, nil)
 		}
 		b.wantSeen("initialize", 1)
-		if got := f.seen("initialize")[0].param("capabilities"); got != `{"sampling":{}}` {
+		if got := f.seen("initialize")[0].param("capabilities"); got != `{"roots":{},"sampling":{"tools":{}},"elicitation":{"form":{},"url":{}},"extensions":{"io.modelcontextprotocol/ui":{"mimeTypes":["text/html;profile=mcp-app"]}}}` {
 			b.Errorf("declared for everybody: %s", got)
 		}
 	})

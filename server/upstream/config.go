@@ -44,6 +44,9 @@ type Config struct {
 	// reported outside calls.
 	ListChanged func(alias, method string)
 
+	// Listed, if not nil, returns the initialize result that the catalog has for an upstream, or nil.
+	Listed func(alias string) []byte
+
 	Secrets      *Secrets    // this node's credentials for upstreams; may be nil
 	Credentials  Credentials // the cluster's credentials; may be nil
 	AllowPrivate bool        // allows dialing private and loopback addresses

@@ -33,7 +33,7 @@ type Sessions interface {
 
 // commonFinder is an optional extension of Sessions.
 type commonFinder interface {
-	// FindCommon is like Common for one principal, but creates no session. It returns the upstream
+	// FindCommon is like Common, but creates no session. It returns the upstream
 	// state, or nil.
 	FindCommon(ctx context.Context, principal record.Principal, alias string, capabilities []byte) *record.Attachment
 }

@@ -204,6 +204,11 @@ func (l *listener) listenLocal(ctx context.Context, up *upstream) error {
 		return err
 	}
 	p, err := up.acquirePath(ctx, c, true)
+	if errors.Is(err, errSecondSession) && l.caller.isolationID != 0 {
+		together := *l.caller
+		together.isolationID, l.caller = 0, &together
+		return errStreamTaken
+	}
 	if err != nil {
 		return err
 	}

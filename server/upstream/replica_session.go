@@ -65,7 +65,7 @@ func (up *upstream) withReplica(ctx context.Context, c *Caller, k sessionKey) (s
 	if err != nil {
 		return k, err
 	}
-	if k.replica = m.replica.id; c.Principal == record.Catalogue {
+	if k.replica = m.replica.id; c.Principal == record.Catalogue && !up.oneSession() {
 		k.principal = c.Principal // see sessionsByReplica
 	}
 	return k, nil

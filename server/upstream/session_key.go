@@ -19,8 +19,8 @@ const (
 )
 
 // A sessionKey identifies the callers that share an upstream session. Capabilities declared in
-// initialize apply to the whole session, so callers with different capabilities never share a
-// session.
+// initialize apply to the whole session, so callers with different capabilities share a session only
+// under oneSession.
 type sessionKey struct {
 	mode         string
 	principal    record.Principal // for per_principal; for a process, also for per_session
@@ -59,7 +59,9 @@ func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
 	case modePerPrincipal:
 		return sessionKey{mode: mode, principal: c.Principal, capabilities: capabilitiesDigest(SharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
 	default:
-		return sessionKey{mode: modeShared, capabilities: capabilitiesDigest(SharedCapabilities(c.Capabilities)), slot: c.isolationID, modern: c.Modern && up.piped()}, true
+		e := up.era.Load()
+		modern := c.Modern && up.piped() && (!up.oneSession() || e == nil || e.modern)
+		return sessionKey{mode: modeShared, capabilities: capabilitiesDigest(up.declaredFor(c)), slot: c.isolationID, modern: modern}, true
 	}
 }
 
@@ -93,12 +95,12 @@ func (c *Caller) localSession(k sessionKey) (*Caller, sessionKey, error) {
 func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) (*Caller, sessionKey, error) {
 	fromGateway := c.Session == "" && !c.Modern // the gateway's own request
 	switch {
-	case up.processes, k.exclusive(), k.slot != 0, fromGateway:
+	case up.processes, k.exclusive(), k.slot != 0, fromGateway && !up.oneSession():
 		return c, k, nil
 	case up.stateless(), up.connectionBased(), c.local != nil && c.local.Load():
 		return c, k, nil
 	}
-	declared := SharedCapabilities(c.Capabilities)
+	declared := up.commonCapabilities(ctx, c, k)
 	session, held, err := up.ups.config.Sessions.Common(ctx, c.Principal, k.principal, up.rec.Alias, k.groupCapabilities(declared))
 	switch {
 	case err == nil && session == "":

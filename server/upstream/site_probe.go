@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/demux"
@@ -63,9 +64,15 @@ func (mcpTransport) checkHealth(ctx context.Context, s *site) {
 	s.recordProbe(s.ping(ctx))
 }
 
-// ping sends a ping in the probe session, opening that session if necessary.
+// ping sends a ping in the probe session, opening that session if necessary. Under oneSession, a site
+// that receives calls gets the ping in their session.
 func (s *site) ping(ctx context.Context) error {
 	var err error
+	if up := s.up; up.oneSession() && !up.expectsCallers() && s.inService() {
+		c := (&Caller{Principal: record.Catalogue}).at(s.replicaID())
+		_, err = up.transport.call(ctx, up, c, mcp.Request(mcp.NumberID(0), mcp.Ping, nil), nil, nil)
+		return err
+	}
 	for range 2 {
 		if s.probeSession == nil || s.probeSession.channel != nil && s.probeSession.channel.ended() {
 			st, err := s.up.handshake(ctx, new(Caller), s.forSession())
@@ -83,6 +90,15 @@ func (s *site) ping(ctx context.Context) error {
 		s.endProbeSession() // the server may have restarted, so open a new session
 	}
 	return err
+}
+
+// inService reports whether s is the active URL, or a replica that is not draining.
+func (s *site) inService() bool {
+	if s.replica == nil {
+		return s.up.sites.active().index == s.index
+	}
+	m := s.up.balancer.current.Load().find(s.replica.id)
+	return m != nil && !m.draining()
 }
 
 // endProbeSession ends the probe session.
