@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
@@ -31,8 +32,10 @@ const testHost = "127.0.0.1"
 // A node that ends with an error fails the test, unless the test reads its exit code with Wait.
 //
 // The nodes store their state and log in memory, and do not check whether an address is private. They
-// cannot run stdio servers or reach S3, Redis and audit sinks. The commands that use no admin client or
+// cannot run programs or reach S3, Redis and audit sinks. The commands that use no admin client or
 // MCP session of the cluster, such as dev, doctor, login and stdio, do not work either.
+//
+// The command of a stdio server is the address of a fake. Each connection to it stands for a process.
 func Run(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	cli.CatchSIGPIPE()() // starts the runtime's signal goroutines, which must not belong to the bubble
@@ -62,7 +65,8 @@ func DialFrom(ctx context.Context, host, addr string) (net.Conn, error) {
 
 // virtual is the Runtime of Run. Each node has a separate loopback address on an in-memory network.
 type virtual struct {
-	net *memnet.Network
+	net     *memnet.Network
+	lastPID atomic.Int32
 
 	mu              sync.Mutex
 	hosts, lastPort int

@@ -46,6 +46,8 @@ type Command struct {
 
 	// OnConnections, if not nil, receives the reports of the sandbox's proxy. It must not block.
 	OnConnections func(egress.Event)
+
+	Simulator Simulator // nil outside tests
 }
 
 // Validate returns all errors in c that can be detected without starting it.

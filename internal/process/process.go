@@ -69,7 +69,10 @@ type Process struct {
 	exposesSecret  func() bool
 	overMemory     atomic.Bool
 
-	in, out, errs *os.File // the parent's ends of the pipes
+	in, out pipeEnd // the parent's ends of the pipes
+	errs    *os.File
+
+	simulated *simulatedChild // replaces cmd if the command has a Simulator
 
 	turn     chan struct{} // write lock: a writer takes the single token
 	resident atomic.Int64
@@ -86,8 +89,20 @@ type Process struct {
 	err   error         // exit status; set before done is closed
 }
 
+// A pipeEnd is a file, or the connection to a simulated child.
+type pipeEnd interface {
+	io.ReadWriteCloser
+	SetReadDeadline(time.Time) error
+	SetWriteDeadline(time.Time) error
+}
+
 // PID returns the process ID, which is also the process group ID.
-func (p *Process) PID() int { return p.cmd.Process.Pid }
+func (p *Process) PID() int {
+	if p.simulated != nil {
+		return p.simulated.pid
+	}
+	return p.cmd.Process.Pid
+}
 
 // Resident returns the resident memory in bytes of the child and its descendants at the last
 // measurement, or 0 before the first.
@@ -150,8 +165,12 @@ func (p *Process) SendIf(ctx context.Context, line []byte, check func() error) e
 // HasRead reports whether the child has read all input sent to it. It returns true if the system
 // cannot determine this.
 func (p *Process) HasRead() bool {
+	file, ok := p.in.(*os.File)
+	if !ok {
+		return true
+	}
 	left := 0
-	raw, err := p.in.SyscallConn()
+	raw, err := file.SyscallConn()
 	if err == nil {
 		err = raw.Control(func(fd uintptr) { left = unread(int(fd)) })
 	}
@@ -167,7 +186,9 @@ func NotSent(err error) bool { return errors.Is(err, ErrEnded) || errors.Is(err,
 // SIGKILL. It returns when the group has exited.
 func (p *Process) Stop() {
 	p.because("stopped")
-	p.follow(readProcessTable())
+	if p.simulated == nil {
+		p.follow(readProcessTable())
+	}
 	_ = p.in.Close()
 	if p.within(eofGrace) {
 		return
@@ -184,6 +205,10 @@ func (p *Process) Stop() {
 // Kill sends SIGKILL to the group and returns without waiting.
 func (p *Process) Kill(why string) {
 	p.because(why)
+	if p.simulated != nil {
+		p.simulated.exit()
+		return
+	}
 	p.follow(readProcessTable())
 	p.signal(syscall.SIGKILL)
 }
@@ -295,7 +320,7 @@ func (p *Process) ExceededMemory() bool { return p.overMemory.Load() }
 // How describes how the process exited, including its last relevant output. The text is safe to
 // show to unauthenticated clients. It is valid after Done is closed.
 func (p *Process) How() string {
-	how := p.cmd.ProcessState.String()
+	how := p.exitStatus()
 	if why := p.why.Load(); why != nil {
 		return how + ": " + *why
 	}
@@ -305,8 +330,15 @@ func (p *Process) How() string {
 	return how + ", with no output"
 }
 
+func (p *Process) exitStatus() string {
+	if p.simulated != nil {
+		return "connection closed"
+	}
+	return p.cmd.ProcessState.String()
+}
+
 func (p *Process) ending() error {
-	how := p.cmd.ProcessState.String()
+	how := p.exitStatus()
 	if why := p.why.Load(); why != nil {
 		return fmt.Errorf("process %d exited (%s): %s", p.PID(), how, *why)
 	}
@@ -314,7 +346,7 @@ func (p *Process) ending() error {
 }
 
 func (p *Process) closePipes() {
-	for _, f := range []*os.File{p.in, p.out, p.errs} {
+	for _, f := range []io.Closer{p.in, p.out, p.errs} {
 		f.Close()
 	}
 }

@@ -108,6 +108,9 @@ var errClosed = errors.New("this node is stopping")
 // Start starts a child whose stderr goes to log. If onTrouble is not nil, it is called for each
 // Trouble. It may be called from any goroutine and must not block.
 func (r *Runner) Start(c Command, log *Log, onTrouble func(Trouble)) (*Process, error) {
+	if c.Simulator != nil {
+		return simulate(&c, log)
+	}
 	p, theirs, err := r.prepare(c, log)
 	if err != nil {
 		return nil, err

@@ -1,0 +1,27 @@
+package clustertest
+
+import (
+	"context"
+	"net"
+
+	"github.com/mcpraft/mcpraft/internal/process"
+)
+
+// simulateCommands makes p the simulator of all commands from source.
+func (p *virtualProcess) simulateCommands(source func() map[string]process.Command) func() map[string]process.Command {
+	return func() map[string]process.Command {
+		commands := make(map[string]process.Command)
+		for name, c := range source() {
+			c.Simulator = p
+			commands[name] = c
+		}
+		return commands
+	}
+}
+
+// Start implements process.Simulator. The program of c is an address on the in-memory network, so the
+// child ends with its node.
+func (p *virtualProcess) Start(c *process.Command) (net.Conn, int, error) {
+	conn, err := p.dial(context.Background(), "tcp", c.Path)
+	return conn, int(p.runtime.lastPID.Add(1)), err
+}
