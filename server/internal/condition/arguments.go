@@ -123,7 +123,7 @@ func (d *decoder) object(a *argument, text []byte, s *schema, include func(name 
 		if include != nil && !include(name) {
 			continue
 		}
-		of, listed := s.member(name)
+		of, listed := s.member(name, d.budget)
 		member := &argument{parent: a, name: name, index: -1, listed: listed}
 		if other := a.add(member); other != nil {
 			return wrongCase(member, "that of "+other.path())
@@ -168,7 +168,7 @@ func (d *decoder) decode(a *argument, text []byte, s *schema) error {
 		var elements []ref.Val
 		for item := range strictjson.Elements(text) {
 			element := &argument{parent: a, index: len(elements)}
-			if err := d.decode(element, item, s.element()); err != nil {
+			if err := d.decode(element, item, s.element(element.index)); err != nil {
 				return err
 			}
 			elements = append(elements, element.value())
@@ -200,7 +200,9 @@ func (d *decoder) decode(a *argument, text []byte, s *schema) error {
 			return nil
 		}
 	}
-	if a.declared = s != nil && s.kinds&kindOf(a) != 0; s != nil && !a.declared {
+	if s != nil && s.kinds&kindOf(a) != 0 {
+		a.declared = !s.open
+	} else if s != nil && (!s.open || s.converts(a)) {
 		a.Val = mustBe(a, s.kinds)
 	}
 	return nil
