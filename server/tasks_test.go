@@ -250,3 +250,16 @@ func TestDelegatedTokenCannotReadTheUsersOwnTask(t *testing.T) {
 	expectText(t, n.finish(own, task), "ran")
 	expectText(t, delegated.request(mcp.TasksResult, task), "task not found")
 }
+
+func TestStatusMessagePassesTheGuardrailsOfItsReader(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, true, 0)
+	n.guardrail("guests", `{"on":["crm__send"],"when":"'guest' in caller.scopes","detect":["secrets"],"in":"results","action":"redact"}`)
+	spec := adminapi.TokenSpec{Name: "guest", User: &adminapi.Principal{Issuer: "https://corp.example", Subject: "ann"}, Scopes: []string{"guest"}}
+	guest, info, err := n.admin.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: spec})
+	n.must(nil, info, err)
+	c := n.openWithTasks(modernOverHTTP, n.token("ann"))
+	task := c.startTask("send", `{"do":"task"}`)
+	n.eventually("the status is stored", func() bool { return strings.Contains(c.request(mcp.TasksGet, task), `"statusMessage":"`+plantedToken) })
+	expectText(t, n.openWithTasks(modernOverHTTP, guest.Token).request(mcp.TasksGet, task), `"statusMessage":"[redacted:github-pat]"`)
+}

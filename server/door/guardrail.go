@@ -206,26 +206,24 @@ func (d *Door) withinResultLimit(t *Target, answer *mcp.Message) *mcp.Message {
 	return answer
 }
 
+// StoredID returns the ID under which a task stores t's latest response. The ID lists the guardrails that
+// the response has passed.
+func (t *Target) StoredID() mcp.ID { return mcp.TextID(t.call.history.Passed()) }
+
 // CheckStored returns what the client receives for m, a message from the upstream that a task has stored.
-// since is the time when the task was created. Taints are renewed, and newer guardrails apply. Their
-// decisions are recorded on the client's message poll. The result is nil if m is blocked and is not a
-// response.
-func (d *Door) CheckStored(ctx context.Context, t *Target, since record.LogTime, poll *exchange.Message, m *mcp.Message) (*mcp.Message, error) {
-	var h guardrail.History
-	in, err := d.inspectLater(ctx, &upstream.Caller{Principal: poll.Request.Caller.Principal, Request: poll.Request}, t, &h)
-	if err != nil {
-		return nil, err
-	} else if in == nil {
-		return m, nil
-	}
-	in.ForStored(since)
-	var checked *mcp.Message
-	if m.Method() != "" {
-		checked, err = in.Event(ctx, m)
-	} else {
-		checked, err = in.Response(ctx, mcp.ToolsCall, m)
-		d.record(poll, &h)
-	}
+// Every guardrail applies, unless m is a response whose StoredID lists it. Decisions are recorded on the
+// client's message poll. The result is nil if m is blocked and is not a response.
+func (d *Door) CheckStored(ctx context.Context, t *Target, poll *exchange.Message, m *mcp.Message) (*mcp.Message, error) {
+	i := inspector{d, upstream.Caller{Principal: poll.Request.Caller.Principal, Request: poll.Request}, t, new(guardrail.History)}
+	checked, err := i.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) {
+		if m.Method() != "" {
+			return in.Event(ctx, m)
+		}
+		defer d.record(poll, i.history)
+		marks, _ := m.ID().Text()
+		in.ForStored(marks)
+		return in.Response(ctx, mcp.ToolsCall, m)
+	})
 	switch blocked, ok := errors.AsType[*guardrail.Blocked](err); {
 	case !ok:
 		return checked, err

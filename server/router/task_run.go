@@ -122,11 +122,8 @@ func (c *modernCall) holdAsTask(ctx context.Context, h *approval.Held) *mcp.Mess
 	return mcp.Answer(c.m.ID(), draft.Handle(true))
 }
 
-// The ID of a task's stored response shows whether guardrails apply when it is read.
-var (
-	relayedResponse = mcp.NumberID(0)
-	ownResponse     = mcp.TextID("io.github.mcpraft")
-)
+// ownResponse is the ID of a stored response from the gateway, to which no guardrail applies.
+var ownResponse = mcp.TextID("io.github.mcpraft")
 
 // finishTask stores the outcome of a task's call, or lets the task wait for its approval.
 func (b *backgroundCall) finishTask(lifetime context.Context, answer *mcp.Message, err error) {
@@ -152,7 +149,7 @@ func (b *backgroundCall) finishTask(lifetime context.Context, answer *mcp.Messag
 		answer = mcp.Failed(b.to.Request().ID(), mcp.FromFault(err, b.q.ID))
 	}
 	if answer != nil && b.to.Relayed() {
-		answer = answer.WithID(relayedResponse)
+		answer = answer.WithID(b.to.StoredID())
 	} else if answer != nil {
 		answer = answer.WithID(ownResponse)
 	}

@@ -82,6 +82,7 @@ type program struct {
 
 	foldedArgs  []string
 	readsTaints bool
+	readsTime   bool
 }
 
 func compile(text string) (*program, error) {
@@ -161,10 +162,11 @@ func variablesOf(e ast.NavigableExpr, given []string, f func(name string, at ast
 	}
 }
 
-// recordInputs records which arguments e uses, and whether it reads taints.
+// recordInputs records which arguments e uses, and whether it reads taints or the time.
 func (p *program) recordInputs(e ast.NavigableExpr) {
 	variablesOf(e, nil, func(name string, at ast.NavigableExpr) {
 		p.readsTaints = p.readsTaints || name == "caller.taints"
+		p.readsTime = p.readsTime || name == "now"
 		if name != "args" {
 			return
 		}

@@ -72,6 +72,12 @@ func (c *Condition) ReadsTaints() bool {
 	return err == nil && p.readsTaints
 }
 
+// Volatile reports whether the value of c, which is not nil, can change for the same caller and request.
+func (c *Condition) Volatile() bool {
+	p, err := c.program()
+	return err != nil || p.readsTaints || p.readsTime
+}
+
 // textOf returns a string that is equal for equal values of the same type.
 func textOf(v ref.Val) string {
 	if err, ok := v.(*types.Err); ok {

@@ -3,6 +3,7 @@ package guardrail
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
@@ -20,6 +21,8 @@ type History struct {
 	decisions   []adminapi.GuardrailDecision
 	credentials []string // a token can be refreshed before the call ends
 	matched     []*Rule  // by the request, which is inspected before each send
+
+	response atomic.Pointer[Inspection] // of the latest response
 }
 
 // Add records decisions, and sums the counts of equal decisions.

@@ -25,7 +25,9 @@ type Inspection struct {
 	approvals []*Rule
 	matched   []*Rule // the approvals that CountHeld counts
 	changedBy []*Rule
-	once      *Rule // see Once
+	once      *Rule   // see Once
+	passed    []*Rule // see History.Passed
+	marks     string  // see ForStored
 }
 
 // Empty reports whether s has no guardrails.
@@ -85,6 +87,7 @@ func (in *Inspection) ChangedBy() []*Rule { return in.changedBy }
 // Response returns the response to deliver for a request with the given method. Every taint is
 // committed when it returns.
 func (in *Inspection) Response(ctx context.Context, method string, m *mcp.Message) (*mcp.Message, error) {
+	defer in.call.History.response.Store(in)
 	if m.Err() != nil {
 		return in.apply(ctx, m, kindError, method, stageChange, stageTaint)
 	}
@@ -128,7 +131,7 @@ func (in *Inspection) runStages(ctx context.Context, p *payload, first, last sta
 		in.call.Arguments = mcp.Field(p.text, "arguments")
 	}
 	for _, r := range in.rules {
-		if r.stage < first || r.stage > last || !p.concerns(r, &in.call) {
+		if r.stage < first || r.stage > last || !p.concerns(r, &in.call) || in.hasPassed(r, p) {
 			continue
 		}
 		before := p.text
@@ -175,6 +178,9 @@ func (in *Inspection) run(ctx context.Context, r *Rule, p *payload) error {
 		in.explain(r, err)
 	}
 	in.record(r, p, &f, time.Since(began))
+	if err == nil && p.phase() == record.InResults && r.Taint == "" && (applies || !r.when.Volatile()) { // each read renews a taint
+		in.passed = append(in.passed, r)
+	}
 	switch {
 	case r.Observe, err != nil && r.OnError == record.OnErrorAllow && !errors.Is(err, errRejected):
 	case err != nil:
