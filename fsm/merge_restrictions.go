@@ -28,7 +28,7 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 		return &PutUpstream{Upstream: *own, IfRevision: revision}
 	}
 	disable := "was disabled"
-	if later == nil || later.Created != own.Created && !sameServer(own, later) { // the alias was reused
+	if later == nil || later.Created != own.Created && own.Compare(later).Has(record.ClassAddress|record.ClassIdentity) { // the alias was reused
 		later, disable = new(*own), "was removed (preserved by disabling it)"
 		later.Disabled = true
 	}
@@ -65,14 +65,6 @@ func mergeUpstream(m *merging, own, later *record.Upstream) {
 	if own.Balance != "" && (own.Balance != later.Balance || !slices.Equal(own.URLs(), later.URLs()) || !slices.Equal(own.Weights, later.Weights)) {
 		m.list(Undone, "was changed, including its replicas or weights") // a drained replica gets traffic again
 	}
-}
-
-// sameServer reports whether two upstreams reach the same server with the same identity.
-func sameServer(a, b *record.Upstream) bool {
-	route := func(u *record.Upstream) []string {
-		return append([]string{u.URL, u.Command, u.HostHeader, u.ServerName, u.Credential, u.ClientCredential, u.SecretRef}, u.FallbackURLs...)
-	}
-	return slices.Equal(route(a), route(b))
 }
 
 func sharesSession(u *record.Upstream) bool {

@@ -38,52 +38,23 @@ func ifBalanced(u *Upstream) bool { return u.Balance != "" }
 func ifStdio(u *Upstream) bool    { return u.Transport == TransportStdio }
 
 // upstreamFields classifies every field of an Upstream.
-var upstreamFields = map[string]struct {
+var upstreamFields = []struct {
 	class   FieldClass
-	inPlace func(*Upstream) bool // whether the field can change while the upstream runs
+	inPlace func(*Upstream) bool // whether the fields can change while the upstream runs
+	names   []string
 }{
-	"Transport":    {ClassAddress, never},
-	"URL":          {ClassAddress, ifBalanced},
-	"FallbackURLs": {ClassAddress, ifBalanced},
-	"HostHeader":   {ClassAddress, never},
-	"ServerName":   {ClassAddress, never},
-	"Command":      {ClassAddress, never},
-
-	"ServerCA":   {ClassRoute, never}, // another CA can let a host impersonate the server
-	"Balance":    {ClassRoute, never},
-	"Operations": {ClassRoute, never},
-
-	"Credential":       {ClassIdentity, never},
-	"ClientCredential": {ClassIdentity, never},
-	"SecretRef":        {ClassIdentity, never},
-
-	"Disabled":       {ClassRestriction, never},
-	"SessionMode":    {ClassRestriction, never},
-	"RequireSandbox": {ClassRestriction, never},
-	"ForwardHeaders": {ClassRestriction, never},
-	"Pin":            {ClassRestriction, always},
-	"Cache":          {ClassRestriction, always},
-
-	"IdentityHeader":       {ClassTuning, never},
-	"Plain":                {ClassTuning, never},
-	"ProtocolVersion":      {ClassTuning, never},
-	"Weights":              {ClassTuning, ifBalanced},
-	"HealthCheck":          {ClassTuning, ifStdio},
-	"Recovery":             {ClassTuning, ifStdio},
-	"RequestTimeout":       {ClassTuning, always},
-	"FailoverTimeout":      {ClassTuning, always},
-	"Pool":                 {ClassTuning, always},
-	"MaxResult":            {ClassTuning, always},
-	"WithholdIncompatible": {ClassTuning, always},
-	"Metadata":             {ClassTuning, always},
-	"Origin":               {ClassTuning, always},
-	"OpenAPI":              {ClassTuning, always},
-
-	"Alias":           {ClassBookkeeping, never},
-	"Created":         {ClassBookkeeping, never},
-	"RestartRequests": {ClassBookkeeping, never},
-	"Updated":         {ClassBookkeeping, always},
-	"Revision":        {ClassBookkeeping, always},
+	{ClassAddress, never, []string{"Transport", "HostHeader", "ServerName", "Command"}},
+	{ClassAddress, ifBalanced, []string{"URL", "FallbackURLs"}},
+	{ClassRoute, never, []string{"Balance", "Operations", "ServerCA"}}, // another CA can let a host impersonate the server
+	{ClassIdentity, never, []string{"Credential", "ClientCredential", "SecretRef"}},
+	{ClassRestriction, never, []string{"Disabled", "SessionMode", "RequireSandbox", "ForwardHeaders"}},
+	{ClassRestriction, always, []string{"Pin", "Cache"}},
+	{ClassTuning, never, []string{"IdentityHeader", "Plain", "ProtocolVersion"}},
+	{ClassTuning, ifBalanced, []string{"Weights"}},
+	{ClassTuning, ifStdio, []string{"HealthCheck", "Recovery"}},
+	{ClassTuning, always, []string{"RequestTimeout", "FailoverTimeout", "Pool", "MaxResult", "WithholdIncompatible", "Metadata", "Origin", "OpenAPI"}},
+	{ClassBookkeeping, never, []string{"Alias", "Created", "RestartRequests"}},
+	{ClassBookkeeping, always, []string{"Updated", "Revision"}},
 }
 
 // An UpstreamChange is the difference between two records of an upstream.
@@ -101,12 +72,15 @@ func (u *Upstream) Compare(next *Upstream) UpstreamChange {
 	before, after := u.Addresses(), next.Addresses()
 	c := UpstreamChange{Added: addressesNotIn(after, before), Removed: addressesNotIn(before, after)}
 	c.InPlace = len(c.Removed) < len(before)
-	for field, a := range reflect.ValueOf(u).Elem().Fields() {
-		b := reflect.ValueOf(next).Elem().FieldByIndex(field.Index)
+	differs := func(name string) bool {
+		a, b := reflect.ValueOf(u).Elem().FieldByName(name), reflect.ValueOf(next).Elem().FieldByName(name)
 		empty := (a.Kind() == reflect.Slice || a.Kind() == reflect.Map) && a.Len()+b.Len() == 0
-		if f := upstreamFields[field.Name]; !empty && !reflect.DeepEqual(a.Interface(), b.Interface()) {
-			c.Classes |= f.class
-			c.InPlace = c.InPlace && f.inPlace(u)
+		return !empty && !reflect.DeepEqual(a.Interface(), b.Interface())
+	}
+	for _, fields := range upstreamFields {
+		if slices.ContainsFunc(fields.names, differs) {
+			c.Classes |= fields.class
+			c.InPlace = c.InPlace && fields.inPlace(u)
 		}
 	}
 	return c

@@ -1,21 +1,22 @@
 package record
 
 import (
-	"math/bits"
 	"reflect"
 	"slices"
 	"testing"
 )
 
 func TestEveryUpstreamFieldHasOneClass(t *testing.T) {
-	fields := reflect.TypeFor[Upstream]()
-	for field := range fields.Fields() {
-		if f := upstreamFields[field.Name]; bits.OnesCount8(uint8(f.class)) != 1 || f.inPlace == nil {
-			t.Errorf("%s is not classified: add it to upstreamFields", field.Name)
+	rows := make(map[string]int)
+	for _, fields := range upstreamFields {
+		for _, name := range fields.names {
+			rows[name]++
 		}
 	}
-	if len(upstreamFields) != fields.NumField() {
-		t.Errorf("upstreamFields has %d rows for %d fields", len(upstreamFields), fields.NumField())
+	for field := range reflect.TypeFor[Upstream]().Fields() {
+		if rows[field.Name] != 1 {
+			t.Errorf("upstreamFields lists %s %d times, want once", field.Name, rows[field.Name])
+		}
 	}
 }
 

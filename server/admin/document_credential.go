@@ -107,7 +107,7 @@ func (p *planner) completeLogin(name string, r *adminapi.PutCredentialRequest) e
 	for _, d := range p.documents {
 		if spec, ok := d.spec.(*adminapi.UpstreamDocument); ok && spec.Credential == name {
 			u := upstreamRequest(d)
-			users = append(users, record.Upstream{Alias: u.Alias, Transport: u.Transport, URL: u.URL, FallbackURLs: u.FallbackURLs, Command: u.Command, HostHeader: u.HostHeader, ServerCA: u.ServerCA})
+			users = append(users, u.Record(u.Alias))
 		}
 	}
 	if len(users) == 0 && (l.Origins == nil || r.Kind == record.CredentialLogin && (l.Upstream == "" || l.ServerURL == "")) {

@@ -81,18 +81,12 @@ func (up *upstream) loadCredential(ctx context.Context) (*credential, error) {
 	if err != nil || cred.equal(last) {
 		return cred, err
 	}
-	if last != nil && up.moved() { // the new value can be meant for the new server
+	// After a move, the new value can be meant for the new server.
+	if now, err := up.ups.config.Lookup(up.rec.Alias); last != nil && err == nil && len(up.settings().Compare(&now).Removed) > 0 {
 		return last, nil
 	}
 	up.lastCredential.Store(cred)
 	return cred, nil
-}
-
-// moved reports whether the alias now refers to another server than that of up.
-func (up *upstream) moved() bool {
-	now, err := up.ups.config.Lookup(up.rec.Alias)
-	removed := func(url string) bool { return !slices.Contains(now.FallbackURLs, url) && url != now.URL }
-	return err == nil && (slices.ContainsFunc(up.settings().URLs(), removed) || now.HostHeader != up.rec.HostHeader)
 }
 
 func credentialOf(header, value string, err error) (*credential, error) {

@@ -3,7 +3,6 @@ package upstream
 import (
 	"cmp"
 	"reflect"
-	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -25,33 +24,8 @@ func (u *Upstreams) newSettings(rec *record.Upstream) *settings {
 	}
 }
 
-// settings returns the current settings.
+// settings returns the current settings. Code must read the fields that can change in place from here.
 func (up *upstream) settings() *settings { return up.latest.Load() }
-
-// fixedFields returns rec without the fields that can change while the upstream runs. Code must read
-// those fields from upstream.settings. A change to any other field, including a field that is added
-// to the record later, replaces the upstream.
-func fixedFields(rec record.Upstream) record.Upstream {
-	rec.Revision, rec.Updated = 0, 0
-	rec.WithholdIncompatible = false
-	rec.Metadata, rec.Pin, rec.Cache, rec.Origin = nil, "", nil, nil
-	rec.OpenAPI, rec.MaxResult = "", 0
-	rec.RequestTimeout, rec.FailoverTimeout, rec.Pool = 0, 0, record.Pool{}
-	if rec.Balance != "" {
-		rec.URL, rec.FallbackURLs, rec.Weights = "", nil, nil
-	}
-	if traitsOf(&rec).processes {
-		rec.HealthCheck, rec.Recovery = record.HealthCheck{}, ""
-	}
-	return rec
-}
-
-// canUpdate reports whether an upstream can change from the record old to rec without closing its
-// processes, sessions and connections.
-func canUpdate(old, rec *record.Upstream) bool {
-	sameServer := slices.ContainsFunc(old.URLs(), func(url string) bool { return slices.Contains(rec.URLs(), url) })
-	return sameServer && reflect.DeepEqual(fixedFields(*old), fixedFields(*rec))
-}
 
 // commandChanged reports whether a process may run an outdated definition of its command. The
 // definition is not part of the record, so a client that changes it then writes the record again.

@@ -26,7 +26,7 @@ func TestOnlyListedFieldsChangeWithoutReplacement(t *testing.T) {
 		var got []string
 		edited := test.rec
 		changeEachField(reflect.ValueOf(&edited).Elem(), "", func(name string) {
-			if canUpdate(&test.rec, &edited) {
+			if test.rec.Compare(&edited).InPlace {
 				got = append(got, name)
 			}
 		})

@@ -97,7 +97,7 @@ func managedAccountNames(alias string) []string { return []string{"login-" + ali
 // connected. Otherwise it creates a credential. No account is disconnected before the upstream is
 // saved, so an invalid flag disconnects no account.
 func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spec, before *adminapi.UpstreamSpec) (created bool, err error) {
-	to := &record.Upstream{Transport: spec.Transport, Command: spec.Command, URL: spec.URL, FallbackURLs: spec.FallbackURLs, HostHeader: spec.HostHeader}
+	to := new(spec.Record(s.alias))
 	s.deferred = nil
 	var old adminapi.Credential
 	if slices.Contains(managedAccountNames(s.alias), spec.Credential) {
@@ -143,8 +143,7 @@ func (s *upstreamSave) saveAccounts(ctx context.Context, c *adminapi.Client, spe
 // changesPath reports whether spec has a URL that the accounts of old were not connected for. A token
 // exchange has no accounts.
 func changesPath(old *adminapi.Credential, before, spec *adminapi.UpstreamSpec) bool {
-	inUse, urls := append([]string{before.URL}, before.FallbackURLs...), append([]string{spec.URL}, spec.FallbackURLs...)
-	return old.Kind != record.CredentialExchange && len(oauth.Uncovered(old.Resource, inUse, urls)) > 0
+	return old.Kind != record.CredentialExchange && len(oauth.Uncovered(old.Resource, urlsOf(before), urlsOf(spec))) > 0
 }
 
 // finishAccounts runs after the upstream is saved. It makes the change that saveAccounts has deferred,

@@ -137,7 +137,9 @@ func (in *installation) upgradeRemote(ctx context.Context, c *adminapi.Client) e
 	}
 	hasHeaders := slices.Contains(managedCredentialNames(old.Alias), old.Credential)
 	hasOther := old.Credential != "" && !hasHeaders || old.SecretRef != ""
-	isBound := hasOther || old.ClientCredential+old.IdentityHeader+old.HostHeader+old.ServerName+old.ServerCA != "" || len(old.ForwardHeaders)+len(old.FallbackURLs) > 0
+	bare := record.Upstream{Transport: old.Transport, URL: old.URL, Balance: old.Balance, Credential: old.Credential}
+	settings := bare.Compare(new(old.Record(old.Alias)))
+	isBound := hasOther || settings.Has(record.ClassAddress|record.ClassRoute|record.ClassIdentity) || old.IdentityHeader != "" || len(old.ForwardHeaders) > 0
 	switch from, to := originOf(old.URL), originOf(in.plan.URL); {
 	case from != to && isBound:
 		return in.needsReplacement("its credentials or connection settings are for " + from + ", and the new version is at " + to)
