@@ -42,6 +42,10 @@ const SkillsSince = 3
 // requests name their abridged arguments.
 const CallRequestsSince = 4
 
+// ReceiptsSince is the cluster version from which nodes exchange the receipts of calls, tasks store the
+// instance of their server, and request states are sealed. It gates no command.
+const ReceiptsSince = 5
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -216,7 +220,7 @@ func anyAttachment(matches func(record.Attachment) bool) func(*Proposal) bool {
 var MaxVersion = newestVersion()
 
 func newestVersion() uint32 {
-	version := uint32(1)
+	version := uint32(ReceiptsSince)
 	for _, row := range kinds {
 		version = max(version, row.since)
 	}

@@ -49,7 +49,7 @@ func isFirstRelease(h http.Header) bool {
 }
 
 // isOlderCLI reports whether the client is the CLI or package adminapi of cluster version 2 or 3.
-func (c *call) isOlderCLI() bool { return c.version != 0 && c.agent == ownAgent }
+func (c *call) isOlderCLI() bool { return c.version != 0 && c.version < 4 && c.agent == ownAgent }
 
 // markForOlderClient sets a field of version 3 to its default explicitly. The CLIs of versions 2 and
 // 3 send the same headers, but only version 3 returns this field in its update. That CLI can
