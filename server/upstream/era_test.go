@@ -108,7 +108,7 @@ func TestUpstreamOfBothErasIsSpokenToInTheCallersEra(t *testing.T) {
 	})
 	f.script("initialize", func(h *fakeRequest) { h.initialize() })
 	f.script("notifications/initialized", func(h *fakeRequest) { h.WriteHeader(http.StatusAccepted) })
-	f.script("tools/call", func(h *fakeRequest) {
+	f.scriptWithProbes(func(h *fakeRequest) {
 		switch id := h.in.Header.Get("Mcp-Session-Id"); {
 		case id != "" && !f.knows(id):
 			h.WriteHeader(http.StatusNotFound)

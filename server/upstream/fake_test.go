@@ -156,6 +156,13 @@ func (f *fake) script(what string, do func(*fakeRequest)) {
 	f.on[what] = do
 }
 
+// scriptWithProbes scripts tool calls and the harmless requests that a server's HTTP layer treats alike.
+func (f *fake) scriptWithProbes(do func(*fakeRequest)) {
+	for _, what := range []string{mcp.ToolsCall, mcp.ToolsList, mcp.Ping} {
+		f.script(what, do)
+	}
+}
+
 // seen are the requests of one kind so far.
 func (f *fake) seen(what string) []*fakeRequest {
 	f.mu.Lock()

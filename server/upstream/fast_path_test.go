@@ -148,6 +148,10 @@ func TestAnAnswerMayPauseAtAnyByte(t *testing.T) {
 					for length := len(a.say("1234567890")); at <= length; {
 						at++
 						said = false
+						if s.mu.Lock(); a.refuses { // a probe confirms the rejection, or finds a new URL
+							s.nextProbe = strings.Replace(a.say(""), "/other", fmt.Sprint("/other", at), 1)
+						}
+						s.mu.Unlock()
 						_, before := s.counts()
 						if answer, err := s.callAwaiting(nil); err != nil || string(answer.Result()) != "{}" {
 							t.Fatalf("a pause after %d bytes: %v, %v", at, answer, err)

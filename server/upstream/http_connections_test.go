@@ -24,6 +24,8 @@ import (
 // bytes that its script returns. An empty string closes the connection, and the pause marker delays
 // the following bytes. After a response, the script can write more or close the connection.
 type rawServer struct {
+	nextProbe string // if not empty, the response to the next request that is not a call
+
 	t      *testing.T
 	ups    *upstream.Upstreams
 	rec    record.Upstream
@@ -150,6 +152,9 @@ func (s *rawServer) reply(m *mcp.Message) (text string, then func(net.Conn)) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if text, s.nextProbe = s.nextProbe, ""; text != "" {
+		return text, nil
+	}
 	if s.drops > 0 {
 		s.drops--
 		return "", nil

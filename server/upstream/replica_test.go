@@ -426,7 +426,7 @@ func TestLostSessionsAreDiagnosed(t *testing.T) {
 		if failing := b.ups.Failing(b.Context()); len(failing) > 0 {
 			b.Errorf("a restart is reported as %v", failing)
 		}
-		b.fake.script("tools/call", func(h *fakeRequest) { http.Error(h, "session not found", http.StatusNotFound) })
+		b.fake.scriptWithProbes(func(h *fakeRequest) { http.Error(h, "session not found", http.StatusNotFound) })
 		var err error
 		for range 3 {
 			time.Sleep(time.Second)

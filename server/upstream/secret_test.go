@@ -84,13 +84,15 @@ func TestRefusedCredentialIsReplacedAndTheRequestSentAgain(t *testing.T) {
 				continue
 			}
 			shown := &twoKeys{}
-			f.script(what, func(h *fakeRequest) {
+			check := func(h *fakeRequest) {
 				if h.in.Header.Get("X-Key") != "key-2" {
 					h.WriteHeader(http.StatusUnauthorized)
 					return
 				}
 				h.behave()
-			})
+			}
+			f.script(what, check)
+			f.script("tools/list", check)
 			inBubble(t, f, func(b *fixture) {
 				b.change(func(r *record.Upstream) { r.Credential = "c" })
 				if _, err := b.call(user("a"), nil); err != nil {

@@ -337,7 +337,7 @@ func TestARefusedCredentialStaysOneAndKeepsTheSession(t *testing.T) {
 	f := legacy()
 	inBubble(t, f, func(b *fixture) {
 		b.ok(user("a"), nil)
-		for _, what := range []string{"tools/call", "ping", "initialize"} {
+		for _, what := range []string{"tools/call", "tools/list", "ping", "initialize"} {
 			f.script(what, func(h *fakeRequest) { http.Error(h, "your session has expired: log in", http.StatusUnauthorized) })
 		}
 		for range 5 {
