@@ -40,15 +40,31 @@ func TestWebhookThatAddsChangingValuesNeedsOneApproval(t *testing.T) {
 	n.expectCalls(`{"check":1}`, 1)
 }
 
+const notIssued = "was not issued for this call"
+
+// stateOf returns the member requestState of an input_required response, which must hide the server's state.
+func stateOf(t *testing.T, response string) string {
+	t.Helper()
+	state := string(mcp.Field([]byte(response), "result", "requestState"))
+	if !strings.HasPrefix(state, `"mcpraft-state-1.`) || strings.Contains(state, "own.state") {
+		t.Fatalf("the response has no sealed state: %s", response)
+	}
+	return `"requestState":` + state
+}
+
 func TestReplayedRoundIsANewCall(t *testing.T) {
 	t.Parallel()
 	n := startGuardedNode(t, true, 0)
 	n.propose(&fsm.PutLimit{Limit: record.Limit{Name: "one", Limit: 1, Window: 3_600_000, Algorithm: record.TokenBucket}})
 	n.must(nil, adminapi.Info{}, n.server.limits.Load(t.Context()))
 	c := n.open(modernOverHTTP, n.token("ann"), acceptAll)
-	const state = `"requestState":"own.state"`
-	expectText(t, c.call("send", `{"do":"input"}`), state)
-	expectText(t, c.call("send", `{"do":"input","more":1}`, state), "rate limit one")
+	n.eventually("the cluster is upgraded", func() bool { return n.server.node.ClusterVersion() == fsm.MaxVersion })
+	state := stateOf(t, c.call("send", `{"do":"input"}`))
+	for _, unsealed := range []string{`"own.state"`, `{"own":"state"}`} {
+		expectText(t, c.call("send", `{"do":"input"}`, `"requestState":`+unsealed), notIssued)
+	}
+	expectText(t, c.call("refund", `{"do":"input"}`, state), notIssued)
+	expectText(t, c.call("send", `{"do":"input","more":1}`, state), notIssued)
 	expectText(t, c.call("send", `{"do":"input"}`, state), `"ran`)
 	expectText(t, c.call("send", `{"do":"input"}`, state), "rate limit one")
 }
@@ -129,10 +145,9 @@ func TestDelegatedTokensOfDifferentCreatorsShareNoCall(t *testing.T) {
 	expectText(t, n.finish(creator, task), "ran")
 	expectText(t, n.openWithTasks(overWebSocket, eve).request(mcp.TasksResult, task), "task not found")
 
-	const state = `"requestState":"own.state"`
-	expectText(t, n.open(modernOverHTTP, bob, acceptAll).call("send", `{"do":"input"}`), state)
+	state := stateOf(t, n.open(modernOverHTTP, bob, acceptAll).call("send", `{"do":"input"}`))
 	n.guardrail("sends", `{"on":["crm__send"],"action":"approve"}`)
-	expectText(t, n.open(modernOverHTTP, eve, acceptAll).call("send", `{"do":"input"}`, state), "does not continue an approved call")
+	expectText(t, n.open(modernOverHTTP, eve, acceptAll).call("send", `{"do":"input"}`, state), notIssued)
 	expectText(t, n.open(modernOverHTTP, bob, acceptAll).call("send", `{"do":"input"}`, state), `"ran`)
 }
 

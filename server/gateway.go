@@ -162,6 +162,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Dial:        g.Dial,
 		Resolve:     upstream.Resolver(g.DNSServer),
 		Keys:        s.auth.Keys(),
+		Receipts:    func() bool { return s.node.ClusterVersion() >= fsm.ReceiptsSince },
 		Compare: func(alias, method string, item []byte) ([32]byte, bool) {
 			return s.catalog.Compare(alias, method, item)
 		},

@@ -330,7 +330,7 @@ func TestPlantedTokenReachesNoClientAuditEventOrLog(t *testing.T) {
 					expectText(t, strings.Join(c.seen[before:len(c.seen)-1], ""), `"a":"`+marker, `"message":"`+marker)
 					switch {
 					case modern && version.Modern():
-						expectText(t, c.call("get", `{"do":"input"}`), marker, "own.state")
+						expectText(t, c.call("get", `{"do":"input"}`), marker, "mcpraft-state-1.")
 					case !modern && !version.Modern() && transport != "http":
 						expectText(t, c.call("get", `{"do":"ask"}`), "leaked: false")
 					}

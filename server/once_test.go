@@ -148,13 +148,35 @@ func TestOnceSendsEachRoundOnce(t *testing.T) {
 	n := startOnceNode(t, true)
 	ann := n.token("ann")
 	c := n.open(modernOverHTTP, ann, acceptAll)
-	const arguments, state = `{"do":"input"}`, `"requestState":"own.state"`
+	const arguments = `{"do":"input"}`
+	state := stateOf(t, c.call("send", arguments))
 	expectText(t, c.call("send", arguments), state)
-	expectText(t, c.call("send", arguments), state)
-	expectText(t, c.call("send", arguments, `"requestState":"other"`), state)
+	expectText(t, c.call("send", arguments, `"requestState":"other"`), notIssued)
 	n.expectCalls(`"input"`, 1)
 	expectText(t, n.open(overWebSocket, ann, acceptAll).call("send", arguments), `"ran`)
 	expectText(t, c.call("send", arguments, state), `"ran`, repeatMark)
+	n.expectCalls(`"input"`, 2)
+}
+
+func TestOnceLetsARepeatReplyWithTheFirstCallsCharge(t *testing.T) {
+	n := startOnceNode(t, true)
+	n.propose(&fsm.PutLimit{Limit: record.Limit{Name: "one", Limit: 1, Window: 3_600_000, Algorithm: record.TokenBucket}})
+	n.must(nil, adminapi.Info{}, n.server.limits.Load(t.Context()))
+	ann := n.token("ann")
+	stateOf(t, n.open(modernOverHTTP, ann, acceptAll).call("send", `{"do":"input"}`))
+	expectText(t, n.open(overWebSocket, ann, acceptAll).call("send", `{"do":"input"}`), `"ran`)
+	n.expectCalls(`"input"`, 2)
+}
+
+func TestOnceRejectsAReplyAfterItsWindow(t *testing.T) {
+	t.Parallel()
+	n := startGuardedNode(t, true, time.Millisecond)
+	n.eventually("the cluster is upgraded", func() bool { return n.server.node.ClusterVersion() == fsm.MaxVersion })
+	n.guardrail("once", `{"on":["*"],"action":"once","for":"1s"}`)
+	c := n.open(modernOverHTTP, n.token("ann"), acceptAll)
+	state := stateOf(t, c.call("send", `{"do":"input"}`))
+	expectText(t, c.call("send", `{"do":"input"}`, state), `"ran`)
+	n.eventually("the window ends", func() bool { return strings.Contains(c.call("send", `{"do":"input"}`, state), notIssued) })
 	n.expectCalls(`"input"`, 2)
 }
 
@@ -212,14 +234,16 @@ func TestOnceWithholdsAResultFromAnotherTenant(t *testing.T) {
 	const (
 		refund = `{"name":"refund"}`
 		send   = `{"name":"send","arguments":{"do":"input"}}`
-		reply  = `{"name":"send","arguments":{"do":"input"},"requestState":"own.state"}`
 	)
+	c.tenant = "a"
+	state := stateOf(t, c.request(mcp.ToolsCall, send))
+	reply := `{"name":"send","arguments":{"do":"input"},` + state + `}`
 	for _, step := range []struct{ tenant, params, want string }{
 		{"a", refund, `"ran`},
 		{"b", refund, otherSender},
 		{"", refund, otherSender},
 		{"a", refund, repeatMark},
-		{"a", send, "own.state"},
+		{"a", send, state},
 		{"b", send, otherSender},
 		{"b", reply, `"ran`},
 		{"a", send, otherSender},

@@ -1,6 +1,7 @@
 package door
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -12,24 +13,24 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// useApproval commits the use of the approval for request, which is t's request after the changes of in.
-// It returns nil if the request needs no approval. in can be nil. The error is an *approval.Held or
-// *approval.Rejected if the request has no approval.
-func (d *Door) useApproval(ctx context.Context, t *Target, in *guardrail.Inspection, request *mcp.Message, needed []*guardrail.Rule) (*approval.Grant, error) {
-	t.call.approvedRevision.Store(0)
+// useApproval commits the use of the approval for the request, and sets r.grant, unless the request needs no
+// approval. The error is an *approval.Held or *approval.Rejected if the request has no approval.
+func (r *round) useApproval(ctx context.Context) error {
+	d, t, in, request, needed := r.door, r.target, r.target.call.inspection, r.request, r.needed
 	if t.kind != record.PatternTool || !t.usesUpstream() {
-		return nil, nil //nolint:nilnil // see above
+		return nil
 	}
 	if len(needed) == 0 && (d.approvals == nil || !approval.HasRound(request)) && !d.mayBeRetry(ctx, t) {
-		return nil, nil //nolint:nilnil // see above
+		return nil
 	}
 	u, err := d.lookup(t.server)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	c := d.approvalCall(t)
+	c.Bound = r.by.Instance != nil
 	c.Revision, c.Definition, c.Guardrails, c.Request = u.Revision, d.definition(t.server, t.item), requirements(needed), request
-	if in != nil && slices.ContainsFunc(in.ChangedBy(), func(r *guardrail.Rule) bool { return r.External() }) {
+	if in != nil && slices.ContainsFunc(in.ChangedBy(), func(rule *guardrail.Rule) bool { return rule.External() }) {
 		c.ChangedBy = requirements(in.ChangedBy())
 	}
 	grant, err := d.approvals.Claim(ctx, c)
@@ -40,11 +41,11 @@ func (d *Door) useApproval(ctx context.Context, t *Target, in *guardrail.Inspect
 		t.of.Approval, t.call.awaited = held.ID.String(), held.ID
 	}
 	if grant == nil {
-		return nil, exchange.Deny(exchange.DeniedApproval, err)
+		return exchange.Deny(exchange.DeniedApproval, err)
 	}
 	t.of.Approval = grant.ID.String()
-	if !t.call.started {
-		t.call.approvedRevision.Store(u.Revision)
+	if grant.Starts() { // it has removed any request state
+		r.revision, r.by.Instance = u.Revision, nil
 	}
 	if t.call.grant.Store(grant); t.call.detached.Load() || in.Once() != nil {
 		grant.DropResult()
@@ -52,17 +53,18 @@ func (d *Door) useApproval(ctx context.Context, t *Target, in *guardrail.Inspect
 	if c.ChangedBy != nil && grant.Missed == nil { // the approved arguments can differ from those just checked
 		if _, err := d.decide(ctx, t, in, grant.Request); err != nil {
 			grant.Return(ctx)
-			return nil, err
+			return err
 		}
 	}
-	return grant, nil
+	r.grant, r.request = grant, cmp.Or(grant.Request, request)
+	return nil
 }
 
 func (d *Door) approvalCall(t *Target) *approval.Call {
 	caller := &t.of.Request.Caller
 	return &approval.Call{
 		Caller: caller, Client: guardrail.TaintKeyOf(caller).Client, Server: t.server, Tool: t.item, Original: t.request,
-		Sender: d.sender(t), Received: t.Received(), Awaited: t.call.awaited, Started: t.call.awaitsInput,
+		Sender: d.sender(t), Received: t.Received(), Awaited: t.call.awaited, Started: t.AwaitsInput(),
 	}
 }
 

@@ -4,13 +4,14 @@ import (
 	"context"
 
 	"github.com/mcpraft/mcpraft/server/cache"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 // fetch returns the response to t's request, from the cache if possible. The request has already
 // passed authorization, rate limits and auditing. The gateway's own requests bypass the cache.
-func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Scope, t *Target, await upstream.Await) (answer *mcp.Message, err error) {
+func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Scope, t *Target, await upstream.Await) (answer *mcp.Message, delivered receipt.Receipt, err error) {
 	if d.cache == nil || t.of == nil {
 		return d.send(ctx, by, t, await)
 	}
@@ -22,46 +23,48 @@ func (d *Door) fetch(ctx context.Context, by upstream.Caller, scope upstream.Sco
 	if use.Watched || use.Question != nil {
 		return d.fetchWatched(ctx, by, t, await, use)
 	}
-	answer, err = d.send(ctx, by, t, await)
-	if use.Writes && !upstream.NeverHad(err) {
+	answer, delivered, err = d.send(ctx, by, t, await)
+	if use.Writes && delivered.MayHaveRun() {
 		d.cache.Wrote(ctx, t.server)
 	}
-	return answer, err
+	return answer, delivered, err
 }
 
 // fetchWatched is like fetch, but lets the cache observe the messages that precede the response.
-func (d *Door) fetchWatched(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await, use cache.Use) (answer *mcp.Message, err error) {
+func (d *Door) fetchWatched(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await, use cache.Use) (answer *mcp.Message, delivered receipt.Receipt, err error) {
 	if await == nil {
 		await = upstream.Awaiting(ctx, nil)
 	}
 	if q := use.Question; q != nil {
 		defer func() {
 			cacheable := answer
-			if by.Session != "" && d.holds != nil && d.holds(t.server) {
-				cacheable = nil // the session can be at the held replica, whose results must not reach others
+			if d.deliverer.Holds(t.server, delivered.Instance) {
+				cacheable = nil // the results of a held replica must not reach others
 			}
 			q.Done(ctx, cacheable)
 		}()
 		if err := by.Ticket.Check(); err != nil { // q comes from the latest cache rules
-			return nil, err
+			return nil, receipt.Receipt{Status: receipt.Unsent}, err
 		}
 		answer, err = q.Find(ctx, func() (context.Context, error) {
 			waiting, s, err := await()
 			await = upstream.Awaiting(waiting, s) // await must be called only once
 			return waiting, err
 		})
-		if answer != nil || err != nil {
-			return answer, err
+		if err != nil {
+			return nil, receipt.Receipt{Status: receipt.Unsent}, err
+		} else if answer != nil {
+			return answer, receipt.Receipt{}, nil // it uses the charge and the approval like any result
 		}
 	}
-	answer, err = d.send(ctx, by, t, func() (context.Context, upstream.Sink, error) {
+	answer, delivered, err = d.send(ctx, by, t, func() (context.Context, upstream.Sink, error) {
 		waiting, s, err := await()
 		return waiting, d.observed(t.server, use.Question, s), err
 	})
-	if use.Writes && !upstream.NeverHad(err) {
+	if use.Writes && delivered.MayHaveRun() {
 		d.cache.Wrote(ctx, t.server)
 	}
-	return answer, err
+	return answer, delivered, err
 }
 
 // observed wraps s so that the cache observes its messages. q may be nil.

@@ -9,6 +9,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/limit"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -25,13 +26,13 @@ type callState struct {
 	counted bool         // rate limits apply once
 	charge  *limit.Taken // nil if there is nothing to refund
 
-	started     bool // the upstream may have run the tool, so the call needs no approval anymore
-	awaitsInput bool // the upstream has asked for another round; nothing else permits a resend
-	relayed     bool // the latest response has content from the upstream
+	phase   phase // only callState.enter changes it
+	relayed bool  // the latest response has content from the upstream
 
-	destination  destination // of the first round
-	secrets      []string    // see Door.retainSecrets
-	secretsKnown bool        // secrets covers every round of the call
+	destination  destination       // of the first round
+	instance     *receipt.Instance // that awaits the next round; nil if unknown
+	secrets      []string          // see Door.retainSecrets
+	secretsKnown bool              // secrets covers every round of the call
 
 	awaited  record.ApprovalID // the approval that has held the call
 	grant    atomic.Pointer[approval.Grant]
@@ -43,17 +44,12 @@ type callState struct {
 	login     uint64                     // of the latest request; see Door.sender
 	repeats   *task.Task                 // the claim that the latest response comes from, or nil
 
-	approvedRevision atomic.Uint64 // of the upstream, if the latest request starts the tool with an approval
-
 	sent    atomic.Pointer[mcp.Message] // the latest request that passed the guardrails on this node
 	history guardrail.History
 
 	inspection *guardrail.Inspection // of the latest request; nil if no guardrail applies
-	outdated   atomic.Bool           // see rechecker
 
-	// The arguments of the current send, for Target.await.
-	door *Door
-	by   upstream.Caller
+	round round // the current request
 
 	reportedCredentials atomic.Value // a string; see Door.RecordCredentials
 }
@@ -77,10 +73,13 @@ type Driver interface {
 func (t *Target) SetDriver(d Driver) { t.call.driver = d }
 
 // Started reports whether the upstream may have run the call, or a part of it.
-func (t *Target) Started() bool { return t.call.started }
+func (t *Target) Started() bool { return t.call.phase != unsent }
+
+// CanSend reports whether the call can send a request, which is false after a round that may have run.
+func (t *Target) CanSend() bool { return t.call.phase.leadsTo(sent) }
 
 // AwaitsInput reports whether the upstream has ended the latest round with an input_required result.
-func (t *Target) AwaitsInput() bool { return t.call.awaitsInput }
+func (t *Target) AwaitsInput() bool { return t.call.phase == awaitingInput }
 
 // Relayed reports whether the latest response comes from the upstream, and not from the gateway.
 func (t *Target) Relayed() bool { return t.call.relayed }

@@ -26,7 +26,7 @@ func (t *Target) Describe(m *exchange.Message) { m.Server, m.What, m.Item = t.se
 // rate limits. The call continues the decisions of guardrails that the client's message has.
 func (t *Target) Continuing() *Target {
 	out := *t
-	out.call = &callState{abridged: t.call.abridged, counted: true, started: true, awaitsInput: true}
+	out.call = &callState{abridged: t.call.abridged, counted: true, phase: awaitingInput}
 	if t.of != nil && t.of.Guardrails != "" {
 		var earlier []adminapi.GuardrailDecision
 		_ = mcp.Unmarshal([]byte(t.of.Guardrails), &earlier) // Door.record has encoded it

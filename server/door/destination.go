@@ -3,41 +3,30 @@ package door
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 )
 
-// An administrator can point an alias at another server while a call waits. That server would take the
-// next round for a new call and start the tool again, without its approval. All rounds of a call
-// therefore go to one destination.
+// An administrator can point an alias at another server while a call waits. A call continues only while the
+// upstream has the address of its instance. Nodes before cluster version 5 record no instance, only the ID of
+// a destination.
 
-// A destination identifies the server behind an alias.
+// A destination is what an alias referred to when a call was decided. It is zero if that is unknown.
 type destination struct {
-	transport, url, host, command string
-	balanced                      bool
+	addresses []record.UpstreamAddress
+	balanced  bool
+	stored    record.ID // replaces the other fields for a call that another node has decided
 }
-
-// ofStartedCall returns the part of d that must not change after a call has started. The URLs of a balanced
-// upstream can change, because the call continues only at its replica.
-func (d destination) ofStartedCall() destination {
-	if d.balanced {
-		d.url = ""
-	}
-	return d
-}
-
-// canGoTo reports whether the next round of the call can be sent to now.
-func (c *callState) canGoTo(now destination) bool {
-	return now == c.destination || c.started && now.ofStartedCall() == c.destination.ofStartedCall()
-}
-
-// elsewhere stands for a former server, of which only the ID is known.
-var elsewhere = destination{transport: "unknown"}
 
 func destinationOf(u *record.Upstream) destination {
-	return destination{u.Transport, u.URL, u.HostHeader, u.Command, u.Balance != ""}
+	if u.Transport == "" { // the upstream was not found
+		return destination{}
+	}
+	return destination{addresses: u.Addresses(), balanced: u.Balance != ""}
 }
 
 func (d *Door) destination(server string) destination {
@@ -45,34 +34,44 @@ func (d *Door) destination(server string) destination {
 	return destinationOf(&u)
 }
 
+// id returns the hash in checkpoints (docs/format/tasks.md). It omits the URLs of a balanced upstream, whose
+// messages name the replica.
+func (d destination) id() record.ID {
+	if d.addresses == nil {
+		return d.stored
+	}
+	a := d.addresses[0]
+	if d.balanced {
+		a.URL = ""
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "{%q %q %q %q}", a.Transport, a.URL, a.Host, a.Command))
+	return record.ID(sum[:])
+}
+
 // Destination returns a value that identifies the server that has received t's call, or zero if
 // that server is unknown.
-func (t *Target) Destination() record.ID {
-	if t.call.destination == (destination{}) {
-		return record.ID{}
+func (t *Target) Destination() record.ID { return t.call.destination.id() }
+
+// canContinue reports whether an alias still refers to the server at which a call has begun.
+func (d *Door) canContinue(server string, at *receipt.Instance, began destination) bool {
+	u, _ := d.lookup(server) // a removed upstream has no address
+	if at != nil {
+		return at.In(&u)
 	}
-	return t.call.destination.id()
+	return began.id() == destinationOf(&u).id()
 }
 
 // moved reports whether t's alias is known to refer to another server than at the start of its call.
 func (d *Door) moved(t *Target) bool {
-	var none destination
-	now := d.destination(t.server)
-	return now != none && t.call.destination != none && now.ofStartedCall() != t.call.destination.ofStartedCall()
-}
-
-func (d destination) id() record.ID {
-	sum := sha256.Sum256(fmt.Appendf(nil, "{%q %q %q %q}", d.transport, d.ofStartedCall().url, d.host, d.command))
-	return record.ID(sum[:])
+	_, unknown := d.lookup(t.server)
+	return unknown == nil && !t.Destination().IsZero() && !d.canContinue(t.server, nil, t.call.destination)
 }
 
 // ContinuingAt is like Continuing, for a call that can send another round to the server with the given
 // Destination.
 func (d *Door) ContinuingAt(t *Target, id record.ID) *Target {
 	t = t.Continuing()
-	if t.call.destination = d.destination(t.server); t.call.destination.id() != id {
-		t.call.destination = elsewhere
-	}
+	t.call.destination.stored = id
 	return t
 }
 
@@ -86,16 +85,20 @@ func (d *Door) ContinuingSince(t *Target, since record.LogTime) *Target {
 	return t
 }
 
-// checkDestination returns an error if t's alias no longer refers to the server of its call.
-func (d *Door) checkDestination(t *Target) error {
+// checkDestination returns an error if the alias no longer refers to the server for which the round was decided.
+func (r *round) checkDestination() error {
+	d, server, began := r.door, r.target.server, r.target.call.destination
 	switch {
-	case t.call.canGoTo(d.destination(t.server)):
-		return nil
-	case t.call.started:
-		return fault.New(fault.OutcomeUnknown, "cannot continue the call: upstream %q was changed after the call began; the tool may have partly run", t.server).
-			WithDetail(cause.Detail, cause.Unavailable).
-			WithHint("check whether it took effect before you call it again")
-	default:
-		return fault.New(fault.Unavailable, "cannot send the call: upstream %q was changed while the call was checked", t.server).WithHint("try again")
+	case r.from != unsent && !d.canContinue(server, r.by.Instance, began):
+		return errMoved(server)
+	case r.from == unsent && !slices.Equal(began.addresses, d.destination(server).addresses):
+		return ErrOutdated
 	}
+	return nil
+}
+
+func errMoved(server string) error {
+	return fault.New(fault.OutcomeUnknown, "cannot continue the call: upstream %q was changed after the call began; the tool may have partly run", server).
+		WithDetail(cause.Detail, cause.Unavailable).
+		WithHint("check whether it took effect before you call it again")
 }

@@ -31,7 +31,7 @@ type failure struct {
 func (d *Door) recordFailure(t *Target, answer *mcp.Message, err error) {
 	t.of.Failure = nil
 	if t.call.relayed && t.call.secretsKnown && t.of.Outcome.Result != exchange.OK {
-		t.of.Failure = &failure{d, t.server, t.call.by, t.call.secrets, answer, err}
+		t.of.Failure = &failure{d, t.server, t.call.round.by, t.call.secrets, answer, err}
 	}
 }
 

@@ -64,7 +64,7 @@ type credentialRecorder Target
 // CredentialChanged implements upstream.CredentialObserver.
 func (r *credentialRecorder) CredentialChanged(ctx context.Context) {
 	c := r.call
-	_, _ = c.door.inspect(ctx, &c.by, (*Target)(r), &c.history) // the check of the response reports an error
+	_, _ = c.round.door.inspect(ctx, &c.round.by, (*Target)(r), &c.history) // the check of the response reports an error
 }
 
 // inspectLater is like inspect, for a message that follows the request.
@@ -111,9 +111,9 @@ func (d *Door) inspectRequest(ctx context.Context, t *Target) (request *mcp.Mess
 		return t.request, nil, nil
 	}
 	c := t.call
-	inspect := func() (*guardrail.Inspection, error) { return d.inspect(ctx, &c.by, t, &c.history) }
+	inspect := func() (*guardrail.Inspection, error) { return d.inspect(ctx, &c.round.by, t, &c.history) }
 	c.inspection, err = d.untilCurrent(ctx, inspect, func(in *guardrail.Inspection) (err error) {
-		if !c.started { // the same request was checked before it was held
+		if !t.Started() { // the same request was checked before it was held
 			c.history.Reset()
 		}
 		if request, err = in.ChangeRequest(ctx, t.request); err != nil {
@@ -152,7 +152,7 @@ func (d *Door) conclude(ctx context.Context, t *Target, method string, answer *m
 		answer, err = d.checkResponse(ctx, t, method, answer)
 	} else if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
 		at := guardrail.NotSent
-		if c.started || mcp.IsRetry(t.request.Params()) {
+		if t.Started() || mcp.IsRetry(t.request.Params()) {
 			at = guardrail.Started
 		}
 		answer, err = blockedResponse(t.request.ID(), method, blocked, at), nil
@@ -171,7 +171,6 @@ func (d *Door) conclude(ctx context.Context, t *Target, method string, answer *m
 	if err != nil {
 		return nil, err
 	}
-	c.awaitsInput = answer.NeedsInput()
 	return answer, nil
 }
 
@@ -180,7 +179,7 @@ func (d *Door) checkResponse(ctx context.Context, t *Target, method string, answ
 	if t.request != nil && !t.usesUpstream() {
 		return answer, nil
 	}
-	i := inspector{d, t.call.by, t, &t.call.history}
+	i := inspector{d, t.call.round.by, t, &t.call.history}
 	checked, err := i.check(ctx, answer, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Response(ctx, method, answer) })
 	if blocked, ok := errors.AsType[*guardrail.Blocked](err); ok {
 		return t.withhold(blockedResponse(answer.ID(), method, blocked, guardrail.Executed)), nil
@@ -239,7 +238,7 @@ func (d *Door) CheckStored(ctx context.Context, t *Target, poll *exchange.Messag
 // notifyInspected applies the guardrails to t's notification and sends it.
 func (d *Door) notifyInspected(ctx context.Context, by upstream.Caller, t *Target) (err error) {
 	m := t.request
-	if t.call.by = by; t.usesUpstream() {
+	if t.call.round.by = by; t.usesUpstream() {
 		m, _, err = d.inspectRequest(ctx, t) // only tool calls can be approved
 		d.record(t.of, &t.call.history)
 	} else if m.Method() == mcp.Progress {

@@ -26,7 +26,7 @@ func (d *Door) SetClaims(claims *task.Claims) { d.claims = claims }
 func (d *Door) onceCall(t *Target) *task.Call {
 	return &task.Call{
 		From: t.of.Request, Server: t.server, Tool: t.item, Params: t.request.Params(),
-		Destination: d.destination(t.server).id(), Started: t.call.awaitsInput,
+		Destination: d.destination(t.server).id(), Started: t.AwaitsInput(),
 	}
 }
 
@@ -51,35 +51,51 @@ func (d *Door) sender(t *Target) record.ID {
 	return record.ID(sum[:])
 }
 
-// claimOnce returns the claim for t's inspected request, or the claim of an identical call that came
-// first. Both are nil if no guardrail requires a claim.
-func (d *Door) claimOnce(ctx context.Context, t *Target) (own *task.Claim, first *task.Task, err error) {
+// continuesClaim reports whether the request replies to a call that has a claim. That claim holds the call's
+// charge, and admits one reply from the call or any of its repeats.
+func (r *round) continuesClaim() bool { return r.opened != nil && r.opened.Claimed }
+
+// claimOnce sets r.claim, or returns the claim of an identical call that came first. It does neither if no
+// guardrail requires a claim.
+func (r *round) claimOnce(ctx context.Context) (first *task.Task, err error) {
+	d, t := r.door, r.target
 	rule := t.call.inspection.Once()
+	if rule == nil && r.continuesClaim() {
+		_, err = d.take(ctx, t)
+	}
+	if t.of != nil {
+		t.of.CountedElsewhere = r.continuesClaim() && rule != nil && !t.call.counted
+	}
 	if rule == nil {
-		return nil, nil, nil
+		return nil, err
 	}
 	if err := context.Cause(ctx); err != nil {
-		return nil, nil, notClaimed(ctx, t, err)
+		return nil, notClaimed(ctx, t, err)
 	}
-	if t.call.started {
-		if err := d.checkDestination(t); err != nil {
-			return nil, nil, err
+	if r.from != unsent {
+		if err := r.checkDestination(); err != nil {
+			return nil, err
 		}
 	}
 	call := d.onceCall(t)
-	call.Window, call.Sender = rule.Window(), d.sender(t)
-	if own, first, err = d.claims.Claim(ctx, call); err != nil {
-		return nil, nil, notClaimed(ctx, t, err)
+	call.Window, call.Sender, call.Replies = rule.Window(), d.sender(t), r.continuesClaim()
+	switch r.claim, first, err = d.claims.Claim(ctx, call); {
+	case errors.Is(err, task.ErrNoClaim):
+		return nil, errRequestState
+	case err != nil:
+		return nil, notClaimed(ctx, t, err)
+	case r.claim != nil && call.Replies && t.call.enter(awaitingInput):
+		r.from = awaitingInput
 	}
-	t.call.claim.Store(own)
-	return own, first, nil
+	t.call.claim.Store(r.claim)
+	return first, nil
 }
 
 // notClaimed returns the error for a request that was not sent, because its claim is unknown.
 func notClaimed(ctx context.Context, t *Target, err error) error {
 	kind, hint := fault.Unavailable, "call again with the same arguments"
 	switch {
-	case t.call.started:
+	case t.Started():
 		kind = fault.OutcomeUnknown
 	case fault.Of(err) == fault.Quota, fault.Of(err) == fault.TooLarge:
 		kind, hint = fault.Quota, "such calls count as tasks; call again when earlier calls have ended or expired"
@@ -95,7 +111,7 @@ func notClaimed(ctx context.Context, t *Target, err error) error {
 // did not process the request.
 func (t *Target) settleClaim(claim *task.Claim, ran bool, answer *mcp.Message, err error) {
 	switch {
-	case !ran, answer != nil && answer.RejectsArguments():
+	case !ran:
 		claim.Release()
 	case answer != nil && answer.Err() != nil && answer.Err().Code == mcp.CodeURLElicitation: // MCP requires an identical retry
 		claim.Release()

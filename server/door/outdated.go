@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
 // ErrOutdated is the error of Send for a request that was not sent, because its rules changed while it
@@ -12,29 +13,38 @@ import (
 var ErrOutdated = fault.New(fault.Unavailable, "the call was not sent, because its rules changed while it waited for the server").
 	WithHint("try again").After(time.Second)
 
-// A rechecker is a Target as an upstream.Rechecker.
-type rechecker Target
+// checkBeforeSend covers the waits since the admission, and lets the upstream's client repeat the check
+// after its own waits.
+func (r *round) checkBeforeSend(ctx context.Context) (err error) {
+	t, c := r.target, r.target.call
+	c.secretsKnown = r.door.retainSecrets(ctx, r.by, t) && (c.secretsKnown || r.from == unsent && !mcp.IsRetry(r.request.Params()))
+	r.by.CredentialObserver = (*credentialRecorder)(t)
+	if c.driver != nil {
+		if err = c.driver.BeforeSend(ctx); t.usesUpstream() {
+			r.by.Rechecker = r
+		}
+	}
+	if err == nil && (r.from != unsent || r.grant != nil) {
+		err = r.checkDestination()
+	}
+	return err
+}
 
-// Recheck only detects a change. The next Send decides on the request, which can need an approval.
-func (r *rechecker) Recheck(ctx context.Context) error {
-	t, c := (*Target)(r), r.call
-	now, err := c.door.inspect(ctx, &c.by, t, nil)
-	if err == nil && !c.abandoned.Load() && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() && r.stillApproved() {
+// Recheck implements upstream.Rechecker. It only detects a change. The next Send decides on the request, which
+// can need an approval.
+func (r *round) Recheck(ctx context.Context) error {
+	c := r.target.call
+	now, err := r.door.inspect(ctx, &r.by, r.target, nil)
+	if err == nil && !c.abandoned.Load() && c.inspection.StillValid(ctx, now) && c.driver.Allowed(ctx) && r.sameUpstream() && (r.revision == 0 || !r.grant.ApproverBlocked()) {
 		return nil
 	}
-	c.outdated.Store(true)
+	r.outdated.Store(true)
 	return ErrOutdated
 }
 
 // sameUpstream reports whether the request was decided for the upstream's current record. A request that
 // waits for a process is sent to whichever process the latest record starts.
-func (r *rechecker) sameUpstream() bool {
-	c := r.call
-	u, err := c.door.lookup(r.server)
-	approved := c.approvedRevision.Load()
-	return err == nil && !u.Disabled && c.canGoTo(destinationOf(&u)) && (approved == 0 || approved == u.Revision)
-}
-
-func (r *rechecker) stillApproved() bool {
-	return r.call.approvedRevision.Load() == 0 || !r.call.grant.Load().ApproverBlocked()
+func (r *round) sameUpstream() bool {
+	u, err := r.door.lookup(r.target.server)
+	return err == nil && !u.Disabled && r.checkDestination() == nil && (r.revision == 0 || r.revision == u.Revision)
 }

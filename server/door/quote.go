@@ -14,13 +14,13 @@ import (
 // most a name or an ID, and are only masked.
 func (d *Door) checkError(ctx context.Context, t *Target, method string, err error) error {
 	f, ok := errors.AsType[*fault.Error](err)
-	if !ok || !t.call.started && f.Details[mcp.DetailUpstreamStatus] == "" {
+	if !ok || !t.Started() && f.Details[mcp.DetailUpstreamStatus] == "" {
 		return err
 	}
 	safe := *f
 	if f.Details[mcp.DetailQuote] != "" && (t.request == nil || t.usesUpstream()) {
 		quote := mcp.Failed(mcp.NumberID(0), &mcp.Error{Code: f.Kind.RPC(), Message: f.Message})
-		i := inspector{d, t.call.by, t, &t.call.history}
+		i := inspector{d, t.call.round.by, t, &t.call.history}
 		if checked, err := i.check(ctx, quote, func(in *guardrail.Inspection) (*mcp.Message, error) { return in.Response(ctx, method, quote) }); err != nil {
 			safe.Message = "the request to upstream " + t.server + " failed, and may have been executed; the reason is withheld: " + err.Error()
 		} else {

@@ -30,7 +30,7 @@ var ErrClaimReleased = fault.New(fault.Unavailable, "the call was not sent, beca
 // necessary. A repeat does not count against rate limits.
 func (d *Door) repeat(ctx context.Context, t *Target, first *task.Task, await upstream.Await) (answer *mcp.Message, err error) {
 	c, rule := t.call, t.call.inspection.Once()
-	if !c.started {
+	if !t.Started() {
 		c.refund()
 	}
 	if err := t.ticket().Check(); err != nil {
@@ -56,7 +56,7 @@ func (d *Door) repeat(ctx context.Context, t *Target, first *task.Task, await up
 	if answer == nil || !answer.NeedsInput() { // otherwise its next request may be sent
 		c.history.AddRepeat(rule)
 	}
-	t.of.Repeated, t.of.Approval = true, ""
+	t.of.Repeated, t.of.Approval = !c.counted, "" // the first call counts, even if a repeat has sent its reply
 	return answer, err
 }
 
@@ -73,7 +73,7 @@ func (d *Door) awaitFirst(ctx context.Context, t *Target, first *task.Task, awai
 	case err != nil, d.onceCall(t).Continues(first):
 		return nil, ErrClaimReleased
 	}
-	now, err := d.inspect(ctx, &t.call.by, t, nil)
+	now, err := d.inspect(ctx, &t.call.round.by, t, nil)
 	if err == nil && !t.call.inspection.StillValid(ctx, now) {
 		_, _, err = d.inspectRequest(ctx, t)
 	}
@@ -90,7 +90,8 @@ func (d *Door) responseOf(ctx context.Context, t *Target, first *task.Task) (*mc
 		return nil, outcomeUnknown(first, "erased")
 	case from.Mixed, first.Reason == task.SenderChanged, first.Reason != record.TaskRestored && first.Request.Sender != d.sender(t):
 		return nil, outcomeUnknown(first, "it had another login or other forwarded headers")
-	case from.Round != "" && from.Destination == d.destination(t.server).id():
+	case from.Round != "" && d.canContinue(t.server, from.Instance.IfKnown(), destination{stored: from.Destination}):
+		t.call.destination = destination{stored: from.Destination}
 		return mcp.Answer(mcp.TextID(from.Credentials), []byte(from.Round)), nil // the first reply continues the call
 	case first.Reason == record.TaskTooLarge, first.Reason == record.TaskOutOfSpace:
 		return mcp.Answer(mcp.NumberID(0), mcp.ToolError("The tool ran, but the gateway had no space to store its result. Check its effect with another tool.")), nil

@@ -94,7 +94,7 @@ func (i *inspector) recheckBeforeSend(ctx context.Context, method string, reply 
 // and translated.
 func (t *Target) inspected(ctx context.Context, s upstream.Sink, err error) (context.Context, upstream.Sink, error) {
 	if c := t.call; s != nil {
-		s = &inspectingSink{t.sink(s), ctx, inspector{c.door, c.by, t, &c.history}}
+		s = &inspectingSink{t.sink(s), ctx, inspector{c.round.door, c.round.by, t, &c.history}}
 	}
 	return ctx, s, err
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
@@ -42,11 +43,10 @@ func (t *Target) FollowingTask(request bool, started func(task.Upstream)) *Targe
 }
 
 // send sends t's request, and returns the response or the result of its task.
-func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, error) {
+func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await upstream.Await) (*mcp.Message, receipt.Receipt, error) {
 	by.Tool = t.definition()
-	by.NewCall = t.call.destination.balanced && !t.call.awaitsInput
 	if t.following == nil {
-		return d.upstreams.Call(ctx, t.server, by, t.request, await)
+		return d.deliverer.Deliver(ctx, t.server, by, t.request, await)
 	}
 	if t.following.request && !t.RequiresTask() {
 		if u, err := d.lookup(t.server); err == nil && u.SessionMode == record.ModePerCall { // a task would end with its session
@@ -71,26 +71,27 @@ func (d *Door) send(ctx context.Context, by upstream.Caller, t *Target, await up
 		by.StayInSession()
 		request = request.WithParams(mcp.WithField(request.Params(), taskParameter, "task"))
 	}
-	answer, err := d.upstreams.Call(ctx, t.server, by, request, awaitOnce)
+	answer, delivered, err := d.deliverer.Deliver(ctx, t.server, by, request, awaitOnce)
 	if err != nil || answer.Err() != nil {
-		return answer, err
+		return answer, delivered, err
 	}
 	if _, description := task.UpstreamOf(answer.ResultSummary(), t.following.request); description == nil {
-		return answer, nil
+		return answer, delivered, nil
 	}
 	u, description := task.UpstreamOf(answer.Result(), t.following.request)
 	if _, _, err := awaitOnce(); err != nil {
-		return nil, fault.New(fault.OutcomeUnknown, "upstream %q started a task, but the gateway cannot wait for it: %v", t.server, err).
+		return nil, delivered, fault.New(fault.OutcomeUnknown, "upstream %q started a task, but the gateway cannot wait for it: %v", t.server, err).
 			WithDetail(cause.Detail, cause.Of(err)).
 			WithHint("the call may have been executed")
 	}
-	if t.call.destination.balanced {
+	if u.Instance = delivered.Instance; d.destination(t.server).balanced {
 		u.Replica, _ = mcp.Text(mcp.Meta(answer.Result(), upstream.MetaReplica))
 	}
 	if t.following.started != nil && u.ID != "" {
 		t.following.started(u)
 	}
-	return d.follow(ctx, by, t, u, description, sink)
+	answer, err = d.follow(ctx, by, t, u, description, sink)
+	return answer, delivered, err
 }
 
 // ResumeTask returns the result of a task that another node started at the upstream for t.
@@ -104,6 +105,7 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 		s = taskSink{}
 	}
 	by.Ticket, by.Rechecker = configgate.Ticket{}, nil // the call finishes under the configuration that allowed it
+	by.Instance, by.AtMostOnce = u.Instance.IfKnown(), false
 	by.FollowTask()
 	token := mcp.Meta(t.request.Params(), mcp.MetaProgressToken)
 	if token == nil && t.following != nil && t.following.started != nil {
@@ -113,7 +115,7 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 	f := task.Follower{
 		Upstream: u, Alias: t.server, Ask: s.Ask, InputContext: upstream.WithReplyGate,
 		Send: func(ctx context.Context, m *mcp.Message, ask func(context.Context, *mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
-			if d.moved(t) { // the ID can name another user's task there
+			if u.Instance.IsZero() && d.moved(t) { // the ID can name another user's task there
 				return nil, fault.New(fault.Conflict, "its address was changed").WithDetail(cause.Detail, cause.Unavailable)
 			}
 			if u.Replica != "" {

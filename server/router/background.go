@@ -61,6 +61,7 @@ func (r *Router) Run(ctx context.Context) error {
 	defer crew.Stop()
 	crew.Go(func() { r.endRevoked(ctx) })
 	if r.tasks != nil {
+		crew.Go(func() { r.envelopes.Run(ctx) })
 		r.tasks.Run(ctx)
 	}
 	<-ctx.Done()

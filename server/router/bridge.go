@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/task"
@@ -35,6 +36,14 @@ const (
 
 // An asker sends a server-to-client request and returns the response.
 type asker func(ctx context.Context, m *mcp.Message) (*mcp.Message, error)
+
+// limitInput returns a timer that cancels a call whose client does not respond to m in time.
+func (r *Router) limitInput(m *mcp.Message, cancel context.CancelCauseFunc) *time.Timer {
+	return time.AfterFunc(r.inputTimeout, func() {
+		cancel(fault.New(fault.OutcomeUnknown, "the call was canceled, because the client did not respond to %s within %v; the tool may have partly run", m.Method(), r.inputTimeout).
+			WithDetail(cause.Detail, cause.Canceled))
+	})
+}
 
 // elicitWith sends the gateway's own elicitation, and returns the client's result or nil.
 func elicitWith(ctx context.Context, ask asker, params []byte) []byte {

@@ -81,7 +81,7 @@ func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message
 
 		again := false
 		if login, ok := exchange.LoginOf(err); ok {
-			again = c.awaitLogin(login)
+			again = to.CanSend() && c.awaitLogin(login)
 		} else if held, ok := door.HeldOf(err); ok {
 			again, answer, err = c.awaitApproval(held)
 		} else if errors.Is(err, door.ErrOutdated) {

@@ -129,7 +129,7 @@ func (b *backgroundCall) followTasks(legacy bool) {
 	b.to = b.to.FollowingTask(legacy && b.to.AcceptsTask(), func(u task.Upstream) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		b.checkpoint = b.afterSend(task.Checkpoint{UpstreamTask: u.ID, Modern: u.Modern, Replica: u.Replica, Created: u.Created})
+		b.checkpoint = b.afterSend(task.Checkpoint{UpstreamTask: u.ID, Modern: u.Modern, Replica: u.Replica, Created: u.Created, Instance: u.Instance})
 		if b.task == nil {
 			b.promote()
 		} else if err := b.task.Save(b.ctx, b.checkpoint); err != nil {
@@ -348,10 +348,7 @@ func (b *backgroundCall) Ask(ctx context.Context, m *mcp.Message) (*mcp.Message,
 		b.to.SetAwaitsClient(b.asks > 0)
 		b.heard()
 	}()
-	defer time.AfterFunc(b.r.inputTimeout, func() {
-		b.cancel(fault.New(fault.OutcomeUnknown, "the call was canceled, because the client did not respond to %s within %v; the tool may have partly run", m.Method(), b.r.inputTimeout).
-			WithDetail(cause.Detail, cause.Canceled))
-	}).Stop()
+	defer b.r.limitInput(m, b.cancel).Stop()
 	reply, err := ask(ctx, m)
 	if err == nil {
 		b.to.Detach() // the client is still there

@@ -20,7 +20,6 @@ import (
 
 const (
 	loginWait  = 2 * time.Minute           // for the login, after the user has accepted
-	replyWait  = 10 * time.Minute          // for a legacy client's reply
 	loginInput = "io.github.mcpraft.login" // key in inputRequests
 )
 
@@ -87,7 +86,7 @@ func (c *modernCall) respondWithoutLogin(err error) exchange.Answer {
 	m, can := c.to.Request(), c.canElicit()
 	answer := traceToolError(c.q, c.r.withoutLogin(c.q, c.to, err))
 	_, continued := mcp.RequestState(m.Params()) // a retry would lose the input that the upstream asked for
-	if login.URL != "" && can.ElicitationURL && mcp.InputResponse(c.m.Params(), loginInput) == nil && !continued && mcp.TakesInput(m.Method()) {
+	if login.URL != "" && can.ElicitationURL && mcp.InputResponse(c.m.Params(), loginInput) == nil && !continued && !c.to.Started() && mcp.TakesInput(m.Method()) {
 		ask := mcp.InputRequest{Key: loginInput, Method: mcp.ElicitationCreate, Params: loginElicitation(c.to.Server(), login, rand.Text())}
 		answer = mcp.Answer(m.ID(), mcp.InputRequired([]mcp.InputRequest{ask}, ""))
 		c.reportNotSent(err)

@@ -106,7 +106,8 @@ func (c *modernCall) call() (answer *mcp.Message, err error) {
 	if h, ok := door.HeldOf(err); ok {
 		return c.respondHeld(c.ctx, h, err)
 	}
-	if err == nil && !c.m.Continued && c.profile.modern() && answer.NeedsInput() {
+	repeats := c.m.Repeated || c.m.CountedElsewhere // the first call is already suspended
+	if err == nil && !c.m.Continued && !repeats && c.profile.modern() && answer.NeedsInput() {
 		c.suspend(answer, round+1)
 	}
 	return answer, err

@@ -15,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/envelope"
 	"github.com/mcpraft/mcpraft/server/internal/handoff"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -100,6 +101,7 @@ type Router struct {
 	approvalHold time.Duration
 	appNames     bool
 	portalURL    string
+	envelopes    *envelope.Sealer // nil without tasks
 	inputTimeout time.Duration
 	promoteAfter time.Duration
 
@@ -167,6 +169,8 @@ func New(c Config) *Router {
 	if c.Tasks.Node != nil {
 		r.tasks = task.New(c.Tasks)
 		r.tasks.RevokeUnowned(r.isTaskRevoked)
+		r.envelopes = envelope.New(c.Tasks.Keys, func() uint32 { return c.Tasks.Node.Meta().ClusterVersion }, r.inputTimeout)
+		r.door.SetEnvelopes(r.envelopes)
 		r.door.SetClaims(&task.Claims{Tasks: r.tasks, InputTimeout: r.inputTimeout, Lifetime: r.background.context, Go: r.background.run})
 	}
 	r.background.lifetime, r.background.cancel = context.WithCancel(context.Background())

@@ -8,7 +8,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
-// A modern upstream's input_required result reaches a modern client unchanged. The call is then suspended
+// A modern upstream's input_required result reaches a modern client with a sealed state. The call is suspended
 // until the client's retry, which continues it: the retry is authorized and inspected, but is not counted,
 // approved or audited again. Each result admits one such retry. A replay is a new call, and so is a retry
 // after the loss of the node that suspended the call.
@@ -25,6 +25,9 @@ type suspendedCall struct {
 // suspensionKey returns the key for the request state in object, which is a result or the params of a retry.
 func (c *modernCall) suspensionKey(object []byte) record.ID {
 	state, _ := mcp.RequestState(object)
+	if identity := c.r.door.StateIdentity(c.to, state); identity != nil { // the server cannot tell such calls apart
+		return handoff.Key(&c.q.Caller, []byte("sealed round"), stateBinding(c.q, c.to), identity)
+	}
 	return handoff.Key(&c.q.Caller, []byte("round"), stateBinding(c.q, c.to), []byte(state))
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/configgate"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -212,6 +213,9 @@ const maxStoredCredentials = 16 << 10
 
 // afterSend completes a checkpoint of a call that was sent, with only the fields that every node can read.
 func (b *backgroundCall) afterSend(c task.Checkpoint) task.Checkpoint {
+	if !b.r.envelopes.Enabled() {
+		c.Instance = receipt.Instance{}
+	}
 	if b.r.tasks == nil || !b.r.tasks.StoresDestinations() {
 		c.Created = 0
 		return c
@@ -252,7 +256,7 @@ func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint
 	case from.UpstreamTask != "":
 		return b.run(func() (*mcp.Message, error) {
 			ctx, sink, _ := b.Await() // open cannot fail
-			return b.r.door.ResumeTask(ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern, Replica: from.Replica, Created: from.Created}, sink)
+			return b.r.door.ResumeTask(ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern, Replica: from.Replica, Created: from.Created, Instance: from.Instance}, sink)
 		})
 	default:
 		if answer, err = b.resume(resumePoint(b.to.Server(), from)); err == nil || b.ctx.Err() != nil {

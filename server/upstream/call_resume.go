@@ -50,7 +50,7 @@ func (c *call) resume(ctx context.Context) (*body, error) {
 		}
 		v.stop()
 		if a := c.up.account; a != nil && a.Context().Err() != nil {
-			return nil, c.up.cannotContinue(errors.New("its stream was interrupted, and its login has ended"))
+			return nil, cannotContinue(c.up.rec.Alias, errors.New("its stream was interrupted, and its login has ended"))
 		}
 		// A conflict means that the upstream has not yet noticed the end of the previous stream.
 		if r, rejected := errors.AsType[*rejection](err); rejected && !r.inconclusive() && r.status != http.StatusConflict || c.site.replica.isRemoved() {

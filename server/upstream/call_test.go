@@ -99,7 +99,7 @@ func TestOtherErrorsBecomeClearFaults(t *testing.T) {
 		kind   fault.Kind
 		says   string
 	}{
-		{401, fault.Unreachable, "credentials"},
+		{401, fault.OutcomeUnknown, "credentials"},
 		{403, fault.Unreachable, "denied this request"},
 		{405, fault.Unreachable, "405"},
 		{429, fault.Overloaded, "busy"},

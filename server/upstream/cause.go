@@ -54,7 +54,11 @@ func interruptionCause(err error) string {
 // see only a connection that closes.
 func attributeCancellation(ctx context.Context, err error) error {
 	f, ok := errors.AsType[*fault.Error](err)
-	if !ok || !errors.Is(ctx.Err(), context.Canceled) || NeverHad(err) || errors.Is(context.Cause(ctx), f) {
+	if !ok || !errors.Is(ctx.Err(), context.Canceled) {
+		return err
+	}
+	closed := (f.Kind == fault.OutcomeUnknown || f.Kind == fault.Timeout || f.Kind == fault.Internal) && !errors.Is(context.Cause(ctx), f)
+	if ownerEnded := mcp.CauseOf(f) == cause.InvalidRequest; !closed && !ownerEnded { // a session or a task
 		return err
 	}
 	code := cause.Canceled

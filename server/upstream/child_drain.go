@@ -128,12 +128,20 @@ func (s *session) acceptsCalls() bool {
 // replaced, run sends nothing and returns an error that makes route try again.
 func (l *childLink) run(ctx context.Context, out *call) (*mcp.Message, error) {
 	c, alias := l.child, out.up.rec.Alias
-	if out.up.ctx.Err() != nil || !c.Enter() {
-		err := errNotHeld(c.Slot.Name)
+	var err error
+	if bound := out.delivery.bound(); bound && !c.Continue() {
+		err = errChannelEnded
+	} else if !bound && (out.up.ctx.Err() != nil || !c.Enter()) {
+		err = errNotHeld(c.Slot.Name)
+	}
+	if err != nil {
 		out.endSpan(nil, err)
 		return nil, err
 	}
 	defer c.Exit()
+	if out.path.channel().shared && out.sink != nil {
+		out.sink = noRequestsSink{out.sink, out.up}
+	}
 	before := c.Slot.Health.LastResponse()
 	reply, err := out.do(ctx)
 	if timeout := l.drainExpired.Load(); timeout != nil && errors.Is(err, demux.ErrStreamEnded) {

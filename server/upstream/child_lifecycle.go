@@ -220,7 +220,7 @@ func (cs *childManager) superviseOnce(ctx context.Context, alias, slot string, c
 	s := up.acquireSession(k)
 	defer s.release()
 	st, err := s.ensureOpen(ctx, new(Caller), false)
-	if notExecuted(err) { // the claim is moving; continue in case the move fails
+	if misrouted(err) { // the claim is moving; continue in case the move fails
 		return sleep(ctx, handOffPollInterval) == nil
 	}
 	if err != nil {

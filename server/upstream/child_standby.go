@@ -55,7 +55,7 @@ func (cs *childManager) runStandbyOnce(ctx context.Context, alias, slot string, 
 		ready = c.Slot.OfferStandby(c, st)
 	}
 	end()
-	if notExecuted(err) { // the claim is moving
+	if misrouted(err) { // the claim is moving
 		return sleep(ctx, handOffPollInterval) == nil
 	}
 	if err != nil {

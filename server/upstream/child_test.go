@@ -114,6 +114,8 @@ func serveStdio() {
 					}
 				}()
 				continue
+			case "form":
+				result = `{"resultType":"input_required","requestState":"s"}`
 			case "ignore":
 				continue
 			case "crash":

@@ -72,6 +72,10 @@ type Config struct {
 	Resolve ResolveFunc // finds the replicas for record.BalanceDNS; nil means the system's resolver
 	Keys    Sealer      // required for input_required results of balanced upstreams
 
+	// Receipts reports whether all nodes use receipts. If it is nil or returns false, results name their
+	// replica; see MetaReplica.
+	Receipts func() bool
+
 	// Compare returns the hash of the definition of an item in a replica's response to method, and whether
 	// the catalog has another definition of that item. If it is nil, replicas are not compared.
 	Compare func(alias, method string, item []byte) (hash [32]byte, conflicts bool)
@@ -109,6 +113,9 @@ type Config struct {
 }
 
 func (c Config) withDefaults() Config {
+	if c.Receipts == nil {
+		c.Receipts = func() bool { return false }
+	}
 	if c.Children.Command == nil {
 		c.Children.Command = func(string) (process.Command, bool) { return process.Command{}, false }
 	}

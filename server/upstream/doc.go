@@ -4,7 +4,7 @@
 //	ups := upstream.New(upstream.Config{Lookup: lookup, …})
 //	go ups.Run(ctx)                               // the owner waits for it to return
 //	opened, err := ups.Open(ctx, "files", caller) // initialize, or discover
-//	answer, err := ups.Call(ctx, "files", caller, request, upstream.Awaiting(ctx, sink))
+//	answer, receipt, err := ups.Deliver(ctx, "files", caller, request, upstream.Awaiting(ctx, sink))
 //
 // It supports Streamable HTTP, TCP and WebSocket in both eras, and the HTTP+SSE transport of
 // 2024-11-05. Unless the upstream record pins a version, each node detects the era with
@@ -25,7 +25,7 @@
 //
 // A balanced upstream has a site for each replica, in a snapshot that follows the record and DNS
 // (replica_set.go). siteFor selects a replica for new work. Sessions (replica_session.go), and calls that
-// span several requests (replica_call.go), carry the ID of their replica, so any node can continue them.
+// span several requests (instance.go), carry the ID of their replica, so any node can continue them.
 //
 // # Held connections
 //
@@ -53,10 +53,10 @@
 //   - Users that an upstream can tell apart share no session, listener or process (account.go).
 //   - Cookies that an upstream sets return only to its origin, and only in the upstream session
 //     that received them.
-//   - A tool call is resent only if the upstream reported that it did not process it, because of an
-//     unknown session, a different era, a mismatched header or a rejected credential. Other
+//   - A tool call is resent only if its receipt shows that it has not run (delivery.go). Other
 //     requests may also be resent after a reused connection fails or a session is replaced.
 //     Otherwise, a request that fails midway returns [fault.OutcomeUnknown].
+//   - A request with Caller.Instance reaches only that instance (instance.go).
 //   - Request IDs and progress tokens are replaced with the gateway's own, and restored in
 //     responses. A response must carry the ID that was sent. Any other ID causes an error for that
 //     caller only.

@@ -28,6 +28,9 @@ func (up *upstream) toFault(err error) error {
 	if f, ok := errors.AsType[*fault.Error](err); ok {
 		return f
 	}
+	if errors.Is(err, errInstanceLost) && !httpclient.Unsent(err) { // a replica was removed just after it was chosen
+		err = &httpclient.NotSentError{Err: errReplicaRemoved}
+	}
 	alias := up.rec.Alias
 	f := func(kind fault.Kind, format string, args ...any) *fault.Error {
 		e := fault.New(kind, format, args...).WithDetail("upstream", alias)
@@ -180,7 +183,8 @@ func connectFailureHint(err error, alias string) string {
 	return fmt.Sprintf("start the server; if it is running, check its address with mcpraft upstreams show %s", alias)
 }
 
-// NeverHad reports whether err means that a call failed before the upstream received it.
+// NeverHad reports whether an error of Call means that the upstream did not receive the request. The gateway
+// itself reads the receipt of Deliver.
 func NeverHad(err error) bool {
 	if _, rejected := errors.AsType[*rejection](err); rejected || Interrupted(err) {
 		return false
@@ -199,17 +203,15 @@ type interruptedError struct{ error }
 
 func (e *interruptedError) Unwrap() error { return e.error }
 
-// markInterrupted wraps err if it could otherwise be mistaken for proof that the call was never
-// sent.
-func markInterrupted(ctx context.Context, err error) error {
-	err = attributeCancellation(ctx, err)
-	if err == nil || ctx.Err() == nil || !NeverHad(err) {
+// markInterrupted wraps the error of a request that may have run, if NeverHad would otherwise report true.
+func markInterrupted(err error) error {
+	if err == nil || !NeverHad(err) {
 		return err
 	}
 	return &interruptedError{err}
 }
 
-// Interrupted reports whether a call failed because its context ended, with an error whose kind
+// Interrupted reports whether a call failed with an error whose kind, such as the end of its session,
 // does not show that the upstream may have run the call.
 func Interrupted(err error) bool {
 	_, ok := errors.AsType[*interruptedError](err)

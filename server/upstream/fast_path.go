@@ -29,28 +29,31 @@ var canceledContext = func() context.Context {
 }()
 
 // tryFast implements transport.tryFast over p, which is nil if no path is open.
-func (p *path) tryFast(ctx context.Context, c *Caller, m *mcp.Message) (result *mcp.Message, sent *call) {
+func (p *path) tryFast(ctx context.Context, d *delivery) *mcp.Message {
 	if p == nil {
-		return nil, nil
+		return nil
 	}
-	if sent = p.sendFast(trace.Of(ctx).In(canceledContext), c, m); sent == nil {
+	sent := p.sendFast(trace.Of(ctx).In(canceledContext), d)
+	if sent == nil {
 		p.release(ctx)
-		return nil, nil
+		return nil
 	}
 	sent.site.replica.addLoad(1)
-	result = sent.fastResult()
+	result := sent.fastResult()
 	sent.site.replica.addLoad(-1)
 	if result == nil {
-		return nil, sent
+		d.pending = sent
+		return nil
 	}
 	sent.finishFast(ctx, result)
-	return p.applyResult(c, m, result).WithID(m.ID()), nil
+	return p.applyResult(&d.caller, d.message, result).WithID(d.message.ID())
 }
 
 // finishFast records a call whose result has arrived on the fast path, and releases its slot.
 func (c *call) finishFast(ctx context.Context, result *mcp.Message) {
 	c.endSpan(result, nil)
 	c.countAtReplica(result)
+	c.up.ups.openCalls.update(c, result)
 	c.path.release(ctx)
 	c.up.limiter.release()
 	c.up.metrics.observeDuration(c.sentAt)
@@ -88,20 +91,21 @@ func (up *upstream) openPipePath(c *Caller) *path {
 	return &path{up: up, era: up.era.Load().forCaller(c), session: s, state: st, reopener: c}
 }
 
-// sendFast sends m if the pool has a free slot and there is an idle connection or room on the
-// shared connection. It returns nil if m was not sent. It never waits, because ctx has already
+// sendFast sends d if the pool has a free slot and there is an idle connection or room on the
+// shared connection. It returns nil if d was not sent. It never waits, because ctx has already
 // ended.
-func (p *path) sendFast(ctx context.Context, c *Caller, m *mcp.Message) *call {
+func (p *path) sendFast(ctx context.Context, d *delivery) *call {
+	c, m := &d.caller, d.message
 	client, _ := p.site().client.(*httpclient.Client)
 	if client == nil && p.channel() == nil || p.localResponse(c, m) != nil || p.mayNameReplica(m) || !p.up.limiter.tryAcquire() {
 		return nil
 	}
 	if out, err := p.newCall(ctx, c, m); err == nil && !out.needsGET() {
-		out.sentAt = time.Now()
+		out.delivery, out.sentAt = d, time.Now()
 		if ch := p.channel(); ch != nil {
 			_ = ch.startCall(ctx, out) // the slow path retries
 		} else {
-			out.conn = client.Start(out.request(), out.sentAt.Add(fastWait))
+			out.start(client, out.request())
 		}
 		if out.conn != nil || out.inbox != nil {
 			return out
@@ -109,6 +113,13 @@ func (p *path) sendFast(ctx context.Context, c *Caller, m *mcp.Message) *call {
 	}
 	p.up.limiter.release()
 	return nil
+}
+
+// start writes r on an idle connection, if there is one, and sets c.conn.
+func (c *call) start(client *httpclient.Client, r *httpclient.Request) {
+	if c.conn = client.Start(r, c.sentAt.Add(fastWait)); c.conn != nil {
+		c.recordWrite(nil)
+	}
 }
 
 // fastResult returns the result if it arrives in time, complete and with no preceding message.

@@ -1,6 +1,7 @@
 package upstream
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"sync"
@@ -11,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
@@ -62,6 +64,8 @@ type forwardedOp struct {
 	onRequest      func(ctx context.Context, m *mcp.Message) (*mcp.Message, error) // nil rejects all requests
 	onStreamOpen   func(rejected []string)                                         // called when the stream is open; may be nil
 	ctx            context.Context
+
+	confirmed bool // the rechecker has let the other node write the call; guarded by forwarder.mu
 }
 
 func newForwarder(u *Upstreams) *forwarder {
@@ -124,10 +128,12 @@ func (r *forwarder) open(ctx context.Context, up *upstream, claim record.Claim, 
 	return Opened{Initialize: a.Initialize, Discover: a.Discover, Dual: a.Dual, Version: version, Modern: version.Modern()}, nil
 }
 
-func (r *forwarder) call(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
-	h := &forwardedOp{node: claim.Node, ctx: ctx, onNotification: func(*mcp.Message) {}, rechecker: c.Rechecker}
-	if sink != nil {
-		h.onNotification, h.onRequest = sink.Notification, sink.Ask
+// call makes one attempt to deliver d through another node.
+func (r *forwarder) call(ctx context.Context, up *upstream, node string, d *delivery) (*mcp.Message, error) {
+	c := &d.caller
+	h := &forwardedOp{node: node, ctx: ctx, onNotification: func(*mcp.Message) {}, rechecker: c.Rechecker}
+	if d.sink != nil {
+		h.onNotification, h.onRequest = d.sink.Notification, d.sink.Ask
 	}
 	number, end, err := r.register(h, r.calls, DefaultPoolWait)
 	if err != nil {
@@ -137,18 +143,44 @@ func (r *forwarder) call(ctx context.Context, up *upstream, claim record.Claim, 
 	if err := c.recheck(ctx); err != nil {
 		return nil, err
 	}
-	data, err := peerproto.Call[[]byte](ctx, r.endpoint, claim.Node, peerproto.OpCall, &peerproto.Operation{
-		Alias: up.rec.Alias, Caller: c.toWire(up), Message: m.Bytes(), ID: number, Span: spanOf(ctx), Recheck: c.Rechecker != nil,
-		Revision: up.settings().Revision,
+	confirms := c.AtMostOnce && c.Rechecker != nil && r.ups.config.Receipts()
+	a, err := peerproto.Call[peerproto.CallResponse](ctx, r.endpoint, node, peerproto.OpCall, &peerproto.Operation{
+		Alias: up.rec.Alias, Caller: c.toWire(up), Message: d.message.Bytes(), ID: number, Span: spanOf(ctx), Recheck: c.Rechecker != nil,
+		Revision: up.settings().Revision, WantsReceipt: true,
 	})
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
+	if err == nil {
+		d.recordForwarded(a.Receipt)
+	} else if !misrouted(err) && (!confirms || r.withdraw(number)) {
+		d.recordForwarded(receipt.Receipt{})
+	} else if fault.Of(err) == fault.OutcomeUnknown { // the node was lost before it could write the call
+		err = peerproto.Unreachable(node, err)
 	}
-	if err != nil {
+	if err := cmp.Or(context.Cause(ctx), err, a.Err()); err != nil {
 		return nil, err
 	}
-	return mcp.Parse(data, mcp.FromUpstream)
+	return mcp.Parse(a.Message, mcp.FromUpstream)
 }
+
+// confirm lets the other node write a call, unless the call has ended.
+func (r *forwarder) confirm(number uint64) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.inFlight[number] == nil {
+		return errOperationEnded
+	}
+	r.inFlight[number].confirmed = true
+	return nil
+}
+
+// withdraw prevents any later confirmation of a call, and reports whether there has been one.
+func (r *forwarder) withdraw(number uint64) (confirmed bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	defer delete(r.inFlight, number)
+	return r.inFlight[number].confirmed
+}
+
+var errOperationEnded = fault.New(fault.NotFound, "that operation has ended")
 
 func (r *forwarder) notify(ctx context.Context, up *upstream, claim record.Claim, c *Caller, m *mcp.Message) error {
 	_, end, err := r.register(&forwardedOp{ctx: ctx}, r.calls, 0) // a process may be slow to read it
@@ -199,7 +231,7 @@ func (r *forwarder) lookup(from peer.From, number uint64) (*forwardedOp, error) 
 	if h := r.inFlight[number]; h != nil && h.node == from.Node {
 		return h, nil
 	}
-	return nil, fault.New(fault.NotFound, "that operation has ended")
+	return nil, errOperationEnded
 }
 
 func (r *forwarder) serveUpdate(ctx context.Context, from peer.From, q *peerproto.Update) (peerproto.Empty, error) {
@@ -208,7 +240,10 @@ func (r *forwarder) serveUpdate(ctx context.Context, from peer.From, q *peerprot
 		return peerproto.Empty{}, err
 	}
 	if q.Kind == peerproto.UpdateRecheck && h.rechecker != nil {
-		return peerproto.Empty{}, h.rechecker.Recheck(ctx)
+		if err := h.rechecker.Recheck(ctx); err != nil {
+			return peerproto.Empty{}, err
+		}
+		return peerproto.Empty{}, r.confirm(q.ID)
 	}
 	if q.Kind == peerproto.UpdateStreamOpen {
 		if h.onStreamOpen != nil {
@@ -247,7 +282,7 @@ func (c *Caller) toWire(up *upstream) peerproto.Caller {
 	return peerproto.Caller{
 		Principal: c.Principal, Session: c.Session, Capabilities: c.Capabilities, ClientInfo: c.ClientInfo,
 		Attachment: c.Attachment, Version: string(c.Version), Modern: c.Modern, LogLevel: c.LogLevel,
-		Sender: up.senderToWire(c), NewCall: c.NewCall,
+		Sender: up.senderToWire(c), NewCall: c.NewCall, AtMostOnce: c.AtMostOnce, Instance: c.Instance,
 	}
 }
 
@@ -255,6 +290,6 @@ func callerFromWire(w *peerproto.Caller) *Caller {
 	return &Caller{
 		Principal: w.Principal, Session: w.Session, Capabilities: w.Capabilities, ClientInfo: w.ClientInfo,
 		Attachment: w.Attachment, Version: mcp.Version(w.Version), Modern: w.Modern, LogLevel: w.LogLevel,
-		Request: senderFromWire(w.Principal, w.Sender), NewCall: w.NewCall,
+		Request: senderFromWire(w.Principal, w.Sender), NewCall: w.NewCall, AtMostOnce: w.AtMostOnce, Instance: w.Instance,
 	}
 }

@@ -26,6 +26,9 @@ func (r *forwarder) resolveFor(q *peerproto.Operation, c *Caller) (*upstream, *C
 		return nil, nil, sessionKey{}, err
 	}
 	k, _ := up.keyFor(c)
+	if c.onChannel() { // a call can continue on a channel after its claim has moved
+		return up, c, k, nil
+	}
 	if up.processes && up.settings().Revision < q.Revision { // this node's replica is behind, so the process may be outdated
 		return nil, nil, sessionKey{}, errNotHeld(up.claimName(k))
 	}
@@ -43,29 +46,42 @@ func (r *forwarder) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Ope
 	return peerproto.OpenResponse{Initialize: opened.Initialize, Version: string(opened.Version), Discover: opened.Discover, Dual: opened.Dual}, err
 }
 
-func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (_ []byte, err error) {
+// serveCall returns a peerproto.CallResponse. An older node receives only the message or the error.
+func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (any, error) {
 	ctx, done := r.startSpan(ctx, q)
-	defer func() { done(err) }()
-	up, c, k, err := r.resolve(q)
+	d := newDelivery(*callerFromWire(&q.Caller), nil)
+	var data []byte
+	reply, err := r.deliverForwarded(ctx, from, q, d)
+	if done(err); err == nil {
+		data = reply.Bytes()
+	}
+	if q.WantsReceipt {
+		return peerproto.NewCallResponse(data, d.receipt, err), nil
+	}
+	return data, err
+}
+
+func (r *forwarder) deliverForwarded(ctx context.Context, from peer.From, q *peerproto.Operation, d *delivery) (*mcp.Message, error) {
+	up, c, k, err := r.resolveFor(q, &d.caller)
 	if err != nil {
 		return nil, err
 	}
-	m, err := mcp.Parse(clone(q.Message), mcp.FromUpstream.Relayed())
-	if err != nil {
+	if d.message, err = mcp.Parse(clone(q.Message), mcp.FromUpstream.Relayed()); err != nil {
 		return nil, fault.New(fault.Invalid, "node %s sent an invalid message: %w", from.Node, err)
 	}
-	var sink Sink
 	if q.ID != 0 {
 		remote := &remoteSink{forwarder: r, node: from.Node, operation: q.ID, ctx: ctx}
-		if sink = remote; q.Recheck {
-			c.Rechecker, c.Checked = remote, time.Now()
+		if d.sink = remote; q.Recheck {
+			c.Rechecker = remote
 		}
 	}
-	reply, err := up.callHeld(ctx, k, c, m, sink)
-	if err != nil {
-		return nil, err
+	if !c.AtMostOnce { // otherwise the other node confirms the write, and so knows of it without a response
+		c.Checked = time.Now()
 	}
-	return reply.Bytes(), nil
+	if c.onChannel() {
+		return up.callLocal(ctx, d)
+	}
+	return up.callHeld(ctx, k, d)
 }
 
 func (r *forwarder) serveNotify(ctx context.Context, from peer.From, q *peerproto.Operation) (peerproto.Empty, error) {

@@ -98,7 +98,7 @@ func TestAnOperationAtANodeThatHasStoppedIsTriedElsewhere(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, op := range []uint16{peerproto.OpOpen, peerproto.OpCall, peerproto.OpNotify, peerproto.OpListen} {
-		if _, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{inlineBody}, body...)); !notExecuted(err) {
+		if _, err := handlers[op](t.Context(), peer.From{Node: "n2"}, append([]byte{inlineBody}, body...)); !misrouted(err) {
 			t.Errorf("operation %d: %v", op, err)
 		}
 	}
@@ -127,7 +127,7 @@ func TestStreamsFromProcessesElsewhereLeaveRoomForCalls(t *testing.T) {
 			listening.Go(func() { _ = u.forwarder.listen(ctx, up, there, &listener{caller: new(Caller)}) })
 		}
 		synctest.Wait()
-		if _, err := u.forwarder.call(ctx, up, there, new(Caller), mcp.Request("1", mcp.ToolsCall, nil), nil); err != nil {
+		if _, err := u.forwarder.call(ctx, up, there.Node, newDelivery(Caller{}, mcp.Request("1", mcp.ToolsCall, nil))); err != nil {
 			t.Errorf("a call: %v", err)
 		}
 		cancel()

@@ -93,6 +93,6 @@ func (cs *childManager) handOffConnections(ctx, calls context.Context, alias str
 		defer cs.release(ctx, claim)
 	}
 	up := cs.ups.cached(alias)
-	for up != nil && up.limiter.inUse()+int(up.limiter.yielded.Load()) > 0 && sleep(calls, handOffPollInterval) == nil {
+	for up != nil && up.limiter.inUse()+int(up.limiter.yielded.Load())+cs.ups.openCalls.count(alias) > 0 && sleep(calls, handOffPollInterval) == nil {
 	}
 }

@@ -129,6 +129,9 @@ type rejection struct {
 	retryAfter time.Duration
 	challenge  oauth.Challenge
 
+	result *mcp.Message // from a REST API: what the caller receives unless the request is resent
+
+	mayHaveRun   bool // the request can have run a tool
 	repeatedLoss bool // the request was not processed, because yet another session is lost; see sessionLosses
 }
 

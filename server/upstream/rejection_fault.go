@@ -23,6 +23,8 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	}
 	var e *fault.Error
 	switch {
+	case r.mayHaveRun && (r.status == http.StatusNotFound || r.status == http.StatusGone || r.repeatedLoss):
+		e = f(fault.OutcomeUnknown, "upstream %q responded to the call with HTTP %d", alias, r.status)
 	case r.repeatedLoss:
 		return f(fault.Unreachable, "upstream %q %s", alias, up.lossDiagnosis()).WithDetail(cause.Detail, cause.BadResponse).
 			WithHint("an administrator can use a name that resolves to all replicas: mcpraft upstreams set %s --url URL --balance dns", alias)
@@ -38,7 +40,11 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 		e = f(fault.Unreachable, "upstream %q rejected the request", alias)
 	case r.status >= 300 && r.status < 400:
 		// The body of a redirect repeats an address that callers need not know.
-		return f(fault.Unreachable, "upstream %q redirects to another URL (HTTP %d)", alias, r.status).
+		kind := fault.Unreachable
+		if r.mayHaveRun {
+			kind = fault.OutcomeUnknown
+		}
+		return f(kind, "upstream %q redirects to another URL (HTTP %d)", alias, r.status).
 			WithDetail(cause.Detail, cause.BadResponse).
 			WithHint("an administrator can register the final URL: mcpraft upstreams set %s --url URL", alias)
 	case r.status == http.StatusNotFound || r.status == http.StatusMethodNotAllowed || r.status == http.StatusGone:
@@ -48,6 +54,9 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 		e = f(fault.OutcomeUnknown, "upstream %q failed (HTTP %d)", alias, r.status)
 	default:
 		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
+	}
+	if r.mayHaveRun && (e.Kind == fault.OutcomeUnknown && r.status < 500 || r.status == http.StatusUnauthorized) {
+		e.Kind, e.Hint = fault.OutcomeUnknown, strings.TrimPrefix(e.Hint+"; the tool may have run, so check its effect before you call it again", "; ")
 	}
 	if r.proxy != "" && r.failure == nil && (r.status == http.StatusForbidden || r.status == http.StatusProxyAuthRequired || r.status >= 500) {
 		e.Message += "; the response may come from " + r.proxy

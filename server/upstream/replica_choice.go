@@ -16,6 +16,12 @@ import (
 
 // siteFor returns the site for a new session or a stateless request of c. c is nil for a probe of the era.
 func (up *upstream) siteFor(ctx context.Context, c *Caller) (*site, error) {
+	if up.balancer == nil && c != nil && c.replica != 0 {
+		if i := slices.IndexFunc(up.sites.all, func(s *site) bool { return s.id == c.replica }); i >= 0 {
+			return up.sites.all[i], nil
+		}
+		return nil, errInstanceLost
+	}
 	if up.balancer == nil {
 		return up.sites.active(), nil
 	}
@@ -40,7 +46,7 @@ func (b *balancer) choose(ctx context.Context, c *Caller, stable bool) (*member,
 	if c != nil && c.replica != 0 {
 		m, err := b.locate(ctx, c.replica)
 		if m == nil && err == nil {
-			err = errReplicaLost
+			err = errInstanceLost
 		}
 		return m, err
 	}

@@ -124,7 +124,7 @@ func (up *upstream) listPage(ctx context.Context, c *Caller, method string, curs
 	if cursor != nil {
 		params = mcp.WithField(nil, cursor, "cursor")
 	}
-	reply, err := up.transport.call(ctx, up, c, mcp.Request(mcp.NumberID(0), method, params), nil, nil)
+	reply, err := up.sendUntilDelivered(ctx, newDelivery(*c, mcp.Request(mcp.NumberID(0), method, params)), nil)
 	if err != nil {
 		return nil, err
 	}

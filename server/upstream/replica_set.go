@@ -166,7 +166,7 @@ func (b *balancer) add(set *replicaSet, url string, addr netip.Addr, departed ti
 	if err != nil {
 		return err
 	}
-	s.replica = &replica{id: id, url: url, urlID: replicaIDOf(url, netip.Addr{}), addr: addr}
+	s.id, s.replica = id, &replica{id: id, url: url, urlID: replicaIDOf(url, netip.Addr{}), addr: addr}
 	s.replica.ctx, s.replica.cancel = context.WithCancel(b.up.ctx)
 	set.members = append(set.members, member{site: s, departed: departed})
 	b.up.ups.spawnLoop(s.replica.ctx, s.probeLoop)

@@ -60,20 +60,21 @@ func restDiscover(alias string) []byte {
 	return fmt.Appendf(nil, format, mcp.ModernVersions()[0], mcp.MetaServerInfo, alias)
 }
 
-func (restTransport) call(ctx context.Context, up *upstream, c *Caller, m *mcp.Message, _ Sink, sent *call) (*mcp.Message, error) {
+func (restTransport) attempt(ctx context.Context, up *upstream, d *delivery, _ Sink) (_ *mcp.Message, repaired bool, _ error) {
 	tools, err := up.restTools(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
+	m := d.message
 	switch m.Method() {
 	case mcp.ToolsCall:
-		return up.callOperation(ctx, tools, c, m, sent)
+		return up.callOperation(ctx, tools, d)
 	case mcp.ToolsList:
-		return mcp.Answer(m.ID(), tools.listing), nil
+		return mcp.Answer(m.ID(), tools.listing), false, nil
 	case mcp.Discover:
-		return mcp.Answer(m.ID(), restDiscover(up.rec.Alias)), nil
+		return mcp.Answer(m.ID(), restDiscover(up.rec.Alias)), false, nil
 	}
-	return mcp.Failed(m.ID(), mcp.NoMethod(m.Method())), nil
+	return mcp.Failed(m.ID(), mcp.NoMethod(m.Method())), false, nil
 }
 
 // listen opens no connection. New operations replace the upstream, which moves its listeners and reports

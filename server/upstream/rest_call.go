@@ -14,6 +14,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/internal/oauth"
 	"github.com/mcpraft/mcpraft/internal/rest"
 	"github.com/mcpraft/mcpraft/internal/trace"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -27,8 +28,9 @@ type restCall struct {
 	keys *restKeys
 }
 
-// newRESTCall returns the call that sends m, or else the response to m if it is invalid.
-func (up *upstream) newRESTCall(ctx context.Context, tools *restTools, c *Caller, m *mcp.Message) (out *call, invalid *mcp.Message, err error) {
+// newRESTCall returns the call that sends d, or else the response if its request is invalid.
+func (up *upstream) newRESTCall(ctx context.Context, tools *restTools, d *delivery) (out *call, invalid *mcp.Message, err error) {
+	c, m := &d.caller, d.message
 	name, _ := mcp.Text(mcp.Field(m.Params(), "name"))
 	tool, ok := tools.byName[name]
 	if !ok {
@@ -54,7 +56,7 @@ func (up *upstream) newRESTCall(ctx context.Context, tools *restTools, c *Caller
 	maps.Copy(request.Header, keys.header)
 	out = &call{
 		up: up, path: &path{up: up, directSite: at, sentCredential: cred}, caller: c, method: m.Method(), id: m.ID(), timeout: up.settings().timeout,
-		site: at, url: request.URL(at.url), header: request.Header, rest: restCall{request, keys},
+		delivery: d, site: at, url: request.URL(at.url), header: request.Header, rest: restCall{request, keys},
 	}
 	out.startSpan(ctx, m.Params())
 	return out, nil, nil
@@ -68,72 +70,92 @@ func (c *call) restRequest(to *url.URL) *httpclient.Request {
 	}
 }
 
-func (restTransport) tryFast(ctx context.Context, up *upstream, c *Caller, m *mcp.Message) (*mcp.Message, *call) {
+func (restTransport) tryFast(ctx context.Context, up *upstream, d *delivery) *mcp.Message {
 	tools := up.rest.tools.Load()
-	if tools == nil || m.Method() != mcp.ToolsCall || !up.limiter.tryAcquire() {
-		return nil, nil
+	if tools == nil || d.message.Method() != mcp.ToolsCall || !up.limiter.tryAcquire() {
+		return nil
 	}
-	out, _, _ := up.newRESTCall(trace.Of(ctx).In(canceledContext), tools, c, m) // callOperation reports errors
+	out, _, _ := up.newRESTCall(trace.Of(ctx).In(canceledContext), tools, d) // callOperation reports errors
 	if out == nil || !out.startREST() {
 		up.limiter.release()
-		return nil, nil
+		return nil
 	}
 	out.site.replica.addLoad(1)
 	res, ok := out.conn.Peek()
 	out.site.replica.addLoad(-1)
 	if !ok {
-		return nil, out
+		d.pending = out
+		return nil
 	}
 	result := mcp.ContentAnswer(out.id, rest.Result(http.StatusOK, res.Header(), res.Body, out.rest.keys.mask))
 	out.conn.Consume(res, nil, nil)
 	up.secretRejections.reset()
 	out.site.recordSuccess()
 	out.finishFast(ctx, result)
-	return result, nil
+	return result
 }
 
 // startREST reports whether it has sent c on an idle connection.
 func (c *call) startREST() bool {
 	if client, ok := c.site.client.(*httpclient.Client); ok && c.rest.Method != http.MethodHead { // Peek expects a body
 		c.sentAt = time.Now()
-		c.conn = client.Start(c.restRequest(c.url), c.sentAt.Add(fastWait))
+		c.start(client, c.restRequest(c.url))
 	}
 	return c.conn != nil
 }
 
-// callOperation sends m, or continues with out if that is not nil. It sends m a second time only after
-// HTTP 401, and only if the credential has another token.
-func (up *upstream) callOperation(ctx context.Context, tools *restTools, c *Caller, m *mcp.Message, out *call) (reply *mcp.Message, err error) {
-	for first := true; ; first, out = false, nil {
-		if out == nil {
-			if out, reply, err = up.newRESTCall(ctx, tools, c, m); out == nil {
-				return reply, err
-			}
-			out.gate = (*callerGate)(c)
+// callOperation implements transport.attempt for a tool call.
+func (up *upstream) callOperation(ctx context.Context, tools *restTools, d *delivery) (reply *mcp.Message, repaired bool, err error) {
+	out := d.pending
+	if out == nil {
+		if out, reply, err = up.newRESTCall(ctx, tools, d); out == nil {
+			return reply, false, err
 		}
-		reply, err = out.do(ctx)
-		denied, ok := errors.AsType[*unauthorizedError](err)
-		switch {
-		case !ok:
-			return reply, up.budgetFault(err)
-		case first && up.invalidateCredential(out.path.sentCredential):
-		case up.account != nil: // the user has to connect the account again
-			return nil, err
-		default:
-			return denied.reply, nil
-		}
+		out.gate = (*callerGate)(&d.caller)
 	}
+	// The base URL can reject every token, so a failed probe only causes one refresh.
+	if d.caller.AtMostOnce && !d.renewed && up.transport.probeToken(ctx, out, nil) == http.StatusUnauthorized && up.invalidateCredential(out.path.sentCredential) {
+		d.renewed, err = true, &rejection{status: http.StatusUnauthorized}
+		out.endSpan(nil, err)
+		return nil, true, err
+	}
+	reply, err = out.do(ctx)
+	r, unauthorized := errors.AsType[*rejection](err)
+	if !unauthorized {
+		return reply, false, up.budgetFault(err)
+	}
+	declined, replaced := out.replaceToken(ctx, r, out.rest.Method == http.MethodGet || out.rest.Method == http.MethodHead)
+	repaired, d.renewed = replaced && !d.renewed, true
+	if up.account != nil {
+		r.result = nil // the user has to connect the account again
+	}
+	if declined && (repaired || r.result == nil) {
+		d.recordDeclined()
+	}
+	r.challenge = oauth.Challenge{} // an API's challenge selects no login
+	return nil, repaired, err
 }
 
-// An unauthorizedError holds the result for a response with HTTP 401.
-type unauthorizedError struct{ reply *mcp.Message }
-
-func (e *unauthorizedError) Error() string { return e.Unwrap().Error() }
-func (e *unauthorizedError) Unwrap() error { return &rejection{status: http.StatusUnauthorized} }
+// probeToken sends a HEAD request for the base URL, if c has a bearer token. Other keys do not expire.
+func (restTransport) probeToken(ctx context.Context, c *call, instead http.Header) int {
+	header := maps.Clone(c.rest.keys.header)
+	if !strings.HasPrefix(header.Get("Authorization"), "Bearer ") {
+		return 0
+	}
+	maps.Copy(header, instead)
+	ctx, cancel := context.WithTimeout(ctx, sessionCheckTimeout)
+	defer cancel()
+	res, err := c.site.roundTrip(ctx, &httpclient.Request{Method: http.MethodHead, URL: c.site.url, Header: header, Idempotent: true})
+	if err != nil {
+		return 0
+	}
+	res.Body.Close()
+	return res.Status
+}
 
 func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error) {
 	res, err := c.sendREST(ctx, c.url)
-	if err != nil {
+	if c.recordWrite(err); err != nil {
 		return nil, err
 	}
 	unauthorized := res.Status == http.StatusUnauthorized // after a redirect, the API has processed the request
@@ -156,7 +178,7 @@ func (restTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error
 	result = mcp.WithField(result, strconv.AppendInt(nil, int64(res.Status), 10), "_meta", mcp.MetaUpstreamStatus)
 	reply := mcp.ContentAnswer(c.id, result).WithUpstreamStatus(res.Status)
 	if unauthorized {
-		return nil, &unauthorizedError{reply}
+		return nil, &rejection{status: res.Status, challenge: oauth.ChallengeOf(res.Header), result: reply}
 	}
 	return reply, nil
 }
@@ -180,7 +202,7 @@ func (c *call) followRedirects(ctx context.Context, res *response) (_ *response,
 		}
 		res.Body.Close()
 		if res, err = c.sendREST(ctx, to); err != nil {
-			return nil, fmt.Errorf("cannot follow a redirect: %v", err) //nolint:errorlint // a NotSentError would let a fallback URL repeat the call
+			return nil, fmt.Errorf("cannot follow a redirect: %v", err) //nolint:errorlint // a NotSentError would be reported as an unreachable server
 		}
 		visited = append(visited, to)
 	}

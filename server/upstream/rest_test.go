@@ -29,6 +29,8 @@ type restAPI struct {
 	url      string
 	seenMu   sync.Mutex
 	requests []string // except for probes
+
+	guardsBase atomic.Bool // the handler also receives probes
 }
 
 // startREST returns an API below /v1. If proxied is set, it is also its own proxy, which makes the
@@ -37,6 +39,9 @@ func startREST(t *testing.T, proxied bool, credentials upstream.Credentials, han
 	api := new(restAPI)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/v1" {
+			if api.guardsBase.Load() {
+				handle(w, r)
+			}
 			return
 		}
 		api.seenMu.Lock()
@@ -127,11 +132,32 @@ func TestRESTRequestsAreResentOnlyOnceAfter401(t *testing.T) {
 		api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, "not for "+r.Header.Get("Authorization"), status)
 		})
+		api.guardsBase.Store(status == http.StatusUnauthorized)
 		if got := api.result("POST", `{"id":"a"}`); !strings.Contains(got, `"isError":true`) || !strings.Contains(got, "not for Bearer HIDDEN") {
 			t.Errorf("HTTP %d: got %s", status, got)
 		}
 		api.wantRequests(slices.Repeat([]string{"POST /v1/a"}, sends)...)
 	}
+}
+
+func TestRESTWriteIsNotResentAfterA401OfItsOwn(t *testing.T) {
+	api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
+	api.result("POST", `{"id":"a"}`)
+	api.wantRequests("POST /v1/a")
+}
+
+func TestRESTTokenIsVerifiedForACallThatIsWrittenOnce(t *testing.T) {
+	api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") == "Bearer token-0" {
+			w.WriteHeader(http.StatusUnauthorized)
+		}
+	})
+	api.guardsBase.Store(true)
+	reply, err := api.request(approved("a"), mcp.ToolsCall, `{"name":"POST","arguments":{"id":"a"}}`, nil)
+	if err != nil || reply.UpstreamStatus() != 0 {
+		t.Errorf("got %v, %v", reply, err)
+	}
+	api.wantRequests("POST /v1/a")
 }
 
 func TestRESTRedirectsStayBelowTheBaseURL(t *testing.T) {

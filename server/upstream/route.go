@@ -25,8 +25,8 @@ func (up *upstream) failoverTimeout() time.Duration {
 
 // route runs an operation on the node that holds the caller's process or connection. It calls local
 // if that is this node, and otherwise calls forward to send the operation in one hop. It retries
-// within the upstream's failover timeout, but only if the operation certainly did not run.
-func route[T any](ctx context.Context, up *upstream, c *Caller, local func(up *upstream, k sessionKey) (T, error), forward func(up *upstream, claim record.Claim) (T, error)) (T, error) {
+// within the upstream's failover timeout after a misrouted attempt. d is nil unless the operation is a call.
+func route[T any](ctx context.Context, up *upstream, c *Caller, d *delivery, local func(up *upstream, k sessionKey) (T, error), forward func(up *upstream, claim record.Claim) (T, error)) (T, error) {
 	var none T
 	var last error
 	var lastNode string
@@ -55,7 +55,7 @@ func route[T any](ctx context.Context, up *upstream, c *Caller, local func(up *u
 		if err != nil && ctx.Err() != nil && up.processes {
 			err = cmp.Or(up.startTimeoutError(ctx, claim), err)
 		}
-		if !notExecuted(err) {
+		if !misrouted(err) || d != nil && !d.maySend() {
 			return done, err
 		}
 		if last == nil {
@@ -96,9 +96,8 @@ func (up *upstream) current(c *Caller) (*upstream, error) {
 	return now, err
 }
 
-// notExecuted reports whether err proves that an operation did not run, because it reached the
-// wrong node or no node.
-func notExecuted(err error) bool {
+// misrouted reports whether err means that an operation reached the wrong node or no node.
+func misrouted(err error) bool {
 	f, ok := errors.AsType[*fault.Error](err)
 	if !ok {
 		return false
@@ -115,7 +114,7 @@ func (up *upstream) routingError(ctx context.Context, err, last error) error {
 	if kind := fault.Of(err); last != nil && !bySandbox && kind != fault.Overloaded && kind != fault.Quota && kind != fault.Unsupported {
 		err = last
 	}
-	if notExecuted(err) || fault.Of(err) == fault.Timeout {
+	if misrouted(err) || fault.Of(err) == fault.Timeout {
 		f := fault.New(fault.Unavailable, "the process of upstream %q did not restart on any node within %v", up.rec.Alias, up.failoverTimeout()).
 			WithDetail(cause.Detail, cause.ProcessExited).
 			WithHint("to see its last output, run: mcpraft upstreams logs %s; to make calls wait longer, set --failover-timeout", up.rec.Alias).WithDetail("upstream", up.rec.Alias).After(time.Second)
@@ -144,7 +143,7 @@ func (up *upstream) checkHeld(k sessionKey) error {
 }
 
 func (up *upstream) openRouted(ctx context.Context, c *Caller) (Opened, error) {
-	return route(ctx, up, c, func(up *upstream, k sessionKey) (Opened, error) { return up.openHeld(ctx, k, c) },
+	return route(ctx, up, c, nil, func(up *upstream, k sessionKey) (Opened, error) { return up.openHeld(ctx, k, c) },
 		func(up *upstream, claim record.Claim) (Opened, error) {
 			return up.ups.forwarder.open(ctx, up, claim, c)
 		})
@@ -162,33 +161,25 @@ func (up *upstream) openHeld(ctx context.Context, k sessionKey, c *Caller) (Open
 	return up.openLocal(ctx, c)
 }
 
-func (up *upstream) callRouted(ctx context.Context, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
-	return route(ctx, up, c, func(up *upstream, k sessionKey) (*mcp.Message, error) { return up.callHeld(ctx, k, c, m, sink) },
+func (up *upstream) callRouted(ctx context.Context, d *delivery) (*mcp.Message, error) {
+	return route(ctx, up, &d.caller, d, func(up *upstream, k sessionKey) (*mcp.Message, error) { return up.callHeld(ctx, k, d) },
 		func(up *upstream, claim record.Claim) (*mcp.Message, error) {
-			return up.ups.forwarder.call(ctx, up, claim, c, m, sink)
+			return up.ups.forwarder.call(ctx, up, claim.Node, d)
 		})
 }
 
-func (up *upstream) callHeld(ctx context.Context, k sessionKey, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
+// callHeld delivers d to the process or connection for k, after the process has started.
+func (up *upstream) callHeld(ctx context.Context, k sessionKey, d *delivery) (*mcp.Message, error) {
 	if err := up.checkHeld(k); err != nil {
 		return nil, err
 	}
 	if up.processes {
-		return up.callChild(ctx, k, c, m, sink)
+		if err := up.awaitChild(ctx, k, &d.caller, d.message, d.sink); err != nil {
+			reply, err := rejectionToResponse(err, d.message.ID())
+			return reply, up.recordOutcome(err)
+		}
 	}
-	return up.callLocal(ctx, c, m, sink, nil)
-}
-
-// callChild waits for the process for k to start, and calls it.
-func (up *upstream) callChild(ctx context.Context, k sessionKey, c *Caller, m *mcp.Message, sink Sink) (*mcp.Message, error) {
-	if err := up.awaitChild(ctx, k, c, m, sink); err != nil {
-		reply, err := rejectionToResponse(err, m.ID())
-		return reply, up.recordOutcome(err)
-	}
-	if k.mode == modeShared && sink != nil {
-		sink = noRequestsSink{sink, up}
-	}
-	return up.callLocal(ctx, c, m, sink, nil)
+	return up.callLocal(ctx, d)
 }
 
 // A noRequestsSink wraps the sink of a caller that shares a process. It rejects server-to-client
@@ -206,7 +197,7 @@ func (up *upstream) notifyRouted(ctx context.Context, c *Caller, m *mcp.Message)
 	if up.processes && up.childKey(c).mode == modeShared {
 		return nil // it would affect the other callers
 	}
-	_, err := route(ctx, up, c, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, up.notifyHeld(ctx, k, c, m) },
+	_, err := route(ctx, up, c, nil, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, up.notifyHeld(ctx, k, c, m) },
 		func(up *upstream, claim record.Claim) (struct{}, error) {
 			return struct{}{}, up.ups.forwarder.notify(ctx, up, claim, c, m)
 		})
@@ -257,7 +248,7 @@ func (up *upstream) endHeld(ctx context.Context, k sessionKey, c *Caller) {
 
 // listenRouted listens to the caller's process or connection, on any node, until the stream ends.
 func (l *listener) listenRouted(ctx context.Context, up *upstream) error {
-	_, err := route(ctx, up, l.caller, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, l.listenHeld(ctx, up, k) },
+	_, err := route(ctx, up, l.caller, nil, func(up *upstream, k sessionKey) (struct{}, error) { return struct{}{}, l.listenHeld(ctx, up, k) },
 		func(up *upstream, claim record.Claim) (struct{}, error) {
 			return struct{}{}, up.ups.forwarder.listen(ctx, up, claim, l)
 		})

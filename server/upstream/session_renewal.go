@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"regexp"
 	"slices"
@@ -39,7 +38,7 @@ func withinCheckPause(at *atomic.Int64) bool {
 }
 
 // provesSessionLost reports whether r states unambiguously that the upstream does not know the
-// request's session. A tool can produce the same response; see resend.go.
+// request's session. A tool can produce the same response; see evidence.go.
 func (r *rejection) provesSessionLost(hadID bool) bool {
 	switch r.code() {
 	case mcp.CodeMethodNotFound, mcp.CodeUnsupportedVersion, mcp.CodeInvalidParams:
@@ -112,9 +111,10 @@ func (r *rejection) mayConcernSession() bool {
 	return r.status < 300 || r.status >= 400
 }
 
-// sameStatusAndCode reports whether two rejections have the same HTTP status and error code.
+// sameStatusAndCode reports whether two rejections have the same HTTP status and error code. It is false
+// if other is a successful probe.
 func (r *rejection) sameStatusAndCode(other *rejection) bool {
-	return r.status == other.status && r.code() == other.code()
+	return r.status == other.status && r.code() == other.code() && (other.status >= 300 || other.failure != nil || other.text != "")
 }
 
 // renewIfLost checks whether r means that the upstream has lost the session of p. If so, it opens a
@@ -125,7 +125,7 @@ func (p *path) renewIfLost(ctx context.Context, once bool, r *rejection) (renewe
 	explicit := r.uninitialized() || rejected && r.isUnknownSession() && r.code() != mcp.CodeInvalidParams
 	d := &p.up.sessionChecks
 	switch {
-	case p.state == nil || p.session == nil || p.singleCall || !p.up.overHTTP || p.state.id == "" && p.state.channel == nil:
+	case p.state == nil || p.reopener == nil || !p.up.overHTTP || p.state.id == "" && p.state.channel == nil:
 		return false, false // there is no session to lose
 	case !r.mayConcernSession() || withinCheckPause(&d.lastFailedRenewal) || !explicit && withinCheckPause(&d.lastAlive):
 		return false, false
@@ -148,7 +148,7 @@ func (p *path) renewIfLost(ctx context.Context, once bool, r *rejection) (renewe
 		return false, false
 	}
 	p.up.metrics.sessionLost()
-	r.repeatedLoss = p.up.sessionLosses.add(p.state) && unprocessed
+	r.repeatedLoss, p.lost = p.up.sessionLosses.add(p.state) && unprocessed, true
 	return true, unprocessed
 }
 
@@ -158,28 +158,13 @@ func (r *rejection) mayBeCrash() bool {
 	return r.status == http.StatusInternalServerError || r.status == http.StatusBadGateway || r.status == http.StatusGatewayTimeout
 }
 
-// probeLike tries to reproduce r with a harmless request. It returns the result of probeSession.
+// probeLike tries to reproduce r with a harmless request. It returns the result of probe.
 func (p *path) probeLike(ctx context.Context, c *Caller, r *rejection) *rejection {
-	probe := p.probeSession(ctx, c, mcp.Ping)
-	if r.isUnknownSession() && !r.sameStatusAndCode(probe) {
-		return p.probeSession(ctx, c, mcp.ToolsList) // some servers respond to ping in any session
+	probe := p.probe(ctx, c, mcp.Ping, nil)
+	if (r.isUnknownSession() || r.provesSessionLost(true)) && !r.sameStatusAndCode(probe) {
+		return p.probe(ctx, c, mcp.ToolsList, nil) // some servers respond to ping in any session
 	}
 	return probe
-}
-
-// probeSession sends a cheap request in the session of p and returns the upstream's rejection, or a
-// zero rejection if there is none.
-func (p *path) probeSession(ctx context.Context, c *Caller, method string) *rejection {
-	ctx, cancel := context.WithTimeoutCause(ctx, sessionCheckTimeout, errTimeout)
-	defer cancel()
-	reply, err := p.roundTrip(ctx, c, mcp.Request(mcp.NumberID(0), method, nil))
-	if err == nil && reply.Kind() == mcp.KindFailure {
-		return &rejection{status: http.StatusOK, failure: reply}
-	}
-	if r, ok := errors.AsType[*rejection](err); ok {
-		return r
-	}
-	return new(rejection)
 }
 
 // renew replaces st with a new upstream session. If none can be opened, it retains st: the upstream

@@ -5,14 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/trace"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/cookiejar"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/health"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -31,6 +34,8 @@ type site struct {
 	*siteState
 	up  *upstream
 	jar *cookiejar.Jar // nil outside a session
+
+	sessionRedirect atomic.Pointer[url.URL] // see redirected
 }
 
 // siteState is the part of a site that all sessions and users share.
@@ -42,7 +47,11 @@ type siteState struct {
 	pipes  atomic.Int64 // open TCP or WebSocket connections
 	origin string       // identifies the server that cookies belong to
 
-	replica *replica // nil unless the upstream is balanced
+	address record.ID // see receipt.Instance
+	id      replicaID // also without a balancer; 0 for stdio
+	replica *replica  // nil unless the upstream is balanced
+
+	redirect atomic.Pointer[url.URL] // see redirected
 
 	certificateRequested atomic.Bool // the server has asked for a client certificate
 	responded            atomic.Bool // the server has accepted a connection and responded
@@ -93,7 +102,9 @@ func newSite(up *upstream, address string) (*site, error) {
 	if err != nil {
 		return nil, fault.New(fault.Invalid, "upstream %q: cannot parse a URL: %w", up.rec.Alias, err)
 	}
-	at := &site{siteState: &siteState{url: target}, up: up}
+	a := up.rec.Addresses()[0]
+	a.URL = address
+	at := &site{siteState: &siteState{url: target, address: receipt.AddressID(a), id: replicaIDOf(address, netip.Addr{})}, up: up}
 	at.health.SetThreshold(up.settings().checks.threshold)
 	at.origin = target.Scheme + "://" + target.Host + "\t" + up.rec.HostHeader
 	if up.overHTTP {
@@ -278,31 +289,40 @@ func (st *sessionState) canStayAtSite(k sessionKey) bool {
 	return healthy && (st.id != "" || st.channel != nil)
 }
 
-// withFailover runs an operation, and retries it only if the upstream certainly received nothing.
-// It stops when a URL is reachable, all URLs are failing or the failover timeout expires. With a
-// single URL, the operation runs once.
+// withFailover runs a harmless operation, and retries it at another site after a failure to connect.
 func withFailover[T any](ctx context.Context, up *upstream, do func() (T, error)) (T, error) {
-	if len(up.sites.all) == 1 {
-		return do()
+	for began := time.Now(); ; {
+		at := up.activeSite()
+		if done, err := do(); err == nil || !up.awaitOtherSite(ctx, at, began, err) {
+			return done, err
+		}
+	}
+}
+
+// activeSite returns the site for new sessions and calls, or nil if a balancer chooses among several.
+func (up *upstream) activeSite() *site {
+	if up.balancer != nil {
+		return nil
+	}
+	return up.sites.active()
+}
+
+// awaitOtherSite reports whether another site can be reached after err, within the failover timeout since
+// began. tried is the activeSite before the failure.
+func (up *upstream) awaitOtherSite(ctx context.Context, tried *site, began time.Time, err error) bool {
+	_, unreachable := errors.AsType[*httpclient.NotSentError](err)
+	if !unreachable && !errors.Is(err, errInstanceLost) || len(up.sites.all) == 1 || ctx.Err() != nil || time.Since(began) >= up.failoverTimeout() {
+		return false
 	}
 	if up.balancer != nil {
-		return withOtherReplicas(ctx, up, do)
+		set := up.balancer.current.Load()
+		return (set.hasHealthy() || set.pending) && sleep(ctx, routeRetryDelay) == nil
 	}
-	for started := time.Now(); ; {
-		at := up.sites.active()
-		done, err := do()
-		if _, unsent := errors.AsType[*httpclient.NotSentError](err); !unsent || ctx.Err() != nil || time.Since(started) >= up.failoverTimeout() {
-			return done, err
-		}
-		next := up.sites.active()
-		if healthy, _ := next.health.Healthy(); !healthy {
-			return done, err
-		}
-		if next == at && sleep(ctx, routeRetryDelay) != nil {
-			return done, err
-		}
-		if next != at {
-			trace.Of(ctx).Event("goes to the next URL", trace.Upstream, up.rec.Alias)
-		}
+	next := up.sites.active()
+	healthy, _ := next.health.Healthy()
+	if healthy && next != tried {
+		trace.Of(ctx).Event("goes to the next URL", trace.Upstream, up.rec.Alias)
+		return true
 	}
+	return healthy && sleep(ctx, routeRetryDelay) == nil
 }

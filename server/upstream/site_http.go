@@ -5,10 +5,12 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/oauth"
+	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
 )
 
@@ -42,18 +44,45 @@ func (s *site) newClient() (*httpclient.Client, error) {
 	}), nil
 }
 
-// send sends one request with the cookies of s, following 307 and 308 redirects within the same
-// origin.
+// newPOST returns the HTTP request for the request m. If m can run a tool, it follows no redirect, and goes
+// directly to the URL to which the latest harmless request was redirected.
+func (s *site) newPOST(to *url.URL, header http.Header, m *mcp.Message, gate httpclient.Gate) *httpclient.Request {
+	r := &httpclient.Request{Method: http.MethodPost, URL: to, Header: header, Body: m.Bytes(), Jar: s.jar, Once: mayRunTool(m.Method()), Gate: gate}
+	if target := s.redirected().Load(); r.Once && target != nil && s.accountReaches(oauth.Follows, to, target) {
+		r.URL = target
+	}
+	return r
+}
+
+// redirected returns the final URL of the latest harmless POST request, which is nil without a redirect.
+func (s *site) redirected() *atomic.Pointer[url.URL] {
+	if s.jar != nil {
+		return &s.sessionRedirect
+	}
+	return &s.redirect
+}
+
+func isRedirect(status int) bool {
+	return status == http.StatusTemporaryRedirect || status == http.StatusPermanentRedirect
+}
+
+// send sends one request with the cookies of s. Unless r.Once is set, it follows 307 and 308 redirects
+// within the same origin.
 func (s *site) send(ctx context.Context, r *httpclient.Request) (*response, error) {
 	r.Jar = s.jar
+	var to *url.URL
 	for range maxRedirects {
 		res, err := s.roundTrip(ctx, r)
-		s.recordOutcome(ctx, res, err)
-		if err != nil || res.Status != http.StatusTemporaryRedirect && res.Status != http.StatusPermanentRedirect {
+		if s.recordOutcome(ctx, res, err); err != nil || r.Once {
 			return res, err
 		}
-		to, err := redirectTarget(r.URL, res)
-		if err != nil {
+		if !isRedirect(res.Status) {
+			if r.Method == http.MethodPost && (to != nil || res.Status < http.StatusMultipleChoices) {
+				s.redirected().Store(to)
+			}
+			return res, nil
+		}
+		if to, err = redirectTarget(r.URL, res); err != nil {
 			return res, nil //nolint:nilerr // the caller converts the response to a rejection
 		}
 		res.Body.Close()

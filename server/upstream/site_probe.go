@@ -69,9 +69,10 @@ func (mcpTransport) checkHealth(ctx context.Context, s *site) {
 func (s *site) ping(ctx context.Context) error {
 	var err error
 	if up := s.up; up.oneSession() && !up.expectsCallers() && s.inService() {
-		c := (&Caller{Principal: record.Catalogue}).at(s.replicaID())
-		_, err = up.transport.call(ctx, up, c, mcp.Request(mcp.NumberID(0), mcp.Ping, nil), nil, nil)
-		return err
+		ping := newDelivery(Caller{Principal: record.Catalogue, replica: s.id}, mcp.Request(mcp.NumberID(0), mcp.Ping, nil))
+		if _, err = up.sendUntilDelivered(ctx, ping, nil); !errors.Is(err, errInstanceLost) { // otherwise the session is at another URL
+			return err
+		}
 	}
 	for range 2 {
 		if s.probeSession == nil || s.probeSession.channel != nil && s.probeSession.channel.ended() {

@@ -180,7 +180,7 @@ func (l *sseLink) send(ctx context.Context, m *mcp.Message, header http.Header, 
 	if m.Kind() != mcp.KindRequest {
 		return up.post(ctx, l.ch.site, l.endpoint, header, m.Bytes())
 	}
-	res, err := l.ch.site.send(ctx, &httpclient.Request{Method: http.MethodPost, URL: l.endpoint, Header: header, Body: m.Bytes(), Gate: gate})
+	res, err := l.ch.site.send(ctx, l.ch.site.newPOST(l.endpoint, header, m, gate))
 	if err != nil {
 		return err
 	}

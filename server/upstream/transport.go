@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -17,12 +18,17 @@ type transport interface {
 	// detectEra implements upstream.probe.
 	detectEra(ctx context.Context, up *upstream, known *era) (*era, error)
 
-	// tryFast sends m if that needs no wait, and returns the result if it arrives within fastWait.
-	// Otherwise call continues with sent, which holds a pool slot, or is nil if nothing was sent.
-	tryFast(ctx context.Context, up *upstream, c *Caller, m *mcp.Message) (result *mcp.Message, sent *call)
+	// tryFast sends d if that needs no wait, and returns the result if it arrives within fastWait. If it
+	// has sent d and has no result, it sets d.pending.
+	tryFast(ctx context.Context, up *upstream, d *delivery) *mcp.Message
 
-	// call returns the response to m, with the ID of m. It decides whether a request is resent.
-	call(ctx context.Context, up *upstream, c *Caller, m *mcp.Message, sink Sink, sent *call) (*mcp.Message, error)
+	// attempt writes d at most once, or continues with d.pending, and returns the response with the ID of
+	// the request. repaired is set if the cause of an error has been removed.
+	attempt(ctx context.Context, up *upstream, d *delivery, sink Sink) (_ *mcp.Message, repaired bool, _ error)
+
+	// probeToken sends a harmless request with the credential of c, or with the headers in instead. It
+	// returns the HTTP status, or 0 if there is no response.
+	probeToken(ctx context.Context, c *call, instead http.Header) int
 
 	// exchange sends c once, unless tryFast has sent it, and waits for the response.
 	exchange(ctx context.Context, c *call) (*mcp.Message, error)

@@ -26,8 +26,8 @@ func (streamableTransport) newLimiter(u *Upstreams, pool record.Pool) *callLimit
 	return newHTTPCallLimiter(pool, u.extra)
 }
 
-func (streamableTransport) tryFast(ctx context.Context, up *upstream, c *Caller, m *mcp.Message) (*mcp.Message, *call) {
-	return up.openHTTPPath(c).tryFast(ctx, c, m)
+func (streamableTransport) tryFast(ctx context.Context, up *upstream, d *delivery) *mcp.Message {
+	return up.openHTTPPath(&d.caller).tryFast(ctx, d)
 }
 
 func (t streamableTransport) exchange(ctx context.Context, c *call) (*mcp.Message, error) {
@@ -59,8 +59,8 @@ func (pipeTransport) newLimiter(_ *Upstreams, pool record.Pool) *callLimiter {
 	return g
 }
 
-func (pipeTransport) tryFast(ctx context.Context, up *upstream, c *Caller, m *mcp.Message) (*mcp.Message, *call) {
-	return up.openPipePath(c).tryFast(ctx, c, m)
+func (pipeTransport) tryFast(ctx context.Context, up *upstream, d *delivery) *mcp.Message {
+	return up.openPipePath(&d.caller).tryFast(ctx, d)
 }
 
 // stdioTransport reaches child processes.
@@ -73,6 +73,4 @@ func (stdioTransport) newLimiter(_ *Upstreams, pool record.Pool) *callLimiter {
 	return g
 }
 
-func (stdioTransport) tryFast(context.Context, *upstream, *Caller, *mcp.Message) (*mcp.Message, *call) {
-	return nil, nil
-}
+func (stdioTransport) tryFast(context.Context, *upstream, *delivery) *mcp.Message { return nil }

@@ -64,6 +64,8 @@ var floors = map[string]int{
 	"server/mcp":          1,
 
 	"server/internal/configgate": 1,
+	"server/internal/receipt":    2,
+	"server/internal/envelope":   3,
 	"server/internal/handoff":    3,
 	"internal/samplekind":        2,
 	"internal/serverentry":       2,

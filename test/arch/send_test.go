@@ -9,23 +9,39 @@ import (
 	"testing"
 )
 
-// senders lists, for each method that leads to an upstream, every use in the router and the dispatcher.
+// senders lists, for each method that leads to an upstream, every use in the router, the dispatcher
+// and the upstream client.
 var senders = map[string][]string{
-	"(*door.Door).Send":          {"run"},
-	"(*door.Door).Call":          {"Request", "listedTool", "setLogLevel"}, // the gateway's own requests
-	"(*door.Door).Resume":        {"resumeStream"},
-	"(*door.Door).ResumeTask":    {"continueFrom"},
-	"(*door.Door).admitAndFetch": {"round"},
-	"(*door.Door).fetch":         {"admitAndFetch"},
-	"(*door.Door).send":          {"fetch", "fetch", "fetchWatched"},
-	"(door.Upstreams).Call":      {"follow", "send", "send"},
-	"(*door.Target).SetDriver":   {"run"},
+	"(*door.Door).Send":        {"run"},
+	"(*door.Door).Call":        {"Request", "listedTool", "setLogLevel"}, // the gateway's own requests
+	"(*door.Door).Resume":      {"resumeStream"},
+	"(*door.Door).ResumeTask":  {"continueFrom"},
+	"(*door.round).run":        {"sendRound"},
+	"(*door.round).transmit":   {"run"},
+	"(*door.Door).fetch":       {"transmit"},
+	"(*door.Door).send":        {"fetch", "fetch", "fetchWatched"},
+	"(door.deliverer).Deliver": {"send", "send"},
+	"(door.Upstreams).Call":    {"Deliver", "follow"},
+	"(*door.Target).SetDriver": {"run"},
+
+	"(*upstream.upstream).callLocal":      {"callHeld", "callInstance", "deliver", "deliverForwarded"},
+	"(*upstream.upstream).callRouted":     {"callInstance", "deliver", "deliver"},
+	"(*upstream.forwarder).call":          {"callInstance", "callRouted"},
+	"(upstream.transport).tryFast":        {"Deliver"},
+	"(upstream.transport).attempt":        {"sendUntilDelivered"},
+	"(*upstream.path).send":               {"attempt"},
+	"(*upstream.delivery).maySend":        {"deliver", "route", "send", "sendUntilDelivered"},
+	"(*upstream.delivery).recordDeclined": {"callOperation", "send"},
+
+	// These functions infer from an error what only a receipt can state.
+	"upstream.NeverHad":    {"markInterrupted"},
+	"upstream.Interrupted": {"NeverHad"},
 }
 
 func TestCallsHaveOneSendSite(t *testing.T) {
 	uses := make(map[string][]string)
 	for _, p := range packages(t) {
-		if p.name() != "server/router" && p.name() != "server/door" {
+		if p.name() != "server/router" && p.name() != "server/door" && p.name() != "server/upstream" {
 			continue
 		}
 		files, info := typeCheck(t, token.NewFileSet(), p)
@@ -49,5 +65,53 @@ func TestCallsHaveOneSendSite(t *testing.T) {
 		if got := slices.Sorted(slices.Values(uses[method])); !slices.Equal(got, want) {
 			t.Errorf("%s is used in %v, want %v: send a client's call only through callLoop.run", method, got, want)
 		}
+	}
+}
+
+// TestOneFunctionDecidesOnAResend checks that no loop handles a delivery without asking maySend, and that a
+// receipt and a phase change in one file each.
+func TestOneFunctionDecidesOnAResend(t *testing.T) {
+	owners := map[string]string{"receipt": "delivery.go", "phase": "round.go"}
+	loops := 0
+	for _, p := range packages(t) {
+		if p.name() != "server/upstream" && p.name() != "server/door" {
+			continue
+		}
+		positions := token.NewFileSet()
+		files, info := typeCheck(t, positions, p)
+		has := func(root ast.Node, matches func(*ast.Ident) bool) bool {
+			for node := range ast.Preorder(root) {
+				if name, ok := node.(*ast.Ident); ok && matches(name) {
+					return true
+				}
+			}
+			return false
+		}
+		isDelivery := func(name *ast.Ident) bool {
+			return info.Uses[name] != nil && info.Uses[name].Type().String() == "*"+module+"/server/upstream.delivery"
+		}
+		for _, file := range files {
+			for node := range ast.Preorder(file) {
+				at := positions.Position(node.Pos())
+				switch node := node.(type) {
+				case *ast.ForStmt, *ast.RangeStmt:
+					if !has(node, isDelivery) {
+						continue
+					}
+					if loops++; !has(node, func(name *ast.Ident) bool { return name.Name == "maySend" }) {
+						t.Errorf("%v: a loop handles a delivery without maySend", at)
+					}
+				case *ast.AssignStmt:
+					for _, left := range node.Lhs {
+						if has(left, func(name *ast.Ident) bool { return !strings.HasSuffix(at.Filename, owners[name.Name]) }) {
+							t.Errorf("%v: only these files can change these fields: %v", at, owners)
+						}
+					}
+				}
+			}
+		}
+	}
+	if loops != 2 {
+		t.Errorf("%d loops handle a delivery, want only those of route and sendUntilDelivered", loops)
 	}
 }

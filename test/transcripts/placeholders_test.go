@@ -7,7 +7,7 @@ import (
 
 // placeholders match the random values that the gateway issues.
 var placeholders = map[string]*regexp.Regexp{
-	"STATE":       regexp.MustCompile(`mcpraft-input-1\.[\w-]+`),
+	"STATE":       regexp.MustCompile(`mcpraft-(?:input|state)-1\.[\w-]+`),
 	"TASK":        regexp.MustCompile(`\bt-[0-9a-f]{32}\b`),
 	"ELICITATION": regexp.MustCompile(`\b[A-Z2-7]{26}\b`),
 }

@@ -38,6 +38,7 @@ type Call struct {
 	Received time.Time         // when the client's request arrived
 	Awaited  record.ApprovalID // the approval that the request has waited for, or 0
 	Started  bool              // the request is known to continue a call with the same arguments
+	Bound    bool              // only the instance that began the call can receive the request
 
 	byCreators bool // the binding covers the creators of a delegated token
 }

@@ -54,6 +54,9 @@ func (a *Approvals) use(ctx context.Context, c *Call, command fsm.UseApproval, p
 	return grant, nil
 }
 
+// Starts reports whether Request is the first round of its call.
+func (g *Grant) Starts() bool { return g.use.Round == 0 }
+
 // ApproverBlocked reports whether a user who approved the call has been blocked since.
 func (g *Grant) ApproverBlocked() bool {
 	return slices.ContainsFunc(g.decisions, g.approvals.byBlocked)

@@ -84,13 +84,13 @@ func (a *Approvals) claimRound(ctx context.Context, c *Call) (grant *Grant, err 
 		}
 		return err
 	})
-	atReplica := c.Started && u.Balance != "" // no other server can receive the round, so it survives a drain
+	bound := c.Bound || c.Started && u.Balance != "" // no other server can receive the round
 	switch {
 	case err != nil && fault.Of(err) != fault.NotFound:
 		return nil, err
 	case !issued:
 		return nil, nil //nolint:nilnil // see above
-	case err != nil, u.Updated > h.Created && !atReplica, !a.continues(c, &h):
+	case err != nil, u.Updated > h.Created && !bound, !a.continues(c, &h):
 		return nil, errNoRound
 	}
 	params := mcp.WithoutField(c.Request.Params(), "requestState")
@@ -110,6 +110,6 @@ func (a *Approvals) continues(c *Call, h *Held) bool {
 		return false
 	}
 	arguments := argumentsOf(c.Request)
-	return c.Started || bytes.Equal(strictjson.Sorted(arguments), strictjson.Sorted(h.Arguments)) ||
+	return c.Started || c.Bound || bytes.Equal(strictjson.Sorted(arguments), strictjson.Sorted(h.Arguments)) ||
 		a.c.Keys.Verify(bindingPurpose, h.Binding[:], c.identity(arguments)...)
 }

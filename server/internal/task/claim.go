@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -25,7 +26,8 @@ const unsentFor = time.Minute
 // A Claim is the right to send one request of a call. Its holder must call Finish, Fail or Release
 // exactly once.
 type Claim struct {
-	Stop context.CancelCauseFunc // ends Context
+	Stop     context.CancelCauseFunc // ends Context
+	Instance receipt.Instance        // stored with an input_required result
 
 	claims      *Claims
 	run         *Run
@@ -49,7 +51,7 @@ func (c *Claim) Finish(response *mcp.Message) {
 			round = mcp.WithoutField(round, "inputRequests")
 		}
 		credentials, _ := response.ID().Text() // see docs/format/tasks.md
-		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Credentials: credentials, Mixed: c.mixed}, c.claims.InputTimeout)
+		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Instance: c.Instance, Credentials: credentials, Mixed: c.mixed}, c.claims.InputTimeout)
 	case c.mixed: // the result can belong to either sender
 		c.Fail(SenderChanged)
 	case len(response.Bytes()) > MaxClaimResult:

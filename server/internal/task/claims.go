@@ -46,24 +46,33 @@ type Call struct {
 	Sender       record.ID // a hash of the personal login and the forwarded headers, or zero
 	Window       time.Duration
 	Started      bool // the request is known to follow an input_required result
+	Replies      bool // the request can continue a claim, but cannot create one
 }
+
+// ErrNoClaim is the error for a reply whose claim has expired.
+var ErrNoClaim = errors.New("no claim waits for the reply")
 
 // Continues reports whether c carries the input that the claim first waits for.
 func (c *Call) Continues(first *Task) bool {
 	from := first.State.Checkpoint
 	issued, _ := mcp.RequestState([]byte(from.Round))
 	given, _ := mcp.RequestState(c.Params)
-	return from.Round != "" && from.Destination == c.Destination && given == issued && (c.Started || mcp.IsRetry(c.Params))
+	return from.Round != "" && (from.Destination == c.Destination || !from.Instance.IsZero()) && given == issued && (c.Started || mcp.IsRetry(c.Params))
+}
+
+// CanonicalArguments returns the arguments in params, in a form that is equal for identical calls.
+func CanonicalArguments(params []byte) []byte {
+	arguments := mcp.Field(params, "arguments")
+	if arguments == nil || string(arguments) == "null" {
+		return []byte("{}")
+	}
+	return strictjson.Canonical(arguments)
 }
 
 // bindings returns a hash of the identity of c under each key of the ring. Two nodes therefore have a
 // binding in common, also during a rotation and after a restore.
 func (s *Claims) bindings(c *Call) (list []record.ID) {
-	arguments := mcp.Field(c.Params, "arguments")
-	if arguments == nil || string(arguments) == "null" {
-		arguments = []byte("{}")
-	}
-	identity := handoff.Key(&c.From.Caller, []byte(c.Server), []byte(c.Tool), strictjson.Canonical(arguments))
+	identity := handoff.Key(&c.From.Caller, []byte(c.Server), []byte(c.Tool), CanonicalArguments(c.Params))
 	for _, mac := range s.Tasks.c.MACs(bindingPurpose, identity[:]) {
 		list = append(list, record.ID(mac))
 	}
@@ -85,10 +94,13 @@ func (s *Claims) Claim(ctx context.Context, c *Call) (own *Claim, first *Task, e
 	defer cancel()
 	now := record.LogTimeAt(time.Now()) // log time stands still in an idle cluster
 	first, err = s.find(ctx, bindings, raftnode.Any, now)
-	if first != nil && first.Pages == 0 { // only a stored response is final
+	if first != nil && first.Pages == 0 || first == nil && c.Replies { // only a stored response is final
 		first, err = s.find(ctx, bindings, raftnode.Linearizable, now)
 	}
 	for err == nil && (first == nil || c.Continues(first)) {
+		if first == nil && c.Replies {
+			return nil, nil, ErrNoClaim
+		}
 		if own, err = s.acquire(ctx, c, bindings, first); !lostRace(err) {
 			return own, nil, err
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/supervise"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -31,8 +32,9 @@ type Upstream struct {
 	ID     string
 	Modern bool // it belongs to the tasks extension, not to protocol version 2025-11-25
 
-	Replica string // has the task; "" unless the upstream is balanced
-	Created int64  // in Unix milliseconds on the upstream's clock; 0 if unknown
+	Instance receipt.Instance // has the task; zero if an older node has stored or forwarded it
+	Replica  string           // see upstream.MetaReplica
+	Created  int64            // in Unix milliseconds on the upstream's clock; 0 if unknown
 }
 
 // UpstreamOf returns the task that the result of a tool call announces, and its description. requested
@@ -68,7 +70,7 @@ type Follower struct {
 	poll   chan struct{} // capacity 1; ends the pause before the next poll
 
 	polled         atomic.Bool // the upstream has responded to a poll
-	createdChanged atomic.Bool // a poll has returned a later createdAt
+	createdChanged atomic.Bool // a poll has returned another createdAt
 	createdVaries  atomic.Bool // the upstream's createdAt does not identify a task
 }
 

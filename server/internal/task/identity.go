@@ -8,13 +8,13 @@ import (
 )
 
 // A server that numbers its tasks reuses their IDs after a restart, so an ID can come to name another
-// user's task. A Follower recognizes such a task by its later creation time.
+// user's task. A Follower recognizes such a task by its creation time, if the transport cannot observe the restart.
 
 // createdPrecision is the coarsest precision of createdAt. A server can also read its clock twice, for
 // the response and for the task that it stores.
 const createdPrecision = time.Second
 
-var errReused = unusable("its ID now names a later task, so the upstream has probably restarted")
+var errReused = unusable("its ID now names another task, so the upstream has probably restarted")
 
 // createdAt returns the creation time of a described task in Unix milliseconds, or 0 if it has none.
 func createdAt(description []byte) int64 {
@@ -35,7 +35,7 @@ func (f *Follower) mayBeReused() bool { return f.createdChanged.Load() && f.iden
 func (f *Follower) describe(ctx context.Context) ([]byte, error) {
 	description, err := f.get(ctx)
 	created := createdAt(description)
-	if err != nil || !f.identifiable() || created <= f.Created+createdPrecision.Milliseconds() {
+	if err != nil || !f.identifiable() || created == 0 || max(created-f.Created, f.Created-created) <= createdPrecision.Milliseconds() {
 		return description, err
 	}
 	f.createdChanged.Store(true)

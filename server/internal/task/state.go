@@ -10,6 +10,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -58,6 +59,8 @@ type Checkpoint struct {
 	Mixed       bool      `cbor:"12,keyasint,omitempty"` // the requests of a claim had different senders; see Call.Sender
 	AskAgain    bool      `cbor:"13,keyasint,omitempty"` // the owner stopped before the requester confirmed Approval
 	Created     int64     `cbor:"14,keyasint,omitempty"` // see Upstream.Created
+
+	Instance receipt.Instance `cbor:"15,keyasint,omitzero"` // has the call; requires fsm.ReceiptsSince
 }
 
 // IsZero reports whether c is no checkpoint.

@@ -106,7 +106,7 @@ var protocolMethods = mcp.Methods()
 
 // itemOf returns the item under which m counts, or "" if m is not a call.
 func itemOf(m *exchange.Message) string {
-	if m.Message == nil || m.Repeated || m.Server == "" && m.Outcome.Result != exchange.Refused { // such as a search
+	if m.Message == nil || m.Repeated || m.CountedElsewhere || m.Server == "" && m.Outcome.Result != exchange.Refused { // such as a search
 		return ""
 	}
 	switch method := m.Method(); {

@@ -92,6 +92,14 @@ type NotSentError struct{ Err error }
 func (e *NotSentError) Error() string { return e.Err.Error() }
 func (e *NotSentError) Unwrap() error { return e.Err }
 
+// Unsent reports whether the write that returned err has written nothing. Only the caller of the write can
+// use it, because any other error can come from another request.
+func Unsent(err error) bool {
+	_, failed := errors.AsType[*NotSentError](err)
+	_, stopped := errors.AsType[*StoppedError](err)
+	return failed || stopped
+}
+
 // ErrUpgrade reports a response with status 101, which no request asks for.
 var ErrUpgrade = errors.New("the server switched protocols")
 

@@ -92,15 +92,12 @@ func Call[A any](ctx context.Context, e *Endpoint, node string, op uint16, q any
 
 // forwardingError converts the error of a peer call into an error for the upstream's caller.
 func forwardingError(node string, err error) error {
-	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[DetailNode] != "") {
+	if f, ok := errors.AsType[*fault.Error](err); ok && (f.Details["upstream"] != "" || f.Details[DetailNode] != "" || f.Details[cause.Detail] == cause.BadResponse) {
 		return err // the node responded with an error about the upstream
 	}
 	switch fault.Of(err) {
 	case fault.Unreachable:
-		f := fault.New(fault.Unreachable, "node %s, which holds the upstream, cannot be reached", node).
-			WithDetail(cause.Detail, cause.NodeLost).WithDetail(DetailNode, node).After(time.Second)
-		f.Cause = err
-		return f
+		return Unreachable(node, err)
 	case fault.OutcomeUnknown:
 		f := fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, was lost during the call", node).
 			WithDetail(cause.Detail, cause.NodeLost).
@@ -109,4 +106,12 @@ func forwardingError(node string, err error) error {
 		return f
 	}
 	return err
+}
+
+// Unreachable returns the error for an operation that node has not run, because of the failure err.
+func Unreachable(node string, err error) error {
+	f := fault.New(fault.Unreachable, "node %s, which holds the upstream, cannot be reached", node).
+		WithDetail(cause.Detail, cause.NodeLost).WithDetail(DetailNode, node).After(time.Second)
+	f.Cause = err
+	return f
 }

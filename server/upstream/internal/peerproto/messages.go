@@ -1,6 +1,9 @@
 package peerproto
 
-import "github.com/mcpraft/mcpraft/fsm/record"
+import (
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
+)
 
 // firstOp equals raftnode.FirstOp, the first operation number that is available to other packages.
 const firstOp uint16 = 256
@@ -35,6 +38,8 @@ type (
 
 		// Revision is the revision of the upstream's record at the sender, for OpOpen and OpCall.
 		Revision uint64 `cbor:"8,keyasint,omitempty"`
+
+		WantsReceipt bool `cbor:"9,keyasint,omitempty"` // for OpCall: respond with a CallResponse
 	}
 
 	// A Caller identifies the client of an operation.
@@ -49,6 +54,8 @@ type (
 		LogLevel     string             `cbor:"8,keyasint,omitempty"`
 		Sender       *Sender            `cbor:"9,keyasint,omitempty"`  // only for an upstream that identifies callers
 		NewCall      bool               `cbor:"10,keyasint,omitempty"` // only for a balanced upstream
+		AtMostOnce   bool               `cbor:"11,keyasint,omitempty"`
+		Instance     *receipt.Instance  `cbor:"12,keyasint,omitempty"`
 	}
 
 	// A Sender describes how the client of an operation authenticated.

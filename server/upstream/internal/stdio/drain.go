@@ -21,6 +21,18 @@ func (g *Gate) Enter() bool {
 	return true
 }
 
+// Continue is like Enter, for a call that the process has begun. It also succeeds during a drain that still
+// waits for a call.
+func (g *Gate) Continue() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.IsDraining() && g.calls == 0 {
+		return false
+	}
+	g.calls++
+	return true
+}
+
 // Exit ends a call that was admitted.
 func (g *Gate) Exit() {
 	g.mu.Lock()

@@ -10,12 +10,10 @@ import (
 
 func TestErrorOfAToolCausesNoResend(t *testing.T) {
 	for _, text := range []string{"Cannot access 'receipt' before initialization", "Server not initialized", "Session not found"} {
-		for _, status := range []int{200, 400, 403, 404, 409, 500} {
+		for _, status := range []int{200, 400, 401, 403, 404, 409, 410, 500} {
 			for _, code := range []int{0, mcp.CodeInternal, -32000} {
 				respond := func(h *fakeRequest) { h.fail(status, code, text) }
-				if code == 0 && status == http.StatusNotFound {
-					continue // the specification reserves this response for a lost session
-				} else if code == 0 {
+				if code == 0 {
 					respond = func(h *fakeRequest) { http.Error(h, text, status) }
 				}
 				t.Run(fmt.Sprint(text, status, code), func(t *testing.T) {

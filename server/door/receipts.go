@@ -1,0 +1,48 @@
+package door
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// A deliverer returns a receipt for each request. It is implemented by *upstream.Upstreams.
+type deliverer interface {
+	Deliver(ctx context.Context, alias string, c upstream.Caller, m *mcp.Message, await upstream.Await) (*mcp.Message, receipt.Receipt, error)
+	Holds(alias string, in receipt.Instance) bool
+}
+
+var _ deliverer = (*upstream.Upstreams)(nil)
+
+func delivererOf(c *Config) deliverer {
+	if d, ok := c.Upstreams.(deliverer); ok {
+		return d
+	}
+	return withoutReceipts{c}
+}
+
+// withoutReceipts adapts another implementation of Upstreams. Each of its requests may have run.
+type withoutReceipts struct{ *Config }
+
+func (w withoutReceipts) Deliver(ctx context.Context, alias string, c upstream.Caller, m *mcp.Message, await upstream.Await) (*mcp.Message, receipt.Receipt, error) {
+	answer, err := w.Upstreams.Call(ctx, alias, c, m, await)
+	return answer, receipt.Receipt{}, err
+}
+
+func (w withoutReceipts) Holds(alias string, _ receipt.Instance) bool {
+	return w.HoldsReplica != nil && w.HoldsReplica(alias)
+}
+
+// correctOutcome makes the audited result of a failed request agree with its receipt, regardless of the kind
+// of its error.
+func (r *round) correctOutcome() {
+	switch o := &r.target.of.Outcome; {
+	case r.mayHaveRun && o.Result == exchange.Refused:
+		o.Result = exchange.Lost
+	case !r.target.Started() && o.Result == exchange.Lost:
+		o.Result = exchange.Refused
+	}
+}

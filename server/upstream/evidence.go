@@ -1,0 +1,194 @@
+package upstream
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
+)
+
+// A tool controls the text, the code and often the HTTP status of its error. A rejection therefore shows that
+// the tool did not run only together with a separate, harmless request, the probe:
+//
+//   - The probe fails in the same way, in the same session or with the same token.
+//   - The probe shows a new era, new headers for the tool, or a new URL.
+//
+// An OAuth challenge is enough only where no probe can reproduce it; see tokenRejected and repair.
+
+// repair examines the rejection of out. declined is set if the request had no effect. repaired is set if
+// the cause has been removed, so that another request can succeed.
+func (p *path) repair(ctx context.Context, out *call, r *rejection) (declined, repaired bool) {
+	harmless := !mayRunTool(out.method)
+	switch {
+	case !harmless && out.streamed.Load():
+		return false, false // the tool has started; the next request finds out if the session is lost
+	case !harmless && isRedirect(r.status):
+		p.probe(ctx, out.caller, mcp.ToolsList, nil)
+		now := out.site.redirected().Load()
+		moved := now != nil && (out.redirected == nil || now.Path != out.redirected.Path)
+		return moved, moved
+	case p.state != nil && r.provesSessionLost(p.state.id != ""):
+		return p.dropIfLost(ctx, out, r)
+	case r.challenge.Error == "insufficient_scope" && p.up.account != nil: // only this tool needs the scope
+		return true, false
+	case r.status == http.StatusUnauthorized && !r.isUnknownSession():
+		if declined, repaired = out.replaceToken(ctx, r, harmless); repaired {
+			return declined, true
+		}
+	}
+	if renewed, unprocessed := p.renewIfLost(ctx, !harmless, r); renewed {
+		p.renewed = true
+		return unprocessed, true
+	}
+	switch {
+	case r.status == http.StatusUnauthorized && r.isUnknownSession():
+		return out.replaceToken(ctx, r, harmless)
+	case r.status == http.StatusUnauthorized:
+		return declined, false
+	case p.era != nil && p.era.modern && r.code() == mcp.CodeHeaderMismatch && out.method == mcp.ToolsCall:
+		repaired = p.state == nil && p.up.tools.refresh(ctx, p, out.caller) == nil && out.hadOutdatedHeaders()
+	case p.eraContradictedBy(r) && out.caller.Instance == nil:
+		repaired = p.up.eraChanged(ctx, p.era)
+		return repaired && (harmless || r.hasModernCode() || r.sameStatusAndCode(p.probe(ctx, out.caller, mcp.ToolsList, nil))), repaired
+	}
+	return repaired, repaired
+}
+
+// dropIfLost implements repair for a rejection which states that the session is unknown.
+func (p *path) dropIfLost(ctx context.Context, out *call, r *rejection) (declined, dropped bool) {
+	if declined = !mayRunTool(out.method); !declined {
+		probe := p.probeLike(ctx, out.caller, r)
+		if !probe.provesSessionLost(p.state.id != "") {
+			return false, false
+		}
+		declined = r.unprocessedLike(probe)
+	}
+	p.up.metrics.sessionLost()
+	r.repeatedLoss, p.lost = p.up.sessionLosses.add(p.state) && declined, true
+	p.session.markLost(ctx, p.state)
+	if p.state.channel != nil {
+		p.state.channel.close()
+	}
+	return declined, true
+}
+
+// replaceToken implements repair for HTTP 401. It replaces the token even without evidence, so that the next
+// call succeeds.
+func (c *call) replaceToken(ctx context.Context, r *rejection, harmless bool) (declined, replaced bool) {
+	declined = harmless || c.tokenRejected(ctx, r)
+	return declined, c.up.invalidateCredential(c.path.sentCredential)
+}
+
+var invalidToken = http.Header{"Authorization": {"Bearer invalid"}}
+
+// tokenRejected reports whether the server itself has rejected the token of c, as opposed to a service that
+// the tool uses. Some servers check tokens only for tool calls. Their challenge is the only evidence.
+func (c *call) tokenRejected(ctx context.Context, r *rejection) bool {
+	rejections := &c.up.secretRejections.count
+	defer rejections.Store(rejections.Load()) // a probe must not hide rejected calls from the status
+	if c.up.transport.probeToken(ctx, c, nil) == http.StatusUnauthorized {
+		return true
+	}
+	if r.challenge.Error != "invalid_token" && r.challenge.Metadata == "" {
+		return false
+	}
+	status := c.up.transport.probeToken(ctx, c, invalidToken)
+	return status/100 == 2 || status == http.StatusNotFound || status == http.StatusMethodNotAllowed
+}
+
+func (mcpTransport) probeToken(ctx context.Context, c *call, instead http.Header) int {
+	header := c.up.identityHeaders(c.path.sentCredential) // another call can have replaced the token since
+	maps.Copy(header, instead)
+	return c.path.probe(ctx, c.caller, mcp.ToolsList, header).status
+}
+
+// probe sends a harmless request over p, with the headers in override, and returns the upstream's rejection.
+// The result has only the status 200 if the request succeeds, and is zero if there is no response.
+func (p *path) probe(ctx context.Context, c *Caller, method string, override http.Header) *rejection {
+	_, err := p.sendProbe(ctx, c, method, override)
+	if r, ok := errors.AsType[*rejection](err); ok {
+		return r
+	} else if err == nil {
+		return &rejection{status: http.StatusOK}
+	}
+	return new(rejection)
+}
+
+// sendProbe implements probe. It returns a JSON-RPC error as a *rejection, and no call if it cannot build one.
+func (p *path) sendProbe(ctx context.Context, c *Caller, method string, override http.Header) (*call, error) {
+	out, err := new(*p).newCall(ctx, c, mcp.Request(mcp.NumberID(0), method, nil)) // p retains its sentCredential
+	if err != nil {
+		return nil, err
+	}
+	out.header = maps.Clone(out.header)
+	maps.Copy(out.header, override)
+	ctx, cancel := context.WithTimeout(ctx, sessionCheckTimeout)
+	defer cancel()
+	reply, err := out.do(ctx)
+	if err == nil && reply.Kind() == mcp.KindFailure {
+		err = &rejection{status: http.StatusOK, failure: reply}
+	}
+	return out, err
+}
+
+// verify checks the session and the token for a call that is written only once. It returns an error if the
+// server would reject the call too. It lists the tools, because many servers respond to any ping.
+func (p *path) verify(ctx context.Context, c *Caller) (repaired bool, err error) {
+	out, err := p.sendProbe(ctx, c, mcp.ToolsList, nil)
+	switch r, rejected := errors.AsType[*rejection](err); {
+	case out == nil, httpclient.Unsent(err):
+		return false, err
+	case rejected:
+		if _, repaired = p.repair(ctx, out, r); repaired || r.status == http.StatusUnauthorized || r.throttled() || isBackendDown(r.status) {
+			return repaired, err
+		}
+	case p.channel() != nil && p.channel().ended():
+		return true, &httpclient.NotSentError{Err: errChannelEnded}
+	}
+	return false, nil
+}
+
+// hadOutdatedHeaders reports whether the tool's latest definition requires other headers than c had.
+func (c *call) hadOutdatedHeaders() bool {
+	base := maps.Clone(c.header)
+	maps.DeleteFunc(base, func(name string, _ []string) bool { return strings.HasPrefix(name, mcp.HeaderParamPrefix) })
+	return !maps.EqualFunc(c.header, c.path.modernHeader(base, c.method, c.message.Params()), slices.Equal)
+}
+
+// unprocessedLike reports whether the request of r was not processed, given that a harmless request in
+// the same session got the rejection probe. A tool can fail just before its session ends, so the two
+// rejections must agree in everything that does not identify a request.
+func (r *rejection) unprocessedLike(probe *rejection) bool {
+	return r.sameStatusAndCode(probe) && r.hasID() == probe.hasID() && r.template() == probe.template() &&
+		(r.isUnknownSession() || !r.mayBeCrash())
+}
+
+// hasID reports whether r is a JSON-RPC response to a specific request.
+func (r *rejection) hasID() bool {
+	return r.failure != nil && r.failure.ID() != "" && r.failure.ID() != "null"
+}
+
+// template returns the message of r without the method, IDs and times.
+func (r *rejection) template() string {
+	explicit := r.isUnknownSession()
+	return word.ReplaceAllStringFunc(withoutMethods.Replace(r.lowerMessage()), func(w string) string {
+		if strings.ContainsAny(w, "0123456789") && (explicit || len(w) >= minIDLength) {
+			return ""
+		}
+		return w
+	})
+}
+
+// minIDLength separates request IDs and times from error numbers.
+const minIDLength = 8
+
+var word = regexp.MustCompile(`[a-z0-9_:./+=-]+`)
+
+// withoutMethods removes the method, which some servers repeat in their error.
+var withoutMethods = strings.NewReplacer(mcp.ToolsCall, "", mcp.ToolsList, "", mcp.Ping, "")
