@@ -211,8 +211,8 @@ func (t *Target) StoredID() mcp.ID { return mcp.TextID(t.call.history.Passed()) 
 
 // CheckStored returns what the client receives for m, a message from the upstream that a task has stored.
 // Every guardrail applies, unless m is a response whose StoredID lists it. Decisions are recorded on the
-// client's message poll. The result is nil if m is blocked and is not a response.
-func (d *Door) CheckStored(ctx context.Context, t *Target, poll *exchange.Message, m *mcp.Message) (*mcp.Message, error) {
+// client's message poll. The result is nil if m is blocked and is not a response. The time is ignored.
+func (d *Door) CheckStored(ctx context.Context, t *Target, _ record.LogTime, poll *exchange.Message, m *mcp.Message) (*mcp.Message, error) {
 	i := inspector{d, upstream.Caller{Principal: poll.Request.Caller.Principal, Request: poll.Request}, t, new(guardrail.History)}
 	checked, err := i.check(ctx, m, func(in *guardrail.Inspection) (*mcp.Message, error) {
 		if m.Method() != "" {
