@@ -55,8 +55,11 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	default:
 		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
 	}
-	if r.mayHaveRun && (e.Kind == fault.OutcomeUnknown && r.status < 500 || r.status == http.StatusUnauthorized) {
-		e.Kind, e.Hint = fault.OutcomeUnknown, strings.TrimPrefix(e.Hint+"; the tool may have run, so check its effect before you call it again", "; ")
+	if r.mayHaveRun && r.status == http.StatusUnauthorized {
+		e.Kind = fault.OutcomeUnknown
+	}
+	if r.mayHaveRun && (e.Kind == fault.OutcomeUnknown && r.status < 500 || r.status == http.StatusServiceUnavailable && !r.throttled()) {
+		e.Hint = strings.TrimPrefix(e.Hint+"; the tool may have run; "+checkEffect, "; ")
 	}
 	if r.proxy != "" && r.failure == nil && (r.status == http.StatusForbidden || r.status == http.StatusProxyAuthRequired || r.status >= 500) {
 		e.Message += "; the response may come from " + r.proxy

@@ -76,6 +76,7 @@ func TestRejectionReasonReachesCaller(t *testing.T) {
 			} {
 				script(rejectWith(status, c.body, "WWW-Authenticate", c.challenge))
 				got, _, _ := strings.Cut(b.callError().Message, "; an administrator")
+				got, _, _ = strings.Cut(got, "; the tool may have run")
 				if !strings.HasSuffix(got, c.want) || len(got) > 1000 {
 					b.Errorf("HTTP %d with %.80q: got %.200q, want the suffix %q", status, c.body, got, c.want)
 				}
