@@ -132,32 +132,36 @@ func TestRESTRequestsAreResentOnlyOnceAfter401(t *testing.T) {
 		api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, "not for "+r.Header.Get("Authorization"), status)
 		})
-		api.guardsBase.Store(status == http.StatusUnauthorized)
-		if got := api.result("POST", `{"id":"a"}`); !strings.Contains(got, `"isError":true`) || !strings.Contains(got, "not for Bearer HIDDEN") {
+		if got := api.result("GET", `{"id":"a"}`); !strings.Contains(got, `"isError":true`) || !strings.Contains(got, "not for Bearer HIDDEN") {
 			t.Errorf("HTTP %d: got %s", status, got)
 		}
-		api.wantRequests(slices.Repeat([]string{"POST /v1/a"}, sends)...)
+		api.wantRequests(slices.Repeat([]string{"GET /v1/a"}, sends)...)
 	}
 }
 
 func TestRESTWriteIsNotResentAfterA401OfItsOwn(t *testing.T) {
 	api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
-	api.result("POST", `{"id":"a"}`)
-	api.wantRequests("POST /v1/a")
+	for _, rejectsProbes := range []bool{false, true} {
+		api.guardsBase.Store(rejectsProbes)
+		api.result("POST", `{"id":"a"}`)
+		api.wantRequests("POST /v1/a")
+	}
 }
 
-func TestRESTTokenIsVerifiedForACallThatIsWrittenOnce(t *testing.T) {
-	api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Authorization") == "Bearer token-0" {
-			w.WriteHeader(http.StatusUnauthorized)
+func TestRESTWriteSurvivesAnExpiredToken(t *testing.T) {
+	for sends, c := range map[int]upstream.Caller{1: approved("a"), 2: user("a")} {
+		api := startREST(t, false, new(endlessTokens), func(w http.ResponseWriter, r *http.Request) {
+			if r.Header.Get("Authorization") == "Bearer token-0" {
+				w.WriteHeader(http.StatusUnauthorized)
+			}
+		})
+		api.guardsBase.Store(true)
+		reply, err := api.request(c, mcp.ToolsCall, `{"name":"POST","arguments":{"id":"a"}}`, nil)
+		if err != nil || reply.UpstreamStatus() != 0 {
+			t.Errorf("got %v, %v", reply, err)
 		}
-	})
-	api.guardsBase.Store(true)
-	reply, err := api.request(approved("a"), mcp.ToolsCall, `{"name":"POST","arguments":{"id":"a"}}`, nil)
-	if err != nil || reply.UpstreamStatus() != 0 {
-		t.Errorf("got %v, %v", reply, err)
+		api.wantRequests(slices.Repeat([]string{"POST /v1/a"}, sends)...)
 	}
-	api.wantRequests("POST /v1/a")
 }
 
 func TestRESTRedirectsStayBelowTheBaseURL(t *testing.T) {
