@@ -173,6 +173,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Tracer:  s.tracer,
 		Logger:  s.log,
 
+		InputTimeout:     g.InputTimeout,
 		ExtraConnections: extraConnections(descriptors(os.ReadFile), debug.SetMemoryLimit(-1)),
 	}, "TLS", "Dial", "Proxy", "Tracer"))
 	upstreamRecords.follow(s.node.Watch, s.upstreams.Changed)

@@ -168,6 +168,17 @@ func TestOnceLetsARepeatReplyWithTheFirstCallsCharge(t *testing.T) {
 	n.expectCalls(`"input"`, 2)
 }
 
+func TestOnceContinuesACallOnlyAtItsVirtualServer(t *testing.T) {
+	n := startOnceNode(t, true)
+	ann := n.token("ann")
+	direct := n.open(modernOverHTTP, ann, acceptAll)
+	desk := n.open(matrixCell{transport: "http", endpoint: "/servers/desk/mcp", version: mcp.V20260728}, ann, acceptAll)
+	state := stateOf(t, desk.call("get", `{"do":"input"}`))
+	expectText(t, direct.call("get", `{"do":"input"}`, state), notIssued)
+	expectText(t, direct.call("get", `{"do":"input"}`), "at another endpoint")
+	expectText(t, desk.call("get", `{"do":"input"}`, state), `"ran`)
+}
+
 func TestOnceRejectsAReplyAfterItsWindow(t *testing.T) {
 	t.Parallel()
 	n := startGuardedNode(t, true, time.Millisecond)

@@ -64,3 +64,11 @@ func (d *Door) Count(ctx context.Context, t *Target) error {
 
 // Refund undoes Count, for a call that will not be sent.
 func (t *Target) Refund() { t.call.refund() }
+
+// Abandon reports that t's call sends no further round, so that its process or connection does not wait for one.
+// A call with a claim stays open for its repeats.
+func (d *Door) Abandon(ctx context.Context, t *Target) {
+	if c := t.call; c.instance != nil && c.claim.Load() == nil {
+		d.deliverer.Abandon(ctx, c.instance)
+	}
+}

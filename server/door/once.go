@@ -51,6 +51,9 @@ func (d *Door) sender(t *Target) record.ID {
 	return record.ID(sum[:])
 }
 
+// maxFreeRounds limits the replies that the charge of a claim covers.
+const maxFreeRounds = 100
+
 // continuesClaim reports whether the request replies to a call that has a claim. That claim holds the call's
 // charge, and admits one reply from the call or any of its repeats.
 func (r *round) continuesClaim() bool { return r.opened != nil && r.opened.Claimed }

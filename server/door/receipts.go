@@ -13,6 +13,7 @@ import (
 type deliverer interface {
 	Deliver(ctx context.Context, alias string, c upstream.Caller, m *mcp.Message, await upstream.Await) (*mcp.Message, receipt.Receipt, error)
 	Holds(alias string, in receipt.Instance) bool
+	Abandon(ctx context.Context, in *receipt.Instance)
 }
 
 var _ deliverer = (*upstream.Upstreams)(nil)
@@ -35,6 +36,8 @@ func (w withoutReceipts) Deliver(ctx context.Context, alias string, c upstream.C
 func (w withoutReceipts) Holds(alias string, _ receipt.Instance) bool {
 	return w.HoldsReplica != nil && w.HoldsReplica(alias)
 }
+
+func (withoutReceipts) Abandon(context.Context, *receipt.Instance) {}
 
 // correctOutcome makes the audited result of a failed request agree with its receipt, regardless of the kind
 // of its error.

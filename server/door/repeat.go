@@ -83,6 +83,7 @@ func (d *Door) awaitFirst(ctx context.Context, t *Target, first *task.Task, awai
 // responseOf returns what a repeat receives for the claim first, which is not running.
 func (d *Door) responseOf(ctx context.Context, t *Target, first *task.Task) (*mcp.Message, error) {
 	from := first.State.Checkpoint
+	state, _ := mcp.RequestState([]byte(from.Round))
 	switch erased, err := d.claims.ErasedSince(ctx, first); {
 	case err != nil:
 		return nil, notClaimed(ctx, t, err)
@@ -90,6 +91,8 @@ func (d *Door) responseOf(ctx context.Context, t *Target, first *task.Task) (*mc
 		return nil, outcomeUnknown(first, "erased")
 	case from.Mixed, first.Reason == task.SenderChanged, first.Reason != record.TaskRestored && first.Request.Sender != d.sender(t):
 		return nil, outcomeUnknown(first, "it had another login or other forwarded headers")
+	case !from.Instance.IsZero() && d.StateIdentity(t, state) == nil:
+		return nil, outcomeUnknown(first, "it waits for input at another endpoint")
 	case from.Round != "" && d.canContinue(t.server, from.Instance.IfKnown(), destination{stored: from.Destination}):
 		t.call.destination = destination{stored: from.Destination}
 		return mcp.Answer(mcp.TextID(from.Credentials), []byte(from.Round)), nil // the first reply continues the call

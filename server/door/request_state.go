@@ -19,10 +19,10 @@ var errRequestState = mcp.InvalidParams("invalid params.requestState: it has exp
 // hasRounds reports whether t is a client's request that an input_required result can interrupt.
 func (t *Target) hasRounds() bool { return t.of != nil && mcp.TakesInput(t.request.Method()) }
 
-// stateBinding identifies t's call for an envelope. Calls that are identical under the action once have the same
-// binding, because a repeat continues the first call.
+// stateBinding identifies t's call for an envelope. It includes the virtual server, which can have other
+// rules and change the arguments. Otherwise a repeat under the action once has the binding of the first call.
 func (t *Target) stateBinding() record.ID {
-	return handoff.Key(&t.of.Request.Caller, []byte(t.server), []byte(t.request.Method()), []byte(t.item), task.CanonicalArguments(t.request.Params()))
+	return handoff.Key(&t.of.Request.Caller, []byte(t.via), []byte(t.server), []byte(t.request.Method()), []byte(t.item), task.CanonicalArguments(t.request.Params()))
 }
 
 // StateIdentity returns a value that is equal for envelopes of t's call with equal contents. It returns nil if
@@ -76,6 +76,9 @@ func (r *round) sealed(answer *mcp.Message) (*mcp.Message, error) {
 		return answer, nil
 	}
 	contents := envelope.Contents{State: mcp.Field(answer.Result(), "requestState"), Instance: t.call.instance, Claimed: r.claim != nil}
+	if r.continuesClaim() {
+		contents.Rounds = r.opened.Rounds + 1
+	}
 	if contents.State == nil && mcp.Field(answer.Result(), "inputRequests") == nil {
 		return answer, nil // the result is invalid, and an envelope would invite a retry
 	}

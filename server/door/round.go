@@ -131,7 +131,7 @@ func (r *round) admit(ctx context.Context) (err error) {
 	if r.target.call.login = r.scope.Login(); err != nil {
 		return cmp.Or(r.by.Ticket.Check(), err)
 	}
-	if !r.continuesClaim() { // otherwise claimOnce decides
+	if !r.continuesClaim() || r.opened.Rounds >= maxFreeRounds { // otherwise claimOnce decides
 		_, err = r.door.take(ctx, r.target)
 	}
 	return err
@@ -162,7 +162,7 @@ func (r *round) transmit(ctx context.Context, await upstream.Await) (*mcp.Messag
 	r.transmitted, r.mayHaveRun = true, true // so that a panic does not release the claim
 	answer, delivered, err := r.door.fetch(ctx, r.by, r.scope, t.with(r.request), await)
 	if r.mayHaveRun = delivered.MayHaveRun(); r.mayHaveRun {
-		if err == nil && answer.NeedsInput() {
+		if c.instance = nil; err == nil && answer.NeedsInput() {
 			c.instance = delivered.Instance.IfKnown()
 		}
 		return answer, err

@@ -106,6 +106,9 @@ func (c *callLoop) run(resume func() (*mcp.Message, error)) (answer *mcp.Message
 
 // outcome returns answer and err, unless the call has lost its permission.
 func (c *callLoop) outcome(answer *mcp.Message, err error) (*mcp.Message, error) {
+	if (answer == nil || !answer.NeedsInput()) && !c.continuesLater(err) {
+		c.r.door.Abandon(c.ctx, c.to)
+	}
 	m := c.to.Message()
 	switch c.denial = cmp.Or(c.denial, c.watch.denial()); {
 	case c.denial == nil:

@@ -41,7 +41,7 @@ func (p *path) prepare(ctx context.Context, d *delivery) (out *call, repaired bo
 		name, _ := mcp.Text(mcp.Field(m.Params(), "name"))
 		p.up.tools.prepare(ctx, p, c, name)
 	}
-	if c.AtMostOnce && p.up.overHTTP {
+	if c.AtMostOnce && p.needsVerification() {
 		if repaired, err := p.verify(ctx, c); err != nil {
 			return nil, repaired, err
 		}
@@ -86,7 +86,10 @@ func (p *path) send(ctx context.Context, out *call, sink Sink) (reply *mcp.Messa
 		if declined {
 			d.recordDeclined()
 		}
-		r.mayHaveRun = !d.maySend()
+		if r.mayHaveRun = !d.maySend(); d.caller.AtMostOnce && r.status == http.StatusTooManyRequests {
+			storeNow(&p.up.sessionChecks.lastThrottled)
+		}
+		r.final = d.caller.AtMostOnce
 		return nil, repaired, err
 	}
 	if _, unsent := errors.AsType[*httpclient.NotSentError](err); unsent && !p.up.overHTTP && ctx.Err() == nil {

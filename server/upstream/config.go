@@ -76,6 +76,8 @@ type Config struct {
 	// replica; see MetaReplica.
 	Receipts func() bool
 
+	InputTimeout time.Duration // how long a process or connection stays in use for a call that awaits input
+
 	// Compare returns the hash of the definition of an item in a replica's response to method, and whether
 	// the catalog has another definition of that item. If it is nil, replicas are not compared.
 	Compare func(alias, method string, item []byte) (hash [32]byte, conflicts bool)

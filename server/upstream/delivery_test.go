@@ -155,3 +155,28 @@ func TestReplacedProcessReceivesTheNextRoundOfItsCall(t *testing.T) {
 		t.Errorf("a round for the ended process returned %v", err)
 	}
 }
+
+func TestDrainDoesNotWaitForAnAbandonedCall(t *testing.T) {
+	c := newChangingCluster(t, record.Upstream{})
+	_, r, err := c.n2.Deliver(t.Context(), "kid", ann, mcp.Request("1", mcp.ToolsCall, []byte(`{"name":"form"}`)), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.change(pinVersion)
+	queued := c.startQueued(ann)
+	if c.n2.Abandon(t.Context(), &r.Instance); queued() != nil {
+		t.Error("the new call failed")
+	}
+}
+
+func TestThrottledServerReceivesNoProbe(t *testing.T) {
+	f := legacy()
+	f.script("tools/call", rejectWith(429, "", "Retry-After", "1"))
+	inBubble(t, f, func(b *fixture) {
+		for range 2 {
+			_, err := b.deliver(approved("a"), mcp.ToolsCall)
+			b.wantFault(err, fault.OutcomeUnknown)
+		}
+		b.wantSeen("tools/list", 1)
+	})
+}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream/internal/httpclient"
@@ -35,7 +36,7 @@ func (p *path) repair(ctx context.Context, out *call, r *rejection) (declined, r
 		return moved, moved
 	case p.state != nil && r.provesSessionLost(p.state.id != ""):
 		return p.dropIfLost(ctx, out, r)
-	case r.challenge.Error == "insufficient_scope" && p.up.account != nil: // only this tool needs the scope
+	case r.challenge.Error == "insufficient_scope" && p.up.loginFault(r) != nil: // the token lacks a scope of this tool
 		return true, false
 	case r.status == http.StatusUnauthorized && !r.isUnknownSession():
 		if declined, repaired = out.replaceToken(ctx, r, harmless); repaired {
@@ -136,6 +137,16 @@ func (p *path) sendProbe(ctx context.Context, c *Caller, method string, override
 	}
 	return out, err
 }
+
+// needsVerification reports whether p has a session, a token or an unknown redirect. The probe itself can
+// use up a strict rate limit, so it is omitted for a while after the server has throttled a verified call.
+func (p *path) needsVerification() bool {
+	hasSession := p.state != nil && (p.state.id != "" || p.state.channel != nil)
+	return p.up.overHTTP && (hasSession || p.up.rec.Credential != "" || !p.site().responded.Load()) &&
+		time.Since(time.Unix(0, p.up.sessionChecks.lastThrottled.Load())) > throttledPause
+}
+
+const throttledPause = 10 * time.Minute
 
 // verify checks the session and the token for a call that is written only once. It returns an error if the
 // server would reject the call too. It lists the tools, because many servers respond to any ping.

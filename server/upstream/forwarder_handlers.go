@@ -98,6 +98,10 @@ func (r *forwarder) serveNotify(ctx context.Context, from peer.From, q *peerprot
 
 func (r *forwarder) serveEnd(ctx context.Context, _ peer.From, q *peerproto.Operation) (peerproto.Empty, error) {
 	c := callerFromWire(&q.Caller)
+	if c.onChannel() {
+		r.ups.openCalls.remove(c.Instance.Channel, c.Instance.Call)
+		return peerproto.Empty{}, nil
+	}
 	c.closing = true
 	up, _, k, err := r.resolveFor(q, c)
 	if err != nil {

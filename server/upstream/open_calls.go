@@ -1,14 +1,19 @@
 package upstream
 
 import (
+	"cmp"
+	"context"
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream/internal/peerproto"
 )
 
 const (
-	// openCallTimeout is how long a call keeps its channel in use after its latest request.
+	// openCallTimeout is how long a task keeps its channel in use after its latest poll. It is also the
+	// default of Config.InputTimeout.
 	openCallTimeout = 15 * time.Minute
 
 	// maxOpenCalls limits the calls that keep one channel in use. More calls can continue while it exists.
@@ -47,15 +52,17 @@ func (o *openCalls) update(c *call, reply *mcp.Message) {
 	}
 	switch in := &c.delivery.receipt.Instance; {
 	case in.Channel == 0, c.method == mcp.TasksUpdate:
-	case continuesAfter(c.message, reply):
-		o.add(c.path, in.Call)
+	case reply.NeedsInput():
+		o.add(c.path, in.Call, cmp.Or(c.up.ups.config.InputTimeout, openCallTimeout))
+	case taskContinues(c.message, reply):
+		o.add(c.path, in.Call, openCallTimeout)
 	case c.delivery.bound():
 		o.remove(in.Channel, in.Call)
 	}
 }
 
-// continuesAfter reports whether a call needs another request after the response to m.
-func continuesAfter(m, reply *mcp.Message) bool {
+// taskContinues reports whether a task needs another request after the response to m.
+func taskContinues(m, reply *mcp.Message) bool {
 	switch {
 	case reply.Kind() != mcp.KindResult:
 		return false
@@ -63,10 +70,10 @@ func continuesAfter(m, reply *mcp.Message) bool {
 		status, _ := mcp.Text(mcp.Field(reply.Result(), "status"))
 		return status != "cancelled" && mcp.Field(reply.Result(), "result") == nil && mcp.Field(reply.Result(), "error") == nil
 	}
-	return reply.NeedsInput() || announcesTask(m, reply)
+	return announcesTask(m, reply)
 }
 
-func (o *openCalls) add(p *path, call string) {
+func (o *openCalls) add(p *path, call string, timeout time.Duration) {
 	ch := p.channel()
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -79,11 +86,22 @@ func (o *openCalls) add(p *path, call string) {
 		o.channels[ch.id] = at
 	}
 	if timer := at.calls[call]; timer != nil {
-		timer.Reset(openCallTimeout)
+		timer.Reset(timeout)
 	} else if l := ch.childLink(); len(at.calls) < maxOpenCalls && (l == nil || l.child.Continue()) {
 		p.session.acquire()
-		at.calls[call] = time.AfterFunc(openCallTimeout, func() { o.remove(ch.id, call) })
+		at.calls[call] = time.AfterFunc(timeout, func() { o.remove(ch.id, call) })
 	}
+}
+
+// Abandon ends the open call at an instance, on any node. If that fails, the call expires.
+func (u *Upstreams) Abandon(ctx context.Context, in *receipt.Instance) {
+	if in.Channel == 0 || in.Node == u.config.Children.Self {
+		u.openCalls.remove(in.Channel, in.Call)
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cancelTimeout)
+	defer cancel()
+	_, _ = peerproto.Call[peerproto.Empty](ctx, u.forwarder.endpoint, in.Node, peerproto.OpEnd, &peerproto.Operation{Caller: peerproto.Caller{Instance: in}})
 }
 
 func (o *openCalls) remove(channel uint64, call string) {

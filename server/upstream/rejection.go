@@ -132,6 +132,7 @@ type rejection struct {
 	result *mcp.Message // from a REST API: what the caller receives unless the request is resent
 
 	mayHaveRun   bool // the request can have run a tool
+	final        bool // the request has used up its approval or claim, so a retry would not help
 	repeatedLoss bool // the request was not processed, because yet another session is lost; see sessionLosses
 }
 

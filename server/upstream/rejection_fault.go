@@ -55,10 +55,10 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	default:
 		e = f(fault.Unreachable, "upstream %q rejected the request (HTTP %d)", alias, r.status)
 	}
-	if r.mayHaveRun && r.status == http.StatusUnauthorized {
+	if r.final || r.mayHaveRun && r.status == http.StatusUnauthorized {
 		e.Kind = fault.OutcomeUnknown
 	}
-	if r.mayHaveRun && (e.Kind == fault.OutcomeUnknown && r.status < 500 || r.status == http.StatusServiceUnavailable && !r.throttled()) {
+	if r.final || r.mayHaveRun && (e.Kind == fault.OutcomeUnknown && r.status < 500 || r.status == http.StatusServiceUnavailable && !r.throttled()) {
 		e.Hint = strings.TrimPrefix(e.Hint+"; the tool may have run; "+checkEffect, "; ")
 	}
 	if r.proxy != "" && r.failure == nil && (r.status == http.StatusForbidden || r.status == http.StatusProxyAuthRequired || r.status >= 500) {
@@ -77,7 +77,7 @@ func (up *upstream) rejectionFault(r *rejection, f func(fault.Kind, string, ...a
 	if reason != "" && !markup.MatchString(reason) {
 		e.WithDetail(mcp.DetailQuote, "true").Message += ": " + reason
 	}
-	if r.retryAfter > 0 {
+	if r.retryAfter > 0 && !r.final {
 		e.After(r.retryAfter).Hint = strings.TrimSuffix(tryAgainIn(r.retryAfter)+"; "+e.Hint, "; ")
 	}
 	return e

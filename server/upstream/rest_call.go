@@ -124,7 +124,12 @@ func (up *upstream) callOperation(ctx context.Context, tools *restTools, d *deli
 	if !unauthorized {
 		return reply, false, up.budgetFault(err)
 	}
-	declined, replaced := out.replaceToken(ctx, r, out.rest.Method == http.MethodGet || out.rest.Method == http.MethodHead)
+	safe := out.rest.Method == http.MethodGet || out.rest.Method == http.MethodHead
+	declined, replaced := out.replaceToken(ctx, r, safe)
+	if declined && !safe { // the base URL proves nothing if it rejects the next token too
+		next, ended := up.credentialFor(ctx, &d.caller)
+		declined = ended != nil || up.transport.probeToken(ctx, out, up.identityHeaders(next)) != http.StatusUnauthorized
+	}
 	repaired, d.renewed = replaced && !d.renewed, true
 	if up.account != nil {
 		r.result = nil // the user has to connect the account again

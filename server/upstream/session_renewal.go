@@ -30,6 +30,7 @@ const (
 type sessionChecks struct {
 	lastAlive         atomic.Int64 // when a ping succeeded, in Unix nanoseconds
 	lastFailedRenewal atomic.Int64 // when a new session did not help, in Unix nanoseconds
+	lastThrottled     atomic.Int64 // see needsVerification
 }
 
 func storeNow(at *atomic.Int64) { at.Store(time.Now().UnixNano()) }

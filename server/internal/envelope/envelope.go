@@ -30,6 +30,7 @@ type Contents struct {
 	State    []byte            `cbor:"1,keyasint,omitempty"` // the requestState as JSON; nil if there is none
 	Instance *receipt.Instance `cbor:"2,keyasint,omitempty"`
 	Claimed  bool              `cbor:"3,keyasint,omitempty"` // the call runs once, and its claim admits the next round
+	Rounds   int               `cbor:"4,keyasint,omitempty"` // that the claim has admitted
 }
 
 // Keys seals values for all nodes.

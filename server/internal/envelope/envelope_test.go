@@ -38,7 +38,7 @@ var sealer = New(hashKeys{}, func() uint32 { return fsm.ReceiptsSince }, time.Mi
 
 func TestFormatIsPermanent(t *testing.T) {
 	address := receipt.AddressID(record.UpstreamAddress{Transport: "http", URL: "u", Host: "h", TLSName: "t", Command: "c"})
-	want := Contents{[]byte(`"s"`), &receipt.Instance{Address: address, Replica: 2, Version: "v", Session: "s", Node: "n", Claim: "c", Channel: 7, Call: "8"}, true}
+	want := Contents{[]byte(`"s"`), &receipt.Instance{Address: address, Replica: 2, Version: "v", Session: "s", Node: "n", Claim: "c", Channel: 7, Call: "8"}, true, 0}
 	if text, err := sealer.Seal(record.ID{1}, &want); err != nil || text != golden {
 		t.Errorf("the envelope is %s: %v", text, err)
 	}

@@ -17,6 +17,9 @@ import (
 // MaxClaimResult limits the response that a claim stores, in bytes.
 const MaxClaimResult = 1 << 20
 
+// maxClaimRound leaves room for the other fields of a checkpoint.
+const maxClaimRound = record.MaxTaskState - 4<<10
+
 // SenderChanged is the stored reason of a claim that has no result because its requests had different senders.
 const SenderChanged = "sender_changed"
 
@@ -49,6 +52,10 @@ func (c *Claim) Finish(response *mcp.Message) {
 		round := response.Result()
 		if len(round) > MaxInputBytes { // the upstream asks a repeat again
 			round = mcp.WithoutField(round, "inputRequests")
+		}
+		if len(round) > maxClaimRound {
+			c.Fail(record.TaskTooLarge)
+			return
 		}
 		credentials, _ := response.ID().Text() // see docs/format/tasks.md
 		c.suspend(Checkpoint{Round: string(round), Destination: c.destination, Instance: c.Instance, Credentials: credentials, Mixed: c.mixed}, c.claims.InputTimeout)
