@@ -136,6 +136,24 @@ func TestTaskStaysInItsSession(t *testing.T) {
 	})
 }
 
+func TestTaskOutlastsAnOutageOfItsURL(t *testing.T) {
+	first := legacy()
+	twoURLs(t, first, func(b *fixture, _ *fake, _ func()) {
+		b.change(func(u *record.Upstream) { u.HealthCheck.Threshold = 1 })
+		c := plainUser("a")
+		began, _ := b.deliver(c, mcp.ToolsCall)
+		c.Instance = &began.Instance
+		first.scriptWithProbes(rejectWith(503, ""))
+		first.script(mcp.TasksGet, rejectWith(503, ""))
+		_, err := b.deliver(c, mcp.TasksGet)
+		b.wantFault(err, fault.Overloaded)
+		first.script(mcp.TasksGet, nil)
+		if r, err := b.deliver(c, mcp.TasksGet); err != nil || r != began {
+			b.Errorf("the poll has the receipt %+v, want %+v: %v", r, began, err)
+		}
+	})
+}
+
 func TestReplacedProcessReceivesTheNextRoundOfItsCall(t *testing.T) {
 	c := newChangingCluster(t, record.Upstream{})
 	before, bound := pidOf(t, c.n2, ann), ann

@@ -43,6 +43,9 @@ func (p *path) repair(ctx context.Context, out *call, r *rejection) (declined, r
 			return declined, true
 		}
 	}
+	if out.caller.Instance != nil && r.inconclusive() && !r.isUnknownSession() {
+		return declined, false // a new session cannot continue the call, and its own session can outlast an outage
+	}
 	if renewed, unprocessed := p.renewIfLost(ctx, !harmless, r); renewed {
 		p.renewed = true
 		return unprocessed, true
