@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -177,6 +178,20 @@ func TestOnceContinuesACallOnlyAtItsVirtualServer(t *testing.T) {
 	expectText(t, direct.call("get", `{"do":"input"}`, state), notIssued)
 	expectText(t, direct.call("get", `{"do":"input"}`), "at another endpoint")
 	expectText(t, desk.call("get", `{"do":"input"}`, state), `"ran`)
+}
+
+func TestOnceWithholdsAResultForTheArgumentsOfAnotherVirtualServer(t *testing.T) {
+	n := startOnceNode(t, true)
+	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"decision":"allow","payload":{"tenant":"desk"}}`)
+	}))
+	defer hook.Close()
+	n.guardrail("tenant", `{"on":["server/desk"],"webhook":"`+hook.URL+`","in":"arguments","may_change":true}`)
+	ann := n.token("ann")
+	desk := n.open(matrixCell{transport: "http", endpoint: "/servers/desk/mcp", version: mcp.V20260728}, ann, nil)
+	expectText(t, desk.call("get", `{}`), `"ran`)
+	expectText(t, n.open(modernOverHTTP, ann, nil).call("get", `{}`), "another virtual server")
+	expectText(t, desk.call("get", `{}`), repeatMark)
 }
 
 func TestOnceRejectsAReplyAfterItsWindow(t *testing.T) {

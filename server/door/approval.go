@@ -79,15 +79,15 @@ func (d *Door) missedDespite(ctx context.Context, t *Target, limited error) (*mc
 	if !d.mayBeRetry(ctx, t) {
 		return nil, limited
 	}
+	if _, _, err := d.inspectRequest(ctx, t); err != nil { // it determines the sender
+		return nil, limited
+	}
 	grant, err := d.approvals.ClaimMissed(ctx, d.approvalCall(t))
 	if grant == nil && err == nil {
 		return nil, limited
 	}
 	if t.reportLimit(exchange.Limit{}); err != nil {
 		return nil, exchange.Deny(exchange.DeniedApproval, err)
-	}
-	if _, _, err := d.inspectRequest(ctx, t); err != nil {
-		return nil, err
 	}
 	return t.missedResponse(grant), nil
 }

@@ -26,8 +26,9 @@ type callState struct {
 	counted bool         // rate limits apply once
 	charge  *limit.Taken // nil if there is nothing to refund
 
-	phase   phase // only callState.enter changes it
-	relayed bool  // the latest response has content from the upstream
+	phase     phase // only callState.enter changes it
+	relayed   bool  // the latest response has content from the upstream
+	rewritten bool  // a webhook has changed the arguments of the latest request
 
 	destination  destination       // of the first round
 	instance     *receipt.Instance // that awaits the next round; nil if unknown

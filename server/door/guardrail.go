@@ -1,10 +1,12 @@
 package door
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
@@ -13,6 +15,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/internal/approval"
 	"github.com/mcpraft/mcpraft/server/internal/guardrail"
+	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/upstream"
 )
@@ -119,6 +122,8 @@ func (d *Door) inspectRequest(ctx context.Context, t *Target) (request *mcp.Mess
 		if request, err = in.ChangeRequest(ctx, t.request); err != nil {
 			return exchange.Deny(exchange.DeniedGuardrail, err)
 		}
+		c.rewritten = slices.ContainsFunc(in.ChangedBy(), (*guardrail.Rule).External) &&
+			!bytes.Equal(task.CanonicalArguments(request.Params()), task.CanonicalArguments(t.request.Params()))
 		needed, err = d.decide(ctx, t, in, request)
 		return err
 	})

@@ -30,7 +30,8 @@ func (d *Door) onceCall(t *Target) *task.Call {
 	}
 }
 
-// sender returns a hash of the personal login and the forwarded headers of t, or zero if it has neither.
+// sender returns a hash of the personal login and the forwarded headers of t, and of its virtual server if a
+// webhook has changed the arguments. It returns zero without any of them.
 // They can select an account or a tenant, so a result is valid only for the same sender. They can also
 // change before a retry, so another sender does not make a new call.
 func (d *Door) sender(t *Target) record.ID {
@@ -43,6 +44,9 @@ func (d *Door) sender(t *Target) record.ID {
 		if values := t.of.Request.Header.Values(name); len(values) > 0 {
 			text = fmt.Appendf(text, "%q%q", name, values)
 		}
+	}
+	if t.call.rewritten && t.via != "" {
+		text = fmt.Appendf(text, " via %q", t.via)
 	}
 	if text == nil {
 		return record.ID{}

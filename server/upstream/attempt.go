@@ -87,7 +87,7 @@ func (p *path) send(ctx context.Context, out *call, sink Sink) (reply *mcp.Messa
 			d.recordDeclined()
 		}
 		if r.mayHaveRun = !d.maySend(); d.caller.AtMostOnce && r.status == http.StatusTooManyRequests {
-			storeNow(&p.up.sessionChecks.lastThrottled)
+			storeNow(p.lastThrottled())
 		}
 		r.final = d.caller.AtMostOnce
 		return nil, repaired, err

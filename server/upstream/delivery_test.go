@@ -196,5 +196,7 @@ func TestThrottledServerReceivesNoProbe(t *testing.T) {
 			b.wantFault(err, fault.OutcomeUnknown)
 		}
 		b.wantSeen("tools/list", 1)
+		_, _ = b.deliver(approved("b"), mcp.ToolsCall)
+		b.wantSeen("tools/list", 2)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -146,7 +147,15 @@ func (p *path) sendProbe(ctx context.Context, c *Caller, method string, override
 func (p *path) needsVerification() bool {
 	hasSession := p.state != nil && (p.state.id != "" || p.state.channel != nil)
 	return p.up.overHTTP && (hasSession || p.up.rec.Credential != "" || !p.site().responded.Load()) &&
-		time.Since(time.Unix(0, p.up.sessionChecks.lastThrottled.Load())) > throttledPause
+		time.Since(time.Unix(0, p.lastThrottled().Load())) > throttledPause
+}
+
+// lastThrottled returns the time for needsVerification. One session's rate limit does not affect another.
+func (p *path) lastThrottled() *atomic.Int64 {
+	if p.state != nil && !p.singleCall {
+		return &p.state.lastThrottled
+	}
+	return &p.up.sessionChecks.lastThrottled
 }
 
 const throttledPause = 10 * time.Minute

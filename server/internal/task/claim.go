@@ -54,7 +54,7 @@ func (c *Claim) Finish(response *mcp.Message) {
 			round = mcp.WithoutField(round, "inputRequests")
 		}
 		if len(round) > maxClaimRound {
-			c.Fail(record.TaskTooLarge)
+			c.Fail("state_too_large")
 			return
 		}
 		credentials, _ := response.ID().Text() // see docs/format/tasks.md
