@@ -32,7 +32,7 @@ type term struct {
 	ctx    context.Context
 	begun  time.Time
 
-	turn sync.Mutex // serializes placement decisions
+	deciding chan struct{} // serializes placement decisions, which commit; a mutex would stop virtual time
 
 	mu    sync.Mutex
 	heard map[record.ID]lastRenewal // last renewal, by process
@@ -46,7 +46,7 @@ type lastRenewal struct {
 
 // lead is the leader task. It periodically reassigns the claims of lost nodes.
 func (p *Placement) lead(ctx context.Context, number raftnode.Term) error {
-	t := &term{p: p, number: number, ctx: ctx, begun: time.Now(), heard: make(map[record.ID]lastRenewal)}
+	t := &term{p: p, number: number, ctx: ctx, begun: time.Now(), deciding: make(chan struct{}, 1), heard: make(map[record.ID]lastRenewal)}
 	p.terms.now.Store(t)
 	defer p.terms.now.CompareAndSwap(t, nil)
 	tick := time.NewTicker(renewEvery)
@@ -80,9 +80,9 @@ func (p *Placement) renewed(ctx context.Context, q renewRequest) (renewResponse,
 	if !t.recordRenewal(q, false) {
 		// The process's claims may be in the middle of being reassigned. Wait for that, so that the
 		// lease covers only the claims that remain.
-		t.turn.Lock()
+		t.deciding <- struct{}{}
 		t.recordRenewal(q, true)
-		t.turn.Unlock()
+		<-t.deciding
 	}
 	view, _, err := p.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Linearizable})
 	if err != nil {
@@ -96,11 +96,11 @@ func (p *Placement) renewed(ctx context.Context, q renewRequest) (renewResponse,
 }
 
 // recordRenewal extends a process's lease. It returns false if the renewal is so late that the
-// process's claims may be being reassigned, unless turn reports that the caller holds t.turn.
-func (t *term) recordRenewal(q renewRequest, turn bool) bool {
+// process's claims may be being reassigned, unless locked reports that the caller holds t.deciding.
+func (t *term) recordRenewal(q renewRequest, locked bool) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if !turn && t.silent(q.Process) > takeAfter {
+	if !locked && t.silent(q.Process) > takeAfter {
 		return false
 	}
 	t.heard[q.Process] = lastRenewal{at: time.Now(), leaving: q.Leaving}
@@ -116,7 +116,7 @@ func (t *term) silent(process record.ID) time.Duration {
 	return time.Since(t.begun)
 }
 
-// gone reports whether the claim's holder can no longer act on it. The caller must hold t.turn, and
+// gone reports whether the claim's holder can no longer act on it. The caller must hold t.deciding, and
 // must act on the result before releasing it.
 func (t *term) gone(view *fsm.View, claim record.Claim) bool {
 	if m, err := view.Member(claim.Node); err == nil && m.Process != claim.Process && t.lastRenewalOf(m.Process) {
@@ -227,8 +227,8 @@ func (p *Placement) placed(ctx context.Context, q placeRequest) (placeResponse, 
 	if !ok {
 		return placeResponse{}, fault.New(fault.Invalid, "invalid process name %q", q.Name)
 	}
-	t.turn.Lock()
-	defer t.turn.Unlock()
+	t.deciding <- struct{}{}
+	defer func() { <-t.deciding }()
 	view, _, err := p.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return placeResponse{}, err
@@ -288,7 +288,7 @@ func within(view *fsm.View, alias, wanted string, limit int) error {
 		WithHint("end sessions, or allow more processes: mcpraft upstreams set %s --pool-size %d", alias, 2*limit).WithDetail("upstream", alias).After(time.Second)
 }
 
-// give assigns a claim to the best node. t.turn must be held.
+// give assigns a claim to the best node. t.deciding must be held.
 func (t *term) give(ctx context.Context, view *fsm.View, q placeRequest, claim record.Claim) (placeResponse, error) {
 	to, err := t.successor(view, q.Name, q.Command, q.From)
 	if err != nil {
@@ -316,8 +316,8 @@ func (t *term) propose(ctx context.Context, c fsm.Command) (revision uint64, err
 // review revokes the claims of lost nodes. Shared children are reassigned immediately. Other claims
 // are released, because their callers' state was lost with the node.
 func (t *term) review(ctx context.Context) error {
-	t.turn.Lock()
-	defer t.turn.Unlock()
+	t.deciding <- struct{}{}
+	defer func() { <-t.deciding }()
 	view, _, err := t.p.node.Read(ctx, raftnode.ReadOptions{Mode: raftnode.Any})
 	if err != nil {
 		return err
