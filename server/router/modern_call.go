@@ -106,8 +106,11 @@ func (c *modernCall) call() (answer *mcp.Message, err error) {
 	if h, ok := door.HeldOf(err); ok {
 		return c.respondHeld(c.ctx, h, err)
 	}
-	repeats := c.m.Repeated || c.m.CountedElsewhere // the first call is already suspended
-	if err == nil && !c.m.Continued && !repeats && c.profile.modern() && answer.NeedsInput() {
+	switch {
+	case err != nil, c.m.Continued, !c.profile.modern(), !answer.NeedsInput():
+	case c.m.Repeated, c.m.CountedElsewhere: // the first call is already suspended, and has not ended
+		c.m.Continued = true
+	default:
 		c.suspend(answer, round+1)
 	}
 	return answer, err
