@@ -27,6 +27,9 @@ const (
 	// handOffPollInterval is how often a supervisor checks whether a claim has finished moving to
 	// another node.
 	handOffPollInterval = 50 * time.Millisecond
+
+	// failedStartDelay paces the moves of a process that starts on no node. Each move resets its backoff.
+	failedStartDelay = 250 * time.Millisecond
 )
 
 // requestReconcile triggers a reconciliation by reconcileLoop.
@@ -225,7 +228,7 @@ func (cs *childManager) superviseOnce(ctx context.Context, alias, slot string, c
 	}
 	if err != nil {
 		up.log.Warn("process not usable", "claim", claim.Name, "error", err)
-		return cs.applyRecovery(ctx, up, claim)
+		return sleep(ctx, failedStartDelay) == nil && cs.applyRecovery(ctx, up, claim)
 	}
 	select {
 	case <-st.channel.mux.Done():
