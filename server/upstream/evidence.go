@@ -47,7 +47,7 @@ func (p *path) repair(ctx context.Context, out *call, r *rejection) (declined, r
 	if out.caller.Instance != nil && r.inconclusive() && !r.isUnknownSession() {
 		return declined, false // a new session cannot continue the call, and its own session can outlast an outage
 	}
-	if renewed, unprocessed := p.renewIfLost(ctx, !harmless, r); renewed {
+	if renewed, unprocessed := p.renewIfLost(ctx, carriesToolError(out.method), r); renewed {
 		p.renewed = true
 		return unprocessed, true
 	}
@@ -65,9 +65,12 @@ func (p *path) repair(ctx context.Context, out *call, r *rejection) (declined, r
 	return repaired, repaired
 }
 
+// carriesToolError reports whether a tool controls the error response to a request with the given method.
+func carriesToolError(method string) bool { return mayRunTool(method) || method == mcp.TasksResult }
+
 // dropIfLost implements repair for a rejection which states that the session is unknown.
 func (p *path) dropIfLost(ctx context.Context, out *call, r *rejection) (declined, dropped bool) {
-	if declined = !mayRunTool(out.method); !declined {
+	if declined = !carriesToolError(out.method); !declined {
 		probe := p.probeLike(ctx, out.caller, r)
 		if !probe.provesSessionLost(p.state.id != "") {
 			return false, false

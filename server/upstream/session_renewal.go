@@ -120,8 +120,8 @@ func (r *rejection) sameStatusAndCode(other *rejection) bool {
 
 // renewIfLost checks whether r means that the upstream has lost the session of p. If so, it opens a
 // replacement, at most once per request. unprocessed is true if the upstream did not process the
-// request, so that it may be resent. once is set for a request that may run a tool.
-func (p *path) renewIfLost(ctx context.Context, once bool, r *rejection) (renewed, unprocessed bool) {
+// request, so that it may be resent. byTool is set if a tool can have caused r.
+func (p *path) renewIfLost(ctx context.Context, byTool bool, r *rejection) (renewed, unprocessed bool) {
 	rejected := r.status >= 400 && r.status < 500
 	explicit := r.uninitialized() || rejected && r.isUnknownSession() && r.code() != mcp.CodeInvalidParams
 	d := &p.up.sessionChecks
@@ -134,8 +134,8 @@ func (p *path) renewIfLost(ctx context.Context, once bool, r *rejection) (renewe
 		storeNow(&d.lastFailedRenewal)
 		return false, false
 	}
-	unprocessed = !once
-	if once || !explicit {
+	unprocessed = !byTool
+	if byTool || !explicit {
 		probe := p.probeLike(ctx, p.reopener, r)
 		if !r.sameStatusAndCode(probe) && !probe.provesSessionLost(true) {
 			storeNow(&d.lastAlive)
