@@ -54,6 +54,9 @@ func interruptionCause(err error) string {
 // see only a connection that closes.
 func attributeCancellation(ctx context.Context, err error) error {
 	f, ok := errors.AsType[*fault.Error](err)
+	if !ok && err != nil && errors.Is(err, context.Cause(ctx)) && mcp.CauseOf(err) == cause.Internal { // from a forwarded call
+		f, ok = fault.New(fault.Timeout, "%w", err), true
+	}
 	if !ok || !errors.Is(ctx.Err(), context.Canceled) {
 		return err
 	}
