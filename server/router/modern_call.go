@@ -81,7 +81,7 @@ func (c *modernCall) loadProfile() (err error) {
 	opener := c.caller
 	opener.Ticket = c.m.Ticket
 	for {
-		c.profile, err = c.r.profile(c.ctx, c.to.Server(), opener)
+		c.profile, err = c.fetchProfile(opener)
 		login, ok := exchange.LoginOf(err)
 		if !ok {
 			return err
@@ -91,6 +91,31 @@ func (c *modernCall) loadProfile() (err error) {
 			return err
 		}
 	}
+}
+
+// retryProfileWait is how long a retry waits for the profile of its upstream.
+const retryProfileWait = time.Second
+
+// fetchProfile returns the profile of the upstream. A retry cannot wait for a new process, which starts only
+// after the retry's call has ended. Its request state also shows the upstream's era.
+func (c *modernCall) fetchProfile(opener upstream.Caller) (*profile, error) {
+	var version mcp.Version
+	switch state, _ := mcp.RequestState(c.m.Params()); {
+	case strings.HasPrefix(state, statePrefix):
+		version = mcp.NewestLegacy
+	case state != "" && mcp.TakesInput(c.m.Method()) && c.r.door.StateIdentity(c.to, state) != nil:
+		version = mcp.V20260728
+	default:
+		return c.r.profile(c.ctx, c.to.Server(), opener)
+	}
+	ctx, cancel := context.WithTimeout(c.ctx, retryProfileWait)
+	defer cancel()
+	began := time.Now() // another node can report the deadline before ctx ends
+	p, err := c.r.profile(ctx, c.to.Server(), opener)
+	if err != nil && !switched(err) && c.ctx.Err() == nil && time.Since(began) > retryProfileWait/2 {
+		return &profile{version: version, personal: true}, nil
+	}
+	return p, err
 }
 
 // call runs the call loop, in the background if the call can outlive the request.
