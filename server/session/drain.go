@@ -76,6 +76,12 @@ func (s *Sessions) Drain(ctx context.Context) {
 	s.releaseMemory(rest)
 }
 
+// ExpectCall makes Drain wait, until done is called, for a running request that may still need OpenCall.
+func (s *Sessions) ExpectCall() (done func()) {
+	s.expected.Add(1)
+	return func() { s.expected.Add(-1) }
+}
+
 func (s *Sessions) eachHub(do func(*hub)) {
 	for i := range s.shards {
 		sh := &s.shards[i]
@@ -94,7 +100,7 @@ func (s *Sessions) awaitCalls(ctx context.Context, calm time.Duration) {
 	defer tick.Stop()
 	busy, late := time.Now(), s.late.Load()
 	for {
-		open := 0
+		open := int(s.expected.Load())
 		s.eachHub(func(h *hub) { open += len(h.calls) + len(h.listeners) })
 		if now := s.late.Load(); open > 0 || now != late {
 			busy, late = time.Now(), now
