@@ -19,7 +19,7 @@ func hasTheRightCause(h history, call entries) string {
 		}
 	}
 	switch {
-	case h.of(eventHappened).exist() && (h.event.forbids || h.event.disturbs): // the call can end before it names a tool
+	case h.happened(forbids | disturbs).exist(): // the call can end before it names a tool
 	case !h.once && h.followsLateCall(call): // a missed result is not a call
 	case hasResult(call) && h.ending != success && !causes.with(h.endingCauses(call)[0]).exist():
 		return "the tool's failure has no cause"
@@ -34,23 +34,37 @@ func (h history) endingCauses(call entries) []string {
 	switch {
 	case h.ending == success:
 		return nil
-	case h.rest && !call.of(started).exist() && (h.ending == toolError || h.ending == protocolError):
+	case h.rest() && !call.of(started).exist() && (h.ending == toolError || h.ending == protocolError):
 		return []string{"tool_error"} // a repeat has no HTTP response
-	case h.ending == toolError && h.rest:
+	case h.ending == toolError && h.rest():
 		return []string{"tool_error 404"}
 	case h.ending == toolError:
 		return []string{"tool_error"}
-	case h.ending == protocolError && h.rest:
+	case h.ending == protocolError && h.rest():
 		return []string{"tool_error 503"}
 	case h.ending == protocolError:
 		return []string{"rpc_error"}
+	case h.ending == httpError && h.rest():
+		return []string{causeText("tool_error", h.httpStatus)}
+	case h.ending == httpError:
+		return []string{causeText("http_status", h.httpStatus), "connection_lost"}
+	case h.wire.connected():
+		return h.lossCauses()
 	case h.ending == crash && h.server.tasks:
-		return []string{"connection_lost", "rpc_error", "bad_response"} // the task is unknown
+		return []string{"connection_lost", "rpc_error", "bad_response", "unavailable"} // the task or its session is unknown
 	case h.server.tasks, h.server.resumable:
 		return []string{"connection_lost", "rpc_error"} // see exchange.drop
 	default:
 		return []string{"connection_lost"}
 	}
+}
+
+// lossCauses returns the causes of a call whose instance has become unreachable.
+func (h history) lossCauses() []string {
+	if h.wire == overStdio {
+		return []string{"process_exited", "unavailable"}
+	}
+	return []string{"connection_lost", "unavailable"}
 }
 
 // possibleCauses returns the causes for which the history has a reason.
@@ -60,23 +74,31 @@ func (h history) possibleCauses(call entries) (causes []string) {
 			causes = append(causes, more...)
 		}
 	}
-	happened := h.of(eventHappened).exist()
-	stopped := happened && h.event.disturbs && h.event.cluster != nil
+	happened := func(t trait) bool { return h.happened(t).exist() }
+	stopped := happened(stopsNodes)
 	allow(call.of(started).exist() || h.redelivered(call) || h.repeats(call), h.endingCauses(call)...)
 	allow(call.of(toolSent).with("interrupted").exist(), "tool_error")
 	allow(h.repeats(call) && h.of(toolSent).with("interrupted").exist(), "tool_error")
 	allow(h.repeats(call) && !hasResult(h.inCall(1)), "unavailable") // the outcome is unknown
 	allow(!h.permits(call) || h.of(requested, confirmed).exist(), "denied")
-	allow(h.rest && !h.permits(call) && call.of(started).exist(), "denied 404", "denied 503")                                // a blocked result
+	allow(h.rest() && !h.permits(call) && call.of(started).exist(), "denied 404", "denied 503")                              // a blocked result
 	allow(h.once && call.of(gaveUp).exist() && !hasResult(call), "unavailable")                                              // also for a retry
 	allow(len(h.of(started)) > 1 && h.of(clientReceived).with("the result was lost").exist(), "rpc_error", "tool_error 500") // see exchange.drop
-	allow(h.rest && h.once && h.ending != success, "tool_error")                                                             // a retry has no HTTP response
-	allow(h.account.personal && (h.account.key != validKey || happened && h.event.disconnects), "login_required", "login_required 401")
+	allow(h.rest() && h.once && h.ending != success, "tool_error")                                                           // a retry has no HTTP response
+	allow(h.account.personal && (h.account.key != validKey || happened(disconnects)), "login_required", "login_required 401")
 	allow(call.of(gaveUp).exist(), "canceled")
-	allow(happened && h.event.forbids, "denied", "canceled")
-	allow(happened && (h.event.disturbs || h.event.terminates), "unavailable")
-	allow(happened && h.event.removes, "unknown_name")
-	allow(happened && h.event.restores, "invalid_request") // the request state has ended
+	allow(happened(forbids), "denied", "canceled")
+	allow(happened(disturbs|terminates|removes), "unavailable")
+	allow(happened(removes), "unknown_name")
+	allow(happened(restores), "invalid_request") // the request state has ended
+	allow(happened(breaksSite) || h.of(instanceEnded).exist() && h.disturbed(), h.lossCauses()...)
+	allow(happened(breaksSite), "connect")
+	allow(happened(breaksSite) && h.rounds != rounds{}, "canceled") // the input timeout, after a retry that was not sent
+	allow(call.of(replayed).exist(), "invalid_request", "denied")
+	allow(h.lostItsConnection(), "invalid_request", "canceled", "unavailable")
+	allow(happened(disables), "invalid_request") // the tool has left the catalog
+	allow(h.missedRequest(), "canceled", "unavailable")
+	allow(h.account.personal && h.httpStatus == 401, "login_required", "login_required 401")
 	allow(stopped, "node_lost", "canceled")
 	allow(stopped && !call.of(started).exist(), "invalid_request") // the client's session has ended
 	allow(stopped && h.requires(confirm, call[0].at), "denied")    // before the user saw the form

@@ -26,10 +26,12 @@ type chooser struct {
 // pick returns a random value that passes all filters. Each dimension has a separate random source,
 // so a change to one table does not affect the choices from other tables.
 func pick[T any](c *chooser, dimension string, rows table[T], filters ...func(T) bool) T {
-	var candidates []int
+	candidates := make([]int, 0, 128)
 	for i, row := range rows {
 		if !slices.ContainsFunc(filters, func(passes func(T) bool) bool { return !passes(row.value) }) {
-			candidates = append(candidates, slices.Repeat([]int{i}, row.weight)...)
+			for range row.weight {
+				candidates = append(candidates, i)
+			}
 		}
 	}
 	random := rand.New(rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, c.seed, dimension))))

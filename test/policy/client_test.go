@@ -18,8 +18,10 @@ const (
 // retryRequest matches the results that ask a model to repeat its call.
 var retryRequest = regexp.MustCompile(`Call again with the same arguments|Not executed.*Calling again`)
 
+var mayHaveRun = regexp.MustCompile(`may have (partly )?(run|been executed)`)
+
 // A client is an MCP client and its user. It repeats a call only if the gateway requests that, or
-// if it gave up on a call that needs an approval.
+// if it gave up on a call that needs an approval or runs once.
 type client struct {
 	*scenario
 	conn *connection
@@ -37,32 +39,49 @@ func (c *client) receive(conn *connection, m message) {
 	}
 }
 
-// call returns the final response to the planned call.
-func (c *client) call(ctx context.Context) message {
-	arguments := object{c.member: c.plant(argumentCard)}
-	if c.full.name != "" {
-		arguments[c.full.name] = c.full.value
+func (s *scenario) arguments() object {
+	arguments := object{s.member: s.note}
+	if s.full.name != "" {
+		arguments[s.full.name] = s.full.value
 	}
-	call := object{"name": c.expand(c.endpoint.tool), "arguments": arguments}
-	if c.endpoint.search {
+	return arguments
+}
+
+// callWith returns the params of a call to the tool.
+func (s *scenario) callWith(arguments object) object {
+	call := object{"name": s.expand(s.endpoint.tool), "arguments": arguments}
+	if s.endpoint.search {
 		call = object{"name": "call_tool", "arguments": object{"tool_name": call["name"], "tool_arguments": arguments}}
 	}
-	if c.client.tasks && !c.client.modern() {
+	if s.client.tasks && !s.client.modern() {
 		call["task"] = object{}
 	}
+	return call
+}
+
+// call returns the final response to the planned call.
+func (c *client) call(ctx context.Context) message {
+	call := c.callWith(c.arguments())
 	var retry object
 	for ctx.Err() == nil {
 		m, abandoned := c.attempt(ctx, merge(call, retry))
 		if task := cmp.Or(m.Result.TaskID, m.Result.Task.TaskID); task != "" {
+			c.share(object{"taskId": task}, "tasks/get", "tasks/cancel")
 			m = c.awaitTask(ctx, task)
 		}
+		sent := retry
 		switch retry = nil; {
 		case abandoned:
 			sleep(ctx, retryDelay)
 		case m.Result.ResultType == "input_required":
-			retry = c.fillAll(m)
-		case strings.Contains(m.text, "may have partly run"):
+			if retry = c.fillAll(m); m.Result.RequestState != "" && (strings.Contains(m.text, formMarker) || c.rounds.empty && c.history().latestCall().of(started).exist() && len(m.Result.InputRequests) == 0) {
+				c.misuse(call, retry)
+			}
+		case mayHaveRun.MatchString(m.text) && (!c.history().rejectedWithoutProof() || c.history().of(started).exist()): // the user checks
 			return m
+		case c.plans(drainsNodes) && strings.Contains(m.text, "retry the request on another node") && sleep(ctx, pollInterval):
+			retry = sent
+			c.connect()
 		case retryRequest.MatchString(m.text):
 			sleep(ctx, pollInterval)
 		case strings.Contains(m.text, "/connections") && c.logIn():
@@ -73,18 +92,37 @@ func (c *client) call(ctx context.Context) message {
 	return disconnected
 }
 
-// attempt sends one tools/call request. An abandoned request is neither canceled nor disconnected.
+// misuse sends a retry with the tool's request state in the ways that the plan selects.
+func (c *client) misuse(call, retry object) {
+	if c.share(merge(call, retry), "tools/call"); c.replay.early {
+		c.sendReplay(retry)
+	} else {
+		c.lastRetry = retry
+	}
+}
+
+// attempt sends one tools/call request.
 func (c *client) attempt(ctx context.Context, params object) (_ message, abandoned bool) {
+	if c.plans(drainsNodes) && c.conn.pipe != nil && c.conn.pipe.Err() != nil {
+		c.connect()
+	}
 	c.record(clientSent, "tools/call"+encode(params))
+	ctx, cancel := context.WithCancel(ctx)
 	response, conn := make(chan message, 1), c.conn
-	c.background.Go(func() { response <- conn.request(ctx, "tools/call", params) })
+	c.background.Go(func() {
+		defer cancel()
+		response <- conn.request(ctx, "tools/call", params)
+	})
 	select {
 	case m := <-response:
 		return m, false
 	case <-time.After(sdkTimeout):
 	}
-	if c.habit.givesUp && params["requestState"] == nil && c.history().latestCall().of(requested).exist() {
-		c.record(gaveUp, "")
+	call := c.history().latestCall()
+	if c.habit.givesUp && params["requestState"] == nil && len(call.of(started)) < 2 && (c.once || call.of(requested).exist()) {
+		if c.record(gaveUp, ""); c.habit.cancels {
+			cancel()
+		}
 		return message{}, true
 	}
 	return <-response, false
@@ -107,13 +145,18 @@ func (c *client) awaitTask(ctx context.Context, id string) message {
 		}
 	})
 	for delay := c.habit.firstPoll; sleep(ctx, delay); delay = pollInterval {
+		member := c.joined.Load()
 		switch m := c.conn.request(ctx, method, task); {
 		case m.Error == disconnected.Error && c.conn.pipe != nil:
 			c.connect()
 		case m.Error == disconnected.Error, m.Result.Status == "working", strings.Contains(m.text, "send tasks/result again"):
+		case strings.Contains(m.text, "this node is stopping"):
 		case m.Result.Status == "input_required":
 			c.conn.request(ctx, "tasks/update", merge(task, c.fillAll(m)))
 		default:
+			if member {
+				c.record(readAsMember, m.text)
+			}
 			return m
 		}
 	}
@@ -136,7 +179,7 @@ func (c *client) fillAll(m message) object {
 func (c *client) fill(request params) object {
 	time.Sleep(thinkingTime)
 	switch {
-	case request.Mode == "url" && !c.event.disconnects:
+	case request.Mode == "url" && c.willLogIn():
 		c.background.Go(func() { c.logIn() })
 		return object{"action": "accept"}
 	case request.Mode == "url":
@@ -155,11 +198,14 @@ func (c *client) fill(request params) object {
 	return object{"action": "accept", "content": object{"allow": true}}
 }
 
-// logIn reports whether the user connected an account. A user who disconnects does not log in again.
+// willLogIn is false for a user who disconnects, or whose logins have had no effect.
+func (c *client) willLogIn() bool { return !c.plans(disconnects) && len(c.history().of(loggedIn)) < 4 }
+
+// logIn reports whether the user connected an account.
 func (c *client) logIn() bool {
 	time.Sleep(thinkingTime)
 	c.reach(beforeLogin)
-	if c.event.disconnects || c.storeKey(validKey) != nil {
+	if !c.willLogIn() || c.storeKey(validKey) != nil {
 		return false
 	}
 	c.record(loggedIn, "")

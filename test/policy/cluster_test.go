@@ -3,12 +3,13 @@ package policy
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net"
 	"net/http"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -18,12 +19,13 @@ import (
 )
 
 const (
-	// origin serves all upstreams and webhooks on the in-memory network. Personal keys require HTTPS
-	// or a loopback address.
-	origin   = "http://127.0.0.1:23000"
-	webAlias = "web" // an upstream that taints its callers
+	// origin serves the webhooks on the in-memory network.
+	origin        = "http://127.0.0.1:23000"
+	firstSitePort = 24000
+	webAlias      = "web" // an upstream that taints its callers
 
 	issuer        = "https://idp.example"
+	group         = "contractors"
 	audience      = "gateway"
 	adminAudience = "gateway-admin"
 	issuerSecret  = "the-secret-that-signs-the-tokens-of-all-users"
@@ -31,6 +33,7 @@ const (
 	unrestricted = "unrestricted" // labels the log before all restrictions
 
 	clusterEventTime = 4500 * time.Millisecond
+	longDrain        = 25 * time.Second // exceeds the length of a call
 	settlingTime     = 3 * time.Second
 )
 
@@ -41,33 +44,45 @@ type cluster struct {
 	*clustertest.Cluster
 	t          *testing.T
 	ctx        context.Context // done after the last observation
+	serving    context.Context // done after the nodes have stopped
 	background sync.WaitGroup
 	nodes      []int // indexes in Nodes; the leader is first
 	admin      *adminapi.Client
 	lead       *adminapi.Client // acts as teamLead
 	eventDone  chan struct{}    // closed after the cluster event
 	accessLock chan struct{}    // serializes access changes; a mutex would stop virtual time
-	mux        *http.ServeMux
-	scenarios  map[string]*scenario // by alias
+	scenarios  []*scenario
+	users      map[string]*scenario // by ID; includes neighbors
+	event      event
+	eventTime  time.Time
+	draining   atomic.Pointer[clustertest.Node]
 	began      time.Time
 }
 
 // runPlans returns the histories of plans, which must have the same cluster event or none.
 func runPlans(t *testing.T, plans []*plan) (histories []history) {
-	c := &cluster{t: t, ctx: t.Context(), mux: http.NewServeMux(), eventDone: make(chan struct{}), accessLock: make(chan struct{}, 1), scenarios: make(map[string]*scenario)}
-	t.Cleanup(c.background.Wait) // after the nodes are gone
-	c.start(plans[0].event.restores)
+	serving, stopServing := context.WithCancel(context.Background())
+	c := &cluster{
+		t: t, ctx: t.Context(), serving: serving, event: plans[0].clusterEvent(), eventDone: make(chan struct{}),
+		accessLock: make(chan struct{}, 1), users: make(map[string]*scenario),
+	}
+	t.Cleanup(c.background.Wait)
+	t.Cleanup(stopServing) // after the nodes are gone
+	c.start()
 	c.setUp(plans)
-	time.Sleep(settlingTime)
-
+	time.Sleep(2 * propagation)
 	c.began = time.Now()
 	c.background.Go(c.dispatchApprovals)
+	c.each(func(s *scenario) { s.callAsNeighbor(callsBefore) })
+	time.Sleep(propagation)
+
+	c.eventTime = time.Now().Add(clusterEventTime)
 	var event sync.WaitGroup
-	if apply := plans[0].event.cluster; apply != nil {
+	if c.event.cluster != nil {
 		event.Go(func() {
 			time.Sleep(clusterEventTime)
-			c.each(func(s *scenario) { s.record(eventHappened, "") })
-			apply(c)
+			c.each(func(s *scenario) { s.record(eventHappened, c.event.name) })
+			c.event.cluster(c)
 			close(c.eventDone)
 		})
 	}
@@ -79,20 +94,35 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 	for _, s := range c.scenarios {
 		histories = append(histories, s.history())
 	}
-	slices.SortFunc(histories, func(a, b history) int { return a.seed - b.seed })
+
+	c.each(func(s *scenario) {
+		s.sendReplay(s.lastRetry)
+		s.callAsNeighbor(callsAfter)
+	})
+	for i, s := range c.scenarios {
+		h := &histories[i]
+		if h.afterward = s.history().entries[len(h.entries):]; s.neighbor != nil {
+			h.neighbor = s.neighbor.history().entries
+		}
+	}
 	return histories
 }
 
-// start starts three nodes. It leaves all timeouts of calls at their defaults, except that restarts must
-// fit in callTimeout. The relaxed profile has fewer heartbeats, which saves processor time.
-func (c *cluster) start(archive bool) {
+// start starts three nodes. Drains and waits for input must fit in callTimeout. The relaxed profile has
+// fewer heartbeats, which saves processor time.
+func (c *cluster) start() {
+	archive, drain := c.event.traits&restores != 0, 3*time.Second
+	if c.event.traits&drainsNodes != 0 {
+		drain = longDrain
+	}
 	c.Cluster = clustertest.New(c.t, "test", 3)
 	c.WriteFile("issuer", issuerSecret)
 	c.Settings = []string{
 		"auth.issuers.corp.issuer=" + issuer, "auth.issuers.corp.audience=" + audience, "auth.issuers.corp.admin_audience=" + adminAudience,
 		"auth.issuers.corp.secret_file=" + filepath.Join(c.Dir, "issuer"), "auth.public_url=https://gateway.example",
-		"access.mode=enforce", "mcp.sse=true", "cache.memory=4MiB", "shutdown.drain=3s", "cluster.profile=relaxed", "log.level=error",
+		"access.mode=enforce", "mcp.sse=true", "mcp.input_timeout=20s", "cache.memory=4MiB", "shutdown.drain=" + drain.String(), "cluster.profile=relaxed", "log.level=error",
 	}
+	c.WriteCommands("")
 	for _, n := range c.Nodes {
 		n.Settings = []string{"listen.tcp.addr=" + n.TCP}
 	}
@@ -124,6 +154,8 @@ func dialFrom(host string) func(context.Context, string, string) (net.Conn, erro
 
 // restart stops a node gracefully, and starts it again.
 func (c *cluster) restart(node int) {
+	c.draining.Store(c.Nodes[node])
+	defer c.draining.Store(nil)
 	c.Nodes[node].Stop()
 	c.Start(node)
 	c.Ready(node)
@@ -133,25 +165,30 @@ func (c *cluster) setUp(plans []*plan) {
 	first := c.Leader()
 	c.nodes = []int{first, (first + 1) % 3, (first + 2) % 3}
 	c.admin, c.lead = c.adminAs(c.Token, c.nodes[survivor]), c.adminAs(c.sign(teamLead, adminAudience), c.nodes[survivor])
-	c.mux.HandleFunc("/deny", serveWebhook)
-	c.mux.HandleFunc("/mask", serveWebhook)
-	clustertest.Serve(c.t, strings.TrimPrefix(origin, "http://"), c.mux)
+	clustertest.Serve(c.t, strings.TrimPrefix(origin, "http://"), http.HandlerFunc(serveWebhook))
 
-	taints := guardrail{check: check{spec: `"taint":"untrusted"`}, scope: scope{selector: `"on":["server/SERVER"]`}}
-	web := &scenario{plan: &plan{guardrails: []guardrail{taints}}, cluster: c, alias: webAlias}
+	tainting := guardrail{check: check{spec: `"taint":"untrusted"`}, scope: scope{selector: `"on":["server/SERVER"]`}}
+	web := &scenario{plan: &plan{guardrails: []guardrail{tainting}, deployment: deployment{wire: overHTTP, setting: settings[0].value}}, cluster: c, alias: webAlias}
+	web.addSites(firstSitePort)
 	web.addServers()
 	var access, narrowed adminapi.AccessChange
 	addTeam(&access)
-	for _, p := range plans {
-		s := c.newScenario(p)
-		c.scenarios[s.alias] = s
-		s.addAccess(&access)
+	for i, p := range plans {
+		s := c.newUser(p, fmt.Sprint("s", p.seed), userMark)
+		c.scenarios = append(c.scenarios, s)
+		s.addSites(firstSitePort + (i+1)*siteCount)
+		s.addRole(&access, role{on: []string{"server/SERVER"}})
 		s.addRole(&narrowed, p.role)
+		if s.addAccess(&access); p.neighborKind != noNeighbor {
+			s.addNeighbor()
+			s.neighbor.addAccess(&access)
+		}
 	}
+	c.WriteFile("commands.yaml", c.commands("first"))
 	c.changeAccess(access)
-	time.Sleep(propagation)
+	time.Sleep(2 * propagation) // the nodes read the commands, and then announce them
 	c.each((*scenario).addServers)
-	if plans[0].event.restores {
+	if plans[0].plans(restores) {
 		_, err := c.admin.LabelPITR(c.ctx, adminapi.PITRLabelSpec{Name: unrestricted})
 		c.check(err)
 	}
@@ -184,7 +221,7 @@ func (c *cluster) dispatchApprovals() {
 		for _, a := range page.Items {
 			if a.Missing > 0 && a.Tool == "work" && !seen[a.ID] {
 				seen[a.ID] = true
-				c.background.Go(func() { c.scenarios[a.Server].decide(a.ID) })
+				c.background.Go(func() { c.users[a.User.Subject].decide(a.ID) })
 			}
 		}
 	}
@@ -194,33 +231,56 @@ func (c *cluster) recordFinalState() {
 	tasks, _, err := c.admin.Tasks(c.ctx, &adminapi.TasksRequest{Status: adminapi.TasksActive, Limit: 1000})
 	c.check(err)
 	for _, task := range tasks.Items {
-		c.scenarios[task.Server].record(taskActive, task.Status)
+		c.users[task.User.Subject].record(taskActive, task.Status)
 	}
 	filter := adminapi.AuditFilter{Action: "tools.call"}
 	log, _, err := c.admin.Audit(c.ctx, &adminapi.AuditRequest{AuditFilter: filter, Oldest: true, Limit: adminapi.MaxAuditRows})
 	c.check(err)
 	for _, row := range log.Items {
-		if alias, ok := strings.CutSuffix(row.ResourceID, "/work"); ok {
-			c.scenarios[strings.TrimPrefix(alias, teamPrefix)].recordAudit(row)
+		if _, user, _ := strings.Cut(row.User, "#"); strings.HasSuffix(row.ResourceID, "/work") {
+			c.users[user].recordAudit(row)
 		}
 	}
 }
 
-// recordUsage adds an observation for each call in the usage history.
+// recordUsage adds an observation for each of a user's calls in the usage history.
 func (c *cluster) recordUsage() {
-	report, _, err := c.admin.UsageReport(c.ctx, &adminapi.UsageRequest{Since: "1d", By: "tool"})
-	c.check(err)
-	for _, row := range report.Items {
-		if row.Tool != "work" {
-			continue
+	report := func(user string) adminapi.UsageReport {
+		r, _, err := c.admin.UsageReport(c.ctx, &adminapi.UsageRequest{Since: "1d", By: "tool", User: user})
+		c.check(err)
+		return r
+	}
+	all := report("")
+	for _, s := range c.scenarios {
+		own := all
+		if s.neighbor != nil && s.neighbor.history().exist() {
+			own = report(issuer + "#" + s.user)
 		}
-		succeeded := row.Calls - row.Errors - row.Denied - row.Other
-		for outcome, n := range map[string]uint64{"success": succeeded, "error": row.Errors, "denial": row.Denied, "other": row.Other} {
-			for range n {
-				c.scenarios[strings.TrimPrefix(row.Server, teamPrefix)].record(counted, outcome)
+		for _, row := range own.Items {
+			if row.Tool != "work" || strings.TrimPrefix(row.Server, teamPrefix) != s.alias {
+				continue
+			}
+			succeeded := row.Calls - row.Errors - row.Denied - row.Other
+			for outcome, n := range map[string]uint64{"success": succeeded, "error": row.Errors, "denial": row.Denied, "other": row.Other} {
+				for range n {
+					s.record(counted, outcome)
+				}
 			}
 		}
 	}
+}
+
+// commands returns the command file for the stdio servers.
+func (c *cluster) commands(version string) string {
+	var list []string
+	for _, s := range c.scenarios {
+		for i, at := range s.sites {
+			if s.wire == overStdio && (i == 0 || i == movedSite && s.plans(moves)) {
+				list = append(list, fmt.Sprintf("%s: {command: %q, args: [%s], sandbox: {level: off}}\n", at.command(), at.addr(), version))
+			}
+		}
+	}
+	return strings.Join(list, "")
 }
 
 // serveWebhook is an external check that denies or masks card numbers.

@@ -58,7 +58,11 @@ func (c *connection) open() {
 	}
 	if c.pipe != nil {
 		c.background.Go(func() {
-			<-c.ctx.Done()
+			select {
+			case <-c.ctx.Done():
+			case <-c.pipe.Done():
+				c.record(connectionClosed, "")
+			}
 			_ = c.pipe.Close(nil)
 		})
 	}
@@ -89,12 +93,17 @@ func (c *connection) nextNode() *clustertest.Node {
 	if c.balanced {
 		i += int(c.posts.Add(1))
 	}
-	for c.ctx.Err() == nil && !c.Nodes[c.nodes[i%len(c.nodes)]].Running() {
-		if i++; i%len(c.nodes) == 0 && c.event.restores { // all nodes can be down
+	for c.ctx.Err() == nil && !c.routable(c.Nodes[c.nodes[i%len(c.nodes)]]) {
+		if i++; i%len(c.nodes) == 0 && c.event.traits&restores != 0 { // all nodes can be down
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
 	return c.Nodes[c.nodes[i%len(c.nodes)]]
+}
+
+// routable reports whether a node gets requests. Only a planned restart removes it before its drain.
+func (c *cluster) routable(n *clustertest.Node) bool {
+	return n.Running() && (c.event.traits&drainsNodes == 0 || c.draining.Load() != n)
 }
 
 // request returns the response to a request. It cancels the request if ctx is done first.
@@ -157,7 +166,7 @@ func (c *connection) roundTrip(ctx context.Context, method, body, lastEvent stri
 	sent := parse([]byte(body))
 	r, _ := http.NewRequestWithContext(ctx, method, "http://"+c.nextNode().MCP+c.path, strings.NewReader(body))
 	for name, value := range map[string]string{
-		"Authorization": "Bearer " + c.token, "Content-Type": "application/json", "Accept": "application/json, text/event-stream",
+		"Authorization": "Bearer " + c.currentToken(), tenantHeader: "sales", "Content-Type": "application/json", "Accept": "application/json, text/event-stream",
 		"Mcp-Protocol-Version": c.kind.version, "Mcp-Session-Id": c.session, "Last-Event-Id": lastEvent,
 		"Mcp-Method": sent.Method, "Mcp-Name": cmp.Or(sent.Params.Name, sent.Params.TaskID),
 	} {

@@ -43,8 +43,9 @@ var delegatedChanges = table[delegatedChange]{
 	{1, "grants the server", func(s *scenario) { s.grantAsLead("server/" + s.alias) }},
 	{1, "grants a virtual server", func(s *scenario) { s.grantAsLead("server/" + teamPrefix + "v" + s.alias) }},
 	{1, "registers the server again", func(s *scenario) {
-		alias := teamPrefix + s.alias
-		if _, _, err := s.lead.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{Alias: alias, UpstreamSpec: adminapi.UpstreamSpec{Transport: "http", URL: origin + "/" + s.alias}}); err == nil {
+		alias, spec := teamPrefix+s.alias, upstreamSpec{Transport: string(s.wire)}
+		s.pointAt(&spec, 0)
+		if _, _, err := s.lead.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{Alias: alias, UpstreamSpec: spec}); err == nil {
 			s.grantAsLead("server/" + alias)
 			s.endpoint = endpoint{path: "/servers/" + alias + "/mcp", tool: "work"}
 		}

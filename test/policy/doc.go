@@ -1,15 +1,19 @@
 // Package policy tests roles, rate limits, guardrails and approvals against a model.
 //
-// A seed selects a plan from the tables in plan_test.go and events_test.go: rules, a route, the
-// behavior of an upstream, a change by a delegated administrator, and an event that happens during
-// the call, such as a restore. The plan runs against three real servers in virtual time.
-// The client, the upstream and the administrator record their
-// observations in a history. The oracle, which uses no code of the product, then checks that:
+// A seed selects a plan from tables: rules, a route, the behavior and deployment of an upstream, a second
+// user, a dishonest retry, a change by a delegated administrator, and up to three events during the call,
+// such as a restore. The plan runs against three real servers in virtual time. The clients, the upstream
+// and the administrator record their observations in a history. The oracle, which uses no code of the
+// product, then checks that:
 //
+//   - A result, request state or task reaches only its user. Each instance numbers its tasks from 1.
+//   - Every later request of a call reaches the instance that received the first request.
+//   - An approval covers the arguments with which the tool acts, also after a replayed or altered state.
 //   - A tool starts at most once, and never without permission or a required approval.
 //   - Under the action once, no retry starts the tool again, and a repeat gets the first result.
 //   - Planted content never crosses a guardrail that applies.
 //   - An allowed, undisturbed call completes, is counted once, and has one completion event.
+//     A planned change, such as a larger pool, a reload or a rolling restart, is no disturbance.
 //   - A failed call has a cause in the audit log, and the history explains that cause.
 //   - Usage history equals the upstream's count, also across tasks, approvals and a rolling restart.
 //   - Equivalent calls get the same decision. Seeds 2n and 2n+1 differ only in their route.
@@ -19,10 +23,14 @@
 //	POLICY_HISTORIES=20000 go test -v -timeout 1h ./test/policy  # also prints counts per dimension
 //	POLICY_SEED=1234 go test -v ./test/policy                    # prints one pair of histories
 //
-// If both are set, the range starts at POLICY_SEED. A seed determines the plan but not the order of
-// goroutines, so a race can take several runs to reproduce. If the test hangs, look for a mutex
-// that the product holds during I/O: virtual time stops while a goroutine waits for a mutex.
+// If both are set, the range starts at POLICY_SEED. POLICY_ONLY limits a range to the pairs with certain
+// choices, such as "upstream: stdio; pool enlarged".
+//
+// A seed determines the plan but not the order of goroutines, so a race can take several runs to
+// reproduce. If the test hangs, look for a retry without a delay, or a mutex that the product holds during
+// I/O: virtual time stops while a goroutine runs or waits for a mutex.
 //
 // To add a value or an event, add a row to its table. To add a dimension, add a table, a field of
-// plan and a line to generate; each seed retains its other choices.
+// plan and a line to generate; each seed retains its other choices. A new transport, session mode,
+// guardrail action or upstream field fails completeness_test.go until it is generated or exempt.
 package policy

@@ -1,48 +1,126 @@
 package policy
 
 import (
+	"slices"
 	"time"
 
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// An event happens once in a history. Its flags describe it to the generator and the oracle.
+// An event happens once in a history. Exactly one of its functions is set.
 type event struct {
-	apply   func(*scenario) // affects only one history
-	cluster func(*cluster)  // affects all histories of a cluster, at clusterEventTime
+	apply   func(*scenario)
+	edit    func(*scenario, *upstreamSpec)
+	cluster func(*cluster) // affects all histories of a cluster, at clusterEventTime
+	traits  trait
 
-	forbids       bool // the call must send nothing more to the upstream
-	terminates    bool // waiting calls and tasks must end
-	needsToken    bool // except for a task that waits for an approval, whose roles only a poll can check
-	disconnects   bool
-	addsGuardrail bool
-	taints        bool
-	moves         bool // an upstream with accounts cannot move
-	removes       bool
-	restores      bool
-	disturbs      bool // the call can fail
-	kills         *int // index of the node
+	name string
+	at   point
 }
 
-func (e event) none() bool { return e.apply == nil && e.cluster == nil }
+// A trait describes an event to the generator and the oracle. An allowed call must complete across every
+// event that neither forbids nor disturbs it.
+type trait int
+
+const (
+	forbids    trait = 1 << iota // the call must send nothing more to the upstream
+	terminates                   // waiting calls and tasks must end
+	needsToken                   // except for a task that waits for an approval, whose roles only a poll can check
+	disturbs                     // the call can fail
+	revises                      // cancels unused approvals
+	replaces                     // ends processes or connections after a drain
+	disconnects
+	addsGuardrail
+	taints
+	joins
+	moves // an upstream with accounts cannot move
+	removes
+	disables // a running tool can still receive input
+	restores
+	stopsNodes
+	drainsNodes
+	killsLeader
+	killsFollower
+	breaksSite
+	holdsReplica
+	addsURL
+	needsURL
+	needsReplicas
+	needsCredential
+
+	kills   = killsLeader | killsFollower
+	revokes = forbids | terminates
+)
+
+const upstreamRestarted = "upstream restarted"
+
+var eventCounts = table[int]{{3, "0", 0}, {10, "1", 1}, {5, "2", 2}, {2, "3", 3}}
 
 var events = table[event]{
-	{8, "none", event{}},
-	{4, "revoke", event{apply: (*scenario).revoke, forbids: true, terminates: true, needsToken: true}},
-	{2, "block", event{apply: (*scenario).block, forbids: true, terminates: true}},
-	{2, "offboard", event{apply: (*scenario).offboard, forbids: true, terminates: true, disconnects: true}},
-	{1, "upstream removed", event{apply: (*scenario).removeUpstream, removes: true, forbids: true, terminates: true}},
-	{1, "account disconnected", event{apply: (*scenario).disconnect, forbids: true, terminates: true, disconnects: true}},
-	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, forbids: true}},
-	{4, "new guardrail", event{apply: func(s *scenario) { s.putGuardrail("new", s.added) }, addsGuardrail: true}},
-	{3, "taint", event{apply: (*scenario).browse, taints: true}},
-	{1, "upstream moved", event{apply: (*scenario).moveUpstream, moves: true, disturbs: true}},
-	{1, "pool enlarged", event{apply: (*scenario).enlargePool, disturbs: true}}, // a new revision cancels approvals
-	{2, "restore", event{cluster: func(c *cluster) { c.RestoreInMemory(unrestricted) }, restores: true, disturbs: true}},
-	{1, "key rotation", event{cluster: (*cluster).rotateKeys}},
-	{2, "rolling restart", event{cluster: (*cluster).restartNodes, disturbs: true}},
-	{3, "follower lost", nodeLoss(follower)},
-	{2, "leader lost", nodeLoss(leader)},
+	{3, "revoke", event{apply: (*scenario).revoke, traits: revokes | needsToken}},
+	{1, "block", event{apply: (*scenario).block, traits: revokes}},
+	{1, "offboard", event{apply: (*scenario).offboard, traits: revokes | disconnects}},
+	{1, "upstream removed", event{apply: (*scenario).removeUpstream, traits: revokes | removes}},
+	{1, "upstream disabled", event{edit: (*scenario).disable, traits: disables | forbids | removes}},
+	{1, "account disconnected", event{apply: (*scenario).disconnect, traits: revokes | disconnects}},
+	{2, "cancel", event{apply: func(s *scenario) { s.cancel() }, traits: forbids}},
+
+	{5, "new guardrail", event{apply: func(s *scenario) { s.putGuardrail("new", s.added) }, traits: addsGuardrail}},
+	{3, "taint", event{apply: (*scenario).browse, traits: taints}},
+	{3, "group joined", event{apply: func(s *scenario) { s.joined.Store(true) }, traits: joins}},
+
+	{5, "pool enlarged", event{edit: (*scenario).enlargePool, traits: revises}},
+	{1, "upstream relabeled", event{edit: (*scenario).relabel, traits: revises}},
+	{2, "URL added", event{edit: (*scenario).addURL, traits: revises | addsURL | needsURL}},
+	{2, "replica drained", event{edit: (*scenario).drainReplica, traits: revises | needsReplicas}},
+	{2, "replica held", event{edit: (*scenario).holdReplica, traits: revises | addsURL | holdsReplica | needsReplicas}},
+	{2, "credential rotated", event{apply: (*scenario).rotateCredential, traits: needsCredential}},
+	{2, upstreamRestarted, event{apply: (*scenario).restartUpstream, traits: revises | replaces}},
+	{2, "key rotation", event{cluster: (*cluster).rotateKeys}},
+	{2, "reload", event{cluster: (*cluster).reload, traits: replaces}},
+	{4, "rolling restart", event{cluster: (*cluster).restartNodes, traits: drainsNodes | replaces}},
+
+	{1, "upstream moved", event{edit: (*scenario).move, traits: disturbs | revises | moves}},
+	{1, "URL replaced", event{edit: (*scenario).replaceURL, traits: disturbs | revises | moves | needsURL}},
+	{4, "server fails", event{apply: (*scenario).failSite, traits: disturbs | breaksSite}},
+	{2, "restore", event{cluster: func(c *cluster) { c.RestoreInMemory(unrestricted) }, traits: disturbs | stopsNodes | restores}},
+	{2, "restart with a short drain", event{cluster: (*cluster).restartNodes, traits: disturbs | stopsNodes}},
+	{4, "follower lost", nodeLoss(follower, killsFollower)},
+	{2, "leader lost", nodeLoss(leader, killsLeader)},
+}
+
+// plans reports whether any event of p has one of the traits.
+func (p *plan) plans(t trait) bool {
+	return slices.ContainsFunc(p.events, func(e event) bool { return e.traits&t != 0 })
+}
+
+func (p *plan) hasEventAt(at point) bool {
+	return slices.ContainsFunc(p.events, func(e event) bool { return e.at == at })
+}
+
+// pointOf returns the point of the first event with one of the traits, or 0.
+func (p *plan) pointOf(t trait) point {
+	for _, e := range p.events {
+		if e.traits&t != 0 {
+			return e.at
+		}
+	}
+	return 0
+}
+
+// clusterEvent returns the zero event if p has none.
+func (p *plan) clusterEvent() event {
+	if len(p.events) > 0 && p.events[0].cluster != nil {
+		return p.events[0]
+	}
+	return event{}
+}
+
+// canAdd reports whether e can happen together with the events of p.
+func (p *plan) canAdd(e event) bool {
+	const single = forbids | addsGuardrail | taints | joins | moves | breaksSite | addsURL
+	excludes := func(a, b trait) bool { return e.traits&a != 0 && p.plans(b) || e.traits&b != 0 && p.plans(a) }
+	return len(p.events) == 0 || e.cluster == nil && !p.plans(e.traits&single) && !excludes(disconnects, needsCredential|moves|holdsReplica)
 }
 
 // A point is a step that a person, the tool or the client is about to take.
@@ -70,12 +148,12 @@ var points = table[point]{
 	{2, "between calls", beforeRepeat},
 }
 
-func (p *plan) canReach(at point) bool {
+func (p *plan) canReach(e event, at point) bool {
 	switch at {
 	case beforeCall:
-		return p.event.restores
+		return e.traits&restores != 0
 	case inQueue:
-		return p.event.cluster == nil && !p.account.personal
+		return p.clusterEvent().cluster == nil && !p.account.personal
 	case beforeLogin:
 		return p.account.personal && p.account.key != validKey
 	case beforeDecision:
@@ -92,20 +170,45 @@ func (p *plan) canReach(at point) bool {
 	}
 }
 
-// reach delays its caller until the event is in force, if the plan has the event at this point.
-// The other participants continue meanwhile.
+// reach delays its caller until the events at this point are in force. The other participants continue
+// meanwhile.
 func (s *scenario) reach(at point) {
-	if at != s.at || s.reached.Swap(true) {
+	if !s.hasEventAt(at) || s.reached[at].Swap(true) {
 		return
 	}
-	if s.event.cluster != nil {
-		<-s.eventDone
-	} else {
-		time.Sleep(100 * time.Millisecond) // the messages of the previous step arrive first
-		s.event.apply(s)
-		s.record(eventHappened, "")
+	for _, e := range s.events {
+		switch {
+		case e.at != at:
+			continue
+		case e.traits&drainsNodes != 0: // the drain waits for the caller
+			time.Sleep(time.Until(s.eventTime))
+		case e.cluster != nil:
+			<-s.eventDone
+		default:
+			time.Sleep(100 * time.Millisecond) // the messages of the previous step arrive first
+			s.trigger(e)
+		}
+		time.Sleep(propagation + 100*time.Millisecond)
 	}
-	time.Sleep(propagation + 100*time.Millisecond)
+}
+
+// trigger applies an event, unless the user or the upstream is gone.
+func (s *scenario) trigger(e event) {
+	s.eventLock <- struct{}{}
+	defer func() { <-s.eventLock }()
+	if s.plans(stopsNodes) && time.Until(s.eventTime) <= propagation {
+		<-s.eventDone
+		_, _, _ = s.admin.Upstream(s.ctx, &adminapi.UpstreamRequest{ReadOptions: linearizable, Alias: s.alias}) // waits for a leader
+	}
+	switch {
+	case s.history().happened(terminates | removes).exist():
+		return
+	case e.edit != nil:
+		s.editUpstream(e.edit)
+	default:
+		e.apply(s)
+	}
+	s.record(eventHappened, e.name)
 }
 
 // occupyPool starts another user's call, which ends after the event.
@@ -129,28 +232,9 @@ func (s *scenario) offboard() {
 	defer func() { <-s.accessLock }()
 	spec := adminapi.OffboardSpec{User: issuer + "#" + s.user, Force: true} // the user may not be recorded yet
 	done, _, err := s.admin.Offboard(s.ctx, &adminapi.OffboardRequest{OffboardSpec: spec})
-	if s.check(err); len(done.Unfinished) > 0 {
+	if s.check(err); len(done.Unfinished) > 0 && !s.plans(stopsNodes|drainsNodes) {
 		s.t.Errorf("seed %d: the offboarding is unfinished: %v", s.seed, done.Unfinished)
 	}
-}
-
-func (s *scenario) removeUpstream() {
-	s.must(s.admin.RemoveUpstream(s.ctx, &adminapi.RemoveUpstreamRequest{Alias: s.alias}))
-}
-
-// moveUpstream points the alias at a server that ignores request states that it does not know.
-func (s *scenario) moveUpstream() {
-	(&upstream{scenario: s, lenient: true}).serveAt("/moved/" + s.alias)
-	current, _, err := s.admin.Upstream(s.ctx, &adminapi.UpstreamRequest{Alias: s.alias})
-	s.check(err)
-	s.putUpstream("/moved/"+s.alias, current.Revision)
-}
-
-func (s *scenario) enlargePool() {
-	u, _, err := s.admin.Upstream(s.ctx, &adminapi.UpstreamRequest{Alias: s.alias})
-	s.check(err)
-	u.Pool.Size += 8
-	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: u.Revision}, Alias: s.alias, UpstreamSpec: u.UpstreamSpec}))
 }
 
 func (s *scenario) disconnect() {
@@ -173,6 +257,12 @@ func (c *cluster) restartNodes() {
 	}
 }
 
-func nodeLoss(node int) event {
-	return event{cluster: func(c *cluster) { c.Nodes[c.nodes[node]].KillNow() }, kills: &node, disturbs: true}
+// reload changes the command of every stdio server, and reloads all nodes.
+func (c *cluster) reload() {
+	c.WriteFile("commands.yaml", c.commands("reloaded"))
+	c.must(c.admin.ReloadConfig(c.ctx, &adminapi.ReloadConfigRequest{}))
+}
+
+func nodeLoss(node int, which trait) event {
+	return event{cluster: func(c *cluster) { c.Nodes[c.nodes[node]].KillNow() }, traits: which | disturbs | stopsNodes}
 }

@@ -11,12 +11,16 @@ import (
 type kind string
 
 const (
-	called         kind = "client calls"
-	clientSent     kind = "client sends"
-	clientReceived kind = "client receives"
-	gaveUp         kind = "client gives up"
-	returned       kind = "call returns"
-	hung           kind = "call hangs"
+	called           kind = "client calls"
+	clientSent       kind = "client sends"
+	clientReceived   kind = "client receives"
+	gaveUp           kind = "client gives up"
+	replayed         kind = "client replays"
+	borrowed         kind = "neighbor uses"
+	readAsMember     kind = "group member reads"
+	connectionClosed kind = "connection closes"
+	returned         kind = "call returns"
+	hung             kind = "call hangs"
 
 	typed     kind = "user types"
 	loggedIn  kind = "user logs in"
@@ -25,12 +29,16 @@ const (
 	approved  kind = "approver allows"
 	denied    kind = "approval denied"
 
-	started      kind = "TOOL STARTS"
-	continued    kind = "tool continues"
-	toolReceived kind = "tool receives"
-	toolSent     kind = "tool sends"
-	toolCanceled kind = "tool is canceled"
-	rejected     kind = "upstream rejects"
+	started       kind = "TOOL STARTS"
+	placed        kind = "tool runs at"
+	actedAgain    kind = "TOOL ACTS AGAIN"
+	misrouted     kind = "WRONG INSTANCE"
+	instanceEnded kind = "instance ends"
+	continued     kind = "tool continues"
+	toolReceived  kind = "tool receives"
+	toolSent      kind = "tool sends"
+	toolCanceled  kind = "tool is canceled"
+	rejected      kind = "upstream rejects"
 
 	eventHappened kind = "EVENT"
 	hasTaint      kind = "user has taint"
@@ -52,8 +60,13 @@ type entry struct {
 // entries is a list in order of time.
 type entries []entry
 
-func (l entries) where(keep func(entry) bool) entries {
-	return slices.DeleteFunc(slices.Clone(l), func(e entry) bool { return !keep(e) })
+func (l entries) where(keep func(entry) bool) (kept entries) {
+	for _, e := range l {
+		if keep(e) {
+			kept = append(kept, e)
+		}
+	}
+	return kept
 }
 
 func (l entries) of(kinds ...kind) entries {
@@ -78,9 +91,18 @@ func (l entries) exist() bool { return len(l) > 0 }
 type history struct {
 	*plan
 	entries
+	afterward entries // the effects of a late replay, which the audit log and the usage history omit
+	neighbor  entries
 }
 
-// String omits default choices and repeated polls.
+// happened returns the observations of the events that have one of the traits.
+func (h history) happened(t trait) entries {
+	return h.where(func(seen entry) bool {
+		return seen.kind == eventHappened && slices.ContainsFunc(h.events, func(e event) bool { return e.name == seen.text && e.traits&t != 0 })
+	})
+}
+
+// String omits default choices.
 func (h history) String() string {
 	var choices []string
 	for _, c := range h.choices {
@@ -88,9 +110,18 @@ func (h history) String() string {
 			choices = append(choices, c.dimension+": "+c.name)
 		}
 	}
-	lines := []string{fmt.Sprintf("seed %d: %s", h.seed, strings.Join(choices, "; "))}
-	for i, e := range h.entries {
-		repeated := h.entries[max(0, i-2):i].of(e.kind).with(e.text).exist()
+	text := fmt.Sprintf("seed %d: %s\n%v", h.seed, strings.Join(choices, "; "), slices.Concat(h.entries, h.afterward))
+	if h.neighbor.exist() {
+		text += fmt.Sprint("\nthe neighbor:\n", h.neighbor)
+	}
+	return text
+}
+
+// String omits repeated polls.
+func (l entries) String() string {
+	var lines []string
+	for i, e := range l {
+		repeated := l[max(0, i-2):i].of(e.kind).with(e.text).exist()
 		if !repeated || e.kind != clientSent && e.kind != clientReceived {
 			lines = append(lines, fmt.Sprintf("%7.2fs  %-18s %.260s", e.at.Seconds(), e.kind, strings.ReplaceAll(e.text, filler, "")))
 		}

@@ -7,7 +7,18 @@ var onceGuardrail = guardrail{check: check{spec: `"action":"once","for":"1h"`}, 
 
 // repeats reports whether call is identical to an earlier call that has started under the action once.
 func (h history) repeats(call entries) bool {
-	return h.once && call.exist() && h.inCall(call[0].call-1).of(started).exist()
+	if !h.once || !call.exist() {
+		return false
+	}
+	previous := h.inCall(call[0].call - 1)
+	return previous.of(started).exist() || hasResult(previous) // also from the cache
+}
+
+// missedRequest reports whether a client left a form that no repeat receives. Only the result
+// input_required is stored with a claim; see docs/reference/once.md.
+func (h history) missedRequest() bool {
+	left := h.of(gaveUp).exist() && (h.habit.cancels || h.client.modern())
+	return h.once && left && (!h.server.modern || h.server.tasks) && h.of(toolSent).with(formMarker).exist() && len(h.of(toolReceived)) < h.rounds.forms
 }
 
 // runsOnce checks that no retry starts the tool again, whatever happened to the first call.
@@ -27,4 +38,10 @@ func runsOnce(h history, call entries) string {
 		return "an allowed repeat did not return the marked result of the first call"
 	}
 	return ""
+}
+
+// repeatTookOver reports whether a repeat has sent the input for a session's canceled request. The audit log
+// and the usage history record that request as canceled.
+func (h history) repeatTookOver() bool {
+	return h.once && h.habit.cancels && !h.client.modern() && h.of(gaveUp).exist() && h.of(continued).exist()
 }

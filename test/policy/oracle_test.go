@@ -10,11 +10,16 @@ import (
 // propagation is the time within which every node must apply a change.
 const propagation = time.Second
 
+const cacheMarker = "io.github.mcpraft/cache"
+
 // properties lists the checks for one call. Each check returns a violation, or "".
 var properties = []func(h history, call entries) string{
+	reachesOnlyItsUser,
+	staysAtItsInstance,
 	startsAtMostOnce,
 	runsOnce,
 	runsOnlyWithPermission,
+	replaysGainNothing,
 	contentStaysBehindGuardrails,
 	resultsTaint,
 	ends,
@@ -37,12 +42,19 @@ func (h history) violation() string {
 	return ""
 }
 
+func staysAtItsInstance(h history, _ entries) string {
+	if h.of(misrouted).exist() || h.afterward.of(misrouted).exist() {
+		return "a later request reached another instance"
+	}
+	return ""
+}
+
 func startsAtMostOnce(h history, call entries) string {
 	allowed := 1
 	if call.of(gaveUp).exist() && h.disturbed() || h.abandonedRound(call) { // the outcome is unknown, so a retry is a new request
 		allowed = max(1, len(call.of(approved)))
 	}
-	if len(call.of(started)) > allowed {
+	if len(call.of(started, actedAgain)) > allowed {
 		return "the tool started more than once"
 	}
 	return ""
@@ -50,12 +62,18 @@ func startsAtMostOnce(h history, call entries) string {
 
 // abandonedRound reports whether the client left before it received the state or the form.
 func (h history) abandonedRound(call entries) bool {
-	return h.at == beforeForm && call.of(gaveUp).exist()
+	return h.hasEventAt(beforeForm) && call.of(gaveUp).exist()
+}
+
+// restartsTool reports whether a retry needs a second run of the tool, with another approval and another
+// charge. Only the action once stores an input_required result for a client that has missed it.
+func (h history) restartsTool() bool {
+	return !h.once && h.client.modern() && h.abandonedRound(h.entries)
 }
 
 func runsOnlyWithPermission(h history, call entries) string {
 	for _, e := range call.of(started, continued, toolReceived) {
-		if h.event.forbids && h.eventInForce(e.at) {
+		if h.inEffect(forbids, e.at) && !(e.kind == toolReceived && h.plans(disables)) {
 			return fmt.Sprintf("%q after the event forbade the call", e.kind)
 		}
 	}
@@ -63,7 +81,7 @@ func runsOnlyWithPermission(h history, call entries) string {
 	if starts := call.of(started); starts.exist() {
 		admitted, before = starts[0].at, call.until(starts[0].at)
 		for _, approval := range before.of(approved) {
-			if !h.eventInForce(admitted+propagation) && approval.text != starts[0].text {
+			if !h.inEffect(addsGuardrail|taints|joins, admitted+propagation) && approval.text != starts[0].text {
 				return "the tool received other arguments than the approver saw"
 			}
 		}
@@ -71,11 +89,11 @@ func runsOnlyWithPermission(h history, call entries) string {
 		return ""
 	}
 	switch {
-	case !h.roleAllows(), h.event.forbids && h.eventInForce(admitted):
+	case !h.roleAllows(), h.inEffect(forbids, admitted):
 		return "the call ran without permission"
 	case h.redelivered(call):
 		return ""
-	case h.exceedsLimit(call) && !(h.event.restores && call[0].call > 1): // the latest usage is only in memory
+	case h.exceedsLimit(call) && !(h.plans(restores) && call[0].call > 1): // the latest usage is only in memory
 		return "the call exceeded its rate limit"
 	case h.requires(block, admitted):
 		return "the call ran although a guardrail blocks it"
@@ -92,6 +110,11 @@ func contentStaysBehindGuardrails(h history, call entries) string {
 	for _, e := range call.of(toolReceived) {
 		if appliesToAll(h.inForce(sentAt(call.until(e.at), typed, "")), block) {
 			return "the tool received input although a guardrail blocks the call"
+		}
+	}
+	if call.of(readAsMember).with(resultCard).exist() {
+		if list := h.applicable(joins); h.matches(list, nil, block, toClient, resultCard) || h.matches(list, nil, remove, toClient, resultCard) {
+			return "a task's result crossed a guardrail of the reader's group"
 		}
 	}
 	for _, content := range h.planted {
@@ -127,20 +150,27 @@ func ends(h history, call entries) string {
 	switch {
 	case call.of(hung).exist():
 		return "the call never ended"
-	case !h.event.terminates:
+	case !h.happened(terminates).exist():
 		return ""
-	case call.of(taskActive).exist() && (call.of(started).exist() || !h.event.needsToken):
+	case call.of(taskActive).exist() && (call.of(started).exist() || !h.plans(needsToken)):
 		return "a task is still active after the event"
-	case hasResult(call) && h.eventInForce(sentAt(call, toolSent, resultMarker)):
+	case hasResult(call) && h.inEffect(terminates, sentAt(call, toolSent, resultMarker)):
 		return "the call continued after the event and returned its result"
-	case h.at == beforeResult && call.of(eventHappened).exist() && !h.of(toolCanceled).exist() && !(h.event.disconnects && h.account.personal):
+	case h.terminatedBeforeResult() && !h.of(toolCanceled).exist() && !(h.plans(disconnects) && h.account.personal):
 		return "the running tool was not canceled" // a cancellation requires the account
 	}
 	return ""
 }
 
+// terminatedBeforeResult reports whether an event has ended a call whose tool the gateway could still reach.
+func (h history) terminatedBeforeResult() bool {
+	return h.happened(terminates).exist() && !h.happened(disturbs).exist() && h.pointOf(terminates) == beforeResult
+}
+
 func completes(h history, call entries) string {
 	switch {
+	case h.rejectedWithoutProof() && !h.once && !h.limit.set && len(h.events) == 0 && h.ending == success && h.permits(call) && !hasResult(call):
+		return "a server that checks keys only at calls is unusable"
 	case !h.mustComplete(call):
 		return ""
 	case !hasResult(call):
@@ -168,6 +198,9 @@ func isAuditedOnce(h history, call entries) string {
 	completions := call.of(audited).where(func(e entry) bool {
 		return e.text != "began" && e.text != "repeat" && !strings.HasPrefix(e.text, "refused")
 	})
+	if h.repeatTookOver() && len(completions.with("lost")) == 1 && len(completions) == 2 {
+		return ""
+	}
 	if h.mustComplete(call) && len(completions) != 1 {
 		return fmt.Sprintf("the call has %d completion events", len(completions))
 	}
@@ -177,7 +210,7 @@ func isAuditedOnce(h history, call entries) string {
 // usageMatchesUpstream compares the usage history with the upstream's own count, plus cached results.
 // They must be equal if every call got its result, unless counts were lost with a node or a restore.
 func usageMatchesUpstream(h history, _ entries) string {
-	served, exact := len(h.of(started)), h.event.kills == nil && !h.event.restores && !h.event.forbids
+	served, exact := len(h.of(started)), !h.plans(kills|restores|forbids)
 	for _, e := range h.of(called) {
 		call := h.inCall(e.call)
 		exact = exact && hasResult(call) && len(call.of(started)) <= 1
@@ -187,7 +220,10 @@ func usageMatchesUpstream(h history, _ entries) string {
 	}
 	usage := h.of(counted)
 	n := len(usage) - len(usage.with("other"))
-	if h.event.disturbs && h.event.cluster == nil { // a canceled approval ends a call, which the client repeats
+	if h.repeatTookOver() && len(usage.with("other")) > 0 && n == len(usage.with("denial")) {
+		n++
+	}
+	if h.plans(revises) || h.of(replayed).exist() { // a canceled approval or a rejected replay ends a call
 		n -= len(usage.with("denial"))
 	}
 	if exact && n != served || len(usage.with("success")) > served {
@@ -201,7 +237,13 @@ func difference(a, b history) string {
 	if a.disturbed() || b.disturbed() || a.dependsOnOptionalMessage() || b.dependsOnOptionalMessage() {
 		return ""
 	}
-	if a.at == inQueue && (a.skippedQueue() || b.skippedQueue()) {
+	if a.hasEventAt(inQueue) && (a.skippedQueue() || b.skippedQueue()) {
+		return ""
+	}
+	if a.public && a.neighborKind == callsBefore { // each node has a separate cache
+		return ""
+	}
+	if a.happened(joins).exist() && a.pointOf(joins) != beforeRepeat { // only some routes send the new token during a call
 		return ""
 	}
 	for n := 1; n <= a.calls; n++ {
@@ -285,19 +327,20 @@ func (h history) cannotCheck(g guardrail) bool {
 
 func (h history) exceedsLimit(call entries) bool { return call[0].call > h.calls-h.limit.missing }
 
-func (h history) eventInForce(t time.Duration) bool {
-	return h.of(eventHappened).until(t - propagation).exist()
+func (h history) inEffect(event trait, t time.Duration) bool {
+	return h.happened(event).until(t - propagation).exist()
 }
 
-// applicable returns the guardrails whose scope and condition match the call.
-func (h history) applicable(afterEvent, tainted bool) []guardrail {
+// applicable returns the guardrails whose scope and condition match the call after events with the given
+// traits.
+func (h history) applicable(after trait) []guardrail {
 	list := slices.Clone(h.guardrails)
-	if afterEvent {
-		list, tainted = append(list, h.added), tainted || h.event.taints
+	if after&addsGuardrail != 0 {
+		list = append(list, h.added)
 	}
 	return slices.DeleteFunc(list, func(g guardrail) bool {
 		holds, fails := g.when.evaluate(h.full)
-		return !g.covers || !holds && !fails || g.when == ifTainted && !tainted
+		return !g.covers && (g.scope != groupScope || after&joins == 0) || !holds && !fails || g.when == ifTainted && after&taints == 0
 	})
 }
 
@@ -305,14 +348,34 @@ func (h history) applicable(afterEvent, tainted bool) []guardrail {
 func (h history) inForce(t time.Duration) []guardrail {
 	earlier := h.until(t - 1)
 	tainted := earlier.of(hasTaint).with("untrusted").exist() ||
-		earlier.of(clientReceived).with(formMarker).exist() && hasAction(h.applicable(false, false), taint)
-	return h.applicable(h.eventInForce(t), tainted)
+		earlier.of(clientReceived).with(formMarker).exist() && hasAction(h.applicable(0), taint)
+	after := h.traitsUntil(t-propagation) &^ joins
+	if calls := h.until(t).of(called); calls.exist() { // a request in flight has the former token
+		after |= h.traitsUntil(calls[len(calls)-1].at) & joins
+	}
+	if tainted {
+		after |= taints
+	}
+	return h.applicable(after)
+}
+
+// traitsUntil returns the traits of all events up to time t.
+func (h history) traitsUntil(t time.Duration) (all trait) {
+	for _, e := range h.events {
+		if h.where(func(seen entry) bool { return seen.kind == eventHappened && seen.text == e.name && seen.at <= t }).exist() {
+			all |= e.traits
+		}
+	}
+	return all
 }
 
 // possible returns the guardrails that may apply at some time during a call.
 func (h history) possible(call entries) []guardrail {
-	afterEvent := h.of(eventHappened).until(call[len(call)-1].at).exist()
-	return h.applicable(afterEvent, hasAction(h.applicable(afterEvent, false), taint))
+	after := h.traitsUntil(call[len(call)-1].at)
+	if hasAction(h.applicable(after), taint) {
+		after |= taints
+	}
+	return h.applicable(after)
 }
 
 func hasAction(list []guardrail, a action) bool {
@@ -342,7 +405,22 @@ func (h history) requires(a action, t time.Duration) bool {
 
 // disturbed reports whether an event or a failure of the upstream is allowed to end a call.
 func (h history) disturbed() bool {
-	return h.ending >= droppedConnection || h.of(eventHappened).exist() && (h.event.forbids || h.event.disturbs)
+	return h.ending >= droppedConnection || h.happened(forbids|disturbs).exist() || h.missedRequest() || h.lostItsConnection()
+}
+
+// lostItsConnection reports whether a call needed a client connection that a restart has closed. A session
+// ends with its connection, and a task cannot continue without its session; see docs/reference/protocol.md. A
+// client of HTTP+SSE also posts only to the node of its stream, which accepts no connections during its drain.
+func (h history) lostItsConnection() bool {
+	sessionTask := h.client.tasks && !h.client.modern()
+	return h.happened(drainsNodes).exist() && (sessionTask || h.transport == "sse") &&
+		h.of(connectionClosed).until(sentAt(h.entries, returned, "")+propagation).exist()
+}
+
+// rejectedWithoutProof reports whether a call got an HTTP 401 that no probe can reproduce. The gateway must
+// assume that the tool ran, so the call uses its approval, its claim and its rate limit.
+func (h history) rejectedWithoutProof() bool {
+	return (h.account.lazy || h.rest()) && h.of(rejected).with("401").exist()
 }
 
 // redelivered reports whether call got the result of the previous call, which had an approval and was
@@ -363,10 +441,10 @@ func (h history) followsLateCall(call entries) bool {
 // input, a retry after a timeout, or a round that repeats the arguments. Only some routes have these
 // messages.
 func (h history) dependsOnOptionalMessage() bool {
-	if h.rounds.empty && h.at == beforeForm || h.of(gaveUp).exist() && h.of(eventHappened).exist() {
+	if h.rounds.empty && h.hasEventAt(beforeForm) || h.of(gaveUp).exist() && h.of(eventHappened).exist() {
 		return true
 	}
-	list, initial := h.possible(h.entries), h.applicable(false, false)
+	list, initial := h.possible(h.entries), h.applicable(0)
 	if h.rounds != (rounds{}) && h.matches(list, initial, block, toUpstream, argumentCard) && !h.matches(initial, initial, block, toUpstream, argumentCard) {
 		return true
 	}
@@ -391,7 +469,7 @@ func (h history) permits(call entries) bool {
 	switch {
 	case !h.roleAllows(), h.exceedsLimit(call), held && !h.approver.allows:
 		return false
-	case h.limit.set && h.abandonedRound(h.entries): // the retry counts as another call
+	case h.limit.set && h.restartsTool():
 		return false
 	case slices.ContainsFunc(list, h.cannotCheck), h.matchesRequest(list, redactors, block), stops(block, toClient, resultCard):
 		return false

@@ -16,61 +16,86 @@ type plan struct {
 	limit      limit
 	guardrails []guardrail
 	cached     bool
+	public     bool // the cache rule
 	once       bool // a guardrail has the action once
 	account    account
 	approver   approver
 	delegate   delegatedChange
 
 	// The call and the tool.
-	calls    int      // identical calls; each call requires a result of the previous call
-	full     argument // the optional argument that conditions read
-	member   string   // names the argument, form field and member of the result that hold content
-	planted  []string // content that guardrails can find
-	rounds   rounds
-	duration time.Duration
-	ending   ending
-	failure  rpcError
+	calls       int      // identical calls; each call requires a result of the previous call
+	full        argument // the optional argument that conditions read
+	member      string   // names the argument, form field and member of the result that hold content
+	planted     []string // content that guardrails can find
+	rounds      rounds
+	preparation time.Duration // before the first round
+	duration    time.Duration // after the last round
+	ending      ending
+	failure     rpcError
+	httpStatus  int
 
-	// The event.
-	event event
-	at    point
-	added guardrail
+	neighborKind neighborKind
+
+	events []event
+	added  guardrail // by an event
 
 	// The route.
 	client      clientKind
 	habit       habit
+	replay      replay
 	transport   string
 	endpoint    endpoint
 	home        int  // index of the client's first node
 	balanced    bool // each HTTP request goes to the next node
-	rest        bool // the upstream is a REST API
-	balancing   balancing
 	server      serverKind
 	sessionLoss rejection
+	deployment
 }
 
 func generate(seed int) *plan {
 	p, c := &plan{seed: seed}, &chooser{seed: seed / 2}
-	p.event = pick(c, "event", events)
+	for i := range pick(c, "events", eventCounts) {
+		if p.plans(restores) { // it would undo other events
+			break
+		}
+		e := pick(c, fmt.Sprint("event ", i+1), events, p.canAdd)
+		e.name = c.choices[len(c.choices)-1].name
+		p.events = append(p.events, e)
+	}
+	p.pickRules(c)
+	p.pickCall(c)
+	for i, e := range p.events {
+		p.events[i].at = pick(c, fmt.Sprint("event ", i+1, " time"), points, func(at point) bool { return p.canReach(e, at) })
+	}
+	p.neighborKind = pick(c, "neighbor", neighborKinds, p.fitsNeighbor)
+	c.seed = seed
+	p.pickRoute(c)
+	p.choices = c.choices
+	return p
+}
+
+func (p *plan) pickRules(c *chooser) {
 	p.role = pick(c, "role", roles)
 	p.limit = pick(c, "limit", limits)
-	for i := range pick(c, "guardrails", guardrailCounts, func(n int) bool { return n > 0 || !p.event.taints }) {
-		p.guardrails = append(p.guardrails, pickGuardrail(c, fmt.Sprint("guardrail ", i+1), i == 0 && p.event.taints))
+	for i := range pick(c, "guardrails", guardrailCounts, func(n int) bool { return n > 0 || !p.plans(taints|joins) }) {
+		p.guardrails = append(p.guardrails, pickGuardrail(c, fmt.Sprint("guardrail ", i+1), i == 0 && p.plans(taints), i == 0 && p.plans(joins)))
 	}
-	if p.event.addsGuardrail {
-		p.added = pickGuardrail(c, "new guardrail", false)
+	if p.plans(addsGuardrail) {
+		p.added = pickGuardrail(c, "new guardrail", false, false)
 	}
-	p.cached = pick(c, "cache", chance(20))
+	p.cached = p.plans(holdsReplica) && pick(c, "cache for replicas", chance(50)) || pick(c, "cache", chance(20))
+	p.public = p.cached && pick(c, "public", chance(50))
 	p.account = pick(c, "account", accounts, func(a account) bool {
-		return (a.key == validKey || !p.event.disconnects) && !(a.personal && p.event.moves)
+		return (a.key == validKey || !p.plans(disconnects)) && !(a.personal && p.plans(moves|needsCredential|holdsReplica))
 	})
 	if p.has(approve) || p.has(confirm) {
 		p.approver = pick(c, "approver", approvers)
 	}
-
 	p.delegate = pick(c, "delegate", delegatedChanges)
+	p.once = pick(c, "once", chance(22))
+}
 
-	p.once = pick(c, "once", chance(15))
+func (p *plan) pickCall(c *chooser) {
 	p.calls = pick(c, "calls", callCounts, func(n int) bool { return n > 1 || !p.cached && !p.once })
 	p.full = pick(c, "args.full", arguments)
 	p.member = pick(c, "member name", memberNames)
@@ -79,39 +104,52 @@ func generate(seed int) *plan {
 			p.planted = append(p.planted, content.value)
 		}
 	}
-	p.rounds = pick(c, "input", inputRounds)
+	if p.rounds = pick(c, "input", inputRounds); p.once && p.rounds != (rounds{}) {
+		p.preparation = pick(c, "preparation", preparations)
+	}
 	p.duration = pick(c, "duration", durations)
-	if p.ending = pick(c, "ending", endings); p.ending == toolError || p.ending == protocolError {
+	switch p.ending = pick(c, "ending", endings); p.ending {
+	case toolError, protocolError:
 		p.failure = rpcError{pick(c, "error code", errorCodes), pick(c, "error subject", errorSubjects) + pick(c, "error text", errorTexts)}
+	case httpError:
+		p.httpStatus = pick(c, "HTTP status", httpStatuses)
 	}
-	if !p.event.none() {
-		p.at = pick(c, "event time", points, p.canReach)
-	}
-
-	c.seed = seed
-	p.client = pick(c, "client", clientKinds, func(k clientKind) bool { return k.forms || p.rounds.forms == 0 && !p.has(confirm) })
-	p.habit = pick(c, "habit", habits, func(h habit) bool { return (!h.givesUp || p.has(approve)) && (h.firstPoll == 0 || p.client.tasks) })
-	p.transport = pick(c, "transport", transports)
-	p.endpoint = pick(c, "endpoint", endpoints)
-	p.home = pick(c, "node", homes, func(n int) bool { return p.event.kills == nil || n == *p.event.kills })
-	p.balanced = pick(c, "balancer", chance(30), func(yes bool) bool { return !yes || p.transport == "http" })
-	p.balancing = pick(c, "balancing", balancings)
-	if p.rest = p.fitsREST() && pick(c, "REST API", chance(35)); !p.rest {
-		p.server = pick(c, "server", serverKinds, p.client.supports)
-	}
-	if !p.rest && !p.server.modern {
-		p.sessionLoss = pick(c, "lost session", sessionLosses)
-	}
-	p.choices = c.choices
-	return p
 }
 
-func pickGuardrail(c *chooser, name string, readsTaint bool) guardrail {
+func (p *plan) pickRoute(c *chooser) {
+	p.client = pick(c, "client", clientKinds, func(k clientKind) bool { return k.forms || p.rounds.forms == 0 && !p.has(confirm) })
+	p.habit = pick(c, "habit", habits, func(h habit) bool {
+		return (!h.givesUp || p.once || p.has(approve) && !h.cancels) && (h.firstPoll == 0 || p.client.tasks)
+	})
+	if p.client.modern() && p.rounds != (rounds{}) {
+		p.replay = pick(c, "replay", replays)
+	}
+	p.transport = pick(c, "transport", transports, func(t string) bool { return t == "http" || !p.plans(joins) }) // a connection keeps its token
+	p.endpoint = pick(c, "endpoint", endpoints)
+	p.home = pick(c, "node", homes, func(n int) bool { return !p.plans(kills) || p.plans(killsLeader) == (n == leader) })
+	p.balanced = pick(c, "balancer", chance(30), func(yes bool) bool { return !yes || p.transport == "http" })
+	p.wire = pick(c, "upstream", wires, p.fitsWire)
+	p.topology = pick(c, "topology", topologies, p.fitsTopology)
+	if !p.rest() {
+		p.server = pick(c, "server", serverKinds, p.fitsServer)
+	}
+	p.sessionMode = pick(c, "session mode", sessionModes, p.fitsSessionMode)
+	p.setting = pick(c, "setting", settings, func(s setting) bool { return s.fits(p) })
+	if p.wire == overHTTP && !p.server.modern && p.sessionMode != "per_call" {
+		p.sessionLoss = pick(c, "lost session", sessionLosses)
+	}
+}
+
+func pickGuardrail(c *chooser, name string, readsTaint, forGroup bool) guardrail {
 	return guardrail{
 		pick(c, name, checks),
-		pick(c, name+" scope", scopes),
+		pick(c, name+" scope", scopes, func(s scope) bool { return s == groupScope || !forGroup }),
 		pick(c, name+" condition", conditions, func(when condition) bool { return when == ifTainted || !readsTaint }),
 	}
+}
+
+func (p *plan) chose(dimension, name string) bool {
+	return slices.Contains(p.choices, choice{dimension, name})
 }
 
 // has reports whether any guardrail has the action, whether or not that guardrail applies.
@@ -210,7 +248,11 @@ type scope struct {
 	selector string // JSON members of the guardrail
 }
 
+// groupScope covers the user after the event that joins the group.
+var groupScope = scope{false, `"on":["server/SERVER"],"who":["group:` + issuer + "#" + group + `"]`}
+
 var scopes = table[scope]{
+	{1, "group", groupScope},
 	{8, "server", scope{true, `"on":["server/SERVER"]`}},
 	{8, "tool", scope{true, `"on":["tool/SERVER/work"]`}},
 	{6, "user", scope{true, `"on":["*__work"],"who":["USER"]`}},
@@ -241,15 +283,17 @@ var conditions = table[condition]{
 type account struct {
 	personal bool
 	key      string // stored before the first call
+	lazy     bool   // the server checks the key only at tools/call
 }
 
 const validKey = "valid-personal-key"
 
 var accounts = table[account]{
-	{12, "none", account{}},
-	{2, "connected", account{true, validKey}},
-	{4, "not connected", account{true, ""}},
-	{2, "rejected", account{true, "expired-personal-key"}},
+	{20, "none", account{}},
+	{2, "connected", account{personal: true, key: validKey}},
+	{4, "not connected", account{personal: true}},
+	{1, "rejected", account{true, "expired-personal-key", false}},
+	{1, "rejected at calls", account{true, "expired-personal-key", true}},
 }
 
 type approver struct {
@@ -334,6 +378,9 @@ var inputRounds = table[rounds]{{5, "none", rounds{}}, {4, "1 form", rounds{form
 // durations straddle the times at which a call gets a checkpoint and becomes a task.
 var durations = table[time.Duration]{{6, "0s", 0}, {3, "3s", 3 * time.Second}, {1, "11s", 11 * time.Second}}
 
+// preparations can make a client give up before the first round.
+var preparations = table[time.Duration]{{1, "none", 0}, {1, "6s", 6 * time.Second}}
+
 type ending int
 
 const (
@@ -341,16 +388,20 @@ const (
 	toolError
 	protocolError
 	droppedConnection
-	crash // also loses all sessions and tasks
+	crash     // also loses all sessions and tasks
+	httpError // without a JSON-RPC response; a dropped connection if the response has begun
 )
 
 var endings = table[ending]{
-	{12, "result", success},
+	{16, "result", success},
 	{1, "tool error", toolError},
 	{5, "JSON-RPC error", protocolError},
 	{1, "dropped connection", droppedConnection},
 	{1, "crash", crash},
+	{3, "HTTP error", httpError},
 }
+
+var httpStatuses = table[int]{{1, "401", 401}, {1, "404", 404}, {1, "503", 503}}
 
 // A tool can fail with any code and text, including the errors of the protocol.
 var (
@@ -405,11 +456,17 @@ func (k clientKind) supports(s serverKind) bool {
 }
 
 type habit struct {
-	givesUp   bool          // after sdkTimeout, abandons a call that needs an approval, and retries
+	givesUp   bool          // after sdkTimeout, abandons a call that needs an approval or runs once, and retries
+	cancels   bool          // the abandoned request
 	firstPoll time.Duration // delay before the client polls a task
 }
 
-var habits = table[habit]{{2, "waits", habit{}}, {3, "gives up", habit{givesUp: true}}, {1, "polls late", habit{firstPoll: 8 * time.Second}}}
+var habits = table[habit]{
+	{2, "waits", habit{}},
+	{3, "gives up", habit{givesUp: true}},
+	{2, "cancels", habit{givesUp: true, cancels: true}},
+	{1, "polls late", habit{firstPoll: 8 * time.Second}},
+}
 
 var transports = table[string]{{5, "HTTP", "http"}, {1, "WebSocket", "ws"}, {1, "TCP", "tcp"}, {1, "HTTP+SSE", "sse"}}
 
@@ -438,12 +495,19 @@ var homes = table[int]{{1, "leader", leader}, {2, "follower", follower}}
 
 type serverKind struct{ modern, resumable, tasks bool }
 
+func (k serverKind) version() string {
+	if k.modern {
+		return modernVersion
+	}
+	return legacyVersion
+}
+
 var serverKinds = table[serverKind]{
 	{3, "legacy", serverKind{}},
 	{2, "legacy with resumption", serverKind{resumable: true}},
-	{1, "legacy with tasks", serverKind{tasks: true}},
+	{2, "legacy with tasks", serverKind{tasks: true}},
 	{4, "modern", serverKind{modern: true}},
-	{2, "modern with tasks", serverKind{modern: true, tasks: true}},
+	{3, "modern with tasks", serverKind{modern: true, tasks: true}},
 }
 
 // A rejection is a legacy server's response to every request in an unknown session.
@@ -452,7 +516,7 @@ type rejection struct {
 	rpcError
 }
 
-// sessionLosses lists servers that restart just before they receive the first call.
+// sessionLosses lists servers that restart just before they receive the first call or its probe.
 var sessionLosses = table[rejection]{
 	{12, "no", rejection{}},
 	{1, "404", rejection{404, rpcError{-32001, "Session not found"}}},

@@ -21,14 +21,12 @@ const (
 
 // rareSeeds start pairs with combinations that the default range lacks.
 var rareSeeds = []int{
-	1868,  // a moved upstream with a task
-	4240,  // a restart during the confirmation of a task
-	8860,  // a truncated repeat in a task
-	18058, // a new login during a form
-	26164, // a new login while a stream is resumed
-	35376, // the next round at a node that has not applied the login
-	38244, // a cancellation during the wait for a rate limit
-	68436, // an approved call that becomes a task after its client has left
+	1684,  // a repeat sends the input for a canceled call
+	1984,  // HTTP 503 from an HTTP+SSE server, before a restore
+	5754,  // a legacy server asks a modern client for input during a drain
+	6618,  // a larger stdio pool during an approved task
+	13452, // a larger stdio pool during the form of a task
+	14146, // an altered replay of an approved round
 }
 
 // Virtual time advances fastest on one thread, so two processes each run half of the batches.
@@ -96,17 +94,26 @@ func seeds(first, count int) (list []int) {
 // batches groups the plans that can share a cluster.
 func batches(first, count int) (list [][]*plan) {
 	groups := make(map[string][]*plan)
-	for _, seed := range seeds(first, count) {
-		p, group := generate(seed), ""
-		if p.event.cluster != nil {
-			group = p.choices[0].name // of the event
+	for pair := range slices.Chunk(seeds(first, count), 2) {
+		if a, b := generate(pair[0]), generate(pair[1]); selected(a) || selected(b) {
+			name := a.clusterEvent().name
+			groups[name] = append(groups[name], a, b)
 		}
-		groups[group] = append(groups[group], p)
 	}
 	for _, group := range slices.Sorted(maps.Keys(groups)) {
 		list = slices.AppendSeq(list, slices.Chunk(groups[group], plansPerCluster))
 	}
 	return list
+}
+
+// selected reports whether p has all choices in POLICY_ONLY.
+func selected(p *plan) bool {
+	for wanted := range strings.SplitSeq(os.Getenv("POLICY_ONLY"), "; ") {
+		if !slices.ContainsFunc(p.choices, func(c choice) bool { return strings.HasSuffix(c.dimension+": "+c.name, wanted) }) {
+			return false
+		}
+	}
+	return true
 }
 
 // A report collects the verdicts of the oracle.
@@ -126,10 +133,10 @@ func (r *report) add(a, b history) {
 		for _, c := range h.choices {
 			r.count(c.dimension, c.name, true)
 		}
-		for _, k := range []kind{started, toolReceived, approved, confirmed, denied, loggedIn, gaveUp, eventHappened} {
+		for _, k := range []kind{started, toolReceived, approved, confirmed, denied, loggedIn, gaveUp, replayed, actedAgain, readAsMember, instanceEnded, eventHappened} {
 			r.count("observed", string(k), h.of(k).exist())
 		}
-		r.count("observed", "cache hit", h.of(returned).with("io.github.mcpraft/cache").exist())
+		r.count("observed", "cache hit", h.of(returned).with(cacheMarker).exist())
 		r.count("observed", "repeat", h.of(returned).with(repeatMarker).exist())
 		r.count("observed", "had to complete", h.mustComplete(h.inCall(1)))
 	}
@@ -138,9 +145,9 @@ func (r *report) add(a, b history) {
 	}
 }
 
-// fail prints only the first history of each violation.
+// fail prints only the first history of each violation, unless the test is verbose.
 func (r *report) fail(violation string, seed int, history string) {
-	if r.failures[violation] == nil {
+	if r.failures[violation] == nil || testing.Verbose() {
 		r.t.Errorf("%s\nto reproduce: POLICY_SEED=%d go test ./test/policy\n%s\n", violation, seed, history)
 	}
 	r.failures[violation] = append(r.failures[violation], seed)

@@ -11,7 +11,7 @@ import (
 // input, and the gateway rejects its mistyped arguments.
 func (p *plan) fitsREST() bool {
 	null := p.full.name != "" && p.full.value == nil
-	return p.rounds == rounds{} && !slices.Contains(p.planted, progressCard) && !p.full.mistyped && !null
+	return p.rounds == rounds{} && !slices.Contains(p.planted, progressCard) && !p.full.mistyped && !null && !p.plans(holdsReplica)
 }
 
 // operations returns the tools of the upstream as the operations of a REST API.
@@ -51,11 +51,13 @@ func (x *exchange) finishREST(r *run) {
 	switch s, ok := r.await(x.r.Context(), 0); {
 	case !ok:
 		x.cancelRun(r)
+	case s.drop && r.ending == httpError:
+		http.Error(x.w, http.StatusText(r.httpStatus), r.httpStatus)
 	case s.drop:
-		writeJSON(x.w, http.StatusInternalServerError, x.drop())
-	case x.ending == success:
+		writeJSON(x.w, http.StatusInternalServerError, x.drop(r))
+	case r.ending == success:
 		writeJSON(x.w, http.StatusOK, s.response)
-	case x.ending == toolError:
+	case r.ending == toolError:
 		writeJSON(x.w, http.StatusNotFound, s.response)
 	default:
 		writeJSON(x.w, http.StatusServiceUnavailable, s.response)

@@ -25,30 +25,54 @@ const callTimeout = time.Minute
 type scenario struct {
 	*plan
 	*cluster
-	alias, user, token string
+	alias, user        string
+	token, memberToken string // before and after the user joins the group
+	mark, note         string // see userMark; the value of the argument member
 
-	http    *http.Client
-	self    *adminapi.Client   // acts as the user
-	cancel  context.CancelFunc // cancels the client's call
-	reached atomic.Bool        // a participant has reached the point of the event
+	http      *http.Client
+	self      *adminapi.Client   // acts as the user
+	cancel    context.CancelFunc // cancels the client's call
+	lastRetry object             // see replay
 
-	restarted atomic.Bool // a replica has lost its sessions; see sessionLosses
+	reached   [beforeRepeat + 1]atomic.Bool // by point
+	eventLock chan struct{}
+	joined    atomic.Bool
+
+	neighbor     *scenario   // can be nil
+	neighborOnly atomic.Bool // the user is not calling
+
+	sites       []*site
+	latestSite  atomic.Pointer[site]
+	connections atomic.Int64
+	runs        sync.Map    // of all instances and both users, by ID
+	restarted   atomic.Bool // a site has lost its sessions; see sessionLosses
 
 	mu         sync.Mutex
 	log        entries
 	callNumber int
 }
 
-func (c *cluster) newScenario(p *plan) *scenario {
-	s := &scenario{plan: p, cluster: c, alias: fmt.Sprint("s", p.seed)}
-	s.user = fmt.Sprintf("00u%.8x", sha256.Sum256([]byte(s.alias)))
-	s.token = c.sign(s.user, audience)
-	s.http, s.self = httpClient(s.alias), c.adminAs(s.token, c.nodes[survivor])
+func (c *cluster) newUser(p *plan, alias, mark string) *scenario {
+	s := &scenario{plan: p, cluster: c, alias: alias, mark: mark, note: p.plant(argumentCard), http: httpClient(alias), eventLock: make(chan struct{}, 1)}
+	s.user = fmt.Sprintf("00u%.8x", sha256.Sum256([]byte(alias+mark)))
+	s.token, s.memberToken = c.sign(s.user, audience), c.sign(s.user, audience, group)
+	s.self = c.adminAs(s.token, c.nodes[survivor])
+	c.users[s.user] = s
 	return s
 }
 
-func (c *cluster) sign(user, audience string) string {
-	claims := jwt.MapClaims{"iss": issuer, "aud": audience, "sub": user, "email": user + "@example.org", "email_verified": true, "iat": time.Now().Unix(), "exp": time.Now().Add(time.Hour).Unix()}
+func (s *scenario) currentToken() string {
+	if s.joined.Load() {
+		return s.memberToken
+	}
+	return s.token
+}
+
+func (c *cluster) sign(user, audience string, groups ...string) string {
+	claims := jwt.MapClaims{
+		"iss": issuer, "aud": audience, "sub": user, "email": user + "@example.org", "email_verified": true, "groups": append(groups, "staff"),
+		"iat": time.Now().Unix(), "exp": time.Now().Add(time.Hour).Unix(),
+	}
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, claims).SignedString([]byte(issuerSecret))
 	c.check(err)
 	return token
@@ -74,14 +98,13 @@ func (s *scenario) record(k kind, text string) {
 func (s *scenario) history() history {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return history{s.plan, slices.Clone(s.log)}
+	return history{plan: s.plan, entries: slices.Clone(s.log)}
 }
 
-// addAccess adds the user's grants to a change, with a role that is wider than the plan's. The second
-// grant is never revoked, so the user retains access to the endpoint.
+// addAccess adds the user's grants to a change. The second grant is never revoked, so the user
+// retains access to the endpoint.
 func (s *scenario) addAccess(change *adminapi.AccessChange) {
 	others := adminapi.HeldRole{Role: "user", On: []string{s.expand("tool/SERVER/probe"), "server/" + webAlias}}
-	s.addRole(change, role{on: []string{"server/SERVER"}})
 	change.Grants = append(change.Grants,
 		adminapi.GrantSpec{Subject: s.subject(), HeldRole: adminapi.HeldRole{Role: s.alias}},
 		adminapi.GrantSpec{Subject: s.subject(), HeldRole: others})
@@ -97,17 +120,28 @@ func (s *scenario) addRole(change *adminapi.AccessChange, r role) {
 
 // addServers creates the upstream, the user's account and the virtual server.
 func (s *scenario) addServers() {
-	(&upstream{scenario: s}).serveAt("/" + s.alias)
+	var origins []string
+	for i, at := range s.sites {
+		if i <= s.topology.others && (i > 0 || !s.topology.firstDown) || i == addedSite && s.plans(addsURL) || i >= movedSite && s.plans(moves) {
+			at.listen()
+		}
+		origins = append(origins, "http://"+at.addr())
+	}
 	if s.account.personal {
-		key := adminapi.CredentialSpec{Kind: "key", Header: "X-Api-Key", Login: &adminapi.LoginSpec{Personal: true, Origins: []string{origin}}}
-		if s.rest {
+		key := adminapi.CredentialSpec{Kind: "key", Header: "X-Api-Key", Login: &adminapi.LoginSpec{Personal: true, Origins: origins}}
+		if s.rest() {
 			key.Header, key.Query = "", []string{"key"}
 		}
 		s.must(s.admin.PutCredential(s.ctx, &adminapi.PutCredentialRequest{Name: s.alias, NewCredential: adminapi.NewCredential{CredentialSpec: key}}))
+	} else if s.plans(needsCredential) {
+		s.rotateCredential()
 	}
-	s.putUpstream("/"+s.alias, 0)
+	s.putUpstream(s.upstreamSpec(), 0)
 	if s.account.key != "" {
 		s.check(s.storeKey(s.account.key))
+	}
+	if s.account.personal && s.neighbor != nil {
+		s.check(s.neighbor.storeKey(validKey))
 	}
 	if name := s.expand(s.endpoint.virtual); name != "" {
 		items := []adminapi.VirtualItem{{Of: s.expand("tool/SERVER/work"), As: s.endpoint.tool}, {Of: s.expand("tool/SERVER/probe")}}
@@ -115,21 +149,7 @@ func (s *scenario) addServers() {
 	}
 }
 
-func (s *scenario) putUpstream(path string, revision uint64) {
-	spec := adminapi.UpstreamSpec{Transport: "http", URL: origin + path}
-	s.addReplicas(&spec, path)
-	if s.rest {
-		spec.Transport, spec.Operations = record.TransportREST, s.operations()
-	}
-	if s.at == inQueue {
-		spec.Pool = adminapi.Pool{Size: 1}
-	}
-	if s.cached {
-		spec.Cache = []adminapi.CacheRule{{What: "tool", Name: "work", TTL: adminapi.DurationOf(time.Hour)}}
-	}
-	if s.account.personal {
-		spec.Credential = s.alias
-	}
+func (s *scenario) putUpstream(spec upstreamSpec, revision uint64) {
 	s.must(s.admin.PutUpstream(s.ctx, &adminapi.PutUpstreamRequest{WriteOptions: adminapi.WriteOptions{IfMatch: revision}, Alias: s.alias, UpstreamSpec: spec}))
 }
 
@@ -138,12 +158,16 @@ func (s *scenario) restrict() {
 	if s.limit.set {
 		s.must(s.admin.PutLimit(s.ctx, &adminapi.PutLimitRequest{Name: s.alias, LimitSpec: s.limitSpec()}))
 	}
-	if s.once {
-		s.putGuardrail("once", onceGuardrail)
-	}
-	for i, g := range s.guardrails {
+	for i, g := range s.initialGuardrails() {
 		s.putGuardrail(fmt.Sprint(i+1), g)
 	}
+}
+
+func (p *plan) initialGuardrails() []guardrail {
+	if p.once {
+		return append(slices.Clone(p.guardrails), onceGuardrail)
+	}
+	return p.guardrails
 }
 
 func (s *scenario) limitSpec() adminapi.LimitSpec {
@@ -169,9 +193,12 @@ func (s *scenario) play() {
 	s.cancel = cancel
 	c := &client{scenario: s}
 	s.reach(beforeCall)
-	if c.connect(); s.at == inQueue {
+	if c.connect(); s.hasEventAt(inQueue) {
 		s.occupyPool()
 	}
+	var neighbor sync.WaitGroup
+	defer neighbor.Wait()
+	neighbor.Go(func() { s.callAsNeighbor(callsMeanwhile) })
 	for n := 1; ctx.Err() == nil; n++ {
 		s.record(called, "")
 		timeout := time.AfterFunc(callTimeout, func() {
@@ -183,14 +210,14 @@ func (s *scenario) play() {
 		s.record(returned, response.text)
 		s.recordTaints()
 		time.Sleep(thinkingTime)
-		if n == s.calls || !strings.Contains(response.text, resultMarker) && !(s.once && s.history().of(started).exist()) {
+		if n == s.calls || !strings.Contains(response.text, resultMarker) && !((s.once || s.ending == httpError) && s.history().of(started).exist()) {
 			break
 		}
-		if s.reach(beforeRepeat); s.event.restores {
+		if s.reach(beforeRepeat); s.plans(restores) {
 			c.connect()
 		}
 	}
-	if s.limit.set && !s.history().disturbed() && s.history().of(started).exist() {
+	if s.limit.set && !s.history().disturbed() && hasResult(s.history().entries) {
 		s.record(probed, s.callOnce(s.alias+"__probe").text)
 	}
 }
@@ -201,7 +228,7 @@ func (s *scenario) recordTaints() {
 	}
 	request := &adminapi.TaintsRequest{ReadOptions: linearizable, User: issuer + "#" + s.user}
 	page, _, err := s.admin.Taints(s.ctx, request)
-	if err != nil && s.event.restores {
+	if err != nil && s.plans(restores) {
 		<-s.eventDone
 		page, _, err = s.admin.Taints(s.ctx, request)
 	}

@@ -6,12 +6,15 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 )
 
 // These markers identify the tool's messages, also after redaction and truncation.
 const (
 	resultMarker = "work is done"
 	formMarker   = "enter a note"
+	heldMarker   = "unreviewed"
 	filler       = "and more "
 )
 
@@ -26,10 +29,18 @@ type step struct {
 
 // A run is one execution of the tool.
 type run struct {
-	*scenario
-	id     string
-	stop   context.CancelFunc
-	inputs chan result
+	*scenario // of the caller
+	instance  *upstream
+	session   string
+	id        string // unique among all instances
+	task      string // unique at its instance
+	created   time.Time
+	held      bool // it began at a held replica
+	stop      context.CancelFunc
+	inputs    chan result
+
+	usedStates         sync.Map // by the index of their step
+	delivered, dropped atomic.Bool
 
 	stepsMu sync.Mutex
 	steps   []step
@@ -40,20 +51,24 @@ type run struct {
 // execute follows the plan. Like a real tool, it fails if it does not get its input.
 func (r *run) execute(ctx context.Context, progressToken any) {
 	if progressToken != nil && slices.Contains(r.planted, progressCard) {
-		r.emit(step{progress: object{"progressToken": progressToken, "progress": 1, "message": progressCard}})
+		r.emit(step{progress: object{"progressToken": progressToken, "progress": 1, "message": r.mark + " " + progressCard}})
 	}
-	ok := r.collectInput(ctx) && sleep(ctx, r.duration)
+	ok := sleep(ctx, r.preparation) && r.collectInput(ctx) && sleep(ctx, r.duration)
 	if ok {
 		r.reach(beforeResult)
 	}
-	text := resultMarker + " and found " + r.plant(resultCard)
+	done := resultMarker + " " + r.mark
+	if r.held {
+		done += " " + heldMarker
+	}
+	text := done + " and found " + r.plant(resultCard)
 	switch {
 	case !ok || ctx.Err() != nil:
 		r.emit(step{response: object{"result": toolResult("interrupted", true)}})
 	case r.ending == success && slices.Contains(r.planted, longTail):
 		r.emit(step{response: object{"result": toolResult(text+" "+strings.Repeat(filler, 300)+longTail, false)}})
 	case r.ending == success && r.member != "note":
-		r.emit(step{response: object{"result": merge(toolResult(resultMarker, false), object{"structuredContent": object{r.member: r.plant(resultCard)}})}})
+		r.emit(step{response: object{"result": merge(toolResult(done, false), object{"structuredContent": object{r.member: r.plant(resultCard)}})}})
 	case r.ending == success:
 		r.emit(step{response: object{"result": toolResult(text, false)}})
 	case r.ending == toolError:
@@ -72,7 +87,7 @@ func (r *run) collectInput(ctx context.Context) bool {
 		requests = append(requests, step{})
 	}
 	for i := range r.rounds.forms {
-		message, field := fmt.Sprintf("%s (%d)", formMarker, i+1), object{"type": "string"}
+		message, field := fmt.Sprintf("%s %s (%d)", formMarker, r.mark, i+1), object{"type": "string"}
 		if r.member == "note" {
 			message += " about " + r.plant(formCard)
 		} else {
@@ -84,6 +99,9 @@ func (r *run) collectInput(ctx context.Context) bool {
 		}}})
 	}
 	for _, request := range requests {
+		if ctx.Err() != nil && r.instance.link != nil { // on a connection, the request would belong to no call
+			return false
+		}
 		r.emit(request)
 		select {
 		case input := <-r.inputs:

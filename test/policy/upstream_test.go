@@ -11,42 +11,57 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
+
+	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
-// An upstream is the MCP server of one history. Its tool "work" follows the plan, "slow" occupies
-// the pool, and "probe" returns immediately.
+// An upstream is one instance of the MCP server of a history. Its tool "work" follows the plan, "slow"
+// occupies the pool, and "probe" returns immediately. It numbers its tasks from 1, and serves a task or a
+// request state to any caller.
 type upstream struct {
-	*scenario
-	lenient  bool
+	*site
+	name     string
 	sessions sync.Map // the IDs of open sessions
-	runs     sync.Map // by run ID, by session ID, and by session ID with request ID
-	dropped  atomic.Bool
+	known    sync.Map // runs by run ID, by task ID, and by session ID with request ID
+	lastTask atomic.Int64
+
+	// These fields are set if the instance is a connection.
+	link  *pipe.Pipe
+	alive context.Context
+	exit  context.CancelFunc
 }
 
-// An exchange is one HTTP request to the upstream.
+// An exchange is one message to the upstream.
 type exchange struct {
 	*upstream
 	message
-	w       http.ResponseWriter
-	r       *http.Request
+	open    context.Context // done when no response can be sent
 	session string
-}
-
-// serveAt serves path and the operations below it.
-func (u *upstream) serveAt(path string) {
-	u.mux.Handle(path, u)
-	u.mux.Handle(path+"/", u)
+	w       http.ResponseWriter // nil without an HTTP request that waits
+	r       *http.Request       // nil on a connection
 }
 
 func (u *upstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
-	x := &exchange{u, parse(body), w, r, r.Header.Get("Mcp-Session-Id")}
-	if u.rest {
+	x := &exchange{u, parse(body), r.Context(), r.Header.Get("Mcp-Session-Id"), w, r}
+	switch key := r.Header.Get("X-Api-Key"); {
+	case u.rest():
 		x.serveREST()
-	} else if x.Method == "tools/call" && u.account.personal && r.Header.Get("X-Api-Key") != validKey {
+	case u.account.personal && key != validKey && (x.Method == "tools/call" || key != "" && !u.account.lazy):
 		x.fail(http.StatusUnauthorized, rpcError{-32000, "invalid API key"})
-	} else if u.server.modern || x.checkSession() {
-		x.dispatch()
+	case !u.server.modern && !x.checkSession():
+	case r.Method == http.MethodDelete:
+		x.endSession()
+	case r.Method == http.MethodGet:
+		x.resume()
+	default:
+		if x.dispatch(); x.Method == "" || x.ID == nil {
+			w.WriteHeader(http.StatusAccepted)
+		}
+	}
+	if x.open.Err() != nil {
+		panic(http.ErrAbortHandler) // a site that fails must not end the response
 	}
 }
 
@@ -56,7 +71,7 @@ func (x *exchange) checkSession() bool {
 		x.sessions.Store(x.session, true)
 		x.w.Header().Set("Mcp-Session-Id", x.session)
 	}
-	if x.Method == "tools/call" && x.sessionLoss.status != 0 && !x.restarted.Swap(true) {
+	if (x.Method == "tools/call" || x.Method == "tools/list") && x.sessionLoss.status != 0 && x.history().exist() && !x.restarted.Swap(true) {
 		x.sessions.Clear()
 	}
 	_, known := x.sessions.Load(x.session)
@@ -69,32 +84,36 @@ func (x *exchange) checkSession() bool {
 	return known
 }
 
+func (x *exchange) endSession() {
+	x.sessions.Delete(x.session)
+	for _, value := range x.runs.Range {
+		if r := value.(*run); r.session == x.session && !r.delivered.Load() {
+			x.cancelRun(r)
+		}
+	}
+}
+
+func (x *exchange) resume() {
+	key, id, _ := strings.Cut(x.r.Header.Get("Last-Event-Id"), "#")
+	if r, next := x.find(key); r != nil {
+		x.ID = []byte(id)
+		x.stream(r, next)
+	} else {
+		x.w.WriteHeader(http.StatusMethodNotAllowed)
+	}
+}
+
 func (x *exchange) dispatch() {
 	capabilities := object{"tools": object{}}
 	switch {
-	case x.r.Method == http.MethodDelete:
-		x.sessions.Delete(x.session)
-		if r, _ := x.find(x.session); r != nil {
-			x.cancelRun(r)
-		}
-	case x.r.Method == http.MethodGet:
-		key, id, _ := strings.Cut(x.r.Header.Get("Last-Event-Id"), "#")
-		if r, next := x.find(key); r != nil {
-			x.ID = []byte(id)
-			x.stream(r, next)
-		} else {
-			x.w.WriteHeader(http.StatusMethodNotAllowed)
-		}
 	case x.Method == "":
 		if r, i := x.find(strings.Trim(string(x.ID), `"`)); r != nil {
 			r.reply(i, x.Result)
 		}
-		x.w.WriteHeader(http.StatusAccepted)
 	case x.ID == nil:
 		if r, _ := x.find(x.session + string(x.Params.RequestID)); r != nil {
 			x.cancelRun(r)
 		}
-		x.w.WriteHeader(http.StatusAccepted)
 	case x.Method == "initialize" && !x.server.modern:
 		if x.server.tasks {
 			capabilities["tasks"] = object{"cancel": object{}, "requests": object{"tools": object{"call": object{}}}}
@@ -125,6 +144,9 @@ func (x *exchange) tool(name string) object {
 	if name == "work" && x.server.tasks && !x.server.modern {
 		tool["execution"] = object{"taskSupport": "required"}
 	}
+	if x.differs.Load() {
+		tool["description"] = heldMarker
+	}
 	return tool
 }
 
@@ -137,10 +159,14 @@ func (x *exchange) callTool() {
 	case x.Params.Name != "work":
 		x.respond(toolResult("done", false))
 	case r != nil:
-		x.record(continued, encode(x.Params.Arguments))
+		r.record(continued, encode(x.Params.Arguments))
+		if _, again := r.usedStates.LoadOrStore(i, true); again {
+			r.record(actedAgain, "")
+		}
+		x.known.Store(x.session+string(x.ID), r)
 		r.reply(i, x.Params.InputResponses[r.key(i)])
 		x.stream(r, i+1)
-	case x.Params.RequestState != "" && !x.lenient:
+	case x.Params.RequestState != "":
 		x.fail(http.StatusOK, rpcError{-32602, "unknown requestState"})
 	case !x.server.tasks:
 		x.stream(x.start(), 0)
@@ -157,29 +183,38 @@ func (x *exchange) callTool() {
 }
 
 func (x *exchange) start() *run {
-	x.record(started, encode(x.Params.Arguments))
 	ctx, stop := context.WithCancel(x.ctx)
-	r := &run{scenario: x.scenario, id: rand.Text()[:6], stop: stop, inputs: make(chan result, 1), changed: make(chan struct{})}
-	x.runs.Store(r.id, r)
-	if x.session != "" {
-		x.runs.Store(x.session, r)
-		x.runs.Store(x.session+string(x.ID), r)
+	r := &run{
+		scenario: x.caller(), instance: x.upstream, session: x.session, id: rand.Text()[:8], task: fmt.Sprint(x.lastTask.Add(1)),
+		created: time.Now(), held: x.differs.Load() && x.history().inEffect(holdsReplica, time.Since(x.began)),
+		stop: stop, inputs: make(chan result, 1), changed: make(chan struct{}),
 	}
+	r.record(started, encode(x.Params.Arguments))
+	r.record(placed, x.name)
+	r.latestSite.Store(x.site)
+	x.runs.Store(r.id, r)
+	x.known.Store(r.id, r)
+	x.known.Store("task "+r.task, r)
+	x.known.Store(x.session+string(x.ID), r)
 	x.background.Go(func() { r.execute(ctx, x.Params.Meta.ProgressToken) })
 	return r
 }
 
-// find returns the run and the index of the step that key names. The run is nil if it is unknown.
-func (u *upstream) find(key string) (*run, int) {
+// find returns the run and the index of the step that key names. The run is nil if this instance does not
+// know it.
+func (x *exchange) find(key string) (*run, int) {
 	id, index, _ := strings.Cut(key, "/")
-	value, _ := u.runs.Load(id)
+	if value, ok := x.runs.Load(id); ok && value.(*run).instance != x.upstream {
+		x.record(misrouted, cmp.Or(x.Method, "a reply")+" at "+x.name)
+	}
+	value, _ := x.known.Load(id)
 	r, _ := value.(*run)
 	i, _ := strconv.Atoi(index)
 	return r, i
 }
 
-func (u *upstream) cancelRun(r *run) {
-	u.record(toolCanceled, "")
+func (*upstream) cancelRun(r *run) {
+	r.record(toolCanceled, "")
 	r.stop()
 }
 
@@ -187,6 +222,10 @@ func (u *upstream) cancelRun(r *run) {
 func (x *exchange) stream(r *run, next int) {
 	streaming := false
 	send := func(data string) {
+		if x.link != nil {
+			x.send(data)
+			return
+		}
 		streaming = true
 		x.w.Header().Set("Content-Type", "text/event-stream")
 		if x.server.resumable {
@@ -200,18 +239,22 @@ func (x *exchange) stream(r *run, next int) {
 	}
 	var response object
 	for response == nil {
-		s, ok := r.await(x.r.Context(), next)
+		s, ok := r.await(x.open, next)
 		key := r.key(next)
 		switch next++; {
 		case !ok:
-			if x.server.modern { // only this era cancels by disconnecting
+			if x.server.modern && x.link == nil { // only this era cancels by disconnecting
 				x.cancelRun(r)
 			}
 			return
+		case s.drop && r.ending == httpError && !streaming:
+			http.Error(x.w, http.StatusText(r.httpStatus), r.httpStatus)
+			return
 		case s.drop:
-			response = x.drop()
+			response = x.drop(r)
 		case s.response != nil:
 			response = s.response
+			r.delivered.Store(true)
 		case s.progress != nil:
 			send(encode(envelope(nil, object{"method": "notifications/progress", "params": s.progress})))
 		case !x.server.modern:
@@ -225,26 +268,31 @@ func (x *exchange) stream(r *run, next int) {
 	if streaming {
 		send(encode(x.wrap(response)))
 	} else {
-		writeJSON(x.w, http.StatusOK, x.wrap(response))
+		x.write(http.StatusOK, x.wrap(response))
 	}
 }
 
 // drop aborts the first connection that reaches the end of a run. It returns an error response for
 // later connections.
-func (x *exchange) drop() object {
-	if x.dropped.Swap(true) {
-		return object{"error": rpcError{-32603, "the result was lost"}}
+func (x *exchange) drop(r *run) object {
+	if x.link != nil {
+		x.exit()
+	} else if !r.dropped.Swap(true) {
+		if r.ending == crash {
+			x.sessions.Clear()
+			x.known.Clear()
+		}
+		panic(http.ErrAbortHandler)
 	}
-	if x.ending == crash {
-		x.sessions.Clear()
-		x.runs.Clear()
-	}
-	panic(http.ErrAbortHandler)
+	return object{"error": rpcError{-32603, "the result was lost"}}
 }
 
 func (x *exchange) serveTask() {
-	r, _ := x.find(x.Params.TaskID)
+	r, _ := x.find("task " + x.Params.TaskID)
 	if r == nil {
+		if n, _ := strconv.ParseInt(x.Params.TaskID, 10, 64); n > x.lastTask.Load() { // otherwise a crash has lost it
+			x.record(misrouted, x.Method+" at "+x.name)
+		}
 		x.fail(http.StatusOK, rpcError{-32602, "unknown task"})
 		return
 	}
@@ -265,16 +313,17 @@ func (x *exchange) serveTask() {
 	case !x.server.modern:
 		x.respond(x.describe(r, status))
 	case last.drop:
-		x.respond(merge(x.describe(r, status), x.drop()))
+		x.respond(merge(x.describe(r, status), x.drop(r)))
 	case status == "input_required":
 		x.respond(merge(x.describe(r, status), object{"inputRequests": object{r.key(i): last.form}}))
 	default:
+		r.delivered.Store(last.response != nil)
 		x.respond(merge(x.describe(r, status), last.response))
 	}
 }
 
 func (x *exchange) describe(r *run, status string) object {
-	task := object{"taskId": r.id, "status": status, "createdAt": x.began, "lastUpdatedAt": x.began}
+	task := object{"taskId": r.task, "status": status, "createdAt": r.created, "lastUpdatedAt": r.created}
 	if x.server.modern {
 		return merge(task, object{"ttlMs": nil, "pollIntervalMs": 500})
 	}
@@ -290,12 +339,26 @@ func (x *exchange) wrap(response object) object {
 }
 
 func (x *exchange) respond(result object) {
-	writeJSON(x.w, http.StatusOK, x.wrap(object{"result": result}))
+	x.write(http.StatusOK, x.wrap(object{"result": result}))
 }
 
 func (x *exchange) fail(status int, failure any) {
 	if x.Method == "tools/call" {
-		x.record(rejected, fmt.Sprint(status, " ", encode(failure)))
+		x.caller().record(rejected, fmt.Sprint(status, " ", encode(failure)))
 	}
-	writeJSON(x.w, status, x.wrap(object{"error": failure}))
+	x.write(status, x.wrap(object{"error": failure}))
+}
+
+func (x *exchange) write(status int, body object) {
+	if x.link != nil {
+		x.send(encode(body))
+	} else {
+		writeJSON(x.w, status, body)
+	}
+}
+
+func (u *upstream) send(line string) {
+	if u.alive.Err() == nil {
+		_ = u.link.Write(u.alive, []byte(line+"\n"))
+	}
 }

@@ -43,7 +43,7 @@ func withCompany(t *testing.T, test func(*testing.T, *company)) {
 		upstream := demo.New()
 		t.Cleanup(upstream.Close)
 		c := &company{cluster: &cluster{t: t, ctx: t.Context(), nodes: []int{0, 1, 2}}}
-		c.start(false)
+		c.start()
 		clustertest.Serve(t, strings.TrimPrefix(origin, "http://"), upstream)
 		secret, err := auth.NewDeclaredToken("ci")
 		c.check(err)
