@@ -95,10 +95,14 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(happened(breaksSite), "connect")
 	allow(happened(breaksSite) && h.rounds != rounds{}, "canceled") // the input timeout, after a retry that was not sent
 	allow(call.of(replayed).exist(), "invalid_request", "denied")
+	allow(h.rejectedWithoutProof(), "http_status 401", "tool_error 401")
+	allow(h.rejectedWithoutProof() && h.once, "unavailable")
+	allow(h.rejectedWithoutProof() && h.limit.set, "denied")
 	allow(h.lostItsConnection(), "invalid_request", "canceled", "unavailable")
 	allow(happened(disables), "invalid_request") // the tool has left the catalog
 	allow(h.missedRequest(), "canceled", "unavailable")
 	allow(h.account.personal && h.httpStatus == 401, "login_required", "login_required 401")
+	allow(stopped && h.rounds.forms > 0, "invalid_request") // the user has waited for longer than the input timeout
 	allow(stopped, "node_lost", "canceled")
 	allow(stopped && !call.of(started).exist(), "invalid_request") // the client's session has ended
 	allow(stopped && h.requires(confirm, call[0].at), "denied")    // before the user saw the form

@@ -210,7 +210,7 @@ func isAuditedOnce(h history, call entries) string {
 // usageMatchesUpstream compares the usage history with the upstream's own count, plus cached results.
 // They must be equal if every call got its result, unless counts were lost with a node or a restore.
 func usageMatchesUpstream(h history, _ entries) string {
-	served, exact := len(h.of(started)), !h.plans(kills|restores|forbids)
+	served, exact := len(h.of(started)), !h.plans(kills|restores|forbids) && !h.rejectedWithoutProof()
 	for _, e := range h.of(called) {
 		call := h.inCall(e.call)
 		exact = exact && hasResult(call) && len(call.of(started)) <= 1
@@ -405,7 +405,7 @@ func (h history) requires(a action, t time.Duration) bool {
 
 // disturbed reports whether an event or a failure of the upstream is allowed to end a call.
 func (h history) disturbed() bool {
-	return h.ending >= droppedConnection || h.happened(forbids|disturbs).exist() || h.missedRequest() || h.lostItsConnection()
+	return h.ending >= droppedConnection || h.happened(forbids|disturbs).exist() || h.missedRequest() || h.rejectedWithoutProof() || h.lostItsConnection()
 }
 
 // lostItsConnection reports whether a call needed a client connection that a restart has closed. A session
