@@ -177,7 +177,8 @@ func (v *notifier) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case method == mcp.Discover, method == mcp.Initialize && v.version.Modern(), method == mcp.SubscriptionsListen && bytes.Contains(body, []byte("bad")):
 		answer = mcp.Failed(m.ID(), mcp.NoMethod(method))
 	case method == mcp.Initialize:
-		w.Header().Set(mcp.HeaderSession, v.greet(mcp.Field(m.Params(), "capabilities", "elicitation") != nil))
+		can := mcp.ParseClientCapabilities(mcp.Field(m.Params(), "capabilities"))
+		w.Header().Set(mcp.HeaderSession, v.greet(can.ElicitationForm && can.Extensions[mcp.ExtensionUI] == nil)) // a shared session has both
 		answer = mcp.Answer(m.ID(), []byte(`{"protocolVersion":"2025-11-25","serverInfo":{"name":"files","version":"1"},`+capabilities+`}`))
 	case method == mcp.SubscriptionsListen:
 		uris := []string{}
