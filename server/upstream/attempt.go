@@ -11,6 +11,11 @@ import (
 )
 
 func (mcpTransport) attempt(ctx context.Context, up *upstream, d *delivery, sink Sink) (reply *mcp.Message, repaired bool, err error) {
+	if d.pending == nil && up.ctx.Err() != nil { // it would replace the sessions of the upstream's new address
+		if err := d.caller.recheck(ctx); err != nil {
+			return nil, false, err
+		}
+	}
 	p, err := up.pathFor(ctx, d)
 	if err != nil {
 		return nil, false, err

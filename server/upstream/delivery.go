@@ -103,9 +103,9 @@ func (u *Upstreams) findForDelivery(ctx context.Context, alias string, d *delive
 	if err != nil && d.message.Method() == mcp.TasksCancel {
 		up, err = u.findRemoved(alias, c, err)
 	}
-	if err != nil && c.onChannel() {
+	if err != nil && d.bound() {
 		if rec, _ := u.config.Lookup(alias); rec.Disabled {
-			err = d.instanceError(alias, errChannelEnded)
+			err = d.instanceError(alias, errors.New("the upstream was disabled"))
 		}
 	}
 	if err = cmp.Or(c.Ticket.Check(), err); err != nil {

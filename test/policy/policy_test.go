@@ -25,6 +25,8 @@ var rareSeeds = []int{
 	1984,  // HTTP 503 from an HTTP+SSE server, before a restore
 	5754,  // a legacy server asks a modern client for input during a drain
 	6618,  // a larger stdio pool during an approved task
+	10220, // a shared session's upstream moves while a call is queued
+	10376, // an HTTP upstream is disabled during its task
 	13452, // a larger stdio pool during the form of a task
 	14146, // an altered replay of an approved round
 }
