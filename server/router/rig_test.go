@@ -66,7 +66,11 @@ func withRig(t *testing.T, version mcp.Version, mode string, f func(*rig)) {
 		for id := range g.watching.sessions {
 			g.Release(id)
 		}
-		if n := len(g.table.sources) + len(g.table.feeds) + len(g.table.connections) + len(g.watching.counts); n > 0 || len(g.files.streams()) > 0 {
+		ofCatalog := 0
+		if u, _ := g.record(); u.SessionMode == record.ModeShared && !version.Modern() {
+			ofCatalog = 1 // it listens in the clients' session
+		}
+		if n := len(g.table.sources) + len(g.table.feeds) + len(g.table.connections) + len(g.watching.counts); n > 0 || len(g.files.streams()) > ofCatalog {
 			t.Errorf("%d entries of the table and %d streams of the server have outlived their clients", n, len(g.files.streams()))
 		}
 	})
