@@ -162,7 +162,7 @@ func TestNewestPartDecidesWhatAProposalNeeds(t *testing.T) {
 	row.since = 3
 	Newers = []Newer{
 		{2, "a label with a dot", func(p *Proposal) bool { c, ok := p.Command.(*PutLabel); return ok && strings.Contains(c.Name, ".") }},
-		{4, "a request id", func(p *Proposal) bool { return p.RequestID != "" }},
+		{MaxVersion + 1, "a request id", func(p *Proposal) bool { return p.RequestID != "" }},
 	}
 	for _, k := range []struct {
 		p       Proposal
@@ -171,14 +171,14 @@ func TestNewestPartDecidesWhatAProposalNeeds(t *testing.T) {
 	}{
 		{Proposal{Command: &RemoveLabels{}}, 1, "RemoveLabels"},
 		{Proposal{Command: &PutLabel{Name: "a.b"}}, 3, "PutLabel"},
-		{Proposal{Command: &PutLabel{Name: "a.b"}, RequestID: "r"}, 4, "a request id"},
+		{Proposal{Command: &PutLabel{Name: "a.b"}, RequestID: "r"}, MaxVersion + 1, "a request id"},
 	} {
 		if version, what := Needs(&k.p); version != k.version || what != k.what {
 			t.Errorf("%T needs %d for %s, want %d for %s", k.p.Command, version, what, k.version, k.what)
 		}
 	}
-	if got := newestVersion(); got != 4 {
-		t.Errorf("the binary supports %d, want 4", got)
+	if got := newestVersion(); got != MaxVersion+1 {
+		t.Errorf("the binary supports %d, want %d", got, MaxVersion+1)
 	}
 }
 
