@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -127,10 +128,11 @@ func checkServes(c *clustertest.Cluster, data string) {
 		}
 		checkListing(c, name, out, "health", "catalogue") // which are new
 	}
-	live := regexp.MustCompile(`"state": "(initializing|active|suspended)"`)
 	out, _, _ := c.Run("sessions", "ls", "-o", "json")
-	if now, then := len(live.FindAllString(out, -1)), len(live.FindAllString(remains(c.T, "expected/sessions.json"), -1)); now != then {
-		c.T.Errorf("%d sessions live, %d did", now, then)
+	now, then := liveSessions(c.T, out), liveSessions(c.T, remains(c.T, "expected/sessions.json"))
+	maps.DeleteFunc(now, func(id, transport string) bool { return then[id] == "" && transport == "shared" }) // opened by a listing
+	if !maps.Equal(now, then) {
+		c.T.Errorf("the live sessions are %v, want %v", now, then)
 	}
 	c.Register("new", "here")
 }
@@ -243,4 +245,21 @@ func TestWhatAReleaseLeftIsOpened(t *testing.T) {
 			t.Errorf("contexts: %q", names)
 		}
 	})
+}
+
+// liveSessions returns the transport of each live session in a listing, by ID.
+func liveSessions(t testing.TB, listing string) map[string]string {
+	var list struct {
+		Items []struct{ ID, State, Transport string }
+	}
+	if err := json.Unmarshal([]byte(listing), &list); err != nil {
+		t.Fatal(err)
+	}
+	live := make(map[string]string)
+	for _, s := range list.Items {
+		if s.State == "initializing" || s.State == "active" || s.State == "suspended" {
+			live[s.ID] = s.Transport
+		}
+	}
+	return live
 }
