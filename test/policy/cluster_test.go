@@ -80,10 +80,10 @@ func runPlans(t *testing.T, plans []*plan) (histories []history) {
 	var event sync.WaitGroup
 	if c.event.cluster != nil {
 		event.Go(func() {
+			defer close(c.eventDone) // also after t.Fatal, or the calls would wait forever
 			time.Sleep(clusterEventTime)
 			c.each(func(s *scenario) { s.record(eventHappened, c.event.name) })
 			c.event.cluster(c)
-			close(c.eventDone)
 		})
 	}
 	c.each((*scenario).play)
