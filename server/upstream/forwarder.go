@@ -51,6 +51,9 @@ type forwarder struct {
 	listens        *semaphore.Weighted
 	serverRequests *semaphore.Weighted
 
+	serving     context.Context // ends the calls from other nodes at shutdown
+	stopServing context.CancelFunc
+
 	mu       sync.Mutex
 	lastID   uint64
 	inFlight map[uint64]*forwardedOp // operations forwarded to other nodes
@@ -74,6 +77,7 @@ func newForwarder(u *Upstreams) *forwarder {
 		endpoint: peerproto.NewEndpoint(u.config.Children.Self, u.config.Children.Peers, u.config.Budget, maxPeerBody),
 		lastID:   rand.Uint64(), inFlight: make(map[uint64]*forwardedOp),
 	}
+	r.serving, r.stopServing = context.WithCancel(context.Background())
 	if u.config.Children.Peers == nil {
 		return r
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/raftnode/peer"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -49,9 +50,18 @@ func (r *forwarder) serveOpen(ctx context.Context, _ peer.From, q *peerproto.Ope
 // serveCall returns a peerproto.CallResponse. An older node receives only the message or the error.
 func (r *forwarder) serveCall(ctx context.Context, from peer.From, q *peerproto.Operation) (any, error) {
 	ctx, done := r.startSpan(ctx, q)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(r.serving, func() { // otherwise its connection would delay the shutdown without a limit
+		cancel(fault.New(fault.OutcomeUnknown, "node %s, which held the upstream, stopped during the call", r.ups.config.Children.Self).
+			WithDetail(cause.Detail, cause.NodeLost).WithHint("the call may have been executed"))
+	})()
 	d := newDelivery(*callerFromWire(&q.Caller), nil)
 	var data []byte
 	reply, err := r.deliverForwarded(ctx, from, q, d)
+	if err != nil && r.serving.Err() != nil && d.maySend() { // the next holder can take the call
+		err = errNotHeld(record.ChildClaim(q.Alias, ""))
+	}
 	if done(err); err == nil {
 		data = reply.Bytes()
 	}
