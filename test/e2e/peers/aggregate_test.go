@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/fakes"
@@ -24,7 +23,7 @@ func TestSDKClientTellsTwinsApartInTheAggregate(t *testing.T) {
 	client.Says(`{"kind":"kill"}`)
 	killed := c.Leader()
 	c.Nodes[killed].Kill()
-	time.Sleep(3 * time.Second)
+	c.Leader() // the other nodes have elected one
 	c.Start(killed)
 	wantSteps(t, client, []string{
 		"names", "calls", "links", "prompts", "completion", "elicitation", "progress", "updates", "changes", "events",

@@ -19,7 +19,7 @@ func TestLoginsAtTheOfficialExampleServer(t *testing.T) {
 	addrs := clustertest.FreeAddrs(t, 2)
 	script := nodejs.PeerFile(t, "node_modules", "@modelcontextprotocol", "sdk", "dist", "esm", "examples", "server", "simpleStreamableHttp.js")
 	procs.StartProgram(t, "example server", t.TempDir(), "/usr/bin/env", "MCP_PORT="+procs.PortOf(addrs[0]), "MCP_AUTH_PORT="+procs.PortOf(addrs[1]),
-		nodejs.Binary(t), "--import", nodejs.PeerFile(t, "loopback.mjs"), script, "--oauth", "--oauth-strict")
+		nodejs.Binary(t), "--import", nodejs.PeerFile(t, "loopback.mjs"), "--import", nodejs.PeerFile(t, "keep-alive.mjs"), script, "--oauth", "--oauth-strict")
 	c := logintest.NewLoginCluster(t).StartNodes()
 	for _, addr := range addrs {
 		procs.AwaitListener(t, addr)
