@@ -75,6 +75,13 @@ func (l *Log) Redact(text string) string {
 	return l.secrets.Line(text)
 }
 
+// RedactKnown is like Redact, but leaves text that only looks like a secret.
+func (l *Log) RedactKnown(text string) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.secrets.Replace(text)
+}
+
 // Newest returns the last meaningful line that the latest child wrote, with secrets redacted, or ""
 // if there is no such line.
 func (l *Log) Newest() string {

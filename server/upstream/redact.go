@@ -45,7 +45,9 @@ func (c *call) redactFailure(reply *mcp.Message) *mcp.Message {
 	failure := *reply.Err()
 	failure.Message = c.site.secrets(c.path.sentCredential).Replace(failure.Message)
 	if ch := c.path.channel(); ch != nil {
-		if l, ok := ch.link.(*childLink); ok {
+		if l, ok := ch.link.(*childLink); ok && c.method == mcp.TasksResult { // the tool's error, which a guess would garble
+			failure.Message = l.child.Slot.Log.RedactKnown(failure.Message)
+		} else if ok {
 			failure.Message = l.child.Slot.Log.Redact(failure.Message)
 		}
 	}

@@ -23,6 +23,7 @@ const (
 var rareSeeds = []int{
 	1684,  // a repeat sends the input for a canceled call
 	1984,  // HTTP 503 from an HTTP+SSE server, before a restore
+	3344,  // the error of a stdio server's task looks like a secret
 	5754,  // a legacy server asks a modern client for input during a drain
 	6618,  // a larger stdio pool during an approved task
 	10220, // a shared session's upstream moves while a call is queued
