@@ -93,7 +93,6 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(happened(restores), "invalid_request") // the request state has ended
 	allow(happened(breaksSite) || h.of(instanceEnded).exist() && h.disturbed(), h.lossCauses()...)
 	allow(happened(breaksSite), "connect")
-	allow(stopped && happened(moves), "connection_lost")            // the next node cannot resume the stream
 	allow(happened(breaksSite) && h.rounds != rounds{}, "canceled") // the input timeout, after a retry that was not sent
 	allow(call.of(replayed).exist(), "invalid_request", "denied")
 	allow(h.rejectedWithoutProof(), "http_status 401", "tool_error 401")

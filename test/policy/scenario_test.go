@@ -45,6 +45,7 @@ type scenario struct {
 	latestSite  atomic.Pointer[site]
 	connections atomic.Int64
 	runs        sync.Map    // of all instances and both users, by ID
+	issuers     sync.Map    // the instance that has issued each session ID
 	restarted   atomic.Bool // a site has lost its sessions; see sessionLosses
 
 	mu         sync.Mutex

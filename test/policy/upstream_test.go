@@ -69,10 +69,14 @@ func (x *exchange) checkSession() bool {
 	if x.Method == "initialize" {
 		x.session = rand.Text()
 		x.sessions.Store(x.session, true)
+		x.issuers.Store(x.session, x.upstream)
 		x.w.Header().Set("Mcp-Session-Id", x.session)
 	}
 	if (x.Method == "tools/call" || x.Method == "tools/list") && x.sessionLoss.status != 0 && x.history().exist() && !x.restarted.Swap(true) {
 		x.sessions.Clear()
+	}
+	if issuer, ok := x.issuers.Load(x.session); ok && issuer != x.upstream { // it could name another user's session here
+		x.record(misrouted, "a session ID at "+x.name)
 	}
 	_, known := x.sessions.Load(x.session)
 	if x.session == "" {
