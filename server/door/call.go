@@ -91,7 +91,7 @@ func (t *Target) with(request *mcp.Message) *Target {
 
 // Resume returns the response to a call that another node started.
 func (d *Door) Resume(ctx context.Context, by upstream.Caller, t *Target, lastEventID string, request, id mcp.ID, s upstream.Sink) (*mcp.Message, error) {
-	by.CredentialObserver = (*credentialRecorder)(t)
+	by.CredentialObserver, by.Instance = (*credentialRecorder)(t), t.call.streamsFrom.Load()
 	return d.resume(ctx, by, t, s, func(s upstream.Sink) (*mcp.Message, error) {
 		return d.upstreams.Resume(ctx, t.server, by, lastEventID, request, id, s)
 	})

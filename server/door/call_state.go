@@ -35,6 +35,8 @@ type callState struct {
 	secrets      []string          // see Door.retainSecrets
 	secretsKnown bool              // secrets covers every round of the call
 
+	streamsFrom atomic.Pointer[receipt.Instance] // see Target.StreamsFrom
+
 	awaited  record.ApprovalID // the approval that has held the call
 	grant    atomic.Pointer[approval.Grant]
 	detached atomic.Bool // see Target.Detach
@@ -111,6 +113,15 @@ func (t *Target) Credentials(limit int) string { return t.call.history.LatestCre
 func (t *Target) AddCredentials(lines string) {
 	t.call.history.AddCredentials(strings.FieldsFunc(lines, func(r rune) bool { return r == '\n' }))
 }
+
+// StreamsFrom returns the server of the call's resumable stream, or zero if it is unknown. It is safe for
+// concurrent use.
+func (t *Target) StreamsFrom() receipt.Instance {
+	return *cmp.Or(t.call.streamsFrom.Load(), new(receipt.Instance))
+}
+
+// ResumeFrom passes on the StreamsFrom of an earlier part of the call. Resume then uses no other server.
+func (t *Target) ResumeFrom(in receipt.Instance) { t.call.streamsFrom.Store(in.IfKnown()) }
 
 // ApprovedAndLate reports whether the call uses an approval, and its client may have stopped waiting. It
 // is safe for concurrent use.

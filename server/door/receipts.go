@@ -43,7 +43,7 @@ func (withoutReceipts) Abandon(context.Context, *receipt.Instance) {}
 // of its error.
 func (r *round) correctOutcome() {
 	switch o := &r.target.of.Outcome; {
-	case r.mayHaveRun && o.Result == exchange.Refused:
+	case r.target.Started() && o.Result == exchange.Refused:
 		o.Result = exchange.Lost
 	case !r.target.Started() && o.Result == exchange.Lost:
 		o.Result = exchange.Refused

@@ -159,6 +159,9 @@ func (r *round) transmit(ctx context.Context, await upstream.Await) (*mcp.Messag
 		return nil, fault.New(fault.Internal, "cannot send %s to upstream %q again: it may have run", t.request.Method(), t.server)
 	}
 	r.by.AtMostOnce, r.by.NewCall = r.claim != nil || r.grant != nil, r.from == unsent
+	if r.door.envelopes.Enabled() { // older nodes cannot read a stored instance
+		r.by.StreamsFrom = &c.streamsFrom
+	}
 	r.transmitted, r.mayHaveRun = true, true // so that a panic does not release the claim
 	answer, delivered, err := r.door.fetch(ctx, r.by, r.scope, t.with(r.request), await)
 	if r.mayHaveRun = delivered.MayHaveRun(); r.mayHaveRun {

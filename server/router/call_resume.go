@@ -7,6 +7,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/internal/task"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
@@ -22,6 +23,8 @@ type storedCall struct {
 
 	RequestID   string `cbor:"5,keyasint,omitempty"` // identifies the call in the audit log
 	Credentials string `cbor:"6,keyasint,omitempty"` // see door.Target.Credentials
+
+	Instance receipt.Instance `cbor:"7,keyasint,omitzero"` // see door.Target.StreamsFrom
 }
 
 const (
@@ -29,13 +32,23 @@ const (
 	fieldOverhead   = 4                             // bytes of a CBOR key and a length
 )
 
-// storeCall returns the encoded storedCall for to, or "" if it is unknown or too large.
+// storeCall returns the encoded storedCall for to. If the request is unknown or too large, the result has
+// only the instance, or is "".
 func storeCall(to *door.Target) string {
+	encoded := storeRequest(to)
+	if from := to.StreamsFrom(); encoded == "" && !from.IsZero() {
+		only, _ := record.Marshal(&storedCall{Instance: from}) // it has no field that can fail
+		return string(only)
+	}
+	return encoded
+}
+
+func storeRequest(to *door.Target) string {
 	m := to.Message()
 	if m == nil {
 		return ""
 	}
-	c := storedCall{Method: m.Method(), Params: m.Params(), Item: to.Item(), RequestID: m.Request.ID}
+	c := storedCall{Method: m.Method(), Params: m.Params(), Item: to.Item(), RequestID: m.Request.ID, Instance: to.StreamsFrom()}
 	if m.Abridged != nil { // restoreCall has read the call from a record
 		c.Abridged = *m.Abridged
 	} else if len(c.Params) > maxStoredParams {
@@ -67,18 +80,20 @@ func (c *storedCallCache) get(to *door.Target) string {
 // restoreCall authorizes the call of u for the sender of q. If its request was not stored, the target is
 // the upstream as a whole.
 func (r *Router) restoreCall(q *exchange.Request, l *session.Live, call *session.Call, u session.ResumePoint) (to *door.Target, err error) {
+	var c storedCall
+	if u.Call != "" {
+		if err := record.Unmarshal([]byte(u.Call), &c); err != nil {
+			return nil, err
+		}
+	}
 	err = r.underOneConfiguration(call.Context(), func() error {
 		e, err := r.endpoint(call.Context(), q)
 		if err != nil {
 			return err
 		}
-		if u.Call == "" {
+		if c.Method == "" {
 			to = door.ForUpstream(u.Alias, e.joined(), nil)
 			return r.door.Recheck(q, to)
-		}
-		var c storedCall
-		if err := record.Unmarshal([]byte(u.Call), &c); err != nil {
-			return err
 		}
 		original := *q
 		original.ID = cmp.Or(c.RequestID, q.ID)
@@ -95,6 +110,9 @@ func (r *Router) restoreCall(q *exchange.Request, l *session.Live, call *session
 		to.AddCredentials(c.Credentials)
 		return nil
 	})
+	if err == nil {
+		to.ResumeFrom(c.Instance)
+	}
 	return to, err
 }
 

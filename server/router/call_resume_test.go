@@ -11,6 +11,7 @@ import (
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/server/door"
 	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
 
@@ -19,6 +20,9 @@ func FuzzStoredCall(f *testing.F) {
 	suspended, _ := record.Encode(&suspendedCall{RequestID: "r", Rounds: 1, Guardrails: "[]", Destination: record.ID{7}})
 	if got := hex.EncodeToString(stored) + " " + hex.EncodeToString(suspended); got != "01a601616d02427b7d0361690481616105617206626b0a a4016172020103625b5d045007000000000000000000000000000000" {
 		f.Errorf("a stored and a suspended call are encoded as %s", got)
+	}
+	if only, _ := record.Marshal(&storedCall{Instance: receipt.Instance{Replica: 3}}); hex.EncodeToString(only) != "01a2016007a10203" {
+		f.Errorf("a stored call without its request is encoded as %x", only)
 	}
 	f.Add(`"x"`)
 	f.Add(`"` + strings.Repeat("x", record.MaxCallRequest) + `"`)

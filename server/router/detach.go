@@ -283,8 +283,9 @@ func (b *backgroundCall) resume(u session.ResumePoint) (*mcp.Message, error) {
 	var stored storedCall
 	if u.Call != "" && record.Unmarshal([]byte(u.Call), &stored) == nil {
 		b.to.AddCredentials(stored.Credentials)
+		b.to.ResumeFrom(stored.Instance)
 	}
-	b.checkpoint = b.afterSend(task.Checkpoint{Protocol: u.Protocol})
+	b.checkpoint = b.afterSend(task.Checkpoint{Protocol: u.Protocol, Instance: b.to.StreamsFrom()})
 	return b.run(func() (*mcp.Message, error) { return b.resumeStream(u, b.to.Request().ID()) })
 }
 
@@ -311,7 +312,7 @@ func (b *backgroundCall) Progressed(eventID, upstreamSession string, request mcp
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.checkpoint.Protocol == "" {
-		b.checkpoint = task.Checkpoint{Protocol: string(b.r.legacyVersion(b.to.Server(), b.caller))}
+		b.checkpoint = task.Checkpoint{Protocol: string(b.r.legacyVersion(b.to.Server(), b.caller)), Instance: b.to.StreamsFrom()}
 	}
 	b.checkpoint = b.afterSend(b.checkpoint) // a reply or a resumed stream can add credentials
 	b.checkpoint.LastEventID, b.checkpoint.Session, b.checkpoint.RequestID = eventID, upstreamSession, string(request)
@@ -325,7 +326,7 @@ func (b *backgroundCall) Progressed(eventID, upstreamSession string, request mcp
 // position returns the point from which another node continues a detached call. b.mu must be held.
 func (b *backgroundCall) position() session.ResumePoint {
 	u := resumePoint(b.to.Server(), b.checkpoint)
-	if b.checkpoint.Credentials != "" { // the client's retry has the rest of the call
+	if b.checkpoint.Credentials != "" || !b.checkpoint.Instance.IsZero() { // the client's retry has the rest of the call
 		u.Call = b.stored.get(b.to)
 	}
 	return u

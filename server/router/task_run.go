@@ -259,6 +259,7 @@ func (b *backgroundCall) continueFrom(request task.Request, from task.Checkpoint
 			return b.r.door.ResumeTask(ctx, b.caller, b.to, task.Upstream{ID: from.UpstreamTask, Modern: from.Modern, Replica: from.Replica, Created: from.Created, Instance: from.Instance}, sink)
 		})
 	default:
+		b.to.ResumeFrom(from.Instance)
 		if answer, err = b.resume(resumePoint(b.to.Server(), from)); err == nil || b.ctx.Err() != nil {
 			return answer, err
 		}

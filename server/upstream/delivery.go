@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -72,6 +73,15 @@ func (d *delivery) recordForwarded(r receipt.Receipt) {
 	}
 }
 
+// instanceError returns the error for a bound request whose instance is permanently unreachable. The call has
+// ended with an unknown outcome, so its receipt must not leave a claim or an approval open for another reply.
+func (d *delivery) instanceError(alias string, reason error) error {
+	if d.receipt = (receipt.Receipt{}); concernsTask(d.message) {
+		return fault.New(fault.Conflict, "%v", reason).WithDetail(cause.Detail, cause.Unavailable) // ends the polling
+	}
+	return cannotContinue(alias, reason)
+}
+
 // Deliver sends a request for the caller and returns the upstream's response with the request's ID. The
 // receipt is valid with and without an error. Messages that precede the response go to the sink from
 // await. If await is nil, they are dropped and ctx bounds the call.
@@ -123,7 +133,7 @@ func (up *upstream) deliver(ctx context.Context, d *delivery, await Await) (repl
 	}
 	switch {
 	case d.bound():
-		if reply, err = up.callInstance(ctx, d); fault.Of(err) == fault.Unreachable && !concernsTask(d.message) {
+		if reply, err = up.callInstance(ctx, d); err != nil && fault.Of(err).Retryable() && !concernsTask(d.message) {
 			err = partlyRun(err)
 		}
 	case d.pending == nil && up.needsHolder():

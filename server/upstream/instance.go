@@ -47,6 +47,9 @@ func (c *call) instance() receipt.Instance {
 	default:
 		in.Version = string(p.version())
 	}
+	if in.Session == "" && in.Channel == 0 {
+		in.Identity = c.up.identityID
+	}
 	return in
 }
 
@@ -56,6 +59,8 @@ func (up *upstream) callInstance(ctx context.Context, d *delivery) (*mcp.Message
 	switch {
 	case !to.In(&up.settings().Upstream):
 		return nil, d.instanceError(up.rec.Alias, errors.New("its address was changed"))
+	case to.Identity != 0 && to.Identity != up.identityID && concernsTask(d.message):
+		return nil, d.instanceError(up.rec.Alias, errors.New("its credential was changed"))
 	case to.Channel == 0 && to.Version == "" && up.needsHolder(): // each request has a new connection
 		return up.callRouted(ctx, d)
 	case to.Channel == 0 || to.Node == nodes.Self:
@@ -119,14 +124,6 @@ func (up *upstream) pathToSession(ctx context.Context, c *Caller) (*path, error)
 	return &path{up: up, session: former, state: &sessionState{site: at.forSession(), version: mcp.Version(c.Instance.Version), id: c.Instance.Session}}, nil
 }
 
-// instanceError returns the error for a bound request whose instance is permanently unreachable.
-func (d *delivery) instanceError(alias string, reason error) error {
-	if concernsTask(d.message) {
-		return fault.New(fault.Conflict, "%v", reason).WithDetail(cause.Detail, cause.Unavailable) // ends the polling
-	}
-	return cannotContinue(alias, reason)
-}
-
 const checkEffect = "check whether it took effect before you call it again"
 
 func cannotContinue(alias string, reason error) error {
@@ -138,6 +135,7 @@ func cannotContinue(alias string, reason error) error {
 func partlyRun(err error) error {
 	f := *fault.As(err)
 	f.Kind, f.Hint, f.Details = fault.OutcomeUnknown, "the tool may have partly run; "+checkEffect, maps.Clone(f.Details)
+	f.RetryAfter = 0
 	return f.WithDetail(cause.Detail, mcp.CauseOf(err))
 }
 

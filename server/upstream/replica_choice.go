@@ -17,8 +17,8 @@ import (
 // siteFor returns the site for a new session or a stateless request of c. c is nil for a probe of the era.
 func (up *upstream) siteFor(ctx context.Context, c *Caller) (*site, error) {
 	if up.balancer == nil && c != nil && c.replica != 0 {
-		if i := slices.IndexFunc(up.sites.all, func(s *site) bool { return s.id == c.replica }); i >= 0 {
-			return up.sites.all[i], nil
+		if at := up.sites.byID(c.replica); at != nil {
+			return at, nil
 		}
 		return nil, errInstanceLost
 	}

@@ -101,14 +101,25 @@ func (up *upstream) locateSession(ctx context.Context, a *record.Attachment) (er
 	return err
 }
 
-// attachedSite returns the site that has the session a, or nil if this node knows no such replica.
+// storedID returns the ID under which an Attachment names s. Its index would name another server after a
+// change of the URLs.
+func (s *site) storedID() uint64 {
+	if s.replica == nil && !s.up.ups.config.Receipts() {
+		return 0
+	}
+	return uint64(s.id)
+}
+
+// attachedSite returns the site that has the session a, or nil if this node knows no such URL or replica.
 func (up *upstream) attachedSite(a *record.Attachment) *site {
-	if up.balancer == nil {
+	if up.balancer == nil && a.Replica == 0 {
 		return up.sites.byIndex(a.Site)
+	} else if up.balancer == nil {
+		return up.sites.byID(replicaID(a.Replica))
 	}
 	members := up.balancer.current.Load().members
 	i := slices.IndexFunc(members, func(m member) bool {
-		predatesBalancing := a.Replica == 0 && m.position == int(a.Site)
+		predatesBalancing := a.Replica == 0 && m.position == int(a.Site) || m.replica.urlID == replicaID(a.Replica)
 		return predatesBalancing || m.replica.id == replicaID(a.Replica)
 	})
 	if i < 0 {

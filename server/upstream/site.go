@@ -176,6 +176,14 @@ func (s *sites) byIndex(n uint8) *site {
 	return s.all[0]
 }
 
+// byID returns the site with the given ID, or nil.
+func (s *sites) byID(id replicaID) *site {
+	if i := slices.IndexFunc(s.all, func(at *site) bool { return at.id == id }); i >= 0 {
+		return s.all[i]
+	}
+	return nil
+}
+
 // name returns a label for logs and metrics, with the site's number if there are several. It omits
 // the path and query, which some servers use for API keys.
 func (s *site) name() string { return s.nameAt(s.urlIndex()) }

@@ -7,6 +7,7 @@ package receipt
 
 import (
 	"crypto/sha256"
+	"encoding/binary"
 	"slices"
 	"strings"
 
@@ -43,6 +44,9 @@ type Instance struct {
 	Version string `cbor:"3,keyasint,omitempty"`
 	Session string `cbor:"4,keyasint,omitempty"`
 
+	// Without a session, the credential decides whose tasks the server shows; see IdentityID.
+	Identity uint64 `cbor:"9,keyasint,omitempty"`
+
 	// For a process or a connection, the node that holds it under the lock Claim.
 	Node    string `cbor:"5,keyasint,omitempty"`
 	Claim   string `cbor:"6,keyasint,omitempty"`
@@ -70,4 +74,14 @@ func (i Instance) In(u *record.Upstream) bool {
 func AddressID(a record.UpstreamAddress) record.ID {
 	sum := sha256.Sum256([]byte(strings.Join([]string{a.Transport, a.URL, a.Host, a.TLSName, a.Command}, "\x00")))
 	return record.ID(sum[:])
+}
+
+// IdentityID returns a hash of the names of the credentials of u, which is the same in every release. It returns
+// 0 without a credential, because a server that needs none has no tenants.
+func IdentityID(u *record.Upstream) uint64 {
+	if u.Credential+u.ClientCredential+u.SecretRef == "" {
+		return 0
+	}
+	sum := sha256.Sum256([]byte(u.Credential + "\x00" + u.ClientCredential + "\x00" + u.SecretRef))
+	return binary.BigEndian.Uint64(sum[:]) | 1
 }
