@@ -43,7 +43,10 @@ type modernCall struct {
 func (c *modernCall) relay() (_ exchange.Answer, err error) {
 	ctx, r, q, m := c.ctx, c.r, c.q, c.m
 	if err := c.loadProfile(); err != nil {
-		return exchange.Answer{}, c.to.Reject(err)
+		if err = c.to.Reject(err); m.Outcome.Result == exchange.Lost && !mcp.IsRetry(m.Params()) { // only a handshake was lost
+			m.Outcome.Result = exchange.Refused
+		}
+		return exchange.Answer{}, err
 	}
 	c.prepare()
 	if m.Method() == mcp.ToolsCall && !m.Found && q.Connection == nil { // search results omit a tool's headers

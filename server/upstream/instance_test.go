@@ -1,10 +1,14 @@
 package upstream_test
 
 import (
+	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
@@ -63,5 +67,17 @@ func TestReceiptEndsACallWhoseInstanceIsGone(t *testing.T) {
 			b.Errorf("got %+v, %v", r, err)
 		}
 		b.wantSeen("tools/call", 1)
+	})
+}
+
+func TestCanceledHandshakeHasTheCauseCanceled(t *testing.T) {
+	f := legacy()
+	f.script("initialize", (*fakeRequest).gone)
+	inBubble(t, f, func(b *fixture) {
+		ctx, cancel := context.WithCancelCause(b.Context())
+		time.AfterFunc(time.Second, func() { cancel(errors.New("the client has left")) })
+		if _, err := b.ups.Open(ctx, "up", plainUser("a")); mcp.CauseOf(err) != cause.Canceled {
+			b.Errorf("got the cause %q: %v", mcp.CauseOf(err), err)
+		}
 	})
 }
