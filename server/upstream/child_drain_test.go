@@ -248,8 +248,15 @@ func TestHungProcessIsReportedWithoutAHealthCheck(t *testing.T) {
 	for name, hangs := range map[string]bool{"hung process": true, "slow tool": false} {
 		t.Run(name, func(t *testing.T) {
 			c := newChangingCluster(t, record.Upstream{})
-			if _, err := do(t, c.n2, ann, map[bool]string{true: "hang", false: "pid"}[hangs], nil); err != nil {
-				t.Fatal(err)
+			for _, tool := range []string{"pid", map[bool]string{true: "hang", false: "pid"}[hangs]} {
+				began := time.Now()
+				if _, err := do(t, c.n2, ann, tool, nil); err != nil {
+					t.Fatal(err)
+				}
+				waitUntil(t, "the response is recorded", func() bool { // that happens after its delivery
+					h, err := c.n2.Health(t.Context(), "n1", "kid")
+					return err == nil && h[0].Heard >= began.UnixMilli()
+				})
 			}
 			c.change(func(u *record.Upstream) { u.RequestTimeout = 50 })
 			for range upstream.DefaultCheckThreshold {
