@@ -131,7 +131,7 @@ func (up *upstream) callOperation(ctx context.Context, tools *restTools, d *deli
 		declined = ended != nil || up.transport.probeToken(ctx, out, up.identityHeaders(next)) != http.StatusUnauthorized
 	}
 	repaired, d.renewed = replaced && !d.renewed, true
-	if up.account != nil {
+	if up.account != nil && !repaired {
 		r.result = nil // the user has to connect the account again
 	}
 	if declined && (repaired || r.result == nil) {
