@@ -42,8 +42,8 @@ const SkillsSince = 3
 // requests name their abridged arguments.
 const CallRequestsSince = 4
 
-// ReceiptsSince is the cluster version from which nodes exchange the receipts of calls, tasks store the
-// instance of their server, and request states are sealed. It gates no command.
+// ReceiptsSince is the cluster version from which nodes exchange the receipts of calls, tasks and
+// sessions store the instance of their server, and request states are sealed.
 const ReceiptsSince = 5
 
 // Newers lists the version gates for additions to existing commands. A new command has its version
@@ -191,6 +191,7 @@ var Newers = []Newer{
 		}
 		return profile != nil && profile.Identity != record.Identity{}
 	}},
+	{ReceiptsSince, "an upstream session that names its address", anyAttachment(func(a record.Attachment) bool { return !a.Address.IsZero() })},
 	{SkillsSince, "an upstream listing with skills", hasSkills},
 	{TasksSince, "a session with tasks", func(p *Proposal) bool {
 		c, ok := p.Command.(*CreateSession)

@@ -28,7 +28,8 @@ type Attachment struct {
 	Site          uint8    `cbor:"6,keyasint,omitempty"` // index of the upstream URL that has Session; 0 is the first
 	Cookies       []byte   `cbor:"7,keyasint,omitempty"` // sealed cookies for Session; see docs/format/cookies.md
 	Login         uint64   `cbor:"8,keyasint,omitempty"` // Connection.Login of the account that opened Session; 0 if there is none
-	Replica       uint64   `cbor:"9,keyasint,omitempty"` // ID of the URL or replica that has Session; before cluster version 5, 0 unless the upstream is balanced
+	Replica       uint64   `cbor:"9,keyasint,omitempty"` // ID of the replica that has Session; 0 unless the upstream is balanced
+	Address       ID       `cbor:"10,keyasint,omitzero"` // hash of the UpstreamAddress that has Session; it takes precedence over Site
 }
 
 // Events is a bit set of resource events. The values are permanent.

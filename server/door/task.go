@@ -105,6 +105,9 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 		s = taskSink{}
 	}
 	by.Ticket, by.Rechecker = configgate.Ticket{}, nil // the call finishes under the configuration that allowed it
+	if u.Created != 0 { // a poll would recognize another tenant's task, so a new credential need not end this one
+		u.Instance.Identity = 0
+	}
 	by.Instance, by.AtMostOnce = u.Instance.IfKnown(), false
 	by.FollowTask()
 	token := mcp.Meta(t.request.Params(), mcp.MetaProgressToken)

@@ -118,7 +118,7 @@ func (l *Live) Subscriptions() (list []Subscription) {
 func (u *ResumePoint) Attachment(now *record.Attachment) *record.Attachment {
 	then := &record.Attachment{Alias: u.Alias, Protocol: u.Protocol, Session: []byte(u.Session)}
 	if now != nil && string(now.Session) == u.Session {
-		then.Site, then.Replica, then.Cookies, then.Login = now.Site, now.Replica, now.Cookies, now.Login
+		then.Site, then.Replica, then.Address, then.Cookies, then.Login = now.Site, now.Replica, now.Address, now.Cookies, now.Login
 	}
 	return then
 }
@@ -280,7 +280,7 @@ func (s *Sessions) attach(ctx context.Context, recordID string, b record.Attachm
 			return now, errAlreadyAttached // only the cookies have changed, and they cannot be stored
 		}
 		now.Protocol, now.Session, now.Site, now.Cookies, now.Login = b.Protocol, sealed.Session, b.Site, sealed.Cookies, b.Login
-		now.Replica = b.Replica
+		now.Replica, now.Address = b.Replica, b.Address
 		return now, err
 	})
 	if errors.Is(err, errAlreadyAttached) {

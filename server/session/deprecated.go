@@ -41,7 +41,7 @@ func (l *Live) Bindings() ([]record.Attachment, error) { return l.Attachments() 
 func (s *Sessions) Bind(ctx context.Context, l *Live, b record.Attachment) error {
 	return s.reattach(ctx, l, b.Alias, func(r *record.Session, now record.Attachment) (record.Attachment, error) {
 		sealed, err := s.sealAttachment(r, b)
-		now.Protocol, now.Session, now.Site, now.Cookies = b.Protocol, sealed.Session, b.Site, sealed.Cookies
+		now.Protocol, now.Session, now.Site, now.Address, now.Cookies = b.Protocol, sealed.Session, b.Site, b.Address, sealed.Cookies
 		return now, err
 	})
 }

@@ -95,12 +95,12 @@ func openStream(ctx context.Context, budget Budget, res *response) (*body, error
 // resumeCall implements Resume, after the call has a slot in the pool.
 func (up *upstream) resumeCall(ctx context.Context, c *Caller, lastEventID string, request, id mcp.ID, sink Sink) (*mcp.Message, error) {
 	k, ok := up.keyFor(c)
-	if !ok || c.Attachment == nil || lastEventID == "" || request == "" || c.Instance != nil && !c.Instance.In(&up.settings().Upstream) {
+	if !ok || c.Attachment == nil || lastEventID == "" || request == "" {
 		return nil, errNotResumable(up.rec.Alias)
 	}
 	held := new(*up.attachmentOfCall(ctx, c, k))
 	if c.Instance != nil { // the caller's session can have moved since
-		held.Replica = c.Instance.Replica
+		held.Address, held.Replica = c.Instance.Address, c.Instance.Replica
 	}
 	if err := up.locateSession(ctx, held); err != nil {
 		return nil, err

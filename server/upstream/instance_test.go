@@ -12,6 +12,7 @@ import (
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/internal/receipt"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/upstream"
 )
 
 func TestStreamIsResumedOnlyAtItsURL(t *testing.T) {
@@ -80,4 +81,34 @@ func TestCanceledHandshakeHasTheCauseCanceled(t *testing.T) {
 			b.Errorf("got the cause %q: %v", mcp.CauseOf(err), err)
 		}
 	})
+}
+
+func TestSessionIDReachesOnlyItsAddress(t *testing.T) {
+	inBubble(t, legacy(), func(b *fixture) {
+		c := user("a")
+		opened, err := b.ups.Open(b.Context(), "up", c)
+		if c.Attachment = opened.Attachment("up"); err != nil {
+			b.Fatal(err)
+		}
+		b.change(func(u *record.Upstream) { u.HostHeader = "other.example" })
+		b.ok(c, nil)
+		if id := b.fake.seen("tools/call")[0].in.Header.Get(mcp.HeaderSession); id == opened.Session {
+			b.Errorf("another virtual host received the session ID %q", id)
+		}
+	}, func(c *upstream.Config) { c.Receipts = func() bool { return true } })
+}
+
+func TestTaskWithoutASessionEndsWithItsCredential(t *testing.T) {
+	for _, first := range []string{"", "one"} {
+		inBubble(t, modern(), func(b *fixture) {
+			b.change(func(u *record.Upstream) { u.Credential = first })
+			c := plainUser("a")
+			began, _ := b.deliver(c, mcp.ToolsCall)
+			c.Instance = &began.Instance
+			b.change(func(u *record.Upstream) { u.Credential = "two" })
+			_, err := b.deliver(c, mcp.TasksGet)
+			b.wantFault(err, fault.Conflict, "its credential was changed")
+			b.wantSeen(mcp.TasksGet, 0)
+		}, withTokens)
+	}
 }

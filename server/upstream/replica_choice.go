@@ -17,7 +17,7 @@ import (
 // siteFor returns the site for a new session or a stateless request of c. c is nil for a probe of the era.
 func (up *upstream) siteFor(ctx context.Context, c *Caller) (*site, error) {
 	if up.balancer == nil && c != nil && c.replica != 0 {
-		if at := up.sites.byID(c.replica); at != nil {
+		if at := up.sites.find(func(s *site) bool { return s.id == c.replica }); at != nil {
 			return at, nil
 		}
 		return nil, errInstanceLost

@@ -101,26 +101,30 @@ func (up *upstream) locateSession(ctx context.Context, a *record.Attachment) (er
 	return err
 }
 
-// storedID returns the ID under which an Attachment names s. Its index would name another server after a
-// change of the URLs.
-func (s *site) storedID() uint64 {
-	if s.replica == nil && !s.up.ups.config.Receipts() {
-		return 0
+// storedAddress returns the address of s for an Attachment, or zero if an older node could not read it.
+func (s *site) storedAddress() record.ID {
+	if !s.up.ups.config.Receipts() {
+		return record.ID{}
 	}
-	return uint64(s.id)
+	return s.address
 }
 
-// attachedSite returns the site that has the session a, or nil if this node knows no such URL or replica.
+// attachedSite returns the site that has the session a, or nil if this node knows no such address or replica.
+// Another server must not receive the session ID, which can name another user's session there.
 func (up *upstream) attachedSite(a *record.Attachment) *site {
-	if up.balancer == nil && a.Replica == 0 {
+	switch {
+	case up.balancer == nil && a.Address.IsZero():
 		return up.sites.byIndex(a.Site)
-	} else if up.balancer == nil {
-		return up.sites.byID(replicaID(a.Replica))
+	case up.balancer == nil:
+		return up.sites.find(func(s *site) bool { return s.address == a.Address })
 	}
 	members := up.balancer.current.Load().members
 	i := slices.IndexFunc(members, func(m member) bool {
-		predatesBalancing := a.Replica == 0 && m.position == int(a.Site) || m.replica.urlID == replicaID(a.Replica)
-		return predatesBalancing || m.replica.id == replicaID(a.Replica)
+		if a.Address.IsZero() {
+			return m.replica.id == replicaID(a.Replica) || a.Replica == 0 && m.position == int(a.Site)
+		}
+		predatesBalancing := a.Replica == 0 || m.replica.urlID == replicaID(a.Replica)
+		return m.address == a.Address && (predatesBalancing || m.replica.id == replicaID(a.Replica))
 	})
 	if i < 0 {
 		return nil

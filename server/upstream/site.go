@@ -176,9 +176,9 @@ func (s *sites) byIndex(n uint8) *site {
 	return s.all[0]
 }
 
-// byID returns the site with the given ID, or nil.
-func (s *sites) byID(id replicaID) *site {
-	if i := slices.IndexFunc(s.all, func(at *site) bool { return at.id == id }); i >= 0 {
+// find returns the first site that matches, or nil.
+func (s *sites) find(matches func(*site) bool) *site {
+	if i := slices.IndexFunc(s.all, matches); i >= 0 {
 		return s.all[i]
 	}
 	return nil

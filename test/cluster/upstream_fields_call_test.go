@@ -7,7 +7,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/clustertest"
 	"github.com/mcpraft/mcpraft/test/internal/goclient"
 )
@@ -48,7 +47,7 @@ func TestWaitingCallContinuesWhileItsAddressRemains(t *testing.T) {
 }
 
 // startWaiting calls a tool that asks for input. finish replies, and checks the outcome against the
-// upstream's addresses and credentials at that time.
+// upstream's addresses at that time.
 func (c *fieldCluster) startWaiting(t *testing.T, alias, tool string) (finish func()) {
 	node, key := c.Nodes[0].MCP, alias+tool
 	client := &goclient.Raw{UpstreamPath: goclient.PathsOf(alias)[0], Token: c.Token, Era: goclient.ModernEra, Tasks: tool != "ask"}
@@ -57,8 +56,8 @@ func (c *fieldCluster) startWaiting(t *testing.T, alias, tool string) (finish fu
 	if began.Result.TaskID+began.Result.RequestState == "" {
 		t.Fatalf("%s does not wait: %v", tool, began)
 	}
-	before := new(c.stored(alias)).Record(alias)
-	served := before.Addresses()[c.fakes[1].Record(key).Starts]
+	addresses := new(new(c.stored(alias)).Record(alias)).Addresses()
+	served := addresses[c.fakes[1].Record(key).Starts]
 	return func() {
 		now := new(c.stored(alias)).Record(alias)
 		var r goclient.RawResponse
@@ -68,9 +67,6 @@ func (c *fieldCluster) startWaiting(t *testing.T, alias, tool string) (finish fu
 			r = client.Complete(t, node, params, began.Result)
 		}
 		continues := !now.Disabled && slices.Contains(now.Addresses(), served)
-		if client.Tasks && before.Credential != "" && before.Compare(&now).Has(record.ClassIdentity) { // the ID can name a task of another tenant
-			continues = false
-		}
 		if completed := r.Result.Has("Ada") || r.Result.Result.Has("Ada"); completed != continues {
 			t.Errorf("%s: got %v, want a result: %t", tool, r, continues)
 		}

@@ -76,12 +76,8 @@ func AddressID(a record.UpstreamAddress) record.ID {
 	return record.ID(sum[:])
 }
 
-// IdentityID returns a hash of the names of the credentials of u, which is the same in every release. It returns
-// 0 without a credential, because a server that needs none has no tenants.
+// IdentityID returns a hash of the names of the credentials of u, which is the same in every release and never 0.
 func IdentityID(u *record.Upstream) uint64 {
-	if u.Credential+u.ClientCredential+u.SecretRef == "" {
-		return 0
-	}
 	sum := sha256.Sum256([]byte(u.Credential + "\x00" + u.ClientCredential + "\x00" + u.SecretRef))
 	return binary.BigEndian.Uint64(sum[:]) | 1
 }
