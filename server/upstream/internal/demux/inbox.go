@@ -2,6 +2,7 @@ package demux
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -17,6 +18,9 @@ const (
 // drops other messages when it is full. Any goroutine adds messages, and one goroutine consumes
 // them.
 type Inbox struct {
+	// AwaitsInput, if set, reports whether the call waits for its client. It must not block or call the mux.
+	AwaitsInput atomic.Pointer[func() bool]
+
 	level          int            // requested log severity; 0 if none
 	isSubscription bool           // belongs to a subscriptions/listen request
 	handler        RequestHandler // forwards requests to a listener's client; may be nil

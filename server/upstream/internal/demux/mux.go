@@ -54,7 +54,7 @@ func (x *Mux) Done() <-chan struct{} { return x.done }
 // request that belongs to no call.
 //
 // The stream does not identify the call that a request or log message belongs to, so the oldest
-// call receives it. If there is no call, the newest listener receives anything other than a
+// call receives it; see recipient. If there is no call, the newest listener receives anything other than a
 // request. Changes to the upstream go to all listeners, which may serve different nodes. In a
 // shared session, log messages go to every call whose caller requested them.
 func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
@@ -88,13 +88,24 @@ func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 	case x.shared:
 		return m.Kind() != mcp.KindRequest
 	case x.order.oldest != nil:
-		x.put(x.order.oldest, m)
+		x.put(x.recipient(m), m)
 	case m.Kind() == mcp.KindRequest:
 		return false
 	case len(x.listeners) > 0:
 		x.put(x.listeners[len(x.listeners)-1], m)
 	}
 	return true
+}
+
+// recipient returns the oldest call. A request skips the calls that await input, because their client may
+// have left and called again. x.mu must be held.
+func (x *Mux) recipient(m *mcp.Message) *Inbox {
+	for in := x.order.oldest; in != nil && m.Kind() == mcp.KindRequest; in = in.newer {
+		if awaits := in.AwaitsInput.Load(); awaits == nil || !(*awaits)() {
+			return in
+		}
+	}
+	return x.order.oldest
 }
 
 // IsChangeNotification reports whether m describes a change to the upstream rather than a call.
