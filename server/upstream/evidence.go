@@ -171,7 +171,7 @@ func (p *path) verify(ctx context.Context, c *Caller) (repaired bool, err error)
 	case out == nil, httpclient.Unsent(err):
 		return false, err
 	case rejected:
-		if _, repaired = p.repair(ctx, out, r); repaired || r.status == http.StatusUnauthorized || r.throttled() || isBackendDown(r.status) {
+		if _, repaired = p.repair(ctx, out, r); repaired || r.status == http.StatusUnauthorized || r.throttled() || isBackendDown(r.status) || r.uninitialized() {
 			return repaired, err
 		}
 	case p.channel() != nil && p.channel().ended():

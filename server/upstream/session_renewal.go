@@ -143,7 +143,7 @@ func (p *path) renewIfLost(ctx context.Context, byTool bool, r *rejection) (rene
 		}
 		unprocessed = unprocessed || r.unprocessedLike(probe)
 	}
-	if err := p.session.renew(ctx, p.reopener, p.state); err != nil {
+	if _, err := withFailover(ctx, p.up, func() (any, error) { return nil, p.session.renew(ctx, p.reopener, p.state) }); err != nil {
 		p.up.log.Debug("cannot replace a rejected upstream session", "error", err)
 		storeNow(&d.lastFailedRenewal)
 		return false, false
