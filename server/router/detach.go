@@ -103,9 +103,6 @@ func (c *modernCall) runInBackground() (*mcp.Message, error) {
 		b.followTasks(!c.profile.modern())
 		defer context.AfterFunc(c.r.draining, b.promoteIfSilent)()
 	}
-	if c.detachable {
-		defer c.r.sessions.ExpectCall()()
-	}
 	b.start(func() (*mcp.Message, error) { return b.run(nil) })
 	var o outcome
 	select {

@@ -42,6 +42,7 @@ type modernCall struct {
 // relay runs the call. It returns the errors of the call unchanged.
 func (c *modernCall) relay() (_ exchange.Answer, err error) {
 	ctx, r, q, m := c.ctx, c.r, c.q, c.m
+	defer r.sessions.ExpectCall()() // a request for input needs a node that still accepts calls
 	if err := c.loadProfile(); err != nil {
 		if err = c.to.Reject(err); m.Outcome.Result == exchange.Lost && !mcp.IsRetry(m.Params()) { // only a handshake was lost
 			m.Outcome.Result = exchange.Refused
