@@ -70,6 +70,8 @@ func (c *callLoop) awaitInput(to *door.Target, answer *mcp.Message) (retry *door
 	}
 	if retry, instead, err = c.rounds.next(ctx, to, answer.Result()); err != nil && ctx.Err() != nil && to.Message() != nil {
 		to.Message().Outcome = c.interruption(err)
+	} else if c.rounds.timedOut && to.Message() != nil { // the tool error comes from the gateway
+		to.Message().Outcome = exchange.Outcome{Result: exchange.Lost, Error: fault.OutcomeUnknown.String(), Cause: cause.Canceled}
 	}
 	return retry, instead, err
 }
@@ -92,6 +94,7 @@ type inputRounds struct {
 	timeout time.Duration
 
 	round    int
+	timedOut bool     // the client has not responded in time
 	accepted []string // URLs that the user has agreed to open
 }
 
@@ -133,6 +136,7 @@ func (x *inputRounds) next(ctx context.Context, to *door.Target, result []byte) 
 func (x *inputRounds) collect(ctx context.Context, requests []mcp.InputRequest) (responses []byte, err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, x.timeout, fmt.Errorf("the client did not respond within %v", x.timeout))
 	defer cancel()
+	defer func(ctx context.Context) { x.timedOut = err != nil && ctx.Err() == context.DeadlineExceeded }(ctx)
 	group, ctx := errgroup.WithContext(ctx)
 	results := make([][]byte, len(requests))
 	for i, in := range requests {
