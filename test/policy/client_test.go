@@ -5,6 +5,7 @@ import (
 	"context"
 	"regexp"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -24,7 +25,8 @@ var mayHaveRun = regexp.MustCompile(`may have (partly )?(run|been executed)`)
 // if it gave up on a call that needs an approval or runs once.
 type client struct {
 	*scenario
-	conn *connection
+	conn      *connection
+	withdrawn sync.Map // the IDs of forms that the gateway has canceled
 }
 
 func (c *client) connect() {
@@ -34,8 +36,11 @@ func (c *client) connect() {
 
 func (c *client) receive(conn *connection, m message) {
 	c.record(clientReceived, m.text)
-	if m.Method == "elicitation/create" {
-		c.background.Go(func() { conn.send(c.ctx, m.ID, object{"result": c.fill(m.Params)}) })
+	switch m.Method {
+	case "elicitation/create":
+		c.background.Go(func() { conn.send(c.ctx, m.ID, object{"result": c.fill(string(m.ID), m.Params)}) })
+	case "notifications/cancelled":
+		c.withdrawn.Store(string(m.Params.RequestID), true)
 	}
 }
 
@@ -66,7 +71,6 @@ func (c *client) call(ctx context.Context) message {
 	for ctx.Err() == nil {
 		m, abandoned := c.attempt(ctx, merge(call, retry))
 		if task := cmp.Or(m.Result.TaskID, m.Result.Task.TaskID); task != "" {
-			c.share(object{"taskId": task}, "tasks/get", "tasks/cancel")
 			m = c.awaitTask(ctx, task)
 		}
 		sent := retry
@@ -144,6 +148,7 @@ func (c *client) awaitTask(ctx context.Context, id string) message {
 			conn.request(c.ctx, "tasks/cancel", task)
 		}
 	})
+	c.share(task, "tasks/get", "tasks/cancel") // it can wait for the pool, which must not delay a cancellation
 	for delay := c.habit.firstPoll; sleep(ctx, delay); delay = pollInterval {
 		member := c.joined.Load()
 		switch m := c.conn.request(ctx, method, task); {
@@ -167,7 +172,7 @@ func (c *client) awaitTask(ctx context.Context, id string) message {
 func (c *client) fillAll(m message) object {
 	params, responses := object{}, object{}
 	for key, request := range m.Result.InputRequests {
-		responses[key], params["inputResponses"] = c.fill(request.Params), responses
+		responses[key], params["inputResponses"] = c.fill(key, request.Params), responses
 	}
 	if m.Result.RequestState != "" {
 		params["requestState"] = m.Result.RequestState
@@ -176,7 +181,7 @@ func (c *client) fillAll(m message) object {
 }
 
 // fill returns the user's response to a login link, the tool's form, or a request for confirmation.
-func (c *client) fill(request params) object {
+func (c *client) fill(id string, request params) object {
 	time.Sleep(thinkingTime)
 	switch {
 	case request.Mode == "url" && c.willLogIn():
@@ -190,6 +195,9 @@ func (c *client) fill(request params) object {
 		return object{"action": "accept", "content": object{c.member: c.plant(inputCard)}}
 	}
 	c.reach(beforeDecision)
+	if _, gone := c.withdrawn.Load(id); gone {
+		return object{"action": "cancel"}
+	}
 	if !c.approver.allows {
 		c.record(denied, "")
 		return object{"action": "decline"}

@@ -30,6 +30,10 @@ var rareSeeds = []int{
 	10376, // an HTTP upstream is disabled during its task
 	13452, // a larger stdio pool during the form of a task
 	14146, // an altered replay of an approved round
+	21278, // a lost session is replaced while the first URL is down
+	23520, // a modern server's form times out at a legacy client
+	27918, // a modern call asks for input after a login during a drain
+	31734, // a retry gets its form while an abandoned call on the connection awaits input
 }
 
 // Virtual time advances fastest on one thread, so two processes each run half of the batches.
