@@ -21,6 +21,7 @@ func hasTheRightCause(h history, call entries) string {
 	switch {
 	case h.happened(forbids | disturbs).exist(): // the call can end before it names a tool
 	case !h.once && h.followsLateCall(call): // a missed result is not a call
+	case call.of(readAsMember).with("blocked its result").exist(): // the call has succeeded, and only the read is denied
 	case hasResult(call) && h.ending != success && !causes.with(h.endingCauses(call)[0]).exist():
 		return "the tool's failure has no cause"
 	case !hasResult(call) && !causes.exist():
@@ -87,6 +88,7 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(h.rest() && h.once && h.ending != success, "tool_error")                                                           // a retry has no HTTP response
 	allow(h.account.personal && (h.account.key != validKey || happened(disconnects)), "login_required", "login_required 401")
 	allow(call.of(gaveUp).exist(), "canceled")
+	allow(h.restartsTool(), "canceled") // the abandoned round expires during a later call
 	allow(happened(forbids), "denied", "canceled")
 	allow(happened(disturbs|terminates|removes), "unavailable")
 	allow(happened(removes), "unknown_name")
@@ -102,7 +104,10 @@ func (h history) possibleCauses(call entries) (causes []string) {
 	allow(happened(disables), "invalid_request") // the tool has left the catalog
 	allow(h.missedRequest(), "canceled", "unavailable")
 	allow(h.account.personal && h.httpStatus == 401, "login_required", "login_required 401")
-	allow(stopped && h.rounds.forms > 0, "invalid_request") // the user has waited for longer than the input timeout
+	allow(stopped && h.rounds.forms > 0, "invalid_request")                                                                  // the user has waited for longer than the input timeout
+	allow(stopped && happened(addsGuardrail) && h.rounds != rounds{} && h.added.action == approve, "denied")                 // the retry is a new call
+	allow(happened(joins) && h.client.tasks && h.matches(h.applicable(joins), nil, block, toClient, formCard), "tool_error") // a poll withholds the form
+	allow(h.rewritesOnlyTheRepeat(), "unavailable")
 	allow(stopped, "node_lost", "canceled")
 	allow(stopped && !call.of(started).exist(), "invalid_request") // the client's session has ended
 	allow(stopped && h.requires(confirm, call[0].at), "denied")    // before the user saw the form

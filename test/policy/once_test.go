@@ -1,5 +1,10 @@
 package policy
 
+import (
+	"slices"
+	"strings"
+)
+
 // repeatMarker occurs in the response to a call that the guardrail action once did not send.
 const repeatMarker = "your identical call"
 
@@ -34,14 +39,25 @@ func runsOnce(h history, call entries) string {
 		return ""
 	case call.of(requested, confirmed).exist():
 		return "a repeat needed another approval"
-	case h.mustComplete(h.entries) && !(hasResult(call) && call.of(returned).with(repeatMarker).exist()):
+	case h.mustComplete(h.entries) && !h.rewritesOnlyTheRepeat() && !(hasResult(call) && call.of(returned).with(repeatMarker).exist()):
 		return "an allowed repeat did not return the marked result of the first call"
 	}
 	return ""
 }
 
-// repeatTookOver reports whether a repeat has sent the input for a session's canceled request. The audit log
-// and the usage history record that request as canceled.
+// repeatTookOver reports whether a repeat has sent the input for a session's canceled request, or for a call
+// whose node has stopped. The audit log and the usage history record that request as canceled.
 func (h history) repeatTookOver() bool {
-	return h.once && h.habit.cancels && !h.client.modern() && h.of(gaveUp).exist() && h.of(continued).exist()
+	ended := h.habit.cancels && !h.client.modern() && h.of(gaveUp).exist() || h.happened(stopsNodes).exist()
+	return h.once && ended && h.of(continued).exist()
+}
+
+// rewritesOnlyTheRepeat reports whether a webhook can have begun to change the arguments after the first call.
+// At a virtual server, the gateway then withholds the result, which can belong to another tenant.
+func (h history) rewritesOnlyTheRepeat() bool {
+	isNew := func(g guardrail) bool {
+		return strings.Contains(g.spec, "may_change") && !slices.Contains(h.applicable(0), g)
+	}
+	virtual := h.chose("endpoint", "virtual") || h.chose("endpoint", "virtual of the team")
+	return h.once && virtual && slices.Contains(h.planted, argumentCard) && slices.ContainsFunc(h.possible(h.entries), isNew)
 }

@@ -54,10 +54,19 @@ func startsAtMostOnce(h history, call entries) string {
 	if call.of(gaveUp).exist() && h.disturbed() || h.abandonedRound(call) { // the outcome is unknown, so a retry is a new request
 		allowed = max(1, len(call.of(approved)))
 	}
+	if h.resendsGET(call) {
+		allowed++
+	}
 	if len(call.of(started, actedAgain)) > allowed {
 		return "the tool started more than once"
 	}
 	return ""
+}
+
+// resendsGET reports whether a GET without an approval has received HTTP 401 just as its credential was
+// replaced; see docs/reference/rest.md.
+func (h history) resendsGET(call entries) bool {
+	return h.rest() && h.cached && h.httpStatus == 401 && h.happened(needsCredential).exist() && !h.once && !call.of(approved, confirmed).exist()
 }
 
 // abandonedRound reports whether the client left before it received the state or the form.
@@ -152,7 +161,7 @@ func ends(h history, call entries) string {
 		return "the call never ended"
 	case !h.happened(terminates).exist():
 		return ""
-	case call.of(taskActive).exist() && (call.of(started).exist() || !h.plans(needsToken)):
+	case call.of(taskActive).exist() && (call.of(started).exist() && !h.plans(kills) || !h.plans(needsToken)):
 		return "a task is still active after the event"
 	case hasResult(call) && h.inEffect(terminates, sentAt(call, toolSent, resultMarker)):
 		return "the call continued after the event and returned its result"
@@ -198,7 +207,7 @@ func isAuditedOnce(h history, call entries) string {
 	completions := call.of(audited).where(func(e entry) bool {
 		return e.text != "began" && e.text != "repeat" && !strings.HasPrefix(e.text, "refused")
 	})
-	if h.repeatTookOver() && len(completions.with("lost")) == 1 && len(completions) == 2 {
+	if (h.repeatTookOver() || h.restartsTool()) && len(completions.with("lost")) == 1 && len(completions) == 2 {
 		return ""
 	}
 	if h.mustComplete(call) && len(completions) != 1 {
@@ -400,12 +409,22 @@ func appliesToAll(list []guardrail, a action) bool {
 
 // requires reports whether action a certainly applies to a call that starts at time t.
 func (h history) requires(a action, t time.Duration) bool {
-	return h.matchesRequest(h.inForce(t), h.inForce(t+propagation), a)
+	redactors := h.inForce(t + propagation)
+	if h.happened(joins).until(t).exist() { // a retry has the new token
+		redactors = append(redactors, h.applicable(joins)...)
+	}
+	return h.matchesRequest(h.inForce(t), redactors, a)
 }
 
 // disturbed reports whether an event or a failure of the upstream is allowed to end a call.
 func (h history) disturbed() bool {
-	return h.ending >= droppedConnection || h.happened(forbids|disturbs).exist() || h.missedRequest() || h.rejectedWithoutProof() || h.lostItsConnection()
+	return h.ending >= droppedConnection || h.happened(forbids|disturbs).exist() || h.missedRequest() || h.rejectedWithoutProof() || h.lostItsConnection() || h.lostMissedResult()
+}
+
+// lostMissedResult reports whether a restart can have discarded the result of an approved call whose client
+// had given up. Only the action once stores that result outside a node's memory.
+func (h history) lostMissedResult() bool {
+	return !h.once && h.happened(drainsNodes).exist() && h.of(gaveUp).exist() && h.of(approved, confirmed).exist()
 }
 
 // lostItsConnection reports whether a call needed a client connection that a restart has closed. A session
@@ -428,9 +447,10 @@ func (h history) rejectedWithoutProof() bool {
 // repeat under the action once.
 func (h history) redelivered(call entries) bool { return hasResult(call) && h.followsLateCall(call) }
 
-// followsLateCall is like redelivered, but also holds if a guardrail blocks that result.
+// followsLateCall is like redelivered, but also holds if a guardrail blocks that result, or if it is an HTTP error.
 func (h history) followsLateCall(call entries) bool {
-	if !hasResult(call) && !call.of(returned).with("blocked its result").exist() || call.of(started, approved, confirmed).exist() {
+	unmarked := call.of(returned).with("blocked its result").exist() || call.of(returned).with("result of your earlier, identical call").exist()
+	if !hasResult(call) && !unmarked || call.of(started, approved, confirmed).exist() {
 		return false
 	}
 	previous := h.inCall(call[0].call - 1)
