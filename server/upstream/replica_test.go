@@ -119,6 +119,7 @@ func (f *fleet) wantSpread(want ...int) {
 	var got []int
 	for i := range 60 {
 		got = append(got, f.replicaOf(modernUser(fmt.Sprint(want, i))))
+		synctest.Wait() // a comparison in flight would count as load on its replica
 	}
 	slices.Sort(got)
 	if got = slices.Compact(got); !slices.Equal(got, want) {
