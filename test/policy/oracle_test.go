@@ -55,7 +55,7 @@ func startsAtMostOnce(h history, call entries) string {
 		allowed = max(1, len(call.of(approved)))
 	}
 	if h.resendsGET(call) {
-		allowed++
+		allowed += 1 + len(call.of(loggedIn))
 	}
 	if len(call.of(started, actedAgain)) > allowed {
 		return "the tool started more than once"
@@ -63,10 +63,11 @@ func startsAtMostOnce(h history, call entries) string {
 	return ""
 }
 
-// resendsGET reports whether a GET without an approval has received HTTP 401 just as its credential was
-// replaced; see docs/reference/rest.md.
+// resendsGET reports whether a GET without an approval has received HTTP 401, and then got another
+// credential or login; see docs/reference/rest.md.
 func (h history) resendsGET(call entries) bool {
-	return h.rest() && h.cached && h.httpStatus == 401 && h.happened(needsCredential).exist() && !h.once && !call.of(approved, confirmed).exist()
+	replaced := h.happened(needsCredential).exist() || call.of(loggedIn).exist()
+	return h.rest() && h.cached && h.httpStatus == 401 && replaced && !h.once && !call.of(approved, confirmed).exist()
 }
 
 // abandonedRound reports whether the client left before it received the state or the form.
@@ -161,7 +162,7 @@ func ends(h history, call entries) string {
 		return "the call never ended"
 	case !h.happened(terminates).exist():
 		return ""
-	case call.of(taskActive).exist() && (call.of(started).exist() && !h.plans(kills) || !h.plans(needsToken)):
+	case call.of(taskActive).exist() && (call.of(started).exist() && !h.plans(stopsNodes) || !h.plans(needsToken)):
 		return "a task is still active after the event"
 	case hasResult(call) && h.inEffect(terminates, sentAt(call, toolSent, resultMarker)):
 		return "the call continued after the event and returned its result"
