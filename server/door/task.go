@@ -105,7 +105,8 @@ func (d *Door) follow(ctx context.Context, by upstream.Caller, t *Target, u task
 		s = taskSink{}
 	}
 	by.Ticket, by.Rechecker = configgate.Ticket{}, nil // the call finishes under the configuration that allowed it
-	if u.Created != 0 { // a poll would recognize another tenant's task, so a new credential need not end this one
+	// A poll would recognize another tenant's task, so a new credential need not end this task.
+	if u.Created != 0 {
 		u.Instance.Identity = 0
 	}
 	by.Instance, by.AtMostOnce = u.Instance.IfKnown(), false
