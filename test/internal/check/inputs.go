@@ -35,13 +35,21 @@ type inputs struct {
 	content string
 	// times covers the modification times, which reveal an edit that was undone while the stage ran.
 	times string
+	// directories covers the modification times of the files' directories. They reveal a file that was added
+	// and removed again, which can be an input or an ignored file.
+	directories string
+}
+
+// differs reports whether an input has certainly changed.
+func (in inputs) differs(other inputs) bool {
+	return in.content != other.content || in.times != other.times
 }
 
 // everyStage makes inputsOf include all files.
 const everyStage = ""
 
 func (r *runner) inputsOf(ctx context.Context, stage string) (inputs, error) {
-	content, times := sha256.New(), sha256.New()
+	content, times, directories := sha256.New(), sha256.New(), sha256.New()
 	if err := r.describeMachine(ctx, content); err != nil {
 		return inputs{}, err
 	}
@@ -64,8 +72,11 @@ func (r *runner) inputsOf(ctx context.Context, stage string) (inputs, error) {
 		if err := r.describeFile(name, content, times); err != nil {
 			return inputs{}, err
 		}
+		if info, err := os.Stat(filepath.Join(r.root, path.Dir(name))); err == nil {
+			fmt.Fprintln(directories, info.ModTime().UnixNano())
+		}
 	}
-	return inputs{fmt.Sprintf("%x\n", content.Sum(nil)), fmt.Sprintf("%x", times.Sum(nil))}, nil
+	return inputs{fmt.Sprintf("%x\n", content.Sum(nil)), fmt.Sprintf("%x", times.Sum(nil)), fmt.Sprintf("%x", directories.Sum(nil))}, nil
 }
 
 // files returns the names of the tracked and untracked files that Git does not ignore.
@@ -73,7 +84,8 @@ func (r *runner) files(ctx context.Context) ([]string, error) {
 	out, err := r.output(ctx, "git", "ls-files", "-z", "--cached", "--others", "--exclude-standard")
 	names := strings.FieldsFunc(out, func(c rune) bool { return c == 0 })
 	for _, name := range names {
-		if strings.HasSuffix(name, "/") && err == nil { // Git does not list the files of a nested repository
+		// Git does not list the files of a nested repository or a linked directory.
+		if info, statErr := os.Stat(filepath.Join(r.root, name)); statErr == nil && info.IsDir() && err == nil {
 			err = fs.WalkDir(os.DirFS(r.root), path.Clean(name), func(name string, entry fs.DirEntry, err error) error {
 				if err == nil && entry.IsDir() && entry.Name() == ".git" {
 					return fs.SkipDir

@@ -18,6 +18,7 @@ const (
 	failed      status = "FAILED"
 	skipped     status = "skipped (unchanged)"
 	outdated    status = "outdated"
+	unverified  status = "inputs unknown"
 	interrupted status = "interrupted"
 	notRun      status = "not run"
 )

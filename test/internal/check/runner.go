@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -35,6 +36,8 @@ type runner struct {
 
 	prepare, precompile, foreground, background, wholeTree []string
 
+	staleCache atomic.Bool // the cache of go test could not be cleared
+
 	mu  sync.Mutex // guards out
 	out io.Writer
 }
@@ -49,6 +52,13 @@ func (r *runner) run(ctx context.Context) error {
 	}
 	defer unlock()
 	r.env = withoutMakeOptions(r.env)
+	marker := filepath.Join(r.root, stateDir, "running")
+	if _, err := os.Stat(marker); err == nil { // the last run was killed before it could look for edits
+		r.clearTestCache(ctx)
+	}
+	if err := os.WriteFile(marker, nil, 0o666); err != nil {
+		return fmt.Errorf("cannot record the start of the run: %w; check the permissions of %s", err, stateDir)
+	}
 
 	r.printf("Building and installing prerequisites. The logs are in %s.\n", stateDir)
 	var wg sync.WaitGroup
@@ -72,22 +82,34 @@ func (r *runner) run(ctx context.Context) error {
 	ctx = context.WithoutCancel(ctx) // an interrupted run can also have changed inputs
 	now, err := r.inputsOf(ctx, everyStage)
 	if err = cmp.Or(treeErr, err); err != nil {
-		r.printf("cannot determine whether files changed during this run: %v; if you edited any, run make check ALL=1\n", err)
-	} else if now != tree {
+		r.printf("cannot determine whether files changed during this run: %v; run make check in a Git checkout whose files are readable\n", err)
+	}
+	if err != nil || now.differs(tree) {
 		r.markOutdated(ctx, results)
-		// The go command reads a test's inputs after the test, so it may have cached a pass for edited files.
-		if _, err := r.output(ctx, append(strings.Fields(r.goTool), "clean", "-testcache")...); err != nil {
-			r.printf("cannot clear the cached test results: %v; run make check ALL=1\n", err)
-		}
+		r.clearTestCache(ctx)
+	}
+	if !r.staleCache.Load() {
+		_ = os.Remove(marker) // otherwise the next run clears the cache
 	}
 	return r.report(results, prepared, time.Since(start))
+}
+
+// clearTestCache is called after an edit. The go command reads a test's inputs after the test, so it may have
+// cached a pass for the edited files.
+func (r *runner) clearTestCache(ctx context.Context) {
+	_, err := r.output(context.WithoutCancel(ctx), append(strings.Fields(r.goTool), "clean", "-testcache")...)
+	if r.staleCache.Store(err != nil); err != nil {
+		r.printf("cannot clear the cached test results: %v; run make check ALL=1\n", err)
+	}
 }
 
 // markOutdated withdraws each success that does not apply to the current inputs.
 func (r *runner) markOutdated(ctx context.Context, results []result) {
 	for i, res := range results {
 		if res.status == passed || res.status == skipped {
-			if now, err := r.inputsOf(ctx, res.stage); err != nil || now.content != res.inputs.content {
+			if now, err := r.inputsOf(ctx, res.stage); err != nil || res.inputs.content == "" {
+				results[i].status = unverified
+			} else if now.content != res.inputs.content {
 				results[i].status = outdated
 			}
 		}
@@ -178,8 +200,11 @@ func (r *runner) runStage(ctx context.Context, stage string, before inputs, inpu
 	err := inputErr
 	if err == nil {
 		var after inputs
-		if after, err = r.inputsOf(ctx, stage); err == nil && after != before {
+		if after, err = r.inputsOf(ctx, stage); err == nil && after.differs(before) {
+			r.clearTestCache(ctx) // a later stage can run the same tests
 			return outdated, nil
+		} else if err == nil && after.directories != before.directories {
+			err = errors.New("a file was added or removed while it ran")
 		}
 	}
 	if err == nil {

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/mcpraft/mcpraft/internal/prereq"
 )
@@ -28,6 +29,8 @@ bad:
 	@printf 'ok  \tpassing/package\n'; seq 1001 1300; false
 edits:
 	@touch -t 200101010000 a/a.go
+adds:
+	@touch a/new.go; rm a/new.go
 appends:
 	@echo >>a/b/b_test.go
 blocks:
@@ -140,6 +143,8 @@ func TestOnlyAChangedInputRepeatsAStage(t *testing.T) {
 		{"nested repository", func() { git(t, r, "init", "nested"); file("nested/x")() }, passed, passed},
 		{"its file", file("nested/y"), passed, passed},
 		{"its history", file("nested/.git/description"), skipped, skipped},
+		{"linked directory", func() { file("bin/linked/x")(); must(t, os.Symlink("bin/linked", filepath.Join(r.root, "link"))) }, passed, passed},
+		{"linked file", file("bin/linked/y"), passed, passed},
 		{"variable", variable("SEEDS=5"), passed, passed},
 		{"terminal", variable("SSH_TTY=/dev/pts/9"), skipped, skipped},
 		{"go env", func() { r.goTool = "echo go2" }, passed, passed},
@@ -222,12 +227,33 @@ func TestAnEditDuringARunClearsTheCacheOfGoTest(t *testing.T) {
 	}
 }
 
+func TestAKilledRunClearsTheCacheOfGoTestNextTime(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t, "fine")
+	write(t, r, "bin/go", `[ "$1" = env ] || echo "$@" >bin/called`)
+	write(t, r, stateDir+"/running", "")
+	r.goTool = "sh bin/go"
+	expect(t.Context(), t, r, map[string]status{"fine": passed})
+	if args, err := os.ReadFile(filepath.Join(r.root, "bin/called")); string(args) != "clean -testcache\n" {
+		t.Errorf("go received %q (%v), want clean -testcache", args, err)
+	}
+}
+
+func TestATemporaryFilePreventsTheRecord(t *testing.T) {
+	t.Parallel()
+	r := newRunner(t, "adds")
+	must(t, os.Chtimes(filepath.Join(r.root, "a"), time.Time{}, time.Unix(1, 0))) // the clock can be coarse
+	if out := expect(t.Context(), t, r, map[string]status{"adds": passed}); !strings.Contains(out, "cannot record that adds passed") {
+		t.Errorf("want a warning that the pass is not recorded:\n%s", out)
+	}
+}
+
 func TestNoStageIsSkippedWithoutGit(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t, "fine")
 	r.env = append(r.env, "GIT_DIR=missing")
-	expect(t.Context(), t, r, map[string]status{"fine": passed})
-	if out := expect(t.Context(), t, r, map[string]status{"fine": passed}); !strings.Contains(out, "cannot determine whether files changed") {
+	expect(t.Context(), t, r, map[string]status{"fine": unverified})
+	if out := expect(t.Context(), t, r, map[string]status{"fine": unverified}); !strings.Contains(out, "cannot determine whether files changed") {
 		t.Errorf("want a warning that the inputs are unknown:\n%s", out)
 	}
 }
