@@ -182,6 +182,7 @@ func (c *client) fillAll(m message) object {
 
 // fill returns the user's response to a login link, the tool's form, or a request for confirmation.
 func (c *client) fill(id string, request params) object {
+	calls := len(c.history().of(called))
 	time.Sleep(thinkingTime)
 	switch {
 	case request.Mode == "url" && c.willLogIn():
@@ -195,7 +196,7 @@ func (c *client) fill(id string, request params) object {
 		return object{"action": "accept", "content": object{c.member: c.plant(inputCard)}}
 	}
 	c.reach(beforeDecision)
-	if _, gone := c.withdrawn.Load(id); gone {
+	if _, gone := c.withdrawn.Load(id); gone || len(c.history().of(called)) > calls { // the form's call has ended
 		return object{"action": "cancel"}
 	}
 	if !c.approver.allows {
