@@ -36,6 +36,8 @@ func (l launchd) File() string {
 
 func (l launchd) LogCommand() string { return "tail " + shell.Quote(l.log()) }
 
+// agentFormat is the agent's property list. Without ExitTimeOut, launchd can kill a node that is
+// still draining its calls. Without ProcessType, launchd throttles the node and its stdio servers.
 const agentFormat = `<?xml version="1.0" encoding="UTF-8"?>
 <plist version="1.0">
 <dict>
@@ -48,6 +50,8 @@ const agentFormat = `<?xml version="1.0" encoding="UTF-8"?>
 %s  </dict>
   <key>RunAtLoad</key><true/>
   <key>KeepAlive</key><dict><key>SuccessfulExit</key><false/></dict>
+  <key>ExitTimeOut</key><integer>30</integer>
+  <key>ProcessType</key><string>Interactive</string>
   <key>StandardErrorPath</key><string>%s</string>
 </dict>
 </plist>
@@ -72,7 +76,14 @@ func (l launchd) Start(ctx context.Context, restart bool) error {
 	if err := l.Stop(ctx); err != nil { // launchd reads the file only when it loads the agent
 		return err
 	}
-	return run(ctx, "launchctl", "bootstrap", l.domain(), l.File())
+	// bootstrap rejects a disabled label with "5: Input/output error". An error of enable matters
+	// only if bootstrap fails too.
+	_ = run(ctx, "launchctl", "enable", l.target())
+	err := run(ctx, "launchctl", "bootstrap", l.domain(), l.File())
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return fault.As(err).WithHint("allow mcpraft to run in the background in System Settings > General > Login Items, and try again")
 }
 
 func (l launchd) Stop(ctx context.Context) error {
