@@ -26,8 +26,15 @@ func startTime(int) uint64 { return 0 }
 
 func readProcessTable() *processTable { return newCensus() }
 
-// unread returns 0, because the count is not available on this platform.
-func unread(int) int { return 0 }
+// unread returns the number of unread bytes in a pipe, given its write end. On macOS, FIONREAD
+// returns 0 for that end, but fstat reports the count as the size (pipe_stat in XNU's sys_pipe.c).
+func unread(fd int) int {
+	var info syscall.Stat_t
+	if syscall.Fstat(fd, &info) != nil {
+		return 0
+	}
+	return int(info.Size)
+}
 
 // ReapOrphans does nothing on this platform, which has no containers.
 func ReapOrphans(context.Context) {}

@@ -87,6 +87,30 @@ func TestLinesGoInAndComeOut(t *testing.T) {
 	}
 }
 
+// The macOS job in .github/workflows/check.yml runs this test by name.
+func TestHasReadIsFalseUntilTheChildReads(t *testing.T) {
+	installed := t.TempDir() + "/installed"
+	c := shell(`until [ -e "$INSTALLED" ]; do sleep 0.05; done; exec cat`)
+	c.Env = []string{"INSTALLED=" + installed}
+	p, _ := start(t, c)
+	if !p.HasRead() {
+		t.Error("HasRead is false before any input")
+	}
+	if err := p.Send(t.Context(), []byte("request")); err != nil {
+		t.Fatal(err)
+	}
+	if p.HasRead() {
+		t.Error("HasRead is true before the child has read")
+	}
+	if err := os.WriteFile(installed, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	next(t, process.NewLines(p, 1<<10))
+	if !p.HasRead() {
+		t.Error("HasRead is false after the child has read")
+	}
+}
+
 func TestEnvironmentIsWhatTheCommandSays(t *testing.T) {
 	t.Setenv("LEAK", "secret")
 	t.Setenv("WANTED", "taken over")
