@@ -1,5 +1,5 @@
 # mcpraft: `make help` lists the everyday targets, and `make help-all` the rest. `make check` is
-# exactly what CI runs. CONTRIBUTING.md lists the prerequisites.
+# what CI runs on Linux. CONTRIBUTING.md lists the prerequisites.
 #
 # This file has the everyday targets and the stages of make check. The rest is in test/make. Tools
 # are built at the versions pinned in test/tools.
@@ -118,10 +118,11 @@ format: ## check that gofumpt and go fix would change nothing
 	@fixes=$$($(GO) fix -diff ./...) && test -z "$$fixes" || { echo "$$fixes"; exit 1; }
 
 .PHONY: vet
-vet: ## run go vet, with and without failpoints
+vet: ## run go vet, with and without failpoints, and on the macOS build
 	$(GO) vet ./...
 	$(GO) vet -tags failpoint ./internal/failpoint ./snapshot/... ./server/archive ./raftnode
 	cd test/bench && $(GO) vet .
+	GO=$(GO) test/macos/vet.sh
 
 .PHONY: staticcheck
 staticcheck: ## run staticcheck on all packages

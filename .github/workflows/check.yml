@@ -1,4 +1,4 @@
-# Runs the stages of `make check` as parallel jobs.
+# Runs the stages of `make check` as parallel jobs, and a smoke test on macOS.
 name: check
 on:
   push: {branches: [main]}
@@ -48,3 +48,15 @@ jobs:
       - run: make "$STAGE"
         env:
           STAGE: ${{ matrix.stage }}
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with: {persist-credentials: false}
+      - uses: actions/setup-go@v6
+        with: {go-version: "1.26", check-latest: true}
+      - run: CGO_ENABLED=0 go build -trimpath -o bin/mcpraft ./cmd/mcpraft
+      - run: CGO_ENABLED=0 go test -trimpath -count=1 -v -run HasRead ./internal/process
+      - run: test/macos/setup.sh bin/mcpraft
