@@ -123,8 +123,9 @@ func (t *term) gone(view *fsm.View, claim record.Claim) bool {
 		return true // the new process holds the data directory lock, so the old one has exited
 	}
 	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.silent(claim.Process) > takeAfter
+	silent := t.silent(claim.Process) > takeAfter
+	t.mu.Unlock()
+	return silent && (claim.Process != t.p.c.Process || !t.p.c.Alone())
 }
 
 func (t *term) lastRenewalOf(process record.ID) bool {
