@@ -46,6 +46,9 @@ const CallRequestsSince = 4
 // sessions store the instance of their server, and request states are sealed.
 const ReceiptsSince = 5
 
+// ClientProcessesSince is the cluster version from which an upstream can run in its clients.
+const ClientProcessesSince = 5
+
 // Newers lists the version gates for additions to existing commands. A new command has its version
 // in kinds instead. Only tests that simulate a newer release modify Newers.
 var Newers = []Newer{
@@ -192,6 +195,10 @@ var Newers = []Newer{
 		return profile != nil && profile.Identity != record.Identity{}
 	}},
 	{ReceiptsSince, "an upstream session that names its address", anyAttachment(func(a record.Attachment) bool { return !a.Address.IsZero() })},
+	{ClientProcessesSince, "an upstream that runs in its clients", func(p *Proposal) bool {
+		c, ok := p.Command.(*PutUpstream)
+		return ok && c.Upstream.Transport == record.TransportClient
+	}},
 	{SkillsSince, "an upstream listing with skills", hasSkills},
 	{TasksSince, "a session with tasks", func(p *Proposal) bool {
 		c, ok := p.Command.(*CreateSession)

@@ -88,6 +88,7 @@ type Config struct {
 	CacheBytes          int64         // state machine cache size; 0 means its default
 	MemTableBytes       int64         // state machine write buffer size; 0 means its default
 	BallastBytes        int64         // size of the file deleted to free space on a full disk; 0 means none
+	DiskBasis           uint64        // thresholds for free space are percentages of at most this many bytes; 0 means 100 GiB
 	ScrubInterval       time.Duration // between scrubs of the whole state; 0 means 24h
 	ScrubBytesPerSecond int64         // rate limit for scrubs and Reseal; 0 means 16 MiB
 	DigestInterval      time.Duration // between logged digest checks; 0 means 60s

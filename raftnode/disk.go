@@ -1,6 +1,7 @@
 package raftnode
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,15 +33,16 @@ const (
 // administrative commands.
 func FreeDisk(dir string) (free uint64, percent float64, err error) {
 	free, total, err := statfs(dir)
-	return free, freePercent(free, total), err
+	return free, freePercent(free, total, largeDisk), err
 }
 
-// freePercent returns the percentage of free space, or 100 if the size is unknown.
-func freePercent(free, total uint64) float64 {
+// freePercent returns the percentage of free space, taken of at most basis bytes. It returns 100 if the size
+// is unknown.
+func freePercent(free, total, basis uint64) float64 {
 	if total == 0 {
 		return 100
 	}
-	return min(100, 100*float64(free)/float64(min(total, largeDisk)))
+	return min(100, 100*float64(free)/float64(min(total, basis)))
 }
 
 type diskLevel int32
@@ -55,7 +57,8 @@ const (
 type disk struct {
 	fs      vfs.FS
 	dir     string
-	ballast int64 // size in bytes; 0 means none
+	ballast int64  // size in bytes; 0 means none
+	basis   uint64 // see Config.DiskBasis
 	free    func() (free, total uint64, err error)
 	now     atomic.Int32
 }
@@ -82,7 +85,7 @@ func (d *disk) measure() (level diskLevel, percent float64, err error) {
 	if err != nil {
 		return diskOK, 100, err
 	}
-	percent = freePercent(free, total)
+	percent = freePercent(free, total, cmp.Or(d.basis, largeDisk))
 	return levelAt(percent), percent, nil
 }
 

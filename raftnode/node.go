@@ -108,7 +108,7 @@ func Start(ctx context.Context, c Config) (*Node, error) {
 		notify: make(chan bool, 16), observed: make(chan raft.Observation, 16), heal: make(chan struct{}, 1),
 		producer: newProducer(), queue: newQueue(MaxQueued, MaxQueuedBytes),
 		changing: make(chan struct{}, 1),
-		disk:     &disk{fs: c.FS, dir: c.Dir, ballast: c.BallastBytes, free: c.FreeDisk},
+		disk:     &disk{fs: c.FS, dir: c.Dir, ballast: c.BallastBytes, basis: c.DiskBasis, free: c.FreeDisk},
 	}
 	n.envelopes, n.forwards = newFlights(maxEnvelopes, n.queue.ring), newFlights(maxForwards, n.queue.ring)
 	n.closing, n.stop = context.WithCancel(context.Background())

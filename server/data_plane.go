@@ -138,7 +138,7 @@ func newDataPlane(c Config, owner dataPlaneOwner) *dataPlane {
 	s := &dataPlane{c: c, log: c.Logger, registry: prometheus.NewRegistry(), owner: owner, policyLoaded: make(chan struct{})}
 	s.private.Set(c.Gateway.AllowPrivate)
 	s.proxied.Store(len(c.Gateway.Proxies) > 0)
-	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, Logger: s.log})
+	s.processes = process.NewRunner(process.Config{Reaper: c.Gateway.Reaper, SandboxDir: c.Gateway.SandboxDir, Private: &s.private, LoginEnv: c.Gateway.LoginEnv, Logger: s.log})
 	s.commands = newCommands(c.Gateway.Commands, s.processes, s.log)
 	return s
 }

@@ -65,6 +65,12 @@ type Gateway struct {
 	Commands func() map[string]process.Command
 	Reaper   []string // argv of a program that runs process.Reap
 
+	// ClientProcesses accepts the stdio servers that clients on this machine run themselves.
+	ClientProcesses bool
+
+	// LoginEnv, if not nil, returns variables (KEY=VALUE) for a command that is about to start.
+	LoginEnv func() []string
+
 	SandboxDir string // holds the private directories of sandboxed commands; required if there are any
 
 	// Dial replaces TCP with an in-memory network for upstreams, webhooks and OAuth providers. It
@@ -130,6 +136,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Self:    s.c.Node.Node,
 		Process: s.node.Status().Process,
 		Actor:   self,
+		Alone:   s.isOnlyMember,
 		Logger:  s.log,
 	}))
 	s.upstreams = upstream.New(required(upstream.Config{
@@ -184,6 +191,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Gate:         s.gate,
 		Upstreams:    s.upstreams,
 		Accounts:     s.upstreams,
+		Processes:    s.upstreams,
 		HoldsReplica: s.upstreams.HoldsReplica,
 		Lookup:       upstreamRecords.get,
 		Hides: func(what record.PatternKind, alias, name string, raw []byte) bool {
@@ -227,7 +235,12 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Replica: s.node, Actor: self, Metrics: s.sessionMetrics, Sealer: s.auth.Keys(), LetGo: s.releaseSession,
 	}))
 	s.node.Duty("session expiry", expiry.Run)
+	attach := s.router.Attach
+	if !g.ClientProcesses {
+		attach = nil
+	}
 	s.front, err = front.New(required(front.Config{
+		Attach:              attach,
 		Node:                s.c.Node.Node,
 		Handler:             s.router,
 		SSE:                 g.SSE,
@@ -258,7 +271,7 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 		Tracer:              s.tracer,
 		Registerer:          s.registry,
 		Logger:              s.log,
-	}, "OAuth", "Tracer"))
+	}, "Attach", "OAuth", "Tracer"))
 	if err != nil {
 		return err
 	}
@@ -270,6 +283,12 @@ func (s *dataPlane) buildGateway(self record.Principal) error {
 	s.firewall.Watch(s.router.Recheck)
 	s.node.Watch(s.recheckCalls)
 	return nil
+}
+
+// isOnlyMember reports whether the cluster's latest configuration has no other node.
+func (s *dataPlane) isOnlyMember() bool {
+	status := s.node.Status()
+	return len(status.Replicas) == 0 && len(status.Voters) == 1 && status.Voters[0] == s.c.Node.Node
 }
 
 // recheckCalls notifies the router if an upstream or an account may be gone.

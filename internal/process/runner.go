@@ -30,6 +30,10 @@ type Config struct {
 
 	Private *outbound.PrivateAccess // like AllowPrivate, but it can change; may be nil
 
+	// LoginEnv, if not nil, returns variables (KEY=VALUE) at each start. The variables of the command take
+	// precedence.
+	LoginEnv func() []string
+
 	Logger *slog.Logger // nil means discard
 }
 
@@ -110,6 +114,9 @@ var errClosed = errors.New("this node is stopping")
 func (r *Runner) Start(c Command, log *Log, onTrouble func(Trouble)) (*Process, error) {
 	if c.Simulator != nil {
 		return simulate(&c, log)
+	}
+	if r.c.LoginEnv != nil {
+		c.Env = append(r.c.LoginEnv(), c.Env...)
 	}
 	p, theirs, err := r.prepare(c, log)
 	if err != nil {

@@ -64,6 +64,9 @@ func (a *API) enabledUpstream(ctx context.Context, action, alias string) (record
 	switch {
 	case fault.Of(err) == fault.NotFound:
 		err = fault.As(err).WithHint("to list the upstreams, run: mcpraft upstreams ls")
+	case err == nil && u.Transport == record.TransportClient:
+		err = fault.New(fault.Conflict, "cannot %s upstream %s: it runs in its clients", action, alias).
+			WithHint("restart the server in the client, or restart the client")
 	case err == nil && u.Disabled:
 		err = fault.New(fault.Conflict, "cannot %s upstream %s: it is disabled", action, alias).
 			WithHint("to start it, run: mcpraft upstreams enable %s", alias)

@@ -72,7 +72,7 @@ func (a *API) trialOf(ctx context.Context, c *call, r *adminapi.TestUpstreamRequ
 	switch {
 	case a.c.TryUpstream == nil:
 		return t, unsupported("this node does not support connection tests")
-	case r.Transport == record.TransportStdio:
+	case r.Transport == record.TransportStdio, r.Transport == record.TransportClient:
 		return t, unsupported("it is a stdio server")
 	}
 	t.Header, t.Secret = r.Header, r.Secret

@@ -20,7 +20,8 @@ const (
 	UpstreamListed   = "listed" // healthy
 	UpstreamUnknown  = "not listed yet"
 
-	UpstreamNeedsLogin = "needs login" // an administrator has to connect an account
+	UpstreamNeedsLogin = "needs login"     // an administrator has to connect an account
+	UpstreamInClients  = "runs in clients" // each client has its own process, whose health the cluster does not know
 )
 
 // StateOf returns a short description of the state of u, and the time when that state began, if
@@ -31,6 +32,8 @@ func (u *Upstream) StateOf() (state string, since Time) {
 	switch {
 	case u.Disabled:
 		return UpstreamDisabled, 0
+	case u.Transport == record.TransportClient:
+		return UpstreamInClients, 0
 	case u.NeedsLogin():
 		return UpstreamNeedsLogin, 0
 	case u.Start() != "":

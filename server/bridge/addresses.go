@@ -19,6 +19,7 @@ type addressCache struct {
 	find         func(ctx context.Context) ([]string, error)
 	token        string
 	currentToken func() string // nil means token
+	process      string        // see HTTP.Process
 	roots        *tls.Config
 
 	mu       sync.Mutex
@@ -75,6 +76,9 @@ func (p *addressCache) sending() *retryState {
 // send returns the response of the first node that accepts a request. It skips nodes that are
 // unreachable or respond with 503, which means that they did not execute the request.
 func (s *retryState) send(ctx context.Context, method string, header http.Header, body []byte) (*http.Response, error) {
+	if process := s.addresses.process; process != "" {
+		header.Set(mcp.HeaderProcess, process)
+	}
 	for {
 		endpoint, err := s.addresses.at(ctx)
 		if err == nil {

@@ -83,7 +83,7 @@ type plan struct {
 	server   *server
 	revision uint64
 	mode     string // session mode
-	disabled bool
+	disabled bool   // or it runs in its clients, whose results no other session may receive
 	rules    []rule
 
 	public atomic.Bool // the last result with a ttlMs was public
@@ -106,7 +106,7 @@ func (c *Cache) planOf(alias string) *plan {
 		if old != nil && old.revision >= u.Revision {
 			return old
 		}
-		s.plan.CompareAndSwap(old, c.newPlan(s, u.Revision, u.SessionMode, u.Disabled, u.Cache))
+		s.plan.CompareAndSwap(old, c.newPlan(s, u.Revision, u.SessionMode, u.Disabled || u.Transport == record.TransportClient, u.Cache))
 	}
 }
 

@@ -30,6 +30,9 @@ func (r *round) useApproval(ctx context.Context) error {
 	c := d.approvalCall(t)
 	c.Bound = r.by.Instance != nil
 	c.Revision, c.Definition, c.Guardrails, c.Request = u.Revision, d.definition(t.server, t.item), requirements(needed), request
+	if c.Process != "" {
+		c.Definition = t.definition()
+	}
 	if in != nil && slices.ContainsFunc(in.ChangedBy(), func(rule *guardrail.Rule) bool { return rule.External() }) {
 		c.ChangedBy = requirements(in.ChangedBy())
 	}
@@ -64,7 +67,7 @@ func (d *Door) approvalCall(t *Target) *approval.Call {
 	caller := &t.of.Request.Caller
 	return &approval.Call{
 		Caller: caller, Client: guardrail.TaintKeyOf(caller).Client, Server: t.server, Tool: t.item, Original: t.request,
-		Sender: d.sender(t), Received: t.Received(), Awaited: t.call.awaited, Started: t.AwaitsInput(),
+		Process: t.of.Request.Process, Sender: d.sender(t), Received: t.Received(), Awaited: t.call.awaited, Started: t.AwaitsInput(),
 	}
 }
 

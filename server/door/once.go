@@ -30,9 +30,9 @@ func (d *Door) onceCall(t *Target) *task.Call {
 	}
 }
 
-// sender returns a hash of the personal login and the forwarded headers of t, and of its virtual server if a
-// webhook has changed the arguments. It returns zero without any of them.
-// They can select an account or a tenant, so a result is valid only for the same sender. They can also
+// sender returns a hash of the personal login, the forwarded headers and the client's own process of t, and
+// of its virtual server if a webhook has changed the arguments. It returns zero without any of them.
+// They can select an account, a tenant or a project, so a result is valid only for the same sender. They can also
 // change before a retry, so another sender does not make a new call.
 func (d *Door) sender(t *Target) record.ID {
 	u, _ := d.lookup(t.server) // the send reports the error
@@ -47,6 +47,9 @@ func (d *Door) sender(t *Target) record.ID {
 	}
 	if t.call.rewritten && t.via != "" {
 		text = fmt.Appendf(text, " via %q", t.via)
+	}
+	if process := t.of.Request.Process; process != "" {
+		text = fmt.Appendf(text, " process %q", process)
 	}
 	if text == nil {
 		return record.ID{}

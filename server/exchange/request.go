@@ -42,6 +42,10 @@ type Request struct {
 	HasName     bool
 	LastEventID string // Last-Event-ID; "" if absent
 
+	// Process is the ID of the server process that the client runs itself, or "". It is set only for a
+	// client on this machine.
+	Process string
+
 	// Param returns the value of the Mcp-Param-{name} header, ignoring the case of name. It is nil
 	// if the request has no such headers.
 	Param func(name string) (value string, ok bool)

@@ -16,6 +16,7 @@ import (
 	"github.com/mcpraft/mcpraft/server/auth"
 	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/pipe"
 )
 
 // Limits. Only the defaults can be overridden in a Config.
@@ -101,6 +102,10 @@ type Config struct {
 	// Registry, if not nil, serves GET requests for /v0.1/servers and the paths below it, from any origin.
 	// q has a caller only if the request has a token.
 	Registry func(w http.ResponseWriter, r *http.Request, path string, q *exchange.Request)
+
+	// Attach, if not nil, serves the connection to a process that a client on this machine runs, until ctx
+	// or the connection ends. It calls accept to open the connection, unless it returns an error first.
+	Attach func(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error)) error
 
 	// SSE enables HTTP+SSE. Forward, if not nil, passes an HTTP+SSE message to Deliver on another
 	// node.

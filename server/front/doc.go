@@ -45,6 +45,8 @@
 // (connection.go), whose messages are read in batches (read_batch.go). Messages that have to wait
 // become calls (call.go), which are subject to the limits of step 7.
 //
+// A WebSocket that names a process carries the messages of a server instead (client_process.go).
+//
 // # Reporting
 //
 // Each message is reported once to the log and the metrics when it ends (Front.report). This

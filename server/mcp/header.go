@@ -15,6 +15,8 @@ const (
 	HeaderName        = "Mcp-Name"             // modern
 	HeaderParamPrefix = "Mcp-Param-"           // modern; prefix of mirrored argument headers
 	HeaderLastEventID = "Last-Event-ID"        // legacy
+
+	HeaderProcess = "Mcpraft-Process" // names the client's own process; see docs/format/client-process.md
 )
 
 const (

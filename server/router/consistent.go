@@ -42,7 +42,7 @@ func (r *Router) consistently(ctx context.Context, q *exchange.Request, m *excha
 			m.Message, m.Found = received, false
 		}
 		m.Server, m.What, m.Item, m.Role = "", "", "", ""
-		m.Limit, m.Outcome, m.Repeated = exchange.Limit{}, exchange.Outcome{}, false
+		m.Limit, m.Outcome, m.Repeated, m.Private = exchange.Limit{}, exchange.Outcome{}, false, false
 	}
 	if opened == nil {
 		return answer, err

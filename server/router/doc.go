@@ -19,6 +19,7 @@
 //	fast_path.go     fast path for messages that need no upstream
 //	discover.go      server/discover
 //	batch.go         JSON-RPC batches
+//	client_process.go  a stdio server that the client runs itself
 //
 // Every request to an upstream runs in one loop (call_loop.go):
 //

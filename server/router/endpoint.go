@@ -95,6 +95,8 @@ func (r *Router) endpoint(ctx context.Context, q *exchange.Request) (endpoint, e
 		return nil, notSearched(q.Prefix, q.Alias, now, err)
 	case err != nil:
 		return nil, err
+	case joined && q.Process != "":
+		return nil, errProcessAtAggregate
 	case q.Find:
 		return find{e}, nil
 	case joined:

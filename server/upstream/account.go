@@ -102,6 +102,11 @@ func (u *Upstreams) findFor(alias string, c *Caller) (*upstream, error) {
 
 // serving returns root, or the upstream that derives from it for c.
 func serving(root *upstream, c *Caller) (*upstream, error) {
+	if c.Request != nil && c.Request.Process != "" {
+		if c.process = c.Request.Process; !root.inClients {
+			return nil, errNotInClients(root.rec.Alias)
+		}
+	}
 	if !root.mayIdentify() {
 		return root, nil
 	}
@@ -264,6 +269,8 @@ func (u *Upstreams) Scope(alias string, c Caller) (Scope, error) {
 	switch {
 	case err != nil:
 		return Scope{}, err
+	case up.inClients:
+		return Scope{Key: scopeOf(identity{user: c.Principal}) + c.process}, nil
 	case up.processes && c.account != nil:
 		return Scope{Key: scopeOf(identity{c.Principal, c.account}), Personal: true}, nil
 	case up.rec.IdentifiesCallers():

@@ -59,7 +59,7 @@ func (up *upstream) audience(c *Caller) (Audience, Caller) {
 // audience, because an upstream of unknown era may have sessions.
 func (up *upstream) sessionAudience(c *Caller) (Audience, Caller) {
 	alone := Audience{key: sessionKey{mode: modePerSession, session: c.Session}}
-	as := Caller{Principal: c.Principal, Capabilities: c.Capabilities, Modern: true, account: c.account}
+	as := Caller{Principal: c.Principal, Capabilities: c.Capabilities, Modern: true, account: c.account, process: c.process}
 	e := up.era.Load()
 	if spoken := e.forCaller(c); !up.processes && spoken != nil && spoken.modern {
 		// The upstream sees the same credential for all callers, but a session mode in its record

@@ -160,7 +160,8 @@ func (up *upstream) initializeChild(ctx context.Context, k sessionKey, claim str
 	if advice := passEnvAdvice(started.Proc); advice != "" { // its tools can still fail
 		sl.Log.Say("mcpraft: " + advice)
 	}
-	up.ups.spawn(ch.stopWhenOutdated)
+	started.Touch()
+	up.ups.spawn(func() { ch.stopWhenOutdated(k) })
 	up.ups.spawn(func() { ch.probeWhenIdle(started, st) })
 	return st, started, nil
 }

@@ -37,8 +37,8 @@ func (ch *channel) childLink() *childLink {
 
 // stopWhenOutdated drains and stops the process of ch when its upstream is retired or a drain is
 // requested. It retires the upstream after a change to env_files or to the files for which the
-// sandbox was built. It returns when the process ends.
-func (ch *channel) stopWhenOutdated() {
+// sandbox was built. It also stops an idle process that starts on demand. It returns when the process ends.
+func (ch *channel) stopWhenOutdated(k sessionKey) {
 	up, c := ch.up, ch.childLink().child
 	filesChanged := c.Proc.WatchEnvFiles()
 	tick := time.NewTicker(envFilesInterval)
@@ -46,6 +46,7 @@ func (ch *channel) stopWhenOutdated() {
 	for !c.IsDraining() {
 		select {
 		case <-tick.C:
+			up.drainIfIdle(k, c)
 			var reason string
 			if filesChanged() {
 				reason = "a file in env_files has changed"

@@ -103,6 +103,7 @@ func (cs *childManager) reconcileClaim(ctx context.Context, claim record.Claim) 
 		cs.stopAndRelease(ctx, claim.Name)
 	case !up.processes || !up.wantsSlot(slot) || up.cannotStart(cs.table.Slot(claim.Name)):
 		cs.releaseWhenDrained(ctx, claim)
+	case up.settings().StartsOnDemand():
 	case record.SharedSlot(slot):
 		cs.startSupervisor(ctx, up, claim)
 	case up.claimUnused(claim):
@@ -213,8 +214,8 @@ func (cs *childManager) superviseOnce(ctx context.Context, alias, slot string, c
 		return false
 	}
 	up, err := cs.ups.find(alias)
-	if err != nil || !up.processes || !up.wantsSlot(slot) {
-		return false // reconcileLoop releases the claim
+	if err != nil || !up.processes || !up.wantsSlot(slot) || up.settings().StartsOnDemand() {
+		return false // reconcileLoop releases a claim that is no longer needed
 	}
 	k, ok := sharedKey(slot)
 	if !ok {

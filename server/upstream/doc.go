@@ -34,6 +34,9 @@
 // (child_link.go, sse_link.go, pipe_link.go). One node holds it under a claim, which is a lock with
 // a fencing token. The other nodes forward their requests to that node in one hop (route.go).
 //
+// A process that a client runs itself is a channel too, but needs no claim. Only that client uses it, at the
+// node to which it is attached (client_process.go).
+//
 // # Internal packages
 //
 // This package owns sessions, eras, claims and errors. Its internal packages do not depend on it:

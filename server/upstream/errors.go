@@ -68,6 +68,10 @@ func (up *upstream) toFault(err error) error {
 		return f(fault.OutcomeUnknown, "the process of upstream %q ended before it responded", alias).
 			WithDetail(cause.Detail, cause.ProcessExited).
 			WithHint("the call may have been executed; see mcpraft upstreams logs %s", alias)
+	case errors.Is(err, demux.ErrStreamEnded) && up.inClients && protocolViolation(err) == nil:
+		return f(fault.OutcomeUnknown, "the client's process of upstream %q ended or was disconnected before it responded", alias).
+			WithDetail(cause.Detail, cause.ProcessExited).
+			WithHint("the call may have been executed; see the server's log in the client")
 	case errors.Is(err, netdial.ErrDeadPath):
 		return f(fault.OutcomeUnknown, "the connection to upstream %q was lost before it responded: %v", alias, netdial.ErrDeadPath).
 			WithDetail(cause.Detail, cause.ConnectionLost).

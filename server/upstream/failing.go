@@ -25,7 +25,7 @@ func (u *Upstreams) Failing(ctx context.Context) map[string]string {
 	defer cancel()
 	probes, reasons := make(map[*site]<-chan struct{}), make(map[string]string)
 	for _, up := range u.all() {
-		if up.processes || up.heldElsewhere() || len(probes)+len(reasons) == maxFailing {
+		if up.stdio() || up.heldElsewhere() || len(probes)+len(reasons) == maxFailing {
 			continue
 		}
 		if up.balancer == nil && up.sites.active().failing() {

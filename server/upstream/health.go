@@ -82,7 +82,7 @@ func (up *upstream) health() []Health {
 		return up.ups.children.health(up.rec.Alias)
 	}
 	list := make([]Health, 0, len(up.sites.all))
-	if up.heldElsewhere() {
+	if up.inClients || up.heldElsewhere() {
 		return list
 	}
 	if up.balancer != nil {

@@ -89,6 +89,8 @@ func (up *upstream) pathFor(ctx context.Context, d *delivery) (*path, error) {
 	switch version := mcp.Version(to.Version); {
 	case c.NewCall && !concernsTask(d.message) && up.balancer.holds(c.replica):
 		return nil, errReplicaHeld
+	case up.inClients && c.Request != nil && !up.ups.clientProcesses.has(up.processKey(c), to.Channel):
+		return nil, errChannelEnded
 	case to.Channel != 0:
 		return up.ups.openCalls.pathTo(to.Channel)
 	case version == "":

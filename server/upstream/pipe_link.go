@@ -53,11 +53,21 @@ type pipeLink struct {
 	invalid int             // consecutive invalid messages
 }
 
-// openPipe connects to the site. It retries if the credential is rejected and another is available.
-func (s *site) openPipe(ctx context.Context, shared bool) (*channel, error) {
+// newPipeLink returns a link without a pipe. The caller must set the pipe, close opened and call run.
+func newPipeLink(s *site, shared bool) *pipeLink {
 	l := &pipeLink{opened: make(chan struct{}), meter: membudget.Meter{Budget: s.up.ups.config.Budget}}
 	l.ctx, l.stop = context.WithCancelCause(context.Background())
 	l.ch = newChannel(s, l, shared)
+	return l
+}
+
+func (l *pipeLink) limits() pipe.Limits {
+	return pipe.Limits{MaxMessage: MaxMessage, ReadTimeout: stallTimeout, WriteTimeout: stallTimeout, Hold: l.chargeBudget}
+}
+
+// openPipe connects to the site. It retries if the credential is rejected and another is available.
+func (s *site) openPipe(ctx context.Context, shared bool) (*channel, error) {
+	l := newPipeLink(s, shared)
 	l.ch.stop, l.ch.startupTimeout = func() { l.stop(nil) }, min(s.up.settings().timeout, maxHandshakeTime)
 	for try := 1; l.pipe == nil; try++ {
 		cred, err := s.up.pipeCredential(ctx)
@@ -103,8 +113,7 @@ func (l *pipeLink) dial(ctx context.Context, cred *credential) (*pipe.Pipe, erro
 	}
 	var connected atomic.Bool
 	p, err := up.pipe.Open(ctx, pipe.Options{
-		Endpoint: l.ch.site.url.String(), TLS: l.ch.site.tlsConfig(), Header: header, Deliver: l.deliver,
-		Limits: pipe.Limits{MaxMessage: MaxMessage, ReadTimeout: stallTimeout, WriteTimeout: stallTimeout, Hold: l.chargeBudget},
+		Endpoint: l.ch.site.url.String(), TLS: l.ch.site.tlsConfig(), Header: header, Deliver: l.deliver, Limits: l.limits(),
 		Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 			nc, err := l.ch.site.dial(ctx, network, addr)
 			connected.Store(err == nil)

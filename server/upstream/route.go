@@ -259,5 +259,12 @@ func (l *listener) listenHeld(ctx context.Context, up *upstream, k sessionKey) e
 	if err := up.checkHeld(k); err != nil {
 		return err
 	}
+	if err := l.awaitDemand(ctx, up, k); err != nil {
+		return err
+	}
+	if len(l.watchedURIs()) > 0 {
+		up.resourceListeners.Add(1)
+		defer up.resourceListeners.Add(-1)
+	}
 	return l.listenLocal(ctx, up)
 }

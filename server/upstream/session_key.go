@@ -30,6 +30,7 @@ type sessionKey struct {
 	slot         uint32           // index of a shared stdio process; otherwise Caller.isolationID
 	login        uint64           // for a process that holds a personal API key
 	replica      replicaID        // see perReplica
+	process      string           // the ID of the client's own process
 }
 
 // keyFor returns the key of the session that c uses. ok is false if each call gets its own session.
@@ -39,6 +40,9 @@ type sessionKey struct {
 func (up *upstream) keyFor(c *Caller) (k sessionKey, ok bool) {
 	if up.processes {
 		return up.childKey(c), true
+	}
+	if up.inClients {
+		return clientKey(c), true
 	}
 	up.observeSession(c.Attachment)
 	mode := up.rec.SessionMode
@@ -95,7 +99,7 @@ func (c *Caller) localSession(k sessionKey) (*Caller, sessionKey, error) {
 func (up *upstream) commonSession(ctx context.Context, c *Caller, k sessionKey) (*Caller, sessionKey, error) {
 	fromGateway := c.Session == "" && !c.Modern // the gateway's own request
 	switch {
-	case up.processes, k.exclusive(), k.slot != 0, fromGateway && !up.oneSession():
+	case up.stdio(), k.exclusive(), k.slot != 0, fromGateway && !up.oneSession():
 		return c, k, nil
 	case up.stateless(), up.connectionBased(), c.local != nil && c.local.Load():
 		return c, k, nil

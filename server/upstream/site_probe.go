@@ -15,7 +15,7 @@ import (
 
 // startProbes starts the upstream's background probes once it is in use.
 func (up *upstream) startProbes() {
-	if up.processes || !up.settings().checks.probes {
+	if up.stdio() || !up.settings().checks.probes {
 		return // initializeChild starts the probes of a process
 	}
 	if up.balancer != nil {

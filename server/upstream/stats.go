@@ -17,7 +17,7 @@ type Stats struct {
 	Era           string // "modern", "legacy", "legacy sse", or "" if it has not been probed
 	Size          int    // pool size; for stdio, the process limit in the cluster
 	MaxOverflow   int
-	KeepAlive     time.Duration // idle timeout of a connection or stdio process; 0 for shared processes, which have none
+	KeepAlive     time.Duration // idle timeout of a connection or stdio process; 0 for shared processes that never stop
 	Timeout       time.Duration // how long a call waits for a slot
 	InUse         int           // calls in flight
 	Waiting       int           // calls waiting for a slot
@@ -119,7 +119,7 @@ func (up *upstream) stats() Stats {
 	if up.processes {
 		s.Size, s.MaxOverflow = childPool(&up.settings().Upstream)
 		s.KeepAlive = 0
-		if !sharesChildren(&up.rec) {
+		if !sharesChildren(&up.rec) || up.settings().StartsOnDemand() {
 			s.KeepAlive = up.processKeepAlive()
 		}
 		s.Processes = up.ups.children.running(up.rec.Alias)

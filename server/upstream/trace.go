@@ -30,7 +30,7 @@ func (c *call) startSpan(ctx context.Context, params []byte) []byte {
 		return params
 	}
 	transport := "tcp"
-	if c.up.processes {
+	if c.up.stdio() {
 		transport = "pipe"
 	}
 	if c.method == mcp.ToolsCall {

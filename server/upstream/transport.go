@@ -46,6 +46,7 @@ type traits struct {
 	transport transport
 
 	processes   bool // a session is a child process, which one node runs under a claim
+	inClients   bool // each client runs its own process, and attaches it to the node that it uses
 	connections bool // a session is a network connection, which one node holds under a claim
 	detectsSSE  bool // like connections, but only if the server turns out to use HTTP+SSE
 
@@ -63,10 +64,14 @@ var transportTraits = map[string]traits{
 	record.TransportTCP:       {transport: pipeTransport{}, pipe: pipe.TCP{}, connections: true, bearerOnly: true},
 	record.TransportWebSocket: {transport: pipeTransport{}, pipe: pipe.WebSocket{}, connections: true},
 	record.TransportStdio:     {transport: stdioTransport{}, processes: true},
+	record.TransportClient:    {transport: clientTransport{}, inClients: true},
 	record.TransportREST:      {transport: restTransport{}, overHTTP: true, queryKeys: true, localLists: true},
 }
 
 func traitsOf(rec *record.Upstream) traits { return transportTraits[rec.Transport] }
+
+// stdio reports whether the server is a process, which has no address and whose era is its own.
+func (t *traits) stdio() bool { return t.processes || t.inClients }
 
 // piped reports whether one connection carries the messages in both directions.
 func (t *traits) piped() bool { return t.pipe != nil }

@@ -74,3 +74,8 @@ func (stdioTransport) newLimiter(_ *Upstreams, pool record.Pool) *callLimiter {
 }
 
 func (stdioTransport) tryFast(context.Context, *upstream, *delivery) *mcp.Message { return nil }
+
+// clientTransport reaches the processes that clients run.
+type clientTransport struct{ pipeTransport }
+
+func (clientTransport) tryFast(context.Context, *upstream, *delivery) *mcp.Message { return nil }

@@ -84,8 +84,11 @@ var floors = map[string]int{
 	"trail":             2,
 	"wal":               2,
 
-	"raftnode":          3,
-	"server/bridge":     3,
+	"raftnode":      3,
+	"server/bridge": 3,
+
+	"internal/processrelay": 3,
+
 	"snapshot/recovery": 3,
 
 	"server/access":     4,

@@ -34,7 +34,8 @@ type Call struct {
 	// ChangedBy lists every guardrail that has changed it, and the approval is bound to Original.
 	ChangedBy []Requirement
 
-	Sender   record.ID         // a hash of the personal login and the forwarded headers, or zero
+	Process  string            // the client's own process, which has its own directory and state; or ""
+	Sender   record.ID         // a hash of the personal login, the forwarded headers and Process, or zero
 	Received time.Time         // when the client's request arrived
 	Awaited  record.ApprovalID // the approval that the request has waited for, or 0
 	Started  bool              // the request is known to continue a call with the same arguments
@@ -208,6 +209,9 @@ func (c *Call) identity(arguments []byte) [][]byte {
 	}
 	for _, r := range guardrails {
 		parts = append(parts, binary.BigEndian.AppendUint64([]byte(r.Name), r.Revision))
+	}
+	if c.Process != "" {
+		parts = append(parts, []byte("process"), []byte(c.Process))
 	}
 	if c.byCreators {
 		parts = append(parts, []byte("creators"))

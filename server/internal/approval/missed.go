@@ -30,7 +30,7 @@ const (
 var errRunning = &Rejected{Retry: true, text: "Your earlier, identical call was approved and is still running. Call again with the same arguments to get its result."}
 
 // otherSender replaces a response that can belong to another account or tenant.
-const otherSender = "The response is withheld, because the earlier call had another login or other forwarded headers, or used another virtual server. Check whether it took effect."
+const otherSender = "The response is withheld, because the earlier call had another login or other forwarded headers, or used another virtual server or process. Check whether it took effect."
 
 // resultKey returns the key of the response to an approved call. Unlike the binding, it does not depend on
 // rules, which can change before the retry.

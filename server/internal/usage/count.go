@@ -73,7 +73,7 @@ func (r *Recorder) Count(m *exchange.Message) {
 	}
 	counts := r.tally.counters[key]
 	if counts == nil {
-		key.UsageTarget = r.listed(key.UsageTarget, m.Outcome.Result)
+		key.UsageTarget = r.listed(key.UsageTarget, m)
 		counts = r.counter(key, c)
 	}
 	if isUse(m.Outcome, key.Item) {
@@ -126,14 +126,14 @@ func itemOf(m *exchange.Message) string {
 	return ""
 }
 
-// listed replaces the names that are not in the catalog, so that clients cannot create rows.
-func (r *Recorder) listed(t record.UsageTarget, result exchange.Result) record.UsageTarget {
+// listed replaces the names that no server lists, so that clients cannot create rows.
+func (r *Recorder) listed(t record.UsageTarget, m *exchange.Message) record.UsageTarget {
 	listing, ok := r.c.Catalog().All.Slice(t.Server)
 	switch {
-	case !ok && (result == exchange.Refused || record.ValidAlias(t.Server) != nil):
+	case !ok && !m.Private && (m.Outcome.Result == exchange.Refused || record.ValidAlias(t.Server) != nil):
 		return record.UsageTarget{Server: record.UsageUnknown, Item: record.UsageUnknown}
 	case record.IsUsagePlaceholder(t.Item):
-	case !ok || listing.Tool(t.Item) == nil:
+	case !m.Private && (!ok || listing.Tool(t.Item) == nil):
 		t.Item = record.UsageUnknown
 	case len(t.Item) > maxToolName:
 		t.Item = record.UsageOther

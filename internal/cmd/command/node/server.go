@@ -273,7 +273,12 @@ func nodeConfig(c *config.Config, credentials *peer.Credentials) raftnode.Config
 	if c.Cluster.Profile == "relaxed" {
 		timing = raftnode.Relaxed
 	}
+	var diskBasis uint64
+	if c.Node.Laptop {
+		diskBasis = devnode.LaptopDiskBasis
+	}
 	return raftnode.Config{
+		DiskBasis:           diskBasis,
 		Node:                c.Node.Name,
 		Cluster:             c.Cluster.Name,
 		Dir:                 c.Node.DataDir,
@@ -297,7 +302,13 @@ func nodeConfig(c *config.Config, credentials *peer.Credentials) raftnode.Config
 
 func gatewayConfig(loaded *config.Loaded, log *slog.Logger) server.Gateway {
 	c := &loaded.Config
+	var loginEnv func() []string
+	if c.Node.Laptop {
+		loginEnv = devnode.LoginEnvironment
+	}
 	return server.Gateway{
+		ClientProcesses:     c.Node.Laptop,
+		LoginEnv:            loginEnv,
 		SandboxDir:          c.SandboxDir(),
 		Reaper:              reaper(log),
 		Origins:             c.BrowserOrigins(),

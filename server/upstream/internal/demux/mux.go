@@ -31,7 +31,12 @@ type Mux struct {
 	abandoned int       // responses that may still arrive for abandoned calls
 	ticking   bool      // see scheduleWake
 	listeners []*Inbox  // oldest first
+	backlog   *Inbox    // for the next listener; nil unless Retain was called
 }
+
+// Retain makes x queue the notifications that have no recipient, for the next listener. Call it before the
+// first Dispatch.
+func (x *Mux) Retain() { x.backlog = NewInbox() }
 
 // New returns the mux for a new stream. shared is set if its callers must not see each other's
 // messages. fastWait limits the wait in AwaitFast. dropped is called for each message that does not
@@ -93,6 +98,8 @@ func (x *Mux) Dispatch(m *mcp.Message) (taken bool) {
 		return false
 	case len(x.listeners) > 0:
 		x.put(x.listeners[len(x.listeners)-1], m)
+	case x.backlog != nil:
+		x.backlog.Put(m) // a client that never listens is not slow
 	}
 	return true
 }
@@ -215,8 +222,11 @@ func (x *Mux) Await(ctx context.Context, in *Inbox, take func(*mcp.Message)) (*m
 // server-to-client requests to the listener's client.
 func (x *Mux) Listen(ctx context.Context, ask RequestHandler, take func(*mcp.Message)) error {
 	in := NewInbox()
-	in.handler = ask
 	x.mu.Lock()
+	if x.backlog != nil {
+		in, x.backlog = x.backlog, in
+	}
+	in.handler = ask
 	x.listeners = append(x.listeners, in)
 	x.mu.Unlock()
 	defer func() {

@@ -1,11 +1,15 @@
 package stdio
 
-import "sync"
+import (
+	"sync"
+	"time"
+)
 
 // A Gate counts the running calls of a process, and rejects new calls once the process is draining.
 type Gate struct {
 	mu       sync.Mutex
 	calls    int
+	lastUsed time.Time // see DrainIfIdle
 	draining chan struct{}
 	drained  chan struct{}
 }
@@ -37,9 +41,29 @@ func (g *Gate) Continue() bool {
 func (g *Gate) Exit() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.lastUsed = time.Now()
 	if g.calls--; g.calls == 0 && g.IsDraining() {
 		close(g.drained)
 	}
+}
+
+// DrainIfIdle drains the process if it has had no call and no Touch for d, and reports whether it did.
+func (g *Gate) DrainIfIdle(d time.Duration) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.calls > 0 || g.IsDraining() || time.Since(g.lastUsed) < d {
+		return false
+	}
+	close(g.draining)
+	close(g.drained)
+	return true
+}
+
+// Touch restarts the idle time.
+func (g *Gate) Touch() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.lastUsed = time.Now()
 }
 
 // Calls returns the number of running calls.

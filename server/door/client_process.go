@@ -1,0 +1,132 @@
+package door
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/catalog"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/mcp"
+	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// The catalog has no listing of a process that a client runs itself, because each process can have other
+// tools. Rules still need the hints and the schema of a tool, so each process has a private listing. It is
+// fetched before the first request that needs it, and again after the client may have seen another list.
+
+// ClientProcesses accepts the processes that clients run. It is implemented by *upstream.Upstreams.
+type ClientProcesses interface {
+	Attach(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error), listChanged func()) error
+}
+
+type processKey struct {
+	server, id string
+	user       record.Principal
+}
+
+func processKeyOf(q *exchange.Request) processKey {
+	return processKey{q.Alias, q.Process, q.Caller.Principal}
+}
+
+// A privateListing holds the lists of one attached process.
+type privateListing struct {
+	changes        atomic.Uint64
+	tools, prompts atomic.Pointer[privateList]
+}
+
+type privateList struct {
+	slice   *catalog.Slice // nil if the process has failed to list it
+	changes uint64         // of the listing, before the list was requested
+}
+
+func (l *privateListing) of(kind record.PatternKind) *atomic.Pointer[privateList] {
+	if kind == record.PatternPrompt {
+		return &l.prompts
+	}
+	return &l.tools
+}
+
+// privateListings maps a processKey to its *privateListing.
+type privateListings struct{ sync.Map }
+
+// of returns the listing of the process of q, or nil if q has no attached process.
+func (t *privateListings) of(q *exchange.Request) *privateListing {
+	found, _ := t.Load(processKeyOf(q))
+	l, _ := found.(*privateListing)
+	return l
+}
+
+// slice returns the last list of one kind that the process of q has returned, or nil.
+func (t *privateListings) slice(q *exchange.Request, kind record.PatternKind) *catalog.Slice {
+	if l := t.of(q); l != nil {
+		if list := l.of(kind).Load(); list != nil {
+			return list.slice
+		}
+	}
+	return nil
+}
+
+// invalidate makes the next request of the process of q fetch its list again.
+func (t *privateListings) invalidate(q *exchange.Request) {
+	if l := t.of(q); l != nil {
+		l.changes.Add(1)
+	}
+}
+
+// Attach serves the process that q names, until ctx or its connection ends. The sender must have been
+// admitted to the endpoint. accept opens the connection.
+func (d *Door) Attach(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error)) error {
+	key, l := processKeyOf(q), new(privateListing)
+	defer d.listings.CompareAndDelete(key, l)
+	return d.processes.Attach(ctx, q, func(limits pipe.Limits) (pipe.Wire, error) {
+		d.listings.Store(key, l)
+		return accept(limits)
+	}, func() { l.changes.Add(1) })
+}
+
+// ListProcess updates the private listing that a request with the given method needs. Call it before For, if
+// the client runs its own process. If the process returns no list, its tools count as destructive, like
+// those of any upstream that is not listed.
+func (d *Door) ListProcess(ctx context.Context, by upstream.Caller, method string) error {
+	what, kind := record.PatternTool, catalog.Tool
+	switch method {
+	case mcp.ToolsCall, mcp.TasksGet, mcp.TasksResult, mcp.TasksUpdate, mcp.TasksCancel:
+	case mcp.PromptsGet, mcp.Complete:
+		what, kind = record.PatternPrompt, catalog.Prompt
+	default:
+		return nil
+	}
+	q := by.Request
+	l := d.listings.of(q)
+	if l == nil { // the process is about to attach, and must not be called without a listing
+		if _, err := d.Open(ctx, by, ForUpstream(q.Alias, false, nil)); err != nil {
+			return err
+		}
+		if l = d.listings.of(q); l == nil {
+			return ErrOutdated
+		}
+	}
+	list := &privateList{changes: l.changes.Load()}
+	if old := l.of(what).Load(); old != nil && old.slice != nil && old.changes == list.changes {
+		return nil
+	}
+	list.slice, _ = catalog.ListPrivately(ctx, q.Alias, kind, by.Modern, func(ctx context.Context, method string, params []byte) ([]byte, error) {
+		return lister{d, by}.Request(ctx, q.Alias, method, params)
+	})
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	l.of(what).Store(list)
+	return nil
+}
+
+// Unsent records that the request m was not sent because ListProcess returned err, and returns err.
+func (d *Door) Unsent(m *exchange.Message, err error) error {
+	r, _ := referenceOf(m.Message) // a malformed request names no item
+	err = newTarget(names{server: m.Request.Alias}, m.Message, r.kind, r.name, m).Reject(err)
+	m.Outcome.Result = exchange.Refused
+	return err
+}

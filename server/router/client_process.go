@@ -1,0 +1,41 @@
+package router
+
+import (
+	"context"
+
+	"github.com/mcpraft/mcpraft/internal/fault"
+	"github.com/mcpraft/mcpraft/server/exchange"
+	"github.com/mcpraft/mcpraft/server/pipe"
+	"github.com/mcpraft/mcpraft/server/session"
+	"github.com/mcpraft/mcpraft/server/upstream"
+)
+
+// Attach serves the process that the sender of q runs for the endpoint's upstream, until ctx or its
+// connection ends. It calls accept to open the connection, unless it returns an error first.
+func (r *Router) Attach(ctx context.Context, q *exchange.Request, accept func(pipe.Limits) (pipe.Wire, error)) error {
+	if _, _, err := r.enter(ctx, q); err != nil {
+		return err
+	}
+	return r.door.Attach(ctx, q, accept)
+}
+
+var errProcessAtAggregate = fault.New(fault.Invalid, "a client can run a process only for one upstream").
+	WithHint("add --server with the name of an upstream whose transport is client")
+
+// listProcess prepares the private listing of the client's own process for m, if there is such a process. l
+// is the session, or nil for a modern request from caller. It returns the error as the outcome of m.
+func (r *Router) listProcess(ctx context.Context, q *exchange.Request, m *exchange.Message, l *session.Live, caller upstream.Caller) (err error) {
+	if q.Process == "" {
+		return nil
+	}
+	if l != nil {
+		caller, _, err = r.sessionCaller(q, q.Alias, l)
+	}
+	if err == nil {
+		err = r.door.ListProcess(ctx, caller, m.Method())
+	}
+	if err != nil {
+		return r.door.Unsent(m, err)
+	}
+	return nil
+}
