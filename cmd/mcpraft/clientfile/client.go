@@ -2,6 +2,7 @@ package clientfile
 
 import (
 	"bytes"
+	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,6 +39,7 @@ type Client struct {
 	Desktop bool
 
 	path   func(System) string
+	paths  func(System) []string // all files that the client merges, the strongest first; nil means only path
 	format format
 }
 
@@ -128,6 +130,18 @@ func All() []Client {
 			},
 			format: tomlFormat{},
 		},
+		{
+			Name: "gemini", Title: "Gemini CLI", HTTP: true, Trusts: node, After: "restart Gemini CLI in a trusted directory; /mcp shows the server",
+			path: func(s System) string {
+				return filepath.Join(cmp.Or(s.Getenv("GEMINI_CLI_HOME"), s.Home), ".gemini", "settings.json")
+			},
+			format: jsonFormat{list: "mcpServers", typed: true},
+		},
+		{
+			Name: "opencode", Title: "opencode", HTTP: true, Trusts: node, After: "restart opencode; opencode mcp list shows the server",
+			path: opencodePath, paths: opencodePaths,
+			format: jsonFormat{list: "mcp", opencode: true},
+		},
 	}
 }
 
@@ -136,6 +150,11 @@ func (s System) applications() string {
 	if s.OS == "darwin" {
 		return filepath.Join(s.Home, "Library", "Application Support")
 	}
+	return s.xdgConfig()
+}
+
+// xdgConfig returns the configuration directory of programs that follow the XDG rules on every system.
+func (s System) xdgConfig() string {
 	if dir := s.Getenv("XDG_CONFIG_HOME"); filepath.IsAbs(dir) {
 		return dir
 	}
@@ -151,11 +170,9 @@ var readable = []struct {
 		return filepath.Join(s.applications(), "Code", "User", "globalStorage", "saoudrizwan.claude-dev", "settings", "cline_mcp_settings.json")
 	}},
 	{"continue", func(s System) string { return filepath.Join(s.Home, ".continue", "config.yaml") }},
-	{"gemini", func(s System) string { return filepath.Join(s.Home, ".gemini", "settings.json") }},
-	{"goose", func(s System) string { return filepath.Join(s.Home, ".config", "goose", "config.yaml") }},
-	{"opencode", func(s System) string { return filepath.Join(s.Home, ".config", "opencode", "opencode.json") }},
+	{"goose", func(s System) string { return filepath.Join(s.xdgConfig(), "goose", "config.yaml") }},
 	{"windsurf", func(s System) string { return filepath.Join(s.Home, ".codeium", "windsurf", "mcp_config.json") }},
-	{"zed", func(s System) string { return filepath.Join(s.Home, ".config", "zed", "settings.json") }},
+	{"zed", func(s System) string { return filepath.Join(s.xdgConfig(), "zed", "settings.json") }},
 }
 
 // Readable returns the names of all clients that [Find] supports.
@@ -204,6 +221,14 @@ func Lookup(name string) (Client, error) {
 
 // Path returns the file that holds the client's MCP servers.
 func (c Client) Path(s System) string { return c.path(s) }
+
+// Paths returns all files from which the client reads the user's MCP servers. They need not exist.
+func (c Client) Paths(s System) []string {
+	if c.paths == nil {
+		return []string{c.path(s)}
+	}
+	return c.paths(s)
+}
 
 // Get returns the named entry in doc and whether it exists.
 func (c Client) Get(doc []byte, name string) (Entry, bool, error) {

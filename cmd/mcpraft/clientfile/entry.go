@@ -48,6 +48,9 @@ func readEntry(value any) (Entry, error) {
 	e.Headers, _ = m.pairs("headers", "http_headers")
 	e.Env, e.Unset = m.pairs("env", "environment", "envs")
 	m.variables(&e)
+	if m.peek("oauth") == false { // opencode: do not sign in
+		m.take("oauth")
+	}
 	e.Tools = m.toolFilter()
 	e.Disabled = m.flag("disabled", false) || !m.flag("enabled", true)
 	switch strings.ToLower(e.Transport) {

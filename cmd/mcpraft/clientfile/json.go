@@ -15,6 +15,8 @@ import (
 type jsonFormat struct {
 	list  string // the key
 	typed bool   // entries have a "type" field
+
+	opencode bool // entries have the form of opencodeEntry
 }
 
 // A jsonEntry is the JSON form of an Entry.
@@ -27,7 +29,10 @@ type jsonEntry struct {
 	Env     map[string]string `json:"env,omitempty"`
 }
 
-func (f jsonFormat) entry(e Entry) jsonEntry {
+func (f jsonFormat) entry(e Entry) any {
+	if f.opencode {
+		return opencodeEntryOf(e)
+	}
 	out := jsonEntry{URL: e.URL, Headers: e.Headers, Command: e.Command, Args: e.Args, Env: e.Env}
 	switch {
 	case !f.typed:
@@ -139,6 +144,9 @@ func (f jsonFormat) put(doc []byte, name string, e Entry) ([]byte, error) {
 }
 
 func (f jsonFormat) putWith(doc []byte, name string, e Entry, more map[string]any) ([]byte, error) {
+	if f.typed || f.opencode {
+		delete(more, "type") // entry writes it
+	}
 	return f.putText(doc, name, func(step string) ([]byte, error) {
 		text, err := indented(f.entry(e), step+step, step)
 		if err != nil || len(more) == 0 {

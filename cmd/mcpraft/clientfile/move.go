@@ -13,7 +13,7 @@ import (
 // connectionKeys are the keys of an entry that describe how to reach the server, in lower case.
 var connectionKeys = strings.Fields(`
 	type transport url httpurl serverurl uri requestoptions
-	headers http_headers env_http_headers bearer_token_env_var
+	oauth headers http_headers env_http_headers bearer_token_env_var
 	command cmd path args cwd workingdirectory env environment envs env_vars env_keys envfile`)
 
 // Redirect is like [Client.Put], but it retains the settings of an existing entry that the client
@@ -25,8 +25,40 @@ func (c Client) Redirect(doc []byte, name string, e Entry) ([]byte, error) {
 			return nil, err
 		}
 		settings, _ := old.(map[string]any)
-		maps.DeleteFunc(settings, func(key string, _ any) bool { return slices.Contains(connectionKeys, strings.ToLower(key)) })
+		maps.DeleteFunc(settings, isConnectionKey)
 		return c.format.putWith(text, name, e, settings)
+	})
+}
+
+func isConnectionKey(key string, _ any) bool {
+	return slices.Contains(connectionKeys, strings.ToLower(key))
+}
+
+// RedirectCommand is like [Client.Redirect], for an entry that runs the command line. The entry gets the
+// variables and the directory of the same entry in the document from, exactly as they are written there.
+func (c Client) RedirectCommand(doc, from []byte, name string, line []string) ([]byte, error) {
+	source, err := savedfile.Text(from)
+	if err != nil {
+		return nil, unread(err)
+	}
+	original, err := c.format.value(source, name)
+	if err != nil {
+		return nil, err
+	}
+	return editPreservingEncoding(doc, func(text []byte) ([]byte, error) {
+		old, err := c.format.value(text, name)
+		if err != nil {
+			return nil, err
+		}
+		settings, _ := old.(map[string]any)
+		maps.DeleteFunc(settings, isConnectionKey)
+		members, _ := original.(map[string]any)
+		for key, value := range members {
+			if settings != nil && isConnectionKey(key, nil) && !slices.Contains([]string{"command", "cmd", "path", "args"}, strings.ToLower(key)) {
+				settings[key] = value
+			}
+		}
+		return c.format.putWith(text, name, Entry{Command: line[0], Args: line[1:]}, settings)
 	})
 }
 
