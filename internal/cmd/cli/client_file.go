@@ -21,6 +21,23 @@ func IsOwnEntry(e clientfile.Entry) bool {
 	return TokenName(EntryToken(e)) != "" || program && slices.Contains(e.Args, "stdio")
 }
 
+// WrappedCommand returns the command line of the server that e runs through mcpraft stdio, or nil.
+func WrappedCommand(e clientfile.Entry) []string {
+	if at := slices.Index(e.Args, "--"); IsOwnEntry(e) && at > 0 && at < len(e.Args)-1 && e.Args[0] == "stdio" {
+		return e.Args[at+1:]
+	}
+	return nil
+}
+
+// RunsOnWindows returns an error if, under WSL, path belongs to a desktop client that is not installed there.
+// The Windows version of the client would not read the file.
+func (a *App) RunsOnWindows(c clientfile.Client, path string) *fault.Error {
+	if _, err := os.Stat(filepath.Dir(path)); err == nil || !c.Desktop || a.Getenv("WSL_DISTRO_NAME") == "" {
+		return nil
+	}
+	return fault.New(fault.NotFound, "%s is not installed in WSL, and the Windows version does not read %s", c.Title, path)
+}
+
 // APITokenPattern matches an mcpraft API token.
 var APITokenPattern = regexp.MustCompile(`mcpraft_[a-z0-9-]+_[A-Za-z0-9]+`)
 

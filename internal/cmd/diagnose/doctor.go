@@ -119,7 +119,7 @@ func Node(ctx context.Context, a *cli.App, flags nodeconf.ConfigFlags, files []s
 		first.warn("set cluster.join, or cluster.bootstrap_expect on the nodes of a new cluster, or run mcpraft cluster add on a member", "the node has no cluster to join or form")
 	}
 
-	data, running := checkDataDir(c.Node.DataDir)
+	data, running := checkDataDir(c.Node)
 	report := Report{first, data, checkCertificates(loaded)}
 	if !running {
 		report = append(report, checkPorts(c))

@@ -20,6 +20,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/devnode"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/netdial"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
@@ -39,12 +40,13 @@ const (
 
 // checkDataDir checks the data directory. The node is running if another process holds the
 // directory's lock.
-func checkDataDir(dir string) (e *Section, running bool) {
+func checkDataDir(node config.Node) (e *Section, running bool) {
+	dir := node.DataDir
 	e = &Section{Name: "data directory"}
 	info, err := os.Stat(dir)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		checkParentDir(e, dir)
+		checkParentDir(e, dir, node.Laptop)
 		return e, false
 	case err != nil:
 		e.fail("", "%s", err)
@@ -66,12 +68,12 @@ func checkDataDir(dir string) (e *Section, running bool) {
 	} else {
 		e.OK("%s is writable and not in use", dir)
 	}
-	checkDiskSpace(e, dir)
+	checkDiskSpace(e, dir, node.Laptop)
 	return e, running
 }
 
 // checkParentDir checks whether a missing data directory can be created.
-func checkParentDir(e *Section, dir string) {
+func checkParentDir(e *Section, dir string, laptop bool) {
 	parent := filepath.Dir(dir)
 	for {
 		if _, err := os.Stat(parent); err == nil || parent == filepath.Dir(parent) {
@@ -84,20 +86,24 @@ func checkParentDir(e *Section, dir string) {
 		return
 	}
 	e.OK("%s does not exist yet; the node will create it", dir)
-	checkDiskSpace(e, parent)
+	checkDiskSpace(e, parent, laptop)
 }
 
-func checkDiskSpace(e *Section, dir string) {
+func checkDiskSpace(e *Section, dir string, laptop bool) {
 	free, percent, err := raftnode.FreeDisk(dir)
 	if err != nil || free == 0 && percent == 100 {
 		return // not available on this system
 	}
 	text := cli.FormatGiB(free) + " of disk space is free"
+	limit := fmt.Sprintf("%d%% (or %[1]d GiB on a large disk)", FullSpacePercent)
+	if laptop {
+		percent, limit = max(percent, 100*float64(free)/devnode.LaptopDiskBasis), fmt.Sprint(FullSpacePercent*devnode.LaptopDiskBasis/100>>20, " MiB")
+	}
 	switch {
 	case percent <= FullSpacePercent:
 		e.fail("free up disk space: the node accepts only deletes and admin operations", "%s", text)
 	case percent < lowSpacePercent:
-		e.warn(fmt.Sprintf("free up disk space: below %d%% (or %d GiB on a large disk), the node accepts only deletes and admin operations", FullSpacePercent, FullSpacePercent), "%s", text)
+		e.warn("free up disk space: below "+limit+", the node accepts only deletes and admin operations", "%s", text)
 	default:
 		e.OK("%s", text)
 	}

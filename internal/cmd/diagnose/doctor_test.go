@@ -46,7 +46,7 @@ func TestDoctorSeesTheStateOfTheDataDirectory(t *testing.T) {
 		open:                              "warn " + open + " is accessible to every user",
 		dir:                               "ok " + dir + " is writable and not in use",
 	} {
-		e, running := checkDataDir(path)
+		e, running := checkDataDir(config.Node{DataDir: path})
 		if got := findings(e); running || !strings.Contains(got, want) {
 			t.Errorf("%s: running %t, got\n%s\nwant %s", path, running, got, want)
 		}

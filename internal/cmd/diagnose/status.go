@@ -10,6 +10,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/devnode"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 	"github.com/mcpraft/mcpraft/server/turn"
@@ -36,6 +37,9 @@ func ClusterStatus(a *cli.App, cmd *cobra.Command) (ClusterView, error) {
 		}
 		return err
 	})
+	if t.Data != "" && devnode.NeedsSetup(t.Data) {
+		view.Notices = append(view.Notices, earlierSetup+"; "+earlierSetupAdvice)
+	}
 	return view, err
 }
 

@@ -49,7 +49,7 @@ var (
 	nameCommands = []string{"mcpraft auth block", "mcpraft auth grant", "mcpraft auth can-i", "mcpraft auth who-can", "mcpraft tools hide"}
 
 	// verbatimCommands take arguments that may be empty.
-	verbatimCommands = []string{"mcpraft audit hash", "mcpraft tools find", "mcpraft exec", "mcpraft cluster in-turn"}
+	verbatimCommands = []string{"mcpraft stdio", "mcpraft audit hash", "mcpraft tools find", "mcpraft exec", "mcpraft cluster in-turn"}
 
 	// commaJoinedNames matches a URI or a subject that is followed by a comma and another name.
 	// Both can contain commas, so commands do not split them, and the whole would match nothing.

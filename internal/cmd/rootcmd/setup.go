@@ -17,9 +17,9 @@ func newSetupCommand(a *cli.App) *cobra.Command {
 		Resolve: upstreams.Resolve,
 		Adopt:   upstreams.Adopt,
 		Probe:   mcp.Probe,
-		Serve: func(ctx context.Context, a *cli.App, config string) error {
+		Serve: func(ctx context.Context, a *cli.App, args []string) error {
 			root := New(a)
-			root.SetArgs([]string{"server", "--config", config})
+			root.SetArgs(args)
 			return root.ExecuteContext(ctx)
 		},
 	})

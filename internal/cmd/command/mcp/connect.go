@@ -67,6 +67,9 @@ environment variables that clients pass on. Other variables that it needs, such 
 HTTPS_PROXY, are added to the entry. If the context holds the bootstrap token, the client
 gets a separate context with an MCP-only token.
 
+The client also runs "mcpraft stdio" for the node of mcpraft setup, so that its token renews
+itself, and for a loopback address that the client would send to a proxy.
+
 After you have signed in with mcpraft login, the entry has only the cluster's public URL and
 no token. The client then signs in by itself.
 
@@ -156,13 +159,12 @@ func newConnection(a *cli.App, client string, f connectFlags) (*connection, erro
 	return &connection{app: a, flags: f, client: c, unresolvedPath: named, path: path}, nil
 }
 
-// notForWindows returns an error if, under WSL, path belongs to a desktop client that is not
-// installed there. The Windows version of the client would not read the file.
+// notForWindows returns the error of cli.App.RunsOnWindows with a hint.
 func notForWindows(a *cli.App, c clientfile.Client, path string) error {
-	if _, err := os.Stat(filepath.Dir(path)); err == nil || !c.Desktop || a.Getenv("WSL_DISTRO_NAME") == "" {
+	e := a.RunsOnWindows(c, path)
+	if e == nil {
 		return nil
 	}
-	e := fault.New(fault.NotFound, "%s is not installed in WSL, and the Windows version does not read %s", c.Title, path)
 	if !c.HTTP {
 		return e.WithHint("in the client's Windows configuration file, set the command to wsl.exe and the arguments to --exec, the WSL path of mcpraft, stdio, --context and the context name")
 	}
@@ -367,7 +369,7 @@ func (c *connection) entry(ctx context.Context, g *mcpconn.Gateway) (clientfile.
 	if public := g.Target.SignInURL(); public != "" && base != public {
 		return clientfile.Entry{}, fault.New(fault.Invalid, "invalid --url: clients can sign in only at the cluster's public URL, %s", public).WithHint("omit --url")
 	}
-	if c.client.HTTP && !c.flags.stdio && alone {
+	if c.client.HTTP && !c.flags.stdio && alone && !c.prefersCommand(g, base) {
 		if c.client.Forgets {
 			c.app.Note("%s waits indefinitely for a response if a node fails during a call; with --stdio, mcpraft retrieves the response", c.client.Title)
 		}
@@ -380,22 +382,26 @@ func (c *connection) entry(ctx context.Context, g *mcpconn.Gateway) (clientfile.
 	if !alone && !c.flags.stdio && c.client.HTTP {
 		c.app.Note("the cluster has %d MCP addresses and no load balancer, so the client will run mcpraft stdio, which switches to another node when a node fails", len(g.Bases))
 	}
-	self, err := os.Executable()
-	if err != nil {
-		return clientfile.Entry{}, err
-	}
 	name, err := c.contextFor(ctx, g)
 	if err != nil {
 		return clientfile.Entry{}, err
 	}
-	args := []string{"stdio", "--context", name}
+	self, err := os.Executable()
+	args, env := []string{self, "stdio", "--context", name}, uninheritedEnv(c.app)
+	if isLaptop(g) {
+		args, err = c.app.LaptopCommand(name)
+		env = nil
+	}
+	if err != nil {
+		return clientfile.Entry{}, err
+	}
 	if c.flags.Server != "" {
 		args = append(args, "--server", c.flags.Server)
 	}
 	if find {
 		args = append(args, "--tools", cli.ToolsFind)
 	}
-	return clientfile.Entry{Command: self, Args: args, Env: uninheritedEnv(c.app)}, nil
+	return clientfile.Entry{Command: args[0], Args: args[1:], Env: env}, nil
 }
 
 // inheritedEnv lists the environment variables that all MCP clients pass to stdio servers. Some
@@ -450,11 +456,19 @@ func (c *connection) authorised(ctx context.Context, g *mcpconn.Gateway, e clien
 	}
 	name := c.tokenPrefix() + strings.ToLower(rand.Text()[:6])
 	spec := adminapi.TokenSpec{Name: name, ClientID: c.client.Name}
+	renews := e.URL == "" && isLaptop(g)
+	if renews { // see cli.RenewToken
+		spec.User, spec.TTL = &adminapi.Principal{Issuer: "mcpraft", Subject: c.client.Name}, adminapi.DurationOf(cli.LaptopTokenLifetime)
+	}
 	created, _, err := g.Admin.CreateToken(ctx, &adminapi.CreateTokenRequest{TokenSpec: spec})
 	if err != nil {
 		return e, err
 	}
-	c.app.Note("created MCP-only token %s (expires: %s); to renew it, run connect again within 30 days of its expiration", name, cli.FormatExpiry(created.Expires))
+	if renews {
+		c.app.Note("created MCP-only token %s, which renews itself", name)
+	} else {
+		c.app.Note("created MCP-only token %s (expires: %s); to renew it, run connect again within 30 days of its expiration", name, cli.FormatExpiry(created.Expires))
+	}
 	if e.URL == "" {
 		if err = c.saveContext(g, name, created.Token); err != nil {
 			c.revokeNamed(ctx, g.Admin, name)
@@ -476,7 +490,7 @@ func (c *connection) probe(ctx context.Context, g *mcpconn.Gateway, e clientfile
 
 func (c *connection) try(ctx context.Context, g *mcpconn.Gateway, e clientfile.Entry) (tools int, err error) {
 	if e.URL == "" {
-		return probeCommand(ctx, environmentOf(c.app, e), e.Command, e.Args)
+		return probeCommand(ctx, environmentOf(c.app, e), e)
 	}
 	// The client does not use the context's CA file, so trust only what the client would.
 	trusts := c.client.Trusts[0]

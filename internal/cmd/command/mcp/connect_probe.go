@@ -9,6 +9,7 @@ import (
 	"io"
 	"os/exec"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
@@ -39,9 +40,14 @@ func countTools(ctx context.Context, c *mcpclient.Client) (n int, err error) {
 
 // probeCommand starts a stdio server as a client would, with exactly the environment env. It opens
 // a session, counts the tools and stops the server.
-func probeCommand(ctx context.Context, env []string, command string, args []string) (tools int, err error) {
-	cmd := exec.CommandContext(ctx, command, args...)
-	cmd.Env = env
+func probeCommand(ctx context.Context, env []string, entry clientfile.Entry) (tools int, err error) {
+	command, shown := entry.Command, strings.Join(append([]string{entry.Command}, entry.Args...), " ")
+	if server := cli.WrappedCommand(entry); server != nil {
+		shown = server[0] // its arguments can be secrets
+	}
+	cmd := exec.CommandContext(ctx, command, entry.Args...)
+	cmd.Env, cmd.Dir = env, entry.Dir
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	cmd.WaitDelay = mcpconn.ExitGrace
 	said := &cli.TailBuffer{Limit: mcpconn.MaxStderr}
 	cmd.Stderr = said
@@ -58,13 +64,13 @@ func probeCommand(ctx context.Context, env []string, command string, args []stri
 	}
 	tools, err = listOverStdio(in, out)
 	in.Close()
-	stop := time.AfterFunc(mcpconn.ExitGrace, func() { _ = cmd.Process.Kill() })
-	defer stop.Stop()
+	defer time.AfterFunc(mcpconn.ExitGrace, func() { _ = cmd.Cancel() }).Stop()
+	defer time.AfterFunc(2*mcpconn.ExitGrace, func() { _ = cmd.Process.Kill() }).Stop()
 	ended := cmd.Wait()
 	if err == nil || ctx.Err() != nil {
 		return tools, context.Cause(ctx)
 	}
-	e := fault.New(fault.Unreachable, "%s %s did not respond: %v", command, strings.Join(args, " "), err)
+	e := fault.New(fault.Unreachable, "%s did not respond: %v", shown, err)
 	if ended != nil {
 		e.Message += ", " + ended.Error()
 	}
@@ -78,13 +84,19 @@ func probeCommand(ctx context.Context, env []string, command string, args []stri
 func listOverStdio(in io.Writer, out io.Reader) (int, error) {
 	lines := bufio.NewReaderSize(out, 64<<10)
 	hello := fmt.Sprintf(`{"protocolVersion":%q,"capabilities":{},"clientInfo":{"name":"mcpraft connect","version":%q}}`, mcp.NewestLegacy, cli.CurrentBuild().Version)
-	if _, err := callOverStdio(in, lines, mcp.Request(mcp.NumberID(1), mcp.Initialize, []byte(hello))); err != nil {
+	params := []byte("{}")
+	_, err := callOverStdio(in, lines, mcp.Request(mcp.NumberID(1), mcp.Initialize, []byte(hello)))
+	if e, ok := errors.AsType[*mcp.Error](err); ok && (e.Code == mcp.CodeMethodNotFound || e.Code == mcp.CodeUnsupportedVersion) { // a modern server
+		params = mcp.WithField(params, mcp.Quote(string(mcp.ModernVersions()[0])), "_meta", mcp.MetaProtocolVersion)
+		params = mcp.WithField(params, []byte("{}"), "_meta", mcp.MetaClientCapabilities)
+		_, err = callOverStdio(in, lines, mcp.Request(mcp.NumberID(2), mcp.Discover, params))
+	} else if err == nil {
+		err = writeLine(in, mcp.Notification(mcp.Initialized, nil))
+	}
+	if err != nil {
 		return 0, err
 	}
-	if err := writeLine(in, mcp.Notification(mcp.Initialized, nil)); err != nil {
-		return 0, err
-	}
-	answer, err := callOverStdio(in, lines, mcp.Request(mcp.NumberID(2), mcp.ToolsList, []byte("{}")))
+	answer, err := callOverStdio(in, lines, mcp.Request(mcp.NumberID(3), mcp.ToolsList, params))
 	if e, ok := errors.AsType[*mcp.Error](err); ok && e.Code == mcp.CodeMethodNotFound { // only resources or prompts
 		return 0, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -24,9 +25,10 @@ const viaTimeout = 10 * time.Second
 
 func newStdioCommand(a *cli.App) *cobra.Command {
 	var at cli.EndpointFlags
-	var node string
+	var node, configHome string
+	var sandbox bool
 	cmd := &cobra.Command{
-		Use:   "stdio",
+		Use:   "stdio [-- COMMAND [ARG...]]",
 		Short: "Connect an MCP client to the cluster over standard input and output",
 		Long: `Relay the messages of one MCP client between standard input and output and the
 cluster, until the input ends. Use it for MCP clients that launch commands, and for
@@ -40,24 +42,51 @@ may have run; the client receives an error stating that the outcome is unknown.
 With --via, it uses a single TCP or WebSocket connection to one node instead. This
 is faster, but does not fail over.
 
+With a COMMAND, it also runs that stdio server as its child, for the upstream that
+--server names. The server has the directory, environment and lifetime that the client
+would give it, and all of its messages pass through the node on this machine.
+mcpraft setup writes such entries.
+
 Logs are written to standard error.`,
 		Example: `  mcpraft stdio
   mcpraft stdio --context prod --server search
   mcpraft stdio --via tcp://127.0.0.1:7443`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args: func(cmd *cobra.Command, args []string) error {
+			if cmd.ArgsLenAtDash() == 0 {
+				return nil
+			}
+			return cobra.NoArgs(cmd, args)
+		},
+		RunE: func(cmd *cobra.Command, command []string) error {
 			if err := at.Check(cmd); err != nil {
 				return err
 			}
+			switch {
+			case len(command) > 0 && (at.Server == "" || node != "" || at.Tools == cli.ToolsFind):
+				return cli.UsageError(cmd, errors.New("a command requires --server, and cannot be used with --via or --tools find"))
+			case sandbox && len(command) == 0:
+				return cli.UsageError(cmd, errors.New("--sandbox requires a command after --"))
+			case configHome != "" && !filepath.IsAbs(configHome):
+				return cli.UsageError(cmd, errors.New("invalid --config-home: must be an absolute path"))
+			}
 			defer cli.CatchSIGPIPE()()
+			a := a
+			if configHome != "" {
+				a = a.WithConfigHome(configHome)
+			}
 			t, err := a.Target()
 			if err != nil {
 				return err
 			}
-			config, err := t.MCPTLS()
-			if err != nil {
-				return err
+			e, o := cli.Endpoint{Server: at.Server, Find: at.Tools == cli.ToolsFind}, pipe.Options{Header: pipe.Bearer(t.Token)}
+			if node != "" || !t.IsPlainMCP() { // the system's roots take megabytes
+				if o.TLS, err = t.MCPTLS(); err != nil {
+					return err
+				}
 			}
-			e, o := cli.Endpoint{Server: at.Server, Find: at.Tools == cli.ToolsFind}, pipe.Options{Header: pipe.Bearer(t.Token), TLS: config}
+			if len(command) > 0 {
+				return runClientProcess(cmd.Context(), a, anyNode(a, t, e), o, command, sandbox)
+			}
 			if node == "" {
 				return bridge.Run(cmd.Context(), a.Stdin, a.Stdout, anyNode(a, t, e), o)
 			}
@@ -74,14 +103,16 @@ Logs are written to standard error.`,
 	}
 	at.Add(a, cmd, cli.ToolsAll)
 	cmd.Flags().StringVar(&node, "via", "", "use one connection to the node at this `URL`: tcp://, tls://, ws:// or wss://, with host and port (default: HTTP, to any node)")
+	cmd.Flags().BoolVar(&sandbox, "sandbox", false, "keep the command from reading mcpraft's tokens and data (Linux)")
+	cmd.Flags().StringVar(&configHome, "config-home", "", "read the context from mcpraft/contexts.yaml in this `DIR`, and ignore the MCPRAFT_* variables")
 	return cmd
 }
 
 // anyNode returns a transport that reaches an endpoint through any available node.
-func anyNode(a *cli.App, t cli.Target, at cli.Endpoint) pipe.Transport {
+func anyNode(a *cli.App, t cli.Target, at cli.Endpoint) bridge.HTTP {
 	log := slog.New(slog.NewTextHandler(a.Stderr, nil))
 	var silent sync.Once // warn only once; clients display this log
-	return bridge.HTTP{Logger: log, CurrentToken: t.CurrentToken, Find: func(ctx context.Context) ([]string, error) {
+	return bridge.HTTP{Logger: log, CurrentToken: a.RenewingToken(t, log), Find: func(ctx context.Context) ([]string, error) {
 		urls, err := mcpconn.Endpoints(ctx, a, t, at)
 		if err != nil {
 			silent.Do(func() {

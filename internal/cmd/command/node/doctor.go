@@ -30,6 +30,7 @@ makes no changes. The exit code is 8 if any check fails.`,
 			} else {
 				report = diagnose.Node(cmd.Context(), a, flags, args, offline)
 			}
+			report = append(report, diagnose.Laptop(a)...)
 			if err := a.Show(report, report.Draw); err != nil {
 				return err
 			}

@@ -26,6 +26,7 @@ const (
 type journal struct {
 	Version int               `json:"version"`
 	Started string            `json:"started,omitempty"` // digest of the inputs of the last service start
+	Audit   bool              `json:"audit,omitempty"`   // setup has chosen the audit settings, which the user can change
 	Tokens  map[string]string `json:"tokens"`            // by client
 	Changes []*change         `json:"changes"`
 
@@ -47,6 +48,26 @@ type change struct {
 	// Previous is the replacement before the last update, which an interruption can leave in the file.
 	Written  string `json:"written,omitempty"`
 	Previous string `json:"previous,omitempty"`
+
+	// Runs is runsInClient or runsInNode. It is "" for an entry of release 1514de36 that is not converted
+	// yet; see devnode.NeedsSetup.
+	Runs    string `json:"runs,omitempty"`
+	Sandbox bool   `json:"sandbox,omitempty"`
+
+	unconverted bool // a later run must try the conversion again
+}
+
+const (
+	runsInClient = "client"
+	runsInNode   = "node" // also for a server with a URL
+)
+
+// isMerged reports whether --merge has removed the entry.
+func (c *change) isMerged() bool { return c.Written == "" }
+
+func (c *change) wasStdio() bool {
+	e, listed, _ := c.client().Get([]byte(c.Original), c.Name)
+	return listed && e.URL == ""
 }
 
 func (c *change) client() clientfile.Client {

@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -34,7 +33,10 @@ type node struct {
 	dir     string
 	binary  string
 	service service.Manager
-	context cli.SavedContext // set by configure
+
+	// configure sets these fields.
+	context cli.SavedContext
+	args    []string // of the command that runs the node
 }
 
 func findNode(a *cli.App) (*node, error) {
@@ -48,7 +50,7 @@ func findNode(a *cli.App) (*node, error) {
 	}
 	n := &node{app: isolated(a), home: home, dir: filepath.Join(state, "laptop")}
 	n.service = service.New("mcpraft-laptop", home, n.dir)
-	n.binary, err = stableExecutable()
+	n.binary, err = cli.StableExecutable()
 	return n, err
 }
 
@@ -62,16 +64,6 @@ func isolated(a *cli.App) *cli.App {
 		Getenv:  func(name string) string { return cli.TextIf(!ignored(name), a.Getenv(name)) },
 		Environ: func() []string { return slices.DeleteFunc(a.Environ(), ignored) },
 	}
-}
-
-// stableExecutable returns the path of this binary as the user ran it. Package managers link that
-// path to a directory that an upgrade removes, so the link must not be resolved.
-func stableExecutable() (string, error) {
-	path, err := exec.LookPath(os.Args[0])
-	if err != nil {
-		return os.Executable()
-	}
-	return filepath.Abs(path)
 }
 
 func (n *node) path(name string) string { return filepath.Join(n.dir, name) }
@@ -118,6 +110,9 @@ func (n *node) configure() error {
 		return err
 	}
 	c := &loaded.Config
+	if n.args = []string{"server", "--config", n.configFile()}; loaded.Origin("node.laptop").Layer == config.FromDefault {
+		n.args = append(n.args, "--set", "node.laptop=true") // the file is from an earlier release
+	}
 	n.context = cli.SavedContext{Addresses: []string{c.AdminAddr()}, MCP: []string{c.PublicURL()}, CommandFile: n.path("commands.yaml")}
 	if n.context.Token, err = config.ReadSecret(c.Auth.BootstrapTokenFile); err != nil {
 		return err
@@ -149,7 +144,7 @@ func createOnce(path string, content func() ([]byte, error)) error {
 
 const configFormat = `# The node of mcpraft setup. After you edit this file, run mcpraft setup again.
 version: 1
-node: {name: laptop, data_dir: %q}
+node: {name: laptop, data_dir: %q, laptop: true}
 cluster: {name: laptop, bootstrap_expect: 1}
 listen:
   mcp: {addr: %q}

@@ -7,11 +7,19 @@ import (
 
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/mcpconn"
+	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
 // The results that make setup exit with code 8.
 const resultFailed, resultSkipped = "failed", "skipped"
+
+const resultMoved = "already moved"
+
+const (
+	claudeDesktop     = "claude-desktop"
+	quitClaudeDesktop = "quit Claude Desktop before its file changes: while it runs, it can write the old entries back"
+)
 
 // A report is the result of setup.
 type report struct {
@@ -34,7 +42,9 @@ type outcome struct {
 
 func (o *outcome) leave(reason string) { o.Result, o.Detail = "left", reason }
 
-func (o *outcome) fail(err error) { o.Result, o.Detail = resultFailed, err.Error() }
+func (o *outcome) fail(err error) {
+	o.Result, o.Detail = resultFailed, err.Error()+cli.Prefixed("; ", fault.As(err).Hint)
+}
 
 func (r *report) add(client, server string) *outcome {
 	o := &outcome{Client: client, Server: server}
@@ -58,15 +68,18 @@ func (r *report) exit() error {
 	return mcpconn.DegradedIf(slices.ContainsFunc(r.Servers, (*outcome).needsAttention))
 }
 
-// show prints the report with the lines in summary, and returns the exit code. Problems follow the
-// table, which would truncate them.
+const maxTableDetail = 70 // bytes
+
+// show prints the report with the lines in summary, and returns the exit code. Problems and long details
+// follow the table, which would truncate them.
 func (r *run) show(summary ...string) error {
 	var rows [][]string
 	var lines []string
 	for _, o := range r.report.Servers {
-		rows = append(rows, []string{o.Client, o.Server, o.Upstream, o.Result, cli.TextIf(!o.needsAttention(), o.Detail)})
-		if o.needsAttention() {
-			lines = append(lines, "Unchanged in "+o.Client+cli.Prefixed(": ", o.Server)+": "+o.Detail)
+		below := o.needsAttention() || len(o.Detail) > maxTableDetail
+		rows = append(rows, []string{o.Client, o.Server, o.Upstream, o.Result, cli.TextIf(!below, o.Detail)})
+		if below {
+			lines = append(lines, cli.TextIf(o.needsAttention(), "Unchanged in ")+o.Client+cli.Prefixed(": ", o.Server)+": "+o.Detail)
 		}
 	}
 	if len(r.report.Restart) > 0 && !r.dryRun {
@@ -77,8 +90,8 @@ func (r *run) show(summary ...string) error {
 			p.Table([]string{"CLIENT", "SERVER", "UPSTREAM", "RESULT", "DETAIL"}, rows)
 			p.Line("")
 		}
-		for _, line := range append(lines, summary...) {
-			p.Line("%s", line)
+		for line := range strings.Lines(strings.Join(append(lines, summary...), "\n")) {
+			p.Line("%s", strings.TrimSuffix(line, "\n"))
 		}
 	})
 	return cmp.Or(err, r.report.exit())

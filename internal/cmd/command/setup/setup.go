@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/mcpconn"
+	"github.com/mcpraft/mcpraft/internal/cmd/workspace"
 	"github.com/mcpraft/mcpraft/internal/fault"
 )
 
@@ -24,16 +26,16 @@ import (
 type Steps struct {
 	// Resolve returns the servers in a client's file with their variables expanded. Odd is the
 	// reason why a server cannot be imported.
-	Resolve func(a *cli.App, path string, text []byte) ([]clientfile.Named, error)
+	Resolve func(a *cli.App, path string, text []byte) ([]workspace.Expansion, error)
 
-	// Adopt finds or adds the upstream for a resolved server, and calls test once it has started.
-	Adopt func(ctx context.Context, g *mcpconn.Gateway, s clientfile.Named, test func(alias string) error) error
+	// Adopt finds, adds or changes the upstream for a resolved server, and tests it.
+	Adopt func(ctx context.Context, g *mcpconn.Gateway, a mcpconn.Adoption) error
 
 	// Probe opens a session with the settings in e, as the client would, and counts the tools.
 	Probe func(ctx context.Context, g *mcpconn.Gateway, c clientfile.Client, alias string, e clientfile.Entry) (int, error)
 
-	// Serve runs a node until ctx is done.
-	Serve func(ctx context.Context, a *cli.App, config string) error
+	// Serve runs the command line of a node until ctx is done.
+	Serve func(ctx context.Context, a *cli.App, args []string) error
 }
 
 // A run is one run of setup.
@@ -43,6 +45,7 @@ type run struct {
 
 	dryRun, yes, merge, foreground, undo, purge bool
 
+	choices choices
 	clients []string // empty means all
 	node    *node
 	journal *journal
@@ -60,13 +63,18 @@ your clients behind it. The node listens on loopback, and its context is "laptop
 CLIENT is ` + strings.Join(clientfile.Names(), ", ") + `; the default is all of them.
 
 Each server is tested through the node. Its entry is then replaced under the same name, so
-tool names and the client's permission rules stay valid. Each client gets an MCP-only token.
-Servers that belong to a project, use relative paths or sign in through the client stay in
-the client. A server that fails the test also stays, and the exit code is 8.
+tool names and the client's permission rules stay valid. A stdio server stays a child of its
+client, with the same directory, variables and lifetime. Servers that belong to a project or
+sign in through the client are not moved. Neither is a server that fails the test, and the
+exit code is then 8.
 
-Run the command again to resume after an interruption, move new entries, renew the tokens,
-or restart the node after an upgrade. --undo restores the original entries and removes the
-service. If you name clients, it restores only their entries.
+Two choices change a stdio server, and are remembered until --reset:
+` + shareEffects + `
+` + sandboxEffects + `
+
+Run the command again to resume after an interruption, move new entries, or convert an earlier
+installation after an upgrade. --undo restores the original entries and removes the service.
+If you name clients, it restores only their entries.
 
 With --bundle, the command instead installs a production node from the output of mcpraft
 init. It needs root and the deb or rpm. It validates the files, installs them in
@@ -74,6 +82,7 @@ init. It needs root and the deb or rpm. It validates the files, installs them in
 		Example: `  mcpraft setup --dry-run
   mcpraft setup
   mcpraft setup cursor --yes
+  mcpraft setup --share fetch --sandbox files
   mcpraft setup --undo
   mcpraft setup --bundle node-1.tar`,
 		Args:      cobra.ArbitraryArgs,
@@ -103,7 +112,10 @@ init. It needs root and the deb or rpm. It validates the files, installs them in
 	cli.AddDryRun(cmd, &r.dryRun)
 	flags := cmd.Flags()
 	flags.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
-	flags.BoolVar(&r.merge, "merge", false, "replace a client's entries with one entry for all servers, which changes the tool names")
+	flags.BoolVar(&r.merge, "merge", false, "replace a client's entries with one entry for all servers, which changes the tool names; stdio servers also need --share")
+	flags.StringArrayVar(&r.choices.share, "share", nil, "run the stdio server with this `NAME` once, in the node, for all clients (repeatable)")
+	flags.StringArrayVar(&r.choices.sandbox, "sandbox", nil, "keep the stdio server with this `NAME` from reading mcpraft's tokens and data (repeatable; Linux)")
+	flags.StringArrayVar(&r.choices.reset, "reset", nil, "run the stdio server with this `NAME` as its original entry did (repeatable)")
 	flags.BoolVar(&r.foreground, "foreground", false, "run the node in this terminal instead of installing a service")
 	flags.BoolVar(&r.undo, "undo", false, "restore the original entries and remove the service")
 	flags.BoolVar(&r.purge, "purge", false, "with --undo, also delete the node's data")
@@ -117,6 +129,10 @@ func (r *run) checkFlags() error {
 		return errors.New("--purge requires --undo for all clients")
 	case r.undo && (r.merge || r.foreground):
 		return errors.New("--undo cannot be used with --merge or --foreground")
+	case r.undo && len(r.choices.names()) > 0:
+		return errors.New("--undo cannot be used with --share, --sandbox or --reset")
+	case len(r.choices.sandbox) > 0 && runtime.GOOS != "linux":
+		return errors.New("--sandbox requires Linux")
 	case global.Addr+global.Token != "", global.Context != "" && global.Context != cli.LaptopContext:
 		return fault.New(fault.Invalid, "cannot use --addr, --token or --context: setup installs a node on this machine").
 			WithHint("for an existing cluster, use mcpraft upstreams import and mcpraft connect")
@@ -145,9 +161,15 @@ func (r *run) install(ctx context.Context) error {
 				WithHint("to run the node in a terminal instead, run: mcpraft setup --foreground")
 		}
 	}
-	moves := r.plan()
+	moves, err := r.plan()
+	if err != nil {
+		return err
+	}
 	if r.dryRun {
-		return r.show("Nothing was changed. The node's files would be in " + r.node.dir + ".")
+		return r.show(append(advice(moves), "Nothing was changed. The node's files would be in "+r.node.dir+".")...)
+	}
+	if slices.ContainsFunc(moves, func(m *move) bool { return m.client.Name == claudeDesktop }) {
+		r.app.Note(quitClaudeDesktop)
 	}
 	if err := r.confirm(ctx, moves); err != nil {
 		return err
@@ -170,6 +192,9 @@ func (r *run) install(ctx context.Context) error {
 }
 
 func (r *run) confirm(ctx context.Context, moves []*move) error {
+	if !slices.ContainsFunc(moves, func(m *move) bool { return m.former == nil }) && r.journal.text != nil && !cli.IsTerminal(r.app.Stdin) {
+		return nil // a script that repeats the command after an upgrade needs no --yes
+	}
 	if r.yes || len(moves) == 0 && r.journal.text != nil {
 		return nil
 	}

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -20,25 +22,46 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-// sessionVariables differ between logins or terminals, so the service must not record them.
-var sessionVariables = []string{"DISPLAY", "WAYLAND_DISPLAY", "XAUTHORITY", "XDG_RUNTIME_DIR", "TERM"}
-
 // environment returns the variables that let the service run stdio servers as this shell would.
 func (n *node) environment() []string {
 	env := []string{devnode.NodeVariable + "=1"}
 	for _, name := range append([]string{"HOME", "PATH"}, devnode.PassedFrom(n.app.Environ())...) {
-		if value := n.app.Getenv(name); value != "" && !slices.Contains(sessionVariables, name) {
+		value := n.app.Getenv(name)
+		if name == "PATH" {
+			value = n.lastingPath(value)
+		}
+		if value != "" && name != "TERM" && !slices.Contains(devnode.LoginVariables, name) {
 			env = append(env, name+"="+value)
 		}
 	}
 	return env
 }
 
+// lastingPath returns path without the directories that end with this login or shell. Version managers such
+// as fnm put links there, which it replaces with their targets.
+func (n *node) lastingPath(path string) string {
+	temporary := func(dir string) bool {
+		runtime := n.app.Getenv("XDG_RUNTIME_DIR")
+		return runtime != "" && strings.HasPrefix(dir, filepath.Clean(runtime)+"/") || strings.HasPrefix(dir, "/run/user/") || strings.Contains(dir, "/fnm_multishells/")
+	}
+	var dirs []string
+	for _, dir := range filepath.SplitList(path) {
+		if !temporary(dir) {
+			dirs = append(dirs, dir)
+		} else if target, err := filepath.EvalSymlinks(dir); err == nil && !temporary(target) {
+			dirs = append(dirs, target)
+		} else if err == nil {
+			n.app.Note("servers that the node runs will not find the programs in %s, which ends with this login", dir)
+		}
+	}
+	return strings.Join(dirs, string(filepath.ListSeparator))
+}
+
 // startService installs and starts the service. It restarts a running node only if the definition,
 // the configuration or the binary has changed.
 func (r *run) startService(ctx context.Context) error {
 	n := r.node
-	definition := n.service.Definition([]string{n.binary, "server", "--config", n.configFile()}, n.environment())
+	definition := n.service.Definition(append([]string{n.binary}, n.args...), n.environment())
 	inputs := slices.Clone(definition)
 	for _, path := range []string{n.binary, n.configFile()} {
 		info, err := os.Stat(path)
@@ -53,15 +76,15 @@ func (r *run) startService(ctx context.Context) error {
 	}
 	r.app.Note("starting the user service")
 	if err := n.service.Start(ctx, digest != r.journal.Started); err != nil {
-		return n.startError(err)
+		return n.startError(err, fault.As(err).Hint)
 	}
 	r.journal.Started = digest
 	return r.journal.save()
 }
 
-func (n *node) startError(err error) error {
+func (n *node) startError(err error, advice string) error {
 	return fault.New(fault.Unavailable, "cannot start the node: %w", err).
-		WithHint("check its ports and files with mcpraft doctor --config %s, or read its log with %s", shell.Quote(n.configFile()), n.service.LogCommand())
+		WithHint("%s", cmp.Or(advice, fmt.Sprintf("check its ports and files with mcpraft doctor --config %s, or read its log with %s", shell.Quote(n.configFile()), n.service.LogCommand())))
 }
 
 // awaitReady waits until the node has elected itself and accepts requests.
@@ -72,7 +95,7 @@ func (n *node) awaitReady(ctx context.Context, admin *adminapi.Client) error {
 		case err == nil && status.Ready:
 			return nil
 		case time.Since(begun) > cli.DevStartTimeout:
-			return n.startError(cmp.Or(err, fmt.Errorf("it is not ready after %v", cli.DevStartTimeout)))
+			return n.startError(cmp.Or(err, fmt.Errorf("it is not ready after %v", cli.DevStartTimeout)), "")
 		}
 		select {
 		case <-ctx.Done():
@@ -110,7 +133,7 @@ func (r *run) runInForeground(ctx context.Context, moves []*move) error {
 	r.app.Note("starting the node")
 	group, ctx := errgroup.WithContext(ctx)
 	app := isolated(r.app)
-	group.Go(func() error { return r.steps.Serve(ctx, app, r.node.configFile()) })
+	group.Go(func() error { return r.steps.Serve(ctx, app, r.node.args) })
 	group.Go(func() error {
 		if err := r.moveAll(ctx, moves); err != nil && !errors.Is(err, cli.ExitDegraded) {
 			return err

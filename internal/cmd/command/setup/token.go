@@ -13,60 +13,52 @@ import (
 	"github.com/mcpraft/mcpraft/server/adminapi"
 )
 
-const (
-	tokenLifetime = 366 * 24 * time.Hour // the longest that a cluster allows
-	tokenRenewal  = 30 * 24 * time.Hour  // the age from which a run replaces a token
-)
-
 // clientContext returns the name of the context with a client's token. The names of its tokens
 // start with the same text.
 func clientContext(client string) string { return cli.LaptopContext + "-" + client }
 
-// token returns the client's MCP-only token, which it creates or renews if necessary. A replaced token
-// is left to expire, because a running client still uses it.
-func (r *run) token(ctx context.Context, admin *adminapi.Client, client clientfile.Client) (string, error) {
-	secret := r.journal.Tokens[client.Name]
-	var expires adminapi.Time
-	if secret != "" {
-		t, _, err := admin.Token(ctx, &adminapi.TokenRequest{Name: cli.TokenName(secret)})
-		if err != nil && fault.Of(err) != fault.NotFound {
-			return "", err
-		}
-		expires = t.Expires
+// saveToken saves the client's context with its MCP-only token, which it creates or renews if necessary. A
+// token that an earlier release has written into the client's file is left to expire.
+func (r *run) saveToken(ctx context.Context, admin *adminapi.Client, client clientfile.Client) error {
+	contexts, err := r.app.LoadContexts()
+	if err != nil {
+		return err
 	}
-	if time.Until(expires.Time()) < tokenLifetime-tokenRenewal {
-		name := clientContext(client.Name) + "-" + strings.ToLower(rand.Text()[:6])
+	name, secret := clientContext(client.Name), r.journal.Tokens[client.Name]
+	var expires adminapi.Time
+	if secret != "" && contexts.Saved[name].Token == secret {
+		if expires, err = cli.RenewToken(ctx, admin, secret); err != nil && fault.Of(err) != fault.NotFound {
+			return err
+		}
+	}
+	if time.Until(expires.Time()) <= 0 {
 		created, _, err := admin.CreateToken(ctx, &adminapi.CreateTokenRequest{TokenSpec: adminapi.TokenSpec{
-			Name: name, User: &adminapi.Principal{Issuer: "mcpraft", Subject: client.Name}, ClientID: client.Name, TTL: adminapi.DurationOf(tokenLifetime),
+			Name: name + "-" + strings.ToLower(rand.Text()[:6]), User: &adminapi.Principal{Issuer: "mcpraft", Subject: client.Name},
+			ClientID: client.Name, TTL: adminapi.DurationOf(cli.LaptopTokenLifetime),
 		}})
 		if err != nil {
-			return "", err
+			return err
 		}
 		secret, expires, r.journal.Tokens[client.Name] = created.Token, created.Expires, created.Token
 	}
 	r.report.Expires = min(cmp.Or(r.report.Expires, expires), expires)
-	if client.HTTP {
-		return secret, nil
-	}
-	return secret, r.app.EditContexts(func(contexts *cli.Contexts) bool {
-		contexts.Saved[clientContext(client.Name)] = cli.SavedContext{Addresses: r.node.context.Addresses, MCP: r.node.context.MCP, Token: secret}
+	return r.app.EditContexts(func(contexts *cli.Contexts) bool {
+		contexts.Saved[name] = cli.SavedContext{Addresses: r.node.context.Addresses, MCP: r.node.context.MCP, Token: secret}
 		return true
 	})
 }
 
-// entry returns the entry with which a client reaches an upstream, or all upstreams if alias is "".
-func (n *node) entry(client clientfile.Client, alias, token string) clientfile.Entry {
-	if client.HTTP {
-		return clientfile.Entry{URL: n.context.MCP[0] + cli.Endpoint{Server: alias}.Path(), Headers: map[string]string{"Authorization": "Bearer " + token}}
-	}
-	e := clientfile.Entry{Command: n.binary, Args: []string{"stdio", "--context", clientContext(client.Name)}}
+// entry returns the entry with which a client reaches an upstream, or all upstreams if alias is "". Even a
+// client that supports URLs runs mcpraft stdio, which renews its token and never uses a proxy for loopback.
+func (n *node) entry(client clientfile.Client, alias string, sandbox bool) clientfile.Entry {
+	line, _ := n.app.LaptopCommand(clientContext(client.Name)) // configure has found the binary and the contexts
 	if alias != "" {
-		e.Args = append(e.Args, "--server", alias)
+		line = append(line, "--server", alias)
 	}
-	if dir := n.app.Getenv("XDG_CONFIG_HOME"); dir != "" { // clients do not pass it on
-		e.Env = map[string]string{"XDG_CONFIG_HOME": dir}
+	if sandbox {
+		line = append(line, "--sandbox")
 	}
-	return e
+	return clientfile.Entry{Command: line[0], Args: line[1:]}
 }
 
 // revokeTokens revokes the tokens of the selected clients.

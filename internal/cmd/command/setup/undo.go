@@ -18,11 +18,14 @@ import (
 // if every client's file could be edited.
 func (r *run) uninstall(ctx context.Context) error {
 	n := r.node
+	if r.selects(claudeDesktop) && slices.ContainsFunc(r.journal.Changes, func(c *change) bool { return c.Client == claudeDesktop }) {
+		r.app.Note(quitClaudeDesktop)
+	}
 	switch {
 	case !exists(n.dir):
 		return r.show("Nothing to undo: " + n.dir + " does not exist.")
 	case r.dryRun:
-		r.restoreAll(ctx)
+		r.restoreAll()
 		return r.show("Nothing was changed.")
 	case r.purge && n.inForeground():
 		return fault.New(fault.Conflict, "cannot delete the data: the node is running in a terminal").WithHint("press Ctrl-C there, and try again")
@@ -34,7 +37,7 @@ func (r *run) uninstall(ctx context.Context) error {
 	if err := r.journal.lock(); err != nil {
 		return err
 	}
-	complete := r.restoreAll(ctx)
+	complete := r.restoreAll()
 	if err := r.journal.save(); err != nil {
 		return err
 	}
@@ -52,7 +55,7 @@ func (r *run) uninstall(ctx context.Context) error {
 }
 
 // restoreAll restores the entries of the selected clients, and reports whether it could edit every file.
-func (r *run) restoreAll(ctx context.Context) (complete bool) {
+func (r *run) restoreAll() (complete bool) {
 	complete = true
 	changes := slices.Clone(r.journal.Changes)
 	slices.SortStableFunc(changes, func(a, b *change) int { // a merged entry stays until its servers are back
@@ -64,7 +67,7 @@ func (r *run) restoreAll(ctx context.Context) (complete bool) {
 		}
 		o := r.report.add(c.Client, c.Name)
 		o.Upstream = c.Upstream
-		if err := r.restore(ctx, c, o); err != nil {
+		if err := r.restore(c, o); err != nil {
 			o.fail(err)
 			complete = false
 			continue
@@ -74,14 +77,14 @@ func (r *run) restoreAll(ctx context.Context) (complete bool) {
 	return complete
 }
 
-func (r *run) restore(ctx context.Context, c *change, o *outcome) error {
+func (r *run) restore(c *change, o *outcome) error {
 	modified, err := c.restore(r.dryRun)
 	if err != nil {
 		return err
 	}
 	if !modified {
 		o.Result = cli.TextIf(r.dryRun, "would be ") + cmp.Or(cli.TextIf(c.Original == "", "removed"), "restored")
-		r.edited(ctx, c)
+		r.edited(c)
 		return nil
 	}
 	o.Result, o.Detail = resultSkipped, "it was edited or deleted after setup, so check that it no longer uses the node"

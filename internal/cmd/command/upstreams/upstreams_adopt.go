@@ -10,9 +10,11 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/mcpconn"
 	"github.com/mcpraft/mcpraft/internal/cmd/workspace"
+	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/savedfile"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -20,7 +22,7 @@ import (
 
 // Resolve returns the servers in a client's valid file as import would store them on this machine. It
 // needs no cluster. Odd is set to the reason why import would skip a server.
-func Resolve(a *cli.App, path string, text []byte) (_ []clientfile.Named, err error) {
+func Resolve(a *cli.App, path string, text []byte) (resolved []workspace.Expansion, err error) {
 	if text, err = savedfile.Text(text); err != nil {
 		return nil, err
 	}
@@ -30,28 +32,35 @@ func Resolve(a *cli.App, path string, text []byte) (_ []clientfile.Named, err er
 	if r.disabledBy, err = r.from.Disable(servers); err != nil {
 		return nil, err
 	}
-	for n, s := range servers {
+	for _, s := range servers {
 		var i imported
 		x, _ := r.resolve(r.from, s, &i) // the reason includes the error
-		servers[n] = x.Named
-		servers[n].Odd = i.Reason
+		x.Odd = i.Reason
+		resolved = append(resolved, x)
 	}
-	return servers, nil
+	return resolved, nil
 }
 
 // adoptTimeout limits the start of a server, which can include its installation.
 const adoptTimeout = 3 * time.Minute
 
-// Adopt adds a server from Resolve as an upstream, unless an identical upstream exists, and calls test
-// once it has started. If that fails, Adopt removes what it added. The error is of kind Unauthenticated
-// if the server asks for credentials that the entry lacks.
-func Adopt(ctx context.Context, g *mcpconn.Gateway, s clientfile.Named, test func(alias string) error) (err error) {
-	r := &importRun{app: g.App, c: g.Admin, clusterURLs: g.Bases, exact: true}
+// Adopt adds a server from Resolve as an upstream, unless an identical upstream exists, and tests it once it
+// has started. If that fails, Adopt removes what it added. The error is of kind Unauthenticated if the server
+// asks for credentials that the entry lacks.
+func Adopt(ctx context.Context, g *mcpconn.Gateway, a mcpconn.Adoption) (err error) {
+	s, test := a.Server, a.Test
+	r := &importRun{app: g.App, c: g.Admin, clusterURLs: g.Bases, exact: true, inClient: s.URL == "" && !a.Shared, sandbox: string(confine.Off)}
+	if a.Sandbox {
+		r.sandbox = string(confine.Shield)
+	}
 	if r.file, err = g.App.CommandFile(); err != nil {
 		return err
 	}
 	if r.pointsToCluster(s.Entry) {
 		return fault.New(fault.Invalid, "it points to mcpraft itself")
+	}
+	if a.Replaces != "" {
+		return r.replace(ctx, a)
 	}
 	var i imported
 	if _, err := r.name(ctx, r.from, s, &i); err != nil {
@@ -79,6 +88,9 @@ var needsCredentials = regexp.MustCompile(`but none (is|are) configured \(HTTP 4
 
 // testOnceListed calls test even if the listing failed, because that failure can be an old one.
 func (r *importRun) testOnceListed(ctx context.Context, alias string, test func(string) error) error {
+	if r.inClient { // the cluster does not list it
+		return test(alias)
+	}
 	u, _, err := awaitListing(ctx, r.app, r.c, alias, 0, adoptTimeout)
 	if err != nil {
 		return err
@@ -113,11 +125,14 @@ func urlDigest(url string) string { return fmt.Sprintf("%x", sha256.Sum256([]byt
 // identical reports whether u, which is the same server as s, also has the same headers, variables and
 // directory. Entries that differ in them can belong to different accounts.
 func (r *importRun) identical(ctx context.Context, u adminapi.Upstream, from workspace.Workspace, s clientfile.Named) bool {
+	if r.inClient {
+		return true // each client runs its own definition
+	}
 	if s.URL == "" {
 		commands, _ := config.ReadCommands(r.file) // on error, no command is found
 		have, found := commands[u.Command]
-		want, err := commandOf(from, s)
-		return found && err == nil && slices.Equal(have.Env, want.Env) && (s.Dir == "" || have.Dir == want.Dir)
+		want, err := r.commandOf(from, s)
+		return found && err == nil && slices.Equal(have.Env, want.Env) && (r.sandbox == "" || have.Sandbox.Level == r.sandbox) && (s.Dir == "" || have.Dir == want.Dir)
 	}
 	spec, headers := upstreamOf(u.Alias, s)
 	switch {
@@ -128,4 +143,23 @@ func (r *importRun) identical(ctx context.Context, u adminapi.Upstream, from wor
 	}
 	// The comparison sends the values to the cluster, which needs the user's consent unless it is local.
 	return (r.yes || r.file != "") && isSealedAs(ctx, r.c, managedCredentialNames(u.Alias), u.Credential, headerCredential(headers))
+}
+
+// serverNameKey is the metadata key with the name of a server that runs in its clients, if the alias differs.
+const serverNameKey = "server_name"
+
+// clientSpec returns the upstream for a server that runs in its clients.
+func clientSpec(alias, name string) adminapi.UpstreamSpec {
+	spec := adminapi.UpstreamSpec{Transport: record.TransportClient}
+	if name != alias {
+		spec.Metadata = map[string]string{serverNameKey: name}
+	}
+	return spec
+}
+
+// commandOf is like the function commandOf, with the sandbox level that setup has chosen.
+func (r *importRun) commandOf(from workspace.Workspace, s clientfile.Named) (config.Command, error) {
+	c, err := commandOf(from, s)
+	c.Sandbox.Level = r.sandbox
+	return c, err
 }

@@ -24,6 +24,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/mcpconn"
 	"github.com/mcpraft/mcpraft/internal/cmd/workspace"
@@ -199,6 +200,8 @@ type importRun struct {
 	dryRun      bool
 	yes         bool
 	exact       bool                        // a server with other variables or headers gets a separate upstream
+	inClient    bool                        // stdio servers run in their clients
+	sandbox     string                      // the level for stdio servers that the node runs; "" means the default
 	input       *bufio.Reader               // the user's replies
 	byAlias     map[string]clientfile.Named // by assigned alias
 	disabledBy  map[string]string           // see Workspace.Disable
@@ -443,6 +446,9 @@ func (r *importRun) is(u adminapi.Upstream, from workspace.Workspace, s clientfi
 	if s.URL != "" {
 		return slices.ContainsFunc(append([]string{u.URL}, u.FallbackURLs...), func(url string) bool { return url == s.URL || url == redact.Listed(s.URL) })
 	}
+	if r.inClient {
+		return u.Transport == record.TransportClient && cmp.Or(u.Metadata[serverNameKey], u.Alias) == s.Name
+	}
 	if r.file == "" {
 		return u.Command == commandName(u.Alias)
 	}
@@ -482,8 +488,10 @@ func (r *importRun) add(ctx context.Context, from workspace.Workspace, s clientf
 	if r.exact && redact.Listed(s.URL) != s.URL {
 		spec.Metadata = map[string]string{urlDigestKey: urlDigest(s.URL)}
 	}
-	if s.URL == "" {
-		command, err := commandOf(from, s)
+	if r.inClient {
+		spec = clientSpec(i.Alias, s.Name)
+	} else if s.URL == "" {
+		command, err := r.commandOf(from, s)
 		if err != nil {
 			return err
 		}
