@@ -64,7 +64,7 @@ func withTasksExtension(capabilities []byte) []byte {
 const legacyTasks = `{"cancel":{},"requests":{"tools":{"call":{}}}}`
 
 // offersTasks reports whether a new session at e supports tasks. It does if the client or an upstream
-// knows them.
+// knows them. d.Tasks is set if the client's own process does.
 func (r *Router) offersTasks(e endpoint, d *session.Draft) bool {
 	if !r.tasks.Enabled() || d.Protocol != mcp.V20251125 {
 		return false
@@ -74,10 +74,10 @@ func (r *Router) offersTasks(e endpoint, d *session.Draft) bool {
 			return true
 		}
 	}
-	return mcp.Field(d.Capabilities, "tasks") != nil
+	return d.Tasks || mcp.Field(d.Capabilities, "tasks") != nil
 }
 
-// offered returns an upstream's capabilities without tasks, which the gateway offers itself.
+// offered returns capabilities without tasks, which the gateway offers itself.
 func offered(raw []byte) []byte {
 	raw = mcp.WithoutField(raw, "tasks")
 	return mcp.WithoutField(raw, "extensions", mcp.ExtensionTasks)

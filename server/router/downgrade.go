@@ -4,16 +4,20 @@ import (
 	"fmt"
 
 	"github.com/mcpraft/mcpraft/internal/strictjson"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )
 
 // forwardToLegacyClient forwards a legacy upstream's request to a session's client, converted to
 // the client's protocol version. It rejects a request that needs an undeclared capability or that
-// the protocol version does not support.
-func forwardToLegacyClient(m *mcp.Message, l *session.Live, ask func(*mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
+// the protocol version does not support. A request of the client's own process, which q names, needs neither.
+func forwardToLegacyClient(q *exchange.Request, m *mcp.Message, l *session.Live, ask func(*mcp.Message) (*mcp.Message, error)) (*mcp.Message, error) {
 	if isTask(m.Method()) {
 		return nil, mcp.NoMethod(m.Method())
+	}
+	if q.Process != "" {
+		return ask(m)
 	}
 	v := l.Version()
 	capabilities := mcp.ParseClientCapabilities(declared(l.Record.Capabilities, eras{client: v, upstream: v}))

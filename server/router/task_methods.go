@@ -294,7 +294,7 @@ func (p *polledTask) relayInputs(ctx context.Context, m *exchange.Message, l *se
 		withdraw[in.Key] = cancel
 		asking.Go(func() {
 			params := task.Related(withElicitationID(mcp.InputRequest{Method: in.Method, Params: in.Params}), p.ID.String())
-			reply, err := forwardToLegacyClient(mcp.Request(mcp.NumberID(0), in.Method, params), l, func(m *mcp.Message) (*mcp.Message, error) { return call.Ask(ctx, m) })
+			reply, err := forwardToLegacyClient(p.q, mcp.Request(mcp.NumberID(0), in.Method, params), l, func(m *mcp.Message) (*mcp.Message, error) { return call.Ask(ctx, m) })
 			if err == nil && reply.Err() == nil {
 				reply = reply.WithResult(task.Unrelated(reply.Result()))
 			}

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/server/exchange"
 	"github.com/mcpraft/mcpraft/server/mcp"
 	"github.com/mcpraft/mcpraft/server/session"
 )
@@ -60,7 +61,7 @@ func TestClientIsAskedWhatItDeclaredInItsWords(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			l := &session.Live{Record: record.Session{Protocol: string(c.v), Capabilities: []byte(c.capabilities)}}
 			asked := ""
-			_, err := forwardToLegacyClient(mcp.Request(mcp.NumberID(1), c.method, []byte(c.params)), l, func(m *mcp.Message) (*mcp.Message, error) {
+			_, err := forwardToLegacyClient(new(exchange.Request), mcp.Request(mcp.NumberID(1), c.method, []byte(c.params)), l, func(m *mcp.Message) (*mcp.Message, error) {
 				asked = string(m.Params())
 				return mcp.Answer(m.ID(), nil), nil
 			})
