@@ -86,6 +86,12 @@ func TestLargePoolsWaitForTheCluster(t *testing.T) {
 	}
 }
 
+func TestClientProcessesWaitForTheCluster(t *testing.T) {
+	if version, _ := Needs(&Proposal{Command: &PutUpstream{Upstream: record.Upstream{Transport: record.TransportClient}}}); version != 5 {
+		t.Errorf("the transport client needs cluster version %d", version)
+	}
+}
+
 func TestSkillsWaitForTheCluster(t *testing.T) {
 	for kind, want := range map[record.ListKind]bool{record.ListPrompts: false, record.ListSkills: true} {
 		for _, c := range []Command{

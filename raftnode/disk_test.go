@@ -107,6 +107,15 @@ func TestFreeSpaceOfALargeDiskIsNotMeasuredByItsSize(t *testing.T) {
 }
 
 // Two nodes near a limit would hand leadership to and fro.
+func TestDiskBasisLowersTheThresholds(t *testing.T) {
+	for free, want := range map[uint64]diskLevel{100 << 20: diskOK, 50 << 20: diskLow, 20 << 20: diskCritical} {
+		d := disk{basis: 1 << 30, free: func() (uint64, uint64, error) { return free, 500 << 30, nil }}
+		if got, _, _ := d.measure(); got != want {
+			t.Errorf("%d bytes are level %d, want %d", free, got, want)
+		}
+	}
+}
+
 func TestDiskThatWasLowHasRoomAgainOnlyWellAboveTheLimit(t *testing.T) {
 	var free uint64
 	d := disk{free: func() (uint64, uint64, error) { return free, 1000, nil }}

@@ -3,6 +3,7 @@ package record
 import (
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 )
 
@@ -53,5 +54,22 @@ func TestStdioUpstreamHasOneAddress(t *testing.T) {
 	u := Upstream{Transport: TransportStdio, Command: "files"}
 	if got := u.Addresses(); !slices.Equal(got, []UpstreamAddress{{Transport: TransportStdio, Command: "files"}}) {
 		t.Errorf("got %+v", got)
+	}
+}
+
+func TestClientUpstreamRejectsFieldsThatWouldHaveNoEffect(t *testing.T) {
+	for field, u := range map[string]Upstream{
+		"":                {RequestTimeout: 1000, Disabled: true, Pin: PinOff, Metadata: map[string]string{"team": "a"}},
+		"url":             {URL: "https://a.example/mcp"},
+		"command":         {Command: "files"},
+		"pin":             {Pin: PinChanges},
+		"session_mode":    {SessionMode: ModeShared},
+		"require_sandbox": {RequireSandbox: "shield"},
+		"cache":           {Cache: []CacheRule{{What: CacheTool, Name: "read", TTL: 1000}}},
+	} {
+		u.Alias, u.Transport = "files", TransportClient
+		if err := u.Validate(); (err == nil) != (field == "") || err != nil && !strings.Contains(err.Error(), field+": cannot be used with transport client") {
+			t.Errorf("%s: got %v", field, err)
+		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,7 +23,8 @@ import (
 // applies, a leader that the test chooses, and calls that are functions. It is made
 // inside a bubble.
 type cluster struct {
-	t *testing.T
+	t     *testing.T
+	alone atomic.Bool // see placement.Config.Alone
 
 	mu     sync.Mutex
 	log    []fsm.Entry
@@ -81,7 +83,7 @@ func (c *cluster) start(name string, disk byte, commands ...string) *node {
 			watch(changes)
 		}
 	})
-	n.Placement = placement.New(placement.Config{Node: n, Self: name, Process: n.process, Actor: actor})
+	n.Placement = placement.New(placement.Config{Node: n, Self: name, Process: n.process, Actor: actor, Alone: c.alone.Load})
 	c.mu.Lock()
 	c.nodes = append(slices.DeleteFunc(c.nodes, func(old *node) bool { return old.name == name }), n)
 	c.mu.Unlock()
@@ -333,6 +335,33 @@ func TestHolderThatIsBackInTimeKeepsItsClaim(t *testing.T) {
 		settle()
 		if token, ok := owner.Held(child); !ok || token != claim.Token {
 			t.Errorf("it holds %d, %v; it had %d", token, ok, claim.Token)
+		}
+	})
+}
+
+// A node that sleeps renews no lease, like a node that is cut off.
+func TestOnlyMemberKeepsItsClaimWithoutRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, "n1")
+		c.alone.Store(true)
+		c.newUpstream()
+		settle()
+		n := c.nodes[0]
+		claim, err := n.find(child, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, cut := range []bool{true, false} {
+			n.sever(cut)
+			time.Sleep(time.Minute)
+			if token, ok := n.Held(child); !ok || token != claim.Token {
+				t.Errorf("cut=%v: it holds %d, %v; it had %d", cut, token, ok, claim.Token)
+			}
+		}
+		n.sever(true)
+		time.Sleep(time.Minute)
+		if c.alone.Store(false); len(c.holders(child)) != 0 {
+			t.Error("it holds the claim without a lease although a node has joined")
 		}
 	})
 }

@@ -43,14 +43,15 @@ func TestSetupInstallsAUserService(t *testing.T) {
 
 	m.must("systemctl start user@1500")
 	user("mcpraft setup --dry-run; cmp original .cursor/mcp.json", "would be moved")
-	user("echo | script -qec 'mcpraft setup' /dev/null; cat .cursor/mcp.json", "Move 1 server from Cursor", "/servers/notes/mcp")
+	user("echo | script -qec 'mcpraft setup' /dev/null; cat .cursor/mcp.json", "Move 1 server from Cursor", "runs in the client", "laptop-cursor")
+	user("mcpraft setup --yes --share notes --sandbox notes", "converted")
 	user("mcpraft status; mcpraft tools ls", "notes__look")
 	call()
 	before := user(pid)
 	if user("mcpraft setup", "already moved"); user(pid) != before {
 		t.Error("a run without changes restarted the node")
 	}
-	user("sed -i s/17440/17450/ .local/state/mcpraft/laptop/mcpraft.yaml; mcpraft setup; cat .cursor/mcp.json", ":17450/servers")
+	user("sed -i s/17440/17450/ .local/state/mcpraft/laptop/mcpraft.yaml; mcpraft setup; cat .config/mcpraft/contexts.yaml", ":17450")
 
 	user("kill -9 $(" + pid + ")")
 	call()

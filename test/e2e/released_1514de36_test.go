@@ -80,7 +80,8 @@ func TestStoredDataOf1514de36Opens(t *testing.T) {
 		s.start("data")
 		s.checkRecords("calls")
 	})
-	t.Run("laptop", func(t *testing.T) { open(t, "laptop.tar.gz").checkLaptop() })
+	t.Run("laptop", func(t *testing.T) { open(t, "laptop.tar.gz").checkLaptop(false) })
+	t.Run("converted laptop", func(t *testing.T) { open(t, "laptop.tar.gz").checkLaptop(true) })
 	t.Run("init", func(t *testing.T) { open(t, "init.tar.gz").checkInitDirectory() })
 }
 
@@ -319,8 +320,9 @@ func (s fourthReleaseNode) get(transport http.RoundTripper, url string, header h
 	return response.StatusCode, string(data), err
 }
 
-// checkLaptop starts the node that setup created, uses the entries of both clients, and undoes them.
-func (s fourthReleaseNode) checkLaptop() {
+// checkLaptop starts the node that setup created, uses the entries of both clients, and undoes them. If
+// convert is set, it runs setup before the undo.
+func (s fourthReleaseNode) checkLaptop(convert bool) {
 	s.T.Helper()
 	const state, cursor, desktop = "laptop/.local/state/mcpraft/laptop/", "laptop/.cursor/mcp.json", "laptop/.config/Claude/claude_desktop_config.json"
 	n := s.Nodes[0]
@@ -340,11 +342,7 @@ func (s fourthReleaseNode) checkLaptop() {
 		}
 		return string(out)
 	}
-	type entry struct {
-		URL, Command string
-		Args         []string
-		Headers, Env map[string]string
-	}
+	type entry = clientEntry
 	entries := func(file string) map[string]entry {
 		s.T.Helper()
 		var config struct{ MCPServers map[string]entry }
@@ -366,10 +364,30 @@ func (s fourthReleaseNode) checkLaptop() {
 	if got := run(initialize+"\n", entries(desktop)["files"].Args...); !strings.Contains(got, "serverInfo") {
 		s.T.Errorf("the stdio entry returned %s", got)
 	}
+	const advice = "to convert them, run: mcpraft setup"
+	if got := run("", "status"); !strings.Contains(got, advice) {
+		s.T.Errorf("status does not recommend the conversion:\n%s", got)
+	}
 	n.Kill()
 
 	if runtime.GOOS != "linux" { // the journal has the Linux paths of the clients' files
 		return
+	}
+	if convert {
+		node := procs.StartProgram(s.T, "setup", home, "env", append(slices.Clone(s.Env), procs.Binary, "setup", "--foreground", "--yes")...)
+		node.Says("converted", "press Ctrl-C")
+		const call = `{"jsonrpc":"2.0","id":2,"method":"tools/call","params":{"name":"echo","arguments":{}}}`
+		s.Env = append(s.Env, "KEY=key-of-the-client")
+		for _, file := range []string{cursor, desktop} {
+			e := entries(file)["files"]
+			if got := run(initialize+"\n"+call+"\n", e.Args...); e.Env["KEY"] != "key-of-files" || !strings.Contains(got, "key-of-the-client") {
+				s.T.Errorf("the converted entry %+v returned %s", e, got)
+			}
+		}
+		if got := run("", "status"); strings.Contains(got, advice) {
+			s.T.Errorf("status still recommends the conversion:\n%s", got)
+		}
+		node.Stop()
 	}
 	run("", "setup", "--undo")
 	files := entry{Command: "/bin/sh", Args: []string{s.Dir + "/etc/stdio.sh"}, Env: map[string]string{"KEY": "key-of-files"}}

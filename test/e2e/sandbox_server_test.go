@@ -23,6 +23,7 @@ func runSandboxServer() error {
 	}
 	for name, try := range map[string]func(target string) (string, error){
 		"getenv": func(name string) (string, error) { return os.Getenv(name), nil },
+		"pid":    func(string) (string, error) { return strconv.Itoa(os.Getpid()), nil },
 		"read": func(path string) (string, error) {
 			text, err := os.ReadFile(path)
 			return string(text), err

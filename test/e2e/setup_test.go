@@ -44,7 +44,7 @@ func TestSetupMovesServersAndUndoRestoresThem(t *testing.T) {
 			}
 		}
 	}
-	l.Run(0, "setup --foreground --dry-run", "cursor crm - would be moved", "relative path", "project /p")
+	l.Run(0, "setup --foreground --dry-run", "cursor crm - would be moved", "not tested: it uses a relative path", "project /p")
 	l.Run(2, "setup --foreground", "--yes")
 	l.Run(0, "setup --undo", "Nothing to undo")
 
@@ -61,7 +61,7 @@ func TestSetupMovesServersAndUndoRestoresThem(t *testing.T) {
 	l.Run(4, "--context laptop-claude-desktop token ls")
 
 	// A second client's identical server is not a problem for import, but another account is.
-	l.Write("same.json", expand(files[desktop]))
+	l.Write("same.json", expand(`{"mcpServers": {"crm": {"url": "URL/mcp", "headers": {"X-Key": "work"}}}}`))
 	l.Run(0, "upstreams import same.json", "already exists")
 	l.Write("other.json", expand(`{"mcpServers": {"crm": {"url": "URL/mcp", "headers": {"X-Key": "third"}}}}`))
 	l.Run(8, "upstreams import other.json", "already exists")
@@ -80,6 +80,8 @@ func TestSetupMovesServersAndUndoRestoresThem(t *testing.T) {
 	l.Run(3, "upstreams show broken")
 
 	l.Run(8, "setup codex --merge --yes", "--undo codex")
+	l.Run(0, "setup cursor --undo")
+	l.Run(0, "setup cursor --merge --dry-run", "cursor crm - would be moved", "cursor files - left", "add --share files")
 	l.Run(0, "setup codex --undo")
 	l.Run(0, "setup codex --merge --yes", "crm-2 moved")
 	if text := l.Read(codex); strings.Contains(text, "servers.crm") || !strings.Contains(text, "servers.mcpraft") {

@@ -1,7 +1,9 @@
 package clientfile
 
 import (
+	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -141,6 +143,10 @@ func TestFilesAreWhereTheClientsLook(t *testing.T) {
 		{"vscode", "darwin", "", "/home/u/Library/Application Support/Code/User/mcp.json"},
 		{"codex", "linux", "", "/home/u/.codex/config.toml"},
 		{"codex", "linux", "CODEX_HOME=/c", "/c/config.toml"},
+		{"gemini", "darwin", "", "/home/u/.gemini/settings.json"},
+		{"gemini", "linux", "GEMINI_CLI_HOME=/g", "/g/.gemini/settings.json"},
+		{"opencode", "darwin", "", "/home/u/.config/opencode/opencode.json"},
+		{"opencode", "linux", "XDG_CONFIG_HOME=/x", "/x/opencode/opencode.json"},
 	} {
 		clear(env)
 		name, value, _ := strings.Cut(test.variable, "=")
@@ -152,6 +158,26 @@ func TestFilesAreWhereTheClientsLook(t *testing.T) {
 		got := c.Path(System{OS: test.os, Home: "/home/u", Getenv: func(name string) string { return env[name] }})
 		if filepath.ToSlash(got) != test.want {
 			t.Errorf("%s on %s with %q: %s, want %s", test.client, test.os, test.variable, got, test.want)
+		}
+	}
+}
+
+func TestOpencodeUsesTheStrongestFileWithServers(t *testing.T) {
+	home := t.TempDir()
+	s := System{OS: "linux", Home: home, Getenv: func(name string) string { return map[string]string{"OPENCODE_CONFIG": home + "/custom.json"}[name] }}
+	const servers = `{"mcp": {"a": {"type": "local", "command": ["x"]}}}`
+	for _, step := range []struct{ file, text, want string }{
+		{".config/opencode/opencode.jsonc", "{}", ".config/opencode/opencode.jsonc"},
+		{".config/opencode/config.json", servers, ".config/opencode/config.json"},
+		{"custom.json", servers, "custom.json"},
+		{".opencode/opencode.json", "{}", "custom.json"},
+	} {
+		path := filepath.Join(home, step.file)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(step.text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if got := opencodePath(s); got != filepath.Join(home, step.want) {
+			t.Errorf("after writing %s: got %s, want %s", step.file, got, step.want)
 		}
 	}
 }

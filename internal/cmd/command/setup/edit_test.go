@@ -33,6 +33,13 @@ approval_mode = "prompt"
 [mcp_servers.b]
 url = "https://b.example/mcp"
 `,
+	"opencode": `{
+  "mcp": {
+    "a": {"type": "local", "command": ["x"], "environment": {"KEY": "secret"}, "autoApprove": ["read"]},
+    "b": {"type": "remote", "url": "https://b.example/mcp"}
+  }
+}
+`,
 }
 
 var gateway, renewed = clientfile.Entry{URL: "http://127.0.0.1:1/mcp"}, clientfile.Entry{URL: "http://127.0.0.1:2/mcp"}
@@ -90,7 +97,7 @@ func (f fixture) undo(want string, wantModified bool) {
 
 func TestUndoRestoresTheEntryAndRetainsOtherEdits(t *testing.T) {
 	forEachFormat(t, func(f fixture) {
-		f.must(f.j.replace(f.c, &gateway))
+		f.must(f.j.replace(f.c, nil, &gateway))
 		if doc := f.read(); strings.Contains(doc, "secret") || !strings.Contains(doc, "autoApprove") || strings.Contains(doc, "prompt") != (f.c.Client == "codex") {
 			f.Fatalf("want only the client's own settings in:\n%s", doc)
 		}
@@ -104,7 +111,7 @@ func TestUndoRestoresTheEntryAndRetainsOtherEdits(t *testing.T) {
 
 func TestUndoRecognizesAnInterruptedRenewal(t *testing.T) {
 	forEachFormat(t, func(f fixture) {
-		f.must(f.j.replace(f.c, &gateway))
+		f.must(f.j.replace(f.c, nil, &gateway))
 		moved := f.read()
 		_, _, err := f.j.update(f.c, renewed)
 		f.must(err)
@@ -117,7 +124,7 @@ func TestUndoRecognizesAnInterruptedRenewal(t *testing.T) {
 
 func TestAModifiedEntryIsRenewedButNotRestored(t *testing.T) {
 	forEachFormat(t, func(f fixture) {
-		f.must(f.j.replace(f.c, &gateway))
+		f.must(f.j.replace(f.c, nil, &gateway))
 		f.write(strings.Replace(f.read(), "read", "list", 1))
 		if _, changed, err := f.j.update(f.c, renewed); !changed {
 			f.Fatalf("the entry was not renewed: %v", err)
@@ -126,14 +133,59 @@ func TestAModifiedEntryIsRenewedButNotRestored(t *testing.T) {
 	})
 }
 
+var prefix = clientfile.Entry{Command: "/bin/mcpraft", Args: []string{"stdio", "--server", "a"}}
+
+// wantEntry checks the command line and the variable KEY of the entry.
+func (f fixture) wantEntry(line, key string) {
+	f.Helper()
+	e, _, err := f.c.client().Get([]byte(f.read()), "a")
+	if f.must(err); strings.Join(commandLine(e), " ") != line || e.Env["KEY"] != key || !strings.Contains(f.read(), "autoApprove") {
+		f.Fatalf("want %q and KEY=%s in:\n%s", line, key, f.read())
+	}
+}
+
+func TestEditsToAServerInItsClientSurviveAnUpdateAndTheUndo(t *testing.T) {
+	forEachFormat(t, func(f fixture) {
+		f.c.Runs = runsInClient
+		f.must(f.j.replace(f.c, nil, &prefix))
+		f.wantEntry("/bin/mcpraft stdio --server a -- x", "secret")
+		moved := f.read()
+		f.undo(f.before, false)
+
+		f.write(strings.NewReplacer("secret", "rotated", `"x"`, `"y"`).Replace(moved))
+		_, _, err := f.j.update(f.c, clientfile.Entry{Command: "/opt/mcpraft", Args: prefix.Args})
+		f.must(err)
+		f.wantEntry("/opt/mcpraft stdio --server a -- y", "rotated")
+		_, err = f.c.restore(false)
+		f.must(err)
+		f.wantEntry("y", "rotated")
+	})
+}
+
+func TestUndoRecognizesAnInterruptedConversion(t *testing.T) {
+	forEachFormat(t, func(f fixture) {
+		converted := *f.c
+		converted.Runs = runsInClient
+		f.must(f.j.replace(f.c, nil, &prefix))
+		shared := f.read()
+		f.wantEntry("/bin/mcpraft stdio --server a", "")
+		f.must(f.j.replace(&converted, f.c, &prefix))
+		f.wantEntry("/bin/mcpraft stdio --server a -- x", "secret")
+		for _, doc := range []string{f.read(), shared} {
+			f.write(doc)
+			f.undo(f.before, false)
+		}
+	})
+}
+
 func TestNoEntryChangesBeforeTheJournalHoldsIt(t *testing.T) {
 	forEachFormat(t, func(f fixture) {
 		edited := strings.Replace(f.before, "secret", "newer", 1)
-		if f.write(edited); f.j.replace(f.c, &gateway) == nil || f.read() != edited {
+		if f.write(edited); f.j.replace(f.c, nil, &gateway) == nil || f.read() != edited {
 			f.Fatal("an entry that changed during the test was replaced")
 		}
 		f.must(os.MkdirAll(f.j.path, 0o700)) // saving fails
-		if f.write(f.before); f.j.replace(f.c, &gateway) == nil || f.read() != f.before {
+		if f.write(f.before); f.j.replace(f.c, nil, &gateway) == nil || f.read() != f.before {
 			f.Fatal("the entry was replaced without a journal")
 		}
 	})
@@ -148,7 +200,7 @@ func TestOnlyWholeTOMLEntriesAreCopied(t *testing.T) {
 	}
 }
 
-func TestRelativePathsStayInTheClient(t *testing.T) {
+func TestUsesRelativePath(t *testing.T) {
 	for arg, want := range map[string]bool{
 		".": true, "../x": true, "--root=./x": true, "dist/index.js": true, "notes.db": true, ".env": true,
 		"/srv/index.js": false, "@scope/server": false, "mcp/fetch": false, "https://a.example/api.json": false, "server@1.2.3": false,

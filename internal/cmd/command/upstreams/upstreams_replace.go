@@ -3,6 +3,7 @@ package upstreams
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"maps"
 	"slices"
 	"strings"
@@ -26,7 +27,7 @@ func (r *importRun) replace(ctx context.Context, a mcpconn.Adoption) error {
 		return err
 	}
 	commands, err := config.ReadCommands(r.file)
-	if err != nil {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) { // the node may never have run a server
 		return err
 	}
 	program, hadProgram := commands[old.Command]

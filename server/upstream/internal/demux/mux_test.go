@@ -1,8 +1,11 @@
 package demux
 
 import (
+	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/mcpraft/mcpraft/server/mcp"
 )
@@ -74,4 +77,20 @@ func TestWhatBelongsToNoCallGoesToTheOldestThatIsLeft(t *testing.T) {
 	if x.Dispatch(mcp.Failed("", &mcp.Error{Code: mcp.CodeInternal})); all["3"].response == nil {
 		t.Error("an error without an id did not go to the only call")
 	}
+}
+
+func TestRetainedNotificationsReachTheNextListenerOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		x := New(false, 0, nil)
+		x.Retain()
+		x.Dispatch(mcp.Notification(mcp.LogMessage, nil))
+		for i, want := range []int{1, 0} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			got := 0
+			if _ = x.Listen(ctx, nil, func(*mcp.Message) { got++ }); got != want {
+				t.Errorf("listener %d received %d messages, want %d", i+1, got, want)
+			}
+		}
+	})
 }

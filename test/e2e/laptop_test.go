@@ -1,0 +1,210 @@
+package e2e
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
+	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/internal/confine"
+	"github.com/mcpraft/mcpraft/internal/prereq"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/internal/procs"
+)
+
+// These tests are not parallel, because parallel setups would race for ports.
+
+const cursorFile = ".cursor/mcp.json"
+
+// laptopWithServer moves the stdio server "files" of Cursor, whose entry sets KEY.
+func laptopWithServer(t *testing.T) (procs.Laptop, *clustertest.Process) {
+	self, _ := os.Executable()
+	l := procs.Laptop{T: t, Home: t.TempDir()}
+	l.Write(cursorFile, fmt.Sprintf(`{"mcpServers": {"files": {"command": %q, "args": [%q], "env": {"KEY": "of-the-entry"}}}}`, self, sandboxServerArg))
+	return l, l.SetUp("press Ctrl-C")
+}
+
+// A clientEntry is an entry of a client's file.
+type clientEntry struct {
+	URL, Command string
+	Args         []string
+	Headers, Env map[string]string
+}
+
+// entryCommand returns the command that Cursor runs for the entry "files" in a new project directory. The
+// client's variables select another cluster and a proxy, which do not exist.
+func entryCommand(l procs.Laptop) *exec.Cmd {
+	var file struct{ MCPServers map[string]clientEntry }
+	if err := json.Unmarshal([]byte(l.Read(cursorFile)), &file); err != nil {
+		l.T.Fatal(err)
+	}
+	e := file.MCPServers["files"]
+	cmd := exec.CommandContext(l.T.Context(), e.Command, e.Args...)
+	cmd.Dir, cmd.Stderr, cmd.SysProcAttr = l.T.TempDir(), l.T.Output(), procs.DieWithParent()
+	cmd.Env = []string{"HOME=" + l.Home, "PROJECT=" + cmd.Dir, "MCPRAFT_ADDR=127.0.0.1:1", "HTTP_PROXY=http://127.0.0.1:1"}
+	for name, value := range e.Env {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
+	return cmd
+}
+
+// A window is a client that has started its entry.
+type window struct {
+	t       *testing.T
+	session *mcp.ClientSession
+	dir     string
+}
+
+func openWindow(l procs.Laptop, version string) window {
+	l.T.Helper()
+	cmd := entryCommand(l)
+	client := mcp.NewClient(&mcp.Implementation{Name: "editor", Version: "1"}, nil)
+	session, err := client.Connect(l.T.Context(), &mcp.CommandTransport{Command: cmd}, &mcp.ClientSessionOptions{ProtocolVersion: version})
+	if err != nil {
+		l.T.Fatal(err)
+	}
+	l.T.Cleanup(func() { _ = session.Close() })
+	return window{l.T, session, cmd.Dir}
+}
+
+// call returns the text of a tool's result or of its error.
+func (w window) call(tool, target string) string {
+	result, err := w.session.CallTool(w.t.Context(), &mcp.CallToolParams{Name: tool, Arguments: map[string]string{"target": target}})
+	if err != nil {
+		return err.Error()
+	}
+	var text strings.Builder
+	for _, content := range result.Content {
+		text.WriteString(content.(*mcp.TextContent).Text)
+	}
+	return text.String()
+}
+
+func (w window) want(tool, target, want string) {
+	w.t.Helper()
+	if got := w.call(tool, target); !strings.Contains(got, want) {
+		w.t.Errorf("%s %s returned %q, want %q", tool, target, got, want)
+	}
+}
+
+func TestAMovedServerStaysAChildOfItsClient(t *testing.T) {
+	l, node := laptopWithServer(t)
+	windows := []window{openWindow(l, "2025-11-25"), openWindow(l, "2025-11-25"), openWindow(l, "")}
+	var pids []string
+	for _, w := range windows {
+		w.want("getenv", "KEY", "of-the-entry")
+		w.want("getenv", "PROJECT", w.dir)
+		w.call("write", "note")
+		if _, err := os.Stat(filepath.Join(w.dir, "note")); err != nil {
+			t.Errorf("the server has not written to its client's directory: %v", err)
+		}
+		pids = append(pids, w.call("pid", ""))
+	}
+	for _, end := range []func(){node.Stop, func() { node.Kill() }} {
+		end()
+		node = l.SetUp("press Ctrl-C")
+		for i, w := range windows {
+			w.want("pid", "", pids[i])
+		}
+	}
+
+	w := windows[0]
+	l.Run(0, "guardrails put no-writes --on tool/files/write --action block")
+	w.want("write", "blocked", "no-writes")
+	w.want("read", "blocked", "no such file")
+	clustertest.Eventually(t, "the audit log explains the failure", func() bool {
+		return strings.Contains(l.Run(0, "calls ls -o json"), "open blocked: no such file")
+	})
+	l.Lacks(l.Run(0, "tools ls"), "files__")
+
+	_ = w.session.Close()
+	var pid int
+	if _, err := fmt.Sscan(pids[0], &pid); err != nil || syscall.Kill(pid, 0) == nil {
+		t.Errorf("process %s has outlived its client", pids[0])
+	}
+
+	failing := entryCommand(l)
+	failing.Args = append(failing.Args[:len(failing.Args)-2], "/bin/sh", "-c", "exit 7")
+	input, _ := failing.StdinPipe() // stays open
+	defer input.Close()
+	if exit, ok := errors.AsType[*exec.ExitError](failing.Run()); !ok || exit.ExitCode() != 7 {
+		t.Errorf("the entry ended with %v, want the server's exit code", exit)
+	}
+}
+
+func TestSharingAndTheSandboxAreChoices(t *testing.T) {
+	if s := confine.Detect(); s.ABI < 6 {
+		prereq.Missing(t, "this test needs Landlock ABI 6, and the kernel has %d. %s", s.ABI, s.Problem)
+	}
+	l, _ := laptopWithServer(t)
+	moved, token := l.Read(cursorFile), filepath.Join(l.Home, "mcpraft/laptop/token")
+	l.Run(3, "setup --share nothing --yes", "setup --dry-run")
+	for _, step := range []struct {
+		flags, detail   string
+		shared, sandbox bool
+	}{
+		{"--sandbox files", "runs in the client, sandboxed", false, true},
+		{"--share files", "shared, sandboxed", true, true},
+		{"", "already moved shared, sandboxed", true, true},
+		{"--reset files --share files", "shared", true, false},
+		{"--reset files", "runs in the client", false, false},
+	} {
+		l.Run(0, "setup --yes "+step.flags, step.detail)
+		a, b := openWindow(l, ""), openWindow(l, "")
+		a.want("getenv", "KEY", "of-the-entry")
+		shared, sandbox := a.call("pid", "") == b.call("pid", ""), strings.Contains(a.call("read", token), "permission denied")
+		if shared != step.shared || sandbox != step.sandbox {
+			t.Errorf("after setup %s: shared is %v, and sandboxed is %v", step.flags, shared, sandbox)
+		}
+		_, _ = a.session.Close(), b.session.Close()
+	}
+	if got := l.Read(cursorFile); got != moved {
+		t.Errorf("after --reset, the file is\n%s\nwant\n%s", got, moved)
+	}
+}
+
+func TestALaptopsTokenRenewsItselfUnlessItIsRevoked(t *testing.T) {
+	l, _ := laptopWithServer(t)
+	var journal struct{ Tokens map[string]string }
+	if err := json.Unmarshal([]byte(l.Read("mcpraft/laptop/journal.json")), &journal); err != nil {
+		t.Fatal(err)
+	}
+	parts := strings.Split(journal.Tokens["cursor"], "_")
+	name, secret := parts[1], parts[2]
+	node, err := config.Load(config.Layers{Files: []string{filepath.Join(l.Home, "mcpraft/laptop/mcpraft.yaml")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	admin, err := adminapi.New(adminapi.Config{Addrs: []string{node.Config.AdminAddr()}, Token: strings.TrimSpace(l.Read("mcpraft/laptop/token"))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
+	rotation := &adminapi.RotateTokenRequest{Name: name, TokenRotation: adminapi.TokenRotation{Secret: secret, TTL: adminapi.DurationOf(time.Second)}}
+	if _, _, err := admin.RotateToken(t.Context(), rotation); err != nil {
+		t.Fatal(err)
+	}
+	clustertest.Eventually(t, "the token expires", func() bool {
+		_, _, code := clustertest.RunCLI(t, l.Home, "--context", "laptop-cursor", "tools", "ls")
+		return code != 0
+	})
+	w := openWindow(l, "")
+	w.want("getenv", "KEY", "of-the-entry")
+
+	l.Run(0, "token revoke "+name)
+	clustertest.Eventually(t, "the running client loses access", func() bool { return w.call("getenv", "KEY") != "of-the-entry" })
+	client := mcp.NewClient(&mcp.Implementation{Name: "editor", Version: "1"}, nil)
+	if _, err := client.Connect(t.Context(), &mcp.CommandTransport{Command: entryCommand(l)}, nil); err == nil {
+		t.Error("a revoked token was renewed")
+	}
+}
