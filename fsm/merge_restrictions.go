@@ -118,8 +118,13 @@ func mergeReview(m *merging, own, later *record.Review) {
 			own.Rejected = append(own.Rejected, hash)
 		}
 	}
-	if len(own.Rejected) > before {
-		m.restrict("rejects more definitions", &ReviewItems{Review: *own, IfRevision: own.Revision})
+	if len(own.Rejected) == before {
+		return
+	}
+	m.restrict("rejects more definitions", &ReviewItems{Review: *own, IfRevision: own.Revision})
+	if u, revision := m.t.upstream(own.Alias); u != nil && u.Transport == record.TransportClient && !u.Disabled {
+		u.Disabled = true // it has no listing to review
+		m.restrict("cannot hold rejected definitions (preserved by disabling it)", &PutUpstream{Upstream: *u, IfRevision: revision}, "upstreams", "disable", own.Alias)
 	}
 }
 

@@ -114,6 +114,11 @@ func TestMergePreservesRestrictionsAndFacts(t *testing.T) {
 			later: commands{&PutUpstream{Upstream: record.Upstream{Alias: "git", Transport: record.TransportStdio, Command: "git", Pin: record.PinChanges}}},
 			holds: func(v *View) bool { u, _ := v.Upstream(0, "git"); return u.Disabled },
 		},
+		"git cannot hold rejected": {
+			how: Restriction, before: commands{&PutUpstream{Upstream: record.Upstream{Alias: "git", Transport: record.TransportClient}}},
+			later: commands{&ReviewItems{Review: record.Review{Alias: "git", Rejected: [][]byte{make([]byte, record.SliceDigestBytes)}}}},
+			holds: func(v *View) bool { u, _ := v.Upstream(0, "git"); return u.Disabled },
+		},
 		"upstream crm was changed":  {how: Undone, later: commands{upstream(record.Upstream{RequestTimeout: 5000})}},
 		"crm no longer shares its":  {how: Restriction, before: commands{upstream(record.Upstream{SessionMode: record.ModeShared, Cache: public})}, later: commands{upstream(record.Upstream{SessionMode: record.ModePerPrincipal})}},
 		"crm shares fewer cached":   {how: Restriction, before: commands{upstream(record.Upstream{Cache: public})}, later: commands{upstream(record.Upstream{})}},

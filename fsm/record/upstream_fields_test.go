@@ -73,3 +73,11 @@ func TestClientUpstreamRejectsFieldsThatWouldHaveNoEffect(t *testing.T) {
 		}
 	}
 }
+
+func TestAPinnedProcessDoesNotStartOnDemand(t *testing.T) {
+	for pin, want := range map[string]bool{PinOff: true, PinReport: true, PinChanges: false, PinEverything: false} {
+		if u := (Upstream{Transport: TransportStdio, Pool: Pool{KeepAlive: 1}, Pin: pin}); u.StartsOnDemand() != want {
+			t.Errorf("pin %q: want %v", pin, want)
+		}
+	}
+}

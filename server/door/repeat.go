@@ -90,7 +90,7 @@ func (d *Door) responseOf(ctx context.Context, t *Target, first *task.Task) (*mc
 	case erased:
 		return nil, outcomeUnknown(first, "erased")
 	case from.Mixed, first.Reason == task.SenderChanged, first.Reason != record.TaskRestored && first.Request.Sender != d.sender(t):
-		return nil, outcomeUnknown(first, "it had another login or other forwarded headers, or used another virtual server")
+		return nil, outcomeUnknown(first, "it had another login or other forwarded headers, or used another virtual server or process")
 	case !from.Instance.IsZero() && d.StateIdentity(t, state) == nil:
 		return nil, outcomeUnknown(first, "it waits for input at another endpoint")
 	case from.Round != "" && d.canContinue(t.server, from.Instance.IfKnown(), destination{stored: from.Destination}):

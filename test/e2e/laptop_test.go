@@ -16,6 +16,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/clustertest"
+	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/prereq"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -173,6 +174,48 @@ func TestSharingAndTheSandboxAreChoices(t *testing.T) {
 	}
 }
 
+func TestAServerKeepsItsUpstreamAndItsSandbox(t *testing.T) {
+	l, _ := laptopWithServer(t)
+	l.Run(0, "setup cursor --undo")
+	original := l.Read(cursorFile)
+	l.Run(0, "setup cursor --share files --yes", "cursor files files moved")
+	l.Write(".gemini/settings.json", original)
+	l.Run(0, "setup --yes", "gemini files files moved 6 tools; shared")
+	l.Write("Code/User/mcp.json", strings.NewReplacer("mcpServers", "servers", "of-the-entry", "another").Replace(original))
+	l.Run(0, "setup --yes", "vscode files files-2 moved 6 tools; runs in the client", "rules for files do not apply")
+	if confine.Detect().ABI < 6 {
+		return
+	}
+
+	l.Run(0, "setup --reset files --yes")
+	l.Write(cursorFile, strings.Replace(l.Read(cursorFile), `"--",`, `"--sandbox", "--",`, 1))
+	l.Run(0, "setup cursor --yes", "already moved runs in the client, sandboxed")
+	l.Write(cursorFile, strings.Replace(original, "of-the-entry", "rotated", 1))
+	l.Run(0, "setup cursor --yes", "moved 6 tools; runs in the client, sandboxed")
+}
+
+func TestAConversionLosesNoLaterChange(t *testing.T) {
+	l, _ := laptopWithServer(t)
+	const journal, commands = "mcpraft/laptop/journal.json", "mcpraft/laptop/commands.yaml"
+	convert := func(want string) {
+		t.Helper()
+		l.Write(journal, strings.Replace(l.Read(journal), `"runs": "node"`, `"runs": ""`, 1)) // as 1514de36 has written it
+		l.Run(0, "setup --yes", "still shared", want)
+	}
+	l.Write(cursorFile, strings.Replace(l.Read(cursorFile), "of-the-entry", "old%2Bkey", 1))
+	l.Run(0, "setup --share files --yes")
+	l.Run(0, "virtual put desk --tools files__read")
+	convert("virtual server desk")
+	l.Run(0, "tools reject files__write")
+	convert("rejected definitions")
+	l.Write(commands, strings.Replace(l.Read(commands), "old%2Bkey", "rotated", 1))
+	convert("variables were changed")
+	_, saved, _ := strings.Cut(l.Run(0, "setup --reset files --yes", "converted"), "variables of files in "+l.Home)
+	if text := l.Read(strings.Fields(saved)[0]); !strings.Contains(text, "KEY=rotated") {
+		t.Errorf("the saved program is:\n%s", text)
+	}
+}
+
 func TestALaptopsTokenRenewsItselfUnlessItIsRevoked(t *testing.T) {
 	l, _ := laptopWithServer(t)
 	var journal struct{ Tokens map[string]string }
@@ -200,6 +243,15 @@ func TestALaptopsTokenRenewsItselfUnlessItIsRevoked(t *testing.T) {
 	})
 	w := openWindow(l, "")
 	w.want("getenv", "KEY", "of-the-entry")
+
+	spec := adminapi.TokenSpec{Name: "agent", ClientID: "agent", User: &adminapi.Principal{Issuer: "mcpraft", Subject: "agent"}, TTL: adminapi.DurationOf(time.Hour)}
+	short, _, err := admin.CreateToken(t.Context(), &adminapi.CreateTokenRequest{TokenSpec: spec})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if expires, err := cli.RenewToken(t.Context(), admin, short.Token); err != nil || expires != short.Expires {
+		t.Errorf("a token that setup did not create now expires at %v: %v", expires, err)
+	}
 
 	l.Run(0, "token revoke "+name)
 	clustertest.Eventually(t, "the running client loses access", func() bool { return w.call("getenv", "KEY") != "of-the-entry" })

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -107,12 +108,16 @@ func (t Target) renew(token string) error {
 	return err
 }
 
+// renewingTokenName matches the names that setup and connect generate. The expiry of any other token is a choice.
+var renewingTokenName = regexp.MustCompile(`^(` + LaptopContext + `-CLIENT|CLIENT-[a-z2-7]{6})-[a-z2-7]{6}$`)
+
 // RenewToken extends the lifetime of a client's token if that is due, also after it has expired, and returns
 // the expiry. The secret stays the same, so running clients continue. A revoked token stays revoked.
 func RenewToken(ctx context.Context, admin *adminapi.Client, token string) (adminapi.Time, error) {
 	name := TokenName(token)
 	t, _, err := admin.Token(ctx, &adminapi.TokenRequest{Name: name})
 	ofClient := t.User == adminapi.Principal{Issuer: "mcpraft", Subject: t.ClientID} && !t.Admin // otherwise a rotation would end its logins
+	ofClient = ofClient && renewingTokenName.MatchString(strings.Replace(name, t.ClientID, "CLIENT", 1))
 	if err != nil || !ofClient || t.Disabled != "" || time.Until(t.Expires.Time()) > renewBefore {
 		return t.Expires, err
 	}

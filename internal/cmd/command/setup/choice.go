@@ -60,6 +60,11 @@ func (c *choices) of(p placement, names ...string) (_ placement, given, reset bo
 	return placement{shared: p.shared || in(c.share), sandbox: p.sandbox || in(c.sandbox)}, in(c.names()), in(c.reset)
 }
 
+// shares reports whether --share has one of the names.
+func (c *choices) shares(names ...string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return slices.Contains(c.share, name) })
+}
+
 // check returns an error if a flag has named no server.
 func (c *choices) check() error {
 	for _, name := range c.names() {

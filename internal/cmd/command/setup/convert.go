@@ -4,10 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
+	"github.com/mcpraft/mcpraft/cmd/mcpraft/config"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/mcpconn"
+	"github.com/mcpraft/mcpraft/internal/confine"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
 
@@ -20,18 +24,25 @@ func (r *run) planAgain(m *move, c *change, entry clientfile.Entry, file *cli.Cl
 	if !c.wasStdio() {
 		return false
 	}
-	have := placement{shared: c.Runs == runsInNode, sandbox: c.Sandbox}
-	m.placement, m.chosen, m.reset = r.choices.of(have, c.Name, c.Upstream)
-	if m.placement == have && c.Runs != "" {
+	line := cli.WrappedCommand(entry)
+	if line != nil && slices.Contains(entry.Args[:len(entry.Args)-len(line)], "--sandbox") { // the user may have added it
+		c.Sandbox = true
+	}
+	have := r.placementOf(c)
+	if m.placement, m.chosen, m.reset = r.choices.of(have, c.Name, c.Upstream); c.Runs == "" && !r.choices.shares(c.Name, c.Upstream) {
+		m.placement, _, _ = r.choices.of(placement{}, c.Name, c.Upstream)
+	}
+	if m.placement == have && (!m.reset || !m.shared) {
 		m.outcome.Detail = have.String()
 		return false
 	}
+	m.former = c
 	var err error
-	switch line := cli.WrappedCommand(entry); {
+	switch {
 	case line != nil && !c.matches(file.Text, c.Written, c.Previous): // the user has edited the server's entry
 		m.original, err = m.client.RedirectCommand(m.original, m.original, c.Name, line)
 	case line == nil && c.versionOf(entry) == "":
-		m.outcome.Detail = "its entry was edited, so it is not converted"
+		m.keep("its entry was edited")
 		return false
 	default:
 		m.original = []byte(c.Original)
@@ -42,7 +53,6 @@ func (r *run) planAgain(m *move, c *change, entry clientfile.Entry, file *cli.Cl
 		c.unconverted = true
 		return false
 	}
-	m.former = c
 	m.written, _, _ = m.client.Get(m.original, c.Name)
 	if s := &servers[0]; s.Disabled { // in another file
 		s.Odd, s.Disabled = "", false
@@ -53,6 +63,31 @@ func (r *run) planAgain(m *move, c *change, entry clientfile.Entry, file *cli.Cl
 	}
 	m.outcome.Result, m.outcome.Detail = "would be converted", m.describe("")
 	return true
+}
+
+// placementOf returns how the stdio server of c runs now.
+func (r *run) placementOf(c *change) placement {
+	if c.Runs == runsInClient {
+		return placement{sandbox: c.Sandbox}
+	}
+	commands, _ := config.ReadCommands(r.node.path("commands.yaml")) // on error, no sandbox is established
+	command, found := commands[c.Upstream]                           // the user can change it with upstreams set
+	return placement{shared: true, sandbox: found && command.Sandbox.Level != string(confine.Off) && runtime.GOOS == "linux"}
+}
+
+// earlierChoice returns the placement for a new entry from the moved entries with its name. Any sandbox
+// applies. Sharing applies only to the same entry or the same definition.
+func (r *run) earlierChoice(m *move, name string) (p placement) {
+	for _, c := range r.journal.Changes {
+		if c.Name != name || c.Runs == "" || !c.wasStdio() {
+			continue
+		}
+		have := r.placementOf(c)
+		original, _, _ := c.client().Get([]byte(c.Original), name)
+		p.sandbox = p.sandbox || have.sandbox
+		p.shared = p.shared || have.shared && (c.File == m.file || sameConnection(original, m.written))
+	}
+	return p
 }
 
 // keep reports that a server stays as it is. That is a failure if a flag has asked for the change.
@@ -112,6 +147,8 @@ func (c *change) isInUse() bool {
 
 // groupByUpstream puts the conversions of one upstream together, because they succeed or fail together.
 func groupByUpstream(moves []*move) (groups [][]*move) {
+	moves = slices.Clone(moves) // conversions come first, because a new entry can then join their upstream
+	slices.SortStableFunc(moves, func(a, b *move) int { return mcpconn.CompareBool(a.former == nil, b.former == nil) })
 	for _, m := range moves {
 		at := slices.IndexFunc(groups, func(group []*move) bool {
 			return m.former != nil && group[0].former != nil && group[0].former.Upstream == m.former.Upstream
@@ -127,5 +164,6 @@ func groupByUpstream(moves []*move) (groups [][]*move) {
 
 // discardHint returns the advice for a server whose upstream has a change that a conversion would lose.
 func (m *move) discardHint() string {
-	return "; to discard that, run: mcpraft setup --reset " + shell.Quote(m.server.Name)
+	name := shell.Quote(m.server.Name)
+	return "; to discard that, run: mcpraft setup --reset " + name + cli.TextIf(m.shared, " --share "+name) + cli.TextIf(m.sandbox, " --sandbox "+name)
 }

@@ -30,6 +30,10 @@ type journal struct {
 	Tokens  map[string]string `json:"tokens"`            // by client
 	Changes []*change         `json:"changes"`
 
+	// Undone maps the names of restored stdio servers to their upstreams. A later move uses the same upstream,
+	// so that its rules apply again.
+	Undone map[string]string `json:"undone,omitempty"`
+
 	path string
 	text []byte   // as read; nil before the first run
 	held *os.File // the lock
@@ -81,7 +85,7 @@ func (c *change) matches(doc []byte, versions ...string) bool {
 }
 
 func readJournal(path string) (*journal, error) {
-	j := &journal{Version: journalVersion, Tokens: make(map[string]string), path: path}
+	j := &journal{Version: journalVersion, Tokens: make(map[string]string), Undone: make(map[string]string), path: path}
 	var err error
 	if j.text, err = cli.ReadPrivate(path, maxJournalBytes); errors.Is(err, fs.ErrNotExist) {
 		return j, nil
@@ -89,7 +93,7 @@ func readJournal(path string) (*journal, error) {
 		return nil, err
 	}
 	unknown := func(c *change) bool { return c == nil || !slices.Contains(clientfile.Names(), c.Client) }
-	if json.Unmarshal(j.text, j) != nil || j.Version != journalVersion || j.Tokens == nil || slices.ContainsFunc(j.Changes, unknown) {
+	if json.Unmarshal(j.text, j) != nil || j.Version != journalVersion || j.Tokens == nil || j.Undone == nil || slices.ContainsFunc(j.Changes, unknown) {
 		return nil, fault.New(fault.Integrity, "cannot read %s: it is damaged, or a newer mcpraft wrote it", path).
 			WithHint("upgrade mcpraft or repair the file; do not delete it, because it holds your original client entries")
 	}
@@ -140,6 +144,11 @@ func (j *journal) find(file, name string) *change {
 
 func (j *journal) forget(c *change) {
 	j.Changes = slices.DeleteFunc(j.Changes, func(other *change) bool { return other == c })
+}
+
+// uses reports whether an entry is moved to the upstream.
+func (j *journal) uses(upstream string) bool {
+	return slices.ContainsFunc(j.Changes, func(c *change) bool { return c.Upstream == upstream })
 }
 
 // archive writes the original entry of c to a file that --purge retains, and returns its path.

@@ -82,6 +82,8 @@ func (r *run) move(ctx context.Context, g *mcpconn.Gateway, group []*move) error
 	a := mcpconn.Adoption{Server: first.server, Written: first.written, Shared: first.shared, Sandbox: first.sandbox, Discard: first.reset}
 	if first.former != nil {
 		a.Replaces = first.former.Upstream
+	} else if undone := r.journal.Undone[first.server.Name]; first.isStdio() && !r.journal.uses(undone) {
+		a.Replaces = undone
 	}
 	for _, m := range group {
 		r.app.Note("testing %s from %s", m.server.Name, m.client.Title)
@@ -104,7 +106,12 @@ func (r *run) move(ctx context.Context, g *mcpconn.Gateway, group []*move) error
 		}
 		return nil
 	}
-	if err := r.steps.Adopt(ctx, g, a); err != nil {
+	err := r.steps.Adopt(ctx, g, a)
+	if kind := fault.Of(err); first.former == nil && a.Replaces != "" && (kind == fault.NotFound || kind == fault.Precondition) {
+		a.Replaces = "" // the upstream was removed, or is another server now
+		err = r.steps.Adopt(ctx, g, a)
+	}
+	if err != nil {
 		return err
 	}
 	for i, m := range group {
@@ -146,7 +153,7 @@ func (r *run) write(m *move, upstream, tools string) (err error) {
 	if err != nil {
 		return err
 	}
-	if former != "" && !slices.ContainsFunc(r.journal.Changes, func(c *change) bool { return c.Upstream == former }) {
+	if former != "" && !r.journal.uses(former) {
 		r.app.Note("upstream %s has another definition of %s, and no moved entry uses it; to remove it, run: mcpraft upstreams rm %[1]s", former, c.Name)
 	}
 	m.outcome.Result, m.outcome.Upstream, m.outcome.Detail = "moved", c.Upstream, m.describe(tools)

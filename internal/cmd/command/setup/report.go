@@ -2,6 +2,7 @@ package setup
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
@@ -43,7 +44,10 @@ type outcome struct {
 func (o *outcome) leave(reason string) { o.Result, o.Detail = "left", reason }
 
 func (o *outcome) fail(err error) {
-	o.Result, o.Detail = resultFailed, err.Error()+cli.Prefixed("; ", fault.As(err).Hint)
+	o.Result, o.Detail = resultFailed, err.Error()
+	if e, ok := errors.AsType[*fault.Error](err); ok {
+		o.Detail += cli.Prefixed("; ", e.Hint)
+	}
 }
 
 func (r *report) add(client, server string) *outcome {

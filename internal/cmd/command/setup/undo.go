@@ -72,7 +72,9 @@ func (r *run) restoreAll() (complete bool) {
 			complete = false
 			continue
 		}
-		r.journal.forget(c)
+		if r.journal.forget(c); c.wasStdio() {
+			r.journal.Undone[c.Name] = c.Upstream
+		}
 	}
 	return complete
 }

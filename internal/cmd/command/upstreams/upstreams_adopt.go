@@ -1,6 +1,7 @@
 package upstreams
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -65,6 +66,9 @@ func Adopt(ctx context.Context, g *mcpconn.Gateway, a mcpconn.Adoption) (err err
 	var i imported
 	if _, err := r.name(ctx, r.from, s, &i); err != nil {
 		return err
+	}
+	if alias, first := cmp.Or(i.Existing, i.Alias), aliasOf(s.Name); alias != first && first != "" {
+		g.App.Note("the name %s is taken, so the upstream is %s; rules for %[1]s do not apply to it", first, alias)
 	}
 	if i.Existing != "" {
 		return r.testOnceListed(ctx, i.Existing, test)
@@ -132,7 +136,7 @@ func (r *importRun) identical(ctx context.Context, u adminapi.Upstream, from wor
 		commands, _ := config.ReadCommands(r.file) // on error, no command is found
 		have, found := commands[u.Command]
 		want, err := r.commandOf(from, s)
-		return found && err == nil && slices.Equal(have.Env, want.Env) && (r.sandbox == "" || have.Sandbox.Level == r.sandbox) && (s.Dir == "" || have.Dir == want.Dir)
+		return found && err == nil && slices.Equal(have.Env, want.Env) && (r.sandbox == "" || cmp.Or(have.Sandbox.Level, string(confine.Shield)) == r.sandbox) && (s.Dir == "" || have.Dir == want.Dir)
 	}
 	spec, headers := upstreamOf(u.Alias, s)
 	switch {

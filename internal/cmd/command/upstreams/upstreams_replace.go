@@ -1,11 +1,15 @@
 package upstreams
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"maps"
+	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
@@ -31,8 +35,17 @@ func (r *importRun) replace(ctx context.Context, a mcpconn.Adoption) error {
 		return err
 	}
 	program, hadProgram := commands[old.Command]
-	if change := laterChange(old, program, a.Written, r.inClient); change != "" && !a.Discard {
-		return fault.New(fault.Precondition, "%s", change)
+	if !a.Discard {
+		change := laterChange(old, program, a, r.inClient)
+		if change == "" && r.inClient && old.Transport != record.TransportClient {
+			change, err = r.needForListing(ctx, alias)
+		}
+		if change != "" || err != nil {
+			return cmp.Or(err, error(fault.New(fault.Precondition, "%s", change)))
+		}
+	}
+	if err := r.saveProgram(old, program, a.Server); err != nil {
+		return err
 	}
 
 	spec := old.UpstreamSpec
@@ -92,15 +105,61 @@ func (r *importRun) put(ctx context.Context, alias string, spec adminapi.Upstrea
 	return receipt.Revision, err
 }
 
+// saveProgram copies the program of u to a file of its own, unless s has the same values. A secret that the
+// user has rotated can exist nowhere else.
+func (r *importRun) saveProgram(u adminapi.Upstream, program config.Command, s clientfile.Named) error {
+	now, _ := commandOf(r.from, s) // on error, the programs differ
+	if program.Command == "" || program.Command == now.Command && slices.Equal(program.Args, now.Args) && slices.Equal(program.Env, now.Env) {
+		return nil
+	}
+	path := filepath.Join(filepath.Dir(r.file), fmt.Sprintf("replaced-%s-%d.yaml", u.Alias, u.Revision))
+	_, err := config.AddCommand(path, u.Command, program, cli.WritePrivate)
+	if err == nil {
+		r.app.Note("saved the previous command and variables of %s in %s", u.Alias, path)
+	}
+	return err
+}
+
+// needForListing describes why an upstream must stay in the catalog, or returns "".
+func (r *importRun) needForListing(ctx context.Context, alias string) (string, error) {
+	for request := (&adminapi.DefinitionsRequest{Alias: alias, Limit: adminapi.MaxListLimit}); ; {
+		page, _, err := r.c.Definitions(ctx, request)
+		if err != nil && fault.Of(err) != fault.NotFound { // NotFound: it has never been listed
+			return "", err
+		}
+		if slices.ContainsFunc(page.Items, func(d adminapi.Definition) bool { return d.State == "rejected" }) {
+			return "it has rejected definitions, which need a process of the node", nil
+		}
+		if request.After = page.Next; page.Next == "" {
+			break
+		}
+	}
+	selects := func(item adminapi.VirtualItem) bool {
+		of, err := record.ParsePattern(item.Of)
+		return err != nil || of.MatchServer(alias)
+	}
+	for request := (&adminapi.VirtualsRequest{Limit: adminapi.MaxListLimit}); ; {
+		page, _, err := r.c.Virtuals(ctx, request)
+		for _, v := range page.Items {
+			if slices.ContainsFunc(v.Items, selects) {
+				return "the virtual server " + v.Name + " uses it, which needs a process of the node", nil
+			}
+		}
+		if request.After = page.Next; err != nil || page.Next == "" {
+			return "", err
+		}
+	}
+}
+
 // laterChange describes a change to u that the client's original entry lacks, or returns "". program is the
 // command of u. Settings that only made a shared process behave like the client's own do not count.
-func laterChange(u adminapi.Upstream, program config.Command, original clientfile.Entry, toClient bool) string {
+func laterChange(u adminapi.Upstream, program config.Command, a mcpconn.Adoption, toClient bool) string {
 	switch {
 	case u.Transport == record.TransportClient:
 		return ""
 	case u.Transport != record.TransportStdio:
 		return "its upstream now has a URL"
-	case !sameProgram(program, original) || u.Origin != nil:
+	case !sameProgram(program, a.Written, a.Server.Entry) || u.Origin != nil:
 		return "its command or variables were changed after the move"
 	case program.Sandbox.Level == string(confine.Strict) || program.MemoryLimit != 0 || u.RequireSandbox != "":
 		return "it has a strict or required sandbox, or a memory limit"
@@ -114,14 +173,32 @@ func laterChange(u adminapi.Upstream, program config.Command, original clientfil
 	return ""
 }
 
-// sameProgram reports whether c is the program of the entry e. It cannot compare values with variables.
-func sameProgram(c config.Command, e clientfile.Entry) bool {
-	same := func(stored, written string) bool { return stored == written || strings.ContainsAny(written, "${~%") }
+// sameProgram reports whether c is the program of an entry. It does not compare a value with a variable, which
+// may have changed since the move.
+func sameProgram(c config.Command, written, expanded clientfile.Entry) bool {
+	stored, was, is := programValues(c.Command, c.Args, nil), programValues(written.Command, written.Args, written.Env), programValues(expanded.Command, expanded.Args, expanded.Env)
 	for _, variable := range c.Env {
 		name, value, _ := strings.Cut(variable, "=")
-		if written, ok := e.Env[name]; ok && !same(value, written) || !ok && e.EnvFile == "" {
+		stored["$"+name] = value
+	}
+	for key, value := range stored {
+		original, listed := was[key]
+		variable := listed && (original != is[key] || strings.Contains(original, "${")) || !listed && key[0] == '$' && written.EnvFile != ""
+		if !variable && (!listed || value != original) {
 			return false
 		}
 	}
-	return same(c.Command, e.Command) && slices.EqualFunc(c.Args, e.Args, same) && len(c.EnvFiles)+len(c.PassEnv) == 0
+	return len(c.Args) == len(written.Args) && len(c.EnvFiles)+len(c.PassEnv) == 0
+}
+
+// programValues returns the words of a command line by position, and its variables by $NAME.
+func programValues(command string, args []string, env map[string]string) map[string]string {
+	values := map[string]string{"command": command}
+	for i, arg := range args {
+		values[strconv.Itoa(i)] = arg
+	}
+	for name, value := range env {
+		values["$"+name] = value
+	}
+	return values
 }
