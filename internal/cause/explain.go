@@ -17,7 +17,8 @@ type Call struct {
 	User, Resource             string // quoted for a shell
 	Limit, Guardrail, Approval string // what stopped the call
 
-	Repeat bool // the call was not sent, and has the outcome of an identical call
+	Repeat    bool // the call was not sent, and has the outcome of an identical call
+	InClients bool // the server runs in its clients
 }
 
 // Code returns the cause of c. For an event without a cause, it returns the closest match for the reason.
@@ -94,6 +95,8 @@ func (c *Call) text() text {
 		return withheld
 	case code == Denied:
 		return cmp.Or(denials[c.Denial], table[Denied])
+	case c.InClients && (code == ProcessExited || code == Unavailable):
+		return text{table[code].sentence, checkClient, checkClient}
 	case c.httpFailure() != 0:
 		return table[HTTPStatus]
 	case c.Cause == "" && code != ToolError && code != RPCError: // the code is only a guess

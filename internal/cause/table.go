@@ -10,6 +10,7 @@ type text struct {
 const (
 	askAdministrator = "Give the request ID to an administrator."
 	tryAgain         = "If this continues, give the request ID to an administrator."
+	checkClient      = "The client runs this server. Read the server's log in the client, and restart the client."
 
 	showServer  = "run: mcpraft upstreams show {alias}"
 	readMessage = "The client received the server's message. An audit rule with errors: text records such messages."

@@ -57,11 +57,14 @@ func (p *planner) checkListings() error {
 	return listings.CheckNames(p.view, p.real.c.RegistryNamespace, changed)
 }
 
-// listingWarnings reports a listing of a server that does not exist, if the caller could see the server.
+// listingWarnings reports a listing of a server that does not exist or has no URL, if the caller could see the server.
 func listingWarnings(c *call, view *fsm.View, spec record.Spec) []string {
 	l, ok := spec.(*record.Listing)
 	if !ok || len(l.References()) == 0 || !c.canSeeServer(l.Server) {
 		return nil
+	}
+	if runsInClients(view, l.Server) {
+		return []string{"server " + l.Server + " runs in its clients and has no URL, so the portal and the Registry API omit this listing"}
 	}
 	_, noUpstream := view.Upstream(0, l.Server)
 	_, noVirtual := view.Virtual(0, l.Server)

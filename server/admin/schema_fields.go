@@ -108,7 +108,7 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"keep_secret": {title: "Keep the stored secret", help: helpKeep},
 	},
 	record.KindUpstream: {
-		"transport":        {title: "Transport", enum: "http sse tcp websocket stdio rest", help: "In a file, empty means the transport that the URL or the command implies."},
+		"transport":        {title: "Transport", enum: "http sse tcp websocket stdio rest client", help: "In a file, empty means the transport that the URL or the command implies."},
 		"url":              {title: "URL", help: "The server's MCP endpoint, or the base URL of a REST API."},
 		"command":          {title: "Command", help: "For stdio, the name of a command in the node configuration."},
 		"session_mode":     {title: "Session mode", enum: "shared per_principal per_session per_call", help: "Which calls share a session at the server; empty means that the gateway selects the mode."},
@@ -128,7 +128,7 @@ var fieldInfos = map[string]map[string]fieldInfo{
 		"pool":                   {title: "Connection pool"},
 		"pool.size":              {title: "Size", help: "The number of connections or stdio processes; the default depends on the transport."},
 		"pool.max_overflow":      {title: "Extra connections", help: "Connections beyond the pool size, which are closed after use; empty means the default."},
-		"pool.keep_alive":        {title: "Idle timeout", help: "How long an unused connection stays open; empty means the default."},
+		"pool.keep_alive":        {title: "Idle timeout", help: "How long an unused connection or stdio process remains; empty means the default, with which a shared process never stops."},
 		"pool.timeout":           {title: "Wait timeout", help: "How long a call waits for a free connection; empty means the default."},
 
 		"max_result":        {title: "Maximum result size", help: "For a REST API, the size at which results are truncated, from 1KiB to 16MiB; the default is 64KiB."},

@@ -73,7 +73,7 @@ type PoolState struct {
 	Refused     uint64   `cbor:"16,keyasint,omitempty" json:"refused"`               // calls that got no slot since the upstream was last changed
 	Connections int      `cbor:"17,keyasint,omitempty" json:"connections,omitempty"` // open connections, in use or idle
 	Processes   int      `cbor:"18,keyasint,omitempty" json:"processes,omitempty"`   // for stdio, the processes running on this node
-	KeepAlive   Duration `cbor:"19,keyasint,omitempty" json:"keep_alive"`            // idle timeout of a connection or stdio process; 0 for a shared process, which has none
+	KeepAlive   Duration `cbor:"19,keyasint,omitempty" json:"keep_alive"`            // idle timeout of a connection or stdio process; 0 for a shared process that never stops
 	Timeout     Duration `cbor:"20,keyasint,omitempty" json:"timeout"`               // how long a call waits for a slot
 }
 

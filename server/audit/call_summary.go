@@ -3,6 +3,7 @@ package audit
 import (
 	"strings"
 
+	"github.com/mcpraft/mcpraft/fsm"
 	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cause"
 	"github.com/mcpraft/mcpraft/internal/shell"
@@ -14,11 +15,15 @@ func isCall(action string) bool {
 }
 
 // Summarize sets row.Call if row is the event of a call.
-func Summarize(row *adminapi.AuditRow) {
+func Summarize(view *fsm.View, row *adminapi.AuditRow) {
 	if !isCall(row.Action) {
 		return
 	}
 	c, name := callOf(row)
+	if code := c.Code(); code == cause.ProcessExited || code == cause.Unavailable {
+		u, _ := view.Upstream(0, c.Server) // a removed upstream gets the general advice
+		c.InClients = u.Transport == record.TransportClient && !u.Disabled
+	}
 	row.Call = &adminapi.CallSummary{Name: name, Server: c.Server, Node: c.Node, Status: c.Status(), Cause: c.Code()}
 	row.Call.Summary, row.Call.NextStep = c.Explain()
 }

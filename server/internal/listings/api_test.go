@@ -170,3 +170,13 @@ func TestTheDefaultNamespaceIsTheReversedHost(t *testing.T) {
 		}
 	}
 }
+
+func TestServerThatRunsInItsClientsHasNoEntry(t *testing.T) {
+	f := newFixture(t)
+	f.put("open", record.Listing{Public: true}, 0)
+	f.wantList("", "open")
+	revision := f.Must(t, node, &fsm.PutUpstream{Upstream: record.Upstream{Alias: "crm", Transport: record.TransportClient}}).Revision
+	f.wantList("", "")
+	f.Must(t, node, &fsm.PutUpstream{IfRevision: revision, Upstream: record.Upstream{Alias: "crm", Transport: record.TransportStdio, Command: "crm"}})
+	f.wantList("", "open")
+}

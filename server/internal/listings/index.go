@@ -2,7 +2,8 @@
 // that API. Create an [Index] with [New], and register [Index.Changed] with the replica.
 //
 // An entry depends only on its listing and on the [Gateway], never on the state of an upstream. Editors
-// that allow only listed servers would otherwise disable a server whenever it fails.
+// that allow only listed servers would otherwise disable a server whenever it fails. An upstream that
+// runs in its clients has no URL, so its listing has no entry.
 package listings
 
 import (
@@ -47,7 +48,7 @@ var kindPrefix = string(binary.BigEndian.AppendUint16(nil, record.ListingKind.ID
 // Changed processes state changes from this replica (see raftnode.Node.Watch). It does not block.
 func (x *Index) Changed(changes []fsm.Change) {
 	for _, c := range changes {
-		if c.Noun == fsm.ChangedAll || c.Noun == fsm.ChangedObject && strings.HasPrefix(c.Key, kindPrefix) {
+		if c.Noun == fsm.ChangedAll || c.Noun == fsm.ChangedUpstream || c.Noun == fsm.ChangedObject && strings.HasPrefix(c.Key, kindPrefix) {
 			x.fresh.Store(false)
 		}
 	}
@@ -123,7 +124,9 @@ func (x *Index) load(view *fsm.View) (entries []*Entry, err error) {
 				return nil, err
 			}
 		}
-		entries = append(entries, e)
+		if u, _ := view.Upstream(0, e.Server); u.Transport != record.TransportClient { // the server need not exist
+			entries = append(entries, e)
+		}
 	}
 	// Concurrent writes or a new namespace can give two listings one name. Every node serves the oldest.
 	slices.SortFunc(entries, func(a, b *Entry) int {

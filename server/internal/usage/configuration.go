@@ -64,6 +64,7 @@ type offer struct {
 	withdrawn string   // the reason why it does not, or ""
 	entries   []string // at a virtual server: the names of a tool, or the patterns for other items
 	operation []byte   // the definition of a REST upstream's tool
+	inClients bool     // the upstream runs in its clients
 }
 
 // hints returns the annotations of the operation, or listed if the target is not an operation.
@@ -94,7 +95,7 @@ func (c *configuration) offer(t record.UsageTarget) (offer, error) {
 	case operation != nil && c.catalog.Hides(record.PatternTool, t.Server, t.Item, operation):
 		return offer{withdrawn: "the changed operation is withheld"}, nil
 	case t.Via == "":
-		return offer{operation: operation}, nil
+		return offer{operation: operation, inClients: u.Transport == record.TransportClient}, nil
 	}
 	v, err := c.view.Virtual(0, t.Via)
 	if fault.Of(err) == fault.NotFound {

@@ -190,3 +190,43 @@ func TestImpactCoversChangesWithinAnOperation(t *testing.T) {
 		}
 	}
 }
+
+func TestImpactAssumesNoAnnotationsOfAClientsTool(t *testing.T) {
+	for _, c := range []struct{ before, after, want string }{
+		{"tool.read_only", "tool.read_only", ""},
+		{"tool.read_only", "", ""},
+		{"tool.read_only", "tool.destructive", "lost: local__read"},
+		{"", "tool.read_only", "undetermined: local__read"},
+		{"", "tool.destructive", "undetermined: local__read"},
+	} {
+		f := newFixture(t)
+		f.apply(&fsm.SetClusterVersion{Version: fsm.ClientProcessesSince})
+		f.apply(&fsm.PutUpstream{Upstream: record.Upstream{Alias: "local", Transport: record.TransportClient}})
+		var revision uint64
+		allow := func(when string) {
+			revision = f.replica.Must(t, f.c.Actor, &fsm.ChangeAccess{
+				IfRevision: revision,
+				Settings:   &record.AccessSettings{Mode: record.AccessEnforce},
+				PutRoles:   []record.Role{{Name: "reader", Permissions: []string{"tools.call"}, Resources: []string{"server/local"}, When: when}},
+				PutGrants:  []record.Grant{{Subject: "user:corp#a", Role: "reader"}},
+			}).Revision
+		}
+		allow(c.before)
+		m := f.call("a", "local", "read")
+		m.Private = true
+		f.Count(m)
+		before := f.history()
+		allow(c.after)
+		impact, err := before.Impact(t.Context(), day, f.history().View, []adminapi.PlannedChange{{Kind: record.KindRole, Action: adminapi.PlanUpdate}})
+		f.must(err)
+		got := ""
+		for kind, items := range map[string][]adminapi.ImpactItem{"lost": impact.Lost, "undetermined": impact.Undetermined} {
+			for _, item := range items {
+				got += kind + ": " + item.Name
+			}
+		}
+		if got != c.want {
+			t.Errorf("from %q to %q: got %q, want %q", c.before, c.after, got, c.want)
+		}
+	}
+}

@@ -37,6 +37,7 @@ type target struct {
 	planned  []access.Act // acts, with the annotations after the plan
 	loss     loss
 	findings map[loss]*finding
+	unlisted bool // the target is a tool whose annotations only its clients know
 }
 
 type finding struct {
@@ -149,12 +150,17 @@ func (s *impactSearch) target(key record.UsageTarget) (*target, error) {
 		}
 		t.name, hints = tool.Public, tool.Hints
 	}
+	if t.unlisted = before.inClients && isTool; t.unlisted {
+		t.name = key.Server + "__" + key.Item
+	}
 	after, err := s.after.offer(key)
 	t.acts, t.planned = actsOf(key, before.hints(hints)), actsOf(key, after.hints(hints))
 	gone := slices.DeleteFunc(slices.Clone(before.entries), func(entry string) bool { return slices.Contains(after.entries, entry) })
 	switch {
 	case after.withdrawn != "":
 		t.loss = loss{after.withdrawn, true}
+	case before.inClients != after.inClients:
+		t.loss = loss{reason: "the server moves into or out of its clients"}
 	case len(gone) > 0 && isTool:
 		t.loss = loss{"the virtual server renames it", len(gone) == len(before.entries)}
 	case len(gone) > 0:
@@ -177,6 +183,9 @@ func (t *target) compare(before, after *admission) loss {
 	if before.rejected != "" {
 		return loss{}
 	}
+	if t.unlisted {
+		return t.compareUnlisted(before, after)
+	}
 	result := t.loss
 	for i := range t.acts {
 		act := &t.acts[i]
@@ -192,6 +201,23 @@ func (t *target) compare(before, after *admission) loss {
 		default:
 			result = cmp.Or(compareRoles(act, was, after.rights.Predict(&t.planned[i])), result)
 		}
+	}
+	return result
+}
+
+// compareUnlisted is like compare, for all annotations with which the tool can be used now.
+func (t *target) compareUnlisted(before, after *admission) (result loss) {
+	first := true
+	for _, facts := range []access.Facts{{ReadOnly: true}, {}, {Destructive: true}} {
+		acts := []access.Act{{On: t.acts[0].On, Facts: facts}}
+		if before.rights.Predict(&acts[0]).Denied() {
+			continue
+		}
+		l := (&target{acts: acts, planned: acts, loss: t.loss}).compare(before, after)
+		if !first && l != result {
+			return loss{reason: "a condition reads annotations that only the clients know"}
+		}
+		result, first = l, false
 	}
 	return result
 }

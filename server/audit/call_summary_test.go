@@ -1,0 +1,27 @@
+package audit
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/mcpraft/mcpraft/fsm"
+	"github.com/mcpraft/mcpraft/fsm/record"
+	"github.com/mcpraft/mcpraft/internal/cause"
+	"github.com/mcpraft/mcpraft/server/adminapi"
+	"github.com/mcpraft/mcpraft/test/model/solo"
+)
+
+func TestAdviceNamesWhoRunsTheProcess(t *testing.T) {
+	replica, node := solo.New(t), record.Principal{Issuer: record.NodeIssuer, Subject: solo.Node}
+	replica.Must(t, node, &fsm.SetClusterVersion{Version: fsm.ClientProcessesSince})
+	replica.Must(t, node, &fsm.PutUpstream{Upstream: record.Upstream{Alias: "local", Transport: record.TransportClient}})
+	replica.Must(t, node, &fsm.PutUpstream{Upstream: record.Upstream{Alias: "shared", Transport: record.TransportStdio, Command: "shared"}})
+	for server, want := range map[string]string{"local": "restart the client.", "shared": "upstreams logs shared", "removed": "upstreams logs removed"} {
+		row := adminapi.AuditRow{Action: record.MayCallTools, ResourceType: "tool", ResourceID: server + "/read"}
+		row.Details.Outcome, row.Details.Cause = "lost", cause.ProcessExited
+		Summarize(viewOf(t, replica), &row)
+		if next := row.Call.NextStep; !strings.HasPrefix(next, "The call may have run") || !strings.HasSuffix(next, want) {
+			t.Errorf("%s: %q, want the suffix %q", server, next, want)
+		}
+	}
+}
