@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/server/adminapi"
@@ -78,7 +79,8 @@ func FindItem(ctx context.Context, c *mcpclient.Client, method, member, name str
 	return item, err
 }
 
-// upstreams returns the upstreams named in args, or all enabled upstreams if args is empty.
+// upstreams returns the upstreams named in args, or all enabled upstreams if args is empty. In that
+// case, it omits and reports the upstreams that run in their clients.
 func (g *Gateway) upstreams(ctx context.Context, args []string) (list []adminapi.Upstream, err error) {
 	for _, alias := range args {
 		u, _, err := g.Admin.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
@@ -87,6 +89,7 @@ func (g *Gateway) upstreams(ctx context.Context, args []string) (list []adminapi
 		}
 		list = append(list, u)
 	}
+	var omitted []string
 	r := &adminapi.UpstreamsRequest{Limit: adminapi.MaxListLimit}
 	for len(args) == 0 {
 		page, _, err := g.Admin.Upstreams(ctx, r)
@@ -94,7 +97,9 @@ func (g *Gateway) upstreams(ctx context.Context, args []string) (list []adminapi
 			return nil, err
 		}
 		for _, u := range page.Items {
-			if !u.Disabled {
+			if !u.Disabled && u.Transport == record.TransportClient {
+				omitted = append(omitted, u.Alias)
+			} else if !u.Disabled {
 				list = append(list, u)
 			}
 		}
@@ -102,6 +107,7 @@ func (g *Gateway) upstreams(ctx context.Context, args []string) (list []adminapi
 			break
 		}
 	}
+	g.App.NoteOmitted(omitted)
 	return list, nil
 }
 
@@ -187,6 +193,8 @@ func listProblem(u adminapi.Upstream) string {
 	switch {
 	case u.Disabled:
 		return "the upstream is disabled, so its catalog is not shown"
+	case u.Transport == record.TransportClient:
+		return "it runs in its clients, so only they can list its items"
 	case u.Catalogue == nil:
 		return "its catalog has not been fetched yet"
 	case u.Catalogue.Error != "":

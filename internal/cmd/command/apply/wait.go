@@ -58,7 +58,7 @@ func awaitListing(ctx context.Context, c *adminapi.Client, alias string, applied
 	for {
 		u, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
 		switch {
-		case err != nil, u.Disabled, u.Login != nil && !u.Login.Connected:
+		case err != nil, u.Disabled, u.Transport == record.TransportClient, u.Login != nil && !u.Login.Connected:
 			return "", err
 		case u.Catalogue != nil && u.Catalogue.Upstream == u.Revision && (u.Catalogue.Error == "" || time.Since(applied) > relistTime):
 			return u.Catalogue.Error, nil

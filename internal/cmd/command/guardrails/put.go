@@ -159,7 +159,9 @@ func explain(ctx context.Context, a *cli.App, c *adminapi.Client, name string) {
 		a.Note("warning: %s", note)
 	}
 	for _, pattern := range unmatchedTools(ctx, c, slices.Concat(g.On, g.Except)) {
-		a.Note("warning: %s matches no listed tool; to see the tools, run: mcpraft tools ls", pattern)
+		if !a.NoteUnchecked(ctx, c, pattern) {
+			a.Note("warning: %s matches no listed tool; to see the tools, run: mcpraft tools ls", pattern)
+		}
 	}
 }
 

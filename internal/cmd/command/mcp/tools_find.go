@@ -55,6 +55,9 @@ mcpraft connect.`,
 							list[i].Name = mcpconn.WireName(server, list[i].Name)
 						}
 					}
+					if server == "" && len(list) == 0 {
+						a.NoteOmitted(cli.ClientUpstreams(ctx, g.Admin))
+					}
 					return showSearchResults(a, list, said)
 				})
 				if server != "" && fault.Of(err) == fault.NotFound {

@@ -89,6 +89,9 @@ func hideTools(ctx context.Context, a *cli.App, c *adminapi.Client, names []stri
 		return err
 	}
 	for _, name := range done.Unmatched {
+		if a.NoteUnchecked(ctx, c, name) {
+			continue
+		}
 		if hide {
 			a.Note("no tool currently matches %s; matching tools that appear later will be hidden", name)
 		} else {

@@ -90,6 +90,7 @@ func listAllTools(ctx context.Context, a *cli.App, c *adminapi.Client, args []st
 	if err != nil {
 		return err
 	}
+	a.NoteOmitted(cli.ClientUpstreams(ctx, c, args...))
 	return a.Show(list, func(p *cli.Page) {
 		var rows [][]string
 		for _, t := range list {
@@ -127,6 +128,7 @@ func sizeTools(ctx context.Context, a *cli.App, c *adminapi.Client, args []strin
 	if err != nil {
 		return err
 	}
+	a.NoteOmitted(cli.ClientUpstreams(ctx, c, args...))
 	slices.SortStableFunc(tools, func(a, b adminapi.Tool) int { return cmp.Compare(b.Tokens, a.Tokens) })
 	servers := []serverSize{} // non-nil, to encode as []
 	tokens := 0

@@ -60,6 +60,7 @@ use. To hold future changes, run: mcpraft upstreams set SERVER --pin changes`,
 						found = append(found, reviewView{server, list})
 					}
 				}
+				a.NoteOmitted(cli.ClientUpstreams(ctx, c, args...))
 				return showReview(a, found)
 			})
 		},
@@ -192,6 +193,10 @@ server has changed a definition again in the meantime, nothing is approved.`,
 				list, err := definitionsOf(ctx, c, args[0], !all)
 				if err != nil {
 					return cli.WithVirtualHint(ctx, c, args[0], err)
+				}
+				if len(list) == 0 && cli.ClientUpstreams(ctx, c, args[0]) != nil {
+					return fault.New(fault.Conflict, "cannot review the definitions of %s: it runs in its clients", args[0]).
+						WithHint("to hide a tool, run: mcpraft tools hide %s__TOOL", args[0])
 				}
 				chosen, read, err := chooseDefinitions(args[0], list, args[1:])
 				if err != nil {

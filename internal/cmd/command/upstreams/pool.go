@@ -49,8 +49,8 @@ processes across the whole cluster, and each process handles many calls.`,
 
 func poolRows(list []adminapi.PoolState) (rows [][]string) {
 	for _, s := range list {
-		keep := "-" // for a shared process
-		if s.KeepAlive > 0 {
+		keep := "-" // for a process that the node does not stop
+		if s.KeepAlive > 0 && s.Transport != record.TransportClient {
 			keep = s.KeepAlive.String()
 		}
 		connections, processes := strconv.Itoa(s.Connections), "-"

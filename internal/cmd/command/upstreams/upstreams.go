@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -119,7 +120,11 @@ func upstreamFields(u adminapi.Upstream) [][2]string {
 	if u.Failover != 0 {
 		failover = u.Failover.String()
 	}
-	if u.Transport == record.TransportStdio {
+	if u.Transport == record.TransportClient {
+		fields = slices.DeleteFunc(fields, func(f [2]string) bool {
+			return slices.Contains([]string{"target", "sessions", "credential", "secret", "pin", "health check"}, f[0])
+		})
+	} else if u.Transport == record.TransportStdio {
 		fields = append(fields, [2]string{"recovery", cli.FirstNonEmpty(u.Recovery, record.RecoverRestart)})
 		if note := isolationNote(u); note != "" {
 			fields = append(fields, [2]string{"isolation", note})
@@ -171,7 +176,7 @@ func upstreamTools(u adminapi.Upstream) string {
 // upstreamState returns a short description of an upstream's state.
 func upstreamState(u adminapi.Upstream) string {
 	state, since := u.StateOf()
-	if state == adminapi.UpstreamListed && u.RecentErrors > 0 {
+	if (state == adminapi.UpstreamListed || state == adminapi.UpstreamInClients) && u.RecentErrors > 0 {
 		return "has errors"
 	}
 	if state == adminapi.UpstreamStarting {
@@ -180,8 +185,18 @@ func upstreamState(u adminapi.Upstream) string {
 	return strings.TrimSpace(state + " " + cli.FormatAge(since))
 }
 
+// clientSummary describes an upstream that runs in its clients.
+func clientSummary(alias string) string {
+	return alias + " runs in its clients, through the entries that mcpraft setup writes; only the clients know its tools and health"
+}
+
 func showUpstream(p *cli.Page, u adminapi.Upstream) {
-	p.Fields(append(upstreamFields(u), catalogFields(u.Catalogue)...)...)
+	if u.Transport == record.TransportClient {
+		p.Fields(upstreamFields(u)...)
+		p.Line("\n%s", clientSummary(u.Alias))
+	} else {
+		p.Fields(append(upstreamFields(u), catalogFields(u.Catalogue)...)...)
+	}
 	if u.RecentErrors > 0 {
 		p.Line("\nThe server has errors: %d in the last minute. For their causes, run: mcpraft calls ls --on server/%s --cause errors", u.RecentErrors, u.Alias)
 	}

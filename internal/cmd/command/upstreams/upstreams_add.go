@@ -233,7 +233,7 @@ func (u *upstreamFlags) add(a *cli.App, cmd *cobra.Command) {
 	f.BoolVar(&u.yes, "yes", false, "do not ask for confirmation, even of a change that disconnects users' accounts")
 	addWaitFlag(a, cmd, &u.wait)
 	_ = cmd.RegisterFlagCompletionFunc("transport", cobra.FixedCompletions(
-		[]string{record.TransportHTTP, record.TransportSSE, record.TransportTCP, record.TransportWebSocket, record.TransportStdio}, cobra.ShellCompDirectiveNoFileComp))
+		[]string{record.TransportHTTP, record.TransportSSE, record.TransportTCP, record.TransportWebSocket, record.TransportStdio, record.TransportClient}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("balance", cobra.FixedCompletions([]string{record.BalanceURLs, record.BalanceDNS}, cobra.ShellCompDirectiveNoFileComp))
 	_ = cmd.RegisterFlagCompletionFunc("protocol-version", cobra.FixedCompletions(
 		append(cli.Map(mcp.Versions(), func(v mcp.Version) string { return string(v) }), "auto"), cobra.ShellCompDirectiveNoFileComp))
@@ -245,7 +245,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 		f.Var((*specDuration)(to), name, usage)
 		f.Lookup(name).DefValue = ""
 	}
-	f.StringVar(&spec.Transport, "transport", spec.Transport, "http (streamable HTTP), sse (HTTP+SSE of 2024-11-05), tcp, websocket or stdio; all except sse are inferred from the URL or program")
+	f.StringVar(&spec.Transport, "transport", spec.Transport, "http (streamable HTTP), sse (HTTP+SSE of 2024-11-05), tcp, websocket, stdio or client (each client runs the server; see mcpraft setup); all except sse and client are inferred from the URL or program")
 	f.StringVar(&spec.ProtocolVersion, "protocol-version", spec.ProtocolVersion, "MCP `VERSION` to use with the server, such as 2025-11-25 (default: auto, which detects it)")
 	f.StringVar(&spec.Balance, "balance", spec.Balance, "spread sessions and calls over replicas; `MODE` is urls (each URL) or dns (each address of each URL's host) (default: fail over in order)")
 	f.Var((*specWeights)(&spec.Weights), "weights", "with --balance: `LIST` with the share of users for each URL, such as 95,5; 0 drains a URL")
@@ -271,7 +271,7 @@ func specFlags(f *pflag.FlagSet, spec *adminapi.UpstreamSpec) {
 	f.Uint32Var(&spec.Pool.Size, "pool-size", spec.Pool.Size, "number of pooled connections, concurrent calls over TCP and WebSocket, or stdio server processes in the cluster (the default depends on the transport; mcpraft pool ls shows it)")
 	f.Uint32Var(&spec.Pool.MaxOverflow, "pool-overflow", spec.Pool.MaxOverflow, "extra connections beyond the pool size, closed after use (without --pool-size, the size of an HTTP pool is 256)")
 	duration(&spec.Pool.Timeout, "pool-timeout", "how long a call waits for a pool slot (default 5s)")
-	duration(&spec.Pool.KeepAlive, "pool-keep-alive", "how long to keep an idle connection or process (default 90s for connections, 2h for processes)")
+	duration(&spec.Pool.KeepAlive, "pool-keep-alive", "how long to keep an idle connection or process; the next request starts a stopped process (default 90s for connections, 2h for unshared processes; shared processes keep running)")
 	f.StringVar(&spec.Pin, "pin", spec.Pin, "how to handle new or changed tools: report (allow them and list them in mcpraft tools review, the default), changes (hold them for approval), everything (also hold the initial tools) or off (do not track them)")
 	f.BoolVar(&spec.WithholdIncompatible, "withhold-incompatible", spec.WithholdIncompatible, "hide tools whose input schema would make a model provider reject the whole request (default: list them, with a warning)")
 	f.BoolVar(&spec.Disabled, "disabled", spec.Disabled, "save the upstream as disabled, so that it receives no requests")
@@ -313,7 +313,7 @@ func followURL(cmd *cobra.Command, spec *adminapi.UpstreamSpec) {
 }
 
 // upstreamURLs validates the URL arguments and returns the primary and fallback URLs. Every
-// transport except stdio requires a URL.
+// transport except stdio and client requires a URL.
 func upstreamURLs(cmd *cobra.Command, spec adminapi.UpstreamSpec, args []string) (string, []string, error) {
 	stdio := spec.Transport == record.TransportStdio
 	refuse := func(format string, values ...any) (string, []string, error) {
@@ -327,7 +327,7 @@ func upstreamURLs(cmd *cobra.Command, spec adminapi.UpstreamSpec, args []string)
 		return refuse("a stdio upstream takes --command, not a URL")
 	case stdio && spec.Command == "":
 		return refuse("a stdio upstream requires --command, or a program after --")
-	case stdio:
+	case stdio, spec.Transport == record.TransportClient && len(args) == 0:
 		return "", nil, nil
 	case len(args) == 0:
 		return refuse("an upstream with transport %s requires a URL; to run a program, put it after --", spec.Transport)

@@ -59,6 +59,9 @@ is called.`,
 				if err != nil {
 					return err
 				}
+				if len(rules) == 0 && cli.ClientUpstreams(ctx, c, args[0]) != nil {
+					return a.Show(rules, func(p *cli.Page) { p.Line("upstream %s runs in its clients, so nothing is cached", args[0]) })
+				}
 				if !given.remove {
 					warnOfToolRules(ctx, a, c, args[0], named)
 				}

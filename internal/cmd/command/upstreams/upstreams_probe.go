@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/mcpraft/mcpraft/fsm/record"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
 	"github.com/mcpraft/mcpraft/internal/cmd/mcpconn"
 	"github.com/mcpraft/mcpraft/internal/fault"
@@ -89,9 +90,14 @@ minute, or longer while a stdio server is being installed.`,
 }
 
 // checkConnected returns an error if the caller lacks the account that an upstream needs. The
-// gateway would then respond from its catalog, and the test would prove nothing.
+// gateway would then respond from its catalog, and the test would prove nothing. It also rejects an
+// upstream that runs in its clients.
 func checkConnected(ctx context.Context, c *adminapi.Client, alias string) error {
 	u, _, err := c.Upstream(ctx, &adminapi.UpstreamRequest{Alias: alias})
+	if u.Transport == record.TransportClient {
+		return fault.New(fault.Conflict, "cannot test upstream %s: it runs in its clients", alias).
+			WithHint("use the server in a client, then run: mcpraft calls ls --on server/%s", alias)
+	}
 	if err != nil || u.Login == nil {
 		return nil //nolint:nilerr // the test reports it
 	}

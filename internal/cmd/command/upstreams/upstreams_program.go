@@ -13,6 +13,7 @@ import (
 
 	"github.com/mcpraft/mcpraft/cmd/mcpraft/clientfile"
 	"github.com/mcpraft/mcpraft/internal/cmd/cli"
+	"github.com/mcpraft/mcpraft/internal/cmd/devnode"
 	"github.com/mcpraft/mcpraft/internal/fault"
 	"github.com/mcpraft/mcpraft/internal/shell"
 )
@@ -75,6 +76,9 @@ func variablesOf(a *cli.App, cmd *cobra.Command, files, given []string) (env []s
 				return nil, cli.UsageError(cmd, fmt.Errorf("invalid --env %s: the variable is not set in your environment; export it, or use --env %s=VALUE", name, cmp.Or(name, "NAME")))
 			}
 			variable = own[at]
+			if t, _ := a.Target(); t.Context == cli.LaptopContext && slices.Contains(devnode.LoginVariables, name) {
+				a.Note("the value of %s expires with this login, and the node passes the current value by itself; omit --env %[1]s, or remove a stored value with --unset env=%[1]s", name)
+			}
 		}
 		env = setVariable(env, variable)
 	}

@@ -211,6 +211,9 @@ func (s *upstreamSave) checkProgramWritable(u *adminapi.UpstreamSpec) error {
 	switch {
 	case !s.changesProgram():
 		return nil
+	case u.Transport == record.TransportClient:
+		return fault.New(fault.Invalid, "cannot change the program of upstream %s: it runs in its clients", s.alias).
+			WithHint("change the server's entry in each client's configuration")
 	case u.Transport != record.TransportStdio:
 		return fault.New(fault.Invalid, "upstream %s has a URL, not a program", s.alias).
 			WithHint("for a URL, use --header; to replace it with a stdio server, run mcpraft upstreams rm %s, then add it again", s.alias)

@@ -104,6 +104,9 @@ func awaitStart(ctx context.Context, a *cli.App, c *adminapi.Client, alias strin
 // describeListing describes the result of listing an upstream. found is false until the cluster has
 // tried the given revision.
 func describeListing(u adminapi.Upstream, revision uint64) (said string, found bool) {
+	if u.Transport == record.TransportClient {
+		return clientSummary(u.Alias), true
+	}
 	c := u.Catalogue
 	if c == nil || c.Upstream != 0 && c.Upstream < revision { // older releases do not report the revision
 		return "", false
