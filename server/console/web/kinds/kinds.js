@@ -33,7 +33,7 @@ export async function loadForm(kind, name) {
 	const definition = builtIn[kind] ?? declared(kind, info.plural);
 	const object = name === undefined ? null : await definition.load(name);
 	const fields = (await definition.fields?.(object)) ?? {};
-	const omitted = definition.omit?.(object) ?? [];
+	const omitted = definition.omit?.(object, Object.keys(info.schema.properties)) ?? [];
 	const keys = [...new Set([...Object.keys(fields), ...Object.keys(info.schema.properties)])].filter((key) => !omitted.includes(key));
 	/** @type {import('./spec.js').Property} */
 	const schema = { ...info.schema, properties: Object.fromEntries(keys.map((key) => [key, { ...info.schema.properties[key], ...fields[key] }])) };

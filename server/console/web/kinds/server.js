@@ -3,7 +3,7 @@ import { html } from '../lib/html.js';
 import { APIError, call, can, get, me, path } from '../lib/api.js';
 import { getAll } from '../lib/data.js';
 import { href } from '../lib/route.js';
-import { authMethods, authOf, ownCredentials, removeOwnCredential, transports } from '../lib/servers.js';
+import { authMethods, authOf, inClients, ownCredentials, removeOwnCredential, transports } from '../lib/servers.js';
 import { openDialog } from '../ui/dialog.js';
 import { secretVariable } from './cli.js';
 import { serverCommand } from './server-command.js';
@@ -13,11 +13,14 @@ import { same } from './spec.js';
 
 /** @typedef {import('./spec.js').Draft} Draft */
 
-const isRemote = (/** @type {any} */ values) => values.transport !== 'stdio';
+const isRemote = (/** @type {any} */ values) => values.transport !== 'stdio' && !inClients(values);
 const isREST = (/** @type {any} */ values) => values?.transport === 'rest';
 const isOAuth = (/** @type {any} */ values) => ['personal', 'shared'].includes(values.auth);
 const hasAccounts = (/** @type {any} */ values) => isOAuth(values) || ['key', 'exchange'].includes(values.auth);
 const identity = (/** @type {string[]} */ names) => ({ enum: names, labels: Object.fromEntries(names.map((name) => [name, name])), widget: /** @type {const} */ ('select') });
+
+/** clientFields lists the fields of a server that runs in its clients. The cluster rejects the others. */
+const clientFields = ['transport', 'auth', 'request_timeout', 'failover_timeout', 'pool', 'disabled', 'metadata'];
 
 /** split separates the fields of the server from those of its credential. @param {any} spec */
 const split = ({ auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect, ...server }) => ({ server, account: { auth, header, secret, client_id, client_secret, authorize_url, token_url, scopes, disconnect } });
@@ -104,14 +107,14 @@ export const server = {
 		const stored = credentials && [...new Set([...credentials.filter((c) => ['header', 'oauth', 'basic', 'query'].includes(c.kind)).map((c) => c.name), old?.credential].filter(Boolean))];
 		const offered = { none: true, credential: stored?.length !== 0, exchange: can('credentials.put') && me.get().sign_in };
 		return {
-			transport: { enum: Object.keys(transports).filter((transport) => isREST({ transport }) === isREST(old)), labels: transports, widget: 'segments', mandatory: true, description: '' },
+			transport: { enum: Object.keys(transports).filter((transport) => isREST({ transport }) === isREST(old) && inClients({ transport }) === inClients(old)), labels: transports, widget: 'segments', mandatory: true, description: '' },
 			url: { when: isRemote, mandatory: true, placeholder: 'https://example.com/mcp', description: '' },
 			plain: { when: (v) => v.transport === 'tcp' },
 			command: {
-				when: (v) => !isRemote(v), mandatory: true, ...(commands?.length && identity(commands)),
+				when: (v) => v.transport === 'stdio', mandatory: true, ...(commands?.length && identity(commands)),
 				description: 'An entry of upstreams.commands in the node configuration, which alone decides what a node runs. With mcpraft dev, add a program with: mcpraft upstreams add NAME -- PROGRAM',
 			},
-			auth: { title: 'Authentication', enum: Object.keys(authMethods).filter((m) => m === old?.auth || (offered[m] ?? can('credentials.put'))), labels: authMethods, widget: 'choices', mandatory: true },
+			auth: { title: 'Authentication', enum: Object.keys(authMethods).filter((m) => m === old?.auth || (!inClients(old) && (offered[m] ?? can('credentials.put')))), labels: authMethods, widget: 'choices', mandatory: true },
 			credential: { when: (v) => v.auth === 'credential', mandatory: true, description: '', ...(stored && identity(stored)) },
 			header: { type: 'string', title: 'Header', placeholder: 'Authorization', when: (v) => isRemote(v) && ['header', 'key'].includes(v.auth) },
 			secret: { type: 'string', title: 'Secret', writeOnly: true, mandatory: old?.auth !== 'header', when: (v) => v.auth === 'header', description: `The complete header value, such as "Bearer KEY".${old?.auth === 'header' ? ' Leave it empty to keep the stored secret.' : ''}` },
@@ -126,7 +129,7 @@ export const server = {
 			max_result: { when: isREST },
 		};
 	},
-	omit: (old) => ['origin', 'url_file', 'url_env', 'operations', 'openapi', ...(isREST(old) ? ['session_mode', 'protocol_version'] : [])],
+	omit: (old, keys) => inClients(old) ? keys.filter((key) => !clientFields.includes(key)) : ['origin', 'url_file', 'url_env', 'operations', 'openapi', ...(isREST(old) ? ['session_mode', 'protocol_version'] : [])],
 	async load(name) {
 		const u = await get(path`/v1/upstreams/${name}`);
 		const stored = u.credential && (await get(path`/v1/credentials/${u.credential}`).catch(() => null)); // needs another permission

@@ -125,7 +125,7 @@ export const same = (a, b) => JSON.stringify(a) === JSON.stringify(b);
  * @property {{label: string, name: string, values: any}[]} [presets] complete values that a new object can start from
  * @property {(old: any) => Record<string, Property> | Promise<Record<string, Property>>} [fields] orders, extends and adds properties
  * @property {string} [advanced] if set, describes a collapsed section with the other properties
- * @property {(old: any) => string[]} [omit] properties that the form does not show
+ * @property {(old: any, keys: string[]) => string[]} [omit] properties that the form does not show
  * @property {(name: string) => Promise<any>} load returns the object's properties and its revision
  * @property {(draft: Draft) => Promise<unknown>} save
  * @property {(draft: Draft) => string} command

@@ -3,7 +3,10 @@ import { call, can, get, path } from './api.js';
 import { plural } from './format.js';
 
 /** The names of the transports. */
-export const transports = { http: 'Streamable HTTP', stdio: 'stdio', sse: 'SSE', websocket: 'WebSocket', tcp: 'TCP', rest: 'REST API' };
+export const transports = { http: 'Streamable HTTP', stdio: 'stdio', sse: 'SSE', websocket: 'WebSocket', tcp: 'TCP', rest: 'REST API', client: 'stdio, in each client' };
+
+/** inClients reports whether each client runs its own process of a server, which then has no URL, catalog or health. @param {{transport?: string} | null} u */
+export const inClients = (u) => u?.transport === 'client';
 
 /** The label and description of each way to authenticate to a server. @type {Record<string, [string, string]>} */
 export const authMethods = {
@@ -23,7 +26,7 @@ export const ownCredentials = (type, server) => [`${type}-${server}`, `${type}2-
 export const authOf = (u) => u.login?.mode ?? (ownCredentials('header', u.alias).includes(u.credential) ? 'header' : u.credential ? 'credential' : 'none');
 
 /** addressOf returns the URL or the command of a server. @param {API.Upstream} u */
-export const addressOf = (u) => (u.transport === 'stdio' ? `stdio: ${u.command}` : u.url);
+export const addressOf = (u) => (u.transport === 'stdio' ? `stdio: ${u.command}` : inClients(u) ? transports.client : u.url);
 
 /** @typedef {{tone: import('../ui/basics.js').Tone, icon?: string, label: string, reason?: string, since?: string}} ServerStatus */
 
@@ -50,6 +53,7 @@ export function statusOf(u) {
 			return { tone: 'warn', label: 'Degraded', since: c?.failed, reason: c?.error };
 	}
 	if (u.recent_errors) return { tone: 'warn', label: 'Has errors', reason: `${plural(u.recent_errors, 'failed call')} in the last minute` };
+	if (inClients(u)) return { tone: 'info', label: 'Runs in clients', reason: 'Each client starts its own process, so only the clients know its tools and health' };
 	if (c?.unapproved || c?.held) return { tone: 'warn', label: 'Needs review', reason: `${plural(c.unapproved || c.held, 'definition')} to review` };
 	if (c?.truncated) return { tone: 'warn', label: 'Degraded', reason: 'The server lists more items than the gateway accepts' };
 	return { tone: 'ok', label: 'Healthy' };

@@ -4,7 +4,7 @@ import { call, path } from '../lib/api.js';
 import { callsHref } from '../lib/calls.js';
 import { command, plain, plural } from '../lib/format.js';
 import { filterHref, route } from '../lib/route.js';
-import { removeOwnCredential, setDisabled, statusOf } from '../lib/servers.js';
+import { inClients, removeOwnCredential, setDisabled, statusOf } from '../lib/servers.js';
 import { removeAction } from '../kinds/actions.js';
 import { Login } from '../kinds/server-login.js';
 import { Test } from '../kinds/server-test.js';
@@ -22,7 +22,7 @@ export function ServerBadge({ server }) {
 }
 
 /** @param {API.Upstream} u @returns {Action | false} */
-export const testAction = (u) => !u.disabled && { label: 'Test connection', icon: 'play', needs: 'upstreams.test', run: () => openDialog(Test, { name: u.alias }) };
+export const testAction = (u) => !u.disabled && !inClients(u) && { label: 'Test connection', icon: 'play', needs: 'upstreams.test', run: () => openDialog(Test, { name: u.alias }) };
 
 /** @param {API.Upstream} u @returns {Action | undefined} */
 export const loginAction = (u) => u.login && { label: 'Sign in', icon: 'key', needs: 'credentials.put', run: () => openDialog(Login, { server: u.alias, mode: u.login.mode }) };
@@ -30,10 +30,10 @@ export const loginAction = (u) => u.login && { label: 'Sign in', icon: 'key', ne
 /** otherActions returns the actions that are always in a menu. @param {API.Upstream} u @returns {(Action | false)[]} */
 export function otherActions(u) {
 	const name = u.alias;
-	const tools = plural(u.catalogue?.tools ?? 0, 'tool');
+	const tools = inClients(u) ? 'its tools' : plural(u.catalogue?.tools ?? 0, 'tool');
 	const verb = u.disabled ? 'Enable' : 'Disable';
 	return [
-		endpointOf(name) && copyAction('endpoint', endpointOf(name)),
+		!inClients(u) && endpointOf(name) && copyAction('endpoint', endpointOf(name)),
 		{ label: 'View calls', icon: 'calls', needs: 'audit.read', href: callsHref({ server: name }) },
 		{ label: 'View audit events', icon: 'audit', needs: 'audit.read', href: filterHref('audit', { resource: `server/${name}` }) },
 		u.transport === 'stdio' && !u.disabled && { label: 'Restart', icon: 'session', needs: 'upstreams.restart', run: () => confirm({

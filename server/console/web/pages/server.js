@@ -7,7 +7,7 @@ import { useAll, useData } from '../lib/data.js';
 import { duration, number, plain, plural, relative, sentence } from '../lib/format.js';
 import { useMetrics } from '../lib/metrics.js';
 import { href, redirect, useQuery } from '../lib/route.js';
-import { addressOf, authMethods, authOf, statusOf, transports } from '../lib/servers.js';
+import { addressOf, authMethods, authOf, inClients, statusOf, transports } from '../lib/servers.js';
 import { editAction, ManagedBanner, Owner, ownerOf, yamlAction } from '../kinds/actions.js';
 import { Button, Menu } from '../ui/actions.js';
 import { Banner, Card, Code, Facts, Time } from '../ui/basics.js';
@@ -38,7 +38,7 @@ const tabsOf = (u) => [
 	{ name: 'cache', title: 'Cache', View: Cache },
 	{ name: 'events', title: 'Events', View: Events },
 	{ name: 'settings', title: 'Settings', View: Settings },
-].filter(Boolean).map((tab) => ({ ...tab, href: `${href('servers', u.alias)}?tab=${tab.name}` }));
+].filter((tab) => tab && (!inClients(u) || ['overview', 'events', 'settings'].includes(tab.name))).map((tab) => ({ ...tab, href: `${href('servers', u.alias)}?tab=${tab.name}` }));
 
 /** @param {{name: string}} props */
 export function Server({ name }) {
@@ -84,11 +84,11 @@ function Summary({ server }) {
 	const range = useRange();
 	const metrics = useMetrics(range, server.alias);
 	const props = metrics.data && { metrics: metrics.data, range, server: server.alias };
-	const endpoint = endpointOf(server.alias);
+	const endpoint = !inClients(server) && endpointOf(server.alias);
 	return html`${can('metrics.show') && html`<${Loaded} of=${metrics} what="metrics">${() => html`<${TrafficTiles} ...${props} />`}<//>`}
 		<${Replicas} server=${server} />
 		<div class="cols">
-			<div class="stack">${can('tools.list') && html`<${TopTools} server=${server} />`}${props && html`<${ErrorPlot} ...${props} />`}<${Events} server=${server} brief /></div>
+			<div class="stack">${can('tools.list') && !inClients(server) && html`<${TopTools} server=${server} />`}${props && html`<${ErrorPlot} ...${props} />`}<${Events} server=${server} brief /></div>
 			<div class="stack">
 				${endpoint && html`<${Card} title="Endpoint" aside=${html`<a class="link" href="#/overview">Connect a client</a>`}>
 					<div class="field pad"><${Code} label="endpoint" text=${endpoint} /><small>Clients at this URL see only this server.</small></div><//>`}
@@ -111,9 +111,9 @@ function Details({ server: u }) {
 		['Transport', transports[u.transport]],
 		['Protocol version', plain(u.catalogue?.protocol ?? '–')],
 		['Authentication', u.secret_ref ? `Node credential ${u.secret_ref}` : authOf(u) === 'credential' ? `Credential ${u.credential}` : authMethods[authOf(u)][0]],
-		['Sessions', sessionModes[u.session_mode || (u.transport === 'stdio' ? 'shared' : 'per_session')]],
+		['Sessions', inClients(u) ? 'Each client has its own process' : sessionModes[u.session_mode || (u.transport === 'stdio' ? 'shared' : 'per_session')]],
 		['Connection holder', u.holder],
-		['Definitions', reviewModes[u.pin || 'report']],
+		['Definitions', reviewModes[inClients(u) ? 'off' : u.pin || 'report']],
 		['In flight', pool && `${number(pool.in_use)} of ${number(pool.size + pool.max_overflow)} on ${pools.node}`],
 		['Queued', pool && `${number(pool.waiting)}, with ${number(pool.refused)} rejected`],
 		['Connections', pool && plural(pool.connections ?? pool.processes ?? 0, 'open connection')],
@@ -135,8 +135,8 @@ function Settings({ server: u }) {
 		['Origin', u.origin && `${u.origin.name}@${u.origin.version} from ${u.origin.source ?? 'a file'}`],
 		['Request timeout', orDefault(u.request_timeout)],
 		['Failover timeout', orDefault(u.failover_timeout)],
-		['Protocol version', u.protocol_version || 'Detected'],
-		['Health check', sentence(list(u.health_check)) || 'Default'],
+		['Protocol version', !inClients(u) && (u.protocol_version || 'Detected')],
+		['Health check', inClients(u) ? 'None' : sentence(list(u.health_check)) || 'Default'],
 		['Pool', sentence(list(u.pool)) || 'Default'],
 		['Recovery', u.transport === 'stdio' && sentence(u.recovery || 'restart')],
 		['Required sandbox', u.transport === 'stdio' && sentence(u.require_sandbox || 'off')],
