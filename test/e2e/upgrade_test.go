@@ -128,12 +128,15 @@ func upgradeUnderLoad(t *testing.T, old string) {
 	}
 	modern := &modernLoad{c: c, fake: fake, client: &goclient.Raw{UpstreamPath: goclient.UpstreamPath{Path: "/mcp"}, Token: c.Token, Era: goclient.ModernEra, Tasks: true}}
 	over.Go(func() { modern.run(load) })
+	awaitCalls := func(what string, n int, count func() int) { // the timeout applies to each call, so the rate does not matter
+		for last, target := count(), count()+n; last < target; last = count() {
+			clustertest.Eventually(t, what, func() bool { return count() > last })
+		}
+	}
 	answered := func() { // by whichever nodes there are now
-		before := modern.calls.Load()
-		clustertest.Eventually(t, "calls of the modern client", func() bool { return modern.calls.Load() > before+9 })
+		awaitCalls("calls of the modern client", 10, func() int { return int(modern.calls.Load()) })
 		for kind, run := range runs {
-			before := run.Report().Sum().OK
-			clustertest.Eventually(t, "calls with the "+kind, func() bool { return run.Report().Sum().OK > before+150 })
+			awaitCalls("calls with the "+kind, 151, func() int { return int(run.Report().Sum().OK) })
 		}
 	}
 	for step, next := range []struct {
